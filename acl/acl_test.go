@@ -12,10 +12,16 @@ import (
 // smallTable is a small table of commands.
 func smallTable() *Commands {
 	return NewCommands([]Command{
-		{Name: "get", Categories: Read | String | Fast}, {Name: "set", Categories: Write | String | Slow}, {Name: "mget", Categories: Read | String | Fast},
-		{Name: "touch", Categories: Read | Keyspace | Fast}, {Name: "publish", Categories: PubSub | Fast}, {Name: "psubscribe", Categories: PubSub | Slow},
-		{Name: "select", Categories: Connection | Fast}, {Name: "ping", Categories: Connection | Fast}, {Name: "debug", Categories: Admin | Dangerous | Slow},
-		{Name: "config", Categories: Slow, Sub: []Command{{Name: "get", Categories: Admin | Dangerous | Slow}, {Name: "set", Categories: Admin | Dangerous | Slow}, {Name: "help", Categories: Slow}}},
+		{Name: "get", Categories: Read | String | Fast}, {Name: "set", Categories: Write | String | Slow},
+		{Name: "mget", Categories: Read | String | Fast},
+		{Name: "touch", Categories: Read | Keyspace | Fast}, {Name: "publish", Categories: PubSub | Fast},
+		{Name: "psubscribe", Categories: PubSub | Slow},
+		{Name: "select", Categories: Connection | Fast}, {Name: "ping", Categories: Connection | Fast},
+		{Name: "debug", Categories: Admin | Dangerous | Slow},
+		{Name: "config", Categories: Slow, Sub: []Command{
+			{Name: "get", Categories: Admin | Dangerous | Slow}, {Name: "set", Categories: Admin | Dangerous | Slow},
+			{Name: "help", Categories: Slow},
+		}},
 	})
 }
 
@@ -82,7 +88,9 @@ func checkCall(c *Commands, u *User, words []word) string {
 	var uses []Use
 	for i, w := range words {
 		how, name, marked := strings.Cut(w.text, ":")
-		access, is := map[string]Access{"R": ReadKey, "W": WriteKey, "RW": ReadKey | WriteKey, "K": 0, "C": Channel, "P": Pattern, "ALL": EveryKey}[how]
+		access, is := map[string]Access{
+			"R": ReadKey, "W": WriteKey, "RW": ReadKey | WriteKey, "K": 0, "C": Channel, "P": Pattern, "ALL": EveryKey,
+		}[how]
 		if !marked || !is {
 			name = w.text
 		} else {
@@ -95,13 +103,16 @@ func checkCall(c *Commands, u *User, words []word) string {
 		return "yes"
 	}
 	v := rights.Judge(id, args, uses)
-	return map[Missing]string{Nothing: "yes", CommandPermission: "no command", KeyPermission: fmt.Sprint("no key ", v.At), ChannelPermission: fmt.Sprint("no channel ", v.At), EveryKeyPermission: fmt.Sprint("not all keys ", v.At)}[v.Missing]
+	return map[Missing]string{Nothing: "yes", CommandPermission: "no command", KeyPermission: fmt.Sprint("no key ", v.At),
+		ChannelPermission: fmt.Sprint("no channel ", v.At), EveryKeyPermission: fmt.Sprint("not all keys ", v.At)}[v.Missing]
 }
 
-// TestCommandRules compares a selector's list, from which redundant rules are dropped, with the list of all rules that were set.
+// TestCommandRules compares a selector's list, from which redundant rules are dropped, with the
+// list of all rules that were set.
 func TestCommandRules(t *testing.T) {
 	c := smallTable()
-	names := []string{"@all", "@read", "@string", "@slow", "@admin", "@connection", "get", "set", "config", "config|get", "config|help", "select", "select|0", "select|1", "debug|a"}
+	names := []string{"@all", "@read", "@string", "@slow", "@admin", "@connection", "get", "set", "config", "config|get", "config|help",
+		"select", "select|0", "select|1", "debug|a"}
 	r := rand.New(rand.NewPCG(7, 0))
 	for range 5000 {
 		var said []string
@@ -118,7 +129,8 @@ func TestCommandRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(said, err)
 		}
-		for _, call := range []string{"get x", "set x", "mget x", "select 0", "select 1", "select 2", "debug a", "debug b", "config|get x", "config|set x", "config|help", "ping"} {
+		for _, call := range []string{"get x", "set x", "mget x", "select 0", "select 1", "select 2", "debug a", "debug b", "config|get x",
+			"config|set x", "config|help", "ping"} {
 			if got, want := checkCall(c, u, calls(t, call)) == "yes", allowedByLastRule(c, said, call); got != want {
 				t.Fatalf("%s, kept as %s: %s is allowed: %v, want %v", said, u, call, got, want)
 			}
@@ -146,7 +158,8 @@ func allowedByLastRule(c *Commands, said []string, call string) bool {
 		word := rule[1:]
 		container, _, _ := strings.Cut(name, "|")
 		category, _ := CategoryNamed(strings.TrimPrefix(word, "@"))
-		if word == "@all" || word == name || word == container || word[0] == '@' && c.list[id].categories&category != 0 || word == name+"|"+arg && c.ids[word] == 0 {
+		if word == "@all" || word == name || word == container || word[0] == '@' && c.list[id].categories&category != 0 ||
+			word == name+"|"+arg && c.ids[word] == 0 {
 			return rule[0] == '+'
 		}
 	}
@@ -156,14 +169,19 @@ func allowedByLastRule(c *Commands, said []string, call string) bool {
 func TestReadFile(t *testing.T) {
 	rules := Rules{Commands: smallTable()}
 	users, err := rules.ReadFile("x", "\ufeffuser a on >pw (+get ~x)\r\n\n  user b on \"~x y\"\nuser c nopass")
-	if err != nil || len(users) != 3 || users[0].String() != "a on #30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e26170c4 resetchannels -@all (~x resetchannels -@all +get)" ||
+	if err != nil || len(users) != 3 ||
+		users[0].String() != "a on #30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e26170c4 resetchannels -@all (~x "+
+			"resetchannels -@all +get)" ||
 		users[1].String() != `b on "~x y" resetchannels -@all` {
 		t.Errorf("users %v, %v", users, err)
 	}
 	_, err = rules.ReadFile("x", "user a on\n#comment\nuser c on +nosuch ~x ~* ~y foo\nuser d (~x\nfoo\nuser a\nuser\nuser f on \"~x\n")
-	want := "x:2 should start with user keyword followed by the username. x:3: Error in applying operation '+nosuch': Unknown command or category name in ACL. " +
-		"x:3: " + ErrAllKeys.Error() + ". x:3: Syntax error. x:4: Unmatched parenthesis in selector definition. x:5 should start with user keyword followed by the username. " +
-		"WARNING: Duplicate user 'a' found on line 6. x:7 should start with user keyword followed by the username. x:8: unbalanced quotes. " +
+	want := "x:2 should start with user keyword followed by the username. x:3: Error in applying operation '+nosuch': Unknown command " +
+		"or category name in ACL. " +
+		"x:3: " + ErrAllKeys.Error() + ". x:3: Syntax error. x:4: Unmatched parenthesis in selector definition. x:5 should start with " +
+		"user keyword followed by the username. " +
+		"WARNING: Duplicate user 'a' found on line 6. x:7 should start with user keyword followed by the username. x:8: " +
+		"unbalanced quotes. " +
 		"WARNING: ACL errors detected, no change to the previously active ACL rules was performed"
 	if err == nil || err.Error() != want {
 		t.Errorf("the errors are\n%v, want\n%s", err, want)
@@ -176,9 +194,12 @@ func TestReadsAll(t *testing.T) {
 		rules, pattern string
 		want           bool
 	}{
-		{"+get ~a*", "abc", true}, {"+get ~a*", "ab*", true}, {"+get ~a*", "a*", true}, {"+get ~a*", "*", false}, {"+get ~a*", "b*", false}, {"+get ~ab*", "a*", false},
-		{"+get %W~a*", "abc", false}, {"+get %R~a*", "abc", true}, {"+get ~a?c", "a?c", true}, {"+get ~a?c", "a*", false}, {"+get ~a?c", "abc", true},
-		{"+get %R~*", "*", true}, {"+get ~*", "*", true}, {"+set ~*", "*", false}, {"+get ~a* (+set ~*)", "*", false}, {"+set (+get ~*)", "*", true}, {"+get ~a*", "[ab]*", false},
+		{"+get ~a*", "abc", true}, {"+get ~a*", "ab*", true}, {"+get ~a*", "a*", true}, {"+get ~a*", "*", false},
+		{"+get ~a*", "b*", false}, {"+get ~ab*", "a*", false},
+		{"+get %W~a*", "abc", false}, {"+get %R~a*", "abc", true}, {"+get ~a?c", "a?c", true}, {"+get ~a?c", "a*", false},
+		{"+get ~a?c", "abc", true},
+		{"+get %R~*", "*", true}, {"+get ~*", "*", true}, {"+set ~*", "*", false}, {"+get ~a* (+set ~*)", "*", false},
+		{"+set (+get ~*)", "*", true}, {"+get ~a*", "[ab]*", false},
 	} {
 		u, err := Rules{Commands: c}.Set(Rules{}.NewUser("u"), strings.Fields(q.rules))
 		if err != nil {
@@ -196,7 +217,8 @@ func TestPasswords(t *testing.T) {
 	if err != nil || u.Admits([]byte("a")) {
 		t.Errorf("a user that is off logs in, %v", err)
 	}
-	if u, _ = rules.Set(u, []string{"on"}); !u.Admits([]byte("a")) || !u.Admits([]byte("b")) || u.Admits([]byte("c")) || u.Admits(nil) || u.Open() {
+	if u, _ = rules.Set(u, []string{"on"}); !u.Admits([]byte("a")) || !u.Admits([]byte("b")) || u.Admits([]byte("c")) || u.Admits(nil) ||
+		u.Open() {
 		t.Error("passwords a and b are not those that log in")
 	}
 	if u, _ = rules.Set(u, []string{"nopass"}); !u.Admits(nil) || !u.Open() {
@@ -246,7 +268,8 @@ func FuzzSet(f *testing.F) {
 	})
 }
 
-// BenchmarkCheck measures the check of a GET for a user with ten patterns, of which the last one matches.
+// BenchmarkCheck measures the check of a GET for a user with ten patterns, of which the last one
+// matches.
 func BenchmarkCheck(b *testing.B) {
 	c := smallTable()
 	var words []string

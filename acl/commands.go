@@ -13,7 +13,8 @@ type Command struct {
 	Sub        []Command
 }
 
-// Commands is the table of all commands that rules can name. It is immutable, so any goroutine may use it.
+// Commands is the table of all commands that rules can name. It is immutable, so any goroutine may
+// use it.
 type Commands struct {
 	list []commandEntry
 	ids  map[string]int
@@ -45,7 +46,8 @@ func (c *Commands) add(name string, categories Category, subs int) {
 	c.list = append(c.list, commandEntry{name, categories, subs})
 }
 
-// ID returns the number that identifies a command in Judge. name is the full name in lower case, such as "config|get".
+// ID returns the number that identifies a command in Judge. name is the full name in lower case,
+// such as "config|get".
 func (c *Commands) ID(name string) (id int, ok bool) {
 	id, ok = c.ids[name]
 	return id, ok
@@ -112,7 +114,9 @@ func (c *Commands) apply(s *commandSet, rule string) {
 	}
 }
 
-// resolve returns the commands that a rule names after its sign. If arg is not empty, the rule applies only to calls with this first argument. A newer version may have written the rule, so an unknown name matches no command.
+// resolve returns the commands that a rule names after its sign. If arg is not empty, the rule
+// applies only to calls with this first argument. A newer version may have written the rule, so an
+// unknown name matches no command.
 func (c *Commands) resolve(name string) (ids []int, arg string) {
 	if category, ok := strings.CutPrefix(name, "@"); ok {
 		want, _ := CategoryNamed(category)

@@ -7,9 +7,12 @@ import (
 	"strings"
 )
 
-// As in Valkey 9.1, a selector may be limited to some databases: "db=0,3", "resetdbs" for none, and "alldbs", which is the default.
+// As in Valkey 9.1, a selector may be limited to some databases: "db=0,3", "resetdbs" for none, and
+// "alldbs", which is the default.
 //
-// Only JudgeIn knows the database of a command. For Judge and ReadsAll, a limited selector allows no command on data. So a caller that accesses keys of any database, such as those of a lease, is refused without an extra check.
+// Only JudgeIn knows the database of a command. For Judge and ReadsAll, a limited selector allows
+// no command on data. So a caller that accesses keys of any database, such as those of a lease, is
+// refused without an extra check.
 
 // ErrDatabase is the error of a rule "db=" with an impossible number. The text is Valkey's.
 var ErrDatabase = errors.New("The provided database ID is out of range")
@@ -52,13 +55,15 @@ func (u *User) LimitsDatabases() bool {
 	return slices.ContainsFunc(u.Selectors, func(s Selector) bool { return s.Databases != nil })
 }
 
-// limitedSelector is a selector with all its commands, and the databases in which it allows them. Nil means all databases.
+// limitedSelector is a selector with all its commands, and the databases in which it allows them.
+// Nil means all databases.
 type limitedSelector struct {
 	compiledSelector
 	databases []uint32
 }
 
-// limitToDatabases saves the user's selectors for JudgeIn, and removes the data commands from the selectors that Judge sees.
+// limitToDatabases saves the user's selectors for JudgeIn, and removes the data commands from the
+// selectors that Judge sees.
 func (c *Commands) limitToDatabases(r *Rights, u *User) {
 	r.commands = c
 	for i := range r.selectors {
@@ -81,7 +86,8 @@ func (c *Commands) limitToDatabases(r *Rights, u *User) {
 // usesSelectedDB reports whether a command uses the selected database, even without a key.
 func (c *commandEntry) usesSelectedDB() bool { return c.categories&(Keyspace|Read|Write) != 0 }
 
-// usesAllDBs reports whether a command changes or shows keys of other databases than the selected one.
+// usesAllDBs reports whether a command changes or shows keys of other databases than the selected
+// one.
 func (c *commandEntry) usesAllDBs() bool {
 	switch name, _, _ := strings.Cut(c.name, "|"); name {
 	case "flushall", "compact", "sync", "psync", "backup", "monitor":

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// The line of a user consists of words with spaces between them. A word that contains a space is in quotes, with a backslash before each quote and
-// each backslash. Redis never writes such a word.
+// The line of a user consists of words with spaces between them. A word that contains a space is in
+// quotes, with a backslash before each quote and each backslash. Redis never writes such a word.
 //
 //	alice on #5e88... ~app:* resetchannels -@all +@read (%R~log:* resetchannels -@all +xread)
 //	bob on nopass "~my files/*" resetchannels +@all
@@ -17,7 +17,8 @@ type word struct{ text, raw string }
 
 var errQuotes = errors.New("unbalanced quotes")
 
-// split splits a line into words. Quotes are special at the beginning of a word, and after the parenthesis that opens a selector. Elsewhere they are ordinary characters.
+// split splits a line into words. Quotes are special at the beginning of a word, and after the
+// parenthesis that opens a selector. Elsewhere they are ordinary characters.
 func split(line string) (words []word, err error) {
 	const spaces = " \t\r\n"
 	for {
@@ -46,7 +47,8 @@ func split(line string) (words []word, err error) {
 	}
 }
 
-// quoted returns the quoted text at the beginning of a line, and its length in the line. The length is 0 if the closing quote is missing.
+// quoted returns the quoted text at the beginning of a line, and its length in the line. The length
+// is 0 if the closing quote is missing.
 func quoted(line string) (text string, length int) {
 	var b strings.Builder
 	for i := 1; i < len(line); i++ {
@@ -69,7 +71,8 @@ func quote(text string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + `"`
 }
 
-// ParseUser returns the user that User.String wrote as this line. A newer version may have written it, so unknown commands are kept.
+// ParseUser returns the user that User.String wrote as this line. A newer version may have written
+// it, so unknown commands are kept.
 func ParseUser(line string) (*User, error) { return Rules{}.read(line) }
 
 // read returns the user of a line, which consists of a name and rules.
@@ -84,7 +87,8 @@ func (r Rules) read(line string) (*User, error) {
 	return r.Set(r.NewUser(words[0].text), rulesOf(words[1:]))
 }
 
-// rulesOf returns the words of a line as arguments of ACL SETUSER. Words of a selector keep their quotes, since the selector is split again later.
+// rulesOf returns the words of a line as arguments of ACL SETUSER. Words of a selector keep their
+// quotes, since the selector is split again later.
 func rulesOf(words []word) (rules []string) {
 	inside := false
 	for _, w := range words {
@@ -98,7 +102,8 @@ func rulesOf(words []word) (rules []string) {
 	return rules
 }
 
-// ReadFile reads the users of an ACL file, whose lines begin with the word "user". The error lists all invalid lines with Redis' texts, and uses path as the file name.
+// ReadFile reads the users of an ACL file, whose lines begin with the word "user". The error lists
+// all invalid lines with Redis' texts, and uses path as the file name.
 func (r Rules) ReadFile(path, text string) ([]*User, error) {
 	var users []*User
 	var problems strings.Builder
@@ -135,12 +140,14 @@ func (r Rules) ReadFile(path, text string) ([]*User, error) {
 		users = append(users, u)
 	}
 	if problems.Len() > 0 {
-		return nil, errors.New(problems.String() + "WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
+		return nil, errors.New(problems.String() +
+			"WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
 	}
 	return users, nil
 }
 
-// parseUserLine parses a line of an ACL file. ReadFile prints lineErr directly after the line number.
+// parseUserLine parses a line of an ACL file. ReadFile prints lineErr directly after the line
+// number.
 func (r Rules) parseUserLine(line string) (name string, rules []string, lineErr error) {
 	words, err := split(line)
 	if err != nil {

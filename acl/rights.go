@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// Rights hold what a user may do, in a form that is quick to check. They never change, so any goroutine may use them. The zero value allows nothing.
+// Rights hold what a user may do, in a form that is quick to check. They never change, so any
+// goroutine may use them. The zero value allows nothing.
 type Rights struct {
 	selectors []compiledSelector
 	limited   []limitedSelector // nil unless the user is limited to some databases: see databases.go
@@ -25,7 +26,8 @@ type compiledSelector struct {
 	allChannels bool
 }
 
-// matcher is a pattern whose literal prefix is compared first. Most patterns are a name or a prefix, and most do not match, which a comparison of the first eight bytes detects.
+// matcher is a pattern whose literal prefix is compared first. Most patterns are a name or a
+// prefix, and most do not match, which a comparison of the first eight bytes detects.
 type matcher struct {
 	head    uint64 // the first eight bytes of prefix
 	mask    uint64 // the bits of head that prefix fills
@@ -75,7 +77,8 @@ func (m *matcher) matches(name []byte) bool {
 	if len(name) < len(m.prefix) || string(name[:len(m.prefix)]) != m.prefix {
 		return false
 	}
-	return m.suffix == suffixAny || m.suffix == suffixNone && len(name) == len(m.prefix) || m.suffix == suffixGlob && glob.Match(m.pattern, name)
+	return m.suffix == suffixAny || m.suffix == suffixNone && len(name) == len(m.prefix) || m.suffix == suffixGlob &&
+		glob.Match(m.pattern, name)
 }
 
 // Rights returns what the user may do with these commands. Nil means everything.
@@ -136,7 +139,8 @@ type Verdict struct {
 // Missing is the permission that a user lacks for a command.
 type Missing uint8
 
-// If no selector allows a command, the one that came closest gives the reason. Later values are closer.
+// If no selector allows a command, the one that came closest gives the reason. Later values are
+// closer.
 const (
 	Nothing            Missing = iota // the command is allowed
 	CommandPermission                 // the user may not run the command at all
@@ -147,7 +151,8 @@ const (
 	DatabasePermission // no selector has the databases that the command uses
 )
 
-// Judge checks whether the user may run a command. args is the whole command, and uses lists the arguments that are keys and channels.
+// Judge checks whether the user may run a command. args is the whole command, and uses lists the
+// arguments that are keys and channels.
 func (r *Rights) Judge(id int, args [][]byte, uses []Use) Verdict {
 	worst := Verdict{Missing: CommandPermission}
 	for i := range r.selectors {
@@ -210,7 +215,8 @@ func (s *compiledSelector) allowsKey(key []byte, access Access) bool {
 	return false
 }
 
-// allowsChannel reports whether messages of a channel may be sent or received. A pattern must be equal to one of the allowed patterns.
+// allowsChannel reports whether messages of a channel may be sent or received. A pattern must be
+// equal to one of the allowed patterns.
 func (s *compiledSelector) allowsChannel(name []byte, isPattern bool) bool {
 	if s.allChannels {
 		return true
@@ -224,7 +230,8 @@ func (s *compiledSelector) allowsChannel(name []byte, isPattern bool) bool {
 	return false
 }
 
-// Hears reports whether the user may subscribe to a channel, or to all channels that match a pattern, with any command.
+// Hears reports whether the user may subscribe to a channel, or to all channels that match a
+// pattern, with any command.
 func (r *Rights) Hears(name []byte, isPattern bool) bool {
 	for i := range r.selectors {
 		if r.selectors[i].allowsChannel(name, isPattern) {
@@ -234,7 +241,9 @@ func (r *Rights) Hears(name []byte, isPattern bool) bool {
 	return false
 }
 
-// ReadsAll reports whether the user may run the command and read every key that matches a pattern. There are no false positives. False negatives are possible, because an allowed pattern such as "a*b" is compared literally with the given one.
+// ReadsAll reports whether the user may run the command and read every key that matches a pattern.
+// There are no false positives. False negatives are possible, because an allowed pattern such as
+// "a*b" is compared literally with the given one.
 func (r *Rights) ReadsAll(id int, args [][]byte, pattern []byte) bool {
 	for i := range r.selectors {
 		s := &r.selectors[i]
@@ -255,7 +264,8 @@ func (s *compiledSelector) readsAll(pattern []byte) bool {
 		if m.access&ReadKey == 0 {
 			continue
 		}
-		if bytes.Equal(pattern, m.pattern) || exact && m.matches(prefix) || m.suffix == suffixAny && strings.HasPrefix(string(prefix), m.prefix) {
+		if bytes.Equal(pattern, m.pattern) || exact && m.matches(prefix) || m.suffix == suffixAny &&
+			strings.HasPrefix(string(prefix), m.prefix) {
 			return true
 		}
 	}

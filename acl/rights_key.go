@@ -1,6 +1,7 @@
 package acl
 
-// Knows reports whether the user may learn that a key exists: some rule allows reading or writing it.
+// Knows reports whether the user may learn that a key exists: some rule allows reading or writing
+// it.
 func (r *Rights) Knows(key []byte) bool {
 	for i := range r.selectors {
 		if s := &r.selectors[i]; s.allKeys || s.allowsKey(key, 0) {

@@ -9,13 +9,15 @@ import (
 
 // Errors of rules. The texts are Redis'.
 var (
-	ErrSyntax      = errors.New("Syntax error")
-	ErrUnknown     = errors.New("Unknown command or category name in ACL")
-	ErrAllKeys     = errors.New("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
-	ErrAllChannels = errors.New("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
-	ErrNoPassword  = errors.New("The password you are trying to remove from the user does not exist")
-	ErrHash        = errors.New("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
-	ErrFirstArg    = errors.New("Allowing first-arg of a subcommand is not supported")
+	ErrSyntax  = errors.New("Syntax error")
+	ErrUnknown = errors.New("Unknown command or category name in ACL")
+	ErrAllKeys = errors.New("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any " +
+		"effect. Try 'resetkeys' to start with an empty list of patterns")
+	ErrAllChannels = errors.New("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any " +
+		"effect. Try 'resetchannels' to start with an empty list of channels")
+	ErrNoPassword = errors.New("The password you are trying to remove from the user does not exist")
+	ErrHash       = errors.New("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
+	ErrFirstArg   = errors.New("Allowing first-arg of a subcommand is not supported")
 )
 
 // RuleError says which rule was refused, and why.
@@ -61,7 +63,8 @@ func (r Rules) Set(u *User, words []string) (*User, error) {
 	return u, nil
 }
 
-// joinSelectors rejoins selectors that were split at their spaces: "(+get" "~a)" becomes "(+get ~a)".
+// joinSelectors rejoins selectors that were split at their spaces: "(+get" "~a)" becomes "(+get
+// ~a)".
 func joinSelectors(words []string) ([]string, error) {
 	var whole []string
 	for i := 0; i < len(words); i++ {
@@ -193,7 +196,8 @@ func (r Rules) setSelector(s *Selector, word string) error {
 	return ErrSyntax
 }
 
-// addKeys applies a rule for keys: "~pattern", or "%R~pattern", "%W~pattern" and "%RW~pattern", which say what is allowed.
+// addKeys applies a rule for keys: "~pattern", or "%R~pattern", "%W~pattern" and "%RW~pattern",
+// which say what is allowed.
 func (s *Selector) addKeys(word string) error {
 	letters, pattern, found := strings.Cut(word, "~")
 	access := Access(0)
@@ -238,11 +242,13 @@ func (s *Selector) addChannel(pattern string) error {
 	return nil
 }
 
-// isPattern refuses characters that would break the line of a user. Redis refuses spaces too; here such a word is written in quotes, see split.
+// isPattern refuses characters that would break the line of a user. Redis refuses spaces too; here
+// such a word is written in quotes, see split.
 func isPattern(text string) bool { return !strings.ContainsAny(text, "\x00\t\n\v\f\r") }
 
-// setCommand adds a rule about commands and drops older rules that it makes redundant, so that the list stays short. Without a table of commands it adds the
-// rule unchecked: it comes from another server, which may know more commands.
+// setCommand adds a rule about commands and drops older rules that it makes redundant, so that the
+// list stays short. Without a table of commands it adds the rule unchecked: it comes from another
+// server, which may know more commands.
 //
 //	-@all +config|get +config       is  -@all +config
 //	+@all -memory|doctor -memory    is  +@all -memory

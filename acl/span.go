@@ -2,21 +2,24 @@ package acl
 
 import "strings"
 
-// allowsUse reports whether the user may use the key that an argument names, or every key of the range that starts at it.
+// allowsUse reports whether the user may use the key that an argument names, or every key of the
+// range that starts at it.
 func (s *compiledSelector) allowsUse(args [][]byte, u Use) bool {
 	if u.For&Span == 0 {
 		return s.allowsKey(args[u.At], u.For)
 	}
 	access := u.For &^ Span
 	for i := range s.keys {
-		if m := &s.keys[i]; m.access&access == access && m.suffix == suffixAny && rangeHasPrefix(m.prefix, string(args[u.At]), string(args[u.At+1])) {
+		if m := &s.keys[i]; m.access&access == access && m.suffix == suffixAny &&
+			rangeHasPrefix(m.prefix, string(args[u.At]), string(args[u.At+1])) {
 			return true
 		}
 	}
 	return false
 }
 
-// rangeHasPrefix reports whether all keys in the range [from, to) have the prefix. An empty to means no upper bound.
+// rangeHasPrefix reports whether all keys in the range [from, to) have the prefix. An empty to
+// means no upper bound.
 func rangeHasPrefix(prefix, from, to string) bool {
 	if !strings.HasPrefix(from, prefix) {
 		return false

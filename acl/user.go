@@ -11,7 +11,8 @@ import (
 // Default is the name of the user that a client has until it authenticates as another one.
 const Default = "default"
 
-// User is one user: its name, its passwords and what it may do. A User never changes. Rules.NewUser makes one, and Rules.Set returns a changed copy.
+// User is one user: its name, its passwords and what it may do. A User never changes. Rules.NewUser
+// makes one, and Rules.Set returns a changed copy.
 type User struct {
 	Name      string
 	On        bool       // the user may log in
@@ -21,12 +22,16 @@ type User struct {
 	Selectors []Selector // the first holds the user's own rules. A command is allowed if one of them allows all of it
 }
 
-// NewDefault returns the default user of a server without ACL configuration. It needs no password and may do everything.
+// NewDefault returns the default user of a server without ACL configuration. It needs no password
+// and may do everything.
 func NewDefault() *User {
-	return &User{Name: Default, On: true, NoPass: true, Selectors: []Selector{{Commands: []string{"+@all"}, Keys: []KeyPattern{{"*", ReadKey | WriteKey}}, Channels: []string{"*"}}}}
+	return &User{Name: Default, On: true, NoPass: true, Selectors: []Selector{
+		{Commands: []string{"+@all"}, Keys: []KeyPattern{{"*", ReadKey | WriteKey}}, Channels: []string{"*"}},
+	}}
 }
 
-// ValidName reports whether a name is valid for a user. The server reserves names that begin with a space for internal records.
+// ValidName reports whether a name is valid for a user. The server reserves names that begin with a
+// space for internal records.
 func ValidName(name string) bool { return !strings.ContainsAny(name, " \t\n\v\f\r\x00") }
 
 // clone returns a copy that shares no list with u.
@@ -81,7 +86,8 @@ func (u *User) Flags() []string {
 	return flags
 }
 
-// String returns the line of a user, as ACL LIST shows it after the word "user". ParseUser reads it.
+// String returns the line of a user, as ACL LIST shows it after the word "user". ParseUser reads
+// it.
 func (u *User) String() string {
 	words := u.Words()
 	for i, word := range words {
@@ -111,15 +117,17 @@ func (u *User) Words() []string {
 // Access is a set of bits: how a command uses an argument, or which uses a pattern of keys allows.
 type Access uint8
 
-// The ways to use an argument. A command that only tells whether a key exists needs neither ReadKey nor WriteKey. Any pattern that matches the key allows
-// that.
+// The ways to use an argument. A command that only tells whether a key exists needs neither ReadKey
+// nor WriteKey. Any pattern that matches the key allows that.
 const (
 	ReadKey  Access = 1 << iota // the command returns data of the key
 	WriteKey                    // the key is changed
 	Channel                     // messages are sent to this channel or received from it
 	Pattern                     // messages are received from all channels that match the argument
 	EveryKey                    // any key may be read, whatever the argument names: SORT with BY or GET
-	Span                        // with ReadKey or WriteKey: all keys from this argument up to the next one; an empty one means no upper bound
+	// with ReadKey or WriteKey: all keys from this argument up to the next one; an empty one means
+	// no upper bound
+	Span
 
 	notKey = Channel | Pattern | EveryKey
 )

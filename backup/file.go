@@ -1,4 +1,5 @@
-// Package backup copies the data of a group to a file, and creates a new group from such a file. It also creates a new group from the directory of a single node, for when the other nodes are lost.
+// Package backup copies the data of a group to a file, and creates a new group from such a file. It
+// also creates a new group from the directory of a single node, for when the other nodes are lost.
 package backup
 
 import (
@@ -17,7 +18,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
-// A backup file consists of a header in text, an empty line, and the state as mvcc.Snapshot writes it. The state ends with a checksum of its own:
+// A backup file consists of a header in text, an empty line, and the state as mvcc.Snapshot writes
+// it. The state ends with a checksum of its own:
 //
 //	redoubt-backup 1
 //	cluster 0004601f6c1e04c2
@@ -50,7 +52,8 @@ type Header struct {
 }
 
 func (h *Header) fields() []byte {
-	return fmt.Appendf(nil, "redoubt-backup %d\ncluster %016x\nnode %016x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\ncontent %016x\n",
+	return fmt.Appendf(nil, "redoubt-backup %d\ncluster %016x\nnode %016x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\n"+
+		"content %016x\n",
 		fileFormat, h.Cluster, h.Node, h.Revision, h.Compacted, h.Applied, h.LogTime, h.Content)
 }
 
@@ -78,7 +81,8 @@ func readHeader(in *bufio.Reader) (h Header, err error) {
 	if format != fileFormat {
 		return Header{}, fmt.Errorf("the backup has format %d and this version knows %d: use a newer redoubt", format, fileFormat)
 	}
-	_, err = fmt.Sscanf(text.String(), "redoubt-backup %d\ncluster %x\nnode %x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\ncontent %x\nsum %x\n",
+	_, err = fmt.Sscanf(text.String(),
+		"redoubt-backup %d\ncluster %x\nnode %x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\ncontent %x\nsum %x\n",
 		&format, &h.Cluster, &h.Node, &h.Revision, &h.Compacted, &h.Applied, &h.LogTime, &h.Content, &sum)
 	if err != nil || string(h.text()) != text.String() {
 		return Header{}, fmt.Errorf("%w: the header is damaged", ErrFile)
@@ -86,7 +90,8 @@ func readHeader(in *bufio.Reader) (h Header, err error) {
 	return h, nil
 }
 
-// checksumVerifier receives a state piece by piece. At the end it checks that the state is complete: its last eight bytes must be the hash of the rest.
+// checksumVerifier receives a state piece by piece. At the end it checks that the state is
+// complete: its last eight bytes must be the hash of the rest.
 type checksumVerifier struct {
 	sum  hash.Hash64
 	tail []byte
@@ -138,7 +143,8 @@ type source interface {
 	writeTo(w io.Writer) error
 }
 
-// write writes a backup to a file, durably, and verifies it by reading it back. If file is empty, it writes to w.
+// write writes a backup to a file, durably, and verifies it by reading it back. If file is empty,
+// it writes to w.
 func (t Tool) write(from source, file string, w io.Writer) error {
 	if file == "" {
 		return t.writeChecked(from, w)
@@ -156,7 +162,8 @@ func createFile(name string) (output, error) {
 	return os.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 }
 
-// writeFile writes the backup under a temporary name, and renames it once it is synced and verified.
+// writeFile writes the backup under a temporary name, and renames it once it is synced and
+// verified.
 func (t Tool) writeFile(from source, file string, create func(name string) (output, error)) error {
 	if _, err := os.Stat(file); err == nil {
 		return fmt.Errorf("%s is there already", file)

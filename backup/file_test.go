@@ -67,7 +67,8 @@ func (d *disk) Sync() error {
 	return d.File.Sync()
 }
 
-// TestWriteIsDurable checks that a backup gets its final name only after it was synced and verified.
+// TestWriteIsDurable checks that a backup gets its final name only after it was synced and
+// verified.
 func TestWriteIsDurable(t *testing.T) {
 	for _, damage := range []bool{false, true} {
 		dir := t.TempDir()

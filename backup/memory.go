@@ -15,7 +15,10 @@ const (
 	cacheBytesMin       = 32 << 20  // minimum size of the store's block cache; it gets half of the memory for values if that is more
 )
 
-// valuesMemory returns how many bytes of values a tool may hold in memory. A tool reads each value once, in the order of the key hashes. On disk the values are stored in the order in which they were written, in rows of 64, and a row is read as a whole. Loading the values first ensures that each row is read only once. Long values stay on disk, and the store's cache holds their blocks.
+// valuesMemory returns how many bytes of values a tool may hold in memory. A tool reads each value
+// once, in the order of the key hashes. On disk the values are stored in the order in which they
+// were written, in rows of 64, and a row is read as a whole. Loading the values first ensures that
+// each row is read only once. Long values stay on disk, and the store's cache holds their blocks.
 func valuesMemory() int64 {
 	free := int64(math.MaxInt64)
 	if text, err := os.ReadFile("/proc/meminfo"); err == nil {

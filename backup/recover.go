@@ -25,9 +25,13 @@ type Recovered struct {
 	Skipped  bool
 }
 
-// Recover turns the directory of one node of a lost group into a single-node group with a new identity. It keeps the whole state and log. That includes entries at the end of the log that this node does not know to be committed: it would also have kept them if it had been elected.
+// Recover turns the directory of one node of a lost group into a single-node group with a new
+// identity. It keeps the whole state and log. That includes entries at the end of the log that this
+// node does not know to be committed: it would also have kept them if it had been elected.
 //
-// skip is the index of an entry to omit because the state machine cannot apply it; 0 omits none. bump is the number of revisions to skip, since the lost members may have used them. The steps are:
+// skip is the index of an entry to omit because the state machine cannot apply it; 0 omits none.
+// bump is the number of revisions to skip, since the lost members may have used them. The steps
+// are:
 //
 //	apply raft/ to data/; write UNFINISHED; rename raft/; make data/ the base of a new log;
 //	remove MEMBERS; create a new raft/
@@ -57,14 +61,16 @@ func (t Tool) Recover(dir string, skip, bump uint64) (r Recovered, err error) {
 			return r, err
 		}
 		if skip != 0 && !r.Skipped {
-			return r, fmt.Errorf("entry %d was not met: the log holds none of that index that was still to be applied; nothing was left out", skip)
+			return r, fmt.Errorf("entry %d was not met: the log holds none of that index that was still to be applied; nothing "+
+				"was left out", skip)
 		}
 	}
 	t.reportProgress("making the new cluster", 0, 0)
 	return r, t.startNewLog(dir, bump, &r)
 }
 
-// unfinishedRecovery reports whether an earlier run was interrupted when only the last steps were left.
+// unfinishedRecovery reports whether an earlier run was interrupted when only the last steps were
+// left.
 func unfinishedRecovery(dir string) (bool, error) {
 	text, err := os.ReadFile(filepath.Join(dir, datadir.Unfinished))
 	switch {
@@ -116,7 +122,8 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 	return r, errors.Join(err, node.machine.Machine.Close())
 }
 
-// startNewLog makes the state the base of a new log. It may be repeated until it succeeds. In that case more than bump revisions may be skipped, which is harmless.
+// startNewLog makes the state the base of a new log. It may be repeated until it succeeds. In that
+// case more than bump revisions may be skipped, which is harmless.
 func (t Tool) startNewLog(dir string, bump uint64, r *Recovered) error {
 	path := func(name string) string { return filepath.Join(dir, name) }
 	if err := datadir.WriteAtomic(path(datadir.Unfinished), []byte("recover\n")); err != nil {

@@ -56,7 +56,8 @@ type remoteBackup struct {
 	h  Header
 }
 
-// parseStartReply parses the reply to BACKUP START, a list of alternating names and values. It ignores names that later versions add.
+// parseStartReply parses the reply to BACKUP START, a list of alternating names and values. It
+// ignores names that later versions add.
 func parseStartReply(c *client.Conn, r client.Reply) (*remoteBackup, error) {
 	b := &remoteBackup{c: c}
 	var bad error

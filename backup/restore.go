@@ -12,7 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Restore creates a data directory from a backup. The directory must be empty or missing. It becomes the directory of a new single-node group, which has the same data at the backup's revision plus bump. An incomplete backup is refused, and leaves no files.
+// Restore creates a data directory from a backup. The directory must be empty or missing. It
+// becomes the directory of a new single-node group, which has the same data at the backup's
+// revision plus bump. An incomplete backup is refused, and leaves no files.
 func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -55,7 +57,8 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	return h, markComplete(dir)
 }
 
-// createGroup creates the log of a single-node group for the state in dir. The state must match want, with bump added to the revision.
+// createGroup creates the log of a single-node group for the state in dir. The state must match
+// want, with bump added to the revision.
 func (t Tool) createGroup(dir string, want *Header, bump uint64) error {
 	if err := datadir.CheckFormat(dir); err != nil {
 		return err
@@ -79,7 +82,8 @@ func (s *offlineNode) verifyContent(want *Header, bump uint64) error {
 	}
 	sum, err := s.contentHash(want.Revision + bump)
 	if err == nil && sum != want.Content {
-		err = fmt.Errorf("%w: the content at revision %d has the hash %016x, and the header says %016x", ErrFile, want.Revision, sum, want.Content)
+		err = fmt.Errorf("%w: the content at revision %d has the hash %016x, and the header says %016x",
+			ErrFile, want.Revision, sum, want.Content)
 	}
 	return err
 }
@@ -113,7 +117,8 @@ func outermostMissing(dir string) (missing string) {
 	}
 }
 
-// removeUpTo removes dir and its parents up to outermost, which must all be empty. If outermost is "", it removes nothing.
+// removeUpTo removes dir and its parents up to outermost, which must all be empty. If outermost is
+// "", it removes nothing.
 func removeUpTo(dir, outermost string) error {
 	if outermost == "" {
 		return nil

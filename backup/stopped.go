@@ -21,16 +21,19 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// replayMax limits the time for replaying the log, which never grows beyond a few hundred megabytes.
+// replayMax limits the time for replaying the log, which never grows beyond a few hundred
+// megabytes.
 const replayMax = 30 * time.Minute
 
 // Tool holds the options of all work on directories.
 type Tool struct {
 	Log *slog.Logger // receives warnings, and the last message before Fatal
-	// Fatal is called when Raft's log or the state cannot be used. It should report that and end the process.
+	// Fatal is called when Raft's log or the state cannot be used. It should report that and end
+	// the process.
 	Fatal func(reason string)
-	// Progress is called often, with the current step and how much of total is done; total is 0 if it is not known. Only one goroutine calls it at a
-	// time, and it must not take long. It may be nil.
+	// Progress is called often, with the current step and how much of total is done; total is 0 if
+	// it is not known. Only one goroutine calls it at a time, and it must not take long. It may be
+	// nil.
 	Progress func(step string, done, total int64)
 }
 
@@ -63,11 +66,12 @@ func (c *progressCounter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// writeAttemptsMax is the number of failed writes after which a tool gives up. The store repeats a failed write thousands of times a second, and a user
-// is waiting for the tool.
+// writeAttemptsMax is the number of failed writes after which a tool gives up. The store repeats a
+// failed write thousands of times a second, and a user is waiting for the tool.
 const writeAttemptsMax = 100
 
-// failOnWriteErrors returns a callback that aborts the tool when the store in dir cannot write. It calls undo first, if that is not nil.
+// failOnWriteErrors returns a callback that aborts the tool when the store in dir cannot write. It
+// calls undo first, if that is not nil.
 func (t Tool) failOnWriteErrors(dir string, undo func(dir string) error) func(error) {
 	var times atomic.Int64
 	return func(err error) {
@@ -82,7 +86,8 @@ func (t Tool) failOnWriteErrors(dir string, undo func(dir string) error) func(er
 	}
 }
 
-// offlineNode is the node of a directory on which no server runs. It has a state and a log, but no clients, and it sends nothing to other members.
+// offlineNode is the node of a directory on which no server runs. It has a state and a log, but no
+// clients, and it sends nothing to other members.
 type offlineNode struct {
 	machine *offlineMachine
 	replica *replica.Replica
@@ -92,8 +97,10 @@ type offlineNode struct {
 func (t Tool) open(dir string, skip uint64) (*offlineNode, error) {
 	s, valueBytes := &offlineNode{machine: &offlineMachine{skip: skip}}, valuesMemory()
 	s.machine.Machine = sm.New(sm.Options{
-		Table:         command.NewTable(command.Families()...),
-		Store:         mvcc.Options{MaxMemory: valueBytes, CacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil)},
+		Table: command.NewTable(command.Families()...),
+		Store: mvcc.Options{
+			MaxMemory: valueBytes, CacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil),
+		},
 		OnIncarnation: s.machine.onIncarnation,
 		OnPanic: func(name string, reason any, _ []byte) {
 			t.Log.Warn("a command in the log failed, as it did when it was first applied", "command", name, "reason", reason)
@@ -132,7 +139,8 @@ func (s *offlineNode) replay() ([]replica.Entry, error) {
 // close closes Raft, and then the state.
 func (s *offlineNode) close() error { return errors.Join(s.replica.Close(), s.machine.Machine.Close()) }
 
-// beginLog makes the state the base of a log. It commits a first entry and records a snapshot after it, so that new members receive the state and not only later entries.
+// beginLog makes the state the base of a log. It commits a first entry and records a snapshot after
+// it, so that new members receive the state and not only later entries.
 func (s *offlineNode) beginLog() error {
 	b := replica.NewBatcher(s.replica, replica.BatcherOptions[struct{}]{
 		Seal:      func(dst []byte, h replica.Header, body []byte) []byte { return sm.SealBatch(dst, sm.Header(h), body) },
@@ -161,7 +169,8 @@ func (s *offlineNode) contentHash(rev uint64) (uint64, error) {
 	return sum, nil
 }
 
-// offlineMachine is the state machine as Raft drives it. It stays open when Raft closes, and can skip one entry.
+// offlineMachine is the state machine as Raft drives it. It stays open when Raft closes, and can
+// skip one entry.
 type offlineMachine struct {
 	*sm.Machine
 	skip    uint64
@@ -173,7 +182,9 @@ type offlineMachine struct {
 
 type grant struct{ nonce, incarnation uint64 }
 
-// Apply passes entries to the machine, without the requests of the entry to skip. The state after that entry is synced at once: a client may have sent its command again, and the next run can skip only that later entry.
+// Apply passes entries to the machine, without the requests of the entry to skip. The state after
+// that entry is synced at once: a client may have sent its command again, and the next run can skip
+// only that later entry.
 func (c *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
 	if c.skip == 0 || c.skipped {
 		return c.Machine.Apply(entries)

@@ -15,7 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestToolsPreloadValues: a tool reads every value, in another order than they have on disk, so it loads them first.
+// TestToolsPreloadValues: a tool reads every value, in another order than they have on disk, so it
+// loads them first.
 func TestToolsPreloadValues(t *testing.T) {
 	port, err := process.FreePort()
 	if err != nil {
@@ -43,7 +44,8 @@ func TestToolsPreloadValues(t *testing.T) {
 	if err := srv.Close(); err != nil {
 		t.Fatal(err)
 	}
-	tool, file, restored := Tool{Log: slog.New(slog.DiscardHandler), Fatal: fails}, filepath.Join(t.TempDir(), "file"), filepath.Join(t.TempDir(), "new")
+	tool, file, restored := Tool{Log: slog.New(slog.DiscardHandler), Fatal: fails}, filepath.Join(t.TempDir(), "file"),
+		filepath.Join(t.TempDir(), "new")
 	if _, err := tool.TakeDir(dir, 0, file, nil); err != nil {
 		t.Fatal(err)
 	}

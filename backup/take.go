@@ -12,8 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// TakeDir backs up a directory on which no server runs, as of a revision; 0 is the newest. The backup has the entries that the node knows to be
-// committed.
+// TakeDir backs up a directory on which no server runs, as of a revision; 0 is the newest. The
+// backup has the entries that the node knows to be committed.
 func (t Tool) TakeDir(dir string, revision uint64, file string, w io.Writer) (h Header, err error) {
 	lock, err := lockExisting(dir)
 	if err != nil {

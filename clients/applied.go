@@ -12,9 +12,11 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has the state machine's callbacks into the service. Everything except Hooks and Attach runs on the apply goroutine, which may post to loops but must not touch a session.
+// This file has the state machine's callbacks into the service. Everything except Hooks and Attach
+// runs on the apply goroutine, which may post to loops but must not touch a session.
 
-// Hooks returns o with the command table and the callbacks that concern clients. The original o.Applied and o.Said are still called.
+// Hooks returns o with the command table and the callbacks that concern clients. The original
+// o.Applied and o.Said are still called.
 func (svc *Service) Hooks(o sm.Options) sm.Options {
 	applied, onMessages := o.OnApplied, o.OnMessages
 	o.OnApplied = func(node, incarnation, number uint64) {
@@ -45,30 +47,36 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	return o
 }
 
-// Attach gives the service the state machine that was created with its hooks. Call it before the machine applies anything.
+// Attach gives the service the state machine that was created with its hooks. Call it before the
+// machine applies anything.
 func (svc *Service) Attach(m *sm.Machine) {
 	svc.machine = m
 	svc.large = large.New(large.Options{
-		Context: svc.ctx, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks, EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run,
+		Context: svc.ctx, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks,
+		EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run,
 	})
 	m.ObserveScripts(scriptObserver{svc})
 }
 
-// Apply applies entries to the state machine. While it runs, no invalidation overtakes a reply: see tracking_order.go.
+// Apply applies entries to the state machine. While it runs, no invalidation overtakes a reply: see
+// tracking_order.go.
 func (svc *Service) Apply(entries iter.Seq2[uint64, []byte]) error {
 	svc.posts.setApplying(true)
 	defer svc.posts.setApplying(false)
 	return svc.machine.Apply(entries)
 }
 
-// Recovered is called when a snapshot has replaced the state. Clients have then missed changes and messages.
+// Recovered is called when a snapshot has replaced the state. Clients have then missed changes and
+// messages.
 func (svc *Service) Recovered() {
 	svc.checkTouched(true)
 	svc.hub.disconnectAll()
 	svc.hub.caches.InvalidateAll()
 }
 
-// onCommit handles the changes of one request: it records which client-side caches must invalidate a key, and which wait queues may have new elements. op is nil unless this process proposed the request. Apply calls onCommit with the store's lock held.
+// onCommit handles the changes of one request: it records which client-side caches must invalidate
+// a key, and which wait queues may have new elements. op is nil unless this process proposed the
+// request. Apply calls onCommit with the store's lock held.
 func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 	svc.writer.Changed(len(changes))
 	if svc.hub.caches.Any() {
@@ -97,13 +105,15 @@ func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 	}
 }
 
-// trackRead records the keys of a read that apply runs for a tracking client. The request's earlier changes are handled first, because the read has seen them.
+// trackRead records the keys of a read that apply runs for a tracking client. The request's earlier
+// changes are handled first, because the read has seen them.
 func (svc *Service) trackRead(op *sm.LocalOp, before []mvcc.Change, keys [][]byte) {
 	svc.invalidateCaches(before, op)
 	svc.hub.caches.RememberKeys(op.Cache.(*cache).Cache, keys)
 }
 
-// invalidateCaches prepares invalidations for those changes of a request that no earlier call has handled. op may be nil.
+// invalidateCaches prepares invalidations for those changes of a request that no earlier call has
+// handled. op may be nil.
 func (svc *Service) invalidateCaches(changes []mvcc.Change, op *sm.LocalOp) {
 	var by *Session
 	if op != nil {
@@ -121,10 +131,12 @@ func rightsOf(op *sm.LocalOp) *acl.Rights {
 	return nil
 }
 
-// commandBlocked registers the client of a command that found nothing. Apply calls it with the store's lock held.
+// commandBlocked registers the client of a command that found nothing. Apply calls it with the
+// store's lock held.
 func (svc *Service) commandBlocked(op *sm.LocalOp) { svc.waiters.register(op.Owner.(*waiter)) }
 
-// publishCommitted delivers the messages of committed requests to this node's subscribers. lost is the number of messages that were dropped because there were too many. Apply calls it.
+// publishCommitted delivers the messages of committed requests to this node's subscribers. lost is
+// the number of messages that were dropped because there were too many. Apply calls it.
 func (svc *Service) publishCommitted(list []keyspace.Message, lost int) {
 	if lost > 0 {
 		svc.log.Warn("too many messages in one batch; some were not delivered to subscribers", "delivered", len(list), "lost", lost)

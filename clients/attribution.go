@@ -10,8 +10,9 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// clientName returns the name that is recorded with the changes of a session: the client's own name, else the name of its user if that is not the default
-// user, else the client's host. Any goroutine may call it.
+// clientName returns the name that is recorded with the changes of a session: the client's own
+// name, else the name of its user if that is not the default user, else the client's host. Any
+// goroutine may call it.
 func (s *Session) clientName() string {
 	if name := s.info.name.Load(); name != nil && *name != "" {
 		return keyspace.ClientName(*name)
@@ -31,7 +32,9 @@ func hostOf(address string) string {
 	return keyspace.ClientName(strings.Trim(host, "[]"))
 }
 
-// attribute appends the client's name to the stage, for the request that is staged next, unless the previous request came from a client with the same name. The name for the first request of a stage is left to attributeFirst, because it depends on the batch that the stage goes to.
+// attribute appends the client's name to the stage, for the request that is staged next, unless the
+// previous request came from a client with the same name. The name for the first request of a stage
+// is left to attributeFirst, because it depends on the batch that the stage goes to.
 func (l *loop) attribute(s *Session) {
 	if !l.svc.writer.LogsClientNames() {
 		return
@@ -62,7 +65,8 @@ func (st *stage) clientOf(op int) string {
 	return ""
 }
 
-// attributeFirst appends a client's name to a batch, for the first request among the staged ops [from, to), and returns the batch's body.
+// attributeFirst appends a client's name to a batch, for the first request among the staged ops
+// [from, to), and returns the batch's body.
 func (st *stage) attributeFirst(batch *replica.Batch[*sm.Local], from, to int) []byte {
 	for i := from; i < to; i++ {
 		if st.ops[i].Kind == sm.OpRequest {

@@ -12,11 +12,13 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// A pipeline gets the same replies as on a node without background requests, whichever of its requests turn out to be large.
+// A pipeline gets the same replies as on a node without background requests, whichever of its
+// requests turn out to be large.
 func TestPipelinesKeepTheirOrder(t *testing.T) {
 	const push = "EVAL for/i=1,ARGV[1]/do/redis.call('RPUSH','l',redis.call('INCR','n'))/end/return/redis.call('LLEN','l') 0 "
 	steps := [][]string{
-		{push + "1"}, {push + "1"}, {push + "9"}, {"INCR n"}, {"LPOP l"}, {"GET n"}, {"LRANGE l -3 -1"}, {"PING"}, {"NOSUCH"}, {"BLPOP l none 0.01"},
+		{push + "1"}, {push + "1"}, {push + "9"}, {"INCR n"}, {"LPOP l"}, {"GET n"}, {"LRANGE l -3 -1"}, {"PING"}, {"NOSUCH"},
+		{"BLPOP l none 0.01"},
 		{"SELECT 1", "INCR n", "SELECT 0"}, {"CLIENT REPLY SKIP", push + "9"}, {"COPY l m REPLACE", "LLEN m"}, {"DBSIZE"},
 		{"MULTI", "INCR n", "PING", "LLEN l", "EXEC"}, {"MULTI", push + "9", "GET n", "EXEC"}, {"SET big " + strings.Repeat("x", 200_000)},
 	}
@@ -127,18 +129,21 @@ func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 	}
 }
 
-// An endless script is aborted by the clock, also in a pipeline, in a transaction, and if it only reads.
+// An endless script is aborted by the clock, also in a pipeline, in a transaction, and if it only
+// reads.
 func TestRequestTimeMax(t *testing.T) {
 	n := startNode(t, "--request-time-max", "50")
 	c := n.wire(t)
-	const endless, tooLong = "redis.pcall('SET','k',1) while true do end", "the request took more than 50 ms and was rolled back; request-time-max sets the limit"
+	const endless, tooLong = "redis.pcall('SET','k',1) while true do end",
+		"the request took more than 50 ms and was rolled back; request-time-max sets the limit"
 	c.Append("EVAL", endless, "0")
 	c.Append("EVAL_RO", endless, "0")
 	c.Append("MULTI")
 	c.Append("SET", "a", "1")
 	c.Append("EVAL", endless, "0")
 	c.sendAll("EXEC", "EXISTS a k")
-	c.Expect("- ERR "+tooLong, "- ERR "+tooLong, "+ OK", "+ QUEUED", "+ QUEUED", "- EXECABORT Transaction discarded because of: "+tooLong, ": 0")
+	c.Expect("- ERR "+tooLong, "- ERR "+tooLong, "+ OK", "+ QUEUED", "+ QUEUED", "- EXECABORT Transaction discarded because of: "+tooLong,
+		": 0")
 }
 
 // If a read in a transaction exceeds a limit, the transaction's writes are rolled back.
@@ -162,12 +167,14 @@ func TestReadLimitRollsBackTransaction(t *testing.T) {
 	}
 }
 
-// A snapshot shows that a batch was applied, but not whether a request in it was rolled back or skipped.
+// A snapshot shows that a batch was applied, but not whether a request in it was rolled back or
+// skipped.
 func TestLostReplyOfAttemptIsUnknown(t *testing.T) {
 	for _, c := range []struct {
 		op   sm.LocalOp
 		want resp.Value
-	}{{sm.LocalOp{}, commit.ReplyLost}, {sm.LocalOp{IsAttempt: true}, commit.OutcomeUnknown}, {sm.LocalOp{Chained: true}, commit.OutcomeUnknown}} {
+	}{{sm.LocalOp{}, commit.ReplyLost}, {sm.LocalOp{IsAttempt: true}, commit.OutcomeUnknown},
+		{sm.LocalOp{Chained: true}, commit.OutcomeUnknown}} {
 		if got := failureOf(&c.op, commit.ReplyLost); string(got.Text()) != string(c.want.Text()) {
 			t.Errorf("trial %v, chained %v: %s, want %s", c.op.IsAttempt, c.op.Chained, got.Text(), c.want.Text())
 		}

@@ -10,14 +10,25 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A blocking command such as BLPOP enters the log like any other write. If it finds nothing, it changes nothing, and its client waits on this node. Apply registers the client at the command's position in the log, so the client misses no later write. The server retries the command for the one key that was written:
+// A blocking command such as BLPOP enters the log like any other write. If it finds nothing, it
+// changes nothing, and its client waits on this node. Apply registers the client at the command's
+// position in the log, so the client misses no later write. The server retries the command for the
+// one key that was written:
 //
-//   - in the same batch, directly after a write of this node to that key, so that no other client takes the new elements in between: see stageRetriesAfter;
-//   - after a batch of any node was applied, if the key has more elements than the retries in flight can take: see retriesFor.
+//   - in the same batch, directly after a write of this node to that key, so that no other client
+//     takes the new elements in between: see stageRetriesAfter;
+//   - after a batch of any node was applied, if the key has more elements than the retries in
+//     flight can take: see retriesFor.
 //
-// Retrying all clients of a key after each write would be simpler, but wrong. A client may have only one retry in flight, because a second one might take an element for a client that has already been served. And while a client's retry is failing, a new element would go to a client that started waiting later. So the clients in a queue are retried in the order in which they started waiting, and only as many as the elements can serve.
+// Retrying all clients of a key after each write would be simpler, but wrong. A client may have
+// only one retry in flight, because a second one might take an element for a client that has
+// already been served. And while a client's retry is failing, a new element would go to a client
+// that started waiting later. So the clients in a queue are retried in the order in which they
+// started waiting, and only as many as the elements can serve.
 //
-// Retrying too rarely would also be wrong: a client would wait although there is an element for it. So if a client stops waiting during its retry, or because the retry failed, the server checks the key again and retries the next client.
+// Retrying too rarely would also be wrong: a client would wait although there is an element for it.
+// So if a client stops waiting during its retry, or because the retry failed, the server checks the
+// key again and retries the next client.
 
 // waiters holds the clients of this node that wait in blocking commands.
 type waiters struct {
@@ -34,7 +45,8 @@ type waiters struct {
 	retryLoop    *loop                   // stages all retries that checkQueues finds, so that they have a single order
 }
 
-// waitQueue holds the clients that wait for elements of one type at one key of a database. They are linked in the order in which they started waiting.
+// waitQueue holds the clients that wait for elements of one type at one key of a database. They are
+// linked in the order in which they started waiting.
 type waitQueue struct {
 	id            queueKey
 	first, last   *waitEntry
@@ -50,15 +62,18 @@ type queueKey struct {
 	db  uint32
 	typ mvcc.Type
 
-	// A stream has one queue per consumer group, and one for clients that read without a group and consume nothing.
+	// A stream has one queue per consumer group, and one for clients that read without a group and
+	// consume nothing.
 	group    string
 	readOnly bool
 }
 
-// streamKey returns id without group and readOnly. The result is the same for all queues of a stream.
+// streamKey returns id without group and readOnly. The result is the same for all queues of a
+// stream.
 func (id queueKey) streamKey() queueKey { return queueKey{key: id.key, db: id.db, typ: id.typ} }
 
-// waitEntry is one client's entry in a queue. A client that waits for several keys has an entry in the queue of each.
+// waitEntry is one client's entry in a queue. A client that waits for several keys has an entry in
+// the queue of each.
 type waitEntry struct {
 	b          *waiter
 	queue      *waitQueue
@@ -73,7 +88,10 @@ type retry struct {
 
 func (w *waiters) any() bool { return w.registered.Load() > 0 }
 
-// register adds a client whose command found nothing to its queues. If the client is already registered, register ends its latest retry, and the client keeps waiting. Apply calls register at the command's position in the log. Reads that find nothing call it with the store's read lock held.
+// register adds a client whose command found nothing to its queues. If the client is already
+// registered, register ends its latest retry, and the client keeps waiting. Apply calls register at
+// the command's position in the log. Reads that find nothing call it with the store's read lock
+// held.
 func (w *waiters) register(b *waiter) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -138,7 +156,9 @@ func (w *waiters) enqueue(b *waiter, id queueKey) {
 	}
 }
 
-// unregister removes a client from its queues. recheck is true if the client had a retry in flight for the queue retried, and that queue has other clients to retry. The caller must then call Service.checkQueues for it.
+// unregister removes a client from its queues. recheck is true if the client had a retry in flight
+// for the queue retried, and that queue has other clients to retry. The caller must then call
+// Service.checkQueues for it.
 func (w *waiters) unregister(b *waiter) (retried queueKey, recheck bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -194,7 +214,8 @@ func (w *waiters) removeStreamQueue(id queueKey) {
 	}
 }
 
-// beginRetry marks a client as having a retry in flight for a queue. uncertain means that the retry may find nothing. The caller holds w.mu.
+// beginRetry marks a client as having a retry in flight for a queue. uncertain means that the retry
+// may find nothing. The caller holds w.mu.
 func (w *waiters) beginRetry(b *waiter, l *waitQueue, uncertain bool) retry {
 	b.retrying, b.retryQueue, b.uncertain = true, l.id, uncertain
 	l.retries++
@@ -207,7 +228,8 @@ func (w *waiters) beginRetry(b *waiter, l *waitQueue, uncertain bool) retry {
 	return retry{b, l.id}
 }
 
-// endRetry marks a client as having no retry in flight, so that it can be retried again. The caller holds w.mu.
+// endRetry marks a client as having no retry in flight, so that it can be retried again. The caller
+// holds w.mu.
 func (w *waiters) endRetry(b *waiter) {
 	if !b.retrying {
 		return
@@ -239,7 +261,8 @@ func (l *waitQueue) next() *waiter {
 	return l.firstIdle.b
 }
 
-// nextFor returns the first client in the queue that can be retried now and needs no more than n elements, or nil.
+// nextFor returns the first client in the queue that can be retried now and needs no more than n
+// elements, or nil.
 func (l *waitQueue) nextFor(n int) *waiter {
 	b := l.next()
 	if b == nil || b.elementsMin <= n {
@@ -253,7 +276,9 @@ func (l *waitQueue) nextFor(n int) *waiter {
 	return nil
 }
 
-// tryCancel unregisters a client, and reports whether it could. It cannot while a retry is in flight. In that case it only prevents further retries, and the caller must call it again if the current retry finds nothing.
+// tryCancel unregisters a client, and reports whether it could. It cannot while a retry is in
+// flight. In that case it only prevents further retries, and the caller must call it again if the
+// current retry finds nothing.
 func (w *waiters) tryCancel(b *waiter) bool {
 	w.mu.Lock()
 	b.canceling = true
@@ -266,7 +291,10 @@ func (w *waiters) tryCancel(b *waiter) bool {
 	return true
 }
 
-// retriesAfterWrite appends the retries to stage directly after a write. The write adds at most maxAdded elements for the queue id, and at least minAdded unless it fails. Nothing is appended while a client in the queue has a retry in flight that may find nothing: that client comes first, and may need the new elements.
+// retriesAfterWrite appends the retries to stage directly after a write. The write adds at most
+// maxAdded elements for the queue id, and at least minAdded unless it fails. Nothing is appended
+// while a client in the queue has a retry in flight that may find nothing: that client comes first,
+// and may need the new elements.
 func (w *waiters) retriesAfterWrite(dst []retry, id queueKey, maxAdded, minAdded int) []retry {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -286,7 +314,9 @@ func (w *waiters) retriesAfterWrite(dst []retry, id queueKey, maxAdded, minAdded
 	return dst
 }
 
-// touch marks a queue for the next checkTouched. l may be nil. A queue in which no client can be retried now is skipped: either a retry in flight finds the new elements, or the queue is checked when that retry ends.
+// touch marks a queue for the next checkTouched. l may be nil. A queue in which no client can be
+// retried now is skipped: either a retry in flight finds the new elements, or the queue is checked
+// when that retry ends.
 func (w *waiters) touch(l *waitQueue) {
 	if l != nil && !l.touched && l.next() != nil {
 		l.touched = true
@@ -294,7 +324,9 @@ func (w *waiters) touch(l *waitQueue) {
 	}
 }
 
-// checkTouched retries the clients whose keys may have received elements from the batch that was just applied. After a snapshot was loaded, all is true, and it checks every queue. The apply goroutine calls it with no lock held.
+// checkTouched retries the clients whose keys may have received elements from the batch that was
+// just applied. After a snapshot was loaded, all is true, and it checks every queue. The apply
+// goroutine calls it with no lock held.
 func (svc *Service) checkTouched(all bool) {
 	w := &svc.waiters
 	svc.changes.NotifyApplied()
@@ -318,7 +350,8 @@ func (svc *Service) checkTouched(all bool) {
 	svc.checkQueues(ids)
 }
 
-// queuesOf returns the queues of some databases, or of all. The queue whose first client has waited longest comes first. The caller holds w.mu.
+// queuesOf returns the queues of some databases, or of all. The queue whose first client has waited
+// longest comes first. The caller holds w.mu.
 func (w *waiters) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
 	for id, l := range w.queues {
 		if all || slices.Contains(dbs, id.db) {
@@ -331,7 +364,9 @@ func (w *waiters) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
 	return queues
 }
 
-// checkQueues counts the elements that are available for some queues, and retries as many clients as these can serve. Clients that only read are woken instead. Any goroutine may call it, with no lock held.
+// checkQueues counts the elements that are available for some queues, and retries as many clients
+// as these can serve. Clients that only read are woken instead. Any goroutine may call it, with no
+// lock held.
 func (svc *Service) checkQueues(ids []queueKey) {
 	if len(ids) == 0 {
 		return
@@ -362,7 +397,8 @@ func (svc *Service) checkQueues(ids []queueKey) {
 	}
 }
 
-// retriesFor appends retries for a queue that has n elements now. Each retry in flight counts for one element; the remaining elements go to clients without a retry in flight.
+// retriesFor appends retries for a queue that has n elements now. Each retry in flight counts for
+// one element; the remaining elements go to clients without a retry in flight.
 func (w *waiters) retriesFor(dst []retry, id queueKey, n int) []retry {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -381,7 +417,9 @@ func (w *waiters) retriesFor(dst []retry, id queueKey, n int) []retry {
 	return dst
 }
 
-// waitTypes returns the types of keys on which a blocking command waits, or to which a write may add elements. Both depend on the command's group. Generic commands such as RENAME may create a key of any type.
+// waitTypes returns the types of keys on which a blocking command waits, or to which a write may
+// add elements. Both depend on the command's group. Generic commands such as RENAME may create a
+// key of any type.
 func waitTypes(e *entry) []mvcc.Type {
 	switch e.Group {
 	case "list":

@@ -8,15 +8,20 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// XREADGROUP assigns entries to a consumer, so it is a write. But the workers of a quiet queue call it repeatedly, and usually there are no entries. So the server first checks for entries with a read. If there are none, the read registers the client before it releases the store's lock, and nothing enters the log.
+// XREADGROUP assigns entries to a consumer, so it is a write. But the workers of a quiet queue call
+// it repeatedly, and usually there are no entries. So the server first checks for entries with a
+// read. If there are none, the read registers the client before it releases the store's lock, and
+// nothing enters the log.
 //
 //	worker   XREADGROUP ... BLOCK 2000 -- ReadIndex -- empty, registered ---- retry in the log: 6-0
 //	apply                                           XADD s 6-0, checkTouched --^
 
-// claimPollInterval is how often the server checks for idle entries on behalf of a client that claims them. No event signals that an entry has been idle long enough.
+// claimPollInterval is how often the server checks for idle entries on behalf of a client that
+// claims them. No event signals that an entry has been idle long enough.
 const claimPollInterval = 250 * time.Millisecond
 
-// shouldPeek reports whether the server first checks with a read. If the connection has pending writes, the read would have to wait for them, so the command enters the log after them instead.
+// shouldPeek reports whether the server first checks with a read. If the connection has pending
+// writes, the read would have to wait for them, so the command enters the log after them instead.
 func (b *waiter) shouldPeek() bool { return b.e.NoOp != nil && b.s.pendingWrites == 0 }
 
 // peek queues the first read.
@@ -26,7 +31,8 @@ func (b *waiter) peek() {
 	l.openReadBatch(&l.reads).add(b.s, readOp{db: b.db, proto: b.proto, run: b.runPeek, onReply: b.peekDone})
 }
 
-// nothingToDeliver reports whether there is nothing for the client now. The caller holds the store's read lock.
+// nothingToDeliver reports whether there is nothing for the client now. The caller holds the
+// store's read lock.
 func (b *waiter) nothingToDeliver(view *keyspace.View) bool {
 	var call command.ReadCall
 	call.Reset(b.args, view, b.proto)
@@ -34,7 +40,8 @@ func (b *waiter) nothingToDeliver(view *keyspace.View) bool {
 	return idle
 }
 
-// runPeek is the first read. It registers the client if there is nothing to deliver. It runs with the store's read lock held, on the loop or on the pool.
+// runPeek is the first read. It registers the client if there is nothing to deliver. It runs with
+// the store's read lock held, on the loop or on the pool.
 func (b *waiter) runPeek(view *keyspace.View) resp.Value {
 	idle := b.nothingToDeliver(view)
 	if view.Need() != 0 {
@@ -47,14 +54,16 @@ func (b *waiter) runPeek(view *keyspace.View) resp.Value {
 	return resp.None
 }
 
-// countEmptyGroupRead counts the keyspace hits of an XREADGROUP that found no entries: two per key, as in Redis. Other write commands that change nothing count none.
+// countEmptyGroupRead counts the keyspace hits of an XREADGROUP that found no entries: two per key,
+// as in Redis. Other write commands that change nothing count none.
 func (svc *Service) countEmptyGroupRead(e *entry, args [][]byte) {
 	if e.Group == "stream" {
 		svc.machine.Lookups.Add(keyspace.Lookups{Hits: uint64(2 * len(e.Keys.Positions(nil, args)))})
 	}
 }
 
-// peekDone receives the result of the first read, on the client's loop. Unless there was nothing to deliver, the command enters the log, and apply builds the reply, even if that is an error.
+// peekDone receives the result of the first read, on the client's loop. Unless there was nothing to
+// deliver, the command enters the log, and apply builds the reply, even if that is an error.
 func (b *waiter) peekDone(v resp.Value) bool {
 	var failed []byte
 	if !b.keyRead.ran { // there is no quorum, or no state to read; v is the error
@@ -75,13 +84,15 @@ func (b *waiter) peekDone(v resp.Value) bool {
 	return true
 }
 
-// stageAsWrite stages the command as a write, followed by the retries of other clients that it may serve.
+// stageAsWrite stages the command as a write, followed by the retries of other clients that it may
+// serve.
 func (b *waiter) stageAsWrite() {
 	b.s.loop.stageBlocking(b, b.args, false)
 	b.s.loop.stageRetriesAfter(b.e, b.args, b.db)
 }
 
-// keepWaiting blocks a client after its command found nothing. If the client has disconnected or timed out, the wait ends instead.
+// keepWaiting blocks a client after its command found nothing. If the client has disconnected or
+// timed out, the wait ends instead.
 func (b *waiter) keepWaiting() {
 	if !b.blocked {
 		b.saveResolvedIDs()
@@ -100,7 +111,8 @@ func (b *waiter) keepWaiting() {
 	}
 }
 
-// pollIdleEntries checks whether entries of other consumers have been idle long enough. If so, it stages the client's command.
+// pollIdleEntries checks whether entries of other consumers have been idle long enough. If so, it
+// stages the client's command.
 func (b *waiter) pollIdleEntries() {
 	if b.done || b.expired {
 		return
@@ -132,7 +144,8 @@ func (b *waiter) pollIdleEntries() {
 	}})
 }
 
-// takeRetry returns a retry of a waiting client, for the caller to stage. ok is false if the client's command is already in the log, or the client is no longer waiting.
+// takeRetry returns a retry of a waiting client, for the caller to stage. ok is false if the
+// client's command is already in the log, or the client is no longer waiting.
 func (w *waiters) takeRetry(b *waiter) (t retry, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// These tests put a write exactly between two steps of a blocked command. They block the only loop meanwhile, and write without going through it.
+// These tests put a write exactly between two steps of a blocked command. They block the only loop
+// meanwhile, and write without going through it.
 
 // onLoop runs f on the first loop, and waits for it.
 func (n *testNode) onLoop(f func(l *loop)) {
@@ -28,7 +29,8 @@ func (n *testNode) write(t *testing.T, line string) {
 	}
 }
 
-// TestEntryAsTheReaderBeginsToWait: the entry is applied when the read has found nothing, and the loop does not know that yet.
+// TestEntryAsTheReaderBeginsToWait: the entry is applied when the read has found nothing, and the
+// loop does not know that yet.
 func TestEntryAsTheReaderBeginsToWait(t *testing.T) {
 	n := startNode(t, "--io-threads", "1")
 	c := n.blockClients(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "s", "$")[0]
@@ -44,7 +46,8 @@ func TestEntryAsTheReaderBeginsToWait(t *testing.T) {
 	c.gets("1-1")
 }
 
-// TestElementDuringRetryForAnotherKey: the retry finds nothing, and the client then gets what arrived meanwhile.
+// TestElementDuringRetryForAnotherKey: the retry finds nothing, and the client then gets what
+// arrived meanwhile.
 func TestElementDuringRetryForAnotherKey(t *testing.T) {
 	n := startNode(t, "--io-threads", "1")
 	c := n.blockClients(t, 1, "BLPOP", "a", "b", "0")[0]
@@ -56,7 +59,8 @@ func TestElementDuringRetryForAnotherKey(t *testing.T) {
 	c.gets(`["b" "v"]`)
 }
 
-// TestFirstClientStaysFirst: an element that arrives while the first client's retry is failing does not go to the second client, and neither does a later one.
+// TestFirstClientStaysFirst: an element that arrives while the first client's retry is failing does
+// not go to the second client, and neither does a later one.
 func TestFirstClientStaysFirst(t *testing.T) {
 	for _, meanwhile := range []bool{true, false} {
 		n := startNode(t, "--io-threads", "1")
@@ -86,7 +90,8 @@ func TestFirstClientStaysFirst(t *testing.T) {
 	}
 }
 
-// TestTooFewForTheFirstClient: the elements go to the next client, whether they were too few from the start or when the first was retried.
+// TestTooFewForTheFirstClient: the elements go to the next client, whether they were too few from
+// the start or when the first was retried.
 func TestTooFewForTheFirstClient(t *testing.T) {
 	n := startNode(t, "--io-threads", "1")
 	n.blockClients(t, 1, strings.Fields("BLMOVEM a b LEFT LEFT 0 EXACTLY 2 BULK")...)
@@ -101,7 +106,8 @@ func TestTooFewForTheFirstClient(t *testing.T) {
 	}
 }
 
-// TestFailedRetryKeepsQueuePosition: the queue has advanced to the second client during the first one's retry. The first names its key twice, and counts once.
+// TestFailedRetryKeepsQueuePosition: the queue has advanced to the second client during the first
+// one's retry. The first names its key twice, and counts once.
 func TestFailedRetryKeepsQueuePosition(t *testing.T) {
 	var w waiters
 	s := &Session{loop: &loop{}}

@@ -11,14 +11,20 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// XREAD with BLOCK changes nothing, so it never enters the log. One new stream entry serves all clients that wait for the stream.
+// XREAD with BLOCK changes nothing, so it never enters the log. One new stream entry serves all
+// clients that wait for the stream.
 //
-// The server first reads the streams with an ordinary read. If they have no new entry, the read registers the client before it releases the store's lock. So no write is missed: either the read sees the write, or the write finds the client registered. After such a write the server reads this node's own state again. That needs no ReadIndex, because the write was committed after the client's request arrived.
+// The server first reads the streams with an ordinary read. If they have no new entry, the read
+// registers the client before it releases the store's lock. So no write is missed: either the read
+// sees the write, or the write finds the client registered. After such a write the server reads
+// this node's own state again. That needs no ReadIndex, because the write was committed after the
+// client's request arrived.
 //
 //	client   XREAD BLOCK 0 STREAMS s $ -- ReadIndex -- empty, registered; $ is 5-1 --- read 6-0, reply
 //	apply                                                    XADD s 6-0, wake -- post --^
 
-// keyRead is the state of a waiting client's read of its keys. Only the client's loop uses it, except that the read itself sets ran and empty, possibly on the pool.
+// keyRead is the state of a waiting client's read of its keys. Only the client's loop uses it,
+// except that the read itself sets ran and empty, possibly on the pool.
 type keyRead struct {
 	inFlight bool // the read has been queued and has not finished
 	repeat   bool // the keys changed meanwhile, so another read must follow
@@ -33,7 +39,8 @@ func (s *Session) blockRead(e *entry, args [][]byte) {
 	b.read(false)
 }
 
-// read reads the streams. If a write has woken the client, this node's own state is recent enough. Otherwise it is an ordinary read.
+// read reads the streams. If a write has woken the client, this node's own state is recent enough.
+// Otherwise it is an ordinary read.
 func (b *waiter) read(woken bool) {
 	b.keyRead = keyRead{inFlight: true}
 	op := readOp{db: b.db, proto: b.proto, run: b.readStreams, onReply: b.readDone}
@@ -44,7 +51,8 @@ func (b *waiter) read(woken bool) {
 	}
 }
 
-// readStreams runs the command, and registers the client if there is nothing for it. It runs with the store's read lock held, on the loop or on the pool.
+// readStreams runs the command, and registers the client if there is nothing for it. It runs with
+// the store's read lock held, on the loop or on the pool.
 func (b *waiter) readStreams(view *keyspace.View) resp.Value {
 	var call command.ReadCall
 	call.Reset(b.args, view, b.proto)
@@ -65,7 +73,8 @@ func (b *waiter) readStreams(view *keyspace.View) resp.Value {
 	return v
 }
 
-// readDone receives the result of a read, on the client's loop. The store's lock may still be held, so the result is handled by a function posted to the loop.
+// readDone receives the result of a read, on the client's loop. The store's lock may still be held,
+// so the result is handled by a function posted to the loop.
 func (b *waiter) readDone(v resp.Value) bool {
 	var reply []byte
 	if !b.keyRead.ran || !b.keyRead.empty {
@@ -84,7 +93,8 @@ func (b *waiter) readDone(v resp.Value) bool {
 	return true
 }
 
-// wake makes all clients that wait to read a stream read it again. If a client's read is in flight, another one follows it.
+// wake makes all clients that wait to read a stream read it again. If a client's read is in flight,
+// another one follows it.
 func (w *waiters) wake(id queueKey) {
 	for l, list := range w.byLoop(id) {
 		l.post(func() {
@@ -122,7 +132,8 @@ var (
 	errGroupGone  = resp.Error("NOGROUP the consumer group this client was blocked on no longer exists")
 )
 
-// failQueue sends an error to the clients in a queue, because their stream or consumer group no longer exists.
+// failQueue sends an error to the clients in a queue, because their stream or consumer group no
+// longer exists.
 func (w *waiters) failQueue(id queueKey, gone error) {
 	text := errStreamGone
 	if errors.Is(gone, keyspace.ErrNoGroup) {
@@ -137,7 +148,8 @@ func (w *waiters) failQueue(id queueKey, gone error) {
 	}
 }
 
-// touchStreams touches the queues of a stream if the change may concern their clients. The caller holds w.mu.
+// touchStreams touches the queues of a stream if the change may concern their clients. The caller
+// holds w.mu.
 func (w *waiters) touchStreams(c *mvcc.Change) {
 	entry := c.Kind == mvcc.ChangeElementPut && !c.Meta && c.New.Type == mvcc.Stream
 	if !entry && c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete && !keyspace.DeletesGroup(c) {
@@ -162,10 +174,13 @@ func (w *waiters) groupQueues(id queueKey) (list []queueKey) {
 	return list
 }
 
-// leaderlessMax is how long a node may be without a leader before clients that wait for entries get an error. An election takes a fraction of this.
+// leaderlessMax is how long a node may be without a leader before clients that wait for entries get
+// an error. An election takes a fraction of this.
 const leaderlessMax = 5 * time.Second
 
-// failLeaderlessReads sends an error to clients that wait for entries if this node is cut off from the group. The other members may accept writes that this node does not see. READONLY sessions keep waiting.
+// failLeaderlessReads sends an error to clients that wait for entries if this node is cut off from
+// the group. The other members may accept writes that this node does not see. READONLY sessions
+// keep waiting.
 func (svc *Service) failLeaderlessReads() {
 	now := svc.mono()
 	svc.changes.PruneConsumers(svc.clients.ids)

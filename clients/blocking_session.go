@@ -13,10 +13,13 @@ import (
 	"github.com/redoubt-db/redoubt/watch"
 )
 
-// retriesPerWriteMax limits the retries that are staged directly after one write. The remaining clients are retried once the write has been applied.
+// retriesPerWriteMax limits the retries that are staged directly after one write. The remaining
+// clients are retried once the write has been applied.
 const retriesPerWriteMax = 1024
 
-// waiter is the command of a blocked client. The fields of the first group are set before the command first runs. After that only args may change: XREAD replaces the ID $ with the last ID of the stream.
+// waiter is the command of a blocked client. The fields of the first group are set before the
+// command first runs. After that only args may change: XREAD replaces the ID $ with the last ID of
+// the stream.
 type waiter struct {
 	s            *Session
 	e            *entry
@@ -63,12 +66,14 @@ type waiter struct {
 	reporter    reporter
 }
 
-// block runs a write that may wait, such as BLPOP. The session runs no other command until this one is answered.
+// block runs a write that may wait, such as BLPOP. The session runs no other command until this one
+// is answered.
 func (s *Session) block(e *entry, args [][]byte) {
 	b := s.newWaiter(e, args)
 	b.elementsMin, b.elementsMax = e.PopRange(b.args)
 	b.group, b.claimsIdle = string(e.ConsumerGroup(b.args)), e.ClaimsIdle(b.args)
-	b.mayBeLarge = e.large.Route(e.Spec, args, s.svc.limits.Load().LargeChanges) == large.BoundedAttempt && s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys)
+	b.mayBeLarge = e.large.Route(e.Spec, args, s.svc.limits.Load().LargeChanges) == large.BoundedAttempt &&
+		s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys)
 	if b.shouldPeek() {
 		b.peek()
 		return
@@ -97,7 +102,8 @@ func (b *waiter) queueOf(key string) queueKey {
 	return queueKey{key: key, db: b.db, typ: b.typ, group: b.group, readOnly: b.readOnly}
 }
 
-// stageBlocking adds a client's command to this loop's writes. The client may belong to another loop. isRetry means that the client is already waiting.
+// stageBlocking adds a client's command to this loop's writes. The client may belong to another
+// loop. isRetry means that the client is already waiting.
 func (l *loop) stageBlocking(b *waiter, args [][]byte, isRetry bool) {
 	if l.attribute(b.s); b.mayBeLarge {
 		l.beginAttempt()
@@ -107,7 +113,8 @@ func (l *loop) stageBlocking(b *waiter, args [][]byte, isRetry bool) {
 	op.IsRetry, op.IsAttempt = isRetry, b.mayBeLarge
 }
 
-// stageRetries adds retries to this loop's writes. A retried command may itself add elements to a key, as BLMOVE does. The clients that wait for that key are then retried after it.
+// stageRetries adds retries to this loop's writes. A retried command may itself add elements to a
+// key, as BLMOVE does. The clients that wait for that key are then retried after it.
 func (l *loop) stageRetries(retries []retry) {
 	w := &l.svc.waiters
 	for i := 0; i < len(retries); i++ {
@@ -136,7 +143,8 @@ func (w *waiters) isUnregistered(b *waiter) bool {
 	return b.unregistered
 }
 
-// stageRetriesAfter stages retries directly after a write of this node, for the clients that wait for the elements that the write may add.
+// stageRetriesAfter stages retries directly after a write of this node, for the clients that wait
+// for the elements that the write may add.
 func (l *loop) stageRetriesAfter(e *entry, args [][]byte, db uint32) {
 	w := &l.svc.waiters
 	if !w.any() || e.Write == nil {
@@ -191,14 +199,17 @@ func (b *waiter) markBlocked() {
 	}
 }
 
-// onHalfClose closes the connection of a waiting client that has half-closed it, as Redis does, because the client may be gone. If a retry is in flight, the connection stays open until the retry finishes, so that the elements that it takes are delivered.
+// onHalfClose closes the connection of a waiting client that has half-closed it, as Redis does,
+// because the client may be gone. If a retry is in flight, the connection stays open until the
+// retry finishes, so that the elements that it takes are delivered.
 func (b *waiter) onHalfClose() {
 	if b.blocked && b.s.svc.waiters.tryCancel(b) {
 		b.s.closeAfterReplies()
 	}
 }
 
-// checkAllKeys checks all keys for which the client waits, and retries clients for the elements found there.
+// checkAllKeys checks all keys for which the client waits, and retries clients for the elements
+// found there.
 func (b *waiter) checkAllKeys() {
 	ids := make([]queueKey, len(b.keys))
 	for i, key := range b.keys {
@@ -207,7 +218,9 @@ func (b *waiter) checkAllKeys() {
 	b.s.svc.checkQueues(ids)
 }
 
-// cancel ends the wait with cancelReply, or with null if that is nil. A retry in flight finishes first, and the elements that it takes are delivered. onDone, which may be nil, is called when the wait is over; canceled is false if the client was served or has disconnected.
+// cancel ends the wait with cancelReply, or with null if that is nil. A retry in flight finishes
+// first, and the elements that it takes are delivered. onDone, which may be nil, is called when the
+// wait is over; canceled is false if the client was served or has disconnected.
 func (b *waiter) cancel(cancelReply []byte, onDone func(canceled bool)) {
 	if b.done {
 		if onDone != nil {
@@ -235,7 +248,8 @@ func (b *waiter) cancel(cancelReply []byte, onDone func(canceled bool)) {
 	b.finish(reply, 0, true)
 }
 
-// finish replies to the client, and lets its session run the next commands. rev is the revision that the command created, or 0. canceled means that the wait was canceled.
+// finish replies to the client, and lets its session run the next commands. rev is the revision
+// that the command created, or 0. canceled means that the wait was canceled.
 func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	if b.forwardRedirected(reply) {
 		return
@@ -250,7 +264,8 @@ func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	}
 	s.blocked = nil
 	s.lastRev = max(s.lastRev, rev)
-	s.info.lastUsed.Store(s.svc.mono())                           // the time spent waiting does not count as idle: see the directive timeout
+	// the time spent waiting does not count as idle: see the directive timeout
+	s.info.lastUsed.Store(s.svc.mono())
 	s.deferredCmd.start = s.svc.mono() - s.svc.writer.ApplyTime() // the time spent waiting is not part of the command's duration
 	v := resp.Raw(reply)
 	if len(reply) > 0 && reply[0] == '-' { // so that it counts as an error
@@ -266,14 +281,16 @@ func (b *waiter) finishLong(op *sm.LocalOp) {
 		b.finish(bytes.Join(op.LongReply.Pieces, nil), op.Rev, false)
 		return
 	}
-	// The last byte takes the usual path, which sends the preceding pieces first. A longer tail might look like the start of an error.
+	// The last byte takes the usual path, which sends the preceding pieces first. A longer tail
+	// might look like the start of an error.
 	pieces := op.LongReply.Pieces
 	last := pieces[len(pieces)-1]
 	pieces = append(pieces[:len(pieces)-1], last[:len(last)-1], last[len(last)-1:])
 	b.finish(b.s.queueLongReply(pieces), op.Rev, false)
 }
 
-// cleanUp ends the wait without sending a reply. It is called by finish, and for a client that has disconnected. If the client had a retry in flight, the next client in that queue is retried.
+// cleanUp ends the wait without sending a reply. It is called by finish, and for a client that has
+// disconnected. If the client had a retry in flight, the next client in that queue is retried.
 func (b *waiter) cleanUp(canceled bool) {
 	b.done = true
 	svc := b.s.svc
@@ -301,8 +318,8 @@ func (b *waiter) cleanUp(canceled bool) {
 // errUnblocked is the reply to a client that another client has unblocked by CLIENT UNBLOCK ERROR.
 var errUnblocked = resp.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
 
-// unblock runs CLIENT UNBLOCK. The other session gets the reply of a timeout, or an error. The reply to s is 1, or 0 if the other session
-// was not waiting or was served first.
+// unblock runs CLIENT UNBLOCK. The other session gets the reply of a timeout, or an error. The
+// reply to s is 1, or 0 if the other session was not waiting or was served first.
 func (s *Session) unblock(other *Session, withError bool) resp.Value {
 	s.suspend()
 	onDone := func(canceled bool) {

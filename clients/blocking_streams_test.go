@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestReadersWait checks what wakes XREAD with BLOCK: all readers of a stream get the same entries, and nothing enters the log for them.
+// TestReadersWait checks what wakes XREAD with BLOCK: all readers of a stream get the same entries,
+// and nothing enters the log for them.
 func TestReadersWait(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -42,7 +43,8 @@ func TestReadersWait(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestConsumersWait gives each entry to one consumer of a group, in the order in which they began to wait.
+// TestConsumersWait gives each entry to one consumer of a group, in the order in which they began
+// to wait.
 func TestConsumersWait(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -50,7 +52,8 @@ func TestConsumersWait(t *testing.T) {
 	c.Run("XGROUP CREATE s h $")
 	var list []*wireClient
 	for i, group := range []string{"g", "g", "h"} {
-		list = append(list, n.blockClients(t, 1, "XREADGROUP", "GROUP", group, fmt.Sprint("c", i), "COUNT", "1", "BLOCK", "0", "STREAMS", "s", ">")...)
+		list = append(list, n.blockClients(t, 1, "XREADGROUP", "GROUP", group, fmt.Sprint("c", i), "COUNT", "1", "BLOCK", "0", "STREAMS",
+			"s", ">")...)
 	}
 	c.Run("XADD s 1 a b")
 	list[0].ExpectPlain("s 1-0 a b")
@@ -67,7 +70,8 @@ func TestConsumersAreNotified(t *testing.T) {
 	c := n.dial(t)
 	const noStream = "UNBLOCKED the stream key no longer exists"
 	for _, test := range []struct{ how, reply string }{
-		{"DEL s", noStream}, {"FLUSHALL", noStream}, {"SWAPDB 0 1", noStream}, {"RENAME s t", noStream}, {"SET s 1", noStream}, {"PEXPIRE s 1", noStream},
+		{"DEL s", noStream}, {"FLUSHALL", noStream}, {"SWAPDB 0 1", noStream}, {"RENAME s t", noStream}, {"SET s 1", noStream},
+		{"PEXPIRE s 1", noStream},
 		{"XGROUP DESTROY s g", "NOGROUP the consumer group this client was blocked on no longer exists"},
 	} {
 		c.Run("FLUSHALL")
@@ -79,7 +83,8 @@ func TestConsumersAreNotified(t *testing.T) {
 	}
 }
 
-// TestIdleConsumersWriteNothing: workers that poll a quiet stream add nothing to the log, and miss nothing.
+// TestIdleConsumersWriteNothing: workers that poll a quiet stream add nothing to the log, and miss
+// nothing.
 func TestIdleConsumersWriteNothing(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -92,12 +97,14 @@ func TestIdleConsumersWriteNothing(t *testing.T) {
 	if n := n.replica.Applied() - before; n >= polls/2 { // the node's maintenance may write
 		t.Errorf("%d entries were applied for %d vain calls", n, polls)
 	}
-	c.Want("XREADGROUP GROUP nog c BLOCK 1 STREAMS s >", "(error) NOGROUP No such key 's' or consumer group 'nog' in XREADGROUP with GROUP option")
+	c.Want("XREADGROUP GROUP nog c BLOCK 1 STREAMS s >",
+		"(error) NOGROUP No such key 's' or consumer group 'nog' in XREADGROUP with GROUP option")
 	c.Run("XADD s 1 a b")
 	c.Contains("XREADGROUP GROUP g c BLOCK 1 STREAMS s >", `"1-0"`)
 }
 
-// TestConsumersClaimWhileTheyWait: an entry that another consumer has had for too long, or released, comes to a client that waits with CLAIM.
+// TestConsumersClaimWhileTheyWait: an entry that another consumer has had for too long, or
+// released, comes to a client that waits with CLAIM.
 func TestConsumersClaimWhileTheyWait(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)

@@ -31,7 +31,8 @@ func (n *testNode) untilBlocked(t *testing.T, want int64) {
 	}
 }
 
-// blockClients returns clients that have sent the same command one after the other, so that they are blocked in this order.
+// blockClients returns clients that have sent the same command one after the other, so that they
+// are blocked in this order.
 func (n *testNode) blockClients(t *testing.T, count int, command ...string) (list []*wireClient) {
 	t.Helper()
 	before := n.waiters.blocked.Load()
@@ -52,11 +53,13 @@ func (n *testNode) wantNoWaiters(t *testing.T) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.registered.Load() != 0 || len(w.queues) != 0 || len(w.queuesByDB) != 0 {
-		t.Errorf("%d clients wait in %d lines of %d databases, and nobody is blocked", w.registered.Load(), len(w.queues), len(w.queuesByDB))
+		t.Errorf("%d clients wait in %d lines of %d databases, and nobody is blocked",
+			w.registered.Load(), len(w.queues), len(w.queuesByDB))
 	}
 }
 
-// TestBlockedRelease checks each command's reply when an element arrives and when none does, in both protocols.
+// TestBlockedRelease checks each command's reply when an element arrives and when none does, in
+// both protocols.
 func TestBlockedRelease(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -139,7 +142,8 @@ func TestBlockedInOrder(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedBeforePop has a push and a pop in one pipeline: a waiting client is served between them.
+// TestBlockedBeforePop has a push and a pop in one pipeline: a waiting client is served between
+// them.
 func TestBlockedBeforePop(t *testing.T) {
 	n := startNode(t)
 	for range 50 {
@@ -184,7 +188,8 @@ func TestBlockedChain(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedForSeveral: a client that waits for a number of items lets others pass while there are fewer, and is served first once there are enough.
+// TestBlockedForSeveral: a client that waits for a number of items lets others pass while there are
+// fewer, and is served first once there are enough.
 func TestBlockedForSeveral(t *testing.T) {
 	n := startNode(t)
 	three := n.blockClients(t, 1, "BLMOVEM", "a", "b", "LEFT", "RIGHT", "0", "EXACTLY", "3", "BULK")[0]
@@ -270,7 +275,8 @@ func TestBlockedPassesElementOn(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedElsewhere: keys of the same name in another database, or of another type, neither serve nor obstruct a waiting client.
+// TestBlockedElsewhere: keys of the same name in another database, or of another type, neither
+// serve nor obstruct a waiting client.
 func TestBlockedElsewhere(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -295,7 +301,8 @@ func TestBlockedElsewhere(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedEnds covers every way in which a wait ends without an element, and checks that later elements are not popped.
+// TestBlockedEnds covers every way in which a wait ends without an element, and checks that later
+// elements are not popped.
 func TestBlockedEnds(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -342,7 +349,8 @@ func TestBlockedEnds(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedTimeout checks that timeouts are accurate to 50 ms, while other clients write to the key without serving it.
+// TestBlockedTimeout checks that timeouts are accurate to 50 ms, while other clients write to the
+// key without serving it.
 func TestBlockedTimeout(t *testing.T) {
 	n := startNode(t)
 	w, p := n.wire(t), n.wire(t)
@@ -409,11 +417,13 @@ func TestWhereCommandsDoNotBlock(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedPipeline: commands sent after a blocking one run when it is served, and CLIENT REPLY suppresses its reply.
+// TestBlockedPipeline: commands sent after a blocking one run when it is served, and CLIENT REPLY
+// suppresses its reply.
 func TestBlockedPipeline(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
-	for _, line := range []string{"SET before 1", "CLIENT REPLY SKIP", "BLPOP x 0", "SET after 1", "BLPOP x 0", "GET after", "CLIENT REPLY OFF", "BLPOP x 0", "CLIENT REPLY ON"} {
+	for _, line := range []string{"SET before 1", "CLIENT REPLY SKIP", "BLPOP x 0", "SET after 1", "BLPOP x 0", "GET after",
+		"CLIENT REPLY OFF", "BLPOP x 0", "CLIENT REPLY ON"} {
 		w.Append(strings.Fields(line)...)
 	}
 	if err := w.Flush(); err != nil {
@@ -429,7 +439,8 @@ func TestBlockedPipeline(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedPause: a waiting client is served when the writes that a pause holds back are carried out.
+// TestBlockedPause: a waiting client is served when the writes that a pause holds back are carried
+// out.
 func TestBlockedPause(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -443,7 +454,8 @@ func TestBlockedPause(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedIsNoWork: the time that a client waits counts neither toward the command's duration nor for the slow log.
+// TestBlockedIsNoWork: the time that a client waits counts neither toward the command's duration
+// nor for the slow log.
 func TestBlockedIsNoWork(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -471,7 +483,8 @@ func TestBlockedIsNotIdle(t *testing.T) {
 	w.Expect("+ PONG")
 }
 
-// TestBlockedMany has thousands of clients wait for one key, one of them served, and all of them gone at once.
+// TestBlockedMany has thousands of clients wait for one key, one of them served, and all of them
+// gone at once.
 func TestBlockedMany(t *testing.T) {
 	const clients = 2000
 	n := startNode(t, "--maxclients", "5000")

@@ -6,7 +6,10 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// A bounded attempt may be rolled back, and the commands after it in a pipeline must not overtake it. So they form a chain with it, which apply skips in that case: see sm.AppendChain. A chain lies within one entry. It ends with the input that the session parses in one go, and the session then waits for its replies.
+// A bounded attempt may be rolled back, and the commands after it in a pipeline must not overtake
+// it. So they form a chain with it, which apply skips in that case: see sm.AppendChain. A chain
+// lies within one entry. It ends with the input that the session parses in one go, and the session
+// then waits for its replies.
 
 // chainBytesMax is the size at which a chain accepts no more commands.
 const chainBytesMax = stageBytesMax
@@ -82,7 +85,8 @@ func (s *Session) saveSkipped(op *sm.LocalOp, request []byte) {
 	s.large.chain.skipped = append(s.large.chain.skipped, saved)
 }
 
-// stageSkipped stages the skipped ops again, as a new chain. It does so even if the client has disconnected, because Redis would have run them.
+// stageSkipped stages the skipped ops again, as a new chain. It does so even if the client has
+// disconnected, because Redis would have run them.
 func (s *Session) stageSkipped() {
 	l, skipped, first := s.loop, s.large.chain.skipped, true
 	if s.large.chain.skipped = nil; l.shuttingDown {

@@ -10,9 +10,12 @@ import (
 	"github.com/redoubt-db/redoubt/watch"
 )
 
-// The change feed is read like a stream, with XREAD, XRANGE, XREVRANGE, XLEN and XINFO STREAM. It is not a key, so these commands have separate entries for it, which run off the event loops and concurrently with apply. Commands that would write to it are refused.
+// The change feed is read like a stream, with XREAD, XRANGE, XREVRANGE, XLEN and XINFO STREAM. It
+// is not a key, so these commands have separate entries for it, which run off the event loops and
+// concurrently with apply. Commands that would write to it are refused.
 
-// feedHandlers maps stream commands to their handlers for the change feed. Commands that are missing here are refused as writes.
+// feedHandlers maps stream commands to their handlers for the change feed. Commands that are
+// missing here are refused as writes.
 var feedHandlers = map[string]run{
 	"xread":          readChangeFeed,
 	"xrange":         func(s *Session, args [][]byte) resp.Value { return rangeOfChanges(s, args, false) },
@@ -28,12 +31,15 @@ var feedHandlers = map[string]run{
 var (
 	errChangesWritten = resp.Error("ERR __changes__ is the log of changes: only XREAD, XRANGE, XREVRANGE, XLEN and XINFO STREAM take it")
 	errChangesGroup   = resp.Error("ERR __changes__ has no consumer groups: each reader gets all changes, and keeps the last id itself")
-	errChangesName    = resp.Error("ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the log of changes")
-	errChangesDenied  = resp.Error("NOPERM this user may not read all keys that match: name a pattern that its rules allow, as in __changes__:user:*")
-	errChangesMixed   = resp.Error("ERR __changes__ and streams cannot be read in one call")
+	errChangesName    = resp.Error("ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the " +
+		"log of changes")
+	errChangesDenied = resp.Error("NOPERM this user may not read all keys that match: name a pattern that its rules allow, as in " +
+		"__changes__:user:*")
+	errChangesMixed = resp.Error("ERR __changes__ and streams cannot be read in one call")
 )
 
-// feedForm returns the entry that runs a command on the change feed, or nil if the command does not take a stream.
+// feedForm returns the entry that runs a command on the change feed, or nil if the command does not
+// take a stream.
 func feedForm(spec *command.Spec, e *entry) *entry {
 	if spec.Group != "stream" || len(spec.Sub) > 0 || spec.Keys.None() {
 		return nil
@@ -61,7 +67,9 @@ func (e *entry) namesFeed(args [][]byte) bool {
 
 func refuseChangeGroup(*Session, [][]byte) resp.Value { return errChangesGroup }
 
-// afterReadIndex replies with the result of work, which runs on the pool as soon as this node has applied every write that was acknowledged before the call. A READONLY session does not wait for these writes.
+// afterReadIndex replies with the result of work, which runs on the pool as soon as this node has
+// applied every write that was acknowledged before the call. A READONLY session does not wait for
+// these writes.
 func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
 	s.suspend()
 	s.requestReadIndex(func(err error) {
@@ -88,7 +96,8 @@ func (s *Session) requestReadIndex(then func(error)) {
 	s.svc.replica.ReadIndex(then)
 }
 
-// readableName parses the name of the change feed as a client wrote it. errReply is set if the name is invalid, or if the user may not read all keys that the name covers.
+// readableName parses the name of the change feed as a client wrote it. errReply is set if the name
+// is invalid, or if the user may not read all keys that the name covers.
 func (s *Session) readableName(args [][]byte, text []byte) (name watch.Name, errReply resp.Value) {
 	name, ok := watch.Parse(text)
 	switch {

@@ -22,12 +22,15 @@ func (f *feedConsumer) ID() uint64 { return f.s.info.id }
 // newChangeFeed returns the change feed for this node's clients.
 func (svc *Service) newChangeFeed() *watch.Feed {
 	return watch.NewFeed(watch.Options{
-		WithSpace: func(read func(*keyspace.Space) error) error { return svc.machine.WithSpace(read) }, ReplyMax: svc.replyMax, Mono: svc.mono,
+		WithSpace: func(read func(*keyspace.Space) error) error {
+			return svc.machine.WithSpace(read)
+		}, ReplyMax: svc.replyMax, Mono: svc.mono,
 		Changes: svc.writer.Changes, Run: func(work func()) { svc.pool.Run(work) }, SendReplies: answerConsumers,
 	})
 }
 
-// answerConsumers sends replies to waiting clients. Each loop gets the replies for all of its clients in one posted function.
+// answerConsumers sends replies to waiting clients. Each loop gets the replies for all of its
+// clients in one posted function.
 func answerConsumers(list []watch.Response) {
 	byLoop := map[*loop][]watch.Response{}
 	for _, a := range list {
@@ -45,7 +48,8 @@ func answerConsumers(list []watch.Response) {
 	}
 }
 
-// failConsumers sends errReply to all clients that wait for changes, because the node is cut off. READONLY sessions keep waiting.
+// failConsumers sends errReply to all clients that wait for changes, because the node is cut off.
+// READONLY sessions keep waiting.
 func (svc *Service) failConsumers(errReply resp.Value) {
 	for _, q := range svc.changes.Waiting() {
 		f := q.Client().(*feedConsumer)
@@ -110,7 +114,8 @@ func readChangeFeed(s *Session, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// Look calls find, which searches for changes. The client's loop then sends the reply, or blocks the client if there are no changes. Look must not be called on a loop.
+// Look calls find, which searches for changes. The client's loop then sends the reply, or blocks
+// the client if there are no changes. Look must not be called on a loop.
 func (f *feedConsumer) Look(find func() error) {
 	s, l := f.s, f.s.svc.changes
 	v, panicked := s.callRecovering(func() resp.Value {

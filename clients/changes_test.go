@@ -2,7 +2,8 @@ package clients
 
 import "testing"
 
-// TestPreviousValuesWithOtherReaders: the node has read a change for a client that wants no previous values. A client with +prev still gets them.
+// TestPreviousValuesWithOtherReaders: the node has read a change for a client that wants no
+// previous values. A client with +prev still gets them.
 func TestPreviousValuesWithOtherReaders(t *testing.T) {
 	n := startNode(t)
 	w := n.dial(t)

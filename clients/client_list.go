@@ -32,8 +32,8 @@ func (c *clientList) remove(s *Session) {
 
 func (c *clientList) len() int { return int(c.count.Load()) }
 
-// all returns the sessions in the order of their ids. If a session belongs to another loop, the caller may read only its info. A function posted to that loop
-// may read the rest.
+// all returns the sessions in the order of their ids. If a session belongs to another loop, the
+// caller may read only its info. A function posted to that loop may read the rest.
 func (c *clientList) all() []*Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()

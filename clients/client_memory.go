@@ -11,22 +11,31 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file measures the memory of each client. While all clients together use more than maxmemory-clients, it closes the largest ones.
+// This file measures the memory of each client. While all clients together use more than
+// maxmemory-clients, it closes the largest ones.
 //
-// Without maxmemory-clients a fallback limit applies, because clients that read nothing are harmless individually but could together exhaust the process's memory. The fallback closes only large clients, and always leaves one of them: a single client has its own limits.
+// Without maxmemory-clients a fallback limit applies, because clients that read nothing are
+// harmless individually but could together exhaust the process's memory. The fallback closes only
+// large clients, and always leaves one of them: a single client has its own limits.
 //
-// A session is measured on its loop, after it has read input and after its replies were written. Measuring adds up a few numbers that the session has anyway. The lock is taken only if the sum has changed.
+// A session is measured on its loop, after it has read input and after its replies were written.
+// Measuring adds up a few numbers that the session has anyway. The lock is taken only if the sum
+// has changed.
 
 const (
-	// sessionBytes estimates the memory of an idle session, including its socket and its entries in lists.
+	// sessionBytes estimates the memory of an idle session, including its socket and its entries in
+	// lists.
 	sessionBytes = 2 << 10
-	// subscriptionBytes estimates the memory of a subscription without its name, in the session, its loop and the hub.
+	// subscriptionBytes estimates the memory of a subscription without its name, in the session,
+	// its loop and the hub.
 	subscriptionBytes = 160
-	// clientsMemoryMin replaces any smaller maxmemory-clients, with which no client could use the node.
+	// clientsMemoryMin replaces any smaller maxmemory-clients, with which no client could use the
+	// node.
 	clientsMemoryMin = 128 << 10
 	// Without maxmemory-clients, clients may use 1/fallbackLimitShare of this node's memory.
 	fallbackLimitShare = 4
-	// largeClientBytes is more than a client uses if it has no unread replies or unfinished commands.
+	// largeClientBytes is more than a client uses if it has no unread replies or unfinished
+	// commands.
 	largeClientBytes = 4 * bufferKeepMax
 )
 
@@ -58,7 +67,8 @@ type sizeClass struct {
 	bytes       int64
 }
 
-// footprint is clientMemory's record of one session. clientMemory.mu guards all fields except reported.
+// footprint is clientMemory's record of one session. clientMemory.mu guards all fields except
+// reported.
 type footprint struct {
 	reported   int64 // the last measurement; only the session's loop uses it
 	bytes      int64
@@ -68,7 +78,8 @@ type footprint struct {
 	prev, next *Session
 }
 
-// memory returns the memory that the session takes. Writes that wait in a batch are counted with the batch instead.
+// memory returns the memory that the session takes. Writes that wait in a batch are counted with
+// the batch instead.
 func (s *Session) memory() int64 {
 	n := sessionBytes + cap(s.in) + cap(s.out) + s.output.buffered + s.output.pieceBytes + s.reader.Room()
 	if s.multi != nil {
@@ -87,7 +98,8 @@ func (m *multi) memory() int {
 	return m.bytes + m.args*int(unsafe.Sizeof([]byte{})) + cap(m.ops)*int(unsafe.Sizeof(queuedCommand{}))
 }
 
-// reportMemory updates clientMemory if the session's memory has changed. That may close s at once, and other sessions a little later on their own loops.
+// reportMemory updates clientMemory if the session's memory has changed. That may close s at once,
+// and other sessions a little later on their own loops.
 func (s *Session) reportMemory() {
 	if n := s.memory(); n != s.footprint.reported && !s.closed {
 		s.footprint.reported = n
@@ -123,7 +135,8 @@ func (c *clientMemory) update(s *Session, bytes int64) (e eviction) {
 	return e
 }
 
-// unlink subtracts the bytes of s from its class. It also removes s from the class's list, unless class, the next class of s, is the same.
+// unlink subtracts the bytes of s from its class. It also removes s from the class's list, unless
+// class, the next class of s, is the same.
 func (c *clientMemory) unlink(s *Session, class int) {
 	f := &s.footprint
 	if !f.listed {
@@ -148,7 +161,8 @@ func (c *clientMemory) unlink(s *Session, class int) {
 	f.prev, f.next, f.listed = nil, nil, false
 }
 
-// link adds the bytes of s to its class, and appends s to the class's list if it is in none. It does nothing if s is not evictable.
+// link adds the bytes of s to its class, and appends s to the class's list if it is in none. It
+// does nothing if s is not evictable.
 func (c *clientMemory) link(s *Session) {
 	f := &s.footprint
 	if s.info.flags.Load()&flagNoEvict != 0 {
@@ -187,7 +201,8 @@ func (c *clientMemory) drop(s *Session) {
 	}
 }
 
-// selectVictims chooses clients to close until the rest are below the limit, starting with the largest class. The caller holds mu.
+// selectVictims chooses clients to close until the rest are below the limit, starting with the
+// largest class. The caller holds mu.
 func (c *clientMemory) selectVictims() (e eviction) {
 	if c.limit == 0 || c.total < c.limit {
 		c.overLimit = false
@@ -213,7 +228,8 @@ func (c *clientMemory) countLarge() (n int) {
 	return n
 }
 
-// setLimit sets the limit, and returns the clients to close as a result. If limit is 0, fallback applies; if both are 0, there is no limit.
+// setLimit sets the limit, and returns the clients to close as a result. If limit is 0, fallback
+// applies; if both are 0, there is no limit.
 func (c *clientMemory) setLimit(limit, fallback int64) eviction {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -262,7 +278,8 @@ func (c *clientMemory) debugText() (b []byte) {
 	return b
 }
 
-// evictClients closes the victims, and runs no more of their commands. The caller is on the loop of self, or self is nil. self is closed at once, and the others on their own loops.
+// evictClients closes the victims, and runs no more of their commands. The caller is on the loop of
+// self, or self is nil. self is closed at once, and the others on their own loops.
 func (svc *Service) evictClients(e eviction, self *Session) {
 	for _, s := range e.victims {
 		svc.log.Info("Evicting client", "client", string((*Session)(nil).appendInfo(nil, s, nil)))

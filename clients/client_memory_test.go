@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestClientsAreEvicted: a client is closed for any kind of memory that it accumulates, and a small client is not.
+// TestClientsAreEvicted: a client is closed for any kind of memory that it accumulates, and a small
+// client is not.
 func TestClientsAreEvicted(t *testing.T) {
 	n := startNode(t, "--maxmemory-clients", "3mb")
 	c := n.dial(t)
@@ -67,7 +68,8 @@ func TestClientsAreEvicted(t *testing.T) {
 	c.Contains("INFO stats", "evicted_clients:0\r\n")
 }
 
-// TestEvictionOrder: a smaller limit closes the largest clients first, and no more than necessary; NO-EVICT clients stay.
+// TestEvictionOrder: a smaller limit closes the largest clients first, and no more than necessary;
+// NO-EVICT clients stay.
 func TestEvictionOrder(t *testing.T) {
 	n := startNode(t, "--maxmemory", "100mb")
 	c := n.dial(t)
@@ -78,7 +80,8 @@ func TestEvictionOrder(t *testing.T) {
 		}
 		t.Cleanup(func() { client.Close() })
 		fmt.Fprintf(client, "CLIENT SETNAME %s\r\n*2\r\n$%d\r\n%s", name, bytes, strings.Repeat("v", bytes))
-		line := regexp.MustCompile(fmt.Sprintf(`name=%s age=\d+ idle=\d+ flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=%d `, name, bytes+len(fmt.Sprintf("*2\r\n$%d\r\n", bytes))))
+		line := regexp.MustCompile(fmt.Sprintf(`name=%s age=\d+ idle=\d+ flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=%d `,
+			name, bytes+len(fmt.Sprintf("*2\r\n$%d\r\n", bytes))))
 		talk.Until(t, name+" is there", func() bool { return line.MatchString(c.Run("CLIENT LIST")) })
 	}
 	hold("small", 100<<10)
@@ -179,7 +182,8 @@ func TestClientMemoryModel(t *testing.T) {
 	}
 }
 
-// checkClientMemory recounts. No evictable client that remains may be in a larger class than one that was evicted.
+// checkClientMemory recounts. No evictable client that remains may be in a larger class than one
+// that was evicted.
 func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e eviction) {
 	var total int64
 	var clients [clientClasses]int
@@ -213,7 +217,8 @@ func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e evictio
 	}
 }
 
-// TestClientsThatReadNothing: without maxmemory-clients they are closed before they take the node's memory. One of them stays, and so do small clients.
+// TestClientsThatReadNothing: without maxmemory-clients they are closed before they take the node's
+// memory. One of them stays, and so do small clients.
 func TestClientsThatReadNothing(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)

@@ -17,7 +17,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// aclCommands declares ACL and its subcommands. Package acl defines what the rules mean, and package accounts stores the users.
+// aclCommands declares ACL and its subcommands. Package acl defines what the rules mean, and
+// package accounts stores the users.
 func aclCommands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
 	changes := func(c sessionCommand) sessionCommand {
@@ -26,11 +27,16 @@ func aclCommands() []sessionCommand {
 	}
 	const each = "O(N). Where N is the number of configured users."
 	return []sessionCommand{declare.Node("ACL", "", "A container for Access List Control commands.", "6.0.0", command.AtLeast(2), 0, 0, nil,
-		declare.Node("CAT", "[category]", "Lists the ACL categories, or the commands inside a category.", "6.0.0", command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclCat),
+		declare.Node("CAT", "[category]", "Lists the ACL categories, or the commands inside a category.", "6.0.0", command.AtLeast(2),
+			command.NoScript|declare.Anytime, 0, aclCat),
 		changes(declare.WithComplexity("O(1) amortized time considering the typical user.",
-			declare.Node("DELUSER", "username [username ...]", "Deletes ACL users, and terminates their connections.", "6.0.0", command.AtLeast(3), flags, 0, aclDelUser))),
-		declare.Node("DRYRUN", "username command [arg [arg ...]]", "Simulates the execution of a command by a user, without executing the command.", "7.0.0", command.AtLeast(4), flags, 0, aclDryRun),
-		declare.Node("GENPASS", "[bits]", "Generates a pseudorandom, secure password that can be used to identify ACL users.", "6.0.0", command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclGenPass),
+			declare.Node("DELUSER", "username [username ...]", "Deletes ACL users, and terminates their connections.", "6.0.0",
+				command.AtLeast(3), flags, 0, aclDelUser))),
+		declare.Node("DRYRUN", "username command [arg [arg ...]]",
+			"Simulates the execution of a command by a user, without executing the command.", "7.0.0", command.AtLeast(4), flags, 0,
+			aclDryRun),
+		declare.Node("GENPASS", "[bits]", "Generates a pseudorandom, secure password that can be used to identify ACL users.", "6.0.0",
+			command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclGenPass),
 		declare.WithComplexity("O(N). Where N is the number of password, command and pattern rules that the user has.",
 			declare.Node("GETUSER", "username", "Lists the ACL rules of a user.", "6.0.0", command.Exactly(3), flags, 0, aclGetUser)),
 		declare.Help[*Session]("6.0.0", "ACL", 0,
@@ -60,14 +66,20 @@ func aclCommands() []sessionCommand {
 			"    List all the registered usernames.",
 			"WHOAMI",
 			"    Return the current connection username."),
-		declare.WithComplexity(each, declare.Node("LIST", "", "Dumps the effective rules in ACL file format.", "6.0.0", command.Exactly(2), flags, 0, aclList)),
-		changes(declare.WithComplexity(each, declare.Node("LOAD", "", "Reloads the rules from the configured ACL file, for all members.", "6.0.0", command.Exactly(2), flags, 0, aclLoad))),
-		declare.WithComplexity("O(N) with N being the number of entries shown.", declare.Node("LOG", "[count | RESET]", "Lists recent security events generated due to ACL rules.", "6.0.0", command.AtLeast(2), flags, 0, aclLogCommand)),
-		changes(declare.WithComplexity(each, declare.Node("SAVE", "", "Saves the effective ACL rules in the configured ACL file.", "6.0.0", command.Exactly(2), flags, 0, aclSave))),
+		declare.WithComplexity(each, declare.Node("LIST", "", "Dumps the effective rules in ACL file format.", "6.0.0", command.Exactly(2),
+			flags, 0, aclList)),
+		changes(declare.WithComplexity(each, declare.Node("LOAD", "", "Reloads the rules from the configured ACL file, for all members.",
+			"6.0.0", command.Exactly(2), flags, 0, aclLoad))),
+		declare.WithComplexity("O(N) with N being the number of entries shown.", declare.Node("LOG", "[count | RESET]",
+			"Lists recent security events generated due to ACL rules.", "6.0.0", command.AtLeast(2), flags, 0, aclLogCommand)),
+		changes(declare.WithComplexity(each, declare.Node("SAVE", "", "Saves the effective ACL rules in the configured ACL file.", "6.0.0",
+			command.Exactly(2), flags, 0, aclSave))),
 		changes(declare.WithComplexity("O(N). Where N is the number of rules provided.",
-			declare.Node("SETUSER", "username [rule [rule ...]]", "Creates and modifies an ACL user and its rules.", "6.0.0", command.AtLeast(3), flags, 0, aclSetUser))),
+			declare.Node("SETUSER", "username [rule [rule ...]]", "Creates and modifies an ACL user and its rules.", "6.0.0",
+				command.AtLeast(3), flags, 0, aclSetUser))),
 		declare.WithComplexity(each, declare.Node("USERS", "", "Lists all ACL users.", "6.0.0", command.Exactly(2), flags, 0, aclUsers)),
-		declare.Node("WHOAMI", "", "Returns the authenticated username of the current connection.", "6.0.0", command.Exactly(2), command.NoScript|declare.Anytime, 0, aclWhoAmI),
+		declare.Node("WHOAMI", "", "Returns the authenticated username of the current connection.", "6.0.0", command.Exactly(2),
+			command.NoScript|declare.Anytime, 0, aclWhoAmI),
 	)}
 }
 
@@ -105,8 +117,8 @@ func aclUsers(s *Session, _ [][]byte) resp.Value {
 
 func aclList(s *Session, _ [][]byte) resp.Value { return bulkArray(userLines(s.svc.users.All())) }
 
-// withDefaultFlags returns a user for ACL GETUSER, where Redis 7.4 shows sanitize-payload by default.
-// The flag has no effect, and is stored only if it was given.
+// withDefaultFlags returns a user for ACL GETUSER, where Redis 7.4 shows sanitize-payload by
+// default. The flag has no effect, and is stored only if it was given.
 func withDefaultFlags(u *acl.User) *acl.User {
 	shown := *u
 	shown.Payload = cmp.Or(u.Payload, "sanitize-payload")
@@ -266,7 +278,8 @@ func aclDryRun(s *Session, args [][]byte) resp.Value {
 	return resp.OK()
 }
 
-var errNoACLFile = resp.Error("ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE " +
+var errNoACLFile = resp.Error("ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL " +
+	"SETUSER command and then issue a CONFIG REWRITE " +
 	"(assuming you have a Redis configuration file set) in order to store users in the Redis configuration.")
 
 // aclLoad replaces the users of the whole group by those in this node's ACL file.
@@ -294,7 +307,8 @@ func withDefault(list []*acl.User) []*acl.User {
 	return append(list, acl.NewDefault())
 }
 
-// aclSave writes the group's users to this node's ACL file. It also records that the group has seen them, so that the next startup does not import them again.
+// aclSave writes the group's users to this node's ACL file. It also records that the group has seen
+// them, so that the next startup does not import them again.
 func aclSave(s *Session, _ [][]byte) resp.Value {
 	if s.svc.users.File() == "" {
 		return errNoACLFile
@@ -308,7 +322,8 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 	})
 }
 
-// saveUsers records in the log that the group has seen its current users, and then calls write, which saves them to a file.
+// saveUsers records in the log that the group has seen its current users, and then calls write,
+// which saves them to a file.
 func (s *Session) saveUsers(write func(list []*acl.User) resp.Value) resp.Value {
 	list := s.svc.users.All()
 	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
@@ -337,8 +352,10 @@ func aclLogCommand(s *Session, args [][]byte) resp.Value {
 	list, text := []resp.Value{}, resp.BulkString
 	for _, e := range s.svc.aclLog.Newest(int(max(0, min(count, 1<<30)))) {
 		list = append(list, resp.Map(
-			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"), text(e.Object),
-			text("username"), text(e.User), text("age-seconds"), resp.Double(now.Sub(e.At).Truncate(time.Millisecond).Seconds()), text("client-info"), text(e.Client),
+			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"),
+			text(e.Object),
+			text("username"), text(e.User), text("age-seconds"), resp.Double(now.Sub(e.At).Truncate(time.Millisecond).Seconds()),
+			text("client-info"), text(e.Client),
 			text("entry-id"), resp.Int(e.ID), text("timestamp-created"), resp.Int(e.Created.UnixMilli()),
 			text("timestamp-last-updated"), resp.Int(e.At.UnixMilli()),
 		))

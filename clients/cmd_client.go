@@ -22,28 +22,44 @@ func clientCommands() []sessionCommand {
 	client := declare.Spec("CLIENT", "", "A container for client connection commands.", "2.4.0", "connection", command.AtLeast(2), 0, 0)
 	client.Complexity = "Depends on subcommand."
 	return []sessionCommand{{Spec: client, Subcommands: []sessionCommand{
-		one("CACHING", "<YES | NO>", "Instructs the server whether to track the keys in the next request.", "6.0.0", command.Exactly(3), quiet, clientCaching),
+		one("CACHING", "<YES | NO>", "Instructs the server whether to track the keys in the next request.", "6.0.0", command.Exactly(3),
+			quiet, clientCaching),
 		one("GETNAME", "", "Returns the name of the connection.", "2.6.9", command.Exactly(2), quiet|command.Immediate, clientGetName),
-		one("GETREDIR", "", "Returns the client ID to which the connection's tracking notifications are redirected.", "6.0.0", command.Exactly(2), quiet, clientGetRedir),
-		one("HELP", "", "Returns helpful text about the different subcommands.", "5.0.0", command.Exactly(2), command.Loading|command.Stale, clientHelp),
+		one("GETREDIR", "", "Returns the client ID to which the connection's tracking notifications are redirected.", "6.0.0",
+			command.Exactly(2), quiet, clientGetRedir),
+		one("HELP", "", "Returns helpful text about the different subcommands.", "5.0.0", command.Exactly(2),
+			command.Loading|command.Stale, clientHelp),
 		one("ID", "", "Returns the unique client ID of the connection.", "5.0.0", command.Exactly(2), quiet|command.Immediate, clientID),
-		declare.WithTip("nondeterministic_output", one("INFO", "", "Returns information about the connection.", "6.2.0", command.Exactly(2), quiet, clientInfoCommand)),
-		declare.WithComplexity("O(N) where N is the number of client connections", one("KILL", "<ip:port | <[ID client-id] | [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] | [USER username] | [ADDR ip:port] | [LADDR ip:port] | [SKIPME <YES | NO>] | [MAXAGE maxage] ...>>",
-			"Terminates open connections.", "2.4.0", command.AtLeast(3), operator, clientKill)),
-		declare.WithTip("nondeterministic_output", declare.WithComplexity("O(N) where N is the number of client connections", one("LIST", "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
-			"Lists open connections.", "2.4.0", command.AtLeast(2), operator, clientListAll))),
-		one("NO-EVICT", "<ON | OFF>", "Sets the client eviction mode of the connection.", "7.0.0", command.Exactly(3), operator, clientNoEvict),
-		one("NO-TOUCH", "<ON | OFF>", "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.", "7.2.0", command.Exactly(3), quiet, clientNoTouch),
+		declare.WithTip("nondeterministic_output", one("INFO", "", "Returns information about the connection.", "6.2.0",
+			command.Exactly(2), quiet, clientInfoCommand)),
+		declare.WithComplexity("O(N) where N is the number of client connections",
+			one("KILL", "<ip:port | <[ID client-id] | [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] | [USER username] | [ADDR "+
+				"ip:port] | [LADDR ip:port] | [SKIPME <YES | NO>] | [MAXAGE maxage] ...>>",
+				"Terminates open connections.", "2.4.0", command.AtLeast(3), operator, clientKill)),
+		declare.WithTip("nondeterministic_output", declare.WithComplexity("O(N) where N is the number of client connections",
+			one("LIST", "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+				"Lists open connections.", "2.4.0", command.AtLeast(2), operator, clientListAll))),
+		one("NO-EVICT", "<ON | OFF>", "Sets the client eviction mode of the connection.", "7.0.0", command.Exactly(3), operator,
+			clientNoEvict),
+		one("NO-TOUCH", "<ON | OFF>", "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.", "7.2.0",
+			command.Exactly(3), quiet, clientNoTouch),
 		one("PAUSE", "timeout [WRITE | ALL]", "Suspends commands processing.", "2.9.50", command.AtLeast(3), operator, clientPause),
-		one("REPLY", "<ON | OFF | SKIP>", "Instructs the server whether to reply to commands.", "3.2.0", command.Exactly(3), quiet, clientReply),
+		one("REPLY", "<ON | OFF | SKIP>", "Instructs the server whether to reply to commands.", "3.2.0", command.Exactly(3), quiet,
+			clientReply),
 		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes",
-			one("SETINFO", "<LIB-NAME libname | LIB-VER libver>", "Sets information specific to the client or connection.", "7.2.0", command.Exactly(4), quiet, clientSetInfo))),
+			one("SETINFO", "<LIB-NAME libname | LIB-VER libver>", "Sets information specific to the client or connection.", "7.2.0",
+				command.Exactly(4), quiet, clientSetInfo))),
 		one("SETNAME", "connection-name", "Sets the connection name.", "2.6.9", command.Exactly(3), quiet, clientSetName),
-		declare.WithComplexity("O(1). Some options may introduce additional complexity.", one("TRACKING", "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
-			"Controls server-assisted client-side caching for the connection.", "6.0.0", command.AtLeast(3), quiet, clientTracking)),
-		one("TRACKINGINFO", "", "Returns information about server-assisted client-side caching for the connection.", "6.2.0", command.Exactly(2), quiet, clientTrackingInfo),
-		declare.WithComplexity("O(log N) where N is the number of client connections", one("UNBLOCK", "client-id [TIMEOUT | ERROR]", "Unblocks a client blocked by a blocking command from a different connection.", "5.0.0", command.AtLeast(3), operator, clientUnblock)),
-		declare.WithComplexity("O(N) Where N is the number of paused clients", one("UNPAUSE", "", "Resumes processing commands from paused clients.", "6.2.0", command.Exactly(2), operator, clientUnpause)),
+		declare.WithComplexity("O(1). Some options may introduce additional complexity.",
+			one("TRACKING", "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+				"Controls server-assisted client-side caching for the connection.", "6.0.0", command.AtLeast(3), quiet, clientTracking)),
+		one("TRACKINGINFO", "", "Returns information about server-assisted client-side caching for the connection.", "6.2.0",
+			command.Exactly(2), quiet, clientTrackingInfo),
+		declare.WithComplexity("O(log N) where N is the number of client connections", one("UNBLOCK", "client-id [TIMEOUT | ERROR]",
+			"Unblocks a client blocked by a blocking command from a different connection.", "5.0.0", command.AtLeast(3), operator,
+			clientUnblock)),
+		declare.WithComplexity("O(N) Where N is the number of paused clients",
+			one("UNPAUSE", "", "Resumes processing commands from paused clients.", "6.2.0", command.Exactly(2), operator, clientUnpause)),
 	}}}
 }
 
@@ -131,10 +147,12 @@ func clientNoTouch(s *Session, args [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// skipsTouch reports whether a command leaves the access time of its keys unchanged, because the client has set CLIENT NO-TOUCH. TOUCH always updates it, since it has no other purpose.
+// skipsTouch reports whether a command leaves the access time of its keys unchanged, because the
+// client has set CLIENT NO-TOUCH. TOUCH always updates it, since it has no other purpose.
 func (s *Session) skipsTouch(e *entry) bool { return s.noTouch && e.name != "touch" }
 
-// clientPause runs CLIENT PAUSE. It holds back the commands of all sessions of this node: see pauseState.
+// clientPause runs CLIENT PAUSE. It holds back the commands of all sessions of this node: see
+// pauseState.
 func clientPause(s *Session, args [][]byte) resp.Value {
 	if len(args) > 4 {
 		return argv.WrongSubcommand("CLIENT", args[1])
@@ -158,7 +176,8 @@ func clientPause(s *Session, args [][]byte) resp.Value {
 	case millis == 0:
 		return resp.OK()
 	case s.IsSentinel():
-		// Valkey's Sentinel pauses writes for a FAILOVER, and may learn of the new leader before it has lifted the pause. A FAILOVER here needs no pause.
+		// Valkey's Sentinel pauses writes for a FAILOVER, and may learn of the new leader before it
+		// has lifted the pause. A FAILOVER here needs no pause.
 		return resp.OK()
 	}
 	svc := s.svc

@@ -58,8 +58,9 @@ func clientKill(s *Session, args [][]byte) resp.Value {
 
 var noSuchClient = resp.Error("ERR No such client")
 
-// kill closes the sessions that match f, and returns their number. s itself closes after its reply. If s is a Sentinel or has sent REPLICAOF, a filter by TYPE
-// closes no client: Sentinel sends both to make clients look for a master that takes writes, and here every node takes writes.
+// kill closes the sessions that match f, and returns their number. s itself closes after its reply.
+// If s is a Sentinel or has sent REPLICAOF, a filter by TYPE closes no client: Sentinel sends both
+// to make clients look for a master that takes writes, and here every node takes writes.
 func (s *Session) kill(f *killFilter) (killed int) {
 	if (s.sentReplicaOf || s.IsSentinel()) && f.kind != 0 {
 		return 0
@@ -135,10 +136,12 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, errReply resp.Value) {
 	return f, resp.None
 }
 
-// MarkSentReplicaOf records that the client has sent REPLICAOF, as Sentinel does. From then on its CLIENT KILL TYPE closes no connections.
+// MarkSentReplicaOf records that the client has sent REPLICAOF, as Sentinel does. From then on its
+// CLIENT KILL TYPE closes no connections.
 func (s *Session) MarkSentReplicaOf() { s.sentReplicaOf = true }
 
-// IsSentinel reports whether the client has the name that a Sentinel gives its connection for commands: "sentinel-1a2b3c4d-cmd".
+// IsSentinel reports whether the client has the name that a Sentinel gives its connection for
+// commands: "sentinel-1a2b3c4d-cmd".
 func (s *Session) IsSentinel() bool {
 	name := stringOr(s.info.name.Load(), "")
 	return strings.HasPrefix(name, "sentinel-") && strings.HasSuffix(name, "-cmd")

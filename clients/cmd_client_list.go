@@ -10,8 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// clientType is a value of the TYPE option of CLIENT LIST and CLIENT KILL. A replica is a client that receives a copy of all data by SYNC.
-// No client is of type master.
+// clientType is a value of the TYPE option of CLIENT LIST and CLIENT KILL. A replica is a client
+// that receives a copy of all data by SYNC. No client is of type master.
 type clientType uint8
 
 const (
@@ -86,7 +86,9 @@ func clientListAll(s *Session, args [][]byte) resp.Value {
 	return resp.Verbatim(string(b))
 }
 
-// appendInfo appends the CLIENT LIST line that describes target. s is the requesting session, and args the command that it is running; both are nil if no client made the request. Fields that have no meaning in this server are 0.
+// appendInfo appends the CLIENT LIST line that describes target. s is the requesting session, and
+// args the command that it is running; both are nil if no client made the request. Fields that have
+// no meaning in this server are 0.
 func (s *Session) appendInfo(b []byte, target *Session, args [][]byte) []byte {
 	c := &target.info
 	query, memory, argBytes := c.queryBytes.Load(), c.memory.Load(), 0
@@ -154,8 +156,10 @@ func (c *clientInfo) flagLetters() string {
 		letter byte
 		on     bool
 	}{
-		{'S', flags&flagReplica != 0}, {'O', flags&flagMonitor != 0}, {'P', flags&flagPubSub != 0}, {'x', c.multiCommands.Load() >= 0}, {'b', flags&flagBlocked != 0},
-		{'t', flags&flagTracking != 0}, {'R', flags&flagRedirectBroken != 0}, {'B', flags&flagBroadcast != 0}, {'U', c.kind == overUnix}, {'e', flags&flagNoEvict != 0}, {'T', flags&flagNoTouch != 0},
+		{'S', flags&flagReplica != 0}, {'O', flags&flagMonitor != 0}, {'P', flags&flagPubSub != 0}, {'x', c.multiCommands.Load() >= 0},
+		{'b', flags&flagBlocked != 0},
+		{'t', flags&flagTracking != 0}, {'R', flags&flagRedirectBroken != 0}, {'B', flags&flagBroadcast != 0}, {'U', c.kind == overUnix},
+		{'e', flags&flagNoEvict != 0}, {'T', flags&flagNoTouch != 0},
 	} {
 		if l.on {
 			b = append(b, l.letter)

@@ -24,7 +24,9 @@ func TestClientLine(t *testing.T) {
 	c.Want("SELECT 3", "OK")
 	c.Want("CLIENT NO-EVICT on", "OK")
 	c.Want("CLIENT NO-TOUCH on", "OK")
-	line := regexp.MustCompile(`^"id=\d+ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=me age=\d idle=\d flags=eT db=3 sub=0 psub=0 ssub=0 multi=-1 qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r cmd=client\|info user=default redir=-1 resp=2 lib-name=go lib-ver=\\n"$`)
+	line := regexp.MustCompile(`^"id=\d+ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=me age=\d idle=\d flags=eT db=3 sub=0 ` +
+		`psub=0 ssub=0 multi=-1 qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r ` +
+		`cmd=client\|info user=default redir=-1 resp=2 lib-name=go lib-ver=\\n"$`)
 	if got := c.Run("CLIENT INFO"); !line.MatchString(got) {
 		t.Errorf("CLIENT INFO = %s", got)
 	}
@@ -96,7 +98,8 @@ func TestClientPause(t *testing.T) {
 	}
 }
 
-// TestPauseWakesParkedSessions: a command that comes at the end of a pause either runs, or its session is woken.
+// TestPauseWakesParkedSessions: a command that comes at the end of a pause either runs, or its
+// session is woken.
 func TestPauseWakesParkedSessions(t *testing.T) {
 	svc := &Service{clock: members.NewClock(nil)}
 	s, e := &Session{svc: svc}, &entry{Spec: &command.Spec{}}
@@ -152,12 +155,14 @@ func TestInfo(t *testing.T) {
 	c.Want("GET c", "\"3\"")
 	c.Run("GET a b")
 	c.Run("NOSUCH")
-	c.Contains("INFO", "# Server\r\nredis_version:7.4.0", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\n", "# Raft\r\nnode_id:", "# Revisions\r\nrevision_current:2\r\n")
+	c.Contains("INFO", "# Server\r\nredis_version:7.4.0", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\n", "# Raft\r\nnode_id:",
+		"# Revisions\r\nrevision_current:2\r\n")
 	if strings.Contains(c.Run("INFO"), "cmdstat_") {
 		t.Error("INFO shows commandstats without being asked")
 	}
 	got := c.Run("INFO Commandstats ERRORSTATS nope latencystats")
-	for _, want := range []string{`cmdstat_mset:calls=1,usec=\d+,usec_per_call=[\d.]+,rejected_calls=0,failed_calls=0`, `cmdstat_get:calls=1,.*rejected_calls=1`, `errorstat_ERR:count=2\D`, `latency_percentiles_usec_get:p50=[\d.]+,p99=[\d.]+,p99.9=`} {
+	for _, want := range []string{`cmdstat_mset:calls=1,usec=\d+,usec_per_call=[\d.]+,rejected_calls=0,failed_calls=0`,
+		`cmdstat_get:calls=1,.*rejected_calls=1`, `errorstat_ERR:count=2\D`, `latency_percentiles_usec_get:p50=[\d.]+,p99=[\d.]+,p99.9=`} {
 		if !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("INFO = %s, want %s", got, want)
 		}
@@ -176,10 +181,12 @@ func TestMonitor(t *testing.T) {
 	m.Send("MONITOR")
 	m.Want("+ OK")
 	other := n.wire(t)
-	for _, args := range [][]string{{"SET", "a\n\"\x01", "1"}, {"CONFIG", "GET", "unseen"}, {"MULTI"}, {"GET", "a"}, {"EXEC"}, {"MULTI"}, {"NOSUCH"}, {"EXEC"}, {"HELLO", "2", "AUTH", "u", "p"}, {"AUTH", "p"}} {
+	for _, args := range [][]string{{"SET", "a\n\"\x01", "1"}, {"CONFIG", "GET", "unseen"}, {"MULTI"}, {"GET", "a"}, {"EXEC"}, {"MULTI"},
+		{"NOSUCH"}, {"EXEC"}, {"HELLO", "2", "AUTH", "u", "p"}, {"AUTH", "p"}} {
 		other.Send(args...)
 	}
-	for _, want := range []string{`"SET" "a\n\"\x01" "1"`, `"MULTI"`, `"GET" "a"`, `"EXEC"`, `"MULTI"`, `"EXEC"`, `"HELLO" "2" "AUTH" "(redacted)" "(redacted)"`, `"AUTH" "(redacted)"`} {
+	for _, want := range []string{`"SET" "a\n\"\x01" "1"`, `"MULTI"`, `"GET" "a"`, `"EXEC"`, `"MULTI"`, `"EXEC"`,
+		`"HELLO" "2" "AUTH" "(redacted)" "(redacted)"`, `"AUTH" "(redacted)"`} {
 		r, err := m.Read()
 		if err != nil {
 			t.Fatal(err)
@@ -195,7 +202,8 @@ func TestMonitor(t *testing.T) {
 	m.Want("$ quiet")
 }
 
-// TestPasswordTakenAway: a client that connected while a password was set is served once it is removed.
+// TestPasswordTakenAway: a client that connected while a password was set is served once it is
+// removed.
 func TestPasswordTakenAway(t *testing.T) {
 	n := startNode(t, "--requirepass", "secret")
 	c, other := n.wire(t), n.wire(t)

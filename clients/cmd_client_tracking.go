@@ -14,13 +14,16 @@ var (
 	errTwoRedirects  = resp.Error("ERR A client can only redirect to a single other client")
 	errNoRedirect    = resp.Error("ERR The client ID you want redirect to does not exist")
 	errPrefixes      = resp.Error("ERR PREFIX option requires BCAST mode to be enabled")
-	errBroadcastMode = resp.Error("ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.")
+	errBroadcastMode = resp.Error("ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then " +
+		"re-enabling it with a different mode.")
 	errBroadcastOpts = resp.Error("ERR OPTIN and OPTOUT are not compatible with BCAST")
 	errBothOpts      = resp.Error("ERR You can't specify both OPTIN mode and OPTOUT mode")
-	errOptMode       = resp.Error("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.")
-	errNotOpting     = resp.Error("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
-	errNotOptIn      = resp.Error("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
-	errNotOptOut     = resp.Error("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+	errOptMode       = resp.Error("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then " +
+		"re-enabling it with a different mode.")
+	errNotOpting = resp.Error("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT " +
+		"mode enabled")
+	errNotOptIn  = resp.Error("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
+	errNotOptOut = resp.Error("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 )
 
 // trackingOptions holds the options of CLIENT TRACKING.
@@ -64,8 +67,8 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply re
 	return o, resp.None
 }
 
-// validate returns an error reply if the options contradict each other, or the options of the client's tracking so far, and None otherwise. c is nil
-// if the client does not use tracking yet.
+// validate returns an error reply if the options contradict each other, or the options of the
+// client's tracking so far, and None otherwise. c is nil if the client does not use tracking yet.
 func (o *trackingOptions) validate(c *cache) resp.Value {
 	switch {
 	case !o.broadcast && len(o.prefixes) > 0:
@@ -82,7 +85,8 @@ func (o *trackingOptions) validate(c *cache) resp.Value {
 	return o.validatePrefixes(c)
 }
 
-// prefixesMax bounds the prefixes of one client. Writes wait while they are added or removed, which takes about a microsecond for each.
+// prefixesMax bounds the prefixes of one client. Writes wait while they are added or removed, which
+// takes about a microsecond for each.
 const prefixesMax = 100_000
 
 func (o *trackingOptions) validatePrefixes(c *cache) resp.Value {
@@ -91,7 +95,8 @@ func (o *trackingOptions) validatePrefixes(c *cache) resp.Value {
 		before, _ = c.Size()
 	}
 	if before+len(o.prefixes) > prefixesMax {
-		return resp.Error("ERR a client may track " + strconv.Itoa(prefixesMax) + " prefixes at most: use shorter ones, or tracking without BCAST")
+		return resp.Error("ERR a client may track " + strconv.Itoa(prefixesMax) +
+			" prefixes at most: use shorter ones, or tracking without BCAST")
 	}
 	overlaps := interest.Overlapping(o.prefixes)
 	for i, prefix := range o.prefixes {
@@ -109,7 +114,8 @@ func (o *trackingOptions) validatePrefixes(c *cache) resp.Value {
 }
 
 func overlapping(prefix, kind, other string) resp.Value {
-	return resp.Error("ERR Prefix '" + prefix + "' overlaps with " + kind + " prefix '" + other + "'. Prefixes for a single client must not overlap.")
+	return resp.Error("ERR Prefix '" + prefix + "' overlaps with " + kind + " prefix '" + other +
+		"'. Prefixes for a single client must not overlap.")
 }
 
 func clientTracking(s *Session, args [][]byte) resp.Value {
@@ -158,7 +164,8 @@ func (s *Session) track(o *trackingOptions) {
 	s.info.redirect.Store(int64(o.redirect))
 }
 
-// clientCaching is CLIENT CACHING. It says whether to track the keys that the next command reads, if the client chose OPTIN or OPTOUT.
+// clientCaching is CLIENT CACHING. It says whether to track the keys that the next command reads,
+// if the client chose OPTIN or OPTOUT.
 func clientCaching(s *Session, args [][]byte) resp.Value {
 	c := s.cache
 	yes, no := argv.Is(args[2], "YES"), argv.Is(args[2], "NO")

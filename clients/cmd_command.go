@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// introspection returns the declarations of COMMAND. Its replies are derived from the table of commands: see command.InfoAll.
+// introspection returns the declarations of COMMAND. Its replies are derived from the table of
+// commands: see command.InfoAll.
 func introspection() []sessionCommand {
 	const unordered = "nondeterministic_output_order"
 	one := func(complexity, name, syntax, summary, since string, arity command.Arity, f run) sessionCommand {
@@ -17,11 +18,15 @@ func introspection() []sessionCommand {
 	const some = "O(N) where N is the number of commands to look up"
 	const args = "O(N) where N is the number of arguments to the command"
 	return []sessionCommand{declare.WithTip(unordered, declare.WithComplexity(all,
-		declare.Node("COMMAND", "", "Returns detailed information about all commands.", "2.8.13", command.AtLeast(1), declare.Anytime, acl.Connection, commandAll,
+		declare.Node("COMMAND", "", "Returns detailed information about all commands.", "2.8.13", command.AtLeast(1), declare.Anytime,
+			acl.Connection, commandAll,
 			one("O(1)", "COUNT", "", "Returns a count of commands.", "2.8.13", command.Exactly(2), commandCount),
-			declare.WithTip(unordered, one(some, "DOCS", "[command-name [command-name ...]]", "Returns documentary information about one, multiple or all commands.", "7.0.0", command.AtLeast(2), commandDocs)),
-			one(args, "GETKEYS", "command [arg [arg ...]]", "Extracts the key names from an arbitrary command.", "2.8.13", command.AtLeast(4), commandGetKeys),
-			one(args, "GETKEYSANDFLAGS", "command [arg [arg ...]]", "Extracts the key names and access flags for an arbitrary command.", "7.0.0", command.AtLeast(4), commandGetKeysAndFlags),
+			declare.WithTip(unordered, one(some, "DOCS", "[command-name [command-name ...]]",
+				"Returns documentary information about one, multiple or all commands.", "7.0.0", command.AtLeast(2), commandDocs)),
+			one(args, "GETKEYS", "command [arg [arg ...]]", "Extracts the key names from an arbitrary command.", "2.8.13",
+				command.AtLeast(4), commandGetKeys),
+			one(args, "GETKEYSANDFLAGS", "command [arg [arg ...]]", "Extracts the key names and access flags for an arbitrary command.",
+				"7.0.0", command.AtLeast(4), commandGetKeysAndFlags),
 			declare.Help[*Session]("5.0.0", "COMMAND", acl.Connection,
 				"(no subcommand)",
 				"    Return details about all Redis commands.",
@@ -41,8 +46,10 @@ func introspection() []sessionCommand {
 				"    Return the keys from a full Redis command.",
 				"GETKEYSANDFLAGS <full-command>",
 				"    Return the keys and the access flags from a full Redis command."),
-			declare.WithTip(unordered, one(some, "INFO", "[command-name [command-name ...]]", "Returns information about one, multiple or all commands.", "2.8.13", command.AtLeast(2), commandInfo)),
-			declare.WithTip(unordered, one(all, "LIST", "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]", "Returns a list of command names.", "7.0.0", command.AtLeast(2), commandList)),
+			declare.WithTip(unordered, one(some, "INFO", "[command-name [command-name ...]]",
+				"Returns information about one, multiple or all commands.", "2.8.13", command.AtLeast(2), commandInfo)),
+			declare.WithTip(unordered, one(all, "LIST", "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]",
+				"Returns a list of command names.", "7.0.0", command.AtLeast(2), commandList)),
 		)))}
 }
 
@@ -81,8 +88,8 @@ func commandGetKeysAndFlags(s *Session, args [][]byte) resp.Value {
 	return command.GetKeysAndFlags(s.svc.publicCommands, args[2:])
 }
 
-// publicTable returns the table of commands as clients see it. rename-command removes or renames commands for the
-// clients of this node only. The log keeps the original names.
+// publicTable returns the table of commands as clients see it. rename-command removes or renames
+// commands for the clients of this node only. The log keeps the original names.
 func (svc *Service) publicTable() *command.Table {
 	if len(svc.conf.Renames()) == 0 {
 		return svc.table

@@ -12,20 +12,25 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// commandLogCommands declares COMMANDLOG of Valkey. It shows the slow log, and two more logs of the same form.
+// commandLogCommands declares COMMANDLOG of Valkey. It shows the slow log, and two more logs of the
+// same form.
 func commandLogCommands() []sessionCommand {
 	const kinds = "<SLOW | LARGE-REQUEST | LARGE-REPLY>"
-	one := func(name, syntax, summary string, args int, f func(*diagnostics.CommandLog, [][]byte) resp.Value, tips ...string) sessionCommand {
+	one := func(name, syntax, summary string, args int, f func(
+		*diagnostics.CommandLog, [][]byte,
+	) resp.Value, tips ...string) sessionCommand {
 		c := declare.Node(name, syntax, summary, "8.1.0", command.Exactly(args), command.Admin|declare.Anytime, 0, onCommandLog(f))
 		c.Tips = append([]string{"request_policy:all_nodes"}, tips...)
 		return c
 	}
-	container := declare.Node("COMMANDLOG", "", "A container for the logs of slow commands, large requests and large replies.", "8.1.0", command.AtLeast(2), 0, 0, nil,
+	container := declare.Node("COMMANDLOG", "", "A container for the logs of slow commands, large requests and large replies.", "8.1.0",
+		command.AtLeast(2), 0, 0, nil,
 		one("GET", "count "+kinds, "Returns the newest entries of a log.", 4, logEntries, "nondeterministic_output"),
 		one("LEN", kinds, "Returns the number of entries of a log.", 3, logLength, "response_policy:agg_sum", "nondeterministic_output"),
 		one("RESET", kinds, "Empties a log.", 3, logReset, "response_policy:all_succeeded"),
 		declare.Help[*Session]("8.1.0", "COMMANDLOG", 0,
-			"GET <count> "+kinds, "    Return the newest entries, or all for -1: id, time, microseconds or bytes, arguments, address and name of the client.",
+			"GET <count> "+kinds, "    Return the newest entries, or all for -1: id, time, microseconds or bytes, arguments, address "+
+				"and name of the client.",
 			"LEN "+kinds, "    Return the number of entries.",
 			"RESET "+kinds, "    Empty the log."),
 	)
@@ -65,7 +70,8 @@ func logEntries(log *diagnostics.CommandLog, args [][]byte) resp.Value {
 		for i, a := range e.Args {
 			words[i] = resp.Bulk(a)
 		}
-		list = append(list, resp.Array(resp.Int(e.ID), resp.Int(e.At.Unix()), resp.Int(e.Cost), resp.Array(words...), resp.BulkString(e.Client), resp.BulkString(e.Name)))
+		list = append(list, resp.Array(resp.Int(e.ID), resp.Int(e.At.Unix()), resp.Int(e.Cost), resp.Array(words...),
+			resp.BulkString(e.Client), resp.BulkString(e.Name)))
 	}
 	return resp.Array(list...)
 }
@@ -82,7 +88,8 @@ func (svc *Service) wantsSample(log *diagnostics.CommandLog, n int) bool {
 	return log.Wants(int64(n)) || svc.hot.running.Load() != nil
 }
 
-// noteSize records the size of a request or a reply, for its command log and for HOTKEYS. e is nil if the bytes belong to no command.
+// noteSize records the size of a request or a reply, for its command log and for HOTKEYS. e is nil
+// if the bytes belong to no command.
 func (s *Session) noteSize(log *diagnostics.CommandLog, e *entry, args [][]byte, size int) {
 	if e == nil {
 		return
@@ -101,7 +108,8 @@ func (s *Session) noteTime(e *entry, args [][]byte, nanos int64) {
 	s.svc.hot.add(diagnostics.Time, nanos, e, args)
 }
 
-// replyCounted is reply, and also records the reply's size. A reply that has to wait for earlier ones is not counted.
+// replyCounted is reply, and also records the reply's size. A reply that has to wait for earlier
+// ones is not counted.
 func (s *Session) replyCounted(e *entry, args [][]byte, v resp.Value) {
 	before := len(s.out)
 	s.reply(v)

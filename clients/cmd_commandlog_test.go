@@ -43,9 +43,11 @@ func TestHotKeys(t *testing.T) {
 		{"HOTKEYS START METRICS 1 CPU SLOTS 2 5 5", "duplicate"}, {"HOTKEYS START METRICS 1 CPU SLOTS 2 5", "not enough"},
 		{"HOTKEYS START METRICS 1 CPU x", "syntax error"},
 
-		{"HOTKEYS START METRICS 2 CPU NET", "OK"}, {"HOTKEYS START METRICS 1 NET", "already in progress"}, {"HOTKEYS RESET", "stop tracking first"},
+		{"HOTKEYS START METRICS 2 CPU NET", "OK"}, {"HOTKEYS START METRICS 1 NET", "already in progress"},
+		{"HOTKEYS RESET", "stop tracking first"},
 		{"SET a 1", "OK"}, {"MGET a b", "1"}, {"HOTKEYS STOP", "OK"}, {"GET b", "nil"},
-		{"HOTKEYS GET", `"by-net-bytes" ["a" (integer) 53 "b" (integer) 21]`}, {"HOTKEYS GET", `"total-net-bytes" (integer) 74 "by-cpu-time-us" ["a"`},
+		{"HOTKEYS GET", `"by-net-bytes" ["a" (integer) 53 "b" (integer) 21]`},
+		{"HOTKEYS GET", `"total-net-bytes" (integer) 74 "by-cpu-time-us" ["a"`},
 		{"HOTKEYS RESET", "OK"}, {"HOTKEYS GET", "nil"},
 
 		{"HOTKEYS START METRICS 1 NET SLOTS 3 3300 5 6", "OK"}, {"GET a", "1"}, {"GET b", "nil"},

@@ -17,15 +17,24 @@ func connectionCommands() []sessionCommand {
 	const always = command.Fast | command.NoScript | command.Loading | command.Stale | command.AllowBusy | command.NoAuth
 	const quick = command.Fast | command.Loading | command.Stale
 	return []sessionCommand{
-		{Spec: declare.Spec("PING", "[message]", "Returns the server's liveliness response.", "1.0.0", "connection", command.AtLeast(1), command.Fast|command.Immediate, acl.Connection), Run: ping},
-		{Spec: declare.Spec("ECHO", "message", "Returns the given string.", "1.0.0", "connection", command.Exactly(2), quick|command.Immediate, acl.Connection), Run: echo},
-		{Spec: declare.Spec("AUTH", "[username] password", "Authenticates the connection.", "1.0.0", "connection", command.AtLeast(2), always|command.SkipSlowlog, acl.Connection), Run: auth},
-		{Spec: declare.Spec("HELLO", "[protover [AUTH username password] [SETNAME clientname]]", "Handshakes with the server.", "6.0.0", "connection", command.AtLeast(1), always|command.SkipSlowlog, acl.Connection), Run: hello},
-		{Spec: declare.Spec("QUIT", "", "Closes the connection.", "1.0.0", "connection", command.AtLeast(1), always, acl.Connection), Run: quit},
-		{Spec: declare.Spec("RESET", "", "Resets the connection.", "6.2.0", "connection", command.Exactly(1), always, acl.Connection), Run: reset},
-		{Spec: declare.Spec("SELECT", "index", "Changes the selected database.", "1.0.0", "connection", command.Exactly(2), quick|command.Immediate, acl.Connection), Run: selectDB},
-		{Spec: declare.Spec("READONLY", "", "Makes the connection's reads local and possibly stale.", "3.0.0", "cluster", command.Exactly(1), quick, acl.Connection), Run: readOnly},
-		{Spec: declare.Spec("READWRITE", "", "Makes the connection's reads linearizable again.", "3.0.0", "cluster", command.Exactly(1), quick, acl.Connection), Run: readWrite},
+		{Spec: declare.Spec("PING", "[message]", "Returns the server's liveliness response.", "1.0.0", "connection", command.AtLeast(1),
+			command.Fast|command.Immediate, acl.Connection), Run: ping},
+		{Spec: declare.Spec("ECHO", "message", "Returns the given string.", "1.0.0", "connection", command.Exactly(2),
+			quick|command.Immediate, acl.Connection), Run: echo},
+		{Spec: declare.Spec("AUTH", "[username] password", "Authenticates the connection.", "1.0.0", "connection", command.AtLeast(2),
+			always|command.SkipSlowlog, acl.Connection), Run: auth},
+		{Spec: declare.Spec("HELLO", "[protover [AUTH username password] [SETNAME clientname]]", "Handshakes with the server.", "6.0.0",
+			"connection", command.AtLeast(1), always|command.SkipSlowlog, acl.Connection), Run: hello},
+		{Spec: declare.Spec("QUIT", "", "Closes the connection.", "1.0.0", "connection", command.AtLeast(1), always, acl.Connection),
+			Run: quit},
+		{Spec: declare.Spec("RESET", "", "Resets the connection.", "6.2.0", "connection", command.Exactly(1), always, acl.Connection),
+			Run: reset},
+		{Spec: declare.Spec("SELECT", "index", "Changes the selected database.", "1.0.0", "connection", command.Exactly(2),
+			quick|command.Immediate, acl.Connection), Run: selectDB},
+		{Spec: declare.Spec("READONLY", "", "Makes the connection's reads local and possibly stale.", "3.0.0", "cluster",
+			command.Exactly(1), quick, acl.Connection), Run: readOnly},
+		{Spec: declare.Spec("READWRITE", "", "Makes the connection's reads linearizable again.", "3.0.0", "cluster", command.Exactly(1),
+			quick, acl.Connection), Run: readWrite},
 	}
 }
 
@@ -56,7 +65,8 @@ func auth(s *Session, args [][]byte) resp.Value {
 	if len(args) == 3 {
 		user = string(args[1])
 	} else if s.svc.users.Default().NoPass {
-		return resp.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+		return resp.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your " +
+			"configuration is correct?")
 	}
 	if !s.authenticate(user, args[len(args)-1], "AUTH") {
 		return wrongPassword
@@ -66,7 +76,8 @@ func auth(s *Session, args [][]byte) resp.Value {
 
 var wrongPassword = resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
 
-// authenticate logs the session in if the password is right, and reports whether it is. how names the command that sent the password, for ACL LOG.
+// authenticate logs the session in if the password is right, and reports whether it is. how names
+// the command that sent the password, for ACL LOG.
 func (s *Session) authenticate(user string, password []byte, how string) bool {
 	svc := s.svc
 	if a := svc.users.InternalLogin(user, password); a != nil {
@@ -102,7 +113,8 @@ func hello(s *Session, args [][]byte) resp.Value {
 		}
 	}
 	if !s.authenticated && !s.svc.users.NeedsNoPassword() {
-		return resp.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+		return resp.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> " +
+			"<pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	s.proto = proto
 	s.info.proto.Store(int32(proto))
@@ -118,7 +130,8 @@ func hello(s *Session, args [][]byte) resp.Value {
 	)
 }
 
-// helloOptions carries out the options of HELLO. As in Redis, an option stays in force if a later one is wrong.
+// helloOptions carries out the options of HELLO. As in Redis, an option stays in force if a later
+// one is wrong.
 func (s *Session) helloOptions(args [][]byte) (errReply resp.Value) {
 	for i := 0; i < len(args); i++ {
 		word, remaining := args[i], len(args)-i-1
@@ -144,7 +157,8 @@ func (s *Session) helloOptions(args [][]byte) (errReply resp.Value) {
 
 var invalidName = resp.Error("ERR Client names cannot contain spaces, newlines or special characters.")
 
-// validName reports whether a client may have this name. CLIENT LIST needs names without spaces and line breaks.
+// validName reports whether a client may have this name. CLIENT LIST needs names without spaces and
+// line breaks.
 func validName(name string) bool {
 	for i := range len(name) {
 		if name[i] < '!' || name[i] > '~' {

@@ -27,13 +27,16 @@ func hotKeysCommands() []sessionCommand {
 		return declare.WithTip("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
 	}
 	const options = "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot [slot ...]]"
-	container := declare.Node("HOTKEYS", "", "A container for commands that find the keys on which this node's clients spend most.", "8.6.0", command.AtLeast(2), 0, 0, nil,
+	container := declare.Node("HOTKEYS", "", "A container for commands that find the keys on which this node's clients spend most.",
+		"8.6.0", command.AtLeast(2), 0, 0, nil,
 		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), hotStart),
 		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), hotStop),
-		declare.WithTip("response_policy:special", declare.WithTip("nondeterministic_output", one("GET", "", "Returns the results so far.", command.Exactly(2), hotGet))),
+		declare.WithTip("response_policy:special", declare.WithTip("nondeterministic_output", one("GET", "", "Returns the results so far.",
+			command.Exactly(2), hotGet))),
 		one("RESET", "", "Drops the results.", command.Exactly(2), hotReset),
 		declare.Help[*Session]("8.6.0", "HOTKEYS", 0,
-			"START "+options, "    Begin to add up the time (CPU) and the bytes (NET) of commands by key. GET shows the first k keys, 10 by default.",
+			"START "+options, "    Begin to add up the time (CPU) and the bytes (NET) of commands by key. GET shows the first k keys, "+
+				"10 by default.",
 			"STOP", "    End the search, and keep its results.",
 			"GET", "    Return the results so far.",
 			"RESET", "    Drop the results of a search that has ended."),

@@ -19,7 +19,8 @@ func latencyCommands() []sessionCommand {
 		return declare.WithTip(policy, declare.WithTip("request_policy:all_nodes", c))
 	}
 	const special, succeed = "response_policy:special", "response_policy:all_succeeded"
-	return []sessionCommand{declare.Node("LATENCY", "", "A container for latency diagnostics commands.", "2.8.13", command.AtLeast(2), 0, 0, nil,
+	return []sessionCommand{declare.Node("LATENCY", "", "A container for latency diagnostics commands.", "2.8.13", command.AtLeast(2), 0,
+		0, nil,
 		one(special, "DOCTOR", "", "Returns a human-readable latency analysis report.", "2.8.13", command.Exactly(2), latencyDoctor),
 		one(special, "GRAPH", "event", "Returns a latency graph for an event.", "2.8.13", command.Exactly(3), latencyGraph),
 		declare.Help[*Session]("2.8.13", "LATENCY", 0,
@@ -38,10 +39,13 @@ func latencyCommands() []sessionCommand {
 			"    Return a cumulative distribution of latencies in the format of a histogram for the specified command names.",
 			"    If no commands are specified then all histograms are replied."),
 		declare.WithComplexity("O(N) where N is the number of commands with latency information being retrieved.",
-			one(special, "HISTOGRAM", "[command [command ...]]", "Returns the cumulative distribution of latencies of a subset or all commands.", "7.0.0", command.AtLeast(2), latencyHistogram)),
+			one(special, "HISTOGRAM", "[command [command ...]]",
+				"Returns the cumulative distribution of latencies of a subset or all commands.", "7.0.0", command.AtLeast(2),
+				latencyHistogram)),
 		one(special, "HISTORY", "event", "Returns timestamp-latency samples for an event.", "2.8.13", command.Exactly(3), latencyHistory),
 		one(special, "LATEST", "", "Returns the latest latency samples for all events.", "2.8.13", command.Exactly(2), latencyLatest),
-		one(succeed, "RESET", "[event [event ...]]", "Resets the latency data for one or more events.", "2.8.13", command.AtLeast(2), latencyReset),
+		one(succeed, "RESET", "[event [event ...]]", "Resets the latency data for one or more events.", "2.8.13", command.AtLeast(2),
+			latencyReset),
 	)}
 }
 
@@ -86,7 +90,8 @@ func latencyGraph(s *Session, args [][]byte) resp.Value {
 
 func latencyDoctor(s *Session, _ [][]byte) resp.Value { return resp.Verbatim(s.svc.latency.Report()) }
 
-// latencyHistogram shows the histograms of the named commands, or of all. The name of a container command, such as CONFIG, also selects its subcommands.
+// latencyHistogram shows the histograms of the named commands, or of all. The name of a container
+// command, such as CONFIG, also selects its subcommands.
 func latencyHistogram(s *Session, args [][]byte) resp.Value {
 	var pairs []resp.Value
 	show := func(e *entry) {
@@ -112,7 +117,8 @@ func latencyHistogram(s *Session, args [][]byte) resp.Value {
 	return resp.Map(pairs...)
 }
 
-// named returns a command and its subcommands, or one subcommand for a name such as "config|set". It returns nil if there is no such command.
+// named returns a command and its subcommands, or one subcommand for a name such as "config|set".
+// It returns nil if there is no such command.
 func (svc *Service) named(name string) []*entry {
 	container, sub, _ := strings.Cut(name, "|")
 	e := svc.entries[strings.ToUpper(container)]

@@ -23,7 +23,9 @@ import (
 //
 //	dump k at revision 7 -- RESTORE k -- +OK -- log entry: DEL k if it is still at revision 7
 //
-// Clients may write to the keys meanwhile. A key that was written stays here with its new value. The other server has the old value, and the reply says so. MIGRATE does not send the key again, because clients may already use it on the other server.
+// Clients may write to the keys meanwhile. A key that was written stays here with its new value.
+// The other server has the old value, and the reply says so. MIGRATE does not send the key again,
+// because clients may already use it on the other server.
 
 const (
 	migrateMax            = 64          // concurrent MIGRATEs on this node; each has a key in memory, and waits for another server
@@ -36,17 +38,23 @@ func migrateCommands() []sessionCommand {
 	keys = keys.WithSpecs(
 		command.KeySpec{Access: "RW access delete", Index: 3},
 		command.KeySpec{Access: "RW access delete incomplete", Keyword: "KEYS", From: -2, Last: -1})
-	migrate := declare.WithComplexity("This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the target instance. See the pages of these commands for time complexity. Also an O(N) data transfer between the two instances is performed.",
-		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
-			"Atomically transfer a key from a Redis instance to another one.", "2.6.0", command.AtLeast(6), command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, migrate))))
+	migrate := declare.WithComplexity("This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the target "+
+		"instance. See the pages of these commands for time complexity. Also an O(N) data transfer between the two instances is performed.",
+		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> "+
+			"destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
+			"Atomically transfer a key from a Redis instance to another one.", "2.6.0", command.AtLeast(6),
+			command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, migrate))))
 	migrate.Keys = keys
-	restore := declare.WithGroup("generic", declare.Node("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "An internal command for migrating keys in a cluster.", "3.0.0",
-		command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, restoreAsking))
+	restore := declare.WithGroup("generic",
+		declare.Node("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+			"An internal command for migrating keys in a cluster.", "3.0.0",
+			command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, restoreAsking))
 	restore.Keys = command.KeyAt(1).As("OW update")
 	return []sessionCommand{migrate, restore}
 }
 
-// restoreAsking runs RESTORE-ASKING as a RESTORE. Nodes of Redis Cluster send it when they move keys to another server.
+// restoreAsking runs RESTORE-ASKING as a RESTORE. Nodes of Redis Cluster send it when they move
+// keys to another server.
 func restoreAsking(s *Session, args [][]byte) resp.Value {
 	restore := s.svc.table.Lookup([]byte("RESTORE"))
 	if s.exec != nil {
@@ -61,7 +69,8 @@ func restoreAsking(s *Session, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// migratedKeys returns the positions of the keys in args: the key argument, or the arguments after KEYS if the key argument is empty.
+// migratedKeys returns the positions of the keys in args: the key argument, or the arguments after
+// KEYS if the key argument is empty.
 func migratedKeys(args [][]byte) (at []int) {
 	if len(args) > 3 && len(args[3]) > 0 {
 		return []int{3}
@@ -81,7 +90,8 @@ func migratedKeys(args [][]byte) (at []int) {
 	return at
 }
 
-// redactMigrate calls hide with the positions of the user name and the password in MIGRATE's arguments.
+// redactMigrate calls hide with the positions of the user name and the password in MIGRATE's
+// arguments.
 func redactMigrate(args [][]byte, hide func(i int)) {
 	for i := 6; i < len(args) && !argv.Is(args[i], "KEYS"); i++ {
 		switch remaining := len(args) - i - 1; {
@@ -165,7 +175,8 @@ type dumpedKey struct {
 	ttl     int64  // milliseconds; 0 if the key does not expire
 }
 
-// migrate reads and sends one key after the other, so that only one is in memory at a time. The replies are read after the last key.
+// migrate reads and sends one key after the other, so that only one is in memory at a time. The
+// replies are read after the last key.
 func (s *Session) migrate(m *migration, db uint32) resp.Value {
 	if s.svc.writer.AwaitReadIndex() != nil {
 		return commit.NoQuorum
@@ -207,7 +218,8 @@ func (s *Session) dump(db uint32, key []byte) (d dumpedKey, errReply resp.Value)
 		if !ok {
 			return resp.OK()
 		}
-		d.guard = sm.Guard{DB: db, Key: key, Rev: it.Mod, Exact: true} // before Dump, which may release the lock briefly: a write in between must fail the guard
+		// before Dump, which may release the lock briefly: a write in between must fail the guard
+		d.guard = sm.Guard{DB: db, Key: key, Rev: it.Mod, Exact: true}
 		if ttl := view.TTL(it); ttl >= 0 {
 			d.ttl = max(ttl, 1)
 		}
@@ -220,7 +232,8 @@ func (s *Session) dump(db uint32, key []byte) (d dumpedKey, errReply resp.Value)
 	return d, resp.None
 }
 
-// finishMigration reads the replies to the keys in sent, and deletes the keys here that the other server has accepted. err is the error of sending, or nil.
+// finishMigration reads the replies to the keys in sent, and deletes the keys here that the other
+// server has accepted. err is the error of sending, or nil.
 func (s *Session) finishMigration(m *migration, to *client.Mover, sent []sm.Guard, err error) resp.Value {
 	var arrived []sm.Guard
 	errReply := resp.None
@@ -249,7 +262,8 @@ func (s *Session) finishMigration(m *migration, to *client.Mover, sent []sm.Guar
 	case err != nil:
 		return migrateErrorReply(err)
 	case changed > 0:
-		return resp.Error("ERR " + strconv.Itoa(changed) + " of the keys were written here while they were sent: they stay, and the other server has them as they were before")
+		return resp.Error("ERR " + strconv.Itoa(changed) +
+			" of the keys were written here while they were sent: they stay, and the other server has them as they were before")
 	}
 	return resp.OK()
 }
@@ -267,8 +281,9 @@ func migrateErrorReply(err error) resp.Value {
 	return resp.Error("IOERR error or timeout " + doing + " to target instance")
 }
 
-// deleteUnchanged deletes the keys that have not changed since their guards were made, each in a request of its own. It returns the number of keys that have changed.
-// After an error it is unknown whether some keys were deleted.
+// deleteUnchanged deletes the keys that have not changed since their guards were made, each in a
+// request of its own. It returns the number of keys that have changed. After an error it is unknown
+// whether some keys were deleted.
 func (svc *Service) deleteUnchanged(client string, guards []sm.Guard) (changed int, err error) {
 	type outcome struct{ changed, failed bool }
 	outcomes := make(chan outcome, len(guards))

@@ -13,10 +13,14 @@ import (
 )
 
 func monitorCommands() []sessionCommand {
-	return []sessionCommand{declare.WithComplexity("", declare.Node("MONITOR", "", "Listens for all requests received by the server in real-time.", "1.0.0", command.Exactly(1), declare.Operator|declare.Anytime, 0, monitor))}
+	return []sessionCommand{
+		declare.WithComplexity("", declare.Node("MONITOR", "", "Listens for all requests received by the server in real-time.", "1.0.0",
+			command.Exactly(1), declare.Operator|declare.Anytime, 0, monitor)),
+	}
 }
 
-// monitors are the sessions that see every command of this node. While there are none, a command only reads count.
+// monitors are the sessions that see every command of this node. While there are none, a command
+// only reads count.
 type monitors struct {
 	count atomic.Int32
 	mu    sync.Mutex
@@ -52,7 +56,8 @@ func (m *monitors) remove(s *Session) {
 	}
 }
 
-// list returns the monitors. The slice does not change: add only writes beyond its end, and remove makes a copy.
+// list returns the monitors. The slice does not change: add only writes beyond its end, and remove
+// makes a copy.
 func (m *monitors) list() []*Session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,8 +79,8 @@ func (s *Session) endMonitor() {
 	s.svc.monitors.remove(s)
 }
 
-// feedMonitors sends a command that is about to run to all monitors. The commands of a transaction are shown before its EXEC.
-// Commands with the flag Admin are not shown.
+// feedMonitors sends a command that is about to run to all monitors. The commands of a transaction
+// are shown before its EXEC. Commands with the flag Admin are not shown.
 func (svc *Service) feedMonitors(s *Session, e *entry, args [][]byte) {
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
@@ -102,8 +107,9 @@ func (svc *Service) feedMonitors(s *Session, e *entry, args [][]byte) {
 	}
 }
 
-// sendMonitorLine sends one line to a monitor. A monitor that has too many unread replies is disconnected instead: other clients' commands cannot wait for it
-// to read, as its own commands would.
+// sendMonitorLine sends one line to a monitor. A monitor that has too many unread replies is
+// disconnected instead: other clients' commands cannot wait for it to read, as its own commands
+// would.
 func (s *Session) sendMonitorLine(line string) {
 	if s.output.throttled {
 		s.closeAfterReplies()

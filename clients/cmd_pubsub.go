@@ -8,11 +8,14 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// pubsubCommands are the commands of subscribers, and PUBSUB. PUBLISH goes through the log, so it is in package command.
+// pubsubCommands are the commands of subscribers, and PUBSUB. PUBLISH goes through the log, so it
+// is in package command.
 func pubsubCommands() []sessionCommand {
 	const flags = command.PubSub | command.Loading | command.Stale
 	one := func(name, syntax, summary, since, complexity string, arity command.Arity, flags command.Flags, f run) sessionCommand {
-		return declare.WithComplexity(complexity, sessionCommand{Spec: declare.Spec(name, syntax, summary, since, "pubsub", arity, flags, acl.PubSub), Run: f})
+		return declare.WithComplexity(complexity, sessionCommand{
+			Spec: declare.Spec(name, syntax, summary, since, "pubsub", arity, flags, acl.PubSub), Run: f,
+		})
 	}
 	sharded := func(c sessionCommand) sessionCommand {
 		c.Keys = command.KeysFromTo(1, -1, 1).As("not_key")
@@ -35,31 +38,43 @@ func pubsubCommands() []sessionCommand {
 	container.Differs = "It tells of the node that is asked."
 	return []sessionCommand{
 		one("SUBSCRIBE", "channel [channel ...]", "Listens for messages published to channels.", "2.0.0",
-			"O(N) where N is the number of channels to subscribe to.", command.AtLeast(2), flags|command.NoScript, subscribeHandler(byChannel, "subscribe")),
+			"O(N) where N is the number of channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
+			subscribeHandler(byChannel, "subscribe")),
 		one("UNSUBSCRIBE", "[channel [channel ...]]", "Stops listening to messages posted to channels.", "2.0.0",
-			"O(N) where N is the number of clients already subscribed to a channel.", command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byChannel, "unsubscribe")),
+			"O(N) where N is the number of clients already subscribed to a channel.", command.AtLeast(1), flags|command.NoScript,
+			unsubscribeHandler(byChannel, "unsubscribe")),
 		one("PSUBSCRIBE", "pattern [pattern ...]", "Listens for messages published to channels that match one or more patterns.", "2.0.0",
-			"O(N) where N is the number of patterns the client is already subscribed to.", command.AtLeast(2), flags|command.NoScript, subscribeHandler(byPattern, "psubscribe")),
-		one("PUNSUBSCRIBE", "[pattern [pattern ...]]", "Stops listening to messages published to channels that match one or more patterns.", "2.0.0",
-			"O(N+M) where N is the number of patterns the client is already subscribed and M is the number of total patterns subscribed in the system (by any client).",
+			"O(N) where N is the number of patterns the client is already subscribed to.", command.AtLeast(2), flags|command.NoScript,
+			subscribeHandler(byPattern, "psubscribe")),
+		one("PUNSUBSCRIBE", "[pattern [pattern ...]]",
+			"Stops listening to messages published to channels that match one or more patterns.", "2.0.0",
+			"O(N+M) where N is the number of patterns the client is already subscribed and M is the number of total patterns subscribed "+
+				"in the system (by any client).",
 			command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byPattern, "punsubscribe")),
 		sharded(one("SSUBSCRIBE", "shardchannel [shardchannel ...]", "Listens for messages published to shard channels.", "7.0.0",
-			"O(N) where N is the number of shard channels to subscribe to.", command.AtLeast(2), flags|command.NoScript, subscribeHandler(byShard, "ssubscribe"))),
+			"O(N) where N is the number of shard channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
+			subscribeHandler(byShard, "ssubscribe"))),
 		sharded(one("SUNSUBSCRIBE", "[shardchannel [shardchannel ...]]", "Stops listening to messages posted to shard channels.", "7.0.0",
-			"O(N) where N is the number of clients already subscribed to a shard channel.", command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byShard, "sunsubscribe"))),
+			"O(N) where N is the number of clients already subscribed to a shard channel.", command.AtLeast(1), flags|command.NoScript,
+			unsubscribeHandler(byShard, "sunsubscribe"))),
 		{Spec: container, Subcommands: []sessionCommand{
 			one("CHANNELS", "[pattern]", "Returns the active channels.", "2.8.0",
-				"O(N) where N is the number of active channels, and assuming constant time pattern matching (relatively short channels and patterns)",
+				"O(N) where N is the number of active channels, and assuming constant time pattern matching (relatively short channels "+
+					"and patterns)",
 				command.AtLeast(2), flags, channelsOf(byChannel)),
 			help,
-			one("NUMPAT", "", "Returns a count of unique pattern subscriptions.", "2.8.0", "O(1)", command.Exactly(2), flags, countPatterns),
+			one("NUMPAT", "", "Returns a count of unique pattern subscriptions.", "2.8.0", "O(1)", command.Exactly(2), flags,
+				countPatterns),
 			one("NUMSUB", "[channel [channel ...]]", "Returns a count of subscribers to channels.", "2.8.0",
-				"O(N) for the NUMSUB subcommand, where N is the number of requested channels", command.AtLeast(2), flags, countSubscribers(byChannel)),
+				"O(N) for the NUMSUB subcommand, where N is the number of requested channels", command.AtLeast(2), flags,
+				countSubscribers(byChannel)),
 			one("SHARDCHANNELS", "[pattern]", "Returns the active shard channels.", "7.0.0",
-				"O(N) where N is the number of active shard channels, and assuming constant time pattern matching (relatively short shard channels).",
+				"O(N) where N is the number of active shard channels, and assuming constant time pattern matching (relatively short "+
+					"shard channels).",
 				command.AtLeast(2), flags, channelsOf(byShard)),
 			one("SHARDNUMSUB", "[shardchannel [shardchannel ...]]", "Returns the count of subscribers of shard channels.", "7.0.0",
-				"O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard channels", command.AtLeast(2), flags, countSubscribers(byShard)),
+				"O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard channels", command.AtLeast(2), flags,
+				countSubscribers(byShard)),
 		}},
 	}
 }
@@ -79,8 +94,8 @@ func subscribeHandler(kind subKind, word string) run {
 	}
 }
 
-// unsubscribeHandler returns the handler of UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE. A client without subscriptions gets
-// one confirmation, with null for the channel.
+// unsubscribeHandler returns the handler of UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE. A client
+// without subscriptions gets one confirmation, with null for the channel.
 func unsubscribeHandler(kind subKind, word string) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		var pushes []byte

@@ -11,12 +11,16 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// revisionCommands declares the commands on revisions, which Redis does not have. REVISION KEY and RANGE are declared with the commands on keys.
+// revisionCommands declares the commands on revisions, which Redis does not have. REVISION KEY and
+// RANGE are declared with the commands on keys.
 func revisionCommands() []sessionCommand {
-	revision := declare.Spec("REVISION", "", "Returns the current main revision.", "redoubt", "redoubt", command.AtLeast(1), command.Fast, acl.Keyspace)
-	at := declare.Spec("AT", "revision command [arg ...]", "Runs a read command as of a revision.", "redoubt", "redoubt", command.AtLeast(3), command.ReadFlag, acl.Keyspace)
+	revision := declare.Spec("REVISION", "", "Returns the current main revision.", "redoubt", "redoubt", command.AtLeast(1), command.Fast,
+		acl.Keyspace)
+	at := declare.Spec("AT", "revision command [arg ...]", "Runs a read command as of a revision.", "redoubt", "redoubt",
+		command.AtLeast(3), command.ReadFlag, acl.Keyspace)
 	at.Complexity = "That of the command, with values read from disk."
-	info := declare.Spec("INFO", "", "Returns the current, compacted and oldest readable revision, the applied index and the state hash.", "redoubt", "redoubt", command.Exactly(2), 0, acl.Keyspace)
+	info := declare.Spec("INFO", "", "Returns the current, compacted and oldest readable revision, the applied index and the state hash.",
+		"redoubt", "redoubt", command.Exactly(2), 0, acl.Keyspace)
 	return []sessionCommand{
 		{Spec: revision, Run: currentRevision, Subcommands: []sessionCommand{
 			{Spec: info, Run: revisionInfo},
@@ -50,8 +54,9 @@ func revisionInfo(s *Session, _ [][]byte) resp.Value {
 	return resp.None
 }
 
-// readAt implements AT, which runs a read command on the state as of a revision. The read is linearizable: this node first applies all entries that any
-// client may have seen, so that it has every revision that a client can know.
+// readAt implements AT, which runs a read command on the state as of a revision. The read is
+// linearizable: this node first applies all entries that any client may have seen, so that it has
+// every revision that a client can know.
 func readAt(s *Session, args [][]byte) resp.Value {
 	rev, ok := argv.Uint(args[1])
 	if !ok {

@@ -38,7 +38,8 @@ func slowlogCommands() []sessionCommand {
 			"    Return the length of the slowlog.",
 			"RESET",
 			"    Reset the slowlog."),
-		declare.WithTip(varies, everyNode("response_policy:agg_sum", declare.Node("LEN", "", "Returns the number of entries in the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogLen))),
+		declare.WithTip(varies, everyNode("response_policy:agg_sum",
+			declare.Node("LEN", "", "Returns the number of entries in the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogLen))),
 		everyNode("response_policy:all_succeeded", declare.WithComplexity("O(N) where N is the number of entries in the slowlog",
 			declare.Node("RESET", "", "Clears all entries from the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogReset))),
 	)}
@@ -55,8 +56,9 @@ func slowlogLen(s *Session, args [][]byte) resp.Value { return logLength(&s.svc.
 
 func slowlogReset(s *Session, args [][]byte) resp.Value { return logReset(&s.svc.stats.Slow, args) }
 
-// noteCommand adds a command to a log, with its secrets hidden. It skips AUTH and HELLO, which carry passwords, and EXEC, since the commands of a transaction
-// are noted one by one. If args is empty, it notes the command's name alone.
+// noteCommand adds a command to a log, with its secrets hidden. It skips AUTH and HELLO, which
+// carry passwords, and EXEC, since the commands of a transaction are noted one by one. If args is
+// empty, it notes the command's name alone.
 func (s *Session) noteCommand(log *diagnostics.CommandLog, e *entry, args [][]byte, cost int64) {
 	if e.Flags&command.SkipSlowlog != 0 {
 		return
@@ -73,8 +75,9 @@ func (s *Session) noteCommand(log *diagnostics.CommandLog, e *entry, args [][]by
 // redacted is shown in place of a secret.
 const redacted = "(redacted)"
 
-// redact returns the arguments with secrets replaced: the values of sensitive directives in CONFIG SET, the names and passwords in AUTH, HELLO and MIGRATE, and the
-// names and rules in ACL SETUSER, GETUSER and DELUSER. If there are none, it returns args itself. It never changes args.
+// redact returns the arguments with secrets replaced: the values of sensitive directives in CONFIG
+// SET, the names and passwords in AUTH, HELLO and MIGRATE, and the names and rules in ACL SETUSER,
+// GETUSER and DELUSER. If there are none, it returns args itself. It never changes args.
 func redact(c *conf.Set, e *entry, args [][]byte) [][]byte {
 	var hidden [][]byte
 	hide := func(i int) {

@@ -13,21 +13,25 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// syncCommands send a copy of all data to programs that ask for it, such as redis-cli --rdb. No stream of commands follows the copy. So a
-// replica of Redis is refused: it would replace its data by the copy, and do so again each time its connection ends.
+// syncCommands send a copy of all data to programs that ask for it, such as redis-cli --rdb. No
+// stream of commands follows the copy. So a replica of Redis is refused: it would replace its data
+// by the copy, and do so again each time its connection ends.
 //
 //	redis-cli --rdb         REPLCONF capa eof, REPLCONF rdb-only 1, SYNC                    gets the file
 //	its older versions      SYNC                                                            get the file
 //	redis-cli --replica     REPLCONF capa eof, REPLCONF rdb-filter-only "", SYNC            refused, since it wants only the stream
 //	redis-server            REPLCONF listening-port, REPLCONF capa, PSYNC                   all refused but REPLCONF capa
 func syncCommands() []sessionCommand {
-	replconf := declare.Node("REPLCONF", "", "An internal command for configuring the replication stream.", "3.0.0", command.AtLeast(1), declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf)
+	replconf := declare.Node("REPLCONF", "", "An internal command for configuring the replication stream.", "3.0.0", command.AtLeast(1),
+		declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf)
 	all := func(c sessionCommand) sessionCommand {
 		return declare.WithComplexity("O(N) with N keys and elements", c)
 	}
 	return []sessionCommand{
-		all(declare.Node("SYNC", "", "Sends a copy of all data as a file of Redis.", "1.0.0", command.Exactly(1), declare.Operator|command.NoMulti, acl.Dangerous, syncAll)),
-		all(declare.Node("PSYNC", "replicationid offset", "Sends a copy of all data as a file of Redis, after REPLCONF rdb-only 1.", "2.8.0", command.AtLeast(3), declare.Operator|command.NoMulti, acl.Dangerous, partialSync)),
+		all(declare.Node("SYNC", "", "Sends a copy of all data as a file of Redis.", "1.0.0", command.Exactly(1),
+			declare.Operator|command.NoMulti, acl.Dangerous, syncAll)),
+		all(declare.Node("PSYNC", "replicationid offset", "Sends a copy of all data as a file of Redis, after REPLCONF rdb-only 1.",
+			"2.8.0", command.AtLeast(3), declare.Operator|command.NoMulti, acl.Dangerous, partialSync)),
 		replconf,
 	}
 }
@@ -42,11 +46,14 @@ type replconfState struct {
 	eof         bool // it can read a file whose length is not sent first
 }
 
-// noStream also lets a node that tries to replicate from this one recognize a Redoubt server: see redisrepl.ErrRedoubt.
-const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and redis-cli --rdb gets a copy of the data"
+// noStream also lets a node that tries to replicate from this one recognize a Redoubt server: see
+// redisrepl.ErrRedoubt.
+const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and " +
+	"redis-cli --rdb gets a copy of the data"
 
-// PSYNC is refused with the code NOMASTERLINK: a replica of Redis then logs the text and tries again after a second. After any other code it
-// sends SYNC, and when that is refused too, it starts again at once, for ever.
+// PSYNC is refused with the code NOMASTERLINK: a replica of Redis then logs the text and tries
+// again after a second. After any other code it sends SYNC, and when that is refused too, it starts
+// again at once, for ever.
 var (
 	errNoStream = resp.Error("ERR " + noStream)
 	errNoPsync  = resp.Error("NOMASTERLINK " + noStream)
@@ -116,8 +123,8 @@ func syncAll(s *Session, _ [][]byte) resp.Value {
 	return s.startExport("")
 }
 
-// partialSync runs PSYNC. There is no earlier stream to continue, so it sends a copy of all data, and only to a client that has sent
-// REPLCONF rdb-only 1.
+// partialSync runs PSYNC. There is no earlier stream to continue, so it sends a copy of all data,
+// and only to a client that has sent REPLCONF rdb-only 1.
 func partialSync(s *Session, args [][]byte) resp.Value {
 	if _, ok := keyspace.ParseInt(args[2]); !ok {
 		return argv.ErrNotInteger
@@ -129,7 +136,8 @@ func partialSync(s *Session, args [][]byte) resp.Value {
 	return s.startExport(fmt.Sprintf("+FULLRESYNC %040x %d\r\n", s.svc.replica.Cluster(), s.svc.replica.Applied()))
 }
 
-// startExport begins to send a copy of all data. The client gets head first, then the file's length, then the file.
+// startExport begins to send a copy of all data. The client gets head first, then the file's
+// length, then the file.
 func (s *Session) startExport(head string) resp.Value {
 	if s.replconf.filtered && !s.replconf.eof {
 		return resp.Error("ERR Filtered replica requires EOF capability")

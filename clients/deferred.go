@@ -2,7 +2,8 @@ package clients
 
 import "github.com/redoubt-db/redoubt/resp"
 
-// deferredCommand is the command whose reply a session waits for. It is added to the statistics when the reply arrives.
+// deferredCommand is the command whose reply a session waits for. It is added to the statistics
+// when the reply arrives.
 type deferredCommand struct {
 	entry *entry
 	args  [][]byte
@@ -47,7 +48,9 @@ func (s *Session) answer(v resp.Value) {
 	})
 }
 
-// Suspend stops the session until finish is called, which any goroutine may do once. finish calls its argument on the session's loop, and the result is the command's reply. The handler that calls Suspend returns resp.None.
+// Suspend stops the session until finish is called, which any goroutine may do once. finish calls
+// its argument on the session's loop, and the result is the command's reply. The handler that calls
+// Suspend returns resp.None.
 func (s *Session) Suspend() (finish func(then func() resp.Value)) {
 	s.suspend()
 	return func(then func() resp.Value) {

@@ -11,9 +11,11 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file decides what happens to a parsed command: it waits, is refused, is queued in a transaction, or runs. Everything here runs on the session's loop.
+// This file decides what happens to a parsed command: it waits, is refused, is queued in a
+// transaction, or runs. Everything here runs on the session's loop.
 
-// commandOf is Service.commandOf with a cache of one name, since many commands have the same name as the one before.
+// commandOf is Service.commandOf with a cache of one name, since many commands have the same name
+// as the one before.
 func (l *loop) commandOf(name []byte) *entry {
 	if l.lastCommand != nil && string(name) == string(l.lastCommandName) {
 		return l.lastCommand
@@ -25,12 +27,14 @@ func (l *loop) commandOf(name []byte) *entry {
 	return e
 }
 
-// dispatch runs or queues one command. It returns false if the session has parked before the command, which is then dispatched again later.
+// dispatch runs or queues one command. It returns false if the session has parked before the
+// command, which is then dispatched again later.
 func (s *Session) dispatch(args [][]byte) bool {
 	svc := s.svc
 	e, errReply := svc.lookup(s.loop.commandOf(args[0]), args)
 	if e == nil && isHTTP(args[0]) {
-		svc.log.Warn("A client speaks HTTP, possibly a cross-protocol attack from a web page. The connection was closed and the request was not run", "from", s.conn.Remote())
+		svc.log.Warn("A client speaks HTTP, possibly a cross-protocol attack from a web page. The connection was closed and the request "+
+			"was not run", "from", s.conn.Remote())
 		s.close()
 		return true
 	}
@@ -92,7 +96,8 @@ func (s *Session) dispatch(args [][]byte) bool {
 	return true
 }
 
-// isHTTP recognises the beginning of an HTTP request: its first line, or the header that every browser sends before a body.
+// isHTTP recognises the beginning of an HTTP request: its first line, or the header that every
+// browser sends before a body.
 func isHTTP(name []byte) bool { return argv.Is(name, "POST") || argv.Is(name, "HOST:") }
 
 // mustPark reports whether the command has to wait for earlier replies, or for CLIENT UNPAUSE.
@@ -149,7 +154,8 @@ func (s *Session) route(e *entry, args [][]byte) {
 	}
 }
 
-// checkAllowed returns the error reply for a command that may not run now, for example for lack of authentication or memory. Otherwise it returns None.
+// checkAllowed returns the error reply for a command that may not run now, for example for lack of
+// authentication or memory. Otherwise it returns None.
 func (s *Session) checkAllowed(e *entry, args [][]byte) resp.Value {
 	svc := s.svc
 	if rights := s.rights(); rights != nil {
@@ -191,7 +197,8 @@ func (s *Session) checkAllowed(e *entry, args [][]byte) resp.Value {
 		}
 	}
 	if !s.allowedWhileSubscribed(e) {
-		return resp.Error("ERR Can't execute '" + e.name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+		return resp.Error("ERR Can't execute '" + e.name +
+			"': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 	}
 	return resp.None
 }

@@ -2,7 +2,9 @@ package clients
 
 import "testing"
 
-// TestSubcommandsAreASCII: letters that only Unicode folds to K and S do not match a subcommand's name. Apply would not recognize such a name, and would stop on every member, again at each startup.
+// TestSubcommandsAreASCII: letters that only Unicode folds to K and S do not match a subcommand's
+// name. Apply would not recognize such a name, and would stop on every member, again at each
+// startup.
 func TestSubcommandsAreASCII(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("LEASE \u212aEEPALIVE 1", "(error) ERR unknown subcommand '\u212aEEPALIVE'. Try LEASE HELP.")

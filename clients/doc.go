@@ -1,8 +1,14 @@
-// Package clients serves the connections of a node: sockets, sessions, transactions, blocking commands, subscriptions and client-side caching. It reads the state machine, and writes through package commit. It knows the rest of the node only through Node and the commands that it is given.
+// Package clients serves the connections of a node: sockets, sessions, transactions, blocking
+// commands, subscriptions and client-side caching. It reads the state machine, and writes through
+// package commit. It knows the rest of the node only through Node and the commands that it is
+// given.
 //
-// A Session is one connection. It belongs to one event loop (loop.go), and only that loop's goroutine touches it, so it needs no lock. Other goroutines may read Session.info, and post functions to the loop. The parts of a Service that all loops share have their own locks.
+// A Session is one connection. It belongs to one event loop (loop.go), and only that loop's
+// goroutine touches it, so it needs no lock. Other goroutines may read Session.info, and post
+// functions to the loop. The parts of a Service that all loops share have their own locks.
 //
-// A command is parsed in session.go, looked up in table.go, and checked in dispatch.go. Then it takes one of four paths:
+// A command is parsed in session.go, looked up in table.go, and checked in dispatch.go. Then it
+// takes one of four paths:
 //
 //	a write              writes.go, package commit, replies.go; large.go if it would delay others
 //	a read               reads.go
@@ -11,7 +17,10 @@
 //
 // # Goroutines
 //
-//   - Listen starts one per event loop: io-threads of them, one for TLS, and one for in-process connections. Close stops them, and waits for all except the TLS loop.
-//   - Listeners and connections that no event loop reads have their own (network_streams.go), which exit when the socket closes.
-//   - Slow reads and deferred commands run on the pool. Each MIGRATE has one goroutine, and each SYNC two. The requesting session waits for them.
+//   - Listen starts one per event loop: io-threads of them, one for TLS, and one for in-process
+//     connections. Close stops them, and waits for all except the TLS loop.
+//   - Listeners and connections that no event loop reads have their own (network_streams.go), which
+//     exit when the socket closes.
+//   - Slow reads and deferred commands run on the pool. Each MIGRATE has one goroutine, and each
+//     SYNC two. The requesting session waits for them.
 package clients

@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// This file sends a client the copy of all data that it requested with SYNC. The node writes the file: see Node.Export.
+// This file sends a client the copy of all data that it requested with SYNC. The node writes the
+// file: see Node.Export.
 
 // Limits of sending an export.
 const (
@@ -21,7 +22,8 @@ const (
 	exportUnsentMax         = 64 << 10        // the next piece is read when at most this many bytes of the last one are unsent
 )
 
-// export is a copy of all data that is being sent to a client. Its goroutine asks the node to write the file, and passes it to the session's loop piece by piece.
+// export is a copy of all data that is being sent to a client. Its goroutine asks the node to write
+// the file, and passes it to the session's loop piece by piece.
 type export struct {
 	s    *Session
 	head string // sent before the file's length
@@ -33,7 +35,8 @@ type export struct {
 	waiting bool // the goroutine waits for drained. Only the session's loop uses this field
 }
 
-// run sends the file, on the export's own goroutine. While the file is being written, the client gets newlines as keepalives.
+// run sends the file, on the export's own goroutine. While the file is being written, the client
+// gets newlines as keepalives.
 func (x *export) run(to Peer, noKeys bool) {
 	defer x.cancel()
 	svc := x.s.svc
@@ -53,7 +56,9 @@ func (x *export) run(to Peer, noKeys bool) {
 	x.s.loop.post(x.s.exportDone)
 }
 
-// repeat calls do once per period, on its own goroutine, until end is called. end returns only when no further call of do is possible. run relies on this, because the client would mistake a delayed newline for a byte of the file.
+// repeat calls do once per period, on its own goroutine, until end is called. end returns only when
+// no further call of do is possible. run relies on this, because the client would mistake a delayed
+// newline for a byte of the file.
 func repeat(period time.Duration, do func()) (end func()) {
 	stop := make(chan struct{})
 	var ended sync.WaitGroup
@@ -105,7 +110,8 @@ func (x *export) send(file io.ReadSeeker) error {
 	}
 }
 
-// awaitDrained returns when the client has read nearly all of the last piece. It fails after exportIdleMax.
+// awaitDrained returns when the client has read nearly all of the last piece. It fails after
+// exportIdleMax.
 func (x *export) awaitDrained() error {
 	idle := time.NewTimer(exportIdleMax)
 	defer idle.Stop()
@@ -130,7 +136,9 @@ func (s *Session) exportBytes(b []byte) {
 	s.loop.markDirty(s)
 }
 
-// checkExportDrained lets the export continue if the client has read nearly all of the last piece. Otherwise it checks the socket again later, because not every transport reports when its client has read bytes.
+// checkExportDrained lets the export continue if the client has read nearly all of the last piece.
+// Otherwise it checks the socket again later, because not every transport reports when its client
+// has read bytes.
 func (s *Session) checkExportDrained() {
 	if !s.export.waiting {
 		return

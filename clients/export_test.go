@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestKeepalivesStop: keepalives stop before the file starts, because one would corrupt it. Stopping waits for a keepalive in progress.
+// TestKeepalivesStop: keepalives stop before the file starts, because one would corrupt it.
+// Stopping waits for a keepalive in progress.
 func TestKeepalivesStop(t *testing.T) {
 	begun, goOn := make(chan struct{}, 1), make(chan struct{})
 	var ended atomic.Bool

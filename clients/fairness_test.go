@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestSenderWaits: a client's input is not read faster than it is run, as long as the client reads its replies.
+// TestSenderWaits: a client's input is not read faster than it is run, as long as the client reads
+// its replies.
 func TestSenderWaits(t *testing.T) {
 	const sets, large = 1000, 64 << 10
 	n := startNode(t)
@@ -55,7 +56,8 @@ func TestSenderWaits(t *testing.T) {
 	}
 }
 
-// TestSlowReadsDoNotStarveOthers: a pipeline of individually short reads does not monopolize the event loop.
+// TestSlowReadsDoNotStarveOthers: a pipeline of individually short reads does not monopolize the
+// event loop.
 func TestSlowReadsDoNotStarveOthers(t *testing.T) {
 	const repliesMin = 20 // a monopolized loop answers the other client once or twice, however many reads there are
 	reads := 5000
@@ -86,7 +88,8 @@ func TestSlowReadsDoNotStarveOthers(t *testing.T) {
 	}
 }
 
-// TestWindowOfNewCommands: a session that had thousands of short commands in flight resets its window for a command that it has not sent before.
+// TestWindowOfNewCommands: a session that had thousands of short commands in flight resets its
+// window for a command that it has not sent before.
 func TestWindowOfNewCommands(t *testing.T) {
 	const set, copies = 1, 2
 	var w window
@@ -102,7 +105,8 @@ func TestWindowOfNewCommands(t *testing.T) {
 	}
 }
 
-// TestMessagesAreSentIncrementally: the messages of a batch are not all encoded for thousands of subscribers before the first is sent.
+// TestMessagesAreSentIncrementally: the messages of a batch are not all encoded for thousands of
+// subscribers before the first is sent.
 func TestMessagesAreSentIncrementally(t *testing.T) {
 	const messages, large = 100, 100_000
 	n := startNode(t, "--io-threads", "1")

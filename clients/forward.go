@@ -13,14 +13,17 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has both ends of forwarding, as far as they concern sessions: see shards/forward.go. A transaction is queued here, and sent as a whole.
+// This file has both ends of forwarding, as far as they concern sessions: see shards/forward.go. A
+// transaction is queued here, and sent as a whole.
 
 var (
-	errForwardedCache = resp.Error("ERR CLIENT TRACKING needs a cluster client, and nodes with cluster-enabled, in a cluster of several shards")
+	errForwardedCache = resp.Error("ERR CLIENT TRACKING needs a cluster client, and nodes with cluster-enabled, in a cluster of " +
+		"several shards")
 	errForwardedMulti = resp.Error("ERR this command is not allowed inside a transaction that is forwarded to a shard")
 )
 
-// forward sends a command whose slot is n to its shard. Other commands of the session wait for the reply.
+// forward sends a command whose slot is n to its shard. Other commands of the session wait for the
+// reply.
 func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) routing {
 	switch queues := s.multi != nil && e.name != "exec"; {
 	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
@@ -42,13 +45,15 @@ func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) routing
 	return routeAnswered
 }
 
-// shouldForward reports whether the session's commands go to other nodes if the group is a shard. The console's commands do not: it shows the keys of this shard.
+// shouldForward reports whether the session's commands go to other nodes if the group is a shard.
+// The console's commands do not: it shows the keys of this shard.
 func (s *Session) shouldForward() bool {
 	return s.svc.forwards && !s.sharding.forwardedHere && s.loop != s.svc.net.inProcess
 }
 
-// forwardableInMulti reports whether a command whose slot is n may be part of a forwarded transaction. Others would concern one shard
-// or the wrong connection, or would have several replies.
+// forwardableInMulti reports whether a command whose slot is n may be part of a forwarded
+// transaction. Others would concern one shard or the wrong connection, or would have several
+// replies.
 func forwardableInMulti(e *entry, n int) bool {
 	switch {
 	case shards.ForAll[e.name] != nil, e.name == "sunsubscribe":
@@ -82,11 +87,13 @@ func (s *Session) sendForwarded(t *slot.Table, e *entry, request *shards.Forward
 	})
 }
 
-// newForwardedRequest describes a command for the forwarder. For EXEC it ends the transaction. For WATCH it records the key, from which EXEC finds the slot.
+// newForwardedRequest describes a command for the forwarder. For EXEC it ends the transaction. For
+// WATCH it records the key, from which EXEC finds the slot.
 func (s *Session) newForwardedRequest(n int, e *entry, args [][]byte) *shards.ForwardedRequest {
 	request := &shards.ForwardedRequest{
-		Caller: shards.Caller{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto, Stale: s.staleReads},
-		Slot:   n, Exec: e.name == "exec", Watch: e.name == "watch" || e.name == "watchrev", Watching: len(s.watched) > 0,
+		Caller: shards.Caller{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
+			Stale: s.staleReads},
+		Slot: n, Exec: e.name == "exec", Watch: e.name == "watch" || e.name == "watchrev", Watching: len(s.watched) > 0,
 	}
 	if request.Exec {
 		for _, q := range s.multi.ops {
@@ -106,7 +113,8 @@ func (s *Session) newForwardedRequest(n int, e *entry, args [][]byte) *shards.Fo
 	return request
 }
 
-// onHalfClose is called when the client stops sending. It may be gone, so no blocking command may take elements for it.
+// onHalfClose is called when the client stops sending. It may be gone, so no blocking command may
+// take elements for it.
 func (h *sharding) onHalfClose() {
 	if h.forwardingBlocking {
 		h.closeForwarder()
@@ -119,10 +127,12 @@ func (h *sharding) closeForwarder() {
 	}
 }
 
-// actFor makes the session one that runs the commands of another node's client, with the rights of that client's user.
+// actFor makes the session one that runs the commands of another node's client, with the rights of
+// that client's user.
 func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	var c shards.Caller
-	if json.Unmarshal(text, &c) != nil || c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
+	if json.Unmarshal(text, &c) != nil || c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 ||
+		int64(c.DB) >= s.svc.conf.Int("databases") {
 		return resp.Error("ERR this node cannot act for that client")
 	}
 	if !s.svc.node.Shards.IsIntendedGroup(t, c.Group) {

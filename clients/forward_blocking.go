@@ -12,7 +12,9 @@ import (
 
 // This file has the sessions' part in forwarded blocking commands: see shards/forward_blocking.go.
 
-// leaderlessReportsMax is the number of reports without a leader after which a member returns a forwarded command to its sender. The other members may have a leader, and elements that this one does not see.
+// leaderlessReportsMax is the number of reports without a leader after which a member returns a
+// forwarded command to its sender. The other members may have a leader, and elements that this one
+// does not see.
 const leaderlessReportsMax = 3
 
 // reporter sends the status of a waiting command to the node that has forwarded it.
@@ -65,7 +67,8 @@ func (b *waiter) report() {
 	b.s.push(status.Report())
 }
 
-// shardState returns the current state, from which another member can later determine whether the command may have been served. It returns nil if that cannot be determined.
+// shardState returns the current state, from which another member can later determine whether the
+// command may have been served. It returns nil if that cannot be determined.
 func (b *waiter) shardState() *shards.Unserved {
 	if b.readOnly || b.claimsIdle {
 		return nil
@@ -99,10 +102,14 @@ func (b *waiter) saveResolvedIDs() {
 	}
 }
 
-// forwardRedirected forwards a command whose reply would be a redirection, and reports whether it did. A non-cluster client needs this if it started waiting before the group became a shard. A cluster client is redirected only if sending the command again loses nothing: neither the elapsed part of a timeout, nor a position in a stream.
+// forwardRedirected forwards a command whose reply would be a redirection, and reports whether it
+// did. A non-cluster client needs this if it started waiting before the group became a shard. A
+// cluster client is redirected only if sending the command again loses nothing: neither the elapsed
+// part of a timeout, nor a position in a stream.
 func (b *waiter) forwardRedirected(reply []byte) bool {
 	s, t := b.s, b.s.svc.machine.Slots()
-	if !isRedirection(reply) || t == nil || s.sharding.forwardedHere || s.closed || s.inputClosed || s.cache != nil || b.feedRequest != nil || len(b.onDone) > 0 {
+	if !isRedirection(reply) || t == nil || s.sharding.forwardedHere || s.closed || s.inputClosed || s.cache != nil ||
+		b.feedRequest != nil || len(b.onDone) > 0 {
 		return false
 	}
 	if !s.shouldForward() && (!b.blocked || b.deadline.IsZero() && b.resolvedIDs == nil) {

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestHTTPIsCutOff: nothing after the start of an HTTP request is executed, however the request is split.
+// TestHTTPIsCutOff: nothing after the start of an HTTP request is executed, however the request is
+// split.
 func TestHTTPIsCutOff(t *testing.T) {
 	var log talk.Log
 	n := startNodeLogging(t, &log)

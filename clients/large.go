@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file passes a session's large writes to package large. A write that may be rolled back and repeated is either the session's last command in flight, or starts a chain (chain.go).
+// This file passes a session's large writes to package large. A write that may be rolled back and
+// repeated is either the session's last command in flight, or starts a chain (chain.go).
 
 const (
 	// pausePollInterval is how often a job that is ready checks whether CLIENT PAUSE has ended.
@@ -37,7 +38,8 @@ func (st *largeState) staysParked(pendingWrites int) bool {
 	return st.awaitsWrites || st.awaitsKeyLock
 }
 
-// droppedArgs returns how many arguments of a command its job has dropped, or 0 if the command is not a job.
+// droppedArgs returns how many arguments of a command its job has dropped, or 0 if the command is
+// not a job.
 func (st *largeState) droppedArgs(e *entry) int {
 	if st.job == nil || st.job.op.Spec != e.Spec {
 		return 0
@@ -55,7 +57,8 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	}
 	var ops []queuedCommand
 	switch {
-	case s.multi == nil && e.Write != nil && (e.large != 0 || max(len(args), s.loop.requestBytes/large.StringBytesPerChange) > changesMax || s.svc.keyLocks.Any()):
+	case s.multi == nil && e.Write != nil &&
+		(e.large != 0 || max(len(args), s.loop.requestBytes/large.StringBytesPerChange) > changesMax || s.svc.keyLocks.Any()):
 		ops = []queuedCommand{{e, args}}
 	case s.multi != nil && e.name == "exec":
 		ops = s.multi.ops
@@ -69,10 +72,12 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 		return true
 	}
 	mode := s.modeOf(ops, changesMax)
-	if mode == 0 || e.Flags&command.Blocking != 0 && e.Blocks(args) || !s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys) { // see waiter.mayBeLarge
+	// see waiter.mayBeLarge
+	if mode == 0 || e.Flags&command.Blocking != 0 && e.Blocks(args) || !s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys) {
 		return false
 	}
-	if mode == large.BoundedAttempt && st.chain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) { // not all members support chains
+	// not all members support chains
+	if mode == large.BoundedAttempt && st.chain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) {
 		return false
 	}
 	if st.awaitsWrites = mode == large.Background && s.pendingWrites > 0; st.awaitsWrites {
@@ -89,7 +94,8 @@ func (svc *Service) hasSemantics(version keyspace.Semantics) bool {
 	return svc.machine.Semantics() >= uint64(version)
 }
 
-// waitsForKeyLock reports whether a command writes to a key or a database that a job has locked. If so, the session is resumed when that job finishes.
+// waitsForKeyLock reports whether a command writes to a key or a database that a job has locked. If
+// so, the session is resumed when that job finishes.
 func (s *Session) waitsForKeyLock(q queuedCommand) bool {
 	e, locks := q.entry, &s.svc.keyLocks
 	if e.Write == nil || e.name == "lease|keepalive" { // the lease would expire meanwhile
@@ -187,7 +193,8 @@ type largeJob struct {
 	answered    chan bool // receives, for each proposal, whether the client has its reply
 }
 
-// stageBackground starts a write that is certainly large. Its op is filled in as for a staged write.
+// stageBackground starts a write that is certainly large. Its op is filled in as for a staged
+// write.
 func (s *Session) stageBackground(job sm.Job) {
 	job.Op.Kind, job.Op.Owner, job.Op.Proto = sm.OpRequest, s.owner(), s.proto
 	s.pendingWrites++
@@ -241,7 +248,8 @@ func (j *largeJob) Refuse(reply []byte) {
 	})
 }
 
-// deliverLarge handles the outcome of an attempt that was rolled back, of an op that was skipped, or of a job's proposal.
+// deliverLarge handles the outcome of an attempt that was rolled back, of an op that was skipped,
+// or of a job's proposal.
 func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
 	j, with := s.large.job, op.Large
 	op.Large = nil
@@ -268,12 +276,14 @@ func (j *largeJob) answer(op *sm.LocalOp, reply []byte, d *delivery, mute bool) 
 		s.loop.deliverTo(s, op, reply, d, mute)
 		return
 	}
-	s.svc.recordCommand(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, op.LongReply == nil && (len(reply) == 0 || reply[0] == '-'))
+	s.svc.recordCommand(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, op.LongReply == nil &&
+		(len(reply) == 0 || reply[0] == '-'))
 	s.large.job, op.Spec = nil, nil // so that it is not counted again
 	s.loop.passLongReply(s, op, reply, d, mute)
 }
 
-// handleLargeResult is deliverLarge for a blocking command. It reports whether the command is still running.
+// handleLargeResult is deliverLarge for a blocking command. It reports whether the command is still
+// running.
 func (b *waiter) handleLargeResult(op *sm.LocalOp, errReply resp.Value) bool {
 	j, with := b.job, op.Large
 	op.Large = nil

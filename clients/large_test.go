@@ -106,7 +106,8 @@ func TestLargeScriptKeepsRightsAndCaches(t *testing.T) {
 	user.sendAll("HELLO 3 AUTH u x", "CLIENT TRACKING ON")
 	user.Next()
 	user.Expect("+ OK")
-	user.Send("EVAL", "for i=1,9 do redis.call('INCR','an') end redis.call('GET',KEYS[1]) return redis.pcall('SET','b',1).err and 'no'", "1", "a")
+	user.Send("EVAL", "for i=1,9 do redis.call('INCR','an') end redis.call('GET',KEYS[1]) return redis.pcall('SET','b',1).err and 'no'",
+		"1", "a")
 	user.Expect("$ no")
 	n.ranInBackground(t, 1)
 	c.Want("GET an", `"9"`)
@@ -189,7 +190,8 @@ func TestSlowLogCountsArgumentsOfLarge(t *testing.T) {
 	c.Contains("SLOWLOG GET 1", "... (71 more arguments)")
 }
 
-// A blocking command runs in the background if it takes much data: at once, or when its elements arrive.
+// A blocking command runs in the background if it takes much data: at once, or when its elements
+// arrive.
 func TestLargeBlockingCommands(t *testing.T) {
 	n := startWithLowThreshold(t)
 	c, w := n.dial(t), n.wire(t)
@@ -229,7 +231,8 @@ func TestLargeBlockingCommands(t *testing.T) {
 	}
 	n.ranInBackground(t, 9)
 
-	// Searching the pending entries is a large request, although none is idle. The result then registers the client.
+	// Searching the pending entries is a large request, although none is idle. The result then
+	// registers the client.
 	w.sendAll("SET pending write", "XREADGROUP GROUP g d CLAIM 999999 BLOCK 0 STREAMS x >")
 	w.Next()
 	waits()
@@ -255,12 +258,14 @@ func TestLargeRetryKeepsQueuePosition(t *testing.T) {
 	waiting[2].ExpectPlain("l g")
 }
 
-// The old value of a long string is sent after the write, at its position in a pipeline or a transaction.
+// The old value of a long string is sent after the write, at its position in a pipeline or a
+// transaction.
 func TestWritesReplyWithLongStrings(t *testing.T) {
 	n := startNode(t)
 	c, value := n.wire(t), strings.Repeat("0123456789", 300_000)
 	for _, block := range [][]string{
-		{"GETDEL k", "EXISTS k"}, {"GETEX k", "DEL none"}, {"GETEX k EX 0", "GETEX k PXAT 1", "GET k"}, {"GETSET k a", "GETSET k b"}, {"SET k a GET", "SET k b"},
+		{"GETDEL k", "EXISTS k"}, {"GETEX k", "DEL none"}, {"GETEX k EX 0", "GETEX k PXAT 1", "GET k"}, {"GETSET k a", "GETSET k b"},
+		{"SET k a GET", "SET k b"},
 		{"MULTI", "GETEX k EX 9", "SETRANGE k 1 x", "GETDEL k", "EXEC"}, {"CLIENT REPLY SKIP", "GETDEL k", "PING"},
 	} {
 		replies := func(value string) (all string) {
@@ -321,7 +326,8 @@ func TestLongReplyNeedsNoOther(t *testing.T) {
 	c, item := n.wire(t), strings.Repeat("x", 700)
 	items := slices.Repeat([]string{item}, 3500)
 	for line, want := range map[string]string{
-		"BLMPOP 0 1 l LEFT COUNT 3500": "l " + strings.Join(items, " "), "LPOP l 3500": strings.Join(items, " "), "GETDEL k": strings.Join(items, ""),
+		"BLMPOP 0 1 l LEFT COUNT 3500": "l " + strings.Join(items, " "), "LPOP l 3500": strings.Join(items, " "),
+		"GETDEL k": strings.Join(items, ""),
 	} {
 		c.Send(append([]string{"RPUSH", "l"}, items...)...)
 		c.Next()

@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// limits are the directives that every command is checked against. They are read again only when the configuration changes.
+// limits are the directives that every command is checked against. They are read again only when
+// the configuration changes.
 type limits struct {
 	resp.Limits
 	Request      int64 // max-request-size, in bytes of an encoded request
@@ -25,7 +26,8 @@ type limits struct {
 	HasStepLimit bool // request-steps-max is not 0
 }
 
-// spaceRefusal returns the guard's refusal of writes that need more space. If there is none, it refuses the current command if waitsForAdmission found no memory for it.
+// spaceRefusal returns the guard's refusal of writes that need more space. If there is none, it
+// refuses the current command if waitsForAdmission found no memory for it.
 func (s *Session) spaceRefusal() resp.Value {
 	if r := s.svc.writer.Guard.Refusal(); !r.IsNone() || !s.outOfMemory {
 		return r
@@ -85,24 +87,28 @@ func (svc *Service) atMaxClients() bool {
 	return n >= svc.conf.Int("maxclients")
 }
 
-// protectedModeAllows reports whether protected mode lets a connection in. As in Redis, a node without a password then serves only loopback and unix
-// sockets.
+// protectedModeAllows reports whether protected mode lets a connection in. As in Redis, a node
+// without a password then serves only loopback and unix sockets.
 func (svc *Service) protectedModeAllows(t transport) bool {
 	view := svc.conf.View()
 	return !view.Bool("protected-mode") || !svc.users.Default().NoPass || isLocal(t)
 }
 
-var protectedMode = resp.Error("DENIED Redoubt is running in protected mode because protected mode is enabled and no password is set for the default user. " +
+var protectedMode = resp.Error("DENIED Redoubt is running in protected mode because protected mode is enabled and no password is set " +
+	"for the default user. " +
 	"In this mode connections are only accepted from the loopback interface. " +
 	"If you want to connect from external computers, you may adopt one of the following solutions: " +
-	"1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from the loopback interface by connecting from the same host the server is running on, " +
+	"1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from the loopback interface by connecting from " +
+	"the same host the server is running on, " +
 	"however MAKE SURE it is not publicly accessible from internet if you do so. Use CONFIG REWRITE to make this change permanent. " +
-	"2) Alternatively you can just disable the protected mode by editing the configuration file, and setting the protected mode option to 'no', and then restarting the server. " +
+	"2) Alternatively you can just disable the protected mode by editing the configuration file, and setting the protected mode option " +
+	"to 'no', and then restarting the server. " +
 	"3) If you started the server manually just for testing, restart it with the '--protected-mode no' option. " +
 	"4) Set up an authentication password for the default user. " +
 	"NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.")
 
-// allowsProtected reports whether enable-debug-command or enable-module-command lets the session run a protected command.
+// allowsProtected reports whether enable-debug-command or enable-module-command lets the session
+// run a protected command.
 func (svc *Service) allowsProtected(s *Session, e *entry) bool {
 	return svc.conf.Allows(protectingDirective(e), isLocal(s.conn))
 }
@@ -117,11 +123,13 @@ func protectingDirective(e *entry) string {
 func protectedReply(e *entry) resp.Value {
 	d := protectingDirective(e)
 	container, _, _ := strings.Cut(e.name, "|")
-	return resp.Error("ERR " + strings.ToUpper(container) + " command not allowed. If the " + d + " option is set to \"local\", you can run it from a local connection, " +
+	return resp.Error("ERR " + strings.ToUpper(container) + " command not allowed. If the " + d +
+		" option is set to \"local\", you can run it from a local connection, " +
 		"otherwise you need to set this option in the configuration file, and then restart the server.")
 }
 
-// refuseOnReplica returns the error reply to a command that cannot run while the group replicates from a source, and None if the command can run.
+// refuseOnReplica returns the error reply to a command that cannot run while the group replicates
+// from a source, and None if the command can run.
 func (svc *Service) refuseOnReplica(e *entry) resp.Value {
 	switch {
 	case !svc.node.IsReplica():
@@ -136,7 +144,8 @@ func (svc *Service) refuseOnReplica(e *entry) resp.Value {
 	return resp.None
 }
 
-// refuseAsBusy returns the reply that Redis gives while a long script runs, if busy-replies is set. Commands between members are exempt.
+// refuseAsBusy returns the reply that Redis gives while a long script runs, if busy-replies is set.
+// Commands between members are exempt.
 func (svc *Service) refuseAsBusy(scripts *command.Scripting, e *entry) resp.Value {
 	view := svc.conf.View()
 	threshold := view.Int("busy-reply-threshold")
@@ -151,7 +160,8 @@ var (
 	readOnlyReply = resp.Error("READONLY You can't write against a read only replica.")
 )
 
-// waitsForAdmission reports whether a command has to wait because its data may not fit under maxmemory. If it need not wait, s.outOfMemory says whether it must be refused.
+// waitsForAdmission reports whether a command has to wait because its data may not fit under
+// maxmemory. If it need not wait, s.outOfMemory says whether it must be refused.
 func (s *Session) waitsForAdmission(e *entry, args [][]byte) bool {
 	s.outOfMemory = false
 	if !s.svc.writer.Evicts() || !s.authenticated {

@@ -9,10 +9,12 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 )
 
-// eagerWaitsMax is how many times the loop waits only until the next event after a reply that needed no log entry, because that client may send its next command soon.
+// eagerWaitsMax is how many times the loop waits only until the next event after a reply that
+// needed no log entry, because that client may send its next command soon.
 const eagerWaitsMax = 64
 
-// loop is one event loop. Every session belongs to one, and only the loop's goroutine touches it, so sessions need no lock. Other goroutines use post.
+// loop is one event loop. Every session belongs to one, and only the loop's goroutine touches it,
+// so sessions need no lock. Other goroutines use post.
 type loop struct {
 	svc          *Service
 	index        int
@@ -72,7 +74,8 @@ func (l *loop) post(fn func()) {
 	}
 }
 
-// drain runs the functions posted so far, and reports whether there were any. Functions that these post run in the next drain, after the socket events.
+// drain runs the functions posted so far, and reports whether there were any. Functions that these
+// post run in the next drain, after the socket events.
 func (l *loop) drain() bool {
 	l.mu.Lock()
 	if len(l.posted) == 0 {
@@ -113,9 +116,14 @@ func (l *loop) End() {
 	}
 }
 
-// WaitMode returns how the loop waits for its next event. If new requests would have to wait here anyway, it leaves them in their sockets. They are read together later, which saves most of their cost, and they do not wake the loop one by one. Requests that need no other member are not delayed by those that do.
+// WaitMode returns how the loop waits for its next event. If new requests would have to wait here
+// anyway, it leaves them in their sockets. They are read together later, which saves most of their
+// cost, and they do not wake the loop one by one. Requests that need no other member are not
+// delayed by those that do.
 //
-// The loop blocks its thread only for a single client, because that is the fastest way to see the next request or the end of a write. With more clients, the thread would occupy a processor that their work needs, until Go's sysmon takes it away.
+// The loop blocks its thread only for a single client, because that is the fastest way to see the
+// next request or the end of a write. With more clients, the thread would occupy a processor that
+// their work needs, until Go's sysmon takes it away.
 func (l *loop) WaitMode() evloop.WaitMode {
 	singleNode := l.svc.replica.IsSingleNode()
 	pace := l.svc.writer.Batcher.Pace()
@@ -124,7 +132,8 @@ func (l *loop) WaitMode() evloop.WaitMode {
 		l.eagerWaits--
 	case !singleNode && (len(l.readIndexes.list) > 0 || pace == replica.InFlight && l.writesInFlight > 0):
 		return evloop.WaitForWake
-	case pace == replica.Gathering, singleNode && pace == replica.InFlight && l.writesInFlight >= commit.BackgroundSyncRequestsMin: // the end of a sync is an event, not a wake-up
+	case pace == replica.Gathering, singleNode && pace == replica.InFlight && l.writesInFlight >= commit.BackgroundSyncRequestsMin:
+		// the end of a sync is an event, not a wake-up
 		return evloop.WaitBriefly
 	}
 	if singleNode && l.singleClient {
@@ -142,10 +151,14 @@ func (l *loop) Idle() bool {
 // pollsMax is how often an iteration polls the sockets, if each poll finds something.
 const pollsMax = 4
 
-// earlySubmitOps is the number of staged writes that are submitted before the iteration ends. They are worth their own batch: the loop reads further requests while it is synced and applied. Otherwise the writes of 50 clients with pipelines of 16 would be one batch, and the loop and the log would alternately wait for each other.
+// earlySubmitOps is the number of staged writes that are submitted before the iteration ends. They
+// are worth their own batch: the loop reads further requests while it is synced and applied.
+// Otherwise the writes of 50 clients with pipelines of 16 would be one batch, and the loop and the
+// log would alternately wait for each other.
 const earlySubmitOps = 160
 
-// endIteration submits the iteration's writes to the open batch, and starts its reads. Work that results from this, such as commands that are parsed after a reply, belongs to the next iteration.
+// endIteration submits the iteration's writes to the open batch, and starts its reads. Work that
+// results from this, such as commands that are parsed after a reply, belongs to the next iteration.
 func (l *loop) endIteration() (busy bool) {
 	l.polls = 0
 	startsReads := l.mayStartReads()
@@ -206,7 +219,8 @@ func (l *loop) markDirty(s *Session) {
 	}
 }
 
-// startGoroutine runs the loop on its own goroutine, which exits when stop is closed. Connections that no event loop reads use such a loop: see network_streams.go.
+// startGoroutine runs the loop on its own goroutine, which exits when stop is closed. Connections
+// that no event loop reads use such a loop: see network_streams.go.
 func (l *loop) startGoroutine(stop <-chan struct{}) {
 	signal := make(chan struct{}, 1)
 	l.wake = func() {

@@ -19,7 +19,9 @@ func TestMain(m *testing.M) {
 
 func openNode(t *testing.T, set *conf.Set, log io.Writer) (*clients.Service, io.Closer) {
 	t.Helper()
-	srv, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil)), Fatal: func(reason string) { t.Error(reason) }})
+	srv, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil)), Fatal: func(reason string) {
+		t.Error(reason)
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}

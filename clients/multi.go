@@ -38,15 +38,23 @@ func transactions() []sessionCommand {
 		{Spec: command.Spec{Name: "MULTI", Summary: "Starts a transaction.", Since: "1.2.0", Group: "transactions", Complexity: "O(1)",
 			Arity: command.Exactly(1), Flags: immediate | command.NoScript | command.Immediate, ACL: acl.Transaction}, Run: startMulti},
 		{Spec: command.Spec{Name: "EXEC", Summary: "Executes all commands in a transaction.", Since: "1.2.0", Group: "transactions",
-			Complexity: "Depends on commands in the transaction", Arity: command.Exactly(1), Flags: command.Loading | command.Stale | command.NoScript | command.SkipSlowlog, ACL: acl.Transaction}, Run: executeMulti},
+			Complexity: "Depends on commands in the transaction", Arity: command.Exactly(1), Flags: command.Loading | command.Stale |
+				command.NoScript | command.SkipSlowlog, ACL: acl.Transaction}, Run: executeMulti},
 		{Spec: command.Spec{Name: "DISCARD", Summary: "Discards a transaction.", Since: "2.0.0", Group: "transactions",
-			Complexity: "O(N), when N is the number of queued commands", Arity: command.Exactly(1), Flags: immediate | command.NoScript, ACL: acl.Transaction}, Run: discard},
-		{Spec: command.Spec{Name: "WATCH", Syntax: "key [key ...]", Summary: "Monitors changes to keys to determine the execution of a transaction.", Since: "2.2.0", Group: "transactions",
-			Complexity: "O(1) for every key.", Arity: command.AtLeast(2), Keys: command.KeysFromTo(1, -1, 1), Flags: immediate | command.NoScript, ACL: acl.Transaction}, Run: watchKeys},
-		{Spec: command.Spec{Name: "WATCHREV", Syntax: "key revision [key revision ...]", Summary: "Makes the next transaction depend on the revisions of keys.", Since: "redoubt", Group: "redoubt",
-			Complexity: "O(1) for every key.", Arity: command.AtLeast(3), Keys: command.KeysFromTo(1, -1, 2), Flags: immediate | command.NoScript | command.Immediate, ACL: acl.Transaction}, Run: watchRevisions},
-		{Spec: command.Spec{Name: "UNWATCH", Summary: "Forgets about watched keys of a transaction.", Since: "2.2.0", Group: "transactions", Complexity: "O(1)",
-			Arity: command.Exactly(1), Flags: immediate | command.NoScript, ACL: acl.Transaction}, Run: unwatch}, // not Immediate: an earlier WATCH may still wait for its view
+			Complexity: "O(N), when N is the number of queued commands", Arity: command.Exactly(1), Flags: immediate | command.NoScript,
+			ACL: acl.Transaction}, Run: discard},
+		{Spec: command.Spec{Name: "WATCH", Syntax: "key [key ...]",
+			Summary: "Monitors changes to keys to determine the execution of a transaction.", Since: "2.2.0", Group: "transactions",
+			Complexity: "O(1) for every key.", Arity: command.AtLeast(2), Keys: command.KeysFromTo(1, -1, 1),
+			Flags: immediate | command.NoScript, ACL: acl.Transaction}, Run: watchKeys},
+		{Spec: command.Spec{Name: "WATCHREV", Syntax: "key revision [key revision ...]",
+			Summary: "Makes the next transaction depend on the revisions of keys.", Since: "redoubt", Group: "redoubt",
+			Complexity: "O(1) for every key.", Arity: command.AtLeast(3), Keys: command.KeysFromTo(1, -1, 2),
+			Flags: immediate | command.NoScript | command.Immediate, ACL: acl.Transaction}, Run: watchRevisions},
+		{Spec: command.Spec{Name: "UNWATCH", Summary: "Forgets about watched keys of a transaction.", Since: "2.2.0",
+			Group: "transactions", Complexity: "O(1)",
+			// not Immediate: an earlier WATCH may still wait for its view
+			Arity: command.Exactly(1), Flags: immediate | command.NoScript, ACL: acl.Transaction}, Run: unwatch},
 	}
 }
 
@@ -68,17 +76,20 @@ func startMulti(s *Session, _ [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// abortMulti is called when a command was refused. If a transaction is being queued, its EXEC will fail.
+// abortMulti is called when a command was refused. If a transaction is being queued, its EXEC will
+// fail.
 func (s *Session) abortMulti() {
 	if s.multi != nil {
 		s.multi.dirty = true
 	}
 }
 
-// endsMulti reports whether a command ends the transaction even if it is refused. EXEC does, for example with too many arguments.
+// endsMulti reports whether a command ends the transaction even if it is refused. EXEC does, for
+// example with too many arguments.
 func endsMulti(args [][]byte) bool { return strings.EqualFold(string(args[0]), "EXEC") }
 
-// refusalReply returns the reply to a command that was refused with errReply. If the command is EXEC, it also ends the transaction.
+// refusalReply returns the reply to a command that was refused with errReply. If the command is
+// EXEC, it also ends the transaction.
 func (s *Session) refusalReply(args [][]byte, errReply resp.Value) resp.Value {
 	if !endsMulti(args) {
 		return errReply
@@ -128,7 +139,8 @@ func discard(s *Session, _ [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// executeMulti turns the queued commands into one request. Session commands run now, and their replies keep their positions in the transaction's reply. SELECT applies to the commands after it.
+// executeMulti turns the queued commands into one request. Session commands run now, and their
+// replies keep their positions in the transaction's reply. SELECT applies to the commands after it.
 func executeMulti(s *Session, _ [][]byte) resp.Value {
 	m := s.multi
 	switch {
@@ -151,7 +163,9 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 	return s.continueExec()
 }
 
-// execution is an EXEC in progress. First the transaction's session commands run one after the other; if one has a deferred reply, the next waits for it. Then all other commands go into the log as one request.
+// execution is an EXEC in progress. First the transaction's session commands run one after the
+// other; if one has a deferred reply, the next waits for it. Then all other commands go into the
+// log as one request.
 type execution struct {
 	queuedCommand []queuedCommand
 	guards        []sm.Guard
@@ -171,7 +185,8 @@ type stagedMulti struct {
 	db           uint32 // database selected before EXEC
 }
 
-// continueExec runs the transaction's session commands until one has to wait. When all are done, it stages the request. It returns None, unless the transaction is aborted.
+// continueExec runs the transaction's session commands until one has to wait. When all are done, it
+// stages the request. It returns None, unless the transaction is aborted.
 func (s *Session) continueExec() resp.Value {
 	x := s.exec
 	for ; x.next < len(x.queuedCommand); x.next++ {
@@ -226,7 +241,8 @@ func (s *Session) continueExec() resp.Value {
 	return resp.None
 }
 
-// sessionCommandDone takes the deferred reply of a session command in a transaction, and continues with the next command.
+// sessionCommandDone takes the deferred reply of a session command in a transaction, and continues
+// with the next command.
 func (s *Session) sessionCommandDone(v resp.Value) {
 	x := s.exec
 	x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
@@ -235,7 +251,9 @@ func (s *Session) sessionCommandDone(v resp.Value) {
 	s.reply(s.continueExec())
 }
 
-// refuseTransaction repeats the checks whose result may have changed since the commands were queued: whether writes are possible, and whether there is space for more data. It returns None if the transaction may run.
+// refuseTransaction repeats the checks whose result may have changed since the commands were
+// queued: whether writes are possible, and whether there is space for more data. It returns None if
+// the transaction may run.
 func (s *Session) refuseTransaction(m *multi) resp.Value {
 	for _, q := range m.ops {
 		if q.entry.Write != nil && s.svc.writer.Batcher.Busy() {
@@ -286,7 +304,8 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// watch adds guards to the session. If WATCH names a key again, the key's first guard stays. Guards of WATCHREV are all kept.
+// watch adds guards to the session. If WATCH names a key again, the key's first guard stays. Guards
+// of WATCHREV are all kept.
 func (s *Session) watch(guards []sm.Guard) {
 	if len(guards) == 1 { // if each of thousands of WATCHes sorted all guards again, they would take seconds
 		s.watchOne(guards[0])
@@ -349,9 +368,10 @@ func unwatch(s *Session, _ [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// multiDone is called when the oldest transaction in progress has its reply. It adds the commands of the transaction to the statistics, each
-// with an equal share of the average time of a request in the last batch. If there is no reply, or if it is null because a watched key has
-// changed, no command ran.
+// multiDone is called when the oldest transaction in progress has its reply. It adds the commands
+// of the transaction to the statistics, each with an equal share of the average time of a request
+// in the last batch. If there is no reply, or if it is null because a watched key has changed, no
+// command ran.
 func (s *Session) multiDone(reply []byte) {
 	if len(s.stagedMultis) == 0 {
 		return

@@ -7,7 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// The session commands of a transaction run on this node before the transaction goes into the log, so its step budget does not cover them. But 20,000 COMMAND DOCS would block the event loop for minutes, and their replies would take gigabytes.
+// The session commands of a transaction run on this node before the transaction goes into the log,
+// so its step budget does not cover them. But 20,000 COMMAND DOCS would block the event loop for
+// minutes, and their replies would take gigabytes.
 const (
 	execSlowAlwaysAllowed = 16                     // slow commands that run however long they take
 	execLoopTimeMax       = 500 * time.Millisecond // how long further slow commands may block the loop
@@ -15,15 +17,18 @@ const (
 	execReplyBytesMax     = 64 << 20               // total size of their replies
 )
 
-var errExecTooCostly = resp.Error("ERR the commands of this transaction that ask the server itself take too long or reply too much: send them outside MULTI")
+var errExecTooCostly = resp.Error("ERR the commands of this transaction that ask the server itself take too long or reply too much: " +
+	"send them outside MULTI")
 
-// execCosts is what the session commands of a transaction have used so far. Times are monotonic nanoseconds.
+// execCosts is what the session commands of a transaction have used so far. Times are monotonic
+// nanoseconds.
 type execCosts struct {
 	slowCommands, replyBytes int
 	began, loopTime          int64
 }
 
-// admits reports whether the next command may run. Fast commands always may: without its SELECT, a transaction would write to another database.
+// admits reports whether the next command may run. Fast commands always may: without its SELECT, a
+// transaction would write to another database.
 func (c *execCosts) admits(e *entry, now int64) bool {
 	if e.Flags&command.Fast != 0 {
 		return true

@@ -2,7 +2,8 @@ package clients
 
 import "testing"
 
-// TestSlowSessionCommandsInMulti: too many of them abort the transaction, including its SELECT and its writes.
+// TestSlowSessionCommandsInMulti: too many of them abort the transaction, including its SELECT and
+// its writes.
 func TestSlowSessionCommandsInMulti(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)

@@ -7,7 +7,10 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Redis redirects a transaction that arrives in one piece at its first command, and clients such as rueidis look for MOVED only instead of QUEUED. Here the slot may still move between queuing and the apply of EXEC. So a shard withholds QUEUED while more input is ready, until the outcome of EXEC is known:
+// Redis redirects a transaction that arrives in one piece at its first command, and clients such as
+// rueidis look for MOVED only instead of QUEUED. Here the slot may still move between queuing and
+// the apply of EXEC. So a shard withholds QUEUED while more input is ready, until the outcome of
+// EXEC is known:
 //
 //	MULTI   GET k    EXEC
 //	+OK     +QUEUED  *1 ...       the slot has stayed
@@ -38,7 +41,8 @@ func (s *Session) flushQueuedReplies(v resp.Value) {
 	}
 }
 
-// stageQueuedReplies puts the withheld replies into the batch, as one op. The transaction's request must be the next op.
+// stageQueuedReplies puts the withheld replies into the batch, as one op. The transaction's request
+// must be the next op.
 func (s *Session) stageQueuedReplies() {
 	if n := s.sharding.withheldQueued; n > 0 {
 		s.sharding.withheldQueued = 0
@@ -47,16 +51,17 @@ func (s *Session) stageQueuedReplies() {
 	}
 }
 
-// redirectQueued takes the reply to op i of an applied batch. If that op is from stageQueuedReplies and the
-// next one was redirected, it returns the redirection for each QUEUED, and true. The caller then
-// answers the next op with errExecAbort.
+// redirectQueued takes the reply to op i of an applied batch. If that op is from stageQueuedReplies
+// and the next one was redirected, it returns the redirection for each QUEUED, and true. The caller
+// then answers the next op with errExecAbort.
 func redirectQueued(local *sm.Local, i int, reply []byte) ([]byte, bool) {
 	if !bytes.HasPrefix(reply, []byte(queuedLine)) || i+1 == len(local.Ops) {
 		return reply, false
 	}
 	op, next := &local.Ops[i], &local.Ops[i+1]
 	refusal := local.Out[op.ReplyEnd:next.ReplyEnd]
-	if next.Owner != op.Owner || next.Kind != sm.OpRequest || next.Spec != nil || next.Large != nil || next.LongReply != nil || !isRedirection(refusal) {
+	if next.Owner != op.Owner || next.Kind != sm.OpRequest || next.Spec != nil || next.Large != nil || next.LongReply != nil ||
+		!isRedirection(refusal) {
 		return reply, false
 	}
 	return bytes.Repeat(refusal, len(reply)/len(queuedLine)), true

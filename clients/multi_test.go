@@ -26,7 +26,8 @@ func TestWatchedKeysCount(t *testing.T) {
 	}
 }
 
-// TestSessionCommandsAfterReads: a command that a transaction runs after a read may need the store's lock exclusively.
+// TestSessionCommandsAfterReads: a command that a transaction runs after a read may need the
+// store's lock exclusively.
 func TestSessionCommandsAfterReads(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("SET a 1", "OK")
@@ -53,7 +54,8 @@ func TestRefusedTransactionKeepsNothing(t *testing.T) {
 	c.Contains("EXEC", "EXECABORT")
 }
 
-// TestSessionCommandsSeeThePipeline: a transaction's session commands run after the earlier writes of the pipeline.
+// TestSessionCommandsSeeThePipeline: a transaction's session commands run after the earlier writes
+// of the pipeline.
 func TestSessionCommandsSeeThePipeline(t *testing.T) {
 	w := startNode(t).wire(t)
 	w.Append("SET", "a", "1")
@@ -69,7 +71,8 @@ func TestSessionCommandsSeeThePipeline(t *testing.T) {
 	}
 }
 
-// TestSelectInTransactions: SELECT applies to the commands after EXEC if the transaction ran, and not if a watched key had changed.
+// TestSelectInTransactions: SELECT applies to the commands after EXEC if the transaction ran, and
+// not if a watched key had changed.
 func TestSelectInTransactions(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
@@ -90,7 +93,8 @@ func TestSelectInTransactions(t *testing.T) {
 	}
 }
 
-// TestWatchWaitsForATick: WATCH of a key whose expiry needs a tick of log time is answered on the pool, and the commands after it are not lost.
+// TestWatchWaitsForATick: WATCH of a key whose expiry needs a tick of log time is answered on the
+// pool, and the commands after it are not lost.
 func TestWatchWaitsForATick(t *testing.T) {
 	t.Parallel()
 	w := startNode(t).wire(t)

@@ -13,8 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 )
 
-// network has the listeners for clients. If the system has epoll, event loops serve plain TCP and unix sockets. Goroutines serve
-// all other connections.
+// network has the listeners for clients. If the system has epoll, event loops serve plain TCP and
+// unix sockets. Goroutines serve all other connections.
 type network struct {
 	svc       *Service
 	refusing  atomic.Bool
@@ -27,7 +27,8 @@ type network struct {
 	stopped   chan struct{} // closed by stop
 }
 
-// listen opens the client ports. New connections wait until all of them are open, so no command runs if a port is in use.
+// listen opens the client ports. New connections wait until all of them are open, so no command
+// runs if a port is in use.
 func (svc *Service) listen() error {
 	n := &network{svc: svc, ready: make(chan struct{}), stopped: make(chan struct{})}
 	defer close(n.ready)
@@ -54,7 +55,8 @@ func (svc *Service) listen() error {
 	return nil
 }
 
-// servingLoops returns the loops to a goroutine that may run concurrently with listen, as apply does. It returns none while there can be no session.
+// servingLoops returns the loops to a goroutine that may run concurrently with listen, as apply
+// does. It returns none while there can be no session.
 func (svc *Service) servingLoops() []*loop {
 	if !svc.serving.Load() {
 		return nil
@@ -62,7 +64,8 @@ func (svc *Service) servingLoops() []*loop {
 	return svc.loops
 }
 
-// open binds the TCP and unix addresses one after the other, so that an error names the address that failed.
+// open binds the TCP and unix addresses one after the other, so that an error names the address
+// that failed.
 func (n *network) open() error {
 	view := n.svc.conf.View()
 	if port := view.Int("port"); port != 0 {
@@ -133,7 +136,9 @@ func listenUnix(path string, perm os.FileMode) (net.Listener, error) {
 // stopAccepting makes the server answer new connections with an error from now on.
 func (n *network) stopAccepting() { n.refusing.Store(true) }
 
-// quiesce waits until every loop has run the functions posted to it so far, or until ctx is done. After that, no session parses further requests. Otherwise clients that never pause would keep the node from shutting down.
+// quiesce waits until every loop has run the functions posted to it so far, or until ctx is done.
+// After that, no session parses further requests. Otherwise clients that never pause would keep the
+// node from shutting down.
 func (n *network) quiesce(ctx context.Context) {
 	for _, l := range n.svc.loops {
 		done := make(chan struct{})
@@ -187,7 +192,8 @@ func addressText(a net.Addr) string {
 	return a.String()
 }
 
-// serveInProcess starts a separate loop for the console's connections, so that the console's reads do not delay clients.
+// serveInProcess starts a separate loop for the console's connections, so that the console's reads
+// do not delay clients.
 func (n *network) serveInProcess() {
 	l := newLoop(n.svc, len(n.svc.loops))
 	l.startGoroutine(n.stopped)

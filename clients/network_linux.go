@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// serve starts an event loop for each of the loops. The first one accepts connections for all of them.
+// serve starts an event loop for each of the loops. The first one accepts connections for all of
+// them.
 func (n *network) serve(loops []*loop) error {
 	engines := make([]*evloop.Loop, len(loops))
 	for i, l := range loops {
@@ -50,7 +51,8 @@ func (n *network) serve(loops []*loop) error {
 	return nil
 }
 
-// withFD calls fn with the listener's file descriptor. The listener keeps it, so fn must not close it.
+// withFD calls fn with the listener's file descriptor. The listener keeps it, so fn must not close
+// it.
 func withFD(ln net.Listener, fn func(fd int) error) error {
 	raw, err := ln.(syscall.Conn).SyscallConn()
 	if err != nil {
@@ -63,7 +65,8 @@ func withFD(ln net.Listener, fn func(fd int) error) error {
 	return err
 }
 
-// opened makes a session for a new connection. If the server refuses the connection, opened sends the reason and closes it.
+// opened makes a session for a new connection. If the server refuses the connection, opened sends
+// the reason and closes it.
 func (n *network) opened(l *loop, engine *evloop.Loop, fd int, kind transportKind) {
 	conn, err := engine.Add(fd)
 	if err != nil {
@@ -84,7 +87,8 @@ func (n *network) opened(l *loop, engine *evloop.Loop, fd int, kind transportKin
 	conn.Owner = c
 }
 
-// setOptions sets the options of a TCP socket as Redis does. Errors are ignored, since the connection works without these options.
+// setOptions sets the options of a TCP socket as Redis does. Errors are ignored, since the
+// connection works without these options.
 func (n *network) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
 	period := int(n.svc.conf.Int("tcp-keepalive"))
@@ -98,7 +102,8 @@ func (n *network) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, probes)
 }
 
-// socketAddresses returns the addresses of a connection. remote is empty if the client has gone already.
+// socketAddresses returns the addresses of a connection. remote is empty if the client has gone
+// already.
 func socketAddresses(fd int) (local, remote string) {
 	if a, err := unix.Getsockname(fd); err == nil {
 		local = socketAddress(a)
@@ -154,5 +159,6 @@ func (c *plainConn) Received(b []byte) {
 // Drained makes the loop flush the session, because the socket has accepted some buffered bytes.
 func (c *plainConn) Drained() { c.session.loop.markDirty(c.session) }
 
-// Ended tells the session that the client sends nothing more. Without an error, the client may still read replies.
+// Ended tells the session that the client sends nothing more. Without an error, the client may
+// still read replies.
 func (c *plainConn) Ended(err error) { c.session.onInputClosed(err) }

@@ -2,7 +2,8 @@
 
 package clients
 
-// serve serves every connection with goroutines of its own, as TLS connections are served everywhere. There is no event loop for this system.
+// serve serves every connection with goroutines of its own, as TLS connections are served
+// everywhere. There is no event loop for this system.
 func (n *network) serve(loops []*loop) error {
 	for _, l := range loops {
 		l.startGoroutine(n.ended)

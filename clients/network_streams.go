@@ -18,10 +18,12 @@ const (
 	arrivingMax      = 16                     // accepted connections of a listener that are not yet admitted or refused
 )
 
-// This file serves the connections that no event loop reads: TLS connections, and all connections on systems without epoll. Each connection has
-// one goroutine that reads and one that writes. Its session runs on a loop, like any other session.
+// This file serves the connections that no event loop reads: TLS connections, and all connections
+// on systems without epoll. Each connection has one goroutine that reads and one that writes. Its
+// session runs on a loop, like any other session.
 
-// accept accepts the connections of a listener, whose sessions run on l. It returns when the listener is closed.
+// accept accepts the connections of a listener, whose sessions run on l. It returns when the
+// listener is closed.
 func (n *network) accept(l *loop, ln net.Listener, kind transportKind) {
 	arriving := make(chan struct{}, arrivingMax)
 	for {
@@ -39,7 +41,9 @@ func (n *network) accept(l *loop, ln net.Listener, kind transportKind) {
 	}
 }
 
-// serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more only after the session has consumed them, so that a client cannot send faster than it is served. It calls arrived when the connection is admitted or refused.
+// serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more
+// only after the session has consumed them, so that a client cannot send faster than it is served.
+// It calls arrived when the connection is admitted or refused.
 func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
 	opened := make(chan *Session)
 	l.post(func() {
@@ -54,7 +58,9 @@ func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
 	})
 	s := <-opened
 	if s == nil && t.kind == overTLS && n.svc.atMaxClients() {
-		t.conn.Close() // without the refusal, as in Redis: sending it would wait for the TLS handshake, and clients that never start one could use up all descriptors
+		// without the refusal, as in Redis: sending it would wait for the TLS handshake, and
+		// clients that never start one could use up all descriptors
+		t.conn.Close()
 	}
 	arrived()
 	if s == nil {
@@ -83,7 +89,8 @@ func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
 	}
 }
 
-// streamConn is the transport of such a connection. A goroutine of its own writes, so that the loop never waits for a client.
+// streamConn is the transport of such a connection. A goroutine of its own writes, so that the loop
+// never waits for a client.
 type streamConn struct {
 	conn net.Conn
 	kind transportKind
@@ -108,7 +115,8 @@ func newStreamConn(c net.Conn, kind transportKind, path string) *streamConn {
 	return t
 }
 
-// Write buffers all of b, and never fails. After a write error it drops the bytes; the goroutine that reads will find the connection broken.
+// Write buffers all of b, and never fails. After a write error it drops the bytes; the goroutine
+// that reads will find the connection broken.
 func (t *streamConn) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	if t.overflow.Len() > 0 {
@@ -131,7 +139,8 @@ func (t *streamConn) Give(piece []byte) {
 	t.hasOutput.Signal()
 }
 
-// writeLoop sends the bytes that Write has buffered. It closes the connection after an error, or after Close when all bytes are sent.
+// writeLoop sends the bytes that Write has buffered. It closes the connection after an error, or
+// after Close when all bytes are sent.
 func (t *streamConn) writeLoop() {
 	defer t.conn.Close()
 	for {
@@ -159,7 +168,8 @@ func (t *streamConn) writeLoop() {
 	}
 }
 
-// send writes b in pieces, so that Buffered shows the progress. It returns false after an error, when nothing more can be sent.
+// send writes b in pieces, so that Buffered shows the progress. It returns false after an error,
+// when nothing more can be sent.
 func (t *streamConn) send(b []byte) bool {
 	for len(b) > 0 {
 		n, err := t.conn.Write(b[:min(len(b), streamWriteBytes)])
@@ -201,7 +211,8 @@ func (t *streamConn) awaitResume() {
 	}
 }
 
-// Close closes the connection after the buffered bytes are sent, or after lingerMax. It does not wait for that.
+// Close closes the connection after the buffered bytes are sent, or after lingerMax. It does not
+// wait for that.
 func (t *streamConn) Close() {
 	t.mu.Lock()
 	t.closed = true

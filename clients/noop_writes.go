@@ -9,13 +9,15 @@ import (
 // noopSkipMax is the maximum number of a session's commands that answerNoop skips between checks.
 const noopSkipMax = 32
 
-// noopBuffers is the memory for answering writes that change nothing. Each loop has one, and reuses it for every command.
+// noopBuffers is the memory for answering writes that change nothing. Each loop has one, and reuses
+// it for every command.
 type noopBuffers struct {
 	call command.ReadCall
 	view keyspace.View
 }
 
-// noopBackoff decides which of a session's writes are checked for being no-ops. After each check that finds a real change, twice as many commands are skipped:
+// noopBackoff decides which of a session's writes are checked for being no-ops. After each check
+// that finds a real change, twice as many commands are skipped:
 //
 //	SADD of new members: check, skip 1, check, skip 2, check, skip 4 ... skip 32, check
 //	SADD of old members: check every command
@@ -34,7 +36,10 @@ func (h *noopBackoff) backOff() {
 	h.skip = h.next
 }
 
-// answerNoop answers a write that would change nothing, such as SADD of an existing member, and reports whether it did. The reply comes from the local view, without a log entry or a disk sync. Like the reply to a read, it must be linearizable, so this is faster than the log only if this node can read without asking the other members.
+// answerNoop answers a write that would change nothing, such as SADD of an existing member, and
+// reports whether it did. The reply comes from the local view, without a log entry or a disk sync.
+// Like the reply to a read, it must be linearizable, so this is faster than the log only if this
+// node can read without asking the other members.
 func (s *Session) answerNoop(e *entry, args [][]byte) bool {
 	if e.NoOp == nil || s.pendingWrites+s.pendingReads > 0 || !s.noopBackoff.shouldCheck() || !s.svc.replica.IsSingleNode() {
 		return false
@@ -57,7 +62,8 @@ func (s *Session) answerNoop(e *entry, args [][]byte) bool {
 	return true
 }
 
-// noopReply returns the reply of a command that changes nothing. ok is false if the command changes something, or if that cannot be determined from memory. The caller holds the machine's read lock.
+// noopReply returns the reply of a command that changes nothing. ok is false if the command changes
+// something, or if that cannot be determined from memory. The caller holds the machine's read lock.
 func (s *Session) noopReply(e *entry, args [][]byte) (v resp.Value, ok bool) {
 	i := &s.loop.noop
 	_, panicked := s.callRecovering(func() resp.Value {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestNoopWritesTakeNoBatch: on a single node, writes that change nothing stay out of the log, and the others enter it in order.
+// TestNoopWritesTakeNoBatch: on a single node, writes that change nothing stay out of the log, and
+// the others enter it in order.
 func TestNoopWritesTakeNoBatch(t *testing.T) {
 	node := startNode(t)
 	c := node.dial(t)

@@ -9,16 +9,24 @@ import (
 
 // Limits of the commands that wait for replies, and of the replies that wait for the client.
 const (
-	// pendingMax bounds the commands of one pipeline that wait for their replies; beyond it the session stops parsing. A session starts with windowInitial, and its window grows as long as its replies are small.
+	// pendingMax bounds the commands of one pipeline that wait for their replies; beyond it the
+	// session stops parsing. A session starts with windowInitial, and its window grows as long as
+	// its replies are small.
 	pendingMax    = 16 << 10
 	windowInitial = 64
-	// windowBytesMax bounds the bytes of replies that are built for one session at a time. The window estimates them from the size of recent replies.
+	// windowBytesMax bounds the bytes of replies that are built for one session at a time. The
+	// window estimates them from the size of recent replies.
 	windowBytesMax = 16 << 20
-	// windowApplyTimeMax bounds the time that one session's pending writes will take, because the writes of other clients queue after them. The window estimates it from the duration of recent writes.
+	// windowApplyTimeMax bounds the time that one session's pending writes will take, because the
+	// writes of other clients queue after them. The window estimates it from the duration of recent
+	// writes.
 	windowApplyTimeMax = 50 * time.Millisecond
-	// unsentMax is how many bytes of replies may wait for a client that has no limit of its own; beyond it the client's commands wait too. Redis keeps building replies as long as it has memory.
+	// unsentMax is how many bytes of replies may wait for a client that has no limit of its own;
+	// beyond it the client's commands wait too. Redis keeps building replies as long as it has
+	// memory.
 	unsentMax = 64 << 20
-	// unauthenticatedUnsentMax is how many bytes of replies may wait for a client that has not authenticated. Such a client gets little more than errors.
+	// unauthenticatedUnsentMax is how many bytes of replies may wait for a client that has not
+	// authenticated. Such a client gets little more than errors.
 	unauthenticatedUnsentMax = 64 << 10
 	// outputCheckBytes is how many bytes of replies accumulate before the limits are checked.
 	outputCheckBytes = 256 << 10
@@ -27,7 +35,9 @@ const (
 	lingerMax          = 10 * time.Second     // how long the client of a closing socket may read nothing
 )
 
-// window bounds the number of replies that one session waits for. It grows while they are small and fast, and shrinks when they are large or slow, because all replies that are requested together are in memory together:
+// window bounds the number of replies that one session waits for. It grows while they are small and
+// fast, and shrinks when they are large or slow, because all replies that are requested together
+// are in memory together:
 //
 //	a pipeline of SETs: 64, 128, ... 16384 commands at a time
 //	a pipeline of GETs of 1 MB: 64, then 16 commands at a time
@@ -40,7 +50,9 @@ type window struct {
 	seenKinds      uint64 // kinds of commands that the session has sent: see entry.kindBit
 }
 
-// isFull reports whether the pending replies fill the window, and records it if so. A kind of command that is new to the session resets the window, because it may take a thousand times as long as the earlier ones.
+// isFull reports whether the pending replies fill the window, and records it if so. A kind of
+// command that is new to the session resets the window, because it may take a thousand times as
+// long as the earlier ones.
 func (w *window) isFull(pending int, kind uint64) bool {
 	if w.seenKinds&kind == 0 {
 		w.seenKinds |= kind
@@ -54,14 +66,16 @@ func (w *window) isFull(pending int, kind uint64) bool {
 	return true
 }
 
-// tryReopen reports whether a parked session may continue with that many replies pending, and resizes the window if it was full. applyTime is the duration of a write in nanoseconds.
+// tryReopen reports whether a parked session may continue with that many replies pending, and
+// resizes the window if it was full. applyTime is the duration of a write in nanoseconds.
 func (w *window) tryReopen(pending int, applyTime int64) bool {
 	if pending > w.size/2 {
 		return false
 	}
 	if w.wasFull {
 		w.wasFull = false
-		w.size = max(1, min(2*w.size, pendingMax, windowBytesMax/max(1, w.recentReplyMax), int(int64(windowApplyTimeMax)/max(1, applyTime))))
+		w.size = max(1, min(2*w.size, pendingMax, windowBytesMax/max(1, w.recentReplyMax),
+			int(int64(windowApplyTimeMax)/max(1, applyTime))))
 	}
 	return true
 }
@@ -90,7 +104,8 @@ func (s *Session) recordReply(bytes int) {
 	s.checkOutputIfLarge()
 }
 
-// checkOutputIfLarge checks the limits once many bytes of replies have accumulated. It may then close or throttle the client.
+// checkOutputIfLarge checks the limits once many bytes of replies have accumulated. It may then
+// close or throttle the client.
 func (s *Session) checkOutputIfLarge() {
 	if len(s.out) >= outputCheckBytes {
 		s.checkOutput()
@@ -98,7 +113,8 @@ func (s *Session) checkOutputIfLarge() {
 	}
 }
 
-// checkOutput compares the replies that the client has not read with client-output-buffer-limit and unsentMax.
+// checkOutput compares the replies that the client has not read with client-output-buffer-limit and
+// unsentMax.
 func (s *Session) checkOutput() {
 	s.output.buffered = s.conn.Buffered() + s.longReplies.Len()
 	n := int64(len(s.out) + len(s.subs.deferred) + s.output.buffered)
@@ -135,7 +151,8 @@ func (s *Session) checkOutput() {
 	s.setThrottled(n > throttleAt || s.output.throttled && n > throttleAt/2)
 }
 
-// One reply may use 1/replyShare of this node's memory if client-output-buffer-limit has no hard limit.
+// One reply may use 1/replyShare of this node's memory if client-output-buffer-limit has no hard
+// limit.
 const replyShare = 4
 
 // replyMax is how many bytes one reply may take.
@@ -146,7 +163,9 @@ func (svc *Service) replyMax() int64 {
 	return svc.memory / replyShare
 }
 
-// closeOnOverflow closes a client whose reply was truncated at the hard limit of client-output-buffer-limit, and reports whether it did. text is the text of an error reply. Without a hard limit, the client gets the error instead.
+// closeOnOverflow closes a client whose reply was truncated at the hard limit of
+// client-output-buffer-limit, and reports whether it did. text is the text of an error reply.
+// Without a hard limit, the client gets the error instead.
 func (s *Session) closeOnOverflow(text []byte) bool {
 	if string(text) != string(command.ReplyTooLong) || s.svc.limits.Load().Output.Hard == 0 {
 		return false
@@ -157,12 +176,17 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 	return true
 }
 
-// outputFull reports whether the session's reads have to wait until the client has read some replies. The window cannot ensure that, because the size of a reply is not known in advance: it would allow 64 replies to GETs of 100 MB, and thousands after small ones. If client-output-buffer-limit has a hard limit, that closes the connection instead, and no read waits.
+// outputFull reports whether the session's reads have to wait until the client has read some
+// replies. The window cannot ensure that, because the size of a reply is not known in advance: it
+// would allow 64 replies to GETs of 100 MB, and thousands after small ones. If
+// client-output-buffer-limit has a hard limit, that closes the connection instead, and no read
+// waits.
 func (s *Session) outputFull() bool {
 	return len(s.out)+s.output.buffered > windowBytesMax && s.svc.limits.Load().Output.Hard == 0
 }
 
-// resumeDeferredReads starts the deferred reads on the pool. If they have to wait for the client to read replies, it checks the socket again soon.
+// resumeDeferredReads starts the deferred reads on the pool. If they have to wait for the client to
+// read replies, it checks the socket again soon.
 func (s *Session) resumeDeferredReads() {
 	switch {
 	case !s.hasStalledReads():
@@ -178,7 +202,8 @@ func (s *Session) hasStalledReads() bool {
 	return len(s.deferredReads) > 0 && !s.deferredRunning && !s.closed
 }
 
-// setThrottled stops or resumes the session's parsing. A throttled session polls its socket, because there may be no other event.
+// setThrottled stops or resumes the session's parsing. A throttled session polls its socket,
+// because there may be no other event.
 func (s *Session) setThrottled(throttled bool) {
 	if s.output.throttled && !throttled {
 		s.loop.markDirty(s)
@@ -189,7 +214,8 @@ func (s *Session) setThrottled(throttled bool) {
 	}
 }
 
-// checkUnread checks the limits of clients that have unread replies, because a soft limit closes them only after some time.
+// checkUnread checks the limits of clients that have unread replies, because a soft limit closes
+// them only after some time.
 func (svc *Service) checkUnread() {
 	for _, s := range svc.clients.all() {
 		if s.info.outputBytes.Load() > 0 {
@@ -198,7 +224,8 @@ func (svc *Service) checkUnread() {
 	}
 }
 
-// pollSocketSoon flushes the session again soon, unless its transport marks it dirty when the socket accepts bytes.
+// pollSocketSoon flushes the session again soon, unless its transport marks it dirty when the
+// socket accepts bytes.
 func (s *Session) pollSocketSoon() {
 	if s.output.pollScheduled || reportsDrained(s.conn) && s.conn.Buffered() > 0 {
 		return
@@ -212,7 +239,8 @@ func (s *Session) pollSocketSoon() {
 	})
 }
 
-// closeIdle closes a client that has sent nothing since the time before, unless it is waiting for a reply or reading one.
+// closeIdle closes a client that has sent nothing since the time before, unless it is waiting for a
+// reply or reading one.
 func (s *Session) closeIdle(before int64) {
 	if s.info.lastUsed.Load() >= before {
 		return
@@ -230,7 +258,8 @@ func (s *Session) closeIdle(before int64) {
 	s.info.lastUsed.Store(s.svc.mono())
 }
 
-// finishClosing closes a closing session once everything is answered, and the client has either read all replies or read nothing for lingerMax.
+// finishClosing closes a closing session once everything is answered, and the client has either
+// read all replies or read nothing for lingerMax.
 func (s *Session) finishClosing() {
 	wait := s.hasStalledReads()
 	if !wait && (s.pendingWrites+s.pendingReads > 0 || !s.closing && (!s.inputClosed || s.mustWait())) {
@@ -254,7 +283,9 @@ func (s *Session) finishClosing() {
 	s.pollSocketSoon()
 }
 
-// onInputClosed is called when a client stops sending. If err is nil, the client is still reading, as in `printf ... | nc`. Its commands are then run and answered, up to the first one that would block.
+// onInputClosed is called when a client stops sending. If err is nil, the client is still reading,
+// as in `printf ... | nc`. Its commands are then run and answered, up to the first one that would
+// block.
 func (s *Session) onInputClosed(err error) {
 	if err != nil || s.export != nil || s.closed {
 		s.tearDown()
@@ -269,8 +300,8 @@ func (s *Session) onInputClosed(err error) {
 	s.loop.markDirty(s)
 }
 
-// closeIdle closes clients that have sent nothing for the number of seconds in the directive timeout. It spares replicas, monitors, subscribers and
-// clients in a blocking command.
+// closeIdle closes clients that have sent nothing for the number of seconds in the directive
+// timeout. It spares replicas, monitors, subscribers and clients in a blocking command.
 func (svc *Service) closeIdle() {
 	idle := svc.conf.Int("timeout")
 	if idle <= 0 {

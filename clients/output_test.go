@@ -15,7 +15,9 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestFirstBurst starts a connection with a pipeline of GETs of large values. No more replies are built than the client reads, and it gets all of them in order. The same holds when the large values follow a pipeline of small ones.
+// TestFirstBurst starts a connection with a pipeline of GETs of large values. No more replies are
+// built than the client reads, and it gets all of them in order. The same holds when the large
+// values follow a pipeline of small ones.
 func TestFirstBurst(t *testing.T) {
 	t.Parallel()
 	const large, gets = 3 << 20, 64
@@ -90,7 +92,9 @@ func TestBurstOfChannels(t *testing.T) {
 	w.Want("+ PONG")
 }
 
-// TestBurstAfterWrites mixes writes with GETs of large values, which run inline in the writes' batch. Replies that do not fit into the batch are built later, as the client reads, and show the state at their position, not the effects of later writes.
+// TestBurstAfterWrites mixes writes with GETs of large values, which run inline in the writes'
+// batch. Replies that do not fit into the batch are built later, as the client reads, and show the
+// state at their position, not the effects of later writes.
 func TestBurstAfterWrites(t *testing.T) {
 	t.Parallel()
 	const large, rounds = 3 << 20, 60
@@ -124,7 +128,8 @@ func TestBurstAfterWrites(t *testing.T) {
 	}
 }
 
-// listener returns a RESP3 client that is subscribed to the channel news, its ID, and another client that has set the key big to large bytes.
+// listener returns a RESP3 client that is subscribed to the channel news, its ID, and another
+// client that has set the key big to large bytes.
 func (n *testNode) listener(t *testing.T, large int) (c *testClient, w *wireClient, id int64) {
 	t.Helper()
 	c, w = n.dial(t), n.wire(t)
@@ -141,7 +146,8 @@ func (n *testNode) listener(t *testing.T, large int) (c *testClient, w *wireClie
 	return c, w, r.Int
 }
 
-// TestTransactionOfLargeReplies: EXEC's reply is sent as the client reads it, and no message is inserted into it.
+// TestTransactionOfLargeReplies: EXEC's reply is sent as the client reads it, and no message is
+// inserted into it.
 func TestTransactionOfLargeReplies(t *testing.T) {
 	t.Parallel()
 	const large, gets = 1 << 20, 100
@@ -176,7 +182,8 @@ func TestTransactionOfLargeReplies(t *testing.T) {
 	w.Expect("+ PONG")
 }
 
-// TestTransactionsInARow: with two consecutive long replies of EXEC, no message is inserted into the second either.
+// TestTransactionsInARow: with two consecutive long replies of EXEC, no message is inserted into
+// the second either.
 func TestTransactionsInARow(t *testing.T) {
 	t.Parallel()
 	const large = 1 << 20
@@ -242,7 +249,8 @@ func TestCompactionPassesDeferredReads(t *testing.T) {
 	}
 }
 
-// TestUnauthenticatedClientThatNeverReads: a client without the password cannot make the node buffer replies that it does not read.
+// TestUnauthenticatedClientThatNeverReads: a client without the password cannot make the node
+// buffer replies that it does not read.
 func TestUnauthenticatedClientThatNeverReads(t *testing.T) {
 	const sent = 32 << 20
 	stranger, err := net.Dial("tcp", startNode(t, "--requirepass", "secret").addr)
@@ -257,7 +265,8 @@ func TestUnauthenticatedClientThatNeverReads(t *testing.T) {
 	}
 }
 
-// watchOutput checks that the output of a client that does not read stays within its bound, until it stops growing.
+// watchOutput checks that the output of a client that does not read stays within its bound, until
+// it stops growing.
 func watchOutput(t *testing.T, c *testClient, id int64, large int) {
 	t.Helper()
 	pattern := regexp.MustCompile(` omem=(\d+) `)
@@ -281,7 +290,8 @@ func watchOutput(t *testing.T, c *testClient, id int64, large int) {
 	t.Logf("%d bytes", largest)
 }
 
-// TestTimeoutSparesWaitingClients: only idle clients are closed, not one whose command takes long, nor one that reads a long reply slowly.
+// TestTimeoutSparesWaitingClients: only idle clients are closed, not one whose command takes long,
+// nor one that reads a long reply slowly.
 func TestTimeoutSparesWaitingClients(t *testing.T) {
 	t.Parallel()
 	const large = 64 << 20
@@ -317,7 +327,8 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 	}
 }
 
-// TestWindowOfLongWrites: a session with slow writes has few of them in flight, because other clients' writes queue after them.
+// TestWindowOfLongWrites: a session with slow writes has few of them in flight, because other
+// clients' writes queue after them.
 func TestWindowOfLongWrites(t *testing.T) {
 	for _, x := range []struct {
 		each time.Duration

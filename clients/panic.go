@@ -11,7 +11,10 @@ import (
 
 var errInternal = resp.Error("ERR internal")
 
-// runRecovering runs a session command. A bug in the command must not terminate the process and the connections of all clients. So if the command panics, the client gets an error, and only its connection is closed, since the session's state may be corrupt. There are two exceptions: a broken invariant of the store stops the node, and after a disk error the connection stays open.
+// runRecovering runs a session command. A bug in the command must not terminate the process and the
+// connections of all clients. So if the command panics, the client gets an error, and only its
+// connection is closed, since the session's state may be corrupt. There are two exceptions: a
+// broken invariant of the store stops the node, and after a disk error the connection stays open.
 func (s *Session) runRecovering(e *entry, args [][]byte) (v resp.Value) {
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -29,7 +32,9 @@ func (s *Session) closeAfterReplies() {
 	s.loop.markDirty(s)
 }
 
-// callRecovering is runRecovering for work that a session command does later, under the store's lock or on the pool. If panicked is true, the caller must close the connection on the session's loop.
+// callRecovering is runRecovering for work that a session command does later, under the store's
+// lock or on the pool. If panicked is true, the caller must close the connection on the session's
+// loop.
 func (s *Session) callRecovering(run func() resp.Value) (v resp.Value, panicked bool) {
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -39,7 +44,8 @@ func (s *Session) callRecovering(run func() resp.Value) (v resp.Value, panicked 
 	return run(), false
 }
 
-// panicReply returns the reply to a command that panicked. If an invariant of the store is broken, it panics again.
+// panicReply returns the reply to a command that panicked. If an invariant of the store is broken,
+// it panics again.
 func (svc *Service) panicReply(name string, reason any) resp.Value {
 	if disk, ok := reason.(*keyspace.DiskError); ok {
 		return command.ErrorReply(disk.Err)

@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 )
 
-// pauseState is the state of CLIENT PAUSE. A session whose next command is stopped by the pause is parked until the pause ends.
+// pauseState is the state of CLIENT PAUSE. A session whose next command is stopped by the pause is
+// parked until the pause ends.
 type pauseState struct {
 	on     atomic.Bool
 	mu     sync.Mutex
@@ -20,15 +21,17 @@ type pauseState struct {
 
 func (p *pauseState) active() bool { return p.on.Load() }
 
-// stops reports whether a command must wait for the end of the pause, and parks its session if so. In mode ALL every command must wait, and otherwise each
-// command that may write.
+// stops reports whether a command must wait for the end of the pause, and parks its session if so.
+// In mode ALL every command must wait, and otherwise each command that may write.
 func (p *pauseState) stops(s *Session, e *entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case s.svc.mono() >= p.until:
 		return false
-	case p.all, mayWrite(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.ops, func(q queuedCommand) bool { return mayWrite(q.entry) }):
+	case p.all, mayWrite(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.ops, func(q queuedCommand) bool {
+		return mayWrite(q.entry)
+	}):
 		if p.parked == nil {
 			p.parked = map[*Session]struct{}{}
 		}
@@ -38,7 +41,8 @@ func (p *pauseState) stops(s *Session, e *entry) bool {
 	return false
 }
 
-// mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and scripts that declare that they write nothing may run.
+// mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and
+// scripts that declare that they write nothing may run.
 func mayWrite(e *entry) bool {
 	if e.Flags&(command.WriteFlag|command.MayReplicate) != 0 {
 		return true
@@ -72,8 +76,8 @@ func (p *pauseState) forget(s *Session) {
 	delete(p.parked, s)
 }
 
-// set begins a pause that lasts until a monotonic time, or prolongs the present one. A pause of all commands does not become one of writes. The caller must
-// ensure that end is called at that time.
+// set begins a pause that lasts until a monotonic time, or prolongs the present one. A pause of all
+// commands does not become one of writes. The caller must ensure that end is called at that time.
 func (p *pauseState) set(until int64, all bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,7 +88,8 @@ func (p *pauseState) set(until int64, all bool) {
 	p.on.Store(true)
 }
 
-// end ends the pause if its time has come, or at once if force is set. It returns the sessions to wake.
+// end ends the pause if its time has come, or at once if force is set. It returns the sessions to
+// wake.
 func (p *pauseState) end(now int64, force bool) (wake []*Session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,7 +104,8 @@ func (p *pauseState) end(now int64, force bool) (wake []*Session) {
 	return wake
 }
 
-// unpause ends the pause if its time has come, or at once if force is set. It resumes the parked sessions, each on its loop.
+// unpause ends the pause if its time has come, or at once if force is set. It resumes the parked
+// sessions, each on its loop.
 func (svc *Service) unpause(force bool) {
 	for _, s := range svc.pause.end(svc.mono(), force) {
 		s.loop.post(func() {

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Peer describes the client of a session at one moment. It is a copy, so other goroutines may use it.
+// Peer describes the client of a session at one moment. It is a copy, so other goroutines may use
+// it.
 type Peer struct {
 	ID      uint64
 	Name    string // the name that is recorded with its changes

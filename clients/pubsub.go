@@ -11,7 +11,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A message enters the log among the writes of its connection. On each node, apply passes the messages of committed requests to the hub in log order. The hub posts them to the loops that have subscribers, so apply never waits for a client. Each loop then finds its own sessions:
+// A message enters the log among the writes of its connection. On each node, apply passes the
+// messages of committed requests to the hub in log order. The hub posts them to the loops that have
+// subscribers, so apply never waits for a client. Each loop then finds its own sessions:
 //
 //	PUBLISH -> entry -> apply -> hub.publish -> loop.deliverMessages -> each subscriber's Session.out
 //
@@ -27,7 +29,8 @@ const (
 	subKinds
 )
 
-// hub knows the subscriptions of all sessions on this node. Sessions update it on their loops, and apply reads it.
+// hub knows the subscriptions of all sessions on this node. Sessions update it on their loops, and
+// apply reads it.
 type hub struct {
 	caches caches       // client-side caches, for CLIENT TRACKING
 	total  atomic.Int64 // number of subscriptions of all sessions
@@ -85,7 +88,8 @@ func (h *hub) countReceivers(channel []byte, sharded bool) int64 {
 	return int64(n)
 }
 
-// publish posts messages to the loops that have subscribers, if any subscription may match. It does not block. The list belongs to the hub from then on.
+// publish posts messages to the loops that have subscribers, if any subscription may match. It does
+// not block. The list belongs to the hub from then on.
 func (h *hub) publish(list []keyspace.Message) {
 	if len(list) > 0 { // every read calls publish, mostly without messages; publishNonEmpty would move list to the heap
 		h.publishNonEmpty(list)
@@ -109,7 +113,10 @@ func (h *hub) publishNonEmpty(list []keyspace.Message) {
 	}
 }
 
-// disconnectAll closes the connections of all subscribers of the node. It is called when a snapshot has replaced log entries: the node never sees the messages in those entries, and the protocol has no other way to notify subscribers of the loss. A client that keeps data up to date through messages reads the data again when it reconnects.
+// disconnectAll closes the connections of all subscribers of the node. It is called when a snapshot
+// has replaced log entries: the node never sees the messages in those entries, and the protocol has
+// no other way to notify subscribers of the loss. A client that keeps data up to date through
+// messages reads the data again when it reconnects.
 func (h *hub) disconnectAll() {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -203,7 +210,9 @@ func (l *loop) closeSubscribers() {
 	}
 }
 
-// messageBytesMax is the number of bytes after which a loop sends the messages that it has encoded for its subscribers, before it encodes more. Without this limit, a batch with many messages for thousands of subscribers would exhaust the memory.
+// messageBytesMax is the number of bytes after which a loop sends the messages that it has encoded
+// for its subscribers, before it encodes more. Without this limit, a batch with many messages for
+// thousands of subscribers would exhaust the memory.
 const messageBytesMax = 1 << 20
 
 // deliverMessages sends messages to this loop's subscribers.
@@ -226,7 +235,8 @@ func (l *loop) deliverMessages(list []keyspace.Message) {
 	}
 }
 
-// send sends a message to every session of the group. It encodes the message once for each protocol. g may be nil: then there are no subscribers.
+// send sends a message to every session of the group. It encodes the message once for each
+// protocol. g may be nil: then there are no subscribers.
 func (g *subscriberGroup) send(message resp.Value) {
 	if g == nil {
 		return
@@ -240,7 +250,8 @@ func (g *subscriberGroup) send(message resp.Value) {
 	}
 }
 
-// sendMessage sends one message, or a line of MONITOR. A session with too many unread bytes is closed, which removes it from every group.
+// sendMessage sends one message, or a line of MONITOR. A session with too many unread bytes is
+// closed, which removes it from every group.
 func (s *Session) sendMessage(message []byte) {
 	s.loop.messageBytes += len(message)
 	if s.subs.deferMessages {

@@ -8,18 +8,22 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// subscriptions are the channels and patterns to which one session is subscribed. Each name has a number, which grows with each new subscription.
+// subscriptions are the channels and patterns to which one session is subscribed. Each name has a
+// number, which grows with each new subscription.
 type subscriptions struct {
 	names   [subKinds]map[string]int
 	lastSeq int // number of the newest subscription
 	bytes   int // memory of the subscriptions in the session, the loop and the hub
 
-	deferMessages bool   // messages wait for the end of a transaction's reply, since the transaction subscribes or its reply is sent in pieces
+	// messages wait for the end of a transaction's reply, since the transaction subscribes or its
+	// reply is sent in pieces
+	deferMessages bool
 	deferred      []byte // the messages that wait
 }
 
-// subscribe subscribes the session to a name, unless it is already subscribed. It returns the count for the reply, as in
-// Redis: the number of shard channels, or the number of channels and patterns together.
+// subscribe subscribes the session to a name, unless it is already subscribed. It returns the count
+// for the reply, as in Redis: the number of shard channels, or the number of channels and patterns
+// together.
 func (s *Session) subscribe(kind subKind, name string) int {
 	if s.subs.names[kind] == nil {
 		s.subs.names[kind] = map[string]int{}
@@ -36,7 +40,8 @@ func (s *Session) subscribe(kind subKind, name string) int {
 	return s.subscriptionCount(kind)
 }
 
-// unsubscribe ends a subscription, if it exists. It returns the count for the reply, as subscribe does.
+// unsubscribe ends a subscription, if it exists. It returns the count for the reply, as subscribe
+// does.
 func (s *Session) unsubscribe(kind subKind, name string) int {
 	if _, subscribed := s.subs.names[kind][name]; subscribed {
 		delete(s.subs.names[kind], name)
@@ -48,7 +53,8 @@ func (s *Session) unsubscribe(kind subKind, name string) int {
 	return s.subscriptionCount(kind)
 }
 
-// updateSubscriptionInfo updates the session's number of subscriptions and its flag in s.info, which other goroutines read.
+// updateSubscriptionInfo updates the session's number of subscriptions and its flag in s.info,
+// which other goroutines read.
 func (s *Session) updateSubscriptionInfo(kind subKind) {
 	s.info.subs[kind].Store(int32(len(s.subs.names[kind])))
 	s.setFlag(flagPubSub, s.isSubscriber())
@@ -82,7 +88,8 @@ func (s *Session) unsubscribeAll() {
 	}
 }
 
-// sendDeferredMessages sends the messages that waited for the end of a transaction's reply. If the next reply is in pieces too, new messages wait for its end.
+// sendDeferredMessages sends the messages that waited for the end of a transaction's reply. If the
+// next reply is in pieces too, new messages wait for its end.
 func (s *Session) sendDeferredMessages() {
 	deferred := s.subs.deferred
 	s.subs.deferMessages, s.subs.deferred = false, nil
@@ -92,8 +99,8 @@ func (s *Session) sendDeferredMessages() {
 	s.subs.deferMessages = s.output.pieceBytes > 0
 }
 
-// allowedWhileSubscribed reports whether the session's subscriptions allow a command. In RESP2 a subscriber may send only a few commands, because it
-// cannot tell their replies from messages.
+// allowedWhileSubscribed reports whether the session's subscriptions allow a command. In RESP2 a
+// subscriber may send only a few commands, because it cannot tell their replies from messages.
 func (s *Session) allowedWhileSubscribed(e *entry) bool {
 	if s.proto != resp.RESP2 || !s.isSubscriber() {
 		return true
@@ -105,7 +112,9 @@ func (s *Session) allowedWhileSubscribed(e *entry) bool {
 	return false
 }
 
-// confirm sends the confirmations of a command that subscribes or unsubscribes: one push for each name. CLIENT REPLY does not suppress them. In a transaction they replace the command's reply, as in Redis.
+// confirm sends the confirmations of a command that subscribes or unsubscribes: one push for each
+// name. CLIENT REPLY does not suppress them. In a transaction they replace the command's reply, as
+// in Redis.
 func (s *Session) confirm(pushes []byte) resp.Value {
 	if s.exec != nil {
 		return resp.Raw(pushes)

@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// A node that caught up through a snapshot never sees the earlier messages, so its subscribers are disconnected.
+// A node that caught up through a snapshot never sees the earlier messages, so its subscribers are
+// disconnected.
 func TestSnapshotHangsUpSubscribers(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
@@ -49,7 +50,8 @@ func TestSubscriber(t *testing.T) {
 		s.Send("PING")
 		s.Send("GET", "a")
 		if mark == "*" {
-			s.Expect("* pong ", "- ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+			s.Expect("* pong ", "- ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in "+
+				"this context")
 		} else {
 			s.Expect("+ PONG", "_ ")
 		}
@@ -66,7 +68,8 @@ func TestSubscriber(t *testing.T) {
 	}
 }
 
-// TestSubscribeInTransaction: a message published after the subscription arrives after EXEC's reply.
+// TestSubscribeInTransaction: a message published after the subscription arrives after EXEC's
+// reply.
 func TestSubscribeInTransaction(t *testing.T) {
 	n := startNode(t)
 	for _, hello := range []string{"2", "3"} {
@@ -88,7 +91,8 @@ func TestSubscribeInTransaction(t *testing.T) {
 	}
 }
 
-// TestMessageAfterWrites has a subscriber read what was written before the message on the same connection.
+// TestMessageAfterWrites has a subscriber read what was written before the message on the same
+// connection.
 func TestMessageAfterWrites(t *testing.T) {
 	n := startNode(t)
 	s, r, w := n.wire(t), n.dial(t), n.wire(t)
@@ -127,7 +131,8 @@ func TestMessageTakesNoRevision(t *testing.T) {
 	c.Want("REVISION", before)
 }
 
-// TestMessagesOfTransaction: subscribers in the transaction are replies of their own, and messages come before its reply.
+// TestMessagesOfTransaction: subscribers in the transaction are replies of their own, and messages
+// come before its reply.
 func TestMessagesOfTransaction(t *testing.T) {
 	w := startNode(t).wire(t)
 	w.Send("HELLO", "3")
@@ -175,7 +180,8 @@ func TestManySubscribers(t *testing.T) {
 	all[0].Expect("* message all last")
 }
 
-// TestSlowSubscriber: a subscriber that does not read is closed by the limits of its class, and no other is.
+// TestSlowSubscriber: a subscriber that does not read is closed by the limits of its class, and no
+// other is.
 func TestSlowSubscriber(t *testing.T) {
 	t.Parallel()
 	for name, limit := range map[string]string{"hard": "pubsub 1mb 0 0", "soft": "pubsub 0 100kb 1"} {
@@ -198,7 +204,8 @@ func TestSlowSubscriber(t *testing.T) {
 	}
 }
 
-// TestNotifications checks that the events of a pipeline, a transaction and an expiry arrive in order.
+// TestNotifications checks that the events of a pipeline, a transaction and an expiry arrive in
+// order.
 func TestNotifications(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
@@ -250,7 +257,8 @@ func TestNotificationsOfRestore(t *testing.T) {
 	}
 }
 
-// TestNotificationsOfIncrEx: it publishes the changes to the number and to its TTL, and nothing if the result would be out of bounds.
+// TestNotificationsOfIncrEx: it publishes the changes to the number and to its TTL, and nothing if
+// the result would be out of bounds.
 func TestNotificationsOfIncrEx(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
@@ -275,7 +283,8 @@ func TestNotificationsOfIncrEx(t *testing.T) {
 	s.Expect("* pmessage __keyevent@* __keyevent@0__:set end")
 }
 
-// TestNotificationsOfExpiredDeadline: a key that is set with a deadline that has passed still counts as created.
+// TestNotificationsOfExpiredDeadline: a key that is set with a deadline that has passed still
+// counts as created.
 func TestNotificationsOfExpiredDeadline(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
@@ -298,7 +307,8 @@ func TestNotificationsOfExpiredDeadline(t *testing.T) {
 	}
 }
 
-// TestNotificationClassesAreLogged: the classes belong to the group, and change in order with the surrounding writes.
+// TestNotificationClassesAreLogged: the classes belong to the group, and change in order with the
+// surrounding writes.
 func TestNotificationClassesAreLogged(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)

@@ -8,7 +8,10 @@ type readIndexRequest struct {
 	err   error      // the request failed, but the batch has to wait for an earlier one
 }
 
-// readIndexQueue holds the requests whose batches have not run yet, in the order in which they were sent. A pipelining client may have reads in several batches, so the batches must run in this order. The responses may arrive in another order, for example if there was no leader for the first request but there was one for the second.
+// readIndexQueue holds the requests whose batches have not run yet, in the order in which they were
+// sent. A pipelining client may have reads in several batches, so the batches must run in this
+// order. The responses may arrive in another order, for example if there was no leader for the
+// first request but there was one for the second.
 type readIndexQueue struct{ list []*readIndexRequest }
 
 func (q *readIndexQueue) add(t *readBatch) *readIndexRequest {
@@ -17,7 +20,9 @@ func (q *readIndexQueue) add(t *readBatch) *readIndexRequest {
 	return a
 }
 
-// complete handles the response to a request, and runs the batches that can run now. If this node may answer a batch, it may also answer all earlier ones, because it has applied everything that was committed when they were requested.
+// complete handles the response to a request, and runs the batches that can run now. If this node
+// may answer a batch, it may also answer all earlier ones, because it has applied everything that
+// was committed when they were requested.
 //
 //	requests 1 2 3 are in flight
 //	2 succeeds: batches 1 and 2 run

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestReadIndexQueue: batches run in the order of their requests, whatever the order of the responses.
+// TestReadIndexQueue: batches run in the order of their requests, whatever the order of the
+// responses.
 func TestReadIndexQueue(t *testing.T) {
 	no := errors.New("no quorum")
 	type answer struct {

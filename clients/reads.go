@@ -15,9 +15,12 @@ import (
 
 // A read runs in one of three ways. The first is the normal one.
 //
-//   - On its loop, in a batch with the other reads of the iteration: they share one ReadIndex and one acquisition of the store's lock. That is this file.
-//   - On the pool, if it needs the disk, scans much data or has a long reply: reads_pool.go. Both of these call readOp.answer.
-//   - In apply, if its session has pending writes whose effects it must see: Session.stageRead. A long read then continues on the pool.
+//   - On its loop, in a batch with the other reads of the iteration: they share one ReadIndex and
+//     one acquisition of the store's lock. That is this file.
+//   - On the pool, if it needs the disk, scans much data or has a long reply: reads_pool.go. Both
+//     of these call readOp.answer.
+//   - In apply, if its session has pending writes whose effects it must see: Session.stageRead. A
+//     long read then continues on the pool.
 
 // readOp is one read that waits for its view.
 type readOp struct {
@@ -38,13 +41,15 @@ type readOp struct {
 	precedingBytes int                  // bytes of a long reply that precede its last piece
 	ready          bool                 // nothing to read: the op only keeps a finished reply in order
 	owned          bool                 // raw is a piece of a transaction's reply, and need not be copied
-	// onReply is called with the reply on the session's loop, and must copy the parts that it keeps. If it returns true, the client does not get the reply.
+	// onReply is called with the reply on the session's loop, and must copy the parts that it
+	// keeps. If it returns true, the client does not get the reply.
 	onReply func(resp.Value) (taken bool)
 	// run is called instead of a command's handler, with the store's read lock held.
 	run func(view *keyspace.View) resp.Value
 }
 
-// readBatch holds the reads of one loop iteration, which share a ReadIndex. Their arguments are copied, because the input buffer is reused before the response arrives.
+// readBatch holds the reads of one loop iteration, which share a ReadIndex. Their arguments are
+// copied, because the input buffer is reused before the response arrives.
 type readBatch struct {
 	ops          []readOp
 	arena        []byte
@@ -75,7 +80,8 @@ func (t *readBatch) reset() {
 // errNoState answers reads while the node shuts down or loads a snapshot.
 var errNoState = resp.Error("LOADING Redoubt is loading a snapshot or shutting down")
 
-// copyArgs copies a command into the batch's arena. When the arena grows, earlier arguments stay valid in the old one.
+// copyArgs copies a command into the batch's arena. When the arena grows, earlier arguments stay
+// valid in the old one.
 func (t *readBatch) copyArgs(args [][]byte) [][]byte {
 	from := len(t.argv)
 	for _, a := range args {
@@ -86,7 +92,8 @@ func (t *readBatch) copyArgs(args [][]byte) [][]byte {
 	return t.argv[from:len(t.argv):len(t.argv)]
 }
 
-// queueRead adds a read to the loop's linearizable batch, or to the batch of READONLY sessions. A session never has reads in both, because READONLY and READWRITE wait for earlier replies.
+// queueRead adds a read to the loop's linearizable batch, or to the batch of READONLY sessions. A
+// session never has reads in both, because READONLY and READWRITE wait for earlier replies.
 func (l *loop) queueRead(s *Session, op readOp) { l.readBatchFor(s).add(s, op) }
 
 // queueLocal adds a read of this node's own state, which needs no ReadIndex.
@@ -134,10 +141,14 @@ func (t *readBatch) add(s *Session, op readOp) {
 	s.pendingReads++
 }
 
-// readIndexWaitMax is far longer than a ReadIndex normally takes. New reads wait no longer than this for an earlier request: after that, the next read or the loop's next maintenance task triggers a new request.
+// readIndexWaitMax is far longer than a ReadIndex normally takes. New reads wait no longer than
+// this for an earlier request: after that, the next read or the loop's next maintenance task
+// triggers a new request.
 const readIndexWaitMax = 50 * time.Millisecond
 
-// mayStartReads reports whether the loop may request a ReadIndex for its collected reads. It has one request in flight at a time, and collects new reads for the next one, because each request costs every member of the group two messages.
+// mayStartReads reports whether the loop may request a ReadIndex for its collected reads. It has
+// one request in flight at a time, and collects new reads for the next one, because each request
+// costs every member of the group two messages.
 func (l *loop) mayStartReads() bool {
 	if l.reads == nil {
 		return false
@@ -145,7 +156,8 @@ func (l *loop) mayStartReads() bool {
 	return len(l.readIndexes.list) == 0 || l.svc.replica.IsSingleNode() || l.svc.mono()-l.lastReadIndexAt > int64(readIndexWaitMax)
 }
 
-// startReads requests one ReadIndex for all collected reads, or runs them at once if none is needed.
+// startReads requests one ReadIndex for all collected reads, or runs them at once if none is
+// needed.
 func (l *loop) startReads() {
 	t := l.reads
 	l.reads = nil
@@ -169,16 +181,20 @@ func (l *loop) runLocalReads() {
 	l.runReadBatch(t, nil)
 }
 
-// readFlushBytes is how many bytes of replies a batch builds before they are sent. At that size they are still in the CPU cache, and the store's lock is not held for long.
+// readFlushBytes is how many bytes of replies a batch builds before they are sent. At that size
+// they are still in the CPU cache, and the store's lock is not held for long.
 const readFlushBytes = 128 << 10
 
-// A batch may have thousands of reads such as BITCOUNT, each short enough for an event loop. Once they have taken long in total, the pool runs the rest. Short reads do not count: passing them to the pool takes longer than running them.
+// A batch may have thousands of reads such as BITCOUNT, each short enough for an event loop. Once
+// they have taken long in total, the pool runs the rest. Short reads do not count: passing them to
+// the pool takes longer than running them.
 const (
 	slowRead     = int64(100 * time.Microsecond)
 	slowReadsMax = int64(20 * time.Millisecond)
 )
 
-// runReadBatch answers the batch's reads from the local view. It runs many under one acquisition of the lock, and encodes the replies while the lock is held.
+// runReadBatch answers the batch's reads from the local view. It runs many under one acquisition of
+// the lock, and encodes the replies while the lock is held.
 func (l *loop) runReadBatch(t *readBatch, err error) {
 	if err != nil {
 		for i := range t.ops {
@@ -266,7 +282,8 @@ func (s *Session) runRead(t *readBatch, op *readOp) bool {
 	return true
 }
 
-// answer runs the read's handler. The caller ends the stopwatch's lap before the client gets the reply.
+// answer runs the read's handler. The caller ends the stopwatch's lap before the client gets the
+// reply.
 func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, watch *stopwatch) (v resp.Value) {
 	watch.begin(svc, op.entry)
 	view.Seed, view.NoTouch = rand.Uint64(), op.noTouch || op.run != nil
@@ -342,12 +359,14 @@ func (s *Session) protoOf(op *readOp) resp.Protocol {
 	return s.proto
 }
 
-// Read answers a session command with the result of run, which is a linearizable read. run is called with the store's read lock held.
+// Read answers a session command with the result of run, which is a linearizable read. run is
+// called with the store's read lock held.
 func (s *Session) Read(run func(view *keyspace.View) resp.Value) {
 	s.loop.queueRead(s, s.sessionRead(readOp{run: run, db: s.db}))
 }
 
-// sessionRead prepares op as the read of a session command. Inside a transaction, the result becomes the command's element of the transaction's reply.
+// sessionRead prepares op as the read of a session command. Inside a transaction, the result
+// becomes the command's element of the transaction's reply.
 func (s *Session) sessionRead(op readOp) readOp {
 	if s.exec == nil {
 		op.mute = s.owner() == any(&s.mutedOwner)

@@ -59,13 +59,17 @@ func sameReply(a, b wire.Reply) bool {
 	return a.Kind == b.Kind && a.Nil == b.Nil && a.Int == b.Int && a.Text == b.Text && slices.EqualFunc(a.Elems, b.Elems, sameReply)
 }
 
-// A long read sees the writes before it and none after it, in a pipeline and in a transaction, although it runs after all of them.
+// A long read sees the writes before it and none after it, in a pipeline and in a transaction,
+// although it runs after all of them.
 func TestLongReadsKeepTheirPosition(t *testing.T) {
 	reads := []string{
-		"LRANGE list 0 -1", "LRANGE wide 0 -1", "LPOS list m9", "SUNION set none", "GET small", "SSCAN set 0 COUNT 9999", "HGETALL hash", "DUMP hash",
-		"ZUNION 2 zset set WITHSCORES", "GET bits", "MGET small bits none list", "GETRANGE bits 1 -1", "BITCOUNT bits", "BITPOS bits 1 1", "DIGEST bits",
+		"LRANGE list 0 -1", "LRANGE wide 0 -1", "LPOS list m9", "SUNION set none", "GET small", "SSCAN set 0 COUNT 9999", "HGETALL hash",
+		"DUMP hash",
+		"ZUNION 2 zset set WITHSCORES", "GET bits", "MGET small bits none list", "GETRANGE bits 1 -1", "BITCOUNT bits", "BITPOS bits 1 1",
+		"DIGEST bits",
 	}
-	changes := []string{"LPOP list", "LSET wide 9 x", "SADD none x", "SREM set m1", "ZADD zset -1 m5", "SETBIT bits 900000 1", "SET small y", "FLUSHDB"}
+	changes := []string{"LPOP list", "LSET wide 9 x", "SADD none x", "SREM set m1", "ZADD zset -1 m5", "SETBIT bits 900000 1",
+		"SET small y", "FLUSHDB"}
 	c, fill := dialPlain(t, startNode(t)), longKeys()
 	pipelined(t, c, []string{"HELLO 3"}, fill)
 	want := pipelined(t, c, reads)
@@ -76,7 +80,8 @@ func TestLongReadsKeepTheirPosition(t *testing.T) {
 	if got := pipelined(t, c, script)[0].Elems; !sameReply(got[0], want[0]) || !sameReply(got[1], want[12]) {
 		t.Error("a script gets other replies")
 	}
-	if got := pipelined(t, c, []string{"SET small x", "GETEX bits EX 999", "GETEX small EX 999"}); !sameReply(got[1], want[9]) || got[2].Text != "x" {
+	if got := pipelined(t, c, []string{"SET small x", "GETEX bits EX 999", "GETEX small EX 999"}); !sameReply(got[1], want[9]) ||
+		got[2].Text != "x" {
 		t.Error("writes have other replies")
 	}
 	riding := pipelined(t, c, []string{"SET small x"}, reads, changes)[1:]
@@ -91,7 +96,8 @@ func TestLongReadsKeepTheirPosition(t *testing.T) {
 	}
 }
 
-// Apply does not run long reads, and their keys are released if the client leaves without the replies.
+// Apply does not run long reads, and their keys are released if the client leaves without the
+// replies.
 func TestLongReadsOfClientThatLeaves(t *testing.T) {
 	node := startNode(t)
 	pipelined(t, dialPlain(t, node), []string{"SET bits a", "SETRANGE bits 3000000 z"})
@@ -125,7 +131,8 @@ func TestManyKeysAreReadAtOnce(t *testing.T) {
 	})
 	for range 5 {
 		r := pipelined(t, reader, []string{"MGET" + keys, "EXISTS none" + keys})
-		if n, states := len(r[0].Elems), len(slices.CompactFunc(r[0].Elems, sameReply)); n != 3*shortReadArgsMax || states != 1 || r[1].Int != int64(n) {
+		if n, states := len(r[0].Elems), len(slices.CompactFunc(r[0].Elems, sameReply)); n != 3*shortReadArgsMax || states != 1 ||
+			r[1].Int != int64(n) {
 			t.Fatalf("MGET has %d values of %d states, and EXISTS counts %d", n, states, r[1].Int)
 		}
 	}

@@ -2,7 +2,8 @@ package clients
 
 import "github.com/redoubt-db/redoubt/resp"
 
-// readDoneInPieces is readDone for a reply from the pool. Only its last piece is copied. The others go to the transport as they are.
+// readDoneInPieces is readDone for a reply from the pool. Only its last piece is copied. The others
+// go to the transport as they are.
 func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 	last := len(reply) - 1
 	switch {
@@ -22,7 +23,8 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 	}
 }
 
-// queueLongReply appends the pieces of a reply to the session's output, except the last one, which it returns for the caller to append. It may close the session.
+// queueLongReply appends the pieces of a reply to the session's output, except the last one, which
+// it returns for the caller to append. It may close the session.
 func (s *Session) queueLongReply(reply [][]byte) (last []byte) {
 	s.longReplies.Give(s.out)
 	s.out = nil

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file runs the reads that would take too long on a loop: see reads.go. The methods of Session run on its loop, and those of Service on the pool.
+// This file runs the reads that would take too long on a loop: see reads.go. The methods of Session
+// run on its loop, and those of Service on the pool.
 
 // shortReadArgsMax is how many arguments a read on a loop or in apply may have.
 const shortReadArgsMax = 4096
@@ -20,7 +21,9 @@ func (e *entry) isLong(args [][]byte) bool {
 	return e.Flags&command.LongRead != 0 || len(args) > shortReadArgsMax
 }
 
-// mayRunInline reports whether a read may run in apply, after the writes of its session. SCAN and SORT may turn out to be long, and apply could not defer them, because they do not name their keys.
+// mayRunInline reports whether a read may run in apply, after the writes of its session. SCAN and
+// SORT may turn out to be long, and apply could not defer them, because they do not name their
+// keys.
 func (e *entry) mayRunInline() bool {
 	return e.name != "scan" && e.name != "sort" && e.name != "sort_ro"
 }
@@ -53,7 +56,9 @@ func (s *Session) readLongNoCopy(op readOp) {
 	s.svc.replica.ReadIndex(begin)
 }
 
-// runDeferredReads runs on the pool the reads that the loop could not answer: values on disk, keys whose expiry needs a tick of log time, and scans of many keys. To preserve their order, all later reads of the session take the same path until these are done.
+// runDeferredReads runs on the pool the reads that the loop could not answer: values on disk, keys
+// whose expiry needs a tick of log time, and scans of many keys. To preserve their order, all later
+// reads of the session take the same path until these are done.
 func (s *Session) runDeferredReads() {
 	s.deferredRunning = true
 	op, more := s.deferredReads[0], make(chan bool, 1)
@@ -65,7 +70,8 @@ func (s *Session) runDeferredReads() {
 	})
 }
 
-// deferredReadDone takes the reply to op, the first deferred read. It replaces op with the next one, or returns false if none should run now.
+// deferredReadDone takes the reply to op, the first deferred read. It replaces op with the next
+// one, or returns false if none should run now.
 func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
 	s.popDeferredRead()
 	s.readDoneInPieces(op, reply)
@@ -129,7 +135,9 @@ func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.Timed
 		view.MayPause = true
 		v := op.answerUnbatched(svc, &call, &view)
 		need := view.Need()
-		if op.s.staleReads && !svc.replica.Leader().Known { // log time does not advance without a leader: keys that are due by this node's estimate count as expired
+		// log time does not advance without a leader: keys that are due by this node's estimate
+		// count as expired
+		if op.s.staleReads && !svc.replica.Leader().Known {
 			need &^= keyspace.NeedTick
 		}
 		var reply [][]byte
@@ -156,7 +164,8 @@ func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *ke
 	return v
 }
 
-// fetch reads the long strings of a read from disk before it runs, since the read itself would hold the lock for that.
+// fetch reads the long strings of a read from disk before it runs, since the read itself would hold
+// the lock for that.
 func (svc *Service) fetch(op *readOp) []mvcc.Loaded {
 	e := op.entry
 	if e == nil || len(op.args) > shortReadArgsMax || e.name == "strlen" || e.Group != "string" && e.Group != "bitmap" && e.name != "dump" {

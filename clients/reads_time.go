@@ -8,7 +8,9 @@ import (
 // lapMax is how many reads may share one reading of the clock.
 const lapMax = 16
 
-// stopwatch times reads, and adds them to the statistics. Reading the clock and incrementing the counters takes a tenth as long as a GET. So consecutive reads of one fast command form a lap, and each gets an equal share of its time. Any other read is a lap by itself.
+// stopwatch times reads, and adds them to the statistics. Reading the clock and incrementing the
+// counters takes a tenth as long as a GET. So consecutive reads of one fast command form a lap, and
+// each gets an equal share of its time. Any other read is a lap by itself.
 type stopwatch struct {
 	since     int64 // monotonic nanoseconds: the end of the previous lap
 	slowNanos int64 // total of all laps that took slowRead or more per read
@@ -40,7 +42,8 @@ func (w *stopwatch) add(svc *Service, op *readOp, v resp.Value) {
 	}
 }
 
-// skip is called after a read that is counted elsewhere, such as one that has to run again on the pool.
+// skip is called after a read that is counted elsewhere, such as one that has to run again on the
+// pool.
 func (w *stopwatch) skip(svc *Service) {
 	if w.n > 0 {
 		w.lap(svc)

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file passes the replies of a completed batch to their sessions. Everything except Service.deliver runs on the session's loop.
+// This file passes the replies of a completed batch to their sessions. Everything except
+// Service.deliver runs on the session's loop.
 
 // delivery is a completed batch on its way to the loops whose sessions wait for it.
 type delivery struct {
@@ -36,7 +37,8 @@ func (svc *Service) deliver(local *sm.Local, errReply resp.Value) {
 	svc.posts.deliver(d, concerned)
 }
 
-// sessionOf returns the session that gets the reply to an op with this owner, or nil if there is none.
+// sessionOf returns the session that gets the reply to an op with this owner, or nil if there is
+// none.
 func sessionOf(owner any) *Session {
 	switch o := owner.(type) {
 	case *Session:
@@ -142,7 +144,8 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 	s.takeReply(reply, op.Rev, mute)
 }
 
-// failureOf returns the reply to an op whose batch has failed. Knowing that a batch was applied does not reveal whether an op in it was rolled back or skipped.
+// failureOf returns the reply to an op whose batch has failed. Knowing that a batch was applied
+// does not reveal whether an op in it was rolled back or skipped.
 func failureOf(op *sm.LocalOp, err resp.Value) resp.Value {
 	if (op.IsAttempt || op.Chained) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
 		return commit.OutcomeUnknown
@@ -178,7 +181,8 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 	s.loop.markDirty(s)
 }
 
-// deferRead takes a read that apply has deferred. It runs on the pool, against the state at its position in the log.
+// deferRead takes a read that apply has deferred. It runs on the pool, against the state at its
+// position in the log.
 func (s *Session) deferRead(op *sm.LocalOp, mute bool) {
 	s.pendingWrites--
 	if s.closed {
@@ -188,11 +192,13 @@ func (s *Session) deferRead(op *sm.LocalOp, mute bool) {
 }
 
 func (s *Session) deferredReadOp(op *sm.LocalOp, mute bool) readOp {
-	deferred := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, noTouch: op.Discreet, position: op.Deferred.Position, pinned: op.Deferred.Pinned}
+	deferred := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, noTouch: op.Discreet,
+		position: op.Deferred.Position, pinned: op.Deferred.Pinned}
 	return detach(&deferred)
 }
 
-// beginMultiReply returns the start of a transaction's reply. The pieces of a long reply are sent like deferred reads, each when the client has read the previous one.
+// beginMultiReply returns the start of a transaction's reply. The pieces of a long reply are sent
+// like deferred reads, each when the client has read the previous one.
 func (s *Session) beginMultiReply(op *sm.LocalOp, reply []byte, mute bool) []byte {
 	if op.LongReply == nil {
 		return reply

@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestSmallRules runs short dialogues of two clients, a and b. A line has a client, what it sends, and after an arrow a part of what it receives next. Either half may be empty.
+// TestSmallRules runs short dialogues of two clients, a and b. A line has a client, what it sends,
+// and after an arrow a part of what it receives next. Either half may be empty.
 func TestSmallRules(t *testing.T) {
 	for name, text := range map[string]string{
 		"a key named twice": `
@@ -77,7 +78,8 @@ func TestSmallRules(t *testing.T) {
 	}
 }
 
-// TestSmallRulesOfPauses: a pause of writes holds a transaction that writes, and does not weaken a pause of all commands.
+// TestSmallRulesOfPauses: a pause of writes holds a transaction that writes, and does not weaken a
+// pause of all commands.
 func TestSmallRulesOfPauses(t *testing.T) {
 	n := startNode(t)
 	a, b := n.wire(t), n.wire(t)

@@ -7,14 +7,15 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
-// nanosPerStep estimates the time of one step of a script. The state machine has no clock, so the run times of commands that scripts call are computed
-// from their steps.
+// nanosPerStep estimates the time of one step of a script. The state machine has no clock, so the
+// run times of commands that scripts call are computed from their steps.
 const nanosPerStep = 5
 
 // noClient is the client address in the slow log for a command that a script called.
 const noClient = "?:0"
 
-// scriptObserver adds the commands that scripts call to the statistics, the slow log and MONITOR. Its methods run on the script's goroutine: the apply goroutine, or one of the pool.
+// scriptObserver adds the commands that scripts call to the statistics, the slow log and MONITOR.
+// Its methods run on the script's goroutine: the apply goroutine, or one of the pool.
 type scriptObserver struct{ svc *Service }
 
 // Called implements command.ScriptObserver.
@@ -34,7 +35,9 @@ func (w scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 		e.stats.Failed.Add(1)
 	}
 	if svc.stats.Slow.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
-		svc.stats.Slow.Record(diagnostics.LoggedCommand{At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Client: noClient})
+		svc.stats.Slow.Record(diagnostics.LoggedCommand{
+			At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Client: noClient,
+		})
 	}
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
@@ -54,8 +57,9 @@ func (w scriptObserver) Failed(text []byte) { w.svc.stats.ErrorReply(text) }
 
 var _ command.ScriptObserver = scriptObserver{}
 
-// scriptForm returns the form of e, a command that runs scripts, for these args. A script that is declared to write nothing runs as a read. But if its
-// text is not stored yet, the command has to go through the log, which stores the text.
+// scriptForm returns the form of e, a command that runs scripts, for these args. A script that is
+// declared to write nothing runs as a read. But if its text is not stored yet, the command has to
+// go through the log, which stores the text.
 func (svc *Service) scriptForm(e *entry, args [][]byte) *entry {
 	switch quiet, stored := svc.machine.IsReadOnlyScript(e.Spec, args); {
 	case !quiet:

@@ -15,10 +15,12 @@ func TestScriptsShow(t *testing.T) {
 	c.Want("CONFIG RESETSTAT", "OK")
 	m.Send("MONITOR")
 	m.Want("+ OK")
-	c.Want(`EVAL "redis.call('SET',KEYS[1],'1') redis.pcall('HGET',KEYS[1],'f') redis.pcall('SET') redis.call('SELECT',3) return redis.call('INCR','n')" 1 a`, "(integer) 1")
+	c.Want(`EVAL "redis.call('SET',KEYS[1],'1') redis.pcall('HGET',KEYS[1],'f') redis.pcall('SET') redis.call('SELECT',3) return `+
+		`redis.call('INCR','n')" 1 a`, "(integer) 1")
 	c.Want(`EVAL_RO "return redis.call('GET',KEYS[1])" 1 a`, `"1"`)
 	c.Contains(`EVAL "return redis.call('HGET',KEYS[1],'f')" 1 a`, "WRONGTYPE")
-	for _, want := range []string{`[0 127.0.0.1] "EVAL"`, `[0 lua] "SET" "a" "1"`, `[0 lua] "HGET" "a" "f"`, `[3 lua] "SELECT" "3"`, `[3 lua] "INCR" "n"`, `[0 127.0.0.1] "EVAL_RO"`, `[0 lua] "GET" "a"`} {
+	for _, want := range []string{`[0 127.0.0.1] "EVAL"`, `[0 lua] "SET" "a" "1"`, `[0 lua] "HGET" "a" "f"`, `[3 lua] "SELECT" "3"`,
+		`[3 lua] "INCR" "n"`, `[0 127.0.0.1] "EVAL_RO"`, `[0 lua] "GET" "a"`} {
 		r, err := m.Read()
 		if err != nil {
 			t.Fatal(err)
@@ -27,19 +29,23 @@ func TestScriptsShow(t *testing.T) {
 			t.Errorf("MONITOR shows %s, want %s", got, want)
 		}
 	}
-	c.Contains("INFO commandstats", "cmdstat_eval:calls=2,", "cmdstat_eval_ro:calls=1,", "cmdstat_set:calls=1,", "cmdstat_incr:calls=1,", "cmdstat_hget:calls=2,", "rejected_calls=1,failed_calls=0", "rejected_calls=0,failed_calls=2")
+	c.Contains("INFO commandstats", "cmdstat_eval:calls=2,", "cmdstat_eval_ro:calls=1,", "cmdstat_set:calls=1,", "cmdstat_incr:calls=1,",
+		"cmdstat_hget:calls=2,", "rejected_calls=1,failed_calls=0", "rejected_calls=0,failed_calls=2")
 	c.Contains("INFO errorstats", "errorstat_ERR:count=1\r\n", "errorstat_WRONGTYPE:count=2")
 	c.Contains("SLOWLOG GET 20", `"HGET"`, `"?:0"`)
-	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() return 1 end, flags={'no-writes'}}"`, `"l"`)
+	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() return 1 end, `+
+		`flags={'no-writes'}}"`, `"l"`)
 	c.Contains("INFO memory", "number_of_cached_scripts:2\r\nnumber_of_functions:1\r\nnumber_of_libraries:1")
 }
 
-// TestNoWritesScripts: a script or function that is declared no-writes runs as a read, unless its text has to be stored. A pause of writes stops neither.
+// TestNoWritesScripts: a script or function that is declared no-writes runs as a read, unless its
+// text has to be stored. A pause of writes stops neither.
 func TestNoWritesScripts(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SET a 1", "OK")
-	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function(keys) return redis.call('GET', keys[1]) end, flags={'no-writes'}}"`, `"l"`)
+	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function(keys) return redis.call('GET', `+
+		`keys[1]) end, flags={'no-writes'}}"`, `"l"`)
 	const text = "#!lua flags=no-writes\nreturn redis.call('GET',KEYS[1])"
 	forms := func(quiet, reads bool, words ...string) {
 		t.Helper()
@@ -68,12 +74,14 @@ func TestNoWritesScripts(t *testing.T) {
 	c.Want("CLIENT UNPAUSE", "OK")
 }
 
-// TestLongReadingScript: other clients are served while a long read-only script runs. It sees the state at its start, and can be killed.
+// TestLongReadingScript: other clients are served while a long read-only script runs. It sees the
+// state at its start, and can be killed.
 func TestLongReadingScript(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c, long := n.dial(t), n.wire(t)
-	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() while redis.call('GET','a') == '1' do end return 'changed' end, flags={'no-writes'}}"`, `"l"`)
+	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() while redis.call('GET','a') == `+
+		`'1' do end return 'changed' end, flags={'no-writes'}}"`, `"l"`)
 	c.Want("SET a 1", "OK")
 	long.Send("FCALL_RO", "f", "0")
 	for !strings.Contains(c.Run("FUNCTION STATS"), "duration_ms") {
@@ -94,7 +102,8 @@ func TestLongReadingScript(t *testing.T) {
 	c.Want("FCALL_RO f 0", `"changed"`)
 }
 
-// TestScriptProtocol: scripts may ask for one value of each type, which is the same on every node, and for nothing else of DEBUG.
+// TestScriptProtocol: scripts may ask for one value of each type, which is the same on every node,
+// and for nothing else of DEBUG.
 func TestScriptProtocol(t *testing.T) {
 	c := startNode(t).dial(t)
 	for _, e := range []struct{ kind, want string }{
@@ -128,7 +137,8 @@ func TestFunctionsChange(t *testing.T) {
 	c.Want("FUNCTION LOAD "+load("a", "h", "4"), `"a"`)
 	c.Contains("FUNCTION LOAD REPLACE "+load("a", "g", "5"), "Function g already exists")
 	c.Want("FCALL h 0", "(integer) 4")
-	if got := regexp.MustCompile(`"library_name" *\n *\d+\) +"(.)"|library_name.*"(.)"`).FindAllString(c.Run("FUNCTION LIST"), -1); len(got) != 3 || !strings.Contains(got[0], `"a"`) || !strings.Contains(got[2], `"z"`) {
+	if got := regexp.MustCompile(`"library_name" *\n *\d+\) +"(.)"|library_name.*"(.)"`).FindAllString(c.Run("FUNCTION LIST"),
+		-1); len(got) != 3 || !strings.Contains(got[0], `"a"`) || !strings.Contains(got[2], `"z"`) {
 		t.Errorf("libraries are %q, want a, m and z", got)
 	}
 	c.Want("FUNCTION DELETE m", "OK")

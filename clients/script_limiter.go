@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/large"
 )
 
-// Each script may use script-memory-max, and the pool runs many reads at once. So a node with little memory runs fewer read-only scripts at a time, and the others wait.
+// Each script may use script-memory-max, and the pool runs many reads at once. So a node with
+// little memory runs fewer read-only scripts at a time, and the others wait.
 const (
 	scriptsShare         = 4 // such scripts may together use 1/scriptsShare of the node's memory
 	concurrentScriptsMin = 2 // so that one long script does not delay all others
@@ -25,7 +26,9 @@ type scriptLimiter struct {
 	oversized sync.Mutex // held by the one script that has more than the default memory
 }
 
-// runReadOnlyScript runs a read-only script once the limiter admits it. While script-memory-max is 0, a script that exceeds the default runs again with more memory, one at a time. It runs on the pool.
+// runReadOnlyScript runs a read-only script once the limiter admits it. While script-memory-max is
+// 0, a script that exceeds the default runs again with more memory, one at a time. It runs on the
+// pool.
 func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 	if admitted := svc.scripts.acquire(); admitted != nil {
 		svc.pool.WaitWithoutSlot(func() { <-admitted })
@@ -51,7 +54,8 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 	return svc.readOnPool(op, op.s.protoOf(op), &timed)
 }
 
-// setLimit sets how many scripts run at once, from the node's memory, which may be unknown, and the memory of one script.
+// setLimit sets how many scripts run at once, from the node's memory, which may be unknown, and the
+// memory of one script.
 func (t *scriptLimiter) setLimit(memory, perScript int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,7 +65,8 @@ func (t *scriptLimiter) setLimit(memory, perScript int64) {
 	t.admit()
 }
 
-// acquire returns nil if a script may run now, or else a channel that is closed when it may. end must follow.
+// acquire returns nil if a script may run now, or else a channel that is closed when it may. end
+// must follow.
 func (t *scriptLimiter) acquire() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()

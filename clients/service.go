@@ -53,11 +53,13 @@ type Node struct {
 	Role             func() (mode, role string) // as HELLO shows them
 	OtherConnections func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
-	// Export writes all data to a file in the format of Redis, or returns an error reply. It blocks until it is done or ctx ends.
+	// Export writes all data to a file in the format of Redis, or returns an error reply. It blocks
+	// until it is done or ctx ends.
 	Export func(ctx context.Context, to Peer, noKeys bool) (file io.ReadSeekCloser, errReply resp.Value)
 }
 
-// Service serves the clients of one node. The node calls New, Hooks, Attach and Listen in this order, and finally Close.
+// Service serves the clients of one node. The node calls New, Hooks, Attach and Listen in this
+// order, and finally Close.
 type Service struct {
 	// These belong to the node.
 	conf       *conf.Set
@@ -111,7 +113,8 @@ type Service struct {
 	leaderSeenAt int64 // monotonic nanoseconds; when this node last knew a leader. Only Maintain uses it
 }
 
-// New returns a service that does not listen yet. It fails if the configuration has invalid users or command names.
+// New returns a service that does not listen yet. It fails if the configuration has invalid users
+// or command names.
 func New(o Options) (*Service, error) {
 	svc := &Service{
 		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, tls: o.TLS,
@@ -161,13 +164,15 @@ func (svc *Service) Dial(from string) net.Conn {
 	return near
 }
 
-// Publish sends messages to this node's subscribers only. The list belongs to the service from then on.
+// Publish sends messages to this node's subscribers only. The list belongs to the service from then
+// on.
 func (svc *Service) Publish(list []keyspace.Message) { svc.hub.publish(list) }
 
 // Paused reports whether CLIENT PAUSE is in force. No key may change then.
 func (svc *Service) Paused() bool { return svc.pause.active() }
 
-// Maintain enforces timeouts: on waiting for the disk or for a quorum, on unread replies, and on idle connections. One goroutine calls it once a second.
+// Maintain enforces timeouts: on waiting for the disk or for a quorum, on unread replies, and on
+// idle connections. One goroutine calls it once a second.
 func (svc *Service) Maintain() {
 	svc.expireWithheld()
 	svc.failLeaderlessReads()
@@ -175,10 +180,12 @@ func (svc *Service) Maintain() {
 	svc.closeIdle()
 }
 
-// CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a goroutine that waits for neither the disk nor the store.
+// CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a
+// goroutine that waits for neither the disk nor the store.
 func (svc *Service) CheckCaches() { svc.flushCachesIfCutOff() }
 
-// Close stops accepting commands, and calls drain, which waits for the writes in flight. Then it sends their replies and closes all connections. It stops waiting for the loops when ctx is done.
+// Close stops accepting commands, and calls drain, which waits for the writes in flight. Then it
+// sends their replies and closes all connections. It stops waiting for the loops when ctx is done.
 func (svc *Service) Close(ctx context.Context, drain func()) {
 	svc.cancel()
 	if svc.net == nil {

@@ -16,9 +16,12 @@ import (
 
 // Limits of one connection.
 const (
-	// backlogMax bounds the input that is received and not yet parsed while the session waits for replies.
+	// backlogMax bounds the input that is received and not yet parsed while the session waits for
+	// replies.
 	backlogMax = 1 << 30
-	// readAheadMax is the same bound for a client that reads its replies: the node then stops reading from its socket. Other clients may read their replies only after they have sent everything, so backlogMax is higher.
+	// readAheadMax is the same bound for a client that reads its replies: the node then stops
+	// reading from its socket. Other clients may read their replies only after they have sent
+	// everything, so backlogMax is higher.
 	readAheadMax = 4 << 20
 	// bufferKeepMax is the largest buffer an idle session keeps.
 	bufferKeepMax = 64 << 10
@@ -35,9 +38,13 @@ const (
 	replySkip // drops the next command's reply, then returns to replyOn
 )
 
-// Session is one client connection: its unparsed input, the commands that wait for replies, and the state that commands such as SELECT and MULTI set.
+// Session is one client connection: its unparsed input, the commands that wait for replies, and the
+// state that commands such as SELECT and MULTI set.
 //
-// Replies are sent in the order of the commands. A read after pending writes runs inline in their batch; a write after pending reads parks the session until they are answered. So pendingReads and pendingWrites are both positive only when apply has deferred a read in a batch. All later replies are then deferred too.
+// Replies are sent in the order of the commands. A read after pending writes runs inline in their
+// batch; a write after pending reads parks the session until they are answered. So pendingReads and
+// pendingWrites are both positive only when apply has deferred a read in a batch. All later replies
+// are then deferred too.
 type Session struct {
 	svc  *Service
 	loop *loop
@@ -146,7 +153,8 @@ func (s *Session) feed(b []byte) {
 	s.checkQuery()
 }
 
-// nextInputCapacity returns the size of the next input buffer, when more bytes do not fit into the current one.
+// nextInputCapacity returns the size of the next input buffer, when more bytes do not fit into the
+// current one.
 func (s *Session) nextInputCapacity(more int) int {
 	need := len(s.in) + more
 	if whole := s.inOffset + s.reader.Want(); whole > need { // it is in the middle of a request
@@ -155,7 +163,8 @@ func (s *Session) nextInputCapacity(more int) int {
 	return need + need/4
 }
 
-// checkQuery closes a client whose command is too long, or that has sent too much without waiting for replies.
+// checkQuery closes a client whose command is too long, or that has sent too much without waiting
+// for replies.
 func (s *Session) checkQuery() {
 	n := int64(len(s.in) - s.inOffset)
 	s.info.queryBytes.Store(n)
@@ -171,7 +180,8 @@ func (s *Session) checkQuery() {
 	s.applyBackpressure()
 }
 
-// applyBackpressure stops reading from a client that has sent far more than has been run, until the session catches up.
+// applyBackpressure stops reading from a client that has sent far more than has been run, until the
+// session catches up.
 func (s *Session) applyBackpressure() {
 	pause := len(s.in)-s.inOffset > readAheadMax && s.parked && s.conn.Buffered() == 0
 	if pause != s.readPaused && !s.closed {
@@ -187,7 +197,8 @@ func (s *Session) mustWait() bool {
 
 // resume continues parsing, if the session has nothing more to wait for.
 func (s *Session) resume() {
-	if s.parked && s.pendingReads == 0 && !s.large.staysParked(s.pendingWrites) && s.window.tryReopen(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
+	if s.parked && s.pendingReads == 0 && !s.large.staysParked(s.pendingWrites) &&
+		s.window.tryReopen(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
 		s.parked = false
 	}
 	if s.mustWait() || len(s.in) == s.inOffset {
@@ -212,7 +223,8 @@ func (s *Session) resume() {
 	s.applyBackpressure()
 }
 
-// parse runs the commands in b until one is incomplete or the session must wait, and returns how many bytes it has consumed.
+// parse runs the commands in b until one is incomplete or the session must wait, and returns how
+// many bytes it has consumed.
 func (s *Session) parse(b []byte) int {
 	done := 0
 	for done < len(b) && !s.mustWait() {
@@ -240,7 +252,9 @@ func (s *Session) parse(b []byte) int {
 	return done
 }
 
-// retainArgs returns the arguments of the command that was parsed last, in memory that will not be overwritten. A long command would take too long to copy, so it takes ownership of the input buffer.
+// retainArgs returns the arguments of the command that was parsed last, in memory that will not be
+// overwritten. A long command would take too long to copy, so it takes ownership of the input
+// buffer.
 func (s *Session) retainArgs(args [][]byte) [][]byte {
 	if n := s.loop.requestBytes; n < retainInputMin || !s.parsingBuffer || 2*n < len(s.in)-s.inOffset {
 		return argv.Clone(args)
@@ -251,7 +265,8 @@ func (s *Session) retainArgs(args [][]byte) [][]byte {
 	return args
 }
 
-// protocolError reports a protocol error to the client, after the earlier replies, and closes the session.
+// protocolError reports a protocol error to the client, after the earlier replies, and closes the
+// session.
 func (s *Session) protocolError(err error) {
 	if errors.Is(err, resp.ErrQuery) { // without a reply, as in Redis
 		s.svc.log.Warn("closing client that reached max query buffer length", "client", s.info.id)
@@ -300,7 +315,8 @@ func (s *Session) push(v resp.Value) {
 	s.loop.markDirty(s)
 }
 
-// suspend stops the session until finish is called on its loop. Meanwhile the command runs on another goroutine, or waits for an event.
+// suspend stops the session until finish is called on its loop. Meanwhile the command runs on
+// another goroutine, or waits for an event.
 func (s *Session) suspend() { s.suspended = true }
 
 // finish sends the reply of the suspended command, and resumes the session.
@@ -319,7 +335,8 @@ func (s *Session) finish(v resp.Value) {
 	s.resume()
 }
 
-// owner returns the receiver of an op's reply: the session, or muted after CLIENT REPLY OFF or SKIP.
+// owner returns the receiver of an op's reply: the session, or muted after CLIENT REPLY OFF or
+// SKIP.
 func (s *Session) owner() any {
 	switch s.replyMode {
 	case replyOff:
@@ -346,7 +363,8 @@ func (s *Session) outBuffer() []byte {
 	return s.out
 }
 
-// flush resumes a parked session, writes the replies unless they have to wait (see withhold), and closes the session if it is done.
+// flush resumes a parked session, writes the replies unless they have to wait (see withhold), and
+// closes the session if it is done.
 func (s *Session) flush() {
 	if s.closed {
 		s.finishClosed()

@@ -9,7 +9,8 @@ import (
 
 // This file counts commands by hash slot, for CLUSTER SLOT-STATS.
 
-// slotOf returns the slot of a command's keys, or slot.None. The keys of EXEC are those that its transaction has watched and queued.
+// slotOf returns the slot of a command's keys, or slot.None. The keys of EXEC are those that its
+// transaction has watched and queued.
 func (s *Session) slotOf(e *entry, args [][]byte) (n int, err error) {
 	if e.name != "exec" || s.multi == nil {
 		return s.svc.slotWith(e, args, slot.None)

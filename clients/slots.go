@@ -14,7 +14,9 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// In a group that is a shard, a command runs only if the shard serves its slot. Otherwise the client is redirected, or waits briefly while the slot changes its owner. The state machine checks each request again: see sm/slots_check.go.
+// In a group that is a shard, a command runs only if the shard serves its slot. Otherwise the
+// client is redirected, or waits briefly while the slot changes its owner. The state machine checks
+// each request again: see sm/slots_check.go.
 
 // sharding is a session's state in a cluster of several shards.
 type sharding struct {
@@ -94,7 +96,8 @@ func (s *Session) awaitSlot(e *entry, args [][]byte) routing {
 	return routeParked
 }
 
-// rejectOrDeny rejects a command with reply. A user that may not run the command gets only the permission error.
+// rejectOrDeny rejects a command with reply. A user that may not run the command gets only the
+// permission error.
 func (s *Session) rejectOrDeny(e *entry, args [][]byte, reply resp.Value) routing {
 	if denial := s.denial(e, args); !denial.IsNone() {
 		reply = denial
@@ -109,8 +112,8 @@ func (s *Session) denial(e *entry, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look for MOVED, unless the commands
-// before it can still get the redirection.
+// reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look
+// for MOVED, unless the commands before it can still get the redirection.
 func (s *Session) reject(e *entry, reply resp.Value) routing {
 	if s.abortMulti(); e.name == "exec" {
 		s.endMulti()
@@ -154,7 +157,8 @@ func (s *Session) changeFunctions(e *entry, args [][]byte) routing {
 	return routeAnswered
 }
 
-// slotsChanged ends the clients' operations on slots that this shard no longer serves. The apply goroutine calls it.
+// slotsChanged ends the clients' operations on slots that this shard no longer serves. The apply
+// goroutine calls it.
 func (svc *Service) slotsChanged(old, t *slot.Table) {
 	svc.node.Shards.TableChanged(old, t)
 	if old != nil && t == nil {
@@ -180,7 +184,8 @@ func (svc *Service) eachSession(f func(*Session)) {
 	}
 }
 
-// leaveSlots ends the session's blocking command and its subscriptions to shard channels, if the table does not serve their slots.
+// leaveSlots ends the session's blocking command and its subscriptions to shard channels, if the
+// table does not serve their slots.
 func (s *Session) leaveSlots(t *slot.Table) {
 	if b := s.blocked; b != nil && b.feedRequest == nil {
 		if i := slices.IndexFunc(b.keys, func(key string) bool { return !t.ServesKey([]byte(key)) }); i >= 0 {
@@ -194,7 +199,8 @@ func (s *Session) leaveSlots(t *slot.Table) {
 	for _, name := range s.subscriptionsOf(byShard) {
 		if !t.ServesKey([]byte(name)) {
 			remaining := s.unsubscribe(byShard, name)
-			s.sendMessage(resp.Push(resp.BulkString("sunsubscribe"), resp.BulkString(name), resp.Int(int64(remaining))).Append(nil, s.proto))
+			s.sendMessage(resp.Push(resp.BulkString("sunsubscribe"), resp.BulkString(name), resp.Int(int64(remaining))).Append(nil,
+				s.proto))
 		}
 	}
 }

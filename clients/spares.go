@@ -6,7 +6,9 @@ const (
 	spareBytesMax = 1 << 20 // of one buffer
 )
 
-// spareBuffers holds reply buffers that are too large for an idle session to keep. The sessions of a loop share them, so that not every large reply allocates a buffer. get returns the buffer that was used last, because it is the most likely to be in the CPU cache.
+// spareBuffers holds reply buffers that are too large for an idle session to keep. The sessions of
+// a loop share them, so that not every large reply allocates a buffer. get returns the buffer that
+// was used last, because it is the most likely to be in the CPU cache.
 type spareBuffers struct{ list [][]byte }
 
 // put takes a buffer that is no longer in use.

@@ -6,7 +6,9 @@ import (
 	"testing"
 )
 
-// TestLargeReadBatches: connections request more in one iteration than is built at a time, alternating small and large values. Each gets its own replies in order, whichever client had the buffer before.
+// TestLargeReadBatches: connections request more in one iteration than is built at a time,
+// alternating small and large values. Each gets its own replies in order, whichever client had the
+// buffer before.
 func TestLargeReadBatches(t *testing.T) {
 	const conns, rounds, each = 4, 5, 120
 	n := startNode(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// OpenNode starts a whole node until the end of the test, and returns its service and the node. main_test.go sets it, since only an external test may import
-// package server.
+// OpenNode starts a whole node until the end of the test, and returns its service and the node.
+// main_test.go sets it, since only an external test may import package server.
 var OpenNode func(t *testing.T, set *conf.Set, log io.Writer) (*Service, io.Closer)
 
 // testNode is the service of a node in this process.
@@ -45,7 +45,8 @@ type (
 func (n *testNode) dial(t *testing.T) *testClient { return &testClient{talk.Dial(t, n.addr)} }
 func (n *testNode) wire(t *testing.T) *wireClient { return &wireClient{talk.DialWire(t, n.addr)} }
 
-// Inner returns an unexported field of another package, so that no package exports a name only for tests.
+// Inner returns an unexported field of another package, so that no package exports a name only for
+// tests.
 func Inner[T any](of any, field string) *T {
 	return (*T)(reflect.ValueOf(of).Elem().FieldByName(field).UnsafePointer())
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was slow.
+// recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was
+// slow.
 func (svc *Service) recordCommand(s *Session, e *entry, args [][]byte, nanos int64, failed bool) {
 	svc.countRuns(e, nanos, 1)
 	if failed {
@@ -36,7 +37,8 @@ func (svc *Service) countRuns(e *entry, nanos, runs int64) {
 	}
 }
 
-// tally adds up successive writes of the same command while a loop delivers the replies of a batch. Then one call of count serves them all.
+// tally adds up successive writes of the same command while a loop delivers the replies of a batch.
+// Then one call of count serves them all.
 type tally struct {
 	spec   *command.Spec
 	entry  *entry // nil if the server has no entry for spec
@@ -88,8 +90,10 @@ type Counts struct {
 // Count returns the current counts. Any goroutine may call it.
 func (svc *Service) Count() Counts {
 	return Counts{
-		Connected: svc.clients.len(), Blocked: int(svc.waiters.blocked.Load()), Paused: svc.pause.parkedCount(), Tracking: int(svc.hub.caches.Len()),
-		Channels: svc.hub.len(byChannel), Patterns: svc.hub.len(byPattern), ShardChannels: svc.hub.len(byShard), Bytes: svc.clientMemory.bytes(),
+		Connected: svc.clients.len(), Blocked: int(svc.waiters.blocked.Load()), Paused: svc.pause.parkedCount(),
+		Tracking: int(svc.hub.caches.Len()),
+		Channels: svc.hub.len(byChannel), Patterns: svc.hub.len(byPattern), ShardChannels: svc.hub.len(byShard),
+		Bytes:             svc.clientMemory.bytes(),
 		LargeInBackground: svc.large.InBackground.Load(), LargeInApply: svc.large.InApply.Load(),
 		Buffers: svc.clients.largestBuffers, Tracked: svc.hub.caches.Count, Classes: svc.clientMemory.debugText,
 	}

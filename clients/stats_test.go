@@ -17,14 +17,17 @@ func TestKeyspaceHits(t *testing.T) {
 		hits, misses int64
 	}{
 		{"SET k v", 0, 0}, {"GET k", 1, 0}, {"GET none", 0, 1}, {"MGET k none k", 2, 1}, {"EXISTS k none", 1, 1}, {"TTL k", 1, 0},
-		{"TYPE k", 1, 0}, {"TYPE none", 0, 1}, {"STRLEN none", 0, 1}, {"OBJECT ENCODING k", 1, 0}, {"TOUCH k none", 1, 1}, {"APPEND k w", 0, 0},
+		{"TYPE k", 1, 0}, {"TYPE none", 0, 1}, {"STRLEN none", 0, 1}, {"OBJECT ENCODING k", 1, 0}, {"TOUCH k none", 1, 1},
+		{"APPEND k w", 0, 0},
 		{"INCR n", 0, 0}, {"DEL none", 0, 0}, {"GETSET k v", 1, 0}, {"GETDEL none", 0, 1}, {"GETEX k", 1, 0}, {"WATCH k none", 0, 0},
 		{"DBSIZE", 0, 0}, {"RANDOMKEY", 0, 0},
 	} {
 		c.Run(step.line)
 		hits, misses = hits+step.hits, misses+step.misses
-		if gotHits, gotMisses := c.Field("stats", "keyspace_hits"), c.Field("stats", "keyspace_misses"); gotHits != hits || gotMisses != misses {
-			t.Errorf("%s: %+d hits and %+d misses, want %+d and %+d", step.line, gotHits-hits+step.hits, gotMisses-misses+step.misses, step.hits, step.misses)
+		if gotHits, gotMisses := c.Field("stats", "keyspace_hits"), c.Field("stats", "keyspace_misses"); gotHits != hits ||
+			gotMisses != misses {
+			t.Errorf("%s: %+d hits and %+d misses, want %+d and %+d", step.line, gotHits-hits+step.hits, gotMisses-misses+step.misses,
+				step.hits, step.misses)
 			hits, misses = gotHits, gotMisses
 		}
 	}
@@ -58,7 +61,8 @@ func TestHitsInPipelines(t *testing.T) {
 	}
 }
 
-// TestResetConsistency: RESET gives the connection the consistency that the configuration says, as when it opened.
+// TestResetConsistency: RESET gives the connection the consistency that the configuration says, as
+// when it opened.
 func TestResetConsistency(t *testing.T) {
 	for consistency, change := range map[string]string{"linearizable": "READONLY", "stale": "READWRITE"} {
 		n := startNode(t, "--read-consistency", consistency)
@@ -80,7 +84,8 @@ func TestResetConsistency(t *testing.T) {
 	}
 }
 
-// TestMetadataReadsDoNotTouch: TTL, TYPE and EXISTS do not alter the last access time, and what reads the value does.
+// TestMetadataReadsDoNotTouch: TTL, TYPE and EXISTS do not alter the last access time, and what
+// reads the value does.
 func TestMetadataReadsDoNotTouch(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -100,7 +105,8 @@ func TestMetadataReadsDoNotTouch(t *testing.T) {
 	c.Want("OBJECT IDLETIME k", "(integer) 0")
 }
 
-// TestErrorsAreCountedOnce: an error is counted once, whether it comes before or after other replies, and not at all inside a transaction's reply.
+// TestErrorsAreCountedOnce: an error is counted once, whether it comes before or after other
+// replies, and not at all inside a transaction's reply.
 func TestErrorsAreCountedOnce(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)

@@ -24,7 +24,8 @@ func pipe(t *testing.T) (server, client net.Conn) {
 	return server, client
 }
 
-// TestStreamCountsWhatItSends: all bytes that the client has not read count as buffered, and none do after it has disconnected.
+// TestStreamCountsWhatItSends: all bytes that the client has not read count as buffered, and none
+// do after it has disconnected.
 func TestStreamCountsWhatItSends(t *testing.T) {
 	const bytes = 5 * streamWriteBytes
 	server, client := pipe(t)
@@ -49,7 +50,8 @@ type expiredDeadlineConn struct{ net.Conn }
 
 func (c expiredDeadlineConn) SetDeadline(time.Time) error { return c.Conn.SetDeadline(time.Now()) }
 
-// TestRefusedClientWithoutHandshake: a refused client that never starts the TLS handshake keeps no connection.
+// TestRefusedClientWithoutHandshake: a refused client that never starts the TLS handshake keeps no
+// connection.
 func TestRefusedClientWithoutHandshake(t *testing.T) {
 	server, client := pipe(t)
 	s := newStreamConn(tls.Server(expiredDeadlineConn{server}, &tls.Config{}), overTLS, "")
@@ -60,7 +62,8 @@ func TestRefusedClientWithoutHandshake(t *testing.T) {
 	}
 }
 
-// TestTLSWithABusyClient: reads and writes go on while there is always something else to do for others.
+// TestTLSWithABusyClient: reads and writes go on while there is always something else to do for
+// others.
 func TestTLSWithABusyClient(t *testing.T) {
 	n, dial := startSecure(t)
 	l := n.loops[len(n.loops)-1]
@@ -95,7 +98,8 @@ func startSecure(t *testing.T) (*testNode, func() (*tls.Conn, error)) {
 		t.Fatal(err)
 	}
 	id := certs.NewAuthority(t).Issue(t, "127.0.0.1")
-	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file", id.By.File)
+	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
+		id.By.File)
 	return n, func() (*tls.Conn, error) {
 		return tls.Dial("tcp", "127.0.0.1:"+strconv.Itoa(port), &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})
 	}

@@ -5,9 +5,14 @@ import (
 	"slices"
 )
 
-// A single node syncs the Raft log while the state machine applies the same entries (replica.SyncBeside), so reads can see writes that are not on disk yet. A reply therefore waits for the sync that was in progress when the reply was built, unless that sync covers only later entries.
+// A single node syncs the Raft log while the state machine applies the same entries
+// (replica.SyncBeside), so reads can see writes that are not on disk yet. A reply therefore waits
+// for the sync that was in progress when the reply was built, unless that sync covers only later
+// entries.
 //
-// For example, the loop reads 50 SETs. They are written as one batch, and its sync starts. The machine applies the batch, and the loop withholds the 50 replies. The end of the sync is an ordinary event on the first loop, which then sends the replies.
+// For example, the loop reads 50 SETs. They are written as one batch, and its sync starts. The
+// machine applies the batch, and the loop withholds the 50 replies. The end of the sync is an
+// ordinary event on the first loop, which then sends the replies.
 
 // withheldReplies marks a session's replies, up to an offset, as waiting for a sync.
 type withheldReplies struct {
@@ -34,7 +39,8 @@ func (svc *Service) onSyncDone() {
 	}
 }
 
-// withhold marks the replies of s as waiting for the log's sync, and reports whether they have to wait. releaseWithheld sends them.
+// withhold marks the replies of s as waiting for the log's sync, and reports whether they have to
+// wait. releaseWithheld sends them.
 func (l *loop) withhold(s *Session) bool {
 	sync, inProgress := l.svc.replica.Unsynced()
 	if !inProgress || l.hasSynced(sync) {
@@ -44,7 +50,10 @@ func (l *loop) withhold(s *Session) bool {
 	return true
 }
 
-// expireWithheld closes the clients whose replies have waited for the disk longer than write-timeout. Their commands were applied, but it is unknown whether the effects will survive a crash of this node, which is exactly what a lost connection means to a client. Maintain calls it periodically.
+// expireWithheld closes the clients whose replies have waited for the disk longer than
+// write-timeout. Their commands were applied, but it is unknown whether the effects will survive a
+// crash of this node, which is exactly what a lost connection means to a client. Maintain calls it
+// periodically.
 func (svc *Service) expireWithheld() {
 	before := svc.mono() - int64(svc.writer.Timeout())
 	for _, l := range svc.loops {
@@ -64,7 +73,9 @@ func (l *loop) expireWithheld(before int64) {
 	}
 }
 
-// hasSynced reports whether a sync has finished. It asks the kernel at most once per flush, and returns false after that. If it misses the end of the sync, releaseWithheld is called soon anyway.
+// hasSynced reports whether a sync has finished. It asks the kernel at most once per flush, and
+// returns false after that. If it misses the end of the sync, releaseWithheld is called soon
+// anyway.
 func (l *loop) hasSynced(sync uint64) bool {
 	if l.syncChecked {
 		return false
@@ -73,7 +84,9 @@ func (l *loop) hasSynced(sync uint64) bool {
 	return l.svc.replica.Synced(sync)
 }
 
-// awaitSync ensures that releaseWithheld is called if replies are withheld. The first loop is signalled at the end of every sync. The other loops set wantsSyncSignal. If the sync finished before they set it, awaitSync posts releaseWithheld itself.
+// awaitSync ensures that releaseWithheld is called if replies are withheld. The first loop is
+// signalled at the end of every sync. The other loops set wantsSyncSignal. If the sync finished
+// before they set it, awaitSync posts releaseWithheld itself.
 func (l *loop) awaitSync() {
 	if len(l.withheld) == 0 || l.index == 0 && !l.forTLS {
 		return
@@ -84,7 +97,8 @@ func (l *loop) awaitSync() {
 	}
 }
 
-// releaseWithheld sends the withheld replies whose sync has finished. The others wait for a later sync.
+// releaseWithheld sends the withheld replies whose sync has finished. The others wait for a later
+// sync.
 func (l *loop) releaseWithheld() {
 	l.enter()
 	n := 0
@@ -98,7 +112,8 @@ func (l *loop) releaseWithheld() {
 	l.leave()
 }
 
-// sendUpTo writes the replies up to the offset end. If no replies remain, it continues as flush does.
+// sendUpTo writes the replies up to the offset end. If no replies remain, it continues as flush
+// does.
 func (s *Session) sendUpTo(end int64) {
 	n := int(end - s.bytesWritten)
 	if s.closed || n <= 0 {

@@ -51,7 +51,8 @@ func gateSyncs(t *testing.T, n *testNode) *gatedSyncer {
 	}
 	talk.Until(t, "the node to know that it is alone", n.replica.IsSingleNode)
 	s := &gatedSyncer{Syncer: syncer}
-	// A single request of the server itself is synced normally, and does not interfere with the gated ones.
+	// A single request of the server itself is synced normally, and does not interfere with the
+	// gated ones.
 	if err := n.replica.SetBackgroundSyncer(s, 2); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +76,8 @@ func (n *testNode) withheld() (count int) {
 	return count
 }
 
-// TestRepliesAwaitTheDisk: a write that is not on disk yet is applied, but no client sees it: neither the writer, nor a reader or subscriber.
+// TestRepliesAwaitTheDisk: a write that is not on disk yet is applied, but no client sees it:
+// neither the writer, nor a reader or subscriber.
 func TestRepliesAwaitTheDisk(t *testing.T) {
 	for _, threads := range []string{"1", "3"} {
 		t.Run(threads+" loops", func(t *testing.T) {
@@ -123,7 +125,8 @@ func TestRepliesAwaitTheDisk(t *testing.T) {
 	}
 }
 
-// TestWritesAwaitTheDisk: other clients' writes accumulate during a sync, and form one batch after it.
+// TestWritesAwaitTheDisk: other clients' writes accumulate during a sync, and form one batch after
+// it.
 func TestWritesAwaitTheDisk(t *testing.T) {
 	n, s := startGated(t)
 	first := n.wire(t)
@@ -187,7 +190,8 @@ func TestFlushAwaitsTheDisk(t *testing.T) {
 	c.Want(": 1")
 }
 
-// TestStuckDisk: no client waits for a stuck disk longer than write-timeout. When the disk recovers, the node serves normally.
+// TestStuckDisk: no client waits for a stuck disk longer than write-timeout. When the disk
+// recovers, the node serves normally.
 func TestStuckDisk(t *testing.T) {
 	n, s := startGated(t, "--write-timeout", "200")
 	writer, reader := n.wire(t), n.wire(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// This file builds the command table, and looks up commands in it. The table does not change after New, so any goroutine may read it.
+// This file builds the command table, and looks up commands in it. The table does not change after
+// New, so any goroutine may read it.
 
 type (
 	sessionCommand = declare.Command[*Session]
@@ -25,7 +26,8 @@ type (
 // ownCommands returns the declarations of the session commands that this package answers itself.
 func ownCommands() []sessionCommand {
 	return slices.Concat(connectionCommands(), transactions(), revisionCommands(), clientCommands(), pubsubCommands(), introspection(),
-		slowlogCommands(), commandLogCommands(), hotKeysCommands(), latencyCommands(), migrateCommands(), syncCommands(), monitorCommands(), aclCommands())
+		slowlogCommands(), commandLogCommands(), hotKeysCommands(), latencyCommands(), migrateCommands(), syncCommands(),
+		monitorCommands(), aclCommands())
 }
 
 // entry is one command as this server runs it.
@@ -39,7 +41,8 @@ type entry struct {
 	kindBit uint64 // one bit, shared with few other commands: see window
 	large   large.Kind
 
-	// A command may have several forms, which depend on its arguments; see form. The fields are nil if it does not have that form.
+	// A command may have several forms, which depend on its arguments; see form. The fields are nil
+	// if it does not have that form.
 	readForm         *entry // stores nothing, such as SORT without STORE: see command.Spec.WritesIf
 	blockingForm     *entry // a read that blocks: XREAD with BLOCK. Only this form has isBlockingRead
 	isBlockingRead   bool
@@ -50,7 +53,8 @@ type entry struct {
 	originalName []byte // the command's name in the log, if rename-command has given it another one; else nil
 }
 
-// bind makes the table and the entries of all commands on keys and of the session. A container may have subcommands of both kinds.
+// bind makes the table and the entries of all commands on keys and of the session. A container may
+// have subcommands of both kinds.
 func bind(families [][]command.Spec, declared [][]sessionCommand) (*command.Table, map[string]*entry) {
 	var own []command.Spec
 	runs := map[string]*sessionCommand{}
@@ -170,8 +174,9 @@ func (svc *Service) commandOf(name []byte) *entry {
 	return svc.entries[string(upper[:len(name)])]
 }
 
-// lookup returns the command that args run: e, which has the name in args[0], or one of its subcommands. If there is none, or it does not take so many
-// arguments, lookup returns nil and the reply.
+// lookup returns the command that args run: e, which has the name in args[0], or one of its
+// subcommands. If there is none, or it does not take so many arguments, lookup returns nil and the
+// reply.
 func (svc *Service) lookup(e *entry, args [][]byte) (*entry, resp.Value) {
 	if e == nil || e.Flags&command.Internal != 0 {
 		return nil, unknownCommand(args)

@@ -13,12 +13,14 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// CLIENT TRACKING: a client caches the values that it reads, and this node notifies it when one of their keys changes.
+// CLIENT TRACKING: a client caches the values that it reads, and this node notifies it when one of
+// their keys changes.
 //
 //	client   GET k -- read and remember k, both under the store's lock -- reply         invalidate k
 //	apply                             SET k from any node: forget k -- committed -- post --^
 //
-// So a write to k is either applied before the read, or finds that the client has read k. Each node applies all writes, so it needs no notifications from other nodes.
+// So a write to k is either applied before the read, or finds that the client has read k. Each node
+// applies all writes, so it needs no notifications from other nodes.
 //
 // tracking_order.go decides where the invalidation goes among the client's replies.
 
@@ -28,7 +30,8 @@ type caches struct {
 	quorumSeenAt atomic.Int64 // monotonic nanoseconds; when a quorum last confirmed that this node is not cut off: see flushCachesIfCutOff
 }
 
-// cache describes a client's cache, from CLIENT TRACKING ON to OFF. Only the client's loop uses the fields below Cache.
+// cache describes a client's cache, from CLIENT TRACKING ON to OFF. Only the client's loop uses the
+// fields below Cache.
 type cache struct {
 	*interest.Cache[*Session]
 	opt          optMode
@@ -37,8 +40,9 @@ type cache struct {
 	redirectGone bool   // the client named by redirect is gone, and this client has been notified
 }
 
-// remember notes the keys of a command whose reply the client caches. No write may be applied between the read and this call. So callers hold the store's lock for
-// both, or call remember first.
+// remember notes the keys of a command whose reply the client caches. No write may be applied
+// between the read and this call. So callers hold the store's lock for both, or call remember
+// first.
 func (c *caches) remember(own *cache, spec *command.Spec, args [][]byte) {
 	var buf [8]int
 	c.Remember(own.Cache, args, spec.Keys.Positions(buf[:0], args))
@@ -49,8 +53,9 @@ func readsByScript(spec *command.Spec) bool {
 	return spec.Read != nil && spec.ACL&acl.Scripting != 0 && spec.Keys.NumKeysAt > 0
 }
 
-// trackedScript returns a copy of spec that also remembers the script's keys for a client's cache. It does so before the script runs, since the store's lock may be
-// released meanwhile. If the script has read nothing, the keys are forgotten again.
+// trackedScript returns a copy of spec that also remembers the script's keys for a client's cache.
+// It does so before the script runs, since the store's lock may be released meanwhile. If the
+// script has read nothing, the keys are forgotten again.
 func (svc *Service) trackedScript(own *cache, spec *command.Spec) *command.Spec {
 	tracked := *spec
 	tracked.Read = func(call *command.ReadCall) (resp.Value, error) {
@@ -68,7 +73,8 @@ func (svc *Service) trackedScript(own *cache, spec *command.Spec) *command.Spec 
 	return &tracked
 }
 
-// limitCaches sets tracking-table-max-keys, and drops the keys beyond that limit: some at once, the rest on the pool.
+// limitCaches sets tracking-table-max-keys, and drops the keys beyond that limit: some at once, the
+// rest on the pool.
 func (svc *Service) limitCaches(limit int64) {
 	c := &svc.hub.caches
 	c.Limit(limit)
@@ -80,10 +86,13 @@ func (svc *Service) limitCaches(limit int64) {
 	}
 }
 
-// quorumSilenceMax is how long this node may go without a response from a quorum before its clients have to flush their caches. It is longer than an election takes.
+// quorumSilenceMax is how long this node may go without a response from a quorum before its clients
+// have to flush their caches. It is longer than an election takes.
 const quorumSilenceMax = 3 * time.Second
 
-// flushCachesIfCutOff tells the clients to flush their caches if no quorum has responded to this node for quorumSilenceMax: other nodes may accept writes that do not reach it. It is called once a second, and contacts a quorum each time.
+// flushCachesIfCutOff tells the clients to flush their caches if no quorum has responded to this
+// node for quorumSilenceMax: other nodes may accept writes that do not reach it. It is called once
+// a second, and contacts a quorum each time.
 func (svc *Service) flushCachesIfCutOff() {
 	c, now := &svc.hub.caches, svc.mono()
 	if !c.Any() {
@@ -103,7 +112,8 @@ func (svc *Service) flushCachesIfCutOff() {
 	})
 }
 
-// invalidationChannel is the channel on which RESP2 clients receive the messages about changed keys.
+// invalidationChannel is the channel on which RESP2 clients receive the messages about changed
+// keys.
 const invalidationChannel = "__redis__:invalidate"
 
 // optMode says which reads are remembered.
@@ -115,7 +125,8 @@ const (
 	optOut                 // all but those after CLIENT CACHING NO
 )
 
-// cachingChoice is the argument of CLIENT CACHING. It holds for the next command, or for the transaction that begins with it.
+// cachingChoice is the argument of CLIENT CACHING. It holds for the next command, or for the
+// transaction that begins with it.
 type cachingChoice uint8
 
 const (
@@ -124,7 +135,8 @@ const (
 	cachingNo
 )
 
-// trackingCache returns the session's cache if the keys that the next command reads are to be remembered, else nil.
+// trackingCache returns the session's cache if the keys that the next command reads are to be
+// remembered, else nil.
 func (s *Session) trackingCache() *cache {
 	c := s.cache
 	if c == nil || c.Broadcast() || c.opt == optIn && c.nextChoice != cachingYes || c.opt == optOut && c.nextChoice == cachingNo {
@@ -133,14 +145,16 @@ func (s *Session) trackingCache() *cache {
 	return c
 }
 
-// trackOp makes apply remember the keys that an op reads, if the session's cache needs them: see trackingCache.
+// trackOp makes apply remember the keys that an op reads, if the session's cache needs them: see
+// trackingCache.
 func (s *Session) trackOp(op *sm.LocalOp) {
 	if c := s.trackingCache(); c != nil {
 		op.Cache = c
 	}
 }
 
-// afterCommand is called after each command, and ends the effect of CLIENT CACHING. Commands of CLIENT do not end it, and in a transaction it lasts to the end.
+// afterCommand is called after each command, and ends the effect of CLIENT CACHING. Commands of
+// CLIENT do not end it, and in a transaction it lasts to the end.
 func (c *cache) afterCommand(name []byte) {
 	if c.nextChoice != cachingUnset && c.Owner.multi == nil && c.Owner.exec == nil && !argv.Is(name, "CLIENT") {
 		c.nextChoice = cachingUnset
@@ -157,7 +171,8 @@ func (s *Session) stopTracking() {
 	}
 }
 
-// routeInvalidation sends an invalidation to the client, or to the client that it named with REDIRECT.
+// routeInvalidation sends an invalidation to the client, or to the client that it named with
+// REDIRECT.
 func (s *Session) routeInvalidation(n interest.Notice[*Session]) {
 	c := s.cache
 	if c == nil || c.Cache != n.To {
@@ -184,7 +199,11 @@ func (s *Session) routeInvalidation(n interest.Notice[*Session]) {
 	other.loop.post(func() { other.sendInvalidation(n.Keys, true) })
 }
 
-// sendInvalidation tells the client that keys have changed; nil stands for all keys. redirected means that the message is on behalf of another client. A RESP2 client gets only redirected messages, and only while it is subscribed, because otherwise it would mistake them for replies. A client that does not read its output gets no messages. When it reads again, flushCacheIfMissed tells it to flush its cache.
+// sendInvalidation tells the client that keys have changed; nil stands for all keys. redirected
+// means that the message is on behalf of another client. A RESP2 client gets only redirected
+// messages, and only while it is subscribed, because otherwise it would mistake them for replies. A
+// client that does not read its output gets no messages. When it reads again, flushCacheIfMissed
+// tells it to flush its cache.
 func (s *Session) sendInvalidation(keys []string, redirected bool) {
 	if s.closed {
 		return
@@ -209,7 +228,8 @@ func (s *Session) sendInvalidation(keys []string, redirected bool) {
 	}
 }
 
-// flushCacheIfMissed tells the client to flush its cache, if invalidations were dropped while it was not reading its output.
+// flushCacheIfMissed tells the client to flush its cache, if invalidations were dropped while it
+// was not reading its output.
 func (s *Session) flushCacheIfMissed() {
 	if s.output.missedInvalidation {
 		s.output.missedInvalidation = false
@@ -217,7 +237,8 @@ func (s *Session) flushCacheIfMissed() {
 	}
 }
 
-// redirectBroken tells the client that the receiver of its messages is gone, so that no changes are reported any more.
+// redirectBroken tells the client that the receiver of its messages is gone, so that no changes are
+// reported any more.
 func (s *Session) redirectBroken() {
 	c := s.cache
 	c.redirectGone = true

@@ -7,9 +7,13 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// An invalidation must come after the replies that may contain the old value. It must also be sent in the same socket write as the reply to the client's own write, as it is in Redis. Otherwise a client gets the reply to its SET, reads its cache, and finds the old value.
+// An invalidation must come after the replies that may contain the old value. It must also be sent
+// in the same socket write as the reply to the client's own write, as it is in Redis. Otherwise a
+// client gets the reply to its SET, reads its cache, and finds the old value.
 //
-// So once apply has produced an invalidation, the replies of that commit are collected. Each loop then gets its replies and its invalidations as one event, and writes to the sockets when the event ends.
+// So once apply has produced an invalidation, the replies of that commit are collected. Each loop
+// then gets its replies and its invalidations as one event, and writes to the sockets when the
+// event ends.
 
 // commitPosts orders what the loops get from apply. Any goroutine may use it.
 type commitPosts struct {
@@ -105,9 +109,9 @@ func (p *commitPosts) postCollected() {
 	clear(p.byLoop)
 }
 
-// invalidate tells the client that cached values of some keys are out of date. The replies that apply
-// has made are delivered by now, but those of reads on the pool and of XREAD BLOCK may not be.
-// withReplies says that the same event has delivered replies to writes.
+// invalidate tells the client that cached values of some keys are out of date. The replies that
+// apply has made are delivered by now, but those of reads on the pool and of XREAD BLOCK may not
+// be. withReplies says that the same event has delivered replies to writes.
 func (s *Session) invalidate(n interest.Notice[*Session], withReplies bool) {
 	readsBlocked := s.blocked != nil && s.blocked.readOnly
 	if (readsBlocked || len(s.deferredReads) > 0) && withReplies && s.dirty && len(s.out) > 0 && !s.subs.deferMessages {

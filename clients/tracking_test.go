@@ -51,7 +51,8 @@ func (c *cachingClient) reply() wire.Reply {
 	}
 }
 
-// reads requests a key through one of the read paths: on the loop, inline in a write batch, in a transaction, or on the pool. The returned function reads the replies.
+// reads requests a key through one of the read paths: on the loop, inline in a write batch, in a
+// transaction, or on the pool. The returned function reads the replies.
 func (c *cachingClient) reads(way int, key string) (take func() string) {
 	last := func(n int) func() string {
 		return func() string {
@@ -79,14 +80,16 @@ func (c *cachingClient) reads(way int, key string) (take func() string) {
 			return c.reply().Elems[1].String()
 		}
 	case 3:
-		c.Append("EVAL_RO", "local v = redis.call('GET', KEYS[1]) for i = 1, 1e5 do end return v", "1", key) // other clients are served before it finishes
+		// other clients are served before it finishes
+		c.Append("EVAL_RO", "local v = redis.call('GET', KEYS[1]) for i = 1, 1e5 do end return v", "1", key)
 	default:
 		c.Append("EVAL", "return redis.call('GET', KEYS[1])", "1", key)
 	}
 	return last(1)
 }
 
-// TestCachesAreInvalidated: however a client reads while others write, it caches no stale value: the invalidation arrives after the reply that contained the old value.
+// TestCachesAreInvalidated: however a client reads while others write, it caches no stale value:
+// the invalidation arrives after the reply that contained the old value.
 func TestCachesAreInvalidated(t *testing.T) {
 	t.Parallel()
 	rounds := 150
@@ -190,7 +193,8 @@ func TestCachesOfOthers(t *testing.T) {
 	w.Contains("CLIENT LIST", "flags=t", "redir=0")
 }
 
-// TestSlowCache: a client that does not read uses no more memory with each changed key, and flushes its cache when it resumes.
+// TestSlowCache: a client that does not read uses no more memory with each changed key, and flushes
+// its cache when it resumes.
 func TestSlowCache(t *testing.T) {
 	n := startNode(t)
 	c := n.caching(t, "BCAST")
@@ -216,7 +220,8 @@ func TestSlowCache(t *testing.T) {
 	}
 }
 
-// TestMissedMessages: a client is told to flush its cache only if it has missed an invalidation that was meant for it.
+// TestMissedMessages: a client is told to flush its cache only if it has missed an invalidation
+// that was meant for it.
 func TestMissedMessages(t *testing.T) {
 	for _, c := range []struct {
 		proto         resp.Protocol
@@ -230,7 +235,8 @@ func TestMissedMessages(t *testing.T) {
 	}
 }
 
-// TestCachesAreBounded: a key beyond tracking-table-max-keys is dropped, and its client is notified.
+// TestCachesAreBounded: a key beyond tracking-table-max-keys is dropped, and its client is
+// notified.
 func TestCachesAreBounded(t *testing.T) {
 	const limit = 100
 	n := startNode(t, "--tracking-table-max-keys", strconv.Itoa(limit))
@@ -291,7 +297,8 @@ func (c *cachingClient) invalidated() (keys string) {
 	return keys
 }
 
-// TestNoLoopIsNotifiedOfExpiry: a key that the client's own command finds expired was not changed by that client.
+// TestNoLoopIsNotifiedOfExpiry: a key that the client's own command finds expired was not changed
+// by that client.
 func TestNoLoopIsNotifiedOfExpiry(t *testing.T) {
 	n := startNode(t)
 	c, w := n.caching(t, "NOLOOP"), n.dial(t)
@@ -319,7 +326,8 @@ func TestCachingCoversATransaction(t *testing.T) {
 	}
 }
 
-// TestReadsAfterOwnWrites: a client is notified of its own write only if it read the key before, and of another client's later write if it read the key last.
+// TestReadsAfterOwnWrites: a client is notified of its own write only if it read the key before,
+// and of another client's later write if it read the key last.
 func TestReadsAfterOwnWrites(t *testing.T) {
 	t.Run("in apply", func(t *testing.T) { testReadsAfterOwnWrites(t, startNode(t)) })
 	t.Run("in the background", func(t *testing.T) {
@@ -335,7 +343,9 @@ func testReadsAfterOwnWrites(t *testing.T, n *testNode) {
 	w := n.dial(t)
 	w.Want("ACL SETUSER u on nopass ~* +@all -del", "OK")
 	const k = `["k"]`
-	for _, x := range []struct{ steps, own, later string }{{"INCR GET", "", k}, {"GET INCR", k, ""}, {"GET INCR GET", k, k}, {"INCR", "", ""}} {
+	for _, x := range []struct{ steps, own, later string }{
+		{"INCR GET", "", k}, {"GET INCR", k, ""}, {"GET INCR GET", k, k}, {"INCR", "", ""},
+	} {
 		script, multi := "", []string{"MULTI"}
 		for step := range strings.FieldsSeq(x.steps) {
 			script, multi = script+"redis.call('"+step+"', KEYS[1]) ", append(multi, step+" k")
@@ -356,8 +366,8 @@ func testReadsAfterOwnWrites(t *testing.T, n *testNode) {
 	}
 }
 
-// TestInvalidationLeavesWithOwnWrite: when a client has the reply to its write, it has the invalidation
-// too, without another read from its socket.
+// TestInvalidationLeavesWithOwnWrite: when a client has the reply to its write, it has the
+// invalidation too, without another read from its socket.
 func TestInvalidationLeavesWithOwnWrite(t *testing.T) {
 	t.Parallel()
 	const invalidation = "invalidate\r\n*1\r\n$1\r\nk\r\n"

@@ -22,7 +22,8 @@ const (
 	overUnix
 )
 
-// fdOf returns the file descriptor of a transport's socket, for CLIENT LIST. It returns 0 if the transport does not know it.
+// fdOf returns the file descriptor of a transport's socket, for CLIENT LIST. It returns 0 if the
+// transport does not know it.
 func fdOf(t transport) int {
 	if f, ok := t.(interface{ Fd() int }); ok {
 		return f.Fd()
@@ -38,7 +39,8 @@ func isLocal(t transport) bool {
 	return err == nil && net.ParseIP(host).IsLoopback()
 }
 
-// reportsDrained reports whether a transport marks its session dirty whenever the socket has accepted bytes.
+// reportsDrained reports whether a transport marks its session dirty whenever the socket has
+// accepted bytes.
 func reportsDrained(t transport) bool {
 	_, ok := t.(interface{ Drained() })
 	return ok

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Package accounts keeps the users. This file applies them to sessions: login and logout, permissions, and commands that change users.
+// Package accounts keeps the users. This file applies them to sessions: login and logout,
+// permissions, and commands that change users.
 
 // newUsers returns the users, and gives package accounts the functions of the server that it needs.
 func (svc *Service) newUsers() *accounts.Users {
@@ -31,7 +32,8 @@ func (svc *Service) newUsers() *accounts.Users {
 	})
 }
 
-// usersSupported reports whether the group can have users: all members must run a version that supports them.
+// usersSupported reports whether the group can have users: all members must run a version that
+// supports them.
 func (svc *Service) usersSupported() bool {
 	return svc.machine != nil && svc.machine.Semantics() >= uint64(keyspace.SemanticsOfUsers)
 }
@@ -49,7 +51,8 @@ func (s *Session) logIn(a *accounts.Account) {
 	s.info.user.Store(&a.Name)
 }
 
-// logOut gives the session the user of a new connection: the default user if that needs no password, otherwise none.
+// logOut gives the session the user of a new connection: the default user if that needs no
+// password, otherwise none.
 func (s *Session) logOut() {
 	if s.svc.users.NeedsNoPassword() {
 		s.logIn(s.svc.users.DefaultAccount())
@@ -61,7 +64,8 @@ func (s *Session) logOut() {
 	s.info.user.Store(nil)
 }
 
-// syncLoops returns when the loops have run everything that was posted to them earlier. After a change of users, the affected sessions are closed by then.
+// syncLoops returns when the loops have run everything that was posted to them earlier. After a
+// change of users, the affected sessions are closed by then.
 func (svc *Service) syncLoops() {
 	done := make(chan struct{}, len(svc.loops))
 	for _, l := range svc.loops {
@@ -72,7 +76,9 @@ func (svc *Service) syncLoops() {
 	}
 }
 
-// ChangeUsers runs a command that changes users, off the loop. The function then is called after a successful change, and returns the reply. If the change removes the session's own user, the session is closed after the reply.
+// ChangeUsers runs a command that changes users, off the loop. The function then is called after a
+// successful change, and returns the reply. If the change removes the session's own user, the
+// session is closed after the reply.
 func (s *Session) ChangeUsers(change func(now accounts.State) ([]keyspace.User, error), then func() resp.Value) resp.Value {
 	s.suspend()
 	s.changingUsers = true

@@ -18,15 +18,18 @@ var (
 	errKeyDenied = command.ErrorReply(command.ErrKeyDenied)
 )
 
-// usesOnStack is the number of keys and channels of a command that are checked without an allocation.
+// usesOnStack is the number of keys and channels of a command that are checked without an
+// allocation.
 const usesOnStack = 8
 
-// checkACL returns an error reply if the session's user may not run a command, and None otherwise. It is not called for users that may do everything.
+// checkACL returns an error reply if the session's user may not run a command, and None otherwise.
+// It is not called for users that may do everything.
 func (s *Session) checkACL(rights *acl.Rights, e *entry, args [][]byte) resp.Value {
 	if e.Flags&command.NoAuth != 0 {
 		return resp.None
 	}
-	if s.sharding.forwardedHere && (e.name == "multi" || e.name == "unwatch") { // the forwarding node adds these, and relies on their effect
+	// the forwarding node adds these, and relies on their effect
+	if s.sharding.forwardedHere && (e.name == "multi" || e.name == "unwatch") {
 		return resp.None
 	}
 	if !s.authenticated {
@@ -64,8 +67,8 @@ func (s *Session) checkACL(rights *acl.Rights, e *entry, args [][]byte) resp.Val
 	return resp.Error("NOPERM this user has no permissions to run the '" + object + "' command")
 }
 
-// checkRights checks whether rights allow a command. It also checks the command that AT runs. object is the
-// command, key or channel that is not allowed.
+// checkRights checks whether rights allow a command. It also checks the command that AT runs.
+// object is the command, key or channel that is not allowed.
 func (s *Session) checkRights(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
 	var buf [usesOnStack]acl.Use
 	uses := e.Uses(buf[:0], args)
@@ -86,7 +89,9 @@ func (s *Session) checkRights(rights *acl.Rights, e *entry, args [][]byte) (v ac
 	return v, object
 }
 
-// checkLeaseRights is checkRights with the keys that a lease has now, if the command deletes or lists them. Other clients may attach keys before the command runs, so normally the command checks them itself.
+// checkLeaseRights is checkRights with the keys that a lease has now, if the command deletes or
+// lists them. Other clients may attach keys before the command runs, so normally the command checks
+// them itself.
 func (s *Session) checkLeaseRights(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
 	need := acl.ReadKey
 	switch {
@@ -122,7 +127,8 @@ func (svc *Service) supportsLeaseAs() bool {
 	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4) && svc.machine.Slots() == nil
 }
 
-// stillAllowed checks the permissions for a queued command again when EXEC runs it. It returns None if the command is still allowed.
+// stillAllowed checks the permissions for a queued command again when EXEC runs it. It returns None
+// if the command is still allowed.
 func (s *Session) stillAllowed(q queuedCommand) resp.Value {
 	rights := s.rights()
 	if rights == nil || q.entry.Flags&command.NoAuth != 0 {
@@ -142,18 +148,20 @@ func (s *Session) stillAllowed(q queuedCommand) resp.Value {
 		return resp.None
 	}
 	s.noteDenial(v.Missing, object)
-	return resp.Error("NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no longer allowed for the following reason: " + reason)
+	return resp.Error("NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is " +
+		"no longer allowed for the following reason: " + reason)
 }
 
-// mayReadAll reports whether the session's user may run a command and read every key that matches a pattern. True is certain. False may be wrong for
-// complex patterns: see acl.Rights.ReadsAll.
+// mayReadAll reports whether the session's user may run a command and read every key that matches a
+// pattern. True is certain. False may be wrong for complex patterns: see acl.Rights.ReadsAll.
 func (s *Session) mayReadAll(e *entry, args [][]byte, pattern []byte) bool {
 	rights := s.rights()
 	return rights == nil || rights.ReadsAll(e.id, args, pattern)
 }
 
-// asUser returns the arguments of a command as they are proposed. If the command runs a script and its user has limited rights, they begin with the
-// user's name, since every replica checks the commands that the script calls. The same goes for the keys of a lease that it uses.
+// asUser returns the arguments of a command as they are proposed. If the command runs a script and
+// its user has limited rights, they begin with the user's name, since every replica checks the
+// commands that the script calls. The same goes for the keys of a lease that it uses.
 func (s *Session) asUser(e *entry, args [][]byte) [][]byte {
 	switch {
 	case s.rights() == nil:
@@ -191,8 +199,9 @@ func (s *Session) noteDenial(m acl.Missing, object string) {
 }
 
 func (s *Session) noteRefusal(reason, context, object, user string) {
-	s.svc.aclLog.Record(diagnostics.Refusal{Reason: reason, Context: context, Object: argv.Clip([]byte(object), diagnostics.ArgumentMax), User: user,
-		At: time.Now(), Client: string((*Session)(nil).appendInfo(nil, s, nil))}, int(s.svc.conf.Int("acllog-max-len")))
+	s.svc.aclLog.Record(diagnostics.Refusal{Reason: reason, Context: context, Object: argv.Clip([]byte(object), diagnostics.ArgumentMax),
+		User: user,
+		At:   time.Now(), Client: string((*Session)(nil).appendInfo(nil, s, nil))}, int(s.svc.conf.Int("acllog-max-len")))
 }
 
 // noteDenials records for ACL LOG what was denied to a command of this session while it ran.

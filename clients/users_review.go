@@ -7,10 +7,12 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
 )
 
-// Rights are checked when a command begins. This file checks them again for what outlasts a command: waiting, subscriptions, MONITOR, SYNC and
-// caches. It runs on the session's loop, except where a comment says otherwise.
+// Rights are checked when a command begins. This file checks them again for what outlasts a
+// command: waiting, subscriptions, MONITOR, SYNC and caches. It runs on the session's loop, except
+// where a comment says otherwise.
 
-// reviewSessions makes each loop review its sessions. Apply calls it, so the review runs before a loop sees any later write.
+// reviewSessions makes each loop review its sessions. Apply calls it, so the review runs before a
+// loop sees any later write.
 func (svc *Service) reviewSessions(names []string) {
 	starting := svc.node.Loading.Load()
 	for _, l := range svc.servingLoops() {
@@ -18,9 +20,13 @@ func (svc *Service) reviewSessions(names []string) {
 	}
 }
 
-// reviewSessions applies a change of users to the sessions of this loop. names lists the changed users. A session is closed if its user was removed, or may no longer receive what the session is subscribed to.
+// reviewSessions applies a change of users to the sessions of this loop. names lists the changed
+// users. A session is closed if its user was removed, or may no longer receive what the session is
+// subscribed to.
 //
-// If the default user no longer needs a password, sessions that have not logged in get the default user. During startup, clients may have connected without a password before the node had the group's users. If the group requires a password, these sessions have to log in now.
+// If the default user no longer needs a password, sessions that have not logged in get the default
+// user. During startup, clients may have connected without a password before the node had the
+// group's users. If the group requires a password, these sessions have to log in now.
 func (l *loop) reviewSessions(names []string, starting bool) {
 	open := l.svc.users.NeedsNoPassword()
 	for _, s := range l.sessions {
@@ -59,10 +65,13 @@ func (s *Session) mayStream() bool {
 		id, _ := s.svc.users.Commands.ID(name)
 		return rights == nil || rights.Judge(id, nil, nil).Missing == acl.Nothing
 	}
-	return (flags&flagMonitor == 0 || may("monitor")) && (s.cache == nil || may("client|tracking")) && (s.export == nil || may("sync") || may("psync"))
+	return (flags&flagMonitor == 0 || may("monitor")) && (s.cache == nil || may("client|tracking")) && (s.export == nil || may("sync") ||
+		may("psync"))
 }
 
-// reviewWaiting cancels a blocked command that the user may no longer run. It also tells the client to flush its cache, because the client gets no invalidations for keys that it can no longer access.
+// reviewWaiting cancels a blocked command that the user may no longer run. It also tells the client
+// to flush its cache, because the client gets no invalidations for keys that it can no longer
+// access.
 func (s *Session) reviewWaiting() {
 	if s.cache != nil {
 		if all := (interest.Notice[*Session]{To: s.cache.Cache}); s.pendingWrites > 0 {
@@ -83,7 +92,9 @@ func (b *waiter) allowed() bool {
 		return true
 	}
 	v, _ := b.s.checkRights(rights, b.e, b.originalArgs)
-	return v.Missing == acl.Nothing && !slices.ContainsFunc(b.patterns, func(p []byte) bool { return !rights.ReadsAll(b.e.id, b.originalArgs, p) })
+	return v.Missing == acl.Nothing && !slices.ContainsFunc(b.patterns, func(p []byte) bool {
+		return !rights.ReadsAll(b.e.id, b.originalArgs, p)
+	})
 }
 
 // refusal returns the reply to a command that waits and is not allowed any more.
@@ -96,7 +107,8 @@ func (b *waiter) refusal() []byte {
 	return errKeyDenied.Append(nil, b.proto)
 }
 
-// visibleKeys returns those keys that the user may know about. It does not modify keys, which other sessions share.
+// visibleKeys returns those keys that the user may know about. It does not modify keys, which other
+// sessions share.
 func (s *Session) visibleKeys(keys []string) []string {
 	rights := s.rights()
 	if rights == nil {

@@ -63,11 +63,14 @@ func TestRightsTakenFromClientsThatWait(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestRightsTakenJustBeforeAWrite: a write that is applied before the loops have reviewed their sessions does not serve the user either.
+// TestRightsTakenJustBeforeAWrite: a write that is applied before the loops have reviewed their
+// sessions does not serve the user either.
 func TestRightsTakenJustBeforeAWrite(t *testing.T) {
 	n := startNode(t)
 	admin := n.dial(t)
-	for _, x := range [][2]string{{"BLPOP l 0", "RPUSH l v"}, {"XREAD BLOCK 0 STREAMS s $", "XADD s * f v"}, {"XREAD BLOCK 0 STREAMS __changes__ $", "SET k v"}} {
+	for _, x := range [][2]string{
+		{"BLPOP l 0", "RPUSH l v"}, {"XREAD BLOCK 0 STREAMS s $", "XADD s * f v"}, {"XREAD BLOCK 0 STREAMS __changes__ $", "SET k v"},
+	} {
 		c := n.as(t, "")
 		c.lines(x[0])
 		n.untilBlocked(t, 1)

@@ -10,12 +10,14 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has the first step of a write, on the session's loop. Package commit describes the whole path.
+// This file has the first step of a write, on the session's loop. Package commit describes the
+// whole path.
 
 // stageBytesMax is how many bytes of an iteration's writes go to the batcher at once.
 const stageBytesMax = 512 << 10
 
-// stage collects the writes of one loop iteration for the open batch. So the batcher's lock is taken once per iteration, and a pipeline stays in one batch.
+// stage collects the writes of one loop iteration for the open batch. So the batcher's lock is
+// taken once per iteration, and a pipeline stays in one batch.
 type stage struct {
 	body        []byte
 	ops         []sm.LocalOp
@@ -27,8 +29,8 @@ type stage struct {
 	reservation *commit.Reservation // how much the iteration's writes may add to the data; nil without a limit
 }
 
-// stageOp adds an op for the last request in the stage's body, and returns it for the caller to complete. The pointer is valid until the next call. An op is
-// large, so it is written in place.
+// stageOp adds an op for the last request in the stage's body, and returns it for the caller to
+// complete. The pointer is valid until the next call. An op is large, so it is written in place.
 func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.LocalOp {
 	st := &l.stage
 	st.ops = slices.Grow(st.ops, 1)[:len(st.ops)+1] // zero, as submitStage has left it
@@ -114,7 +116,8 @@ func (l *loop) submitStage() {
 	st.local.Reset()
 }
 
-// staysWithPrevious reports whether an op must be in the same entry as the one before it: it is in a chain, or it is the retry of a client that a write serves.
+// staysWithPrevious reports whether an op must be in the same entry as the one before it: it is in
+// a chain, or it is the retry of a client that a write serves.
 func (st *stage) staysWithPrevious(i int) bool { return st.ops[i].Chained || st.ops[i].IsRetry }
 
 func (l *loop) stageStart(i int) int {
@@ -124,7 +127,8 @@ func (l *loop) stageStart(i int) int {
 	return l.stage.ends[i-1]
 }
 
-// submitOps submits some of the ops. It puts evictions, which free memory for them, before them. It attaches the reservation c after them, so that c learns their outcome; c may be nil.
+// submitOps submits some of the ops. It puts evictions, which free memory for them, before them. It
+// attaches the reservation c after them, so that c learns their outcome; c may be nil.
 func (l *loop) submitOps(from, to int, evictions commit.Evictions, c *commit.Reservation) {
 	st := &l.stage
 	body := st.body[l.stageStart(from):st.ends[to-1]]

@@ -8,7 +8,9 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// RunsInBackground reports whether the command may run on a scratch store. A scratch store has the keys of all databases, but no history and no leases, and its result cannot change scripts or functions.
+// RunsInBackground reports whether the command may run on a scratch store. A scratch store has the
+// keys of all databases, but no history and no leases, and its result cannot change scripts or
+// functions.
 func (s *Spec) RunsInBackground() bool {
 	switch s.Group {
 	case "scripting":
@@ -19,7 +21,8 @@ func (s *Spec) RunsInBackground() bool {
 	return true
 }
 
-// BeginOnScratch must be called before each command on a scratch store. It panics with mvcc.ErrNeedsRealStore if the command cannot run there.
+// BeginOnScratch must be called before each command on a scratch store. It panics with
+// mvcc.ErrNeedsRealStore if the command cannot run there.
 func (s *Spec) BeginOnScratch(f *keyspace.ScratchSpace) {
 	if !s.RunsInBackground() {
 		panic(mvcc.ErrNeedsRealStore)
@@ -27,7 +30,8 @@ func (s *Spec) BeginOnScratch(f *keyspace.ScratchSpace) {
 	f.NextCommand()
 }
 
-// legacyAccessSteps is the extra cost that a script was charged for each command that could not run on a scratch store, from keyspace.SemanticsOfScriptCosts until keyspace.SemanticsOfRelease4.
+// legacyAccessSteps is the extra cost that a script was charged for each command that could not run
+// on a scratch store, from keyspace.SemanticsOfScriptCosts until keyspace.SemanticsOfRelease4.
 const legacyAccessSteps = 120
 
 // hasLegacyAccessCost reports whether the command was charged legacyAccessSteps.
@@ -50,7 +54,8 @@ func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
 	return true
 }
 
-// applyRequestLimits gives a run the limits of its scratch store or bounded attempt, and reports whether a bounded attempt has lowered its step limit.
+// applyRequestLimits gives a run the limits of its scratch store or bounded attempt, and reports
+// whether a bounded attempt has lowered its step limit.
 func (e *scriptRunner) applyRequestLimits(r *script.Run) bool {
 	if e.Tx == nil {
 		e.scratch = e.View.Scratch()
@@ -71,7 +76,8 @@ func (e *scriptRunner) applyRequestLimits(r *script.Run) bool {
 	return true
 }
 
-// failsAttempt reports whether the script of a bounded attempt, which has returned err, will run again.
+// failsAttempt reports whether the script of a bounded attempt, which has returned err, will run
+// again.
 func (e *scriptRunner) failsAttempt(err error) bool {
 	if err != nil {
 		var limit *script.LimitError

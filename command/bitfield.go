@@ -95,7 +95,8 @@ func (a args) fieldOverflow(i int) (keyspace.Overflow, error) {
 	return 0, errFieldOverflow
 }
 
-// fieldOp reads the operation at argument i, and returns how many arguments it has, including its name.
+// fieldOp reads the operation at argument i, and returns how many arguments it has, including its
+// name.
 func (a args) fieldOp(op *keyspace.FieldOp, i int) (n int, err error) {
 	kind := a[i+1]
 	if len(kind) == 0 || kind[0] != 'i' && kind[0] != 'u' {
@@ -117,7 +118,8 @@ func (a args) fieldOp(op *keyspace.FieldOp, i int) (n int, err error) {
 	return 4, err
 }
 
-// fieldOffset returns the bit offset of a field. Argument i is either that offset or, with the prefix #, the index of a field of that width.
+// fieldOffset returns the bit offset of a field. Argument i is either that offset or, with the
+// prefix #, the index of a field of that width.
 func (a args) fieldOffset(i int, width int64) (int64, error) {
 	if len(a[i]) == 0 || a[i][0] != '#' {
 		return a.BitOffset(i)

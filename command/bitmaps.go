@@ -19,15 +19,18 @@ const (
 func Bitmaps() []Spec {
 	const (
 		ranged    = "[start end [BYTE | BIT]]"
-		operation = "[GET encoding offset | [OVERFLOW WRAP | SAT | FAIL] SET encoding offset value | INCRBY encoding offset increment [GET encoding offset | [OVERFLOW WRAP | SAT | FAIL] SET encoding offset value | INCRBY encoding offset increment ...]]"
+		operation = "[GET encoding offset | [OVERFLOW WRAP | SAT | FAIL] SET encoding offset value | INCRBY encoding offset increment " +
+			"[GET encoding offset | [OVERFLOW WRAP | SAT | FAIL] SET encoding offset value | INCRBY encoding offset increment ...]]"
 	)
 	return []Spec{
 		{Name: "SETBIT", Syntax: "key offset value",
-			Summary: "Sets or clears the bit at offset in the string value stored at key", Since: "2.2.0", Group: "bitmap", Complexity: "O(1)",
-			Arity: Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM, ACL: acl.Bitmap, Write: setBit},
+			Summary: "Sets or clears the bit at offset in the string value stored at key", Since: "2.2.0", Group: "bitmap",
+			Complexity: "O(1)",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM, ACL: acl.Bitmap, Write: setBit},
 		{Name: "GETBIT", Syntax: "key offset",
-			Summary: "Returns the bit value at offset in the string value stored at key", Since: "2.2.0", Group: "bitmap", Complexity: "O(1)",
-			Arity: Exactly(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.Bitmap, Read: getBit},
+			Summary: "Returns the bit value at offset in the string value stored at key", Since: "2.2.0", Group: "bitmap",
+			Complexity: "O(1)",
+			Arity:      Exactly(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.Bitmap, Read: getBit},
 		{Name: "BITCOUNT", Syntax: "key " + ranged,
 			Summary: "Count set bits in a string", Since: "2.6.0", Group: "bitmap", Complexity: "O(N)",
 			Arity: AtLeast(2), Keys: KeyAt(1), ACL: acl.Bitmap, Read: bitCount},
@@ -36,15 +39,20 @@ func Bitmaps() []Spec {
 			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.Bitmap, Read: bitPos},
 		{Name: "BITOP", Syntax: "<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]",
 			Summary: "Perform bitwise operations between strings", Since: "2.6.0", Group: "bitmap", Complexity: "O(N)",
-			Arity: AtLeast(4), Keys: KeysFromTo(2, -1, 1).WithSpecs(KeySpec{Index: 2, Access: "OW update"}, KeySpec{Index: 3, Last: -1, Access: "RO access"}),
+			Arity: AtLeast(4), Keys: KeysFromTo(2, -1, 1).WithSpecs(KeySpec{Index: 2, Access: "OW update"}, KeySpec{
+				Index: 3, Last: -1, Access: "RO access",
+			}),
 			Flags: DenyOOM, ACL: acl.Bitmap, Write: bitOp},
 		{Name: "BITFIELD", Syntax: "key " + operation,
 			Summary: "Perform arbitrary bitfield integer operations on strings", Since: "3.2.0", Group: "bitmap",
 			Complexity: "O(1) for each subcommand specified",
-			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW access update variable_flags").WithNotes("This command allows both access and modification of the key").WithAccessFunc(bitFieldAccess), Flags: DenyOOM, ACL: acl.Bitmap,
+			Arity:      AtLeast(2),
+			Keys: KeyAt(1).As("RW access update variable_flags").WithNotes("This command allows both access and " +
+				"modification of the key").WithAccessFunc(bitFieldAccess), Flags: DenyOOM, ACL: acl.Bitmap,
 			Differs: servedAsRead("GET alone"), Read: bitFieldRO, Write: bitField, WritesIf: bitFieldStores},
 		{Name: "BITFIELD_RO", Syntax: "key [GET encoding offset [GET encoding offset ...]]",
-			Summary: "Perform arbitrary bitfield integer operations on strings. Read-only variant of BITFIELD", Since: "6.0.0", Group: "bitmap",
+			Summary: "Perform arbitrary bitfield integer operations on strings. Read-only variant of BITFIELD", Since: "6.0.0",
+			Group:      "bitmap",
 			Complexity: "O(1) for each subcommand specified",
 			Arity:      AtLeast(2), Keys: KeyAt(1), Flags: Fast, ACL: acl.Bitmap, Read: bitFieldRO},
 	}
@@ -58,7 +66,8 @@ func bitFieldAccess(args [][]byte) string {
 	return "RO access"
 }
 
-// bitFieldStores reports whether a BITFIELD writes, which it does unless all its operations are GET.
+// bitFieldStores reports whether a BITFIELD writes, which it does unless all its operations are
+// GET.
 func bitFieldStores(args [][]byte) bool {
 	for i := 2; i < len(args); {
 		switch rest := len(args) - i - 1; {
@@ -104,7 +113,8 @@ func getBit(c *ReadCall) (resp.Value, error) {
 	return resp.Int(int64(bit)), err
 }
 
-// bitCount looks the key up first, as Redis does: the reply for an absent key is 0, whatever the range.
+// bitCount looks the key up first, as Redis does: the reply for an absent key is 0, whatever the
+// range.
 func bitCount(c *ReadCall) (resp.Value, error) {
 	s, ok, err := c.View.Text(c.At(1))
 	if err != nil || !ok {
@@ -137,7 +147,8 @@ func bitCount(c *ReadCall) (resp.Value, error) {
 	return resp.Int(s.CountBits(from, to)), nil
 }
 
-// bitUnit returns the unit of a range, in bits: 1 if argument i is BIT, and 8 for BYTE or without the argument.
+// bitUnit returns the unit of a range, in bits: 1 if argument i is BIT, and 8 for BYTE or without
+// the argument.
 func (a args) bitUnit(i int) (int64, error) {
 	switch {
 	case i >= len(a), a.Is(i, "BYTE"):
@@ -148,7 +159,8 @@ func (a args) bitUnit(i int) (int64, error) {
 	return 0, errSyntax
 }
 
-// bitRange converts the range start..end, in units, into the bits from..to of n bytes. Negative numbers count from the end.
+// bitRange converts the range start..end, in units, into the bits from..to of n bytes. Negative
+// numbers count from the end.
 func bitRange(start, end int64, n int, unit int64) (from, to int64) {
 	size := int64(n) * 8 / unit
 	if start < 0 {

@@ -10,7 +10,10 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// ErrBlocked is returned together with the reply by a blocking command that found nothing. The command has not changed anything. Inside MULTI, the client gets the reply at once. Otherwise the client waits until one of the BlockingKeys is written, and the command runs again. The client gets the reply when the timeout expires.
+// ErrBlocked is returned together with the reply by a blocking command that found nothing. The
+// command has not changed anything. Inside MULTI, the client gets the reply at once. Otherwise the
+// client waits until one of the BlockingKeys is written, and the command runs again. The client
+// gets the reply when the timeout expires.
 var ErrBlocked = errors.New("command: nothing there yet")
 
 // Errors of timeouts.
@@ -19,7 +22,9 @@ const (
 	errTimeoutNegative Error = "ERR timeout is negative"
 )
 
-// Timeout returns how long a command with these arguments may block, in milliseconds; 0 means forever. An error is the reply to the client. The handler checks the timeout as well, at the same point as Redis.
+// Timeout returns how long a command with these arguments may block, in milliseconds; 0 means
+// forever. An error is the reply to the client. The handler checks the timeout as well, at the same
+// point as Redis.
 func (s *Spec) Timeout(argv [][]byte) (ms int64, err error) {
 	if s.Group == streamGroup {
 		r, err := args(argv).readArgs(s.Write != nil)
@@ -28,7 +33,8 @@ func (s *Spec) Timeout(argv [][]byte) (ms int64, err error) {
 	return args(argv).timeout(s.timeoutAt(argv))
 }
 
-// WithTimeout returns the arguments of a blocking command with a different timeout, in milliseconds. It does not change argv.
+// WithTimeout returns the arguments of a blocking command with a different timeout, in
+// milliseconds. It does not change argv.
 func (s *Spec) WithTimeout(argv [][]byte, ms int64) [][]byte {
 	result := slices.Clone(argv)
 	if s.Group == streamGroup {
@@ -77,7 +83,8 @@ func (a args) timeout(i int) (ms int64, err error) {
 	return int64(min(f, math.MaxInt64/2)), nil
 }
 
-// BlockingKeys returns the keys from which the command takes elements. A blocked client retries when one of them is written.
+// BlockingKeys returns the keys from which the command takes elements. A blocked client retries
+// when one of them is written.
 func (s *Spec) BlockingKeys(argv [][]byte) (keys [][]byte) {
 	for _, p := range s.Keys.Positions(nil, argv) {
 		if s.accessOf(p, argv) != pushAccess {
@@ -87,7 +94,8 @@ func (s *Spec) BlockingKeys(argv [][]byte) (keys [][]byte) {
 	return keys
 }
 
-// ArgsForKey returns the command of a blocked client, restricted to one of its keys. When that key is written, the client is served from it, regardless of the keys listed before it.
+// ArgsForKey returns the command of a blocked client, restricted to one of its keys. When that key
+// is written, the client is served from it, regardless of the keys listed before it.
 //
 //	BLPOP a b c 5           b    BLPOP b 5
 //	BLMPOP 5 2 a b LEFT     b    BLMPOP 5 1 b LEFT
@@ -109,14 +117,16 @@ func (s *Spec) ArgsForKey(argv [][]byte, key []byte) [][]byte {
 func (s *Spec) PushKeys(argv [][]byte) (keys [][]byte) {
 	for _, p := range s.Keys.Positions(nil, argv) {
 		access := s.accessOf(p, argv)
-		if strings.HasPrefix(access, "OW") || s.Group != "generic" && (strings.Contains(access, "insert") || strings.Contains(access, "update")) {
+		if strings.HasPrefix(access, "OW") || s.Group != "generic" && (strings.Contains(access, "insert") ||
+			strings.Contains(access, "update")) {
 			keys = append(keys, argv[p])
 		}
 	}
 	return keys
 }
 
-// PopRange returns the minimum number of elements that the command needs in order to take any, and the maximum number that it takes.
+// PopRange returns the minimum number of elements that the command needs in order to take any, and
+// the maximum number that it takes.
 func (s *Spec) PopRange(argv [][]byte) (lo, hi int) {
 	a, n := args(argv), len(argv)
 	if s.Group == streamGroup {
@@ -141,7 +151,9 @@ func (s *Spec) PopRange(argv [][]byte) (lo, hi int) {
 	return 1, 1
 }
 
-// PushCount returns how many elements a command may add to a key on which clients are blocked, and how many it certainly adds unless it fails. It returns 1 and 0 if that is only known after the command has run.
+// PushCount returns how many elements a command may add to a key on which clients are blocked, and
+// how many it certainly adds unless it fails. It returns 1 and 0 if that is only known after the
+// command has run.
 func (s *Spec) PushCount(argv [][]byte) (possible, certain int) {
 	a := args(argv)
 	switch s.Name {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestBlockingKeys checks what the server needs to know about blocking commands, and about the commands that unblock them.
+// TestBlockingKeys checks what the server needs to know about blocking commands, and about the
+// commands that unblock them.
 func TestBlockingKeys(t *testing.T) {
 	table := NewTable(Families()...)
 	words := func(line string) (argv [][]byte) {

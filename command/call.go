@@ -29,7 +29,8 @@ type ReadCall struct {
 	Budget    keyspace.Budget // for the request's reads
 }
 
-// LimitReply limits the memory of the reply; 0 means no limit. A larger reply panics with mvcc.ErrAllowance or resp.ErrTooLong.
+// LimitReply limits the memory of the reply; 0 means no limit. A larger reply panics with
+// mvcc.ErrAllowance or resp.ErrTooLong.
 func (c *ReadCall) LimitReply(bytes int64) {
 	if c.reply.Most = bytes; bytes == 0 {
 		return
@@ -44,14 +45,18 @@ type WriteCall struct {
 	Tx    *keyspace.Tx
 	Proto resp.Protocol // affects the shape of the reply only, never what is written
 
-	// CountSubscribers counts the subscribers of a channel on the node that replies. It is nil on nodes that build no reply, so what the command writes must not depend on it.
+	// CountSubscribers counts the subscribers of a channel on the node that replies. It is nil on
+	// nodes that build no reply, so what the command writes must not depend on it.
 	CountSubscribers func(channel []byte, sharded bool) int64
 
 	Scripting *Scripting // for commands that run scripts
 	Caller               // the user who runs the script
-	oomErr    Error      // the error for a script that adds data, because the proposing node was low on memory or disk space; empty if adding is allowed
+	// the error for a script that adds data, because the proposing node was low on memory or disk
+	// space; empty if adding is allowed
+	oomErr Error
 
-	// DiscardReply means that no client waits for the reply on this node, so data that only the reply needs is not read from disk.
+	// DiscardReply means that no client waits for the reply on this node, so data that only the
+	// reply needs is not read from disk.
 	DiscardReply bool
 	Deferrer     ReplyDeferrer // nil if a script calls the command
 
@@ -60,7 +65,8 @@ type WriteCall struct {
 
 // ReplyDeferrer builds long replies to writes outside of apply.
 type ReplyDeferrer interface {
-	// DeferString reports whether the current value of a string of that length will be sent to the client later. If so, the command must return an empty reply or an error.
+	// DeferString reports whether the current value of a string of that length will be sent to the
+	// client later. If so, the command must return an empty reply or an error.
 	DeferString(key []byte, length int) bool
 }
 
@@ -83,7 +89,8 @@ func (c *ReadCall) startReply() *resp.Reply {
 // listBufMax is the largest capacity that listBuf keeps after a script has finished.
 const listBufMax = 64
 
-// newList returns an empty list with capacity for n reply values. The calls of a script share one buffer, since a script consumes each reply before its next call.
+// newList returns an empty list with capacity for n reply values. The calls of a script share one
+// buffer, since a script consumes each reply before its next call.
 func (c *ReadCall) newList(n int) []resp.Value {
 	if !c.inScript {
 		return make([]resp.Value, 0, n)
@@ -113,7 +120,8 @@ func (a args) From(i int) [][]byte { return a[i:] }
 // Is compares argument i with an upper-case word, ignoring case.
 func (a args) Is(i int, word string) bool { return i < len(a) && equalFold(a[i], word) }
 
-// Int is argument i as a 64-bit integer in Redis' strict form: no spaces, plus sign or leading zeros.
+// Int is argument i as a 64-bit integer in Redis' strict form: no spaces, plus sign or leading
+// zeros.
 func (a args) Int(i int) (int64, error) {
 	n, ok := parseInt(a[i])
 	if !ok {

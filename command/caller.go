@@ -9,14 +9,16 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// Caller is the user who runs a script or uses a lease, together with the permissions that were denied.
+// Caller is the user who runs a script or uses a lease, together with the permissions that were
+// denied.
 type Caller struct {
 	Rights  *acl.Rights // nil: the user may do everything
 	Denials []Denial
 	Cached  *CachedReads // nil unless the client caches the reply
 }
 
-// CachedReads records the positions of a script's first and last read among its writes. First and Last are results of keyspace.Tx.Progress.
+// CachedReads records the positions of a script's first and last read among its writes. First and
+// Last are results of keyspace.Tx.Progress.
 type CachedReads struct {
 	Any         bool
 	First, Last int
@@ -84,7 +86,8 @@ type checkedCommands struct {
 	leaseAllowed map[uint64]bool // caches whether the script may use a lease: see checkLeases
 }
 
-// Call runs a command if the user is allowed to. Errors in the command itself are reported first, as in Redis.
+// Call runs a command if the user is allowed to. Errors in the command itself are reported first,
+// as in Redis.
 func (j *checkedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
 	if builtin, arity := j.builtIn(argv); builtin != "" && arity.Allows(len(argv)) {
 		if err := j.checkCommand(strings.ToLower(builtin), nil, argv); err != nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Stream commands can also read the change feed. In that case the session runs them instead of their handlers, and parses their arguments with the functions in this file.
+// Stream commands can also read the change feed. In that case the session runs them instead of
+// their handlers, and parses their arguments with the functions in this file.
 
 // XReadArgs has the arguments of XREAD.
 type XReadArgs struct {
@@ -22,7 +23,8 @@ func ParseXRead(argv [][]byte) (XReadArgs, error) {
 	return XReadArgs{r.count, r.blocks, r.keys, r.ids}, err
 }
 
-// XRangeArgs has the arguments of XRANGE or XREVRANGE on the change feed. The range includes From and To.
+// XRangeArgs has the arguments of XRANGE or XREVRANGE on the change feed. The range includes From
+// and To.
 type XRangeArgs struct {
 	From, To mvcc.Revision
 	Count    int
@@ -53,7 +55,9 @@ func ParseXRange(argv [][]byte, reverse bool) (r XRangeArgs, err error) {
 	return r, nil
 }
 
-// ParseChangeID parses the ID after which XREAD starts. An ID without a sequence number means the last change of its revision. "$" is the end of the feed, and "+" is the end of the revision before the newest one.
+// ParseChangeID parses the ID after which XREAD starts. An ID without a sequence number means the
+// last change of its revision. "$" is the end of the feed, and "+" is the end of the revision
+// before the newest one.
 func ParseChangeID(b []byte, now uint64) (mvcc.Revision, error) {
 	switch string(b) {
 	case "$":

@@ -37,10 +37,11 @@ const (
 	errNoSuchKey      Error = "ERR no such key"
 	errTooLong        Error = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 	errTooManySteps   Error = "ERR the request takes more steps than request-steps-max allows: raise it, or do the work in parts"
-	errResultTooLarge Error = "ERR the request would write more than max-result-size allows; where that is 0, a quarter of the memory of the member that has least: raise it, or do the work in parts"
-	errOverflow       Error = "ERR increment or decrement would overflow"
-	errDecrement      Error = "ERR decrement would overflow"
-	errNaN            Error = "ERR increment would produce NaN or Infinity"
+	errResultTooLarge Error = "ERR the request would write more than max-result-size allows; where that is 0, a quarter of the memory " +
+		"of the member that has least: raise it, or do the work in parts"
+	errOverflow  Error = "ERR increment or decrement would overflow"
+	errDecrement Error = "ERR decrement would overflow"
+	errNaN       Error = "ERR increment would produce NaN or Infinity"
 )
 
 // ReplyTooLong replaces a reply that exceeds its memory limit.
@@ -50,12 +51,13 @@ const ReplyTooLong Error = "ERR the reply is larger than client-output-buffer-li
 const (
 	errCompacted          Error = "COMPACTED required revision has been compacted"
 	errFuture             Error = "FUTUREREV required revision is a future revision"
-	errOldVersionTooLarge Error = "ERR the key had too many elements at that revision: to read them takes more than a quarter of this node's memory"
-	errNoLease            Error = "NOLEASE no such lease"
-	errLeaseExists        Error = "LEASEEXISTS lease id is already in use"
-	errLeaseID            Error = "ERR lease id must be a positive 63-bit integer, or 0 to have one chosen"
-	errLeaseTTL           Error = "ERR lease ttl must be between 1 and 9000000000000 milliseconds"
-	errRevision           Error = "ERR revision is not a positive integer or out of range"
+	errOldVersionTooLarge Error = "ERR the key had too many elements at that revision: to read them takes more than a quarter of this " +
+		"node's memory"
+	errNoLease     Error = "NOLEASE no such lease"
+	errLeaseExists Error = "LEASEEXISTS lease id is already in use"
+	errLeaseID     Error = "ERR lease id must be a positive 63-bit integer, or 0 to have one chosen"
+	errLeaseTTL    Error = "ERR lease ttl must be between 1 and 9000000000000 milliseconds"
+	errRevision    Error = "ERR revision is not a positive integer or out of range"
 )
 
 // errorTexts maps the errors of lower-level packages to replies.
@@ -108,7 +110,8 @@ func ErrorReply(err error) resp.Value {
 	return resp.Error(string(errInternal))
 }
 
-// WrongArity is the reply to a wrong number of arguments; name is the command's, with |SUB for a subcommand.
+// WrongArity is the reply to a wrong number of arguments; name is the command's, with |SUB for a
+// subcommand.
 func WrongArity(name string) resp.Value {
 	return resp.Error("ERR wrong number of arguments for '" + strings.ToLower(name) + "' command")
 }

@@ -2,8 +2,8 @@ package command
 
 import "github.com/redoubt-db/redoubt/resp"
 
-// EvictKeys names the internal command that evicts keys: "key revision [key revision ...]". It deletes the keys of the request's database
-// that have not changed since their revision.
+// EvictKeys names the internal command that evicts keys: "key revision [key revision ...]". It
+// deletes the keys of the request's database that have not changed since their revision.
 const EvictKeys = " EVICT"
 
 // evictions declares the command by which nodes evict keys.

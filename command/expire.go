@@ -48,7 +48,8 @@ func pexpire(c *WriteCall) (resp.Value, error)   { return c.expire("pexpire", 1,
 func expireAt(c *WriteCall) (resp.Value, error)  { return c.expire("expireat", 1000, 0) }
 func pexpireAt(c *WriteCall) (resp.Value, error) { return c.expire("pexpireat", 1, 0) }
 
-// expire parses a time as a number of units after base; both are in milliseconds. It checks the options before the number, as Redis does.
+// expire parses a time as a number of units after base; both are in milliseconds. It checks the
+// options before the number, as Redis does.
 func (c *WriteCall) expire(name string, unit, base int64) (resp.Value, error) {
 	when, err := c.expireOptions(3)
 	if err != nil {
@@ -94,7 +95,8 @@ func cString(b []byte) string {
 	return s
 }
 
-// errorSuffix formats an argument for the end of an error text. Redis strips line breaks there, while it replaces them with spaces elsewhere.
+// errorSuffix formats an argument for the end of an error text. Redis strips line breaks there,
+// while it replaces them with spaces elsewhere.
 func errorSuffix(b []byte) string { return strings.TrimRight(cString(b), "\r\n") }
 
 func ttl(c *ReadCall) (resp.Value, error)  { return c.ttl(1000, (*keyspace.View).TTL) }
@@ -103,7 +105,8 @@ func pttl(c *ReadCall) (resp.Value, error) { return c.ttl(1, (*keyspace.View).TT
 func expireTime(c *ReadCall) (resp.Value, error)  { return c.ttl(1000, (*keyspace.View).ExpireTime) }
 func pexpireTime(c *ReadCall) (resp.Value, error) { return c.ttl(1, (*keyspace.View).ExpireTime) }
 
-// ttl replies with the time that timeOf returns, rounded to units of that many milliseconds, or with -1 if the key has no deadline.
+// ttl replies with the time that timeOf returns, rounded to units of that many milliseconds, or
+// with -1 if the key has no deadline.
 func (c *ReadCall) ttl(unit int64, timeOf func(*keyspace.View, mvcc.Item) int64) (resp.Value, error) {
 	it, ok := c.View.Lookup(c.At(1))
 	if !ok {

@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// parseFloat accepts what Redis' getDoubleFromObject accepts: strtod must consume the whole argument, and leading space, NaN, overflow and underflow to zero are errors.
+// parseFloat accepts what Redis' getDoubleFromObject accepts: strtod must consume the whole
+// argument, and leading space, NaN, overflow and underflow to zero are errors.
 func parseFloat(b []byte) (float64, bool) {
 	if len(b) == 0 || b[0] == ' ' || '\t' <= b[0] && b[0] <= '\r' {
 		return 0, false

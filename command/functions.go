@@ -20,16 +20,19 @@ const (
 	errRestorePolicy  Error = "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
 	errLibraryExists  Error = "ERR Library already exists"
 	errLibraryUnnamed Error = "ERR library name argument was not given"
-	errLibrariesLarge Error = "ERR the libraries together are too large or too slow to load; script-memory-max and script-steps-max set the limits"
-	errScriptsFull    Error = "ERR scripts and functions take 64 MB together, and there is no room for more"
+	errLibrariesLarge Error = "ERR the libraries together are too large or too slow to load; script-memory-max and script-steps-max " +
+		"set the limits"
+	errScriptsFull Error = "ERR scripts and functions take 64 MB together, and there is no room for more"
 )
 
 // Functions are the commands on libraries of functions, and those that call one.
 func Functions() []Spec {
 	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	call := func(s Spec) Spec {
-		s.Syntax, s.Since, s.Group, s.Complexity = "function numkeys [key [key ...]] [arg [arg ...]]", "7.0.0", "scripting", "Depends on the function that is executed."
-		s.Arity, s.Flags, s.ACL, s.SemanticsMin = AtLeast(3), s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting, keyspace.SemanticsOfScripts
+		s.Syntax, s.Since, s.Group, s.Complexity = "function numkeys [key [key ...]] [arg [arg ...]]", "7.0.0", "scripting",
+			"Depends on the function that is executed."
+		s.Arity, s.Flags, s.ACL, s.SemanticsMin = AtLeast(3), s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting,
+			keyspace.SemanticsOfScripts
 		return s
 	}
 	all := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
@@ -38,28 +41,43 @@ func Functions() []Spec {
 		return s
 	}
 	return []Spec{
-		call(Spec{Name: "FCALL", Summary: "Invoke a function", Keys: KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"), Write: fcall, RunNoWrites: fcallRO,
+		call(Spec{Name: "FCALL", Summary: "Invoke a function", Keys: KeysCounted(2).As("RW access update").WithNotes(notes +
+			"RW and UPDATE"), Write: fcall, RunNoWrites: fcallRO,
 			Differs: "What a function leaves in the variables of its library is gone at the next call."}),
-		call(Spec{Name: "FCALL_RO", Summary: "Invoke a read-only function", Keys: KeysCounted(2).WithNotes(notes + "RO and ACCESS"), Flags: LongRead, Read: fcallRO}),
-		{Name: "FUNCTION", Summary: "A container for function commands", Since: "7.0.0", Group: "scripting", Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
-			sub(Spec{Name: "LOAD", Syntax: "[REPLACE] function-code", Summary: "Create a function with the given arguments (name, code, description)", Complexity: "O(1) (considering compilation time is redundant)",
-				Arity: AtLeast(3), Flags: WriteFlag | DenyOOM | NoScript, Tips: all, Write: functionLoad}),
-			sub(Spec{Name: "DELETE", Syntax: "library-name", Summary: "Delete a function by name", Complexity: "O(1)",
-				Arity: Exactly(3), Flags: WriteFlag | NoScript, Tips: all, Write: functionDelete}),
-			sub(Spec{Name: "FLUSH", Syntax: "[ASYNC | SYNC]", Summary: "Deleting all functions", Complexity: "O(N) where N is the number of functions deleted",
-				Arity: AtLeast(2), Flags: WriteFlag | NoScript, Tips: all, Write: functionFlush}),
-			sub(Spec{Name: "LIST", Syntax: "[LIBRARYNAME library-name-pattern] [WITHCODE]", Summary: "List information about all the functions", Complexity: "O(N) where N is the number of functions",
-				Arity: AtLeast(2), Flags: NoScript, Tips: []string{"nondeterministic_output_order"}, Read: functionList}),
-			sub(Spec{Name: "STATS", Summary: "Return information about the function currently running (name, description, duration)", Complexity: "O(1)",
-				Arity: Exactly(2), Flags: NoScript | AllowBusy, Tips: []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}, Read: functionStats}),
-			sub(Spec{Name: "KILL", Summary: "Kill the function currently in execution.", Complexity: "O(1)",
-				Arity: Exactly(2), Flags: NoScript | AllowBusy, Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"}, Read: functionKill}),
-			sub(Spec{Name: "DUMP", Summary: "Dump all functions into a serialized binary payload", Complexity: "O(N) where N is the number of functions",
-				Arity: Exactly(2), Flags: NoScript, Read: functionDump}),
-			sub(Spec{Name: "RESTORE", Syntax: "serialized-value [FLUSH | APPEND | REPLACE]", Summary: "Restore all the functions on the given payload", Complexity: "O(N) where N is the number of functions on the payload",
-				Arity: AtLeast(3), Flags: WriteFlag | DenyOOM | NoScript, Tips: all, Write: functionRestore}),
-			sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)", Arity: Exactly(2), Flags: Loading | Stale, Read: functionHelp}),
-		}},
+		call(Spec{Name: "FCALL_RO", Summary: "Invoke a read-only function", Keys: KeysCounted(2).WithNotes(notes + "RO and ACCESS"),
+			Flags: LongRead, Read: fcallRO}),
+		{Name: "FUNCTION", Summary: "A container for function commands", Since: "7.0.0", Group: "scripting",
+			Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
+				sub(Spec{Name: "LOAD", Syntax: "[REPLACE] function-code",
+					Summary:    "Create a function with the given arguments (name, code, description)",
+					Complexity: "O(1) (considering compilation time is redundant)",
+					Arity:      AtLeast(3), Flags: WriteFlag | DenyOOM | NoScript, Tips: all, Write: functionLoad}),
+				sub(Spec{Name: "DELETE", Syntax: "library-name", Summary: "Delete a function by name", Complexity: "O(1)",
+					Arity: Exactly(3), Flags: WriteFlag | NoScript, Tips: all, Write: functionDelete}),
+				sub(Spec{Name: "FLUSH", Syntax: "[ASYNC | SYNC]", Summary: "Deleting all functions",
+					Complexity: "O(N) where N is the number of functions deleted",
+					Arity:      AtLeast(2), Flags: WriteFlag | NoScript, Tips: all, Write: functionFlush}),
+				sub(Spec{Name: "LIST", Syntax: "[LIBRARYNAME library-name-pattern] [WITHCODE]",
+					Summary: "List information about all the functions", Complexity: "O(N) where N is the number of functions",
+					Arity: AtLeast(2), Flags: NoScript, Tips: []string{"nondeterministic_output_order"}, Read: functionList}),
+				sub(Spec{Name: "STATS", Summary: "Return information about the function currently running (name, description, duration)",
+					Complexity: "O(1)",
+					Arity:      Exactly(2), Flags: NoScript | AllowBusy,
+					Tips: []string{"nondeterministic_output", "request_policy:all_shards",
+						"response_policy:special"}, Read: functionStats}),
+				sub(Spec{Name: "KILL", Summary: "Kill the function currently in execution.", Complexity: "O(1)",
+					Arity: Exactly(2), Flags: NoScript | AllowBusy,
+					Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"}, Read: functionKill}),
+				sub(Spec{Name: "DUMP", Summary: "Dump all functions into a serialized binary payload",
+					Complexity: "O(N) where N is the number of functions",
+					Arity:      Exactly(2), Flags: NoScript, Read: functionDump}),
+				sub(Spec{Name: "RESTORE", Syntax: "serialized-value [FLUSH | APPEND | REPLACE]",
+					Summary:    "Restore all the functions on the given payload",
+					Complexity: "O(N) where N is the number of functions on the payload",
+					Arity:      AtLeast(3), Flags: WriteFlag | DenyOOM | NoScript, Tips: all, Write: functionRestore}),
+				sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)", Arity: Exactly(2),
+					Flags: Loading | Stale, Read: functionHelp}),
+			}},
 	}
 }
 
@@ -169,10 +187,12 @@ func functionList(c *ReadCall) (resp.Value, error) {
 			if f.Described {
 				description = resp.BulkString(f.Description)
 			}
-			functions = append(functions, resp.Map(resp.BulkString("name"), resp.BulkString(f.Name), resp.BulkString("description"), description,
+			functions = append(functions, resp.Map(resp.BulkString("name"), resp.BulkString(f.Name), resp.BulkString("description"),
+				description,
 				resp.BulkString("flags"), statuses(f.Flags.Names())))
 		}
-		pairs := []resp.Value{resp.BulkString("library_name"), resp.BulkString(stored.Name), resp.BulkString("engine"), resp.BulkString("LUA"),
+		pairs := []resp.Value{resp.BulkString("library_name"), resp.BulkString(stored.Name), resp.BulkString("engine"),
+			resp.BulkString("LUA"),
 			resp.BulkString("functions"), resp.Array(functions...)}
 		if withCode {
 			pairs = append(pairs, resp.BulkString("library_code"), resp.BulkString(stored.Code))
@@ -204,10 +224,12 @@ func functionStats(c *ReadCall) (resp.Value, error) {
 		for i, a := range argv {
 			words[i] = resp.Bulk(bytes.Clone(a))
 		}
-		running = resp.Map(resp.BulkString("name"), resp.BulkString(name), resp.BulkString("command"), resp.Array(words...), resp.BulkString("duration_ms"), resp.Int(millis))
+		running = resp.Map(resp.BulkString("name"), resp.BulkString(name), resp.BulkString("command"), resp.Array(words...),
+			resp.BulkString("duration_ms"), resp.Int(millis))
 	}
 	return resp.Map(resp.BulkString("running_script"), running, resp.BulkString("engines"), resp.Map(resp.BulkString("LUA"),
-		resp.Map(resp.BulkString("libraries_count"), resp.Int(int64(len(c.View.Libraries()))), resp.BulkString("functions_count"), resp.Int(int64(functions))))), nil
+		resp.Map(resp.BulkString("libraries_count"), resp.Int(int64(len(c.View.Libraries()))), resp.BulkString("functions_count"),
+			resp.Int(int64(functions))))), nil
 }
 
 func functionDump(c *ReadCall) (resp.Value, error) { return resp.Bulk(c.View.DumpLibraries()), nil }

@@ -11,9 +11,11 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// A node keeps all stored libraries compiled, and no others. After startup it has to load all of them for the first FCALL, so the libraries together may only cost as much as one script.
+// A node keeps all stored libraries compiled, and no others. After startup it has to load all of
+// them for the first FCALL, so the libraries together may only cost as much as one script.
 
-// libraryOverhead is the number of bytes added to the cost of each library. It limits their number to a few thousand.
+// libraryOverhead is the number of bytes added to the cost of each library. It limits their number
+// to a few thousand.
 const libraryOverhead = 16 << 10
 
 // stepsPerStoredFunction is the cost of each stored function for a request that loads libraries.
@@ -55,13 +57,15 @@ func loadError(err error) error {
 	case !errors.As(err, &limit):
 		return compileError(err)
 	case limit.Resource == script.Steps:
-		const text = "ERR Error registering functions: ERR FUNCTION LOAD timeout: it took more than %d steps; script-steps-max sets the limit"
+		const text = "ERR Error registering functions: ERR FUNCTION LOAD timeout: it took more than %d steps; script-steps-max " +
+			"sets the limit"
 		return LimitError{Reply: Error(fmt.Sprintf(text, limit.Limit))}
 	}
 	return abortedScriptError(err)
 }
 
-// libraryCache has the loaded libraries of a stored list. It is immutable once it is stored in Scripting.
+// libraryCache has the loaded libraries of a stored list. It is immutable once it is stored in
+// Scripting.
 type libraryCache struct {
 	stored    []keyspace.Library
 	limits    keyspace.ScriptLimits
@@ -76,7 +80,8 @@ type libraryFunction struct {
 	*script.Function
 }
 
-// cachedLibraries returns the libraryCache for a list. The state never modifies a list in place, so comparing addresses is enough.
+// cachedLibraries returns the libraryCache for a list. The state never modifies a list in place, so
+// comparing addresses is enough.
 func (s *Scripting) cachedLibraries(stored []keyspace.Library, limits keyspace.ScriptLimits) *libraryCache {
 	last := s.libraries.Load()
 	if last != nil && last.limits == limits && len(stored) == len(last.stored) && (len(stored) == 0 || &stored[0] == &last.stored[0]) {
@@ -94,7 +99,9 @@ func (s *Scripting) cachedLibraries(stored []keyspace.Library, limits keyspace.S
 	return all
 }
 
-// reusable returns the cached library if it need not be loaded again, or nil. With strict limits it must have been loaded under the same limits, since a node that has just started must get the same result.
+// reusable returns the cached library if it need not be loaded again, or nil. With strict limits it
+// must have been loaded under the same limits, since a node that has just started must get the same
+// result.
 func (lc *libraryCache) reusable(stored keyspace.Library, limits keyspace.ScriptLimits) *library {
 	if lc == nil {
 		return nil
@@ -135,7 +142,8 @@ func (lc *libraryCache) firstError() error {
 	return lc.libraries[lc.failed[0]].err
 }
 
-// add adds a library. It fails if the library exists and replace is false, or if another library has a function of the same name. After an error the cache must be discarded.
+// add adds a library. It fails if the library exists and replace is false, or if another library
+// has a function of the same name. After an error the cache must be discarded.
 func (lc *libraryCache) add(l *library, replace bool) error {
 	if lc.libraries[l.Name] != nil {
 		if !replace {
@@ -167,7 +175,8 @@ func (s *Scripting) function(name string, stored []keyspace.Library, limits keys
 	return nil, nil, errNoFunction
 }
 
-// addLibraries stores libraries. It returns the name of the last one, or of the one that was refused.
+// addLibraries stores libraries. It returns the name of the last one, or of the one that was
+// refused.
 func (c *WriteCall) addLibraries(codes []string, replace bool) (name string, err error) {
 	limits := c.Tx.ScriptLimits()
 	all := *c.Scripting.cachedLibraries(c.Tx.Libraries(), limits)

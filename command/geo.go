@@ -18,15 +18,18 @@ func Geos() []Spec {
 	const perMember = "O(log(N)) for each member requested, where N is the number of elements in the sorted set."
 	return append([]Spec{
 		{Name: "GEOADD", Syntax: "key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]",
-			Summary: "Add one or more geospatial items in the geospatial index represented using a sorted set", Since: "3.2.0", Group: "geo",
+			Summary: "Add one or more geospatial items in the geospatial index represented using a sorted set", Since: "3.2.0",
+			Group:      "geo",
 			Complexity: "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
 			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACL: acl.Geo, Write: geoAdd},
 		{Name: "GEODIST", Syntax: "key member1 member2 [M | KM | FT | MI]",
-			Summary: "Returns the distance between two members of a geospatial index", Since: "3.2.0", Group: "geo", Complexity: "O(log(N))",
-			Arity: AtLeast(4), Keys: KeyAt(1), ACL: acl.Geo, Read: geoDist},
+			Summary: "Returns the distance between two members of a geospatial index", Since: "3.2.0", Group: "geo",
+			Complexity: "O(log(N))",
+			Arity:      AtLeast(4), Keys: KeyAt(1), ACL: acl.Geo, Read: geoDist},
 		{Name: "GEOHASH", Syntax: "key member [member ...]",
-			Summary: "Returns members of a geospatial index as standard geohash strings", Since: "3.2.0", Group: "geo", Complexity: perMember,
-			Arity: AtLeast(2), Keys: KeyAt(1), ACL: acl.Geo, Read: geoHash},
+			Summary: "Returns members of a geospatial index as standard geohash strings", Since: "3.2.0", Group: "geo",
+			Complexity: perMember,
+			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Geo, Read: geoHash},
 		{Name: "GEOPOS", Syntax: "key member [member ...]",
 			Summary: "Returns longitude and latitude of members of a geospatial index", Since: "3.2.0", Group: "geo",
 			Complexity: "O(N) where N is the number of members requested.",
@@ -139,7 +142,8 @@ func geoPos(c *ReadCall) (resp.Value, error) {
 	return positionsReply(c, resp.NullArray(), func(p geo.Point) resp.Value { return coordinates(p, c.Proto) })
 }
 
-// positionsReply replies with the position of each named member, converted by format, and with absent for a missing member.
+// positionsReply replies with the position of each named member, converted by format, and with
+// absent for a missing member.
 func positionsReply(c *ReadCall, absent resp.Value, format func(geo.Point) resp.Value) (resp.Value, error) {
 	z, ok, err := c.View.Elements(c.At(1), mvcc.ZSet)
 	if err != nil {

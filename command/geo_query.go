@@ -59,7 +59,8 @@ type geoQuery struct {
 	storeDistances bool // store distances as scores instead of positions
 }
 
-// geoQuery looks up the key at argument key, and then parses the other arguments. It uses the same order as Redis, which determines the error for a command with several mistakes.
+// geoQuery looks up the key at argument key, and then parses the other arguments. It uses the same
+// order as Redis, which determines the error for a command with several mistakes.
 func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool) (q geoQuery, err error) {
 	q = geoQuery{form: form, readOnly: readOnly, view: view, unit: geo.Meters}
 	if q.z, q.exists, err = view.Elements(a[key], mvcc.ZSet); err != nil {

@@ -11,9 +11,12 @@ import (
 // geoSearches are the commands that search for members in an area.
 func geoSearches() []Spec {
 	const (
-		searchCost = "O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area around the shape provided as the filter and M is the number of items inside the shape"
-		radiusCost = "O(N+log(M)) where N is the number of elements inside the bounding box of the circular area delimited by center and radius and M is the number of items inside the index."
-		area       = "<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]]"
+		searchCost = "O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area around the shape provided as " +
+			"the filter and M is the number of items inside the shape"
+		radiusCost = "O(N+log(M)) where N is the number of elements inside the bounding box of the circular area delimited by center " +
+			"and radius and M is the number of items inside the index."
+		area = "<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> | BYBOX width height <M | " +
+			"KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]]"
 		shown      = " [WITHCOORD] [WITHDIST] [WITHHASH]"
 		radius     = "radius <M | KM | FT | MI>" + shown + " [COUNT count [ANY]] [ASC | DESC]"
 		stored     = " [STORE key] [STOREDIST key]"
@@ -26,22 +29,30 @@ func geoSearches() []Spec {
 			Arity: AtLeast(7), Keys: KeyAt(1), ACL: acl.Geo, Read: geoSearch},
 		{Name: "GEOSEARCHSTORE", Syntax: "destination source " + area + " [STOREDIST]",
 			Summary: near + ", and store the result in another key.", Since: "6.2.0", Group: "geo", Complexity: searchCost,
-			Arity: AtLeast(8), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
+			Arity: AtLeast(8), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{
+				Index: 2, Access: "RO access",
+			}),
 			Flags: DenyOOM, ACL: acl.Geo, Write: geoSearchStore},
-		{Name: "GEORADIUS", Syntax: "key longitude latitude " + radius + stored, Summary: nearPoint, Since: "3.2.0", Group: "geo", Complexity: radiusCost,
-			Arity: AtLeast(6), Keys: keysOfRadius(6), Flags: DenyOOM, ACL: acl.Geo, Differs: servedAsRead("no STORE"),
+		{Name: "GEORADIUS", Syntax: "key longitude latitude " + radius + stored, Summary: nearPoint, Since: "3.2.0", Group: "geo",
+			Complexity: radiusCost,
+			Arity:      AtLeast(6), Keys: keysOfRadius(6), Flags: DenyOOM, ACL: acl.Geo, Differs: servedAsRead("no STORE"),
 			Read: geoRadiusRO, Write: geoRadius, WritesIf: radiusStores(6)},
-		{Name: "GEORADIUS_RO", Syntax: "key longitude latitude " + radius, Summary: "A read-only variant for GEORADIUS", Since: "3.2.10", Group: "geo", Complexity: radiusCost,
+		{Name: "GEORADIUS_RO", Syntax: "key longitude latitude " + radius, Summary: "A read-only variant for GEORADIUS", Since: "3.2.10",
+			Group: "geo", Complexity: radiusCost,
 			Arity: AtLeast(6), Keys: KeyAt(1), ACL: acl.Geo, Read: geoRadiusRO},
-		{Name: "GEORADIUSBYMEMBER", Syntax: "key member " + radius + stored, Summary: nearMember, Since: "3.2.0", Group: "geo", Complexity: radiusCost,
-			Arity: AtLeast(5), Keys: keysOfRadius(5), Flags: DenyOOM, ACL: acl.Geo, Differs: servedAsRead("no STORE"),
+		{Name: "GEORADIUSBYMEMBER", Syntax: "key member " + radius + stored, Summary: nearMember, Since: "3.2.0", Group: "geo",
+			Complexity: radiusCost,
+			Arity:      AtLeast(5), Keys: keysOfRadius(5), Flags: DenyOOM, ACL: acl.Geo, Differs: servedAsRead("no STORE"),
 			Read: geoRadiusByMemberRO, Write: geoRadiusByMember, WritesIf: radiusStores(5)},
-		{Name: "GEORADIUSBYMEMBER_RO", Syntax: "key member " + radius, Summary: "A read-only variant for GEORADIUSBYMEMBER", Since: "3.2.10", Group: "geo", Complexity: radiusCost,
+		{Name: "GEORADIUSBYMEMBER_RO", Syntax: "key member " + radius, Summary: "A read-only variant for GEORADIUSBYMEMBER",
+			Since: "3.2.10", Group: "geo", Complexity: radiusCost,
 			Arity: AtLeast(5), Keys: KeyAt(1), ACL: acl.Geo, Read: geoRadiusByMemberRO},
 	}
 }
 
-// keysOfRadius finds the keys of a command whose options start at argument at: the source key, the key after each STORE, and the key after each STOREDIST. Redis uses the same order, because it searches for one keyword at a time, and it stores into the last key.
+// keysOfRadius finds the keys of a command whose options start at argument at: the source key, the
+// key after each STORE, and the key after each STOREDIST. Redis uses the same order, because it
+// searches for one keyword at a time, and it stores into the last key.
 func keysOfRadius(at int) Keys {
 	find := func(args [][]byte) []int {
 		keys := []int{1}
@@ -72,7 +83,8 @@ func radiusStores(at int) func(argv [][]byte) bool {
 	}
 }
 
-// searchedCells is how many cells a search computes and looks up: nine, to count their members and again to read them.
+// searchedCells is how many cells a search computes and looks up: nine, to count their members and
+// again to read them.
 const searchedCells = 18
 
 // matches returns the matching members, sorted and limited to the count.

@@ -16,15 +16,17 @@ const (
 	errInfinite    Error = "ERR value is NaN or Infinity"
 )
 
-// Hashes are the commands on hash keys, except those that sample or scan fields, and those that handle their time to live.
+// Hashes are the commands on hash keys, except those that sample or scan fields, and those that
+// handle their time to live.
 func Hashes() []Spec {
 	const whole = "O(N) where N is the size of the hash."
 	anyOrder := []string{"nondeterministic_output_order"}
 	specs := []Spec{
 		{Name: "HSET", Syntax: "key field value [field value ...]",
 			Summary: "Set the string value of a hash field", Since: "2.0.0", Group: "hash",
-			Complexity: "O(1) for each field/value pair added, so O(N) to add N field/value pairs when the command is called with multiple field/value pairs.",
-			Arity:      AtLeast(4), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSet},
+			Complexity: "O(1) for each field/value pair added, so O(N) to add N field/value pairs when the command is called with " +
+				"multiple field/value pairs.",
+			Arity: AtLeast(4), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSet},
 		{Name: "HSETNX", Syntax: "key field value",
 			Summary: "Set the value of a hash field, only if the field does not exist", Since: "2.0.0", Group: "hash", Complexity: "O(1)",
 			Arity: Exactly(4), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSetNX, NoOp: hSetNXNoOp},
@@ -156,7 +158,8 @@ func hVals(c *ReadCall) (resp.Value, error) {
 	return wholeHash(c, (*resp.Reply).Array, func(r *resp.Reply, h *keyspace.Fields, e *mvcc.Element) { r.Bulk(h.Value(e)) })
 }
 
-// wholeHash replies with what addField adds for each field of the hash at the first argument. begin receives the number of fields.
+// wholeHash replies with what addField adds for each field of the hash at the first argument. begin
+// receives the number of fields.
 func wholeHash(c *ReadCall, begin func(*resp.Reply, int), addField func(*resp.Reply, *keyspace.Fields, *mvcc.Element)) (resp.Value, error) {
 	reply := c.startReply()
 	h, ok, err := c.View.Hash(c.At(1))

@@ -2,7 +2,8 @@ package command
 
 import "github.com/redoubt-db/redoubt/resp"
 
-// ExpireFields names the internal command "max key [key ...]". It deletes at most max expired fields from hashes in the request's database.
+// ExpireFields names the internal command "max key [key ...]". It deletes at most max expired
+// fields from hashes in the request's database.
 const ExpireFields = " EXPIRE-FIELDS"
 
 // fieldExpiryCommands declares the command that the leader proposes when hash fields have expired.

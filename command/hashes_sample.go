@@ -19,8 +19,9 @@ func hashSamples() []Spec {
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Hash, Tips: tips, Read: hRandField},
 		{Name: "HSCAN", Syntax: "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
 			Summary: "Incrementally iterate hash fields and associated values", Since: "2.8.0", Group: "hash",
-			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0. N is the number of elements inside the collection..",
-			Arity:      AtLeast(3), Keys: KeyAt(1), ACL: acl.Hash, Tips: tips, Read: hScan},
+			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
+				"back to 0. N is the number of elements inside the collection..",
+			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.Hash, Tips: tips, Read: hScan},
 	}
 }
 
@@ -39,7 +40,8 @@ func hRandField(c *ReadCall) (resp.Value, error) {
 	return resp.Bulk(field(c.View.Picks(h.Len(), 1)[0]).Name), nil
 }
 
-// sampleArgs parses the count of a command that returns random elements, and reports whether word comes after it.
+// sampleArgs parses the count of a command that returns random elements, and reports whether word
+// comes after it.
 func (a args) sampleArgs(word string) (count int64, with bool, err error) {
 	count, err = a.Int(2)
 	with = a.Len() == 4
@@ -56,7 +58,8 @@ func (a args) sampleArgs(word string) (count int64, with bool, err error) {
 	return count, with, nil
 }
 
-// randomIndexes returns random numbers below n, for a command that returns count elements. They are distinct unless count is negative. ok is false if the read has to move to the worker pool.
+// randomIndexes returns random numbers below n, for a command that returns count elements. They are
+// distinct unless count is negative. ok is false if the read has to move to the worker pool.
 func (c *ReadCall) randomIndexes(count int64, n int) (numbers []int, ok bool, err error) {
 	if count < -randomMax {
 		return nil, false, errRandomMany
@@ -111,7 +114,8 @@ func scanReply(next uint64, list listReply) resp.Value {
 	return resp.Array(resp.BulkString(strconv.FormatUint(next, 10)), list.array())
 }
 
-// withoutFlag removes an option that has no value from the arguments of a scan. All other options, starting at argument i, have one value each.
+// withoutFlag removes an option that has no value from the arguments of a scan. All other options,
+// starting at argument i, have one value each.
 func (a args) withoutFlag(i int, word string) (_ args, found bool) {
 	out := append(args(nil), a[:min(i, len(a))]...)
 	for ; i < len(a); i++ {

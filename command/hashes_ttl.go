@@ -43,7 +43,8 @@ func FieldTTLs() []Spec {
 		set("HEXPIRE", "seconds", "Set expiry for hash field using relative time to expire (seconds)", hExpire),
 		set("HPEXPIRE", "milliseconds", "Set expiry for hash field using relative time to expire (milliseconds)", hPExpire),
 		set("HEXPIREAT", "unix-time-seconds", "Set expiry for hash field using an absolute Unix timestamp (seconds)", hExpireAt),
-		set("HPEXPIREAT", "unix-time-milliseconds", "Set expiry for hash field using an absolute Unix timestamp (milliseconds)", hPExpireAt),
+		set("HPEXPIREAT", "unix-time-milliseconds", "Set expiry for hash field using an absolute Unix timestamp (milliseconds)",
+			hPExpireAt),
 		get("HTTL", "Returns the TTL in seconds of a hash field.", hTTL, "nondeterministic_output"),
 		get("HPTTL", "Returns the TTL in milliseconds of a hash field.", hPTTL, "nondeterministic_output"),
 		get("HEXPIRETIME", "Returns the expiration time of a hash field as a Unix timestamp, in seconds.", hExpireTime),
@@ -102,7 +103,8 @@ func (l *ttlEvents) record(result keyspace.FieldTTLResult) {
 	l.deleted = l.deleted || result == keyspace.FieldDeleted
 }
 
-// fieldTime parses argument i as the deadline of a field. The argument is a number of units after base; both are in milliseconds.
+// fieldTime parses argument i as the deadline of a field. The argument is a number of units after
+// base; both are in milliseconds.
 func (a args) fieldTime(i int, name string, unit, base int64) (int64, error) {
 	n, err := a.Int(i)
 	switch {
@@ -151,7 +153,8 @@ func (a args) fieldConditions(i int) (when keyspace.ExpireIf, fields [][]byte, e
 
 func errUnknown(arg []byte) Error { return Error("ERR unknown argument: " + errorSuffix(arg)) }
 
-// fieldsAt returns the fields of a FIELDS option at argument i. The argument after FIELDS is their number.
+// fieldsAt returns the fields of a FIELDS option at argument i. The argument after FIELDS is their
+// number.
 func (a args) fieldsAt(i int) ([][]byte, error) {
 	if i >= len(a)-2 {
 		return nil, errFieldsShort
@@ -189,7 +192,8 @@ func hPExpireTime(c *ReadCall) (resp.Value, error) { return fieldTTLs(c, 1, dead
 
 func deadlineItself(_ *keyspace.Fields, deadline int64) int64 { return deadline }
 
-// fieldTTLs replies with what timeOf returns for the deadline of each field, rounded up to units of that many milliseconds.
+// fieldTTLs replies with what timeOf returns for the deadline of each field, rounded up to units of
+// that many milliseconds.
 func fieldTTLs(c *ReadCall, unit int64, timeOf func(h *keyspace.Fields, deadline int64) int64) (resp.Value, error) {
 	h, ok, err := c.View.Hash(c.At(1))
 	if err != nil {

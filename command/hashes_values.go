@@ -22,11 +22,14 @@ const (
 func fieldValues() []Spec {
 	const each = "O(N) where N is the number of specified fields"
 	return []Spec{
-		{Name: "HGETEX", Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
+		{Name: "HGETEX", Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] " +
+			"FIELDS numfields field [field ...]",
 			Summary: "Get the value of one or more fields of a given hash key, and optionally set their expiration.", Since: "8.0.0",
 			Group: "hash", Complexity: each,
-			Arity: AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"), Flags: Fast, ACL: acl.Hash, Write: hGetEx},
-		{Name: "HSETEX", Syntax: "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] FIELDS numfields field value [field value ...]",
+			Arity: AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"), Flags: Fast,
+			ACL: acl.Hash, Write: hGetEx},
+		{Name: "HSETEX", Syntax: "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds " +
+			"| KEEPTTL] FIELDS numfields field value [field value ...]",
 			Summary: "Set the value of one or more fields of a given hash key, and optionally set their expiration.", Since: "8.0.0",
 			Group: "hash", Complexity: "O(N) where N is the number of fields being set.",
 			Arity: AtLeast(6), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSetEx},
@@ -168,7 +171,8 @@ func hGetEx(c *WriteCall) (resp.Value, error) {
 	return resp.Array(list...), nil
 }
 
-// copyField returns a copy of the value of a field, or null. The value may change before the reply is written.
+// copyField returns a copy of the value of a field, or null. The value may change before the reply
+// is written.
 func copyField(c *WriteCall, h *keyspace.Hash, field []byte) resp.Value {
 	e, ok := h.Lookup(field)
 	if ok {

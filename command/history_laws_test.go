@@ -10,10 +10,12 @@ import (
 	"testing"
 )
 
-// TestHistoryInParts: a key's history is the same whether it is read at once or in parts, by any options.
+// TestHistoryInParts: a key's history is the same whether it is read at once or in parts, by any
+// options.
 func TestHistoryInParts(t *testing.T) {
 	change := regexp.MustCompile(`\[(\d+)-\d+ (?:[^\[\]]|\[[^\]]*\])*\]`)
-	kinds := strings.Split("FLUSHDB;SWAPDB 0 1;DEL k;RENAME j k;RENAME k j;SET k %d;SET j %d;HSET k f %d;HSET j f %d g %d;HDEL k f;HSET k g %d;RPUSH k %d;COPY j k REPLACE;MOVE k 1", ";")
+	kinds := strings.Split("FLUSHDB;SWAPDB 0 1;DEL k;RENAME j k;RENAME k j;SET k %d;SET j %d;HSET k f %d;HSET j f %d g %d;HDEL k f;HSET "+
+		"k g %d;RPUSH k %d;COPY j k REPLACE;MOVE k 1", ";")
 	for seed := range uint64(100) {
 		rng, s := rand.New(rand.NewPCG(seed, 2)), newFixture(t)
 		compacted := 0

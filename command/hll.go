@@ -18,7 +18,8 @@ const (
 
 // HyperLogLogs are the commands that estimate the number of distinct elements.
 func HyperLogLogs() []Spec {
-	const countCost = "O(1) with a very small average constant time when called with a single key. O(N) with N being the number of keys, and much bigger constant times, when called with multiple keys."
+	const countCost = "O(1) with a very small average constant time when called with a single key. O(N) with N being the number of " +
+		"keys, and much bigger constant times, when called with multiple keys."
 	const countNotes = "RW because it may change the internal representation of the key, and propagate to replicas"
 	return []Spec{
 		{Name: "PFADD", Syntax: "key [element [element ...]]",
@@ -26,14 +27,18 @@ func HyperLogLogs() []Spec {
 			Complexity: "O(1) to add every element.",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.HyperLogLog, Write: pfAdd},
 		{Name: "PFCOUNT", Syntax: "key [key ...]",
-			Summary: "Return the approximated cardinality of the set(s) observed by the HyperLogLog at key(s).", Since: "2.8.9", Group: "hyperloglog",
+			Summary: "Return the approximated cardinality of the set(s) observed by the HyperLogLog at key(s).", Since: "2.8.9",
+			Group:      "hyperloglog",
 			Complexity: countCost,
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RW access").WithNotes(countNotes), Flags: MayReplicate, ACL: acl.HyperLogLog,
+			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RW access").WithNotes(countNotes), Flags: MayReplicate,
+			ACL:     acl.HyperLogLog,
 			Differs: "It only reads: the count is not kept in the value, as Redis keeps it.", Read: pfCount},
 		{Name: "PFMERGE", Syntax: "destkey sourcekey [sourcekey ...]",
 			Summary: "Merge N different HyperLogLogs into a single one.", Since: "2.8.9", Group: "hyperloglog",
 			Complexity: "O(N) to merge N HyperLogLogs, but with high constant times.",
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).WithSpecs(KeySpec{Index: 1, Access: "RW access insert"}, KeySpec{Index: 2, Last: -1, Access: "RO access"}),
+			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).WithSpecs(KeySpec{Index: 1, Access: "RW access insert"}, KeySpec{
+				Index: 2, Last: -1, Access: "RO access",
+			}),
 			Flags: DenyOOM, ACL: acl.HyperLogLog, Write: pfMerge},
 		{Name: "PFDEBUG", Syntax: "subcommand key",
 			Summary: "Internal commands for debugging HyperLogLog values", Since: "2.8.9", Group: "hyperloglog", Complexity: "N/A",

@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// TestHLLLikeRedis compares replies and stored bytes of random HyperLogLogs with those of a real Redis. A count changes the bytes in Redis,
-// which stores it there. So the counts are compared last, and are not left in the value.
+// TestHLLLikeRedis compares replies and stored bytes of random HyperLogLogs with those of a real
+// Redis. A count changes the bytes in Redis, which stores it there. So the counts are compared
+// last, and are not left in the value.
 func TestHLLLikeRedis(t *testing.T) {
 	redis := startRedis(t)
 	for seed := range uint64(6) {

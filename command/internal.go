@@ -4,7 +4,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Names of internal commands. They start with a space, so they never collide with a client's command. " CLOCK" belongs to sm.
+// Names of internal commands. They start with a space, so they never collide with a client's
+// command. " CLOCK" belongs to sm.
 const (
 	Tick        = " TICK"         // only advances log time
 	ExpireKeys  = " EXPIRE"       // key [key ...]: deletes those keys of the request's database that have expired

@@ -17,7 +17,8 @@ const (
 	subcommandMark       = '|' // between a container's name and a subcommand's
 )
 
-// LookupFullName finds a public command by its full name, such as "config|set", ignoring case. It returns nil if there is none. full is the name as it appears in replies.
+// LookupFullName finds a public command by its full name, such as "config|set", ignoring case. It
+// returns nil if there is none. full is the name as it appears in replies.
 func (t *Table) LookupFullName(name []byte) (s *Spec, full string) {
 	word, sub, isSub := strings.Cut(string(name), string(subcommandMark))
 	s = t.Lookup([]byte(word))
@@ -46,7 +47,8 @@ func (t *Table) Public() []*Spec {
 	return list
 }
 
-// fullName returns a command's name as it appears in replies: in lower case, prefixed with the name of its container if it has one.
+// fullName returns a command's name as it appears in replies: in lower case, prefixed with the name
+// of its container if it has one.
 func fullName(container string, s *Spec) string {
 	name := strings.ToLower(s.Name)
 	if container == "" {
@@ -173,7 +175,8 @@ func (ks *KeySpec) info() resp.Value {
 		resp.BulkString("find_keys"), find)...)
 }
 
-// searchStep returns one step of a key specification: its type, and its spec as a map of numbers and strings.
+// searchStep returns one step of a key specification: its type, and its spec as a map of numbers
+// and strings.
 func searchStep(kind string, pairs ...any) resp.Value {
 	spec := make([]resp.Value, len(pairs))
 	for i, p := range pairs {
@@ -229,7 +232,8 @@ func appendNames(dst []resp.Value, specs []*Spec, container string, keep func(*S
 	return dst
 }
 
-// listFilter returns the condition of COMMAND LIST FILTERBY, or nil if there is no such filter. No command belongs to a module.
+// listFilter returns the condition of COMMAND LIST FILTERBY, or nil if there is no such filter. No
+// command belongs to a module.
 func listFilter(kind, arg []byte) func(s *Spec, full string) bool {
 	switch {
 	case equalFold(kind, "MODULE"):
@@ -279,7 +283,8 @@ func keysOf(t *Table, args [][]byte, format func(s *Spec, p int) resp.Value) res
 	return resp.Array(list...)
 }
 
-// resolve finds the command that args invoke, or the subcommand if the command is a container. It returns nil if there is none.
+// resolve finds the command that args invoke, or the subcommand if the command is a container. It
+// returns nil if there is none.
 func (t *Table) resolve(args [][]byte) *Spec {
 	if len(args) == 0 {
 		return nil

@@ -12,8 +12,8 @@ import (
 //	key value [NX | XX] [EX seconds | KEEPTTL] [member ...]
 //
 // gives a key, a string, an optional oneof of two pure tokens, an optional oneof of an integer with
-// token EX and a pure token, and an optional string that may be repeated. Names of groups are Redis'
-// where a rule gives them, else the joined names of what they hold.
+// token EX and a pure token, and an optional string that may be repeated. Names of groups are
+// Redis' where a rule gives them, else the joined names of what they hold.
 type argument struct {
 	name, kind, token  string
 	keySpec            int // of a key
@@ -24,7 +24,8 @@ type argument struct {
 
 // arguments returns the arguments of s.
 func (s *Spec) arguments() []argument {
-	p := syntaxParser{words: syntaxWords(s.Syntax), float: strings.Contains(s.Name, "FLOAT"), bits: s.Group == "bitmap", limit: limitKind(s), blocking: s.TimeoutAt != 0, ids: s.Group == streamGroup}
+	p := syntaxParser{words: syntaxWords(s.Syntax), float: strings.Contains(s.Name, "FLOAT"), bits: s.Group == "bitmap",
+		limit: limitKind(s), blocking: s.TimeoutAt != 0, ids: s.Group == streamGroup}
 	list := p.sequence()
 	numberKeys(list, max(len(s.keySpecs()), 1), new(int))
 	return list
@@ -35,7 +36,8 @@ func syntaxWords(text string) []string {
 	return strings.Fields(strings.NewReplacer("[", " [ ", "]", " ] ", "<", " < ", ">", " > ", "|", " | ").Replace(text))
 }
 
-// syntaxParser parses the words of a syntax. A closing bracket or a bar ends a sequence, and is consumed by the caller.
+// syntaxParser parses the words of a syntax. A closing bracket or a bar ends a sequence, and is
+// consumed by the caller.
 type syntaxParser struct {
 	words    []string
 	float    bool   // the argument increment is a double
@@ -149,10 +151,13 @@ func (p *syntaxParser) valueArgument(name string) argument {
 		kind = "pattern"
 	case strings.HasPrefix(name, "unix-time"):
 		kind = "unix-time"
-	case slices.Contains(strings.Fields("longitude latitude radius width height score float"), name), name == "increment" && p.float, name == "timeout" && p.blocking:
+	case slices.Contains(strings.Fields("longitude latitude radius width height score float"), name), name == "increment" &&
+		p.float, name == "timeout" && p.blocking:
 		kind = "double"
-	case name == "value" && p.bits, slices.Contains(strings.Fields("count cursor offset start end stop seconds milliseconds increment decrement index index1 index2 "+
-		"numkeys numfields limit db destination-db bit len rank num-matches weight id-ms ttl-ms revision rev n port replicas integer exactly timeout numlocal numreplicas"), name):
+	case name == "value" && p.bits,
+		slices.Contains(strings.Fields("count cursor offset start end stop seconds milliseconds increment decrement index index1 index2 "+
+			"numkeys numfields limit db destination-db bit len rank num-matches weight id-ms ttl-ms revision rev n port replicas integer "+
+			"exactly timeout numlocal numreplicas"), name):
 		kind = "integer"
 	}
 	return argument{name: name, kind: kind}
@@ -166,8 +171,9 @@ func asBlock(list []argument) argument {
 	return argument{name: joinedNames(list), kind: "block", list: list}
 }
 
-// appendArgument appends an argument to a list. In "key value [key value ...]" the bracket means that what comes before it may be repeated, so both
-// become one argument. In "FIELDS numfields field [field ...]" it repeats the last part of the token's block.
+// appendArgument appends an argument to a list. In "key value [key value ...]" the bracket means
+// that what comes before it may be repeated, so both become one argument. In "FIELDS numfields
+// field [field ...]" it repeats the last part of the token's block.
 func appendArgument(list []argument, a argument) []argument {
 	if last := len(list) - 1; a.optional && a.multiple && last >= 0 && list[last].kind == "block" && list[last].token != "" {
 		block := list[last]
@@ -223,7 +229,8 @@ func isKeyName(name string) bool {
 	return slices.Contains(strings.Fields("key key1 key2 newkey source sourcekey destination destkey dst src"), name)
 }
 
-// numberKeys sets the index of the key specification for each key. The last specification serves all further keys.
+// numberKeys sets the index of the key specification for each key. The last specification serves
+// all further keys.
 func numberKeys(list []argument, specs int, seen *int) {
 	for i := range list {
 		if list[i].kind == "key" {

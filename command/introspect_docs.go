@@ -54,8 +54,8 @@ func Docs(s *Spec, full string) resp.Value {
 	return resp.Map(pairs...)
 }
 
-// Markdown returns the reference of all commands in t, with one table for each group. Groups are ordered by name, and commands by
-// declaration.
+// Markdown returns the reference of all commands in t, with one table for each group. Groups are
+// ordered by name, and commands by declaration.
 func Markdown(t *Table) string {
 	groups := map[string][]*Spec{}
 	for _, s := range t.Public() {

@@ -43,18 +43,21 @@ func TestArgumentsOfSyntax(t *testing.T) {
 		{"key value [key value ...]", "key_value:block(key:key value:string)..."},
 		{"[member ...]", "[member:string...]"},
 		{"key value [NX | XX] [GET] [EX seconds | PXAT unix-time-milliseconds | KEEPTTL]",
-			"key:key value:string [condition:oneof(NX XX)] [GET] [expiration:oneof(EX=seconds:integer PXAT=unix-time-milliseconds:unix-time KEEPTTL)]"},
+			"key:key value:string [condition:oneof(NX XX)] [GET] [expiration:oneof(EX=seconds:integer " +
+				"PXAT=unix-time-milliseconds:unix-time KEEPTTL)]"},
 		{"cursor [MATCH pattern] [COUNT count] [TYPE type]",
 			"cursor:integer [MATCH=pattern:pattern] [COUNT=count:integer] [TYPE=type:string]"},
 		{"key [start end [BYTE | BIT]]", "key:key [start_end_byte_bit:block(start:integer end:integer [byte_bit:oneof(BYTE BIT)])]"},
 		{"key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]]",
 			"key:key [BY=pattern:pattern] [LIMIT=offset_count:block(offset:integer count:integer)] [GET=pattern:pattern...!]"},
 		{"key <LEFT | RIGHT>", "key:key left_right:oneof(LEFT RIGHT)"},
-		{"key [NX | XX] FIELDS numfields field [field ...]", "key:key [condition:oneof(NX XX)] FIELDS=fields:block(numfields:integer field:string...)"},
+		{"key [NX | XX] FIELDS numfields field [field ...]",
+			"key:key [condition:oneof(NX XX)] FIELDS=fields:block(numfields:integer field:string...)"},
 		{"key [FNX | FXX] FIELDS numfields field value [field value ...]",
 			"key:key [condition:oneof(FNX FXX)] FIELDS=fields:block(numfields:integer field_value:block(field:string value:string)...)"},
 		{"key [BYFLOAT float | BYINT integer] [LIMIT offset count] [x ...]",
-			"key:key [float_integer:oneof(BYFLOAT=float:double BYINT=integer:integer)] [LIMIT=offset_count:block(offset:integer count:integer)] [x:string...]"},
+			"key:key [float_integer:oneof(BYFLOAT=float:double BYINT=integer:integer)] [LIMIT=offset_count:block(offset:integer " +
+				"count:integer)] [x:string...]"},
 		{"key [", "key:key [:block]"}, // a mistake in a table must not cause an endless loop
 		{"key ] [x", "key:key"},
 	} {
@@ -65,15 +68,18 @@ func TestArgumentsOfSyntax(t *testing.T) {
 	}
 }
 
-// argumentsDiffer returns the commands whose arguments Redis groups or names in ways that no rule explains.
+// argumentsDiffer returns the commands whose arguments Redis groups or names in ways that no rule
+// explains.
 func argumentsDiffer() []string {
-	return strings.Fields("bitfield bitcount bitpos flushdb flushall hrandfield hscan linsert lmove lmpop blmove blmpop restore set sort sort_ro " +
+	return strings.Fields("bitfield bitcount bitpos flushdb flushall hrandfield hscan linsert lmove lmpop blmove blmpop restore set " +
+		"sort sort_ro " +
 		"bitop geoadd geodist geosearch geosearchstore georadius georadius_ro georadiusbymember georadiusbymember_ro " +
 		"bzmpop zadd zmpop zrandmember zrange zrangestore zrank zrevrank " +
 		"xadd xtrim xsetid xread xreadgroup xpending xclaim")
 }
 
-// TestDocsLikeRedis compares COMMAND DOCS of every command that Redis has: the texts, and the arguments without their history.
+// TestDocsLikeRedis compares COMMAND DOCS of every command that Redis has: the texts, and the
+// arguments without their history.
 func TestDocsLikeRedis(t *testing.T) {
 	redis := startRedis(t)
 	table := NewTable(Families()...)
@@ -134,7 +140,8 @@ func TestMarkdown(t *testing.T) {
 			t.Errorf("%s is missing", s.Name)
 		}
 	}
-	if row := fmt.Sprintf("| `FLUSHDB [ASYNC %s SYNC]` | 1.0.0 | write | Remove all keys from the current database |", `\|`); !strings.Contains(text, row) {
+	if row := fmt.Sprintf("| `FLUSHDB [ASYNC %s SYNC]` | 1.0.0 | write | Remove all keys from the current database |",
+		`\|`); !strings.Contains(text, row) {
 		t.Errorf("no row %s", row)
 	}
 	if strings.Contains(text, Tick) {

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// TestInfoLikeLaterRedis checks commands that the redis-server of TestInfoLikeRedis does not have yet. The expected values are from COMMAND
-// of Redis 8.0.6, and from the command files of later versions.
+// TestInfoLikeLaterRedis checks commands that the redis-server of TestInfoLikeRedis does not have
+// yet. The expected values are from COMMAND of Redis 8.0.6, and from the command files of later
+// versions.
 func TestInfoLikeLaterRedis(t *testing.T) {
 	table := NewTable(Families()...)
 	for _, want := range []string{

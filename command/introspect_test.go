@@ -167,12 +167,17 @@ func TestKeysLikeRedis(t *testing.T) {
 	redis := startRedis(t)
 	table := NewTable(Families()...)
 	for _, line := range []string{
-		"get a", "GET a b", "get a b", "nosuch a", "dbsize a", "randomkey a", "set a", "mset a 1 b 2", "mset a 1 b", "set a b", "set a b get", "set a b px 1 GET",
+		"get a", "GET a b", "get a b", "nosuch a", "dbsize a", "randomkey a", "set a", "mset a 1 b 2", "mset a 1 b", "set a b",
+		"set a b get", "set a b px 1 GET",
 		"del a b c", "rename a b", "copy a b", "object encoding a", "object nosuch", "object help", "bitop and d a b",
 		"bitfield a get u8 0", "bitfield a set u8 0 1", "lcs a b", "expire a 1", "ttl a", "swapdb 0 1", "getdel a", "append a b",
 		"sort a", "sort a store b", "sort_ro a", "bitfield a set u8 0 1 get u8 0", "touch a b", "move a 1", "getex a", "incr a",
-		"zunionstore d 2 a b", "zunionstore d 3 a b", "zunion 2 a b", "zintercard 1 a", "zrangestore d a 0 1", "zmpop 1 a min", "zinter +1 a", "zinter 1x a b", "zinter x a", "zinter -1 a", "zinter +-1 a", "lmpop 01 a left", "sintercard 99999999999 a", "zunionstore d +2 a b", "bzmpop 0 1 a min", "bzpopmin a b 0",
-		"georadius a 1 2 3 m", "spublish a b", "publish a b", "georadius a 1 2 3 m store d", "georadius a 1 2 3 m store d storedist e", "georadius a 1 2 3 m storedist e store d", "georadius a 1 2 3 m storedist store d", "georadiusbymember a m 3 m storedist d", "geosearchstore d a fromlonlat 1 2 byradius 3 m",
+		"zunionstore d 2 a b", "zunionstore d 3 a b", "zunion 2 a b", "zintercard 1 a", "zrangestore d a 0 1", "zmpop 1 a min",
+		"zinter +1 a", "zinter 1x a b", "zinter x a", "zinter -1 a", "zinter +-1 a", "lmpop 01 a left", "sintercard 99999999999 a",
+		"zunionstore d +2 a b", "bzmpop 0 1 a min", "bzpopmin a b 0",
+		"georadius a 1 2 3 m", "spublish a b", "publish a b", "georadius a 1 2 3 m store d", "georadius a 1 2 3 m store d storedist e",
+		"georadius a 1 2 3 m storedist e store d", "georadius a 1 2 3 m storedist store d", "georadiusbymember a m 3 m storedist d",
+		"geosearchstore d a fromlonlat 1 2 byradius 3 m",
 	} {
 		args := strings.Fields(line)
 		raw := make([][]byte, len(args))
@@ -204,7 +209,8 @@ func TestListLikeRedis(t *testing.T) {
 		common[n.text] = all[n.text]
 	}
 	for _, line := range []string{
-		"", "filterby aclcat string", "FILTERBY ACLCAT Dangerous", "filterby aclcat nosuch", "filterby pattern b*", "filterby pattern OBJECT|*",
+		"", "filterby aclcat string", "FILTERBY ACLCAT Dangerous", "filterby aclcat nosuch", "filterby pattern b*",
+		"filterby pattern OBJECT|*",
 		"filterby module json", "filterby", "filterby nosuch x", "filterby pattern a b", "nosuch",
 	} {
 		args := strings.Fields(line)

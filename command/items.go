@@ -5,7 +5,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// listReply collects a reply that is a list of any length. On the worker pool, where long replies are built, it encodes each value at once, since a list of values would take twice the memory of the reply. Elsewhere it stores the values, which alias the store. The zero value stores them.
+// listReply collects a reply that is a list of any length. On the worker pool, where long replies
+// are built, it encodes each value at once, since a list of values would take twice the memory of
+// the reply. Elsewhere it stores the values, which alias the store. The zero value stores them.
 type listReply struct {
 	list    []resp.Value
 	encoded *resp.Reply // if not nil, used instead of list
@@ -29,7 +31,8 @@ func (c *ReadCall) extraListReply() listReply {
 	return encodedListReply(c.Proto, c.reply.Most)
 }
 
-// newListReply starts a list of about n values. A long list is encoded at once, unless it goes to a script.
+// newListReply starts a list of about n values. A long list is encoded at once, unless it goes to a
+// script.
 func (c *WriteCall) newListReply(n int) listReply {
 	const encodeMin = 1000
 	if n < encodeMin || c.Deferrer == nil {

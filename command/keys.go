@@ -12,13 +12,18 @@ import (
 func Generics() []Spec {
 	return []Spec{
 		{Name: "DEL", Syntax: "key [key ...]", Summary: "Delete a key", Since: "1.0.0", Group: "generic",
-			Complexity: "O(N) where N is the number of keys that will be removed. When a key to remove holds a value other than a string, the individual complexity for this key is O(M) where M is the number of elements in the list, set, sorted set or hash. Removing a single key that holds a string value is O(1).",
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), ACL: acl.Keyspace, Tips: tipsSum(), Write: del, NoOp: delNoOp},
+			Complexity: "O(N) where N is the number of keys that will be removed. When a key to remove holds a value other than a " +
+				"string, the individual complexity for this key is O(M) where M is the number of elements in the list, set, sorted set " +
+				"or hash. Removing a single key that holds a string value is O(1).",
+			Arity: AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), ACL: acl.Keyspace, Tips: tipsSum(), Write: del,
+			NoOp: delNoOp},
 		{Name: "UNLINK", Syntax: "key [key ...]",
 			Summary: "Delete a key asynchronously in another thread. Otherwise it is just as DEL, but non blocking.",
 			Since:   "4.0.0", Group: "generic",
-			Complexity: "O(1) for each key removed regardless of its size. Then the command does O(N) work in a different thread in order to reclaim memory, where N is the number of allocations the deleted objects where composed of.",
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), Flags: Fast, ACL: acl.Keyspace, Tips: tipsSum(), Write: del, NoOp: delNoOp},
+			Complexity: "O(1) for each key removed regardless of its size. Then the command does O(N) work in a different thread in " +
+				"order to reclaim memory, where N is the number of allocations the deleted objects where composed of.",
+			Arity: AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), Flags: Fast, ACL: acl.Keyspace, Tips: tipsSum(),
+			Write: del, NoOp: delNoOp},
 		{Name: "EXISTS", Syntax: "key [key ...]", Summary: "Determine if a key exists", Since: "1.0.0", Group: "generic",
 			Complexity: "O(N) where N is the number of keys to check.",
 			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RO"), Flags: Fast, ACL: acl.Keyspace, Tips: tipsSum(), Read: exists},
@@ -28,14 +33,17 @@ func Generics() []Spec {
 			Complexity: "O(1)", Arity: Exactly(1), ACL: acl.Keyspace,
 			Tips: []string{"request_policy:all_shards", "nondeterministic_output"}, Read: randomKey},
 		{Name: "RENAME", Syntax: "key newkey", Summary: "Rename a key", Since: "1.0.0", Group: "generic",
-			Complexity: "O(1)", Arity: Exactly(3), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "RW access delete"}, KeySpec{Index: 2, Access: "OW update"}), ACL: acl.Keyspace, Write: rename},
+			Complexity: "O(1)", Arity: Exactly(3), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "RW access delete"},
+				KeySpec{Index: 2, Access: "OW update"}), ACL: acl.Keyspace, Write: rename},
 		{Name: "RENAMENX", Syntax: "key newkey", Summary: "Rename a key, only if the new key does not exist",
 			Since: "1.0.0", Group: "generic", Complexity: "O(1)",
-			Arity: Exactly(3), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "RW access delete"}, KeySpec{Index: 2, Access: "OW insert"}), Flags: Fast, ACL: acl.Keyspace, Write: renameNX},
+			Arity: Exactly(3), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "RW access delete"},
+				KeySpec{Index: 2, Access: "OW insert"}), Flags: Fast, ACL: acl.Keyspace, Write: renameNX},
 		{Name: "COPY", Syntax: "source destination [DB destination-db] [REPLACE]", Summary: "Copy a key", Since: "6.2.0",
 			Group:      "generic",
 			Complexity: "O(N) worst case for collections, where N is the number of nested items. O(1) for string values.",
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "RO access"}, KeySpec{Index: 2, Access: "OW update"}), Flags: DenyOOM, ACL: acl.Keyspace, Write: copyKey},
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "RO access"},
+				KeySpec{Index: 2, Access: "OW update"}), Flags: DenyOOM, ACL: acl.Keyspace, Write: copyKey},
 		{Name: "MOVE", Syntax: "key db", Summary: "Move a key to another database", Since: "1.0.0", Group: "generic",
 			Complexity: "O(1)", Arity: Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: Fast, ACL: acl.Keyspace, Write: move},
 		{Name: "TOUCH", Syntax: "key [key ...]",
@@ -155,7 +163,8 @@ func flushAll(c *WriteCall) (resp.Value, error) {
 	return resp.OK(), nil
 }
 
-// validFlushMode checks the option of a flush. With both ASYNC and SYNC, the keys disappear at once and their memory is freed incrementally.
+// validFlushMode checks the option of a flush. With both ASYNC and SYNC, the keys disappear at once
+// and their memory is freed incrementally.
 func (a args) validFlushMode() bool {
 	return a.Len() == 1 || a.Len() == 2 && (a.Is(1, "ASYNC") || a.Is(1, "SYNC"))
 }

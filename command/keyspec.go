@@ -2,8 +2,9 @@ package command
 
 import "strings"
 
-// KeySpec is one of the key specifications that COMMAND INFO shows. Most commands need none, as theirs is derived from Keys. It is for
-// commands that use some of their keys differently, or find them in different ways.
+// KeySpec is one of the key specifications that COMMAND INFO shows. Most commands need none, as
+// theirs is derived from Keys. It is for commands that use some of their keys differently, or find
+// them in different ways.
 type KeySpec struct {
 	Access  string // as COMMAND shows it: "RW access update"
 	Notes   string
@@ -33,7 +34,8 @@ func (k Keys) WithNotes(notes string) Keys {
 	return k
 }
 
-// WithAccessFunc sets a function for what a command does with its keys, if that depends on the arguments.
+// WithAccessFunc sets a function for what a command does with its keys, if that depends on the
+// arguments.
 func (k Keys) WithAccessFunc(access func(args [][]byte) string) Keys {
 	k.AccessFunc = access
 	return k
@@ -114,7 +116,9 @@ func (ks *KeySpec) begin(args [][]byte) int {
 	return 0
 }
 
-// hasInvalidNumKeys reports whether the command itself rejects its number of keys, such as "+1". Redis still finds keys in that case, with older code that has no key specifications. That code does not know what the keys are used for, and lists a destination last.
+// hasInvalidNumKeys reports whether the command itself rejects its number of keys, such as "+1".
+// Redis still finds keys in that case, with older code that has no key specifications. That code
+// does not know what the keys are used for, and lists a destination last.
 func (s *Spec) hasInvalidNumKeys(args [][]byte) bool {
 	for _, ks := range s.keySpecs() {
 		if begin := ks.begin(args); ks.Counted && begin < len(args) {

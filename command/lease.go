@@ -31,7 +31,8 @@ func leaseCommands() []Spec {
 			Complexity: "O(N) with N being the number of keys attached.", Arity: Exactly(3), Write: leaseRevoke}),
 		sub(Spec{Name: "TTL", Syntax: "id [KEYS]",
 			Summary:    "Return the remaining and the granted time of a lease in milliseconds, and the keys attached to it.",
-			Complexity: "O(1), with KEYS O(N) with N being the number of keys attached.", Arity: Between(3, 4), Flags: NoHistory, Read: leaseTTL}),
+			Complexity: "O(1), with KEYS O(N) with N being the number of keys attached.", Arity: Between(3, 4), Flags: NoHistory,
+			Read: leaseTTL}),
 		sub(Spec{Name: "LIST", Summary: "List the ids of all leases.",
 			Complexity: "O(N) with N being the number of leases.", Arity: Exactly(2), Flags: LongRead | NoHistory, Read: leaseList}),
 		sub(Spec{Name: "ATTACH", Syntax: "id key [key ...]",
@@ -100,7 +101,8 @@ func leaseRevoke(c *WriteCall) (resp.Value, error) {
 	return resp.Int(int64(keys)), nil
 }
 
-// revokeAs is the handler of RevokeAs. The keys of the lease are only known at this position of the log.
+// revokeAs is the handler of RevokeAs. The keys of the lease are only known at this position of the
+// log.
 func revokeAs(c *WriteCall) (resp.Value, error) {
 	id, err := c.leaseID(2)
 	if err != nil {

@@ -9,7 +9,10 @@ import (
 	"github.com/redoubt-db/redoubt/txn"
 )
 
-// As in etcd, a user may renew a lease or attach a key to it only if the user may write all keys of the lease. Otherwise it could keep another user's lock alive, or attach a key that prevents the owner from revoking the lease. Only apply knows those keys, so such a command is proposed inside LeaseAs.
+// As in etcd, a user may renew a lease or attach a key to it only if the user may write all keys of
+// the lease. Otherwise it could keep another user's lock alive, or attach a key that prevents the
+// owner from revoking the lease. Only apply knows those keys, so such a command is proposed inside
+// LeaseAs.
 
 // leaseAs is the handler of LeaseAs.
 func leaseAs(c *WriteCall) (resp.Value, error) {
@@ -37,7 +40,8 @@ func leaseAs(c *WriteCall) (resp.Value, error) {
 	return spec.Write(c)
 }
 
-// checkLeases does the same check for a command that a script calls. Each lease is checked once per run, since the script can only add or remove keys that its user may write.
+// checkLeases does the same check for a command that a script calls. Each lease is checked once per
+// run, since the script can only add or remove keys that its user may write.
 func (j *checkedCommands) checkLeases(spec *Spec, argv [][]byte) error {
 	if spec.Leases == nil || j.Tx == nil || !j.Tx.Since(keyspace.SemanticsOfRelease4) {
 		return nil
@@ -61,7 +65,8 @@ func (j *checkedCommands) checkLeases(spec *Spec, argv [][]byte) error {
 	return nil
 }
 
-// forbiddenKey finds a key of a lease that the user may write neither with the named command nor with SET. Members may return different keys, but they agree on whether there is one.
+// forbiddenKey finds a key of a lease that the user may write neither with the named command nor
+// with SET. Members may return different keys, but they agree on whether there is one.
 func forbiddenKey(tx *keyspace.Tx, t *Table, rights *acl.Rights, name string, lease uint64) (key string, found bool) {
 	named, _ := t.ACL().ID(name)
 	set, _ := t.ACL().ID("set")

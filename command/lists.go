@@ -11,7 +11,8 @@ import (
 
 // Errors of list commands.
 const (
-	errRank       Error = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
+	errRank Error = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start " +
+		"from the end of the list"
 	errLPos       Error = "ERR COUNT can't be negative"
 	errLPosMax    Error = "ERR MAXLEN can't be negative"
 	errIndex      Error = "ERR index out of range"
@@ -37,23 +38,27 @@ func Lists() []Spec {
 			Arity: AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACL: acl.List, Write: rPushX},
 		{Name: "LINSERT", Syntax: "key <BEFORE | AFTER> pivot element",
 			Summary: "Insert an element before or after another element in a list", Since: "2.2.0", Group: "list",
-			Complexity: "O(N) where N is the number of elements to traverse before seeing the value pivot. This means that inserting somewhere on the left end on the list (head) can be considered O(1) and inserting somewhere on the right end (tail) is O(N).",
-			Arity:      Exactly(5), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM, ACL: acl.List, Write: lInsert},
+			Complexity: "O(N) where N is the number of elements to traverse before seeing the value pivot. This means that inserting " +
+				"somewhere on the left end on the list (head) can be considered O(1) and inserting somewhere on the right end " +
+				"(tail) is O(N).",
+			Arity: Exactly(5), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM, ACL: acl.List, Write: lInsert},
 		{Name: "LLEN", Syntax: "key",
 			Summary: "Get the length of a list", Since: "1.0.0", Group: "list", Complexity: "O(1)",
 			Arity: Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.List, Read: lLen},
 		{Name: "LINDEX", Syntax: "key index",
 			Summary: "Get an element from a list by its index", Since: "1.0.0", Group: "list",
-			Complexity: "O(N) where N is the number of elements to traverse to get to the element at index. This makes asking for the first or the last element of the list O(1).",
-			Arity:      Exactly(3), Keys: KeyAt(1), ACL: acl.List, Read: lIndex},
+			Complexity: "O(N) where N is the number of elements to traverse to get to the element at index. This makes asking for the " +
+				"first or the last element of the list O(1).",
+			Arity: Exactly(3), Keys: KeyAt(1), ACL: acl.List, Read: lIndex},
 		{Name: "LSET", Syntax: "key index element",
 			Summary: "Set the value of an element in a list by its index", Since: "1.0.0", Group: "list",
 			Complexity: "O(N) where N is the length of the list. Setting either the first or the last element of the list is O(1).",
 			Arity:      Exactly(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACL: acl.List, Write: lSet},
 		{Name: "LRANGE", Syntax: "key start stop",
 			Summary: "Get a range of elements from a list", Since: "1.0.0", Group: "list",
-			Complexity: "O(S+N) where S is the distance of start offset from HEAD for small lists, from nearest end (HEAD or TAIL) for large lists; and N is the number of elements in the specified range.",
-			Arity:      Exactly(4), Keys: KeyAt(1), ACL: acl.List, Read: lRange},
+			Complexity: "O(S+N) where S is the distance of start offset from HEAD for small lists, from nearest end (HEAD or TAIL) for " +
+				"large lists; and N is the number of elements in the specified range.",
+			Arity: Exactly(4), Keys: KeyAt(1), ACL: acl.List, Read: lRange},
 		{Name: "LTRIM", Syntax: "key start stop",
 			Summary: "Trim a list to the specified range", Since: "1.0.0", Group: "list",
 			Complexity: "O(N) where N is the number of elements to be removed by the operation.",
@@ -64,8 +69,9 @@ func Lists() []Spec {
 			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), ACL: acl.List, Write: lRem, NoOp: lRemNoOp},
 		{Name: "LPOS", Syntax: "key element [RANK rank] [COUNT num-matches] [MAXLEN len]",
 			Summary: "Return the index of matching elements on a list", Since: "6.0.6", Group: "list",
-			Complexity: "O(N) where N is the number of elements in the list, for the average case. When searching for elements near the head or the tail of the list, or when the MAXLEN option is provided, the command may run in constant time.",
-			Arity:      AtLeast(3), Keys: KeyAt(1), ACL: acl.List, Read: lPos},
+			Complexity: "O(N) where N is the number of elements in the list, for the average case. When searching for elements near the " +
+				"head or the tail of the list, or when the MAXLEN option is provided, the command may run in constant time.",
+			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.List, Read: lPos},
 	}, listPops()...)
 }
 
@@ -245,7 +251,8 @@ func (a args) lPosOptions() (o lPosOptions, err error) {
 	return o, nil
 }
 
-// nonNegative parses argument i as an integer of at least 0. It returns errInvalid for anything else.
+// nonNegative parses argument i as an integer of at least 0. It returns errInvalid for anything
+// else.
 func (a args) nonNegative(i int, errInvalid Error) (int64, error) {
 	n, err := a.Int(i)
 	if err != nil || n < 0 {

@@ -8,8 +8,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// moveOptions has the arguments of LMOVEM and BLMOVEM: how many items move, and between which ends. Items that move to the same end of another
-// list arrive in reverse order, unless they move in bulk:
+// moveOptions has the arguments of LMOVEM and BLMOVEM: how many items move, and between which ends.
+// Items that move to the same end of another list arrive in reverse order, unless they move in
+// bulk:
 //
 //	1 2 3 to x y    LEFT LEFT COUNT 2 OBO    2 1 x y    one by one, as with LMOVE
 //	                LEFT LEFT COUNT 2 BULK   1 2 x y
@@ -21,7 +22,8 @@ type moveOptions struct {
 	bulk     bool
 }
 
-// moveOptions reads the two ends from arguments 3 and 4, and the number of items from argument i on.
+// moveOptions reads the two ends from arguments 3 and 4, and the number of items from argument i
+// on.
 func (a args) moveOptions(i int) (m moveOptions, err error) {
 	if m.from, err = a.end(3); err != nil {
 		return m, err
@@ -72,7 +74,8 @@ func bLMoveM(c *WriteCall) (resp.Value, error) {
 	return moveItems(c, m)
 }
 
-// moveItems moves the items, and replies with them in the order that they have at their destination.
+// moveItems moves the items, and replies with them in the order that they have at their
+// destination.
 func moveItems(c *WriteCall, m moveOptions) (resp.Value, error) {
 	source, err := c.Tx.List(c.At(1))
 	if err != nil {
@@ -116,7 +119,8 @@ func moveTo(dest *keyspace.List, to keyspace.End, items [][]byte) {
 	dest.Push(to, items...)
 }
 
-// moveWithin moves items from one end of a list to the other, or reorders them in place. The list never becomes empty, so its key is not recreated.
+// moveWithin moves items from one end of a list to the other, or reorders them in place. The list
+// never becomes empty, so its key is not recreated.
 func moveWithin(l *keyspace.List, m moveOptions, items [][]byte) {
 	if m.from != m.to {
 		for range items {

@@ -32,25 +32,33 @@ func listPops() []Spec {
 			Summary: "Move elements from one list to another and return them", Since: "8.10.0", Group: "list", Complexity: moveCost,
 			Arity: AtLeast(5), Keys: fromTo, Flags: DenyOOM, ACL: acl.List, Write: lMoveM},
 		{Name: "RPOPLPUSH", Syntax: "source destination",
-			Summary: "Remove the last element in a list, prepend it to another list and return it", Since: "1.2.0", Group: "list", Complexity: "O(1)",
-			Arity: Exactly(3), Keys: fromTo, Flags: DenyOOM, ACL: acl.List, Write: rPopLPush},
+			Summary: "Remove the last element in a list, prepend it to another list and return it", Since: "1.2.0", Group: "list",
+			Complexity: "O(1)",
+			Arity:      Exactly(3), Keys: fromTo, Flags: DenyOOM, ACL: acl.List, Write: rPopLPush},
 		{Name: "LMPOP", Syntax: "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]",
 			Summary: "Pop elements from a list", Since: "7.0.0", Group: "list", Complexity: multiPopCost,
 			Arity: AtLeast(4), Keys: KeysCounted(1).As(popAccess), ACL: acl.List, Write: lMPop},
 		{Name: "BLPOP", Syntax: "key [key ...] timeout",
-			Summary: "Remove and get the first element in a list, or block until one is available", Since: "2.0.0", Group: "list", Complexity: blockCost,
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: -1, Write: bLPop},
+			Summary: "Remove and get the first element in a list, or block until one is available", Since: "2.0.0", Group: "list",
+			Complexity: blockCost,
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: -1,
+			Write: bLPop},
 		{Name: "BRPOP", Syntax: "key [key ...] timeout",
-			Summary: "Remove and get the last element in a list, or block until one is available", Since: "2.0.0", Group: "list", Complexity: blockCost,
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: -1, Write: bRPop},
+			Summary: "Remove and get the last element in a list, or block until one is available", Since: "2.0.0", Group: "list",
+			Complexity: blockCost,
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: -1,
+			Write: bRPop},
 		{Name: "BLMOVE", Syntax: "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout",
-			Summary: "Pop an element from a list, push it to another list and return it; or block until one is available", Since: "6.2.0", Group: "list", Complexity: "O(1)",
+			Summary: "Pop an element from a list, push it to another list and return it; or block until one is available", Since: "6.2.0",
+			Group: "list", Complexity: "O(1)",
 			Arity: Exactly(6), Keys: fromTo, Flags: DenyOOM | Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: 5, Write: bLMove},
 		{Name: "BLMOVEM", Syntax: "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout [<COUNT count | EXACTLY exactly> <OBO | BULK>]",
-			Summary: "Move elements from one list to another and return them; or block until there are enough", Since: "8.10.0", Group: "list", Complexity: moveCost,
+			Summary: "Move elements from one list to another and return them; or block until there are enough", Since: "8.10.0",
+			Group: "list", Complexity: moveCost,
 			Arity: AtLeast(6), Keys: fromTo, Flags: DenyOOM | Blocking, ACL: acl.List, TimeoutAt: 5, Write: bLMoveM},
 		{Name: "BRPOPLPUSH", Syntax: "source destination timeout",
-			Summary: "Pop an element from a list, push it to another list and return it; or block until one is available", Since: "2.2.0", Group: "list", Complexity: "O(1)",
+			Summary: "Pop an element from a list, push it to another list and return it; or block until one is available", Since: "2.2.0",
+			Group: "list", Complexity: "O(1)",
 			Arity: Exactly(4), Keys: fromTo, Flags: DenyOOM | Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: 3, Write: bRPopLPush},
 		{Name: "BLMPOP", Syntax: "timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]",
 			Summary: "Pop elements from a list, or block until one is available", Since: "7.0.0", Group: "list", Complexity: multiPopCost,
@@ -65,7 +73,8 @@ func popEvent(end keyspace.End) string {
 	return "rpop"
 }
 
-// popItems pops at most n items from one end of a list, and publishes the event. It returns them as an array.
+// popItems pops at most n items from one end of a list, and publishes the event. It returns them as
+// an array.
 func popItems(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End, n int) (v resp.Value) {
 	if n = min(n, l.Len()); l.NeedsBulkPop(n) {
 		v = popByTrimming(c, l, end, n)
@@ -102,7 +111,8 @@ func popItem(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End) resp.
 	return item
 }
 
-// popValue removes the item at one end of a list, which must have one, and returns it for the reply.
+// popValue removes the item at one end of a list, which must have one, and returns it for the
+// reply.
 func popValue(c *WriteCall, l *keyspace.List, end keyspace.End) resp.Value {
 	if c.DiscardReply {
 		l.Drop(end)
@@ -115,7 +125,8 @@ func popValue(c *WriteCall, l *keyspace.List, end keyspace.End) resp.Value {
 func lPop(c *WriteCall) (resp.Value, error) { return pop(c, keyspace.Left, "lpop") }
 func rPop(c *WriteCall) (resp.Value, error) { return pop(c, keyspace.Right, "rpop") }
 
-// pop checks the number of arguments itself. Its arity allows more, so that MULTI queues the command, as Redis does.
+// pop checks the number of arguments itself. Its arity allows more, so that MULTI queues the
+// command, as Redis does.
 func pop(c *WriteCall, end keyspace.End, name string) (resp.Value, error) {
 	if c.Len() > 3 {
 		return WrongArity(name), nil
@@ -169,7 +180,8 @@ func nullIfBlocked(v resp.Value, err error) (resp.Value, error) {
 	return v, err
 }
 
-// moveEnds moves an item between the ends that arguments 3 and 4 name. If timeout is not 0, it checks that argument first.
+// moveEnds moves an item between the ends that arguments 3 and 4 name. If timeout is not 0, it
+// checks that argument first.
 func moveEnds(c *WriteCall, timeout int) (resp.Value, error) {
 	from, err := c.end(3)
 	if err != nil {
@@ -187,8 +199,8 @@ func moveEnds(c *WriteCall, timeout int) (resp.Value, error) {
 	return moveItem(c, from, to)
 }
 
-// moveItem moves an item from one end of a list to an end of another list, or of the same one. It adds the item first, so that a list with
-// one item is never empty.
+// moveItem moves an item from one end of a list to an end of another list, or of the same one. It
+// adds the item first, so that a list with one item is never empty.
 func moveItem(c *WriteCall, from, to keyspace.End) (resp.Value, error) {
 	source, err := c.Tx.List(c.At(1))
 	if err != nil {

@@ -18,7 +18,10 @@ const (
 	errNestedWrite   Error = "ERR Write commands are not allowed from read-only scripts."
 )
 
-// Nested runs the commands that a script calls. The script may store their replies, so the replies must be the same on every member, whether or not a client waits for the script there, and whatever the member did before. Results that only this node knows, such as how many subscribers got a message, are therefore not available.
+// Nested runs the commands that a script calls. The script may store their replies, so the replies
+// must be the same on every member, whether or not a client waits for the script there, and
+// whatever the member did before. Results that only this node knows, such as how many subscribers
+// got a message, are therefore not available.
 //
 // A panic in a handler propagates, and rolls back everything that the script did.
 type Nested struct {
@@ -58,7 +61,8 @@ func (n *Nested) reset() {
 // stepsPerArgument is the cost of each argument, since it may name a key or an element.
 const stepsPerArgument = 10
 
-// Call runs one command. If the command fails, only its own changes are rolled back. The reply is valid until the next call.
+// Call runs one command. If the command fails, only its own changes are rolled back. The reply is
+// valid until the next call.
 func (n *Nested) Call(argv [][]byte, p resp.Protocol) resp.Value {
 	n.work = keyspace.Work(len(argv) * stepsPerArgument)
 	if n.observer != nil {
@@ -71,7 +75,8 @@ func (n *Nested) Call(argv [][]byte, p resp.Protocol) resp.Value {
 	return n.run(spec, argv, p)
 }
 
-// admit returns the command that argv names, if it may run now. It returns nil for a command that runBuiltIn runs.
+// admit returns the command that argv names, if it may run now. It returns nil for a command that
+// runBuiltIn runs.
 func (n *Nested) admit(argv [][]byte) (*Spec, error) {
 	if name, arity := n.builtIn(argv); name != "" {
 		if !arity.Allows(len(argv)) {

@@ -5,7 +5,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// readPinned runs a read for a script whose view is pinned. A short read keeps the store's lock. A long one runs without it.
+// readPinned runs a read for a script whose view is pinned. A short read keeps the store's lock. A
+// long one runs without it.
 func (n *Nested) readPinned(spec *Spec) (v resp.Value, err error) {
 	view, work := n.View, n.work
 	view.Release() // unpin what the previous command read

@@ -8,7 +8,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// The functions in this file answer write commands that would change nothing: see Spec.NoOp. Programs often repeat such commands: they pop from an empty queue, try to take a lock that is held, or add a member that exists. Redis does not sync anything for them either.
+// The functions in this file answer write commands that would change nothing: see Spec.NoOp.
+// Programs often repeat such commands: they pop from an empty queue, try to take a lock that is
+// held, or add a member that exists. Redis does not sync anything for them either.
 
 func popNoOp(c *ReadCall) (resp.Value, bool) {
 	return resp.Null(), c.Len() == 2 && c.View.Absent(c.At(1))
@@ -22,7 +24,8 @@ func hDelNoOp(c *ReadCall) (resp.Value, bool) { return removeNoOp(c, mvcc.Hash) 
 func sRemNoOp(c *ReadCall) (resp.Value, bool) { return removeNoOp(c, mvcc.Set) }
 func zRemNoOp(c *ReadCall) (resp.Value, bool) { return removeNoOp(c, mvcc.ZSet) }
 
-// removeNoOp answers a command that removes elements of the key at argument 1, if none of them exists.
+// removeNoOp answers a command that removes elements of the key at argument 1, if none of them
+// exists.
 func removeNoOp(c *ReadCall, t mvcc.Type) (resp.Value, bool) {
 	return resp.Int(0), c.View.HasNone(c.At(1), t, c.From(2))
 }
@@ -49,7 +52,8 @@ func hSetNXNoOp(c *ReadCall) (resp.Value, bool) {
 	return resp.Int(0), c.View.HasElement(c.At(1), mvcc.Hash, c.At(2))
 }
 
-// zAddNoOp answers ZADD if all members already have the given scores. In that case the conditions make no difference.
+// zAddNoOp answers ZADD if all members already have the given scores. In that case the conditions
+// make no difference.
 func zAddNoOp(c *ReadCall) (resp.Value, bool) {
 	o, _, rest, err := c.zAddOptions(keyspace.AddOptions{})
 	if err != nil || o.Increment {
@@ -69,7 +73,8 @@ func setNXNoOp(c *ReadCall) (resp.Value, bool) {
 	return resp.Int(0), exists
 }
 
-// setNoOp answers SET key value NX if the key exists. The command may also have EX or PX with a number that is certainly valid.
+// setNoOp answers SET key value NX if the key exists. The command may also have EX or PX with a
+// number that is certainly valid.
 func setNoOp(c *ReadCall) (resp.Value, bool) {
 	var option, unit, number []byte
 	switch c.Len() {
@@ -96,7 +101,8 @@ func isUnit(b []byte) bool {
 	return bytes.EqualFold(b, []byte("ex")) || bytes.EqualFold(b, []byte("px"))
 }
 
-// isSmallTTL reports whether b is a positive number with few enough digits to be a valid time in any unit.
+// isSmallTTL reports whether b is a positive number with few enough digits to be a valid time in
+// any unit.
 func isSmallTTL(b []byte) bool {
 	const digitsMax = 8
 	n, ok := keyspace.ParseInt(b)

@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// TestNoOpRepliesLikeWrite checks, in states of all kinds, that whenever NoOp answers, Write gives the same reply and changes nothing.
+// TestNoOpRepliesLikeWrite checks, in states of all kinds, that whenever NoOp answers, Write gives
+// the same reply and changes nothing.
 func TestNoOpRepliesLikeWrite(t *testing.T) {
 	s := newFixture(t)
 	r := rand.New(rand.NewPCG(7, 7))

@@ -64,8 +64,8 @@ func objectIdleTime(c *ReadCall) (resp.Value, error) {
 	return resp.Int(c.View.IdleTime(it) / 1000), nil
 }
 
-// Redis shares one object among all values that are the same small integer. Its OBJECT REFCOUNT shows this number for objects that are
-// never freed.
+// Redis shares one object among all values that are the same small integer. Its OBJECT REFCOUNT
+// shows this number for objects that are never freed.
 const (
 	sharedIntegers = 10000
 	sharedRefCount = 1<<31 - 1

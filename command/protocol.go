@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// ProtocolExample is the reply of DEBUG PROTOCOL: one value of each type, for tests of clients and scripts.
+// ProtocolExample is the reply of DEBUG PROTOCOL: one value of each type, for tests of clients and
+// scripts.
 func ProtocolExample(kind []byte, p resp.Protocol) resp.Value {
 	numbers := []resp.Value{resp.Int(0), resp.Int(1), resp.Int(2)}
 	switch strings.ToLower(string(kind)) {
@@ -41,7 +42,8 @@ func ProtocolExample(kind []byte, p resp.Protocol) resp.Value {
 	case "verbatim":
 		return resp.Verbatim("This is a verbatim\nstring")
 	}
-	return resp.Error("ERR Wrong protocol type name. Please use one of the following: string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false")
+	return resp.Error("ERR Wrong protocol type name. Please use one of the following: " +
+		"string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false")
 }
 
 // exampleAttribute writes RESP3's attribute by hand; nothing else has one.

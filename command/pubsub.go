@@ -5,13 +5,16 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Publishing are the commands that send messages. A message travels in the log with the writes of its connection, so it arrives after them on every node. It is not stored and gets no revision. The server keeps track of the subscribers.
+// Publishing are the commands that send messages. A message travels in the log with the writes of
+// its connection, so it arrives after them on every node. It is not stored and gets no revision.
+// The server keeps track of the subscribers.
 func Publishing() []Spec {
 	const flags = PubSub | Loading | Stale | Fast | MayReplicate
 	return []Spec{
 		{Name: "PUBLISH", Syntax: "channel message", Summary: "Post a message to a channel", Since: "2.0.0", Group: "pubsub",
-			Complexity: "O(N+M) where N is the number of clients subscribed to the receiving channel and M is the total number of subscribed patterns (by any client).",
-			Arity:      Exactly(3), Flags: flags, ACL: acl.PubSub, Write: publish,
+			Complexity: "O(N+M) where N is the number of clients subscribed to the receiving channel and M is the total number of " +
+				"subscribed patterns (by any client).",
+			Arity: Exactly(3), Flags: flags, ACL: acl.PubSub, Write: publish,
 			Differs: "Subscribers of all nodes get the message; the reply counts those of the node that was asked."},
 		{Name: "SPUBLISH", Syntax: "shardchannel message", Summary: "Post a message to a shard channel", Since: "7.0.0", Group: "pubsub",
 			Complexity: "O(N) where N is the number of clients subscribed to the receiving shard channel.",

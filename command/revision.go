@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Revisions are the commands on the history of keys. REVISION, AT and WATCHREV need a session, so the server declares them.
+// Revisions are the commands on the history of keys. REVISION, AT and WATCHREV need a session, so
+// the server declares them.
 func Revisions() []Spec {
 	return []Spec{
 		{Name: "HISTORY", Syntax: "key [FROM rev] [TO rev] [COUNT n] [REV] [WHO]",
@@ -91,7 +92,9 @@ func textOrNull(text string) resp.Value {
 	return resp.BulkString(text)
 }
 
-// elementsReply returns the changes of a collection. They are "create" with the type, "del", "put" with the element and its value, "remove" with the element's name, and "trim" with the number of elements removed at one end. List items have no name. The name of a stream entry is its ID.
+// elementsReply returns the changes of a collection. They are "create" with the type, "del", "put"
+// with the element and its value, "remove" with the element's name, and "trim" with the number of
+// elements removed at one end. List items have no name. The name of a stream entry is its ID.
 func (h *historyEntries) elementsReply(changes []keyspace.ElementChange) resp.Value {
 	for i := range changes {
 		c := &changes[i]

@@ -62,8 +62,8 @@ func TestCompact(t *testing.T) {
 	`)
 }
 
-// TestHistoryOfElements: versions equal those of REVISION KEY, wherever the list begins. What happened to a collection under another name
-// belongs to the history of that name.
+// TestHistoryOfElements: versions equal those of REVISION KEY, wherever the list begins. What
+// happened to a collection under another name belongs to the history of that name.
 func TestHistoryOfElements(t *testing.T) {
 	runLines(t, `
 		HSET a f 1 g 2 = 2
@@ -91,7 +91,8 @@ func TestHistoryOfElements(t *testing.T) {
 	`)
 }
 
-// TestHistoryAcrossKeyspaces: a key's history shows what a flush or a swap of its database did to it.
+// TestHistoryAcrossKeyspaces: a key's history shows what a flush or a swap of its database did to
+// it.
 func TestHistoryAcrossKeyspaces(t *testing.T) {
 	runLines(t, `
 		SET a 1 = OK
@@ -130,8 +131,8 @@ func TestHistoryAcrossKeyspaces(t *testing.T) {
 	`)
 }
 
-// TestHistoryReplaysToLaterRevisions: the changes in HISTORY, applied to the key's value at one revision, give its value at each later one,
-// whatever happened to its database.
+// TestHistoryReplaysToLaterRevisions: the changes in HISTORY, applied to the key's value at one
+// revision, give its value at each later one, whatever happened to its database.
 func TestHistoryReplaysToLaterRevisions(t *testing.T) {
 	change := regexp.MustCompile(`\[(\d+)-\d+ \w+ (\w+) \d+\]`)
 	kinds := []string{"FLUSHDB", "SWAPDB 0 1", "DEL k", "RENAME j k", "SET k %d", "SET j %d", "SET k %d"}

@@ -18,14 +18,16 @@ const scanCountDefault = 10
 func Scans() []Spec {
 	return []Spec{
 		{Name: "KEYS", Syntax: "pattern", Summary: "Find all keys matching the given pattern", Since: "1.0.0",
-			Group:      "generic",
-			Complexity: "O(N) with N being the number of keys in the database, under the assumption that the key names in the database and the given pattern have limited length.",
-			Arity:      Exactly(2), Flags: LongRead, ACL: acl.Keyspace | acl.Dangerous,
+			Group: "generic",
+			Complexity: "O(N) with N being the number of keys in the database, under the assumption that the key names in the database " +
+				"and the given pattern have limited length.",
+			Arity: Exactly(2), Flags: LongRead, ACL: acl.Keyspace | acl.Dangerous,
 			Tips: []string{"request_policy:all_shards", "nondeterministic_output_order"}, Read: keys},
 		{Name: "SCAN", Syntax: "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 			Summary: "Incrementally iterate the keys space", Since: "2.8.0", Group: "generic",
-			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0. N is the number of elements inside the collection.",
-			Arity:      AtLeast(2), ACL: acl.Keyspace,
+			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
+				"back to 0. N is the number of elements inside the collection.",
+			Arity: AtLeast(2), ACL: acl.Keyspace,
 			Tips: []string{"nondeterministic_output", "request_policy:special"}, Read: scan},
 	}
 }
@@ -92,7 +94,8 @@ func (a args) scanOptions(i int, takesType bool) (scanOptions, error) {
 	return o, nil
 }
 
-// parseCursor parses a cursor as C's strtoul does, which Redis uses: a sign is allowed, an empty string is zero, a negative number wraps around, and a zero byte ends the number.
+// parseCursor parses a cursor as C's strtoul does, which Redis uses: a sign is allowed, an empty
+// string is zero, a negative number wraps around, and a zero byte ends the number.
 func parseCursor(b []byte) (uint64, bool) {
 	digits := cString(b)
 	if digits == "" {

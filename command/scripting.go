@@ -17,7 +17,8 @@ const (
 	enginesIdleMax   = 4
 )
 
-// Scripting has what a node needs to run scripts: engines and compiled scripts. It is only a cache, so no result depends on it. It is safe for concurrent use.
+// Scripting has what a node needs to run scripts: engines and compiled scripts. It is only a cache,
+// so no result depends on it. It is safe for concurrent use.
 type Scripting struct {
 	Table    *Table                       // the commands that scripts may call
 	Log      func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
@@ -69,7 +70,8 @@ func (e *scriptRunner) budget() *keyspace.Budget {
 // compacted reports whether compaction has removed the state that the script reads.
 func (e *scriptRunner) compacted() bool { return e.pinned && e.View.IsCompacted() }
 
-// pause is called every millisecond while a script runs that is read-only or on a scratch store. It reports whether the script may continue.
+// pause is called every millisecond while a script runs that is read-only or on a scratch store. It
+// reports whether the script may continue.
 func (e *scriptRunner) pause() bool {
 	e.millis.Add(1)
 	if e.pinned {
@@ -89,7 +91,8 @@ func NewScripting(t *Table) *Scripting {
 	return &Scripting{Table: t, compiled: map[string]*script.Script{}, killable: map[*scriptRunner]bool{}}
 }
 
-// script returns the compiled script for a text. The limits reject the same texts whether or not this node has compiled them before.
+// script returns the compiled script for a text. The limits reject the same texts whether or not
+// this node has compiled them before.
 func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimits) (*script.Script, error) {
 	s.mu.Lock()
 	c := s.compiled[string(hash)]
@@ -120,11 +123,15 @@ func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimit
 // stepsPerInvalidByte is the cost of each byte of a text that does not compile.
 const stepsPerInvalidByte = 100
 
-// freeCompileSteps is the cost up to which compiling a stored script is not charged to the request. Larger scripts quickly evict each other from the cache.
+// freeCompileSteps is the cost up to which compiling a stored script is not charged to the request.
+// Larger scripts quickly evict each other from the cache.
 const freeCompileSteps = 2_000_000
 
-// compile is like script, but returns an error that can be used as the reply. It charges the request's budget for new and for large texts, whether or not they are in this node's cache.
-func (s *Scripting) compile(hash []byte, text string, stored bool, limits keyspace.ScriptLimits, b *keyspace.Budget) (*script.Script, error) {
+// compile is like script, but returns an error that can be used as the reply. It charges the
+// request's budget for new and for large texts, whether or not they are in this node's cache.
+func (s *Scripting) compile(
+	hash []byte, text string, stored bool, limits keyspace.ScriptLimits, b *keyspace.Budget,
+) (*script.Script, error) {
 	if !limits.Strict {
 		b = nil
 	}
@@ -166,8 +173,11 @@ func (s *Scripting) release(e *scriptRunner) {
 	}
 }
 
-// run runs a script. prepare sets the state that its commands work on. Only the node that replies writes the script's log messages. A panic in a command propagates, and the engine is not reused.
-func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimits, hasClient bool, prepare func(e *scriptRunner)) (resp.Value, error) {
+// run runs a script. prepare sets the state that its commands work on. Only the node that replies
+// writes the script's log messages. A panic in a command propagates, and the engine is not reused.
+func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimits, hasClient bool, prepare func(
+	e *scriptRunner,
+)) (resp.Value, error) {
 	kind := scriptEngine
 	if r.Library != nil {
 		kind = functionEngine
@@ -249,7 +259,8 @@ func (s *Scripting) setKillable(e *scriptRunner, running bool) {
 // AnyKillable reports whether any script is running that SCRIPT KILL or FUNCTION KILL can abort.
 func (s *Scripting) AnyKillable() bool { return s.anyKillable.Load() }
 
-// Busy returns Redis' BUSY reply if such a script has run for about that many milliseconds, and None otherwise.
+// Busy returns Redis' BUSY reply if such a script has run for about that many milliseconds, and
+// None otherwise.
 func (s *Scripting) Busy(millis int64) resp.Value {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,7 +277,8 @@ func (s *Scripting) Busy(millis int64) resp.Value {
 	return resp.None
 }
 
-// kill aborts the running scripts or functions that are read-only or run on a scratch store. Other scripts are only aborted by their limits, because that happens identically on all nodes.
+// kill aborts the running scripts or functions that are read-only or run on a scratch store. Other
+// scripts are only aborted by their limits, because that happens identically on all nodes.
 func (s *Scripting) kill(kind engineKind) (killed, others int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -281,7 +293,8 @@ func (s *Scripting) kill(kind engineKind) (killed, others int) {
 	return killed, others
 }
 
-// running returns the name, the arguments and the elapsed milliseconds of the longest-running read-only function. The name is empty if none is running.
+// running returns the name, the arguments and the elapsed milliseconds of the longest-running
+// read-only function. The name is empty if none is running.
 func (s *Scripting) running() (name string, argv [][]byte, millis int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -32,7 +32,8 @@ func Scripts() []Spec {
 	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	run := func(s Spec) Spec {
 		s.Group, s.Complexity, s.Arity = "scripting", cost, AtLeast(3)
-		s.Flags, s.ACL, s.SemanticsMin = s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting, keyspace.SemanticsOfScripts
+		s.Flags, s.ACL, s.SemanticsMin = s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting,
+			keyspace.SemanticsOfScripts
 		return s
 	}
 	sub := func(s Spec) Spec {
@@ -40,25 +41,43 @@ func Scripts() []Spec {
 		return s
 	}
 	return []Spec{
-		run(Spec{Name: "EVAL", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side", Since: "2.6.0", Keys: KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"), Write: eval, RunNoWrites: evalRO}),
-		run(Spec{Name: "EVALSHA", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side", Since: "2.6.0", Keys: KeysCounted(2).As("RW access update"), Write: evalSHA, RunNoWrites: evalSHARO}),
-		run(Spec{Name: "EVAL_RO", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2).WithNotes(notes + "RO and ACCESS"), Flags: LongRead, Read: evalRO}),
-		run(Spec{Name: "EVALSHA_RO", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2), Flags: LongRead, Read: evalSHARO}),
-		{Name: "SCRIPT", Summary: "A container for Lua scripts management commands", Since: "2.6.0", Group: "scripting", Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
-			sub(Spec{Name: "LOAD", Syntax: "script", Summary: "Load the specified Lua script into the script cache.", Since: "2.6.0",
-				Complexity: "O(N) with N being the length in bytes of the script body.", Arity: Exactly(3), Flags: NoScript | Stale, Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"}, Write: scriptLoad}),
-			sub(Spec{Name: "EXISTS", Syntax: "sha1 [sha1 ...]", Summary: "Check existence of scripts in the script cache.", Since: "2.6.0",
-				Complexity: "O(N) with N being the number of scripts to check (so checking a single script is an O(1) operation).", Arity: AtLeast(3), Flags: NoScript, Tips: []string{"request_policy:all_shards", "response_policy:agg_logical_and"}, Read: scriptExists}),
-			sub(Spec{Name: "FLUSH", Syntax: "[ASYNC | SYNC]", Summary: "Remove all the scripts from the script cache.", Since: "2.6.0",
-				Complexity: "O(N) with N being the number of scripts in cache", Arity: AtLeast(2), Flags: NoScript, Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"}, Write: scriptFlush}),
-			sub(Spec{Name: "KILL", Summary: "Kill the script currently in execution.", Since: "2.6.0", Complexity: "O(1)",
-				Arity: Exactly(2), Flags: NoScript | AllowBusy, Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
-				Differs: "It also ends a script that has written, and nothing of that stays. It reaches the scripts that this node runs [in the background](guarantees.md#large-commands); those of other nodes end by `request-time-max`.", Read: scriptKill}),
-			sub(Spec{Name: "DEBUG", Syntax: "YES | SYNC | NO", Summary: "Set the debug mode for executed scripts.", Since: "3.2.0", Complexity: "O(1)",
-				Arity: Exactly(3), Flags: NoScript, Differs: "There is no debugger.", Read: scriptDebug}),
-			sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Since: "5.0.0", Complexity: "O(1)",
-				Arity: Exactly(2), Flags: Loading | Stale, Read: scriptHelp}),
-		}},
+		run(Spec{Name: "EVAL", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side",
+			Since: "2.6.0", Keys: KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"), Write: eval,
+			RunNoWrites: evalRO}),
+		run(Spec{Name: "EVALSHA", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side",
+			Since: "2.6.0", Keys: KeysCounted(2).As("RW access update"), Write: evalSHA, RunNoWrites: evalSHARO}),
+		run(Spec{Name: "EVAL_RO", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]",
+			Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2).WithNotes(notes + "RO and ACCESS"),
+			Flags: LongRead, Read: evalRO}),
+		run(Spec{Name: "EVALSHA_RO", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]",
+			Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2), Flags: LongRead, Read: evalSHARO}),
+		{Name: "SCRIPT", Summary: "A container for Lua scripts management commands", Since: "2.6.0", Group: "scripting",
+			Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
+				sub(Spec{Name: "LOAD", Syntax: "script", Summary: "Load the specified Lua script into the script cache.", Since: "2.6.0",
+					Complexity: "O(N) with N being the length in bytes of the script body.", Arity: Exactly(3), Flags: NoScript | Stale,
+					Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"}, Write: scriptLoad}),
+				sub(Spec{Name: "EXISTS", Syntax: "sha1 [sha1 ...]", Summary: "Check existence of scripts in the script cache.",
+					Since:      "2.6.0",
+					Complexity: "O(N) with N being the number of scripts to check (so checking a single script is an O(1) operation).",
+					Arity:      AtLeast(3), Flags: NoScript,
+					Tips: []string{"request_policy:all_shards", "response_policy:agg_logical_and"}, Read: scriptExists}),
+				sub(Spec{Name: "FLUSH", Syntax: "[ASYNC | SYNC]", Summary: "Remove all the scripts from the script cache.", Since: "2.6.0",
+					Complexity: "O(N) with N being the number of scripts in cache", Arity: AtLeast(2), Flags: NoScript,
+					Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"}, Write: scriptFlush}),
+				sub(Spec{Name: "KILL", Summary: "Kill the script currently in execution.", Since: "2.6.0", Complexity: "O(1)",
+					Arity: Exactly(2), Flags: NoScript | AllowBusy, Tips: []string{
+						"request_policy:all_shards", "response_policy:one_succeeded",
+					},
+					Differs: "It also ends a script that has written, and nothing of that stays. It reaches the scripts that " +
+						"this node runs " +
+						"[in the background](guarantees.md#large-commands); those of other nodes end by `request-time-max`.",
+					Read: scriptKill}),
+				sub(Spec{Name: "DEBUG", Syntax: "YES | SYNC | NO", Summary: "Set the debug mode for executed scripts.", Since: "3.2.0",
+					Complexity: "O(1)",
+					Arity:      Exactly(3), Flags: NoScript, Differs: "There is no debugger.", Read: scriptDebug}),
+				sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Since: "5.0.0", Complexity: "O(1)",
+					Arity: Exactly(2), Flags: Loading | Stale, Read: scriptHelp}),
+			}},
 	}
 }
 
@@ -112,7 +131,8 @@ func eval(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	if !stored {
-		if err := c.Tx.StoreScript(string(hash), text, false); err != nil && !errors.Is(err, keyspace.ErrScriptsFull) { // the script runs even if there is no space to store it
+		// the script runs even if there is no space to store it
+		if err := c.Tx.StoreScript(string(hash), text, false); err != nil && !errors.Is(err, keyspace.ErrScriptsFull) {
 			return resp.None, err
 		}
 	}
@@ -184,7 +204,9 @@ func (c *ReadCall) readScript(hash []byte, text string, stored bool) (resp.Value
 	return c.runReadOnly(script.Run{Script: s, Keys: keys, Args: others})
 }
 
-// runReadOnly runs a read-only script. All its commands see the same state. If the view may pause, that state is pinned, and other requests run every millisecond. If compaction removes the state, the script runs again without pauses.
+// runReadOnly runs a read-only script. All its commands see the same state. If the view may pause,
+// that state is pinned, and other requests run every millisecond. If compaction removes the state,
+// the script runs again without pauses.
 func (c *ReadCall) runReadOnly(r script.Run) (resp.Value, error) {
 	before := *c.View
 	if !before.MayPause || !c.View.FixRevision() {

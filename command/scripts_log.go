@@ -5,7 +5,8 @@ import "fmt"
 // scriptLinesMax is how many lines of each level one run of a script may write into the log.
 const scriptLinesMax = 100
 
-// scriptLog collects the messages of redis.log. They are written after the script has finished, since a read-only script may have to run again.
+// scriptLog collects the messages of redis.log. They are written after the script has finished,
+// since a read-only script may have to run again.
 type scriptLog struct {
 	lines []scriptLine
 	count [scriptLevels]int

@@ -7,9 +7,12 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// A script can declare the flag no-writes in its first line, and a function when it is registered. Spec.RunNoWrites answers such a call on any node, without a log entry. The exception is EVAL with a new text, which has to be stored for EVALSHA.
+// A script can declare the flag no-writes in its first line, and a function when it is registered.
+// Spec.RunNoWrites answers such a call on any node, without a log entry. The exception is EVAL with
+// a new text, which has to be stored for EVALSHA.
 
-// MayDeclareNoWrites is a very cheap test of whether DeclaresNoWrites has to be called for an EVAL, EVALSHA or FCALL.
+// MayDeclareNoWrites is a very cheap test of whether DeclaresNoWrites has to be called for an EVAL,
+// EVALSHA or FCALL.
 func (s *Scripting) MayDeclareNoWrites(spec *Spec, argv [][]byte) bool {
 	if spec.Name == "EVAL" {
 		return bytes.HasPrefix(argv[1], []byte("#!"))
@@ -17,7 +20,8 @@ func (s *Scripting) MayDeclareNoWrites(spec *Spec, argv [][]byte) bool {
 	return s.anyNoWrites.Load()
 }
 
-// DeclaresNoWrites reports whether the called script or function has the flag no-writes, and whether it is already stored in the state.
+// DeclaresNoWrites reports whether the called script or function has the flag no-writes, and
+// whether it is already stored in the state.
 func (s *Scripting) DeclaresNoWrites(spec *Spec, argv [][]byte, view *keyspace.View) (noWrites, stored bool) {
 	var h scriptHash
 	switch spec.Name {

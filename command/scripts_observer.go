@@ -6,9 +6,12 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// ScriptObserver is notified of the commands that scripts call, on the node that replies to the client. It feeds INFO, SLOWLOG and MONITOR.
+// ScriptObserver is notified of the commands that scripts call, on the node that replies to the
+// client. It feeds INFO, SLOWLOG and MONITOR.
 type ScriptObserver interface {
-	// Called is called after each command of a script, with the script's current database and the steps that the command took. A refused command did not run. argv is valid until Called returns.
+	// Called is called after each command of a script, with the script's current database and the
+	// steps that the command took. A refused command did not run. argv is valid until Called
+	// returns.
 	Called(spec *Spec, db uint32, argv [][]byte, steps int, refused, failed bool)
 	// Failed is called for an error that did not become the script's reply.
 	Failed(text []byte)
@@ -50,7 +53,8 @@ func (n *Nested) reportError() {
 	}
 }
 
-// reportReply is called with the script's reply. If a command's error became the reply, it is counted as the reply and not reported again.
+// reportReply is called with the script's reply. If a command's error became the reply, it is
+// counted as the reply and not reported again.
 func (n *Nested) reportReply(v resp.Value) {
 	if n.observer != nil && !(v.IsError() && bytes.HasPrefix(v.Text(), n.lastError)) {
 		n.reportError()

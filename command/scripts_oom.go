@@ -5,7 +5,10 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A script may release a lock or fill the store, and it is not known which before it runs. Only the node that proposes the script knows whether memory or disk space is low. It records that in the log by using a different command name. Under that name, commands that may add data fail on every node, until the script has written something.
+// A script may release a lock or fill the store, and it is not known which before it runs. Only the
+// node that proposes the script knows whether memory or disk space is low. It records that in the
+// log by using a different command name. Under that name, commands that may add data fail on every
+// node, until the script has written something.
 
 // oomVariants lists the errors, each with the prefix that selects it in a command name.
 var oomVariants = []struct {
@@ -16,7 +19,8 @@ var oomVariants = []struct {
 	{"  ", "NOSPACE command not allowed while a disk is full"},
 }
 
-// OOMName returns the name under which a script is proposed when a disk is full or, if onDiskFull is false, when memory is low.
+// OOMName returns the name under which a script is proposed when a disk is full or, if onDiskFull
+// is false, when memory is low.
 func (s *Spec) OOMName(diskFull bool) string {
 	if diskFull {
 		return oomVariants[1].prefix + s.Name
@@ -31,8 +35,10 @@ func oomScripts() (list []Spec) {
 				continue
 			}
 			run := s.Write
-			list = append(list, Spec{Name: variant.prefix + s.Name, Syntax: s.Syntax, Summary: "Run a script that may not grow the data.", Since: "redoubt", Group: "redoubt",
-				Complexity: s.Complexity, Arity: s.Arity, Keys: KeysCounted(2), Flags: Internal | AllowInMulti, SemanticsMin: keyspace.SemanticsOfScripts,
+			list = append(list, Spec{Name: variant.prefix + s.Name, Syntax: s.Syntax, Summary: "Run a script that may not grow the data.",
+				Since: "redoubt", Group: "redoubt",
+				Complexity: s.Complexity, Arity: s.Arity, Keys: KeysCounted(2), Flags: Internal | AllowInMulti,
+				SemanticsMin: keyspace.SemanticsOfScripts,
 				Write: func(c *WriteCall) (resp.Value, error) {
 					c.oomErr = variant.reason
 					defer func() { c.oomErr = "" }()

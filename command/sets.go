@@ -22,7 +22,9 @@ func Sets() []Spec {
 			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, ACL: acl.Set, Write: sRem, NoOp: sRemNoOp},
 		{Name: "SMOVE", Syntax: "source destination member",
 			Summary: "Move a member from one set to another", Since: "1.0.0", Group: "set", Complexity: "O(1)",
-			Arity: Exactly(4), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: popAccess}, KeySpec{Index: 2, Access: pushAccess}),
+			Arity: Exactly(4), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: popAccess}, KeySpec{
+				Index: 2, Access: pushAccess,
+			}),
 			Flags: Fast, ACL: acl.Set, Write: sMove},
 		{Name: "SPOP", Syntax: "key [count]",
 			Summary: "Remove and return one or multiple random members from a set", Since: "1.0.0", Group: "set",
@@ -47,8 +49,9 @@ func Sets() []Spec {
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Set, Tips: random, Read: sRandMember},
 		{Name: "SSCAN", Syntax: "key cursor [MATCH pattern] [COUNT count]",
 			Summary: "Incrementally iterate Set elements", Since: "2.8.0", Group: "set",
-			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0. N is the number of elements inside the collection..",
-			Arity:      AtLeast(3), Keys: KeyAt(1), ACL: acl.Set, Tips: random, Read: sScan},
+			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
+				"back to 0. N is the number of elements inside the collection..",
+			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.Set, Tips: random, Read: sScan},
 	}
 	return append(specs, setCombinations()...)
 }

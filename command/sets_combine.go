@@ -23,14 +23,17 @@ func setCombinations() []Spec {
 	}
 	store := func(name, access, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "destination key [key ...]", Summary: summary, Since: "1.0.0", Group: "set", Complexity: cost,
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -1, 1).WithSpecs(KeySpec{Index: 1, Access: access}, KeySpec{Index: 2, Last: -1, Step: 1, Access: "RO access"}),
+			Arity: AtLeast(3), Keys: KeysFromTo(1, -1, 1).WithSpecs(KeySpec{Index: 1, Access: access}, KeySpec{
+				Index: 2, Last: -1, Step: 1, Access: "RO access",
+			}),
 			Flags: DenyOOM, ACL: acl.Set, Write: write}
 	}
 	card := func(name, options, since, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "numkeys key [key ...]" + options, Summary: summary, Since: since, Group: "set", Complexity: cost,
 			Arity: AtLeast(3), Keys: KeysCounted(1), ACL: acl.Set, Read: read}
 	}
-	union := card("SUNIONCARD", " [APPROX] [LIMIT limit]", "8.10.0", "Returns the number of members of the union of multiple sets.", totalCost, sUnionCard)
+	union := card("SUNIONCARD", " [APPROX] [LIMIT limit]", "8.10.0", "Returns the number of members of the union of multiple sets.",
+		totalCost, sUnionCard)
 	union.Differs = "APPROX counts exactly too."
 	return []Spec{
 		read("SINTER", "Intersect multiple sets", interCost, sInter),
@@ -39,7 +42,8 @@ func setCombinations() []Spec {
 		store("SINTERSTORE", "RW update", "Intersect multiple sets and store the resulting set in a key", interCost, sInterStore),
 		store("SUNIONSTORE", "OW update", "Add multiple sets and store the resulting set in a key", totalCost, sUnionStore),
 		store("SDIFFSTORE", "OW update", "Subtract multiple sets and store the resulting set in a key", totalCost, sDiffStore),
-		card("SINTERCARD", " [LIMIT limit]", "7.0.0", "Intersect multiple sets and return the cardinality of the result", interCost, sInterCard),
+		card("SINTERCARD", " [LIMIT limit]", "7.0.0", "Intersect multiple sets and return the cardinality of the result", interCost,
+			sInterCard),
 		union,
 		card("SDIFFCARD", " [LIMIT limit]", "8.10.0",
 			"Returns the number of members of the difference between the first set and all successive sets.", totalCost, sDiffCard),
@@ -66,7 +70,8 @@ func combinedSetsReply(c *ReadCall, combine keyspace.Combine) (resp.Value, error
 	return list.set(), nil
 }
 
-// readSets returns the sets at keys; missing ones are empty. ok is false after an error, or if the read has to move to the worker pool.
+// readSets returns the sets at keys; missing ones are empty. ok is false after an error, or if the
+// read has to move to the worker pool.
 func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.Members, ok bool, err error) {
 	sets, total := make([]keyspace.Members, 0, len(keys)), 0
 	for _, key := range keys {
@@ -109,7 +114,8 @@ func sInterCard(c *ReadCall) (resp.Value, error) { return countSets(c, keyspace.
 func sUnionCard(c *ReadCall) (resp.Value, error) { return countSets(c, keyspace.Union, true) }
 func sDiffCard(c *ReadCall) (resp.Value, error)  { return countSets(c, keyspace.Diff, false) }
 
-// countSets counts the members of a combination. approx allows the option APPROX, which changes nothing: the count is always exact.
+// countSets counts the members of a combination. approx allows the option APPROX, which changes
+// nothing: the count is always exact.
 func countSets(c *ReadCall, combine keyspace.Combine, approx bool) (resp.Value, error) {
 	n, err := c.Int(1)
 	switch {

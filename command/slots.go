@@ -10,7 +10,9 @@ import (
 // ErrCrossSlot refuses a command, or a transaction, with keys of several slots.
 const ErrCrossSlot Error = "CROSSSLOT Keys in request don't hash to the same slot"
 
-// Slot returns the slot of the command's keys. previous is the slot of earlier keys in the same request, or slot.None; it is also the result for a command without keys. The only error is ErrCrossSlot.
+// Slot returns the slot of the command's keys. previous is the slot of earlier keys in the same
+// request, or slot.None; it is also the result for a command without keys. The only error is
+// ErrCrossSlot.
 func (s *Spec) Slot(argv [][]byte, previous int) (int, error) {
 	var buf [8]int
 	for _, i := range s.Keys.Positions(buf[:0], argv) {
@@ -25,7 +27,8 @@ func (s *Spec) Slot(argv [][]byte, previous int) (int, error) {
 
 // Errors of commands in a cluster of several shards.
 const (
-	// ErrMoving refuses a command while slots change their owner. That takes only a moment, and the command can then be retried.
+	// ErrMoving refuses a command while slots change their owner. That takes only a moment, and the
+	// command can then be retried.
 	ErrMoving Error = "TRYAGAIN slots are changing their shard; the command was not applied"
 
 	errSingleShardOnly Error = "ERR this command is not allowed in a cluster of several shards"
@@ -33,30 +36,35 @@ const (
 	errNestedForeign   Error = "ERR Script attempted to access a non local key in a cluster node"
 )
 
-// SlotInShard is like Slot, for a group that is a shard. It also returns an error for commands that would access data outside their slot.
+// SlotInShard is like Slot, for a group that is a shard. It also returns an error for commands that
+// would access data outside their slot.
 func (s *Spec) SlotInShard(t *slot.Table, argv [][]byte, previous int) (int, error) {
 	switch {
 	case s.Flags&SingleShardOnly != 0:
 		return slot.None, errSingleShardOnly
-	case t.Handoff != nil && (s.Name == "FLUSHALL" || s.Name == "FLUSHDB"): // the target would keep the keys, and this shard may still need them
+	case t.Handoff != nil && (s.Name == "FLUSHALL" || s.Name == "FLUSHDB"):
+		// the target would keep the keys, and this shard may still need them
 		return slot.None, ErrMoving
 	case s.Name == "SORT" || s.Name == "SORT_RO":
 		for _, use := range sortPatterns(nil, argv) {
 			if !staysInSlot(argv[use.At], slot.Of(argv[1])) {
-				return slot.None, Error("ERR " + strings.ToUpper(string(argv[use.At-1])) + " option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.")
+				return slot.None, Error("ERR " + strings.ToUpper(string(argv[use.At-1])) +
+					" option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.")
 			}
 		}
 	}
 	return s.Slot(argv, previous)
 }
 
-// staysInSlot reports whether all keys formed by a SORT pattern are in slot n. That is the case if the pattern has a hash tag of that slot before the asterisk.
+// staysInSlot reports whether all keys formed by a SORT pattern are in slot n. That is the case if
+// the pattern has a hash tag of that slot before the asterisk.
 func staysInSlot(pattern []byte, n int) bool {
 	prefix, _, hasStar := bytes.Cut(pattern, []byte("*"))
 	return !hasStar || len(slot.Tag(prefix)) < len(prefix) && slot.Of(prefix) == n
 }
 
-// admitSlot refuses a script's command unless its keys are served by this shard and are in the same slot as the script's earlier keys.
+// admitSlot refuses a script's command unless its keys are served by this shard and are in the same
+// slot as the script's earlier keys.
 func (n *Nested) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
 	of, err := spec.SlotInShard(t, argv, n.slot-1)
 	switch {

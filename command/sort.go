@@ -11,7 +11,8 @@ const errSortNumber Error = "ERR One or more scores can't be converted into doub
 // Sorts are SORT and SORT_RO.
 func Sorts() []Spec {
 	const (
-		cost  = "O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the number of returned elements. When the elements are not sorted, complexity is O(N)."
+		cost = "O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the number of returned elements. " +
+			"When the elements are not sorted, complexity is O(N)."
 		byGet = "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of the key we sort"
 		store = "For the optional STORE keyword. It is marked 'unknown' because the keyword can appear anywhere in the argument array"
 	)
@@ -19,13 +20,18 @@ func Sorts() []Spec {
 	unknown := KeySpec{Access: "RO access", Notes: byGet}
 	categories := acl.Set | acl.SortedSet | acl.List | acl.Dangerous
 	return []Spec{
-		{Name: "SORT", Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination]",
+		{Name: "SORT", Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE " +
+			"destination]",
 			Summary: "Sort the elements in a list, set or sorted set", Since: "1.0.0", Group: "generic", Complexity: cost,
-			Arity: AtLeast(2), Keys: Keys{First: 1, Last: 1, Step: 1, Find: sortKeys}.WithSpecs(sorted, unknown, KeySpec{Access: "OW update", Notes: store}),
-			Flags: DenyOOM | Movable, ACL: categories, Differs: servedAsRead("no STORE"), Read: sortRead, Write: sortInto, WritesIf: sortStores},
+			Arity: AtLeast(2), Keys: Keys{First: 1, Last: 1, Step: 1, Find: sortKeys}.WithSpecs(sorted, unknown, KeySpec{
+				Access: "OW update", Notes: store,
+			}),
+			Flags: DenyOOM | Movable, ACL: categories, Differs: servedAsRead("no STORE"), Read: sortRead, Write: sortInto,
+			WritesIf: sortStores},
 		{Name: "SORT_RO", Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
-			Summary: "Sort the elements in a list, set or sorted set. Read-only variant of SORT.", Since: "7.0.0", Group: "generic", Complexity: cost,
-			Arity: AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), Flags: Movable, ACL: categories, Read: sortRead},
+			Summary: "Sort the elements in a list, set or sorted set. Read-only variant of SORT.", Since: "7.0.0", Group: "generic",
+			Complexity: cost,
+			Arity:      AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), Flags: Movable, ACL: categories, Read: sortRead},
 	}
 }
 
@@ -129,7 +135,8 @@ func sortInto(c *WriteCall) (resp.Value, error) {
 		return sortReply(items), err
 	}
 	for i, item := range items {
-		if c.Tx.ChargeCopy(len(item)); c.Tx.Scratch() == nil || s.Get != nil { // a scratch store does not free a collection that is replaced
+		// a scratch store does not free a collection that is replaced
+		if c.Tx.ChargeCopy(len(item)); c.Tx.Scratch() == nil || s.Get != nil {
 			items[i] = append([]byte{}, item...)
 		}
 	}

@@ -1,6 +1,12 @@
-// Package command declares the commands on keys, with one file per family, and implements their syntax: it parses arguments, calls keyspace, and builds replies. It knows nothing about storage, sessions or the clock.
+// Package command declares the commands on keys, with one file per family, and implements their
+// syntax: it parses arguments, calls keyspace, and builds replies. It knows nothing about storage,
+// sessions or the clock.
 //
-// What a command does to the data, and what it replies to a script, must never change, because the members of a group may run different versions of the program. Such a change therefore needs a semantics version (keyspace/semantics.go). The handler asks the Tx or the View whether that version is enabled, and keeps the old behavior if it is not. A new command names its version in SemanticsMin.
+// What a command does to the data, and what it replies to a script, must never change, because the
+// members of a group may run different versions of the program. Such a change therefore needs a
+// semantics version (keyspace/semantics.go). The handler asks the Tx or the View whether that
+// version is enabled, and keeps the old behavior if it is not. A new command names its version in
+// SemanticsMin.
 package command
 
 import (
@@ -13,9 +19,11 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Spec declares one command or subcommand. Everything else is derived from it: routing, arity errors, COMMAND and its subcommands, ACL categories and docs/commands.md.
+// Spec declares one command or subcommand. Everything else is derived from it: routing, arity
+// errors, COMMAND and its subcommands, ACL categories and docs/commands.md.
 //
-// A command on keys has either Read or Write, or both together with WritesIf. A session command has neither, and server runs it by its name. A container of subcommands has neither.
+// A command on keys has either Read or Write, or both together with WritesIf. A session command has
+// neither, and server runs it by its name. A container of subcommands has neither.
 type Spec struct {
 	Name         string // upper case; a subcommand's own word only ("SET" of CONFIG SET)
 	Syntax       string // arguments as in Redis' documentation, without the name
@@ -33,24 +41,35 @@ type Spec struct {
 	TimeoutAt    int                // index of the timeout of a blocking command, from the end if negative
 	SemanticsMin keyspace.Semantics // semantics version that introduced the command; 0 is the first
 
-	// ScriptSemanticsMin replaces SemanticsMin for a new command that never reaches the log, such as one about the node. Clients may use it at once. Scripts may not call it, but they could store the error that they get, so for them it is unknown until this version is enabled.
+	// ScriptSemanticsMin replaces SemanticsMin for a new command that never reaches the log, such
+	// as one about the node. Clients may use it at once. Scripts may not call it, but they could
+	// store the error that they get, so for them it is unknown until this version is enabled.
 	ScriptSemanticsMin keyspace.Semantics
 
-	// Read answers from a view and cannot write. It runs on an event loop under the store's read lock.
+	// Read answers from a view and cannot write. It runs on an event loop under the store's read
+	// lock.
 	Read func(*ReadCall) (resp.Value, error)
 	// Write runs in apply, on every member. An error rolls back the changes of the call.
 	Write func(*WriteCall) (resp.Value, error)
-	// WritesIf reports whether a command that may write does so with these arguments, as SORT does with STORE. If it does not, Read answers on any node, without a log entry. In the log, Write runs in both cases, and its reply must be the same. For invalid arguments, either result is correct.
+	// WritesIf reports whether a command that may write does so with these arguments, as SORT does
+	// with STORE. If it does not, Read answers on any node, without a log entry. In the log, Write
+	// runs in both cases, and its reply must be the same. For invalid arguments, either result is
+	// correct.
 	WritesIf func(argv [][]byte) bool
-	// Leases returns the leases that the command renews or attaches keys to: see LeaseAs. The arity of argv has been checked.
+	// Leases returns the leases that the command renews or attaches keys to: see LeaseAs. The arity
+	// of argv has been checked.
 	Leases func(argv [][]byte) []uint64
 	// RunNoWrites runs scripts that have the flag no-writes: see Scripting.DeclaresNoWrites.
 	RunNoWrites func(*ReadCall) (resp.Value, error)
-	// NoOp answers a write command that would change nothing, such as DEL of missing keys. ok is false if the command might change something, or if that is expensive to find out. A node that may serve reads sends this reply without a log entry, provided that the view's Need is 0 afterward. NoOp does not record access to the keys. Write must give the same reply.
+	// NoOp answers a write command that would change nothing, such as DEL of missing keys. ok is
+	// false if the command might change something, or if that is expensive to find out. A node that
+	// may serve reads sends this reply without a log entry, provided that the view's Need is 0
+	// afterward. NoOp does not record access to the keys. Write must give the same reply.
 	NoOp func(*ReadCall) (v resp.Value, ok bool)
 }
 
-// Flags describe how a command behaves. Redis' flags write and readonly are not among them: they are derived from the handler.
+// Flags describe how a command behaves. Redis' flags write and readonly are not among them: they
+// are derived from the handler.
 type Flags uint32
 
 const (
@@ -70,11 +89,14 @@ const (
 	NoMandatoryKeys                   // keys may be absent
 	MayReplicate                      // replicated though it writes no data, as PUBLISH is
 	Movable                           // key positions depend on the arguments
-	// Immediate marks a session command that neither reads nor changes data. It runs without waiting for earlier commands on its connection. Its reply is still sent in order.
+	// Immediate marks a session command that neither reads nor changes data. It runs without
+	// waiting for earlier commands on its connection. Its reply is still sent in order.
 	Immediate
-	// Internal marks a command that the server itself proposes. A client that sends it gets the error for an unknown command.
+	// Internal marks a command that the server itself proposes. A client that sends it gets the
+	// error for an unknown command.
 	Internal
-	// LongRead marks a read whose cost grows with the number of keys. It never runs on an event loop.
+	// LongRead marks a read whose cost grows with the number of keys. It never runs on an event
+	// loop.
 	LongRead
 	// WriteFlag marks a session command that counts as a write for COMMAND and ACL.
 	WriteFlag
@@ -111,13 +133,16 @@ func (a Arity) Number() int {
 	return -a.Min
 }
 
-// Keys says where the keys are among a command's arguments. The zero value is a command without keys.
+// Keys says where the keys are among a command's arguments. The zero value is a command without
+// keys.
 type Keys struct {
 	First, Last, Step int                       // as in COMMAND: Last < 0 counts from the end; if First is 0, the fields below apply
 	NumKeysAt         int                       // index of the argument with the number of keys, which follow it; 0 is none
 	Find              func(args [][]byte) []int // returns the positions if the fields above cannot express them
 
-	Access     string                     // what the command does with the keys, as COMMAND shows it; empty means the default for a read or a write
+	// what the command does with the keys, as COMMAND shows it; empty means the default for a read
+	// or a write
+	Access     string
 	AccessFunc func(args [][]byte) string // returns Access if it depends on the arguments
 	Notes      string                     // explains Access in COMMAND's replies
 	Specs      []KeySpec                  // for COMMAND, if one derived specification is not enough
@@ -128,7 +153,8 @@ type Keys struct {
 // KeyAt declares one key, at position i.
 func KeyAt(i int) Keys { return Keys{First: i, Last: i, Step: 1} }
 
-// KeysFromTo declares every step-th argument from first to last as a key; a negative last counts from the end.
+// KeysFromTo declares every step-th argument from first to last as a key; a negative last counts
+// from the end.
 func KeysFromTo(first, last, step int) Keys { return Keys{First: first, Last: last, Step: step} }
 
 // KeysCounted declares that argument i is the number of keys, which follow it.
@@ -140,7 +166,8 @@ func KeysBy(find func(args [][]byte) []int) Keys { return Keys{Find: find} }
 // None reports whether the command has no keys, whatever its arguments.
 func (k Keys) None() bool { return k.First == 0 && k.NumKeysAt == 0 && k.Find == nil }
 
-// Positions appends the indexes of the keys in args to dst, in order. It leaves out positions past the end of args.
+// Positions appends the indexes of the keys in args to dst, in order. It leaves out positions past
+// the end of args.
 func (k Keys) Positions(dst []int, args [][]byte) []int {
 	switch {
 	case k.Find != nil:
@@ -177,7 +204,8 @@ func (k Keys) countedPositions(dst []int, args [][]byte) []int {
 	return dst
 }
 
-// atoi parses a number of keys as Redis' key lookup does, with atoi(3). So "+1" and "1x" are 1, although the command itself rejects them.
+// atoi parses a number of keys as Redis' key lookup does, with atoi(3). So "+1" and "1x" are 1,
+// although the command itself rejects them.
 func atoi(b []byte) (n int) {
 	digits := bytes.TrimLeft(b, " \t\n\v\f\r")
 	unsigned := bytes.TrimPrefix(digits, []byte("+"))
@@ -193,7 +221,8 @@ func atoi(b []byte) (n int) {
 // IsSession reports whether server runs the command.
 func (s *Spec) IsSession() bool { return s.Read == nil && s.Write == nil }
 
-// Writes reports whether the command counts as a write for COMMAND and ACL. One that is replicated without writing data does not.
+// Writes reports whether the command counts as a write for COMMAND and ACL. One that is replicated
+// without writing data does not.
 func (s *Spec) Writes() bool {
 	return s.Write != nil && s.Flags&MayReplicate == 0 && s.ACL&acl.Scripting == 0 || s.Flags&WriteFlag != 0
 }
@@ -203,12 +232,14 @@ func (s *Spec) RunsScript() bool {
 	return s.Write != nil && s.ACL&acl.Scripting != 0 && s.Keys.NumKeysAt > 0
 }
 
-// ReadsOnly reports whether the command writes nothing with these arguments, so that Read answers it.
+// ReadsOnly reports whether the command writes nothing with these arguments, so that Read answers
+// it.
 func (s *Spec) ReadsOnly(argv [][]byte) bool {
 	return s.Read != nil && (s.Write == nil || !s.WritesIf(argv))
 }
 
-// ReadVariant returns the form of the command that writes nothing, or nil if there is none. That form is a read, and is allowed when memory is low.
+// ReadVariant returns the form of the command that writes nothing, or nil if there is none. That
+// form is a read, and is allowed when memory is low.
 func (s *Spec) ReadVariant() *Spec {
 	r := *s
 	r.Write, r.WritesIf, r.Flags = nil, nil, s.Flags&^DenyOOM
@@ -221,17 +252,20 @@ func (s *Spec) ReadVariant() *Spec {
 	return &r
 }
 
-// servedAsRead describes a difference from Redis, where a command with WritesIf always needs free memory and a master.
+// servedAsRead describes a difference from Redis, where a command with WritesIf always needs free
+// memory and a master.
 func servedAsRead(when string) string {
 	return "With " + when + " it is a read: any node answers it, also under AT or READONLY or when there is no memory."
 }
 
-// Reads reports whether the command counts as a read for COMMAND and ACL. One that reads no data, such as HELP, does not.
+// Reads reports whether the command counts as a read for COMMAND and ACL. One that reads no data,
+// such as HELP, does not.
 func (s *Spec) Reads() bool {
 	return s.Read != nil && s.Write == nil && s.Flags&Immediate == 0 && s.ACL&acl.Scripting == 0 || s.Flags&ReadFlag != 0
 }
 
-// Categories returns the declared ACL categories, and those that follow from the handler and the flags, as in Redis.
+// Categories returns the declared ACL categories, and those that follow from the handler and the
+// flags, as in Redis.
 func (s *Spec) Categories() acl.Category {
 	c := s.ACL
 	if s.Writes() {
@@ -255,7 +289,9 @@ func (s *Spec) Categories() acl.Category {
 	return c | acl.Slow
 }
 
-// ReturnsStrings reports whether the command is a read whose reply contains the whole strings at its keys. This affects where a bounded attempt stops, so the list may only change with a semantics version.
+// ReturnsStrings reports whether the command is a read whose reply contains the whole strings at
+// its keys. This affects where a bounded attempt stops, so the list may only change with a
+// semantics version.
 func (s *Spec) ReturnsStrings() bool {
 	return s.Write == nil && (s.Name == "GET" || s.Name == "MGET" || s.Name == "DUMP" && !s.Keys.None())
 }

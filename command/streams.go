@@ -35,18 +35,23 @@ const streamGroup = "stream"
 func Streams() []Spec {
 	const needs = keyspace.SemanticsOfStreams
 	list := []Spec{
-		{Name: "XADD", Syntax: "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
-			Summary: "Appends a new entry to a stream", Complexity: "O(1) when adding a new entry, O(N) when trimming where N being the number of entries evicted.",
-			Arity: AtLeast(5), Keys: KeyAt(1).As("RW update").WithNotes("UPDATE instead of INSERT because of the optional trimming feature"), Flags: DenyOOM | Fast,
+		{Name: "XADD", Syntax: "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] " +
+			"[<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
+			Summary:    "Appends a new entry to a stream",
+			Complexity: "O(1) when adding a new entry, O(N) when trimming where N being the number of entries evicted.",
+			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW update").WithNotes(
+				"UPDATE instead of INSERT because of the optional trimming feature"), Flags: DenyOOM | Fast,
 			Tips: []string{"nondeterministic_output"}, Write: xAdd},
 		{Name: "XDEL", Syntax: "key id [id ...]",
-			Summary:    "Removes the specified entries from the stream. Returns the number of items actually deleted, that may be different from the number of IDs passed in case certain IDs do not exist.",
+			Summary: "Removes the specified entries from the stream. Returns the number of items actually deleted, that may be " +
+				"different from the number of IDs passed in case certain IDs do not exist.",
 			Complexity: "O(1) for each single item to delete in the stream, regardless of the stream size.",
 			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Write: xDel},
 		{Name: "XTRIM", Syntax: "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
-			Summary:    "Trims the stream to (approximately if '~' is passed) a certain size",
-			Complexity: "O(N), with N being the number of evicted entries. Constant times are very small however, since entries are organized in macro nodes containing multiple entries that can be released with a single deallocation.",
-			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW delete"), Tips: []string{"nondeterministic_output"}, Write: xTrim},
+			Summary: "Trims the stream to (approximately if '~' is passed) a certain size",
+			Complexity: "O(N), with N being the number of evicted entries. Constant times are very small however, since entries are " +
+				"organized in macro nodes containing multiple entries that can be released with a single deallocation.",
+			Arity: AtLeast(4), Keys: KeyAt(1).As("RW delete"), Tips: []string{"nondeterministic_output"}, Write: xTrim},
 		{Name: "XSETID", Syntax: "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
 			Summary: "An internal command for replicating stream values", Complexity: "O(1)",
 			Arity: AtLeast(3), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, Write: xSetID},
@@ -77,7 +82,8 @@ func Streams() []Spec {
 	return list
 }
 
-// streamNumber parses one part of an ID. Like strtoull, which Redis uses, it allows leading spaces and a plus sign.
+// streamNumber parses one part of an ID. Like strtoull, which Redis uses, it allows leading spaces
+// and a plus sign.
 func streamNumber(b []byte) (uint64, bool) {
 	digits := bytes.TrimLeft(b, " \t\n\v\f\r")
 	n, err := strconv.ParseUint(string(bytes.TrimPrefix(digits, []byte("+"))), 10, 64)
@@ -220,7 +226,8 @@ func (o *addOptions) check(isAdd bool) error {
 	return nil
 }
 
-// parseAddID parses the ID of a new entry. autoSeq reports whether its sequence number is to be generated.
+// parseAddID parses the ID of a new entry. autoSeq reports whether its sequence number is to be
+// generated.
 func parseAddID(b []byte) (id keyspace.StreamID, autoSeq bool, err error) {
 	if millis, found := bytes.CutSuffix(b, []byte("-*")); found {
 		id, err = streamID(millis, 0)
@@ -286,7 +293,8 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 	return streamIDBulk(id), nil
 }
 
-// newID returns the ID of a new entry, which must be greater than last: either the given ID, or one generated from the time and last.
+// newID returns the ID of a new entry, which must be greater than last: either the given ID, or one
+// generated from the time and last.
 func newID(now int64, last, id keyspace.StreamID, auto, autoSeq bool) (keyspace.StreamID, error) {
 	successor, ok := last.Next()
 	switch {

@@ -61,7 +61,8 @@ func BenchmarkQueue(b *testing.B) {
 	q := newQueueBench(b, 200_000)
 	var take, ack [workers][][]byte
 	for w := range workers {
-		take[w] = [][]byte{[]byte("XREADGROUP"), []byte("GROUP"), []byte("g"), []byte("w" + strconv.Itoa(w)), []byte("COUNT"), []byte("1"), []byte("STREAMS"), []byte("s"), []byte(">")}
+		take[w] = [][]byte{[]byte("XREADGROUP"), []byte("GROUP"), []byte("g"), []byte("w" + strconv.Itoa(w)), []byte("COUNT"), []byte("1"),
+			[]byte("STREAMS"), []byte("s"), []byte(">")}
 		ack[w] = [][]byte{[]byte("XACK"), []byte("s"), []byte("g"), nil}
 	}
 	var ids [workers][pipeline][]byte
@@ -92,7 +93,8 @@ func BenchmarkQueue(b *testing.B) {
 
 func BenchmarkXAdd(b *testing.B) {
 	q := newQueueBench(b, 10)
-	argv := [][]byte{[]byte("XADD"), []byte("s"), []byte("*"), []byte("user"), []byte("123456"), []byte("page"), []byte("p123456"), []byte("ms"), []byte("456")}
+	argv := [][]byte{[]byte("XADD"), []byte("s"), []byte("*"), []byte("user"), []byte("123456"), []byte("page"), []byte("p123456"),
+		[]byte("ms"), []byte("456")}
 	b.ReportAllocs()
 	for b.Loop() {
 		q.send(b, argv)

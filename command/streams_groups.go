@@ -9,13 +9,15 @@ import (
 
 // Errors of consumer groups.
 const (
-	errGroupKey      Error = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
+	errGroupKey Error = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
+		"MKSTREAM option to create an empty stream automatically."
 	errBusyGroup     Error = "BUSYGROUP Consumer Group name already exists"
 	errEntriesRead   Error = "ERR value for ENTRIESREAD must be positive or -1"
 	eventNewConsumer       = "xgroup-createconsumer"
 )
 
-// wrongOptions returns the error for a subcommand with invalid options. It quotes the name as it was sent.
+// wrongOptions returns the error for a subcommand with invalid options. It quotes the name as it
+// was sent.
 func (a args) wrongOptions(container string) Error {
 	return Error(fmt.Sprintf("ERR unknown subcommand or wrong number of arguments for '%s'. Try %s HELP.", a[1], container))
 }
@@ -31,26 +33,37 @@ func noKeyOrGroup(key, group []byte, where string) Error {
 
 func streamGroups() []Spec {
 	return []Spec{
-		{Name: "XGROUP", Summary: "A container for consumer groups commands", Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
-			{Name: "CREATE", Syntax: "key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read]", Summary: "Create a consumer group.", Complexity: "O(1)",
-				Arity: AtLeast(5), Keys: KeyAt(2).As("RW insert"), Flags: DenyOOM, Write: xGroupCreate},
-			{Name: "CREATECONSUMER", Syntax: "key group consumer", Summary: "Create a consumer in a consumer group.", Since: "6.2.0", Complexity: "O(1)",
-				Arity: Exactly(5), Keys: KeyAt(2).As("RW insert"), Flags: DenyOOM, Write: xGroupCreateConsumer},
-			{Name: "DELCONSUMER", Syntax: "key group consumer", Summary: "Delete a consumer from a consumer group.", Complexity: "O(1)",
-				Arity: Exactly(5), Keys: KeyAt(2).As("RW delete"), Write: xGroupDelConsumer},
-			{Name: "DESTROY", Syntax: "key group", Summary: "Destroy a consumer group.", Complexity: "O(N) where N is the number of entries in the group's pending entries list (PEL).",
-				Arity: Exactly(4), Keys: KeyAt(2).As("RW delete"), Write: xGroupDestroy},
-			{Name: "SETID", Syntax: "key group <id | $> [ENTRIESREAD entries-read]", Summary: "Set a consumer group to an arbitrary last delivered ID value.", Complexity: "O(1)",
-				Arity: AtLeast(5), Keys: KeyAt(2).As("RW update"), Write: xGroupSetID},
-			{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)",
-				Arity: Exactly(2), Flags: Loading | Stale | Immediate, Read: xGroupHelp},
-		}},
-		{Name: "XREADGROUP", Syntax: "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]",
-			Summary:    "Return new entries from a stream using a consumer group, or access the history of the pending entries for a given consumer. Can block.",
-			Complexity: "For each stream mentioned: O(M) with M being the number of elements returned. If M is constant (e.g. always asking for the first 10 elements with COUNT), you can consider it O(1). On the other side when XREADGROUP blocks, XADD will pay the O(N) time in order to serve the N clients blocked on the stream getting new data.",
-			Arity:      AtLeast(7), Keys: streamKeys(4), Flags: Blocking | Movable, Write: xReadGroup, NoOp: xReadGroupNoOp},
+		{Name: "XGROUP", Summary: "A container for consumer groups commands", Complexity: "Depends on subcommand.", Arity: AtLeast(2),
+			Sub: []Spec{
+				{Name: "CREATE", Syntax: "key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read]", Summary: "Create a consumer group.",
+					Complexity: "O(1)",
+					Arity:      AtLeast(5), Keys: KeyAt(2).As("RW insert"), Flags: DenyOOM, Write: xGroupCreate},
+				{Name: "CREATECONSUMER", Syntax: "key group consumer", Summary: "Create a consumer in a consumer group.", Since: "6.2.0",
+					Complexity: "O(1)",
+					Arity:      Exactly(5), Keys: KeyAt(2).As("RW insert"), Flags: DenyOOM, Write: xGroupCreateConsumer},
+				{Name: "DELCONSUMER", Syntax: "key group consumer", Summary: "Delete a consumer from a consumer group.", Complexity: "O(1)",
+					Arity: Exactly(5), Keys: KeyAt(2).As("RW delete"), Write: xGroupDelConsumer},
+				{Name: "DESTROY", Syntax: "key group", Summary: "Destroy a consumer group.",
+					Complexity: "O(N) where N is the number of entries in the group's pending entries list (PEL).",
+					Arity:      Exactly(4), Keys: KeyAt(2).As("RW delete"), Write: xGroupDestroy},
+				{Name: "SETID", Syntax: "key group <id | $> [ENTRIESREAD entries-read]",
+					Summary: "Set a consumer group to an arbitrary last delivered ID value.", Complexity: "O(1)",
+					Arity: AtLeast(5), Keys: KeyAt(2).As("RW update"), Write: xGroupSetID},
+				{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)",
+					Arity: Exactly(2), Flags: Loading | Stale | Immediate, Read: xGroupHelp},
+			}},
+		{Name: "XREADGROUP", Syntax: "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key " +
+			"[key ...] id [id ...]",
+			Summary: "Return new entries from a stream using a consumer group, or access the history of the pending entries for a " +
+				"given consumer. Can block.",
+			Complexity: "For each stream mentioned: O(M) with M being the number of elements returned. If M is constant (e.g. always " +
+				"asking for the first 10 elements with COUNT), you can consider it O(1). On the other side when XREADGROUP blocks, XADD " +
+				"will pay the O(N) time in order to serve the N clients blocked on the stream getting new data.",
+			Arity: AtLeast(7), Keys: streamKeys(4), Flags: Blocking | Movable, Write: xReadGroup, NoOp: xReadGroupNoOp},
 		{Name: "XACK", Syntax: "key group id [id ...]",
-			Summary:    "Marks a pending message as correctly processed, effectively removing it from the pending entries list of the consumer group. Return value of the command is the number of messages successfully acknowledged, that is, the IDs we were actually able to resolve in the PEL.",
+			Summary: "Marks a pending message as correctly processed, effectively removing it from the pending entries list of the " +
+				"consumer group. Return value of the command is the number of messages successfully acknowledged, that is, the IDs we " +
+				"were actually able to resolve in the PEL.",
 			Complexity: "O(1) for each message ID processed.",
 			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: Fast, Write: xAck},
 	}
@@ -128,7 +141,8 @@ func xGroupCreate(c *WriteCall) (resp.Value, error) {
 	return resp.OK(), nil
 }
 
-// group returns the group that an XGROUP subcommand names. ok is false if the key exists, but not the group.
+// group returns the group that an XGROUP subcommand names. ok is false if the key exists, but not
+// the group.
 func (c *WriteCall) group() (s keyspace.Stream, g keyspace.StreamGroup, ok bool, err error) {
 	if s, err = c.Tx.Stream(c.At(2)); err != nil {
 		return s, g, false, err
@@ -194,7 +208,8 @@ func xGroupCreateConsumer(c *WriteCall) (resp.Value, error) {
 	return resp.Int(1), nil
 }
 
-// touchConsumer records that a consumer was seen, and publishes an event if that created the consumer.
+// touchConsumer records that a consumer was seen, and publishes an event if that created the
+// consumer.
 func (c *WriteCall) touchConsumer(s *keyspace.Stream, key, group, consumer []byte, active bool) {
 	if s.TouchConsumer(group, consumer, active) {
 		c.Tx.Notify(keyspace.ClassStream, eventNewConsumer, key)
@@ -323,7 +338,8 @@ func (p *groupRead) find(c *WriteCall, r *readArgs, key, id []byte) (err error) 
 	return nil
 }
 
-// read returns a stream's entries for the consumer. some is false if the reply leaves the stream out.
+// read returns a stream's entries for the consumer. some is false if the reply leaves the stream
+// out.
 func (p *groupRead) read(c *WriteCall, r *readArgs, key []byte) (v resp.Value, some bool) {
 	var reply resp.Reply
 	reply.Reset(c.Proto)
@@ -368,8 +384,8 @@ func (p *groupRead) read(c *WriteCall, r *readArgs, key []byte) (v resp.Value, s
 	return reply.Value(), true
 }
 
-// readPending returns the entries that the consumer has not acknowledged. For those that the stream still has, this counts as another
-// delivery.
+// readPending returns the entries that the consumer has not acknowledged. For those that the stream
+// still has, this counts as another delivery.
 func (p *groupRead) readPending(c *WriteCall, r *readArgs, reply *resp.Reply) {
 	content := p.s.Content()
 	var list []keyspace.StreamPending

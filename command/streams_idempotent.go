@@ -84,7 +84,8 @@ func xIdmpRecord(c *WriteCall) (resp.Value, error) {
 	return resp.OK(), nil
 }
 
-// idempotencyInfo returns the fields of XINFO STREAM for a stream with idempotent producers, and nothing for other streams.
+// idempotencyInfo returns the fields of XINFO STREAM for a stream with idempotent producers, and
+// nothing for other streams.
 func idempotencyInfo(s *keyspace.StreamContent) (list []resp.Value) {
 	o, ok := s.Idempotency()
 	if !ok {

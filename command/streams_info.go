@@ -7,17 +7,18 @@ import (
 
 func streamInfos() []Spec {
 	return []Spec{
-		{Name: "XINFO", Summary: "A container for stream introspection commands", Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
-			{Name: "CONSUMERS", Syntax: "key group", Summary: "List the consumers in a consumer group", Complexity: "O(1)",
-				Arity: Exactly(4), Keys: KeyAt(2), Tips: []string{"nondeterministic_output"}, Read: xInfoConsumers},
-			{Name: "GROUPS", Syntax: "key", Summary: "List the consumer groups of a stream", Complexity: "O(1)",
-				Differs: "The lag is always a number, also where entries were deleted.",
-				Arity:   Exactly(3), Keys: KeyAt(2), Read: xInfoGroups},
-			{Name: "STREAM", Syntax: "key [FULL [COUNT count]]", Summary: "Get information about a stream", Complexity: "O(1)",
-				Arity: AtLeast(3), Keys: KeyAt(2), Read: xInfoStream},
-			{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)",
-				Arity: Exactly(2), Flags: Loading | Stale | Immediate, Read: xInfoHelp},
-		}},
+		{Name: "XINFO", Summary: "A container for stream introspection commands", Complexity: "Depends on subcommand.", Arity: AtLeast(2),
+			Sub: []Spec{
+				{Name: "CONSUMERS", Syntax: "key group", Summary: "List the consumers in a consumer group", Complexity: "O(1)",
+					Arity: Exactly(4), Keys: KeyAt(2), Tips: []string{"nondeterministic_output"}, Read: xInfoConsumers},
+				{Name: "GROUPS", Syntax: "key", Summary: "List the consumer groups of a stream", Complexity: "O(1)",
+					Differs: "The lag is always a number, also where entries were deleted.",
+					Arity:   Exactly(3), Keys: KeyAt(2), Read: xInfoGroups},
+				{Name: "STREAM", Syntax: "key [FULL [COUNT count]]", Summary: "Get information about a stream", Complexity: "O(1)",
+					Arity: AtLeast(3), Keys: KeyAt(2), Read: xInfoStream},
+				{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)",
+					Arity: Exactly(2), Flags: Loading | Stale | Immediate, Read: xInfoHelp},
+			}},
 	}
 }
 
@@ -32,7 +33,8 @@ func xInfoHelp(*ReadCall) (resp.Value, error) {
 	), nil
 }
 
-// infoStream returns the stream that an XINFO subcommand names. ok is false after an error, or if the read has to move to the worker pool.
+// infoStream returns the stream that an XINFO subcommand names. ok is false after an error, or if
+// the read has to move to the worker pool.
 func (c *ReadCall) infoStream() (s keyspace.StreamContent, ok bool, err error) {
 	s, ok, err = c.View.Stream(c.At(2))
 	if err == nil && !ok {
@@ -161,7 +163,8 @@ func entryValue(e *keyspace.StreamEntry) resp.Value {
 	return resp.Array(streamIDBulk(e.ID), resp.Array(pairs...))
 }
 
-// infoGroup returns the description of a group and its consumers, with the first count entries of each pending list.
+// infoGroup returns the description of a group and its consumers, with the first count entries of
+// each pending list.
 func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) resp.Value {
 	members := s.Consumers(g.Name)
 	index := make(map[string]int, len(members))

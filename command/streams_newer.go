@@ -27,17 +27,20 @@ func newerStreams() []Spec {
 	return []Spec{
 		{Name: "XDELEX", Syntax: "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", Since: "8.2.0",
 			SemanticsMin: keyspace.SemanticsOfNewerStreams,
-			Summary:      "Deletes one or multiple entries from the stream.", Complexity: "O(1) for each single item to delete in the stream, regardless of the stream size.",
-			Arity: AtLeast(5), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Write: xDelEx},
+			Summary:      "Deletes one or multiple entries from the stream.",
+			Complexity:   "O(1) for each single item to delete in the stream, regardless of the stream size.",
+			Arity:        AtLeast(5), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Write: xDelEx},
 		{Name: "XACKDEL", Syntax: "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", Since: "8.2.0",
 			SemanticsMin: keyspace.SemanticsOfNewerStreams,
-			Summary:      "Acknowledges and conditionally deletes one or multiple entries for a stream consumer group.", Complexity: "O(1) for each entry ID processed.",
-			Arity: AtLeast(6), Keys: KeyAt(1).As("RW update delete"), Flags: Fast, Write: xAckDel},
+			Summary:      "Acknowledges and conditionally deletes one or multiple entries for a stream consumer group.",
+			Complexity:   "O(1) for each entry ID processed.",
+			Arity:        AtLeast(6), Keys: KeyAt(1).As("RW update delete"), Flags: Fast, Write: xAckDel},
 		{Name: "XNACK", Syntax: "key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [RETRYCOUNT count] [FORCE]", Since: "8.8.0",
 			SemanticsMin: keyspace.SemanticsOfNewerStreams,
-			Summary:      "Releases pending messages back to the group's PEL without acknowledging them, making them available for re-delivery.",
-			Complexity:   "O(1) for each message ID processed.",
-			Arity:        AtLeast(7), Keys: KeyAt(1).As("RW update"), Flags: Fast, Write: xNack},
+			Summary: "Releases pending messages back to the group's PEL without acknowledging them, making them available for " +
+				"re-delivery.",
+			Complexity: "O(1) for each message ID processed.",
+			Arity:      AtLeast(7), Keys: KeyAt(1).As("RW update"), Flags: Fast, Write: xNack},
 		{Name: "XCFGSET", Syntax: "key [IDMP-DURATION duration] [IDMP-MAXSIZE maxsize]", Since: "8.6.0",
 			SemanticsMin: keyspace.SemanticsOfNewerStreams,
 			Summary:      "Sets the IDMP configuration parameters for a stream.", Complexity: "O(1)",
@@ -49,7 +52,8 @@ func newerStreams() []Spec {
 	}
 }
 
-// refsOf reads argument i as a word that says what happens to a deleted entry's references in groups. ok is false for another word.
+// refsOf reads argument i as a word that says what happens to a deleted entry's references in
+// groups. ok is false for another word.
 func (a args) refsOf(i int) (refs keyspace.RefPolicy, ok bool) {
 	switch {
 	case a.Is(i, "KEEPREF"):
@@ -62,7 +66,8 @@ func (a args) refsOf(i int) (refs keyspace.RefPolicy, ok bool) {
 	return 0, false
 }
 
-// idBlock returns the unparsed IDs of "IDS numids id [id ...]" at argument i. Each command has its own errors for numids.
+// idBlock returns the unparsed IDs of "IDS numids id [id ...]" at argument i. Each command has its
+// own errors for numids.
 func (a args) idBlock(i int, wrongNumber, wrongCount Error) (args, error) {
 	n, ok := parseInt(a[i+1])
 	if !ok || n <= 0 {
@@ -74,7 +79,8 @@ func (a args) idBlock(i int, wrongNumber, wrongCount Error) (args, error) {
 	return a[i+2:][:n], nil
 }
 
-// idsAndRefs reads the arguments of XDELEX and XACKDEL from i on. Redis checks the ids only if it has found their stream and group.
+// idsAndRefs reads the arguments of XDELEX and XACKDEL from i on. Redis checks the ids only if it
+// has found their stream and group.
 func (c *WriteCall) idsAndRefs(i int, found bool) (ids []keyspace.StreamID, refs keyspace.RefPolicy, err error) {
 	var block args
 	hasRefs := false
@@ -131,9 +137,11 @@ func xDelEx(c *WriteCall) (resp.Value, error) {
 	return c.deleteEntries(&s, ids, refs, nil), nil
 }
 
-// deleteEntries deletes entries and replies with a result for each id. acked has the ids that XACKDEL has acknowledged; the others count as unknown.
-// It is nil for XDELEX.
-func (c *WriteCall) deleteEntries(s *keyspace.Stream, ids []keyspace.StreamID, refs keyspace.RefPolicy, acked map[keyspace.StreamID]bool) resp.Value {
+// deleteEntries deletes entries and replies with a result for each id. acked has the ids that
+// XACKDEL has acknowledged; the others count as unknown. It is nil for XDELEX.
+func (c *WriteCall) deleteEntries(
+	s *keyspace.Stream, ids []keyspace.StreamID, refs keyspace.RefPolicy, acked map[keyspace.StreamID]bool,
+) resp.Value {
 	list, deleted, asRedis := make([]resp.Value, len(ids)), 0, c.Tx.Since(keyspace.SemanticsOfRedis8)
 	var unreferred []keyspace.StreamID
 	for i, id := range ids {
@@ -276,8 +284,8 @@ func xNack(c *WriteCall) (resp.Value, error) {
 	return resp.Int(n), nil
 }
 
-// newerOption reads an option of XADD or XTRIM that Redis 7.0 does not have. It returns how many arguments the option has, or 0 for another
-// one.
+// newerOption reads an option of XADD or XTRIM that Redis 7.0 does not have. It returns how many
+// arguments the option has, or 0 for another one.
 func (o *addOptions) newerOption(a args, i int, adds bool) (n int, err error) {
 	if refs, ok := a.refsOf(i); ok {
 		o.trim.Refs, o.hasNewerOptions = refs, true
@@ -302,7 +310,8 @@ func (o *addOptions) newerOption(a args, i int, adds bool) (n int, err error) {
 	return n, err
 }
 
-// incrDeliveries returns the number of deliveries after one more. An entry that XNACK has marked as fatal keeps its mark.
+// incrDeliveries returns the number of deliveries after one more. An entry that XNACK has marked as
+// fatal keeps its mark.
 func (c *WriteCall) incrDeliveries(n uint64) uint64 {
 	if n == math.MaxInt64 && c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
 		return n
@@ -322,7 +331,8 @@ func (a args) claimMillis(i int) (int64, error) {
 	return ms, nil
 }
 
-// putClaimed adds an entry to the reply of an XREADGROUP with CLAIM. The fields are followed by the entry's idle time and its previous delivery count.
+// putClaimed adds an entry to the reply of an XREADGROUP with CLAIM. The fields are followed by the
+// entry's idle time and its previous delivery count.
 func putClaimed(reply *resp.Reply, e *keyspace.StreamEntry, idle, deliveries int64) {
 	reply.Array(4)
 	putEntryParts(reply, e)
@@ -375,7 +385,8 @@ func xReadGroupNoOp(c *ReadCall) (resp.Value, bool) {
 	return resp.NullArray(), true
 }
 
-// ClaimsIdle reports whether a blocking command also claims entries that have been pending with other consumers for too long.
+// ClaimsIdle reports whether a blocking command also claims entries that have been pending with
+// other consumers for too long.
 func (s *Spec) ClaimsIdle(argv [][]byte) bool {
 	if s.Group != streamGroup || s.Write == nil {
 		return false

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestClaimsOfIdleEntries: idle entries are claimed in the order of their delivery, released ones first. New entries come after them.
+// TestClaimsOfIdleEntries: idle entries are claimed in the order of their delivery, released ones
+// first. New entries come after them.
 func TestClaimsOfIdleEntries(t *testing.T) {
 	s := newFixture(t)
 	for i := range 6 {
@@ -23,7 +24,8 @@ func TestClaimsOfIdleEntries(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"XREADGROUP GROUP g c CLAIM 150 COUNT 2 STREAMS s >", "[s [[4-0 [a 4] 1000200 1] [1-0 [a 1] 200 1]]]"},
 		{"XREADGROUP GROUP g c CLAIM 150 COUNT 2 STREAMS s >", "[s [[2-0 [a 2] 200 1] [5-0 [a 5] 0 0]]]"},
-		{"XREADGROUP GROUP g d CLAIM 0 NOACK STREAMS s >", "[s [[3-0 [a 3] 100 1] [1-0 [a 1] 0 2] [2-0 [a 2] 0 2] [4-0 [a 4] 0 2] [5-0 [a 5] 0 1] [6-0 [a 6] 0 0]]]"},
+		{"XREADGROUP GROUP g d CLAIM 0 NOACK STREAMS s >",
+			"[s [[3-0 [a 3] 100 1] [1-0 [a 1] 0 2] [2-0 [a 2] 0 2] [4-0 [a 4] 0 2] [5-0 [a 5] 0 1] [6-0 [a 6] 0 0]]]"},
 		{"XPENDING s g", "[5 1-0 5-0 [[d 5]]]"},
 		{"XREADGROUP GROUP g d CLAIM 1 STREAMS s >", "nil"},
 	} {
@@ -33,7 +35,8 @@ func TestClaimsOfIdleEntries(t *testing.T) {
 	}
 }
 
-// TestEntriesAreAddedOnce: a producer's id is forgotten after some time, or when there are more ids than the stream remembers.
+// TestEntriesAreAddedOnce: a producer's id is forgotten after some time, or when there are more ids
+// than the stream remembers.
 func TestEntriesAreAddedOnce(t *testing.T) {
 	s := newFixture(t)
 	add := func(producer string, id int) string {
@@ -84,7 +87,8 @@ func (m *refsModel) referred(id int) bool {
 	return false
 }
 
-// TestTrimmingAgainstModel: trimming with ACKED and DELREF does the same as a plain model, whatever the groups have read and acknowledged.
+// TestTrimmingAgainstModel: trimming with ACKED and DELREF does the same as a plain model, whatever
+// the groups have read and acknowledged.
 func TestTrimmingAgainstModel(t *testing.T) {
 	s := newFixture(t)
 	r := rand.New(rand.NewPCG(3, 3))

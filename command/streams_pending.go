@@ -12,17 +12,25 @@ const errClaimCount Error = "ERR COUNT must be > 0"
 func streamPendings() []Spec {
 	return []Spec{
 		{Name: "XPENDING", Syntax: "key group [[IDLE min-idle-time] start end count [consumer]]",
-			Summary:    "Return information and entries from a stream consumer group pending entries list, that are messages fetched but never acknowledged.",
-			Complexity: "O(N) with N being the number of elements returned, so asking for a small fixed number of entries per call is O(1). O(M), where M is the total number of entries scanned when used with the IDLE filter. When the command returns just the summary and the list of consumers is small, it runs in O(1) time; otherwise, an additional O(N) time for iterating every consumer.",
-			Arity:      AtLeast(3), Keys: KeyAt(1), Tips: []string{"nondeterministic_output"}, Read: xPending},
-		{Name: "XCLAIM", Syntax: "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID lastid]",
-			Summary:    "Changes (or acquires) ownership of a message in a consumer group, as if the message was delivered to the specified consumer.",
+			Summary: "Return information and entries from a stream consumer group pending entries list, that are messages fetched " +
+				"but never acknowledged.",
+			Complexity: "O(N) with N being the number of elements returned, so asking for a small fixed number of entries per call is " +
+				"O(1). O(M), where M is the total number of entries scanned when used with the IDLE filter. When the command returns " +
+				"just the summary and the list of consumers is small, it runs in O(1) time; otherwise, an additional O(N) time for " +
+				"iterating every consumer.",
+			Arity: AtLeast(3), Keys: KeyAt(1), Tips: []string{"nondeterministic_output"}, Read: xPending},
+		{Name: "XCLAIM", Syntax: "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT " +
+			"count] [FORCE] [JUSTID] [LASTID lastid]",
+			Summary: "Changes (or acquires) ownership of a message in a consumer group, as if the message was delivered to the " +
+				"specified consumer.",
 			Complexity: "O(log N) with N being the number of messages in the PEL of the consumer group.",
 			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW update"), Flags: Fast, Tips: []string{"nondeterministic_output"}, Write: xClaim},
 		{Name: "XAUTOCLAIM", Syntax: "key group consumer min-idle-time start [COUNT count] [JUSTID]", Since: "6.2.0",
-			Summary:    "Changes (or acquires) ownership of messages in a consumer group, as if the messages were delivered to the specified consumer.",
+			Summary: "Changes (or acquires) ownership of messages in a consumer group, as if the messages were delivered to the " +
+				"specified consumer.",
 			Complexity: "O(1) if COUNT is small.",
-			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Tips: []string{"nondeterministic_output"}, Write: xAutoClaim},
+			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Tips: []string{"nondeterministic_output"},
+			Write: xAutoClaim},
 	}
 }
 
@@ -90,7 +98,8 @@ func xPending(c *ReadCall) (resp.Value, error) {
 	return list.array(), nil
 }
 
-// pendingSummary returns how many entries a group has not acknowledged, in total and for each consumer.
+// pendingSummary returns how many entries a group has not acknowledged, in total and for each
+// consumer.
 func pendingSummary(s *keyspace.StreamContent, group []byte) resp.Value {
 	sum := s.PendingSummary(group)
 	if sum.Count == 0 {
@@ -123,8 +132,11 @@ const (
 	claimChanged                          // the entry belongs to the consumer now
 )
 
-// claim gives a pending entry to a consumer. The caller has to make sure that the consumer exists afterwards.
-func (o *claimOptions) claim(c *WriteCall, s *keyspace.StreamContent, e *keyspace.PendingEditor, id keyspace.StreamID, consumer []byte) claimResult {
+// claim gives a pending entry to a consumer. The caller has to make sure that the consumer exists
+// afterwards.
+func (o *claimOptions) claim(
+	c *WriteCall, s *keyspace.StreamContent, e *keyspace.PendingEditor, id keyspace.StreamID, consumer []byte,
+) claimResult {
 	p := e.Find(id)
 	if !s.Has(id) {
 		if p != nil {
@@ -268,7 +280,8 @@ func (c *WriteCall) claimReply(s *keyspace.Stream, group []byte, got []keyspace.
 	return reply.Value()
 }
 
-// autoClaimScanFactor is how many pending entries XAUTOCLAIM looks at for each one that it may claim.
+// autoClaimScanFactor is how many pending entries XAUTOCLAIM looks at for each one that it may
+// claim.
 const autoClaimScanFactor = 10
 
 func xAutoClaim(c *WriteCall) (resp.Value, error) {

@@ -18,11 +18,13 @@ const (
 	errOnlyNoAck      Error = "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead."
 	errNewIDs         Error = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
 	errNoGroupGiven   Error = "ERR Missing GROUP option for XREADGROUP"
-	errLastInGroup    Error = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set."
+	errLastInGroup    Error = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer " +
+		"by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set."
 )
 
 func streamReads() []Spec {
-	const rangeCost = "O(N) with N being the number of elements being returned. If N is constant (e.g. always asking for the first 10 elements with COUNT), you can consider it O(1)."
+	const rangeCost = "O(N) with N being the number of elements being returned. If N is constant (e.g. always asking for the first 10 " +
+		"elements with COUNT), you can consider it O(1)."
 	return []Spec{
 		{Name: "XLEN", Syntax: "key", Summary: "Return the number of entries in a stream", Complexity: "O(1)",
 			Arity: Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, Read: xLen},
@@ -30,17 +32,23 @@ func streamReads() []Spec {
 			Summary: "Return a range of elements in a stream, with IDs matching the specified IDs interval", Complexity: rangeCost,
 			Arity: AtLeast(4), Keys: KeyAt(1), Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 2, 3, false) }},
 		{Name: "XREVRANGE", Syntax: "key end start [COUNT count]",
-			Summary:    "Return a range of elements in a stream, with IDs matching the specified IDs interval, in reverse order (from greater to smaller IDs) compared to XRANGE",
-			Complexity: "O(N) with N being the number of elements returned. If N is constant (e.g. always asking for the first 10 elements with COUNT), you can consider it O(1).",
-			Arity:      AtLeast(4), Keys: KeyAt(1), Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 3, 2, true) }},
+			Summary: "Return a range of elements in a stream, with IDs matching the specified IDs interval, in reverse order (from " +
+				"greater to smaller IDs) compared to XRANGE",
+			Complexity: "O(N) with N being the number of elements returned. If N is constant (e.g. always asking for the first 10 " +
+				"elements with COUNT), you can consider it O(1).",
+			Arity: AtLeast(4), Keys: KeyAt(1), Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 3, 2, true) }},
 		{Name: "XREAD", Syntax: "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
-			Summary:    "Return never seen elements in multiple streams, with IDs greater than the ones reported by the caller for each stream. Can block.",
-			Complexity: "For each stream mentioned: O(N) with N being the number of elements being returned, it means that XREAD-ing with a fixed COUNT is O(1). Note that when the BLOCK option is used, XADD will pay O(M) time in order to serve the M clients blocked on the stream getting new data.",
-			Arity:      AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable, Read: xRead},
+			Summary: "Return never seen elements in multiple streams, with IDs greater than the ones reported by the caller for each " +
+				"stream. Can block.",
+			Complexity: "For each stream mentioned: O(N) with N being the number of elements being returned, it means that XREAD-ing " +
+				"with a fixed COUNT is O(1). Note that when the BLOCK option is used, XADD will pay O(M) time in order to serve the M " +
+				"clients blocked on the stream getting new data.",
+			Arity: AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable, Read: xRead},
 	}
 }
 
-// streamKeys declares the first half of the arguments after STREAMS as keys. The other half are IDs.
+// streamKeys declares the first half of the arguments after STREAMS as keys. The other half are
+// IDs.
 func streamKeys(from int) Keys {
 	return KeysBy(func(argv [][]byte) (list []int) {
 		a := args(argv)
@@ -64,7 +72,8 @@ func xLen(c *ReadCall) (resp.Value, error) {
 	return resp.Int(int64(s.Len())), nil
 }
 
-// interval parses two arguments as the ends of a range of IDs. An end with the prefix "(" is excluded from the range.
+// interval parses two arguments as the ends of a range of IDs. An end with the prefix "(" is
+// excluded from the range.
 func (a args) interval(start, end int) (from, to keyspace.StreamID, err error) {
 	if from, err = a.intervalEnd(start, 0, errStart, keyspace.StreamID.Next); err == nil {
 		to, err = a.intervalEnd(end, math.MaxUint64, errEnd, keyspace.StreamID.Prev)
@@ -72,7 +81,9 @@ func (a args) interval(start, end int) (from, to keyspace.StreamID, err error) {
 	return from, to, err
 }
 
-func (a args) intervalEnd(i int, seq uint64, errOutOfRange Error, adjacent func(keyspace.StreamID) (keyspace.StreamID, bool)) (keyspace.StreamID, error) {
+func (a args) intervalEnd(i int, seq uint64, errOutOfRange Error, adjacent func(
+	keyspace.StreamID,
+) (keyspace.StreamID, bool)) (keyspace.StreamID, error) {
 	b := a[i]
 	if len(b) < 2 || b[0] != '(' {
 		return streamBound(b, seq)
@@ -304,7 +315,8 @@ func readAfter(s *keyspace.StreamContent, ok bool, arg []byte) (keyspace.StreamI
 	return streamID(arg, 0)
 }
 
-// ResolvedArgs returns the arguments of a blocking XREAD, with "$" and "+" replaced by the current last IDs.
+// ResolvedArgs returns the arguments of a blocking XREAD, with "$" and "+" replaced by the current
+// last IDs.
 func (c *ReadCall) ResolvedArgs() [][]byte {
 	r, err := c.readArgs(false)
 	if err != nil {

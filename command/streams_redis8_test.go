@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// TestSemanticsOfRedis8: each last command has one reply before that version, and another from it on.
+// TestSemanticsOfRedis8: each last command has one reply before that version, and another from it
+// on.
 func TestSemanticsOfRedis8(t *testing.T) {
 	for _, c := range []struct{ lines, before, since string }{
 		{"XDEL s 1; XACKDEL s g IDS 2 1 1", "[-1 -1]", "[1 -1]"},
@@ -25,10 +26,13 @@ func TestSemanticsOfRedis8(t *testing.T) {
 		{"XADD s IDMP p 1 5 a b; XADD s IDMP p 1 100005 a b", "5-0", "100005-0"},
 		{"XGROUP SETID s g 0 ENTRIESREAD 7; XINFO GROUPS s", "lag 4]]", "lag -3]]"},
 	} {
-		for version, want := range map[keyspace.Semantics]string{keyspace.SemanticsOfRedis8 - 1: c.before, keyspace.SemanticsOfRedis8: c.since} {
+		for version, want := range map[keyspace.Semantics]string{
+			keyspace.SemanticsOfRedis8 - 1: c.before, keyspace.SemanticsOfRedis8: c.since,
+		} {
 			s := newFixture(t)
 			s.space.SetSemantics(version)
-			s.multi("XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b", "XADD s 4 a b", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 3 STREAMS s >")
+			s.multi("XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b", "XADD s 4 a b", "XGROUP CREATE s g 0",
+				"XREADGROUP GROUP g c COUNT 3 STREAMS s >")
 			replies := s.multi(strings.Split(c.lines, "; ")...)
 			if got := replies[len(replies)-1]; got != want && !strings.HasSuffix(got, " "+want) {
 				t.Errorf("version %d: %s = %s, want %s", version, c.lines, got, want)
@@ -37,7 +41,8 @@ func TestSemanticsOfRedis8(t *testing.T) {
 	}
 }
 
-// TestContentIDs: IDMPAUTO distinguishes entries whose fields and values concatenate to the same bytes. A duplicate is detected across an upgrade.
+// TestContentIDs: IDMPAUTO distinguishes entries whose fields and values concatenate to the same
+// bytes. A duplicate is detected across an upgrade.
 func TestContentIDs(t *testing.T) {
 	entries := []string{"ab c", "a bc", "c ab", "x c", "a b c d", "a d c b", "a b a b", "c d c d"}
 	for _, first := range []keyspace.Semantics{keyspace.SemanticsOfRedis8 - 1, keyspace.SemanticsOfRedis8} {
@@ -70,8 +75,10 @@ func TestTrimmingBySize(t *testing.T) {
 	}
 }
 
-// streamOfRedis88 is a DUMP of redis-server 8.8.0. XNACK has released the first entry; the others came with IDMP and IDMPAUTO.
-const streamOfRedis88 = "1b011000000000000000010000000000000000c34040404c114c0000001800030100010101816102000102200a05000181620204200a09f4fe3f7a10f35a000009" +
+// streamOfRedis88 is a DUMP of redis-server 8.8.0. XNACK has released the first entry; the others
+// came with IDMP and IDMPAUTO.
+const streamOfRedis88 = "" +
+	"1b011000000000000000010000000000000000c34040404c114c0000001800030100010101816102000102200a05000181620204200a09f4fe3f7a10f35a000009" +
 	"201d40120000e0021200022020203260190402010801ff038100005af3107a3fff0201000000030101670100010100000000000000010000000000000000000000" +
 	"0000000000010001000000000000000100000000000000004064070101700201698100005af3107a3fff0110c5b282935f77a53123e1ff7a302a11f28100005af3" +
 	"107a3fff0202000e00507e976631726a17"

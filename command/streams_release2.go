@@ -2,8 +2,9 @@ package command
 
 import "github.com/redoubt-db/redoubt/keyspace"
 
-// Release 0.2.0 had its own error texts for the stream commands that came after Redis 7.0, and checked their arguments before their keys.
-// A script can store an error text, so a log from before SemanticsOfRedis8 must get exactly these errors. Nothing here may change.
+// Release 0.2.0 had its own error texts for the stream commands that came after Redis 7.0, and
+// checked their arguments before their keys. A script can store an error text, so a log from before
+// SemanticsOfRedis8 must get exactly these errors. Nothing here may change.
 
 const (
 	errRelease2IDsNumber  Error = "ERR Parameter `numids` should be greater than 0"
@@ -15,8 +16,8 @@ const (
 	errRelease2Claim      Error = "ERR min-idle-time is negative"
 )
 
-// checkAsRelease2 returns the result of check while the log is older than SemanticsOfRedis8, and nil afterwards. Arguments that pass
-// the check mean the same to today's parsers.
+// checkAsRelease2 returns the result of check while the log is older than SemanticsOfRedis8, and
+// nil afterwards. Arguments that pass the check mean the same to today's parsers.
 func (c *WriteCall) checkAsRelease2(check func(args) error) error {
 	if c.Tx.Since(keyspace.SemanticsOfRedis8) {
 		return nil
@@ -24,7 +25,8 @@ func (c *WriteCall) checkAsRelease2(check func(args) error) error {
 	return check(c.args)
 }
 
-// textAsRelease2 converts an option error of XADD or XREADGROUP to the text that it has in the current semantics version.
+// textAsRelease2 converts an option error of XADD or XREADGROUP to the text that it has in the
+// current semantics version.
 func (c *WriteCall) textAsRelease2(err error) error {
 	if c.Tx.Since(keyspace.SemanticsOfRedis8) {
 		return err
@@ -38,7 +40,8 @@ func (c *WriteCall) textAsRelease2(err error) error {
 	return err
 }
 
-// release2IDs checks "IDS numids id [id ...]" at argument i, and returns the index of the next argument.
+// release2IDs checks "IDS numids id [id ...]" at argument i, and returns the index of the next
+// argument.
 func release2IDs(a args, i int) (next int, err error) {
 	if i+1 >= len(a) {
 		return 0, errSyntax

@@ -11,14 +11,21 @@ import (
 // Strings are the commands on string keys.
 func Strings() []Spec {
 	const (
-		getRangeCost = "O(N) where N is the length of the returned string. The complexity is ultimately determined by the returned length, but because creating a substring from an existing string is very cheap, it can be considered O(1) for small strings."
-		setRangeCost = "O(1), not counting the time taken to copy the new string in place. Usually, this string is very small so the amortized complexity is O(1). Otherwise, complexity is O(M) with M being the length of the value argument."
-		appendCost   = "O(1). The amortized time complexity is O(1) assuming the appended value is small and the already present value is of any size, since the dynamic string library used by Redis will double the free space available on every reallocation."
+		getRangeCost = "O(N) where N is the length of the returned string. The complexity is ultimately determined by the returned " +
+			"length, but because creating a substring from an existing string is very cheap, it can be considered O(1) for small strings."
+		setRangeCost = "O(1), not counting the time taken to copy the new string in place. Usually, this string is very small so the " +
+			"amortized complexity is O(1). Otherwise, complexity is O(M) with M being the length of the value argument."
+		appendCost = "O(1). The amortized time complexity is O(1) assuming the appended value is small and the already present value " +
+			"is of any size, since the dynamic string library used by Redis will double the free space available on every reallocation."
 	)
 	return []Spec{
-		{Name: "SET", Syntax: "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest | IFREV revision] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL | LEASE id]",
+		{Name: "SET", Syntax: "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest | IFREV " +
+			"revision] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL | LEASE id]",
 			Summary: "Set the string value of a key", Since: "1.0.0", Group: "string", Complexity: "O(1)",
-			Arity: AtLeast(3), Keys: KeyAt(1).As("RW access update variable_flags").WithNotes("RW and ACCESS due to the optional `GET` argument").WithAccessFunc(setAccess), Flags: DenyOOM, ACL: acl.String, Leases: leaseOfSet, Write: set, NoOp: setNoOp},
+			Arity: AtLeast(3),
+			Keys: KeyAt(1).As("RW access update variable_flags").WithNotes(
+				"RW and ACCESS due to the optional `GET` argument").WithAccessFunc(setAccess), Flags: DenyOOM, ACL: acl.String,
+			Leases: leaseOfSet, Write: set, NoOp: setNoOp},
 		{Name: "SETNX", Syntax: "key value",
 			Summary: "Set the value of a key, only if the key does not exist", Since: "1.0.0", Group: "string", Complexity: "O(1)",
 			Arity: Exactly(3), Keys: KeyAt(1).As("OW insert"), Flags: DenyOOM | Fast, ACL: acl.String, Write: setNX, NoOp: setNXNoOp},
@@ -39,7 +46,8 @@ func Strings() []Spec {
 			Arity: Exactly(2), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACL: acl.String, Write: getDel},
 		{Name: "GETEX", Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
 			Summary: "Get the value of a key and optionally set its expiration", Since: "6.2.0", Group: "string", Complexity: "O(1)",
-			Arity: AtLeast(2), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"), Flags: Fast, ACL: acl.String,
+			Arity: AtLeast(2), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"), Flags: Fast,
+			ACL:  acl.String,
 			Read: get, Write: getEX, WritesIf: func(argv [][]byte) bool { return len(argv) > 2 }},
 		{Name: "GETRANGE", Syntax: "key start end",
 			Summary: "Get a substring of the string stored at a key", Since: "2.4.0", Group: "string", Complexity: getRangeCost,
@@ -48,8 +56,9 @@ func Strings() []Spec {
 			Summary: "Get a substring of the string stored at a key", Since: "1.0.0", Group: "string", Complexity: getRangeCost,
 			Arity: Exactly(4), Keys: KeyAt(1), ACL: acl.String, Read: getRange},
 		{Name: "SETRANGE", Syntax: "key offset value",
-			Summary: "Overwrite part of a string at key starting at the specified offset", Since: "2.2.0", Group: "string", Complexity: setRangeCost,
-			Arity: Exactly(4), Keys: KeyAt(1), Flags: DenyOOM, ACL: acl.String, Write: setRange},
+			Summary: "Overwrite part of a string at key starting at the specified offset", Since: "2.2.0", Group: "string",
+			Complexity: setRangeCost,
+			Arity:      Exactly(4), Keys: KeyAt(1), Flags: DenyOOM, ACL: acl.String, Write: setRange},
 		{Name: "APPEND", Syntax: "key value",
 			Summary: "Append a value to a key", Since: "2.0.0", Group: "string", Complexity: appendCost,
 			Arity: Exactly(3), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.String, Write: appendTo},
@@ -140,7 +149,8 @@ func (c *WriteCall) oldString(key []byte) (resp.Value, error) {
 	return c.stringReply(key, value), nil
 }
 
-// stringReply returns a reply with the current value of a key. The reply stays valid if a later write frees the value.
+// stringReply returns a reply with the current value of a key. The reply stays valid if a later
+// write frees the value.
 func (c *WriteCall) stringReply(key, value []byte) resp.Value {
 	if c.defersReply(key, value) {
 		return resp.Raw(nil)
@@ -148,7 +158,8 @@ func (c *WriteCall) stringReply(key, value []byte) resp.Value {
 	return resp.Bulk(bytes.Clone(value))
 }
 
-// defersReply reports whether the reply with the current value of a key is left empty, because it is built later or not needed.
+// defersReply reports whether the reply with the current value of a key is left empty, because it
+// is built later or not needed.
 func (c *WriteCall) defersReply(key, value []byte) bool {
 	return c.DiscardReply || c.Deferrer != nil && c.Deferrer.DeferString(key, len(value))
 }

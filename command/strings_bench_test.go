@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// bench runs one command again and again. Like apply and an event loop, it reuses calls and buffers.
+// bench runs one command again and again. Like apply and an event loop, it reuses calls and
+// buffers.
 type bench struct {
 	store *mvcc.Store
 	space *keyspace.Space

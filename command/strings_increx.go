@@ -20,7 +20,8 @@ const (
 	errAddedInfinite  Error = "ERR applied increment would be Infinity"
 )
 
-// incrExOptions has the options of INCREX. Whether its bounds are integers depends on the increment, so they are read after all options.
+// incrExOptions has the options of INCREX. Whether its bounds are integers depends on the
+// increment, so they are read after all options.
 type incrExOptions struct {
 	incrementAt, lowerAt, upperAt int // indexes of the numbers; 0 if not given
 	intIncrement                  int64
@@ -52,7 +53,8 @@ func (a args) incrEx() (o incrExOptions, err error) {
 	return o, nil
 }
 
-// option reads the option at argument i and returns how many arguments it took; 0 is a syntax error.
+// option reads the option at argument i and returns how many arguments it took; 0 is a syntax
+// error.
 func (o *incrExOptions) option(a args, i int) int {
 	var number *int
 	var flag *bool
@@ -89,7 +91,8 @@ func (o *incrExOptions) option(a args, i int) int {
 	return 0
 }
 
-// readIncrement is called as soon as the increment is found, since its errors come before those of later options.
+// readIncrement is called as soon as the increment is found, since its errors come before those of
+// later options.
 func (o *incrExOptions) readIncrement(a args) (err error) {
 	ok := false
 	if a.Is(o.incrementAt-1, "BYINT") {
@@ -193,7 +196,8 @@ func incrExFloat(c *WriteCall, o incrExOptions) (resp.Value, error) {
 	return resp.Array(resp.DoubleText(sum), resp.DoubleText(added)), err
 }
 
-// incrExNoOp answers INCREX if the integer would leave its bounds. Rate limiters repeat such calls while their limit is reached.
+// incrExNoOp answers INCREX if the integer would leave its bounds. Rate limiters repeat such calls
+// while their limit is reached.
 func incrExNoOp(c *ReadCall) (resp.Value, bool) {
 	o, err := c.incrEx()
 	if err != nil || o.floatIncrement != nil || o.onlyIfNoTTL && o.ttlMode == 0 || o.expiry.unit != 0 && !isSmallTTL(c.At(o.expiry.at)) {

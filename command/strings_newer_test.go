@@ -57,7 +57,8 @@ func TestNewerStringsOnAnotherType(t *testing.T) {
 func TestNewerStringsChangeNothing(t *testing.T) {
 	for _, line := range []string{
 		"SET word x IFEQ other", "SET word x IFNE abc", "SET none x IFEQ abc", "SET word x IFDEQ 123", "DELEX none", "DELEX word IFEQ x",
-		"DELEX word IFDEQ 123", "DELIFEQ word x", "DELIFEQ none x", "MSETEX 2 none 1 word 2 NX", "MSETEX 2 word 1 none 2 XX", "MSETEX 1 word 1 EX 0",
+		"DELEX word IFDEQ 123", "DELIFEQ word x", "DELIFEQ none x", "MSETEX 2 none 1 word 2 NX", "MSETEX 2 word 1 none 2 XX",
+		"MSETEX 1 word 1 EX 0",
 		"PFADD word x", "PFMERGE word", "PFADD hll a", "PFDEBUG DECODE hll",
 		"INCREX word", "INCREX none UBOUND 0 EX 9", "INCREX none BYFLOAT 1 UBOUND 0 PERSIST", "INCREX none EXAT 1",
 	} {

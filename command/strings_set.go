@@ -43,7 +43,8 @@ func (e *expiry) deadline(c *WriteCall) (int64, error) {
 	return n, nil
 }
 
-// parse reads argument i as the option of an expiry. It returns false if it is another option, or if no number follows.
+// parse reads argument i as the option of an expiry. It returns false if it is another option, or
+// if no number follows.
 func (e *expiry) parse(a args, i int) bool {
 	switch {
 	case a.Is(i, "EX"):
@@ -61,7 +62,8 @@ func (e *expiry) parse(a args, i int) bool {
 	return e.at < len(a)
 }
 
-// ttlMode is what SET or GETEX does with the key's time to live. Only one mode may be given. It may be repeated, and then the last occurrence counts.
+// ttlMode is what SET or GETEX does with the key's time to live. Only one mode may be given. It may
+// be repeated, and then the last occurrence counts.
 type ttlMode uint8
 
 const (
@@ -171,7 +173,8 @@ func (s *setCall) options(c *WriteCall) bool {
 	return true
 }
 
-// option reads the option at argument i and returns how many arguments it took; 0 is a syntax error.
+// option reads the option at argument i and returns how many arguments it took; 0 is a syntax
+// error.
 func (s *setCall) option(c *WriteCall, i int) int {
 	ok, n := false, 1
 	switch {

@@ -69,10 +69,12 @@ func TestStringsOnAnotherType(t *testing.T) {
 	}
 }
 
-// TestErrorsChangeNothing: neither a command that fails nor one that has nothing to do leaves a change.
+// TestErrorsChangeNothing: neither a command that fails nor one that has nothing to do leaves a
+// change.
 func TestErrorsChangeNothing(t *testing.T) {
 	for _, line := range []string{
-		"INCR word", "INCRBYFLOAT word 1", "SETRANGE word 536870912 x", "SETRANGE word 0 \"\"", "SETBIT word 0 0", "SETBIT word 4294967296 1",
+		"INCR word", "INCRBYFLOAT word 1", "SETRANGE word 536870912 x", "SETRANGE word 0 \"\"", "SETBIT word 0 0",
+		"SETBIT word 4294967296 1",
 		"SET word x NX", "SET none x XX", "SETNX word x", "SET word x IFREV 99", "SET word x LEASE 9", "SET word x EX 0",
 		"GETEX word", "GETEX word PERSIST", "GETEX word EX 0", "GETDEL none", "MSETNX none 1 word 2", "BITOP AND none gone",
 		"BITFIELD word GET u8 0", "BITFIELD word OVERFLOW FAIL SET u4 0 99", "BITFIELD word SET u8 0 97", "MSET a 1 b",

@@ -33,7 +33,8 @@ func NewTable(families ...[]Spec) *Table {
 	return t
 }
 
-// Lookup finds a command by name, ignoring case. It returns nil if there is none, and does not allocate.
+// Lookup finds a command by name, ignoring case. It returns nil if there is none, and does not
+// allocate.
 func (t *Table) Lookup(name []byte) *Spec {
 	var upper [nameMax]byte
 	if len(name) > nameMax {

@@ -11,7 +11,9 @@ import (
 
 // Names of internal commands for users.
 const (
-	ChangeUsers = " USERS"     // serial [name line ...]: see keyspace.Tx.ChangeUsers. It replies with the new serial, or with 0 if the users have changed in the meantime
+	// serial [name line ...]: see keyspace.Tx.ChangeUsers. It replies with the new serial, or with
+	// 0 if the users have changed in the meantime
+	ChangeUsers = " USERS"
 	RunAs       = " AS"        // user command [arg ...]: runs a script with the rights of a user
 	RevokeAs    = " REVOKE-AS" // user id: LEASE REVOKE, if the user may write all keys of the lease
 	LeaseAs     = " LEASE-AS"  // user command [arg ...]: a command with Spec.Leases, if the user may write all keys of those leases
@@ -19,13 +21,18 @@ const (
 
 func userCommands() []Spec {
 	return []Spec{
-		{Name: ChangeUsers, Syntax: "serial [name line ...]", Summary: "Change users.", Since: "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of users changed.",
-			Arity: AtLeast(2), Flags: Internal, SemanticsMin: keyspace.SemanticsOfUsers, Write: changeUsers},
-		{Name: RunAs, Syntax: "user command [arg ...]", Summary: "Run a script with the permissions of a user.", Since: "redoubt", Group: "redoubt", Complexity: "That of the script.",
-			Arity: AtLeast(4), Keys: KeysCounted(4), Flags: Internal | AllowInMulti, ACL: acl.Scripting, SemanticsMin: keyspace.SemanticsOfUsers, Write: runAs},
-		{Name: RevokeAs, Syntax: "user id", Summary: "Revoke a lease with the permissions of a user.", Since: "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of keys attached.",
-			Arity: Exactly(3), Flags: Internal | AllowInMulti, SemanticsMin: keyspace.SemanticsOfWork, Write: revokeAs},
-		{Name: LeaseAs, Syntax: "user command [arg ...]", Summary: "Use leases with the permissions of a user.", Since: "redoubt", Group: "redoubt",
+		{Name: ChangeUsers, Syntax: "serial [name line ...]", Summary: "Change users.", Since: "redoubt", Group: "redoubt",
+			Complexity: "O(N) with N being the number of users changed.",
+			Arity:      AtLeast(2), Flags: Internal, SemanticsMin: keyspace.SemanticsOfUsers, Write: changeUsers},
+		{Name: RunAs, Syntax: "user command [arg ...]", Summary: "Run a script with the permissions of a user.", Since: "redoubt",
+			Group: "redoubt", Complexity: "That of the script.",
+			Arity: AtLeast(4), Keys: KeysCounted(4), Flags: Internal | AllowInMulti, ACL: acl.Scripting,
+			SemanticsMin: keyspace.SemanticsOfUsers, Write: runAs},
+		{Name: RevokeAs, Syntax: "user id", Summary: "Revoke a lease with the permissions of a user.", Since: "redoubt", Group: "redoubt",
+			Complexity: "O(N) with N being the number of keys attached.",
+			Arity:      Exactly(3), Flags: Internal | AllowInMulti, SemanticsMin: keyspace.SemanticsOfWork, Write: revokeAs},
+		{Name: LeaseAs, Syntax: "user command [arg ...]", Summary: "Use leases with the permissions of a user.", Since: "redoubt",
+			Group:      "redoubt",
 			Complexity: "O(N) with N being the number of keys attached.",
 			Arity:      AtLeast(4), Flags: Internal | AllowInMulti, SemanticsMin: keyspace.SemanticsOfRelease4, Write: leaseAs},
 	}
@@ -51,7 +58,8 @@ func changeUsers(c *WriteCall) (resp.Value, error) {
 	return resp.Int(serial + 1), nil
 }
 
-// runAs runs a script for a user. It uses the user's permissions at this position of the log, so that every member allows the script the same commands.
+// runAs runs a script for a user. It uses the user's permissions at this position of the log, so
+// that every member allows the script the same commands.
 func runAs(c *WriteCall) (resp.Value, error) {
 	whole := c.args
 	spec := c.Scripting.Table.Lookup(whole[2])
@@ -107,7 +115,8 @@ func (s *Scripting) rights(line string) *acl.Rights {
 	return r
 }
 
-// IsReadInWrite reports whether a write is RunAs of a read-only script, which only the node that replies runs.
+// IsReadInWrite reports whether a write is RunAs of a read-only script, which only the node that
+// replies runs.
 func (c *WriteCall) IsReadInWrite(spec *Spec) bool {
 	if spec.Name != RunAs {
 		return false

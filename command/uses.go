@@ -7,9 +7,12 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 )
 
-// The permissions that a command needs are derived from its declaration: from its keys and what it does with them, and from the channels to which it publishes or subscribes.
+// The permissions that a command needs are derived from its declaration: from its keys and what it
+// does with them, and from the channels to which it publishes or subscribes.
 
-// aclCommands returns the commands of a table as ACL rules name them. It always includes those that are built into scripts, such as PING. Otherwise a program without session commands would check scripts differently.
+// aclCommands returns the commands of a table as ACL rules name them. It always includes those that
+// are built into scripts, such as PING. Otherwise a program without session commands would check
+// scripts differently.
 func (t *Table) aclCommands() *acl.Commands {
 	var list []acl.Command
 	for _, s := range t.Public() {
@@ -76,7 +79,8 @@ func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 	return dst
 }
 
-// requiredAccess returns the permission that the access flags of a key specification require. A command that only learns whether a key exists, or how long it is, needs none.
+// requiredAccess returns the permission that the access flags of a key specification require. A
+// command that only learns whether a key exists, or how long it is, needs none.
 func requiredAccess(access string) (need acl.Access, isKey bool) {
 	switch access {
 	case "RO access":
@@ -114,7 +118,8 @@ func (s *Spec) channels(dst []acl.Use, argv [][]byte) []acl.Use {
 	return dst
 }
 
-// sortPatterns appends the patterns of SORT that name other keys. It stops at the first invalid option.
+// sortPatterns appends the patterns of SORT that name other keys. It stops at the first invalid
+// option.
 func sortPatterns(dst []acl.Use, argv [][]byte) []acl.Use {
 	a := args(argv)
 	for i := 2; i < len(a); i++ {

@@ -17,12 +17,14 @@ const (
 	errAddOne     Error = "ERR INCR option supports a single increment-element pair"
 )
 
-// ZSets are the commands on sorted sets, except those on ranges, those that combine sorted sets, and those that pop members.
+// ZSets are the commands on sorted sets, except those on ranges, those that combine sorted sets,
+// and those that pop members.
 func ZSets() []Spec {
 	const logarithmic = "O(log(N)) where N is the number of elements in the sorted set."
 	return append([]Spec{
 		{Name: "ZADD", Syntax: "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]",
-			Summary: "Add one or more members to a sorted set, or update its score if it already exists", Since: "1.2.0", Group: "sorted-set",
+			Summary: "Add one or more members to a sorted set, or update its score if it already exists", Since: "1.2.0",
+			Group:      "sorted-set",
 			Complexity: "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
 			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, ACL: acl.SortedSet, Write: zAdd, NoOp: zAddNoOp},
 		{Name: "ZINCRBY", Syntax: "key increment member",
@@ -36,8 +38,9 @@ func ZSets() []Spec {
 			Summary: "Get the number of members in a sorted set", Since: "1.2.0", Group: "sorted-set", Complexity: "O(1)",
 			Arity: Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.SortedSet, Read: zCard},
 		{Name: "ZSCORE", Syntax: "key member",
-			Summary: "Get the score associated with the given member in a sorted set", Since: "1.2.0", Group: "sorted-set", Complexity: "O(1)",
-			Arity: Exactly(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet, Read: zScore},
+			Summary: "Get the score associated with the given member in a sorted set", Since: "1.2.0", Group: "sorted-set",
+			Complexity: "O(1)",
+			Arity:      Exactly(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet, Read: zScore},
 		{Name: "ZMSCORE", Syntax: "key member [member ...]",
 			Summary: "Get the score associated with the given members in a sorted set", Since: "6.2.0", Group: "sorted-set",
 			Complexity: "O(N) where N is the number of members being requested.",
@@ -46,7 +49,8 @@ func ZSets() []Spec {
 			Summary: "Determine the index of a member in a sorted set", Since: "2.0.0", Group: "sorted-set", Complexity: "O(log(N))",
 			Arity: Between(3, 4), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet, Read: zRank},
 		{Name: "ZREVRANK", Syntax: "key member [WITHSCORE]",
-			Summary: "Determine the index of a member in a sorted set, with scores ordered from high to low", Since: "2.0.0", Group: "sorted-set", Complexity: "O(log(N))",
+			Summary: "Determine the index of a member in a sorted set, with scores ordered from high to low", Since: "2.0.0",
+			Group: "sorted-set", Complexity: "O(log(N))",
 			Arity: Between(3, 4), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet, Read: zRevRank},
 	}, slices.Concat(zSetSamples(), zSetRanges(), zSetCombinations(), zSetPops())...)
 }
@@ -56,7 +60,8 @@ func zIncrBy(c *WriteCall) (resp.Value, error) {
 	return zAddOrIncr(c, keyspace.AddOptions{Increment: true})
 }
 
-// zAddOptions reads the options of ZADD, which ZINCRBY has too. rest is the index of the first score.
+// zAddOptions reads the options of ZADD, which ZINCRBY has too. rest is the index of the first
+// score.
 func (a args) zAddOptions(o keyspace.AddOptions) (_ keyspace.AddOptions, changed bool, rest int, err error) {
 	for rest = 2; ; rest++ {
 		switch {

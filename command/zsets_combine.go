@@ -18,20 +18,25 @@ const (
 // zSetCombinations are the commands that combine sorted sets. They accept sets too.
 func zSetCombinations() []Spec {
 	const (
-		unionCost      = "O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and M being the number of elements in the resulting sorted set."
-		unionStoreCost = "O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and M being the number of elements in the resulting sorted set."
-		interCost      = "O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the number of input sorted sets and M being the number of elements in the resulting sorted set."
-		diffCost       = "O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets, N is the size of the first set, and K is the size of the result set."
-		keys           = "numkeys key [key ...]"
-		weights        = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]"
+		unionCost = "O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and M being the number of " +
+			"elements in the resulting sorted set."
+		unionStoreCost = "O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and M being the number of " +
+			"elements in the resulting sorted set."
+		interCost = "O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the number of input sorted " +
+			"sets and M being the number of elements in the resulting sorted set."
+		diffCost = "O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets, N is the size of the " +
+			"first set, and K is the size of the result set."
+		keys    = "numkeys key [key ...]"
+		weights = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]"
 	)
 	read := func(name, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: keys + syntax, Summary: summary, Since: "6.2.0", Group: "sorted-set", Complexity: cost,
 			Arity: AtLeast(3), Keys: KeysCounted(1), ACL: acl.SortedSet, Read: read}
 	}
 	store := func(name, since, syntax, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "destination " + keys + syntax, Summary: summary, Since: since, Group: "sorted-set", Complexity: cost,
-			Arity: AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACL: acl.SortedSet, Write: write}
+		return Spec{Name: name, Syntax: "destination " + keys + syntax, Summary: summary, Since: since, Group: "sorted-set",
+			Complexity: cost,
+			Arity:      AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACL: acl.SortedSet, Write: write}
 	}
 	card := read("ZINTERCARD", " [LIMIT limit]", "Intersect multiple sorted sets and return the cardinality of the result",
 		"O(N*K) worst case with N being the smallest input sorted set, K being the number of input sorted sets.", zInterCard)
@@ -40,9 +45,12 @@ func zSetCombinations() []Spec {
 		read("ZUNION", weights+" [WITHSCORES]", "Add multiple sorted sets", unionCost, zUnion),
 		read("ZINTER", weights+" [WITHSCORES]", "Intersect multiple sorted sets", interCost, zInter),
 		read("ZDIFF", " [WITHSCORES]", "Subtract multiple sorted sets", diffCost, zDiff),
-		store("ZUNIONSTORE", "2.0.0", weights, "Add multiple sorted sets and store the resulting sorted set in a new key", unionStoreCost, zUnionStore),
-		store("ZINTERSTORE", "2.0.0", weights, "Intersect multiple sorted sets and store the resulting sorted set in a new key", interCost, zInterStore),
-		store("ZDIFFSTORE", "6.2.0", "", "Subtract multiple sorted sets and store the resulting sorted set in a new key", diffCost, zDiffStore),
+		store("ZUNIONSTORE", "2.0.0", weights, "Add multiple sorted sets and store the resulting sorted set in a new key", unionStoreCost,
+			zUnionStore),
+		store("ZINTERSTORE", "2.0.0", weights, "Intersect multiple sorted sets and store the resulting sorted set in a new key", interCost,
+			zInterStore),
+		store("ZDIFFSTORE", "6.2.0", "", "Subtract multiple sorted sets and store the resulting sorted set in a new key", diffCost,
+			zDiffStore),
 		card,
 	}
 }
@@ -56,7 +64,9 @@ func destinationAndKeys() Keys {
 		}
 		return keys
 	}
-	return Keys{First: 1, Last: 1, Step: 1, Find: find}.WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Counted: true, Access: "RO access"})
+	return Keys{First: 1, Last: 1, Step: 1, Find: find}.WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{
+		Index: 2, Counted: true, Access: "RO access",
+	})
 }
 
 // setOperation is the operation that combines sorted sets.
@@ -78,7 +88,8 @@ type combination struct {
 	limit     int64 // where ZINTERCARD stops counting; 0 is no limit
 }
 
-// combination parses numkeys at argument at, looks up the keys after it, and then parses the options. Redis reports errors in this order.
+// combination parses numkeys at argument at, looks up the keys after it, and then parses the
+// options. Redis reports errors in this order.
 func (a args) combination(view *keyspace.View, at int, op setOperation) (c combination, err error) {
 	c = combination{op: op, aggregate: keyspace.AggregateSum}
 	n, err := a.Int(at)

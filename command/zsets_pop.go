@@ -13,26 +13,32 @@ func zSetPops() []Spec {
 	const (
 		popCost      = "O(log(N)*M) with N being the number of elements in the sorted set, and M being the number of elements popped."
 		blockCost    = "O(log(N)) with N being the number of elements in the sorted set."
-		multiPopCost = "O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of elements in the sorted set, and M being the number of elements popped."
+		multiPopCost = "O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of elements in the sorted set, " +
+			"and M being the number of elements popped."
 	)
 	pop := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "key [count]", Summary: summary, Since: "5.0.0", Group: "sorted-set", Complexity: popCost,
 			Arity: AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast, ACL: acl.SortedSet, Write: write, NoOp: zPopNoOp}
 	}
 	block := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "key [key ...] timeout", Summary: summary, Since: "5.0.0", Group: "sorted-set", Complexity: blockCost,
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | Blocking | NoScriptIn70, ACL: acl.SortedSet, TimeoutAt: -1, Write: write}
+		return Spec{Name: name, Syntax: "key [key ...] timeout", Summary: summary, Since: "5.0.0", Group: "sorted-set",
+			Complexity: blockCost,
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | Blocking | NoScriptIn70, ACL: acl.SortedSet,
+			TimeoutAt: -1, Write: write}
 	}
 	return []Spec{
 		pop("ZPOPMIN", "Remove and return members with the lowest scores in a sorted set", zPopMin),
 		pop("ZPOPMAX", "Remove and return members with the highest scores in a sorted set", zPopMax),
-		block("BZPOPMIN", "Remove and return the member with the lowest score from one or more sorted sets, or block until one is available", bZPopMin),
-		block("BZPOPMAX", "Remove and return the member with the highest score from one or more sorted sets, or block until one is available", bZPopMax),
+		block("BZPOPMIN", "Remove and return the member with the lowest score from one or more sorted sets, or block until one "+
+			"is available", bZPopMin),
+		block("BZPOPMAX", "Remove and return the member with the highest score from one or more sorted sets, or block until one "+
+			"is available", bZPopMax),
 		{Name: "ZMPOP", Syntax: "numkeys key [key ...] <MIN | MAX> [COUNT count]",
 			Summary: "Remove and return members with scores in a sorted set", Since: "7.0.0", Group: "sorted-set", Complexity: multiPopCost,
 			Arity: AtLeast(4), Keys: KeysCounted(1).As(popAccess), ACL: acl.SortedSet, Write: zMPop},
 		{Name: "BZMPOP", Syntax: "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]",
-			Summary: "Remove and return members with scores in a sorted set or block until one is available", Since: "7.0.0", Group: "sorted-set", Complexity: multiPopCost,
+			Summary: "Remove and return members with scores in a sorted set or block until one is available", Since: "7.0.0",
+			Group: "sorted-set", Complexity: multiPopCost,
 			Arity: AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACL: acl.SortedSet, TimeoutAt: 1, Write: bZMPop},
 	}
 }

@@ -20,10 +20,12 @@ const (
 // zSetRanges are the commands on ranges of a sorted set.
 func zSetRanges() []Spec {
 	const (
-		rankCost   = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements returned."
-		limitCost  = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements being returned. If M is constant (e.g. always asking for the first 10 elements with LIMIT), you can consider it O(log(N))."
-		removeCost = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements removed by the operation."
-		countCost  = "O(log(N)) with N being the number of elements in the sorted set."
+		rankCost  = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements returned."
+		limitCost = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements being returned. If " +
+			"M is constant (e.g. always asking for the first 10 elements with LIMIT), you can consider it O(log(N))."
+		removeCost = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements removed by " +
+			"the operation."
+		countCost = "O(log(N)) with N being the number of elements in the sorted set."
 	)
 	read := func(name, since, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: "sorted-set", Complexity: cost,
@@ -49,17 +51,23 @@ func zSetRanges() []Spec {
 		read("ZRANGEBYLEX", "2.8.9", "key min max [LIMIT offset count]",
 			"Return a range of members in a sorted set, by lexicographical range", limitCost, zRangeByLex),
 		read("ZREVRANGEBYLEX", "2.8.9", "key max min [LIMIT offset count]",
-			"Return a range of members in a sorted set, by lexicographical range, ordered from higher to lower strings.", limitCost, zRevRangeByLex),
+			"Return a range of members in a sorted set, by lexicographical range, ordered from higher to lower strings.", limitCost,
+			zRevRangeByLex),
 		{Name: "ZRANGESTORE", Syntax: "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
 			Summary: "Store a range of members from sorted set into another key", Since: "6.2.0", Group: "sorted-set",
-			Complexity: "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements stored into the destination key.",
-			Arity:      AtLeast(5), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
+			Complexity: "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements stored into the " +
+				"destination key.",
+			Arity: AtLeast(5), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{
+				Index: 2, Access: "RO access",
+			}),
 			Flags: DenyOOM, ACL: acl.SortedSet, Write: zRangeStore},
 		count("ZCOUNT", "2.0.0", "Count the members in a sorted set with scores within the given values", zCount),
 		count("ZLEXCOUNT", "2.8.9", "Count the number of members in a sorted set between a given lexicographical range", zLexCount),
-		remove("ZREMRANGEBYRANK", "2.0.0", "key start stop", "Remove all members in a sorted set within the given indexes", zRemRangeByRank),
+		remove("ZREMRANGEBYRANK", "2.0.0", "key start stop", "Remove all members in a sorted set within the given indexes",
+			zRemRangeByRank),
 		remove("ZREMRANGEBYSCORE", "1.2.0", "key min max", "Remove all members in a sorted set within the given scores", zRemRangeByScore),
-		remove("ZREMRANGEBYLEX", "2.8.9", "key min max", "Remove all members in a sorted set between the given lexicographical range", zRemRangeByLex),
+		remove("ZREMRANGEBYLEX", "2.8.9", "key min max", "Remove all members in a sorted set between the given lexicographical range",
+			zRemRangeByLex),
 	}
 }
 
@@ -83,7 +91,9 @@ type zRangeSpec struct {
 	lex           keyspace.LexRange
 }
 
-// zRangeSpec parses the limits at arguments at and at+1, and the options after them. If by is given, the command fixes the kind and the direction of the range, and no option may change them. A command that stores the range has no WITHSCORES.
+// zRangeSpec parses the limits at arguments at and at+1, and the options after them. If by is
+// given, the command fixes the kind and the direction of the range, and no option may change them.
+// A command that stores the range has no WITHSCORES.
 func (a args) zRangeSpec(at int, by rangeBy, reverse, storing bool) (r zRangeSpec, err error) {
 	r = zRangeSpec{by: by, reverse: reverse, count: -1}
 	chosen := by != 0
@@ -150,7 +160,8 @@ func (a args) scoreRange(low, high int) (r keyspace.ScoreRange, err error) {
 	return r, nil
 }
 
-// scoreLimit parses a score as Redis does. The prefix "(" excludes the limit from the range. An empty text is 0, and a zero byte ends the text.
+// scoreLimit parses a score as Redis does. The prefix "(" excludes the limit from the range. An
+// empty text is 0, and a zero byte ends the text.
 func scoreLimit(b []byte) (f float64, open, ok bool) {
 	if len(b) > 0 && b[0] == '(' {
 		b, open = b[1:], true

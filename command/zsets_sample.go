@@ -28,8 +28,9 @@ func zSetSamples() []Spec {
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"}, Read: zRandMember},
 		{Name: "ZSCAN", Syntax: "key cursor [MATCH pattern] [COUNT count]",
 			Summary: "Incrementally iterate sorted sets elements and associated scores", Since: "2.8.0", Group: "sorted-set",
-			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0. N is the number of elements inside the collection..",
-			Arity:      AtLeast(3), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"}, Read: zScan},
+			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
+				"back to 0. N is the number of elements inside the collection..",
+			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"}, Read: zScan},
 	}
 }
 

@@ -22,21 +22,31 @@ const (
 	historyShare      = 32   // history above maxmemory/historyShare bytes is freed before keys are evicted
 	marginShare       = 1024 // an eviction frees maxmemory/marginShare bytes in advance, so that not every command has to measure the data
 
-	// The number of old versions freed before the writes of one loop iteration is freeVersionsBase, plus freeVersionsPerWrite for each write and each evicted key, plus the result of extraVersionsToFree.
-	freeVersionsBase        = 256
-	freeVersionsPerWrite    = 4
-	extraFreeGarbageDivisor = 8       // free one extra version per this many garbage versions, since a key with many elements leaves many at once
+	// The number of old versions freed before the writes of one loop iteration is freeVersionsBase,
+	// plus freeVersionsPerWrite for each write and each evicted key, plus the result of
+	// extraVersionsToFree.
+	freeVersionsBase     = 256
+	freeVersionsPerWrite = 4
+	// free one extra version per this many garbage versions, since a key with many elements leaves
+	// many at once
+	extraFreeGarbageDivisor = 8
 	extraFreeExcessDivisor  = 32      // or one per this many bytes above the limit, which is about the size of a small element
 	extraFreeMin            = 8192    // this many extra versions may always be freed; that takes a few milliseconds of apply
 	extraFreeWrittenDivisor = 2       // after a large write, allow one per this many bytes written, since they may have created an element
 	extraFreeMax            = 1 << 16 // upper bound of extraVersionsToFree
 )
 
-// admission keeps the data set within maxmemory under a policy that evicts. Each node evicts keys before the writes that it proposes, in the same batch. So the limit holds however fast writes arrive. When there are no writes, the leader's maintenance evicts.
+// admission keeps the data set within maxmemory under a policy that evicts. Each node evicts keys
+// before the writes that it proposes, in the same batch. So the limit holds however fast writes
+// arrive. When there are no writes, the leader's maintenance evicts.
 //
-// The limit applies to the data set with its history (mvcc.DataMemory), plus the bytes that writes in flight may add. History is freed before keys are evicted. A small share of it is retained, since WATCH needs recent history.
+// The limit applies to the data set with its history (mvcc.DataMemory), plus the bytes that writes
+// in flight may add. History is freed before keys are evicted. A small share of it is retained,
+// since WATCH needs recent history.
 //
-// When there is nothing to evict, a write is refused if the applied data exceeds the limit. If only the writes in flight exceed it, the client waits until their outcome is known. So a pipeline that deletes and then writes is not refused.
+// When there is nothing to evict, a write is refused if the applied data exceeds the limit. If only
+// the writes in flight exceed it, the client waits until their outcome is known. So a pipeline that
+// deletes and then writes is not refused.
 type admission struct {
 	limit atomic.Int64 // maxmemory; 0 if there is none or the policy is noeviction
 
@@ -56,7 +66,8 @@ type admission struct {
 	waiters    map[uint64]func() // wakes each client that waits for a reservation to be released
 }
 
-// Reservation accounts for the memory of one loop iteration's writes, from when they are staged until their outcome is known.
+// Reservation accounts for the memory of one loop iteration's writes, from when they are staged
+// until their outcome is known.
 type Reservation struct {
 	bytes     int64             // bytes that the writes may add, minus those of victims
 	victims   []keyspace.Victim // keys evicted before the writes
@@ -94,7 +105,8 @@ func (w *Writer) configureAdmission(view *conf.View) {
 // Evicts reports whether there is a maxmemory with a policy that evicts.
 func (w *Writer) Evicts() bool { return w.admission.limit.Load() > 0 }
 
-// Growth estimates how many bytes a command may add to the data. It returns 0 for commands that add nothing.
+// Growth estimates how many bytes a command may add to the data. It returns 0 for commands that add
+// nothing.
 func Growth(e *command.Spec, args [][]byte) int64 {
 	if e.Flags&command.DenyOOM == 0 && !e.RunsScript() {
 		return 0
@@ -106,13 +118,16 @@ func Growth(e *command.Spec, args [][]byte) int64 {
 	return n
 }
 
-// CheckAdmission decides whether a command may add the given number of bytes. It measures the data only when writes have used up the headroom.
+// CheckAdmission decides whether a command may add the given number of bytes. It measures the data
+// only when writes have used up the headroom.
 func (w *Writer) CheckAdmission(growth int64) Decision {
 	r := &w.admission
 	if r.headroom.Add(-growth) >= 0 {
 		return Admitted
 	}
-	pending := r.reservations.Load() // read before the data: if a reservation is released in between, the decision may be MustWait, but never wrongly Refused
+	// read before the data: if a reservation is released in between, the decision may be MustWait,
+	// but never wrongly Refused
+	pending := r.reservations.Load()
 	limit, inFlight := r.limit.Load(), r.inFlight.Load()
 	r.mu.Lock()
 	policy := r.policy
@@ -139,12 +154,14 @@ func (w *Writer) CheckAdmission(growth int64) Decision {
 	return Admitted
 }
 
-// countedBytes returns how many bytes of the data count toward the limit: all except the history that compactHistory will free.
+// countedBytes returns how many bytes of the data count toward the limit: all except the history
+// that compactHistory will free.
 func countedBytes(m mvcc.DataMemory, limit int64) int64 {
 	return m.Used - m.History + min(m.History, limit/historyShare)
 }
 
-// NotifyOnRelease arranges for wake to be called for a client when a reservation is released. It returns false if all reservations are already released.
+// NotifyOnRelease arranges for wake to be called for a client when a reservation is released. It
+// returns false if all reservations are already released.
 func (w *Writer) NotifyOnRelease(client uint64, wake func()) bool {
 	r := &w.admission
 	r.mu.Lock()
@@ -170,7 +187,8 @@ func (r *admission) wakeWaiters() {
 	}
 }
 
-// Reserve adds the bytes that a write may add to c, and returns c. If c is nil and memory is limited, it creates a reservation, which must be passed to Done.
+// Reserve adds the bytes that a write may add to c, and returns c. If c is nil and memory is
+// limited, it creates a reservation, which must be passed to Done.
 func (w *Writer) Reserve(c *Reservation, growth int64) *Reservation {
 	if growth == 0 || !w.Evicts() {
 		return c
@@ -184,7 +202,8 @@ func (w *Writer) Reserve(c *Reservation, growth int64) *Reservation {
 	return c
 }
 
-// release releases a reservation and wakes the waiting clients. It is called when the outcome of the reservation's writes is known.
+// release releases a reservation and wakes the waiting clients. It is called when the outcome of
+// the reservation's writes is known.
 func (r *admission) release(c *Reservation) {
 	r.mu.Lock()
 	r.evictor.Release(c.victims)
@@ -223,7 +242,8 @@ func (c *Reservation) addTo(batch *Batch) {
 	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpReply, Owner: c, Proto: resp.RESP2})
 }
 
-// PlanEvictions returns the requests that free memory for a reservation: they evict keys and free history. The more writes the reservation covers, the more old versions are freed.
+// PlanEvictions returns the requests that free memory for a reservation: they evict keys and free
+// history. The more writes the reservation covers, the more old versions are freed.
 func (w *Writer) PlanEvictions(c *Reservation, writes int) (f Evictions) {
 	r := &w.admission
 	limit := r.limit.Load()
@@ -258,14 +278,17 @@ func (w *Writer) PlanEvictions(c *Reservation, writes int) (f Evictions) {
 	if r.mayCompact {
 		excess := m.Used + r.inFlight.Load() - limit
 		if garbage := w.compactHistory(&f, space.Store, m.History, excess, limit); garbage > 0 {
-			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.victims))+extraVersionsToFree(garbage, excess, written)))
+			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.victims))+extraVersionsToFree(garbage, excess,
+				written)))
 		}
 	}
 	f.addVictims(c.victims)
 	return f
 }
 
-// compactHistory compacts as many bytes of history as the data exceeds its limit by, but retains a share. historyBytes is the size of the history, and over is the excess. It returns an upper bound on the number of compacted versions that remain to be freed.
+// compactHistory compacts as many bytes of history as the data exceeds its limit by, but retains a
+// share. historyBytes is the size of the history, and over is the excess. It returns an upper bound
+// on the number of compacted versions that remain to be freed.
 func (w *Writer) compactHistory(f *Evictions, store *mvcc.Store, historyBytes, over, limit int64) (garbage int64) {
 	share := limit / historyShare / 2
 	if over <= 0 || historyBytes <= share {
@@ -290,13 +313,17 @@ func (w *Writer) compactHistory(f *Evictions, store *mvcc.Store, historyBytes, o
 	return garbage
 }
 
-// extraVersionsToFree returns how many additional versions to free. garbage is the number of compacted versions not yet freed, excess the bytes by which the data exceed the limit, and written the bytes that the loop iteration writes. The excess counts because garbage does not include the elements of flushed keys.
+// extraVersionsToFree returns how many additional versions to free. garbage is the number of
+// compacted versions not yet freed, excess the bytes by which the data exceed the limit, and
+// written the bytes that the loop iteration writes. The excess counts because garbage does not
+// include the elements of flushed keys.
 func extraVersionsToFree(garbage, excess, written int64) int {
 	wanted := max(garbage/extraFreeGarbageDivisor, excess/extraFreeExcessDivisor)
 	return int(min(wanted, max(extraFreeMin, written/extraFreeWrittenDivisor), extraFreeMax))
 }
 
-// addVictims adds the requests that evict the victims. Each request names keys of one database, in the order in which they were chosen.
+// addVictims adds the requests that evict the victims. Each request names keys of one database, in
+// the order in which they were chosen.
 func (f *Evictions) addVictims(victims []keyspace.Victim) {
 	byDB := map[uint32][][]byte{}
 	var order []uint32
@@ -321,7 +348,9 @@ func (f *Evictions) addVictims(victims []keyspace.Victim) {
 	}
 }
 
-// Evict frees memory without a write, for example after maxmemory was lowered. Only the leader calls it. It reports whether it proposed anything. If so, it calls then when that batch is decided.
+// Evict frees memory without a write, for example after maxmemory was lowered. Only the leader
+// calls it. It reports whether it proposed anything. If so, it calls then when that batch is
+// decided.
 func (w *Writer) Evict(then func()) bool {
 	c := &Reservation{onRelease: then}
 	f := w.PlanEvictions(c, 0)

@@ -1,20 +1,36 @@
-// Package commit proposes this node's writes to the Raft log, and reports their outcome. It knows nothing about connections.
+// Package commit proposes this node's writes to the Raft log, and reports their outcome. It knows
+// nothing about connections.
 //
 // # The path of a write
 //
-// A write may be acknowledged only when a quorum has it on disk. One log entry per write would cost one sync per write. So a node collects writes in a batch while its previous batch is in flight, and each batch becomes one entry. There are five steps.
+// A write may be acknowledged only when a quorum has it on disk. One log entry per write would cost
+// one sync per write. So a node collects writes in a batch while its previous batch is in flight,
+// and each batch becomes one entry. There are five steps.
 //
-//  1. Stage, on an event loop. The session checks the command (clients/dispatch.go) and appends it to the writes of the current loop iteration (clients/writes.go). At the end of the iteration they are added to the open batch, between Writer.Open and Writer.Done in this file. Evictions go before them (admission.go), and requests that free old versions go after them (garbage.go).
-//  2. Propose. When no batch of this node is in flight, the open batch gets its timestamp and seed (replica/batcher.go) and is passed to Raft (replica/propose.go). A follower forwards its entry to the leader.
-//  3. Sync, on each member's Raft goroutine. The entry is written to the log and synced (replica/internal/raftlog/save.go). It is committed when a quorum has done so.
-//  4. Apply, on one goroutine of each member. The commands run in order (sm/execute.go), and change the store in one batch that also holds the applied index (mvcc/batch.go). Only the node that proposed the entry encodes replies, into the buffer that Writer.Local returns.
-//  5. Reply. The batch is now decided, and Writer.onDecided passes it to the event loops. Each loop appends the replies to its sessions' output, and sends them (clients/replies.go).
+//  1. Stage, on an event loop. The session checks the command (clients/dispatch.go) and appends it
+//     to the writes of the current loop iteration (clients/writes.go). At the end of the iteration
+//     they are added to the open batch, between Writer.Open and Writer.Done in this file. Evictions
+//     go before them (admission.go), and requests that free old versions go after them
+//     (garbage.go).
+//  2. Propose. When no batch of this node is in flight, the open batch gets its timestamp and seed
+//     (replica/batcher.go) and is passed to Raft (replica/propose.go). A follower forwards its
+//     entry to the leader.
+//  3. Sync, on each member's Raft goroutine. The entry is written to the log and synced
+//     (replica/internal/raftlog/save.go). It is committed when a quorum has done so.
+//  4. Apply, on one goroutine of each member. The commands run in order (sm/execute.go), and change
+//     the store in one batch that also holds the applied index (mvcc/batch.go). Only the node that
+//     proposed the entry encodes replies, into the buffer that Writer.Local returns.
+//  5. Reply. The batch is now decided, and Writer.onDecided passes it to the event loops. Each loop
+//     appends the replies to its sessions' output, and sends them (clients/replies.go).
 //
-// A single node runs steps 3 and 4 concurrently (background_sync.go). Its loops then withhold replies until the sync has completed (clients/sync_wait.go).
+// A single node runs steps 3 and 4 concurrently (background_sync.go). Its loops then withhold
+// replies until the sync has completed (clients/sync_wait.go).
 //
-// A batch that does not reach a quorum within write-timeout is decided too. Each of its writes gets an error that says whether it may still be applied.
+// A batch that does not reach a quorum within write-timeout is decided too. Each of its writes gets
+// an error that says whether it may still be applied.
 //
-// Writes that do not come from an event loop, such as expiry, start at Writer.Submit (submit.go) and take the same path. The package starts no goroutine.
+// Writes that do not come from an event loop, such as expiry, start at Writer.Submit (submit.go)
+// and take the same path. The package starts no goroutine.
 package commit
 
 import (
@@ -53,7 +69,9 @@ type Writer struct {
 	Uses    keyspace.AccessTracking // key access statistics, by which keys are chosen for eviction
 	Batcher *replica.Batcher[*sm.Local]
 
-	// Deliver receives each decided batch, to answer the ops that were added between Open and Done. errReply is None if the batch was applied. Deliver must not block, and must eventually pass local to Recycle. It is set before Start.
+	// Deliver receives each decided batch, to answer the ops that were added between Open and Done.
+	// errReply is None if the batch was applied. Deliver must not block, and must eventually pass
+	// local to Recycle. It is set before Start.
 	Deliver func(local *sm.Local, errReply resp.Value)
 
 	conf            *conf.Set
@@ -82,7 +100,8 @@ type Writer struct {
 	syncedReplica atomic.Pointer[replica.Replica] // the replica whose log syncer syncs; nil without syncer
 }
 
-// New returns a Writer that tracks changes of the configuration. The state machine may call the Writer before Start, while it replays the log.
+// New returns a Writer that tracks changes of the configuration. The state machine may call the
+// Writer before Start, while it replays the log.
 func New(o Options) *Writer {
 	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, reserveLogSpace: o.ReserveLogSpace, memory: o.Memory}
 	w.SetPinned(NothingPinned)
@@ -122,7 +141,8 @@ func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 	w.startedBatcher.Store(w.Batcher)
 }
 
-// Open locks the open batch for requests of size bytes, and adds the evictions first. The caller appends requests and ops, and then calls Done.
+// Open locks the open batch for requests of size bytes, and adds the evictions first. The caller
+// appends requests and ops, and then calls Done.
 func (w *Writer) Open(size int, evictions Evictions) *Batch {
 	w.reserveLogSpace(len(evictions.body) + size)
 	batch := w.Batcher.OpenFor(len(evictions.body) + size)
@@ -139,7 +159,8 @@ func (w *Writer) Done(batch *Batch, c *Reservation) {
 	w.Batcher.Done()
 }
 
-// Local returns the destination for the replies of a batch that is about to be applied. It returns nil if this process did not propose the batch. Only the apply goroutine calls it.
+// Local returns the destination for the replies of a batch that is about to be applied. It returns
+// nil if this process did not propose the batch. Only the apply goroutine calls it.
 func (w *Writer) Local(node, incarnation, number uint64) *sm.Local {
 	b := w.startedBatcher.Load()
 	if b == nil || node != w.replica.ID() {
@@ -153,7 +174,8 @@ func (w *Writer) Local(node, incarnation, number uint64) *sm.Local {
 	return local
 }
 
-// Applied is called for each batch of any member, after it was committed to the storage engine. Only the apply goroutine calls it.
+// Applied is called for each batch of any member, after it was committed to the storage engine.
+// Only the apply goroutine calls it.
 func (w *Writer) Applied(node, _, number uint64) {
 	w.changesPublished.Store(w.changesApplied)
 	b := w.startedBatcher.Load()
@@ -168,14 +190,16 @@ func (w *Writer) Applied(node, _, number uint64) {
 	b.Applied(number)
 }
 
-// Incarnated is called when the first entry of a process was applied. Only the apply goroutine calls it.
+// Incarnated is called when the first entry of a process was applied. Only the apply goroutine
+// calls it.
 func (w *Writer) Incarnated(node, nonce, incarnation uint64) {
 	if b := w.startedBatcher.Load(); b != nil && node == w.replica.ID() {
 		b.Incarnated(nonce, incarnation)
 	}
 }
 
-// Recovered is called when a snapshot has replaced the state. It tells the batcher which batches of this node the snapshot contains.
+// Recovered is called when a snapshot has replaced the state. It tells the batcher which batches of
+// this node the snapshot contains.
 func (w *Writer) Recovered() {
 	if b := w.startedBatcher.Load(); b != nil {
 		receipt := w.machine.Receipt(w.replica.ID())
@@ -186,7 +210,8 @@ func (w *Writer) Recovered() {
 // ApplyTime returns the nanoseconds per op that it took to apply the last batch of this node.
 func (w *Writer) ApplyTime() int64 { return w.applyTime.Load() }
 
-// onDecided is called when the outcome of a batch is known. It answers the requests of Submit and releases reservations. Deliver does the rest.
+// onDecided is called when the outcome of a batch is known. It answers the requests of Submit and
+// releases reservations. Deliver does the rest.
 func (w *Writer) onDecided(b *Batch, err error) {
 	local, start := b.Local, 0
 	b.Local = nil

@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// TestOutcomes checks that a client learns whether its write was applied, was not applied, or has an unknown outcome.
+// TestOutcomes checks that a client learns whether its write was applied, was not applied, or has
+// an unknown outcome.
 func TestOutcomes(t *testing.T) {
 	for _, c := range []struct {
 		err  error
@@ -27,7 +28,8 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// TestGarbageOfManyChanges checks that the garbage of a pipeline of COPYs is freed as fast as it is produced, and that the garbage of one COPY of a million elements is not freed all at once.
+// TestGarbageOfManyChanges checks that the garbage of a pipeline of COPYs is freed as fast as it is
+// produced, and that the garbage of one COPY of a million elements is not freed all at once.
 func TestGarbageOfManyChanges(t *testing.T) {
 	const many = 300_000
 	w := &Writer{}

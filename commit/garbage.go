@@ -26,7 +26,8 @@ func CompactStep(max int) [][]byte {
 	return [][]byte{[]byte(command.CompactStep), strconv.AppendInt(nil, int64(max), 10)}
 }
 
-// CountGarbage returns how many versions below the compacted revision are not freed yet. It records the number for freeGarbage.
+// CountGarbage returns how many versions below the compacted revision are not freed yet. It records
+// the number for freeGarbage.
 func (w *Writer) CountGarbage() (garbage int) {
 	if w.machine.RLock() {
 		garbage = w.machine.Space().Store.Garbage()
@@ -36,8 +37,9 @@ func (w *Writer) CountGarbage() (garbage int) {
 	return garbage
 }
 
-// freeGarbage adds requests to a batch of writes that free the versions which earlier changes superseded. So compaction keeps up with any rate of
-// writes, and needs no entries of its own under load.
+// freeGarbage adds requests to a batch of writes that free the versions which earlier changes
+// superseded. So compaction keeps up with any rate of writes, and needs no entries of its own under
+// load.
 func (w *Writer) freeGarbage(batch *Batch) {
 	now := w.changesPublished.Load()
 	changed := now - w.changesCounted.Swap(now)
@@ -59,7 +61,10 @@ func (w *Writer) freeGarbage(batch *Batch) {
 	}
 }
 
-// garbageBudget returns for how many changes a batch may free garbage, given the number of changes since the last batch. The result approaches that number gradually. If it rose at once, the writes after a COPY of a million elements would wait as long as the COPY took. If it did not rise at all, garbage would pile up during a pipeline of such COPYs.
+// garbageBudget returns for how many changes a batch may free garbage, given the number of changes
+// since the last batch. The result approaches that number gradually. If it rose at once, the writes
+// after a COPY of a million elements would wait as long as the COPY took. If it did not rise at
+// all, garbage would pile up during a pipeline of such COPYs.
 func (w *Writer) garbageBudget(changed int64) int64 {
 	pace := w.garbageRate.Load()
 	if changed > pace {

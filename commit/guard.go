@@ -7,8 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Guard refuses commands that may grow the data while one of its fields is set. A command is refused before it is proposed, and never in apply, since
-// the fields may differ from node to node.
+// Guard refuses commands that may grow the data while one of its fields is set. A command is
+// refused before it is proposed, and never in apply, since the fields may differ from node to node.
 type Guard struct {
 	NoMemory       atomic.Bool // the data exceed maxmemory, even without the values that could be offloaded to disk
 	NoSpace        atomic.Bool // free disk space is below free-space-reserve
@@ -21,12 +21,15 @@ type Guard struct {
 var (
 	OutOfMemory         = resp.Error("OOM command not allowed when used memory > 'maxmemory'.")
 	overQuotaReply      = resp.Error("NOSPACE a member's data are above quota-bytes; delete and compact, or raise it; see RAFT ALARM LIST")
-	quorumDiskFullReply = resp.Error("NOSPACE the members whose disks have room are no quorum; make room on the others; see RAFT ALARM LIST")
-	noSpaceReply        = resp.Error("NOSPACE free disk space is below free-space-reserve; delete or compact, or make room")
+	quorumDiskFullReply = resp.Error("NOSPACE the members whose disks have room are no quorum; make room on the others; see " +
+		"RAFT ALARM LIST")
+	noSpaceReply = resp.Error("NOSPACE free disk space is below free-space-reserve; delete or compact, or make room")
 )
 
-// Busy is the reply to writes while this node lags too far to apply them in time. A write with this reply was not proposed.
-var Busy = resp.Error("BUSY this node has not applied yet what is committed, or has too much waiting; the command was not applied, try again")
+// Busy is the reply to writes while this node lags too far to apply them in time. A write with this
+// reply was not proposed.
+var Busy = resp.Error("BUSY this node has not applied yet what is committed, or has too much waiting; the command was not " +
+	"applied, try again")
 
 // Refusal returns the error for commands that may grow the data, or None if they are allowed.
 func (g *Guard) Refusal() resp.Value {

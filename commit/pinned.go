@@ -6,13 +6,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Eviction frees history first, but it leaves the history that is pinned: the changes that a replica
-// group, a slot move, an export or a consumer of the change feed has yet to read.
+// Eviction frees history first, but it leaves the history that is pinned: the changes that a
+// replica group, a slot move, an export or a consumer of the change feed has yet to read.
 //
-// Pinned history does not count toward maxmemory, like the output buffers of replicas in Redis. If it
-// did, each eviction would add history and so cause further evictions.
+// Pinned history does not count toward maxmemory, like the output buffers of replicas in Redis. If
+// it did, each eviction would add history and so cause further evictions.
 
-// pinnedShare is the divisor of maxmemory that bounds pinned history. History beyond that is compacted.
+// pinnedShare is the divisor of maxmemory that bounds pinned history. History beyond that is
+// compacted.
 const pinnedShare = 4
 
 // NothingPinned is the argument of SetPinned if no reader needs history.
@@ -39,7 +40,8 @@ func (w *Writer) pinnedBytesMax(limit int64) int64 {
 	return max(0, min(limit/pinnedShare, (w.memory-limit)/2))
 }
 
-// PinnedBytes returns how many bytes of the data do not count toward maxmemory because they are pinned.
+// PinnedBytes returns how many bytes of the data do not count toward maxmemory because they are
+// pinned.
 func (w *Writer) PinnedBytes(m mvcc.DataMemory) int64 {
 	limit := w.admission.limit.Load()
 	if limit == 0 || w.admission.pinned.Load() == NothingPinned {

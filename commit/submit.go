@@ -10,9 +10,11 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has the writes that do not come from an event loop: expiry, compaction, changes of users, and data copied from another server.
+// This file has the writes that do not come from an event loop: expiry, compaction, changes of
+// users, and data copied from another server.
 
-// ErrUndecided is the error of a request whose batch has failed. The request may or may not have been applied.
+// ErrUndecided is the error of a request whose batch has failed. The request may or may not have
+// been applied.
 var ErrUndecided = errors.New("server: request was not settled")
 
 // undecidedError is ErrUndecided with the error reply that a client's write would have received.
@@ -21,7 +23,8 @@ type undecidedError string
 func (undecidedError) Error() string { return ErrUndecided.Error() }
 func (undecidedError) Unwrap() error { return ErrUndecided }
 
-// ErrorReply returns the reply for a client whose command failed with ErrUndecided. It is NoQuorum only if the request will never be applied.
+// ErrorReply returns the reply for a client whose command failed with ErrUndecided. It is NoQuorum
+// only if the request will never be applied.
 func ErrorReply(err error) resp.Value {
 	var reply undecidedError
 	if !errors.As(err, &reply) {
@@ -30,7 +33,8 @@ func ErrorReply(err error) resp.Value {
 	return resp.Error(strings.TrimSpace(string(reply[1:])))
 }
 
-// Decided receives the reply to a request, in RESP2. If the batch failed, the reply is NoQuorum, OutcomeUnknown or ReplyLost. The function must not block or keep the reply.
+// Decided receives the reply to a request, in RESP2. If the batch failed, the reply is NoQuorum,
+// OutcomeUnknown or ReplyLost. The function must not block or keep the reply.
 type Decided = func(reply []byte, failed bool)
 
 // Submit proposes a command of the node itself in the next batch. done may be nil.
@@ -41,8 +45,9 @@ func (w *Writer) Submit(db uint32, args [][]byte, done Decided) {
 	w.SubmitFor("", db, args, done)
 }
 
-// SubmitFor is Submit for a command that a client could send. client is the name that the log keeps for its changes. The state machine itself names the
-// changes of internal commands. If some member may not know the command, nothing is proposed, and done gets an error reply at once.
+// SubmitFor is Submit for a command that a client could send. client is the name that the log keeps
+// for its changes. The state machine itself names the changes of internal commands. If some member
+// may not know the command, nothing is proposed, and done gets an error reply at once.
 func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided) {
 	if !w.machine.InForce(args) {
 		done(command.NotEnabled(strings.ToLower(strings.TrimSpace(string(args[0])))).Encode(resp.RESP2), false)
@@ -57,8 +62,8 @@ func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided
 	w.Batcher.Done()
 }
 
-// SubmitEncoded proposes a request of about size bytes, which appendTo encodes. client is as for SubmitFor, or empty if the state machine names the
-// changes.
+// SubmitEncoded proposes a request of about size bytes, which appendTo encodes. client is as for
+// SubmitFor, or empty if the state machine names the changes.
 func (w *Writer) SubmitEncoded(client string, size int, appendTo func([]byte) []byte, done Decided) {
 	batch := w.Batcher.OpenFor(size)
 	if client != "" {
@@ -82,7 +87,8 @@ func (w *Writer) appendClientName(batch *Batch, client string) {
 	}
 }
 
-// LogsClientNames reports whether log entries may contain the names of clients. They may as soon as all members can read such entries.
+// LogsClientNames reports whether log entries may contain the names of clients. They may as soon as
+// all members can read such entries.
 func (w *Writer) LogsClientNames() bool {
 	return w.machine.Semantics() >= uint64(keyspace.SemanticsOfOrigins)
 }
@@ -106,7 +112,8 @@ func (w *Writer) Await(db uint32, args ...[]byte) error {
 // Tick advances log time to this node's estimate.
 func (w *Writer) Tick() error { return w.Await(0, []byte(command.Tick)) }
 
-// Ask submits a request and returns its reply, which must be a single line. It blocks, so a loop must not call it.
+// Ask submits a request and returns its reply, which must be a single line. It blocks, so a loop
+// must not call it.
 func (w *Writer) Ask(args [][]byte) (string, error) {
 	type answer struct {
 		reply string
@@ -128,7 +135,8 @@ func (w *Writer) Ask(args [][]byte) (string, error) {
 	return a.reply, a.err
 }
 
-// AwaitReadIndex returns when this node has applied everything that was committed before the call. It blocks, so a loop must not call it.
+// AwaitReadIndex returns when this node has applied everything that was committed before the call.
+// It blocks, so a loop must not call it.
 func (w *Writer) AwaitReadIndex() error {
 	done := make(chan error, 1)
 	w.replica.ReadIndex(func(err error) { done <- err })

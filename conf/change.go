@@ -6,17 +6,23 @@ import (
 	"strings"
 )
 
-// Review checks a configuration before it takes effect. changed lists the directives that differ, in the order given. To refuse the change, it undoes its own preparations and returns the offending directive and the reason.
+// Review checks a configuration before it takes effect. changed lists the directives that differ,
+// in the order given. To refuse the change, it undoes its own preparations and returns the
+// offending directive and the reason.
 type Review func(next *View, changed []string) (culprit string, err error)
 
-// Subscribe registers f to be called after every successful change, on the goroutine that made the change, with the names of the changed directives. Calls do not overlap. f must not call Change, ChangeAs or Rewrite.
+// Subscribe registers f to be called after every successful change, on the goroutine that made the
+// change, with the names of the changed directives. Calls do not overlap. f must not call Change,
+// ChangeAs or Rewrite.
 func (s *Set) Subscribe(f func(changed []string)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subscribers = append(s.subscribers, f)
 }
 
-// Change is CONFIG SET by the node itself, which may change protected directives. It applies all pairs of name and value, or none. Each check is called with each changed directive and its canonical value. The error has Redis' text, without the ERR prefix.
+// Change is CONFIG SET by the node itself, which may change protected directives. It applies all
+// pairs of name and value, or none. Each check is called with each changed directive and its
+// canonical value. The error has Redis' text, without the ERR prefix.
 func (s *Set) Change(pairs [][2]string, checks ...func(name, value string) error) error {
 	return s.change(byNode, pairs, func(next *View, changed []string) (string, error) {
 		for _, name := range changed {
@@ -30,20 +36,25 @@ func (s *Set) Change(pairs [][2]string, checks ...func(name, value string) error
 	})
 }
 
-// Adopt is Change for the group's replicated values, at startup. It also changes immutable directives.
+// Adopt is Change for the group's replicated values, at startup. It also changes immutable
+// directives.
 func (s *Set) Adopt(pairs [][2]string) error { return s.change(byLog, pairs, nil) }
 
-// ChangeAs is Change on behalf of a client: enable-protected-configs decides whether protected directives may change. local is true for a client on the loopback interface or a unix socket. review may be nil.
+// ChangeAs is Change on behalf of a client: enable-protected-configs decides whether protected
+// directives may change. local is true for a client on the loopback interface or a unix socket.
+// review may be nil.
 func (s *Set) ChangeAs(local bool, pairs [][2]string, review Review) error {
 	return s.change(clientRequester(local), pairs, review)
 }
 
-// Check is a dry run of ChangeAs. It returns the pairs that would change something, with canonical names and values, so that those with the scope Cluster can go through the log first.
+// Check is a dry run of ChangeAs. It returns the pairs that would change something, with canonical
+// names and values, so that those with the scope Cluster can go through the log first.
 func (s *Set) Check(local bool, pairs [][2]string) ([][2]string, error) {
 	return s.CheckWith(local, pairs, nil)
 }
 
-// CheckWith is Check that also calls review, so it refuses everything that ChangeAs would refuse now.
+// CheckWith is Check that also calls review, so it refuses everything that ChangeAs would refuse
+// now.
 func (s *Set) CheckWith(local bool, pairs [][2]string, review Review) ([][2]string, error) {
 	if review != nil { // reviews never overlap
 		s.mu.Lock()
@@ -76,7 +87,8 @@ func (s *Set) change(by requester, pairs [][2]string, review Review) error {
 	return nil
 }
 
-// validate returns the view with pairs applied and the names that changed, if the table and review accept them.
+// validate returns the view with pairs applied and the names that changed, if the table and review
+// accept them.
 func (s *Set) validate(by requester, pairs [][2]string, review Review) (*View, []string, error) {
 	next, changed, err := s.View().withChanges(by, pairs)
 	if err == nil && review != nil {
@@ -104,7 +116,9 @@ func clientRequester(local bool) requester {
 	return byRemoteClient
 }
 
-// withChanges returns the view with pairs applied, and the names that changed. Like Redis, it checks all names before any value, so a wrong name is reported even if it comes after a wrong value.
+// withChanges returns the view with pairs applied, and the names that changed. Like Redis, it
+// checks all names before any value, so a wrong name is reported even if it comes after a wrong
+// value.
 func (v *View) withChanges(by requester, pairs [][2]string) (*View, []string, error) {
 	rows := make([]int, len(pairs))
 	names := make([]string, len(pairs)) // as in the table: a name and its alias count as two
@@ -158,7 +172,8 @@ func (d *Directive) splitValue(text string) []string {
 	return strings.Split(text, " ")
 }
 
-// baseValue returns the value that CONFIG SET modifies: save replaces all points, while client-output-buffer-limit keeps the classes that are not named.
+// baseValue returns the value that CONFIG SET modifies: save replaces all points, while
+// client-output-buffer-limit keeps the classes that are not named.
 func (d *Directive) baseValue(old value) value {
 	if d.Kind == SavePoints {
 		return value{}

@@ -78,7 +78,9 @@ func TestProtectedDirectives(t *testing.T) {
 
 func TestReviewSeesAllChanges(t *testing.T) {
 	s := Default()
-	err := s.ChangeAs(false, [][2]string{{"tls-cert-file", "c"}, {"tls-key-file", "k"}}, func(next *View, changed []string) (string, error) {
+	err := s.ChangeAs(false, [][2]string{{"tls-cert-file", "c"}, {"tls-key-file", "k"}}, func(
+		next *View, changed []string,
+	) (string, error) {
 		return changed[1], errors.New(next.String("tls-cert-file") + next.String("tls-key-file") + s.String("tls-cert-file"))
 	})
 	if want := "CONFIG SET failed (possibly related to argument 'tls-key-file') - ck"; err == nil || err.Error() != want {
@@ -100,7 +102,8 @@ func TestCheckChangesNothing(t *testing.T) {
 	}
 }
 
-// CONFIG SET takes every value that CONFIG GET shows, since tools save and restore the configuration that way.
+// CONFIG SET takes every value that CONFIG GET shows, since tools save and restore the
+// configuration that way.
 func TestShownValuesCanBeSet(t *testing.T) {
 	s := Default()
 	for _, pair := range s.Get([]byte("*")) {

@@ -1,4 +1,6 @@
-// Package conf defines every directive of the server. Everything else is derived from one table of directives: the syntax of redis.conf, command-line options, CONFIG GET, SET and REWRITE, notices at startup, and docs/configuration.md.
+// Package conf defines every directive of the server. Everything else is derived from one table of
+// directives: the syntax of redis.conf, command-line options, CONFIG GET, SET and REWRITE, notices
+// at startup, and docs/configuration.md.
 //
 // A new directive is one literal in one of the table_*.go files.
 package conf
@@ -6,7 +8,8 @@ package conf
 // Kind is the type of a directive's value: how it is read, checked and shown.
 type Kind int
 
-// The kinds. Those marked "words" take several arguments in a file and one string with spaces in CONFIG SET.
+// The kinds. Those marked "words" take several arguments in a file and one string with spaces in
+// CONFIG SET.
 const (
 	Bool         Kind = iota + 1 // yes or no
 	Integer                      // a decimal number between Min and Max
@@ -54,7 +57,8 @@ const (
 	AcceptedWithNotice                    // stored and shown as Redis does, but without effect; Directive.Why has the reason
 )
 
-// Directive is one row of the table. A directive of Redis has Redis' name, kind, bounds and default, unless its Summary says otherwise.
+// Directive is one row of the table. A directive of Redis has Redis' name, kind, bounds and
+// default, unless its Summary says otherwise.
 type Directive struct {
 	Name    string
 	Aliases []string // older names, which CONFIG GET shows in addition to Name
@@ -65,7 +69,8 @@ type Directive struct {
 	Max     int64    // with Min both zero: any 64-bit pattern, shown unsigned
 	Values  []string // of Enum and Flags, in the order error messages list them
 
-	// If clampMax is not zero, a number outside clampMin and clampMax is clamped instead of refused.
+	// If clampMax is not zero, a number outside clampMin and clampMax is clamped instead of
+	// refused.
 	clampMin, clampMax int64
 	orZero             bool // 0 is allowed too, though it is below Min
 
@@ -84,7 +89,8 @@ type Directive struct {
 	validate func(value string) error // a further check of a String or Flags value
 }
 
-// Directives returns the table in the order of the documentation. The caller may modify the slice, but not what its elements point to.
+// Directives returns the table in the order of the documentation. The caller may modify the slice,
+// but not what its elements point to.
 func Directives() []Directive {
 	var all []Directive
 	for _, section := range sections() {

@@ -5,14 +5,18 @@ import (
 	"strings"
 )
 
-// Markdown returns docs/configuration.md: every directive of the table. A golden test keeps the file fresh.
+// Markdown returns docs/configuration.md: every directive of the table. A golden test keeps the
+// file fresh.
 func Markdown() string {
 	var b strings.Builder
 	b.WriteString("# Configuration\n\n" +
 		"`redoubt [redis.conf] [--directive value ...]`. Generated from the table in package conf; do not edit.\n\n" +
 		"*Cluster*: all nodes agree on the value. *Start*: CONFIG SET cannot change it. " +
 		"*Protected*: CONFIG SET changes it only as `enable-protected-configs` allows.\n\n" +
-		"Also read in files: `include`, `rename-command`, `user`. Accepted without effect: `loadmodule`, and directives that only later versions of Redis, or only Valkey or KeyDB have. Their other names for directives of this table, such as `primaryauth`, work too.\n\nIf a file has no `bind`, the node listens on all addresses, as redis-server does. Without a file it listens on the loopback. Files may be UTF-8 or UTF-16.\n")
+		"Also read in files: `include`, `rename-command`, `user`. Accepted without effect: `loadmodule`, and directives that only later " +
+		"versions of Redis, or only Valkey or KeyDB have. Their other names for directives of this table, such as `primaryauth`, work " +
+		"too.\n\nIf a file has no `bind`, the node listens on all addresses, as redis-server does. Without a file it listens on the " +
+		"loopback. Files may be UTF-8 or UTF-16.\n")
 	title := ""
 	var accepted []Directive
 	for _, d := range Directives() {
@@ -26,7 +30,8 @@ func Markdown() string {
 		}
 		d.row(&b, d.Summary)
 	}
-	b.WriteString("\n## Accepted without effect\n\nKept and shown by CONFIG GET as Redis does; a start that is given another value logs a notice.\n\n" +
+	b.WriteString("\n## Accepted without effect\n\nKept and shown by CONFIG GET as Redis does; a start that is given another value logs " +
+		"a notice.\n\n" +
 		"| directive | default | | why |\n|---|---|---|---|\n")
 	for _, d := range accepted {
 		d.row(&b, d.Why)

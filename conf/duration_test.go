@@ -2,7 +2,8 @@ package conf
 
 import "testing"
 
-// TestLongestDurations: what does not fit 64 bits of milliseconds is refused, and does not wrap around.
+// TestLongestDurations: what does not fit 64 bits of milliseconds is refused, and does not wrap
+// around.
 func TestLongestDurations(t *testing.T) {
 	for _, c := range []struct {
 		text string

@@ -1,6 +1,8 @@
 package conf
 
-// foreignAliases maps the names that Valkey, KeyDB and some packagers use to directives of the table. They work in files, CONFIG GET and CONFIG SET, but patterns of CONFIG GET do not match them.
+// foreignAliases maps the names that Valkey, KeyDB and some packagers use to directives of the
+// table. They work in files, CONFIG GET and CONFIG SET, but patterns of CONFIG GET do not match
+// them.
 func foreignAliases() map[string]string {
 	return map[string]string{
 		"primaryauth":                       "masterauth",
@@ -15,7 +17,8 @@ func foreignAliases() map[string]string {
 	}
 }
 
-// foreignDirective is a directive of a later Redis or of another server. It is accepted in files and has no effect.
+// foreignDirective is a directive of a later Redis or of another server. It is accepted in files
+// and has no effect.
 type foreignDirective struct {
 	defaultValue string // in that server; this value causes no notice
 	why          string
@@ -23,7 +26,8 @@ type foreignDirective struct {
 
 const whyNewer = "It tunes a part of the other server that is not here."
 
-// foreignDirectives returns the directives of Redis 7.2 and later, and those that only Valkey or KeyDB have.
+// foreignDirectives returns the directives of Redis 7.2 and later, and those that only Valkey or
+// KeyDB have.
 func foreignDirectives() map[string]foreignDirective {
 	return map[string]foreignDirective{
 		"locale-collate": {"", "SORT ALPHA compares as in Redis 7.0."},

@@ -99,7 +99,8 @@ func naiveHex(c byte, b *byte) bool {
 }
 
 func FuzzSplitArgs(f *testing.F) {
-	for _, line := range []string{"", " ", "a b", `"a b" 'c\'d'`, `"\x41\n\"\\"`, `a"b c"`, `"a"b`, `"a`, `'a`, `"\`, `"\x4`, "a\vb", "'a'\vb", `""`, "''a", `"\xzz"`} {
+	for _, line := range []string{"", " ", "a b", `"a b" 'c\'d'`, `"\x41\n\"\\"`, `a"b c"`, `"a"b`, `"a`, `'a`, `"\`, `"\x4`, "a\vb",
+		"'a'\vb", `""`, "''a", `"\xzz"`} {
 		f.Add(line)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
@@ -120,7 +121,8 @@ func FuzzSplitArgs(f *testing.F) {
 	})
 }
 
-// FuzzLoad feeds the parser of files. What it accepts must survive CONFIG REWRITE, and CONFIG SET of what CONFIG GET shows.
+// FuzzLoad feeds the parser of files. What it accepts must survive CONFIG REWRITE, and CONFIG SET
+// of what CONFIG GET shows.
 func FuzzLoad(f *testing.F) {
 	for _, path := range []string{"testdata/load", "testdata/rewrite"} {
 		text, err := os.ReadFile(path)

@@ -38,14 +38,15 @@ type Rename struct {
 	at       FileError
 }
 
-// Error returns the message that refuses the directive for reason, which is Redis' text: `No such command in rename-command` or
-// `Target command name already exists`.
+// Error returns the message that refuses the directive for reason, which is Redis' text: `No such
+// command in rename-command` or `Target command name already exists`.
 func (r Rename) Error(reason string) error {
 	r.at.Reason = reason
 	return &r.at
 }
 
-// FileError reports an invalid line of the configuration. Command-line options count as lines of the file: they follow its end, after an empty line.
+// FileError reports an invalid line of the configuration. Command-line options count as lines of
+// the file: they follow its end, after an empty line.
 type FileError struct {
 	File   string // of an included file, else empty
 	Line   int    // from 1
@@ -70,10 +71,13 @@ func (e *FileError) Error() string {
 //	redoubt --port 7000 -                      standard input instead of a file, or after one
 //	redoubt "--port 7000" --save 60 1 --save   name and value in one argument; a bare --save is --save ""
 //
-// The first value of an option may itself start with dashes. stdin is read only if the arguments ask for it. The error is ready to print. There is at most one notice per directive, in the order in which the directives first appear.
+// The first value of an option may itself start with dashes. stdin is read only if the arguments
+// ask for it. The error is ready to print. There is at most one notice per directive, in the order
+// in which the directives first appear.
 func Load(args []string, stdin io.Reader) (*Set, []Notice, error) { return LoadOver(nil, args, stdin) }
 
-// LoadOver is Load with other defaults, given as command-line options. Both the file and the options in args override them.
+// LoadOver is Load with other defaults, given as command-line options. Both the file and the
+// options in args override them.
 func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) {
 	line := parseArgs(args)
 	s := Default()
@@ -124,14 +128,18 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 // allAddresses is the value of bind that redis-server uses if none is given.
 const allAddresses = "* -::*"
 
-// defaultBindToAll makes a file without bind listen on all addresses, as redis-server does. Such files are written for containers, whose loopback interface clients cannot reach. Protected mode still refuses other machines while there is no password.
+// defaultBindToAll makes a file without bind listen on all addresses, as redis-server does. Such
+// files are written for containers, whose loopback interface clients cannot reach. Protected mode
+// still refuses other machines while there is no password.
 func (l *loader) defaultBindToAll() {
 	i := l.view.catalog.index["bind"]
 	if l.set.Given("bind") {
 		return
 	}
 	l.view.values[i] = value{text: allAddresses}
-	l.notices = append(l.notices, Notice{Directive: "bind", Text: "The configuration has no bind, so clients are served on all addresses, as by redis-server"})
+	l.notices = append(l.notices, Notice{
+		Directive: "bind", Text: "The configuration has no bind, so clients are served on all addresses, as by redis-server",
+	})
 }
 
 // appendLines adds a text that starts on a line of its own.
@@ -149,7 +157,8 @@ type commandLine struct {
 	options string // as lines of a configuration file
 }
 
-// parseArgs follows redis-server, where an option that has no value yet takes the next argument, whatever it looks like.
+// parseArgs follows redis-server, where an option that has no value yet takes the next argument,
+// whatever it looks like.
 func parseArgs(args []string) commandLine {
 	var line commandLine
 	var options strings.Builder
@@ -343,7 +352,8 @@ func (l *loader) setValue(i int, args []string) error {
 	if d.Meaning != AcceptedWithNotice {
 		return nil
 	}
-	if defaultValue, err := d.parseText(d.Default); err != nil || v != defaultValue { // files often name all directives, so a default value gives no notice
+	// files often name all directives, so a default value gives no notice
+	if defaultValue, err := d.parseText(d.Default); err != nil || v != defaultValue {
 		l.notice(d.Name, d.Why)
 	}
 	return nil

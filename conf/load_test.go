@@ -72,7 +72,8 @@ func describe(s *Set, notices []Notice, err error) string {
 	return b.String()
 }
 
-// TestRefusedFilesLikeRedis gives redis-server the files of the corpus that are refused. It must refuse them with the same words.
+// TestRefusedFilesLikeRedis gives redis-server the files of the corpus that are refused. It must
+// refuse them with the same words.
 func TestRefusedFilesLikeRedis(t *testing.T) {
 	path := redistest.Path(t)
 	asked := 0
@@ -261,7 +262,8 @@ func TestFileLimit(t *testing.T) {
 	}
 }
 
-// TestIncludeDepth builds a chain of files: the deepest that is allowed is read, one deeper is refused.
+// TestIncludeDepth builds a chain of files: the deepest that is allowed is read, one deeper is
+// refused.
 func TestIncludeDepth(t *testing.T) {
 	dir := t.TempDir()
 	name := func(i int) string { return filepath.Join(dir, fmt.Sprint(i)) }

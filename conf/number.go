@@ -20,7 +20,8 @@ var (
 // memoryDigitsMax is the longest run of digits Redis reads as a number of bytes.
 const memoryDigitsMax = 127
 
-// parseInteger parses a number as strictly as Redis does: no blanks, no plus sign, no leading zeros.
+// parseInteger parses a number as strictly as Redis does: no blanks, no plus sign, no leading
+// zeros.
 func parseInteger(s string) (int64, bool) {
 	digits := strings.TrimPrefix(s, "-")
 	if digits == "" || (digits[0] == '0' && s != "0") || digits[0] < '0' || digits[0] > '9' {
@@ -30,8 +31,8 @@ func parseInteger(s string) (int64, bool) {
 	return n, err == nil
 }
 
-// parseStrtoll reads a number as strtoll does, for directives where Redis does: leading blanks and a sign are allowed, an empty text is zero, and a number
-// that is too large becomes the largest.
+// parseStrtoll reads a number as strtoll does, for directives where Redis does: leading blanks and
+// a sign are allowed, an empty text is zero, and a number that is too large becomes the largest.
 func parseStrtoll(s string, base int) (int64, bool) {
 	s = strings.TrimLeft(s, " \t\n\v\f\r")
 	if s == "" {
@@ -47,8 +48,9 @@ func parseStrtoll(s string, base int) (int64, bool) {
 	return n, err == nil
 }
 
-// parseMemory reads a number of bytes with an optional unit. As in Redis an empty text is zero, a number beyond 64 bits is the largest one, and a
-// product beyond 64 bits wraps. The bounds of the directive are checked afterwards.
+// parseMemory reads a number of bytes with an optional unit. As in Redis an empty text is zero, a
+// number beyond 64 bits is the largest one, and a product beyond 64 bits wraps. The bounds of the
+// directive are checked afterwards.
 func parseMemory(s string) (uint64, bool) {
 	digits := 0
 	for digits < len(s) && '0' <= s[digits] && s[digits] <= '9' {
@@ -135,7 +137,8 @@ func parseDuration(s string) (int64, bool) {
 	return n * unit, true
 }
 
-// lowerASCII folds as C's tolower does in the C locale, and returns s itself where there is nothing to fold.
+// lowerASCII folds as C's tolower does in the C locale, and returns s itself where there is nothing
+// to fold.
 func lowerASCII(s string) string {
 	for i := 0; i < len(s); i++ {
 		if 'A' <= s[i] && s[i] <= 'Z' {

@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// overrideIncludes extends the text of a configuration file so that the next startup gets the values of v. An included file may set the same directives, and the last line wins. Such a value is repeated at the end:
+// overrideIncludes extends the text of a configuration file so that the next startup gets the
+// values of v. An included file may set the same directives, and the last line wins. Such a value
+// is repeated at the end:
 //
 //	maxclients 10           the file, rewritten
 //	include local.conf      which says maxclients 77
@@ -27,7 +29,8 @@ func overrideIncludes(text string, v *View) (string, error) {
 	return "", fmt.Errorf("an included file sets %s, and the file cannot say otherwise", v.catalog.list[differ[0]].Name)
 }
 
-// overriddenDirectives returns the indexes of the directives for which loading text gives another value than v has.
+// overriddenDirectives returns the indexes of the directives for which loading text gives another
+// value than v has.
 func overriddenDirectives(text string, v *View) (differ []int, err error) {
 	if !strings.Contains(text, "include") {
 		return nil, nil
@@ -49,7 +52,8 @@ func overriddenDirectives(text string, v *View) (differ []int, err error) {
 	return differ, nil
 }
 
-// overrideLines returns the lines that set a directive at the end of a file, regardless of earlier lines.
+// overrideLines returns the lines that set a directive at the end of a file, regardless of earlier
+// lines.
 func overrideLines(d *Directive, v value) string {
 	var b strings.Builder
 	lines := d.lines(v)

@@ -26,7 +26,8 @@ type redis struct {
 	dir  string
 }
 
-// startRedis starts one on a unix socket, in a directory of its own, and skips the test where there is none.
+// startRedis starts one on a unix socket, in a directory of its own, and skips the test where there
+// is none.
 func startRedis(t *testing.T, args ...string) *redis {
 	t.Helper()
 	server := redistest.Start(t, args...)
@@ -94,7 +95,8 @@ func (r *redis) get(pattern string) map[string]string {
 	return values
 }
 
-// TestDefaultsLikeRedis compares the table with CONFIG GET * of redis-server 7.0. The list holds the differences, with their reasons.
+// TestDefaultsLikeRedis compares the table with CONFIG GET * of redis-server 7.0. The list holds
+// the differences, with their reasons.
 func TestDefaultsLikeRedis(t *testing.T) {
 	r := startRedis(t)
 	differ := map[string]string{
@@ -146,17 +148,24 @@ func notInRedis70() map[string]bool {
 	return names
 }
 
-// TestChangeLikeRedis sets every directive to many values, here and in redis-server, and compares the errors and the values kept.
+// TestChangeLikeRedis sets every directive to many values, here and in redis-server, and compares
+// the errors and the values kept.
 func TestChangeLikeRedis(t *testing.T) {
-	values := []string{"", "yes", "NO", "0", "1", "-1", "10", "101", "007", "+1", " 1", "1 ", "99999999999999999999", "4294967296", "9223372036854775807",
-		"1k", "2KB", "3mb", "1gb", "1tb", "0%", "50%", "101%", "%", "-5%", "b", "kb", "local", "Always", "notice", "relative", "abc", "a/b", "a b",
-		"save now", "nosave save", "default", "10 20", "10 20 30", "10 x", "10  20", "0 1", "-2001 0 0", "AKE", "KEAn", "Kq", "g$lshzxetd", "50 99.95 100",
-		"100.1", "nan", "x 1 2 3", "normal 1gb 2gb 3", "replica 20gb 1kb 5 pubsub 30gb 7gb 9", "normal 1gb 1gb -1", "normal 1gb 1gb x", "normal 1", "master 1 1 1",
+	values := []string{"", "yes", "NO", "0", "1", "-1", "10", "101", "007", "+1", " 1", "1 ", "99999999999999999999", "4294967296",
+		"9223372036854775807",
+		"1k", "2KB", "3mb", "1gb", "1tb", "0%", "50%", "101%", "%", "-5%", "b", "kb", "local", "Always", "notice", "relative", "abc",
+		"a/b", "a b",
+		"save now", "nosave save", "default", "10 20", "10 20 30", "10 x", "10  20", "0 1", "-2001 0 0", "AKE", "KEAn", "Kq", "g$lshzxetd",
+		"50 99.95 100",
+		"100.1", "nan", "x 1 2 3", "normal 1gb 2gb 3", "replica 20gb 1kb 5 pubsub 30gb 7gb 9", "normal 1gb 1gb -1", "normal 1gb 1gb x",
+		"normal 1", "master 1 1 1",
 		"{title}", "{title} x", "{nope}", "x{", "x{{", "host_name", "host-name.x", "127.0.0.1 1", strings.Repeat("x", 300)}
 	skip := map[string]string{
-		"port": "listens", "bind": "listens", "tls-port": "listens", "oom-score-adj": "asks the kernel", "oom-score-adj-values": "asks the kernel",
-		"maxclients": "asks the kernel", "appendonly": "forks", "dir": "immutable here", "activedefrag": "depends on Redis' allocator",
-		"tls-cluster": "loads certificates", "tls-replication": "loads certificates",
+		"port": "listens", "bind": "listens", "tls-port": "listens", "oom-score-adj": "asks the kernel",
+		"oom-score-adj-values": "asks the kernel",
+		"maxclients":           "asks the kernel", "appendonly": "forks", "dir": "immutable here",
+		"activedefrag": "depends on Redis' allocator",
+		"tls-cluster":  "loads certificates", "tls-replication": "loads certificates",
 		"watchdog-period": "is rounded up to Redis' timer",
 	}
 	r := startRedis(t, "--enable-protected-configs", "yes", "--save", "")
@@ -189,7 +198,8 @@ func TestChangeLikeRedis(t *testing.T) {
 	}
 }
 
-// TestChangeSeveralLikeRedis makes several mistakes in one CONFIG SET and compares the one that is reported. Nothing may change then.
+// TestChangeSeveralLikeRedis makes several mistakes in one CONFIG SET and compares the one that is
+// reported. Nothing may change then.
 func TestChangeSeveralLikeRedis(t *testing.T) {
 	r := startRedis(t)
 	s := Default()
@@ -241,8 +251,10 @@ func TestChangeSeveralLikeRedis(t *testing.T) {
 func TestGetLikeRedis(t *testing.T) {
 	r := startRedis(t)
 	own := notInRedis70()
-	for _, words := range []string{"*", "max*", "MAX*", "MaxMemory", "slaveof", "*of", "maxmemory maxmemory* bind *of", "maxmemory MAXMEMORY", "m[a-b]x*",
-		"hash-max-ziplist-valu?", "key-load-delay", "key-load-dela?", "nosuch", "nosuch*", "timeout timeout", "include", `max\memory`, `max\memory*`} {
+	for _, words := range []string{"*", "max*", "MAX*", "MaxMemory", "slaveof", "*of", "maxmemory maxmemory* bind *of",
+		"maxmemory MAXMEMORY", "m[a-b]x*",
+		"hash-max-ziplist-valu?", "key-load-delay", "key-load-dela?", "nosuch", "nosuch*", "timeout timeout", "include", `max\memory`,
+		`max\memory*`} {
 		args := strings.Fields(words)
 		reply, err := r.do(append([]string{"CONFIG", "GET"}, args...)...)
 		if err != nil {
@@ -328,8 +340,8 @@ func TestRefusedStartsLikeRedis(t *testing.T) {
 	}
 }
 
-// TestRewriteLikeRedis has redis-server and this package rewrite the same file after the same changes. What Redis appends is in no
-// order, so the appended lines are compared sorted.
+// TestRewriteLikeRedis has redis-server and this package rewrite the same file after the same
+// changes. What Redis appends is in no order, so the appended lines are compared sorted.
 func TestRewriteLikeRedis(t *testing.T) {
 	const file = `# comment   
 appendonly no
@@ -358,7 +370,8 @@ shutdown-on-sigterm now nosave
 # end`
 	changes := [][2]string{{"maxmemory", "104857600"}, {"maxmemory-clients", "10%"}, {"save", "100 2"}, {"timeout", "0"}, {"hz", "20"},
 		{"masterauth", "x y"}, {"zset-max-ziplist-value", "2048"}, {"loglevel", "warning"}, {"proto-max-bulk-len", "1048577"},
-		{"client-output-buffer-limit", "normal 1 2 3"}, {"activerehashing", "no"}, {"shutdown-on-sigint", "force save"}, {"rdbcompression", "yes"}}
+		{"client-output-buffer-limit", "normal 1 2 3"}, {"activerehashing", "no"}, {"shutdown-on-sigint", "force save"},
+		{"rdbcompression", "yes"}}
 	dir := t.TempDir()
 	included := filepath.Join(dir, "included.conf")
 	if err := os.WriteFile(included, []byte("tcp-keepalive 60\n"), 0o600); err != nil {
@@ -400,7 +413,8 @@ shutdown-on-sigterm now nosave
 		}
 		head, tail, _ := strings.Cut(string(text), rewriteSignature+"\n")
 		lines := strings.Split(strings.TrimSpace(tail), "\n")
-		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "user default ") }) // this package does not write users
+		// this package does not write users
+		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "user default ") })
 		slices.Sort(lines)
 		heads[i], tails[i] = head, strings.Join(lines, "\n")
 	}

@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 )
 
-// replaceFile writes text to a temporary file and renames that to path, so that a crash leaves either the old file or the new one. An existing file keeps its permissions. A new one is readable only by its owner, since it may contain a password.
+// replaceFile writes text to a temporary file and renames that to path, so that a crash leaves
+// either the old file or the new one. An existing file keeps its permissions. A new one is readable
+// only by its owner, since it may contain a password.
 //
-// A file cannot be replaced if it is a mount point, as in containers, or if the process may not write to its folder. In that case it is overwritten in place.
+// A file cannot be replaced if it is a mount point, as in containers, or if the process may not
+// write to its folder. In that case it is overwritten in place.
 func replaceFile(path, text string) error {
 	err := writeAndRename(path, text)
 	if err == nil {
@@ -50,7 +53,8 @@ func writeAndRename(path, text string) (err error) {
 	return syncDir(filepath.Dir(path))
 }
 
-// overwrite writes the new text before it truncates the file, so that the end of the old text survives a full disk.
+// overwrite writes the new text before it truncates the file, so that the end of the old text
+// survives a full disk.
 func overwrite(path, text string) (err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {

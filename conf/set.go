@@ -12,10 +12,12 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// raftPortOffset is the offset of Redis' cluster bus from the client port. The Raft port uses the same one.
+// raftPortOffset is the offset of Redis' cluster bus from the client port. The Raft port uses the
+// same one.
 const raftPortOffset = 10000
 
-// Set is the configuration of one node. Any goroutine may read it at any time; a reader sees all of a change or nothing of it.
+// Set is the configuration of one node. Any goroutine may read it at any time; a reader sees all of
+// a change or nothing of it.
 type Set struct {
 	view    atomic.Pointer[View]
 	file    string     // absolute path of the configuration file, empty without one
@@ -27,10 +29,12 @@ type Set struct {
 	subscribers []func(changed []string)
 }
 
-// View is the configuration at one moment. It never changes. Its methods panic on a name that is not in the table and on a
-// kind they do not read: both are mistakes in this program, not in a file.
+// View is the configuration at one moment. It never changes. Its methods panic on a name that is
+// not in the table and on a kind they do not read: both are mistakes in this program, not in a
+// file.
 //
-// A lookup costs a hash of the name. A loop that runs per command reads its values once per change, by Subscribe.
+// A lookup costs a hash of the name. A loop that runs per command reads its values once per change,
+// by Subscribe.
 type View struct {
 	catalog *catalog
 	values  []value // indexed like catalog.list
@@ -88,10 +92,12 @@ func (s *Set) View() *View { return s.view.Load() }
 // File returns the absolute path of the configuration file, or an empty string.
 func (s *Set) File() string { return s.file }
 
-// Renames returns the rename-command directives, in order. The caller checks whether the commands exist, and fails startup with Rename.Error if not.
+// Renames returns the rename-command directives, in order. The caller checks whether the commands
+// exist, and fails startup with Rename.Error if not.
 func (s *Set) Renames() []Rename { return slices.Clone(s.renames) }
 
-// Given reports whether a directive was set at startup, in a file or on the command line. That matters where Redis has a different default.
+// Given reports whether a directive was set at startup, in a file or on the command line. That
+// matters where Redis has a different default.
 func (s *Set) Given(name string) bool { return s.given[name] }
 
 // Users returns the arguments of each user directive, in order.
@@ -162,7 +168,8 @@ func (v *View) BytesOf(name string, total int64) int64 {
 // String reads a value of any kind as CONFIG GET shows it: an Enum by its name.
 func (v *View) String(name string) string { return v.read(name).text }
 
-// List reads the words of Addresses, Flags, SavePoints, OOMScores, HostPort or Percentiles. The slice is the caller's.
+// List reads the words of Addresses, Flags, SavePoints, OOMScores, HostPort or Percentiles. The
+// slice is the caller's.
 func (v *View) List(name string) []string {
 	return strings.Fields(v.read(name, Addresses, Flags, SavePoints, OOMScores, HostPort, Percentiles).text)
 }
@@ -172,7 +179,8 @@ func (v *View) KeyEvents() string {
 	return eventLetters(v.read("notify-keyspace-events", KeyEvents).num)
 }
 
-// Canonical returns a value of any kind as text, without loss. It differs from String for notify-keyspace-events, which CONFIG GET shows as A whether or not the class n is set.
+// Canonical returns a value of any kind as text, without loss. It differs from String for
+// notify-keyspace-events, which CONFIG GET shows as A whether or not the class n is set.
 func (v *View) Canonical(name string) string {
 	if d, ok := v.Lookup(name); ok && d.Kind == KeyEvents {
 		return v.KeyEvents()
@@ -203,7 +211,9 @@ func (v *View) Lookup(name string) (Directive, bool) {
 	return v.catalog.list[i], true
 }
 
-// Allows reports whether the action guarded by name is allowed. name is enable-protected-configs, enable-debug-command or enable-module-command. local is true for a client on the loopback interface or a unix socket.
+// Allows reports whether the action guarded by name is allowed. name is enable-protected-configs,
+// enable-debug-command or enable-module-command. local is true for a client on the loopback
+// interface or a unix socket.
 func (v *View) Allows(name string, local bool) bool {
 	switch v.read(name, Enum).text {
 	case "yes":
@@ -214,8 +224,9 @@ func (v *View) Allows(name string, local bool) bool {
 	return false
 }
 
-// RaftPort returns raft-port if it is set. Otherwise it is the client port (the TLS one if there is no other) plus 10000, or minus 10000 if that is
-// beyond the last port. It is 0 when the node listens on a unix socket only.
+// RaftPort returns raft-port if it is set. Otherwise it is the client port (the TLS one if there is
+// no other) plus 10000, or minus 10000 if that is beyond the last port. It is 0 when the node
+// listens on a unix socket only.
 func (v *View) RaftPort() int64 {
 	if port := v.Int("raft-port"); port != 0 {
 		return port
@@ -233,7 +244,9 @@ func (v *View) RaftPort() int64 {
 	return port + raftPortOffset
 }
 
-// Get implements CONFIG GET. It returns the directives that match any of the patterns, each once, with their values, sorted by name. A pattern without *, ? and [ is a name: it is returned as the caller spelled it, and also finds hidden directives.
+// Get implements CONFIG GET. It returns the directives that match any of the patterns, each once,
+// with their values, sorted by name. A pattern without *, ? and [ is a name: it is returned as the
+// caller spelled it, and also finds hidden directives.
 func (v *View) Get(patterns ...[]byte) [][2]string {
 	var found [][2]string
 	seen := make(map[string]bool)

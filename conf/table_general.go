@@ -19,7 +19,8 @@ func generalDirectives() []Directive {
 			Summary: "Directory of all data. A running node cannot move it, so unlike Redis' it is immutable.", validate: validPath},
 		{Name: "databases", Kind: Integer, Min: 1, Max: math.MaxInt32, Default: "16", Scope: Cluster, Meaning: Active,
 			Summary: "Number of databases for SELECT."},
-		{Name: "loglevel", Kind: Enum, Values: []string{"debug", "verbose", "notice", "warning"}, Default: "notice", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "loglevel", Kind: Enum, Values: []string{"debug", "verbose", "notice", "warning"}, Default: "notice", Scope: Node,
+			Mutable: true, Meaning: Active,
 			Summary: "The least important messages that are logged."},
 		{Name: "logfile", Kind: String, Scope: Node, Meaning: Active,
 			Summary: "File for the log; none is standard output."},
@@ -29,24 +30,29 @@ func generalDirectives() []Directive {
 			Summary: "Number of event loops that serve connections."},
 		{Name: "hz", Kind: Integer, Max: math.MaxInt32, Default: "10", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: "Background work follows the load; INFO shows the number.", clampMin: 1, clampMax: 500},
-		{Name: "shutdown-timeout", Kind: Integer, Max: math.MaxInt32, Default: "10", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "A shutdown waits for no other member: what was acknowledged is on the disks of a majority."},
+		{Name: "shutdown-timeout", Kind: Integer, Max: math.MaxInt32, Default: "10", Scope: Node, Mutable: true,
+			Meaning: AcceptedWithNotice,
+			Why:     "A shutdown waits for no other member: what was acknowledged is on the disks of a majority."},
 		{Name: "set-proc-title", Kind: Bool, Default: "yes", Scope: Node, Meaning: AcceptedWithNotice,
 			Why: "The process list shows the command line."},
-		{Name: "proc-title-template", Kind: String, Default: "{title} {listen-addr} {server-mode}", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "The process list shows the command line.", validate: validTitleTemplate},
+		{Name: "proc-title-template", Kind: String, Default: "{title} {listen-addr} {server-mode}", Scope: Node, Mutable: true,
+			Meaning: AcceptedWithNotice,
+			Why:     "The process list shows the command line.", validate: validTitleTemplate},
 		{Name: "daemonize", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice, Why: whyForeground},
 		{Name: "supervised", Kind: Enum, Values: []string{"upstart", "systemd", "auto", "no"}, Default: "no", Scope: Node, Meaning: Active,
-			Summary: "Service manager of the process. The value has no effect: systemd is told of readiness whenever it asks for that (NOTIFY_SOCKET, as with Type=notify)."},
+			Summary: "Service manager of the process. The value has no effect: systemd is told of readiness whenever it asks for that " +
+				"(NOTIFY_SOCKET, as with Type=notify)."},
 		{Name: "always-show-logo", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice, Why: "There is no logo to show."},
 		{Name: "syslog-enabled", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice, Why: whySyslog},
 		{Name: "syslog-ident", Kind: String, Default: "redis", Scope: Node, Meaning: AcceptedWithNotice, Why: whySyslog},
 		{Name: "syslog-facility", Kind: Enum, Default: "local0", Scope: Node, Meaning: AcceptedWithNotice, Why: whySyslog,
 			Values: []string{"user", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"}},
-		{Name: "shutdown-on-sigint", Kind: Flags, Values: shutdownFlags(), Default: "default", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "Every shutdown is clean and has nothing left to save.", validate: validShutdown},
-		{Name: "shutdown-on-sigterm", Kind: Flags, Values: shutdownFlags(), Default: "default", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "Every shutdown is clean and has nothing left to save.", validate: validShutdown},
+		{Name: "shutdown-on-sigint", Kind: Flags, Values: shutdownFlags(), Default: "default", Scope: Node, Mutable: true,
+			Meaning: AcceptedWithNotice,
+			Why:     "Every shutdown is clean and has nothing left to save.", validate: validShutdown},
+		{Name: "shutdown-on-sigterm", Kind: Flags, Values: shutdownFlags(), Default: "default", Scope: Node, Mutable: true,
+			Meaning: AcceptedWithNotice,
+			Why:     "Every shutdown is clean and has nothing left to save.", validate: validShutdown},
 		{Name: "io-threads-do-reads", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice,
 			Why: "Every event loop of io-threads reads its own connections."},
 		{Name: "dynamic-hz", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
@@ -55,7 +61,8 @@ func generalDirectives() []Directive {
 		{Name: "bio_cpulist", Kind: String, Unset: true, Scope: Node, Meaning: AcceptedWithNotice, Why: whyAffinity},
 		{Name: "aof_rewrite_cpulist", Kind: String, Unset: true, Scope: Node, Meaning: AcceptedWithNotice, Why: whyAffinity},
 		{Name: "bgsave_cpulist", Kind: String, Unset: true, Scope: Node, Meaning: AcceptedWithNotice, Why: whyAffinity},
-		{Name: "oom-score-adj", Kind: Enum, Values: []string{"no", "yes", "relative", "absolute"}, Default: "no", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
+		{Name: "oom-score-adj", Kind: Enum, Values: []string{"no", "yes", "relative", "absolute"}, Default: "no", Scope: Node,
+			Mutable: true, Meaning: AcceptedWithNotice,
 			Why: "The kernel's OOM score is left to the service manager."},
 		{Name: "oom-score-adj-values", Kind: OOMScores, Default: "0 200 800", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: "The kernel's OOM score is left to the service manager."},
@@ -69,8 +76,9 @@ func generalDirectives() []Directive {
 			Why: "Memory is not tested after a crash."},
 		{Name: "use-exit-on-panic", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Hidden: true, Meaning: AcceptedWithNotice,
 			Why: "A broken invariant always ends the process with a report."},
-		{Name: "watchdog-period", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Hidden: true, Meaning: AcceptedWithNotice,
-			Why: "There is no software watchdog; use a profile."},
+		{Name: "watchdog-period", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Hidden: true,
+			Meaning: AcceptedWithNotice,
+			Why:     "There is no software watchdog; use a profile."},
 	}
 }
 
@@ -92,7 +100,8 @@ func validShutdown(flags string) error {
 	return nil
 }
 
-// validTitleTemplate accepts known variables in braces, and a doubled brace for a literal one. The title must not be empty when {title}, {server-mode} and {unixsocket} are empty.
+// validTitleTemplate accepts known variables in braces, and a doubled brace for a literal one. The
+// title must not be empty when {title}, {server-mode} and {unixsocket} are empty.
 func validTitleTemplate(template string) error {
 	bad := errors.New("template format is invalid or contains unknown variables")
 	var literal strings.Builder

@@ -15,24 +15,35 @@ func redoubtDirectives() []Directive {
 		{Name: "raft-bind", Kind: Addresses, Scope: Node, Meaning: Active,
 			Summary: "Address to listen on for the other members. If it is not set, that is 127.0.0.1, which other machines cannot reach."},
 		{Name: "metrics-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: Active,
-			Summary: "HTTP port on the addresses of `bind`; 0 is none. It serves `/livez`, `/readyz`, Prometheus' `/metrics`, the [web console](monitoring.md#the-web-console) at `/console/`, and `/debug/pprof/` if `enable-debug-command` allows it. Only the console shows keys, and it asks for the password."},
+			Summary: "HTTP port on the addresses of `bind`; 0 is none. It serves `/livez`, `/readyz`, Prometheus' `/metrics`, the [web " +
+				"console](monitoring.md#the-web-console) at `/console/`, and `/debug/pprof/` if `enable-debug-command` allows it. Only " +
+				"the console shows keys, and it asks for the password."},
 		{Name: "join", Kind: String, Unset: true, Scope: Node, Meaning: Active,
-			Summary: "Client port of any member as host:port, or several with commas between them. A new node joins their cluster. A node that already belongs to a cluster asks them where its other members are."},
+			Summary: "Client port of any member as host:port, or several with commas between them. A new node joins their cluster. A " +
+				"node that already belongs to a cluster asks them where its other members are."},
 		{Name: "join-as", Kind: Enum, Values: []string{"voter", "learner"}, Default: "voter", Scope: Node, Meaning: Active,
-			Summary: "What a new node becomes when it has caught up: a voter, or a learner, which has all data and counts towards no quorum."},
+			Summary: "What a new node becomes when it has caught up: a voter, or a learner, which has all data and counts " +
+				"towards no quorum."},
 		{Name: "initial-cluster", Kind: String, Unset: true, Scope: Node, Meaning: Active,
-			Summary: "Client ports of all first members as host:port, with commas between them. All members must list the same nodes, themselves included, in any order and by any name. When all are there, one of them forms the cluster and the others join it."},
+			Summary: "Client ports of all first members as host:port, with commas between them. All members must list the same nodes, " +
+				"themselves included, in any order and by any name. When all are there, one of them forms the cluster and the " +
+				"others join it."},
 		{Name: "node-name", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "A name for people, shown beside the node's id."},
-		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active, validate: validVersion,
-			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. It changes no behaviour, and scripts do not see it."},
+		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active,
+			validate: validVersion,
+			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. It changes no behaviour, and " +
+				"scripts do not see it."},
 		{Name: "heartbeat-interval", Kind: Integer, Min: 10, Max: 5000, Default: "50", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Milliseconds between two heartbeats of the leader, about a round trip between members. A member uses a new value from its next restart on."},
+			Summary: "Milliseconds between two heartbeats of the leader, about a round trip between members. A member uses a new value " +
+				"from its next restart on."},
 		{Name: "election-timeout", Kind: Integer, Min: 50, Max: 50000, Default: "500", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Milliseconds without a heartbeat after which members elect another leader. It should be ten round trips between them, and is at least five heartbeats. A member uses a new value from its next restart on."},
+			Summary: "Milliseconds without a heartbeat after which members elect another leader. It should be ten round trips between " +
+				"them, and is at least five heartbeats. A member uses a new value from its next restart on."},
 		{Name: "write-timeout", Kind: Duration, Min: 1, Max: math.MaxInt32, Default: "10000", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds that a write waits for a quorum before the client is told that there is none."},
-		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "stale"}, Default: "linearizable", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "stale"}, Default: "linearizable", Scope: Node,
+			Mutable: true, Meaning: Active,
 			Summary: "Whether reads see every acknowledged write (linearizable), or whatever this node has (stale)."},
 		{Name: "history-max-age", Kind: Duration, Max: math.MaxInt64, Default: "600s", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Superseded versions older than this are compacted; 0 sets no limit."},
@@ -47,36 +58,53 @@ func redoubtDirectives() []Directive {
 		{Name: "free-space-reserve", Kind: Memory, Max: math.MaxInt64, Default: "256mb", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Writes that grow the data are refused with -NOSPACE while the disk has less than this free."},
 		{Name: "quota-bytes", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Largest size of this node's data on disk. While they take more, all members refuse writes that grow the data, with -NOSPACE; 0 is no quota."},
+			Summary: "Largest size of this node's data on disk. While they take more, all members refuse writes that grow the data, " +
+				"with -NOSPACE; 0 is no quota."},
 		{Name: "ballast-size", Kind: Memory, Max: math.MaxInt64, Default: "64mb", Scope: Node, Meaning: Active,
 			Summary: "Size of a file in `dir` that only reserves space. A start that finds the disk full removes it."},
-		{Name: "commandlog-request-larger-than", Kind: Integer, Min: -1, Max: math.MaxInt64, Default: "1048576", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "commandlog-request-larger-than", Kind: Integer, Min: -1, Max: math.MaxInt64, Default: "1048576", Scope: Node,
+			Mutable: true, Meaning: Active,
 			Summary: "Bytes from which COMMANDLOG remembers a request; 0 remembers all, -1 none."},
-		{Name: "commandlog-large-request-max-len", Kind: Integer, Max: math.MaxInt64, Default: "128", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "commandlog-large-request-max-len", Kind: Integer, Max: math.MaxInt64, Default: "128", Scope: Node, Mutable: true,
+			Meaning: Active,
 			Summary: "Number of large requests that COMMANDLOG remembers."},
-		{Name: "commandlog-reply-larger-than", Kind: Integer, Min: -1, Max: math.MaxInt64, Default: "1048576", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "commandlog-reply-larger-than", Kind: Integer, Min: -1, Max: math.MaxInt64, Default: "1048576", Scope: Node, Mutable: true,
+			Meaning: Active,
 			Summary: "Bytes from which COMMANDLOG remembers a reply; 0 remembers all, -1 none."},
-		{Name: "commandlog-large-reply-max-len", Kind: Integer, Max: math.MaxInt64, Default: "128", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "commandlog-large-reply-max-len", Kind: Integer, Max: math.MaxInt64, Default: "128", Scope: Node, Mutable: true,
+			Meaning: Active,
 			Summary: "Number of large replies that COMMANDLOG remembers."},
 		{Name: "cluster-slot-stats-enabled", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Whether this node counts time and traffic by hash slot, for CLUSTER SLOT-STATS, and commands with keys of several slots, for INFO cluster."},
+			Summary: "Whether this node counts time and traffic by hash slot, for CLUSTER SLOT-STATS, and commands with keys of several " +
+				"slots, for INFO cluster."},
 		{Name: "tls-cluster-allowed-names", Kind: String, Unset: true, Scope: Node, Meaning: Active,
-			Summary: "Names and IP addresses, separated by spaces. The Raft port accepts only certificates with one of them. If it is not set, it accepts every certificate of tls-ca-cert-file, including those of clients."},
-		{Name: "max-request-size", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "64mb", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Names and IP addresses, separated by spaces. The Raft port accepts only certificates with one of them. If it is " +
+				"not set, it accepts every certificate of tls-ca-cert-file, including those of clients."},
+		{Name: "max-request-size", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "64mb", Scope: Node, Mutable: true,
+			Meaning: Active,
 			Summary: "Largest write, or whole MULTI block. A larger one is refused before it is proposed."},
 		{Name: "max-result-size", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "How much a command, or a whole MULTI block, may write; 0 is as much as fits into free memory. See [the limits](operations.md#what-one-request-may-take)."},
+			Summary: "How much a command, or a whole MULTI block, may write; 0 is as much as fits into free memory. See [the " +
+				"limits](operations.md#what-one-request-may-take)."},
 		{Name: "large-request-changes", Kind: Integer, Max: 10_000_000, Default: "20000", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "A command, script or MULTI block with more changes, or with 100 times as many steps, runs [in the background](guarantees.md#large-commands); 0 is never."},
+			Summary: "A command, script or MULTI block with more changes, or with 100 times as many steps, runs [in the " +
+				"background](guarantees.md#large-commands); 0 is never."},
 		{Name: "request-time-max", Kind: Duration, Max: math.MaxInt64, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "For how long a background request or a read-only script may run; 0 is 28 seconds, or longer if a limit on steps is set to more than 560 million."},
+			Summary: "For how long a background request or a read-only script may run; 0 is 28 seconds, or longer if a limit on steps " +
+				"is set to more than 560 million."},
 		{Name: "busy-replies", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Whether this node answers BUSY, as Redis does, while a script has run on it for longer than `busy-reply-threshold`. That is for watchdogs that send SCRIPT KILL then. Otherwise clients are served beside the script."},
+			Summary: "Whether this node answers BUSY, as Redis does, while a script has run on it for longer than " +
+				"`busy-reply-threshold`. That is for watchdogs that send SCRIPT KILL then. Otherwise clients are served beside " +
+				"the script."},
 		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its keys](operations.md#what-one-request-may-take); 0 leaves it to `request-time-max`."},
-		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "0", orZero: true, Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Steps of about 5 ns that one run of a script may take before it is aborted and rolled back; 0 leaves it to `request-time-max`."},
-		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "0", orZero: true, Scope: Cluster, Mutable: true, Meaning: Active,
+			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its " +
+				"keys](operations.md#what-one-request-may-take); 0 leaves it to `request-time-max`."},
+		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "0", orZero: true, Scope: Cluster,
+			Mutable: true, Meaning: Active,
+			Summary: "Steps of about 5 ns that one run of a script may take before it is aborted and rolled back; 0 leaves it to " +
+				"`request-time-max`."},
+		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "0", orZero: true, Scope: Cluster,
+			Mutable: true, Meaning: Active,
 			Summary: "Memory that one run of a script may hold; 0 is a quarter of the node's memory, but at least 128 MB."},
 	}
 }

@@ -100,7 +100,8 @@ func TestRaftPort(t *testing.T) {
 	}
 }
 
-// TestDocumentation keeps docs/configuration.md fresh: `go test ./conf -run TestDocumentation -args -rewrite` writes it.
+// TestDocumentation keeps docs/configuration.md fresh: `go test ./conf -run TestDocumentation -args
+// -rewrite` writes it.
 func TestDocumentation(t *testing.T) {
 	const path = "../docs/configuration.md"
 	text := Markdown()

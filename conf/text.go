@@ -9,8 +9,8 @@ import (
 // errNotText refuses a file of two-byte characters that ends within one.
 var errNotText = errors.New("The file is UTF-16 that ends in the middle of a character; save it as UTF-8")
 
-// asUTF8 returns the text of a file as editors save it: with a byte order mark or without, in UTF-8 or in UTF-16. Everything else, such as a
-// password in Latin-1, is taken byte for byte.
+// asUTF8 returns the text of a file as editors save it: with a byte order mark or without, in UTF-8
+// or in UTF-16. Everything else, such as a password in Latin-1, is taken byte for byte.
 //
 //	EF BB BF 70 6F      "po" in UTF-8 with a mark
 //	FF FE 70 00 6F 00   "po" in UTF-16 with a mark, the lower byte first

@@ -36,7 +36,8 @@ var (
 	errPercentBounds = errors.New("latency-tracking-info-percentiles parameters should sit between [0.0,100.0]")
 )
 
-// parse parses words as a value of d. Kinds that accumulate, or that change only some parts, start from old.
+// parse parses words as a value of d. Kinds that accumulate, or that change only some parts, start
+// from old.
 func (d *Directive) parse(words []string, old value) (value, error) {
 	if !d.Kind.isMultiword() && len(words) != 1 {
 		return value{}, errWordCount
@@ -228,7 +229,8 @@ type OutputLimit struct {
 	SoftSeconds int64
 }
 
-// limitClasses are the classes of client-output-buffer-limit in the order they are shown. The replica class has no meaning here.
+// limitClasses are the classes of client-output-buffer-limit in the order they are shown. The
+// replica class has no meaning here.
 func limitClasses() []string { return []string{"normal", "slave", "pubsub"} }
 
 func parseOutputLimits(words []string, old value) (value, error) {
@@ -287,7 +289,8 @@ func parseOOMScores(words []string) (value, error) {
 	return value{text: strings.Join(shown, " ")}, nil
 }
 
-// The classes of keyspace notifications, in the order they are shown. A stands for those of eventsAll.
+// The classes of keyspace notifications, in the order they are shown. A stands for those of
+// eventsAll.
 const (
 	eventsAll   = "g$lshzxetd"
 	eventsOrder = eventsAll + "nKEm"

@@ -74,7 +74,9 @@ func (s *Service) register(r grpc.ServiceRegistrar) {
 }
 
 // interceptUnary authorizes and runs a unary call.
-func (s *Service) interceptUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
+func (s *Service) interceptUnary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
+) (reply any, err error) {
 	defer s.recoverPanic(info.FullMethod, &err)
 	if ctx, err = s.authorize(ctx, info.FullMethod); err != nil {
 		return nil, err
@@ -86,8 +88,11 @@ func (s *Service) interceptUnary(ctx context.Context, request any, info *grpc.Un
 	return reply, errorOfStore(err)
 }
 
-// interceptStream authorizes and runs a streaming call. The call's context is also canceled when the node shuts down, or when the node loses its leader and the client requires one.
-func (s *Service) interceptStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
+// interceptStream authorizes and runs a streaming call. The call's context is also canceled when
+// the node shuts down, or when the node loses its leader and the client requires one.
+func (s *Service) interceptStream(
+	service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
+) (err error) {
 	defer s.recoverPanic(info.FullMethod, &err)
 	ctx, err := s.authorize(stream.Context(), info.FullMethod)
 	if err != nil {
@@ -104,7 +109,8 @@ func (s *Service) interceptStream(service any, stream grpc.ServerStream, info *g
 	return errorOfStore(handle(service, authorizedStream{stream, ctx, s, c}))
 }
 
-// authorizedStream is a stream with the context returned by authorize. No message passes in either direction once the caller's login has become invalid.
+// authorizedStream is a stream with the context returned by authorize. No message passes in either
+// direction once the caller's login has become invalid.
 type authorizedStream struct {
 	grpc.ServerStream
 	ctx    context.Context
@@ -165,7 +171,8 @@ func requiresLeader(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey), rpctypes.MetadataHasLeader)
 }
 
-// recoverPanic converts a handler's panic into an error, unless an invariant of the store is broken.
+// recoverPanic converts a handler's panic into an error, unless an invariant of the store is
+// broken.
 func (s *Service) recoverPanic(method string, err *error) {
 	reason := recover()
 	if reason == nil {
@@ -203,7 +210,8 @@ func (a *api) Watch(stream pb.Watch_WatchServer) error {
 		return span, func() error { return c.mayRead(span) }
 	})
 	if err == rpctypes.ErrGRPCInvalidAuthToken {
-		// With this code, etcd's client logs in again and resumes its watches. With other codes it cancels them.
+		// With this code, etcd's client logs in again and resumes its watches. With other codes it
+		// cancels them.
 		return status.Error(codes.Unavailable, rpctypes.ErrorDesc(err))
 	}
 	return err

@@ -9,12 +9,15 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// This file validates requests on keys. It rejects those that etcd rejects regardless of the data, and those that the user is not allowed to make.
+// This file validates requests on keys. It rejects those that etcd rejects regardless of the data,
+// and those that the user is not allowed to make.
 
-// pairsMax limits the number of puts in a branch times its number of deletions, including nested ones, because each put is compared with each deletion.
+// pairsMax limits the number of puts in a branch times its number of deletions, including nested
+// ones, because each put is compared with each deletion.
 const pairsMax = 1 << 26
 
-// spanOf converts an etcd range. An empty end selects the single key, and a zero byte means no upper limit.
+// spanOf converts an etcd range. An empty end selects the single key, and a zero byte means no
+// upper limit.
 func spanOf(key, end []byte) keyspace.KeySpan {
 	if string(end) == "\x00" {
 		return keyspace.KeySpan{From: key}
@@ -68,7 +71,8 @@ func (r *txnFootprint) add(o txnFootprint) {
 	r.usesLease = r.usesLease || o.usesLease
 }
 
-// checkTxn allows opsMax compares, and the same number of operations in each branch. The limit for a nested Txn is opsMax minus the length of the longest of these lists.
+// checkTxn allows opsMax compares, and the same number of operations in each branch. The limit for
+// a nested Txn is opsMax minus the length of the longest of these lists.
 func (c *caller) checkTxn(q *pb.TxnRequest, opsMax int) (all txnFootprint, err error) {
 	if opsMax -= max(len(q.Compare), len(q.Success), len(q.Failure)); opsMax < 0 {
 		return all, rpctypes.ErrGRPCTooManyOps
@@ -122,7 +126,9 @@ func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all txnFootprint,
 	return all, err
 }
 
-// mergeNested adds the footprints of nested Txns to that of a branch's own operations. It rejects a key that one operation puts and another puts or deletes. Like etcd, it ignores open-ended deletions, and deletions in a nested Txn that comes after the nested Txn with the put.
+// mergeNested adds the footprints of nested Txns to that of a branch's own operations. It rejects a
+// key that one operation puts and another puts or deletes. Like etcd, it ignores open-ended
+// deletions, and deletions in a nested Txn that comes after the nested Txn with the put.
 func (r *txnFootprint) mergeNested(inner []txnFootprint) error {
 	puts, deletes := int64(len(r.puts)), int64(len(r.deletes))
 	for _, o := range inner {
@@ -133,7 +139,9 @@ func (r *txnFootprint) mergeNested(inner []txnFootprint) error {
 	}
 	put := map[string]bool{}
 	clashes := func(key []byte) bool {
-		return put[string(key)] || slices.ContainsFunc(r.deletes, func(s keyspace.KeySpan) bool { return (s.One || len(s.To) > 0) && s.Has(key) })
+		return put[string(key)] || slices.ContainsFunc(r.deletes, func(s keyspace.KeySpan) bool {
+			return (s.One || len(s.To) > 0) && s.Has(key)
+		})
 	}
 	own := r.puts
 	for _, o := range inner {

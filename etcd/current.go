@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has the waits that keep replies from being stale or showing data that is not yet durable.
+// This file has the waits that keep replies from being stale or showing data that is not yet
+// durable.
 
 const pollEvery = 10 * time.Millisecond
 
@@ -28,7 +29,9 @@ func (s *Service) awaitCurrent(ctx context.Context) error {
 	}
 }
 
-// newestRevision returns the newest revision, and the oldest one that clients may request. Redis clients see the changes of a batch while it is being applied, but a view at a revision sees them only afterwards. So newestRevision waits for the end of that batch.
+// newestRevision returns the newest revision, and the oldest one that clients may request. Redis
+// clients see the changes of a batch while it is being applied, but a view at a revision sees them
+// only afterwards. So newestRevision waits for the end of that batch.
 func (s *Service) newestRevision(ctx context.Context) (rev, floor uint64, err error) {
 	var seen uint64
 	var applied <-chan struct{}
@@ -74,7 +77,8 @@ func (s *Service) withReadLock(work func(*keyspace.Space) error) error {
 	return work(m.Space())
 }
 
-// awaitDurable returns when all state that the caller has seen is on disk. This is needed because a single node applies entries while it is still syncing them.
+// awaitDurable returns when all state that the caller has seen is on disk. This is needed because a
+// single node applies entries while it is still syncing them.
 func (s *Service) awaitDurable() error {
 	if _, under := s.o.Replica.Unsynced(); under && s.o.Replica.AwaitSync() != nil {
 		return rpctypes.ErrGRPCStopped

@@ -1,4 +1,5 @@
-// Package etcd serves version 3 of etcd's API, as gRPC and JSON on one port. The keys of etcd clients are the string keys of one database.
+// Package etcd serves version 3 of etcd's API, as gRPC and JSON on one port. The keys of etcd
+// clients are the string keys of one database.
 //
 // Each call first passes authorize (calls.go). Then it takes one of three paths:
 //
@@ -8,9 +9,11 @@
 //
 // # Goroutines
 //
-//   - Open starts one for each listener, one for the watches and one for maintenance. Close stops them and waits.
+//   - Open starts one for each listener, one for the watches and one for maintenance. Close stops
+//     them and waits.
 //   - A new connection has one until its protocol is known, for at most handshakeTimeout.
-//   - The gRPC and HTTP servers have their own, for connections and calls. They exit when Close closes the connections.
+//   - The gRPC and HTTP servers have their own, for connections and calls. They exit when Close
+//     closes the connections.
 //   - A LeaseKeepAlive stream has a second one, which exits when the stream ends.
 package etcd
 
@@ -71,7 +74,8 @@ type Options struct {
 	RedisClients func() int64 // returns the number of Redis clients, which also count toward maxclients
 	CountCall    func()       // is called once per call, for statistics
 
-	// CompactionMax returns the highest revision that can be compacted without affecting readers of the history.
+	// CompactionMax returns the highest revision that can be compacted without affecting readers of
+	// the history.
 	CompactionMax func(compacted uint64) uint64
 	// FreeDisk returns when this node has reclaimed the disk space of all compacted history.
 	FreeDisk func(context.Context) error
@@ -98,10 +102,13 @@ type Service struct {
 	wg          sync.WaitGroup
 }
 
-// Open listens on etcd-port and publishes its URL to the group. The node must have replayed its log. attach receives the service before any client is served, because Applied must be called from then on.
+// Open listens on etcd-port and publishes its URL to the group. The node must have replayed its
+// log. attach receives the service before any client is served, because Applied must be called from
+// then on.
 func Open(o Options, attach func(*Service)) error {
 	view := o.Conf.View()
-	s := &Service{o: o, db: uint32(view.Int("etcd-database")), opsMax: int(view.Int("etcd-max-txn-ops")), requestMax: int(view.Bytes("etcd-max-request-size"))}
+	s := &Service{o: o, db: uint32(view.Int("etcd-database")), opsMax: int(view.Int("etcd-max-txn-ops")),
+		requestMax: int(view.Bytes("etcd-max-request-size"))}
 	if n := view.Int("databases"); int64(s.db) >= n {
 		return fmt.Errorf("etcd-database is %d, but the databases are 0 to %d", s.db, n-1)
 	}
@@ -138,13 +145,15 @@ func ownURL(o Options) (string, error) {
 		own.Scheme = "https"
 	}
 	text := cmp.Or(o.Conf.String("etcd-advertise-url"), own.String())
-	if u, err := url.Parse(text); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Port() == "" || u.Path != "" {
+	if u, err := url.Parse(text); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Port() == "" ||
+		u.Path != "" {
 		return "", fmt.Errorf("etcd-advertise-url is %q; it must look like http://host:2379 or https://host:2379", text)
 	}
 	return text, nil
 }
 
-// RemoveStaleURLs is called by a node that starts without etcd-port. If the group still lists a URL for this node or for a former member, it proposes to remove that URL.
+// RemoveStaleURLs is called by a node that starts without etcd-port. If the group still lists a URL
+// for this node or for a former member, it proposes to remove that URL.
 func RemoveStaleURLs(o Options) {
 	if updates := urlUpdates(o, ""); len(updates) > 0 {
 		o.Writer.Submit(0, members.ConfigRequest(updates), nil)
@@ -210,7 +219,8 @@ func (s *Service) isReplicaGroup() bool {
 	return f.Active()
 }
 
-// runMaintenance periodically updates the readiness, and closes streams that require a leader when there has been none for a long time.
+// runMaintenance periodically updates the readiness, and closes streams that require a leader when
+// there has been none for a long time.
 func (s *Service) runMaintenance() {
 	tick := time.NewTicker(maintenanceEvery)
 	defer tick.Stop()
@@ -240,7 +250,8 @@ func (s *Service) Applied() {
 	}
 }
 
-// CompactionLimit returns the highest revision that can be compacted without watches losing events. ok is false if they impose no limit. It does not block.
+// CompactionLimit returns the highest revision that can be compacted without watches losing events.
+// ok is false if they impose no limit. It does not block.
 func (s *Service) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
 	return s.feed.CompactionLimit(compacted)
 }

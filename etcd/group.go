@@ -32,7 +32,8 @@ func (a *api) MemberList(ctx context.Context, q *pb.MemberListRequest) (*pb.Memb
 	return &pb.MemberListResponse{Header: a.currentHeader(), Members: list}, err
 }
 
-// members lists all members. Each gets a name, because clients treat a member without one as not started.
+// members lists all members. Each gets a name, because clients treat a member without one as not
+// started.
 func (a *api) members() (list []*pb.Member, err error) {
 	var urls map[uint64]string
 	err = a.withReadLock(func(space *keyspace.Space) error {
@@ -40,7 +41,8 @@ func (a *api) members() (list []*pb.Member, err error) {
 		return nil
 	})
 	for _, m := range a.o.Group.Members() {
-		member := &pb.Member{ID: m.Node, Name: cmp.Or(m.Name, members.FormatID(m.Node)), PeerURLs: []string{"raft://" + m.Raft}, IsLearner: m.Role == replica.Learner}
+		member := &pb.Member{ID: m.Node, Name: cmp.Or(m.Name, members.FormatID(m.Node)), PeerURLs: []string{"raft://" + m.Raft},
+			IsLearner: m.Role == replica.Learner}
 		if url := urls[m.Node]; url != "" {
 			member.ClientURLs = []string{url}
 		}
@@ -108,8 +110,10 @@ func (a *api) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, er
 	info := a.o.Replica.Info()
 	role, _ := a.roleOf(info.Node)
 	reply := &pb.StatusResponse{
-		Header: a.currentHeader(), Version: version, StorageVersion: version, DowngradeInfo: &pb.DowngradeInfo{}, IsLearner: role == replica.Learner,
-		RaftTerm: info.Term, RaftIndex: max(info.LogLast, info.Applied), RaftAppliedIndex: info.Applied, DbSizeQuota: a.o.Conf.Bytes("quota-bytes"),
+		Header: a.currentHeader(), Version: version, StorageVersion: version, DowngradeInfo: &pb.DowngradeInfo{},
+		IsLearner: role == replica.Learner,
+		RaftTerm:  info.Term, RaftIndex: max(info.LogLast, info.Applied), RaftAppliedIndex: info.Applied,
+		DbSizeQuota: a.o.Conf.Bytes("quota-bytes"),
 	}
 	if info.Leader.Known {
 		reply.Leader = info.Leader.ID
@@ -152,7 +156,8 @@ func (a *api) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse,
 	return reply, nil
 }
 
-// Defragment removes the history that Compact has hidden, on all members and also for Redis clients. It returns when this member has reclaimed the disk space.
+// Defragment removes the history that Compact has hidden, on all members and also for Redis
+// clients. It returns when this member has reclaimed the disk space.
 func (a *api) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return nil, err
@@ -185,19 +190,24 @@ func (a *api) HashKV(ctx context.Context, q *pb.HashKVRequest) (reply *pb.HashKV
 			return err
 		}
 		sum, err := a.o.Group.PartHash(c.rev, mvcc.Part{}, ctx.Done())
-		reply = &pb.HashKVResponse{Header: a.header(r.newest), Hash: uint32(sum), HashRevision: int64(c.rev), CompactRevision: cmp.Or(int64(r.floor), -1)}
+		reply = &pb.HashKVResponse{
+			Header: a.header(r.newest), Hash: uint32(sum), HashRevision: int64(c.rev), CompactRevision: cmp.Or(int64(r.floor), -1),
+		}
 		return c.translateError(err)
 	})
 	return reply, err
 }
 
-// health returns nil if this node can answer a read and none of etcd's alarms is raised, other than the excluded ones.
+// health returns nil if this node can answer a read and none of etcd's alarms is raised, other than
+// the excluded ones.
 func (s *Service) health(ctx context.Context, serializable bool, excluded []string) error {
 	if unready := s.notReadyErr.Load(); unready != nil {
 		return *unready
 	}
 	alarms := s.o.Machine.Alarms()
-	if i := slices.IndexFunc(alarms, func(a sm.Alarm) bool { return alarmTypes[a.Name] != 0 && !slices.Contains(excluded, a.Name) }); i >= 0 {
+	if i := slices.IndexFunc(alarms, func(a sm.Alarm) bool {
+		return alarmTypes[a.Name] != 0 && !slices.Contains(excluded, a.Name)
+	}); i >= 0 {
 		return errors.New("ALARM " + alarms[i].Name)
 	}
 	switch {

@@ -64,7 +64,8 @@ func TestWatchFromTheCompactedRevision(t *testing.T) {
 	w := n.watch("", "\x00", n.revision())
 	n.Run("SET a 3")
 	for _, want := range []string{
-		"PUT a=2 2/4/3", "DELETE gone= 0/4/0", "DELETE moved= 0/4/0", "PUT to=old 4/4/1", "DELETE replaced= 0/4/0", "PUT long=(5001)x 4/4/1",
+		"PUT a=2 2/4/3", "DELETE gone= 0/4/0", "DELETE moved= 0/4/0", "PUT to=old 4/4/1", "DELETE replaced= 0/4/0",
+		"PUT long=(5001)x 4/4/1",
 		"PUT a=3 2/5/4 was a=2 2/4/3",
 	} {
 		n.is(w.next(), want)

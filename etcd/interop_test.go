@@ -86,7 +86,8 @@ func TestFloorIsEtcdOnlyAndPersists(t *testing.T) {
 	n.is(n.watch("a", "", 4).next(), "compacted 5")
 }
 
-// TestSlowWatch writes more than a stream queues, and more than history keeps, before the client reads anything.
+// TestSlowWatch writes more than a stream queues, and more than history keeps, before the client
+// reads anything.
 func TestSlowWatch(t *testing.T) {
 	const puts, size = 60, 200_000
 	n := start(t, "--history-max-changes", "10")
@@ -169,7 +170,8 @@ func TestNoShards(t *testing.T) {
 	n.srv.Close()
 
 	set, _ := talk.Configure(t, "--dir", dir, "--etcd-port", fmt.Sprint(must(process.FreePort())))
-	if _, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "without etcd-port") {
+	if _, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.DiscardHandler)}); err == nil ||
+		!strings.Contains(err.Error(), "without etcd-port") {
 		t.Errorf("the start of a shard: %v", err)
 	}
 }

@@ -109,7 +109,8 @@ func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse,
 	return reply, nil
 }
 
-// Compact hides history from etcd clients. Redis clients can still read it until Defragment or the history-max-* directives remove it.
+// Compact hides history from etcd clients. Redis clients can still read it until Defragment or the
+// history-max-* directives remove it.
 func (a *api) Compact(ctx context.Context, q *pb.CompactionRequest) (*pb.CompactionResponse, error) {
 	if _, err := a.write(ctx, 0, commandArgs{}.add(command.EtcdCompact).addInt(q.Revision)); err != nil {
 		return nil, err

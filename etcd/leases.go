@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file has the handlers of the Lease service. They use the same leases as the LEASE command, which counts in milliseconds.
+// This file has the handlers of the Lease service. They use the same leases as the LEASE command,
+// which counts in milliseconds.
 
 const (
 	millisPerSecond = 1000
@@ -22,12 +23,14 @@ const (
 	renewalsMax     = 1024 // in flight per stream
 )
 
-// leaseCommand returns a subcommand of LEASE. A negative ID becomes 0, which is not a valid lease either.
+// leaseCommand returns a subcommand of LEASE. A negative ID becomes 0, which is not a valid lease
+// either.
 func leaseCommand(subcommand string, id int64) commandArgs {
 	return commandArgs{}.add("LEASE").add(subcommand).addInt(max(id, 0))
 }
 
-// withLeaseCheck wraps a command that renews leases or attaches keys to them, so that apply rejects it unless the caller may write all keys of those leases.
+// withLeaseCheck wraps a command that renews leases or attaches keys to them, so that apply rejects
+// it unless the caller may write all keys of those leases.
 func (s *Service) withLeaseCheck(ctx context.Context, w commandArgs) commandArgs {
 	user := callerOf(ctx).account
 	if user.Rights() == nil || s.o.Machine.Semantics() < uint64(keyspace.SemanticsOfRelease4) {
@@ -69,7 +72,8 @@ type renewal struct {
 	err     error
 }
 
-// LeaseKeepAlive proposes the requests of a stream as they arrive, so that the renewals of a client with many leases share log entries.
+// LeaseKeepAlive proposes the requests of a stream as they arrive, so that the renewals of a client
+// with many leases share log entries.
 func (a *api) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, renewals := stream.Context(), make(chan renewal, renewalsMax)
 	go func() {

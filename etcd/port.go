@@ -31,12 +31,14 @@ const (
 	idleTimeout      = 10 * time.Minute       // between two HTTP requests of a connection
 	shutdownTimeout  = 300 * time.Millisecond // for calls to finish at shutdown
 	acceptPause      = 100 * time.Millisecond // after an accept error, such as too many open files
-	pingIntervalMin  = time.Second            // clients that ping more often are disconnected; gRPC's default of five minutes would hit etcdctl
-	headerMax        = 64 << 10               // bytes in the header of a call
-	overheadBytes    = 512 << 10              // a request that exceeds the limit by at most this much is read, and gets etcd's own error
-	streamsMax       = 100_000                // concurrent calls and streams per connection; further ones wait in the client
-	windowBytes      = 1 << 20                // flow control window. A fixed size avoids the pings with which gRPC would measure the link
-	workers          = 256                    // goroutines that are reused for calls, because a new one must first grow its stack
+	// clients that ping more often are disconnected; gRPC's default of five minutes would hit
+	// etcdctl
+	pingIntervalMin = time.Second
+	headerMax       = 64 << 10  // bytes in the header of a call
+	overheadBytes   = 512 << 10 // a request that exceeds the limit by at most this much is read, and gets etcd's own error
+	streamsMax      = 100_000   // concurrent calls and streams per connection; further ones wait in the client
+	windowBytes     = 1 << 20   // flow control window. A fixed size avoids the pings with which gRPC would measure the link
+	workers         = 256       // goroutines that are reused for calls, because a new one must first grow its stack
 )
 
 type port struct {
@@ -52,7 +54,9 @@ type port struct {
 
 func listen(s *Service) (*port, error) {
 	p := &port{s: s}
-	_, err := members.ListenAt(s.o.Conf.View(), s.o.Conf.Int("etcd-port"), func(l net.Listener, _ string) { p.listeners = append(p.listeners, l) })
+	_, err := members.ListenAt(s.o.Conf.View(), s.o.Conf.Int("etcd-port"), func(l net.Listener, _ string) {
+		p.listeners = append(p.listeners, l)
+	})
 	if err == nil && len(p.listeners) == 0 {
 		err = errors.New("no address of bind is available")
 	}
@@ -72,7 +76,8 @@ func (p *port) serve() {
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.NumStreamWorkers(workers),
 		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(16*windowBytes),
 	)
-	json := gateway.New(gateway.Options{Call: s.interceptUnary, Stream: s.interceptStream, Health: s.health, Version: version, RequestMax: 2 * (s.requestMax + overheadBytes)})
+	json := gateway.New(gateway.Options{Call: s.interceptUnary, Stream: s.interceptStream, Health: s.health, Version: version,
+		RequestMax: 2 * (s.requestMax + overheadBytes)})
 	s.register(json)
 	p.http = &http.Server{
 		Handler:   &sharedHandler{p.grpcInHTTP, json, int64(s.requestMax + overheadBytes + windowBytes)},
@@ -121,7 +126,9 @@ func (p *port) accept(l net.Listener) {
 	}
 }
 
-// dispatch detects the protocol of a connection and passes it to the matching server. gRPC uses HTTP/2, which begins with PRI. A client that also offers HTTP/1.1 may send JSON too, so its connection goes to the HTTP server.
+// dispatch detects the protocol of a connection and passes it to the matching server. gRPC uses
+// HTTP/2, which begins with PRI. A client that also offers HTTP/1.1 may send JSON too, so its
+// connection goes to the HTTP server.
 func (p *port) dispatch(plain net.Conn) {
 	ip := plain.RemoteAddr().(*net.TCPAddr).IP
 	c := &conn{Conn: plain, from: &remote{plain.RemoteAddr(), ip.String(), ip.IsLoopback()}, prefix: make([]byte, 3)}

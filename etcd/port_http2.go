@@ -66,7 +66,8 @@ func (b *boundedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// readAhead is a stats.Handler that reports to a call's boundedBody how much the handler has consumed.
+// readAhead is a stats.Handler that reports to a call's boundedBody how much the handler has
+// consumed.
 type readAhead struct{}
 
 func (readAhead) HandleRPC(ctx context.Context, s stats.RPCStats) {

@@ -17,7 +17,9 @@ import (
 	"github.com/redoubt-db/redoubt/txn"
 )
 
-// This file has the reads. Each read is at one revision, so it can release the store's lock between steps. At a revision, only a tombstone removes a key. So an expired key still appears in results until watches are notified of its deletion.
+// This file has the reads. Each read is at one revision, so it can release the store's lock between
+// steps. At a revision, only a tombstone removes a key. So an expired key still appears in results
+// until watches are notified of its deletion.
 
 const (
 	stepKeys     = 1000    // keys visited per acquisition of the lock
@@ -115,7 +117,8 @@ func (c *cursor) translateError(err error) error {
 	return err
 }
 
-// next returns the string keys of the next step: at most limit, and possibly none. It reads cold values without holding the lock.
+// next returns the string keys of the next step: at most limit, and possibly none. It reads cold
+// values without holding the lock.
 func (c *cursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, err error) {
 	var cold map[*mvccpb.KeyValue]mvcc.Item
 	size := 0
@@ -175,7 +178,8 @@ func (c *cursor) count() (total int64, err error) {
 	return total, err
 }
 
-// rangeOf answers a Range. If send is not nil, it receives the keys in parts, and the reply contains only the last part.
+// rangeOf answers a Range. If send is not nil, it receives the keys in parts, and the reply
+// contains only the last part.
 func (r *readView) rangeOf(q *pb.RangeRequest, send func([]*mvccpb.KeyValue) error) (*pb.RangeResponse, error) {
 	c, err := r.open(spanOf(q.Key, q.RangeEnd), q.Revision)
 	if err != nil {
@@ -272,7 +276,8 @@ func needsValues(q *pb.RangeRequest) bool {
 	return !q.KeysOnly || q.SortTarget == pb.RangeRequest_VALUE
 }
 
-// filterAndSort applies the filters, sort order and limit to a reply that already has the needed keys and the count.
+// filterAndSort applies the filters, sort order and limit to a reply that already has the needed
+// keys and the count.
 func filterAndSort(q *pb.RangeRequest, reply *pb.RangeResponse) {
 	if isKeyOrdered(q) || q.CountOnly {
 		reply.More = !q.CountOnly && reply.Count > keysNeeded(q)
@@ -280,7 +285,8 @@ func filterAndSort(q *pb.RangeRequest, reply *pb.RangeResponse) {
 	}
 	outside := func(n, lo, hi int64) bool { return n < lo || hi != 0 && n > hi }
 	list := slices.DeleteFunc(reply.Kvs, func(kv *mvccpb.KeyValue) bool {
-		return outside(kv.ModRevision, q.MinModRevision, q.MaxModRevision) || outside(kv.CreateRevision, q.MinCreateRevision, q.MaxCreateRevision)
+		return outside(kv.ModRevision, q.MinModRevision, q.MaxModRevision) ||
+			outside(kv.CreateRevision, q.MinCreateRevision, q.MaxCreateRevision)
 	})
 	slices.SortStableFunc(list, func(a, b *mvccpb.KeyValue) int {
 		if q.SortOrder == pb.RangeRequest_DESCEND {

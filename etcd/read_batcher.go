@@ -7,14 +7,18 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// A ReadIndex request costs as much as several calls. So if many reads were waiting when the last request completed, the next request is delayed until the same number is waiting. The delay is at most twice the duration of the last request: short on an idle machine, and longer when the CPUs are busy.
+// A ReadIndex request costs as much as several calls. So if many reads were waiting when the last
+// request completed, the next request is delayed until the same number is waiting. The delay is at
+// most twice the duration of the last request: short on an idle machine, and longer when the CPUs
+// are busy.
 const (
 	batchReadsMin = 4  // fewer are not worth waiting for
 	batchReadsMax = 32 // more would save little
 	batchWaitMax  = 3 * time.Millisecond
 )
 
-// readBatcher lets linearizable reads share ReadIndex requests. One request is in flight at a time, and it serves only reads that began before it was sent.
+// readBatcher lets linearizable reads share ReadIndex requests. One request is in flight at a time,
+// and it serves only reads that began before it was sent.
 type readBatcher struct {
 	readIndex func(done func(error)) // replica.Replica.ReadIndex
 

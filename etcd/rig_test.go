@@ -51,8 +51,11 @@ func open(t *testing.T, semantics uint64, options ...string) *node {
 	port := strconv.Itoa(must(process.FreePort()))
 	set, address := talk.Configure(t, append([]string{"--etcd-port", port}, options...)...)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	n := &node{ctx: ctx, redis: address, address: "127.0.0.1:" + port, srv: must(server.Open(server.Options{Conf: set, Log: slog.New(slog.DiscardHandler), Semantics: semantics}))}
-	n.conn = must(grpc.NewClient(n.address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(1<<16)))
+	n := &node{ctx: ctx, redis: address, address: "127.0.0.1:" + port, srv: must(server.Open(server.Options{
+		Conf: set, Log: slog.New(slog.DiscardHandler), Semantics: semantics,
+	}))}
+	n.conn = must(grpc.NewClient(n.address, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithStaticStreamWindowSize(1<<16)))
 	n.Client, n.KVClient = &talk.Client{T: t}, pb.NewKVClient(n.conn)
 	t.Cleanup(func() {
 		cancel()

@@ -13,11 +13,14 @@ import (
 	"github.com/redoubt-db/redoubt/txn"
 )
 
-// This file translates requests into commands of package txn, and translates the replies back. etcd's own messages are not written to the log: a member with an older definition of them would skip unknown fields, and its data would diverge.
+// This file translates requests into commands of package txn, and translates the replies back.
+// etcd's own messages are not written to the log: a member with an older definition of them would
+// skip unknown fields, and its data would diverge.
 
 var (
 	fields = map[pb.Compare_CompareTarget]txn.Field{
-		pb.Compare_VALUE: txn.Value, pb.Compare_VERSION: txn.Version, pb.Compare_CREATE: txn.Create, pb.Compare_MOD: txn.Mod, pb.Compare_LEASE: txn.Lease,
+		pb.Compare_VALUE: txn.Value, pb.Compare_VERSION: txn.Version, pb.Compare_CREATE: txn.Create, pb.Compare_MOD: txn.Mod,
+		pb.Compare_LEASE: txn.Lease,
 	}
 	relations = map[pb.Compare_CompareResult]txn.Relation{
 		pb.Compare_EQUAL: txn.Equal, pb.Compare_NOT_EQUAL: txn.Unequal, pb.Compare_LESS: txn.Less, pb.Compare_GREATER: txn.Greater,
@@ -109,7 +112,9 @@ func (w commandArgs) delete(q *pb.DeleteRangeRequest) commandArgs {
 	return w.span("DEL", "DELRANGE", spanOf(q.Key, q.RangeEnd)).addIf(q.PrevKv, "PREV")
 }
 
-// rangeOf asks for the needed keys, and for the total count if those may not be all. For an earlier revision it only asks whether that revision is retained: apply cannot read history from its own batch, so the keys are read afterwards.
+// rangeOf asks for the needed keys, and for the total count if those may not be all. For an earlier
+// revision it only asks whether that revision is retained: apply cannot read history from its own
+// batch, so the keys are read afterwards.
 func (w commandArgs) rangeOf(q *pb.RangeRequest) commandArgs {
 	if q.Revision > 0 {
 		return w.add("KEPT").addInt(q.Revision)
@@ -124,7 +129,8 @@ func (w commandArgs) rangeOf(q *pb.RangeRequest) commandArgs {
 
 func needsCount(q *pb.RangeRequest) bool { return len(q.RangeEnd) > 0 && keysNeeded(q) < math.MaxInt64 }
 
-// replyReader parses a RESP2 reply from this node's state machine. The request determines the reply's shape.
+// replyReader parses a RESP2 reply from this node's state machine. The request determines the
+// reply's shape.
 type replyReader struct {
 	rest []byte
 
@@ -159,18 +165,22 @@ func (a *replyReader) entries() []*mvccpb.KeyValue {
 	list := make([]*mvccpb.KeyValue, a.readInt())
 	for i := range list {
 		a.readInt()
-		list[i] = &mvccpb.KeyValue{Key: a.bulk(), Value: a.bulk(), CreateRevision: a.readInt(), ModRevision: a.readInt(), Version: a.readInt(), Lease: a.readInt()}
+		list[i] = &mvccpb.KeyValue{
+			Key: a.bulk(), Value: a.bulk(), CreateRevision: a.readInt(), ModRevision: a.readInt(), Version: a.readInt(), Lease: a.readInt(),
+		}
 	}
 	return list
 }
 
-// begin reads the reply of a transaction up to its first operation, and reports whether the comparisons succeeded.
+// begin reads the reply of a transaction up to its first operation, and reports whether the
+// comparisons succeeded.
 func (a *replyReader) begin() bool {
 	_, succeeded, _ := a.readInt(), a.readInt(), a.readInt()
 	return succeeded == 1
 }
 
-// end reads the revision at the end of the reply, and sets each operation's header to the newest revision after that operation.
+// end reads the revision at the end of the reply, and sets each operation's header to the newest
+// revision after that operation.
 func (a *replyReader) end() uint64 {
 	rev := a.readInt()
 	for i, h := range a.headers {

@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/txn"
 )
 
-// FuzzWords checks that the command for an accepted Txn parses and contains the writes that were checked, even if keys and values look like keywords.
+// FuzzWords checks that the command for an accepted Txn parses and contains the writes that were
+// checked, even if keys and values look like keywords.
 func FuzzWords(f *testing.F) {
 	seed := &pb.TxnRequest{}
 	err := prototext.Unmarshal([]byte(`compare {key: "THEN" range_end: "\0" target: VALUE value: "DEL"}

@@ -17,7 +17,10 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// etcd clients have the same users as Redis clients. A token consists of a user's name and a signature over that name and the user's password hashes. The signing key belongs to the group, so every node accepts the token, even after a restart, until the passwords change or the user is disabled.
+// etcd clients have the same users as Redis clients. A token consists of a user's name and a
+// signature over that name and the user's password hashes. The signing key belongs to the group, so
+// every node accepts the token, even after a restart, until the passwords change or the user is
+// disabled.
 
 // nodeName is recorded with the changes that the service makes on its own.
 const nodeName = "etcd-port"
@@ -102,7 +105,8 @@ func tokenOf(u *acl.User, key string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(u.Name)) + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// Authenticate returns a token. If the user does not exist and no login is required, the error tells the client to continue without a token.
+// Authenticate returns a token. If the user does not exist and no login is required, the error
+// tells the client to continue without a token.
 func (a *api) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return nil, err
@@ -147,7 +151,8 @@ func (c *caller) mayRead(s keyspace.KeySpan) error {
 	return c.mayUse("revision|range", s, acl.ReadKey)
 }
 
-// mayWrite checks the permission for a write. prev says that the write also returns the previous values.
+// mayWrite checks the permission for a write. prev says that the write also returns the previous
+// values.
 func (c *caller) mayWrite(command string, s keyspace.KeySpan, prev bool) error {
 	if prev {
 		return c.mayUse(command, s, acl.ReadKey|acl.WriteKey)
@@ -162,7 +167,8 @@ func (c *caller) mayUse(command string, s keyspace.KeySpan, need acl.Access) err
 	if !s.One {
 		need |= acl.Span
 	}
-	return c.checkACL(command, [][]byte{nil, nil, s.From, s.To}, []acl.Use{{At: 2, For: need}}) // a rule about a first argument must not see the key
+	// a rule about a first argument must not see the key
+	return c.checkACL(command, [][]byte{nil, nil, s.From, s.To}, []acl.Use{{At: 2, For: need}})
 }
 
 func (c *caller) checkACL(command string, args [][]byte, uses []acl.Use) error {

@@ -28,7 +28,8 @@ func TestUsers(t *testing.T) {
 	n.is(n.put("app/a", "1"), "etcdserver: user name is empty")
 
 	auth, leases := pb.NewAuthClient(n.conn), pb.NewLeaseClient(n.conn)
-	n.is(message(auth.Authenticate(n.ctx, &pb.AuthenticateRequest{Name: "app", Password: "main"})), "etcdserver: authentication failed, invalid user ID or password")
+	n.is(message(auth.Authenticate(n.ctx, &pb.AuthenticateRequest{Name: "app", Password: "main"})),
+		"etcdserver: authentication failed, invalid user ID or password")
 	token := must(auth.Authenticate(n.ctx, &pb.AuthenticateRequest{Name: "app", Password: "secret"})).Token
 	n.ctx = metadata.NewOutgoingContext(n.ctx, metadata.Pairs("token", "ZGVmYXVsdA"+token[strings.Index(token, "."):]))
 	n.is(n.put("app/a", "1"), invalidToken)
@@ -59,7 +60,8 @@ func TestUsers(t *testing.T) {
 	redis.Run("AUTH app secret")
 	redis.Contains("REVISION RANGE app/ app0", "app/a")
 	redis.Contains("TXN IFRANGE shared/ shared0 MOD = 0 THEN DELRANGE drop/ drop0 GET app/a", "app/a")
-	for _, line := range []string{`REVISION RANGE app/ ""`, "AT 2 REVISION RANGE app/ p", "TXN ELSE TXN THEN COUNT app/ p END", "TXN THEN DEL drop/a PREV", "TXN THEN SET shared/a 1"} {
+	for _, line := range []string{`REVISION RANGE app/ ""`, "AT 2 REVISION RANGE app/ p", "TXN ELSE TXN THEN COUNT app/ p END",
+		"TXN THEN DEL drop/a PREV", "TXN THEN SET shared/a 1"} {
 		redis.Contains(line, "NOPERM")
 	}
 

@@ -16,7 +16,8 @@ import (
 // outcome delivers the reply to a write, or nil if its batch has failed.
 type outcome chan []byte
 
-// write runs a command and returns its reply. adds is the number of keys or leases that it may create.
+// write runs a command and returns its reply. adds is the number of keys or leases that it may
+// create.
 func (s *Service) write(ctx context.Context, adds int, w commandArgs) (replyReader, error) {
 	o, err := s.start(ctx, adds, w)
 	if err != nil {

@@ -16,11 +16,18 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// When a new node starts for the first time, it imports the files that redis-server left in the data directory, so Redoubt can replace redis-server in place. The import writes the keys of an RDB file directly into the store, and sends commands through the log. The node serves no clients until the import is complete. During the import, a marker file in the directory shows that the data is incomplete. If the node crashes, the next startup removes the partial data and restarts the import.
+// When a new node starts for the first time, it imports the files that redis-server left in the
+// data directory, so Redoubt can replace redis-server in place. The import writes the keys of an
+// RDB file directly into the store, and sends commands through the log. The node serves no clients
+// until the import is complete. During the import, a marker file in the directory shows that the
+// data is incomplete. If the node crashes, the next startup removes the partial data and restarts
+// the import.
 
 // Limits of an import.
 const (
-	importBytesMax   = 4 << 20         // bytes of commands in the log that are not applied yet: a slow machine must apply them within write-timeout
+	// bytes of commands in the log that are not applied yet: a slow machine must apply them within
+	// write-timeout
+	importBytesMax   = 4 << 20
 	progressLogEvery = 5 * time.Second // time between two progress messages in the server's log
 )
 
@@ -32,10 +39,14 @@ type fileImport struct {
 	pending      atomic.Bool
 }
 
-// Importing reports whether an import is pending or running. The node serves no clients until it completes.
+// Importing reports whether an import is pending or running. The node serves no clients until it
+// completes.
 func (n *Importer) Importing() bool { return n.files.pending.Load() }
 
-// Find decides whether the node imports files of a redis-server. If so, it marks dir as incomplete until the import completes. given is the path of the files; if it is empty, Find looks for them in dir. hasDataReply says that the node already has data or belongs to a group, in which case nothing is imported.
+// Find decides whether the node imports files of a redis-server. If so, it marks dir as incomplete
+// until the import completes. given is the path of the files; if it is empty, Find looks for them
+// in dir. hasDataReply says that the node already has data or belongs to a group, in which case
+// nothing is imported.
 func (n *Importer) Find(dir, given string, hasData bool) error {
 	view := n.Conf.View()
 	primary := view.List("replicaof")
@@ -90,7 +101,8 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 	return datadir.BeginImport(dir)
 }
 
-// ErrData is the error of a failed import. The node then does not start, because it must never serve an incomplete data set.
+// ErrData is the error of a failed import. The node then does not start, because it must never
+// serve an incomplete data set.
 type ErrData struct {
 	path         string
 	explicitPath bool // the path comes from Options.Import of the server
@@ -118,8 +130,9 @@ func (n *Importer) progress() func(redisdir.Report) {
 	}
 }
 
-// Fill returns a function that writes the keys of the RDB file into the store of a new node. It returns nil if there is nothing to import. The keys do not go
-// through the log, because that takes several times as long. The rest of the data goes through the log: see Import.
+// Fill returns a function that writes the keys of the RDB file into the store of a new node. It
+// returns nil if there is nothing to import. The keys do not go through the log, because that takes
+// several times as long. The rest of the data goes through the log: see Import.
 func (n *Importer) Fill() func(*mvcc.Store) error {
 	source := n.files.source
 	if source == nil {
@@ -149,7 +162,9 @@ func (n *Importer) Fill() func(*mvcc.Store) error {
 	}
 }
 
-// Import sends the rest of the data through the log: the functions, and the commands that follow the RDB file. Fill has already stored the keys. Import then calls persist, which makes all imported data durable, and returns when the import is complete.
+// Import sends the rest of the data through the log: the functions, and the commands that follow
+// the RDB file. Fill has already stored the keys. Import then calls persist, which makes all
+// imported data durable, and returns when the import is complete.
 func (n *Importer) Import(persist func() error) error {
 	source := n.files.source
 	if source == nil {
@@ -166,15 +181,18 @@ func (n *Importer) Import(persist func() error) error {
 		return &ErrData{source.Path, n.files.explicitPath, err}
 	}
 	if report.TruncatedAt != "" {
-		n.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable", "at", report.TruncatedAt)
+		n.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable",
+			"at", report.TruncatedAt)
 	}
 	if report.SkippedModuleKeys > 0 {
-		n.Log.Warn("Skipped module values, because modules are not supported", "keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
+		n.Log.Warn("Skipped module values, because modules are not supported",
+			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
 	if err := persist(); err != nil {
 		return fmt.Errorf("the data of redis-server are not on disk: %w", err)
 	}
-	n.Log.Info("Imported the data of redis-server", "from", source.Path, "keys", report.Keys-report.Expired-report.SkippedModuleKeys, "commands", report.Commands,
+	n.Log.Info("Imported the data of redis-server", "from", source.Path, "keys", report.Keys-report.Expired-report.SkippedModuleKeys,
+		"commands", report.Commands,
 		"functions", report.Functions, "expired", report.Expired, "took", time.Since(n.files.began).Round(time.Millisecond))
 	n.files.pending.Store(false)
 	return datadir.EndImport(n.Conf.String("dir"))
@@ -188,7 +206,8 @@ func printableNames(names []string) []string {
 	return shown
 }
 
-// commandProposer sends commands through the log. It does not wait for one command before it sends the next.
+// commandProposer sends commands through the log. It does not wait for one command before it sends
+// the next.
 type commandProposer struct {
 	importer   *Importer
 	positioned bool   // each command is proposed with its position in the file: see sm.ReplicateFromFile
@@ -202,7 +221,8 @@ func newCommandProposer(n *Importer) *commandProposer {
 	return i
 }
 
-// send proposes a command, and does not wait until it is applied. The returned error may belong to an earlier command.
+// send proposes a command, and does not wait until it is applied. The returned error may belong to
+// an earlier command.
 func (i *commandProposer) send(c redisdir.Command) error {
 	if _, err := i.importer.checkCommand(c); err != nil {
 		return err
@@ -213,7 +233,9 @@ func (i *commandProposer) send(c redisdir.Command) error {
 	}
 	if i.positioned {
 		i.position++
-		i.importer.proposeReplicated(size+requestOverhead, 1, i.position-1, i.position, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, func(reply []byte, failed bool) {
+		i.importer.proposeReplicated(size+requestOverhead, 1, i.position-1, i.position, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, func(
+			reply []byte, failed bool,
+		) {
 			i.release(size, errorOf(reply, failed)) // the error already names the command
 		})
 		return nil

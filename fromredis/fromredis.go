@@ -1,4 +1,8 @@
-// Package fromredis copies the data of a redis-server into a group. A new node can import the server's files at startup. A running group can also replicate from a running redis-server while users move their clients to the group. Commands from both sources go through the log. A group can replicate from another Redoubt group in the same way, and both ends of that are here. The package does not deal with clients.
+// Package fromredis copies the data of a redis-server into a group. A new node can import the
+// server's files at startup. A running group can also replicate from a running redis-server while
+// users move their clients to the group. Commands from both sources go through the log. A group can
+// replicate from another Redoubt group in the same way, and both ends of that are here. The package
+// does not deal with clients.
 package fromredis
 
 import (
@@ -25,15 +29,19 @@ type Options struct {
 	Table  *command.Table // finds the commands that imported data may contain
 	Memory int64          // bytes that the node may use; 0 if that is not known
 	Writer *commit.Writer
-	// Group returns the id of this node's group, and the addresses of its members for a client with or without TLS.
+	// Group returns the id of this node's group, and the addresses of its members for a client with
+	// or without TLS.
 	Group func(secure bool) (id uint64, addresses []string)
-	// Submit proposes a command for the database db. origin is the name under which its changes are recorded. done must not block.
+	// Submit proposes a command for the database db. origin is the name under which its changes are
+	// recorded. done must not block.
 	Submit func(origin string, db uint32, args [][]byte, done commit.Decided)
-	// Propose adds a request to the next batch. appendTo appends the request, which has about size bytes, to the batch. done must not block.
+	// Propose adds a request to the next batch. appendTo appends the request, which has about size
+	// bytes, to the batch. done must not block.
 	Propose func(size int, appendTo func(batch []byte) []byte, done commit.Decided)
 }
 
-// Importer imports the files of a redis-server on this node, or replicates from a source while this node leads the group.
+// Importer imports the files of a redis-server on this node, or replicates from a source while this
+// node leads the group.
 type Importer struct {
 	Options
 	machine *sm.Machine // nil until SetMachine
@@ -45,10 +53,12 @@ type Importer struct {
 // New returns an Importer. It does nothing until its methods are called.
 func New(o Options) *Importer { return &Importer{Options: o} }
 
-// SetMachine gives the Importer the node's state machine. It must be called before the machine applies any entry.
+// SetMachine gives the Importer the node's state machine. It must be called before the machine
+// applies any entry.
 func (n *Importer) SetMachine(machine *sm.Machine) { n.machine = machine }
 
-// errorOf returns the error of a request from the arguments of commit.Decided: commit.ErrUndecided, the error reply, or nil.
+// errorOf returns the error of a request from the arguments of commit.Decided: commit.ErrUndecided,
+// the error reply, or nil.
 func errorOf(reply []byte, failed bool) error {
 	switch {
 	case failed:
@@ -72,7 +82,8 @@ func (n *Importer) submitAndWait(args ...[]byte) (reply string, err error) {
 	return reply, err
 }
 
-// control proposes the internal command FOLLOW with args, and waits until it is applied. FOLLOW changes the group's replication source and its progress.
+// control proposes the internal command FOLLOW with args, and waits until it is applied. FOLLOW
+// changes the group's replication source and its progress.
 func (n *Importer) control(args ...string) error {
 	request := [][]byte{[]byte(" FOLLOW")}
 	for _, a := range args {
@@ -82,15 +93,19 @@ func (n *Importer) control(args ...string) error {
 	return err
 }
 
-// requestOverhead is an upper bound for the size of a proposeReplicated request without its commands.
+// requestOverhead is an upper bound for the size of a proposeReplicated request without its
+// commands.
 const requestOverhead = 64
 
-// proposeReplicated proposes the commands between two offsets of the replicated stream or file. They are applied only if the state is exactly at from, and they advance it to to.
+// proposeReplicated proposes the commands between two offsets of the replicated stream or file.
+// They are applied only if the state is exactly at from, and they advance it to to.
 func (n *Importer) proposeReplicated(size int, run, from, to uint64, db uint32, ops []sm.Op, done commit.Decided) {
 	n.Propose(size, func(batch []byte) []byte { return sm.AppendFromSource(batch, run, from, to, db, ops) }, done)
 }
 
-// checkCommand returns the specification of a command from a redis-server. It returns an error if the command or its database does not exist here, if the command is not a write, or if a member with an older version could not apply it.
+// checkCommand returns the specification of a command from a redis-server. It returns an error if
+// the command or its database does not exist here, if the command is not a write, or if a member
+// with an older version could not apply it.
 func (n *Importer) checkCommand(c redisdir.Command) (*command.Spec, error) {
 	spec := n.Table.Lookup(c.Args[0])
 	if spec != nil && len(spec.Sub) > 0 && len(c.Args) > 1 {
@@ -108,7 +123,8 @@ func (n *Importer) checkCommand(c redisdir.Command) (*command.Spec, error) {
 	return spec, nil
 }
 
-// renames returns the rename-command directives. The node is expected to have the same ones as the server that it replaces.
+// renames returns the rename-command directives. The node is expected to have the same ones as the
+// server that it replaces.
 func (n *Importer) renames() redisdir.Renames {
 	renames := redisdir.Renames{}
 	for _, r := range n.Conf.Renames() {
@@ -127,7 +143,8 @@ type inFlightLimiter struct {
 
 func (u *inFlightLimiter) initCond() { u.decided.L = &u.mu }
 
-// acquire waits until a request of the given size may be proposed, or until an earlier request has failed. It returns the error of that earlier request.
+// acquire waits until a request of the given size may be proposed, or until an earlier request has
+// failed. It returns the error of that earlier request.
 func (u *inFlightLimiter) acquire(size int) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -149,7 +166,8 @@ func (u *inFlightLimiter) release(size int, err error) {
 	u.decided.Signal()
 }
 
-// wait returns nil when all requests are applied and durable. If a request fails, it returns the first error without waiting for the others.
+// wait returns nil when all requests are applied and durable. If a request fails, it returns the
+// first error without waiting for the others.
 func (u *inFlightLimiter) wait() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -17,9 +17,12 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// A Redoubt group has no command stream. Instead, its replica group requests pages (see pages.go): first the keys at a revision, then the changes since. Each page becomes one request here, and ends at a revision boundary of the source. So readers never see half a transaction.
+// A Redoubt group has no command stream. Instead, its replica group requests pages (see pages.go):
+// first the keys at a revision, then the changes since. Each page becomes one request here, and
+// ends at a revision boundary of the source. So readers never see half a transaction.
 
-// A replica group that has caught up waits before it polls again. The delay doubles each time that there is nothing new.
+// A replica group that has caught up waits before it polls again. The delay doubles each time that
+// there is nothing new.
 const (
 	pollDelayMin   = 5 * time.Millisecond
 	pollDelayMax   = 100 * time.Millisecond
@@ -46,8 +49,11 @@ type groupLink struct {
 	lastProposal      time.Time
 }
 
-// replicateFromOtherMember is tried when the server named by REPLICAOF cannot be reached. It returns cause unless another member of that group answers.
-func (l *sourceLink) replicateFromOtherMember(ctx context.Context, source redisrepl.Source, at *sm.ReplicationSource, result *linkResult, cause error) error {
+// replicateFromOtherMember is tried when the server named by REPLICAOF cannot be reached. It
+// returns cause unless another member of that group answers.
+func (l *sourceLink) replicateFromOtherMember(
+	ctx context.Context, source redisrepl.Source, at *sm.ReplicationSource, result *linkResult, cause error,
+) error {
 	others := l.importer.sourceMembers
 	if others.configuredAddress != at.Address {
 		return cause
@@ -102,7 +108,8 @@ func (l *sourceLink) replicateFromGroup(ctx context.Context, source redisrepl.So
 	return ctx.Err()
 }
 
-// tryOtherMembers returns the error that closed the link. But if the configured member refused the first request, as a member without a quorum does, it tries the other members first.
+// tryOtherMembers returns the error that closed the link. But if the configured member refused the
+// first request, as a member without a quorum does, it tries the other members first.
 func (g *groupLink) tryOtherMembers(ctx context.Context, at *sm.ReplicationSource, err error) error {
 	if g.source.Address == g.configuredAddress && client.Refused(err) && g.importer.link.Load() != g.sourceLink {
 		return g.replicateFromOtherMember(ctx, g.source, at, g.result, err)
@@ -142,7 +149,8 @@ func (g *groupLink) proposePages(a *pagesResponse, pieces []client.Reply) error 
 	}
 	if a.Libraries != g.request.Libraries {
 		g.request.Libraries = a.Libraries
-		if err := g.send(g.request.Position.Revision, sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
+		if err := g.send(g.request.Position.Revision,
+			sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
 			return err
 		}
 	}
@@ -171,7 +179,8 @@ func (g *groupLink) proposePages(a *pagesResponse, pieces []client.Reply) error 
 	return nil
 }
 
-// send proposes a request that advances the group to a revision of the source. During a full sync, the offset counts requests instead.
+// send proposes a request that advances the group to a revision of the source. During a full sync,
+// the offset counts requests instead.
 func (g *groupLink) send(revision uint64, ops ...sm.Op) error {
 	if g.lastProposal = time.Now(); g.inFullSync.Load() {
 		revision = g.offset + 1
@@ -179,7 +188,8 @@ func (g *groupLink) send(revision uint64, ops ...sm.Op) error {
 	return g.propose(revision, 0, ops, false)
 }
 
-// beginFullSync removes all data. A link does at most one full sync, so that replicateLoop can wait between two of them.
+// beginFullSync removes all data. A link does at most one full sync, so that replicateLoop can wait
+// between two of them.
 func (g *groupLink) beginFullSync(a *pagesResponse) error {
 	if g.result.fullSync {
 		return errors.New("that group has compacted changes that are not here yet; raise its history-max-bytes")
@@ -205,7 +215,8 @@ func (g *groupLink) endFullSync() error {
 	if err := g.control("COPIED", strconv.FormatUint(g.offset, 10), g.request.History, strconv.FormatUint(revision, 10), "0"); err != nil {
 		return err
 	}
-	g.importer.Log.Info("Full sync complete; now replicating changes", "server", g.source.Address, "took", time.Since(g.since).Round(time.Millisecond))
+	g.importer.Log.Info("Full sync complete; now replicating changes",
+		"server", g.source.Address, "took", time.Since(g.since).Round(time.Millisecond))
 	g.inFullSync.Store(false)
 	g.offset, g.since = revision, time.Now()
 	return nil

@@ -20,7 +20,9 @@ const ackEvery = time.Second
 
 var errOvertaken = errors.New("another leader follows, or a request was lost")
 
-// sourceLink is a connection to the replication source. It proposes the received commands in order, and does not wait for one request before it proposes the next. The first request that fails closes the connection.
+// sourceLink is a connection to the replication source. It proposes the received commands in order,
+// and does not wait for one request before it proposes the next. The first request that fails
+// closes the connection.
 type sourceLink struct {
 	inFlightLimiter
 	importer   *Importer
@@ -32,7 +34,8 @@ type sourceLink struct {
 	ackNow     chan struct{} // wakes acknowledge before its next tick
 }
 
-// replicate connects to the source and replicates until an error occurs. It returns the number of its run and the error, and fills in result.
+// replicate connects to the source and replicates until an error occurs. It returns the number of
+// its run and the error, and fills in result.
 func (n *Importer) replicate(ctx context.Context, result *linkResult) (run uint64, err error) {
 	reply, err := n.submitAndWait([]byte(" FOLLOW"), []byte("RUN"))
 	if err != nil {
@@ -84,7 +87,8 @@ func (l *sourceLink) connected() {
 	l.importer.lastError.Store(nil)
 }
 
-// synchronize resumes the stream at the group's offset. If the source can no longer do that, it does a full sync first. It calls connected as soon as the source has agreed to either.
+// synchronize resumes the stream at the group's offset. If the source can no longer do that, it
+// does a full sync first. It calls connected as soon as the source has agreed to either.
 func (l *sourceLink) synchronize(ctx context.Context, at *sm.ReplicationSource, connected func()) error {
 	var from redisrepl.Position
 	if at.Phase == sm.ReplicationStreaming {
@@ -138,7 +142,8 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 	if err = errors.Join(err, l.wait()); err != nil {
 		return fmt.Errorf("the copy is not whole: %w", err)
 	}
-	err = l.control("COPIED", strconv.FormatUint(l.offset, 10), at.ReplID, strconv.FormatUint(at.Offset, 10), strconv.Itoa(report.SelectedDB))
+	err = l.control("COPIED", strconv.FormatUint(l.offset, 10), at.ReplID, strconv.FormatUint(at.Offset, 10),
+		strconv.Itoa(report.SelectedDB))
 	if err != nil {
 		return err
 	}
@@ -146,7 +151,8 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 	l.inFullSync.Store(false)
 	l.requestAck()
 	if report.SkippedModuleKeys > 0 {
-		n.Log.Warn("Skipped module values, because modules are not supported", "keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
+		n.Log.Warn("Skipped module values, because modules are not supported",
+			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
 	n.Log.Info("Full sync complete; now replicating changes", "server", source, "keys", report.Keys-report.SkippedModuleKeys,
 		"functions", report.Functions, "took", time.Since(began).Round(time.Millisecond))
@@ -177,7 +183,9 @@ func (l *sourceLink) stream() error {
 	}
 }
 
-// propose proposes ops as one request that advances the group from l.offset to the offset to. It does not wait until the request is applied. The returned error may belong to an earlier request. wantsAck says that the source wants an acknowledgement as soon as the request is applied.
+// propose proposes ops as one request that advances the group from l.offset to the offset to. It
+// does not wait until the request is applied. The returned error may belong to an earlier request.
+// wantsAck says that the source wants an acknowledgement as soon as the request is applied.
 func (l *sourceLink) propose(to uint64, db uint32, ops []sm.Op, wantsAck bool) error {
 	size := requestOverhead
 	for _, op := range ops {
@@ -193,7 +201,8 @@ func (l *sourceLink) propose(to uint64, db uint32, ops []sm.Op, wantsAck bool) e
 	return nil
 }
 
-// recordOutcome records the outcome of a request, and closes the link if the request failed. It does not block.
+// recordOutcome records the outcome of a request, and closes the link if the request failed. It
+// does not block.
 func (l *sourceLink) recordOutcome(size int, err error, wantsAck bool) {
 	if err != nil && !errors.Is(err, commit.ErrUndecided) {
 		if strings.HasPrefix(err.Error(), "OVERTAKEN") {
@@ -219,7 +228,8 @@ func (l *sourceLink) requestAck() {
 	}
 }
 
-// acknowledge regularly reports to the source the offset up to which its data is durable in the group. During a full sync it only sends keepalives. It returns when ctx is canceled.
+// acknowledge regularly reports to the source the offset up to which its data is durable in the
+// group. During a full sync it only sends keepalives. It returns when ctx is canceled.
 func (l *sourceLink) acknowledge(ctx context.Context) {
 	tick := time.NewTicker(ackEvery)
 	defer tick.Stop()

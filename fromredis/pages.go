@@ -18,7 +18,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A replica group requests pages from any member of its source group, with RAFT PAGES request. The reply is an array: the response as JSON, followed by the pieces of all its pages. This file has the responding side, and group.go the requesting side.
+// A replica group requests pages from any member of its source group, with RAFT PAGES request. The
+// reply is an array: the response as JSON, followed by the pieces of all its pages. This file has
+// the responding side, and group.go the requesting side.
 
 // Limits of responses.
 const (
@@ -27,7 +29,8 @@ const (
 	requesterTTL     = 30 * time.Second // how long history is retained for a replica group that stops requesting
 )
 
-// pagesRequest says how far the replica group has got. Groups of different versions exchange it, so the names in the tags must never change.
+// pagesRequest says how far the replica group has got. Groups of different versions exchange it, so
+// the names in the tags must never change.
 type pagesRequest struct {
 	Group     uint64          `json:"group"`   // ID of the requesting group
 	History   string          `json:"history"` // the history to which Position refers; empty if there is none yet
@@ -37,7 +40,9 @@ type pagesRequest struct {
 
 // pagesResponse describes the pages that follow the position in a request.
 type pagesResponse struct {
-	History   string   `json:"history"`  // identifies the group. A restored group has a new one, because its revisions may mean other changes
+	// identifies the group. A restored group has a new one, because its revisions may mean other
+	// changes
+	History   string   `json:"history"`
 	Revision  uint64   `json:"revision"` // the newest one when the pages were read; at least their mvcc.CopyPage.ConsistentAt
 	Semantics uint64   `json:"semantics"`
 	Members   []string `json:"members"`
@@ -140,7 +145,8 @@ func readPages(s *keyspace.Space, at mvcc.CopyCursor, a *pagesResponse) (pieces 
 	return pieces, nil
 }
 
-// addLibraries adds the hash of the libraries to a, and also their code if the requesting group has different ones.
+// addLibraries adds the hash of the libraries to a, and also their code if the requesting group has
+// different ones.
 func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesResponse) {
 	s.Store.RLock()
 	view := s.View(0, 0, 0, false)
@@ -172,7 +178,9 @@ func (n *Importer) pin(group, revision uint64) {
 	p.requesters[group] = requester{revision, time.Now()}
 }
 
-// CompactionLimit returns the oldest revision that a group which replicates from this node still needs. ok is false if there is no such group. A group whose revision is already compacted still counts, because it is about to begin a full sync.
+// CompactionLimit returns the oldest revision that a group which replicates from this node still
+// needs. ok is false if there is no such group. A group whose revision is already compacted still
+// counts, because it is about to begin a full sync.
 func (n *Importer) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
 	p := &n.pages
 	p.mu.Lock()

@@ -19,16 +19,23 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// A group can replicate from a Redis server while users move their clients to the group. REPLICAOF host port starts replication, and REPLICAOF NO ONE stops it once the group has all data. Only the group's leader has a link to the source. It proposes each command together with its offset in the replication stream, so a new leader can continue at the offset that the state has reached: see sm/replication.go.
+// A group can replicate from a Redis server while users move their clients to the group. REPLICAOF
+// host port starts replication, and REPLICAOF NO ONE stops it once the group has all data. Only the
+// group's leader has a link to the source. It proposes each command together with its offset in the
+// replication stream, so a new leader can continue at the offset that the state has reached: see
+// sm/replication.go.
 //
-// This file decides which member replicates, and when. link.go handles a connection to a Redis server, and group.go a connection to another Redoubt group.
+// This file decides which member replicates, and when. link.go handles a connection to a Redis
+// server, and group.go a connection to another Redoubt group.
 
 const (
 	reconnectDelay   = time.Second     // between two attempts to connect
 	fullSyncDelayMax = 5 * time.Minute // between two consecutive full syncs: see retryAfter
 	stableLinkTime   = time.Minute     // a link that has streamed for this long resets the count of full syncs
 
-	// memoryShare limits one command, transaction or string from the source to 1/memoryShare of the node's memory, because it is copied several times on its way through the log. A larger max-request-size raises the limit.
+	// memoryShare limits one command, transaction or string from the source to 1/memoryShare of the
+	// node's memory, because it is copied several times on its way through the log. A larger
+	// max-request-size raises the limit.
 	memoryShare = 16
 )
 
@@ -42,18 +49,23 @@ type replication struct {
 
 	sourceMembers sourceMembers // used only by replicateLoop
 
-	running       atomic.Bool
-	abandonedRun  atomic.Uint64          // the run that stopped at a command that cannot be applied here; a retry would fail at the same command
+	running atomic.Bool
+	// the run that stopped at a command that cannot be applied here; a retry would fail at the same
+	// command
+	abandonedRun  atomic.Uint64
 	initialSource atomic.Pointer[string] // the replicaof address of a new group; nil once the state machine has recorded it
 	lastActivity  atomic.Int64           // when Tick last saw something from the source, in monotonic nanoseconds
 	link          atomic.Pointer[sourceLink]
 	lastError     atomic.Pointer[string] // the last error of the link; nil after a successful connection
 }
 
-// IsReplica reports whether the group replicates from a source, or is about to. Clients may not write then.
+// IsReplica reports whether the group replicates from a source, or is about to. Clients may not
+// write then.
 func (n *Importer) IsReplica() bool { return n.machine.IsReplica() || n.initialSource.Load() != nil }
 
-// Tick starts replication when this node becomes the leader, and stops it when the node loses leadership. It must be called regularly, and always by the same goroutine. It starts goroutines through run; they exit when stop is closed.
+// Tick starts replication when this node becomes the leader, and stops it when the node loses
+// leadership. It must be called regularly, and always by the same goroutine. It starts goroutines
+// through run; they exit when stop is closed.
 func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 	now := n.machine.ReplicationSource()
 	n.lastSource.Run = now.Run // each attempt to connect is a new run, which is not progress
@@ -85,7 +97,8 @@ func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 	}
 }
 
-// applyReplicaOf makes a new group replicate from the server that the replicaof directive names. For any other group the directive has no effect, and a warning is logged once.
+// applyReplicaOf makes a new group replicate from the server that the replicaof directive names.
+// For any other group the directive has no effect, and a warning is logged once.
 func (n *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
 	first := n.initialSource.Load()
 	switch primary := n.Conf.View().List("replicaof"); {
@@ -101,18 +114,21 @@ func (n *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
 	case first == nil && !n.directiveHandled:
 		n.directiveHandled = true
 		if len(primary) == 2 && !(now.Active() && now.Address == net.JoinHostPort(primary[0], primary[1])) {
-			n.Log.Warn("Ignoring replicaof, because this group already has data or replicates from another server; use REPLICAOF to change the source", "replicaof", strings.Join(primary, " "))
+			n.Log.Warn("Ignoring replicaof, because this group already has data or replicates from another server; use REPLICAOF to "+
+				"change the source", "replicaof", strings.Join(primary, " "))
 		}
 	}
 }
 
-// StartReplication makes the group replicate from the server at address, and waits until this is applied.
+// StartReplication makes the group replicate from the server at address, and waits until this is
+// applied.
 func (n *Importer) StartReplication(address string) error { return n.control("BEGIN", address) }
 
 // StopReplication makes the group stop replicating, and waits until this is applied.
 func (n *Importer) StopReplication() error { return n.control("END") }
 
-// replicateLoop replicates until ctx is canceled, and reconnects after errors. It gives up at a command or a full sync that cannot be applied here.
+// replicateLoop replicates until ctx is canceled, and reconnects after errors. It gives up at a
+// command or a full sync that cannot be applied here.
 func (n *Importer) replicateLoop(ctx context.Context) {
 	last, copies := "", 0
 	for ctx.Err() == nil {
@@ -130,7 +146,8 @@ func (n *Importer) replicateLoop(ctx context.Context) {
 		var permanent errCannotReplicate
 		if errors.As(err, &permanent) || errors.Is(err, redisrepl.ErrUnreadable) {
 			n.abandonedRun.Store(run)
-			n.Log.Error("Replication stopped before a command that cannot be applied. Use REPLICAOF host port to retry, or REPLICAOF NO ONE to continue without the source", "err", text)
+			n.Log.Error("Replication stopped before a command that cannot be applied. Use REPLICAOF host port to retry, or REPLICAOF NO "+
+				"ONE to continue without the source", "err", text)
 			return
 		}
 		pause := reconnectDelay
@@ -141,7 +158,8 @@ func (n *Importer) replicateLoop(ctx context.Context) {
 			pause = retryAfter(copies)
 		}
 		if text != last || pause > reconnectDelay {
-			n.Log.Warn("The link to the replication source is down", "server", n.machine.ReplicationSource().Address, "next attempt in", pause, "err", text)
+			n.Log.Warn("The link to the replication source is down",
+				"server", n.machine.ReplicationSource().Address, "next attempt in", pause, "err", text)
 			last = text
 		}
 		n.pause(ctx, run, pause)
@@ -154,12 +172,14 @@ type linkResult struct {
 	stable   bool // streaming resumed without a full sync, or lasted for stableLinkTime after one
 }
 
-// retryAfter returns the delay after the given number of consecutive full syncs: 1, 4, 16 seconds and so on. Each full sync costs the source a fork.
+// retryAfter returns the delay after the given number of consecutive full syncs: 1, 4, 16 seconds
+// and so on. Each full sync costs the source a fork.
 func retryAfter(copies int) time.Duration {
 	return min(reconnectDelay<<(2*min(copies-1, 8)), fullSyncDelayMax)
 }
 
-// pause sleeps for the given time. It returns early if ctx is canceled or REPLICAOF has ended the run.
+// pause sleeps for the given time. It returns early if ctx is canceled or REPLICAOF has ended the
+// run.
 func (n *Importer) pause(ctx context.Context, run uint64, left time.Duration) {
 	for ; left > 0; left -= reconnectDelay {
 		select {
@@ -178,7 +198,8 @@ func (n *Importer) commandBytesMax() int64 {
 	return max(n.Conf.Bytes("max-request-size"), n.Memory/memoryShare)
 }
 
-// errCannotReplicate is the error for a command that the source has executed and that cannot be applied here.
+// errCannotReplicate is the error for a command that the source has executed and that cannot be
+// applied here.
 type errCannotReplicate struct{ error }
 
 // source returns the settings for a connection to the Redis server at address.
@@ -198,7 +219,8 @@ func (n *Importer) source(address string) (from redisrepl.Source, err error) {
 	return from, err
 }
 
-// QuerySource sends one command to a prospective source. It connects and logs in as the link does, using tls-replication, masteruser and masterauth.
+// QuerySource sends one command to a prospective source. It connects and logs in as the link does,
+// using tls-replication, masteruser and masterauth.
 func (n *Importer) QuerySource(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error) {
 	source, err := n.source(address)
 	if err != nil {
@@ -219,7 +241,9 @@ func (n *Importer) QuerySource(ctx context.Context, address string, within time.
 	return conn.Do(within, args...)
 }
 
-// State describes the progress of replication in Redis' terms. Only the leader has the link to the source. The other nodes infer from the log whether the link is up: the source sends something every few seconds, and the leader proposes it.
+// State describes the progress of replication in Redis' terms. Only the leader has the link to the
+// source. The other nodes infer from the log whether the link is up: the source sends something
+// every few seconds, and the leader proposes it.
 type State struct {
 	sm.ReplicationSource
 	Host      string
@@ -253,7 +277,8 @@ func (n *Importer) State(isLeader bool) State {
 	return f
 }
 
-// StreamOffset returns the group's offset in the replication stream. It returns 0 until a full sync has completed.
+// StreamOffset returns the group's offset in the replication stream. It returns 0 until a full sync
+// has completed.
 func (f *State) StreamOffset() int64 {
 	if f.Phase != sm.ReplicationStreaming {
 		return 0
@@ -266,5 +291,6 @@ func (n *Importer) IdleTime() time.Duration {
 	return time.Duration(n.Clock.Mono() - n.lastActivity.Load())
 }
 
-// GaveUp reports whether this node has stopped the given run at a command that cannot be applied here.
+// GaveUp reports whether this node has stopped the given run at a command that cannot be applied
+// here.
 func (n *Importer) GaveUp(run uint64) bool { return n.abandonedRun.Load() == run }

@@ -2,9 +2,13 @@ package keyspace
 
 import "github.com/redoubt-db/redoubt/mvcc"
 
-// A bounded attempt is a request that runs in apply with low limits on its changes and steps. If it exceeds them, all members roll it back at the same point, and the proposing node then runs it on a scratch store.
+// A bounded attempt is a request that runs in apply with low limits on its changes and steps. If it
+// exceeds them, all members roll it back at the same point, and the proposing node then runs it on
+// a scratch store.
 
-// BeginAttempt makes the request a bounded attempt. Its commands fail once it has made about that many changes, or has taken that many steps; 0 means any number of steps. AttemptTooLarge is then true, and the caller has to roll the request back.
+// BeginAttempt makes the request a bounded attempt. Its commands fail once it has made about that
+// many changes, or has taken that many steps; 0 means any number of steps. AttemptTooLarge is then
+// true, and the caller has to roll the request back.
 func (tx *Tx) BeginAttempt(changes, steps int64) {
 	tx.allowance.LimitAttempt(changes)
 	if steps > 0 {
@@ -16,7 +20,8 @@ func (tx *Tx) BeginAttempt(changes, steps int64) {
 // ExpectChanges fails a bounded attempt at once if n changes would exceed its limit.
 func (tx *Tx) ExpectChanges(n int) { tx.mv.Expect(n) }
 
-// expectPops is ExpectChanges for a pop, which is large even if its only change is the deletion of its key.
+// expectPops is ExpectChanges for a pop, which is large even if its only change is the deletion of
+// its key.
 func (tx *Tx) expectPops(n int) {
 	if tx.Since(SemanticsOfLongPops) {
 		tx.mv.Expect(n)

@@ -59,7 +59,8 @@ func readFields(s []byte, ops []FieldOp) []FieldResult {
 	return out
 }
 
-// Bitfield runs the operations in order on the string at key. As in Redis, it first extends the string to fit every operation that writes, even one that then fails.
+// Bitfield runs the operations in order on the string at key. As in Redis, it first extends the
+// string to fit every operation that writes, even one that then fails.
 func (tx *Tx) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
 	end := int64(0) // end of the last field that is written, in bits
 	for _, op := range ops {
@@ -122,7 +123,8 @@ func fieldSpanBytes(ops []FieldOp) int64 {
 	return (to - from) / 8
 }
 
-// sparseBitfield runs operations on fields that lie far apart in a long string, such as the bits of a Bloom filter. Each operation writes only its own bytes, not those between the fields.
+// sparseBitfield runs operations on fields that lie far apart in a long string, such as the bits of
+// a Bloom filter. Each operation writes only its own bytes, not those between the fields.
 func (tx *Tx) sparseBitfield(key []byte, it mvcc.Item, ops []FieldOp, length int) []FieldResult {
 	grown, wrote := length > it.Len, false
 	write := func(at int, part []byte) {
@@ -150,7 +152,8 @@ func (tx *Tx) sparseBitfield(key []byte, it mvcc.Item, ops []FieldOp, length int
 	return out
 }
 
-// bitfieldWindow returns a copy of the string, extended to length. For a long string it copies only the part that the operations use, which starts at offset from.
+// bitfieldWindow returns a copy of the string, extended to length. For a long string it copies only
+// the part that the operations use, which starts at offset from.
 func (tx *Tx) bitfieldWindow(it *mvcc.Item, ops []FieldOp, length int) (b []byte, from int) {
 	if !tx.shouldSplice(it) {
 		return tx.copyForEdit(*it, length), 0
@@ -225,8 +228,9 @@ func (op *FieldOp) fit(value, delta int64) (n int64, over bool) {
 	return sum & hi, true
 }
 
-// tooHigh reports whether Redis treats a negative value as too high. It does so for every negative value in an unsigned field, and for a value
-// so low that its distance to the top of a signed field does not fit 64 bits. Saturating then gives the highest value.
+// tooHigh reports whether Redis treats a negative value as too high. It does so for every negative
+// value in an unsigned field, and for a value so low that its distance to the top of a signed field
+// does not fit 64 bits. Saturating then gives the highest value.
 func (op *FieldOp) tooHigh(value, hi int64) bool {
 	if !op.Signed {
 		return value < 0

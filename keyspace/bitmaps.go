@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Bits of a string are numbered from the most significant bit of its first byte. Bits beyond the end of the string are 0.
+// Bits of a string are numbered from the most significant bit of its first byte. Bits beyond the
+// end of the string are 0.
 
 // BitOffsetMax is the highest offset that SETBIT and GETBIT accept.
 const BitOffsetMax = StringBytesMax*8 - 1
@@ -26,8 +27,8 @@ func bitOf(s []byte, offset int64) byte {
 	return s[offset/8] >> (7 - offset%8) & 1
 }
 
-// SetBit sets a bit of the string at key and returns its old value. It makes the string longer if necessary. If the string is long enough and
-// the bit has that value, nothing changes.
+// SetBit sets a bit of the string at key and returns its old value. It makes the string longer if
+// necessary. If the string is long enough and the bit has that value, nothing changes.
 func (tx *Tx) SetBit(key []byte, offset int64, bit byte) (old byte, err error) {
 	it, ok, err := tx.str(key)
 	if err != nil {
@@ -79,8 +80,8 @@ func countOnes(s []byte) int64 {
 	return int64(n)
 }
 
-// FirstBit returns the number of the first bit with that value among from..to of s, both included, or -1 if there is none. from and to must be
-// bits of s.
+// FirstBit returns the number of the first bit with that value among from..to of s, both included,
+// or -1 if there is none. from and to must be bits of s.
 func FirstBit(s []byte, bit byte, from, to int64) int64 {
 	if from > to {
 		return -1
@@ -91,7 +92,8 @@ func FirstBit(s []byte, bit byte, from, to int64) int64 {
 		return within(at*8+int64(bits.LeadingZeros8(c)), to)
 	}
 	wide := uint64(flip) * 0x0101010101010101
-	// A run of equal bytes is equal to itself shifted by one byte, and bytes.Equal compares many bytes at once.
+	// A run of equal bytes is equal to itself shifted by one byte, and bytes.Equal compares many
+	// bytes at once.
 	const blockLen = 1024
 	for at++; at+blockLen < last && s[at] == flip && bytes.Equal(s[at:at+blockLen], s[at+1:at+1+blockLen]); {
 		at += blockLen
@@ -133,11 +135,12 @@ const (
 	BitOne // bits that exactly one string has
 )
 
-// ComparesFirst reports whether the operation compares the first string with the others. Such an operation needs at least two strings.
+// ComparesFirst reports whether the operation compares the first string with the others. Such an
+// operation needs at least two strings.
 func (op BitOp) ComparesFirst() bool { return op == BitDiff || op == BitDiff1 || op == BitAndOr }
 
-// BitOp stores the result of an operation on the strings at keys in dest, and returns its length. Each string is padded with zeros to the
-// longest. An empty result deletes dest.
+// BitOp stores the result of an operation on the strings at keys in dest, and returns its length.
+// Each string is padded with zeros to the longest. An empty result deletes dest.
 func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 	sources, n := make([]Text, len(keys)), 0
 	for i, key := range keys {
@@ -175,7 +178,8 @@ func (op BitOp) bufferBytes(n int) int {
 	return n
 }
 
-// compute writes the result of the operation to out, which must be zeroed and as long as the longest string.
+// compute writes the result of the operation to out, which must be zeroed and as long as the
+// longest string.
 func (op BitOp) compute(out []byte, sources [][]byte) {
 	if op == BitOne {
 		exactlyOne(out, sources)
@@ -228,7 +232,8 @@ func invert(b []byte) {
 	}
 }
 
-// combine applies the operation to dst and s, and stores the result in dst. s must not be longer than dst.
+// combine applies the operation to dst and s, and stores the result in dst. s must not be longer
+// than dst.
 func combine(op BitOp, dst, s []byte) {
 	if op == BitAnd || op == BitAndOr || op == BitDiff {
 		clear(dst[len(s):])

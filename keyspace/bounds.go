@@ -9,23 +9,32 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A short command can produce a large result: SETBIT k 4294967295 1, COPY of a large set, or SORT with GET and STORE. If it runs in apply, every member has to build that result, and build it again at each startup while the entry is in the log. Therefore each request (a command or a MULTI block) has a memory allowance, which every member counts in the same way. A command that exceeds it returns ErrTooMuch.
+// A short command can produce a large result: SETBIT k 4294967295 1, COPY of a large set, or SORT
+// with GET and STORE. If it runs in apply, every member has to build that result, and build it
+// again at each startup while the entry is in the log. Therefore each request (a command or a MULTI
+// block) has a memory allowance, which every member counts in the same way. A command that exceeds
+// it returns ErrTooMuch.
 //
-// The allowance is max-result-size. If that is 0, the allowance is a fraction of the smallest member's memory, and a request on a scratch store has no allowance limit. Members record the size of their memory in the log.
+// The allowance is max-result-size. If that is 0, the allowance is a fraction of the smallest
+// member's memory, and a request on a scratch store has no allowance limit. Members record the size
+// of their memory in the log.
 
 // A scratch store may fill 1/scratchMemoryDivisor of the smallest member's memory.
 const scratchMemoryDivisor = 2
 
-// One request may fill 1/resultMemoryDivisor of a member's memory, as counted by mvcc. A change may take twice as much until it is applied.
+// One request may fill 1/resultMemoryDivisor of a member's memory, as counted by mvcc. A change may
+// take twice as much until it is applied.
 const resultMemoryDivisor = 4
 
-// memoryPrefix is the prefix of the group directives that hold each member's memory in bytes, such as "member-memory/3".
+// memoryPrefix is the prefix of the group directives that hold each member's memory in bytes, such
+// as "member-memory/3".
 const memoryPrefix = "member-memory/"
 
 // ErrTooMuch means that the request exceeded its memory allowance.
 var ErrTooMuch = errors.New("keyspace: request makes more than it may")
 
-// MemberMemoryDirective returns the name under which Configure sets the memory of a member. The value "0" unsets it.
+// MemberMemoryDirective returns the name under which Configure sets the memory of a member. The
+// value "0" unsets it.
 func MemberMemoryDirective(node uint64) string { return memoryPrefix + strconv.FormatUint(node, 10) }
 
 // ParseMemberMemoryDirective returns the member ID in a name from MemberMemoryDirective.
@@ -43,11 +52,13 @@ type bounds struct {
 	multiSteps     int64 // replaces requestSteps for a MULTI block
 	minMemberBytes int64 // memory of the smallest member
 
-	// Whether the operator has set max-result-size, request-steps-max, script-steps-max and script-memory-max.
+	// Whether the operator has set max-result-size, request-steps-max, script-steps-max and
+	// script-memory-max.
 	resultIsSet, stepsAreSet, scriptStepsAreSet, scriptBytesAreSet bool
 }
 
-// withoutDefaults returns the bounds for a scratch store. The default limits protect only apply, so it keeps just those that the operator has set.
+// withoutDefaults returns the bounds for a scratch store. The default limits protect only apply, so
+// it keeps just those that the operator has set.
 func (b bounds) withoutDefaults() bounds {
 	if !b.resultIsSet {
 		b.resultBytes = unlimited
@@ -58,7 +69,8 @@ func (b bounds) withoutDefaults() bounds {
 	return b
 }
 
-// relaxScriptLimits returns the limits of a script that is bounded by real time on its node. bytes is its memory limit, unless the operator has set one.
+// relaxScriptLimits returns the limits of a script that is bounded by real time on its node. bytes
+// is its memory limit, unless the operator has set one.
 func (s *Space) relaxScriptLimits(l ScriptLimits, bytes int64) ScriptLimits {
 	if !s.bounds.scriptStepsAreSet {
 		l.Steps = unlimited
@@ -69,7 +81,8 @@ func (s *Space) relaxScriptLimits(l ScriptLimits, bytes int64) ScriptLimits {
 	return l
 }
 
-// RelaxedScriptLimits is ScriptLimits for a read-only script that is bounded by real time on its node. bytes is its memory limit, unless script-memory-max is set or its default is higher.
+// RelaxedScriptLimits is ScriptLimits for a read-only script that is bounded by real time on its
+// node. bytes is its memory limit, unless script-memory-max is set or its default is higher.
 func (v *View) RelaxedScriptLimits(bytes int64) ScriptLimits {
 	return v.space.relaxScriptLimits(v.ScriptLimits(), bytes)
 }
@@ -100,7 +113,9 @@ func boundsOf(config map[string]string) bounds {
 	return b
 }
 
-// SetBounded selects whether the following changes count toward the request's allowance. The changes of a client's command do. If a change exceeds the allowance, the Tx panics with mvcc.ErrAllowance.
+// SetBounded selects whether the following changes count toward the request's allowance. The
+// changes of a client's command do. If a change exceeds the allowance, the Tx panics with
+// mvcc.ErrAllowance.
 func (tx *Tx) SetBounded(bounded bool) {
 	if bounded && tx.Since(SemanticsOfBounds) {
 		tx.mv.SetAllowance(&tx.allowance)
@@ -110,7 +125,8 @@ func (tx *Tx) SetBounded(bounded bool) {
 	}
 }
 
-// BeginCommand makes the steps of a bounded command count toward the request's budget. If earlier commands have exceeded the budget or the allowance, it panics as they did.
+// BeginCommand makes the steps of a bounded command count toward the request's budget. If earlier
+// commands have exceeded the budget or the allowance, it panics as they did.
 func (tx *Tx) BeginCommand() {
 	if tx.Since(SemanticsOfWork) {
 		tx.allowance.Charge(0)
@@ -126,7 +142,8 @@ func (tx *Tx) chargeMemory(n int) {
 	}
 }
 
-// longElementMin is the length from which the fixed cost of a change no longer covers copying an element on its way to disk.
+// longElementMin is the length from which the fixed cost of a change no longer covers copying an
+// element on its way to disk.
 const longElementMin = 1 << 10
 
 // Deferred steps for large writes: see Budget.deferSteps.
@@ -135,7 +152,8 @@ const (
 	stepsPerStoredElement = 800 // for an element of a key that is built as a whole; more than that key adds to the budget
 )
 
-// beginStore must be called before a key of n elements is built as a whole. If a limit would refuse the key, it fails here, before the first change.
+// beginStore must be called before a key of n elements is built as a whole. If a limit would refuse
+// the key, it fails here, before the first change.
 func (tx *Tx) beginStore(n int) {
 	if b := tx.work.budget; b != nil {
 		b.deferSteps(0)
@@ -160,10 +178,14 @@ func (tx *Tx) stringMax() int {
 	return StringBytesMax
 }
 
-// sparseStringMin is the length from which a string with a gap is stored without the zeros in the gap.
+// sparseStringMin is the length from which a string with a gap is stored without the zeros in the
+// gap.
 const sparseStringMin = 1 << 20
 
-// prepareSparseWrite prepares a short or missing string for a write at a distant offset. It stores, as a separate version, a prefix that is long enough to be spliced. The zeros between the prefix and the offset are then neither written nor held in memory. n is the new length. It returns the updated item.
+// prepareSparseWrite prepares a short or missing string for a write at a distant offset. It stores,
+// as a separate version, a prefix that is long enough to be spliced. The zeros between the prefix
+// and the offset are then neither written nor held in memory. n is the new length. It returns the
+// updated item.
 func (tx *Tx) prepareSparseWrite(key []byte, it mvcc.Item, n int) mvcc.Item {
 	if it.Len >= spliceMin || n < sparseStringMin || !tx.Since(SemanticsOfBounds) {
 		return it

@@ -6,17 +6,23 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A short request can take hours and write nothing: a MULTI block that searches one long list 100,000 times, or SORT with as many GETs. Therefore each request has a budget of steps. A fixed budget would also refuse one ordinary command on a very large key, so each collection that the request uses adds enough steps to sort it. It adds them only once, however often it is named:
+// A short request can take hours and write nothing: a MULTI block that searches one long list
+// 100,000 times, or SORT with as many GETs. Therefore each request has a budget of steps. A fixed
+// budget would also refuse one ordinary command on a very large key, so each collection that the
+// request uses adds enough steps to sort it. It adds them only once, however often it is named:
 //
 //	SINTERSTORE d a b                  passes, whatever the sizes of a and b
 //	MULTI, LREM l 0 x 100,000 times    exceeds the budget
 //
-// The budget of a bounded attempt only decides whether the request moves to a scratch store, where steps are unlimited unless request-steps-max is set. The step costs therefore need to be accurate only within a factor of ten.
+// The budget of a bounded attempt only decides whether the request moves to a scratch store, where
+// steps are unlimited unless request-steps-max is set. The step costs therefore need to be accurate
+// only within a factor of ten.
 const (
 	stepsGrantedPerElement = 500 // added for each element of a collection
 	stepsGrantedPerKey     = 200 // added for each key of a database that is searched
 
-	// By default a request gets one step per memoryBytesPerStep bytes of the smallest member's memory. That is enough to combine strings that fill this memory.
+	// By default a request gets one step per memoryBytesPerStep bytes of the smallest member's
+	// memory. That is enough to combine strings that fill this memory.
 	memoryBytesPerStep = 8
 	requestStepsMin    = 100_000_000
 	requestStepsMax    = 2_000_000_000
@@ -28,16 +34,20 @@ const (
 	pendingGrantsMax = 64 // grants that can be queued before they are added
 )
 
-// ErrTooSlow means that the request exceeded its budget of steps. A Tx or View panics with it, always between two changes.
+// ErrTooSlow means that the request exceeded its budget of steps. A Tx or View panics with it,
+// always between two changes.
 var ErrTooSlow = errors.New("keyspace: request takes more steps than it may")
 
-// Budget limits the steps of one request. The budget for its writes is the same on every member. Its reads run on one member only, so they have a separate budget. A nil Budget has no limit.
+// Budget limits the steps of one request. The budget for its writes is the same on every member.
+// Its reads run on one member only, so they have a separate budget. A nil Budget has no limit.
 type Budget struct {
 	spent, limit                       int64
 	spentBeforeCall                    int64 // steps spent before a script's current command; the script's own limit covers the total
 	deferredByCommand, deferredEarlier int64 // deferred steps of the current command and of earlier ones; see deferSteps
-	defersSteps                        bool  // deferSteps is enabled: entries from before SemanticsOfRelease4 must stop at the same point as they did then
-	attemptSteps                       int64 // see Tx.BeginAttempt; 0 outside a bounded attempt, whose limit collections do not raise
+	// deferSteps is enabled: entries from before SemanticsOfRelease4 must stop at the same point as
+	// they did then
+	defersSteps  bool
+	attemptSteps int64 // see Tx.BeginAttempt; 0 outside a bounded attempt, whose limit collections do not raise
 
 	pendingGrants []grant                // added to limit lazily, because few requests come near it
 	granted       map[mvcc.Revision]bool // sources whose grants are included in limit
@@ -45,7 +55,8 @@ type Budget struct {
 	commands  int         // commands started, including those called by scripts
 	coldCache *coldValues // nil until the request caches a cold value
 
-	// ceiling is a second, higher limit for reads. Steps taken without the store's lock count only toward it, and not toward limit.
+	// ceiling is a second, higher limit for reads. Steps taken without the store's lock count only
+	// toward it, and not toward limit.
 	ceiling       int64
 	unlockedSteps int64 // steps taken during finished pauses, minus the value of spent when the current pause began
 	pauseDepth    int   // pauses that have begun and not ended
@@ -62,7 +73,8 @@ type grant struct {
 
 // Reset starts a request with a limit of that many steps.
 func (b *Budget) Reset(steps int64) {
-	b.spent, b.limit, b.spentBeforeCall, b.deferredByCommand, b.deferredEarlier, b.attemptSteps, b.commands, b.pendingGrants = 0, steps, 0, 0, 0, 0, 0, b.pendingGrants[:0]
+	b.spent, b.limit, b.spentBeforeCall, b.deferredByCommand, b.deferredEarlier, b.attemptSteps, b.commands, b.pendingGrants = 0, steps, 0,
+		0, 0, 0, 0, b.pendingGrants[:0]
 	b.ceiling, b.unlockedSteps = 0, 0
 	if b.granted != nil || b.coldCache != nil {
 		b.granted, b.coldCache = nil, nil
@@ -85,13 +97,16 @@ func (b *Budget) BeginCall() {
 	}
 }
 
-// ChargeOutput counts the bytes of a reply or of a script's values. They can cause only later commands to be refused.
+// ChargeOutput counts the bytes of a reply or of a script's values. They can cause only later
+// commands to be refused.
 func (b *Budget) ChargeOutput(bytes int64) { b.spent += bytes / bytesCopiedPerStep }
 
 // Spent returns the steps so far.
 func (b *Budget) Spent() int64 { return b.spent }
 
-// deferSteps records the steps of a large write. They are charged only when a later command also makes a large write. So one command may write as much as the allowance permits, and an EXPIRE after it is not refused.
+// deferSteps records the steps of a large write. They are charged only when a later command also
+// makes a large write. So one command may write as much as the allowance permits, and an EXPIRE
+// after it is not refused.
 func (b *Budget) deferSteps(steps int) {
 	if b == nil || !b.defersSteps {
 		return
@@ -209,7 +224,8 @@ func (tx *Tx) BeginMulti() {
 	tx.space.budget.limit = min(tx.space.budget.limit, tx.space.bounds.multiSteps)
 }
 
-// ResetBudget starts the budget of a read on this view. By default the low limit applies only to steps taken under the store's lock, because the other steps block no one.
+// ResetBudget starts the budget of a read on this view. By default the low limit applies only to
+// steps taken under the store's lock, because the other steps block no one.
 func (v *View) ResetBudget(b *Budget) {
 	if b.Reset(v.space.bounds.requestSteps); v.MayPause && !v.space.bounds.stepsAreSet {
 		b.ceiling = requestStepsMax

@@ -9,7 +9,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file translates mvcc's changes into entries of the change feed. The feed has everything that a consumer needs to maintain a copy of the keys. A changed string is shown whole or by its changed part, and a collection element by element, so an entry is never larger than its change:
+// This file translates mvcc's changes into entries of the change feed. The feed has everything that
+// a consumer needs to maintain a copy of the keys. A changed string is shown whole or by its
+// changed part, and a collection element by element, so an entry is never larger than its change:
 //
 //	SET k v EX 10              set     value v, expires 1792505000000
 //	HSET user:7 name Ada       create  type hash
@@ -75,16 +77,19 @@ type ChangeReader struct {
 	change Change
 }
 
-// Read is like mvcc.ChangeReader.Read, but passes translated changes to fn. It holds the store's read lock only briefly.
+// Read is like mvcc.ChangeReader.Read, but passes translated changes to fn. It holds the store's
+// read lock only briefly.
 func (r *ChangeReader) Read(s *Space, after mvcc.Revision, n, size int, fn func(*Change) error) (to uint64, err error) {
-	r.reader.Store, r.reader.WithOldValues, r.reader.KeysOnly, r.reader.FieldNames, r.reader.WithNotes = s.Store, r.WithOld, r.KeysOnly, shapeNames, true
+	r.reader.Store, r.reader.WithOldValues, r.reader.KeysOnly, r.reader.FieldNames, r.reader.WithNotes = s.Store, r.WithOld, r.KeysOnly,
+		shapeNames, true
 	return r.readWithoutSlotMoves(s, after, n, size, func(l *mvcc.FeedChange) error {
 		r.translate(l)
 		return fn(&r.change)
 	})
 }
 
-// shapeNames returns the length-prefixed field names of an entry that is added to a stream. It returns nil if the entry stores its own names.
+// shapeNames returns the length-prefixed field names of an entry that is added to a stream. It
+// returns nil if the entry stores its own names.
 func shapeNames(e *mvcc.Element, meta mvcc.Tree) []byte {
 	shape, _ := binary.Uvarint(e.Value)
 	if shape == 0 {
@@ -189,7 +194,8 @@ func (r *ChangeReader) translateElement(l *mvcc.FeedChange) {
 	}
 }
 
-// addElementID adds the fields that identify an element. The positions of list items are encoded so that they sort in list order.
+// addElementID adds the fields that identify an element. The positions of list items are encoded so
+// that they sort in list order.
 func (c *Change) addElementID(l *mvcc.FeedChange) {
 	e := &l.Element
 	switch l.Attr.Type {

@@ -15,8 +15,8 @@ const (
 	configFormat = 1
 )
 
-// Config returns the names and values of the directives that were set for all nodes, sorted by name. It needs the store's read lock. The slice
-// belongs to the caller.
+// Config returns the names and values of the directives that were set for all nodes, sorted by
+// name. It needs the store's read lock. The slice belongs to the caller.
 func (s *Space) Config() [][2]string {
 	pairs := make([][2]string, 0, len(s.config))
 	for _, name := range slices.Sorted(maps.Keys(s.config)) {
@@ -71,7 +71,8 @@ func (s *Space) loadConfig() {
 
 var errConfigRow = errors.New("keyspace: damaged row of directives")
 
-// appendConfig encodes directives: the format, the count, and then each name and value with a length prefix.
+// appendConfig encodes directives: the format, the count, and then each name and value with a
+// length prefix.
 func appendConfig(dst []byte, pairs [][2]string) []byte {
 	dst = append(dst, configFormat)
 	dst = binary.AppendUvarint(dst, uint64(len(pairs)))

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// TestCopyAllocatesUndoLogOnce checks that a request with many changes does not copy its undo log repeatedly as it grows.
+// TestCopyAllocatesUndoLogOnce checks that a request with many changes does not copy its undo log
+// repeatedly as it grows.
 func TestCopyAllocatesUndoLogOnce(t *testing.T) {
 	const items, limit = 50_000, 1500 // bytes for each item; with repeated copies it would be twice as much
 	r := newRig(t, 1)

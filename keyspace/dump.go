@@ -21,10 +21,13 @@ var (
 // Dumped is the content of a dump.
 type Dumped struct{ v *rdb.Value }
 
-// dumpBytesMax limits the total uncompressed length of a dump's compressed strings. A value of 1 GB or more could not be read from a snapshot, and a request of 12 MB is enough to create one. Also, the store accepts no more than 4 GB at once.
+// dumpBytesMax limits the total uncompressed length of a dump's compressed strings. A value of 1 GB
+// or more could not be read from a snapshot, and a request of 12 MB is enough to create one. Also,
+// the store accepts no more than 4 GB at once.
 const dumpBytesMax = 1000 << 20
 
-// dumpItemBytes is the memory charged for each element while a dump is decoded. Storing the element is charged at least as much.
+// dumpItemBytes is the memory charged for each element while a dump is decoded. Storing the element
+// is charged at least as much.
 const dumpItemBytes = 1024
 
 // dumpItemScratchBytes is the memory that an element takes while it is decoded on a scratch store.
@@ -63,7 +66,8 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 	return Dumped{v}, nil
 }
 
-// Dump returns the value at key in the format of Redis' DUMP. It returns false if there is no such key, or if the view has set Need.
+// Dump returns the value at key in the format of Redis' DUMP. It returns false if there is no such
+// key, or if the view has set Need.
 func (v *View) Dump(key []byte) (payload []byte, ok bool) {
 	d, ok := v.dumpValue(key)
 	if !ok {
@@ -78,7 +82,8 @@ func (v *View) Dump(key []byte) (payload []byte, ok bool) {
 	return payload, true
 }
 
-// dumpBytesPerElement is how many bytes of a string take as long to compress as an element takes to dump.
+// dumpBytesPerElement is how many bytes of a string take as long to compress as an element takes to
+// dump.
 const dumpBytesPerElement = 32
 
 func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
@@ -153,8 +158,9 @@ func dumpType(t mvcc.Type) rdb.Type {
 	}[t]
 }
 
-// Restore stores the value at key, with a deadline in milliseconds of log time, or 0 for none. It returns ErrBusyKey if key exists and replace
-// is false. If the deadline has passed, the old value is deleted and the new one is not stored.
+// Restore stores the value at key, with a deadline in milliseconds of log time, or 0 for none. It
+// returns ErrBusyKey if key exists and replace is false. If the deadline has passed, the old value
+// is deleted and the new one is not stored.
 func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) error {
 	d := dump.v
 	_, existed := tx.Lookup(key)
@@ -231,7 +237,8 @@ func (tx *Tx) createForRestore(key []byte, t mvcc.Type, hint uint8) elements {
 	return e
 }
 
-// These methods return the hint for the content of a dump: whether it fits the compact encoding of its type. If it was compact in the dump, only the number of elements counts, as in Redis.
+// These methods return the hint for the content of a dump: whether it fits the compact encoding of
+// its type. If it was compact in the dump, only the number of elements counts, as in Redis.
 
 func (l *compactLimits) setHint(names [][]byte) uint8 {
 	for _, n := range names {

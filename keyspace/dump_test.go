@@ -27,7 +27,8 @@ func withDumpFooter(b []byte, version uint16) []byte {
 	return binary.LittleEndian.AppendUint64(b, ^crc64.Update(^uint64(0), jones, b))
 }
 
-// TestRestoreRefusesLargeContent: a request of 12 MB must not make a value that is too large for reading a snapshot.
+// TestRestoreRefusesLargeContent: a request of 12 MB must not make a value that is too large for
+// reading a snapshot.
 func TestRestoreRefusesLargeContent(t *testing.T) {
 	r := newRig(t, 1)
 	for _, c := range []struct {
@@ -45,7 +46,9 @@ func TestRestoreRefusesLargeContent(t *testing.T) {
 // TestNewerDumps: RESTORE accepts dumps of newer versions of Redis, and of Valkey.
 func TestNewerDumps(t *testing.T) {
 	r := newRig(t, 1)
-	for dump, want := range map[uint16]error{rdb.VersionFields: nil, rdb.VersionFields + 1: nil, rdb.VersionMax: nil, rdb.VersionMax + 1: ErrDumpSum} {
+	for dump, want := range map[uint16]error{
+		rdb.VersionFields: nil, rdb.VersionFields + 1: nil, rdb.VersionMax: nil, rdb.VersionMax + 1: ErrDumpSum,
+	} {
 		r.apply(1000, func(tx *Tx) {
 			if _, err := tx.ParseDump(withDumpFooter([]byte("\x00\x01x"), dump)); err != want {
 				t.Errorf("a dump of version %d: %v, want %v", dump, err, want)

@@ -22,7 +22,8 @@ func TestExpireNow(t *testing.T) {
 	})
 }
 
-// TestLeaseExpiresByLogTime: a lease expires when log time reaches its deadline, and not when a proposer's clock does.
+// TestLeaseExpiresByLogTime: a lease expires when log time reaches its deadline, and not when a
+// proposer's clock does.
 func TestLeaseExpiresByLogTime(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {
@@ -43,7 +44,8 @@ func TestLeaseExpiresByLogTime(t *testing.T) {
 	}
 }
 
-// TestRevokeInOrder: the keys of a lease are deleted in the order of their names, whatever handles they have on this member.
+// TestRevokeInOrder: the keys of a lease are deleted in the order of their names, whatever handles
+// they have on this member.
 func TestRevokeInOrder(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {
@@ -68,7 +70,8 @@ func TestRevokeInOrder(t *testing.T) {
 	})
 }
 
-// TestPutAfterExpiredPut: a value that was written with a deadline in the past has expired when the same request writes the key again.
+// TestPutAfterExpiredPut: a value that was written with a deadline in the past has expired when the
+// same request writes the key again.
 func TestPutAfterExpiredPut(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {
@@ -80,7 +83,8 @@ func TestPutAfterExpiredPut(t *testing.T) {
 	})
 }
 
-// TestSmallestMemberSetsBounds: the member with the least memory sets the bound, whatever order a map has its members in.
+// TestSmallestMemberSetsBounds: the member with the least memory sets the bound, whatever order a
+// map has its members in.
 func TestSmallestMemberSetsBounds(t *testing.T) {
 	config := map[string]string{}
 	for node := range uint64(50) {
@@ -91,7 +95,8 @@ func TestSmallestMemberSetsBounds(t *testing.T) {
 	}
 }
 
-// TestRemoveWithMinInt64Count: LREM with the smallest possible count removes all matches from the right.
+// TestRemoveWithMinInt64Count: LREM with the smallest possible count removes all matches from the
+// right.
 func TestRemoveWithMinInt64Count(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {

@@ -7,13 +7,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Values of mvcc.Attr.Hint for a collection. They record Redis' internal encoding, which only OBJECT ENCODING shows. As in Redis, a collection that has outgrown its compact encoding does not return to it. The numbers are on disk and never reused.
+// Values of mvcc.Attr.Hint for a collection. They record Redis' internal encoding, which only
+// OBJECT ENCODING shows. As in Redis, a collection that has outgrown its compact encoding does not
+// return to it. The numbers are on disk and never reused.
 const (
 	HintCompact uint8 = 0 // "listpack", or "intset" for a set
 	HintLarge   uint8 = 1 // "hashtable", "skiplist"
 )
 
-// compactLimits are the limits of the compact encodings, set by the directives *-max-listpack-*. The stored hint depends on them, so they are the same on every replica.
+// compactLimits are the limits of the compact encodings, set by the directives *-max-listpack-*.
+// The stored hint depends on them, so they are the same on every replica.
 type compactLimits struct {
 	hashEntries, hashValue     int64
 	zsetEntries, zsetValue     int64
@@ -43,7 +46,8 @@ func (l *compactLimits) configure(name, value string) {
 	}
 }
 
-// elements is a handle for changing the collection at a key. Adding the first element creates the key, and removing the last one deletes it.
+// elements is a handle for changing the collection at a key. Adding the first element creates the
+// key, and removing the last one deletes it.
 type elements struct {
 	tx        *Tx
 	key       []byte
@@ -62,12 +66,14 @@ func (tx *Tx) elements(key []byte, t mvcc.Type) (e elements, err error) {
 	return e, nil
 }
 
-// newElements returns an empty collection for key. Adding its first element replaces the key's current value.
+// newElements returns an empty collection for key. Adding its first element replaces the key's
+// current value.
 func (tx *Tx) newElements(key []byte, t mvcc.Type) elements {
 	return elements{tx: tx, key: key, typ: t, replacing: true}
 }
 
-// collection returns the current collection. The key must exist. Values read from it are valid until the next change.
+// collection returns the current collection. The key must exist. Values read from it are valid
+// until the next change.
 func (e *elements) collection() mvcc.Collection { return e.tx.mv.Collection(e.it) }
 
 // collectionForScan is like collection, and adds the steps for visiting all elements to the budget.
@@ -106,7 +112,8 @@ func (e *elements) create(hint uint8) {
 	}
 }
 
-// Reserve prepares memory for n changes of elements. It saves time if the number is known beforehand.
+// Reserve prepares memory for n changes of elements. It saves time if the number is known
+// beforehand.
 func (e *elements) Reserve(n int) {
 	if n > 1 {
 		e.tx.mv.Reserve(n)
@@ -131,7 +138,9 @@ func (tx *Tx) countElement(bytes int) {
 	tx.chargeLongElement(bytes)
 }
 
-// remove removes an element, and deletes the key if it was the last one. It returns false if there is no such element. A caller that raises an event for the element calls NotifyIfDeleted after that event.
+// remove removes an element, and deletes the key if it was the last one. It returns false if there
+// is no such element. A caller that raises an event for the element calls NotifyIfDeleted after
+// that event.
 func (e *elements) remove(el mvcc.Element) bool {
 	if !e.live {
 		return false
@@ -146,7 +155,8 @@ func (e *elements) remove(el mvcc.Element) bool {
 	return e.tx.mv.DeleteElement(e.it.Ref, el)
 }
 
-// value returns the value of an element that is in the collection, or was until this request removed it.
+// value returns the value of an element that is in the collection, or was until this request
+// removed it.
 func (e *elements) value(el *mvcc.Element) []byte { return e.tx.ElementValue(el) }
 
 func (e *elements) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
@@ -164,7 +174,8 @@ func (e *elements) deleteKey() {
 	e.live = false
 }
 
-// NotifyIfDeleted raises the event "del" if the key was deleted with its last element. Call it after the event for the removal.
+// NotifyIfDeleted raises the event "del" if the key was deleted with its last element. Call it
+// after the event for the removal.
 func (e *elements) NotifyIfDeleted() {
 	if !e.live {
 		e.tx.Notify(ClassGeneric, "del", e.key)
@@ -183,10 +194,12 @@ func (e *elements) markLarge() {
 	}
 }
 
-// longMin is the number of elements from which a scan of a collection, or a reply, takes too long for an event loop.
+// longMin is the number of elements from which a scan of a collection, or a reply, takes too long
+// for an event loop.
 const longMin = 4096
 
-// DeferLongRead charges for visiting n elements and returning them in a reply. It reports whether the view defers the read to another goroutine.
+// DeferLongRead charges for visiting n elements and returning them in a reply. It reports whether
+// the view defers the read to another goroutine.
 func (v *View) DeferLongRead(n int) bool {
 	v.ChargeWalk(n)
 	if n < math.MaxInt { // MaxInt stands for an unknown number
@@ -195,7 +208,8 @@ func (v *View) DeferLongRead(n int) bool {
 	return v.DeferIfLong(n)
 }
 
-// DeferIfLong is DeferLongRead for a scan that may end early. It charges nothing: the caller passes the number of visited elements to ChargeWalk.
+// DeferIfLong is DeferLongRead for a scan that may end early. It charges nothing: the caller passes
+// the number of visited elements to ChargeWalk.
 func (v *View) DeferIfLong(n int) bool {
 	if n < longMin || !v.DefersLongReads() {
 		return false
@@ -204,7 +218,9 @@ func (v *View) DeferIfLong(n int) bool {
 	return true
 }
 
-// Elements returns the collection at key, which must be of type t. It returns false if there is none, and ErrWrongType if it is of another type. It counts as an access to the key. The collection is valid as long as the view.
+// Elements returns the collection at key, which must be of type t. It returns false if there is
+// none, and ErrWrongType if it is of another type. It counts as an access to the key. The
+// collection is valid as long as the view.
 func (v *View) Elements(key []byte, t mvcc.Type) (mvcc.Collection, bool, error) {
 	it, ok := v.Lookup(key)
 	if !ok {
@@ -217,7 +233,8 @@ func (v *View) Elements(key []byte, t mvcc.Type) (mvcc.Collection, bool, error) 
 	return v.openCollection(it), true, nil
 }
 
-// ElementValue returns the value of an element, and reads it from disk if it is cold. The element is in the store, or was before this request.
+// ElementValue returns the value of an element, and reads it from disk if it is cold. The element
+// is in the store, or was before this request.
 func (tx *Tx) ElementValue(e *mvcc.Element) []byte {
 	if e.Cold == 0 {
 		return e.Value
@@ -225,7 +242,8 @@ func (tx *Tx) ElementValue(e *mvcc.Element) []byte {
 	return tx.work.budget.coldValue(e, tx.mv.LoadElement)
 }
 
-// ElementValue returns the value of an element of a collection that this view opened. If a cold value may not be read, the view sets NeedDisk and returns nil.
+// ElementValue returns the value of an element of a collection that this view opened. If a cold
+// value may not be read, the view sets NeedDisk and returns nil.
 func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 	if e.Cold == 0 {
 		return e.Value
@@ -238,7 +256,8 @@ func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 	return v.work.budget.coldValue(e, c.Load)
 }
 
-// ElementIs reports whether an element has that value. It reads the disk only if the lengths are equal.
+// ElementIs reports whether an element has that value. It reads the disk only if the lengths are
+// equal.
 func (v *View) ElementIs(c *mvcc.Collection, e *mvcc.Element, value []byte) bool {
 	if e.Len() != len(value) {
 		return false
@@ -247,7 +266,8 @@ func (v *View) ElementIs(c *mvcc.Collection, e *mvcc.Element, value []byte) bool
 	return string(v.ElementValue(c, e)) == string(value)
 }
 
-// copyBatchSize is how many elements copyElements reads before it writes them. That many are still in the CPU cache when they are written.
+// copyBatchSize is how many elements copyElements reads before it writes them. That many are still
+// in the CPU cache when they are written.
 const copyBatchSize = 1024
 
 // copyElements makes dest a collection with the elements of an item. Each element is a change.
@@ -256,7 +276,8 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 	tx.work.budget.deferSteps(n * stepsPerStoredElement)
 	tx.beginStore(n)
 	made := tx.mv.Make(to, dest, it.Attr)
-	if tx.mv.IsBulkChange(n) && (it.Type != mvcc.Hash || n > mvcc.OrderedFieldsMax) { // the field order of a small hash is given by their revisions
+	// the field order of a small hash is given by their revisions
+	if tx.mv.IsBulkChange(n) && (it.Type != mvcc.Hash || n > mvcc.OrderedFieldsMax) {
 		tx.mv.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
 			tx.countElement(len(e.Name) + e.Len())
 			return true

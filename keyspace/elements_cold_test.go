@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// TestColdValuesAreReadOnce: a request that visits the same elements repeatedly reads them from disk once, as far as they fit its cache.
+// TestColdValuesAreReadOnce: a request that visits the same elements repeatedly reads them from
+// disk once, as far as they fit its cache.
 func TestColdValuesAreReadOnce(t *testing.T) {
 	const capacity = 8
 	var b Budget

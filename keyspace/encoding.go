@@ -8,7 +8,10 @@ import (
 
 // This file names the internal encoding that Redis would give a collection.
 //
-// Hashes, sorted sets and sets of integers store a hint, because Redis never converts them back to their compact encoding. For lists and other sets the encoding is derived from the current elements. A hint would be more exact after removals, but the collections that earlier releases stored have none.
+// Hashes, sorted sets and sets of integers store a hint, because Redis never converts them back to
+// their compact encoding. For lists and other sets the encoding is derived from the current
+// elements. A hint would be more exact after removals, but the collections that earlier releases
+// stored have none.
 
 // The layout of Redis' listpack.
 const (

@@ -35,21 +35,27 @@ func parseEtcdState(config map[string]string) etcdState {
 	return f
 }
 
-// EtcdURLDirective returns the name under which Configure sets the URL at which a member serves etcd clients. An empty value means that it does not serve them.
+// EtcdURLDirective returns the name under which Configure sets the URL at which a member serves
+// etcd clients. An empty value means that it does not serve them.
 func EtcdURLDirective(node uint64) string { return etcdURLPrefix + strconv.FormatUint(node, 10) }
 
-// EtcdURLs returns those URLs by member. It needs the store's read lock. The caller may keep the map, and must not change it.
+// EtcdURLs returns those URLs by member. It needs the store's read lock. The caller may keep the
+// map, and must not change it.
 func (s *Space) EtcdURLs() map[uint64]string { return s.etcd.urls }
 
-// EtcdFloor returns the revision to which etcd's clients have compacted. The store may have more history, or less. It needs the store's read lock.
+// EtcdFloor returns the revision to which etcd's clients have compacted. The store may have more
+// history, or less. It needs the store's read lock.
 func (s *Space) EtcdFloor() uint64 { return s.etcd.floor }
 
-// exemptFromEviction reports whether a policy must not evict from a database, because etcd clients expect their keys to stay. Those keys have no deadlines of their own, so the volatile policies never evict them anyway.
+// exemptFromEviction reports whether a policy must not evict from a database, because etcd clients
+// expect their keys to stay. Those keys have no deadlines of their own, so the volatile policies
+// never evict them anyway.
 func (s *Space) exemptFromEviction(p Policy, db uint32) bool {
 	return len(s.etcd.urls) > 0 && db == s.etcd.database && !p.Volatile()
 }
 
-// RaiseEtcdFloor compacts the history for etcd clients only. The errors are mvcc.ErrCompacted and mvcc.ErrFuture.
+// RaiseEtcdFloor compacts the history for etcd clients only. The errors are mvcc.ErrCompacted and
+// mvcc.ErrFuture.
 func (tx *Tx) RaiseEtcdFloor(rev uint64) error {
 	switch floor := tx.space.etcd.floor; {
 	case rev <= floor && floor > 0:
@@ -61,7 +67,8 @@ func (tx *Tx) RaiseEtcdFloor(rev uint64) error {
 	return nil
 }
 
-// CheckEtcdRevision returns mvcc.ErrCompacted or mvcc.ErrFuture unless etcd clients could read rev just before this request.
+// CheckEtcdRevision returns mvcc.ErrCompacted or mvcc.ErrFuture unless etcd clients could read rev
+// just before this request.
 func (tx *Tx) CheckEtcdRevision(rev uint64) error {
 	if rev > tx.mv.View().Revision() {
 		return mvcc.ErrFuture
@@ -72,7 +79,9 @@ func (tx *Tx) CheckEtcdRevision(rev uint64) error {
 	return nil
 }
 
-// InitEtcd creates the first revision of an empty store, because revision 0 means "none" to etcd clients. It does so by setting and deleting the empty key, which they cannot see. It also lowers a floor that is above the current revision, as happens in a backup of an earlier revision.
+// InitEtcd creates the first revision of an empty store, because revision 0 means "none" to etcd
+// clients. It does so by setting and deleting the empty key, which they cannot see. It also lowers
+// a floor that is above the current revision, as happens in a backup of an earlier revision.
 func (tx *Tx) InitEtcd() {
 	if tx.space.etcd.floor > tx.LatestRevision() {
 		tx.Configure(etcdFloor, strconv.FormatUint(tx.LatestRevision(), 10))

@@ -8,9 +8,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// When memory is short, the proposing node chooses which keys to evict, based on its own access statistics. The log entry names the keys with the revisions that the node saw. So every replica evicts the same keys, and a key that has changed in the meantime is not evicted.
+// When memory is short, the proposing node chooses which keys to evict, based on its own access
+// statistics. The log entry names the keys with the revisions that the node saw. So every replica
+// evicts the same keys, and a key that has changed in the meantime is not evicted.
 //
-// Keys are chosen as in Redis: a few keys are sampled in each database, a pool keeps the best candidates seen so far, and the best of these is evicted. (An LRU list would be exact, but each read would have to write to shared memory.) Only volatile-ttl is exact, because deadlines are kept in order anyway.
+// Keys are chosen as in Redis: a few keys are sampled in each database, a pool keeps the best
+// candidates seen so far, and the best of these is evicted. (An LRU list would be exact, but each
+// read would have to write to shared memory.) Only volatile-ttl is exact, because deadlines are
+// kept in order anyway.
 
 // Limits of the victim selection.
 const (
@@ -66,7 +71,8 @@ type selection struct {
 	bytes   int64
 }
 
-// Choose picks keys that free the requested number of bytes, or fewer if there are not enough keys. It does not pick them again until Release is called for them. It needs the store's read lock.
+// Choose picks keys that free the requested number of bytes, or fewer if there are not enough keys.
+// It does not pick them again until Release is called for them. It needs the store's read lock.
 func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
 	c := selection{Evictor: e, space: s, o: o, decay: s.Access.load().DecayMinutes, random: rng{o.Seed}, view: s.Store.View()}
 	for _, b := range c.view.Databases() {
@@ -98,7 +104,8 @@ func (e *Evictor) Release(victims []Victim) {
 	}
 }
 
-// Evictable reports whether the policy allows any key to be evicted. It needs the store's read lock.
+// Evictable reports whether the policy allows any key to be evicted. It needs the store's read
+// lock.
 func (s *Space) Evictable(p Policy) bool {
 	if p == NoEviction {
 		return false
@@ -235,10 +242,12 @@ func (c *selection) pick(ks mvcc.Keyspace) (it mvcc.Item, ok bool) {
 	return it, ok
 }
 
-// isVolatile reports whether a key has a deadline of its own. Keys of a shared lease are deleted together or not at all.
+// isVolatile reports whether a key has a deadline of its own. Keys of a shared lease are deleted
+// together or not at all.
 func isVolatile(it mvcc.Item) bool { return it.Lease == 0 && it.Deadline != 0 }
 
-// scanCandidates considers keys in order. It is the fallback when random samples find only keys that are victims already.
+// scanCandidates considers keys in order. It is the fallback when random samples find only keys
+// that are victims already.
 func (c *selection) scanCandidates() {
 	for _, b := range c.dbs {
 		c.inOrder(b, func(it mvcc.Item) bool {
@@ -248,7 +257,8 @@ func (c *selection) scanCandidates() {
 	}
 }
 
-// inOrder calls fn with the evictable keys that are not victims yet. Under a volatile policy they are ordered by deadline.
+// inOrder calls fn with the evictable keys that are not victims yet. Under a volatile policy they
+// are ordered by deadline.
 func (c *selection) inOrder(b mvcc.DatabaseBinding, fn func(mvcc.Item) bool) {
 	if !c.o.Policy.Volatile() {
 		c.view.Ascend(b.Keyspace, nil, func(it mvcc.Item) bool { return c.ineligible(it) || fn(it) })
@@ -294,7 +304,8 @@ func (c *selection) chooseByDeadline() {
 	}
 }
 
-// Evict deletes a key that was chosen, unless it changed since revision mod. It reports whether it did.
+// Evict deletes a key that was chosen, unless it changed since revision mod. It reports whether it
+// did.
 func (tx *Tx) Evict(key []byte, mod uint64) bool {
 	it, ok := tx.Lookup(key)
 	if !ok || it.Mod.Main != mod {

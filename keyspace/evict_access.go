@@ -7,9 +7,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// For each key, this node records when it was last accessed, and how often. mvcc provides 31 bits for that: 23 for seconds, and 8 for Redis' logarithmic counter. So both the LRU and the LFU order are available under any policy, and changing the policy loses nothing. The seconds wrap after 97 days: a key that is idle for longer looks more recent than it is.
+// For each key, this node records when it was last accessed, and how often. mvcc provides 31 bits
+// for that: 23 for seconds, and 8 for Redis' logarithmic counter. So both the LRU and the LFU order
+// are available under any policy, and changing the policy loses nothing. The seconds wrap after 97
+// days: a key that is idle for longer looks more recent than it is.
 //
-// None of this is in the log or on disk, and no change in apply may depend on it. Reads are counted by the node that answers them. Writes are counted by every replica, using log time.
+// None of this is in the log or on disk, and no change in apply may depend on it. Reads are counted
+// by the node that answers them. Writes are counted by every replica, using log time.
 const (
 	accessClockBits   = 23
 	lfuCounterBits    = 8
@@ -17,7 +21,8 @@ const (
 	lfuCounterInitial = 5 // as in Redis, so that a new key is not the first to be evicted
 )
 
-// Policy says which keys are evicted when memory is short. Its values are named after those of maxmemory-policy.
+// Policy says which keys are evicted when memory is short. Its values are named after those of
+// maxmemory-policy.
 type Policy uint8
 
 const (
@@ -68,7 +73,8 @@ func (p Policy) Volatile() bool { return p >= VolatileLRU }
 func (p Policy) LRU() bool { return p == AllKeysLRU || p == VolatileLRU }
 func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
 
-// AccessTracking holds one node's settings for recording and reporting key accesses. Nil means Redis' defaults. It is safe for concurrent use.
+// AccessTracking holds one node's settings for recording and reporting key accesses. Nil means
+// Redis' defaults. It is safe for concurrent use.
 type AccessTracking struct {
 	settings atomic.Pointer[AccessSettings]
 	since    atomic.Int64
@@ -85,7 +91,8 @@ type AccessSettings struct {
 // Set replaces the directives.
 func (u *AccessTracking) Set(s AccessSettings) { u.settings.Store(&s) }
 
-// Begin sets the log time at which this node started tracking. Keys without a later access count as accessed at that time.
+// Begin sets the log time at which this node started tracking. Keys without a later access count as
+// accessed at that time.
 func (u *AccessTracking) Begin(now int64) { u.since.Store(now) }
 
 func (u *AccessTracking) load() AccessSettings {
@@ -97,7 +104,8 @@ func (u *AccessTracking) load() AccessSettings {
 	return AccessSettings{Policy: NoEviction, LogFactor: 10, DecayMinutes: 1}
 }
 
-// accessInfo is what the node records for a key: the time of the last access, in milliseconds of log time with a precision of one second, and the LFU counter at that time.
+// accessInfo is what the node records for a key: the time of the last access, in milliseconds of
+// log time with a precision of one second, and the LFU counter at that time.
 type accessInfo struct {
 	at      int64
 	counter uint8
@@ -130,7 +138,8 @@ func (s *Space) storeAccessInfo(ref mvcc.Ref, u accessInfo) {
 	s.Store.Access(ref, max(word, 1))
 }
 
-// frequency returns the counter after decay: it drops by one for each decay period since the last access, counted in whole clock minutes.
+// frequency returns the counter after decay: it drops by one for each decay period since the last
+// access, counted in whole clock minutes.
 func (u accessInfo) frequency(now, decayMinutes int64) uint8 {
 	const minute = 60_000
 	minutes := now/minute - u.at/minute
@@ -147,13 +156,15 @@ func incrementLFU(counter uint8, logFactor int64, seed uint64) uint8 {
 	}
 	over := uint64(max(int(counter)-lfuCounterInitial, 0))
 	r := rng{seed}
-	if share, _ := bits.Mul64(r.next(), over*uint64(max(logFactor, 0))+1); share == 0 { // avoids a division, which would cost each read more than everything else here
+	// avoids a division, which would cost each read more than everything else here
+	if share, _ := bits.Mul64(r.next(), over*uint64(max(logFactor, 0))+1); share == 0 {
 		counter++
 	}
 	return counter
 }
 
-// recordWriteAccess counts a change as an access. Consecutive changes of one key count once. A new key starts with a new counter.
+// recordWriteAccess counts a change as an access. Consecutive changes of one key count once. A new
+// key starts with a new counter.
 func (tx *Tx) recordWriteAccess(c *mvcc.Change) {
 	switch c.Kind {
 	case mvcc.ChangePut, mvcc.ChangeElementPut, mvcc.ChangeElementDelete:
@@ -169,10 +180,12 @@ func (tx *Tx) recordWriteAccess(c *mvcc.Change) {
 	tx.lastAccessed = c.Ref
 }
 
-// idleMax is the longest idle time that SetIdle can set, in seconds: 90 days. The access clock wraps after 97 days, so a key with an older time would soon look recently used.
+// idleMax is the longest idle time that SetIdle can set, in seconds: 90 days. The access clock
+// wraps after 97 days, so a key with an older time would soon look recently used.
 const idleMax = 90 * 24 * 3600
 
-// SetIdle makes a live key look unused for that many seconds, up to idleMax. It is for RESTORE, and works on every node.
+// SetIdle makes a live key look unused for that many seconds, up to idleMax. It is for RESTORE, and
+// works on every node.
 func (tx *Tx) SetIdle(key []byte, seconds int64) {
 	tx.updateAccessInfo(key, func(u *accessInfo) { u.at = tx.now - 1000*min(seconds, idleMax) })
 }
@@ -198,7 +211,8 @@ func (v *View) recordAccess(it mvcc.Item) {
 	}
 }
 
-// IdleTime returns the milliseconds since the key was last accessed on this node, with a precision of one second. A key that was not accessed since startup counts as accessed at startup.
+// IdleTime returns the milliseconds since the key was last accessed on this node, with a precision
+// of one second. A key that was not accessed since startup counts as accessed at startup.
 func (v *View) IdleTime(it mvcc.Item) int64 {
 	if it.Ref == 0 || v.replicated {
 		return 0
@@ -214,7 +228,8 @@ func (v *View) Frequency(it mvcc.Item) int {
 	return int(v.space.accessInfoOf(it.Ref, v.estimate).frequency(v.estimate, v.space.Access.load().DecayMinutes))
 }
 
-// AccessSettings returns this node's settings. If the result may be stored, it returns Redis' defaults.
+// AccessSettings returns this node's settings. If the result may be stored, it returns Redis'
+// defaults.
 func (v *View) AccessSettings() AccessSettings {
 	if v.replicated {
 		return (*AccessTracking)(nil).load()
@@ -222,7 +237,8 @@ func (v *View) AccessSettings() AccessSettings {
 	return v.space.Access.load()
 }
 
-// MemoryUsage estimates the memory that the item takes now. For an old version, it estimates what its name and value would take.
+// MemoryUsage estimates the memory that the item takes now. For an old version, it estimates what
+// its name and value would take.
 func (v *View) MemoryUsage(it mvcc.Item) int64 {
 	if it.Ref == 0 {
 		return int64(len(it.Key) + it.Len)
@@ -230,7 +246,8 @@ func (v *View) MemoryUsage(it mvcc.Item) int64 {
 	return v.space.Store.KeyMemory(it.Ref)
 }
 
-// KeyMemory returns the memory that a key takes now, or 0 if there is none. It needs the store's read lock, and does not count as an access to the key.
+// KeyMemory returns the memory that a key takes now, or 0 if there is none. It needs the store's
+// read lock, and does not count as an access to the key.
 func (s *Space) KeyMemory(db uint32, key []byte) int64 {
 	mv := s.Store.View()
 	it, ok := mv.Lookup(mv.Keyspace(db), key)

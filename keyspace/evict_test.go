@@ -10,8 +10,9 @@ import (
 
 const day = 86_400_000
 
-// evictionRig has two databases with twenty keys each. plain:0 to plain:9 have no deadline, and plain:n was last used at second n, and n
-// times. timed:0 to timed:9 have deadlines, which are later the lower the number is.
+// evictionRig has two databases with twenty keys each. plain:0 to plain:9 have no deadline, and
+// plain:n was last used at second n, and n times. timed:0 to timed:9 have deadlines, which are
+// later the lower the number is.
 func evictionRig(t *testing.T) *rig {
 	r := newRig(t, 1)
 	r.space.Access = &AccessTracking{}
@@ -74,7 +75,8 @@ func TestChooseByPolicy(t *testing.T) {
 	}
 }
 
-// Every policy reaches every key that it may evict, and no other. It takes no key twice before that is evicted.
+// Every policy reaches every key that it may evict, and no other. It takes no key twice before that
+// is evicted.
 func TestChooseReachesAll(t *testing.T) {
 	r := evictionRig(t)
 	for p := AllKeysLRU; p <= VolatileTTL; p++ {
@@ -88,7 +90,8 @@ func TestChooseReachesAll(t *testing.T) {
 		if p.Volatile() {
 			want = 20
 		}
-		if n := len(strings.Fields(names)); n != want || len(slices.Compact(strings.Fields(names))) != want || p.Volatile() && strings.Contains(names, "plain") {
+		if n := len(strings.Fields(names)); n != want || len(slices.Compact(strings.Fields(names))) != want ||
+			p.Volatile() && strings.Contains(names, "plain") {
 			t.Errorf("%v takes %d keys, want %d: %s", p, n, want, names)
 		}
 		if more := r.choose(e, p, 99, 1); len(more) != 0 {
@@ -142,7 +145,8 @@ func TestLFUCounter(t *testing.T) {
 	for _, c := range []struct {
 		now, decay int64
 		want       uint8
-	}{{10 * 60_000, 1, 20}, {11*60_000 - 1, 1, 20}, {11 * 60_000, 1, 19}, {15 * 60_000, 2, 18}, {600 * 60_000, 1, 0}, {600 * 60_000, 0, 20}} {
+	}{{10 * 60_000, 1, 20}, {11*60_000 - 1, 1, 20}, {11 * 60_000, 1, 19}, {15 * 60_000, 2, 18}, {600 * 60_000, 1, 0},
+		{600 * 60_000, 0, 20}} {
 		if got := u.frequency(c.now, c.decay); got != c.want {
 			t.Errorf("a counter of 20 at minute 10 is %d at %d ms with a decay time of %d, want %d", got, c.now, c.decay, c.want)
 		}
@@ -151,7 +155,8 @@ func TestLFUCounter(t *testing.T) {
 		uses     int
 		factor   int64
 		low, top uint8
-	}{{1000, 0, 255, 255}, {100, 1, 14, 22}, {1000, 10, 14, 24}, {100_000, 10, 120, 165}} { // the table in redis.conf; the counter starts at 5
+	}{{1000, 0, 255, 255}, {100, 1, 14, 22}, {1000, 10, 14, 24}, {100_000, 10, 120, 165}} {
+		// the table in redis.conf; the counter starts at 5
 		counter := uint8(lfuCounterInitial)
 		chance := rng{7}
 		for range c.uses {

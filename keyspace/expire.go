@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// ExpireIf says for which keys Expire changes the deadline. Flags can be combined; the zero value means every key.
+// ExpireIf says for which keys Expire changes the deadline. Flags can be combined; the zero value
+// means every key.
 type ExpireIf uint8
 
 const (
@@ -17,8 +18,9 @@ const (
 	IfEarlier                         // LT: only if the new deadline is earlier
 )
 
-// Expire gives a key a private deadline in milliseconds of log time, and detaches it from a shared lease. A deadline that is not in the future
-// deletes the key. It reports whether the key existed and met the condition.
+// Expire gives a key a private deadline in milliseconds of log time, and detaches it from a shared
+// lease. A deadline that is not in the future deletes the key. It reports whether the key existed
+// and met the condition.
 func (tx *Tx) Expire(key []byte, deadline int64, when ExpireIf) bool {
 	it, ok := tx.Lookup(key)
 	if !ok || !when.allows(tx.space.deadline(it.Attr), deadline) {
@@ -40,7 +42,8 @@ func (c ExpireIf) allows(old, deadline int64) bool {
 		(c&IfLater == 0 || old != 0 && deadline > old) && (c&IfEarlier == 0 || old == 0 || deadline < old)
 }
 
-// Persist removes a key's deadline, or detaches the key from its shared lease; false if it has neither.
+// Persist removes a key's deadline, or detaches the key from its shared lease; false if it has
+// neither.
 func (tx *Tx) Persist(key []byte) bool {
 	it, ok := tx.Lookup(key)
 	if !ok || it.Deadline == 0 && it.Lease == 0 {
@@ -59,7 +62,10 @@ type DueKeys struct {
 	Keys [][]byte // copies
 }
 
-// Due returns at most max keys whose own deadline is at or before now, grouped by database, earliest first. Each database with such keys gets a fair share. It needs the store's read lock. The keys may change before the request that names them is applied, so that request checks them again. Keys whose lease does not exist are also returned, up to max per database in addition.
+// Due returns at most max keys whose own deadline is at or before now, grouped by database,
+// earliest first. Each database with such keys gets a fair share. It needs the store's read lock.
+// The keys may change before the request that names them is applied, so that request checks them
+// again. Keys whose lease does not exist are also returned, up to max per database in addition.
 func (s *Space) Due(now int64, max int) []DueKeys {
 	out := s.dueKeys(&s.keyDeadlines, now, max)
 	for _, b := range s.Store.View().Databases() {
@@ -84,7 +90,8 @@ func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 		share := (max + len(databases) - i - 1) / (len(databases) - i)
 		d := DueKeys{DB: b.Database}
 		due.queues[b.Keyspace].Due(now, func(_ int64, ref mvcc.Ref) bool {
-			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && (b.Keyspace == mvcc.StagingSpace || s.slots.ServesKey(it.Key)) {
+			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && (b.Keyspace == mvcc.StagingSpace ||
+				s.slots.ServesKey(it.Key)) {
 				d.Keys = append(d.Keys, append([]byte(nil), it.Key...))
 			}
 			return len(d.Keys) < share
@@ -96,7 +103,8 @@ func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 	return out
 }
 
-// DueLeases returns at most max ids of shared leases whose deadline is at or before now, earliest first. It needs the store's read lock.
+// DueLeases returns at most max ids of shared leases whose deadline is at or before now, earliest
+// first. It needs the store's read lock.
 func (s *Space) DueLeases(now int64, max int) []uint64 {
 	var ids []uint64
 	s.Leases.Due(now, func(l *lease.Lease) bool {
@@ -108,8 +116,8 @@ func (s *Space) DueLeases(now int64, max int) []uint64 {
 	return ids
 }
 
-// deadlines holds the private deadlines of live keys, with one queue for each keyspace. So the queue of a flushed keyspace is dropped as a
-// whole, however many keys had a deadline.
+// deadlines holds the private deadlines of live keys, with one queue for each keyspace. So the
+// queue of a flushed keyspace is dropped as a whole, however many keys had a deadline.
 type deadlines struct {
 	queues   map[mvcc.Keyspace]*lease.Queue[mvcc.Ref]
 	earliest int64 // Invariant: no deadline is earlier. It saves most requests from looking at the queues.
@@ -155,7 +163,8 @@ func (d *deadlines) reached(now int64) bool {
 	return d.earliest <= now
 }
 
-// overdue counts deadlines at or before now in a keyspace, up to max. It also reports whether there is a later one up to estimate.
+// overdue counts deadlines at or before now in a keyspace, up to max. It also reports whether there
+// is a later one up to estimate.
 func (d *deadlines) overdue(ks mvcc.Keyspace, now, estimate int64, max int) (n int, soon bool) {
 	q := d.queues[ks]
 	if q == nil {

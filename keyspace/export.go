@@ -18,10 +18,13 @@ const (
 	exportStepBytes = 1 << 20  // for all strings of a step
 )
 
-// ErrFieldDeadlines means that fields of a hash have deadlines, which files of Redis 7.0 cannot hold.
+// ErrFieldDeadlines means that fields of a hash have deadlines, which files of Redis 7.0 cannot
+// hold.
 var ErrFieldDeadlines = errors.New("keyspace: fields with deadlines in an export for Redis 7.0")
 
-// An Export writes all databases, as of the end of one revision, to an RDB file. It visits the keys in the order of their names' hashes, as a content hash does, so it does not have to remember which keys it has written. For keys that have changed in the meantime it reads the old version.
+// An Export writes all databases, as of the end of one revision, to an RDB file. It visits the keys
+// in the order of their names' hashes, as a content hash does, so it does not have to remember
+// which keys it has written. For keys that have changed in the meantime it reads the old version.
 //
 //	Step, under the lock          copies small values, notes the names of large ones
 //	Write, between locks          encodes and writes, reads cold values from disk
@@ -52,13 +55,15 @@ type exportedString struct {
 
 // ExportOptions describe the file to write.
 type ExportOptions struct {
-	FieldDeadlines bool // write the format of Redis 7.4, which has field deadlines; otherwise that of 7.0, where they cause ErrFieldDeadlines
+	// write the format of Redis 7.4, which has field deadlines; otherwise that of 7.0, where they
+	// cause ErrFieldDeadlines
+	FieldDeadlines bool
 	NoKeys         bool
 	Aux            func(rev uint64) []string // auxiliary fields: names and values alternate
 }
 
-// Export begins an export of the newest revision to w. It needs the store's read lock. For a key on a shared lease, it writes the lease's
-// deadline at the moment when the key is written.
+// Export begins an export of the newest revision to w. It needs the store's read lock. For a key on
+// a shared lease, it writes the lease's deadline at the moment when the key is written.
 func (s *Space) Export(w io.Writer, o ExportOptions) (*Export, error) {
 	rev := s.Store.Revision()
 	mv, err := s.Store.At(rev)
@@ -84,7 +89,8 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*Export, error) {
 // Revision returns the revision that is written.
 func (x *Export) Revision() uint64 { return x.rev }
 
-// Step reads some keys and reports whether those were the last. It needs the store's read lock. Call Write after each Step.
+// Step reads some keys and reports whether those were the last. It needs the store's read lock.
+// Call Write after each Step.
 func (x *Export) Step() (done bool, err error) {
 	x.small, x.large, x.smallBytes = x.small[:0], x.large[:0], 0
 	if len(x.remainingDBs) == 0 {
@@ -105,7 +111,9 @@ func (x *Export) Step() (done bool, err error) {
 	return false, nil
 }
 
-// beginDatabase starts the next database. It writes the current number of keys, because counting them at the old revision would take a scan. Readers of the file use the number only to reserve memory.
+// beginDatabase starts the next database. It writes the current number of keys, because counting
+// them at the old revision would take a scan. Readers of the file use the number only to reserve
+// memory.
 func (x *Export) beginDatabase() (err error) {
 	db := x.remainingDBs[0].Database
 	if x.view, err = x.space.At(db, x.rev); err != nil {
@@ -141,7 +149,8 @@ func (x *Export) collect(it mvcc.Item) {
 	x.small = append(x.small, e)
 }
 
-// Write writes what the last Step has found. It briefly takes the store's read lock where necessary.
+// Write writes what the last Step has found. It briefly takes the store's read lock where
+// necessary.
 func (x *Export) Write() error {
 	for i := range x.small {
 		e := &x.small[i]
@@ -173,7 +182,8 @@ func (x *Export) writeKey(name []byte, v *rdb.Value, deadline int64) error {
 	return err
 }
 
-// writeLarge writes one large key. It pins the collection, so the elements stay unchanged while they are written without the lock.
+// writeLarge writes one large key. It pins the collection, so the elements stay unchanged while
+// they are written without the lock.
 func (x *Export) writeLarge(name []byte) error {
 	defer x.view.Release()
 	v, deadline, err := x.readLarge(name)

@@ -2,8 +2,8 @@ package keyspace
 
 import "testing"
 
-// TestExtendLease: a new leader gives a lease its full time again, from where log time continues. Its keys live as long, even if the lease
-// became due while there was no leader.
+// TestExtendLease: a new leader gives a lease its full time again, from where log time continues.
+// Its keys live as long, even if the lease became due while there was no leader.
 func TestExtendLease(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {

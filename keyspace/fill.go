@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// Filler loads keys from RDB files into a new store. The result equals that of Tx.Restore, but has no history: see mvcc.Filler.
+// Filler loads keys from RDB files into a new store. The result equals that of Tx.Restore, but has
+// no history: see mvcc.Filler.
 type Filler struct {
 	f         *mvcc.Filler
 	limits    compactLimits
@@ -26,14 +27,16 @@ func (e *DatabaseError) Error() string {
 	return fmt.Sprintf("there are keys in database %d, and `databases` is %d", e.Number, e.Databases)
 }
 
-// Fill loads the keys that produce puts into a new store. now is the time in Unix milliseconds; expired hash fields are skipped. After an error the store must not be used.
+// Fill loads the keys that produce puts into a new store. now is the time in Unix milliseconds;
+// expired hash fields are skipped. After an error the store must not be used.
 func Fill(store *mvcc.Store, now int64, produce func(f *Filler) error) error {
 	return store.Fill(func(f *mvcc.Filler) error {
 		return produce(&Filler{f: f, limits: defaultLimits(), databases: databasesDefault, now: now})
 	})
 }
 
-// Configure applies a directive of the group if it affects loading: the limits of the compact encodings, and the number of databases.
+// Configure applies a directive of the group if it affects loading: the limits of the compact
+// encodings, and the number of databases.
 func (f *Filler) Configure(directive, value string) {
 	f.limits.configure(directive, value)
 	if n, err := strconv.ParseInt(value, 10, 32); err == nil && directive == "databases" {

@@ -7,8 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// streamFiller writes a stream from its first entry to its last, with the same result as Stream.restore. It remembers what it has written,
-// where Stream.restore reads that from the store.
+// streamFiller writes a stream from its first entry to its last, with the same result as
+// Stream.restore. It remembers what it has written, where Stream.restore reads that from the store.
 type streamFiller struct {
 	f         *mvcc.Filler
 	shapes    [][]byte // shape number 1 is at index 0
@@ -24,7 +24,8 @@ func (s *streamFiller) fill(d *rdb.StreamValue) error {
 			return err
 		}
 	}
-	head := streamHead{last: StreamID(d.Last), maxDeleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)), removedAt: s.f.Revision()}
+	head := streamHead{last: StreamID(d.Last), maxDeleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)),
+		removedAt: s.f.Revision()}
 	if err := s.addMeta(metaHead, nil, head.append(s.buf[:0])); err != nil {
 		return err
 	}

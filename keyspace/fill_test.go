@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// TestFill: a filled store has the same content as one whose keys were added one by one with RESTORE, also after a restart.
+// TestFill: a filled store has the same content as one whose keys were added one by one with
+// RESTORE, also after a restart.
 func TestFill(t *testing.T) {
 	seeds := uint64(6)
 	if testing.Short() { // with the race detector
@@ -68,7 +69,8 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// parallelRunner returns a function for Options.Run that runs jobs on several goroutines, as a server does, or nil.
+// parallelRunner returns a function for Options.Run that runs jobs on several goroutines, as a
+// server does, or nil.
 func parallelRunner(seed uint64) func(n int, job func(i int)) {
 	if seed%2 == 0 {
 		return nil
@@ -97,7 +99,8 @@ func openSpace(t *testing.T, fs vfs.FS) *Space {
 	return Open(store)
 }
 
-// changeSpace changes every key with elements, which checks that later changes find everything that Fill has made.
+// changeSpace changes every key with elements, which checks that later changes find everything that
+// Fill has made.
 func changeSpace(t *testing.T, s *Space) {
 	t.Helper()
 	b := s.Store.Begin()
@@ -140,14 +143,16 @@ func compareSpaces(t *testing.T, seed uint64, what string, got, want *Space) {
 			x, has := g.Lookup(name)
 			y, wants := w.Lookup(name)
 			if has != wants || x.Deadline != y.Deadline || x.Hint != y.Hint {
-				t.Fatalf("seed %d, %s: %s in database %d is %v with %+v, want %v with %+v", seed, what, name, db, has, x.Attr, wants, y.Attr)
+				t.Fatalf("seed %d, %s: %s in database %d is %v with %+v, want %v with %+v",
+					seed, what, name, db, has, x.Attr, wants, y.Attr)
 			}
 		}
 	}
 	a, some := got.NextDeadline()
 	b, any := want.NextDeadline()
 	if a != b || some != any || got.Volatile() != want.Volatile() {
-		t.Fatalf("seed %d, %s: the next deadline is %d, and %d keys have one; want %d and %d", seed, what, a, got.Volatile(), b, want.Volatile())
+		t.Fatalf("seed %d, %s: the next deadline is %d, and %d keys have one; want %d and %d",
+			seed, what, a, got.Volatile(), b, want.Volatile())
 	}
 }
 
@@ -217,7 +222,9 @@ func randomStream(rng *rand.Rand, n int, text func() []byte) *rdb.StreamValue {
 		}
 		for _, e := range s.Entries {
 			if rng.IntN(3) > 0 {
-				g.Pending = append(g.Pending, rdb.Pending{ID: e.ID, Consumer: rng.IntN(len(g.Consumers)), Delivered: 700, Deliveries: 1 + rng.Uint64N(2)})
+				g.Pending = append(g.Pending, rdb.Pending{
+					ID: e.ID, Consumer: rng.IntN(len(g.Consumers)), Delivered: 700, Deliveries: 1 + rng.Uint64N(2),
+				})
 			}
 		}
 		s.Groups = append(s.Groups, g)
@@ -225,7 +232,8 @@ func randomStream(rng *rand.Rand, n int, text func() []byte) *rdb.StreamValue {
 	return s
 }
 
-// TestFillRefusesDatabases: Fill refuses keys of a database that does not exist, and does not put them into another one.
+// TestFillRefusesDatabases: Fill refuses keys of a database that does not exist, and does not put
+// them into another one.
 func TestFillRefusesDatabases(t *testing.T) {
 	for _, c := range []struct {
 		db   int

@@ -8,8 +8,9 @@ import (
 	"unicode"
 )
 
-// INCRBYFLOAT uses C's long double, which on the machines that Redis runs on has the x87's mantissa of 64 bits. big.Float with that precision
-// rounds in the same way, and does so on every machine, unlike the machine's own arithmetic.
+// INCRBYFLOAT uses C's long double, which on the machines that Redis runs on has the x87's mantissa
+// of 64 bits. big.Float with that precision rounds in the same way, and does so on every machine,
+// unlike the machine's own arithmetic.
 const (
 	floatMantissaBits  = 64
 	floatExponentMax   = 16384  // 2^16384 and above is infinite
@@ -19,7 +20,8 @@ const (
 	floatDecimalExpMax = 5000 // 10^5000 is infinite and 10^-5000 is zero, whatever digits come before
 )
 
-// FloatSum adds two numbers given as text. The result has no exponent. The errors are ErrNotFloat and ErrNaN.
+// FloatSum adds two numbers given as text. The result has no exponent. The errors are ErrNotFloat
+// and ErrNaN.
 func FloatSum(a, b []byte) ([]byte, error) {
 	x, xInf, ok := parseFloat(a)
 	if !ok {
@@ -53,8 +55,8 @@ func formatFloat(x *big.Float) []byte {
 	return b
 }
 
-// parseFloat reads what C's strtold reads, if that is the whole of b: a decimal or hexadecimal number, or infinity. It refuses NaN, and
-// numbers that are too large or round to zero.
+// parseFloat reads what C's strtold reads, if that is the whole of b: a decimal or hexadecimal
+// number, or infinity. It refuses NaN, and numbers that are too large or round to zero.
 func parseFloat(b []byte) (x *big.Float, infinite, ok bool) {
 	if len(b) == 0 || len(b) > floatBytesMax {
 		return nil, false, false

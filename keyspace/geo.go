@@ -27,10 +27,12 @@ type Search struct {
 	Any   bool  // stop as soon as Count members are found
 }
 
-// candidatesSlack is how many candidates a search with a count collects beyond twice that count before it drops the worse ones.
+// candidatesSlack is how many candidates a search with a count collects beyond twice that count
+// before it drops the worse ones.
 const candidatesSlack = 256
 
-// Candidates returns a superset of the result, and the total number of members found in the area. The names alias the collection.
+// Candidates returns a superset of the result, and the total number of members found in the area.
+// The names alias the collection.
 func (s *Search) Candidates(c mvcc.Collection) (list []Location, found int) {
 	full := func() bool { return s.Any && int64(found) >= s.Count }
 	var last *geo.Estimate // distance of the last of the best Count members so far

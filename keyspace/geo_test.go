@@ -31,8 +31,8 @@ func slowSearch(s *Search, members []Scored, radius float64) (list []Scored, fou
 	return list, found
 }
 
-// TestSearchModel: estimates and dropped candidates do not change a result. The points lie on a grid around the middle, so that many
-// distances are equal, or differ in their last digits only.
+// TestSearchModel: estimates and dropped candidates do not change a result. The points lie on a
+// grid around the middle, so that many distances are equal, or differ in their last digits only.
 func TestSearchModel(t *testing.T) {
 	r := newRig(t, 4)
 	for round := range int64(100) {
@@ -42,7 +42,8 @@ func TestSearchModel(t *testing.T) {
 		for i := range 1500 {
 			const cells = 1 << 26
 			east, north := float64(r.rand.IntN(41)-20), float64(r.rand.IntN(41)-20)
-			p := geo.Point{Longitude: center.Longitude + east*2*geo.LongitudeMax/cells, Latitude: center.Latitude + north*2*geo.LatitudeMax/cells}
+			p := geo.Point{Longitude: center.Longitude + east*2*geo.LongitudeMax/cells, Latitude: center.Latitude +
+				north*2*geo.LatitudeMax/cells}
 			members = append(members, Scored{fmt.Append(nil, i), float64(p.Score())})
 		}
 		slices.SortFunc(members, compareScored)
@@ -66,7 +67,9 @@ func TestSearchModel(t *testing.T) {
 				}
 			}
 			got := s.Best(list)
-			if found != wantFound || !slices.EqualFunc(got, want, func(a Location, b Scored) bool { return string(a.Name) == string(b.Name) }) {
+			if found != wantFound || !slices.EqualFunc(got, want, func(a Location, b Scored) bool {
+				return string(a.Name) == string(b.Name)
+			}) {
 				t.Errorf("round %d, %+v: %d of %d, want %d of %d, or another order", round, s, len(got), found, len(want), wantFound)
 			}
 		})

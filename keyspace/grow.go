@@ -8,7 +8,9 @@ import (
 // growStep is how many items of a long slice are copied at once.
 const growStep = 16 << 10
 
-// appendYielding is append for a slice that may become long. The Go runtime cannot preempt the copy with which append grows a slice, so if a GC cycle starts or ends meanwhile, the whole program waits. appendYielding copies in steps and yields between them.
+// appendYielding is append for a slice that may become long. The Go runtime cannot preempt the copy
+// with which append grows a slice, so if a GC cycle starts or ends meanwhile, the whole program
+// waits. appendYielding copies in steps and yields between them.
 func appendYielding[T any](list []T, item T) []T {
 	if len(list) == cap(list) && len(list) > growStep {
 		longer := make([]T, 0, 2*len(list))

@@ -5,7 +5,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// Guard is what a transaction expects of a key: that it has not changed since a WATCH, or, if Exact, that it has a certain mod revision.
+// Guard is what a transaction expects of a key: that it has not changed since a WATCH, or, if
+// Exact, that it has a certain mod revision.
 type Guard struct {
 	DB           uint32
 	Key          []byte
@@ -20,7 +21,8 @@ func (v *View) Guard(key []byte) Guard {
 	return Guard{DB: v.db, Key: key, Rev: v.space.watchRevision(v.mv, &it), ViewRevision: v.mv.Revision()}
 }
 
-// Holds reports whether the guard's key is unchanged. It changes nothing, and does not delete expired keys.
+// Holds reports whether the guard's key is unchanged. It changes nothing, and does not delete
+// expired keys.
 //
 // A guard that might be broken counts as broken, and the client retries.
 //
@@ -55,8 +57,9 @@ func (tx *Tx) Holds(g *Guard) bool {
 	return stayedAbsent(mv, g)
 }
 
-// watchRevision returns the newest change of a key that breaks a WATCH. For a stream, changes of its groups do not count. It returns the newest of
-// three revisions, all of which survive compaction: those of the key itself, of the last entry, and of the last removal.
+// watchRevision returns the newest change of a key that breaks a WATCH. For a stream, changes of
+// its groups do not count. It returns the newest of three revisions, all of which survive
+// compaction: those of the key itself, of the last entry, and of the last removal.
 func (s *Space) watchRevision(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 	if it.Type != mvcc.Stream || it.Ref == 0 {
 		return it.Mod
@@ -65,8 +68,8 @@ func (s *Space) watchRevision(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 	c := StreamContent{c: mv.Collection(*it)}
 	h := c.head()
 	if s.semantics >= SemanticsOfRelease4 {
-		// Release 0.3.0 stored the head of a copied stream with a revision of the other group. That may
-		// be in this group's future, where it would hide all changes.
+		// Release 0.3.0 stored the head of a copied stream with a revision of the other group. That
+		// may be in this group's future, where it would hide all changes.
 		e, _ := c.c.Meta.Find(metaHead, nil)
 		if written := (mvcc.Revision{Main: e.Main, Sub: e.Sub}); h.removedAt.Compare(written) > 0 {
 			h.removedAt = written
@@ -81,7 +84,8 @@ func (s *Space) watchRevision(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 	return rev
 }
 
-// stayedAbsent reports whether a key that was absent at g.View and is absent now never existed in between.
+// stayedAbsent reports whether a key that was absent at g.View and is absent now never existed in
+// between.
 func stayedAbsent(mv mvcc.View, g *Guard) bool {
 	switch mv.Rebound(g.DB, g.ViewRevision) {
 	case 0:
@@ -92,7 +96,9 @@ func stayedAbsent(mv mvcc.View, g *Guard) bool {
 	return false // the key may have existed in another keyspace in between
 }
 
-// unchangedSinceWatch reports whether the key in ks has not changed since g.ViewRevision. The removal of a version that had already expired at that time does not count, because the watching client saw no key.
+// unchangedSinceWatch reports whether the key in ks has not changed since g.ViewRevision. The
+// removal of a version that had already expired at that time does not count, because the watching
+// client saw no key.
 func unchangedSinceWatch(mv mvcc.View, ks mvcc.Keyspace, g *Guard) bool {
 	last, before, ok := mv.Last(ks, g.Key)
 	if !ok || last.Main <= g.ViewRevision {

@@ -9,12 +9,15 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A field of a hash is an element of that name, and may have a deadline. An expired field does not exist for clients: a view skips it, and a write treats it as absent. It is deleted from the store by the next write to the hash, or when the leader proposes that: see hashes_expire.go.
+// A field of a hash is an element of that name, and may have a deadline. An expired field does not
+// exist for clients: a view skips it, and a write treats it as absent. It is deleted from the store
+// by the next write to the hash, or when the leader proposes that: see hashes_expire.go.
 
 // Hash is a handle for changing the hash at a key.
 type Hash struct{ elements }
 
-// Hash returns the hash at key, which may be absent, or ErrWrongType. It deletes some of the expired fields.
+// Hash returns the hash at key, which may be absent, or ErrWrongType. It deletes some of the
+// expired fields.
 func (tx *Tx) Hash(key []byte) (Hash, error) {
 	e, err := tx.elements(key, mvcc.Hash)
 	h := Hash{e}
@@ -57,7 +60,8 @@ func (h *Hash) Lookup(field []byte) (mvcc.Element, bool) {
 // Set gives a field a value, without a deadline, and reports whether the field is new.
 func (h *Hash) Set(field, value []byte) (added bool) { return h.SetUntil(field, value, 0) }
 
-// SetUntil gives a field a value and a deadline in the future, 0 for none, and reports whether the field is new.
+// SetUntil gives a field a value and a deadline in the future, 0 for none, and reports whether the
+// field is new.
 func (h *Hash) SetUntil(field, value []byte, deadline int64) (added bool) {
 	limits := &h.tx.space.limits
 	if int64(max(len(field), len(value))) > limits.hashValue {
@@ -87,8 +91,8 @@ func (h *Hash) Delete(field []byte) bool {
 	return true
 }
 
-// Increment adds delta to the integer in a field, 0 if there is none, and keeps its deadline. The errors are
-// ErrNotInteger and ErrOverflow.
+// Increment adds delta to the integer in a field, 0 if there is none, and keeps its deadline. The
+// errors are ErrNotInteger and ErrOverflow.
 func (h *Hash) Increment(field []byte, delta int64) (int64, error) {
 	n := int64(0)
 	e, existed := h.Lookup(field)
@@ -107,8 +111,8 @@ func (h *Hash) Increment(field []byte, delta int64) (int64, error) {
 	return n, nil
 }
 
-// IncrementFloat adds delta to the number in a field, 0 if there is none, as FloatSum does, and keeps its deadline. The result belongs to the
-// caller.
+// IncrementFloat adds delta to the number in a field, 0 if there is none, as FloatSum does, and
+// keeps its deadline. The result belongs to the caller.
 func (h *Hash) IncrementFloat(field, delta []byte) ([]byte, error) {
 	old := []byte("0")
 	e, existed := h.Lookup(field)
@@ -136,7 +140,8 @@ func (v *View) Hash(key []byte) (Fields, bool, error) {
 	return Fields{c, v}, ok, err
 }
 
-// countExpired returns how many fields have expired but are still in the store. It sets NeedTick if only a tick can decide that.
+// countExpired returns how many fields have expired but are still in the store. It sets NeedTick if
+// only a tick can decide that.
 func (f *Fields) countExpired() int {
 	if f.c.Volatile == 0 || f.v.historical {
 		return 0
@@ -167,11 +172,13 @@ func (f *Fields) Lookup(field []byte) (mvcc.Element, bool) {
 	return e, true
 }
 
-// orderedMax is the size up to which a hash is shown in the order of its latest writes. Redis shows small hashes in insertion order, and users expect that. One difference remains: an overwritten field keeps its position in Redis, but moves to the end here.
+// orderedMax is the size up to which a hash is shown in the order of its latest writes. Redis shows
+// small hashes in insertion order, and users expect that. One difference remains: an overwritten
+// field keeps its position in Redis, but moves to the end here.
 const orderedMax = 512
 
-// All calls fn with each field. Fields of a small hash come in the order in which they were written. The element is valid only until fn
-// returns.
+// All calls fn with each field. Fields of a small hash come in the order in which they were
+// written. The element is valid only until fn returns.
 func (f *Fields) All(fn func(*mvcc.Element)) {
 	if f.c.Len() > orderedMax {
 		f.all(fn)
@@ -205,7 +212,8 @@ func (f *Fields) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (next ui
 	})
 }
 
-// Indexer returns a function that gives the field with an index from 0 to Len()-1. If expired fields are still in the store, it visits all fields first.
+// Indexer returns a function that gives the field with an index from 0 to Len()-1. If expired
+// fields are still in the store, it visits all fields first.
 func (f *Fields) Indexer() func(i int) mvcc.Element {
 	if f.countExpired() == 0 {
 		return func(i int) mvcc.Element {

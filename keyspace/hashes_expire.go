@@ -6,10 +6,12 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// expiredFieldsPerWrite is how many expired fields a write to a hash also deletes, which takes a millisecond or two at most. If a hash has more, the leader proposes deleting the rest in steps.
+// expiredFieldsPerWrite is how many expired fields a write to a hash also deletes, which takes a
+// millisecond or two at most. If a hash has more, the leader proposes deleting the rest in steps.
 const expiredFieldsPerWrite = 500
 
-// deleteExpired deletes at most max expired fields, the earliest first, and returns how many. At least one field must be live.
+// deleteExpired deletes at most max expired fields, the earliest first, and returns how many. At
+// least one field must be live.
 func (h *Hash) deleteExpired(max int) int {
 	n := min(h.countExpired(), max)
 	for range n {
@@ -22,7 +24,8 @@ func (h *Hash) deleteExpired(max int) int {
 	return n
 }
 
-// allFieldsExpired reports whether the item is a hash whose fields have all expired. The key then counts as expired too, whatever its own deadline.
+// allFieldsExpired reports whether the item is a hash whose fields have all expired. The key then
+// counts as expired too, whatever its own deadline.
 func (tx *Tx) allFieldsExpired(it mvcc.Item) bool {
 	if it.Type != mvcc.Hash {
 		return false
@@ -38,7 +41,8 @@ func (tx *Tx) deleteExpiredHash(ks mvcc.Keyspace, key []byte) {
 	tx.notifyKeyspace(ks, ClassGeneric, "del", key)
 }
 
-// DeleteExpiredFields deletes at most max expired fields of the hash at key, or the key if all its fields have expired. It returns the number of fields that it deleted individually.
+// DeleteExpiredFields deletes at most max expired fields of the hash at key, or the key if all its
+// fields have expired. It returns the number of fields that it deleted individually.
 func (tx *Tx) DeleteExpiredFields(key []byte, max int) int {
 	h, err := tx.elements(key, mvcc.Hash)
 	if err != nil || !h.live {
@@ -105,7 +109,8 @@ func (s *Space) refreshFieldDeadlines(c *mvcc.Change) {
 	}
 }
 
-// countExpiredHashes returns how many keys of the view's database have not expired themselves, but have only expired fields.
+// countExpiredHashes returns how many keys of the view's database have not expired themselves, but
+// have only expired fields.
 func (v *View) countExpiredHashes() (n int) {
 	q := v.space.fieldDeadlines.queues[v.ks]
 	if q == nil {

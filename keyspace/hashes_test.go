@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The model of a hash is a map of fields. Due fields are removed before anything reads it, and a hash without fields is deleted.
+// The model of a hash is a map of fields. Due fields are removed before anything reads it, and a
+// hash without fields is deleted.
 type hashModel [modelDatabases]map[string]map[string]modelField
 
 type modelField struct {

@@ -1,6 +1,7 @@
 package keyspace
 
-// FieldTTLResult is the outcome of reading or changing the deadline of a field. The numbers are those of Redis' replies.
+// FieldTTLResult is the outcome of reading or changing the deadline of a field. The numbers are
+// those of Redis' replies.
 type FieldTTLResult int64
 
 const (

@@ -16,7 +16,9 @@ type HistoryRange struct {
 // historyPage is how many versions History reads from the disk between pauses.
 const historyPage = 100
 
-// History calls fn with the versions of a key in the database's current keyspace, including tombstones, and with their values, which belong to fn. It returns mvcc.ErrCompacted if versions at From may have been discarded. It reads the disk, so it must not run on the event loop.
+// History calls fn with the versions of a key in the database's current keyspace, including
+// tombstones, and with their values, which belong to fn. It returns mvcc.ErrCompacted if versions
+// at From may have been discarded. It reads the disk, so it must not run on the event loop.
 func (v *View) History(key []byte, r HistoryRange, fn func(version mvcc.Version, value []byte)) error {
 	if r.From != 0 && r.From < v.space.Store.Compacted() {
 		return mvcc.ErrCompacted
@@ -43,7 +45,8 @@ func (v *View) History(key []byte, r HistoryRange, fn func(version mvcc.Version,
 	return nil
 }
 
-// historyPage calls fn with one page of the versions after last. It returns the last version of the page, and whether there may be more.
+// historyPage calls fn with one page of the versions after last. It returns the last version of the
+// page, and whether there may be more.
 func (v *View) historyPage(key []byte, r *HistoryRange, last mvcc.Revision, fn func(mvcc.Version, []byte)) (mvcc.Revision, bool) {
 	from, to := mvcc.Revision{Main: r.From}, mvcc.EndOf(r.To)
 	switch {
@@ -65,7 +68,8 @@ func (v *View) historyPage(key []byte, r *HistoryRange, last mvcc.Revision, fn f
 	return last, n == historyPage && r.Count > 0
 }
 
-// historyBytes is the memory that one change takes while the reply to HISTORY is built, without its name and value.
+// historyBytes is the memory that one change takes while the reply to HISTORY is built, without its
+// name and value.
 const historyBytes = 256
 
 // stepsPerDiskRecord is the cost of reading one change from disk.
@@ -87,9 +91,11 @@ func (v *View) versionValue(version *mvcc.Version) []byte {
 	return append([]byte{}, v.Value(version.Item)...)
 }
 
-// Compact makes views below main revision rev invalid and releases what only they could see. It returns mvcc.ErrCompacted if rev is compacted
-// already, and mvcc.ErrFuture if rev has not happened.
+// Compact makes views below main revision rev invalid and releases what only they could see. It
+// returns mvcc.ErrCompacted if rev is compacted already, and mvcc.ErrFuture if rev has not
+// happened.
 func (tx *Tx) Compact(rev uint64) error { return tx.mv.Compact(rev) }
 
-// CompactStep frees at most max items that compaction released. It must be the only step of its request.
+// CompactStep frees at most max items that compaction released. It must be the only step of its
+// request.
 func (tx *Tx) CompactStep(max int) { tx.mv.CompactStep(max) }

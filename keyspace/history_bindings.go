@@ -6,20 +6,24 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// FLUSHDB binds a database to a new keyspace, and SWAPDB binds it to that of another database. Neither writes a key. But a client that reads the history of a key has to see the change, or it would mistake deleted data for current data:
+// FLUSHDB binds a database to a new keyspace, and SWAPDB binds it to that of another database.
+// Neither writes a key. But a client that reads the history of a key has to see the change, or it
+// would mistake deleted data for current data:
 //
 //	SET k 1         1-0 set 1
 //	FLUSHDB         2-0 del          k existed
 //	SET k 2         3-0 set 2
 //	SWAPDB 0 1      4-0 set 9        the value of k in the former database 1; del if there is none
 
-// bindingSpan is the range of revisions during which a database was bound to one keyspace. end is zero for the current binding.
+// bindingSpan is the range of revisions during which a database was bound to one keyspace. end is
+// zero for the current binding.
 type bindingSpan struct {
 	ks        mvcc.Keyspace
 	from, end mvcc.Revision
 }
 
-// bindingSpans returns the spans that overlap a range, oldest first, preceded by the one in effect before the range.
+// bindingSpans returns the spans that overlap a range, oldest first, preceded by the one in effect
+// before the range.
 func (v *View) bindingSpans(r *HistoryRange) ([]bindingSpan, error) {
 	compacted := v.mv.Compacted()
 	before := max(r.From, 1) - 1
@@ -38,7 +42,8 @@ func (v *View) bindingSpans(r *HistoryRange) ([]bindingSpan, error) {
 	return spans, nil
 }
 
-// historyAcrossBindings returns the history of a key of any type if the database was bound to more than one keyspace.
+// historyAcrossBindings returns the history of a key of any type if the database was bound to more
+// than one keyspace.
 func (v *View) historyAcrossBindings(key []byte, r HistoryRange, spans []bindingSpan) (list []ElementChange, err error) {
 	for n := range spans {
 		i := n
@@ -99,7 +104,8 @@ func (v *View) changes(key []byte, r HistoryRange) ([]ElementChange, error) {
 	return list, err
 }
 
-// rebindChange returns what happened to a key when the database was bound to another keyspace; false if the key existed neither before nor after.
+// rebindChange returns what happened to a key when the database was bound to another keyspace;
+// false if the key existed neither before nor after.
 func (v *View) rebindChange(key []byte, old, next *bindingSpan) (c ElementChange, ok bool) {
 	if row, live := v.lastBefore(next.ks, key, next.from); live {
 		c = v.keyChange(&row, v.versionValue(&row))

@@ -23,7 +23,11 @@ type ElementChange struct {
 	changes uint64 // number of changes of elements, up to this one
 }
 
-// ElementHistory returns the history of a key that is or was a collection: its own versions, and the changes of elements between them. If the database was flushed or swapped in that range, it handles keys of any type. Otherwise ok is false for a key that was always a string: use History for that. It holds the whole result in memory, or little more than r.Count changes, and must not run on the event loop.
+// ElementHistory returns the history of a key that is or was a collection: its own versions, and
+// the changes of elements between them. If the database was flushed or swapped in that range, it
+// handles keys of any type. Otherwise ok is false for a key that was always a string: use History
+// for that. It holds the whole result in memory, or little more than r.Count changes, and must not
+// run on the event loop.
 func (v *View) ElementHistory(key []byte, r HistoryRange) (list []ElementChange, ok bool, err error) {
 	if r.From != 0 && r.From < v.space.Store.Compacted() {
 		return nil, false, mvcc.ErrCompacted
@@ -51,7 +55,8 @@ func (v *View) ElementHistory(key []byte, r HistoryRange) (list []ElementChange,
 	return list, ok, err
 }
 
-// elementHistory is ElementHistory in the view's keyspace. A view that may pause must have a fixed revision. r.To must be set.
+// elementHistory is ElementHistory in the view's keyspace. A view that may pause must have a fixed
+// revision. r.To must be set.
 func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange, ok bool, err error) {
 	for next := r.To; next > 0 && !ok; v.pause() {
 		ok, next = v.mv.HadElements(v.ks, key, next, historySteps)
@@ -79,7 +84,8 @@ func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange,
 // historySteps is how many versions are looked at between pauses, if they need not be read.
 const historySteps = 10_000
 
-// nameSpan is the range of revisions during which a collection had the name in question. Its earlier and later changes belong to another name.
+// nameSpan is the range of revisions during which a collection had the name in question. Its
+// earlier and later changes belong to another name.
 type nameSpan struct {
 	id                mvcc.Revision // of the collection
 	from, lastVersion mvcc.Revision // the key's first and last version with the collection
@@ -89,9 +95,10 @@ type nameSpan struct {
 // enough reports whether n changes satisfy Count.
 func (r *HistoryRange) enough(n int) bool { return r.Count > 0 && n >= r.Count }
 
-// allChanges returns the versions of a key and the changes of its elements, in no order. One may be the version that the key had before
-// r.From. The first r.Count changes in the order of r are complete; others may be missing or belong to another name. It pauses after each
-// page, so it looks collections up again by the version that has them.
+// allChanges returns the versions of a key and the changes of its elements, in no order. One may be
+// the version that the key had before r.From. The first r.Count changes in the order of r are
+// complete; others may be missing or belong to another name. It pauses after each page, so it looks
+// collections up again by the version that has them.
 func (v *View) allChanges(key []byte, r HistoryRange) (list []ElementChange, err error) {
 	var spans []nameSpan
 	note := func(row mvcc.Version, value []byte) {
@@ -160,8 +167,8 @@ func (t *nameSpan) clip(r *HistoryRange) {
 	}
 }
 
-// lostChanges reports whether elements changed exactly at the compacted revision. Their new values may still be known then, but not what was
-// removed.
+// lostChanges reports whether elements changed exactly at the compacted revision. Their new values
+// may still be known then, but not what was removed.
 func (v *View) lostChanges(key []byte, spans []nameSpan, from uint64) (lost bool) {
 	if from != v.space.Store.Compacted() {
 		return false
@@ -192,7 +199,8 @@ func (v *View) keyChange(row *mvcc.Version, value []byte) ElementChange {
 	return c
 }
 
-// extendNameSpans extends the last span, or closes it and starts another, according to the key's next version.
+// extendNameSpans extends the last span, or closes it and starts another, according to the key's
+// next version.
 func (v *View) extendNameSpans(list []nameSpan, row *mvcc.Version) []nameSpan {
 	var id mvcc.Revision
 	if !row.Tombstone && row.Type.HasElements() {
@@ -211,7 +219,9 @@ func (v *View) extendNameSpans(list []nameSpan, row *mvcc.Version) []nameSpan {
 	return append(list, nameSpan{id: id, from: row.Mod, lastVersion: row.Mod})
 }
 
-// elementPage appends the next element changes of a clipped span, removes their range from the span, and reports whether there may be more. It finds none if the span was compacted in the meantime.
+// elementPage appends the next element changes of a clipped span, removes their range from the
+// span, and reports whether there may be more. It finds none if the span was compacted in the
+// meantime.
 func (v *View) elementPage(list []ElementChange, key []byte, t *nameSpan, newestFirst bool) ([]ElementChange, bool) {
 	n := 0
 	v.mv.Versions(v.ks, key, t.lastVersion, t.lastVersion, false, func(version mvcc.Version) bool {
@@ -237,7 +247,8 @@ func (v *View) elementPage(list []ElementChange, key []byte, t *nameSpan, newest
 	return list, n == historyPage
 }
 
-// countVersions numbers the versions so that they count the key's own changes and those of its elements.
+// countVersions numbers the versions so that they count the key's own changes and those of its
+// elements.
 func countVersions(list []ElementChange) {
 	own := uint64(0) // may wrap around: see mvcc.Tx.Move
 	for i := range list {

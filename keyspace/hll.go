@@ -8,10 +8,12 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A HyperLogLog is a string in Redis' own format, byte for byte, so that GET, SETRANGE, DUMP and other servers find what they expect.
+// A HyperLogLog is a string in Redis' own format, byte for byte, so that GET, SETRANGE, DUMP and
+// other servers find what they expect.
 //
-// The one difference is the cache of the count in its header. In Redis, PFCOUNT fills it, and is therefore a write. Here PFCOUNT is a read,
-// answered by any node without a log entry. It uses a valid cache that came with the value, but never writes one.
+// The one difference is the cache of the count in its header. In Redis, PFCOUNT fills it, and is
+// therefore a write. Here PFCOUNT is a read, answered by any node without a log entry. It uses a
+// valid cache that came with the value, but never writes one.
 
 // Errors for strings that are not HyperLogLogs.
 var (
@@ -21,7 +23,8 @@ var (
 	ErrHLLCorrupted = errors.New("keyspace: HyperLogLog is corrupted")
 )
 
-// hllSparseBytesMax is the directive that limits the length of a sparse HyperLogLog. A longer one becomes dense.
+// hllSparseBytesMax is the directive that limits the length of a sparse HyperLogLog. A longer one
+// becomes dense.
 const (
 	hllSparseBytesMax        = "hll-sparse-max-bytes"
 	hllSparseBytesMaxDefault = 3000
@@ -35,7 +38,8 @@ func (s *Space) hllSparseMax() int64 {
 	return hllSparseBytesMaxDefault
 }
 
-// HLL returns the HyperLogLog at key; false if there is none. It is valid until the key's next change.
+// HLL returns the HyperLogLog at key; false if there is none. It is valid until the key's next
+// change.
 func (tx *Tx) HLL(key []byte) (HLL, bool, error) {
 	it, ok, err := tx.str(key)
 	if err != nil || !ok {
@@ -45,7 +49,8 @@ func (tx *Tx) HLL(key []byte) (HLL, bool, error) {
 	return h, err == nil, err
 }
 
-// AddHLL adds elements to the HyperLogLog at key, which begins empty. It returns false if that changed nothing.
+// AddHLL adds elements to the HyperLogLog at key, which begins empty. It returns false if that
+// changed nothing.
 func (tx *Tx) AddHLL(key []byte, elements [][]byte) (bool, error) {
 	it, h, err := tx.hllCopy(key)
 	if err != nil {
@@ -69,7 +74,8 @@ func (tx *Tx) AddHLL(key []byte, elements [][]byte) (bool, error) {
 	return changed, nil
 }
 
-// hllCopy returns a copy of the HyperLogLog at key for changes, and its item. If there is none, the copy is empty.
+// hllCopy returns a copy of the HyperLogLog at key for changes, and its item. If there is none, the
+// copy is empty.
 func (tx *Tx) hllCopy(key []byte) (mvcc.Item, HLL, error) {
 	it, ok, err := tx.str(key)
 	if err != nil {
@@ -85,7 +91,8 @@ func (tx *Tx) hllCopy(key []byte) (mvcc.Item, HLL, error) {
 	return it, HLL(tx.copyForEdit(it, it.Len)), nil
 }
 
-// MergeHLLs makes dest the union of the HyperLogLogs at dest and at keys. It is dense if one of them is.
+// MergeHLLs makes dest the union of the HyperLogLogs at dest and at keys. It is dense if one of
+// them is.
 func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 	var union hllRegisters
 	dense := false
@@ -133,7 +140,8 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 	return nil
 }
 
-// MakeHLLDense turns the HyperLogLog at key into its dense form. It returns false if it was dense, or does not exist.
+// MakeHLLDense turns the HyperLogLog at key into its dense form. It returns false if it was dense,
+// or does not exist.
 func (tx *Tx) MakeHLLDense(key []byte) (bool, error) {
 	h, ok, err := tx.HLL(key)
 	if err != nil || !ok || !h.Sparse() {
@@ -169,10 +177,12 @@ func (v *View) CountHLLs(keys [][]byte) (int64, error) {
 	return union.count(), nil
 }
 
-// hllReadCostBytes is the number of bytes that reading a HyperLogLog is charged as, because its registers are read one by one.
+// hllReadCostBytes is the number of bytes that reading a HyperLogLog is charged as, because its
+// registers are read one by one.
 const hllReadCostBytes = 64 << 10
 
-// hll returns the HyperLogLog at key. If this view may not load the value, it sets Need and treats the key as absent.
+// hll returns the HyperLogLog at key. If this view may not load the value, it sets Need and treats
+// the key as absent.
 func (v *View) hll(key []byte) (HLL, bool, error) {
 	v.work.chargeRead(hllReadCostBytes)
 	s, ok, err := v.String(key)
@@ -196,7 +206,8 @@ func asHLL(s []byte) (HLL, error) {
 	return HLL(s), nil
 }
 
-// chargeSparseSearch charges for finding a register, which scans half of a sparse HyperLogLog on average.
+// chargeSparseSearch charges for finding a register, which scans half of a sparse HyperLogLog on
+// average.
 func (m meter) chargeSparseSearch(h HLL) {
 	if h.Sparse() {
 		m.chargeBudgeted(len(h) / 2)

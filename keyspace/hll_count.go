@@ -35,7 +35,8 @@ func (all *hllRegisters) count() int64 {
 // hllHistogram has the number of registers for each value.
 type hllHistogram [hllRegisterMax + 1]int
 
-// Count estimates how many elements were counted. It uses the count in the header if that is up to date.
+// Count estimates how many elements were counted. It uses the count in the header if that is up to
+// date.
 func (h HLL) Count() (int64, error) {
 	if n, good := h.cached(); good {
 		return n, nil
@@ -53,8 +54,9 @@ func (h HLL) Count() (int64, error) {
 	return histogram.estimate(), nil
 }
 
-// estimate is Otmar Ertl's improved estimator ("OnlyNew cardinality estimation algorithms for HyperLogLog sketches", 2017), with Redis' order of
-// operations. On some machines a compiler would fuse a product with the following sum, which rounds once where Redis rounds twice. The
+// estimate is Otmar Ertl's improved estimator ("OnlyNew cardinality estimation algorithms for
+// HyperLogLog sketches", 2017), with Redis' order of operations. On some machines a compiler would
+// fuse a product with the following sum, which rounds once where Redis rounds twice. The
 // conversions around products prevent that.
 func (histogram *hllHistogram) estimate() int64 {
 	const (
@@ -107,8 +109,8 @@ func hllTau(x float64) float64 {
 	}
 }
 
-// hllRank returns the register that counts an element, and the rank of the element: the position of the lowest one among the other bits of its
-// hash.
+// hllRank returns the register that counts an element, and the rank of the element: the position of
+// the lowest one among the other bits of its hash.
 func hllRank(element []byte) (register int, rank byte) {
 	const seed = 0xadc83b19
 	h := murmur64A(element, seed)

@@ -10,7 +10,8 @@ import (
 //
 //	HYLL  form  0 0 0  count: 8 bytes, little endian; the highest bit means that it is out of date
 //
-// followed by 16,384 registers of 6 bits. The dense form has all registers in a row, lowest bits first. The sparse form has runs:
+// followed by 16,384 registers of 6 bits. The dense form has all registers in a row, lowest bits
+// first. The sparse form has runs:
 //
 //	00nnnnnn           n+1 registers of 0
 //	01nnnnnn nnnnnnnn  n+1 registers of 0
@@ -86,7 +87,8 @@ type hllRun struct {
 	value byte
 }
 
-// run reads the run at p. A missing second byte counts as 0, like the terminator after a string in Redis.
+// run reads the run at p. A missing second byte counts as 0, like the terminator after a string in
+// Redis.
 func (h HLL) run(p int) hllRun {
 	c := h[p]
 	switch {
@@ -102,7 +104,8 @@ func (h HLL) run(p int) hllRun {
 	return hllRun{size: 1, n: int(c) + 1}
 }
 
-// walk calls visit for each run of the sparse form. It returns false if the runs do not add up to the number of registers.
+// walk calls visit for each run of the sparse form. It returns false if the runs do not add up to
+// the number of registers.
 func (h HLL) walk(visit func(first int, r hllRun)) bool {
 	first := 0
 	for p := hllHeaderBytes; p < len(h); {
@@ -136,8 +139,9 @@ func (h HLL) dense() (HLL, error) {
 	return d, nil
 }
 
-// raise sets register i to value unless it has a higher one, in place if possible. A sparse HyperLogLog that would become longer than
-// sparseMax becomes dense. It returns false if nothing changed.
+// raise sets register i to value unless it has a higher one, in place if possible. A sparse
+// HyperLogLog that would become longer than sparseMax becomes dense. It returns false if nothing
+// changed.
 func (h HLL) raise(i int, value byte, sparseMax int64) (HLL, bool, error) {
 	if !h.Sparse() {
 		if h.register(i) >= value {
@@ -178,7 +182,8 @@ func (h HLL) raiseDense(i int, value byte) (HLL, bool, error) {
 	return d.raise(i, value, 0)
 }
 
-// find finds the run of register i. It returns where the run before it begins, where it begins itself, and its first register.
+// find finds the run of register i. It returns where the run before it begins, where it begins
+// itself, and its first register.
 func (h HLL) find(i int) (before, p, first int, ok bool) {
 	before = hllHeaderBytes
 	for p = hllHeaderBytes; p < len(h); {
@@ -193,8 +198,9 @@ func (h HLL) find(i int) (before, p, first int, ok bool) {
 	return before, p, first, false
 }
 
-// join merges neighbouring runs of the same value, up to the longest possible run, among the few runs from p on. It examines exactly as many
-// runs as Redis, so that the bytes are the same. That is more than a change of one register can have made.
+// join merges neighbouring runs of the same value, up to the longest possible run, among the few
+// runs from p on. It examines exactly as many runs as Redis, so that the bytes are the same. That
+// is more than a change of one register can have made.
 func (h HLL) join(p int) HLL {
 	for n := 0; p < len(h) && n < hllMergeRunsMax; n++ {
 		r := h.run(p)

@@ -12,8 +12,8 @@ const (
 	selfTestElements = 10_000 // counted in both forms; takes a few milliseconds, since it may run on an event loop
 )
 
-// SelfTestHLL checks the arithmetic of HyperLogLogs with random numbers: registers do not overlap, both forms agree, and the estimate is
-// accurate enough.
+// SelfTestHLL checks the arithmetic of HyperLogLogs with random numbers: registers do not overlap,
+// both forms agree, and the estimate is accurate enough.
 func SelfTestHLL(seed uint64) error {
 	random := rng{seed}
 	dense := make(HLL, hllDenseBytes)

@@ -67,7 +67,8 @@ func TestSelfTestHLL(t *testing.T) {
 	}
 }
 
-// FuzzHLL treats any bytes as a HyperLogLog. Either they are refused, or their sparse form, their dense form and their union agree.
+// FuzzHLL treats any bytes as a HyperLogLog. Either they are refused, or their sparse form, their
+// dense form and their union agree.
 func FuzzHLL(f *testing.F) {
 	f.Add([]byte(emptyHLL()), uint16(7), byte(3))
 	f.Add([]byte("HYLL\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80q\xa6\x84NW"), uint16(12710), byte(33))
@@ -100,12 +101,14 @@ func FuzzHLL(f *testing.F) {
 			t.Fatalf("%q: raise: %v", b, raiseErr)
 		}
 		if raiseErr == nil && (raised.Registers()[register] != max(union[register], value) || changed != (value > union[register])) {
-			t.Fatalf("%q: register %d is %d after raising it to %d from %d, %t", b, register, raised.Registers()[register], value, union[register], changed)
+			t.Fatalf("%q: register %d is %d after raising it to %d from %d, %t",
+				b, register, raised.Registers()[register], value, union[register], changed)
 		}
 	})
 }
 
-// TestPFAddWritesLittle: an element that changes one register of a dense HyperLogLog does not write all 12 KB of it.
+// TestPFAddWritesLittle: an element that changes one register of a dense HyperLogLog does not write
+// all 12 KB of it.
 func TestPFAddWritesLittle(t *testing.T) {
 	const elements, limit = 500, 2000 // bytes for each element
 	r, key := newRig(t, 1), []byte("h")

@@ -2,13 +2,16 @@ package keyspace
 
 import "github.com/redoubt-db/redoubt/mvcc"
 
-// Absent reports whether no key of that name exists. Like Find, it raises no event for a missing key.
+// Absent reports whether no key of that name exists. Like Find, it raises no event for a missing
+// key.
 func (v *View) Absent(key []byte) bool {
 	_, exists := v.Find(key)
 	return !exists
 }
 
-// peekCollection returns the collection at a key, and raises no event if it is missing. It returns false if the key is of another type, or if elements have deadlines: then even a command without other effects may have to delete expired ones.
+// peekCollection returns the collection at a key, and raises no event if it is missing. It returns
+// false if the key is of another type, or if elements have deadlines: then even a command without
+// other effects may have to delete expired ones.
 func (v *View) peekCollection(key []byte, t mvcc.Type) (c mvcc.Collection, ok bool) {
 	it, exists := v.Find(key)
 	if !exists || it.Type != t {
@@ -51,7 +54,8 @@ func (v *View) HasScore(key, name []byte, score float64) bool {
 	return ok && mvcc.Score(e.Value) == score
 }
 
-// listLacksLenMax is the longest list that ListLacks searches. If the item is found, the command has to search again.
+// listLacksLenMax is the longest list that ListLacks searches. If the item is found, the command
+// has to search again.
 const listLacksLenMax = 128
 
 // ListLacks reports whether key does not exist, or is a short list without that item.
@@ -71,7 +75,8 @@ func (v *View) ListLacks(key, item []byte) bool {
 	return lacks
 }
 
-// IsSetWith reports whether key is a set that has all the names. The lookup raises no event and does not count as an access.
+// IsSetWith reports whether key is a set that has all the names. The lookup raises no event and
+// does not count as an access.
 func (v *View) IsSetWith(key []byte, names [][]byte) bool {
 	it, exists := v.Find(key)
 	if !exists || it.Type != mvcc.Set {

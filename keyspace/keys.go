@@ -22,8 +22,8 @@ func (tx *Tx) Databases() uint32 { return tx.space.Databases }
 // Databases returns how many databases there are.
 func (v *View) Databases() uint32 { return v.space.Databases }
 
-// Rename moves a key with its deadline or lease, and replaces dest. If ifAbsent is true and dest exists, it does nothing and returns false.
-// Renaming a key to itself does nothing.
+// Rename moves a key with its deadline or lease, and replaces dest. If ifAbsent is true and dest
+// exists, it does nothing and returns false. Renaming a key to itself does nothing.
 func (tx *Tx) Rename(key, dest []byte, ifAbsent bool) (bool, error) {
 	it, ok := tx.Lookup(key)
 	if !ok {
@@ -42,7 +42,8 @@ func (tx *Tx) Rename(key, dest []byte, ifAbsent bool) (bool, error) {
 	return true, nil
 }
 
-// Move moves a key with its deadline or lease to another database. It returns false if the key does not exist here, or exists there.
+// Move moves a key with its deadline or lease to another database. It returns false if the key does
+// not exist here, or exists there.
 func (tx *Tx) Move(key []byte, db uint32) (bool, error) {
 	switch {
 	case db >= tx.Databases():
@@ -65,8 +66,8 @@ func (tx *Tx) Move(key []byte, db uint32) (bool, error) {
 	return true, nil
 }
 
-// Copy copies a key's value, deadline and lease to dest in database db. It returns false if the key does not exist, or if dest exists and
-// replace is false.
+// Copy copies a key's value, deadline and lease to dest in database db. It returns false if the key
+// does not exist, or if dest exists and replace is false.
 func (tx *Tx) Copy(key []byte, db uint32, dest []byte, replace bool) (bool, error) {
 	switch {
 	case db >= tx.Databases():
@@ -198,10 +199,12 @@ func (v *View) Random() (key []byte, ok bool) {
 	return key, ok
 }
 
-// randomTries is how many expired keys Random may draw before it scans all keys. It is also the batch size of that scan.
+// randomTries is how many expired keys Random may draw before it scans all keys. It is also the
+// batch size of that scan.
 const randomTries = 64
 
-// Touch records an access to a key, for IdleTime and for the choice of values that stay in memory. It returns false if the key does not exist.
+// Touch records an access to a key, for IdleTime and for the choice of values that stay in memory.
+// It returns false if the key does not exist.
 func (v *View) Touch(key []byte) bool {
 	it, ok := v.Lookup(key)
 	if ok {

@@ -2,17 +2,20 @@ package keyspace
 
 import "errors"
 
-// LCSBytesMax limits the strings that LCS compares. Redis needs four bytes for each pair of positions, which its default proto-max-bulk-len
-// limits in this way. This program needs one bit for each.
+// LCSBytesMax limits the strings that LCS compares. Redis needs four bytes for each pair of
+// positions, which its default proto-max-bulk-len limits in this way. This program needs one bit
+// for each.
 const LCSBytesMax = 512 << 20
 
-// lcsQuickPairsMax is how many pairs of positions an event loop may compare, which takes about a millisecond.
+// lcsQuickPairsMax is how many pairs of positions an event loop may compare, which takes about a
+// millisecond.
 const lcsQuickPairsMax = 1 << 18
 
 // ErrLCSTooLarge means that the strings are longer than LCSBytesMax allows.
 var ErrLCSTooLarge = errors.New("keyspace: strings too long for LCS")
 
-// Match is a contiguous range that the longest common subsequence takes from both strings. Both ends are included.
+// Match is a contiguous range that the longest common subsequence takes from both strings. Both
+// ends are included.
 type Match struct {
 	AStart, AEnd int
 	BStart, BEnd int
@@ -21,13 +24,15 @@ type Match struct {
 // Len returns the length of the range.
 func (m Match) Len() int { return m.AEnd - m.AStart + 1 }
 
-// lcsPairCostBytes is the number of bytes read that a pair of characters is charged as, because comparing takes longer than reading.
+// lcsPairCostBytes is the number of bytes read that a pair of characters is charged as, because
+// comparing takes longer than reading.
 const lcsPairCostBytes = 8
 
 // LCSFits reports whether LCS compares strings of these lengths.
 func LCSFits(a, b int) bool { return (int64(a)+1)*(int64(b)+1) <= LCSBytesMax/4 }
 
-// LCS returns a longest common subsequence of two strings, and its matches from last to first. For long strings it may set NeedLong instead.
+// LCS returns a longest common subsequence of two strings, and its matches from last to first. For
+// long strings it may set NeedLong instead.
 func (v *View) LCS(a, b []byte) (text []byte, matches []Match, err error) {
 	if !LCSFits(len(a), len(b)) {
 		return nil, nil, ErrLCSTooLarge
@@ -43,7 +48,9 @@ func (v *View) LCS(a, b []byte) (text []byte, matches []Match, err error) {
 	return text, matches, nil
 }
 
-// longestCommon fills the same table of lengths as Redis, row by row. For each cell it keeps only the bit that backtracking needs: whether to drop a's character. So it chooses the same result as Redis among equally long ones, with 1/32 of the memory.
+// longestCommon fills the same table of lengths as Redis, row by row. For each cell it keeps only
+// the bit that backtracking needs: whether to drop a's character. So it chooses the same result as
+// Redis among equally long ones, with 1/32 of the memory.
 func longestCommon(a, b []byte) ([]byte, []Match) {
 	row := make([]uint32, len(b)+1) // lengths for the current prefix of a and every prefix of b
 	dropA := make([]uint64, (len(a)*len(b)+63)/64)

@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// LeaseTTLMax is the longest time to live of a shared lease, in milliseconds. It is the same as etcd's.
+// LeaseTTLMax is the longest time to live of a shared lease, in milliseconds. It is the same as
+// etcd's.
 const LeaseTTLMax = 9_000_000_000_000
 
 // leaseTries limits the search for a free id. Usually the first random one is free.
@@ -28,7 +29,8 @@ type LeaseKey struct {
 	keyspace mvcc.Keyspace
 }
 
-// Grant makes a shared lease of ttl milliseconds and returns its id. If id is 0, it chooses a random one.
+// Grant makes a shared lease of ttl milliseconds and returns its id. If id is 0, it chooses a
+// random one.
 func (tx *Tx) Grant(id uint64, ttl int64) (uint64, error) {
 	if ttl <= 0 || ttl > LeaseTTLMax {
 		return 0, ErrLeaseTTL
@@ -49,7 +51,8 @@ func (tx *Tx) Grant(id uint64, ttl int64) (uint64, error) {
 	return id, nil
 }
 
-// KeepAlive resets a lease to its full TTL and returns that TTL. It also works for a lease whose deadline has passed but that is not revoked yet.
+// KeepAlive resets a lease to its full TTL and returns that TTL. It also works for a lease whose
+// deadline has passed but that is not revoked yet.
 func (tx *Tx) KeepAlive(id uint64) (ttl int64, err error) {
 	l := tx.space.Leases.Lookup(id)
 	if l == nil {
@@ -70,17 +73,22 @@ func (tx *Tx) Revoke(id uint64) (keys int, err error) {
 	return tx.revoke(l, ClassGeneric, "del"), nil
 }
 
-// RevokeDue revokes the lease if its deadline has passed. If a KeepAlive came first, it does nothing.
+// RevokeDue revokes the lease if its deadline has passed. If a KeepAlive came first, it does
+// nothing.
 //
-// This is the only way in which a lease expires. Its keys could be hidden from readers as soon as the deadline passes, like keys with their own deadlines. But no client can renew a lease while there is no leader, so a new leader first resets all leases to their full TTL, as in etcd, and keys that readers had found missing would reappear. Therefore a lease and its keys stay visible until the leader revokes the lease, soon after its deadline.
+// This is the only way in which a lease expires. Its keys could be hidden from readers as soon as
+// the deadline passes, like keys with their own deadlines. But no client can renew a lease while
+// there is no leader, so a new leader first resets all leases to their full TTL, as in etcd, and
+// keys that readers had found missing would reappear. Therefore a lease and its keys stay visible
+// until the leader revokes the lease, soon after its deadline.
 func (tx *Tx) RevokeDue(id uint64) {
 	if l := tx.space.Leases.Lookup(id); l != nil && l.Deadline <= tx.now {
 		tx.space.Expired += uint64(tx.revoke(l, ClassExpired, "expired"))
 	}
 }
 
-// Attach attaches a key to a lease, in place of any other deadline. It returns false if the key does not exist or is attached to that lease
-// already.
+// Attach attaches a key to a lease, in place of any other deadline. It returns false if the key
+// does not exist or is attached to that lease already.
 func (tx *Tx) Attach(id uint64, key []byte) (bool, error) {
 	if !tx.HasLease(id) {
 		return false, ErrNoLease
@@ -96,13 +104,15 @@ func (tx *Tx) Attach(id uint64, key []byte) (bool, error) {
 	return true, nil
 }
 
-// Detach detaches a key from its lease. The key then has no deadline. It returns false if the key has no lease.
+// Detach detaches a key from its lease. The key then has no deadline. It returns false if the key
+// has no lease.
 func (tx *Tx) Detach(key []byte) bool {
 	it, ok := tx.Lookup(key)
 	return ok && it.Lease != 0 && tx.Persist(key)
 }
 
-// LeaseKeys returns the names of the keys of a lease. Their order may differ between members. They are valid until the next change.
+// LeaseKeys returns the names of the keys of a lease. Their order may differ between members. They
+// are valid until the next change.
 func (tx *Tx) LeaseKeys(id uint64) []LeaseKey { return tx.space.attached(id) }
 
 // LiveLeaseKeys is LeaseKeys with the numbers of their databases, and without the keys of
@@ -131,7 +141,8 @@ func (tx *Tx) HasLease(id uint64) bool {
 	return tx.space.Leases.Lookup(id) != nil
 }
 
-// putLease writes the lease to the table and to its row. The caller registers the undo for the change of the table.
+// putLease writes the lease to the table and to its row. The caller registers the undo for the
+// change of the table.
 func (tx *Tx) putLease(id uint64, ttl, deadline int64) {
 	var row [leaseRowMax]byte
 	tx.space.Leases.Put(id, ttl, deadline)
@@ -167,8 +178,8 @@ func (s *Space) attached(id uint64) []LeaseKey {
 	return keys
 }
 
-// Lease returns the remaining and the granted time of a shared lease, in milliseconds. Nothing remains if the lease is about to be revoked. It
-// returns ErrNoLease if there is none.
+// Lease returns the remaining and the granted time of a shared lease, in milliseconds. Nothing
+// remains if the lease is about to be revoked. It returns ErrNoLease if there is none.
 func (v *View) Lease(id uint64) (left, granted int64, err error) {
 	l := v.space.Leases.Lookup(id)
 	if l == nil {
@@ -180,8 +191,8 @@ func (v *View) Lease(id uint64) (left, granted int64, err error) {
 // Leases returns the ids of all shared leases, ascending.
 func (v *View) Leases() []uint64 { return v.space.Leases.IDs() }
 
-// LeaseKeys returns the keys attached to a shared lease, by number of database and key. It must not run on the event loop, since there may be
-// many.
+// LeaseKeys returns the keys attached to a shared lease, by number of database and key. It must not
+// run on the event loop, since there may be many.
 func (v *View) LeaseKeys(id uint64) []LeaseKey {
 	if v.DeferLongRead(math.MaxInt) {
 		return nil

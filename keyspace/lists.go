@@ -6,13 +6,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Each item of a list has a position: a number, followed by a fraction that is almost always empty. Pushes continue the numbers at either end, so neighbors are usually one apart. An inserted item gets a number between those of its neighbors, or a fraction if there is no such number.
+// Each item of a list has a position: a number, followed by a fraction that is almost always empty.
+// Pushes continue the numbers at either end, so neighbors are usually one apart. An inserted item
+// gets a number between those of its neighbors, or a fraction if there is no such number.
 //
 //	RPUSH l a b c; LPUSH l z           z 99, a 100, b 101, c 102
 //	LINSERT l BEFORE c x               x 101 + ffc00000
 //	LREM l 0 a; LINSERT l BEFORE b y   y 100
 //
-// Moving or overwriting an item does not affect the records of other items: LSET is one change, and LTRIM is one change for each removed item, or a single change for many: see popMany.
+// Moving or overwriting an item does not affect the records of other items: LSET is one change, and
+// LTRIM is one change for each removed item, or a single change for many: see popMany.
 const listMiddle = 1 << 63 // the position of a list's first item
 
 // End is one end of a list.
@@ -97,8 +100,8 @@ func (l *List) Drop(end End) {
 	}
 }
 
-// Rotate moves the item at one end of the list to the other end. The key stays the same even if it has no other item. The list must not be
-// empty.
+// Rotate moves the item at one end of the list to the other end. The key stays the same even if it
+// has no other item. The list must not be empty.
 func (l *List) Rotate(from, to End) {
 	e, _ := l.peek(from)
 	pos, name, item := e.Major, append([]byte(nil), e.Name...), append([]byte{}, l.value(&e)...)
@@ -110,7 +113,8 @@ func (l *List) Rotate(from, to End) {
 	l.remove(mvcc.Element{Major: pos, Name: name})
 }
 
-// AtEnd returns copies of the last n items at an end, or of all if there are fewer, in the list's order.
+// AtEnd returns copies of the last n items at an end, or of all if there are fewer, in the list's
+// order.
 func (l *List) AtEnd(end End, n int) [][]byte {
 	items := make([][]byte, 0, min(n, l.Len()))
 	if cap(items) == 0 {
@@ -128,7 +132,8 @@ func (l *List) AtEnd(end End, n int) [][]byte {
 	return items
 }
 
-// Index turns an index that may count from the end into a rank. It returns false if there is no such item.
+// Index turns an index that may count from the end into a rank. It returns false if there is no
+// such item.
 func Index(i int64, n int) (int, bool) {
 	if i < 0 {
 		i += int64(n)
@@ -179,7 +184,8 @@ func (l *List) insertAt(rank int, item []byte) {
 	l.put(pos)
 }
 
-// itemEquals reports whether an element has that value. It reads the disk only if the lengths are equal.
+// itemEquals reports whether an element has that value. It reads the disk only if the lengths are
+// equal.
 func (l *List) itemEquals(e *mvcc.Element, item []byte) bool {
 	l.tx.work.chargeWalk(1)
 	if e.Len() != len(item) {
@@ -210,7 +216,9 @@ func (l *List) positionForRank(rank int) mvcc.Element {
 	return mvcc.Element{Major: left.Major, Name: fraction(left.Name, right.Name, insertsNearLeft(&left, &right))}
 }
 
-// insertsNearLeft reports whether a new item goes close to its left neighbor, which leaves space on its right for the next one. It chooses the neighbor that was written last. That works both when items are inserted next to the same pivot, and when each is inserted next to the previous one:
+// insertsNearLeft reports whether a new item goes close to its left neighbor, which leaves space on
+// its right for the next one. It chooses the neighbor that was written last. That works both when
+// items are inserted next to the same pivot, and when each is inserted next to the previous one:
 //
 //	BEFORE p a, BEFORE p b    a b . . . . p
 //	BEFORE p a, BEFORE a b    . . . . b a p
@@ -218,8 +226,8 @@ func insertsNearLeft(left, right *mvcc.Element) bool {
 	return left.Main > right.Main || left.Main == right.Main && left.Sub > right.Sub
 }
 
-// Remove removes items that equal item: the first count from the left, the first -count from the right, or all if count is 0. It returns how
-// many.
+// Remove removes items that equal item: the first count from the left, the first -count from the
+// right, or all if count is 0. It returns how many.
 func (l *List) Remove(count int64, item []byte) (removed int) {
 	if !l.live {
 		return 0
@@ -251,7 +259,8 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 	return len(found)
 }
 
-// Trim keeps the items of the ranks from start to stop, both included. If there are none, it deletes the key.
+// Trim keeps the items of the ranks from start to stop, both included. If there are none, it
+// deletes the key.
 func (l *List) Trim(start, stop int64) {
 	n := l.Len()
 	from, to, ok := Span(start, stop, n)
@@ -266,7 +275,8 @@ func (l *List) Trim(start, stop int64) {
 	l.popMany(from, false)
 }
 
-// Span turns a range of indexes that may count from the end into ranks, both included. It returns false if the range is empty.
+// Span turns a range of indexes that may count from the end into ranks, both included. It returns
+// false if the range is empty.
 func Span(start, stop int64, n int) (from, to int, ok bool) {
 	size := int64(n)
 	if start < 0 {

@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The fraction of a position is a byte string of big-endian digits with 4 bytes each. The last digit is not zero, so there is always a fraction between two others.
+// The fraction of a position is a byte string of big-endian digits with 4 bytes each. The last
+// digit is not zero, so there is always a fraction between two others.
 const (
 	digitBytes  = 4
 	digitBase   = 1 << 32
@@ -14,8 +15,8 @@ const (
 	fractionMax = 256     // bytes; if a fraction would be longer, the surrounding items get new positions
 )
 
-// fraction returns a fraction between two others, where low < high. A nil high is above all. The result is close to low if nearLow is true,
-// and otherwise close to high.
+// fraction returns a fraction between two others, where low < high. A nil high is above all. The
+// result is close to low if nearLow is true, and otherwise close to high.
 //
 //	fraction("", nil, true)          00400000
 //	fraction(00000001, 00000002)     00000001 00400000
@@ -48,7 +49,8 @@ func digit(b []byte, i int) uint64 {
 	return uint64(binary.BigEndian.Uint32(b[i:]))
 }
 
-// spread returns n evenly spaced positions between two others. It returns nil if that needs fractions longer than the given number of digits.
+// spread returns n evenly spaced positions between two others. It returns nil if that needs
+// fractions longer than the given number of digits.
 //
 //	spread(5, 9, 3)    6, 7, 8
 //	spread(5, 6, 3)    5 + 40000000, 5 + 80000000, 5 + c0000000

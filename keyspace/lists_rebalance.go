@@ -2,15 +2,27 @@ package keyspace
 
 import "github.com/redoubt-db/redoubt/mvcc"
 
-// If clients insert alternately before and after the most recently inserted item, the fractions in that gap grow by a digit every few inserts. When one would become too long, the surrounding items get new, evenly spaced positions. Moving the whole list would block all clients. Moving only the nearest few items would not help for long, because they would share a smaller gap each time. So the window doubles until its items fit with short fractions. The larger the window, the shorter its fractions must be:
+// If clients insert alternately before and after the most recently inserted item, the fractions in
+// that gap grow by a digit every few inserts. When one would become too long, the surrounding items
+// get new, evenly spaced positions. Moving the whole list would block all clients. Moving only the
+// nearest few items would not help for long, because they would share a smaller gap each time. So
+// the window doubles until its items fit with short fractions. The larger the window, the shorter
+// its fractions must be:
 //
 //	256 items on either side   with fractions of 48 digits
 //	512                        of 47
 //	...
 //
-// With one more digit, two neighbors in such a window have space between them for half as many items as the window has. So half of the window becomes too narrow again only when it is full of new items. Therefore an insert costs three to seven changes on average, however long the list is and wherever the next items go. The cost of a single insert is limited by the number of earlier inserts into that gap: it takes at least a few thousand of them before a larger window moves, and usually far more.
+// With one more digit, two neighbors in such a window have space between them for half as many
+// items as the window has. So half of the window becomes too narrow again only when it is full of
+// new items. Therefore an insert costs three to seven changes on average, however long the list is
+// and wherever the next items go. The cost of a single insert is limited by the number of earlier
+// inserts into that gap: it takes at least a few thousand of them before a larger window moves, and
+// usually far more.
 const (
-	// rebalanceRadius is the number of items on either side in the smallest window. About as many are inserted before the next rebalance. So the window ends among items that were evenly spaced, and its gap is hardly smaller than before.
+	// rebalanceRadius is the number of items on either side in the smallest window. About as many
+	// are inserted before the next rebalance. So the window ends among items that were evenly
+	// spaced, and its gap is hardly smaller than before.
 	rebalanceRadius = 256
 	rebalanceDigits = 48 // length of a fraction in that window; later inserts can grow it up to fractionMax
 )
@@ -27,7 +39,8 @@ func (l *List) rebalance(rank int) {
 	}
 }
 
-// boundsAround returns the positions between which the items with the ranks from..to-1 lie. At an end of the list, the range is wide enough for whole numbers.
+// boundsAround returns the positions between which the items with the ranks from..to-1 lie. At an
+// end of the list, the range is wide enough for whole numbers.
 func (l *List) boundsAround(from, to int) (low, high mvcc.Element) {
 	c, width := l.collection(), uint64(to-from+1)
 	low, hasLow := c.At(from - 1)
@@ -43,7 +56,8 @@ func (l *List) boundsAround(from, to int) (low, high mvcc.Element) {
 	return low, high
 }
 
-// reposition gives new positions to the items starting at a rank, in the same order. It removes all of them before it puts the first back, because a new position may be the old one of another item.
+// reposition gives new positions to the items starting at a rank, in the same order. It removes all
+// of them before it puts the first back, because a new position may be the old one of another item.
 func (l *List) reposition(from int, positions []mvcc.Element) {
 	items := l.copyItems(from, len(positions))
 	for _, e := range items {

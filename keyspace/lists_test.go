@@ -49,7 +49,8 @@ func (r *rig) pushed(n int) {
 	})
 }
 
-// listModel compares a list with a plain slice. Items are distinct numbers, except a few that LREM removes.
+// listModel compares a list with a plain slice. Items are distinct numbers, except a few that LREM
+// removes.
 type listModel struct {
 	rand *rand.Rand
 	want []string
@@ -91,7 +92,8 @@ func (m *listModel) insert(l *List, item string) {
 	m.want, m.last = slices.Insert(m.want, at, item), item
 }
 
-// TestListModel: wherever items are inserted, the order is that of a slice. That also holds at old revisions, and after a restart.
+// TestListModel: wherever items are inserted, the order is that of a slice. That also holds at old
+// revisions, and after a restart.
 func TestListModel(t *testing.T) {
 	seeds := uint64(3)
 	if testing.Short() { // with the race detector, which makes a seed take 14 s
@@ -122,7 +124,8 @@ func TestListModel(t *testing.T) {
 	}
 }
 
-// TestInsertMovesFew: the cost of an insert does not depend on the length of the list or on earlier inserts.
+// TestInsertMovesFew: the cost of an insert does not depend on the length of the list or on earlier
+// inserts.
 func TestInsertMovesFew(t *testing.T) {
 	sides := rand.New(rand.NewPCG(1, 1))
 	for _, c := range []struct {
@@ -147,7 +150,8 @@ func TestInsertMovesFew(t *testing.T) {
 	}
 }
 
-// TestRebalanceWidens: if there is no space among the nearest items, more of them move, but no more than necessary.
+// TestRebalanceWidens: if there is no space among the nearest items, more of them move, but no more
+// than necessary.
 func TestRebalanceWidens(t *testing.T) {
 	r := newRig(t, 1)
 	r.pushed(6000)

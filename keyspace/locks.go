@@ -8,16 +8,22 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A background request that depends on a whole database cannot list the keys that it read in its result. It locks the database instead. The lock is optimistic: apply refuses no write because of it, but the first change to the database breaks it, and the result is accepted only while the lock is intact. Nodes help by delaying the writes of their clients: see package large.
+// A background request that depends on a whole database cannot list the keys that it read in its
+// result. It locks the database instead. The lock is optimistic: apply refuses no write because of
+// it, but the first change to the database breaks it, and the result is accepted only while the
+// lock is intact. Nodes help by delaying the writes of their clients: see package large.
 //
-// In a cache, keys expire all the time. So time is frozen in a locked database, for readers too. Otherwise a reader could see a key expire whose TTL the result then extends.
+// In a cache, keys expire all the time. So time is frozen in a locked database, for readers too.
+// Otherwise a reader could see a key expire whose TTL the result then extends.
 //
-// Locks are part of the replicated state, because all members must agree on whether a result is accepted.
+// Locks are part of the replicated state, because all members must agree on whether a result is
+// accepted.
 
 // lockTTL is how many milliseconds a lock lasts after the last log entry of its job.
 const lockTTL = 5000
 
-// locksRow is the metadata row that holds the locks: locksFormat, and then the fields of each lock as varints.
+// locksRow is the metadata row that holds the locks: locksFormat, and then the fields of each lock
+// as varints.
 const (
 	locksRow    = "locks"
 	locksFormat = 1
@@ -61,7 +67,8 @@ func (tx *Tx) Unlock(job uint64) { tx.dropLocks(func(l *databaseLock) bool { ret
 // BreakLocks drops all locks.
 func (tx *Tx) BreakLocks() { tx.dropLocks(func(*databaseLock) bool { return true }) }
 
-// breakLocksBy drops the locks on the databases that have changes, and the locks that have timed out.
+// breakLocksBy drops the locks on the databases that have changes, and the locks that have timed
+// out.
 func (tx *Tx) breakLocksBy(changes []mvcc.Change) {
 	tx.dropLocks(func(l *databaseLock) bool {
 		all, ks := l.db == mvcc.AllDatabases, mvcc.Keyspace(0)

@@ -1,6 +1,9 @@
 package keyspace
 
-// When a read looks up a key, that counts as a hit or a miss, and a miss raises the event keymiss. In Redis this includes reads in commands that also write, such as the sources of SUNIONSTORE and the old value of SET GET, but not lookups of keys to be changed. Hits and misses still count if the command then fails and is rolled back.
+// When a read looks up a key, that counts as a hit or a miss, and a miss raises the event keymiss.
+// In Redis this includes reads in commands that also write, such as the sources of SUNIONSTORE and
+// the old value of SET GET, but not lookups of keys to be changed. Hits and misses still count if
+// the command then fails and is rolled back.
 
 // Lookups counts lookups in the current state: of keys that existed, and of keys that did not.
 type Lookups struct{ Hits, Misses uint64 }
@@ -13,7 +16,8 @@ func (l *Lookups) add(found bool) {
 	}
 }
 
-// TakeLookups returns the lookups since its last call. It returns nothing if the view's results will be discarded.
+// TakeLookups returns the lookups since its last call. It returns nothing if the view's results
+// will be discarded.
 func (v *View) TakeLookups() Lookups {
 	l := v.lookups
 	v.lookups = Lookups{}

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestMissesSurviveRollback: the misses of a command are counted and raise events, even if it fails and its changes are undone. The misses of an entry
-// that is abandoned do not.
+// TestMissesSurviveRollback: the misses of a command are counted and raise events, even if it fails
+// and its changes are undone. The misses of an entry that is abandoned do not.
 func TestMissesSurviveRollback(t *testing.T) {
 	s := newRig(t, 1).space
 	s.notifyClasses = parseClasses("KEAm")

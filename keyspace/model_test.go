@@ -342,8 +342,8 @@ func (r *rig) request(b *mvcc.Batch) {
 	})
 }
 
-// transaction runs a random number of steps in one transaction. It rolls some of them back, and sometimes aborts. save stores the state of the
-// model, and returns a function that restores it.
+// transaction runs a random number of steps in one transaction. It rolls some of them back, and
+// sometimes aborts. save stores the state of the model, and returns a function that restores it.
 func (r *rig) transaction(b *mvcc.Batch, now int64, step func(tx *Tx), save func() (restore func())) {
 	restore := save()
 	tx := r.space.Begin(b, now, r.rand.Uint64())

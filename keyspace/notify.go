@@ -6,9 +6,10 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// In addition to its changes, a request has messages: those of PUBLISH, and keyspace notifications, in the order in which its commands raised
-// them. They take no revision and no row. Right after each change, the operation raises the event with Redis' name and class, in the order of
-// Redis' notifications:
+// In addition to its changes, a request has messages: those of PUBLISH, and keyspace notifications,
+// in the order in which its commands raised them. They take no revision and no row. Right after
+// each change, the operation raises the event with Redis' name and class, in the order of Redis'
+// notifications:
 //
 //	added := ...                                  // HSET h a 1 on an absent h
 //	tx.Notify(ClassNew, "new", key)               // only if the key did not exist before
@@ -17,8 +18,9 @@ import (
 //	tx.Notify(ClassHash, "hdel", key)             // HDEL of the last field
 //	tx.Notify(ClassGeneric, "del", key)           // the key is deleted with it
 //
-// Put and Delete do not know the command, so they raise only "new" and "expired". Code that writes in another way has to raise "new" as well.
-// If notifications are off, or this node has no subscribers, Notify is a single comparison.
+// Put and Delete do not know the command, so they raise only "new" and "expired". Code that writes
+// in another way has to raise "new" as well. If notifications are off, or this node has no
+// subscribers, Notify is a single comparison.
 
 // Class is a class of notifications, or a set of them. Each has a letter in notify-keyspace-events.
 type Class uint16
@@ -89,13 +91,15 @@ func parseClasses(value string) (c Class) {
 	return c
 }
 
-// SetHasSubscribers records whether this node has any subscribers. If it has none, requests skip their messages; their changes stay the same. It needs the store's lock.
+// SetHasSubscribers records whether this node has any subscribers. If it has none, requests skip
+// their messages; their changes stay the same. It needs the store's lock.
 func (s *Space) SetHasSubscribers(hasSubscribers bool) {
 	s.hasSubscribers = hasSubscribers
 }
 
-// TakeMessages returns the messages of the requests committed so far, in order, and how many were lost because there were too many. They belong to
-// the caller. Only the applier may call it, between requests.
+// TakeMessages returns the messages of the requests committed so far, in order, and how many were
+// lost because there were too many. They belong to the caller. Only the applier may call it,
+// between requests.
 func (s *Space) TakeMessages() (list []Message, lost int) {
 	list, lost = s.messages.list, s.messages.lost
 	s.messages = messageQueue{}
@@ -135,7 +139,8 @@ func (tx *Tx) NotifyIn(db uint32, class Class, event string, key []byte) {
 	}
 }
 
-// notifyKeyspace is Notify for callers that know only the keyspace. If no database is bound to that, it does nothing.
+// notifyKeyspace is Notify for callers that know only the keyspace. If no database is bound to
+// that, it does nothing.
 func (tx *Tx) notifyKeyspace(ks mvcc.Keyspace, class Class, event string, key []byte) {
 	if tx.notifyClasses&class == 0 {
 		return
@@ -179,8 +184,9 @@ func appendChannel(b []byte, kind string, db uint32) []byte {
 	return append(strconv.AppendUint(append(b, kind...), uint64(db), 10), "__:"...)
 }
 
-// NotifyMisses makes the view raise events for keys that reads do not find, for the subscribers of the node that answers. In a request they join
-// its other messages; otherwise Misses returns them. It does nothing if there are no subscribers or class m is off.
+// NotifyMisses makes the view raise events for keys that reads do not find, for the subscribers of
+// the node that answers. In a request they join its other messages; otherwise Misses returns them.
+// It does nothing if there are no subscribers or class m is off.
 func (v *View) NotifyMisses(hasSubscribers, inRequest bool) {
 	switch {
 	case !hasSubscribers || v.historical || v.space.notifyClasses&ClassMiss == 0:
@@ -199,7 +205,8 @@ func (v *View) Misses() []Message {
 	return v.misses.list
 }
 
-// Publish sends a message to the subscribers of a channel on all nodes, once the request is committed. It copies both strings.
+// Publish sends a message to the subscribers of a channel on all nodes, once the request is
+// committed. It copies both strings.
 func (tx *Tx) Publish(channel, payload []byte, sharded bool) {
 	if tx.space.hasSubscribers {
 		tx.space.messages.add(sharded, func(b []byte) []byte { return append(b, channel...) },

@@ -24,7 +24,8 @@ func TestParseClasses(t *testing.T) {
 	}
 }
 
-// TestMessagesRollBackWithRequest: a request's messages are dropped if it is undone, and so are those of each command in it.
+// TestMessagesRollBackWithRequest: a request's messages are dropped if it is undone, and so are
+// those of each command in it.
 func TestMessagesRollBackWithRequest(t *testing.T) {
 	s := newRig(t, 1).space
 	s.notifyClasses = parseClasses("EA")
@@ -68,7 +69,8 @@ func TestMessagesRollBackWithRequest(t *testing.T) {
 	}
 }
 
-// TestMessagesAreBounded: messages beyond the limit are lost and counted, and do not block later ones.
+// TestMessagesAreBounded: messages beyond the limit are lost and counted, and do not block later
+// ones.
 func TestMessagesAreBounded(t *testing.T) {
 	s := newRig(t, 1).space
 	word := func(b []byte) []byte { return append(b, 'x') }

@@ -6,13 +6,15 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// orphanedKeys holds keys whose lease does not exist. Leases have no history, so a backup as of an earlier revision may have such keys: their lease was revoked after that revision.
+// orphanedKeys holds keys whose lease does not exist. Leases have no history, so a backup as of an
+// earlier revision may have such keys: their lease was revoked after that revision.
 //
 //	SET k v LEASE 7          4
 //	LEASE REVOKE 7           5     backup --revision 4 has k, and no lease 7
 //	LEASE GRANT 9000 ID 7          would make k visible again
 //
-// Such keys are hidden, and the leader deletes them. Code that applies the log must not read this map, because a node that opened the state later may know fewer of them.
+// Such keys are hidden, and the leader deletes them. Code that applies the log must not read this
+// map, because a node that opened the state later may know fewer of them.
 type orphanedKeys map[mvcc.Keyspace]map[mvcc.Ref]struct{}
 
 // addIfOrphaned adds a key if its lease does not exist.
@@ -29,7 +31,8 @@ func (l orphanedKeys) addIfOrphaned(s *Space, ks mvcc.Keyspace, ref mvcc.Ref, a 
 // remove removes a key that is not attached to its lease any more.
 func (l orphanedKeys) remove(ks mvcc.Keyspace, ref mvcc.Ref) { delete(l[ks], ref) }
 
-// keys returns copies of at most max such keys of a keyspace. The lease of some may have been granted again.
+// keys returns copies of at most max such keys of a keyspace. The lease of some may have been
+// granted again.
 func (l orphanedKeys) keys(s *Space, ks mvcc.Keyspace, max int) (list [][]byte) {
 	for ref := range l[ks] {
 		if _, it, ok := s.Store.ByRef(ref); ok && len(list) < max && s.Leases.Lookup(it.Lease) == nil {

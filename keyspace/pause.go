@@ -6,15 +6,22 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// While a reader holds the store's lock, the applier waits for it, and all other readers wait for the applier. So a long read uses one of two strategies:
+// While a reader holds the store's lock, the applier waits for it, and all other readers wait for
+// the applier. So a long read uses one of two strategies:
 //
-//   - It pins the collections and strings of its keys, which is quick, and reads them without the lock.
-//   - If it visits many keys, it works in steps and releases the lock between them. Its data must not change in the meantime, so the view is fixed at the newest published revision, which has every acknowledged write. Deadlines are part of the versions. Keys that were attached to a shared lease count as existing.
+//   - It pins the collections and strings of its keys, which is quick, and reads them without the
+//     lock.
+//   - If it visits many keys, it works in steps and releases the lock between them. Its data must
+//     not change in the meantime, so the view is fixed at the newest published revision, which has
+//     every acknowledged write. Deadlines are part of the versions. Keys that were attached to a
+//     shared lease count as existing.
 
-// pauseEvery is how many keys a long read visits between pauses, which takes well under a millisecond.
+// pauseEvery is how many keys a long read visits between pauses, which takes well under a
+// millisecond.
 const pauseEvery = 1000
 
-// withFixedRevision returns a copy of the view at a fixed revision. It returns false if that revision is already compacted.
+// withFixedRevision returns a copy of the view at a fixed revision. It returns false if that
+// revision is already compacted.
 func (v *View) withFixedRevision() (View, bool) {
 	v.pinSet() // created now, so that both views share it
 	p := *v
@@ -28,7 +35,8 @@ func (v *View) withFixedRevision() (View, bool) {
 	return p, true
 }
 
-// FixRevision fixes a view that may pause at the newest published revision, so that several reads see the same state. It returns false if that revision is already compacted.
+// FixRevision fixes a view that may pause at the newest published revision, so that several reads
+// see the same state. It returns false if that revision is already compacted.
 func (v *View) FixRevision() bool {
 	p, ok := v.withFixedRevision()
 	if ok {
@@ -43,7 +51,8 @@ func (v *View) YieldLock() {
 	v.space.Store.RLock()
 }
 
-// IsCompacted reports whether the view's fixed revision was compacted during a pause. Later results of the view are then wrong.
+// IsCompacted reports whether the view's fixed revision was compacted during a pause. Later results
+// of the view are then wrong.
 func (v *View) IsCompacted() bool { return v.mv.Err() != nil }
 
 // pinSet holds the collections and strings that a view has pinned, until Release.
@@ -86,10 +95,12 @@ func (h *pinSet) release() {
 	h.collections, h.values = nil, nil
 }
 
-// pause briefly releases the lock. Nothing that was read from the store before is valid afterwards, unless it is pinned.
+// pause briefly releases the lock. Nothing that was read from the store before is valid afterwards,
+// unless it is pinned.
 func (v *View) pause() { v.Unlocked(func() {}) }
 
-// Unlocked runs fn without the lock if the view may pause. fn may use the view's collections and texts, but must not look up keys.
+// Unlocked runs fn without the lock if the view may pause. fn may use the view's collections and
+// texts, but must not look up keys.
 func (v *View) Unlocked(fn func()) {
 	if v.MayPause {
 		defer v.pinSet().pause()()
@@ -97,7 +108,8 @@ func (v *View) Unlocked(fn func()) {
 	fn()
 }
 
-// UnlockedFor is Unlocked for work on n elements. It keeps the lock if n is small, because taking it again may cost more than the work.
+// UnlockedFor is Unlocked for work on n elements. It keeps the lock if n is small, because taking
+// it again may cost more than the work.
 func (v *View) UnlockedFor(n int, fn func()) {
 	if n < pauseEvery {
 		fn()
@@ -112,7 +124,8 @@ func (v *View) DefersLongReads() bool { return !v.mayLoad || v.Quick }
 // DeferRead sets NeedLong.
 func (v *View) DeferRead() { v.need |= NeedLong }
 
-// TryQuick runs a read with Quick set. If the read is long, it discards the read's lookups and returns false.
+// TryQuick runs a read with Quick set. If the read is long, it discards the read's lookups and
+// returns false.
 func (v *View) TryQuick(read func()) bool {
 	need, lookups := v.need, v.lookups
 	v.Quick = true
@@ -124,10 +137,13 @@ func (v *View) TryQuick(read func()) bool {
 	return false
 }
 
-// AllowLongReads clears Quick and Need, so that a view that has set NeedLong can run the read again.
+// AllowLongReads clears Quick and Need, so that a view that has set NeedLong can run the read
+// again.
 func (v *View) AllowLongReads() { v.Quick, v.need, v.lookups = false, 0, Lookups{} }
 
-// openCollection returns the collection of an item that the view found. If the view may pause, it pins the collection, so that scans of it can release the lock. The collection is valid until Release.
+// openCollection returns the collection of an item that the view found. If the view may pause, it
+// pins the collection, so that scans of it can release the lock. The collection is valid until
+// Release.
 func (v *View) openCollection(it mvcc.Item) mvcc.Collection {
 	c, err := v.pinCollection(it)
 	if err != nil {
@@ -136,7 +152,8 @@ func (v *View) openCollection(it mvcc.Item) mvcc.Collection {
 	return c
 }
 
-// pinCollection is like openCollection, but returns an error if the collection is too large, or if it is an old version whose revision was compacted while it was rebuilt.
+// pinCollection is like openCollection, but returns an error if the collection is too large, or if
+// it is an old version whose revision was compacted while it was rebuilt.
 func (v *View) pinCollection(it mvcc.Item) (c mvcc.Collection, err error) {
 	switch {
 	case v.pinnedKeys != nil:
@@ -155,7 +172,9 @@ func (v *View) pinCollection(it mvcc.Item) (c mvcc.Collection, err error) {
 	return c, err
 }
 
-// ForEachKeyBatch calls fn with the keys. If there are many, it passes a few at a time and pauses in between. All calls see the same state. If that state is compacted, it starts again with the first key, and does not pause.
+// ForEachKeyBatch calls fn with the keys. If there are many, it passes a few at a time and pauses
+// in between. All calls see the same state. If that state is compacted, it starts again with the
+// first key, and does not pause.
 func (v *View) ForEachKeyBatch(keys [][]byte, fn func(first bool, group [][]byte)) {
 	if v.DeferIfLong(len(keys)) {
 		return
@@ -190,7 +209,8 @@ func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [
 	return false
 }
 
-// UnlockedIfPinned runs fn without the lock if the view has pinned its collections and copied everything else. fn may use only the results of this view's reads.
+// UnlockedIfPinned runs fn without the lock if the view has pinned its collections and copied
+// everything else. fn may use only the results of this view's reads.
 func (v *View) UnlockedIfPinned(fn func()) {
 	if v.pins != nil && len(v.pins.collections) > 0 {
 		defer v.pins.pause()()
@@ -205,7 +225,8 @@ func (v *View) Release() {
 	}
 }
 
-// stableBytes returns b, or a copy of it if the view may pause, so that the result is valid across pauses.
+// stableBytes returns b, or a copy of it if the view may pause, so that the result is valid across
+// pauses.
 func (v *View) stableBytes(b []byte) []byte {
 	if b == nil || !v.MayPause {
 		return b

@@ -7,7 +7,11 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A read that follows writes of the same client, or is part of a transaction, must see the state at its position in apply. A long read there would block all other clients. So apply only pins the read's keys as they are at that position, and the read runs later on another goroutine. A historical view would not work: there is none for the middle of a transaction, its revision may be compacted, and it has to rebuild each collection that has changed.
+// A read that follows writes of the same client, or is part of a transaction, must see the state at
+// its position in apply. A long read there would block all other clients. So apply only pins the
+// read's keys as they are at that position, and the read runs later on another goroutine. A
+// historical view would not work: there is none for the middle of a transaction, its revision may
+// be compacted, and it has to rebuild each collection that has changed.
 
 // pinnedReadsMax is how many reads may wait with pinned keys. Further reads run in apply.
 const pinnedReadsMax = 4096
@@ -38,7 +42,9 @@ type pinRegistry struct {
 	all map[*PinnedKeys]bool
 }
 
-// PinKeys pins the keys at some positions of args. The view must not be historical. It returns nil if there are too many keys or waiting reads, or if a string is cold and the view has not loaded it.
+// PinKeys pins the keys at some positions of args. The view must not be historical. It returns nil
+// if there are too many keys or waiting reads, or if a string is cold and the view has not loaded
+// it.
 func (v *View) PinKeys(args [][]byte, positions []int) *PinnedKeys {
 	set := &v.space.pinned
 	set.mu.Lock()
@@ -89,7 +95,8 @@ func (k *PinnedKeys) add(v *View, it mvcc.Item) (ok bool) {
 	return true
 }
 
-// Resume returns a view that may pause and has only the pinned keys. The caller must Release it. Resume returns false if the keys were dropped.
+// Resume returns a view that may pause and has only the pinned keys. The caller must Release it.
+// Resume returns false if the keys were dropped.
 func (s *Space) Resume(k *PinnedKeys) (View, bool) {
 	s.pinned.mu.Lock()
 	defer s.pinned.mu.Unlock()
@@ -102,7 +109,8 @@ func (s *Space) Resume(k *PinnedKeys) (View, bool) {
 	return v, true
 }
 
-// Drop unpins the keys, unless they were dropped or resumed already. It needs no lock. k may be nil.
+// Drop unpins the keys, unless they were dropped or resumed already. It needs no lock. k may be
+// nil.
 func (k *PinnedKeys) Drop() {
 	if k == nil {
 		return

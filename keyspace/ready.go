@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Ready returns how many elements the live collection at key has, or 0 if it is of another type. It is for blocked clients, and does not count as an access to the key.
+// Ready returns how many elements the live collection at key has, or 0 if it is of another type. It
+// is for blocked clients, and does not count as an access to the key.
 func (v *View) Ready(key []byte, t mvcc.Type) int {
 	it, ok := v.mv.Lookup(v.ks, key)
 	if !ok || it.Type != t || !v.live(&it) {
@@ -18,7 +19,9 @@ func (v *View) Ready(key []byte, t mvcc.Type) int {
 // ErrNoGroup means that a stream has no such consumer group.
 var ErrNoGroup = errors.New("keyspace: no such consumer group")
 
-// GroupReady returns how many entries of the stream at key a consumer group has not read yet. The error is ErrNoKey if the stream no longer exists, or ErrNoGroup. Like Ready, it does not count as an access to the key.
+// GroupReady returns how many entries of the stream at key a consumer group has not read yet. The
+// error is ErrNoKey if the stream no longer exists, or ErrNoGroup. Like Ready, it does not count as
+// an access to the key.
 func (v *View) GroupReady(key, group []byte) (int, error) {
 	it, ok := v.mv.Lookup(v.ks, key)
 	if !ok || it.Type != mvcc.Stream || !v.live(&it) {

@@ -1,8 +1,13 @@
 package keyspace
 
-// A replica group replicates from a source, such as a Redis server, which sends it every change. Only the source decides when a key has expired, and it then sends a DEL. Until then its commands may need the key: it may run INCR on a key that has expired by our clock but not by its own, and continue from the old value. Therefore requests from the source never expire keys. Readers still do not see expired keys.
+// A replica group replicates from a source, such as a Redis server, which sends it every change.
+// Only the source decides when a key has expired, and it then sends a DEL. Until then its commands
+// may need the key: it may run INCR on a key that has expired by our clock but not by its own, and
+// continue from the old value. Therefore requests from the source never expire keys. Readers still
+// do not see expired keys.
 
-// MarkFromSource marks the request as coming from the replication source: no key or field expires in it.
+// MarkFromSource marks the request as coming from the replication source: no key or field expires
+// in it.
 func (tx *Tx) MarkFromSource() { tx.expiryTime, tx.mayHaveExpired, tx.readOnly = 0, false, false }
 
 // fromSource reports whether MarkFromSource was called.
@@ -11,13 +16,15 @@ func (tx *Tx) fromSource() bool { return tx.expiryTime == 0 }
 // DeadlinePassed reports whether a deadline has passed.
 func (tx *Tx) DeadlinePassed(deadline int64) bool { return deadline <= tx.expiryTime }
 
-// SetReadOnly forbids the request to write. Commands that write are refused before they run, so this matters to scripts only.
+// SetReadOnly forbids the request to write. Commands that write are refused before they run, so
+// this matters to scripts only.
 func (tx *Tx) SetReadOnly() { tx.readOnly = true }
 
 // ReadOnly reports whether scripts may not write.
 func (tx *Tx) ReadOnly() bool { return tx.readOnly }
 
-// HasNoData reports whether the group has nothing that becoming a replica group would replace: no key in any database, not even an expired one, and no function.
+// HasNoData reports whether the group has nothing that becoming a replica group would replace: no
+// key in any database, not even an expired one, and no function.
 func (tx *Tx) HasNoData() bool {
 	view := tx.mv.View()
 	for _, b := range view.Databases() {

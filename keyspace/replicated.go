@@ -2,11 +2,13 @@ package keyspace
 
 import "encoding/binary"
 
-// A script may store what it reads. So its reads must give the same results on every replica. They must not depend on whether a client waited
-// for the reply on this node, whether the node was restarted or built from a snapshot, or which values are on disk.
+// A script may store what it reads. So its reads must give the same results on every replica. They
+// must not depend on whether a client waited for the reply on this node, whether the node was
+// restarted or built from a snapshot, or which values are on disk.
 
-// ReplicatedView is View for reads whose results may be stored. Its random numbers are the request's, and random choices among keys do not
-// depend on the layout of this replica's memory. Call AdoptLoaded afterwards.
+// ReplicatedView is View for reads whose results may be stored. Its random numbers are the
+// request's, and random choices among keys do not depend on the layout of this replica's memory.
+// Call AdoptLoaded afterwards.
 func (tx *Tx) ReplicatedView() View {
 	v := tx.ReadView()
 	v.Seed, v.replicated, v.loaded = tx.Rand(), true, tx.loaded
@@ -23,11 +25,13 @@ func (v *View) Select(db uint32) {
 	}
 }
 
-// microsRow is the metadata row that holds the last time given to a script, in microseconds: eight bytes, big endian.
+// microsRow is the metadata row that holds the last time given to a script, in microseconds: eight
+// bytes, big endian.
 const microsRow = "micros"
 
-// Micros returns the time for scripts, in microseconds since the Unix epoch. Each call returns a different time, as long as the data exists:
-// otherwise a script that names its entries by the time might overwrite some.
+// Micros returns the time for scripts, in microseconds since the Unix epoch. Each call returns a
+// different time, as long as the data exists: otherwise a script that names its entries by the time
+// might overwrite some.
 func (tx *Tx) Micros() int64 {
 	s := tx.space
 	s.lastScriptMicros = max(tx.now*1000, s.lastScriptMicros+1)

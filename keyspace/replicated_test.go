@@ -6,7 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestTimeOfScripts: each call gives a later time, also after a restart. A rollback also resets the time.
+// TestTimeOfScripts: each call gives a later time, also after a restart. A rollback also resets the
+// time.
 func TestTimeOfScripts(t *testing.T) {
 	s := openSpace(t, vfs.NewMem())
 	b := s.Store.Begin()

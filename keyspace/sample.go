@@ -27,7 +27,8 @@ func (v *View) Picks(n, k int) []int {
 // Sample draws numbers one by one if there are at least sampleSparse times as many as it needs.
 const sampleSparse = 3
 
-// Sample returns k different random numbers below n, or all if there are fewer. Their order is not random.
+// Sample returns k different random numbers below n, or all if there are fewer. Their order is not
+// random.
 func (v *View) Sample(n, k int) []int {
 	random := rng{v.Seed}
 	k = min(k, n)

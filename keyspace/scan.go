@@ -13,8 +13,8 @@ const scanCountMax = 1000
 // stepsPerKeyVisit is the extra cost of visiting a key in name order, compared with an element.
 const stepsPerKeyVisit = 20
 
-// Keys returns the live keys that match the pattern, in order. If the pattern begins with literal bytes, it looks only at keys that begin with
-// them. The result is valid as long as the view.
+// Keys returns the live keys that match the pattern, in order. If the pattern begins with literal
+// bytes, it looks only at keys that begin with them. The result is valid as long as the view.
 func (v *View) Keys(pattern []byte) [][]byte {
 	prefix, exact := glob.LiteralPrefix(pattern)
 	if exact {
@@ -52,7 +52,8 @@ func (v *View) Keys(pattern []byte) [][]byte {
 	return keys
 }
 
-// keysInSteps is Keys on a view with a fixed revision, with pauses. It returns false if that revision was compacted in the meantime.
+// keysInSteps is Keys on a view with a fixed revision, with pauses. It returns false if that
+// revision was compacted in the meantime.
 func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 	var names arena
 	var full [][][]byte // full batches, so that no long slice grows under the lock
@@ -77,7 +78,8 @@ func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 	return keys, ok
 }
 
-// eachWithPrefix calls fn with the keys that start with a prefix, in order, until fn returns false. It pauses every few keys, and stops if the view's revision is compacted in the meantime.
+// eachWithPrefix calls fn with the keys that start with a prefix, in order, until fn returns false.
+// It pauses every few keys, and stops if the view's revision is compacted in the meantime.
 func (v *View) eachWithPrefix(prefix []byte, fn func(it *mvcc.Item) bool) {
 	for from, more := prefix, true; more && v.mv.Err() == nil; v.pause() {
 		var last []byte
@@ -115,8 +117,9 @@ func (a *arena) copy(b []byte) []byte {
 	return a.block[begin:len(a.block):len(a.block)]
 }
 
-// Scan calls fn with the live keys among about count keys from the cursor on, which is 0 at first. It returns the next cursor, or 0 at the
-// end. A key that exists from the first call to the last is shown exactly once.
+// Scan calls fn with the live keys among about count keys from the cursor on, which is 0 at first.
+// It returns the next cursor, or 0 at the end. A key that exists from the first call to the last is
+// shown exactly once.
 func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)) (next uint64) {
 	if count > scanCountMax && !v.mayLoad {
 		v.need |= NeedLong
@@ -156,7 +159,8 @@ func (v *View) scan(cursor uint64, count int, fn func(mvcc.Item)) (next uint64) 
 	return v.mv.Scan(v.ks, cursor, count, fn)
 }
 
-// scanPrefix completes a scan in one call if at most count keys start with the literal prefix of the pattern.
+// scanPrefix completes a scan in one call if at most count keys start with the literal prefix of
+// the pattern.
 func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 	if v.historical {
 		count = min(count, pauseEvery)

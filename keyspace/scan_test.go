@@ -28,8 +28,8 @@ func (r *rig) apply(now int64, fn func(tx *Tx)) {
 
 func text(deadline int64) mvcc.Attr { return mvcc.Attr{Type: mvcc.String, Deadline: deadline} }
 
-// A key that exists from the first call to the last is shown exactly once, whatever else is added or removed. A key that never existed, or was
-// past its deadline all the time, is never shown.
+// A key that exists from the first call to the last is shown exactly once, whatever else is added
+// or removed. A key that never existed, or was past its deadline all the time, is never shown.
 func TestScanWhileKeysComeAndGo(t *testing.T) {
 	for seed := range uint64(20) {
 		r := newRig(t, seed)
@@ -83,7 +83,9 @@ func TestKeysAgainstGlob(t *testing.T) {
 		}
 		tx.Put([]byte("abe"), text(1001), nil)
 	})
-	for _, pattern := range []string{"*", "", "a", "a*", "ab?", "a\\*", "\\*", "x\xff*", "user:?", "user:1*", "[ab]*", "none*", "none", "abe"} {
+	for _, pattern := range []string{
+		"*", "", "a", "a*", "ab?", "a\\*", "\\*", "x\xff*", "user:?", "user:1*", "[ab]*", "none*", "none", "abe",
+	} {
 		v := r.space.View(0, 1001, 1001, true)
 		got, want := map[string]bool{}, map[string]bool{}
 		for _, key := range v.Keys([]byte(pattern)) {
@@ -134,7 +136,8 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
-// A long read lets the applier work, and still sees one state: each name is under exactly one of two keys.
+// A long read lets the applier work, and still sees one state: each name is under exactly one of
+// two keys.
 func TestKeysPausesAtOneRevision(t *testing.T) {
 	const names = 5 * pauseEvery
 	r := newRig(t, 1)
@@ -219,7 +222,8 @@ func TestHistoryInPages(t *testing.T) {
 	}
 }
 
-// TestElementHistoryInPages: several collections had one name in turn, each with more changes than a page.
+// TestElementHistoryInPages: several collections had one name in turn, each with more changes than
+// a page.
 func TestElementHistoryInPages(t *testing.T) {
 	r := newRig(t, 1)
 	var want []string
@@ -272,7 +276,9 @@ func TestElementHistoryOfFew(t *testing.T) {
 	r.store.RLock()
 	defer r.store.RUnlock()
 	v := r.space.View(0, 1000, 1000, true)
-	for _, few := range []HistoryRange{{Count: 3}, {Count: 3, NewestFirst: true}, {Count: 3, From: 2500}, {Count: 3, To: 2500, NewestFirst: true}} {
+	for _, few := range []HistoryRange{
+		{Count: 3}, {Count: 3, NewestFirst: true}, {Count: 3, From: 2500}, {Count: 3, To: 2500, NewestFirst: true},
+	} {
 		n := testing.AllocsPerRun(1, func() {
 			if list, _, err := v.ElementHistory([]byte("k"), few); err != nil || len(list) != 3 {
 				t.Errorf("%+v: %d changes (%v)", few, len(list), err)
@@ -284,7 +290,8 @@ func TestElementHistoryOfFew(t *testing.T) {
 	}
 }
 
-// TestScanPauses: a scan releases the lock, however many keys it returns. That includes historical views, where superseded versions are read from disk.
+// TestScanPauses: a scan releases the lock, however many keys it returns. That includes historical
+// views, where superseded versions are read from disk.
 func TestScanPauses(t *testing.T) {
 	r := newRig(t, 1)
 	const keys = 3*pauseEvery + 1
@@ -323,7 +330,8 @@ func TestScanPauses(t *testing.T) {
 	}
 }
 
-// applierWaits is for a reader that holds the lock. It returns when a writer waits for the lock, as the applier does. The channel is closed after the writer has had the lock.
+// applierWaits is for a reader that holds the lock. It returns when a writer waits for the lock, as
+// the applier does. The channel is closed after the writer has had the lock.
 func (r *rig) applierWaits() (writerDone chan struct{}) {
 	writerDone = make(chan struct{})
 	go func() {
@@ -338,8 +346,8 @@ func (r *rig) applierWaits() (writerDone chan struct{}) {
 	return writerDone
 }
 
-// TestRandomAmongDeleted: finding the only live key among very many deleted ones takes long. So no event loop does it, and others get the lock
-// meanwhile.
+// TestRandomAmongDeleted: finding the only live key among very many deleted ones takes long. So no
+// event loop does it, and others get the lock meanwhile.
 func TestRandomAmongDeleted(t *testing.T) {
 	r := newRig(t, 1)
 	const keys = 50_000

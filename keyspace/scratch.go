@@ -11,7 +11,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// ScratchSpace runs one large request in the background, on private copies of its keys: see mvcc.ScratchStore. Its time is frozen, as in any request. Its steps and changes count only toward limits that the operator has set. Otherwise it is bounded by a Monitor.
+// ScratchSpace runs one large request in the background, on private copies of its keys: see
+// mvcc.ScratchStore. Its time is frozen, as in any request. Its steps and changes count only toward
+// limits that the operator has set. Otherwise it is bounded by a Monitor.
 type ScratchSpace struct {
 	*mvcc.ScratchStore
 	Space *Space
@@ -34,9 +36,11 @@ type ScratchOptions struct {
 	Monitor     Monitor
 }
 
-// Monitor bounds the real time and memory of a background request, which the deterministic core cannot measure.
+// Monitor bounds the real time and memory of a background request, which the deterministic core
+// cannot measure.
 type Monitor interface {
-	// Check is called about every millisecond, and before large allocations. An error aborts the request.
+	// Check is called about every millisecond, and before large allocations. An error aborts the
+	// request.
 	Check(u Usage) error
 	// FreeMemory returns about how many more bytes the request may allocate.
 	FreeMemory() int64
@@ -66,7 +70,8 @@ var (
 // unlimited stands for no limit on steps or bytes. It is small enough that sums do not overflow.
 const unlimited = math.MaxInt64 / 4
 
-// NewScratch starts a request on a scratch store at log time now. It needs the store's read lock. Its only error is ErrLockBroken.
+// NewScratch starts a request on a scratch store at log time now. It needs the store's read lock.
+// Its only error is ErrLockBroken.
 func (s *Space) NewScratch(opts ScratchOptions, now int64) (*ScratchSpace, error) {
 	if opts.Locked {
 		l := s.lockOf(opts.Job, now)
@@ -76,9 +81,13 @@ func (s *Space) NewScratch(opts ScratchOptions, now int64) (*ScratchSpace, error
 		now, opts.LockedDB = l.frozenAt, l.db
 	}
 	own := &Space{
-		Leases: lease.NewTable(), Databases: s.Databases, Access: s.Access, keyDeadlines: newDeadlines(), fieldDeadlines: newFieldDeadlines(),
-		semantics: s.semantics, config: maps.Clone(s.config), limits: s.limits, bounds: s.bounds.withoutDefaults(), scriptLimits: s.scriptLimits,
-		lastScriptMicros: s.lastScriptMicros, slots: s.slots, foreign: s.foreign, texts: s.texts, users: users{lines: maps.Clone(s.users.lines)},
+		Leases: lease.NewTable(), Databases: s.Databases, Access: s.Access, keyDeadlines: newDeadlines(),
+		fieldDeadlines: newFieldDeadlines(),
+		semantics:      s.semantics, config: maps.Clone(s.config), limits: s.limits, bounds: s.bounds.withoutDefaults(),
+		scriptLimits:     s.scriptLimits,
+		lastScriptMicros: s.lastScriptMicros, slots: s.slots, foreign: s.foreign, texts: s.texts, users: users{
+			lines: maps.Clone(s.users.lines),
+		},
 		notifyClasses: s.notifyClasses, hasSubscribers: true, // other nodes may have subscribers
 	}
 	own.texts.byRow, own.texts.evalRows = maps.Clone(s.texts.byRow), slices.Clone(s.texts.evalRows)
@@ -131,7 +140,9 @@ func (f *ScratchSpace) hasLock() bool {
 // mvcc.ScratchStore.Outcome does.
 func (f *ScratchSpace) Result() (Result, mvcc.Outcome) {
 	s, outcome := f.Space, f.Outcome()
-	r := Result{EnvironmentHash: f.environmentHash, Now: f.Tx.now, ReadSet: outcome.SeenKey, Locked: f.opts.Locked, Effects: Effects{Messages: s.messages.list}}
+	r := Result{EnvironmentHash: f.environmentHash, Now: f.Tx.now, ReadSet: outcome.SeenKey, Locked: f.opts.Locked, Effects: Effects{
+		Messages: s.messages.list,
+	}}
 	if s.lastScriptMicros != f.Tx.microsBefore {
 		r.Micros, r.StartRevision = s.lastScriptMicros, f.baseRevision
 	}
@@ -162,7 +173,8 @@ func (f *ScratchSpace) RunLimits() ScriptLimits {
 	return f.Space.relaxScriptLimits(f.Tx.ScriptLimits(), f.opts.ScriptBytes)
 }
 
-// countKeys is View.Len on a scratch store. That has no deadline queues, so it uses those of the base store to find keys that may have expired.
+// countKeys is View.Len on a scratch store. That has no deadline queues, so it uses those of the
+// base store to find keys that may have expired.
 func (f *ScratchSpace) countKeys(v *View) int {
 	n := v.mv.Len(v.ks)
 	db, ok := f.Source(v.ks)
@@ -177,7 +189,8 @@ func (f *ScratchSpace) countKeys(v *View) int {
 	return n
 }
 
-// expiredKeys returns the keys in a database of the base store that have expired or have expired fields.
+// expiredKeys returns the keys in a database of the base store that have expired or have expired
+// fields.
 func (f *ScratchSpace) expiredKeys(db uint32) (keys [][]byte) {
 	s := f.base
 	s.Store.RLock()

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// addToStagedString is AddToStaged for a string. It skips invalid edits, which ApplyResult detects later.
+// addToStagedString is AddToStaged for a string. It skips invalid edits, which ApplyResult detects
+// later.
 func (tx *Tx) addToStagedString(key []byte, edits []mvcc.Edit) {
 	if _, ok := tx.mv.Lookup(mvcc.StagingSpace, key); !ok {
 		tx.mv.MakeStagedString(key, tx.ttlBase+stagedKeyTTL)
@@ -19,7 +20,8 @@ func (tx *Tx) addToStagedString(key []byte, edits []mvcc.Edit) {
 	}
 }
 
-// text returns the value of a string, for Len and Read only. On a scratch store it does not copy a long value.
+// text returns the value of a string, for Len and Read only. On a scratch store it does not copy a
+// long value.
 func (tx *Tx) text(it mvcc.Item) Text {
 	if f := tx.Scratch(); f != nil && it.Cold {
 		return Text{pinned: f.Pinned(&it)}
@@ -27,7 +29,9 @@ func (tx *Tx) text(it mvcc.Item) Text {
 	return Text{plain: tx.Value(it)}
 }
 
-// computeInPieces returns the result of the operation. n is the length of the longest text. Each piece fits the CPU cache, and pieces that are all zeros take no memory. The steps were charged already; b, which may be nil, is used only to let the Monitor abort a background request.
+// computeInPieces returns the result of the operation. n is the length of the longest text. Each
+// piece fits the CPU cache, and pieces that are all zeros take no memory. The steps were charged
+// already; b, which may be nil, is used only to let the Monitor abort a background request.
 func (op BitOp) computeInPieces(texts []Text, n int, b *Budget) []byte {
 	pieces, out := make([][]byte, len(texts)), mvcc.Zeros(n)
 	result := make([]byte, min(n, textPiece))
@@ -54,7 +58,8 @@ func (op BitOp) computeInPieces(texts []Text, n int, b *Budget) []byte {
 	return out
 }
 
-// dropExhausted drops the texts that end before an offset, with their pieces. It keeps the first text and one exhausted text, because no operation depends on how many more there are.
+// dropExhausted drops the texts that end before an offset, with their pieces. It keeps the first
+// text and one exhausted text, because no operation depends on how many more there are.
 func dropExhausted(texts []Text, pieces [][]byte, at int) ([]Text, [][]byte) {
 	n, some := 1, false
 	for i := 1; i < len(texts); i++ {

@@ -15,11 +15,15 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// Scripts and function libraries are part of the replicated state, so every node has a script once it was loaded on one. Each is a metadata row. The row's name is "script:" and the hash of the text, or "function:" and the name of the library. Its value is:
+// Scripts and function libraries are part of the replicated state, so every node has a script once
+// it was loaded on one. Each is a metadata row. The row's name is "script:" and the hash of the
+// text, or "function:" and the name of the library. Its value is:
 //
 //	format(1) kind(1) serial(varint) text
 //
-// Serials increase, and so give the order by age. The total size is limited. Scripts stored by EVAL are evicted in favor of newer ones. Scripts from SCRIPT LOAD, and libraries, stay until they are removed.
+// Serials increase, and so give the order by age. The total size is limited. Scripts stored by EVAL
+// are evicted in favor of newer ones. Scripts from SCRIPT LOAD, and libraries, stay until they are
+// removed.
 const (
 	scriptRow   = "script:"
 	libraryRow  = "function:"
@@ -80,7 +84,8 @@ func (t *texts) script(hash []byte) (string, bool) {
 	return s.text, ok
 }
 
-// StoreScript stores the text of a script. The caller has computed its hash. If loaded is false, the script may be evicted when there are many newer ones.
+// StoreScript stores the text of a script. The caller has computed its hash. If loaded is false,
+// the script may be evicted when there are many newer ones.
 func (tx *Tx) StoreScript(hash, script string, loaded bool) error {
 	kind := textFromEval
 	if loaded {
@@ -90,7 +95,8 @@ func (tx *Tx) StoreScript(hash, script string, loaded bool) error {
 	if old, exists := t.byRow[row]; exists && (old.kind == textFromLoad || !loaded) {
 		return nil
 	}
-	for kind == textFromEval && len(t.evalRows) >= evalScriptsMax || t.bytes+len(script)+textOverhead > scriptsBytesMax && len(t.evalRows) > 0 {
+	for kind == textFromEval && len(t.evalRows) >= evalScriptsMax || t.bytes+len(script)+textOverhead > scriptsBytesMax &&
+		len(t.evalRows) > 0 {
 		tx.dropText(t.evalRows[0])
 	}
 	return tx.putText(row, savedText{kind: kind, text: script})
@@ -102,7 +108,8 @@ func (tx *Tx) FlushScripts() { tx.flushTexts(scriptRow) }
 // Library is the code of a library of functions.
 type Library struct{ Name, Code string }
 
-// Libraries returns all libraries, sorted by name. The slice is never modified, and the same slice is returned until the libraries change.
+// Libraries returns all libraries, sorted by name. The slice is never modified, and the same slice
+// is returned until the libraries change.
 func (v *View) Libraries() []Library { return v.space.texts.libs }
 
 // Libraries is View.Libraries.
@@ -131,12 +138,14 @@ func (v *View) DumpLibraries() []byte {
 	return rdb.AppendFunctions(nil, codes)
 }
 
-// ParseLibraries reads a payload that DumpLibraries or Redis wrote. It returns ErrScriptsFull if the libraries are more than can be stored.
+// ParseLibraries reads a payload that DumpLibraries or Redis wrote. It returns ErrScriptsFull if
+// the libraries are more than can be stored.
 func ParseLibraries(payload []byte) (codes []string, err error) {
 	return parseLibraries(payload, scriptsBytesMax)
 }
 
-// ParseLibraries is like the function ParseLibraries, and charges the texts to the request's budget. A short payload may expand to long texts.
+// ParseLibraries is like the function ParseLibraries, and charges the texts to the request's
+// budget. A short payload may expand to long texts.
 func (tx *Tx) ParseLibraries(payload []byte) (codes []string, err error) {
 	if !tx.Since(SemanticsOfWork) {
 		return parseLibraries(payload, math.MaxUint64)
@@ -246,7 +255,9 @@ func (t *texts) set(row string, n savedText) {
 
 // evalIndex returns the index of a serial in evalRows, or where it would be inserted.
 func (t *texts) evalIndex(serial uint64) int {
-	at, _ := slices.BinarySearchFunc(t.evalRows, serial, func(row string, serial uint64) int { return cmp.Compare(t.byRow[row].serial, serial) })
+	at, _ := slices.BinarySearchFunc(t.evalRows, serial, func(row string, serial uint64) int {
+		return cmp.Compare(t.byRow[row].serial, serial)
+	})
 	return at
 }
 
@@ -295,7 +306,8 @@ func decodeText(row []byte) (n savedText, err error) {
 	return n, nil
 }
 
-// ScriptLimits limit one run of a script, and are the same on all nodes: script-steps-max and script-memory-max.
+// ScriptLimits limit one run of a script, and are the same on all nodes: script-steps-max and
+// script-memory-max.
 type ScriptLimits struct {
 	Steps, Bytes int64
 	Strict       bool // all work and memory count: SemanticsOfScriptCosts is in force
@@ -337,7 +349,8 @@ func (v *View) ScriptLimits() ScriptLimits {
 	return l
 }
 
-// ScriptsInUse returns how many scripts and libraries there are, and the size of their texts in bytes.
+// ScriptsInUse returns how many scripts and libraries there are, and the size of their texts in
+// bytes.
 func (s *Space) ScriptsInUse() (scripts, libraries, bytes int) {
 	for row := range s.texts.byRow {
 		if strings.HasPrefix(row, libraryRow) {

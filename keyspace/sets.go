@@ -7,8 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A member of a set is an element of that name. If a set has only integers, and not too many, Redis stores it as an intset and returns the
-// members in numerical order. So does this program.
+// A member of a set is an element of that name. If a set has only integers, and not too many, Redis
+// stores it as an intset and returns the members in numerical order. So does this program.
 
 // Set is a handle for changing the set at a key.
 type Set struct{ elements }
@@ -67,7 +67,8 @@ func (s *Set) Pop(n int) [][]byte {
 	return list
 }
 
-// popRebuildRatio mirrors Redis: if a pop removes at least this many times as many members as remain, Redis builds a new set from the remaining ones, which may be compact again.
+// popRebuildRatio mirrors Redis: if a pop removes at least this many times as many members as
+// remain, Redis builds a new set from the remaining ones, which may be compact again.
 const popRebuildRatio = 5
 
 // shrink gives the set its compact form if that fits.
@@ -91,11 +92,12 @@ func (s *Set) Members() Members {
 	if !s.live {
 		return Members{}
 	}
-	return Members{c: s.collectionForScan(), exists: true, ints: s.it.Hint == HintCompact, work: s.tx.work, linear: s.tx.Since(SemanticsOfWork)}
+	return Members{c: s.collectionForScan(), exists: true, ints: s.it.Hint == HintCompact, work: s.tx.work,
+		linear: s.tx.Since(SemanticsOfWork)}
 }
 
-// StoreSet replaces the value of key by a set of those members, and raises the event. The names must be different, and must not alias the old
-// value. Without members, the key is deleted.
+// StoreSet replaces the value of key by a set of those members, and raises the event. The names
+// must be different, and must not alias the old value. Without members, the key is deleted.
 func (tx *Tx) StoreSet(key []byte, names [][]byte, event string) {
 	if len(names) == 0 {
 		if tx.Delete(key) {
@@ -121,7 +123,8 @@ type Members struct {
 	work   meter
 }
 
-// SetAt returns the set at key, which is empty if there is none; ErrWrongType if it is of another type. It is valid as long as the view.
+// SetAt returns the set at key, which is empty if there is none; ErrWrongType if it is of another
+// type. It is valid as long as the view.
 func (v *View) SetAt(key []byte) (Members, error) {
 	it, ok := v.Lookup(key)
 	if !ok {
@@ -210,8 +213,8 @@ func inOrder(names [][]byte, fn func(name []byte) bool) {
 	}
 }
 
-// Scan calls fn with about count members from the cursor on, and returns the next cursor, like mvcc.Collection's Scan. A set of integers is
-// returned as a whole.
+// Scan calls fn with about count members from the cursor on, and returns the next cursor, like
+// mvcc.Collection's Scan. A set of integers is returned as a whole.
 func (m *Members) Scan(cursor uint64, count int, fn func(name []byte)) (next uint64) {
 	if !m.exists || m.ints {
 		m.All(func(name []byte) bool {

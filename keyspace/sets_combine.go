@@ -33,7 +33,9 @@ func distinct(sets []Members) []Members {
 	})
 }
 
-// diffLookups is the number of sets in which a difference always looks up each member of the first set. It scans any further sets that are smaller than the first. So the work is proportional to the sum of the sizes, and not to their product.
+// diffLookups is the number of sets in which a difference always looks up each member of the first
+// set. It scans any further sets that are smaller than the first. So the work is proportional to
+// the sum of the sizes, and not to their product.
 const diffLookups = 4
 
 // Diff finds the members of the first set that no other set has.
@@ -63,7 +65,8 @@ func Diff(sets []Members, fn func(name []byte) bool) {
 	})
 }
 
-// unionLookups is the largest number of sets in which Union looks each member up. If there are more, it remembers the members seen.
+// unionLookups is the largest number of sets in which Union looks each member up. If there are
+// more, it remembers the members seen.
 const unionLookups = 4
 
 // Union finds the members of all sets together. If all are integers, they come in numerical order.

@@ -9,12 +9,16 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// A shard stores the keys of all slots in the same databases. While slots move, it also has keys that it does not own. Views hide those like expired keys, and only the methods in this file change them.
+// A shard stores the keys of all slots in the same databases. While slots move, it also has keys
+// that it does not own. Views hide those like expired keys, and only the methods in this file
+// change them.
 
-// OriginMove is the client name recorded for changes that copy keys from another shard, or remove keys that have moved away.
+// OriginMove is the client name recorded for changes that copy keys from another shard, or remove
+// keys that have moved away.
 const OriginMove = "server: moving slots"
 
-// SetSlots sets the slot table of a shard, or nil for a group that is not a shard. Like SetSemantics, only the state machine calls it.
+// SetSlots sets the slot table of a shard, or nil for a group that is not a shard. Like
+// SetSemantics, only the state machine calls it.
 func (s *Space) SetSlots(t *slot.Table) {
 	s.slots, s.foreign = t, t.Foreign()
 	s.wasShard.Store(t != nil || s.UserLine(ShardsUser) != "")
@@ -35,7 +39,8 @@ func (v *View) IsHistorical() bool { return v.historical }
 // Foreign reports whether a key belongs to another shard. It needs the store's read lock.
 func (s *Space) Foreign(key []byte) bool { return s.foreign != nil && s.foreign.HasKey(key) }
 
-// countOwnedKeys is Len while there are keys of other shards. It has to scan all keys. On an event loop it sets NeedLong and includes the keys of other shards.
+// countOwnedKeys is Len while there are keys of other shards. It has to scan all keys. On an event
+// loop it sets NeedLong and includes the keys of other shards.
 func (v *View) countOwnedKeys() (n int) {
 	if !v.mayLoad {
 		v.need |= NeedLong
@@ -51,7 +56,8 @@ func (v *View) countOwnedKeys() (n int) {
 	return n
 }
 
-// ApplyCopiedChanges applies changes that another group has sent, for the keys of some slots, or for all keys if slots is nil: see mvcc.Tx.Take. After an error nothing has changed.
+// ApplyCopiedChanges applies changes that another group has sent, for the keys of some slots, or
+// for all keys if slots is nil: see mvcc.Tx.Take. After an error nothing has changed.
 func (tx *Tx) ApplyCopiedChanges(piece []byte, slots *slot.Set) error {
 	mark, keys := tx.Mark(), mvcc.KeyFilter{Databases: tx.Databases()}
 	if slots != nil {
@@ -84,7 +90,8 @@ func (tx *Tx) restampHead(stream *mvcc.Item, e *mvcc.Element) {
 	e.Value = h.append(nil)
 }
 
-// RecordSlotChanges adds entries to the change feed for the slots that the shard has gained and lost. It reports whether there were any.
+// RecordSlotChanges adds entries to the change feed for the slots that the shard has gained and
+// lost. It reports whether there were any.
 func (tx *Tx) RecordSlotChanges(before, after slot.Set) bool {
 	if lost := before.Without(after); !lost.Empty() {
 		tx.mv.Note(opGone, []byte(lost.String()))
@@ -103,7 +110,8 @@ func (tx *Tx) SkipRevisions(main uint64) {
 	}
 }
 
-// Sweep deletes a key if its slot is stale. It raises no event, because the key still exists on another shard.
+// Sweep deletes a key if its slot is stale. It raises no event, because the key still exists on
+// another shard.
 func (tx *Tx) Sweep(key []byte) {
 	if t := tx.space.slots; t != nil && t.Stale.HasKey(key) {
 		tx.mv.Delete(tx.ks, key)
@@ -130,20 +138,24 @@ func (s *Space) TakeRelayed() (list []string) {
 	return list
 }
 
-// Common is what all shards copy from the first one. Each list has names and texts, sorted by name. These need not be UTF-8.
+// Common is what all shards copy from the first one. Each list has names and texts, sorted by name.
+// These need not be UTF-8.
 type Common struct {
 	Users      [][2][]byte `json:"users"`
 	Libraries  [][2][]byte `json:"libraries"`
 	Directives [][2][]byte `json:"directives"`
 }
 
-// ShardsUser names the internal user record that holds the key with which shards authenticate to each other.
+// ShardsUser names the internal user record that holds the key with which shards authenticate to
+// each other.
 const ShardsUser = " shards"
 
-// IsCommonUser reports whether a user record is shared by all shards. The server's other internal records belong to one group.
+// IsCommonUser reports whether a user record is shared by all shards. The server's other internal
+// records belong to one group.
 func IsCommonUser(name string) bool { return name == ShardsUser || !strings.HasPrefix(name, " ") }
 
-// ApplyCommon makes the users, libraries and directives equal to those of the first shard. After an error the caller has to roll back.
+// ApplyCommon makes the users, libraries and directives equal to those of the first shard. After an
+// error the caller has to roll back.
 func (tx *Tx) ApplyCommon(c *Common) error {
 	for _, d := range c.Directives {
 		tx.Configure(string(d[0]), string(d[1]))
@@ -173,8 +185,13 @@ func (tx *Tx) ApplyCommon(c *Common) error {
 	return tx.ChangeUsers(serial, changes)
 }
 
-// readWithoutSlotMoves is like mvcc.ChangeReader.Read, but skips the changes that move keys between shards, which a consumer of all shards would mistake for new writes and deletions. Only the entries from RecordSlotChanges remain. As with Read, if fn is not called, the end of the feed was reached.
-func (r *ChangeReader) readWithoutSlotMoves(s *Space, after mvcc.Revision, n, size int, fn func(*mvcc.FeedChange) error) (to uint64, err error) {
+// readWithoutSlotMoves is like mvcc.ChangeReader.Read, but skips the changes that move keys between
+// shards, which a consumer of all shards would mistake for new writes and deletions. Only the
+// entries from RecordSlotChanges remain. As with Read, if fn is not called, the end of the feed was
+// reached.
+func (r *ChangeReader) readWithoutSlotMoves(s *Space, after mvcc.Revision, n, size int, fn func(
+	*mvcc.FeedChange,
+) error) (to uint64, err error) {
 	if !s.wasShard.Load() {
 		return r.reader.Read(after, n, size, fn)
 	}

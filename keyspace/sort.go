@@ -15,7 +15,8 @@ import (
 // ErrSortNumber means that an element, or the value that it is sorted by, is not a number.
 var ErrSortNumber = errors.New("keyspace: sort by what is no number")
 
-// SortOptions says what SORT does with the elements of a list, set or sorted set. The zero value sorts them as numbers and returns all.
+// SortOptions says what SORT does with the elements of a list, set or sorted set. The zero value
+// sorts them as numbers and returns all.
 type SortOptions struct {
 	By         []byte   // a pattern of keys to sort by; nil sorts by the elements. Without a * in it, nothing is sorted
 	Get        [][]byte // patterns of keys whose values are returned; if there is none, the elements are
@@ -27,13 +28,15 @@ type SortOptions struct {
 	Ordered    bool // sort an unsorted set as text, because results that are stored or given to scripts need a defined order
 }
 
-// The memory charged for a sortItem and for a string of the result, in bytes. It is the same on every architecture.
+// The memory charged for a sortItem and for a string of the result, in bytes. It is the same on
+// every architecture.
 const (
 	sortItemBytes = 56
 	sliceBytes    = 24
 )
 
-// sortResultBytes is the memory that a string of the result needs at least, until it is in a reply or a list.
+// sortResultBytes is the memory that a string of the result needs at least, until it is in a reply
+// or a list.
 const sortResultBytes = 2 * sliceBytes
 
 // sortItem is an element with the value to sort it by.
@@ -44,8 +47,9 @@ type sortItem struct {
 	rank  int     // before the sort; equal elements keep their order
 }
 
-// Sort returns the elements of the list, set or sorted set at key in order, or what Get makes of them, with nil for a missing key. The errors
-// are ErrWrongType and ErrSortNumber. The result is valid as long as the view.
+// Sort returns the elements of the list, set or sorted set at key in order, or what Get makes of
+// them, with nil for a missing key. The errors are ErrWrongType and ErrSortNumber. The result is
+// valid as long as the view.
 func (v *View) Sort(key []byte, s SortOptions) ([][]byte, error) {
 	if !v.MayPause || len(s.Get) == 0 && s.By == nil {
 		return v.sort(key, s)
@@ -126,7 +130,8 @@ func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortI
 	return list
 }
 
-// computeWeights finds the value by which each element is sorted. An element whose key is missing has the lowest weight.
+// computeWeights finds the value by which each element is sorted. An element whose key is missing
+// has the lowest weight.
 func (v *View) computeWeights(list []sortItem, s *SortOptions) error {
 	for i := range list {
 		by := list[i].item
@@ -152,7 +157,8 @@ func (v *View) computeWeights(list []sortItem, s *SortOptions) error {
 	return nil
 }
 
-// sortScore reads a number as C's strtod does, up to a zero byte. All of the text must be a number; the empty string is 0.
+// sortScore reads a number as C's strtod does, up to a zero byte. All of the text must be a number;
+// the empty string is 0.
 func sortScore(b []byte) (float64, bool) {
 	b, _, _ = bytes.Cut(b, []byte{0})
 	if len(b) == 0 {
@@ -162,7 +168,8 @@ func sortScore(b []byte) (float64, bool) {
 	return f, n == len(b) && !outside && !math.IsNaN(f)
 }
 
-// sortText returns the part of a text that is compared, and its first six bytes as a number. The number is 0 only for a missing key, which therefore sorts first.
+// sortText returns the part of a text that is compared, and its first six bytes as a number. The
+// number is 0 only for a missing key, which therefore sorts first.
 func (s *SortOptions) sortText(by []byte) ([]byte, float64) {
 	if by == nil {
 		return nil, 0
@@ -206,7 +213,8 @@ func (s *SortOptions) end(n int) int {
 	return n
 }
 
-// sortFirst moves the n smallest items to the front, in order. The rest of the list is undefined afterwards.
+// sortFirst moves the n smallest items to the front, in order. The rest of the list is undefined
+// afterwards.
 func sortFirst[T any](list []T, n int, compare func(a, b T) int) {
 	if n == 0 {
 		return
@@ -257,8 +265,8 @@ func (v *View) sortResult(list []sortItem, get [][]byte) [][]byte {
 	return out
 }
 
-// byPattern returns the string at the key that the pattern makes of an element, or the field of a hash if the pattern has "->". It returns nil
-// if there is none. "#" stands for the element itself.
+// byPattern returns the string at the key that the pattern makes of an element, or the field of a
+// hash if the pattern has "->". It returns nil if there is none. "#" stands for the element itself.
 func (v *View) byPattern(pattern, item []byte) []byte {
 	v.work.chargeBudgeted(stepsPerVisit + (len(pattern)+len(item))/bytesCopiedPerStep)
 	if string(pattern) == "#" {
@@ -298,7 +306,8 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 	return v.stableBytes(v.ElementValue(&c, &e))
 }
 
-// pausePeriodically pauses every few elements. It returns an error if the view's revision was compacted in the meantime; the caller then starts again.
+// pausePeriodically pauses every few elements. It returns an error if the view's revision was
+// compacted in the meantime; the caller then starts again.
 func (v *View) pausePeriodically(i int) error {
 	if i%pauseEvery == pauseEvery-1 {
 		v.pause()

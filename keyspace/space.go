@@ -1,5 +1,5 @@
-// Package keyspace is Redis' data model without its syntax: databases, keys, types, time to live and leases, built on mvcc and lease. A Tx
-// writes and a View reads. Neither knows RESP or a clock.
+// Package keyspace is Redis' data model without its syntax: databases, keys, types, time to live
+// and leases, built on mvcc and lease. A Tx writes and a View reads. Neither knows RESP or a clock.
 package keyspace
 
 import (
@@ -28,7 +28,8 @@ var (
 // databasesDefault is the number of databases unless the group's directive sets another.
 const databasesDefault = 16
 
-// Space combines the store with the state derived from it, such as deadlines, leases, directives and scripts. The applier owns it. Readers use a View under the store's read lock.
+// Space combines the store with the state derived from it, such as deadlines, leases, directives
+// and scripts. The applier owns it. Readers use a View under the store's read lock.
 type Space struct {
 	Store     *mvcc.Store
 	Leases    *lease.Table // shared leases, and the attached keys by keyspace
@@ -83,9 +84,12 @@ type Space struct {
 	scratch *ScratchSpace // nil unless this Space belongs to a background request
 }
 
-// Open rebuilds the deadlines from the store, with one walk over the keys. The newest semantics are in force until SetSemantics is called.
+// Open rebuilds the deadlines from the store, with one walk over the keys. The newest semantics are
+// in force until SetSemantics is called.
 func Open(store *mvcc.Store) *Space {
-	s := &Space{Store: store, Leases: lease.NewTable(), Databases: databasesDefault, semantics: SemanticsNewest, keyDeadlines: newDeadlines(), orphans: orphanedKeys{}, fieldDeadlines: newFieldDeadlines(), limits: defaultLimits(), bounds: boundsOf(nil), scriptLimits: defaultScriptLimits()}
+	s := &Space{Store: store, Leases: lease.NewTable(), Databases: databasesDefault, semantics: SemanticsNewest,
+		keyDeadlines: newDeadlines(), orphans: orphanedKeys{}, fieldDeadlines: newFieldDeadlines(), limits: defaultLimits(),
+		bounds: boundsOf(nil), scriptLimits: defaultScriptLimits()}
 	s.loadConfig()
 	s.loadTexts()
 	s.loadUsers()
@@ -97,7 +101,8 @@ func Open(store *mvcc.Store) *Space {
 	return s
 }
 
-// NextDeadline returns the earliest deadline of any key, field or shared lease, in milliseconds of log time.
+// NextDeadline returns the earliest deadline of any key, field or shared lease, in milliseconds of
+// log time.
 func (s *Space) NextDeadline() (deadline int64, ok bool) {
 	deadline, ok = s.keyDeadlines.next()
 	if field, some := s.fieldDeadlines.next(); some && (!ok || field < deadline) {
@@ -164,7 +169,8 @@ func (s *Space) unregisterExpiry(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
 	}
 }
 
-// dropUnbound drops all deadlines in keyspaces to which no database is bound any more. No client sees their keys, and compaction frees them.
+// dropUnbound drops all deadlines in keyspaces to which no database is bound any more. No client
+// sees their keys, and compaction frees them.
 func (s *Space) dropUnbound() {
 	bound := map[mvcc.Keyspace]bool{}
 	for _, b := range s.Store.View().DatabasesWithStaging() {
@@ -195,7 +201,9 @@ func (s *Space) isExpired(a mvcc.Attr, now int64) bool {
 	return a.Deadline != 0 && a.Deadline <= now
 }
 
-// deadline returns when an item expires: its own deadline or that of its lease; 0 means never. If the lease no longer exists, its keys are about to be deleted in the same revision, so they expire at once.
+// deadline returns when an item expires: its own deadline or that of its lease; 0 means never. If
+// the lease no longer exists, its keys are about to be deleted in the same revision, so they expire
+// at once.
 func (s *Space) deadline(a mvcc.Attr) int64 {
 	if a.Lease == 0 {
 		return a.Deadline

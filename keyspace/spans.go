@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// KeySpan is the range of keys from From up to but not including To. An empty To means no upper limit. If One is set, the span is only the key From.
+// KeySpan is the range of keys from From up to but not including To. An empty To means no upper
+// limit. If One is set, the span is only the key From.
 type KeySpan struct {
 	From, To []byte
 	One      bool
@@ -27,7 +28,10 @@ var ErrSpanInShard = errors.New("keyspace: range of keys in a shard")
 // entryBytes is the memory of one key in a reply, in addition to its name and value.
 const entryBytes = 200
 
-// Strings calls fn with at most limit strings whose keys are at least from and below to, in order. Key and Value stay valid as long as the view. It returns the key of the first string beyond the limit, or nil. A view that may pause gets a fixed revision, and the error is mvcc.ErrCompacted if that revision is compacted.
+// Strings calls fn with at most limit strings whose keys are at least from and below to, in order.
+// Key and Value stay valid as long as the view. It returns the key of the first string beyond the
+// limit, or nil. A view that may pause gets a fixed revision, and the error is mvcc.ErrCompacted if
+// that revision is compacted.
 func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyond []byte, err error) {
 	if v.space.Slots() != nil {
 		return nil, ErrSpanInShard
@@ -56,7 +60,8 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 	}
 }
 
-// Strings calls fn with the strings of a span in order, until it returns false. fn must not write. Expired keys that the scan finds are deleted.
+// Strings calls fn with the strings of a span in order, until it returns false. fn must not write.
+// Expired keys that the scan finds are deleted.
 func (tx *Tx) Strings(s KeySpan, fn func(*mvcc.Item) bool) {
 	if s.One {
 		if it, ok := tx.Lookup(s.From); ok && it.Type == mvcc.String {
@@ -77,13 +82,15 @@ func (tx *Tx) Strings(s KeySpan, fn func(*mvcc.Item) bool) {
 	}
 }
 
-// ChargeEntry charges a key in the reply, with n bytes of name and value, to the request's allowance and budget.
+// ChargeEntry charges a key in the reply, with n bytes of name and value, to the request's
+// allowance and budget.
 func (tx *Tx) ChargeEntry(n int) {
 	tx.chargeMemory(entryBytes + n)
 	tx.ChargeCopy(entryBytes + n)
 }
 
-// LatestRevision returns the newest main revision, which is that of this request if it has changed something.
+// LatestRevision returns the newest main revision, which is that of this request if it has changed
+// something.
 func (tx *Tx) LatestRevision() uint64 {
 	if next := tx.mv.Revision(); next.Sub > 0 {
 		return next.Main

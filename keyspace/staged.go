@@ -8,12 +8,15 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file applies the result of a request that ran on a scratch store. A job is one large request and has a random ID. Its staged keys are numbered from 0.
+// This file applies the result of a request that ran on a scratch store. A job is one large request
+// and has a random ID. Its staged keys are numbered from 0.
 
-// stagedKeyTTL is how many milliseconds a staged key lasts unless its node renews it. No other cleanup is needed after a crash.
+// stagedKeyTTL is how many milliseconds a staged key lasts unless its node renews it. No other
+// cleanup is needed after a crash.
 const stagedKeyTTL = 60_000
 
-// Result is the effect of a request that ran on a scratch store, and the state that the effect depends on.
+// Result is the effect of a request that ran on a scratch store, and the state that the effect
+// depends on.
 type Result struct {
 	EnvironmentHash uint64 // see Space.environmentHash
 	Now             int64  // the log time of the scratch store
@@ -46,7 +49,8 @@ func stagedKeyName(job uint64, n int) []byte {
 	return binary.AppendUvarint(binary.BigEndian.AppendUint64(nil, job), uint64(n))
 }
 
-// AddToStaged adds elements to a staged key, which it creates if necessary. ApplyResult detects missing elements later.
+// AddToStaged adds elements to a staged key, which it creates if necessary. ApplyResult detects
+// missing elements later.
 func (tx *Tx) AddToStaged(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
 	key := stagedKeyName(job, n)
 	if t == mvcc.String {
@@ -77,7 +81,8 @@ func (tx *Tx) applyEdits(it *mvcc.Item, edits []mvcc.Edit) bool {
 	return true
 }
 
-// applyFinalEdits is applyEdits for a stream when nothing will be rolled back. It writes runs of pending entries faster, because clients need no notification for each run.
+// applyFinalEdits is applyEdits for a stream when nothing will be rolled back. It writes runs of
+// pending entries faster, because clients need no notification for each run.
 func (tx *Tx) applyFinalEdits(it *mvcc.Item, edits []mvcc.Edit) {
 	for i := range edits {
 		if e := &edits[i]; i > 0 && e.Meta && e.Major == metaRun && e.Kind <= mvcc.EditRemove {
@@ -114,7 +119,8 @@ func (tx *Tx) PutChunk(job uint64, n int, chunk []byte) {
 	tx.mv.Put(mvcc.StagingSpace, stagedKeyName(job, n), mvcc.Attr{Type: mvcc.String, Deadline: tx.ttlBase + stagedKeyTTL}, chunk)
 }
 
-// TakeChunk deletes and returns a chunk that ValidateResult has found. The chunk is valid until the next Spill.
+// TakeChunk deletes and returns a chunk that ValidateResult has found. The chunk is valid until the
+// next Spill.
 func (tx *Tx) TakeChunk(job uint64, n int) []byte {
 	key := stagedKeyName(job, n)
 	it, _ := tx.mv.Lookup(mvcc.StagingSpace, key)
@@ -126,7 +132,8 @@ func (tx *Tx) TakeChunk(job uint64, n int) []byte {
 	return chunk
 }
 
-// ValidateResult reports whether a result is up to date, and all its chunks and their staged keys exist.
+// ValidateResult reports whether a result is up to date, and all its chunks and their staged keys
+// exist.
 func (tx *Tx) ValidateResult(job uint64, r *Result) bool {
 	if tx.readOnly || !tx.space.UpToDate(job, r, tx.now) {
 		return false
@@ -144,7 +151,8 @@ func (tx *Tx) ValidateResult(job uint64, r *Result) bool {
 	return true
 }
 
-// ApplyResult applies a validated result without chunks, as the first changes of the request. If a staged key is incomplete, it changes nothing and returns false.
+// ApplyResult applies a validated result without chunks, as the first changes of the request. If a
+// staged key is incomplete, it changes nothing and returns false.
 func (tx *Tx) ApplyResult(job uint64, r *Result) bool {
 	if !tx.ApplyEffects(job, &r.Effects, false) {
 		tx.DiscardAttempt()
@@ -157,7 +165,8 @@ func (tx *Tx) ApplyResult(job uint64, r *Result) bool {
 	return true
 }
 
-// ApplyEffects makes the changes of a result or a chunk. final means that none will be rolled back. It stops and returns false at a write that does not match the state of the store.
+// ApplyEffects makes the changes of a result or a chunk. final means that none will be rolled back.
+// It stops and returns false at a write that does not match the state of the store.
 func (tx *Tx) ApplyEffects(job uint64, e *Effects, final bool) bool {
 	for i := range e.Writes {
 		w := &e.Writes[i]
@@ -187,7 +196,8 @@ func (tx *Tx) ApplyEffects(job uint64, e *Effects, final bool) bool {
 	return true
 }
 
-// UpToDate reports whether a request would read the same data at log time now as it did on its scratch store. It needs the store's read lock.
+// UpToDate reports whether a request would read the same data at log time now as it did on its
+// scratch store. It needs the store's read lock.
 func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
 	if l := s.lockOf(job, now); r.Locked && (l == nil || l.frozenAt != r.Now) {
 		return false
@@ -195,7 +205,8 @@ func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
 	mv := s.Store.View()
 	for _, seen := range r.ReadSet {
 		it, _ := mv.Lookup(mv.Keyspace(seen.DB), seen.Key)
-		if it.Mod != seen.Mod || !s.slots.ServesKey(seen.Key) || r.Now < it.Deadline && it.Deadline <= now || r.Micros != 0 && it.Mod.Main > r.StartRevision {
+		if it.Mod != seen.Mod || !s.slots.ServesKey(seen.Key) || r.Now < it.Deadline && it.Deadline <= now ||
+			r.Micros != 0 && it.Mod.Main > r.StartRevision {
 			return false
 		}
 		if it.Type == mvcc.Hash {
@@ -209,7 +220,8 @@ func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
 	return r.EnvironmentHash == s.environmentHash()
 }
 
-// environmentHash returns a hash of everything other than keys that a request depends on. The hash is written to the log, so its computation must never change.
+// environmentHash returns a hash of everything other than keys that a request depends on. The hash
+// is written to the log, so its computation must never change.
 func (s *Space) environmentHash() uint64 {
 	h := fnv.New64a()
 	add := func(name, text string) { fmt.Fprintf(h, " %d %d %s%s", len(name), len(text), name, text) }

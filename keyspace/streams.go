@@ -10,7 +10,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A stream is a collection whose elements are its entries, in ID order: Major is the milliseconds, and Name the sequence number. All other data of a stream is stored in the collection's meta elements:
+// A stream is a collection whose elements are its entries, in ID order: Major is the milliseconds,
+// and Name the sequence number. All other data of a stream is stored in the collection's meta
+// elements:
 //
 //	Major              Name              Value
 //	1 head             ""                the last ID, and what was removed: streamHead
@@ -22,7 +24,9 @@ import (
 //	7 producer ID      producer, its ID  the entry that the producer added under that ID
 //	8 producer order   producer, entry   that ID, ordered by age
 //
-// XADD writes one element. The head changes only when entries are removed. So the last ID is the greater of the head's ID and that of the last entry. The majors and the formats of values are on disk, so they never change.
+// XADD writes one element. The head changes only when entries are removed. So the last ID is the
+// greater of the head's ID and that of the last entry. The majors and the formats of values are on
+// disk, so they never change.
 const (
 	metaHead = iota + 1
 	metaShape
@@ -70,8 +74,8 @@ func (id StreamID) Append(dst []byte) []byte {
 
 func (id StreamID) String() string { return string(id.Append(nil)) }
 
-// appendSeq appends a sequence number so that bytes compare like numbers: nothing for 0, otherwise the number of bytes that follow, and the
-// number without leading zeros.
+// appendSeq appends a sequence number so that bytes compare like numbers: nothing for 0, otherwise
+// the number of bytes that follow, and the number without leading zeros.
 func appendSeq(dst []byte, seq uint64) []byte {
 	n := (bits.Len64(seq) + 7) / 8
 	if n == 0 {
@@ -126,7 +130,8 @@ func (h *streamHead) decode(b []byte) {
 	h.removedAt = mvcc.Revision{Main: r.number(), Sub: uint32(r.number())}
 }
 
-// metaReader decodes the values of a stream's meta elements. This program wrote them, so a missing field is read as zero.
+// metaReader decodes the values of a stream's meta elements. This program wrote them, so a missing
+// field is read as zero.
 type metaReader struct{ b []byte }
 
 func (r *metaReader) number() uint64 {
@@ -158,7 +163,8 @@ func appendID(dst []byte, id StreamID) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, id.Millis), id.Seq)
 }
 
-// Stream is a handle for changing the stream at a key. Unlike other collections, a stream still exists when it is empty.
+// Stream is a handle for changing the stream at a key. Unlike other collections, a stream still
+// exists when it is empty.
 type Stream struct {
 	elements
 	buf []byte // buffer for encoding an element
@@ -177,7 +183,8 @@ func (s *Stream) Create() {
 	}
 }
 
-// Content returns the current content of the stream. The key must exist, and the content is valid until the next change.
+// Content returns the current content of the stream. The key must exist, and the content is valid
+// until the next change.
 func (s *Stream) Content() StreamContent {
 	return StreamContent{c: s.collectionForScan(), tx: s.tx}
 }
@@ -245,7 +252,8 @@ func (s *Stream) recordRemoved(h *streamHead, n int) {
 	}
 }
 
-// TrimOptions say which entries Trim removes: the oldest ones, until MaxLen are left, or up to MinID.
+// TrimOptions say which entries Trim removes: the oldest ones, until MaxLen are left, or up to
+// MinID.
 type TrimOptions struct {
 	ByID        bool
 	MaxLen      int64    // number of entries that stay
@@ -293,7 +301,9 @@ func (s *Stream) trimOldest(n int) {
 	s.recordRemoved(&h, n)
 }
 
-// wholeNodes returns how many of the n oldest entries are in whole nodes. A node begins at every hundredth entry ever added, and after stream-node-max-bytes. With DELREF and ACKED, Redis also trims inside a node.
+// wholeNodes returns how many of the n oldest entries are in whole nodes. A node begins at every
+// hundredth entry ever added, and after stream-node-max-bytes. With DELREF and ACKED, Redis also
+// trims inside a node.
 func (s *Stream) wholeNodes(t *TrimOptions, n, all int64, removed uint64) int64 {
 	node, limit := s.tx.space.limits.streamNodeEntries(), t.Limit
 	if limit == TrimLimitDefault {
@@ -318,7 +328,8 @@ func (s *Stream) wholeNodes(t *TrimOptions, n, all int64, removed uint64) int64 
 // nodeEntryBytes is about how many more bytes an entry takes in a Redis node than here.
 const nodeEntryBytes = 10
 
-// fullNodes divides the entries with the ranks from..to into nodes by their size, and returns the rank at which the last node begins.
+// fullNodes divides the entries with the ranks from..to into nodes by their size, and returns the
+// rank at which the last node begins.
 func (s *Stream) fullNodes(from, to int64) (begins int64) {
 	limit := s.tx.space.limits.streamBytes
 	if limit <= 0 || from == to {
@@ -364,7 +375,8 @@ const TrimLimitDefault = -1
 // trimLimitDefaultMax caps the limit that TrimLimitDefault stands for.
 const trimLimitDefaultMax = 1_000_000
 
-// streamNodeEntries returns how many entries Redis stores in one node. Trimming with ~ removes whole nodes.
+// streamNodeEntries returns how many entries Redis stores in one node. Trimming with ~ removes
+// whole nodes.
 func (l *compactLimits) streamNodeEntries() int64 {
 	if l.streamEntries <= 0 {
 		return defaultLimits().streamEntries

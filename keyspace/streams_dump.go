@@ -53,7 +53,8 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 		s.Add(StreamID(e.ID), e.Pairs)
 	}
 	s.putHead(&streamHead{
-		last: StreamID(d.Last), maxDeleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)), removedAt: s.tx.nextRevision(),
+		last: StreamID(d.Last), maxDeleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)),
+		removedAt: s.tx.nextRevision(),
 	})
 	for i := range d.Groups {
 		g := &d.Groups[i]
@@ -69,7 +70,8 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 		}
 		e := s.EditPending(g.Name)
 		for _, p := range g.Pending {
-			e.Put(StreamPending{ID: StreamID(p.ID), Consumer: g.Consumers[p.Consumer].Name, Delivered: p.Delivered, Deliveries: p.Deliveries})
+			e.Put(StreamPending{ID: StreamID(p.ID), Consumer: g.Consumers[p.Consumer].Name, Delivered: p.Delivered,
+				Deliveries: p.Deliveries})
 		}
 		e.Flush()
 	}
@@ -78,10 +80,12 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 	}
 }
 
-// isReleasedPlaceholder reports whether a consumer of a dump is only there to hold the entries that XNACK has released.
+// isReleasedPlaceholder reports whether a consumer of a dump is only there to hold the entries that
+// XNACK has released.
 func isReleasedPlaceholder(m *rdb.Consumer) bool { return len(m.Name) == 0 && m.Seen == 0 }
 
-// idempotencyMeta returns the meta elements for the producer IDs in a dump. As in Redis, an ID is as old as its entry.
+// idempotencyMeta returns the meta elements for the producer IDs in a dump. As in Redis, an ID is
+// as old as its entry.
 func idempotencyMeta(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
 	return func(yield func(mvcc.Element) bool) {
 		if d == nil {

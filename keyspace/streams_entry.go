@@ -7,16 +7,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The value of an entry is a shape number, followed by length-prefixed strings. A shape is a list of field names. Most entries of a stream share one, so they store only their values. Shape 0 means none: the entry then stores names and values alternately.
+// The value of an entry is a shape number, followed by length-prefixed strings. A shape is a list
+// of field names. Most entries of a stream share one, so they store only their values. Shape 0
+// means none: the entry then stores names and values alternately.
 //
 //	XADD s * a 1 b 2     0 a 1 b 2
 //	XADD s * a 3 b 4     1 3 4         and shape 1 is a b
 //	XADD s * a 5 b 6     1 5 6
 //
-// A shape is created when an entry has the same names as the previous one, so names that never repeat create none. Shapes last as long as the stream, because historical views may need them.
+// A shape is created when an entry has the same names as the previous one, so names that never
+// repeat create none. Shapes last as long as the stream, because historical views may need them.
 const shapesMax = 64 // including 0, which stands for none
 
-// appendEntry appends the value of an entry that becomes the last one. Fields and values alternate in pairs.
+// appendEntry appends the value of an entry that becomes the last one. Fields and values alternate
+// in pairs.
 func (s *Stream) appendEntry(dst []byte, pairs [][]byte) []byte {
 	shape := s.shapeFor(pairs)
 	dst = binary.AppendUvarint(dst, uint64(shape))
@@ -122,7 +126,8 @@ func (c *StreamContent) decodeEntry(e *mvcc.Element, into *StreamEntry) {
 	}
 }
 
-// historicalEntry returns an entry that a stream once had, read from its record. Shapes are never removed, so the current ones give its fields. The entry belongs to the caller.
+// historicalEntry returns an entry that a stream once had, read from its record. Shapes are never
+// removed, so the current ones give its fields. The entry belongs to the caller.
 func (v *View) historicalEntry(it mvcc.Item, e *mvcc.Element) (entry StreamEntry) {
 	c := StreamContent{c: mvcc.Collection{Meta: v.mv.CurrentStreamMeta(it)}}
 	c.decodeEntry(e, &entry)

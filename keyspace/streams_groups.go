@@ -57,7 +57,8 @@ func (c *StreamContent) Lag(g *StreamGroup) int {
 	return c.Len() - c.rank(next)
 }
 
-// ShownLag is Lag as XINFO shows it. Redis trusts ENTRIESREAD, so a number that is too high lowers the lag, even below zero.
+// ShownLag is Lag as XINFO shows it. Redis trusts ENTRIESREAD, so a number that is too high lowers
+// the lag, even below zero.
 func (c *StreamContent) ShownLag(g *StreamGroup) int64 {
 	lag, deleted := int64(c.Lag(g)), c.MaxDeletedID()
 	counted := g.Read != entriesReadUnknown && c.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.Last) < 0)
@@ -114,10 +115,12 @@ func (s *Stream) PutConsumer(group []byte, m *StreamConsumer) {
 	s.putMeta(metaConsumer, s.buf[:name], s.buf[name:])
 }
 
-// seenResolutionMillis is how old a consumer's timestamp must be before it is written again. Otherwise each call of a polling consumer would be a change.
+// seenResolutionMillis is how old a consumer's timestamp must be before it is written again.
+// Otherwise each call of a polling consumer would be a change.
 const seenResolutionMillis = 100
 
-// TouchConsumer records a request of a consumer, and whether it got an entry. It creates the consumer if necessary, and reports whether it did.
+// TouchConsumer records a request of a consumer, and whether it got an entry. It creates the
+// consumer if necessary, and reports whether it did.
 func (s *Stream) TouchConsumer(group, name []byte, active bool) (created bool) {
 	c := s.Content()
 	m, existed := c.Consumer(group, name)
@@ -152,13 +155,15 @@ func (s *Stream) DropConsumer(group, name []byte) (pending int) {
 	return len(ids)
 }
 
-// The number of entries read, as Redis counts them. Redis computes the lag of a group from it, and it is part of dumps. It is known as long as
-// no entry that the group still has to read was deleted from the middle.
+// The number of entries read, as Redis counts them. Redis computes the lag of a group from it, and
+// it is part of dumps. It is known as long as no entry that the group still has to read was deleted
+// from the middle.
 
 // entriesReadUnknown stands for an unknown number of entries read.
 const entriesReadUnknown = -1
 
-// advance moves a group's position to an entry that it reads. The entry must exist, and deleted is the greatest ID that was ever deleted.
+// advance moves a group's position to an entry that it reads. The entry must exist, and deleted is
+// the greatest ID that was ever deleted.
 func (c *StreamContent) advance(g *StreamGroup, id, deleted StreamID) {
 	if id.Compare(g.Last) <= 0 {
 		return
@@ -171,7 +176,8 @@ func (c *StreamContent) advance(g *StreamGroup, id, deleted StreamID) {
 	g.Last = id
 }
 
-// readUpTo returns how many entries were ever added up to an existing id, or -1 if that is not known.
+// readUpTo returns how many entries were ever added up to an existing id, or -1 if that is not
+// known.
 func (c *StreamContent) readUpTo(id, deleted StreamID) int64 {
 	switch {
 	case id == c.LastID():
@@ -182,7 +188,8 @@ func (c *StreamContent) readUpTo(id, deleted StreamID) int64 {
 	return entriesReadUnknown
 }
 
-// Deliver gives a consumer entries that its group has not read yet, by their ids. If pending is true, they wait for its acknowledgement.
+// Deliver gives a consumer entries that its group has not read yet, by their ids. If pending is
+// true, they wait for its acknowledgement.
 func (s *Stream) Deliver(g StreamGroup, consumer []byte, ids []StreamID, pending bool) {
 	c, group := s.Content(), g.Name
 	deleted := c.MaxDeletedID()

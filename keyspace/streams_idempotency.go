@@ -9,7 +9,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A producer that does not know whether its XADD succeeded sends it again with the same idempotency ID. The stream remembers those IDs for a while, and replies with the existing entry. Each ID takes two meta elements: one to look it up, and one to evict the oldest.
+// A producer that does not know whether its XADD succeeded sends it again with the same idempotency
+// ID. The stream remembers those IDs for a while, and replies with the existing entry. Each ID
+// takes two meta elements: one to look it up, and one to evict the oldest.
 //
 //	XADD s IDMP p 7 * a 1      producer ID: p 7 = 5-0     producer order: p 5-0 = 7
 const (
@@ -29,7 +31,8 @@ type StreamIdempotency struct {
 	Duplicates uint64 // number of entries that were sent again
 }
 
-// Idempotency returns the settings and counters. It returns false, with the default settings, if the stream has none of its own.
+// Idempotency returns the settings and counters. It returns false, with the default settings, if
+// the stream has none of its own.
 func (c *StreamContent) Idempotency() (o StreamIdempotency, ok bool) {
 	e, ok := c.c.Meta.Find(metaIdempotency, nil)
 	if !ok {
@@ -51,7 +54,8 @@ func (s *Stream) putIdempotency(o *StreamIdempotency) {
 	s.putMeta(metaIdempotency, nil, s.buf)
 }
 
-// SetIdempotency changes the settings, and forgets all IDs if they differ from the old ones. A setting of 0 is left unchanged.
+// SetIdempotency changes the settings, and forgets all IDs if they differ from the old ones. A
+// setting of 0 is left unchanged.
 func (s *Stream) SetIdempotency(seconds, maxSize uint64) {
 	c := s.Content()
 	o, existed := c.Idempotency()
@@ -74,7 +78,8 @@ func (s *Stream) SetIdempotency(seconds, maxSize uint64) {
 // bytesHashedPerStep assumes SHA-256 on a CPU without instructions for it.
 const bytesHashedPerStep = 2
 
-// ContentID returns an id made from an entry's content, for producers that give none. Equal fields and values have equal ids.
+// ContentID returns an id made from an entry's content, for producers that give none. Equal fields
+// and values have equal ids.
 func (s *Stream) ContentID(producer []byte, pairs [][]byte) []byte {
 	for _, b := range pairs {
 		s.tx.work.chargeBudgeted(len(b) / bytesHashedPerStep)
@@ -86,7 +91,8 @@ func (s *Stream) ContentID(producer []byte, pairs [][]byte) []byte {
 	return redisContentID(pairs)
 }
 
-// redisContentID is the id that Redis makes, so ids from its dumps are found. The order of the fields does not matter: it adds up their hashes.
+// redisContentID is the id that Redis makes, so ids from its dumps are found. The order of the
+// fields does not matter: it adds up their hashes.
 func redisContentID(pairs [][]byte) []byte {
 	var sum, xor xxh3.Uint128
 	var text []byte
@@ -101,7 +107,8 @@ func redisContentID(pairs [][]byte) []byte {
 	return binary.LittleEndian.AppendUint64(id, sum.Hi^bits.RotateLeft64(xor.Lo, 1))
 }
 
-// legacyContentID is the id before SemanticsOfRedis8. A stream may still remember such ids afterwards.
+// legacyContentID is the id before SemanticsOfRedis8. A stream may still remember such ids
+// afterwards.
 func legacyContentID(pairs [][]byte) []byte {
 	h := sha256.New()
 	var size [binary.MaxVarintLen64]byte
@@ -112,7 +119,8 @@ func legacyContentID(pairs [][]byte) []byte {
 	return h.Sum(nil)[:16]
 }
 
-// LookupProducerID returns the entry that a producer has added under an id. It returns false if no such id is remembered.
+// LookupProducerID returns the entry that a producer has added under an id. It returns false if no
+// such id is remembered.
 func (s *Stream) LookupProducerID(producer, id []byte) (entry StreamID, ok bool) {
 	if !s.live {
 		return entry, false
@@ -128,9 +136,12 @@ func (s *Stream) LookupProducerID(producer, id []byte) (entry StreamID, ok bool)
 	return entry, !s.idExpired(&o, r.signed())
 }
 
-// CheckDuplicate is LookupProducerID for an XADD, and counts the duplicate. given is the entry ID that the XADD names, or zero.
+// CheckDuplicate is LookupProducerID for an XADD, and counts the duplicate. given is the entry ID
+// that the XADD names, or zero.
 //
-// The log of a Redis server names the ID of each entry that it added, and is read here much faster than it was written. So the entry IDs, not the clock, tell how much time has passed between two entries. An entry from a replication source is never a duplicate.
+// The log of a Redis server names the ID of each entry that it added, and is read here much faster
+// than it was written. So the entry IDs, not the clock, tell how much time has passed between two
+// entries. An entry from a replication source is never a duplicate.
 func (s *Stream) CheckDuplicate(producer, id []byte, given StreamID) (entry StreamID, ok bool) {
 	if entry, ok = s.LookupProducerID(producer, id); !ok {
 		return entry, false
@@ -151,7 +162,8 @@ func (s *Stream) idExpired(o *StreamIdempotency, at int64) bool {
 	return s.tx.now-at >= int64(o.Seconds)*1000
 }
 
-// RecordProducerID records the ID under which a producer has added an entry, and evicts some old IDs.
+// RecordProducerID records the ID under which a producer has added an entry, and evicts some old
+// IDs.
 func (s *Stream) RecordProducerID(producer, id []byte, entry StreamID) {
 	c := s.Content()
 	o, _ := c.Idempotency()
@@ -164,7 +176,8 @@ func (s *Stream) RecordProducerID(producer, id []byte, entry StreamID) {
 		s.deleteMeta(metaProducerOrder, appendRunName(prefix[:len(prefix):len(prefix)], r.id()))
 	}
 	c = s.Content()
-	if e, existed := c.c.Meta.Find(metaProducerOrder, appendRunName(prefix[:len(prefix):len(prefix)], entry)); existed && s.tx.Since(SemanticsOfRedis8) {
+	if e, existed := c.c.Meta.Find(metaProducerOrder, appendRunName(prefix[:len(prefix):len(prefix)], entry)); existed &&
+		s.tx.Since(SemanticsOfRedis8) {
 		s.deleteMeta(metaProducerID, append(prefix[:len(prefix):len(prefix)], e.Value...)) // an entry has one id for each producer
 	}
 	s.putMeta(metaProducerID, name, binary.AppendVarint(appendID(nil, entry), s.tx.now))
@@ -211,7 +224,8 @@ func (s *Stream) deleteMetaPrefix(major uint64, prefix []byte) {
 	}
 }
 
-// IdempotencyCounts returns how many producers and ids the stream remembers. Ids that are too old count until they are removed.
+// IdempotencyCounts returns how many producers and ids the stream remembers. Ids that are too old
+// count until they are removed.
 func (c *StreamContent) IdempotencyCounts() (producers, ids int) {
 	ids = c.countMeta(metaProducerID, nil)
 	for rank, _ := c.c.Meta.Rank(metaProducerID, nil); ; producers++ {

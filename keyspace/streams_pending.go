@@ -6,7 +6,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The pending entries of a group, which are delivered but not acknowledged, are stored in runs. A run is a sorted list of IDs with the same consumer, delivery time and delivery count. Its name is its first ID, or an earlier one. The runs of a group never overlap, so one search finds an ID.
+// The pending entries of a group, which are delivered but not acknowledged, are stored in runs. A
+// run is a sorted list of IDs with the same consumer, delivery time and delivery count. Its name is
+// its first ID, or an earlier one. The runs of a group never overlap, so one search finds an ID.
 //
 //	XREADGROUP ... COUNT 3      1-0: [1-0 2-0 3-0] of a
 //	XACK 1-0                    1-0: [2-0 3-0] of a
@@ -41,7 +43,8 @@ func runID(name []byte) StreamID {
 	return StreamID{binary.BigEndian.Uint64(name), readSeq(name[8:])}
 }
 
-// appendPendingRun appends the value of a run: consumer, time, deliveries, and each id as the distance from the one before.
+// appendPendingRun appends the value of a run: consumer, time, deliveries, and each id as the
+// distance from the one before.
 func appendPendingRun(dst []byte, from StreamID, list []StreamPending) []byte {
 	dst = appendSized(dst, list[0].Consumer)
 	dst = binary.AppendVarint(dst, list[0].Delivered)
@@ -74,7 +77,8 @@ func readPendingRun(list []StreamPending, from StreamID, value []byte) []StreamP
 	return list
 }
 
-// eachRun calls fn with the runs of a group that may have IDs at or after from. The list is the same slice each time.
+// eachRun calls fn with the runs of a group that may have IDs at or after from. The list is the
+// same slice each time.
 func (c *StreamContent) eachRun(group []byte, from StreamID, fn func(list []StreamPending) bool) {
 	list := make([]StreamPending, 0, runMax)
 	c.storedRuns(group, from, func(name, value []byte) bool {
@@ -108,7 +112,8 @@ func hasPrefix(b, prefix []byte) bool {
 	return len(b) >= len(prefix) && string(b[:len(prefix)]) == string(prefix)
 }
 
-// Pending calls fn with the pending entries of a group from one id to another, both included, in order, until fn returns false.
+// Pending calls fn with the pending entries of a group from one id to another, both included, in
+// order, until fn returns false.
 func (c *StreamContent) Pending(group []byte, from, to StreamID, fn func(*StreamPending) bool) {
 	c.eachRun(group, from, func(list []StreamPending) bool {
 		for i := range list {
@@ -150,7 +155,8 @@ func (c *StreamContent) PendingSummary(group []byte) PendingSummary {
 	return sum
 }
 
-// countPendingRun counts the ids of a run. Each is two numbers, and only the last byte of a number is below 128.
+// countPendingRun counts the ids of a run. Each is two numbers, and only the last byte of a number
+// is below 128.
 func countPendingRun(value []byte) (consumer []byte, ids int) {
 	r := metaReader{value}
 	consumer, _, _ = r.bytes(), r.signed(), r.number()
@@ -161,7 +167,9 @@ func countPendingRun(value []byte) (consumer []byte, ids int) {
 	return consumer, (len(r.b) - more) / 2
 }
 
-// PendingEditor changes the pending entries of a group. It buffers the run that it changed last, so changes in ID order write each run once. Call Flush at the end; until then no other code may read the group's runs.
+// PendingEditor changes the pending entries of a group. It buffers the run that it changed last, so
+// changes in ID order write each run once. Call Flush at the end; until then no other code may read
+// the group's runs.
 type PendingEditor struct {
 	s           *Stream
 	prefix      []byte
@@ -179,10 +187,12 @@ type PendingEditor struct {
 	nameBuf     []byte
 }
 
-// EditPending starts changing a group's pending entries. There is only one editor, whose buffers are reused.
+// EditPending starts changing a group's pending entries. There is only one editor, whose buffers
+// are reused.
 func (s *Stream) EditPending(group []byte) *PendingEditor {
 	e := &s.tx.space.pendingEditor
-	*e = PendingEditor{s: s, prefix: appendSized(e.prefix[:0], group), name: e.name[:0], storedValue: e.storedValue[:0], list: e.list[:0], valueBuf: e.valueBuf[:0], nameBuf: e.nameBuf[:0]}
+	*e = PendingEditor{s: s, prefix: appendSized(e.prefix[:0], group), name: e.name[:0], storedValue: e.storedValue[:0], list: e.list[:0],
+		valueBuf: e.valueBuf[:0], nameBuf: e.nameBuf[:0]}
 	return e
 }
 
@@ -246,7 +256,8 @@ func (e *PendingEditor) search(id StreamID) (at int, found bool) {
 	return at, at < len(e.list) && e.list[at].ID == id
 }
 
-// Find returns the pending entry of an id, or nil if it is not pending. It is valid until the next call.
+// Find returns the pending entry of an id, or nil if it is not pending. It is valid until the next
+// call.
 func (e *PendingEditor) Find(id StreamID) *StreamPending {
 	e.seek(id)
 	if at, found := e.search(id); found {

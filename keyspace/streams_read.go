@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// StreamContent is the content of a stream, as a view or a request sees it. Its results are valid as long as that is.
+// StreamContent is the content of a stream, as a view or a request sees it. Its results are valid
+// as long as that is.
 type StreamContent struct {
 	c    mvcc.Collection
 	tx   *Tx   // loads cold values in a request
@@ -17,7 +18,8 @@ type StreamContent struct {
 	shapeNames  [][]byte
 }
 
-// Stream returns the stream at key; false if there is none, and ErrWrongType if it is of another type. It counts as an access to the key.
+// Stream returns the stream at key; false if there is none, and ErrWrongType if it is of another
+// type. It counts as an access to the key.
 func (v *View) Stream(key []byte) (s StreamContent, ok bool, err error) {
 	c, ok, err := v.Elements(key, mvcc.Stream)
 	if !ok {
@@ -130,7 +132,8 @@ func (c *StreamContent) CountBetween(from, to StreamID) int {
 	return max(n-c.rank(from), 0)
 }
 
-// Range calls fn with at most count entries from one ID to another, both included. If reverse is true, it starts with the last one. The entry is the same object each time.
+// Range calls fn with at most count entries from one ID to another, both included. If reverse is
+// true, it starts with the last one. The entry is the same object each time.
 func (c *StreamContent) Range(from, to StreamID, count int, reverse bool, fn func(*StreamEntry)) {
 	n := min(c.CountBetween(from, to), count)
 	if n == 0 {
@@ -152,7 +155,8 @@ func (c *StreamContent) Range(from, to StreamID, count int, reverse bool, fn fun
 	}
 }
 
-// After returns the rank of the first entry after an ID, and the number of entries from there to the end.
+// After returns the rank of the first entry after an ID, and the number of entries from there to
+// the end.
 func (c *StreamContent) After(id StreamID) (rank, n int) {
 	next, ok := id.Next()
 	if !ok {
@@ -162,7 +166,8 @@ func (c *StreamContent) After(id StreamID) (rank, n int) {
 	return rank, c.Len() - rank
 }
 
-// IDs calls fn with the ids of n entries, beginning with the one of a rank. There must be that many.
+// IDs calls fn with the ids of n entries, beginning with the one of a rank. There must be that
+// many.
 func (c *StreamContent) IDs(rank, n int, fn func(StreamID)) {
 	if n == 0 {
 		return
@@ -175,7 +180,8 @@ func (c *StreamContent) IDs(rank, n int, fn func(StreamID)) {
 	})
 }
 
-// EntriesFrom calls fn with n entries, beginning with the one of a rank. There must be that many. The entry is the same object each time.
+// EntriesFrom calls fn with n entries, beginning with the one of a rank. There must be that many.
+// The entry is the same object each time.
 func (c *StreamContent) EntriesFrom(rank, n int, fn func(*StreamEntry)) {
 	if n == 0 {
 		return
@@ -190,7 +196,8 @@ func (c *StreamContent) EntriesFrom(rank, n int, fn func(*StreamEntry)) {
 	})
 }
 
-// ReadEntry reads the entry with an id; false if there is none. If into is nil, it only counts the steps.
+// ReadEntry reads the entry with an id; false if there is none. If into is nil, it only counts the
+// steps.
 func (c *StreamContent) ReadEntry(id StreamID, into *StreamEntry) bool {
 	at := id.position()
 	e, ok := c.c.Find(at.Major, at.Name)
@@ -201,7 +208,8 @@ func (c *StreamContent) ReadEntry(id StreamID, into *StreamEntry) bool {
 	return ok
 }
 
-// eachMeta calls fn with the meta elements with that major whose names start with prefix, starting at the name from, until fn returns false. fn gets the names without the prefix.
+// eachMeta calls fn with the meta elements with that major whose names start with prefix, starting
+// at the name from, until fn returns false. fn gets the names without the prefix.
 func (c *StreamContent) eachMeta(major uint64, prefix, from []byte, fn func(name []byte, e *mvcc.Element) bool) {
 	rank, _ := c.c.Meta.Rank(major, append(prefix[:len(prefix):len(prefix)], from...))
 	c.c.Meta.Ascend(rank, func(e *mvcc.Element) bool {

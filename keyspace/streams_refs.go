@@ -57,7 +57,8 @@ func (c *StreamContent) IsReferenced(id StreamID) bool {
 	return false
 }
 
-// readByAll returns the ID up to which all groups have read, or the last possible ID if there are no groups.
+// readByAll returns the ID up to which all groups have read, or the last possible ID if there are
+// no groups.
 func (c *StreamContent) readByAll() StreamID {
 	lowest := StreamIDMax()
 	for _, g := range c.Groups() {
@@ -80,7 +81,9 @@ func (c *StreamContent) pendingUpTo(last StreamID) (ids []StreamID) {
 	return slices.Compact(ids)
 }
 
-// trimRefs deletes those of the n oldest entries that t.Refs allows, and with DeleteRefs their pending IDs too. It returns how many entries it deleted. With MAXLEN, a later entry is deleted for each one that has to stay.
+// trimRefs deletes those of the n oldest entries that t.Refs allows, and with DeleteRefs their
+// pending IDs too. It returns how many entries it deleted. With MAXLEN, a later entry is deleted
+// for each one that has to stay.
 func (s *Stream) trimRefs(t *TrimOptions, n int) int {
 	c, refs := s.Content(), t.Refs
 	if refs == OnlyAcked {
@@ -128,8 +131,9 @@ func (s *Stream) trimRefs(t *TrimOptions, n int) int {
 	return leading + s.Delete(later)
 }
 
-// IdlePending returns at most n pending entries of a group that were delivered at the time until or earlier and are still in the stream.
-// The oldest deliveries come first, after all entries that XNACK has released.
+// IdlePending returns at most n pending entries of a group that were delivered at the time until or
+// earlier and are still in the stream. The oldest deliveries come first, after all entries that
+// XNACK has released.
 func (c *StreamContent) IdlePending(group []byte, until int64, n int) (list []StreamPending) {
 	older := func(a, b StreamPending) int { return cmp.Or(cmp.Compare(a.Delivered, b.Delivered), a.ID.Compare(b.ID)) }
 	c.eachRun(group, StreamID{}, func(run []StreamPending) bool {
@@ -151,10 +155,12 @@ func (c *StreamContent) IdlePending(group []byte, until int64, n int) (list []St
 	return list[:min(n, len(list))]
 }
 
-// idleSlack is how many entries IdlePending collects beyond 2n before it sorts them and drops the newest.
+// idleSlack is how many entries IdlePending collects beyond 2n before it sorts them and drops the
+// newest.
 const idleSlack = 1024
 
-// GroupIdle reports whether a group has pending entries that were delivered at least that many milliseconds ago, or were released. Like GroupReady, it does not count as an access to the key.
+// GroupIdle reports whether a group has pending entries that were delivered at least that many
+// milliseconds ago, or were released. Like GroupReady, it does not count as an access to the key.
 func (v *View) GroupIdle(key, group []byte, millis int64) (found bool) {
 	it, ok := v.mv.Lookup(v.ks, key)
 	if !ok || it.Type != mvcc.Stream {

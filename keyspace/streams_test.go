@@ -153,7 +153,8 @@ func groupNow(s *Stream, name string) StreamGroup {
 	return g
 }
 
-// A stream with two groups equals plain slices: now, at each revision, in a dump, and after its changes were undone.
+// A stream with two groups equals plain slices: now, at each revision, in a dump, and after its
+// changes were undone.
 func TestStreamAgainstModel(t *testing.T) {
 	for seed := range uint64(8) {
 		r := newRig(t, seed)

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// StringBytesMax is how long a string may become by APPEND, SETRANGE or SETBIT, in bytes. The length of arguments is limited where they are
-	// read. This limit is part of what a command does, so it is the same on every node.
+	// StringBytesMax is how long a string may become by APPEND, SETRANGE or SETBIT, in bytes. The
+	// length of arguments is limited where they are read. This limit is part of what a command
+	// does, so it is the same on every node.
 	StringBytesMax = 512 << 20
 
 	// valueBufMax is the largest buffer for building values that is kept for later ones.
@@ -34,7 +35,8 @@ var (
 	ErrTooLong = errors.New("keyspace: string too long")
 )
 
-// Values of mvcc.Attr.Hint for a string. They record Redis' internal encoding, which only OBJECT ENCODING shows. The numbers are on disk and never reused.
+// Values of mvcc.Attr.Hint for a string. They record Redis' internal encoding, which only OBJECT
+// ENCODING shows. The numbers are on disk and never reused.
 const (
 	HintContent uint8 = iota // "int", "embstr" or "raw", depending on the content
 	HintRaw                  // "raw": built in place
@@ -51,7 +53,8 @@ const (
 	SetIfRevision              // IFREV: the mod revision is the given one, 0 for an absent key
 )
 
-// SetOptions say under which condition a string is set, and how long it lives. The zero value sets it without a condition or deadline.
+// SetOptions say under which condition a string is set, and how long it lives. The zero value sets
+// it without a condition or deadline.
 type SetOptions struct {
 	If       SetCondition
 	Revision uint64 // for SetIfRevision
@@ -60,7 +63,8 @@ type SetOptions struct {
 	KeepTTL  bool   // keep deadline and lease
 }
 
-// String returns the string at key; false if there is none. It is valid until the key's next change.
+// String returns the string at key; false if there is none. It is valid until the key's next
+// change.
 func (tx *Tx) String(key []byte) (value []byte, ok bool, err error) {
 	it, ok, err := tx.str(key)
 	if !ok {
@@ -105,8 +109,8 @@ func (tx *Tx) Set(key, value []byte) {
 	tx.Notify(ClassString, "set", key)
 }
 
-// SetAll sets every key in pairs to the value that follows it. It first prefetches the keys' memory, since waiting for one after the other
-// would take longer than all other work.
+// SetAll sets every key in pairs to the value that follows it. It first prefetches the keys'
+// memory, since waiting for one after the other would take longer than all other work.
 func (tx *Tx) SetAll(pairs [][]byte) {
 	tx.ReserveKeys(len(pairs) / 2)
 	for len(pairs) > 0 {
@@ -123,7 +127,8 @@ func (tx *Tx) SetAll(pairs [][]byte) {
 	}
 }
 
-// SetString makes key a string if the condition holds; false if it does not. The caller raises the events: see NotifySet.
+// SetString makes key a string if the condition holds; false if it does not. The caller raises the
+// events: see NotifySet.
 func (tx *Tx) SetString(key, value []byte, o SetOptions) (bool, error) {
 	var it mvcc.Item
 	ok := false
@@ -205,8 +210,8 @@ func (tx *Tx) integer(it *mvcc.Item) (int64, bool) {
 	return ParseInt(it.Value)
 }
 
-// IncrementFloat adds delta to the number at key, 0 if there is none, with FloatSum, and keeps its deadline. It returns the stored value,
-// which belongs to the caller.
+// IncrementFloat adds delta to the number at key, 0 if there is none, with FloatSum, and keeps its
+// deadline. It returns the stored value, which belongs to the caller.
 func (tx *Tx) IncrementFloat(key, delta []byte) ([]byte, error) {
 	it, ok, err := tx.str(key)
 	if err != nil {
@@ -246,8 +251,8 @@ func (tx *Tx) Append(key, tail []byte) (int, error) {
 	return it.Len + len(tail), nil
 }
 
-// SetRange overwrites the string at key with part, from offset on, and returns the new length. If the string is shorter than offset, zeros
-// fill the gap. An empty part changes nothing.
+// SetRange overwrites the string at key with part, from offset on, and returns the new length. If
+// the string is shorter than offset, zeros fill the gap. An empty part changes nothing.
 func (tx *Tx) SetRange(key []byte, offset int64, part []byte) (int, error) {
 	it, ok, err := tx.str(key)
 	if err != nil || len(part) == 0 {
@@ -264,14 +269,16 @@ func (tx *Tx) SetRange(key []byte, offset int64, part []byte) (int, error) {
 	return max(it.Len, int(offset)+len(part)), nil
 }
 
-// spliceMin is the length from which a partial change does not rewrite the whole string: see mvcc.Tx.Patch.
+// spliceMin is the length from which a partial change does not rewrite the whole string: see
+// mvcc.Tx.Patch.
 const spliceMin = 4 << 10
 
 func (tx *Tx) shouldSplice(it *mvcc.Item) bool {
 	return it.Len >= spliceMin
 }
 
-// splice writes part into a string at offset. If the string is shorter than that, zeros fill the gap. part must not alias the buffer of copyForEdit.
+// splice writes part into a string at offset. If the string is shorter than that, zeros fill the
+// gap. part must not alias the buffer of copyForEdit.
 func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 	it = tx.prepareSparseWrite(key, it, offset+len(part))
 	if tx.shouldSplice(&it) {
@@ -293,7 +300,8 @@ func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 	tx.putEdited(key, it, b)
 }
 
-// copyForEdit returns a copy of the item's value for building the next one. It is at least n bytes long, padded with zeros, and valid until the next call.
+// copyForEdit returns a copy of the item's value for building the next one. It is at least n bytes
+// long, padded with zeros, and valid until the next call.
 func (tx *Tx) copyForEdit(it mvcc.Item, n int) []byte {
 	n = max(n, it.Len)
 	b := slices.Grow(tx.space.valueBuf[:0], n)[:n]
@@ -313,7 +321,8 @@ func (tx *Tx) putEdited(key []byte, it mvcc.Item, value []byte) {
 	tx.Put(key, editedAttr(&it), value)
 }
 
-// putChanged is putEdited for a value that may differ from the item's in only a few bytes. A long value is then not rewritten as a whole.
+// putChanged is putEdited for a value that may differ from the item's in only a few bytes. A long
+// value is then not rewritten as a whole.
 func (tx *Tx) putChanged(key []byte, it mvcc.Item, value []byte) {
 	if !tx.shouldSplice(&it) || len(value) != it.Len {
 		tx.putEdited(key, it, value)
@@ -333,7 +342,8 @@ func editedAttr(it *mvcc.Item) mvcc.Attr {
 	return mvcc.Attr{Type: mvcc.String, Hint: HintRaw, Deadline: it.Deadline, Lease: it.Lease}
 }
 
-// Range returns the part of s from start to end, both included. Negative indexes count from the end.
+// Range returns the part of s from start to end, both included. Negative indexes count from the
+// end.
 func Range(s []byte, start, end int64) []byte {
 	from, to := RangeOf(len(s), start, end)
 	return s[from:to]
@@ -352,7 +362,8 @@ func RangeOf(length int, start, end int64) (from, to int) {
 	return int(start), int(end + 1)
 }
 
-// fromEnd turns an index that may count from the end of n into one from the start, which is at least 0.
+// fromEnd turns an index that may count from the end of n into one from the start, which is at
+// least 0.
 func fromEnd(i, n int64) int64 {
 	if i < 0 {
 		i += n
@@ -374,7 +385,8 @@ func StringEncoding(hint uint8, value []byte) string {
 	return "embstr"
 }
 
-// ParseInt reads a 64-bit integer in the form that Redis writes: no plus sign, no leading zeros, no spaces.
+// ParseInt reads a 64-bit integer in the form that Redis writes: no plus sign, no leading zeros, no
+// spaces.
 func ParseInt(b []byte) (int64, bool) {
 	digits, negative := b, false
 	if len(b) > 1 && b[0] == '-' {

@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file has increments whose result must stay within bounds. If it would not, either nothing is stored, or the bound is stored instead:
+// This file has increments whose result must stay within bounds. If it would not, either nothing is
+// stored, or the bound is stored instead:
 //
 //	98 plus 5, at most 100              98: nothing was added
 //	98 plus 5, at most 100, saturated   100: 2 was added
@@ -18,7 +19,8 @@ import (
 var (
 	// ErrInfinite means that the string is an infinite number, to which nothing can be added.
 	ErrInfinite = errors.New("keyspace: number is infinite")
-	// ErrAddedOverflow means that the difference between a number and its bound does not fit 64 bits.
+	// ErrAddedOverflow means that the difference between a number and its bound does not fit 64
+	// bits.
 	ErrAddedOverflow = errors.New("keyspace: difference overflows")
 	// ErrAddedInfinite means that the difference between a number and its bound is not finite.
 	ErrAddedInfinite = errors.New("keyspace: difference is not finite")
@@ -30,7 +32,8 @@ type IntIncrement struct {
 	Saturate     bool
 }
 
-// Apply returns n after the increment, and the amount added. ok is false if the result would be out of bounds.
+// Apply returns n after the increment, and the amount added. ok is false if the result would be out
+// of bounds.
 func (s IntIncrement) Apply(n int64) (sum, added int64, ok bool, err error) {
 	sum = n + s.By
 	above, below := s.By > 0 && sum < n, s.By < 0 && sum > n // the sum does not fit 64 bits
@@ -52,7 +55,8 @@ func (s IntIncrement) Apply(n int64) (sum, added int64, ok bool, err error) {
 	return sum, added, true, nil
 }
 
-// FloatIncrement is an increment in the arithmetic of FloatSum, with the bounds of its result, both included. A nil bound is the largest finite magnitude, and an infinite bound lies beyond it.
+// FloatIncrement is an increment in the arithmetic of FloatSum, with the bounds of its result, both
+// included. A nil bound is the largest finite magnitude, and an infinite bound lies beyond it.
 type FloatIncrement struct {
 	By, Min, Max *big.Float
 	Saturate     bool
@@ -90,7 +94,8 @@ func (s FloatIncrement) Apply(x *big.Float) (sum, added *big.Float, ok bool, err
 
 func newFloat() *big.Float { return new(big.Float).SetPrec(floatMantissaBits) }
 
-// floatBound returns a bound that numbers can reach. negative says which end a missing bound stands for.
+// floatBound returns a bound that numbers can reach. negative says which end a missing bound stands
+// for.
 func floatBound(x *big.Float, negative bool) *big.Float {
 	switch {
 	case x == nil:
@@ -128,7 +133,9 @@ type TTLChange struct {
 	Persist  bool  // remove deadline or lease
 }
 
-// IncrementWithin applies an increment to the integer at key, 0 if there is none. It returns the result and the amount added. If the result would be out of bounds, nothing changes, not even the deadline.
+// IncrementWithin applies an increment to the integer at key, 0 if there is none. It returns the
+// result and the amount added. If the result would be out of bounds, nothing changes, not even the
+// deadline.
 func (tx *Tx) IncrementWithin(key []byte, s IntIncrement, l TTLChange) (n, added int64, err error) {
 	it, exists, err := tx.str(key)
 	if err != nil {
@@ -147,7 +154,8 @@ func (tx *Tx) IncrementWithin(key []byte, s IntIncrement, l TTLChange) (n, added
 	return n, added, err
 }
 
-// IncrementFloatWithin is IncrementWithin for numbers with fractions. Both results have the form of FloatSum.
+// IncrementFloatWithin is IncrementWithin for numbers with fractions. Both results have the form of
+// FloatSum.
 func (tx *Tx) IncrementFloatWithin(key []byte, s FloatIncrement, l TTLChange) (sum, added []byte, err error) {
 	it, exists, err := tx.str(key)
 	if err != nil {
@@ -198,7 +206,8 @@ func (tx *Tx) putNumber(key []byte, it mvcc.Item, hint uint8, value []byte, l TT
 	}
 }
 
-// Integer returns the integer at key, 0 if there is none; false if the value is something else. The lookup raises no event and does not count as an access.
+// Integer returns the integer at key, 0 if there is none; false if the value is something else. The
+// lookup raises no event and does not count as an access.
 func (v *View) Integer(key []byte) (int64, bool) {
 	it, exists := v.Find(key)
 	if !exists {

@@ -47,7 +47,8 @@ func (c Condition) holds(s []byte) (bool, error) {
 	return same == (c.Comparison == DigestEqual), nil
 }
 
-// Matches reports whether the condition holds for the string at key. An absent key is equal to nothing.
+// Matches reports whether the condition holds for the string at key. An absent key is equal to
+// nothing.
 func (tx *Tx) Matches(key []byte, c Condition) (bool, error) {
 	if c.Comparison == 0 {
 		return true, nil

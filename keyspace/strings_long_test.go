@@ -64,7 +64,8 @@ func (m *longString) step(tx *Tx) {
 func (m *longString) farFields(tx *Tx) {
 	var ops []FieldOp
 	for range 1 + m.rand.IntN(5) {
-		ops = append(ops, FieldOp{Action: FieldGet + FieldAction(m.rand.IntN(2)), Bits: uint(1 + m.rand.IntN(63)), Offset: int64(m.rand.IntN(8*len(m.want) + 99)), Value: m.rand.Int64N(2)})
+		ops = append(ops, FieldOp{Action: FieldGet + FieldAction(m.rand.IntN(2)), Bits: uint(1 + m.rand.IntN(63)),
+			Offset: int64(m.rand.IntN(8*len(m.want) + 99)), Value: m.rand.Int64N(2)})
 	}
 	for _, op := range ops {
 		if op.Action == FieldSet {
@@ -85,7 +86,8 @@ func (m *longString) farFields(tx *Tx) {
 	}
 }
 
-// TestLongStringModel: a long string that is changed in part equals one that is written as a whole each time, at every revision and after a restart.
+// TestLongStringModel: a long string that is changed in part equals one that is written as a whole
+// each time, at every revision and after a restart.
 func TestLongStringModel(t *testing.T) {
 	for seed := range uint64(4) {
 		r := newRig(t, seed)
@@ -110,14 +112,16 @@ func TestLongStringModel(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, _, err := v.String([]byte("s")); err != nil || !bytes.Equal(got, want) {
-				t.Fatalf("seed %d: at %d the string has %d bytes, %v, want %d that are not all the same", seed, rev, len(got), err, len(want))
+				t.Fatalf("seed %d: at %d the string has %d bytes, %v, want %d that are not all the same",
+					seed, rev, len(got), err, len(want))
 			}
 		}
 	}
 }
 
-// TestLongStringInOneTransaction: the bytes that a transaction writes depend on its changes of a long string, and not on the string's length.
-// This includes a BITFIELD whose fields are far apart. HISTORY shows each step.
+// TestLongStringInOneTransaction: the bytes that a transaction writes depend on its changes of a
+// long string, and not on the string's length. This includes a BITFIELD whose fields are far apart.
+// HISTORY shows each step.
 func TestLongStringInOneTransaction(t *testing.T) {
 	const length, bits, limit = 64 << 10, 3000, 8 << 20
 	key := []byte("s")

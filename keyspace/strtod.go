@@ -10,7 +10,9 @@ import (
 
 func isSpace(c byte) bool { return c == ' ' || '\t' <= c && c <= '\r' }
 
-// LeadingFloat reads a number from the start of b like C's strtod. It returns the number of bytes read, or 0 if there is no number. outOfRange means that the number was too large and became infinite, or too small and became zero.
+// LeadingFloat reads a number from the start of b like C's strtod. It returns the number of bytes
+// read, or 0 if there is no number. outOfRange means that the number was too large and became
+// infinite, or too small and became zero.
 func LeadingFloat(b []byte) (f float64, n int, outOfRange bool) {
 	start := 0
 	for start < len(b) && isSpace(b[start]) {
@@ -41,7 +43,8 @@ func LeadingFloat(b []byte) (f float64, n int, outOfRange bool) {
 	return f, end, math.IsInf(f, 0) || f == 0 && len(bytes.Trim(digits, "0.")) > 0
 }
 
-// parseNumber is strconv.ParseFloat for a text that is known to be a number. Near the ends of the range strconv takes 30 us, while big.Rat gives the same result in a tenth of the time.
+// parseNumber is strconv.ParseFloat for a text that is known to be a number. Near the ends of the
+// range strconv takes 30 us, while big.Rat gives the same result in a tenth of the time.
 func parseNumber(text string) float64 {
 	const exponentMin, exponentMax, textMax = 290, 400, 100
 	if at := strings.IndexAny(text, "eExX"); at > 0 && len(text) <= textMax && text[at]|0x20 == 'e' {
@@ -57,7 +60,8 @@ func parseNumber(text string) float64 {
 	return f
 }
 
-// numberEnd returns the end of the number at i, which must have no sign, and its digits without prefix and exponent.
+// numberEnd returns the end of the number at i, which must have no sign, and its digits without
+// prefix and exponent.
 func numberEnd(b []byte, i int) (end int, digits []byte, hex bool) {
 	if len(b)-i > 2 && b[i] == '0' && (b[i+1] == 'x' || b[i+1] == 'X') {
 		if end = digitsEnd(b, i+2, isHexDigit); end > i+2 {

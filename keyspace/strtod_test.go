@@ -60,10 +60,12 @@ func TestLeadingFloat(t *testing.T) {
 	}
 }
 
-// TestNumbersAtTheEnds: the quick way for very large and very small numbers gives the bits that strconv gives.
+// TestNumbersAtTheEnds: the quick way for very large and very small numbers gives the bits that
+// strconv gives.
 func TestNumbersAtTheEnds(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	texts := []string{"-0e-324", "-4e-400", "2.4703282292062327e-324", "2.4703282292062328e-324", "1.7976931348623158e308", "1.7976931348623159E+308", "+.5e-320", "010.e300"}
+	texts := []string{"-0e-324", "-4e-400", "2.4703282292062327e-324", "2.4703282292062328e-324", "1.7976931348623158e308",
+		"1.7976931348623159E+308", "+.5e-320", "010.e300"}
 	for range 3000 {
 		texts = append(texts, fmt.Sprintf("%d.%de%d", r.IntN(200)-100, r.Uint64()>>r.IntN(64), (295+r.IntN(35))*(1-2*r.IntN(2))))
 	}

@@ -10,13 +10,15 @@ import (
 )
 
 const (
-	// textQuickMax is how many bytes of a string an event loop or apply may scan. That takes about a millisecond.
+	// textQuickMax is how many bytes of a string an event loop or apply may scan. That takes about
+	// a millisecond.
 	textQuickMax = 4 << 20
 
 	textPiece = 32 << 10 // bytes that a scan processes at once; they fit the CPU cache
 )
 
-// Text is a string of any length, for reading. It is valid as long as its view. If the view pauses, it is read without the lock.
+// Text is a string of any length, for reading. It is valid as long as its view. If the view pauses,
+// it is read without the lock.
 type Text struct {
 	v      *View
 	plain  []byte
@@ -86,7 +88,8 @@ func (t Text) Bytes() (b []byte) {
 	return b
 }
 
-// each calls fn with the bytes from..to in pieces, until fn returns false. A view that defers long reads sets NeedLong if that takes too long.
+// each calls fn with the bytes from..to in pieces, until fn returns false. A view that defers long
+// reads sets NeedLong if that takes too long.
 func (t Text) each(from, to int, fn func(piece []byte, at int) bool) {
 	t.v.Unlocked(func() {
 		var piece []byte
@@ -115,7 +118,8 @@ func (t Text) deferIfLong(n int) bool {
 	return true
 }
 
-// eachBits is each for the bits from..to, both included. fn gets the number of the piece's first bit, and the range within the piece.
+// eachBits is each for the bits from..to, both included. fn gets the number of the piece's first
+// bit, and the range within the piece.
 func (t Text) eachBits(from, to int64, fn func(piece []byte, base, from, to int64) bool) {
 	if from > to {
 		return
@@ -160,7 +164,9 @@ func (t Text) Digest() []byte {
 	return fmt.Appendf(nil, "%0*x", digestLen, sum.Sum64())
 }
 
-// Fetch reads the long strings among some keys from disk, up to limit bytes, and releases the lock while it reads. Pass the result to View.Reuse of a view that is created afterwards. That view reloads any value that has changed or could not be read.
+// Fetch reads the long strings among some keys from disk, up to limit bytes, and releases the lock
+// while it reads. Pass the result to View.Reuse of a view that is created afterwards. That view
+// reloads any value that has changed or could not be read.
 func (s *Space) Fetch(db uint32, args [][]byte, positions []int, limit int64) []mvcc.Loaded {
 	var values loadedValues
 	for _, at := range positions[:min(len(positions), loadedMax)] {

@@ -2,7 +2,10 @@ package keyspace
 
 import "github.com/redoubt-db/redoubt/mvcc"
 
-// bulkTrimMin is the number of elements from which a removal at one end of a list or stream is a single change. Fewer elements are removed one by one, which frees their values at once; the values of a bulk trim stay in memory until compaction. The result of log entries depends on this number, so it must never change.
+// bulkTrimMin is the number of elements from which a removal at one end of a list or stream is a
+// single change. Fewer elements are removed one by one, which frees their values at once; the
+// values of a bulk trim stay in memory until compaction. The result of log entries depends on this
+// number, so it must never change.
 const bulkTrimMin = 128
 
 // popMany removes n elements from one end of a list or stream, which must have that many.
@@ -17,13 +20,15 @@ func (e *elements) popMany(n int, last bool) {
 	}
 }
 
-// bulkPopMin is bulkTrimMin for pops. It is higher because queues are drained by pops all the time, and their items should be freed promptly. It must never change either.
+// bulkPopMin is bulkTrimMin for pops. It is higher because queues are drained by pops all the time,
+// and their items should be freed promptly. It must never change either.
 const bulkPopMin = 10_000
 
 // NeedsBulkPop reports whether a pop of n items has to use BulkPop.
 func (l *List) NeedsBulkPop(n int) bool { return n >= bulkPopMin && l.tx.Since(SemanticsOfLongPops) }
 
-// BulkPop removes n items from one end in a single change. The list must have that many. If visit is not nil, it is first called with each item, starting at that end.
+// BulkPop removes n items from one end in a single change. The list must have that many. If visit
+// is not nil, it is first called with each item, starting at that end.
 func (l *List) BulkPop(end End, n int, visit func(item []byte)) {
 	l.tx.mv.Expect(n)
 	left, c := n, l.collectionForScan()

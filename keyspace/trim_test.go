@@ -9,12 +9,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// TestTrimOfMany trims lists of many items, by one change for each end or item by item. The same items are left in both cases, at present
-// and at each revision.
+// TestTrimOfMany trims lists of many items, by one change for each end or item by item. The same
+// items are left in both cases, at present and at each revision.
 func TestTrimOfMany(t *testing.T) {
 	const n = 5 * bulkTrimMin
 	for _, semantics := range []Semantics{SemanticsOfBounds, SemanticsNewest} {
-		for _, keep := range [][2]int{{0, 9}, {n - 10, n - 1}, {bulkTrimMin, n - 1 - bulkTrimMin}, {bulkTrimMin - 1, n - bulkTrimMin}, {300, 301}, {0, n - 1}} {
+		for _, keep := range [][2]int{
+			{0, 9}, {n - 10, n - 1}, {bulkTrimMin, n - 1 - bulkTrimMin}, {bulkTrimMin - 1, n - bulkTrimMin}, {300, 301}, {0, n - 1},
+		} {
 			r := newRig(t, 1)
 			r.space.SetSemantics(semantics)
 			r.pushed(n)
@@ -26,7 +28,8 @@ func TestTrimOfMany(t *testing.T) {
 				l.Push(Right, []byte("last"))
 			})
 			name := fmt.Sprintf("semantics %d, %v", semantics, keep)
-			if gone := n - len(want); semantics == SemanticsOfBounds && changes != gone || semantics == SemanticsNewest && changes > 2*bulkTrimMin {
+			if gone := n - len(want); semantics == SemanticsOfBounds && changes != gone || semantics == SemanticsNewest &&
+				changes > 2*bulkTrimMin {
 				t.Errorf("%s: %d changes for %d items", name, changes, gone)
 			}
 			if got := r.itemsAt(trimmed); !slices.Equal(got, want) {
@@ -42,7 +45,8 @@ func TestTrimOfMany(t *testing.T) {
 	}
 }
 
-// TestHistoryOfTrim: HISTORY shows the removal of many items at once as one change, with their number.
+// TestHistoryOfTrim: HISTORY shows the removal of many items at once as one change, with their
+// number.
 func TestHistoryOfTrim(t *testing.T) {
 	r := newRig(t, 1)
 	r.space.SetSemantics(SemanticsNewest)
@@ -61,7 +65,8 @@ func TestHistoryOfTrim(t *testing.T) {
 	}
 }
 
-// TestStreamTrimOfMany: XTRIM by one change leaves the same entries, counters and last id as XTRIM by single entries.
+// TestStreamTrimOfMany: XTRIM by one change leaves the same entries, counters and last id as XTRIM
+// by single entries.
 func TestStreamTrimOfMany(t *testing.T) {
 	var want string
 	for _, semantics := range []Semantics{SemanticsOfBounds, SemanticsNewest} {

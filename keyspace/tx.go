@@ -4,8 +4,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Tx is one request: a command, or all commands of a MULTI. It runs in apply, and is the only writer. Time and random numbers come from the
-// log entry. Byte strings that it returns alias the store and are valid until the next write of the same key.
+// Tx is one request: a command, or all commands of a MULTI. It runs in apply, and is the only
+// writer. Time and random numbers come from the log entry. Byte strings that it returns alias the
+// store and are valid until the next write of the same key.
 type Tx struct {
 	space          *Space
 	mv             *mvcc.Tx
@@ -43,13 +44,15 @@ type Mark struct {
 	progress int // number of changes on a scratch store
 }
 
-// Begin starts the next request of a batch. now is log time in milliseconds, and seed is the request's random seed. The Tx is reused after Commit or Abort. Begin needs the store's lock.
+// Begin starts the next request of a batch. now is log time in milliseconds, and seed is the
+// request's random seed. The Tx is reused after Commit or Abort. Begin needs the store's lock.
 func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 	tx := &s.tx
 	undo := tx.undo[:0]
 	*tx = Tx{}
 	tx.space, tx.mv, tx.batch, tx.undo = s, b.Tx(), b, undo
-	tx.now, tx.expiryTime, tx.ttlBase, tx.rng.state, tx.viewSeeds.state, tx.messagesBefore = now, now, now, seed, ^seed, len(s.messages.list)
+	tx.now, tx.expiryTime, tx.ttlBase, tx.rng.state, tx.viewSeeds.state, tx.messagesBefore = now, now, now, seed, ^seed,
+		len(s.messages.list)
 	tx.microsBefore = s.lastScriptMicros
 	s.Store.SetTypeChangeRecreates(tx.Since(SemanticsOfTxn))
 	tx.allowance = mvcc.NewAllowance(s.bounds.resultBytes)
@@ -78,7 +81,9 @@ func (tx *Tx) Database() uint32 { return tx.db }
 // Now returns the request's log time in milliseconds since the Unix epoch.
 func (tx *Tx) Now() int64 { return tx.now }
 
-// SetTTLBase sets the proposer's time for the request. After the group was unavailable for a while, log time lags behind that time, because one batch may advance it only so far; it catches up soon. TTLs already count from the proposer's time, because they would otherwise be too short.
+// SetTTLBase sets the proposer's time for the request. After the group was unavailable for a while,
+// log time lags behind that time, because one batch may advance it only so far; it catches up soon.
+// TTLs already count from the proposer's time, because they would otherwise be too short.
 func (tx *Tx) SetTTLBase(proposed int64) { tx.ttlBase = max(tx.now, proposed) }
 
 // TTLBase returns the time from which TTLs count: Now, or later.
@@ -141,12 +146,14 @@ func (tx *Tx) Value(it mvcc.Item) []byte {
 // Loaded is View.Loaded for the request.
 func (tx *Tx) Loaded() []mvcc.Loaded { return tx.loaded }
 
-// DiskError is the panic of a Tx that cannot read the disk. This replica must stop then, since it cannot do what the others do.
+// DiskError is the panic of a Tx that cannot read the disk. This replica must stop then, since it
+// cannot do what the others do.
 type DiskError struct{ Err error }
 
 func (e *DiskError) Error() string { return "keyspace: read value: " + e.Err.Error() }
 
-// Put gives key a value and attributes, and creates or replaces it, whatever its type. An expired key is deleted first.
+// Put gives key a value and attributes, and creates or replaces it, whatever its type. An expired
+// key is deleted first.
 func (tx *Tx) Put(key []byte, a mvcc.Attr, value []byte) { tx.put(tx.ks, key, a, value) }
 
 func (tx *Tx) put(ks mvcc.Keyspace, key []byte, a mvcc.Attr, value []byte) {
@@ -178,7 +185,8 @@ func (tx *Tx) Delete(key []byte) bool {
 	return tx.mv.Delete(tx.ks, key)
 }
 
-// ReserveKeys preallocates memory for changes to n keys. For a small n the request's usual capacity is enough.
+// ReserveKeys preallocates memory for changes to n keys. For a small n the request's usual capacity
+// is enough.
 func (tx *Tx) ReserveKeys(n int) {
 	if n > longMin {
 		tx.mv.ReserveKeys(n)
@@ -200,7 +208,8 @@ func (tx *Tx) MarkIn(m *Mark) {
 	m.changes, m.undo, m.messages, m.micros = len(tx.mv.Changes()), len(tx.undo), len(tx.space.messages.list), tx.space.lastScriptMicros
 }
 
-// Rollback undoes all changes since m, and drops their messages. The selected database stays selected.
+// Rollback undoes all changes since m, and drops their messages. The selected database stays
+// selected.
 func (tx *Tx) Rollback(m Mark) {
 	changes := tx.mv.Changes()
 	for ; tx.trackedChanges > m.changes; tx.trackedChanges-- {
@@ -236,17 +245,21 @@ func (tx *Tx) track() {
 	}
 }
 
-// View returns a view that includes the request's changes so far. Its random numbers are independent of Rand, so a replica that skips a read because no client waits for the reply stays equal to the others.
+// View returns a view that includes the request's changes so far. Its random numbers are
+// independent of Rand, so a replica that skips a read because no client waits for the reply stays
+// equal to the others.
 func (tx *Tx) View() View {
 	tx.track()
-	return View{space: tx.space, mv: tx.mv.View(), now: tx.expiryTime, estimate: tx.expiryTime, db: tx.db, ks: tx.ks, mayLoad: true, Seed: tx.viewSeeds.next(),
+	return View{space: tx.space, mv: tx.mv.View(), now: tx.expiryTime, estimate: tx.expiryTime, db: tx.db, ks: tx.ks, mayLoad: true,
+		Seed:      tx.viewSeeds.next(),
 		allowance: tx.mv.Allowance(), work: tx.work}
 }
 
 // Changes returns the changes made so far. They are valid until Commit or Abort.
 func (tx *Tx) Changes() []mvcc.Change { return tx.mv.Changes() }
 
-// Progress returns the number of changes so far. Unlike Changes, it is also complete on a scratch store.
+// Progress returns the number of changes so far. Unlike Changes, it is also complete on a scratch
+// store.
 func (tx *Tx) Progress() int {
 	if f := tx.space.scratch; f != nil {
 		return f.Progress()
@@ -254,7 +267,8 @@ func (tx *Tx) Progress() int {
 	return len(tx.mv.Changes())
 }
 
-// Commit makes the request's changes one main revision and updates the deadlines. A request without changes takes no revision.
+// Commit makes the request's changes one main revision and updates the deadlines. A request without
+// changes takes no revision.
 func (tx *Tx) Commit() (main uint64, changed bool) {
 	tx.finalizeChanges()
 	if tx.configChanged {
@@ -272,13 +286,16 @@ func (tx *Tx) Spill(notify func([]mvcc.Change)) {
 	tx.trackedChanges, tx.undo = 0, tx.undo[:0]
 }
 
-// SpillPeriodically lifts all limits, and arranges for Spill to be called about every thousand changes. It is for a single command that only removes data, and that returns any error before its first change.
+// SpillPeriodically lifts all limits, and arranges for Spill to be called about every thousand
+// changes. It is for a single command that only removes data, and that returns any error before its
+// first change.
 func (tx *Tx) SpillPeriodically(notify func([]mvcc.Change)) {
 	tx.allowance, tx.space.budget.limit = mvcc.NewAllowance(unlimited), unlimited
 	tx.allowance.SetCheckpoint(func(int) { tx.Spill(notify) })
 }
 
-// finalizeChanges makes the changes so far final in the state that Space keeps in addition to the store.
+// finalizeChanges makes the changes so far final in the state that Space keeps in addition to the
+// store.
 func (tx *Tx) finalizeChanges() {
 	tx.track()
 	changes, binds := tx.mv.Changes(), false

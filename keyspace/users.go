@@ -9,11 +9,16 @@ import (
 	"strings"
 )
 
-// Users are part of the replicated state, so all nodes have the same ones. To this package a user is a line of text, which package acl interprets. Each user is a metadata row whose name is "user:" and the user's name:
+// Users are part of the replicated state, so all nodes have the same ones. To this package a user
+// is a line of text, which package acl interprets. Each user is a metadata row whose name is
+// "user:" and the user's name:
 //
 //	format(1) line
 //
-// The row "users" has a serial number, which increases with each change: format(1) serial(varint). To change users, a node reads them, builds the new lines, and proposes these with the serial that it has read. If the serial has changed since, the proposal has no effect, and the node retries. So applying the log does not require parsing ACL rules.
+// The row "users" has a serial number, which increases with each change: format(1) serial(varint).
+// To change users, a node reads them, builds the new lines, and proposes these with the serial that
+// it has read. If the serial has changed since, the proposal has no effect, and the node retries.
+// So applying the log does not require parsing ACL rules.
 const (
 	userRow     = "user:"
 	usersRow    = "users"
@@ -23,7 +28,8 @@ const (
 	userOverhead  = 200      // bytes that each user is charged in addition
 )
 
-// User is a stored user. Names that begin with a space are the server's internal records, and no real user can have one.
+// User is a stored user. Names that begin with a space are the server's internal records, and no
+// real user can have one.
 type User struct{ Name, Line string } // an empty line means that the user does not exist
 
 // users has the lines of all users, by name.
@@ -40,7 +46,8 @@ var (
 	ErrUsersFull    = fmt.Errorf("keyspace: users take %d bytes, which is the most", usersBytesMax)
 )
 
-// Users returns all users in the order of their names, and the serial that the next change has to name. It needs the store's read lock.
+// Users returns all users in the order of their names, and the serial that the next change has to
+// name. It needs the store's read lock.
 func (s *Space) Users() (list []User, serial uint64) {
 	for _, name := range slices.Sorted(maps.Keys(s.users.lines)) {
 		list = append(list, User{name, s.users.lines[name]})
@@ -51,7 +58,8 @@ func (s *Space) Users() (list []User, serial uint64) {
 // UsersSerial returns the serial that the next change has to name; 0 if there was no change yet.
 func (s *Space) UsersSerial() uint64 { return s.users.serial }
 
-// UserLine returns the line of a user, or "" if there is no such user. It needs the store's read lock.
+// UserLine returns the line of a user, or "" if there is no such user. It needs the store's read
+// lock.
 func (s *Space) UserLine(name string) string { return s.users.lines[name] }
 
 // UserLine is Space.UserLine.
@@ -109,7 +117,8 @@ func (u *users) put(c User) {
 	}
 }
 
-// TakeUserChanges returns the users that were changed since its last call. If a user changed more than once, the last change counts.
+// TakeUserChanges returns the users that were changed since its last call. If a user changed more
+// than once, the last change counts.
 func (s *Space) TakeUserChanges() []User {
 	changed := s.users.changed
 	if changed != nil {
@@ -137,5 +146,6 @@ func (s *Space) loadUsers() {
 	}
 }
 
-// UsersHaveDatabases reports whether all members can read the line of a user that is limited to some databases. It needs the store's read lock.
+// UsersHaveDatabases reports whether all members can read the line of a user that is limited to
+// some databases. It needs the store's read lock.
 func (s *Space) UsersHaveDatabases() bool { return s.semantics >= SemanticsOfRedis8 }

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestChangeUsers: a change has an effect only if its proposer has seen the previous change. It can be rolled back as a whole, and survives a restart.
+// TestChangeUsers: a change has an effect only if its proposer has seen the previous change. It can
+// be rolled back as a whole, and survives a restart.
 func TestChangeUsers(t *testing.T) {
 	r := newRig(t, 1)
 	users := func(s *Space) string {
@@ -22,7 +23,8 @@ func TestChangeUsers(t *testing.T) {
 			t.Errorf("a change on top of an old state: %v", err)
 		}
 		mark := tx.Mark()
-		if err := tx.ChangeUsers(1, []User{{"a", ""}, {"b", "b off"}, {"c", "c on"}, {"c", ""}}); err != nil || tx.UserLine("a") != "" || tx.UserLine("b") != "b off" {
+		if err := tx.ChangeUsers(1, []User{{"a", ""}, {"b", "b off"}, {"c", "c on"}, {"c", ""}}); err != nil || tx.UserLine("a") != "" ||
+			tx.UserLine("b") != "b off" {
 			t.Errorf("behind a change: a is %q, b is %q, %v", tx.UserLine("a"), tx.UserLine("b"), err)
 		}
 		tx.Rollback(mark)

@@ -4,14 +4,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// View reads at one revision. It cannot write, and it never waits. If it cannot answer, it records the reason in Need and treats the key as absent. The caller then discards the reply, provides what is needed, and retries. The store's read lock must be held while a View and its results are in use.
+// View reads at one revision. It cannot write, and it never waits. If it cannot answer, it records
+// the reason in Need and treats the key as absent. The caller then discards the reply, provides
+// what is needed, and retries. The store's read lock must be held while a View and its results are
+// in use.
 type View struct {
 	Seed uint64 // for random choices, such as RANDOMKEY; set by the creator of the View
 
-	// MayPause lets long reads release the store's read lock, so that they do not block the applier. Only a caller that holds that lock as a reader, and keeps no byte strings of the store across calls, may set it. The caller must call Release.
+	// MayPause lets long reads release the store's read lock, so that they do not block the
+	// applier. Only a caller that holds that lock as a reader, and keeps no byte strings of the
+	// store across calls, may set it. The caller must call Release.
 	MayPause bool
 
-	// Quick makes the view set NeedLong for long scans of collections and strings, even if it may read the disk.
+	// Quick makes the view set NeedLong for long scans of collections and strings, even if it may
+	// read the disk.
 	Quick bool
 
 	NoTouch bool // reads other than Touch do not count as accesses
@@ -48,15 +54,18 @@ func (v *View) SetAllowance(a *mvcc.Allowance) { v.allowance, v.nodeLocal = a, t
 type Need uint8
 
 const (
-	// NeedTick means that a key has expired by this node's estimate, but not by applied log time. Propose a tick and retry, so that all nodes agree about which keys have expired.
+	// NeedTick means that a key has expired by this node's estimate, but not by applied log time.
+	// Propose a tick and retry, so that all nodes agree about which keys have expired.
 	NeedTick Need = 1 << iota
 	// NeedDisk means that a value is cold. Retry where reading the disk is allowed.
 	NeedDisk
-	// NeedLong means that the read has to scan many keys or long strings. Retry outside the event loop.
+	// NeedLong means that the read has to scan many keys or long strings. Retry outside the event
+	// loop.
 	NeedLong
 )
 
-// View returns the current state of database db. now is applied log time and estimate is this node's estimate of it, both in milliseconds. mayLoad allows disk reads.
+// View returns the current state of database db. now is applied log time and estimate is this
+// node's estimate of it, both in milliseconds. mayLoad allows disk reads.
 func (s *Space) View(db uint32, now, estimate int64, mayLoad bool) (v View) {
 	mv := s.Store.View()
 	v = View{space: s, mv: mv, now: now, estimate: max(now, estimate), db: db, ks: mv.Keyspace(db), mayLoad: mayLoad}
@@ -67,8 +76,8 @@ func (s *Space) View(db uint32, now, estimate int64, mayLoad bool) (v View) {
 	return v
 }
 
-// At returns the state of database db as of the end of a main revision. It may always read the disk. The errors are mvcc's ErrCompacted and
-// ErrFuture.
+// At returns the state of database db as of the end of a main revision. It may always read the
+// disk. The errors are mvcc's ErrCompacted and ErrFuture.
 func (s *Space) At(db uint32, rev uint64) (View, error) {
 	mv, err := s.Store.At(rev)
 	if err != nil {
@@ -77,14 +86,17 @@ func (s *Space) At(db uint32, rev uint64) (View, error) {
 	return View{space: s, mv: mv, db: db, ks: mv.Keyspace(db), historical: true, mayLoad: true}, nil
 }
 
-// FixedView returns database db as of the end of a main revision. now is the log time when that revision was the newest, and decides which deadlines had passed. If the revision is compacted, FixedView uses the oldest retained one. The error is mvcc.ErrFuture.
+// FixedView returns database db as of the end of a main revision. now is the log time when that
+// revision was the newest, and decides which deadlines had passed. If the revision is compacted,
+// FixedView uses the oldest retained one. The error is mvcc.ErrFuture.
 func (s *Space) FixedView(db uint32, rev uint64, now int64) (View, error) {
 	v, err := s.At(db, max(rev, s.Store.Compacted()))
 	v.historical, v.fixedRevision, v.now, v.estimate = false, true, now, now
 	return v, err
 }
 
-// SetTTLBase gives a historical view the time from which TTL counts: this node's estimate of log time. It does not affect which keys exist.
+// SetTTLBase gives a historical view the time from which TTL counts: this node's estimate of log
+// time. It does not affect which keys exist.
 func (v *View) SetTTLBase(estimate int64) { v.estimate = estimate }
 
 // Need returns what the calls so far have lacked. If it is 0, their results are correct.
@@ -93,7 +105,8 @@ func (v *View) Need() Need { return v.need }
 // Now returns the log time of the view in milliseconds, or 0 for a historical view.
 func (v *View) Now() int64 { return v.now }
 
-// Clock returns the time from which idle times count: this node's estimate of log time, in milliseconds.
+// Clock returns the time from which idle times count: this node's estimate of log time, in
+// milliseconds.
 func (v *View) Clock() int64 { return v.estimate }
 
 // Revision returns the main revision of the view.
@@ -155,7 +168,8 @@ func (v *View) lookup(ks mvcc.Keyspace, key []byte) (mvcc.Item, bool) {
 	return mvcc.Item{}, false
 }
 
-// live reports whether the item is visible: it has not expired and does not belong to another shard. It sets NeedTick if only a tick can decide that.
+// live reports whether the item is visible: it has not expired and does not belong to another
+// shard. It sets NeedTick if only a tick can decide that.
 func (v *View) live(it *mvcc.Item) bool {
 	if v.space.foreign != nil && v.space.Foreign(it.Key) {
 		return false
@@ -169,7 +183,9 @@ func (v *View) live(it *mvcc.Item) bool {
 	return v.withinDeadline(it.Attr)
 }
 
-// withinDeadline reports whether a key with these attributes has not expired. A key on a shared lease exists until the lease is revoked, even after the deadline: see Tx.RevokeDue. A view with a fixed revision shows the keys that existed at that revision.
+// withinDeadline reports whether a key with these attributes has not expired. A key on a shared
+// lease exists until the lease is revoked, even after the deadline: see Tx.RevokeDue. A view with a
+// fixed revision shows the keys that existed at that revision.
 func (v *View) withinDeadline(a mvcc.Attr) bool {
 	if a.Lease != 0 {
 		return v.fixedRevision || v.space.Leases.Lookup(a.Lease) != nil
@@ -177,7 +193,8 @@ func (v *View) withinDeadline(a mvcc.Attr) bool {
 	return v.notExpired(a.Deadline)
 }
 
-// notExpired reports whether a deadline has not passed; 0 means never. It sets NeedTick if only a tick can decide that.
+// notExpired reports whether a deadline has not passed; 0 means never. It sets NeedTick if only a
+// tick can decide that.
 func (v *View) notExpired(d int64) bool {
 	switch {
 	case d == 0 || d > v.estimate:
@@ -189,7 +206,8 @@ func (v *View) notExpired(d int64) bool {
 	return false
 }
 
-// Value returns the item's value, and counts as an access to the key. If a cold value may not be read, the view sets NeedDisk and returns nil.
+// Value returns the item's value, and counts as an access to the key. If a cold value may not be
+// read, the view sets NeedDisk and returns nil.
 func (v *View) Value(it mvcc.Item) []byte {
 	v.recordAccess(it)
 	return v.Peek(it)
@@ -244,7 +262,8 @@ func (l loadedValues) find(it *mvcc.Item) (value []byte, ok bool) {
 	return nil, false
 }
 
-// sparseLoadedBytesMax is the total size of loaded values above which a value with gaps is not cached. The garbage collector counts gaps as memory in use.
+// sparseLoadedBytesMax is the total size of loaded values above which a value with gaps is not
+// cached. The garbage collector counts gaps as memory in use.
 const sparseLoadedBytesMax = StringBytesMax + 64<<20
 
 func (l *loadedValues) add(it *mvcc.Item, value []byte) {
@@ -269,7 +288,8 @@ func (v *View) TTL(it mvcc.Item) int64 {
 	return max(d-v.estimate, 0)
 }
 
-// ExpireTime returns when the item expires, in milliseconds of log time, or -1 if it has no deadline.
+// ExpireTime returns when the item expires, in milliseconds of log time, or -1 if it has no
+// deadline.
 func (v *View) ExpireTime(it mvcc.Item) int64 {
 	if d := v.space.deadline(it.Attr); d != 0 {
 		return d
@@ -277,5 +297,6 @@ func (v *View) ExpireTime(it mvcc.Item) int64 {
 	return -1
 }
 
-// Deadline returns when the item expires, in milliseconds of log time: by its own deadline or that of its lease. 0 means never.
+// Deadline returns when the item expires, in milliseconds of log time: by its own deadline or that
+// of its lease. 0 means never.
 func (v *View) Deadline(it mvcc.Item) int64 { return v.space.deadline(it.Attr) }

@@ -6,7 +6,10 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// A script is stopped after a number of steps. One step is about 5 ns. Its commands are charged for what they visit, read and change, even if that is not in the reply. The count depends only on the data, and not on whether it is in memory or what was read before. So it is the same on every replica.
+// A script is stopped after a number of steps. One step is about 5 ns. Its commands are charged for
+// what they visit, read and change, even if that is not in the reply. The count depends only on the
+// data, and not on whether it is in memory or what was read before. So it is the same on every
+// replica.
 const (
 	stepsPerVisit      = 10  // for each element or key that is visited
 	stepsPerLookup     = 40  // for each lookup by name
@@ -16,7 +19,8 @@ const (
 	bytesPerStep       = 16
 )
 
-// bytesCopiedPerStep is for bytes that are copied to new memory. With this rate, the default budget is used up by copying a quarter of a member's memory.
+// bytesCopiedPerStep is for bytes that are copied to new memory. With this rate, the default budget
+// is used up by copying a quarter of a member's memory.
 const bytesCopiedPerStep = 2
 
 // Work is a number of steps.
@@ -35,7 +39,8 @@ func (m meter) charge(steps int) {
 	m.budget.spend(int64(steps))
 }
 
-// chargeWalk charges for visiting n elements or keys. Scripts before SemanticsOfWork paid half as much.
+// chargeWalk charges for visiting n elements or keys. Scripts before SemanticsOfWork paid half as
+// much.
 func (m meter) chargeWalk(n int) {
 	if m.budget != nil {
 		n *= 2
@@ -46,14 +51,16 @@ func (m meter) chargeWalk(n int) {
 func (m meter) chargeLookups(n int)  { m.charge(n * stepsPerLookup) }
 func (m meter) chargeRead(bytes int) { m.charge(bytes / bytesPerStep) }
 
-// chargeBudgeted charges steps only if the request has a budget. Writes have none before SemanticsOfWork, so older scripts stop at the same point as they did then.
+// chargeBudgeted charges steps only if the request has a budget. Writes have none before
+// SemanticsOfWork, so older scripts stop at the same point as they did then.
 func (m meter) chargeBudgeted(steps int) {
 	if m.budget != nil && steps > 0 {
 		m.charge(steps)
 	}
 }
 
-// chargeScriptOnly is like chargeBudgeted, but counts only toward a script's limit and not toward the request's budget.
+// chargeScriptOnly is like chargeBudgeted, but counts only toward a script's limit and not toward
+// the request's budget.
 func (m meter) chargeScriptOnly(steps int) {
 	if m.budget != nil && m.steps != nil {
 		*m.steps += Work(steps)
@@ -63,16 +70,19 @@ func (m meter) chargeScriptOnly(steps int) {
 // chargeName charges for the bytes of a name that is hashed or compared.
 func (m meter) chargeName(b []byte) { m.chargeBudgeted(len(b) / bytesPerStep) }
 
-// Work returns how many steps the request has taken so far. Changes that were undone do not count any more.
+// Work returns how many steps the request has taken so far. Changes that were undone do not count
+// any more.
 func (tx *Tx) Work() Work { return tx.steps + Work(len(tx.mv.Changes())*stepsPerChange) }
 
-// CountWork makes the view add the steps of its reads to w. Nil stops counting. A view of a request begins with the request's counter.
+// CountWork makes the view add the steps of its reads to w. Nil stops counting. A view of a request
+// begins with the request's counter.
 func (v *View) CountWork(w *Work) { v.work.steps = w }
 
 // ChargeWalk charges for visiting n elements or keys.
 func (v *View) ChargeWalk(n int) { v.work.chargeWalk(n) }
 
-// ChargeReplies charges for n elements of a reply whose length was not known beforehand. Scripts count their replies themselves.
+// ChargeReplies charges for n elements of a reply whose length was not known beforehand. Scripts
+// count their replies themselves.
 func (v *View) ChargeReplies(n int) { v.work.budget.spend(int64(n) * stepsPerReplyItem) }
 
 // ChargeSeek charges for finding the position where a scan or a range starts.
@@ -91,12 +101,14 @@ func (tx *Tx) ChargeCopy(bytes int) {
 // stepsPerPatternByte is for each byte of a pattern that is tried.
 const stepsPerPatternByte = 2
 
-// Matches reports whether a name matches a pattern. That may take the product of their lengths, so its steps are counted.
+// Matches reports whether a name matches a pattern. That may take the product of their lengths, so
+// its steps are counted.
 func (v *View) Matches(pattern, name []byte) bool {
 	return glob.MatchCounted(pattern, name, func(tried int) { v.work.chargeBudgeted(tried * stepsPerPatternByte) })
 }
 
-// stepsPerSource is for each key of a combination, which is opened, ordered by its size and compared with the others.
+// stepsPerSource is for each key of a combination, which is opened, ordered by its size and
+// compared with the others.
 const stepsPerSource = 150
 
 // ChargeSources charges for the n source keys of a set or sorted set operation.
@@ -108,7 +120,9 @@ func (tx *Tx) ChargeSources(n int) { tx.work.chargeBudgeted(n * stepsPerSource) 
 // ChargeGeoEstimates charges for n elements whose coordinates or distances are computed.
 func (v *View) ChargeGeoEstimates(n int) { v.work.chargeBudgeted(n * stepsPerSortedItem) }
 
-// ChargeGeoDistances charges for n exact distances. One search may find any number of members, so half of the steps are deferred: they count toward the budget only if a later command searches too.
+// ChargeGeoDistances charges for n exact distances. One search may find any number of members, so
+// half of the steps are deferred: they count toward the budget only if a later command searches
+// too.
 func (v *View) ChargeGeoDistances(n int) {
 	const steps = 3 * stepsPerSortedItem
 	if m := v.work; m.budget != nil && n > 0 {
@@ -118,14 +132,16 @@ func (v *View) ChargeGeoDistances(n int) {
 	}
 }
 
-// ChargePending charges for n pending entries in a reply. One command may list any number, so the steps are deferred: they count only if a later command lists some too.
+// ChargePending charges for n pending entries in a reply. One command may list any number, so the
+// steps are deferred: they count only if a later command lists some too.
 func (v *View) ChargePending(n int64) {
 	if n > 0 {
 		v.work.budget.deferSteps(int(n) * stepsPerReplyItem)
 	}
 }
 
-// chargeDiskRead charges for a value that is read from disk. That differs between members, so only node-local reads are charged.
+// chargeDiskRead charges for a value that is read from disk. That differs between members, so only
+// node-local reads are charged.
 func (v *View) chargeDiskRead(bytes int) {
 	if v.nodeLocal {
 		v.work.budget.spend(int64(stepsPerDiskRecord + bytes/bytesPerStep))
@@ -140,7 +156,8 @@ const (
 	largeExponentDigits = 50 // an exponent in the hundreds takes as long as this many digits
 )
 
-// ChargeFloats charges for texts that may be floating-point numbers. One with a long exponent stands for thousands of digits.
+// ChargeFloats charges for texts that may be floating-point numbers. One with a long exponent
+// stands for thousands of digits.
 func (tx *Tx) ChargeFloats(texts ...[]byte) {
 	for _, b := range texts {
 		digits := min(len(b), floatBytesMax)
@@ -153,7 +170,8 @@ func (tx *Tx) ChargeFloats(texts ...[]byte) {
 	}
 }
 
-// A command that a script calls may look up each of its arguments. The cost of the call itself pays for the first few.
+// A command that a script calls may look up each of its arguments. The cost of the call itself pays
+// for the first few.
 const (
 	freeArguments    = 8
 	stepsPerArgument = 60

@@ -10,11 +10,11 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A member of a sorted set is an element of that name whose value is its score. The store also ranks the members by score and then by name, in
-// Collection.Scores.
+// A member of a sorted set is an element of that name whose value is its score. The store also
+// ranks the members by score and then by name, in Collection.Scores.
 //
-// Redis treats -0 and 0 as equal, so members with either are ordered by name. In its compact form it stores 0 for both. This program always
-// stores 0.
+// Redis treats -0 and 0 as equal, so members with either are ordered by name. In its compact form
+// it stores 0 for both. This program always stores 0.
 
 // ErrScore means that the score is not a number, because infinities of both signs were added.
 var ErrScore = errors.New("keyspace: score is not a number")
@@ -110,7 +110,8 @@ func withoutSignOfZero(score float64) float64 {
 // Remove removes a member. It returns false if there is none of that name.
 func (z *ZSet) Remove(name []byte) bool { return z.remove(mvcc.Element{Name: name}) }
 
-// RemoveRanks removes the members from rank from up to, but not including, rank to. It returns how many.
+// RemoveRanks removes the members from rank from up to, but not including, rank to. It returns how
+// many.
 func (z *ZSet) RemoveRanks(from, to int) int {
 	if from >= to {
 		return 0
@@ -130,14 +131,15 @@ func (z *ZSet) RemoveRanks(from, to int) int {
 	return to - from
 }
 
-// Pop removes n members, or all if there are fewer, beginning with the lowest score, or with the highest. The names are valid until the
-// request ends.
+// Pop removes n members, or all if there are fewer, beginning with the lowest score, or with the
+// highest. The names are valid until the request ends.
 func (z *ZSet) Pop(n int, highest bool) []Scored {
 	n = min(n, z.Len())
 	if n == 0 {
 		return nil
 	}
-	if z.tx.expectPops(n); n < z.Len() && (!highest || n == 1) && !z.tx.mv.IsBulkChange(n) { // several of the highest are removed in ascending order
+	// several of the highest are removed in ascending order
+	if z.tx.expectPops(n); n < z.Len() && (!highest || n == 1) && !z.tx.mv.IsBulkChange(n) {
 		z.Reserve(n)
 		list := make([]Scored, n)
 		for i := range list {
@@ -163,11 +165,13 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 	return list
 }
 
-// Collection returns the current members. The key must exist, and the result is valid until the next change.
+// Collection returns the current members. The key must exist, and the result is valid until the
+// next change.
 func (z *ZSet) Collection() mvcc.Collection { return z.collection() }
 
-// StoreZSet replaces the value of key by a sorted set of those members, and raises the event. Without members, it deletes the key. The names
-// must be different. It copies them first, since they may alias the old value, and may reorder the list. It returns the number of members.
+// StoreZSet replaces the value of key by a sorted set of those members, and raises the event.
+// Without members, it deletes the key. The names must be different. It copies them first, since
+// they may alias the old value, and may reorder the list. It returns the number of members.
 func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
 	if len(members) == 0 {
 		if tx.Delete(key) {
@@ -217,7 +221,8 @@ func (e *elements) fillScores(members []Scored) {
 // arenaFor returns an arena for n names of usual length. For a few names it takes little memory.
 func arenaFor(n int) arena { return arena{make([]byte, 0, min(32*n, arenaBlock))} }
 
-// IsCompactEncoded reports whether Redis would store the collection at key in its compact form. A scan returns such a collection as a whole.
+// IsCompactEncoded reports whether Redis would store the collection at key in its compact form. A
+// scan returns such a collection as a whole.
 func (v *View) IsCompactEncoded(key []byte) bool {
 	it, ok := v.FindUncounted(key)
 	return ok && it.Hint == HintCompact

@@ -10,8 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// ZSource is a sorted set to be combined with others. It may also be a set, whose members all have the score 1. The source of an absent key is
-// empty.
+// ZSource is a sorted set to be combined with others. It may also be a set, whose members all have
+// the score 1. The source of an absent key is empty.
 type ZSource struct {
 	Weight float64 // factor for the scores
 	c      mvcc.Collection
@@ -20,7 +20,8 @@ type ZSource struct {
 	v      *View
 }
 
-// ZSource returns the source at key, with weight 1; ErrWrongType if it is neither a sorted set nor a set. It is valid as long as the view.
+// ZSource returns the source at key, with weight 1; ErrWrongType if it is neither a sorted set nor
+// a set. It is valid as long as the view.
 func (v *View) ZSource(key []byte) (ZSource, error) {
 	v.ChargeSources(1)
 	it, ok := v.Lookup(key)
@@ -59,7 +60,8 @@ func (s *ZSource) score(e *mvcc.Element) float64 {
 	return mvcc.Score(e.Value)
 }
 
-// find returns the score of the member with the same position as e. All collections of names have the same order.
+// find returns the score of the member with the same position as e. All collections of names have
+// the same order.
 func (s *ZSource) find(e *mvcc.Element) (float64, bool) {
 	if !s.live {
 		return 0, false
@@ -101,7 +103,8 @@ func zeroForNaN(f float64) float64 {
 	return f
 }
 
-// bySize sorts sources by size, the smallest first. Redis combines scores in this order, and sums depend on it.
+// bySize sorts sources by size, the smallest first. Redis combines scores in this order, and sums
+// depend on it.
 func bySize(sources []ZSource) []ZSource {
 	sources = slices.Clone(sources)
 	slices.SortStableFunc(sources, func(a, b ZSource) int { return cmp.Compare(a.Len(), b.Len()) })
@@ -138,7 +141,9 @@ func ZUnion(sources []ZSource, a Aggregate) (list []Scored) {
 	return list
 }
 
-// unionStep is how many members of the largest source ZUnion merges at once with the same range of the others. It takes more if there are many sources, because each range costs a search in each of them.
+// unionStep is how many members of the largest source ZUnion merges at once with the same range of
+// the others. It takes more if there are many sources, because each range costs a search in each of
+// them.
 const unionStep = 1024
 
 // appendRun appends the members starting at a rank whose majors are below end.
@@ -175,7 +180,8 @@ func appendAggregated(list []Scored, all []weightedMember, a Aggregate) []Scored
 	return list
 }
 
-// weightedMemberBytes is the memory charged for one weightedMember on any architecture. It is counted twice: in its run, and in the merged result.
+// weightedMemberBytes is the memory charged for one weightedMember on any architecture. It is
+// counted twice: in its run, and in the merged result.
 const weightedMemberBytes = 80
 
 // weightedMember is a member of a source, with its position there and its weighted score.
@@ -191,7 +197,8 @@ func (m weightedMember) compare(o weightedMember) int {
 	return bytes.Compare(m.Name, o.Name)
 }
 
-// mergeRuns merges runs into one, ordered by position. Of equal members, the one from the earlier run comes first. Each run is already in that order, because collections are.
+// mergeRuns merges runs into one, ordered by position. Of equal members, the one from the earlier
+// run comes first. Each run is already in that order, because collections are.
 func mergeRuns(runs [][]weightedMember) []weightedMember {
 	for len(runs) > 1 {
 		var next [][]weightedMember
@@ -236,7 +243,8 @@ func ZInter(sources []ZSource, a Aggregate) []Scored {
 	return list
 }
 
-// ZInterCount returns how many members all sources have in common, but at most limit. A limit of 0 means none.
+// ZInterCount returns how many members all sources have in common, but at most limit. A limit of 0
+// means none.
 func ZInterCount(sources []ZSource, limit int64) (n int64) {
 	zInter(sources, AggregateSum, func(Scored) bool {
 		n++
@@ -245,7 +253,8 @@ func ZInterCount(sources []ZSource, limit int64) (n int64) {
 	return n
 }
 
-// zInter calls fn with the members that all sources have, in no particular order, until fn returns false.
+// zInter calls fn with the members that all sources have, in no particular order, until fn returns
+// false.
 func zInter(sources []ZSource, a Aggregate, fn func(Scored) bool) {
 	sources = bySize(sources)
 	first := &sources[0]
@@ -263,7 +272,8 @@ func zInter(sources []ZSource, a Aggregate, fn func(Scored) bool) {
 	})
 }
 
-// ZDiff returns the members that only the first source has, sorted by score. The names alias the source.
+// ZDiff returns the members that only the first source has, sorted by score. The names alias the
+// source.
 func ZDiff(sources []ZSource) (list []Scored) {
 	first := &sources[0]
 	others, excluded := planDiff(first, sources[1:])
@@ -284,7 +294,8 @@ func ZDiff(sources []ZSource) (list []Scored) {
 	return list
 }
 
-// planDiff returns the sources in which ZDiff has to look up members, and the members of first that the remaining sources have: see diffLookups.
+// planDiff returns the sources in which ZDiff has to look up members, and the members of first that
+// the remaining sources have: see diffLookups.
 func planDiff(first *ZSource, sources []ZSource) (others []ZSource, excluded map[string]bool) {
 	if !first.v.Since(SemanticsOfWork) {
 		return sources, nil

@@ -13,14 +13,16 @@ type ScoreRange struct {
 	MinOpen, MaxOpen bool
 }
 
-// Ranks returns the ranks of the members whose scores are in the range: from up to, but not including, to. They are equal if there are none.
+// Ranks returns the ranks of the members whose scores are in the range: from up to, but not
+// including, to. They are equal if there are none.
 func (r *ScoreRange) Ranks(c mvcc.Collection) (from, to int) {
 	from, _ = c.Scores.Rank(limitMajor(r.Min, r.MinOpen), nil)
 	to, _ = c.Scores.Rank(limitMajor(r.Max, !r.MaxOpen), nil)
 	return from, max(from, to)
 }
 
-// limitMajor returns the smallest major whose score is not below limit, or, if after is true, the smallest whose score is above it. -0 equals 0, but has the lower major.
+// limitMajor returns the smallest major whose score is not below limit, or, if after is true, the
+// smallest whose score is above it. -0 equals 0, but has the lower major.
 func limitMajor(limit float64, after bool) uint64 {
 	switch {
 	case limit == 0 && after:
@@ -64,11 +66,13 @@ func (r *LexRange) beyondMax(name []byte) bool {
 	return c > 0 || c == 0 && r.Max.Open
 }
 
-// lexWalkMax is the size up to which a range of names is found by a linear scan, if the scores differ.
+// lexWalkMax is the size up to which a range of names is found by a linear scan, if the scores
+// differ.
 const lexWalkMax = 128
 
-// Ranks returns the ranks of the members whose names are in the range, like ScoreRange. That is well defined only if all members have the same
-// score. Otherwise, and if there are few members, it returns what Redis finds when it goes forward or in reverse.
+// Ranks returns the ranks of the members whose names are in the range, like ScoreRange. That is
+// well defined only if all members have the same score. Otherwise, and if there are few members, it
+// returns what Redis finds when it goes forward or in reverse.
 func (r *LexRange) Ranks(c mvcc.Collection, reverse bool) (from, to int) {
 	n := c.Scores.Len()
 	first, some := c.Scores.At(0)
@@ -99,7 +103,8 @@ func (r *LexRange) Ranks(c mvcc.Collection, reverse bool) (from, to int) {
 	return from, max(from, to)
 }
 
-// rankOfName returns the rank at which a name is or would be. If after is true, it returns the rank that follows the name.
+// rankOfName returns the rank at which a name is or would be. If after is true, it returns the rank
+// that follows the name.
 func rankOfName(t mvcc.Tree, major uint64, name []byte, after bool) int {
 	rank, exists := t.Rank(major, name)
 	if exists && after {
@@ -108,8 +113,8 @@ func rankOfName(t mvcc.Tree, major uint64, name []byte, after bool) int {
 	return rank
 }
 
-// walk goes in the given direction. It finds the first name that is not before the range, and the members from there up to one that is after
-// the range.
+// walk goes in the given direction. It finds the first name that is not before the range, and the
+// members from there up to one that is after the range.
 func (r *LexRange) walk(t mvcc.Tree, n int, reverse bool) (from, to int) {
 	if reverse {
 		to = n
@@ -148,8 +153,9 @@ func (r *LexRange) walk(t mvcc.Tree, n int, reverse bool) (from, to int) {
 	return from, to
 }
 
-// Limit reduces the ranks from..to to count members, or keeps all if count is negative, after skipping offset members. If reverse is true, it
-// counts from the end. A negative offset leaves none.
+// Limit reduces the ranks from..to to count members, or keeps all if count is negative, after
+// skipping offset members. If reverse is true, it counts from the end. A negative offset leaves
+// none.
 func Limit(from, to int, reverse bool, offset, count int64) (int, int) {
 	n := int64(to - from)
 	if offset < 0 || offset >= n {

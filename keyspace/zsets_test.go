@@ -31,7 +31,8 @@ func (s slowZSet) String() (out string) {
 	return out
 }
 
-// span returns the number of members that are inside, and the rank of the first. They must be consecutive.
+// span returns the number of members that are inside, and the rank of the first. They must be
+// consecutive.
 func (s slowZSet) span(inside func(Scored) bool) (n, from int) {
 	from = slices.IndexFunc(s, inside)
 	for _, m := range s {
@@ -108,7 +109,8 @@ func TestZSetModel(t *testing.T) {
 	}
 }
 
-// checkRanges compares the members and the ranges of scores. In a copy with equal scores it also compares ranges of names.
+// checkRanges compares the members and the ranges of scores. In a copy with equal scores it also
+// compares ranges of names.
 func checkRanges(t *testing.T, r *rand.Rand, c mvcc.Collection, slow slowZSet) {
 	t.Helper()
 	for i, m := range contents(c) {
@@ -131,7 +133,8 @@ func checkRanges(t *testing.T, r *rand.Rand, c mvcc.Collection, slow slowZSet) {
 func TestLexRanks(t *testing.T) {
 	r := newRig(t, 2)
 	limit := func() LexLimit {
-		return LexLimit{Name: fmt.Append(nil, r.rand.IntN(400)), Open: r.rand.IntN(2) == 0, First: r.rand.IntN(8) == 0, Last: r.rand.IntN(8) == 0}
+		return LexLimit{Name: fmt.Append(nil, r.rand.IntN(400)), Open: r.rand.IntN(2) == 0, First: r.rand.IntN(8) == 0,
+			Last: r.rand.IntN(8) == 0}
 	}
 	for _, size := range []int{1, 5, 300} {
 		var slow slowZSet
@@ -208,7 +211,8 @@ func TestZUnionModel(t *testing.T) {
 			for _, c := range []struct {
 				what      string
 				got, want slowZSet
-			}{{"union", ZUnion(sources, AggregateSum), union}, {"inter", ZInter(sources, AggregateSum), inter}, {"diff", ZDiff(sources), diff}} {
+			}{{"union", ZUnion(sources, AggregateSum), union}, {"inter", ZInter(sources, AggregateSum), inter},
+				{"diff", ZDiff(sources), diff}} {
 				if c.got.String() != c.want.String() {
 					t.Fatalf("round %d: %s\n got %v\nwant %v", round, c.what, c.got, c.want)
 				}

@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has the attempts of a job. The first one disturbs other clients the least, and after each failure the next one locks more:
+// This file has the attempts of a job. The first one disturbs other clients the least, and after
+// each failure the next one locks more:
 //
 //	it used undeclared keys, and one of them changed     lock those keys too
 //	that happened again, or it uses a whole database     lock the database
@@ -22,11 +23,13 @@ import (
 //	it would copy a very large value for few changes     a longer bounded attempt; if that fails, copy
 
 const (
-	// After keyConflictsMax conflicts a job locks its database, and after conflictsMax it runs in apply. That only happens if a writer repeatedly ignores key locks, as a slot move does.
+	// After keyConflictsMax conflicts a job locks its database, and after conflictsMax it runs in
+	// apply. That only happens if a writer repeatedly ignores key locks, as a slot move does.
 	keyConflictsMax = 2
 	conflictsMax    = 8
 
-	// lockRounds is how many entries a job waits for before it reads. The first tells the nodes which keys to lock. At that time each node may have one batch in flight and one open.
+	// lockRounds is how many entries a job waits for before it reads. The first tells the nodes
+	// which keys to lock. At that time each node may have one batch in flight and one open.
 	lockRounds = 3
 	// lockRetryDelay is the time between two requests for a database lock that another job holds.
 	lockRetryDelay = 20 * time.Millisecond
@@ -34,7 +37,9 @@ const (
 	// longAttemptFactor multiplies the number of changes allowed in a job's second bounded attempt.
 	longAttemptFactor = 5
 
-	// A part has one element for each timePerElement of an entry's round-trip time, so that slow disks and links get fewer and larger parts. See mvcc.StagedKey.Cost for elements that count more.
+	// A part has one element for each timePerElement of an entry's round-trip time, so that slow
+	// disks and links get fewer and larger parts. See mvcc.StagedKey.Cost for elements that count
+	// more.
 	timePerElement  = 500 * time.Nanosecond
 	partElementsMin = 3000
 	partElementsMax = 40_000
@@ -43,7 +48,8 @@ const (
 var (
 	// errConflict means that data which a scratch store has read has changed since.
 	errConflict = errors.New("large: the result is out of date")
-	// errNoQuorum refuses a request. The request has no effect, because its result was not proposed.
+	// errNoQuorum refuses a request. The request has no effect, because its result was not
+	// proposed.
 	errNoQuorum error = command.Error(commit.NoQuorum.Text())
 )
 
@@ -64,7 +70,8 @@ func (j *job) runAttempts() error {
 	}
 }
 
-// prepareRetry configures the next attempt after one has failed. It returns an error if there will be no further attempt, and true if the client has received its reply.
+// prepareRetry configures the next attempt after one has failed. It returns an error if there will
+// be no further attempt, and true if the client has received its reply.
 func (j *job) prepareRetry(reason error) (answered bool, err error) {
 	var needs mvcc.NeedsLockError
 	switch {
@@ -72,7 +79,8 @@ func (j *job) prepareRetry(reason error) (answered bool, err error) {
 		return false, j.widenLock(needs.DB)
 	case reason == mvcc.ErrCopyTooLarge:
 		j.copyAll = true
-		request := append(sm.AppendAttempt(nil, longAttemptFactor*j.SmallChangesMax, AttemptSteps(longAttemptFactor*j.SmallChangesMax)), j.Request...)
+		request := append(sm.AppendAttempt(nil, longAttemptFactor*j.SmallChangesMax, AttemptSteps(longAttemptFactor*j.SmallChangesMax)),
+			j.Request...)
 		if answered = j.client.Propose(request, &sm.Large{}, true); answered {
 			j.InApply.Add(1)
 		}
@@ -130,7 +138,8 @@ func (j *job) runOnScratch() (*sm.ScratchRun, error) {
 	}
 	defer func() { j.runTime += time.Since(m.start) }()
 	return j.o.Machine.RunOnScratch(&j.Job, sm.RunOptions{
-		Estimate: j.o.EstimateLogTime(), Seed: rand.Uint64(), Locked: j.locksDB, CopyAll: j.copyAll, ScriptBytes: j.share(scriptShare), Monitor: m,
+		Estimate: j.o.EstimateLogTime(), Seed: rand.Uint64(), Locked: j.locksDB, CopyAll: j.copyAll, ScriptBytes: j.share(scriptShare),
+		Monitor: m,
 	})
 }
 
@@ -171,7 +180,8 @@ func (j *job) keepAlive(ctx context.Context, id uint64) {
 	}
 }
 
-// proposeParts proposes the parts of a result. One part is in flight while the next is built, so no entry contains two.
+// proposeParts proposes the parts of a result. One part is in flight while the next is built, so no
+// entry contains two.
 func (j *job) proposeParts(f *sm.ScratchRun) error {
 	if !j.o.Machine.UpToDate(f) {
 		return errConflict
@@ -190,7 +200,9 @@ func (j *job) proposeParts(f *sm.ScratchRun) error {
 	return err
 }
 
-// lockIfOverMaxmemory handles parts that do not fit into maxmemory. They would cause evictions or refused writes, even though the request may reduce the data overall. So all writers and eviction wait for the result, as they do in Redis.
+// lockIfOverMaxmemory handles parts that do not fit into maxmemory. They would cause evictions or
+// refused writes, even though the request may reduce the data overall. So all writers and eviction
+// wait for the result, as they do in Redis.
 func (j *job) lockIfOverMaxmemory(f *sm.ScratchRun) error {
 	switch {
 	case j.fitsMaxmemory(f.Bytes()):

@@ -9,10 +9,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// lockTTL is how long keys stay locked after the last keep-alive of their job, whose node may have failed.
+// lockTTL is how long keys stay locked after the last keep-alive of their job, whose node may have
+// failed.
 const lockTTL = 3 * time.Second
 
-// KeyLocks tracks the keys and databases on which the jobs of all nodes work. Clients that would write to one of them wait until the job finishes. The locks are advisory and only help the job to succeed: whether a result is accepted depends only on the revisions of its keys. The zero value is ready to use, and KeyLocks is safe for concurrent use.
+// KeyLocks tracks the keys and databases on which the jobs of all nodes work. Clients that would
+// write to one of them wait until the job finishes. The locks are advisory and only help the job to
+// succeed: whether a result is accepted depends only on the revisions of its keys. The zero value
+// is ready to use, and KeyLocks is safe for concurrent use.
 type KeyLocks struct {
 	count atomic.Int32 // the number of jobs
 
@@ -36,7 +40,8 @@ type lockedKey struct {
 // Any reports whether anything is locked.
 func (l *KeyLocks) Any() bool { return l.count.Load() > 0 }
 
-// Set adds keys to the lock of a job and renews the lock. If locked is false, it releases the lock instead.
+// Set adds keys to the lock of a job and renews the lock. If locked is false, it releases the lock
+// instead.
 func (l *KeyLocks) Set(job uint64, keys []mvcc.SeenKey, locked bool) {
 	var waiting []func()
 	l.mu.Lock()
@@ -72,7 +77,8 @@ func (l *KeyLocks) add(job uint64, keys []mvcc.SeenKey) {
 	}
 }
 
-// renew restarts the time to live of a job's lock and returns the lock. It creates one if there is none.
+// renew restarts the time to live of a job's lock and returns the lock. It creates one if there is
+// none.
 func (l *KeyLocks) renew(job uint64) *jobLock {
 	if j := l.jobs[job]; j != nil {
 		j.expiry.Reset(lockTTL)
@@ -119,7 +125,8 @@ func (l *KeyLocks) IsDatabaseLocked(db uint32) bool {
 	return false
 }
 
-// DelayIfLocked reports whether a key is locked. If it is, wake is called when the job finishes. wake must not block.
+// DelayIfLocked reports whether a key is locked. If it is, wake is called when the job finishes.
+// wake must not block.
 func (l *KeyLocks) DelayIfLocked(db uint32, key []byte, wake func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,10 +143,12 @@ func (l *KeyLocks) addWaiter(db uint32, key []byte, wake func()) bool {
 	return false
 }
 
-// acquireWaitsMax is the maximum number of other jobs that a job waits for. Without it, the jobs of another node could always be faster.
+// acquireWaitsMax is the maximum number of other jobs that a job waits for. Without it, the jobs of
+// another node could always be faster.
 const acquireWaitsMax = 2 * jobsMax
 
-// acquire locks keys for a job of this node once no other job has locked any of them, since only one of two such jobs could succeed.
+// acquire locks keys for a job of this node once no other job has locked any of them, since only
+// one of two such jobs could succeed.
 func (l *KeyLocks) acquire(ctx context.Context, job uint64, keys []mvcc.SeenKey) {
 	for range acquireWaitsMax {
 		released, taken := make(chan struct{}), false

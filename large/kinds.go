@@ -30,7 +30,8 @@ func KindOf(s *command.Spec) Kind {
 	switch s.Name {
 	case "RESTORE":
 		return Restores
-	case "SPOP", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "BZMPOP", "LPOP", "RPOP", "LMPOP", "BLMPOP", "LMOVEM", "BLMOVEM", "XREADGROUP", "XAUTOCLAIM":
+	case "SPOP", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "BZMPOP", "LPOP", "RPOP", "LMPOP", "BLMPOP", "LMOVEM", "BLMOVEM", "XREADGROUP",
+		"XAUTOCLAIM":
 		return Pops
 	case "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX", "LREM", "LINSERT", "PFMERGE", "DELCONSUMER", "DESTROY":
 		return Searches
@@ -41,7 +42,8 @@ func KindOf(s *command.Spec) Kind {
 	return 0
 }
 
-// Route is how a request reaches the log; 0 means unchanged. A MULTI block takes the highest route of its commands.
+// Route is how a request reaches the log; 0 means unchanged. A MULTI block takes the highest route
+// of its commands.
 type Route uint8
 
 const (
@@ -49,13 +51,15 @@ const (
 	Background                      // it is large: see Runner
 )
 
-// NoLimit is the number of changes that turns background requests off: all requests go to the log unchanged.
+// NoLimit is the number of changes that turns background requests off: all requests go to the log
+// unchanged.
 const NoLimit = math.MaxInt32
 
 // dumpBytesPerElement is about how many bytes an element takes in a dump.
 const dumpBytesPerElement = 8
 
-// Route returns the route of a command of this kind. A request with up to changesMax changes is not large.
+// Route returns the route of a command of this kind. A request with up to changesMax changes is not
+// large.
 func (k Kind) Route(s *command.Spec, args [][]byte, changesMax int) Route {
 	if changesMax == NoLimit {
 		return 0
@@ -79,13 +83,15 @@ func (k Kind) Route(s *command.Spec, args [][]byte, changesMax int) Route {
 	return 0
 }
 
-// StringBytesPerChange is how many bytes of a string value count as one change, and RequestBytesPerChange how many bytes of any request.
+// StringBytesPerChange is how many bytes of a string value count as one change, and
+// RequestBytesPerChange how many bytes of any request.
 const (
 	StringBytesPerChange  = 256
 	RequestBytesPerChange = 1 << 10
 )
 
-// SetsLongString reports whether a command sets a key to a string that is long enough to make the request large.
+// SetsLongString reports whether a command sets a key to a string that is long enough to make the
+// request large.
 func SetsLongString(s *command.Spec, args [][]byte, changesMax int) bool {
 	switch s.Name {
 	case "SET", "SETNX", "GETSET":
@@ -133,7 +139,8 @@ func argsPerElement(s *command.Spec) int {
 	return math.MaxInt // its arguments are not elements
 }
 
-// onlyRemoves reports whether a command adds no data, and returns its errors before its first change.
+// onlyRemoves reports whether a command adds no data, and returns its errors before its first
+// change.
 func onlyRemoves(s *command.Spec) bool {
 	switch s.Name {
 	case "DEL", "UNLINK", "HDEL", "SREM", "SPOP", "ZREM", "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX",
@@ -143,11 +150,15 @@ func onlyRemoves(s *command.Spec) bool {
 	return false
 }
 
-// The reads of a MULTI block run on only one member. So if one of them exceeded a limit in apply, the block's writes could not be rolled back. A block whose reads may come close to a limit therefore runs in the background from the start.
+// The reads of a MULTI block run on only one member. So if one of them exceeded a limit in apply,
+// the block's writes could not be rolled back. A block whose reads may come close to a limit
+// therefore runs in the background from the start.
 const (
-	// SlowReadsMax is the maximum number of reads that take more than constant time in a block that runs in apply.
+	// SlowReadsMax is the maximum number of reads that take more than constant time in a block that
+	// runs in apply.
 	SlowReadsMax = 1000
-	// PartialReadsMax is the number of such reads that are assumed to return only a small part of their keys, unless ReturnsAllElements says otherwise.
+	// PartialReadsMax is the number of such reads that are assumed to return only a small part of
+	// their keys, unless ReturnsAllElements says otherwise.
 	PartialReadsMax = 16
 
 	combinedKeysMax = 16      // of one union, intersection or difference in such a block
@@ -180,7 +191,8 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 	return s.Flags&command.LongRead != 0 || len(args) > readArgsMax
 }
 
-// ReturnsAllElements reports whether the reply to a read may be as large as the collections at its keys.
+// ReturnsAllElements reports whether the reply to a read may be as large as the collections at its
+// keys.
 func ReturnsAllElements(s *command.Spec, args [][]byte) bool {
 	switch s.Name {
 	case "HGETALL", "HKEYS", "HVALS", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "ZUNION", "ZINTER", "ZDIFF", "DUMP":

@@ -28,9 +28,12 @@ func TestRoute(t *testing.T) {
 	for line, want := range map[string]Route{
 		"SADD s a b": 0, "SADD s a b c": Background, "HSET h a 1 b 2": 0, "HSET h a 1 b 2 c 3": Background, "DEL a b": 0,
 		"DEL a b c d e": Background, "MSET a 1 b 2": 0, "MSET a 1 b 2 c 3 d 4": Background, "PFMERGE a b": BoundedAttempt,
-		"SPOP s 2": 0, "SPOP s 3": BoundedAttempt, "SPOP 3": 0, "COPY a b": BoundedAttempt, "EVALSHA x 0": BoundedAttempt, "BLPOP a b c d 0": 0,
-		"BLMPOP 9 1 l LEFT": 0, "BLMPOP 0 1 l LEFT COUNT 3": BoundedAttempt, "ZMPOP 1 z MIN COUNT 3": BoundedAttempt, "LMOVEM a b LEFT LEFT COUNT 3 OBO": BoundedAttempt,
-		"XREADGROUP GROUP g c COUNT 2 STREAMS x >": 0, "XREADGROUP GROUP g c STREAMS x >": BoundedAttempt, "XADD x * a 1 b 2": 0, "XACK x g 1 2 3": Background,
+		"SPOP s 2": 0, "SPOP s 3": BoundedAttempt, "SPOP 3": 0, "COPY a b": BoundedAttempt, "EVALSHA x 0": BoundedAttempt,
+		"BLPOP a b c d 0":   0,
+		"BLMPOP 9 1 l LEFT": 0, "BLMPOP 0 1 l LEFT COUNT 3": BoundedAttempt, "ZMPOP 1 z MIN COUNT 3": BoundedAttempt,
+		"LMOVEM a b LEFT LEFT COUNT 3 OBO":         BoundedAttempt,
+		"XREADGROUP GROUP g c COUNT 2 STREAMS x >": 0, "XREADGROUP GROUP g c STREAMS x >": BoundedAttempt, "XADD x * a 1 b 2": 0,
+		"XACK x g 1 2 3":       Background,
 		"XAUTOCLAIM x g c 9 9": 0, "XAUTOCLAIM x g c 0 0 COUNT 3": BoundedAttempt, "XAUTOCLAIM x g c 0 0 justid COUNT 3": BoundedAttempt,
 	} {
 		args := bytes.Fields([]byte(line))
@@ -46,7 +49,8 @@ func TestMayExceedLimits(t *testing.T) {
 		"HGETALL h": false, "LRANGE l 0 -1": false, "SINTER a b": false, "SINTER" + strings.Repeat(" a", combinedKeysMax): true,
 		"SRANDMEMBER s": false, "SRANDMEMBER s 1000": false, "SRANDMEMBER s -10": false, "SRANDMEMBER s -11": true,
 		"SCAN 123456789 COUNT 1000": false, "SCAN 0 COUNT 1001": true, "SSCAN s 123456789 COUNT 5000": false,
-		"SSCAN s 0 MATCH " + strings.Repeat("*", patternBytesMax+1): true, "KEYS *": true, "SORT_RO l": true, "EVAL_RO x 0": true, "HISTORY k": false,
+		"SSCAN s 0 MATCH " + strings.Repeat("*", patternBytesMax+1): true, "KEYS *": true, "SORT_RO l": true, "EVAL_RO x 0": true,
+		"HISTORY k": false,
 	} {
 		args := bytes.Fields([]byte(line))
 		if got := MayExceedLimits(table.Lookup(args[0]), args, 10); got != want {

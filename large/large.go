@@ -1,4 +1,5 @@
-// Package large runs requests in the background that would block all other clients if they ran in apply. docs/design/large.md gives the reasons.
+// Package large runs requests in the background that would block all other clients if they ran in
+// apply. docs/design/large.md gives the reasons.
 //
 //	attempt  SUNIONSTORE d a b   every member rolls it back after large-request-changes changes
 //	lock     d a b               nodes delay their clients' writes to these keys (key_locks.go)
@@ -7,11 +8,14 @@
 //	part     ...
 //	result                       if d, a and b are unchanged, the staged key becomes d, in one revision
 //
-// A request that depends on a whole database locks the database instead of keys. A request that cannot run on a scratch store goes to the log unchanged. A request is only refused for exceeding its time or memory (monitor.go).
+// A request that depends on a whole database locks the database instead of keys. A request that
+// cannot run on a scratch store goes to the log unchanged. A request is only refused for exceeding
+// its time or memory (monitor.go).
 //
 // # Goroutines
 //
-// Runner.Start starts two for each job: one does the work, and one sends the members a keep-alive every second. Both exit when the job finishes or Options.Context is canceled.
+// Runner.Start starts two for each job: one does the work, and one sends the members a keep-alive
+// every second. Both exit when the job finishes or Options.Context is canceled.
 package large
 
 import (
@@ -31,7 +35,8 @@ import (
 )
 
 const (
-	// A node runs one job at a time for each memoryPerJob bytes of its memory. A job keeps its result and the values of its script in memory.
+	// A node runs one job at a time for each memoryPerJob bytes of its memory. A job keeps its
+	// result and the values of its script in memory.
 	memoryPerJob = 512 << 20
 	jobsMax      = 4
 )
@@ -50,7 +55,9 @@ type Options struct {
 
 // Client is the sender of a large request. Its methods run on a goroutine of the job.
 type Client interface {
-	// Propose proposes a request on behalf of the client, and waits for the outcome. It returns false if the request was rolled back; otherwise the client has received its reply. large is attached to the request's op, and bounded marks a bounded attempt, which may be rolled back.
+	// Propose proposes a request on behalf of the client, and waits for the outcome. It returns
+	// false if the request was rolled back; otherwise the client has received its reply. large is
+	// attached to the request's op, and bounded marks a bounded attempt, which may be rolled back.
 	Propose(request []byte, large *sm.Large, bounded bool) bool
 	// Refuse answers a request that had no effect.
 	Refuse(reply []byte)
@@ -95,7 +102,8 @@ type job struct {
 	conflicts       int
 }
 
-// Start starts a job and returns at once. The client gets exactly one reply, unless the node shuts down first.
+// Start starts a job and returns at once. The client gets exactly one reply, unless the node shuts
+// down first.
 func (r *Runner) Start(request sm.Job, c Client) {
 	j := &job{Runner: r, Job: request, client: c, roundTrip: time.Hour}
 	go j.run()
@@ -131,7 +139,8 @@ func (j *job) plan() (err error) {
 	return err
 }
 
-// runInSlot returns nil if the client has received its reply. A job that runs out of memory is retried as the only job, if that gives it more memory.
+// runInSlot returns nil if the client has received its reply. A job that runs out of memory is
+// retried as the only job, if that gives it more memory.
 func (j *job) runInSlot() error {
 	j.slots <- struct{}{}
 	defer func() { <-j.slots }()
@@ -142,7 +151,8 @@ func (j *job) runInSlot() error {
 
 	scriptMayGrow := j.o.Conf.Bytes("script-memory-max") == 0 && j.share(shareScriptExclusive) > keyspace.DefaultScriptBytes
 	others = others || j.started.Load() > number
-	if j.runsExclusively = command.ExceedsScriptMemory(err) && scriptMayGrow || errors.Is(err, keyspace.ErrNoMemory) && others; !j.runsExclusively {
+	if j.runsExclusively = command.ExceedsScriptMemory(err) && scriptMayGrow || errors.Is(err, keyspace.ErrNoMemory) &&
+		others; !j.runsExclusively {
 		return err
 	}
 	j.exclusive.Lock()
@@ -170,7 +180,8 @@ func (j *job) runCPUBound(work func()) {
 	<-done
 }
 
-// runInApply proposes the request unchanged. A command that only removes data has no limits in apply, and needs little memory.
+// runInApply proposes the request unchanged. A command that only removes data has no limits in
+// apply, and needs little memory.
 func (j *job) runInApply() {
 	j.InApply.Add(1)
 	request := j.Request

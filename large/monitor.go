@@ -15,7 +15,8 @@ import (
 // This file limits a job by the real time and the memory of its node.
 
 const (
-	// timeDefault is more than five times as long as Redis lets a script run before it answers BUSY, and still aborts an endless script within 30 seconds.
+	// timeDefault is more than five times as long as Redis lets a script run before it answers
+	// BUSY, and still aborts an endless script within 30 seconds.
 	timeDefault = 28 * time.Second
 	// A step takes about timePerStep, and at most ten times as long.
 	timePerStep    = 5 * time.Nanosecond
@@ -36,7 +37,8 @@ const (
 // memoryUnknown is the memory assumed for a node whose system does not report it.
 const memoryUnknown = 16 << 30
 
-// TimeLimit returns how long a background request or a read-only script may run. The default leaves enough time for the steps that the operator has allowed.
+// TimeLimit returns how long a background request or a read-only script may run. The default leaves
+// enough time for the steps that the operator has allowed.
 func TimeLimit(view *conf.View) time.Duration {
 	if millis := view.Int("request-time-max"); millis > 0 {
 		return time.Duration(min(millis, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
@@ -45,7 +47,8 @@ func TimeLimit(view *conf.View) time.Duration {
 	return max(timeDefault, time.Duration(min(steps, math.MaxInt64/int64(timePerStepMax)))*timePerStepMax)
 }
 
-// ScriptBytesMax returns the memory for the values of one script, on a node that has that many bytes.
+// ScriptBytesMax returns the memory for the values of one script, on a node that has that many
+// bytes.
 func ScriptBytesMax(node int64) int64 {
 	return cmp.Or(node, memoryUnknown) / memoryShares * shareScriptExclusive
 }
@@ -84,7 +87,8 @@ func (m *monitor) Check(u keyspace.Usage) error {
 	return nil
 }
 
-// fits reports whether the process would stay within a share of the node's memory if the real store got a copy of the data of all scratch stores.
+// fits reports whether the process would stay within a share of the node's memory if the real store
+// got a copy of the data of all scratch stores.
 func (m *monitor) fits(u keyspace.Usage, share int64) bool {
 	j := m.j
 	resident, _ := memory.Resident()

@@ -53,7 +53,8 @@ func TestQueueAgainstSlice(t *testing.T) {
 	}
 }
 
-// TestLargeQueueAgainstMap: a queue with several levels, which grows, is moved to later deadlines and shrinks to nothing, by turns in order and not.
+// TestLargeQueueAgainstMap: a queue with several levels, which grows, is moved to later deadlines
+// and shrinks to nothing, by turns in order and not.
 func TestLargeQueueAgainstMap(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	q, slow := NewQueue[uint32](), map[uint32]int64{}
@@ -200,7 +201,8 @@ func TestPutMovesDeadline(t *testing.T) {
 	}
 }
 
-// TestEndedLeaseIsNeverDue: a lease that was renewed and then revoked leaves no deadline behind, for which Due would find no lease.
+// TestEndedLeaseIsNeverDue: a lease that was renewed and then revoked leaves no deadline behind,
+// for which Due would find no lease.
 func TestEndedLeaseIsNeverDue(t *testing.T) {
 	table := NewTable()
 	table.Put(7, 100, 1100)

@@ -1,4 +1,5 @@
-// Package lease holds deadlines in order, and the shared leases of LEASE GRANT. It has no clock: callers pass the time, which is log time.
+// Package lease holds deadlines in order, and the shared leases of LEASE GRANT. It has no clock:
+// callers pass the time, which is log time.
 package lease
 
 import "cmp"
@@ -13,7 +14,8 @@ type Queue[ID cmp.Ordered] struct {
 // NewQueue returns an empty queue.
 func NewQueue[ID cmp.Ordered]() *Queue[ID] { return &Queue[ID]{root: &node[ID]{}} }
 
-// Add adds id with a deadline. An id may have several deadlines. Adding the same pair again changes nothing.
+// Add adds id with a deadline. An id may have several deadlines. Adding the same pair again changes
+// nothing.
 func (q *Queue[ID]) Add(deadline int64, id ID) {
 	if !q.root.add(deadlinePair[ID]{deadline, id}) {
 		return
@@ -36,7 +38,8 @@ func (q *Queue[ID]) Remove(deadline int64, id ID) {
 	}
 }
 
-// Due calls fn for each id whose deadline is at or before now, earliest first, until fn returns false. fn must not change the queue.
+// Due calls fn for each id whose deadline is at or before now, earliest first, until fn returns
+// false. fn must not change the queue.
 func (q *Queue[ID]) Due(now int64, fn func(deadline int64, id ID) bool) {
 	q.root.ascend(func(d deadlinePair[ID]) bool { return d.deadline <= now && fn(d.deadline, d.id) })
 }

@@ -14,10 +14,12 @@ type Lease struct {
 	Deadline int64 // in milliseconds of log time
 }
 
-// Table holds the shared leases, their deadlines and their attachments. Not safe for concurrent use.
+// Table holds the shared leases, their deadlines and their attachments. Not safe for concurrent
+// use.
 //
-// Attachments are in one ordered set for each group, and not for each lease. So a million leases with one key each cost 16 bytes for each attachment,
-// and a whole group can be removed at once. A lease and its attachments are independent of each other: either may be made or deleted first.
+// Attachments are in one ordered set for each group, and not for each lease. So a million leases
+// with one key each cost 16 bytes for each attachment, and a whole group can be removed at once. A
+// lease and its attachments are independent of each other: either may be made or deleted first.
 type Table struct {
 	leases map[uint64]*Lease
 	queue  *Queue[uint64]
@@ -46,7 +48,8 @@ func NewTable() *Table {
 	}
 }
 
-// Lookup returns a lease, or nil if there is none. The Lease belongs to the table, and the caller must not change it.
+// Lookup returns a lease, or nil if there is none. The Lease belongs to the table, and the caller
+// must not change it.
 func (t *Table) Lookup(id uint64) *Lease { return t.leases[id] }
 
 // Put grants a lease, or changes an existing one.
@@ -98,8 +101,9 @@ func (t *Table) Groups() []uint32 { return slices.Sorted(maps.Keys(t.groups)) }
 // Drop removes all attachments of a group.
 func (t *Table) Drop(group uint32) { delete(t.groups, group) }
 
-// Refs returns the handles of the things attached to a lease. Their order differs between replicas, so sort them by key before they affect
-// the log, the disk or a reply. The slice belongs to the caller.
+// Refs returns the handles of the things attached to a lease. Their order differs between replicas,
+// so sort them by key before they affect the log, the disk or a reply. The slice belongs to the
+// caller.
 func (t *Table) Refs(id uint64) []uint32 {
 	var refs []uint32
 	for _, group := range t.Groups() {
@@ -127,7 +131,8 @@ func (t *Table) Attached(id uint64, group uint32) int {
 	return n
 }
 
-// Due calls fn for each lease whose deadline is at or before now, earliest first, until fn returns false. fn must not change the table.
+// Due calls fn for each lease whose deadline is at or before now, earliest first, until fn returns
+// false. fn must not change the table.
 func (t *Table) Due(now int64, fn func(*Lease) bool) {
 	t.queue.Due(now, func(_ int64, id uint64) bool { return fn(t.leases[id]) })
 }

@@ -5,9 +5,12 @@ import (
 	"slices"
 )
 
-// A Queue is a B-tree with all pairs in its leaves. google/btree calls a function for each comparison, and takes 50% longer to move a deadline. That matters because requests with EXPIRE spend a tenth of their time here.
+// A Queue is a B-tree with all pairs in its leaves. google/btree calls a function for each
+// comparison, and takes 50% longer to move a deadline. That matters because requests with EXPIRE
+// spend a tenth of their time here.
 
-// nodeMax is the maximum number of pairs in a node. With one more, which makes it split, a node fills a kilobyte.
+// nodeMax is the maximum number of pairs in a node. With one more, which makes it split, a node
+// fills a kilobyte.
 const nodeMax = 63
 
 type deadlinePair[ID cmp.Ordered] struct {
@@ -19,7 +22,9 @@ func (a *deadlinePair[ID]) before(b *deadlinePair[ID]) bool {
 	return a.deadline < b.deadline || a.deadline == b.deadline && a.id < b.id
 }
 
-// node is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not be in the queue: all pairs in children[i] are at or after it, and all in children[i-1] are before it. Invariant: only the root may be empty.
+// node is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not be in the
+// queue: all pairs in children[i] are at or after it, and all in children[i-1] are before it.
+// Invariant: only the root may be empty.
 type node[ID cmp.Ordered] struct {
 	pairs    []deadlinePair[ID]
 	children []*node[ID]
@@ -47,7 +52,8 @@ func (n *node[ID]) childFor(d *deadlinePair[ID]) int {
 	return at
 }
 
-// add adds a pair, and returns false if it is there already. The caller splits a node that has become too large.
+// add adds a pair, and returns false if it is there already. The caller splits a node that has
+// become too large.
 func (n *node[ID]) add(d deadlinePair[ID]) bool {
 	if n.children == nil {
 		at, found := n.seek(&d)
@@ -69,7 +75,8 @@ func (n *node[ID]) add(d deadlinePair[ID]) bool {
 	return true
 }
 
-// split moves the second half of a child to a new node. From the last child it moves only an eighth: most new deadlines are later than all others, so the old node stays nearly full.
+// split moves the second half of a child to a new node. From the last child it moves only an
+// eighth: most new deadlines are later than all others, so the old node stays nearly full.
 func (n *node[ID]) split(i int) {
 	left := n.children[i]
 	half := len(left.pairs) / 2
@@ -105,7 +112,8 @@ func (n *node[ID]) remove(d deadlinePair[ID]) bool {
 	return true
 }
 
-// join merges a small child with a neighbour if both fit into one node. An empty child is always removed.
+// join merges a small child with a neighbour if both fit into one node. An empty child is always
+// removed.
 func (n *node[ID]) join(i int) {
 	for at := max(i-1, 0); at <= i && at+1 < len(n.children); at++ {
 		left, right := n.children[at], n.children[at+1]

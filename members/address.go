@@ -11,14 +11,17 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Addresses are the addresses at which other members reach a node, and the one on which its Raft transport listens.
+// Addresses are the addresses at which other members reach a node, and the one on which its Raft
+// transport listens.
 type Addresses struct {
 	Raft, Listen string
 	TLS          *replica.TLS
 	Client       string // also used for requests between members; "" if there is no client port
 }
 
-// ownAddresses reads this node's addresses from the configuration. Raft listens on loopback unless raft-bind is set, and cluster-announce-* override the advertised addresses. A node that serves clients only on a Unix socket gets a free port for Raft.
+// ownAddresses reads this node's addresses from the configuration. Raft listens on loopback unless
+// raft-bind is set, and cluster-announce-* override the advertised addresses. A node that serves
+// clients only on a Unix socket gets a free port for Raft.
 func ownAddresses(view *conf.View) (a Addresses, err error) {
 	port := view.RaftPort()
 	if a.TLS, err = raftTLS(view); err != nil {
@@ -62,7 +65,8 @@ func freePort(host string) (int64, error) {
 	return int64(l.Addr().(*net.TCPAddr).Port), nil
 }
 
-// clientHost returns the host of the client port. If clients are served on all addresses it is Raft's host, since other members connect to the client port too.
+// clientHost returns the host of the client port. If clients are served on all addresses it is
+// Raft's host, since other members connect to the client port too.
 func clientHost(view *conf.View, raftHost string) string {
 	host := ListenHost(strings.TrimPrefix(view.List("bind")[0], "-"))
 	if ip := net.ParseIP(host); view.String("cluster-announce-ip") != "" || ip != nil && ip.IsUnspecified() {
@@ -82,7 +86,8 @@ func ListenHost(word string) string {
 	return word
 }
 
-// advertisedHost returns the address at which others reach a host that this node listens on. For a wildcard it is the machine's first address.
+// advertisedHost returns the address at which others reach a host that this node listens on. For a
+// wildcard it is the machine's first address.
 func advertisedHost(host string) string {
 	ip := net.ParseIP(ListenHost(host))
 	if ip == nil || !ip.IsUnspecified() {
@@ -95,7 +100,8 @@ func advertisedHost(host string) string {
 	return firstAddress(all, ip.To4() == nil)
 }
 
-// firstAddress returns the machine's first routable IPv4 address. If there is none and the node listens on IPv6, it returns the first IPv6 address.
+// firstAddress returns the machine's first routable IPv4 address. If there is none and the node
+// listens on IPv6, it returns the first IPv6 address.
 func firstAddress(all []net.Addr, ipv6 bool) string {
 	own := "127.0.0.1"
 	for _, a := range all {
@@ -124,7 +130,8 @@ func addressList(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// checkAddresses rejects text that cannot be an address, since startup would wait for it forever. A node that has no client port uses port 0.
+// checkAddresses rejects text that cannot be an address, since startup would wait for it forever. A
+// node that has no client port uses port 0.
 func checkAddresses(directive string, list []string, portMin uint64) error {
 	for _, address := range list {
 		host, port, err := net.SplitHostPort(address)
@@ -135,5 +142,6 @@ func checkAddresses(directive string, list []string, portMin uint64) error {
 	return nil
 }
 
-// isHost reports whether text may be a host name or an IP address, possibly with a zone. Other text would corrupt a list, a line of a file or a reply.
+// isHost reports whether text may be a host name or an IP address, possibly with a zone. Other text
+// would corrupt a list, a line of a file or a reply.
 func isHost(text string) bool { return text != "" && isWord(text) && !strings.Contains(text, ",") }

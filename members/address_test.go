@@ -63,8 +63,10 @@ func TestAddressesOfMembers(t *testing.T) {
 		{"--port 7000 --tls-port 7001", "127.0.0.1:17000", "127.0.0.1:7000", ""},
 		{"--port 7000 --tls-cluster yes", "", "", "tls-cluster needs"},
 		{"--port 7000 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k", "", "", "tls-cluster needs"},
-		{"--port 7000 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k --tls-ca-cert-file a", "127.0.0.1:17000", "127.0.0.1:7001", ""},
-		{"--port 0 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k --tls-ca-cert-file a", "127.0.0.1:17001", "127.0.0.1:7001", ""},
+		{"--port 7000 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k --tls-ca-cert-file a", "127.0.0.1:17000",
+			"127.0.0.1:7001", ""},
+		{"--port 0 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k --tls-ca-cert-file a", "127.0.0.1:17001",
+			"127.0.0.1:7001", ""},
 	} {
 		got, err := ownAddresses(viewOf(t, c.options))
 		if c.err != "" {

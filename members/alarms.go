@@ -20,7 +20,10 @@ const (
 	Foreign = "FOREIGN" // another group considers the node one of its members: see foreign.go
 )
 
-// Alarms that are not stored in the log. Most of them are raised when the log cannot be written: without a quorum, or on a full disk. Each member reports its own alarms to the others in RAFT HELLO, and detects by itself which members are missing. So every member knows all alarms. Such an alarm is cleared when its cause goes away.
+// Alarms that are not stored in the log. Most of them are raised when the log cannot be written:
+// without a quorum, or on a full disk. Each member reports its own alarms to the others in RAFT
+// HELLO, and detects by itself which members are missing. So every member knows all alarms. Such an
+// alarm is cleared when its cause goes away.
 const (
 	LowDisk  = "LOWDISK"  // a member's disk will soon be full
 	Slots    = "SLOTS"    // some slots of a cluster of shards are not served
@@ -91,7 +94,8 @@ func withNode(node uint64, list []alarm.Alarm) []alarm.Alarm {
 	return list
 }
 
-// alarmsOf lists the alarms of another member: those that it reported, or one that says that it does not answer.
+// alarmsOf lists the alarms of another member: those that it reported, or one that says that it
+// does not answer.
 func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 	h, fresh := g.RecentStatus(m.Node)
 	silence := g.Silence(m.Node)
@@ -114,10 +118,12 @@ func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 	return []alarm.Alarm{{Name: lost, Reason: "this member does not answer: " + oneLine(err.Error())}}
 }
 
-// certificateRetryInterval is somewhat longer than the time after which a member retries when its certificate was refused.
+// certificateRetryInterval is somewhat longer than the time after which a member retries when its
+// certificate was refused.
 const certificateRetryInterval = 10 * time.Second
 
-// unknownHostAlarms returns alarms about hosts whose certificates Raft's port refused. It skips hosts where a member that does not answer may be, since that member has an alarm of its own.
+// unknownHostAlarms returns alarms about hosts whose certificates Raft's port refused. It skips
+// hosts where a member that does not answer may be, since that member has an alarm of its own.
 func (g *Group) unknownHostAlarms(members []Member) (list []alarm.Alarm) {
 	for _, r := range g.replica.Refusals() {
 		if !slices.ContainsFunc(members, func(m Member) bool { return g.mayBeAt(&m, r.Host) || g.hasValidCertificateAgain(&m, r) }) {
@@ -127,7 +133,8 @@ func (g *Group) unknownHostAlarms(members []Member) (list []alarm.Alarm) {
 	return list
 }
 
-// mayBeAt reports whether a member that does not answer now may be at a host. A member that is known by a host name may be at any host.
+// mayBeAt reports whether a member that does not answer now may be at a host. A member that is
+// known by a host name may be at any host.
 func (g *Group) mayBeAt(m *Member, host string) bool {
 	at, _, _ := net.SplitHostPort(m.Raft)
 	if net.ParseIP(at) != nil && at != host || m.Node == g.replica.ID() {
@@ -137,14 +144,18 @@ func (g *Group) mayBeAt(m *Member, host string) bool {
 	return !known || h.Age > 2*roundInterval
 }
 
-// hasValidCertificateAgain reports whether a refused host belongs to a member that has a valid certificate now. The member need not have retried Raft's port, since a follower only talks to the leader.
+// hasValidCertificateAgain reports whether a refused host belongs to a member that has a valid
+// certificate now. The member need not have retried Raft's port, since a follower only talks to the
+// leader.
 func (g *Group) hasValidCertificateAgain(m *Member, r replica.Refusal) bool {
 	at, _, _ := net.SplitHostPort(m.Raft)
 	h, known := g.LastStatus(m.Node)
 	return at == r.Host && m.Node != g.replica.ID() && known && r.Age > certificateRetryInterval && h.Age < r.Age
 }
 
-// QuorumHasDiskSpace reports whether the voters whose disks are not full are a quorum. One full disk stops only the clients of its node: the others continue, and that member exits when its disk has no space left. If the same happened to a majority of the voters, the group would stop.
+// QuorumHasDiskSpace reports whether the voters whose disks are not full are a quorum. One full
+// disk stops only the clients of its node: the others continue, and that member exits when its disk
+// has no space left. If the same happened to a majority of the voters, the group would stop.
 func (g *Group) QuorumHasDiskSpace() bool {
 	voters := g.replica.Membership().Voters
 	full := 0
@@ -171,7 +182,9 @@ func (g *Group) Corrupted() (list []uint64) {
 	return list
 }
 
-// raiseCorrupt raises the alarm for each node that a comparison found to differ, if this node is the leader. It raises the alarm again if it was disarmed without a fix. It logs the nodes when the list changes; logged holds the list that was logged last.
+// raiseCorrupt raises the alarm for each node that a comparison found to differ, if this node is
+// the leader. It raises the alarm again if it was disarmed without a fix. It logs the nodes when
+// the list changes; logged holds the list that was logged last.
 func (g *Group) raiseCorrupt(f comparison, logged *[]uint64, more ...any) {
 	for _, node := range f.divergent {
 		if g.IsLeader() && !slices.Contains(g.machine.Alarms(), sm.Alarm{Name: Corrupt, Node: node}) {
@@ -182,7 +195,8 @@ func (g *Group) raiseCorrupt(f comparison, logged *[]uint64, more ...any) {
 		return
 	}
 	*logged = f.divergent
-	g.Log.Error("CORRUPT: members differ in what they hold at the same revision; replace the members named here by new nodes with empty directories",
+	g.Log.Error("CORRUPT: members differ in what they hold at the same revision; replace the members named here by new nodes with empty "+
+		"directories",
 		append([]any{"nodes", strings.Join(FormatIDs(f.divergent), " "), "revision", f.revision, "hashes", f.text()}, more...)...)
 }
 

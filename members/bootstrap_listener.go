@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// bootstrapListener serves the client port while a node waits for the other nodes of its initial-cluster. The node has no data and no Raft yet, so it only answers other nodes.
+// bootstrapListener serves the client port while a node waits for the other nodes of its
+// initial-cluster. The node has no data and no Raft yet, so it only answers other nodes.
 type bootstrapListener struct {
 	authenticate func(auth [][]byte) bool
 	reply        func(args [][]byte) resp.Value // answers the commands of authenticated connections
@@ -25,7 +26,8 @@ const (
 	bootstrapCommandMax = 1 << 20 // bytes of one command
 )
 
-// LoadingReply answers commands that need the data before it is available: while the log is replayed, and while startup waits for other nodes.
+// LoadingReply answers commands that need the data before it is available: while the log is
+// replayed, and while startup waits for other nodes.
 var LoadingReply = resp.Error("LOADING Redoubt is replaying its log or waiting for a quorum of its cluster")
 
 func (g *Group) openBootstrapListener(reply func(args [][]byte) resp.Value) (*bootstrapListener, error) {

@@ -5,10 +5,14 @@ import (
 	"time"
 )
 
-// slewPerSecond is how far log time is moved toward wall time per second. That is too little to matter for a deadline, and still corrects an error of an hour in six weeks.
+// slewPerSecond is how far log time is moved toward wall time per second. That is too little to
+// matter for a deadline, and still corrects an error of an hour in six weeks.
 const slewPerSecond = int64(time.Millisecond)
 
-// Clock is this node's estimate of log time: the last time seen in the log, plus the monotonic time since then. The wall clock is read at startup, and afterwards the estimate only slews toward it. So a wall clock that jumps neither expires a key early nor brings one back. Any goroutine may use it.
+// Clock is this node's estimate of log time: the last time seen in the log, plus the monotonic time
+// since then. The wall clock is read at startup, and afterwards the estimate only slews toward it.
+// So a wall clock that jumps neither expires a key early nor brings one back. Any goroutine may use
+// it.
 type Clock struct {
 	Wall func() time.Time // this machine's wall clock
 
@@ -37,7 +41,8 @@ func (c *Clock) Estimate() int64 { return c.Nanos() / int64(time.Millisecond) }
 // Nanos is Estimate in nanoseconds.
 func (c *Clock) Nanos() int64 { return c.Mono() + c.offset.Load() }
 
-// Observe takes log time from an applied entry, in milliseconds. It moves the estimate forward only.
+// Observe takes log time from an applied entry, in milliseconds. It moves the estimate forward
+// only.
 func (c *Clock) Observe(logTime int64) { c.advanceTo(logTime * int64(time.Millisecond)) }
 
 // advanceTo moves the estimate forward to a time in nanoseconds.

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// milestonesPerHello is how many milestones a Hello carries. Members that keep up with the log are a few hundred revisions apart.
+// milestonesPerHello is how many milestones a Hello carries. Members that keep up with the log are
+// a few hundred revisions apart.
 const milestonesPerHello = 16
 
 // comparison is the result of comparing the members' data.
@@ -20,7 +21,8 @@ type comparison struct {
 	divergent []uint64          // nodes that differ from the majority of hashes; all nodes, if there is no majority
 }
 
-// compareHashes compares the members at one revision: the newest of those for which the most nodes reported a hash. The milestones of a node have ascending revisions.
+// compareHashes compares the members at one revision: the newest of those for which the most nodes
+// reported a hash. The milestones of a node have ascending revisions.
 func compareHashes(reported map[uint64][]mvcc.Milestone) (f comparison) {
 	at := map[uint64]map[uint64]uint64{}
 	for node, list := range reported {
@@ -60,7 +62,9 @@ func (f comparison) text() string {
 	return strings.Join(hashes, " ")
 }
 
-// compare compares this node's chain hashes with those that the others reported in the last round. It blames no node until all of them can be compared, since two that differ need a third to decide.
+// compare compares this node's chain hashes with those that the others reported in the last round.
+// It blames no node until all of them can be compared, since two that differ need a third to
+// decide.
 func (g *Group) compare() {
 	own := g.milestones()
 	if len(own) == 0 {

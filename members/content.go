@@ -14,7 +14,10 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Chain hashes cover what members wrote (compare.go). Content hashes cover what the data is now, in memory and on disk. The leader takes one part of the keys after the other, and asks the other members for their hash of it at the same revision. Each part is compared once per content-check-period.
+// Chain hashes cover what members wrote (compare.go). Content hashes cover what the data is now, in
+// memory and on disk. The leader takes one part of the keys after the other, and asks the other
+// members for their hash of it at the same revision. Each part is compared once per
+// content-check-period.
 const (
 	contentPartKeys       = 1000 // approximately; a part takes about a millisecond
 	contentBitsMin        = 6    // so that a small data set is compared a little at a time, not all at once
@@ -33,7 +36,8 @@ type contentChecker struct {
 	lastLogged []uint64 // the divergent nodes that were logged last
 }
 
-// CompareContent starts comparing the members' content whenever this node is the leader. It runs until Stop.
+// CompareContent starts comparing the members' content whenever this node is the leader. It runs
+// until Stop.
 func (g *Group) CompareContent() {
 	g.done.Go(func() {
 		w := &contentChecker{Group: g}
@@ -82,11 +86,13 @@ func (w *contentChecker) checkNextPart() {
 	w.part.Number = (w.part.Number + 1) & (1<<w.part.Bits - 1)
 	if w.partsLeft--; w.partsLeft == 0 {
 		w.contentPasses.Add(1)
-		w.Log.Debug("The content of all keys was compared", "parts", uint64(1)<<w.part.Bits, "took", time.Since(w.passStart).Round(time.Millisecond))
+		w.Log.Debug("The content of all keys was compared",
+			"parts", uint64(1)<<w.part.Bits, "took", time.Since(w.passStart).Round(time.Millisecond))
 	}
 }
 
-// beginPass starts a pass at a random part. A node that leads only briefly would otherwise compare the same parts each time.
+// beginPass starts a pass at a random part. A node that leads only briefly would otherwise compare
+// the same parts each time.
 func (w *contentChecker) beginPass() {
 	keys := 0
 	if w.machine.RLock() {
@@ -101,7 +107,8 @@ func (w *contentChecker) beginPass() {
 	w.part.Number = rand.Uint64N(w.partsLeft)
 }
 
-// compare asks all members that answer for their hash of the part. It asks those again that have not applied the revision yet.
+// compare asks all members that answer for their hash of the part. It asks those again that have
+// not applied the revision yet.
 func (w *contentChecker) compare() comparison {
 	rev := w.revision()
 	own, err := w.PartHash(rev, w.part, w.ctx.Done())
@@ -166,7 +173,8 @@ func (w *contentChecker) requestHash(address string, rev uint64) (uint64, error)
 	return strconv.ParseUint(r.Text, 16, 64)
 }
 
-// PartHash returns this node's hash of a part as of a revision. It returns early when stop is closed.
+// PartHash returns this node's hash of a part as of a revision. It returns early when stop is
+// closed.
 func (g *Group) PartHash(rev uint64, part mvcc.Part, stop <-chan struct{}) (uint64, error) {
 	sum, err := g.machine.PartHash(rev, part, stop)
 	switch {

@@ -15,7 +15,8 @@ func (g *Group) Dial(ctx context.Context, address string) (*client.Conn, error) 
 	return g.dial(ctx, g.Key(), address)
 }
 
-// dial authenticates with the members' key. If there is none, or the other node does not know it yet, it authenticates as masteruser.
+// dial authenticates with the members' key. If there is none, or the other node does not know it
+// yet, it authenticates as masteruser.
 func (g *Group) dial(ctx context.Context, key, address string) (*client.Conn, error) {
 	view := g.Conf.View()
 	conn, err := dialPlain(ctx, view, address)

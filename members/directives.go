@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Directives that apply to the whole group are stored in the log, and each node adopts them from there.
+// Directives that apply to the whole group are stored in the log, and each node adopts them from
+// there.
 
 // errNoState is returned where this node's state is needed and cannot be read.
 var errNoState = errors.New("the state of this node is not open")
@@ -43,7 +44,8 @@ func ConfigRequest(pairs [][2]string) [][]byte {
 	return args
 }
 
-// LoadDirectives reconciles this node's configuration with the log's at startup: values given to this process are written to the log, and the rest are adopted from it.
+// LoadDirectives reconciles this node's configuration with the log's at startup: values given to
+// this process are written to the log, and the rest are adopted from it.
 func (g *Group) LoadDirectives() error {
 	logged := map[string]string{}
 	open := g.machine.AwaitRLock() // the leader may be sending a snapshot just now
@@ -92,7 +94,9 @@ func (g *Group) LoadDirectives() error {
 	return nil
 }
 
-// memoryUpdates returns what the log does not know yet about the members' memory: the size for this node, and 0 for nodes that are no longer members. The member with the least memory limits what one request may write.
+// memoryUpdates returns what the log does not know yet about the members' memory: the size for this
+// node, and 0 for nodes that are no longer members. The member with the least memory limits what
+// one request may write.
 func (g *Group) memoryUpdates(logged map[string]string) (updates [][2]string) {
 	own, has := keyspace.MemberMemoryDirective(g.replica.ID()), strconv.FormatInt(g.Memory, 10)
 	if logged[own] != has {
@@ -108,7 +112,8 @@ func (g *Group) memoryUpdates(logged map[string]string) (updates [][2]string) {
 	return updates
 }
 
-// logChanged warns about directives that this startup has changed on all members. The initial directives of a new group do not count as changes.
+// logChanged warns about directives that this startup has changed on all members. The initial
+// directives of a new group do not count as changes.
 func (g *Group) logChanged(changed [][2]string, before map[string]string) {
 	defaults := conf.Default().View()
 	for _, p := range changed {
@@ -117,12 +122,14 @@ func (g *Group) logChanged(changed [][2]string, before map[string]string) {
 			was = defaults.Canonical(p[0])
 		}
 		if known || g.revision() > 0 {
-			g.Log.Warn("This start changed a directive of the whole cluster. To keep values that CONFIG SET has set, start without this directive", "directive", p[0], "was", was, "is", p[1])
+			g.Log.Warn("This start changed a directive of the whole cluster. To keep values that CONFIG SET has set, start without "+
+				"this directive", "directive", p[0], "was", was, "is", p[1])
 		}
 	}
 }
 
-// checkDatabaseCount refuses to lower the number of databases if a database beyond the new number has keys, as Redis does.
+// checkDatabaseCount refuses to lower the number of databases if a database beyond the new number
+// has keys, as Redis does.
 func (g *Group) checkDatabaseCount() error {
 	defer g.machine.RUnlock()
 	if !g.machine.AwaitRLock() {
@@ -135,7 +142,8 @@ func (g *Group) checkDatabaseCount() error {
 	for _, db := range space.Store.View().Databases() {
 		view := g.machine.View(db.Database, g.Clock.Estimate(), false)
 		if int64(db.Database) >= count && view.Len() > 0 {
-			return fmt.Errorf("Data file was created with a Redis server configured to handle more than %d databases: number %d has keys; start without databases to keep the cluster's %d",
+			return fmt.Errorf("Data file was created with a Redis server configured to handle more than %d databases: number %d has "+
+				"keys; start without databases to keep the cluster's %d",
 				count, db.Database, space.Databases)
 		}
 	}
@@ -161,7 +169,10 @@ func (g *Group) SyncDirectives() {
 	}
 }
 
-// adoptGroupSettings adopts the group's memory limits and Raft timing, whatever this node was given. The same file or template may start the first member and one that joins years later, after an operator has changed these values. It does the same for the directives that releases before 0.4.0 accepted but did not log.
+// adoptGroupSettings adopts the group's memory limits and Raft timing, whatever this node was
+// given. The same file or template may start the first member and one that joins years later, after
+// an operator has changed these values. It does the same for the directives that releases before
+// 0.4.0 accepted but did not log.
 func (g *Group) adoptGroupSettings(logged [][2]string) error {
 	view, defaults := g.Conf.View(), conf.Default().View()
 	var adopt [][2]string
@@ -181,13 +192,15 @@ func (g *Group) adoptGroupSettings(logged [][2]string) error {
 		}
 		adopt = append(adopt, [2]string{name, value})
 		if given != defaults.Canonical(name) {
-			g.Log.Warn("This node was given another value than its cluster has. The cluster's value counts: CONFIG SET changes it for all members", "directive", name, "given", given, "cluster", value)
+			g.Log.Warn("This node was given another value than its cluster has. The cluster's value counts: CONFIG SET changes it for "+
+				"all members", "directive", name, "given", given, "cluster", value)
 		}
 	}
 	return g.Conf.Adopt(adopt)
 }
 
-// checkDirectivesMatch rejects shared directives that were given to this node with values that differ from the group's. The error says which values to give.
+// checkDirectivesMatch rejects shared directives that were given to this node with values that
+// differ from the group's. The error says which values to give.
 func checkDirectivesMatch(view *conf.View, logged [][2]string) error {
 	values := map[string]string{}
 	for _, p := range logged {
@@ -218,7 +231,8 @@ func checkDirectivesMatch(view *conf.View, logged [][2]string) error {
 	if !mutable {
 		change = "a restart of any member with the other value"
 	}
-	return fmt.Errorf("cannot join: %s; start this node with %s, or without, since it takes over what the cluster has; %s changes it for all",
+	return fmt.Errorf("cannot join: %s; start this node with %s, or without, since it takes over what the cluster has; %s "+
+		"changes it for all",
 		strings.Join(differ, ", "), strings.Join(use, " "), change)
 }
 

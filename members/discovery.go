@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// A member's address comes from the member itself, from the log, or from the configuration at startup. Any of these may be out of date when nodes move, so this node tries all of them.
+// A member's address comes from the member itself, from the log, or from the configuration at
+// startup. Any of these may be out of date when nodes move, so this node tries all of them.
 
 // receivedHello is the last introduction of a member.
 type receivedHello struct {
@@ -14,7 +15,8 @@ type receivedHello struct {
 	at int64 // monotonic nanoseconds
 }
 
-// recordHello records a member that introduces itself. Raft reconnects to it if the current connection may be dead.
+// recordHello records a member that introduces itself. Raft reconnects to it if the current
+// connection may be dead.
 func (g *Group) recordHello(i introduction) {
 	if i.node == g.replica.ID() {
 		return
@@ -32,12 +34,17 @@ func (g *Group) recordHello(i introduction) {
 	}
 }
 
-// mayBeDisconnected reports whether Raft's connection to a member may be dead. That is the case if the member is a new process, was silent for a while, or says hello for the first time. In the last case this node may have sent messages to an earlier process. An election between two followers needs that connection, and a vote that is lost on it costs half a second or more.
+// mayBeDisconnected reports whether Raft's connection to a member may be dead. That is the case if
+// the member is a new process, was silent for a while, or says hello for the first time. In the
+// last case this node may have sent messages to an earlier process. An election between two
+// followers needs that connection, and a vote that is lost on it costs half a second or more.
 func (m *receivedHello) mayBeDisconnected(i introduction, now int64) bool {
 	return m.node == 0 || m.run != i.run || now-m.at > int64(StatusAgeMax)
 }
 
-// recentAddresses returns the addresses that a member recently reported for itself. They take precedence over the log: a node that restarts replays old addresses, and a member that has moved cannot write its new ones to the log until the others have found it.
+// recentAddresses returns the addresses that a member recently reported for itself. They take
+// precedence over the log: a node that restarts replays old addresses, and a member that has moved
+// cannot write its new ones to the log until the others have found it.
 func (g *Group) recentAddresses(node uint64) (addresses introduction, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -55,7 +62,10 @@ func (g *Group) recentAddresses(node uint64) (addresses introduction, ok bool) {
 	return addresses, ok
 }
 
-// targets returns the client addresses of the other members: those in the log, those that members reported themselves, and the fallback addresses. The last are omitted only if every member has been in contact recently. A known leader is not enough for that: its messages arrive here, but the answers may go to its old address.
+// targets returns the client addresses of the other members: those in the log, those that members
+// reported themselves, and the fallback addresses. The last are omitted only if every member has
+// been in contact recently. A known leader is not enough for that: its messages arrive here, but
+// the answers may go to its old address.
 func (g *Group) targets() (list []string) {
 	own := g.replica.ID()
 	membership := g.replica.Membership()
@@ -80,7 +90,8 @@ func (g *Group) targets() (list []string) {
 	return slices.Compact(list)
 }
 
-// fallbackAddresses returns the members' addresses at startup, and the addresses that other members have for them. When all have moved, two members find each other through a third that both know.
+// fallbackAddresses returns the members' addresses at startup, and the addresses that other members
+// have for them. When all have moved, two members find each other through a third that both know.
 func (g *Group) fallbackAddresses() []string {
 	list := slices.Clone(g.Origin.Contacts)
 	g.mu.Lock()
@@ -95,7 +106,9 @@ func (g *Group) fallbackAddresses() []string {
 	return list
 }
 
-// SetAddresses gives Raft the addresses of the members in a list. An address that a member recently reported for itself takes precedence over the list. SetAddresses does nothing before Start, which calls it.
+// SetAddresses gives Raft the addresses of the members in a list. An address that a member recently
+// reported for itself takes precedence over the list. SetAddresses does nothing before Start, which
+// calls it.
 func (g *Group) SetAddresses(list []sm.Member) {
 	if !g.Running() {
 		return

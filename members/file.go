@@ -14,7 +14,9 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// The file MEMBERS in the data directory has the last addresses of the members that this node knew. The log takes precedence. The file helps a node whose log does not reach that far yet, or whose members have moved. It is text:
+// The file MEMBERS in the data directory has the last addresses of the members that this node knew.
+// The log takes precedence. The file helps a node whose log does not reach that far yet, or whose
+// members have moved. It is text:
 //
 //	redoubt-members 1
 //	cluster 1231432184092834

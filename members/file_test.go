@@ -17,14 +17,17 @@ func TestMembersFile(t *testing.T) {
 	if f, err := readMembersFile(dir); f != nil || err != nil {
 		t.Errorf("of an empty directory: %v, %v", f, err)
 	}
-	want := membersFile{cluster: 1, seed: 1<<64 - 1, voter: true, members: []sm.Member{{Node: 2, Raft: "a:1", Client: "b:2"}, {Node: 3, Raft: "[::1]:1", Client: "c:2"}}, timing: Timing{60 * time.Millisecond, time.Second}}
+	want := membersFile{cluster: 1, seed: 1<<64 - 1, voter: true, members: []sm.Member{{Node: 2, Raft: "a:1", Client: "b:2"},
+		{Node: 3, Raft: "[::1]:1", Client: "c:2"}}, timing: Timing{60 * time.Millisecond, time.Second}}
 	if err := want.write(dir); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := readMembersFile(dir); err != nil || fmt.Sprint(*got) != fmt.Sprint(want) {
 		t.Errorf("read %v, %v; want %v", got, err, want)
 	}
-	for _, c := range []struct{ text, want string }{{"redoubt-members 2\n", "newer"}, {"", "damaged"}, {"redoubt-members 1\ncluster x\n", "damaged"}} {
+	for _, c := range []struct{ text, want string }{
+		{"redoubt-members 2\n", "newer"}, {"", "damaged"}, {"redoubt-members 1\ncluster x\n", "damaged"},
+	} {
 		if err := os.WriteFile(filepath.Join(dir, datadir.Members), []byte(c.text), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -6,27 +6,37 @@ import (
 	"github.com/redoubt-db/redoubt/members/alarm"
 )
 
-// A member whose disk was lost may be restarted with the command that once formed the group. It then forms a second group:
+// A member whose disk was lost may be restarted with the command that once formed the group. It
+// then forms a second group:
 //
 //	redoubt --port 7001 --dir node1      # with node1 emptied; 7002 and 7003 are still there
 //
-// The node cannot know about the others, and clients would write data to it that the others never get. But the others know its address. They find a node of another group there, raise the alarm FOREIGN, and tell the node which member they expected. If the node has just formed a group of one, it raises FOREIGN too, and refuses writes that need more space until an operator has decided.
+// The node cannot know about the others, and clients would write data to it that the others never
+// get. But the others know its address. They find a node of another group there, raise the alarm
+// FOREIGN, and tell the node which member they expected. If the node has just formed a group of
+// one, it raises FOREIGN too, and refuses writes that need more space until an operator has
+// decided.
 //
-// A node that was put there on purpose, such as a restored backup, raises nothing, because its directory is not new.
+// A node that was put there on purpose, such as a restored backup, raises nothing, because its
+// directory is not new.
 
-var errForeign = errors.New("a node of another cluster answers at this member's address: if the member lost its disk, start it with an empty directory and --join; if it is gone for good, RAFT REMOVE it")
+var errForeign = errors.New("a node of another cluster answers at this member's address: if the member lost its disk, start it with an " +
+	"empty directory and --join; if it is gone for good, RAFT REMOVE it")
 
 // ClaimedReason is the explanation that clients of such a node get.
-const ClaimedReason = "members of another cluster take this node for one of theirs: if it lost its disk, start it with an empty directory and --join; " +
+const ClaimedReason = "members of another cluster take this node for one of theirs: if it lost its disk, start it with an empty " +
+	"directory and --join; " +
 	"else RAFT REMOVE that member there, and RAFT ALARM DISARM FOREIGN here"
 
-// FormedNewGroup reports whether this process has formed a group of one in an empty directory. Other nodes may connect before the first log entry has made this node a member.
+// FormedNewGroup reports whether this process has formed a group of one in an empty directory.
+// Other nodes may connect before the first log entry has made this node a member.
 func (g *Group) FormedNewGroup() bool {
 	m := g.replica.Membership()
 	return g.Origin.Fresh && g.Origin.Cluster == 0 && len(m.Voters)+len(m.Learners) <= 1
 }
 
-// handleForeignClaim is called when a member of another group expects one of its own members here. by is that member's client address.
+// handleForeignClaim is called when a member of another group expects one of its own members here.
+// by is that member's client address.
 func (g *Group) handleForeignClaim(by string) {
 	if !g.FormedNewGroup() {
 		return
@@ -38,13 +48,15 @@ func (g *Group) handleForeignClaim(by string) {
 	if known {
 		return // the alarm was raised, and may have been disarmed
 	}
-	g.Log.Error("This node has formed a cluster, and members of another one take it for one of theirs: it refuses growing writes", "asked by", by)
+	g.Log.Error("This node has formed a cluster, and members of another one take it for one of theirs: it refuses growing writes",
+		"asked by", by)
 	if g.Ready() {
 		g.Submit(alarmRequest(Foreign, g.replica.ID(), true), nil)
 	}
 }
 
-// RaisePendingForeignAlarm raises the alarm for a claim that arrived before the log could be written.
+// RaisePendingForeignAlarm raises the alarm for a claim that arrived before the log could be
+// written.
 func (g *Group) RaisePendingForeignAlarm() {
 	g.mu.Lock()
 	claimed := g.claimed
@@ -65,7 +77,9 @@ func (g *Group) memberAt(address string) uint64 {
 	return 0
 }
 
-// splitGroupAlarms returns an alarm if this node is a group of one and its initial-cluster names a node of another group. That happens when the directive is added after a first start, such as the one that installing the package triggers.
+// splitGroupAlarms returns an alarm if this node is a group of one and its initial-cluster names a
+// node of another group. That happens when the directive is added after a first start, such as the
+// one that installing the package triggers.
 func (g *Group) splitGroupAlarms(members []Member) []alarm.Alarm {
 	if len(members) != 1 {
 		return nil
@@ -74,7 +88,8 @@ func (g *Group) splitGroupAlarms(members []Member) []alarm.Alarm {
 	defer g.mu.Unlock()
 	for _, contact := range addressList(g.Conf.String("initial-cluster")) {
 		if g.failed[contact] == errForeign {
-			return []alarm.Alarm{{Name: Foreign, Reason: "this node is a cluster of one, and " + contact + " of its initial-cluster belongs to another: " +
+			return []alarm.Alarm{{Name: Foreign, Reason: "this node is a cluster of one, and " + contact +
+				" of its initial-cluster belongs to another: " +
 				"keep the directory of the node whose data count, and start the others with empty directories"}}
 		}
 	}

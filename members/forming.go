@@ -15,7 +15,9 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// formTogether implements --initial-cluster in an empty directory. One node forms the group, and the others join it. A node forms the group only when every other node says that it is waiting for that. So a node that lost its disk joins the existing group, and can never form a second one.
+// formTogether implements --initial-cluster in an empty directory. One node forms the group, and
+// the others join it. A node forms the group only when every other node says that it is waiting for
+// that. So a node that lost its disk joins the existing group, and can never form a second one.
 func (g *Group) formTogether(o *Origin, all []string) error {
 	if !slices.ContainsFunc(all, g.mayBeSelf) {
 		return g.joinUnlisted(o, all)
@@ -57,14 +59,16 @@ func (g *Group) formTogether(o *Origin, all []string) error {
 			return nil
 		}
 		if time.Since(report) > joinReport {
-			g.Log.Warn("Waiting for the others of initial-cluster", "missing", cmp.Or(missing, "nobody: another one is about to form the cluster"))
+			g.Log.Warn("Waiting for the others of initial-cluster",
+				"missing", cmp.Or(missing, "nobody: another one is about to form the cluster"))
 			report = time.Now()
 		}
 		time.Sleep(joinRetry)
 	}
 }
 
-// joinUnlisted implements --initial-cluster on a node that the list does not name, such as an additional pod with the arguments of the first ones. It joins their group if that is running.
+// joinUnlisted implements --initial-cluster on a node that the list does not name, such as an
+// additional pod with the arguments of the first ones. It joins their group if that is running.
 func (g *Group) joinUnlisted(o *Origin, all []string) error {
 	for _, contact := range all {
 		h, err := g.requestHello("", contact)
@@ -75,21 +79,25 @@ func (g *Group) joinUnlisted(o *Origin, all []string) error {
 			return fmt.Errorf("cannot join: %w", err)
 		}
 	}
-	return fmt.Errorf("initial-cluster does not name this node, which others reach at %s, and no node that it names has a cluster to join", g.Own.Client)
+	return fmt.Errorf("initial-cluster does not name this node, which others reach at %s, and no node that it names has a cluster to join",
+		g.Own.Client)
 }
 
-// mayBeSelf reports whether an address may be this node's, judging by its port. The answer from that address shows whether the host is this one.
+// mayBeSelf reports whether an address may be this node's, judging by its port. The answer from
+// that address shows whether the host is this one.
 func (g *Group) mayBeSelf(address string) bool {
 	_, port, _ := net.SplitHostPort(address)
 	_, announced, _ := net.SplitHostPort(g.Own.Client)
 	return port == announced || port == strconv.FormatInt(ClientPort(g.Conf.View()), 10)
 }
 
-// formationRound is the result of one round of RAFT HELLO to the nodes of initial-cluster. Lists may name a node in different ways:
+// formationRound is the result of one round of RAFT HELLO to the nodes of initial-cluster. Lists
+// may name a node in different ways:
 //
 //	on a: localhost:1,b:1        on b: a:1,127.0.0.1:1
 //
-// So a node is identified by the address that it advertises, and the node with the lowest address forms the group.
+// So a node is identified by the address that it advertises, and the node with the lowest address
+// forms the group.
 type formationRound struct {
 	own, run string // of this node
 
@@ -112,7 +120,8 @@ func (f *formationRound) addAnswer(contact string, h *Hello, err error) error {
 	case len(h.Members) == 0:
 		f.silent = append(f.silent, contact) // it has not asked the others yet
 	case h.Members[0].Client == f.own:
-		return fmt.Errorf("initial-cluster: the node at %s says that others reach it at %s, as this one does: set cluster-announce-ip or cluster-announce-port on both", contact, f.own)
+		return fmt.Errorf("initial-cluster: the node at %s says that others reach it at %s, as this one does: set cluster-announce-ip "+
+			"or cluster-announce-port on both", contact, f.own)
 	case !slices.Contains(f.answered, h.Members[0].Client):
 		f.answered = append(f.answered, h.Members[0].Client)
 		f.peersFound = append(f.peersFound, addressesOf(h))
@@ -151,13 +160,15 @@ func (f *formationRound) missing() string {
 	own := addressesOf(f.hello())
 	for i, list := range f.peersFound {
 		if !slices.Equal(list, own) {
-			return fmt.Sprintf("agreement: %s has found %s, and this node %s", f.answered[i], strings.Join(list, " "), strings.Join(own, " "))
+			return fmt.Sprintf("agreement: %s has found %s, and this node %s",
+				f.answered[i], strings.Join(list, " "), strings.Join(own, " "))
 		}
 	}
 	return ""
 }
 
-// isFounder reports whether this node is the one that forms the group. With nodes of the first version, that is the node with the lowest address in the list.
+// isFounder reports whether this node is the one that forms the group. With nodes of the first
+// version, that is the node with the lowest address in the list.
 func (f *formationRound) isFounder(all []string, own func(string) bool) bool {
 	if f.hasLegacyNode {
 		return own(slices.Min(all))

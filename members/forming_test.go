@@ -25,8 +25,10 @@ func TestForming(t *testing.T) {
 		{"one is named twice", []*Hello{says("2", "b:1", "a:1"), says("2", "b:1", "a:1")}, true, "", true},
 		{"one is away", []*Hello{says("2", "b:1", "a:1"), nil}, true, "x1", true},
 		{"one has not asked yet", []*Hello{{State: stateForming, Run: "2"}}, true, "x0", true},
-		{"one waits for another", []*Hello{says("2", "b:1", "a:1", "d:1")}, true, "agreement: b:1 has found a:1 b:1 d:1, and this node a:1 b:1", true},
-		{"this node is not in the list", []*Hello{says("2", "b:1", "a:1")}, false, "this node, which others reach at a:1, in its own list", true},
+		{"one waits for another", []*Hello{says("2", "b:1", "a:1", "d:1")}, true,
+			"agreement: b:1 has found a:1 b:1 d:1, and this node a:1 b:1", true},
+		{"this node is not in the list", []*Hello{says("2", "b:1", "a:1")}, false, "this node, which others reach at a:1, in its own list",
+			true},
 		{"found by its answer", []*Hello{says("1", "a:1")}, false, "", true},
 		{"of the first version", []*Hello{{State: stateForming}}, true, "", false},
 	} {
@@ -40,7 +42,9 @@ func TestForming(t *testing.T) {
 				t.Errorf("%s: %v", c.name, err)
 			}
 		}
-		if got, first := f.missing(), f.isFounder([]string{"x0"}, func(string) bool { return false }); got != c.missing || first != c.first {
+		if got, first := f.missing(), f.isFounder([]string{"x0"}, func(string) bool {
+			return false
+		}); got != c.missing || first != c.first {
 			t.Errorf("%s: missing %q, forms the cluster: %v; want %q, %v", c.name, got, first, c.missing, c.first)
 		}
 	}

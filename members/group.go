@@ -1,31 +1,49 @@
-// Package members forms the group of nodes that share one log, and keeps its members informed about each other.
+// Package members forms the group of nodes that share one log, and keeps its members informed about
+// each other.
 //
-// Raft replicates the log, but it has to be told who the members are and where they can be reached. This package finds that out, and writes it to the log. It knows nothing about clients and sessions: the server gives it the functions in Options.
+// Raft replicates the log, but it has to be told who the members are and where they can be reached.
+// This package finds that out, and writes it to the log. It knows nothing about clients and
+// sessions: the server gives it the functions in Options.
 //
 // # How members talk
 //
-// Once a second each member sends RAFT HELLO, with its own addresses, to the client port of every other member. The answer is a Hello: the other node's identity, how far it has applied the log, its alarms, and the members that it knows. Raft cannot do this, since it cannot deliver anything to a node whose address is unknown. Addresses come from three sources, and all are tried: the log, recent answers of members, and the configuration or the file MEMBERS at startup (discovery.go).
+// Once a second each member sends RAFT HELLO, with its own addresses, to the client port of every
+// other member. The answer is a Hello: the other node's identity, how far it has applied the log,
+// its alarms, and the members that it knows. Raft cannot do this, since it cannot deliver anything
+// to a node whose address is unknown. Addresses come from three sources, and all are tried: the
+// log, recent answers of members, and the configuration or the file MEMBERS at startup
+// (discovery.go).
 //
 // # How a group forms
 //
 // Find decides, before anything is opened, how a node finds its group:
 //
 //   - The data directory belongs to a group: the node resumes its membership.
-//   - --join names members: the node asks them for the group's id, and adopts the group's directives.
-//   - --initial-cluster names all initial nodes: they wait for each other, and the node with the lowest address forms the group when all others say that they are waiting (forming.go).
-//   - Nothing is named: the node forms a group of its own. Members of another group that know its address may claim it as a member that has lost its disk (foreign.go).
+//   - --join names members: the node asks them for the group's id, and adopts the group's
+//     directives.
+//   - --initial-cluster names all initial nodes: they wait for each other, and the node with the
+//     lowest address forms the group when all others say that they are waiting (forming.go).
+//   - Nothing is named: the node forms a group of its own. Members of another group that know its
+//     address may claim it as a member that has lost its disk (foreign.go).
 //
 // # How a member joins, leaves and is replaced
 //
-// A joining node asks each member to add it. It becomes a learner, which gets all data and does not vote. When an entry that it proposed comes back through the log, it has caught up, and promotes itself to voter. Remove removes a member permanently: its id is never reused, and its process exits. A new node at the address of a member that is certainly gone replaces that member (members.go).
+// A joining node asks each member to add it. It becomes a learner, which gets all data and does not
+// vote. When an entry that it proposed comes back through the log, it has caught up, and promotes
+// itself to voter. Remove removes a member permanently: its id is never reused, and its process
+// exits. A new node at the address of a member that is certainly gone replaces that member
+// (members.go).
 //
 // # What a leader does
 //
-// It advances log time after an outage, and renews shared leases (leader.go, time.go). It transfers the leadership when it shuts down, or when its disk is much slower than another voter's.
+// It advances log time after an outage, and renews shared leases (leader.go, time.go). It transfers
+// the leadership when it shuts down, or when its disk is much slower than another voter's.
 //
 // # What is compared
 //
-// Members exchange chain hashes, which cover everything written up to a revision (compare.go). The leader also compares the content itself, as it is now in memory and on disk, one part of the keys at a time (content.go). A member that differs from the majority gets the alarm CORRUPT.
+// Members exchange chain hashes, which cover everything written up to a revision (compare.go). The
+// leader also compares the content itself, as it is now in memory and on disk, one part of the keys
+// at a time (content.go). A member that differs from the majority gets the alarm CORRUPT.
 package members
 
 import (
@@ -67,21 +85,26 @@ type Options struct {
 	Semantics uint64 // the newest semantics version that this program knows
 	Memory    int64  // bytes that this process may take; 0 if unknown
 
-	// Submit proposes a request. It calls done with the reply, unless done is nil. Await returns when the request is applied.
+	// Submit proposes a request. It calls done with the reply, unless done is nil. Await returns
+	// when the request is applied.
 	Submit func(request [][]byte, done func(reply []byte, failed bool))
 	Await  func(request ...[]byte) error
-	// Ready reports whether the log is replayed, so that requests can be proposed. Loading reports whether startup is still in progress.
+	// Ready reports whether the log is replayed, so that requests can be proposed. Loading reports
+	// whether startup is still in progress.
 	Ready, Loading func() bool
-	// User and Key are the name and password with which members authenticate at each other's client ports. The password is "" while they have none.
+	// User and Key are the name and password with which members authenticate at each other's client
+	// ports. The password is "" while they have none.
 	User string
 	Key  func() string
 	// Listen opens the client port for other members, while a group forms and no client is served.
 	Listen func() ([]net.Listener, error)
-	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it reports whether clients need no password.
+	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it
+	// reports whether clients need no password.
 	Authenticate func(auth [][]byte) bool
 	// LocalAlarms lists this node's own alarms.
 	LocalAlarms func() []alarm.Alarm
-	// FeedCompactionLimit returns one more than the highest revision that may be compacted without affecting this node's change feed consumers; 0 means no limit.
+	// FeedCompactionLimit returns one more than the highest revision that may be compacted without
+	// affecting this node's change feed consumers; 0 means no limit.
 	FeedCompactionLimit func() uint64
 	// OnRound is called after each round of RAFT HELLO.
 	OnRound func()
@@ -128,7 +151,8 @@ type Group struct {
 
 // New returns a Group that knows nothing yet. Find comes next, then Start.
 func New(o Options) *Group {
-	g := &Group{Options: o, roundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{}, lastHello: map[uint64]receivedHello{}, conns: map[string]*client.Conn{}, failed: map[string]error{}, board: alarm.Board{Log: o.Log}}
+	g := &Group{Options: o, roundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{},
+		lastHello: map[uint64]receivedHello{}, conns: map[string]*client.Conn{}, failed: map[string]error{}, board: alarm.Board{Log: o.Log}}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }
@@ -193,7 +217,8 @@ func (g *Group) run() {
 	}
 }
 
-// register brings the log, the membership and the file MEMBERS up to date with this node's addresses and role. It reports whether all of them are up to date.
+// register brings the log, the membership and the file MEMBERS up to date with this node's
+// addresses and role. It reports whether all of them are up to date.
 func (g *Group) register() bool {
 	role := g.role()
 	if role == 0 || !g.Ready() {
@@ -232,7 +257,8 @@ func (g *Group) announce() bool {
 	return false
 }
 
-// promoteSelf makes this node a voter. It has caught up, since an entry that it proposed came back to it through the log.
+// promoteSelf makes this node a voter. It has caught up, since an entry that it proposed came back
+// to it through the log.
 func (g *Group) promoteSelf() {
 	ctx, cancel := context.WithTimeout(g.ctx, ChangeMax)
 	defer cancel()

@@ -48,7 +48,9 @@ func TestGroup(t *testing.T) {
 	c.close()
 	third.dir = t.TempDir()
 	c = third.open(t, "--join", first.addr())
-	eventually(t, "a new member in place of the lost one", func() bool { return a.votes(3) && slices.Contains(a.replica.Membership().Removed, lost) })
+	eventually(t, "a new member in place of the lost one", func() bool {
+		return a.votes(3) && slices.Contains(a.replica.Membership().Removed, lost)
+	})
 	if node, _ := a.Lookup(third.addr()); node != c.replica.ID() {
 		t.Errorf("at %s is %x, want the new member %x", third.addr(), node, c.replica.ID())
 	}

@@ -33,33 +33,39 @@ const (
 	roleRemoved = "removed"
 )
 
-// Hello is the answer to RAFT HELLO. It also serves nodes that cannot learn anything through Raft, because they are about to join or have a new address.
+// Hello is the answer to RAFT HELLO. It also serves nodes that cannot learn anything through Raft,
+// because they are about to join or have a new address.
 type Hello struct {
-	State               string
-	Loading             bool   // startup is still in progress
-	RequesterRole       string // the requesting node's role, as this node knows it
-	Run                 string // the id of the process; "" from early versions
-	Cluster             uint64
-	Node                uint64
-	Seed                uint64 // the seed of SCAN's order; valid only if the node has a state
-	Applied             uint64 // the applied index
-	Revision            uint64
-	Leader              uint64           // 0: not known
-	Estimate            int64            // of log time
-	Live                bool             // Estimate continues from the log time of a running group
-	Wall                int64            // the node's wall clock, in milliseconds
-	Semantics           uint64           // the newest version that the node knows
-	SemanticsUsed       uint64           // the group's version, as far as the node has applied the log
-	DiskMicros          int64            // microseconds that saving a batch took recently; 0 if unknown
-	Hashes              []mvcc.Milestone // the newest, for compare
-	Members             []Member
-	Directives          [][2]string   // the shared directives
-	Alarms              []alarm.Alarm // the node's own alarms
-	FeedCompactionLimit uint64        // one more than the highest main revision that may be compacted without affecting the node's change feed consumers; 0 means no limit
-	PlainPort           int           // the port for clients without TLS, if members use another one; 0: there is none, or the node's version does not say
+	State         string
+	Loading       bool   // startup is still in progress
+	RequesterRole string // the requesting node's role, as this node knows it
+	Run           string // the id of the process; "" from early versions
+	Cluster       uint64
+	Node          uint64
+	Seed          uint64 // the seed of SCAN's order; valid only if the node has a state
+	Applied       uint64 // the applied index
+	Revision      uint64
+	Leader        uint64           // 0: not known
+	Estimate      int64            // of log time
+	Live          bool             // Estimate continues from the log time of a running group
+	Wall          int64            // the node's wall clock, in milliseconds
+	Semantics     uint64           // the newest version that the node knows
+	SemanticsUsed uint64           // the group's version, as far as the node has applied the log
+	DiskMicros    int64            // microseconds that saving a batch took recently; 0 if unknown
+	Hashes        []mvcc.Milestone // the newest, for compare
+	Members       []Member
+	Directives    [][2]string   // the shared directives
+	Alarms        []alarm.Alarm // the node's own alarms
+	// one more than the highest main revision that may be compacted without affecting the node's
+	// change feed consumers; 0 means no limit
+	FeedCompactionLimit uint64
+	// the port for clients without TLS, if members use another one; 0: there is none, or the node's
+	// version does not say
+	PlainPort int
 }
 
-// KnowsCluster reports whether another node can join based on this answer. A node that is still starting may have been given shared directives that are not in its log yet.
+// KnowsCluster reports whether another node can join based on this answer. A node that is still
+// starting may have been given shared directives that are not in its log yet.
 func (h *Hello) KnowsCluster() bool { return h.State == stateMember && !h.Loading }
 
 // Member is a member of the group: its role by Raft, and its addresses by the log.
@@ -85,7 +91,8 @@ type introduction struct {
 }
 
 func (i introduction) args() []string {
-	return []string{"RAFT", "HELLO", strconv.FormatUint(i.cluster, 10), strconv.FormatUint(i.node, 10), i.raft, i.client, i.run, strconv.FormatUint(i.member, 10)}
+	return []string{"RAFT", "HELLO", strconv.FormatUint(i.cluster, 10), strconv.FormatUint(i.node, 10), i.raft, i.client, i.run,
+		strconv.FormatUint(i.member, 10)}
 }
 
 // parseIntroduction parses the arguments after RAFT HELLO. Early versions sent four.
@@ -186,8 +193,10 @@ func parseHello(r client.Reply) (*Hello, error) {
 	}
 	field := func(name string) uint64 { return number(fields[name].Text) }
 	h := &Hello{
-		State: fields["state"].Text, Loading: fields["loading"].Text == "1", RequesterRole: fields["you"].Text, Run: fields["run"].Text, Cluster: field("cluster"), Node: field("node"), Seed: field("seed"),
-		Applied: field("applied"), Revision: field("revision"), Leader: field("leader"), Estimate: int64(field("estimate")), Live: field("live") == 1, Wall: int64(field("wall")),
+		State: fields["state"].Text, Loading: fields["loading"].Text == "1", RequesterRole: fields["you"].Text, Run: fields["run"].Text,
+		Cluster: field("cluster"), Node: field("node"), Seed: field("seed"),
+		Applied: field("applied"), Revision: field("revision"), Leader: field("leader"), Estimate: int64(field("estimate")),
+		Live: field("live") == 1, Wall: int64(field("wall")),
 		DiskMicros: int64(field("disk")), Semantics: field("semantics"), SemanticsUsed: field("semantics-used"),
 		Directives: pairs(fields["directives"]),
 	}
@@ -198,7 +207,8 @@ func parseHello(r client.Reply) (*Hello, error) {
 		if len(m.List) < 5 {
 			return nil, errNotRedoubt
 		}
-		member := Member{Member: sm.Member{Node: number(m.List[0].Text), Raft: m.List[2].Text, Client: m.List[3].Text, Name: m.List[4].Text}, Role: replica.Voter}
+		member := Member{Member: sm.Member{Node: number(m.List[0].Text), Raft: m.List[2].Text, Client: m.List[3].Text,
+			Name: m.List[4].Text}, Role: replica.Voter}
 		if m.List[1].Text == roleLearner {
 			member.Role = replica.Learner
 		}
@@ -221,7 +231,8 @@ func pairs(r client.Reply) (list [][2]string) {
 	return list
 }
 
-// AnswerHello returns the reply to RAFT HELLO. args are the arguments after these two words, with which a node that belongs to a group introduces itself.
+// AnswerHello returns the reply to RAFT HELLO. args are the arguments after these two words, with
+// which a node that belongs to a group introduces itself.
 func (g *Group) AnswerHello(args [][]byte) resp.Value {
 	var requester uint64
 	if len(args) >= 4 {
@@ -239,11 +250,13 @@ func (g *Group) AnswerHello(args [][]byte) resp.Value {
 	return g.hello(requester).Value()
 }
 
-// hello returns this node's answer to the node requester, which is 0 if that node did not identify itself.
+// hello returns this node's answer to the node requester, which is 0 if that node did not identify
+// itself.
 func (g *Group) hello(requester uint64) *Hello {
 	membership := g.replica.Membership()
 	h := &Hello{
-		State: stateMember, Loading: g.Loading(), RequesterRole: roleUnknown, Run: g.Run, Cluster: g.replica.Cluster(), Node: g.replica.ID(),
+		State: stateMember, Loading: g.Loading(), RequesterRole: roleUnknown, Run: g.Run, Cluster: g.replica.Cluster(),
+		Node:    g.replica.ID(),
 		Applied: g.replica.Applied(), Estimate: g.Clock.Estimate(), Live: g.Clock.live.Load(), Wall: g.Clock.Wall().UnixMilli(),
 		DiskMicros: g.replica.DiskTime().Microseconds(), Semantics: g.Semantics, SemanticsUsed: g.machine.Semantics(),
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),

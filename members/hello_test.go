@@ -26,7 +26,8 @@ func readReply(b []byte) (client.Reply, error) {
 // TestHello encodes a Hello and parses it again.
 func TestHello(t *testing.T) {
 	h := &Hello{
-		State: stateMember, Loading: true, RequesterRole: roleLearner, Run: "r", Cluster: 1 << 52, Node: 2, Seed: 1<<64 - 1, Applied: 4, Revision: 5, Leader: 6, Estimate: 7, Live: true, Wall: 8,
+		State: stateMember, Loading: true, RequesterRole: roleLearner, Run: "r", Cluster: 1 << 52, Node: 2, Seed: 1<<64 - 1, Applied: 4,
+		Revision: 5, Leader: 6, Estimate: 7, Live: true, Wall: 8,
 		Hashes: []mvcc.Milestone{{Revision: 1024, Chain: 1<<64 - 1}, {Revision: 1025, Chain: 3}},
 		Members: []Member{{sm.Member{Node: 2, Raft: "a:1", Client: "b:2", Name: "c d"}, replica.Voter},
 			{sm.Member{Node: 3}, replica.Learner}},
@@ -46,7 +47,8 @@ func TestHello(t *testing.T) {
 // FuzzPeerReply checks that this node either parses or rejects any answer on a member's port.
 func FuzzPeerReply(f *testing.F) {
 	f.Add((&Hello{State: stateForming}).Value().Append(nil, resp.RESP2))
-	for _, s := range []string{"+OK\r\n", "-ERR x\r\n", ":12\r\n", "$-1\r\n", "$3\r\nabc\r\n", "*2\r\n*1\r\n:1\r\n+x\r\n", "*-1\r\n", "$99999999999\r\n", "*99999\r\n", "\r\n", "?"} {
+	for _, s := range []string{"+OK\r\n", "-ERR x\r\n", ":12\r\n", "$-1\r\n", "$3\r\nabc\r\n", "*2\r\n*1\r\n:1\r\n+x\r\n", "*-1\r\n",
+		"$99999999999\r\n", "*99999\r\n", "\r\n", "?"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -21,7 +21,8 @@ const (
 	joinReport = 5 * time.Second        // between two log lines that name the nodes which do not answer
 )
 
-// Origin describes how this node finds its group. It is decided before the state and the log are opened.
+// Origin describes how this node finds its group. It is decided before the state and the log are
+// opened.
 type Origin struct {
 	Cluster  uint64            // the group to join; 0 forms a new one, or resumes the directory's own
 	Fresh    bool              // no startup on this directory was ever completed
@@ -32,7 +33,8 @@ type Origin struct {
 	Voter    bool              // this node wants to vote when it has caught up
 }
 
-// Find decides how this node finds its group. It inspects the data directory, and queries the members that --join or --initial-cluster name until it knows.
+// Find decides how this node finds its group. It inspects the data directory, and queries the
+// members that --join or --initial-cluster name until it knows.
 func (g *Group) Find() (err error) {
 	if g.Own, err = ownAddresses(g.Conf.View()); err != nil {
 		return err
@@ -98,7 +100,8 @@ func (g *Group) others(contacts []string) (list []string) {
 	return list
 }
 
-// isSelf reports whether an address is certainly this node's: either the advertised one, or its client port at a loopback address on which it listens.
+// isSelf reports whether an address is certainly this node's: either the advertised one, or its
+// client port at a loopback address on which it listens.
 func (g *Group) isSelf(address string) bool {
 	if address == g.Own.Client {
 		return true
@@ -122,19 +125,22 @@ func isLocalhost(host string) bool {
 	return host == "localhost" || host == "127.0.0.1" || host == "::1"
 }
 
-// checkSameCluster rejects a directory whose node belongs to a different group than the members that --join names. Members that do not answer are ignored.
+// checkSameCluster rejects a directory whose node belongs to a different group than the members
+// that --join names. Members that do not answer are ignored.
 func (g *Group) checkSameCluster(own uint64, join []string) error {
 	for _, contact := range join {
 		h, err := g.requestHello("", contact)
 		if err == nil && h.State != stateForming && h.Cluster != own {
-			return fmt.Errorf("the data directory belongs to cluster %s and %s to cluster %s: start with an empty directory to join that one",
+			return fmt.Errorf("the data directory belongs to cluster %s and %s to cluster %s: start with an empty directory to "+
+				"join that one",
 				FormatID(own), contact, FormatID(h.Cluster))
 		}
 	}
 	return nil
 }
 
-// findCluster retries until a member answers, and saves the answer, so that a restart needs no --join.
+// findCluster retries until a member answers, and saves the answer, so that a restart needs no
+// --join.
 func (g *Group) findCluster(o *Origin) error {
 	report := time.Now()
 	for {

@@ -25,7 +25,8 @@ func TestJoinRefusals(t *testing.T) {
 	if _, ok := n.Lookup(""); ok {
 		t.Error("an empty name finds a member that has no name")
 	}
-	if own := n.replica.Cluster(); n.checkSameCluster(own, []string{p.addr()}) != nil || n.checkSameCluster(own+1, []string{p.addr()}) == nil {
+	if own := n.replica.Cluster(); n.checkSameCluster(own, []string{p.addr()}) != nil ||
+		n.checkSameCluster(own+1, []string{p.addr()}) == nil {
 		t.Error("a directory of this cluster is refused, or one of another is taken")
 	}
 	m := sm.Member{Node: 7, Raft: newNodeSite(t).addr(), Client: newNodeSite(t).addr(), Name: "two\nlines"}
@@ -50,7 +51,9 @@ func TestJoinRefusals(t *testing.T) {
 }
 
 func TestJoinAsksAgain(t *testing.T) {
-	for err, final := range map[error]bool{client.Refusal(LoadingReply.Text()): false, io.EOF: false, client.Refusal("WRONGPASS"): true, errNotRedoubt: true} {
+	for err, final := range map[error]bool{
+		client.Refusal(LoadingReply.Text()): false, io.EOF: false, client.Refusal("WRONGPASS"): true, errNotRedoubt: true,
+	} {
 		if isPermanent(err) != final {
 			t.Errorf("isFinal(%v) = %t", err, !final)
 		}
@@ -58,9 +61,13 @@ func TestJoinAsksAgain(t *testing.T) {
 }
 
 func TestJoinNeedsPasswordWhileForming(t *testing.T) {
-	a := bootstrapListener{authenticate: func(auth [][]byte) bool { return string(auth[0]) == "secret" }, reply: func([][]byte) resp.Value { return resp.OK() }}
+	a := bootstrapListener{authenticate: func(auth [][]byte) bool { return string(auth[0]) == "secret" }, reply: func([][]byte) resp.Value {
+		return resp.OK()
+	}}
 	known := false
-	for _, step := range [][2]string{{"RAFT HELLO", "-NOAUTH"}, {"AUTH wrong", "-WRONGPASS"}, {"RAFT HELLO", "-NOAUTH"}, {"AUTH secret", "+OK"}, {"RAFT HELLO", "+OK"}} {
+	for _, step := range [][2]string{
+		{"RAFT HELLO", "-NOAUTH"}, {"AUTH wrong", "-WRONGPASS"}, {"RAFT HELLO", "-NOAUTH"}, {"AUTH secret", "+OK"}, {"RAFT HELLO", "+OK"},
+	} {
 		if got := string(a.answer(bytes.Fields([]byte(step[0])), &known).Append(nil, resp.RESP2)); !strings.HasPrefix(got, step[1]) {
 			t.Errorf("%s = %q, want %s", step[0], got, step[1])
 		}

@@ -14,7 +14,11 @@ const (
 	leasesPerEntry = 500
 )
 
-// TakeOver is the first thing that a new leader does. It renews shared leases to their full TTL, since their holders could not reach a leader in the meantime. Then it advances log time. The order matters: a lease that a reader has seen expired must not come back, and once log time has advanced, all leases that expired in the meantime look like such a lease. TakeOver reports whether both steps succeeded.
+// TakeOver is the first thing that a new leader does. It renews shared leases to their full TTL,
+// since their holders could not reach a leader in the meantime. Then it advances log time. The
+// order matters: a lease that a reader has seen expired must not come back, and once log time has
+// advanced, all leases that expired in the meantime look like such a lease. TakeOver reports
+// whether both steps succeeded.
 func (g *Group) TakeOver() bool {
 	now := g.resumeTime()
 	if err := g.extendLeases(now); err != nil {
@@ -44,7 +48,8 @@ func (g *Group) extendLeases(now int64) error {
 	return nil
 }
 
-// HandOver transfers the leadership to the voter that last reported the highest applied index, if this node is the leader. That saves the others an election.
+// HandOver transfers the leadership to the voter that last reported the highest applied index, if
+// this node is the leader. That saves the others an election.
 func (g *Group) HandOver() {
 	if !g.IsLeader() {
 		return
@@ -66,7 +71,10 @@ func (g *Group) HandOver() {
 	}
 }
 
-// A leader with a slow disk keeps the leadership, and the whole group waits for that disk: writes do, and reads wait for the leader's own saves. So it transfers the leadership to a voter with a faster disk. A disk that hangs needs none of this: the leader cannot send heartbeats then, and the others elect a new one.
+// A leader with a slow disk keeps the leadership, and the whole group waits for that disk: writes
+// do, and reads wait for the leader's own saves. So it transfers the leadership to a voter with a
+// faster disk. A disk that hangs needs none of this: the leader cannot send heartbeats then, and
+// the others elect a new one.
 const (
 	slowDisk                = 100 * time.Millisecond // per batch; less is not worth an interruption
 	slowDiskFactor          = 4                      // how many times slower than the other voter's this disk must be
@@ -89,7 +97,8 @@ type diskStatus struct {
 	applied uint64
 }
 
-// fasterDisk returns the voter with the fastest disk if that is worth a change of the leader, else 0.
+// fasterDisk returns the voter with the fastest disk if that is worth a change of the leader, else
+// 0.
 func fasterDisk(own diskStatus, others []diskStatus) uint64 {
 	if own.disk < slowDisk {
 		return 0
@@ -104,7 +113,9 @@ func fasterDisk(own diskStatus, others []diskStatus) uint64 {
 	return best.node
 }
 
-// CheckSlowDisk is called once a second. If this node's disk has become much slower than another voter's, it returns a function that transfers the leadership, and otherwise nil. That function may take some seconds.
+// CheckSlowDisk is called once a second. If this node's disk has become much slower than another
+// voter's, it returns a function that transfers the leadership, and otherwise nil. That function
+// may take some seconds.
 func (g *Group) CheckSlowDisk() func() {
 	w, now := &g.slowDisk, g.Clock.Mono()
 	if !g.IsLeader() || now < w.nextAttempt {

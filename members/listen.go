@@ -13,8 +13,8 @@ type bindHost struct {
 	optional bool
 }
 
-// bindHosts parses the words of bind. A leading dash means that a missing address is no error. * means all IPv4
-// addresses, and ::* all IPv6 addresses.
+// bindHosts parses the words of bind. A leading dash means that a missing address is no error. *
+// means all IPv4 addresses, and ::* all IPv6 addresses.
 func bindHosts(words []string) (hosts []bindHost) {
 	for _, w := range words {
 		name, optional := strings.CutPrefix(w, "-")
@@ -26,8 +26,8 @@ func bindHosts(words []string) (hosts []bindHost) {
 	return hosts
 }
 
-// ListenAt opens a port at each address of bind, and passes each listener to opened. On an error it returns the address that failed.
-// Listeners that it opened before stay open.
+// ListenAt opens a port at each address of bind, and passes each listener to opened. On an error it
+// returns the address that failed. Listeners that it opened before stay open.
 func ListenAt(view *conf.View, port int64, opened func(l net.Listener, address string)) (address string, err error) {
 	for _, host := range bindHosts(view.List("bind")) {
 		address = net.JoinHostPort(host.name, strconv.FormatInt(port, 10))
@@ -41,8 +41,8 @@ func ListenAt(view *conf.View, port int64, opened func(l net.Listener, address s
 	return "", nil
 }
 
-// family returns the network for net.Listen. It is tcp6 for an IPv6 address. With tcp, a listener for all IPv6 addresses would take the IPv4
-// addresses too, which bind names separately.
+// family returns the network for net.Listen. It is tcp6 for an IPv6 address. With tcp, a listener
+// for all IPv6 addresses would take the IPv4 addresses too, which bind names separately.
 func family(host string) string {
 	switch ip := net.ParseIP(host); {
 	case ip == nil:

@@ -52,8 +52,9 @@ func (g *Group) members(membership *replica.Membership) (list []Member) {
 	return list
 }
 
-// Lookup finds a node by its client address, its name or its id. By id it also finds nodes that were removed or are unknown. Of several nodes at one address it finds the
-// member, since the log may still name one that was removed.
+// Lookup finds a node by its client address, its name or its id. By id it also finds nodes that
+// were removed or are unknown. Of several nodes at one address it finds the member, since the log
+// may still name one that was removed.
 func (g *Group) Lookup(name string) (node uint64, ok bool) {
 	for _, m := range g.Members() {
 		if name == m.Client || m.Name != "" && name == m.Name {
@@ -64,7 +65,8 @@ func (g *Group) Lookup(name string) (node uint64, ok bool) {
 	return node, err == nil && node != 0
 }
 
-// Add makes a node a learner. If a member had the same address and is no longer there, it has lost its disk or its address, and is removed first.
+// Add makes a node a learner. If a member had the same address and is no longer there, it has lost
+// its disk or its address, and is removed first.
 func (g *Group) Add(m sm.Member) error {
 	if err := checkMember(m); err != nil {
 		return err
@@ -81,7 +83,8 @@ func (g *Group) Add(m sm.Member) error {
 		if err := g.checkGone(old.Member); err != nil {
 			return err
 		}
-		g.Log.Warn("Removing a member, since a new one has its address", "member", FormatID(old.Node), "new", FormatID(m.Node), "address", m.Client)
+		g.Log.Warn("Removing a member, since a new one has its address", "member", FormatID(old.Node), "new", FormatID(m.Node),
+			"address", m.Client)
 		if err := g.Remove(ctx, old.Node); err != nil {
 			return err
 		}
@@ -99,7 +102,8 @@ func checkMember(m sm.Member) error {
 	return cmp.Or(checkAddresses("raft-address", []string{m.Raft}, 1), checkAddresses("client-address", []string{m.Client}, 0))
 }
 
-// memberRequest returns the request that writes a member's addresses to the log. A member without addresses is deleted.
+// memberRequest returns the request that writes a member's addresses to the log. A member without
+// addresses is deleted.
 func memberRequest(m sm.Member) [][]byte {
 	request := [][]byte{[]byte(sm.MemberCommand), strconv.AppendUint(nil, m.Node, 10)}
 	if m.Raft == "" {
@@ -108,15 +112,20 @@ func memberRequest(m sm.Member) [][]byte {
 	return append(request, []byte(m.Raft), []byte(m.Client), []byte(m.Name))
 }
 
-// checkGone returns an error unless a member is certainly gone from its address: nothing listens there, or another node does, and the member has not been in contact recently, as it would be after a move. A member that answers with an error, or too late, may be busy, full or paused, or have another password. It must not be removed, since removal is permanent.
+// checkGone returns an error unless a member is certainly gone from its address: nothing listens
+// there, or another node does, and the member has not been in contact recently, as it would be
+// after a move. A member that answers with an error, or too late, may be busy, full or paused, or
+// have another password. It must not be removed, since removal is permanent.
 func (g *Group) checkGone(old sm.Member) error {
 	h, err := g.requestHello(g.Key(), old.Client)
 	if old.Node == g.replica.ID() || err == nil && h.Node == old.Node || err != nil && !errors.Is(err, unix.ECONNREFUSED) {
-		return fmt.Errorf("member %s is reached at that address: give the new node another port, or set cluster-announce-ip and raft-bind; if that member is gone for good, RAFT REMOVE it",
+		return fmt.Errorf("member %s is reached at that address: give the new node another port, or set cluster-announce-ip and "+
+			"raft-bind; if that member is gone for good, RAFT REMOVE it",
 			FormatID(old.Node))
 	}
 	if _, reachable := g.recentAddresses(old.Node); reachable {
-		return fmt.Errorf("member %s, which has that address, was there a moment ago: ask again in some seconds if it is gone", FormatID(old.Node))
+		return fmt.Errorf("member %s, which has that address, was there a moment ago: ask again in some seconds if it is gone",
+			FormatID(old.Node))
 	}
 	return nil
 }
@@ -136,7 +145,8 @@ func (g *Group) Remove(ctx context.Context, node uint64) error {
 	return nil
 }
 
-// Promote makes a learner a voter. It refuses a node that does not answer or lags far behind: the node would still count toward the quorum, and a group of one could no longer write.
+// Promote makes a learner a voter. It refuses a node that does not answer or lags far behind: the
+// node would still count toward the quorum, and a group of one could no longer write.
 func (g *Group) Promote(ctx context.Context, node uint64) error {
 	if err := g.awaitCaughtUp(node); err != nil {
 		return err

@@ -57,8 +57,9 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 	}
 	n := &node{opened: make(chan struct{})}
 	n.Group = New(Options{
-		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), Dir: p.dir, Run: strconv.FormatUint(rand.Uint64(), 16), Semantics: sm.NewestSemantics,
-		Submit: n.submit, Await: n.await,
+		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), Dir: p.dir, Run: strconv.FormatUint(rand.Uint64(), 16),
+		Semantics: sm.NewestSemantics,
+		Submit:    n.submit, Await: n.await,
 		Ready: func() bool {
 			select {
 			case <-n.batcher.Ready():
@@ -107,8 +108,10 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 	})
 	heartbeat, election := n.Origin.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
-		Tick: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, Dir: filepath.Join(p.dir, "raft"), MachineDir: filepath.Join(p.dir, "data"),
-		Address: n.Own.Raft, Listen: n.Own.Listen, Join: n.Origin.Cluster, Addresses: n.Origin.Known, OnMembers: n.RequestRound, Machine: applier{machine, n}, Logger: n.Log,
+		Tick: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, Dir: filepath.Join(p.dir, "raft"),
+		MachineDir: filepath.Join(p.dir, "data"),
+		Address:    n.Own.Raft, Listen: n.Own.Listen, Join: n.Origin.Cluster, Addresses: n.Origin.Known, OnMembers: n.RequestRound,
+		Machine: applier{machine, n}, Logger: n.Log,
 	})
 	if err != nil {
 		t.Fatal(err)

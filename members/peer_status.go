@@ -19,19 +19,22 @@ func (g *Group) LastStatus(node uint64) (PeerStatus, bool) {
 	return h, ok
 }
 
-// RecentStatus returns the last answer of a member. It returns false if there was none within StatusAgeMax.
+// RecentStatus returns the last answer of a member. It returns false if there was none within
+// StatusAgeMax.
 func (g *Group) RecentStatus(node uint64) (PeerStatus, bool) {
 	h, ok := g.LastStatus(node)
 	return h, ok && h.Age < StatusAgeMax
 }
 
-// Silence returns how long a member has not answered. If it never has, that is the time since Start.
+// Silence returns how long a member has not answered. If it never has, that is the time since
+// Start.
 func (g *Group) Silence(node uint64) time.Duration {
 	h, _ := g.LastStatus(node)
 	return time.Duration(g.Clock.Mono() - max(h.at, g.startedAt))
 }
 
-// HighestKnownIndex returns the index of the last log entry that this node knows any member to have.
+// HighestKnownIndex returns the index of the last log entry that this node knows any member to
+// have.
 func (g *Group) HighestKnownIndex() uint64 {
 	last := g.replica.Info().LogLast
 	g.mu.Lock()
@@ -42,7 +45,8 @@ func (g *Group) HighestKnownIndex() uint64 {
 	return last
 }
 
-// Staleness returns how old the data that a READONLY client reads here may be: the time since this node last had everything that the leader had.
+// Staleness returns how old the data that a READONLY client reads here may be: the time since this
+// node last had everything that the leader had.
 func (g *Group) Staleness() time.Duration {
 	if g.IsLeader() {
 		return 0

@@ -42,7 +42,8 @@ func (g *Group) round() {
 	g.mu.Unlock()
 }
 
-// sendHello sends RAFT HELLO over c, or over a new connection if c is nil. It returns the connection if that is still good.
+// sendHello sends RAFT HELLO over c, or over a new connection if c is nil. It returns the
+// connection if that is still good.
 func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	var err error
 	defer func() { g.recordResult(address, err) }()
@@ -54,7 +55,8 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	}
 	defer context.AfterFunc(g.ctx, func() { c.Close() })()
 	self, sentAt := g.Self(), g.Clock.Mono()
-	own := introduction{cluster: g.replica.Cluster(), node: self.Node, raft: self.Raft, client: self.Client, run: g.Run, member: g.memberAt(address)}
+	own := introduction{cluster: g.replica.Cluster(), node: self.Node, raft: self.Raft, client: self.Client, run: g.Run,
+		member: g.memberAt(address)}
 	start := time.Now()
 	r, err := c.Do(dialMax, own.args()...)
 	var h *Hello
@@ -85,7 +87,8 @@ func (g *Group) recordResult(address string, err error) {
 	}
 }
 
-// recordStatus stores the answer of another member. sentAt is the monotonic time of the request, and took its round trip.
+// recordStatus stores the answer of another member. sentAt is the monotonic time of the request,
+// and took its round trip.
 func (g *Group) recordStatus(h *Hello, sentAt int64, took time.Duration) {
 	g.mu.Lock()
 	g.peerStatus[h.Node] = PeerStatus{Hello: *h, roundTrips: g.peerStatus[h.Node].withSample(took), at: g.Clock.Mono()}
@@ -115,7 +118,9 @@ func (g *Group) requestJoin(c *client.Conn, h *Hello, self sm.Member) {
 	}
 }
 
-// probeClosedPorts reports whether a process now listens at an address where none did in the last round. So a node that took over a member's address is contacted before it serves clients, and a member that comes back is noticed at once.
+// probeClosedPorts reports whether a process now listens at an address where none did in the last
+// round. So a node that took over a member's address is contacted before it serves clients, and a
+// member that comes back is noticed at once.
 func (g *Group) probeClosedPorts() bool {
 	g.mu.Lock()
 	var closed []string
@@ -134,7 +139,8 @@ func (g *Group) probeClosedPorts() bool {
 	return false
 }
 
-// errorDeduper keeps an error that recurs every second from being logged every second. The zero value is ready; any goroutine may use it.
+// errorDeduper keeps an error that recurs every second from being logged every second. The zero
+// value is ready; any goroutine may use it.
 type errorDeduper struct {
 	mu   sync.Mutex
 	last map[string]string // the last error of each operation
@@ -156,15 +162,19 @@ func (c *errorDeduper) isNew(about string, err error) bool {
 	return !known
 }
 
-// logRefusal logs a member's error reply to RAFT HELLO. A node without the right password gets no status from any member, and nothing else explains why. A member that does not answer at all is not logged here: it gets an alarm.
+// logRefusal logs a member's error reply to RAFT HELLO. A node without the right password gets no
+// status from any member, and nothing else explains why. A member that does not answer at all is
+// not logged here: it gets an alarm.
 func (g *Group) logRefusal(address string, err error) {
 	refusal := client.Refusal("")
-	if err != nil && !errors.As(err, &refusal) || strings.HasPrefix(string(refusal), "LOADING") || !g.loggedErrors.isNew("RAFT HELLO "+address, err) {
+	if err != nil && !errors.As(err, &refusal) || strings.HasPrefix(string(refusal), "LOADING") ||
+		!g.loggedErrors.isNew("RAFT HELLO "+address, err) {
 		return
 	}
 	word, _, _ := strings.Cut(string(refusal), " ")
 	if slices.Contains([]string{"NOAUTH", "WRONGPASS", "NOPERM"}, word) {
-		g.Log.Warn("A member does not let this node in: set masterauth to its requirepass, or masteruser and masterauth to a user that it has", "member", address, "reply", err)
+		g.Log.Warn("A member does not let this node in: set masterauth to its requirepass, or masteruser and masterauth to a user "+
+			"that it has", "member", address, "reply", err)
 		return
 	}
 	g.Log.Warn("A member answers this node with an error", "member", address, "reply", err)

@@ -18,14 +18,16 @@ func TestErrorDeduper(t *testing.T) {
 		about string
 		err   error
 		isNew bool
-	}{{"x", nil, false}, {"x", a, true}, {"x", a, false}, {"y", a, true}, {"x", b, true}, {"x", a, true}, {"x", nil, false}, {"x", a, true}} {
+	}{{"x", nil, false}, {"x", a, true}, {"x", a, false}, {"y", a, true}, {"x", b, true}, {"x", a, true}, {"x", nil, false},
+		{"x", a, true}} {
 		if got := c.isNew(step.about, step.err); got != step.isNew {
 			t.Errorf("step %d: isNew(%s, %v) = %v", i, step.about, step.err, got)
 		}
 	}
 }
 
-// TestRefusalIsLogged checks that a node that members refuse logs it, and does not repeat that every second.
+// TestRefusalIsLogged checks that a node that members refuse logs it, and does not repeat that
+// every second.
 func TestRefusalIsLogged(t *testing.T) {
 	var log strings.Builder
 	g := New(Options{Log: slog.New(slog.NewTextHandler(&log, nil))})

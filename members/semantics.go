@@ -7,7 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// RaiseSemantics raises the group's semantics version when all members know a later one: see sm.Machine.Semantics. A member that has not answered recently may be of any version, so the group waits for it.
+// RaiseSemantics raises the group's semantics version when all members know a later one: see
+// sm.Machine.Semantics. A member that has not answered recently may be of any version, so the group
+// waits for it.
 func (g *Group) RaiseSemantics() {
 	if !g.IsLeader() {
 		return
@@ -29,7 +31,8 @@ func (g *Group) RaiseSemantics() {
 	}
 }
 
-// RaiseSemanticsIfSingleNode raises the semantics version of a single node to that of its program, before the node serves clients. If that fails, RaiseSemantics does it later.
+// RaiseSemanticsIfSingleNode raises the semantics version of a single node to that of its program,
+// before the node serves clients. If that fails, RaiseSemantics does it later.
 func (g *Group) RaiseSemanticsIfSingleNode() {
 	m, known := g.replica.Membership(), g.machine.KnownSemantics()
 	if len(m.Voters)+len(m.Learners) == 1 && known > g.machine.Semantics() {
@@ -44,7 +47,8 @@ func semanticsRequest(version uint64) [][]byte {
 // checkSemantics refuses to join a group whose semantics version this program does not know.
 func (g *Group) checkSemantics(h *Hello) error {
 	if h.SemanticsUsed > g.Semantics {
-		return fmt.Errorf("cannot join: the cluster is at semantics version %d, and this program knows %d; start a newer one", h.SemanticsUsed, g.Semantics)
+		return fmt.Errorf("cannot join: the cluster is at semantics version %d, and this program knows %d; start a newer one",
+			h.SemanticsUsed, g.Semantics)
 	}
 	return nil
 }

@@ -9,14 +9,16 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Log time continues from the group's, not from a single wall clock. So members ask each other for it at startup, and slew toward the median of their wall clocks.
+// Log time continues from the group's, not from a single wall clock. So members ask each other for
+// it at startup, and slew toward the median of their wall clocks.
 const (
 	clockVotersMax    = 2 * time.Second // how long a new leader asks the others for the time if it does not know it
 	clockKnownMax     = 5 * time.Second // how long startup waits for a member that knows the time
 	clockPollInterval = 20 * time.Millisecond
 )
 
-// StartClock advances log time to wall time, so that TTLs count through a downtime. It never moves it back. If there are other voters, the leader does this in TakeOver.
+// StartClock advances log time to wall time, so that TTLs count through a downtime. It never moves
+// it back. If there are other voters, the leader does this in TakeOver.
 func (g *Group) StartClock() error {
 	if len(g.replica.Membership().Voters) > 1 || !g.IsLeader() {
 		return nil
@@ -38,7 +40,10 @@ func clockRequest(now int64) [][]byte {
 	return [][]byte{[]byte(sm.ClockCommand), strconv.AppendInt(nil, now, 10)}
 }
 
-// AwaitTime waits until this node knows log time, either from a member that was up while the group was running, or from its own TakeOver. An earlier write would count its TTL from the end of the last process, and expire as soon as log time advanced. If no member answers, startup continues after a while.
+// AwaitTime waits until this node knows log time, either from a member that was up while the group
+// was running, or from its own TakeOver. An earlier write would count its TTL from the end of the
+// last process, and expire as soon as log time advanced. If no member answers, startup continues
+// after a while.
 func (g *Group) AwaitTime() {
 	for start := time.Now(); !g.learnTime() && time.Since(start) < clockKnownMax; {
 		g.RequestRound()
@@ -46,7 +51,10 @@ func (g *Group) AwaitTime() {
 	}
 }
 
-// SlewClock is called at regular intervals. The leader's estimate slews toward the median of the wall clocks, and the other members' estimates toward the leader's. Log entries are not enough, since they only move the estimate forward: log time would run as fast as the fastest member's clock, and jump when a member that is ahead proposes an entry.
+// SlewClock is called at regular intervals. The leader's estimate slews toward the median of the
+// wall clocks, and the other members' estimates toward the leader's. Log entries are not enough,
+// since they only move the estimate forward: log time would run as fast as the fastest member's
+// clock, and jump when a member that is ahead proposes an entry.
 func (g *Group) SlewClock(every time.Duration) {
 	g.learnTime()
 	if target, ok := g.slewTarget(); ok {
@@ -54,7 +62,8 @@ func (g *Group) SlewClock(every time.Duration) {
 	}
 }
 
-// learnTime takes log time from a member that knows it, if this node does not. It reports whether this node knows it afterwards.
+// learnTime takes log time from a member that knows it, if this node does not. It reports whether
+// this node knows it afterwards.
 func (g *Group) learnTime() bool {
 	if g.Clock.live.Load() {
 		return true
@@ -66,7 +75,9 @@ func (g *Group) learnTime() bool {
 	return g.Clock.live.Load()
 }
 
-// resumeTime returns the log time from which a new leader continues. A node that was up while the group was running knows it, or another member may. If all were down it is the median of the members' wall clocks, so that one wrong clock has no effect.
+// resumeTime returns the log time from which a new leader continues. A node that was up while the
+// group was running knows it, or another member may. If all were down it is the median of the
+// members' wall clocks, so that one wrong clock has no effect.
 func (g *Group) resumeTime() int64 {
 	now := g.Clock.Estimate()
 	if !g.Clock.live.Load() {
@@ -92,7 +103,8 @@ func (g *Group) queryTime() int64 {
 	}
 }
 
-// reportedTimes returns the latest estimate of the members that know log time, or 0, and the wall clocks of all members.
+// reportedTimes returns the latest estimate of the members that know log time, or 0, and the wall
+// clocks of all members.
 func (g *Group) reportedTimes() (known int64, walls []int64) {
 	walls = []int64{g.Clock.Wall().UnixMilli()}
 	for _, voter := range g.replica.Membership().Voters {
@@ -106,7 +118,8 @@ func (g *Group) reportedTimes() (known int64, walls []int64) {
 	return known, walls
 }
 
-// slewTarget returns the time toward which SlewClock moves the estimate. It returns false if too few members answer, since one clock gives no median.
+// slewTarget returns the time toward which SlewClock moves the estimate. It returns false if too
+// few members answer, since one clock gives no median.
 func (g *Group) slewTarget() (target time.Time, ok bool) {
 	leader := g.replica.Leader()
 	if !leader.Known {
@@ -114,7 +127,8 @@ func (g *Group) slewTarget() (target time.Time, ok bool) {
 	}
 	if !leader.Self {
 		h, ok := g.RecentStatus(leader.ID)
-		return time.UnixMilli(h.Estimate + h.Age.Milliseconds()).Add(time.Millisecond / 2), ok && h.Live // the estimate is truncated to milliseconds, which loses half a millisecond on average
+		// the estimate is truncated to milliseconds, which loses half a millisecond on average
+		return time.UnixMilli(h.Estimate + h.Age.Milliseconds()).Add(time.Millisecond / 2), ok && h.Live
 	}
 	_, walls := g.reportedTimes()
 	target = time.UnixMilli(median(walls))
@@ -124,7 +138,8 @@ func (g *Group) slewTarget() (target time.Time, ok bool) {
 	return target, len(walls) > len(g.replica.Membership().Voters)/2
 }
 
-// median returns the lower of the two middle values: a key that lives too long does less harm than one that expires too early.
+// median returns the lower of the two middle values: a key that lives too long does less harm than
+// one that expires too early.
 func median(list []int64) int64 {
 	slices.Sort(list)
 	return list[(len(list)-1)/2]

@@ -17,7 +17,10 @@ const (
 	tripSamplesMin        = 5  // round trips that are measured before the result is used
 )
 
-// Timing is how long the members of a group wait for each other: the directives heartbeat-interval and election-timeout. They belong to the group and are stored in its log, but Raft needs them before it can read the log. So startup takes them from the configuration, or else from the file MEMBERS.
+// Timing is how long the members of a group wait for each other: the directives heartbeat-interval
+// and election-timeout. They belong to the group and are stored in its log, but Raft needs them
+// before it can read the log. So startup takes them from the configuration, or else from the file
+// MEMBERS.
 type Timing struct{ Heartbeat, Election time.Duration }
 
 func timingOf(view *conf.View) Timing {
@@ -25,7 +28,8 @@ func timingOf(view *conf.View) Timing {
 	return Timing{ms("heartbeat-interval"), ms("election-timeout")}
 }
 
-// startTiming returns the timing to start with. last is the timing in the file MEMBERS, or zero if there is none.
+// startTiming returns the timing to start with. last is the timing in the file MEMBERS, or zero if
+// there is none.
 func startTiming(view *conf.View, last Timing) Timing {
 	t, standard := timingOf(view), timingOf(conf.Default().View())
 	if t.Heartbeat == standard.Heartbeat && last.Heartbeat > 0 {
@@ -43,17 +47,20 @@ func (t Timing) Ticks() (heartbeat, election uint64) {
 	return heartbeat, max(uint64(t.Election/Tick), electionHeartbeatsMin*heartbeat)
 }
 
-// slowLinkAlarms returns an alarm if a member's round trip is too long for the timing: the others would consider it lost although it is up.
+// slowLinkAlarms returns an alarm if a member's round trip is too long for the timing: the others
+// would consider it lost although it is up.
 func (t Timing) slowLinkAlarms(trip time.Duration) (list []alarm.Alarm) {
 	if trip*electionTrips <= t.Election {
 		return nil
 	}
 	fit := func(d time.Duration) int64 { return int64((d + Tick - 1) / Tick * Tick / time.Millisecond) }
-	return []alarm.Alarm{{Name: slowLink, Reason: fmt.Sprintf("a round trip to this member takes %s, too long for an election-timeout of %s: CONFIG SET heartbeat-interval %d election-timeout %d, and restart the members one after the other",
+	return []alarm.Alarm{{Name: slowLink, Reason: fmt.Sprintf("a round trip to this member takes %s, too long for an election-timeout "+
+		"of %s: CONFIG SET heartbeat-interval %d election-timeout %d, and restart the members one after the other",
 		trip.Round(time.Millisecond), t.Election, fit(trip), fit(trip*electionTrips))}}
 }
 
-// roundTrips measures round trips to a member. A single slow answer says little about the network, so the shortest recent round trip is used.
+// roundTrips measures round trips to a member. A single slow answer says little about the network,
+// so the shortest recent round trip is used.
 type roundTrips struct {
 	shortest time.Duration
 	count    int

@@ -31,8 +31,8 @@ func TestTiming(t *testing.T) {
 	}
 }
 
-// TestSlowLink: a round trip that is too long for the election time-out raises an alarm, which names values that would fit. A
-// single late answer raises none.
+// TestSlowLink: a round trip that is too long for the election time-out raises an alarm, which
+// names values that would fit. A single late answer raises none.
 func TestSlowLink(t *testing.T) {
 	standard := timingOf(conf.Default().View())
 	far, near := roundTrips{}, roundTrips{}
@@ -51,7 +51,8 @@ func TestSlowLink(t *testing.T) {
 		t.Errorf("a near member: %v", got)
 	}
 	got := standard.slowLinkAlarms(far.RoundTrip())
-	if len(got) != 1 || !strings.Contains(got[0].Reason, "takes 120ms") || !strings.Contains(got[0].Reason, "heartbeat-interval 120 election-timeout 1200") {
+	if len(got) != 1 || !strings.Contains(got[0].Reason, "takes 120ms") ||
+		!strings.Contains(got[0].Reason, "heartbeat-interval 120 election-timeout 1200") {
 		t.Errorf("a member 120 ms away: %v", got)
 	}
 	if got := (Timing{120 * time.Millisecond, 1200 * time.Millisecond}).slowLinkAlarms(far.RoundTrip()); got != nil {

@@ -13,9 +13,11 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 )
 
-// With tls-cluster, members use TLS between themselves: on Raft's port, and for their requests to the client port. Both sides present a certificate signed by tls-ca-cert-file.
+// With tls-cluster, members use TLS between themselves: on Raft's port, and for their requests to
+// the client port. Both sides present a certificate signed by tls-ca-cert-file.
 
-// ClientPort returns the client port to which other members connect: tls-port if tls-cluster is set.
+// ClientPort returns the client port to which other members connect: tls-port if tls-cluster is
+// set.
 func ClientPort(view *conf.View) int64 {
 	if view.Bool("tls-cluster") {
 		return view.Int("tls-port")
@@ -23,7 +25,8 @@ func ClientPort(view *conf.View) int64 {
 	return view.Int("port")
 }
 
-// PlainPort returns the port for clients without TLS if the members know this node by the port for TLS, else 0.
+// PlainPort returns the port for clients without TLS if the members know this node by the port for
+// TLS, else 0.
 func (g *Group) PlainPort() int {
 	if view := g.Conf.View(); view.Bool("tls-cluster") {
 		return int(view.Int("port"))
@@ -38,13 +41,15 @@ func raftTLS(view *conf.View) (*replica.TLS, error) {
 	}
 	files := &replica.TLS{CA: view.String("tls-ca-cert-file"), Certificate: view.String("tls-cert-file"), Key: view.String("tls-key-file")}
 	if view.Int("tls-port") == 0 || files.CA == "" || files.Certificate == "" || files.Key == "" {
-		return nil, errors.New("tls-cluster needs tls-port, tls-cert-file, tls-key-file and tls-ca-cert-file: members show each other certificates")
+		return nil,
+			errors.New("tls-cluster needs tls-port, tls-cert-file, tls-key-file and tls-ca-cert-file: members show each other certificates")
 	}
 	files.Names = strings.Fields(view.String("tls-cluster-allowed-names"))
 	return files, nil
 }
 
-// warnAboutTLS warns about a certificate that other members would refuse, since their refusal does not say why. It also warns if clients could impersonate members.
+// warnAboutTLS warns about a certificate that other members would refuse, since their refusal does
+// not say why. It also warns if clients could impersonate members.
 func (g *Group) warnAboutTLS() {
 	files := g.Own.TLS
 	if files == nil {
@@ -59,17 +64,20 @@ func (g *Group) warnAboutTLS() {
 		g.Log.Warn("Other members will refuse this node's certificate: "+problem, "tls-cert-file", files.Certificate)
 	}
 	if len(files.Names) == 0 && g.Conf.String("tls-auth-clients") != "no" {
-		g.Log.Warn("Clients have certificates of the authority that the Raft port trusts, so they could speak as members: set tls-cluster-allowed-names to the names of the members")
+		g.Log.Warn("Clients have certificates of the authority that the Raft port trusts, so they could speak as members: set " +
+			"tls-cluster-allowed-names to the names of the members")
 	}
 }
 
-// certificateProblem describes what a member's certificate lacks. It has to name the host at which others reach the member, and it needs both key usages, since members connect to each other.
+// certificateProblem describes what a member's certificate lacks. It has to name the host at which
+// others reach the member, and it needs both key usages, since members connect to each other.
 func certificateProblem(cert *x509.Certificate, host string) string {
 	if err := cert.VerifyHostname(host); err != nil {
 		return err.Error()
 	}
 	has := func(usage x509.ExtKeyUsage) bool {
-		return len(cert.ExtKeyUsage) == 0 || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny) || slices.Contains(cert.ExtKeyUsage, usage)
+		return len(cert.ExtKeyUsage) == 0 || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny) ||
+			slices.Contains(cert.ExtKeyUsage, usage)
 	}
 	switch {
 	case !has(x509.ExtKeyUsageClientAuth):
@@ -80,7 +88,8 @@ func certificateProblem(cert *x509.Certificate, host string) string {
 	return ""
 }
 
-// isCertificateError reports whether a connection failed because one side did not accept the other's certificate.
+// isCertificateError reports whether a connection failed because one side did not accept the
+// other's certificate.
 func isCertificateError(err error) bool {
 	var refused *tls.CertificateVerificationError
 	var alert tls.AlertError
@@ -88,7 +97,8 @@ func isCertificateError(err error) bool {
 	return errors.As(err, &refused) || errors.As(err, &alert) || errors.As(err, &host)
 }
 
-// tlsTo returns the settings for a connection to the member at an address. They are nil without tls-cluster.
+// tlsTo returns the settings for a connection to the member at an address. They are nil without
+// tls-cluster.
 func tlsTo(view *conf.View, address string) (*tls.Config, error) {
 	if !view.Bool("tls-cluster") {
 		return nil, nil

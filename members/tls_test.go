@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestUnfitCertificates checks that a node detects by itself that other members would refuse its certificate.
+// TestUnfitCertificates checks that a node detects by itself that other members would refuse its
+// certificate.
 func TestUnfitCertificates(t *testing.T) {
 	for _, c := range []struct {
 		host   string

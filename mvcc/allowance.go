@@ -2,13 +2,17 @@ package mvcc
 
 import "errors"
 
-// A transaction panics with ErrAllowance if a change would exceed its Allowance. No part of that change has been made at that point, so Rollback to any mark works.
+// A transaction panics with ErrAllowance if a change would exceed its Allowance. No part of that
+// change has been made at that point, so Rollback to any mark works.
 var ErrAllowance = errors.New("mvcc: request makes more than it may")
 
-// changeCost is charged for each change, in addition to the lengths of its name and value. It represents the memory that the change uses while the request is applied, and afterwards. Whether a request in the log succeeds depends on it, so it must never change.
+// changeCost is charged for each change, in addition to the lengths of its name and value. It
+// represents the memory that the change uses while the request is applied, and afterwards. Whether
+// a request in the log succeeds depends on it, so it must never change.
 const changeCost = 1024
 
-// Allowance limits how much one request writes, in bytes. It counts lengths and numbers of changes, which are the same on every replica, rather than the memory in use.
+// Allowance limits how much one request writes, in bytes. It counts lengths and numbers of changes,
+// which are the same on every replica, rather than the memory in use.
 type Allowance struct {
 	remaining int64
 	withheld  int64 // the amount by which LimitAttempt lowered remaining
@@ -17,13 +21,16 @@ type Allowance struct {
 	sinceCheckpoint int             // bytes since the last call of checkpoint
 }
 
-// checkpointBytes is the distance between two checkpoints: about a thousand changes. It determines where a transaction spills, so it must never change.
+// checkpointBytes is the distance between two checkpoints: about a thousand changes. It determines
+// where a transaction spills, so it must never change.
 const checkpointBytes = 1 << 20
 
-// SetCheckpoint arranges for fn to be called after each megabyte charged. fn receives the size of the change that is about to be made, and may panic as Charge does.
+// SetCheckpoint arranges for fn to be called after each megabyte charged. fn receives the size of
+// the change that is about to be made, and may panic as Charge does.
 func (a *Allowance) SetCheckpoint(fn func(bytes int)) { a.checkpoint = fn }
 
-// NoteAllocation records n bytes that count toward the next checkpoint, but not against the allowance.
+// NoteAllocation records n bytes that count toward the next checkpoint, but not against the
+// allowance.
 func (a *Allowance) NoteAllocation(n int) {
 	if a == nil || a.checkpoint == nil {
 		return
@@ -37,7 +44,8 @@ func (a *Allowance) NoteAllocation(n int) {
 // NewAllowance returns an allowance of the given number of bytes.
 func NewAllowance(bytes int64) Allowance { return Allowance{remaining: bytes} }
 
-// LimitAttempt lowers the allowance for a bounded attempt, to about the given number of changes of small elements.
+// LimitAttempt lowers the allowance for a bounded attempt, to about the given number of changes of
+// small elements.
 func (a *Allowance) LimitAttempt(changes int64) {
 	if limit := changes * (changeCost + bytesPerWeight); limit < a.remaining {
 		a.remaining, a.withheld = limit, a.remaining-limit
@@ -54,7 +62,8 @@ func (a *Allowance) expect(changes int) {
 	}
 }
 
-// Require panics as Charge does if the given number of changes would exceed the allowance. A nil Allowance is unlimited.
+// Require panics as Charge does if the given number of changes would exceed the allowance. A nil
+// Allowance is unlimited.
 func (a *Allowance) Require(changes int) {
 	if a != nil && int64(changes)*changeCost > a.remaining {
 		a.remaining = -1
@@ -65,7 +74,8 @@ func (a *Allowance) Require(changes int) {
 // Remaining returns how many bytes are left, ignoring the limit of a bounded attempt.
 func (a *Allowance) Remaining() int64 { return max(a.remaining+a.withheld, 0) }
 
-// Charge deducts n bytes, or panics with ErrAllowance if too few remain. A nil Allowance is unlimited.
+// Charge deducts n bytes, or panics with ErrAllowance if too few remain. A nil Allowance is
+// unlimited.
 func (a *Allowance) Charge(n int) {
 	if a == nil {
 		return

@@ -20,7 +20,8 @@ func tooMuch(t *testing.T, fn func()) (stopped bool) {
 	return false
 }
 
-// Each change counts for an allowance before any part of it is done, so that a rollback restores the old state.
+// Each change counts for an allowance before any part of it is done, so that a rollback restores
+// the old state.
 func TestAllowance(t *testing.T) {
 	s := newStore(t)
 	long := bytes.Repeat([]byte("x"), 10_000)
@@ -71,7 +72,8 @@ func TestAllowance(t *testing.T) {
 	})
 }
 
-// A string that grows over a gap shows zeros there, even where something was written before and rolled back.
+// A string that grows over a gap shows zeros there, even where something was written before and
+// rolled back.
 func TestGapsAreZeros(t *testing.T) {
 	s := newStore(t)
 	const first, all = 5000, 300_000

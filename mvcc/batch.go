@@ -11,7 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Batch holds the changes of one committed Raft batch. They reach Pebble together with the applied index.
+// Batch holds the changes of one committed Raft batch. They reach Pebble together with the applied
+// index.
 type Batch struct {
 	s        *Store
 	db       *pebble.Batch // nil between Commit and Begin
@@ -61,8 +62,8 @@ func (s *Store) Begin() *Batch {
 	return b
 }
 
-// Tx opens the next request's transaction, which ends with Commit or Abort. It returns the same object each time. Tx and the transaction's
-// methods need Lock.
+// Tx opens the next request's transaction, which ends with Commit or Abort. It returns the same
+// object each time. Tx and the transaction's methods need Lock.
 func (b *Batch) Tx() *Tx {
 	tx := &b.tx
 	if tx.open {
@@ -80,7 +81,8 @@ func (b *Batch) SetMeta(name string, value []byte) {
 	b.meta = append(b.meta, metaRow{name: name, value: bytes.Clone(value)})
 }
 
-// putMeta is SetMeta for a transaction. If the previous transaction wrote the same row, as scripts that read the time do, only the last value is stored.
+// putMeta is SetMeta for a transaction. If the previous transaction wrote the same row, as scripts
+// that read the time do, only the last value is stored.
 func (b *Batch) putMeta(name, value []byte) {
 	if n := len(b.meta); n > 0 {
 		if last := &b.meta[n-1]; last.name == string(name) && !last.dropped && !last.uncached {
@@ -91,7 +93,8 @@ func (b *Batch) putMeta(name, value []byte) {
 	b.meta = append(b.meta, metaRow{name: string(name), value: bytes.Clone(value)})
 }
 
-// StoreMeta is SetMeta for a row whose owner already has the value in memory. Meta does not return it; after a restart TakeMetas does. The value must not change before Commit.
+// StoreMeta is SetMeta for a row whose owner already has the value in memory. Meta does not return
+// it; after a restart TakeMetas does. The value must not change before Commit.
 func (b *Batch) StoreMeta(name string, value []byte) {
 	checkMeta(name)
 	b.meta = append(b.meta, metaRow{name: name, value: value, uncached: true})
@@ -109,7 +112,8 @@ func checkMeta(name string) {
 	}
 }
 
-// requireFormat raises the directory's format, so that versions which know only lower formats refuse to open it.
+// requireFormat raises the directory's format, so that versions which know only lower formats
+// refuse to open it.
 func (b *Batch) requireFormat(format byte) {
 	if b.s.format < format {
 		b.s.format = format
@@ -117,8 +121,8 @@ func (b *Batch) requireFormat(format byte) {
 	}
 }
 
-// Commit writes the batch to Pebble, without waiting for the disk, and publishes its revision. Call it without Lock. After an error the store
-// must not be used any more.
+// Commit writes the batch to Pebble, without waiting for the disk, and publishes its revision. Call
+// it without Lock. After an error the store must not be used any more.
 func (b *Batch) Commit(applied uint64) error {
 	s := b.s
 	if b.tx.open {
@@ -171,10 +175,16 @@ func (b *Batch) Commit(applied uint64) error {
 	return nil
 }
 
-// pebbleBatchBytesMax is how many bytes of rows go into one Pebble batch. Pebble holds a whole batch in memory, twice while it grows, and panics at 4 GB. Nine strings of the maximum size, or a pipeline that copies one list many times, would reach that.
+// pebbleBatchBytesMax is how many bytes of rows go into one Pebble batch. Pebble holds a whole
+// batch in memory, twice while it grows, and panics at 4 GB. Nine strings of the maximum size, or a
+// pipeline that copies one list many times, would reach that.
 const pebbleBatchBytesMax = 16 << 20
 
-// newRow begins the row of a record, chunk or large value of this batch. The row may reach Pebble before the rest of the batch. In that case metaOverflow is written with it and holds the main revision after which such rows begin. If the process exits before the rest is written, the store ends at that revision: the next startup drops the rows (see dropUnfinished), and the entry is applied again.
+// newRow begins the row of a record, chunk or large value of this batch. The row may reach Pebble
+// before the rest of the batch. In that case metaOverflow is written with it and holds the main
+// revision after which such rows begin. If the process exits before the rest is written, the store
+// ends at that revision: the next startup drops the rows (see dropUnfinished), and the entry is
+// applied again.
 func (b *Batch) newRow(kind byte, rev Revision, length int) *pebble.DeferredBatchOp {
 	to, limit := b.db, b.s.o.pebbleBatchBytesMax
 	if to.Len()+length > limit {
@@ -238,7 +248,8 @@ func finish(op *pebble.DeferredBatchOp) {
 	}
 }
 
-// remove deletes a record, or a row that was written only once. After a restart, the v row of a version may already be gone; deleting it again is harmless.
+// remove deletes a record, or a row that was written only once. After a restart, the v row of a
+// version may already be gone; deleting it again is harmless.
 func (b *Batch) remove(kind byte, rev Revision) {
 	b.deletions = append(b.deletions, deletedRow{kind, rev})
 }
@@ -246,7 +257,9 @@ func (b *Batch) remove(kind byte, rev Revision) {
 // deletionsReuseMax is the largest capacity of Batch.deletions that is reused for the next batch.
 const deletionsReuseMax = 64 << 10
 
-// removeRows passes the deletions to Pebble in row order. Compaction frees versions in the order in which they were superseded, which is not the order of their revisions. When sorted, each deletion lands in the memtable next to the previous one.
+// removeRows passes the deletions to Pebble in row order. Compaction frees versions in the order in
+// which they were superseded, which is not the order of their revisions. When sorted, each deletion
+// lands in the memtable next to the previous one.
 func (b *Batch) removeRows() {
 	slices.SortFunc(b.deletions, func(x, y deletedRow) int {
 		return cmp.Or(cmp.Compare(x.kind, y.kind), x.rev.Compare(y.rev))

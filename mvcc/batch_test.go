@@ -9,7 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestBatchStaysSmall: Pebble panics at a batch of 4 GB, and an entry of a few kilobytes can reach that by copying a large collection often.
+// TestBatchStaysSmall: Pebble panics at a batch of 4 GB, and an entry of a few kilobytes can reach
+// that by copying a large collection often.
 func TestBatchStaysSmall(t *testing.T) {
 	s := newStore(t)
 	s.o.pebbleBatchBytesMax = 20_000
@@ -35,7 +36,8 @@ func TestBatchStaysSmall(t *testing.T) {
 	}
 }
 
-// TestHistoryCountsBytes: history-max-bytes limits the memory of superseded elements, not their number.
+// TestHistoryCountsBytes: history-max-bytes limits the memory of superseded elements, not their
+// number.
 func TestHistoryCountsBytes(t *testing.T) {
 	s := newStore(t)
 	for range 2 {
@@ -51,7 +53,8 @@ func TestHistoryCountsBytes(t *testing.T) {
 	}
 }
 
-// TestResetForNewLogWithinABatch: rows of an unfinished batch are not part of the base of the new log.
+// TestResetForNewLogWithinABatch: rows of an unfinished batch are not part of the base of the new
+// log.
 func TestResetForNewLogWithinABatch(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem(), pebbleBatchBytesMax: 1}
 	s, err := Open(o)

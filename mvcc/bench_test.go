@@ -220,7 +220,8 @@ func resident() int {
 	return pages * os.Getpagesize()
 }
 
-// BenchmarkReadRecord reads records by revision from their chunks, as reads of cold values and of history do.
+// BenchmarkReadRecord reads records by revision from their chunks, as reads of cold values and of
+// history do.
 func BenchmarkReadRecord(b *testing.B) {
 	const n = 100_000
 	s := openBench(b, b.TempDir())

@@ -9,8 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// sortItem is a handle with the eight bytes of its key that distinguish most keys of the keyspace. With them, sorting rarely has to look at a
-// cell.
+// sortItem is a handle with the eight bytes of its key that distinguish most keys of the keyspace.
+// With them, sorting rarely has to look at a cell.
 type sortItem struct {
 	prefix uint64
 	ref    uint32
@@ -22,7 +22,8 @@ const (
 	sortItemSize = unsafe.Sizeof(sortItem{})
 )
 
-// buildTrees fills the trees of all keyspaces. It sorts the handles first and appends them in order, since inserts at random positions would take two microseconds each.
+// buildTrees fills the trees of all keyspaces. It sorts the handles first and appends them in
+// order, since inserts at random positions would take two microseconds each.
 func (s *Store) buildTrees() {
 	counts := map[Keyspace]int{}
 	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {

@@ -8,7 +8,10 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A cell is the newest version of one key, stored in a slab: the header below, followed by the key's bytes. Its handle (a 32-bit slab reference) is the key's Ref. The handle stays the same until the key is removed from the index, since each value has its own slot. A cell with a 16-byte key takes 88 bytes.
+// A cell is the newest version of one key, stored in a slab: the header below, followed by the
+// key's bytes. Its handle (a 32-bit slab reference) is the key's Ref. The handle stays the same
+// until the key is removed from the index, since each value has its own slot. A cell with a 16-byte
+// key takes 88 bytes.
 type cell struct {
 	modMain    uint64
 	createMain uint64
@@ -41,11 +44,13 @@ const (
 	longKeyMin = 2048 // from this length on a key lives outside its cell
 	tinyMax    = 8    // up to this length a value lives in the cell's own field, so counters need no slot
 
-	// inlineMax is the largest value that is stored in its record. A larger one has a v row, and its slot in memory begins with the revision of
-	// that row: see largePrefix.
+	// inlineMax is the largest value that is stored in its record. A larger one has a v row, and
+	// its slot in memory begins with the revision of that row: see largePrefix.
 	inlineMax = 256
 
-	// largePrefix is the length of the header before a large value in its slot: the main and sub revision of the v row, and at patchesAt the cost of its patches. The slot of a cold value contains only this header.
+	// largePrefix is the length of the header before a large value in its slot: the main and sub
+	// revision of the v row, and at patchesAt the cost of its patches. The slot of a cold value
+	// contains only this header.
 	largePrefix = 16
 	patchesAt   = 12
 
@@ -67,7 +72,8 @@ type heap struct {
 	compacted uint64 // no view is below this revision; raised before anything is freed
 	lastFound uint32 // the cell that seek found last; 0 if there is none or it was freed
 
-	// expected holds the cells that seek will probably look for next, in order; 0 stands for a key without a cell. It is a slice of prefetched. Invariant: none of these cells has been freed.
+	// expected holds the cells that seek will probably look for next, in order; 0 stands for a key
+	// without a cell. It is a slice of prefetched. Invariant: none of these cells has been freed.
 	expected   []uint32
 	prefetched [PrefetchMax]uint32
 }
@@ -173,7 +179,8 @@ func (c *cell) setAttr(a Attr) {
 	}
 }
 
-// setValue gives the cell a value of its own. The caller frees the old one, which the new value may alias. A large value has its row at rev.
+// setValue gives the cell a value of its own. The caller frees the old one, which the new value may
+// alias. A large value has its row at rev.
 func (h *heap) setValue(c *cell, value []byte, rev Revision) {
 	n := len(value)
 	var field uint64
@@ -198,8 +205,8 @@ func (h *heap) setValue(c *cell, value []byte, rev Revision) {
 	c.flags &^= cellCold
 }
 
-// setCold gives the cell a value that is on disk: a small one in the record of the cell's revision, a large one in the v row of rev. The
-// caller frees the old value.
+// setCold gives the cell a value that is on disk: a small one in the record of the cell's revision,
+// a large one in the v row of rev. The caller frees the old value.
 func (h *heap) setCold(c *cell, n int, rev Revision) {
 	c.value, c.valueLen = 0, uint32(n)
 	c.flags |= cellCold
@@ -263,7 +270,8 @@ func (h *heap) item(ref uint32, c *cell) (it Item) {
 	return it
 }
 
-// fill sets it to the cell's current version. An Item is large, so it is filled in place rather than returned.
+// fill sets it to the cell's current version. An Item is large, so it is filled in place rather
+// than returned.
 func (h *heap) fill(it *Item, ref uint32, c *cell) {
 	it.Attr, it.Ref, it.Key = c.attr(), Ref(ref), h.key(c)
 	it.Create, it.Mod, it.Version = c.create(), c.mod(), c.version

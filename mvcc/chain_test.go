@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// TestChainHashIsOfTheRows: the chain hash covers the hash before it, and the key and record of each row, however many pieces they are hashed
-// in. Replicas of other versions compare it.
+// TestChainHashIsOfTheRows: the chain hash covers the hash before it, and the key and record of
+// each row, however many pieces they are hashed in. Replicas of other versions compare it.
 func TestChainHashIsOfTheRows(t *testing.T) {
 	s := newStore(t)
 	large := make([]byte, inlineMax+1)

@@ -11,15 +11,19 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// The change feed needs no storage of its own: no record above the compacted revision has been removed, so the records in order are the complete history. The index supplies what a record does not contain, for every revision above the compacted one:
+// The change feed needs no storage of its own: no record above the compacted revision has been
+// removed, so the records in order are the complete history. The index supplies what a record does
+// not contain, for every revision above the compacted one:
 //
 //	HSET user:7 name Ada   at 3    put user:7, a collection      element of the collection 3-0: name Ada
 //	RENAME user:7 u        at 4    tombstone user:7, moved       put u, the collection 3-0
 //	HSET u name Bob        at 5    element of the collection 3-0: name Bob
 //
-// An element's record names its collection, but not the key. The old version that this change superseded records which key owned the collection at the time.
+// An element's record names its collection, but not the key. The old version that this change
+// superseded records which key owned the collection at the time.
 
-// FeedChange is one change in the change feed. Its byte strings are valid until the function that received it returns.
+// FeedChange is one change in the change feed. Its byte strings are valid until the function that
+// received it returns.
 type FeedChange struct {
 	Kind     ChangeKind
 	Rev      Revision
@@ -57,14 +61,17 @@ type FeedChange struct {
 	old         Revision // revision of the superseded record
 }
 
-// ChangeReader reads the change feed. It is used by one goroutine, which must not hold the store's lock.
+// ChangeReader reads the change feed. It is used by one goroutine, which must not hold the store's
+// lock.
 type ChangeReader struct {
 	Store         *Store
 	WithOldValues bool // fill in FeedChange.OldValue
 	KeysOnly      bool // omit the values of strings
 	WithNotes     bool // also return notes
 
-	// FieldNames returns what a reader needs to decode an entry that was added to a stream. It finds that in the stream's metadata (see stream_meta.go). It runs with the store's read lock held, and its result must stay valid after the lock is released.
+	// FieldNames returns what a reader needs to decode an entry that was added to a stream. It
+	// finds that in the stream's metadata (see stream_meta.go). It runs with the store's read lock
+	// held, and its result must stay valid after the lock is released.
 	FieldNames func(e *Element, meta Tree) []byte
 
 	copyFilter *KeyFilter // set by Store.Copy, which also needs stream metadata
@@ -83,12 +90,16 @@ type ChangeReader struct {
 	bindingCached bool
 }
 
-// changesPerLock is how many changes are resolved per acquisition of the lock, which takes about ten microseconds.
+// changesPerLock is how many changes are resolved per acquisition of the lock, which takes about
+// ten microseconds.
 const changesPerLock = 64
 
-// Read calls fn with the changes after a revision, in order. It stops at the end of a main revision once it has passed at least n changes, or records of at least size bytes. It returns the last main revision whose changes were all passed to fn. Changes to stream metadata are omitted.
+// Read calls fn with the changes after a revision, in order. It stops at the end of a main revision
+// once it has passed at least n changes, or records of at least size bytes. It returns the last
+// main revision whose changes were all passed to fn. Changes to stream metadata are omitted.
 //
-// Read returns ErrCompacted if some of the changes have been compacted, possibly after fn was called for others, and ErrFuture if the revision does not exist yet.
+// Read returns ErrCompacted if some of the changes have been compacted, possibly after fn was
+// called for others, and ErrFuture if the revision does not exist yet.
 func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) error) (to uint64, err error) {
 	s := c.Store
 	last := s.Revision() // read before the snapshot is taken, so the snapshot has everything up to this revision
@@ -158,7 +169,8 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 
 var errEnough = errors.New("mvcc: enough changes")
 
-// checkRetainedAfter returns ErrCompacted if changes after a revision have been compacted. A reader that has seen the whole compacted revision misses none.
+// checkRetainedAfter returns ErrCompacted if changes after a revision have been compacted. A reader
+// that has seen the whole compacted revision misses none.
 func (s *Store) checkRetainedAfter(db pebble.Reader, after Revision) error {
 	compacted := s.Compacted() // read after the snapshot was taken: records that are missing there were compacted before
 	if after.Main != compacted || after.Sub == math.MaxUint32 || compacted == 0 {
@@ -174,11 +186,12 @@ func (s *Store) checkRetainedAfter(db pebble.Reader, after Revision) error {
 	return err
 }
 
-// LastOf returns the number of the last change of a main revision, which must not be below the compacted one.
+// LastOf returns the number of the last change of a main revision, which must not be below the
+// compacted one.
 func (s *Store) LastOf(main uint64) (sub uint32, err error) { return s.lastOf(s.db, main) }
 
-// lastOf reads the last record of the revision. That record exists even if the revision is the compacted one, since only a later change
-// lets compaction remove it.
+// lastOf reads the last record of the revision. That record exists even if the revision is the
+// compacted one, since only a later change lets compaction remove it.
 func (s *Store) lastOf(db pebble.Reader, main uint64) (sub uint32, err error) {
 	rows, err := recordRowsFrom(db, main, main)
 	if err != nil {
@@ -195,7 +208,8 @@ func (s *Store) lastOf(db pebble.Reader, main uint64) (sub uint32, err error) {
 	return sub + adopted.elements, errors.Join(err, rows.close())
 }
 
-// recordRowsFrom returns the rows with the records of the main revisions from..last. The first row may begin with earlier records.
+// recordRowsFrom returns the rows with the records of the main revisions from..last. The first row
+// may begin with earlier records.
 func recordRowsFrom(db pebble.Reader, from, last uint64) (*recordRows, error) {
 	w := &recordRows{}
 	for _, kind := range []byte{'r', 'c'} {
@@ -238,7 +252,8 @@ func (w *recordRows) each(fn func(rev Revision, record []byte) error) error {
 	return nil
 }
 
-// add decodes a record and appends its change to c.pending, unless the change is hidden from readers. The previous record of the same revision identifies what was renamed or swapped.
+// add decodes a record and appends its change to c.pending, unless the change is hidden from
+// readers. The previous record of the same revision identifies what was renamed or swapped.
 func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error) {
 	from := len(c.bytes)
 	c.bytes = append(c.bytes, b...) // append may move the bytes, but earlier records stay valid in the old array
@@ -350,7 +365,8 @@ func (c *ChangeReader) resolve() error {
 			}
 		}
 		if p != nil && p.to() != l.Rev {
-			if l.rec.isElementChange() && p.toMain == l.Rev.Main && s.isStagedElement(s.oldVersions.at(at)) { // it has no old version: see FillStaged
+			// it has no old version: see FillStaged
+			if l.rec.isElementChange() && p.toMain == l.Rev.Main && s.isStagedElement(s.oldVersions.at(at)) {
 				l.Database = StagingDatabase
 				continue
 			}
@@ -395,7 +411,8 @@ func (c *ChangeReader) databaseOf(ks Keyspace, at Revision) uint32 {
 	return c.database
 }
 
-// databaseOf returns the database that was bound to a keyspace at a revision, which must be above the compacted one.
+// databaseOf returns the database that was bound to a keyspace at a revision, which must be above
+// the compacted one.
 func (x *index) databaseOf(ks Keyspace, at Revision) uint32 {
 	for db, list := range x.bound {
 		for i := len(list) - 1; i >= 0; i-- {

@@ -99,7 +99,8 @@ func (m *changeSim) check() {
 	if want := m.noted[first:]; !slices.Equal(got, want) {
 		for i := range max(len(got), len(want)) {
 			if i >= len(got) || i >= len(want) || got[i] != want[i] {
-				m.t.Fatalf("change %d behind %v, with %d compacted, is\n%v, want\n%v", i, after, compacted, got[min(i, len(got)):], want[min(i, len(want)):])
+				m.t.Fatalf("change %d behind %v, with %d compacted, is\n%v, want\n%v",
+					i, after, compacted, got[min(i, len(got)):], want[min(i, len(want)):])
 			}
 		}
 	}
@@ -159,7 +160,8 @@ func (r *rebuilt) String() string {
 
 func (r *rebuilt) apply(l *FeedChange, reader *ChangeReader) {
 	keys, key := r.dbs[l.Database], string(l.Key)
-	if reader.WithOldValues && l.Kind == ChangePut && l.Attr.Type == String && l.Existed && keys[key].elements == nil && string(l.OldValue) != keys[key].value {
+	if reader.WithOldValues && l.Kind == ChangePut && l.Attr.Type == String && l.Existed && keys[key].elements == nil &&
+		string(l.OldValue) != keys[key].value {
 		panic(fmt.Sprintf("%v: %q was %q, and the log says %q", l.Rev, key, keys[key].value, l.OldValue))
 	}
 	switch l.Kind {
@@ -231,7 +233,9 @@ func (m *changeSim) disturb() {
 	}
 }
 
-// TestChangesAgainstModel: every change above the compacted revision is in the change feed once and in order, regardless of compaction, chunk cleaning and restarts. Applying the changes in order reproduces the data.
+// TestChangesAgainstModel: every change above the compacted revision is in the change feed once and
+// in order, regardless of compaction, chunk cleaning and restarts. Applying the changes in order
+// reproduces the data.
 func TestChangesAgainstModel(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

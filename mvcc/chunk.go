@@ -10,14 +10,19 @@ import (
 //
 //	c main(8, big endian) sub(4)   chunkFormat, then for each record its length doubled, plus new, and the record
 //
-// The row's key is the revision of its first record. Revisions are consecutive, so one bit determines the revision of each further record: new is 1 for the first change of the next main revision, and 0 for the next change of the same one. It is 0 for the first record. A record larger than chunkBytes gets a chunk of its own, so that reading a small record never reads megabytes along with it.
+// The row's key is the revision of its first record. Revisions are consecutive, so one bit
+// determines the revision of each further record: new is 1 for the first change of the next main
+// revision, and 0 for the next change of the same one. It is 0 for the first record. A record
+// larger than chunkBytes gets a chunk of its own, so that reading a small record never reads
+// megabytes along with it.
 const (
 	chunkFormat  = 1
 	chunkRecords = 64   // the width of chunk.newMains and chunk.dead
 	chunkBytes   = 4096 // only a chunk with a single record can be larger
 )
 
-// chunk is the in-memory summary of a chunk on disk: which revisions it contains, and which of them compaction has freed.
+// chunk is the in-memory summary of a chunk on disk: which revisions it contains, and which of them
+// compaction has freed.
 type chunk struct {
 	main     uint64 // the revision of its first record
 	sub      uint32
@@ -44,7 +49,8 @@ func (c *chunk) above(rev Revision) int {
 	return int(borrow)
 }
 
-// indexOf returns the index of the record with that revision, or -1 if the chunk does not contain it.
+// indexOf returns the index of the record with that revision, or -1 if the chunk does not contain
+// it.
 //
 //	3-7 3-8 4-0 4-1 5-0   has newMains 00101, lowest bit first; 4-1 comes right after the first set bit
 func (c *chunk) indexOf(rev Revision) int {
@@ -75,7 +81,8 @@ func (c *chunk) indexOf(rev Revision) int {
 	return start + int(sub)
 }
 
-// extend adds a record to the chunk. It returns false if the record's revision does not follow the last one.
+// extend adds a record to the chunk. It returns false if the record's revision does not follow the
+// last one.
 func (c *chunk) extend(last, rev Revision, record []byte) bool {
 	switch {
 	case rev == Revision{last.Main, last.Sub + 1}:
@@ -95,7 +102,9 @@ func (c *chunk) noteShadowing(record []byte) {
 	}
 }
 
-// shadows reports whether a record hides earlier ones, as a tombstone, a binding and the removal of an element do. A version also hides its predecessor, but it is deleted only when a later record, or one of these, hides both.
+// shadows reports whether a record hides earlier ones, as a tombstone, a binding and the removal of
+// an element do. A version also hides its predecessor, but it is deleted only when a later record,
+// or one of these, hides both.
 func shadows(record []byte) bool {
 	return record[1] != kindPut && record[1] != kindElement && record[1] != kindStreamMeta
 }
@@ -125,7 +134,8 @@ func readChunk(first Revision, row []byte) chunkReader {
 	return chunkReader{rest: row[1:], rev: first}
 }
 
-// next returns the next record, which aliases the row. It returns false at the end, or if the row is damaged.
+// next returns the next record, which aliases the row. It returns false at the end, or if the row
+// is damaged.
 func (r *chunkReader) next() ([]byte, bool) {
 	if len(r.rest) == 0 {
 		return nil, false
@@ -172,7 +182,8 @@ func (c *chunk) add(r *chunkReader, record []byte) {
 	c.noteShadowing(record)
 }
 
-// truncateChunk returns the row without the records above main: a prefix that has at least the first record.
+// truncateChunk returns the row without the records above main: a prefix that has at least the
+// first record.
 func truncateChunk(first Revision, row []byte, main uint64) ([]byte, error) {
 	r := readChunk(first, row)
 	for {

@@ -28,7 +28,8 @@ func scanRows(t testing.TB, s *Store, kind byte, fn func(rev Revision, value []b
 	}
 }
 
-// diskRecords returns the revisions of all records on disk, in order. It also checks that memory knows the chunks as they are.
+// diskRecords returns the revisions of all records on disk, in order. It also checks that memory
+// knows the chunks as they are.
 func diskRecords(t testing.TB, s *Store) (out []Revision) {
 	t.Helper()
 	scanRows(t, s, 'r', func(rev Revision, _ []byte) { out = append(out, rev) })
@@ -167,7 +168,8 @@ func TestChunksGoWhenDead(t *testing.T) {
 	s.Close()
 }
 
-// A collection that was moved and then lost its key is freed, even if startup finds the key that it was moved from, and not the one that it was moved to.
+// A collection that was moved and then lost its key is freed, even if startup finds the key that it
+// was moved from, and not the one that it was moved to.
 func TestMovedCollectionIsFreed(t *testing.T) {
 	s, o := openChunked(t, 2, 1)
 	together(t, s, func(tx *Tx) {
@@ -253,7 +255,8 @@ func TestRecordsWithoutChunk(t *testing.T) {
 	}
 }
 
-// FuzzChunk checks that no input breaks the reader, that accepted input can be written again, and that every record is found at its index and can be truncated.
+// FuzzChunk checks that no input breaks the reader, that accepted input can be written again, and
+// that every record is found at its index and can be truncated.
 func FuzzChunk(f *testing.F) {
 	row := appendToChunk([]byte{chunkFormat}, appendTombstone(nil, 1, []byte("a"), false), false)
 	f.Add(uint64(7), uint32(3), row)
@@ -279,7 +282,8 @@ func FuzzChunk(f *testing.F) {
 			}
 			last = r.rev
 		}
-		if c.indexOf(Revision{last.Main, last.Sub + 1}) >= 0 && last.Sub+1 != 0 || c.indexOf(Revision{last.Main + 1, 0}) >= 0 && last.Main+1 != 0 {
+		if c.indexOf(Revision{last.Main, last.Sub + 1}) >= 0 && last.Sub+1 != 0 || c.indexOf(Revision{last.Main + 1, 0}) >= 0 &&
+			last.Main+1 != 0 {
 			t.Fatalf("a record behind %v has a place in %+v", last, c)
 		}
 		cut, err := truncateChunk(first, row, first.Main)
@@ -293,7 +297,8 @@ func FuzzChunk(f *testing.F) {
 	})
 }
 
-// TestFindsChunks looks for each revision among many chunks. They have one record or many, some revisions span several, and some are in none.
+// TestFindsChunks looks for each revision among many chunks. They have one record or many, some
+// revisions span several, and some are in none.
 func TestFindsChunks(t *testing.T) {
 	r := rand.New(rand.NewPCG(11, 12))
 	for range 50 {

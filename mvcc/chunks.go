@@ -13,14 +13,26 @@ import (
 
 // This file manages where records are stored on disk, and how they are removed.
 //
-// One row per record would cost Pebble an insert, a deletion, and the flush and compaction of both, which is more than all the rest of a SET. So the records of a batch are grouped into chunks, except for one or two left over, which get their own r rows.
+// One row per record would cost Pebble an insert, a deletion, and the flush and compaction of both,
+// which is more than all the rest of a SET. So the records of a batch are grouped into chunks,
+// except for one or two left over, which get their own r rows.
 //
-// Compaction marks a freed record as dead in memory, and the record stays on disk. When all records of a chunk are dead, one deletion removes the chunk. When too many dead records remain, the oldest chunks are cleaned: their live records are rewritten as r rows, which happens at most once per record, and the chunk is deleted. Records in r rows are deleted one by one.
+// Compaction marks a freed record as dead in memory, and the record stays on disk. When all records
+// of a chunk are dead, one deletion removes the chunk. When too many dead records remain, the
+// oldest chunks are cleaned: their live records are rewritten as r rows, which happens at most once
+// per record, and the chunk is deleted. Records in r rows are deleted one by one.
 //
 //	r 1-0, c 7-0: 7-0† 8-0 9-0†, c 10-0: 10-0† 11-0† 12-0†, r 13-0     the second chunk is deleted at once,
 //	r 1-0, r 8-0, r 13-0                                               and this is left when the first is cleaned
 //
-// The marks are not stored on disk. Startup reads dead records like live ones, sees that they were superseded below the compacted revision, and frees them again. This works as long as the record that hides a dead version is still on disk. A version is deleted only when something else hides it in turn, so versions are safe. But a tombstone is freed once all versions that it hides are freed, although they may still be on disk. Therefore a chunk with such a record (chunkShadows) is deleted only when it is the oldest: everything older is then in r rows, which contain no dead records. For the same reason such a record is not written to an r row while an older chunk exists.
+// The marks are not stored on disk. Startup reads dead records like live ones, sees that they were
+// superseded below the compacted revision, and frees them again. This works as long as the record
+// that hides a dead version is still on disk. A version is deleted only when something else hides
+// it in turn, so versions are safe. But a tombstone is freed once all versions that it hides are
+// freed, although they may still be on disk. Therefore a chunk with such a record (chunkShadows) is
+// deleted only when it is the oldest: everything older is then in r rows, which contain no dead
+// records. For the same reason such a record is not written to an r row while an older chunk
+// exists.
 type chunks struct {
 	list    queue[chunk] // ordered by revision
 	records int          // number of records in the chunks on disk
@@ -29,12 +41,14 @@ type chunks struct {
 }
 
 const (
-	deadRecordsMinDefault  = 64 << 10 // this many dead records may always stay on disk
-	deadRecordRatio        = 3        // beyond that, one in this many records may be dead
-	smallChunksMaxDefault  = 64 << 10 // this many chunks may be small
-	chunkRecordsMeanMin    = 2        // beyond that, the mean number of records in a chunk is at least this; a chunk takes 32 bytes of memory
-	chunkRecordsMinDefault = 3        // fewer records get their own rows, which use no memory, unless one of them shadows others
-	recordsPerClean        = 64       // a batch cleans one chunk, plus one for this many records written and freed
+	deadRecordsMinDefault = 64 << 10 // this many dead records may always stay on disk
+	deadRecordRatio       = 3        // beyond that, one in this many records may be dead
+	smallChunksMaxDefault = 64 << 10 // this many chunks may be small
+	// beyond that, the mean number of records in a chunk is at least this; a chunk takes 32 bytes
+	// of memory
+	chunkRecordsMeanMin    = 2
+	chunkRecordsMinDefault = 3  // fewer records get their own rows, which use no memory, unless one of them shadows others
+	recordsPerClean        = 64 // a batch cleans one chunk, plus one for this many records written and freed
 	deletedChunksMin       = 1024
 )
 
@@ -43,10 +57,12 @@ func (q *chunks) push(c chunk) {
 	q.records += int(c.n)
 }
 
-// searchMax is how many records are searched for at once. The searches are interleaved, so that their cache misses overlap.
+// searchMax is how many records are searched for at once. The searches are interleaved, so that
+// their cache misses overlap.
 const searchMax = 16
 
-// search returns for each row the index in list of the last chunk that does not begin above it, or 0. It does not branch on the data, since the CPU would mispredict half of those branches.
+// search returns for each row the index in list of the last chunk that does not begin above it, or
+// 0. It does not branch on the data, since the CPU would mispredict half of those branches.
 func (q *chunks) search(rows []deletedRow) (positions [searchMax]int) {
 	for n := q.list.len; n > 1; n -= n >> 1 {
 		for i := range rows {
@@ -56,7 +72,8 @@ func (q *chunks) search(rows []deletedRow) (positions [searchMax]int) {
 	return positions
 }
 
-// containing returns the chunk at an index that search found, and the record's index in that chunk. It returns nil if the record is in no chunk.
+// containing returns the chunk at an index that search found, and the record's index in that chunk.
+// It returns nil if the record is in no chunk.
 func (q *chunks) containing(rev Revision, pos int) (*chunk, int) {
 	if q.list.len == 0 || q.list.ref(pos).above(rev) == 1 {
 		return nil, 0
@@ -69,7 +86,8 @@ func (q *chunks) containing(rev Revision, pos int) (*chunk, int) {
 	return c, i
 }
 
-// free marks a record as dead and returns its chunk, or nil if the record has its own row. pos is the result of search.
+// free marks a record as dead and returns its chunk, or nil if the record has its own row. pos is
+// the result of search.
 func (q *chunks) free(rev Revision, pos int) *chunk {
 	c, i := q.containing(rev, pos)
 	if c == nil {
@@ -92,7 +110,8 @@ func (q *chunks) markDeleted(c *chunk) {
 	q.deleted++
 }
 
-// trim drops deleted chunks from the front of the list, and from the whole list if there are too many.
+// trim drops deleted chunks from the front of the list, and from the whole list if there are too
+// many.
 func (q *chunks) trim() {
 	for q.list.len > 0 && q.list.ref(0).flags&chunkDeleted != 0 {
 		q.list.pop()
@@ -173,7 +192,8 @@ func (b *Batch) removeChunk(c *chunk) {
 	b.s.chunks.markDeleted(c)
 }
 
-// removeDead marks the records that the batch has freed, and removes dead chunks. Afterwards b.deletions contains only rows.
+// removeDead marks the records that the batch has freed, and removes dead chunks. Afterwards
+// b.deletions contains only rows.
 func (b *Batch) removeDead() {
 	q := &b.s.chunks
 	b.recordCount += len(b.deletions)
@@ -202,11 +222,14 @@ func (b *Batch) removeOldestDead() {
 	}
 }
 
-// clean rewrites the live records of the oldest chunks as r rows if too many dead records remain on disk. A batch cleans in proportion to its other work, so that no batch takes long, and stops after large records.
+// clean rewrites the live records of the oldest chunks as r rows if too many dead records remain on
+// disk. A batch cleans in proportion to its other work, so that no batch takes long, and stops
+// after large records.
 func (b *Batch) clean() error {
 	s, published := b.s, b.s.published.Load()
 	q := &s.chunks
-	for left := 1 + b.recordCount/recordsPerClean; left > 0 && q.needsCleaning(&s.o) && q.list.ref(0).main <= published && b.db.Len() <= s.o.pebbleBatchBytesMax; left-- {
+	for left := 1 + b.recordCount/recordsPerClean; left > 0 && q.needsCleaning(&s.o) && q.list.ref(0).main <= published &&
+		b.db.Len() <= s.o.pebbleBatchBytesMax; left-- {
 		c := q.list.ref(0)
 		if err := b.rewriteLive(c); err != nil {
 			return fmt.Errorf("clean chunk %v: %w", c.first(), err)
@@ -232,7 +255,9 @@ func (b *Batch) movedRow(kind byte, rev Revision, length int) *pebble.DeferredBa
 }
 
 // writeRecords writes the live records of a chunk as r rows. begin begins each row.
-func (b *Batch) writeRecords(c *chunk, row []byte, begin func(b *Batch, kind byte, rev Revision, length int) *pebble.DeferredBatchOp) error {
+func (b *Batch) writeRecords(
+	c *chunk, row []byte, begin func(b *Batch, kind byte, rev Revision, length int) *pebble.DeferredBatchOp,
+) error {
 	r := readChunk(c.first(), row)
 	for record, ok := r.next(); ok; record, ok = r.next() {
 		if c.dead>>(r.n-1)&1 == 0 {
@@ -247,8 +272,9 @@ func (b *Batch) writeRecords(c *chunk, row []byte, begin func(b *Batch, kind byt
 	return nil
 }
 
-// readRecordRow reads the record of a revision from disk. It returns errNoRow if there is none (any more). It needs no lock: a record moves
-// from its chunk to a row of its own in one batch, so it is in one of the two. The frontier tells which one to try first.
+// readRecordRow reads the record of a revision from disk. It returns errNoRow if there is none (any
+// more). It needs no lock: a record moves from its chunk to a row of its own in one batch, so it is
+// in one of the two. The frontier tells which one to try first.
 func (s *Store) readRecordRow(db pebble.Reader, rev Revision) ([]byte, error) {
 	if rev.Main >= s.frontier.Load() {
 		if b, err := readFromChunk(db, rev); !errors.Is(err, errNoRow) {
@@ -263,7 +289,8 @@ func (s *Store) readRecordRow(db pebble.Reader, rev Revision) ([]byte, error) {
 	return b, err
 }
 
-// readFromChunk looks in the last chunk that does not begin above rev. That chunk cannot begin more than chunkRecords revisions earlier.
+// readFromChunk looks in the last chunk that does not begin above rev. That chunk cannot begin more
+// than chunkRecords revisions earlier.
 func readFromChunk(db pebble.Reader, rev Revision) (b []byte, err error) {
 	var low, high [rowKeyLen]byte
 	o := pebble.IterOptions{

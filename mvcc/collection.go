@@ -17,14 +17,20 @@ import (
 //	Stream  Major is the milliseconds of the id, Name its sequence number; Value is the entry. A
 //	        stream's metadata consists of elements too, in a separate tree: see stream_meta.go
 //
-// Main and Sub are the revision that wrote it. Byte strings alias the store. They are valid until the next change of the collection, and only while the lock (or the Tx) is held.
+// Main and Sub are the revision that wrote it. Byte strings alias the store. They are valid until
+// the next change of the collection, and only while the lock (or the Tx) is held.
 type Element = ranked.Entry
 
-// A collection holds the live elements of one generation of a key, in a slab. The key's cell holds the collection's handle where a string has its value, so RENAME, MOVE and DEL touch only the cell. Elements that are no longer live are retained as old versions, in a list that starts at the collection, newest first. Each old version records when an element changed, and where its previous version is stored. So the state at revision R is
+// A collection holds the live elements of one generation of a key, in a slab. The key's cell holds
+// the collection's handle where a string has its value, so RENAME, MOVE and DEL touch only the
+// cell. Elements that are no longer live are retained as old versions, in a list that starts at the
+// collection, newest first. Each old version records when an element changed, and where its
+// previous version is stored. So the state at revision R is
 //
 //	the live elements written at or before R, plus the element at from for each old version with from <= R < to
 //
-// and the cost of reading it is proportional to the number of changes since R. (Storing versions in each element would make that cheaper, but every element larger.)
+// and the cost of reading it is proportional to the number of changes since R. (Storing versions in
+// each element would make that cheaper, but every element larger.)
 type collection struct {
 	idMain    uint64 // the revision that created the collection, which is its name on disk
 	modMain   uint64 // the newest change of an element; the id if there was none
@@ -103,7 +109,8 @@ func (k *collection) id() Revision   { return Revision{k.idMain, k.idSub} }
 func (k *collection) mod() Revision  { return Revision{k.modMain, k.modSub} }
 func (k *collection) base() Revision { return Revision{k.baseMain, k.baseSub} }
 
-// secondaryMajor returns an element's Major in the secondary tree, or false if the element does not belong there.
+// secondaryMajor returns an element's Major in the secondary tree, or false if the element does not
+// belong there.
 func (k *collection) secondaryMajor(e *Element) (major uint64, ok bool) {
 	if Type(k.typ) == ZSet {
 		return binary.BigEndian.Uint64(e.Value), true
@@ -164,7 +171,8 @@ func (x *index) supersedeElement(handle uint32, k *collection, old *Element, to 
 	}
 }
 
-// supersedeElementAt is supersedeElement for a version written at from, whose name and value total size bytes. A zero from means that the element was absent.
+// supersedeElementAt is supersedeElement for a version written at from, whose name and value total
+// size bytes. A zero from means that the element was absent.
 func (x *index) supersedeElementAt(handle uint32, k *collection, from Revision, size int, to Revision, deletes bool) {
 	flags := uint8(oldIsElement)
 	if deletes {
@@ -190,7 +198,8 @@ func (x *index) addOldElement(made, handle uint32, k *collection, flags uint8, f
 	x.historyDiskBytes += unpackSize(p.size)
 }
 
-// oldElement is an old version of an element: to is the change that superseded it, and owner is its collection.
+// oldElement is an old version of an element: to is the change that superseded it, and owner is its
+// collection.
 type oldElement struct {
 	oldVersion
 	seq  uint64 // the value of collection.changes at that change
@@ -201,7 +210,9 @@ func (h *heap) oldElement(ref uint32) *oldElement {
 	return (*oldElement)(h.historySlab.Pointer(slab.Ref(ref)))
 }
 
-// older returns the old version before p, or 0 if it has been compacted. p must have been superseded above the compacted revision. Below that, startup may have found only some of the changes (see chunks.go), so the version before p may be gone.
+// older returns the old version before p, or 0 if it has been compacted. p must have been
+// superseded above the compacted revision. Below that, startup may have found only some of the
+// changes (see chunks.go), so the version before p may be gone.
 func (k *collection) older(p *oldElement) uint32 {
 	if p.seq-1 > k.freed {
 		return p.next
@@ -209,9 +220,11 @@ func (k *collection) older(p *oldElement) uint32 {
 	return 0
 }
 
-// rebase records that the old version of the change at to has been freed. It returns a row that is no longer needed, if there is one: the deletion that was the previous base.
+// rebase records that the old version of the change at to has been freed. It returns a row that is
+// no longer needed, if there is one: the deletion that was the previous base.
 //
-// The row of the newest such change stays, even if it is a deletion, because startup may find no other row with the key's mod revision and version.
+// The row of the newest such change stays, even if it is a deletion, because startup may find no
+// other row with the key's mod revision and version.
 func (k *collection) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
 	if k.base().Compare(to) > 0 { // startup has made a newer change the base
 		if deletes {
@@ -258,7 +271,8 @@ func (x *index) markUnreachable(handle uint32) {
 	x.unreachableBytes += x.collectionBytes(handle)
 }
 
-// emptyCollections removes at most max elements from the unreachable collections. Each emptied collection counts as one more.
+// emptyCollections removes at most max elements from the unreachable collections. Each emptied
+// collection counts as one more.
 func (b *Batch) emptyCollections(max int) (done int) {
 	for done < max && b.s.unreachable.len > 0 {
 		done += b.emptyCollection(max - done)
@@ -266,7 +280,8 @@ func (b *Batch) emptyCollections(max int) (done int) {
 	return done
 }
 
-// emptyCollection removes at most max elements from the oldest unreachable collection, and the collection itself after its last element.
+// emptyCollection removes at most max elements from the oldest unreachable collection, and the
+// collection itself after its last element.
 func (b *Batch) emptyCollection(max int) (done int) {
 	s := b.s
 	handle := s.unreachable.at(0)
@@ -289,14 +304,16 @@ func (b *Batch) emptyCollection(max int) (done int) {
 	return done
 }
 
-// deletedCollection is a collection whose key was deleted at rev. Its elements are history until compaction passes rev.
+// deletedCollection is a collection whose key was deleted at rev. Its elements are history until
+// compaction passes rev.
 type deletedCollection struct {
 	rev      Revision
 	elements uint64 // running total over all collections ever deleted, including this one
 	bytes    int64  // running total of their memory
 }
 
-// noteCollectionDeleted counts the elements of a collection that only historical views can reach from now on.
+// noteCollectionDeleted counts the elements of a collection that only historical views can reach
+// from now on.
 func (x *index) noteCollectionDeleted(handle uint32, rev Revision) {
 	x.deletedElements += uint64(x.elementCount(x.collection(handle)))
 	x.deletedBytes += x.collectionBytes(handle)
@@ -312,7 +329,8 @@ func (x *index) undoCollectionDeleted() {
 	}
 }
 
-// deletedElementsUpTo returns how many elements of deleted collections a compaction to the end of main could free.
+// deletedElementsUpTo returns how many elements of deleted collections a compaction to the end of
+// main could free.
 func (x *index) deletedElementsUpTo(main uint64) int {
 	n := x.deletedColls.before(func(e deletedCollection) bool { return e.rev.Main > main })
 	if n == 0 {
@@ -321,7 +339,8 @@ func (x *index) deletedElementsUpTo(main uint64) int {
 	return int(x.deletedColls.at(n-1).elements - x.deletedElementsFreed)
 }
 
-// deletedElementsAfter returns how many elements of deleted collections would remain after compaction to rev.
+// deletedElementsAfter returns how many elements of deleted collections would remain after
+// compaction to rev.
 func (x *index) deletedElementsAfter(rev uint64) int {
 	gone := x.deletedElementsFreed
 	if n := x.deletedColls.before(func(e deletedCollection) bool { return e.rev.Main > rev }); n > 0 {

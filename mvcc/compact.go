@@ -2,17 +2,22 @@ package mvcc
 
 import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
-// Compaction to n has the same meaning as in etcd: views below n are refused, and whatever only they could see is removed. Versions superseded at or below n are removed first, then tombstones below n (with their key, unless it was recreated), then the keys of keyspaces dropped below n.
+// Compaction to n has the same meaning as in etcd: views below n are refused, and whatever only
+// they could see is removed. Versions superseded at or below n are removed first, then tombstones
+// below n (with their key, unless it was recreated), then the keys of keyspaces dropped below n.
 //
 //	put@1.0 del@2.1 put@3.0 del@3.1   the generations {1.0, 2.1†} {3.0, 3.1†}
 //	compact(2)                        {2.1†} {3.0, 3.1†}
 //	compact(3)                        {3.1†}
 //	compact(4)                        the key is removed
 //
-// A row is deleted only after every row that it hides, so that a restart at any moment rebuilds the same state. Hence the order: all versions up to n, then tombstones, then dropped keyspaces, then the rows that dropped them. Queues hold this garbage in order, so the cost of compaction is proportional to the amount of garbage.
+// A row is deleted only after every row that it hides, so that a restart at any moment rebuilds the
+// same state. Hence the order: all versions up to n, then tombstones, then dropped keyspaces, then
+// the rows that dropped them. Queues hold this garbage in order, so the cost of compaction is
+// proportional to the amount of garbage.
 
-// Compact sets the compacted revision; views below it are refused from now on. CompactStep frees what they could see. Compact takes no
-// revision, and Rollback and Abort do not undo it.
+// Compact sets the compacted revision; views below it are refused from now on. CompactStep frees
+// what they could see. Compact takes no revision, and Rollback and Abort do not undo it.
 func (tx *Tx) Compact(rev uint64) error {
 	s := tx.s
 	if rev <= s.compacted {
@@ -26,9 +31,10 @@ func (tx *Tx) Compact(rev uint64) error {
 	return nil
 }
 
-// CompactStep frees at most max items that the compacted revision has passed, with their rows and memory: superseded versions, tombstones, and
-// keys of dropped keyspaces. It returns how many it freed; less than max means that none are left. It cannot be undone, so it must be a
-// transaction's only work.
+// CompactStep frees at most max items that the compacted revision has passed, with their rows and
+// memory: superseded versions, tombstones, and keys of dropped keyspaces. It returns how many it
+// freed; less than max means that none are left. It cannot be undone, so it must be a transaction's
+// only work.
 func (tx *Tx) CompactStep(max int) (done int) {
 	if len(tx.undo) > 0 {
 		panic("mvcc: compaction in a transaction that may be undone")
@@ -78,7 +84,8 @@ func (x *index) dueDrop() bool {
 	return x.drops.len > 0 && x.drops.at(0).rev.Main < x.compacted
 }
 
-// dueBind reports whether the oldest superseded binding can be freed. One that dropped a keyspace stays until the keyspace is gone.
+// dueBind reports whether the oldest superseded binding can be freed. One that dropped a keyspace
+// stays until the keyspace is gone.
 func (x *index) dueBind() bool {
 	if x.binds.len == 0 || x.binds.at(0).to.Main > x.compacted {
 		return false
@@ -128,7 +135,8 @@ func (b *Batch) freeTombstone(t tombstone) {
 	}
 }
 
-// emptySpace removes at most max keys of the oldest dropped keyspace, and the keyspace itself after its last key.
+// emptySpace removes at most max keys of the oldest dropped keyspace, and the keyspace itself after
+// its last key.
 func (b *Batch) emptySpace(max int) (done int) {
 	s := b.s
 	sp := s.spaces[s.drops.at(0).ks]
@@ -155,7 +163,8 @@ func (b *Batch) emptySpace(max int) (done int) {
 		sp.live--
 		s.dropped--
 	}
-	// No view reaches the table any more. What is left to free are at most a few entries for each of its parts.
+	// No view reaches the table any more. What is left to free are at most a few entries for each
+	// of its parts.
 	for done < max {
 		if sp.table.drop() < 0 {
 			if s.toOffload.len > 0 && s.toOffload.at(0) == sp.id {
@@ -179,7 +188,9 @@ func (b *Batch) freeBinding(r oldBinding) {
 	s.bound[r.database] = s.bound[r.database][1:]
 }
 
-// offloadSpace offloads the values of at most max keys of a dropped keyspace, which only historical views can reach. It also counts the elements of its collections, which are history now. (Maintaining that count for each keyspace would add work to every change of an element.)
+// offloadSpace offloads the values of at most max keys of a dropped keyspace, which only historical
+// views can reach. It also counts the elements of its collections, which are history now.
+// (Maintaining that count for each keyspace would add work to every change of an element.)
 func (s *Store) offloadSpace(max int) (done int) {
 	sp := s.spaces[s.toOffload.at(0)]
 	more := false
@@ -240,12 +251,14 @@ func (s *Store) Garbage() int {
 func (s *Store) History() HistoryStats {
 	return HistoryStats{
 		Versions: s.retainedAfter(s.compacted),
-		Bytes:    s.historyDiskBytes + int64(s.tombs.len)*recordOverhead + int64(s.dropped)*s.meanKeyBytes() + s.deletedBytes - s.deletedBytesFreed + int64(s.dropElements)*elementBytes,
-		Oldest:   s.compacted,
+		Bytes: s.historyDiskBytes + int64(s.tombs.len)*recordOverhead + int64(s.dropped)*s.meanKeyBytes() +
+			s.deletedBytes - s.deletedBytesFreed + int64(s.dropElements)*elementBytes,
+		Oldest: s.compacted,
 	}
 }
 
-// retainedAfter returns how many superseded versions, tombstones, dropped keys and elements of deleted collections would remain after Compact(rev).
+// retainedAfter returns how many superseded versions, tombstones, dropped keys and elements of
+// deleted collections would remain after Compact(rev).
 func (s *Store) retainedAfter(rev uint64) int {
 	n := s.oldVersions.len - s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toMain > rev })
 	n += s.tombs.len - s.tombs.before(func(t tombstone) bool { return t.rev.Main >= rev })
@@ -266,7 +279,9 @@ func (s *Store) meanKeyBytes() int64 {
 	return recordOverhead - int64(cellHead) + (cells.Used+values.Used)/cells.Slots
 }
 
-// RevisionBefore returns the lowest revision whose compaction leaves at most keep superseded versions, tombstones and dropped keys. That is the compacted revision if the limit is already met, and the newest revision if no compaction is enough. It needs RLock.
+// RevisionBefore returns the lowest revision whose compaction leaves at most keep superseded
+// versions, tombstones and dropped keys. That is the compacted revision if the limit is already
+// met, and the newest revision if no compaction is enough. It needs RLock.
 func (s *Store) RevisionBefore(keep int) uint64 {
 	low, high := s.compacted, s.current
 	for low < high {
@@ -279,7 +294,8 @@ func (s *Store) RevisionBefore(keep int) uint64 {
 	return low
 }
 
-// RevisionBeforeBytes is RevisionBefore for a limit on HistoryStats.Bytes. It assumes that all versions have the same size.
+// RevisionBeforeBytes is RevisionBefore for a limit on HistoryStats.Bytes. It assumes that all
+// versions have the same size.
 func (s *Store) RevisionBeforeBytes(limit int64) uint64 {
 	h := s.History()
 	if h.Bytes <= limit {

@@ -11,8 +11,9 @@ import (
 	"testing"
 )
 
-// BenchmarkOverwriteCompacting overwrites random keys as a server with pipelines does: in large batches, with a bounded history and compaction
-// that keeps up. Look at its cpu-ns/op, which includes Pebble's own goroutines and is reliable on a busy machine.
+// BenchmarkOverwriteCompacting overwrites random keys as a server with pipelines does: in large
+// batches, with a bounded history and compaction that keeps up. Look at its cpu-ns/op, which
+// includes Pebble's own goroutines and is reliable on a busy machine.
 func BenchmarkOverwriteCompacting(b *testing.B) {
 	keys, history := benchNumber("REDOUBT_BENCH_KEYS", 100_000), benchNumber("REDOUBT_BENCH_HISTORY", 1_000_000)
 	batch := benchNumber("REDOUBT_BENCH_BATCH", 512)

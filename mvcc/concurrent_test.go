@@ -11,7 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Readers run concurrently with the applier. Every historical view is consistent, and a cold value is either that of its version or reported as compacted. Each request writes the same number to all keys.
+// Readers run concurrently with the applier. Every historical view is consistent, and a cold value
+// is either that of its version or reported as compacted. Each request writes the same number to
+// all keys.
 func TestReadersDuringApply(t *testing.T) {
 	const keys, requests = 8, 400
 	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true, MemTableBytes: 256 << 10, chunkRecords: 5, deadRecordsMin: 10})

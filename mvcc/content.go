@@ -10,7 +10,10 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// Hasher computes the hash of everything in a view, in bounded steps: the live keys of every database with all fields of their versions, including values on disk. The hash is a sum over keys, so it does not depend on the order of keys, the progress of compaction, or how the log was split into batches.
+// Hasher computes the hash of everything in a view, in bounded steps: the live keys of every
+// database with all fields of their versions, including values on disk. The hash is a sum over
+// keys, so it does not depend on the order of keys, the progress of compaction, or how the log was
+// split into batches.
 type Hasher struct {
 	v         View
 	databases []DatabaseBinding
@@ -28,8 +31,8 @@ func (s *Store) Hasher(main uint64) (*Hasher, error) {
 	return &Hasher{v: v, databases: v.Databases()}, nil
 }
 
-// Step adds about n more keys and reports whether those were the last. It needs RLock, and reads cold values from disk. It returns
-// ErrCompacted if compaction passed the view.
+// Step adds about n more keys and reports whether those were the last. It needs RLock, and reads
+// cold values from disk. It returns ErrCompacted if compaction passed the view.
 func (h *Hasher) Step(n int) (done bool, err error) {
 	if err := h.v.Err(); err != nil {
 		return false, err

@@ -11,12 +11,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Hashing all content takes as long as reading it, and compaction may pass the revision before the hash is done. So members compare their content in small parts, each at its own revision.
+// Hashing all content takes as long as reading it, and compaction may pass the revision before the
+// hash is done. So members compare their content in small parts, each at its own revision.
 
 // PartBitsMax limits how small parts may be.
 const PartBitsMax = 24
 
-// Part is one of 1<<Bits equal parts of all keys, by the hashes of their names. It has the same keys on every replica. Number counts from 0.
+// Part is one of 1<<Bits equal parts of all keys, by the hashes of their names. It has the same
+// keys on every replica. Number counts from 0.
 type Part struct {
 	Number uint64
 	Bits   uint8 // at most PartBitsMax
@@ -25,7 +27,8 @@ type Part struct {
 // Valid reports whether there is such a part.
 func (p Part) Valid() bool { return p.Bits <= PartBitsMax && p.Number>>p.Bits == 0 }
 
-// PartHasher computes the content hash of one part of a view. The sum over all parts of a view is the hash that Hasher computes.
+// PartHasher computes the content hash of one part of a view. The sum over all parts of a view is
+// the hash that Hasher computes.
 type PartHasher struct {
 	h      Hasher
 	at, to uint64 // name hashes: where to continue in h.databases[0], and where the part ends
@@ -69,9 +72,10 @@ func (s *Store) PartHasher(main uint64, p Part) (*PartHasher, error) {
 	return &PartHasher{h: Hasher{v: v, databases: v.Databases()}, from: from, at: from, to: from + width}, nil
 }
 
-// Step adds about n more keys and reports whether those were the last. It needs RLock, which pause releases for a moment, so that a large
-// collection does not block writes for long. Call Load after the last Step; it may also run between Steps. Step returns ErrCompacted if
-// compaction passed the view.
+// Step adds about n more keys and reports whether those were the last. It needs RLock, which pause
+// releases for a moment, so that a large collection does not block writes for long. Call Load after
+// the last Step; it may also run between Steps. Step returns ErrCompacted if compaction passed the
+// view.
 func (p *PartHasher) Step(n int, pause Pause) (done bool, err error) {
 	if err := p.h.v.Err(); err != nil {
 		return false, err
@@ -136,14 +140,15 @@ func (p *PartHasher) collection(k collectionKey, pause Pause) error {
 // PendingLoads returns how many values Load still has to read.
 func (p *PartHasher) PendingLoads() int { return len(p.cold) }
 
-// Load adds at most max of the values that are on disk only. It needs no lock. It reads the values in the order in which they are stored:
-// neighbours share a block, and reading a block takes as long as hashing a hundred values. It returns ErrCompacted if compaction passed the
-// view.
+// Load adds at most max of the values that are on disk only. It needs no lock. It reads the values
+// in the order in which they are stored: neighbours share a block, and reading a block takes as
+// long as hashing a hundred values. It returns ErrCompacted if compaction passed the view.
 func (p *PartHasher) Load(max int) (err error) {
 	if len(p.cold) == 0 {
 		return nil
 	}
-	slices.SortFunc(p.cold, func(a, b coldItem) int { return b.valueRow().Compare(a.valueRow()) }) // the lowest row goes last, where the loop takes it first
+	// the lowest row goes last, where the loop takes it first
+	slices.SortFunc(p.cold, func(a, b coldItem) int { return b.valueRow().Compare(a.valueRow()) })
 	rows, err := p.h.v.s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
 	if err != nil {
 		return err
@@ -161,7 +166,8 @@ func (p *PartHasher) Load(max int) (err error) {
 	return nil
 }
 
-// read is View.Load for ascending rows, so that one iterator serves all of them. The value is valid until the next call.
+// read is View.Load for ascending rows, so that one iterator serves all of them. The value is valid
+// until the next call.
 func (p *PartHasher) read(rows *pebble.Iterator, it *Item) ([]byte, error) {
 	if it.Len <= inlineMax || it.patches != 0 {
 		return p.h.v.Load(*it)

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// partHashes is the sum of the hashes of all parts. TestStoreAgainstModel and others compare it with the hash of the whole.
+// partHashes is the sum of the hashes of all parts. TestStoreAgainstModel and others compare it
+// with the hash of the whole.
 func partHashes(t *testing.T, s *Store, main uint64, bits uint8, step int) (sum uint64) {
 	t.Helper()
 	for number := range uint64(1) << bits {

@@ -7,9 +7,12 @@ import (
 	"slices"
 )
 
-// A copy of some keys is read in pages: first the keys as of a revision, then the changes since. A CopyCursor identifies where the next page begins, and any replica can continue from there.
+// A copy of some keys is read in pages: first the keys as of a revision, then the changes since. A
+// CopyCursor identifies where the next page begins, and any replica can continue from there.
 //
-// Rebuilding a collection as of that revision for each page would take too long. So the copy contains only the elements that have not changed since. The subsequent changes add or remove all others:
+// Rebuilding a collection as of that revision for each page would take too long. So the copy
+// contains only the elements that have not changed since. The subsequent changes add or remove all
+// others:
 //
 //	at 5          RPUSH l a b c
 //	at 6 and 7    LPOP l, RPUSH l d
@@ -28,7 +31,8 @@ const (
 
 // Errors of Copy.
 var (
-	// ErrRecopy means that a change, such as the flush of a database, cannot be expressed as operations on a subset of the keys. The copy has to start over.
+	// ErrRecopy means that a change, such as the flush of a database, cannot be expressed as
+	// operations on a subset of the keys. The copy has to start over.
 	ErrRecopy = errors.New("a change cannot be copied key by key")
 	// ErrLeased means that a key has a shared lease, which copy operations cannot carry.
 	ErrLeased = errors.New("a key has a lease, and leases are not copied")
@@ -61,7 +65,10 @@ type CopyPage struct {
 	Next     CopyCursor
 	CaughtUp bool // no changes were left to read
 
-	// ConsistentAt is the revision up to which the page may lack elements that changed after the copy began. The copy matches no state of the store until it has the changes up to that revision. ConsistentAt may be above Store.Revision, since the walk also sees changes that are not published yet.
+	// ConsistentAt is the revision up to which the page may lack elements that changed after the
+	// copy began. The copy matches no state of the store until it has the changes up to that
+	// revision. ConsistentAt may be above Store.Revision, since the walk also sees changes that are
+	// not published yet.
 	ConsistentAt uint64
 
 	ops, opsInPiece, bytes int
@@ -112,7 +119,8 @@ func (p *CopyPage) addSparse(o copyOp, value []byte) {
 
 func (p *CopyPage) full() bool { return p.ops >= pageOpsMax || p.bytes >= pageBytesMax }
 
-// Copy returns the page that begins at a cursor. It takes the store's read lock briefly, several times. After ErrFuture it may be called again; after any other error the copy cannot continue.
+// Copy returns the page that begins at a cursor. It takes the store's read lock briefly, several
+// times. After ErrFuture it may be called again; after any other error the copy cannot continue.
 func (s *Store) Copy(from CopyCursor, keys KeyFilter) (p CopyPage, err error) {
 	p.Next = from
 	changes := ChangeReader{Store: s, copyFilter: &keys}
@@ -122,7 +130,11 @@ func (s *Store) Copy(from CopyCursor, keys KeyFilter) (p CopyPage, err error) {
 			err = s.copyKeys(&p, keys)
 			continue
 		}
-		p.Next.Revision, err = changes.Read(Revision{p.Next.Revision, math.MaxUint32}, stepChanges, pageBytesMax, func(l *FeedChange) error { return p.addChange(l, keys) })
+		p.Next.Revision, err = changes.Read(Revision{p.Next.Revision, math.MaxUint32}, stepChanges, pageBytesMax, func(
+			l *FeedChange,
+		) error {
+			return p.addChange(l, keys)
+		})
 		p.CaughtUp = p.Next.Revision >= newest
 	}
 	if err == nil && p.leased {
@@ -158,7 +170,8 @@ func (s *Store) copyKeys(p *CopyPage, keys KeyFilter) error {
 	return err
 }
 
-// copyElements continues copying a collection while the page has space, and reports whether it reached the end. o is the operation that creates the collection.
+// copyElements continues copying a collection while the page has space, and reports whether it
+// reached the end. o is the operation that creates the collection.
 func (s *Store) copyElements(p *CopyPage, o copyOp, k *collection, fits func() bool) (whole bool, err error) {
 	at, c := &p.Next, s.open(s.forest, k, k.root, k.secondary)
 	if at.Tree == 0 {

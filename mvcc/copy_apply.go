@@ -8,11 +8,15 @@ import (
 	"math"
 )
 
-// Keys are copied from one store to another as operations, such as "create this collection" or "put this element". copy.go generates them, and ApplyCopy executes them. An operation contains no revision and no hash, since those are specific to a store. Operations are stored in Raft logs, so their format never changes:
+// Keys are copied from one store to another as operations, such as "create this collection" or "put
+// this element". copy.go generates them, and ApplyCopy executes them. An operation contains no
+// revision and no hash, since those are specific to a store. Operations are stored in Raft logs, so
+// their format never changes:
 //
 //	kind, db, key, type, hint, deadline, number, name, value
 //
-// kind, type and hint are one byte each, numbers are varints, and each byte string is prefixed with its length.
+// kind, type and hint are one byte each, numbers are varints, and each byte string is prefixed with
+// its length.
 const (
 	opPut              = iota + 1 // a string with its value, or an empty collection
 	opPatch                       // value is written into a string at the offset number
@@ -56,7 +60,9 @@ var ErrCopyMismatch = errors.New("the copied changes do not fit the keys here")
 // copyOffsetMax is the highest offset at which an operation may write into a string.
 const copyOffsetMax = 1 << 31
 
-// ApplyCopy executes a piece of a CopyPage. It changes only keys that the filter selects. After ErrCopyMismatch the caller has to roll back; any other error is a disk error. adaptMeta may change a stream metadata element before it is stored; it may be nil.
+// ApplyCopy executes a piece of a CopyPage. It changes only keys that the filter selects. After
+// ErrCopyMismatch the caller has to roll back; any other error is a disk error. adaptMeta may
+// change a stream metadata element before it is stored; it may be nil.
 func (tx *Tx) ApplyCopy(piece []byte, keys KeyFilter, adaptMeta func(stream *Item, e *Element)) error {
 	var o copyOp
 	for d := (decoder{b: piece}); len(d.b) > 0; {
@@ -141,7 +147,8 @@ func (tx *Tx) applyElementOp(it *Item, o *copyOp, adaptMeta func(*Item, *Element
 	return nil
 }
 
-// SkipTo makes main the newest revision, without a change. It cannot be undone, so it must be a transaction's only work.
+// SkipTo makes main the newest revision, without a change. It cannot be undone, so it must be a
+// transaction's only work.
 func (tx *Tx) SkipTo(main uint64) {
 	if len(tx.changes) > 0 || main < tx.s.current {
 		panic(fmt.Sprintf("mvcc: pass on to revision %d at %v", main, tx.Revision()))
@@ -150,7 +157,8 @@ func (tx *Tx) SkipTo(main uint64) {
 	tx.s.current = main
 }
 
-// ChangedUpTo returns the newest revision up to main that has records, or 0. Skipped revisions have none.
+// ChangedUpTo returns the newest revision up to main that has records, or 0. Skipped revisions have
+// none.
 func (s *Store) ChangedUpTo(main uint64) (last uint64, err error) {
 	rows, err := recordRowsFrom(s.db, main, main)
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestCopyDuringOpenBatch: a walk omits an element that an open batch has changed. So the copy is not consistent at the newest published revision.
+// TestCopyDuringOpenBatch: a walk omits an element that an open batch has changed. So the copy is
+// not consistent at the newest published revision.
 func TestCopyDuringOpenBatch(t *testing.T) {
 	s, err := Open(Options{Dir: "store", FS: vfs.NewMem()})
 	if err != nil {
@@ -33,7 +34,8 @@ func TestCopyDuringOpenBatch(t *testing.T) {
 	open := write("new")
 	p, err := s.Copy(CopyCursor{Revision: s.Revision()}, KeyFilter{Databases: 1})
 	if err != nil || p.ops != 1 || p.Next.Revision != 1 || p.ConsistentAt != 2 {
-		t.Errorf("the page has %d orders up to revision %d, and is whole at %d: %v; want 1, 1 and 2", p.ops, p.Next.Revision, p.ConsistentAt, err)
+		t.Errorf("the page has %d orders up to revision %d, and is whole at %d: %v; want 1, 1 and 2",
+			p.ops, p.Next.Revision, p.ConsistentAt, err)
 	}
 	if err := open.Commit(2); err != nil {
 		t.Fatal(err)

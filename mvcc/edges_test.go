@@ -22,7 +22,8 @@ func TestReboundAfterRevision(t *testing.T) {
 	}
 }
 
-// TestLastAfterCompaction: once compaction has passed a key's newest change, Last does not return the change before it.
+// TestLastAfterCompaction: once compaction has passed a key's newest change, Last does not return
+// the change before it.
 func TestLastAfterCompaction(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, put("a", "1"))
@@ -41,7 +42,8 @@ func TestLastAfterCompaction(t *testing.T) {
 	}
 }
 
-// TestResetForNewLogSkipsRevisions: no view of a revision that the old log may have given to something else is left.
+// TestResetForNewLogSkipsRevisions: no view of a revision that the old log may have given to
+// something else is left.
 func TestResetForNewLogSkipsRevisions(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem()}
 	s, err := Open(o)
@@ -73,8 +75,12 @@ func TestHashHasEverything(t *testing.T) {
 	}
 	seen := map[uint64]string{sum(Item{}): "nothing"}
 	for name, it := range map[string]Item{
-		"created": {Create: Revision{Main: 1}}, "created at a place": {Create: Revision{Sub: 1}}, "changed": {Mod: Revision{Main: 1}}, "changed at a place": {Mod: Revision{Sub: 1}},
-		"version": {Version: 1}, "deadline": {Attr: Attr{Deadline: 1}}, "lease": {Attr: Attr{Lease: 1}}, "type": {Attr: Attr{Type: 1}}, "hint": {Attr: Attr{Hint: 1}}, "key": {Key: []byte{0}},
+		"created": {Create: Revision{Main: 1}}, "created at a place": {Create: Revision{Sub: 1}}, "changed": {Mod: Revision{Main: 1}},
+		"changed at a place": {Mod: Revision{Sub: 1}},
+		"version":            {Version: 1}, "deadline": {Attr: Attr{Deadline: 1}}, "lease": {Attr: Attr{Lease: 1}}, "type": {Attr: Attr{
+			Type: 1,
+		}},
+		"hint": {Attr: Attr{Hint: 1}}, "key": {Key: []byte{0}},
 	} {
 		if other := seen[sum(it)]; other != "" {
 			t.Errorf("%s gives the same hash as %s", name, other)
@@ -83,8 +89,8 @@ func TestHashHasEverything(t *testing.T) {
 	}
 }
 
-// TestMakeResidentOfAnotherVersion: a value that was read before the key changed does not replace the new one, even if that has the same length and
-// is on disk.
+// TestMakeResidentOfAnotherVersion: a value that was read before the key changed does not replace
+// the new one, even if that has the same length and is on disk.
 func TestMakeResidentOfAnotherVersion(t *testing.T) {
 	s := newStore(t)
 	old := strings.Repeat("o", 1000)

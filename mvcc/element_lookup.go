@@ -2,7 +2,8 @@ package mvcc
 
 import "github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 
-// elementLookup is the element that a transaction looked up last. A command often looks up an element and then writes it, so the path to the element is cached.
+// elementLookup is the element that a transaction looked up last. A command often looks up an
+// element and then writes it, so the path to the element is cached.
 type elementLookup struct {
 	handle uint32 // of its collection; 0 means none
 	seq    uint64 // the collection's number of changes at that time; another change may invalidate the path
@@ -27,7 +28,8 @@ func (tx *Tx) seekElement(handle uint32, k *collection, major uint64, name []byt
 	return at
 }
 
-// Find returns the current element of that name in a Hash, Set or ZSet, or nil if there is none. It is valid until the next call of Find, and until the collection changes.
+// Find returns the current element of that name in a Hash, Set or ZSet, or nil if there is none. It
+// is valid until the next call of Find, and until the collection changes.
 func (tx *Tx) Find(it *Item, name []byte) *Element {
 	if at := tx.seekElement(it.coll, tx.s.elementsOf(it.coll), 0, name); at.found {
 		return &at.spot.Entry

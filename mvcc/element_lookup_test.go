@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// After a rollback, a transaction looks up an element again. The cached path may lead to freed memory, even if the collection has the same number of changes as before.
+// After a rollback, a transaction looks up an element again. The cached path may lead to freed
+// memory, even if the collection has the same number of changes as before.
 func TestRollbackForgetsLookups(t *testing.T) {
 	for fields := range 60 {
 		s := newStore(t)

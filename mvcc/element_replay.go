@@ -6,9 +6,15 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// This file rebuilds collections at startup. The rows of elements may precede every surviving row of their key, if a RENAME wrote a newer one. They may also outlive the key's rows, since compaction empties collections in steps. So the first row that names a collection creates it, and a collection that no key refers to at the end is left to compaction.
+// This file rebuilds collections at startup. The rows of elements may precede every surviving row
+// of their key, if a RENAME wrote a newer one. They may also outlive the key's rows, since
+// compaction empties collections in steps. So the first row that names a collection creates it, and
+// a collection that no key refers to at the end is left to compaction.
 
-// collectionsByID finds the collections seen during replay, by a hash of their ids. Elements written together are adjacent, so the next record often names the same collection as the previous one. There may be millions of collections, most of which are looked up only once, and a Go map would use more memory than the handles themselves.
+// collectionsByID finds the collections seen during replay, by a hash of their ids. Elements
+// written together are adjacent, so the next record often names the same collection as the previous
+// one. There may be millions of collections, most of which are looked up only once, and a Go map
+// would use more memory than the handles themselves.
 type collectionsByID struct {
 	slots  []uint64 // a hash in the high half and a handle in the low half; 0 is free. The number of slots is a power of two
 	cells  []uint32 // the key that owns each slot's collection, as of the last record; 0 if unknown
@@ -68,7 +74,8 @@ func (seen *collectionsByID) grow() {
 	}
 }
 
-// forgetOthers empties a large table, except for the collection seen last. It is for records that never return to an earlier collection.
+// forgetOthers empties a large table, except for the collection seen last. It is for records that
+// never return to an earlier collection.
 func (seen *collectionsByID) forgetOthers() {
 	if seen.n < byIDMin {
 		return
@@ -79,8 +86,9 @@ func (seen *collectionsByID) forgetOthers() {
 	seen.slots[seen.at], seen.cells[seen.at], seen.n = slot, cell, 1
 }
 
-// elementRun collects elements of one collection that were put one after the other. The trees take a whole run at once, which costs a fraction
-// of single inserts. Lists and streams have no runs, since they grow at the end, where inserts are cheap.
+// elementRun collects elements of one collection that were put one after the other. The trees take
+// a whole run at once, which costs a fraction of single inserts. Lists and streams have no runs,
+// since they grow at the end, where inserts are cheap.
 type elementRun struct {
 	handle    uint32
 	cell      uint32 // the key that owns it
@@ -108,7 +116,8 @@ func (run *elementRun) accepts(r *record) bool {
 	return r.kind == kindElement && layout(r.attr.Type) == ranked.Hashed
 }
 
-// addToRun adds an element to the run of its collection. The element's strings must stay valid until replayRun.
+// addToRun adds an element to the run of its collection. The element's strings must stay valid
+// until replayRun.
 func (s *Store) addToRun(p *replayer, r *record) error {
 	handle, k := s.ensureCollection(&p.collections, r.attr.Type, r.collection)
 	run := &p.run
@@ -188,7 +197,8 @@ func (x *index) advanceBase(k *collection, rev Revision, deletes bool) {
 	}
 }
 
-// replaySecondary updates the secondary tree for an element that stays. Insertions are collected in the run.
+// replaySecondary updates the secondary tree for an element that stays. Insertions are collected in
+// the run.
 func (x *index) replaySecondary(run *elementRun, k *collection, e *Element, o *runOld) {
 	if o.deadline {
 		k.volatile--

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// Tree holds ordered elements: see package ranked for its methods. It is a small value that owns no resources, and is valid as long as the view that it came from.
+// Tree holds ordered elements: see package ranked for its methods. It is a small value that owns no
+// resources, and is valid as long as the view that it came from.
 type Tree struct {
 	f    *ranked.Forest
 	root ranked.Root
@@ -23,11 +24,12 @@ func (t Tree) Find(major uint64, name []byte) (Element, bool) { return t.f.Find(
 // At returns the element of a rank, the first being 0.
 func (t Tree) At(rank int) (Element, bool) { return t.f.At(t.root, rank) }
 
-// Rank returns how many elements precede a position, and whether there is an element at that position.
+// Rank returns how many elements precede a position, and whether there is an element at that
+// position.
 func (t Tree) Rank(major uint64, name []byte) (int, bool) { return t.f.Rank(t.root, major, name) }
 
-// Ascend calls fn with the elements from a rank on, until fn returns false. The element is the same object each time. fn must not change the
-// collection.
+// Ascend calls fn with the elements from a rank on, until fn returns false. The element is the same
+// object each time. fn must not change the collection.
 func (t Tree) Ascend(rank int, fn func(*Element) bool) {
 	if t.pin == nil {
 		t.f.Ascend(t.root, rank, fn)
@@ -45,13 +47,17 @@ func (t Tree) Descend(rank int, fn func(*Element) bool) {
 	}
 }
 
-// Collection holds the elements of a key. Those of a List and a Stream are ordered by position. Those of a Hash, Set and ZSet are ordered by the hash of their names, which is also the order of SCAN, and is the same on every replica and after a restart.
+// Collection holds the elements of a key. Those of a List and a Stream are ordered by position.
+// Those of a Hash, Set and ZSet are ordered by the hash of their names, which is also the order of
+// SCAN, and is the same on every replica and after a restart.
 type Collection struct {
 	Tree
-	Scores    Tree // for a zset: members by score, then name. Major is ScoreMajor; of the other fields only Name is set
-	Meta      Tree // for a stream: its metadata (see stream_meta.go)
-	Deadlines Tree // for others: elements with a deadline, by deadline, then name. Major is the deadline; of the other fields only Name is set
-	Volatile  int  // elements with a deadline
+	Scores Tree // for a zset: members by score, then name. Major is ScoreMajor; of the other fields only Name is set
+	Meta   Tree // for a stream: its metadata (see stream_meta.go)
+	// for others: elements with a deadline, by deadline, then name. Major is the deadline; of the
+	// other fields only Name is set
+	Deadlines Tree
+	Volatile  int // elements with a deadline
 	ID        Revision
 	s         *Store
 }
@@ -76,8 +82,8 @@ func (c Collection) secondaryTree() Tree {
 	return c.Scores
 }
 
-// Scan calls fn with about count elements of a Hash, Set or ZSet, from the cursor on, which is 0 at first. It returns the next cursor, or 0 at
-// the end. Its guarantees are those of View.Scan.
+// Scan calls fn with about count elements of a Hash, Set or ZSet, from the cursor on, which is 0 at
+// first. It returns the next cursor, or 0 at the end. Its guarantees are those of View.Scan.
 func (c Collection) Scan(cursor uint64, count int, fn func(*Element)) (next uint64) {
 	if cursor>>hashBits != 0 {
 		return 0
@@ -96,7 +102,8 @@ func (c Collection) Scan(cursor uint64, count int, fn func(*Element)) (next uint
 	return next
 }
 
-// Collection returns the elements of an item whose type has elements. The view must show the current state.
+// Collection returns the elements of an item whose type has elements. The view must show the
+// current state.
 func (v View) Collection(it Item) Collection {
 	c, err := v.HistoricalCollection(it)
 	if err != nil {
@@ -105,7 +112,8 @@ func (v View) Collection(it Item) Collection {
 	return c
 }
 
-// HistoricalCollection is Collection for any view, including historical ones. It reads from disk whatever has changed since the view's revision. It returns the same errors as Pin.
+// HistoricalCollection is Collection for any view, including historical ones. It reads from disk
+// whatever has changed since the view's revision. It returns the same errors as Pin.
 func (v View) HistoricalCollection(it Item) (Collection, error) {
 	if it.coll == 0 {
 		panic(fmt.Sprintf("mvcc: key %q of type %d has no elements", it.Key, it.Type))
@@ -136,8 +144,8 @@ func (s *Store) open(f *ranked.Forest, k *collection, root, scores ranked.Root) 
 	return c
 }
 
-// FirstDeadline returns the earliest deadline among the elements of the key with that handle. It returns 0 if no element has one, or if there
-// is no such key.
+// FirstDeadline returns the earliest deadline among the elements of the key with that handle. It
+// returns 0 if no element has one, or if there is no such key.
 func (s *Store) FirstDeadline(ref Ref) int64 {
 	c := s.validCell(ref)
 	if c == nil || !c.collection() {
@@ -151,7 +159,8 @@ func (s *Store) FirstDeadline(ref Ref) int64 {
 	return int64(first.Major)
 }
 
-// LastDeadline returns the time at which an item's last element expires, or 0 if some element never does. It uses the current state, regardless of the view.
+// LastDeadline returns the time at which an item's last element expires, or 0 if some element never
+// does. It uses the current state, regardless of the view.
 func (v View) LastDeadline(it Item) int64 {
 	if it.coll == 0 {
 		return 0
@@ -169,7 +178,8 @@ func newPrivateForest() *ranked.Forest {
 	return ranked.New(slab.New(slab.Options{Narrow: true, Temporary: true}), slab.New(slab.Options{Temporary: true}))
 }
 
-// readElementRecord reads the record of an element, live or superseded, and reports whether the element is stream metadata.
+// readElementRecord reads the record of an element, live or superseded, and reports whether the
+// element is stream metadata.
 func (s *Store) readElementRecord(key []byte, rev Revision) (e *Element, meta bool) {
 	r, err := s.readRecord(rev)
 	if err == nil && !r.putsElement() {
@@ -187,8 +197,9 @@ func (s *Store) readElementRecord(key []byte, rev Revision) (e *Element, meta bo
 // CollectionID returns the revision that created the collection of an item whose type has elements.
 func (v View) CollectionID(it Item) Revision { return v.s.collection(it.coll).id() }
 
-// changeAt returns the revision and number of the newest change of a collection's elements at or before the end of main. If there was none, it
-// returns the revision that created the collection, and 0.
+// changeAt returns the revision and number of the newest change of a collection's elements at or
+// before the end of main. If there was none, it returns the revision that created the collection,
+// and 0.
 func (s *Store) changeAt(k *collection, main uint64) (rev Revision, seq uint64) {
 	if k.modMain <= main {
 		return k.mod(), k.changes
@@ -203,14 +214,16 @@ func (s *Store) changeAt(k *collection, main uint64) (rev Revision, seq uint64) 
 	return k.id(), 0
 }
 
-// ElementsChangedAt reports whether elements of a collection changed at a main revision, which must not be below the compacted one.
+// ElementsChangedAt reports whether elements of a collection changed at a main revision, which must
+// not be below the compacted one.
 func (v View) ElementsChangedAt(it Item, main uint64) bool {
 	rev, changes := v.s.changeAt(v.s.collection(it.coll), main)
 	return rev.Main == main && changes > 0
 }
 
-// ChangesBefore returns how many changes the elements of a collection had seen when its key got a version at rev. If rev is compacted and did
-// not create the collection, that number is not known any more, and ChangesBefore returns the number at the compacted revision.
+// ChangesBefore returns how many changes the elements of a collection had seen when its key got a
+// version at rev. If rev is compacted and did not create the collection, that number is not known
+// any more, and ChangesBefore returns the number at the compacted revision.
 func (v View) ChangesBefore(it Item, rev Revision) uint64 {
 	s, k := v.s, v.s.collection(it.coll)
 	if k.id() == rev {
@@ -226,7 +239,8 @@ func (v View) ChangesBefore(it Item, rev Revision) uint64 {
 	return k.freed
 }
 
-// oldElementAt returns the newest old version that was superseded at or before the end of main, which must not be below the compacted revision.
+// oldElementAt returns the newest old version that was superseded at or before the end of main,
+// which must not be below the compacted revision.
 func (s *Store) oldElementAt(k *collection, main uint64) uint32 {
 	ref := k.history
 	for ref != 0 {

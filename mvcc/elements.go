@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Make gives key an empty collection of the type in a, and supersedes what the key had. The caller has to add elements, since a key with an
-// empty collection is live.
+// Make gives key an empty collection of the type in a, and supersedes what the key had. The caller
+// has to add elements, since a key with an empty collection is live.
 func (tx *Tx) Make(ks Keyspace, key []byte, a Attr) Item {
 	if !a.Type.HasElements() {
 		panic(fmt.Sprintf("mvcc: a collection of type %d", a.Type))
@@ -41,7 +41,9 @@ func (u *elementUndo) previous() *Element {
 	return nil
 }
 
-// PutElement adds an element to the collection of a live key, or supersedes the one at its position. It reports whether it added one. It ignores e.Main and e.Sub, and e.Major if that is a hash. It copies e, whose strings may alias the superseded element.
+// PutElement adds an element to the collection of a live key, or supersedes the one at its
+// position. It reports whether it added one. It ignores e.Main and e.Sub, and e.Major if that is a
+// hash. It copies e, whose strings may alias the superseded element.
 func (tx *Tx) PutElement(ref Ref, e Element) (added bool) {
 	if e.Cold != 0 {
 		panic(fmt.Sprintf("mvcc: element %q at %v without its value, which is on disk", e.Name, tx.Revision()))
@@ -60,7 +62,8 @@ func (tx *Tx) PutElement(ref Ref, e Element) (added bool) {
 	return !u.existed
 }
 
-// recordElement writes the record of an element that is put, and gives the element the record's revision.
+// recordElement writes the record of an element that is put, and gives the element the record's
+// revision.
 func (tx *Tx) recordElement(handle uint32, k *collection, e *Element, u *elementUndo) {
 	if f := tx.s.scratch; f != nil {
 		f.record(handle, k, EditPut, u.meta, e)
@@ -86,7 +89,9 @@ func (tx *Tx) writeElement(k *collection, e *Element, meta bool, rev Revision) {
 	tx.addRow(rev, from)
 }
 
-// DeleteElement removes an element from the collection of a live key, and reports whether it existed. Only the position of e matters. The collection may be empty afterwards: the caller deletes the key with its last element if the type requires that.
+// DeleteElement removes an element from the collection of a live key, and reports whether it
+// existed. Only the position of e matters. The collection may be empty afterwards: the caller
+// deletes the key with its last element if the type requires that.
 func (tx *Tx) DeleteElement(ref Ref, e Element) bool {
 	c, handle, k := tx.collection(ref)
 	at := tx.seekElement(handle, k, e.Major, e.Name)
@@ -127,7 +132,8 @@ func (tx *Tx) collection(ref Ref) (*cell, uint32, *collection) {
 	return c, c.handle(), tx.s.elementsOf(c.handle())
 }
 
-// saveElementUndo saves the element's state before the change, and gives e a copy of its name that stays valid.
+// saveElementUndo saves the element's state before the change, and gives e a copy of its name that
+// stays valid.
 func (tx *Tx) saveElementUndo(handle uint32, k *collection, e, old *Element, had bool) *elementUndo {
 	tx.addUndo(undoElement, handle).element = len(tx.elements)
 	tx.elements = extend(tx.elements)
@@ -192,13 +198,15 @@ func (tx *Tx) rollBackElement(u *undo) {
 	tx.unrecordElement(k, n)
 }
 
-// unrecordElement reverts recordElement or recordElementRemoval for the newest change of an element.
+// unrecordElement reverts recordElement or recordElementRemoval for the newest change of an
+// element.
 func (tx *Tx) unrecordElement(k *collection, n *elementUndo) {
 	tx.unrecordChange(k, n.mod)
 	tx.elements = tx.elements[:len(tx.elements)-1]
 }
 
-// unrecordChange restores a collection's mod revision from before its newest change, and frees the old version of that change.
+// unrecordChange restores a collection's mod revision from before its newest change, and frees the
+// old version of that change.
 func (tx *Tx) unrecordChange(k *collection, mod Revision) {
 	s := tx.s
 	k.changes--

@@ -2,10 +2,12 @@ package mvcc
 
 import "fmt"
 
-// Commands that work at the ends of a list, or of a zset's scores, need no search: the key's item has already been found, and the position is known.
+// Commands that work at the ends of a list, or of a zset's scores, need no search: the key's item
+// has already been found, and the position is known.
 
-// seek returns the handle of a key's cell, or 0 if it has none. A key that was just written is often written again at once, so seek tries the
-// cell found last first, and then the next one that PrefetchWrites has found. Only the applier may call it.
+// seek returns the handle of a key's cell, or 0 if it has none. A key that was just written is
+// often written again at once, so seek tries the cell found last first, and then the next one that
+// PrefetchWrites has found. Only the applier may call it.
 func (x *index) seek(sp *space, key []byte) uint32 {
 	if x.lastFound != 0 && x.isCellOf(x.lastFound, sp, key) {
 		return x.lastFound
@@ -40,13 +42,14 @@ func (tx *Tx) Count(it *Item) int {
 	return tx.s.forest.Len(k.root)
 }
 
-// End returns the first element of an item, or the last one if last is true; false if there is none. It is valid until the next change of the
-// collection.
+// End returns the first element of an item, or the last one if last is true; false if there is
+// none. It is valid until the next change of the collection.
 func (tx *Tx) End(it *Item, last bool) (Element, bool) {
 	return tx.s.forest.End(tx.s.elementsOf(it.coll).root, last)
 }
 
-// Push is PutElement for an element of a list or stream that goes before all others, or after them if last is true.
+// Push is PutElement for an element of a list or stream that goes before all others, or after them
+// if last is true.
 func (tx *Tx) Push(it *Item, last bool, e Element) {
 	tx.charge(1, len(e.Name)+len(e.Value))
 	c, k := tx.cellAndCollection(it, positionalType(it.Type))
@@ -56,8 +59,8 @@ func (tx *Tx) Push(it *Item, last bool, e Element) {
 	tx.addElementChange(ChangeElementPut, it.Ref, c, u)
 }
 
-// Pop is DeleteElement for the first element of a list or stream, or for the last one. There must be one. It returns the element as it was,
-// valid until the next transaction.
+// Pop is DeleteElement for the first element of a list or stream, or for the last one. There must
+// be one. It returns the element as it was, valid until the next transaction.
 func (tx *Tx) Pop(it *Item, last bool) Element {
 	c, k := tx.cellAndCollection(it, positionalType(it.Type))
 	e, ok := tx.s.forest.End(k.root, last)
@@ -72,7 +75,8 @@ func (tx *Tx) Pop(it *Item, last bool) Element {
 	return u.old
 }
 
-// PopScored is Pop for the member of a zset with the lowest score, or with the highest if last is true.
+// PopScored is Pop for the member of a zset with the lowest score, or with the highest if last is
+// true.
 func (tx *Tx) PopScored(it *Item, last bool) Element {
 	c, k := tx.cellAndCollection(it, ZSet)
 	m, ok := tx.s.forest.End(k.secondary, last)
@@ -87,8 +91,8 @@ func (tx *Tx) PopScored(it *Item, last bool) Element {
 	return u.old
 }
 
-// RemoveAt is DeleteElement for the member of a set that has a rank. There must be one. It returns the member as it was, valid until the next
-// transaction.
+// RemoveAt is DeleteElement for the member of a set that has a rank. There must be one. It returns
+// the member as it was, valid until the next transaction.
 func (tx *Tx) RemoveAt(it *Item, rank int) Element {
 	c, k := tx.cellAndCollection(it, Set)
 	at := &tx.lookup
@@ -103,7 +107,8 @@ func (tx *Tx) RemoveAt(it *Item, rank int) Element {
 	return u.old
 }
 
-// removeFound removes the element that was looked up last, which must exist, from the primary tree only.
+// removeFound removes the element that was looked up last, which must exist, from the primary tree
+// only.
 func (tx *Tx) removeFound(handle uint32, k *collection, at *elementLookup) *elementUndo {
 	e := &at.spot.Entry
 	u := tx.saveElementUndo(handle, k, &Element{Major: at.major, Name: e.Name}, e, true)
@@ -121,7 +126,8 @@ func positionalType(t Type) Type {
 	return List
 }
 
-// cellAndCollection returns the cell and the collection of an item. The item must be of that type, and the live version of its key.
+// cellAndCollection returns the cell and the collection of an item. The item must be of that type,
+// and the live version of its key.
 func (tx *Tx) cellAndCollection(it *Item, t Type) (*cell, *collection) {
 	return tx.cellOf(it, t), tx.s.elementsOf(it.coll)
 }

@@ -6,10 +6,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// DataMemory is the memory that maxmemory limits under an eviction policy: everything that grows with the keys. It includes neither the allocator's reserve nor the engine's caches, whose sizes are configured separately.
+// DataMemory is the memory that maxmemory limits under an eviction policy: everything that grows
+// with the keys. It includes neither the allocator's reserve nor the engine's caches, whose sizes
+// are configured separately.
 type DataMemory struct {
 	Used int64
-	// History estimates how much of Used compaction could free: superseded versions, deleted keys and dropped keyspaces.
+	// History estimates how much of Used compaction could free: superseded versions, deleted keys
+	// and dropped keyspaces.
 	History int64
 }
 
@@ -37,7 +40,9 @@ func (s *Store) DataMemory() DataMemory {
 	return m
 }
 
-// KeyMemory returns the memory that a key uses now: its cell, its entries in the tree and the table, its value if resident, and its elements. It returns 0 for a handle that outlived its key. It needs RLock.
+// KeyMemory returns the memory that a key uses now: its cell, its entries in the tree and the
+// table, its value if resident, and its elements. It returns 0 for a handle that outlived its key.
+// It needs RLock.
 func (s *Store) KeyMemory(ref Ref) int64 {
 	c := s.validCell(ref)
 	if c == nil {
@@ -65,7 +70,9 @@ func (x *index) historyValueBytes() int64 {
 	return x.deletedBytes - x.deletedBytesFreed + x.unreachableBytes + x.droppedBytes
 }
 
-// estimateSpaceBytes estimates the memory of the values and elements in a keyspace that is being dropped. It is exact if no other keyspace has keys. Otherwise it is proportional to the number of keys, since measuring would add work to every change.
+// estimateSpaceBytes estimates the memory of the values and elements in a keyspace that is being
+// dropped. It is exact if no other keyspace has keys. Otherwise it is proportional to the number of
+// keys, since measuring would add work to every change.
 func (x *index) estimateSpaceBytes(sp *space) int64 {
 	keys := max(int(x.cells.Stats().Slots)-x.dropped-x.tombs.len, sp.live, 1)
 	return int64(float64(max(0, x.valuesAndElements()-x.historyValueBytes())) * float64(sp.live) / float64(keys))

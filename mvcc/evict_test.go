@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestDataMemoryAddsUp checks that a key's KeyMemory equals what DataMemory gains when the key is created and loses when it is deleted.
+// TestDataMemoryAddsUp checks that a key's KeyMemory equals what DataMemory gains when the key is
+// created and loses when it is deleted.
 func TestDataMemoryAddsUp(t *testing.T) {
 	s := newStore(t)
 	index := uint64(0)
@@ -64,7 +65,8 @@ func TestDataMemoryAddsUp(t *testing.T) {
 	}
 }
 
-// TestHistoryOfCollections: the memory of superseded collections counts as history, however large their elements are, until it is freed.
+// TestHistoryOfCollections: the memory of superseded collections counts as history, however large
+// their elements are, until it is freed.
 func TestHistoryOfCollections(t *testing.T) {
 	for _, name := range []string{"%d", "a member of some length, %d"} {
 		s := newStore(t)

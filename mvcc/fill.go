@@ -7,9 +7,14 @@ import (
 	"math"
 )
 
-// Filler writes the initial content of a new store, such as the data of another server. Transactions would cost several times as much per key, because they keep undo entries and a history that nobody will read. Instead, a Filler writes the records that startup would find, and indexes them with the same code as startup (replay.go). So a filled store is in the same state as after a restart.
+// Filler writes the initial content of a new store, such as the data of another server.
+// Transactions would cost several times as much per key, because they keep undo entries and a
+// history that nobody will read. Instead, a Filler writes the records that startup would find, and
+// indexes them with the same code as startup (replay.go). So a filled store is in the same state as
+// after a restart.
 //
-// Each key takes a main revision, and its elements take the sub revisions. Everything except the final state is compacted.
+// Each key takes a main revision, and its elements take the sub revisions. Everything except the
+// final state is compacted.
 type Filler struct {
 	s      *Store
 	b      *Batch
@@ -25,8 +30,8 @@ type Filler struct {
 // pagesMax is how many blocks of records may wait for the index.
 const pagesMax = 4
 
-// Fill gives a new store the content that produce makes. It returns when all of it is in the store, but only the next Flush makes it
-// durable. After an error the store must not be used.
+// Fill gives a new store the content that produce makes. It returns when all of it is in the store,
+// but only the next Flush makes it durable. After an error the store must not be used.
 func (s *Store) Fill(produce func(f *Filler) error) error {
 	if s.current != 0 || s.applied.Load() != 0 {
 		panic(fmt.Sprintf("mvcc: a store of revision %d is to be filled", s.current))
@@ -131,7 +136,8 @@ func (f *Filler) begin() {
 // Revision returns the revision of the next record.
 func (f *Filler) Revision() Revision { return f.next }
 
-// Put makes a key with a value. If the key was there already, it is replaced, and the index is built a second time.
+// Put makes a key with a value. If the key was there already, it is replaced, and the index is
+// built a second time.
 func (f *Filler) Put(db uint32, key []byte, a Attr, value []byte) error {
 	f.begin()
 	flags := byte(0)
@@ -174,7 +180,8 @@ func (f *Filler) appendKey(db uint32, key []byte, a Attr, flags byte) {
 	}
 }
 
-// Add adds an element to the key that was made last. Elements of lists and streams come in their order.
+// Add adds an element to the key that was made last. Elements of lists and streams come in their
+// order.
 func (f *Filler) Add(e *Element) error { return f.addElement(e, false) }
 
 // AddStreamMeta adds a metadata element to the stream that was made last.

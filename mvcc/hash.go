@@ -5,11 +5,12 @@ import (
 	"math/bits"
 )
 
-// hashBits is the width of a name's hash. Names with equal hashes are allowed: among ten million keys about two hundred share theirs.
+// hashBits is the width of a name's hash. Names with equal hashes are allowed: among ten million
+// keys about two hundred share theirs.
 const hashBits = rootBits + tagBits
 
-// hasher is SipHash-1-3 with a key, so that names chosen by an attacker spread as well as others. SCAN follows the order of the hash, which is
-// the same on every replica of a cluster.
+// hasher is SipHash-1-3 with a key, so that names chosen by an attacker spread as well as others.
+// SCAN follows the order of the hash, which is the same on every replica of a cluster.
 type hasher struct{ k0, k1 uint64 }
 
 func newHasher(seed uint64) hasher {

@@ -5,7 +5,9 @@ import (
 	"math"
 )
 
-// Old versions are linked from newest to oldest. A walk in the other direction finds each one through the list's jump pointers, which costs less than reading its record. Searches use full revisions, including Sub, since one request may change a key a million times.
+// Old versions are linked from newest to oldest. A walk in the other direction finds each one
+// through the list's jump pointers, which costs less than reading its record. Searches use full
+// revisions, including Sub, since one request may change a key a million times.
 
 // EndOf returns the last possible revision of a main revision.
 func EndOf(main uint64) Revision { return Revision{main, math.MaxUint32} }
@@ -39,8 +41,9 @@ func (v View) History(ks Keyspace, key []byte, from, to uint64, newestFirst bool
 	v.Versions(ks, key, Revision{Main: from}, EndOf(to), newestFirst, fn)
 }
 
-// Versions calls fn with the versions of a key whose Mod is from..to, tombstones included, until fn returns false. It leaves out versions
-// that only compacted views could see, and those above Revision or above the view.
+// Versions calls fn with the versions of a key whose Mod is from..to, tombstones included, until fn
+// returns false. It leaves out versions that only compacted views could see, and those above
+// Revision or above the view.
 func (v View) Versions(ks Keyspace, key []byte, from, to Revision, newestFirst bool, fn func(Version) bool) {
 	s := v.s
 	ref, c := v.cellOf(ks, key)
@@ -65,8 +68,9 @@ func (v View) Versions(ks Keyspace, key []byte, from, to Revision, newestFirst b
 	}
 }
 
-// BeforeNewest returns the revision of the version that a key had before its n newest ones up to the end of to, or zero if there is none. It
-// takes n steps and does not read the disk. n is at least 1.
+// BeforeNewest returns the revision of the version that a key had before its n newest ones up to
+// the end of to, or zero if there is none. It takes n steps and does not read the disk. n is at
+// least 1.
 func (v View) BeforeNewest(ks Keyspace, key []byte, to uint64, n int) (rev Revision) {
 	_, c := v.cellOf(ks, key)
 	if c == nil {
@@ -95,14 +99,16 @@ func (v View) cellOf(ks Keyspace, key []byte) (uint32, *cell) {
 	return 0, nil
 }
 
-// eachOldVersion calls fn with the old versions that begin at or before to, newest first, until fn returns false.
+// eachOldVersion calls fn with the old versions that begin at or before to, newest first, until fn
+// returns false.
 func (s *Store) eachOldVersion(c *cell, to Revision, fn func(*oldVersion) bool) {
 	for _, p := s.oldVersionsAround(c, to.Next()); p != nil && fn(p); {
 		p = s.olderVersion(p)
 	}
 }
 
-// oldVersionsAround returns a key's oldest old version that begins at or after rev, and the newest one that begins before rev. Each is nil if there is none.
+// oldVersionsAround returns a key's oldest old version that begins at or after rev, and the newest
+// one that begins before rev. Each is nil if there is none.
 func (s *Store) oldVersionsAround(c *cell, rev Revision) (later, before *oldVersion) {
 	if c.history != 0 {
 		before = s.oldVersion(c.history)
@@ -117,7 +123,8 @@ func (s *Store) oldVersionsAround(c *cell, rev Revision) (later, before *oldVers
 	return later, before
 }
 
-// olderVersion returns the version of a key before p, or nil if there is none or compaction may have freed it.
+// olderVersion returns the version of a key before p, or nil if there is none or compaction may
+// have freed it.
 func (s *Store) olderVersion(p *oldVersion) *oldVersion {
 	if p.next == 0 || p.fromMain <= s.compacted {
 		return nil
@@ -138,7 +145,9 @@ func (v View) ElementHistory(it Item, after Revision, to uint64, fn func(e *Elem
 	v.ElementChanges(it, after.Next(), EndOf(to), false, fn)
 }
 
-// ElementChanges calls fn with the changes of a collection's elements at from..to, until fn returns false. It omits changes that only compacted views could see, changes above Revision or above the view, and changes of stream metadata. It reads the disk.
+// ElementChanges calls fn with the changes of a collection's elements at from..to, until fn returns
+// false. It omits changes that only compacted views could see, changes above Revision or above the
+// view, and changes of stream metadata. It reads the disk.
 func (v View) ElementChanges(it Item, from, to Revision, newestFirst bool, fn func(e *ElementEvent) bool) {
 	s, k := v.s, v.s.collection(it.coll)
 	if to = v.published(to); from.Main <= s.compacted {
@@ -178,7 +187,9 @@ func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
 	return e, !r.isStreamMeta()
 }
 
-// changesAround returns the old versions left by the oldest element change at or after rev, and by the newest one before rev. Each is nil if there is none. rev must be above the compacted revision.
+// changesAround returns the old versions left by the oldest element change at or after rev, and by
+// the newest one before rev. Each is nil if there is none. rev must be above the compacted
+// revision.
 func (s *Store) changesAround(k *collection, rev Revision) (later, before *oldElement) {
 	for ref := k.history; ref != 0; {
 		p := s.oldElement(ref)

@@ -187,8 +187,8 @@ func TestCompactStepCountsGarbage(t *testing.T) {
 	}
 }
 
-// TestKeysAreCountedBetweenSteps: after a start between two steps of compaction, a key may have tombstones without the versions between them.
-// The count of keys is right all the same.
+// TestKeysAreCountedBetweenSteps: after a start between two steps of compaction, a key may have
+// tombstones without the versions between them. The count of keys is right all the same.
 func TestKeysAreCountedBetweenSteps(t *testing.T) {
 	for steps := range 8 {
 		o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
@@ -251,8 +251,8 @@ func TestFlushedKeyspaceGoesInSteps(t *testing.T) {
 	}
 }
 
-// TestGarbageOfSortedSets: elements in the order by score are garbage as well. Steps of compaction grow with the garbage counted, so uncounted
-// garbage would be freed slowly.
+// TestGarbageOfSortedSets: elements in the order by score are garbage as well. Steps of compaction
+// grow with the garbage counted, so uncounted garbage would be freed slowly.
 func TestGarbageOfSortedSets(t *testing.T) {
 	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true})
 	if err != nil {
@@ -281,8 +281,8 @@ func TestGarbageOfSortedSets(t *testing.T) {
 	}
 }
 
-// TestFlushedElementsAreHistory: the limits of history include the elements that FLUSHDB superseded, as soon as the first steps have counted
-// them.
+// TestFlushedElementsAreHistory: the limits of history include the elements that FLUSHDB
+// superseded, as soon as the first steps have counted them.
 func TestFlushedElementsAreHistory(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
 	s, err := Open(o)

@@ -6,7 +6,9 @@ import (
 	"github.com/google/btree"
 )
 
-// index is everything that a store keeps in memory: the cells of every keyspace with their old versions, the bindings of databases, and the compaction queues. Tx and replay change it through the same methods; Tx can also undo its changes.
+// index is everything that a store keeps in memory: the cells of every keyspace with their old
+// versions, the bindings of databases, and the compaction queues. Tx and replay change it through
+// the same methods; Tx can also undo its changes.
 type index struct {
 	heap
 	hash   hasher
@@ -75,7 +77,8 @@ type oldBinding struct {
 	database uint32
 }
 
-// firstFlushSpace is the first keyspace id that a flush creates. Smaller ids are the original ones: database n has keyspace n+1 until it is bound to another one, which needs no row.
+// firstFlushSpace is the first keyspace id that a flush creates. Smaller ids are the original ones:
+// database n has keyspace n+1 until it is bound to another one, which needs no row.
 const firstFlushSpace = 1 << 31
 
 func newIndex(seed uint64, o *Options) *index {
@@ -131,7 +134,8 @@ func (x *index) retireVersion(ref uint32, c *cell, to Revision, ownsRow bool) {
 	x.historyDiskBytes += unpackSize(x.oldVersion(c.history).size)
 }
 
-// makeTombstone turns the cell into a tombstone. The caller must have freed its value or saved it elsewhere.
+// makeTombstone turns the cell into a tombstone. The caller must have freed its value or saved it
+// elsewhere.
 func (x *index) makeTombstone(sp *space, ref uint32, c *cell, rev Revision) {
 	c.flags = c.flags&^(cellCold|cellLease) | cellTombstone
 	c.value, c.valueLen, c.lease, c.version = 0, 0, 0, 0
@@ -142,7 +146,8 @@ func (x *index) makeTombstone(sp *space, ref uint32, c *cell, rev Revision) {
 	sp.live--
 }
 
-// nextVersion makes the cell's next version. It is the first of a generation if the cell is new or a tombstone.
+// nextVersion makes the cell's next version. It is the first of a generation if the cell is new or
+// a tombstone.
 func (x *index) nextVersion(sp *space, c *cell, rev Revision, a Attr) {
 	if c.modMain == 0 || !c.live() {
 		c.flags &^= cellTombstone

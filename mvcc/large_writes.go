@@ -10,8 +10,9 @@ import (
 // tableBuffer is how many bytes of a new table are written at once.
 const tableBuffer = 128 << 10
 
-// largeWrites writes tables in large pieces. Pebble writes each block of some kilobytes by itself. That would be a system call for every ten
-// to forty writes of a client, and again at every compaction.
+// largeWrites writes tables in large pieces. Pebble writes each block of some kilobytes by itself.
+// That would be a system call for every ten to forty writes of a client, and again at every
+// compaction.
 type largeWrites struct {
 	vfs.FS
 	begin func() // Options.BeginTable, may be nil

@@ -9,7 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestLargeWrites: a table's file has the bytes that were written to it, whatever the pieces, and synced bytes survive a crash.
+// TestLargeWrites: a table's file has the bytes that were written to it, whatever the pieces, and
+// synced bytes survive a crash.
 func TestLargeWrites(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 50 {

@@ -16,7 +16,8 @@ const (
 	hashPiece = 32 << 10
 )
 
-// allocValue returns a slot for a large value of n bytes. If that is long, the slot can grow in place.
+// allocValue returns a slot for a large value of n bytes. If that is long, the slot can grow in
+// place.
 func (h *heap) allocValue(n int) slab.Ref {
 	if n < LongString {
 		return h.values.Alloc(largePrefix + n)
@@ -24,7 +25,8 @@ func (h *heap) allocValue(n int) slab.Ref {
 	return h.values.AllocGrowing(largePrefix+n, largePrefix+stringMax)
 }
 
-// MakeResidentLong is MakeResident for a long value. It releases the lock while it copies, so the applier must not call it.
+// MakeResidentLong is MakeResident for a long value. It releases the lock while it copies, so the
+// applier must not call it.
 func (s *Store) MakeResidentLong(l Loaded) {
 	if s.coldCell(l.Ref, l.Mod, len(l.Value)) == nil {
 		return

@@ -17,7 +17,8 @@ func (s *Store) validCell(ref Ref) *cell {
 	return nil
 }
 
-// Access records that a key was used. Offload then skips it once, and Accessed returns the clock, of which 31 bits are stored. Access needs only RLock.
+// Access records that a key was used. Offload then skips it once, and Accessed returns the clock,
+// of which 31 bits are stored. Access needs only RLock.
 func (s *Store) Access(ref Ref, clock uint32) {
 	c := s.validCell(ref)
 	if c == nil {
@@ -36,8 +37,8 @@ func (s *Store) Accessed(ref Ref) uint32 {
 	return 0
 }
 
-// treeBytes estimates what a handle costs in the tree: 4 bytes, in nodes that are half full where keys come in order, and the nodes' own
-// fields.
+// treeBytes estimates what a handle costs in the tree: 4 bytes, in nodes that are half full where
+// keys come in order, and the nodes' own fields.
 const treeBytes = 10
 
 // MemoryUsed reports the memory that the store takes. It needs RLock.
@@ -64,7 +65,8 @@ func (s *Store) MemoryUsed() MemoryStats {
 
 // queueBytes returns the memory of the queues of garbage.
 func (x *index) queueBytes() int64 {
-	return x.oldVersions.bytes() + x.tombs.bytes() + x.unreachable.bytes() + x.deletedColls.bytes() + int64(cap(x.stale))*int64(unsafe.Sizeof(Revision{}))
+	return x.oldVersions.bytes() + x.tombs.bytes() + x.unreachable.bytes() + x.deletedColls.bytes() +
+		int64(cap(x.stale))*int64(unsafe.Sizeof(Revision{}))
 }
 
 // directoryBytes returns the memory of the tables without their segments.
@@ -82,13 +84,15 @@ func (x *index) directoryBytes() (n int64) {
 // DiskUsed returns the size of Pebble's files in bytes.
 func (s *Store) DiskUsed() uint64 { return s.db.Metrics().DiskSpaceUsage() }
 
-// DiskObsolete returns the part of DiskUsed that is in files which were replaced and not deleted yet.
+// DiskObsolete returns the part of DiskUsed that is in files which were replaced and not deleted
+// yet.
 func (s *Store) DiskObsolete() uint64 {
 	tables := s.db.Metrics().Table.Local
 	return tables.ObsoleteSize + tables.ZombieSize
 }
 
-// IndexMemory is the part of MemoryUsed that is cheap to compute: all but the engine. It needs RLock.
+// IndexMemory is the part of MemoryUsed that is cheap to compute: all but the engine. It needs
+// RLock.
 func (s *Store) IndexMemory() int64 {
 	return s.cells.Stats().Mapped + s.values.Stats().Mapped + s.historySlab.Stats().Mapped +
 		s.tables.Stats().Mapped + s.colls.Stats().Mapped + s.leaves.Stats().Mapped + s.forest.Heap() + s.cells.Stats().Slots*treeBytes

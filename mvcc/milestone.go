@@ -1,6 +1,9 @@
 package mvcc
 
-// Replicas compare milestones to detect divergence. The chain hash after a revision is the same on all replicas, so two replicas can compare it whenever both know it. The current chain hash is unsuitable: lease rows change it between revisions, and two replicas cannot be read at the same moment.
+// Replicas compare milestones to detect divergence. The chain hash after a revision is the same on
+// all replicas, so two replicas can compare it whenever both know it. The current chain hash is
+// unsuitable: lease rows change it between revisions, and two replicas cannot be read at the same
+// moment.
 const (
 	milestoneEvery     = 1024 // revisions
 	milestonesRetained = 64   // two seconds at 32,768 writes a second
@@ -22,8 +25,8 @@ func (m *milestones) record(rev, chain uint64) {
 	}
 }
 
-// Milestones returns at most max of the newest milestones, oldest first. The last one is that of the newest revision, if that was made since
-// the store was opened. It needs RLock.
+// Milestones returns at most max of the newest milestones, oldest first. The last one is that of
+// the newest revision, if that was made since the store was opened. It needs RLock.
 func (s *Store) Milestones(max int) (list []Milestone) {
 	m := &s.milestones
 	newest := m.last.Revision / milestoneEvery

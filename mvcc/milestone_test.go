@@ -8,7 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestMilestones compares with a list of all chain hashes: rows of leases between two revisions change the chain, but no milestone.
+// TestMilestones compares with a list of all chain hashes: rows of leases between two revisions
+// change the chain, but no milestone.
 func TestMilestones(t *testing.T) {
 	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true})
 	if err != nil {

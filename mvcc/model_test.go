@@ -194,7 +194,8 @@ func (m *sim) checkHistories(compacted, current uint64) {
 		}
 		i := 0
 		m.s.View().History(ks, []byte(key), from, to, newest, func(v Version) bool {
-			if i == len(want) || v.Tombstone != want[i].dead || v.Tombstone && v.Mod != want[i].mod || !v.Tombstone && v.Mod != want[i].row {
+			if i == len(want) || v.Tombstone != want[i].dead || v.Tombstone && v.Mod != want[i].mod ||
+				!v.Tombstone && v.Mod != want[i].row {
 				m.t.Fatalf("history of %q, %d..%d: version %d is %v %v", key, from, to, i, v.Mod, v.Tombstone)
 			}
 			if !v.Tombstone && !v.Type.HasElements() {
@@ -231,7 +232,9 @@ func (m *sim) checkRows() {
 	m.t.Helper()
 	s, want := m.s, map[string]bool{}
 	row := func(kind byte, rev Revision) { want[string(appendRowKey(nil, kind, rev))] = true }
-	may := map[string]bool{} // rows that may exist: the row of an absence is freed before its old version, and startup frees the value of a dropped key early
+	// rows that may exist: the row of an absence is freed before its old version, and startup frees
+	// the value of a dropped key early
+	may := map[string]bool{}
 	value := func(due bool, rev Revision) {
 		if may[string(appendRowKey(nil, 'v', rev))] = true; !due {
 			row('v', rev)

@@ -1,5 +1,6 @@
-// Package mvcc keeps every version of every key until compaction passes it: the revisions on disk in Pebble, the index of keys and generations
-// in memory. It knows neither time nor syntax: package keyspace decides what a deadline means, and when it has passed.
+// Package mvcc keeps every version of every key until compaction passes it: the revisions on disk
+// in Pebble, the index of keys and generations in memory. It knows neither time nor syntax: package
+// keyspace decides what a deadline means, and when it has passed.
 package mvcc
 
 import (
@@ -8,7 +9,9 @@ import (
 	"strconv"
 )
 
-// Revision is the position of one change in the history of the whole store, as in etcd. Main counts the requests that changed something, and Sub the changes within one request. Main starts at 1; the zero Revision means "never".
+// Revision is the position of one change in the history of the whole store, as in etcd. Main counts
+// the requests that changed something, and Sub the changes within one request. Main starts at 1;
+// the zero Revision means "never".
 type Revision struct {
 	Main uint64
 	Sub  uint32
@@ -30,11 +33,13 @@ func (r Revision) String() string {
 	return strconv.FormatUint(r.Main, 10) + "-" + strconv.FormatUint(uint64(r.Sub), 10)
 }
 
-// Keyspace is the id of one generation of a database. FLUSHDB binds a database number to a new id, and SWAPDB exchanges the ids of two
-// numbers; neither touches a key. Ids are never used again; 0 is no keyspace.
+// Keyspace is the id of one generation of a database. FLUSHDB binds a database number to a new id,
+// and SWAPDB exchanges the ids of two numbers; neither touches a key. Ids are never used again; 0
+// is no keyspace.
 type Keyspace uint32
 
-// Type is the data type of a key's value. The numbers are on disk, so they never get another meaning.
+// Type is the data type of a key's value. The numbers are on disk, so they never get another
+// meaning.
 type Type uint8
 
 const (
@@ -54,12 +59,13 @@ type Attr struct {
 	Lease    uint64 // the shared lease the key is attached to; 0 is none. Deadline is then 0
 }
 
-// Ref is a handle on a live key in this process' memory. It stays the same while the key exists or is a tombstone that is not compacted. It
-// differs between replicas, and must never reach log, disk or reply.
+// Ref is a handle on a live key in this process' memory. It stays the same while the key exists or
+// is a tombstone that is not compacted. It differs between replicas, and must never reach log, disk
+// or reply.
 type Ref uint32
 
-// Item is one key's version as a Tx or View sees it. Key and Value alias the store. They are valid until the next change of the key, and only
-// while the lock (or the Tx) is held.
+// Item is one key's version as a Tx or View sees it. Key and Value alias the store. They are valid
+// until the next change of the key, and only while the lock (or the Tx) is held.
 type Item struct {
 	Attr
 	Ref     Ref // 0 for a historical item
@@ -99,7 +105,8 @@ type Change struct {
 	Existed  bool   // the key was live before; Old is then its attributes
 	Old, New Attr
 
-	// For changes of an element: its position, as in Element. Name aliases the transaction and is valid until the next one.
+	// For changes of an element: its position, as in Element. Name aliases the transaction and is
+	// valid until the next one.
 	Major uint64
 	Name  []byte
 	Meta  bool // the element is stream metadata: see stream_meta.go
@@ -111,6 +118,7 @@ var (
 	ErrCompacted = errors.New("mvcc: required revision has been compacted")
 	// ErrFuture means that the revision has not happened yet.
 	ErrFuture = errors.New("mvcc: required revision is a future revision")
-	// ErrRebuildTooLarge means that the collection as of that revision needs more than Options.RebuildBytesMax.
+	// ErrRebuildTooLarge means that the collection as of that revision needs more than
+	// Options.RebuildBytesMax.
 	ErrRebuildTooLarge = errors.New("mvcc: collection of the past takes too much memory")
 )

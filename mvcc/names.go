@@ -2,7 +2,9 @@ package mvcc
 
 import "slices"
 
-// names groups the handles of a new store's keys by the top bits of their hashes, so that each table can be built at once from sorted entries. Looking up each key in its table and inserting it would take two cache misses, and twice as long as everything else that a new key needs.
+// names groups the handles of a new store's keys by the top bits of their hashes, so that each
+// table can be built at once from sorted entries. Looking up each key in its table and inserting it
+// would take two cache misses, and twice as long as everything else that a new key needs.
 type names struct {
 	spaces       map[Keyspace]*spaceNames
 	last         *spaceNames
@@ -15,7 +17,8 @@ type spaceNames struct {
 	roots [1 << rootBits][][]uint64
 }
 
-// Number of entries per block. The first block is small, since there may be many databases with few keys.
+// Number of entries per block. The first block is small, since there may be many databases with few
+// keys.
 const (
 	namesFirst = 16
 	namesMax   = 4096

@@ -36,7 +36,10 @@ func (sn *Snapshot) state() (st state, err error) {
 	return st, errors.Join(st.decode(row), closer.Close())
 }
 
-// WriteAt is WriteTo as of an earlier main revision: later records are omitted. The view at main is still complete, since only compaction removes superseded records, and main must not be below the compacted revision. Data without a revision, such as shared leases, is written as of the snapshot.
+// WriteAt is WriteTo as of an earlier main revision: later records are omitted. The view at main is
+// still complete, since only compaction removes superseded records, and main must not be below the
+// compacted revision. Data without a revision, such as shared leases, is written as of the
+// snapshot.
 func (sn *Snapshot) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) error {
 	st, err := sn.state()
 	switch {
@@ -69,9 +72,13 @@ func (sn *Snapshot) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) erro
 // ErrRevisionMax means that fewer revisions are left than ResetForNewLog was asked to skip.
 var ErrRevisionMax = errors.New("mvcc: there are not so many revisions left")
 
-// ResetForNewLog makes the store in o.Dir the base of a new log, of which nothing is applied yet. The store must not be open. change may edit the caller's own m rows. The update is atomic, and durable when ResetForNewLog returns.
+// ResetForNewLog makes the store in o.Dir the base of a new log, of which nothing is applied yet.
+// The store must not be open. change may edit the caller's own m rows. The update is atomic, and
+// durable when ResetForNewLog returns.
 //
-// The new log might assign revisions that clients have seen in the old log to different changes. So, if bump is not 0, the store skips that many revisions and is compacted up to there. Then no client can ask for revision 5 of the old log and get that of the new one.
+// The new log might assign revisions that clients have seen in the old log to different changes.
+// So, if bump is not 0, the store skips that many revisions and is compacted up to there. Then no
+// client can ask for revision 5 of the old log and get that of the new one.
 //
 //	current 7, compacted 2, bump 100: current and compacted 107, and the next change is 108
 func ResetForNewLog(o Options, bump uint64, change func(meta map[string][]byte) error) error {

@@ -2,7 +2,9 @@ package mvcc
 
 import "fmt"
 
-// Operators repair damaged data but must leave newer data alone, so errors distinguish the two. Pebble's checksums detect corrupted bytes. A format or kind number that passes them, and is above the known ones, comes from a newer program.
+// Operators repair damaged data but must leave newer data alone, so errors distinguish the two.
+// Pebble's checksums detect corrupted bytes. A format or kind number that passes them, and is above
+// the known ones, comes from a newer program.
 
 // unknownRecord returns the error for a record whose format or kind this program does not know.
 func unknownRecord(b []byte) error {

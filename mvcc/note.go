@@ -2,7 +2,9 @@ package mvcc
 
 import "bytes"
 
-// A note is a text in the change feed that concerns no key. It is stored as a string in the staging database, which one transaction creates and deletes. So it has a revision, and compaction removes it like any other old version.
+// A note is a text in the change feed that concerns no key. It is stored as a string in the staging
+// database, which one transaction creates and deletes. So it has a revision, and compaction removes
+// it like any other old version.
 
 // notePrefix begins the key of a note. It is longer than the name of a staged key.
 const notePrefix = "a note for the log of changes: "
@@ -14,7 +16,8 @@ func (tx *Tx) Note(name string, text []byte) {
 	tx.Delete(StagingSpace, key)
 }
 
-// readNote reports whether a change in the staging database is a note, and if so converts it to one.
+// readNote reports whether a change in the staging database is a note, and if so converts it to
+// one.
 func (l *FeedChange) readNote() bool {
 	name, ok := bytes.CutPrefix(l.Key, []byte(notePrefix))
 	if ok && l.Kind == ChangePut {

@@ -8,7 +8,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// Offloading drops values from memory. They are read from their records on disk when needed. Each replica decides for itself which values to offload, so only the duration of a read may depend on it.
+// Offloading drops values from memory. They are read from their records on disk when needed. Each
+// replica decides for itself which values to offload, so only the duration of a read may depend on
+// it.
 
 // offloadCursor is the position at which Offload continues.
 type offloadCursor struct {
@@ -17,10 +19,14 @@ type offloadCursor struct {
 	rank  int      // and the rank reached in that one
 }
 
-// oldVersionsScanned is how many versions of a key are searched for collections that only history retains.
+// oldVersionsScanned is how many versions of a key are searched for collections that only history
+// retains.
 const oldVersionsScanned = 8
 
-// Offload drops values from memory until it has freed target bytes or examined steps keys, and returns the bytes freed. It uses the CLOCK algorithm, and skips keys that were accessed since the hand last passed them, and values that are not on disk yet. Collections are offloaded leaf by leaf, and a leaf counts as at least one key. Offload needs Lock.
+// Offload drops values from memory until it has freed target bytes or examined steps keys, and
+// returns the bytes freed. It uses the CLOCK algorithm, and skips keys that were accessed since the
+// hand last passed them, and values that are not on disk yet. Collections are offloaded leaf by
+// leaf, and a leaf counts as at least one key. Offload needs Lock.
 func (s *Store) Offload(target int64, steps int) (freed int64) {
 	for steps > 0 && freed < target {
 		if len(s.offload.colls) > 0 {
@@ -71,10 +77,12 @@ func (s *Store) offloadCell(c *cell) (freed int64) {
 	return before - int64(c.valueBytes())
 }
 
-// hasValues reports whether elements of the collection have values that can be dropped. Members of sets have none, and scores stay in memory.
+// hasValues reports whether elements of the collection have values that can be dropped. Members of
+// sets have none, and scores stay in memory.
 func hasValues(k *collection) bool { return Type(k.typ) != Set && Type(k.typ) != ZSet }
 
-// queueOldCollections queues the key's earlier collections. They are offloaded without a second chance, since only historical reads need them.
+// queueOldCollections queues the key's earlier collections. They are offloaded without a second
+// chance, since only historical reads need them.
 func (s *Store) queueOldCollections(c *cell) {
 	ref := c.history
 	for n := 0; ref != 0 && n < oldVersionsScanned; n++ {
@@ -113,7 +121,8 @@ func (s *Store) offloadElements(steps int) (left int, freed int64) {
 	last := len(c.colls) - 1
 	handle := c.colls[last]
 	left = steps - 1
-	if s.colls.Valid(slab.Ref(handle)) && s.collection(handle).flags&collUsed != 0 { // otherwise the collection has been freed since it was queued
+	// otherwise the collection has been freed since it was queued
+	if s.colls.Valid(slab.Ref(handle)) && s.collection(handle).flags&collUsed != 0 {
 		k := s.collection(handle)
 		k.flags |= collCold // even if nothing is freed, since a smaller leaf may still need a slot of the same size
 		before := s.leaves.Stats().Used + s.values.Stats().Used
@@ -134,7 +143,8 @@ type Loaded struct {
 	Value []byte
 }
 
-// MakeResident puts a value that Load has read back into memory, unless the key has changed since. It copies value and reports whether the value is in memory now. It needs Lock.
+// MakeResident puts a value that Load has read back into memory, unless the key has changed since.
+// It copies value and reports whether the value is in memory now. It needs Lock.
 func (s *Store) MakeResident(ref Ref, mod Revision, value []byte) bool {
 	c := s.coldCell(ref, mod, len(value))
 	if c == nil {
@@ -157,7 +167,9 @@ func (s *Store) coldCell(ref Ref, mod Revision, n int) *cell {
 	return nil
 }
 
-// Load returns the value of an element of the collection. If it has to be read from disk, the caller owns it. Load needs the same lock as the view of the collection; for a pinned collection, it reads the disk without the lock.
+// Load returns the value of an element of the collection. If it has to be read from disk, the
+// caller owns it. Load needs the same lock as the view of the collection; for a pinned collection,
+// it reads the disk without the lock.
 func (c *Collection) Load(e *Element) ([]byte, error) {
 	if e.Cold == 0 {
 		return e.Value, nil
@@ -173,7 +185,8 @@ func (c *Collection) load(e *Element) (value []byte, err error) {
 	return value, err
 }
 
-// LoadElement returns the value of an element that exists, or existed before this transaction. It reads the disk if necessary.
+// LoadElement returns the value of an element that exists, or existed before this transaction. It
+// reads the disk if necessary.
 func (tx *Tx) LoadElement(e *Element) ([]byte, error) {
 	if e.Cold == 0 {
 		return e.Value, nil

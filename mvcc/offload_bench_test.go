@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// BenchmarkLoadElement reads cold values of a hash in the order of its fields, and of a list in its own.
+// BenchmarkLoadElement reads cold values of a hash in the order of its fields, and of a list in its
+// own.
 func BenchmarkLoadElement(b *testing.B) {
 	for name, t := range map[string]Type{"hash": Hash, "list": List} {
 		b.Run(name, func(b *testing.B) {

@@ -25,7 +25,8 @@ func offloadAll(s *Store) (freed int64) {
 // noopPause is a Pause for tests in which nobody waits for the lock.
 func noopPause() func() { return func() {} }
 
-// Values of elements go to disk and come back. Short values stay in memory, and so do those that are not on disk yet.
+// Values of elements go to disk and come back. Short values stay in memory, and so do those that
+// are not on disk yet.
 func TestOffloadElements(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, fill("h", 4000))
@@ -40,7 +41,8 @@ func TestOffloadElements(t *testing.T) {
 	want := text(v.Collection(hash)) + text(v.Collection(list))
 	before := s.DataMemory().Used
 	if freed := offloadAll(s); freed < before*7/10 || s.DataMemory().Used > before-freed || s.MemoryUsed().Offloadable != 0 {
-		t.Errorf("%d of %d bytes were cooled, %d are left, of which %d could go", freed, before, s.DataMemory().Used, s.MemoryUsed().Offloadable)
+		t.Errorf("%d of %d bytes were cooled, %d are left, of which %d could go",
+			freed, before, s.DataMemory().Used, s.MemoryUsed().Offloadable)
 	}
 	for _, it := range []Item{hash, list} {
 		c := v.Collection(it)
@@ -76,7 +78,8 @@ func TestOffloadElementsUncommitted(t *testing.T) {
 	}
 }
 
-// A pinned collection keeps its values, even if they are on disk only and compaction frees their records.
+// A pinned collection keeps its values, even if they are on disk only and compaction frees their
+// records.
 func TestPinColdValues(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, fill("h", 4000))
@@ -101,7 +104,8 @@ func TestPinColdValues(t *testing.T) {
 	pinned.Release()
 }
 
-// Slot sizes are rounded up, so offloading a value may free nothing. A reader that pins the collection must still find the value.
+// Slot sizes are rounded up, so offloading a value may free nothing. A reader that pins the
+// collection must still find the value.
 func TestPinColdValueThatFreedNothing(t *testing.T) {
 	const slots = 64 // bytes from one size of a leaf's slot to the next
 	s := newStore(t)
@@ -143,7 +147,8 @@ func TestOffloadHistory(t *testing.T) {
 	then := must2(s.At(1))
 	want := newStore(t)
 	apply(t, want, fill("h", 4000))
-	if got, want := text(then.Collection(must3(then.Lookup(1, []byte("h"))))), text(want.View().Collection(must3(want.View().Lookup(1, []byte("h"))))); got != want {
+	if got, want := text(then.Collection(must3(then.Lookup(1, []byte("h"))))),
+		text(want.View().Collection(must3(want.View().Lookup(1, []byte("h"))))); got != want {
 		t.Errorf("at 1 it is %.200s, want %.200s", got, want)
 	}
 }

@@ -6,14 +6,23 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// An oldVersion is one superseded version of a key. Views R with from.Main <= R < to.Main see it. A key's old versions form a list, newest first, without gaps: next.to == from. If a key was deleted and recreated, the time in between is an old version as well (oldAbsent).
+// An oldVersion is one superseded version of a key. Views R with from.Main <= R < to.Main see it. A
+// key's old versions form a list, newest first, without gaps: next.to == from. If a key was deleted
+// and recreated, the time in between is an old version as well (oldAbsent).
 //
 //	put@1 put@2 put@5 del@7 put@9   is the cell @9 with the old versions [7,9)† [5,7) [2,5) [1,2)
 //	compact(5) leaves               the cell @9 with the old versions [7,9)† [5,7)
 //
-// The old versions of all keys are freed in the order of to, without updating any list. So a pointer may lead to a freed version. It is followed only if its target must still exist: the target's to is above the view, and the view is not below the compacted revision. So next is followed from a version whose from is above the view, and jump is followed if jumpTo is above the view.
+// The old versions of all keys are freed in the order of to, without updating any list. So a
+// pointer may lead to a freed version. It is followed only if its target must still exist: the
+// target's to is above the view, and the view is not below the compacted revision. So next is
+// followed from a version whose from is above the view, and jump is followed if jumpTo is above the
+// view.
 //
-// jump makes the search logarithmic. The list is Myers' skew-binary list, in which a version of rank k jumps over the 2^(k+1)-1 versions of its tree. (With updates at each removal, or with an array of revisions per key as in etcd, every compaction of a counter with a million versions would take a million steps.)
+// jump makes the search logarithmic. The list is Myers' skew-binary list, in which a version of
+// rank k jumps over the 2^(k+1)-1 versions of its tree. (With updates at each removal, or with an
+// array of revisions per key as in etcd, every compaction of a counter with a million versions
+// would take a million steps.)
 type oldVersion struct {
 	fromMain, toMain uint64
 	jumpTo           uint64 // to.Main of jump
@@ -26,14 +35,16 @@ type oldVersion struct {
 }
 
 const (
-	oldAbsent       = 1 << iota // the key did not exist: from is a tombstone
-	oldOwnsRow                  // the v row of its value is freed with it; if a later version has the same value, that one owns the row
-	oldFarRow                   // the row is not at from, so the slot is a farOldVersion
-	oldIsCollection             // the version was a collection, whose handle is in farOldVersion.rowMain; with oldOwnsRow the collection is freed with it
-	oldIsElement                // an old version of an element: the slot is an oldElement
-	oldRemoved                  // for an element: the change at to removed it
-	oldPatched                  // with oldOwnsRow: the patches of that row are freed with it too
-	oldIsTrim                   // the elements that a trim removed: the slot is an oldTrim
+	oldAbsent  = 1 << iota // the key did not exist: from is a tombstone
+	oldOwnsRow             // the v row of its value is freed with it; if a later version has the same value, that one owns the row
+	oldFarRow              // the row is not at from, so the slot is a farOldVersion
+	// the version was a collection, whose handle is in farOldVersion.rowMain; with oldOwnsRow the
+	// collection is freed with it
+	oldIsCollection
+	oldIsElement // an old version of an element: the slot is an oldElement
+	oldRemoved   // for an element: the change at to removed it
+	oldPatched   // with oldOwnsRow: the patches of that row are freed with it too
+	oldIsTrim    // the elements that a trim removed: the slot is an oldTrim
 )
 
 // farOldVersion is an old version whose value is in the row of an earlier version.
@@ -61,7 +72,8 @@ func (p *oldVersion) row() Revision {
 // handle returns the collection of this version. It requires oldIsCollection.
 func (p *oldVersion) handle() uint32 { return uint32((*farOldVersion)(unsafe.Pointer(p)).rowMain) }
 
-// supersede turns the cell's version into an old version that ends at to. ownsRow means that no later version has the same value.
+// supersede turns the cell's version into an old version that ends at to. ownsRow means that no
+// later version has the same value.
 func (h *heap) supersede(ref uint32, c *cell, to Revision, ownsRow bool) uint32 {
 	var flags uint8
 	row := c.mod()
@@ -100,7 +112,8 @@ func (h *heap) supersede(ref uint32, c *cell, to Revision, ownsRow bool) uint32 
 	return made
 }
 
-// setJump sets the jump pointer of p, whose next older version is next. A jump to freed versions counts as the end of the list.
+// setJump sets the jump pointer of p, whose next older version is next. A jump to freed versions
+// counts as the end of the list.
 func (h *heap) setJump(p, next *oldVersion) {
 	p.jump, p.jumpTo = p.next, next.toMain
 	if next.jump == 0 || next.jumpTo <= h.compacted {
@@ -111,7 +124,8 @@ func (h *heap) setJump(p, next *oldVersion) {
 	}
 }
 
-// oldVersionAt returns the old version that a view at main sees of a cell whose current version is above the view, or 0 if there is none.
+// oldVersionAt returns the old version that a view at main sees of a cell whose current version is
+// above the view, or 0 if there is none.
 func (h *heap) oldVersionAt(c *cell, main uint64) uint32 {
 	ref := c.history
 	for ref != 0 {
@@ -128,7 +142,8 @@ func (h *heap) oldVersionAt(c *cell, main uint64) uint32 {
 	return 0
 }
 
-// diskBytes estimates what the cell's version takes on disk. A large value counts for the version that wrote it.
+// diskBytes estimates what the cell's version takes on disk. A large value counts for the version
+// that wrote it.
 func (h *heap) diskBytes(c *cell) int {
 	n := int(c.keyLen) + recordOverhead
 	if h.valueRow(c) == c.mod() {
@@ -139,7 +154,8 @@ func (h *heap) diskBytes(c *cell) int {
 
 const recordOverhead = 32 // row key, kind, numbers and Pebble's own few bytes
 
-// packSize rounds a size to about three digits, so that it fits 16 bits: 11 of mantissa, 5 of exponent.
+// packSize rounds a size to about three digits, so that it fits 16 bits: 11 of mantissa, 5 of
+// exponent.
 func packSize(n int) uint16 {
 	exponent := 0
 	for n >= 1<<11 {
@@ -220,8 +236,8 @@ func (q *queue[T]) clear() {
 	q.chunks, q.head = q.chunks[:1], 0
 }
 
-// before returns the number of elements in front of the first one for which reached is true. reached must be true for all elements after that
-// one.
+// before returns the number of elements in front of the first one for which reached is true.
+// reached must be true for all elements after that one.
 func (q *queue[T]) before(reached func(T) bool) int {
 	low, high := 0, q.len
 	for low < high {

@@ -12,7 +12,12 @@ import (
 )
 
 const (
-	// diskFormat is the version of everything in a store's directory. A directory of format 1 has no chunks, and is upgraded to format 2 when it is opened. The first stream with metadata (stream_meta.go) raises the format to streamMetaFormat, and the first trim (trim.go) to trimFormat. The format is not raised earlier, because a snapshot has the format of its store, and members of an older version must be able to read it until then. A format above trimFormat is refused.
+	// diskFormat is the version of everything in a store's directory. A directory of format 1 has
+	// no chunks, and is upgraded to format 2 when it is opened. The first stream with metadata
+	// (stream_meta.go) raises the format to streamMetaFormat, and the first trim (trim.go) to
+	// trimFormat. The format is not raised earlier, because a snapshot has the format of its store,
+	// and members of an older version must be able to read it until then. A format above trimFormat
+	// is refused.
 	diskFormat       = 2
 	streamMetaFormat = 3
 	trimFormat       = 4
@@ -20,12 +25,16 @@ const (
 	// engineFormat is the version of Pebble's own files.
 	engineFormat = pebble.FormatTableFormatV6
 
-	// Two memtables stay in memory once writes have filled them: the active one, and one that Pebble keeps for reuse. Larger ones would save nothing, since records share rows. They would cost time, since the system has to zero memory that is new to the process.
+	// Two memtables stay in memory once writes have filled them: the active one, and one that
+	// Pebble keeps for reuse. Larger ones would save nothing, since records share rows. They would
+	// cost time, since the system has to zero memory that is new to the process.
 	memTableBytesDefault = 8 << 20
 	memTablesMax         = 8        // number that may wait to be flushed; beyond it writes wait
 	cacheBytesDefault    = 32 << 20 // Pebble subtracts memtables from it: two leave half
 
-	// levelZeroDepthMax is how many flushes may overlap in level 0 before Pebble compacts it. All of them contain the metadata rows, and little else that overlaps (see tableSpans). A read by revision may have to check each of them.
+	// levelZeroDepthMax is how many flushes may overlap in level 0 before Pebble compacts it. All
+	// of them contain the metadata rows, and little else that overlaps (see tableSpans). A read by
+	// revision may have to check each of them.
 	levelZeroDepthMax = 16
 
 	flushAttemptsMax = 100 // for the first flush of a new store
@@ -39,8 +48,8 @@ var (
 	ErrNotStore = errors.New("mvcc: the directory holds another store; choose another directory")
 )
 
-// Open opens or makes the store in o.Dir and rebuilds its index. A crash loses what was committed but not flushed: Applied says from where the
-// log must be applied again.
+// Open opens or makes the store in o.Dir and rebuilds its index. A crash loses what was committed
+// but not flushed: Applied says from where the log must be applied again.
 func Open(o Options) (*Store, error) {
 	errs, onError := make(chan error, 1), o.OnError
 	o.OnError = func(err error) {
@@ -104,7 +113,11 @@ func openEngine(o Options) (*pebble.DB, error) {
 	return db, err
 }
 
-// tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all above those of the previous flush, but each flush rewrites the metadata rows. Tables with both would overlap everything that was ever flushed, and Pebble would merge level 0 with the lower levels again and again, for no gain. (Pebble's hook is meant for policies by range; ours is the same everywhere.)
+// tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all
+// above those of the previous flush, but each flush rewrites the metadata rows. Tables with both
+// would overlap everything that was ever flushed, and Pebble would merge level 0 with the lower
+// levels again and again, for no gain. (Pebble's hook is meant for policies by range; ours is the
+// same everywhere.)
 //
 //	c1..c9 and m, c10..c19 and m: overlap        c1..c9, m, c10..c19, m: only the small tables overlap
 func tableSpans(start []byte) (pebble.SpanPolicy, []byte, error) {
@@ -222,8 +235,8 @@ func (s *Store) empty() (bool, error) {
 	return !ok, errors.Join(it.Error(), it.Close())
 }
 
-// initialize writes the rows that a store never changes, and makes them durable. A crash may lose the first batch, but the seed must not
-// change afterwards.
+// initialize writes the rows that a store never changes, and makes them durable. A crash may lose
+// the first batch, but the seed must not change afterwards.
 func (s *Store) initialize(errs <-chan error) error {
 	s.seed = s.o.Seed
 	b := s.db.NewBatch()
@@ -237,7 +250,8 @@ func (s *Store) initialize(errs <-chan error) error {
 	return s.flushFirst(errs)
 }
 
-// flushFirst is Flush for a new store. Pebble retries a failing flush forever, which a store in use needs. A new store can report that the disk is full instead.
+// flushFirst is Flush for a new store. Pebble retries a failing flush forever, which a store in use
+// needs. A new store can report that the disk is full instead.
 func (s *Store) flushFirst(errs <-chan error) error {
 	done, err := s.db.AsyncFlush()
 	if err != nil {
@@ -253,7 +267,8 @@ func (s *Store) flushFirst(errs <-chan error) error {
 	return fmt.Errorf("flush: %w", err)
 }
 
-// raiseFormat upgrades a directory of an older format to the current one. It does not flush: rows in the new format are written later, so they cannot become durable before the new format number.
+// raiseFormat upgrades a directory of an older format to the current one. It does not flush: rows
+// in the new format are written later, so they cannot become durable before the new format number.
 func (s *Store) raiseFormat() error {
 	row := binary.AppendUvarint(nil, diskFormat)
 	if string(s.meta[metaFormat]) == string(row) || s.meta[metaFormat] == nil || s.format > diskFormat {
@@ -263,7 +278,9 @@ func (s *Store) raiseFormat() error {
 	return s.db.Set([]byte("m"+metaFormat), row, pebble.NoSync)
 }
 
-// dropUnfinished deletes the rows of an unfinished batch. They will be written again, and eventually deleted by a SingleDelete, which removes only one write. So two writes of the same key must be separated by this deletion.
+// dropUnfinished deletes the rows of an unfinished batch. They will be written again, and
+// eventually deleted by a SingleDelete, which removes only one write. So two writes of the same key
+// must be separated by this deletion.
 func (s *Store) dropUnfinished(last uint64) error {
 	if ahead := s.meta[metaOverflow]; len(ahead) != 8 || binary.BigEndian.Uint64(ahead) != last {
 		return nil

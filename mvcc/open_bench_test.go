@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// A start with collections. The store is filled by transactions of ten elements, as HSET makes them, or of a hundred. cpu-ns/record is the
-// processor time of the whole process, for reading and applying together.
+// A start with collections. The store is filled by transactions of ten elements, as HSET makes
+// them, or of a hundred. cpu-ns/record is the processor time of the whole process, for reading and
+// applying together.
 var openShapes = []struct {
 	name string
 	make func(b *testing.B, s *Store, n int) // n elements

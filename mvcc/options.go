@@ -5,7 +5,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Options say where a store lives and what it may use. The zero value of each field but Dir is a default.
+// Options say where a store lives and what it may use. The zero value of each field but Dir is a
+// default.
 type Options struct {
 	Dir           string
 	FS            vfs.FS        // nil is the disk
@@ -14,31 +15,45 @@ type Options struct {
 	OpenFiles     int           // about how many files Pebble keeps open; 0 is its own default
 	Logger        pebble.Logger // Pebble's own log; nil drops it
 
-	// OnError receives the errors of Pebble's background goroutines, and runs on them. Pebble retries a flush that failed on a full disk, but unflushed data is not durable. Nil ignores the errors.
+	// OnError receives the errors of Pebble's background goroutines, and runs on them. Pebble
+	// retries a flush that failed on a full disk, but unflushed data is not durable. Nil ignores
+	// the errors.
 	OnError func(error)
-	// OnSparseCopy is called for a copy of a long value on Go's heap, with the number of its bytes that use no memory. It may be nil.
+	// OnSparseCopy is called for a copy of a long value on Go's heap, with the number of its bytes
+	// that use no memory. It may be nil.
 	OnSparseCopy func(value []byte, bytes int)
-	// BeginTable is called before each table is written, on the goroutine that writes it. It may block, for example to delay the retry after OnError. It may be nil.
+	// BeginTable is called before each table is written, on the goroutine that writes it. It may
+	// block, for example to delay the retry after OnError. It may be nil.
 	BeginTable func()
-	// OnCorruption receives the path of a corrupted file. It may run on any goroutine. The read that found the corruption fails as well, so nobody gets a wrong answer. But Pebble retries a compaction of such a file forever, so the store must not be used any more. Nil ignores corruption.
+	// OnCorruption receives the path of a corrupted file. It may run on any goroutine. The read
+	// that found the corruption fails as well, so nobody gets a wrong answer. But Pebble retries a
+	// compaction of such a file forever, so the store must not be used any more. Nil ignores
+	// corruption.
 	OnCorruption func(path string, err error)
-	// OnHeavyIO is called on Pebble's goroutines when a flush or a compaction begins, and when it ends. It may block while it frees resources for that work. It may be nil.
+	// OnHeavyIO is called on Pebble's goroutines when a flush or a compaction begins, and when it
+	// ends. It may block while it frees resources for that work. It may be nil.
 	OnHeavyIO func(begins bool)
 
-	// WaitForLog is called before anything that was applied is written to disk. It returns once the log entries for that data are durable, and Pebble waits until then. Nil means that entries are always durable before they are applied.
+	// WaitForLog is called before anything that was applied is written to disk. It returns once the
+	// log entries for that data are durable, and Pebble waits until then. Nil means that entries
+	// are always durable before they are applied.
 	WaitForLog func()
 
-	// Seed is the key for hashing names in a new store. An existing store keeps its original seed, unless ReseedIfUnused is set and nothing was ever applied to the store, so that it has never served a client.
+	// Seed is the key for hashing names in a new store. An existing store keeps its original seed,
+	// unless ReseedIfUnused is set and nothing was ever applied to the store, so that it has never
+	// served a client.
 	Seed           uint64
 	ReseedIfUnused bool
 
 	// MaxMemory limits the values that startup loads into memory; 0 means no limit.
 	MaxMemory int64
 
-	// RebuildBytesMax limits the memory of one rebuilt historical collection: see View.FixRevision. 0 means rebuildBytesDefault.
+	// RebuildBytesMax limits the memory of one rebuilt historical collection: see View.FixRevision.
+	// 0 means rebuildBytesDefault.
 	RebuildBytesMax int64
 
-	// Run runs job(0..n-1), concurrently if it can, and returns when all are done. Startup uses it. If it is nil, the jobs run one after the other. The store itself starts no goroutine.
+	// Run runs job(0..n-1), concurrently if it can, and returns when all are done. Startup uses it.
+	// If it is nil, the jobs run one after the other. The store itself starts no goroutine.
 	Run func(n int, job func(i int))
 
 	// Background starts work that nobody waits for: giving the memory of a very long value back to

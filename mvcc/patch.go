@@ -11,19 +11,21 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// If a large value is changed in part, it is not written again. Its next version names the row that the value has already, and the change gets
-// a p row of its own:
+// If a large value is changed in part, it is not written again. Its next version names the row that
+// the value has already, and the change gets a p row of its own:
 //
 //	SET k <8 MB>     at 5   v 5        the value
 //	SETBIT k 9 1     at 7   p 5 7      offset 1, one byte
 //	SETBIT k 700 1   at 9   p 5 9      offset 87, one byte
 //	AT 7 GET k              v 5 with p 5 7
 //
-// The record of each version has the cost of such rows so far. When that is large compared with the value, the value is written again. The
-// rows are freed together, after the last version that names them. In memory the value is changed in place.
+// The record of each version has the cost of such rows so far. When that is large compared with the
+// value, the value is written again. The rows are freed together, after the last version that names
+// them. In memory the value is changed in place.
 
 const (
-	// patchCost is what a patch counts for in addition to its bytes: a row, and the time to read it.
+	// patchCost is what a patch counts for in addition to its bytes: a row, and the time to read
+	// it.
 	patchCost = 256
 	// Patches may amount to 1/patchRatio of the value: 16,000 small ones for a value of 8 MB.
 	patchRatio = 2
@@ -37,12 +39,15 @@ type patchUndo struct {
 	patches uint32
 }
 
-// Patch writes part at offset into the value of a live key. If part begins after the end of the value, zeros fill the gap. whole is the current value, as Load returned it. Patch copies part, which must not alias the value.
+// Patch writes part at offset into the value of a live key. If part begins after the end of the
+// value, zeros fill the gap. whole is the current value, as Load returned it. Patch copies part,
+// which must not alias the value.
 func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
 	tx.patch(ks, key, a, whole, offset, part, false)
 }
 
-// PatchLong is Patch, but allows a long value additional patches up to its own length. So a value that was built from patches, as a staged string is, is not rewritten for that reason.
+// PatchLong is Patch, but allows a long value additional patches up to its own length. So a value
+// that was built from patches, as a staged string is, is not rewritten for that reason.
 func (tx *Tx) PatchLong(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
 	tx.patch(ks, key, a, whole, offset, part, true)
 }
@@ -113,7 +118,8 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 	tx.writePatch(s.valueRow(c), rev, offset, part)
 }
 
-// saveRowValue copies a value whose v row is in this transaction before the value is changed, since Commit writes such rows from memory.
+// saveRowValue copies a value whose v row is in this transaction before the value is changed, since
+// Commit writes such rows from memory.
 func (tx *Tx) saveRowValue(rev Revision, value []byte) {
 	for i := len(tx.rows) - 1; ; i-- {
 		if r := &tx.rows[i]; r.kind == 'v' && r.rev == rev {
@@ -124,10 +130,12 @@ func (tx *Tx) saveRowValue(rev Revision, value []byte) {
 	}
 }
 
-// The slot of a growing value has 1/growthDivisor of its length as spare capacity. Without it, the value would move each time APPENDs have filled a page.
+// The slot of a growing value has 1/growthDivisor of its length as spare capacity. Without it, the
+// value would move each time APPENDs have filled a page.
 const growthDivisor = 8
 
-// lengthen gives the cell a slot for a value that grows to that length. The caller fills it, and frees the old slot.
+// lengthen gives the cell a slot for a value that grows to that length. The caller fills it, and
+// frees the old slot.
 func (h *heap) lengthen(c *cell, had, length int) []byte {
 	row, capacity := h.valueRow(c), length
 	if length > had {
@@ -144,7 +152,8 @@ func (h *heap) lengthen(c *cell, had, length int) []byte {
 // gapBytesMin is the minimum length at which the gaps of a value matter.
 const gapBytesMin = 16 << 20
 
-// MayHaveGaps reports whether the value is long, and may take far less memory than its length when it is loaded.
+// MayHaveGaps reports whether the value is long, and may take far less memory than its length when
+// it is loaded.
 func (it *Item) MayHaveGaps() bool { return it.patches != 0 && it.Len >= gapBytesMin }
 
 // notifyGaps calls Options.OnSparseCopy if the gaps are large enough to matter.
@@ -154,7 +163,8 @@ func (s *Store) notifyGaps(value []byte, bytes int) {
 	}
 }
 
-// loadInto reads a value into a zeroed slot. That is faster than searching a loaded value for the few pages that are not zero.
+// loadInto reads a value into a zeroed slot. That is faster than searching a loaded value for the
+// few pages that are not zero.
 func (s *Store) loadInto(slot []byte, it *Item) {
 	row, err := readRow(s.db, 'v', it.row)
 	if err == nil {
@@ -166,7 +176,9 @@ func (s *Store) loadInto(slot []byte, it *Item) {
 	}
 }
 
-// copySparse copies a value into its slot. Pages of zeros are skipped if the slot is already zeroed: a page uses no memory until it is written, and a bitmap of 512 MB may have a single page with ones.
+// copySparse copies a value into its slot. Pages of zeros are skipped if the slot is already
+// zeroed: a page uses no memory until it is written, and a bitmap of 512 MB may have a single page
+// with ones.
 func copySparse(slot, value []byte) {
 	if !slab.Zeroed(len(slot)) {
 		copy(slot, value)

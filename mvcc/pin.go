@@ -13,23 +13,32 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// A walk over a million elements takes longer than the applier can wait. So a reader with a long walk pins the collection: it gets a copy in O(1), which shares all unchanged parts with the original. The copy never changes, so it is read without the lock. Releasing it frees memory, which is a write, so the next transaction does that.
+// A walk over a million elements takes longer than the applier can wait. So a reader with a long
+// walk pins the collection: it gets a copy in O(1), which shares all unchanged parts with the
+// original. The copy never changes, so it is read without the lock. Releasing it frees memory,
+// which is a write, so the next transaction does that.
 //
 //	reader   Pin ── walk and encode, without the lock ── Release
 //	applier        RPUSH   DEL   COMPACT-STEP ...                 next Tx frees
 
 const (
-	// A walk releases the lock once it has visited this many elements or bytes. Shorter walks keep the lock, since reacquiring it may take longer than the walk.
+	// A walk releases the lock once it has visited this many elements or bytes. Shorter walks keep
+	// the lock, since reacquiring it may take longer than the walk.
 	lockedWalkElementsMax = 1000
 	lockedWalkBytesMax    = 64 << 10
 
-	// Only one reader at a time may rebuild historical collections with at least largeRebuildMin elements and changes. Each one uses as much memory as the live collection, and a writer waits for all readers that are rebuilding one: 16 of them would delay it by about 16 CPU time slices.
+	// Only one reader at a time may rebuild historical collections with at least largeRebuildMin
+	// elements and changes. Each one uses as much memory as the live collection, and a writer waits
+	// for all readers that are rebuilding one: 16 of them would delay it by about 16 CPU time
+	// slices.
 	largeRebuildMin = 10_000
 
-	// rebuildBytesDefault limits the memory of a rebuilt historical collection, unless Options.RebuildBytesMax is set.
+	// rebuildBytesDefault limits the memory of a rebuilt historical collection, unless
+	// Options.RebuildBytesMax is set.
 	rebuildBytesDefault = 4 << 30
 
-	// sweepPerTx is how many nodes of released trees a transaction frees. A node has about sixty leaves.
+	// sweepPerTx is how many nodes of released trees a transaction frees. A node has about sixty
+	// leaves.
 	sweepPerTx = 4
 )
 
@@ -40,9 +49,14 @@ type releasedTrees struct {
 	roots   []ranked.Root
 }
 
-// Pin is Collection for long walks. The elements stay unchanged, and valid without any lock, until Release. A long walk continues during a pause, so its callback must use nothing of the store except pinned collections.
+// Pin is Collection for long walks. The elements stay unchanged, and valid without any lock, until
+// Release. A long walk continues during a pause, so its callback must use nothing of the store
+// except pinned collections.
 //
-// Rebuilding a historical collection also takes a walk. Pin returns ErrCompacted if compaction passed the view meanwhile, and ErrRebuildTooLarge if the collection uses too much memory. pinned lists the collections that the caller has not released yet. Only one reader at a time may have large historical collections: others wait in Pin until it has released all of them.
+// Rebuilding a historical collection also takes a walk. Pin returns ErrCompacted if compaction
+// passed the view meanwhile, and ErrRebuildTooLarge if the collection uses too much memory. pinned
+// lists the collections that the caller has not released yet. Only one reader at a time may have
+// large historical collections: others wait in Pin until it has released all of them.
 func (v View) Pin(it Item, pause Pause, pinned ...Collection) (c Collection, err error) {
 	s := v.s
 	h := &pin{pause: pause}
@@ -74,7 +88,8 @@ func (v View) Pin(it Item, pause Pause, pinned ...Collection) (c Collection, err
 	return c, nil
 }
 
-// needsLargeRebuild reports whether the view needs a historical collection with many elements or changes.
+// needsLargeRebuild reports whether the view needs a historical collection with many elements or
+// changes.
 func (v View) needsLargeRebuild(it Item) bool {
 	k := v.s.collection(it.coll)
 	if k.modMain <= v.main {
@@ -84,9 +99,11 @@ func (v View) needsLargeRebuild(it Item) bool {
 	return k.flags&collTrimmed != 0 || v.s.forest.Len(k.root)+int(k.changes-seq) >= largeRebuildMin
 }
 
-// Pause releases the caller's read lock until resume is called. Pauses may nest, and then the inner ones do nothing.
+// Pause releases the caller's read lock until resume is called. Pauses may nest, and then the inner
+// ones do nothing.
 //
-// It does not take the work as a function, because the callback of every walk would then have to live on the heap.
+// It does not take the work as a function, because the callback of every walk would then have to
+// live on the heap.
 type Pause func() (resume func())
 
 func (p Pause) during(work func()) {
@@ -255,7 +272,8 @@ func (r *rebuild) tooLarge() bool {
 	return f.Bytes(r.result.root)+f.Bytes(r.result.secondary) > cmp.Or(r.s.o.RebuildBytesMax, rebuildBytesDefault)
 }
 
-// addOldVersions adds the elements that were live at r.main and no longer are, starting at the newest old version.
+// addOldVersions adds the elements that were live at r.main and no longer are, starting at the
+// newest old version.
 func (r *rebuild) addOldVersions(ref uint32) error {
 	s, n := r.s, 0
 	for ref != 0 {

@@ -41,7 +41,8 @@ func edit(key string, i int) func(*Tx) {
 	}
 }
 
-// Readers walk over pinned collections while the applier changes, deletes and compacts them. Each reader sees the elements as of its call of Pin, and afterwards all memory is freed.
+// Readers walk over pinned collections while the applier changes, deletes and compacts them. Each
+// reader sees the elements as of its call of Pin, and afterwards all memory is freed.
 func TestPinDuringApply(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, fill("h", 4000))
@@ -125,7 +126,8 @@ func TestPinOfCompactedView(t *testing.T) {
 	}
 }
 
-// Large historical collections are rebuilt one at a time, however many readers want them. A small one does not wait.
+// Large historical collections are rebuilt one at a time, however many readers want them. A small
+// one does not wait.
 func TestOneRebuildAtATime(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, fill("large", largeRebuildMin))
@@ -171,7 +173,8 @@ func TestOneRebuildAtATime(t *testing.T) {
 	}
 }
 
-// A reader of two large historical collections does not wait for itself, and excludes others until it has released both.
+// A reader of two large historical collections does not wait for itself, and excludes others until
+// it has released both.
 func TestOneReaderOfLargeRebuilds(t *testing.T) {
 	s := newStore(t)
 	for _, key := range []string{"a", "b"} {

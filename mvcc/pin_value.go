@@ -9,7 +9,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A reader pins a long string as it pins a collection, to read it without the lock. The string stays where it is. If its key gets another value, the slot is freed only after the last reader. If a patch changes it in place, the applier first saves the old pages for the readers:
+// A reader pins a long string as it pins a collection, to read it without the lock. The string
+// stays where it is. If its key gets another value, the slot is freed only after the last reader.
+// If a patch changes it in place, the applier first saves the old pages for the readers:
 //
 //	slot      [ a ][ B ][ c ]     SETBIT has changed the second page
 //	reader         [ b ]          and the reader sees a b c
@@ -131,7 +133,8 @@ func (all *pinnedValues) save(slot slab.Ref, from, to int) {
 	}
 }
 
-// deferFree reports whether a slot that is about to be freed has readers. If so, sweep frees it later.
+// deferFree reports whether a slot that is about to be freed has readers. If so, sweep frees it
+// later.
 func (all *pinnedValues) deferFree(slot slab.Ref) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()

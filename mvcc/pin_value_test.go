@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Pinned strings stay unchanged while their key is patched, replaced and offloaded, and while patches are rolled back. Afterwards their memory is freed.
+// Pinned strings stay unchanged while their key is patched, replaced and offloaded, and while
+// patches are rolled back. Afterwards their memory is freed.
 func TestPinnedValues(t *testing.T) {
 	s, key, chance := newStore(t), []byte("k"), rand.New(rand.NewPCG(1, 2))
 	var readers sync.WaitGroup
@@ -58,7 +59,8 @@ func TestPinnedValues(t *testing.T) {
 	}
 }
 
-// A long walk passes each element once in either direction, and all but the first few without the lock.
+// A long walk passes each element once in either direction, and all but the first few without the
+// lock.
 func TestPinnedWalksNeedNoLock(t *testing.T) {
 	const n = 3 * lockedWalkElementsMax
 	s := newStore(t)

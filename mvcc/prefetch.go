@@ -21,12 +21,13 @@ type Prefetcher struct {
 	sink        uint64                       // collects what was read, so that the compiler does not remove the reads
 }
 
-// Prefetch brings the memory that Lookup of the keys will read into the processor's caches. It ignores keys after the first PrefetchMax. It is
-// a hint: it returns nothing and changes nothing.
+// Prefetch brings the memory that Lookup of the keys will read into the processor's caches. It
+// ignores keys after the first PrefetchMax. It is a hint: it returns nothing and changes nothing.
 //
-// A Lookup waits for memory about four times, and each address is known only from the one before: directory, segment, cell, value; for a small
-// collection, cell, collection and leaf. One after the other, 32 keys would wait 128 times. Prefetch goes stage by stage, so the processor
-// waits for 32 independent addresses at once.
+// A Lookup waits for memory about four times, and each address is known only from the one before:
+// directory, segment, cell, value; for a small collection, cell, collection and leaf. One after the
+// other, 32 keys would wait 128 times. Prefetch goes stage by stage, so the processor waits for 32
+// independent addresses at once.
 func (v View) Prefetch(p *Prefetcher, ks Keyspace, keys [][]byte) {
 	sp := v.space(ks)
 	if sp == nil || len(keys) < 2 {
@@ -48,7 +49,10 @@ func (v View) Prefetch(p *Prefetcher, ks Keyspace, keys [][]byte) {
 	p.collections(v.s, len(keys))
 }
 
-// PrefetchWrites is Prefetch for commands that will write the keys. A superseded version of a key or element is linked to the previous old version and to the target of that one's jump, which costs two more cache misses. The store remembers the cells that were found, which saves these commands the lookup. Only the applier may call it.
+// PrefetchWrites is Prefetch for commands that will write the keys. A superseded version of a key
+// or element is linked to the previous old version and to the target of that one's jump, which
+// costs two more cache misses. The store remembers the cells that were found, which saves these
+// commands the lookup. Only the applier may call it.
 func (v View) PrefetchWrites(p *Prefetcher, ks Keyspace, keys [][]byte) {
 	clear(p.cells[:])
 	clear(p.colls[:])
@@ -87,7 +91,8 @@ func (p *Prefetcher) readOldVersions() {
 	}
 }
 
-// collections reads the heads of collections. If a collection is a single leaf, it reads that leaf's head as well.
+// collections reads the heads of collections. If a collection is a single leaf, it reads that
+// leaf's head as well.
 func (p *Prefetcher) collections(s *Store, n int) {
 	some := false
 	for i, c := range p.cells[:n] {
@@ -124,7 +129,8 @@ func (p *Prefetcher) segments(t *table, h hasher, keys [][]byte) {
 	}
 }
 
-// find finds the first cell with each key's tag, which is almost always that of the key, and reads its head.
+// find finds the first cell with each key's tag, which is almost always that of the key, and reads
+// its head.
 func (p *Prefetcher) find(s *Store, n int) {
 	for i := range n {
 		tag := uint32(p.hashes[i])
@@ -141,7 +147,8 @@ func (p *Prefetcher) find(s *Store, n int) {
 	}
 }
 
-// prefetchOwners brings the cells of the oldest superseded versions into the CPU's caches, since freeOldVersion reads them. It returns the number of versions covered.
+// prefetchOwners brings the cells of the oldest superseded versions into the CPU's caches, since
+// freeOldVersion reads them. It returns the number of versions covered.
 func (x *index) prefetchOwners() int {
 	var cells [PrefetchMax]*cell
 	n, sink := min(x.oldVersions.len, len(cells)), uint32(0)

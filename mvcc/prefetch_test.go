@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestPrefetchChangesNoResult: the cells that PrefetchWrites keeps may be of other keys than those that follow, of another keyspace, or freed by a
-// rollback. A map says what look-ups must find.
+// TestPrefetchChangesNoResult: the cells that PrefetchWrites keeps may be of other keys than those
+// that follow, of another keyspace, or freed by a rollback. A map says what look-ups must find.
 func TestPrefetchChangesNoResult(t *testing.T) {
 	type pos struct {
 		ks  Keyspace

@@ -27,7 +27,11 @@ import (
 //	trim             type, collection, changes, major, name, count: the elements up to that position,
 //	                 or from it on, were removed
 //
-// Numbers are varints, and byte strings are prefixed with their length. An earlier revision is written as the difference in main, followed by sub. A put of a type that has elements has the collection's id as its value: main and sub, or nothing if the id is this revision. Major, 8 bytes big endian, is written for types whose elements are ordered by position (List, Stream). The numbers of formats, kinds and flags are never reused.
+// Numbers are varints, and byte strings are prefixed with their length. An earlier revision is
+// written as the difference in main, followed by sub. A put of a type that has elements has the
+// collection's id as its value: main and sub, or nothing if the id is this revision. Major, 8 bytes
+// big endian, is written for types whose elements are ordered by position (List, Stream). The
+// numbers of formats, kinds and flags are never reused.
 const (
 	recordFormat = 1
 
@@ -36,7 +40,8 @@ const (
 	kindBind           = 3
 	kindElement        = 4
 	kindElementRemoved = 5
-	// 6 is retired and must not be reused. It was reserved for binding a key to a collection, which kindPut does.
+	// 6 is retired and must not be reused. It was reserved for binding a key to a collection, which
+	// kindPut does.
 	kindTrim              = 7
 	kindStreamMeta        = 8
 	kindStreamMetaRemoved = 9
@@ -240,7 +245,8 @@ func (r *record) decodePut(d *decoder, rev Revision) {
 		r.decodeCollection(rev)
 		d.bad = d.bad || r.collection.IsZero()
 	}
-	d.bad = d.bad || r.flags&^(flagCreated|flagDeadline|flagLease|flagRow|flagFarRow|flagPatched) != 0 || r.flags&(flagPatched|flagFarRow) == flagPatched ||
+	d.bad = d.bad || r.flags&^(flagCreated|flagDeadline|flagLease|flagRow|flagFarRow|flagPatched) != 0 ||
+		r.flags&(flagPatched|flagFarRow) == flagPatched ||
 		r.flags&(flagDeadline|flagLease) == flagDeadline|flagLease
 }
 

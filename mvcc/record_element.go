@@ -18,7 +18,8 @@ func appendCollection(dst []byte, id, mod Revision) []byte {
 	return appendBytes(dst, binary.AppendUvarint(b, uint64(id.Sub)))
 }
 
-// decodeCollection reads the collection's id from the value of a key. The id is zero if the value is malformed.
+// decodeCollection reads the collection's id from the value of a key. The id is zero if the value
+// is malformed.
 func (r *record) decodeCollection(rev Revision) {
 	if r.length == 0 {
 		r.collection = rev

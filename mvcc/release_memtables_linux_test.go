@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/malloc"
 )
 
-// TestReleaseMemtables measures the process, since Pebble itself only knows the size of memtables, and not how much of it is in memory.
+// TestReleaseMemtables measures the process, since Pebble itself only knows the size of memtables,
+// and not how much of it is in memory.
 func TestReleaseMemtables(t *testing.T) {
 	const (
 		grow    = 60 // batches of 400 KiB, until tables are as large as they get
@@ -35,7 +36,8 @@ func TestReleaseMemtables(t *testing.T) {
 		}
 	}
 	load(grow)
-	// Pebble's compactions and earlier tests change the process' memory as well, so one try out of a few has to show the effect.
+	// Pebble's compactions and earlier tests change the process' memory as well, so one try out of
+	// a few has to show the effect.
 	var before, after int
 	for range 4 {
 		for range tables {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestReleaseMemtablesDuringWrites: a store that is written to concurrently loses nothing, and is the same after a restart.
+// TestReleaseMemtablesDuringWrites: a store that is written to concurrently loses nothing, and is
+// the same after a restart.
 func TestReleaseMemtablesDuringWrites(t *testing.T) {
 	const batches, perBatch = 60, 100
 	o := Options{Dir: t.TempDir(), MemTableBytes: 512 << 10}

@@ -9,7 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Replay rebuilds the index from r rows and chunks, in revision order, using the same operations that built it originally. Only the trees are built at the end, from sorted handles. Reading rows from Pebble takes about as long as indexing them, so the two run concurrently on blocks of records if there is a second core.
+// Replay rebuilds the index from r rows and chunks, in revision order, using the same operations
+// that built it originally. Only the trees are built at the end, from sorted handles. Reading rows
+// from Pebble takes about as long as indexing them, so the two run concurrently on blocks of
+// records if there is a second core.
 
 const (
 	blockBytes = 4 << 20 // approximate; a single larger row makes a larger block
@@ -107,7 +110,8 @@ func (w *recordRows) close() (err error) {
 	return err
 }
 
-// fill reads the next rows. ok reports whether rows has a current row; fill returns the same for the row after the block.
+// fill reads the next rows. ok reports whether rows has a current row; fill returns the same for
+// the row after the block.
 func (b *block) fill(rows *recordRows, ok bool) bool {
 	b.buf, b.rows, b.chunks = b.buf[:0], 0, b.chunks[:0]
 	for ; ok && len(b.buf) < blockBytes && b.rows < blockRows; ok = rows.next() {
@@ -195,7 +199,8 @@ func (s *Store) replayBlock(b *block, p *replayer) error {
 	return nil
 }
 
-// ensureCell returns the cell of a record's key. It makes one if necessary, but does not put it in the tree.
+// ensureCell returns the cell of a record's key. It makes one if necessary, but does not put it in
+// the tree.
 func (x *index) ensureCell(r *record) (sp *space, ref uint32, c *cell, made bool) {
 	if x.filling != nil {
 		return x.newCellFor(r)

@@ -23,7 +23,8 @@ const (
 // fact is the state of a store after an entry.
 type fact struct{ rev, content uint64 }
 
-// rotten makes a store of several files, with rows of all kinds, and returns its state after each entry.
+// rotten makes a store of several files, with rows of all kinds, and returns its state after each
+// entry.
 func rotten(t *testing.T) (fs *vfs.MemFS, facts map[uint64]fact) {
 	t.Helper()
 	fs, facts = vfs.NewMem(), map[uint64]fact{}
@@ -116,8 +117,9 @@ func flipped(t *testing.T, from vfs.FS, rng *rand.Rand) (to vfs.FS, what string)
 	return to, fmt.Sprintf("byte %d of %s", at, name)
 }
 
-// TestDamageIsReported flips a bit in some file. Then reads fail, and OnCorruption is called if the file has rows. Or the bit was not needed and
-// everything is right. Or the store is an earlier one, with the applied index of that time.
+// TestDamageIsReported flips a bit in some file. Then reads fail, and OnCorruption is called if the
+// file has rows. Or the bit was not needed and everything is right. Or the store is an earlier one,
+// with the applied index of that time.
 func TestDamageIsReported(t *testing.T) {
 	fs, facts := rotten(t)
 	reported := 0

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestScanReplicated: what a scan shows, and where it continues, depends neither on the order in which keys were made nor on deleted keys. The
-// first two names have equal hashes with this seed.
+// TestScanReplicated: what a scan shows, and where it continues, depends neither on the order in
+// which keys were made nor on deleted keys. The first two names have equal hashes with this seed.
 func TestScanReplicated(t *testing.T) {
 	names := []string{"k1568484", "k1651251"}
 	for i := range 300 {

@@ -5,8 +5,9 @@ import (
 	"math"
 )
 
-// ScoreMajor turns a score into a number that compares as scores do: the bits of positive scores are in order already, and those of negative
-// ones in reverse. -0 comes before 0 and keeps its sign, so a search from 0 has to begin at -0.
+// ScoreMajor turns a score into a number that compares as scores do: the bits of positive scores
+// are in order already, and those of negative ones in reverse. -0 comes before 0 and keeps its
+// sign, so a search from 0 has to begin at -0.
 func ScoreMajor(score float64) uint64 {
 	bits := math.Float64bits(score)
 	if bits>>63 == 0 {

@@ -7,17 +7,22 @@ import (
 	"math"
 )
 
-// A scratch store is a private store for one large request: see docs/design/large.md. It has no disk and no history. It imports a key from the real store when the key is first looked up. A short string or a small collection is copied at that point. A larger collection is only pinned (see View.FixRevision), and is copied before its first change: see scratch_elements.go.
+// A scratch store is a private store for one large request: see docs/design/large.md. It has no
+// disk and no history. It imports a key from the real store when the key is first looked up. A
+// short string or a small collection is copied at that point. A larger collection is only pinned
+// (see View.FixRevision), and is copied before its first change: see scratch_elements.go.
 
 // A scratch store panics with one of these if its request has to be restarted in another way.
 var (
 	// ErrNeedsRealStore means that the request has to run on the real store.
 	ErrNeedsRealStore = errors.New("the request cannot run on a fork")
-	// ErrCopyTooLarge means that the scratch store would copy far more than the request has changed, and ScratchOptions.CopyAll is not set.
+	// ErrCopyTooLarge means that the scratch store would copy far more than the request has
+	// changed, and ScratchOptions.CopyAll is not set.
 	ErrCopyTooLarge = errors.New("the request would copy a large value for few changes")
 )
 
-// NeedsLockError is the panic value of a scratch store whose request depends on a whole database that is not locked.
+// NeedsLockError is the panic value of a scratch store whose request depends on a whole database
+// that is not locked.
 type NeedsLockError struct{ DB uint32 }
 
 func (e NeedsLockError) Error() string { return fmt.Sprint("the request depends on database ", e.DB) }
@@ -26,17 +31,23 @@ func (e NeedsLockError) Error() string { return fmt.Sprint("the request depends 
 const AllDatabases = math.MaxUint32
 
 const (
-	// ScratchKeysMax is how many keys of unlocked databases a scratch store may use. The log entry that completes its request lists them all.
+	// ScratchKeysMax is how many keys of unlocked databases a scratch store may use. The log entry
+	// that completes its request lists them all.
 	ScratchKeysMax = 1000
-	// scratchStringMax is the length of the longest string in a Write. For longer ones see scratch_strings.go.
+	// scratchStringMax is the length of the longest string in a Write. For longer ones see
+	// scratch_strings.go.
 	scratchStringMax = 512 << 10
-	// scratchRevisionOffset is added to the revisions of a scratch store, so that they differ from those of the real store.
+	// scratchRevisionOffset is added to the revisions of a scratch store, so that they differ from
+	// those of the real store.
 	scratchRevisionOffset = 1 << 32
-	// scratchNameBlockBytes is the size of the blocks in which a scratch store saves the names of changed elements.
+	// scratchNameBlockBytes is the size of the blocks in which a scratch store saves the names of
+	// changed elements.
 	scratchNameBlockBytes = 64 << 10
-	// scratchEagerCopyMax is the size in bytes up to which a collection is copied when it is imported. Pinning it would use about as much memory.
+	// scratchEagerCopyMax is the size in bytes up to which a collection is copied when it is
+	// imported. Pinning it would use about as much memory.
 	scratchEagerCopyMax = 2 << 10
-	// scratchUnchangedMax is how many bytes a scratch store imports from a locked database before it drops the keys that it has only read.
+	// scratchUnchangedMax is how many bytes a scratch store imports from a locked database before
+	// it drops the keys that it has only read.
 	scratchUnchangedMax = 16 << 20
 )
 
@@ -52,7 +63,8 @@ type ScratchOptions struct {
 
 	LongStrings bool // all members support staged strings
 
-	// OnImport is called for each key that is imported or listed, with the real store's lock held. It may panic with ErrNeedsRealStore.
+	// OnImport is called for each key that is imported or listed, with the real store's lock held.
+	// It may panic with ErrNeedsRealStore.
 	OnImport func(it *Item)
 }
 
@@ -75,7 +87,8 @@ type ScratchStore struct {
 	known    map[scratchKey]bool
 	binds    []Write // flushes and swaps, in order
 
-	// dropUnchanged has not examined the cells from index recentFrom on, which use recentBytes bytes.
+	// dropUnchanged has not examined the cells from index recentFrom on, which use recentBytes
+	// bytes.
 	recentFrom, recentBytes int
 
 	colls      map[uint32]*scratchCollection // collections imported from the real store, by handle
@@ -96,7 +109,8 @@ type scratchCell struct {
 	imported bool // the real store has the key
 }
 
-// NewScratchStore returns an empty scratch store. It needs RLock. The caller must call Detach before the real store is closed, and then Close.
+// NewScratchStore returns an empty scratch store. It needs RLock. The caller must call Detach
+// before the real store is closed, and then Close.
 func (s *Store) NewScratchStore(o ScratchOptions) *ScratchStore {
 	f := &ScratchStore{
 		real: s, o: o, base: s.current + scratchRevisionOffset,
@@ -125,7 +139,8 @@ func (f *ScratchStore) Close() { f.Store.release() }
 // Bytes returns the memory of the scratch store's keys and values.
 func (f *ScratchStore) Bytes() int64 { return f.Store.DataMemory().Used }
 
-// Source returns the database whose keys a keyspace of the scratch store shows. It returns false for a keyspace that the request created by a flush.
+// Source returns the database whose keys a keyspace of the scratch store shows. It returns false
+// for a keyspace that the request created by a flush.
 func (f *ScratchStore) Source(ks Keyspace) (db uint32, ok bool) {
 	return uint32(ks - 1), ks < firstFlushSpace
 }
@@ -141,7 +156,8 @@ func (f *ScratchStore) RequireLock(db uint32) {
 	}
 }
 
-// onMiss is called for a key without a cell. It returns the cell that a scratch store imports for it, or 0.
+// onMiss is called for a key without a cell. It returns the cell that a scratch store imports for
+// it, or 0.
 func (x *index) onMiss(sp *space, key []byte) uint32 {
 	if x.scratch == nil {
 		return 0
@@ -149,7 +165,8 @@ func (x *index) onMiss(sp *space, key []byte) uint32 {
 	return x.scratch.importKey(sp, key)
 }
 
-// importKey returns the cell for a key that the scratch store does not have, or 0 if the real store did not have the key either when it was first used.
+// importKey returns the cell for a key that the scratch store does not have, or 0 if the real store
+// did not have the key either when it was first used.
 func (f *ScratchStore) importKey(sp *space, key []byte) uint32 {
 	db, ok := f.Source(sp.id)
 	locked := f.isLocked(db)
@@ -209,7 +226,8 @@ func (f *ScratchStore) readReal(fn func(real View)) {
 	fn(f.real.View())
 }
 
-// allFieldsExpired reports whether an item of the real store is a hash whose fields have all expired.
+// allFieldsExpired reports whether an item of the real store is a hash whose fields have all
+// expired.
 func (f *ScratchStore) allFieldsExpired(real View, it Item) bool {
 	last := real.LastDeadline(it)
 	return last != 0 && last <= f.o.Now
@@ -226,7 +244,8 @@ func orFallBack[T any](v T, err error) T {
 	return v
 }
 
-// load reads the cold value of an element of a pinned collection. The element does not identify its collection, but any snapshot that has the record will do, since each record is written only once.
+// load reads the cold value of an element of a pinned collection. The element does not identify its
+// collection, but any snapshot that has the record will do, since each record is written only once.
 func (f *ScratchStore) load(e *Element) []byte {
 	for i := len(f.pinnedCold) - 1; i >= 0; i-- {
 		if value, err := f.pinnedCold[i].Load(e); err == nil {
@@ -236,7 +255,8 @@ func (f *ScratchStore) load(e *Element) []byte {
 	panic(ErrNeedsRealStore)
 }
 
-// finishElementChange completes the change of an element. It drops the undo entry, so that no list grows with the size of the request.
+// finishElementChange completes the change of an element. It drops the undo entry, so that no list
+// grows with the size of the request.
 func (f *ScratchStore) finishElementChange() {
 	tx := &f.Batch.tx
 	tx.s.current++
@@ -274,7 +294,8 @@ func (f *ScratchStore) NextCommand() {
 	}
 }
 
-// dropUnchanged frees the copies of keys that the request has only read, so that it can read more than fits into memory. Their database is locked, so they can be imported again.
+// dropUnchanged frees the copies of keys that the request has only read, so that it can read more
+// than fits into memory. Their database is locked, so they can be imported again.
 func (f *ScratchStore) dropUnchanged() {
 	s, stay := f.Store, f.cells[:f.recentFrom]
 	for _, one := range f.cells[f.recentFrom:] {
@@ -305,7 +326,8 @@ func (f *ScratchStore) isChanged(ref uint32) bool {
 // Progress returns the number of changes so far.
 func (f *ScratchStore) Progress() int { return int(f.Store.current-f.base) + len(f.Batch.tx.changes) }
 
-// LastChange returns the Progress right after the last change of a key, or 0 if the scratch store has not changed it. Keys of the same name in several databases count as one.
+// LastChange returns the Progress right after the last change of a key, or 0 if the scratch store
+// has not changed it. Keys of the same name in several databases count as one.
 func (f *ScratchStore) LastChange(key []byte) (progress int) {
 	s := f.Store
 	for _, sp := range s.spaces { // the maximum does not depend on the order

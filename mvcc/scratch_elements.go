@@ -8,12 +8,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// A scratch store does as little work as possible for a collection, since most of them only end up in a staged key:
+// A scratch store does as little work as possible for a collection, since most of them only end up
+// in a staged key:
 //
-//   - A collection of the real store is borrowed until it changes. Then its leaves are copied. If only the metadata of a stream changes, its entries stay borrowed.
-//   - A sorted set that is created, or loses a large range, gets only its tree by score. The tree by name is built when a command needs it.
+//   - A collection of the real store is borrowed until it changes. Then its leaves are copied. If
+//     only the metadata of a stream changes, its entries stay borrowed.
+//   - A sorted set that is created, or loses a large range, gets only its tree by score. The tree
+//     by name is built when a command needs it.
 
-// scratchCollection is what a scratch store knows about a collection that it imported from the real store.
+// scratchCollection is what a scratch store knows about a collection that it imported from the real
+// store.
 type scratchCollection struct {
 	borrowed   *Collection // the original elements; nil if they were copied on import
 	cell       uint32      // the cell for which it was imported
@@ -26,7 +30,8 @@ type scratchCollection struct {
 	removed    int    // elements that were removed one by one
 }
 
-// importCollection gives a cell a pinned collection of the real store. A hash whose fields have all expired is copied, since only a copy reveals that.
+// importCollection gives a cell a pinned collection of the real store. A hash whose fields have all
+// expired is copied, since only a copy reveals that.
 func (f *ScratchStore) importCollection(ref uint32, borrowed Collection, expired bool) {
 	s := f.Store
 	c := s.cell(ref)
@@ -153,10 +158,12 @@ func (x *index) metaOf(handle uint32) *collection {
 	return k
 }
 
-// checkCopySize panics with ErrCopyTooLarge if the scratch store would copy a lot, and far more than its request changes.
+// checkCopySize panics with ErrCopyTooLarge if the scratch store would copy a lot, and far more
+// than its request changes.
 func (f *ScratchStore) checkCopySize(elements int, size int64) {
 	f.copiedElements, f.copiedBytes = f.copiedElements+elements, f.copiedBytes+size
-	if !f.o.CopyAll && f.copiedElements > max(f.o.ExpectedChanges*rewriteRatio, rewriteAlwaysMax) && f.copiedBytes > int64(f.o.SmallWeightMax)*copyBytesPerWeight {
+	if !f.o.CopyAll && f.copiedElements > max(f.o.ExpectedChanges*rewriteRatio, rewriteAlwaysMax) &&
+		f.copiedBytes > int64(f.o.SmallWeightMax)*copyBytesPerWeight {
 		panic(ErrCopyTooLarge)
 	}
 	f.Batch.tx.allowance.NoteAllocation(int(size))
@@ -219,12 +226,14 @@ func (f *ScratchStore) addNames(k *collection) {
 	k.flags &^= collScoresOnly
 }
 
-// IsBulkChange reports whether the transaction runs on a scratch store, and this many changes of one collection would go to a staged key. The methods below require that.
+// IsBulkChange reports whether the transaction runs on a scratch store, and this many changes of
+// one collection would go to a staged key. The methods below require that.
 func (tx *Tx) IsBulkChange(changes int) bool {
 	return tx.s.scratch != nil && changes > tx.s.scratch.o.SmallWeightMax
 }
 
-// CopyElements gives an empty collection the elements of another of its type. They keep their revisions.
+// CopyElements gives an empty collection the elements of another of its type. They keep their
+// revisions.
 func (tx *Tx) CopyElements(from, to *Item) {
 	f, c := tx.s.scratch, tx.Collection(*from)
 	n, k := 0, tx.s.collection(to.coll)
@@ -240,7 +249,8 @@ func (tx *Tx) CopyElements(from, to *Item) {
 	f.changedMany(to.coll, k, n)
 }
 
-// FillScores gives an empty sorted set its members. They have ScoreMajor as Major, and come once each, in the order of Collection.Scores.
+// FillScores gives an empty sorted set its members. They have ScoreMajor as Major, and come once
+// each, in the order of Collection.Scores.
 func (tx *Tx) FillScores(it *Item, members iter.Seq[*Element]) {
 	s, k := tx.s, tx.s.collection(it.coll)
 	for e := range members {
@@ -251,7 +261,8 @@ func (tx *Tx) FillScores(it *Item, members iter.Seq[*Element]) {
 	s.scratch.changedMany(it.coll, k, s.forest.Len(k.secondary))
 }
 
-// RemoveRanks removes the members of a sorted set from one rank up to another, but not all of them. It does nothing and returns false if far more members would remain than be removed.
+// RemoveRanks removes the members of a sorted set from one rank up to another, but not all of them.
+// It does nothing and returns false if far more members would remain than be removed.
 func (tx *Tx) RemoveRanks(it *Item, from, to int) bool {
 	s, k := tx.s, tx.s.collection(it.coll)
 	if n := to - from; tx.Count(it)-n > n*rewriteRatio {

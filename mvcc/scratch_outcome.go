@@ -7,25 +7,32 @@ import (
 )
 
 const (
-	// A scratch store rewrites a collection of the real store only if it has at most rewriteRatio elements per change. Otherwise a client that fills a key in several requests would pay for the whole key each time. List items are the fastest to write.
+	// A scratch store rewrites a collection of the real store only if it has at most rewriteRatio
+	// elements per change. Otherwise a client that fills a key in several requests would pay for
+	// the whole key each time. List items are the fastest to write.
 	rewriteRatio     = 4
 	rewriteRatioList = 16
 	// rewriteAlwaysMax is how many elements may be copied and rewritten regardless of that ratio.
 	rewriteAlwaysMax = 1000
-	// copyBytesPerWeight is how many bytes may be copied per unit of ScratchOptions.SmallWeightMax, even if only a few elements change.
+	// copyBytesPerWeight is how many bytes may be copied per unit of ScratchOptions.SmallWeightMax,
+	// even if only a few elements change.
 	copyBytesPerWeight = 4 << 10
 
-	// A new collection is staged if its weight exceeds stagedWeightMin, and it would bring the weight of the writes so far above outcomeWeightNew.
+	// A new collection is staged if its weight exceeds stagedWeightMin, and it would bring the
+	// weight of the writes so far above outcomeWeightNew.
 	stagedWeightMin  = 128
 	outcomeWeightNew = 1000
 
-	// OutcomeWeightMax is the weight of the writes that fit into the log entry that completes a request.
+	// OutcomeWeightMax is the weight of the writes that fit into the log entry that completes a
+	// request.
 	OutcomeWeightMax = 20_000
-	// metaChangesPerWeight is how many changes of stream metadata count as one toward that limit. Each of them saves apply the work for many pending entries.
+	// metaChangesPerWeight is how many changes of stream metadata count as one toward that limit.
+	// Each of them saves apply the work for many pending entries.
 	metaChangesPerWeight = 12
 )
 
-// SeenKey is a key that a scratch store has used, with its mod revision at that time; zero if it was absent.
+// SeenKey is a key that a scratch store has used, with its mod revision at that time; zero if it
+// was absent.
 type SeenKey struct {
 	DB  uint32
 	Key []byte
@@ -52,13 +59,16 @@ func (f *ScratchStore) Outcome() Outcome {
 	return Outcome{SeenKey: f.seen, Staged: p.staged, Weight: p.weight + p.metaWeight/metaChangesPerWeight, NewKinds: p.newKinds, f: f}
 }
 
-// Writes calls fn with the writes that bring the real store to the state of the scratch store, until fn returns false. Each write is valid only during its call. They are generated one by one, since a list of them would use more memory than the scratch store.
+// Writes calls fn with the writes that bring the real store to the state of the scratch store,
+// until fn returns false. Each write is valid only during its call. They are generated one by one,
+// since a list of them would use more memory than the scratch store.
 func (o *Outcome) Writes(fn func(*Write) bool) {
 	p := outcomePass{f: o.f, fn: fn, firstPassStaged: o.Staged}
 	p.run()
 }
 
-// outcomePass iterates over the keys of a scratch store. The first pass chooses what to stage, and has no fn.
+// outcomePass iterates over the keys of a scratch store. The first pass chooses what to stage, and
+// has no fn.
 type outcomePass struct {
 	f               *ScratchStore
 	fn              func(*Write) bool
@@ -193,7 +203,8 @@ func (p *outcomePass) stage(w *Write, build func() StagedKey) {
 	w.Kind, w.StagedIndex, w.Elements = WriteStaged, n, p.staged[n].Len()
 }
 
-// StagedKey is a collection or a long string of a scratch store that the real store receives in parts.
+// StagedKey is a collection or a long string of a scratch store that the real store receives in
+// parts.
 type StagedKey struct {
 	Type    Type
 	c       Collection
@@ -201,7 +212,8 @@ type StagedKey struct {
 	patches int // the cost of a string's edits
 }
 
-// Len returns the number of elements, including stream metadata. For a string it returns the cost of its patches.
+// Len returns the number of elements, including stream metadata. For a string it returns the cost
+// of its patches.
 func (d StagedKey) Len() int {
 	switch d.Type {
 	case String:
@@ -225,7 +237,8 @@ func (d StagedKey) Bytes() int64 {
 	return d.c.Bytes()
 }
 
-// Cost estimates the time that applying an edit of the staged key takes, in units of one short list item.
+// Cost estimates the time that applying an edit of the staged key takes, in units of one short list
+// item.
 func (d StagedKey) Cost(e *Edit) int {
 	const bytesPerCost, slowEditCost = 32, 4
 	cost := 1 + (len(e.Name)+len(e.Value))/bytesPerCost
@@ -235,7 +248,8 @@ func (d StagedKey) Cost(e *Edit) int {
 	return cost
 }
 
-// OrderedFieldsMax is the size up to which the fields of a hash keep the order of their revisions. Small hashes are shown in that order.
+// OrderedFieldsMax is the size up to which the fields of a hash keep the order of their revisions.
+// Small hashes are shown in that order.
 const OrderedFieldsMax = 4096
 
 // Edits yields the changes that fill an empty collection. It reuses one Edit for all of them.

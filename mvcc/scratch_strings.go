@@ -2,11 +2,17 @@ package mvcc
 
 import "bytes"
 
-// A long string that a scratch store creates becomes a staged key. That needs no new kind of row: the staged key starts as a short string of zeros, and each of its edits is a patch, with the offset as Major. The first edit writes the last byte, so the string never moves. Pages of zeros are omitted.
+// A long string that a scratch store creates becomes a staged key. That needs no new kind of row:
+// the staged key starts as a short string of zeros, and each of its edits is a patch, with the
+// offset as Major. The first edit writes the last byte, so the string never moves. Pages of zeros
+// are omitted.
 //
-// A long string that a scratch store imports is only pinned, and appears cold in the scratch store. To change it in place or to rename it, the scratch store has to copy it, and the whole string is written to the real store again.
+// A long string that a scratch store imports is only pinned, and appears cold in the scratch store.
+// To change it in place or to rename it, the scratch store has to copy it, and the whole string is
+// written to the real store again.
 
-// rewriteBytesPerWeight is how many bytes of a string may be rewritten per unit of ScratchOptions.SmallWeightMax, even if only a few of them change.
+// rewriteBytesPerWeight is how many bytes of a string may be rewritten per unit of
+// ScratchOptions.SmallWeightMax, even if only a few of them change.
 const rewriteBytesPerWeight = 1 << 10
 
 // stagedEditBytesMax is the maximum length of an edit. Applying one takes about a millisecond.
@@ -19,7 +25,8 @@ type borrowedString struct {
 	cell  uint32 // the cell for which it was imported
 }
 
-// borrowString gives a cell the value of an item of the real store. The real store's lock is held, and may be released temporarily.
+// borrowString gives a cell the value of an item of the real store. The real store's lock is held,
+// and may be released temporarily.
 func (f *ScratchStore) borrowString(ref uint32, real View, it Item) {
 	c, value := f.Store.cell(ref), &borrowedString{cell: ref}
 	if it.Cold {

@@ -2,9 +2,12 @@ package mvcc
 
 import "bytes"
 
-// A scratch store has only the keys that its request has used. A walk over a database, for KEYS or SCAN, merges them with the keys of the real store, and imports none. A cell of the scratch store hides the real key of the same name, even if the cell is a tombstone.
+// A scratch store has only the keys that its request has used. A walk over a database, for KEYS or
+// SCAN, merges them with the keys of the real store, and imports none. A cell of the scratch store
+// hides the real key of the same name, even if the cell is a tombstone.
 
-// A walk reads the real store in batches, each under one acquisition of the lock. The batches double in size, so that a SCAN with a small count reads little.
+// A walk reads the real store in batches, each under one acquisition of the lock. The batches
+// double in size, so that a SCAN with a small count reads little.
 const (
 	walkBatchMin = 16
 	walkBatchMax = 1024
@@ -55,7 +58,8 @@ func (f *ScratchStore) walk(sp *space, byHash bool, name []byte, hash uint64, fn
 	}
 }
 
-// ascend visits the cells of a keyspace, starting at the walk's position. In a walk by name all hashes are 0.
+// ascend visits the cells of a keyspace, starting at the walk's position. In a walk by name all
+// hashes are 0.
 func (w *scratchWalk) ascend(sp *space, fn func(hash uint64, ref uint32) bool) {
 	if w.byHash {
 		sp.table.ascend(w.hash, fn)
@@ -64,7 +68,8 @@ func (w *scratchWalk) ascend(sp *space, fn func(hash uint64, ref uint32) bool) {
 	sp.tree.ascend(w.name, func(ref uint32) bool { return fn(0, ref) })
 }
 
-// visitReal visits real keys as long as wanted returns true. It returns false if the walk should stop.
+// visitReal visits real keys as long as wanted returns true. It returns false if the walk should
+// stop.
 func (w *scratchWalk) visitReal(wanted func(*walkedKey) bool) bool {
 	for {
 		for len(w.batch) == 0 && !w.done {

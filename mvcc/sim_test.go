@@ -13,7 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// sim drives a store and the model with requests made from seeds, so that a request can be applied again after a crash.
+// sim drives a store and the model with requests made from seeds, so that a request can be applied
+// again after a crash.
 type sim struct {
 	t       *testing.T
 	o       Options
@@ -88,7 +89,8 @@ func (m *sim) catchUp() {
 	}
 }
 
-// apply applies a batch of the requests behind the first at, and returns how many are applied then. The batch is open.
+// apply applies a batch of the requests behind the first at, and returns how many are applied then.
+// The batch is open.
 func (m *sim) apply(at int) (*Batch, int) {
 	b := m.s.Begin()
 	end := min(len(m.log), at+1+m.rnd.IntN(8))
@@ -397,7 +399,8 @@ func (m *sim) part() {
 	m.checkRows()
 }
 
-// crash keeps the synced bytes and part of the others, and applies the log again from the end of the store.
+// crash keeps the synced bytes and part of the others, and applies the log again from the end of
+// the store.
 func (m *sim) crash() {
 	if m.rnd.IntN(2) == 0 {
 		if err := m.s.Flush(); err != nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A snapshot on the wire is snapshotMagic, then every row of the store in order: length and bytes of the key, length and bytes of the value.
-// At the end come a zero in place of a key's length and the xxhash64 of everything before it.
+// A snapshot on the wire is snapshotMagic, then every row of the store in order: length and bytes
+// of the key, length and bytes of the value. At the end come a zero in place of a key's length and
+// the xxhash64 of everything before it.
 const (
 	snapshotMagic   = "redoubt snapshot\x01" // ends with the version of the format
 	snapshotKeyMax  = 64 << 10
@@ -36,7 +37,8 @@ type Snapshot struct {
 	db *pebble.Snapshot
 }
 
-// Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps deleted rows on disk until Close.
+// Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps
+// deleted rows on disk until Close.
 func (s *Store) Snapshot() (*Snapshot, error) { return &Snapshot{s.db.NewSnapshot()}, nil }
 
 // Close releases the rows.
@@ -103,7 +105,9 @@ func closed(stop <-chan struct{}) bool {
 	}
 }
 
-// Restore builds a store in o.Dir from a stream that WriteTo wrote, and makes it durable. o.Dir must not hold a store. After an error the directory has to be deleted. Restore does not read beyond the end of the snapshot.
+// Restore builds a store in o.Dir from a stream that WriteTo wrote, and makes it durable. o.Dir
+// must not hold a store. After an error the directory has to be deleted. Restore does not read
+// beyond the end of the snapshot.
 func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
 	dir := o.Dir
 	db, err := openEngine(Options{Dir: dir, FS: o.FS, OnError: o.OnError})
@@ -122,7 +126,8 @@ func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
 	return db.Flush()
 }
 
-// snapshotReader reads single bytes where it must, so that it consumes nothing after the snapshot. r should be buffered.
+// snapshotReader reads single bytes where it must, so that it consumes nothing after the snapshot.
+// r should be buffered.
 type snapshotReader struct {
 	r   io.Reader
 	sum hash.Hash64

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestTableSpans: no table of Pebble holds rows of two kinds, and tables of chunks do not overlap. So none is merged with another because of
-// the facts that each flush writes again.
+// TestTableSpans: no table of Pebble holds rows of two kinds, and tables of chunks do not overlap.
+// So none is merged with another because of the facts that each flush writes again.
 func TestTableSpans(t *testing.T) {
 	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), Seed: 7, HeapMemory: true})
 	if err != nil {
@@ -51,7 +51,8 @@ func TestTableSpans(t *testing.T) {
 	for i, a := range chunks {
 		for _, b := range chunks[i+1:] {
 			if string(a.Smallest.UserKey) <= string(b.Largest.UserKey) && string(b.Smallest.UserKey) <= string(a.Largest.UserKey) {
-				t.Errorf("tables from %q to %q and from %q to %q", a.Smallest.UserKey, a.Largest.UserKey, b.Smallest.UserKey, b.Largest.UserKey)
+				t.Errorf("tables from %q to %q and from %q to %q", a.Smallest.UserKey, a.Largest.UserKey, b.Smallest.UserKey,
+					b.Largest.UserKey)
 			}
 		}
 	}

@@ -6,7 +6,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A staged key is a collection that many requests fill, and that one request then moves to its real name. Until then it is an ordinary key in a database that View.Databases and the change feed omit.
+// A staged key is a collection that many requests fill, and that one request then moves to its real
+// name. Until then it is an ordinary key in a database that View.Databases and the change feed
+// omit.
 const (
 	StagingDatabase = firstFlushSpace - 2
 	StagingSpace    = Keyspace(StagingDatabase + 1)
@@ -42,7 +44,8 @@ const bytesPerWeight = 128
 // Weight estimates the time that the edit takes, in small elements.
 func (e *Edit) Weight() int { return 1 + (len(e.Name)+len(e.Value))/bytesPerWeight }
 
-// Edit changes the collection of a live item. It returns false if the edit does not fit the collection.
+// Edit changes the collection of a live item. It returns false if the edit does not fit the
+// collection.
 func (tx *Tx) Edit(it *Item, edit *Edit) bool {
 	e := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Deadline: edit.Deadline}
 	switch {
@@ -79,18 +82,21 @@ const (
 
 // Write describes the change of one key.
 type Write struct {
-	Kind        WriteKind
-	DB          uint32
-	Key         []byte
-	Attr        Attr
-	Version     uint64 // the key's version before the edits, which includes changes that the scratch store made but did not record; 0 means the next version
+	Kind WriteKind
+	DB   uint32
+	Key  []byte
+	Attr Attr
+	// the key's version before the edits, which includes changes that the scratch store made but
+	// did not record; 0 means the next version
+	Version     uint64
 	Value       []byte
 	StagedIndex int // index of the staged key,
 	Elements    int // and its Len
 	Edits       []Edit
 }
 
-// Write applies a Write, except for its edits. stagedKey is the name of its staged key. It returns false if the change does not match the store's content.
+// Write applies a Write, except for its edits. stagedKey is the name of its staged key. It returns
+// false if the change does not match the store's content.
 func (tx *Tx) Write(w *Write, stagedKey []byte) bool {
 	ks := tx.Keyspace(w.DB)
 	tx.version = w.Version
@@ -142,7 +148,9 @@ func (tx *Tx) setVersion(c *cell) {
 	}
 }
 
-// Consumers of the change feed never see a staged key. So the feed shows its destination as a new, empty collection, and shows its elements after the last record of that revision, with the subsequent sub revisions.
+// Consumers of the change feed never see a staged key. So the feed shows its destination as a new,
+// empty collection, and shows its elements after the last record of that revision, with the
+// subsequent sub revisions.
 
 // adoption is a key that received the value of a staged key.
 type adoption struct {
@@ -175,7 +183,8 @@ func (s *Store) pinAdopted(a adoption, at Revision) (Collection, FeedChange, err
 	return c, l, err
 }
 
-// emitAdopted calls fn with the elements of the staged keys adopted in the revision that was read last, and returns their number.
+// emitAdopted calls fn with the elements of the staged keys adopted in the revision that was read
+// last, and returns their number.
 func (c *ChangeReader) emitAdopted(db pebble.Reader, after Revision, fn func(*FeedChange) error) (n int, err error) {
 	if len(c.adoptions) > 0 {
 		err = c.emit(db, fn)

@@ -6,9 +6,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// Nobody reads the history of a staged key, and its parts are never rolled back. So its elements get only records and tree entries. Only the last element of a run is an ordinary change, and it represents the others: the change feed learns from it that they belong to a staged key, and it causes the deadlines of fields to be registered.
+// Nobody reads the history of a staged key, and its parts are never rolled back. So its elements
+// get only records and tree entries. Only the last element of a run is an ordinary change, and it
+// represents the others: the change feed learns from it that they belong to a staged key, and it
+// causes the deadlines of fields to be registered.
 
-// FillStaged applies a prefix of the edits to a staged key, and returns the remaining edits. It cannot be undone.
+// FillStaged applies a prefix of the edits to a staged key, and returns the remaining edits. It
+// cannot be undone.
 func (tx *Tx) FillStaged(it *Item, edits []Edit) (rest []Edit) {
 	n := 0
 	for n < len(edits) && edits[n].isPlainPut(it.Type) {
@@ -24,7 +28,8 @@ func (tx *Tx) FillStaged(it *Item, edits []Edit) (rest []Edit) {
 	return edits[n-1:]
 }
 
-// unlistedElement writes the record of an edit, which is the next change of k, and returns its element.
+// unlistedElement writes the record of an edit, which is the next change of k, and returns its
+// element.
 func (tx *Tx) unlistedElement(k *collection, edit *Edit) Element {
 	rev := tx.Revision()
 	e := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Deadline: edit.Deadline, Main: rev.Main, Sub: rev.Sub}
@@ -47,7 +52,8 @@ func (tx *Tx) putRun(it *Item, edits []Edit) {
 	tx.s.replayRun(run)
 }
 
-// pushRun appends positional elements, as long as each comes after all others. It returns how many it appended.
+// pushRun appends positional elements, as long as each comes after all others. It returns how many
+// it appended.
 func (tx *Tx) pushRun(it *Item, edits []Edit) (n int) {
 	s, k := tx.s, tx.s.collection(it.coll)
 	last, some := s.forest.End(k.root, true)
@@ -63,9 +69,11 @@ func (tx *Tx) pushRun(it *Item, edits []Edit) (n int) {
 	return n
 }
 
-// isPlainPut reports whether the edit puts an element that is valid for a collection of that type and is not stream metadata.
+// isPlainPut reports whether the edit puts an element that is valid for a collection of that type
+// and is not stream metadata.
 func (e *Edit) isPlainPut(t Type) bool {
-	return e.Kind == EditPut && !e.Meta && t.HasElements() && (e.Deadline == 0 || t == Hash) && (t != ZSet || len(e.Value) == len(ScoreBytes(0)))
+	return e.Kind == EditPut && !e.Meta && t.HasElements() && (e.Deadline == 0 || t == Hash) &&
+		(t != ZSet || len(e.Value) == len(ScoreBytes(0)))
 }
 
 // isStagedElement reports whether an old version belongs to an element of a staged key.

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// stagedKeyHistory fills a staged key in several parts, moves it to its destination and changes it there. It returns everything that readers and the disk show meanwhile.
+// stagedKeyHistory fills a staged key in several parts, moves it to its destination and changes it
+// there. It returns everything that readers and the disk show meanwhile.
 func stagedKeyHistory(t *testing.T, seed uint64, quick bool) (shown []string) {
 	rng := rand.New(rand.NewPCG(seed, 32))
 	s, o := openChunked(t, 8, 3)
@@ -47,7 +48,8 @@ func stagedKeyHistory(t *testing.T, seed uint64, quick bool) (shown []string) {
 		for main := s.compacted; main <= s.Revision(); main++ {
 			if it, ok := must2(s.At(main)).Lookup(1, key); ok {
 				c, _ := must2(s.At(main)).HistoricalCollection(it)
-				shown = append(shown, fmt.Sprint(main, it.Mod, it.Version, c.Volatile, c.secondaryTree().Len(), s.View().ChangesBefore(it, it.Mod), text(c)))
+				shown = append(shown, fmt.Sprint(main, it.Mod, it.Version, c.Volatile, c.secondaryTree().Len(),
+					s.View().ChangesBefore(it, it.Mod), text(c)))
 			}
 		}
 		reader := ChangeReader{Store: s}
@@ -74,7 +76,8 @@ func stagedKeyHistory(t *testing.T, seed uint64, quick bool) (shown []string) {
 	return append(shown, rows(t, s))
 }
 
-// Readers and the disk cannot tell FillStaged from single edits, no matter when the store is compacted or restarted.
+// Readers and the disk cannot tell FillStaged from single edits, no matter when the store is
+// compacted or restarted.
 func TestFillStagedEqualsEdits(t *testing.T) {
 	for seed := range uint64(60) {
 		got, want := stagedKeyHistory(t, seed, true), stagedKeyHistory(t, seed, false)

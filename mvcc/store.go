@@ -13,10 +13,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Store has every version of every key. One goroutine applies (Begin to Commit); any number may read.
+// Store has every version of every key. One goroutine applies (Begin to Commit); any number may
+// read.
 //
-// Callers take the lock, since only they know which steps belong together: Lock around the execution of requests, but not around Batch.Commit;
-// RLock around short reads. It is the innermost lock: while it is held, only the tree's probe and Pebble's own locks are taken, for a moment
+// Callers take the lock, since only they know which steps belong together: Lock around the
+// execution of requests, but not around Batch.Commit; RLock around short reads. It is the innermost
+// lock: while it is held, only the tree's probe and Pebble's own locks are taken, for a moment
 // each.
 type Store struct {
 	*index
@@ -24,7 +26,9 @@ type Store struct {
 	db *pebble.DB
 	o  Options
 
-	// current is the main revision of the newest transaction committed in memory. published, up to which readers may query Pebble, catches up when the batch is in Pebble. Invariant: published <= current, and they are equal while no batch is open.
+	// current is the main revision of the newest transaction committed in memory. published, up to
+	// which readers may query Pebble, catches up when the batch is in Pebble. Invariant: published
+	// <= current, and they are equal while no batch is open.
 	current uint64
 	chain   uint64
 	seed    uint64
@@ -61,7 +65,8 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Applied returns the applied index of the last committed batch; after Open, that of the last batch on disk.
+// Applied returns the applied index of the last committed batch; after Open, that of the last batch
+// on disk.
 func (s *Store) Applied() uint64 { return s.applied.Load() }
 
 // Revision returns the newest main revision whose rows are in Pebble.
@@ -93,7 +98,8 @@ func (s *Store) Metas(prefix string) (names []string) {
 	return names
 }
 
-// TakeMetas returns the m rows whose names begin with a prefix, sorted by name, and drops them from memory. After a restart, this is how the owner of rows written by StoreMeta gets their values.
+// TakeMetas returns the m rows whose names begin with a prefix, sorted by name, and drops them from
+// memory. After a restart, this is how the owner of rows written by StoreMeta gets their values.
 func (s *Store) TakeMetas(prefix string) (names []string, values [][]byte) {
 	names = s.Metas(prefix)
 	s.metaMu.Lock()
@@ -105,7 +111,8 @@ func (s *Store) TakeMetas(prefix string) (names []string, values [][]byte) {
 	return names, values
 }
 
-// Leases calls fn with the committed l rows by ascending id until fn returns false. The row is valid only until fn returns.
+// Leases calls fn with the committed l rows by ascending id until fn returns false. The row is
+// valid only until fn returns.
 func (s *Store) Leases(fn func(id uint64, row []byte) bool) {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte("l"), UpperBound: []byte("m")})
 	if err != nil {

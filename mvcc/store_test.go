@@ -70,7 +70,8 @@ func TestLeasesAndMetaSurvive(t *testing.T) {
 	}
 }
 
-// TestMetaOfTransaction: metadata rows may be part of a transaction. Then the chain hash covers them.
+// TestMetaOfTransaction: metadata rows may be part of a transaction. Then the chain hash covers
+// them.
 func TestMetaOfTransaction(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem()}
 	s, err := Open(o)
@@ -112,7 +113,8 @@ func TestMetaOfTransaction(t *testing.T) {
 	s.Close()
 }
 
-// TestUncachedMetaRows: rows that their owner has in memory are stored only on disk, and returned after a restart.
+// TestUncachedMetaRows: rows that their owner has in memory are stored only on disk, and returned
+// after a restart.
 func TestUncachedMetaRows(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
 	s, err := Open(o)
@@ -241,7 +243,8 @@ func TestSnapshotRefusesDamage(t *testing.T) {
 	}
 }
 
-// Values go to disk and come back. Recently used values stay in memory, and so do those that are not on disk yet.
+// Values go to disk and come back. Recently used values stay in memory, and so do those that are
+// not on disk yet.
 func TestOffloadAndLoad(t *testing.T) {
 	s := newStore(t)
 	sizes := map[string]int{"counter": 8, "small": 64, "inline": 256, "large": 257, "huge": 100_000}
@@ -321,7 +324,8 @@ func TestStaleRef(t *testing.T) {
 	}
 }
 
-// A bind row stays until the keyspace that it dropped is gone, even if the binding is superseded before.
+// A bind row stays until the keyspace that it dropped is gone, even if the binding is superseded
+// before.
 func TestDropSurvivesRestartBetweenSteps(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem(), chunkRecords: 1, chunkRecordsMin: 1} // a restart forgets what is freed of a chunk
 	s, err := Open(o)
@@ -386,7 +390,8 @@ func elementRecords(x *index) (all [][]byte) {
 	return all
 }
 
-// FuzzRecord checks that no input breaks the decoder, and that an accepted put can be written again.
+// FuzzRecord checks that no input breaks the decoder, and that an accepted put can be written
+// again.
 func FuzzRecord(f *testing.F) {
 	x := newIndex(1, &Options{HeapMemory: true})
 	_, c := x.newCell(5, []byte("key"))
@@ -467,7 +472,8 @@ func FuzzState(f *testing.F) {
 	})
 }
 
-// A large value that its own transaction supersedes is still written: its memory must last until then.
+// A large value that its own transaction supersedes is still written: its memory must last until
+// then.
 func TestLargeValueSupersededInItsTransaction(t *testing.T) {
 	s, err := Open(Options{Dir: "store", FS: vfs.NewMem()}) // mapped memory faults when it is gone
 	if err != nil {

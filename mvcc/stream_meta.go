@@ -6,9 +6,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// In addition to its entries, a stream has metadata: its last id, its consumer groups, and their pending entries. These are elements of the secondary tree, so that the primary tree contains only entries. Metadata changes are changes of the collection like any other: they have revisions, count toward the key's version, and are visible to historical views.
+// In addition to its entries, a stream has metadata: its last id, its consumer groups, and their
+// pending entries. These are elements of the secondary tree, so that the primary tree contains only
+// entries. Metadata changes are changes of the collection like any other: they have revisions,
+// count toward the key's version, and are visible to historical views.
 
-// PutStreamMeta adds a metadata element to a stream, or supersedes the one at its position. It copies e, whose strings may alias the superseded element. It ignores Main and Sub.
+// PutStreamMeta adds a metadata element to a stream, or supersedes the one at its position. It
+// copies e, whose strings may alias the superseded element. It ignores Main and Sub.
 func (tx *Tx) PutStreamMeta(it *Item, e Element) {
 	c, k := tx.cellOf(it, Stream), tx.s.metaOf(it.coll)
 	tx.charge(1, len(e.Name)+len(e.Value))
@@ -22,7 +26,8 @@ func (tx *Tx) PutStreamMeta(it *Item, e Element) {
 	tx.addElementChange(ChangeElementPut, it.Ref, c, u)
 }
 
-// DeleteStreamMeta removes a metadata element from a stream, and reports whether it existed. Only the position of e matters.
+// DeleteStreamMeta removes a metadata element from a stream, and reports whether it existed. Only
+// the position of e matters.
 func (tx *Tx) DeleteStreamMeta(it *Item, e Element) bool {
 	c, k := tx.cellOf(it, Stream), tx.s.metaOf(it.coll)
 	var at ranked.Spot
@@ -47,12 +52,14 @@ func (tx *Tx) rollBackStreamMeta(k *collection, n *elementUndo) {
 	tx.s.forest.Put(&k.secondary, &n.old)
 }
 
-// CurrentStreamMeta returns a stream's current metadata, regardless of the view. For a deleted key it returns the metadata at the time of deletion.
+// CurrentStreamMeta returns a stream's current metadata, regardless of the view. For a deleted key
+// it returns the metadata at the time of deletion.
 func (v View) CurrentStreamMeta(it Item) Tree {
 	return Tree{f: v.s.forest, root: v.s.collection(it.coll).secondary}
 }
 
-// OwnRevision returns the newest change of the key itself, ignoring its elements: when it was created, renamed, or given a deadline. The item must be the current version.
+// OwnRevision returns the newest change of the key itself, ignoring its elements: when it was
+// created, renamed, or given a deadline. The item must be the current version.
 func (v View) OwnRevision(it Item) Revision {
 	if it.Ref == 0 {
 		panic(fmt.Sprintf("mvcc: key %q of the past is asked for its own revision", it.Key))
@@ -60,7 +67,8 @@ func (v View) OwnRevision(it Item) Revision {
 	return v.s.cell(uint32(it.Ref)).mod()
 }
 
-// streamMetaRemover returns a function that removes the records of the collection's secondary tree, or nil if that tree has no records.
+// streamMetaRemover returns a function that removes the records of the collection's secondary tree,
+// or nil if that tree has no records.
 func (b *Batch) streamMetaRemover(k *collection) func(e *Element) {
 	if Type(k.typ) != Stream {
 		return nil
@@ -77,7 +85,9 @@ func (x *index) elementCount(k *collection) int {
 	return n
 }
 
-// EditStreamMetaNoUndo is Edit for a put or a removal of stream metadata, at half the cost. The change does not appear in Changes, and neither it nor any earlier change of the transaction can be undone afterwards.
+// EditStreamMetaNoUndo is Edit for a put or a removal of stream metadata, at half the cost. The
+// change does not appear in Changes, and neither it nor any earlier change of the transaction can
+// be undone afterwards.
 func (tx *Tx) EditStreamMetaNoUndo(it *Item, edit *Edit) {
 	tx.cellOf(it, Stream)
 	tx.b.requireFormat(streamMetaFormat)

@@ -5,13 +5,16 @@ import (
 	"math"
 )
 
-// This file shows the store as an ordered map of strings, in which keys of other types do not exist.
+// This file shows the store as an ordered map of strings, in which keys of other types do not
+// exist.
 
-// diskEffort is how many keys a walk can visit in the time that it takes to read one historical record.
+// diskEffort is how many keys a walk can visit in the time that it takes to read one historical
+// record.
 const diskEffort = 30
 
-// Strings calls fn with the strings whose keys are at least from and below to, in order. An empty to is no limit. The walk stops when fn returns
-// false, or when it has passed about effort keys, deleted ones included. It returns the key at which to go on, or nil at the end.
+// Strings calls fn with the strings whose keys are at least from and below to, in order. An empty
+// to is no limit. The walk stops when fn returns false, or when it has passed about effort keys,
+// deleted ones included. It returns the key at which to go on, or nil at the end.
 func (v View) Strings(ks Keyspace, from, to []byte, effort int, fn func(*Item) bool) (next []byte) {
 	var it Item
 	return v.eachCell(ks, from, to, &effort, func(ref uint32, c *cell) {
@@ -77,10 +80,12 @@ func (v View) seesString(c *cell) bool {
 	return p != nil && p.flags&oldIsCollection == 0
 }
 
-// Put returns the version that a ChangePut has made. View.Load returns its whole value, even if the change wrote only a part.
+// Put returns the version that a ChangePut has made. View.Load returns its whole value, even if the
+// change wrote only a part.
 func (l *FeedChange) Put() Item { return l.rec.keyVersion(l.Rev) }
 
-// Superseded returns the revision of the version that a change of a key superseded, or zero if the key did not exist.
+// Superseded returns the revision of the version that a change of a key superseded, or zero if the
+// key did not exist.
 func (l *FeedChange) Superseded() Revision { return l.old }
 
 // VersionAt returns the version of a key that was written at a revision. The error is ErrCompacted
@@ -96,5 +101,7 @@ func (r *record) keyVersion(rev Revision) Item {
 	return it
 }
 
-// SetTypeChangeRecreates sets whether a key that gets a value of another type starts a new generation, with a new create revision and version 1. Otherwise its generation continues. It needs Lock.
+// SetTypeChangeRecreates sets whether a key that gets a value of another type starts a new
+// generation, with a new create revision and version 1. Otherwise its generation continues. It
+// needs Lock.
 func (s *Store) SetTypeChangeRecreates(begin bool) { s.typeChangeRecreates = begin }

@@ -6,9 +6,17 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// table finds the cells of one keyspace by the hash of their key. It keeps them in hash order, which is the order of SCAN. A SCAN cursor is the hash at which to continue, and stays valid whatever is added, removed or split meanwhile.
+// table finds the cells of one keyspace by the hash of their key. It keeps them in hash order,
+// which is the order of SCAN. A SCAN cursor is the hash at which to continue, and stays valid
+// whatever is added, removed or split meanwhile.
 //
-// The top rootBits of the hash select a slot of the root. Below it is an extendible directory of segments. Each segment is a sorted array of 8-byte entries: the remaining tagBits of the hash, then the cell's handle. A full segment is split in two at its middle bit. That touches neither cells nor other segments, so the whole table never has to be rehashed at once. Since hashes are uniform, an entry's index in its segment can be guessed to within a cache line or two. (Open addressing uses as much memory at its usual load and has no order; a sorted tree of handles has order, but each comparison costs a cache miss.)
+// The top rootBits of the hash select a slot of the root. Below it is an extendible directory of
+// segments. Each segment is a sorted array of 8-byte entries: the remaining tagBits of the hash,
+// then the cell's handle. A full segment is split in two at its middle bit. That touches neither
+// cells nor other segments, so the whole table never has to be rehashed at once. Since hashes are
+// uniform, an entry's index in its segment can be guessed to within a cache line or two. (Open
+// addressing uses as much memory at its usual load and has no order; a sorted tree of handles has
+// order, but each comparison costs a cache miss.)
 type table struct {
 	mem  *slab.Arena
 	root [1 << rootBits]*directory
@@ -141,7 +149,8 @@ func growth(capacity uint16) uint16 {
 	return segmentStep
 }
 
-// resize moves a segment's entries to a slot of another size. If the slab rounds both sizes to the same class, that is wasted work, but correct.
+// resize moves a segment's entries to a slot of another size. If the slab rounds both sizes to the
+// same class, that is wasted work, but correct.
 func (t *table) resize(s segment, capacity uint16) segment {
 	old := s
 	s.cap = capacity
@@ -201,7 +210,8 @@ func (d *directory) double() {
 	d.slots, d.depth = slots, d.depth+1
 }
 
-// ascend calls fn with the handles whose hash is at least from, in the order of hashes, until fn returns false.
+// ascend calls fn with the handles whose hash is at least from, in the order of hashes, until fn
+// returns false.
 func (t *table) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
 	if from>>hashBits != 0 {
 		return
@@ -236,7 +246,11 @@ func (t *table) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
 	}
 }
 
-// pick returns a handle chosen by seed, each with about the same probability, or 0 if the table is empty. In a small table it counts up to the handle. In a large one it probes random positions until it hits an entry, so every entry is equally likely. That takes few attempts if the directory is well filled. A table that has shrunk to a fraction of its size is walked from a random position instead.
+// pick returns a handle chosen by seed, each with about the same probability, or 0 if the table is
+// empty. In a small table it counts up to the handle. In a large one it probes random positions
+// until it hits an entry, so every entry is equally likely. That takes few attempts if the
+// directory is well filled. A table that has shrunk to a fraction of its size is walked from a
+// random position instead.
 func (t *table) pick(seed uint64) uint32 {
 	if t.len <= pickWalkMax {
 		return t.nth(splitMix(seed))
@@ -293,7 +307,8 @@ func (t *table) pickFrom(hash uint64) (ref uint32) {
 	return ref
 }
 
-// drop frees the segments of one directory and returns how many entries they had, or -1 if no directory is left.
+// drop frees the segments of one directory and returns how many entries they had, or -1 if no
+// directory is left.
 func (t *table) drop() int {
 	for i, d := range t.root {
 		if d == nil {

@@ -149,7 +149,8 @@ func TestTablePickIsUniform(t *testing.T) {
 	}
 }
 
-// A scan shows each key that exists throughout exactly once, whatever is added and removed between its calls.
+// A scan shows each key that exists throughout exactly once, whatever is added and removed between
+// its calls.
 func TestScanAmongChanges(t *testing.T) {
 	s := newStore(t)
 	stay := func(i int) string { return fmt.Sprint("stay", i) }

@@ -10,13 +10,14 @@ import (
 // treeDegree makes leaves of up to 127 handles: 512 bytes.
 const treeDegree = 64
 
-// tree keeps the handles of one keyspace in the order of their keys. It is a google/btree whose items have 32 bits, and whose comparison reads
-// the keys from the slab.
+// tree keeps the handles of one keyspace in the order of their keys. It is a google/btree whose
+// items have 32 bits, and whose comparison reads the keys from the slab.
 type tree struct {
 	t *btree.BTreeG[uint32]
 	h *heap
 
-	// probe is the key that a reader is looking for. The handle probeRef stands for it in comparisons. Readers run concurrently, so probeMu lets one of them use it at a time.
+	// probe is the key that a reader is looking for. The handle probeRef stands for it in
+	// comparisons. Readers run concurrently, so probeMu lets one of them use it at a time.
 	probe   []byte
 	probeMu sync.Mutex
 
@@ -51,7 +52,8 @@ func (t *tree) insert(ref uint32) {
 	}
 }
 
-// insertLast adds a handle whose key is greater than all others, without comparing them. Nobody may read the tree meanwhile.
+// insertLast adds a handle whose key is greater than all others, without comparing them. Nobody may
+// read the tree meanwhile.
 func (t *tree) insertLast(ref uint32) {
 	t.appending = ref
 	t.t.ReplaceOrInsert(ref)

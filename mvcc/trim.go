@@ -9,7 +9,11 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A trim removes any number of elements from one end of a list or stream in one change. It costs the same for a million elements as for a few: the tree is split, and one small record holds the position. The removed elements become a separate collection, which only the old version of that change refers to. Compaction empties it in steps before it frees the old version, so the trim's record stays on disk as long as the record of any element that it hides.
+// A trim removes any number of elements from one end of a list or stream in one change. It costs
+// the same for a million elements as for a few: the tree is split, and one small record holds the
+// position. The removed elements become a separate collection, which only the old version of that
+// change refers to. Compaction empties it in steps before it frees the old version, so the trim's
+// record stays on disk as long as the record of any element that it hides.
 
 // oldTrim is the old version that a trim leaves in history.
 type oldTrim struct {
@@ -25,8 +29,8 @@ type trimUndo struct {
 	mod   Revision    // the collection's mod revision before the trim
 }
 
-// Trim removes the first n elements of a list or stream, or the last n if last is true, in one change. The item must have at least n
-// elements.
+// Trim removes the first n elements of a list or stream, or the last n if last is true, in one
+// change. The item must have at least n elements.
 func (tx *Tx) Trim(it *Item, last bool, n int) {
 	c, k := tx.cellAndCollection(it, positionalType(it.Type))
 	count := tx.s.forest.Len(k.root)
@@ -104,7 +108,8 @@ func (tx *Tx) discardTrimUndos() {
 	tx.trims = tx.trims[:0]
 }
 
-// emptyTrimmed frees at most max of the elements that an oldTrim retains, and returns how many. It returns 0 for any other kind of old version.
+// emptyTrimmed frees at most max of the elements that an oldTrim retains, and returns how many. It
+// returns 0 for any other kind of old version.
 func (b *Batch) emptyTrimmed(ref uint32, max int) int {
 	s := b.s
 	if s.oldVersion(ref).flags&oldIsTrim == 0 {
@@ -172,7 +177,8 @@ func (r *rebuild) addTrimmed(ref uint32) error {
 	return nil
 }
 
-// appendTrim appends the record of a trim at rev that removed n elements. e is the removed element next to the remaining ones.
+// appendTrim appends the record of a trim at rev that removed n elements. e is the removed element
+// next to the remaining ones.
 func appendTrim(dst []byte, k *collection, e *Element, last bool, n int, rev Revision) []byte {
 	flags := byte(0)
 	if last {

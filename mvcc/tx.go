@@ -6,7 +6,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Tx holds one request's changes. They are applied to the index at once, each with an undo entry, and written to the batch at Commit. All methods need the store's Lock.
+// Tx holds one request's changes. They are applied to the index at once, each with an undo entry,
+// and written to the batch at Commit. All methods need the store's Lock.
 type Tx struct {
 	s       *Store
 	b       *Batch
@@ -38,7 +39,8 @@ func (tx *Tx) Revision() Revision {
 	return Revision{tx.s.current + 1, uint32(len(tx.changes)) + tx.unlisted}
 }
 
-// Keyspace returns the database's current keyspace. It makes no change, even if the database has never been used.
+// Keyspace returns the database's current keyspace. It makes no change, even if the database has
+// never been used.
 func (tx *Tx) Keyspace(db uint32) Keyspace { return tx.s.keyspace(db, latest) }
 
 // Lookup returns the key's live version, whether its deadline has passed or not.
@@ -47,7 +49,8 @@ func (tx *Tx) Lookup(ks Keyspace, key []byte) (it Item, ok bool) {
 	return it, ok
 }
 
-// LookupInto is Lookup without copying the item. If there is no live version, the item stays as it is.
+// LookupInto is Lookup without copying the item. If there is no live version, the item stays as it
+// is.
 func (tx *Tx) LookupInto(it *Item, ks Keyspace, key []byte) bool {
 	s := tx.s
 	sp := tx.View().space(ks)
@@ -66,8 +69,9 @@ func (tx *Tx) LookupInto(it *Item, ks Keyspace, key []byte) bool {
 	return true
 }
 
-// ByRef returns the live version of the key with that handle. It returns false if the key is deleted or gone, or if its keyspace was dropped.
-// A handle that was kept longer than its key may name another key by now, so callers have to compare the key.
+// ByRef returns the live version of the key with that handle. It returns false if the key is
+// deleted or gone, or if its keyspace was dropped. A handle that was kept longer than its key may
+// name another key by now, so callers have to compare the key.
 func (tx *Tx) ByRef(ref Ref) (Keyspace, Item, bool) { return tx.s.ByRef(ref) }
 
 // ByRef is Tx.ByRef for readers.
@@ -83,11 +87,12 @@ func (s *Store) ByRef(ref Ref) (Keyspace, Item, bool) {
 	return ks, s.item(uint32(ref), c), true
 }
 
-// Load returns the item's value, and reads it from disk if it is cold. Otherwise it is valid until the key's next change.
+// Load returns the item's value, and reads it from disk if it is cold. Otherwise it is valid until
+// the key's next change.
 func (tx *Tx) Load(it Item) ([]byte, error) { return tx.s.load(it) }
 
-// Put gives key a value, creating it or superseding its live version, and returns its handle. It copies key and value, which
-// may alias the old value.
+// Put gives key a value, creating it or superseding its live version, and returns its handle. It
+// copies key and value, which may alias the old value.
 func (tx *Tx) Put(ks Keyspace, key []byte, a Attr, value []byte) Ref {
 	if a.Type.HasElements() {
 		panic(fmt.Sprintf("mvcc: a value for key %q of type %d, which has elements", key, a.Type))
@@ -136,7 +141,8 @@ func (tx *Tx) newVersion(ks Keyspace, key []byte, a Attr) (ref uint32, c *cell, 
 	return ref, c, u
 }
 
-// SetAttr makes a new version of a live key with the same value; a large value is not written again.
+// SetAttr makes a new version of a live key with the same value; a large value is not written
+// again.
 func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
 	tx.charge(1, len(key))
 	s := tx.s
@@ -161,7 +167,8 @@ func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
 	return s.item(ref, c)
 }
 
-// coldSmall reads a small value that is on disk only. It returns nil if the value is in memory or large.
+// coldSmall reads a small value that is on disk only. It returns nil if the value is in memory or
+// large.
 func (tx *Tx) coldSmall(ref uint32, c *cell) []byte {
 	if !c.cold() || c.large() {
 		return nil
@@ -199,8 +206,9 @@ func (tx *Tx) makeTombstone(sp *space, ref uint32, c *cell, moved bool) {
 	tx.writeTombstone(c, rev, moved)
 }
 
-// Move gives dest the value of key, which is live and becomes a tombstone. These are two changes, the tombstone first. If dest is live, it is
-// superseded. Large values and elements are not written again. key and dest must differ.
+// Move gives dest the value of key, which is live and becomes a tombstone. These are two changes,
+// the tombstone first. If dest is live, it is superseded. Large values and elements are not written
+// again. key and dest must differ.
 func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) {
 	s := tx.s
 	ref, c := s.find(from, key)
@@ -229,12 +237,15 @@ func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) 
 	tx.makeTombstone(tx.space(from), ref, c, true)
 	_, c, _ = tx.newVersion(to, dest, a)
 	c.value, c.valueLen = field, length
-	c.version -= changes // an item's version adds the changes of its elements, which this generation has not seen; c.version may wrap around
+	// an item's version adds the changes of its elements, which this generation has not seen;
+	// c.version may wrap around
+	c.version -= changes
 	c.flags = c.flags&^cellCold | cold
 	tx.writePut(c, c.mod())
 }
 
-// Flush binds the database to a new keyspace, if the old one has any live key. That is one change, however many keys there were.
+// Flush binds the database to a new keyspace, if the old one has any live key. That is one change,
+// however many keys there were.
 func (tx *Tx) Flush(db uint32) {
 	s := tx.s
 	old := tx.Keyspace(db)
@@ -308,7 +319,8 @@ func (tx *Tx) Changes() []Change { return tx.changes }
 // View returns a view of the current state that includes the transaction's own changes.
 func (tx *Tx) View() View { return tx.s.View() }
 
-// Commit ends the transaction and passes its rows to the batch. It takes a revision only if there are changes; leases and compaction are written, but do not count as changes.
+// Commit ends the transaction and passes its rows to the batch. It takes a revision only if there
+// are changes; leases and compaction are written, but do not count as changes.
 func (tx *Tx) Commit() (main uint64, changed bool) {
 	s := tx.s
 	if len(tx.rows) > 0 {

@@ -4,7 +4,8 @@ import (
 	"fmt"
 )
 
-// undo describes how to roll back one change of the index. Changes are rolled back newest first, so each finds the index as it was right after that change.
+// undo describes how to roll back one change of the index. Changes are rolled back newest first, so
+// each finds the index as it was right after that change.
 type undo struct {
 	kind    uint8
 	freeOld bool // Commit frees the value of old
@@ -25,7 +26,9 @@ const (
 	undoTrim               // ref is a collection that was trimmed: see trimUndo
 )
 
-// txReuseMax is the maximum number of changes after which a transaction's slices are still reused. A change takes a hundred bytes of rows, and one request with a million changes must not hold on to that memory forever.
+// txReuseMax is the maximum number of changes after which a transaction's slices are still reused.
+// A change takes a hundred bytes of rows, and one request with a million changes must not hold on
+// to that memory forever.
 const txReuseMax = 16 << 10
 
 func (tx *Tx) reset() {
@@ -50,7 +53,8 @@ func (tx *Tx) addUndo(kind uint8, ref uint32) *undo {
 	return u
 }
 
-// addChange appends a change to those of the request; the caller fills in the rest. It writes directly into the list, since copying fields right after they were written would stall the CPU.
+// addChange appends a change to those of the request; the caller fills in the rest. It writes
+// directly into the list, since copying fields right after they were written would stall the CPU.
 func (tx *Tx) addChange(kind ChangeKind, ks Keyspace) *Change {
 	rev := tx.Revision()
 	tx.changes = extend(tx.changes)
@@ -66,10 +70,13 @@ func (tx *Tx) addKeyChange(kind ChangeKind, ks Keyspace, ref uint32, c *cell, ol
 	n.Ref, n.Key, n.Existed, n.Old, n.New = Ref(ref), tx.s.key(c), true, old, now
 }
 
-// extend lengthens a list by one element, which keeps its old content. The elements are large and use few of their fields, so clearing them would take longer than filling them in.
+// extend lengthens a list by one element, which keeps its old content. The elements are large and
+// use few of their fields, so clearing them would take longer than filling them in.
 func extend[T any](list []T) []T { return ensureCapacity(list, 1)[:len(list)+1] }
 
-// ensureCapacity returns the list with capacity for n more elements. When the list is full, its capacity doubles. Go would grow a long slice by only a quarter, and a request with 200,000 changes would copy hundreds of megabytes.
+// ensureCapacity returns the list with capacity for n more elements. When the list is full, its
+// capacity doubles. Go would grow a long slice by only a quarter, and a request with 200,000
+// changes would copy hundreds of megabytes.
 func ensureCapacity[T any](list []T, n int) []T {
 	if len(list)+n <= cap(list) {
 		return list
@@ -77,13 +84,15 @@ func ensureCapacity[T any](list []T, n int) []T {
 	return doubled(list, n)
 }
 
-// doubled returns a copy with twice the capacity, or with capacity for n more elements. slices.Grow would write to all of it, and so commit its memory at once.
+// doubled returns a copy with twice the capacity, or with capacity for n more elements. slices.Grow
+// would write to all of it, and so commit its memory at once.
 func doubled[T any](list []T, n int) []T {
 	const capacityMin = 16
 	return append(make([]T, 0, len(list)+max(n, len(list), capacityMin)), list...)
 }
 
-// Expect announces work on n elements. A bounded attempt that is too small for them is aborted at once.
+// Expect announces work on n elements. A bounded attempt that is too small for them is aborted at
+// once.
 func (tx *Tx) Expect(n int) {
 	if f := tx.s.scratch; f != nil {
 		f.o.ExpectedChanges = max(f.o.ExpectedChanges, n)
@@ -92,13 +101,15 @@ func (tx *Tx) Expect(n int) {
 	}
 }
 
-// Reserve calls Expect, and preallocates space for n element changes. It saves time if the number is known in advance.
+// Reserve calls Expect, and preallocates space for n element changes. It saves time if the number
+// is known in advance.
 func (tx *Tx) Reserve(n int) {
 	tx.Expect(n)
 	tx.elements = ensureCapacity(tx.elements, tx.ReserveKeys(n))
 }
 
-// ReserveKeys preallocates space for n key changes, or for as many as the allowance permits, and returns that number.
+// ReserveKeys preallocates space for n key changes, or for as many as the allowance permits, and
+// returns that number.
 func (tx *Tx) ReserveKeys(n int) int {
 	if tx.s.scratch != nil || tx.allowance != nil && tx.allowance.checkpoint != nil { // its lists stay short
 		return 0
@@ -177,7 +188,8 @@ func (tx *Tx) applyUndo(u *undo) {
 	}
 }
 
-// dropNewestOldVersion removes the history that the newest change left. That change must have been to this cell.
+// dropNewestOldVersion removes the history that the newest change left. That change must have been
+// to this cell.
 func (x *index) dropNewestOldVersion(c *cell) {
 	if !c.live() {
 		x.tombs.popBack()

@@ -8,9 +8,11 @@ import (
 	"slices"
 )
 
-// View is the store as of the end of one revision, or as it is now. It is a small value that owns no resources. Its methods need the store's RLock (or the Tx), except Load.
+// View is the store as of the end of one revision, or as it is now. It is a small value that owns
+// no resources. Its methods need the store's RLock (or the Tx), except Load.
 //
-// If a view's revision is compacted while the view is in use, the view becomes empty. So a reader that releases the lock between steps has to check Err after each step.
+// If a view's revision is compacted while the view is in use, the view becomes empty. So a reader
+// that releases the lock between steps has to check Err after each step.
 type View struct {
 	s    *Store
 	main uint64 // latest means the current state
@@ -21,8 +23,8 @@ const latest = math.MaxUint64
 // View returns the store as it is now, including transactions that are committed but not published.
 func (s *Store) View() View { return View{s, latest} }
 
-// At returns the store as of the end of revision main. It returns ErrCompacted below the compacted revision, and ErrFuture above Revision. It
-// needs RLock.
+// At returns the store as of the end of revision main. It returns ErrCompacted below the compacted
+// revision, and ErrFuture above Revision. It needs RLock.
 func (s *Store) At(main uint64) (View, error) {
 	if main < s.compacted {
 		return View{}, ErrCompacted
@@ -41,7 +43,8 @@ func (v View) Err() error {
 	return nil
 }
 
-// Revision returns the main revision that the view shows. For a view of the current state, it may be ahead of Store.Revision by the batch that is being committed.
+// Revision returns the main revision that the view shows. For a view of the current state, it may
+// be ahead of Store.Revision by the batch that is being committed.
 func (v View) Revision() uint64 { return min(v.main, v.s.current) }
 
 // Keyspace returns the keyspace to which the database is bound.
@@ -62,13 +65,15 @@ func (v View) Databases() []DatabaseBinding {
 	return out
 }
 
-// Binding says from when on a database was bound to a keyspace. From is zero for its original keyspace.
+// Binding says from when on a database was bound to a keyspace. From is zero for its original
+// keyspace.
 type Binding struct {
 	From     Revision
 	Keyspace Keyspace
 }
 
-// Bindings returns the database's binding at the end of main, which must not be below Compacted, and all later ones up to the view.
+// Bindings returns the database's binding at the end of main, which must not be below Compacted,
+// and all later ones up to the view.
 func (v View) Bindings(db uint32, main uint64) []Binding {
 	out := []Binding{{Keyspace: originalKeyspace(db)}}
 	for _, b := range v.s.bound[db] {
@@ -143,7 +148,8 @@ func (v View) visibleOldVersion(c *cell) *oldVersion {
 	return nil
 }
 
-// currentItem returns the item of the cell's own version. Its elements may have changed since the view.
+// currentItem returns the item of the cell's own version. Its elements may have changed since the
+// view.
 func (v View) currentItem(ref uint32, c *cell) Item {
 	it := v.s.item(ref, c)
 	if it.coll != 0 && v.s.collection(it.coll).modMain > v.main {
@@ -162,7 +168,8 @@ func (v View) oldItem(c *cell, p *oldVersion) Item {
 	return it
 }
 
-// readOldItem reads the record of a superseded version. The record must be in Pebble as long as a view can reach it.
+// readOldItem reads the record of a superseded version. The record must be in Pebble as long as a
+// view can reach it.
 func (s *Store) readOldItem(c *cell, rev Revision) Item {
 	r, err := s.readRecord(rev)
 	if err == nil && (r.kind != kindPut || !bytes.Equal(r.key, s.key(c))) {
@@ -178,8 +185,9 @@ func (s *Store) readOldItem(c *cell, rev Revision) Item {
 	return it
 }
 
-// Load returns the item's value. A cold value is read from disk, which needs no lock, and belongs to the caller. Otherwise it aliases the
-// store. ErrCompacted means that the row is gone: the key was changed meanwhile, and compaction passed the change. Then look the key up again.
+// Load returns the item's value. A cold value is read from disk, which needs no lock, and belongs
+// to the caller. Otherwise it aliases the store. ErrCompacted means that the row is gone: the key
+// was changed meanwhile, and compaction passed the change. Then look the key up again.
 func (v View) Load(it Item) ([]byte, error) { return v.s.load(it) }
 
 // Len returns the number of live keys. For a historical view it has to count them.
@@ -203,7 +211,8 @@ func (v View) Len(ks Keyspace) int {
 	return n
 }
 
-// Ascend calls fn with every live key from the given one on, in the order of keys, until fn returns false. fn must not change the store.
+// Ascend calls fn with every live key from the given one on, in the order of keys, until fn returns
+// false. fn must not change the store.
 func (v View) Ascend(ks Keyspace, from []byte, fn func(Item) bool) {
 	sp := v.space(ks)
 	if sp == nil {
@@ -219,10 +228,14 @@ func (v View) Ascend(ks Keyspace, from []byte, fn func(Item) bool) {
 	})
 }
 
-// scanDeadMax limits how many tombstones, and keys that the view does not see, Scan passes for each item asked for.
+// scanDeadMax limits how many tombstones, and keys that the view does not see, Scan passes for each
+// item asked for.
 const scanDeadMax = 10
 
-// Scan calls fn with about count live keys from the cursor on, which is 0 at first. It returns the next cursor, or 0 at the end. The cursor is a position in the order of name hashes, so no state is needed between calls. A key that exists during the whole scan is returned exactly once, whatever else changes. Keys with equal hashes are returned together.
+// Scan calls fn with about count live keys from the cursor on, which is 0 at first. It returns the
+// next cursor, or 0 at the end. The cursor is a position in the order of name hashes, so no state
+// is needed between calls. A key that exists during the whole scan is returned exactly once,
+// whatever else changes. Keys with equal hashes are returned together.
 func (v View) Scan(ks Keyspace, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
@@ -247,7 +260,9 @@ func (v View) Scan(ks Keyspace, cursor uint64, count int, fn func(Item)) (next u
 	return next
 }
 
-// ScanReplicated is Scan for commands that store its results: keys, order and cursor are the same on every replica, however many tombstones the replica has. It skips all tombstones in its way, which takes time.
+// ScanReplicated is Scan for commands that store its results: keys, order and cursor are the same
+// on every replica, however many tombstones the replica has. It skips all tombstones in its way,
+// which takes time.
 func (v View) ScanReplicated(ks Keyspace, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
@@ -288,8 +303,8 @@ func (v View) ascendByHash(sp *space, from uint64, fn func(hash uint64, it Item)
 	})
 }
 
-// randomAttempts limits how many tombstones Random may hit before it takes the next live key instead, and randomSteps how far it searches for
-// that.
+// randomAttempts limits how many tombstones Random may hit before it takes the next live key
+// instead, and randomSteps how far it searches for that.
 const (
 	randomAttempts = 32
 	randomSteps    = 1000
@@ -298,9 +313,10 @@ const (
 // RandomCursor returns a cursor at which Scan may begin, chosen by seed.
 func RandomCursor(seed uint64) uint64 { return seed >> (64 - hashBits) }
 
-// Random returns a live key chosen by seed, each with about the same chance. It returns false if there is none, or if it finds none among very
-// many tombstones that are not compacted yet. The choice depends on how the table grew on this replica, so it is for reads: no change may
-// follow from it.
+// Random returns a live key chosen by seed, each with about the same chance. It returns false if
+// there is none, or if it finds none among very many tombstones that are not compacted yet. The
+// choice depends on how the table grew on this replica, so it is for reads: no change may follow
+// from it.
 func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 	sp := v.space(ks)
 	if sp == nil || v.s.scratch != nil { // a scratch store has only some of the keys
@@ -331,8 +347,9 @@ func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 	return it, ok
 }
 
-// HadElements reports whether a version of a key, at or below the main revision from, is a collection. It looks at no more than max versions.
-// If it finds no collection among them, it returns the revision at which to continue, or 0 if no version is left.
+// HadElements reports whether a version of a key, at or below the main revision from, is a
+// collection. It looks at no more than max versions. If it finds no collection among them, it
+// returns the revision at which to continue, or 0 if no version is left.
 func (v View) HadElements(ks Keyspace, key []byte, from uint64, max int) (had bool, next uint64) {
 	_, c := v.cellOf(ks, key)
 	if c == nil {

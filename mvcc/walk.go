@@ -2,7 +2,8 @@ package mvcc
 
 import "bytes"
 
-// Walk is a position in a walk over the keys of all databases, ordered by database and name. The zero value is the beginning.
+// Walk is a position in a walk over the keys of all databases, ordered by database and name. The
+// zero value is the beginning.
 type Walk struct {
 	DB   uint32 `json:"db"`
 	Key  []byte `json:"key"` // the next key to look at
@@ -12,7 +13,9 @@ type Walk struct {
 // walkStep is how many names one step of a walk looks at, which takes well under a millisecond.
 const walkStep = 1000
 
-// Step continues a walk over the databases below a number. It calls fn with the live keys whose names are wanted. If fn returns false, the step ends, and the next one begins with the same key. The caller may release the lock between steps.
+// Step continues a walk over the databases below a number. It calls fn with the live keys whose
+// names are wanted. If fn returns false, the step ends, and the next one begins with the same key.
+// The caller may release the lock between steps.
 func (v View) Step(w *Walk, databases uint32, wanted func(key []byte) bool, fn func(*Item) bool) {
 	for _, b := range v.Databases() {
 		sp := v.space(b.Keyspace)

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestLongHistory compares ranges of long histories with the list of all writes. One revision has many changes.
+// TestLongHistory compares ranges of long histories with the list of all writes. One revision has
+// many changes.
 func TestLongHistory(t *testing.T) {
 	const many = 512
 	s := newStore(t)
@@ -35,7 +36,9 @@ func TestLongHistory(t *testing.T) {
 		if compacted > 0 {
 			compact(t, s, compacted)
 		}
-		for _, r := range [][2]uint64{{0, last}, {0, last / 2}, {last / 2, last}, {last / 2, last/2 + 1}, {last - 1, math.MaxUint64}, {7, 6}, {last + 1, last + 9}} {
+		for _, r := range [][2]uint64{
+			{0, last}, {0, last / 2}, {last / 2, last}, {last / 2, last/2 + 1}, {last - 1, math.MaxUint64}, {7, 6}, {last + 1, last + 9},
+		} {
 			checkVersions(t, s, written, r[0], r[1])
 			checkChanges(t, s, changed, r[0], r[1])
 		}
@@ -60,7 +63,8 @@ func checkVersions(t *testing.T, s *Store, written []Revision, from, to uint64) 
 			slices.Reverse(got)
 		}
 		if !slices.Equal(got, want) {
-			t.Fatalf("compacted to %d, %d..%d has %d versions, want %d; newest first: %v", s.Compacted(), from, to, len(got), len(want), newestFirst)
+			t.Fatalf("compacted to %d, %d..%d has %d versions, want %d; newest first: %v",
+				s.Compacted(), from, to, len(got), len(want), newestFirst)
 		}
 	}
 }

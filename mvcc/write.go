@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// row is a row that a transaction will write. Its bytes are tx.buf[from:to], or those of a large value's slot.
+// row is a row that a transaction will write. Its bytes are tx.buf[from:to], or those of a large
+// value's slot.
 type row struct {
 	kind     byte // as in the row's key; rowDropLease for the deletion of a lease
 	rev      Revision
@@ -25,11 +26,13 @@ const (
 	rowDropMeta  = 'M'
 )
 
-// rowSeparate is the kind of an r row that is stored with its key in Tx.savedRows, rather than in tx.buf.
+// rowSeparate is the kind of an r row that is stored with its key in Tx.savedRows, rather than in
+// tx.buf.
 const rowSeparate = 'R'
 
-// chainHashBytes is how many bytes at the start of tx.buf are reserved for the chain hash. After them come the keys of r rows, each with its
-// record. So if there are no other rows, everything that the next chain hash covers is in one piece.
+// chainHashBytes is how many bytes at the start of tx.buf are reserved for the chain hash. After
+// them come the keys of r rows, each with its record. So if there are no other rows, everything
+// that the next chain hash covers is in one piece.
 const chainHashBytes = 8
 
 // rowSlack is enough for most rows of elements in tx.buf.
@@ -48,7 +51,9 @@ func (tx *Tx) addRow(rev Revision, from int) {
 	r.kind, r.rev.Main, r.rev.Sub, r.from, r.to = 'r', rev.Main, rev.Sub, from, len(tx.buf)
 }
 
-// needsOwnBuffer reports whether that many bytes should be allocated separately, instead of being appended to buf. A buffer that grows to a hundred megabytes uses several times as much, counting its earlier copies.
+// needsOwnBuffer reports whether that many bytes should be allocated separately, instead of being
+// appended to buf. A buffer that grows to a hundred megabytes uses several times as much, counting
+// its earlier copies.
 func needsOwnBuffer(buf []byte, bytes int) bool { return bytes >= 1<<10 && len(buf)+bytes > 1<<20 }
 
 func (tx *Tx) addSeparateRow(rev Revision, keyAndRecord []byte) {
@@ -56,7 +61,8 @@ func (tx *Tx) addSeparateRow(rev Revision, keyAndRecord []byte) {
 	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: rowSeparate, rev: rev, id: uint64(len(tx.savedRows))})
 }
 
-// writePut adds the row of the cell's current version. It encodes the record now, since the cell may change again before Commit.
+// writePut adds the row of the cell's current version. It encodes the record now, since the cell
+// may change again before Commit.
 func (tx *Tx) writePut(c *cell, rev Revision) {
 	if tx.version != 0 {
 		tx.setVersion(c)
@@ -99,7 +105,8 @@ func (tx *Tx) DeleteLease(id uint64) {
 	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: rowDropLease, id: id})
 }
 
-// PutMeta writes an m row like Batch.SetMeta, but as a part of the transaction, so the chain hash covers it. It copies both.
+// PutMeta writes an m row like Batch.SetMeta, but as a part of the transaction, so the chain hash
+// covers it. It copies both.
 func (tx *Tx) PutMeta(name string, value []byte) {
 	checkMeta(name)
 	from := len(tx.buf)
@@ -131,7 +138,8 @@ func (tx *Tx) write() {
 	tx.s.chain = xxhash.Sum64(tx.buf)
 }
 
-// writeMixed is write for rows of several kinds. The chain hash gets the same bytes, piece by piece.
+// writeMixed is write for rows of several kinds. The chain hash gets the same bytes, piece by
+// piece.
 func (tx *Tx) writeMixed() {
 	s, b := tx.s, tx.b.db
 	var word [8]byte

@@ -5,7 +5,8 @@ import (
 	"math"
 )
 
-// FileLimits bound the memory that reading a file takes. A key is loaded completely before the visitor gets it. A limit of 0 means no limit.
+// FileLimits bound the memory that reading a file takes. A key is loaded completely before the
+// visitor gets it. A limit of 0 means no limit.
 type FileLimits struct {
 	String uint64 // bytes of one string, after decompression
 	Key    uint64 // bytes of memory for one key with all its elements

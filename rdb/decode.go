@@ -14,15 +14,19 @@ import (
 // deadlineMax is the largest deadline of a field, in Unix milliseconds, as in Redis.
 const deadlineMax = 1<<48 - 1
 
-// Decode reads a payload of DUMP. RESTORE answers ErrVersion and ErrChecksum with one text, and all other errors with another.
+// Decode reads a payload of DUMP. RESTORE answers ErrVersion and ErrChecksum with one text, and all
+// other errors with another.
 func Decode(payload []byte) (*Value, error) { return DecodeUpTo(VersionMax, payload, math.MaxUint64) }
 
-// DecodeUpTo is Decode with limits. It accepts format versions up to newest, and compressed strings may expand to expandedMax bytes in total. Without such a limit they can expand to 88 times the length of the payload.
+// DecodeUpTo is Decode with limits. It accepts format versions up to newest, and compressed strings
+// may expand to expandedMax bytes in total. Without such a limit they can expand to 88 times the
+// length of the payload.
 func DecodeUpTo(newest int, payload []byte, expandedMax uint64) (*Value, error) {
 	return DecodeWithin(Limits{newest, expandedMax, math.MaxUint64}, payload)
 }
 
-// Limits bound a payload. One that exceeds Expanded or Items gives an error that is both ErrLimit and ErrCorrupt.
+// Limits bound a payload. One that exceeds Expanded or Items gives an error that is both ErrLimit
+// and ErrCorrupt.
 type Limits struct {
 	Version  int    // the newest version of the format that is accepted
 	Expanded uint64 // bytes of the compressed strings after decompression, together
@@ -101,7 +105,8 @@ func readValue(s *source, k kind) (v *Value, err error) {
 		err = corrupt("no value is of the kind %d", k)
 	}
 	switch k {
-	case kindIntset, kindSetListpack, kindZSetZiplist, kindZSetListpack, kindHashZiplist, kindHashListpack: // not a zipmap: its size decides the form
+	case kindIntset, kindSetListpack, kindZSetZiplist, kindZSetListpack, kindHashZiplist, kindHashListpack:
+		// not a zipmap: its size decides the form
 		v.Form = Packed
 	}
 	if err != nil {
@@ -123,8 +128,9 @@ func readStrings(s *source, n uint64) ([][]byte, error) {
 	return out, nil
 }
 
-// packedItemBytes is the assumed average size of the elements that are packed into one string. A string that is too long by this estimate is refused without
-// unpacking it. An element takes at least two bytes, so up to four times the limit may be unpacked before the elements are counted.
+// packedItemBytes is the assumed average size of the elements that are packed into one string. A
+// string that is too long by this estimate is refused without unpacking it. An element takes at
+// least two bytes, so up to four times the limit may be unpacked before the elements are counted.
 const packedItemBytes = 8
 
 // readPacked reads a string and passes it to unpack.
@@ -209,7 +215,8 @@ func readSet(s *source, k kind) (out [][]byte, err error) {
 	return out, checkDistinct(len(out), func(i int) []byte { return out[i] })
 }
 
-// distinctPairwiseMax is the largest number of names that are compared pairwise. For so few this is faster than a map, which would cost more than the rest of decoding.
+// distinctPairwiseMax is the largest number of names that are compared pairwise. For so few this is
+// faster than a map, which would cost more than the rest of decoding.
 const distinctPairwiseMax = 16
 
 // checkDistinct checks that no two of n names are equal.
@@ -270,7 +277,9 @@ func checkDistinctFields(fields []Field) error {
 	return checkDistinct(len(fields), func(i int) []byte { return fields[i].Name })
 }
 
-// readHashTTL reads a hash whose fields have deadlines. Except in release candidates of the format, the earliest deadline comes first. The deadlines in a listpack are absolute; in the other encoding they are relative to the earliest one.
+// readHashTTL reads a hash whose fields have deadlines. Except in release candidates of the format,
+// the earliest deadline comes first. The deadlines in a listpack are absolute; in the other
+// encoding they are relative to the earliest one.
 func readHashTTL(s *source, k kind) (out []Field, err error) {
 	var earliest uint64
 	if k == kindHashTTL || k == kindHashPackTTL {
@@ -341,7 +350,8 @@ func readHashPackTTL(s *source) ([]Field, error) {
 	return out, nil
 }
 
-// readValkey reads a type that only Valkey writes: a hash with a deadline after each field, where -1 means none.
+// readValkey reads a type that only Valkey writes: a hash with a deadline after each field, where
+// -1 means none.
 func readValkey(s *source, k kind) (*Value, error) {
 	if k != kindHashValkey {
 		return nil, corrupt("no value of Valkey is of the kind %d", k)
@@ -463,7 +473,8 @@ func readScore(s *source, k kind) (float64, error) {
 	return parseScore(b)
 }
 
-// parseScore reads a score in text. As in C, a number that is too large is infinite, and underscores are no part of numbers.
+// parseScore reads a score in text. As in C, a number that is too large is infinite, and
+// underscores are no part of numbers.
 func parseScore(b []byte) (float64, error) {
 	score, err := strconv.ParseFloat(string(b), 64)
 	if err != nil && !errors.Is(err, strconv.ErrRange) || math.IsNaN(score) || bytes.IndexByte(b, '_') >= 0 {

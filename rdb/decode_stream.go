@@ -31,8 +31,8 @@ func (s *source) lengthID() (id StreamID, err error) {
 	return id, err
 }
 
-// readStream reads a stream. It checks more than Redis does: the entries must ascend up to the last ID, and their number must be right. Otherwise
-// later commands would answer wrongly.
+// readStream reads a stream. It checks more than Redis does: the entries must ascend up to the last
+// ID, and their number must be right. Otherwise later commands would answer wrongly.
 func readStream(s *source, k kind) (*StreamValue, error) {
 	out := &StreamValue{}
 	nodes, err := s.length()
@@ -340,7 +340,8 @@ func readConsumers(s *source, k kind, g *Group) error {
 	return checkDistinct(len(g.Consumers), func(i int) []byte { return g.Consumers[i].Name })
 }
 
-// readReleased reads the pending IDs that have no consumer, and gives them to one with an empty name.
+// readReleased reads the pending IDs that have no consumer, and gives them to one with an empty
+// name.
 func readReleased(s *source, g *Group) error {
 	at := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
 	if at < 0 && slices.ContainsFunc(g.Pending, func(p Pending) bool { return p.Consumer < 0 }) {
@@ -372,7 +373,8 @@ func readOwned(s *source, g *Group, consumer int) error {
 	return nil
 }
 
-// sortConsumers sorts the consumers of a group by name, and updates their indexes in the pending entries.
+// sortConsumers sorts the consumers of a group by name, and updates their indexes in the pending
+// entries.
 func sortConsumers(g *Group) {
 	order := make([]int, len(g.Consumers)) // the old index for each new one
 	for i := range order {
@@ -389,7 +391,9 @@ func sortConsumers(g *Group) {
 	}
 }
 
-// estimateRead returns how many entries a group has read up to its last ID, or -1 if that cannot be known. Dumps from before Redis 7.0 hold neither this number nor that of the deleted entries, so the estimate assumes that none were deleted.
+// estimateRead returns how many entries a group has read up to its last ID, or -1 if that cannot be
+// known. Dumps from before Redis 7.0 hold neither this number nor that of the deleted entries, so
+// the estimate assumes that none were deleted.
 func estimateRead(s *StreamValue, last StreamID) int64 {
 	switch {
 	case s.Added == 0:

@@ -7,7 +7,8 @@ import (
 	"strconv"
 )
 
-// Collections up to these sizes are written in their compact encodings. The limits are Redis' defaults.
+// Collections up to these sizes are written in their compact encodings. The limits are Redis'
+// defaults.
 const (
 	intsetMax        = 512 // members of a set of numbers
 	hashPackMax      = 512 // fields
@@ -18,7 +19,8 @@ const (
 	listPlainMin     = 1 << 30 // an element of this size or more has a plain node of its own, without a listpack
 )
 
-// listItemHead is the overhead that Redis adds to an element's size when it checks whether the element fits into a node.
+// listItemHead is the overhead that Redis adds to an element's size when it checks whether the
+// element fits into a node.
 const listItemHead = 8
 
 // Containers of a node of a quicklist.
@@ -33,12 +35,14 @@ const intTextMax = 11
 // footerBytes are the version and the checksum at the end of a payload.
 const footerBytes = 2 + 8
 
-// AppendDump appends the payload that DUMP replies for v. If hashes and sets are in the same order, it equals the payload of Redis 7.0 with default
-// settings, byte for byte. Redis 7.0 has no hashes with deadlines; they are written as Redis 7.4 does. v must meet the conditions in the comments of
+// AppendDump appends the payload that DUMP replies for v. If hashes and sets are in the same order,
+// it equals the payload of Redis 7.0 with default settings, byte for byte. Redis 7.0 has no hashes
+// with deadlines; they are written as Redis 7.4 does. v must meet the conditions in the comments of
 // Value.
 func AppendDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encoder{}) }
 
-// Dumper reuses the compression table across payloads, because allocating it takes far longer than encoding a short payload. The zero value is ready for use, by one goroutine at a time.
+// Dumper reuses the compression table across payloads, because allocating it takes far longer than
+// encoding a short payload. The zero value is ready for use, by one goroutine at a time.
 type Dumper struct{ lzf lzf }
 
 // Append is AppendDump.
@@ -49,8 +53,9 @@ func (d *Dumper) Append(dst []byte, v *Value) []byte {
 	return dst
 }
 
-// AppendPlainDump is AppendDump without compression, for a payload that is read again soon: compression takes many times as long as the rest.
-// A stream that has a StreamOnce is written as Redis 8.6 does.
+// AppendPlainDump is AppendDump without compression, for a payload that is read again soon:
+// compression takes many times as long as the rest. A stream that has a StreamOnce is written as
+// Redis 8.6 does.
 func AppendPlainDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encoder{plain: true}) }
 
 func appendDump(dst []byte, v *Value, e *encoder) []byte {
@@ -130,7 +135,8 @@ func kindOfHash(fields []Field, form Form) kind {
 	return kindHash
 }
 
-// numbers returns the members of a set as integers. It reports false if the set cannot be an intset.
+// numbers returns the members of a set as integers. It reports false if the set cannot be an
+// intset.
 func numbers(set [][]byte) ([]int64, bool) {
 	if len(set) > intsetMax {
 		return nil, false
@@ -242,8 +248,9 @@ func (e *encoder) string(s []byte) {
 	e.dst = append(e.dst, s...)
 }
 
-// list appends the nodes that Redis would have after pushing the elements at the tail. The number of nodes comes first. So the nodes of a short list
-// are encoded in a buffer of their own, and those of a long list are counted before they are encoded.
+// list appends the nodes that Redis would have after pushing the elements at the tail. The number
+// of nodes comes first. So the nodes of a short list are encoded in a buffer of their own, and
+// those of a long list are counted before they are encoded.
 func (e *encoder) list(list [][]byte) {
 	nodes := uint64(0)
 	if e.drain != nil && len(list) > listWholeMax {
@@ -265,7 +272,8 @@ func (e *encoder) list(list [][]byte) {
 	e.dst = append(e.dst, e.node...)
 }
 
-// listNode appends the node that starts at the element from, and returns the index of the first element after the node.
+// listNode appends the node that starts at the element from, and returns the index of the first
+// element after the node.
 func (e *encoder) listNode(list [][]byte, from int) (next int) {
 	if len(list[from]) >= listPlainMin {
 		e.length(nodePlain)
@@ -278,7 +286,8 @@ func (e *encoder) listNode(list [][]byte, from int) (next int) {
 	return next
 }
 
-// packNode fills pack with the elements of the node that starts at from, and returns the index of the first element after the node.
+// packNode fills pack with the elements of the node that starts at from, and returns the index of
+// the first element after the node.
 func (e *encoder) packNode(list [][]byte, from int) (next int) {
 	e.pack.reset()
 	for next = from; ; {
@@ -286,13 +295,15 @@ func (e *encoder) packNode(list [][]byte, from int) (next int) {
 			e.pack.add(list[next])
 		}
 		next++
-		if next == len(list) || len(list[from]) >= listPlainMin || len(list[next]) >= listPlainMin || e.pack.size()+len(list[next])+listItemHead > listNodeBytesMax {
+		if next == len(list) || len(list[from]) >= listPlainMin || len(list[next]) >= listPlainMin ||
+			e.pack.size()+len(list[next])+listItemHead > listNodeBytesMax {
 			return next
 		}
 	}
 }
 
-// hashTTL appends the earliest deadline, then the fields. Their deadlines count from one millisecond before the earliest; 0 means none.
+// hashTTL appends the earliest deadline, then the fields. Their deadlines count from one
+// millisecond before the earliest; 0 means none.
 func (e *encoder) hashTTL(fields []Field) {
 	earliest := int64(math.MaxInt64)
 	for _, f := range fields {

@@ -5,7 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// A node of a stream holds at most this many entries, and takes no more when it has this many bytes. They are Redis' defaults.
+// A node of a stream holds at most this many entries, and takes no more when it has this many
+// bytes. They are Redis' defaults.
 const (
 	streamNodeMax      = 100
 	streamNodeBytesMax = 4096
@@ -17,13 +18,16 @@ const (
 	entrySameFields = 1 << 1 // the fields are those in the node's head, and are not repeated
 )
 
-// entryHead is the number of items that an entry has in addition to its fields and values: flags, and both halves of the ID.
+// entryHead is the number of items that an entry has in addition to its fields and values: flags,
+// and both halves of the ID.
 const entryHead = 3
 
-// streamIDBytes is the length of an ID as the key of a node and in a list of pending entries: both halves in big endian.
+// streamIDBytes is the length of an ID as the key of a node and in a list of pending entries: both
+// halves in big endian.
 const streamIDBytes = 16
 
-// stream appends the nodes that Redis would have after adding the entries, then the rest of the stream. Each node is its ID and a listpack:
+// stream appends the nodes that Redis would have after adding the entries, then the rest of the
+// stream. Each node is its ID and a listpack:
 //
 //	live entries, deleted entries, number of fields, their names, 0                     the fields are those of the first entry
 //	flags, ID minus the node's (2 items), values, number of items before this one       for an entry with the same fields
@@ -85,8 +89,8 @@ func (e *encoder) group(g *Group, withActive bool) {
 	}
 }
 
-// splitStream divides the entries into nodes as Redis does. Redis checks the size of a node before it adds an entry to it. The number of entries in
-// the node's head takes one byte at any time.
+// splitStream divides the entries into nodes as Redis does. Redis checks the size of a node before
+// it adds an entry to it. The number of entries in the node's head takes one byte at any time.
 func splitStream(entries []Entry) [][]Entry {
 	var nodes [][]Entry
 	var pack packWriter

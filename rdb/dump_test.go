@@ -26,7 +26,8 @@ func ordered(v *Value) bool {
 	return true
 }
 
-// TestAgainstRedis builds random values with commands, and compares what Redis dumps with what we do, both ways.
+// TestAgainstRedis builds random values with commands, and compares what Redis dumps with what we
+// do, both ways.
 func TestAgainstRedis(t *testing.T) {
 	server := startRedis(t)
 	rounds := 100
@@ -86,7 +87,9 @@ func TestEdgesAgainstRedis(t *testing.T) {
 					{Type: ZSet, ZSet: []Member{{Name: s, Score: 1.5}}},
 					{Type: Set, Set: [][]byte{s}},
 					{Type: Stream, Stream: &StreamValue{Added: 2, First: StreamID{1, 1}, Last: StreamID{1, 2},
-						Entries: []Entry{{ID: StreamID{1, 1}, Pairs: [][]byte{[]byte("x"), s}}, {ID: StreamID{1, 2}, Pairs: [][]byte{[]byte("x"), s}}}}},
+						Entries: []Entry{{ID: StreamID{1, 1}, Pairs: [][]byte{[]byte("x"), s}}, {ID: StreamID{1, 2}, Pairs: [][]byte{
+							[]byte("x"), s,
+						}}}}},
 				} {
 					if ours, theirs := AppendDump(nil, v), server.build("k", v); !bytes.Equal(ours, theirs) {
 						t.Fatalf("type %d of %d bytes: ours %s, redis %s", v.Type, n, shown(ours), shown(theirs))
@@ -97,7 +100,8 @@ func TestEdgesAgainstRedis(t *testing.T) {
 	}
 }
 
-// TestNumbersAgainstRedis uses all numbers near powers of two, as strings, members and scores, and in sets.
+// TestNumbersAgainstRedis uses all numbers near powers of two, as strings, members and scores, and
+// in sets.
 func TestNumbersAgainstRedis(t *testing.T) {
 	server := startRedis(t)
 	for bit := range 64 {
@@ -134,7 +138,9 @@ func TestDumper(t *testing.T) {
 			t.Fatalf("%s gives %q, want %q", v.String, got, want)
 		}
 	}
-	if reused, fresh := testing.AllocsPerRun(5, func() { d.Append(nil, v) }), testing.AllocsPerRun(5, func() { AppendDump(nil, v) }); reused >= fresh {
+	if reused, fresh := testing.AllocsPerRun(5, func() { d.Append(nil, v) }), testing.AllocsPerRun(5, func() {
+		AppendDump(nil, v)
+	}); reused >= fresh {
 		t.Errorf("%v allocations, and %v without a Dumper", reused, fresh)
 	}
 }

@@ -46,11 +46,12 @@ type Key struct {
 	Value    *Value
 }
 
-// Visitor has a function for each part of a file. They are called in the file's order. Parts without a function are skipped, and an error ends the
-// reading.
+// Visitor has a function for each part of a file. They are called in the file's order. Parts
+// without a function are skipped, and an error ends the reading.
 type Visitor struct {
 	Key func(Key) error
-	// String, if it is not nil, receives string keys instead of Key. name and value are valid until it returns.
+	// String, if it is not nil, receives string keys instead of Key. name and value are valid until
+	// it returns.
 	String   func(db int, name []byte, deadline int64, value []byte) error
 	Function func(code []byte) error         // a library of functions, beginning with "#!lua name="
 	Aux      func(name, value []byte) error  // such as "redis-ver"
@@ -77,10 +78,14 @@ func readHead(s *source) (version int, err error) {
 	return version, nil
 }
 
-// ReadFile reads a file. If the RDB file is the preamble of an AOF, commands follow it. ReadFile may consume some of them too, unless r is a bufio.Reader with a buffer of 64 KiB or more. Like Redis it skips empty collections. A value of a module causes an error if the visitor has no Module.
+// ReadFile reads a file. If the RDB file is the preamble of an AOF, commands follow it. ReadFile
+// may consume some of them too, unless r is a bufio.Reader with a buffer of 64 KiB or more. Like
+// Redis it skips empty collections. A value of a module causes an error if the visitor has no
+// Module.
 func ReadFile(r io.Reader, visit Visitor) error { return ReadFileWithin(FileLimits{}, r, visit) }
 
-// ReadFileWithin is ReadFile for input of unbounded size. It returns ErrLimit for a key that exceeds the limits.
+// ReadFileWithin is ReadFile for input of unbounded size. It returns ErrLimit for a key that
+// exceeds the limits.
 func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
 	return readFile(limits, math.MaxUint64, r, visit)
 }
@@ -195,7 +200,8 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 	return visit.Key(*key)
 }
 
-// readDeadline reads a deadline. One at or before the start of 1970 becomes 1 ms, since 0 means that there is no deadline.
+// readDeadline reads a deadline. One at or before the start of 1970 becomes 1 ms, since 0 means
+// that there is no deadline.
 func readDeadline(s *source, k kind) (int64, error) {
 	if k == opDeadlineSecs {
 		b, err := s.takeSmall(4)
@@ -278,7 +284,8 @@ func skipPart(s *source, k kind) error {
 	return nil
 }
 
-// skipVendorPart reads and drops the part opVendor. Valkey writes a name and ranges of slots. Redis writes metadata items: each is four bytes that name its class, and data of a module.
+// skipVendorPart reads and drops the part opVendor. Valkey writes a name and ranges of slots. Redis
+// writes metadata items: each is four bytes that name its class, and data of a module.
 func skipVendorPart(s *source, version int) error {
 	if version < versionOnce {
 		return corrupt("no value is of the kind %d", opVendor)

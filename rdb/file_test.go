@@ -55,7 +55,8 @@ func TestFileFromRedis(t *testing.T) {
 			id := fmt.Sprint(k.DB, string(k.Name))
 			w, ok := want[id]
 			if !ok || k.Deadline != w.Deadline || !same(k.Value, w.Value, false) {
-				return fmt.Errorf("%s has the deadline %d and is %s, want %d and %s", id, k.Deadline, plain(k.Value, false), w.Deadline, plain(w.Value, false))
+				return fmt.Errorf("%s has the deadline %d and is %s, want %d and %s",
+					id, k.Deadline, plain(k.Value, false), w.Deadline, plain(w.Value, false))
 			}
 			delete(want, id)
 			return nil
@@ -152,9 +153,11 @@ func TestFileErrors(t *testing.T) {
 		{"nothing", "", ErrCorrupt},
 		{"an empty list is passed over", "REDIS0004\x01\x01k\x00\xff", nil},
 		{"a module's value", "REDIS0009\x07\x01k\x00", ErrModule},
-		{"a module's own", "REDIS0004\xf7\x01\x02\x01\x01\x05\x02\x05\x03\x00\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x05\x01x\x00\xff", nil},
+		{"a module's own",
+			"REDIS0004\xf7\x01\x02\x01\x01\x05\x02\x05\x03\x00\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x05\x01x\x00\xff", nil},
 		{"a length that is not true", "REDIS0004\x00\x01k\x81\x00\xff\xff\xff\xff\xff\xff\xff", ErrCorrupt},
-		{"seconds, idle time, frequency, sizes and a slot", "REDIS0004\xfd\x00\x00\x00\x01\xf8\x05\xf9\x01\xfb\x01\x01\xf4\x01\x01\x01\x00\x01k\x01v\xff", nil},
+		{"seconds, idle time, frequency, sizes and a slot",
+			"REDIS0004\xfd\x00\x00\x00\x01\xf8\x05\xf9\x01\xfb\x01\x01\xf4\x01\x01\x01\x00\x01k\x01v\xff", nil},
 		{"a function of a candidate", "REDIS0004\xf6\x03lib\x03lua\x00\x04code\xff", nil},
 	} {
 		if err := ReadFile(strings.NewReader(c.file), Visitor{}); !errors.Is(err, c.want) {

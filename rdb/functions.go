@@ -28,7 +28,8 @@ func DecodeFunctions(payload []byte) (codes []string, err error) {
 	return DecodeFunctionsWithin(math.MaxUint64, payload)
 }
 
-// DecodeFunctionsWithin is DecodeFunctions for an untrusted payload. It returns ErrLimit if the libraries take more than limit bytes in total.
+// DecodeFunctionsWithin is DecodeFunctions for an untrusted payload. It returns ErrLimit if the
+// libraries take more than limit bytes in total.
 func DecodeFunctionsWithin(limit uint64, payload []byte) (codes []string, err error) {
 	if len(payload) < footerBytes {
 		return nil, ErrVersion

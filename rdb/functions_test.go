@@ -29,7 +29,9 @@ func TestFunctions(t *testing.T) {
 }
 
 func TestFunctionsWithinLimit(t *testing.T) {
-	for _, codes := range [][]string{{string(make([]byte, 10_000))}, make([]string, 200), slices.Repeat([]string{string(make([]byte, 1000))}, 10)} {
+	for _, codes := range [][]string{
+		{string(make([]byte, 10_000))}, make([]string, 200), slices.Repeat([]string{string(make([]byte, 1000))}, 10),
+	} {
 		payload := AppendFunctions(nil, codes)
 		if _, err := DecodeFunctionsWithin(9000, payload); !errors.Is(err, ErrLimit) {
 			t.Errorf("%d libraries of %d bytes within 9000: %v", len(codes), len(codes[0]), err)

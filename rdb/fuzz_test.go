@@ -70,7 +70,8 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
-// FuzzDecode decodes payloads, to which it adds a correct footer. A value that can be read must be the same after it was written and read again.
+// FuzzDecode decodes payloads, to which it adds a correct footer. A value that can be read must be
+// the same after it was written and read again.
 func FuzzDecode(f *testing.F) {
 	for _, dump := range recorded(f) {
 		f.Add(dump[:len(dump)-footerBytes])

@@ -1,7 +1,8 @@
 package rdb
 
-// parseInt reads the decimal form that strconv.AppendInt writes, and no other: no plus sign, no leading zeros, no "-0". Only such
-// strings may be stored as integers, since reading gives that form back.
+// parseInt reads the decimal form that strconv.AppendInt writes, and no other: no plus sign, no
+// leading zeros, no "-0". Only such strings may be stored as integers, since reading gives that
+// form back.
 func parseInt(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 20 {
 		return 0, false

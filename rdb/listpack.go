@@ -9,7 +9,8 @@ import (
 //
 //	bytes of it all (4), how many items (2; 0xFFFF for that many and more), the items, 0xFF
 //
-// little endian. An item is its encoding, its bytes, and the length of both once more, to be read backwards. Encodings are
+// little endian. An item is its encoding, its bytes, and the length of both once more, to be read
+// backwards. Encodings are
 //
 //	0vvvvvvv                 the number v
 //	10nnnnnn                 a string of n bytes
@@ -92,7 +93,8 @@ func (w *packWriter) finish() []byte {
 // backLengths[i] is the smallest length that takes i+2 bytes. Redis' limits are not powers of two.
 var backLengths = [...]int{1 << 7, 1<<14 - 1, 1<<21 - 1, 1<<28 - 1}
 
-// appendBackLength appends n in groups of seven bits, the most significant first. All but that one have their high bit set.
+// appendBackLength appends n in groups of seven bits, the most significant first. All but that one
+// have their high bit set.
 func appendBackLength(dst []byte, n int) []byte {
 	more := 0
 	for more < len(backLengths) && n >= backLengths[more] {

@@ -13,21 +13,25 @@ const (
 	lzfTableBits = 16
 )
 
-// lzfMin is the shortest string that is compressed, and lzfGain the bytes that must be saved. Both are Redis'.
+// lzfMin is the shortest string that is compressed, and lzfGain the bytes that must be saved. Both
+// are Redis'.
 const (
 	lzfMin  = 21
 	lzfGain = 4
 )
 
-// lzf compresses. Its table serves all strings and is not cleared between them. Positions in the table grow by the length of each string, so those at
-// or below base belong to earlier strings.
+// lzf compresses. Its table serves all strings and is not cleared between them. Positions in the
+// table grow by the length of each string, so those at or below base belong to earlier strings.
 type lzf struct {
 	table []uint32
 	base  uint32
 	out   []byte
 }
 
-// compress returns the compressed form of in, or nil if that saves fewer than lzfGain bytes. The slice is valid until the next call. The result equals LibLZF's, byte for byte: compress never refers to the first byte, looks for a match of three bytes only at the last position with the same hash, and ends a match where LibLZF does.
+// compress returns the compressed form of in, or nil if that saves fewer than lzfGain bytes. The
+// slice is valid until the next call. The result equals LibLZF's, byte for byte: compress never
+// refers to the first byte, looks for a match of three bytes only at the last position with the
+// same hash, and ends a match where LibLZF does.
 func (z *lzf) compress(in []byte) []byte {
 	if len(in) < lzfMin || uint64(len(in)) >= 1<<31 {
 		return nil
@@ -107,8 +111,9 @@ func lzfLiteral(out, in []byte, at, run, pos int) (int, int, int) {
 	return at, run, pos
 }
 
-// lzfMatch returns the length of the match between ref and pos, whose first three bytes are equal. Like LibLZF it stops two bytes before the end of
-// the input; only the loop over the first bytes, which LibLZF unrolls, may go further.
+// lzfMatch returns the length of the match between ref and pos, whose first three bytes are equal.
+// Like LibLZF it stops two bytes before the end of the input; only the loop over the first bytes,
+// which LibLZF unrolls, may go further.
 func lzfMatch(in []byte, ref, pos int) int {
 	limit := min(len(in)-pos-2, lzfMatchMax)
 	n := 3
@@ -140,7 +145,8 @@ func lzfCopy(out []byte, at, offset, n int) int {
 	return at + 1
 }
 
-// lzfExpand decompresses in, which must give n bytes. It allocates nothing if in cannot expand to as many.
+// lzfExpand decompresses in, which must give n bytes. It allocates nothing if in cannot expand to
+// as many.
 func lzfExpand(in []byte, n uint64) ([]byte, error) {
 	if n > uint64(len(in))*lzfMatchMax {
 		return nil, corrupt("%d compressed bytes cannot hold %d", len(in), n)

@@ -78,8 +78,9 @@ var stricter = []string{
 	"have as many entries as it says",       // nor the deleted entries
 }
 
-// TestMutatedAgainstRedis changes payloads and gives them to Redis, which checks them as thoroughly as it can. We must refuse every payload that
-// Redis refuses, and read the same value from one that both accept.
+// TestMutatedAgainstRedis changes payloads and gives them to Redis, which checks them as thoroughly
+// as it can. We must refuse every payload that Redis refuses, and read the same value from one that
+// both accept.
 func TestMutatedAgainstRedis(t *testing.T) {
 	server := startRedis(t)
 	server.do("CONFIG", "SET", "sanitize-dump-payload", "yes")
@@ -105,7 +106,8 @@ func TestMutatedAgainstRedis(t *testing.T) {
 			case err == nil:
 				got, err := Decode([]byte(server.do("DUMP", "k")))
 				if err != nil || !same(got, ours, false) {
-					t.Fatalf("seed %d, %d: %s is taken as\n%s, but redis has %v\n%s", seed, i, shown(payload), plain(ours, true), err, plain(got, true))
+					t.Fatalf("seed %d, %d: %s is taken as\n%s, but redis has %v\n%s",
+						seed, i, shown(payload), plain(ours, true), err, plain(got, true))
 				}
 			}
 		}

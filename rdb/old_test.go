@@ -185,8 +185,10 @@ func TestOldEncodings(t *testing.T) {
 // TestNewEncodings reads what Redis writes since 7.2 and 7.4, byte by byte.
 func TestNewEncodings(t *testing.T) {
 	deadlines := &Value{Type: Hash, Hash: []Field{
-		{Name: []byte("a"), Value: []byte("1")}, {Name: []byte("b"), Value: []byte("x"), Deadline: 1000}, {Name: []byte("c"), Value: []byte("y"), Deadline: 2000}}}
-	pack := listpack([]byte("b"), []byte("x"), []byte("1000"), []byte("c"), []byte("y"), []byte("2000"), []byte("a"), []byte("1"), []byte("0"))
+		{Name: []byte("a"), Value: []byte("1")}, {Name: []byte("b"), Value: []byte("x"), Deadline: 1000},
+		{Name: []byte("c"), Value: []byte("y"), Deadline: 2000}}}
+	pack := listpack([]byte("b"), []byte("x"), []byte("1000"), []byte("c"), []byte("y"), []byte("2000"), []byte("a"), []byte("1"),
+		[]byte("0"))
 	earliest := "\xe8\x03\x00\x00\x00\x00\x00\x00"
 	for _, c := range []struct {
 		name, body string
@@ -196,7 +198,9 @@ func TestNewEncodings(t *testing.T) {
 		{"deadlines of candidates", "\x16\x03\x00\x01a\xc0\x01\x43\xe8\x01b\x01x\x47\xd0\x01c\x01y", deadlines},
 		{"deadlines in a listpack", "\x19" + earliest + string(rune(len(pack))) + string(pack), deadlines},
 		{"deadlines in a listpack of candidates", "\x17" + string(rune(len(pack))) + string(pack), deadlines},
-		{"a set in a listpack", "\x14\x0c\x0c\x00\x00\x00\x02\x00\x81a\x02\x07\x01\xff", &Value{Type: Set, Set: [][]byte{[]byte("7"), []byte("a")}}},
+		{"a set in a listpack", "\x14\x0c\x0c\x00\x00\x00\x02\x00\x81a\x02\x07\x01\xff", &Value{
+			Type: Set, Set: [][]byte{[]byte("7"), []byte("a")},
+		}},
 	} {
 		got, err := decodeBody(VersionFields, []byte(c.body), Limits{Items: math.MaxUint64})
 		if err != nil || !same(got, c.want, true) {
@@ -214,9 +218,12 @@ func TestNewEncodings(t *testing.T) {
 	stream := "\x15\x00\x00\x05\x01\x00\x00\x00\x00\x02\x01\x01g\x00\x00\x00" +
 		"\x01" + strings.Repeat("\x00", 15) + "\x07" + "\x09\x00\x00\x00\x00\x00\x00\x00" + "\x03" +
 		"\x01\x01c" + "\x0a\x00\x00\x00\x00\x00\x00\x00" + "\x0b\x00\x00\x00\x00\x00\x00\x00" + "\x01" + strings.Repeat("\x00", 15) + "\x07"
-	want := &StreamValue{Last: StreamID{5, 1}, Added: 2, Groups: []Group{{Name: []byte("g"), Consumers: []Consumer{{Name: []byte("c"), Seen: 10, Active: 11}},
+	want := &StreamValue{Last: StreamID{5, 1}, Added: 2, Groups: []Group{{Name: []byte("g"), Consumers: []Consumer{
+		{Name: []byte("c"), Seen: 10, Active: 11},
+	},
 		Pending: []Pending{{ID: StreamID{0, 7}, Delivered: 9, Deliveries: 3}}}}}
-	if got, err := decodeBody(VersionFields, []byte(stream), Limits{Items: math.MaxUint64}); err != nil || !same(got, &Value{Type: Stream, Stream: want}, true) {
+	if got, err := decodeBody(VersionFields, []byte(stream), Limits{Items: math.MaxUint64}); err != nil ||
+		!same(got, &Value{Type: Stream, Stream: want}, true) {
 		t.Errorf("a stream with active times: %v, %v", got, err)
 	}
 }
@@ -286,8 +293,10 @@ func TestDecodeErrors(t *testing.T) {
 		{"a group twice", cg + "\x02\x01g\x00\x00\x00\x00\x00\x01g\x00\x00\x00\x00\x00", ErrCorrupt},
 		{"a consumer twice", cg + "\x01\x01g\x00\x00\x00\x00\x02\x01c" + time + "\x00\x01c" + time + "\x00", ErrCorrupt},
 		{"pending for nobody", cg + "\x01\x01g\x00\x00\x00\x01" + id + time + "\x01\x00", ErrCorrupt},
-		{"pending for two", cg + "\x01\x01g\x00\x00\x00\x01" + id + time + "\x01" + "\x02\x01c" + time + "\x01" + id + "\x01d" + time + "\x01" + id, ErrCorrupt},
-		{"pending twice", cg + "\x01\x01g\x00\x00\x00\x02" + id + time + "\x01" + id + time + "\x01" + "\x01\x01c" + time + "\x01" + id, ErrCorrupt},
+		{"pending for two", cg + "\x01\x01g\x00\x00\x00\x01" + id + time + "\x01" + "\x02\x01c" + time + "\x01" + id + "\x01d" + time +
+			"\x01" + id, ErrCorrupt},
+		{"pending twice", cg + "\x01\x01g\x00\x00\x00\x02" + id + time + "\x01" + id + time + "\x01" + "\x01\x01c" + time + "\x01" + id,
+			ErrCorrupt},
 		{"pending for a consumer only", cg + "\x01\x01g\x00\x00\x00\x00\x01\x01c" + time + "\x01" + id, ErrCorrupt},
 	} {
 		if _, err := Decode(sealed(Version, []byte(c.body))); !errors.Is(err, c.want) {

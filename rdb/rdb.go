@@ -1,9 +1,14 @@
-// Package rdb reads and writes values in the format of Redis' dumps: the payloads of DUMP and RESTORE, and whole RDB files.
+// Package rdb reads and writes values in the format of Redis' dumps: the payloads of DUMP and
+// RESTORE, and whole RDB files.
 //
 //	payload = type byte, value, version (2 bytes), CRC-64 of all that (8 bytes)
 //	file    = "REDIS0010", keys (expiry if any, type byte, name, value), 0xFF, CRC-64
 //
-// It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release to 8.8, except for arrays, also in dumps of later releases: the number of an encoding never changes its meaning, and an unknown one is an error. It checks everything that it reads, as Redis does under sanitize-dump-payload. So callers can rely on the result of Decode, and the memory that it allocates is proportional to the payload.
+// It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release
+// to 8.8, except for arrays, also in dumps of later releases: the number of an encoding never
+// changes its meaning, and an unknown one is an error. It checks everything that it reads, as Redis
+// does under sanitize-dump-payload. So callers can rely on the result of Decode, and the memory
+// that it allocates is proportional to the payload.
 package rdb
 
 import "errors"
@@ -40,8 +45,9 @@ const (
 	Stream
 )
 
-// Value is the value of one key. Byte strings of a decoded Value may alias each other's memory and the payload's, and are for
-// reading only. Collections are never empty, streams aside, and never hold a member twice.
+// Value is the value of one key. Byte strings of a decoded Value may alias each other's memory and
+// the payload's, and are for reading only. Collections are never empty, streams aside, and never
+// hold a member twice.
 type Value struct {
 	Type   Type
 	String []byte
@@ -87,7 +93,8 @@ type StreamValue struct {
 	Once       *StreamOnce // nil if IDMP was never used or configured. Only AppendPlainDump writes it
 }
 
-// StreamOnce is what a stream remembers so that XADD with IDMP adds an entry only once. Redis has had it since 8.6.
+// StreamOnce is what a stream remembers so that XADD with IDMP adds an entry only once. Redis has
+// had it since 8.6.
 type StreamOnce struct {
 	Seconds    uint64 // how long an ID is remembered
 	Most       uint64 // maximum number of IDs that are remembered for one producer
@@ -130,8 +137,8 @@ type Consumer struct {
 	Active int64 // Unix milliseconds; Redis 7.0 does not write it, so Seen is used instead
 }
 
-// Pending is an entry that was delivered and is not yet acknowledged. An entry that XNACK has released belongs to a consumer with an empty
-// name, and Delivered is 0.
+// Pending is an entry that was delivered and is not yet acknowledged. An entry that XNACK has
+// released belongs to a consumer with an empty name, and Delivered is 0.
 type Pending struct {
 	ID         StreamID
 	Consumer   int   // index in Group.Consumers
@@ -142,7 +149,8 @@ type Pending struct {
 // kind is the byte that names a value's encoding.
 type kind byte
 
-// The kinds of all releases of Redis. A number in a comment is the version of the format that introduced the kind.
+// The kinds of all releases of Redis. A number in a comment is the version of the format that
+// introduced the kind.
 const (
 	kindString        kind = 0
 	kindList          kind = 1
@@ -174,5 +182,6 @@ const (
 	kindArray         kind = 28 // 14: a type that is not read
 )
 
-// kindHashValkey is a hash with deadlines in a dump of Valkey, where kinds are those of Redis up to kindStream3.
+// kindHashValkey is a hash with deadlines in a dump of Valkey, where kinds are those of Redis up to
+// kindStream3.
 const kindHashValkey kind = 22

@@ -20,7 +20,8 @@ type redis struct {
 	dir  string
 }
 
-// startRedis starts a real server. The test is skipped where there is none, or only one of another format.
+// startRedis starts a real server. The test is skipped where there is none, or only one of another
+// format.
 func startRedis(t *testing.T) *redis {
 	t.Helper()
 	server := redistest.Start(t, "--save", "", "--enable-debug-command", "yes")

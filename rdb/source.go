@@ -13,10 +13,11 @@ func corrupt(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
 }
 
-// source returns the bytes of a payload or a file in order. After an error of a file every call fails.
+// source returns the bytes of a payload or a file in order. After an error of a file every call
+// fails.
 //
-// For a file, b is the unread part of the bufio.Reader's buffer. So most parts are read in place, and the checksum is computed for many of them at once. advance
-// then moves the reader forward.
+// For a file, b is the unread part of the bufio.Reader's buffer. So most parts are read in place,
+// and the checksum is computed for many of them at once. advance then moves the reader forward.
 type source struct {
 	b      []byte        // the rest of a payload, or of window
 	file   *bufio.Reader // nil for a payload
@@ -65,7 +66,8 @@ func (s *source) fail(err error) error {
 	return err
 }
 
-// take returns the next n bytes. Bytes of a file are a copy that belongs to the caller; those of a payload are not copied.
+// take returns the next n bytes. Bytes of a file are a copy that belongs to the caller; those of a
+// payload are not copied.
 func (s *source) take(n uint64) ([]byte, error) {
 	if err := s.spendString(n); err != nil {
 		return nil, err
@@ -108,7 +110,8 @@ func (s *source) read(n uint64) (out []byte, err error) {
 	return out, nil
 }
 
-// safeCapacity returns the capacity to allocate for n announced items of at least size bytes each. It is never more than the remaining bytes can hold.
+// safeCapacity returns the capacity to allocate for n announced items of at least size bytes each.
+// It is never more than the remaining bytes can hold.
 func (s *source) safeCapacity(n uint64, size int) int {
 	left := uint64(len(s.b))
 	if s.file != nil {

@@ -182,7 +182,9 @@ func randomStream(r *rand.Rand) *StreamValue {
 		}
 		for _, e := range s.Entries {
 			if len(g.Consumers) > 0 && r.IntN(3) == 0 {
-				g.Pending = append(g.Pending, Pending{ID: e.ID, Consumer: r.IntN(len(g.Consumers)), Delivered: r.Int64N(1 << 40), Deliveries: r.Uint64N(1 << 20)})
+				g.Pending = append(g.Pending, Pending{
+					ID: e.ID, Consumer: r.IntN(len(g.Consumers)), Delivered: r.Int64N(1 << 40), Deliveries: r.Uint64N(1 << 20),
+				})
 			}
 		}
 		sortConsumers(&g)
@@ -201,7 +203,8 @@ func normalize(v *Value) *Value {
 	return v
 }
 
-// same compares two values. An empty string equals a missing one, and Seen of consumers is compared only if asked for.
+// same compares two values. An empty string equals a missing one, and Seen of consumers is compared
+// only if asked for.
 func same(a, b *Value, seen bool) bool {
 	return reflect.DeepEqual(plain(a, seen), plain(b, seen))
 }

@@ -9,8 +9,9 @@ import (
 // fileBuffer is the number of bytes that a Writer collects before it writes them.
 const fileBuffer = 64 << 10
 
-// listWholeMax is the length of the longest list that a Writer encodes in one piece, counting its nodes meanwhile. The nodes of a longer list are
-// counted first, so that they need not all be in memory.
+// listWholeMax is the length of the longest list that a Writer encodes in one piece, counting its
+// nodes meanwhile. The nodes of a longer list are counted first, so that they need not all be in
+// memory.
 const listWholeMax = 1 << 10
 
 // Writer writes a file. Its memory does not grow with the values.
@@ -23,7 +24,8 @@ type Writer struct {
 	err     error // the first error of w
 }
 
-// NewWriter begins a file. The version is Version or VersionFields. aux holds alternating names and values of Redis' auxiliary fields, such as "redis-ver" and "ctime".
+// NewWriter begins a file. The version is Version or VersionFields. aux holds alternating names and
+// values of Redis' auxiliary fields, such as "redis-ver" and "ctime".
 func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 	out := &Writer{w: w, version: version, db: -1}
 	out.e.drain = out.flush
@@ -36,7 +38,8 @@ func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 	return out
 }
 
-// Database begins a database. The counts of keys, and of those with a deadline, may be estimates; a reader allocates memory by them.
+// Database begins a database. The counts of keys, and of those with a deadline, may be estimates; a
+// reader allocates memory by them.
 func (w *Writer) Database(db, keys, volatile int) {
 	w.selectDB(db)
 	w.e.dst = append(w.e.dst, byte(opSize))
@@ -52,8 +55,8 @@ func (w *Writer) selectDB(db int) {
 	}
 }
 
-// Key adds a key. The keys of a database should follow each other. ErrVersion means that the file's version has no encoding for the value; the file
-// is useless then.
+// Key adds a key. The keys of a database should follow each other. ErrVersion means that the file's
+// version has no encoding for the value; the file is useless then.
 func (w *Writer) Key(k Key) error {
 	kind := kindOf(k.Value)
 	if kind == kindHashTTL && w.version < VersionFields {

@@ -30,7 +30,8 @@ func TestFileBytes(t *testing.T) {
 			"\xfe\x03\xfb\x03\x01" + "\xfc\x05\x04\x03\x02\x01\x00\x00\x00\x12\x01l\x01\x02\x0a\x0a\x00\x00\x00\x01\x00\x81x\x02\xff" +
 			"\x02\x01s\x02\x01m\xc0\x07" + "\x05\x01z\x01\x01m\x00\x00\x00\x00\x00\x00\xf0\x3f" + "\xff"},
 		{VersionFields, []Key{{Name: []byte("h"), Value: &Value{Type: Hash, Hash: []Field{{[]byte("f"), []byte("v"), 9}}}}},
-			"REDIS0012" + "\xfa\x09redis-ver\x067.0.15" + "\xfe\x00\xfb\x01\x00" + "\x18\x01h\x09\x00\x00\x00\x00\x00\x00\x00\x01\x01\x01f\x01v" + "\xff"},
+			"REDIS0012" + "\xfa\x09redis-ver\x067.0.15" + "\xfe\x00\xfb\x01\x00" +
+				"\x18\x01h\x09\x00\x00\x00\x00\x00\x00\x00\x01\x01\x01f\x01v" + "\xff"},
 	} {
 		var b bytes.Buffer
 		w := NewWriter(&b, c.version, "redis-ver", "7.0.15")
@@ -62,7 +63,8 @@ func TestFileBytes(t *testing.T) {
 	}
 }
 
-// TestOldFileHasNoFieldDeadlines: a file never has values that its readers refuse, or that have lost something.
+// TestOldFileHasNoFieldDeadlines: a file never has values that its readers refuse, or that have
+// lost something.
 func TestOldFileHasNoFieldDeadlines(t *testing.T) {
 	w := NewWriter(new(bytes.Buffer), Version)
 	err := w.Key(Key{Name: []byte("h"), Value: &Value{Type: Hash, Hash: []Field{{[]byte("f"), []byte("v"), 9}}}})
@@ -93,7 +95,8 @@ func largeKeys() (keys []Key) {
 	list[17] = text("long", 17, 20_000)
 	for _, v := range []*Value{
 		{Type: List, List: list}, {Type: Set, Set: set}, {Type: Hash, Hash: fields}, {Type: ZSet, ZSet: members},
-		{Type: String, String: text("string", 0, 3<<20)}, {Type: List, List: list[:listWholeMax]}, {Type: List, List: list[:listWholeMax+1]},
+		{Type: String, String: text("string", 0, 3<<20)}, {Type: List, List: list[:listWholeMax]},
+		{Type: List, List: list[:listWholeMax+1]},
 	} {
 		keys = append(keys, Key{Name: fmt.Appendf(nil, "large%d", len(keys)), Value: v})
 	}
@@ -111,7 +114,8 @@ func (p *pieces) Write(b []byte) (int, error) {
 	return p.Buffer.Write(b)
 }
 
-// TestLargeValuesInPieces: values written in pieces are the same as when written at once, and few pieces are in memory.
+// TestLargeValuesInPieces: values written in pieces are the same as when written at once, and few
+// pieces are in memory.
 func TestLargeValuesInPieces(t *testing.T) {
 	for _, k := range largeKeys() {
 		var out pieces
@@ -186,7 +190,8 @@ func TestCheckedByRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := exec.Command(check, path).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "Checksum OK") || !strings.Contains(string(out), fmt.Sprintf("%d keys read", len(keys))) {
+	if err != nil || !strings.Contains(string(out), "Checksum OK") ||
+		!strings.Contains(string(out), fmt.Sprintf("%d keys read", len(keys))) {
 		t.Errorf("redis-check-rdb: %v\n%s", err, out)
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"encoding/binary"
 )
 
-// Redis 7.0 replaced ziplists by listpacks, and Redis 2.6 zipmaps by ziplists. This package reads both, and writes neither. A ziplist is
+// Redis 7.0 replaced ziplists by listpacks, and Redis 2.6 zipmaps by ziplists. This package reads
+// both, and writes neither. A ziplist is
 //
 //	bytes of it all (4), offset of the last item (4), how many items (2; 0xFFFF for that many and more), the items, 0xFF
 //
-// little endian. An item is the length of the one before (a byte, or 0xFE and 4 bytes), its encoding, and its bytes. Encodings are
+// little endian. An item is the length of the one before (a byte, or 0xFE and 4 bytes), its
+// encoding, and its bytes. Encodings are
 //
 //	00nnnnnn                   a string of n bytes
 //	01nnnnnn nnnnnnnn          a string of n bytes
@@ -123,7 +125,8 @@ func zipBody(b []byte) (it item, n int, err error) {
 //
 //	number of pairs (1 byte; 0xFE for that many and more), the pairs, 0xFF
 //
-// where a pair is the length of its name (a byte, or 0xFE and 4 bytes), the name, the length of the value, the number of unused bytes after the value (1 byte), the value, and those bytes.
+// where a pair is the length of its name (a byte, or 0xFE and 4 bytes), the name, the length of the
+// value, the number of unused bytes after the value (1 byte), the value, and those bytes.
 func readZipmap(b []byte, mem *budget) ([][]byte, error) {
 	if len(b) < 2 || b[len(b)-1] != zipEnd {
 		return nil, corrupt("a zipmap does not end")

@@ -12,9 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An entry may terminate the process without any message: the kernel kills it for its memory use, or an operator does because it hangs. So the index of the entry being applied is kept in a file, and the next startup logs that entry before it retries it.
+// An entry may terminate the process without any message: the kernel kills it for its memory use,
+// or an operator does because it hangs. So the index of the entry being applied is kept in a file,
+// and the next startup logs that entry before it retries it.
 //
-// A write per entry would cost a system call. The file is memory-mapped instead, so an update is one store, which the kernel keeps when the process exits. It is never synced: after a power loss it may name an innocent entry, which costs two log lines.
+// A write per entry would cost a system call. The file is memory-mapped instead, so an update is
+// one store, which the kernel keeps when the process exits. It is never synced: after a power loss
+// it may name an innocent entry, which costs two log lines.
 const (
 	applyingName = "applying"
 
@@ -53,7 +57,9 @@ func (n *applyMarker) open(o *Options) {
 		return
 	}
 	*n = applyMarker{log: o.Logger, machine: machine, mapped: mapped}
-	n.suspects = [2]uint64{binary.LittleEndian.Uint64(mapped[applyingCurrentOffset:]), binary.LittleEndian.Uint64(mapped[applyingSuspectOffset:])}
+	n.suspects = [2]uint64{
+		binary.LittleEndian.Uint64(mapped[applyingCurrentOffset:]), binary.LittleEndian.Uint64(mapped[applyingSuspectOffset:]),
+	}
 	n.store(applyingSuspectOffset, max(n.suspects[0], n.suspects[1]))
 }
 
@@ -77,7 +83,8 @@ func mapFile(path string, size int) ([]byte, error) {
 func (n *applyMarker) begin(index uint64, entry []byte) {
 	n.store(applyingCurrentOffset, index)
 	if index == n.suspects[0] || index == n.suspects[1] {
-		n.log.Warn("The process ended while it applied this entry, which is now tried again. If it ends or hangs again, see docs/recovery.md",
+		n.log.Warn("The process ended while it applied this entry, which is now tried again. If it ends or hangs again, see "+
+			"docs/recovery.md",
 			"entry", index, "requests", n.machine.Describe(entry))
 		n.retrying = index
 		time.Sleep(warningWait)
@@ -97,7 +104,8 @@ func (n *applyMarker) end(last uint64) {
 	}
 }
 
-// store writes an index to the file. On a full disk that may cause a memory fault, and the index is lost.
+// store writes an index to the file. On a full disk that may cause a memory fault, and the index is
+// lost.
 func (n *applyMarker) store(at int, index uint64) {
 	if n.mapped == nil {
 		return

@@ -22,7 +22,8 @@ func (s *manualSyncer) BeginWrite(f any, _ []byte, _ int64) error { return s.Beg
 
 func (s *manualSyncer) Ended(wait bool) (bool, error) { return wait || s.ended.Load(), nil }
 
-// TestUnsyncedIsWhatIsApplied: while one batch is applied the next may be synced already. The replies of the first do not wait for that.
+// TestUnsyncedIsWhatIsApplied: while one batch is applied the next may be synced already. The
+// replies of the first do not wait for that.
 func TestUnsyncedIsWhatIsApplied(t *testing.T) {
 	m := newCounting()
 	given, done := make(chan string), make(chan struct{})

@@ -11,16 +11,26 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// backlog keeps a slow member from delaying the others. A member is slow if it applies entries more slowly than they are written, or is installing a snapshot.
+// backlog keeps a slow member from delaying the others. A member is slow if it applies entries more
+// slowly than they are written, or is installing a snapshot.
 //
-// dragonboat keeps entries in memory until they are applied. When a member has a gigabyte of them, the leader refuses all writes until it has less, and for at least ten election timeouts. So a member that has half of that, and is busy applying, drops further entries. They count as lost: the leader resends them or sends a snapshot, and the group continues with the other members. Uncommitted entries are in memory too, and they may need the next entry in order to be committed or replaced. So a member that has nothing left to apply accepts all entries.
+// dragonboat keeps entries in memory until they are applied. When a member has a gigabyte of them,
+// the leader refuses all writes until it has less, and for at least ten election timeouts. So a
+// member that has half of that, and is busy applying, drops further entries. They count as lost:
+// the leader resends them or sends a snapshot, and the group continues with the other members.
+// Uncommitted entries are in memory too, and they may need the next entry in order to be committed
+// or replaced. So a member that has nothing left to apply accepts all entries.
 //
-// The leader sends missing entries, up to a megabyte, for each heartbeat response, and there is a heartbeat for each read that needs confirmation. While those entries would be dropped, only a few heartbeats are answered.
+// The leader sends missing entries, up to a megabyte, for each heartbeat response, and there is a
+// heartbeat for each read that needs confirmation. While those entries would be dropped, only a few
+// heartbeats are answered.
 type backlog struct {
-	bytesMax   uint64
-	size       atomic.Pointer[byteCounter] // nil until the node is started, or if dragonboat's fields have changed, which TestSlowMemberStopsNobody detects
-	isApplying func() bool                 // reports whether the machine is applying something
-	recovering atomic.Bool                 // the member is installing a snapshot
+	bytesMax uint64
+	// nil until the node is started, or if dragonboat's fields have changed, which
+	// TestSlowMemberStopsNobody detects
+	size       atomic.Pointer[byteCounter]
+	isApplying func() bool // reports whether the machine is applying something
+	recovering atomic.Bool // the member is installing a snapshot
 
 	heartbeatGapMin time.Duration // shorter than the interval of a leader's own heartbeats
 	lastHeartbeat   atomic.Int64  // when the last heartbeat was let through
@@ -64,7 +74,8 @@ func (b *backlog) full() bool {
 	return size != nil && (*size).Get() >= b.bytesMax && (b.recovering.Load() || b.isApplying())
 }
 
-// heartbeatDue reports whether it is time to let a heartbeat through. That is also so if the clock jumped back.
+// heartbeatDue reports whether it is time to let a heartbeat through. That is also so if the clock
+// jumped back.
 func (b *backlog) heartbeatDue(now int64) bool {
 	last := b.lastHeartbeat.Load()
 	return (now < last || now-last >= int64(b.heartbeatGapMin)) && b.lastHeartbeat.CompareAndSwap(last, now)

@@ -15,7 +15,8 @@ type fixedSize uint64
 
 func (s fixedSize) Get() uint64 { return uint64(s) }
 
-// TestBacklogRefuses: while there is no room, messages with entries, and those that may lead to entries, are dropped, and so are most heartbeats.
+// TestBacklogRefuses: while there is no room, messages with entries, and those that may lead to
+// entries, are dropped, and so are most heartbeats.
 func TestBacklogRefuses(t *testing.T) {
 	for _, c := range []struct {
 		size   uint64
@@ -25,7 +26,9 @@ func TestBacklogRefuses(t *testing.T) {
 		b := backlog{bytesMax: 100, heartbeatGapMin: time.Hour, isApplying: func() bool { return c.atWork }}
 		size := byteCounter(fixedSize(c.size))
 		b.size.Store(&size)
-		got := b.filter([]raftpb.Message{{Type: raftpb.Heartbeat}, {Type: raftpb.Replicate}, {Type: raftpb.Heartbeat}, {Type: raftpb.RequestVote}})
+		got := b.filter([]raftpb.Message{
+			{Type: raftpb.Heartbeat}, {Type: raftpb.Replicate}, {Type: raftpb.Heartbeat}, {Type: raftpb.RequestVote},
+		})
 		if len(got) != c.left {
 			t.Errorf("with %d bytes, at work %t: %d messages are left, want %d", c.size, c.atWork, len(got), c.left)
 		}
@@ -88,7 +91,8 @@ func large(n int) (list []string) {
 	return list
 }
 
-// TestSlowMemberStopsNobody: one of three members does not apply entries while the others write. Later it applies them all.
+// TestSlowMemberStopsNobody: one of three members does not apply entries while the others write.
+// Later it applies them all.
 func TestSlowMemberStopsNobody(t *testing.T) {
 	const writes = 100
 	proceed := make(chan struct{})

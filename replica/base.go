@@ -7,7 +7,10 @@ import (
 	"github.com/lni/dragonboat/v4"
 )
 
-// Base makes the machine's current state the base of the log, and returns when that state is durable and the log before it is truncated. It is for a machine that was opened with existing data that no entry produced: a joining member then gets a snapshot instead of the log from its beginning.
+// Base makes the machine's current state the base of the log, and returns when that state is
+// durable and the log before it is truncated. It is for a machine that was opened with existing
+// data that no entry produced: a joining member then gets a snapshot instead of the log from its
+// beginning.
 func (r *Replica) Base() error {
 	log, err := r.nodeHost.GetLogReader(shardID)
 	if err != nil {

@@ -17,7 +17,9 @@ type Header struct {
 type Batch[L any] struct {
 	Body     []byte // requests, encoded
 	Requests int    // how many
-	// InlineOps counts operations that run at their position in the batch but have no bytes in the log: reads and ready replies that arrived while an earlier write of their connection was in flight. If no write follows, a batch with only such operations is proposed.
+	// InlineOps counts operations that run at their position in the batch but have no bytes in the
+	// log: reads and ready replies that arrived while an earlier write of their connection was in
+	// flight. If no write follows, a batch with only such operations is proposed.
 	InlineOps int
 	Local     L // data that stays on this node, such as the owners of the replies
 

@@ -33,14 +33,19 @@ var (
 	// ErrNotApplied: the batch was never proposed, or all its proposals definitely
 	// failed. It will never be applied.
 	ErrNotApplied = errors.New("replica: batch not applied")
-	// ErrReplyLost: the batch was applied, but this node received its effect inside a snapshot, so the replies are unknown.
+	// ErrReplyLost: the batch was applied, but this node received its effect inside a snapshot, so
+	// the replies are unknown.
 	ErrReplyLost = errors.New("replica: batch applied, replies lost in a snapshot")
 )
 
-// BatcherOptions connect a Batcher to its environment. Seal, Incarnate, Now, Seed and Decided have no defaults.
+// BatcherOptions connect a Batcher to its environment. Seal, Incarnate, Now, Seed and Decided have
+// no defaults.
 type BatcherOptions[L any] struct {
 	Window int // batches in flight; more than one makes batches smaller, and throughput lower
-	// Overlap is the number of requests that are worth a commit of their own. An open batch of that size does not wait for more requests (see Gather). It may be in flight in addition to Window others, so that the disk writes it while the machine applies the previous one. A negative value disables this.
+	// Overlap is the number of requests that are worth a commit of their own. An open batch of that
+	// size does not wait for more requests (see Gather). It may be in flight in addition to Window
+	// others, so that the disk writes it while the machine applies the previous one. A negative
+	// value disables this.
 	Overlap     int
 	MaxBytes    int // of a body, except for a single larger request (see OpenFor)
 	MaxRequests int
@@ -54,7 +59,9 @@ type BatcherOptions[L any] struct {
 	Now       func() int64  // this node's estimate of log time, in milliseconds
 	Seed      func() uint64 // random numbers for headers
 	NewLocal  func() L      // creates the Local of a new batch; the zero value by default
-	// Decided is called once per batch when its outcome is known: nil (applied; its replies are in Local), ErrNotApplied, ErrUnknown or ErrReplyLost. It is called from the apply goroutine or one of the batcher's, must not block, and must not keep the batch.
+	// Decided is called once per batch when its outcome is known: nil (applied; its replies are in
+	// Local), ErrNotApplied, ErrUnknown or ErrReplyLost. It is called from the apply goroutine or
+	// one of the batcher's, must not block, and must not keep the batch.
 	Decided func(b *Batch[L], err error)
 
 	WriteTimeout time.Duration // from a batch's first request until it is abandoned
@@ -64,20 +71,28 @@ type BatcherOptions[L any] struct {
 	ApplyLagMax uint64 // Busy reports true when this many entries in this node's log are not applied
 }
 
-// Batcher collects the requests of all connections into batches while earlier batches are in flight. One batch is one log entry.
+// Batcher collects the requests of all connections into batches while earlier batches are in
+// flight. One batch is one log entry.
 //
-// A batch is proposed repeatedly, with the same bytes, until its outcome is known. The machine keeps a receipt for each node: the incarnation, and the number of the last batch. It applies only the next number of the newest incarnation, so proposing twice is harmless. Raft may report an entry as applied that the machine rejected. So only the machine reports the outcome of a batch, through InFlight and Applied.
+// A batch is proposed repeatedly, with the same bytes, until its outcome is known. The machine
+// keeps a receipt for each node: the incarnation, and the number of the last batch. It applies only
+// the next number of the newest incarnation, so proposing twice is harmless. Raft may report an
+// entry as applied that the machine rejected. So only the machine reports the outcome of a batch,
+// through InFlight and Applied.
 //
 //	batches 7 and 8 are proposed; the leader dies; 7 is lost, 8 gets through:
 //	8 is rejected (7 is missing), then 7 and 8 are proposed again and applied.
 //
-// A batch that is abandoned (WriteTimeout) leaves a gap in the numbers, so the batcher requests a new incarnation. Once the log has issued that, no batch of the old one can be applied. Batches in flight that have not timed out are sealed and proposed again.
+// A batch that is abandoned (WriteTimeout) leaves a gap in the numbers, so the batcher requests a
+// new incarnation. Once the log has issued that, no batch of the old one can be applied. Batches in
+// flight that have not timed out are sealed and proposed again.
 type Batcher[L any] struct {
 	o        BatcherOptions[L]
 	proposer proposer
 	clock    func() time.Duration // monotonic
 
-	// mu is held between Open and Done. It is the innermost lock of the program: while it is held, only Now, Seed and NewLocal are called.
+	// mu is held between Open and Done. It is the innermost lock of the program: while it is held,
+	// only Now, Seed and NewLocal are called.
 	mu       sync.Mutex
 	open     *Batch[L]
 	waiting  []*Batch[L] // full batches, and those whose proposals were invalidated; in order
@@ -168,7 +183,8 @@ func (b *Batcher[L]) SetWriteTimeout(d time.Duration) {
 	b.o.WriteTimeout = d
 }
 
-// OpenFor is Open for a caller that is about to append size bytes. If they do not fit in the open batch, it opens a new one.
+// OpenFor is Open for a caller that is about to append size bytes. If they do not fit in the open
+// batch, it opens a new one.
 func (b *Batcher[L]) OpenFor(size int) *Batch[L] {
 	b.mu.Lock()
 	o := b.open
@@ -193,7 +209,10 @@ func (b *Batcher[L]) Done() {
 	b.mu.Unlock()
 }
 
-// InFlight returns the Local of a batch of this node that is being applied, so that the machine can put the replies there. From then on only Applied decides the batch. It returns false for a batch without waiting clients, such as one that was proposed before a restart. Only the apply goroutine may call it, and it must call Applied before it finishes that batch.
+// InFlight returns the Local of a batch of this node that is being applied, so that the machine can
+// put the replies there. From then on only Applied decides the batch. It returns false for a batch
+// without waiting clients, such as one that was proposed before a restart. Only the apply goroutine
+// may call it, and it must call Applied before it finishes that batch.
 func (b *Batcher[L]) InFlight(incarnation, number uint64) (L, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -229,7 +248,9 @@ func (b *Batcher[L]) Applied(number uint64) {
 	b.decide(f, nil)
 }
 
-// Synced must be called when a background sync of the Raft log has completed. During a sync, replies are withheld and no new batch is proposed: it could not be written yet, and collects more requests by waiting.
+// Synced must be called when a background sync of the Raft log has completed. During a sync,
+// replies are withheld and no new batch is proposed: it could not be written yet, and collects more
+// requests by waiting.
 func (b *Batcher[L]) Synced() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -239,7 +260,8 @@ func (b *Batcher[L]) Synced() {
 	b.pump()
 }
 
-// repliesReleased makes the gatherer expect the next requests of the clients that now have their replies. The caller holds mu.
+// repliesReleased makes the gatherer expect the next requests of the clients that now have their
+// replies. The caller holds mu.
 func (b *Batcher[L]) repliesReleased() {
 	n, now := b.withheld.requests, b.clock()
 	b.withheld.requests = 0
@@ -251,13 +273,15 @@ func (b *Batcher[L]) repliesReleased() {
 	}
 }
 
-// Incarnated passes on the machine's answer to an entry made by Options.Incarnate. Only the apply goroutine may call it, at that entry's position in the log.
+// Incarnated passes on the machine's answer to an entry made by Options.Incarnate. Only the apply
+// goroutine may call it, at that entry's position in the log.
 func (b *Batcher[L]) Incarnated(nonce, incarnation uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case nonce != b.incarnationRequest.nonce && !b.incarnationRequest.pending:
-		// An old request for an incarnation, perhaps from before a restart, was applied now. It invalidates the current incarnation.
+		// An old request for an incarnation, perhaps from before a restart, was applied now. It
+		// invalidates the current incarnation.
 		b.requestIncarnation()
 		b.pump()
 		return
@@ -274,7 +298,8 @@ func (b *Batcher[L]) Incarnated(nonce, incarnation uint64) {
 	b.pump()
 }
 
-// Recovered must be called when the machine's state was replaced by a snapshot. The snapshot's receipt for this node is (incarnation, number).
+// Recovered must be called when the machine's state was replaced by a snapshot. The snapshot's
+// receipt for this node is (incarnation, number).
 //
 //	(1, 7) is in flight, the snapshot has (1, 7): it was applied, and the replies are lost
 //	(1, 7) is in flight, the snapshot has (1, 6): it may still be applied
@@ -310,7 +335,8 @@ func (b *Batcher[L]) Recovered(incarnation, number uint64) {
 // and this node has applied what was committed before that.
 func (b *Batcher[L]) Ready() <-chan struct{} { return b.ready }
 
-// Backlog returns the number of requests that wait or are in flight, and their bytes. A server that may not block refuses writes above some limit.
+// Backlog returns the number of requests that wait or are in flight, and their bytes. A server that
+// may not block refuses writes above some limit.
 func (b *Batcher[L]) Backlog() (requests, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -323,7 +349,8 @@ func (b *Batcher[L]) Backlog() (requests, bytes int) {
 	return requests, bytes
 }
 
-// Busy reports whether writes should be refused: so many are waiting here, or are in the log and not applied yet, that another one would hardly be answered in time. It is updated at each tick.
+// Busy reports whether writes should be refused: so many are waiting here, or are in the log and
+// not applied yet, that another one would hardly be answered in time. It is updated at each tick.
 func (b *Batcher[L]) Busy() bool { return b.busy.Load() }
 
 // Pace says what happens to a request that is appended now.
@@ -391,7 +418,8 @@ func (b *Batcher[L]) Close() {
 	b.ticker.Wait()
 }
 
-// abandonAll decides all batches except the one being applied. The caller holds mu, and abandonAll releases it.
+// abandonAll decides all batches except the one being applied. The caller holds mu, and abandonAll
+// releases it.
 func (b *Batcher[L]) abandonAll() {
 	abandoned := b.abandon(func(*Batch[L]) bool { return true })
 	b.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestBatcherLaws loses, delays and repeats proposals at random. A request is applied at most once, in order, and exactly once if its client was told
-// so. In the end every client has a reply.
+// TestBatcherLaws loses, delays and repeats proposals at random. A request is applied at most once,
+// in order, and exactly once if its client was told so. In the end every client has a reply.
 func TestBatcherLaws(t *testing.T) {
 	for seed := range uint64(600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

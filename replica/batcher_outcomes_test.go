@@ -48,8 +48,8 @@ func TestBatcherGivesUp(t *testing.T) {
 	}
 }
 
-// TestBatcherGivesUpWhatIsApplied: a batch is given up because it is late, and is committed before its client gets the reply. The reply must not say
-// that it was not applied.
+// TestBatcherGivesUpWhatIsApplied: a batch is given up because it is late, and is committed before
+// its client gets the reply. The reply must not say that it was not applied.
 func TestBatcherGivesUpWhatIsApplied(t *testing.T) {
 	x := newBench(t, BatcherOptions[*local]{WriteTimeout: time.Second})
 	x.elect(1, true)
@@ -99,7 +99,8 @@ func TestBatcherDecidesReceiptsOfASnapshot(t *testing.T) {
 	}
 }
 
-// halfExpired returns a bench with two requests in flight. The batcher gives the first one up half a second later.
+// halfExpired returns a bench with two requests in flight. The batcher gives the first one up half
+// a second later.
 func halfExpired(t *testing.T, treat treatment) *bench {
 	x := newBench(t, BatcherOptions[*local]{Window: 2, WriteTimeout: time.Second})
 	x.elect(1, true)
@@ -110,8 +111,9 @@ func halfExpired(t *testing.T, treat treatment) *bench {
 	return x
 }
 
-// TestBatcherDoesNotRepeatWhatASnapshotHides: batches 1 and 2 are proposed. 1 is given up, and with it the incarnation. This node is away while the
-// log takes 1, 2 and the new incarnation, and then receives a snapshot. Its receipt does not mention batch 2. If that were proposed in another
+// TestBatcherDoesNotRepeatWhatASnapshotHides: batches 1 and 2 are proposed. 1 is given up, and with
+// it the incarnation. This node is away while the log takes 1, 2 and the new incarnation, and then
+// receives a snapshot. Its receipt does not mention batch 2. If that were proposed in another
 // incarnation it would be applied twice.
 func TestBatcherDoesNotRepeatWhatASnapshotHides(t *testing.T) {
 	x := halfExpired(t, hold)
@@ -130,7 +132,8 @@ func TestBatcherDoesNotRepeatWhatASnapshotHides(t *testing.T) {
 	x.check()
 }
 
-// TestBatcherFollowsItsIncarnation: every incarnation of this node voids the earlier ones, whenever it was asked for.
+// TestBatcherFollowsItsIncarnation: every incarnation of this node voids the earlier ones, whenever
+// it was asked for.
 func TestBatcherFollowsItsIncarnation(t *testing.T) {
 	for _, away := range []bool{false, true} {
 		x := newBench(t, BatcherOptions[*local]{WriteTimeout: time.Second})

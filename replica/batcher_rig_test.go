@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// fakeLog is a proposer that loses, delays and repeats proposals, and the machine behind it. Everything happens on the goroutine of the test.
+// fakeLog is a proposer that loses, delays and repeats proposals, and the machine behind it.
+// Everything happens on the goroutine of the test.
 type fakeLog struct {
 	b       *Batcher[*local]
 	leader  Leader
@@ -83,7 +84,8 @@ func (l *fakeLog) propose(data []byte, timeout time.Duration, done func(error)) 
 	}
 }
 
-// skip commits n pending proposals while this node is away, and then gives it a snapshot that includes them.
+// skip commits n pending proposals while this node is away, and then gives it a snapshot that
+// includes them.
 func (l *fakeLog) skip(n int) {
 	skipped := slices.Clone(l.pending[:n])
 	l.pending = slices.Delete(l.pending, 0, n)

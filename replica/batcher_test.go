@@ -28,7 +28,8 @@ func TestBatcherGathersWhileInFlight(t *testing.T) {
 	x.check()
 }
 
-// TestBatcherProposesOnlyInlineOps checks that a read after the only write does not wait for another write.
+// TestBatcherProposesOnlyInlineOps checks that a read after the only write does not wait for
+// another write.
 func TestBatcherProposesOnlyInlineOps(t *testing.T) {
 	decided := 0
 	x := newBench(t, BatcherOptions[*local]{})
@@ -84,7 +85,8 @@ func TestBatcherBoundsBatches(t *testing.T) {
 	x.check()
 }
 
-// TestLargeBatchHasLonger: otherwise a large batch would be proposed again while it is still on its way.
+// TestLargeBatchHasLonger: otherwise a large batch would be proposed again while it is still on its
+// way.
 func TestLargeBatchHasLonger(t *testing.T) {
 	for size, want := range map[int]time.Duration{100: 2 * time.Second, 64 << 20: 6 * time.Second} {
 		x := newBench(t, BatcherOptions[*local]{})

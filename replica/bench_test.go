@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// pair is a replica with a batcher and a machine, connected as in a server. Requests are empty, and a reply closes a channel.
+// pair is a replica with a batcher and a machine, connected as in a server. Requests are empty, and
+// a reply closes a channel.
 type pair struct {
 	*counting
 	batcher atomic.Pointer[Batcher[*waiters]]
@@ -67,7 +68,8 @@ func (p *pair) start(t testing.TB, o BatcherOptions[*waiters]) {
 	b := NewBatcher(p.replica, o)
 	p.batcher.Store(b)
 	t.Cleanup(b.Close)
-	// The claim may have been applied before the machine knew the batcher. Then it is proposed again, and gets the same answer.
+	// The claim may have been applied before the machine knew the batcher. Then it is proposed
+	// again, and gets the same answer.
 	await(t, b.Ready())
 }
 
@@ -157,7 +159,8 @@ func benchmarkWrites(b *testing.B, clients int, o BatcherOptions[*waiters]) {
 	b.ReportMetric(float64(b.N)/float64(p.batches.Load()-before), "requests/batch")
 }
 
-// BenchmarkPipelines has two event loops. Each appends sixteen requests per iteration, and waits for the replies of an iteration two hundred iterations later.
+// BenchmarkPipelines has two event loops. Each appends sixteen requests per iteration, and waits
+// for the replies of an iteration two hundred iterations later.
 func BenchmarkPipelines(b *testing.B) {
 	p := newPair(b, BatcherOptions[*waiters]{})
 	body := make([]byte, 100)
@@ -189,7 +192,8 @@ func BenchmarkPipelines(b *testing.B) {
 	b.ReportMetric(float64(b.N)/float64(p.batches.Load()-before), "requests/batch")
 }
 
-// BenchmarkOverTCP is BenchmarkPropose with clients behind a connection, so that their next requests come later. Gathering is made for this case.
+// BenchmarkOverTCP is BenchmarkPropose with clients behind a connection, so that their next
+// requests come later. Gathering is made for this case.
 func BenchmarkOverTCP(b *testing.B) {
 	for _, clients := range []int{1, 50} {
 		for _, fraction := range []float64{-1, 0.25, 0.5, 1, 2} {

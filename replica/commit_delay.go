@@ -8,19 +8,26 @@ import (
 )
 
 const (
-	commitDelayMax       = 3 * time.Millisecond   // the longest delay of a commit notification; entries that are further apart are not waited for
+	// the longest delay of a commit notification; entries that are further apart are not waited for
+	commitDelayMax       = 3 * time.Millisecond
 	activeFollowerWindow = 100 * time.Millisecond // how long a follower is notified of commits at once after it sent a request
 	peersMax             = 16                     // further members are always notified at once
 )
 
-// commitDelayer lets followers learn of a commit together with the next entries, while entries follow each other closely.
+// commitDelayer lets followers learn of a commit together with the next entries, while entries
+// follow each other closely.
 //
-// A leader reports each commit in a separate message, which the followers acknowledge although it has no entries. With 50 clients the next entries, which report the same commit, come a millisecond later. So four of the eight messages per batch are redundant. Without them the followers also apply a batch later, while the next one is being written to their disks, and not when leader and clients are busiest.
+// A leader reports each commit in a separate message, which the followers acknowledge although it
+// has no entries. With 50 clients the next entries, which report the same commit, come a
+// millisecond later. So four of the eight messages per batch are redundant. Without them the
+// followers also apply a batch later, while the next one is being written to their disks, and not
+// when leader and clients are busiest.
 //
 //	entries 7 ->  <- 7 is here     commit 7 ->  <- 7 is here     entries 8 ->     at once
 //	entries 7 ->  <- 7 is here                                   entries 8, commit 7 ->
 //
-// A follower that has recently forwarded a write or a read of its own clients is notified at once. The next heartbeat makes up for a lost message, as for any other.
+// A follower that has recently forwarded a write or a read of its own clients is notified at once.
+// The next heartbeat makes up for a lost message, as for any other.
 type commitDelayer struct {
 	now  func() time.Time
 	send func(raftpb.Message)
@@ -50,7 +57,8 @@ func newCommitDelayer(send func(raftpb.Message)) *commitDelayer {
 	return c
 }
 
-// delay gets a message that is about to be sent. If the message may wait, delay keeps it and returns true.
+// delay gets a message that is about to be sent. If the message may wait, delay keeps it and
+// returns true.
 func (c *commitDelayer) delay(m *raftpb.Message) bool {
 	if m.Type != raftpb.Replicate {
 		return false

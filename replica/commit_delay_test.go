@@ -7,7 +7,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// TestCommitDelay sends a leader's messages to two followers on a simulated clock. Those that may wait do, and none waits for long.
+// TestCommitDelay sends a leader's messages to two followers on a simulated clock. Those that may
+// wait do, and none waits for long.
 func TestCommitDelay(t *testing.T) {
 	const ms = time.Millisecond
 	var now time.Time

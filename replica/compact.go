@@ -21,10 +21,14 @@ const (
 	compactTimeout = 2 * time.Minute
 )
 
-// errSnapshotSkipped means that nothing was applied since the last snapshot, or that the last one is still pending, for example while another is being sent to a member.
+// errSnapshotSkipped means that nothing was applied since the last snapshot, or that the last one
+// is still pending, for example while another is being sent to a member.
 var errSnapshotSkipped = errors.New("replica: dragonboat passed the snapshot over")
 
-// compactor bounds the log. dragonboat counts entries, but ours range from a hundred bytes to half a gigabyte, so the compactor counts bytes. When enough were applied, it flushes the machine and asks dragonboat for a snapshot. For an on-disk machine that only records the index, without data. Then dragonboat truncates the log before it.
+// compactor bounds the log. dragonboat counts entries, but ours range from a hundred bytes to half
+// a gigabyte, so the compactor counts bytes. When enough were applied, it flushes the machine and
+// asks dragonboat for a snapshot. For an on-disk machine that only records the index, without data.
+// Then dragonboat truncates the log before it.
 type compactor struct {
 	r        *Replica
 	wake     chan struct{}
@@ -78,8 +82,8 @@ func (c *compactor) wakeIfDue() {
 	}
 }
 
-// Snapshot compacts the log now, as the compactor does by itself, and returns when the machine is durable up to here. It also removes entries that
-// members may need.
+// Snapshot compacts the log now, as the compactor does by itself, and returns when the machine is
+// durable up to here. It also removes entries that members may need.
 func (r *Replica) Snapshot() error {
 	answer := make(chan error, 1)
 	select {
@@ -168,7 +172,8 @@ func (c *compactor) flush() error {
 	}
 }
 
-// plan returns the bytes applied so far, and how much of the log to remove. If all is true, that includes entries that members need.
+// plan returns the bytes applied so far, and how much of the log to remove. If all is true, that
+// includes entries that members need.
 func (c *compactor) plan(all bool) (total uint64, option dragonboat.SnapshotOption) {
 	needed := uint64(math.MaxUint64)
 	if !all {

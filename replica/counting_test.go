@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// counting is the machine of the tests. It counts how often every datum was applied, in order. When it is opened again, it has only what was synced:
-// `disk` is its disk.
+// counting is the machine of the tests. It counts how often every datum was applied, in order. When
+// it is opened again, it has only what was synced: `disk` is its disk.
 type counting struct {
 	mu      sync.Mutex
 	disk    *countingState // the state after a loss of power

@@ -8,9 +8,13 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// hookSend makes dragonboat's node write messages on the goroutine that produced them, if that does not block; see raftwire.Transport.Send. dragonboat has no option for that, so this replaces the function through which its node sends. It is called when the machine is opened, since the node sends nothing earlier.
+// hookSend makes dragonboat's node write messages on the goroutine that produced them, if that does
+// not block; see raftwire.Transport.Send. dragonboat has no option for that, so this replaces the
+// function through which its node sends. It is called when the machine is opened, since the node
+// sends nothing earlier.
 //
-// If a newer dragonboat has other fields, messages take the slower path, and TestMessagesAreSentDirectly fails.
+// If a newer dragonboat has other fields, messages take the slower path, and
+// TestMessagesAreSentDirectly fails.
 func (r *Replica) hookSend() {
 	user, err := r.nodeHost.GetNodeUser(shardID)
 	if err != nil {

@@ -34,7 +34,8 @@ func (w *diskWatch) record(s diskSave) {
 	w.next = (w.next + 1) % len(w.saves)
 }
 
-// median returns the median duration of the saves of the last seconds, or 0 if there were too few. The median ignores single slow saves.
+// median returns the median duration of the saves of the last seconds, or 0 if there were too few.
+// The median ignores single slow saves.
 func (w *diskWatch) median(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -51,7 +52,8 @@ func (w *diskWatch) median(now time.Time) time.Duration {
 	return took[len(took)/2]
 }
 
-// DiskTime returns how long it recently took to save a batch of entries on this node's disk, or 0 if there were too few. Any goroutine may call it.
+// DiskTime returns how long it recently took to save a batch of entries on this node's disk, or 0
+// if there were too few. Any goroutine may call it.
 func (r *Replica) DiskTime() time.Duration { return r.disk.median(time.Now()) }
 
 // watchedLog reports saves of entries to a diskWatch, and all saves to a callback.

@@ -11,7 +11,8 @@ import (
 
 // These tests check single conditions whose mutations no other test detects.
 
-// TestOwnDiskKeepsOrder checks that all messages after one that waits for the disk wait too. Otherwise a member would get them out of order.
+// TestOwnDiskKeepsOrder checks that all messages after one that waits for the disk wait too.
+// Otherwise a member would get them out of order.
 func TestOwnDiskKeepsOrder(t *testing.T) {
 	d := saveBarrier{saved: 5}
 	for i, c := range []struct {

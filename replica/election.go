@@ -12,9 +12,14 @@ import (
 
 const soleVoterAttemptsMax = 100 // attempts, one per tick, before a sole voter waits for the election timeout
 
-// electSoleVoter makes the only voter of a group the leader at once. In Raft a node first waits for an election timeout, in case there is a leader. A sole voter would spend most of a second of each startup on that.
+// electSoleVoter makes the only voter of a group the leader at once. In Raft a node first waits for
+// an election timeout, in case there is a leader. A sole voter would spend most of a second of each
+// startup on that.
 //
-// It sends TimeoutNow, Raft's message for leadership transfer. That message makes a node start an election now, and is safe at any node and time: the Raft thesis compares it to a clock that jumps. dragonboat has no API for it, so this uses a field of its node. If a newer dragonboat has other fields, startup takes longer, and TestLoneVoterLeadsAtOnce fails.
+// It sends TimeoutNow, Raft's message for leadership transfer. That message makes a node start an
+// election now, and is safe at any node and time: the Raft thesis compares it to a clock that
+// jumps. dragonboat has no API for it, so this uses a field of its node. If a newer dragonboat has
+// other fields, startup takes longer, and TestLoneVoterLeadsAtOnce fails.
 func (r *Replica) electSoleVoter() {
 	messages, ok := messageQueue(r.user)
 	if !ok {
@@ -37,7 +42,10 @@ func (r *Replica) electSoleVoter() {
 	}
 }
 
-// isSoleMember reports whether this node is certainly the only member. The applied membership is not enough: the first node of any group is the only member in the first entries of its log, and sees that while it replays them. It must have applied its whole log, since only an entry in that log can add a node to a group of one.
+// isSoleMember reports whether this node is certainly the only member. The applied membership is
+// not enough: the first node of any group is the only member in the first entries of its log, and
+// sees that while it replays them. It must have applied its whole log, since only an entry in that
+// log can add a node to a group of one.
 func (r *Replica) isSoleMember() bool {
 	applied, ok := appliedByRaft(r.user)
 	log, err := r.nodeHost.GetLogReader(shardID)

@@ -33,8 +33,9 @@ func TestIsSoleMember(t *testing.T) {
 	}
 }
 
-// TestOneOfThreeDoesNotLead starts the first node of a group of three without the others, from every commit index that a start may find. That of the
-// newest change of the membership may be missing.
+// TestOneOfThreeDoesNotLead starts the first node of a group of three without the others, from
+// every commit index that a start may find. That of the newest change of the membership may be
+// missing.
 func TestOneOfThreeDoesNotLead(t *testing.T) {
 	g := newGroup(t)
 	proposeAll(t, g.replicas[0], []string{"a"})

@@ -2,7 +2,8 @@ package replica
 
 import "github.com/lni/dragonboat/v4/raftio"
 
-// systemListener receives the events of this node except elections, on one goroutine of dragonboat's.
+// systemListener receives the events of this node except elections, on one goroutine of
+// dragonboat's.
 type systemListener struct{ r *Replica }
 
 var _ raftio.ISystemEventListener = systemListener{}

@@ -16,7 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Some tests need a process that dies, so this binary runs itself. The environment says which role a process plays.
+// Some tests need a process that dies, so this binary runs itself. The environment says which role
+// a process plays.
 const roleVariable = "REPLICA_TEST_ROLE"
 
 const (
@@ -74,7 +75,8 @@ func playWriter(m Machine, dir string) {
 	}
 }
 
-// playSmallDisk mounts a small disk, lets a writer fill it, makes it larger, and looks for the acknowledged writes.
+// playSmallDisk mounts a small disk, lets a writer fill it, makes it larger, and looks for the
+// acknowledged writes.
 func playSmallDisk(dir string) {
 	err := unix.Mount("none", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
 	if err == nil {
@@ -130,8 +132,8 @@ func TestMachineErrorStopsTheNode(t *testing.T) {
 	}
 }
 
-// TestDiskFull fills the disk under the log. The process gives the reason and stops. When there is room again, it goes on with everything that it
-// acknowledged. Only root may mount disks.
+// TestDiskFull fills the disk under the log. The process gives the reason and stops. When there is
+// room again, it goes on with everything that it acknowledged. Only root may mount disks.
 func TestDiskFull(t *testing.T) {
 	cmd := cast("small disk", t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}

@@ -12,9 +12,14 @@ const (
 
 // Gather makes batches larger when clients wait for one reply before they send the next request.
 //
-// Take 50 such clients. When a batch of 25 is decided, 25 requests of the other clients are waiting. If they are proposed at once, they make a batch of 25, and so on forever: each batch serves half of the clients. If they are delayed for the few microseconds in which the first 25 send their next requests, the batch has 50, and twice as many requests share the cost of a commit.
+// Take 50 such clients. When a batch of 25 is decided, 25 requests of the other clients are
+// waiting. If they are proposed at once, they make a batch of 25, and so on forever: each batch
+// serves half of the clients. If they are delayed for the few microseconds in which the first 25
+// send their next requests, the batch has 50, and twice as many requests share the cost of a
+// commit.
 //
-// The wait is at most a fraction of a commit's duration. After an unsuccessful wait there is none for a while.
+// The wait is at most a fraction of a commit's duration. After an unsuccessful wait there is none
+// for a while.
 type Gather struct {
 	Fraction float64       // of the measured duration of a commit; negative: never wait
 	Max      time.Duration // and never longer than this
@@ -47,7 +52,8 @@ func (g *gatherer) init(o Gather, wake func()) {
 // measure records how long a commit took.
 func (g *gatherer) measure(commit time.Duration) { g.commitTime += (commit - g.commitTime) / 8 }
 
-// begin starts to gather. The clients of n requests have their replies now, and open requests of other clients are waiting.
+// begin starts to gather. The clients of n requests have their replies now, and open requests of
+// other clients are waiting.
 func (g *gatherer) begin(n, open int, now time.Duration) {
 	g.expected = 0
 	if g.Fraction <= 0 {
@@ -61,14 +67,17 @@ func (g *gatherer) begin(n, open int, now time.Duration) {
 		return
 	}
 	g.expected = n + open - (n+open)/8
-	if g.backgroundSync { // half of the requests are written to disk while the other half is read, so neither the clients nor this node are idle
+	// half of the requests are written to disk while the other half is read, so neither the clients
+	// nor this node are idle
+	if g.backgroundSync {
 		g.expected = (n + open) / 2
 	}
 	g.until = now + min(g.Max, time.Duration(float64(g.commitTime)*g.Fraction))
 	g.armed = false
 }
 
-// enough reports whether a batch of that many requests should be proposed. If not, it sets a timer for the next check.
+// enough reports whether a batch of that many requests should be proposed. If not, it sets a timer
+// for the next check.
 func (g *gatherer) enough(requests int, now time.Duration) bool {
 	switch {
 	case g.expected == 0:

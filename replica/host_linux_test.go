@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOtherHost opens a directory on a machine that really has another name, in a thread with a name space of its own. Only root may make one.
+// TestOtherHost opens a directory on a machine that really has another name, in a thread with a
+// name space of its own. Only root may make one.
 func TestOtherHost(t *testing.T) {
 	m := newCounting()
 	o := testOptions(t, m)

@@ -42,7 +42,10 @@ type identity struct {
 	state         state
 }
 
-// state says whether the node formed or joined its group, which dragonboat needs at every startup, and whether its first startup was completed. Nothing was acknowledged before that. So the remains of a first startup that crashed are removed, since dragonboat rejects some of them, such as half-written flag files.
+// state says whether the node formed or joined its group, which dragonboat needs at every startup,
+// and whether its first startup was completed. Nothing was acknowledged before that. So the remains
+// of a first startup that crashed are removed, since dragonboat rejects some of them, such as
+// half-written flag files.
 type state string
 
 const (
@@ -73,7 +76,8 @@ var (
 	ErrInUse   = errors.New("replica: the data directory is in use by another process")
 	ErrDamaged = errors.New("replica: the data directory is damaged")
 	ErrNewer   = errors.New("replica: the data directory was written by a newer version; start that version instead")
-	ErrOldLog  = errors.New("replica: the Raft log is of a kind that only development versions wrote; make a backup with the version that wrote it, and restore that")
+	ErrOldLog  = errors.New("replica: the Raft log is of a kind that only development versions wrote; make a backup with the version " +
+		"that wrote it, and restore that")
 )
 
 // newIdentity returns an identity for a node that joins a cluster, or forms one if cluster is 0.
@@ -84,7 +88,8 @@ func newIdentity(cluster uint64) identity {
 	return identity{node: newID(), cluster: newID(), state: forming}
 }
 
-// newID returns a random id. A counter would be lost with the disk that holds it, and would then reuse ids.
+// newID returns a random id. A counter would be lost with the disk that holds it, and would then
+// reuse ids.
 func newID() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -126,7 +131,8 @@ type Identity struct {
 	Fresh         bool // the first start was not completed, or there was none
 }
 
-// ReadIdentity reads the identity in a raft directory that no replica has open. It returns false if there is none.
+// ReadIdentity reads the identity in a raft directory that no replica has open. It returns false if
+// there is none.
 func ReadIdentity(dir string) (Identity, bool, error) {
 	h := &raftDir{fs: vfs.Default, dir: dir}
 	text, err := h.read(identityName)
@@ -143,7 +149,8 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 	return Identity{Node: id.node, Cluster: id.cluster, Fresh: id.state != id.state.completed()}, true, nil
 }
 
-// openRaftDir makes the directory if it is missing, and locks it. Nothing in it may be read or moved while another process uses it.
+// openRaftDir makes the directory if it is missing, and locks it. Nothing in it may be read or
+// moved while another process uses it.
 func openRaftDir(fs vfs.FS, dir string) (*raftDir, error) {
 	h := &raftDir{fs: fs, dir: dir}
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
@@ -166,8 +173,9 @@ func (h *raftDir) close() error { return h.lock.Close() }
 
 func (h *raftDir) path(name string) string { return h.fs.PathJoin(h.dir, name) }
 
-// load returns the identity in the directory, or a new one if the directory is empty; see newIdentity. It also returns a new one if a first start,
-// for another cluster, was never completed.
+// load returns the identity in the directory, or a new one if the directory is empty; see
+// newIdentity. It also returns a new one if a first start, for another cluster, was never
+// completed.
 func (h *raftDir) load(cluster uint64) (identity, error) {
 	text, err := h.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
@@ -240,14 +248,17 @@ func (h *raftDir) clear() error {
 
 // adopt prepares the directory for a process on the machine called host.
 //
-// dragonboat keeps its files below a directory named after the host. It refuses to start if the host's name differs from the one in its flag file,
-// and has no setting for either. A file system that maps names would do, but dragonboat syncs less well on any but the default one (fsync where
-// fdatasync is enough). So this moves the directory (one atomic rename, under the lock) and then replaces the flag file.
+// dragonboat keeps its files below a directory named after the host. It refuses to start if the
+// host's name differs from the one in its flag file, and has no setting for either. A file system
+// that maps names would do, but dragonboat syncs less well on any but the default one (fsync where
+// fdatasync is enough). So this moves the directory (one atomic rename, under the lock) and then
+// replaces the flag file.
 func (h *raftDir) adopt(host string) error {
 	if host == "" || strings.ContainsAny(host, `/\`) {
 		return fmt.Errorf("replica: the host name %q cannot be used as a file name", host)
 	}
-	// This file repeats the identity. dragonboat makes a missing one again. If it is damaged, dragonboat neither starts nor returns an error.
+	// This file repeats the identity. dragonboat makes a missing one again. If it is damaged,
+	// dragonboat neither starts nor returns an error.
 	if err := h.fs.RemoveAll(h.path(hostIDName)); err != nil {
 		return err
 	}
@@ -366,8 +377,9 @@ func (h *raftDir) syncDir(dir string) error {
 	return err
 }
 
-// lockFile takes the lock that keeps other processes away. On a real disk it is flock(2). Unlike the POSIX locks of vfs it also separates two
-// replicas in one process, and is not lost when another descriptor of the file is closed.
+// lockFile takes the lock that keeps other processes away. On a real disk it is flock(2). Unlike
+// the POSIX locks of vfs it also separates two replicas in one process, and is not lost when
+// another descriptor of the file is closed.
 func lockFile(fs vfs.FS, path string) (io.Closer, error) {
 	if fs != vfs.Default {
 		lock, err := fs.Lock(path)

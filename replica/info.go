@@ -35,7 +35,8 @@ type SyncTimes = raftlog.SyncTimes
 // SyncTimes returns the sync times of this process.
 func (r *Replica) SyncTimes() SyncTimes { return r.raftLog.SyncTimes() }
 
-// LeaderChanges returns how often this node has learned of a leader that differed from the previous one.
+// LeaderChanges returns how often this node has learned of a leader that differed from the previous
+// one.
 func (r *Replica) LeaderChanges() uint64 { return r.leaderChanges.Load() }
 
 // Info reports on the replica.
@@ -53,8 +54,9 @@ func (r *Replica) Info() Info {
 	return info
 }
 
-// applyLag returns the number of entries in this node's log that it has not applied. It includes those that are not committed, since dragonboat does
-// not distinguish them. They are few, since no node proposes more than its window.
+// applyLag returns the number of entries in this node's log that it has not applied. It includes
+// those that are not committed, since dragonboat does not distinguish them. They are few, since no
+// node proposes more than its window.
 func (r *Replica) applyLag() uint64 {
 	r.calls.RLock()
 	defer r.calls.RUnlock()

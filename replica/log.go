@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
-// logName is the directory of the log, below the one that dragonboat names after the host and the cluster.
+// logName is the directory of the log, below the one that dragonboat names after the host and the
+// cluster.
 const logName = "log"
 
 // logFactory creates the log in which dragonboat keeps Raft's entries.

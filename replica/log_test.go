@@ -24,7 +24,8 @@ func logDir(t *testing.T, dir string) string {
 	return found[0]
 }
 
-// newestSegment returns the last file of the log in a replica's directory, and its content without the zeros behind.
+// newestSegment returns the last file of the log in a replica's directory, and its content without
+// the zeros behind.
 func newestSegment(t *testing.T, dir string) (path string, content []byte) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(logDir(t, dir), "*.raftlog"))
@@ -38,7 +39,8 @@ func newestSegment(t *testing.T, dir string) (path string, content []byte) {
 	return path, bytes.TrimRight(content, "\x00")
 }
 
-// writtenLog returns the log of a life of real writes: small ones, a large one, and small ones again.
+// writtenLog returns the log of a life of real writes: small ones, a large one, and small ones
+// again.
 func writtenLog(t *testing.T) (Options, []string) {
 	t.Helper()
 	o := testOptions(t, newCounting())
@@ -128,7 +130,8 @@ func TestTornTailStarts(t *testing.T) {
 	startsWith(t, o, acknowledged)
 }
 
-// TestOldLogIsRefused: the directory of a development version, which kept the log elsewhere, is refused.
+// TestOldLogIsRefused: the directory of a development version, which kept the log elsewhere, is
+// refused.
 func TestOldLogIsRefused(t *testing.T) {
 	o := testOptions(t, newCounting())
 	mustClose(t, mustOpen(t, o))

@@ -14,8 +14,8 @@ import (
 	"github.com/lni/dragonboat/v4/logger"
 )
 
-// routing is the destination of dragonboat's messages. It is package state because dragonboat's is: a process has one logger factory, which can be
-// set once.
+// routing is the destination of dragonboat's messages. It is package state because dragonboat's is:
+// a process has one logger factory, which can be set once.
 var routing struct {
 	once sync.Once
 	to   atomic.Pointer[sink]
@@ -26,8 +26,8 @@ type sink struct {
 	onFatal func(message string)
 }
 
-// routeLogs sends dragonboat's log to l from now on. It also restores the output of the standard library's log, which one of dragonboat's imports
-// changes.
+// routeLogs sends dragonboat's log to l from now on. It also restores the output of the standard
+// library's log, which one of dragonboat's imports changes.
 func routeLogs(l *slog.Logger, onFatal func(string)) {
 	routing.to.Store(&sink{log: l, onFatal: onFatal})
 	routing.once.Do(func() {
@@ -37,8 +37,8 @@ func routeLogs(l *slog.Logger, onFatal func(string)) {
 	})
 }
 
-// stdOutput returns the original output of the standard library's log, from before one of dragonboat's imports changed it when the program was
-// loaded.
+// stdOutput returns the original output of the standard library's log, from before one of
+// dragonboat's imports changed it when the program was loaded.
 func stdOutput() io.Writer {
 	out := log.Writer()
 	if strings.Contains(fmt.Sprintf("%T", out), "capnslog") {
@@ -60,9 +60,9 @@ func fatal(reason, component string) {
 	}
 }
 
-// raftLogger receives dragonboat's log. Its information and warnings are for debugging Raft: while there is no leader, it warns of each
-// message. Most of its errors are temporary. Those of the transport come once a second while a member is away, which the alarm LOST reports
-// once.
+// raftLogger receives dragonboat's log. Its information and warnings are for debugging Raft: while
+// there is no leader, it warns of each message. Most of its errors are temporary. Those of the
+// transport come once a second while a member is away, which the alarm LOST reports once.
 type raftLogger struct{ pkg string }
 
 var _ logger.ILogger = raftLogger{}
@@ -89,7 +89,8 @@ func (l raftLogger) Errorf(format string, args ...any) {
 	l.log(level, format, args)
 }
 
-// Panicf is called by dragonboat when it cannot continue: after a failed write of the log, an error of the state machine, or a broken invariant.
+// Panicf is called by dragonboat when it cannot continue: after a failed write of the log, an error
+// of the state machine, or a broken invariant.
 func (l raftLogger) Panicf(format string, args ...any) {
 	message := fmt.Sprintf(format, args...)
 	last := explain(message)

@@ -9,19 +9,23 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-// Machine is the state machine of a replica: sm.Machine, or the counting machine of this package's tests. Calls of Apply, Sync, Prepare, Recover and Close do not overlap. A SnapshotSource's WriteTo runs concurrently with all of them except Close.
+// Machine is the state machine of a replica: sm.Machine, or the counting machine of this package's
+// tests. Calls of Apply, Sync, Prepare, Recover and Close do not overlap. A SnapshotSource's
+// WriteTo runs concurrently with all of them except Close.
 type Machine interface {
 	// Open opens the machine's own directory and returns the last durable
 	// applied index, 0 for a new one. It is called once, before any other method.
 	Open(dir string) (applied uint64, err error)
-	// Apply applies committed entries in order, each given by its index and its data. The data belong to the log and must not be kept after Apply returns.
-	// An error stops the node, since a replica must not skip a committed entry.
+	// Apply applies committed entries in order, each given by its index and its data. The data
+	// belong to the log and must not be kept after Apply returns. An error stops the node, since a
+	// replica must not skip a committed entry.
 	Apply(entries iter.Seq2[uint64, []byte]) error
 	// Sync returns when everything applied is durable.
 	Sync() error
 	// Prepare pins the current state for a snapshot. It is cheap.
 	Prepare() (SnapshotSource, error)
-	// Recover replaces the state by one that SnapshotSource.WriteTo wrote. It may return an error once stop is closed.
+	// Recover replaces the state by one that SnapshotSource.WriteTo wrote. It may return an error
+	// once stop is closed.
 	Recover(r io.Reader, stop <-chan struct{}) error
 	// Close flushes and closes.
 	Close() error
@@ -29,21 +33,24 @@ type Machine interface {
 
 // SnapshotSource is a state pinned by Machine.Prepare.
 type SnapshotSource interface {
-	// WriteTo writes the pinned state, concurrently with Apply. It may return an error once stop is closed.
+	// WriteTo writes the pinned state, concurrently with Apply. It may return an error once stop is
+	// closed.
 	WriteTo(w io.Writer, stop <-chan struct{}) error
 	// Close releases the pinned state. It is called exactly once.
 	Close() error
 }
 
-// Flusher is implemented by machines that can write their memory to disk without stalling Apply. Before the log is compacted the replica waits for
-// such a flush. The Sync that follows, which does stall Apply, is then short.
+// Flusher is implemented by machines that can write their memory to disk without stalling Apply.
+// Before the log is compacted the replica waits for such a flush. The Sync that follows, which does
+// stall Apply, is then short.
 type Flusher interface {
 	FlushAsync() (<-chan struct{}, error)
 }
 
 // machineAdapter is the machine as dragonboat sees it.
 //
-// The Replica opens and closes the machine, not the adapter. So errors of Open or Close are returned to the Replica's caller, whereas dragonboat would panic.
+// The Replica opens and closes the machine, not the adapter. So errors of Open or Close are
+// returned to the Replica's caller, whereas dragonboat would panic.
 type machineAdapter struct {
 	machine     Machine
 	openedIndex uint64

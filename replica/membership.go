@@ -13,7 +13,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// changeRetry is the pause before a membership change is retried, because another change came first or there was no leader.
+// changeRetry is the pause before a membership change is retried, because another change came first
+// or there was no leader.
 const changeRetry = 50 * time.Millisecond
 
 // Errors of changes of the membership.
@@ -46,8 +47,9 @@ func (m *Membership) Role(node uint64) (Role, bool) {
 	return 0, false
 }
 
-// Membership returns the members as this node has applied them. It asks no other node. It does not wait for apply, except for the first time after a
-// change. Its slices are shared and must not be changed.
+// Membership returns the members as this node has applied them. It asks no other node. It does not
+// wait for apply, except for the first time after a change. Its slices are shared and must not be
+// changed.
 func (r *Replica) Membership() Membership {
 	shard := r.shard()
 	if last := r.membership.Load(); last != nil && last.changeIndex == shard.ConfigChangeIndex && !shard.Pending {
@@ -68,7 +70,8 @@ type versionedMembership struct {
 	changeIndex uint64
 }
 
-// shard returns dragonboat's information about the group, without taking a lock that dragonboat holds during apply.
+// shard returns dragonboat's information about the group, without taking a lock that dragonboat
+// holds during apply.
 func (r *Replica) shard() dragonboat.ShardInfo {
 	if host := r.nodeHost.GetNodeHostInfo(dragonboat.NodeHostInfoOption{SkipLogInfo: true}); host != nil {
 		for _, shard := range host.ShardInfoList {
@@ -88,7 +91,9 @@ func votersOnly(shard dragonboat.ShardInfo) Membership {
 	return m
 }
 
-// membershipOf reads a field of dragonboat's node by reflection. dragonboat's API that lists all members needs a quorum, and the one that needs none omits learners. TestMembershipIsReadLocally fails if the fields change.
+// membershipOf reads a field of dragonboat's node by reflection. dragonboat's API that lists all
+// members needs a quorum, and the one that needs none omits learners. TestMembershipIsReadLocally
+// fails if the fields change.
 func membershipOf(user dragonboat.INodeUser) (raftpb.Membership, bool) {
 	machine, ok := machineOf(user).(interface{ GetMembership() raftpb.Membership })
 	if !ok {
@@ -97,7 +102,8 @@ func membershipOf(user dragonboat.INodeUser) (raftpb.Membership, bool) {
 	return machine.GetMembership(), true
 }
 
-// appliedByRaft returns the index of the last applied entry, including Raft's own. After startup it begins at the snapshot, even if the machine is further ahead.
+// appliedByRaft returns the index of the last applied entry, including Raft's own. After startup it
+// begins at the snapshot, even if the machine is further ahead.
 func appliedByRaft(user dragonboat.INodeUser) (uint64, bool) {
 	machine, ok := machineOf(user).(interface{ GetLastApplied() uint64 })
 	if !ok {
@@ -121,8 +127,8 @@ func machineOf(user dragonboat.INodeUser) any {
 	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem().Interface()
 }
 
-// AddLearner adds a node that receives the log and does not vote. The members need its address first; see SetAddress. It does not change a node that
-// is a member already.
+// AddLearner adds a node that receives the log and does not vote. The members need its address
+// first; see SetAddress. It does not change a node that is a member already.
 func (r *Replica) AddLearner(ctx context.Context, node uint64) error {
 	return r.changeMembership(ctx, func(m *dragonboat.Membership, timeout time.Duration) (*dragonboat.RequestState, error) {
 		if _, removed := m.Removed[node]; removed {
@@ -173,8 +179,12 @@ func has(members map[uint64]string, node uint64) bool {
 	return ok
 }
 
-// changeMembership retries one membership change until it is made or ctx is done. request gets the current membership. It returns nil, nil if there is nothing to change, so a retry after a lost answer is harmless.
-func (r *Replica) changeMembership(ctx context.Context, request func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error)) error {
+// changeMembership retries one membership change until it is made or ctx is done. request gets the
+// current membership. It returns nil, nil if there is nothing to change, so a retry after a lost
+// answer is harmless.
+func (r *Replica) changeMembership(
+	ctx context.Context, request func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error),
+) error {
 	for {
 		done, err := r.tryChange(ctx, request)
 		if done || err != nil {
@@ -190,7 +200,9 @@ func (r *Replica) changeMembership(ctx context.Context, request func(*dragonboat
 	}
 }
 
-func (r *Replica) tryChange(ctx context.Context, request func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error)) (done bool, err error) {
+func (r *Replica) tryChange(
+	ctx context.Context, request func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error),
+) (done bool, err error) {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
 	if r.calls.closed {
@@ -279,7 +291,8 @@ func (r *Replica) roleOf(node uint64) (Role, bool) {
 // Removed is closed when this node has learned that it was removed.
 func (r *Replica) Removed() <-chan struct{} { return r.removed }
 
-// MarkRemoved records permanently that this node was removed; see Removed. A node that was down at that time learns it from the other members' answers to RAFT HELLO.
+// MarkRemoved records permanently that this node was removed; see Removed. A node that was down at
+// that time learns it from the other members' answers to RAFT HELLO.
 func (r *Replica) MarkRemoved() {
 	r.removing.Do(func() {
 		id := r.id

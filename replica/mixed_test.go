@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// TestMixedTransports makes a group of members with dragonboat's own transport and with ours. Snapshots go from each kind to the other, either kind
-// leads, and writes and reads go through all members. Then the old member is replaced in place, as in an upgrade.
+// TestMixedTransports makes a group of members with dragonboat's own transport and with ours.
+// Snapshots go from each kind to the other, either kind leads, and writes and reads go through all
+// members. Then the old member is replaced in place, as in an upgrade.
 func TestMixedTransports(t *testing.T) {
 	g := newGroup(t)
 	all := numbers(50)
@@ -43,7 +44,9 @@ func TestMixedTransports(t *testing.T) {
 func (g *group) joinAs(by int, dragonboats bool) *Replica {
 	g.t.Helper()
 	r := g.joinWith(by, dragonboats)
-	until(g.t, func() error { // dragonboat does not guard the members that it reads from a snapshot, so nobody may ask for them before a read has been answered
+	// dragonboat does not guard the members that it reads from a snapshot, so nobody may ask for
+	// them before a read has been answered
+	until(g.t, func() error {
 		if err := readNow(g.t, r); err != nil {
 			return err
 		}

@@ -19,7 +19,10 @@ type Entry struct {
 	Data  []byte
 }
 
-// Replay returns when the machine has applied all committed entries of the log in this directory, without asking another member. It is for tools that work on the directory of a stopped node. It returns the entries after those: a member has them on disk, but cannot know without a quorum whether they are committed. A group of one knows, so it returns none.
+// Replay returns when the machine has applied all committed entries of the log in this directory,
+// without asking another member. It is for tools that work on the directory of a stopped node. It
+// returns the entries after those: a member has them on disk, but cannot know without a quorum
+// whether they are committed. A group of one knows, so it returns none.
 func (r *Replica) Replay(ctx context.Context) (uncommitted []Entry, err error) {
 	log, err := r.nodeHost.GetLogReader(shardID)
 	if err != nil {
@@ -27,7 +30,8 @@ func (r *Replica) Replay(ctx context.Context) (uncommitted []Entry, err error) {
 	}
 	first, last := log.GetRange()
 	state, _ := log.NodeState()
-	lastCommitted, uncommitted, err := scanCommands(log, first, last, max(state.Commit, r.Applied())) // the state may be ahead, since the commit index is not synced on its own
+	// the state may be ahead, since the commit index is not synced on its own
+	lastCommitted, uncommitted, err := scanCommands(log, first, last, max(state.Commit, r.Applied()))
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +78,8 @@ func (r *Replica) awaitIndex(ctx context.Context, last uint64, applied func() ui
 	return nil
 }
 
-// scanCommands finds the machine's entries from first to last. It returns the index of the last committed one, or 0 if there is none, and the entries after commit.
+// scanCommands finds the machine's entries from first to last. It returns the index of the last
+// committed one, or 0 if there is none, and the entries after commit.
 func scanCommands(log dragonboat.ReadonlyLogReader, first, last, commit uint64) (lastCommitted uint64, uncommitted []Entry, err error) {
 	for next := first; next <= last; {
 		entries, err := log.Entries(next, last+1, tailBytes)
@@ -104,8 +109,9 @@ func scanCommands(log dragonboat.ReadonlyLogReader, first, last, commit uint64) 
 
 var errEncoding = errors.New("replica: an entry of the log is encoded in a way this version does not use")
 
-// payload returns the bytes of an entry that the machine would get, or nothing for Raft's own entries. An encoded entry begins with one byte of
-// dragonboat's, which is 0 without compression and sessions.
+// payload returns the bytes of an entry that the machine would get, or nothing for Raft's own
+// entries. An encoded entry begins with one byte of dragonboat's, which is 0 without compression
+// and sessions.
 func payload(e *raftpb.Entry) ([]byte, error) {
 	switch {
 	case len(e.Cmd) == 0 || e.Type == raftpb.ConfigChangeEntry:

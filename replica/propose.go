@@ -14,14 +14,18 @@ type proposal struct {
 	done     func(error)
 }
 
-// propose is the only function in the program that proposes. It passes a copy of data to Raft once, and does not block. done is called exactly once, perhaps before propose returns: with nil when the entry was applied on this node, with ErrDropped when it will never be applied, and with ErrUnknown otherwise.
+// propose is the only function in the program that proposes. It passes a copy of data to Raft once,
+// and does not block. done is called exactly once, perhaps before propose returns: with nil when
+// the entry was applied on this node, with ErrDropped when it will never be applied, and with
+// ErrUnknown otherwise.
 func (r *Replica) propose(data []byte, timeout time.Duration, done func(error)) {
 	state, err := r.submitProposal(data, timeout)
 	if err != nil {
 		done(r.dropError(err))
 		return
 	}
-	// dragonboat counts its timeouts in ticks of the goroutine that also waits for the disk. So only our own timeout is reliable.
+	// dragonboat counts its timeouts in ticks of the goroutine that also waits for the disk. So
+	// only our own timeout is reliable.
 	if !r.proposals.push(proposal{state: state, deadline: time.Now().Add(timeout), done: done}) {
 		done(ErrUnknown)
 	}
@@ -45,7 +49,9 @@ func (r *Replica) dropError(err error) error {
 	return ErrDropped
 }
 
-// awaitProposals reports the outcomes of proposals in the order in which they were made. They are applied or dropped in that order, too. A lost proposal delays the reports after it, but not the proposals themselves.
+// awaitProposals reports the outcomes of proposals in the order in which they were made. They are
+// applied or dropped in that order, too. A lost proposal delays the reports after it, but not the
+// proposals themselves.
 func (r *Replica) awaitProposals() {
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()

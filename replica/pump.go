@@ -5,9 +5,11 @@ import (
 	"time"
 )
 
-// This file decides when a Batcher proposes a batch, and when it abandons one. The caller of a function holds mu unless its comment says otherwise.
+// This file decides when a Batcher proposes a batch, and when it abandons one. The caller of a
+// function holds mu unless its comment says otherwise.
 
-// pump proposes all batches that may be proposed now. It releases mu while it seals and proposes. A goroutine that changes something in the meantime need not call pump, since this one checks again.
+// pump proposes all batches that may be proposed now. It releases mu while it seals and proposes. A
+// goroutine that changes something in the meantime need not call pump, since this one checks again.
 func (b *Batcher[L]) pump() {
 	if b.pumping {
 		return
@@ -55,7 +57,8 @@ func (b *Batcher[L]) pumpOne() bool {
 	return true
 }
 
-// windowFull recognises the common case without reading the clock: the window is full of batches whose proposals are pending.
+// windowFull recognises the common case without reading the clock: the window is full of batches
+// whose proposals are pending.
 func (b *Batcher[L]) windowFull() bool {
 	if b.incarnationRequest.pending || len(b.inFlight) < b.window() {
 		return false
@@ -81,7 +84,8 @@ func (b *Batcher[L]) worthCommit(requests int) bool {
 	return b.o.Overlap > 0 && requests >= b.o.Overlap
 }
 
-// next returns the batch to propose: the oldest one in flight that needs another attempt, or else a new one if the window allows it.
+// next returns the batch to propose: the oldest one in flight that needs another attempt, or else a
+// new one if the window allows it.
 func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
 	for _, f := range b.inFlight {
 		if !f.applying && f.due(now) {
@@ -107,8 +111,8 @@ func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
 	return next
 }
 
-// send proposes a batch that is in flight, and seals it first if necessary. Only one goroutine at a time runs it. So batches reach Raft in order, and
-// entry needs no lock.
+// send proposes a batch that is in flight, and seals it first if necessary. Only one goroutine at a
+// time runs it. So batches reach Raft in order, and entry needs no lock.
 func (b *Batcher[L]) send(f *Batch[L]) {
 	seal := !f.sealed
 	if !seal {
@@ -132,12 +136,14 @@ func (b *Batcher[L]) send(f *Batch[L]) {
 	b.mu.Lock()
 }
 
-// attemptTime returns the time after which a proposal of that size counts as lost. A large one takes long to reach slow disks over slow links.
+// attemptTime returns the time after which a proposal of that size counts as lost. A large one
+// takes long to reach slow disks over slow links.
 func attemptTime(size int) time.Duration {
 	return attemptTimeout + time.Duration(size)*time.Second/attemptBytes
 }
 
-// attemptDone records the end of one proposal of f. It does not mean that the batch was applied; see Batcher. It takes mu.
+// attemptDone records the end of one proposal of f. It does not mean that the batch was applied;
+// see Batcher. It takes mu.
 func (b *Batcher[L]) attemptDone(f *Batch[L], err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -145,7 +151,8 @@ func (b *Batcher[L]) attemptDone(f *Batch[L], err error) {
 	b.recycle(f)
 }
 
-// incarnationAttemptDone is attemptDone for the incarnation request with a nonce. The function that it returns takes mu.
+// incarnationAttemptDone is attemptDone for the incarnation request with a nonce. The function that
+// it returns takes mu.
 func (b *Batcher[L]) incarnationAttemptDone(nonce uint64) func(error) {
 	return func(err error) {
 		b.mu.Lock()
@@ -156,7 +163,8 @@ func (b *Batcher[L]) incarnationAttemptDone(nonce uint64) func(error) {
 	}
 }
 
-// requestIncarnation starts a request for a new incarnation; nothing else is proposed until it is granted.
+// requestIncarnation starts a request for a new incarnation; nothing else is proposed until it is
+// granted.
 func (b *Batcher[L]) requestIncarnation() {
 	nonce := b.o.Seed()
 	for nonce == 0 || nonce == b.incarnationRequest.nonce {
@@ -165,7 +173,8 @@ func (b *Batcher[L]) requestIncarnation() {
 	b.incarnationRequest = incarnationRequest{pending: true, nonce: nonce, entry: b.o.Incarnate(b.proposer.ID(), nonce)}
 }
 
-// requeueInFlight moves the batches in flight to the front of the waiting ones, since the log guarantees that their proposals will not be applied.
+// requeueInFlight moves the batches in flight to the front of the waiting ones, since the log
+// guarantees that their proposals will not be applied.
 func (b *Batcher[L]) requeueInFlight() {
 	remaining := b.inFlight[:0]
 	var requeued []*Batch[L]
@@ -199,7 +208,8 @@ func (b *Batcher[L]) leaderChanged(l Leader) {
 	b.pump()
 }
 
-// setInitialLeader sets the leader that was known before leaderChanged was registered, unless that has been called meanwhile. It takes mu.
+// setInitialLeader sets the leader that was known before leaderChanged was registered, unless that
+// has been called meanwhile. It takes mu.
 func (b *Batcher[L]) setInitialLeader(l Leader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -227,7 +237,8 @@ func (b *Batcher[L]) run() {
 	}
 }
 
-// tick abandons expired batches and retries others. It reports whether anything was in progress. It takes mu.
+// tick abandons expired batches and retries others. It reports whether anything was in progress. It
+// takes mu.
 func (b *Batcher[L]) tick() (busy bool) {
 	lag := b.proposer.applyLag()
 	b.mu.Lock()
@@ -256,7 +267,9 @@ func (b *Batcher[L]) wakeUp() {
 	b.pump()
 }
 
-// abandon removes the batches for which shouldAbandon returns true, except those being applied, and records their outcome. That has to be done now, since an entry that is committed later may hold one of them.
+// abandon removes the batches for which shouldAbandon returns true, except those being applied, and
+// records their outcome. That has to be done now, since an entry that is committed later may hold
+// one of them.
 func (b *Batcher[L]) abandon(shouldAbandon func(*Batch[L]) bool) []*Batch[L] {
 	var abandoned []*Batch[L]
 	take := func(x *Batch[L]) bool {

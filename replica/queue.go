@@ -2,7 +2,8 @@ package replica
 
 import "sync"
 
-// queue passes items from many goroutines to one. It has no limit of its own, since the producers are bounded: by the requests in flight, and by the reads of an event loop.
+// queue passes items from many goroutines to one. It has no limit of its own, since the producers
+// are bounded: by the requests in flight, and by the reads of an event loop.
 type queue[T any] struct {
 	mu     sync.Mutex
 	items  []T

@@ -18,9 +18,13 @@ type pendingRead struct {
 	done        func(error)
 }
 
-// ReadIndex calls done(nil) when this node has applied everything that was committed on any node when ReadIndex was called. Reads of the local machine are then linearizable. done is called exactly once, from another goroutine or before ReadIndex returns, and must not block. It gets ErrNoQuorum after Options.ReadTimeout, and ErrClosed when the replica closes.
+// ReadIndex calls done(nil) when this node has applied everything that was committed on any node
+// when ReadIndex was called. Reads of the local machine are then linearizable. done is called
+// exactly once, from another goroutine or before ReadIndex returns, and must not block. It gets
+// ErrNoQuorum after Options.ReadTimeout, and ErrClosed when the replica closes.
 //
-// A call costs a trip to Raft's goroutine and back, for any number of reads. So event loops call it once per iteration.
+// A call costs a trip to Raft's goroutine and back, for any number of reads. So event loops call it
+// once per iteration.
 func (r *Replica) ReadIndex(done func(error)) {
 	if r.IsSingleNode() {
 		done(nil)
@@ -33,7 +37,8 @@ func (r *Replica) ReadIndex(done func(error)) {
 	}
 }
 
-// requestReadIndex does not use INodeUser's ReadIndex, which does not wake Raft's goroutine, so that a read would wait for the next tick.
+// requestReadIndex does not use INodeUser's ReadIndex, which does not wake Raft's goroutine, so
+// that a read would wait for the next tick.
 func (r *Replica) requestReadIndex() (*dragonboat.RequestState, error) {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
@@ -43,7 +48,9 @@ func (r *Replica) requestReadIndex() (*dragonboat.RequestState, error) {
 	return r.nodeHost.ReadIndex(shardID, r.opts.ReadTimeout)
 }
 
-// awaitReads completes reads in the order of their requests, which is the order of the answers. When one is not answered in time, the reads after it stop waiting for it, and all are polled; see overdueReads.
+// awaitReads completes reads in the order of their requests, which is the order of the answers.
+// When one is not answered in time, the reads after it stop waiting for it, and all are polled; see
+// overdueReads.
 func (r *Replica) awaitReads() {
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
@@ -82,7 +89,8 @@ func (r *Replica) awaitReads() {
 	}
 }
 
-// awaitRead waits until this node may read, by our own clock. dragonboat's clock stands still while the goroutine that drives it waits for the disk.
+// awaitRead waits until this node may read, by our own clock. dragonboat's clock stands still while
+// the goroutine that drives it waits for the disk.
 func (r *Replica) awaitRead(item *pendingRead, overdue *overdueReads, poll <-chan time.Time) error {
 	if item.state == nil {
 		return errRetryRead

@@ -2,12 +2,19 @@ package replica
 
 import "time"
 
-// readRetryInterval is the time after which an unanswered read is retried, and no longer delays others.
+// readRetryInterval is the time after which an unanswered read is retried, and no longer delays
+// others.
 const readRetryInterval = 30 * time.Millisecond
 
-// overdueReads are reads whose answer has not arrived in time: there was no leader, everything is slow, or a message was lost. A follower sends its ReadIndex request to the leader, which sends the answer, and neither is retransmitted. If a leader confirms several reads with one heartbeat, as after the loss of another one, it answers them all with the context of the last, and members do not recognise the contexts of others.
+// overdueReads are reads whose answer has not arrived in time: there was no leader, everything is
+// slow, or a message was lost. A follower sends its ReadIndex request to the leader, which sends
+// the answer, and neither is retransmitted. If a leader confirms several reads with one heartbeat,
+// as after the loss of another one, it answers them all with the context of the last, and members
+// do not recognise the contexts of others.
 //
-// All overdue reads are retried together, since the answer to a later request covers earlier reads. The answer to another read later in the queue does not: of two concurrent calls, the one that was sent first may be later in the queue.
+// All overdue reads are retried together, since the answer to a later request covers earlier reads.
+// The answer to another read later in the queue does not: of two concurrent calls, the one that was
+// sent first may be later in the queue.
 //
 //	reads a and b are overdue; retry 1 is for both; c is overdue; retry 2 is for all three
 //	retry 1 is answered: a and b may proceed
@@ -48,7 +55,8 @@ func (l *overdueReads) request(now time.Time) {
 	l.list = append(l.list, overdueRead{pendingRead: retry, deadline: now.Add(l.r.opts.ReadTimeout), isRetry: true})
 }
 
-// poll completes the reads that have their answer, fails those that waited too long, and retries the others.
+// poll completes the reads that have their answer, fails those that waited too long, and retries
+// the others.
 func (l *overdueReads) poll() {
 	if len(l.list) == 0 {
 		return

@@ -19,7 +19,8 @@ func sendHookOf(t *testing.T, r *Replica) *func(raftpb.Message) {
 	return send
 }
 
-// dropMessages drops the messages of a member for which lose returns true. The member must not have sent any yet.
+// dropMessages drops the messages of a member for which lose returns true. The member must not have
+// sent any yet.
 func dropMessages(t *testing.T, r *Replica, lose func(*raftpb.Message) bool) {
 	t.Helper()
 	send := sendHookOf(t, r)
@@ -54,7 +55,8 @@ func openLossyPair(t *testing.T, lose func(*raftpb.Message) bool) (leader, follo
 	return leader, follower, o.Machine.(*counting)
 }
 
-// TestLostReadHoldsUpNobody loses a follower's ReadIndex request, or its answer, while another one is pending.
+// TestLostReadHoldsUpNobody loses a follower's ReadIndex request, or its answer, while another one
+// is pending.
 func TestLostReadHoldsUpNobody(t *testing.T) {
 	const rounds, limit = 5, 300 * time.Millisecond // the best of several rounds, as the machine may be busy
 	for _, kind := range []raftpb.MessageType{raftpb.ReadIndex, raftpb.ReadIndexResp} {
@@ -92,7 +94,8 @@ func TestLostReadHoldsUpNobody(t *testing.T) {
 	}
 }
 
-// TestReadsSeeWritesThroughLosses checks that a follower's read sees all writes acknowledged before it, however many requests and answers are lost.
+// TestReadsSeeWritesThroughLosses checks that a follower's read sees all writes acknowledged before
+// it, however many requests and answers are lost.
 func TestReadsSeeWritesThroughLosses(t *testing.T) {
 	leader, r, m := openLossyPair(t, func(m *raftpb.Message) bool {
 		asks := m.Type == raftpb.ReadIndex || m.Type == raftpb.ReadIndexResp || m.Type == raftpb.HeartbeatResp

@@ -11,14 +11,15 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
-// Raft's membership names a member by its target, a string that is written to the log and to the bootstrap record for ever. dragonboat's default
-// target is the member's address, so that a member can never move. Ours depends only on the node's id. It is the id in the last 64 bits of a UUID,
+// Raft's membership names a member by its target, a string that is written to the log and to the
+// bootstrap record for ever. dragonboat's default target is the member's address, so that a member
+// can never move. Ours depends only on the node's id. It is the id in the last 64 bits of a UUID,
 // since dragonboat demands UUIDs if there is a node registry.
 //
 //	node 258 has the target 00000000-0000-0000-0000-000000000102
 //
-// The address of a node is data of the replicated state machine. The program passes it to the registry (Replica.SetAddress), which returns it to
-// dragonboat's transport for a replica id.
+// The address of a node is data of the replicated state machine. The program passes it to the
+// registry (Replica.SetAddress), which returns it to dragonboat's transport for a replica id.
 func targetOf(node uint64) string {
 	return fmt.Sprintf("00000000-0000-0000-%04x-%012x", node>>48, node&(1<<48-1))
 }
@@ -34,7 +35,8 @@ func nodeOf(target string) (uint64, error) {
 // Errors of looking up a member.
 var errNoAddress = errors.New("replica: the address of that node is not known")
 
-// registry maps node ids to the addresses of their Raft transports. dragonboat asks it for every message stream, from many goroutines.
+// registry maps node ids to the addresses of their Raft transports. dragonboat asks it for every
+// message stream, from many goroutines.
 type registry struct {
 	mu          sync.RWMutex
 	addresses   map[uint64]string
@@ -66,14 +68,16 @@ func (r *registry) address(node uint64) (string, bool) {
 	return address, ok
 }
 
-// Add is called for every member in the membership. The target holds only the replica id, so there is nothing to note.
+// Add is called for every member in the membership. The target holds only the replica id, so there
+// is nothing to note.
 func (r *registry) Add(_, replica uint64, target string) {
 	if node, err := nodeOf(target); err != nil || node != replica {
 		panic(fmt.Sprintf("replica: the membership has target %q for node %d", target, replica))
 	}
 }
 
-// Remove keeps the address. A removed node never comes back under its id, and the last messages to it may still be on their way.
+// Remove keeps the address. A removed node never comes back under its id, and the last messages to
+// it may still be on their way.
 func (r *registry) Remove(_, _ uint64) {}
 
 // RemoveShard is Remove for every member.

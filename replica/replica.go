@@ -38,8 +38,9 @@ const (
 	defaultElection    = 50
 	defaultReadTimeout = 10 * time.Second
 
-	// defaultUnapplied is how many bytes of the log a member accepts before it has applied them. dragonboat refuses entries at twice that, to
-	// protect its memory. Batches in flight and the limits of a request keep it from getting there.
+	// defaultUnapplied is how many bytes of the log a member accepts before it has applied them.
+	// dragonboat refuses entries at twice that, to protect its memory. Batches in flight and the
+	// limits of a request keep it from getting there.
 	defaultUnapplied = 512 << 20
 
 	peerQueueMax   = 64 << 20
@@ -80,7 +81,8 @@ type Options struct {
 	TLS        *TLS   // nil: every client of the transport is trusted
 	Machine    Machine
 	Logger     *slog.Logger
-	// Join is the id of the group that a new node joins, whose members have to add it. 0 forms a group of one. A directory that is already in use keeps its group.
+	// Join is the id of the group that a new node joins, whose members have to add it. 0 forms a
+	// group of one. A directory that is already in use keeps its group.
 	Join           uint64
 	ConnectionsMax int // limit of concurrent inbound connections, from members or anyone else; 0 is the transport's default
 	// Addresses are where the transports of other members are reached, as far as
@@ -91,11 +93,13 @@ type Options struct {
 	OnLeader func(Leader)
 	// OnMembers is called for membership changes that this node has applied. It must not block.
 	OnMembers func()
-	// OnFatal is called with the reason just before the process panics because the log or the machine failed. A program may log the reason and exit
-	// there, so that it is the last line that the user reads.
+	// OnFatal is called with the reason just before the process panics because the log or the
+	// machine failed. A program may log the reason and exit there, so that it is the last line that
+	// the user reads.
 	OnFatal func(reason string)
 
-	// FS holds Raft's directory; the operating system's files by default. dragonboat refuses file systems other than lni/vfs' own.
+	// FS holds Raft's directory; the operating system's files by default. dragonboat refuses file
+	// systems other than lni/vfs' own.
 	FS vfs.FS
 	// HostName replaces os.Hostname in tests.
 	HostName func() (string, error)
@@ -105,19 +109,22 @@ type Options struct {
 	ElectionTicks  uint64
 	ReadTimeout    time.Duration
 
-	// The log is compacted when CompactBytes of commands were applied since the last compaction, or after CompactEvery if any were. KeepBytes bounds what is retained for members that lag.
+	// The log is compacted when CompactBytes of commands were applied since the last compaction, or
+	// after CompactEvery if any were. KeepBytes bounds what is retained for members that lag.
 	CompactBytes uint64
 	CompactEvery time.Duration
 	KeepBytes    uint64
 
 	Unapplied uint64 // unapplied bytes above which a member drops entries; see backlog
 
-	// stockTransport makes the member use dragonboat's own transport, as other members of a group may: see replica/internal/raftwire.
+	// stockTransport makes the member use dragonboat's own transport, as other members of a group
+	// may: see replica/internal/raftwire.
 	stockTransport bool
 }
 
-// TLS names the PEM files of a transport on which both sides of a connection show a certificate. The node's certificate must name the host of its
-// address, and the authority that signed all certificates must be in CA.
+// TLS names the PEM files of a transport on which both sides of a connection show a certificate.
+// The node's certificate must name the host of its address, and the authority that signed all
+// certificates must be in CA.
 type TLS struct {
 	CA, Certificate, Key string
 	Names                []string // a member's certificate must have one of these names; without any, all are accepted
@@ -182,7 +189,8 @@ type Replica struct {
 		change chan struct{} // closed and replaced at every change
 	}
 
-	// calls is held shared around calls into dragonboat, which could otherwise find it half closed. closed says whether such calls are still allowed.
+	// calls is held shared around calls into dragonboat, which could otherwise find it half closed.
+	// closed says whether such calls are still allowed.
 	calls struct {
 		sync.RWMutex
 		closed bool
@@ -208,7 +216,9 @@ type Replica struct {
 	removed    chan struct{} // closed when this node knows that it was removed
 }
 
-// Open starts this node's replica. In an empty directory it forms a group of one; otherwise it resumes from the last state. It returns when the machine is open and the log is being replayed. AwaitLeader and ReadIndex wait for more.
+// Open starts this node's replica. In an empty directory it forms a group of one; otherwise it
+// resumes from the last state. It returns when the machine is open and the log is being replayed.
+// AwaitLeader and ReadIndex wait for more.
 func Open(opts Options) (*Replica, error) {
 	opts.setDefaults()
 	for _, address := range []string{opts.Address, opts.Listen} {
@@ -323,7 +333,8 @@ func (r *Replica) joined() bool { return r.id.state.completed() == joined }
 
 func (r *Replica) machine(opened uint64) statemachine.CreateOnDiskStateMachineFunc {
 	return func(uint64, uint64) statemachine.IOnDiskStateMachine {
-		return &machineAdapter{machine: r.opts.Machine, openedIndex: opened, applied: &r.applied, applying: &r.applying, onBatch: r.compactor.appliedBatch, onOpen: r.hookSend,
+		return &machineAdapter{machine: r.opts.Machine, openedIndex: opened, applied: &r.applied, applying: &r.applying,
+			onBatch: r.compactor.appliedBatch, onOpen: r.hookSend,
 			recovering: &r.backlog.recovering, marker: &r.marker}
 	}
 }
@@ -348,10 +359,12 @@ func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 		MaxSendQueueSize:    peerQueueMax,
 		MaxReceiveQueueSize: peerQueueMax,
 		Expert: config.ExpertConfig{
-			FS:                  r.opts.FS,
-			LogDB:               logDB,
-			LogDBFactory:        logFactory{&r.disk, func(l *raftlog.Log) { r.raftLog = l }, r.onSaved},
-			Engine:              config.EngineConfig{ExecShards: execShards, CommitShards: 4, ApplyShards: 4, SnapshotShards: 8, CloseShards: 4},
+			FS:           r.opts.FS,
+			LogDB:        logDB,
+			LogDBFactory: logFactory{&r.disk, func(l *raftlog.Log) { r.raftLog = l }, r.onSaved},
+			Engine: config.EngineConfig{
+				ExecShards: execShards, CommitShards: 4, ApplyShards: 4, SnapshotShards: 8, CloseShards: 4,
+			},
 			NodeRegistryFactory: r.peers,
 			TransportFactory:    r.transport(),
 		},
@@ -366,8 +379,9 @@ func (r *Replica) transport() config.TransportFactory {
 	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.compactor.recordProgress, r.backlog.filter}
 }
 
-// config always describes a node that joined as one that does not vote. It was added as that, and the log or the snapshot makes it a voter again.
-// Otherwise dragonboat panics at the log entry that added it as a learner.
+// config always describes a node that joined as one that does not vote. It was added as that, and
+// the log or the snapshot makes it a voter again. Otherwise dragonboat panics at the log entry that
+// added it as a learner.
 func (r *Replica) config() config.Config {
 	return config.Config{
 		IsNonVoting: r.joined(),
@@ -379,8 +393,9 @@ func (r *Replica) config() config.Config {
 	}
 }
 
-// Close passes the leadership to another member if there is one, stops the replica, and closes the machine, which flushes it. Pending calls are
-// answered with ErrUnknown or ErrClosed before Close returns.
+// Close passes the leadership to another member if there is one, stops the replica, and closes the
+// machine, which flushes it. Pending calls are answered with ErrUnknown or ErrClosed before Close
+// returns.
 func (r *Replica) Close() error {
 	r.closing.Do(func() {
 		r.singleNode.beforeSend(r.awaitSync) // from now on no read is answered without Raft
@@ -397,7 +412,8 @@ func (r *Replica) Close() error {
 	return r.closeErr
 }
 
-// giveUpLeadership saves the other members an election timeout. It asks one after the other until one takes over.
+// giveUpLeadership saves the other members an election timeout. It asks one after the other until
+// one takes over.
 func (r *Replica) giveUpLeadership() {
 	m := r.Membership()
 	for _, node := range m.Voters {
@@ -419,11 +435,12 @@ func (r *Replica) ID() uint64 { return r.id.node }
 // Cluster returns the id of the cluster that this node belongs to.
 func (r *Replica) Cluster() uint64 { return r.id.cluster }
 
-// Applied returns the index of the last entry passed to the machine, or contained in its snapshot. Raft's own entries (elections, membership) do not
-// count.
+// Applied returns the index of the last entry passed to the machine, or contained in its snapshot.
+// Raft's own entries (elections, membership) do not count.
 func (r *Replica) Applied() uint64 { return r.applied.Load() }
 
-// advanceApplied records the last entry of an installed snapshot. Later ones may have been applied by now.
+// advanceApplied records the last entry of an installed snapshot. Later ones may have been applied
+// by now.
 func (r *Replica) advanceApplied(index uint64) {
 	for old := r.applied.Load(); old < index && !r.applied.CompareAndSwap(old, index); old = r.applied.Load() {
 	}
@@ -455,8 +472,8 @@ func (r *Replica) awaitLeader(ctx context.Context, fits func(Leader) bool) error
 	}
 }
 
-// SetAddress tells the replica the address of a node's Raft transport. Addresses of members are data of the replicated machine. So it is called for
-// all of them at start, and when one changes.
+// SetAddress tells the replica the address of a node's Raft transport. Addresses of members are
+// data of the replicated machine. So it is called for all of them at start, and when one changes.
 func (r *Replica) SetAddress(node uint64, address string) {
 	if before, _ := r.peers.address(node); before != address {
 		r.peers.set(node, address)
@@ -464,9 +481,10 @@ func (r *Replica) SetAddress(node uint64, address string) {
 	}
 }
 
-// Reconnect makes later messages to a node use a new connection. dragonboat notices a dead connection only by losing a message on it, and then waits for
-// up to a second. Between two followers that message is the vote that an election needs. So call this for a node that was restarted or could not be
-// reached.
+// Reconnect makes later messages to a node use a new connection. dragonboat notices a dead
+// connection only by losing a message on it, and then waits for up to a second. Between two
+// followers that message is the vote that an election needs. So call this for a node that was
+// restarted or could not be reached.
 func (r *Replica) Reconnect(node uint64) {
 	r.peers.reconnect(node)
 	r.wire.Reconnect(node)

@@ -45,7 +45,8 @@ func awaitLog(t *testing.T, r *Replica, m *counting, want []string) {
 	}
 }
 
-// TestRestart opens the same directory after another host used it at another address, as after moving a disk or a container.
+// TestRestart opens the same directory after another host used it at another address, as after
+// moving a disk or a container.
 func TestRestart(t *testing.T) {
 	m := newCounting()
 	o := testOptions(t, m)
@@ -91,7 +92,8 @@ func renameHost(t *testing.T, dir, host string) {
 	}
 }
 
-// TestHostNameMatters makes sure that renameHost has the effect of a new host name: dragonboat by itself refuses such a directory.
+// TestHostNameMatters makes sure that renameHost has the effect of a new host name: dragonboat by
+// itself refuses such a directory.
 func TestHostNameMatters(t *testing.T) {
 	o := testOptions(t, newCounting())
 	r := mustOpen(t, o)
@@ -181,8 +183,9 @@ type unopenable struct{ *counting }
 
 func (*unopenable) Open(string) (uint64, error) { return 0, errors.New("no such luck") }
 
-// TestPowerLoss cuts the power at random. The log's file system forgets everything that was not synced, and so does the machine. No acknowledged
-// write may be lost, none may be applied twice, and the order stays.
+// TestPowerLoss cuts the power at random. The log's file system forgets everything that was not
+// synced, and so does the machine. No acknowledged write may be lost, none may be applied twice,
+// and the order stays.
 func TestPowerLoss(t *testing.T) {
 	const rounds = 12
 	fs := vfs.NewStrictMem()
@@ -274,7 +277,8 @@ func TestPowerLossInFirstStart(t *testing.T) {
 	}
 }
 
-// TestReadsSeeWrites reads concurrently with writers: a read that starts after a write was acknowledged must see it.
+// TestReadsSeeWrites reads concurrently with writers: a read that starts after a write was
+// acknowledged must see it.
 func TestReadsSeeWrites(t *testing.T) {
 	m := newCounting()
 	r := mustOpen(t, testOptions(t, m))

@@ -6,7 +6,9 @@ import (
 	"time"
 )
 
-// After sending a snapshot to a member, the leader retains the log for at most this long and this many bytes. It never uses more than half of the disk's free space, since the member may not come back.
+// After sending a snapshot to a member, the leader retains the log for at most this long and this
+// many bytes. It never uses more than half of the disk's free space, since the member may not come
+// back.
 const (
 	retentionAgeMax   = time.Hour
 	retentionBytesMax = 8 << 30
@@ -14,7 +16,11 @@ const (
 
 // logRetention tracks the first entries that members need after a snapshot.
 //
-// With gigabytes of data, sending and installing a snapshot takes a minute. Under many writes the log would be truncated several times in the meantime. The entries after the snapshot would be gone, and the member would need another snapshot, until the writes slow down. So the log is retained from the snapshot's index on, and truncated only up to the entries that the member reports to have.
+// With gigabytes of data, sending and installing a snapshot takes a minute. Under many writes the
+// log would be truncated several times in the meantime. The entries after the snapshot would be
+// gone, and the member would need another snapshot, until the writes slow down. So the log is
+// retained from the snapshot's index on, and truncated only up to the entries that the member
+// reports to have.
 //
 //	snapshot of 700 ->  the log stays from 700     <- has 700 ... <- has 950     it stays from 950
 //
@@ -30,7 +36,9 @@ type retainedRange struct {
 	since     time.Time
 }
 
-// firstNeededIndex returns the first index that the log has to retain. It forgets members that exceeded the limits or were removed. If another node is the leader, it forgets all members, since only the leader's log matters.
+// firstNeededIndex returns the first index that the log has to retain. It forgets members that
+// exceeded the limits or were removed. If another node is the leader, it forgets all members, since
+// only the leader's log matters.
 func (c *compactor) firstNeededIndex() uint64 {
 	if !c.retention.active.Load() {
 		return math.MaxUint64
@@ -44,7 +52,8 @@ func (c *compactor) firstNeededIndex() uint64 {
 	})
 }
 
-// firstNeeded forgets the members for which keep returns false, and returns the lowest index that the others need.
+// firstNeeded forgets the members for which keep returns false, and returns the lowest index that
+// the others need.
 func (n *logRetention) firstNeeded(keep func(uint64, retainedRange) bool) uint64 {
 	from := uint64(math.MaxUint64)
 	for node, x := range n.byNode {
@@ -58,7 +67,8 @@ func (n *logRetention) firstNeeded(keep func(uint64, retainedRange) bool) uint64
 	return from
 }
 
-// retainFor records that a member is about to receive a snapshot of at least all entries applied by now. An existing record is kept, since an earlier snapshot may have arrived after all.
+// retainFor records that a member is about to receive a snapshot of at least all entries applied by
+// now. An existing record is kept, since an earlier snapshot may have arrived after all.
 func (c *compactor) retainFor(node uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -22,7 +22,9 @@ func (d *slowRecovery) Recover(r io.Reader, stop <-chan struct{}) error {
 	return d.counting.Recover(r, stop)
 }
 
-// TestOneSnapshotIsEnough has a member take so long to install a snapshot that the log is truncated many times in the meantime. The entries that it needs next must still be there. Otherwise it would need one snapshot after another.
+// TestOneSnapshotIsEnough has a member take so long to install a snapshot that the log is truncated
+// many times in the meantime. The entries that it needs next must still be there. Otherwise it
+// would need one snapshot after another.
 func TestOneSnapshotIsEnough(t *testing.T) {
 	const enough = 3 // snapshots, after which the test ends
 	o := testOptions(t, newCounting())
@@ -71,7 +73,8 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 	}
 }
 
-// openWithSilentLearner returns a leader, and a learner that was given a snapshot and never answers again.
+// openWithSilentLearner returns a leader, and a learner that was given a snapshot and never answers
+// again.
 func openWithSilentLearner(t *testing.T) (r *Replica, learner uint64) {
 	t.Helper()
 	o := testOptions(t, newCounting())
@@ -84,7 +87,8 @@ func openWithSilentLearner(t *testing.T) (r *Replica, learner uint64) {
 	return r, learner
 }
 
-// TestRetentionEnds: the log is no longer kept for a member that was removed, when the node does not lead any more, or when the disk is filling up.
+// TestRetentionEnds: the log is no longer kept for a member that was removed, when the node does
+// not lead any more, or when the disk is filling up.
 func TestRetentionEnds(t *testing.T) {
 	r, learner := openWithSilentLearner(t)
 	c := r.compactor
@@ -112,7 +116,8 @@ func TestRetentionEnds(t *testing.T) {
 	}
 }
 
-// TestSkippedTruncationIsRetried forces a truncation of entries that members need, when nothing was applied since the last snapshot. The log must then be truncated the next time.
+// TestSkippedTruncationIsRetried forces a truncation of entries that members need, when nothing was
+// applied since the last snapshot. The log must then be truncated the next time.
 func TestSkippedTruncationIsRetried(t *testing.T) {
 	r, learner := openWithSilentLearner(t)
 	c := r.compactor

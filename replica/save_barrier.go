@@ -2,13 +2,19 @@ package replica
 
 import "github.com/lni/dragonboat/v4/raftpb"
 
-// saveBarrier keeps a leader from sending entries before they are on its own disk, if that disk is what commits them.
+// saveBarrier keeps a leader from sending entries before they are on its own disk, if that disk is
+// what commits them.
 //
-// Raft sends entries while they are being written, since they are committed only when a majority has them. If this node is the only voter, dragonboat does so too, and reports them as committed in the same message:
+// Raft sends entries while they are being written, since they are committed only when a majority
+// has them. If this node is the only voter, dragonboat does so too, and reports them as committed
+// in the same message:
 //
 //	append 7, which commits it; entries 7, commit 7 -> learner; save 7
 //
-// The learner would apply the entry, and its clients would see a write that a power loss at the voter rolls back. Afterwards the learner would reject the voter's new entry 7 at each startup. So a message that reports a commit index beyond the saved entries waits for the save, which comes next.
+// The learner would apply the entry, and its clients would see a write that a power loss at the
+// voter rolls back. Afterwards the learner would reject the voter's new entry 7 at each startup. So
+// a message that reports a commit index beyond the saved entries waits for the save, which comes
+// next.
 //
 // All of this runs on the goroutine that steps Raft.
 type saveBarrier struct {
@@ -16,7 +22,8 @@ type saveBarrier struct {
 	delayed []raftpb.Message
 }
 
-// delay gets a message that is about to be sent. If the message has to wait, delay keeps it and returns true.
+// delay gets a message that is about to be sent. If the message has to wait, delay keeps it and
+// returns true.
 func (d *saveBarrier) delay(m *raftpb.Message) bool {
 	if m.Type != raftpb.Replicate || m.Commit <= d.saved && len(d.delayed) == 0 {
 		return false

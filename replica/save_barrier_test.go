@@ -24,7 +24,9 @@ func (g *gate) MaybeError(op vfs.Op) error {
 	return nil
 }
 
-// TestLearnerAwaitsTheOnlyVoter checks that an entry is committed only when the sole voter has it on disk. A learner that applied it earlier would show its clients a write that a power loss rolls back.
+// TestLearnerAwaitsTheOnlyVoter checks that an entry is committed only when the sole voter has it
+// on disk. A learner that applied it earlier would show its clients a write that a power loss rolls
+// back.
 func TestLearnerAwaitsTheOnlyVoter(t *testing.T) {
 	const instant = 100 * time.Millisecond // a learner needs a few milliseconds
 	disk := &gate{reached: make(chan struct{}), opens: make(chan struct{})}

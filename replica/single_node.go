@@ -7,7 +7,12 @@ import (
 
 // singleNodeDetector recognises a node that is a group of one, whose reads need not ask Raft.
 //
-// Such a node has not sent a message to another node since it started, and Raft has confirmed one read since then. So it is the only voter, and has applied everything that was acknowledged before it started. From then on only this node acknowledges writes, after applying them, since no other node knows about them. So reads of the local machine are linearizable. The first message to another node ends this until the process restarts: a vote, an entry for a new member, or a response. That is recorded before the message leaves, and so before another node can act on it.
+// Such a node has not sent a message to another node since it started, and Raft has confirmed one
+// read since then. So it is the only voter, and has applied everything that was acknowledged before
+// it started. From then on only this node acknowledges writes, after applying them, since no other
+// node knows about them. So reads of the local machine are linearizable. The first message to
+// another node ends this until the process restarts: a vote, an entry for a new member, or a
+// response. That is recorded before the message leaves, and so before another node can act on it.
 type singleNodeDetector struct {
 	sendHooked    atomic.Bool // every message passes through beforeSend
 	hasSent       atomic.Bool
@@ -15,7 +20,8 @@ type singleNodeDetector struct {
 	first         sync.Once
 }
 
-// beforeSend is called before each message to another node. The first call records that, and then calls awaitSync and waits for it.
+// beforeSend is called before each message to another node. The first call records that, and then
+// calls awaitSync and waits for it.
 func (a *singleNodeDetector) beforeSend(awaitSync func()) {
 	a.first.Do(func() {
 		a.hasSent.Store(true)
@@ -30,7 +36,8 @@ func (a *singleNodeDetector) onReadResult(err error) {
 	}
 }
 
-// IsSingleNode reports whether this node is known to be the only member. A read of the local machine is then linearizable without ReadIndex.
+// IsSingleNode reports whether this node is known to be the only member. A read of the local
+// machine is then linearizable without ReadIndex.
 func (r *Replica) IsSingleNode() bool {
 	a := &r.singleNode
 	return a.readConfirmed.Load() && a.sendHooked.Load() && !a.hasSent.Load()

@@ -6,7 +6,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// TestSingleNodeOnlyAfterARead: before Raft has confirmed a read, the node may not have applied everything from before its start.
+// TestSingleNodeOnlyAfterARead: before Raft has confirmed a read, the node may not have applied
+// everything from before its start.
 func TestSingleNodeOnlyAfterARead(t *testing.T) {
 	o := testOptions(t, newCounting())
 	r := mustOpen(t, o)
@@ -27,7 +28,8 @@ func TestSingleNodeOnlyAfterARead(t *testing.T) {
 	}
 }
 
-// TestFirstMessageEndsSingleNode: the first message is noted before it can reach anybody, even if it is lost.
+// TestFirstMessageEndsSingleNode: the first message is noted before it can reach anybody, even if
+// it is lost.
 func TestFirstMessageEndsSingleNode(t *testing.T) {
 	r := mustOpen(t, testOptions(t, newCounting()))
 	defer mustClose(t, r)

@@ -10,9 +10,14 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 )
 
-// A leader transfers the leadership by sending TimeoutNow to its successor, once, as soon as that node has the whole log. dragonboat ignores the message unless the node has applied all entries that it knows to be committed. Under load it usually has not, since the commit of the last entry arrives just before the message. The leader would wait in vain, accept no writes in the meantime, and shut down without a successor.
+// A leader transfers the leadership by sending TimeoutNow to its successor, once, as soon as that
+// node has the whole log. dragonboat ignores the message unless the node has applied all entries
+// that it knows to be committed. Under load it usually has not, since the commit of the last entry
+// arrives just before the message. The leader would wait in vain, accept no writes in the meantime,
+// and shut down without a successor.
 //
-// So the node that gets the message redelivers it to itself until it takes effect. The node stays up to date in the meantime, since a leader accepts no new entries during a transfer.
+// So the node that gets the message redelivers it to itself until it takes effect. The node stays
+// up to date in the meantime, since a leader accepts no new entries during a transfer.
 type inspectingTransport struct {
 	*raftwire.Transport
 	timeoutNow chan<- raftpb.Message
@@ -23,7 +28,8 @@ type inspectingTransport struct {
 
 var _ config.TransportFactory = inspectingTransport{}
 
-// Create makes a transport that inspects received messages, and removes the sender's address from them.
+// Create makes a transport that inspects received messages, and removes the sender's address from
+// them.
 func (f inspectingTransport) Create(c config.NodeHostConfig, deliver raftio.MessageHandler, take raftio.ChunkHandler) raftio.ITransport {
 	return f.Transport.Create(c, func(batch raftpb.MessageBatch) {
 		for i := range batch.Requests {
@@ -47,7 +53,8 @@ func (f inspectingTransport) Create(c config.NodeHostConfig, deliver raftio.Mess
 	}, take)
 }
 
-// retryTimeoutNow redelivers the leader's TimeoutNow to this node for as long as the leader waits for it.
+// retryTimeoutNow redelivers the leader's TimeoutNow to this node for as long as the leader waits
+// for it.
 func (r *Replica) retryTimeoutNow() {
 	messages, ok := messageQueue(r.user)
 	if !ok {

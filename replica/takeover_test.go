@@ -12,8 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 )
 
-// TestHandOverToOneThatApplies passes the leadership to a member that has not applied all entries that it knows to be committed. Elections by
-// themselves take longer than the test.
+// TestHandOverToOneThatApplies passes the leadership to a member that has not applied all entries
+// that it knows to be committed. Elections by themselves take longer than the test.
 func TestHandOverToOneThatApplies(t *testing.T) {
 	slow := func(m *counting) Options {
 		o := testOptions(t, m)
@@ -58,7 +58,8 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 	})
 }
 
-// TestSourceIsNotBelieved: dragonboat would ask the registry to note the sender that a message claims, and the registry panics if that is no member.
+// TestSourceIsNotBelieved: dragonboat would ask the registry to note the sender that a message
+// claims, and the registry panics if that is no member.
 func TestSourceIsNotBelieved(t *testing.T) {
 	to := inspectingTransport{raftwire.New(slog.New(slog.DiscardHandler)), make(chan raftpb.Message, 1), nil, nil, new(backlog).filter}
 	arrived, address := make(chan raftpb.MessageBatch, 1), freeAddress(t)
@@ -74,7 +75,9 @@ func TestSourceIsNotBelieved(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	sent := raftpb.MessageBatch{SourceAddress: "somewhere", Requests: []raftpb.Message{{Type: raftpb.Ping, ShardID: shardID, From: 5, To: 7}}}
+	sent := raftpb.MessageBatch{SourceAddress: "somewhere", Requests: []raftpb.Message{
+		{Type: raftpb.Ping, ShardID: shardID, From: 5, To: 7},
+	}}
 	if err := c.SendMessageBatch(sent); err != nil {
 		t.Fatal(err)
 	}

@@ -120,7 +120,8 @@ func TestMembershipIsReadLocally(t *testing.T) {
 	}
 }
 
-// TestMembershipDoesNotWaitForApply: INFO and others ask for the membership on an event loop, while applying a command may take seconds.
+// TestMembershipDoesNotWaitForApply: INFO and others ask for the membership on an event loop, while
+// applying a command may take seconds.
 func TestMembershipDoesNotWaitForApply(t *testing.T) {
 	m := newCounting()
 	r := mustOpen(t, testOptions(t, m))
@@ -147,7 +148,8 @@ func TestMembershipDoesNotWaitForApply(t *testing.T) {
 	}
 }
 
-// TestMembers lets nodes join as learners through any member, promotes them, restarts them in every role, and removes them.
+// TestMembers lets nodes join as learners through any member, promotes them, restarts them in every
+// role, and removes them.
 func TestMembers(t *testing.T) {
 	g := newGroup(t)
 	first := g.replicas[0]

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// TestSecondNode: a directory that was made by a group of one can become part of a larger group. A second node joins by the registry's targets,
-// catches up by a snapshot, votes, and takes over when the first closes. Both find each other again at other addresses.
+// TestSecondNode: a directory that was made by a group of one can become part of a larger group. A
+// second node joins by the registry's targets, catches up by a snapshot, votes, and takes over when
+// the first closes. Both find each other again at other addresses.
 func TestSecondNode(t *testing.T) {
 	m1, m2 := newCounting(), newCounting()
 	o1, o2 := testOptions(t, m1), testOptions(t, m2)
@@ -74,7 +75,8 @@ func TestSecondNode(t *testing.T) {
 	}
 }
 
-// TestSnapshotCounts: a node that was caught up by a snapshot is not behind, though nothing was written since.
+// TestSnapshotCounts: a node that was caught up by a snapshot is not behind, though nothing was
+// written since.
 func TestSnapshotCounts(t *testing.T) {
 	m1, m2 := newCounting(), newCounting()
 	o1, o2 := testOptions(t, m1), testOptions(t, m2)
@@ -125,8 +127,8 @@ func lead(t *testing.T, r, other *Replica) {
 	t.Fatal("it does not lead")
 }
 
-// TestLeaderChanges passes the leadership back and forth while clients use one node. Each request is applied once, in the order of its client, on
-// both nodes.
+// TestLeaderChanges passes the leadership back and forth while clients use one node. Each request
+// is applied once, in the order of its client, on both nodes.
 func TestLeaderChanges(t *testing.T) {
 	const clients, changes = 8, 12
 	p := &pair{counting: newCounting(), keep: true}

@@ -2,14 +2,17 @@ package resp
 
 import "slices"
 
-// A long reply is stored in pieces. A single slice would be copied each time it grows. Go cannot interrupt a copy, so the garbage collector, and with it the whole program, would have to wait for the copy to finish.
+// A long reply is stored in pieces. A single slice would be copied each time it grows. Go cannot
+// interrupt a copy, so the garbage collector, and with it the whole program, would have to wait for
+// the copy to finish.
 const (
 	pieceBytes = 512<<10 - pieceSlack
 	pieceSlack = 1 << 10  // extra capacity for headers and numbers after pieceBytes
 	aliasMin   = 32 << 10 // shorter Raw values are copied into a piece
 )
 
-// Pieces is like Encode, for a reply of any length. It returns at least one piece, and each has at most about half a megabyte. The pieces may alias Raw values, but no other strings of v.
+// Pieces is like Encode, for a reply of any length. It returns at least one piece, and each has at
+// most about half a megabyte. The pieces may alias Raw values, but no other strings of v.
 func (v Value) Pieces(p Protocol) [][]byte {
 	r := Reply{p: p}
 	r.put(v, true)
@@ -23,7 +26,8 @@ func (v Value) Pieces(p Protocol) [][]byte {
 	return pieces
 }
 
-// BulkFrom adds a bulk string of n bytes. read fills dst with the bytes from an offset on. It panics as Bulk does.
+// BulkFrom adds a bulk string of n bytes. read fills dst with the bytes from an offset on. It
+// panics as Bulk does.
 func (r *Reply) BulkFrom(n int, read func(dst []byte, at int)) {
 	if r.Most > 0 && r.Len()+int64(n) > r.Most {
 		panic(ErrTooLong)

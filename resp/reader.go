@@ -10,7 +10,12 @@ import (
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
-// This package has its own parser, because redcon.ReadNextCommand differs from Redis in ways that clients can observe. It rescans an incomplete request from its first byte on each call (quadratic for a large request that arrives in pieces), allocates for each word of an inline command, has no limits and no escapes, treats '$' at the start of a line as Tile38's protocol, rejects negative counts and line ends other than CR LF, accepts leading zeros, and panics on a negative bulk length.
+// This package has its own parser, because redcon.ReadNextCommand differs from Redis in ways that
+// clients can observe. It rescans an incomplete request from its first byte on each call (quadratic
+// for a large request that arrives in pieces), allocates for each word of an inline command, has no
+// limits and no escapes, treats '$' at the start of a line as Tile38's protocol, rejects negative
+// counts and line ends other than CR LF, accepts leading zeros, and panics on a negative bulk
+// length.
 
 // Limits of requests from clients that have not authenticated, as in Redis.
 const (
@@ -18,13 +23,16 @@ const (
 	unauthenticatedBulkMax = 16 * 1024
 )
 
-// argsRetainedMax limits the capacity of the argument list that a Reader reuses for the next request, so that a connection that once sent a million arguments does not keep their memory forever.
+// argsRetainedMax limits the capacity of the argument list that a Reader reuses for the next
+// request, so that a connection that once sent a million arguments does not keep their memory
+// forever.
 const argsRetainedMax = 1024
 
 // bulkMin is the length of the shortest argument on the wire: "$0\r\n\r\n".
 const bulkMin = 6
 
-// lineEnd is the length of the line end of a header or a bulk string. Redis only looks for the CR and skips two bytes.
+// lineEnd is the length of the line end of a header or a bulk string. Redis only looks for the CR
+// and skips two bytes.
 const lineEnd = 2
 
 // Defaults of Limits, as in Redis, which has no directives for the first two.
@@ -65,14 +73,17 @@ const (
 	errLengthNoAuth ProtocolError = "ERR Protocol error: unauthenticated bulk length"
 )
 
-// ErrQuery reports a request that exceeds Limits.Query. As in Redis, the connection is closed without a reply.
+// ErrQuery reports a request that exceeds Limits.Query. As in Redis, the connection is closed
+// without a reply.
 var ErrQuery = errors.New("resp: request exceeds client-query-buffer-limit")
 
-// Reader parses requests. There is one per connection. Between calls it remembers its progress in an incomplete request, as offsets rather than slices, since the bytes may move when more arrive:
+// Reader parses requests. There is one per connection. Between calls it remembers its progress in
+// an incomplete request, as offsets rather than slices, since the bytes may move when more arrive:
 //
 //	"*2\r\n$3\r\nGET\r\n$100\r\nab"  gives  pos 19 (after "$100\r\n"), argsLeft 1, bulkLen 100
 //
-// So each byte is checked once, however many pieces the request arrives in. The argument list is built when all arguments have arrived. The zero Reader is ready to use.
+// So each byte is checked once, however many pieces the request arrives in. The argument list is
+// built when all arguments have arrived. The zero Reader is ready to use.
 type Reader struct {
 	pos      int  // offset after the last header or argument that was read
 	first    int  // offset of the first argument's header
@@ -85,9 +96,15 @@ type Reader struct {
 	args     [][]byte
 }
 
-// Next parses the first request in buf. It returns the arguments and the request's length n. If n is 0 and there is no error, the request is incomplete, and the next call must be given the same bytes and more. An empty line, or a count of zero or less, is consumed and gives no arguments.
+// Next parses the first request in buf. It returns the arguments and the request's length n. If n
+// is 0 and there is no error, the request is incomplete, and the next call must be given the same
+// bytes and more. An empty line, or a count of zero or less, is consumed and gives no arguments.
 //
-// The arguments alias buf, except in an inline command with quotes. The slice that holds them belongs to the Reader and is valid until the next call of Next; with more than 1,024 arguments it belongs to the caller. Calling Next again with the bytes just consumed gives the same request. An error is a ProtocolError or ErrQuery, after which neither the Reader nor the connection can be used.
+// The arguments alias buf, except in an inline command with quotes. The slice that holds them
+// belongs to the Reader and is valid until the next call of Next; with more than 1,024 arguments it
+// belongs to the caller. Calling Next again with the bytes just consumed gives the same request. An
+// error is a ProtocolError or ErrQuery, after which neither the Reader nor the connection can be
+// used.
 func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byte, n int, err error) {
 	if len(buf) == 0 {
 		r.want = 1
@@ -104,10 +121,13 @@ func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byt
 	return args, n, err
 }
 
-// Want returns the minimum length of an incomplete request, counted from its first byte. There is no point in calling Next with fewer bytes. The value is valid after Next has found the request incomplete.
+// Want returns the minimum length of an incomplete request, counted from its first byte. There is
+// no point in calling Next with fewer bytes. The value is valid after Next has found the request
+// incomplete.
 func (r *Reader) Want() int { return r.want }
 
-// Room returns how many bytes the Reader has allocated for its argument list, excluding the buffer that the arguments alias.
+// Room returns how many bytes the Reader has allocated for its argument list, excluding the buffer
+// that the arguments alias.
 func (r *Reader) Room() int {
 	return cap(r.args) * int(unsafe.Sizeof([]byte{}))
 }
@@ -163,10 +183,12 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 	return args, r.finish(), nil
 }
 
-// A long argument list is allocated when 1/preallocateDivisor of the arguments have arrived. Otherwise a client could use up memory just by sending a count.
+// A long argument list is allocated when 1/preallocateDivisor of the arguments have arrived.
+// Otherwise a client could use up memory just by sending a count.
 const preallocateDivisor = 4
 
-// touchArgs writes to a long argument list while the arguments arrive. The first write to a page is slow, and an event loop must not do thousands of them at once.
+// touchArgs writes to a long argument list while the arguments arrive. The first write to a page is
+// slow, and an event loop must not do thousands of them at once.
 func (r *Reader) touchArgs() {
 	received := r.argCount - r.argsLeft
 	if r.argCount <= argsRetainedMax || received*preallocateDivisor < r.argCount {
@@ -180,7 +202,9 @@ func (r *Reader) touchArgs() {
 	}
 }
 
-// parseSmall is the fast path for the common case: a small, complete and well-formed request. It takes less than half the time of the general path. It returns the length of the request, or 0 if the request needs the general path; the contents of args are undefined in that case.
+// parseSmall is the fast path for the common case: a small, complete and well-formed request. It
+// takes less than half the time of the general path. It returns the length of the request, or 0 if
+// the request needs the general path; the contents of args are undefined in that case.
 func (r *Reader) parseSmall(buf []byte, lim *Limits) int {
 	count, i := shortCount(buf, 1)
 	if count < 1 || count > min(unauthenticatedArgsMax, lim.multibulk()) {
@@ -201,7 +225,8 @@ func (r *Reader) parseSmall(buf []byte, lim *Limits) int {
 	return i
 }
 
-// shortCount parses the digits at i and the line end after them. It returns -1 if there is anything else, or more than five digits.
+// shortCount parses the digits at i and the line end after them. It returns -1 if there is anything
+// else, or more than five digits.
 func shortCount(buf []byte, i int) (n, next int) {
 	const digitsMax = 5
 	start := i
@@ -259,7 +284,9 @@ func (r *Reader) length(buf []byte, lim *Limits, authenticated bool) (ok bool, e
 	return true, nil
 }
 
-// line returns the header line at pos without its line end; ok is false if the line is incomplete. It returns errTooLong for a line that exceeds the limit. Redis looks for the end with strchr, which stops at a NUL. So here too, a line with a NUL stays incomplete until it exceeds the limit.
+// line returns the header line at pos without its line end; ok is false if the line is incomplete.
+// It returns errTooLong for a line that exceeds the limit. Redis looks for the end with strchr,
+// which stops at a NUL. So here too, a line with a NUL stays incomplete until it exceeds the limit.
 func (r *Reader) line(buf []byte, lim *Limits, errTooLong error) (line []byte, ok bool, err error) {
 	rest := buf[r.pos:min(len(buf), r.pos+lim.inline()+1)]
 	i := r.scanned
@@ -325,7 +352,8 @@ func (r *Reader) inline(buf []byte, lim *Limits) ([][]byte, int, error) {
 	return args, r.finish(), nil
 }
 
-// parseCount reads what Redis' string2ll reads: an optional minus, no plus, no leading zeros, no spaces.
+// parseCount reads what Redis' string2ll reads: an optional minus, no plus, no leading zeros, no
+// spaces.
 func parseCount(b []byte) (int64, bool) {
 	const digitsMax = 19 // an int64 has no more, and a uint64 holds any number with as many
 	negative := len(b) > 1 && b[0] == '-'

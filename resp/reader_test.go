@@ -107,7 +107,8 @@ func slowInt(s string) (int64, bool) {
 	return n, err == nil && strconv.FormatInt(n, 10) == s
 }
 
-// slowWords splits a line one byte at a time. What a byte means depends on whether a word is open, and on its quote.
+// slowWords splits a line one byte at a time. What a byte means depends on whether a word is open,
+// and on its quote.
 func slowWords(s string) (words []string, ok bool) {
 	const blanks = " \t\n\v\f\r"
 	word, in, open := "", byte(0), false
@@ -158,7 +159,8 @@ func slowWords(s string) (words []string, ok bool) {
 	return words, true
 }
 
-// slowAll returns what slowNext reads from s: each request on a line, then the error if there is one.
+// slowAll returns what slowNext reads from s: each request on a line, then the error if there is
+// one.
 func slowAll(s string, lim *Limits, authenticated bool) (all string) {
 	for {
 		args, n, err := slowNext(s, lim, authenticated)
@@ -173,7 +175,8 @@ func slowAll(s string, lim *Limits, authenticated bool) (all string) {
 	}
 }
 
-// piecesAll is slowAll for a Reader, which gets s in pieces. nextLen returns the length of the next piece. The bytes are at a new address each time.
+// piecesAll is slowAll for a Reader, which gets s in pieces. nextLen returns the length of the next
+// piece. The bytes are at a new address each time.
 func piecesAll(t *testing.T, s string, lim *Limits, authenticated bool, nextLen func() int) (all string) {
 	var r Reader
 	var pending []byte
@@ -235,7 +238,8 @@ func TestPieces(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	parts := []string{
 		"*1\r\n", "*2\r\n", "*3\r\n", "*0\r\n", "*12\r\n", "$1\r\na\r\n", "$3\r\nGET\r\n", "$0\r\n\r\n", "$10\r\n0123456789\r\n",
-		"$40\r\n" + strings.Repeat("y", 40) + "\r\n", "$-1\r\n", "$41\r\n", "get a\r\n", "\"\\x41\\", "'a\\' '", "\n", "\r", "\x00", "$", "*", "1",
+		"$40\r\n" + strings.Repeat("y", 40) + "\r\n", "$-1\r\n", "$41\r\n", "get a\r\n", "\"\\x41\\", "'a\\' '", "\n", "\r", "\x00", "$",
+		"*", "1",
 	}
 	for i := range 4000 {
 		s := ""
@@ -246,7 +250,8 @@ func TestPieces(t *testing.T) {
 	}
 }
 
-// TestWantOfHugeRequest counts the calls and the bytes that a large argument takes if the caller waits for Want bytes before each call.
+// TestWantOfHugeRequest counts the calls and the bytes that a large argument takes if the caller
+// waits for Want bytes before each call.
 func TestWantOfHugeRequest(t *testing.T) {
 	const size = 100_000
 	request := AppendHeader(nil, '*', 3)
@@ -273,7 +278,8 @@ func TestWantOfHugeRequest(t *testing.T) {
 	}
 }
 
-// TestManyArgumentsInPieces would take minutes if an incomplete request were read from its start again.
+// TestManyArgumentsInPieces would take minutes if an incomplete request were read from its start
+// again.
 func TestManyArgumentsInPieces(t *testing.T) {
 	const count = 200_000
 	request := AppendHeader(nil, '*', count)

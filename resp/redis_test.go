@@ -20,7 +20,8 @@ func startRedis(t *testing.T, args ...string) string {
 	return redistest.Start(t, append([]string{"--save", ""}, args...)...).Socket
 }
 
-// exchange sends bytes on a connection of its own, closes its sending half, and reads all that comes back.
+// exchange sends bytes on a connection of its own, closes its sending half, and reads all that
+// comes back.
 func exchange(t *testing.T, socket, sent string) string {
 	t.Helper()
 	conn, err := net.Dial("unix", socket)
@@ -36,8 +37,8 @@ func exchange(t *testing.T, socket, sent string) string {
 	return string(got)
 }
 
-// echoes is what a server with this Reader would answer if each command were "echo with all arguments":
-// one bulk per ECHO, an error for what cannot be read.
+// echoes is what a server with this Reader would answer if each command were "echo with all
+// arguments": one bulk per ECHO, an error for what cannot be read.
 func echoes(sent string, authenticated bool) string {
 	var r Reader
 	var out []byte
@@ -58,8 +59,9 @@ func echoes(sent string, authenticated bool) string {
 	}
 }
 
-// TestRequestsLikeRedis sends correct and malformed requests to a real server and to the Reader. The commands are ECHO. One more ECHO follows each of
-// them and shows whether the connection is still open.
+// TestRequestsLikeRedis sends correct and malformed requests to a real server and to the Reader.
+// The commands are ECHO. One more ECHO follows each of them and shows whether the connection is
+// still open.
 func TestRequestsLikeRedis(t *testing.T) {
 	socket := startRedis(t)
 	long := strings.Repeat("x", inlineMax)
@@ -102,7 +104,8 @@ func TestRequestsLikeRedis(t *testing.T) {
 	} {
 		compare(t, socket, sent+"*2\r\n$4\r\necho\r\n$5\r\nalive\r\n", true)
 	}
-	// These lines have no end. Redis may accept a line that is too long but ends, depending on how it arrived; the Reader never does.
+	// These lines have no end. Redis may accept a line that is too long but ends, depending on how
+	// it arrived; the Reader never does.
 	for _, sent := range []string{
 		"echo " + long, long + long, "*" + long, "*1\r\n$" + long, "*1\r\n" + long + "1",
 	} {
@@ -123,7 +126,8 @@ func compare(t *testing.T, socket, sent string, authenticated bool) {
 	}
 }
 
-// TestUnauthenticatedLikeRedis compares the limits before AUTH with those of a server that has a password.
+// TestUnauthenticatedLikeRedis compares the limits before AUTH with those of a server that has a
+// password.
 func TestUnauthenticatedLikeRedis(t *testing.T) {
 	socket := startRedis(t, "--requirepass", "secret")
 	for _, sent := range []string{

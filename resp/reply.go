@@ -11,16 +11,19 @@ const (
 	bytesPerValue    = 24      // estimated bytes of a value, for the first allocation
 )
 
-// Reply builds a long reply by encoding it value by value. A tree of Values takes memory of its own first; for LRANGE of 600 items it takes twice the
-// time. An aggregate begins with its number of values, and the caller must then add as many.
+// Reply builds a long reply by encoding it value by value. A tree of Values takes memory of its own
+// first; for LRANGE of 600 items it takes twice the time. An aggregate begins with its number of
+// values, and the caller must then add as many.
 //
 //	r.Reset(RESP3)
 //	r.Map(1); r.Bulk("field"); r.Bulk("value")
 //	return r.Value()
 //
-// The values are encoded for one protocol, so only a handler that knows the connection's protocol may use a Reply.
+// The values are encoded for one protocol, so only a handler that knows the connection's protocol
+// may use a Reply.
 type Reply struct {
-	// Most is the largest length of the reply in bytes; 0 means no limit. Bulk panics with ErrTooLong instead of exceeding it.
+	// Most is the largest length of the reply in bytes; 0 means no limit. Bulk panics with
+	// ErrTooLong instead of exceeding it.
 	Most int64
 
 	full      []Value // the pieces before buf: see pieces.go
@@ -32,7 +35,8 @@ type Reply struct {
 // ErrTooLong reports that a reply would exceed Reply.Most.
 var ErrTooLong = errors.New("resp: reply is too long")
 
-// Reset starts another reply. It reuses the buffer, so the Value of the previous reply is no longer valid.
+// Reset starts another reply. It reuses the buffer, so the Value of the previous reply is no longer
+// valid.
 func (r *Reply) Reset(p Protocol) {
 	r.full, r.fullBytes = nil, 0
 	if r.p, r.buf = p, r.buf[:0]; cap(r.buf) > replyRetainedMax {

@@ -1,9 +1,13 @@
-// Package resp holds replies as values, encodes them in RESP2 and RESP3, and reads requests under limits.
+// Package resp holds replies as values, encodes them in RESP2 and RESP3, and reads requests under
+// limits.
 //
-// redcon encodes the types of RESP2: simple strings, errors, integers, bulk strings, arrays and null. The rest is our own:
+// redcon encodes the types of RESP2: simple strings, errors, integers, bulk strings, arrays and
+// null. The rest is our own:
 //   - RESP3, and doubles in Redis' notation, which redcon does not have.
-//   - AppendBulk, for the elements of long replies: it writes lengths of two digits without strconv.
-//   - Reader. The parser of redcon has no limits, and clients can tell it from that of Redis: see reader.go.
+//   - AppendBulk, for the elements of long replies: it writes lengths of two digits without
+//     strconv.
+//   - Reader. The parser of redcon has no limits, and clients can tell it from that of Redis: see
+//     reader.go.
 package resp
 
 import (
@@ -45,9 +49,13 @@ const (
 	kindJoined
 )
 
-// Value is one reply. It is created by the constructors below and encoded by Append; the zero Value encodes as nothing. Byte slices are aliased, not copied, so a Value is only valid as long as the data it was created from.
+// Value is one reply. It is created by the constructors below and encoded by Append; the zero Value
+// encodes as nothing. Byte slices are aliased, not copied, so a Value is only valid as long as the
+// data it was created from.
 //
-// Every command returns a Value through half a dozen functions. The compiler keeps a struct of up to four words in registers. A Value with two slices would be written to memory and read again on each return.
+// Every command returns a Value through half a dozen functions. The compiler keeps a struct of up
+// to four words in registers. A Value with two slices would be written to memory and read again on
+// each return.
 type Value struct {
 	kind kind
 	num  int64          // the value of Int, Bool (0 or 1) and Double (its bits); the length of data for all other kinds
@@ -85,7 +93,8 @@ func OK() Value { return Simple("OK") }
 // Simple is a simple string; it must hold no CR or LF.
 func Simple(s string) Value { return ofText(kindSimple, s) }
 
-// Error is an error reply. The text begins with its code, as in "ERR syntax error", and has no dash.
+// Error is an error reply. The text begins with its code, as in "ERR syntax error", and has no
+// dash.
 func Error(text string) Value { return ofText(kindError, text) }
 
 // Int is an integer.
@@ -100,7 +109,8 @@ func BulkString(s string) Value { return ofText(kindBulk, s) }
 // Array is an array of values; it keeps the slice.
 func Array(list ...Value) Value { return ofList(kindArray, list) }
 
-// Map is a map in RESP3 and an array of twice the length in RESP2; pairs are key, value, key, value.
+// Map is a map in RESP3 and an array of twice the length in RESP2; pairs are key, value, key,
+// value.
 func Map(pairs ...Value) Value { return ofList(kindMap, pairs) }
 
 // Set is a set in RESP3 and an array in RESP2.
@@ -112,7 +122,8 @@ func Push(list ...Value) Value { return ofList(kindPush, list) }
 // Double is a double in RESP3 and a bulk string in RESP2, in the form of FormatDouble.
 func Double(f float64) Value { return Value{kind: kindDouble, num: int64(math.Float64bits(f))} }
 
-// DoubleText is Double for a number that is given by its digits, which may be more than a float64 holds.
+// DoubleText is Double for a number that is given by its digits, which may be more than a float64
+// holds.
 func DoubleText(digits []byte) Value { return ofBytes(kindDoubleText, digits) }
 
 // Bool is a boolean in RESP3 and 1 or 0 in RESP2.
@@ -165,10 +176,12 @@ func (v Value) Text() []byte {
 // headBytes is about the length of a value's header and line end.
 const headBytes = 16
 
-// Longer reports whether v takes more than about n bytes when it is encoded. It stops counting at n.
+// Longer reports whether v takes more than about n bytes when it is encoded. It stops counting at
+// n.
 func (v Value) Longer(n int64) bool { return v.remaining(n) < 0 }
 
-// remaining returns about how many of n bytes are left after v was encoded, or a negative number if v takes more.
+// remaining returns about how many of n bytes are left after v was encoded, or a negative number if
+// v takes more.
 func (v Value) remaining(n int64) int64 {
 	switch v.kind {
 	case kindArray, kindSet, kindPush, kindMap, kindJoined:
@@ -300,8 +313,8 @@ func AppendDouble(dst []byte, f float64, p Protocol) []byte {
 	return redcon.AppendBulk(dst, digits)
 }
 
-// FormatDouble appends f as C's %.17g, which is what Redis 7.0 replies with: 0.1 is 0.10000000000000001.
-// Later versions of Redis send the shortest digits that read back the same.
+// FormatDouble appends f as C's %.17g, which is what Redis 7.0 replies with: 0.1 is
+// 0.10000000000000001. Later versions of Redis send the shortest digits that read back the same.
 func FormatDouble(dst []byte, f float64) []byte {
 	const (
 		digits   = 17

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// decode reads one value as a client would and returns it as text. It fails the test on anything that is not valid in protocol p.
+// decode reads one value as a client would and returns it as text. It fails the test on anything
+// that is not valid in protocol p.
 func decode(t *testing.T, b []byte, p Protocol) (shown string, rest []byte) {
 	t.Helper()
 	end := bytes.Index(b, []byte("\r\n"))
@@ -88,7 +89,8 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// valueGenerator builds a value from bytes, with one byte choosing each node. It also returns what decode should show for the value.
+// valueGenerator builds a value from bytes, with one byte choosing each node. It also returns what
+// decode should show for the value.
 type valueGenerator struct {
 	src   []byte
 	depth int

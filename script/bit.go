@@ -27,7 +27,9 @@ func addBit(s *lua.State) {
 	s.Globals().SetText("bit", lib.Value())
 }
 
-// bitsOf returns an argument modulo 2^32, rounded to the nearest integer with ties to even. Adding 1.5·2^52 moves these bits to the low end of the float. For very large arguments the result is as meaningless as in Redis.
+// bitsOf returns an argument modulo 2^32, rounded to the nearest integer with ties to even. Adding
+// 1.5·2^52 moves these bits to the low end of the float. For very large arguments the result is as
+// meaningless as in Redis.
 func bitsOf(c *lua.Call, i int) uint32 {
 	f := c.Number(i)
 	if f != f {
@@ -57,8 +59,8 @@ func shiftBits(f func(a, n uint32) uint32) lua.Function {
 	}
 }
 
-// bitToHex returns the last hexadecimal digits of a number: eight, or as many as the second argument says. If that is negative, the digits
-// are capital letters.
+// bitToHex returns the last hexadecimal digits of a number: eight, or as many as the second
+// argument says. If that is negative, the digits are capital letters.
 func bitToHex(c *lua.Call) {
 	v, n, digits := bitsOf(c, 1), 8, "0123456789abcdef"
 	if c.Len() >= 2 {

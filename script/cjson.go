@@ -7,8 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// jsonSettings are the settings of one instance of cjson, which scripts can change. The global instance is reset before each run. Instances
-// that a script makes end with the script.
+// jsonSettings are the settings of one instance of cjson, which scripts can change. The global
+// instance is reset before each run. Instances that a script makes end with the script.
 type jsonSettings struct {
 	sparseConvert        bool // an excessively sparse array becomes an object
 	sparseRatio          int  // the largest key may be this many times the number of elements; 0 is no limit

@@ -136,8 +136,9 @@ func jsonEscape(c byte) string {
 	return string([]byte{'\\', 'u', '0', '0', digits[c>>4], digits[c&15]})
 }
 
-// arrayLen returns the largest key if the table is an array: if all keys are positive integers. Otherwise it returns a number below 1. A
-// key above 2^31-1 becomes the lowest 32-bit integer, as in C.
+// arrayLen returns the largest key if the table is an array: if all keys are positive integers.
+// Otherwise it returns a number below 1. A key above 2^31-1 becomes the lowest 32-bit integer, as
+// in C.
 func (w *jsonWriter) arrayLen(t *lua.Table) int {
 	largest, elements := 0, 0
 	for key, _, _ := t.Next(lua.Nil); !key.IsNil(); key, _, _ = t.Next(key) {

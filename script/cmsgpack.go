@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// addMsgpack adds the table cmsgpack. Its format is MessagePack, without extensions and binary strings.
+// addMsgpack adds the table cmsgpack. Its format is MessagePack, without extensions and binary
+// strings.
 func addMsgpack(s *lua.State) {
 	lib := s.NewTable(0, 0)
 	s.Register(lib,
@@ -158,7 +159,8 @@ func (p *packer) table(t *lua.Table, depth int) {
 	}
 }
 
-// length appends the length of a table. A length up to 15 is part of the type byte; a larger one follows one of two other type bytes.
+// length appends the length of a table. A length up to 15 is part of the type byte; a larger one
+// follows one of two other type bytes.
 func (p *packer) length(short, long byte, n int) {
 	switch {
 	case n < 16:

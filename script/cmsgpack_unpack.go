@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// unpackMsgpack returns at most limit values, starting at offset. If there is a limit or an offset, the first result is the offset after the last value, or -1 at the end of the text.
+// unpackMsgpack returns at most limit values, starting at offset. If there is a limit or an offset,
+// the first result is the offset after the last value, or -1 at the end of the text.
 func unpackMsgpack(c *lua.Call, limit, offset int) {
 	text := c.Text(1)
 	if offset < 0 || limit < 0 {

@@ -16,7 +16,8 @@ const (
 	AllowStale
 	NoCluster
 	AllowCrossSlotKeys
-	// Shebang means that the script has such a line. Without it, the script's commands determine what it may do.
+	// Shebang means that the script has such a line. Without it, the script's commands determine
+	// what it may do.
 	Shebang
 )
 
@@ -25,7 +26,8 @@ var flagNames = []struct {
 	name string
 	flag Flags
 }{
-	{"no-writes", NoWrites}, {"allow-oom", AllowOOM}, {"allow-stale", AllowStale}, {"no-cluster", NoCluster}, {"allow-cross-slot-keys", AllowCrossSlotKeys},
+	{"no-writes", NoWrites}, {"allow-oom", AllowOOM}, {"allow-stale", AllowStale}, {"no-cluster", NoCluster},
+	{"allow-cross-slot-keys", AllowCrossSlotKeys},
 }
 
 func flagOf(name string) Flags {
@@ -79,7 +81,8 @@ func wordsOf(line string) (list []string, ok bool) {
 	return list, ok
 }
 
-// shebang reads the first line if it begins with "#!". It returns the text from the end of that line on, so that line numbers stay right.
+// shebang reads the first line if it begins with "#!". It returns the text from the end of that
+// line on, so that line numbers stay right.
 func shebang(text string) (flags Flags, body string, err error) {
 	if !strings.HasPrefix(text, "#!") {
 		return 0, text, nil

@@ -17,7 +17,8 @@ const (
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// resultToReply converts a script's results into its reply. A value is charged for each occurrence, because the encoding repeats it.
+// resultToReply converts a script's results into its reply. A value is charged for each occurrence,
+// because the encoding repeats it.
 func (e *Engine) resultToReply(c *lua.Call, results []lua.Value) resp.Value {
 	if len(results) == 0 {
 		return resp.Null()
@@ -79,7 +80,8 @@ func toInt(f float64) int64 {
 	return math.MinInt64
 }
 
-// tableToReply converts a table. A table that stands for a reply has one field with a special name, such as err or ok.
+// tableToReply converts a table. A table that stands for a reply has one field with a special name,
+// such as err or ok.
 func (e *Engine) tableToReply(c *lua.Call, t *lua.Table, depth int) resp.Value {
 	c.ChargeStrict(workOfTable)
 	if s, ok := t.GetText("err").Text(); ok {
@@ -126,7 +128,8 @@ func (e *Engine) pairsToReply(c *lua.Call, t *lua.Table, depth int, values bool)
 	return list
 }
 
-// costOfReplyMax is an upper bound for the steps and the memory that a value costs per byte of its encoded reply.
+// costOfReplyMax is an upper bound for the steps and the memory that a value costs per byte of its
+// encoded reply.
 const costOfReplyMax = 64
 
 // fromReply converts the reply to the last command into a value for the script.
@@ -143,7 +146,8 @@ func (e *Engine) fromReply(c *lua.Call) lua.Value {
 // shortReplyMax is the length of the longest reply for which the engine reuses its own memory.
 const shortReplyMax = 1 << 10
 
-// readTexts reads the reply into e.texts if it is a short list of strings, such as that of HMGET or TIME. A missing string becomes nil.
+// readTexts reads the reply into e.texts if it is a short list of strings, such as that of HMGET or
+// TIME. A missing string becomes nil.
 func (e *Engine) readTexts() bool {
 	if e.proto != resp.RESP2 || e.reply[0] != '*' || len(e.reply) > shortReplyMax {
 		return false

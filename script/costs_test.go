@@ -41,7 +41,9 @@ func costLines(t *testing.T) []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// TestCosts: the costs decide where a script in the log is aborted, so any difference is a change of semantics. They depend neither on what an engine ran before, nor on whether the node writes the script's log messages.
+// TestCosts: the costs decide where a script in the log is aborted, so any difference is a change
+// of semantics. They depend neither on what an engine ran before, nor on whether the node writes
+// the script's log messages.
 func TestCosts(t *testing.T) {
 	lines, used := costLines(t), [2]*Engine{NewEngine(), NewEngine()}
 	now := lines[0] + "\n"
@@ -55,7 +57,8 @@ func TestCosts(t *testing.T) {
 				e.prepare(Limits{Strict: strict})
 			}
 			state := e.state
-			if v, err := e.Run(Run{Script: s, Commands: echo{}, Log: log, Limits: Limits{Steps: 1e8, Bytes: 32 << 20, Strict: strict}}); err != nil || v.IsError() {
+			if v, err := e.Run(Run{Script: s, Commands: echo{}, Log: log,
+				Limits: Limits{Steps: 1e8, Bytes: 32 << 20, Strict: strict}}); err != nil || v.IsError() {
 				t.Errorf("%s: %s %v", line, v.Text(), err)
 			}
 			return fmt.Sprint(state.Used())

@@ -12,8 +12,8 @@ import (
 type Commands interface {
 	// Call runs one command. The reply and the arguments are valid until the next call.
 	Call(argv [][]byte, p resp.Protocol) resp.Value
-	// Work returns how many steps the last call took, without those for its arguments and its reply: for example, for data that it read and
-	// did not return.
+	// Work returns how many steps the last call took, without those for its arguments and its
+	// reply: for example, for data that it read and did not return.
 	Work() int
 	// Known reports whether there is such a command.
 	Known(argv [][]byte) bool
@@ -59,12 +59,15 @@ type Run struct {
 	Keys, Args [][]byte
 	Commands   Commands
 	Limits     lua.Limits
-	Seed       uint32                       // seed of math.random
-	Pause      func() bool                  // called about every millisecond, between commands; returns false to abort the script; may be nil
-	Log        func(level int, text string) // for redis.log; nil discards the text
+	Seed       uint32 // seed of math.random
+	// called about every millisecond, between commands; returns false to abort the script; may be
+	// nil
+	Pause func() bool
+	Log   func(level int, text string) // for redis.log; nil discards the text
 }
 
-// ErrKilled means that Run.Pause aborted a script. An exceeded limit is reported as *lua.LimitError.
+// ErrKilled means that Run.Pause aborted a script. An exceeded limit is reported as
+// *lua.LimitError.
 var ErrKilled = errors.New("script: killed")
 
 // NewEngine returns an engine for scripts, with all libraries that they expect.
@@ -89,7 +92,8 @@ func (e *Engine) prepare(l Limits) {
 	}
 }
 
-// Run runs a script. The reply is what the script returned, or an error that it raised. Run returns an error if the script was aborted; the caller must then roll back its changes.
+// Run runs a script. The reply is what the script returned, or an error that it raised. Run returns
+// an error if the script was aborted; the caller must then roll back its changes.
 func (e *Engine) Run(r Run) (resp.Value, error) {
 	e.prepare(r.Limits)
 	e.run, e.commands, e.proto, e.killed, e.listsUsed = r, r.Commands, resp.RESP2, false, 0
@@ -133,8 +137,10 @@ func (r *Run) name() string {
 }
 
 const (
-	idleBufferMax  = 64 << 10 // bytes of each buffer that an idle engine keeps
-	reusedStateMax = 4 << 20  // after a run with more bytes of values and code, the state is dropped, because it still refers to some of them
+	idleBufferMax = 64 << 10 // bytes of each buffer that an idle engine keeps
+	// after a run with more bytes of values and code, the state is dropped, because it still refers
+	// to some of them
+	reusedStateMax = 4 << 20
 )
 
 // reset drops everything that belongs to the caller of Run.
@@ -155,7 +161,8 @@ func (e *Engine) reset() {
 	}
 }
 
-// enter calls the script. It sets KEYS and ARGV first, and converts the reply afterwards, which also counts toward the limits.
+// enter calls the script. It sets KEYS and ARGV first, and converts the reply afterwards, which
+// also counts toward the limits.
 func (e *Engine) enter(c *lua.Call) {
 	e.env.set(e.state, e.run.Keys, e.run.Args)
 	if e.run.Script != e.lastScript {
@@ -201,7 +208,8 @@ func uncaught(e *lua.Error, name string) resp.Value {
 	return resp.Error(oneLine(textOf(e)) + oneLine(" script: "+name+", on "+e.Source+":"+itoa(e.Line)+"."))
 }
 
-// oneLine makes a text valid for a status or an error reply. The text ends at a zero byte, as in Redis.
+// oneLine makes a text valid for a status or an error reply. The text ends at a zero byte, as in
+// Redis.
 func oneLine(s string) string {
 	s, _, _ = strings.Cut(s, "\x00")
 	if !strings.ContainsAny(s, "\r\n") {

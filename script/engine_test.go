@@ -51,7 +51,8 @@ func TestReplies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v, err := e.Run(Run{Script: s, Keys: [][]byte{[]byte("k")}, Args: [][]byte{[]byte("a"), nil}, Commands: echo{}, Limits: lua.DefaultLimits})
+		v, err := e.Run(Run{Script: s, Keys: [][]byte{[]byte("k")}, Args: [][]byte{[]byte("a"), nil}, Commands: echo{},
+			Limits: lua.DefaultLimits})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +103,8 @@ func TestShebang(t *testing.T) {
 	}
 }
 
-// TestSeed: runs with equal seeds get equal random numbers, as replicas need, and the next call gets new ones.
+// TestSeed: runs with equal seeds get equal random numbers, as replicas need, and the next call
+// gets new ones.
 func TestSeed(t *testing.T) {
 	s, err := Compile("h", "return tostring(math.random())", lua.DefaultLimits)
 	if err != nil {

@@ -7,7 +7,10 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// A function library is code that registers its functions when it runs. It runs again before each call of one of them, so anything that a function stores in its library's variables is lost afterwards. That is necessary, because a replica restored from a snapshot would not have those values.
+// A function library is code that registers its functions when it runs. It runs again before each
+// call of one of them, so anything that a function stores in its library's variables is lost
+// afterwards. That is necessary, because a replica restored from a snapshot would not have those
+// values.
 
 // Library is a compiled library.
 type Library struct {
@@ -107,10 +110,12 @@ func (r *registry) find(name string) *Function {
 	return nil
 }
 
-// NewFunctionEngine returns an engine for functions. Functions get their keys and arguments as parameters.
+// NewFunctionEngine returns an engine for functions. Functions get their keys and arguments as
+// parameters.
 func NewFunctionEngine() *Engine { return &Engine{functions: true} }
 
-// Functions runs a library's code. It returns the functions that the code registers, and the bytes that they take.
+// Functions runs a library's code. It returns the functions that the code registers, and the bytes
+// that they take.
 func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, bytes int64, err error) {
 	e.prepare(limits)
 	e.proto, e.killed = resp.RESP2, false
@@ -133,7 +138,8 @@ func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, byte
 	return list, bytes, nil
 }
 
-// addRegistry makes the globals that a library sees while it registers its functions: only a table redis, with a few functions.
+// addRegistry makes the globals that a library sees while it registers its functions: only a table
+// redis, with a few functions.
 func (e *Engine) addRegistry() {
 	s, redis := e.state, e.state.NewTable(0, 0)
 	full := s.Globals().GetText("redis").Table()
@@ -172,7 +178,8 @@ func (e *Engine) function(c *lua.Call) {
 	e.result = e.resultToReply(c, results)
 }
 
-// registerFunction is redis.register_function. Its arguments are a name and a callback, or a table of named arguments.
+// registerFunction is redis.register_function. Its arguments are a name and a callback, or a table
+// of named arguments.
 func (e *Engine) registerFunction(c *lua.Call) {
 	if !e.registry.loading {
 		raise(c, "ERR redis.register_function can only be called on FUNCTION LOAD command")
@@ -211,7 +218,8 @@ func (e *Engine) registerFunction(c *lua.Call) {
 func functionOf(c *lua.Call) (f Function) {
 	t := c.Arg(1).Table()
 	if t == nil {
-		raise(c, "ERR calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
+		raise(c, "ERR calling redis.register_function with a single argument is only applicable to Lua table (representing named "+
+			"arguments).")
 	}
 	for key, v, _ := t.Next(lua.Nil); !key.IsNil(); key, v, _ = t.Next(key) {
 		name, ok := key.Text()

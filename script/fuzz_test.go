@@ -40,7 +40,8 @@ func (c caller) text(library, name string, args ...lua.Value) (string, error) {
 
 // FuzzJSONDecode: a decoded value that is encoded and decoded again gives the same text.
 func FuzzJSONDecode(f *testing.F) {
-	for _, text := range []string{`{"a":[1,2.5,"x\u00e9\ud83d\ude00"],"b":null}`, `[[],{},0x10,-inf,nan]`, `"\ud83d`, `[1,]`, `{"a" 1}`, "[\x00]", `1e400`, `"\u12`, "[[[["} {
+	for _, text := range []string{`{"a":[1,2.5,"x\u00e9\ud83d\ude00"],"b":null}`, `[[],{},0x10,-inf,nan]`, `"\ud83d`, `[1,]`, `{"a" 1}`,
+		"[\x00]", `1e400`, `"\u12`, "[[[["} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -65,7 +66,8 @@ func FuzzJSONDecode(f *testing.F) {
 
 // FuzzMsgpackUnpack: unpacking values one by one gives the same values as unpacking all at once.
 func FuzzMsgpackUnpack(f *testing.F) {
-	for _, text := range []string{"\x01\x02", "\x93\x01\xa1a\xc0", "\x81\xa1a\x91\x01", "\xcb\x7f\xf8\x00\x00\x00\x00\x00\x00", "\xdd\xff\xff\xff\xff", "\xdf\xff\xff\xff\xff\x01", "\xdb\xff\xff\xff\xffa", "\x91\x91\x91\x91"} {
+	for _, text := range []string{"\x01\x02", "\x93\x01\xa1a\xc0", "\x81\xa1a\x91\x01", "\xcb\x7f\xf8\x00\x00\x00\x00\x00\x00",
+		"\xdd\xff\xff\xff\xff", "\xdf\xff\xff\xff\xff\x01", "\xdb\xff\xff\xff\xffa", "\x91\x91\x91\x91"} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -30,7 +30,8 @@ const (
 	workOfTable  = 30  // a table in a reply, in which the special names are looked up, or in JSON
 )
 
-// luaStackMax is how many values a library function can have on Lua's stack in Redis, including its arguments. Scripts reach this limit when they ask for too many results.
+// luaStackMax is how many values a library function can have on Lua's stack in Redis, including its
+// arguments. Scripts reach this limit when they ask for too many results.
 const luaStackMax = 8000
 
 // bytesOfResult is the memory per result of a function that may return thousands.

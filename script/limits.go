@@ -16,13 +16,15 @@ type (
 // Steps is the resource of a LimitError for steps. The only other resource is memory.
 const Steps = lua.Steps
 
-// Cost is the cost of compiling a text or loading a library. It is computed, not measured, so it is the same on all nodes.
+// Cost is the cost of compiling a text or loading a library. It is computed, not measured, so it is
+// the same on all nodes.
 type Cost struct{ Steps, Bytes int64 }
 
 // Add adds another cost.
 func (c *Cost) Add(o Cost) { c.Steps, c.Bytes = c.Steps+o.Steps, c.Bytes+o.Bytes }
 
-// Within reports whether c is within the limits. Limits below the defaults count as the defaults, so that lowering them for runs does not reject stored scripts.
+// Within reports whether c is within the limits. Limits below the defaults count as the defaults,
+// so that lowering them for runs does not reject stored scripts.
 func (c Cost) Within(l Limits) bool {
 	return !l.Strict || c.Steps <= max(l.Steps, lua.DefaultLimits.Steps) && c.Bytes <= max(l.Bytes, lua.DefaultLimits.Bytes)
 }
@@ -41,7 +43,8 @@ func firstLineCost(text string) Cost {
 	return Cost{Bytes: int64(strings.IndexByte(text, '\n')+1) * bytesOfFirstLine}
 }
 
-// compile compiles a text and adds the cost to c. It stops with ErrTooLarge as soon as c exceeds the limits.
+// compile compiles a text and adds the cost to c. It stops with ErrTooLarge as soon as c exceeds
+// the limits.
 func (c *Cost) compile(source, text string, l Limits) (chunk *lua.Chunk, err error) {
 	defer func() {
 		if !c.Within(l) {
@@ -56,8 +59,8 @@ func (c *Cost) compile(source, text string, l Limits) (chunk *lua.Chunk, err err
 	})
 }
 
-// NumberSteps returns the steps for an argument that a command may read as a score. Some numbers, such as 5e-324, take as long to read as
-// many commands take to run. Other texts cost nothing.
+// NumberSteps returns the steps for an argument that a command may read as a score. Some numbers,
+// such as 5e-324, take as long to read as many commands take to run. Other texts cost nothing.
 func NumberSteps(arg []byte) int {
 	const plainMax = 24 // bytes of a number without an exponent that is read quickly
 	if len(arg) < len("1e309") || arg[0] > '9' || len(arg) <= plainMax && bytes.IndexByte(arg, 'e') < 0 && bytes.IndexByte(arg, 'E') < 0 {

@@ -13,7 +13,8 @@ import (
 
 var smallMemory = Limits{Steps: 1e8, Bytes: 1 << 20, Strict: true}
 
-// gauge has two commands: "heap" measures Go's memory in use, and any other replies with its name a thousand times.
+// gauge has two commands: "heap" measures Go's memory in use, and any other replies with its name a
+// thousand times.
 type gauge struct {
 	echo
 	heap int64
@@ -42,7 +43,8 @@ func runSmall(t *testing.T, e *Engine, text string, c Commands, args ...[]byte) 
 	return e.Run(Run{Script: s, Args: args, Commands: c, Limits: smallMemory})
 }
 
-// TestMemoryIsChargedFirst: these scripts need more than they may have, and end before they have allocated much more.
+// TestMemoryIsChargedFirst: these scripts need more than they may have, and end before they have
+// allocated much more.
 func TestMemoryIsChargedFirst(t *testing.T) {
 	for _, text := range []string{
 		"redis.call(s)",
@@ -106,8 +108,11 @@ func TestLastArgumentsDoNotCount(t *testing.T) {
 }
 
 func TestRegisteredFunctionsCount(t *testing.T) {
-	for _, call := range []string{"('f' .. i, function() return s end)", "{function_name = 'f' .. i, description = s, callback = function() end}"} {
-		l, err := CompileLibrary("#!lua name=l\nfor i = 1, 100 do local s = ('x'):rep(1e5) redis.register_function"+call+" end", smallMemory)
+	for _, call := range []string{
+		"('f' .. i, function() return s end)", "{function_name = 'f' .. i, description = s, callback = function() end}",
+	} {
+		l, err := CompileLibrary("#!lua name=l\nfor i = 1, 100 do local s = ('x'):rep(1e5) redis.register_function"+call+" end",
+			smallMemory)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +125,9 @@ func TestRegisteredFunctionsCount(t *testing.T) {
 
 // TestCostOfCode: compiled code takes no more memory than it counts for.
 func TestCostOfCode(t *testing.T) {
-	for _, piece := range []string{"a()", "a=a.a ", "a=function()end ", "a" + strings.Repeat("''", 10) + ";", "a=a..a..a ", "a={a,a,a}", "a,a=a ", "x=x+a.a.a.a "} {
+	for _, piece := range []string{
+		"a()", "a=a.a ", "a=function()end ", "a" + strings.Repeat("''", 10) + ";", "a=a..a..a ", "a={a,a,a}", "a,a=a ", "x=x+a.a.a.a ",
+	} {
 		before := memoryNow().HeapAlloc
 		s, err := Compile("h", "local x "+strings.Repeat(piece, 2000), smallMemory)
 		if err != nil {
@@ -132,7 +139,8 @@ func TestCostOfCode(t *testing.T) {
 	}
 }
 
-// TestNestedSumsCompile: the compiler looks at the right side of x = x + ... twice. That must not double the work with each level.
+// TestNestedSumsCompile: the compiler looks at the right side of x = x + ... twice. That must not
+// double the work with each level.
 func TestNestedSumsCompile(t *testing.T) {
 	if _, err := Compile("h", strings.Repeat("local x x = x + function() ", 50)+strings.Repeat("end ", 50), smallMemory); err != nil {
 		t.Fatal(err)

@@ -18,7 +18,8 @@ func (e *Engine) redisVersion() (text string, number int) {
 	return "7.0.15", 7<<16 | 15
 }
 
-// Additional values for scripts that were written for Valkey. The version is Valkey's first, so that they expect nothing newer.
+// Additional values for scripts that were written for Valkey. The version is Valkey's first, so
+// that they expect nothing newer.
 const (
 	serverName    = "redoubt"
 	valkeyVersion = "7.2.4"
@@ -72,7 +73,8 @@ func (e *Engine) addRedis(functions bool) {
 	e.addProtectedCall()
 }
 
-// publish adds the table redis to globals. Valkey's name for it exists only under the strict rules, because replayed older runs must not see it.
+// publish adds the table redis to globals. Valkey's name for it exists only under the strict rules,
+// because replayed older runs must not see it.
 func (e *Engine) publish(globals, lib *lua.Table) {
 	globals.SetText("redis", lib.Value())
 	if e.strict {
@@ -104,10 +106,12 @@ func (e *Engine) addProtectedCall() {
 	}, pcall))
 }
 
-// An integer reply whose magnitude is below shortInteger is too short to cost a step, so it need not be encoded.
+// An integer reply whose magnitude is below shortInteger is too short to cost a step, so it need
+// not be encoded.
 const shortInteger = 100_000_000_000
 
-// call is redis.call, or redis.pcall if raises is false, which returns errors instead of raising them.
+// call is redis.call, or redis.pcall if raises is false, which returns errors instead of raising
+// them.
 func (e *Engine) call(c *lua.Call, raises bool) {
 	fail := func(text string) {
 		if raises {
@@ -135,8 +139,9 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 	if e.strict && reply.Longer(idleBufferMax) {
 		e.allocReplyBuffer(c, reply)
 	}
-	e.reply = reply.Append(e.reply[:0], e.proto) // copied before anything is charged, since that may pause the script and invalidate the reply
-	if reply.IsError() && e.strict {             // it may repeat a long argument, and is copied for the statistics
+	// copied before anything is charged, since that may pause the script and invalidate the reply
+	e.reply = reply.Append(e.reply[:0], e.proto)
+	if reply.IsError() && e.strict { // it may repeat a long argument, and is copied for the statistics
 		work += workOfErrorReply + len(e.reply)/bytesPerStep
 	}
 	if reply.IsError() && raises {
@@ -155,7 +160,8 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 	}
 }
 
-// allocReplyBuffer allocates the buffer for a long reply. It aborts the script if the reply exceeds its whole memory limit. It charges nothing, because the script must not pause here.
+// allocReplyBuffer allocates the buffer for a long reply. It aborts the script if the reply exceeds
+// its whole memory limit. It charges nothing, because the script must not pause here.
 func (e *Engine) allocReplyBuffer(c *lua.Call, reply resp.Value) {
 	if reply.Longer(e.run.Limits.Bytes) {
 		c.AbortOutOfMemory()
@@ -167,10 +173,12 @@ func (e *Engine) allocReplyBuffer(c *lua.Call, reply resp.Value) {
 	e.reply = make([]byte, 0, size)
 }
 
-// shortArgumentsMax is how many bytes the arguments of a command may have before their copy is charged.
+// shortArgumentsMax is how many bytes the arguments of a command may have before their copy is
+// charged.
 const shortArgumentsMax = 1 << 10
 
-// allocArgumentBuffer charges for a copy of all arguments and for the command that reads them, and then allocates the buffer. It does so once per call.
+// allocArgumentBuffer charges for a copy of all arguments and for the command that reads them, and
+// then allocates the buffer. It does so once per call.
 func (e *Engine) allocArgumentBuffer(c *lua.Call) {
 	if e.argsCharged {
 		return
@@ -213,7 +221,8 @@ func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
 		} else {
 			return 0, false
 		}
-		e.argv = append(e.argv, e.text[from:len(e.text):len(e.text)]) // this part stays valid if append moves e.text, since the old array is kept
+		// this part stays valid if append moves e.text, since the old array is kept
+		e.argv = append(e.argv, e.text[from:len(e.text):len(e.text)])
 	}
 	return len(e.text), true
 }
@@ -298,7 +307,8 @@ func errorReply(c *lua.Call) {
 	c.Return(field(c, "err", c.NewString(withCode(text))))
 }
 
-// withCode prefixes ERR to an error text that has no space, and therefore no code. A leading dash is removed.
+// withCode prefixes ERR to an error text that has no space, and therefore no code. A leading dash
+// is removed.
 func withCode(text string) string {
 	if text != "" && text[0] == '-' {
 		text = text[1:]

@@ -24,7 +24,8 @@ const (
 	alignmentMax   = 8 // the largest alignment of any type, which a ! without a number sets
 )
 
-// formatReader reads a format such as ">!4 i2 Bc0". Most fields have a letter and a size. Between them, other characters change the byte order and the alignment.
+// formatReader reads a format such as ">!4 i2 Bc0". Most fields have a letter and a size. Between
+// them, other characters change the byte order and the alignment.
 type formatReader struct {
 	*lua.Call
 	format    string
@@ -34,7 +35,8 @@ type formatReader struct {
 
 func formatOf(c *lua.Call) formatReader { return formatReader{Call: c, format: c.Text(1), align: 1} }
 
-// next reads a letter and the size of its field. ok is false at the end of the format, or at a zero byte.
+// next reads a letter and the size of its field. ok is false at the end of the format, or at a zero
+// byte.
 func (f *formatReader) next() (letter byte, size int, ok bool) {
 	if f.format == "" || f.format[0] == 0 {
 		return 0, 0, false
@@ -180,7 +182,8 @@ func structPack(c *lua.Call) {
 	c.Return(b.Value())
 }
 
-// numberOf returns an argument as a number. For the first missing argument, Redis' error says "nil" instead of "no value".
+// numberOf returns an argument as a number. For the first missing argument, Redis' error says "nil"
+// instead of "no value".
 func (f *formatReader) numberOf(arg int) float64 {
 	if arg == f.Len()+1 {
 		f.ArgError(arg, "number expected, got nil")
@@ -195,7 +198,8 @@ func (f *formatReader) textOf(arg int) string {
 	return f.Text(arg)
 }
 
-// packInteger packs the lowest 64 bits of a number. A longer field begins with zeros, even if the number is negative.
+// packInteger packs the lowest 64 bits of a number. A longer field begins with zeros, even if the
+// number is negative.
 func (f *formatReader) packInteger(v float64, size int) []byte {
 	n := uint64(lua.ToInt(v))
 	if v > 0 {
@@ -295,7 +299,8 @@ func (f *formatReader) previous(values []lua.Value) int {
 	return 0
 }
 
-// unpackInteger uses the last 64 bits of a field. In a longer field, it looks for the sign bit where Redis on x86-64 does.
+// unpackInteger uses the last 64 bits of a field. In a longer field, it looks for the sign bit
+// where Redis on x86-64 does.
 func unpackInteger(field []byte, signed bool) lua.Value {
 	var n uint64
 	for _, b := range field {

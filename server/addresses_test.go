@@ -63,7 +63,8 @@ func (m *member) serve(c net.Conn) {
 	}
 }
 
-// TestMovedWhileALeaderIsKnown has a member at another address than the log says. Only --join has the new address, and the first query there gets no reply, although a leader is known.
+// TestMovedWhileALeaderIsKnown has a member at another address than the log says. Only --join has
+// the new address, and the first query there gets no reply, although a leader is known.
 func TestMovedWhileALeaderIsKnown(t *testing.T) {
 	t.Parallel()
 	const id = 77
@@ -85,7 +86,8 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 	other := startMember(t)
 	n = startNode(t, "--dir", dir, "--join", other.addr)
 	if !n.replica.Leader().Known || n.replica.Address(id) != was {
-		t.Fatalf("before the member answers it is at %s, want %s, and there is a leader: %+v", n.replica.Address(id), was, n.replica.Leader())
+		t.Fatalf("before the member answers it is at %s, want %s, and there is a leader: %+v",
+			n.replica.Address(id), was, n.replica.Leader())
 	}
 	other.hello.Store(&members.Hello{State: "member", RequesterRole: "voter", Cluster: own, Node: id,
 		Members: []members.Member{{Member: sm.Member{Node: id, Raft: moved, Client: other.addr}}}})
@@ -104,7 +106,8 @@ func (n *testNode) setAddresses(node uint64, raft, client string) error {
 	return n.writer.Await(0, []byte(" MEMBER"), strconv.AppendUint(nil, node, 10), []byte(raft), []byte(client), []byte("x"))
 }
 
-// TestMemberAtAnOldAddress: if the log still lists a removed node, its address resolves to the member that has it now.
+// TestMemberAtAnOldAddress: if the log still lists a removed node, its address resolves to the
+// member that has it now.
 func TestMemberAtAnOldAddress(t *testing.T) {
 	n := startNode(t)
 	own := n.group.Self()

@@ -16,7 +16,9 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// While NOSPACE is raised, disk space is reclaimed repeatedly. The pause after a run is reclaimPause, or reclaimPauseFactor times the duration of the run if that is longer: each run may rewrite the whole store.
+// While NOSPACE is raised, disk space is reclaimed repeatedly. The pause after a run is
+// reclaimPause, or reclaimPauseFactor times the duration of the run if that is longer: each run may
+// rewrite the whole store.
 const (
 	reclaimPause       = 3 * time.Second
 	reclaimPauseFactor = 4
@@ -26,9 +28,13 @@ const (
 func (srv *Server) localAlarms() (list []alarm.Alarm) {
 	switch {
 	case srv.writer.Guard.NoSpace.Load():
-		list = append(list, alarm.Alarm{Name: members.FullDisk, Reason: "free disk space is below free-space-reserve: this member refuses growing writes, and ends when nothing is left; delete and compact, or make room"})
+		list = append(list, alarm.Alarm{Name: members.FullDisk, Reason: "free disk space is below free-space-reserve: this member " +
+			"refuses growing writes, and ends when nothing is left; delete and compact, or make room"})
 	case srv.disk.Low():
-		list = append(list, alarm.Alarm{Name: members.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon be refused; make room", diskspace.LowFactor)})
+		list = append(list, alarm.Alarm{
+			Name: members.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon "+
+				"be refused; make room", diskspace.LowFactor),
+		})
 	}
 	if !srv.loading.Load() {
 		if why := srv.shards.DownReason(); why != "" {
@@ -36,12 +42,16 @@ func (srv *Server) localAlarms() (list []alarm.Alarm) {
 		}
 	}
 	if srv.writer.Guard.NoMemory.Load() {
-		list = append(list, alarm.Alarm{Name: members.NoMemory, Reason: "the data need more memory than maxmemory: this member refuses growing writes; delete, or raise maxmemory"})
+		list = append(list, alarm.Alarm{
+			Name: members.NoMemory, Reason: "the data need more memory than maxmemory: this member refuses growing writes; delete, or " +
+				"raise maxmemory",
+		})
 	}
 	return list
 }
 
-// onDiskFull makes this node refuse writes that need more space while its disk is full. It also compacts the Raft log to free space.
+// onDiskFull makes this node refuse writes that need more space while its disk is full. It also
+// compacts the Raft log to free space.
 func (srv *Server) onDiskFull(full bool) {
 	srv.writer.Guard.NoSpace.Store(full)
 	srv.group.RequestRound() // so that the other members learn of it at once
@@ -55,14 +65,15 @@ func (srv *Server) onDiskFull(full bool) {
 	}
 }
 
-// onAlarms makes this node refuse or allow writes according to the replicated alarms. The apply goroutine calls it.
+// onAlarms makes this node refuse or allow writes according to the replicated alarms. The apply
+// goroutine calls it.
 func (srv *Server) onAlarms(list []sm.Alarm) {
 	srv.writer.Guard.OverQuota.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
 	srv.writer.Guard.Foreign.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.Foreign }))
 }
 
-// checkQuota raises this node's NOSPACE when its data outgrow quota-bytes, and disarms it when compaction has freed enough. It is called every
-// second, so a lost proposal is soon repeated.
+// checkQuota raises this node's NOSPACE when its data outgrow quota-bytes, and disarms it when
+// compaction has freed enough. It is called every second, so a lost proposal is soon repeated.
 func (c *maintenance) checkQuota() {
 	srv := c.srv
 	quota := srv.conf.Bytes("quota-bytes")
@@ -77,13 +88,15 @@ func (c *maintenance) checkQuota() {
 	srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)
 }
 
-// reclaimState is the progress of deletion and compaction. While it stays the same, there is no more disk space to free.
+// reclaimState is the progress of deletion and compaction. While it stays the same, there is no
+// more disk space to free.
 type reclaimState struct {
 	revision, compacted uint64
 	garbage             int
 }
 
-// reclaim starts to free the disk space of data that was deleted and compacted since the last run. The store itself would free it only after many more writes, and NOSPACE refuses those.
+// reclaim starts to free the disk space of data that was deleted and compacted since the last run.
+// The store itself would free it only after many more writes, and NOSPACE refuses those.
 func (c *maintenance) reclaim() {
 	now := c.srv.reclaimState()
 	if now == c.lastReclaimed || c.srv.mono() < c.nextReclaimAt.Load() || c.releasing.Swap(true) {
@@ -94,14 +107,17 @@ func (c *maintenance) reclaim() {
 		defer c.releasing.Store(false)
 		began := c.srv.mono()
 		if err := c.freeDisk(); err != nil {
-			c.srv.log.Debug("could not reclaim the disk space of deleted data", "err", err) // expected while a snapshot is loaded, and during shutdown
+			// expected while a snapshot is loaded, and during shutdown
+			c.srv.log.Debug("could not reclaim the disk space of deleted data", "err", err)
 		}
 		finished := c.srv.mono()
 		c.nextReclaimAt.Store(finished + max(int64(reclaimPause), reclaimPauseFactor*(finished-began)))
 	})
 }
 
-// freeDisk merges all files of the store if there is space for a second copy of the data: no old file is removed before all are merged. Otherwise it only flushes, and lets Pebble choose which files to merge.
+// freeDisk merges all files of the store if there is space for a second copy of the data: no old
+// file is removed before all are merged. Otherwise it only flushes, and lets Pebble choose which
+// files to merge.
 func (c *maintenance) freeDisk() error {
 	free, err := diskspace.Free(c.srv.conf.String("dir"))
 	if err == nil && free-c.srv.conf.Bytes("free-space-reserve") > int64(c.srv.diskUsed()) {
@@ -133,7 +149,8 @@ func (srv *Server) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
 	case argv.Is(args[2], "LIST") && len(args) == 3:
 		var list []resp.Value
 		for _, a := range srv.group.Alarms() {
-			list = append(list, resp.Map(resp.BulkString("alarm"), resp.BulkString(a.Name), resp.BulkString("node"), resp.BulkString(members.FormatID(a.Node)),
+			list = append(list, resp.Map(resp.BulkString("alarm"), resp.BulkString(a.Name), resp.BulkString("node"),
+				resp.BulkString(members.FormatID(a.Node)),
 				resp.BulkString("member"), resp.BulkString(a.Member), resp.BulkString("reason"), resp.BulkString(a.Reason)))
 		}
 		return resp.Array(list...)
@@ -149,7 +166,8 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 	if len(which) > 0 {
 		name = strings.ToUpper(string(which[0]))
 		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign {
-			return resp.Error("ERR the alarms are " + members.NoSpace + ", " + members.Corrupt + " and " + members.Foreign + "; others end with their reason")
+			return resp.Error("ERR the alarms are " + members.NoSpace + ", " + members.Corrupt + " and " + members.Foreign +
+				"; others end with their reason")
 		}
 	}
 	if len(which) > 1 {

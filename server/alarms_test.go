@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestQuotaEndsByDeleting: deletions free disk space, although they are too small to cause a flush and all larger writes are refused.
+// TestQuotaEndsByDeleting: deletions free disk space, although they are too small to cause a flush
+// and all larger writes are refused.
 func TestQuotaEndsByDeleting(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--quota-bytes", "1mb")

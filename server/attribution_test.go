@@ -47,7 +47,9 @@ func TestHistorySaysWho(t *testing.T) {
 			c.callLine(line)
 		}
 		want[test.key] = test.client + " through ams-1"
-		talk.Until(t, test.key+" to be changed by "+test.client+", and not "+reader.authorOf(test.key), func() bool { return reader.authorOf(test.key) == want[test.key] })
+		talk.Until(t, test.key+" to be changed by "+test.client+", and not "+reader.authorOf(test.key), func() bool {
+			return reader.authorOf(test.key) == want[test.key]
+		})
 	}
 
 	waits := n.wire(t)
@@ -74,7 +76,8 @@ func TestHistorySaysWho(t *testing.T) {
 	}
 }
 
-// TestClientsShareAnEntry: requests of many clients share an entry, and each is attributed to its own client.
+// TestClientsShareAnEntry: requests of many clients share an entry, and each is attributed to its
+// own client.
 func TestClientsShareAnEntry(t *testing.T) {
 	n := startNode(t)
 	var clients []*wireClient
@@ -129,7 +132,8 @@ func TestGroupKnowsWho(t *testing.T) {
 	}
 }
 
-// TestClientsAreNamedFromTheirVersionOn: older members must never receive a client name, and writes from that time have none.
+// TestClientsAreNamedFromTheirVersionOn: older members must never receive a client name, and writes
+// from that time have none.
 func TestClientsAreNamedFromTheirVersionOn(t *testing.T) {
 	n := newGroupNode(t)
 	if err := n.openAs(t, uint64(keyspace.SemanticsOfOrigins)-1); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Limits of backups over the client port. As long as a backup runs, the disk space of the rows in it cannot be reused, even if compaction
-// has removed them.
+// Limits of backups over the client port. As long as a backup runs, the disk space of the rows in
+// it cannot be reused, even if compaction has removed them.
 const (
 	backupsMax        = 4
 	backupChunkSize   = 1 << 20
@@ -27,7 +27,8 @@ var (
 	errShuttingDown   = errors.New("the server is ending")
 )
 
-// backups are the backups that clients are fetching. A client fetches one chunk per command, so the client sets the pace, and the replies are ordinary ones.
+// backups are the backups that clients are fetching. A client fetches one chunk per command, so the
+// client sets the pace, and the replies are ordinary ones.
 type backups struct {
 	mu      sync.Mutex
 	byID    map[uint64]*backupRun
@@ -36,7 +37,8 @@ type backups struct {
 	done    sync.WaitGroup // the goroutines that write backups
 }
 
-// backupRun is one backup. A goroutine writes the state into a pipe, and backups.read reads from it.
+// backupRun is one backup. A goroutine writes the state into a pipe, and backups.read reads from
+// it.
 type backupRun struct {
 	facts       mvcc.SnapshotInfo
 	rev         uint64
@@ -49,8 +51,8 @@ type backupRun struct {
 	once      sync.Once
 }
 
-// startBackup pins the state, and computes the hash of its content at revision rev. If rev is 0, it takes the newest revision,
-// and tries again if compaction passes that revision meanwhile.
+// startBackup pins the state, and computes the hash of its content at revision rev. If rev is 0, it
+// takes the newest revision, and tries again if compaction passes that revision meanwhile.
 func (srv *Server) startBackup(rev uint64) (id uint64, b *backupRun, err error) {
 	for attempt := 1; ; attempt++ {
 		id, b, err = srv.tryBackup(rev)
@@ -82,7 +84,8 @@ func (srv *Server) tryBackup(rev uint64) (uint64, *backupRun, error) {
 	return id, b, nil
 }
 
-// add registers a backup, and starts the goroutine that writes it and then closes src. If add fails, the caller closes src.
+// add registers a backup, and starts the goroutine that writes it and then closes src. If add
+// fails, the caller closes src.
 func (l *backups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -95,7 +95,8 @@ func TestChangeFeed(t *testing.T) {
 		{"SETRANGE s 10 ab", "0 op patch db 0 key s offset 10 value ab length 10000"},
 		{"APPEND s xyz", "0 op patch db 0 key s offset 10000 value xyz length 10003"},
 		{"PEXPIREAT s 99999999999999", "0 op attr db 0 key s expires 99999999999999"},
-		{"RENAME s u", "0 op del db 0 key s moved 1\n1 op set db 0 key u value " + long[:10] + "ab" + long[12:] + "xyz expires 99999999999999"},
+		{"RENAME s u", "0 op del db 0 key s moved 1\n1 op set db 0 key u value " + long[:10] + "ab" + long[12:] +
+			"xyz expires 99999999999999"},
 	} {
 		now := strconv.FormatInt(c.call("REVISION").Int, 10)
 		c.callLine(test.command)
@@ -125,7 +126,8 @@ func TestStreamCommandsOnChangeFeed(t *testing.T) {
 		{"XREAD COUNT 1 STREAMS __changes__ R2-2", "__changes__ R3-0 op set db 0 key d value 4"},
 		{"XREAD STREAMS __changes__:user:* R0", "__changes__:user:* " + user + " R4-0 op set db 1 key user:2 value y"},
 		{"XREAD STREAMS __changes+keys__@1__:user:* R0", "__changes+keys__@1__:user:* R4-0 op set db 1 key user:2"},
-		{"XREAD STREAMS __changes__:d __changes__:a R0 R0", "__changes__:d R3-0 op set db 0 key d value 4 __changes__:a R1-0 op set db 0 key a value 1"},
+		{"XREAD STREAMS __changes__:d __changes__:a R0 R0",
+			"__changes__:d R3-0 op set db 0 key d value 4 __changes__:a R1-0 op set db 0 key a value 1"},
 		{"XREAD STREAMS __changes__ $", ""},
 		{"XREAD STREAMS __changes__ +", "__changes__ R4-0 op set db 1 key user:2 value y"},
 		{"XREAD STREAMS __changes+progress__:d R0", "__changes+progress__:d R3-0 op set db 0 key d value 4 R4-4294967295 op progress"},
@@ -135,7 +137,8 @@ func TestStreamCommandsOnChangeFeed(t *testing.T) {
 		{"XREAD STREAMS __changes__ 99999", "FUTUREREV required revision is a future revision"},
 		{"XREAD BLOCK 0 STREAMS __changes__ 99999", "FUTUREREV required revision is a future revision"},
 		{"XREAD STREAMS __changes__ s 0 0", "ERR __changes__ and streams cannot be read in one call"},
-		{"XREAD STREAMS __changes__x 0", "ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the log of changes"},
+		{"XREAD STREAMS __changes__x 0",
+			"ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the log of changes"},
 		{"XREAD STREAMS __changes__ x", "ERR Invalid stream ID specified as stream command argument"},
 		{"XRANGE __changes__ R2-1 R2-1", user},
 		{"XRANGE __changes__ R2 R2 COUNT 1", b + " " + user + " " + last},
@@ -144,9 +147,12 @@ func TestStreamCommandsOnChangeFeed(t *testing.T) {
 		{"XREVRANGE __changes__ R2 R1", last + " " + user + " " + b + " R1-0 op set db 0 key a value 1"},
 		{"XREVRANGE __changes__:user:1 + - COUNT 1", user},
 		{"XADD __changes__ * a b", "ERR __changes__ is the log of changes: only XREAD, XRANGE, XREVRANGE, XLEN and XINFO STREAM take it"},
-		{"XGROUP CREATE __changes__ g 0", "ERR __changes__ has no consumer groups: each reader gets all changes, and keeps the last id itself"},
-		{"XREADGROUP GROUP g c STREAMS __changes__ >", "ERR __changes__ has no consumer groups: each reader gets all changes, and keeps the last id itself"},
-		{"XLEN __changes__x", "ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the log of changes"},
+		{"XGROUP CREATE __changes__ g 0",
+			"ERR __changes__ has no consumer groups: each reader gets all changes, and keeps the last id itself"},
+		{"XREADGROUP GROUP g c STREAMS __changes__ >",
+			"ERR __changes__ has no consumer groups: each reader gets all changes, and keeps the last id itself"},
+		{"XLEN __changes__x", "ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the " +
+			"log of changes"},
 		{"AT 1 XLEN __changes__", "ERR AT takes a read command on keys"},
 	} {
 		if got := c.callLine(rev(test.command)); got != rev(test.reply) {
@@ -171,7 +177,8 @@ func TestStreamCommandsOnChangeFeed(t *testing.T) {
 		{"XRANGE __changes__ - + COUNT 1", "R3-0 op set db 0 key d value 4"},
 		{"XREVRANGE __changes__ + -", "R4-0 op set db 1 key user:2 value y R3-0 op set db 0 key d value 4"},
 		{"XRANGE __changes__ R1 +", "COMPACTED required revision has been compacted"},
-		{"XINFO STREAM __changes__", "length 2 last-generated-id R4-0 entries-added R4 compacted R2 groups 0 first-entry R3-0 op set db 0 key d value 4 last-entry R4-0 op set db 1 key user:2 value y"},
+		{"XINFO STREAM __changes__", "length 2 last-generated-id R4-0 entries-added R4 compacted R2 groups 0 first-entry R3-0 op set db " +
+			"0 key d value 4 last-entry R4-0 op set db 1 key user:2 value y"},
 	} {
 		if got := c.callLine(rev(test.command)); got != rev(test.reply) {
 			t.Errorf("%s = %s\nwant %s", rev(test.command), got, rev(test.reply))
@@ -179,7 +186,8 @@ func TestStreamCommandsOnChangeFeed(t *testing.T) {
 	}
 }
 
-// TestConsumersBlock: after a write, each blocked consumer gets everything that its stream name selects, and nothing twice.
+// TestConsumersBlock: after a write, each blocked consumer gets everything that its stream name
+// selects, and nothing twice.
 func TestConsumersBlock(t *testing.T) {
 	n := startNode(t)
 	c := n.wire(t)
@@ -192,12 +200,14 @@ func TestConsumersBlock(t *testing.T) {
 	}
 	c.callLine("MSET user:1 x b 2 user:2 y")
 	for _, r := range users {
-		r.ExpectPlain(fmt.Sprintf("__changes+prev__:user:* %d-0 op set db 0 key user:1 value x %[1]d-2 op set db 0 key user:2 value y", rev+1))
+		r.ExpectPlain(fmt.Sprintf("__changes+prev__:user:* %d-0 op set db 0 key user:1 value x %[1]d-2 op set db 0 key user:2 value y",
+			rev+1))
 	}
 	n.untilBlocked(t, 0)
 	r := all[0]
 	r.Send("XREAD", "BLOCK", "0", "STREAMS", "__changes__", strconv.FormatInt(rev, 10))
-	r.ExpectPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key user:1 value x %[1]d-1 op set db 0 key b value 2 %[1]d-2 op set db 0 key user:2 value y", rev+1))
+	r.ExpectPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key user:1 value x %[1]d-1 op set db 0 key b value 2 %[1]d-2 op set db 0 "+
+		"key user:2 value y", rev+1))
 	r.Send("XREAD", "BLOCK", "20", "STREAMS", "__changes__", "$")
 	r.Expect("* ")
 	r.Send("SET", "c", "3") // a pipeline: the blocking read is answered after the writes before it
@@ -229,7 +239,8 @@ func (c *wireClient) id(from *wireClient) int64 {
 	return 0
 }
 
-// TestIdleConsumer: a consumer's position advances while others write unrelated keys, so compaction does not pass it.
+// TestIdleConsumer: a consumer's position advances while others write unrelated keys, so compaction
+// does not pass it.
 func TestIdleConsumer(t *testing.T) {
 	n := startNode(t, "--history-max-changes", "100")
 	c := n.wire(t)
@@ -251,12 +262,14 @@ func TestIdleConsumer(t *testing.T) {
 	}
 	c.callLine("COMPACT " + strconv.FormatUint(now, 10))
 	c.callLine("SET quiet 2")
-	if got, want := r.callLine("XREAD BLOCK 1000 STREAMS __changes__:quiet "+start), fmt.Sprintf("__changes__:quiet %d-0 op set db 0 key quiet value 2", now+1); got != want {
+	if got, want := r.callLine("XREAD BLOCK 1000 STREAMS __changes__:quiet "+start),
+		fmt.Sprintf("__changes__:quiet %d-0 op set db 0 key quiet value 2", now+1); got != want {
 		t.Errorf("behind the compacted revision is %s, want %s", got, want)
 	}
 }
 
-// TestConsumersMissNothing runs every kind of consumer during writes. Each must see every entry of the change feed, once and in order.
+// TestConsumersMissNothing runs every kind of consumer during writes. Each must see every entry of
+// the change feed, once and in order.
 func TestConsumersMissNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -266,7 +279,8 @@ func TestConsumersMissNothing(t *testing.T) {
 	seen := make([][]string, 0, 20)
 	for i := range cap(seen) {
 		name := []string{"__changes__", "__changes__:a*", "__changes+prev__", "__changes__:b"}[i%4]
-		options := [][]string{{"BLOCK", "1000"}, {"COUNT", "1", "BLOCK", "1000"}, {"COUNT", "7"}, {"BLOCK", "1"}, {"COUNT", "100", "BLOCK", "0"}}[i%5]
+		options := [][]string{{"BLOCK", "1000"}, {"COUNT", "1", "BLOCK", "1000"}, {"COUNT", "7"}, {"BLOCK", "1"},
+			{"COUNT", "100", "BLOCK", "0"}}[i%5]
 		r := n.wire(t)
 		seen = append(seen, []string{name})
 		followers = append(followers, func() error {
@@ -342,7 +356,8 @@ func TestConsumersMissNothing(t *testing.T) {
 	}
 }
 
-// TestConsumerDelaysCompaction: the leader retains the history that a client of another node has yet to read.
+// TestConsumerDelaysCompaction: the leader retains the history that a client of another node has
+// yet to read.
 func TestConsumerDelaysCompaction(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t, "--history-max-changes", "10")

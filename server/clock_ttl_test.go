@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// TestTimeToLiveIsNoMoreThanAskedFor: log time is wall time to less than a millisecond from the start on, so that a deadline that
-// a client gives by the wall clock is no further away than the client meant.
+// TestTimeToLiveIsNoMoreThanAskedFor: log time is wall time to less than a millisecond from the
+// start on, so that a deadline that a client gives by the wall clock is no further away than the
+// client meant.
 func TestTimeToLiveIsNoMoreThanAskedFor(t *testing.T) {
 	const ttl = 10_000
 	for range 3 { // each startup is at another fraction of a millisecond

@@ -20,10 +20,13 @@ import (
 // backupCommands returns the commands that `redoubt backup` sends to a node.
 func (srv *Server) backupCommands() []sessionCommand {
 	one := func(name, syntax, summary, cost string, arity command.Arity, f commandHandler) sessionCommand {
-		return declare.WithGroup("redoubt", declare.WithComplexity(cost, declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|command.NoMulti, acl.Dangerous, f)))
+		return declare.WithGroup("redoubt", declare.WithComplexity(cost, declare.Node(name, syntax, summary, "redoubt", arity,
+			declare.Operator|command.NoMulti, acl.Dangerous, f)))
 	}
-	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("BACKUP", "", "A container for commands that copy all data.", "redoubt", command.AtLeast(2), 0, 0, nil,
-		one("START", "[revision]", "Pins all data as of a revision, by default the current one, and tells what it is.", "O(N) with N keys and elements", command.Between(2, 3), srv.backupStart),
+	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("BACKUP", "", "A container for commands that copy all data.",
+		"redoubt", command.AtLeast(2), 0, 0, nil,
+		one("START", "[revision]", "Pins all data as of a revision, by default the current one, and tells what it is.",
+			"O(N) with N keys and elements", command.Between(2, 3), srv.backupStart),
 		one("READ", "id", "Returns the next piece of a backup, and null behind the last.", "O(1)", command.Exactly(3), srv.backupRead),
 		one("STOP", "id", "Ends a backup before it is read to its end.", "O(1)", command.Exactly(3), srv.backupStop),
 		declare.Help[*clients.Session]("redoubt", "BACKUP", acl.Slow,
@@ -33,8 +36,8 @@ func (srv *Server) backupCommands() []sessionCommand {
 	))}
 }
 
-// backupStart is BACKUP START. Without a revision, the backup has every write that was acknowledged before the command, unless the connection is
-// READONLY.
+// backupStart is BACKUP START. Without a revision, the backup has every write that was acknowledged
+// before the command, unless the connection is READONLY.
 func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 	rev := uint64(0)
 	if len(args) == 3 {
@@ -54,7 +57,8 @@ func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 		}
 		text, number := resp.BulkString, func(n uint64) resp.Value { return resp.BulkString(strconv.FormatUint(n, 10)) }
 		return resp.Map(
-			text("id"), number(id), text("cluster"), text(members.FormatID(srv.replica.Cluster())), text("node"), text(members.FormatID(srv.replica.ID())),
+			text("id"), number(id), text("cluster"), text(members.FormatID(srv.replica.Cluster())), text("node"),
+			text(members.FormatID(srv.replica.ID())),
 			text("revision"), number(b.rev), text("compacted"), number(b.facts.Compacted), text("applied"), number(b.facts.Applied),
 			text("logtime"), number(uint64(srv.machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.contentHash)),
 		)

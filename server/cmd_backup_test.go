@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestBackupNeedsQuorum: a follower that is cut off cannot know which writes were acknowledged. It gives a backup only to a READONLY client.
+// TestBackupNeedsQuorum: a follower that is cut off cannot know which writes were acknowledged. It
+// gives a backup only to a READONLY client.
 func TestBackupNeedsQuorum(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)

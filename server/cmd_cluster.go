@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// refusedClusterSubcommands change slots or nodes, or ask for the keys of a slot. They are refused, because slots and nodes change only through the log, and keys are not stored by slot.
+// refusedClusterSubcommands change slots or nodes, or ask for the keys of a slot. They are refused,
+// because slots and nodes change only through the log, and keys are not stored by slot.
 var refusedClusterSubcommands = []struct {
 	name, syntax, since string
 	arity               command.Arity
@@ -35,34 +36,49 @@ var refusedClusterSubcommands = []struct {
 	{"SETSLOT", "slot <IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE>", "3.0.0", command.AtLeast(4), command.Admin},
 }
 
-// clusterCommands returns the declarations of CLUSTER and ASKING, for clients and tools that expect a node of Redis Cluster.
+// clusterCommands returns the declarations of CLUSTER and ASKING, for clients and tools that expect
+// a node of Redis Cluster.
 func (srv *Server) clusterCommands() []sessionCommand {
 	one := func(name, summary, since string, f commandHandler) sessionCommand {
 		return declare.WithGroup("cluster", declare.Node(name, "", summary, since, command.Exactly(2), declare.Anytime, 0, f))
 	}
 	clusterOnly := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
-		return declare.WithGroup("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity, flags|command.Stale, 0, srv.requireClusterMode(f)))
+		return declare.WithGroup("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity,
+			flags|command.Stale, 0, srv.requireClusterMode(f)))
 	}
 	subcommands := []sessionCommand{
 		one("INFO", "Returns information about the state of a node.", "3.0.0", srv.clusterInfo),
 		one("MYID", "Returns the ID of a node.", "3.0.0", srv.clusterMyID),
 		clusterOnly("KEYSLOT", "key", "Returns the hash slot for a key.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
-		clusterOnly("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(*clients.Session, [][]byte) resp.Value { return resp.Array() }),
-		clusterOnly("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(s *clients.Session, _ [][]byte) resp.Value { return resp.BulkString(srv.replID()) }),
+		clusterOnly("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(
+			*clients.Session, [][]byte,
+		) resp.Value {
+			return resp.Array()
+		}),
+		clusterOnly("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(
+			s *clients.Session, _ [][]byte,
+		) resp.Value {
+			return resp.BulkString(srv.replID())
+		}),
 		clusterOnly("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, srv.clusterNodes),
-		clusterOnly("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
+		clusterOnly("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin,
+			srv.clusterReplicas),
 		clusterOnly("SHARDS", "", "Returns the shards with their slots and members.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
-		clusterOnly("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
+		clusterOnly("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin,
+			srv.clusterReplicas),
 		declare.Added(keyspace.SemanticsOfShards, declare.WithTip("request_policy:all_shards", declare.WithTip("nondeterministic_output",
 			declare.WithComplexity("O(N) with N being the number of keys.",
 				clusterOnly("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
 					"Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats))))),
-		clusterOnly("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
+		clusterOnly("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0",
+			command.Exactly(2), 0, srv.clusterSlots),
 		declare.Help[*clients.Session]("5.0.0", "CLUSTER", acl.Slow,
 			"INFO", "    Return information about the cluster.",
 			"MYID", "    Return the node id.",
-			"SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC])", "    Return the keys, memory and load of slots.",
-			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS", "    Answer as a Redis Cluster does, with cluster-enabled."),
+			"SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC])",
+			"    Return the keys, memory and load of slots.",
+			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS",
+			"    Answer as a Redis Cluster does, with cluster-enabled."),
 	}
 	for _, c := range refusedClusterSubcommands {
 		unsharded, inShard, summary := errFixedSlots, errShardSlots, "Refused: see RAFT and RAFT SHARD."
@@ -75,17 +91,21 @@ func (srv *Server) clusterCommands() []sessionCommand {
 			}
 			return unsharded
 		}
-		subcommands = append(subcommands, declare.WithGroup("cluster", declare.Node(c.name, c.syntax, summary, c.since, c.arity, c.flags|command.Stale, 0, srv.requireClusterMode(f))))
+		subcommands = append(subcommands, declare.WithGroup("cluster", declare.Node(c.name, c.syntax, summary, c.since, c.arity,
+			c.flags|command.Stale, 0, srv.requireClusterMode(f))))
 	}
 	asking := srv.requireClusterMode(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
 	return []sessionCommand{
-		declare.WithGroup("cluster", declare.Node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0, 0, nil, subcommands...)),
-		declare.WithGroup("cluster", declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.", "3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
+		declare.WithGroup("cluster", declare.Node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0,
+			0, nil, subcommands...)),
+		declare.WithGroup("cluster", declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.",
+			"3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
 	}
 }
 
-// clusterInfo runs CLUSTER INFO. The state is "fail" while no leader is known, because linearizable reads and writes wait then. With
-// cluster-require-full-coverage it is also "fail" while slots of any shard are lost or down.
+// clusterInfo runs CLUSTER INFO. The state is "fail" while no leader is known, because linearizable
+// reads and writes wait then. With cluster-require-full-coverage it is also "fail" while slots of
+// any shard are lost or down.
 func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	info := srv.replica.Info()
 	state, assigned, failing, failed, nodes, size := "ok", slot.Count, 0, 0, len(info.Members), 1

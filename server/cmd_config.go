@@ -24,9 +24,11 @@ import (
 // configCommands returns the declarations of CONFIG. Package conf has the table of directives.
 func (srv *Server) configCommands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
-	return []sessionCommand{declare.Node("CONFIG", "", "A container for server configuration commands.", "2.0.0", command.AtLeast(2), 0, 0, nil,
+	return []sessionCommand{declare.Node("CONFIG", "", "A container for server configuration commands.", "2.0.0", command.AtLeast(2), 0, 0,
+		nil,
 		declare.WithComplexity("O(N) when N is the number of configuration parameters provided",
-			declare.Node("GET", "parameter [parameter ...]", "Returns the effective values of configuration parameters.", "2.0.0", command.AtLeast(3), flags, 0, srv.configGet)),
+			declare.Node("GET", "parameter [parameter ...]", "Returns the effective values of configuration parameters.", "2.0.0",
+				command.AtLeast(3), flags, 0, srv.configGet)),
 		declare.Help[*clients.Session]("5.0.0", "CONFIG", 0,
 			"GET <pattern>",
 			"    Return parameters matching the glob-like <pattern> and their values.",
@@ -37,9 +39,12 @@ func (srv *Server) configCommands() []sessionCommand {
 			"REWRITE",
 			"    Rewrite the configuration file."),
 		declare.Node("RESETSTAT", "", "Resets the server's statistics.", "2.0.0", command.Exactly(2), flags, 0, srv.configResetStat),
-		declare.Node("REWRITE", "", "Persists the effective configuration to file.", "2.8.0", command.Exactly(2), flags, 0, srv.configRewrite),
-		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes", declare.WithComplexity("O(N) when N is the number of configuration parameters provided",
-			declare.Node("SET", "parameter value [parameter value ...]", "Sets configuration parameters in-flight.", "2.0.0", command.AtLeast(4), flags, 0, srv.configSet)))),
+		declare.Node("REWRITE", "", "Persists the effective configuration to file.", "2.8.0", command.Exactly(2), flags, 0,
+			srv.configRewrite),
+		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes",
+			declare.WithComplexity("O(N) when N is the number of configuration parameters provided",
+				declare.Node("SET", "parameter value [parameter value ...]", "Sets configuration parameters in-flight.", "2.0.0",
+					command.AtLeast(4), flags, 0, srv.configSet)))),
 	)}
 }
 
@@ -82,12 +87,14 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// errStartupOnly refuses a change of a directive that Redis can change at run time, but that this server reads only at startup.
+// errStartupOnly refuses a change of a directive that Redis can change at run time, but that this
+// server reads only at startup.
 var (
 	errStartupOnly = errors.New("this directive is read when the server starts; change the configuration file and restart")
 )
 
-// isStartupOnly reports whether a directive cannot change at run time, although conf allows it. The sockets, the state machine and the Raft group are created only once, at startup.
+// isStartupOnly reports whether a directive cannot change at run time, although conf allows it. The
+// sockets, the state machine and the Raft group are created only once, at startup.
 func isStartupOnly(d conf.Directive) bool {
 	switch d.Name {
 	case "port", "bind", "tls-port", "unixsocket", "unixsocketperm", "raft-port", "raft-bind", "tls-cluster", "dir", "io-threads":
@@ -96,8 +103,8 @@ func isStartupOnly(d conf.Directive) bool {
 	return false
 }
 
-// reviewConf refuses changes that are not possible at run time. changed leaves out the directives that keep their value, except
-// those that name TLS files.
+// reviewConf refuses changes that are not possible at run time. changed leaves out the directives
+// that keep their value, except those that name TLS files.
 func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string, err error) {
 	tlsChecked := false
 	for _, name := range changed {
@@ -108,7 +115,8 @@ func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string
 		case d.Name == "maxclients" && next.Int("maxclients") < 1:
 			return name, fmt.Errorf("argument must be between 1 and %d inclusive", d.Max)
 		case d.Name == "maxclients" && srv.clientCapacity != nil && srv.clientCapacity(next.Int("maxclients")) < next.Int("maxclients"):
-			return name, fmt.Errorf("The operating system is not able to handle the specified number of clients, try with %d", srv.clientCapacity(next.Int("maxclients")))
+			return name, fmt.Errorf("The operating system is not able to handle the specified number of clients, try with %d",
+				srv.clientCapacity(next.Int("maxclients")))
 		case isStartupOnly(d):
 			return name, errStartupOnly
 		case isTLS(d.Name) && !tlsChecked:
@@ -121,11 +129,12 @@ func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string
 	return "", nil
 }
 
-// isTLS reports whether a change of the directive makes the server read all TLS files again, as in Redis. Files are read even if their names stay the same.
+// isTLS reports whether a change of the directive makes the server read all TLS files again, as in
+// Redis. Files are read even if their names stay the same.
 func isTLS(name string) bool { return strings.HasPrefix(name, "tls-") }
 
-// reviewTLS reads the files that the new settings name. If that fails, it refuses the change, and the present certificates stay in use. Without tls-port
-// and etcd-tls the files are not needed yet.
+// reviewTLS reads the files that the new settings name. If that fails, it refuses the change, and
+// the present certificates stay in use. Without tls-port and etcd-tls the files are not needed yet.
 func (srv *Server) reviewTLS(next *conf.View) error {
 	if next.Int("tls-port") == 0 && !etcdHasTLS(next) {
 		return nil
@@ -141,7 +150,8 @@ func (srv *Server) reviewTLS(next *conf.View) error {
 	return nil
 }
 
-// canListen reports whether the port is free. If it is not, CONFIG SET answers with the same error as Redis.
+// canListen reports whether the port is free. If it is not, CONFIG SET answers with the same error
+// as Redis.
 func canListen(next *conf.View) bool {
 	port := next.Int("port")
 	if port == 0 {
@@ -155,7 +165,8 @@ func canListen(next *conf.View) bool {
 	return true
 }
 
-// configRewrite runs CONFIG REWRITE. It also writes the group's replicated users, unless they are stored in aclfile.
+// configRewrite runs CONFIG REWRITE. It also writes the group's replicated users, unless they are
+// stored in aclfile.
 func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 	if srv.conf.File() == "" || srv.users.File() != "" || !srv.users.Shared() {
 		return srv.rewriteReply(srv.conf.Rewrite())
@@ -184,7 +195,8 @@ func (srv *Server) configResetStat(_ *clients.Session, _ [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// sharedPairs returns the pairs whose directives must have the same value on all nodes. They are changed through the log.
+// sharedPairs returns the pairs whose directives must have the same value on all nodes. They are
+// changed through the log.
 func sharedPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 	view := set.View()
 	for _, p := range pairs {
@@ -195,7 +207,8 @@ func sharedPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 	return shared
 }
 
-// setShared runs a CONFIG SET that includes replicated directives. Those go through the log first. Then all pairs are set on this node.
+// setShared runs a CONFIG SET that includes replicated directives. Those go through the log first.
+// Then all pairs are set on this node.
 func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
 	finish := s.Suspend()
 	srv.submitDirectives(shared, func(reply []byte, _ bool) {
@@ -210,7 +223,8 @@ func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp
 	return resp.None
 }
 
-// setLocalAfterCommit sets pairs on this node after their replicated part was committed. They were checked before, so this fails only if a TLS file or a process limit has changed since.
+// setLocalAfterCommit sets pairs on this node after their replicated part was committed. They were
+// checked before, so this fails only if a TLS file or a process limit has changed since.
 func (srv *Server) setLocalAfterCommit(s *clients.Session, pairs [][2]string) resp.Value {
 	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
 		return resp.Error("ERR the directives of the whole cluster are set, but not those of this node: " + err.Error())
@@ -218,7 +232,8 @@ func (srv *Server) setLocalAfterCommit(s *clients.Session, pairs [][2]string) re
 	return resp.OK()
 }
 
-// applyConf puts changed directives of the node into effect. Packages clients and commit subscribe to their own.
+// applyConf puts changed directives of the node into effect. Packages clients and commit subscribe
+// to their own.
 func (srv *Server) applyConf(changed []string) {
 	view := srv.conf.View()
 	if slices.ContainsFunc(changed, isTLS) && (view.Int("tls-port") != 0 || etcdHasTLS(view)) {
@@ -238,8 +253,8 @@ func (srv *Server) applyConf(changed []string) {
 	}
 }
 
-// setPassword is CONFIG SET with requirepass. All members must agree on the password, so it enters the log before this node changes its
-// configuration.
+// setPassword is CONFIG SET with requirepass. All members must agree on the password, so it enters
+// the log before this node changes its configuration.
 func (srv *Server) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
 	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
 		if len(shared) > 0 {

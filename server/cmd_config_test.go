@@ -18,7 +18,8 @@ func TestFewerDatabases(t *testing.T) {
 		t.Fatalf("MOVE k 20 = %s", got)
 	}
 	n.Close()
-	if err := n.openAs(t, sm.NewestSemantics, "--databases", "20"); err == nil || !strings.Contains(err.Error(), "handle more than 20 databases") {
+	if err := n.openAs(t, sm.NewestSemantics, "--databases", "20"); err == nil ||
+		!strings.Contains(err.Error(), "handle more than 20 databases") {
 		t.Fatalf("a start with fewer databases: %v", err)
 	}
 	n.open(t) // keeps the 32
@@ -56,7 +57,9 @@ func TestRefusedConfigSetChangesNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
-	for _, good := range []string{"maxmemory-policy allkeys-lru", "requirepass secret", "requirepass secret maxmemory-policy allkeys-lru", "timeout 77"} {
+	for _, good := range []string{
+		"maxmemory-policy allkeys-lru", "requirepass secret", "requirepass secret maxmemory-policy allkeys-lru", "timeout 77",
+	} {
 		for _, bad := range []string{"port 0", "bind 127.0.0.2", "hz many", "no-such 1"} {
 			if got := c.Run("CONFIG SET " + good + " " + bad); !strings.Contains(got, "ERR") {
 				t.Fatalf("CONFIG SET %s %s = %s", good, bad, got)
@@ -70,7 +73,8 @@ func TestRefusedConfigSetChangesNothing(t *testing.T) {
 	}
 }
 
-// TestConfigSetWithoutQuorum: a leader that has just lost its follower puts the change into its log, and commits it when the follower is back.
+// TestConfigSetWithoutQuorum: a leader that has just lost its follower puts the change into its
+// log, and commits it when the follower is back.
 func TestConfigSetWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	for _, pair := range []string{"maxmemory-policy allkeys-lru", "requirepass secret"} {
@@ -83,7 +87,8 @@ func TestConfigSetWithoutQuorum(t *testing.T) {
 		follower.open(t)
 		talk.Until(t, "the log goes on", func() bool { return leader.writer.Tick() == nil })
 		leader.group.SyncDirectives()
-		if took := !leader.users.NeedsNoPassword() || leader.conf.String("maxmemory-policy") != "noeviction"; took && !strings.HasPrefix(said, "TIMEOUT") {
+		if took := !leader.users.NeedsNoPassword() || leader.conf.String("maxmemory-policy") != "noeviction"; took &&
+			!strings.HasPrefix(said, "TIMEOUT") {
 			t.Errorf("CONFIG SET %s = %s, and took effect", pair, said)
 		}
 		closeAll()

@@ -15,7 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// debugSubcommand is one subcommand of DEBUG. As in Redis, COMMAND and ACL do not know these subcommands.
+// debugSubcommand is one subcommand of DEBUG. As in Redis, COMMAND and ACL do not know these
+// subcommands.
 type debugSubcommand struct {
 	name   string
 	arity  command.Arity
@@ -24,34 +25,51 @@ type debugSubcommand struct {
 	run    commandHandler
 }
 
-// debugSubcommands returns the subcommands that the tests of Redis and of client libraries need. Some of them do nothing here. Other
-// subcommands that only concern internals of Redis are missing.
+// debugSubcommands returns the subcommands that the tests of Redis and of client libraries need.
+// Some of them do nothing here. Other subcommands that only concern internals of Redis are missing.
 func (srv *Server) debugSubcommands() []debugSubcommand {
 	return []debugSubcommand{
 		{"CHANGE-REPL-ID", command.Exactly(2), "CHANGE-REPL-ID", "Does nothing: the id is that of the cluster.", debugOK},
-		{"CLIENT-EVICTION", command.Exactly(2), "CLIENT-EVICTION", "Show low level client eviction pools info (maxmemory-clients).", srv.debugClientEviction},
+		{"CLIENT-EVICTION", command.Exactly(2), "CLIENT-EVICTION", "Show low level client eviction pools info (maxmemory-clients).",
+			srv.debugClientEviction},
 		{"DIGEST", command.Exactly(2), "DIGEST", "Output a hex signature representing the current DB content.", srv.debugDigest},
-		{"DIGEST-VALUE", command.AtLeast(3), "DIGEST-VALUE <key> [<key> ...]", "Output a hex signature of the values of all the specified keys.", debugDigestValue},
-		{"ERROR", command.Exactly(3), "ERROR <string>", "Return a Redis protocol error with <string> as message. Useful for clients unit tests to simulate Redis errors.", debugError},
-		{"LOADAOF", command.Exactly(2), "LOADAOF", "Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
+		{"DIGEST-VALUE", command.AtLeast(3), "DIGEST-VALUE <key> [<key> ...]",
+			"Output a hex signature of the values of all the specified keys.", debugDigestValue},
+		{"ERROR", command.Exactly(3), "ERROR <string>",
+			"Return a Redis protocol error with <string> as message. Useful for clients unit tests to simulate Redis errors.", debugError},
+		{"LOADAOF", command.Exactly(2), "LOADAOF",
+			"Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
 		{"LOG", command.Exactly(3), "LOG <message>", "Write <message> to the server log.", srv.debugLog},
 		{"OBJECT", command.AtLeast(3), "OBJECT <key>", "Show low level info about `key` and associated value.", srv.debugObject},
-		{"POPULATE", command.Between(3, 5), "POPULATE <count> [<prefix>] [<size>]", "Create <count> string keys named key:<num>. If <prefix> is specified then it is used instead of the 'key' prefix.", srv.debugPopulate},
-		{"PROTOCOL", command.Exactly(3), "PROTOCOL <type>", "Reply with a test value of the specified type. <type> can be: string, integer, double, bignum, null, array, set, map, attrib, push, verbatim, true, false.", debugProtocol},
-		{"QUICKLIST-PACKED-THRESHOLD", command.Exactly(3), "QUICKLIST-PACKED-THRESHOLD <size>", "Does nothing: lists are not packed.", debugOK},
-		{"RELOAD", command.AtLeast(2), "RELOAD [option ...]", "Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
-		{"REPLYBUFFER", command.Exactly(4), "REPLYBUFFER RESIZING <0|1>", "Does nothing: reply buffers are given back when they are empty.", debugOK},
-		{"SET-ACTIVE-EXPIRE", command.Exactly(3), "SET-ACTIVE-EXPIRE <0|1>", "Setting it to 0 disables expiring keys in background when they are not accessed. Setting it to 1 reenables it.", srv.debugActiveExpire},
-		{"SET-DISABLE-DENY-SCRIPTS", command.Exactly(3), "SET-DISABLE-DENY-SCRIPTS <0|1>", "Does nothing: scripts may call DEBUG PROTOCOL, and nothing else that is of one node.", debugOK},
-		{"SET-SKIP-CHECKSUM-VALIDATION", command.Exactly(3), "SET-SKIP-CHECKSUM-VALIDATION <0|1>", "Does nothing: checksums are always checked.", debugOK},
-		{"SLEEP", command.Exactly(3), "SLEEP <seconds>", "Let this connection wait for <seconds>, as if its command took that long. Others are served meanwhile.", debugSleep},
-		{"STRINGMATCH-LEN", command.Exactly(4), "STRINGMATCH-LEN <pattern> <string>", "Tell whether a glob-style pattern matches.", debugStringMatch},
+		{"POPULATE", command.Between(3, 5), "POPULATE <count> [<prefix>] [<size>]",
+			"Create <count> string keys named key:<num>. If <prefix> is specified then it is used instead of the 'key' prefix.",
+			srv.debugPopulate},
+		{"PROTOCOL", command.Exactly(3), "PROTOCOL <type>", "Reply with a test value of the specified type. <type> can be: string, " +
+			"integer, double, bignum, null, array, set, map, attrib, push, verbatim, true, false.", debugProtocol},
+		{"QUICKLIST-PACKED-THRESHOLD", command.Exactly(3), "QUICKLIST-PACKED-THRESHOLD <size>", "Does nothing: lists are not packed.",
+			debugOK},
+		{"RELOAD", command.AtLeast(2), "RELOAD [option ...]",
+			"Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
+		{"REPLYBUFFER", command.Exactly(4), "REPLYBUFFER RESIZING <0|1>",
+			"Does nothing: reply buffers are given back when they are empty.", debugOK},
+		{"SET-ACTIVE-EXPIRE", command.Exactly(3), "SET-ACTIVE-EXPIRE <0|1>",
+			"Setting it to 0 disables expiring keys in background when they are not accessed. Setting it to 1 reenables it.",
+			srv.debugActiveExpire},
+		{"SET-DISABLE-DENY-SCRIPTS", command.Exactly(3), "SET-DISABLE-DENY-SCRIPTS <0|1>",
+			"Does nothing: scripts may call DEBUG PROTOCOL, and nothing else that is of one node.", debugOK},
+		{"SET-SKIP-CHECKSUM-VALIDATION", command.Exactly(3), "SET-SKIP-CHECKSUM-VALIDATION <0|1>",
+			"Does nothing: checksums are always checked.", debugOK},
+		{"SLEEP", command.Exactly(3), "SLEEP <seconds>",
+			"Let this connection wait for <seconds>, as if its command took that long. Others are served meanwhile.", debugSleep},
+		{"STRINGMATCH-LEN", command.Exactly(4), "STRINGMATCH-LEN <pattern> <string>", "Tell whether a glob-style pattern matches.",
+			debugStringMatch},
 	}
 }
 
 func (srv *Server) debugCommands() []sessionCommand {
 	return []sessionCommand{declare.WithComplexity("Depends on subcommand.",
-		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "A container for debugging commands.", "1.0.0", command.AtLeast(2), declare.Operator|declare.Anytime|command.Protected, 0, srv.debugCommand))}
+		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "A container for debugging commands.", "1.0.0", command.AtLeast(2),
+			declare.Operator|declare.Anytime|command.Protected, 0, srv.debugCommand))}
 }
 
 func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
@@ -99,7 +117,8 @@ func (srv *Server) debugActiveExpire(_ *clients.Session, args [][]byte) resp.Val
 // debugSleepMax bounds DEBUG SLEEP, in seconds.
 const debugSleepMax = 3600
 
-// debugSleep implements DEBUG SLEEP for one client. In Redis the whole server sleeps; here that would disturb the other nodes too.
+// debugSleep implements DEBUG SLEEP for one client. In Redis the whole server sleeps; here that
+// would disturb the other nodes too.
 func debugSleep(s *clients.Session, args [][]byte) resp.Value {
 	seconds, err := strconv.ParseFloat(string(args[2]), 64)
 	if err != nil || math.IsNaN(seconds) {
@@ -110,8 +129,9 @@ func debugSleep(s *clients.Session, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// debugFlush implements DEBUG RELOAD and DEBUG LOADAOF, with which Redis reads its data from disk again. Here that would take a restart of the node.
-// So debugFlush only makes sure that the files on disk hold all data.
+// debugFlush implements DEBUG RELOAD and DEBUG LOADAOF, with which Redis reads its data from disk
+// again. Here that would take a restart of the node. So debugFlush only makes sure that the files
+// on disk hold all data.
 func (srv *Server) debugFlush(s *clients.Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
 		if !srv.saves.tryStart(false) {

@@ -16,8 +16,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// digest is a signature of data. Equal data have equal digests, whatever their history, their revisions and their order in the store. Redis computes
-// other digests.
+// digest is a signature of data. Equal data have equal digests, whatever their history, their
+// revisions and their order in the store. Redis computes other digests.
 type digest [sha1.Size]byte
 
 // add mixes a part into the digest. The order of the parts does not matter.
@@ -29,7 +29,8 @@ func (d *digest) add(part digest) {
 
 func (d *digest) hex() string { return hex.EncodeToString(d[:]) }
 
-// digestOf returns the digest of a key's type and value. With withKey, it covers the database, the key's name and whether it has a deadline as well.
+// digestOf returns the digest of a key's type and value. With withKey, it covers the database, the
+// key's name and whether it has a deadline as well.
 func digestOf(view *keyspace.View, it mvcc.Item, withKey bool) (d digest) {
 	h := sha1.New()
 	var n [8]byte
@@ -55,7 +56,8 @@ func digestOf(view *keyspace.View, it mvcc.Item, withKey bool) (d digest) {
 	return d
 }
 
-// digestOfElements returns the digest of a collection. The order of the elements counts only in a list; in other types it depends on the store.
+// digestOfElements returns the digest of a collection. The order of the elements counts only in a
+// list; in other types it depends on the store.
 func digestOfElements(view *keyspace.View, it mvcc.Item) []byte {
 	c, ok, err := view.Elements(it.Key, it.Type)
 	if !ok || err != nil {
@@ -84,7 +86,8 @@ func digestOfElements(view *keyspace.View, it mvcc.Item) []byte {
 // digestChunk is the number of keys that debugDigest scans at a time.
 const digestChunk = 1000
 
-// debugDigest implements DEBUG DIGEST. It holds the store's read lock while it scans all keys, so that the digest describes a single revision. Writes wait meanwhile.
+// debugDigest implements DEBUG DIGEST. It holds the store's read lock while it scans all keys, so
+// that the digest describes a single revision. Writes wait meanwhile.
 func (srv *Server) debugDigest(s *clients.Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
 		if err := srv.writer.Tick(); err != nil { // afterwards, due keys have expired and this node has applied all earlier writes
@@ -166,7 +169,9 @@ func (srv *Server) populate(client string, db uint32, count int, prefix string, 
 		}
 		slots <- struct{}{}
 		pending.Add(1)
-		srv.writer.SubmitFor(client, db, [][]byte{[]byte("SETNX"), []byte(prefix + ":" + strconv.Itoa(i)), value}, func(_ []byte, lost bool) {
+		srv.writer.SubmitFor(client, db, [][]byte{[]byte("SETNX"), []byte(prefix + ":" + strconv.Itoa(i)), value}, func(
+			_ []byte, lost bool,
+		) {
 			if lost {
 				failed.Do(func() { err = errNotPopulated })
 			}

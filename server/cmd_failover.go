@@ -14,9 +14,11 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// failoverCommands declares FAILOVER, which transfers the leadership as in Redis. RAFT TRANSFER does the same.
+// failoverCommands declares FAILOVER, which transfers the leadership as in Redis. RAFT TRANSFER
+// does the same.
 func (srv *Server) failoverCommands() []sessionCommand {
-	return []sessionCommand{declare.Node("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]", "Start a coordinated failover between this server and one of its replicas.", "6.2.0",
+	return []sessionCommand{declare.Node("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
+		"Start a coordinated failover between this server and one of its replicas.", "6.2.0",
 		command.AtLeast(1), declare.Operator|command.Stale, 0, srv.failover)}
 }
 
@@ -56,7 +58,8 @@ func parseFailover(args [][]byte) (o failoverOptions, errReply resp.Value) {
 	return o, resp.None
 }
 
-// failover transfers the leadership, and replies when that is done or has failed. Nothing continues after the reply, so ABORT never finds a failover in progress.
+// failover transfers the leadership, and replies when that is done or has failed. Nothing continues
+// after the reply, so ABORT never finds a failover in progress.
 func (srv *Server) failover(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) == 2 && argv.Is(args[1], "ABORT") {
 		return resp.Error("ERR No failover in progress.")
@@ -81,7 +84,8 @@ func (srv *Server) failover(s *clients.Session, args [][]byte) resp.Value {
 	return srv.transferWithin(s, o.timeout, node)
 }
 
-// transferWithin transfers the leadership to a node, or to any other reachable voter if node is 0. If timeout is 0, the usual limit for membership changes applies.
+// transferWithin transfers the leadership to a node, or to any other reachable voter if node is 0.
+// If timeout is 0, the usual limit for membership changes applies.
 func (srv *Server) transferWithin(s *clients.Session, timeout time.Duration, node uint64) resp.Value {
 	for _, voter := range srv.replica.Membership().Voters {
 		if _, reachable := srv.group.RecentStatus(voter); reachable && node == 0 {

@@ -12,14 +12,15 @@ import (
 )
 
 func (srv *Server) infoCommands() []sessionCommand {
-	c := declare.Node("INFO", "[section [section ...]]", "Returns information and statistics about the server.", "1.0.0", command.AtLeast(1), declare.Anytime, acl.Dangerous, srv.info)
+	c := declare.Node("INFO", "[section [section ...]]", "Returns information and statistics about the server.", "1.0.0",
+		command.AtLeast(1), declare.Anytime, acl.Dangerous, srv.info)
 	c.Tips = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
 	return []sessionCommand{c}
 }
 
-// infoSection is one section of INFO. Names and fields are those of Redis where Redis has them. Fields about features
-// that do not exist here (forks, fragmentation, replication links) are left out, except those that tools expect and
-// for which 0 is true.
+// infoSection is one section of INFO. Names and fields are those of Redis where Redis has them.
+// Fields about features that do not exist here (forks, fragmentation, replication links) are left
+// out, except those that tools expect and for which 0 is true.
 type infoSection struct {
 	name      string
 	title     string
@@ -80,8 +81,8 @@ func (srv *Server) info(s *clients.Session, args [][]byte) resp.Value {
 	return resp.Verbatim(w.String())
 }
 
-// wantedSections returns the sections that INFO's arguments select: names in any case, "default", "all" and
-// "everything". Unknown names select nothing, as in Redis.
+// wantedSections returns the sections that INFO's arguments select: names in any case, "default",
+// "all" and "everything". Unknown names select nothing, as in Redis.
 func wantedSections(args [][]byte) map[string]bool {
 	wanted := map[string]bool{}
 	add := func(all bool) {
@@ -124,7 +125,8 @@ func humanBytes(n int64) string {
 	return ""
 }
 
-// safeInfo replaces characters that would break the lines of INFO. It is for names that clients choose.
+// safeInfo replaces characters that would break the lines of INFO. It is for names that clients
+// choose.
 func safeInfo(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch r {

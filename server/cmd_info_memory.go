@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// memoryReport has the values for INFO memory, the MEMORY commands and the metrics, in bytes unless noted.
+// memoryReport has the values for INFO memory, the MEMORY commands and the metrics, in bytes unless
+// noted.
 type memoryReport struct {
 	store         mvcc.MemoryStats
 	data          mvcc.DataMemory
@@ -54,7 +55,9 @@ func (srv *Server) memoryReport() (r memoryReport) {
 		}
 	}
 	srv.machine.RUnlock()
-	samples := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	samples := []metrics.Sample{
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+	}
 	metrics.Read(samples)
 	r.heap = int64(samples[0].Value.Uint64())
 	r.runtime = int64(samples[1].Value.Uint64() - samples[2].Value.Uint64())
@@ -66,7 +69,8 @@ func (srv *Server) memoryReport() (r memoryReport) {
 	return r
 }
 
-// countNative adds the statistics of C's allocator. If c is zero, there are none, and Pebble's memory lies on Go's heap.
+// countNative adds the statistics of C's allocator. If c is zero, there are none, and Pebble's
+// memory lies on Go's heap.
 func (r *memoryReport) countNative(c malloc.Stats) {
 	if c.Used == 0 {
 		r.store.Heap += r.store.Engine
@@ -80,7 +84,8 @@ func (r *memoryReport) accounted() int64 {
 	return r.store.Total - r.store.Heap + r.runtime + r.native + r.allocatorFree + r.program
 }
 
-// dataset returns the memory of the live keys, with their elements and with the values that are in memory.
+// dataset returns the memory of the live keys, with their elements and with the values that are in
+// memory.
 func (r *memoryReport) dataset() int64 { return r.store.Records + r.store.Values + r.store.Elements }
 
 // overhead returns the rest of used: index, history, engine and Go's heap.

@@ -57,7 +57,8 @@ func cString(b []byte) string {
 	return text
 }
 
-// buildRevision returns the start of the hash of the commit that the program was built from, or zeros if that is unknown.
+// buildRevision returns the start of the hash of the commit that the program was built from, or
+// zeros if that is unknown.
 func buildRevision() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
@@ -117,7 +118,8 @@ func okOrErr(ok bool) string {
 	return "err"
 }
 
-// seconds returns a duration as INFO shows it. A negative duration means that there was none yet, and gives -1.
+// seconds returns a duration as INFO shows it. A negative duration means that there was none yet,
+// and gives -1.
 func seconds(d time.Duration) int64 {
 	if d < 0 {
 		return -1
@@ -258,7 +260,8 @@ func infoRevisions(srv *Server, w *infoWriter) {
 	w.field("log_time_msec", srv.machine.LogTime())
 }
 
-// infoKeyspace shows the number of live keys of each database that has any. The server does not know their average time to live, so avg_ttl is 0.
+// infoKeyspace shows the number of live keys of each database that has any. The server does not
+// know their average time to live, so avg_ttl is 0.
 func infoKeyspace(srv *Server, w *infoWriter) {
 	if !srv.machine.RLock() {
 		srv.machine.RUnlock()

@@ -21,13 +21,15 @@ func (srv *Server) memoryCommands() []sessionCommand {
 	slow := func(c sessionCommand) sessionCommand {
 		return declare.WithComplexity("Depends on how much memory is allocated, could be slow", c)
 	}
-	usage := declare.WithComplexity("O(1)", declare.Node[*clients.Session]("USAGE", "key [SAMPLES count]", "Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
+	usage := declare.WithComplexity("O(1)", declare.Node[*clients.Session]("USAGE", "key [SAMPLES count]",
+		"Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
 	usage.Keys = command.KeyAt(2)
 	usage.Keys.Access = "RO"
 	usage.Read = memoryUsage
 	purge := slow(declare.Node("PURGE", "", "Asks the allocator to release memory.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryPurge))
 	purge.Tips = []string{"request_policy:all_shards", "response_policy:all_succeeded"}
-	return []sessionCommand{declare.Node("MEMORY", "", "A container for memory diagnostics commands.", "4.0.0", command.AtLeast(2), 0, 0, nil,
+	return []sessionCommand{declare.Node("MEMORY", "", "A container for memory diagnostics commands.", "4.0.0", command.AtLeast(2), 0, 0,
+		nil,
 		special(declare.Node("DOCTOR", "", "Outputs a memory problems report.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryDoctor)),
 		declare.Help[*clients.Session]("4.0.0", "MEMORY", 0,
 			"DOCTOR",
@@ -41,14 +43,16 @@ func (srv *Server) memoryCommands() []sessionCommand {
 			"USAGE <key> [SAMPLES <count>]",
 			"    Return memory in bytes used by <key> and its value. Nested values are",
 			"    sampled up to <count> times (default: 5, 0 means sample all)."),
-		special(slow(declare.Node("MALLOC-STATS", "", "Returns the allocator statistics.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryMallocStats))),
+		special(slow(declare.Node("MALLOC-STATS", "", "Returns the allocator statistics.", "4.0.0", command.Exactly(2), 0, 0,
+			srv.memoryMallocStats))),
 		purge,
 		special(declare.Node("STATS", "", "Returns details about memory usage.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryStats)),
 		usage,
 	)}
 }
 
-// memoryUsage implements MEMORY USAGE. It counts only what is in memory now, so a value that is only on disk counts as 0.
+// memoryUsage implements MEMORY USAGE. It counts only what is in memory now, so a value that is
+// only on disk counts as 0.
 func memoryUsage(c *command.ReadCall) (resp.Value, error) {
 	for i := 3; i < c.Len(); i += 2 {
 		if !c.Is(i, "SAMPLES") || i+1 >= c.Len() {
@@ -124,36 +128,44 @@ const doctorMin = 5 << 20
 func (srv *Server) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
 	r := srv.memoryReport()
 	if r.used < doctorMin {
-		return resp.Verbatim("Hi Sam, this instance is empty or is using very little memory, my issue detector can't be used in these conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our programming as soon as I finished rebooting.\n")
+		return resp.Verbatim("Hi Sam, this instance is empty or is using very little memory, my issue detector can't be used in these " +
+			"conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our " +
+			"programming as soon as I finished rebooting.\n")
 	}
 	var found []string
 	if ratio(r.peak, r.used) > 1.5 {
 		found = append(found, fmt.Sprintf("Peak memory: %s were in use once, %s are now.", humanBytes(r.peak), humanBytes(r.used)))
 	}
 	if r.store.Slack > r.store.Total/3 && r.store.Slack > 10<<20 {
-		found = append(found, fmt.Sprintf("Slack: %s are taken from the system and not in use; new values will fill them.", humanBytes(r.store.Slack)))
+		found = append(found, fmt.Sprintf("Slack: %s are taken from the system and not in use; new values will fill them.",
+			humanBytes(r.store.Slack)))
 	}
 	if r.store.History > r.dataset() && r.store.History > 10<<20 {
-		found = append(found, fmt.Sprintf("History: superseded versions take %s in memory; see history-max-age, or COMPACT.", humanBytes(r.store.History)))
+		found = append(found, fmt.Sprintf("History: superseded versions take %s in memory; see history-max-age, or COMPACT.",
+			humanBytes(r.store.History)))
 	}
 	if len(found) == 0 {
 		return resp.Verbatim("Hi Sam, I can't find any memory issue in your instance. I can only account for what occurs on this base.\n")
 	}
-	return resp.Verbatim("Sam, I detected a few issues in this Redoubt instance memory implants:\n\n * " + strings.Join(found, "\n * ") + "\n")
+	return resp.Verbatim("Sam, I detected a few issues in this Redoubt instance memory implants:\n\n * " + strings.Join(found, "\n * ") +
+		"\n")
 }
 
-// memoryMallocStats implements MEMORY MALLOC-STATS. It lists all memory whose use is known, next to the resident memory.
+// memoryMallocStats implements MEMORY MALLOC-STATS. It lists all memory whose use is known, next to
+// the resident memory.
 func (srv *Server) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value {
 	r := srv.memoryReport()
 	m := r.store
-	return resp.Verbatim(fmt.Sprintf("store: records %d, values %d, elements %d, history %d, tree %d, table %d, chunks %d, slack %d, engine %d, total %d (%d on Go's heap)\n"+
+	return resp.Verbatim(fmt.Sprintf("store: records %d, values %d, elements %d, history %d, tree %d, table %d, chunks %d, slack %d, "+
+		"engine %d, total %d (%d on Go's heap)\n"+
 		"raft log: %d\ngo: objects %d, total %d\nc: free %d\nprogram: %d\nnamed: %d\nresident: %d\n",
 		m.Records, m.Values, m.Elements, m.History, m.Tree, m.Table, m.Chunks, m.Slack, m.Engine, m.Total, m.Heap,
 		r.native, r.heap, r.runtime, r.allocatorFree, r.program, r.accounted(), r.rss))
 }
 
-// releaseMemoryWhenIdle returns unneeded memory to the system when the server has been idle for some seconds. It does so on another goroutine, since it may
-// flush the store, which waits for the disk.
+// releaseMemoryWhenIdle returns unneeded memory to the system when the server has been idle for
+// some seconds. It does so on another goroutine, since it may flush the store, which waits for the
+// disk.
 func (c *maintenance) releaseMemoryWhenIdle() {
 	s := c.idleDetector.Tick(c.srv.machine.ReleasableBytes())
 	if s == (memory.Release{}) || c.releasing.Swap(true) {
@@ -165,7 +177,8 @@ func (c *maintenance) releaseMemoryWhenIdle() {
 	})
 }
 
-// releaseMemory returns the memory in s to the system. It may wait for the disk. Closing stop aborts it.
+// releaseMemory returns the memory in s to the system. It may wait for the disk. Closing stop
+// aborts it.
 func (srv *Server) releaseMemory(s memory.Release, stop <-chan struct{}) {
 	if err := s.Run(func() error { return srv.machine.ReleaseMemory(stop) }); err != nil {
 		srv.log.Debug("could not release the memtables", "err", err) // a snapshot is being loaded, or the server is shutting down

@@ -34,7 +34,8 @@ func TestMigrateToRedis(t *testing.T) {
 	redis.Want("XRANGE x - +", "1) 1) \"1-1\"\n   2) 1) \"f\"\n      2) \"v\"")
 	redis.Want("CONFIG SET requirepass secret", "OK")
 	c.Want("SET s w", "OK")
-	c.Want(to+"s 0 1000 REPLACE AUTH wrong", "(error) ERR Target instance replied with error: WRONGPASS invalid username-password pair or user is disabled.")
+	c.Want(to+"s 0 1000 REPLACE AUTH wrong",
+		"(error) ERR Target instance replied with error: WRONGPASS invalid username-password pair or user is disabled.")
 	c.Want(to+"s 0 1000 REPLACE AUTH2 default secret", "OK")
 	redis.Want("GET s", `"w"`)
 }
@@ -83,7 +84,8 @@ func TestMigrateKeepsWhatChanges(t *testing.T) {
 	c.Want("GET k", `"after"`)
 }
 
-// TestUnsupportedRedisCommands: commands that make no sense for a Raft group are refused with advice.
+// TestUnsupportedRedisCommands: commands that make no sense for a Raft group are refused with
+// advice.
 func TestUnsupportedRedisCommands(t *testing.T) {
 	c := startNode(t, "--enable-module-command", "yes").dial(t)
 	c.Want("MODULE LIST", "(empty array)")
@@ -95,12 +97,14 @@ func TestUnsupportedRedisCommands(t *testing.T) {
 	c.Want(`RESTORE-ASKING a 0 x`, "(error) BUSYKEY Target key name already exists.")
 }
 
-// TestErrorsThatClientsCompare: some libraries know these errors by their whole text, or by its beginning.
+// TestErrorsThatClientsCompare: some libraries know these errors by their whole text, or by its
+// beginning.
 func TestErrorsThatClientsCompare(t *testing.T) {
 	c := startNode(t, "--enable-module-command", "no").dial(t)
 	c.Contains("MODULE LOAD x.so", "(error) ERR MODULE command not allowed.")
 	c.Want("SET k v", "OK")
 	gone := newPrimary(t)
 	gone.Close()
-	c.Want("MIGRATE "+strings.Replace(gone.Addr().String(), ":", " ", 1)+" k 0 100", "(error) IOERR error or timeout writing to target instance")
+	c.Want("MIGRATE "+strings.Replace(gone.Addr().String(), ":", " ", 1)+" k 0 100",
+		"(error) IOERR error or timeout writing to target instance")
 }

@@ -14,21 +14,28 @@ import (
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
-// persistenceCommands are Redis' commands for saving. Every write is durable before its reply, so no save is needed for safety. SAVE and BGSAVE still
-// write dbfilename, because backup jobs call them and then copy that file. They also flush the store to its files, so that the log can be shortened
-// and the next start is quick.
+// persistenceCommands are Redis' commands for saving. Every write is durable before its reply, so
+// no save is needed for safety. SAVE and BGSAVE still write dbfilename, because backup jobs call
+// them and then copy that file. They also flush the store to its files, so that the log can be
+// shortened and the next start is quick.
 func (srv *Server) persistenceCommands() []sessionCommand {
 	save := declare.WithComplexity("O(N) where N is the total number of keys in all databases",
-		declare.Node("SAVE", "", "Synchronously saves the database(s) to disk.", "1.0.0", command.Exactly(1), declare.Operator|command.NoMulti, 0, srv.save))
+		declare.Node("SAVE", "", "Synchronously saves the database(s) to disk.", "1.0.0", command.Exactly(1),
+			declare.Operator|command.NoMulti, 0, srv.save))
 	lastSave := declare.WithTip("nondeterministic_output",
-		declare.Node("LASTSAVE", "", "Returns the Unix timestamp of the last successful save to disk.", "1.0.0", command.Exactly(1), declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.lastSave))
-	shutdown := declare.WithComplexity("O(N) when saving, where N is the total number of keys in all databases when saving data, otherwise O(1)",
-		declare.Node("SHUTDOWN", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "Synchronously saves the database(s) to disk and shuts down the server.", "1.0.0", command.AtLeast(1),
+		declare.Node("LASTSAVE", "", "Returns the Unix timestamp of the last successful save to disk.", "1.0.0", command.Exactly(1),
+			declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.lastSave))
+	shutdown := declare.WithComplexity("O(N) when saving, where N is the total number of keys in all databases when saving data, "+
+		"otherwise O(1)",
+		declare.Node("SHUTDOWN", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]",
+			"Synchronously saves the database(s) to disk and shuts down the server.", "1.0.0", command.AtLeast(1),
 			declare.Operator|declare.Anytime|command.NoMulti|command.AllowBusy, 0, srv.shutDown))
 	return []sessionCommand{
 		save,
-		declare.Node("BGSAVE", "[SCHEDULE]", "Asynchronously saves the database(s) to disk.", "1.0.0", command.AtLeast(1), declare.Operator, 0, srv.bgSave),
-		declare.Node("BGREWRITEAOF", "", "Asynchronously shortens the log.", "1.0.0", command.Exactly(1), declare.Operator, 0, srv.bgRewrite),
+		declare.Node("BGSAVE", "[SCHEDULE]", "Asynchronously saves the database(s) to disk.", "1.0.0", command.AtLeast(1),
+			declare.Operator, 0, srv.bgSave),
+		declare.Node("BGREWRITEAOF", "", "Asynchronously shortens the log.", "1.0.0", command.Exactly(1), declare.Operator, 0,
+			srv.bgRewrite),
 		lastSave,
 		shutdown,
 	}
@@ -86,7 +93,8 @@ func (r *savesReport) currentSeconds() int64 {
 	return int64(time.Since(r.started) / time.Second)
 }
 
-// tryStart reports whether the caller may begin a save or a rewrite: only one runs at a time. If so, the caller must call finish.
+// tryStart reports whether the caller may begin a save or a rewrite: only one runs at a time. If
+// so, the caller must call finish.
 func (p *saves) tryStart(rewrite bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,7 +123,8 @@ func (p *saves) finish(revision uint64, err error) {
 	p.running, p.rewriting = false, false
 }
 
-// flush writes everything applied so far to the store's files, and lets the log be shortened. It blocks.
+// flush writes everything applied so far to the store's files, and lets the log be shortened. It
+// blocks.
 func (srv *Server) flush() error { return srv.runSave(srv.replica.Snapshot) }
 
 // saveDump writes dbfilename, and then does what flush does. It blocks.
@@ -171,7 +180,9 @@ func (srv *Server) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
 	return resp.Int(srv.saves.report().last.Unix())
 }
 
-// shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no data, since the log has every write. NOW and FORCE have no effect: the server waits for no replicas, and exits even if a save fails.
+// shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no
+// data, since the log has every write. NOW and FORCE have no effect: the server waits for no
+// replicas, and exits even if a save fails.
 func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	var save, noSave, abort, other bool
 	for _, arg := range args[1:] {

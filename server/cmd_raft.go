@@ -22,34 +22,45 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// raftCommands show and change the group of nodes. Operators use them, and so do the nodes among themselves.
+// raftCommands show and change the group of nodes. Operators use them, and so do the nodes among
+// themselves.
 func (srv *Server) raftCommands() []sessionCommand {
 	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
 		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
 	}
-	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "A container for commands about the group of nodes.", "redoubt", command.AtLeast(2), 0, 0, nil,
+	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "A container for commands about the group of nodes.",
+		"redoubt", command.AtLeast(2), 0, 0, nil,
 		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, srv.raftInfo),
-		one("MEMBERS", "", "Returns the members, and what this node last heard of each.", command.Exactly(2), declare.Anytime, srv.raftMembers),
-		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3), declare.Anytime, srv.raftLoadHistory),
-		one("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.", command.Between(5, 6), 0, srv.raftAdd),
+		one("MEMBERS", "", "Returns the members, and what this node last heard of each.", command.Exactly(2), declare.Anytime,
+			srv.raftMembers),
+		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3),
+			declare.Anytime, srv.raftLoadHistory),
+		one("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.",
+			command.Between(5, 6), 0, srv.raftAdd),
 		one("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, srv.raftPromote),
 		one("REMOVE", "node [FORCE]", "Removes a member for ever.", command.Between(3, 4), 0, srv.raftRemove),
-		one("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0, srv.raftTransfer),
+		one("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
+			srv.raftTransfer),
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
-		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2), declare.Anytime|command.Fast, srv.raftHello),
-		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.", command.Exactly(5), 0, srv.raftHash),
-		declare.Added(keyspace.SemanticsOfShards, one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them.",
-			command.AtLeast(3), command.NoMulti, srv.raftShard)),
+		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2),
+			declare.Anytime|command.Fast, srv.raftHello),
+		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.",
+			command.Exactly(5), 0, srv.raftHash),
+		declare.Added(keyspace.SemanticsOfShards,
+			one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them.",
+				command.AtLeast(3), command.NoMulti, srv.raftShard)),
 		declare.Added(keyspace.SemanticsOfShards, one("SHARD-CALL", "verb question", "Answers a node of another shard.",
 			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall)),
 		declare.Added(keyspace.SemanticsOfCopies, one("PAGES", "question", "Sends keys and changes to a group that follows this one.",
 			command.Exactly(3), command.NoMulti|command.SkipSlowlog, srv.raftPages)),
-		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5), 0, srv.raftAlarm),
+		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5), 0,
+			srv.raftAlarm),
 		declare.Help[*clients.Session]("redoubt", "RAFT", acl.Slow,
 			"INFO", "    Return what this node knows of itself and of the leader.",
 			"MEMBERS", "    Return the members. Others name them by id, client address or name.",
 			"FIGURES <seconds>", "    Return commands per second, what a write took, memory and disk over that time, up to 6 hours.",
-			"ADD <node> <raft-address> <client-address> [<name>]", "    Add a node as a learner. A node started with --join does it by itself.",
+			"ADD <node> <raft-address> <client-address> [<name>]",
+			"    Add a node as a learner. A node started with --join does it by itself.",
 			"PROMOTE <node>", "    Make a learner a voter.",
 			"REMOVE <node> [FORCE]", "    Remove a member for ever; FORCE even if too few of the others answer.",
 			"TRANSFER [<node>]", "    Hand the leadership over.",
@@ -57,7 +68,8 @@ func (srv *Server) raftCommands() []sessionCommand {
 			"ALARM DISARM [<name> [<node>]]", "    Disarm alarms; one whose reason is still there is raised again.",
 			"SHARD LIST", "    Return the shards, with their slots and moves.",
 			"SHARD ADD <address>", "    Make the empty group at that address a shard of this cluster.",
-			"SHARD BALANCE | MOVE <slots> <shard> | STOP", "    Move slots until all shards are equally full, move some slots, or end all moves.",
+			"SHARD BALANCE | MOVE <slots> <shard> | STOP",
+			"    Move slots until all shards are equally full, move some slots, or end all moves.",
 			"SHARD REMOVE <shard> [FORCE]", "    Move its slots to the others, and take it out; FORCE gives up the keys of a lost shard.",
 			"SHARD FOLLOW (<address> | NO ONE)", "    Follow a Redis Cluster, or take over from it.",
 			"SHARD REJOIN [<address> ...] | ALONE", "    Let a restored shard serve in its cluster, or as a group of its own.",
@@ -86,7 +98,8 @@ func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	)
 }
 
-// raftMembers runs RAFT MEMBERS. For other nodes these fields come from the last hello, and are -1 if the node is unreachable:
+// raftMembers runs RAFT MEMBERS. For other nodes these fields come from the last hello, and are -1
+// if the node is unreachable:
 //
 //	applied      the applied index
 //	heard-ms     the age of the hello
@@ -109,14 +122,16 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 		list = append(list, resp.Map(
 			text("node"), text(members.FormatID(m.Node)), text("name"), text(m.Name), text("role"), text(members.RoleName(m.Role)),
 			text("leader"), resp.Int(int64(boolNumber(leader.Known && leader.ID == m.Node))),
-			text("raft"), text(m.Raft), text("client"), text(m.Client), text("applied"), resp.Int(applied), text("heard-ms"), resp.Int(age), text("disk-us"), resp.Int(disk),
+			text("raft"), text(m.Raft), text("client"), text(m.Client), text("applied"), resp.Int(applied), text("heard-ms"),
+			resp.Int(age), text("disk-us"), resp.Int(disk),
 			text("silent-ms"), resp.Int(silent),
 		))
 	}
 	return resp.Array(list...)
 }
 
-// raftHello runs RAFT HELLO. It returns the identity and state of this node, and records those of the caller.
+// raftHello runs RAFT HELLO. It returns the identity and state of this node, and records those of
+// the caller.
 func (srv *Server) raftHello(_ *clients.Session, args [][]byte) resp.Value {
 	return srv.group.AnswerHello(args[2:])
 }
@@ -175,7 +190,8 @@ func (srv *Server) raftPromote(s *clients.Session, args [][]byte) resp.Value {
 	return srv.changeMembership(s, func(ctx context.Context) error { return srv.group.Promote(ctx, node) })
 }
 
-// raftRemove runs RAFT REMOVE. Without FORCE it refuses to remove a member if too few of the remaining voters answer to form a quorum.
+// raftRemove runs RAFT REMOVE. Without FORCE it refuses to remove a member if too few of the
+// remaining voters answer to form a quorum.
 func (srv *Server) raftRemove(s *clients.Session, args [][]byte) resp.Value {
 	node, ok := srv.group.Lookup(string(args[2]))
 	force := len(args) == 4 && argv.Is(args[3], "FORCE")

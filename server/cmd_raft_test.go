@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// TestAddedAtAnothersAddress: a member is removed for a new node at its address only if it is certainly gone from there.
+// TestAddedAtAnothersAddress: a member is removed for a new node at its address only if it is
+// certainly gone from there.
 func TestAddedAtAnothersAddress(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -66,7 +67,8 @@ func helloOf(node uint64) []byte {
 	return (&members.Hello{State: "member", Node: node}).Value().Append(nil, resp.RESP2)
 }
 
-// startFixedReplyServer returns an address that gives every client the same reply: none if answer is empty, and no connection if it is nil.
+// startFixedReplyServer returns an address that gives every client the same reply: none if answer
+// is empty, and no connection if it is nil.
 func startFixedReplyServer(t *testing.T, answer []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -92,7 +94,8 @@ func startFixedReplyServer(t *testing.T, answer []byte) string {
 	return l.Addr().String()
 }
 
-// answerEach gives the same reply to every request on a connection, except to a login with the members' key, which it does not know.
+// answerEach gives the same reply to every request on a connection, except to a login with the
+// members' key, which it does not know.
 func answerEach(c net.Conn, answer []byte) {
 	defer c.Close()
 	request := make([]byte, 4096)

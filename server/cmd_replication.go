@@ -19,25 +19,31 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// replicationCommands describe the group in the terms of Redis' replication. They do not set up replication among the nodes: REPLICAOF makes the whole group replicate from a Redis server.
+// replicationCommands describe the group in the terms of Redis' replication. They do not set up
+// replication among the nodes: REPLICAOF makes the whole group replicate from a Redis server.
 func (srv *Server) replicationCommands() []sessionCommand {
-	replicaOf := declare.Node("REPLICAOF", "<host port | NO ONE>", "Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
+	replicaOf := declare.Node("REPLICAOF", "<host port | NO ONE>",
+		"Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
 		declare.Operator|command.Stale, 0, srv.replicaOf)
 	slaveOf := replicaOf
 	slaveOf.Name, slaveOf.Since = "SLAVEOF", "1.0.0"
-	wait := declare.WithGroup("generic", declare.Node("WAIT", "numreplicas timeout", "Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
+	wait := declare.WithGroup("generic", declare.Node("WAIT", "numreplicas timeout",
+		"Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
 		0, acl.Connection, srv.waitReplicas))
-	waitAOF := declare.WithGroup("generic", declare.Node("WAITAOF", "numlocal numreplicas timeout", "Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
+	waitAOF := declare.WithGroup("generic", declare.Node("WAITAOF", "numlocal numreplicas timeout",
+		"Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
 		command.Exactly(4), command.Blocking, acl.Connection, srv.waitAOF))
 	wait.Tips = []string{"request_policy:all_shards", "response_policy:agg_min"}
 	waitAOF.Tips = wait.Tips
 	return []sessionCommand{
 		replicaOf, slaveOf, wait, waitAOF,
-		declare.Node("ROLE", "", "Returns the replication role.", "2.8.12", command.Exactly(1), command.NoScript|declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.role),
+		declare.Node("ROLE", "", "Returns the replication role.", "2.8.12", command.Exactly(1), command.NoScript|declare.Anytime|
+			command.Fast, acl.Admin|acl.Dangerous, srv.role),
 	}
 }
 
-// waitReplicas runs WAIT. It replies at once: a write is replied to only when a quorum has it, so there is nothing to wait for.
+// waitReplicas runs WAIT. It replies at once: a write is replied to only when a quorum has it, so
+// there is nothing to wait for.
 func (srv *Server) waitReplicas(s *clients.Session, args [][]byte) resp.Value {
 	if _, ok := keyspace.ParseInt(args[1]); !ok {
 		return argv.ErrNotInteger
@@ -48,7 +54,8 @@ func (srv *Server) waitReplicas(s *clients.Session, args [][]byte) resp.Value {
 	return resp.Int(int64(srv.replicasWith(s.Peer().LastRev)))
 }
 
-// waitAOF runs WAITAOF, and replies at once as WAIT does. A node reports only writes that are on its disk, so it counts the same nodes as WAIT.
+// waitAOF runs WAITAOF, and replies at once as WAIT does. A node reports only writes that are on
+// its disk, so it counts the same nodes as WAIT.
 func (srv *Server) waitAOF(s *clients.Session, args [][]byte) resp.Value {
 	local, ok := keyspace.ParseInt(args[1])
 	switch {
@@ -66,7 +73,8 @@ func (srv *Server) waitAOF(s *clients.Session, args [][]byte) resp.Value {
 	return resp.Array(resp.Int(1), resp.Int(int64(srv.replicasWith(s.Peer().LastRev))))
 }
 
-// checkWaitTimeout returns the error for an invalid timeout in milliseconds, or None if the timeout is valid.
+// checkWaitTimeout returns the error for an invalid timeout in milliseconds, or None if the timeout
+// is valid.
 func checkWaitTimeout(timeout []byte) resp.Value {
 	n, ok := keyspace.ParseInt(timeout)
 	switch {
@@ -78,7 +86,9 @@ func checkWaitTimeout(timeout []byte) resp.Value {
 	return resp.None
 }
 
-// replicasWith returns how many other nodes are known to have all writes up to rev. This node has acknowledged these writes, so a quorum has them. The result is the rest of that quorum, or more if more nodes have reported the revision.
+// replicasWith returns how many other nodes are known to have all writes up to rev. This node has
+// acknowledged these writes, so a quorum has them. The result is the rest of that quorum, or more
+// if more nodes have reported the revision.
 func (srv *Server) replicasWith(rev uint64) int {
 	m := srv.replica.Membership()
 	quorum := len(m.Voters)/2 + 1
@@ -94,7 +104,8 @@ func (srv *Server) replicasWith(rev uint64) int {
 	return max(quorum, confirmed)
 }
 
-// replicationView describes the group as this node sees it, in Redis' terms: the leader is the primary, and the other nodes are its replicas, although each of them accepts writes.
+// replicationView describes the group as this node sees it, in Redis' terms: the leader is the
+// primary, and the other nodes are its replicas, although each of them accepts writes.
 type replicationView struct {
 	isLeader         bool
 	leaderKnown      bool
@@ -112,7 +123,8 @@ type replicaLink struct {
 	lag     time.Duration
 }
 
-// replicationView returns the state of the group, with the ports that a client can reach. secure is true if the client uses TLS.
+// replicationView returns the state of the group, with the ports that a client can reach. secure is
+// true if the client uses TLS.
 func (srv *Server) replicationView(secure bool) (l replicationView) {
 	leader := srv.replica.Leader()
 	l.isLeader, l.leaderKnown, l.sinceLastContact = leader.Known && leader.Self, leader.Known, -1
@@ -160,7 +172,8 @@ func (srv *Server) role(s *clients.Session, _ [][]byte) resp.Value {
 	}
 	list := make([]resp.Value, 0, len(l.replicas))
 	for _, r := range l.replicas {
-		list = append(list, resp.Array(resp.BulkString(r.host), resp.BulkString(strconv.Itoa(r.port)), resp.BulkString(strconv.FormatUint(r.applied, 10))))
+		list = append(list, resp.Array(resp.BulkString(r.host), resp.BulkString(strconv.Itoa(r.port)),
+			resp.BulkString(strconv.FormatUint(r.applied, 10))))
 	}
 	if len(l.replicas) == 0 {
 		applied = resp.Int(0) // nothing was replicated
@@ -168,7 +181,8 @@ func (srv *Server) role(s *clients.Session, _ [][]byte) resp.Value {
 	return resp.Array(resp.BulkString("master"), applied, resp.Array(list...))
 }
 
-// infoReplication writes the leader and the followers in the fields of Redis. The section Raft has the state of Raft.
+// infoReplication writes the leader and the followers in the fields of Redis. The section Raft has
+// the state of Raft.
 func infoReplication(srv *Server, w *infoWriter) {
 	l := srv.replicationView(w.overTLS)
 	if srv.machine.IsReplica() {
@@ -194,7 +208,8 @@ func infoReplication(srv *Server, w *infoWriter) {
 		if !r.online {
 			state = "offline"
 		}
-		w.field(fmt.Sprintf("slave%d", i), fmt.Sprintf("ip=%s,port=%d,state=%s,offset=%d,lag=%d", r.host, r.port, state, r.applied, seconds(r.lag)))
+		w.field(fmt.Sprintf("slave%d", i), fmt.Sprintf("ip=%s,port=%d,state=%s,offset=%d,lag=%d",
+			r.host, r.port, state, r.applied, seconds(r.lag)))
 	}
 	w.field("master_failover_state", "no-failover")
 	if f := srv.machine.ReplicationSource(); f.Phase == sm.ReplicationStreaming {

@@ -14,14 +14,17 @@ import (
 
 // miscCommands returns the commands that belong to no other file.
 func (srv *Server) miscCommands() []sessionCommand {
-	lolwut := declare.Node("LOLWUT", "[VERSION version]", "Displays the version.", "5.0.0", command.AtLeast(1), command.Fast|command.ReadFlag, 0, srv.lolwut)
+	lolwut := declare.Node("LOLWUT", "[VERSION version]", "Displays the version.", "5.0.0", command.AtLeast(1),
+		command.Fast|command.ReadFlag, 0, srv.lolwut)
 	return []sessionCommand{
-		declare.WithTip("nondeterministic_output", declare.Node("TIME", "", "Returns the server time.", "2.6.0", command.Exactly(1), declare.Anytime|command.Fast, 0, srv.serverTime)),
+		declare.WithTip("nondeterministic_output", declare.Node("TIME", "", "Returns the server time.", "2.6.0", command.Exactly(1),
+			declare.Anytime|command.Fast, 0, srv.serverTime)),
 		lolwut,
 	}
 }
 
-// serverTime is TIME. It returns log time, by which keys expire, as this node estimates it: in seconds and microseconds.
+// serverTime is TIME. It returns log time, by which keys expire, as this node estimates it: in
+// seconds and microseconds.
 func (srv *Server) serverTime(_ *clients.Session, _ [][]byte) resp.Value {
 	micros := srv.clock.Nanos() / int64(time.Microsecond)
 	return resp.Array(
@@ -39,16 +42,25 @@ func (srv *Server) lolwut(_ *clients.Session, args [][]byte) resp.Value {
 	return resp.Verbatim("Redoubt ver. " + srv.version + ", Redis ver. " + srv.conf.String("announce-redis-version") + "\n")
 }
 
-var errNoModules = resp.Error("ERR there are no modules: a module's code would have to do the same on every node. Scripts and functions (EVAL, FUNCTION LOAD) run on all of them")
+var errNoModules = resp.Error("ERR there are no modules: a module's code would have to do the same on every node. Scripts and functions " +
+	"(EVAL, FUNCTION LOAD) run on all of them")
 
 // moduleCommands returns the MODULE commands, which reply that there are no modules.
 func moduleCommands() []sessionCommand {
 	refused := func(name, syntax, summary, since string, arity command.Arity) sessionCommand {
-		c := declare.Node(name, syntax, summary, since, arity, declare.Operator|command.NoAsyncLoading|command.Protected, 0, func(*clients.Session, [][]byte) resp.Value { return errNoModules })
+		c := declare.Node(name, syntax, summary, since, arity, declare.Operator|command.NoAsyncLoading|command.Protected, 0, func(
+			*clients.Session, [][]byte,
+		) resp.Value {
+			return errNoModules
+		})
 		c.Differs = "Refused: there are no modules."
 		return c
 	}
-	list := declare.Node("LIST", "", "List all modules loaded by the server", "4.0.0", command.Exactly(2), declare.Operator, 0, func(*clients.Session, [][]byte) resp.Value { return resp.Array() })
+	list := declare.Node("LIST", "", "List all modules loaded by the server", "4.0.0", command.Exactly(2), declare.Operator, 0, func(
+		*clients.Session, [][]byte,
+	) resp.Value {
+		return resp.Array()
+	})
 	return []sessionCommand{declare.Node("MODULE", "", "A container for module commands", "4.0.0", command.AtLeast(2), 0, 0, nil,
 		declare.Help[*clients.Session]("5.0.0", "MODULE", 0,
 			"LIST",
@@ -61,7 +73,8 @@ func moduleCommands() []sessionCommand {
 			"    Unload a module."),
 		declare.WithTip("nondeterministic_output_order", declare.WithComplexity("O(N) where N is the number of loaded modules.", list)),
 		refused("LOAD", "path [arg [arg ...]]", "Load a module", "4.0.0", command.AtLeast(3)),
-		refused("LOADEX", "path [CONFIG name value [CONFIG name value ...]] [ARGS arg [arg ...]]", "Load a module with extended parameters", "7.0.0", command.AtLeast(3)),
+		refused("LOADEX", "path [CONFIG name value [CONFIG name value ...]] [ARGS arg [arg ...]]",
+			"Load a module with extended parameters", "7.0.0", command.AtLeast(3)),
 		refused("UNLOAD", "name", "Unload a module", "4.0.0", command.Exactly(3)),
 	)}
 }

@@ -22,7 +22,8 @@ func TestConfigSet(t *testing.T) {
 	c.Want("CONFIG GET timeout", "1) \"timeout\"\n2) \"0\"")
 	_, port, _ := strings.Cut(n.addr, ":")
 	c.Want("CONFIG SET port "+port, "OK") // it is that already
-	c.Want("CONFIG SET protected-mode no port 1", "(error) ERR CONFIG SET failed (possibly related to argument 'port') - this directive is read when the server starts; change the configuration file and restart")
+	c.Want("CONFIG SET protected-mode no port 1", "(error) ERR CONFIG SET failed (possibly related to argument 'port') - this directive "+
+		"is read when the server starts; change the configuration file and restart")
 	c.Want("CONFIG SET requirepass secret", "OK")
 	w := n.wire(t)
 	w.Send("PING")
@@ -123,7 +124,8 @@ func TestSaveAndDigest(t *testing.T) {
 	}
 }
 
-// TestRewriteIsNoSave: a backup job that waits for LASTSAVE copies dbfilename then, which BGREWRITEAOF does not write.
+// TestRewriteIsNoSave: a backup job that waits for LASTSAVE copies dbfilename then, which
+// BGREWRITEAOF does not write.
 func TestRewriteIsNoSave(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -138,7 +140,8 @@ func TestDigestOfElements(t *testing.T) {
 	c := startNode(t).dial(t)
 	seen := map[string]string{}
 	for _, lines := range []string{
-		"SADD k a b", "SADD k 1 2 3", "RPUSH k a b", "RPUSH k b a", "HSET k a b", "HSET k a c", "HSET k b a", "ZADD k 1 a", "ZADD k 2 a", "ZADD k 1 b",
+		"SADD k a b", "SADD k 1 2 3", "RPUSH k a b", "RPUSH k b a", "HSET k a b", "HSET k a c", "HSET k b a", "ZADD k 1 a", "ZADD k 2 a",
+		"ZADD k 1 b",
 	} {
 		c.Run("DEL k")
 		c.Run(lines)

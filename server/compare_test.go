@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestCorruptNodeIsNamed changes the state of one of three nodes while it is down: it writes an extra row, at a revision that the others use for something else.
+// TestCorruptNodeIsNamed changes the state of one of three nodes while it is down: it writes an
+// extra row, at a revision that the others use for something else.
 func TestCorruptNodeIsNamed(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t)
@@ -37,7 +38,8 @@ func TestCorruptNodeIsNamed(t *testing.T) {
 		}
 		return true
 	})
-	if alarms := nodes[1].do(t, "RAFT ALARM LIST").String(); !strings.Contains(alarms, "CORRUPT") || !strings.Contains(alarms, members.FormatID(id)) {
+	if alarms := nodes[1].do(t, "RAFT ALARM LIST").String(); !strings.Contains(alarms, "CORRUPT") ||
+		!strings.Contains(alarms, members.FormatID(id)) {
 		t.Errorf("RAFT ALARM LIST = %s", alarms)
 	}
 }

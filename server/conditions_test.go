@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestFullDisks: a follower whose disk fills up warns all members early. They continue without it, until the voters with free space are no longer a quorum.
+// TestFullDisks: a follower whose disk fills up warns all members early. They continue without it,
+// until the voters with free space are no longer a quorum.
 func TestFullDisks(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
@@ -62,7 +63,8 @@ func TestFullDisks(t *testing.T) {
 	talk.Until(t, "room", func() bool { return nodes[0].do(t, "SET k 1").String() == "OK" })
 	talk.Until(t, "an end", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
 	for i := range logs {
-		for _, once := range []string{"Alarm LOWDISK\" member=" + full.addr(), "Alarm FULLDISK\" member=" + full.addr(), "Alarm FULLDISK\" member=" + nodes[1].addr()} {
+		for _, once := range []string{"Alarm LOWDISK\" member=" + full.addr(), "Alarm FULLDISK\" member=" + full.addr(),
+			"Alarm FULLDISK\" member=" + nodes[1].addr()} {
 			if got := strings.Count(logs[i].String(), once); got != 1 {
 				t.Errorf("the log of node %d has %q %d times:\n%s", i, once, got, logs[i].String())
 			}
@@ -70,7 +72,8 @@ func TestFullDisks(t *testing.T) {
 	}
 }
 
-// TestLostMember: a lost member raises an alarm on the others, which is logged once and clears when the member returns.
+// TestLostMember: a lost member raises an alarm on the others, which is logged once and clears when
+// the member returns.
 func TestLostMember(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)

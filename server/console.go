@@ -26,7 +26,8 @@ const consoleAddress = "console"
 // consoleLoginTimeout is how long the console waits for this node to accept a login.
 const consoleLoginTimeout = 5 * time.Second
 
-// captureLog copies the server's log to the journal, which the console shows. Without metrics-port there is no console.
+// captureLog copies the server's log to the journal, which the console shows. Without metrics-port
+// there is no console.
 func (srv *Server) captureLog() {
 	if srv.conf.Int("metrics-port") != 0 {
 		srv.log = slog.New(srv.journal.Handler(srv.log.Handler()))
@@ -157,7 +158,8 @@ func (c consoleNode) Hosts() []string {
 	return append(members.BoundHosts(view), view.String("cluster-announce-ip"))
 }
 
-// raftLoadHistory runs RAFT FIGURES seconds. It returns the load samples that this node recorded over that time.
+// raftLoadHistory runs RAFT FIGURES seconds. It returns the load samples that this node recorded
+// over that time.
 func (srv *Server) raftLoadHistory(_ *clients.Session, args [][]byte) resp.Value {
 	seconds, ok := argv.Uint(args[2])
 	if !ok {

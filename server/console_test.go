@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestConsoleAsksThisNode sends the page's requests, beginning with the login. The page itself is tested in test/console.
+// TestConsoleAsksThisNode sends the page's requests, beginning with the login. The page itself is
+// tested in test/console.
 func TestConsoleAsksThisNode(t *testing.T) {
 	port, err := process.FreePort()
 	if err != nil {
@@ -48,7 +49,8 @@ func TestConsoleAsksThisNode(t *testing.T) {
 	talk.Until(t, "the console's connections end", func() bool { return n.clients.Count().Connected == 1 })
 }
 
-// TestTimesOfRevisionsOutliveARestart: otherwise the console would show no times for earlier writes.
+// TestTimesOfRevisionsOutliveARestart: otherwise the console would show no times for earlier
+// writes.
 func TestTimesOfRevisionsOutliveARestart(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir)
@@ -60,12 +62,15 @@ func TestTimesOfRevisionsOutliveARestart(t *testing.T) {
 	n = startNode(t, "--dir", dir)
 	n.dial(t).Want("SET k w", "OK")
 	node, last := consoleNode{n.Server}, n.revision()
-	if got := node.RevisionTime(1); got != made || node.RevisionTime(2) < made || node.RevisionTime(last+1) != 0 || node.RevisionAt(made-1) != 0 || node.RevisionAt(made+100) != last {
-		t.Errorf("after a restart revision 1 was made in second %d and the next in %d, want %d; %d is the last of that time", got, node.RevisionTime(2), made, node.RevisionAt(made+100))
+	if got := node.RevisionTime(1); got != made || node.RevisionTime(2) < made || node.RevisionTime(last+1) != 0 ||
+		node.RevisionAt(made-1) != 0 || node.RevisionAt(made+100) != last {
+		t.Errorf("after a restart revision 1 was made in second %d and the next in %d, want %d; %d is the last of that time",
+			got, node.RevisionTime(2), made, node.RevisionAt(made+100))
 	}
 }
 
-// browserOf returns a function that asks a console as its page does, and returns the status and the answer.
+// browserOf returns a function that asks a console as its page does, and returns the status and the
+// answer.
 func browserOf(t *testing.T, address string) func(name, request string) string {
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -99,7 +104,8 @@ func TestConsoleEnforcesPermissions(t *testing.T) {
 	}
 	c := startNode(t, "--metrics-port", fmt.Sprint(port), "--slowlog-log-slower-than", "0").dial(t)
 	ask := browserOf(t, fmt.Sprintf("http://127.0.0.1:%d/console/", port))
-	for _, command := range []string{"SET hidden:1 hidden-value", "SET open:1 plain", "SET open:2 x", "COMPACT 3", "ACL SETUSER boss on >b ~* &* +@all", "AUTH boss b",
+	for _, command := range []string{"SET hidden:1 hidden-value", "SET open:1 plain", "SET open:2 x", "COMPACT 3",
+		"ACL SETUSER boss on >b ~* &* +@all", "AUTH boss b",
 		"ACL SETUSER default resetkeys ~open:* -@admin", "ACL SETUSER shop on >s ~open:* %W~hidden:* +@read"} {
 		c.Want(command, "OK")
 	}

@@ -36,7 +36,8 @@ func fillAll(t *testing.T, n *groupNode) {
 	for i := range 30 {
 		k := strconv.Itoa(i)
 		for _, line := range []string{
-			"SET s" + k + " " + k, "SET long" + k + " " + strings.Repeat(k, 400), "SETRANGE huge" + k + " 3000 x", "HSET h" + k + " f " + k + " g 1", "RPUSH l" + k + " a b c",
+			"SET s" + k + " " + k, "SET long" + k + " " + strings.Repeat(k, 400), "SETRANGE huge" + k + " 3000 x", "HSET h" + k + " f " +
+				k + " g 1", "RPUSH l" + k + " a b c",
 			"SADD t" + k + " a b", "ZADD z" + k + " 1 a 2 b", "SET due" + k + " v PX 10000000", "SET gone" + k + " v PX 50",
 		} {
 			if r := n.do(t, line); r.Err() != nil {
@@ -57,7 +58,8 @@ func awaitPasses(t *testing.T, n *groupNode, more uint64, meanwhile func()) {
 	})
 }
 
-// TestEqualContentRaisesNoAlarm: no member is reported while clients write, a member is down, or the leader changes.
+// TestEqualContentRaisesNoAlarm: no member is reported while clients write, a member is down, or
+// the leader changes.
 func TestEqualContentRaisesNoAlarm(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t, "--content-check-period", "500")
@@ -80,7 +82,8 @@ func TestEqualContentRaisesNoAlarm(t *testing.T) {
 	}
 }
 
-// TestRotIsFound corrupts a byte in a node's memory or on its disk. The chain hashes, which cover what was written, stay equal.
+// TestRotIsFound corrupts a byte in a node's memory or on its disk. The chain hashes, which cover
+// what was written, stay equal.
 func TestRotIsFound(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -13,10 +13,12 @@ import (
 const (
 	defragPollInterval = 10 * time.Millisecond
 
-	// garbageWaitMax bounds the wait for compaction to finish, which it may never do on a busy node.
+	// garbageWaitMax bounds the wait for compaction to finish, which it may never do on a busy
+	// node.
 	garbageWaitMax = 30 * time.Second
 
-	// deletionWaitMax bounds the wait for replaced files to be deleted. An export may keep them open.
+	// deletionWaitMax bounds the wait for replaced files to be deleted. An export may keep them
+	// open.
 	deletionWaitMax = 3 * time.Second
 )
 
@@ -36,7 +38,8 @@ func (srv *Server) compactionMax(compacted uint64) uint64 {
 	return limit
 }
 
-// freeDiskNow frees the disk space of compacted data. Once begun, the work continues even if ctx is cancelled, since etcdctl waits only five seconds by default.
+// freeDiskNow frees the disk space of compacted data. Once begun, the work continues even if ctx is
+// cancelled, since etcdctl waits only five seconds by default.
 func (c *maintenance) freeDiskNow(ctx context.Context) error {
 	result := make(chan error, 1)
 	for requests := c.defragRequests; ; requests = nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// openDir creates and locks the data directory, and checks that this version may open it. Each error says what to do.
+// openDir creates and locks the data directory, and checks that this version may open it. Each
+// error says what to do.
 func (srv *Server) openDir(dir string) error {
 	if err := srv.checkEtcdData(dir); err != nil {
 		return err
@@ -48,7 +49,8 @@ func (srv *Server) openDir(dir string) error {
 		return err
 	}
 	if err := datadir.RestrictPermissions(dir); err != nil {
-		srv.log.Warn("Other users of this machine may be able to read the data: permissions could not be restricted", "err", words.OneLine(err.Error()))
+		srv.log.Warn("Other users of this machine may be able to read the data: permissions could not be restricted",
+			"err", words.OneLine(err.Error()))
 	}
 	srv.dirLock = lock
 	return nil
@@ -61,7 +63,8 @@ func (srv *Server) checkEtcdData(dir string) error {
 	const advice = "copy the keys from the running etcd with etcdctl make-mirror"
 	found := datadir.FindEtcd(dir)
 	if slices.Contains(found, dir) && !datadir.HasData(dir) {
-		return fmt.Errorf("data directory %s holds the data of an etcd, which this server cannot read; name another directory with --dir, and %s",
+		return fmt.Errorf("data directory %s holds the data of an etcd, which this server cannot read; name another directory with "+
+			"--dir, and %s",
 			dir, advice)
 	}
 	if len(found) > 0 && srv.conf.Int("etcd-port") != 0 {
@@ -70,7 +73,9 @@ func (srv *Server) checkEtcdData(dir string) error {
 	return nil
 }
 
-// checkDir exits the process if its data directory has been removed or moved. The open files could still be written to for a while, but a restart would not find them, so acknowledged writes would be lost.
+// checkDir exits the process if its data directory has been removed or moved. The open files could
+// still be written to for a while, but a restart would not find them, so acknowledged writes would
+// be lost.
 func (srv *Server) checkDir() {
 	dir := srv.conf.String("dir")
 	if !datadir.StillLocked(dir, srv.dirLock) {
@@ -78,7 +83,10 @@ func (srv *Server) checkDir() {
 	}
 }
 
-// damageHandler returns the function that the store calls when it finds damaged data. The function records the damage, so that the next startup refuses this directory, and exits the process, so that clients go to other members. It does so even while the store is being opened, since the error that opening returns has less detail.
+// damageHandler returns the function that the store calls when it finds damaged data. The function
+// records the damage, so that the next startup refuses this directory, and exits the process, so
+// that clients go to other members. It does so even while the store is being opened, since the
+// error that opening returns has less detail.
 func (srv *Server) damageHandler(dir string) func(path string, err error) {
 	var first sync.Once
 	return func(path string, err error) {
@@ -93,7 +101,8 @@ func (srv *Server) damageHandler(dir string) func(path string, err error) {
 	}
 }
 
-// withOpenAdvice returns an error of opening the data directory with advice for the operator, on one line.
+// withOpenAdvice returns an error of opening the data directory with advice for the operator, on
+// one line.
 func withOpenAdvice(dir string, err error) error {
 	var data *fromredis.ErrData
 	if errors.As(err, &data) {
@@ -101,7 +110,9 @@ func withOpenAdvice(dir string, err error) error {
 	}
 	text := words.OneLine(err.Error())
 	var network *net.OpError
-	for _, other := range []error{replica.ErrInUse, replica.ErrNewer, replica.ErrRemoved, replica.ErrAddress, unix.EMFILE, unix.EADDRINUSE} {
+	for _, other := range []error{
+		replica.ErrInUse, replica.ErrNewer, replica.ErrRemoved, replica.ErrAddress, unix.EMFILE, unix.EADDRINUSE,
+	} {
 		if errors.Is(err, other) {
 			return errors.New(text)
 		}
@@ -112,7 +123,8 @@ func withOpenAdvice(dir string, err error) error {
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM), errors.Is(err, unix.EROFS):
 		return fmt.Errorf("%s; check owner and permissions of all that is in %s", text, dir)
 	case errors.Is(err, unix.ENOSPC):
-		return fmt.Errorf("%s; the disk is full: free %d MB and start again, nothing acknowledged is lost", text, diskspace.StartupBytes>>20)
+		return fmt.Errorf("%s; the disk is full: free %d MB and start again, nothing acknowledged is lost",
+			text, diskspace.StartupBytes>>20)
 	case errors.As(err, &network), strings.Contains(text, "restore"):
 		return errors.New(text)
 	}

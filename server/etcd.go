@@ -58,7 +58,9 @@ func (srv *Server) notifyEtcd() {
 	}
 }
 
-// localCompactionLimit returns the revision up to which history can be compacted without a loss for this node's Redis and etcd clients, and for replica groups that read from it. ok is false if none of them sets a limit.
+// localCompactionLimit returns the revision up to which history can be compacted without a loss for
+// this node's Redis and etcd clients, and for replica groups that read from it. ok is false if none
+// of them sets a limit.
 func (srv *Server) localCompactionLimit(compacted uint64) (rev uint64, ok bool) {
 	lowerTo := func(pinned uint64, isSet bool) {
 		if isSet && (!ok || pinned < rev) {
@@ -75,10 +77,12 @@ func (srv *Server) localCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 	return rev, ok
 }
 
-// advertisedCompactionLimit returns localCompactionLimit in the form that is sent to other members: see watch.Feed.AnnouncedRetention.
+// advertisedCompactionLimit returns localCompactionLimit in the form that is sent to other members:
+// see watch.Feed.AnnouncedRetention.
 func (srv *Server) advertisedCompactionLimit() uint64 {
 	changes := srv.clients.Changes()
-	if _, hasReplicas := srv.importer.CompactionLimit(0); !hasReplicas && srv.etcd.Load() == nil && srv.shards.RetainedRevision() == math.MaxUint64 {
+	if _, hasReplicas := srv.importer.CompactionLimit(0); !hasReplicas && srv.etcd.Load() == nil &&
+		srv.shards.RetainedRevision() == math.MaxUint64 {
 		return changes.AnnouncedRetention()
 	}
 	_, compacted := changes.Revisions()

@@ -44,8 +44,8 @@ type flood struct {
 	others []string
 }
 
-// run sends total bytes of SETs of fresh keys on clients connections, depth at a time, and calls during meanwhile,
-// again and again.
+// run sends total bytes of SETs of fresh keys on clients connections, depth at a time, and calls
+// during meanwhile, again and again.
 func (f *flood) run(t *testing.T, addr string, clients, depth, valueLen, total int, suffix string, during func()) {
 	t.Helper()
 	stop := make(chan struct{})
@@ -119,7 +119,8 @@ const (
 	floodBytes  = 80 << 20
 )
 
-// TestFloodStaysInBounds writes up to three times maxmemory as fast as possible. The counted memory must stay near the limit all the time, not only at the end.
+// TestFloodStaysInBounds writes up to three times maxmemory as fast as possible. The counted memory
+// must stay near the limit all the time, not only at the end.
 func TestFloodStaysInBounds(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -166,7 +167,8 @@ func TestFloodStaysInBounds(t *testing.T) {
 	}
 }
 
-// TestFloodOfCollections: the garbage of evicted and flushed collections is freed as fast as new ones arrive. It causes neither evictions nor refused writes.
+// TestFloodOfCollections: the garbage of evicted and flushed collections is freed as fast as new
+// ones arrive. It causes neither evictions nor refused writes.
 func TestFloodOfCollections(t *testing.T) {
 	t.Parallel()
 	const limit, depth = 10 << 20, 300
@@ -195,7 +197,8 @@ func TestFloodOfCollections(t *testing.T) {
 	}
 }
 
-// fill sets maxmemory to that many bytes above the counted memory, writes keys until it is nearly reached, and returns their number.
+// fill sets maxmemory to that many bytes above the counted memory, writes keys until it is nearly
+// reached, and returns their number.
 func (c *testClient) fill(policy, suffix string, bytes int64) (keys int) {
 	c.T.Helper()
 	limit := c.countedMemory() + bytes
@@ -208,10 +211,13 @@ func (c *testClient) fill(policy, suffix string, bytes int64) (keys int) {
 	return keys
 }
 
-// TestBoundOfSmallKeys follows unit/maxmemory of Redis' suite: the limit holds after as many one-byte keys again, and keys without a deadline are evicted only if the policy allows it.
+// TestBoundOfSmallKeys follows unit/maxmemory of Redis' suite: the limit holds after as many
+// one-byte keys again, and keys without a deadline are evicted only if the policy allows it.
 func TestBoundOfSmallKeys(t *testing.T) {
 	t.Parallel()
-	for _, policy := range []string{"allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"} {
+	for _, policy := range []string{
+		"allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
+	} {
 		t.Run(policy, func(t *testing.T) {
 			if testing.Short() && policy != "volatile-lru" {
 				t.Skip("-short: under the race detector each policy takes half a minute, and they share all code that runs side by side")
@@ -252,7 +258,8 @@ func TestBoundOfSmallKeys(t *testing.T) {
 	}
 }
 
-// A lowered limit is reached without a write, and a transaction is checked against the limit as a whole.
+// A lowered limit is reached without a write, and a transaction is checked against the limit as a
+// whole.
 func TestLowerBound(t *testing.T) {
 	t.Parallel()
 	c := startNode(t, "--maxmemory-policy", "allkeys-lru").dial(t)
@@ -301,8 +308,10 @@ func TestObjectByPolicy(t *testing.T) {
 		"SET n 7", "OBJECT FREQ n", "OBJECT IDLETIME n", "OBJECT REFCOUNT n", "OBJECT FREQ none",
 		"CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru", "SET n 7", "OBJECT REFCOUNT n", "OBJECT IDLETIME n", "OBJECT FREQ n",
 		"CONFIG SET maxmemory-policy allkeys-random", "SET n 7", "OBJECT REFCOUNT n",
-		"CONFIG SET maxmemory-policy volatile-lfu lfu-log-factor 0 lfu-decay-time 0", "OBJECT IDLETIME n", "OBJECT IDLETIME none", "OBJECT FREQ none",
-		"SET fresh v", "OBJECT FREQ fresh", "GET fresh", "OBJECT FREQ fresh", "APPEND fresh w", "OBJECT FREQ fresh", "OBJECT ENCODING fresh", "OBJECT FREQ fresh",
+		"CONFIG SET maxmemory-policy volatile-lfu lfu-log-factor 0 lfu-decay-time 0", "OBJECT IDLETIME n", "OBJECT IDLETIME none",
+		"OBJECT FREQ none",
+		"SET fresh v", "OBJECT FREQ fresh", "GET fresh", "OBJECT FREQ fresh", "APPEND fresh w", "OBJECT FREQ fresh",
+		"OBJECT ENCODING fresh", "OBJECT FREQ fresh",
 		"DEL fresh", "SET fresh v", "OBJECT FREQ fresh", "TOUCH fresh", "OBJECT FREQ fresh", "EXPIRE fresh 100", "OBJECT FREQ fresh",
 	} {
 		want, got := real.Run(line), ours.Run(line)
@@ -317,7 +326,8 @@ func TestObjectByPolicy(t *testing.T) {
 
 // TestNoTouch counts the uses of a key, each of which adds one.
 func TestNoTouch(t *testing.T) {
-	n := startNode(t, "--enable-debug-command", "yes", "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0")
+	n := startNode(t, "--enable-debug-command", "yes", "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time",
+		"0")
 	c := n.dial(t)
 	c.Want("SET k v", "OK")
 	for _, step := range []struct{ line, uses string }{
@@ -351,7 +361,8 @@ func TestNoTouch(t *testing.T) {
 	c.Want("OBJECT FREQ k", "(integer) 8")
 }
 
-// TestHistoryUnderMaxmemory overwrites one key until its old versions alone would fill maxmemory. No write is refused, and history is compacted although it is far below its own limits.
+// TestHistoryUnderMaxmemory overwrites one key until its old versions alone would fill maxmemory.
+// No write is refused, and history is compacted although it is far below its own limits.
 func TestHistoryUnderMaxmemory(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--maxmemory", "2mb", "--maxmemory-policy", "noeviction")

@@ -21,7 +21,12 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// SYNC sends a client all data as an RDB file. The obvious ways are to write the data to the socket directly, or to generate it twice, first for its length. In both, a slow client would pin the revision for as long as it reads, and with it all versions that are superseded meanwhile. So the server first writes the data to an unlinked file under dir, as fast as the disk allows. Then it knows the length, and sends the file. A slow client now occupies only disk space. Redis does the same for replicas without diskless replication.
+// SYNC sends a client all data as an RDB file. The obvious ways are to write the data to the socket
+// directly, or to generate it twice, first for its length. In both, a slow client would pin the
+// revision for as long as it reads, and with it all versions that are superseded meanwhile. So the
+// server first writes the data to an unlinked file under dir, as fast as the disk allows. Then it
+// knows the length, and sends the file. A slow client now occupies only disk space. Redis does the
+// same for replicas without diskless replication.
 
 // Limits of exports.
 const (
@@ -161,7 +166,9 @@ func (x *export) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, er
 	})
 }
 
-// retryExport calls attempt until it succeeds or fails permanently. It retries, up to exportAttemptsMax attempts, if compaction passed the revision. It also retries, with fields set, if the data needs the newer format that can store deadlines of hash fields.
+// retryExport calls attempt until it succeeds or fails permanently. It retries, up to
+// exportAttemptsMax attempts, if compaction passed the revision. It also retries, with fields set,
+// if the data needs the newer format that can store deadlines of hash fields.
 func retryExport(attempt func(fields bool) (*os.File, error)) (*os.File, error) {
 	fields := false
 	for attempts := 1; ; attempts++ {
@@ -216,7 +223,8 @@ func (x *export) createOnce(srv *Server, client uint64, o keyspace.ExportOptions
 func (x *export) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	now, used := time.Now().Unix(), srv.memoryUsed().Total
 	o.Aux = func(rev uint64) []string {
-		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10), "used-mem", strconv.FormatInt(used, 10),
+		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10),
+			"used-mem", strconv.FormatInt(used, 10),
 			"aof-base", "0", "redoubt-ver", srv.version, "redoubt-revision", strconv.FormatUint(rev, 10)}
 	}
 	started := func(rev uint64) {
@@ -230,7 +238,8 @@ func (x *export) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) 
 	return nil
 }
 
-// exportWriter writes a file without delaying the Raft log. It syncs often, and its writes fail before the disk space that the log needs is used up.
+// exportWriter writes a file without delaying the Raft log. It syncs often, and its writes fail
+// before the disk space that the log needs is used up.
 type exportWriter struct {
 	*os.File
 	srv      *Server
@@ -252,7 +261,8 @@ func (f *exportWriter) Write(b []byte) (int, error) {
 	return n, errors.Join(err, f.File.Sync())
 }
 
-// writeDump writes all data as of one revision to dbfilename in the data directory. The old file stays until the new one is complete and on disk.
+// writeDump writes all data as of one revision to dbfilename in the data directory. The old file
+// stays until the new one is complete and on disk.
 func (srv *Server) writeDump() error {
 	x := &export{stop: make(chan struct{})}
 	if err := srv.exports.add(x); err != nil {

@@ -14,7 +14,9 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestWipedFirstNode restarts the first member of a group with an empty directory and the command that formed the group. It must not accept writes that the others never get, and they must report that it is no longer a member.
+// TestWipedFirstNode restarts the first member of a group with an empty directory and the command
+// that formed the group. It must not accept writes that the others never get, and they must report
+// that it is no longer a member.
 func TestWipedFirstNode(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
@@ -29,7 +31,8 @@ func TestWipedFirstNode(t *testing.T) {
 	if took := time.Since(began); took < first.recognition {
 		t.Errorf("a node that forms a cluster serves after %s, want %s", took, first.recognition)
 	}
-	if got := first.do(t, "SET k v").String(); !strings.Contains(got, "READONLY members of another cluster take this node for one of theirs") {
+	if got := first.do(t, "SET k v").String(); !strings.Contains(got,
+		"READONLY members of another cluster take this node for one of theirs") {
 		t.Errorf("the first write is answered %s", got)
 	}
 	if got := first.do(t, "GET k").String(); got != "(nil)" {
@@ -55,7 +58,8 @@ func TestWipedFirstNode(t *testing.T) {
 	talk.Until(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
 }
 
-// TestClaimAtFirstMoment: a member of another group reaches a new node as soon as its port is open. The claim must count, although the node may not have applied any entry yet.
+// TestClaimAtFirstMoment: a member of another group reaches a new node as soon as its port is open.
+// The claim must count, although the node may not have applied any entry yet.
 func TestClaimAtFirstMoment(t *testing.T) {
 	t.Parallel()
 	for range 4 {

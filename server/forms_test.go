@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// readingForms are the read-only forms of commands that may write, with their replies on the keys of formKeys.
+// readingForms are the read-only forms of commands that may write, with their replies on the keys
+// of formKeys.
 var readingForms = []struct{ line, name, want string }{
 	{"SORT l DESC", "sort", "1) \"3\"\n2) \"2\"\n3) \"1\""},
 	{"GEORADIUS g 0 0 1 km WITHDIST", "georadius", "1) 1) \"here\"\n   2) \"0.0003\""},
@@ -40,7 +41,8 @@ func (n *testNode) position() (applied, revision uint64) {
 	return store.Applied(), store.Revision()
 }
 
-// TestReadingForms: the read-only form of a command is a linearizable read. It makes no entry and no revision, works with AT, and is counted.
+// TestReadingForms: the read-only form of a command is a linearizable read. It makes no entry and
+// no revision, works with AT, and is counted.
 func TestReadingForms(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -53,7 +55,8 @@ func TestReadingForms(t *testing.T) {
 		if hits := c.Field("stats", "keyspace_hits") - before; hits != 1 {
 			t.Errorf("%s: %d hits, want 1", f.line, hits)
 		}
-		if got := c.Run("INFO commandstats"); strings.Count(got, "cmdstat_"+f.name+":") != 1 || !strings.Contains(got, "cmdstat_"+f.name+":calls=1,") {
+		if got := c.Run("INFO commandstats"); strings.Count(got, "cmdstat_"+f.name+":") != 1 ||
+			!strings.Contains(got, "cmdstat_"+f.name+":calls=1,") {
 			t.Errorf("after %s: %s", f.line, got)
 		}
 	}
@@ -73,7 +76,8 @@ func TestReadingForms(t *testing.T) {
 	}
 }
 
-// TestReadingFormsInOrder: after a write on their connection, and in a transaction, they see the earlier writes.
+// TestReadingFormsInOrder: after a write on their connection, and in a transaction, they see the
+// earlier writes.
 func TestReadingFormsInOrder(t *testing.T) {
 	n := startNode(t)
 	w := n.wire(t)

@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// removedGrace is the time between a node's removal from the group and the exit of its process. It lets the client that requested the removal get its reply.
+// removedGrace is the time between a node's removal from the group and the exit of its process. It
+// lets the client that requested the removal get its reply.
 const removedGrace = 300 * time.Millisecond
 
 // newGroup returns this node's members.Group, with the server functions that it needs.
@@ -39,7 +40,8 @@ func (srv *Server) newGroup(dir string) *members.Group {
 	})
 }
 
-// listenForMembers opens the client port for requests of other members, before the node can serve clients.
+// listenForMembers opens the client port for requests of other members, before the node can serve
+// clients.
 func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 	view := srv.conf.View()
 	var secure *tls.Config
@@ -72,8 +74,9 @@ func (srv *Server) onMembers(list []sm.Member) {
 // isLeader reports whether this node is the leader, as far as it knows.
 func (srv *Server) isLeader() bool { return srv.group.IsLeader() }
 
-// clientPort returns the port at which a client can reach a member. With tls-cluster, port is the member's port for TLS. Then a client without TLS
-// gets the member's plain port instead, if it has one.
+// clientPort returns the port at which a client can reach a member. With tls-cluster, port is the
+// member's port for TLS. Then a client without TLS gets the member's plain port instead, if it has
+// one.
 func (srv *Server) clientPort(node uint64, port int, secure bool) int {
 	if !srv.conf.Bool("tls-cluster") || secure {
 		return port
@@ -86,7 +89,9 @@ func (srv *Server) clientPort(node uint64, port int, secure bool) int {
 	return cmp.Or(plain, port)
 }
 
-// notifySentinels tells the Sentinels that watch this node which member is the leader. It skips a Sentinel that watches an address of no member: that address may reach the leader in a way that this node does not know.
+// notifySentinels tells the Sentinels that watch this node which member is the leader. It skips a
+// Sentinel that watches an address of no member: that address may reach the leader in a way that
+// this node does not know.
 func (srv *Server) notifySentinels() {
 	leader := srv.replica.Leader()
 	if !leader.Known {
@@ -104,7 +109,8 @@ func (srv *Server) notifySentinels() {
 	}
 }
 
-// exitWhenRemoved exits the process when this node is removed from its group. It returns if the group stops first.
+// exitWhenRemoved exits the process when this node is removed from its group. It returns if the
+// group stops first.
 func (srv *Server) exitWhenRemoved() {
 	select {
 	case <-srv.replica.Removed():
@@ -116,7 +122,8 @@ func (srv *Server) exitWhenRemoved() {
 	srv.fatal(words.OneLine(replica.ErrRemoved.Error()))
 }
 
-// reviewUsers replicates this node's users if that was not possible at startup: see accounts.Users.Review. It is called once a second.
+// reviewUsers replicates this node's users if that was not possible at startup: see
+// accounts.Users.Review. It is called once a second.
 func (srv *Server) reviewUsers() {
 	if !srv.loading.Load() { // startup replicates the users itself
 		membership := srv.replica.Membership()

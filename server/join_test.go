@@ -17,7 +17,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestJoinAwaitsStart: a starting member may not have replicated its shared directives yet, so no node may join through it.
+// TestJoinAwaitsStart: a starting member may not have replicated its shared directives yet, so no
+// node may join through it.
 func TestJoinAwaitsStart(t *testing.T) {
 	t.Parallel()
 	first, second := newGroupNode(t), newGroupNode(t)
@@ -43,7 +44,8 @@ func TestJoinAwaitsStart(t *testing.T) {
 	}
 }
 
-// TestFormsWithWrongPassword: a node that the other members of initial-cluster reject does not keep waiting for them.
+// TestFormsWithWrongPassword: a node that the other members of initial-cluster reject does not keep
+// waiting for them.
 func TestFormsWithWrongPassword(t *testing.T) {
 	t.Parallel()
 	n := newGroupNode(t)
@@ -62,7 +64,9 @@ func TestFormsWithWrongPassword(t *testing.T) {
 	}
 }
 
-// TestJoinAfterFailedStartup: a startup that found its Raft port in use has created a directory and an identity for a new group. No client was ever served from it, so the next startup can still join another group.
+// TestJoinAfterFailedStartup: a startup that found its Raft port in use has created a directory and
+// an identity for a new group. No client was ever served from it, so the next startup can still
+// join another group.
 func TestJoinAfterFailedStartup(t *testing.T) {
 	t.Parallel()
 	first, second := newGroupNode(t), newGroupNode(t)

@@ -22,17 +22,20 @@ func (srv *Server) Traffic() Traffic {
 	}
 }
 
-// sampleLoad samples the counters from which INFO computes rates and the web console draws charts. It is called once a second.
+// sampleLoad samples the counters from which INFO computes rates and the web console draws charts.
+// It is called once a second.
 func (srv *Server) sampleLoad() {
 	st := &srv.stats
 	from, to := srv.replica.Bytes()
 	srv.rates.Record(diagnostics.Traffic{
-		At: srv.mono(), Commands: st.Commands.Load(), Input: st.InputBytes.Load(), Output: st.OutputBytes.Load(), FromMembers: from, ToMembers: to,
+		At: srv.mono(), Commands: st.Commands.Load(), Input: st.InputBytes.Load(), Output: st.OutputBytes.Load(), FromMembers: from,
+		ToMembers: to,
 	})
 	if srv.loadHistory.Due() {
 		counts := srv.writer.Batcher.Counts()
 		srv.loadHistory.Record(diagnostics.Load{
-			Commands: st.Commands.Load(), Batches: counts.Batches, Commit: counts.Commit, Memory: srv.memoryReport().used, Disk: int64(srv.diskUsed()),
+			Commands: st.Commands.Load(), Batches: counts.Batches, Commit: counts.Commit, Memory: srv.memoryReport().used,
+			Disk: int64(srv.diskUsed()),
 		}, srv.clock.Wall())
 	}
 }
@@ -73,5 +76,6 @@ func (srv *Server) droppedCollections() uint64 {
 	return srv.machine.Space().DroppedCollections
 }
 
-// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. Loading a snapshot resets such a counter.
+// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. Loading a
+// snapshot resets such a counter.
 func sinceReset(now uint64, before *atomic.Uint64) uint64 { return now - min(now, before.Load()) }

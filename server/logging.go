@@ -18,7 +18,8 @@ type pebbleLogger struct {
 func (l pebbleLogger) Infof(format string, args ...any)  { l.log.Debug(fmt.Sprintf(format, args...)) }
 func (l pebbleLogger) Errorf(format string, args ...any) { l.log.Error(fmt.Sprintf(format, args...)) }
 
-// Fatalf exits the process, and must not return. Pebble calls it when it cannot continue. Only the first line of its message is used, since a stack trace may follow.
+// Fatalf exits the process, and must not return. Pebble calls it when it cannot continue. Only the
+// first line of its message is used, since a stack trace may follow.
 func (l pebbleLogger) Fatalf(format string, args ...any) {
 	reason, _, _ := strings.Cut(fmt.Sprintf(format, args...), "\n")
 	reason = "the store failed: " + reason + "; check the disk, and restore the data directory from a backup if it is damaged"
@@ -26,16 +27,20 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 	panic(reason)
 }
 
-// logScriptMessage logs a text that a script passed to redis.log. The text is an attribute, so that it cannot be taken for a message of the server.
+// logScriptMessage logs a text that a script passed to redis.log. The text is an attribute, so that
+// it cannot be taken for a message of the server.
 func (srv *Server) logScriptMessage(level int, text string) {
 	levels := [...]slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn}
 	srv.log.Log(context.Background(), levels[level], "redis.log", "text", text)
 }
 
-// writeErrorLogInterval is the shortest time between two log lines about failed writes of the store.
+// writeErrorLogInterval is the shortest time between two log lines about failed writes of the
+// store.
 const writeErrorLogInterval = time.Second
 
-// writeErrors limits how often failed writes of the store are retried and logged. Pebble itself retries at once, thousands of times a second, and each error contains a page of stack trace. If all were logged, a full disk would cause gigabytes of log within an hour.
+// writeErrors limits how often failed writes of the store are retried and logged. Pebble itself
+// retries at once, thousands of times a second, and each error contains a page of stack trace. If
+// all were logged, a full disk would cause gigabytes of log within an hour.
 type writeErrors struct {
 	log *slog.Logger
 
@@ -57,10 +62,12 @@ func (t *writeErrors) report(err error) {
 	}
 }
 
-// retryPause is how long the store must wait before it repeats a failed write. Each attempt costs a new file, and errors with their stack traces.
+// retryPause is how long the store must wait before it repeats a failed write. Each attempt costs a
+// new file, and errors with their stack traces.
 const retryPause = 100 * time.Millisecond
 
-// backOff blocks for retryPause if a write failed just before. Pebble's goroutines call it before they write a table.
+// backOff blocks for retryPause if a write failed just before. Pebble's goroutines call it before
+// they write a table.
 func (t *writeErrors) backOff() {
 	t.mu.Lock()
 	failed := time.Since(t.lastAt) < retryPause
@@ -70,7 +77,8 @@ func (t *writeErrors) backOff() {
 	}
 }
 
-// ongoing reports whether the store's writes still fail. Pebble retries a failed write soon, so they have recovered if there was no error for writeErrorLogInterval.
+// ongoing reports whether the store's writes still fail. Pebble retries a failed write soon, so
+// they have recovered if there was no error for writeErrorLogInterval.
 func (t *writeErrors) ongoing() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestPlainPort: with tls-cluster, a client without TLS is told the ports that it can use, on each member.
+// TestPlainPort: with tls-cluster, a client without TLS is told the ports that it can use, on each
+// member.
 func TestPlainPort(t *testing.T) {
 	t.Parallel()
 	ca := certs.NewAuthority(t)

@@ -16,23 +16,27 @@ import (
 
 // How often maintenance runs, and how much it does at a time.
 const (
-	maintenanceInterval   = 100 * time.Millisecond
-	expiredPerEntry       = 500                   // keys or fields that one request expires; keeps apply under a few milliseconds
-	compactPerEntryMin    = 100                   // versions that one request of compactStep frees at least
-	compactBacklogDivisor = 1000                  // compactStep frees one more version per this many pending ones: a deleted key may leave a million elements
-	compactPerEntryMax    = 1000                  // versions that one request of compactStep frees at most: half a millisecond of apply
-	compactPause          = 20 * time.Millisecond // between two requests of compactStep, so that fewer than one write in a hundred waits for one
-	compactPauseIdle      = 2 * time.Millisecond  // between two requests of compactStep while no client of any node writes
-	ageSampleInterval     = time.Second           // between two samples of the revision, for history-max-age
-	logTimeLagMax         = 10 * time.Second      // log time advances at least this often
-	offloadBytesMax       = 64 << 20              // bytes of values that one maintenance step offloads
-	offloadStepsPerLock   = 1000                  // keys visited per acquisition of the store's lock: well under a millisecond
-	offloadLocksMax       = 20                    // acquisitions of that lock in one maintenance step
-	offloadRepeatBytesMin = 1 << 20               // bytes that a step must have freed for the next step to follow at once
+	maintenanceInterval = 100 * time.Millisecond
+	expiredPerEntry     = 500 // keys or fields that one request expires; keeps apply under a few milliseconds
+	compactPerEntryMin  = 100 // versions that one request of compactStep frees at least
+	// compactStep frees one more version per this many pending ones: a deleted key may leave a
+	// million elements
+	compactBacklogDivisor = 1000
+	compactPerEntryMax    = 1000 // versions that one request of compactStep frees at most: half a millisecond of apply
+	// between two requests of compactStep, so that fewer than one write in a hundred waits for one
+	compactPause          = 20 * time.Millisecond
+	compactPauseIdle      = 2 * time.Millisecond // between two requests of compactStep while no client of any node writes
+	ageSampleInterval     = time.Second          // between two samples of the revision, for history-max-age
+	logTimeLagMax         = 10 * time.Second     // log time advances at least this often
+	offloadBytesMax       = 64 << 20             // bytes of values that one maintenance step offloads
+	offloadStepsPerLock   = 1000                 // keys visited per acquisition of the store's lock: well under a millisecond
+	offloadLocksMax       = 20                   // acquisitions of that lock in one maintenance step
+	offloadRepeatBytesMin = 1 << 20              // bytes that a step must have freed for the next step to follow at once
 	housekeepingInterval  = time.Second
 )
 
-// maintenance runs the node's background tasks. The leader expires and evicts keys and compacts history for the whole group. Each node looks after its own memory, disk space and idle clients.
+// maintenance runs the node's background tasks. The leader expires and evicts keys and compacts
+// history for the whole group. Each node looks after its own memory, disk space and idle clients.
 type maintenance struct {
 	srv                  *Server
 	stopping             chan struct{}
@@ -47,7 +51,9 @@ type maintenance struct {
 	lastChanges          atomic.Int64     // Writer.Changes when wakeAfterPause was last called
 	revisionSamples      []revisionSample // oldest first
 	idleDetector         memory.IdleDetector
-	releasing            atomic.Bool // memory or disk space is being returned to the system. Only one of them runs at a time, since both flush the store
+	// memory or disk space is being returned to the system. Only one of them runs at a time, since
+	// both flush the store
+	releasing atomic.Bool
 
 	lastReclaimed reclaimState // the state of the store when reclaim last began
 	nextReclaimAt atomic.Int64 // monotonic nanoseconds; reclaim may begin again from then on
@@ -70,7 +76,9 @@ func startMaintenance(srv *Server) *maintenance {
 	return c
 }
 
-// stop prevents further tasks from starting, and wait returns when the running ones are done. The batcher must be closed between the two calls. Otherwise a task that waits for a batch, such as the takeover on a leader without a quorum, could delay wait by write-timeout.
+// stop prevents further tasks from starting, and wait returns when the running ones are done. The
+// batcher must be closed between the two calls. Otherwise a task that waits for a batch, such as
+// the takeover on a leader without a quorum, could delay wait by write-timeout.
 func (c *maintenance) stop() { close(c.stopping) }
 func (c *maintenance) wait() { c.done.Wait() }
 
@@ -91,7 +99,8 @@ func (c *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task f
 	}
 }
 
-// step frees memory. On the leader it then proposes the next piece of expiry, eviction or compaction, unless an earlier proposal is still pending.
+// step frees memory. On the leader it then proposes the next piece of expiry, eviction or
+// compaction, unless an earlier proposal is still pending.
 func (c *maintenance) step() {
 	c.srv.enforceMaxMemory()
 	c.srv.pinHistory()
@@ -105,7 +114,8 @@ func (c *maintenance) step() {
 	if c.pendingProposals.Load() > 0 {
 		return
 	}
-	keysFrozen := c.srv.clients.Paused() || c.srv.machine.IsReplica() // no key may change during CLIENT PAUSE; in a replica group, the source expires and evicts keys
+	// no key may change during CLIENT PAUSE; in a replica group, the source expires and evicts keys
+	keysFrozen := c.srv.clients.Paused() || c.srv.machine.IsReplica()
 	if c.activeExpire.Load() && !keysFrozen && c.expire() {
 		return
 	}
@@ -120,7 +130,8 @@ func (c *maintenance) step() {
 	}
 }
 
-// ensureTakeover reports whether this leader has completed Group.TakeOver for its term. If not, it starts that on another goroutine. Only step calls it.
+// ensureTakeover reports whether this leader has completed Group.TakeOver for its term. If not, it
+// starts that on another goroutine. Only step calls it.
 func (c *maintenance) ensureTakeover(l replica.Leader) bool {
 	if c.takeoverTerm.Load() == l.Term {
 		return true
@@ -137,7 +148,8 @@ func (c *maintenance) ensureTakeover(l replica.Leader) bool {
 	return false
 }
 
-// propose submits a maintenance request. Once its outcome is known, the next step follows at once, so that a backlog does not take a tick per step.
+// propose submits a maintenance request. Once its outcome is known, the next step follows at once,
+// so that a backlog does not take a tick per step.
 func (c *maintenance) propose(db uint32, args ...[]byte) { c.proposeThen(c.wake, db, args...) }
 
 func (c *maintenance) proposeThen(then func(), db uint32, args ...[]byte) {
@@ -156,7 +168,8 @@ func (c *maintenance) wake() {
 	}
 }
 
-// wakeAfterPause requests another step after a short time, which is shorter if nothing was written since the last call.
+// wakeAfterPause requests another step after a short time, which is shorter if nothing was written
+// since the last call.
 func (c *maintenance) wakeAfterPause() {
 	changed := c.srv.writer.Changes()
 	pause := compactPause
@@ -166,7 +179,8 @@ func (c *maintenance) wakeAfterPause() {
 	time.AfterFunc(pause, c.wake)
 }
 
-// expire proposes to expire the keys, fields and leases that are due by this node's estimate of log time. Apply checks them again, by log time itself. expire reports whether there were any.
+// expire proposes to expire the keys, fields and leases that are due by this node's estimate of log
+// time. Apply checks them again, by log time itself. expire reports whether there were any.
 func (c *maintenance) expire() bool {
 	srv := c.srv
 	now := srv.clock.Estimate()
@@ -196,7 +210,8 @@ func (c *maintenance) expire() bool {
 	return len(due)+len(fields)+len(leases) > 0
 }
 
-// anyLocked reports whether a background request has locked a database. An eviction might break its lock, and would count its staged keys as data.
+// anyLocked reports whether a background request has locked a database. An eviction might break its
+// lock, and would count its staged keys as data.
 func (c *maintenance) anyLocked() bool {
 	m := c.srv.machine
 	defer m.RUnlock()
@@ -216,7 +231,8 @@ func (c *maintenance) evict() bool {
 	return proposed
 }
 
-// compactStep proposes to free a bounded number of the versions that compaction has passed. It reports whether there were any.
+// compactStep proposes to free a bounded number of the versions that compaction has passed. It
+// reports whether there were any.
 func (c *maintenance) compactStep() bool {
 	garbage := c.srv.writer.CountGarbage()
 	if garbage == 0 {
@@ -229,10 +245,14 @@ func (c *maintenance) compactStep() bool {
 // baseMemory approximates the memory of a process without data. No key fits into a lower maxmemory.
 const baseMemory = 1 << 20
 
-// loadHeadroomDivisor keeps 1/loadHeadroomDivisor of maxmemory free of cold values that are loaded by reads. Otherwise such values would push each other out.
+// loadHeadroomDivisor keeps 1/loadHeadroomDivisor of maxmemory free of cold values that are loaded
+// by reads. Otherwise such values would push each other out.
 const loadHeadroomDivisor = 8
 
-// enforceMaxMemory keeps memory below maxmemory under the policy noeviction. It offloads the values of keys and elements, which are also on disk. If what remains is still above maxmemory, writes that need more space are refused. History does not count for that: retention keeps it small, and no write should be refused because of old versions.
+// enforceMaxMemory keeps memory below maxmemory under the policy noeviction. It offloads the values
+// of keys and elements, which are also on disk. If what remains is still above maxmemory, writes
+// that need more space are refused. History does not count for that: retention keeps it small, and
+// no write should be refused because of old versions.
 func (srv *Server) enforceMaxMemory() {
 	limit := srv.conf.Bytes("maxmemory")
 	if limit == 0 || srv.writer.Evicts() {
@@ -261,7 +281,8 @@ func (srv *Server) memoryUsed() mvcc.MemoryStats {
 	return srv.machine.Space().Store.MemoryUsed()
 }
 
-// offload drops values from memory that were not used recently, and returns how many bytes that freed.
+// offload drops values from memory that were not used recently, and returns how many bytes that
+// freed.
 func (srv *Server) offload(bytes int64) (freed int64) {
 	for n := 0; n < offloadLocksMax && freed < bytes; n++ {
 		freed += srv.machine.Offload(bytes-freed, offloadStepsPerLock)

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestFollowerWritesFreeGarbage: the writes of any node free compacted versions. Otherwise the leader would need many entries of its own for that.
+// TestFollowerWritesFreeGarbage: the writes of any node free compacted versions. Otherwise the
+// leader would need many entries of its own for that.
 func TestFollowerWritesFreeGarbage(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)
@@ -30,7 +31,8 @@ func TestFollowerWritesFreeGarbage(t *testing.T) {
 	})
 }
 
-// TestHistoryAges: versions superseded longer ago than history-max-age cannot be read, although nothing else limits history.
+// TestHistoryAges: versions superseded longer ago than history-max-age cannot be read, although
+// nothing else limits history.
 func TestHistoryAges(t *testing.T) {
 	t.Parallel()
 	c := startNode(t, "--history-max-age", "1s", "--history-max-changes", "0", "--history-max-bytes", "0").wire(t)
@@ -48,7 +50,8 @@ func TestHistoryAges(t *testing.T) {
 	})
 }
 
-// runHousekeeping returns after a complete round of housekeeping that began after the call. The second request is received when the first round is over.
+// runHousekeeping returns after a complete round of housekeeping that began after the call. The
+// second request is received when the first round is over.
 func (c *maintenance) runHousekeeping() {
 	c.housekeepingRequests <- struct{}{}
 	c.housekeepingRequests <- struct{}{}

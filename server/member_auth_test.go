@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestMemberWithoutPassword: a node that joins a protected group without its own requirepass requires from clients the password that members use among themselves.
+// TestMemberWithoutPassword: a node that joins a protected group without its own requirepass
+// requires from clients the password that members use among themselves.
 func TestMemberWithoutPassword(t *testing.T) {
 	t.Parallel()
 	first, second := newGroupNode(t), newGroupNode(t)
@@ -34,12 +35,14 @@ func TestMemberWithoutPassword(t *testing.T) {
 	protected("after a restart without join")
 }
 
-// TestLeftoverOfReplication: a single node does not require masterauth, which the configuration of a former Redis replica may contain.
+// TestLeftoverOfReplication: a single node does not require masterauth, which the configuration of
+// a former Redis replica may contain.
 func TestLeftoverOfReplication(t *testing.T) {
 	startNode(t, "--masterauth", "secret").dial(t).Want("GET a", "(nil)")
 }
 
-// TestBadAddresses: a member address or name that would break a line of a file or a reply is refused.
+// TestBadAddresses: a member address or name that would break a line of a file or a reply is
+// refused.
 func TestBadAddresses(t *testing.T) {
 	c := startNode(t).dial(t)
 	for _, line := range []string{

@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestRemoveKeepsQuorum: with one of three voters down, removing another one would leave two, of which only one is reachable.
+// TestRemoveKeepsQuorum: with one of three voters down, removing another one would leave two, of
+// which only one is reachable.
 func TestRemoveKeepsQuorum(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
@@ -30,7 +31,8 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 	talk.Until(t, "the one that is down is removed", func() bool { return asked.do(t, "RAFT REMOVE "+down.addr()).String() == "OK" })
 }
 
-// TestNewLeaderExtendsLeases: holders of a lease could not reach a leader while there was none, so the next one gives each lease its full time again.
+// TestNewLeaderExtendsLeases: holders of a lease could not reach a leader while there was none, so
+// the next one gives each lease its full time again.
 func TestNewLeaderExtendsLeases(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -57,7 +59,8 @@ func TestNewLeaderExtendsLeases(t *testing.T) {
 	}
 }
 
-// TestLongReadsNeedQuorum: a member that may have missed writes does not answer KEYS from its own data.
+// TestLongReadsNeedQuorum: a member that may have missed writes does not answer KEYS from its own
+// data.
 func TestLongReadsNeedQuorum(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)

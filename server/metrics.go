@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// collector collects the metrics for each request of /metrics. It reads counters that the server keeps anyway, so metrics cost commands nothing.
+// collector collects the metrics for each request of /metrics. It reads counters that the server
+// keeps anyway, so metrics cost commands nothing.
 type collector struct{ srv *Server }
 
 // metric declares one metric. value is called for each request of /metrics.
@@ -30,34 +31,77 @@ const (
 func nodeMetrics() []metric {
 	return []metric{
 		{"redoubt_up_seconds", "Time since the process started.", gauge, func(srv *Server) float64 { return srv.clock.Up().Seconds() }},
-		{"redoubt_ready", "1 if this node has started and knows a leader; /readyz asks a quorum as well.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.notReadyReason() == "")) }},
-		{"redoubt_connections", "Client connections that are open.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Connected) }},
-		{"redoubt_connections_total", "Client connections accepted.", counter, func(srv *Server) float64 { return float64(srv.stats.Connections.Load()) }},
-		{"redoubt_connections_rejected_total", "Client connections refused, as there were too many.", counter, func(srv *Server) float64 { return float64(srv.stats.RejectedConnections.Load()) }},
-		{"redoubt_connections_evicted_total", "Client connections closed, as all together took more memory than maxmemory-clients.", counter, func(srv *Server) float64 { return float64(srv.stats.EvictedClients.Load()) }},
-		{"redoubt_clients_blocked", "Clients that wait in a blocking command.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Blocked) }},
-		{"redoubt_input_bytes_total", "Bytes read from clients.", counter, func(srv *Server) float64 { return float64(srv.stats.InputBytes.Load()) }},
-		{"redoubt_output_bytes_total", "Bytes written to clients.", counter, func(srv *Server) float64 { return float64(srv.stats.OutputBytes.Load()) }},
-		{"redoubt_error_replies_total", "Replies that were errors.", counter, func(srv *Server) float64 { return float64(srv.stats.ErrorReplies.Load()) }},
-		{"redoubt_keys_expired_total", "Keys that ended at their deadline.", counter, func(srv *Server) float64 { return float64(srv.expiredKeys()) }},
-		{"redoubt_keys_evicted_total", "Keys evicted for want of memory.", counter, func(srv *Server) float64 { return float64(srv.evictedKeys()) }},
-		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Channels) }},
-		{"redoubt_pubsub_patterns", "Patterns with subscribers on this node.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Patterns) }},
-		{"redoubt_slowlog_length", "Entries of the slow log.", gauge, func(srv *Server) float64 { return float64(srv.stats.Slow.Len()) }},
-		{"redoubt_batches_applied_total", "Batches applied, of all nodes.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Batches) }},
-		{"redoubt_requests_applied_total", "Requests applied, of all nodes.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Requests) }},
-		{"redoubt_log_bytes_applied_total", "Bytes of log entries applied.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Bytes) }},
-		{"redoubt_handler_panics_total", "Commands rolled back since their code broke.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Panics) }},
-		{"redoubt_log_time_lag_seconds", "How far applied log time is behind this node's estimate.", gauge, func(srv *Server) float64 { return float64(srv.clock.Estimate()-srv.machine.LogTime()) / 1000 }},
-		{"redoubt_alarm_nospace", "1 while growing writes are refused for want of disk space.", gauge, func(srv *Server) float64 {
-			return float64(boolNumber(srv.writer.Guard.NoSpace.Load() || srv.writer.Guard.OverQuota.Load() || srv.writer.Guard.QuorumDiskFull.Load()))
+		{"redoubt_ready", "1 if this node has started and knows a leader; /readyz asks a quorum as well.", gauge, func(
+			srv *Server,
+		) float64 {
+			return float64(boolNumber(srv.notReadyReason() == ""))
 		}},
-		{"redoubt_alarms", "Alarms that are raised, as RAFT ALARM LIST shows them.", gauge, func(srv *Server) float64 { return float64(len(srv.group.Alarms())) }},
-		{"redoubt_alarm_nomemory", "1 while growing writes are refused for want of memory.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.writer.Guard.NoMemory.Load())) }},
+		{"redoubt_connections", "Client connections that are open.", gauge, func(srv *Server) float64 {
+			return float64(srv.clients.Count().Connected)
+		}},
+		{"redoubt_connections_total", "Client connections accepted.", counter, func(srv *Server) float64 {
+			return float64(srv.stats.Connections.Load())
+		}},
+		{"redoubt_connections_rejected_total", "Client connections refused, as there were too many.", counter, func(srv *Server) float64 {
+			return float64(srv.stats.RejectedConnections.Load())
+		}},
+		{"redoubt_connections_evicted_total", "Client connections closed, as all together took more memory than maxmemory-clients.",
+			counter, func(srv *Server) float64 { return float64(srv.stats.EvictedClients.Load()) }},
+		{"redoubt_clients_blocked", "Clients that wait in a blocking command.", gauge, func(srv *Server) float64 {
+			return float64(srv.clients.Count().Blocked)
+		}},
+		{"redoubt_input_bytes_total", "Bytes read from clients.", counter, func(srv *Server) float64 {
+			return float64(srv.stats.InputBytes.Load())
+		}},
+		{"redoubt_output_bytes_total", "Bytes written to clients.", counter, func(srv *Server) float64 {
+			return float64(srv.stats.OutputBytes.Load())
+		}},
+		{"redoubt_error_replies_total", "Replies that were errors.", counter, func(srv *Server) float64 {
+			return float64(srv.stats.ErrorReplies.Load())
+		}},
+		{"redoubt_keys_expired_total", "Keys that ended at their deadline.", counter, func(srv *Server) float64 {
+			return float64(srv.expiredKeys())
+		}},
+		{"redoubt_keys_evicted_total", "Keys evicted for want of memory.", counter, func(srv *Server) float64 {
+			return float64(srv.evictedKeys())
+		}},
+		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 {
+			return float64(srv.clients.Count().Channels)
+		}},
+		{"redoubt_pubsub_patterns", "Patterns with subscribers on this node.", gauge, func(srv *Server) float64 {
+			return float64(srv.clients.Count().Patterns)
+		}},
+		{"redoubt_slowlog_length", "Entries of the slow log.", gauge, func(srv *Server) float64 { return float64(srv.stats.Slow.Len()) }},
+		{"redoubt_batches_applied_total", "Batches applied, of all nodes.", counter, func(srv *Server) float64 {
+			return float64(srv.machine.Stats().Batches)
+		}},
+		{"redoubt_requests_applied_total", "Requests applied, of all nodes.", counter, func(srv *Server) float64 {
+			return float64(srv.machine.Stats().Requests)
+		}},
+		{"redoubt_log_bytes_applied_total", "Bytes of log entries applied.", counter, func(srv *Server) float64 {
+			return float64(srv.machine.Stats().Bytes)
+		}},
+		{"redoubt_handler_panics_total", "Commands rolled back since their code broke.", counter, func(srv *Server) float64 {
+			return float64(srv.machine.Stats().Panics)
+		}},
+		{"redoubt_log_time_lag_seconds", "How far applied log time is behind this node's estimate.", gauge, func(srv *Server) float64 {
+			return float64(srv.clock.Estimate()-srv.machine.LogTime()) / 1000
+		}},
+		{"redoubt_alarm_nospace", "1 while growing writes are refused for want of disk space.", gauge, func(srv *Server) float64 {
+			return float64(boolNumber(srv.writer.Guard.NoSpace.Load() || srv.writer.Guard.OverQuota.Load() ||
+				srv.writer.Guard.QuorumDiskFull.Load()))
+		}},
+		{"redoubt_alarms", "Alarms that are raised, as RAFT ALARM LIST shows them.", gauge, func(srv *Server) float64 {
+			return float64(len(srv.group.Alarms()))
+		}},
+		{"redoubt_alarm_nomemory", "1 while growing writes are refused for want of memory.", gauge, func(srv *Server) float64 {
+			return float64(boolNumber(srv.writer.Guard.NoMemory.Load()))
+		}},
 	}
 }
 
-// Describe sends nothing, since the metrics depend on which commands were called. The registry then checks them when they are collected.
+// Describe sends nothing, since the metrics depend on which commands were called. The registry then
+// checks them when they are collected.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends all metrics. It is called for each request of /metrics.
@@ -79,23 +123,29 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 
 // collectAlarms sends one metric for each alarm that redoubt_alarms counts.
 func (srv *Server) collectAlarms(to chan<- prometheus.Metric) {
-	raised := prometheus.NewDesc("redoubt_alarm_raised", "1 for each alarm that is raised, with the client address of the member that has the fault.", []string{"alarm", "member"}, nil)
+	raised := prometheus.NewDesc("redoubt_alarm_raised",
+		"1 for each alarm that is raised, with the client address of the member that has the fault.", []string{"alarm", "member"}, nil)
 	for _, a := range srv.group.Alarms() {
 		to <- prometheus.MustNewConstMetric(raised, gauge, 1, a.Name, strings.ToValidUTF8(cmp.Or(a.Member, members.FormatID(a.Node)), "_"))
 	}
 }
 
-// collectGroup sends the version of the program, the sync times of the Raft log and the round trips to the other members.
+// collectGroup sends the version of the program, the sync times of the Raft log and the round trips
+// to the other members.
 func (srv *Server) collectGroup(to chan<- prometheus.Metric) {
-	build := prometheus.NewDesc("redoubt_build_info", "1, with the version of the program and of Go.", []string{"version", "go_version"}, nil)
+	build := prometheus.NewDesc("redoubt_build_info", "1, with the version of the program and of Go.", []string{
+		"version", "go_version",
+	}, nil)
 	to <- prometheus.MustNewConstMetric(build, gauge, 1, srv.version, runtime.Version())
 	syncs := srv.replica.SyncTimes()
 	fsync := prometheus.NewDesc("redoubt_fsync_seconds", "Time to have a record of the Raft log on the disk.", nil, nil)
 	to <- prometheus.MustNewConstHistogram(fsync, syncs.Count, syncs.Sum.Seconds(), syncs.Within)
-	trip := prometheus.NewDesc("redoubt_member_round_trip_seconds", "The shortest round trip to another member of late, by its client address.", []string{"member"}, nil)
+	trip := prometheus.NewDesc("redoubt_member_round_trip_seconds",
+		"The shortest round trip to another member of late, by its client address.", []string{"member"}, nil)
 	for _, m := range srv.group.Members() {
 		if h, ok := srv.group.RecentStatus(m.Node); ok && h.RoundTrip() > 0 {
-			to <- prometheus.MustNewConstMetric(trip, gauge, h.RoundTrip().Seconds(), strings.ToValidUTF8(cmp.Or(m.Client, members.FormatID(m.Node)), "_"))
+			to <- prometheus.MustNewConstMetric(trip, gauge, h.RoundTrip().Seconds(),
+				strings.ToValidUTF8(cmp.Or(m.Client, members.FormatID(m.Node)), "_"))
 		}
 	}
 }
@@ -110,13 +160,15 @@ func (srv *Server) collectRaft(emit emitMetric) {
 	emit("redoubt_raft_members", "Members of the group.", gauge, float64(len(r.Members)))
 	emit("redoubt_raft_applied_index", "Index of the last entry applied.", gauge, float64(r.Applied))
 	emit("redoubt_raft_log_entries", "Entries that the log holds.", gauge, float64(r.LogLast-r.LogFirst+1))
-	emit("redoubt_leader_changes_total", "Times that this node has seen another member begin to lead.", counter, float64(srv.replica.LeaderChanges()))
+	emit("redoubt_leader_changes_total", "Times that this node has seen another member begin to lead.", counter,
+		float64(srv.replica.LeaderChanges()))
 	if free, err := diskspace.Free(srv.conf.String("dir")); err == nil {
 		emit("redoubt_disk_free_bytes", "Free disk space that the server may use.", gauge, float64(free))
 	}
 	counts := srv.writer.Batcher.Counts()
 	requests, bytes := srv.writer.Batcher.Backlog()
-	emit("redoubt_commit_seconds", "Moving average of the time from proposal to applied, an fsync and a trip to a quorum among it.", gauge, counts.Commit.Seconds())
+	emit("redoubt_commit_seconds", "Moving average of the time from proposal to applied, an fsync and a trip to a quorum among it.", gauge,
+		counts.Commit.Seconds())
 	emit("redoubt_batches_proposed_again_total", "Proposals of batches proposed before.", counter, float64(counts.Retries))
 	emit("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.Abandoned))
 	emit("redoubt_backlog_requests", "Requests that wait for a batch or are in one under way.", gauge, float64(requests))
@@ -142,7 +194,8 @@ func (srv *Server) collectData(emit emitMetric) {
 	emit("redoubt_disk_bytes", "Disk space that the state takes.", gauge, float64(store.DiskUsed()))
 }
 
-// collectCommands sends the statistics of each command that was called, with its name as a label. The name of a subcommand is container|name.
+// collectCommands sends the statistics of each command that was called, with its name as a label.
+// The name of a subcommand is container|name.
 func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 	labels := []string{"command"}
 	calls := prometheus.NewDesc("redoubt_commands_total", "Commands run, by name.", labels, nil)

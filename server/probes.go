@@ -32,14 +32,17 @@ const (
 	probeIdleTimeout   = time.Minute // how long a connection may have no request
 )
 
-// probes is the HTTP server of a node: /livez, /readyz, /metrics, /debug/pprof/ and the web console. It starts before the store is loaded, so that a monitor can distinguish a node that hangs from one that is loading or waiting for other members.
+// probes is the HTTP server of a node: /livez, /readyz, /metrics, /debug/pprof/ and the web
+// console. It starts before the store is loaded, so that a monitor can distinguish a node that
+// hangs from one that is loading or waiting for other members.
 type probes struct {
 	http      *http.Server
 	listeners []net.Listener
 	registry  *prometheus.Registry
 }
 
-// startProbes listens on metrics-port at the addresses of bind. It returns nil if metrics-port is 0.
+// startProbes listens on metrics-port at the addresses of bind. It returns nil if metrics-port is
+// 0.
 func startProbes(srv *Server) (*probes, error) {
 	port := srv.conf.Int("metrics-port")
 	if port == 0 {
@@ -51,7 +54,9 @@ func startProbes(srv *Server) (*probes, error) {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.HandleFunc("GET /readyz", srv.serveReadyz)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax}))
-	for path, profile := range map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace, "symbol": pprof.Symbol} {
+	for path, profile := range map[string]http.HandlerFunc{
+		"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace, "symbol": pprof.Symbol,
+	} {
 		mux.HandleFunc("GET /debug/pprof/"+path, srv.debugOnly(profile))
 	}
 	mux.Handle(console.Path, console.New(consoleNode{srv}, srv.log))
@@ -81,7 +86,8 @@ func (p *probes) registerMetrics(srv *Server) error {
 	return p.registry.Register(collector{srv})
 }
 
-// debugOnly restricts Go's profiles to the clients that enable-debug-command allows to run DEBUG. pprof's page with the command line is not served at all, since that may contain a password.
+// debugOnly restricts Go's profiles to the clients that enable-debug-command allows to run DEBUG.
+// pprof's page with the command line is not served at all, since that may contain a password.
 func (srv *Server) debugOnly(handler http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, err := netip.ParseAddrPort(r.RemoteAddr)
@@ -100,7 +106,8 @@ func (p *probes) serve(l net.Listener, log *slog.Logger) {
 	}
 }
 
-// stop closes the listeners and all connections. It does not wait for requests under way, since a probe can ask again.
+// stop closes the listeners and all connections. It does not wait for requests under way, since a
+// probe can ask again.
 func (p *probes) stop() {
 	if p == nil {
 		return
@@ -122,13 +129,16 @@ func (srv *Server) notReadyReason() string {
 	return ""
 }
 
-// isLoadingData reports whether the node still opens its store or imports the data of a redis-server. It cannot serve before that is done.
+// isLoadingData reports whether the node still opens its store or imports the data of a
+// redis-server. It cannot serve before that is done.
 func (srv *Server) isLoadingData() bool { return srv.openingStore.Load() || srv.importer.Importing() }
 
-// quorumWaitMin is how long a node must have waited for the other members before /readyz?exclude=quorum counts it as ready.
+// quorumWaitMin is how long a node must have waited for the other members before
+// /readyz?exclude=quorum counts it as ready.
 const quorumWaitMin = 5 * time.Second
 
-// waitsOnlyForQuorum reports whether the node has waited for the other members, and for nothing else, for quorumWaitMin.
+// waitsOnlyForQuorum reports whether the node has waited for the other members, and for nothing
+// else, for quorumWaitMin.
 func (srv *Server) waitsOnlyForQuorum() bool {
 	if srv.isLoadingData() {
 		srv.quorumWaitSince.Store(0)
@@ -138,11 +148,14 @@ func (srv *Server) waitsOnlyForQuorum() bool {
 	return srv.mono()-srv.quorumWaitSince.Load() >= int64(quorumWaitMin)
 }
 
-// serveReadyz answers 200 if a linearizable read is possible on this node, and otherwise 503 with the reason.
+// serveReadyz answers 200 if a linearizable read is possible on this node, and otherwise 503 with
+// the reason.
 //
-// With exclude=quorum it also answers 200 once the node has waited only for the other members for quorumWaitMin. Kubernetes needs this: it starts the next pod of a
-// StatefulSet when the previous one is ready. If readiness required a quorum, the first pod would wait for the second for ever. Without quorumWaitMin, a
-// rolling update would stop the next pod while the previous one is still rejoining the group.
+// With exclude=quorum it also answers 200 once the node has waited only for the other members for
+// quorumWaitMin. Kubernetes needs this: it starts the next pod of a StatefulSet when the previous
+// one is ready. If readiness required a quorum, the first pod would wait for the second for ever.
+// Without quorumWaitMin, a rolling update would stop the next pod while the previous one is still
+// rejoining the group.
 func (srv *Server) serveReadyz(w http.ResponseWriter, r *http.Request) {
 	why := srv.notReadyReason()
 	if why == "" {

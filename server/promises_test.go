@@ -10,13 +10,16 @@ import (
 // TestResetForgetsTheUser: the next user of a pooled connection has to authenticate after RESET.
 func TestResetForgetsTheUser(t *testing.T) {
 	c := startNode(t, "--requirepass", "secret").wire(t)
-	for _, step := range [][2]string{{"AUTH secret", "+ OK"}, {"GET a", "$ "}, {"RESET", "+ RESET"}, {"GET a", "- NOAUTH Authentication required."}} {
+	for _, step := range [][2]string{
+		{"AUTH secret", "+ OK"}, {"GET a", "$ "}, {"RESET", "+ RESET"}, {"GET a", "- NOAUTH Authentication required."},
+	} {
 		c.Send(strings.Fields(step[0])...)
 		c.Want(step[1])
 	}
 }
 
-// TestWaitCountsWhoHasTheWrite: a member that lags behind the last write of the connection does not count for WAIT.
+// TestWaitCountsWhoHasTheWrite: a member that lags behind the last write of the connection does not
+// count for WAIT.
 func TestWaitCountsWhoHasTheWrite(t *testing.T) {
 	t.Parallel()
 	leader, learner := newGroupNode(t), newGroupNode(t)
@@ -35,7 +38,8 @@ func TestWaitCountsWhoHasTheWrite(t *testing.T) {
 	c.Want("WAIT 1 0", "(integer) 0")
 }
 
-// TestExecLooksAtMemoryAgain: a transaction that was queued while there was memory is refused when there is none.
+// TestExecLooksAtMemoryAgain: a transaction that was queued while there was memory is refused when
+// there is none.
 func TestExecLooksAtMemoryAgain(t *testing.T) {
 	n := startNode(t, "--maxmemory-policy", "volatile-lru")
 	c, other := n.dial(t), n.dial(t)

@@ -79,7 +79,8 @@ func TestSmallListsAreListpacks(t *testing.T) {
 	} {
 		c.Want(fmt.Sprint("CONFIG SET list-max-listpack-size ", l.size), "OK")
 		for n, want := range map[int]string{l.fit: `"listpack"`, l.large: `"quicklist"`} {
-			c.Run(fmt.Sprintf(`EVAL "redis.call('DEL', 'l') for i = 1, ARGV[1] do redis.call('RPUSH', 'l', ARGV[2]) end" 0 %d %s`, n, l.item))
+			c.Run(fmt.Sprintf(`EVAL "redis.call('DEL', 'l') for i = 1, ARGV[1] do redis.call('RPUSH', 'l', ARGV[2]) end" 0 %d %s`,
+				n, l.item))
 			if got := c.Run("OBJECT ENCODING l"); got != want {
 				t.Errorf("%d items of %d bytes with the size %d are a %s, want %s", n, len(l.item), l.size, got, want)
 			}

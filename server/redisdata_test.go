@@ -51,7 +51,8 @@ func TestImportOfAppendOnlyFile(t *testing.T) {
 	}
 }
 
-// TestImportDefersExpiry: a later command may extend a deadline that has passed, so redis-server expires no key before it has read all commands.
+// TestImportDefersExpiry: a later command may extend a deadline that has passed, so redis-server
+// expires no key before it has read all commands.
 func TestImportDefersExpiry(t *testing.T) {
 	dir := t.TempDir()
 	var base bytes.Buffer
@@ -79,7 +80,8 @@ func TestImportDefersExpiry(t *testing.T) {
 	c.Want("+ OK")
 }
 
-// TestImportIsForNewNodes: a program may name the same file at each start of its node. What was written since the first one stays.
+// TestImportIsForNewNodes: a program may name the same file at each start of its node. What was
+// written since the first one stays.
 func TestImportIsForNewNodes(t *testing.T) {
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "old.aof")
 	if err := os.WriteFile(file, []byte(aof("SELECT 0", "SET a 1")), 0o600); err != nil {

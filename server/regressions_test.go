@@ -2,7 +2,8 @@ package server
 
 import "testing"
 
-// TestDifferentialRegressions has the findings of the differential test that a corpus file cannot express.
+// TestDifferentialRegressions has the findings of the differential test that a corpus file cannot
+// express.
 func TestDifferentialRegressions(t *testing.T) {
 	c := startNode(t).dial(t)
 	// Seed 802: an item that is moved to where it is has been written.

@@ -15,13 +15,17 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// The size of a memtable in bytes is memTableMin plus a random part below memTableJitter, which each node chooses at startup. All members apply the same entries, and flush a memtable when it is full. With equal sizes they would all flush at the same moment. With different sizes, the members that are not flushing can form a quorum.
+// The size of a memtable in bytes is memTableMin plus a random part below memTableJitter, which
+// each node chooses at startup. All members apply the same entries, and flush a memtable when it is
+// full. With equal sizes they would all flush at the same moment. With different sizes, the members
+// that are not flushing can form a quorum.
 const (
 	memTableMin    = 6 << 20
 	memTableJitter = 4 << 20
 )
 
-// oldVersionMemoryDivisor limits a collection that is rebuilt as of an old revision to 1/oldVersionMemoryDivisor of this node's memory.
+// oldVersionMemoryDivisor limits a collection that is rebuilt as of an old revision to
+// 1/oldVersionMemoryDivisor of this node's memory.
 const oldVersionMemoryDivisor = 4
 
 // openReplica opens the state machine and this node's member of the Raft group.

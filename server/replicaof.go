@@ -16,7 +16,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// REPLICAOF makes the group replicate from a Redis server or another group: see fromredis. This file has the commands, replies and INFO fields that clients see.
+// REPLICAOF makes the group replicate from a Redis server or another group: see fromredis. This
+// file has the commands, replies and INFO fields that clients see.
 
 func (srv *Server) newImporter() *fromredis.Importer {
 	return fromredis.New(fromredis.Options{
@@ -42,10 +43,13 @@ func (srv *Server) raftPages(s *clients.Session, args [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value { return srv.importer.Pages(request, secure) })
 }
 
-// copyStallTimeout is the time after which an initial copy that makes no progress counts as stalled.
+// copyStallTimeout is the time after which an initial copy that makes no progress counts as
+// stalled.
 const copyStallTimeout = 5 * time.Second
 
-// replicaOf runs REPLICAOF. It makes the group replicate from a source, or stops that with NO ONE. Sentinel sends NO ONE to the node that it has chosen as the new master, so this node also becomes the leader.
+// replicaOf runs REPLICAOF. It makes the group replicate from a source, or stops that with NO ONE.
+// Sentinel sends NO ONE to the node that it has chosen as the new master, so this node also becomes
+// the leader.
 func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 	s.MarkSentReplicaOf()
 	if argv.Is(args[1], "NO") && argv.Is(args[2], "ONE") {
@@ -71,8 +75,10 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Simple("OK Already connected to specified master")
 	}
 	if s.IsSentinel() && srv.machine.ReplicationSource().Phase == sm.ReplicationEnded {
-		// The Sentinels of the old server take this group for a misconfigured replica. Even an empty group has clients by now.
-		return resp.Error("ERR this group has stopped following, and no Sentinel turns it back; SENTINEL RESET makes the Sentinel forget it")
+		// The Sentinels of the old server take this group for a misconfigured replica. Even an
+		// empty group has clients by now.
+		return resp.Error("ERR this group has stopped following, and no Sentinel turns it back; SENTINEL RESET makes the " +
+			"Sentinel forget it")
 	}
 	remote := s.Peer().Remote
 	return s.RunOnPool(func() resp.Value {
@@ -84,7 +90,8 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 	})
 }
 
-// proposalErrorReply returns the reply to a command for which the server proposed an internal request that failed.
+// proposalErrorReply returns the reply to a command for which the server proposed an internal
+// request that failed.
 func proposalErrorReply(err error) resp.Value {
 	if errors.Is(err, commit.ErrUndecided) {
 		return commit.OutcomeUnknown
@@ -101,14 +108,16 @@ func (srv *Server) promote(s *clients.Session) resp.Value {
 	case !source.Active():
 		return s.RunOnPool(func() resp.Value { return membershipReply(srv.makeLeader(srv.replica.ID())) })
 	case source.Phase == sm.ReplicationCopying && srv.importer.IdleTime() < copyStallTimeout:
-		return resp.Error("LOADING Redoubt is copying the data of " + source.Address + ", and has only a part of them; see master_sync_in_progress in INFO replication")
+		return resp.Error("LOADING Redoubt is copying the data of " + source.Address +
+			", and has only a part of them; see master_sync_in_progress in INFO replication")
 	}
 	remote := s.Peer().Remote
 	return s.RunOnPool(func() resp.Value {
 		if err := srv.importer.StopReplication(); err != nil {
 			return proposalErrorReply(err)
 		}
-		srv.log.Info("This group follows no other server any more, and takes writes", "followed", source.Address, "place", source.Offset, "client", remote)
+		srv.log.Info("This group follows no other server any more, and takes writes", "followed", source.Address, "place", source.Offset,
+			"client", remote)
 		if srv.isLeader() {
 			return resp.OK()
 		}
@@ -116,7 +125,8 @@ func (srv *Server) promote(s *clients.Session) resp.Value {
 	})
 }
 
-// replicaGroupRole returns the reply to ROLE while the group replicates from a source, and None otherwise.
+// replicaGroupRole returns the reply to ROLE while the group replicates from a source, and None
+// otherwise.
 func (srv *Server) replicaGroupRole() resp.Value {
 	if !srv.machine.IsReplica() {
 		return resp.None

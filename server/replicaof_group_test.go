@@ -38,8 +38,8 @@ func (c *wireClient) askPages(history string, after uint64) (a pagesHead) {
 	return a
 }
 
-// TestEvictionLeavesPinnedHistory: a full cache keeps the changes that a replica group lacks, up to a
-// quarter of maxmemory, and evicts no further keys for them.
+// TestEvictionLeavesPinnedHistory: a full cache keeps the changes that a replica group lacks, up to
+// a quarter of maxmemory, and evicts no further keys for them.
 func TestEvictionLeavesPinnedHistory(t *testing.T) {
 	t.Parallel()
 	const limit = 4 << 20
@@ -87,7 +87,8 @@ func startTLSMember(t *testing.T, ca *certs.Authority, options ...string) (n *te
 	return n, "127.0.0.1:" + strconv.Itoa(port)
 }
 
-// TestReplicaGroupGetsPlainPorts: a link without TLS can go on with another member, though members use TLS.
+// TestReplicaGroupGetsPlainPorts: a link without TLS can go on with another member, though members
+// use TLS.
 func TestReplicaGroupGetsPlainPorts(t *testing.T) {
 	t.Parallel()
 	n, _ := startTLSMember(t, certs.NewAuthority(t))

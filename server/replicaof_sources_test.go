@@ -36,14 +36,19 @@ func (r *replicaConn) awaitAck(offset int) {
 	}
 }
 
-// TestAllThatRedisLogs covers each command that Redis rewrites before it logs it, in a file and in the replication stream.
+// TestAllThatRedisLogs covers each command that Redis rewrites before it logs it, in a file and in
+// the replication stream.
 func TestAllThatRedisLogs(t *testing.T) {
 	t.Parallel()
-	log := []byte(aof("PFADD p a b", "PFCOUNT p", "PING", "CLUSTER SETSLOT 1 STABLE", "CLUSTER SYNCSLOTS FINISH", "MULTI", "put renamed 1", "EXEC",
+	log := []byte(aof("PFADD p a b", "PFCOUNT p", "PING", "CLUSTER SETSLOT 1 STABLE", "CLUSTER SYNCSLOTS FINISH", "MULTI", "put renamed 1",
+		"EXEC",
 		"XADD s 1 a b", "XADD s NOMKSTREAM MAXLEN = 1 LIMIT 5 2 LIMIT 7", "XTRIM s MINID = 2 LIMIT 5", "XIDMPRECORD s p 1 2",
 		"XADD once IDMP p 1 1 a b", "XADD once IDMP p 1 * a b", "XADD once IDMP p 1 2 a b"))
-	log = wire.AppendCommand(log, "RESTORE-ASKING", "moved", "0", string(rdb.AppendDump(nil, &rdb.Value{Type: rdb.String, String: []byte("2")})))
-	log = wire.AppendCommand(log, "FUNCTION", "LOAD", "LUA", "lib", "DESCRIPTION", "text", "redis.register_function('f', function() return 3 end)")
+	log = wire.AppendCommand(log, "RESTORE-ASKING", "moved", "0", string(rdb.AppendDump(nil, &rdb.Value{
+		Type: rdb.String, String: []byte("2"),
+	})))
+	log = wire.AppendCommand(log, "FUNCTION", "LOAD", "LUA", "lib", "DESCRIPTION", "text",
+		"redis.register_function('f', function() return 3 end)")
 	log = append(log, aof("REPLCONF GETACK *")...)
 
 	dir := t.TempDir()
@@ -84,7 +89,8 @@ func TestStalledCopyCanBeEnded(t *testing.T) {
 	talk.Until(t, "a write is taken", func() bool { return c.Run("SET k v") == "OK" })
 }
 
-// TestFollowKeepsTheDatabase: a primary sends SELECT neither after its copy nor after a reconnection.
+// TestFollowKeepsTheDatabase: a primary sends SELECT neither after its copy nor after a
+// reconnection.
 func TestFollowKeepsTheDatabase(t *testing.T) {
 	t.Parallel()
 	p, c, _ := startReplicaOf(t)

@@ -100,7 +100,8 @@ func dump(t *testing.T, pairs ...string) string {
 	return b.String()
 }
 
-// TestFollow covers the events of a replication link: a full copy, a lost connection, a failover of the primary, an offset that is no longer available, an incomplete copy, and an unknown command.
+// TestFollow covers the events of a replication link: a full copy, a lost connection, a failover of
+// the primary, an offset that is no longer available, an incomplete copy, and an unknown command.
 func TestFollow(t *testing.T) {
 	t.Parallel()
 	p := newPrimary(t)
@@ -138,7 +139,8 @@ func TestFollow(t *testing.T) {
 	r.Close()
 
 	r = p.expect("PSYNC ? -1")
-	r.send(fmt.Sprintf("+FULLRESYNC %s 5\r\n$%d\r\n%s", third, len(other), other) + aof("SELECT 0", "PFCOUNT m", "INCR m", "JSON.SET m $ 1", "INCR m"))
+	r.send(fmt.Sprintf("+FULLRESYNC %s 5\r\n$%d\r\n%s", third, len(other), other) + aof("SELECT 0", "PFCOUNT m", "INCR m",
+		"JSON.SET m $ 1", "INCR m"))
 	is("INFO replication", `JSON.SET`)
 	c.Want("MGET n m o", "1) (nil)\n2) \"2\"\n3) \"2\"")
 	c.Contains("INFO replication", "master_link_status:down")

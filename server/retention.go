@@ -33,7 +33,9 @@ func zeroAsUnlimited(limit int64) int64 {
 	return limit
 }
 
-// enforceRetention proposes to compact history beyond history-max-age, history-max-changes and history-max-bytes. Active exports and consumers of the change feed may delay that, up to limits of their own. Only the leader does this.
+// enforceRetention proposes to compact history beyond history-max-age, history-max-changes and
+// history-max-bytes. Active exports and consumers of the change feed may delay that, up to limits
+// of their own. Only the leader does this.
 func (c *maintenance) enforceRetention() {
 	srv := c.srv
 	if srv.conf.String("compaction") == "off" {
@@ -70,11 +72,12 @@ func (c *maintenance) enforceRetention() {
 	}
 }
 
-// revisionAtMaxAge returns the revision that was current history-max-age ago, or 0 if that is not known or if there is no such limit. It knows only the revisions
-// that this process has sampled.
+// revisionAtMaxAge returns the revision that was current history-max-age ago, or 0 if that is not
+// known or if there is no such limit. It knows only the revisions that this process has sampled.
 func (c *maintenance) revisionAtMaxAge(current uint64) (rev uint64) {
 	now := c.srv.mono()
-	if n := len(c.revisionSamples); n == 0 || c.revisionSamples[n-1].rev != current && now-c.revisionSamples[n-1].at >= int64(ageSampleInterval) {
+	if n := len(c.revisionSamples); n == 0 || c.revisionSamples[n-1].rev != current &&
+		now-c.revisionSamples[n-1].at >= int64(ageSampleInterval) {
 		c.revisionSamples = append(c.revisionSamples, revisionSample{now, current})
 	}
 	age := c.srv.conf.Int("history-max-age")
@@ -90,7 +93,9 @@ func (c *maintenance) revisionAtMaxAge(current uint64) (rev uint64) {
 	return rev
 }
 
-// groupCompactionLimit returns the newest revision to which history can be compacted without a loss for consumers of the change feed on any member. For other members it uses their latest hello. ok is false if no consumer sets a limit.
+// groupCompactionLimit returns the newest revision to which history can be compacted without a loss
+// for consumers of the change feed on any member. For other members it uses their latest hello. ok
+// is false if no consumer sets a limit.
 func (srv *Server) groupCompactionLimit(compacted uint64) (rev uint64, ok bool) {
 	if rev, ok = srv.localCompactionLimit(compacted); !ok {
 		rev = math.MaxUint64
@@ -103,7 +108,8 @@ func (srv *Server) groupCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 	return rev, rev != math.MaxUint64
 }
 
-// pinHistory tells the writer which history eviction must not compact. Every member does this, since each evicts for its own writes.
+// pinHistory tells the writer which history eviction must not compact. Every member does this,
+// since each evicts for its own writes.
 func (srv *Server) pinHistory() {
 	pinned := uint64(commit.NothingPinned)
 	if srv.writer.Evicts() {
@@ -118,7 +124,9 @@ func (srv *Server) pinHistory() {
 	srv.writer.SetPinned(pinned)
 }
 
-// consumerChangesMax returns how many changes may be retained for consumers of the change feed. These may take a quarter of the available memory. Their size on disk is limited by history-max-bytes.
+// consumerChangesMax returns how many changes may be retained for consumers of the change feed.
+// These may take a quarter of the available memory. Their size on disk is limited by
+// history-max-bytes.
 func (srv *Server) consumerChangesMax() int {
 	limit := srv.memoryLimit
 	if maxMemory := srv.conf.Bytes("maxmemory"); maxMemory > 0 && (limit == 0 || maxMemory < limit) {

@@ -23,16 +23,22 @@ import (
 // openAs is groupNode.open by a program that knows a semantics version.
 func (n *groupNode) openAs(t *testing.T, semantics uint64, options ...string) error {
 	t.Helper()
-	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...), strings.NewReader(""))
+	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...),
+		strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(io.Discard, nil)), Version: "test", Fatal: func(reason string) { t.Error(reason) },
+	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(io.Discard, nil)), Version: "test", Fatal: func(
+		reason string,
+	) {
+		t.Error(reason)
+	},
 		Semantics: semantics, Commands: append(command.Families(), versionedCommands(semantics))})
 	return err
 }
 
-// versionedCommands are the commands of a program in which semantics version 2 changes MEAN and adds LATER. Both append the version that they act by to the key's value.
+// versionedCommands are the commands of a program in which semantics version 2 changes MEAN and
+// adds LATER. Both append the version that they act by to the key's value.
 func versionedCommands(semantics uint64) []command.Spec {
 	const second keyspace.Semantics = 2
 	add := func(c *command.WriteCall) (resp.Value, error) {
@@ -73,7 +79,8 @@ func openThreeAs(t *testing.T, semantics uint64) (nodes []*groupNode) {
 	return nodes
 }
 
-// assertEqualState waits until the nodes have reached the same revision, and compares all their data there.
+// assertEqualState waits until the nodes have reached the same revision, and compares all their
+// data there.
 func assertEqualState(t *testing.T, nodes []*groupNode) {
 	t.Helper()
 	nodes[0].do(t, "SET mark 1")
@@ -92,7 +99,8 @@ func assertEqualState(t *testing.T, nodes []*groupNode) {
 	}
 }
 
-// startMeanClients runs MEAN k on every node until stop is called, whatever happens to the connections.
+// startMeanClients runs MEAN k on every node until stop is called, whatever happens to the
+// connections.
 func startMeanClients(t *testing.T, nodes []*groupNode) (stop func()) {
 	t.Helper()
 	ended := make(chan struct{})
@@ -128,7 +136,8 @@ func startMeanClients(t *testing.T, nodes []*groupNode) (stop func()) {
 	}
 }
 
-// TestNewClusterIsNewest: a new group uses the newest semantics of the program that formed it, from the first client command on.
+// TestNewClusterIsNewest: a new group uses the newest semantics of the program that formed it, from
+// the first client command on.
 func TestNewClusterIsNewest(t *testing.T) {
 	n := newGroupNode(t)
 	if err := n.openAs(t, 2); err != nil {
@@ -140,7 +149,9 @@ func TestNewClusterIsNewest(t *testing.T) {
 	}
 }
 
-// TestSemanticsRiseTogether upgrades the members one by one, with clients on all of them. New commands are refused and changed ones behave as before until the last member is upgraded. The members have the same data throughout, and an old program cannot join afterwards.
+// TestSemanticsRiseTogether upgrades the members one by one, with clients on all of them. New
+// commands are refused and changed ones behave as before until the last member is upgraded. The
+// members have the same data throughout, and an old program cannot join afterwards.
 func TestSemanticsRiseTogether(t *testing.T) {
 	t.Parallel()
 	nodes := openThreeAs(t, 1)
@@ -194,12 +205,14 @@ func TestSemanticsRiseTogether(t *testing.T) {
 	if r := nodes[1].do(t, "GET m"); r.Text != "111111222222" {
 		t.Errorf("GET m = %v, want 111111222222", r)
 	}
-	if err := newGroupNode(t).openAs(t, 1, "--join", nodes[0].addr()); err == nil || !strings.Contains(err.Error(), "the cluster is at semantics version 2") {
+	if err := newGroupNode(t).openAs(t, 1, "--join", nodes[0].addr()); err == nil ||
+		!strings.Contains(err.Error(), "the cluster is at semantics version 2") {
 		t.Errorf("an old program joins: %v", err)
 	}
 }
 
-// openAtRelease2 opens a node whose log stays at the semantics version of release 0.2.0, as in a group with a member of that release.
+// openAtRelease2 opens a node whose log stays at the semantics version of release 0.2.0, as in a
+// group with a member of that release.
 func openAtRelease2(t *testing.T) *groupNode {
 	t.Helper()
 	n := newGroupNode(t)
@@ -213,7 +226,8 @@ func openAtRelease2(t *testing.T) *groupNode {
 func TestScriptsDoNotSeeNewerCommands(t *testing.T) {
 	n := openAtRelease2(t)
 	for _, call := range []string{
-		"'HOTKEYS','GET'", "'COMMANDLOG','HELP'", "'CLUSTER','SLOT-STATS'", "'RAFT','SHARD','LIST'", "'RAFT','SHARD-CALL'", "'RAFT','PAGES'",
+		"'HOTKEYS','GET'", "'COMMANDLOG','HELP'", "'CLUSTER','SLOT-STATS'", "'RAFT','SHARD','LIST'", "'RAFT','SHARD-CALL'",
+		"'RAFT','PAGES'",
 		"'REVISION','RANGE','a','b'", "'TXN','THEN'",
 	} {
 		if r := n.do(t, "EVAL return(redis.pcall("+call+")) 0"); r.Text != "ERR Unknown Redis command called from script" {
@@ -225,7 +239,8 @@ func TestScriptsDoNotSeeNewerCommands(t *testing.T) {
 	}
 }
 
-// An older member stops at a command that it does not know, even if newer members would only refuse it.
+// An older member stops at a command that it does not know, even if newer members would only refuse
+// it.
 func TestNewerInternalCommandsAreNotProposed(t *testing.T) {
 	n := openAtRelease2(t)
 	for _, line := range []string{"RAFT SHARD ALONE", `RAFT SHARD-CALL JOIN {"change":{"op":"join"}}`} {

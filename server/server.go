@@ -35,32 +35,45 @@ import (
 type Options struct {
 	Conf *conf.Set
 	Log  *slog.Logger
-	// Fatal is called if the node cannot continue, for example because the disk of the log is full or broken. It should log the reason and exit the process. If it is nil, the reason is only logged.
+	// Fatal is called if the node cannot continue, for example because the disk of the log is full
+	// or broken. It should log the reason and exit the process. If it is nil, the reason is only
+	// logged.
 	Fatal func(reason string)
-	// Shutdown is called when a client asks the process to exit, possibly before Open returns. It must not block.
+	// Shutdown is called when a client asks the process to exit, possibly before Open returns. It
+	// must not block.
 	Shutdown func(by string)
-	// Heavy is called at the beginning and at the end of work that keeps a CPU busy for a long time. It must return quickly. It may be nil.
+	// Heavy is called at the beginning and at the end of work that keeps a CPU busy for a long
+	// time. It must return quickly. It may be nil.
 	Heavy func(begins bool)
-	// Long is like Heavy, for a command that has been running for some milliseconds. It may block. It may be nil.
+	// Long is like Heavy, for a command that has been running for some milliseconds. It may block.
+	// It may be nil.
 	Long func(begins bool)
 	// Version is the program's version, as INFO shows it.
 	Version string
-	// Semantics is the newest semantics version that this node knows. By default it is the program's.
+	// Semantics is the newest semantics version that this node knows. By default it is the
+	// program's.
 	Semantics uint64
 	// Commands are the declarations of the commands on keys. The default is command.Families.
 	Commands [][]command.Spec
-	// Recognition is how long a node that forms a new group waits before it accepts writes. If members of another group know its address, they contact it in this time, and it raises an alarm: see members.Group.RaisePendingForeignAlarm.
+	// Recognition is how long a node that forms a new group waits before it accepts writes. If
+	// members of another group know its address, they contact it in this time, and it raises an
+	// alarm: see members.Group.RaisePendingForeignAlarm.
 	Recognition time.Duration
 	// Wall is this machine's wall clock; time.Now by default.
 	Wall func() time.Time
-	// OwnFiles is the number of file descriptors reserved for everything but clients. Half of them are for the store, and a quarter
-	// for connections from other members. 0 means no limit.
+	// OwnFiles is the number of file descriptors reserved for everything but clients. Half of them
+	// are for the store, and a quarter for connections from other members. 0 means no limit.
 	OwnFiles int
-	// ClientRoom returns how many of the given number of clients this process has file descriptors for. Nil means all.
+	// ClientRoom returns how many of the given number of clients this process has file descriptors
+	// for. Nil means all.
 	ClientRoom func(clients int64) int64
-	// SocketPerm is the mode of the unix socket if unixsocketperm is not set. 0 leaves the mode to the umask.
+	// SocketPerm is the mode of the unix socket if unixsocketperm is not set. 0 leaves the mode to
+	// the umask.
 	SocketPerm os.FileMode
-	// Import is the path of a redis-server's data that a new node loads: an RDB file, an append-only file, or the folder of an append-only file. By default the node looks for such files in its own directory. It ignores them if it has data already, joins other nodes, or has replicaof set.
+	// Import is the path of a redis-server's data that a new node loads: an RDB file, an
+	// append-only file, or the folder of an append-only file. By default the node looks for such
+	// files in its own directory. It ignores them if it has data already, joins other nodes, or has
+	// replicaof set.
 	Import string
 }
 
@@ -116,13 +129,15 @@ type Server struct {
 	closeOnce      sync.Once
 }
 
-// Open starts a node in this order: directory, state machine, Raft, client ports, replay of the log. When it returns,
-// the node serves clients.
+// Open starts a node in this order: directory, state machine, Raft, client ports, replay of the
+// log. When it returns, the node serves clients.
 func Open(o Options) (*Server, error) {
 	if o.Fatal == nil {
 		o.Fatal = func(reason string) { o.Log.Error(reason) }
 	}
-	srv := &Server{memoryLimit: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall), newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientCapacity: o.ClientRoom, writeErrors: writeErrors{log: o.Log}}
+	srv := &Server{memoryLimit: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall),
+		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientCapacity: o.ClientRoom,
+		writeErrors: writeErrors{log: o.Log}}
 	srv.captureLog()
 	srv.disk.Conf, srv.disk.Log, srv.disk.OnFull = srv.conf, srv.log, srv.onDiskFull
 	srv.runID = fmt.Sprintf("%016x%016x%08x", rand.Uint64(), rand.Uint64(), rand.Uint32())
@@ -131,7 +146,9 @@ func Open(o Options) (*Server, error) {
 	}
 	srv.pool = pool.New(o.Heavy)
 	srv.pool.OnLongWork = o.Long
-	srv.writer = commit.New(commit.Options{Conf: srv.conf, Log: srv.log, Clock: srv.clock, ReserveLogSpace: srv.disk.Spend, Memory: srv.memoryLimit})
+	srv.writer = commit.New(commit.Options{
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, ReserveLogSpace: srv.disk.Spend, Memory: srv.memoryLimit,
+	})
 	srv.shards = srv.newShards()
 	var err error
 	if srv.clients, err = srv.newClients(o); err != nil {
@@ -188,7 +205,9 @@ func (srv *Server) openMember(dir string, o Options) error {
 	return nil
 }
 
-// beginServing opens the client ports first, because other members may have to query this node before any of them can proceed. Then it waits until the log is replayed and the first entry of this process is applied. Last, it starts the work that needs both.
+// beginServing opens the client ports first, because other members may have to query this node
+// before any of them can proceed. Then it waits until the log is replayed and the first entry of
+// this process is applied. Last, it starts the work that needs both.
 func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.disk.Check() // the first periodic check comes a second later, and clients may write before that
 	err := srv.prepareEtcd()

@@ -16,14 +16,16 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// newShards returns this node's part in a cluster of shards, and gives package shards what it needs of the node.
+// newShards returns this node's part in a cluster of shards, and gives package shards what it needs
+// of the node.
 func (srv *Server) newShards() *shards.Cluster {
 	return shards.New(shards.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer,
-		Group: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.disk.Spend, ReplicateFrom: srv.setReplicationSource, TransferLeader: srv.makeLeader,
-		Paused:     func() bool { return srv.clients.Paused() },
-		IsNewGroup: func() bool { return srv.group.FormedNewGroup() },
-		Key:        func() string { return srv.users.ShardsKey() },
+		Group: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.disk.Spend, ReplicateFrom: srv.setReplicationSource,
+		TransferLeader: srv.makeLeader,
+		Paused:         func() bool { return srv.clients.Paused() },
+		IsNewGroup:     func() bool { return srv.group.FormedNewGroup() },
+		Key:            func() string { return srv.users.ShardsKey() },
 		CallRedis: func(ctx context.Context, address string, timeout time.Duration, args ...string) (client.Reply, error) {
 			return srv.importer.QuerySource(ctx, address, timeout, args...)
 		},
@@ -52,7 +54,8 @@ func (srv *Server) runOnShardWorker(s *clients.Session, work func() resp.Value) 
 	return resp.None
 }
 
-// submitDirectives proposes replicated directives. In a cluster of several shards, they go to the first shard.
+// submitDirectives proposes replicated directives. In a cluster of several shards, they go to the
+// first shard.
 func (srv *Server) submitDirectives(pairs [][2]string, done commit.Decided) {
 	request := members.ConfigRequest(pairs)
 	if srv.machine.Slots() == nil {

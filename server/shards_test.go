@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestConsoleInShard: a node that forwards the commands of clients answers those of its console itself. No other node knows the console's user.
+// TestConsoleInShard: a node that forwards the commands of clients answers those of its console
+// itself. No other node knows the console's user.
 func TestConsoleInShard(t *testing.T) {
 	first, second := startNode(t), startNode(t)
 	c := first.dial(t)

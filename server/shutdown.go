@@ -15,11 +15,15 @@ const (
 )
 
 // ErrUnflushed is returned by Close if the node stopped without flushing the store.
-var ErrUnflushed = errors.New("ended without flushing the store, as its disk does not take it; nothing acknowledged is lost: the next start applies it from the log again")
+var ErrUnflushed = errors.New("ended without flushing the store, as its disk does not take it; nothing acknowledged is lost: the next " +
+	"start applies it from the log again")
 
-// Close shuts the node down: it accepts no new commands, replies to those in flight, and flushes the store. Further calls do nothing.
+// Close shuts the node down: it accepts no new commands, replies to those in flight, and flushes
+// the store. Further calls do nothing.
 //
-// Close takes at most two seconds, unless the disk is slow. Flushing only speeds up the next startup. So if the store cannot write, Close returns ErrUnflushed without flushing. Goroutines that still wait for the store then remain until the process exits.
+// Close takes at most two seconds, unless the disk is slow. Flushing only speeds up the next
+// startup. So if the store cannot write, Close returns ErrUnflushed without flushing. Goroutines
+// that still wait for the store then remain until the process exits.
 func (srv *Server) Close() error {
 	var err error
 	srv.closeOnce.Do(func() {

@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// slotMetrics are the metrics of CLUSTER SLOT-STATS, in the order of the reply. All but the first need cluster-slot-stats-enabled.
+// slotMetrics are the metrics of CLUSTER SLOT-STATS, in the order of the reply. All but the first
+// need cluster-slot-stats-enabled.
 var slotMetrics = [...]string{"key-count", "memory-bytes", "cpu-usec", "network-bytes-in", "network-bytes-out"}
 
 // slotQuery has the arguments of CLUSTER SLOT-STATS.
@@ -48,7 +49,8 @@ func (q *slotQuery) parse(args [][]byte, metrics []string) (errReply resp.Value)
 }
 
 func (q *slotQuery) parseOrder(args [][]byte, metrics []string) (errReply resp.Value) {
-	*q = slotQuery{last: slot.Count - 1, metric: slices.Index(metrics, strings.ToLower(string(args[0]))), order: -1, limit: slotLimitDefault}
+	*q = slotQuery{last: slot.Count - 1, metric: slices.Index(metrics, strings.ToLower(string(args[0]))), order: -1,
+		limit: slotLimitDefault}
 	if q.metric < 0 {
 		return resp.Error("ERR Unrecognized sort metric for ORDERBY.")
 	}
@@ -75,7 +77,8 @@ func (q *slotQuery) parseOrder(args [][]byte, metrics []string) (errReply resp.V
 	return resp.None
 }
 
-// clusterSlotStats runs CLUSTER SLOT-STATS. Keys are counted when a client asks, so that no write pays for it.
+// clusterSlotStats runs CLUSTER SLOT-STATS. Keys are counted when a client asks, so that no write
+// pays for it.
 func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Value {
 	stats, metrics := srv.stats.Slots.Load(), slotMetrics[:]
 	if stats == nil {
@@ -93,7 +96,9 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 		var rows []slotRow
 		for n := q.first; n <= q.last; n++ {
 			if of := &stats.BySlot[n]; srv.machine.Slots().Serves(n) {
-				rows = append(rows, slotRow{n, [...]int64{sizes[n].Keys, sizes[n].Bytes, of.Nanos.Load() / 1000, of.BytesIn.Load(), of.BytesOut.Load()}})
+				rows = append(rows, slotRow{
+					n, [...]int64{sizes[n].Keys, sizes[n].Bytes, of.Nanos.Load() / 1000, of.BytesIn.Load(), of.BytesOut.Load()},
+				})
 			}
 		}
 		return q.reply(rows, metrics)

@@ -15,19 +15,25 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// With cluster-enabled, clients see each group as a shard of a Redis Cluster: the leader is the master of its slots, and the other nodes are its replicas. Every node accepts every command on the slots of its group. A group that is not a shard has all slots, so it redirects no client, and one command may use keys of several slots.
+// With cluster-enabled, clients see each group as a shard of a Redis Cluster: the leader is the
+// master of its slots, and the other nodes are its replicas. Every node accepts every command on
+// the slots of its group. A group that is not a shard has all slots, so it redirects no client, and
+// one command may use keys of several slots.
 
 var (
 	errClusterDisabled = resp.Error("ERR This instance has cluster support disabled")
-	errFixedSlots      = resp.Error("ERR every node has all slots, and they stay there: nodes come, go and lead by RAFT ADD, RAFT REMOVE and RAFT TRANSFER")
-	errKeysOfSlots     = resp.Error("ERR keys are not kept by slots: use DBSIZE and SCAN, as every node has them all")
+	errFixedSlots      = resp.Error("ERR every node has all slots, and they stay there: nodes come, go and lead by RAFT ADD, RAFT " +
+		"REMOVE and RAFT TRANSFER")
+	errKeysOfSlots = resp.Error("ERR keys are not kept by slots: use DBSIZE and SCAN, as every node has them all")
 
-	errShardSlots = resp.Error("ERR shards come and go, and slots move, by RAFT SHARD ADD, REMOVE, BALANCE and MOVE; nodes by RAFT ADD, REMOVE and TRANSFER")
-	errShardKeys  = resp.Error("ERR keys are not kept by slots: use CLUSTER SLOT-STATS and SCAN")
+	errShardSlots = resp.Error("ERR shards come and go, and slots move, by RAFT SHARD ADD, REMOVE, BALANCE and MOVE; nodes by RAFT ADD, " +
+		"REMOVE and TRANSFER")
+	errShardKeys = resp.Error("ERR keys are not kept by slots: use CLUSTER SLOT-STATS and SCAN")
 )
 
-// requireClusterMode returns a handler that runs f if cluster-enabled is set. Otherwise the handler returns exactly the error of a Redis without cluster mode:
-// some clients recognize it by its text, and then go on with a single connection.
+// requireClusterMode returns a handler that runs f if cluster-enabled is set. Otherwise the handler
+// returns exactly the error of a Redis without cluster mode: some clients recognize it by its text,
+// and then go on with a single connection.
 func (srv *Server) requireClusterMode(f commandHandler) commandHandler {
 	return func(s *clients.Session, args [][]byte) resp.Value {
 		if !srv.clusterEnabled() {
@@ -47,14 +53,17 @@ func (srv *Server) redisMode() string {
 	return "standalone"
 }
 
-// clusterID returns a node's id with the 40 digits of Redis Cluster. The digits that differ between nodes come first, since redis-cli shows only the first eight.
+// clusterID returns a node's id with the 40 digits of Redis Cluster. The digits that differ between
+// nodes come first, since redis-cli shows only the first eight.
 func clusterID(node uint64) string { return fmt.Sprintf("%016x%024x", node, 0) }
 
 func clusterKeySlot(_ *clients.Session, args [][]byte) resp.Value {
 	return resp.Int(int64(slot.Of(args[2])))
 }
 
-// ownShard describes this group: the master first, and unreachable members last. While no leader is known, the first reachable voter is shown as the master. So clients find a running master, and all nodes name the same one.
+// ownShard describes this group: the master first, and unreachable members last. While no leader is
+// known, the first reachable voter is shown as the master. So clients find a running master, and
+// all nodes name the same one.
 func (srv *Server) ownShard() shards.Group {
 	leader := srv.replica.Leader()
 	var master, voters, learners, unreachable []shards.Node
@@ -82,17 +91,20 @@ func (srv *Server) ownShard() shards.Group {
 			unreachable = append(unreachable, n)
 		}
 	}
-	return shards.Group{ID: srv.replica.Cluster(), Term: leader.Term, HasLeader: leader.Known, Nodes: slices.Concat(master, voters, learners, unreachable)}
+	return shards.Group{ID: srv.replica.Cluster(), Term: leader.Term, HasLeader: leader.Known,
+		Nodes: slices.Concat(master, voters, learners, unreachable)}
 }
 
-// clusterSlots runs CLUSTER SLOTS. It leaves out replicas that do not answer, as Redis does, since clients send reads to all nodes in the reply.
+// clusterSlots runs CLUSTER SLOTS. It leaves out replicas that do not answer, as Redis does, since
+// clients send reads to all nodes in the reply.
 func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
 	ranges, secure := map[int]resp.Value{}, s.Peer().TLS
 	for _, shard := range srv.shards.Map() {
 		var nodes []resp.Value
 		for i, n := range shard.Nodes {
 			if n.Up || i == 0 {
-				nodes = append(nodes, resp.Array(resp.BulkString(n.Host), resp.Int(int64(n.PortFor(secure))), resp.BulkString(clusterID(n.ID)), resp.Map()))
+				nodes = append(nodes, resp.Array(resp.BulkString(n.Host), resp.Int(int64(n.PortFor(secure))),
+					resp.BulkString(clusterID(n.ID)), resp.Map()))
 			}
 		}
 		if nodes == nil { // this node belongs to no group yet
@@ -126,7 +138,8 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 				health = "fail"
 			}
 			nodes = append(nodes, resp.Map(
-				text("id"), text(clusterID(n.ID)), text(port), resp.Int(int64(n.PortFor(secure))), text("ip"), text(n.Host), text("endpoint"), text(n.Host),
+				text("id"), text(clusterID(n.ID)), text(port), resp.Int(int64(n.PortFor(secure))), text("ip"), text(n.Host),
+				text("endpoint"), text(n.Host),
 				text("role"), text(role), text("replication-offset"), resp.Int(int64(n.Applied)), text("health"), text(health),
 			))
 		}
@@ -140,8 +153,8 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 	return resp.Array(list...)
 }
 
-// nodeLine returns the line of a shard's i-th node in CLUSTER NODES. A node that does not answer is marked fail? and not fail, since that is only
-// one node's view.
+// nodeLine returns the line of a shard's i-th node in CLUSTER NODES. A node that does not answer is
+// marked fail? and not fail, since that is only one node's view.
 func nodeLine(shard *shards.Shard, i int, secure bool) string {
 	n := &shard.Nodes[i]
 	flags, masterID, link, slots := "slave", clusterID(shard.Nodes[0].ID), "connected", ""
@@ -154,7 +167,8 @@ func nodeLine(shard *shards.Shard, i int, secure bool) string {
 	if !n.Up {
 		flags, link = flags+",fail?", "disconnected"
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s %s", clusterID(n.ID), n.Host, n.PortFor(secure), n.RaftPort, flags, masterID, n.LastResponse, shard.Term, link, slots))
+	return strings.TrimSpace(fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s %s", clusterID(n.ID), n.Host, n.PortFor(secure), n.RaftPort, flags,
+		masterID, n.LastResponse, shard.Term, link, slots))
 }
 
 func (srv *Server) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {

@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestClusterOfOne: with cluster-enabled, a single node is a cluster of one node, and accepts more commands than Redis would.
+// TestClusterOfOne: with cluster-enabled, a single node is a cluster of one node, and accepts more
+// commands than Redis would.
 func TestClusterOfOne(t *testing.T) {
 	n := startNode(t, "--cluster-enabled", "yes")
 	c := n.dial(t)
@@ -21,7 +22,9 @@ func TestClusterOfOne(t *testing.T) {
 	c.Contains("CLUSTER INFO", "cluster_state:ok", "cluster_slots_ok:16384", "cluster_known_nodes:1", "cluster_size:1")
 	c.Contains("HELLO", `"cluster"`, `"master"`)
 	c.Contains("CLUSTER SLOTS", "(integer) 16383", strings.Trim(c.Run("CLUSTER MYID"), `"`))
-	for _, line := range []string{"CLUSTER ADDSLOTS 1", "CLUSTER FAILOVER", "CLUSTER MEET 127.0.0.1 7000", "CLUSTER RESET", "CLUSTER SETSLOT 1 STABLE"} {
+	for _, line := range []string{
+		"CLUSTER ADDSLOTS 1", "CLUSTER FAILOVER", "CLUSTER MEET 127.0.0.1 7000", "CLUSTER RESET", "CLUSTER SETSLOT 1 STABLE",
+	} {
 		c.Contains(line, "(error) ERR", "RAFT ADD, RAFT REMOVE and RAFT TRANSFER")
 	}
 	c.Contains("CLUSTER GETKEYSINSLOT 1 1", "(error) ERR keys are not kept by slots")
@@ -30,10 +33,13 @@ func TestClusterOfOne(t *testing.T) {
 	c.Want("SELECT 1", "OK")
 }
 
-// asRedisCluster are answered as by a Redis Cluster of one node, but for ids, ports, epochs and offsets.
+// asRedisCluster are answered as by a Redis Cluster of one node, but for ids, ports, epochs and
+// offsets.
 var asRedisCluster = []string{
-	"CLUSTER INFO", "CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER LINKS", "CLUSTER REPLICAS {id}", "CLUSTER SLAVES {id}", "CLUSTER REPLICAS nobody", "ASKING", "READONLY", "READWRITE",
-	"CLUSTER KEYSLOT \"\"", "CLUSTER KEYSLOT 123456789", "CLUSTER KEYSLOT {user}.name", "CLUSTER KEYSLOT a{user}b{c}", "CLUSTER KEYSLOT {}a", "CLUSTER KEYSLOT {{a}}", "CLUSTER KEYSLOT a{b",
+	"CLUSTER INFO", "CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER LINKS", "CLUSTER REPLICAS {id}", "CLUSTER SLAVES {id}",
+	"CLUSTER REPLICAS nobody", "ASKING", "READONLY", "READWRITE",
+	"CLUSTER KEYSLOT \"\"", "CLUSTER KEYSLOT 123456789", "CLUSTER KEYSLOT {user}.name", "CLUSTER KEYSLOT a{user}b{c}",
+	"CLUSTER KEYSLOT {}a", "CLUSTER KEYSLOT {{a}}", "CLUSTER KEYSLOT a{b",
 	"CLUSTER KEYSLOT }a{b}", "CLUSTER KEYSLOT \"\\xff\\x00\\x80{\"", "CLUSTER KEYSLOT", "CLUSTER SLOTS 1",
 }
 
@@ -46,7 +52,8 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	redis, err := process.Start("redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1", port, t.TempDir(), talk.Timeout)
+	redis, err := process.Start("redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1",
+		port, t.TempDir(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +68,8 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 	for start := time.Now(); !strings.Contains(real.Run("CLUSTER INFO"), "cluster_state:ok") && time.Since(start) < talk.Timeout; {
 		real.Run("PING")
 	}
-	own := regexp.MustCompile(`[0-9a-f]{40}|_epoch:\d+|:\d+@\d+|0 0 \d+ connected|("port"|"127.0.0.1"|"replication-offset")(=>|\s|\d+[)#])*\(integer\) \d+`)
+	own := regexp.MustCompile(
+		`[0-9a-f]{40}|_epoch:\d+|:\d+@\d+|0 0 \d+ connected|("port"|"127.0.0.1"|"replication-offset")(=>|\s|\d+[)#])*\(integer\) \d+`)
 	for _, proto := range []int{2, 3} {
 		for _, c := range []*testClient{real, ours} {
 			if err := c.Proto(proto); err != nil {

@@ -24,7 +24,9 @@ func startNode(t *testing.T, options ...string) *testNode {
 func startNodeLogging(t *testing.T, log io.Writer, options ...string) *testNode {
 	t.Helper()
 	set, addr := talk.Configure(t, options...)
-	srv, err := Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil)), Version: "test", Fatal: func(reason string) { t.Error(reason) }})
+	srv, err := Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil)), Version: "test", Fatal: func(reason string) {
+		t.Error(reason)
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +53,8 @@ func (n *testNode) untilBlocked(t *testing.T, want int) {
 	talk.Until(t, fmt.Sprint(want, " blocked clients"), func() bool { return n.clients.Count().Blocked == want })
 }
 
-// blockedClients returns clients that have sent the same command one after another, so that they are blocked in this order.
+// blockedClients returns clients that have sent the same command one after another, so that they
+// are blocked in this order.
 func (n *testNode) blockedClients(t *testing.T, count int, command ...string) (list []*wireClient) {
 	t.Helper()
 	before := n.clients.Count().Blocked

@@ -4,10 +4,12 @@ import (
 	"time"
 )
 
-// startupReportInterval is the time between two log lines about the progress of startup. Most startups take less.
+// startupReportInterval is the time between two log lines about the progress of startup. Most
+// startups take less.
 const startupReportInterval = 5 * time.Second
 
-// reportStartup logs the progress of startup until done is closed. The search for a group logs its own progress.
+// reportStartup logs the progress of startup until done is closed. The search for a group logs its
+// own progress.
 func (srv *Server) reportStartup(done <-chan struct{}) {
 	began := time.Now()
 	tick := time.NewTicker(startupReportInterval)

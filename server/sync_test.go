@@ -24,7 +24,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// askCopy sends lines, of which the last one asks for a copy, and reads up to the file: the replies before it, and its length.
+// askCopy sends lines, of which the last one asks for a copy, and reads up to the file: the replies
+// before it, and its length.
 func askCopy(t *testing.T, addr string, lines ...string) (client net.Conn, in *bufio.Reader, replies []string, size int) {
 	t.Helper()
 	client, err := net.Dial("tcp", addr)
@@ -174,7 +175,8 @@ func fill(t *testing.T, c *wire.Conn) {
 	}
 }
 
-// TestCopyIsLoadedByRedis: the file from SYNC has this node's data, and so does a real server that loads it.
+// TestCopyIsLoadedByRedis: the file from SYNC has this node's data, and so does a real server that
+// loads it.
 func TestCopyIsLoadedByRedis(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -195,7 +197,8 @@ func TestCopyIsLoadedByRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	if check, err := exec.LookPath("redis-check-rdb"); err == nil {
-		if out, err := exec.Command(check, path).CombinedOutput(); err != nil || !strings.Contains(string(out), fmt.Sprintf("%d keys read", len(want))) {
+		if out, err := exec.Command(check, path).CombinedOutput(); err != nil ||
+			!strings.Contains(string(out), fmt.Sprintf("%d keys read", len(want))) {
 			t.Errorf("redis-check-rdb: %v\n%s", err, out)
 		}
 	}
@@ -206,12 +209,14 @@ func TestCopyIsLoadedByRedis(t *testing.T) {
 	got := walk(t, there)
 	for i := range max(len(got), len(want)) {
 		if i >= len(got) || i >= len(want) || got[i] != want[i] {
-			t.Fatalf("redis-server has %d keys, want %d; number %d\n%.300s, want\n%.300s", len(got), len(want), i, slices.Concat(got, []string{""})[min(i, len(got))], slices.Concat(want, []string{""})[min(i, len(want))])
+			t.Fatalf("redis-server has %d keys, want %d; number %d\n%.300s, want\n%.300s", len(got), len(want), i,
+				slices.Concat(got, []string{""})[min(i, len(got))], slices.Concat(want, []string{""})[min(i, len(want))])
 		}
 	}
 }
 
-// TestCopyIsOfOneRevision: money moves between accounts while copies are made, and none is missing in any of them.
+// TestCopyIsOfOneRevision: money moves between accounts while copies are made, and none is missing
+// in any of them.
 func TestCopyIsOfOneRevision(t *testing.T) {
 	n := startNode(t)
 	c := n.wire(t)
@@ -278,7 +283,8 @@ func TestCopyIsOfOneRevision(t *testing.T) {
 	}
 }
 
-// TestCopyOfFieldDeadlines: such a copy has the format of Redis 7.4, since 7.0 has no field deadlines.
+// TestCopyOfFieldDeadlines: such a copy has the format of Redis 7.4, since 7.0 has no field
+// deadlines.
 func TestCopyOfFieldDeadlines(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -374,7 +380,8 @@ func TestCopyIsCancelledOnDisconnect(t *testing.T) {
 	c.Want("GET a", `"b"`)
 }
 
-// TestCopyPinsHistory: while a file is made the leader does not let compaction pass its revision, within bounds.
+// TestCopyPinsHistory: while a file is made the leader does not let compaction pass its revision,
+// within bounds.
 func TestCopyPinsHistory(t *testing.T) {
 	t.Parallel()
 	const retained = 100
@@ -410,7 +417,8 @@ func TestCopyPinsHistory(t *testing.T) {
 	talk.Until(t, "nothing is held", func() bool { return compacted() >= 10+2*retained-20 })
 }
 
-// TestRedisReplicasAreRefused: a replica that asks for the command stream is refused before it discards its own data.
+// TestRedisReplicasAreRefused: a replica that asks for the command stream is refused before it
+// discards its own data.
 func TestRedisReplicasAreRefused(t *testing.T) {
 	n := startNode(t)
 	for _, c := range []struct{ line, want string }{
@@ -451,7 +459,8 @@ func TestRedisReplicasAreRefused(t *testing.T) {
 			t.Errorf("%s: %s, want %s", c.line, last, c.want)
 		}
 	}
-	if file := copyOf(t, n.addr, "REPLCONF capa eof", "REPLCONF rdb-only 1", "REPLCONF rdb-filter-only functions", "SYNC", "PING"); len(file) > 300 {
+	if file := copyOf(t, n.addr, "REPLCONF capa eof", "REPLCONF rdb-only 1", "REPLCONF rdb-filter-only functions", "SYNC",
+		"PING"); len(file) > 300 {
 		t.Errorf("functions alone take %d bytes", len(file))
 	}
 	_, _, replies, _ := askCopy(t, n.addr, "REPLCONF rdb-only 1", "PSYNC ? -1")
@@ -463,4 +472,5 @@ func TestRedisReplicasAreRefused(t *testing.T) {
 	c.Want("SYNC", "(error) ERR Command not allowed inside a transaction")
 }
 
-const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and redis-cli --rdb gets a copy of the data"
+const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and " +
+	"redis-cli --rdb gets a copy of the data"

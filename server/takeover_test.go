@@ -44,11 +44,13 @@ func (n *groupNode) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
 
 func (n *groupNode) open(t *testing.T, options ...string) {
 	t.Helper()
-	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...), strings.NewReader(""))
+	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...),
+		strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), nil)), Version: "test", Recognition: n.recognition, Fatal: func(reason string) { t.Error(reason) },
+	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), nil)), Version: "test",
+		Recognition: n.recognition, Fatal: func(reason string) { t.Error(reason) },
 		Wall: func() time.Time { return time.Now().Add(n.clockOffset) }})
 	if err != nil {
 		t.Error(err)
@@ -67,7 +69,8 @@ func (n *groupNode) do(t *testing.T, line string) wire.Reply {
 	return r
 }
 
-// openAll opens nodes that need each other, at once. When one fails, the others would wait for it for ever.
+// openAll opens nodes that need each other, at once. When one fails, the others would wait for it
+// for ever.
 func openAll(t *testing.T, nodes []*groupNode) {
 	t.Helper()
 	done := make(chan struct{}, len(nodes))
@@ -90,7 +93,8 @@ func openAll(t *testing.T, nodes []*groupNode) {
 	}
 }
 
-// formGroup starts three voters whose clocks have the given offsets. They are closed at the end of the test, or by closeAll.
+// formGroup starts three voters whose clocks have the given offsets. They are closed at the end of
+// the test, or by closeAll.
 func formGroup(t *testing.T, wrong ...time.Duration) (nodes []*groupNode, closeAll func()) {
 	t.Helper()
 	closeAll = func() {
@@ -121,7 +125,8 @@ func formGroup(t *testing.T, wrong ...time.Duration) (nodes []*groupNode, closeA
 	return nodes, closeAll
 }
 
-// TestClocksApart makes a node whose wall clock is an hour fast the leader, in a running group and after a restart of all members. No key expires early.
+// TestClocksApart makes a node whose wall clock is an hour fast the leader, in a running group and
+// after a restart of all members. No key expires early.
 func TestClocksApart(t *testing.T) {
 	t.Parallel()
 	nodes, closeAll := formGroup(t, 0, time.Hour, 0)
@@ -150,7 +155,8 @@ func TestClocksApart(t *testing.T) {
 	lead()
 }
 
-// TestEstimatesStayTogether: the log only moves a clock forward, so a member with a fast oscillator must track the leader's estimate. Otherwise log time would jump at its next proposal.
+// TestEstimatesStayTogether: the log only moves a clock forward, so a member with a fast oscillator
+// must track the leader's estimate. Otherwise log time would jump at its next proposal.
 func TestEstimatesStayTogether(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, time.Hour, -time.Hour)

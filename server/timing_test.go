@@ -12,17 +12,20 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestGroupSettings: memory limits and Raft timing that are set on one member apply to all, including members that join or restart.
+// TestGroupSettings: memory limits and Raft timing that are set on one member apply to all,
+// including members that join or restart.
 func TestGroupSettings(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)
-	if got := nodes[1].do(t, "CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru heartbeat-interval 60 election-timeout 700").String(); got != "OK" {
+	if got := nodes[1].do(t,
+		"CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru heartbeat-interval 60 election-timeout 700").String(); got != "OK" {
 		t.Fatal(got)
 	}
 	want := members.Timing{Heartbeat: 60 * time.Millisecond, Election: 700 * time.Millisecond}
 	has := func(n *groupNode) bool {
 		view := n.conf.View()
-		return view.Bytes("maxmemory") == 100<<20 && view.String("maxmemory-policy") == "allkeys-lru" && view.Int("heartbeat-interval") == 60 && view.Int("election-timeout") == 700
+		return view.Bytes("maxmemory") == 100<<20 && view.String("maxmemory-policy") == "allkeys-lru" &&
+			view.Int("heartbeat-interval") == 60 && view.Int("election-timeout") == 700
 	}
 	talk.Until(t, "the other has it too", func() bool { return has(nodes[0]) })
 	lag := newGroupNode(t)

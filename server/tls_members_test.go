@@ -35,7 +35,8 @@ func nodeWith(t *testing.T, options ...string) *members.Group {
 	return members.New(members.Options{Conf: set, Key: func() string { return "" }})
 }
 
-// TestMembersOverTLS forms three nodes that offer nothing but TLS, and refuses a node without a certificate of theirs.
+// TestMembersOverTLS forms three nodes that offer nothing but TLS, and refuses a node without a
+// certificate of theirs.
 func TestMembersOverTLS(t *testing.T) {
 	t.Parallel()
 	ca := certs.NewAuthority(t)
@@ -55,7 +56,9 @@ func TestMembersOverTLS(t *testing.T) {
 	ours := nodeWith(t, memberOptions(t, ca)...)
 	serveOverTLS(t, ours, nodes)
 	n := nodes[0]
-	for what, other := range map[string]*members.Group{"without TLS": nodeWith(t), "with another's certificate": nodeWith(t, memberOptions(t, certs.NewAuthority(t))...)} {
+	for what, other := range map[string]*members.Group{
+		"without TLS": nodeWith(t), "with another's certificate": nodeWith(t, memberOptions(t, certs.NewAuthority(t))...),
+	} {
 		c, err := other.Dial(t.Context(), n.addr())
 		if err == nil {
 			_, err = c.Do(time.Second, "RAFT", "HELLO")
@@ -100,7 +103,8 @@ func serveOverTLS(t *testing.T, ours *members.Group, nodes []*groupNode) {
 	}
 }
 
-// TestInitialClusterOverTLS starts three nodes at once with the same options: they wait for each other on their TLS ports.
+// TestInitialClusterOverTLS starts three nodes at once with the same options: they wait for each
+// other on their TLS ports.
 func TestInitialClusterOverTLS(t *testing.T) {
 	t.Parallel()
 	for _, plain := range []bool{false, true} {
@@ -113,7 +117,8 @@ func TestInitialClusterOverTLS(t *testing.T) {
 				nodes, all = append(nodes, n), append(all, n.addr())
 			}
 			for _, n := range nodes {
-				n.options = append(memberOptions(t, ca), "--tls-port", strconv.Itoa(n.port), "--initial-cluster", strings.Join(all, ","), "--port", "0")
+				n.options = append(memberOptions(t, ca), "--tls-port", strconv.Itoa(n.port), "--initial-cluster", strings.Join(all, ","),
+					"--port", "0")
 				if plain {
 					port, err := process.FreePort()
 					if err != nil {
@@ -146,7 +151,8 @@ func tryHandshake(t *testing.T, address string, config *tls.Config) error {
 	return err
 }
 
-// TestAllowedNames: where names are allowed, the Raft port takes no other certificate of the authority, such as a client's.
+// TestAllowedNames: where names are allowed, the Raft port takes no other certificate of the
+// authority, such as a client's.
 func TestAllowedNames(t *testing.T) {
 	t.Parallel()
 	ca := certs.NewAuthority(t)
@@ -156,7 +162,8 @@ func TestAllowedNames(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log talk.Log
-		n := startNodeLogging(t, &log, append(memberOptions(t, ca), "--tls-port", strconv.Itoa(port), "--tls-cluster-allowed-names", names)...)
+		n := startNodeLogging(t, &log, append(memberOptions(t, ca), "--tls-port", strconv.Itoa(port), "--tls-cluster-allowed-names",
+			names)...)
 		config, err := tlsconf.Members(nodeWith(t, memberOptions(t, ca)...).Conf.View())
 		if err != nil {
 			t.Fatal(err)
@@ -167,7 +174,8 @@ func TestAllowedNames(t *testing.T) {
 		const alarm = "\"Alarm CERTIFICATE\" member=127.0.0.1 reason="
 		if !taken {
 			talk.Until(t, "an alarm", func() bool { return strings.Contains(log.String(), alarm) })
-			if list := n.group.Alarms(); len(list) != 1 || !strings.Contains(list[0].Reason, "none of which tls-cluster-allowed-names has") {
+			if list := n.group.Alarms(); len(list) != 1 ||
+				!strings.Contains(list[0].Reason, "none of which tls-cluster-allowed-names has") {
 				t.Errorf("with %s allowed the alarms are %v", names, list)
 			}
 		}

@@ -21,7 +21,8 @@ import (
 
 const loopbackIP = "127.0.0.1"
 
-// secureNode is a node with a TLS port. Its clients need a certificate from the same authority as its own.
+// secureNode is a node with a TLS port. Its clients need a certificate from the same authority as
+// its own.
 type secureNode struct {
 	*testNode
 	*testClient // over the plain port
@@ -36,11 +37,13 @@ func startSecure(t *testing.T) *secureNode {
 		t.Fatal(err)
 	}
 	id := certs.NewAuthority(t).Issue(t, loopbackIP)
-	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file", id.By.File)
+	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
+		id.By.File)
 	return &secureNode{n, n.dial(t), id, loopbackIP + ":" + strconv.Itoa(port)}
 }
 
-// clientTLS returns the configuration of a client that trusts an authority and optionally presents a certificate.
+// clientTLS returns the configuration of a client that trusts an authority and optionally presents
+// a certificate.
 func clientTLS(shows *certs.Identity, trusts *x509.CertPool) *tls.Config {
 	c := &tls.Config{RootCAs: trusts}
 	if shows != nil {
@@ -72,7 +75,8 @@ func (n *secureNode) served(t *testing.T, what string, want bool, config *tls.Co
 	}
 }
 
-// TestTLSChanges: new connections use the settings of the latest CONFIG SET. Unusable files are refused as in Redis, and then nothing changes.
+// TestTLSChanges: new connections use the settings of the latest CONFIG SET. Unusable files are
+// refused as in Redis, and then nothing changes.
 func TestTLSChanges(t *testing.T) {
 	n := startSecure(t)
 	first, other := n.id.By, certs.NewAuthority(t)
@@ -90,7 +94,8 @@ func TestTLSChanges(t *testing.T) {
 		{"tls-client-cert-file /none tls-client-key-file /none", "tls-client-cert-file"},
 	} {
 		before := n.Run("CONFIG GET tls-*")
-		n.Want("CONFIG SET "+c.set, "(error) ERR CONFIG SET failed (possibly related to argument '"+c.culprit+"') - Unable to update TLS configuration. Check server logs.")
+		n.Want("CONFIG SET "+c.set, "(error) ERR CONFIG SET failed (possibly related to argument '"+c.culprit+
+			"') - Unable to update TLS configuration. Check server logs.")
 		n.Want("CONFIG GET tls-*", before)
 		n.served(t, "after "+c.set, true, clientTLS(mine, first.Pool))
 	}
@@ -145,7 +150,8 @@ func TestTLSWithoutPort(t *testing.T) {
 	c.Want("CONFIG GET tls-protocols", "1) \"tls-protocols\"\n2) \"TLSv9\"")
 }
 
-// TestTLSRotation replaces the authority and the certificates several times under load. Neither existing nor new connections fail.
+// TestTLSRotation replaces the authority and the certificates several times under load. Neither
+// existing nor new connections fail.
 func TestTLSRotation(t *testing.T) {
 	t.Parallel()
 	const rounds, clients = 4, 3
@@ -188,7 +194,8 @@ func TestTLSRotation(t *testing.T) {
 	all.Wait()
 }
 
-// pingRepeatedly keeps sending PING on one lasting connection, and on a new one each time; done counts the latter.
+// pingRepeatedly keeps sending PING on one lasting connection, and on a new one each time; done
+// counts the latter.
 func (n *secureNode) pingRepeatedly(t *testing.T, by *atomic.Pointer[tls.Config], done *atomic.Int64, ended <-chan struct{}) {
 	c, err := tls.Dial("tcp", n.port, by.Load())
 	if err != nil {

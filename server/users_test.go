@@ -34,7 +34,9 @@ func expectReply(t *testing.T, c *wire.Conn, want, line string) {
 	}
 }
 
-// TestUsersOfAGroup: a change of users on one member applies to all, survives a restart, and closes the connections of a deleted user. Members can still query each other when the default user is off.
+// TestUsersOfAGroup: a change of users on one member applies to all, survives a restart, and closes
+// the connections of a deleted user. Members can still query each other when the default user is
+// off.
 func TestUsersOfAGroup(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
@@ -85,7 +87,8 @@ func TestUsersOfAGroup(t *testing.T) {
 	})
 }
 
-// TestPasswordOfTheGroup: requirepass on one member protects all of them, whether it is set at startup or by CONFIG SET.
+// TestPasswordOfTheGroup: requirepass on one member protects all of them, whether it is set at
+// startup or by CONFIG SET.
 func TestPasswordOfTheGroup(t *testing.T) {
 	t.Parallel()
 	first, second := newGroupNode(t), newGroupNode(t)
@@ -96,7 +99,9 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	if got := first.do(t, "CONFIG SET requirepass secret").String(); got != "OK" {
 		t.Fatal(got)
 	}
-	talk.Until(t, "a password on the other member", func() bool { return strings.HasPrefix(second.do(t, "GET a").String(), "(error) NOAUTH") })
+	talk.Until(t, "a password on the other member", func() bool {
+		return strings.HasPrefix(second.do(t, "GET a").String(), "(error) NOAUTH")
+	})
 	expectReply(t, second.loginAs(t, "default", "secret"), "OK", "CONFIG SET requirepass other")
 	talk.Until(t, "another password on the first", func() bool { return !first.users.Default().Admits([]byte("secret")) })
 	second.Close()
@@ -109,7 +114,8 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	talk.Until(t, "a new password by a start", func() bool { return first.users.Default().Admits([]byte("new")) })
 }
 
-// TestUsersOfAFile: the users of a file are applied once, and later changes survive a restart with the same file.
+// TestUsersOfAFile: the users of a file are applied once, and later changes survive a restart with
+// the same file.
 func TestUsersOfAFile(t *testing.T) {
 	t.Parallel()
 	n := newGroupNode(t)

@@ -21,7 +21,8 @@ func TestWriteErrorsAreRateLimited(t *testing.T) {
 	}
 }
 
-// TestWriteErrorsBackOff: a failed write is not retried at once, and the delay ends when nothing has failed for a while.
+// TestWriteErrorsBackOff: a failed write is not retried at once, and the delay ends when nothing
+// has failed for a while.
 func TestWriteErrorsBackOff(t *testing.T) {
 	tr := &writeErrors{log: slog.New(slog.DiscardHandler)}
 	began := time.Now()

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// slotWeight is how many bytes a slot counts for in addition to its keys, so that a cluster with little data divides the slots evenly.
+	// slotWeight is how many bytes a slot counts for in addition to its keys, so that a cluster
+	// with little data divides the slots evenly.
 	slotWeight = 64
 	// A shard gives no slots away unless it exceeds its share by more than 1/toleranceDivisor.
 	toleranceDivisor = 100
@@ -23,7 +24,9 @@ type shardPlan struct {
 	bytes    int64
 }
 
-// plan decides which slots each shard gets. Leaving shards give up all their slots; if even is set, the others give up what exceeds their share. Slots are taken from the end, and one shard is filled after the other, so that ranges stay long.
+// plan decides which slots each shard gets. Leaving shards give up all their slots; if even is set,
+// the others give up what exceeds their share. Slots are taken from the end, and one shard is
+// filled after the other, so that ranges stay long.
 func plan(list []shardPlan, sizes []Size, even bool) {
 	var total int64
 	var staying []*shardPlan
@@ -61,7 +64,8 @@ func plan(list []shardPlan, sizes []Size, even bool) {
 	}
 }
 
-// balance replaces the moves in progress with moves that give all shards the same number of bytes. It spreads their leaders first.
+// balance replaces the moves in progress with moves that give all shards the same number of bytes.
+// It spreads their leaders first.
 func (c *Cluster) balance(t *slot.Table) error {
 	if err := c.changeAll(t, slot.Change{Op: slot.StopMoves}, 0); err != nil {
 		return err
@@ -93,7 +97,9 @@ func (c *Cluster) plannedSlots(t *slot.Table) ([]shardPlan, error) {
 	}
 	var list []shardPlan
 	for i, s := range t.Shards {
-		list = append(list, shardPlan{slots: spans.Of(s.ID).Without(wanted).Without(tables[i].Lost).With(tables[i].Wanted), leaving: s.Leaving})
+		list = append(list, shardPlan{
+			slots: spans.Of(s.ID).Without(wanted).Without(tables[i].Lost).With(tables[i].Wanted), leaving: s.Leaving,
+		})
 	}
 	return list, nil
 }
@@ -123,7 +129,8 @@ func (c *Cluster) distribute(t *slot.Table, list []shardPlan, even bool) error {
 	})
 }
 
-// drain moves the slots of leaving shards to the others. It removes a shard from the list once that shard is empty and cannot receive more slots.
+// drain moves the slots of leaving shards to the others. It removes a shard from the list once that
+// shard is empty and cannot receive more slots.
 func (c *Cluster) drain(t *slot.Table) error {
 	if t.Self != t.First() || !slices.ContainsFunc(t.Shards, func(s slot.Shard) bool { return s.Leaving }) || !c.operateMu.TryLock() {
 		return nil

@@ -26,7 +26,8 @@ type claimState struct {
 	rejected bool      // the operator has declared that this group is meant to be standalone
 }
 
-// isWrongGroup reports whether an error comes from a node that is not a member of the requested shard.
+// isWrongGroup reports whether an error comes from a node that is not a member of the requested
+// shard.
 func isWrongGroup(err error) bool {
 	return isError(err, errOtherShard) || err != nil && strings.HasPrefix(err.Error(), "WRONGPASS")
 }
@@ -50,10 +51,12 @@ func (c *Cluster) acceptClaim(shard uint64) error {
 	if c.claims.rejected || c.machine.Slots() != nil || c.claimedReply.Load() != nil {
 		return nil
 	}
-	reply := resp.Error("CLUSTERDOWN a cluster expects its shard " + members.FormatID(shard) + " at this address, but this is a new group: " +
+	reply := resp.Error("CLUSTERDOWN a cluster expects its shard " + members.FormatID(shard) +
+		" at this address, but this is a new group: " +
 		"restore the shard, or remove it with FORCE and ADD this group, or send RAFT SHARD ALONE here")
 	c.claimedReply.Store(&reply)
-	c.o.Log.Error("A cluster expects one of its shards at this address. This new group refuses commands on keys", "shard", members.FormatID(shard))
+	c.o.Log.Error("A cluster expects one of its shards at this address. This new group refuses commands on keys",
+		"shard", members.FormatID(shard))
 	return nil
 }
 
@@ -62,11 +65,12 @@ func (c *Cluster) isEmpty() (empty bool) {
 	return empty
 }
 
-// ClaimedReply returns the reply to commands on keys if a cluster has claimed this node's address, or
-// else nil.
+// ClaimedReply returns the reply to commands on keys if a cluster has claimed this node's address,
+// or else nil.
 func (c *Cluster) ClaimedReply() *resp.Value { return c.claimedReply.Load() }
 
-// rejectClaims clears a claim, and ignores further ones until the node restarts. It reports whether there was one.
+// rejectClaims clears a claim, and ignores further ones until the node restarts. It reports whether
+// there was one.
 func (c *Cluster) rejectClaims() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

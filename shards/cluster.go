@@ -1,6 +1,9 @@
-// Package shards combines several groups into one cluster, which divides the keys by their hash slots. docs/design/shards.md explains the design.
+// Package shards combines several groups into one cluster, which divides the keys by their hash
+// slots. docs/design/shards.md explains the design.
 //
-// The log of each shard records which slots it serves: see package slot. This package proposes the changes of that table, and redirects clients to other shards. What it keeps in memory is only a hint, so any of its work may stop at any moment, and the next leader continues it.
+// The log of each shard records which slots it serves: see package slot. This package proposes the
+// changes of that table, and redirects clients to other shards. What it keeps in memory is only a
+// hint, so any of its work may stop at any moment, and the next leader continues it.
 //
 //	link.go, handle_request.go   requests between shards
 //	map.go                       what this node knows of the other shards
@@ -12,7 +15,9 @@
 //
 // # Goroutines
 //
-// Start starts one for each job; they sleep while the group is not a shard. Each request to another shard may have one, and so may the messages for each shard. Go starts one for a client's command, and a timer watches its connection. Stop cancels them all, and Wait waits for them.
+// Start starts one for each job; they sleep while the group is not a shard. Each request to another
+// shard may have one, and so may the messages for each shard. Go starts one for a client's command,
+// and a timer watches its connection. Stop cancels them all, and Wait waits for them.
 package shards
 
 import (
@@ -97,15 +102,19 @@ type job struct {
 	lastErr        atomic.Pointer[string] // the error of the last run; nil if that succeeded
 }
 
-// jobEvery is how often a job runs if nothing wakes it, and how long it sleeps on average after an error.
+// jobEvery is how often a job runs if nothing wakes it, and how long it sleeps on average after an
+// error.
 const jobEvery = 250 * time.Millisecond
 
-// retryEvery is the pause between attempts to reach a shard while a caller waits for it. It is shorter than the time for which a new group waits before it serves, so a claim reaches that group first.
+// retryEvery is the pause between attempts to reach a shard while a caller waits for it. It is
+// shorter than the time for which a new group waits before it serves, so a claim reaches that group
+// first.
 const retryEvery = 100 * time.Millisecond
 
 // New returns a Cluster that does nothing yet.
 func New(o Options) *Cluster {
-	c := &Cluster{o: o, peers: map[uint64]*peer{}, idleConns: map[string][]*peerConn{}, importers: map[uint64]importer{}, pings: map[string]pingState{}}
+	c := &Cluster{o: o, peers: map[uint64]*peer{}, idleConns: map[string][]*peerConn{}, importers: map[uint64]importer{},
+		pings: map[string]pingState{}}
 	c.claims.started = time.Now()
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.jobs = []*job{
@@ -133,7 +142,8 @@ func (c *Cluster) Start() {
 	}
 }
 
-// Go runs work on a new goroutine, unless Stop was called. Work that waits for other shards must not occupy a pool worker, since their responses may depend on a worker of this node.
+// Go runs work on a new goroutine, unless Stop was called. Work that waits for other shards must
+// not occupy a pool worker, since their responses may depend on a worker of this node.
 func (c *Cluster) Go(work func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -157,7 +167,8 @@ func (c *Cluster) TableChanged(old, t *slot.Table) {
 	if old == nil || t == nil || old.Handoff != t.Handoff || !slices.Equal(old.Spans, t.Spans) {
 		c.mapVersion.Add(1)
 	}
-	if old == nil || t == nil || old.Cluster != t.Cluster || old.Version != t.Version || !slices.EqualFunc(old.Shards, t.Shards, sameGroup) {
+	if old == nil || t == nil || old.Cluster != t.Cluster || old.Version != t.Version ||
+		!slices.EqualFunc(old.Shards, t.Shards, sameGroup) {
 		c.forgetPeers(old, t)
 	} else if old.Import != nil && t.Import != nil && old.Handoff == t.Handoff { // most likely only a page was copied
 		return
@@ -223,7 +234,8 @@ func (c *Cluster) isActiveLeader() bool { return c.ctx.Err() == nil && c.o.IsLea
 // errOutcomeUnknown is the error of a request that may or may not have been applied.
 var errOutcomeUnknown = errors.New(string(commit.OutcomeUnknown.Text()))
 
-// submit proposes a request, and returns its reply in RESP2 when the request is on disk. An error reply is a client.Refusal.
+// submit proposes a request, and returns its reply in RESP2 when the request is on disk. An error
+// reply is a client.Refusal.
 func (c *Cluster) submit(db uint32, args ...[]byte) ([]byte, error) {
 	replies := make(chan []byte, 1)
 	c.o.Writer.Submit(db, args, func(reply []byte, _ bool) { replies <- bytes.Clone(reply) })
@@ -250,7 +262,8 @@ func (c *Cluster) change(change slot.Change, data []byte) error {
 // isError is errors.Is for errors that were transmitted as text.
 func isError(err, kind error) bool { return err != nil && strings.HasSuffix(err.Error(), kind.Error()) }
 
-// ErrorReply returns the reply for an error of this package. A text that begins with an upper-case word already has its error code.
+// ErrorReply returns the reply for an error of this package. A text that begins with an upper-case
+// word already has its error code.
 func ErrorReply(err error) resp.Value {
 	text := words.OneLine(err.Error())
 	if code, _, _ := strings.Cut(text, " "); strings.Trim(code, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {

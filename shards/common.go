@@ -19,7 +19,9 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// Users, functions and cluster-wide directives, together called the common state, belong to the first shard. A change runs there, and the other shards copy the whole common state: immediately if they can be reached, and otherwise when they see that the first shard has a different hash.
+// Users, functions and cluster-wide directives, together called the common state, belong to the
+// first shard. A change runs there, and the other shards copy the whole common state: immediately
+// if they can be reached, and otherwise when they see that the first shard has a different hash.
 
 // commonState is a keyspace.Common, with the parts of the state from which it was made.
 type commonState struct {
@@ -39,7 +41,8 @@ func (c *Cluster) ownCommon() (now commonState, err error) {
 	err = withReadLock(c.machine, func(s *keyspace.Space) {
 		view := s.View(0, 0, 0, false)
 		now = commonState{serial: s.UsersSerial(), libraries: view.Libraries(), config: s.Config()}
-		if old := c.common.Load(); old != nil && old.serial == now.serial && slices.Equal(old.libraries, now.libraries) && slices.Equal(old.config, now.config) {
+		if old := c.common.Load(); old != nil && old.serial == now.serial && slices.Equal(old.libraries, now.libraries) &&
+			slices.Equal(old.config, now.config) {
 			now = *old
 		} else {
 			users, _ = s.Users()
@@ -82,14 +85,17 @@ func (s *commonState) encode(users []keyspace.User) {
 	s.encodedBefore4 = slot.Encode(&all)
 }
 
-// syncCommon copies the common state from the first shard if either shard has changed it. The hashes may still differ afterwards, because the two programs may know different directives.
+// syncCommon copies the common state from the first shard if either shard has changed it. The
+// hashes may still differ afterwards, because the two programs may know different directives.
 func (c *Cluster) syncCommon(t *slot.Table) error {
 	first, fresh := c.lastHello(t.First())
 	if t.Self == t.First() || !fresh {
 		return nil
 	}
 	own, err := c.ownCommon()
-	if err != nil || own.hash == first.CommonHash || c.lastSync == (syncState{own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica()}) {
+	if err != nil || own.hash == first.CommonHash || c.lastSync == (syncState{
+		own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica(),
+	}) {
 		return err
 	}
 	if err := c.copyCommon(); err != nil {
@@ -123,14 +129,15 @@ func (c *Cluster) copyCommon() error {
 		if own, err := c.ownCommon(); err != nil || a.Serial == t.FirstUsersSerial && bytes.Equal(own.encoded, a.Data) {
 			return err
 		}
-		if err := c.change(slot.Change{Op: slot.SyncCommon, Count: t.CommonSyncs, Number: a.Serial}, a.Data); !isError(err, slot.ErrOutdated) {
+		if err := c.change(slot.Change{Op: slot.SyncCommon, Count: t.CommonSyncs, Number: a.Serial}, a.Data); !isError(err,
+			slot.ErrOutdated) {
 			return err
 		}
 	}
 }
 
-// RunCommon runs FUNCTION, or a request that changes users or directives, in the first shard. It returns the reply in RESP2 when this node has the
-// change. It blocks.
+// RunCommon runs FUNCTION, or a request that changes users or directives, in the first shard. It
+// returns the reply in RESP2 when this node has the change. It blocks.
 func (c *Cluster) RunCommon(args [][]byte) ([]byte, error) {
 	t := c.machine.Slots()
 	if t == nil || t.Suspended {
@@ -181,10 +188,13 @@ func isCommon(args [][]byte) bool {
 	}
 	name, sub := string(args[0]), strings.ToLower(string(args[1]))
 	ascii := len(sub) == len(args[1])
-	return name == command.ChangeUsers || name == command.Configure || name == "FUNCTION" && ascii && slices.Contains([]string{"load", "delete", "flush", "restore"}, sub)
+	return name == command.ChangeUsers || name == command.Configure || name == "FUNCTION" && ascii && slices.Contains([]string{
+		"load", "delete", "flush", "restore",
+	}, sub)
 }
 
-// acceptIfRepeated turns the refusal of FUNCTION into a success if the libraries are already in the requested state. Some clients send the command to every shard.
+// acceptIfRepeated turns the refusal of FUNCTION into a success if the libraries are already in the
+// requested state. Some clients send the command to every shard.
 func (c *Cluster) acceptIfRepeated(args [][]byte, refusal error) ([]byte, error) {
 	own, err := c.ownCommon()
 	if err != nil || len(args) < 3 {
@@ -211,10 +221,12 @@ func (c *Cluster) acceptIfRepeated(args [][]byte, refusal error) ([]byte, error)
 	return resp.OK().Encode(resp.RESP2), nil
 }
 
-// usersConflictReply is the reply to a change of users that must be retried because the users have changed concurrently.
+// usersConflictReply is the reply to a change of users that must be retried because the users have
+// changed concurrently.
 const usersConflictReply = ":0"
 
-// ProposeUsers is commit.Writer.Ask for command.ChangeUsers. Lines that all shards share go to the first shard.
+// ProposeUsers is commit.Writer.Ask for command.ChangeUsers. Lines that all shards share go to the
+// first shard.
 func (c *Cluster) ProposeUsers(request [][]byte) (string, error) {
 	var common, own [][]byte
 	for pair := range slices.Chunk(request[2:], 2) {
@@ -246,7 +258,8 @@ func (c *Cluster) ProposeUsers(request [][]byte) (string, error) {
 	return c.o.Writer.Ask(append([][]byte{request[0], serial}, own...))
 }
 
-// usersSerial returns the serial of this group's users, and the table of the same moment. Without a state the serial is nil.
+// usersSerial returns the serial of this group's users, and the table of the same moment. Without a
+// state the serial is nil.
 func (c *Cluster) usersSerial() (t *slot.Table, serial []byte) {
 	t = c.machine.Slots()
 	_ = withReadLock(c.machine, func(s *keyspace.Space) { t, serial = s.Slots(), strconv.AppendUint(nil, s.UsersSerial(), 10) })

@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// The leader of the target drives a move. The table says where to continue: see package slot for the steps.
+// The leader of the target drives a move. The table says where to continue: see package slot for
+// the steps.
 
 // Limits of a move.
 const (
@@ -59,7 +60,8 @@ func (c *Cluster) beginImport(t *slot.Table, from uint64) (begun bool, err error
 		return false, err
 	}
 	err = c.change(slot.Change{
-		Op: slot.BeginImport, Shard: from, Slots: slots, Epoch: h.Table.Spans.Epoch(slots), Revision: h.Revision, Cursor: slot.Encode(mvcc.CopyCursor{Revision: h.Revision}),
+		Op: slot.BeginImport, Shard: from, Slots: slots, Epoch: h.Table.Spans.Epoch(slots), Revision: h.Revision,
+		Cursor: slot.Encode(mvcc.CopyCursor{Revision: h.Revision}),
 	}, nil)
 	return err == nil, err
 }
@@ -72,7 +74,8 @@ func (c *Cluster) isSource(t *slot.Table) bool {
 	})
 }
 
-// checkCanImport returns an error if this shard cannot accept keys from a shard with that semantics version.
+// checkCanImport returns an error if this shard cannot accept keys from a shard with that semantics
+// version.
 func (c *Cluster) checkCanImport(semantics uint64) error {
 	if semantics > c.machine.Semantics() {
 		return errors.New("the other shard runs a newer version; the move goes on when this one does")
@@ -115,7 +118,8 @@ func (c *Cluster) continueImport(number uint64) error {
 	return nil
 }
 
-// restartIfFinal turns a final refusal into a restartError. After other errors the same step is retried.
+// restartIfFinal turns a final refusal into a restartError. After other errors the same step is
+// retried.
 func restartIfFinal(err error) error {
 	if err != nil && isFinalError(err) {
 		return restartError{err}
@@ -123,13 +127,16 @@ func restartIfFinal(err error) error {
 	return err
 }
 
-// step copies one page. If the page has the last change before the handoff, step commits the import.
+// step copies one page. If the page has the last change before the handoff, step commits the
+// import.
 func (k *copier) step(self uint64, in *slot.Move) error {
 	if in.Cursor == nil {
 		return restartError{errors.New("only a part of a page was applied")}
 	}
 	if in.CaughtUp && k.handoff == nil {
-		t, err := k.changeAt(in.Peer, slot.Change{Op: slot.HandOff, Shard: self, Number: in.Number, Slots: in.Slots, Epoch: in.Epoch, Revision: in.Revision})
+		t, err := k.changeAt(in.Peer, slot.Change{
+			Op: slot.HandOff, Shard: self, Number: in.Number, Slots: in.Slots, Epoch: in.Epoch, Revision: in.Revision,
+		})
 		if err != nil {
 			return restartIfFinal(err)
 		}
@@ -148,19 +155,22 @@ func (k *copier) step(self uint64, in *slot.Move) error {
 	if !page.Next.Walk.Done || k.catchUpSince.IsZero() {
 		k.catchUpSince = time.Now()
 	}
-	last := slot.Change{Op: slot.ImportPage, Cursor: slot.Encode(page.Next), CaughtUp: page.Newest || time.Since(k.catchUpSince) > catchUpMax}
+	last := slot.Change{Op: slot.ImportPage, Cursor: slot.Encode(page.Next), CaughtUp: page.Newest ||
+		time.Since(k.catchUpSince) > catchUpMax}
 	if k.handoff != nil && page.Next.Walk.Done && page.Next.Revision >= k.handoff.Revision {
 		last = slot.Change{Op: slot.CommitImport, Time: k.handoff.Time}
 	}
 	if err := k.apply(in, page.pieces, last); err != nil || last.Op != slot.CommitImport {
 		return err
 	}
-	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Peer), "copy-ms", k.handoff.Time-in.Time, "pause-ms", k.o.Clock.Estimate()-k.handoff.Time)
+	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Peer), "copy-ms", k.handoff.Time-in.Time,
+		"pause-ms", k.o.Clock.Estimate()-k.handoff.Time)
 	_, _ = k.call(in.Peer, helloTimeout, "LOOK", request{}) // otherwise the source asks within a second
 	return nil
 }
 
-// apply proposes the pieces of a page one by one, so that clients' writes can run in between. The last piece is proposed with the change last.
+// apply proposes the pieces of a page one by one, so that clients' writes can run in between. The
+// last piece is proposed with the change last.
 func (k *copier) apply(in *slot.Move, pieces [][]byte, last slot.Change) error {
 	if len(pieces) == 0 {
 		pieces = [][]byte{nil}

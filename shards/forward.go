@@ -19,7 +19,10 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// A node without cluster-enabled serves clients that are not cluster-aware. It sends each of their commands to the right shard, as a cluster client would, and passes the reply on. That includes commands for its own slots: these may move before the command is applied, and then the command has to be sent again.
+// A node without cluster-enabled serves clients that are not cluster-aware. It sends each of their
+// commands to the right shard, as a cluster client would, and passes the reply on. That includes
+// commands for its own slots: these may move before the command is applied, and then the command
+// has to be sent again.
 
 // Caller is the state of a client's connection that its commands depend on.
 type Caller struct {
@@ -47,7 +50,8 @@ type ForwardedRequest struct {
 	Wait     *Wait // nil unless the command may block
 }
 
-// Forwarder holds the connections of one client to the shards. One goroutine at a time may use it, and any may close it.
+// Forwarder holds the connections of one client to the shards. One goroutine at a time may use it,
+// and any may close it.
 type Forwarder struct {
 	Close func()
 
@@ -74,13 +78,15 @@ type upstream struct {
 // NewForwarder returns a Forwarder without connections.
 func (c *Cluster) NewForwarder() *Forwarder {
 	ctx, cancel := context.WithCancel(c.ctx)
-	return &Forwarder{Close: cancel, c: c, ctx: ctx, upstreams: map[uint64]*upstream{}, sources: map[uint64]readSource{}, firstMapVersion: c.mapVersion.Load()}
+	return &Forwarder{Close: cancel, c: c, ctx: ctx, upstreams: map[uint64]*upstream{}, sources: map[uint64]readSource{},
+		firstMapVersion: c.mapVersion.Load()}
 }
 
 // Do runs a request on the shard that owns its slot, and returns the reply. It blocks.
 func (f *Forwarder) Do(e *ForwardedRequest) resp.Value { return f.sendWithRetries(e, 0) }
 
-// sendWithRetries retries a request as long as it is certain that nothing was applied, for write-timeout at most. If shard is 0, the slot determines the shard.
+// sendWithRetries retries a request as long as it is certain that nothing was applied, for
+// write-timeout at most. If shard is 0, the slot determines the shard.
 func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Value {
 	var first time.Time // time of the first refusal
 	for {
@@ -117,7 +123,8 @@ func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Valu
 			return reply
 		}
 		f.c.sleep(time.Until(e.Wait.limit(time.Now().Add(time.Since(first) / 4))))
-		f.c.runUntil(e.Wait.limit(first.Add(timeout)), func() { _, _ = f.c.fetchHello(id, false) }) // that shard knows where the slot has moved
+		// that shard knows where the slot has moved
+		f.c.runUntil(e.Wait.limit(first.Add(timeout)), func() { _, _ = f.c.fetchHello(id, false) })
 	}
 }
 
@@ -163,7 +170,8 @@ func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.
 }
 
 func unreachable(id uint64, err error) resp.Value {
-	return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied: " + words.OneLine(err.Error()))
+	return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied: " +
+		words.OneLine(err.Error()))
 }
 
 // interpret converts the replies of a member to the results of send.
@@ -202,7 +210,8 @@ func valueOf(reply []byte) resp.Value {
 	return resp.Raw(reply)
 }
 
-// connect returns a connection to a shard that acts on behalf of the caller. An idle connection is tested first, so that commands are rarely lost on a dead one.
+// connect returns a connection to a shard that acts on behalf of the caller. An idle connection is
+// tested first, so that commands are rarely lost on a dead one.
 func (f *Forwarder) connect(t *slot.Table, id uint64, e *ForwardedRequest) (u *upstream, err error) {
 	caller, end := slot.Encode(&e.Caller), e.Wait.limit(time.Now().Add(f.c.o.Writer.Timeout()))
 	if u = f.upstreams[id]; u != nil {
@@ -252,7 +261,8 @@ func (u *upstream) setCaller(caller []byte) error {
 	return u.raw.SetDeadline(time.Time{}) // a watchdog takes over
 }
 
-// exchange sends commands, and returns their raw replies. It records the reports of a blocking command in wait.
+// exchange sends commands, and returns their raw replies. It records the reports of a blocking
+// command in wait.
 func (u *upstream) exchange(commands [][][]byte, wait *Wait, guard *watchdog) (replies [][]byte, err error) {
 	var out []byte
 	for _, args := range commands {

@@ -9,10 +9,12 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// ForAll has the commands without keys that a Forwarder runs in all shards, by their names in lower case. None of them is atomic across shards.
+// ForAll has the commands without keys that a Forwarder runs in all shards, by their names in lower
+// case. None of them is atomic across shards.
 var ForAll = map[string]func(*Forwarder, *slot.Table, *ForwardedRequest) resp.Value{
 	"dbsize": fanOut(concatReplies), "keys": fanOut(concatReplies), "randomkey": fanOut(anyKey), "scan": (*Forwarder).scan,
-	"flushall": fanOut(firstReply), "flushdb": fanOut(firstReply), "script|load": fanOut(firstReply), "script|flush": fanOut(firstReply), "script|exists": fanOut(andReplies),
+	"flushall": fanOut(firstReply), "flushdb": fanOut(firstReply), "script|load": fanOut(firstReply), "script|flush": fanOut(firstReply),
+	"script|exists": fanOut(andReplies),
 }
 
 // fanOut returns a function that sends a request to each shard, and combines their replies.
@@ -70,7 +72,8 @@ func andReplies(replies [][]byte) []byte {
 	return all
 }
 
-// cursorBits is the number of bits in a shard's own cursor. The bits above them hold the shard's index in the list; the whole cursor still fits into a double.
+// cursorBits is the number of bits in a shard's own cursor. The bits above them hold the shard's
+// index in the list; the whole cursor still fits into a double.
 const cursorBits = 42
 
 // scan goes through one shard after the other.

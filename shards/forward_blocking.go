@@ -15,10 +15,10 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// A blocking command is sent again when its slot moves or its member fails. Sent unchanged, it would
-// restart its timeout, queue behind later clients, and skip the entries added since it resolved "$".
-// So the member reports a WaitStatus before the reply: when the command begins to wait, and then
-// every ReportEvery. Release 0.3.0 neither asks for reports nor sends them.
+// A blocking command is sent again when its slot moves or its member fails. Sent unchanged, it
+// would restart its timeout, queue behind later clients, and skip the entries added since it
+// resolved "$". So the member reports a WaitStatus before the reply: when the command begins to
+// wait, and then every ReportEvery. Release 0.3.0 neither asks for reports nor sends them.
 //
 // A member may die after taking an element for the client. The command is then sent again only if
 // the shard confirms that nothing was taken from its keys since the last report.
@@ -44,7 +44,8 @@ type WaitStatus struct {
 // Report returns the line that carries the status.
 func (s *WaitStatus) Report() resp.Value { return resp.Simple(waitingPrefix + string(slot.Encode(s))) }
 
-// Unserved is a state of a shard in which a command had taken nothing, and no attempt was in flight.
+// Unserved is a state of a shard in which a command had taken nothing, and no attempt was in
+// flight.
 type Unserved struct {
 	Revision  uint64              `json:"revision"`
 	Delivered []keyspace.StreamID `json:"delivered,omitzero"` // XREADGROUP: the group's last delivered id in each stream
@@ -101,7 +102,9 @@ func (w *Wait) nextAttempt(args [][]byte) [][]byte {
 	return args
 }
 
-// canRetry reports whether a request whose connection has broken can be sent again without taking effect twice. silent means that the watchdog has closed the connection: that member may still be running, and serve the command at any time.
+// canRetry reports whether a request whose connection has broken can be sent again without taking
+// effect twice. silent means that the watchdog has closed the connection: that member may still be
+// running, and serve the command at any time.
 func (f *Forwarder) canRetry(id uint64, e *ForwardedRequest, address string, silent bool) bool {
 	w := e.Wait
 	switch {
@@ -117,7 +120,8 @@ func (f *Forwarder) canRetry(id uint64, e *ForwardedRequest, address string, sil
 		return false
 	}
 	args := e.Commands[0]
-	q := request{Linearizable: true, DB: e.Caller.DB, Args: w.Spec.BlockingKeys(args), Data: w.Spec.ConsumerGroup(args), Unserved: w.Status.Unserved}
+	q := request{Linearizable: true, DB: e.Caller.DB, Args: w.Spec.BlockingKeys(args), Data: w.Spec.ConsumerGroup(args),
+		Unserved: w.Status.Unserved}
 	outcome, end := make(chan error, 1), time.Now().Add(f.c.o.Writer.Timeout())
 	f.c.runUntil(end, func() {
 		_, err := f.c.call(id, callTimeout, "UNSERVED", q)
@@ -130,7 +134,8 @@ func (f *Forwarder) canRetry(id uint64, e *ForwardedRequest, address string, sil
 	return len(outcome) > 0 && <-outcome == nil
 }
 
-// awaitLeader delays a blocked write while its shard responds but has no leader, as that shard would do for its own clients. It reports whether it has waited.
+// awaitLeader delays a blocked write while its shard responds but has no leader, as that shard
+// would do for its own clients. It reports whether it has waited.
 func (f *Forwarder) awaitLeader(t *slot.Table, id uint64, e *ForwardedRequest) (waited bool) {
 	for ; e.Wait.waited() && !e.ReadOnly && !e.Wait.expired() && f.ctx.Err() == nil; waited = true {
 		h, fresh := f.c.lastHello(id)
@@ -145,7 +150,8 @@ func (f *Forwarder) awaitLeader(t *slot.Table, id uint64, e *ForwardedRequest) (
 	return waited
 }
 
-// checkUnserved handles UNSERVED. It returns nil if no client can have been served from the given keys since the given state.
+// checkUnserved handles UNSERVED. It returns nil if no client can have been served from the given
+// keys since the given state.
 func (c *Cluster) checkUnserved(q *request) error {
 	if q.Unserved == nil {
 		return errBadRequest
@@ -162,7 +168,9 @@ func (c *Cluster) checkUnserved(q *request) error {
 		return err
 	}
 	removes := func(change *keyspace.Change) error {
-		if change.Removes() && change.Database == q.DB && slices.ContainsFunc(q.Args, func(key []byte) bool { return bytes.Equal(key, change.Key) }) {
+		if change.Removes() && change.Database == q.DB && slices.ContainsFunc(q.Args, func(key []byte) bool {
+			return bytes.Equal(key, change.Key)
+		}) {
 			return errServed
 		}
 		return nil
@@ -170,7 +178,8 @@ func (c *Cluster) checkUnserved(q *request) error {
 	return c.machine.WithSpace(func(s *keyspace.Space) (err error) {
 		changes := keyspace.ChangeReader{KeysOnly: true, AppendScore: func(dst []byte, _ float64) []byte { return dst }}
 		for at, end := q.Unserved.Revision, s.Store.Revision(); err == nil; {
-			if at, err = changes.Read(s, mvcc.Revision{Main: at, Sub: math.MaxUint32}, changesPerScanMax, sweepBytesMax, removes); at >= end {
+			if at, err = changes.Read(s, mvcc.Revision{Main: at, Sub: math.MaxUint32}, changesPerScanMax, sweepBytesMax,
+				removes); at >= end {
 				break
 			}
 		}

@@ -4,7 +4,9 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// READONLY reads may be stale, but those of one connection never go back in time. A forwarded read could, if it goes to a different member than before, or to one that has not seen its slot leave and return. In these cases the member first catches up with its leader.
+// READONLY reads may be stale, but those of one connection never go back in time. A forwarded read
+// could, if it goes to a different member than before, or to one that has not seen its slot leave
+// and return. In these cases the member first catches up with its leader.
 
 // readSource is where a client's reads of one shard came from.
 type readSource struct {

@@ -9,7 +9,10 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-// A fixed deadline for forwarded commands would abort large and blocking commands, which may take any time. A running member bounds all other commands with its own write-timeout. So the deadline applies to the member's silence: it must send bytes on the connection, or answer PING on another one.
+// A fixed deadline for forwarded commands would abort large and blocking commands, which may take
+// any time. A running member bounds all other commands with its own write-timeout. So the deadline
+// applies to the member's silence: it must send bytes on the connection, or answer PING on another
+// one.
 
 const (
 	watchdogEvery = 500 * time.Millisecond
@@ -82,7 +85,8 @@ type pingState struct {
 	answered time.Time
 }
 
-// lastPing returns when the member at an address last answered PING, and pings it again. It does not block.
+// lastPing returns when the member at an address last answered PING, and pings it again. It does
+// not block.
 func (c *Cluster) lastPing(address string) time.Time {
 	c.mu.Lock()
 	last := c.pings[address]

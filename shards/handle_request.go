@@ -111,7 +111,9 @@ func (c *Cluster) serve(verb string, q *request, a *response) (err error) {
 
 // checkEligible calls sm.CheckShardEligible for this node's state.
 func (c *Cluster) checkEligible(first bool) (why error) {
-	if err := withReadLock(c.machine, func(s *keyspace.Space) { why = sm.CheckShardEligible(s, first, c.machine.IsReplica()) }); err != nil {
+	if err := withReadLock(c.machine, func(s *keyspace.Space) {
+		why = sm.CheckShardEligible(s, first, c.machine.IsReplica())
+	}); err != nil {
 		return err
 	}
 	return why

@@ -60,7 +60,8 @@ func (c *Cluster) servePage(q *request, a *response) error {
 	return copyErr
 }
 
-// RetainedRevision returns the oldest revision that a copy from this node still needs, or math.MaxUint64.
+// RetainedRevision returns the oldest revision that a copy from this node still needs, or
+// math.MaxUint64.
 func (c *Cluster) RetainedRevision() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,7 +76,8 @@ func (c *Cluster) RetainedRevision() uint64 {
 	return oldest
 }
 
-// resolveHandoff ends a handoff whose target has gone silent. Only the target's log can say whether it has committed the import.
+// resolveHandoff ends a handoff whose target has gone silent. Only the target's log can say whether
+// it has committed the import.
 func (c *Cluster) resolveHandoff(t *slot.Table) error {
 	out := t.Handoff
 	if out == nil || !c.handoffOverdue(out) {

@@ -12,7 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// An address does not identify a shard. Its members may get other addresses, and a restored group may replace it while the old group still has its disks. So each request names the group that sends it and the group that it is meant for, and the tables record which group each shard is.
+// An address does not identify a shard. Its members may get other addresses, and a restored group
+// may replace it while the old group still has its disks. So each request names the group that
+// sends it and the group that it is meant for, and the tables record which group each shard is.
 
 // startupCheckMax is how long a starting node tries to reach another shard.
 const startupCheckMax = silentMax
@@ -24,8 +26,8 @@ func (c *Cluster) recordsIdentities() bool {
 	return c.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4)
 }
 
-// expectedIdentity returns the identity that another shard must present. A newer one may be known from the
-// shard's last Hello before this group's log has it.
+// expectedIdentity returns the identity that another shard must present. A newer one may be known
+// from the shard's last Hello before this group's log has it.
 func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.Identity {
 	want := t.IdentityOf(id)
 	if h, _ := c.lastHello(id); h.Table != nil && !h.Table.Suspended && h.identity().Generation > want.Generation {
@@ -37,13 +39,14 @@ func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.Identity {
 // identity needs a Hello with a table.
 func (h *Hello) identity() slot.Identity { return h.Table.OwnIdentity(h.ID) }
 
-// IsIntendedGroup reports whether this node belongs to the group for which a request is meant. A restored
-// group always does: it serves no slots, and other restored shards have to reach it.
+// IsIntendedGroup reports whether this node belongs to the group for which a request is meant. A
+// restored group always does: it serves no slots, and other restored shards have to reach it.
 func (c *Cluster) IsIntendedGroup(t *slot.Table, want slot.Identity) bool {
 	return want.Generation == 0 || t.Suspended || !want.Excludes(t.OwnIdentity(c.o.Group().ID))
 }
 
-// fromReplacedGroup reports whether a request must be refused because of its sender. A replaced group may only learn of its replacement, or rejoin. Release 0.3.0 does not name its group.
+// fromReplacedGroup reports whether a request must be refused because of its sender. A replaced
+// group may only learn of its replacement, or rejoin. Release 0.3.0 does not name its group.
 func fromReplacedGroup(t *slot.Table, verb string, q *request) bool {
 	rejoins := verb == "CHANGE" && q.Change != nil && (q.Change.Op == slot.Fence || q.Change.Op == slot.SetAddresses)
 	return verb != "HELLO" && !rejoins && q.Sender.Group != 0 && t.IdentityOf(q.From).Excludes(q.Sender)
@@ -125,7 +128,9 @@ func (c *Cluster) retire(by *slot.Shard) error {
 	return err
 }
 
-// recordSender records the member addresses that the requesting shard has announced. A starting node sends its request with Linearizable. This node fetches its Hello before it responds, so that clients are sent there as soon as it serves.
+// recordSender records the member addresses that the requesting shard has announced. A starting
+// node sends its request with Linearizable. This node fetches its Hello before it responds, so that
+// clients are sent there as soon as it serves.
 func (c *Cluster) recordSender(t *slot.Table, q *request) {
 	if len(q.Addresses) == 0 || q.From == t.Self || t.Shard(q.From) == nil || c.expectedIdentity(t, q.From).Excludes(q.Sender) {
 		return
@@ -142,7 +147,8 @@ func (c *Cluster) recordSender(t *slot.Table, q *request) {
 	}
 }
 
-// candidateAddresses returns where an unresponsive shard may be now, according to itself and to the other shards. The caller holds mu.
+// candidateAddresses returns where an unresponsive shard may be now, according to itself and to the
+// other shards. The caller holds mu.
 func (c *Cluster) candidateAddresses(id uint64) []string {
 	var list []string
 	for _, p := range c.peers {
@@ -171,7 +177,8 @@ func (c *Cluster) relocate(t *slot.Table, address string) (done bool, err error)
 	return true, c.recordLocation(t, address, a.Hello)
 }
 
-// recordLocation records the addresses of a shard of this cluster whose new address an operator has given.
+// recordLocation records the addresses of a shard of this cluster whose new address an operator has
+// given.
 func (c *Cluster) recordLocation(t *slot.Table, address string, h *Hello) error {
 	id := h.Table.Self
 	now, err := c.fetchHello(id, true)
@@ -188,7 +195,8 @@ func (c *Cluster) recordLocation(t *slot.Table, address string, h *Hello) error 
 	return err
 }
 
-// identifyRejoiner completes the SetAddresses of a group that rejoins with release 0.3.0. Without an identity it would be mistaken for a group that the recorded one has replaced.
+// identifyRejoiner completes the SetAddresses of a group that rejoins with release 0.3.0. Without
+// an identity it would be mistaken for a group that the recorded one has replaced.
 func (c *Cluster) identifyRejoiner(t *slot.Table, change *slot.Change) error {
 	recorded := t.IdentityOf(change.Shard)
 	if change.Op != slot.SetAddresses || change.Generation > 0 || recorded.Generation == 0 {

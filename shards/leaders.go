@@ -5,9 +5,11 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// A leader has more work than the other members. After failures one machine may lead many shards. Machines are identified by their host names.
+// A leader has more work than the other members. After failures one machine may lead many shards.
+// Machines are identified by their host names.
 
-// spreadLeaders transfers leaderships until all machines lead about the same number of shards. A shard whose transfer fails keeps its leader.
+// spreadLeaders transfers leaderships until all machines lead about the same number of shards. A
+// shard whose transfer fails keeps its leader.
 func (c *Cluster) spreadLeaders(t *slot.Table) {
 	groups := make([]Group, len(t.Shards))
 	_ = forEachShard(t, func(i int, id uint64) error {
@@ -28,8 +30,9 @@ func (c *Cluster) spreadLeaders(t *slot.Table) {
 	})
 }
 
-// chooseLeaders returns for each group the index of the node that should lead it. That is 0 if the leader stays. A leadership moves only to a
-// machine that has at least two fewer, so each step makes the counts more even, and the loop ends.
+// chooseLeaders returns for each group the index of the node that should lead it. That is 0 if the
+// leader stays. A leadership moves only to a machine that has at least two fewer, so each step
+// makes the counts more even, and the loop ends.
 func chooseLeaders(groups []Group) []int {
 	chosen, leads := make([]int, len(groups)), map[string]int{}
 	for _, g := range groups {

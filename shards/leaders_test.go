@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestChooseLeaders: a word is a shard, and a letter the machine of a member, the leader first. Capitals are members that cannot lead.
+// TestChooseLeaders: a word is a shard, and a letter the machine of a member, the leader first.
+// Capitals are members that cannot lead.
 func TestChooseLeaders(t *testing.T) {
 	for shards, want := range map[string]string{
 		"abc abc abc":     "b c a",

@@ -20,7 +20,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// Shards call each other on their client ports: RAFT SHARD-CALL verb request. The request is JSON. The reply is an array: the response as JSON, followed by the pieces of a page.
+// Shards call each other on their client ports: RAFT SHARD-CALL verb request. The request is JSON.
+// The reply is an array: the response as JSON, followed by the pieces of a page.
 
 // Limits of requests.
 const (
@@ -76,7 +77,8 @@ type peerConn struct {
 	close func()
 }
 
-// dial connects and logs in with the key of the shards. Without a key it logs in as masteruser. The connection is closed when ctx ends.
+// dial connects and logs in with the key of the shards. Without a key it logs in as masteruser. The
+// connection is closed when ctx ends.
 func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, error) {
 	view := c.o.Conf.View()
 	conn, err := members.Connect(ctx, view, address)
@@ -116,7 +118,8 @@ func (l *peerConn) call(within time.Duration, verb string, q *request) (*respons
 // returnsHello reports whether the response to a verb has a Hello.
 func returnsHello(verb string) bool { return verb == "HELLO" || verb == "CHANGE" || verb == "FIT" }
 
-// callAddress sends a request to the node at an address, over a pooled connection. sent reports whether the node may have received it.
+// callAddress sends a request to the node at an address, over a pooled connection. sent reports
+// whether the node may have received it.
 func (c *Cluster) callAddress(address string, within time.Duration, verb string, q *request) (a *response, sent bool, err error) {
 	if l := c.takeIdleConn(address); l != nil {
 		a, err = l.call(within, verb, q)
@@ -162,7 +165,8 @@ func (c *Cluster) takeIdleConn(address string) (l *peerConn) {
 	return l
 }
 
-// call sends a request to a shard, which may be this one. It tries one member after the other, the leader first. So all requests except RELAY may arrive twice.
+// call sends a request to a shard, which may be this one. It tries one member after the other, the
+// leader first. So all requests except RELAY may arrive twice.
 func (c *Cluster) call(id uint64, within time.Duration, verb string, q request) (*response, error) {
 	t := c.machine.Slots()
 	if t == nil {

@@ -255,7 +255,8 @@ func (c *Cluster) pollPeers(t *slot.Table) error {
 	return nil
 }
 
-// pollPeer fetches the Hello of another shard. If that fails, it claims the addresses at which other groups respond.
+// pollPeer fetches the Hello of another shard. If that fails, it claims the addresses at which
+// other groups respond.
 func (c *Cluster) pollPeer(id uint64, linearizable bool) error {
 	_, err := c.fetchHello(id, linearizable)
 	var wrongGroupAddrs []string
@@ -268,7 +269,9 @@ func (c *Cluster) pollPeer(id uint64, linearizable bool) error {
 	return err
 }
 
-// awaitsRestart reports whether an unresponsive shard is polled again at once. The leader does so until other groups have taken all of the shard's addresses, so that it claims them before they serve.
+// awaitsRestart reports whether an unresponsive shard is polled again at once. The leader does so
+// until other groups have taken all of the shard's addresses, so that it claims them before they
+// serve.
 func (c *Cluster) awaitsRestart(id uint64) (is bool) {
 	t := c.machine.Slots()
 	if t == nil || t.Suspended || t.Shard(id) == nil || !c.isActiveLeader() {
@@ -341,7 +344,8 @@ func (c *Cluster) mergeTable(other *slot.Table) error {
 	return c.change(slot.Change{Op: slot.MergeTable, Table: other}, nil)
 }
 
-// recordPeerState records owners and addresses in the log, where each member finds them after a restart.
+// recordPeerState records owners and addresses in the log, where each member finds them after a
+// restart.
 func (c *Cluster) recordPeerState(t *slot.Table) (firstErr error) {
 	for _, s := range t.Shards {
 		h, fresh := c.lastHello(s.ID)
@@ -355,7 +359,9 @@ func (c *Cluster) recordPeerState(t *slot.Table) (firstErr error) {
 	return firstErr
 }
 
-// recordAddresses fetches the Hello again before it changes addresses, since h may be from a group that a restored one has replaced. It also records the group of a shard that has rejoined while this shard's log stored no identities.
+// recordAddresses fetches the Hello again before it changes addresses, since h may be from a group
+// that a restored one has replaced. It also records the group of a shard that has rejoined while
+// this shard's log stored no identities.
 func (c *Cluster) recordAddresses(t *slot.Table, s *slot.Shard, h *Hello) error {
 	unrecorded := func() bool { return s.ID != t.Self && s.Generation == 0 && h.ID != s.ID && c.recordsIdentities() }
 	if !h.HasLeader || h.Table.Suspended || slices.Equal(slices.Sorted(slices.Values(h.addresses())), s.Addresses) && !unrecorded() {
@@ -379,7 +385,8 @@ type Shard struct {
 	Down  bool     // it has been silent or without a leader for some time
 }
 
-// Map returns the shards, beginning with the first shard. A group that is not in a cluster appears as one shard with all slots.
+// Map returns the shards, beginning with the first shard. A group that is not in a cluster appears
+// as one shard with all slots.
 func (c *Cluster) Map() (list []Shard) {
 	t := c.machine.Slots()
 	if t == nil || t.Suspended {
@@ -411,7 +418,9 @@ func (c *Cluster) Map() (list []Shard) {
 	return list
 }
 
-// visibleHello returns the last Hello of another shard as clients see it. If the shard is silent, its members are shown as down. If it has not responded since this node started, the members come from the table, with placeholder ids. Addresses at which other groups respond are omitted.
+// visibleHello returns the last Hello of another shard as clients see it. If the shard is silent,
+// its members are shown as down. If it has not responded since this node started, the members come
+// from the table, with placeholder ids. Addresses at which other groups respond are omitted.
 func (c *Cluster) visibleHello(s *slot.Shard) Hello {
 	h, fresh := c.lastHello(s.ID)
 	var wrongGroupAddrs []string

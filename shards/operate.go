@@ -15,14 +15,16 @@ import (
 )
 
 // Syntax has the arguments of RAFT SHARD.
-const Syntax = "LIST | ADD address | BALANCE | MOVE slots shard | STOP | REMOVE shard [FORCE] | FOLLOW address | FOLLOW NO ONE | REJOIN [address [address ...]] | ALONE"
+const Syntax = "LIST | ADD address | BALANCE | MOVE slots shard | STOP | REMOVE shard [FORCE] | FOLLOW address | FOLLOW NO ONE | REJOIN " +
+	"[address [address ...]] | ALONE"
 
 var (
 	errSyntax  = errors.New("syntax error: RAFT SHARD " + Syntax)
 	errNoShard = errors.New("no shard has that id, or a member with that address: see RAFT SHARD LIST")
 )
 
-// Operate runs RAFT SHARD with the arguments after these two words. It blocks. Commands that concern the whole cluster run in the first shard.
+// Operate runs RAFT SHARD with the arguments after these two words. It blocks. Commands that
+// concern the whole cluster run in the first shard.
 func (c *Cluster) Operate(args [][]byte) resp.Value {
 	var err error
 	verb, t, relocated := strings.ToUpper(string(args[0])), c.machine.Slots(), false
@@ -115,7 +117,8 @@ func (c *Cluster) add(t *slot.Table, address string) error {
 	case a.Hello.Table != nil && t != nil && t.IsActive(a.Hello.Table.Self):
 		return c.recordLocation(t, address, a.Hello)
 	case a.Hello.Table != nil:
-		return errors.New(address + " is leaving this cluster, or has left it: RAFT SHARD STOP keeps it, and RAFT SHARD ALONE there makes it a new group")
+		return errors.New(address +
+			" is leaving this cluster, or has left it: RAFT SHARD STOP keeps it, and RAFT SHARD ALONE there makes it a new group")
 	case t == nil:
 		if err := c.createCluster(); err != nil {
 			return err
@@ -140,7 +143,8 @@ func (c *Cluster) createCluster() error {
 	for reply := usersConflictReply; reply == usersConflictReply; {
 		var err error
 		_, serial := c.usersSerial()
-		if reply, err = c.o.Writer.Ask([][]byte{[]byte(command.ChangeUsers), serial, []byte(keyspace.ShardsUser), []byte(rand.Text())}); err != nil {
+		if reply, err = c.o.Writer.Ask([][]byte{[]byte(command.ChangeUsers), serial, []byte(keyspace.ShardsUser),
+			[]byte(rand.Text())}); err != nil {
 			return err
 		}
 	}
@@ -263,7 +267,8 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 			text("shard"), text(members.FormatID(id)), text("state"), text(state), text("leader"), text(leader),
 			text("members"), text(strings.Join(t.Shards[i].Addresses, " ")), text("slots"), text(h.Table.Spans.Of(id).String()),
 			text("keys"), resp.Int(h.Keys), text("bytes"), resp.Int(h.Bytes), text("wanted"), text(h.Table.Wanted.String()),
-			text("copying"), text(copying), text("lost"), text(h.Table.Lost.String()), text("follows"), text(h.ReplicaOf), text("fault"), text(h.LastError),
+			text("copying"), text(copying), text("lost"), text(h.Table.Lost.String()), text("follows"), text(h.ReplicaOf), text("fault"),
+			text(h.LastError),
 			text("epochs"), resp.Int(epochs(h.Table.Spans, id)),
 		)
 		return nil
@@ -271,7 +276,8 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 	return resp.Array(rows...)
 }
 
-// epochs returns the sum of the epochs of a shard's slots. It is higher when one of them has been away and come back.
+// epochs returns the sum of the epochs of a shard's slots. It is higher when one of them has been
+// away and come back.
 func epochs(spans slot.Spans, id uint64) (sum int64) {
 	for first, s := range spans.All() {
 		if s.Owner == id {

@@ -12,7 +12,9 @@ import (
 
 // This file has the commands for a shard whose group is lost.
 
-// rejoin lets a restored shard serve again. This is not automatic, since a backup may also be restored for inspection while the original shard still runs. addresses are those of other shards that were restored at new addresses too.
+// rejoin lets a restored shard serve again. This is not automatic, since a backup may also be
+// restored for inspection while the original shard still runs. addresses are those of other shards
+// that were restored at new addresses too.
 func (c *Cluster) rejoin(addresses [][]byte) error {
 	t, own := c.machine.Slots(), c.o.Group()
 	if t == nil || !t.Suspended {
@@ -43,11 +45,13 @@ func (c *Cluster) rejoin(addresses [][]byte) error {
 			return err
 		}
 	}
-	if err := c.changeAll(t, slot.Change{Op: slot.SetAddresses, Shard: t.Self, Addresses: own.addresses(), Identity: identity}, 0); err != nil {
+	if err := c.changeAll(t, slot.Change{Op: slot.SetAddresses, Shard: t.Self, Addresses: own.addresses(), Identity: identity},
+		0); err != nil {
 		return err
 	}
 	if !t.Lost.Empty() {
-		c.o.Log.Error("This shard got slots after its backup was made, and their keys are lost. RAFT SHARD MOVE to this shard has it serve them empty", "slots", t.Lost)
+		c.o.Log.Error("This shard got slots after its backup was made, and their keys are lost. RAFT SHARD MOVE to this shard has it "+
+			"serve them empty", "slots", t.Lost)
 	}
 	return c.change(slot.Change{Op: slot.Resume}, nil)
 }
@@ -59,8 +63,9 @@ func (c *Cluster) locate(h *Hello) error {
 	return c.change(slot.Change{Op: slot.SetAddresses, Shard: h.Table.Self, Addresses: h.addresses()}, nil)
 }
 
-// checkOldGroupStopped returns an error if a member of the group that this one replaces still answers, at any address that a shard knows.
-// It also returns the highest generation that a shard records for this one.
+// checkOldGroupStopped returns an error if a member of the group that this one replaces still
+// answers, at any address that a shard knows. It also returns the highest generation that a shard
+// records for this one.
 func (c *Cluster) checkOldGroupStopped(t *slot.Table, group uint64) (generation uint64, err error) {
 	known, generations := make([][]string, len(t.Shards)), make([]uint64, len(t.Shards))
 	err = forEachShard(t, func(i int, id uint64) error {
@@ -83,7 +88,8 @@ func (c *Cluster) checkOldGroupStopped(t *slot.Table, group uint64) (generation 
 	return slices.Max(generations), err
 }
 
-// isRunningAt reports whether the node at an address is a member of a shard, in a group other than exceptGroup. A node that is still starting counts as one.
+// isRunningAt reports whether the node at an address is a member of a shard, in a group other than
+// exceptGroup. A node that is still starting counts as one.
 func (c *Cluster) isRunningAt(address string, t *slot.Table, id, exceptGroup uint64) bool {
 	a, _, err := c.callAddress(address, callTimeout, "HELLO", &request{Cluster: t.Cluster, To: id})
 	if err != nil {
@@ -92,7 +98,8 @@ func (c *Cluster) isRunningAt(address string, t *slot.Table, id, exceptGroup uin
 	return a.Hello.ID != exceptGroup
 }
 
-// forceRemove removes a shard that is permanently lost. The first shard serves its slots, without their keys.
+// forceRemove removes a shard that is permanently lost. The first shard serves its slots, without
+// their keys.
 func (c *Cluster) forceRemove(t *slot.Table, name string) error {
 	id, err := c.findShard(t, name)
 	if err != nil {

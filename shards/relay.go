@@ -1,7 +1,8 @@
 package shards
 
-// A message of PUBLISH goes through the log of the publisher's shard. Then the publisher's node sends it to each other shard, in order and at
-// most once. As in Redis Cluster, a shard that cannot be reached misses it.
+// A message of PUBLISH goes through the log of the publisher's shard. Then the publisher's node
+// sends it to each other shard, in order and at most once. As in Redis Cluster, a shard that cannot
+// be reached misses it.
 
 // Limits of the messages for one shard.
 const (

@@ -22,7 +22,9 @@ type master struct {
 	slots   slot.Set
 }
 
-// replicateCluster gives each shard the slots of one master of a Redis Cluster, and makes the shard replicate from that master. After a failover in that cluster, the same command finds the new masters.
+// replicateCluster gives each shard the slots of one master of a Redis Cluster, and makes the shard
+// replicate from that master. After a failover in that cluster, the same command finds the new
+// masters.
 func (c *Cluster) replicateCluster(t *slot.Table, address string) error {
 	if _, err := c.findShard(t, address); err == nil {
 		return errors.New(address + " is a node of this cluster")
@@ -32,12 +34,14 @@ func (c *Cluster) replicateCluster(t *slot.Table, address string) error {
 		return atAddress(address, err)
 	}
 	if len(masters) != len(t.Shards) {
-		return fmt.Errorf("that cluster has %d masters with slots, and this one has %d shards: each shard follows one master", len(masters), len(t.Shards))
+		return fmt.Errorf("that cluster has %d masters with slots, and this one has %d shards: each shard follows one master",
+			len(masters), len(t.Shards))
 	}
 	err = forEachShard(t, func(_ int, id uint64) error {
 		h, err := c.fetchHello(id, true)
 		if err == nil && h.Keys > 0 && h.ReplicaOf == "" {
-			err = fmt.Errorf("shard %s has keys, which those of the other cluster would replace: remove them with FLUSHALL first", members.FormatID(id))
+			err = fmt.Errorf("shard %s has keys, which those of the other cluster would replace: remove them with FLUSHALL first",
+				members.FormatID(id))
 		}
 		return err
 	})

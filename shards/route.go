@@ -16,7 +16,8 @@ var (
 	movingReply    = command.ErrorReply(command.ErrMoving)
 )
 
-// owner returns the shard that owns a slot as far as this node knows, and whether the owner is about to change.
+// owner returns the shard that owns a slot as far as this node knows, and whether the owner is
+// about to change.
 func (c *Cluster) owner(t *slot.Table, n int) (id uint64, changing bool) {
 	span := t.Spans.At(n)
 	c.mu.Lock()
@@ -32,7 +33,8 @@ func (c *Cluster) owner(t *slot.Table, n int) (id uint64, changing bool) {
 	return span.Owner, span.Owner == t.Self || t.Import != nil && t.Import.CaughtUp && t.Import.Slots.Has(n)
 }
 
-// Route returns the reply for a slot that the table does not serve. If changing is true, the request should wait, because this node will soon know more.
+// Route returns the reply for a slot that the table does not serve. If changing is true, the
+// request should wait, because this node will soon know more.
 func (c *Cluster) Route(t *slot.Table, n int, secure bool) (reply resp.Value, changing bool) {
 	id, changing := c.owner(t, n)
 	s := t.Shard(id)
@@ -51,7 +53,8 @@ func (c *Cluster) Route(t *slot.Table, n int, secure bool) (reply resp.Value, ch
 	return resp.Error(fmt.Sprintf("MOVED %d %s:%d", n, nodes[0].Host, nodes[0].PortFor(secure))), changing
 }
 
-// Redirect is Route for a request whose client is not known. If the port depends on the client, the client has to retry.
+// Redirect is Route for a request whose client is not known. If the port depends on the client, the
+// client has to retry.
 func (c *Cluster) Redirect(t *slot.Table, n int) resp.Value {
 	plain, _ := c.Route(t, n, false)
 	if secure, _ := c.Route(t, n, true); !bytes.Equal(plain.Text(), secure.Text()) {

@@ -49,10 +49,12 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// FuzzReadReply checks that a reply is a prefix of the input, and is read identically when another reply follows it.
+// FuzzReadReply checks that a reply is a prefix of the input, and is read identically when another
+// reply follows it.
 func FuzzReadReply(f *testing.F) {
 	for _, p := range []resp.Protocol{resp.RESP2, resp.RESP3} {
-		reply := resp.Array(resp.Map(resp.OK(), resp.Null()), resp.BulkString("*1\r\n"), resp.Set(resp.Double(1)), resp.Verbatim("a"), resp.NullArray()).Encode(p)
+		reply := resp.Array(resp.Map(resp.OK(), resp.Null()), resp.BulkString("*1\r\n"), resp.Set(resp.Double(1)), resp.Verbatim("a"),
+			resp.NullArray()).Encode(p)
 		if got, err := readReply(bufio.NewReader(bytes.NewReader(reply))); err != nil || !bytes.Equal(got, reply) {
 			f.Errorf("%q is read as %q, %v", reply, got, err)
 		}

@@ -14,7 +14,8 @@ var errNoState = errors.New("LOADING Redoubt is loading a snapshot or shutting d
 // Size is what a slot holds in all databases.
 type Size struct{ Keys, Bytes int64 }
 
-// Measure returns the size of each slot that this node serves. It scans all keys, and locks the store for a few of them at a time. Cold strings count with their length.
+// Measure returns the size of each slot that this node serves. It scans all keys, and locks the
+// store for a few of them at a time. Cold strings count with their length.
 func Measure(m *sm.Machine) ([]Size, error) {
 	sizes := make([]Size, slot.Count)
 	for w := (mvcc.Walk{}); !w.Done; {

@@ -11,10 +11,12 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// AlarmCommand is the internal command that raises an alarm of a node, " ALARM name node 1", or disarms it, with 0.
+// AlarmCommand is the internal command that raises an alarm of a node, " ALARM name node 1", or
+// disarms it, with 0.
 const AlarmCommand = " ALARM"
 
-// The meta row of alarms is alarmsFormat, the number of alarms, and for each the node and the length-prefixed name. Numbers are varints.
+// The meta row of alarms is alarmsFormat, the number of alarms, and for each the node and the
+// length-prefixed name. Numbers are varints.
 const (
 	alarmsName   = "alarms"
 	alarmsFormat = 1
@@ -34,7 +36,8 @@ func (a Alarm) compare(b Alarm) int {
 	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
 }
 
-// Alarms returns the alarms that are raised, in the order of name and node. Any goroutine may call it, and must not change the slice.
+// Alarms returns the alarms that are raised, in the order of name and node. Any goroutine may call
+// it, and must not change the slice.
 func (m *Machine) Alarms() []Alarm {
 	if list := m.alarms.Load(); list != nil {
 		return *list

@@ -7,7 +7,10 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Apply executes committed entries, each given by its index and its data, in order. It commits them to Pebble together with the applied index, and does not retain the data. An error names the entry, and means that this replica cannot do what the others do: it must stop, and every later Apply returns the same error.
+// Apply executes committed entries, each given by its index and its data, in order. It commits them
+// to Pebble together with the applied index, and does not retain the data. An error names the
+// entry, and means that this replica cannot do what the others do: it must stop, and every later
+// Apply returns the same error.
 func (m *Machine) Apply(entries iter.Seq2[uint64, []byte]) error {
 	if m.opened.Load() == nil {
 		return errClosed
@@ -46,7 +49,8 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 	return m.commit()
 }
 
-// commit writes the executed entries to Pebble, and then calls Options.OnApplied, so that clients get their replies.
+// commit writes the executed entries to Pebble, and then calls Options.OnApplied, so that clients
+// get their replies.
 func (m *Machine) commit() error {
 	b := m.batch
 	m.saveSource()
@@ -74,7 +78,8 @@ func (m *Machine) commit() error {
 	return nil
 }
 
-// applyGuarded executes an entry. Errors and panics stop the node, and name the entry, since the operator may have to skip it.
+// applyGuarded executes an entry. Errors and panics stop the node, and name the entry, since the
+// operator may have to skip it.
 func (m *Machine) applyGuarded(index uint64, data []byte) (err error) {
 	defer func() {
 		reason := recover()
@@ -141,7 +146,8 @@ func (m *Machine) incarnate(d *decoder) error {
 	return nil
 }
 
-// advanceLogTime moves log time towards now, the estimate of a proposer, by stepMax at most and never backward. The caller holds the store's lock.
+// advanceLogTime moves log time towards now, the estimate of a proposer, by stepMax at most and
+// never backward. The caller holds the store's lock.
 func (m *Machine) advanceLogTime(now, stepMax int64) {
 	s := &m.state
 	s.logTime = max(s.logTime, min(now, s.logTime+stepMax))

@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// BenchmarkApply applies batches of SETs of 64-byte values to a million 16-byte keys, with replies. It measures the cost of one request between the log and its reply, including Pebble.
+// BenchmarkApply applies batches of SETs of 64-byte values to a million 16-byte keys, with replies.
+// It measures the cost of one request between the log and its reply, including Pebble.
 func BenchmarkApply(b *testing.B) {
 	for _, size := range []int{50, 1000} {
 		b.Run(fmt.Sprint("batch=", size), func(b *testing.B) { benchmarkApply(b, size) })

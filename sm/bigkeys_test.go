@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 )
 
-// BenchmarkBigKeys measures how long apply takes for operations on whole keys of a million elements, and for the steps in which compaction frees them.
+// BenchmarkBigKeys measures how long apply takes for operations on whole keys of a million
+// elements, and for the steps in which compaction frees them.
 func BenchmarkBigKeys(b *testing.B) {
 	r, _ := longReader(b, 1_000_000)
 	index := r.m.index
@@ -27,7 +28,8 @@ func BenchmarkBigKeys(b *testing.B) {
 		return time.Since(began)
 	}
 	for b.Loop() { // once: nothing is left then
-		for _, line := range []string{"RENAME l x", "RENAME s y", "RENAME h v", "RENAME z w", "MOVE x 1", "SWAPDB 0 1", "SWAPDB 0 1", "PEXPIRE y 100000",
+		for _, line := range []string{"RENAME l x", "RENAME s y", "RENAME h v", "RENAME z w", "MOVE x 1", "SWAPDB 0 1", "SWAPDB 0 1",
+			"PEXPIRE y 100000",
 			"DEL y", "UNLINK v", "FLUSHALL"} {
 			took := apply(line)
 			b.Logf("%-12s %8d us", line, took.Microseconds())
@@ -44,7 +46,8 @@ func BenchmarkBigKeys(b *testing.B) {
 				}
 				if slices.Sort(took); len(took) > 0 {
 					b.Logf("%5d steps of %3d: median %5d us, p99 %5d us, max %6d us; garbage %8d to %8d", len(took), step,
-						took[len(took)/2].Microseconds(), took[len(took)*99/100].Microseconds(), took[len(took)-1].Microseconds(), before, garbage())
+						took[len(took)/2].Microseconds(), took[len(took)*99/100].Microseconds(), took[len(took)-1].Microseconds(), before,
+						garbage())
 				}
 			}
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 )
 
-const tooMuch = "-ERR the request would write more than max-result-size allows; where that is 0, a quarter of the memory of the member that has least: raise it, or do the work in parts|"
+const tooMuch = "-ERR the request would write more than max-result-size allows; where that is 0, a quarter of the memory of the member " +
+	"that has least: raise it, or do the work in parts|"
 
 // newTypedRig is a rig with the real commands, at a semantics version.
 func newTypedRig(t *testing.T, version uint64) *rig {
@@ -21,7 +22,8 @@ func newTypedRig(t *testing.T, version uint64) *rig {
 	return r
 }
 
-// TestResultBound: commands whose result is larger than their arguments are refused beyond max-result-size, and leave nothing.
+// TestResultBound: commands whose result is larger than their arguments are refused beyond
+// max-result-size, and leave nothing.
 func TestResultBound(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	for i := range 10 {
@@ -44,8 +46,10 @@ func TestResultBound(t *testing.T) {
 	r.expect(r.do(" CONFIG max-result-size 100000"), "+OK|")
 	before := r.do("DBSIZE")
 	for _, line := range []string{
-		"COPY s d", "COPY l d", "COPY z d", "COPY h d", "COPY long d", "SUNIONSTORE d s", "SINTERSTORE d s s", "SDIFFSTORE d s x", "ZUNIONSTORE d 1 z",
-		"ZINTERSTORE d 2 z z", "ZDIFFSTORE d 1 z", "ZRANGESTORE d z 0 -1", "SORT l BY nosort STORE d", "SORT l BY nosort GET long STORE d", "BITOP NOT d long",
+		"COPY s d", "COPY l d", "COPY z d", "COPY h d", "COPY long d", "SUNIONSTORE d s", "SINTERSTORE d s s", "SDIFFSTORE d s x",
+		"ZUNIONSTORE d 1 z",
+		"ZINTERSTORE d 2 z z", "ZDIFFSTORE d 1 z", "ZRANGESTORE d z 0 -1", "SORT l BY nosort STORE d", "SORT l BY nosort GET long STORE d",
+		"BITOP NOT d long",
 		"BITOP ONE d long long", "SPOP s 500", "LTRIM l 100 -101",
 	} {
 		if got := r.do(line); got != tooMuch {
@@ -59,14 +63,16 @@ func TestResultBound(t *testing.T) {
 	r.expect(r.multi(nil, "SADD a 1", "COPY s d", "SADD a 2", "SCARD a"), aborted(tooMuch))
 	r.expect(r.do("EXISTS a"), ":0|")
 	// Large keys may still be changed, moved and deleted.
-	for _, c := range [][2]string{{"LTRIM l 400 500", "+OK|"}, {"LLEN l", ":101|"}, {"RENAME s t", "+OK|"}, {"SETBIT long 1 1", ":0|"}, {"APPEND long y", ":100001|"}, {"DEL l h", ":2|"}, {"FLUSHALL", "+OK|"}} {
+	for _, c := range [][2]string{{"LTRIM l 400 500", "+OK|"}, {"LLEN l", ":101|"}, {"RENAME s t", "+OK|"}, {"SETBIT long 1 1", ":0|"},
+		{"APPEND long y", ":100001|"}, {"DEL l h", ":2|"}, {"FLUSHALL", "+OK|"}} {
 		if got := r.do(c[0]); got != c[1] {
 			t.Errorf("%s = %s, want %s", c[0], got, c[1])
 		}
 	}
 }
 
-// TestResultBoundOfMemory checks that without max-result-size the member with the least memory sets the bound, as long as it is a member.
+// TestResultBoundOfMemory checks that without max-result-size the member with the least memory sets
+// the bound, as long as it is a member.
 func TestResultBoundOfMemory(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	r.do("SETRANGE s 99999 x")
@@ -88,7 +94,8 @@ func TestResultBoundOfMemory(t *testing.T) {
 	}
 }
 
-// TestStringBound: proto-max-bulk-len bounds strings that grow in place, from its semantics version on.
+// TestStringBound: proto-max-bulk-len bounds strings that grow in place, from its semantics version
+// on.
 func TestStringBound(t *testing.T) {
 	const tooLong = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)|"
 	for _, c := range []struct {

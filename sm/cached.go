@@ -8,13 +8,15 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file reports the reads of clients with a cache to Options.OnCachedRead. The order of a request's reads and writes decides which invalidations it causes, wherever the request runs:
+// This file reports the reads of clients with a cache to Options.OnCachedRead. The order of a
+// request's reads and writes decides which invalidations it causes, wherever the request runs:
 //
 //	GET k, INCR k           k is invalidated
 //	INCR k, GET k           k is not invalidated, and is tracked from then on
 //	GET k, INCR k, GET k    k is invalidated, and is tracked from then on
 //
-// A bounded attempt may be rolled back, and a background request has no effect until its result is applied. So their reads are collected, and reported when the request takes effect.
+// A bounded attempt may be rolled back, and a background request has no effect until its result is
+// applied. So their reads are collected, and reported when the request takes effect.
 
 // cachedRead is a read whose reply the client may cache.
 type cachedRead struct {
@@ -55,7 +57,8 @@ func (x *execution) noteCachedReadsOfWrite(tx *keyspace.Tx, op *LocalOp, spec *c
 	}
 }
 
-// reportAttemptReads reports the reads of a bounded attempt, unless the attempt is about to be rolled back.
+// reportAttemptReads reports the reads of a bounded attempt, unless the attempt is about to be
+// rolled back.
 func (x *execution) reportAttemptReads(tx *keyspace.Tx, op *LocalOp) {
 	reads, changes := x.cachedReads, tx.Changes()
 	x.deferCachedReads, x.cachedReads = false, nil
@@ -67,7 +70,8 @@ func (x *execution) reportAttemptReads(tx *keyspace.Tx, op *LocalOp) {
 	}
 }
 
-// scratchReads has the keys that a background request has read for a client with a cache. A key may be in both lists.
+// scratchReads has the keys that a background request has read for a client with a cache. A key may
+// be in both lists.
 type scratchReads struct {
 	beforeWrite [][]byte // the request changed the key after the read
 	final       [][]byte // the read saw the key as the request leaves it
@@ -87,14 +91,16 @@ func splitScratchReads(f *keyspace.ScratchSpace, reads []cachedRead) (split scra
 	return split
 }
 
-// reportEarlyReads reports the reads of a background request that came before its writes. No change of its result has been announced yet.
+// reportEarlyReads reports the reads of a background request that came before its writes. No change
+// of its result has been announced yet.
 func (m *Machine) reportEarlyReads(op *LocalOp, reads *scratchReads) {
 	if len(reads.beforeWrite) > 0 {
 		m.o.OnCachedRead(op, nil, reads.beforeWrite)
 	}
 }
 
-// reportFinalReads reports the other reads of a background request. changes are those of its result that have not been announced yet.
+// reportFinalReads reports the other reads of a background request. changes are those of its result
+// that have not been announced yet.
 func (m *Machine) reportFinalReads(op *LocalOp, reads *scratchReads, changes []mvcc.Change) {
 	if len(reads.final) > 0 {
 		isStaged := func(c mvcc.Change) bool { return c.Keyspace == mvcc.StagingSpace }

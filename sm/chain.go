@@ -7,15 +7,20 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// A client may send further commands without waiting for the reply to a bounded attempt. If the attempt is rolled back, they must not overtake it. So they form a chain with it, within one entry:
+// A client may send further commands without waiting for the reply to a bounded attempt. If the
+// attempt is rolled back, they must not overtake it. So they form a chain with it, within one
+// entry:
 //
 //	first  attempt EVALSHA ...     too large: rolled back
 //	next   SET a 1                 skipped
 //	next   attempt EVALSHA ...     skipped
 //
-// The node runs the first request in the background, and then proposes the skipped ones again. Requests of other clients may lie between those of a chain, but no other chain does.
+// The node runs the first request in the background, and then proposes the skipped ones again.
+// Requests of other clients may lie between those of a chain, but no other chain does.
 
-// AppendChain makes the command, MULTI block or bounded attempt that is appended next the first request of a chain, or adds it to the current chain. The ops after the first one, including inline reads, must set LocalOp.Chained. The state has to be at keyspace.SemanticsOfRelease4.
+// AppendChain makes the command, MULTI block or bounded attempt that is appended next the first
+// request of a chain, or adds it to the current chain. The ops after the first one, including
+// inline reads, must set LocalOp.Chained. The state has to be at keyspace.SemanticsOfRelease4.
 func AppendChain(dst []byte, first bool) []byte {
 	if first {
 		return append(dst, requestChainFirst)

@@ -105,7 +105,8 @@ func TestLocalKeepsWhatItCopied(t *testing.T) {
 	}
 }
 
-// FuzzEntry applies arbitrary bytes. That may fail, but must not panic or allocate out of proportion.
+// FuzzEntry applies arbitrary bytes. That may fail, but must not panic or allocate out of
+// proportion.
 func FuzzEntry(f *testing.F) {
 	h := Header{Node: testNode, Incarnation: 1, Number: 1, Now: 5000, Count: 2}
 	body := AppendCommand(nil, 0, words("INCR n"))
@@ -114,7 +115,8 @@ func FuzzEntry(f *testing.F) {
 	f.Add(SealBatch(nil, h, AppendCommand(body, 1, words("SET n 1 PX 1000 GET"))))
 	f.Add(SealBatch(nil, h, AppendCommand(body, 0, words("BITFIELD n SET u8 #2 200 OVERFLOW SAT INCRBY i5 1 100"))))
 	f.Add(SealBatch(nil, h, AppendCommand(body, 0, words("LEASE GRANT 1000 ID 7"))))
-	f.Add(SealBatch(nil, h, AppendCommand(AppendClient(AppendCommand(AppendClient(nil, "web"), 1, words("SET n 1")), ""), 0, words("DEL n"))))
+	f.Add(SealBatch(nil, h, AppendCommand(AppendClient(AppendCommand(AppendClient(nil, "web"), 1, words("SET n 1")), ""), 0,
+		words("DEL n"))))
 	f.Add(AppendIncarnate(nil, 3, 4))
 	r := newRig(f, vfs.NewMem())
 	r.m.o.Table = command.NewTable(command.Families()...)
@@ -135,7 +137,8 @@ func FuzzEntry(f *testing.F) {
 	})
 }
 
-// FuzzRequest reads anything as a request; what is read is written as it was, if numbers are in their shortest form.
+// FuzzRequest reads anything as a request; what is read is written as it was, if numbers are in
+// their shortest form.
 func FuzzRequest(f *testing.F) {
 	f.Add(AppendCommand(nil, 3, words("SET a b"))[1:])
 	f.Add([]byte{0, 0xff, 0xff, 0xff, 0xff, 0x0f})

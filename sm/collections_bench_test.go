@@ -16,10 +16,14 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Benchmarks of commands on collections, as redis-benchmark sends them. They measure the cost of a request between the log and its reply, including Pebble's memtable. SET is included for comparison.
+// Benchmarks of commands on collections, as redis-benchmark sends them. They measure the cost of a
+// request between the log and its reply, including Pebble's memtable. SET is included for
+// comparison.
 //
-//   - cpu-ns/op is the CPU time of the thread that applies. Other load on the machine affects it less than wall time.
-//   - mid-ns/op is the same for the median batch, which excludes batches that hit fresh memory or the garbage collector.
+//   - cpu-ns/op is the CPU time of the thread that applies. Other load on the machine affects it
+//     less than wall time.
+//   - mid-ns/op is the same for the median batch, which excludes batches that hit fresh memory or
+//     the garbage collector.
 //   - low-ns/op is the same for the fastest tenth. Use it to compare two builds on a busy machine.
 
 const (
@@ -27,7 +31,8 @@ const (
 	benchKeys  = 100_000
 )
 
-// benchBatches are the requests per measured entry: those of 50 clients, and of 50 with 16 in flight.
+// benchBatches are the requests per measured entry: those of 50 clients, and of 50 with 16 in
+// flight.
 var benchBatches = []int{50, 800}
 
 // bench is a Machine on a disk, to which batches are applied.
@@ -83,7 +88,8 @@ func (w *bench) flush() {
 	w.local.Reset()
 }
 
-// paddedName returns a prefix and a twelve-digit number, as redis-benchmark has after key: and element:.
+// paddedName returns a prefix and a twelve-digit number, as redis-benchmark has after key: and
+// element:.
 func (w *bench) paddedName(prefix string, n uint64) []byte {
 	for i := len(w.digits) - 1; i >= 0; i-- {
 		w.digits[i] = '0' + byte(n%10)
@@ -149,11 +155,13 @@ var benchCommands = []struct {
 		})
 	}, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("SPOP"), []byte("myset")} }},
 	{"ZADD", nil, func(w *bench, n uint64) [][]byte {
-		return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendUint(nil, uint64(w.number)*7919%benchKeys+uint64(w.count), 10), w.paddedName("element:", n)}
+		return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendUint(nil, uint64(w.number)*7919%benchKeys+uint64(w.count), 10),
+			w.paddedName("element:", n)}
 	}},
 	{"ZPOPMIN", func(w *bench) {
 		w.fill(w.b.N+1, func(i int) [][]byte {
-			return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendInt(nil, int64(i*7919%benchKeys), 10), w.paddedName("element:", uint64(i))}
+			return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendInt(nil, int64(i*7919%benchKeys), 10),
+				w.paddedName("element:", uint64(i))}
 		})
 	}, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("ZPOPMIN"), []byte("myzset")} }},
 	{"queue of one", nil, func(w *bench, n uint64) [][]byte {

@@ -58,8 +58,8 @@ func (r *shardRig) breaksWatch(key, line string) bool {
 	return r.runEncoded(r.now, AppendMulti(nil, []Guard{guard}, nil)) == "*-1"
 }
 
-// TestWatchOfCopiedStream: the head of a trimmed stream has a revision, which is far ahead in the source.
-// That must not hide changes, even if an older release has made the copy.
+// TestWatchOfCopiedStream: the head of a trimmed stream has a revision, which is far ahead in the
+// source. That must not hide changes, even if an older release has made the copy.
 func TestWatchOfCopiedStream(t *testing.T) {
 	for _, copiedAt := range []keyspace.Semantics{keyspace.SemanticsOfLongPops, keyspace.SemanticsOfRelease4} {
 		source, target := newShardRig(t), &shardRig{replicaRig: newReplica(t), log: []entry{{1, AppendIncarnate(nil, testNode, 1)}}}

@@ -10,13 +10,16 @@ import (
 
 // This file moves long reads out of apply: see keyspace.PinnedKeys.
 
-// quickReplyMax is how many bytes of a reply an event loop or apply builds. That takes about a millisecond.
+// quickReplyMax is how many bytes of a reply an event loop or apply builds. That takes about a
+// millisecond.
 const quickReplyMax = 2 << 20
 
-// blockReadSteps is how many steps the reads of a MULTI block may take in apply. Its further reads are deferred unless they take constant time.
+// blockReadSteps is how many steps the reads of a MULTI block may take in apply. Its further reads
+// are deferred unless they take constant time.
 const blockReadSteps = 2_000_000
 
-// tooLongFor returns the error of a read that exceeds its limit. If that was only quickReplyMax, the read has to run again elsewhere.
+// tooLongFor returns the error of a read that exceeds its limit. If that was only quickReplyMax,
+// the read has to run again elsewhere.
 func tooLongFor(view *keyspace.View, hurried bool) error {
 	if hurried {
 		view.DeferRead()
@@ -24,7 +27,8 @@ func tooLongFor(view *keyspace.View, hurried bool) error {
 	return errReplyTooLong
 }
 
-// readOrPin runs the read in x.read for op. If that takes too long, it returns pinned keys for a later run instead of a reply.
+// readOrPin runs the read in x.read for op. If that takes too long, it returns pinned keys for a
+// later run instead of a reply.
 func (x *execution) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.PinnedKeys) {
 	x.view.Quick = op.DeferLongReads && spec.Flags&command.LongRead == 0
 	v := x.runReadFor(op, spec)
@@ -38,7 +42,8 @@ func (x *execution) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *key
 	return x.runReadFor(op, spec), nil
 }
 
-// pinKeys pins the keys of the read in x.read for a later run. It returns nil if that is not possible.
+// pinKeys pins the keys of the read in x.read for a later run. It returns nil if that is not
+// possible.
 func (x *execution) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
 	if !namesItsKeys(spec) {
 		return nil
@@ -47,7 +52,8 @@ func (x *execution) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
 	return x.view.PinKeys(args, spec.Keys.Positions(nil, args))
 }
 
-// namesItsKeys reports whether a read uses only keys that are among its arguments. Only such a read can be taken out of apply.
+// namesItsKeys reports whether a read uses only keys that are among its arguments. Only such a read
+// can be taken out of apply.
 func namesItsKeys(spec *command.Spec) bool {
 	return !spec.Keys.None() && !strings.HasPrefix(spec.Name, "SORT")
 }
@@ -68,9 +74,12 @@ func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 	return v
 }
 
-// deferRead makes a deferred read build the reply to the current command. That read has the limits of a standalone read.
+// deferRead makes a deferred read build the reply to the current command. That read has the limits
+// of a standalone read.
 func (x *execution) deferRead(op *LocalOp, spec *command.Spec, args [][]byte, pinned *keyspace.PinnedKeys) {
-	x.deferredRead = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(args), Deferred: &DeferredRead{Pinned: pinned}}
+	x.deferredRead = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(args), Deferred: &DeferredRead{
+		Pinned: pinned,
+	}}
 }
 
 // DeferString implements command.ReplyDeferrer.

@@ -12,7 +12,8 @@ import (
 // describedMax is how many different pairs of a command and a client Describe names.
 const describedMax = 32
 
-// Describe tells an operator which commands an entry has, and which clients sent them. Of the arguments it shows only a key, since the others may be secret:
+// Describe tells an operator which commands an entry has, and which clients sent them. Of the
+// arguments it shows only a key, since the others may be secret:
 //
 //	SET "a" and 2 more from client "web"; EVAL from client "report"; through node "10.0.0.1:6379"
 func (m *Machine) Describe(entry []byte) string {
@@ -43,7 +44,9 @@ func (m *Machine) Describe(entry []byte) string {
 	return b.String() + fmt.Sprintf("through node %q", cmp.Or(m.nameOf(h.Node), fmt.Sprintf("%016x", h.Node)))
 }
 
-// EmptyEntry returns an entry to apply instead of one that is skipped, or nil if that is not a batch. It has the batch's number and none of its requests. Without the number, all later batches of the same node would be refused.
+// EmptyEntry returns an entry to apply instead of one that is skipped, or nil if that is not a
+// batch. It has the batch's number and none of its requests. Without the number, all later batches
+// of the same node would be refused.
 func (m *Machine) EmptyEntry(entry []byte) []byte {
 	h, ok := m.batchHeader(&decoder{b: entry})
 	if !ok {

@@ -21,7 +21,9 @@ import (
 //	CURRENT      "store-3\n"
 //	store-3/     the files of mvcc
 //
-// A snapshot is received into a new store next to the current one. Then CURRENT is replaced atomically. Open removes stores that CURRENT does not name, since they are left over from an incomplete snapshot, or from the state before a snapshot.
+// A snapshot is received into a new store next to the current one. Then CURRENT is replaced
+// atomically. Open removes stores that CURRENT does not name, since they are left over from an
+// incomplete snapshot, or from the state before a snapshot.
 const (
 	currentName  = "CURRENT"
 	currentTemp  = "CURRENT.new"
@@ -36,10 +38,12 @@ const (
 // ErrDamaged means that the directory is not as this program left it.
 var ErrDamaged = errors.New("sm: the data directory is damaged; restore it from a copy, or let this node join again with an empty one")
 
-// ErrNewer is part of each error about a row, an entry or a snapshot that only a newer program can read.
+// ErrNewer is part of each error about a row, an entry or a snapshot that only a newer program can
+// read.
 var ErrNewer = mvcc.ErrNewerFormat
 
-// openStore is a store and the data read from it when it was opened. It is closed when neither the Machine nor a snapshot uses it any more.
+// openStore is a store and the data read from it when it was opened. It is closed when neither the
+// Machine nor a snapshot uses it any more.
 type openStore struct {
 	number    int
 	store     *mvcc.Store
@@ -53,7 +57,8 @@ type openStore struct {
 	remove    func() // removes the files
 }
 
-// Open opens the Machine in dir, which it creates if necessary. It returns the index of the last entry that is durable there. Later entries have to be applied again.
+// Open opens the Machine in dir, which it creates if necessary. It returns the index of the last
+// entry that is durable there. Later entries have to be applied again.
 func (m *Machine) Open(dir string) (applied uint64, err error) {
 	if m.opened.Load() != nil {
 		return 0, fmt.Errorf("sm: %s is open", m.dir)
@@ -86,7 +91,8 @@ func (m *Machine) Open(dir string) (applied uint64, err error) {
 	return h.store.Applied(), nil
 }
 
-// makeDir creates dir and syncs its parent. Otherwise a power loss could remove the directory with the files that were synced in it.
+// makeDir creates dir and syncs its parent. Otherwise a power loss could remove the directory with
+// the files that were synced in it.
 func (m *Machine) makeDir(dir string) error {
 	fs := m.fs()
 	if _, err := fs.Stat(dir); err == nil {
@@ -104,7 +110,8 @@ func (m *Machine) makeDir(dir string) error {
 	return m.syncDir(parent)
 }
 
-// initCurrent makes the first store the current one. CURRENT is written last, so a directory without it has no state.
+// initCurrent makes the first store the current one. CURRENT is written last, so a directory
+// without it has no state.
 func (m *Machine) initCurrent(h *openStore) error {
 	if applied := h.store.Applied(); applied != 0 {
 		return fmt.Errorf("%w: %s has %d entries and no %s names it", ErrDamaged, m.path(h.number), applied, currentName)
@@ -147,7 +154,8 @@ func storeNumber(name string) int {
 	return n
 }
 
-// removeUnusedStores removes stores that CURRENT does not name. If there is no CURRENT, only the first store may exist.
+// removeUnusedStores removes stores that CURRENT does not name. If there is no CURRENT, only the
+// first store may exist.
 func (m *Machine) removeUnusedStores(current int) error {
 	names, err := m.fs().List(m.dir)
 	if err != nil {
@@ -247,7 +255,8 @@ func (m *Machine) loadStore(number int, fill func(*mvcc.Store) error) (*openStor
 		return nil, errors.Join(err, store.Close())
 	}
 	m.state = s
-	h := &openStore{number: number, store: store, space: keyspace.Open(store), members: members, alarms: alarms, source: source, semantics: version}
+	h := &openStore{number: number, store: store, space: keyspace.Open(store), members: members, alarms: alarms, source: source,
+		semantics: version}
 	h.space.SetSemantics(keyspace.Semantics(version))
 	h.space.SetSlots(slots)
 	h.space.Access = m.o.Uses
@@ -307,7 +316,8 @@ func (m *Machine) Sync() error {
 	return h.store.Flush()
 }
 
-// FlushAsync is Sync without waiting: it closes the channel when everything is durable. It may run concurrently with Apply and Recover, but not with Close.
+// FlushAsync is Sync without waiting: it closes the channel when everything is durable. It may run
+// concurrently with Apply and Recover, but not with Close.
 func (m *Machine) FlushAsync() (flushed <-chan struct{}, err error) {
 	err = m.withStore(func(store *mvcc.Store) (err error) {
 		flushed, err = store.FlushAsync()

@@ -33,14 +33,16 @@ func TestAlarmsAreBounded(t *testing.T) {
 	r.expect(r.do(" ALARM B 1 0"), ":1|")
 }
 
-// TestClockBeyondTheLastYear: time to live is never counted from a time at which a deadline could overflow.
+// TestClockBeyondTheLastYear: time to live is never counted from a time at which a deadline could
+// overflow.
 func TestClockBeyondTheLastYear(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.now = math.MaxInt64
 	r.expect(r.do("COUNTED"), ":253402300799999|")
 }
 
-// TestNewGroupForgetsTheOld checks that a new group does not inherit the members and alarms of the group that its state comes from.
+// TestNewGroupForgetsTheOld checks that a new group does not inherit the members and alarms of the
+// group that its state comes from.
 func TestNewGroupForgetsTheOld(t *testing.T) {
 	meta := map[string][]byte{
 		stateName:   (&machineState{logTime: 7, receipts: map[uint64]Receipt{3: {1, 1}}, nodes: []uint64{3}}).append(nil),
@@ -55,7 +57,8 @@ func TestNewGroupForgetsTheOld(t *testing.T) {
 	}
 }
 
-// TestRestoreReadsToTheEnd checks that trailing bytes after a state are refused, since they may belong to another file.
+// TestRestoreReadsToTheEnd checks that trailing bytes after a state are refused, since they may
+// belong to another file.
 func TestRestoreReadsToTheEnd(t *testing.T) {
 	r := newReplica(t)
 	r.apply(batches([]request{{now: 5, ops: []op{{args: []string{"SET", "a", "1"}}}}}, one))

@@ -16,7 +16,9 @@ import (
 //	incarnate  node                        varint
 //	           nonce                       8 bytes, little endian
 //
-// with no trailing bytes. The numbers of formats, kinds and flags are permanent: a retired one stays in these lists. An unknown number stops the node, since other members may have applied the entry.
+// with no trailing bytes. The numbers of formats, kinds and flags are permanent: a retired one
+// stays in these lists. An unknown number stops the node, since other members may have applied the
+// entry.
 const (
 	entryFormat = 1
 
@@ -43,8 +45,8 @@ func SealBatch(dst []byte, h Header, body []byte) []byte {
 	return SealBatchFor(semanticsMin, dst, h, body)
 }
 
-// SealBatchFor is SealBatch for another semantics version. It should be the version of the state, so that members with an older program that knows it can
-// apply the entry.
+// SealBatchFor is SealBatch for another semantics version. It should be the version of the state,
+// so that members with an older program that knows it can apply the entry.
 func SealBatchFor(version uint64, dst []byte, h Header, body []byte) []byte {
 	dst = append(binary.AppendUvarint(append(dst, entryFormat), version), entryBatch)
 	dst = binary.AppendUvarint(dst, h.Node)
@@ -56,14 +58,16 @@ func SealBatchFor(version uint64, dst []byte, h Header, body []byte) []byte {
 	return append(dst, body...)
 }
 
-// AppendIncarnate appends the entry that requests a new incarnation of node. The nonce distinguishes the response from the response to an earlier entry.
+// AppendIncarnate appends the entry that requests a new incarnation of node. The nonce
+// distinguishes the response from the response to an earlier entry.
 func AppendIncarnate(dst []byte, node, nonce uint64) []byte {
 	dst = append(dst, entryFormat, byte(semanticsMin), entryIncarnate)
 	dst = binary.AppendUvarint(dst, node)
 	return binary.LittleEndian.AppendUint64(dst, nonce)
 }
 
-// preamble reads the part that all entries share and returns the kind. Entries of a semantics version above known are refused.
+// preamble reads the part that all entries share and returns the kind. Entries of a semantics
+// version above known are refused.
 func (d *decoder) preamble(known uint64) (kind byte, err error) {
 	format := d.byte()
 	if !d.bad && format != entryFormat {
@@ -94,7 +98,8 @@ func (d *decoder) header() (h Header, err error) {
 	return h, nil
 }
 
-// decoder reads numbers and byte strings. If one is missing, it sets bad and returns zeros from then on.
+// decoder reads numbers and byte strings. If one is missing, it sets bad and returns zeros from
+// then on.
 type decoder struct {
 	b      []byte
 	offset int
@@ -149,7 +154,9 @@ func (d *decoder) uint64() uint64 {
 	return binary.LittleEndian.Uint64(d.b[d.offset-8:])
 }
 
-// count reads how many elements of at least size bytes follow. A count for which the entry is too short is treated as damage, so callers never allocate more than a small multiple of the entry's size.
+// count reads how many elements of at least size bytes follow. A count for which the entry is too
+// short is treated as damage, so callers never allocate more than a small multiple of the entry's
+// size.
 func (d *decoder) count(size int) int {
 	n, left := d.uvarint(), uint64(d.remaining())
 	if n > left || n*uint64(size) > left {

@@ -9,10 +9,12 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// ClockCommand is the internal command that sets log time to the wall clock at startup: " CLOCK wall-ms".
+// ClockCommand is the internal command that sets log time to the wall clock at startup: " CLOCK
+// wall-ms".
 const ClockCommand = " CLOCK"
 
-// machineCommands are the internal commands on the machine's own state; those on keys are in package command. An error stops the node.
+// machineCommands are the internal commands on the machine's own state; those on keys are in
+// package command. An error stops the node.
 var machineCommands = map[string]func(*execution, *keyspace.Tx) (resp.Value, error){
 	ClockCommand:     func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.clock(), nil },
 	AlarmCommand:     func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.alarm(), nil },
@@ -75,7 +77,8 @@ type execution struct {
 	cachedReads      []cachedRead // collected while deferCachedReads is set
 }
 
-// run executes the batch whose header was just read. It periodically releases the store's lock for readers.
+// run executes the batch whose header was just read. It periodically releases the store's lock for
+// readers.
 func (x *execution) run(h Header, local *Local) error {
 	x.space = x.m.opened.Load().space
 	x.h, x.local, x.nextOp = h, local, 0
@@ -113,7 +116,8 @@ func (x *execution) run(h Header, local *Local) error {
 	return nil
 }
 
-// yieldLock is called before each op. After many ops, or long ones, it briefly releases the store's lock for readers.
+// yieldLock is called before each op. After many ops, or long ones, it briefly releases the store's
+// lock for readers.
 func (x *execution) yieldLock() {
 	if x.opsUnderLock >= lockRequestsMax || x.bytesProduced()-x.bytesAtLock > lockBytesMax {
 		x.unlock()
@@ -144,7 +148,8 @@ func (x *execution) unlock() {
 	}
 }
 
-// runInlineOps builds the replies of the ops that have no request in the entry, up to the next op that has one.
+// runInlineOps builds the replies of the ops that have no request in the entry, up to the next op
+// that has one.
 func (x *execution) runInlineOps() {
 	l := x.local
 	if l == nil {
@@ -214,7 +219,8 @@ func (x *execution) replyLimit() int64 {
 // shortReplyMax is the length up to which the reply to a write is always built.
 const shortReplyMax = 1 << 10
 
-// limitReply returns the reply to a write, or an error if it is too long for this node. In apply the write still takes effect, as on the other members.
+// limitReply returns the reply to a write, or an error if it is too long for this node. In apply
+// the write still takes effect, as on the other members.
 func (x *execution) limitReply(v resp.Value) resp.Value {
 	limit, batchMax := x.replyLimit(), x.m.o.BatchReplyBytesMax
 	if limit > 0 && v.Longer(limit) || batchMax > 0 && int64(len(x.local.Out)) > batchMax {
@@ -224,7 +230,8 @@ func (x *execution) limitReply(v resp.Value) resp.Value {
 	return v
 }
 
-// request executes the next request as one transaction. It encodes the reply, which may alias the store's memory, before the next request can change that.
+// request executes the next request as one transaction. It encodes the reply, which may alias the
+// store's memory, before the next request can change that.
 func (x *execution) request(i int) error {
 	var op *LocalOp
 	if l := x.local; l != nil {
@@ -281,7 +288,8 @@ func (x *execution) announce(changes []mvcc.Change, op *LocalOp) {
 	}
 }
 
-// seedStep separates the random numbers of a batch's requests. It is odd, and differs from the step that keyspace uses.
+// seedStep separates the random numbers of a batch's requests. It is odd, and differs from the step
+// that keyspace uses.
 const seedStep = 0xd1342543de82ef95
 
 func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
@@ -349,7 +357,8 @@ func (x *execution) notifyBlocked(op *LocalOp, blocked bool) {
 	}
 }
 
-// command runs x.args in tx. It returns an error if the entry cannot be applied; errors of the command itself are replies.
+// command runs x.args in tx. It returns an error if the entry cannot be applied; errors of the
+// command itself are replies.
 func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	x.handlerErr = nil
 	if name := x.args[0]; len(name) > 0 && name[0] == ' ' {
@@ -422,7 +431,9 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	return x.queuedRead(spec, op), nil
 }
 
-// lookup finds the declaration of a command. Servers propose only commands that they know, so an unknown one was proposed by a newer version. Consecutive commands often have the same name, so the last result is cached.
+// lookup finds the declaration of a command. Servers propose only commands that they know, so an
+// unknown one was proposed by a newer version. Consecutive commands often have the same name, so
+// the last result is cached.
 func (x *execution) lookup(args [][]byte) (*command.Spec, error) {
 	if x.lastSpec == nil || string(args[0]) != string(x.lastName) {
 		if x.lastSpec = x.m.o.Table.Lookup(args[0]); x.lastSpec != nil {

@@ -7,7 +7,10 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Export writes all keys as of the newest revision to w, as an RDB file: see keyspace.Export. It calls started with the revision before that revision can be compacted. It locks the store for a few hundred keys or elements at a time. It returns mvcc.ErrCompacted if compaction passes the revision meanwhile, and mvcc.ErrStopped once stop is closed.
+// Export writes all keys as of the newest revision to w, as an RDB file: see keyspace.Export. It
+// calls started with the revision before that revision can be compacted. It locks the store for a
+// few hundred keys or elements at a time. It returns mvcc.ErrCompacted if compaction passes the
+// revision meanwhile, and mvcc.ErrStopped once stop is closed.
 func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev uint64), stop <-chan struct{}) error {
 	e := exportWalk{m: m}
 	err := e.begin(w, o, started)

@@ -130,11 +130,15 @@ func TestExportGivesUp(t *testing.T) {
 	if err := r.m.Export(io.Discard, everything, func(uint64) {}, stopped); !errors.Is(err, mvcc.ErrStopped) {
 		t.Errorf("stopped: %v, want %v", err, mvcc.ErrStopped)
 	}
-	if err := r.m.Export(io.Discard, keyspace.ExportOptions{Aux: noAux}, func(uint64) {}, nil); !errors.Is(err, keyspace.ErrFieldDeadlines) {
+	if err := r.m.Export(io.Discard, keyspace.ExportOptions{Aux: noAux}, func(
+		uint64,
+	) {
+	}, nil); !errors.Is(err, keyspace.ErrFieldDeadlines) {
 		t.Errorf("of fields with deadlines: %v, want %v", err, keyspace.ErrFieldDeadlines)
 	}
 	var file bytes.Buffer
-	if err := r.m.Export(&file, keyspace.ExportOptions{NoKeys: true, Aux: noAux}, func(uint64) {}, nil); err != nil || keysOf(t, &file) != "" {
+	if err := r.m.Export(&file, keyspace.ExportOptions{NoKeys: true, Aux: noAux}, func(uint64) {}, nil); err != nil ||
+		keysOf(t, &file) != "" {
 		t.Errorf("without keys: %v", err)
 	}
 	if err := r.m.Close(); err != nil {

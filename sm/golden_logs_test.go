@@ -33,7 +33,8 @@ func goldenCases(t *testing.T) []release.Case {
 	return cases
 }
 
-// goldenLogs returns the logs that are recorded for a semantics version: each case in each way in which a client can send it.
+// goldenLogs returns the logs that are recorded for a semantics version: each case in each way in
+// which a client can send it.
 func goldenLogs(t *testing.T, version uint64) []*goldenLog {
 	logs := []*goldenLog{{name: "random", entries: randomGoldenLog(t, version)}}
 	for _, c := range goldenCases(t) {

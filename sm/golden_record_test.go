@@ -14,7 +14,8 @@ import (
 
 var recordGolden = flag.Bool("record", false, "have each release write its golden file; it needs the history of the repository")
 
-// TestGoldenRecord hands the encoded logs to each release. An overlay adds a recorder to the tests of that release's package sm.
+// TestGoldenRecord hands the encoded logs to each release. An overlay adds a recorder to the tests
+// of that release's package sm.
 func TestGoldenRecord(t *testing.T) {
 	if !*recordGolden {
 		t.Skip("it compiles every release: `make golden-released` runs it")

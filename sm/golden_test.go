@@ -14,14 +14,16 @@ import (
 	"github.com/redoubt-db/redoubt/test/release"
 )
 
-// A log must mean the same to every version of the program. testdata/golden/N.txt has, for semantics version N, the state that each case
-// of test/release/cases.txt leads to. The file of a released version is written by the source of that release, never by this code.
+// A log must mean the same to every version of the program. testdata/golden/N.txt has, for
+// semantics version N, the state that each case of test/release/cases.txt leads to. The file of a
+// released version is written by the source of that release, never by this code.
 
 var rewriteGolden = flag.Bool("rewrite", false, "write the golden file of the semantics version that is not released yet")
 
 func goldenPath(version uint64) string { return fmt.Sprintf("testdata/golden/%d.txt", version) }
 
-// goldenState returns what members must agree on. testdata/golden/recorder.go.txt does the same in a release.
+// goldenState returns what members must agree on. testdata/golden/recorder.go.txt does the same in
+// a release.
 func (r *replicaRig) goldenState() string {
 	store, rows := r.m.Space().Store, fnv.New64a()
 	for _, name := range []string{"config", "alarms", "members", "follow", "slots"} {
@@ -96,7 +98,8 @@ func TestGoldenUnreleased(t *testing.T) {
 	}
 }
 
-// TestGoldenHasEveryWrite checks that each write command changes the state in some case. A command that only fails there is not covered.
+// TestGoldenHasEveryWrite checks that each write command changes the state in some case. A command
+// that only fails there is not covered.
 func TestGoldenHasEveryWrite(t *testing.T) {
 	table := command.NewTable(command.Families()...)
 	missing := map[string]bool{}

@@ -19,8 +19,8 @@ func (r *rig) watch(key string) Guard {
 	return view.Guard([]byte(key))
 }
 
-// A guard is watched after the first lines and checked after the others. "wait" lets 1000 ms pass; "MULTI a; b"
-// is one transaction.
+// A guard is watched after the first lines and checked after the others. "wait" lets 1000 ms pass;
+// "MULTI a; b" is one transaction.
 func TestGuards(t *testing.T) {
 	for _, c := range []struct {
 		name, before, after string
@@ -81,7 +81,8 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// TestGuardsOfHashes checks that a hash whose fields have all expired counts as missing for a guard too, and that its removal changes nothing.
+// TestGuardsOfHashes checks that a hash whose fields have all expired counts as missing for a guard
+// too, and that its removal changes nothing.
 func TestGuardsOfHashes(t *testing.T) {
 	const due, mortal = "HSET k f 1 g 1/HPEXPIRE k 500 FIELDS 2 f g/wait", "HSET k f 1 g 1/HPEXPIRE k 500 FIELDS 2 f g"
 	own := slices.DeleteFunc(testCommands(), func(s command.Spec) bool { return s.Name != "NOW" }) // for "wait"

@@ -13,7 +13,10 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// runWrite runs a write handler. If the handler returns an error or panics, its changes are rolled back, and the reply is an error. Otherwise a committed entry could stop all replicas, and again at each startup. Only a broken invariant of a lower package, or an unreadable disk, stops this node.
+// runWrite runs a write handler. If the handler returns an error or panics, its changes are rolled
+// back, and the reply is an error. Otherwise a committed entry could stop all replicas, and again
+// at each startup. Only a broken invariant of a lower package, or an unreadable disk, stops this
+// node.
 //
 // err is the handler's error. For some errors the command blocks instead: see mustBlock.
 func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Value, err error) {
@@ -58,25 +61,29 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 	return v, err
 }
 
-// rollBack rolls back a command that has failed. On a scratch store, a limit or SCRIPT KILL aborts the whole request.
+// rollBack rolls back a command that has failed. On a scratch store, a limit or SCRIPT KILL aborts
+// the whole request.
 func (m *Machine) rollBack(tx *keyspace.Tx, mark *keyspace.Mark, reason error) {
 	m.abortScratchRun(reason)
 	tx.Rollback(*mark)
 }
 
-// abortScratchRun panics with keyspace.AbortError if the error of a command aborts a request on a scratch store.
+// abortScratchRun panics with keyspace.AbortError if the error of a command aborts a request on a
+// scratch store.
 func (m *Machine) abortScratchRun(reason error) {
 	if m.onScratch && (command.IsLimit(reason) || command.IsKilled(reason) || reason == errReplyTooLong) {
 		panic(keyspace.AbortError{Err: reason})
 	}
 }
 
-// mustBlock reports whether a command has to wait because it found nothing. On a retry, a key of another type counts as missing.
+// mustBlock reports whether a command has to wait because it found nothing. On a retry, a key of
+// another type counts as missing.
 func mustBlock(err error, isRetry bool) bool {
 	return err == command.ErrBlocked || isRetry && err != nil && errors.Is(err, keyspace.ErrWrongType)
 }
 
-// RunRead runs a read handler. If the handler returns an error or panics, or the disk cannot be read, the reply is an error. Any goroutine that holds the lock of the call's view may call it.
+// RunRead runs a read handler. If the handler returns an error or panics, or the disk cannot be
+// read, the reply is an error. Any goroutine that holds the lock of the call's view may call it.
 func (m *Machine) RunRead(c *command.ReadCall, spec *command.Spec) (v resp.Value) {
 	c.View.ResetBudget(&c.Budget)
 	v, _ = m.runRead(c, spec, m.replyMax())
@@ -97,7 +104,8 @@ var (
 	errInternal     error = command.Error("ERR internal")
 )
 
-// runRead is RunRead for a reply of at most limit bytes; 0 means no limit. It stops as soon as the reply is longer. If the reply is an error reply, err is that error.
+// runRead is RunRead for a reply of at most limit bytes; 0 means no limit. It stops as soon as the
+// reply is longer. If the reply is an error reply, err is that error.
 func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) (v resp.Value, err error) {
 	if m.copying.Load() && spec.Flags&command.Loading == 0 {
 		return copyingReply, nil
@@ -160,7 +168,8 @@ func (m *Machine) reportPanic(spec *command.Spec, reason any) {
 	}
 }
 
-// IsInvariantPanic reports whether the panic that is being recovered is due to a broken invariant of the store or the machine. Then the node has to stop.
+// IsInvariantPanic reports whether the panic that is being recovered is due to a broken invariant
+// of the store or the machine. Then the node has to stop.
 func IsInvariantPanic(reason any) bool {
 	text, ok := reason.(string)
 	return ok && isInvariantText(text) || panickedInStore()
@@ -173,7 +182,9 @@ func isInvariantText(text string) bool {
 	return strings.HasPrefix(text, "mvcc:") || strings.HasPrefix(text, "sm:")
 }
 
-// panickedInStore reports whether the panic that is being recovered began in mvcc or lease, or in a function that these called, such as slices.Insert. Their half-finished work cannot be rolled back, whatever the panic value is.
+// panickedInStore reports whether the panic that is being recovered began in mvcc or lease, or in a
+// function that these called, such as slices.Insert. Their half-finished work cannot be rolled
+// back, whatever the panic value is.
 func panickedInStore() bool {
 	var pcs [64]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs[:])])
@@ -185,7 +196,11 @@ func panickedInStore() bool {
 			raised = true
 		case raised && strings.HasPrefix(f.Function, module):
 			pkg := f.Function[len(module):]
-			return slices.ContainsFunc([]string{"mvcc.", "lease.", "mvcc/internal/slab.", "mvcc/internal/ranked."}, func(below string) bool { return strings.HasPrefix(pkg, below) })
+			return slices.ContainsFunc([]string{"mvcc.", "lease.", "mvcc/internal/slab.", "mvcc/internal/ranked."}, func(
+				below string,
+			) bool {
+				return strings.HasPrefix(pkg, below)
+			})
 		}
 		if !more {
 			return false

@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// This file applies the requests into which a large request is split. Package large describes their order.
+// This file applies the requests into which a large request is split. Package large describes their
+// order.
 
 // Large is the part of a LocalOp for a request that may be large.
 type Large struct {
@@ -47,7 +48,8 @@ func (x *execution) large(tx *keyspace.Tx, op *LocalOp) error {
 	case requestPart:
 		for n := x.d.count(1); n > 0 && !x.d.bad; n-- {
 			stagedKey, t := x.d.number(), mvcc.Type(x.d.byte())
-			if x.edits = x.d.edits(x.edits[:0]); x.d.bad || !t.HasElements() && (t != mvcc.String || !tx.Since(keyspace.SemanticsOfLongStrings)) {
+			if x.edits = x.d.edits(x.edits[:0]); x.d.bad || !t.HasElements() &&
+				(t != mvcc.String || !tx.Since(keyspace.SemanticsOfLongStrings)) {
 				return errDamaged
 			}
 			tx.AddToStaged(job, stagedKey, t, x.edits)
@@ -109,7 +111,8 @@ func (x *execution) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error) {
 	default:
 		err = errDamaged
 	}
-	// Only a run on a scratch store can tell whether a limit is real, or just the default for apply.
+	// Only a run on a scratch store can tell whether a limit is real, or just the default for
+	// apply.
 	x.rolledBack = tx.AttemptTooLarge() || x.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfRelease4)
 	if x.reportAttemptReads(tx, op); err != nil || !x.rolledBack {
 		return err
@@ -120,7 +123,9 @@ func (x *execution) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error) {
 	return nil
 }
 
-// exceedsAttemptReplies fails a bounded attempt whose reads return long strings, and reports whether it has. In apply, a reply that is too long could not roll back the writes of its MULTI block, since only one member builds replies. But all members know the lengths.
+// exceedsAttemptReplies fails a bounded attempt whose reads return long strings, and reports
+// whether it has. In apply, a reply that is too long could not roll back the writes of its MULTI
+// block, since only one member builds replies. But all members know the lengths.
 func (x *execution) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spec) bool {
 	if !spec.ReturnsStrings() || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
 		return false
@@ -176,9 +181,12 @@ func (x *execution) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 	}
 }
 
-// performChunks applies the changes in the chunks of an accepted result. Each chunk is freed together with the undo records of its changes before the next one, so nothing can be rolled back.
+// performChunks applies the changes in the chunks of an accepted result. Each chunk is freed
+// together with the undo records of its changes before the next one, so nothing can be rolled back.
 //
-// It returns false if a chunk did not match the store. Admit has checked everything that the run depended on, so that would be a bug. All members then continue in the same way, since the entry would otherwise stop them again at each startup.
+// It returns false if a chunk did not match the store. Admit has checked everything that the run
+// depended on, so that would be a bug. All members then continue in the same way, since the entry
+// would otherwise stop them again at each startup.
 func (x *execution) performChunks(tx *keyspace.Tx, op *LocalOp, job uint64, r *keyspace.Result) (complete bool) {
 	complete = true
 	for n := range r.Chunks {

@@ -31,7 +31,8 @@ import (
 //	removal        a command
 //	chain          first or next, and a command, a multi or an attempt: see chain.go
 //
-// All use the encoding of request.go. Other lists are prefixed with their count. A job is eight bytes.
+// All use the encoding of request.go. Other lists are prefixed with their count. A job is eight
+// bytes.
 const (
 	requestAttempt  = 16
 	requestLockKeys = 17
@@ -54,12 +55,14 @@ const (
 	editDeadline = 1 << 7
 )
 
-// AppendAttempt makes the command or MULTI block that is appended next a bounded attempt: see keyspace.Tx.BeginAttempt and Large.
+// AppendAttempt makes the command or MULTI block that is appended next a bounded attempt: see
+// keyspace.Tx.BeginAttempt and Large.
 func AppendAttempt(dst []byte, changes, steps int) []byte {
 	return appendNumbers(append(dst, requestAttempt), uint64(changes), uint64(steps))
 }
 
-// AppendLockKeys appends a request which says that a job is still running, and which keys it locks in addition to earlier ones: see Options.OnKeyLocks.
+// AppendLockKeys appends a request which says that a job is still running, and which keys it locks
+// in addition to earlier ones: see Options.OnKeyLocks.
 func AppendLockKeys(dst []byte, job uint64, keys []mvcc.SeenKey) []byte {
 	return appendSeen(appendJob(dst, requestLockKeys, job), keys)
 }
@@ -211,7 +214,8 @@ func (d *decoder) result(long bool) (r keyspace.Result) {
 		}
 		r.Chunks = d.number()
 	}
-	r.EnvironmentHash, r.Now, r.Micros, r.StartRevision, r.ReadSet = d.uvarint(), int64(d.uvarint()), int64(d.uvarint()), d.uvarint(), d.seen()
+	r.EnvironmentHash, r.Now, r.Micros, r.StartRevision, r.ReadSet = d.uvarint(), int64(d.uvarint()), int64(d.uvarint()), d.uvarint(),
+		d.seen()
 	r.Effects = d.effects()
 	return r
 }

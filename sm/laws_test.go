@@ -61,8 +61,9 @@ func (r *replicaRig) open() (applied uint64) {
 	r.m = New(Options{
 		Table:     table,
 		Semantics: r.knows,
-		Store:     mvcc.Options{FS: r.fs, Seed: 1, HeapMemory: true, MemTableBytes: 256 << 10, CacheBytes: 1 << 20, MaxMemory: r.startupMemory()},
-		Local:     func(_, _, number uint64) *Local { return r.locals[number] },
+		Store: mvcc.Options{FS: r.fs, Seed: 1, HeapMemory: true, MemTableBytes: 256 << 10, CacheBytes: 1 << 20,
+			MaxMemory: r.startupMemory()},
+		Local: func(_, _, number uint64) *Local { return r.locals[number] },
 		OnPanic: func(name string, reason any, stack []byte) {
 			r.t.Errorf("%s panicked: %v\n%s", name, reason, stack)
 		},
@@ -148,7 +149,9 @@ func (o op) bytes() (args [][]byte) {
 	return args
 }
 
-// batches splits a log into entries: size returns how many requests the next may have. A batch has one log time, so requests with different times never share one. Each request gets the same random numbers wherever it is.
+// batches splits a log into entries: size returns how many requests the next may have. A batch has
+// one log time, so requests with different times never share one. Each request gets the same random
+// numbers wherever it is.
 func batches(log []request, size func() int) (entries []entry) {
 	entries = append(entries, entry{1, AppendIncarnate(nil, testNode, 1)})
 	for from := 0; from < len(log); {
@@ -290,7 +293,8 @@ func TestLawCrash(t *testing.T) {
 	})
 }
 
-// A snapshot is equivalent to the log before it, for a replica that has some of that log or none, and crashes.
+// A snapshot is equivalent to the log before it, for a replica that has some of that log or none,
+// and crashes.
 func TestLawSnapshot(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)

@@ -12,7 +12,8 @@ const (
 	localBytesKeepMax = 1 << 20  // bytes of replies, and of the arena
 )
 
-// OwnedReplyMin is the length from which the receiver of a reply may retain its part of Local.Out, since Reset does not reuse a buffer of that size.
+// OwnedReplyMin is the length from which the receiver of a reply may retain its part of Local.Out,
+// since Reset does not reuse a buffer of that size.
 const OwnedReplyMin = 2 * localBytesKeepMax
 
 // OpKind is the kind of an op of a Local.
@@ -24,7 +25,10 @@ const (
 	OpReply                     // a ready reply, which keeps its position among the others
 )
 
-// Local is the data that a node keeps for a batch that it has proposed: the clients that wait for the replies, and inline reads. The replies are complete when Options.OnApplied is called for the batch. The server owns and pools it; the Machine uses it only between Options.Local and Options.OnApplied.
+// Local is the data that a node keeps for a batch that it has proposed: the clients that wait for
+// the replies, and inline reads. The replies are complete when Options.OnApplied is called for the
+// batch. The server owns and pools it; the Machine uses it only between Options.Local and
+// Options.OnApplied.
 type Local struct {
 	Ops []LocalOp
 	Out []byte // the encoded replies, in the order of Ops
@@ -34,7 +38,9 @@ type Local struct {
 	client string // name of the client whose requests are appended next: see SwitchClient
 }
 
-// LocalOp is an operation that a client waits for. It gets one reply. A batch has thousands of them, and they pass through the caches of two CPUs. So an op is kept small, and the fields that a plain write needs come first.
+// LocalOp is an operation that a client waits for. It gets one reply. A batch has thousands of
+// them, and they pass through the caches of two CPUs. So an op is kept small, and the fields that a
+// plain write needs come first.
 type LocalOp struct {
 	Owner any // the receiver of the reply, such as a session. Only the server uses it
 	Spec  *command.Spec
@@ -58,15 +64,19 @@ type LocalOp struct {
 	Cache           any   // the client's cache for client-side caching, or nil: see Options.OnCachedRead
 	NotifiedChanges int32 // how many changes of the request the caches have already been notified of. Only the server uses it
 
-	// OpRead runs Spec.Read on the state at its position, with the store's lock held, so it must be short. Args must come from CopyArgs.
+	// OpRead runs Spec.Read on the state at its position, with the store's lock held, so it must be
+	// short. Args must come from CopyArgs.
 	DB   uint32
 	Seed uint64 // seeds the view's random numbers
 	Args [][]byte
 
-	ReadyReplies [][]byte // encoded replies that the server has built: that of an OpReply if a client waits for it, or those for the slots of a MULTI block, in order
+	// encoded replies that the server has built: that of an OpReply if a client waits for it, or
+	// those for the slots of a MULTI block, in order
+	ReadyReplies [][]byte
 }
 
-// DeferredRead says on which state the server runs a deferred read. Exactly one of the two fields is set.
+// DeferredRead says on which state the server runs a deferred read. Exactly one of the two fields
+// is set.
 type DeferredRead struct {
 	Position Position
 	Pinned   *keyspace.PinnedKeys
@@ -78,13 +88,15 @@ type LongReply struct {
 	Reads  map[int]*LocalOp // deferred reads, by the index of the piece after which their reply belongs
 }
 
-// Position is the position of a read in the log: after a main revision, at a log time in milliseconds. See Machine.AtPosition.
+// Position is the position of a read in the log: after a main revision, at a log time in
+// milliseconds. See Machine.AtPosition.
 type Position struct {
 	Rev uint64
 	Now int64
 }
 
-// Reset makes l ready for the next batch. Slices that Copy and CopyArgs returned are not valid any more.
+// Reset makes l ready for the next batch. Slices that Copy and CopyArgs returned are not valid any
+// more.
 func (l *Local) Reset() {
 	clear(l.Ops)
 	clear(l.argv)

@@ -52,7 +52,8 @@ func TestLocksExcludeEachOther(t *testing.T) {
 		job     uint64
 		db      uint32
 		granted bool
-	}{{1, 0, true}, {1, 0, true}, {2, 0, false}, {2, 1, true}, {3, mvcc.AllDatabases, false}, {2, mvcc.AllDatabases, false}, {1, mvcc.AllDatabases, true}} {
+	}{{1, 0, true}, {1, 0, true}, {2, 0, false}, {2, 1, true}, {3, mvcc.AllDatabases, false}, {2, mvcc.AllDatabases, false},
+		{1, mvcc.AllDatabases, true}} {
 		if reply, _ := r.propose(AppendLockDatabase(nil, c.job, c.db), nil); (reply == ":1\r\n") != c.granted {
 			t.Errorf("step %d, %+v: %q", i, c, reply)
 		}
@@ -92,15 +93,19 @@ func TestTimeStandsStillInLockedDatabase(t *testing.T) {
 // Each of these has the same reply and effect on a scratch store as in apply.
 func TestScratchRunsWhatNeedsWholeDatabases(t *testing.T) {
 	fill := []string{
-		"MSET" + numbered(3000, "k%d v"), "HSET h a 1", "HPEXPIRE h 1 FIELDS 1 a", "SET gone 1 PX 1", "SET long " + strings.Repeat("x", 600_000),
+		"MSET" + numbered(3000, "k%d v"), "HSET h a 1", "HPEXPIRE h 1 FIELDS 1 a", "SET gone 1 PX 1", "SET long " +
+			strings.Repeat("x", 600_000),
 		"SADD s" + numbered(5000, "m%d"), "XADD x 1 f v", "LEASE GRANT 9000 ID 7", "SET leased 1 LEASE 7", "COPY s s DB 2",
 	}
-	const scan = "local c,all='0',{} repeat local r=redis.call('SCAN',c,'COUNT',7) c=r[1] for _,k in ipairs(r[2]) do all[#all+1]=k %s end until c=='0' "
+	const scan = "local c,all='0',{} repeat local r=redis.call('SCAN',c,'COUNT',7) c=r[1] for _,k in ipairs(r[2]) do all[#all+1]=k %s " +
+		"end until c=='0' "
 	for _, script := range []string{
 		"local k=redis.call('KEYS','k*') for i=1,#k do redis.call('DEL',k[i]) end return redis.call('KEYS','*')",
 		fmt.Sprintf(scan, "redis.call('DEL',k)") + "return {all,redis.call('DBSIZE')}",
-		"for i=1,2000,2 do redis.call('DEL','k'..i) redis.call('SET','k'..i..'x',1) end " + fmt.Sprintf(scan, "") + "return {all,redis.call('DBSIZE')}",
-		"local a=redis.call('DBSIZE') redis.call('DEL','gone') redis.call('HSET','h','b',1) return {a,redis.call('DBSIZE'),redis.call('RANDOMKEY')}",
+		"for i=1,2000,2 do redis.call('DEL','k'..i) redis.call('SET','k'..i..'x',1) end " + fmt.Sprintf(scan, "") +
+			"return {all,redis.call('DBSIZE')}",
+		"local a=redis.call('DBSIZE') redis.call('DEL','gone') redis.call('HSET','h','b',1) return " +
+			"{a,redis.call('DBSIZE'),redis.call('RANDOMKEY')}",
 		"redis.call('SET','k1','a') redis.call('FLUSHDB') for i=1,1500 do redis.call('SADD','k'..i,i) end return redis.call('DBSIZE')",
 		"redis.call('FLUSHALL') redis.call('SELECT',5) redis.call('SET','k1',1) redis.call('SELECT',2) return redis.call('EXISTS','s')",
 		"redis.call('INCR','n') redis.call('SWAPDB',0,2) redis.call('SADD','s',1) redis.call('FLUSHDB') redis.call('INCR','n') " +
@@ -161,10 +166,12 @@ func TestMonitorAbortsScratchRun(t *testing.T) {
 	}
 }
 
-// A removal has no limits, frees its undo notes as it goes, and is one revision that survives a restart.
+// A removal has no limits, frees its undo notes as it goes, and is one revision that survives a
+// restart.
 func TestRemovalHasNoLimits(t *testing.T) {
 	fill := []string{
-		"ZADD z" + numbered(5000, "%[1]d m%[1]d"), "RPUSH l" + strings.Repeat(" a b", 2500), "SADD s" + numbered(5000, "m%d"), "MSET" + numbered(5000, "k%d v"),
+		"ZADD z" + numbered(5000, "%[1]d m%[1]d"), "RPUSH l" + strings.Repeat(" a b", 2500), "SADD s" + numbered(5000, "m%d"),
+		"MSET" + numbered(5000, "k%d v"),
 	}
 	want, got := newScratchRig(newReplica(t), fill...), newScratchRig(newReplica(t), fill...)
 	got.do(" CONFIG " + keyspace.MemberMemoryDirective(1) + " 1000000")

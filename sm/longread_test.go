@@ -19,7 +19,8 @@ var longReads = []string{"LRANGE l 0 -1", "SMEMBERS s", "HGETALL h", "ZRANGE z 0
 	"SORT_RO l BY w_* ALPHA LIMIT 0 10", "ZUNION 2 z s", "DUMP h", "LPOS l nothing",
 	"SRANDMEMBER s -100000", "HRANDFIELD h -100000 WITHVALUES", "ZRANDMEMBER z -100000 WITHSCORES", "GEORADIUS_RO z 0 0 30000 km ASC"}
 
-// longReader returns a replica with a collection of each type, and the revision before one element of each was removed.
+// longReader returns a replica with a collection of each type, and the revision before one element
+// of each was removed.
 func longReader(t testing.TB, elements int) (r *replicaRig, before uint64) {
 	r = newReplica(t)
 	index, number := uint64(1), uint64(0)
@@ -77,9 +78,12 @@ func TestLongReadsPause(t *testing.T) {
 	}
 }
 
-// TestCompactionDuringRead checks that a read whose revision is compacted meanwhile returns an error, and not an empty result.
+// TestCompactionDuringRead checks that a read whose revision is compacted meanwhile returns an
+// error, and not an empty result.
 func TestCompactionDuringRead(t *testing.T) {
-	for _, line := range []string{"LRANGE l 0 -1", "KEYS *", "SCAN 0 MATCH z*", "DUMP h", "SORT_RO l BY w_* ALPHA", "SORT_RO l BY nosort GET w_*"} {
+	for _, line := range []string{
+		"LRANGE l 0 -1", "KEYS *", "SCAN 0 MATCH z*", "DUMP h", "SORT_RO l BY w_* ALPHA", "SORT_RO l BY nosort GET w_*",
+	} {
 		r, before := longReader(t, 3000)
 		store := r.m.Space().Store
 		var ended sync.WaitGroup
@@ -119,7 +123,8 @@ func TestCompactionDuringRead(t *testing.T) {
 	}
 }
 
-// BenchmarkLongRead reads collections of a million elements, and reports the longest time that apply waited for the lock meanwhile: with pauses, as the server's pool reads, and without.
+// BenchmarkLongRead reads collections of a million elements, and reports the longest time that
+// apply waited for the lock meanwhile: with pauses, as the server's pool reads, and without.
 func BenchmarkLongRead(b *testing.B) {
 	r, before := longReader(b, 1_000_000)
 	for _, line := range longReads {
@@ -152,7 +157,8 @@ func BenchmarkLongRead(b *testing.B) {
 	}
 }
 
-// longRead runs a command, and returns by how much acquisitions, which the lock guards, has grown during it.
+// longRead runs a command, and returns by how much acquisitions, which the lock guards, has grown
+// during it.
 func (r *replicaRig) longRead(b testing.TB, mode string, before uint64, args []string, acquisitions *int) int {
 	r.m.RLock()
 	defer r.m.RUnlock()
@@ -181,7 +187,8 @@ func (r *replicaRig) longRead(b testing.TB, mode string, before uint64, args []s
 	return during
 }
 
-// TestInlineReadsYieldLock checks that readers need not wait for all the inline reads after one write.
+// TestInlineReadsYieldLock checks that readers need not wait for all the inline reads after one
+// write.
 func TestInlineReadsYieldLock(t *testing.T) {
 	const triesMax = 50
 	r, seen := newRigWithReader(t)

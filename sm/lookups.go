@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Lookups counts the keys that reads found and did not find on this node, for INFO. Reads run only on the node whose clients wait for them.
+// Lookups counts the keys that reads found and did not find on this node, for INFO. Reads run only
+// on the node whose clients wait for them.
 type Lookups struct{ hits, misses atomic.Uint64 }
 
 // Load returns the counts.

@@ -1,6 +1,9 @@
-// Package sm is the replicated state machine. It applies the entries of the log to the keys, builds the replies on the node that proposed them, and transfers its state between replicas.
+// Package sm is the replicated state machine. It applies the entries of the log to the keys, builds
+// the replies on the node that proposed them, and transfers its state between replicas.
 //
-// The state after an entry depends only on the entries. The package has no clock, no randomness and no goroutines. Building a reply changes nothing, so replicas that build none do the same work on the keys.
+// The state after an entry depends only on the entries. The package has no clock, no randomness and
+// no goroutines. Building a reply changes nothing, so replicas that build none do the same work on
+// the keys.
 package sm
 
 import (
@@ -18,17 +21,20 @@ import (
 
 // Limits of apply.
 const (
-	// clockStepMax is how far one batch may move log time, in milliseconds. So a proposer whose clock is wrong does not expire all keys at once. Only
-	// ClockCommand may move it further.
+	// clockStepMax is how far one batch may move log time, in milliseconds. So a proposer whose
+	// clock is wrong does not expire all keys at once. Only ClockCommand may move it further.
 	clockStepMax = 15_000
 
 	// lockRequestsMax is how many ops run before the store's lock is released for readers.
 	lockRequestsMax = 32
 
-	// lockBytesMax is how many bytes of writes and replies they may produce until then, since values may be long.
+	// lockBytesMax is how many bytes of writes and replies they may produce until then, since
+	// values may be long.
 	lockBytesMax = 1 << 20
 
-	// inlineReplyBytesMax is how many bytes of replies a batch builds before its remaining inline reads are deferred. Otherwise a pipeline of a SET and 64 GETs of 1 MB would delay all other clients.
+	// inlineReplyBytesMax is how many bytes of replies a batch builds before its remaining inline
+	// reads are deferred. Otherwise a pipeline of a SET and 64 GETs of 1 MB would delay all other
+	// clients.
 	inlineReplyBytesMax = 4 << 20
 
 	// pieceBytes is the length from which the reply to a transaction is kept in pieces.
@@ -49,79 +55,100 @@ type Options struct {
 
 	Semantics uint64 // the newest version known; by default this program's
 
-	// Fill adds the initial keys to a state that Open creates. The Raft log has no entries for them, so new members need a snapshot. It may be nil.
+	// Fill adds the initial keys to a state that Open creates. The Raft log has no entries for
+	// them, so new members need a snapshot. It may be nil.
 	Fill func(store *mvcc.Store) error
 
-	// The functions below are called by Apply, on the goroutine that applies, unless they say otherwise. They must not block. They may be nil, but OnCachedRead only if no op has a Cache.
+	// The functions below are called by Apply, on the goroutine that applies, unless they say
+	// otherwise. They must not block. They may be nil, but OnCachedRead only if no op has a Cache.
 
-	// Local returns the destination for the replies to a batch that is about to be executed. If it returns nil, no replies are built: another node has proposed the batch, or its clients do not wait any more.
+	// Local returns the destination for the replies to a batch that is about to be executed. If it
+	// returns nil, no replies are built: another node has proposed the batch, or its clients do not
+	// wait any more.
 	Local func(node, incarnation, number uint64) *Local
-	// OnApplied is called for every batch of any member when it is committed to Pebble, and again if the log has it twice.
+	// OnApplied is called for every batch of any member when it is committed to Pebble, and again
+	// if the log has it twice.
 	OnApplied func(node, incarnation, number uint64)
 	// OnAllApplied is called after the last call of OnApplied for a commit.
 	OnAllApplied func()
 	// OnIncarnation is called for every incarnation that the log issues.
 	OnIncarnation func(node, nonce, incarnation uint64)
-	// OnCommit is called with the changes of each request, with the store's lock held and before they reach Pebble. It must copy what it keeps. op is nil
-	// if no client of this node waits for the request.
+	// OnCommit is called with the changes of each request, with the store's lock held and before
+	// they reach Pebble. It must copy what it keeps. op is nil if no client of this node waits for
+	// the request.
 	OnCommit func(changes []mvcc.Change, op *LocalOp)
-	// OnCachedRead is called with the keys that an op with a Cache reads, at its position in the log and with
-	// the store's lock held. before has the changes that the op's own request made before the read.
+	// OnCachedRead is called with the keys that an op with a Cache reads, at its position in the
+	// log and with the store's lock held. before has the changes that the op's own request made
+	// before the read.
 	OnCachedRead func(op *LocalOp, before []mvcc.Change, keys [][]byte)
 	// Rights returns the rights with which the reads of an op run; nil allows everything.
 	Rights func(op *LocalOp) *acl.Rights
 	// OnStagedChanges gets the number of changes of staged keys, which OnCommit omits.
 	OnStagedChanges func(changes int)
-	// OnKeyLocks is called when a job of any node locks more keys, renews its locks, or releases them. It must copy what it keeps.
+	// OnKeyLocks is called when a job of any node locks more keys, renews its locks, or releases
+	// them. It must copy what it keeps.
 	OnKeyLocks func(job uint64, keys []mvcc.SeenKey, locked bool)
-	// OnDatabaseLock is called when a job of any node starts to use a whole database, or mvcc.AllDatabases. OnKeyLocks reports the release.
+	// OnDatabaseLock is called when a job of any node starts to use a whole database, or
+	// mvcc.AllDatabases. OnKeyLocks reports the release.
 	OnDatabaseLock func(job uint64, db uint32)
 
-	// OnBlocked is called for a command that has to wait, at its position in the log and with the store's lock held. So OnCommit is called later for everything that is committed after it.
+	// OnBlocked is called for a command that has to wait, at its position in the log and with the
+	// store's lock held. So OnCommit is called later for everything that is committed after it.
 	OnBlocked func(*LocalOp)
-	// HasSubscribers reports whether this node may have subscribers for messages and notifications. Otherwise none are gathered, for example while the log is
-	// replayed.
+	// HasSubscribers reports whether this node may have subscribers for messages and notifications.
+	// Otherwise none are gathered, for example while the log is replayed.
 	HasSubscribers func() bool
-	// OnMessages gets the messages and notifications of committed requests, in order, before OnApplied is called for their batches. lost is how many were dropped because there were too many. It may keep the messages.
+	// OnMessages gets the messages and notifications of committed requests, in order, before
+	// OnApplied is called for their batches. lost is how many were dropped because there were too
+	// many. It may keep the messages.
 	OnMessages func(list []keyspace.Message, lost int)
 	// CountSubscribers counts the subscribers on this node for PUBLISH, with the store's lock held.
 	CountSubscribers func(channel []byte, sharded bool) int64
-	// ScriptLog gets what scripts log, from level 0 for debug to 3 for a warning, if a client of this node waits for the script.
+	// ScriptLog gets what scripts log, from level 0 for debug to 3 for a warning, if a client of
+	// this node waits for the script.
 	ScriptLog func(level int, text string)
 	// OnMembers gets the addresses of the members at Open, after Recover and at each change.
 	OnMembers func([]Member)
 	// OnAlarms gets the alarms that are raised at Open, after Recover and at each change.
 	OnAlarms func([]Alarm)
-	// OnUsers gets all users at Open and after Recover, and later those that have changed. It is called with the store's lock held, before the client that
-	// changed them has its reply.
+	// OnUsers gets all users at Open and after Recover, and later those that have changed. It is
+	// called with the store's lock held, before the client that changed them has its reply.
 	OnUsers func(changed []keyspace.User, all bool)
-	// OnDenied gets the commands that a script called and its user may not run, if a client of this node waits for the script.
+	// OnDenied gets the commands that a script called and its user may not run, if a client of this
+	// node waits for the script.
 	OnDenied func(op *LocalOp, denials []command.Denial)
-	// ReplyMax returns how many bytes the reply to a command, or to a whole MULTI block, may take on this node. 0, or a nil function, means no limit. Any goroutine may call it.
+	// ReplyMax returns how many bytes the reply to a command, or to a whole MULTI block, may take
+	// on this node. 0, or a nil function, means no limit. Any goroutine may call it.
 	ReplyMax func() int64
-	// BatchReplyBytesMax is how many bytes of replies a batch may have before further long replies to its writes become errors; 0 means no limit.
+	// BatchReplyBytesMax is how many bytes of replies a batch may have before further long replies
+	// to its writes become errors; 0 means no limit.
 	BatchReplyBytesMax int64
 
 	// OnSlots is called when Machine.Slots has changed, before OnApplied is called for the batch.
 	OnSlots func(old, t *slot.Table)
 
-	// Redirect returns the error reply for a slot that the table does not serve. Any goroutine may call it, with the store's lock held.
+	// Redirect returns the error reply for a slot that the table does not serve. Any goroutine may
+	// call it, with the store's lock held.
 	Redirect func(t *slot.Table, n int) resp.Value
 
-	// Relay gets the alternating channels and messages that clients of this node have published in a shard. It is called with the store's lock held.
+	// Relay gets the alternating channels and messages that clients of this node have published in
+	// a shard. It is called with the store's lock held.
 	Relay func(list []string)
 
-	// OnPanic is called when a handler panicked, on any goroutine. The client gets an error, and the state is as if the command had not run.
+	// OnPanic is called when a handler panicked, on any goroutine. The client gets an error, and
+	// the state is as if the command had not run.
 	OnPanic func(command string, reason any, stack []byte)
 }
 
 // Machine is the state machine of one replica.
 //
-// Calls of Open, Apply, Sync, Recover and Close must not overlap. Any goroutine may call the other methods at any time, unless they say otherwise.
+// Calls of Open, Apply, Sync, Recover and Close must not overlap. Any goroutine may call the other
+// methods at any time, unless they say otherwise.
 type Machine struct {
 	o Options
 
-	// opened is nil while there is no state. It changes only with mu held, so it stays open for a goroutine that holds mu for reading. Lock order: mu, then the store's lock.
+	// opened is nil while there is no state. It changes only with mu held, so it stays open for a
+	// goroutine that holds mu for reading. Lock order: mu, then the store's lock.
 	mu     sync.RWMutex
 	opened atomic.Pointer[openStore]
 
@@ -171,8 +198,9 @@ func New(o Options) *Machine {
 	return m
 }
 
-// RLock locks the state for reading, and reports whether there is one. There is none before Open, after Close and while a snapshot is loaded: then View
-// must not be called. RUnlock must follow in any case.
+// RLock locks the state for reading, and reports whether there is one. There is none before Open,
+// after Close and while a snapshot is loaded: then View must not be called. RUnlock must follow in
+// any case.
 func (m *Machine) RLock() bool {
 	m.mu.RLock()
 	h := m.opened.Load()
@@ -182,15 +210,16 @@ func (m *Machine) RLock() bool {
 	return h != nil
 }
 
-// AwaitRLock is RLock for callers that need a state: it waits while a snapshot is loaded. It returns false if the Machine is not open, or could not load
-// the snapshot.
+// AwaitRLock is RLock for callers that need a state: it waits while a snapshot is loaded. It
+// returns false if the Machine is not open, or could not load the snapshot.
 func (m *Machine) AwaitRLock() bool {
 	m.loading.Lock()
 	defer m.loading.Unlock()
 	return m.RLock()
 }
 
-// TryRLock is RLock without waiting for a batch that is being applied. RUnlock must follow only if it returns true.
+// TryRLock is RLock without waiting for a batch that is being applied. RUnlock must follow only if
+// it returns true.
 func (m *Machine) TryRLock() bool {
 	if !m.mu.TryRLock() {
 		return false
@@ -211,23 +240,28 @@ func (m *Machine) RUnlock() {
 	m.mu.RUnlock()
 }
 
-// View returns the current state of a database. The view and the values that it returns are valid until RUnlock. estimate is this node's estimate of log
-// time in milliseconds, and mayLoad allows reads of the disk. It needs RLock.
+// View returns the current state of a database. The view and the values that it returns are valid
+// until RUnlock. estimate is this node's estimate of log time in milliseconds, and mayLoad allows
+// reads of the disk. It needs RLock.
 func (m *Machine) View(db uint32, estimate int64, mayLoad bool) keyspace.View {
 	return m.opened.Load().space.View(db, m.logTime.Load(), estimate, mayLoad)
 }
 
-// At returns the state of a database at the end of a revision; see keyspace.Space.At. It needs RLock.
+// At returns the state of a database at the end of a revision; see keyspace.Space.At. It needs
+// RLock.
 func (m *Machine) At(db uint32, rev uint64) (keyspace.View, error) {
 	return m.opened.Load().space.At(db, rev)
 }
 
-// AtPosition returns the state of a database at a position in the log, for a deferred read. If compaction has passed the position, it returns a later state. The client cannot notice that, since it has no reply yet, unless it has changed the same keys after its read. It needs RLock.
+// AtPosition returns the state of a database at a position in the log, for a deferred read. If
+// compaction has passed the position, it returns a later state. The client cannot notice that,
+// since it has no reply yet, unless it has changed the same keys after its read. It needs RLock.
 func (m *Machine) AtPosition(db uint32, at Position) (keyspace.View, error) {
 	return m.opened.Load().space.FixedView(db, at.Rev, at.Now)
 }
 
-// Space returns the keys, or nil if there is no state. It may be closed at any time, except between RLock and RUnlock.
+// Space returns the keys, or nil if there is no state. It may be closed at any time, except between
+// RLock and RUnlock.
 func (m *Machine) Space() *keyspace.Space {
 	if h := m.opened.Load(); h != nil {
 		return h.space
@@ -235,7 +269,8 @@ func (m *Machine) Space() *keyspace.Space {
 	return nil
 }
 
-// WithSpace runs work on the keys without the store's lock, so they may change meanwhile. Loading a snapshot waits for it, so work must be short.
+// WithSpace runs work on the keys without the store's lock, so they may change meanwhile. Loading a
+// snapshot waits for it, so work must be short.
 func (m *Machine) WithSpace(work func(*keyspace.Space) error) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -249,7 +284,8 @@ func (m *Machine) WithSpace(work func(*keyspace.Space) error) error {
 // LogTime returns the log time of the last batch applied, in milliseconds since the Unix epoch.
 func (m *Machine) LogTime() int64 { return m.logTime.Load() }
 
-// Receipt returns which batches of a node are part of the state. After Recover these include the ones that came with the snapshot. Only the goroutine that applies may call it.
+// Receipt returns which batches of a node are part of the state. After Recover these include the
+// ones that came with the snapshot. Only the goroutine that applies may call it.
 func (m *Machine) Receipt(node uint64) Receipt { return m.state.receipts[node] }
 
 // Stats are counts since the Machine was made.

@@ -64,7 +64,8 @@ func TestRepliesAreAsIfRunInOrder(t *testing.T) {
 	r.expect(fmt.Sprint(revs), "[0 1 0 0 2 0 3 0 0]")
 }
 
-// TestDeferredReads checks that a batch builds a limited number of bytes for its inline reads. The other reads see their position when they run: neither later writes, nor later expiry.
+// TestDeferredReads checks that a batch builds a limited number of bytes for its inline reads. The
+// other reads see their position when they run: neither later writes, nor later expiry.
 func TestDeferredReads(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	var b batch
@@ -128,7 +129,8 @@ func TestMulti(t *testing.T) {
 func TestMultiSelectsDatabases(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	b := &batch{}
-	b.add(AppendMulti(nil, nil, []Op{{DB: 3, Args: words("PUT a 3")}, {DB: 0, Args: words("SHOW a")}, {DB: 3, Args: words("SHOW a")}}), LocalOp{})
+	b.add(AppendMulti(nil, nil, []Op{{DB: 3, Args: words("PUT a 3")}, {DB: 0, Args: words("SHOW a")}, {DB: 3, Args: words("SHOW a")}}),
+		LocalOp{})
 	r.expect(r.run(b)[0], "*3|+OK|$-1|$1|3|")
 }
 
@@ -137,8 +139,11 @@ func TestReplicasWithoutReplies(t *testing.T) {
 	one, two := newRig(t, vfs.NewMem()), newRig(t, vfs.NewMem())
 	for i := range 20 {
 		var b batch
-		b.command("COUNT a").command("SHOW a").command("BREAK a x").command(fmt.Sprint("PUT k", i, " v 100")).command("FAIL b").command("BREAKREAD")
-		b.add(AppendMulti(b.body, nil, []Op{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {Raw: []byte("+OK\r\n")}}), LocalOp{ReadyReplies: [][]byte{[]byte("+OK\r\n")}})
+		b.command("COUNT a").command("SHOW a").command("BREAK a x").command(fmt.Sprint("PUT k", i, " v 100")).command("FAIL b").command(
+			"BREAKREAD")
+		b.add(AppendMulti(b.body, nil, []Op{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {Raw: []byte("+OK\r\n")}}), LocalOp{
+			ReadyReplies: [][]byte{[]byte("+OK\r\n")},
+		})
 		one.now, two.now = one.now+60, two.now+60
 		h := two.header(b.count)
 		h.Seed = uint64(i)
@@ -178,7 +183,8 @@ func TestUnreadableDiskStops(t *testing.T) {
 	r.m.RUnlock()
 }
 
-// Readers that run concurrently with Apply, Recover and Close see the old state, the new one, or none.
+// Readers that run concurrently with Apply, Recover and Close see the old state, the new one, or
+// none.
 func TestConcurrentReaders(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.do("PUT a 1")
@@ -232,7 +238,8 @@ func TestReceipts(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	send := func(incarnation, number uint64) string {
 		r.applied = nil
-		r.apply(SealBatch(nil, Header{Node: testNode, Incarnation: incarnation, Number: number, Now: r.now, Count: 1}, AppendCommand(nil, 0, words("COUNT n"))))
+		r.apply(SealBatch(nil, Header{Node: testNode, Incarnation: incarnation, Number: number, Now: r.now, Count: 1},
+			AppendCommand(nil, 0, words("COUNT n"))))
 		return fmt.Sprint(r.revision(), r.applied)
 	}
 	r.expect(send(1, 1), "1 [{1 1}]")
@@ -258,7 +265,9 @@ func TestReceipts(t *testing.T) {
 	r.expect(send(2, 2), "5 [{2 2}]")
 }
 
-// TestTimeToLiveAfterOutage covers a long outage, across which one batch may not move log time. Time to live counts from the proposal, although log time gets there only later, and never from before log time.
+// TestTimeToLiveAfterOutage covers a long outage, across which one batch may not move log time.
+// Time to live counts from the proposal, although log time gets there only later, and never from
+// before log time.
 func TestTimeToLiveAfterOutage(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.expect(r.do(" CLOCK 1700000000000"), "+OK|")
@@ -298,20 +307,27 @@ func TestDamagedEntryIsNamed(t *testing.T) {
 		return e
 	}
 	for name, data := range map[string][]byte{
-		"empty":           {},
-		"format":          with(0, 2),
-		"semantics":       with(1, byte(NewestSemantics)+1),
-		"kind":            with(2, 3),
-		"short":           good[:len(good)-1],
-		"long":            append(append([]byte(nil), good...), 0),
-		"huge count":      SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1 << 40}, nil),
-		"unknown":         SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendCommand(nil, 0, words("NOSUCH n"))),
-		"kind of op":      SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestMulti, 0, 1, 9}),
-		"kind of guard":   SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestMulti, 1, 9, 0, 0, 0, 0, 0, 0}),
-		"no argument":     SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestCommand, 0, 0}),
-		"tick in a MULTI": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendMulti(nil, nil, []Op{{Args: words(" TICK")}})),
-		"many arguments":  SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestCommand, 0, 0xff, 0xff, 0xff, 0xff, 0x0f}),
-		"incarnate":       {entryFormat, byte(semanticsMin), entryIncarnate, 1, 2, 3},
+		"empty":      {},
+		"format":     with(0, 2),
+		"semantics":  with(1, byte(NewestSemantics)+1),
+		"kind":       with(2, 3),
+		"short":      good[:len(good)-1],
+		"long":       append(append([]byte(nil), good...), 0),
+		"huge count": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1 << 40}, nil),
+		"unknown": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1},
+			AppendCommand(nil, 0, words("NOSUCH n"))),
+		"kind of op": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestMulti, 0, 1, 9}),
+		"kind of guard": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{
+			requestMulti, 1, 9, 0, 0, 0, 0, 0, 0,
+		}),
+		"no argument": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestCommand, 0, 0}),
+		"tick in a MULTI": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendMulti(nil, nil, []Op{
+			{Args: words(" TICK")},
+		})),
+		"many arguments": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{
+			requestCommand, 0, 0xff, 0xff, 0xff, 0xff, 0x0f,
+		}),
+		"incarnate": {entryFormat, byte(semanticsMin), entryIncarnate, 1, 2, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, vfs.NewMem())
@@ -389,7 +405,8 @@ func TestRecover(t *testing.T) {
 	r.expect(r.do("SHOW b"), "$-1|")
 }
 
-// TestRecoverDuringMaintenance truncates the log and offloads values on goroutines that do not know that a snapshot replaces their store.
+// TestRecoverDuringMaintenance truncates the log and offloads values on goroutines that do not know
+// that a snapshot replaces their store.
 func TestRecoverDuringMaintenance(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.do("PUT a 1")

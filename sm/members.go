@@ -11,10 +11,13 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// MemberCommand is the internal command that records the addresses of a member. " MEMBER id raft client name" sets two addresses and a display name, and " MEMBER id" removes them. Raft alone decides the membership: a node that is recorded here may not be a member yet, or any more.
+// MemberCommand is the internal command that records the addresses of a member. " MEMBER id raft
+// client name" sets two addresses and a display name, and " MEMBER id" removes them. Raft alone
+// decides the membership: a node that is recorded here may not be a member yet, or any more.
 const MemberCommand = " MEMBER"
 
-// The meta row of members is membersFormat, the number of members, and for each the id and three length-prefixed byte strings. Numbers are varints.
+// The meta row of members is membersFormat, the number of members, and for each the id and three
+// length-prefixed byte strings. Numbers are varints.
 const (
 	membersName   = "members"
 	membersFormat = 1
@@ -32,7 +35,8 @@ type Member struct {
 	Name   string // display name; may be empty
 }
 
-// Members returns the members in the log, in the order of their ids. Any goroutine may call it, and must not change the slice.
+// Members returns the members in the log, in the order of their ids. Any goroutine may call it, and
+// must not change the slice.
 func (m *Machine) Members() []Member {
 	if list := m.members.Load(); list != nil {
 		return *list
@@ -114,7 +118,8 @@ func decodeMembers(row []byte) ([]Member, error) {
 	return list, nil
 }
 
-// Seed returns the hash seed that determines the order of SCAN, which is the same on all members. A joining node needs it to create its store: see mvcc.Options.
+// Seed returns the hash seed that determines the order of SCAN, which is the same on all members. A
+// joining node needs it to create its store: see mvcc.Options.
 func (m *Machine) Seed() (seed uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

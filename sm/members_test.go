@@ -8,7 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestMembersTravel adds, moves and removes members. The rows survive a restart and a snapshot, and each change is reported.
+// TestMembersTravel adds, moves and removes members. The rows survive a restart and a snapshot, and
+// each change is reported.
 func TestMembersTravel(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	notified := 0

@@ -58,13 +58,15 @@ func (s *publisherRig) script() (out string) {
 	return out + " " + s.multi([]Guard{{Key: []byte("a"), Exact: true}}, "PUBLISH never x")
 }
 
-// TestMessages checks that messages arrive in order, before their batch is reported, and without those that were rolled back. The state must not depend on the subscribers.
+// TestMessages checks that messages arrive in order, before their batch is reported, and without
+// those that were rolled back. The state must not depend on the subscribers.
 func TestMessages(t *testing.T) {
 	loud, quiet := newPublisherRig(t, true), newPublisherRig(t, false)
 	const replies = ":3| +OK| -ERR as asked| :3| -ERR internal| *4|:5|-ERR as asked|:2|:4| *-1|"
 	loud.expect(loud.script(), replies)
 	quiet.expect(quiet.script(), replies)
-	if want := []string{"one=1", "two=2", "applied", "next", "three=3", "four=4", "applied", "applied"}; !slices.Equal(loud.received, want) {
+	if want := []string{"one=1", "two=2", "applied", "next", "three=3", "four=4", "applied", "applied"}; !slices.Equal(loud.received,
+		want) {
 		t.Errorf("heard %q, want %q", loud.received, want)
 	}
 	if want := []string{"applied", "next", "applied", "applied"}; !slices.Equal(quiet.received, want) {

@@ -8,7 +8,8 @@ import (
 	"strconv"
 )
 
-// world is the simple reference model: databases are maps, and the history is a list of copies of them.
+// world is the simple reference model: databases are maps, and the history is a list of copies of
+// them.
 type world struct {
 	now     int64
 	rev     uint64

@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// multi runs a MULTI block. If a guard fails, none of its ops runs. A Redis error becomes the reply to its op, and the later ops still run. An exceeded limit rolls back the whole block.
+// multi runs a MULTI block. If a guard fails, none of its ops runs. A Redis error becomes the reply
+// to its op, and the later ops still run. An exceeded limit rolls back the whole block.
 func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 	from := 0 // where the reply begins
 	if op != nil {
@@ -81,7 +82,9 @@ func (x *execution) rollBackRequest(tx *keyspace.Tx, op *LocalOp, from int) {
 	}
 }
 
-// flushReplyPiece moves the reply so far, which begins at from, out of Out, since Out would copy it each time it grows. If the transaction has written nothing yet, it briefly releases the store's lock for readers.
+// flushReplyPiece moves the reply so far, which begins at from, out of Out, since Out would copy it
+// each time it grows. If the transaction has written nothing yet, it briefly releases the store's
+// lock for readers.
 func (x *execution) flushReplyPiece(op *LocalOp, from int) {
 	if op.LongReply == nil {
 		op.LongReply = &LongReply{Reads: map[int]*LocalOp{}}
@@ -121,7 +124,8 @@ func (x *execution) runQueued(tx *keyspace.Tx, op *LocalOp, run bool) error {
 // appendReadyReply appends a reply that the server has built.
 func (x *execution) appendReadyReply(op *LocalOp, i int) {
 	if i >= len(op.ReadyReplies) {
-		panic(fmt.Sprintf("sm: a MULTI block of batch %d has more slots than the %d replies it came with", x.h.Number, len(op.ReadyReplies)))
+		panic(fmt.Sprintf("sm: a MULTI block of batch %d has more slots than the %d replies it came with",
+			x.h.Number, len(op.ReadyReplies)))
 	}
 	x.local.Out = append(x.local.Out, op.ReadyReplies[i]...)
 }

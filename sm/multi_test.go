@@ -13,13 +13,16 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// newRigWithReader returns a rig with a concurrent reader that runs until the test ends, and with a command TURNS. seen records the number of reads so far at each such command.
+// newRigWithReader returns a rig with a concurrent reader that runs until the test ends, and with a
+// command TURNS. seen records the number of reads so far at each such command.
 func newRigWithReader(t *testing.T) (r *rig, seen *[]int64) {
 	t.Helper()
 	var readCount atomic.Int64
 	seen = new([]int64)
 	r = newRig(t, vfs.NewMem())
-	r.o.Table = command.NewTable(append(testCommands(), command.Spec{Name: "TURNS", Arity: command.Exactly(1), Read: func(*command.ReadCall) (resp.Value, error) {
+	r.o.Table = command.NewTable(append(testCommands(), command.Spec{Name: "TURNS", Arity: command.Exactly(1), Read: func(
+		*command.ReadCall,
+	) (resp.Value, error) {
 		*seen = append(*seen, readCount.Load())
 		return resp.OK(), nil
 	}}))
@@ -40,7 +43,8 @@ func newRigWithReader(t *testing.T) (r *rig, seen *[]int64) {
 	return r, seen
 }
 
-// TestLongTransaction checks that the reply is built in pieces, and that readers get the lock while the transaction has only read.
+// TestLongTransaction checks that the reply is built in pieces, and that readers get the lock while
+// the transaction has only read.
 func TestLongTransaction(t *testing.T) {
 	const reads, triesMax = 20, 50
 	r, seen := newRigWithReader(t)

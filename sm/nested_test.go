@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// keep simulates a script: KEEP key proto command runs the command and stores its reply, and how many steps it took.
+// keep simulates a script: KEEP key proto command runs the command and stores its reply, and how
+// many steps it took.
 func keep() []command.Spec {
 	return []command.Spec{{Name: "KEEP", Arity: command.AtLeast(4), Write: func(c *command.WriteCall) (resp.Value, error) {
 		proto := resp.RESP2
@@ -49,7 +50,8 @@ func keepLog(g *grammar, log []request, n int) []request {
 	for range n {
 		at := g.rng.IntN(len(log))
 		i := g.rng.IntN(len(specs))
-		args := append([]string{"KEEP", fmt.Sprint("kept", g.rng.IntN(400)), fmt.Sprint(2 + g.rng.IntN(2))}, anyArgs(g.rng, specs[i], names[i])...)
+		args := append([]string{"KEEP", fmt.Sprint("kept", g.rng.IntN(400)), fmt.Sprint(2 + g.rng.IntN(2))},
+			anyArgs(g.rng, specs[i], names[i])...)
 		for j := range args[3:] {
 			if strings.HasPrefix(args[3+j], "key:") {
 				args[3+j] = g.word('K')
@@ -60,7 +62,9 @@ func keepLog(g *grammar, log []request, n int) []request {
 	return log
 }
 
-// TestLawReplies checks that all replies that a script can see are the same on every replica, since a script may store them. It compares a replica that has clients, one that was restarted many times, and one that received a snapshot; the last two have cold values.
+// TestLawReplies checks that all replies that a script can see are the same on every replica, since
+// a script may store them. It compares a replica that has clients, one that was restarted many
+// times, and one that received a snapshot; the last two have cold values.
 func TestLawReplies(t *testing.T) {
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
 		log = keepLog(newGrammar(t, rng), log, 1000)

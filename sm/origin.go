@@ -9,13 +9,16 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// An entry names the client of its requests, so that users can see which client changed a key. The name precedes a client's first request, and applies until the next name:
+// An entry names the client of its requests, so that users can see which client changed a key. The
+// name precedes a client's first request, and applies until the next name:
 //
 //	client "deploy-bot", SET a 1, SET b 2, client "web", SET c 3
 //
-// The state records it for each revision, with the node and the time in seconds: see keyspace.Origin. Entries from before keyspace.SemanticsOfOrigins have no names.
+// The state records it for each revision, with the node and the time in seconds: see
+// keyspace.Origin. Entries from before keyspace.SemanticsOfOrigins have no names.
 
-// These names stand for changes that no client requested. They contain a space, which names of clients and users cannot.
+// These names stand for changes that no client requested. They contain a space, which names of
+// clients and users cannot.
 const (
 	originExpiry      = "server: expiry"
 	originEviction    = "server: eviction"
@@ -25,13 +28,15 @@ const (
 	OriginImport = "server: import"
 )
 
-// AppendClient appends the name of the client whose requests follow. The state has to be at keyspace.SemanticsOfOrigins.
+// AppendClient appends the name of the client whose requests follow. The state has to be at
+// keyspace.SemanticsOfOrigins.
 func AppendClient(dst []byte, name string) []byte {
 	dst = binary.AppendUvarint(append(dst, requestClient), uint64(len(name)))
 	return append(dst, name...)
 }
 
-// SwitchClient appends a client's name to the body of l's batch, unless it is already the last name there.
+// SwitchClient appends a client's name to the body of l's batch, unless it is already the last name
+// there.
 func (l *Local) SwitchClient(body []byte, client string) []byte {
 	if l.client == client {
 		return body
@@ -43,7 +48,8 @@ func (l *Local) SwitchClient(body []byte, client string) []byte {
 // SetClient records that the body of l's batch already has a client's name.
 func (l *Local) SetClient(client string) { l.client = client }
 
-// kind reads the kind of the next request, and the client name that precedes it; nil if there is none.
+// kind reads the kind of the next request, and the client name that precedes it; nil if there is
+// none.
 func (d *decoder) kind() (kind byte, client []byte) {
 	for kind = d.byte(); kind == requestClient; kind = d.byte() {
 		client = d.bytes()

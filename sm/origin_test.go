@@ -22,7 +22,8 @@ func (r *rig) origin(revision uint64) keyspace.Origin {
 	return origins.At(revision)
 }
 
-// TestOrigins checks that a revision keeps its client, node and time across restarts and snapshots. Requests that change nothing get no origin, nor do those whose entry names no client.
+// TestOrigins checks that a revision keeps its client, node and time across restarts and snapshots.
+// Requests that change nothing get no origin, nor do those whose entry names no client.
 func TestOrigins(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.do("PUT k old")
@@ -40,7 +41,8 @@ func TestOrigins(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		for i, want := range []keyspace.Origin{{}, {},
-			{Client: "web", Node: "ams-1", Second: 5}, {Client: "web", Node: "ams-1", Second: 5}, {Client: "bot", Node: "ams-1", Second: 5}, {Client: "web", Node: "ams-1", Second: 5},
+			{Client: "web", Node: "ams-1", Second: 5}, {Client: "web", Node: "ams-1", Second: 5},
+			{Client: "bot", Node: "ams-1", Second: 5}, {Client: "web", Node: "ams-1", Second: 5},
 			{Node: "ams-1", Second: 5}, {Client: "bot", Node: "ams-1", Second: 6}, {Client: "web", Node: "ams-1", Second: 6}, {},
 		} {
 			if got := r.origin(uint64(i)); got != want {
@@ -69,7 +71,8 @@ func TestOrigins(t *testing.T) {
 	check("from a snapshot")
 }
 
-// BenchmarkOrigins applies batches of 50 writes, as if of a version without names, of one client, and of 50 clients.
+// BenchmarkOrigins applies batches of 50 writes, as if of a version without names, of one client,
+// and of 50 clients.
 func BenchmarkOrigins(b *testing.B) {
 	for _, clients := range []int{0, 1, 50} {
 		b.Run(fmt.Sprint(clients), func(b *testing.B) {

@@ -7,15 +7,18 @@ import (
 // partStep is how many keys are hashed before the store's lock is released for apply.
 const partStep = 200
 
-// Cold values are read once coldPendingMax of them are pending, coldStep at a time. They are read in the order in which they are stored: in any other order each one costs a block read. The names of coldPendingMax values take 16 MB.
+// Cold values are read once coldPendingMax of them are pending, coldStep at a time. They are read
+// in the order in which they are stored: in any other order each one costs a block read. The names
+// of coldPendingMax values take 16 MB.
 const (
 	coldPendingMax = 1 << 16
 	coldStep       = 1 << 12
 )
 
-// PartHash returns the hash of one part of the keys as of a revision: see mvcc.PartHasher. It is the same on every node, whatever was compacted. It locks
-// the store for a few hundred keys or elements at a time. It returns mvcc.ErrCompacted if compaction passes the revision meanwhile, and mvcc.ErrStopped
-// once stop is closed.
+// PartHash returns the hash of one part of the keys as of a revision: see mvcc.PartHasher. It is
+// the same on every node, whatever was compacted. It locks the store for a few hundred keys or
+// elements at a time. It returns mvcc.ErrCompacted if compaction passes the revision meanwhile, and
+// mvcc.ErrStopped once stop is closed.
 func (m *Machine) PartHash(rev uint64, part mvcc.Part, stop <-chan struct{}) (uint64, error) {
 	w := partWalk{m: m, rev: rev, part: part}
 	for {

@@ -15,7 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The parts of a state add up to its content, at any revision that can be read, and are the same on a machine that went through a crash.
+// The parts of a state add up to its content, at any revision that can be read, and are the same on
+// a machine that went through a crash.
 func TestLawParts(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		r := newReplica(t)
@@ -92,12 +93,14 @@ func (f tableReads) ReadAt(b []byte, at int64) (int, error) {
 	return f.File.ReadAt(b, at)
 }
 
-// TestContentReadsWithoutTheLock checks that the content hash, with which a backup begins, blocks nobody while it reads the disk.
+// TestContentReadsWithoutTheLock checks that the content hash, with which a backup begins, blocks
+// nobody while it reads the disk.
 func TestContentReadsWithoutTheLock(t *testing.T) {
 	const patience = 10 * time.Second
 	r := newReplica(t)
 	long := strings.Repeat("v", 1000)
-	r.apply(batches([]request{{now: 5, ops: []op{{args: []string{"SET", "s", long}}}}, {now: 5, ops: []op{{args: []string{"HSET", "h", "f", long}}}}}, one))
+	r.apply(batches([]request{{now: 5, ops: []op{{args: []string{"SET", "s", long}}}},
+		{now: 5, ops: []op{{args: []string{"HSET", "h", "f", long}}}}}, one))
 	want := content(t, r, 2)
 	if err := errors.Join(r.m.Sync(), r.m.Close()); err != nil {
 		t.Fatal(err)
@@ -122,7 +125,9 @@ func TestContentReadsWithoutTheLock(t *testing.T) {
 			looks.Store(false)
 		}
 	}}
-	r.m = New(Options{Table: command.NewTable(command.Families()...), Store: mvcc.Options{FS: disk, HeapMemory: true, CacheBytes: 1, MaxMemory: 1}})
+	r.m = New(Options{Table: command.NewTable(command.Families()...), Store: mvcc.Options{
+		FS: disk, HeapMemory: true, CacheBytes: 1, MaxMemory: 1,
+	}})
 	if _, err := r.m.Open("data"); err != nil {
 		t.Fatal(err)
 	}

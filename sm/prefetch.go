@@ -8,7 +8,8 @@ type prefetcher struct {
 	keys [mvcc.PrefetchMax][]byte
 }
 
-// skipToCommand skips the bytes before a request's command. It returns false if the request has several commands.
+// skipToCommand skips the bytes before a request's command. It returns false if the request has
+// several commands.
 func (d *decoder) skipToCommand() bool {
 	kind, _ := d.kind()
 	if kind == requestChainFirst || kind == requestChainNext {
@@ -28,7 +29,9 @@ func (d *decoder) skipToCommand() bool {
 	return false
 }
 
-// prefetch loads the first keys of the next requests into the CPU cache, as many as mvcc takes at once. It stops at a MULTI block and at a different database. It ignores damaged bytes, since request will detect them.
+// prefetch loads the first keys of the next requests into the CPU cache, as many as mvcc takes at
+// once. It stops at a MULTI block and at a different database. It ignores damaged bytes, since
+// request will detect them.
 func (x *execution) prefetch(left int) {
 	p, d := &x.prefetcher, x.d
 	n, database := 0, uint32(0)

@@ -10,7 +10,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A state may outlive its log: in a backup, or in the last surviving directory of a group. It then becomes the base of a new log, whose entries count from one again. The members of the old group and their receipts are removed. Keys, revisions, leases, directives and log time stay.
+// A state may outlive its log: in a backup, or in the last surviving directory of a group. It then
+// becomes the base of a new log, whose entries count from one again. The members of the old group
+// and their receipts are removed. Keys, revisions, leases, directives and log time stay.
 
 // Info describes the pinned state.
 func (s *SnapshotSource) Info() (mvcc.SnapshotInfo, error) { return s.sn.Info() }
@@ -28,7 +30,10 @@ func (m *Machine) ContentHash(rev uint64, stop <-chan struct{}) (uint64, error) 
 	return m.PartHash(rev, mvcc.Part{}, stop)
 }
 
-// Restore creates a state from what SnapshotSource.WriteTo or WriteAt wrote, as the base of a new log. dir must be empty or absent. Trailing bytes in r are an error, since r may be another kind of file. Of o, Restore uses only the file system and mvcc.Options.OnError. For bump see mvcc.ResetForNewLog.
+// Restore creates a state from what SnapshotSource.WriteTo or WriteAt wrote, as the base of a new
+// log. dir must be empty or absent. Trailing bytes in r are an error, since r may be another kind
+// of file. Of o, Restore uses only the file system and mvcc.Options.OnError. For bump see
+// mvcc.ResetForNewLog.
 func Restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan struct{}) error {
 	m := New(Options{Store: o})
 	m.dir = dir
@@ -51,7 +56,8 @@ func Restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan s
 	return m.setCurrent(storeFirst)
 }
 
-// Rebase makes the state in dir the base of a new log. No Machine may have it open. Of o, Rebase uses only the file system and mvcc.Options.OnError. For bump see mvcc.ResetForNewLog.
+// Rebase makes the state in dir the base of a new log. No Machine may have it open. Of o, Rebase
+// uses only the file system and mvcc.Options.OnError. For bump see mvcc.ResetForNewLog.
 func Rebase(dir string, o mvcc.Options, bump uint64) error {
 	m := New(Options{Store: o})
 	m.dir = dir

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// After the skipped revisions, the state of a lost group's survivor continues like a state that was restored there.
+// After the skipped revisions, the state of a lost group's survivor continues like a state that was
+// restored there.
 func TestLawRecover(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		r := newReplica(t)
@@ -29,7 +30,8 @@ func TestLawRecover(t *testing.T) {
 		r.apply(more)
 		again.apply(more)
 		now := r.m.Space().Store.Revision()
-		if got, want := content(t, r, now), content(t, again, again.m.Space().Store.Revision()); got != want || now != again.m.Space().Store.Revision() {
+		if got, want := content(t, r, now), content(t, again, again.m.Space().Store.Revision()); got != want ||
+			now != again.m.Space().Store.Revision() {
 			t.Errorf("content at %d is %x, and %x of what was restored", now, got, want)
 		}
 		if err := r.m.Sync(); err != nil {

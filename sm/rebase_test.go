@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A state restored at any readable revision equals the original at that revision, and continues like a machine whose log ended there.
+// A state restored at any readable revision equals the original at that revision, and continues
+// like a machine whose log ended there.
 func TestLawRestore(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
@@ -36,8 +37,10 @@ func TestLawRestore(t *testing.T) {
 		if _, err := to.m.ContentHash(rev, nil); bump > 0 && !errors.Is(err, mvcc.ErrCompacted) {
 			t.Errorf("content at %d, which was passed over by %d: %v", rev, bump, err)
 		}
-		if s := to.m.Space().Store; s.Revision() != rev+bump || s.Applied() != 0 || len(to.m.Members()) != 0 || len(to.m.state.receipts) != 0 {
-			t.Errorf("restored: revision %d, applied %d, members %v, receipts %v", s.Revision(), s.Applied(), to.m.Members(), to.m.state.receipts)
+		if s := to.m.Space().Store; s.Revision() != rev+bump || s.Applied() != 0 || len(to.m.Members()) != 0 ||
+			len(to.m.state.receipts) != 0 {
+			t.Errorf("restored: revision %d, applied %d, members %v, receipts %v",
+				s.Revision(), s.Applied(), to.m.Members(), to.m.state.receipts)
 		}
 		more := batches(anyLog(rng, randomLog(rng, 50), 100), one)
 		again := restored(t, from, rev, bump)
@@ -99,10 +102,12 @@ func restored(t *testing.T, from *replicaRig, rev, bump uint64) *replicaRig {
 	return to
 }
 
-// TestRestoreWithoutALease: a backup as of a revision has keys whose lease was revoked since. They are gone, and stay so.
+// TestRestoreWithoutALease: a backup as of a revision has keys whose lease was revoked since. They
+// are gone, and stay so.
 func TestRestoreWithoutALease(t *testing.T) {
 	from := newReplica(t)
-	from.apply(batches(requestsOf([]string{"LEASE GRANT 100000 ID 7", "SET k v LEASE 7", "HSET h f v", "LEASE ATTACH 7 h", "SET other v", "LEASE REVOKE 7"}), one))
+	from.apply(batches(requestsOf([]string{"LEASE GRANT 100000 ID 7", "SET k v LEASE 7", "HSET h f v", "LEASE ATTACH 7 h", "SET other v",
+		"LEASE REVOKE 7"}), one))
 	r := restored(t, from, 4, 0)
 	expect := func(want string, args ...string) {
 		t.Helper()

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// Receipt records which batches of a node were applied: all up to Number of this incarnation. No batch of an older incarnation can be applied any more.
+// Receipt records which batches of a node were applied: all up to Number of this incarnation. No
+// batch of an older incarnation can be applied any more.
 //
 //	batches 7 and 8 are proposed, 7 is lost, 8 is committed  (inc 3, 6): 8 is refused
 //	7 and 8 are proposed again                               (3, 7), (3, 8)
@@ -41,7 +42,8 @@ func (r Receipt) check(incarnation, number uint64) batchDecision {
 	return batchAccepted
 }
 
-// The Machine's own meta row is stateFormat, log time and the receipts by node. Numbers are varints, and the time is zigzag-encoded.
+// The Machine's own meta row is stateFormat, log time and the receipts by node. Numbers are
+// varints, and the time is zigzag-encoded.
 const (
 	stateName   = "machine"
 	stateFormat = 1

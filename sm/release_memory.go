@@ -16,7 +16,9 @@ func (m *Machine) ReleasableBytes() int64 {
 	return h.store.MemtableBytesWritten()
 }
 
-// ReleaseMemory flushes, and returns memory that only writes need to the system: see mvcc.Store.ReleaseMemtables. It may run concurrently with Apply and Recover, but has to return before Close is called.
+// ReleaseMemory flushes, and returns memory that only writes need to the system: see
+// mvcc.Store.ReleaseMemtables. It may run concurrently with Apply and Recover, but has to return
+// before Close is called.
 func (m *Machine) ReleaseMemory(stop <-chan struct{}) error {
 	return m.withStore(func(store *mvcc.Store) error { return store.ReleaseMemtables(stop) })
 }
@@ -26,7 +28,8 @@ func (m *Machine) Reclaim(ctx context.Context) error {
 	return m.withStore(func(store *mvcc.Store) error { return store.Reclaim(ctx) })
 }
 
-// Offload drops values from memory, with the store's lock held: see mvcc.Store.Offload. It may run whenever ReleaseMemory may.
+// Offload drops values from memory, with the store's lock held: see mvcc.Store.Offload. It may run
+// whenever ReleaseMemory may.
 func (m *Machine) Offload(target int64, steps int) (freed int64) {
 	_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store any more
 		store.Lock()
@@ -37,7 +40,8 @@ func (m *Machine) Offload(target int64, steps int) (freed int64) {
 	return freed
 }
 
-// withStore runs work on the current store. The store stays open meanwhile, even if Recover replaces it.
+// withStore runs work on the current store. The store stays open meanwhile, even if Recover
+// replaces it.
 func (m *Machine) withStore(work func(*mvcc.Store) error) error {
 	m.mu.RLock()
 	h := m.opened.Load()

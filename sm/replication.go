@@ -11,7 +11,11 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A group may replicate from a Redis server. Its leader receives the server's replication stream, and proposes its commands. The leader may fail at any moment, and its last proposals may still be committed after the next leader has started. So each request from the source says at which offsets of the stream it begins and ends, and is applied only if the state is exactly at its beginning:
+// A group may replicate from a Redis server. Its leader receives the server's replication stream,
+// and proposes its commands. The leader may fail at any moment, and its last proposals may still be
+// committed after the next leader has started. So each request from the source says at which
+// offsets of the stream it begins and ends, and is applied only if the state is exactly at its
+// beginning:
 //
 //	run 4, from 100 to 131: INCR n      the state is at 100: n is 1, and the state is at 131
 //	run 4, from 100 to 131: INCR n      proposed twice: refused
@@ -19,7 +23,9 @@ import (
 //	RUN                                 a new leader takes over: run 5 begins at 131
 //	run 4, from 131 to 160: INCR n      from the old leader: refused
 //
-// The offset is written in the same Pebble batch as the changes. A full copy works in the same way, but counts requests instead of bytes. If the source is another group, the offsets of its stream are its revisions.
+// The offset is written in the same Pebble batch as the changes. A full copy works in the same way,
+// but counts requests instead of bytes. If the source is another group, the offsets of its stream
+// are its revisions.
 
 // ReplicationPhase is the phase of a group's replication from a source.
 type ReplicationPhase uint8
@@ -62,10 +68,12 @@ func (m *Machine) IsReplica() bool {
 	return f != nil && f.Active()
 }
 
-// SourceRequests returns how many requests from a source this process has applied. Any goroutine may call it.
+// SourceRequests returns how many requests from a source this process has applied. Any goroutine
+// may call it.
 func (m *Machine) SourceRequests() uint64 { return m.sourceRequests.Load() }
 
-// AppendFromSource appends a request from the source: ops take the state from one offset of run to the next. db is the selected database after them.
+// AppendFromSource appends a request from the source: ops take the state from one offset of run to
+// the next. db is the selected database after them.
 func AppendFromSource(dst []byte, run, from, to uint64, db uint32, ops []Op) []byte {
 	dst = append(dst, requestFromSource)
 	for _, n := range []uint64{run, from, to, uint64(db), uint64(len(ops))} {
@@ -145,9 +153,11 @@ func (d *decoder) sourceRequestHead() (run, from, to uint64, db uint32, ops int)
 	return d.uvarint(), d.uvarint(), d.uvarint(), d.database(), d.count(opSizeMin)
 }
 
-// replicaRefusal returns the reply to a command that may not run while the group is a replica, or resp.None.
+// replicaRefusal returns the reply to a command that may not run while the group is a replica, or
+// resp.None.
 func (x *execution) replicaRefusal(spec *command.Spec) resp.Value {
-	keepsData := spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal || spec.Name == "COMPACT" // it does not change the current data
+	// it does not change the current data
+	keepsData := spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal || spec.Name == "COMPACT"
 	switch f := &x.m.source; {
 	case !f.Active() || x.fromSource || keepsData:
 		return resp.None
@@ -159,7 +169,8 @@ func (x *execution) replicaRefusal(spec *command.Spec) resp.Value {
 	return resp.None
 }
 
-// FollowCommand is the internal command that sets the group's replication source, and says which leader replicates from it:
+// FollowCommand is the internal command that sets the group's replication source, and says which
+// leader replicates from it:
 //
 //	" FOLLOW" BEGIN host:port       the group becomes a replica, or switches to another source
 //	" FOLLOW" END                   the group accepts writes from now on
@@ -171,7 +182,8 @@ func (x *execution) replicaRefusal(spec *command.Spec) resp.Value {
 const FollowCommand = " FOLLOW"
 
 // hasDataReply is the reply to BEGIN in a group that would lose data.
-var hasDataReply = resp.Error("ERR this group has data of its own, which those of another server would replace: remove them with FLUSHALL and FUNCTION FLUSH first, or start a new group")
+var hasDataReply = resp.Error("ERR this group has data of its own, which those of another server would replace: remove them with " +
+	"FLUSHALL and FUNCTION FLUSH first, or start a new group")
 
 // changeSource executes FollowCommand.
 func (x *execution) changeSource(tx *keyspace.Tx) resp.Value {
@@ -232,7 +244,8 @@ func (x *execution) changeSource(tx *keyspace.Tx) resp.Value {
 	return resp.OK()
 }
 
-// TakeCommand is the internal command that imports the data of another group. It is applied only in a request from the source.
+// TakeCommand is the internal command that imports the data of another group. It is applied only in
+// a request from the source.
 //
 //	" TAKE" ROWS piece                     a piece of an mvcc.CopyPage
 //	" TAKE" LIBRARIES [name code ...]      these replace all libraries of functions
@@ -260,20 +273,24 @@ func (x *execution) take(tx *keyspace.Tx) resp.Value {
 	return resp.OK()
 }
 
-// ReplicateFromFile prepares a freshly filled state (see Options.Fill) to accept requests from a source, starting at offset 0 of run 1. The requests are the commands of a file. As on a server that loads its own file, no key expires before " FOLLOW" END.
+// ReplicateFromFile prepares a freshly filled state (see Options.Fill) to accept requests from a
+// source, starting at offset 0 of run 1. The requests are the commands of a file. As on a server
+// that loads its own file, no key expires before " FOLLOW" END.
 func ReplicateFromFile(store *mvcc.Store, path string) error {
 	b, f := store.Begin(), ReplicationSource{Phase: ReplicationStreaming, Address: path, Run: 1}
 	b.SetMeta(sourceName, f.append(nil))
 	return b.Commit(0)
 }
 
-// The meta row of the source is sourceFormat, phase, run, offset and database, followed by the length-prefixed address and replication ID. Numbers are varints.
+// The meta row of the source is sourceFormat, phase, run, offset and database, followed by the
+// length-prefixed address and replication ID. Numbers are varints.
 const (
 	sourceName   = "follow"
 	sourceFormat = 1
 )
 
-// saveSource writes the offset into the batch that has the changes up to it, and publishes it to other goroutines.
+// saveSource writes the offset into the batch that has the changes up to it, and publishes it to
+// other goroutines.
 func (m *Machine) saveSource() {
 	if m.sourceChanged {
 		m.sourceChanged = false
@@ -319,7 +336,8 @@ func decodeSource(row []byte) (f ReplicationSource, err error) {
 	return f, nil
 }
 
-// clearSource makes a restored state independent of its source. It refuses a partial copy of another server's data.
+// clearSource makes a restored state independent of its source. It refuses a partial copy of
+// another server's data.
 func clearSource(meta map[string][]byte) error {
 	f, err := decodeSource(meta[sourceName])
 	if err == nil && f.Phase == ReplicationCopying {

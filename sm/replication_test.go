@@ -35,7 +35,8 @@ func (r *rig) step(line string) string {
 	return r.run(b)[0]
 }
 
-// TestReplication checks that a request changes nothing if it is duplicated, delayed or preceded by a gap.
+// TestReplication checks that a request changes nothing if it is duplicated, delayed or preceded by
+// a gap.
 func TestReplication(t *testing.T) {
 	r := newReplicaGroupRig(t)
 	for _, step := range []struct{ line, reply string }{
@@ -91,14 +92,16 @@ func TestReplication(t *testing.T) {
 	}
 }
 
-// TestReplicaKeepsExpiredKeys checks that the source decides when a key is deleted. Readers do not see it after its deadline.
+// TestReplicaKeepsExpiredKeys checks that the source decides when a key is deleted. Readers do not
+// see it after its deadline.
 func TestReplicaKeepsExpiredKeys(t *testing.T) {
 	r := newReplicaGroupRig(t)
 	r.do(" FOLLOW BEGIN redis:6379")
 	r.do(" FOLLOW RUN")
 	r.do(" FOLLOW COPY 2")
 	r.do(" FOLLOW COPIED 2 0 abc 0 1")
-	r.expect(r.step("2 0 1 | SET n 5 PXAT 1 | SET m 5 PX 1000 | HSET h f 5 | HPEXPIREAT h 1 FIELDS 1 f | RPUSH l a | PEXPIREAT l 1"), "+OK|")
+	r.expect(r.step("2 0 1 | SET n 5 PXAT 1 | SET m 5 PX 1000 | HSET h f 5 | HPEXPIREAT h 1 FIELDS 1 f | RPUSH l a | PEXPIREAT l 1"),
+		"+OK|")
 	r.now += 5000
 	r.expect(r.step("2 1 2 | INCR n | INCR m | HINCRBY h f 1 | RPUSH l b"), "+OK|")
 	r.do(" FOLLOW END")
@@ -124,7 +127,9 @@ func TestReplicaKeepsExpiredKeys(t *testing.T) {
 // TestEndDuringCopy checks that a partial copy of another server's data is removed.
 func TestEndDuringCopy(t *testing.T) {
 	r := newReplicaGroupRig(t)
-	for _, line := range []string{" FOLLOW BEGIN redis:6379", " FOLLOW COPY 1", "1 0 1 | SET n 1", " FOLLOW END", " FOLLOW BEGIN redis:6379"} {
+	for _, line := range []string{
+		" FOLLOW BEGIN redis:6379", " FOLLOW COPY 1", "1 0 1 | SET n 1", " FOLLOW END", " FOLLOW BEGIN redis:6379",
+	} {
 		if got := r.step(line); !strings.HasPrefix(got, "+OK") { // only an empty group may begin
 			t.Fatalf("%s = %q", line, got)
 		}

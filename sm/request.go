@@ -40,7 +40,8 @@ const (
 // Guard is a condition of a MULTI block: see keyspace.Guard.
 type Guard = keyspace.Guard
 
-// Op is one command of a MULTI block. If Raw is not nil, the server has already built the reply. Then the entry has only a slot for it, and LocalOp.ReadyReplies has the reply.
+// Op is one command of a MULTI block. If Raw is not nil, the server has already built the reply.
+// Then the entry has only a slot for it, and LocalOp.ReadyReplies has the reply.
 type Op struct {
 	DB   uint32
 	Args [][]byte
@@ -62,7 +63,8 @@ func appendCommand(dst []byte, db uint32, args [][]byte) []byte {
 	return dst
 }
 
-// AppendMulti appends a request that is a whole MULTI block: if every guard holds, its ops in order.
+// AppendMulti appends a request that is a whole MULTI block: if every guard holds, its ops in
+// order.
 func AppendMulti(dst []byte, guards []Guard, ops []Op) []byte {
 	dst = append(dst, requestMulti)
 	dst = binary.AppendUvarint(dst, uint64(len(guards)))
@@ -94,7 +96,8 @@ func appendGuard(dst []byte, g *Guard) []byte {
 	return binary.AppendUvarint(dst, g.ViewRevision)
 }
 
-// RequestSize returns an upper bound of the size of a command's request, for limits. It assumes the longest database number, and is exact otherwise.
+// RequestSize returns an upper bound of the size of a command's request, for limits. It assumes the
+// longest database number, and is exact otherwise.
 func RequestSize(args [][]byte) int {
 	n := 1 + uvarintSize(databaseMax) + uvarintSize(uint64(len(args)))
 	for _, a := range args {
@@ -121,8 +124,9 @@ func (d *decoder) command(dst [][]byte) (db uint32, args [][]byte) {
 	return db, dst
 }
 
-// firstKey skips a command and returns its first key, or nil. It takes the third argument of commands that run scripts, and the first one of all others.
-// Some commands have their keys elsewhere, so the result is only a hint.
+// firstKey skips a command and returns its first key, or nil. It takes the third argument of
+// commands that run scripts, and the first one of all others. Some commands have their keys
+// elsewhere, so the result is only a hint.
 func (d *decoder) firstKey() (db uint32, key []byte) {
 	db = d.database()
 	n, at := d.count(1), 1

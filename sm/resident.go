@@ -2,12 +2,15 @@ package sm
 
 import "github.com/redoubt-db/redoubt/mvcc"
 
-// After startup all values except the shortest are only on disk. A value that is read becomes resident in memory, where a GET takes a tenth of the time.
+// After startup all values except the shortest are only on disk. A value that is read becomes
+// resident in memory, where a GET takes a tenth of the time.
 
-// SetResidentLimit sets the data memory up to which MakeResident keeps values in memory; 0 means no limit. Any goroutine may call it.
+// SetResidentLimit sets the data memory up to which MakeResident keeps values in memory; 0 means no
+// limit. Any goroutine may call it.
 func (m *Machine) SetResidentLimit(bytes int64) { m.residentLimit.Store(bytes) }
 
-// MakeResident keeps values in memory that a read has loaded from disk. It takes the store's lock, so the caller must hold neither that nor RLock.
+// MakeResident keeps values in memory that a read has loaded from disk. It takes the store's lock,
+// so the caller must hold neither that nor RLock.
 func (m *Machine) MakeResident(loaded []mvcc.Loaded) {
 	if len(loaded) == 0 {
 		return
@@ -34,7 +37,8 @@ func (m *Machine) makeResident(store *mvcc.Store, loaded []mvcc.Loaded, mayPause
 	}
 }
 
-// makeResident is Machine.MakeResident for the values that the entry has loaded. The caller holds the store's lock.
+// makeResident is Machine.MakeResident for the values that the entry has loaded. The caller holds
+// the store's lock.
 func (x *execution) makeResident() {
 	if len(x.loaded) > 0 {
 		x.m.makeResident(x.space.Store, x.loaded, false)

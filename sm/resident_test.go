@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// TestReadsMakeValuesResident checks that a cold value is in memory once it was read by a request, an inline read or a read outside apply, but not beyond SetResidentLimit.
+// TestReadsMakeValuesResident checks that a cold value is in memory once it was read by a request,
+// an inline read or a read outside apply, but not beyond SetResidentLimit.
 func TestReadsMakeValuesResident(t *testing.T) {
 	for name, read := range map[string]func(r *rig){
 		"request": func(r *rig) { r.do("SHOW big") },

@@ -15,7 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// testCommands are the commands for tests of the machine itself, so that these do not depend on the real command families.
+// testCommands are the commands for tests of the machine itself, so that these do not depend on the
+// real command families.
 func testCommands() []command.Spec {
 	str := mvcc.Attr{Type: mvcc.String}
 	return []command.Spec{

@@ -33,7 +33,8 @@ func (j *Job) ErrorReply(err error) []byte {
 	return v.Append(nil, resp.RESP2)
 }
 
-// Plan returns the keys that a job's commands name, but at most one more than mvcc.ScratchKeysMax. It returns false if the job cannot run on a scratch store. It must be called before RunOnScratch.
+// Plan returns the keys that a job's commands name, but at most one more than mvcc.ScratchKeysMax.
+// It returns false if the job cannot run on a scratch store. It must be called before RunOnScratch.
 func (m *Machine) Plan(j *Job) (keys []mvcc.SeenKey, ok bool) {
 	if j.Request == nil {
 		j.Request = AppendCommand(make([]byte, 0, RequestSize(j.Args)), j.DB, j.Args)
@@ -77,7 +78,8 @@ func (m *Machine) Plan(j *Job) (keys []mvcc.SeenKey, ok bool) {
 	return keys, true
 }
 
-// ScratchRun is a job that has run on a scratch store. It has no effect until its Parts and its Result are applied.
+// ScratchRun is a job that has run on a scratch store. It has no effect until its Parts and its
+// Result are applied.
 type ScratchRun struct {
 	Result []byte // the request that ends the job; set when all Parts were yielded
 
@@ -120,7 +122,8 @@ func (l closeMonitor) Check(u keyspace.Usage) error {
 	return l.Monitor.Check(u)
 }
 
-// RunOnScratch runs a job on the caller's goroutine, concurrently with Apply. The caller must Close the run, unless there is an error. The errors are:
+// RunOnScratch runs a job on the caller's goroutine, concurrently with Apply. The caller must Close
+// the run, unless there is an error. The errors are:
 //
 //	mvcc.ErrNeedsRealStore                             the job has to run in apply
 //	mvcc.ErrCopyTooLarge, mvcc.NeedsLockError  it has to run again with other RunOptions
@@ -135,15 +138,17 @@ func (m *Machine) RunOnScratch(j *Job, a RunOptions) (*ScratchRun, error) {
 		shared.Store.RLock()
 		now := m.LogTime()
 		f.scratch, err = shared.NewScratch(keyspace.ScratchOptions{
-			ScratchOptions: mvcc.ScratchOptions{SmallWeightMax: j.SmallChangesMax, ExpectedChanges: max(j.SmallChangesMax, j.arguments), CopyAll: a.CopyAll, Locked: a.Locked},
-			Job:            j.ID, Seed: a.Seed, ScriptBytes: a.ScriptBytes, Monitor: closeMonitor{a.Monitor, m},
+			ScratchOptions: mvcc.ScratchOptions{SmallWeightMax: j.SmallChangesMax, ExpectedChanges: max(j.SmallChangesMax, j.arguments),
+				CopyAll: a.CopyAll, Locked: a.Locked},
+			Job: j.ID, Seed: a.Seed, ScriptBytes: a.ScriptBytes, Monitor: closeMonitor{a.Monitor, m},
 		}, now)
 		shared.Store.RUnlock()
 		if err != nil {
 			return err
 		}
 		defer f.scratch.Detach()
-		// The job's own entries have set log time, unless log time is still catching up. A later time would make a time to live of 0 expire in the future.
+		// The job's own entries have set log time, unless log time is still catching up. A later
+		// time would make a time to live of 0 expire in the future.
 		if a.Estimate > now+clockStepMax {
 			f.scratch.Tx.SetTTLBase(min(a.Estimate, wallMax))
 		}
@@ -162,7 +167,8 @@ func (m *Machine) RunOnScratch(j *Job, a RunOptions) (*ScratchRun, error) {
 // run runs the request as apply does, with a Machine that records its callbacks for later.
 func (f *ScratchRun) run(parent *Machine) (err error) {
 	m := &Machine{scripting: parent.scripting, onScratch: true, o: Options{
-		Table: parent.o.Table, Redirect: parent.o.Redirect, ReplyMax: parent.o.ReplyMax, CountSubscribers: parent.o.CountSubscribers, Rights: parent.o.Rights,
+		Table: parent.o.Table, Redirect: parent.o.Redirect, ReplyMax: parent.o.ReplyMax, CountSubscribers: parent.o.CountSubscribers,
+		Rights: parent.o.Rights,
 	}}
 	m.o.OnDenied = func(_ *LocalOp, denials []command.Denial) {
 		f.effects = append(f.effects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })
@@ -193,7 +199,8 @@ func (f *ScratchRun) run(parent *Machine) (err error) {
 	return f.chooseForm()
 }
 
-// scratchPanicError returns the error for a panic of a run. After a bug the request runs in apply, which can recover from it.
+// scratchPanicError returns the error for a panic of a run. After a bug the request runs in apply,
+// which can recover from it.
 func (m *Machine) scratchPanicError(reason any) error {
 	switch e := reason.(type) {
 	case keyspace.AbortError:

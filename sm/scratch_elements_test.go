@@ -19,14 +19,17 @@ func counting(text string, from, to int) string {
 	return b.String()
 }
 
-// The shortcuts that a scratch store takes for large collections give the same results as apply: in the same request, afterwards, and after a restart.
+// The shortcuts that a scratch store takes for large collections give the same results as apply: in
+// the same request, afterwards, and after a restart.
 func TestLargeCollectionsOnScratch(t *testing.T) {
 	long := strings.Repeat("x", 300)
 	fill := append(strings.Split(counting("XADD x #-1 f #|", 1, 299)+"XADD x 300-1 f "+long, "|"),
 		"XGROUP CREATE x new 0", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >",
-		"ZADD z -0 zero 7 "+long+counting(" 1# m#", 1, 1500), "RPUSH l "+long+counting(" i#", 1, 25_000), "HSET h"+counting(" f# #", 1, 4200),
+		"ZADD z -0 zero 7 "+long+counting(" 1# m#", 1, 1500), "RPUSH l "+long+counting(" i#", 1, 25_000),
+		"HSET h"+counting(" f# #", 1, 4200),
 		"HPEXPIRE h 5000 FIELDS 2 f1 f2")
-	looks := strings.Split("XINFO STREAM x FULL COUNT 0|XINFO STREAM y FULL COUNT 0|XPENDING x g|ZRANGE z 0 -1 WITHSCORES|ZSCAN z 0 COUNT 9999|"+
+	looks := strings.Split("XINFO STREAM x FULL COUNT 0|XINFO STREAM y FULL COUNT 0|XPENDING x g|ZRANGE z 0 -1 WITHSCORES|ZSCAN z 0 "+
+		"COUNT 9999|"+
 		"ZSCAN y 0 COUNT 9999|ZRANGE y 0 -1|LRANGE l 0 -1|LRANGE y 0 -1|HGETALL y|HPTTL y FIELDS 2 f1 f3", "|")
 	for _, block := range []string{
 		"ZREMRANGEBYRANK z 100 1200", "ZPOPMAX z 900; ZSCORE z m1; ZADD z 3 m2; ZPOPMIN z 400; ZRANK z m500", "ZPOPMIN z 9999",

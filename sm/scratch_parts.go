@@ -8,17 +8,21 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file turns the outcome of a run on a scratch store into requests. Large collections and long strings are sent first, as staged keys. The remaining writes are in the result if they are few. Otherwise they are sent first too, as chunks: byte strings that the result decodes one by one. So no entry of the log is long.
+// This file turns the outcome of a run on a scratch store into requests. Large collections and long
+// strings are sent first, as staged keys. The remaining writes are in the result if they are few.
+// Otherwise they are sent first too, as chunks: byte strings that the result decodes one by one. So
+// no entry of the log is long.
 
 const (
-	// chunkBytes is the approximate length of a chunk. Applying one takes a few megabytes of memory.
+	// chunkBytes is the approximate length of a chunk. Applying one takes a few megabytes of
+	// memory.
 	chunkBytes = 128 << 10
 	// inlineBytesMax is how many bytes of scripts and messages a result may contain directly.
 	inlineBytesMax = 4 << 20
 )
 
-// chooseForm decides whether the result has chunks. It returns mvcc.ErrNeedsRealStore if the result needs
-// a form that not all members know.
+// chooseForm decides whether the result has chunks. It returns mvcc.ErrNeedsRealStore if the result
+// needs a form that not all members know.
 func (f *ScratchRun) chooseForm() error {
 	size := 0
 	for _, s := range f.result.Scripts {
@@ -39,7 +43,8 @@ func (f *ScratchRun) chooseForm() error {
 	return nil
 }
 
-// Parts yields the requests that precede the result. Each request for staged keys has edits of about the given cost. A request is valid until the next one.
+// Parts yields the requests that precede the result. Each request for staged keys has edits of
+// about the given cost. A request is valid until the next one.
 func (f *ScratchRun) Parts(cost int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		if !f.stagedKeyParts(cost, yield) {
@@ -107,7 +112,8 @@ func (f *ScratchRun) chunkParts(r *keyspace.Result, yield func([]byte) bool) boo
 	for _, d := range f.outcome.Staged {
 		r.StagedKeys = append(r.StagedKeys, keyspace.StagedShape{Type: d.Type, Len: d.Len()})
 	}
-	c := chunker{job: f.job.ID, firstChunk: len(r.StagedKeys), size: min(chunkBytes, f.job.SmallChangesMax*chunkBytesPerChange), yield: yield}
+	c := chunker{job: f.job.ID, firstChunk: len(r.StagedKeys), size: min(chunkBytes, f.job.SmallChangesMax*chunkBytesPerChange),
+		yield: yield}
 	f.outcome.Writes(c.addWrite)
 	c.rest.Scripts = r.Scripts
 	for _, m := range r.Messages {

@@ -11,17 +11,20 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Long strings built on a scratch store equal those built in apply: in memory, in the change feed, and on disk.
+// Long strings built on a scratch store equal those built in apply: in memory, in the change feed,
+// and on disk.
 func TestLongStringsOnScratch(t *testing.T) {
 	fill := []string{"SET a " + strings.Repeat("abcdefg", 90_000), "SETRANGE b 700001 x", "SETRANGE b 4090 0123456789", "SET c xyz"}
 	got, want := newScratchRig(newReplica(t), fill...), newScratchRig(newReplica(t), fill...)
 	for _, line := range []string{
-		"BITOP NOT out b", "BITOP AND out a b", "BITOP AND out a none c", "BITOP XOR out out c none a", "BITOP ONE out a b c", "BITOP DIFF1 out c a b",
+		"BITOP NOT out b", "BITOP AND out a b", "BITOP AND out a none c", "BITOP XOR out out c none a", "BITOP ONE out a b c",
+		"BITOP DIFF1 out c a b",
 		"COPY b out REPLACE", "COPY a out REPLACE",
 	} {
 		store, stagedKeys := got.m.Space().Store, got.stagedKeys
 		before := store.Revision()
-		if reply := got.runInBackground(AppendCommand(nil, 0, words(line)), true); reply != want.do(line) || got.stagedKeys != stagedKeys+1 || got.stagedKeysLeft() > 0 {
+		if reply := got.runInBackground(AppendCommand(nil, 0, words(line)), true); reply != want.do(line) ||
+			got.stagedKeys != stagedKeys+1 || got.stagedKeysLeft() > 0 {
 			t.Fatalf("%s = %q, with %d drafts, of which %d are left", line, reply, got.stagedKeys-stagedKeys, got.stagedKeysLeft())
 		}
 		var logged []byte
@@ -47,7 +50,8 @@ func TestLongStringsOnScratch(t *testing.T) {
 	}
 }
 
-// GETEX without an option counts no steps for its reply, so a block of them must not copy the value again and again.
+// GETEX without an option counts no steps for its reply, so a block of them must not copy the value
+// again and again.
 func TestRepeatedGetExCopiesNothing(t *testing.T) {
 	r := newScratchRig(newReplica(t), "SET k "+strings.Repeat("x", 1<<20))
 	r.m.o.ReplyMax = func() int64 { return 2 << 20 }

@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// scratchRig is a node that handles its requests as package large does, with a threshold of three changes.
+// scratchRig is a node that handles its requests as package large does, with a threshold of three
+// changes.
 type scratchRig struct {
 	*replicaRig
 	log              []entry
@@ -54,7 +55,9 @@ func (r *scratchRig) do(lines ...string) (reply string) {
 func (r *scratchRig) propose(request []byte, large *Large) (reply string, undone bool) {
 	n, local := uint64(len(r.log)), &Local{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP3, Large: large}}}
 	r.locals[n] = local
-	r.log = append(r.log, entry{n + 1, SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: n, Now: r.now, Seed: r.seed, Count: 1}, request)})
+	r.log = append(r.log, entry{
+		n + 1, SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: n, Now: r.now, Seed: r.seed, Count: 1}, request),
+	})
 	r.apply(r.log[n:])
 	return fullReply(local), local.Ops[0].Large != nil && local.Ops[0].Large.RolledBack
 }
@@ -68,7 +71,8 @@ func (r *scratchRig) Check(u keyspace.Usage) error {
 
 func (r *scratchRig) FreeMemory() int64 { return 1 << 30 }
 
-// prepare runs a request on a scratch store, with the lock and the copies that it needs, and writes its parts. It returns nil after an error, which is in r.refusal.
+// prepare runs a request on a scratch store, with the lock and the copies that it needs, and writes
+// its parts. It returns nil after an error, which is in r.refusal.
 func (r *scratchRig) prepare(request []byte) *ScratchRun {
 	j := &Job{ID: uint64(len(r.log)), Request: request, Op: LocalOp{Proto: resp.RESP3}, SmallChangesMax: max(3, r.smallChangesMax)}
 	keys, ok := r.m.Plan(j)
@@ -123,7 +127,8 @@ func (r *scratchRig) runInBackground(request []byte, attemptFirst bool) string {
 	return reply
 }
 
-// versions returns the versions of all keys, and which of them the last revision has changed or created.
+// versions returns the versions of all keys, and which of them the last revision has changed or
+// created.
 func (r *scratchRig) versions(before uint64) (text string) {
 	view := r.m.Space().Store.View()
 	for _, db := range view.Databases() {
@@ -139,9 +144,11 @@ func (r *scratchRig) stagedKeysLeft() int { return r.m.Space().Store.View().Len(
 
 // withScripts adds reads and streams to a log, and turns some of its commands into scripts.
 func withScripts(rng *rand.Rand, log []request) []request {
-	more := strings.Split("XADD x * a 1|XADD x * a 2|XADD x MAXLEN 3 * b 2|XGROUP CREATE x g 0|XREADGROUP GROUP g c COUNT 2 STREAMS x >|COPY x k0 REPLACE|"+
+	more := strings.Split("XADD x * a 1|XADD x * a 2|XADD x MAXLEN 3 * b 2|XGROUP CREATE x g 0|XREADGROUP GROUP g c COUNT 2 STREAMS x "+
+		">|COPY x k0 REPLACE|"+
 		"XRANGE x - +|HGETALL h0|LRANGE l0 0 -1|LTRIM l1 130 -1|ZRANGE z0 0 -1|SMEMBERS s0|PTTL k1|PUBLISH news text|"+
-		"KEYS *|KEYS k*|DBSIZE|EVAL return(redis.call('SCAN',0,'COUNT',3)) 0|EVAL return(redis.call('RANDOMKEY')) 0|OBJECT ENCODING h0", "|")
+		"KEYS *|KEYS k*|DBSIZE|EVAL return(redis.call('SCAN',0,'COUNT',3)) 0|EVAL return(redis.call('RANDOMKEY')) 0|OBJECT ENCODING h0",
+		"|")
 	for i := range log {
 		q := &log[i]
 		for q.multi && rng.IntN(3) > 0 {
@@ -156,7 +163,8 @@ func withScripts(rng *rand.Rand, log []request) []request {
 	return log
 }
 
-// A request has the same reply, events and effect on a scratch store as in apply. Other members reach the same state, whenever they crash or get a snapshot.
+// A request has the same reply, events and effect on a scratch store as in apply. Other members
+// reach the same state, whenever they crash or get a snapshot.
 func TestLawScratch(t *testing.T) {
 	someTypedSeeds(t, 2, func(t *testing.T, rng *rand.Rand, log []request) {
 		want, got := newScratchRig(newReplica(t)), newScratchRig(newOffloadingReplica(t, rng))
@@ -192,7 +200,8 @@ func TestLawScratch(t *testing.T) {
 	})
 }
 
-// A scratch store obeys the group's directives, and a time to live of 0 expires a key at once there too.
+// A scratch store obeys the group's directives, and a time to live of 0 expires a key at once there
+// too.
 func TestScratchHasDirectivesAndTime(t *testing.T) {
 	for _, c := range [][2]string{
 		{" CONFIG hll-sparse-max-bytes 0", "redis.call('PFADD','p','a') return redis.call('STRLEN','p')"},
@@ -211,7 +220,8 @@ func TestScratchHasDirectivesAndTime(t *testing.T) {
 	}
 }
 
-// A scratch store finds the cold values of one collection, although another pinned collection has none.
+// A scratch store finds the cold values of one collection, although another pinned collection has
+// none.
 func TestScratchReadsColdAndResident(t *testing.T) {
 	long := strings.Repeat("x", 2000)
 	r := newScratchRig(newReplica(t), "RPUSH cold"+strings.Repeat(" "+long, 10))
@@ -261,7 +271,8 @@ func TestResultObeysWatch(t *testing.T) {
 	r := newScratchRig(newReplica(t), "SADD s 1 2 3 4")
 	f := r.prepare(AppendMulti(nil, []Guard{{Key: []byte("w"), Exact: true}}, []Op{{Args: words("COPY s out")}}))
 	r.do("SET w 1")
-	if reply, undone := r.propose(f.Result, &Large{Run: f}); undone || reply != "_\r\n" || r.do("EXISTS out") != ":0\r\n" || r.stagedKeysLeft() > 0 {
+	if reply, undone := r.propose(f.Result, &Large{Run: f}); undone || reply != "_\r\n" || r.do("EXISTS out") != ":0\r\n" ||
+		r.stagedKeysLeft() > 0 {
 		t.Errorf("EXEC = %q, undone %v, %d drafts left", reply, undone, r.stagedKeysLeft())
 	}
 }
@@ -308,7 +319,9 @@ func FuzzResult(f *testing.F) {
 		ReadSet: []mvcc.SeenKey{{Key: []byte("k")}}, Locked: true, StagedKeys: []keyspace.StagedShape{{Type: mvcc.List, Len: 3}}, Chunks: 2,
 		Effects: keyspace.Effects{
 			Scripts: [][2]string{{"a", "b"}}, Messages: []keyspace.Message{{Sharded: true}},
-			Writes: []mvcc.Write{{Kind: mvcc.WriteNew, Edits: []mvcc.Edit{{Kind: mvcc.EditPut, Major: 1 << 63, Name: []byte("n"), Deadline: 5}}}},
+			Writes: []mvcc.Write{{Kind: mvcc.WriteNew, Edits: []mvcc.Edit{
+				{Kind: mvcc.EditPut, Major: 1 << 63, Name: []byte("n"), Deadline: 5},
+			}}},
 		},
 	}))
 	f.Fuzz(func(t *testing.T, b []byte) {

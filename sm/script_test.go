@@ -22,7 +22,8 @@ func scripted(t *testing.T) *rig {
 	return r
 }
 
-// says runs a command whose arguments are separated by bars, so that they may contain spaces. It compares the reply up to "...".
+// says runs a command whose arguments are separated by bars, so that they may contain spaces. It
+// compares the reply up to "...".
 func (r *rig) says(line, want string) {
 	r.t.Helper()
 	var argv [][]byte
@@ -46,10 +47,13 @@ func (r *rig) says(line, want string) {
 func TestScripts(t *testing.T) {
 	r := scripted(t)
 	r.says("EVAL|return redis.call('INCR',KEYS[1])|1|n", ":1|")
-	r.says("EVAL|redis.call('INCR',KEYS[1]) return redis.call('HSET',KEYS[1],1,2)|1|n", "-WRONGTYPE Operation against a key holding the wrong kind of value script: ...")
+	r.says("EVAL|redis.call('INCR',KEYS[1]) return redis.call('HSET',KEYS[1],1,2)|1|n",
+		"-WRONGTYPE Operation against a key holding the wrong kind of value script: ...")
 	r.says("GET|n", "$1|2|") // an error leaves what was written before
-	r.says("EVAL|redis.call('INCR',KEYS[1]) while true do end|1|n", "-ERR the script took more than 200000000 steps and was taken back; script-steps-max sets the limit|")
-	r.says("EVAL|redis.call('INCR',KEYS[1]) local s = 'x' while true do s = s .. s end|1|n", "-ERR the script held more than 134217728 bytes and was taken back; script-memory-max sets the limit|")
+	r.says("EVAL|redis.call('INCR',KEYS[1]) while true do end|1|n",
+		"-ERR the script took more than 200000000 steps and was taken back; script-steps-max sets the limit|")
+	r.says("EVAL|redis.call('INCR',KEYS[1]) local s = 'x' while true do s = s .. s end|1|n",
+		"-ERR the script held more than 134217728 bytes and was taken back; script-memory-max sets the limit|")
 	r.says("GET|n", "$1|2|") // an exceeded limit does not
 	r.says("EVAL|local a, b = redis.call('TIME'), redis.call('TIME') return a[2] == b[2]|0", "$-1|")
 	r.says("EVAL|redis.call('SELECT', 3) redis.call('SET', 'n', 'other')|0", "$-1|")
@@ -60,7 +64,8 @@ func TestScripts(t *testing.T) {
 func TestScriptsStay(t *testing.T) {
 	r := scripted(t)
 	r.says("EVAL|return 1|0", ":1|")
-	r.says("FUNCTION|LOAD|#!lua name=l\nredis.register_function('f', function(keys, args) return redis.call('INCRBY', keys[1], args[1]) end)", "$1|l|")
+	r.says("FUNCTION|LOAD|#!lua name=l\nredis.register_function('f', function(keys, args) return redis.call('INCRBY', keys[1], "+
+		"args[1]) end)", "$1|l|")
 	r.says("FUNCTION|LOAD|#!lua name=m\nredis.register_function('F', function() end)", "-ERR Function F already exists|")
 	for range 2 {
 		r.says("EVALSHA|E0E1f9fabfc9d4800c877a703b823ac0578ff8db|0", ":1|")
@@ -77,7 +82,8 @@ func TestScriptsStay(t *testing.T) {
 	r.says("FCALL|f|1|n|5", "-ERR Function not found|")
 }
 
-// TestShortScripts checks that a script may not begin with a write that needs more space when memory is short.
+// TestShortScripts checks that a script may not begin with a write that needs more space when
+// memory is short.
 func TestShortScripts(t *testing.T) {
 	r := scripted(t)
 	r.says("SET|lock|me", "+OK|")
@@ -96,12 +102,15 @@ func TestScriptsNeverWait(t *testing.T) {
 	r.says("XADD|s|1-1|a|b", "$3|1-1|")
 	r.says("XGROUP|CREATE|s|g|0", "+OK|")
 	r.says("EVAL|return redis.call('xread','block','0','STREAMS','s','0')|0", "*1|*2|$1|s|...")
-	r.says("EVAL|return redis.call('XREADGROUP','GROUP','g','c','BLOCK','x','STREAMS','s','>')|0", "-ERR timeout is not an integer or out of range script: ...")
-	r.says("EVAL|return redis.call('XREAD','COUNT','x','BLOCK','1','STREAMS','s','0')|0", "-ERR value is not an integer or out of range script: ...")
+	r.says("EVAL|return redis.call('XREADGROUP','GROUP','g','c','BLOCK','x','STREAMS','s','>')|0",
+		"-ERR timeout is not an integer or out of range script: ...")
+	r.says("EVAL|return redis.call('XREAD','COUNT','x','BLOCK','1','STREAMS','s','0')|0",
+		"-ERR value is not an integer or out of range script: ...")
 	r.says("EVAL|return #redis.call('XREADGROUP','GROUP','g','c','STREAMS','s','>')|0", ":1|")
 }
 
-// TestScriptLog checks that a script's log lines are reported on the node whose client waits, and that their number is limited.
+// TestScriptLog checks that a script's log lines are reported on the node whose client waits, and
+// that their number is limited.
 func TestScriptLog(t *testing.T) {
 	r := scripted(t)
 	var said []string

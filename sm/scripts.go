@@ -2,7 +2,8 @@ package sm
 
 import "github.com/redoubt-db/redoubt/command"
 
-// ObserveScripts reports the calls of scripts for which a client of this node waits. Call it before Open.
+// ObserveScripts reports the calls of scripts for which a client of this node waits. Call it before
+// Open.
 func (m *Machine) ObserveScripts(to command.ScriptObserver) { m.scripting.Observer = to }
 
 // Functions returns the number of functions in all libraries. It needs RLock.
@@ -12,8 +13,8 @@ func (m *Machine) Functions() int {
 	return n
 }
 
-// IsReadOnlyScript reports whether the script or function of a call of EVAL, EVALSHA or FCALL is declared to write nothing, and whether the state has it already.
-// Any goroutine may call it.
+// IsReadOnlyScript reports whether the script or function of a call of EVAL, EVALSHA or FCALL is
+// declared to write nothing, and whether the state has it already. Any goroutine may call it.
 func (m *Machine) IsReadOnlyScript(spec *command.Spec, argv [][]byte) (readOnly, stored bool) {
 	if !m.scripting.MayDeclareNoWrites(spec, argv) {
 		return false, false

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// benchScripts are the scripts of bench/compare, and the command inside the first one. Comparing their costs shows the overhead of the engine.
+// benchScripts are the scripts of bench/compare, and the command inside the first one. Comparing
+// their costs shows the overhead of the engine.
 var benchScripts = []struct {
 	name, text string
 	args       []string
@@ -50,7 +51,9 @@ func BenchmarkScripts(b *testing.B) {
 				w.add([]byte("SCRIPT"), []byte("LOAD"), []byte(c.text))
 				w.flush()
 				if c.name == "release" {
-					w.fill(benchKeys, func(i int) [][]byte { return [][]byte{[]byte("SET"), w.paddedName("key:", uint64(i)), []byte("token")} })
+					w.fill(benchKeys, func(i int) [][]byte {
+						return [][]byte{[]byte("SET"), w.paddedName("key:", uint64(i)), []byte("token")}
+					})
 				}
 				hash := []byte(script.Hash([]byte(c.text)))
 				w.measure(batch, func(w *bench, n uint64) [][]byte {

@@ -38,12 +38,14 @@ func (r *rig) forgetsCompiled() {
 	r.reopen()
 }
 
-// libraryOf returns a library with one function of its own name, which returns 1. It runs code when it is loaded.
+// libraryOf returns a library with one function of its own name, which returns 1. It runs code when
+// it is loaded.
 func libraryOf(name, code string) string {
 	return fmt.Sprintf("#!lua name=%s\n%s redis.register_function('%[1]s', function() return 1 end)", name, code)
 }
 
-// TestScriptCostsFromTheirVersion: entries before the version end as they did, also on a node that has compiled their scripts.
+// TestScriptCostsFromTheirVersion: entries before the version end as they did, also on a node that
+// has compiled their scripts.
 func TestScriptCostsFromTheirVersion(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.o.Table = command.NewTable(command.Families()...)
@@ -51,12 +53,15 @@ func TestScriptCostsFromTheirVersion(t *testing.T) {
 	r.do(" CONFIG script-steps-max 1000000 script-memory-max 1048576 max-result-size 8000000")
 	cases := []struct{ line, before, after string }{
 		{"EVAL|local s = ('1'):rep(1e4) for i = 1, 100 do tonumber(s) end return 1|0", ":1|", outOfSteps},
-		{"EVAL|local s = ('1'):rep(1e5) redis.call('SET', 'a', s) for i = 1, 30 do redis.call('COPY', 'a', 'b', 'REPLACE') end return 1|0", ":1|", outOfSteps},
+		{"EVAL|local s = ('1'):rep(1e5) redis.call('SET', 'a', s) for i = 1, 30 do redis.call('COPY', 'a', 'b', 'REPLACE') end return 1|0",
+			":1|", outOfSteps},
 		{"EVAL|local s = ('1'):rep(4e5) return redis.call('EXISTS', s, s, s)|0", ":0|", outOfMemory},
 		{"EVAL|for i = 1, 100 do redis.call('ZCOUNT', 'z', '(5e-324', 5e-324) end return 1|0", ":1|", outOfSteps},
-		{"EVAL|return server == redis and server.SERVER_NAME .. server.VALKEY_VERSION|0", "-ERR user_script:1: Script attempted to access nonexistent global variable 'server'...", "$12|redoubt7.2.4|"},
+		{"EVAL|return server == redis and server.SERVER_NAME .. server.VALKEY_VERSION|0",
+			"-ERR user_script:1: Script attempted to access nonexistent global variable 'server'...", "$12|redoubt7.2.4|"},
 		{"EVAL|return redis.VALKEY_VERSION_NUM|0", "$-1|", ":459268|"},
-		{"FUNCTION|LOAD|#!lua name=v\nserver.register_function(server.SERVER_NAME, function() return server.call('PING') end)", "-ERR Error registering...", "$1|v|"},
+		{"FUNCTION|LOAD|#!lua name=v\nserver.register_function(server.SERVER_NAME, function() return server.call('PING') end)",
+			"-ERR Error registering...", "$1|v|"},
 		{"FCALL|redoubt|0", "-ERR Function not found|", "+PONG|"},
 		{"EVAL|#!lua" + strings.Repeat(" ", 2<<20) + "\nreturn 1|0", ":1|", "-ERR the script is too large to compile..."},
 	}
@@ -112,7 +117,8 @@ func TestFailedRestoreKeepsLibraries(t *testing.T) {
 	}
 }
 
-// TestRandomOfScripts: a member that answers reads in between draws the same numbers as one that answers nobody.
+// TestRandomOfScripts: a member that answers reads in between draws the same numbers as one that
+// answers nobody.
 func TestRandomOfScripts(t *testing.T) {
 	withReplies, withoutReplies := scripted(t), scripted(t)
 	local, waits := withoutReplies.o.Local, false
@@ -136,7 +142,8 @@ func TestRandomOfScripts(t *testing.T) {
 	}
 }
 
-// TestLibrariesUnderLowerLimits: a node that has loaded a library before refuses the same commands as one that has just started.
+// TestLibrariesUnderLowerLimits: a node that has loaded a library before refuses the same commands
+// as one that has just started.
 func TestLibrariesUnderLowerLimits(t *testing.T) {
 	const timeout = "-ERR Error registering functions: ERR FUNCTION LOAD timeout..."
 	r := scripted(t)
@@ -161,19 +168,23 @@ func TestLibrariesTogetherAreLimited(t *testing.T) {
 		r.says("FUNCTION|LOAD|"+library("a"), "$1|a|")
 		r.says("FUNCTION|LOAD|"+library("b"), refused)
 		r.says("FUNCTION|LOAD|REPLACE|"+library("a"), "$1|a|")
-		r.expect(r.writes("FUNCTION", "RESTORE", string(rdb.AppendFunctions(nil, []string{library("a"), library("a")})), "REPLACE"), refused)
+		r.expect(r.writes("FUNCTION", "RESTORE", string(rdb.AppendFunctions(nil, []string{library("a"), library("a")})), "REPLACE"),
+			refused)
 		r.says("FUNCTION|DELETE|a", "+OK|")
 		r.says("FUNCTION|LOAD|"+library("b"), "$1|b|")
 	}
 }
 
-// TestScriptsOfOneRequest: each script is within its limits, but those of a MULTI block share the budget of the request.
+// TestScriptsOfOneRequest: each script is within its limits, but those of a MULTI block share the
+// budget of the request.
 func TestScriptsOfOneRequest(t *testing.T) {
 	r := scripted(t)
 	r.do(" CONFIG request-steps-max 1000000")
 	const slow = "local/n=0/repeat/n=n+1;type(1)until/n>6e4"
 	long := "return{" + strings.Repeat("1,", 3000)
-	for _, line := range []string{"EVAL " + strings.ReplaceAll(slow, "/", "--[[]]") + " 0", "SCRIPT LOAD " + long + "}", "SCRIPT LOAD " + long} {
+	for _, line := range []string{
+		"EVAL " + strings.ReplaceAll(slow, "/", "--[[]]") + " 0", "SCRIPT LOAD " + long + "}", "SCRIPT LOAD " + long,
+	} {
 		if got := r.multi(nil, line, line, line); strings.Count(got, "request-steps-max") != 1 {
 			t.Errorf("%.40s three times: %s", line, got)
 		}
@@ -185,7 +196,8 @@ func TestScriptsOfOneRequest(t *testing.T) {
 func TestScriptsThatMayNotWrite(t *testing.T) {
 	const flagged = "-ERR Can not execute a script with write flag using *_ro command.|"
 	r := scripted(t)
-	r.says("EVAL|#!lua flags=no-writes\nreturn redis.pcall('SET', 'k', 1)|0", "-ERR Write commands are not allowed from read-only scripts.|")
+	r.says("EVAL|#!lua flags=no-writes\nreturn redis.pcall('SET', 'k', 1)|0",
+		"-ERR Write commands are not allowed from read-only scripts.|")
 	r.says("EVAL_RO|#!lua\nreturn 1|0", flagged)
 	r.says("FUNCTION|LOAD|"+libraryOf("f", ""), "$1|f|")
 	r.says("FCALL_RO|f|0", flagged)
@@ -195,7 +207,8 @@ func TestScriptWithTooFewKeys(t *testing.T) {
 	scripted(t).says("EVAL|return 1|2|k", "-ERR Number of keys can't be greater than number of args|")
 }
 
-// TestScriptLeavesNothingHalfDone: a command that fails is undone, and a script's SELECT ends with the script.
+// TestScriptLeavesNothingHalfDone: a command that fails is undone, and a script's SELECT ends with
+// the script.
 func TestScriptLeavesNothingHalfDone(t *testing.T) {
 	r := scripted(t)
 	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{
@@ -213,10 +226,13 @@ func TestScriptLeavesNothingHalfDone(t *testing.T) {
 	r.says("THENDB|redis.call('SELECT', 3)|0", ":0|")
 }
 
-// TestLibraryOfTheState: a node calls the stored code, even if it has loaded another library of that name last.
+// TestLibraryOfTheState: a node calls the stored code, even if it has loaded another library of
+// that name last.
 func TestLibraryOfTheState(t *testing.T) {
 	r := scripted(t)
-	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{{Name: "UNDONE", Arity: command.Exactly(4), Write: func(c *command.WriteCall) (resp.Value, error) {
+	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{{Name: "UNDONE", Arity: command.Exactly(4), Write: func(
+		c *command.WriteCall,
+	) (resp.Value, error) {
 		_, err := c.Scripting.Table.Lookup([]byte("FUNCTION")).Lookup(c.At(1)).Write(c)
 		return resp.None, command.Error(fmt.Sprint("ERR undone after ", err))
 	}}})...)

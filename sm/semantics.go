@@ -10,16 +10,26 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Members of a group may run different versions of this program, and all must apply an entry in the same way. So the state has a semantics version. A log entry raises it once all members know the next one. Until then new commands are refused, and changed commands keep their old behavior. An entry names the version that it was made for, and a member that does not know that version stops.
+// Members of a group may run different versions of this program, and all must apply an entry in the
+// same way. So the state has a semantics version. A log entry raises it once all members know the
+// next one. Until then new commands are refused, and changed commands keep their old behavior. An
+// entry names the version that it was made for, and a member that does not know that version stops.
 //
-// A request is applied with the version that the state has at its position in the log. The entry's version does not matter, since an entry may be proposed before the version is raised and applied afterwards. The program's version does not matter either, since a newer program may apply the entry again. Handlers ask their Tx or View: keyspace/semantics.go explains how to make a change.
+// A request is applied with the version that the state has at its position in the log. The entry's
+// version does not matter, since an entry may be proposed before the version is raised and applied
+// afterwards. The program's version does not matter either, since a newer program may apply the
+// entry again. Handlers ask their Tx or View: keyspace/semantics.go explains how to make a change.
 //
-// A state begins at semanticsMin. A node that forms a group raises that to the newest version before it serves its first client, so commands need no rules for the versions below keyspace.SemanticsFirst.
+// A state begins at semanticsMin. A node that forms a group raises that to the newest version
+// before it serves its first client, so commands need no rules for the versions below
+// keyspace.SemanticsFirst.
 
-// SemanticsCommand is the internal command that raises the version: " SEMANTICS n". The reply is the resulting version.
+// SemanticsCommand is the internal command that raises the version: " SEMANTICS n". The reply is
+// the resulting version.
 const SemanticsCommand = " SEMANTICS"
 
-// The meta row is semanticsFormat and the version, a varint. A state of version semanticsMin has no row.
+// The meta row is semanticsFormat and the version, a varint. A state of version semanticsMin has no
+// row.
 const (
 	semanticsName   = "semantics"
 	semanticsFormat = 1
@@ -27,7 +37,8 @@ const (
 	semanticsMin = 1
 )
 
-// Semantics returns the version that the log has reached: commands of a later version must not be proposed yet. Any goroutine may call it.
+// Semantics returns the version that the log has reached: commands of a later version must not be
+// proposed yet. Any goroutine may call it.
 func (m *Machine) Semantics() uint64 { return max(m.semantics.Load(), semanticsMin) }
 
 // NewestSemantics is the semantics version of this program.
@@ -54,8 +65,9 @@ var machineCommandSemantics = map[string]keyspace.Semantics{
 	TakeCommand:      keyspace.SemanticsOfCopies,
 }
 
-// InForce reports whether every member can apply a command. A member stops at a command that it does not know, so no other command may
-// be proposed, not even one that apply would refuse. Any goroutine may call it.
+// InForce reports whether every member can apply a command. A member stops at a command that it
+// does not know, so no other command may be proposed, not even one that apply would refuse. Any
+// goroutine may call it.
 func (m *Machine) InForce(args [][]byte) bool {
 	return uint64(requiredSemantics(m.o.Table, args)) <= m.Semantics()
 }
@@ -74,7 +86,8 @@ func requiredSemantics(table *command.Table, args [][]byte) keyspace.Semantics {
 	return spec.SemanticsMin
 }
 
-// raiseSemantics executes SemanticsCommand. An unknown version stops the node: the version was raised although this node is a member.
+// raiseSemantics executes SemanticsCommand. An unknown version stops the node: the version was
+// raised although this node is a member.
 func (x *execution) raiseSemantics() (resp.Value, error) {
 	if len(x.args) != 2 {
 		return command.WrongArity(SemanticsCommand), nil

@@ -78,7 +78,8 @@ func TestDecodeSemantics(t *testing.T) {
 	}
 }
 
-// changing returns a program in which MEAN behaves differently in each version from the second up to the one that it knows. SEEN reports that behavior at its position.
+// changing returns a program in which MEAN behaves differently in each version from the second up
+// to the one that it knows. SEEN reports that behavior at its position.
 func changing(knows uint64) program {
 	word := func(since func(keyspace.Semantics) bool) string {
 		word := "first"
@@ -100,7 +101,8 @@ func changing(knows uint64) program {
 	}}
 }
 
-// TestSemanticsAtLogPosition checks that the version in force changes between two requests of one entry, whatever version the entry was made for.
+// TestSemanticsAtLogPosition checks that the version in force changes between two requests of one
+// entry, whatever version the entry was made for.
 func TestSemanticsAtLogPosition(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	p := changing(2)
@@ -121,7 +123,8 @@ func TestSemanticsAtLogPosition(t *testing.T) {
 	r.expect(r.multi(nil, "MEAN k", "SEEN k"), "*2|$7|since 2|$7|since 2|")
 }
 
-// changingLog returns random requests with many MEANs, and two version raises. A program that knows version 1 can apply what precedes the first raise, and one that knows 2 what precedes the second.
+// changingLog returns random requests with many MEANs, and two version raises. A program that knows
+// version 1 can apply what precedes the first raise, and one that knows 2 what precedes the second.
 func changingLog(rng *rand.Rand) (log []request, rises [2]int) {
 	some := randomLog(rng, 200)
 	positions := []int{1 + rng.IntN(len(some)/2), len(some)/2 + 1 + rng.IntN(len(some)/2-1)}
@@ -141,7 +144,8 @@ func changingLog(rng *rand.Rand) (log []request, rises [2]int) {
 	return log, rises
 }
 
-// TestLawUpgrade checks that a member has the same state as the others, whichever programs it ran, however it received the log, and whichever entries a newer program applied again.
+// TestLawUpgrade checks that a member has the same state as the others, whichever programs it ran,
+// however it received the log, and whichever entries a newer program applied again.
 func TestLawUpgrade(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log, rises := changingLog(rng)

@@ -15,11 +15,14 @@ import (
 
 // The internal commands of a group that is a shard, or becomes one.
 const (
-	// SlotsCommand changes the table: " SLOTS change data", with a appendReadyReply.Change. The data of ImportPage and CommitImport are a piece of an mvcc.CopyPage, and those of JoinCluster and SyncCommon are a keyspace.Common.
+	// SlotsCommand changes the table: " SLOTS change data", with a appendReadyReply.Change. The
+	// data of ImportPage and CommitImport are a piece of an mvcc.CopyPage, and those of JoinCluster
+	// and SyncCommon are a keyspace.Common.
 	SlotsCommand = " SLOTS"
 	// SweepCommand deletes keys of stale slots: " SWEEP key [key ...]".
 	SweepCommand = " SWEEP"
-	// RelayedCommand publishes messages that came from another shard: " RELAYED channel message [channel message ...]".
+	// RelayedCommand publishes messages that came from another shard: " RELAYED channel message
+	// [channel message ...]".
 	RelayedCommand = " RELAYED"
 )
 
@@ -29,13 +32,16 @@ const (
 	slotsFormat = 1
 )
 
-// sourceRevisionMax is the highest revision of a shard from which slots are imported. Clients read revisions as signed numbers.
+// sourceRevisionMax is the highest revision of a shard from which slots are imported. Clients read
+// revisions as signed numbers.
 const sourceRevisionMax = 1 << 62
 
-// Slots returns the shard's table as of the last commit, or nil if the group is standalone. Any goroutine may call it.
+// Slots returns the shard's table as of the last commit, or nil if the group is standalone. Any
+// goroutine may call it.
 func (m *Machine) Slots() *slot.Table { return m.slots.Load() }
 
-// CheckShardEligible returns why a group cannot become a shard, or nil. Only the first shard may have data. It needs the store's read lock.
+// CheckShardEligible returns why a group cannot become a shard, or nil. Only the first shard may
+// have data. It needs the store's read lock.
 func CheckShardEligible(s *keyspace.Space, first, isReplica bool) error {
 	view := s.View(0, 0, 0, false)
 	all := s.Store.View()
@@ -69,7 +75,8 @@ func (x *execution) changeSlots(tx *keyspace.Tx) resp.Value {
 	at := slot.ApplyContext{Revision: x.space.Store.View().Revision(), Time: tx.Now(), Random: tx.Rand()}
 	mark, old := tx.Mark(), tx.Slots()
 	next, err := old.Apply(&c, at)
-	noted := err == nil && old != nil && next != nil && c.Op != slot.ImportPage && tx.Since(keyspace.SemanticsOfCopies) && tx.RecordSlotChanges(old.Owned(), next.Owned())
+	noted := err == nil && old != nil && next != nil && c.Op != slot.ImportPage && tx.Since(keyspace.SemanticsOfCopies) &&
+		tx.RecordSlotChanges(old.Owned(), next.Owned())
 	if err == nil {
 		err = x.applySlotEffects(tx, &c, next, x.args[2])
 	}
@@ -136,7 +143,8 @@ func (x *execution) relayed(tx *keyspace.Tx) resp.Value {
 	return resp.OK()
 }
 
-// afterShardRequest runs after each request of a shard. A flush also removes imported keys, so it aborts the import.
+// afterShardRequest runs after each request of a shard. A flush also removes imported keys, so it
+// aborts the import.
 func (x *execution) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
 	if list := x.space.TakeRelayed(); len(list) > 0 && op != nil && x.m.o.Relay != nil {
 		x.m.o.Relay(list)
@@ -160,7 +168,8 @@ func (m *Machine) saveSlots(b *mvcc.Batch) {
 	}
 }
 
-// publishSlots makes the table visible to other goroutines. The store has already published the revisions up to it.
+// publishSlots makes the table visible to other goroutines. The store has already published the
+// revisions up to it.
 func (m *Machine) publishSlots() {
 	if old, t := m.Slots(), m.opened.Load().space.Slots(); old != t {
 		if m.slots.Store(t); m.o.OnSlots != nil {
@@ -184,7 +193,8 @@ func decodeSlots(row []byte) (t *slot.Table, err error) {
 	return t, nil
 }
 
-// suspendSlots keeps a restored shard from serving, since its slots may have moved after the backup.
+// suspendSlots keeps a restored shard from serving, since its slots may have moved after the
+// backup.
 func suspendSlots(meta map[string][]byte) error {
 	t, err := decodeSlots(meta[slotsName])
 	if t != nil {

@@ -9,12 +9,16 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// A node redirects a client to the right shard before it proposes or reads. But slots may move meanwhile, so each request is checked again where it runs, with the store's lock held. Only this second check prevents two shards from serving one slot.
+// A node redirects a client to the right shard before it proposes or reads. But slots may move
+// meanwhile, so each request is checked again where it runs, with the store's lock held. Only this
+// second check prevents two shards from serving one slot.
 
 // slotRefusal returns the reply to a command that this shard may not apply, or resp.None.
 func (x *execution) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
 	if spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal { // expiry and eviction name keys of any slots
-		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool { return !t.ServesKey(x.args[i]) }) {
+		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool {
+			return !t.ServesKey(x.args[i])
+		}) {
 			return command.ErrorReply(command.ErrMoving)
 		}
 		return resp.None
@@ -36,7 +40,8 @@ func (m *Machine) slotReply(t *slot.Table, n int, err error) resp.Value {
 	return m.o.Redirect(t, n)
 }
 
-// refusesMulti checks a MULTI block before any of it runs. If this shard may not apply it, refusesMulti skips it and builds the reply. It leaves a damaged block to multi.
+// refusesMulti checks a MULTI block before any of it runs. If this shard may not apply it,
+// refusesMulti skips it and builds the reply. It leaves a damaged block to multi.
 func (x *execution) refusesMulti(t *slot.Table, op *LocalOp) bool {
 	d, n := x.d, slot.None
 	var slotErr error
@@ -69,7 +74,8 @@ func (x *execution) refusesMulti(t *slot.Table, op *LocalOp) bool {
 	return true
 }
 
-// readInShard runs a read handler if this shard serves its keys. A long read releases the lock, so it is checked again at its end.
+// readInShard runs a read handler if this shard serves its keys. A long read releases the lock, so
+// it is checked again at its end.
 func (m *Machine) readInShard(t *slot.Table, c *command.ReadCall, spec *command.Spec) (resp.Value, error) {
 	n, err := spec.SlotInShard(t, c.From(0), slot.None)
 	if refusal := m.slotReply(t, n, err); !refusal.IsNone() {
@@ -93,7 +99,8 @@ func (m *Machine) readInShard(t *slot.Table, c *command.ReadCall, spec *command.
 	return v, err
 }
 
-// completeSince returns the revision since which this shard has had all keys of a slot. For appendReadyReply.None it returns that revision for all of its slots.
+// completeSince returns the revision since which this shard has had all keys of a slot. For
+// appendReadyReply.None it returns that revision for all of its slots.
 func completeSince(t *slot.Table, n int) uint64 {
 	if n == slot.None {
 		return t.ChangedRevision

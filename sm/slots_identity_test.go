@@ -11,7 +11,9 @@ import (
 // TestIdentitiesNeedRelease4: a member of 0.3.0 drops the fields, so all members must.
 func TestIdentitiesNeedRelease4(t *testing.T) {
 	identity := slot.Identity{Group: 7, Generation: 1}
-	for version, want := range map[keyspace.Semantics]slot.Identity{keyspace.SemanticsOfRelease4 - 1: {}, keyspace.SemanticsOfRelease4: identity} {
+	for version, want := range map[keyspace.Semantics]slot.Identity{
+		keyspace.SemanticsOfRelease4 - 1: {}, keyspace.SemanticsOfRelease4: identity,
+	} {
 		r := &shardRig{replicaRig: newReplica(t), log: []entry{{1, AppendIncarnate(nil, testNode, 1)}}}
 		r.apply(r.log)
 		r.say(SemanticsCommand, fmt.Sprint(version))

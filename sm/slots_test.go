@@ -55,7 +55,8 @@ func (r *shardRig) runEncoded(now int64, body []byte) string {
 
 func (r *shardRig) say(args ...string) string { return r.run(request{ops: []op{{args: args}}}) }
 
-// want runs a command, or several with semicolons as a transaction, and compares the beginning of the reply.
+// want runs a command, or several with semicolons as a transaction, and compares the beginning of
+// the reply.
 func (r *shardRig) want(line, want string) {
 	r.t.Helper()
 	q := request{multi: strings.Contains(line, ";")}
@@ -104,7 +105,9 @@ func (r *shardRig) contents() string {
 	var out strings.Builder
 	for db := range uint32(worldDatabases) {
 		for _, key := range regexp.MustCompile(`\{t\}\w+`).FindAllString(r.ask(0, db, "KEYS", "*"), -1) {
-			for _, line := range []string{"DUMP %s", "PEXPIRETIME %s", "OBJECT ENCODING %s", "XINFO STREAM %s FULL", "HPEXPIRETIME %s FIELDS 3 m1 m2 m3"} {
+			for _, line := range []string{
+				"DUMP %s", "PEXPIRETIME %s", "OBJECT ENCODING %s", "XINFO STREAM %s FULL", "HPEXPIRETIME %s FIELDS 3 m1 m2 m3",
+			} {
 				line = fmt.Sprintf(line, key)
 				fmt.Fprintf(&out, "%d %s = %x\n", db, line, crc32.ChecksumIEEE([]byte(r.ask(0, db, strings.Fields(line)...))))
 			}
@@ -132,12 +135,15 @@ func (r *shardRig) write(g *grammar, n int) {
 }
 
 // copiedLines are commands that make keys which are hard to copy.
-var copiedLines = strings.Split("XADD x0 * F V|XADD x0 * F V|XADD x0 MAXLEN N * F V|XGROUP CREATE x0 g 0 MKSTREAM|XREADGROUP GROUP g F STREAMS x0 >|"+
-	"XGROUP DELCONSUMER x0 g F|RENAME x0 x1|SETRANGE k7 600000 V|SETRANGE k7 T V|RENAME k7 k8|PEXPIRE k7 90000|LTRIM l7 150 -150|LPOP l7|RPUSH l7 V|HDEL h7 (F)*", "|")
+var copiedLines = strings.Split("XADD x0 * F V|XADD x0 * F V|XADD x0 MAXLEN N * F V|XGROUP CREATE x0 g 0 MKSTREAM|XREADGROUP GROUP g F "+
+	"STREAMS x0 >|"+
+	"XGROUP DELCONSUMER x0 g F|RENAME x0 x1|SETRANGE k7 600000 V|SETRANGE k7 T V|RENAME k7 k8|PEXPIRE k7 90000|LTRIM l7 150 -150|LPOP "+
+	"l7|RPUSH l7 V|HDEL h7 (F)*", "|")
 
 const longCollections = "for i=1,1500 do redis.call('RPUSH','{t}l7',i) redis.call('HSET','{t}h7','m'..i,i) end"
 
-// TestReplicateGroupUnderWrites: a group that takes all pages of another one has its keys, also when databases are flushed and exchanged meanwhile.
+// TestReplicateGroupUnderWrites: a group that takes all pages of another one has its keys, also
+// when databases are flushed and exchanged meanwhile.
 func TestReplicateGroupUnderWrites(t *testing.T) {
 	for seed := range *moveSeeds {
 		rng := rand.New(rand.NewPCG(seed, 6))
@@ -161,7 +167,8 @@ func TestReplicateGroupUnderWrites(t *testing.T) {
 				for _, piece := range p.Pieces {
 					ops = append(ops, Op{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}})
 				}
-				if got := target.runEncoded(source.now, AppendFromSource(nil, 1, requests, requests+1, 0, ops)); err != nil || got != "+OK" {
+				if got := target.runEncoded(source.now, AppendFromSource(nil, 1, requests, requests+1, 0, ops)); err != nil ||
+					got != "+OK" {
 					t.Fatalf("seed %d, page %d: %v, %s", seed, pages, err, got)
 				}
 				at, more = p.Next, pages == 29 && !p.CaughtUp
@@ -174,7 +181,8 @@ func TestReplicateGroupUnderWrites(t *testing.T) {
 	}
 }
 
-// TestMoveUnderWrites checks that the target ends with the keys that the source had at the handoff, whatever clients write meanwhile, and whenever it restarts.
+// TestMoveUnderWrites checks that the target ends with the keys that the source had at the handoff,
+// whatever clients write meanwhile, and whenever it restarts.
 func TestMoveUnderWrites(t *testing.T) {
 	for seed := range *moveSeeds {
 		rng := rand.New(rand.NewPCG(seed, 5))
@@ -215,7 +223,8 @@ func TestMoveUnderWrites(t *testing.T) {
 	}
 }
 
-// TestSlotIsCheckedInApply: at each step of a move, a request that a node has let through runs only in the shard that serves its slot.
+// TestSlotIsCheckedInApply: at each step of a move, a request that a node has let through runs only
+// in the shard that serves its slot.
 func TestSlotIsCheckedInApply(t *testing.T) {
 	source, target := twoShards(t)
 	source.want("MSET {t}a 1 {t}b 2", "+OK")
@@ -268,7 +277,8 @@ func TestFlushEndsCopy(t *testing.T) {
 		t.Error("the target takes slots whose keys it has flushed")
 	}
 	source.want("FLUSHALL", "+OK")
-	if _, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16, Wanted: take.Slots.HasKey}); !errors.Is(err, mvcc.ErrRecopy) {
+	if _, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16, Wanted: take.Slots.HasKey}); !errors.Is(err,
+		mvcc.ErrRecopy) {
 		t.Errorf("a page behind a flush: %v", err)
 	}
 }

@@ -15,7 +15,8 @@ type SnapshotSource struct {
 	isShard bool
 }
 
-// Prepare pins the state as of the last Apply, or of one of the commits of an Apply in progress. It is cheap. The SnapshotSource must be closed.
+// Prepare pins the state as of the last Apply, or of one of the commits of an Apply in progress. It
+// is cheap. The SnapshotSource must be closed.
 func (m *Machine) Prepare() (*SnapshotSource, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -31,7 +32,8 @@ func (m *Machine) Prepare() (*SnapshotSource, error) {
 	return &SnapshotSource{h, sn, m.Slots() != nil}, nil
 }
 
-// WriteTo writes the state. It may run concurrently with Apply and Recover. It returns an error once stop is closed.
+// WriteTo writes the state. It may run concurrently with Apply and Recover. It returns an error
+// once stop is closed.
 func (s *SnapshotSource) WriteTo(w io.Writer, stop <-chan struct{}) error {
 	return s.sn.WriteTo(w, stop)
 }
@@ -42,7 +44,9 @@ func (s *SnapshotSource) Close() error {
 	return s.opened.release()
 }
 
-// Recover durably replaces the state with one that SnapshotSource.WriteTo wrote. Readers see the old state until the whole stream is on disk, and no state while the new one is opened. After an error the Machine has the old state, or is closed if the stream was already on disk.
+// Recover durably replaces the state with one that SnapshotSource.WriteTo wrote. Readers see the
+// old state until the whole stream is on disk, and no state while the new one is opened. After an
+// error the Machine has the old state, or is closed if the stream was already on disk.
 func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
 	old := m.opened.Load()
 	if old == nil {

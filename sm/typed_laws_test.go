@@ -18,7 +18,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// The laws of the machine for keys of all types. The content of a revision is recorded while it is the newest, and all later reads of that revision are compared with it.
+// The laws of the machine for keys of all types. The content of a revision is recorded while it is
+// the newest, and all later reads of that revision are compared with it.
 
 const (
 	typedSeeds    = 6
@@ -26,7 +27,8 @@ const (
 	typedLooks    = 12 // revisions of a log that are probed
 )
 
-// eachTypedSeed is eachSeed with a log of random commands. REDOUBT_SIM_SEEDS makes for a longer search.
+// eachTypedSeed is eachSeed with a log of random commands. REDOUBT_SIM_SEEDS makes for a longer
+// search.
 func eachTypedSeed(t *testing.T, law func(t *testing.T, rng *rand.Rand, log []request)) {
 	someTypedSeeds(t, typedSeeds, law)
 }
@@ -75,7 +77,8 @@ func (s seen) check(t *testing.T, r *replicaRig) {
 	}
 }
 
-// A view of an old revision gives the replies that it gave while it was current, and the history of elements explains the difference.
+// A view of an old revision gives the replies that it gave while it was current, and the history of
+// elements explains the difference.
 func TestLawTypedHistory(t *testing.T) {
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
 		r, was := newOffloadingReplica(t, rng), seen{}
@@ -90,7 +93,8 @@ func TestLawTypedHistory(t *testing.T) {
 	})
 }
 
-// Any split of a log gives the same state, and so does a crash anywhere, and a snapshot of any moment.
+// Any split of a log gives the same state, and so does a crash anywhere, and a snapshot of any
+// moment.
 func TestLawTypedSplitCrashSnapshot(t *testing.T) {
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
 		log = anyLog(rng, log, 100)
@@ -147,7 +151,8 @@ func (r *replicaRig) handTo(other *replicaRig) {
 	}
 }
 
-// Compaction in steps of any size and at any time changes no view from its revision on, on replicas that crash.
+// Compaction in steps of any size and at any time changes no view from its revision on, on replicas
+// that crash.
 func TestLawTypedCompaction(t *testing.T) {
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, plain []request) {
 		var padded []request // placeholders for compaction in the uncompacted log, since random numbers depend on the count of requests
@@ -243,7 +248,8 @@ func failAfter(table func() *command.Table) []command.Spec {
 	}}}
 }
 
-// checkHistories compares the histories of all collections that were made since compaction with the views.
+// checkHistories compares the histories of all collections that were made since compaction with the
+// views.
 func (r *replicaRig) checkHistories() {
 	r.t.Helper()
 	r.m.RLock()
@@ -258,7 +264,9 @@ func (r *replicaRig) checkHistories() {
 			list := []elementChange{}
 			store.View().ElementHistory(v.Item, mvcc.Revision{}, store.Revision(), func(e *mvcc.ElementEvent) bool {
 				at := mvcc.Element{Major: e.Major, Name: bytes.Clone(e.Name)}
-				list = append(list, elementChange{elementPosition(v.Type, &e.Element), elementText(&e.Element), e.Main, e.Removed, e.Last, at})
+				list = append(list, elementChange{
+					elementPosition(v.Type, &e.Element), elementText(&e.Element), e.Main, e.Removed, e.Last, at,
+				})
 				return true
 			})
 			changes[store.View().CollectionID(v.Item)] = list
@@ -349,7 +357,8 @@ func (r *replicaRig) checkHistory(rev uint64, changes map[mvcc.Revision][]elemen
 					r.t.Fatal(err)
 				}
 				if got := elementText(&whole); got != want[elementPosition(it.Type, e)].text {
-					r.t.Fatalf("at %d element %q of %q is %s, by its history %s", rev, e.Name, it.Key, got, want[elementPosition(it.Type, e)].text)
+					r.t.Fatalf("at %d element %q of %q is %s, by its history %s",
+						rev, e.Name, it.Key, got, want[elementPosition(it.Type, e)].text)
 				}
 				return true
 			})

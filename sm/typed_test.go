@@ -11,13 +11,15 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Random commands of all types, as lines of a small grammar. A word of one capital letter stands for
+// Random commands of all types, as lines of a small grammar. A word of one capital letter stands
+// for
 //
 //	H L S Z  a key that mostly holds that type   K  any key       D  a database    P  what DUMP once made
 //	F M      a field or member, one of a few     V  a value       C  a score       T  milliseconds from now
 //	N        0..4                                I  -4..4         E  an end of a list
 //
-// and a star behind words in parentheses for those words several times, now and then hundreds of times.
+// and a star behind words in parentheses for those words several times, now and then hundreds of
+// times.
 var typedFamilies = map[string]string{
 	"strings": "SET K V|SET K V PX T|APPEND K V|INCR K|GETDEL K|GETEX K PX T|SETRANGE K N V|SET K V KEEPTTL GET|MSET (K V)*|" +
 		"SETBIT K N 1|PFADD K (M)*|PFMERGE K K K",
@@ -29,7 +31,8 @@ var typedFamilies = map[string]string{
 		"HSETEX H PX T FIELDS 1 F V",
 	"lists": "RPUSH L (V)*|LPUSH L (V)*|RPUSH L V|LINSERT L BEFORE V V|LINSERT L AFTER V V|LSET L I V|LTRIM L I I|LREM L I V|" +
 		"LPOP L|RPOP L N|LMOVE L L E E|RPUSHX L V|LMPOP 2 L L E COUNT N",
-	"sets": "SADD S (M)*|SADD S M|SADD S (N)*|SREM S (M)*|SMOVE S S M|SPOP S|SPOP S N|SINTERSTORE S S S|SUNIONSTORE S S S|SDIFFSTORE S S S|" +
+	"sets": "SADD S (M)*|SADD S M|SADD S (N)*|SREM S (M)*|SMOVE S S M|SPOP S|SPOP S N|SINTERSTORE S S S|SUNIONSTORE S S " +
+		"S|SDIFFSTORE S S S|" +
 		"SUNIONSTORE S Z S",
 	"zsets": "ZADD Z (C M)*|ZADD Z C M|ZADD Z GT CH C M|ZADD Z XX INCR C M|ZINCRBY Z C M|ZREM Z (M)*|ZPOPMIN Z|ZPOPMAX Z N|" +
 		"ZRANGESTORE Z Z I I|ZRANGESTORE Z Z C C BYSCORE LIMIT N N|ZUNIONSTORE Z 2 Z Z WEIGHTS C C|ZINTERSTORE Z 2 Z S AGGREGATE MAX|" +
@@ -179,7 +182,8 @@ func (g *grammar) word(letter byte) string {
 	panic("no such word: " + string(letter))
 }
 
-// ask runs a read on the state at a revision, or on the current state if that is 0. Deadlines without a tombstone are ignored.
+// ask runs a read on the state at a revision, or on the current state if that is 0. Deadlines
+// without a tombstone are ignored.
 func (r *replicaRig) ask(rev uint64, db uint32, args ...string) string {
 	r.t.Helper()
 	r.m.RLock()

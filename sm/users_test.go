@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// TestUsersTravel checks that the node is notified of users when they change, at startup, and when a snapshot replaces them.
+// TestUsersTravel checks that the node is notified of users when they change, at startup, and when
+// a snapshot replaces them.
 func TestUsersTravel(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	notified := ""
@@ -37,7 +38,8 @@ func TestUsersTravel(t *testing.T) {
 	if err := r.m.Recover(strings.NewReader(snap), nil); err != nil {
 		t.Fatal(err)
 	}
-	if want := "[] true [{a a on} {b b off}] false [{b }] false [{c c on}] false [{a a on} {c c on}] true [{a a on}] true "; notified != want {
+	if want := "[] true [{a a on} {b b off}] false [{b }] false [{c c on}] false [{a a on} {c c on}] true [{a a on}] true "; notified !=
+		want {
 		t.Errorf("the node was told\n%s, want\n%s", notified, want)
 	}
 }

@@ -31,8 +31,8 @@ func scriptOf(text string) []byte {
 	return AppendCommand(nil, 0, [][]byte{[]byte("EVAL"), []byte(text), []byte("0")})
 }
 
-// TestStoringAgainIsRefused: one command may store all that the allowance permits, and small writes may follow. Storing it again may not,
-// in a log of release 0.3.0.
+// TestStoringAgainIsRefused: one command may store all that the allowance permits, and small writes
+// may follow. Storing it again may not, in a log of release 0.3.0.
 func TestStoringAgainIsRefused(t *testing.T) {
 	r := newWorkRig(t, release3)
 	r.do("SADD wide " + strings.Repeat("x", 3000))
@@ -42,7 +42,8 @@ func TestStoringAgainIsRefused(t *testing.T) {
 	}
 }
 
-// TestErrorsOfScriptsCountSteps: a block pays for the long errors with which its scripts end, and not for those that they catch.
+// TestErrorsOfScriptsCountSteps: a block pays for the long errors with which its scripts end, and
+// not for those that they catch.
 func TestErrorsOfScriptsCountSteps(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	r.do(" CONFIG request-steps-max 1000000")
@@ -53,7 +54,8 @@ func TestErrorsOfScriptsCountSteps(t *testing.T) {
 	}
 }
 
-// TestPendingEntriesCountSteps: a block that delivers the same entries again and again pays for the runs that it reads and writes.
+// TestPendingEntriesCountSteps: a block that delivers the same entries again and again pays for the
+// runs that it reads and writes.
 func TestPendingEntriesCountSteps(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	r.do(" CONFIG request-steps-max 100000")
@@ -67,7 +69,8 @@ func TestPendingEntriesCountSteps(t *testing.T) {
 	}
 }
 
-// TestLongReadsOfBlockAreDeferred: when the reads of a block have taken long in apply, the others run later, also short ones.
+// TestLongReadsOfBlockAreDeferred: when the reads of a block have taken long in apply, the others
+// run later, also short ones.
 func TestLongReadsOfBlockAreDeferred(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	r.do("SADD s" + numbered(4000, "m%d"))
@@ -123,7 +126,8 @@ func TestLimitRollsBackBlock(t *testing.T) {
 	}
 }
 
-// TestLongElementsKeepTheChain: the rows of a request with megabytes of elements are those that all versions write.
+// TestLongElementsKeepTheChain: the rows of a request with megabytes of elements are those that all
+// versions write.
 func TestLongElementsKeepTheChain(t *testing.T) {
 	r := newScratchRig(newReplica(t), "RPUSH l"+numbered(300, "%010000d"), "SADD s"+numbered(300, "%010000d"))
 	r.propose(blockOf("COPY s d", "SET k v", "LSET l 1 short", "SREM s "+strings.Repeat("0", 10_000)), nil)
@@ -132,7 +136,8 @@ func TestLongElementsKeepTheChain(t *testing.T) {
 	}
 }
 
-// TestRestoredFunctionsAreCounted: a short payload that expands to a long text cannot be repeated at will.
+// TestRestoredFunctionsAreCounted: a short payload that expands to a long text cannot be repeated
+// at will.
 func TestRestoredFunctionsAreCounted(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	payload := rdb.AppendFunctions(nil, []string{"#!none", strings.Repeat("x", 20_000)})

@@ -38,7 +38,8 @@ func newWorkRig(t *testing.T, version uint64) *rig {
 	return r
 }
 
-// TestLinearWorkPasses: work that follows the sizes of the keys is never refused, however often they are named.
+// TestLinearWorkPasses: work that follows the sizes of the keys is never refused, however often
+// they are named.
 func TestLinearWorkPasses(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	again := strings.Repeat(" s", 1000)
@@ -85,7 +86,8 @@ func TestRepeatedWorkIsRefused(t *testing.T) {
 	}
 }
 
-// TestWorkOfTransactions: the writes of a block share a budget. Its reads run on one member only, so they must not use that one up.
+// TestWorkOfTransactions: the writes of a block share a budget. Its reads run on one member only,
+// so they must not use that one up.
 func TestWorkOfTransactions(t *testing.T) {
 	r := newWorkRig(t, release3)
 	block := func(line string) string { return r.multi(nil, append(slices.Repeat([]string{line}, 60), "SET k v")...) }
@@ -109,7 +111,8 @@ func TestStepsAtTheLimit(t *testing.T) {
 	}
 }
 
-// TestScriptsUnderInternalNames: max-result-size holds for a script that a node proposes under another name.
+// TestScriptsUnderInternalNames: max-result-size holds for a script that a node proposes under
+// another name.
 func TestScriptsUnderInternalNames(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	r.do(" CONFIG max-result-size 100000")
@@ -134,7 +137,8 @@ func TestCombinationsStay(t *testing.T) {
 	}
 }
 
-// TestHistoryWithinOneRevision: a few changes of a key cost a few steps, even if one request has made all of its changes.
+// TestHistoryWithinOneRevision: a few changes of a key cost a few steps, even if one request has
+// made all of its changes.
 func TestHistoryWithinOneRevision(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	r.o.ReplyMax = func() int64 { return 1 << 30 }
@@ -150,7 +154,8 @@ func TestHistoryWithinOneRevision(t *testing.T) {
 	r.expect(r.do("HISTORY l"), tooSlow)
 }
 
-// TestGapsAreZeros checks that a write beyond the end of a string does not expose what its memory held before.
+// TestGapsAreZeros checks that a write beyond the end of a string does not expose what its memory
+// held before.
 func TestGapsAreZeros(t *testing.T) {
 	for _, n := range []int{100, 5000, 20_000, 100_000} {
 		r := newTypedRig(t, NewestSemantics)
@@ -210,7 +215,8 @@ func TestPatternsCountSteps(t *testing.T) {
 	r.expect(r.do("SSCAN "+long+" 0 MATCH "+pattern), tooSlow)
 }
 
-// TestRepliesToWrites: those of a block are bounded, and those of a batch. Short ones are always made.
+// TestRepliesToWrites: those of a block are bounded, and those of a batch. Short ones are always
+// made.
 func TestRepliesToWrites(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	r.o.ReplyMax, r.o.BatchReplyBytesMax = func() int64 { return 3000 }, 1000

@@ -11,7 +11,8 @@ import (
 // depthMax is how deeply transactions may be nested. It is the most that etcd allows by default.
 const depthMax = 129
 
-// spansMax is how many ranges a transaction may name. Each range may visit deleted keys, which no budget can count, because members have different numbers of them.
+// spansMax is how many ranges a transaction may name. Each range may visit deleted keys, which no
+// budget can count, because members have different numbers of them.
 const spansMax = 1024
 
 // Errors of Parse.
@@ -21,7 +22,8 @@ var (
 	ErrSpans  = errors.New("txn: too many ranges")
 )
 
-// Parse reads a transaction from the words of a command. It skips the first, which is the command's name.
+// Parse reads a transaction from the words of a command. It skips the first, which is the command's
+// name.
 func Parse(words [][]byte, d Dialect) (*Txn, error) {
 	p := parser{words: words, at: 1, dialect: d}
 	t := p.txn(1)
@@ -187,7 +189,8 @@ func (p *parser) fail(err error) {
 	}
 }
 
-// Uses appends the words that name keys and spans, in order, with the permissions that they need in either branch.
+// Uses appends the words that name keys and spans, in order, with the permissions that they need in
+// either branch.
 func (t *Txn) Uses(dst []acl.Use) []acl.Use {
 	add := func(at int, s keyspace.KeySpan, need acl.Access) {
 		if !s.One {

@@ -25,9 +25,11 @@ func TestSpans(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that the keys of a transaction are words of it, in order, each after a keyword that takes one.
+// FuzzParse checks that the keys of a transaction are words of it, in order, each after a keyword
+// that takes one.
 func FuzzParse(f *testing.F) {
-	f.Add("TXN IF a VALUE = THEN IFRANGE a b mod < 3 THEN SET ELSE 1 LEASE 2 PREV RANGE a  LIMIT 1 ELSE TXN THEN DELRANGE a b KEPT 1 END GET END")
+	f.Add("TXN IF a VALUE = THEN IFRANGE a b mod < 3 THEN SET ELSE 1 LEASE 2 PREV RANGE a  LIMIT 1 ELSE TXN THEN DELRANGE a b KEPT 1 " +
+		"END GET END")
 	f.Fuzz(func(t *testing.T, line string) {
 		words := bytes.Split([]byte(line), []byte(" "))
 		parsed, err := Parse(words, EtcdDialect)

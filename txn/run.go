@@ -8,9 +8,12 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Run evaluates all compares, including those of nested transactions, and then executes the steps. After an error the caller has to roll back. If wantsReply is false, no client waits for the reply, and Run builds none.
+// Run evaluates all compares, including those of nested transactions, and then executes the steps.
+// After an error the caller has to roll back. If wantsReply is false, no client waits for the
+// reply, and Run builds none.
 //
-// The reply is 1 if the compares succeeded or else 0, the list of the steps' replies, and the newest revision:
+// The reply is 1 if the compares succeeded or else 0, the list of the steps' replies, and the
+// newest revision:
 //
 //	GET, RANGE, a step with PREV    a list of entries
 //	COUNT, DEL, DELRANGE            the number of keys
@@ -27,7 +30,8 @@ func (t *Txn) Run(tx *keyspace.Tx, d Dialect, wantsReply bool) (resp.Value, erro
 	return r.run(t)
 }
 
-// Entry returns a string as replies show it: key, value, create revision, mod revision, version and lease.
+// Entry returns a string as replies show it: key, value, create revision, mod revision, version and
+// lease.
 func Entry(it *mvcc.Item, key []byte, value resp.Value) resp.Value {
 	return resp.Array(resp.Bulk(key), value,
 		resp.Int(int64(it.Create.Main)), resp.Int(int64(it.Mod.Main)), resp.Int(int64(it.Version)), resp.Int(int64(it.Lease)))
@@ -137,7 +141,9 @@ func (r runner) step(s *step) (v resp.Value, err error) {
 	return v, err
 }
 
-// entries returns copies of the first strings of a span, because later steps may change them. A limit of 0 means no limit. Every member counts their size, so that all refuse a reply that is too large.
+// entries returns copies of the first strings of a span, because later steps may change them. A
+// limit of 0 means no limit. Every member counts their size, so that all refuse a reply that is too
+// large.
 func (r runner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Value {
 	var list []resp.Value
 	r.tx.Strings(s, func(it *mvcc.Item) bool {

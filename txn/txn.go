@@ -1,6 +1,8 @@
-// Package txn implements transactions in the style of etcd: compares, the steps to execute if all succeed, and the steps to execute otherwise. It works on strings.
+// Package txn implements transactions in the style of etcd: compares, the steps to execute if all
+// succeed, and the steps to execute otherwise. It works on strings.
 //
-// Redis clients send a transaction as the command TXN. Each write of an etcd client goes into the log in the same syntax:
+// Redis clients send a transaction as the command TXN. Each write of an etcd client goes into the
+// log in the same syntax:
 //
 //	IF lock CREATE = 0  THEN SET lock me LEASE 7  ELSE GET lock
 //
@@ -87,7 +89,8 @@ type Compare struct {
 	at int // as in step
 }
 
-// Holds reports whether a string meets the condition. For the field Value, the item must have its value.
+// Holds reports whether a string meets the condition. For the field Value, the item must have its
+// value.
 func (c *Compare) Holds(it *mvcc.Item) bool {
 	var order int
 	switch c.Field {
@@ -113,5 +116,6 @@ func (c *Compare) Holds(it *mvcc.Item) bool {
 	return order > 0
 }
 
-// HoldsForNone reports whether the condition is met if the span has no string. Then all numbers are 0, and no compare of a value holds.
+// HoldsForNone reports whether the condition is met if the span has no string. Then all numbers are
+// 0, and no compare of a value holds.
 func (c *Compare) HoldsForNone() bool { return c.Field != Value && c.Holds(&mvcc.Item{}) }

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Limits of one read from the change feed. A revision is never split across reads, so a read can exceed blockChangesMax and blockBytesMax.
+// Limits of one read from the change feed. A revision is never split across reads, so a read can
+// exceed blockChangesMax and blockBytesMax.
 const (
 	blockChangesMax = 1000
 	blockBytesMax   = 256 << 10
@@ -20,7 +21,8 @@ const (
 // EndOf returns the position after the last change of a main revision.
 func EndOf(main uint64) mvcc.Revision { return mvcc.Revision{Main: main, Sub: math.MaxUint32} }
 
-// read reads the next changes after a revision from the store. At the end of the feed it returns a block without changes.
+// read reads the next changes after a revision from the store. At the end of the feed it returns a
+// block without changes.
 func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, error) {
 	b := &Block{After: after, HasOldValues: r.WithOld}
 	r.AppendScore = resp.FormatDouble
@@ -43,7 +45,8 @@ func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, erro
 
 // addChange adds a change to a block. It encodes the fields as they are sent to clients.
 func addChange(b *Block, c *keyspace.Change) {
-	w := Change{Rev: c.Rev, Database: c.Database, OtherDatabase: c.SwappedWith, Swap: c.IsSwap(), WholeDatabase: c.Key == nil, AllDatabases: c.AffectsAllDatabases(), Head: uint32(len(b.Text)), HeadFields: 2}
+	w := Change{Rev: c.Rev, Database: c.Database, OtherDatabase: c.SwappedWith, Swap: c.IsSwap(), WholeDatabase: c.Key == nil,
+		AllDatabases: c.AffectsAllDatabases(), Head: uint32(len(b.Text)), HeadFields: 2}
 	b.Text = appendField(b.Text, "op", []byte(c.Op))
 	b.Text = appendField(b.Text, "db", strconv.AppendUint(nil, uint64(c.Database), 10))
 	if !w.WholeDatabase {
@@ -68,7 +71,8 @@ func appendField(dst []byte, name string, value []byte) []byte {
 	return resp.AppendBulk(resp.AppendBulk(dst, []byte(name)), value)
 }
 
-// appendChange appends a change as a stream entry: the id, and the fields that the options of the name select.
+// appendChange appends a change as a stream entry: the id, and the fields that the options of the
+// name select.
 func appendChange(dst []byte, n *Name, b *Block, c *Change) []byte {
 	fields, end := c.HeadFields+c.BodyFields, c.Old
 	if n.Keys {
@@ -96,7 +100,8 @@ func appendEntryHead(dst []byte, id mvcc.Revision, fields int) []byte {
 	return resp.AppendHeader(resp.AppendBulk(dst, name), '*', 2*fields)
 }
 
-// appendProgress appends a progress entry. It tells the client that the feed was read up to id, and that the client has all matching changes up to there.
+// appendProgress appends a progress entry. It tells the client that the feed was read up to id, and
+// that the client has all matching changes up to there.
 func appendProgress(dst []byte, id mvcc.Revision) []byte {
 	return appendField(appendEntryHead(dst, id, 1), "op", []byte("progress"))
 }

@@ -2,7 +2,9 @@ package watch
 
 import "github.com/redoubt-db/redoubt/internal/glob"
 
-// Matching a key may take the product of its length and the pattern's. So a read of the change feed has a budget of steps for its patterns, and each key adds what an ordinary pattern needs for it. The read fails when the budget is exhausted, since a change must never be skipped.
+// Matching a key may take the product of its length and the pattern's. So a read of the change feed
+// has a budget of steps for its patterns, and each key adds what an ordinary pattern needs for it.
+// The read fails when the budget is exhausted, since a change must never be skipped.
 const (
 	budgetSteps        = 50_000_000
 	budgetStepsPerKey  = 256
@@ -16,7 +18,8 @@ type readBudget struct {
 	bytes int   // size of the entries that were found
 }
 
-// matches reports whether a key matches a pattern. The result is meaningless if the budget is exhausted afterwards.
+// matches reports whether a key matches a pattern. The result is meaningless if the budget is
+// exhausted afterwards.
 func (e *readBudget) matches(pattern, key []byte) bool {
 	if e.exhausted() {
 		return false

@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// TestReadsAreBounded: a client whose names take too much work or memory gets an error, and not a reply that lacks changes.
+// TestReadsAreBounded: a client whose names take too much work or memory gets an error, and not a
+// reply that lacks changes.
 func TestReadsAreBounded(t *testing.T) {
 	b := block(0, 1, "0:"+strings.Repeat("x", 100_000)+"y")
 	b.List[0].Old = b.List[0].KeyEnd
@@ -23,7 +24,9 @@ func TestReadsAreBounded(t *testing.T) {
 		{"*" + strings.Repeat("?", 50_000) + "y", 1, "-ERR the request takes more steps"},
 	} {
 		var got []byte
-		l := NewFeed(Options{Mono: func() int64 { return 0 }, ReplyMax: func() int64 { return 1 << 20 }, SendReplies: func(a []Response) { got = a[0].Reply }})
+		l := NewFeed(Options{Mono: func() int64 { return 0 }, ReplyMax: func() int64 { return 1 << 20 }, SendReplies: func(a []Response) {
+			got = a[0].Reply
+		}})
 		q := NewRequest(quietClient{}, 10, resp.RESP2)
 		for i, text := range slices.Repeat([]string{"__changes__:" + test.pattern}, test.names) {
 			name, _ := Parse([]byte(text))

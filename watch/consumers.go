@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// bookmark is the position of a client in the feed. The client's next call continues there, although the client can only pass the id of the last change that it received.
+// bookmark is the position of a client in the feed. The client's next call continues there,
+// although the client can only pass the id of the last change that it received.
 type bookmark struct {
 	lastActive int64 // monotonic time of the client's last request or reply
 	names      []bookmarkOfName
@@ -18,10 +19,13 @@ type bookmarkOfName struct {
 	lastID, readUpTo mvcc.Revision // as in nameRead
 }
 
-// sameNamesMax is how many positions of one name register considers. A client that repeats a name more often reads some changes again needlessly.
+// sameNamesMax is how many positions of one name register considers. A client that repeats a name
+// more often reads some changes again needlessly.
 const sameNamesMax = 16
 
-// register records a client as a consumer, with its position. If the client passes the same id as before, it continues after the changes that were already read for it. The first client starts the reader.
+// register records a client as a consumer, with its position. If the client passes the same id as
+// before, it continues after the changes that were already read for it. The first client starts the
+// reader.
 func (l *Feed) register(q *Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +60,9 @@ func (l *Feed) register(q *Request) {
 	l.wake()
 }
 
-// Resumes reports whether the ids continue at the recorded position of the client, and if so, sets the position of the request. The client can then wait at once. The node need not request the read index first, because the reader will send the client all new changes.
+// Resumes reports whether the ids continue at the recorded position of the client, and if so, sets
+// the position of the request. The client can then wait at once. The node need not request the read
+// index first, because the reader will send the client all new changes.
 func (l *Feed) Resumes(q *Request, ids [][]byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,7 +80,8 @@ func (l *Feed) Resumes(q *Request, ids [][]byte) bool {
 	return true
 }
 
-// savePosition is savePositionLocked for callers that do not hold mu. The client must not be in l.waiting.
+// savePosition is savePositionLocked for callers that do not hold mu. The client must not be in
+// l.waiting.
 func (l *Feed) savePosition(q *Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,7 +107,10 @@ func (l *Feed) savePositionLocked(q *Request) {
 	}
 }
 
-// PruneConsumers removes consumers that are no longer connected, and those that do not wait and have been idle for longer than consumerIdleMax. clients returns the ids of the connected clients. Waiting does not count as idle: savePositionLocked updates the time of waiting consumers with each block.
+// PruneConsumers removes consumers that are no longer connected, and those that do not wait and
+// have been idle for longer than consumerIdleMax. clients returns the ids of the connected clients.
+// Waiting does not count as idle: savePositionLocked updates the time of waiting consumers with
+// each block.
 func (l *Feed) PruneConsumers(clients func() map[uint64]bool) {
 	if l.consumerCount.Load() == 0 {
 		return
@@ -129,8 +139,9 @@ func (l *Feed) PruneConsumers(clients func() map[uint64]bool) {
 	}
 }
 
-// RetainedRevision returns the main revision up to which compaction may go: clients of this node have yet to read the changes after it. ok is false if no client holds
-// compaction back. Clients whose position is older than the compacted revision do not count.
+// RetainedRevision returns the main revision up to which compaction may go: clients of this node
+// have yet to read the changes after it. ok is false if no client holds compaction back. Clients
+// whose position is older than the compacted revision do not count.
 func (l *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
 	if l.consumerCount.Load() == 0 {
 		return 0, false
@@ -148,7 +159,8 @@ func (l *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
 	return rev, rev != math.MaxUint64
 }
 
-// knownMain returns the last main revision of which a client at the position known has read all changes.
+// knownMain returns the last main revision of which a client at the position known has read all
+// changes.
 func knownMain(known mvcc.Revision) uint64 {
 	if known.Sub == math.MaxUint32 || known.Main == 0 {
 		return known.Main
@@ -156,7 +168,8 @@ func knownMain(known mvcc.Revision) uint64 {
 	return known.Main - 1
 }
 
-// AnnouncedRetention returns the result of RetainedRevision as it is sent to other members: 0 if no client holds compaction back, otherwise the revision plus one.
+// AnnouncedRetention returns the result of RetainedRevision as it is sent to other members: 0 if no
+// client holds compaction back, otherwise the revision plus one.
 func (l *Feed) AnnouncedRetention() uint64 {
 	if l.consumerCount.Load() == 0 {
 		return 0

@@ -12,34 +12,45 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// All consumers of the change feed on a node share one reader. While there is any consumer, the reader reads each batch once and keeps the newest changes in a ring. A client whose position is older than the ring reads the store itself, on its own goroutine. A goroutine and an iterator for each client would be simpler. But with a hundred clients, each batch would be read a hundred times, which slows down the writers.
+// All consumers of the change feed on a node share one reader. While there is any consumer, the
+// reader reads each batch once and keeps the newest changes in a ring. A client whose position is
+// older than the ring reads the store itself, on its own goroutine. A goroutine and an iterator for
+// each client would be simpler. But with a hundred clients, each batch would be read a hundred
+// times, which slows down the writers.
 //
 //	client   XREAD BLOCK 0 STREAMS __changes__ 1042: First finds nothing, Wait
 //	apply    SET, NotifyApplied
 //	reader   reads 1043, and finds the waiting requests
 //	client   gets the reply 1043-0
 //
-// The position of a waiting client, and whether the client was answered, change only under the feed's lock. So when the client's timeout expires, CancelWait sees whether a reply is on its way, and the client misses no change.
+// The position of a waiting client, and whether the client was answered, change only under the
+// feed's lock. So when the client's timeout expires, CancelWait sees whether a reply is on its way,
+// and the client misses no change.
 const (
 	ringBytes       = 16 << 20
 	replyBytesMax   = 1 << 20     // bytes after which a reply to XREAD ends, at the end of the current revision
 	consumerIdleMax = time.Minute // a client that neither waits nor sends a request for this long is no longer a consumer
-	// pauseMin is the shortest pause of the reader after a read. Each client that was answered adds the same time again. So a hundred clients that consume every change are answered together, fifty times a second. While other clients write a lot, the pause is longer: see pace.go.
+	// pauseMin is the shortest pause of the reader after a read. Each client that was answered adds
+	// the same time again. So a hundred clients that consume every change are answered together,
+	// fifty times a second. While other clients write a lot, the pause is longer: see pace.go.
 	pauseMin = 200 * time.Microsecond
 )
 
 // errClosed is the error for clients whose read of the feed is interrupted by Close.
 var errClosed = errors.New("watch: the node is ending")
 
-// Options are the functions of the node that a Feed needs. They must be safe to call from any goroutine.
+// Options are the functions of the node that a Feed needs. They must be safe to call from any
+// goroutine.
 type Options struct {
-	// WithSpace runs a function that reads the state, concurrently with apply. It returns an error if there is no state, for example while a snapshot is loaded.
+	// WithSpace runs a function that reads the state, concurrently with apply. It returns an error
+	// if there is no state, for example while a snapshot is loaded.
 	WithSpace func(func(*keyspace.Space) error) error
 	ReplyMax  func() int64 // largest size of a reply in bytes; 0 means no limit
 	Mono      func() int64 // monotonic nanoseconds
 	Changes   func() int64 // number of changes applied since the node started
 	Run       func(func()) // runs a function soon, on another goroutine
-	// SendReplies sends replies to waiting clients. It is called with the log's lock held, and must not block.
+	// SendReplies sends replies to waiting clients. It is called with the log's lock held, and must
+	// not block.
 	SendReplies func([]Response)
 }
 
@@ -69,7 +80,9 @@ type Feed struct {
 // NewFeed returns a feed. Its reader starts with the first consumer, and Close stops it.
 func NewFeed(o Options) *Feed {
 	return &Feed{
-		Options: o, ring: Ring{Capacity: ringBytes}, wakeup: make(chan struct{}, 1), stop: make(chan struct{}), pace: pace{halfReturned: make(chan struct{}, 1)},
+		Options: o, ring: Ring{Capacity: ringBytes}, wakeup: make(chan struct{}, 1), stop: make(chan struct{}), pace: pace{
+			halfReturned: make(chan struct{}, 1),
+		},
 		consumers: map[uint64]*bookmark{}, waiting: map[string][]*Request{},
 	}
 }
@@ -92,7 +105,8 @@ func (l *Feed) isClosed() bool {
 	}
 }
 
-// NotifyApplied tells the reader that the feed may have new changes. Apply calls it after each batch.
+// NotifyApplied tells the reader that the feed may have new changes. Apply calls it after each
+// batch.
 func (l *Feed) NotifyApplied() {
 	if l.consumerCount.Load() > 0 {
 		l.wake()
@@ -135,7 +149,8 @@ func (l *Feed) run() {
 	}
 }
 
-// resetRing empties the ring and restarts it after the newest revision. The ring may then lack changes that clients wait for, so all waiting clients read the feed themselves.
+// resetRing empties the ring and restarts it after the newest revision. The ring may then lack
+// changes that clients wait for, so all waiting clients read the feed themselves.
 func (l *Feed) resetRing() {
 	now, _ := l.Revisions()
 	l.ring.Reset(now)
@@ -149,7 +164,8 @@ func (l *Feed) resetRing() {
 	clear(l.waiting)
 }
 
-// advance reads the next changes and answers the clients that wait for them. It returns the number of clients answered, and whether there may be more changes.
+// advance reads the next changes and answers the clients that wait for them. It returns the number
+// of clients answered, and whether there may be more changes.
 func (l *Feed) advance(r *keyspace.ChangeReader) (answered int, more bool) {
 	r.WithOld = l.wantOldValues.Load()
 	end := l.ring.End()
@@ -165,7 +181,8 @@ func (l *Feed) advance(r *keyspace.ChangeReader) (answered int, more bool) {
 	return l.serve(b), true
 }
 
-// serve answers the clients that wait for changes in a block, and returns the number of clients answered. Clients with equal requests share one reply, which is built without holding the lock.
+// serve answers the clients that wait for changes in a block, and returns the number of clients
+// answered. Clients with equal requests share one reply, which is built without holding the lock.
 func (l *Feed) serve(b *Block) (answered int) {
 	l.mu.Lock()
 	samples := make([]*Request, 0, len(l.waiting))
@@ -215,7 +232,8 @@ func (l *Feed) serve(b *Block) (answered int) {
 	return len(answers)
 }
 
-// Wait lets a client wait for changes after it found none. If the ring has received newer changes meanwhile, the client reads the feed again instead.
+// Wait lets a client wait for changes after it found none. If the ring has received newer changes
+// meanwhile, the client reads the feed again instead.
 func (l *Feed) Wait(q *Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -243,7 +261,8 @@ func (l *Feed) LookDone(q *Request) {
 	q.looking = false
 }
 
-// CancelWait ends the wait of a client. It returns false and does nothing if Client.Look is running or scheduled, or if a reply is on its way.
+// CancelWait ends the wait of a client. It returns false and does nothing if Client.Look is running
+// or scheduled, or if a reply is on its way.
 func (l *Feed) CancelWait(q *Request) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

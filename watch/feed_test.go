@@ -11,7 +11,8 @@ type quietClient struct{}
 func (quietClient) ID() uint64        { return 1 }
 func (quietClient) Look(func() error) {}
 
-// TestBlockWithoutPreviousValues covers a block that the reader built just before a client with +prev began to wait. That client has to read the store itself.
+// TestBlockWithoutPreviousValues covers a block that the reader built just before a client with
+// +prev began to wait. That client has to read the store itself.
 func TestBlockWithoutPreviousValues(t *testing.T) {
 	looks := 0
 	l := NewFeed(Options{Mono: func() int64 { return 0 }, Run: func(func()) { looks++ }, SendReplies: func([]Response) {}})

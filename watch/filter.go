@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// Name is the parsed form of the special key that a client passes instead of a stream's key, to read the change feed:
+// Name is the parsed form of the special key that a client passes instead of a stream's key, to
+// read the change feed:
 //
 //	__changes__                          all changes
 //	__changes+prev+progress__            all changes with previous values, and progress entries
@@ -26,13 +27,15 @@ const (
 	nameEnd    = "__"
 )
 
-// IsName reports whether a key names the change feed. It checks only how the key begins. Parse checks the whole key.
+// IsName reports whether a key names the change feed. It checks only how the key begins. Parse
+// checks the whole key.
 func IsName(key []byte) bool {
 	rest, ok := bytes.CutPrefix(key, []byte(namePrefix))
 	return ok && (bytes.HasPrefix(rest, []byte(nameEnd)) || bytes.HasPrefix(rest, []byte("+")))
 }
 
-// Parse parses a key as a Name. ok is false if the key is not valid. The Name refers to the memory of key, which must not change afterwards.
+// Parse parses a key as a Name. ok is false if the key is not valid. The Name refers to the memory
+// of key, which must not change afterwards.
 func Parse(key []byte) (n Name, ok bool) {
 	rest, ok := bytes.CutPrefix(key, []byte(namePrefix))
 	options, rest, terminated := bytes.Cut(rest, []byte(nameEnd))
@@ -91,8 +94,8 @@ func (f *Filter) Pattern() []byte {
 	return f.pattern
 }
 
-// selects reports whether the filter selects a change of the block. A change of a whole database matches every pattern, because the database may have had
-// keys that match.
+// selects reports whether the filter selects a change of the block. A change of a whole database
+// matches every pattern, because the database may have had keys that match.
 func (f *Filter) selects(b *Block, c *Change, e *readBudget) bool {
 	if !f.anyDatabase && !c.AllDatabases && c.Database != f.database && !(c.Swap && c.OtherDatabase == f.database) {
 		return false

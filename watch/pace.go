@@ -5,12 +5,18 @@ import (
 	"time"
 )
 
-// While other clients write a lot, the consumers of the feed get a bounded share of the CPU time. The node cannot measure the full cost of a reply: the client may run on the same machine, and needs longer to read a reply than the node needs to build it. But a client sends its next request when it has processed the reply. So the reader waits until half of the clients that it answered together have returned with a new request. Then it pauses for a multiple of the time that this took:
+// While other clients write a lot, the consumers of the feed get a bounded share of the CPU time.
+// The node cannot measure the full cost of a reply: the client may run on the same machine, and
+// needs longer to read a reply than the node needs to build it. But a client sends its next request
+// when it has processed the reply. So the reader waits until half of the clients that it answered
+// together have returned with a new request. Then it pauses for a multiple of the time that this
+// took:
 //
 //	reader    answers 100 ... the 50th returns | pauses               | answers 100
 //	writers   slower                           | as without consumers | slower
 //
-// Meanwhile the consumers lag behind. They still get all changes in order, and catch up when the load falls. Compaction waits for them.
+// Meanwhile the consumers lag behind. They still get all changes in order, and catch up when the
+// load falls. Compaction waits for them.
 const (
 	pauseFactor   = 8                      // pace.pauseAfter multiplies the time that replies took by this
 	busyRate      = 5000                   // changes per second at which the pause has its full length; with fewer it is shorter
@@ -45,7 +51,8 @@ func (p *pace) updateRate(now, changes int64) {
 	}
 }
 
-// pauseAfter returns how long to pause after answers that took the given time, so that other clients can work.
+// pauseAfter returns how long to pause after answers that took the given time, so that other
+// clients can work.
 func (p *pace) pauseAfter(took time.Duration) time.Duration {
 	return took * pauseFactor * time.Duration(p.changeRate.Load()) / busyRate
 }
@@ -73,7 +80,9 @@ func (p *pace) clientReturned() {
 	}
 }
 
-// throttle pauses the reader after a read, so that other clients can work. began is the time at which the read began, and answered the number of clients that it answered. throttle returns false if the feed was closed.
+// throttle pauses the reader after a read, so that other clients can work. began is the time at
+// which the read began, and answered the number of clients that it answered. throttle returns false
+// if the feed was closed.
 func (l *Feed) throttle(began int64, answered int) bool {
 	p := &l.pace
 	p.updateRate(l.Mono(), l.Changes())
@@ -97,7 +106,8 @@ func (l *Feed) throttle(began int64, answered int) bool {
 	}
 }
 
-// scheduleLook schedules a read of the feed for a single client. While writers are busy, such reads are delayed to limit their load. The client must not stay in l.waiting. The caller holds mu.
+// scheduleLook schedules a read of the feed for a single client. While writers are busy, such reads
+// are delayed to limit their load. The client must not stay in l.waiting. The caller holds mu.
 func (l *Feed) scheduleLook(q *Request) {
 	q.looking = true
 	look := func() {

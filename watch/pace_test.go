@@ -5,13 +5,15 @@ import (
 	"time"
 )
 
-// TestConsumersAreThrottled checks that the reader pauses longer the more other clients write, and that it waits until half of the answered clients have returned.
+// TestConsumersAreThrottled checks that the reader pauses longer the more other clients write, and
+// that it waits until half of the answered clients have returned.
 func TestConsumersAreThrottled(t *testing.T) {
 	second := int64(time.Second)
 	for _, c := range []struct {
 		changes int64 // per second
 		want    time.Duration
-	}{{0, 0}, {quietRate - 1, 0}, {busyRate / 2, pauseFactor * time.Millisecond / 2}, {busyRate, pauseFactor * time.Millisecond}, {100 * busyRate, pauseFactor * time.Millisecond}} {
+	}{{0, 0}, {quietRate - 1, 0}, {busyRate / 2, pauseFactor * time.Millisecond / 2}, {busyRate, pauseFactor * time.Millisecond},
+		{100 * busyRate, pauseFactor * time.Millisecond}} {
 		p := pace{rateUpdatedAt: second, changes: 7}
 		p.updateRate(2*second, 7+c.changes)
 		if got := p.pauseAfter(time.Millisecond); got != c.want {

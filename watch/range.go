@@ -43,13 +43,15 @@ func (f *Entries) First() resp.Value {
 	return resp.Raw(f.entry(0))
 }
 
-// full reports whether the range ends before an entry of the revision main. It ends after count entries, but never within a revision.
+// full reports whether the range ends before an entry of the revision main. It ends after count
+// entries, but never within a revision.
 func (f *Entries) full(count int, main uint64) bool {
 	n := len(f.ends)
 	return n >= count && f.main[n-1] != main
 }
 
-// Between returns the entries of the changes from asked.From to asked.To, both included. If reverse is set, the newest entry comes first.
+// Between returns the entries of the changes from asked.From to asked.To, both included. If reverse
+// is set, the newest entry comes first.
 func (l *Feed) Between(name Name, asked command.XRangeArgs, reverse bool) (*Entries, error) {
 	v := &nameRead{Name: name}
 	now, compacted := l.Revisions()
@@ -110,7 +112,8 @@ const (
 	reverseWindowMax = 16 << 10
 )
 
-// backward returns the entries of a range, the newest first. The feed can only be read forward, so backward reads it in windows, beginning with the newest.
+// backward returns the entries of a range, the newest first. The feed can only be read forward, so
+// backward reads it in windows, beginning with the newest.
 func (l *Feed) backward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*Entries, error) {
 	found := &Entries{}
 	part := command.XRangeArgs{To: asked.To, Count: math.MaxInt}
@@ -152,7 +155,8 @@ func (l *Feed) tooLong(n int) bool {
 	return limit > 0 && int64(n) > limit
 }
 
-// Revisions returns the newest main revision and the compacted main revision. Both are 0 if there is no state.
+// Revisions returns the newest main revision and the compacted main revision. Both are 0 if there
+// is no state.
 func (l *Feed) Revisions() (now, compacted uint64) {
 	_ = l.WithSpace(func(space *keyspace.Space) error {
 		now, compacted = space.Store.Revision(), space.Store.Compacted()

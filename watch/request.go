@@ -12,7 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Request is an XREAD call on the change feed. While the client waits, the feed's lock protects the client's position. Before that, the position belongs to the goroutine that reads the feed for the client.
+// Request is an XREAD call on the change feed. While the client waits, the feed's lock protects the
+// client's position. Before that, the position belongs to the goroutine that reads the feed for the
+// client.
 type Request struct {
 	client   Client
 	proto    resp.Protocol
@@ -29,7 +31,8 @@ type Request struct {
 // Client is the client that sends a Request.
 type Client interface {
 	ID() uint64
-	// Look calls find, which reads the feed. Then it answers the client or lets the client wait again. Look is called on its own goroutine.
+	// Look calls find, which reads the feed. Then it answers the client or lets the client wait
+	// again. Look is called on its own goroutine.
 	Look(find func() error)
 }
 
@@ -44,12 +47,14 @@ type nameRead struct {
 	last     mvcc.Revision // id of the last entry in out
 }
 
-// NewRequest returns a request without names. After count changes, a reply ends with the current revision.
+// NewRequest returns a request without names. After count changes, a reply ends with the current
+// revision.
 func NewRequest(client Client, count int, proto resp.Protocol) *Request {
 	return &Request{client: client, proto: proto, count: count, keyBytes: []byte(strconv.Itoa(count) + " " + strconv.Itoa(int(proto)))}
 }
 
-// Add adds a name to the request. text is the name as the client wrote it. The request keeps both without copying them.
+// Add adds a name to the request. text is the name as the client wrote it. The request keeps both
+// without copying them.
 func (q *Request) Add(name Name, text []byte) {
 	q.names = append(q.names, nameRead{Name: name, text: text})
 	q.keyBytes = append(append(strconv.AppendInt(append(q.keyBytes, ' '), int64(len(text)), 10), ' '), text...)
@@ -58,7 +63,9 @@ func (q *Request) Add(name Name, text []byte) {
 // Client returns the client that sent the request.
 func (q *Request) Client() Client { return q.client }
 
-// First reads the feed for a new call. It starts after the ids that the client passed. If these are the same as before, it starts after the changes that were already read for the client. stale allows ids of revisions that this node has yet to apply.
+// First reads the feed for a new call. It starts after the ids that the client passed. If these are
+// the same as before, it starts after the changes that were already read for the client. stale
+// allows ids of revisions that this node has yet to apply.
 func (l *Feed) First(q *Request, ids [][]byte, stale bool) error {
 	now, _ := l.Revisions()
 	for i := range q.names {
@@ -75,7 +82,8 @@ func (l *Feed) First(q *Request, ids [][]byte, stale bool) error {
 	return l.readAll(q)
 }
 
-// readAll reads the feed until each name of a request has enough changes for a reply, or has reached the end. The names share each block, so the feed is read once however many they are.
+// readAll reads the feed until each name of a request has enough changes for a reply, or has
+// reached the end. The names share each block, so the feed is read once however many they are.
 func (l *Feed) readAll(q *Request) error {
 	var r keyspace.ChangeReader
 	var e readBudget
@@ -105,7 +113,8 @@ func (l *Feed) readAll(q *Request) error {
 	return nil
 }
 
-// combinedRead returns the earliest position of some names, with options that cover what any of them needs.
+// combinedRead returns the earliest position of some names, with options that cover what any of
+// them needs.
 func combinedRead(names []*nameRead) *nameRead {
 	all := &nameRead{Name: Name{Keys: true}, readUpTo: names[0].readUpTo}
 	for _, v := range names {
@@ -128,7 +137,8 @@ func (l *Feed) budgetError(e *readBudget) error {
 	return nil
 }
 
-// find returns the next changes after the position of v, from the ring if it has them and otherwise from the store. It returns nil at the end of the feed.
+// find returns the next changes after the position of v, from the ring if it has them and otherwise
+// from the store. It returns nil at the end of the feed.
 func (l *Feed) find(r *keyspace.ChangeReader, v *nameRead) (*Block, error) {
 	if b := l.ring.Find(v.readUpTo, v.Prev); b != nil {
 		return b, nil
@@ -141,7 +151,8 @@ func (l *Feed) find(r *keyspace.ChangeReader, v *nameRead) (*Block, error) {
 	return b, nil
 }
 
-// collect adds the changes of a block that the name selects, and reports whether there are enough for a reply. It stops only at the end of a revision.
+// collect adds the changes of a block that the name selects, and reports whether there are enough
+// for a reply. It stops only at the end of a revision.
 func (v *nameRead) collect(b *Block, count int, e *readBudget) (enough bool) {
 	list := b.ChangesAfter(v.readUpTo)
 	for i := range list {
@@ -161,7 +172,9 @@ func (v *nameRead) collect(b *Block, count int, e *readBudget) (enough bool) {
 	return v.n >= count || len(v.out) >= replyBytesMax
 }
 
-// Reply returns the encoded reply with the changes that First or Client.Look has found, or nil if there is nothing to send. final is set if the call ends now in any case. Then names with the progress option get a progress entry even if no changes were found.
+// Reply returns the encoded reply with the changes that First or Client.Look has found, or nil if
+// there is nothing to send. final is set if the call ends now in any case. Then names with the
+// progress option get a progress entry even if no changes were found.
 func (l *Feed) Reply(q *Request, final bool) []byte {
 	reply := q.reply(final)
 	if final || reply != nil {
@@ -170,7 +183,9 @@ func (l *Feed) Reply(q *Request, final bool) []byte {
 	return reply
 }
 
-// reply returns the encoded reply with the changes that were found, or nil if there is nothing to send. A progress entry alone is sent only if final is set. reply then forgets these changes, and expects the client to continue after them.
+// reply returns the encoded reply with the changes that were found, or nil if there is nothing to
+// send. A progress entry alone is sent only if final is set. reply then forgets these changes, and
+// expects the client to continue after them.
 func (q *Request) reply(final bool) []byte {
 	n := 0
 	for i := range q.names {
@@ -211,7 +226,8 @@ func (v *nameRead) hasEntries(final bool) bool {
 	return v.n > 0 || final && v.Progress && v.readUpTo != v.lastID && v.readUpTo.Sub == math.MaxUint32
 }
 
-// copyAt returns a copy of the request for a client that has read the feed up to the position known.
+// copyAt returns a copy of the request for a client that has read the feed up to the position
+// known.
 func (q *Request) copyAt(known mvcc.Revision) *Request {
 	c := *q
 	c.names = make([]nameRead, len(q.names))
@@ -221,7 +237,8 @@ func (q *Request) copyAt(known mvcc.Revision) *Request {
 	return &c
 }
 
-// collect adds the changes of a block that the names of a waiting request select. It returns the reply, or nil if there is nothing to send.
+// collect adds the changes of a block that the names of a waiting request select. It returns the
+// reply, or nil if there is nothing to send.
 func (l *Feed) collect(q *Request, b *Block) (reply []byte) {
 	var e readBudget
 	for i := range q.names {

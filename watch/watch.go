@@ -1,4 +1,6 @@
-// Package watch serves the change feed to the clients of a node. One reader reads the newest changes once for all clients. Clients with equal requests share one reply. The package knows clients only through the interface Client, and does not handle their connections.
+// Package watch serves the change feed to the clients of a node. One reader reads the newest
+// changes once for all clients. Clients with equal requests share one reply. The package knows
+// clients only through the interface Client, and does not handle their connections.
 package watch
 
 import (
@@ -9,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Change is one change of a Block. Its encoded fields are in the Block's Text, in three parts: Head, Body and Old. A client gets one, two or all of the parts.
+// Change is one change of a Block. Its encoded fields are in the Block's Text, in three parts:
+// Head, Body and Old. A client gets one, two or all of the parts.
 type Change struct {
 	Rev           mvcc.Revision
 	Database      uint32
@@ -25,7 +28,8 @@ type Change struct {
 	OldFields              uint32 // number of fields in Old
 }
 
-// Block holds all changes of consecutive revisions, in order. It does not change once it is in a Ring.
+// Block holds all changes of consecutive revisions, in order. It does not change once it is in a
+// Ring.
 type Block struct {
 	After        mvcc.Revision // the block begins with the first change after this revision
 	To           uint64        // the block ends with the last change of this main revision
@@ -47,7 +51,8 @@ func (b *Block) ChangesAfter(rev mvcc.Revision) []Change {
 	return b.List[sort.Search(len(b.List), func(i int) bool { return b.List[i].Rev.Compare(rev) > 0 }):]
 }
 
-// Ring holds the newest changes of the feed without a gap, up to Capacity bytes. Clients that need older changes read the store. Any goroutine may use a Ring.
+// Ring holds the newest changes of the feed without a gap, up to Capacity bytes. Clients that need
+// older changes read the store. Any goroutine may use a Ring.
 type Ring struct {
 	Capacity int // bytes
 
@@ -71,7 +76,8 @@ func (r *Ring) End() uint64 {
 	return r.end
 }
 
-// Add appends a block, which must directly follow the last one. If the ring then exceeds Capacity, Add removes the oldest blocks. It removes the new block too if that block alone exceeds Capacity.
+// Add appends a block, which must directly follow the last one. If the ring then exceeds Capacity,
+// Add removes the oldest blocks. It removes the new block too if that block alone exceeds Capacity.
 func (r *Ring) Add(b *Block) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,7 +94,8 @@ func (r *Ring) Add(b *Block) {
 	r.blocks = r.blocks[gone:]
 }
 
-// Find returns the block with the first change after a revision. It returns nil if the ring does not have that change, or if needOldValues is set and the block has no previous values.
+// Find returns the block with the first change after a revision. It returns nil if the ring does
+// not have that change, or if needOldValues is set and the block has no previous values.
 func (r *Ring) Find(after mvcc.Revision, needOldValues bool) *Block {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// block returns a block of these changes: "db:key" changes a key, "db" a whole database, and "db/db" exchanges two databases.
+// block returns a block of these changes: "db:key" changes a key, "db" a whole database, and
+// "db/db" exchanges two databases.
 func block(after, to uint64, changes ...string) *Block {
 	b := &Block{After: mvcc.Revision{Main: after, Sub: math.MaxUint32}, To: to}
 	for i, text := range changes {
@@ -81,7 +82,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestRing compares a ring with a list of all blocks that it was ever given. Find must return the right block, and must find the newest ones.
+// TestRing compares a ring with a list of all blocks that it was ever given. Find must return the
+// right block, and must find the newest ones.
 func TestRing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	r := Ring{Capacity: 5000}

@@ -36,7 +36,9 @@ type result struct {
 
 func (r result) perSecond() float64 { return float64(r.Requests) / r.Seconds }
 
-// generator is a set of RESP clients, each with one request in flight, on their own connections or on shared ones. The job selects the kind. Clients and servers share the CPUs, so the cheapest generator is best, and the ring is the cheapest.
+// generator is a set of RESP clients, each with one request in flight, on their own connections or
+// on shared ones. The job selects the kind. Clients and servers share the CPUs, so the cheapest
+// generator is best, and the ring is the cheapest.
 type generator struct {
 	job          job
 	wait         bool          // for one replica, after every write
@@ -66,7 +68,8 @@ func (g generator) repliesPerRequest() int {
 	return 1
 }
 
-// connections returns the number of connections that the job asks for, or one per client. WAIT blocks all later commands on its connection, so it needs one per client.
+// connections returns the number of connections that the job asks for, or one per client. WAIT
+// blocks all later commands on its connection, so it needs one per client.
 func (g generator) connections() int {
 	if g.job.conns == 0 || g.wait {
 		return g.job.clients

@@ -30,7 +30,8 @@ func serve(t *testing.T, answer func(n int, request []string) string) *node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	s := &node{t: t, addr: l.Addr().String(), answer: answer, requests: map[string]int{}, keys: map[string]bool{}, values: map[string]bool{}}
+	s := &node{t: t, addr: l.Addr().String(), answer: answer, requests: map[string]int{}, keys: map[string]bool{},
+		values: map[string]bool{}}
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -90,7 +91,8 @@ func each(t *testing.T, test func(t *testing.T, by string, conns int)) {
 	}
 }
 
-// TestGenerators checks that all generators send the same requests, and count answers and refusals as the server does.
+// TestGenerators checks that all generators send the same requests, and count answers and refusals
+// as the server does.
 func TestGenerators(t *testing.T) {
 	value := strings.Repeat("v", valueBytes)
 	for _, c := range []struct {
@@ -126,7 +128,8 @@ func TestGenerators(t *testing.T) {
 				var s *node
 				var r result
 				sent := 0
-				for seconds := 100 * time.Millisecond; sent < clients && seconds < time.Minute; seconds *= 4 { // on a busy machine the first may pass without a request
+				// on a busy machine the first may pass without a request
+				for seconds := 100 * time.Millisecond; sent < clients && seconds < time.Minute; seconds *= 4 {
 					s = serve(t, c.answer)
 					j := job{write: c.write, addr: s.addr, clients: clients, keys: keys, conns: conns, generator: by, seconds: seconds}
 					var err error

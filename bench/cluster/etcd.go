@@ -16,10 +16,12 @@ import (
 const (
 	peerPortOffset = 10000 // difference between etcd's client port and its peer port
 	// Defaults, except for a quota that a long run does not reach.
-	etcdCommand = "etcd --data-dir {dir} --initial-cluster-state new --initial-cluster-token bench --quota-backend-bytes 8589934592 --log-level warn"
+	etcdCommand = "etcd --data-dir {dir} --initial-cluster-state new --initial-cluster-token bench --quota-backend-bytes 8589934592 " +
+		"--log-level warn"
 )
 
-// etcd is a group of three etcd nodes. A separate program, etcdload, generates the load, so that etcd's client library stays out of this module.
+// etcd is a group of three etcd nodes. A separate program, etcdload, generates the load, so that
+// etcd's client library stays out of this module.
 type etcd struct {
 	*trio
 	generator string // the binary
@@ -44,7 +46,8 @@ func formEtcd(o options, base string) (contender, error) {
 	for i, port := range e.ports {
 		client, peer := "http://127.0.0.1:"+strconv.Itoa(port), "http://127.0.0.1:"+strconv.Itoa(port+peerPortOffset)
 		err := e.start(etcdCommand, false, "--name", "n"+strconv.Itoa(i+1), "--initial-cluster", strings.Join(members, ","),
-			"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer)
+			"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls",
+			peer)
 		if err != nil {
 			e.kill()
 			return nil, err
@@ -133,7 +136,8 @@ func (e etcd) run(j job) (result, error) {
 }
 
 func (e etcd) load(what string, j job) (r result, err error) {
-	out, err := exec.Command(e.generator, "-client", e.client, "-test", what, "-addr", j.addr, "-clients", strconv.Itoa(j.clients), "-conns", strconv.Itoa(j.conns),
+	out, err := exec.Command(e.generator, "-client", e.client, "-test", what, "-addr", j.addr, "-clients", strconv.Itoa(j.clients),
+		"-conns", strconv.Itoa(j.conns),
 		"-keys", strconv.Itoa(j.keys), "-seconds", fmt.Sprint(j.seconds.Seconds()), "-bytes", strconv.Itoa(valueBytes)).Output()
 	var failed *exec.ExitError
 	if errors.As(err, &failed) {

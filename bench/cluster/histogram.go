@@ -11,8 +11,8 @@ const (
 	buckets  = (topBits - stepBits) << stepBits
 )
 
-// histogram counts latencies without allocating. Below 256 ns each nanosecond has a bucket. Above that, each power of two is divided into 128
-// buckets.
+// histogram counts latencies without allocating. Below 256 ns each nanosecond has a bucket. Above
+// that, each power of two is divided into 128 buckets.
 //
 //	latency  0 .. 255 ns: bucket 0 .. 255
 //	latency  256, 257 ns: bucket 256; 258, 259: bucket 257; 510, 511: bucket 383
@@ -39,7 +39,8 @@ func floor(bucket int) time.Duration {
 	return time.Duration(bucket-shift<<stepBits) << shift
 }
 
-// at returns the quantile q, 0 to 1, as the middle of its bucket. It takes the same rank as load.Latencies.
+// at returns the quantile q, 0 to 1, as the middle of its bucket. It takes the same rank as
+// load.Latencies.
 func (h *histogram) at(q float64) time.Duration {
 	rank := min(int(q*float64(h.total)), h.total-1)
 	for i, n := range h.counts {

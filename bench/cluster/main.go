@@ -1,5 +1,5 @@
-// Cluster runs the same load against three nodes of this server, of etcd and of redis-server, in turn on the same disk. It prints the ratios
-// of the medians. Above 1, redoubt is faster.
+// Cluster runs the same load against three nodes of this server, of etcd and of redis-server, in
+// turn on the same disk. It prints the ratios of the medians. Above 1, redoubt is faster.
 //
 //	make bench-cluster
 //	go run ./bench/cluster -seconds 2 -runs 1 -clients 50 -tests write
@@ -9,9 +9,11 @@
 //	go run ./bench/cluster -clients 50 -conns 0,1
 //	go run ./bench/cluster -against redoubt=/tmp/before -seconds 0.5 -runs 20
 //
-// Every client has one request in flight: a SET or GET for this server, a Put or linearizable Range for etcd. For Redis a write is a SET with
-// WAIT 1, sent together, so that it is on two nodes. Redis' reads return what the node has, without a guarantee, so they are only for
-// orientation. The generator of the load runs on the same machine as the nodes, so its cost matters: see clients.go and etcdload.
+// Every client has one request in flight: a SET or GET for this server, a Put or linearizable Range
+// for etcd. For Redis a write is a SET with WAIT 1, sent together, so that it is on two nodes.
+// Redis' reads return what the node has, without a guarantee, so they are only for orientation. The
+// generator of the load runs on the same machine as the nodes, so its cost matters: see clients.go
+// and etcdload.
 package main
 
 import (
@@ -90,12 +92,14 @@ func parse() options {
 	flag.IntVar(&o.runs, "runs", 3, "runs of each, in turn; the median counts")
 	flag.Float64Var(&seconds, "seconds", 5, "how long a run takes")
 	flag.IntVar(&o.keys, "keys", 20_000, "keys that are written and read")
-	flag.StringVar(&o.etcd, "etcd-client", "own", "what etcd's clients are: own, etcd's client library for Go, or raw, gRPC with nothing in between")
+	flag.StringVar(&o.etcd, "etcd-client", "own",
+		"what etcd's clients are: own, etcd's client library for Go, or raw, gRPC with nothing in between")
 	flag.BoolVar(&o.asEtcd, "as-etcd", false, "measure this server at its etcd-port, with the same client as etcd")
 	flag.StringVar(&o.generator, "generator", generators()[0], "what the clients of Redis' protocol are: "+strings.Join(generators(), ", "))
 	flag.StringVar(&clients, "clients", "1,50,200", "clients at once")
 	flag.StringVar(&conns, "conns", "0", "connections that the clients share, as goroutines of one program may; 0: one each")
-	flag.StringVar(&tests, "tests", "write,read", "write, read, and with -as-etcd event: from a Put until each client has it from its watch")
+	flag.StringVar(&tests, "tests", "write,read",
+		"write, read, and with -as-etcd event: from a Put until each client has it from its watch")
 	flag.StringVar(&where, "where", "leader,follower", "the nodes that are asked")
 	flag.StringVar(&against, "against", "etcd,redis", "what to compare with; redoubt=FILE is another build of this server")
 	flag.StringVar(&o.dir, "dir", "", "a folder on the disk to measure; empty is the system's for temporary files")
@@ -159,7 +163,8 @@ func run(o options) error {
 		for _, where := range o.where {
 			for _, clients := range o.clients {
 				for _, conns := range o.conns {
-					if err := row(o, groups, test, where, job{write: test == "write", event: test == "event", clients: clients, conns: conns}); err != nil {
+					if err := row(o, groups, test, where, job{write: test == "write", event: test == "event", clients: clients,
+						conns: conns}); err != nil {
 						return err
 					}
 				}
@@ -170,7 +175,8 @@ func run(o options) error {
 	return nil
 }
 
-// describeClients describes the clients, because the CPU time that they use is not available to the nodes.
+// describeClients describes the clients, because the CPU time that they use is not available to the
+// nodes.
 func (o options) describeClients() string {
 	says := "Clients of Redis' protocol: " + map[string]string{
 		byRing: "one thread for all, by io_uring.", byThread: "one thread for all.", byGoroutines: "a goroutine each.",
@@ -279,7 +285,8 @@ func show(o options, got map[string][]result, test, where string, j job) {
 	if len(to) == 0 {
 		to = []string{""}
 	}
-	fmt.Printf("| %s | %s | %d | %s | %s | %s | %s | %s | %s |\n", test, where, j.clients, conns, strings.Join(rates, " | "), strings.Join(to, " | "),
+	fmt.Printf("| %s | %s | %d | %s | %s | %s | %s | %s | %s |\n", test, where, j.clients, conns, strings.Join(rates, " | "),
+		strings.Join(to, " | "),
 		strings.Join(p50, " / "), strings.Join(p99, " / "), strings.Join(cost, " / "))
 	for _, line := range failed {
 		fmt.Fprintln(os.Stderr, line)

@@ -43,7 +43,8 @@ func newTrio(base, name string) (*trio, error) {
 	return t, nil
 }
 
-// start starts the next node. Launch can tell when this server or Redis is ready, by the log. For others, ready is false.
+// start starts the next node. Launch can tell when this server or Redis is ready, by the log. For
+// others, ready is false.
 func (t *trio) start(command string, ready bool, more ...string) error {
 	i := len(t.srvs)
 	s, err := process.Launch(command, t.ports[i], t.dirs[i], more...)

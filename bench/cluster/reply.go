@@ -15,7 +15,9 @@ type parsedReply struct {
 	number  int64 // an integer
 }
 
-// parseReply parses the first reply in b and returns its length, or 0 if it is incomplete. It knows only the kinds of replies to SET, GET and WAIT, and keeps no reference to b. test/wire reads all kinds, but allocates memory.
+// parseReply parses the first reply in b and returns its length, or 0 if it is incomplete. It knows
+// only the kinds of replies to SET, GET and WAIT, and keeps no reference to b. test/wire reads all
+// kinds, but allocates memory.
 func parseReply(b []byte) (a parsedReply, size int, err error) {
 	if len(b) == 0 {
 		return a, 0, nil

@@ -101,7 +101,8 @@ func TestHistogram(t *testing.T) {
 	}
 }
 
-// TestHistogramBuckets checks that buckets follow one another without gaps, and that the last one takes all longer latencies.
+// TestHistogramBuckets checks that buckets follow one another without gaps, and that the last one
+// takes all longer latencies.
 func TestHistogramBuckets(t *testing.T) {
 	for i := range buckets {
 		if low, high := bucket(floor(i)), bucket(floor(i+1)-1); low != i || high != i {

@@ -28,11 +28,13 @@ func generators() []string {
 	return []string{byThread, byGoroutines}
 }
 
-// thread runs all clients in one loop over epoll, and allocates nothing while the clock runs. Without a ring, a request costs it a read, a write and
-// a part of an epoll_wait. The next request of a client is sent as soon as the reply is read.
+// thread runs all clients in one loop over epoll, and allocates nothing while the clock runs.
+// Without a ring, a request costs it a read, a write and a part of an epoll_wait. The next request
+// of a client is sent as soon as the reply is read.
 //
-// With a ring, one system call reads all replies that have arrived, and another sends the clients' next requests, which costs a third of that. The
-// requests reach the server together, like those of clients on other machines that were answered together.
+// With a ring, one system call reads all replies that have arrived, and another sends the clients'
+// next requests, which costs a third of that. The requests reach the server together, like those of
+// clients on other machines that were answered together.
 func (g generator) thread() (result, error) {
 	t, err := newThread(g)
 	if err != nil {
@@ -69,8 +71,8 @@ type thread struct {
 	lastErrReply error
 }
 
-// conn is a connection of one client, or of several that share it. Each client sends its next request when it has its reply, without waiting for the
-// others.
+// conn is a connection of one client, or of several that share it. Each client sends its next
+// request when it has its reply, without waiting for the others.
 type conn struct {
 	fd       int
 	sentAt   []time.Duration // when each request in flight was sent, relative to the start; a ring buffer
@@ -109,7 +111,8 @@ func newThread(g generator) (t *thread, err error) {
 	return t, nil
 }
 
-// dial connects, and removes the socket from Go's own poller, which would otherwise wake for every reply too.
+// dial connects, and removes the socket from Go's own poller, which would otherwise wake for every
+// reply too.
 func dial(addr string) (fd int, err error) {
 	c, err := net.DialTimeout("tcp", addr, replyMax)
 	if err != nil {
@@ -185,9 +188,12 @@ func (t *thread) run(start time.Time) error {
 	return nil
 }
 
-// wait is epoll_wait(2). The call is hidden from Go's scheduler, which would otherwise wake a thread every 100 us to check on this one, on a CPU that the servers need. A signal from the scheduler interrupts the call.
+// wait is epoll_wait(2). The call is hidden from Go's scheduler, which would otherwise wake a
+// thread every 100 us to check on this one, on a CPU that the servers need. A signal from the
+// scheduler interrupts the call.
 func (t *thread) wait(events []unix.EpollEvent, limit time.Duration) (int, error) {
-	n, _, err := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(t.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), uintptr(limit.Milliseconds()+1), 0, 0)
+	n, _, err := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(t.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)),
+		uintptr(limit.Milliseconds()+1), 0, 0)
 	switch err {
 	case 0:
 		return int(n), nil
@@ -334,8 +340,8 @@ func (t *thread) answered(c *conn, now time.Duration, refused error) {
 	t.appendRequest(c, now)
 }
 
-// parseReplies returns the length of all replies to the first request, or 0 if they are incomplete. It starts from the beginning each time, since replies
-// hardly ever arrive in pieces.
+// parseReplies returns the length of all replies to the first request, or 0 if they are incomplete.
+// It starts from the beginning each time, since replies hardly ever arrive in pieces.
 func (t *thread) parseReplies(b []byte) (refused error, size int, err error) {
 	for i := range t.g.repliesPerRequest() {
 		a, n, err := parseReply(b[size:])

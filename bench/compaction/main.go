@@ -1,5 +1,5 @@
-// Compaction measures how the removal of superseded versions affects a client. It compares the latency of SETs in a quiet server and while a
-// million versions are compacted.
+// Compaction measures how the removal of superseded versions affects a client. It compares the
+// latency of SETs in a quiet server and while a million versions are compacted.
 //
 //	make bench-compaction
 //	go run ./bench/compaction -keys 100000 -versions 11
@@ -60,7 +60,8 @@ func run(o options) error {
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, srv.Tail())
 	}
-	fmt.Printf("%d keys, %d superseded versions, written in %.1f s; disk %d MiB\n", o.keys, o.keys*(o.versions-1), took.Seconds(), load.DiskUsage(srv.Dir)>>20)
+	fmt.Printf("%d keys, %d superseded versions, written in %.1f s; disk %d MiB\n",
+		o.keys, o.keys*(o.versions-1), took.Seconds(), load.DiskUsage(srv.Dir)>>20)
 
 	quiet, err := measure(srv, o, after(o.window))
 	if err != nil {
@@ -87,7 +88,8 @@ func after(d time.Duration) <-chan struct{} {
 	return done
 }
 
-// compact requests compaction up to the current revision. The first channel is closed when it finishes; the second then receives its duration.
+// compact requests compaction up to the current revision. The first channel is closed when it
+// finishes; the second then receives its duration.
 func compact(srv *process.Server, o options) (<-chan struct{}, <-chan time.Duration, error) {
 	c, err := wire.Dial(srv.Addr, replyMax)
 	if err != nil {
@@ -159,7 +161,8 @@ func measure(srv *process.Server, o options, until <-chan struct{}) (load.Latenc
 }
 
 func show(phase string, l load.Latencies) {
-	fmt.Printf("%-7s %7d SETs  p50 %s  p90 %s  p99 %s  p99.9 %s  max %s\n", phase, len(l), us(l.At(0.5)), us(l.At(0.9)), us(l.At(0.99)), us(l.At(0.999)), us(l.At(1)))
+	fmt.Printf("%-7s %7d SETs  p50 %s  p90 %s  p99 %s  p99.9 %s  max %s\n", phase, len(l), us(l.At(0.5)), us(l.At(0.9)), us(l.At(0.99)),
+		us(l.At(0.999)), us(l.At(1)))
 }
 
 func us(d time.Duration) string { return fmt.Sprintf("%d us", d.Microseconds()) }

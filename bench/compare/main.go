@@ -1,4 +1,7 @@
-// Compare runs redis-benchmark alternately against redis-server (with an fsync before every reply) and against redoubt, on the same disk, and prints the ratios of the medians. A ratio above 1 means that redoubt is faster. The speed of a virtual machine can vary by a factor of two, so the table also shows the server's CPU time per request, which varies less.
+// Compare runs redis-benchmark alternately against redis-server (with an fsync before every reply)
+// and against redoubt, on the same disk, and prints the ratios of the medians. A ratio above 1
+// means that redoubt is faster. The speed of a virtual machine can vary by a factor of two, so the
+// table also shows the server's CPU time per request, which varies less.
 //
 //	make bench
 //	go run ./bench/compare -runs 5 -tests SET -pipelines 1,16
@@ -146,7 +149,8 @@ func start(name, command, base string, more ...string) (contender, error) {
 	return c, err
 }
 
-// measureRow measures both servers with one test and pipeline depth, in the order A B A B. It skips a server that does not support the command.
+// measureRow measures both servers with one test and pipeline depth, in the order A B A B. It skips
+// a server that does not support the command.
 func measureRow(o options, pair [2]contender, test test, pipeline int) error {
 	var size [2]int
 	var got [2][]result
@@ -173,7 +177,8 @@ func measureRow(o options, pair [2]contender, test test, pipeline int) error {
 		err = runs()
 	} else {
 		took := time.Duration(2 * o.seconds * float64(o.runs) * float64(time.Second))
-		err = load.Profile(o.metricsPort, took, filepath.Join(o.profile, fmt.Sprintf("%s-%d.prof", strings.ToLower(test.name), pipeline)), runs)
+		err = load.Profile(o.metricsPort, took, filepath.Join(o.profile, fmt.Sprintf("%s-%d.prof", strings.ToLower(test.name), pipeline)),
+			runs)
 	}
 	if err != nil {
 		return err
@@ -182,7 +187,8 @@ func measureRow(o options, pair [2]contender, test test, pipeline int) error {
 	return nil
 }
 
-// runAlternating runs a test several times on each server, with the given number of requests. A count of 0 skips that server.
+// runAlternating runs a test several times on each server, with the given number of requests. A
+// count of 0 skips that server.
 func runAlternating(o options, pair [2]contender, test test, pipeline int, requests [2]int) (got [2][]result, err error) {
 	for range o.runs {
 		for i, c := range pair {
@@ -233,7 +239,8 @@ func formatRow(test test, pipeline int, got [2][]result) string {
 		cost[0], cost[1], ratio(func(r result) float64 { return r.cpuSeconds }), p50[0], p50[1], p99[0], p99[1])
 }
 
-// measureSingleClient measures one client without pipelining, and compares it with a bare fdatasync.
+// measureSingleClient measures one client without pipelining, and compares it with a bare
+// fdatasync.
 func measureSingleClient(o options, pair [2]contender, base string) error {
 	var p50, cost [2]float64
 	var bare [2]time.Duration
@@ -256,13 +263,14 @@ func measureSingleClient(o options, pair [2]contender, base string) error {
 		}
 	}
 	sync := float64(bare[0].Microseconds())
-	fmt.Printf("\nOne client, SET, p50: redis %.0f us, redoubt %.0f us; one fdatasync %.0f us (in place: %d us); to reach: %.0f us. Processor: redis %.0f us, redoubt %.0f us.\n",
+	fmt.Printf("\nOne client, SET, p50: redis %.0f us, redoubt %.0f us; one fdatasync %.0f us (in place: %d us); to reach: %.0f us. "+
+		"Processor: redis %.0f us, redoubt %.0f us.\n",
 		p50[0], p50[1], sync, bare[1].Microseconds(), max(1.5*sync, sync+100), cost[0], cost[1])
 	return nil
 }
 
-// fdatasync returns the median time of one small write and its fdatasync, at the end of a file or in the middle of a
-// preallocated one.
+// fdatasync returns the median time of one small write and its fdatasync, at the end of a file or
+// in the middle of a preallocated one.
 func fdatasync(path string, grow bool) (time.Duration, error) {
 	const rounds, record = 2000, 128
 	f, err := os.Create(path)
@@ -300,7 +308,8 @@ type result struct {
 	p50, p99   float64 // milliseconds
 }
 
-// median returns the run with the median rate, combined with the median CPU time, which may come from another run. Other load on the machine hardly affects CPU time.
+// median returns the run with the median rate, combined with the median CPU time, which may come
+// from another run. Other load on the machine hardly affects CPU time.
 func median(r []result) result {
 	middle := func(by func(result) float64) result {
 		s := slices.Clone(r)

@@ -38,7 +38,8 @@ func scriptTests(goals map[int]float64) []test {
 	}
 	release := call("EVALSHA_RELEASE", releaseScript, lockPrefix, "token")
 	release.randomRange, release.before = scriptLocks, acquireLocks
-	return []test{call("EVALSHA_INCR", counterScript, "bench:counter:"), release, call("EVALSHA_BUCKET", limiterScript, "bench:bucket:", "100", "10")}
+	return []test{call("EVALSHA_INCR", counterScript, "bench:counter:"), release, call("EVALSHA_BUCKET", limiterScript, "bench:bucket:",
+		"100", "10")}
 }
 
 func loadScript(script string) func(string) error {

@@ -27,7 +27,8 @@ func streamTests(goals map[int]float64) []test {
 	return []test{
 		{name: "XADD", group: "streams", goals: goals, before: deleteKey(streamKey),
 			command: entry(nil, streamKey, 123_456)},
-		{name: "XREAD_100", group: "streams", goals: goals, calibrationRequests: hotCalibrationRequests, needs: []string{"XADD"}, setup: fillStream("bench:entries", streamEntries),
+		{name: "XREAD_100", group: "streams", goals: goals, calibrationRequests: hotCalibrationRequests, needs: []string{"XADD"},
+			setup:   fillStream("bench:entries", streamEntries),
 			command: []string{"XREAD", "COUNT", "100", "STREAMS", "bench:entries", "0"}},
 		{name: "XREADGROUP_XACK", group: "streams", goals: goals, needs: []string{"XADD", "XACK"}, before: fillQueue, driver: workers},
 	}
@@ -36,12 +37,15 @@ func streamTests(goals map[int]float64) []test {
 // fillStream returns a function that adds n entries to a stream.
 func fillStream(key string, n int) func(string) error {
 	return func(addr string) error {
-		_, err := load.Each(load.Options{Addr: addr, Connections: 4, Pipeline: 256}, n, func(dst []string, i int) []string { return entry(dst, key, i) })
+		_, err := load.Each(load.Options{Addr: addr, Connections: 4, Pipeline: 256}, n, func(dst []string, i int) []string {
+			return entry(dst, key, i)
+		})
 		return err
 	}
 }
 
-// fillQueue creates a stream with one entry for every two requests, and a consumer group that has read none of them.
+// fillQueue creates a stream with one entry for every two requests, and a consumer group that has
+// read none of them.
 func fillQueue(addr string, requests int) error {
 	if err := errors.Join(remove(addr, streamKey), fillStream(streamKey, requests/2)(addr)); err != nil {
 		return err
@@ -55,7 +59,8 @@ func fillQueue(addr string, requests int) error {
 	return err
 }
 
-// workers read entries one by one and acknowledge them. redis-benchmark cannot do that, because it ignores the content of replies. With pipelining, a worker reads one entry per pipeline slot.
+// workers read entries one by one and acknowledge them. redis-benchmark cannot do that, because it
+// ignores the content of replies. With pipelining, a worker reads one entry per pipeline slot.
 func workers(addr string, clients, pipeline, requests int) (result, error) {
 	var all sync.WaitGroup
 	errs, took := make([]error, clients), make([]load.Latencies, clients)
@@ -117,7 +122,9 @@ func work(addr, name string, pipeline, n int) (took load.Latencies, err error) {
 			return nil
 		})
 		if err == nil {
-			err = exchange(func(i int) []string { return []string{"XACK", streamKey, streamGroup, ids[i]} }, func(int, wire.Reply) error { return nil })
+			err = exchange(func(i int) []string { return []string{"XACK", streamKey, streamGroup, ids[i]} }, func(int, wire.Reply) error {
+				return nil
+			})
 		}
 		if err != nil {
 			return took, err

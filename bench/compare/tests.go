@@ -33,13 +33,15 @@ type test struct {
 	calibrationRequests int
 	goals               map[int]float64 // ratios to reach, by pipeline
 
-	// before prepares the data for a run of the given size. redis-benchmark pops whatever is there, and popping from an empty key is cheap.
+	// before prepares the data for a run of the given size. redis-benchmark pops whatever is there,
+	// and popping from an empty key is cheap.
 	before func(addr string, requests int) error
 	setup  func(addr string) error                                            // creates the data that all runs read
 	driver func(addr string, clients, pipeline, requests int) (result, error) // replaces redis-benchmark
 }
 
-// tests returns all tests. Pushes and pops use redis-benchmark's built-in tests. Ranges do not, because the built-in test would refill the list for every run.
+// tests returns all tests. Pushes and pops use redis-benchmark's built-in tests. Ranges do not,
+// because the built-in test would refill the list for every run.
 func tests() []test {
 	set := map[int]float64{1: 1.0, 16: 1.2, 64: 1.2}
 	get := map[int]float64{1: 1.0, 16: 1.1, 64: 1.2}
@@ -61,14 +63,18 @@ func tests() []test {
 		{name: "ZPOPMIN", group: "writes", goals: write, needs: []string{"ZADD"}, before: fillCollection("myzset", "ZADD")},
 		{name: "LRANGE_100", group: "lrange", goals: lrange, command: []string{"LRANGE", "bench:list", "0", "99"}, setup: list},
 		{name: "LRANGE_600", group: "lrange", goals: lrange, command: []string{"LRANGE", "bench:list", "0", "599"}, setup: list},
-		{name: "HGETALL_1000", group: "hot", goals: hot, command: []string{"HGETALL", "bench:hash"}, calibrationRequests: hotCalibrationRequests,
-			setup: collection(hotFields, "HSET", "bench:hash", false, true)},
-		{name: "ZRANGE_10000", group: "hot", goals: hot, command: []string{"ZRANGE", "bench:zset", "0", "-1"}, calibrationRequests: hotCalibrationRequests,
-			setup: collection(hotItems, "ZADD", "bench:zset", true, false)},
-		{name: "SMEMBERS_10000", group: "hot", goals: hot, command: []string{"SMEMBERS", "bench:set"}, calibrationRequests: hotCalibrationRequests,
-			setup: collection(hotItems, "SADD", "bench:set", false, false)},
-		{name: "ZRANK_1000000", group: "hot", goals: hot, command: []string{"ZRANK", "bench:ranks", "key:__rand_int__"}, randomRange: hotRanks,
-			setup: collection(hotRanks, "ZADD", "bench:ranks", true, false)},
+		{name: "HGETALL_1000", group: "hot", goals: hot, command: []string{"HGETALL", "bench:hash"},
+			calibrationRequests: hotCalibrationRequests,
+			setup:               collection(hotFields, "HSET", "bench:hash", false, true)},
+		{name: "ZRANGE_10000", group: "hot", goals: hot, command: []string{"ZRANGE", "bench:zset", "0", "-1"},
+			calibrationRequests: hotCalibrationRequests,
+			setup:               collection(hotItems, "ZADD", "bench:zset", true, false)},
+		{name: "SMEMBERS_10000", group: "hot", goals: hot, command: []string{"SMEMBERS", "bench:set"},
+			calibrationRequests: hotCalibrationRequests,
+			setup:               collection(hotItems, "SADD", "bench:set", false, false)},
+		{name: "ZRANK_1000000", group: "hot", goals: hot, command: []string{"ZRANK", "bench:ranks", "key:__rand_int__"},
+			randomRange: hotRanks,
+			setup:       collection(hotRanks, "ZADD", "bench:ranks", true, false)},
 	}
 	all = append(all, streamTests(write)...)
 	all = append(all, scriptTests(write)...)
@@ -184,7 +190,8 @@ func list(addr string) error {
 	return errors.Join(remove(addr, "bench:list"), collection(listItems, "RPUSH", "bench:list", false, false)(addr))
 }
 
-// collection adds elements "key:000000000017" to a key, with scores or values if the command needs them.
+// collection adds elements "key:000000000017" to a key, with scores or values if the command needs
+// them.
 func collection(n int, command, key string, scores, values bool) func(string) error {
 	const at = 100 // elements per command
 	return func(addr string) error {

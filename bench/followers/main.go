@@ -1,4 +1,7 @@
-// Followers measures how much consumers of the change feed slow down concurrent writers. The same number of clients is connected all the time, and they alternate between being idle and consuming. The program prints the write rate with consumers divided by the rate with idle clients, averaged over all rounds. The clients share the CPUs with the server, so it also prints their CPU use.
+// Followers measures how much consumers of the change feed slow down concurrent writers. The same
+// number of clients is connected all the time, and they alternate between being idle and consuming.
+// The program prints the write rate with consumers divided by the rate with idle clients, averaged
+// over all rounds. The clients share the CPUs with the server, so it also prints their CPU use.
 //
 //	go run ./bench/followers -followers 100
 package main
@@ -55,7 +58,8 @@ func run(o *options) error {
 		return err
 	}
 	defer srv.Kill()
-	writers := exec.Command("redis-benchmark", "-p", strconv.Itoa(srv.Port), "-t", "SET", "-P", o.pipeline, "-c", "50", "-n", endless, "-d", "64", "-r", "100000", "-q")
+	writers := exec.Command("redis-benchmark", "-p", strconv.Itoa(srv.Port), "-t", "SET", "-P", o.pipeline, "-c", "50", "-n", endless,
+		"-d", "64", "-r", "100000", "-q")
 	if err := writers.Start(); err != nil {
 		return err
 	}

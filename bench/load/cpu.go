@@ -9,7 +9,9 @@ import (
 
 const ticksPerSecond = 100 // of /proc/PID/stat, on every Linux
 
-// CPUSeconds returns the user and system CPU time of the processes, or 0 if the system does not report it. The resolution is 10 ms. Child processes, such as those in which Redis rewrites its AOF, are not included.
+// CPUSeconds returns the user and system CPU time of the processes, or 0 if the system does not
+// report it. The resolution is 10 ms. Child processes, such as those in which Redis rewrites its
+// AOF, are not included.
 func CPUSeconds(pids ...int) (seconds float64) {
 	for _, pid := range pids {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))

@@ -1,4 +1,5 @@
-// Package load writes keys and elements to a server as fast as it accepts them, and measures latencies. The benchmarks share it.
+// Package load writes keys and elements to a server as fast as it accepts them, and measures
+// latencies. The benchmarks share it.
 package load
 
 import (
@@ -76,8 +77,8 @@ func fill(o Options, from, to int) error {
 	return nil
 }
 
-// Each sends the commands 0 .. n-1, a part on each connection, and returns how long it took. The function appends a command's words to dst. Several
-// goroutines call it at once.
+// Each sends the commands 0 .. n-1, a part on each connection, and returns how long it took. The
+// function appends a command's words to dst. Several goroutines call it at once.
 func Each(o Options, n int, command func(dst []string, i int) []string) (time.Duration, error) {
 	began := time.Now()
 	errs := make([]error, o.Connections)

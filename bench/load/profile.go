@@ -15,7 +15,8 @@ func ProfileArgs(port int) []string {
 	return []string{"--metrics-port", strconv.Itoa(port), "--enable-debug-command", "local"}
 }
 
-// Profile makes a server record a CPU profile while work runs, and writes it to a file. The server profiles whole seconds, so this takes at least one.
+// Profile makes a server record a CPU profile while work runs, and writes it to a file. The server
+// profiles whole seconds, so this takes at least one.
 func Profile(port int, took time.Duration, file string, work func() error) error {
 	done := make(chan error, 1)
 	go func() {

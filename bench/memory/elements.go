@@ -15,7 +15,10 @@ const (
 	streamGoal   = 1.5
 )
 
-// elements loads each collection, or the one that -shape names, into both servers and compares their memory: total resident memory, and the increase over an empty server. The total is what a machine must provide. The increase shows the cost of one element, and the ratio that large collections approach.
+// elements loads each collection, or the one that -shape names, into both servers and compares
+// their memory: total resident memory, and the increase over an empty server. The total is what a
+// machine must provide. The increase shows the cost of one element, and the ratio that large
+// collections approach.
 func elements(o options) error {
 	base, err := os.MkdirTemp(o.dir, "redoubt-memory-")
 	if err != nil {
@@ -26,7 +29,8 @@ func elements(o options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("Resident, MiB: all, anonymous + of files. Above empty: bytes of each of %d, less what the server takes without a key.\n\n", o.keys)
+	fmt.Printf("Resident, MiB: all, anonymous + of files. Above empty: bytes of each of %d, less what the server takes without a key.\n\n",
+		o.keys)
 	fmt.Println("| shape | redis-server | redoubt, compacted | ratio | above empty: redis | redoubt | ratio | to reach |")
 	fmt.Println("|---|---|---|---|---|---|---|---|")
 	for _, s := range shapes {
@@ -92,5 +96,6 @@ func tableRow(s shape, n int, redis, ours sample) string {
 		return fmt.Sprintf("%d, %d + %d", mib(f.total()), mib(f.anonymous), mib(f.file))
 	}
 	return fmt.Sprintf("| %s | %s | %s | %.2f | %.1f | %.1f | %.2f | %.1f |", s.name, cell(redis.full), cell(ours.full),
-		float64(ours.full.total())/float64(redis.full.total()), redis.bytesPerElement(n), ours.bytesPerElement(n), ours.bytesPerElement(n)/redis.bytesPerElement(n), s.goal)
+		float64(ours.full.total())/float64(redis.full.total()), redis.bytesPerElement(n), ours.bytesPerElement(n),
+		ours.bytesPerElement(n)/redis.bytesPerElement(n), s.goal)
 }

@@ -8,7 +8,8 @@ import (
 )
 
 func TestRollup(t *testing.T) {
-	const text = "00400000-7ffe99412000 ---p 00000000 00:00 0      [rollup]\nRss:               33684 kB\nPss:               32220 kB\nPss_Anon:           5112 kB\nAnonymous:          5112 kB\nAnonHugePages:         0 kB\n"
+	const text = "00400000-7ffe99412000 ---p 00000000 00:00 0      [rollup]\nRss:               33684 kB\nPss:               32220 kB\n" +
+		"Pss_Anon:           5112 kB\nAnonymous:          5112 kB\nAnonHugePages:         0 kB\n"
 	got, err := rollup(text)
 	if want := (footprint{anonymous: 5112 << 10, file: (33684 - 5112) << 10}); err != nil || got != want {
 		t.Errorf("rollup = %+v, %v, want %+v", got, err, want)
@@ -21,7 +22,8 @@ func TestRollup(t *testing.T) {
 	}
 }
 
-// TestFootprint checks that written memory counts as anonymous, and mapped but unused memory does not.
+// TestFootprint checks that written memory counts as anonymous, and mapped but unused memory does
+// not.
 func TestFootprint(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("/proc is Linux' own")

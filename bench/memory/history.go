@@ -14,7 +14,8 @@ const (
 	compactPollInterval = 200 * time.Millisecond
 )
 
-// compact removes the server's history. A load of a million elements fills it with the states before each element was added.
+// compact removes the server's history. A load of a million elements fills it with the states
+// before each element was added.
 func compact(srv *process.Server) (time.Duration, error) {
 	began := time.Now()
 	c, err := wire.Dial(srv.Addr, compactMax)
@@ -41,7 +42,9 @@ func compact(srv *process.Server) (time.Duration, error) {
 	return time.Since(began), err
 }
 
-// printBreakdown prints the server's own breakdown of its memory, and the resident memory that it does not account for. That remainder is negative if some of the reported memory, such as a memtable, has not been touched yet.
+// printBreakdown prints the server's own breakdown of its memory, and the resident memory that it
+// does not account for. That remainder is negative if some of the reported memory, such as a
+// memtable, has not been touched yet.
 func printBreakdown(srv *process.Server) {
 	c, err := wire.Dial(srv.Addr, time.Minute)
 	if err != nil {

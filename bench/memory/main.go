@@ -1,4 +1,5 @@
-// Memory loads millions of keys or elements into a server and prints what they cost: load time, resident memory and disk space per element, and restart time. shapes.go lists the kinds of data.
+// Memory loads millions of keys or elements into a server and prints what they cost: load time,
+// resident memory and disk space per element, and restart time. shapes.go lists the kinds of data.
 //
 //	make bench-memory
 //	go run ./bench/memory -keys 10000000 -server redoubt -ttl 24h
@@ -8,9 +9,11 @@
 //
 // redoubt retains history, which is compacted after the load. Memory is printed before and after.
 //
-// The table shows the server's CPU time next to wall-clock time, since CPU time is reliable on a busy machine.
+// The table shows the server's CPU time next to wall-clock time, since CPU time is reliable on a
+// busy machine.
 //
-// redis-server restarts from an RDB file (SAVE), which is its fastest way. redoubt restarts from its directory, once after kill -9 and once after a clean shutdown.
+// redis-server restarts from an RDB file (SAVE), which is its fastest way. redoubt restarts from
+// its directory, once after kill -9 and once after a clean shutdown.
 package main
 
 import (
@@ -56,7 +59,8 @@ func main() {
 	flag.StringVar(&o.server, "server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 	flag.StringVar(&o.dir, "dir", "", "a folder on the disk to measure; empty is the system's for temporary files")
 	flag.IntVar(&o.pipeline, "pipeline", 256, "requests in flight per connection")
-	flag.DurationVar(&o.settleTime, "rest", 30*time.Second, "how long a server is left alone before its memory is looked at: both give back late what a load has freed")
+	flag.DurationVar(&o.settleTime, "rest", 30*time.Second,
+		"how long a server is left alone before its memory is looked at: both give back late what a load has freed")
 	table := flag.Bool("elements", false, "both servers, all collections that have a ratio to reach or the one of -shape, as a table")
 	flag.Parse()
 	var err error
@@ -103,7 +107,8 @@ func run(o options) error {
 		return fmt.Errorf("%w\n%s", err, srv.Tail())
 	}
 	fmt.Printf("%s: %d %s\n", o.server, o.keys, o.shape.describe(o))
-	fmt.Printf("  load          %8.1f s   %.0f a second, %.1f s of processor\n", took.Seconds(), float64(o.keys)/took.Seconds(), load.CPUSeconds(srv.Pid))
+	fmt.Printf("  load          %8.1f s   %.0f a second, %.1f s of processor\n",
+		took.Seconds(), float64(o.keys)/took.Seconds(), load.CPUSeconds(srv.Pid))
 	report(o, "after load", srv, empty, dir)
 	if strings.HasPrefix(command, "redis-server") {
 		return restartRedis(o, srv, port, dir)
@@ -164,7 +169,8 @@ func restart(o options, what, command string, port int, dir string) error {
 	return srv.Stop(stopMax)
 }
 
-// report prints memory and disk. It adds the memory of an empty process, since that is most of the total for few elements.
+// report prints memory and disk. It adds the memory of an empty process, since that is most of the
+// total for few elements.
 func report(o options, when string, srv *process.Server, empty footprint, dir string) {
 	time.Sleep(o.settleTime)
 	now, err := footprintOf(srv.Pid)
@@ -175,7 +181,8 @@ func report(o options, when string, srv *process.Server, empty footprint, dir st
 	per := func(n int64) string { return strconv.FormatFloat(float64(n)/float64(o.keys), 'f', 1, 64) }
 	fmt.Printf("  resident      %s, %s bytes each", now, per(now.total()))
 	if when != "" {
-		fmt.Printf(" (%s; peak %d MiB)\n  above empty   %s bytes each; empty it was %s", when, srv.PeakRSS()>>20, per(now.total()-empty.total()), empty)
+		fmt.Printf(" (%s; peak %d MiB)\n  above empty   %s bytes each; empty it was %s",
+			when, srv.PeakRSS()>>20, per(now.total()-empty.total()), empty)
 	}
 	fmt.Printf("\n  disk          %d MiB, %s bytes each\n", disk>>20, per(disk))
 }

@@ -14,7 +14,8 @@ const (
 	fieldBytes = 16 // length of a field's value, and of a list item
 )
 
-// shape is a kind of data of which millions are loaded: keys with a value, or elements of one collection.
+// shape is a kind of data of which millions are loaded: keys with a value, or elements of one
+// collection.
 type shape struct {
 	name        string
 	description string
@@ -24,7 +25,8 @@ type shape struct {
 	goal    float64  // target, as a multiple of Redis' memory; 0 means none
 }
 
-// shapes are all kinds. Members are names of 16 bytes, so that only the structure around them differs.
+// shapes are all kinds. Members are names of 16 bytes, so that only the structure around them
+// differs.
 var shapes = []shape{
 	{name: "keys", description: "keys of 16 bytes"},
 	{name: "hashes", description: "hashes of 10 fields of 7 bytes with values of 16",

@@ -1,11 +1,16 @@
-// Pairs compares two servers, or two builds of this one. In half a minute it detects a difference of one or two percent, even if the speed of the machine varies by a third during that time.
+// Pairs compares two servers, or two builds of this one. In half a minute it detects a difference
+// of one or two percent, even if the speed of the machine varies by a third during that time.
 //
-// Each server has its own redis-benchmark process, which is paused and resumed with SIGSTOP and SIGCONT. The two servers run alternately for a fifth of a second each, and every round yields the ratio of two adjacent runs. The program prints the mean of all rounds with its standard error. It drops the highest and the lowest tenth of the ratios, because the disk disturbs some rounds.
+// Each server has its own redis-benchmark process, which is paused and resumed with SIGSTOP and
+// SIGCONT. The two servers run alternately for a fifth of a second each, and every round yields the
+// ratio of two adjacent runs. The program prints the mean of all rounds with its standard error. It
+// drops the highest and the lowest tenth of the ratios, because the disk disturbs some rounds.
 //
 //	go run ./bench/pairs -test LPUSH -pipeline 16
 //	go run ./bench/pairs -a "/tmp/before --port {port} --dir {dir}" -b redoubt -test SET
 //
-// The load restarts in each round. A server that takes seconds to adapt to its load needs longer rounds: -seconds 2.
+// The load restarts in each round. A server that takes seconds to adapt to its load needs longer
+// rounds: -seconds 2.
 package main
 
 import (
@@ -95,8 +100,10 @@ func run(o options) error {
 	}
 	a, b := contenders[0], contenders[1]
 	mean, stdErr := ratio(a.rates, b.rates)
-	fmt.Printf("%s, pipeline %s, %s clients: a %.0f, b %.0f per second; b / a = %.3f +- %.3f; processor of the servers: %.2f and %.2f us a request\n",
-		o.test, o.pipeline, o.clients, average(a.rates), average(b.rates), mean, stdErr, 1e6*a.cpu/float64(a.answered), 1e6*b.cpu/float64(b.answered))
+	fmt.Printf("%s, pipeline %s, %s clients: a %.0f, b %.0f per second; b / a = %.3f +- %.3f; processor of the servers: %.2f and %.2f "+
+		"us a request\n",
+		o.test, o.pipeline, o.clients, average(a.rates), average(b.rates), mean, stdErr, 1e6*a.cpu/float64(a.answered),
+		1e6*b.cpu/float64(b.answered))
 	return nil
 }
 
@@ -138,7 +145,8 @@ func start(o options, name, base string) (*contender, error) {
 	return s, nil
 }
 
-// prepare returns the arguments of redis-benchmark for a test. For EVALSHA it loads the script; the rates then include the script's INCR.
+// prepare returns the arguments of redis-benchmark for a test. For EVALSHA it loads the script; the
+// rates then include the script's INCR.
 func (s *contender) prepare(test string) ([]string, error) {
 	if test != "EVALSHA" {
 		return []string{"-t", test}, nil

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestNoSuchTest: redis-benchmark ends without an error if it does not know a test. Two idle servers must not be reported as equally fast.
+// TestNoSuchTest: redis-benchmark ends without an error if it does not know a test. Two idle
+// servers must not be reported as equally fast.
 func TestNoSuchTest(t *testing.T) {
 	for _, program := range []string{"redis-server", "redis-benchmark"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -20,7 +21,8 @@ func TestNoSuchTest(t *testing.T) {
 	}
 }
 
-// TestRatio: neighbours are compared, so changes that affect both have no effect, and single outliers are left out.
+// TestRatio: neighbours are compared, so changes that affect both have no effect, and single
+// outliers are left out.
 func TestRatio(t *testing.T) {
 	var a, b []float64
 	for i := range 100 {

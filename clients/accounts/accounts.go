@@ -1,8 +1,12 @@
 // Package accounts turns the group's users into the accounts of a node.
 //
-// Users belong to the group: they are lines in its state, and changes to them go through the log (change.go). Update turns the lines into accounts, whose rights are fast to check. A session holds its account, so a change applies to all of a user's sessions at once, and a command of an unrestricted user costs one comparison.
+// Users belong to the group: they are lines in its state, and changes to them go through the log
+// (change.go). Update turns the lines into accounts, whose rights are fast to check. A session
+// holds its account, so a change applies to all of a user's sessions at once, and a command of an
+// unrestricted user costs one comparison.
 //
-// While the group has no users, each node uses those in its own configuration. They are imported into the group once (startup.go).
+// While the group has no users, each node uses those in its own configuration. They are imported
+// into the group once (startup.go).
 package accounts
 
 import (
@@ -38,17 +42,20 @@ type Options struct {
 	Commands *acl.Commands
 	// Supported reports whether all members support users, so that the group can have them.
 	Supported func() bool
-	// Read calls f with the state, which does not change during the call. It returns false if no state is open.
+	// Read calls f with the state, which does not change during the call. It returns false if no
+	// state is open.
 	Read func(f func(*keyspace.Space)) bool
 	// Propose sends a request through the log. It returns the reply, which is one line.
 	Propose func(request [][]byte) (string, error)
-	// Changed is called when sessions may have to be closed: those of the named users, and those that have not authenticated. It must not block.
+	// Changed is called when sessions may have to be closed: those of the named users, and those
+	// that have not authenticated. It must not block.
 	Changed func(names []string)
 	// AwaitClosed returns when the sessions affected by Changed are closed.
 	AwaitClosed func()
 }
 
-// Users are the accounts of a node. Any goroutine may read them; changes come from one goroutine at a time.
+// Users are the accounts of a node. Any goroutine may read them; changes come from one goroutine at
+// a time.
 type Users struct {
 	Options
 	Unauthenticated *Account // the account of a session that still has to log in
@@ -68,7 +75,11 @@ type Users struct {
 
 // New returns the users of a new group: only the default user, without restrictions.
 func New(o Options) *Users {
-	u := &Users{Options: o, Unauthenticated: &Account{}, ConsoleKey: randomKey(), Shards: newInternal(o.Commands, "(shards)", "+raft|shard-call"), members: newMembers(o.Commands), console: &Account{Name: "(console)"}, byName: map[string]*Account{}, internalLines: map[string]string{}}
+	u := &Users{
+		Options: o, Unauthenticated: &Account{}, ConsoleKey: randomKey(), Shards: newInternal(o.Commands, "(shards)", "+raft|shard-call"),
+		members: newMembers(o.Commands), console: &Account{Name: "(console)"}, byName: map[string]*Account{},
+		internalLines: map[string]string{},
+	}
 	u.Unauthenticated.rights.Store(&acl.Rights{})
 	u.console.user.Store(&acl.User{Name: u.console.Name})
 	u.put(acl.NewDefault())
@@ -131,7 +142,8 @@ func (u *Users) NeedsNoPassword() bool { return u.Default().Open() }
 // Shared reports whether the users are the group's, and not those of this node's configuration.
 func (u *Users) Shared() bool { return u.shared.Load() }
 
-// Admits reports whether the arguments of AUTH match a user. Without arguments it reports whether clients need no password.
+// Admits reports whether the arguments of AUTH match a user. Without arguments it reports whether
+// clients need no password.
 func (u *Users) Admits(args [][]byte) bool {
 	if len(args) == 0 {
 		return u.NeedsNoPassword()
@@ -150,7 +162,9 @@ func (u *Users) internalLine(name string) string {
 	return u.internalLines[name]
 }
 
-// Update applies changes from the state. Apply calls it with the store's lock held for the users that a request changed, and with all users when a state was opened. So a change takes effect here before the client that requested it gets its reply.
+// Update applies changes from the state. Apply calls it with the store's lock held for the users
+// that a request changed, and with all users when a state was opened. So a change takes effect here
+// before the client that requested it gets its reply.
 func (u *Users) Update(changed []keyspace.User, all bool) {
 	if all && len(changed) == 0 && !u.shared.Load() {
 		return // a state without users: those of the configuration stay

@@ -10,10 +10,15 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// TestUpdate gives a node the lines of the group's users, one request after the other. Sessions are reviewed whenever they may have to be closed.
+// TestUpdate gives a node the lines of the group's users, one request after the other. Sessions are
+// reviewed whenever they may have to be closed.
 func TestUpdate(t *testing.T) {
 	reviews := [][]string{}
-	u := New(Options{Conf: conf.Default(), Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil), Changed: func(names []string) { reviews = append(reviews, names) }})
+	u := New(Options{Conf: conf.Default(), Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil), Changed: func(
+		names []string,
+	) {
+		reviews = append(reviews, names)
+	}})
 	app := u.Find("app")
 	for i, step := range []struct {
 		name, line string
@@ -46,7 +51,8 @@ func TestUpdate(t *testing.T) {
 	if app.User() != nil || app.Rights() == nil {
 		t.Error("a user that is gone may do something")
 	}
-	if u.InternalLogin(MembersUser, []byte("key")) == nil || u.InternalLogin(MembersUser, []byte("other")) != nil || u.InternalLogin(MembersUser, nil) != nil || u.InternalLogin("app", []byte("key")) != nil {
+	if u.InternalLogin(MembersUser, []byte("key")) == nil || u.InternalLogin(MembersUser, []byte("other")) != nil ||
+		u.InternalLogin(MembersUser, nil) != nil || u.InternalLogin("app", []byte("key")) != nil {
 		t.Error("the key of members does not decide who logs in as a member")
 	}
 	u.Update([]keyspace.User{{Name: "b", Line: "b on"}}, true)

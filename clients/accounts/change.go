@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// changeAttemptsMax is how often a change is attempted when other changes conflict with it. Each failed attempt means that some other change succeeded.
+// changeAttemptsMax is how often a change is attempted when other changes conflict with it. Each
+// failed attempt means that some other change succeeded.
 const changeAttemptsMax = 100
 
 var (
@@ -20,7 +21,8 @@ var (
 	errNoState   = errors.New("the state of this node is not open")
 )
 
-// State is the group's users as this node has applied them. A change starts from it, and may use it only while the change is being built.
+// State is the group's users as this node has applied them. A change starts from it, and may use it
+// only while the change is being built.
 type State struct {
 	Rules acl.Rules
 	space *keyspace.Space
@@ -43,7 +45,8 @@ func (s State) User(name string) *acl.User {
 // Line returns a user as the state keeps it.
 func Line(u *acl.User) keyspace.User { return keyspace.User{Name: u.Name, Line: u.String()} }
 
-// Replace returns the changes that make the group's users equal to a list. The server's own lines stay.
+// Replace returns the changes that make the group's users equal to a list. The server's own lines
+// stay.
 func (s State) Replace(list []*acl.User) (changes []keyspace.User) {
 	next := map[string]bool{}
 	for _, u := range list {
@@ -60,7 +63,8 @@ func (s State) Replace(list []*acl.User) (changes []keyspace.User) {
 	return changes
 }
 
-// Change puts a change of users into the log. It returns when the change is in effect on this node, for all of its sessions. build may be called several times.
+// Change puts a change of users into the log. It returns when the change is in effect on this node,
+// for all of its sessions. build may be called several times.
 func (u *Users) Change(build func(now State) ([]keyspace.User, error)) error {
 	for range changeAttemptsMax {
 		var changes []keyspace.User

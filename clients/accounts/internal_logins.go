@@ -10,7 +10,10 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Members query each other on their client ports, as an internal user that may do nothing else. Its password is a key in the state, which only members have. So they keep working when the default user is disabled or has another password. A node that joins has no state yet, and logs in with masteruser and masterauth.
+// Members query each other on their client ports, as an internal user that may do nothing else. Its
+// password is a key in the state, which only members have. So they keep working when the default
+// user is disabled or has another password. A node that joins has no state yet, and logs in with
+// masteruser and masterauth.
 
 // Names of the server's internal logins. No client's user can have them.
 const (
@@ -40,7 +43,8 @@ func randomKey() string {
 	return hex.EncodeToString(key)
 }
 
-// InternalLogin returns the account for one of the server's own logins: another member or shard, or the web console. It returns nil for any other login.
+// InternalLogin returns the account for one of the server's own logins: another member or shard, or
+// the web console. It returns nil for any other login.
 func (u *Users) InternalLogin(user string, key []byte) *Account {
 	want, a := "", (*Account)(nil)
 	switch user {
@@ -64,10 +68,13 @@ func (u *Users) InternalLogin(user string, key []byte) *Account {
 // MembersKey returns the password of members, or "" while they have none.
 func (u *Users) MembersKey() string { return u.internalLine(MembersUser) }
 
-// ShardsKey returns the password with which shards log in to each other, or "" if the group has never been a shard.
+// ShardsKey returns the password with which shards log in to each other, or "" if the group has
+// never been a shard.
 func (u *Users) ShardsKey() string { return u.internalLine(keyspace.ShardsUser) }
 
-// Review is called once a second. It imports the users that could not be imported at startup, because not all members supported users. If makesKey is set, it also creates the members' key if there is none. The work blocks, so Review starts it with run.
+// Review is called once a second. It imports the users that could not be imported at startup,
+// because not all members supported users. If makesKey is set, it also creates the members' key if
+// there is none. The work blocks, so Review starts it with run.
 func (u *Users) Review(makesKey bool, run func(func())) {
 	makesKey = makesKey && u.MembersKey() == ""
 	if !u.Supported() || u.startup.Load() == nil && !makesKey || !u.reviewing.CompareAndSwap(false, true) {

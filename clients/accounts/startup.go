@@ -12,9 +12,14 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// A configuration defines users with user lines, aclfile or requirepass. The group imports them once, at the first startup with that definition, and records that it has seen them. So a change by ACL SETUSER survives a restart with the same file, an old file on another member restores nothing, and a new definition in the file takes effect on all members after a restart. The same applies to what ACL SAVE and CONFIG REWRITE write.
+// A configuration defines users with user lines, aclfile or requirepass. The group imports them
+// once, at the first startup with that definition, and records that it has seen them. So a change
+// by ACL SETUSER survives a restart with the same file, an old file on another member restores
+// nothing, and a new definition in the file takes effect on all members after a restart. The same
+// applies to what ACL SAVE and CONFIG REWRITE write.
 
-// seenLine is the server's own line that lists the hashes of the imported definitions, oldest first.
+// seenLine is the server's own line that lists the hashes of the imported definitions, oldest
+// first.
 const (
 	seenLine     = " seen"
 	seenMax      = 100
@@ -45,7 +50,8 @@ func hashOf(list []*acl.User) string {
 	return acl.HashPassword([]byte(strings.Join(lines, "\n")))[:seenHashSize]
 }
 
-// LoadConfigured reads the configuration. Until the group has users, this node uses the configured ones.
+// LoadConfigured reads the configuration. Until the group has users, this node uses the configured
+// ones.
 func (u *Users) LoadConfigured() error {
 	list, err := u.configured()
 	if err != nil {
@@ -70,7 +76,8 @@ func (u *Users) LoadConfigured() error {
 	return nil
 }
 
-// SetLocalPassword sets or removes the default user's password on this node, until the group has users.
+// SetLocalPassword sets or removes the default user's password on this node, until the group has
+// users.
 func (u *Users) SetLocalPassword(password string) error { return u.setLocalPassword(password, false) }
 
 func (u *Users) setLocalPassword(password string, keepExisting bool) error {
@@ -86,17 +93,21 @@ func (u *Users) setLocalPassword(password string, keepExisting bool) error {
 	return nil
 }
 
-// AdoptPassword is called on a node that joins a group, or restarts in one. It keeps the node from serving clients without a password before it has the group's users. Until then clients need the password in masterauth, which is in the node's own configuration, so its operator knows it.
+// AdoptPassword is called on a node that joins a group, or restarts in one. It keeps the node from
+// serving clients without a password before it has the group's users. Until then clients need the
+// password in masterauth, which is in the node's own configuration, so its operator knows it.
 func (u *Users) AdoptPassword() {
 	password := u.Conf.String("masterauth")
 	if u.startup.Load() != nil || password == "" {
 		return
 	}
 	if user := u.Conf.String("masteruser"); user != "" && user != acl.Default {
-		u.Log.Warn("The cluster asks for a password, and this node serves clients without one until it has the cluster's users: set requirepass")
+		u.Log.Warn("The cluster asks for a password, and this node serves clients without one until it has the cluster's users: set " +
+			"requirepass")
 		return
 	}
-	u.Log.Warn("requirepass is not set, and the members of the cluster show each other a password: clients of this node need it, too", "directive", "masterauth")
+	u.Log.Warn("requirepass is not set, and the members of the cluster show each other a password: clients of this node need it, too",
+		"directive", "masterauth")
 	_ = u.setLocalPassword(password, true)
 }
 
@@ -115,14 +126,17 @@ func passwordRules(password string) []string {
 	return []string{"resetpass", ">" + password}
 }
 
-// configured returns the users of user lines or aclfile. It returns nil if there are none, or only the usual default user that CONFIG REWRITE leaves in every file of Redis.
+// configured returns the users of user lines or aclfile. It returns nil if there are none, or only
+// the usual default user that CONFIG REWRITE leaves in every file of Redis.
 func (u *Users) configured() (list []*acl.User, err error) {
 	lines, path := u.Conf.Users(), u.File()
 	rules := u.Rules()
 	switch {
 	case path != "" && len(lines) > 0:
-		return nil, errors.New("Configuring Redoubt with users defined in the configuration file and at the same setting an ACL file path is invalid. " +
-			"This setup is very likely to lead to configuration errors and security holes, please define either an ACL file or declare users directly in the configuration file, but not both.")
+		return nil, errors.New("Configuring Redoubt with users defined in the configuration file and at the same setting an ACL file " +
+			"path is invalid. " +
+			"This setup is very likely to lead to configuration errors and security holes, please define either an ACL file or declare " +
+			"users directly in the configuration file, but not both.")
 	case path != "":
 		if list, err = u.ReadFile(); err != nil {
 			return nil, fmt.Errorf("Aborting Redoubt startup because of ACL errors: %w", err)
@@ -134,10 +148,12 @@ func (u *Users) configured() (list []*acl.User, err error) {
 	}
 	for _, words := range lines {
 		if !acl.ValidName(words[0]) {
-			return nil, fmt.Errorf("Error in user declaration '%s': Spaces not allowed in ACL usernames. Write the name and the rules as words of their own: --user ada on '>password'", words[0])
+			return nil, fmt.Errorf("Error in user declaration '%s': Spaces not allowed in ACL usernames. Write the name and the rules "+
+				"as words of their own: --user ada on '>password'", words[0])
 		}
 		if slices.ContainsFunc(list, func(user *acl.User) bool { return user.Name == words[0] }) {
-			return nil, fmt.Errorf("Error in user declaration '%s': Duplicate user found. A user can only be defined once in config files", words[0])
+			return nil, fmt.Errorf("Error in user declaration '%s': Duplicate user found. A user can only be defined once in config files",
+				words[0])
 		}
 		user, err := rules.Set(rules.NewUser(words[0]), words[1:])
 		if err != nil {
@@ -151,7 +167,8 @@ func (u *Users) configured() (list []*acl.User, err error) {
 	return list, nil
 }
 
-// File returns the path of the file of users, or "". A relative one is in the data directory, as with Redis.
+// File returns the path of the file of users, or "". A relative one is in the data directory, as
+// with Redis.
 func (u *Users) File() string {
 	path := u.Conf.String("aclfile")
 	if path == "" || filepath.IsAbs(path) {
@@ -170,7 +187,8 @@ func (u *Users) ReadFile() ([]*acl.User, error) {
 	return u.Rules().ReadFile(path, string(text))
 }
 
-// ImportIntoGroup proposes this node's configured users to the group, if all members support users by now and the group has not seen them yet.
+// ImportIntoGroup proposes this node's configured users to the group, if all members support users
+// by now and the group has not seen them yet.
 func (u *Users) ImportIntoGroup() error {
 	g := u.startup.Load()
 	if g == nil || !u.Supported() {
@@ -186,7 +204,8 @@ func (u *Users) ImportIntoGroup() error {
 			return nil, err
 		}
 		if changed = len(changes) > 0; changed && g.keepExisting && now.space.UsersSerial() > 0 {
-			u.Log.Warn("This node was given other users or another password than its cluster has. Those of the cluster count: ACL LOAD, ACL SETUSER and CONFIG SET requirepass change them for all members")
+			u.Log.Warn("This node was given other users or another password than its cluster has. Those of the cluster count: ACL LOAD, " +
+				"ACL SETUSER and CONFIG SET requirepass change them for all members")
 			changes, changed = nil, false
 		}
 		return append(changes, now.recordSeen(g.hash())), nil
@@ -220,7 +239,8 @@ func (s State) changesBy(g *startupUsers) ([]keyspace.User, error) {
 	return []keyspace.User{Line(next)}, nil
 }
 
-// Seen returns the change that records that the group has seen the users in list, which were just read from a file. It returns nil if that is already the newest record.
+// Seen returns the change that records that the group has seen the users in list, which were just
+// read from a file. It returns nil if that is already the newest record.
 func (s State) Seen(list []*acl.User) []keyspace.User {
 	hash := hashOf(list)
 	if strings.HasSuffix(s.space.UserLine(seenLine), hash) {
@@ -249,7 +269,8 @@ func (s State) recordSeen(hash string) keyspace.User {
 	return keyspace.User{Name: seenLine, Line: strings.Join(list[max(0, len(list)-seenMax):], " ")}
 }
 
-// WithPassword returns the change by CONFIG SET requirepass, which gives the default user of the whole group another password.
+// WithPassword returns the change by CONFIG SET requirepass, which gives the default user of the
+// whole group another password.
 func (s State) WithPassword(password string) ([]keyspace.User, error) {
 	u, err := s.Rules.Set(s.User(acl.Default), passwordRules(password))
 	if err != nil {

@@ -16,8 +16,9 @@ var (
 	ErrNotInteger = resp.Error("ERR value is not an integer or out of range")
 )
 
-// Is reports whether an argument equals an ASCII word, ignoring case. The check of the length excludes characters outside ASCII that EqualFold takes for
-// letters, such as the Kelvin sign for K: they have more bytes.
+// Is reports whether an argument equals an ASCII word, ignoring case. The check of the length
+// excludes characters outside ASCII that EqualFold takes for letters, such as the Kelvin sign for
+// K: they have more bytes.
 func Is(arg []byte, word string) bool {
 	return len(arg) == len(word) && strings.EqualFold(string(arg), word)
 }
@@ -28,7 +29,8 @@ func Uint(b []byte) (uint64, bool) {
 	return n, err == nil
 }
 
-// Clip returns the part of an argument that Redis shows in an error: at most n bytes, up to the first zero.
+// Clip returns the part of an argument that Redis shows in an error: at most n bytes, up to the
+// first zero.
 func Clip(b []byte, n int) string {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		b = b[:i]

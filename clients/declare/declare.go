@@ -1,5 +1,6 @@
-// Package declare declares session commands: those about a connection or the node, and not about keys. The packages clients and server each
-// declare their own. S is the type of a session, which this package does not look into.
+// Package declare declares session commands: those about a connection or the node, and not about
+// keys. The packages clients and server each declare their own. S is the type of a session, which
+// this package does not look into.
 package declare
 
 import (
@@ -13,7 +14,8 @@ import (
 type Command[S any] struct {
 	command.Spec
 
-	// Run answers the command. It runs on the session's loop and must not block. It returns resp.None if it has arranged for a later answer.
+	// Run answers the command. It runs on the session's loop and must not block. It returns
+	// resp.None if it has arranged for a later answer.
 	Run         func(s S, args [][]byte) resp.Value
 	Subcommands []Command[S] // of a container; Spec.Sub is derived
 }
@@ -24,13 +26,17 @@ const (
 	Anytime  = command.Loading | command.Stale
 )
 
-// Spec returns the Spec of a session command. Its complexity is O(1) unless WithComplexity changes it.
+// Spec returns the Spec of a session command. Its complexity is O(1) unless WithComplexity changes
+// it.
 func Spec(name, syntax, summary, since, group string, arity command.Arity, flags command.Flags, c acl.Category) command.Spec {
-	return command.Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: group, Complexity: "O(1)", Arity: arity, Flags: flags, ACL: c}
+	return command.Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: group, Complexity: "O(1)", Arity: arity,
+		Flags: flags, ACL: c}
 }
 
 // Node returns the declaration of a command about the node.
-func Node[S any](name, syntax, summary, since string, arity command.Arity, flags command.Flags, c acl.Category, f func(S, [][]byte) resp.Value, sub ...Command[S]) Command[S] {
+func Node[S any](name, syntax, summary, since string, arity command.Arity, flags command.Flags, c acl.Category, f func(
+	S, [][]byte,
+) resp.Value, sub ...Command[S]) Command[S] {
 	cmd := Command[S]{Spec: Spec(name, syntax, summary, since, "server", arity, flags, c), Run: f, Subcommands: sub}
 	if len(sub) > 0 && f == nil {
 		cmd.Complexity = "Depends on subcommand."
@@ -44,7 +50,8 @@ func WithGroup[S any](group string, c Command[S]) Command[S] {
 	return c
 }
 
-// Added marks a command or subcommand that came with a semantics version: see command.Spec.ScriptSemanticsMin.
+// Added marks a command or subcommand that came with a semantics version: see
+// command.Spec.ScriptSemanticsMin.
 func Added[S any](version keyspace.Semantics, c Command[S]) Command[S] {
 	c.ScriptSemanticsMin = version
 	return c

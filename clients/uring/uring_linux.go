@@ -98,7 +98,8 @@ func (r *Ring) mapMemory(p *params) (err error) {
 		return fmt.Errorf("%w: mmap: %w", ErrUnsupported, err)
 	}
 	size = p.submitEntries * uint32(unsafe.Sizeof(entry{}))
-	if r.memory, err = unix.Mmap(r.fd, offEntries, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE); err != nil {
+	if r.memory, err = unix.Mmap(r.fd, offEntries, int(size), unix.PROT_READ|unix.PROT_WRITE,
+		unix.MAP_SHARED|unix.MAP_POPULATE); err != nil {
 		return fmt.Errorf("%w: mmap: %w", ErrUnsupported, err)
 	}
 	word := func(offset uint32) *uint32 { return (*uint32)(unsafe.Pointer(&r.shared[offset])) }
@@ -118,7 +119,8 @@ func (r *Ring) Capacity() int { return len(r.entries) }
 // Send queues a send(2) of b, which must not be empty and must not change until Do returns.
 func (r *Ring) Send(fd int, b []byte) { r.queue(opSend, fd, b, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) }
 
-// Receive queues a recv(2) into b, which must not be empty and belongs to the kernel until Do returns.
+// Receive queues a recv(2) into b, which must not be empty and belongs to the kernel until Do
+// returns.
 func (r *Ring) Receive(fd int, b []byte) { r.queue(opRecv, fd, b, unix.MSG_DONTWAIT) }
 
 func (r *Ring) queue(op uint8, fd int, b []byte, message uint32) {
@@ -127,18 +129,21 @@ func (r *Ring) queue(op uint8, fd int, b []byte, message uint32) {
 	}
 	r.buffers[r.queued] = &b[0]
 	r.entries[r.tail&uint32(len(r.entries)-1)] = entry{
-		op: op, fd: int32(fd), buffer: uint64(uintptr(unsafe.Pointer(&b[0]))), length: uint32(len(b)), message: message, user: uint64(r.queued),
+		op: op, fd: int32(fd), buffer: uint64(uintptr(unsafe.Pointer(&b[0]))), length: uint32(len(b)), message: message,
+		user: uint64(r.queued),
 	}
 	r.tail++
 	r.queued++
 }
 
-// Do performs the queued operations in order. For each it returns the number of bytes sent or received, or a negative error number. The slice is valid until the next Do.
+// Do performs the queued operations in order. For each it returns the number of bytes sent or
+// received, or a negative error number. The slice is valid until the next Do.
 func (r *Ring) Do() []int32 {
 	results := r.results[:r.queued]
 	atomic.StoreUint32(r.submitTail, r.tail)
 	for submit, open := r.queued, r.queued; open > 0; {
-		// Go's scheduler is not notified, because each operation is as short as a plain system call, and none blocks.
+		// Go's scheduler is not notified, because each operation is as short as a plain system
+		// call, and none blocks.
 		n, _, errno := syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(submit), uintptr(open), getEvents, 0, 0)
 		if errno != 0 && errno != unix.EINTR && errno != unix.EAGAIN && errno != unix.EBUSY {
 			panic(fmt.Sprintf("uring: io_uring_enter: %v", errno)) // only with a descriptor that is not a ring

@@ -32,7 +32,8 @@ func pair(t testing.TB) (a, b int) {
 	return ends[0], ends[1]
 }
 
-// TestThereAndBack runs every number of operations up to the ring's capacity, more often than the ring has entries.
+// TestThereAndBack runs every number of operations up to the ring's capacity, more often than the
+// ring has entries.
 func TestThereAndBack(t *testing.T) {
 	const capacity = 8
 	r := open(t, capacity)
@@ -70,7 +71,8 @@ func TestThereAndBack(t *testing.T) {
 	}
 }
 
-// TestWhatWouldBlock: an operation that would block ends at once, as one with an error does, and others are carried out.
+// TestWhatWouldBlock: an operation that would block ends at once, as one with an error does, and
+// others are carried out.
 func TestWhatWouldBlock(t *testing.T) {
 	r := open(t, 8)
 	empty, _ := pair(t)

@@ -2,7 +2,9 @@ package main
 
 import "slices"
 
-// splitDefaults removes a leading "--defaults options --" from a command line. A container image sets its directory and addresses that way. The user's arguments follow, and may begin with a file or a subcommand as usual.
+// splitDefaults removes a leading "--defaults options --" from a command line. A container image
+// sets its directory and addresses that way. The user's arguments follow, and may begin with a file
+// or a subcommand as usual.
 func splitDefaults(args []string) (defaults, rest []string) {
 	if len(args) == 0 || args[0] != "--defaults" {
 		return nil, args

@@ -11,7 +11,8 @@ import (
 // typosMax is the largest edit distance at which a directive is suggested for a misspelled one.
 const typosMax = 2
 
-// withHint adds advice to the error of a command line that names a directive, a file or a tool that does not exist.
+// withHint adds advice to the error of a command line that names a directive, a file or a tool that
+// does not exist.
 func withHint(err error, args []string) error {
 	if hint := hintFor(args); hint != "" {
 		return fmt.Errorf("%w\n%s", err, hint)

@@ -88,7 +88,8 @@ func importToNode(remote backup.Remote, file string, renames redisdir.Renames) e
 		return err
 	}
 	fmt.Printf("Imported %d keys, %d commands and %d functions in %s; %d keys had expired\n",
-		report.Keys-report.Expired-report.SkippedModuleKeys, report.Commands, report.Functions, time.Since(began).Round(time.Millisecond), report.Expired)
+		report.Keys-report.Expired-report.SkippedModuleKeys, report.Commands, report.Functions, time.Since(began).Round(time.Millisecond),
+		report.Expired)
 	if report.SkippedModuleKeys > 0 {
 		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
 	}
@@ -98,7 +99,9 @@ func importToNode(remote backup.Remote, file string, renames redisdir.Renames) e
 	return nil
 }
 
-// importIntoDir starts a temporary node that imports the file, as a node does that finds such a file at its first startup. If the import is interrupted, the next startup in dir begins with no data.
+// importIntoDir starts a temporary node that imports the file, as a node does that finds such a
+// file at its first startup. If the import is interrupted, the next startup in dir begins with no
+// data.
 func importIntoDir(dir, file string, renames redisdir.Renames) error {
 	if datadir.HasData(dir) {
 		return fmt.Errorf("%s holds data already; start its server and use --to", dir)
@@ -112,7 +115,8 @@ func importIntoDir(dir, file string, renames redisdir.Renames) error {
 	if err != nil {
 		return err
 	}
-	args := []string{"--dir", dir, "--port", "0", "--raft-port", port, "--unixsocket", filepath.Join(socketDir, "socket"), "--unixsocketperm", "600", "--ballast-size", "0"}
+	args := []string{"--dir", dir, "--port", "0", "--raft-port", port, "--unixsocket", filepath.Join(socketDir, "socket"),
+		"--unixsocketperm", "600", "--ballast-size", "0"}
 	for renamed, usual := range renames {
 		args = append(args, "--rename-command", usual, renamed)
 	}
@@ -127,7 +131,8 @@ func importIntoDir(dir, file string, renames redisdir.Renames) error {
 	return srv.Close()
 }
 
-// freePort returns an unused port on the loopback interface. A node needs a Raft port even if it has no other members.
+// freePort returns an unused port on the loopback interface. A node needs a Raft port even if it
+// has no other members.
 func freePort() (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,4 +1,5 @@
-// Command redoubt is the server, redoubt [redis.conf] [--directive value ...], and its tools: status, backup, check, restore, recover and import.
+// Command redoubt is the server, redoubt [redis.conf] [--directive value ...], and its tools:
+// status, backup, check, restore, recover and import.
 package main
 
 import (
@@ -90,17 +91,20 @@ func run(args []string, publicPerm os.FileMode) error {
 	return err
 }
 
-// recognitionDelay is the value of server.Options.Recognition. It is more than twice the interval at which other members check whether a missing one is back.
+// recognitionDelay is the value of server.Options.Recognition. It is more than twice the interval
+// at which other members check whether a missing one is back.
 const recognitionDelay = 250 * time.Millisecond
 
-// gcPercent is how much the heap may grow between collections. Almost all data is outside Go's heap, so the heap is small and mostly garbage.
+// gcPercent is how much the heap may grow between collections. Almost all data is outside Go's
+// heap, so the heap is small and mostly garbage.
 const gcPercent = 100
 
 func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files descriptors.Budget, publicPerm os.FileMode) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	shutdown := make(chan string, 1)
-	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay, Wall: wallClock(os.Getenv(testClockVariable)),
+	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay,
+		Wall:     wallClock(os.Getenv(testClockVariable)),
 		OwnFiles: int(files.Reserved), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}
 	o.Fatal = func(reason string) {
 		var last bytes.Buffer
@@ -154,7 +158,9 @@ func newTuner(set *conf.Set) *procs.Tuner {
 	return procs.New()
 }
 
-// open starts the server. It returns nil, nil if a shutdown is requested during startup, for example while the node waits for a quorum. No write has been acknowledged at that point, so no clean shutdown is needed.
+// open starts the server. It returns nil, nil if a shutdown is requested during startup, for
+// example while the node waits for a quorum. No write has been acknowledged at that point, so no
+// clean shutdown is needed.
 func open(o server.Options, signals <-chan os.Signal, shutdown <-chan string) (*server.Server, error) {
 	type opened struct {
 		srv *server.Server
@@ -176,7 +182,8 @@ func open(o server.Options, signals <-chan os.Signal, shutdown <-chan string) (*
 	return nil, nil
 }
 
-// openLog returns a logger that writes to logfile, or to standard output, as Redis does. Its lines go through a queue, which must be drained before the process exits.
+// openLog returns a logger that writes to logfile, or to standard output, as Redis does. Its lines
+// go through a queue, which must be drained before the process exits.
 func openLog(set *conf.Set, publicPerm os.FileMode) (logger *slog.Logger, logQueue *logfile.Queue, err error) {
 	var out io.Writer = os.Stdout
 	reopen := func() {}
@@ -209,11 +216,13 @@ func (l logLevel) Level() slog.Level {
 // droppedLinesNotice returns the line that is logged instead of the dropped ones.
 func droppedLinesNotice(count int) []byte {
 	var b bytes.Buffer
-	slog.New(slog.NewTextHandler(&b, nil)).Warn("Lines of this log were dropped here, since it was read or written too slowly", "lines", count)
+	slog.New(slog.NewTextHandler(&b, nil)).Warn("Lines of this log were dropped here, since it was read or written too slowly",
+		"lines", count)
 	return b.Bytes()
 }
 
-// reopenOn calls reopen on the signals that logrotate rules send. These signals never terminate the server, even if it has no log file. Closing a terminal also sends one of them.
+// reopenOn calls reopen on the signals that logrotate rules send. These signals never terminate the
+// server, even if it has no log file. Closing a terminal also sends one of them.
 func reopenOn(reopen func(), signals ...os.Signal) {
 	received := make(chan os.Signal, 1)
 	signal.Notify(received, signals...)
@@ -230,7 +239,8 @@ func logNotices(logger *slog.Logger, notices []conf.Notice) {
 	}
 }
 
-// budgetDescriptors reserves file descriptors for the Raft log, the store and the other members, and reduces maxclients to what is left.
+// budgetDescriptors reserves file descriptors for the Raft log, the store and the other members,
+// and reduces maxclients to what is left.
 func budgetDescriptors(set *conf.Set, logger *slog.Logger) (descriptors.Budget, error) {
 	requested := set.Int("maxclients")
 	files, err := descriptors.Allocate(requested)

@@ -28,7 +28,8 @@ func (p *progress) update(step string, done, total int64) {
 	}
 }
 
-// report writes the progress every two seconds until the process exits. A tool that finishes sooner prints nothing.
+// report writes the progress every two seconds until the process exits. A tool that finishes sooner
+// prints nothing.
 func (p *progress) report(out io.Writer) {
 	began := time.Now()
 	for range time.Tick(progressInterval) {

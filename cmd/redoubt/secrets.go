@@ -9,7 +9,9 @@ import (
 // secretOptions are the options whose values must not appear in the process list.
 var secretOptions = []string{"requirepass", "masterauth", "tls-key-file-pass", "tls-client-key-file-pass", "user", "pass"}
 
-// hideSecrets returns a copy of the command line and overwrites the passwords in the original, so that ps prints asterisks. Passwords in a configuration file or on standard input never appear there.
+// hideSecrets returns a copy of the command line and overwrites the passwords in the original, so
+// that ps prints asterisks. Passwords in a configuration file or on standard input never appear
+// there.
 func hideSecrets(args []string) []string {
 	copied := make([]string, len(args))
 	secret, needsValue := false, false // the next arguments are values of a secret option; that option still needs its first value
@@ -37,7 +39,8 @@ func hideSecrets(args []string) []string {
 	return copied
 }
 
-// overwrite fills the memory of a string of os.Args with asterisks. That memory belongs to the process, and the kernel reads the command line from it.
+// overwrite fills the memory of a string of os.Args with asterisks. That memory belongs to the
+// process, and the kernel reads the command line from it.
 func overwrite(arg string) {
 	b := unsafe.Slice(unsafe.StringData(arg), len(arg))
 	for i := range b {

@@ -26,7 +26,8 @@ const shardListTimeout = 30 * time.Second
 // shardRow is an element of RAFT SHARD LIST.
 type shardRow map[string]string
 
-// listShards returns the shards of a node's cluster. It returns none if the group is not a shard, or if the server refuses the command.
+// listShards returns the shards of a node's cluster. It returns none if the group is not a shard,
+// or if the server refuses the command.
 func listShards(remote backup.Remote) (list []shardRow, err error) {
 	c, err := client.Dial(remote, dialTimeout)
 	if err != nil {
@@ -54,7 +55,8 @@ func listStableShards(remote backup.Remote) ([]shardRow, error) {
 	return list, err
 }
 
-// writeShards adds the shards to the output of redoubt status. It returns errNotServing if some slots are not served.
+// writeShards adds the shards to the output of redoubt status. It returns errNotServing if some
+// slots are not served.
 func writeShards(w io.Writer, remote backup.Remote) (result error) {
 	list, err := listShards(remote)
 	if len(list) == 0 {
@@ -78,7 +80,8 @@ func writeShards(w io.Writer, remote backup.Remote) (result error) {
 	return cmp.Or(table.Flush(), result)
 }
 
-// backupAll writes a file for each shard into a new folder. Each slot is in exactly one file; if that cannot be ensured, the folder is removed.
+// backupAll writes a file for each shard into a new folder. Each slot is in exactly one file; if
+// that cannot be ensured, the folder is removed.
 func backupAll(from backup.Remote, folder string) (err error) {
 	before, err := listStableShards(from)
 	if err != nil || len(before) == 0 {
@@ -102,7 +105,9 @@ func backupAll(from backup.Remote, folder string) (err error) {
 		fmt.Fprintf(os.Stderr, "Backed up revision %d of shard %s, slots %s, to %s\n", h.Revision, s["shard"], s["slots"], file)
 	}
 	after, err := listStableShards(from)
-	if err == nil && !slices.EqualFunc(before, after, func(a, b shardRow) bool { return a["slots"] == b["slots"] && a["epochs"] == b["epochs"] }) {
+	if err == nil && !slices.EqualFunc(before, after, func(a, b shardRow) bool {
+		return a["slots"] == b["slots"] && a["epochs"] == b["epochs"]
+	}) {
 		err = errors.New("slots have moved meanwhile, so the files would not fit together; try again")
 	}
 	return cmp.Or(err, datadir.Sync(filepath.Dir(filepath.Clean(folder))))
@@ -140,7 +145,8 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 	return p, nil
 }
 
-// Send sends a command to the shard of its keys. A command without keys goes to all shards, except FUNCTION, which the first shard distributes.
+// Send sends a command to the shard of its keys. A command without keys goes to all shards, except
+// FUNCTION, which the first shard distributes.
 func (p *shardPipes) Send(name string, args [][]byte) error {
 	n, spec := slot.None, p.table.Lookup(args[0])
 	if len(p.pipes) == 1 || spec != nil && spec.Name == "FUNCTION" {

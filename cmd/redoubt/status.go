@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/status"
 )
 
-// remoteFlags adds the flags with which a tool reaches a running node. After they are parsed, from returns their values.
+// remoteFlags adds the flags with which a tool reaches a running node. After they are parsed, from
+// returns their values.
 func remoteFlags(flags *flag.FlagSet, address, what string) (from func() (backup.Remote, error)) {
 	return remoteFlagsAs(flags, "from", address, what)
 }

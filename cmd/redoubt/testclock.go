@@ -7,10 +7,14 @@ import (
 	"time"
 )
 
-// testClockVariable names an environment variable for tests. Its value is the path of a file that contains the offset of this node's wall clock, in milliseconds. The file is read whenever the clock is, so a test can make the clock of a single node jump. Monotonic time is not affected, as with a real clock that jumps.
+// testClockVariable names an environment variable for tests. Its value is the path of a file that
+// contains the offset of this node's wall clock, in milliseconds. The file is read whenever the
+// clock is, so a test can make the clock of a single node jump. Monotonic time is not affected, as
+// with a real clock that jumps.
 const testClockVariable = "REDOUBT_TEST_CLOCK"
 
-// wallClock returns a clock with the offset in the file at path, or nil (the machine's clock) if path is empty.
+// wallClock returns a clock with the offset in the file at path, or nil (the machine's clock) if
+// path is empty.
 func wallClock(path string) func() time.Time {
 	if path == "" {
 		return nil

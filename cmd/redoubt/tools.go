@@ -20,7 +20,8 @@ type tool struct {
 }
 
 func tools() []tool {
-	return []tool{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover}, {"import", runImport}}
+	return []tool{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover},
+		{"import", runImport}}
 }
 
 // runTool runs the tool that args name, and reports whether they name one.
@@ -151,14 +152,17 @@ func runRestore(args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("Restored revision %d of cluster %016x, content %016x, as a new cluster of one in %s\n", h.Revision, h.Cluster, h.Content, *dir)
+	fmt.Printf("Restored revision %d of cluster %016x, content %016x, as a new cluster of one in %s\n",
+		h.Revision, h.Cluster, h.Content, *dir)
 	printBump(h.Revision, *bump)
 	return nil
 }
 
-// bumpFlag adds --bump-revision, which is named as in etcdutl. There it also requires --mark-compacted.
+// bumpFlag adds --bump-revision, which is named as in etcdutl. There it also requires
+// --mark-compacted.
 func bumpFlag(flags *flag.FlagSet) *uint64 {
-	return flags.Uint64("bump-revision", 0, "skip this number of `revisions` and compact all before them, for clients that saw later revisions of the old cluster")
+	return flags.Uint64("bump-revision", 0,
+		"skip this number of `revisions` and compact all before them, for clients that saw later revisions of the old cluster")
 }
 
 func printBump(revision, bump uint64) {

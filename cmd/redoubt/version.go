@@ -11,7 +11,8 @@ const version = "0.4.0"
 // commit is the commit that the program was built from. dist/package.sh sets it through the linker.
 var commit = ""
 
-// buildCommit returns commit, or else the commit that Go recorded in the program, with a suffix if the source was modified. It returns "" if neither is known.
+// buildCommit returns commit, or else the commit that Go recorded in the program, with a suffix if
+// the source was modified. It returns "" if neither is known.
 func buildCommit() string {
 	if commit != "" {
 		return commit
@@ -23,7 +24,8 @@ func buildCommit() string {
 	return commitFromBuildInfo(info)
 }
 
-// commitFromBuildInfo returns the commit that Go recorded. After `go install ...@latest` only the module version is known, which either ends with the commit or is the name of a tag.
+// commitFromBuildInfo returns the commit that Go recorded. After `go install ...@latest` only the
+// module version is known, which either ends with the commit or is the name of a tag.
 func commitFromBuildInfo(info *debug.BuildInfo) string {
 	var revision, changed string
 	for _, s := range info.Settings {

@@ -9,7 +9,8 @@ import (
 
 func TestCommitOfAModule(t *testing.T) {
 	for version, want := range map[string]string{
-		"v0.0.0-20260102030405-8c5ba3f01234": "8c5ba3f01234", "v0.1.1-0.20260102030405-8c5ba3f01234": "8c5ba3f01234", "v0.1.0": "v0.1.0", "(devel)": "", "": "",
+		"v0.0.0-20260102030405-8c5ba3f01234": "8c5ba3f01234", "v0.1.1-0.20260102030405-8c5ba3f01234": "8c5ba3f01234", "v0.1.0": "v0.1.0",
+		"(devel)": "", "": "",
 	} {
 		if got := commitFromBuildInfo(&debug.BuildInfo{Main: debug.Module{Version: version}}); got != want {
 			t.Errorf("%q: %q, want %q", version, got, want)

@@ -8,14 +8,16 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 )
 
-// Current holds the TLS configuration for new client connections. Each configuration has its own session ticket keys. So a client cannot resume a session
-// from an earlier configuration if its certificate is no longer accepted.
+// Current holds the TLS configuration for new client connections. Each configuration has its own
+// session ticket keys. So a client cannot resume a session from an earlier configuration if its
+// certificate is no longer accepted.
 type Current struct {
 	active   atomic.Pointer[tls.Config]
 	prepared *tls.Config
 }
 
-// Prepare builds a configuration from the directives and the files that they name. Use puts it in force. Only one goroutine at a time may call Prepare and Use.
+// Prepare builds a configuration from the directives and the files that they name. Use puts it in
+// force. Only one goroutine at a time may call Prepare and Use.
 func (c *Current) Prepare(view *conf.View) (err error) {
 	c.prepared, err = Clients(view)
 	return err
@@ -27,7 +29,8 @@ func (c *Current) Use() { c.active.Store(c.prepared) }
 // Config returns the configuration that is in force. The caller must not change it.
 func (c *Current) Config() *tls.Config { return c.active.Load() }
 
-// Listener returns a TLS listener on top of plain. Each connection keeps the configuration that was in force when it was accepted.
+// Listener returns a TLS listener on top of plain. Each connection keeps the configuration that was
+// in force when it was accepted.
 func (c *Current) Listener(plain net.Listener) net.Listener { return &listener{plain, c} }
 
 type listener struct {

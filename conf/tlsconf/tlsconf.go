@@ -1,5 +1,5 @@
-// Package tlsconf builds TLS configurations from the directives tls-*: for client connections, for connections to other members, and for the link to a
-// Redis server.
+// Package tlsconf builds TLS configurations from the directives tls-*: for client connections, for
+// connections to other members, and for the link to a Redis server.
 package tlsconf
 
 import (
@@ -59,8 +59,9 @@ func Members(view *conf.View) (*tls.Config, error) {
 	return &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: pool, MinVersion: tls.VersionTLS12}, nil
 }
 
-// Source returns the TLS configuration for the connection to a Redis server. Like redis-server, it checks which authority signed the server's certificate, but
-// not the host names in the certificate: certificates made for redis-server seldom contain host names.
+// Source returns the TLS configuration for the connection to a Redis server. Like redis-server, it
+// checks which authority signed the server's certificate, but not the host names in the
+// certificate: certificates made for redis-server seldom contain host names.
 func Source(view *conf.View) (*tls.Config, error) {
 	pool, err := authorities(view)
 	if err != nil {
@@ -85,8 +86,8 @@ func Source(view *conf.View) (*tls.Config, error) {
 	return config, err
 }
 
-// Check returns an error if the certificate that this node presents as a TLS client cannot be used. It checks nothing if tls-cluster is off and no separate
-// client certificate is configured.
+// Check returns an error if the certificate that this node presents as a TLS client cannot be used.
+// It checks nothing if tls-cluster is off and no separate client certificate is configured.
 func Check(view *conf.View) error {
 	var err error
 	switch {
@@ -98,7 +99,8 @@ func Check(view *conf.View) error {
 	return err
 }
 
-// clientCertificate returns the certificate that this node presents when it connects to another server: tls-client-cert-file, or tls-cert-file if the former is not set.
+// clientCertificate returns the certificate that this node presents when it connects to another
+// server: tls-client-cert-file, or tls-cert-file if the former is not set.
 func clientCertificate(view *conf.View) (tls.Certificate, error) {
 	if view.String("tls-client-cert-file") != "" {
 		return certificate(view, "tls-client-cert-file", "tls-client-key-file")
@@ -114,9 +116,11 @@ func certificate(view *conf.View, file, key string) (tls.Certificate, error) {
 	return cert, nil
 }
 
-// authorities returns the certificate authorities (CAs) that are trusted to sign the certificates of clients and of a Redis server. It returns an error if
-// clients are asked for certificates and no CA is configured: no client certificate could be accepted. The pool is never nil without an error: for a nil pool,
-// Go would trust the CAs of the operating system, and a certificate from any public CA would let a client in.
+// authorities returns the certificate authorities (CAs) that are trusted to sign the certificates
+// of clients and of a Redis server. It returns an error if clients are asked for certificates and
+// no CA is configured: no client certificate could be accepted. The pool is never nil without an
+// error: for a nil pool, Go would trust the CAs of the operating system, and a certificate from any
+// public CA would let a client in.
 func authorities(view *conf.View) (*x509.CertPool, error) {
 	var files []string
 	if file := view.String("tls-ca-cert-file"); file != "" {
@@ -141,12 +145,14 @@ func authorities(view *conf.View) (*x509.CertPool, error) {
 		}
 	}
 	if view.String("tls-auth-clients") != "no" && pool.Equal(x509.NewCertPool()) {
-		return nil, errors.New("tls-auth-clients needs certificates of authorities: name them by tls-ca-cert-file or tls-ca-cert-dir, or say tls-auth-clients no")
+		return nil, errors.New("tls-auth-clients needs certificates of authorities: name them by tls-ca-cert-file or tls-ca-cert-dir, " +
+			"or say tls-auth-clients no")
 	}
 	return pool, nil
 }
 
-// versions returns the lowest and the highest TLS version that tls-protocols lists. For an empty list, it returns TLS 1.2 and 0, which means no upper limit.
+// versions returns the lowest and the highest TLS version that tls-protocols lists. For an empty
+// list, it returns TLS 1.2 and 0, which means no upper limit.
 func versions(text string) (minVersion, maxVersion uint16, err error) {
 	known := map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
 	for _, name := range strings.Fields(text) {

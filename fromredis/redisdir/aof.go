@@ -35,7 +35,9 @@ var ErrLarge = errors.New("a command, a transaction or a key is too large")
 // ErrFormat means that the input is not a command.
 var ErrFormat = errors.New("this is no command of an append-only file")
 
-// readAOF reads commands up to the end of the file. A truncated command at the end of the last part was being written when redis-server exited. The same applies to a transaction without its EXEC. Both are dropped.
+// readAOF reads commands up to the end of the file. A truncated command at the end of the last part
+// was being written when redis-server exited. The same applies to a transaction without its EXEC.
+// Both are dropped.
 func (r *reader) readAOF(p part, in *bufio.Reader, at func() int64) error {
 	r.db = 0
 	for {
@@ -70,7 +72,8 @@ func (r *reader) readAOF(p part, in *bufio.Reader, at func() int64) error {
 	}
 }
 
-// findExec reads ahead from an offset inside a transaction, and returns nil if the transaction has an EXEC. Its commands then need not be buffered.
+// findExec reads ahead from an offset inside a transaction, and returns nil if the transaction has
+// an EXEC. Its commands then need not be buffered.
 func (r *reader) findExec(p part, from int64) error {
 	f, err := os.Open(p.path)
 	if err != nil {
@@ -86,7 +89,8 @@ func (r *reader) findExec(p part, from int64) error {
 	}
 }
 
-// flushTransaction emits the buffered commands of a transaction that is known to be complete. Its remaining commands are emitted as they are read.
+// flushTransaction emits the buffered commands of a transaction that is known to be complete. Its
+// remaining commands are emitted as they are read.
 func (r *reader) flushTransaction() error {
 	buffered := r.buffered
 	r.inMulti, r.buffered, r.bufferedBytes = false, nil, 0
@@ -127,10 +131,12 @@ func (r *reader) command(args [][]byte) error {
 	return r.emit(c)
 }
 
-// ReadCommand reads one command. It returns nil for an annotation, such as a timestamp, and io.EOF if the input ends before the first byte.
+// ReadCommand reads one command. It returns nil for an annotation, such as a timestamp, and io.EOF
+// if the input ends before the first byte.
 func ReadCommand(in *bufio.Reader) ([][]byte, error) { return ReadCommandWithin(commandMax, in) }
 
-// ReadCommandWithin is ReadCommand for a command whose Size may be at most limit. It returns ErrLarge before it reads the argument that would exceed the limit.
+// ReadCommandWithin is ReadCommand for a command whose Size may be at most limit. It returns
+// ErrLarge before it reads the argument that would exceed the limit.
 func ReadCommandWithin(limit int64, in *bufio.Reader) ([][]byte, error) {
 	first, err := in.ReadByte()
 	if err != nil {
@@ -169,7 +175,8 @@ func ReadCommandWithin(limit int64, in *bufio.Reader) ([][]byte, error) {
 	return args, nil
 }
 
-// allocStepBytes limits how much memory is allocated before the bytes are read: a damaged length may be larger than the file.
+// allocStepBytes limits how much memory is allocated before the bytes are read: a damaged length
+// may be larger than the file.
 const allocStepBytes = 1 << 20
 
 func readArgument(in *bufio.Reader, size int) ([]byte, error) {

@@ -1,4 +1,5 @@
-// Package redisdir reads what redis-server left in its directory: an RDB file, or an append-only file in one or several parts. It returns the content as commands that recreate the keys.
+// Package redisdir reads what redis-server left in its directory: an RDB file, or an append-only
+// file in one or several parts. It returns the content as commands that recreate the keys.
 package redisdir
 
 import (
@@ -41,7 +42,8 @@ type part struct {
 // manifestSuffix follows appendfilename in the name of the file that lists the parts.
 const manifestSuffix = ".manifest"
 
-// Find looks for the data of redis-server in a directory. source is nil if there is none. ignored lists data files that a redis-server with these directives would not read either.
+// Find looks for the data of redis-server in a directory. source is nil if there is none. ignored
+// lists data files that a redis-server with these directives would not read either.
 func Find(dir string, names Names) (source *Source, ignored []string, err error) {
 	folder := filepath.Join(dir, names.AppendDir)
 	manifest := filepath.Join(folder, names.AppendFile+manifestSuffix)
@@ -76,12 +78,14 @@ func Find(dir string, names Names) (source *Source, ignored []string, err error)
 	return source, ignored, nil
 }
 
-// SingleFile returns the source for one file: an RDB file, or an append-only file, which may have an RDB preamble.
+// SingleFile returns the source for one file: an RDB file, or an append-only file, which may have
+// an RDB preamble.
 func SingleFile(path string) *Source {
 	return &Source{Path: path, parts: []part{{path: path, last: true}}}
 }
 
-// At returns the source at a path: a single file, or the directory in which Redis 7 and later keeps its append-only file.
+// At returns the source at a path: a single file, or the directory in which Redis 7 and later keeps
+// its append-only file.
 func At(path string) (*Source, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -93,7 +97,8 @@ func At(path string) (*Source, error) {
 	return SingleFile(path), nil
 }
 
-// Folder returns the source for a multi-part append-only file, which redis-server has written since 7.0.
+// Folder returns the source for a multi-part append-only file, which redis-server has written since
+// 7.0.
 func Folder(path string) (*Source, error) {
 	manifests, err := filepath.Glob(filepath.Join(path, "*"+manifestSuffix))
 	if err != nil {

@@ -10,13 +10,17 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// pieceBytes is how much of a collection goes into one command, because the size of a request in the log is limited.
+// pieceBytes is how much of a collection goes into one command, because the size of a request in
+// the log is limited.
 const pieceBytes = 1 << 20
 
-// wholeStreamMax is the size up to which a stream is sent as one command. It is larger than pieceBytes, because XADD adds only one entry.
+// wholeStreamMax is the size up to which a stream is sent as one command. It is larger than
+// pieceBytes, because XADD adds only one entry.
 const wholeStreamMax = 16 << 20
 
-// RDB files list their keys in hash table order. Storing keys in that order costs twice as much as in name order, because each one touches a different part of memory. So keys are sorted in large batches.
+// RDB files list their keys in hash table order. Storing keys in that order costs twice as much as
+// in name order, because each one touches a different part of memory. So keys are sorted in large
+// batches.
 const (
 	sortedKeys  = 1 << 16
 	sortedBytes = 32 << 20
@@ -67,12 +71,16 @@ func (r *reader) emitKey(k rdb.Key) error {
 	return r.emitInPieces(k)
 }
 
-// emitRestore creates a key with RESTORE. This preserves its encoding, and data that no other command sets, such as the consumer groups of a stream.
+// emitRestore creates a key with RESTORE. This preserves its encoding, and data that no other
+// command sets, such as the consumer groups of a stream.
 func (r *reader) emitRestore(k rdb.Key) error {
-	return r.emit(Command{k.DB, [][]byte{[]byte("RESTORE"), k.Name, decimal(k.Deadline), rdb.AppendPlainDump(nil, k.Value), []byte("REPLACE"), []byte("ABSTTL")}})
+	return r.emit(Command{k.DB, [][]byte{
+		[]byte("RESTORE"), k.Name, decimal(k.Deadline), rdb.AppendPlainDump(nil, k.Value), []byte("REPLACE"), []byte("ABSTTL"),
+	}})
 }
 
-// emitStreamEntries creates a large stream: RESTORE sets everything but the entries, which are then added one by one.
+// emitStreamEntries creates a large stream: RESTORE sets everything but the entries, which are then
+// added one by one.
 func (r *reader) emitStreamEntries(k rdb.Key) error {
 	s, bare := k.Value.Stream, *k.Value.Stream
 	bare.Entries, bare.First, bare.Last, bare.Added = nil, rdb.StreamID{}, rdb.StreamID{}, 0
@@ -137,7 +145,8 @@ func (r *reader) emitInPieces(k rdb.Key) error {
 		if f.Deadline == 0 {
 			continue
 		}
-		if err := r.emit(Command{k.DB, [][]byte{[]byte("HPEXPIREAT"), k.Name, decimal(f.Deadline), []byte("FIELDS"), []byte("1"), f.Name}}); err != nil {
+		if err := r.emit(Command{k.DB, [][]byte{[]byte("HPEXPIREAT"), k.Name, decimal(f.Deadline), []byte("FIELDS"), []byte("1"),
+			f.Name}}); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// TestReadKeys: the keys of an RDB file are passed on directly, and Read continues after them. In the preamble of an append-only file, no key counts as expired.
+// TestReadKeys: the keys of an RDB file are passed on directly, and Read continues after them. In
+// the preamble of an append-only file, no key counts as expired.
 func TestReadKeys(t *testing.T) {
 	var b bytes.Buffer
 	w := rdb.NewWriter(&b, rdb.Version)

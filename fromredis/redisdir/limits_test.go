@@ -83,7 +83,9 @@ func TestLongTransaction(t *testing.T) {
 // TestLargeStream: it is no single command, and does not wait in memory for other keys.
 func TestLargeStream(t *testing.T) {
 	pairs := [][]byte{[]byte("f"), make([]byte, sortedBytes/2)}
-	s := &rdb.StreamValue{Last: rdb.StreamID{Millis: 9}, Added: 7, Entries: []rdb.Entry{{ID: rdb.StreamID{Seq: 1}, Pairs: pairs}, {ID: rdb.StreamID{Seq: 2}, Pairs: pairs}}}
+	s := &rdb.StreamValue{Last: rdb.StreamID{Millis: 9}, Added: 7, Entries: []rdb.Entry{
+		{ID: rdb.StreamID{Seq: 1}, Pairs: pairs}, {ID: rdb.StreamID{Seq: 2}, Pairs: pairs},
+	}}
 	var got []string
 	r := reader{emit: func(c Command) error {
 		got = append(got, string(c.Args[0])+" "+string(c.Args[2]))

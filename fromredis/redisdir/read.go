@@ -12,7 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// Command is one command from a source, as a client would send it. The receiver owns the byte strings.
+// Command is one command from a source, as a client would send it. The receiver owns the byte
+// strings.
 type Command struct {
 	DB   int
 	Args [][]byte
@@ -52,7 +53,9 @@ type reader struct {
 	limits        rdb.FileLimits
 }
 
-// Read reads the whole source and passes it to emit, command by command. now is the time in Unix milliseconds; keys that have expired by then are skipped. progress is called from time to time. An error names the file and the offset.
+// Read reads the whole source and passes it to emit, command by command. now is the time in Unix
+// milliseconds; keys that have expired by then are skipped. progress is called from time to time.
+// An error names the file and the offset.
 func (s *Source) Read(now int64, progress func(Report), emit func(Command) error) (Report, error) {
 	r := reader{now: now, emit: emit, progress: progress, report: s.report, renames: s.Renames}
 	for _, c := range s.functions {
@@ -68,15 +71,19 @@ func (s *Source) Read(now int64, progress func(Report), emit func(Command) error
 	return r.report, nil
 }
 
-// Keys receives the keys of an RDB file. The name and value of a string are valid until String returns.
+// Keys receives the keys of an RDB file. The name and value of a string are valid until String
+// returns.
 type Keys struct {
 	Key    func(k rdb.Key) error
 	String func(db int, name []byte, deadline int64, value []byte) error
 }
 
-// ReadKeys reads the RDB file at the start of the source, if there is one, and passes on its keys directly instead of as commands. Read then emits the rest: functions, and the commands that follow. The errors are those of Read.
+// ReadKeys reads the RDB file at the start of the source, if there is one, and passes on its keys
+// directly instead of as commands. Read then emits the rest: functions, and the commands that
+// follow. The errors are those of Read.
 //
-// If commands follow the RDB file, even expired keys are passed on, because a later command may have extended their TTL.
+// If commands follow the RDB file, even expired keys are passed on, because a later command may
+// have extended their TTL.
 func (s *Source) ReadKeys(now int64, progress func(Report), keys Keys) (Report, error) {
 	r := reader{now: now, progress: progress, direct: &keys}
 	if r.report.hasAOF = len(s.parts) > 1; r.report.hasAOF {
@@ -94,7 +101,8 @@ func (s *Source) ReadKeys(now int64, progress func(Report), keys Keys) (Report, 
 // HasAOF reports, after ReadKeys, whether commands may follow that depend on expired keys.
 func (s *Source) HasAOF() bool { return s.report.hasAOF }
 
-// readPreamble reads the RDB file at the start of a part, and returns its end offset, or 0 if there is none.
+// readPreamble reads the RDB file at the start of a part, and returns its end offset, or 0 if there
+// is none.
 func (r *reader) readPreamble(p part) (end int64, err error) {
 	f, in, at, err := r.open(p)
 	if err != nil {
@@ -115,7 +123,8 @@ func (r *reader) readPreamble(p part) (end int64, err error) {
 	return at(), nil
 }
 
-// isAOF reports whether head is the first byte of a command or an annotation, as opposed to an RDB file.
+// isAOF reports whether head is the first byte of a command or an annotation, as opposed to an RDB
+// file.
 func isAOF(head []byte) bool { return head[0] == '*' || head[0] == '#' }
 
 // progressReader counts the bytes that were read from a file, and reports progress.
@@ -140,7 +149,8 @@ func (c *progressReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// open opens a part at the offset where reading continues. at returns the current offset in the file.
+// open opens a part at the offset where reading continues. at returns the current offset in the
+// file.
 func (r *reader) open(p part) (f *os.File, in *bufio.Reader, at func() int64, err error) {
 	if f, err = os.Open(p.path); err != nil {
 		return nil, nil, nil, err
@@ -180,9 +190,11 @@ func (r *reader) readPart(p part) error {
 	return r.readAOF(p, in, at)
 }
 
-// ReadDump reads an RDB file that a server sends to its replica, and nothing after it. It includes expired keys, because the server will send their deletion. progress is called from time to time.
+// ReadDump reads an RDB file that a server sends to its replica, and nothing after it. It includes
+// expired keys, because the server will send their deletion. progress is called from time to time.
 //
-// A string may have limit bytes, and a key with its elements keySizeFactor times as many. Anything larger is ErrLarge.
+// A string may have limit bytes, and a key with its elements keySizeFactor times as many. Anything
+// larger is ErrLarge.
 func ReadDump(in *bufio.Reader, limit int64, progress func(Report), emit func(Command) error) (Report, error) {
 	r := reader{emit: emit, progress: progress}
 	r.limits = rdb.FileLimits{String: uint64(limit), Key: keySizeFactor * uint64(min(limit, math.MaxInt64/keySizeFactor))}
@@ -193,10 +205,13 @@ func ReadDump(in *bufio.Reader, limit int64, progress func(Report), emit func(Co
 	return r.report, err
 }
 
-// keySizeFactor is the size limit of a key as a multiple of the limit for a string. A collection may be larger than a command, because it is emitted in pieces.
+// keySizeFactor is the size limit of a key as a multiple of the limit for a string. A collection
+// may be larger than a command, because it is emitted in pieces.
 const keySizeFactor = 4
 
-// Unreadable reports whether an error of ReadDump is about the content of the dump, so that another dump of the same data would fail too. A truncated dump looks the same, so the caller must check whether its input failed.
+// Unreadable reports whether an error of ReadDump is about the content of the dump, so that another
+// dump of the same data would fail too. A truncated dump looks the same, so the caller must check
+// whether its input failed.
 func Unreadable(err error) bool {
 	return errors.Is(err, rdb.ErrCorrupt) || errors.Is(err, rdb.ErrVersion) || errors.Is(err, rdb.ErrModule)
 }

@@ -54,7 +54,8 @@ func read(s *Source, now int64) (lines []string, r Report, err error) {
 }
 
 func TestFind(t *testing.T) {
-	base, incr, manifest := dump(t, "base", "1"), redistest.Commands("SET incr 2"), "file a.1.base.rdb seq 1 type b\nfile a.0.incr.aof seq 0 type h\nfile a.1.incr.aof seq 1 type i\n"
+	base, incr, manifest := dump(t, "base", "1"), redistest.Commands("SET incr 2"),
+		"file a.1.base.rdb seq 1 type b\nfile a.0.incr.aof seq 0 type h\nfile a.1.incr.aof seq 1 type i\n"
 	parts := map[string]string{"appendonlydir/a.manifest": manifest, "appendonlydir/a.1.base.rdb": base, "appendonlydir/a.1.incr.aof": incr}
 	with := func(name, text string) map[string]string {
 		all := map[string]string{name: text}
@@ -74,14 +75,19 @@ func TestFind(t *testing.T) {
 		"a dump, though appendonly":   {map[string]string{"dump.rdb": dump(t, "a", "1")}, true, []string{"0 SET a 1"}, 0},
 		"parts":                       {parts, true, []string{"0 SET base 1", "0 SET incr 2"}, 0},
 		"parts that are switched off": {parts, false, nil, 1},
-		"a part with a space in its name": {map[string]string{"appendonlydir/a.manifest": "file \"a b.1.base.rdb\" seq 1 type b\n", "appendonlydir/a b.1.base.rdb": base},
+		"a part with a space in its name": {map[string]string{
+			"appendonlydir/a.manifest": "file \"a b.1.base.rdb\" seq 1 type b\n", "appendonlydir/a b.1.base.rdb": base,
+		},
 			true, []string{"0 SET base 1"}, 0},
 		"parts and a dump":               {with("dump.rdb", dump(t, "a", "1")), true, []string{"0 SET base 1", "0 SET incr 2"}, 1},
 		"a dump and parts, switched off": {with("dump.rdb", dump(t, "a", "1")), false, []string{"0 SET a 1"}, 1},
-		"one file of old":                {map[string]string{"a": dump(t, "a", "1") + redistest.Commands("SELECT 3", "DEL a")}, true, []string{"0 SET a 1", "3 DEL a"}, 0},
-		"an empty file":                  {map[string]string{"a": "", "dump.rdb": ""}, true, nil, 0},
+		"one file of old": {map[string]string{"a": dump(t, "a", "1") + redistest.Commands("SELECT 3", "DEL a")}, true,
+			[]string{"0 SET a 1", "3 DEL a"}, 0},
+		"an empty file": {map[string]string{"a": "", "dump.rdb": ""}, true, nil, 0},
 	} {
-		s, ignored, err := Find(files(t, c.files), Names{Dump: "dump.rdb", AppendOnly: c.appendOnly, AppendFile: "a", AppendDir: "appendonlydir"})
+		s, ignored, err := Find(files(t, c.files), Names{
+			Dump: "dump.rdb", AppendOnly: c.appendOnly, AppendFile: "a", AppendDir: "appendonlydir",
+		})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -99,7 +105,9 @@ func TestFind(t *testing.T) {
 }
 
 func TestBadManifest(t *testing.T) {
-	for _, text := range []string{"file ../a type b\n", "file a type x\n", "file a type bi\n", "file \"a type b\n", "seq 1 type b\n", "\n", "file a type h\n"} {
+	for _, text := range []string{
+		"file ../a type b\n", "file a type x\n", "file a type bi\n", "file \"a type b\n", "seq 1 type b\n", "\n", "file a type h\n",
+	} {
 		dir := files(t, map[string]string{"appendonlydir/a.manifest": text})
 		if s, _, err := Find(dir, Names{AppendOnly: true, AppendFile: "a", AppendDir: "appendonlydir", Dump: "d"}); err == nil {
 			t.Errorf("%q gives %v", text, s)
@@ -107,7 +115,8 @@ func TestBadManifest(t *testing.T) {
 	}
 }
 
-// An append-only file ends wherever redis-server was stopped. Its whole commands count, and half a transaction does not.
+// An append-only file ends wherever redis-server was stopped. Its whole commands count, and half a
+// transaction does not.
 func TestLogCutOff(t *testing.T) {
 	whole := "#TS:1700000000\r\n" + redistest.Commands("SET a 1", "MULTI", "SET b 2", "SET c 3", "EXEC", "SET d 4")
 	ends := map[int]int{} // commands that are whole, by where the file ends
@@ -141,7 +150,8 @@ func TestDamageIsNamed(t *testing.T) {
 		"a foreign dump": {"REDIS9999xxxxxxxx", "version"},
 	} {
 		path := filepath.Join(files(t, map[string]string{"f": c.text}), "f")
-		if _, _, err := read(SingleFile(path), 0); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), path) {
+		if _, _, err := read(SingleFile(path), 0); err == nil || !strings.Contains(err.Error(), c.want) ||
+			!strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v, want %q and the file's name in it", name, err, c.want)
 		}
 	}
@@ -155,7 +165,8 @@ func TestReaderStops(t *testing.T) {
 	}
 }
 
-// Large collections are emitted in pieces, with their deadlines, because the size of a request is limited.
+// Large collections are emitted in pieces, with their deadlines, because the size of a request is
+// limited.
 func TestPieces(t *testing.T) {
 	var b bytes.Buffer
 	w := rdb.NewWriter(&b, rdb.VersionFields)
@@ -164,7 +175,9 @@ func TestPieces(t *testing.T) {
 	var fields []rdb.Field
 	for i := range 3000 {
 		items = append(items, bytes.Repeat([]byte{byte('a' + i%26)}, 1000))
-		fields = append(fields, rdb.Field{Name: fmt.Appendf(nil, "f%d", i), Value: items[i], Deadline: int64(i%1000) / 999 * 5_000_000_000_000})
+		fields = append(fields, rdb.Field{
+			Name: fmt.Appendf(nil, "f%d", i), Value: items[i], Deadline: int64(i%1000) / 999 * 5_000_000_000_000,
+		})
 	}
 	for _, k := range []rdb.Key{
 		{DB: 2, Name: []byte("l"), Deadline: 4_000_000_000_000, Value: &rdb.Value{Type: rdb.List, List: items}},
@@ -192,7 +205,8 @@ func TestPieces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := map[string]int{"DEL": 0, "RPUSH": 3000, "HSET": 6000, "PEXPIREAT": 1, "HPEXPIREAT": 3 * 4}; fmt.Sprint(counts) != fmt.Sprint(want) {
+	if want := map[string]int{"DEL": 0, "RPUSH": 3000, "HSET": 6000, "PEXPIREAT": 1,
+		"HPEXPIREAT": 3 * 4}; fmt.Sprint(counts) != fmt.Sprint(want) {
 		t.Errorf("%v, want %v", counts, want)
 	}
 }
@@ -239,7 +253,9 @@ func TestCommandsLoseNothing(t *testing.T) {
 	}}
 	err := errors.Join(
 		r.emitKey(rdb.Key{Name: []byte("s"), Deadline: 5, Value: &rdb.Value{Type: rdb.String, String: []byte("v")}}),
-		r.emitInPieces(rdb.Key{Name: []byte("z"), Value: &rdb.Value{Type: rdb.ZSet, ZSet: []rdb.Member{{Name: []byte("m"), Score: 1.0000000000000002}}}}))
+		r.emitInPieces(rdb.Key{Name: []byte("z"), Value: &rdb.Value{
+			Type: rdb.ZSet, ZSet: []rdb.Member{{Name: []byte("m"), Score: 1.0000000000000002}},
+		}}))
 	if want := []string{"SET s v PXAT 5", "DEL z", "ZADD z 1.0000000000000002 m"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v; want %q", got, err, want)
 	}

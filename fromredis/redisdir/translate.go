@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Servers log some commands that no client could send in that form. This file turns them into commands of clients. The list is from the sources of
-// Redis 8.6 and Valkey 9.1:
+// Servers log some commands that no client could send in that form. This file turns them into
+// commands of clients. The list is from the sources of Redis 8.6 and Valkey 9.1:
 //
 //	PFCOUNT                             dropped: it only caches its result in the key
 //	PING, REPLCONF                      dropped: they belong to a replication link
@@ -18,12 +18,15 @@ import (
 //	XADD with IDMP and the id *         dropped: it was a duplicate, since an entry that is added is logged with its id
 //	FUNCTION LOAD engine name ... code  the form of the candidates of Redis 7.0: engine and name move into the code
 //
-// TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they stay as they are, and the receiver refuses them.
+// TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they
+// stay as they are, and the receiver refuses them.
 
-// Renames maps the upper-case names that rename-command gave to commands to their original names. A server logs a command under the name that the client used.
+// Renames maps the upper-case names that rename-command gave to commands to their original names. A
+// server logs a command under the name that the client used.
 type Renames map[string]string
 
-// Add records a rename-command directive. A command without a new name is disabled, and never logged.
+// Add records a rename-command directive. A command without a new name is disabled, and never
+// logged.
 func (r Renames) Add(usual, renamed string) {
 	if renamed != "" {
 		r[strings.ToUpper(renamed)] = strings.ToUpper(usual)
@@ -42,7 +45,8 @@ func (r Renames) Undo(args [][]byte) string {
 	return name
 }
 
-// Translate returns a logged command as a client would send it, or nil if it changes no data. name is the result of Renames.Undo. It may change args.
+// Translate returns a logged command as a client would send it, or nil if it changes no data. name
+// is the result of Renames.Undo. It may change args.
 func Translate(name string, args [][]byte) [][]byte {
 	switch name {
 	case "PFCOUNT", "PING", "REPLCONF":
@@ -71,7 +75,8 @@ func loadFunction(code []byte) [][]byte {
 	return [][]byte{[]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), code}
 }
 
-// translateStream is Translate for XADD and XTRIM. Their options end at the ID; after it, LIMIT may be the name of a field.
+// translateStream is Translate for XADD and XTRIM. Their options end at the ID; after it, LIMIT may
+// be the name of a field.
 func translateStream(args [][]byte) [][]byte {
 	idempotent := false
 	for i := 2; i+1 < len(args); {

@@ -1,4 +1,5 @@
-// Package client sends commands to the client port of a node. Members of a group use it to query each other, and so do the command-line tools. It has no connection pool and no RESP3.
+// Package client sends commands to the client port of a node. Members of a group use it to query
+// each other, and so do the command-line tools. It has no connection pool and no RESP3.
 package client
 
 import (
@@ -56,7 +57,8 @@ type Reply struct {
 	Failed bool // set for an error reply inside an array
 }
 
-// ErrReply is returned if the other side does not speak Redis' protocol, or if its reply exceeds a limit.
+// ErrReply is returned if the other side does not speak Redis' protocol, or if its reply exceeds a
+// limit.
 var ErrReply = errors.New("the reply is not in Redis' protocol")
 
 // ErrLong is the ErrReply for a reply that exceeds the limit set by SetReplyLimit.
@@ -111,7 +113,8 @@ func Refused(err error) bool {
 	return errors.As(err, &r)
 }
 
-// Do sends a command and returns its reply. An error reply is returned as an error with the same text, prefixed with the node's address.
+// Do sends a command and returns its reply. An error reply is returned as an error with the same
+// text, prefixed with the node's address.
 func (c *Conn) Do(timeout time.Duration, args ...string) (Reply, error) {
 	if err := c.net.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return Reply{}, err
@@ -130,7 +133,8 @@ func (c *Conn) Do(timeout time.Duration, args ...string) (Reply, error) {
 	return r, err
 }
 
-// Receive returns the next reply to commands that were written to the connection by other means than Do. An error reply is returned as a Refusal.
+// Receive returns the next reply to commands that were written to the connection by other means
+// than Do. An error reply is returned as a Refusal.
 func (c *Conn) Receive() (Reply, error) {
 	c.remaining = cmp.Or(c.replyMax, replyMax)
 	r, err := c.read(0)
@@ -195,7 +199,8 @@ func (c *Conn) readLine() (string, error) {
 	}
 }
 
-// readText reads a string of n bytes. Memory for a long one is allocated as its bytes arrive, because the peer could announce any length.
+// readText reads a string of n bytes. Memory for a long one is allocated as its bytes arrive,
+// because the peer could announce any length.
 func (c *Conn) readText(n int) (Reply, error) {
 	var b bytes.Buffer
 	b.Grow(min(n, preallocMax) + bytes.MinRead)

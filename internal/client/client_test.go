@@ -48,7 +48,8 @@ func TestReceive(t *testing.T) {
 
 // FuzzReceive: a client reads any answer, or gives up.
 func FuzzReceive(f *testing.F) {
-	for _, s := range []string{"+OK\r\n", "-ERR x\r\n", ":12\r\n", "$-1\r\n", "$3\r\nabc\r\n", "*2\r\n*1\r\n:1\r\n+x\r\n", "*-1\r\n", "$99999999999\r\n", "*99999\r\n", "\r\n", "?"} {
+	for _, s := range []string{"+OK\r\n", "-ERR x\r\n", ":12\r\n", "$-1\r\n", "$3\r\nabc\r\n", "*2\r\n*1\r\n:1\r\n+x\r\n", "*-1\r\n",
+		"$99999999999\r\n", "*99999\r\n", "\r\n", "?"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

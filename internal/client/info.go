@@ -16,7 +16,8 @@ func InfoFields(text string) map[string]string {
 	return fields
 }
 
-// Number reads a decimal number. It returns 0 for any other text, such as the missing field of an older member.
+// Number reads a decimal number. It returns 0 for any other text, such as the missing field of an
+// older member.
 func Number(text string) int64 {
 	n, _ := strconv.ParseInt(text, 10, 64)
 	return n

@@ -53,7 +53,8 @@ func Move(to Target) (*Mover, error) {
 	return m, nil
 }
 
-// Restore sends a key with its DUMP payload. ttl is in milliseconds; 0 means no expiry. Part of the command may stay buffered until Flush.
+// Restore sends a key with its DUMP payload. ttl is in milliseconds; 0 means no expiry. Part of the
+// command may stay buffered until Flush.
 func (m *Mover) Restore(key, payload []byte, ttl int64, replace bool) error {
 	args := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, ttl, 10), payload}
 	if replace {
@@ -77,7 +78,8 @@ func (m *Mover) Restore(key, payload []byte, ttl int64, replace bool) error {
 // Flush sends what Restore has buffered.
 func (m *Mover) Flush() error { return m.out.Flush() }
 
-// deadlineConn applies a timeout to each read and to each piece of a write, not to the whole transfer.
+// deadlineConn applies a timeout to each read and to each piece of a write, not to the whole
+// transfer.
 type deadlineConn struct {
 	net.Conn
 	timeout time.Duration

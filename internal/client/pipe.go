@@ -41,7 +41,8 @@ func (c *Conn) Pipe() *Pipe {
 	return p
 }
 
-// Send sends a command. name identifies it in errors. The returned error may belong to an earlier command.
+// Send sends a command. name identifies it in errors. The returned error may belong to an earlier
+// command.
 func (p *Pipe) Send(name string, args [][]byte) error {
 	p.buf = resp.AppendHeader(p.buf[:0], '*', len(args))
 	for _, a := range args {

@@ -20,10 +20,12 @@ const (
 	Members = "MEMBERS"
 	Ballast = "ballast"
 
-	// Unfinished exists while redoubt restore or recover works, and after one that was interrupted. Only these tools read it.
+	// Unfinished exists while redoubt restore or recover works, and after one that was interrupted.
+	// Only these tools read it.
 	Unfinished = "UNFINISHED"
 
-	// Importing exists while the first startup imports the files of redis-server. A startup that finds it restarts the import.
+	// Importing exists while the first startup imports the files of redis-server. A startup that
+	// finds it restarts the import.
 	Importing = "IMPORTING"
 
 	// Damaged exists once a server has found corruption in the state. It describes the corruption.
@@ -39,13 +41,15 @@ const (
 // format is the format version of the directory as a whole. Numbers are never reused.
 const format = 1
 
-// A process that was just killed holds its files until its memory is freed. So a startup right after `kill -9` waits a moment.
+// A process that was just killed holds its files until its memory is freed. So a startup right
+// after `kill -9` waits a moment.
 const (
 	lockTimeout = 5 * time.Second
 	lockEvery   = 20 * time.Millisecond
 )
 
-// Lock creates the directory if it is missing, and locks it for this process until the file is closed. It waits a few seconds for a process that may be exiting. Its errors say what to do.
+// Lock creates the directory if it is missing, and locks it for this process until the file is
+// closed. It waits a few seconds for a process that may be exiting. Its errors say what to do.
 func Lock(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot make the data directory: %w; name another with --dir", err)
@@ -64,7 +68,8 @@ func Lock(dir string) (*os.File, error) {
 	return lock, nil
 }
 
-// StillLocked reports whether dir is still the directory that was locked: it has not been removed, moved or replaced.
+// StillLocked reports whether dir is still the directory that was locked: it has not been removed,
+// moved or replaced.
 func StillLocked(dir string, lock *os.File) bool {
 	current, err := os.Stat(filepath.Join(dir, lockName))
 	if err != nil {
@@ -74,10 +79,12 @@ func StillLocked(dir string, lock *os.File) bool {
 	return err != nil || os.SameFile(own, current)
 }
 
-// Check refuses a directory of a newer format, and one that a tool left half done. It writes the format into a new directory.
+// Check refuses a directory of a newer format, and one that a tool left half done. It writes the
+// format into a new directory.
 func Check(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, Unfinished)); err == nil {
-		return fmt.Errorf("data directory %s is half made: redoubt restore or recover was interrupted; run it again (restore into an empty directory)", dir)
+		return fmt.Errorf("data directory %s is half made: redoubt restore or recover was interrupted; run it again (restore into an "+
+			"empty directory)", dir)
 	}
 	return CheckFormat(dir)
 }
@@ -102,7 +109,8 @@ func CheckFormat(dir string) error {
 	return nil
 }
 
-// BeginImport marks the directory as incomplete until EndImport, since only a part of the imported data is stored there.
+// BeginImport marks the directory as incomplete until EndImport, since only a part of the imported
+// data is stored there.
 func BeginImport(dir string) error { return WriteAtomic(filepath.Join(dir, Importing), nil) }
 
 // EndImport marks the import as complete.
@@ -113,14 +121,16 @@ func EndImport(dir string) error {
 	return Sync(dir)
 }
 
-// HasData reports whether dir contains the data of a node. The data of an interrupted import does not count.
+// HasData reports whether dir contains the data of a node. The data of an interrupted import does
+// not count.
 func HasData(dir string) bool {
 	_, raftErr := os.Stat(filepath.Join(dir, Raft))
 	_, importing := os.Stat(filepath.Join(dir, Importing))
 	return raftErr == nil && importing != nil
 }
 
-// UndoImport removes what an interrupted import has stored; no client was served from it. Files that do not belong to a node are left alone.
+// UndoImport removes what an interrupted import has stored; no client was served from it. Files
+// that do not belong to a node are left alone.
 func UndoImport(dir string) (undone bool, err error) {
 	if _, err := os.Stat(filepath.Join(dir, Importing)); errors.Is(err, os.ErrNotExist) {
 		return false, nil
@@ -140,7 +150,8 @@ func MarkDamaged(dir, reason string) error {
 	return WriteAtomic(filepath.Join(dir, Damaged), []byte(reason+"\n"))
 }
 
-// CheckDamage refuses a directory that was found damaged. Otherwise a server would serve from it until a client reads the damaged part, exit, and be restarted by its supervisor, over and over.
+// CheckDamage refuses a directory that was found damaged. Otherwise a server would serve from it
+// until a client reads the damaged part, exit, and be restarted by its supervisor, over and over.
 func CheckDamage(dir string) error {
 	reason, err := os.ReadFile(filepath.Join(dir, Damaged))
 	if errors.Is(err, os.ErrNotExist) {
@@ -154,7 +165,8 @@ func CheckDamage(dir string) error {
 
 // DamageAdvice says what the operator can do.
 func DamageAdvice(dir string) string {
-	return "check the disk; where there are other members, remove this one with RAFT REMOVE and start it anew with an empty directory, else restore it from a backup; " +
+	return "check the disk; where there are other members, remove this one with RAFT REMOVE and start it anew with an empty directory, " +
+		"else restore it from a backup; " +
 		"to start nevertheless, for what can be read still, remove " + filepath.Join(dir, Damaged)
 }
 
@@ -203,7 +215,8 @@ func Sync(dir string) error {
 	}
 	err = d.Sync()
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {
-		err = fmt.Errorf("the file system of %s cannot sync folders, so files could be gone after a power loss: use one that can, such as ext4, XFS or ZFS", dir)
+		err = fmt.Errorf("the file system of %s cannot sync folders, so files could be gone after a power loss: use one that can, such "+
+			"as ext4, XFS or ZFS", dir)
 	}
 	return errors.Join(err, d.Close())
 }

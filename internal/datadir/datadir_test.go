@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestLockWaitsForKilledProcess: a process that was killed holds the lock for a moment, and the next start waits for it.
+// TestLockWaitsForKilledProcess: a process that was killed holds the lock for a moment, and the
+// next start waits for it.
 func TestLockWaitsForKilledProcess(t *testing.T) {
 	dir := t.TempDir()
 	old, err := Lock(dir)

@@ -9,7 +9,9 @@ import (
 
 const nonOwnerBits = 0o077
 
-// RestrictPermissions removes group and world permissions from a node's files in a data directory. An older version, a copy or an unpacked archive may have left them set. The directory itself keeps its permissions, because it may contain other things.
+// RestrictPermissions removes group and world permissions from a node's files in a data directory.
+// An older version, a copy or an unpacked archive may have left them set. The directory itself
+// keeps its permissions, because it may contain other things.
 func RestrictPermissions(dir string) error {
 	var all error
 	for _, name := range []string{Raft, Data, Members, Ballast, Damaged, lockName, formatName} {

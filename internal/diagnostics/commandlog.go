@@ -1,6 +1,7 @@
-// Package diagnostics records what the operators of a node want to know: slow commands, latency samples, refused commands, failed
-// logins, and the load. All records are in memory and limited in size. The zero value of each type is ready for use. Any goroutine may use the types,
-// except where a comment names one goroutine.
+// Package diagnostics records what the operators of a node want to know: slow commands, latency
+// samples, refused commands, failed logins, and the load. All records are in memory and limited in
+// size. The zero value of each type is ready for use. Any goroutine may use the types, except where
+// a comment names one goroutine.
 package diagnostics
 
 import (
@@ -17,7 +18,8 @@ const (
 	ArgumentMax = 128
 )
 
-// CommandLog keeps the commands that reached a threshold: of nanoseconds in the slow log, of bytes in the logs of large requests and replies.
+// CommandLog keeps the commands that reached a threshold: of nanoseconds in the slow log, of bytes
+// in the logs of large requests and replies.
 type CommandLog struct {
 	threshold  atomic.Int64 // a negative threshold turns the log off
 	entriesMax atomic.Int64 // maximum number of entries
@@ -39,7 +41,8 @@ type LoggedCommand struct {
 	Name        string // connection name, as set with CLIENT SETNAME
 }
 
-// Configure sets the threshold, and how many entries are kept. A negative threshold turns the log off.
+// Configure sets the threshold, and how many entries are kept. A negative threshold turns the log
+// off.
 func (l *CommandLog) Configure(threshold, limit int64) {
 	l.threshold.Store(threshold)
 	l.entriesMax.Store(limit)
@@ -51,15 +54,17 @@ func (l *CommandLog) Wants(n int64) bool {
 	return t >= 0 && n >= t
 }
 
-// NeedsWriteArgs reports whether the server must keep a copy of each write's arguments until the write is applied. The slow log needs the copy, since
-// otherwise only the entry in the Raft log has the arguments. NeedsWriteArgs is true if the threshold is so low that many writes may reach it.
+// NeedsWriteArgs reports whether the server must keep a copy of each write's arguments until the
+// write is applied. The slow log needs the copy, since otherwise only the entry in the Raft log has
+// the arguments. NeedsWriteArgs is true if the threshold is so low that many writes may reach it.
 func (l *CommandLog) NeedsWriteArgs() bool {
 	t := l.threshold.Load()
 	return t >= 0 && t < slowWritesBelow
 }
 
-// slowWritesBelow is a limit for the threshold, in nanoseconds. If the threshold is lower, the arguments of every write are kept until it is applied.
-// Otherwise the copies would cost more than they are worth, and the slow log shows only the name of a slow write's command.
+// slowWritesBelow is a limit for the threshold, in nanoseconds. If the threshold is lower, the
+// arguments of every write are kept until it is applied. Otherwise the copies would cost more than
+// they are worth, and the slow log shows only the name of a slow write's command.
 const slowWritesBelow = int64(time.Millisecond)
 
 // Record adds a command. It copies the arguments, so the caller may reuse them.
@@ -81,7 +86,8 @@ func (l *CommandLog) Record(c LoggedCommand) {
 	}
 }
 
-// fit drops the oldest entries beyond limit. Unless the ring has exactly limit entries, fit also moves the oldest entry to index 0, so that Record can append.
+// fit drops the oldest entries beyond limit. Unless the ring has exactly limit entries, fit also
+// moves the oldest entry to index 0, so that Record can append.
 func (l *CommandLog) fit(limit int) {
 	if len(l.entries) == limit || len(l.entries) < limit && l.first == 0 {
 		return

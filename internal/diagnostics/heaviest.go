@@ -12,7 +12,10 @@ const (
 	heaviestKeyBytes = 1024 // longer keys are truncated
 )
 
-// HeavyHitters finds the keys with the highest sums in a stream of any length, in bounded memory. It is the Misra-Gries summary: when it is full, the median credit is subtracted from all keys, and those without credit are evicted. So a sum is exact for a key that was never evicted, and otherwise too low by at most 2/heaviestKeysMax of the total. It is not safe for concurrent use.
+// HeavyHitters finds the keys with the highest sums in a stream of any length, in bounded memory.
+// It is the Misra-Gries summary: when it is full, the median credit is subtracted from all keys,
+// and those without credit are evicted. So a sum is exact for a key that was never evicted, and
+// otherwise too low by at most 2/heaviestKeysMax of the total. It is not safe for concurrent use.
 type HeavyHitters struct{ keys map[string]*Weight }
 
 // Weight is the sum of one key.
@@ -56,6 +59,8 @@ func (h *HeavyHitters) evictIfFull() {
 
 // Top returns up to count keys, the heaviest first.
 func (h *HeavyHitters) Top(count int) []*Weight {
-	list := slices.SortedFunc(maps.Values(h.keys), func(a, b *Weight) int { return cmp.Or(cmp.Compare(b.Sum, a.Sum), cmp.Compare(a.Key, b.Key)) })
+	list := slices.SortedFunc(maps.Values(h.keys), func(a, b *Weight) int {
+		return cmp.Or(cmp.Compare(b.Sum, a.Sum), cmp.Compare(a.Key, b.Key))
+	})
 	return list[:min(count, len(list))]
 }

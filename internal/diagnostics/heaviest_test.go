@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestHeaviest compares the summary with exact sums. Some keys first appear when it is already full.
+// TestHeaviest compares the summary with exact sums. Some keys first appear when it is already
+// full.
 func TestHeaviest(t *testing.T) {
 	var h HeavyHitters
 	rng, exact, all := rand.New(rand.NewPCG(1, 1)), map[string]int64{}, int64(0)

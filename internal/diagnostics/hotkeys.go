@@ -60,7 +60,8 @@ func (h *HotKeys) Stop() {
 	h.stopped = readCPU()
 }
 
-// Add records the cost of a command and divides it among its keys. at has the positions of the keys in args, and slot is the slot of the first key.
+// Add records the cost of a command and divides it among its keys. at has the positions of the keys
+// in args, and slot is the slot of the first key.
 func (h *HotKeys) Add(m Metric, cost int64, slot int, args [][]byte, at []int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -86,7 +86,8 @@ func (l *Latency) Events() []string {
 	return slices.Sorted(maps.Keys(l.events))
 }
 
-// Reset deletes the named events, or all events if names is nil. It returns how many events it deleted.
+// Reset deletes the named events, or all events if names is nil. It returns how many events it
+// deleted.
 func (l *Latency) Reset(names []string) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,7 +105,8 @@ func (l *Latency) Reset(names []string) (n int) {
 	return n
 }
 
-// Graph draws the newest 80 samples as a bar chart, one column per sample, with the newest at the right.
+// Graph draws the newest 80 samples as a bar chart, one column per sample, with the newest at the
+// right.
 func (ev *LatencyEvent) Graph(name string) string {
 	low, high := ev.Samples[0].Millis, ev.Samples[0].Millis
 	for _, sample := range ev.Samples {
@@ -126,10 +128,12 @@ func (ev *LatencyEvent) Graph(name string) string {
 	return b.String()
 }
 
-// Report returns the text of LATENCY DOCTOR. It lists all events, without the advice about forks and disks that Redis gives.
+// Report returns the text of LATENCY DOCTOR. It lists all events, without the advice about forks
+// and disks that Redis gives.
 func (l *Latency) Report() string {
 	if !l.On() {
-		return "Latency monitoring is disabled in this instance. You may use \"CONFIG SET latency-monitor-threshold <milliseconds>.\" in order to enable it.\n"
+		return "Latency monitoring is disabled in this instance. You may use \"CONFIG SET latency-monitor-threshold <milliseconds>.\" " +
+			"in order to enable it.\n"
 	}
 	names := l.Events()
 	if len(names) == 0 {
@@ -145,7 +149,8 @@ func (l *Latency) Report() string {
 		for _, sample := range ev.Samples {
 			sum += sample.Millis
 		}
-		fmt.Fprintf(&b, "%d. %s: %d latency spikes (average %dms). Worst all time event %dms.\n", i+1, name, len(ev.Samples), sum/int64(len(ev.Samples)), ev.Max)
+		fmt.Fprintf(&b, "%d. %s: %d latency spikes (average %dms). Worst all time event %dms.\n",
+			i+1, name, len(ev.Samples), sum/int64(len(ev.Samples)), ev.Max)
 	}
 	return b.String()
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// LoadHistory keeps two rings: a fine one that covers the last 15 minutes, and a long one that covers the last 6 hours.
+// LoadHistory keeps two rings: a fine one that covers the last 15 minutes, and a long one that
+// covers the last 6 hours.
 const (
 	loadSampleEvery = 5 // seconds between two samples of the fine ring
 	fineRingSize    = 180
@@ -15,7 +16,8 @@ const (
 	longRingSize    = 720
 )
 
-// LoadHistory is a short history of a node's load, for charts. Prometheus keeps more data for longer, but LoadHistory works without it.
+// LoadHistory is a short history of a node's load, for charts. Prometheus keeps more data for
+// longer, but LoadHistory works without it.
 type LoadHistory struct {
 	mu         sync.Mutex
 	fine, long sampleRing
@@ -34,7 +36,8 @@ type Load struct {
 	Disk     int64         // bytes in use
 }
 
-// loadSample describes the load during one interval. A negative number means that the value is unknown.
+// loadSample describes the load during one interval. A negative number means that the value is
+// unknown.
 type loadSample struct {
 	commands    int64 // per second
 	writeMicros int64 // Load.Commit in microseconds
@@ -105,8 +108,8 @@ func meanOf(list []loadSample) loadSample {
 	}
 }
 
-// Value returns the reply to RAFT FIGURES: one array for each kind of value, the oldest value first. The values are at equal intervals, and the last
-// one is of the time "now".
+// Value returns the reply to RAFT FIGURES: one array for each kind of value, the oldest value
+// first. The values are at equal intervals, and the last one is of the time "now".
 func (f *LoadHistory) Value(span time.Duration) resp.Value {
 	f.mu.Lock()
 	defer f.mu.Unlock()

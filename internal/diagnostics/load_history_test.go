@@ -21,10 +21,13 @@ func TestLoadHistory(t *testing.T) {
 	if n, last := len(f.fine.list), f.fine.list[fineRingSize-1]; n != fineRingSize || last.commands != 2*fineRingSize-1 {
 		t.Errorf("%d fine figures, the last %+v", n, last)
 	}
-	if n, last := len(f.long.list), f.long.list[len(f.long.list)-1]; n != 2*fineRingSize/samplesPerMean || last != (loadSample{commands: 356, writeMicros: 357, memory: 7}) {
+	if n, last := len(f.long.list), f.long.list[len(f.long.list)-1]; n != 2*fineRingSize/samplesPerMean || last != (loadSample{
+		commands: 356, writeMicros: 357, memory: 7,
+	}) {
 		t.Errorf("%d long figures, the last %+v", n, last)
 	}
-	if got := string(f.Value(10*time.Second).Append(nil, resp.RESP2)); got != "*12\r\n$3\r\nnow\r\n:1000000\r\n$4\r\nstep\r\n:5000\r\n$8\r\ncommands\r\n*2\r\n:358\r\n:359\r\n"+
+	if got := string(f.Value(10*time.Second).Append(nil, resp.RESP2)); got != "*12\r\n$3\r\nnow\r\n:1000000\r\n$4\r\nstep\r\n:5000\r\n"+
+		"$8\r\ncommands\r\n*2\r\n:358\r\n:359\r\n"+
 		"$8\r\nwrite-us\r\n*2\r\n:-1\r\n:359\r\n$6\r\nmemory\r\n*2\r\n:7\r\n:7\r\n$4\r\ndisk\r\n*2\r\n:0\r\n:0\r\n" {
 		t.Errorf("%q", got)
 	}

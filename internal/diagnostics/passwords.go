@@ -24,7 +24,8 @@ type attempts struct {
 	unlogged   int   // how many attempts failed after that line
 }
 
-// Record logs a failed login. If the same host was logged within the last minute, Record only counts the attempt, and the next line includes it. now is in monotonic nanoseconds.
+// Record logs a failed login. If the same host was logged within the last minute, Record only
+// counts the attempt, and the next line includes it. now is in monotonic nanoseconds.
 func (w *WrongPasswords) Record(log *slog.Logger, from string, now int64) {
 	host, _, err := net.SplitHostPort(from)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestWrongPasswords: each host is named at once, then at most every minute, with the number of its attempts.
+// TestWrongPasswords: each host is named at once, then at most every minute, with the number of its
+// attempts.
 func TestWrongPasswords(t *testing.T) {
 	var said bytes.Buffer
 	var w WrongPasswords

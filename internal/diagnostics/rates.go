@@ -33,8 +33,9 @@ func (r *Rates) Record(t Traffic) {
 	r.next = (r.next + 1) % rateSamples
 }
 
-// Now returns the current rates. They are 0 until there are two samples. They are also 0 after a reset of the counters, as long as the oldest sample
-// has a higher count of commands than the newest.
+// Now returns the current rates. They are 0 until there are two samples. They are also 0 after a
+// reset of the counters, as long as the oldest sample has a higher count of commands than the
+// newest.
 func (r *Rates) Now() PerSecond {
 	r.mu.Lock()
 	defer r.mu.Unlock()

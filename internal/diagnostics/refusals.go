@@ -16,7 +16,8 @@ type Refusals struct {
 	nextID int64
 }
 
-// Refusal is an entry of the list. Refusals that differ only in the client share an entry, which names the last client.
+// Refusal is an entry of the list. Refusals that differ only in the client share an entry, which
+// names the last client.
 type Refusal struct {
 	Reason, Context, Object, User string
 	Client                        string
@@ -32,7 +33,8 @@ func (l *Refusals) Record(r Refusal, limit int) {
 	defer l.mu.Unlock()
 	r.Count = 1
 	for i, old := range l.list {
-		if old.Reason == r.Reason && old.Context == r.Context && old.Object == r.Object && old.User == r.User && r.At.Sub(old.At) <= refusalMergeWindow {
+		if old.Reason == r.Reason && old.Context == r.Context && old.Object == r.Object && old.User == r.User &&
+			r.At.Sub(old.At) <= refusalMergeWindow {
 			r.Count, r.ID, r.Created = old.Count+1, old.ID, old.Created
 			copy(l.list[1:i+1], l.list[:i])
 			l.list[0] = r

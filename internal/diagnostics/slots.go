@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// SlotStats count the commands of this node's clients by hash slot, while cluster-slot-stats-enabled is set.
+// SlotStats count the commands of this node's clients by hash slot, while
+// cluster-slot-stats-enabled is set.
 type SlotStats struct {
 	Cross  atomic.Int64 // commands and transactions with keys of several slots
 	BySlot [slot.Count]struct{ Nanos, BytesIn, BytesOut atomic.Int64 }

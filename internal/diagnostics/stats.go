@@ -37,10 +37,12 @@ type Stats struct {
 	errors map[string]int64 // by error code, such as ERR in errorstat_ERR
 }
 
-// errorKindsMax bounds the number of error codes that are counted, since scripts of clients can invent codes.
+// errorKindsMax bounds the number of error codes that are counted, since scripts of clients can
+// invent codes.
 const errorKindsMax = 128
 
-// ErrorReply counts an error reply by its code, which is the first word of text. text has no leading dash.
+// ErrorReply counts an error reply by its code, which is the first word of text. text has no
+// leading dash.
 func (st *Stats) ErrorReply(text []byte) {
 	st.ErrorReplies.Add(1)
 	code, _, _ := strings.Cut(string(text), " ")
@@ -77,7 +79,8 @@ func (st *Stats) Reset() {
 	if old := st.Slots.Load(); old != nil {
 		st.Slots.CompareAndSwap(old, new(SlotStats))
 	}
-	for _, n := range []*atomic.Int64{&st.Connections, &st.RejectedConnections, &st.EvictedClients, &st.Copies, &st.Commands, &st.Unknown, &st.ProtocolErrors,
+	for _, n := range []*atomic.Int64{&st.Connections, &st.RejectedConnections, &st.EvictedClients, &st.Copies, &st.Commands, &st.Unknown,
+		&st.ProtocolErrors,
 		&st.InputBytes, &st.OutputBytes, &st.ErrorReplies} {
 		n.Store(0)
 	}

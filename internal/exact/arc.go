@@ -38,7 +38,8 @@ func Atan2(y, x float64) float64 {
 	return math.Copysign(upperAngle(up, across).hi, y)
 }
 
-// otherLeg returns √(1-x²): one leg of a right triangle whose hypotenuse is 1 and whose other leg is x.
+// otherLeg returns √(1-x²): one leg of a right triangle whose hypotenuse is 1 and whose other leg
+// is x.
 func otherLeg(x float64) doubleDouble {
 	return sumOf(1, -x).times(sumOf(1, x)).sqrt()
 }
@@ -51,7 +52,9 @@ func upperAngle(y, x doubleDouble) doubleDouble {
 	return doubleDouble{0x1.921fb54442d18p+1, 0x1.1a62633145c07p-53}.plus(angle(y, x.negative()).negative())
 }
 
-// angle returns the angle of a point in the first quadrant. An initial guess is within half a degree. The point is rotated back by the guess, and the arc tangent series gives the small remaining angle.
+// angle returns the angle of a point in the first quadrant. An initial guess is within half a
+// degree. The point is rotated back by the guess, and the arc tangent series gives the small
+// remaining angle.
 func angle(y, x doubleDouble) doubleDouble {
 	if y.hi > x.hi {
 		return doubleDouble{0x1.921fb54442d18p+0, 0x1.1a62633145c07p-54}.plus(angle(x, y).negative())

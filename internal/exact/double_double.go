@@ -1,6 +1,11 @@
-// Package exact has powers, logarithms and trigonometric functions whose results are the same on every machine. They compute more digits than a float64 has, and round once.
+// Package exact has powers, logarithms and trigonometric functions whose results are the same on
+// every machine. They compute more digits than a float64 has, and round once.
 //
-// The functions of package math are wrong in the last bit in one case out of four. The cases differ between machines, because a compiler may fuse a multiplication with an addition where the CPU supports it. The C library that Redis uses is almost always right. Scripts and scores store all digits, and replicas must agree on them. So this package uses double-double arithmetic: each number has two parts, and the second is below the last bit of the first.
+// The functions of package math are wrong in the last bit in one case out of four. The cases differ
+// between machines, because a compiler may fuse a multiplication with an addition where the CPU
+// supports it. The C library that Redis uses is almost always right. Scripts and scores store all
+// digits, and replicas must agree on them. So this package uses double-double arithmetic: each
+// number has two parts, and the second is below the last bit of the first.
 package exact
 
 import "math"
@@ -57,7 +62,8 @@ func (a doubleDouble) sqrt() doubleDouble {
 	return sumOf(r, rest.hi/(2*r))
 }
 
-// series returns c[0]·x + c[1]·x² + ..., where c is near followed by far. The coefficients in far need one part only.
+// series returns c[0]·x + c[1]·x² + ..., where c is near followed by far. The coefficients in far
+// need one part only.
 func series(x doubleDouble, near []doubleDouble, far []float64) doubleDouble {
 	tail := 0.0
 	for i := len(far) - 1; i >= 0; i-- {

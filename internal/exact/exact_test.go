@@ -10,7 +10,8 @@ import (
 
 var cases = flag.Int("cases", 300, "how many random arguments each function is tried with")
 
-// The slow functions add up a series in numbers of 1,400 bits, enough for the sine of the largest number.
+// The slow functions add up a series in numbers of 1,400 bits, enough for the sine of the largest
+// number.
 const slowBits = 1400
 
 func number(v float64) *big.Float { return new(big.Float).SetPrec(slowBits).SetFloat64(v) }
@@ -36,7 +37,8 @@ func slowExp(x *big.Float) *big.Float {
 	return v
 }
 
-// slowLog returns the logarithm of x by Newton's method. Each iteration doubles the number of correct digits.
+// slowLog returns the logarithm of x by Newton's method. Each iteration doubles the number of
+// correct digits.
 func slowLog(x float64) *big.Float {
 	v := number(math.Log(x))
 	for range 4 {
@@ -145,7 +147,8 @@ func TestPowersAreRoundedOnce(t *testing.T) {
 	}
 }
 
-// between checks that the true result lies within half of got's last bit. f rises, and f of the true result is want.
+// between checks that the true result lies within half of got's last bit. f rises, and f of the
+// true result is want.
 func between(t *testing.T, name string, x, got float64, want *big.Float, f func(*big.Float) *big.Float) {
 	t.Helper()
 	middle := func(a, b float64) *big.Float { v := zero().Add(number(a), number(b)); return v.Quo(v, number(2)) }

@@ -76,7 +76,8 @@ func expm1(x float64) doubleDouble {
 	return sumOf(scale, -1).plus(doubleDouble{e.hi * scale, e.lo * scale})
 }
 
-// expParts returns e and n such that (1+e)·2ⁿ is e to the power of x. Both parts of e matter: for a small x, all of it is below the last bit of 1.
+// expParts returns e and n such that (1+e)·2ⁿ is e to the power of x. Both parts of e matter: for a
+// small x, all of it is below the last bit of 1.
 func expParts(x doubleDouble) (e doubleDouble, n int) {
 	const (
 		ln2      = 0x1.62e42fefa39efp-1

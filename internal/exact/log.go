@@ -53,8 +53,9 @@ func Pow(x, y float64) float64 {
 	return sign * expRounded(l.times(doubleDouble{y, 0}))
 }
 
-// integerPowerMax is the largest exponent for which a power is computed by multiplication. Products are exact if the result has few bits. So a result
-// halfway between two numbers is rounded correctly.
+// integerPowerMax is the largest exponent for which a power is computed by multiplication. Products
+// are exact if the result has few bits. So a result halfway between two numbers is rounded
+// correctly.
 const integerPowerMax = 64
 
 func integerPower(x float64, y int) float64 {
@@ -69,8 +70,9 @@ func integerPower(x float64, y int) float64 {
 	return result.scaled(exponent * y)
 }
 
-// logarithm returns the natural logarithm of x, a positive number. x is m·2ⁿ with m near 1, and the logarithm of m is twice the series of s, s³/3,
-// s⁵/5 and on, where s is (m-1)/(m+1), which is at most 0.172.
+// logarithm returns the natural logarithm of x, a positive number. x is m·2ⁿ with m near 1, and the
+// logarithm of m is twice the series of s, s³/3, s⁵/5 and on, where s is (m-1)/(m+1), which is at
+// most 0.172.
 func logarithm(x float64) doubleDouble {
 	const (
 		ln2     = 0x1.62e42fefa39efp-1

@@ -5,7 +5,8 @@ import (
 	"math/bits"
 )
 
-// tiny is the magnitude below which the sine, the tangent and similar functions round to their argument.
+// tiny is the magnitude below which the sine, the tangent and similar functions round to their
+// argument.
 const tiny = 0x1p-28
 
 // Sin returns the sine of x, in radians.
@@ -46,7 +47,8 @@ func shiftedSine(x float64, quarters int) doubleDouble {
 	return v
 }
 
-// reduce subtracts a multiple of π/2 from x so that the remainder is between -π/4 and π/4. It returns the remainder and the multiple, which is only correct modulo 4.
+// reduce subtracts a multiple of π/2 from x so that the remainder is between -π/4 and π/4. It
+// returns the remainder and the multiple, which is only correct modulo 4.
 func reduce(x float64) (rest doubleDouble, quarters int) {
 	const (
 		quarter      = 0x1.921fb54442d18p+0 // π/2 in three parts
@@ -60,7 +62,9 @@ func reduce(x float64) (rest doubleDouble, quarters int) {
 	}
 	n := math.Round(float64(x * twoOverPi))
 	p := productOf(n, quarter)
-	r := sumOf(x, -p.hi).plus(doubleDouble{-p.lo, 0}).plus(doubleDouble{float64(-n * quarterRest), math.FMA(-n, quarterRest, float64(n*quarterRest))})
+	r := sumOf(x, -p.hi).plus(doubleDouble{-p.lo, 0}).plus(doubleDouble{
+		float64(-n * quarterRest), math.FMA(-n, quarterRest, float64(n*quarterRest)),
+	})
 	return r.plus(doubleDouble{float64(-n * quarterRest2), 0}), int(n)
 }
 
@@ -72,7 +76,9 @@ var twoOverPiBits = [...]uint64{0,
 	0x7527bac7ebe5f17b, 0x3d0739f78a5292ea, 0x6bfb5fb11f8d5d08, 0x56033046fc7b6bab, 0xf0cfbc209af4361d,
 }
 
-// reduceLarge is reduce for x beyond 2²⁰. Such an x is a 53-bit integer times a power of two. So the leading bits of 2/π only add multiples of 2π and can be skipped, and those after the next 256 are too small to matter.
+// reduceLarge is reduce for x beyond 2²⁰. Such an x is a 53-bit integer times a power of two. So
+// the leading bits of 2/π only add multiples of 2π and can be skipped, and those after the next 256
+// are too small to matter.
 func reduceLarge(x float64) (rest doubleDouble, quarters int) {
 	fraction, exponent := math.Frexp(math.Abs(x))
 	whole := uint64(math.Ldexp(fraction, 53))
@@ -141,6 +147,7 @@ func cosineNear0(r doubleDouble) doubleDouble {
 		{-0x1.93974a8c07c9dp-37, -0x1.05d6f8a2efd1fp-92},
 		{0x1.ae7f3e733b81fp-45, 0x1.1d8656b0ee8cbp-101},
 	}
-	far := [...]float64{-0x1.6827863b97d97p-53, 0x1.e542ba4020225p-62, -0x1.0ce396db7f853p-70, 0x1.f2cf01972f578p-80, -0x1.88e85fc6a4e5ap-89}
+	far := [...]float64{-0x1.6827863b97d97p-53, 0x1.e542ba4020225p-62, -0x1.0ce396db7f853p-70, 0x1.f2cf01972f578p-80,
+		-0x1.88e85fc6a4e5ap-89}
 	return doubleDouble{1, 0}.plus(series(r.times(r), terms[:], far[:]))
 }

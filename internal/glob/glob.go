@@ -1,6 +1,8 @@
 // Package glob matches byte strings against the patterns of KEYS, SCAN, PSUBSCRIBE and CONFIG GET.
 //
-// The syntax is that of Redis: `*` matches any run of bytes, `?` one byte, `[a-z]` and `[^a-z]` one byte of a class, `\` escapes the next byte, and any other byte matches itself. The edge cases also follow Redis, because users have tested their patterns there:
+// The syntax is that of Redis: `*` matches any run of bytes, `?` one byte, `[a-z]` and `[^a-z]` one
+// byte of a class, `\` escapes the next byte, and any other byte matches itself. The edge cases
+// also follow Redis, because users have tested their patterns there:
 //
 //	[abc      a class that is never closed ends with the pattern
 //	[         the empty class matches nothing; [^ matches any byte
@@ -8,9 +10,13 @@
 //	[a-]b     the byte after a dash belongs to the range, so this is the unclosed class "a to ], or b"
 //	a\        a trailing backslash matches itself
 //
-// Redis tries every split of the string at every star, which takes exponential time for a pattern like a*a*a*a*b. This package backtracks only to the last star, because that star can absorb whatever an earlier one could give up. So the work is at most len(pattern) * len(s), and there is no recursion.
+// Redis tries every split of the string at every star, which takes exponential time for a pattern
+// like a*a*a*a*b. This package backtracks only to the last star, because that star can absorb
+// whatever an earlier one could give up. So the work is at most len(pattern) * len(s), and there is
+// no recursion.
 //
-// Bytes are unsigned. Redis compares C's plain chars, so its result for a range that crosses 0x80 depends on the CPU.
+// Bytes are unsigned. Redis compares C's plain chars, so its result for a range that crosses 0x80
+// depends on the CPU.
 package glob
 
 import "bytes"
@@ -20,7 +26,9 @@ import "bytes"
 // As in Redis, only the single star matches the empty string; `**` needs a byte.
 func Match(pattern, s []byte) bool { return match(pattern, s, false, nil) }
 
-// MatchCounted is Match, and reports its steps to count while it runs, so that count can abort it with a panic. A step is one attempt to match a byte of the pattern. The number of steps decides whether a request in the log succeeds, so it must never change.
+// MatchCounted is Match, and reports its steps to count while it runs, so that count can abort it
+// with a panic. A step is one attempt to match a byte of the pattern. The number of steps decides
+// whether a request in the log succeeds, so it must never change.
 func MatchCounted(pattern, s []byte, count func(steps int)) bool {
 	t := stepCounter{count: count}
 	matches := match(pattern, s, false, &t)
@@ -28,12 +36,14 @@ func MatchCounted(pattern, s []byte, count func(steps int)) bool {
 	return matches
 }
 
-// MatchBounded is Match for callers that cannot return an error, such as the delivery of a message. It returns false once it has taken far more steps than pattern and s have bytes.
+// MatchBounded is Match for callers that cannot return an error, such as the delivery of a message.
+// It returns false once it has taken far more steps than pattern and s have bytes.
 func MatchBounded(pattern, s []byte) bool {
 	return match(pattern, s, false, &stepCounter{left: boundedSteps + boundedStepsPerByte*int64(len(pattern)+len(s))})
 }
 
-// MatchWithin is Match with a budget of steps, and returns how many are left. If that is negative, matches is meaningless.
+// MatchWithin is Match with a budget of steps, and returns how many are left. If that is negative,
+// matches is meaningless.
 func MatchWithin(pattern, s []byte, steps int64) (matches bool, left int64) {
 	t := stepCounter{left: steps}
 	matches = match(pattern, s, false, &t)
@@ -67,11 +77,12 @@ func (t *stepCounter) add(steps int) {
 	}
 }
 
-// MatchFold is Match without regard to the case of ASCII letters. A byte escaped inside a class is compared exactly, as Redis does.
+// MatchFold is Match without regard to the case of ASCII letters. A byte escaped inside a class is
+// compared exactly, as Redis does.
 func MatchFold(pattern, s []byte) bool { return match(pattern, s, true, nil) }
 
-// LiteralPrefix returns the bytes that every match of pattern starts with, and whether they are the only match. The prefix
-// shares pattern's memory unless an escape had to be removed from it.
+// LiteralPrefix returns the bytes that every match of pattern starts with, and whether they are the
+// only match. The prefix shares pattern's memory unless an escape had to be removed from it.
 func LiteralPrefix(pattern []byte) (prefix []byte, exact bool) {
 	shared := true // prefix is still pattern[:i]
 	for i := 0; i < len(pattern); i++ {
@@ -101,7 +112,8 @@ func LiteralPrefix(pattern []byte) (prefix []byte, exact bool) {
 	return prefix, true
 }
 
-// starsMax is the number of stars after which Redis gives up and reports no match. A run of stars counts once. It bounds the recursion in Redis and the work here.
+// starsMax is the number of stars after which Redis gives up and reports no match. A run of stars
+// counts once. It bounds the recursion in Redis and the work here.
 const starsMax = 1000
 
 func match(pattern, s []byte, fold bool, t *stepCounter) bool {
@@ -137,7 +149,8 @@ func match(pattern, s []byte, fold bool, t *stepCounter) bool {
 			return false
 		}
 		mark++
-		if b := pattern[star]; !fold && b != '?' && b != '[' && b != '\\' && mark < len(s) && s[mark] != b { // only this byte can end the star
+		// only this byte can end the star
+		if b := pattern[star]; !fold && b != '?' && b != '[' && b != '\\' && mark < len(s) && s[mark] != b {
 			skipped := bytes.IndexByte(s[mark:], b)
 			if skipped < 0 {
 				skipped = len(s) - mark
@@ -154,7 +167,8 @@ func match(pattern, s []byte, fold bool, t *stepCounter) bool {
 	return p == len(pattern)
 }
 
-// matchElement matches the element of pattern at p, which is not a star, against one byte, and returns the position after the element.
+// matchElement matches the element of pattern at p, which is not a star, against one byte, and
+// returns the position after the element.
 func matchElement(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
 	switch pattern[p] {
 	case '?':
@@ -169,7 +183,8 @@ func matchElement(pattern []byte, p int, b byte, fold bool) (next int, ok bool) 
 	return p + 1, pattern[p] == b || (fold && lower(pattern[p]) == lower(b))
 }
 
-// matchClass matches b against the class whose first byte is at p, and returns the position after its closing bracket.
+// matchClass matches b against the class whose first byte is at p, and returns the position after
+// its closing bracket.
 func matchClass(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
 	negated := p < len(pattern) && pattern[p] == '^'
 	if negated {
@@ -195,7 +210,8 @@ func matchClass(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
 	return p, found != negated
 }
 
-// inRange orders the ends before it folds them, as Redis does: [a-Z] is then the range z to a, which is empty.
+// inRange orders the ends before it folds them, as Redis does: [a-Z] is then the range z to a,
+// which is empty.
 func inRange(from, to, b byte, fold bool) bool {
 	if from > to {
 		from, to = to, from

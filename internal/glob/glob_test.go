@@ -111,7 +111,8 @@ func TestMatchFold(t *testing.T) {
 	}
 }
 
-// A pattern of many stars against a long string that does not match: an exponential matcher never comes back.
+// A pattern of many stars against a long string that does not match: an exponential matcher never
+// comes back.
 func TestManyStars(t *testing.T) {
 	pattern := append(bytes.Repeat([]byte("a*"), 200), 'b')
 	if Match(pattern, bytes.Repeat([]byte("a"), 10_000)) {
@@ -153,7 +154,8 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// naive is the reference matcher. It tries every split at every star, which is the cost that Match avoids.
+// naive is the reference matcher. It tries every split at every star, which is the cost that Match
+// avoids.
 func naive(pattern, s []byte, fold bool) bool {
 	if len(pattern) == 0 {
 		return len(s) == 0
@@ -173,8 +175,9 @@ func naive(pattern, s []byte, fold bool) bool {
 	return (element(s[0]) || fold && element(flip(s[0]))) && naive(rest, s[1:], fold)
 }
 
-// naiveElement turns the first element into a set of bytes. With folding, a byte matches when it or its other case is in the set;
-// that differs from Redis for ranges and escapes in classes, where the fuzzer therefore does not fold.
+// naiveElement turns the first element into a set of bytes. With folding, a byte matches when it or
+// its other case is in the set; that differs from Redis for ranges and escapes in classes, where
+// the fuzzer therefore does not fold.
 func naiveElement(pattern []byte) (func(byte) bool, []byte) {
 	switch {
 	case pattern[0] == '?':
@@ -249,7 +252,8 @@ func FuzzMatch(f *testing.F) {
 	})
 }
 
-// TestRandom checks the fuzzer's property on short strings of the significant characters, so that every rule is exercised often.
+// TestRandom checks the fuzzer's property on short strings of the significant characters, so that
+// every rule is exercised often.
 func TestRandom(t *testing.T) {
 	const letters = `ab*?[]^-\c`
 	rng := rand.New(rand.NewSource(1))
@@ -298,7 +302,8 @@ func TestLikeRedis(t *testing.T) {
 	}
 }
 
-// redis starts a redis-server on a unix socket and returns a function that sends a command and returns the first line of the reply.
+// redis starts a redis-server on a unix socket and returns a function that sends a command and
+// returns the first line of the reply.
 func redis(t *testing.T) func(args ...string) string {
 	t.Helper()
 	conn := redistest.Start(t, "--save", "").Dial(t)

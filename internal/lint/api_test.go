@@ -17,7 +17,9 @@ var importable = []string{"acl", "backup", "conf", "lease", "rdb", "resp", "serv
 // apiFile lists what they export, one name a line with its type.
 const apiFile = "api.txt"
 
-// TestAPI compares the exported names of the importable packages with the list. A line may never be removed. A new name needs a line, so that nothing becomes public by accident: the test prints the missing lines.
+// TestAPI compares the exported names of the importable packages with the list. A line may never be
+// removed. A new name needs a line, so that nothing becomes public by accident: the test prints the
+// missing lines.
 func TestAPI(t *testing.T) {
 	text, err := os.ReadFile(apiFile)
 	if err != nil {
@@ -40,7 +42,8 @@ func TestAPI(t *testing.T) {
 	}
 }
 
-// exportedBy returns the lines of the importable packages. An alias has the lines of the type that it names, which may be in any package.
+// exportedBy returns the lines of the importable packages. An alias has the lines of the type that
+// it names, which may be in any package.
 func exportedBy(files []*source) map[string]bool {
 	var lines []string
 	for _, s := range files {
@@ -96,7 +99,8 @@ func (o O[T]) U(t T) {}
 	}
 	other := snippet(t, "internal/glob/x.go", "type D int\nfunc (D) V() {}\ntype Dx int")
 	other.dir = "internal/glob"
-	if lines := slices.Sorted(maps.Keys(exportedBy([]*source{other, s}))); !slices.Contains(lines, "conf.L type int") || !slices.Contains(lines, "conf.L.V func()") || len(lines) != len(want)+1 {
+	if lines := slices.Sorted(maps.Keys(exportedBy([]*source{other, s}))); !slices.Contains(lines, "conf.L type int") ||
+		!slices.Contains(lines, "conf.L.V func()") || len(lines) != len(want)+1 {
 		t.Errorf("with the type of an alias:\n%s", strings.Join(lines, "\n"))
 	}
 	if line := "conf.P func(int, int, ...string) (bool, error)"; !slices.Contains(got, line) {
@@ -193,7 +197,8 @@ func typeSuffix(e ast.Expr) string {
 	return " " + typeText(e)
 }
 
-// typeText returns a type as it is written, without the names of parameters, which callers do not use.
+// typeText returns a type as it is written, without the names of parameters, which callers do not
+// use.
 func typeText(e ast.Expr) string {
 	f, ok := e.(*ast.FuncType)
 	if !ok {

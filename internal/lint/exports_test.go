@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// exportsMax is how many functions, types, methods, variables and constants the packages clients and server may each export.
+// exportsMax is how many functions, types, methods, variables and constants the packages clients
+// and server may each export.
 const exportsMax = 30
 
 func TestExportsAreFew(t *testing.T) {

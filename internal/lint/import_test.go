@@ -7,7 +7,9 @@ import (
 	"testing"
 )
 
-// mayImport lists the packages of this project that each folder may import, outside of its tests. A folder may also import its subfolders. A new edge is a design decision, and needs a line in docs/architecture.md.
+// mayImport lists the packages of this project that each folder may import, outside of its tests. A
+// folder may also import its subfolders. A new edge is a design decision, and needs a line in
+// docs/architecture.md.
 var mayImport = map[string]string{
 	"resp":         "",
 	"resp/words":   "",
@@ -94,7 +96,8 @@ var mayImport = map[string]string{
 	"server/internal/console":   "internal/client",
 	"server/internal/diskspace": "conf internal/datadir",
 
-	"cmd/redoubt": "command shards/slot server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc internal/memory",
+	"cmd/redoubt": "command shards/slot server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc " +
+		"internal/memory",
 
 	"cmd/redoubt/internal/descriptors": "",
 	"cmd/redoubt/internal/logfile":     "",
@@ -113,7 +116,8 @@ var mayImport = map[string]string{
 	"test/talk":      "conf test/corpus test/process test/wire",
 }
 
-// blackBoxes use the server only through its command line and its protocol. Code in these folders may import the listed packages.
+// blackBoxes use the server only through its command line and its protocol. Code in these folders
+// may import the listed packages.
 var blackBoxes = map[string][]string{
 	"test":  {"test/corpus", "test/certs", "test/process", "test/wire"},
 	"bench": {"bench/load", "test/process", "test/wire", "clients/uring"}, // batches the many system calls of its clients
@@ -157,7 +161,8 @@ var core = []string{"mvcc", "lease", "keyspace", "script", "txn", "command", "sm
 // impureImports are what the core may not even import.
 var impureImports = []string{"math/rand", "math/rand/v2", "crypto/rand", "net"}
 
-// goroutinesAllowed lists the files of the core that may start a goroutine, each with the reason why that cannot affect the log, the disk or a reply.
+// goroutinesAllowed lists the files of the core that may start a goroutine, each with the reason
+// why that cannot affect the log, the disk or a reply.
 var goroutinesAllowed = map[string]string{}
 
 func TestCoreIsPure(t *testing.T) {

@@ -49,7 +49,8 @@ func page(t *testing.T, name string) string {
 	return string(text)
 }
 
-// headings returns the names by which links reach a page's headings: "## A full disk" is a-full-disk.
+// headings returns the names by which links reach a page's headings: "## A full disk" is
+// a-full-disk.
 func headings(text string) (names []string) {
 	other := regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 	for line := range strings.Lines(text) {

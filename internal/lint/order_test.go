@@ -46,7 +46,8 @@ func mapNames(s *source, names map[string]bool) {
 	})
 }
 
-// disordered returns the positions where a file iterates over a map with one of these names, or uses package sort, whose order of equal elements may change between Go versions.
+// disordered returns the positions where a file iterates over a map with one of these names, or
+// uses package sort, whose order of equal elements may change between Go versions.
 func disordered(s *source, names map[string]bool) (wrong []string) {
 	for _, spec := range s.Imports {
 		if name, _ := strconv.Unquote(spec.Path.Value); name == "sort" || name == "maps" {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestPlainEnglish: comments name a person or a thing where "who" alone would stand: "clients that wait", not "who waits".
+// TestPlainEnglish: comments name a person or a thing where "who" alone would stand: "clients that
+// wait", not "who waits".
 func TestPlainEnglish(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, group := range s.Comments {
@@ -18,10 +19,11 @@ func TestPlainEnglish(t *testing.T) {
 	}
 }
 
-// loneWho returns the first "who" of a text that does not follow a noun, with the words around it. Every word that is not
-// listed below counts as a noun.
+// loneWho returns the first "who" of a text that does not follow a noun, with the words around it.
+// Every word that is not listed below counts as a noun.
 func loneWho(text string) string {
-	notNouns := strings.Fields("a all an and are as ask asks at be but by for from had has have if in is keep keeps know knows let lets make makes " +
+	notNouns := strings.Fields("a all an and are as ask asks at be but by for from had has have if in is keep keeps know knows let lets " +
+		"make makes " +
 		"of on or say says see show shows so tell tells than that the then to was were what when where with")
 	who := regexp.MustCompile(`(?i)^who(ever|m|mever)?\b`)
 	words := strings.Fields(text)
@@ -33,7 +35,8 @@ func loneWho(text string) string {
 		if len(word) > len("who") {
 			ends += ","
 		}
-		if i == 0 || strings.HasPrefix(word, "(") || strings.ContainsAny(words[i-1][len(words[i-1])-1:], ends) || slices.Contains(notNouns, strings.ToLower(words[i-1])) {
+		if i == 0 || strings.HasPrefix(word, "(") || strings.ContainsAny(words[i-1][len(words[i-1])-1:], ends) ||
+			slices.Contains(notNouns, strings.ToLower(words[i-1])) {
 			return strings.Join(words[max(0, i-1):min(len(words), i+3)], " ")
 		}
 	}

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// The file with the list of semantics versions, its first and last entries, and the calls with which the core checks for a version.
+// The file with the list of semantics versions, its first and last entries, and the calls with
+// which the core checks for a version.
 const (
 	semanticsFile   = "keyspace/semantics.go"
 	semanticsPrefix = "Semantics"
@@ -20,7 +21,9 @@ const (
 	semanticsPut    = "PutInForce"
 )
 
-// semanticsRules validates the checks for semantics versions. A check names a listed version, but not the first, which is always in force. Each version documents what it changed, and is checked somewhere. Only the state machine puts a version in force.
+// semanticsRules validates the checks for semantics versions. A check names a listed version, but
+// not the first, which is always in force. Each version documents what it changed, and is checked
+// somewhere. Only the state machine puts a version in force.
 type semanticsRules struct {
 	listed []string
 	used   map[string]bool
@@ -133,7 +136,8 @@ func (r *semanticsRules) check(files []*source) (wrong []string) {
 
 // TestSemanticsRules tries the rules on code that they must reject.
 func TestSemanticsRules(t *testing.T) {
-	const list = "const (\n\tSemanticsFirst Semantics = iota + 1 // the first\n\tSemanticsOfTries // tries are counted\n\tend\n)\nconst SemanticsNewest = end - 1\n"
+	const list = "const (\n\tSemanticsFirst Semantics = iota + 1 // the first\n\tSemanticsOfTries // tries are counted\n\tend\n)\nconst " +
+		"SemanticsNewest = end - 1\n"
 	const asked = "func f() { c.Tx.Since(keyspace.SemanticsOfTries) }\n"
 	for _, c := range []struct{ list, code, wrong string }{
 		{list, asked, ""},

@@ -78,7 +78,9 @@ func sources(t *testing.T) []*source {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, &source{name: name, dir: path.Dir(name), test: strings.HasSuffix(name, "_test.go"), text: string(text), File: file, fset: fset})
+		all = append(all, &source{
+			name: name, dir: path.Dir(name), test: strings.HasSuffix(name, "_test.go"), text: string(text), File: file, fset: fset,
+		})
 	})
 	if len(all) == 0 {
 		t.Fatal("no source found")

@@ -70,7 +70,8 @@ func TestNothingUnfinished(t *testing.T) {
 	words := regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|X` + `XX)\b`)
 	walk(t, func(name string) {
 		ext := filepath.Ext(name)
-		if !slices.Contains([]string{".go", ".md", ".sh", ".mod", ".yml", ".conf"}, ext) && !slices.Contains([]string{"Makefile", ".ci/run"}, name) {
+		if !slices.Contains([]string{".go", ".md", ".sh", ".mod", ".yml", ".conf"}, ext) &&
+			!slices.Contains([]string{"Makefile", ".ci/run"}, name) {
 			return
 		}
 		text, err := os.ReadFile(filepath.Join(root, name))
@@ -85,7 +86,8 @@ func TestNothingUnfinished(t *testing.T) {
 	})
 }
 
-// TestNoState checks that no package changes its own variables. Sentinel errors, and tables that are only read, are no state.
+// TestNoState checks that no package changes its own variables. Sentinel errors, and tables that
+// are only read, are no state.
 func TestNoState(t *testing.T) {
 	byDir := map[string][]*source{}
 	for _, s := range sources(t) {
@@ -206,8 +208,8 @@ func assigned(s *source, f func(*ast.Ident)) {
 	})
 }
 
-// global reports whether the name can be a package-level variable. The parser resolves the names of a file, and leaves those of other files
-// open.
+// global reports whether the name can be a package-level variable. The parser resolves the names of
+// a file, and leaves those of other files open.
 func global(x *ast.Ident, here []*ast.ValueSpec) bool {
 	if x.Obj == nil {
 		return true

@@ -33,12 +33,16 @@ static void stats(int64_t *used, int64_t *free) {
 */
 import "C"
 
-// mmapThreshold is the size in bytes from which an allocation gets its own mapping, which is returned to the system when it is freed.
+// mmapThreshold is the size in bytes from which an allocation gets its own mapping, which is
+// returned to the system when it is freed.
 //
-// By default glibc raises the threshold to the largest mapping that was ever freed, up to 32 MiB. Several threads free memtables, so each thread's arena would retain the space of one: 146 MiB after loading a million hashes.
+// By default glibc raises the threshold to the largest mapping that was ever freed, up to 32 MiB.
+// Several threads free memtables, so each thread's arena would retain the space of one: 146 MiB
+// after loading a million hashes.
 const mapMin = 1 << 20
 
-// SetMmapThreshold makes large allocations return to the system when they are freed. Call it at startup.
+// SetMmapThreshold makes large allocations return to the system when they are freed. Call it at
+// startup.
 func SetMmapThreshold() { C.map_from(mapMin) }
 
 // Trim returns free pages to the system. Other threads cannot allocate in the meantime.

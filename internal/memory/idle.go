@@ -8,19 +8,29 @@ import (
 	"github.com/redoubt-db/redoubt/internal/malloc"
 )
 
-// An idle server returns unused memory of the Go heap to the system. The runtime alone returns too little: it lets the heap grow to twice the size of the live objects, and returns free pages slowly, until the heap is a tenth larger than the next collection may need. This reserve helps a server that allocates, but an idle server would keep the reserve of its busiest second. After loading a million items that is 16 MiB, more than half of Go's memory. A lower GOGC would free less, and cost CPU time while the server is busy.
+// An idle server returns unused memory of the Go heap to the system. The runtime alone returns too
+// little: it lets the heap grow to twice the size of the live objects, and returns free pages
+// slowly, until the heap is a tenth larger than the next collection may need. This reserve helps a
+// server that allocates, but an idle server would keep the reserve of its busiest second. After
+// loading a million items that is 16 MiB, more than half of Go's memory. A lower GOGC would free
+// less, and cost CPU time while the server is busy.
 //
-// An idle server also returns the memory of the memtables, which is another 16 MiB. Smaller memtables of 4 or 2 MiB would make a write cost a tenth more CPU time.
+// An idle server also returns the memory of the memtables, which is another 16 MiB. Smaller
+// memtables of 4 or 2 MiB would make a write cost a tenth more CPU time.
 const (
 	// idleAllocMax is how many bytes Go may allocate in a second that still counts as idle.
 	idleAllocMax = 1 << 20
-	// collectAfterSeconds is the idle time after which garbage is collected. Redis' tests wait up to five seconds for used_memory to fall after a deletion.
+	// collectAfterSeconds is the idle time after which garbage is collected. Redis' tests wait up
+	// to five seconds for used_memory to fall after a deletion.
 	collectAfterSeconds = 3
-	// releaseAfterSeconds is the idle time after which free pages are returned to the system. This happens later, as with jemalloc in Redis, because a node that gets requests again after a few seconds is a tenth slower without these pages.
+	// releaseAfterSeconds is the idle time after which free pages are returned to the system. This
+	// happens later, as with jemalloc in Redis, because a node that gets requests again after a few
+	// seconds is a tenth slower without these pages.
 	releaseAfterSeconds = 10
 	// releaseBytesMin is how many bytes are worth a collection or a flush.
 	releaseBytesMin = 4 << 20
-	// releaseDivisor is the second condition for a collection: it must free at least 1/releaseDivisor of the size of the live objects, because it has to scan them all.
+	// releaseDivisor is the second condition for a collection: it must free at least
+	// 1/releaseDivisor of the size of the live objects, because it has to scan them all.
 	releaseDivisor = 4
 )
 
@@ -37,7 +47,8 @@ func readGoHeap() goHeap {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}
 	metrics.Read(samples)
-	return goHeap{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Uint64(), samples[4].Value.Uint64()}
+	return goHeap{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Uint64(),
+		samples[4].Value.Uint64()}
 }
 
 // garbage returns roughly how many bytes a collection would free.
@@ -53,7 +64,8 @@ type Release struct {
 	Memtables bool // memtables of the storage engine
 }
 
-// IdleDetector counts the seconds in which Go allocated little. One goroutine calls Tick once a second. The zero value is ready for use.
+// IdleDetector counts the seconds in which Go allocated little. One goroutine calls Tick once a
+// second. The zero value is ready for use.
 type IdleDetector struct {
 	allocated   uint64 // goHeap.allocated at the last Tick
 	idleSeconds int    // since the last busy second; tick lowers it when memory is returned
@@ -61,7 +73,8 @@ type IdleDetector struct {
 	cycles      uint64 // goHeap.cycles at the end of that run
 }
 
-// Tick returns which memory to free now. Most calls return the zero value. engine is roughly how many bytes were written to memtables since their memory was last returned to the system.
+// Tick returns which memory to free now. Most calls return the zero value. engine is roughly how
+// many bytes were written to memtables since their memory was last returned to the system.
 func (c *IdleDetector) Tick(engine int64) Release { return c.tick(readGoHeap(), engine) }
 
 func (c *IdleDetector) tick(h goHeap, engine int64) (s Release) {
@@ -76,7 +89,9 @@ func (c *IdleDetector) tick(h goHeap, engine int64) (s Release) {
 	}
 	threshold := max(releaseBytesMin, h.live/releaseDivisor)
 	if c.idleSeconds < releaseAfterSeconds {
-		// Some objects that the last collection found alive, such as the arguments of a command, may be dead by now, so h.garbage may be too low. A collection is therefore also worthwhile if none has run since the busy seconds, and those allocated enough.
+		// Some objects that the last collection found alive, such as the arguments of a command,
+		// may be dead by now, so h.garbage may be too low. A collection is therefore also
+		// worthwhile if none has run since the busy seconds, and those allocated enough.
 		stale := h.cycles == c.cycles && c.busyBytes >= threshold
 		return Release{Garbage: c.idleSeconds == collectAfterSeconds && (h.garbage() >= threshold || stale)}
 	}
@@ -87,12 +102,16 @@ func (c *IdleDetector) tick(h goHeap, engine int64) (s Release) {
 	return s
 }
 
-// ReleaseAll selects all memory that is worth freeing, whether the process is idle or not. engine is the same as for Tick.
+// ReleaseAll selects all memory that is worth freeing, whether the process is idle or not. engine
+// is the same as for Tick.
 func ReleaseAll(engine int64) Release {
 	return Release{Heap: true, Memtables: engine >= releaseBytesMin}
 }
 
-// Run frees the memory that s selects. If s.Garbage is set, it only runs a collection. Otherwise it returns memory to the system. It calls flush, which empties the memtables, before it frees the Go heap, because flush leaves garbage there. If flush fails, Run still frees the rest, and returns the error of flush.
+// Run frees the memory that s selects. If s.Garbage is set, it only runs a collection. Otherwise it
+// returns memory to the system. It calls flush, which empties the memtables, before it frees the Go
+// heap, because flush leaves garbage there. If flush fails, Run still frees the rest, and returns
+// the error of flush.
 func (s Release) Run(flush func() error) (err error) {
 	if s.Garbage {
 		runtime.GC()

@@ -1,4 +1,5 @@
-// Package memory finds out how much memory this process may use and how much it uses, and returns unneeded memory to the system.
+// Package memory finds out how much memory this process may use and how much it uses, and returns
+// unneeded memory to the system.
 package memory
 
 import (
@@ -8,8 +9,9 @@ import (
 	"sync"
 )
 
-// Limit returns how many bytes of memory this process may use. This is the lowest of the machine's memory, the limit of the container or service, and GOMEMLIMIT. Limit
-// returns 0 if none of them is known.
+// Limit returns how many bytes of memory this process may use. This is the lowest of the machine's
+// memory, the limit of the container or service, and GOMEMLIMIT. Limit returns 0 if none of them is
+// known.
 func Limit() int64 {
 	lowest := int64(math.MaxInt64)
 	for _, limit := range []int64{OfMachine(), ofContainer(), debug.SetMemoryLimit(-1)} {
@@ -23,7 +25,9 @@ func Limit() int64 {
 	return lowest
 }
 
-// BoundHeap makes the garbage collector run before the Go heap reaches five eighths of Limit. Otherwise the garbage from long replies may fill the memory needed by the data, which is outside the heap. Limit returns the lower value afterwards, so call BoundHeap after the node is open.
+// BoundHeap makes the garbage collector run before the Go heap reaches five eighths of Limit.
+// Otherwise the garbage from long replies may fill the memory needed by the data, which is outside
+// the heap. Limit returns the lower value afterwards, so call BoundHeap after the node is open.
 func BoundHeap() {
 	if limit := Limit(); limit > 0 {
 		heap.Lock()
@@ -40,9 +44,13 @@ var heap struct {
 	gaps  int64
 }
 
-// MarkUntouched declares that some bytes of an object use no memory, because they are never written. The collector still counts them, so with a bitmap of 512 MB it would run constantly on a small machine. Its limit is therefore raised while the object is in use. The object must be a whole allocation.
+// MarkUntouched declares that some bytes of an object use no memory, because they are never
+// written. The collector still counts them, so with a bitmap of 512 MB it would run constantly on a
+// small machine. Its limit is therefore raised while the object is in use. The object must be a
+// whole allocation.
 //
-// A finalizer lowers the limit before the memory can be reused. A cleanup would run only afterwards, when the bytes may be resident.
+// A finalizer lowers the limit before the memory can be reused. A cleanup would run only
+// afterwards, when the bytes may be resident.
 func MarkUntouched(object []byte, bytes int) {
 	addGaps(int64(bytes))
 	runtime.SetFinalizer(&object[0], func(*byte) { addGaps(-int64(bytes)) })

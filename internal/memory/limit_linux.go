@@ -19,11 +19,13 @@ func OfMachine() int64 {
 	return int64(sys.Totalram) * int64(sys.Unit)
 }
 
-// ofContainer returns how many bytes of memory the container or the service may use, or 0 if there is no limit or it cannot be read.
+// ofContainer returns how many bytes of memory the container or the service may use, or 0 if there
+// is no limit or it cannot be read.
 func ofContainer() int64 { return ofCgroups(os.DirFS("/")) }
 
-// ofCgroups returns the lowest limit of this process' control group and of the groups above it. A service has its limit in a group such as
-// system.slice/redoubt.service, while a container sees its own group as the topmost. system is the root of the file system.
+// ofCgroups returns the lowest limit of this process' control group and of the groups above it. A
+// service has its limit in a group such as system.slice/redoubt.service, while a container sees its
+// own group as the topmost. system is the root of the file system.
 func ofCgroups(system fs.FS) (lowest int64) {
 	climb := func(root, group, file string) {
 		for group = path.Clean("/" + group); ; group = path.Dir(group) {
@@ -51,8 +53,8 @@ func ofCgroups(system fs.FS) (lowest int64) {
 	return lowest
 }
 
-// Resident returns how many bytes of this process are resident in memory, and how many of these belong to mapped files, mostly to the program itself. Both
-// are 0 if the kernel does not say.
+// Resident returns how many bytes of this process are resident in memory, and how many of these
+// belong to mapped files, mostly to the program itself. Both are 0 if the kernel does not say.
 func Resident() (all, file int64) {
 	b, err := os.ReadFile("/proc/self/statm")
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestGaps: the collector's limit is higher while an object with gaps lives, and falls before the object is freed.
+// TestGaps: the collector's limit is higher while an object with gaps lives, and falls before the
+// object is freed.
 func TestGaps(t *testing.T) {
 	const limit, bound, gaps = 800 << 20, 500 << 20, 32 << 20
 	before := debug.SetMemoryLimit(limit)

@@ -1,4 +1,5 @@
-// Package pool runs work that is too slow for an event loop. Each task has its own goroutine, which exits with it.
+// Package pool runs work that is too slow for an event loop. Each task has its own goroutine, which
+// exits with it.
 package pool
 
 import (
@@ -12,7 +13,8 @@ const poolSize = 16
 // longWorkThreshold is far longer than a disk read takes.
 const longWorkThreshold = 10 * time.Millisecond
 
-// Pool runs work that is too slow for an event loop. If all slots are taken, the task's goroutine waits for one, so the loop does not.
+// Pool runs work that is too slow for an event loop. If all slots are taken, the task's goroutine
+// waits for one, so the loop does not.
 type Pool struct {
 	slots       chan struct{}
 	OnHeavyWork func(begins bool) // called at the start and the end of work that may occupy a CPU for long
@@ -43,7 +45,8 @@ func (p *Pool) Run(fn func()) {
 	}()
 }
 
-// watchDuration calls OnLongWork if a task takes long. The caller must call end when the task is done.
+// watchDuration calls OnLongWork if a task takes long. The caller must call end when the task is
+// done.
 func (p *Pool) watchDuration() (end func()) {
 	notified := make(chan struct{})
 	timer := time.AfterFunc(longWorkThreshold, func() {
@@ -58,7 +61,8 @@ func (p *Pool) watchDuration() (end func()) {
 	}
 }
 
-// WaitWithoutSlot calls wait, and releases the caller's slot to other work in the meantime. Only a function that was passed to Run may call it.
+// WaitWithoutSlot calls wait, and releases the caller's slot to other work in the meantime. Only a
+// function that was passed to Run may call it.
 func (p *Pool) WaitWithoutSlot(wait func()) {
 	p.OnHeavyWork(false)
 	<-p.slots

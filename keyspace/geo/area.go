@@ -25,10 +25,12 @@ func Box(center Point, width, height float64, unit Unit) Area {
 	return Area{center: center, unit: unit, box: true, width: width, height: height}
 }
 
-// Unit returns the unit in which the lengths of the area are given, and in which distances are reported.
+// Unit returns the unit in which the lengths of the area are given, and in which distances are
+// reported.
 func (a *Area) Unit() Unit { return a.unit }
 
-// Contains reports whether a point is in the area, and if so estimates its distance from the center. Only the estimate differs between machines.
+// Contains reports whether a point is in the area, and if so estimates its distance from the
+// center. Only the estimate differs between machines.
 func (a *Area) Contains(p Point) (Estimate, bool) {
 	if !a.box {
 		limit, rough := a.radius*float64(a.unit), roughDistance(a.center, p)
@@ -45,7 +47,8 @@ func (a *Area) Contains(p Point) (Estimate, bool) {
 		return 0, false
 	}
 	middle, limit := Point{a.center.Longitude, p.Latitude}, a.width*float64(a.unit)/2
-	if rough := roughDistance(p, middle); rough > limit*(1+roughErrorMax)+roughErrorMax || rough >= limit*(1-roughErrorMax)-roughErrorMax && Distance(p, middle) > limit {
+	if rough := roughDistance(p, middle); rough > limit*(1+roughErrorMax)+roughErrorMax ||
+		rough >= limit*(1-roughErrorMax)-roughErrorMax && Distance(p, middle) > limit {
 		return 0, false
 	}
 	if rough := roughDistance(a.center, p); rough < estimateMax {
@@ -57,7 +60,8 @@ func (a *Area) Contains(p Point) (Estimate, bool) {
 // Distance returns how far a point is from the center, in meters.
 func (a *Area) Distance(p Point) float64 { return Distance(a.center, p) }
 
-// DisplayDistance returns a number of units that AppendDistance formats exactly like the true distance of p. e is the estimate from Contains.
+// DisplayDistance returns a number of units that AppendDistance formats exactly like the true
+// distance of p. e is the estimate from Contains.
 func (a *Area) DisplayDistance(p Point, e Estimate) float64 {
 	units := a.unit.Of(float64(e))
 	if rounded(units*(1-estimateError)) == rounded(units*(1+estimateError)) && e < estimateMax {
@@ -66,7 +70,8 @@ func (a *Area) DisplayDistance(p Point, e Estimate) float64 {
 	return a.unit.Of(a.Distance(p))
 }
 
-// bounds returns the corners of the area as Redis estimates them. The longitudes are those at the side nearer to the pole, where degrees are shorter.
+// bounds returns the corners of the area as Redis estimates them. The longitudes are those at the
+// side nearer to the pole, where degrees are shorter.
 func (a *Area) bounds() (lo, hi Point) {
 	height, width := float64(a.unit)*a.radius, float64(a.unit)*a.radius
 	if a.box {
@@ -90,7 +95,8 @@ func (a *Area) reach() float64 {
 	return math.Sqrt(float64(a.width/2*(a.width/2))+float64(a.height/2*(a.height/2))) * float64(a.unit)
 }
 
-// steps returns how often to halve the map, so that the center's cell and its eight neighbors cover most areas of this reach at this latitude.
+// steps returns how often to halve the map, so that the center's cell and its eight neighbors cover
+// most areas of this reach at this latitude.
 func steps(reach, latitude float64) int {
 	const mapReach = 20037726.37 // half the width of the map, in meters
 	if reach == 0 {
@@ -112,7 +118,10 @@ func steps(reach, latitude float64) int {
 // Range is the scores from Min on up to but not including Max.
 type Range struct{ Min, Max float64 }
 
-// Ranges returns the score ranges that contain the points of the area, in the order in which Redis searches them: the center's cell, then those of the eight neighbors into which the area reaches. The ranges also hold points outside the area, which Contains filters out. In an area as wide as the earth a range may occur twice, and Redis then finds its points twice.
+// Ranges returns the score ranges that contain the points of the area, in the order in which Redis
+// searches them: the center's cell, then those of the eight neighbors into which the area reaches.
+// The ranges also hold points outside the area, which Contains filters out. In an area as wide as
+// the earth a range may occur twice, and Redis then finds its points twice.
 func (a *Area) Ranges() []Range {
 	lo, hi := a.bounds()
 	n := steps(a.reach(), a.center.Latitude)
@@ -152,5 +161,6 @@ func (c cell) covers(lo, hi Point) bool {
 	south, _ := m.corners(c.neighbor(0, -1))
 	_, east := m.corners(c.neighbor(1, 0))
 	west, _ := m.corners(c.neighbor(-1, 0))
-	return north.Latitude >= hi.Latitude && south.Latitude <= lo.Latitude && east.Longitude >= hi.Longitude && west.Longitude <= lo.Longitude
+	return north.Latitude >= hi.Latitude && south.Latitude <= lo.Latitude && east.Longitude >= hi.Longitude &&
+		west.Longitude <= lo.Longitude
 }

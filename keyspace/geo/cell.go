@@ -6,7 +6,8 @@ type plane struct{ longitude, latitude float64 }
 // world returns the map of scores.
 func world() plane { return plane{LongitudeMax, LatitudeMax} }
 
-// cell is one of the 4^steps cells of a map. Each step halves both axes and adds two bits, that of the longitude first. With two steps, and the southwest at the bottom left, the cells are
+// cell is one of the 4^steps cells of a map. Each step halves both axes and adds two bits, that of
+// the longitude first. With two steps, and the southwest at the bottom left, the cells are
 //
 //	0101 0111 1101 1111
 //	0100 0110 1100 1110
@@ -41,7 +42,8 @@ func (m plane) corners(c cell) (lo, hi Point) {
 	return Point{at(east, m.longitude), at(north, m.latitude)}, Point{at(east+1, m.longitude), at(north+1, m.latitude)}
 }
 
-// neighbor returns an adjacent cell; east and north are -1, 0 or 1 each. It wraps around at the edges of the map.
+// neighbor returns an adjacent cell; east and north are -1, 0 or 1 each. It wraps around at the
+// edges of the map.
 func (c cell) neighbor(east, north int) cell {
 	used := ^uint64(0) >> (64 - 2*c.steps)
 	e, n := c.bits&eastBits, c.bits&northBits

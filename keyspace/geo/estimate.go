@@ -2,17 +2,21 @@ package geo
 
 import "math"
 
-// Estimate is a distance in meters whose last digits differ between machines. It takes a tenth of the time of Distance, which a search
-// needs only where these digits matter.
+// Estimate is a distance in meters whose last digits differ between machines. It takes a tenth of
+// the time of Distance, which a search needs only where these digits matter.
 type Estimate float64
 
 const (
-	// estimateError bounds the relative error of an estimate. TestEstimates allows a hundredth of it.
+	// estimateError bounds the relative error of an estimate. TestEstimates allows a hundredth of
+	// it.
 	estimateError = 1e-12
-	// estimateMax is the largest distance that is estimated. Near the antipode roughDistance loses half of its digits.
+	// estimateMax is the largest distance that is estimated. Near the antipode roughDistance loses
+	// half of its digits.
 	estimateMax = 19_000_000
 
-	// roughErrorMax is larger than any error of roughDistance, both relative and in meters. So a point that is inside or outside by more than that is classified the same way on every machine.
+	// roughErrorMax is larger than any error of roughDistance, both relative and in meters. So a
+	// point that is inside or outside by more than that is classified the same way on every
+	// machine.
 	roughErrorMax = 1e-3
 )
 

@@ -52,7 +52,8 @@ func AppendDistance(dst []byte, d float64) []byte {
 	return append(dst, part[1:]...)
 }
 
-// AppendCoordinate appends a longitude or latitude in the format of replies, with up to seventeen decimals.
+// AppendCoordinate appends a longitude or latitude in the format of replies, with up to seventeen
+// decimals.
 func AppendCoordinate(dst []byte, x float64) []byte {
 	const decimals = 17
 	from := len(dst)

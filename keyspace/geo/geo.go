@@ -1,4 +1,7 @@
-// Package geo is the arithmetic of Redis' GEO commands: points on the earth as scores of sorted sets, distances, and the score ranges that cover an area. Scores, distances and orders equal those of Redis to the last digit, and are the same on every machine, because all of them can be stored. The package knows nothing of sorted sets or the protocol.
+// Package geo is the arithmetic of Redis' GEO commands: points on the earth as scores of sorted
+// sets, distances, and the score ranges that cover an area. Scores, distances and orders equal
+// those of Redis to the last digit, and are the same on every machine, because all of them can be
+// stored. The package knows nothing of sorted sets or the protocol.
 package geo
 
 import (
@@ -8,7 +11,8 @@ import (
 )
 
 const (
-	// LongitudeMax and LatitudeMax bound valid points on both sides of 0. They are the limits of the Web Mercator projection, which leaves out the poles.
+	// LongitudeMax and LatitudeMax bound valid points on both sides of 0. They are the limits of
+	// the Web Mercator projection, which leaves out the poles.
 	LongitudeMax = 180.0
 	LatitudeMax  = 85.05112878
 
@@ -25,8 +29,9 @@ func (p Point) Valid() bool {
 	return p.Longitude >= -LongitudeMax && p.Longitude <= LongitudeMax && p.Latitude >= -LatitudeMax && p.Latitude <= LatitudeMax
 }
 
-// Score returns the score of a valid point: that of the cell it lies in, 0.6 m wide at the equator and 0.3 m high. On the highest longitude or
-// latitude it has two bits more than elsewhere, as in Redis.
+// Score returns the score of a valid point: that of the cell it lies in, 0.6 m wide at the equator
+// and 0.3 m high. On the highest longitude or latitude it has two bits more than elsewhere, as in
+// Redis.
 func (p Point) Score() uint64 { return world().cell(p, stepsMax).bits }
 
 // At returns the center of the cell with that score. It accepts any score.
@@ -40,7 +45,8 @@ func At(score float64) Point {
 
 func clamp(x, limit float64) float64 { return max(min(x, limit), -limit) }
 
-// unsigned converts a score as Redis does on the usual CPUs. This matters for scores that no point has: they wrap modulo 2^64, and those that are too large become 0 or 2^63.
+// unsigned converts a score as Redis does on the usual CPUs. This matters for scores that no point
+// has: they wrap modulo 2^64, and those that are too large become 0 or 2^63.
 func unsigned(x float64) uint64 {
 	const half = 1 << 63
 	signed := func(x float64) uint64 {
@@ -55,7 +61,8 @@ func unsigned(x float64) uint64 {
 	return signed(x)
 }
 
-// Geohash returns the point in the alphabet of geohash.org. The last of its eleven characters is always 0, because there are not enough bits.
+// Geohash returns the point in the alphabet of geohash.org. The last of its eleven characters is
+// always 0, because there are not enough bits.
 func (p Point) Geohash() string {
 	const alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
 	bits := plane{180, 90}.cell(p, stepsMax).bits

@@ -16,7 +16,8 @@ func TestSicily(t *testing.T) {
 		t.Errorf("Catania's score is %d", got)
 	}
 	a, b := At(3479099956230698), At(3479447370796909)
-	if got := string(AppendCoordinate(nil, a.Longitude)) + " " + string(AppendCoordinate(nil, a.Latitude)); got != "13.36138933897018433 38.11555639549629859" {
+	if got := string(AppendCoordinate(nil, a.Longitude)) + " " +
+		string(AppendCoordinate(nil, a.Latitude)); got != "13.36138933897018433 38.11555639549629859" {
 		t.Errorf("Palermo is at %s", got)
 	}
 	if got := a.Geohash() + " " + b.Geohash(); got != "sqc8b49rny0 sqdtr74hyu0" {
@@ -65,7 +66,8 @@ func TestFormat(t *testing.T) {
 	}
 }
 
-// TestAreaIsCovered: a point of an area that is not too large and far from the edge of the map is in one of its ranges, and the ranges do not overlap.
+// TestAreaIsCovered: a point of an area that is not too large and far from the edge of the map is
+// in one of its ranges, and the ranges do not overlap.
 func TestAreaIsCovered(t *testing.T) {
 	chance := rand.New(rand.NewPCG(5, 6))
 	for range 2000 {
@@ -86,7 +88,8 @@ func TestAreaIsCovered(t *testing.T) {
 	}
 }
 
-// TestEstimates: an estimate is far within its bound, and decides and shows what the exact distance would.
+// TestEstimates: an estimate is far within its bound, and decides and shows what the exact distance
+// would.
 func TestEstimates(t *testing.T) {
 	chance, worst := rand.New(rand.NewPCG(7, 8)), 0.0
 	for i := range 100_000 {

@@ -105,7 +105,9 @@ func TestPointsLikeRedis(t *testing.T) {
 			t.Fatalf("the geohash of %v is %s, want %s", at, want, got)
 		}
 	}
-	for _, score := range []float64{0, -1, 1e300, -1e300, math.Inf(1), math.Inf(-1), 1 << 52, 1<<53 + 2, 1 << 63, 1 << 64, -(1 << 63), 0.5, -4611686018427387904} {
+	for _, score := range []float64{
+		0, -1, 1e300, -1e300, math.Inf(1), math.Inf(-1), 1 << 52, 1<<53 + 2, 1 << 63, 1 << 64, -(1 << 63), 0.5, -4611686018427387904,
+	} {
 		r.do("ZADD odd %s o", strconv.FormatFloat(score, 'g', -1, 64))
 		at := geo.At(score)
 		want := fmt.Sprintf("1) 1) \"%s\"\n   2) \"%s\"", geo.AppendCoordinate(nil, at.Longitude), geo.AppendCoordinate(nil, at.Latitude))
@@ -131,7 +133,8 @@ func TestDistancesLikeRedis(t *testing.T) {
 	}
 }
 
-// TestAllDigitsLikeRedis compares distances as GEOSEARCHSTORE stores them. Redis' C library does not always round to the nearest.
+// TestAllDigitsLikeRedis compares distances as GEOSEARCHSTORE stores them. Redis' C library does
+// not always round to the nearest.
 func TestAllDigitsLikeRedis(t *testing.T) {
 	r := newReference(t, 2000)
 	center := r.any()

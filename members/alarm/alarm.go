@@ -1,4 +1,5 @@
-// Package alarm logs each alarm once when it is raised and once when it is cleared, although its condition is checked repeatedly.
+// Package alarm logs each alarm once when it is raised and once when it is cleared, although its
+// condition is checked repeatedly.
 package alarm
 
 import (
@@ -39,7 +40,8 @@ type Board struct {
 	raised []Alarm // in the order of Sort
 }
 
-// Update takes all alarms that are raised now, in the order of Sort. It logs the new ones and those that were cleared.
+// Update takes all alarms that are raised now, in the order of Sort. It logs the new ones and those
+// that were cleared.
 func (b *Board) Update(now []Alarm) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -20,7 +20,8 @@ func TestBoard(t *testing.T) {
 	later.Reason = "a longer silence"
 	stranger := Alarm{Name: "CERTIFICATE", Member: "10.0.0.9", Reason: "expired"}
 	other := Alarm{Name: "CERTIFICATE", Member: "10.0.0.8", Reason: "expired"}
-	const lostBegins, lostEnds = "level=WARN msg=\"Alarm LOST\" member=c:1 reason=silence\n", "level=INFO msg=\"The alarm LOST has ended\" member=c:1\n"
+	const lostBegins, lostEnds = "level=WARN msg=\"Alarm LOST\" member=c:1 reason=silence\n",
+		"level=INFO msg=\"The alarm LOST has ended\" member=c:1\n"
 	for i, step := range []struct {
 		now  []Alarm
 		want string
@@ -28,7 +29,8 @@ func TestBoard(t *testing.T) {
 		{nil, ""},
 		{[]Alarm{lost}, lostBegins},
 		{[]Alarm{later, lost}, ""},
-		{[]Alarm{later, stranger, other}, "level=WARN msg=\"Alarm CERTIFICATE\" member=10.0.0.8 reason=expired\nlevel=WARN msg=\"Alarm CERTIFICATE\" member=10.0.0.9 reason=expired\n"},
+		{[]Alarm{later, stranger, other}, "level=WARN msg=\"Alarm CERTIFICATE\" member=10.0.0.8 reason=expired\nlevel=WARN msg=\"Alarm " +
+			"CERTIFICATE\" member=10.0.0.9 reason=expired\n"},
 		{[]Alarm{stranger, other}, lostEnds},
 		{[]Alarm{other, lost, stranger}, lostBegins},
 	} {

@@ -1,12 +1,17 @@
 // Package sentinel points Redis Sentinels to the leader of the group.
 //
-// Sentinels keep the address of a master for clients. They agree on it through messages on a channel of the servers that they monitor:
+// Sentinels keep the address of a master for clients. They agree on it through messages on a
+// channel of the servers that they monitor:
 //
 //	ip,port,run id,epoch,name of the master,ip of the master,port of the master,epoch of its configuration
 //
-// and adopt the address in a message with a newer epoch. They know nothing about Raft's leader changes: by themselves they notice one after half a minute, and then promote some other member. So when a Sentinel names a member that is not the leader, the nodes publish the leader's address on that channel, in the name of another Sentinel.
+// and adopt the address in a message with a newer epoch. They know nothing about Raft's leader
+// changes: by themselves they notice one after half a minute, and then promote some other member.
+// So when a Sentinel names a member that is not the leader, the nodes publish the leader's address
+// on that channel, in the name of another Sentinel.
 //
-// A Sentinel ignores messages with its own run id. If there is only one, the correction comes from a fictitious Sentinel at the same address.
+// A Sentinel ignores messages with its own run id. If there is only one, the correction comes from
+// a fictitious Sentinel at the same address.
 package sentinel
 
 import (
@@ -42,10 +47,12 @@ func parse(payload string) (h hello, ok bool) {
 	}
 	epoch, err := strconv.ParseUint(f[3], 10, 63)
 	config, err2 := strconv.ParseUint(f[7], 10, 63)
-	return hello{ip: f[0], port: f[1], run: f[2], name: f[4], master: net.JoinHostPort(f[5], f[6]), epoch: max(epoch, config)}, err == nil && err2 == nil
+	return hello{ip: f[0], port: f[1], run: f[2], name: f[4], master: net.JoinHostPort(f[5], f[6]), epoch: max(epoch, config)},
+		err == nil && err2 == nil
 }
 
-// Sentinels remembers the last message of each Sentinel. The zero value is ready; any goroutine may use it.
+// Sentinels remembers the last message of each Sentinel. The zero value is ready; any goroutine may
+// use it.
 type Sentinels struct {
 	mu    sync.Mutex
 	known map[string]hello // by run id and name of the master

@@ -64,17 +64,20 @@ func New() (*Syncer, error) {
 	return s, nil
 }
 
-// Event returns the descriptor that counts completed syncs. Nobody reads it, so it must be polled edge-triggered.
+// Event returns the descriptor that counts completed syncs. Nobody reads it, so it must be polled
+// edge-triggered.
 func (s *Syncer) Event() int { return s.eventFD }
 
-// Begin starts a sync of a file's data, as fdatasync(2) does it, including everything written before. The previous sync must have ended. The file
-// must know its descriptor, as os.File does. After an error nothing has begun.
+// Begin starts a sync of a file's data, as fdatasync(2) does it, including everything written
+// before. The previous sync must have ended. The file must know its descriptor, as os.File does.
+// After an error nothing has begun.
 func (s *Syncer) Begin(file any) error {
 	return s.submit(file, iocb{opcode: cmdDataSync}, nil)
 }
 
-// BeginWrite starts to write b at an offset of a file that is open for direct writes (see Direct), and to sync that with everything written before. b
-// belongs to the kernel until Ended reports the end. A short write is an error at the end. Otherwise it is like Begin.
+// BeginWrite starts to write b at an offset of a file that is open for direct writes (see Direct),
+// and to sync that with everything written before. b belongs to the kernel until Ended reports the
+// end. A short write is an error at the end. Otherwise it is like Begin.
 func (s *Syncer) BeginWrite(file any, b []byte, offset int64) error {
 	c := iocb{
 		opcode: cmdWrite, how: flags(writeDataSync), offset: offset,
@@ -92,7 +95,8 @@ func (s *Syncer) submit(file any, c iocb, b []byte) error {
 	s.request, s.written = c, b
 	s.list[0] = &s.request
 	for {
-		// RawSyscall keeps Go from handing the processor to another thread: io_submit takes tens of microseconds and does not block.
+		// RawSyscall keeps Go from handing the processor to another thread: io_submit takes tens of
+		// microseconds and does not block.
 		n, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, s.context, 1, uintptr(unsafe.Pointer(&s.list)))
 		switch {
 		case errno == 0 && n == 1:
@@ -147,5 +151,6 @@ func (s *Syncer) getEvents(wait bool) (uintptr, unix.Errno) {
 	return n, errno
 }
 
-// Close waits for the operation in progress and frees everything except the eventfd. An event loop may still watch that, and its number must not be reused for another file.
+// Close waits for the operation in progress and frees everything except the eventfd. An event loop
+// may still watch that, and its number must not be reused for another file.
 func (s *Syncer) Close() { unix.Syscall(unix.SYS_IO_DESTROY, s.context, 0, 0) }

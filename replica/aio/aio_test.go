@@ -101,7 +101,8 @@ func awaitEvent(t *testing.T, s *Syncer) {
 	}
 }
 
-// TestWrite writes blocks with direct I/O, one after the other. Each can be read when its write has completed.
+// TestWrite writes blocks with direct I/O, one after the other. Each can be read when its write has
+// completed.
 func TestWrite(t *testing.T) {
 	s := newSyncer(t)
 	f := directFile(t)
@@ -135,7 +136,8 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestDirectWhereKnown: files are written directly only on file systems that are known to sync such writes. Other files stay as they are.
+// TestDirectWhereKnown: files are written directly only on file systems that are known to sync such
+// writes. Other files stay as they are.
 func TestDirectWhereKnown(t *testing.T) {
 	f, err := os.Open("/proc/self/status")
 	if err != nil {

@@ -6,11 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Direct makes later writes to a file bypass the kernel's cache, or use it again. A file system that cannot do that fails here or, with EINVAL, at
-// the first write. After an error here the file is as it was.
+// Direct makes later writes to a file bypass the kernel's cache, or use it again. A file system
+// that cannot do that fails here or, with EINVAL, at the first write. After an error here the file
+// is as it was.
 //
-// Only file systems that are known to honour RWF_DSYNC are accepted. Those of FUSE, such as virtiofs, may take a write with that flag for an ordinary
-// one.
+// Only file systems that are known to honour RWF_DSYNC are accepted. Those of FUSE, such as
+// virtiofs, may take a write with that flag for an ordinary one.
 func Direct(file any, on bool) error {
 	f, ok := file.(interface{ Fd() uintptr })
 	if !ok {
@@ -33,7 +34,8 @@ func Direct(file any, on bool) error {
 	return nil
 }
 
-// checkFileSystem fails unless the file system honours RWF_DSYNC in direct writes. A tmpfs has nothing to sync.
+// checkFileSystem fails unless the file system honours RWF_DSYNC in direct writes. A tmpfs has
+// nothing to sync.
 func checkFileSystem(fd int) error {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd, &fs); err != nil {

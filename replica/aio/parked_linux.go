@@ -6,9 +6,12 @@ import (
 	"syscall"
 )
 
-// Parked writes and syncs while the calling goroutine is parked, as when it waits for a socket. It allows one call at a time.
+// Parked writes and syncs while the calling goroutine is parked, as when it waits for a socket. It
+// allows one call at a time.
 //
-// A thread that waits in a system call makes Go's monitor thread check its processor every 20 us, which costs members of a group an eighth of their CPU time. A single small write is still faster on a blocking thread.
+// A thread that waits in a system call makes Go's monitor thread check its processor every 20 us,
+// which costs members of a group an eighth of their CPU time. A single small write is still faster
+// on a blocking thread.
 type Parked struct {
 	syncer *Syncer
 	event  *os.File // the syncer's descriptor, for Go's poller
@@ -36,7 +39,8 @@ func NewParked() (*Parked, error) {
 	return p, nil
 }
 
-// WriteSync writes like Syncer.BeginWrite and returns at the end of the sync. If the error is ErrUnsupported, nothing was written.
+// WriteSync writes like Syncer.BeginWrite and returns at the end of the sync. If the error is
+// ErrUnsupported, nothing was written.
 func (p *Parked) WriteSync(file any, b []byte, offset int64) error {
 	if err := p.syncer.BeginWrite(file, b, offset); err != nil {
 		return err

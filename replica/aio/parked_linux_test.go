@@ -14,7 +14,8 @@ func newParked(t *testing.T) *Parked {
 	return opened(t, p, err)
 }
 
-// TestParked lets several goroutines write blocks, each with a Parked of its own. The blocks can be read when WriteSync returns.
+// TestParked lets several goroutines write blocks, each with a Parked of its own. The blocks can be
+// read when WriteSync returns.
 func TestParked(t *testing.T) {
 	var all sync.WaitGroup
 	for range 4 {
@@ -40,7 +41,8 @@ func TestParked(t *testing.T) {
 	all.Wait()
 }
 
-// TestParkedErrors: a value that is no file is refused before anything is written, and a failed write is an error.
+// TestParkedErrors: a value that is no file is refused before anything is written, and a failed
+// write is an error.
 func TestParkedErrors(t *testing.T) {
 	p, b := newParked(t), Aligned(Block)
 	if err := p.WriteSync("a name", b, 0); !errors.Is(err, ErrUnsupported) {

@@ -1,4 +1,5 @@
-// Package words splits lines into words as Redis does, and quotes words. Inline commands, redis.conf and redis-cli share these rules.
+// Package words splits lines into words as Redis does, and quotes words. Inline commands,
+// redis.conf and redis-cli share these rules.
 package words
 
 // Append splits a line and appends its words:
@@ -8,7 +9,8 @@ package words
 //	set "\x41\n"       in double quotes \xHH, \n, \r, \t, \b and \a are bytes, any other escaped byte is itself
 //	set a"b c"         a quote may open inside a word, but must be closed at its end
 //
-// It returns false if a quote is not closed, or not followed by a space. A word is never longer than its source, so the words overwrite the line in place.
+// It returns false if a quote is not closed, or not followed by a space. A word is never longer
+// than its source, so the words overwrite the line in place.
 func Append(words [][]byte, line []byte) ([][]byte, bool) {
 	for i := 0; ; {
 		for i < len(line) && isBlank(line[i]) {
@@ -26,7 +28,8 @@ func Append(words [][]byte, line []byte) ([][]byte, bool) {
 	}
 }
 
-// Next unquotes the word at start in place, and returns it with the position after it. It returns false in the same cases as Append.
+// Next unquotes the word at start in place, and returns it with the position after it. It returns
+// false in the same cases as Append.
 func Next(line []byte, start int) (word []byte, next int, ok bool) {
 	to := start
 	for i := start; i < len(line); {

@@ -23,7 +23,8 @@ func arithmetic(op token, a, b float64) float64 {
 	return power(a, b)
 }
 
-// modulo returns a result with the sign of b, as in Lua. The product is rounded before it is subtracted: some CPUs would fuse both operations, with a different result.
+// modulo returns a result with the sign of b, as in Lua. The product is rounded before it is
+// subtracted: some CPUs would fuse both operations, with a different result.
 func modulo(a, b float64) float64 {
 	return a - float64(math.Floor(a/b)*b)
 }
@@ -47,7 +48,8 @@ func arithmeticEvent(op token) event {
 	return eventPow
 }
 
-// arithmeticSlow applies an operator to values that are not both numbers. It converts numeric strings, or calls a metamethod.
+// arithmeticSlow applies an operator to values that are not both numbers. It converts numeric
+// strings, or calls a metamethod.
 func (c *Call) arithmeticSlow(site int32, op token, a, b Value) Value {
 	c.site = site
 	c.setCurrent()

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// AddBase adds Lua's basic functions and coroutines to the globals. As in Redis, it leaves out functions that reach outside the script:
-// print, dofile, loadfile, setfenv, getfenv, newproxy.
+// AddBase adds Lua's basic functions and coroutines to the globals. As in Redis, it leaves out
+// functions that reach outside the script: print, dofile, loadfile, setfenv, getfenv, newproxy.
 func (s *State) AddBase() {
 	s.globals.SetText("_G", s.globals.Value())
 	s.globals.SetText("_VERSION", String("Lua 5.1"))
@@ -14,7 +14,9 @@ func (s *State) AddBase() {
 		Entry{"assert", baseAssert}, Entry{"collectgarbage", baseCollect}, Entry{"error", baseError}, Entry{"gcinfo", baseInfo},
 		Entry{"getmetatable", baseGetMetatable}, Entry{"loadstring", baseLoadString}, Entry{"load", baseLoad}, Entry{"next", baseNext},
 		Entry{"pcall", basePcall}, Entry{"rawequal", baseRawEqual}, Entry{"rawget", baseRawGet}, Entry{"rawset", baseRawSet},
-		Entry{"select", baseSelect}, Entry{"setmetatable", baseSetMetatable}, Entry{"tonumber", baseToNumber}, Entry{"tostring", baseToString},
+		Entry{"select", baseSelect}, Entry{"setmetatable", baseSetMetatable}, Entry{"tonumber", baseToNumber}, Entry{
+			"tostring", baseToString,
+		},
 		Entry{"type", baseType}, Entry{"unpack", baseUnpack}, Entry{"xpcall", baseXpcall})
 	s.globals.GetText("next").fn().iterator = iteratesKeys
 	next, step := s.globals.GetText("next"), s.NewFunction(ipairsIterator)
@@ -45,7 +47,8 @@ func baseError(c *Call) {
 	c.Throw(v)
 }
 
-// callerLocation returns the error prefix for the call that is level frames up the stack. It is empty for a function that was replaced by a tail call.
+// callerLocation returns the error prefix for the call that is level frames up the stack. It is
+// empty for a function that was replaced by a tail call.
 func (c *Call) callerLocation(level int) string {
 	c.ChargeStrict(min(level, c.depth))
 	at := c
@@ -104,8 +107,8 @@ func baseRawSet(c *Call) {
 	c.Return(t.Value())
 }
 
-// RawSet gives a key a value without metamethods. It raises an error for what scripts may not do: keys that are nil or NaN, and changes of
-// read-only tables.
+// RawSet gives a key a value without metamethods. It raises an error for what scripts may not do:
+// keys that are nil or NaN, and changes of read-only tables.
 func (s *State) RawSet(t *Table, key, value Value) {
 	if t.readOnly {
 		s.fail(readOnlyText)

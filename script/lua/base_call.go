@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Protect calls f, and returns any error that a script or a library function raised in it. Exceeded limits and Go panics propagate. It is for libraries that have their own pcall, such as Redis'.
+// Protect calls f, and returns any error that a script or a library function raised in it. Exceeded
+// limits and Go panics propagate. It is for libraries that have their own pcall, such as Redis'.
 func (c *Call) Protect(f Value, args ...Value) (results []Value, err *Error) {
 	s, levels := c.State, c.levels
 	s.Charge(stepsProtected)
@@ -151,8 +152,8 @@ func baseToNumber(c *Call) {
 	c.Return(Nil)
 }
 
-// parseInteger reads digits of a base as C's strtoul does. A number that does not fit becomes the largest one, and a minus sign counts down
-// from 2^64.
+// parseInteger reads digits of a base as C's strtoul does. A number that does not fit becomes the
+// largest one, and a minus sign counts down from 2^64.
 func parseInteger(s string, base int) (float64, bool) {
 	s = strings.Trim(cString(s), blanks)
 	negative := strings.HasPrefix(s, "-")

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// cpuTime returns the CPU time that the process has used, in nanoseconds. It is more reliable than the clock while other programs run.
+// cpuTime returns the CPU time that the process has used, in nanoseconds. It is more reliable than
+// the clock while other programs run.
 func cpuTime(b *testing.B) float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -14,8 +15,8 @@ func cpuTime(b *testing.B) float64 {
 	return float64(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkScripts runs programs whose times can be compared with those of other engines. redis.call is a stub that reads and writes a
-// table.
+// BenchmarkScripts runs programs whose times can be compared with those of other engines.
+// redis.call is a stub that reads and writes a table.
 func BenchmarkScripts(b *testing.B) {
 	s := NewState()
 	s.AddBase()

@@ -10,7 +10,8 @@ type Buffer struct {
 	extraBytes int // other memory that the function holds
 }
 
-// bufferBytesPerStep is less than bytesPerStep, since the smaller buffers before the last one had to be filled too.
+// bufferBytesPerStep is less than bytesPerStep, since the smaller buffers before the last one had
+// to be filled too.
 const bufferBytesPerStep = 8
 
 const (
@@ -58,7 +59,8 @@ func (b *Buffer) Value() Value {
 	return newString(compactString(b.Bytes))
 }
 
-// compactString is textOf, but copies b if it has much unused capacity, which would not be counted for the string.
+// compactString is textOf, but copies b if it has much unused capacity, which would not be counted
+// for the string.
 func compactString(b []byte) string {
 	if cap(b)-len(b) > len(b)/2+bufferSpare {
 		return string(b)
@@ -66,7 +68,8 @@ func compactString(b []byte) string {
 	return textOf(b)
 }
 
-// NewSubstring creates a string from a part of another one. It copies the part, which would otherwise keep the whole string in memory while counting only its own length.
+// NewSubstring creates a string from a part of another one. It copies the part, which would
+// otherwise keep the whole string in memory while counting only its own length.
 func (s *State) NewSubstring(text string) Value {
 	s.Charge(stepsNewString + len(text)/bytesPerStep)
 	s.Grow(bytesString + len(text))

@@ -2,7 +2,8 @@ package lua
 
 import "fmt"
 
-// A Function is a library function that scripts can call. It reads its arguments from c, numbered from 1 as in Lua, and sets its results, if any, with c.Return. Errors are raised, not returned.
+// A Function is a library function that scripts can call. It reads its arguments from c, numbered
+// from 1 as in Lua, and sets its results, if any, with c.Return. Errors are raised, not returned.
 type Function func(c *Call)
 
 // Len is the number of arguments.
@@ -110,7 +111,8 @@ func (c *Call) Push(v Value) {
 	c.setResults(c.out)
 }
 
-// ArgError raises "bad argument #i to 'name' (text)", with the name by which the script called the function. It does not return.
+// ArgError raises "bad argument #i to 'name' (text)", with the name by which the script called the
+// function. It does not return.
 func (c *Call) ArgError(i int, text string) {
 	name := "?"
 	if o := c.prev.callee(); o.scope != "" {
@@ -133,7 +135,8 @@ func (c *Call) TypeError(i int, expected string) {
 	c.ArgError(i, expected+" expected, got "+got)
 }
 
-// Errorf raises a message prefixed with the script's position, such as "user_script:1: ". It does not return.
+// Errorf raises a message prefixed with the script's position, such as "user_script:1: ". It does
+// not return.
 func (c *Call) Errorf(format string, args ...any) {
 	c.ChargeStrict(workOfError) // for its text
 	for _, a := range args {
@@ -145,7 +148,8 @@ func (c *Call) Errorf(format string, args ...any) {
 	c.Throw(c.NewString(c.prev.location() + fmt.Sprintf(format, args...)))
 }
 
-// Invoke calls a value and returns its results. The value may be a table with __call. The results are valid until the next call of any function. Errors propagate.
+// Invoke calls a value and returns its results. The value may be a table with __call. The results
+// are valid until the next call of any function. Errors propagate.
 func (s *State) Invoke(f Value, args ...Value) []Value { return s.invoke(f, args...).values() }
 
 // invoke calls back from Go, and returns the call that holds the results.

@@ -2,8 +2,9 @@ package lua
 
 import "fmt"
 
-// The compiler turns each node of the syntax tree into a Go function, which calls the functions of its child nodes. There is no bytecode:
-// calling a function that was made for its operands is faster than decoding an instruction.
+// The compiler turns each node of the syntax tree into a Go function, which calls the functions of
+// its child nodes. There is no bytecode: calling a function that was made for its operands is
+// faster than decoding an instruction.
 
 type (
 	eval      func(c *Call) Value       // an expression's value
@@ -79,12 +80,15 @@ func (b *builder) allocRegs(n int) int {
 	at := b.freeReg
 	b.freeReg += n
 	if b.freeReg > registersMax {
-		panic(&SyntaxError{fmt.Sprintf("%s:%d: function or expression too complex", shownSource(b.unit.source), b.proto.sites[len(b.proto.sites)-1].line)})
+		panic(&SyntaxError{
+			fmt.Sprintf("%s:%d: function or expression too complex", shownSource(b.unit.source), b.proto.sites[len(b.proto.sites)-1].line),
+		})
 	}
 	return at
 }
 
-// site records a position in the source and returns its index. Code that may fail there first stores the index in Call.site.
+// site records a position in the source and returns its index. Code that may fail there first
+// stores the index in Call.site.
 func (b *builder) site(line int, what, other operand) int32 {
 	b.proto.sites = append(b.proto.sites, site{int32(line), int32(b.freeReg), what, other})
 	return int32(len(b.proto.sites) - 1)
@@ -123,7 +127,8 @@ func (b *builder) nested() func() {
 	}
 }
 
-// isPure reports whether an expression neither runs other code nor allocates memory. Values that wait while it is evaluated then need no register.
+// isPure reports whether an expression neither runs other code nor allocates memory. Values that
+// wait while it is evaluated then need no register.
 func isPure(e expression) bool {
 	switch e := e.(type) {
 	case *constant, *localRef, *upvalue, *dots:
@@ -145,7 +150,8 @@ func localRegister(e expression) (r uint8, ok bool) {
 	return 0, false
 }
 
-// constantOf returns the value of a constant. In Lua 5.1, 0 and -0 share one constant within a function: the first of them.
+// constantOf returns the value of a constant. In Lua 5.1, 0 and -0 share one constant within a
+// function: the first of them.
 func (b *builder) constantOf(e expression) (v Value, ok bool) {
 	c, ok := e.(*constant)
 	if !ok {

@@ -7,7 +7,8 @@ func (b *builder) assignment(s *assignment) exec {
 	if len(s.targets) == 1 && len(s.values) == 1 {
 		return b.assignOne(s.targets[0], s.values[0], s.line)
 	}
-	// The order is: the tables and keys of the targets, then the values, then the assignments from last to first.
+	// The order is: the tables and keys of the targets, then the values, then the assignments from
+	// last to first.
 	free := b.freeReg
 	defer func() { b.freeReg = free }()
 	var prepare []exec
@@ -78,7 +79,8 @@ func (b *builder) assignOne(target, value expression, line int) exec {
 	return func(c *Call) controlFlow { put(c, v(c)); return flowNext }
 }
 
-// increment compiles x = x + y, where y is an uncaptured local or a number. Most loops have such a statement.
+// increment compiles x = x + y, where y is an uncaptured local or a number. Most loops have such a
+// statement.
 func (b *builder) increment(r uint8, value expression) exec {
 	e, ok := value.(*binary)
 	if !ok || e.op != '+' {

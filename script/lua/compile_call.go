@@ -5,8 +5,8 @@ const scopeMethod = "method"
 // caller is a compiled call. It returns the Call that holds the results.
 type caller func(c *Call) *Call
 
-// call compiles a call. The function goes into a register, and its arguments into the next ones, where the registers of the called function
-// begin.
+// call compiles a call. The function goes into a register, and its arguments into the next ones,
+// where the registers of the called function begin.
 func (b *builder) call(e *call) caller {
 	free := b.freeReg
 	defer func() { b.freeReg = free }()
@@ -66,7 +66,8 @@ func (p *callSetup) run(c *Call) {
 	}
 }
 
-// arguments compiles the function and the arguments of a call. It leaves their registers allocated, and returns the number of arguments that are in registers.
+// arguments compiles the function and the arguments of a call. It leaves their registers allocated,
+// and returns the number of arguments that are in registers.
 func (b *builder) arguments(e *call) (p *callSetup, n int, site int32) {
 	what := operandOf(e.function)
 	if e.method != nil {
@@ -115,7 +116,8 @@ func (b *builder) method(e *call, at int) func(c *Call) {
 	}
 }
 
-// collect joins the values of n registers and those that more returns. The registers from free on are unused then.
+// collect joins the values of n registers and those that more returns. The registers from free on
+// are unused then.
 func (c *Call) collect(site int32, from, n int, more evalMulti) (values []Value, free int) {
 	further := more(c)
 	n += from

@@ -1,6 +1,7 @@
 package lua
 
-// A Meter receives the steps and bytes that the compiler is about to use. It aborts the compiler by panicking.
+// A Meter receives the steps and bytes that the compiler is about to use. It aborts the compiler by
+// panicking.
 type Meter func(steps, bytes int)
 
 // What compiling costs. The bytes are those of the syntax tree and of the compiled code together.
@@ -25,7 +26,8 @@ type unit struct {
 	depth, deepest int         // of the compiler's recursion
 }
 
-// loadedCode represents code that a script has compiled. All functions of that code refer to it, so its memory counts as long as one of them is reachable.
+// loadedCode represents code that a script has compiled. All functions of that code refer to it, so
+// its memory counts as long as one of them is reachable.
 type loadedCode struct {
 	header
 	bytes int
@@ -39,7 +41,8 @@ func (u *unit) descend() {
 	}
 }
 
-// searchSteps returns the worst-case cost of resolving a name in a function and its enclosing functions.
+// searchSteps returns the worst-case cost of resolving a name in a function and its enclosing
+// functions.
 func (s *scope) searchSteps(name string) int {
 	names := 0
 	for ; s != nil; s = s.outer {

@@ -183,7 +183,8 @@ type leftOperand struct {
 	reg   uint8
 }
 
-// pair compiles two operands of one operation. As in Lua, a local is read last: in a + f() it has the value that f gave it.
+// pair compiles two operands of one operation. As in Lua, a local is read last: in a + f() it has
+// the value that f gave it.
 func (b *builder) pair(left, right expression) (leftOperand, eval) {
 	if l, ok := left.(*localRef); ok {
 		if !l.local.captured {

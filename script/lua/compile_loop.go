@@ -8,7 +8,9 @@ func (c *Call) chargeIteration(steps int64) {
 	}
 }
 
-// priceSince returns the cost of one iteration of a loop. nodes and weight are the builder's values from before the body. The builder's weight is reset to that value, because each iteration pays for itself.
+// priceSince returns the cost of one iteration of a loop. nodes and weight are the builder's values
+// from before the body. The builder's weight is reset to that value, because each iteration pays
+// for itself.
 func (b *builder) priceSince(nodes, weight int) price {
 	p := price{stepsLoop + int64((b.nodes-nodes)/nodesPerStep), stepsLoop + int64((b.weight-weight)/weightPerStep)}
 	b.weight = weight
@@ -111,7 +113,8 @@ func (c *Call) loopNumber(v Value, what string) float64 {
 	return f
 }
 
-// genericLoop keeps the iterator, its state and the last key in three registers, as Lua does. The locals follow.
+// genericLoop keeps the iterator, its state and the last key in three registers, as Lua does. The
+// locals follow.
 func (b *builder) genericLoop(s *genericLoop) exec {
 	free := b.freeReg
 	defer func() { b.freeReg = free }()
@@ -163,7 +166,8 @@ func (b *builder) genericLoop(s *genericLoop) exec {
 	}
 }
 
-// iterateInline does the work of next or of the iterator of ipairs without a call. It returns false if the iterator is another function.
+// iterateInline does the work of next or of the iterator of ipairs without a call. It returns false
+// if the iterator is another function.
 func (c *Call) iterateInline(at uint8, first, n int, position *int) bool {
 	f := c.regs[at]
 	if !f.isClosure() || f.fn().iterator == 0 || !c.regs[at+1].isTable() {
@@ -200,7 +204,8 @@ func (c *Call) iterateInline(at uint8, first, n int, position *int) bool {
 	return true
 }
 
-// nextEntry returns the first key at or after a position, and charges for the empty slots that it skipped.
+// nextEntry returns the first key at or after a position, and charges for the empty slots that it
+// skipped.
 func (s *State) nextEntry(t *Table, from int) (key, value Value, after int) {
 	key, value, after = t.entryFrom(from)
 	skipped := after - from

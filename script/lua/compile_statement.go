@@ -116,7 +116,8 @@ func boxed(run exec, locals []*local) exec {
 	}
 }
 
-// list puts the values of expressions into the next n registers. It drops extra values, and fills missing ones with nil.
+// list puts the values of expressions into the next n registers. It drops extra values, and fills
+// missing ones with nil.
 func (b *builder) list(values []expression, n int) exec {
 	free := b.freeReg
 	defer func() { b.freeReg = free }()

@@ -2,10 +2,12 @@ package lua
 
 import "math/bits"
 
-// fieldsPerFlush is how many elements of a constructor Lua collects before it stores them. This is visible only in constructors such as {x, [1] = y}.
+// fieldsPerFlush is how many elements of a constructor Lua collects before it stores them. This is
+// visible only in constructors such as {x, [1] = y}.
 const fieldsPerFlush = 50
 
-// table compiles a constructor. As in Lua, the new table is presized for the items in the source, which affects the order of pairs.
+// table compiles a constructor. As in Lua, the new table is presized for the items in the source,
+// which affects the order of pairs.
 func (b *builder) table(e *table) eval {
 	site := b.site(e.line, operand{}, operand{})
 	if len(e.items) == 0 {
@@ -67,7 +69,9 @@ func (t *Table) extend(c *Call, elements int, values []Value) {
 	copy(t.array[elements:], values)
 }
 
-// keyed compiles [key] = value. elements is the number of list elements before it in the constructor, of which the first stored are already in the table. The others are stored later, and overwrite the value if they have the same key.
+// keyed compiles [key] = value. elements is the number of list elements before it in the
+// constructor, of which the first stored are already in the table. The others are stored later, and
+// overwrite the value if they have the same key.
 func (b *builder) keyed(it item, stored, elements int) func(c *Call, t *Table) {
 	if k, ok := b.constantOf(it.key); ok && k.isString() {
 		value := b.expression(it.value)
@@ -91,7 +95,8 @@ func (b *builder) keyed(it item, stored, elements int) func(c *Call, t *Table) {
 	}
 }
 
-// rounded returns the capacity that Lua's NEWTABLE instruction requests: n, rounded up to four significant bits.
+// rounded returns the capacity that Lua's NEWTABLE instruction requests: n, rounded up to four
+// significant bits.
 func rounded(n int) int {
 	if n < 16 {
 		return n

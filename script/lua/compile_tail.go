@@ -1,6 +1,7 @@
 package lua
 
-// tailCall compiles return f(). The called function replaces the one that returns, so such calls use no stack and can repeat forever.
+// tailCall compiles return f(). The called function replaces the one that returns, so such calls
+// use no stack and can repeat forever.
 func (b *builder) tailCall(e *call) exec {
 	free := b.freeReg
 	defer func() { b.freeReg = free }()

@@ -5,7 +5,8 @@ import (
 	"unsafe"
 )
 
-// concat joins values from the right. It joins neighbouring strings and numbers in one step. It may change the slice.
+// concat joins values from the right. It joins neighbouring strings and numbers in one step. It may
+// change the slice.
 func (c *Call) concat(values []Value, names []operand) Value {
 	for len(values) > 1 {
 		last := len(values) - 1

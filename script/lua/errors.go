@@ -20,7 +20,8 @@ func (e *Error) Error() string {
 	return "(error object is a " + e.Value.Kind().String() + " value)"
 }
 
-// raise unwinds the running code, up to a pcall or the end of the run. It sets State.raised, which marks the panic as the engine's own. Other panics are bugs and propagate.
+// raise unwinds the running code, up to a pcall or the end of the run. It sets State.raised, which
+// marks the panic as the engine's own. Other panics are bugs and propagate.
 func (s *State) raise(err error) {
 	s.raised = err
 	panic(err)
@@ -37,7 +38,8 @@ func (s *State) Throw(v Value) {
 	s.raise(&Error{Value: v, Source: source, Line: line})
 }
 
-// fail raises an engine error. If a script's function is running, the text is prefixed with its position.
+// fail raises an engine error. If a script's function is running, the text is prefixed with its
+// position.
 func (s *State) fail(text string) { s.Throw(s.NewString(s.top.location() + text)) }
 
 // failOperand raises an error about a value, with the name that the value has in the source.
@@ -64,7 +66,8 @@ func (c *Call) where() (source string, line int) {
 	return p.source, int(p.sites[c.site].line)
 }
 
-// location returns the position as a prefix for error messages: "user_script:1: ", or "" for a library function.
+// location returns the position as a prefix for error messages: "user_script:1: ", or "" for a
+// library function.
 func (c *Call) location() string {
 	source, line := c.where()
 	if line <= 0 {
@@ -85,10 +88,12 @@ func (c *Call) callee() operand {
 	return s.what
 }
 
-// sourceShownMax is the length limit of a source's name in error messages, including the surrounding text.
+// sourceShownMax is the length limit of a source's name in error messages, including the
+// surrounding text.
 const sourceShownMax = 60
 
-// shownSource is how error texts name a source: what follows @ or =, or else the beginning of the text itself.
+// shownSource is how error texts name a source: what follows @ or =, or else the beginning of the
+// text itself.
 func shownSource(source string) string {
 	if source != "" && (source[0] == '=' || source[0] == '@') {
 		if rest := source[1:]; len(rest) < sourceShownMax || source[0] == '=' {

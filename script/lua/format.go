@@ -6,14 +6,16 @@ import (
 	"strconv"
 )
 
-// formatSpec has the options between the % and the letter of a conversion, as in C's printf: %-+08.3f.
+// formatSpec has the options between the % and the letter of a conversion, as in C's printf:
+// %-+08.3f.
 type formatSpec struct {
 	left, plus, blank, alternative, zero bool
 	width                                int
 	precision                            int // -1 for none
 }
 
-// FormatFloat adds a number as C's printf does for %.<precision>g, which is how Lua shows numbers with 14 digits and Redis with 17.
+// FormatFloat adds a number as C's printf does for %.<precision>g, which is how Lua shows numbers
+// with 14 digits and Redis with 17.
 func FormatFloat(dst []byte, f float64, precision int) []byte {
 	const exact = 1e14 // integers below have at most 14 digits
 	if i := int64(f); precision >= 14 && float64(i) == f && i > -exact && i < exact && (i != 0 || !math.Signbit(f)) {
@@ -22,7 +24,8 @@ func FormatFloat(dst []byte, f float64, precision int) []byte {
 	return formatSpec{precision: precision}.float(dst, f, 'g')
 }
 
-// pad appends a number and pads it to its width: with blanks on one side, or with zeros after the sign and the 0x.
+// pad appends a number and pads it to its width: with blanks on one side, or with zeros after the
+// sign and the 0x.
 func (l formatSpec) pad(dst []byte, prefix string, digits []byte, zeros bool) []byte {
 	fill := max(l.width-len(prefix)-len(digits), 0)
 	switch {
@@ -148,7 +151,8 @@ func withPoint(digits []byte) []byte {
 	return append(digits, '.')
 }
 
-// ToUnsigned converts a number like a C cast on x86-64: modulo 2^64. Numbers that are too large become 0 or 2^63.
+// ToUnsigned converts a number like a C cast on x86-64: modulo 2^64. Numbers that are too large
+// become 0 or 2^63.
 func ToUnsigned(f float64) uint64 {
 	const half = 1 << 63
 	if f >= half {

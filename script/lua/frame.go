@@ -17,8 +17,9 @@ const (
 
 // Call is one call of a function. Library functions use it until they return.
 //
-// The calls of a thread form a list that is reused, one Call for each depth, so that calls allocate nothing. The registers of a function
-// begin with its arguments, which are in registers of its caller.
+// The calls of a thread form a list that is reused, one Call for each depth, so that calls allocate
+// nothing. The registers of a function begin with its arguments, which are in registers of its
+// caller.
 type Call struct {
 	*State
 	regs        *[windowSize]Value
@@ -70,7 +71,8 @@ func (c *Call) newFrame() *Call {
 	return c.next
 }
 
-// newSegment gives a call a new stack segment, which begins with the registers that the caller has prepared.
+// newSegment gives a call a new stack segment, which begins with the registers that the caller has
+// prepared.
 func (c *Call) newSegment(prepared []Value) {
 	if c.limits.Strict {
 		c.nextSegment(prepared)
@@ -91,7 +93,9 @@ func (c *Call) allocSegment() []Value {
 	return make([]Value, coroutineSegmentSize)
 }
 
-// growGoStack accounts for a function whose Go calls nest deeper than any before in this thread. The main thread's stack is reused by all runs. A coroutine pays for its own stack, because there may be many.
+// growGoStack accounts for a function whose Go calls nest deeper than any before in this thread.
+// The main thread's stack is reused by all runs. A coroutine pays for its own stack, because there
+// may be many.
 func (c *Call) growGoStack(height int) {
 	s := c.State
 	if height > heightMax {
@@ -136,8 +140,8 @@ func (c *Call) setResults(values []Value) {
 	}
 }
 
-// call calls the value in a register with the values of the next n registers as arguments. It returns the Call with the results, which are
-// valid until the next call.
+// call calls the value in a register with the values of the next n registers as arguments. It
+// returns the Call with the results, which are valid until the next call.
 func (c *Call) call(register uint8, n int) *Call {
 	f, at := c.regs[register], int(register)
 	if f.p == nil || f.p.kind != KindFunction {
@@ -243,7 +247,8 @@ func (c *Call) prologue(p *proto) {
 	}
 }
 
-// runTailCalls runs the target of a tail call in the frame of the function that returned it. It repeats that for further tail calls, which may continue forever.
+// runTailCalls runs the target of a tail call in the frame of the function that returned it. It
+// repeats that for further tail calls, which may continue forever.
 func (c *Call) runTailCalls(below int) {
 	for again := true; again; {
 		fn, args := c.first[0].fn(), c.results

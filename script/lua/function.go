@@ -44,7 +44,8 @@ type proto struct {
 	run      exec
 }
 
-// upvalueSource says where a new function finds an upvalue: in a register of the function that creates it, or among that function's upvalues.
+// upvalueSource says where a new function finds an upvalue: in a register of the function that
+// creates it, or among that function's upvalues.
 type upvalueSource struct {
 	register bool
 	index    int
@@ -75,12 +76,14 @@ func (o operand) describe(k Kind) string {
 // Chunk is a compiled text.
 type Chunk struct{ main *proto }
 
-// Compile compiles a text. Error texts show the source as in Lua: "@user_script" becomes "user_script:1: ...". The error is a *SyntaxError.
+// Compile compiles a text. Error texts show the source as in Lua: "@user_script" becomes
+// "user_script:1: ...". The error is a *SyntaxError.
 func Compile(source, text string) (*Chunk, error) {
 	return CompileMetered(source, text, func(int, int) {})
 }
 
-// CompileMetered is Compile for a text that may be too large. The meter receives the same values on every machine, and its panic propagates.
+// CompileMetered is Compile for a text that may be too large. The meter receives the same values on
+// every machine, and its panic propagates.
 func CompileMetered(source, text string, m Meter) (*Chunk, error) {
 	return (&unit{source: source, meter: m}).compile(text)
 }
@@ -99,12 +102,15 @@ func (u *unit) compile(text string) (chunk *Chunk, err error) {
 	return &Chunk{compile(u, parse(u, text))}, nil
 }
 
-// Load creates a function that runs a chunk. It may run any number of times, and receives its arguments as varargs. Scripts cannot detect whether a chunk was loaded before, so a program may load chunks on demand.
+// Load creates a function that runs a chunk. It may run any number of times, and receives its
+// arguments as varargs. Scripts cannot detect whether a chunk was loaded before, so a program may
+// load chunks on demand.
 func (s *State) Load(c *Chunk) Value {
 	return Value{p: &(&function{header: header{kind: KindFunction}, proto: c.main}).header}
 }
 
-// NewFunction creates a value from a library function. refs must list all values that f refers to, or the memory count misses them.
+// NewFunction creates a value from a library function. refs must list all values that f refers to,
+// or the memory count misses them.
 func (s *State) NewFunction(f Function, refs ...Value) Value {
 	s.Charge(stepsClosure)
 	s.Grow(bytesClosure + bytesSlot*len(refs))

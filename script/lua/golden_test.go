@@ -24,8 +24,8 @@ func plainText(v lua.Value) string {
 	return v.Kind().String()
 }
 
-// TestGolden compares what scripts return, and the steps and bytes that they take, with stored results. Members of a cluster must agree on
-// all three, so a difference is a change of semantics.
+// TestGolden compares what scripts return, and the steps and bytes that they take, with stored
+// results. Members of a cluster must agree on all three, so a difference is a change of semantics.
 func TestGolden(t *testing.T) {
 	text, err := os.ReadFile(goldenFile)
 	if err != nil {

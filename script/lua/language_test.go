@@ -12,16 +12,17 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// TestLanguageAsInRedis compares with Redis how tables are built, the language with its error texts, and the errors of the parser for
-// broken programs.
+// TestLanguageAsInRedis compares with Redis how tables are built, the language with its error
+// texts, and the errors of the parser for broken programs.
 func TestLanguageAsInRedis(t *testing.T) {
 	t.Run("tables", func(t *testing.T) { compare(t, randomTables) })
 	t.Run("programs", func(t *testing.T) { compare(t, randomProgram) })
 	t.Run("syntax", func(t *testing.T) { compare(t, randomSyntax) })
 }
 
-// TestEarlierRunsAreInvisible runs random programs in a state that has run many others, and in a new one. The steps, the bytes and the result must
-// be the same, or both must end at the same limit. Memory is so short that values in use are counted all the time.
+// TestEarlierRunsAreInvisible runs random programs in a state that has run many others, and in a
+// new one. The steps, the bytes and the result must be the same, or both must end at the same
+// limit. Memory is so short that values in use are counted all the time.
 func TestEarlierRunsAreInvisible(t *testing.T) {
 	old := newLibraries()
 	old.Freeze()
@@ -49,7 +50,8 @@ func TestEarlierRunsAreInvisible(t *testing.T) {
 	}
 }
 
-// FuzzCompile compiles any text, and runs it if it compiles. That must end in a result, an error or a limit.
+// FuzzCompile compiles any text, and runs it if it compiles. That must end in a result, an error or
+// a limit.
 func FuzzCompile(f *testing.F) {
 	text, err := os.ReadFile("testdata/language.txt")
 	if err != nil {
@@ -84,7 +86,8 @@ func FuzzCompile(f *testing.F) {
 	})
 }
 
-// randomTables sets, removes and walks over fields. The order of pairs and the length show how tables are built.
+// randomTables sets, removes and walks over fields. The order of pairs and the length show how
+// tables are built.
 func randomTables(r *rand.Rand) string {
 	keys := []string{"a", "b", "name", "x1", "x2", "x3", "total", "count", "longer name with blanks", ""}
 	key := func() string {

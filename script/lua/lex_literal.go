@@ -5,7 +5,8 @@ import "strings"
 // failLexical fails with the text of the token up to here.
 func (l *lexer) failLexical(text string) { l.failNear(text, cString(l.text[l.start:l.pos])) }
 
-// bracket returns the number of = in the long bracket at l.pos. It returns -1 for a plain [, and less if it is neither.
+// bracket returns the number of = in the long bracket at l.pos. It returns -1 for a plain [, and
+// less if it is neither.
 func (l *lexer) bracket() int {
 	n := 0
 	for l.peekByte(1+n) == '=' {
@@ -114,7 +115,8 @@ func (l *lexer) escape(b []byte) []byte {
 	return append(b, byte(n))
 }
 
-// numeral reads a number. It first takes all characters that may belong to it, and then finds the value.
+// numeral reads a number. It first takes all characters that may belong to it, and then finds the
+// value.
 func (l *lexer) numeral() {
 	for isDigit(l.peekByte(0)) || l.peekByte(0) == '.' {
 		l.pos++

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestLibrariesKeepLimits: scripts that ask library functions for too much end at their limit, without delay.
+// TestLibrariesKeepLimits: scripts that ask library functions for too much end at their limit,
+// without delay.
 func TestLibrariesKeepLimits(t *testing.T) {
 	for _, c := range []struct {
 		script string
@@ -44,7 +45,8 @@ func TestLibrariesKeepLimits(t *testing.T) {
 	}
 }
 
-// TestSeed: runs with equal seeds get equal random numbers, and runs with different seeds get different ones.
+// TestSeed: runs with equal seeds get equal random numbers, and runs with different seeds get
+// different ones.
 func TestSeed(t *testing.T) {
 	s := NewState()
 	s.AddMath()

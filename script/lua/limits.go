@@ -2,7 +2,8 @@ package lua
 
 import "fmt"
 
-// A script is limited in steps, in memory and in call depth. All three are counted from what the script does, never measured. So a script is aborted at the same point on every machine.
+// A script is limited in steps, in memory and in call depth. All three are counted from what the
+// script does, never measured. So a script is aborted at the same point on every machine.
 
 // Steps for the engine's operations. One step is about 5 ns of work.
 const (
@@ -40,7 +41,8 @@ type Limits struct {
 	Steps int64 // about 5 ns each
 	Bytes int64 // of all values in use at the same time
 
-	// Strict counts all work and memory: see strict.go. Omit it only to replay a run that was made without it.
+	// Strict counts all work and memory: see strict.go. Omit it only to replay a run that was made
+	// without it.
 	Strict bool
 
 	// Redis74 makes scripts see Redis version 7.4 instead of 7.0. The interpreter does not use it.
@@ -71,7 +73,8 @@ func (e *LimitError) Error() string {
 	return fmt.Sprintf("the script holds more than %d bytes of memory", e.Limit)
 }
 
-// Charge counts steps, and aborts the script when none are left. Library functions charge for their loops, about one step per 5 ns of work.
+// Charge counts steps, and aborts the script when none are left. Library functions charge for their
+// loops, about one step per 5 ns of work.
 func (s *State) Charge(steps int) {
 	s.steps -= int64(steps)
 	if s.steps < 0 {
@@ -79,17 +82,22 @@ func (s *State) Charge(steps int) {
 	}
 }
 
-// Grow counts bytes, and aborts the script if its values take too much memory. Call it before you allocate anything whose size a script can choose. NewString, NewTable and Table.Set call it themselves.
+// Grow counts bytes, and aborts the script if its values take too much memory. Call it before you
+// allocate anything whose size a script can choose. NewString, NewTable and Table.Set call it
+// themselves.
 func (s *State) Grow(bytes int) {
 	if s.allocBudget -= int64(bytes); s.allocBudget < 0 {
 		s.countMemory(int64(bytes))
 	}
 }
 
-// pauseEvery is the number of steps between two calls of the OnPause function, about a millisecond's worth.
+// pauseEvery is the number of steps between two calls of the OnPause function, about a
+// millisecond's worth.
 const pauseEvery = 200_000
 
-// OnPause sets a function that later runs call about every millisecond. The function may temporarily release what the script occupies, and aborts the script by returning false. It must not touch the state. Nil removes the function.
+// OnPause sets a function that later runs call about every millisecond. The function may
+// temporarily release what the script occupies, and aborts the script by returning false. It must
+// not touch the state. Nil removes the function.
 func (s *State) OnPause(f func() bool) { s.pause = f }
 
 // refillSteps moves the steps up to the next pause from reserveSteps to steps.
@@ -101,7 +109,8 @@ func (s *State) refillSteps() {
 	s.reserveSteps -= s.steps
 }
 
-// stepsExhausted is called when State.steps is negative. The script continues if reserveSteps has more.
+// stepsExhausted is called when State.steps is negative. The script continues if reserveSteps has
+// more.
 func (s *State) stepsExhausted() {
 	if s.reserveSteps += s.steps; s.reserveSteps >= 0 {
 		if s.refillSteps(); s.pause() {

@@ -63,7 +63,8 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestStepsAreExact finds the number of steps that a script takes, and gives it one less, that many and one more.
+// TestStepsAreExact finds the number of steps that a script takes, and gives it one less, that many
+// and one more.
 func TestStepsAreExact(t *testing.T) {
 	s := newTestState()
 	f := load(t, s, "local t = {} for i = 1, 100 do t[i] = {i .. ''} end return #t")
@@ -79,12 +80,14 @@ func TestStepsAreExact(t *testing.T) {
 	}
 }
 
-// TestGoPanicsPropagate: a Go panic in a library function is not reported as an error of the script, and the script cannot catch it.
+// TestGoPanicsPropagate: a Go panic in a library function is not reported as an error of the
+// script, and the script cannot catch it.
 func TestGoPanicsPropagate(t *testing.T) {
 	s := NewState()
 	s.AddBase()
 	s.Register(s.Globals(), Entry{"fault", func(*Call) { panic("a fault") }})
-	for _, text := range []string{"fault()", "pcall(fault)", "coroutine.wrap(function() pcall(fault) end)()", "setmetatable({}, {__index = fault}).x = nil local t = setmetatable({}, {__index = fault}) return t.x"} {
+	for _, text := range []string{"fault()", "pcall(fault)", "coroutine.wrap(function() pcall(fault) end)()",
+		"setmetatable({}, {__index = fault}).x = nil local t = setmetatable({}, {__index = fault}) return t.x"} {
 		func() {
 			defer func() {
 				if p := recover(); p != "a fault" {
@@ -145,7 +148,8 @@ func TestTableModel(t *testing.T) {
 	}
 }
 
-// TestOnPause: a script with pauses takes the same steps as one without, and ends when the function returns false.
+// TestOnPause: a script with pauses takes the same steps as one without, and ends when the function
+// returns false.
 func TestOnPause(t *testing.T) {
 	s := newTestState()
 	f := load(t, s, "local n = 0 for i = 1, ... do n = n + 1 end return n")

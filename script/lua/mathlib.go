@@ -124,7 +124,8 @@ func mathMin(c *Call) {
 	c.Return(Number(v))
 }
 
-// Seed sets the seed of math.random for later runs, until a script sets its own. Runs with equal seeds get equal numbers.
+// Seed sets the seed of math.random for later runs, until a script sets its own. Runs with equal
+// seeds get equal numbers.
 func (s *State) Seed(n uint32) { s.seed = n }
 
 // rand48 generates the numbers of math.random, which are those of POSIX' lrand48, as in Redis.

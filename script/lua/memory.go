@@ -8,7 +8,10 @@ const (
 	sharedEpoch    = 255      // marks constants: they are not counted, and must not be written to
 )
 
-// countMemory is called when a request for some bytes exhausts allocBudget. It adds up the memory of all reachable values, and aborts the script if that exceeds the limit. Otherwise it sets allocBudget in proportion to the size that it found, so that counting costs a fixed share of the running time.
+// countMemory is called when a request for some bytes exhausts allocBudget. It adds up the memory
+// of all reachable values, and aborts the script if that exceeds the limit. Otherwise it sets
+// allocBudget in proportion to the size that it found, so that counting costs a fixed share of the
+// running time.
 func (s *State) countMemory(request int64) {
 	if s.mark++; s.mark == 0 {
 		s.epoch = s.epoch%(sharedEpoch-1) + 1
@@ -47,7 +50,8 @@ func (s *State) countMemory(request int64) {
 	s.allocBudget = s.initialBudget
 }
 
-// memoryCounter visits all reachable values, and marks each with the number of the count. That number repeats only after 16 million counts, so earlier marks need not be cleared.
+// memoryCounter visits all reachable values, and marks each with the number of the count. That
+// number repeats only after 16 million counts, so earlier marks need not be cleared.
 type memoryCounter struct {
 	state     *State
 	allocated int64   // bytes that the run had allocated before this count
@@ -72,7 +76,8 @@ func (w *memoryCounter) value(v Value) {
 	v.p.epoch, v.p.mark = w.state.epoch, w.state.mark
 }
 
-// addOnce counts the bytes of an object that is not a value, unless this count has already visited it.
+// addOnce counts the bytes of an object that is not a value, unless this count has already visited
+// it.
 func (w *memoryCounter) addOnce(h *header, bytes int) {
 	if s := w.state; s.limits.Strict && (h.mark != s.mark || h.epoch != s.epoch) {
 		h.epoch, h.mark = s.epoch, s.mark
@@ -173,10 +178,14 @@ func (w *memoryCounter) calls(c *Call) {
 	}
 }
 
-// Pin tells the memory count how many bytes a library function holds while it calls back, such as a text that it builds. Each call replaces the previous amount, which applies until the function returns.
+// Pin tells the memory count how many bytes a library function holds while it calls back, such as a
+// text that it builds. Each call replaces the previous amount, which applies until the function
+// returns.
 func (c *Call) Pin(bytes int) { c.pinnedBytes = bytes }
 
-// PinAll tells the memory count that everything that the function allocates from now on is in use until it returns. Functions that build tables need it, because nothing refers to those tables yet.
+// PinAll tells the memory count that everything that the function allocates from now on is in use
+// until it returns. Functions that build tables need it, because nothing refers to those tables
+// yet.
 func (c *Call) PinAll() { c.pinnedBytes = -1 - int(c.totalAllocated()) }
 
 // totalAllocated returns how many bytes the run has made.

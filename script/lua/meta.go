@@ -28,7 +28,8 @@ const (
 
 // eventNames are the keys in metatables.
 var eventNames = func() (names [events]*str) {
-	for i, name := range [events]string{"index", "newindex", "eq", "len", "call", "lt", "le", "concat", "unm", "add", "sub", "mul", "div", "mod", "pow", "tostring", "metatable"} {
+	for i, name := range [events]string{"index", "newindex", "eq", "len", "call", "lt", "le", "concat", "unm", "add", "sub", "mul", "div",
+		"mod", "pow", "tostring", "metatable"} {
 		names[i] = String("__" + name).str()
 	}
 	return names
@@ -151,7 +152,8 @@ func (s *State) ToString(v Value) Value {
 	return s.NewString(s.address(v))
 }
 
-// address returns a fake address for a table, function, thread or userdata. Redis shows the real address, which would differ between replicas.
+// address returns a fake address for a table, function, thread or userdata. Redis shows the real
+// address, which would differ between replicas.
 func (s *State) address(v Value) string {
 	const base, size = 0x7f0000000000, 64
 	var serial uint32

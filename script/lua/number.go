@@ -51,7 +51,8 @@ func ParseNumber(s string) (f float64, ok bool) {
 	return f, n > 0 && n == len(s)
 }
 
-// ToInt converts a number like a C cast on x86-64: it rounds toward 0, and a number that does not fit becomes the lowest integer.
+// ToInt converts a number like a C cast on x86-64: it rounds toward 0, and a number that does not
+// fit becomes the lowest integer.
 func ToInt(f float64) int {
 	if f >= -1<<63 && f < 1<<63 {
 		return int(f)

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// ScanNumber reads the number at the beginning of a text, as C's strtod does. n is its length, or 0 if there is none. Infinity, NaN and
-// hexadecimal numbers count too.
+// ScanNumber reads the number at the beginning of a text, as C's strtod does. n is its length, or 0
+// if there is none. Infinity, NaN and hexadecimal numbers count too.
 func ScanNumber(s string) (f float64, n int) {
 	at := 0
 	if at < len(s) && (s[at] == '-' || s[at] == '+') {
@@ -54,7 +54,8 @@ func ScanNumber(s string) (f float64, n int) {
 	return f, end
 }
 
-// wordLen returns the length of inf, infinity or nan, in any case, or 0 for another text. A nan may be followed by letters in brackets.
+// wordLen returns the length of inf, infinity or nan, in any case, or 0 for another text. A nan may
+// be followed by letters in brackets.
 func wordLen(s string) int {
 	starts := func(word string) bool { return len(s) >= len(word) && strings.EqualFold(s[:len(word)], word) }
 	switch {
@@ -79,8 +80,8 @@ func wordLen(s string) int {
 	return len("nan")
 }
 
-// digitsLen returns the length of a number without its sign: digits, with at most one point among them, and an exponent. It returns 0 if
-// there is no digit.
+// digitsLen returns the length of a number without its sign: digits, with at most one point among
+// them, and an exponent. It returns 0 if there is no digit.
 func digitsLen(s string, digit func(byte) bool, exponent byte) int {
 	at, digits, point := 0, 0, false
 	for ; at < len(s); at++ {

@@ -10,7 +10,8 @@ func (p *parser) expressions() []expression {
 
 func (p *parser) expression() expression { return p.operation(0) }
 
-// priorities returns how strongly an operator binds on its left and right side. The operators .. and ^ group from the right.
+// priorities returns how strongly an operator binds on its left and right side. The operators ..
+// and ^ group from the right.
 func priorities(op token) (left, right int) {
 	switch op {
 	case tokenOr:
@@ -57,7 +58,8 @@ func (p *parser) operation(above int) expression {
 	}
 }
 
-// checkChainLength limits chains of operators or calls, because each link makes the syntax tree deeper.
+// checkChainLength limits chains of operators or calls, because each link makes the syntax tree
+// deeper.
 func (p *parser) checkChainLength(n int) {
 	if n > linksMax {
 		p.fail("function or expression too complex")

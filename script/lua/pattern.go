@@ -2,11 +2,13 @@ package lua
 
 import "strings"
 
-// A pattern is compiled into items, one for each thing it matches, and then tried at successive positions:
+// A pattern is compiled into items, one for each thing it matches, and then tried at successive
+// positions:
 //
 //	(%a+)=[%d.]*$   is   open 0, %a at least once, close 0, '=', [%d.] any number of times, end of the text
 //
-// A syntax error in a pattern becomes an item too, because Lua reports it only when a match gets that far: "x%" finds nothing in "abc", and is an error in "x".
+// A syntax error in a pattern becomes an item too, because Lua reports it only when a match gets
+// that far: "x%" finds nothing in "abc", and is an error in "x".
 type pattern struct {
 	items    []patternItem
 	captures []captureKind
@@ -66,7 +68,8 @@ func (s *byteSet) has(c byte) bool { return s[c>>6]&(1<<(c&63)) != 0 }
 
 func (s *byteSet) add(c byte) { s[c>>6] |= 1 << (c & 63) }
 
-// addClass adds the bytes of a class such as %a. A letter that names no class stands for itself, like any other byte.
+// addClass adds the bytes of a class such as %a. A letter that names no class stands for itself,
+// like any other byte.
 func (s *byteSet) addClass(class byte) {
 	if !isClass(class) {
 		s.add(class)
@@ -102,7 +105,8 @@ func (s *byteSet) addRange(first, last int) {
 
 func isClass(c byte) bool { return strings.IndexByte("acdlpsuwxz", c|0x20) >= 0 && inClass(c, 'a') }
 
-// inClass reports whether c belongs to a class, which is named by a small letter. Only ASCII letters count as letters.
+// inClass reports whether c belongs to a class, which is named by a small letter. Only ASCII
+// letters count as letters.
 func inClass(c, class byte) bool {
 	lower, upper, digit := c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9'
 	switch class {
@@ -128,7 +132,8 @@ func inClass(c, class byte) bool {
 	return c == 0 // z
 }
 
-// patternCacheSize is how many compiled patterns a state caches, and cachedPatternLenMax is the length of the longest one, in bytes. Caching changes no result and no charge.
+// patternCacheSize is how many compiled patterns a state caches, and cachedPatternLenMax is the
+// length of the longest one, in bytes. Caching changes no result and no charge.
 const (
 	patternCacheSize    = 256
 	cachedPatternLenMax = 256
@@ -172,7 +177,8 @@ func (s *State) pattern(text string) *pattern {
 	return p
 }
 
-// compilePattern never fails: see itemMalformed. The pattern ends at a zero byte. The caller handles a ^ at its beginning.
+// compilePattern never fails: see itemMalformed. The pattern ends at a zero byte. The caller
+// handles a ^ at its beginning.
 func compilePattern(text string) *pattern {
 	if i := strings.IndexByte(text, 0); i >= 0 {
 		text = text[:i]
@@ -277,7 +283,8 @@ func (p *pattern) escaped(text string, at int) (patternItem, int) {
 	return patternItem{kind: itemByte, a: c}, at
 }
 
-// setItem reads a set, starting after its opening bracket. A ] at the beginning belongs to the set, and so does a - at either end.
+// setItem reads a set, starting after its opening bracket. A ] at the beginning belongs to the set,
+// and so does a - at either end.
 func setItem(text string, at int) (patternItem, int) {
 	set, not := new(byteSet), false
 	if at < len(text) && text[at] == '^' {

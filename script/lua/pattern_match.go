@@ -1,7 +1,7 @@
 package lua
 
-// matcher applies a pattern to a text. It charges a step for each item that it tries at a position. So a pattern that backtracks without
-// end stops at the same point on every machine.
+// matcher applies a pattern to a text. It charges a step for each item that it tries at a position.
+// So a pattern that backtracks without end stops at the same point on every machine.
 type matcher struct {
 	*Call
 	*pattern
@@ -13,8 +13,8 @@ type matcher struct {
 // matchAt matches at one position and returns the end of the match, or -1.
 func (m *matcher) matchAt(at int) int { return m.match(at, 0) }
 
-// match matches the items from next on. Only repeated items recurse. Captures need not be undone, since another attempt sets them again
-// before it reads them.
+// match matches the items from next on. Only repeated items recurse. Captures need not be undone,
+// since another attempt sets them again before it reads them.
 func (m *matcher) match(at, next int) int {
 	for ; next < len(m.items); next++ {
 		m.Charge(1)
@@ -126,7 +126,8 @@ func (m *matcher) byteAt(at int) byte {
 	return m.text[at]
 }
 
-// balanced returns the end of a text that begins with one byte and ends with the other, and has equally many of both.
+// balanced returns the end of a text that begins with one byte and ends with the other, and has
+// equally many of both.
 func (m *matcher) balanced(it *patternItem, at int) int {
 	if at == len(m.text) || m.text[at] != it.a {
 		return -1
@@ -147,7 +148,8 @@ func (m *matcher) balanced(it *patternItem, at int) int {
 	return -1
 }
 
-// capture returns a capture of the match from start to end. In a pattern without captures, the whole match counts as one.
+// capture returns a capture of the match from start to end. In a pattern without captures, the
+// whole match counts as one.
 func (m *matcher) capture(i, start, end int) Value {
 	switch {
 	case i == 0 && len(m.captures) == 0:
@@ -162,7 +164,8 @@ func (m *matcher) capture(i, start, end int) Value {
 	return m.NewSubstring(m.text[m.starts[i]:m.ends[i]])
 }
 
-// pushCaptures returns all captures to the script. If there are none and whole is true, it returns the match.
+// pushCaptures returns all captures to the script. If there are none and whole is true, it returns
+// the match.
 func (m *matcher) pushCaptures(start, end int, whole bool) {
 	n := len(m.captures)
 	if n == 0 && whole {

@@ -54,7 +54,8 @@ func slowMatch(items []patternItem, text string) (longest int, ok bool) {
 // FuzzPattern: every match ends. If slowMatch knows the pattern, the match ends at the same place.
 func FuzzPattern(f *testing.F) {
 	for _, c := range [][2]string{
-		{"hello world", "o w"}, {"aaab", "a-b"}, {"f(a(b)c)", "%b()"}, {"THE (quick) fox", "%f[%a]%a+"}, {"abcabc", "(abc)%1"}, {"a]b", "[]]"}, {"x", "[a"}, {"x", "%"},
+		{"hello world", "o w"}, {"aaab", "a-b"}, {"f(a(b)c)", "%b()"}, {"THE (quick) fox", "%f[%a]%a+"}, {"abcabc", "(abc)%1"},
+		{"a]b", "[]]"}, {"x", "[a"}, {"x", "%"},
 		{"aaaaaaaaaaaaaaaaaaaaaaaa", ".-.-.-.-.-.-b"}, {"a-b", "[^a-]*$"}, {"ab", "a?b?c?$"}, {"x", "(()"}, {"\x00", "%z"},
 	} {
 		f.Add(c[0], c[1])

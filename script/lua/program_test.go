@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// writer writes a random program. The program ends, since loops are counted, and functions call only those declared before them. It has no
-// number 0, since in Lua 5.1 the constants 0 and -0 of a function are the same.
+// writer writes a random program. The program ends, since loops are counted, and functions call
+// only those declared before them. It has no number 0, since in Lua 5.1 the constants 0 and -0 of a
+// function are the same.
 type writer struct {
 	*rand.Rand
 	strings.Builder
@@ -31,7 +32,8 @@ __eq = function(x, y) return true end, __lt = function(x, y) return true end, __
 __unm = function(x) return 50 end, __call = function(self, x, ...) return x, 8, ... end,
 __tostring = function() return "M" end})
 `)
-	// Tables and functions are not used as keys: their order differs even between two runs of redis-server.
+	// Tables and functions are not used as keys: their order differs even between two runs of
+	// redis-server.
 	w.WriteString("local function text(v) return type(v) == 'string' and v or type(v) end\n")
 	w.WriteString("local function key(v) if type(v) == 'number' or type(v) == 'string' then return v end return 1 end\nlocal log = ''\n")
 	for range 2 + w.IntN(4) { // a function that fails does not end the program
@@ -62,7 +64,8 @@ func (w *writer) list(depth int) string {
 
 func (w *writer) expression(depth int) string {
 	if depth == 0 || w.IntN(4) == 0 {
-		return w.pick(w.pick(w.locals...), w.pick(w.locals...), "nil", "true", "false", "1", "2.5", "-7", "1e3", `""`, `"10"`, `"abc"`, "'0x10'", "{}", "t.n", "t[3]", "...")
+		return w.pick(w.pick(w.locals...), w.pick(w.locals...), "nil", "true", "false", "1", "2.5", "-7", "1e3", `""`, `"10"`, `"abc"`,
+			"'0x10'", "{}", "t.n", "t[3]", "...")
 	}
 	a := func() string { return w.expression(depth - 1) }
 	switch w.IntN(16) {
@@ -87,7 +90,8 @@ func (w *writer) expression(depth int) string {
 	case 13:
 		return w.call(depth)
 	case 14:
-		return fmt.Sprintf("%s(%s)", w.pick("tonumber", "type", "select", "rawequal", "rawget", "unpack", "next", "ipairs"), w.list(depth-1))
+		return fmt.Sprintf("%s(%s)", w.pick("tonumber", "type", "select", "rawequal", "rawget", "unpack", "next", "ipairs"),
+			w.list(depth-1))
 	}
 	return fmt.Sprintf("(%s)", a())
 }
@@ -202,8 +206,10 @@ func (w *writer) loop(depth int, locals ...string) {
 
 var (
 	tokens = regexp.MustCompile(`[a-zA-Z_]\w*|[0-9.]+|'[^']*'|"[^"]*"|\s+|[=~<>]=|.`)
-	spares = []string{"end", "do", "then", "if", "local", "function", "return", "break", "=", "(", ")", "{", "}", ",", ";", "..", "...", "x", "1", "'", "[[",
-		"]]", "--", "--[[", "[", "]", "[=", "for", "in", "not", "#", "==", "0x", "3x", "1e", "'\\999'", "\n", "@", "$", "\x01", "until", "repeat", "nil", "\\", ":", "."}
+	spares = []string{"end", "do", "then", "if", "local", "function", "return", "break", "=", "(", ")", "{", "}", ",", ";", "..", "...",
+		"x", "1", "'", "[[",
+		"]]", "--", "--[[", "[", "]", "[=", "for", "in", "not", "#", "==", "0x", "3x", "1e", "'\\999'", "\n", "@", "$", "\x01", "until",
+		"repeat", "nil", "\\", ":", "."}
 )
 
 // randomSyntax breaks a correct program in one or two places, and keeps it from running.

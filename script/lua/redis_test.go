@@ -47,8 +47,10 @@ func randomPattern(r *rand.Rand) string {
 		b.WriteByte('^')
 	}
 	for range r.IntN(7) {
-		b.WriteString(redistest.Pick(r, "a", "b", "c", ".", "%a", "%d", "%s", "%W", "%w", "%p", "%x", "%z", "%%", "%.", "[abc]", "[^a]", "[a-c]", "[%d%s]", "[^%w]", "[]]", "[a-]",
-			"(", ")", "()", "(", ")", "%1", "%2", "%bab", "%b()", "%f[%w]", "%f[^%w]", "$", "^", "-", "*", "\x00", "[", "]", "%", "x", "1", " "))
+		b.WriteString(redistest.Pick(r, "a", "b", "c", ".", "%a", "%d", "%s", "%W", "%w", "%p", "%x", "%z", "%%", "%.",
+			"[abc]", "[^a]", "[a-c]", "[%d%s]", "[^%w]", "[]]", "[a-]",
+			"(", ")", "()", "(", ")", "%1", "%2", "%bab", "%b()", "%f[%w]", "%f[^%w]", "$", "^", "-", "*", "\x00", "[", "]", "%",
+			"x", "1", " "))
 		b.WriteString(redistest.Pick(r, "", "", "", "", "?", "*", "+", "-"))
 	}
 	if r.IntN(6) == 0 {
@@ -69,19 +71,23 @@ func TestPatternsAsInRedis(t *testing.T) {
 		case 2:
 			return fmt.Sprintf("return string.find(%s, %s, %d, %v)", text, pattern, r.IntN(20)-8, r.IntN(2) == 0)
 		case 3:
-			return fmt.Sprintf("local t = {} for a, b in string.gmatch(%s, %s) do t[#t+1] = tostring(a) .. tostring(b) end return table.concat(t, '|')", text, pattern)
+			return fmt.Sprintf("local t = {} for a, b in string.gmatch(%s, %s) do t[#t+1] = tostring(a) .. tostring(b) end return "+
+				"table.concat(t, '|')", text, pattern)
 		case 4:
 			return fmt.Sprintf("return string.gsub(%s, %s, %s, %d)", text, pattern, randomText(r, "xy%%%0123", 5), r.IntN(8))
 		case 5:
-			with := redistest.Pick(r, "{a=1, b='x', ab=false, [1]='one'}", "function(a, b) return b end", "function(a) return a .. '!' end", "{{}}", "5", "string.upper")
+			with := redistest.Pick(r, "{a=1, b='x', ab=false, [1]='one'}", "function(a, b) return b end",
+				"function(a) return a .. '!' end", "{{}}", "5", "string.upper")
 			return fmt.Sprintf("return string.gsub(%s, %s, %s)", text, pattern, with)
 		}
 		return fmt.Sprintf("return (%s):gsub(%s, '')", text, pattern)
 	})
 }
 
-var numbers = []string{"0", "1", "-1", "2", "3", "10", "0.5", "-0.5", "1.5", "255", "256", "1e15", "123456789012345", "1e100", "-1e100", "1e-5", "0.1", "1/3",
-	"2^31", "2^32", "2^53", "2^63", "-2^63", "2^64", "1/0", "-1/0", "0/0", "5e-324", "1.7976931348623157e308", "'12'", "' 0x1F '", "'1e2'", "'a'", "nil", "true", "'-0'"}
+var numbers = []string{"0", "1", "-1", "2", "3", "10", "0.5", "-0.5", "1.5", "255", "256", "1e15", "123456789012345", "1e100", "-1e100",
+	"1e-5", "0.1", "1/3",
+	"2^31", "2^32", "2^53", "2^63", "-2^63", "2^64", "1/0", "-1/0", "0/0", "5e-324", "1.7976931348623157e308", "'12'", "' 0x1F '", "'1e2'",
+	"'a'", "nil", "true", "'-0'"}
 
 func randomNumber(r *rand.Rand) string {
 	switch r.IntN(4) {
@@ -106,7 +112,8 @@ func TestFormatsAsInRedis(t *testing.T) {
 		if r.IntN(6) == 0 {
 			arg = randomText(r, "ab\"\\\n\r\x00\xff ", redistest.Pick(r, 8, 8, 120))
 		}
-		return fmt.Sprintf("return string.format(%s, %s)", redistest.Quote(redistest.Pick(r, "", "x", "%%")+format+redistest.Pick(r, "", "y")), arg)
+		return fmt.Sprintf("return string.format(%s, %s)",
+			redistest.Quote(redistest.Pick(r, "", "x", "%%")+format+redistest.Pick(r, "", "y")), arg)
 	})
 }
 
@@ -122,7 +129,8 @@ func TestStringsAsInRedis(t *testing.T) {
 		case 2:
 			return fmt.Sprintf("return string.rep(%s, %d)", text, r.IntN(10)-2)
 		case 3:
-			return fmt.Sprintf("return string.%s(%s)", redistest.Pick(r, "len", "lower", "upper", "reverse"), redistest.Pick(r, text, randomNumber(r)))
+			return fmt.Sprintf("return string.%s(%s)", redistest.Pick(r, "len", "lower", "upper", "reverse"),
+				redistest.Pick(r, text, randomNumber(r)))
 		case 4:
 			return fmt.Sprintf("return string.char(%d, %s)", r.IntN(300), randomNumber(r))
 		case 5:
@@ -130,7 +138,8 @@ func TestStringsAsInRedis(t *testing.T) {
 		case 6:
 			return fmt.Sprintf("return %s .. %s", randomNumber(r), text)
 		}
-		return fmt.Sprintf("return tonumber(%s, %s)", randomText(r, "0123456789azxX+- ", 6), redistest.Pick(r, "10", "16", "2", "36", "1", "8"))
+		return fmt.Sprintf("return tonumber(%s, %s)",
+			randomText(r, "0123456789azxX+- ", 6), redistest.Pick(r, "10", "16", "2", "36", "1", "8"))
 	})
 }
 
@@ -169,7 +178,8 @@ func TestTablesAsInRedis(t *testing.T) {
 		case 4:
 			return fmt.Sprintf("local t = %s return table.maxn(t), table.getn(t), #t", table)
 		case 5:
-			return fmt.Sprintf("local s = '' local r = table.%s(%s, function(k, v) s = s .. k .. '=' .. v .. ' ' if v == 3 then return k end end) return r, s",
+			return fmt.Sprintf("local s = '' local r = table.%s(%s, function(k, v) s = s .. k .. '=' .. v .. ' ' if v == 3 then return "+
+				"k end end) return r, s",
 				redistest.Pick(r, "foreach", "foreachi"), table)
 		case 6:
 			return fmt.Sprintf("local t = %s table.insert(t, 1, 2, 3)", table)
@@ -179,7 +189,8 @@ func TestTablesAsInRedis(t *testing.T) {
 		// The script observes each comparison, and some of the orders contradict themselves.
 		order := redistest.Pick(r, "a < b", "a > b", "a <= b", "true", "a %% 3 < b %% 3", "(a + b) %% 2 == 0")
 		return fmt.Sprintf("local t, s = %s, '' for i = 1, %d do t[i] = (i * 7919 + %s) %% 31 end "+
-			"local ok, e = pcall(table.sort, t, function(a, b) s = s .. a .. '<' .. b .. ' ' return "+strings.ReplaceAll(order, "%%", "%")+" end) return ok, e, s, t", table, r.IntN(40), number())
+			"local ok, e = pcall(table.sort, t, function(a, b) s = s .. a .. '<' .. b .. ' ' return "+strings.ReplaceAll(order, "%%",
+			"%")+" end) return ok, e, s, t", table, r.IntN(40), number())
 	})
 }
 
@@ -191,10 +202,13 @@ func TestMathAsInRedis(t *testing.T) {
 			return fmt.Sprintf("return string.format('%%.12g', math.%s(%s))",
 				redistest.Pick(r, "acos", "asin", "atan", "cosh", "cos", "exp", "log10", "log", "sinh", "sin", "tanh", "tan"), x)
 		case 1:
-			return fmt.Sprintf("return string.format('%%.12g %%.12g', math.%s(%s, %s), (%s) ^ 3)", redistest.Pick(r, "atan2", "pow"), x, y, y)
+			return fmt.Sprintf("return string.format('%%.12g %%.12g', math.%s(%s, %s), (%s) ^ 3)",
+				redistest.Pick(r, "atan2", "pow"), x, y, y)
 		case 2:
-			return fmt.Sprintf("math.randomseed(%s) return math.random(), math.random(%s), math.random(%s, %s)", x, redistest.Pick(r, "10", y), redistest.Pick(r, "-5", "3", x), redistest.Pick(r, "20", y))
+			return fmt.Sprintf("math.randomseed(%s) return math.random(), math.random(%s), math.random(%s, %s)",
+				x, redistest.Pick(r, "10", y), redistest.Pick(r, "-5", "3", x), redistest.Pick(r, "20", y))
 		}
-		return fmt.Sprintf("return math.%s(%s, %s)", redistest.Pick(r, "abs", "ceil", "deg", "floor", "fmod", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt", "mod"), x, y)
+		return fmt.Sprintf("return math.%s(%s, %s)",
+			redistest.Pick(r, "abs", "ceil", "deg", "floor", "fmod", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt", "mod"), x, y)
 	})
 }

@@ -8,7 +8,9 @@ const (
 	staleStackBytesMax = 64 << 10 // how many bytes of values a run may leave in the stack
 )
 
-// Run calls a function with the limits of a new run. An uncaught error of the script is returned as *Error, and an exceeded limit as *LimitError. Any other panic is a bug and propagates. The results are valid until the next run.
+// Run calls a function with the limits of a new run. An uncaught error of the script is returned as
+// *Error, and an exceeded limit as *LimitError. Any other panic is a bug and propagates. The
+// results are valid until the next run.
 func (s *State) Run(f Value, limits Limits, args ...Value) (results []Value, err error) {
 	s.begin(limits)
 	for _, reset := range s.resets {
@@ -59,14 +61,17 @@ func (s *State) end() {
 	s.root.next = n
 }
 
-// disableLimits turns all limits off until the next run, so that the program can create tables and strings for it, such as its arguments.
+// disableLimits turns all limits off until the next run, so that the program can create tables and
+// strings for it, such as its arguments.
 func (s *State) disableLimits() {
 	s.thread, s.top, s.levels, s.paidHeight, s.serial = s.main, s.root, 0, heightMax, idleSerial
 	s.steps, s.reserveSteps, s.initialBudget, s.allocBudget, s.allocatedBefore = math.MaxInt64, 0, math.MaxInt64, math.MaxInt64, 0
 }
 
-// OnRun sets a function that runs before each run. Libraries use it to reset their settings, since a run must not affect the next one.
+// OnRun sets a function that runs before each run. Libraries use it to reset their settings, since
+// a run must not affect the next one.
 func (s *State) OnRun(f func()) { s.resets = append(s.resets, f) }
 
-// Used returns the steps that the last run took, and the bytes that it allocated, whether they are still in use or not.
+// Used returns the steps that the last run took, and the bytes that it allocated, whether they are
+// still in use or not.
 func (s *State) Used() (steps, bytes int64) { return s.used.steps, s.used.bytes }

@@ -53,7 +53,8 @@ func (s *scope) find(name string) *local {
 	return nil
 }
 
-// capture returns the number of the upvalue through which a function sees a variable of the functions around it, or -1.
+// capture returns the number of the upvalue through which a function sees a variable of the
+// functions around it, or -1.
 func (p *parser) capture(s *scope, name string) int {
 	if s.outer == nil {
 		return -1

@@ -45,7 +45,8 @@ func runText(s *State, text string) string {
 	return strings.Join(all, ", ")
 }
 
-// TestScripts runs testdata/*.txt. Each > begins a script, and the lines below it have the results, as a user would read them.
+// TestScripts runs testdata/*.txt. Each > begins a script, and the lines below it have the results,
+// as a user would read them.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

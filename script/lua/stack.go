@@ -5,18 +5,22 @@ import (
 	"unsafe"
 )
 
-// Calls that have returned leave their values in registers and buffers. The memory count does not see these values, but Go's collector does, so a script could keep any amount of memory alive there. Under the strict rules, each count is therefore followed by a sweep of the stacks.
+// Calls that have returned leave their values in registers and buffers. The memory count does not
+// see these values, but Go's collector does, so a script could keep any amount of memory alive
+// there. Under the strict rules, each count is therefore followed by a sweep of the stacks.
 
 // restOfSegment returns the call's registers and all that follow in their stack segment.
 func (c *Call) restOfSegment() []Value { return unsafe.Slice(&c.regs[0], c.slotsLeft) }
 
-// segmentsInUse returns how many of a thread's additional stack segments are in use when c is its last call.
+// segmentsInUse returns how many of a thread's additional stack segments are in use when c is its
+// last call.
 func (t *thread) segmentsInUse(c *Call) int {
 	last := &c.restOfSegment()[c.slotsLeft-1]
 	return 1 + slices.IndexFunc(t.segments, func(part []Value) bool { return &part[len(part)-1] == last })
 }
 
-// nextSegment is newSegment under the strict rules. The segments belong to the thread, so there are only as many as the deepest call needs.
+// nextSegment is newSegment under the strict rules. The segments belong to the thread, so there are
+// only as many as the deepest call needs.
 func (c *Call) nextSegment(prepared []Value) {
 	t := c.thread
 	i := t.segmentsInUse(c.prev)
@@ -68,7 +72,8 @@ func (s *State) sweepThread(t *thread) {
 	}
 }
 
-// sweepBuffers copies the lists that are in use, because their buffers may contain stale values before and after them.
+// sweepBuffers copies the lists that are in use, because their buffers may contain stale values
+// before and after them.
 func (c *Call) sweepBuffers() {
 	clear(c.argBuffer[len(c.argBuffer):cap(c.argBuffer)])
 	args, results := c.args, c.results

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestSweepsAreInvisible triggers a memory count at each allocation in turn. Values in transit must survive its sweep.
+// TestSweepsAreInvisible triggers a memory count at each allocation in turn. Values in transit must
+// survive its sweep.
 func TestSweepsAreInvisible(t *testing.T) {
 	s := NewState()
 	s.AddBase()
@@ -23,7 +24,8 @@ func TestSweepsAreInvisible(t *testing.T) {
 		"local function f(n, t) if n == 0 then return coroutine.yield(t, {}) end local v = f(n - 1, t) return v, n end " +
 			"local co = coroutine.wrap(f) local a = co(120, {1}) return a, {}, co({2})",
 		"local function f(n, t) if n == 0 then return {t} end return (f(n - 1, t)) end return f(3000, {1}), f(3000, {2})",
-		"local t = setmetatable({}, {__call = function(_, ...) return {...}, ... end, __concat = function(a) return {} end}) return t .. 1 .. 2, t({1}, t(2))",
+		"local t = setmetatable({}, {__call = function(_, ...) return {...}, ... end, __concat = function(a) return {} end}) return t " +
+			".. 1 .. 2, t({1}, t(2))",
 	} {
 		first = allocBudgetMin
 		want := runText(s, text)

@@ -1,6 +1,8 @@
 package lua
 
-// State is an isolated environment for scripts: it holds their global variables, and counts what the current run uses. One goroutine at a time may use it. It can run any number of scripts, one after the other.
+// State is an isolated environment for scripts: it holds their global variables, and counts what
+// the current run uses. One goroutine at a time may use it. It can run any number of scripts, one
+// after the other.
 type State struct {
 	globals    *Table
 	stringMeta *Table // the metatable of strings
@@ -58,13 +60,15 @@ func NewState() *State {
 // Globals returns the table of global variables.
 func (s *State) Globals() *Table { return s.globals }
 
-// SetTextMetatable sets the metatable that all strings share, through which s:len() finds string.len.
+// SetTextMetatable sets the metatable that all strings share, through which s:len() finds
+// string.len.
 func (s *State) SetTextMetatable(t *Table) { s.stringMeta = t }
 
 // SetGlobals replaces the table of global variables. Existing functions see the new one too.
 func (s *State) SetGlobals(t *Table) { s.globals = t }
 
-// Freeze makes the globals read-only, with all tables and metatables that can be reached from them. Call it after all libraries were added.
+// Freeze makes the globals read-only, with all tables and metatables that can be reached from them.
+// Call it after all libraries were added.
 func (s *State) Freeze() { s.FreezeAll(s.globals) }
 
 // FreezeAll is Freeze of another table.
@@ -102,7 +106,9 @@ func (s *State) NewCopy(b []byte) Value {
 	return newString(string(b))
 }
 
-// NewTable creates a table with capacity for a number of elements and of other keys, and charges for it. The capacity affects the order of pairs, so libraries request the same as those of Redis do, which is usually none.
+// NewTable creates a table with capacity for a number of elements and of other keys, and charges
+// for it. The capacity affects the order of pairs, so libraries request the same as those of Redis
+// do, which is usually none.
 func (s *State) NewTable(elements, keys int) *Table {
 	s.Charge(stepsNewTable)
 	s.Grow(bytesTable)

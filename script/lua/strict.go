@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// There are two sets of accounting rules. The basic rules are those of Charge and Grow. They miss some work and memory that a script can multiply at will, and exist so that a logged run stops at the same point when it is replayed. The strict rules add ChargeStrict and GrowStrict.
+// There are two sets of accounting rules. The basic rules are those of Charge and Grow. They miss
+// some work and memory that a script can multiply at will, and exist so that a logged run stops at
+// the same point when it is replayed. The strict rules add ChargeStrict and GrowStrict.
 
 // Steps that the strict rules add.
 const (
@@ -43,7 +45,8 @@ const (
 	tableAllocFactor  = 4 // table memory costs this many times more, because the collector scans it
 )
 
-// The weight of code is the number of nodes on the longest path through it, without the bodies of its loops.
+// The weight of code is the number of nodes on the longest path through it, without the bodies of
+// its loops.
 const (
 	weightPerStep  = 2
 	weightOfLookup = 5  // in addition to its node
@@ -86,20 +89,23 @@ func (s *State) chargeAlloc(bytes int) {
 	}
 }
 
-// chargeCopy is chargeAlloc for a string that is only copied from others. Copying is so fast that the collector takes just as long, even for a short string.
+// chargeCopy is chargeAlloc for a string that is only copied from others. Copying is so fast that
+// the collector takes just as long, even for a short string.
 func (s *State) chargeCopy(bytes int) {
 	s.ChargeStrict(min(bytes, bytesPooled) / bytesPerStep * 3 / 2)
 	s.chargeAlloc(bytes)
 }
 
-// chargeHop charges for one table in a chain of __index or __newindex. before is the number of tables that precede it.
+// chargeHop charges for one table in a chain of __index or __newindex. before is the number of
+// tables that precede it.
 func (s *State) chargeHop(before int) {
 	if s.ChargeStrict(workOfHop); before >= hopsNear {
 		s.ChargeStrict(workOfFarHop)
 	}
 }
 
-// Retain counts a value, and a number of bytes, as in use until the run ends. It is for what the program stores outside of the state.
+// Retain counts a value, and a number of bytes, as in use until the run ends. It is for what the
+// program stores outside of the state.
 func (s *State) Retain(v Value, bytes int) {
 	if s.limits.Strict {
 		s.Grow(bytes)
@@ -152,7 +158,8 @@ func FormatSteps(f float64) int {
 	return workOfFloat
 }
 
-// ScanSteps returns the cost of parsing the number f from a text. Long numbers, and those near the ends of the range, need arbitrary-precision arithmetic.
+// ScanSteps returns the cost of parsing the number f from a text. Long numbers, and those near the
+// ends of the range, need arbitrary-precision arithmetic.
 func ScanSteps(text string, f float64) int {
 	const (
 		shortMax  = 15  // bytes
@@ -170,7 +177,8 @@ func ScanSteps(text string, f float64) int {
 	return steps
 }
 
-// exactSteps returns the cost of converting between f and the given number of decimal digits with arbitrary-precision arithmetic, which is quadratic in the exponent.
+// exactSteps returns the cost of converting between f and the given number of decimal digits with
+// arbitrary-precision arithmetic, which is quadratic in the exponent.
 func exactSteps(f float64, digits int) int {
 	_, e := math.Frexp(f)
 	e = max(e, -e)

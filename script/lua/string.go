@@ -7,8 +7,8 @@ type str struct {
 	text string
 }
 
-// String returns a string value. The string may have any bytes. It is for constants, which many states can share: it charges nothing.
-// Strings for scripts come from State.NewString.
+// String returns a string value. The string may have any bytes. It is for constants, which many
+// states can share: it charges nothing. Strings for scripts come from State.NewString.
 func String(s string) Value {
 	v := newString(s)
 	v.p.epoch = sharedEpoch
@@ -24,7 +24,8 @@ func (s *str) equal(o *str) bool {
 	return s == o || len(s.text) == len(o.text) && (s.hash == o.hash || s.hash == 0 || o.hash == 0) && s.text == o.text
 }
 
-// sum returns the hash that places a string in a table. It affects the order of pairs, so it is computed as in Redis' Lua, over every byte.
+// sum returns the hash that places a string in a table. It affects the order of pairs, so it is
+// computed as in Redis' Lua, over every byte.
 func (s *str) sum() uint32 {
 	if s.hash == 0 {
 		if h := hashText(s.text); h != 0 { // 0 for the empty string; it is not stored, as the string may be shared

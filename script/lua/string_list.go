@@ -2,16 +2,20 @@ package lua
 
 import "math/bits"
 
-// StringList creates tables of strings, such as the arguments of a script, and reuses the same memory in each run. To scripts, such a table is like any other, and it costs as much as a table to which the strings are appended.
+// StringList creates tables of strings, such as the arguments of a script, and reuses the same
+// memory in each run. To scripts, such a table is like any other, and it costs as much as a table
+// to which the strings are appended.
 //
-// The zero StringList is ready for use. Each StringList creates one table per run, which is valid until the run ends.
+// The zero StringList is ready for use. Each StringList creates one table per run, which is valid
+// until the run ends.
 type StringList struct {
 	table Table
 	array [StringListMax]Value
 	strs  [StringListMax]str
 }
 
-// Longer lists are allocated like any other table, because their memory would be unused between runs.
+// Longer lists are allocated like any other table, because their memory would be unused between
+// runs.
 const (
 	StringListMax = 16
 	textBytesMax  = 4 << 10 // of all strings
@@ -55,7 +59,8 @@ func (l *StringList) fill(s *State, texts [][]byte, nulls bool) Value {
 	return l.table.value()
 }
 
-// growthAfterAppends returns how many slots the array of a table has after n elements were appended to it, and how often it grew.
+// growthAfterAppends returns how many slots the array of a table has after n elements were appended
+// to it, and how often it grew.
 func growthAfterAppends(n int) (slots, growths int) {
 	if n == 0 {
 		return 0, 0
@@ -64,12 +69,15 @@ func growthAfterAppends(n int) (slots, growths int) {
 	return 1 << doubled, 1 + doubled
 }
 
-// HasHeadroom reports whether a run can use the given steps and bytes without reaching a limit, a pause or a memory count. If so, the order in which they are charged cannot be observed.
+// HasHeadroom reports whether a run can use the given steps and bytes without reaching a limit, a
+// pause or a memory count. If so, the order in which they are charged cannot be observed.
 func (s *State) HasHeadroom(steps, bytes int) bool {
 	return s.steps >= int64(steps) && s.allocBudget >= int64(bytes)
 }
 
-// NewList creates a table for n elements, none of which is nil. It costs as much as appending the elements to an empty table, but the two may reach a limit at different points. If limits must abort a script at the same point in all versions of a program, call HasHeadroom first.
+// NewList creates a table for n elements, none of which is nil. It costs as much as appending the
+// elements to an empty table, but the two may reach a limit at different points. If limits must
+// abort a script at the same point in all versions of a program, call HasHeadroom first.
 func (s *State) NewList(n int) *Table {
 	slots, growths := growthAfterAppends(n)
 	s.Charge(stepsNewTable + growths*stepsNewKey)

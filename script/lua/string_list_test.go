@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestStringListCostsTheSame: a table from a StringList looks like one to which its strings were appended, takes as many steps and bytes, and retains nothing from the previous run.
+// TestStringListCostsTheSame: a table from a StringList looks like one to which its strings were
+// appended, takes as many steps and bytes, and retains nothing from the previous run.
 func TestStringListCostsTheSame(t *testing.T) {
 	const text = `
 local list = ...

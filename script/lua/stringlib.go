@@ -139,7 +139,8 @@ func stringChar(c *Call) {
 	c.Return(b.Value())
 }
 
-// binaryHead is the beginning of a function's binary form. Nothing follows it, since scripts cannot load binary code.
+// binaryHead is the beginning of a function's binary form. Nothing follows it, since scripts cannot
+// load binary code.
 const binaryHead = "\x1bLuaQ"
 
 // stringDump raises an error for library functions, as Lua does.

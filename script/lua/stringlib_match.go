@@ -9,7 +9,8 @@ func stringFind(c *Call) { c.find(true) }
 
 func stringMatch(c *Call) { c.find(false) }
 
-// find looks for the first match. string.find returns its position and its captures, string.match only the captures.
+// find looks for the first match. string.find returns its position and its captures, string.match
+// only the captures.
 func (c *Call) find(withPositions bool) {
 	text, pattern := c.Text(1), c.Text(2)
 	from := min(max(position(c.OptInt(3, 1), len(text))-1, 0), len(text))
@@ -45,7 +46,8 @@ func (c *Call) find(withPositions bool) {
 	c.Return(Nil)
 }
 
-// search is strings.Index. That function may compare most of a long substring at many positions, so search does the comparisons itself, and charges for them.
+// search is strings.Index. That function may compare most of a long substring at many positions, so
+// search does the comparisons itself, and charges for them.
 func (c *Call) search(text, part string) int {
 	const head = 32
 	if !c.limits.Strict || len(part) <= head {
@@ -67,7 +69,8 @@ func (c *Call) search(text, part string) int {
 	return -1
 }
 
-// stringGmatch returns a function that returns the captures of the next match. A ^ has no special meaning here.
+// stringGmatch returns a function that returns the captures of the next match. A ^ has no special
+// meaning here.
 func stringGmatch(c *Call) {
 	text, pattern := c.Text(1), c.Text(2)
 	next := 0
@@ -150,7 +153,8 @@ func (m *matcher) replace(b *Buffer, with Value, start, end int) {
 	b.Add(text)
 }
 
-// fill appends a text. In it, %1 stands for a capture, %0 for the whole match, and % before any other byte for that byte.
+// fill appends a text. In it, %1 stands for a capture, %0 for the whole match, and % before any
+// other byte for that byte.
 func (m *matcher) fill(b *Buffer, text string, start, end int) {
 	for {
 		i := strings.IndexByte(text, '%')

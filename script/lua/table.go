@@ -5,12 +5,19 @@ import (
 	"math/bits"
 )
 
-// A Table has an array for the keys 1 to n and hash nodes for the rest. Scripts can observe its layout: pairs visits the array and then the nodes, and the length is whichever border a binary search finds. So both parts grow exactly as in Lua 5.1:
+// A Table has an array for the keys 1 to n and hash nodes for the rest. Scripts can observe its
+// layout: pairs visits the array and then the nodes, and the length is whichever border a binary
+// search finds. So both parts grow exactly as in Lua 5.1:
 //
-//   - Every key has a main position among the nodes, determined by its hash. Keys with the same main position are chained.
-//   - A new key whose main position is taken gets the last free node. But if the colliding key is not in its own main position, that key moves instead.
-//   - When no node is free, all keys are recounted. The array becomes the largest power of two of which more than half is in use, and the nodes become the smallest power of two that holds the rest.
-//   - Removing a key sets its value to nil and leaves the node, so a script may remove keys while it iterates.
+//   - Every key has a main position among the nodes, determined by its hash. Keys with the same
+//     main position are chained.
+//   - A new key whose main position is taken gets the last free node. But if the colliding key is
+//     not in its own main position, that key moves instead.
+//   - When no node is free, all keys are recounted. The array becomes the largest power of two of
+//     which more than half is in use, and the nodes become the smallest power of two that holds the
+//     rest.
+//   - Removing a key sets its value to nil and leaves the node, so a script may remove keys while
+//     it iterates.
 type Table struct {
 	header
 	readOnly     bool
@@ -49,8 +56,8 @@ func (t *Table) SetMetatable(meta *Table) { t.meta = meta }
 // ReadOnly reports whether the table is read-only for scripts.
 func (t *Table) ReadOnly() bool { return t.readOnly }
 
-// SetReadOnly makes the table read-only for scripts, or writable again. Set and the other methods ignore it, so libraries have to check
-// ReadOnly.
+// SetReadOnly makes the table read-only for scripts, or writable again. Set and the other methods
+// ignore it, so libraries have to check ReadOnly.
 func (t *Table) SetReadOnly(yes bool) { t.readOnly = yes }
 
 // Get returns the value of a key, without metamethods.
@@ -160,7 +167,8 @@ func (t *Table) chargeStrict(steps int) {
 	}
 }
 
-// chargeKeyCompares charges for the keys that a lookup of a long string has to read: other strings with the same length and hash.
+// chargeKeyCompares charges for the keys that a lookup of a long string has to read: other strings
+// with the same length and hash.
 func (t *Table) chargeKeyCompares(key *str) {
 	for n := t.mainPosition(key.value()); n.key.p != &key.header; n = n.after(t) {
 		steps := 1
@@ -175,14 +183,16 @@ func (t *Table) chargeKeyCompares(key *str) {
 	}
 }
 
-// chargeChain charges for visiting a long chain. A script could choose keys that all have the same main position.
+// chargeChain charges for visiting a long chain. A script could choose keys that all have the same
+// main position.
 func (t *Table) chargeChain(nodes int) {
 	if nodes > freeChainLen {
 		t.charge(nodes)
 	}
 }
 
-// Set gives a key a value, without metamethods. The key must be neither nil nor NaN. As in Lua, even a nil takes a node for a new key.
+// Set gives a key a value, without metamethods. The key must be neither nil nor NaN. As in Lua,
+// even a nil takes a node for a new key.
 func (t *Table) Set(key, value Value) { *t.slot(key) = value }
 
 // SetInt sets the value of an integer key.
@@ -200,10 +210,12 @@ func (t *Table) SetText(key string, value Value) { *t.slot(String(key)) = value 
 // Append adds a value as the element after the last one.
 func (t *Table) Append(value Value) { t.SetInt(t.Len()+1, value) }
 
-// Slot returns a pointer to the value of a key, and adds the key if it is new. The pointer is valid until the table gets another key. The key must not be the name of a metamethod.
+// Slot returns a pointer to the value of a key, and adds the key if it is new. The pointer is valid
+// until the table gets another key. The key must not be the name of a metamethod.
 func (t *Table) Slot(key Value) *Value { return t.slot(key) }
 
-// slot returns a pointer to the value of a key, and adds the key if it is new. The pointer is valid until the next new key.
+// slot returns a pointer to the value of a key, and adds the key if it is new. The pointer is valid
+// until the next new key.
 func (t *Table) slot(key Value) *Value {
 	t.absentEvents = 0
 	if key.isNumber() {
@@ -246,8 +258,9 @@ func (t *Table) find(key Value) *node {
 
 func (n *node) after(t *Table) *node { return &t.nodes[t.indexOf(n)+int(n.next)] }
 
-// mainPosition returns the node where a key belongs. Strings and booleans use the low bits of their hashes. The other kinds use the remainder of a
-// division by an odd number, since the low bits of their hashes are often equal.
+// mainPosition returns the node where a key belongs. Strings and booleans use the low bits of their
+// hashes. The other kinds use the remainder of a division by an odd number, since the low bits of
+// their hashes are often equal.
 func (t *Table) mainPosition(key Value) *node {
 	size := uint32(len(t.nodes))
 	var h uint32
@@ -295,7 +308,8 @@ func (t *Table) insert(key Value) *Value {
 		t.chargeStrict(len(mainNode.key.str().text) / hashBytesPerStep)
 	}
 	if owner := t.mainPosition(mainNode.key); owner != mainNode {
-		// The key in this node has another main position. It moves to the free node, and its chain is relinked.
+		// The key in this node has another main position. It moves to the free node, and its chain
+		// is relinked.
 		before := owner
 		for before.after(t) != mainNode {
 			before = before.after(t)
@@ -329,7 +343,8 @@ func (t *Table) freeNode() *node {
 	return nil
 }
 
-// grow counts all keys and the new one, resizes the array and the nodes to fit them, and returns the slot of the new key.
+// grow counts all keys and the new one, resizes the array and the nodes to fit them, and returns
+// the slot of the new key.
 func (t *Table) grow(key Value) *Value {
 	var counts [arrayBitsMax + 1]int // counts[i]: integer keys above 2^(i-1), up to 2^i
 	all, integers := 1, 0
@@ -367,7 +382,8 @@ func (t *Table) grow(key Value) *Value {
 	return t.slot(key)
 }
 
-// arrayIndex returns the key if it is an integer that an array can have as an index, and otherwise 0.
+// arrayIndex returns the key if it is an integer that an array can have as an index, and otherwise
+// 0.
 func arrayIndex(key Value) int {
 	if !key.isNumber() {
 		return 0
@@ -379,7 +395,8 @@ func arrayIndex(key Value) int {
 	return int(f)
 }
 
-// resize changes the number of slots in the array, allocates enough nodes for a number of keys, and reinserts the keys.
+// resize changes the number of slots in the array, allocates enough nodes for a number of keys, and
+// reinserts the keys.
 func (t *Table) resize(slots, keys int) {
 	nodes := 0
 	if keys > 0 {

@@ -10,7 +10,8 @@ func (t *Table) indexOf(n *node) int {
 	return int((uintptr(unsafe.Pointer(n)) - uintptr(unsafe.Pointer(unsafe.SliceData(t.nodes)))) / unsafe.Sizeof(node{}))
 }
 
-// Len returns the length of the table, as # does: a key n that has a value while n+1 has none, or 0.
+// Len returns the length of the table, as # does: a key n that has a value while n+1 has none, or
+// 0.
 func (t *Table) Len() int {
 	n := len(t.array)
 	if n > 0 && t.array[n-1].IsNil() {
@@ -48,7 +49,9 @@ func (t *Table) Len() int {
 	return low
 }
 
-// Next returns the key that follows in the order of pairs, and its value. It returns the first key for nil, and nil after the last one. ok is false if the table does not have the key. During an iteration, existing keys may be changed or removed, but no keys may be added.
+// Next returns the key that follows in the order of pairs, and its value. It returns the first key
+// for nil, and nil after the last one. ok is false if the table does not have the key. During an
+// iteration, existing keys may be changed or removed, but no keys may be added.
 func (t *Table) Next(key Value) (next, value Value, ok bool) {
 	at, ok := t.position(key)
 	if !ok {
@@ -73,7 +76,8 @@ func (t *Table) position(key Value) (int, bool) {
 	return 0, false
 }
 
-// entryFrom returns the first key with a value at or after a position, and the position after it. It charges for the empty slots before the key.
+// entryFrom returns the first key with a value at or after a position, and the position after it.
+// It charges for the empty slots before the key.
 func (t *Table) entryFrom(at int) (key, value Value, after int) {
 	key, value, after = t.seek(at)
 	end := after

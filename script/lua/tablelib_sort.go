@@ -1,7 +1,8 @@
 package lua
 
-// sorter sorts the elements of a table in place. It is the quicksort of Lua 5.1, with exactly the same comparisons. A script's function can
-// observe these, and may change the table meanwhile or contradict itself.
+// sorter sorts the elements of a table in place. It is the quicksort of Lua 5.1, with exactly the
+// same comparisons. A script's function can observe these, and may change the table meanwhile or
+// contradict itself.
 type sorter struct {
 	*Call
 	t    *Table
@@ -35,7 +36,8 @@ func (s *sorter) before(a, b Value) bool {
 	return s.invoke1(s.less, s.pair[:]...).Truth()
 }
 
-// invokeSteps is charged for each call of the script's function, in addition to what the call itself charges.
+// invokeSteps is charged for each call of the script's function, in addition to what the call
+// itself charges.
 const invokeSteps = 8
 
 // order swaps the elements at two positions if they are in the wrong order.
@@ -55,7 +57,8 @@ func (s *sorter) swap(i, j int) {
 	s.t.SetInt(j, a)
 }
 
-// sort sorts the elements from low to high. It recurses into the smaller part, which limits the depth.
+// sort sorts the elements from low to high. It recurses into the smaller part, which limits the
+// depth.
 func (s *sorter) sort(low, high int) {
 	for low < high {
 		s.order(low, high)
@@ -80,8 +83,8 @@ func (s *sorter) sort(low, high int) {
 	}
 }
 
-// partition moves the elements that are less than the middle one before it, and the others after it. It returns the new position of the middle
-// one.
+// partition moves the elements that are less than the middle one before it, and the others after
+// it. It returns the new position of the middle one.
 func (s *sorter) partition(low, high, middle int) int {
 	pivot := s.t.GetInt(middle)
 	s.swap(middle, high-1)

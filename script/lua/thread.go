@@ -2,7 +2,8 @@ package lua
 
 import "iter"
 
-// thread is the object for a coroutine. It runs on its own goroutine. iter.Pull runs only one of them at a time: the goroutine that resumes a thread waits for it.
+// thread is the object for a coroutine. It runs on its own goroutine. iter.Pull runs only one of
+// them at a time: the goroutine that resumes a thread waits for it.
 type thread struct {
 	header
 	serial     uint32
@@ -48,8 +49,8 @@ func (s *State) newThread(body Value) *thread {
 	return &thread{header: header{kind: KindThread}, serial: s.serial, body: body}
 }
 
-// resume runs a suspended thread until it yields or ends, and returns the values that it hands over. It returns an error that the thread
-// did not catch.
+// resume runs a suspended thread until it yields or ends, and returns the values that it hands
+// over. It returns an error that the thread did not catch.
 func (s *State) resume(t *thread, args []Value) ([]Value, *Error) {
 	s.ChargeStrict(workOfSwitch + 2*len(args))
 	if t.next == nil {
@@ -88,7 +89,8 @@ func (s *State) resume(t *thread, args []Value) ([]Value, *Error) {
 	return nil, err
 }
 
-// run is the thread's goroutine. An uncaught error stays in State.raised for the thread that resumed this one.
+// run is the thread's goroutine. An uncaught error stays in State.raised for the thread that
+// resumed this one.
 func (t *thread) run(yield func(struct{}) bool) {
 	s := t.top.State
 	defer func() {

@@ -1,7 +1,7 @@
 package lua
 
-// This is the syntax tree. The parser has already resolved the names of locals, and knows which of them are captured. So the compiler can
-// treat each function separately.
+// This is the syntax tree. The parser has already resolved the names of locals, and knows which of
+// them are captured. So the compiler can treat each function separately.
 
 // local is a local variable.
 type local struct {

@@ -32,7 +32,8 @@ type header struct {
 	mark  uint16
 }
 
-// Value is a Lua value: a pointer that determines the kind, and 64 bits. All numbers point to one shared header, and so do all booleans, so they are never allocated. The zero Value is nil.
+// Value is a Lua value: a pointer that determines the kind, and 64 bits. All numbers point to one
+// shared header, and so do all booleans, so they are never allocated. The zero Value is nil.
 type Value struct {
 	p *header
 	n uint64
@@ -66,7 +67,8 @@ func Bool(b bool) Value {
 	return False
 }
 
-// Userdata returns a constant that is equal only to itself. There is one for each n. Null is Userdata(0).
+// Userdata returns a constant that is equal only to itself. There is one for each n. Null is
+// Userdata(0).
 func Userdata(n uint64) Value { return Value{&userdataHeader, n} }
 
 // Kind returns the kind of the value.

@@ -13,7 +13,10 @@ import (
 //	target  ImportPage ..., CommitImport
 //	source  MergeTable, SweepDone
 //
-// Between HandOff and CommitImport no shard serves the slots. If the target is silent after HandOff, the source makes it apply AbortImport, and reads the target's table after that. Either the slots have a newer epoch there, or the target can never commit this import, and the source applies AbortHandoff. Any of these changes may be lost, delayed or repeated.
+// Between HandOff and CommitImport no shard serves the slots. If the target is silent after
+// HandOff, the source makes it apply AbortImport, and reads the target's table after that. Either
+// the slots have a newer epoch there, or the target can never commit this import, and the source
+// applies AbortHandoff. Any of these changes may be lost, delayed or repeated.
 
 // Op is the kind of a change. The strings are stored in Raft logs, so they never change.
 type Op string
@@ -55,12 +58,14 @@ type Change struct {
 	Table     *Table   `json:"table,omitzero"`
 	Slots     Set      `json:"slots,omitzero"`
 	Number    uint64   `json:"number,omitzero"`
-	Count     uint64   `json:"count,omitzero"` // the value that the proposer saw of Move.Pages, or of the table's Sweeps, CommonSyncs or Version
-	Epoch     uint64   `json:"epoch,omitzero"`
-	Revision  uint64   `json:"revision,omitzero"`
-	Time      int64    `json:"time,omitzero"`
-	Cursor    []byte   `json:"place,omitzero"`
-	CaughtUp  bool     `json:"closing,omitzero"`
+	// the value that the proposer saw of Move.Pages, or of the table's Sweeps, CommonSyncs or
+	// Version
+	Count    uint64 `json:"count,omitzero"`
+	Epoch    uint64 `json:"epoch,omitzero"`
+	Revision uint64 `json:"revision,omitzero"`
+	Time     int64  `json:"time,omitzero"`
+	Cursor   []byte `json:"place,omitzero"`
+	CaughtUp bool   `json:"closing,omitzero"`
 	Identity
 }
 
@@ -72,10 +77,12 @@ type ApplyContext struct {
 }
 
 const (
-	// revisionLead is the minimum number of revisions that the source may use while slots are copied: two minutes at a million writes a second.
+	// revisionLead is the minimum number of revisions that the source may use while slots are
+	// copied: two minutes at a million writes a second.
 	revisionLead = 1 << 27
 
-	// forceRemoveEpochs is added to the epoch of a lost shard's slots. It exceeds what moves unknown to the first shard can have added.
+	// forceRemoveEpochs is added to the epoch of a lost shard's slots. It exceeds what moves
+	// unknown to the first shard can have added.
 	forceRemoveEpochs = 1 << 20
 )
 
@@ -83,7 +90,8 @@ const (
 var (
 	// ErrOutdated means that the table is not as the proposer saw it.
 	ErrOutdated = errors.New("the slots have changed meanwhile")
-	// ErrHandoffInProgress means that the source can hand off the slots only after its previous handoff has finished.
+	// ErrHandoffInProgress means that the source can hand off the slots only after its previous
+	// handoff has finished.
 	ErrHandoffInProgress = errors.New("the shard is giving other slots away")
 	// ErrNotShard means that there is no table.
 	ErrNotShard = errors.New("this group is no shard of a cluster: RAFT SHARD ADD makes it one")
@@ -117,7 +125,9 @@ func (t *Table) Apply(c *Change, at ApplyContext) (*Table, error) {
 	return &next, nil
 }
 
-// wasForceRemoved reports whether the shard was removed by force. A shard that was drained and then removed keeps redirecting clients. As a standalone group it would accept the writes of clients with an old slot map, and the cluster would never see those.
+// wasForceRemoved reports whether the shard was removed by force. A shard that was drained and then
+// removed keeps redirecting clients. As a standalone group it would accept the writes of clients
+// with an old slot map, and the cluster would never see those.
 func (t *Table) wasForceRemoved() bool { return t.Shard(t.Self) == nil && !t.Spans.Of(t.Self).Empty() }
 
 func newTable(c *Change, at ApplyContext) (*Table, error) {
@@ -218,8 +228,10 @@ func (t *Table) move(c *Change, at ApplyContext) error {
 			return errStale
 		}
 		t.Wanted, t.Lost = t.Wanted.With(c.Slots.Without(t.served.With(t.Lost))), t.Lost.Without(c.Slots)
-	case c.Op == BeginImport && t.Import == nil && c.Shard != t.Self && c.Epoch == t.Spans.Epoch(c.Slots) && c.Slots.Without(t.Fetchable(c.Shard)).Empty():
-		t.Import = &Move{Number: at.Random, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time, Cursor: c.Cursor}
+	case c.Op == BeginImport && t.Import == nil && c.Shard != t.Self && c.Epoch == t.Spans.Epoch(c.Slots) &&
+		c.Slots.Without(t.Fetchable(c.Shard)).Empty():
+		t.Import = &Move{Number: at.Random, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time,
+			Cursor: c.Cursor}
 		if at.Revision < c.Revision+revisionLead {
 			t.Import.Revision = c.Revision + 2*revisionLead
 		}
@@ -230,7 +242,8 @@ func (t *Table) move(c *Change, at ApplyContext) error {
 	case c.Op == HandOff && isHandoff:
 	case c.Op == HandOff && t.Handoff != nil:
 		return ErrHandoffInProgress
-	case c.Op == HandOff && t.Shard(c.Shard) != nil && c.Slots.Without(t.served).Empty() && c.Epoch == t.Spans.Epoch(c.Slots) && at.Revision < c.Revision:
+	case c.Op == HandOff && t.Shard(c.Shard) != nil && c.Slots.Without(t.served).Empty() && c.Epoch == t.Spans.Epoch(c.Slots) &&
+		at.Revision < c.Revision:
 		t.Handoff = &Move{Number: c.Number, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time}
 	case c.Op == CommitImport && isImport && c.Count == t.Import.Pages:
 		t.Spans = t.Spans.assign(t.Import.Slots, Span{Owner: t.Self, Epoch: t.Import.Epoch + 1, Since: at.Revision})
@@ -247,7 +260,8 @@ func (t *Table) move(c *Change, at ApplyContext) error {
 	return nil
 }
 
-// Fetchable returns the requested slots of a shard that have no stale keys here. A delayed removal of such keys would hit the new copy.
+// Fetchable returns the requested slots of a shard that have no stale keys here. A delayed removal
+// of such keys would hit the new copy.
 func (t *Table) Fetchable(from uint64) Set {
 	return t.Wanted.Intersect(t.Spans.Of(from)).Without(t.Stale)
 }

@@ -2,7 +2,8 @@ package slot
 
 import "slices"
 
-// Identity says which Raft group is a shard. A shard's id never changes, but a restore gives it a new group. The zero value means that no replacement is recorded, and matches every group.
+// Identity says which Raft group is a shard. A shard's id never changes, but a restore gives it a
+// new group. The zero value means that no replacement is recorded, and matches every group.
 type Identity struct {
 	Group      uint64 `json:"group,omitzero"`
 	Generation uint64 `json:"generation,omitzero"` // increases with each replacement, so the higher one is newer
@@ -29,7 +30,8 @@ func (t *Table) OwnIdentity(group uint64) Identity {
 	return Identity{Group: group}
 }
 
-// locate applies SetAddresses. Each generation goes to one group only, so of two groups that rejoin at the same time at most one succeeds.
+// locate applies SetAddresses. Each generation goes to one group only, so of two groups that rejoin
+// at the same time at most one succeeds.
 func (s *Shard) locate(c *Change) error {
 	if c.Generation > 0 {
 		if s.Excludes(c.Identity) || c.Generation < s.Generation {
@@ -41,7 +43,8 @@ func (s *Shard) locate(c *Change) error {
 	return nil
 }
 
-// mergeIdentities adopts the replacements that another table records, with the addresses of the new groups.
+// mergeIdentities adopts the replacements that another table records, with the addresses of the new
+// groups.
 func (t *Table) mergeIdentities(other *Table) {
 	for _, s := range other.Shards {
 		if known := t.newerIn(&s); known != nil {

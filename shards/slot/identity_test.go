@@ -25,7 +25,8 @@ func TestIdentity(t *testing.T) {
 		t.Errorf("new addresses change the identity to %v", got)
 	}
 	learned := must(old, Change{Op: MergeTable, Table: first})
-	if s := learned.Shard(2); !old.IsOlderThan(first) || learned.IsOlderThan(first) || s.Identity != (Identity{20, 2}) || s.Addresses[0] != "a" {
+	if s := learned.Shard(2); !old.IsOlderThan(first) || learned.IsOlderThan(first) || s.Identity != (Identity{20, 2}) ||
+		s.Addresses[0] != "a" {
 		t.Errorf("a replacement is learned as %+v", s)
 	}
 	longer := must(old, Change{Op: AddShard, Shard: 3})

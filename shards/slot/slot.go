@@ -1,4 +1,6 @@
-// Package slot has the hash slots of Redis Cluster, and the table in which a shard's log records the slots that it serves. It is part of the replicated state, so it uses no clock, randomness or network.
+// Package slot has the hash slots of Redis Cluster, and the table in which a shard's log records
+// the slots that it serves. It is part of the replicated state, so it uses no clock, randomness or
+// network.
 package slot
 
 import "bytes"
@@ -20,7 +22,8 @@ func Of(key []byte) int {
 	return int(crc % Count)
 }
 
-// Tag returns the text between the first { of a key and the next }. If there is none, it returns the whole key.
+// Tag returns the text between the first { of a key and the next }. If there is none, it returns
+// the whole key.
 func Tag(key []byte) []byte {
 	if open := bytes.IndexByte(key, '{'); open >= 0 {
 		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {

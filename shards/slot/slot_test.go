@@ -106,13 +106,17 @@ func (w *world) propose(i int) {
 	case n == 1:
 		send(i, Change{Op: MergeTable, Table: w.tables[other]})
 	case n == 2 && t.Handoff != nil:
-		send(int(t.Handoff.Peer-1), Change{Op: AbortImport, Number: t.Handoff.Number, Shard: t.Self, Slots: t.Handoff.Slots, Epoch: t.Handoff.Epoch})
+		send(int(t.Handoff.Peer-1), Change{
+			Op: AbortImport, Number: t.Handoff.Number, Shard: t.Self, Slots: t.Handoff.Slots, Epoch: t.Handoff.Epoch,
+		})
 	case n == 3:
 		send(i, Change{Op: SweepDone, Slots: t.Stale, Count: t.Sweeps})
 	case n == 4 && t.Import != nil && other == 0:
 		send(i, Change{Op: AbortImport, Number: t.Import.Number})
 	case t.Import != nil:
-		send(int(t.Import.Peer-1), Change{Op: HandOff, Shard: t.Self, Number: t.Import.Number, Slots: t.Import.Slots, Epoch: t.Import.Epoch, Revision: t.Import.Revision})
+		send(int(t.Import.Peer-1), Change{
+			Op: HandOff, Shard: t.Self, Number: t.Import.Number, Slots: t.Import.Slots, Epoch: t.Import.Epoch, Revision: t.Import.Revision,
+		})
 	case !slots.Empty():
 		send(i, Change{Op: BeginImport, Shard: uint64(other + 1), Slots: slots, Epoch: t.Spans.Epoch(slots)})
 	}
@@ -141,7 +145,8 @@ func (w *world) deliver(l proposal) {
 	}
 }
 
-// TestMoves loses, delays and repeats changes. No two shards may serve a slot, its owner must have every write, and no slot may stay without an owner.
+// TestMoves loses, delays and repeats changes. No two shards may serve a slot, its owner must have
+// every write, and no slot may stay without an owner.
 func TestMoves(t *testing.T) {
 	const steps, unservedMax = 20_000, 2000
 	w := &world{rng: rand.New(rand.NewPCG(3, 4)), tables: cluster(t, 3), done: map[Op]int{}, proposals: make([]proposal, 1, steps)}
@@ -156,7 +161,8 @@ func TestMoves(t *testing.T) {
 					continue
 				}
 				if written[n] != want || w.values[i][n] != want {
-					t.Fatalf("step %d: shard %d serves slot %d with %d of %d writes: %s", step, i+1, n, w.values[i][n], written[n], Encode(w.tables))
+					t.Fatalf("step %d: shard %d serves slot %d with %d of %d writes: %s",
+						step, i+1, n, w.values[i][n], written[n], Encode(w.tables))
 				}
 				written[n], w.values[i][n], served[n] = want+1, want+1, step
 			}

@@ -9,12 +9,15 @@ import (
 // ShardsMax is how many shards a cluster may have. Each node asks every other shard once a second.
 const ShardsMax = 1000
 
-// Table is what the log of one shard records about its cluster. A standalone group has none. A table is immutable: Apply returns a new one. Tables are stored and sent as JSON, so the names in the tags never change.
+// Table is what the log of one shard records about its cluster. A standalone group has none. A
+// table is immutable: Apply returns a new one. Tables are stored and sent as JSON, so the names in
+// the tags never change.
 type Table struct {
 	Cluster uint64 `json:"cluster"`
 	Self    uint64 `json:"self"`
 
-	// Only the first shard adds and removes shards. The others copy the list with the highest version.
+	// Only the first shard adds and removes shards. The others copy the list with the highest
+	// version.
 	Shards  []Shard `json:"shards"`
 	Version uint64  `json:"version"`
 
@@ -53,7 +56,8 @@ type Move struct {
 	Peer   uint64 `json:"other"` // the shard at the other end
 	Epoch  uint64 `json:"epoch"` // the highest epoch of the slots when the copy began
 
-	// The source must hand off the slots below the revision at which the target began. So a key never gets a revision that it had before.
+	// The source must hand off the slots below the revision at which the target began. So a key
+	// never gets a revision that it had before.
 	Revision uint64 `json:"revision"` // Import: the revision at which the target began. Handoff: the revision of the handoff
 	Time     int64  `json:"time"`     // log time at that moment
 
@@ -108,10 +112,12 @@ func (t *Table) Served() Set {
 	return t.served
 }
 
-// Owned returns the slots whose keys belong to this shard: those that it serves, is handing off, or would serve if it were not suspended.
+// Owned returns the slots whose keys belong to this shard: those that it serves, is handing off, or
+// would serve if it were not suspended.
 func (t *Table) Owned() Set { return t.Spans.Of(t.Self).Without(t.Lost) }
 
-// Foreign returns the slots whose keys here are an incomplete copy, or left over from a move. It is nil if there are none.
+// Foreign returns the slots whose keys here are an incomplete copy, or left over from a move. It is
+// nil if there are none.
 func (t *Table) Foreign() *Set {
 	if t == nil {
 		return nil

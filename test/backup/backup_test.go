@@ -87,8 +87,8 @@ func TestBackupAndRestore(t *testing.T) {
 	r.want("AT "+word(said, "revision")+" GET a", `"2"`)
 }
 
-// Clients may have seen revisions after the backup's, or after the survivor's last one. With --bump-revision none of these is used again, and
-// a client that continues from one gets an error.
+// Clients may have seen revisions after the backup's, or after the survivor's last one. With
+// --bump-revision none of these is used again, and a client that continues from one gets an error.
 func TestBumpRevision(t *testing.T) {
 	t.Parallel()
 	n := start(t, "")
@@ -122,7 +122,8 @@ func TestBumpRevision(t *testing.T) {
 	}
 }
 
-// joinAndCompare lets a node join, and compares its data. The node needs a snapshot, since the log does not have everything.
+// joinAndCompare lets a node join, and compares its data. The node needs a snapshot, since the log
+// does not have everything.
 func joinAndCompare(t *testing.T, r *node) {
 	t.Helper()
 	r.ask("SET after 1")
@@ -219,7 +220,8 @@ func TestDamagedBackup(t *testing.T) {
 	try("another's state", append(append(bytes.Clone(header), split...), state...))
 }
 
-// TestContentOfAnother: a backup with a valid header that belongs to other data is refused, and leaves nothing behind.
+// TestContentOfAnother: a backup with a valid header that belongs to other data is refused, and
+// leaves nothing behind.
 func TestContentOfAnother(t *testing.T) {
 	t.Parallel()
 	n := start(t, "")
@@ -244,7 +246,8 @@ func TestContentOfAnother(t *testing.T) {
 	}
 }
 
-// A backup of a node whose data changes shows one moment: it has all of a transfer or nothing of it.
+// A backup of a node whose data changes shows one moment: it has all of a transfer or nothing of
+// it.
 func TestBackupUnderLoad(t *testing.T) {
 	t.Parallel()
 	n := start(t, "", "--requirepass", "secret")

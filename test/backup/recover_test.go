@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// Two of three nodes are permanently lost. The third one becomes a single-node group, which others join.
+// Two of three nodes are permanently lost. The third one becomes a single-node group, which others
+// join.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	a := start(t, "")
@@ -41,7 +42,8 @@ func TestRecover(t *testing.T) {
 	joinAndCompare(t, r)
 }
 
-// TestRecoverFlushed: the state on disk may be ahead of the commit index in the log on disk, since that index is not synced on its own.
+// TestRecoverFlushed: the state on disk may be ahead of the commit index in the log on disk, since
+// that index is not synced on its own.
 func TestRecoverFlushed(t *testing.T) {
 	t.Parallel()
 	a := start(t, "")
@@ -59,7 +61,8 @@ func TestRecoverFlushed(t *testing.T) {
 	start(t, b.dir).want("STRLEN k4", fmt.Sprintf("(integer) %d", len(value)))
 }
 
-// An interrupted tool leaves a directory that the server refuses. The tool can finish its work there.
+// An interrupted tool leaves a directory that the server refuses. The tool can finish its work
+// there.
 func TestRecoverInterrupted(t *testing.T) {
 	t.Parallel()
 	n := start(t, "")

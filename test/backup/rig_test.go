@@ -143,7 +143,8 @@ func run(t *testing.T, args ...string) string {
 	return out
 }
 
-// progress is a line of a tool that takes more than two seconds, such as "checking the content (4s)".
+// progress is a line of a tool that takes more than two seconds, such as "checking the content
+// (4s)".
 var progress = regexp.MustCompile(`(?m)^.* \((\d+m)?\d+s\)\n`)
 
 // tool runs a tool and returns its output without the progress lines.

@@ -10,7 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// TestRestoreIntoVolume: backups of newer versions are refused as such, and leave the volume as it was. Then one of this version fills it.
+// TestRestoreIntoVolume: backups of newer versions are refused as such, and leave the volume as it
+// was. Then one of this version fills it.
 func TestRestoreIntoVolume(t *testing.T) {
 	t.Parallel()
 	n, volume, file := start(t, ""), t.TempDir(), filepath.Join(t.TempDir(), "backup")
@@ -23,7 +24,8 @@ func TestRestoreIntoVolume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, before := range []string{"redoubt-backup ", "redoubt snapshot", "m\x00format\x01", "msemantics\x02\x01"} { // a version follows each
+	// a version follows each
+	for _, before := range []string{"redoubt-backup ", "redoubt snapshot", "m\x00format\x01", "msemantics\x02\x01"} {
 		b := bytes.Clone(whole[:len(whole)-8])
 		b[bytes.Index(b, []byte(before))+len(before)] = '9'
 		_, state, _ := bytes.Cut(b, []byte("\n\n"))

@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestWayOut follows docs/recovery.md: a script hangs all members, the log at startup names it, and the group continues without it.
+// TestWayOut follows docs/recovery.md: a script hangs all members, the log at startup names it, and
+// the group continues without it.
 func TestWayOut(t *testing.T) {
 	t.Parallel()
 	a := start(t, "")

@@ -35,7 +35,8 @@ const (
 // kinds are the fixtures that fill builds.
 var kinds = []string{"list", "set", "hash", "zset"}
 
-// needsMachine skips a latency test unless it was requested. If it ran concurrently with other tests, it would measure their load.
+// needsMachine skips a latency test unless it was requested. If it ran concurrently with other
+// tests, it would measure their load.
 func needsMachine(t *testing.T) {
 	t.Helper()
 	if !*measure {
@@ -95,7 +96,8 @@ func (h *host) fill(prefix string) {
 	}
 }
 
-// measureDuring measures the waits of a neighbour while work runs, and compares them with the limit.
+// measureDuring measures the waits of a neighbour while work runs, and compares them with the
+// limit.
 func (h *host) measureDuring(what string, work func()) {
 	h.t.Helper()
 	n := newNeighbour(h.t, h.srv.Addr)

@@ -29,7 +29,8 @@ var (
 var commandsText string
 
 const (
-	// A command may take twice the time of redis-server and twice the memory of its result. Less than this is within the noise.
+	// A command may take twice the time of redis-server and twice the memory of its result. Less
+	// than this is within the noise.
 	timeNoise   = 10 * time.Millisecond
 	memoryNoise = 16 << 20
 
@@ -65,7 +66,8 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// chosenLines returns the lines to run, with their labels. The first is PING, which shows the waits without a large command.
+// chosenLines returns the lines to run, with their labels. The first is PING, which shows the waits
+// without a large command.
 func chosenLines(t *testing.T) []string {
 	chosen, err := regexp.Compile(*commands)
 	must(t, err)
@@ -141,7 +143,8 @@ type outcome struct {
 	begins string // the beginning of the replies
 }
 
-// check returns the targets that were missed, and whether that fails the test. redis is zero if redis-server was not measured.
+// check returns the targets that were missed, and whether that fails the test. redis is zero if
+// redis-server was not measured.
 func (o outcome) check(redis outcome) (missed []string, fails bool) {
 	for line := range strings.Lines(o.begins) {
 		if line[0] == '$' { // any bytes may follow
@@ -186,7 +189,8 @@ func (s *subject) run(line string) (o outcome) {
 	return o
 }
 
-// exchange sends requests and takes their replies. It finds their end by an ECHO, since to parse them takes longer than to make them.
+// exchange sends requests and takes their replies. It finds their end by an ECHO, since to parse
+// them takes longer than to make them.
 func (s *subject) exchange(requests []byte, o *outcome) {
 	const mark, shown = "the end of the replies", 200
 	c, err := net.Dial("tcp", s.srv.Addr)

@@ -1,4 +1,6 @@
-// Package bigkeys measures with real servers how long a large command makes other clients wait, how long it takes compared with redis-server, and how much memory it needs. commands.txt lists the commands.
+// Package bigkeys measures with real servers how long a large command makes other clients wait, how
+// long it takes compared with redis-server, and how much memory it needs. commands.txt lists the
+// commands.
 //
 //	make bigkeys                                         all of them, with a million elements
 //	make bigkeys ARGS="-commands 'COPY|^ZUNION'"         those that match

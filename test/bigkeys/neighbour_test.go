@@ -14,10 +14,12 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// A neighbour is a client that sends SET and GET in turn. It is a process of its own, so that the test's work on large requests and replies
-// does not delay it. One line on its input begins a measurement, and the next ends it. It answers each with a line.
+// A neighbour is a client that sends SET and GET in turn. It is a process of its own, so that the
+// test's work on large requests and replies does not delay it. One line on its input begins a
+// measurement, and the next ends it. It answers each with a line.
 
-// neighbourOf names the variable that makes the test program a neighbour. Its value is the server's address.
+// neighbourOf names the variable that makes the test program a neighbour. Its value is the server's
+// address.
 const neighbourOf = "BIGKEYS_NEIGHBOUR_OF"
 
 func TestMain(m *testing.M) {

@@ -54,7 +54,8 @@ func NewAuthority(t testing.TB) *Authority {
 	return a
 }
 
-// sign makes a certificate. It has a new key, or the authority's new key if it is the authority's own certificate.
+// sign makes a certificate. It has a new key, or the authority's new key if it is the authority's
+// own certificate.
 func (a *Authority) sign(t testing.TB, template *x509.Certificate) (*ecdsa.PrivateKey, []byte) {
 	t.Helper()
 	template.NotBefore, template.NotAfter = time.Now().Add(-validity), time.Now().Add(validity)
@@ -85,7 +86,9 @@ func (a *Authority) Issue(t testing.TB, ip string) *Identity {
 // Renew puts another certificate, by any authority, into the files.
 func (id *Identity) Renew(t testing.TB, by *Authority, ip string) {
 	t.Helper()
-	key, der := by.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2), DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.ParseIP(ip)},
+	key, der := by.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2), DNSNames: []string{"localhost"}, IPAddresses: []net.IP{
+		net.ParseIP(ip),
+	},
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}})
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

@@ -45,7 +45,8 @@ func (tr *harness) move(h *history, c *client, a, b string) {
 	}
 	x, _ := strconv.Atoi(r.Elems[0].Text)
 	y, _ := strconv.Atoi(r.Elems[1].Text)
-	tr.ask(h, c, "WATCH MULTI", []string{"MULTI"}, []string{"SET", a, strconv.Itoa(x - 1)}, []string{"SET", b, strconv.Itoa(y + 1)}, []string{"EXEC"})
+	tr.ask(h, c, "WATCH MULTI", []string{"MULTI"}, []string{"SET", a, strconv.Itoa(x - 1)}, []string{"SET", b, strconv.Itoa(y + 1)},
+		[]string{"EXEC"})
 }
 
 const kindAudit = "MGET of all"

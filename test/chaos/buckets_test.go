@@ -18,7 +18,10 @@ const (
 	bucketRate = 25 // units for each microsecond, so tokens for each second
 )
 
-// buckets are token bucket rate limiters in a script, which clients of all nodes call. A call takes a token if there is one, and returns its sequence number, whether it was allowed, the tokens left, and the time. So the next call's answer is predictable. Calls without an answer leave gaps in the numbers, and each may have taken a token.
+// buckets are token bucket rate limiters in a script, which clients of all nodes call. A call takes
+// a token if there is one, and returns its sequence number, whether it was allowed, the tokens
+// left, and the time. So the next call's answer is predictable. Calls without an answer leave gaps
+// in the numbers, and each may have taken a token.
 func buckets() workload {
 	return workload{name: "buckets", clientsPerNode: 2, open: loadBucket, run: takeTokens, final: lastTokens, check: checkBuckets}
 }
@@ -39,7 +42,8 @@ return string.format('%d %d %d %d', n, allowed, left, now)`
 
 // take is a call of the script. All nodes know it since one has loaded it.
 func (tr *harness) take(n int) []string {
-	return []string{kindTake, fmt.Sprintf("%x", sha1.Sum([]byte(bucketScript))), "1", tr.key("bucket", n%bucketKeys), fmt.Sprint(bucketFull), fmt.Sprint(bucketRate)}
+	return []string{kindTake, fmt.Sprintf("%x", sha1.Sum([]byte(bucketScript))), "1", tr.key("bucket", n%bucketKeys),
+		fmt.Sprint(bucketFull), fmt.Sprint(bucketRate)}
 }
 
 func loadBucket(tr *harness, h *history, c *client) {
@@ -166,7 +170,8 @@ func TestBucketChecker(t *testing.T) {
 			6 7 1` + call + `1 1 19000000 1000
 			0 5 2` + call + `2 1 18025000 2000`, "before number"},
 	} {
-		if got := strings.Join(checkBuckets(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
+		if got := strings.Join(checkBuckets(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" &&
+			got != "" {
 			t.Errorf("%s: said %q, want %q", test.name, got, test.want)
 		}
 	}

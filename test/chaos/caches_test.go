@@ -71,7 +71,8 @@ func (c *cachingClient) invalidate(push wire.Reply) {
 
 func (c *cachingClient) connected() bool { return c.conn != nil && c.conns == c.tracking }
 
-// ping takes the invalidations that the node has sent so far, and reports whether the cache may be used.
+// ping takes the invalidations that the node has sent so far, and reports whether the cache may be
+// used.
 func (c *cachingClient) ping(tr *harness) bool {
 	begin := tr.now()
 	if !c.connected() {
@@ -89,13 +90,15 @@ func (c *cachingClient) ping(tr *harness) bool {
 	return c.connected()
 }
 
-// read answers from the cache if it can. asOf is the time up to which the client has taken invalidations.
+// read answers from the cache if it can. asOf is the time up to which the client has taken
+// invalidations.
 func (c *cachingClient) read(tr *harness, h *history, key string, asOf time.Duration) {
 	if !c.connected() {
 		return
 	}
 	if value, ok := c.values[key]; ok {
-		h.add(op{kind: kindCached, client: c.id, conn: c.conns, args: []string{"GET", key}, reply: value, result: done, begin: asOf, end: tr.now()})
+		h.add(op{kind: kindCached, client: c.id, conn: c.conns, args: []string{"GET", key}, reply: value, result: done, begin: asOf,
+			end: tr.now()})
 	} else if o := tr.ask(h, c.client, kindGet, []string{"GET", key}); o.ok() {
 		c.values[key] = o.reply
 	}
@@ -162,7 +165,8 @@ func TestCacheChecker(t *testing.T) {
 			0 5 1 INCR k = (1)
 			5 5 1 CACHED GET k = nil`, "its own write"},
 	} {
-		if got := strings.Join(checkCaches(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
+		if got := strings.Join(checkCaches(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" &&
+			got != "" {
 			t.Errorf("%s: said %q, want %q", test.name, got, test.want)
 		}
 	}

@@ -78,7 +78,9 @@ type workload struct {
 }
 
 func workloads() []workload {
-	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(), etcdWatches(), etcdLocks()} // followers records where the round begins
+	// followers records where the round begins
+	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(), etcdWatches(),
+		etcdLocks()}
 }
 
 func (tr *harness) now() time.Duration { return time.Since(tr.began) }
@@ -253,7 +255,8 @@ func clip(text string) string {
 	return text
 }
 
-// form starts three nodes, in namespaces and on disks of their own if possible, and prepares a fourth.
+// form starts three nodes, in namespaces and on disks of their own if possible, and prepares a
+// fourth.
 func (tr *harness) form() {
 	tr.Helper()
 	tr.makeFolder()

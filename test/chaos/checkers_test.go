@@ -8,9 +8,12 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// These tests check the checkers, with histories that must not happen, written as a client would have seen them.
+// These tests check the checkers, with histories that must not happen, written as a client would
+// have seen them.
 
-// parseHistory parses such a history. Each line has the begin and end in milliseconds, the client, the command, and then = and the reply as redis-cli shows it, or ? for none, or ! for a refusal, or APPLIED. Replies of several elements are in brackets.
+// parseHistory parses such a history. Each line has the begin and end in milliseconds, the client,
+// the command, and then = and the reply as redis-cli shows it, or ? for none, or ! for a refusal,
+// or APPLIED. Replies of several elements are in brackets.
 //
 //	0 5 1 INCR counter = 1
 func parseHistory(t *testing.T, text string) (ops []op) {
@@ -28,7 +31,8 @@ func parseHistory(t *testing.T, text string) (ops []op) {
 		for i, n := range []*int64{&begin, &end, &client} {
 			*n = integer(t, words[i])
 		}
-		o := op{kind: words[3], client: int(client), args: words[3:], begin: time.Duration(begin) * time.Millisecond, end: time.Duration(end) * time.Millisecond}
+		o := op{kind: words[3], client: int(client), args: words[3:], begin: time.Duration(begin) * time.Millisecond,
+			end: time.Duration(end) * time.Millisecond}
 		switch {
 		case o.kind == "CALM":
 			o.kind, o.args = calm, o.args[1:]

@@ -36,7 +36,8 @@ type client struct {
 	onPush func(wire.Reply) // gets the messages of RESP3 that come before a reply
 }
 
-// do sends commands at once and returns the last one's reply. The commands before it may fail only if it fails too.
+// do sends commands at once and returns the last one's reply. The commands before it may fail only
+// if it fails too.
 func (c *client) do(commands ...[]string) (wire.Reply, outcome) {
 	if c.conn == nil {
 		conn, err := wire.Dial(c.node.Addr(), time.Second)
@@ -87,8 +88,8 @@ func (c *client) close() {
 	}
 }
 
-// errorOutcome reads the error of a write that was not acknowledged. Other errors concern the commands themselves. Commands here cause none, except
-// for leases that have ended.
+// errorOutcome reads the error of a write that was not acknowledged. Other errors concern the
+// commands themselves. Commands here cause none, except for leases that have ended.
 func errorOutcome(text string) outcome {
 	if strings.HasPrefix(text, "APPLIED") {
 		return applied

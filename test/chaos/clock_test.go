@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// clock is the file that makes a node's wall clock wrong; see cmd/redoubt. Only one clock is wrong at a time, since log time follows the median.
+// clock is the file that makes a node's wall clock wrong; see cmd/redoubt. Only one clock is wrong
+// at a time, since log time follows the median.
 type clock string
 
 func (c clock) set(wrong time.Duration) error {

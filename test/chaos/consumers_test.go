@@ -16,7 +16,9 @@ import (
 // comparedMax is how long a copy may differ from the data: keys expire while they are compared.
 const comparedMax = 30 * time.Second
 
-// followers is the workload of change feed consumers. They read the feed while nodes and networks fail, each from whichever node answers, and rebuild the round's keys from it. At the end each copy must equal the nodes' data.
+// followers is the workload of change feed consumers. They read the feed while nodes and networks
+// fail, each from whichever node answers, and rebuild the round's keys from it. At the end each
+// copy must equal the nodes' data.
 func followers() workload {
 	f := &copies{}
 	return workload{name: "followers", clientsPerNode: 1, open: f.open, run: f.follow, final: f.compare, check: f.check}
@@ -173,7 +175,8 @@ func valueOf(fields []string) string {
 	return ""
 }
 
-// compare lets the copies read to the end of the feed, and compares them with the data. Keys may expire in the meantime, so it retries if there are differences.
+// compare lets the copies read to the end of the feed, and compares them with the data. Keys may
+// expire in the meantime, so it retries if there are differences.
 func (f *copies) compare(tr *harness, h *history, c *client) {
 	f.list = slices.DeleteFunc(f.list, func(o *copied) bool { return o.lost })
 	tr.Logf("%d followers have a copy", len(f.list))
@@ -192,7 +195,8 @@ func (f *copies) differences(tr *harness, ask func(args ...string) wire.Reply) (
 		there[key] = read(ask, key)
 	}
 	for i, o := range f.list {
-		for r := ask("XREAD", "STREAMS", tr.changes(), o.position); len(r.Elems) > 0; r = ask("XREAD", "STREAMS", tr.changes(), o.position) {
+		for r := ask("XREAD", "STREAMS", tr.changes(), o.position); len(r.Elems) > 0; r = ask("XREAD", "STREAMS", tr.changes(),
+			o.position) {
 			o.take(r)
 		}
 		all := maps.Clone(there)

@@ -12,9 +12,10 @@ const (
 	counterPause = 2 * time.Millisecond
 )
 
-// Counters go up by INCR, or by SET IFREV with the value that was read. Each answered request has a number of its own, and later requests have higher
-// numbers. At the end the counter is at least the number of answered requests, and at most that plus the unknown ones. Stale reads see old values in
-// order.
+// Counters go up by INCR, or by SET IFREV with the value that was read. Each answered request has a
+// number of its own, and later requests have higher numbers. At the end the counter is at least the
+// number of answered requests, and at most that plus the unknown ones. Stale reads see old values
+// in order.
 func counters() workload {
 	return workload{name: "counters", clientsPerNode: 3, run: count, final: countLast, check: checkCounters}
 }
@@ -47,7 +48,8 @@ func count(tr *harness, h *history, c *client) {
 	}
 }
 
-// compareAndSet reads revision and value, and sets the next value if no other client has written meanwhile.
+// compareAndSet reads revision and value, and sets the next value if no other client has written
+// meanwhile.
 func (tr *harness) compareAndSet(h *history, c *client, key string) {
 	r, result := c.do([]string{"REVISION", "KEY", key})
 	if result != done {

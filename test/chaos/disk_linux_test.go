@@ -91,8 +91,9 @@ func (d *disk) ioctl(request uint, value int) error {
 	return unix.IoctlSetPointerInt(int(f.Fd()), request, value)
 }
 
-// losePower drops everything that was not synced. No process may use the disk any more: an fsync under way could succeed although its data is lost,
-// while a real power loss also ends the process that would be told.
+// losePower drops everything that was not synced. No process may use the disk any more: an fsync
+// under way could succeed although its data is lost, while a real power loss also ends the process
+// that would be told.
 func (d *disk) losePower() error { return d.ioctl(ioctlShutdown, goingNow) }
 
 // fail makes every later request to the disk fail.

@@ -68,7 +68,8 @@ const (
 	etcdLockedIn = "etcd in lock" // a write by the holder with that create revision; the reply is its revision, or 0 if the lock was lost
 )
 
-// etcdWatches has clients of both protocols write one key, and watches follow it from node to node. The key's version numbers its events.
+// etcdWatches has clients of both protocols write one key, and watches follow it from node to node.
+// The key's version numbers its events.
 func etcdWatches() workload {
 	return workload{name: "etcd watches", clientsPerNode: 2, check: checkEtcdWatches, run: func(tr *harness, h *history, c *client) {
 		e := &etcdClient{client: c, tr: tr, h: h}
@@ -105,7 +106,8 @@ func sighting(kv *mvccpb.KeyValue) []string {
 	return []string{fmt.Sprint(kv.GetVersion()), fmt.Sprint(kv.GetModRevision()), string(kv.GetValue())}
 }
 
-// watch lists and follows as Kubernetes does. When the round is over, it must still reach the newest revision.
+// watch lists and follows as Kubernetes does. When the round is over, it must still reach the
+// newest revision.
 func (e *etcdClient) watch(key []byte) {
 	var at, goal int64
 	for deadline := time.Now().Add(startMax); !e.tr.Failed() && (goal == 0 || at < goal); e.move() {
@@ -135,7 +137,8 @@ func (e *etcdClient) watch(key []byte) {
 	}
 }
 
-// follow watches on one node for some seconds. It returns the revision up to which it has all events, or 0 if the next ones are compacted.
+// follow watches on one node for some seconds. It returns the revision up to which it has all
+// events, or 0 if the next ones are compacted.
 func (e *etcdClient) follow(key []byte, at, goal int64) int64 {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(1+e.rng.IntN(10))*time.Second)
 	defer cancel()
@@ -163,7 +166,8 @@ func (e *etcdClient) follow(key []byte, at, goal int64) int64 {
 	return at
 }
 
-// checkEtcdWatches: each watch sees one version after the other, all see the same, and no acknowledged Put lies between two events or behind the last.
+// checkEtcdWatches: each watch sees one version after the other, all see the same, and no
+// acknowledged Put lies between two events or behind the last.
 func checkEtcdWatches(ops []op) (wrong []string) {
 	type position struct{ version, rev int64 }
 	last, versions, values := map[int]position{}, map[int64][]string{}, map[int64]string{}
@@ -187,7 +191,9 @@ func checkEtcdWatches(ops []op) (wrong []string) {
 			wrong = append(wrong, fmt.Sprintf("%v skips the Put at %d", o, puts[next]))
 		case other != nil && !slices.Equal(other, o.args), values[now.rev] != "" && values[now.rev] != o.args[2]:
 			wrong = append(wrong, fmt.Sprintf("%v: another watch saw %v, and the Put had %q", o, other, values[now.rev]))
-		case o.kind == etcdList && slices.ContainsFunc(ops, func(p op) bool { return p.kind == etcdPut && p.ok() && p.end < o.begin && p.reply.Int > now.rev }):
+		case o.kind == etcdList && slices.ContainsFunc(ops, func(p op) bool {
+			return p.kind == etcdPut && p.ok() && p.end < o.begin && p.reply.Int > now.rev
+		}):
 			wrong = append(wrong, fmt.Sprintf("%v is stale", o))
 		}
 		last[o.client], versions[now.version] = now, o.args
@@ -206,8 +212,9 @@ func wholeNumber(text string) int64 {
 	return n
 }
 
-// etcdLocks has clients take a lock as etcd's libraries do: each puts a key on a lease, and the oldest key holds it. A holder writes a few times, on
-// the condition that its key is still there. Some never unlock.
+// etcdLocks has clients take a lock as etcd's libraries do: each puts a key on a lease, and the
+// oldest key holds it. A holder writes a few times, on the condition that its key is still there.
+// Some never unlock.
 func etcdLocks() workload {
 	return workload{name: "etcd locks", clientsPerNode: 1, check: checkEtcdLocks, run: func(tr *harness, h *history, c *client) {
 		e := &etcdClient{client: c, tr: tr, h: h}
@@ -239,7 +246,8 @@ func (e *etcdClient) hold(lease int64) {
 	}
 	enter := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Lease: lease}}}
 	oldest := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{
-		Key: []byte(prefix + "/"), RangeEnd: []byte(prefix + "0"), SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND, Limit: 1,
+		Key: []byte(prefix + "/"), RangeEnd: []byte(prefix + "0"), SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND,
+		Limit: 1,
 	}}}
 	var lock op
 	for ; lock.reply.Int == 0; e.tr.wait(queuePause) {
@@ -267,7 +275,8 @@ func (e *etcdClient) hold(lease int64) {
 	}
 }
 
-// checkEtcdLocks: once a client was told that it has the lock, no earlier holder can write any more.
+// checkEtcdLocks: once a client was told that it has the lock, no earlier holder can write any
+// more.
 func checkEtcdLocks(ops []op) (wrong []string) {
 	ops = slices.DeleteFunc(slices.Clone(ops), func(o op) bool { return !o.ok() || o.reply.Int == 0 })
 	locks := slices.DeleteFunc(slices.Clone(ops), func(o op) bool { return o.kind != etcdLock })
@@ -293,7 +302,8 @@ func TestChecksOfEtcd(t *testing.T) {
 	}
 	one, two := did(etcdEvent, 0, "1", "5", "a"), did(etcdEvent, 0, "2", "9", "b")
 	for name, ops := range map[string][]op{
-		"":            {did(etcdPut, 5, "a"), one, two, did(etcdLock, 3), did(etcdLockedIn, 7, "3"), did(etcdLock, 4), did(etcdLockedIn, 0, "3")},
+		"": {did(etcdPut, 5, "a"), one, two, did(etcdLock, 3), did(etcdLockedIn, 7, "3"), did(etcdLock, 4),
+			did(etcdLockedIn, 0, "3")},
 		"twice":       {one, one, two},
 		"gap":         {two},
 		"lost put":    {did(etcdPut, 7, "c"), one, two},

@@ -17,7 +17,8 @@ const (
 	expiryDelayMax = 15 * time.Second // added to the time that log time may lose without a leader
 )
 
-// Expiry sets keys with a time to live and asks all nodes for them: none is gone early, and none comes back.
+// Expiry sets keys with a time to live and asks all nodes for them: none is gone early, and none
+// comes back.
 func expiry() workload {
 	return workload{name: "expiry", clientsPerNode: 2, run: expire, check: checkExpiry}
 }

@@ -12,9 +12,9 @@ import (
 // With -shards, the last voter of each group runs without cluster-enabled. So a third of each
 // workload's clients are plain ones, whose commands are forwarded.
 
-// forwardedMax bounds each reply to a plain client. A command may wait one write-timeout for a silent
-// member, one for another member to be found, and one in that member. The rest is for faults of the
-// client's own node.
+// forwardedMax bounds each reply to a plain client. A command may wait one write-timeout for a
+// silent member, one for another member to be found, and one in that member. The rest is for faults
+// of the client's own node.
 const forwardedMax = 30 * time.Second
 
 const plainVoter = voters - 1
@@ -47,8 +47,8 @@ func (tr *harness) checkForwarded(c *client, o op) {
 	}
 }
 
-// freezeUpstream stops the member that runs a plain client's commands until the client has its reply.
-// Other faults end too soon to show a missing deadline.
+// freezeUpstream stops the member that runs a plain client's commands until the client has its
+// reply. Other faults end too soon to show a missing deadline.
 func (l *lane) freezeUpstream() error {
 	conn, err := wire.Dial(l.otherShard().rig.Nodes[plainVoter].Addr(), replyMax)
 	if err != nil {

@@ -39,7 +39,8 @@ func (o op) text() string {
 }
 
 func (o op) String() string {
-	return fmt.Sprintf("%12.6f %12.6f client %d.%d: %s %v = %s", o.begin.Seconds(), o.end.Seconds(), o.client, o.conn, o.kind, o.args, o.text())
+	return fmt.Sprintf("%12.6f %12.6f client %d.%d: %s %v = %s", o.begin.Seconds(), o.end.Seconds(), o.client, o.conn, o.kind, o.args,
+		o.text())
 }
 
 // history is the replies to the clients of one workload in one round.
@@ -54,7 +55,8 @@ func (h *history) add(o op) {
 	h.mu.Unlock()
 }
 
-// ask sends commands at once, records the last one's reply, and makes a client wait after a refusal.
+// ask sends commands at once, records the last one's reply, and makes a client wait after a
+// refusal.
 func (tr *harness) ask(h *history, c *client, kind string, commands ...[]string) op {
 	tr.awaitClaim(c)
 	o := op{kind: kind, client: c.id, args: commands[0], begin: tr.now()}

@@ -35,8 +35,9 @@ const (
 	seldom    = 3                // faults that take minutes are chosen this many times less often
 )
 
-// lane is a sequence of random faults. The first lane is for faults of nodes, the second for the others: clocks, slow links, disconnected clients.
-// Only a lane's own goroutine uses its random numbers. So a seed chooses the same faults again, though not at the same moments.
+// lane is a sequence of random faults. The first lane is for faults of nodes, the second for the
+// others: clocks, slow links, disconnected clients. Only a lane's own goroutine uses its random
+// numbers. So a seed chooses the same faults again, though not at the same moments.
 type lane struct {
 	*harness
 	rng    *rand.Rand
@@ -44,7 +45,9 @@ type lane struct {
 }
 
 func (tr *harness) newLanes(seed uint64) (list []*lane) {
-	for i, faults := range [][]fault{slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults()), secondaryFaults()} {
+	for i, faults := range [][]fault{
+		slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults()), secondaryFaults(),
+	} {
 		l := &lane{harness: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		for _, f := range faults {
 			if tr.has(f.needs) && named(f.name, *only) {
@@ -113,13 +116,15 @@ func (tr *harness) disturb(length time.Duration) {
 
 func (l *lane) choose() fault {
 	for {
-		if f := l.faults[l.rng.IntN(len(l.faults))]; f.needs != minutes && f.needs != minutesAndCuts || len(l.faults) == 1 || l.rng.IntN(seldom) == 0 {
+		if f := l.faults[l.rng.IntN(len(l.faults))]; f.needs != minutes && f.needs != minutesAndCuts || len(l.faults) == 1 ||
+			l.rng.IntN(seldom) == 0 {
 			return f
 		}
 	}
 }
 
-// checkAlive checks that no process has ended by itself. One whose disk was full may end during the fault or right after it.
+// checkAlive checks that no process has ended by itself. One whose disk was full may end during the
+// fault or right after it.
 func (l *lane) checkAlive(after string) {
 	for _, n := range l.rig.Running() {
 		select {

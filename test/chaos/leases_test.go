@@ -15,8 +15,9 @@ const (
 	leaseExpiryMax = 45 * time.Second // after this time a lease without a KEEPALIVE has ended on a working group; new leaders extend it
 )
 
-// Leases are kept alive for a while, and then revoked or left alone. Meanwhile all nodes are asked for the two keys of each. The keys are both there
-// or both gone. They are there while the lease is kept alive, and then vanish.
+// Leases are kept alive for a while, and then revoked or left alone. Meanwhile all nodes are asked
+// for the two keys of each. The keys are both there or both gone. They are there while the lease is
+// kept alive, and then vanish.
 func leases() workload {
 	return workload{name: "leases", clientsPerNode: 1, run: holdLeases, final: leasesLast, check: checkLeases}
 }
@@ -28,7 +29,9 @@ func holdLeases(tr *harness, h *history, c *client) {
 		id := strconv.Itoa((tr.round*1000+c.id)*100000 + n + 1)
 		ttl := leaseMin + time.Duration(n%leaseSteps)*leaseStep
 		a, b := tr.key("lease:"+id, 0), tr.key("lease:"+id, 1)
-		for _, command := range [][]string{{"LEASE", "GRANT", fmt.Sprint(ttl.Milliseconds()), "ID", id}, {"MSET", a, "1", b, "1"}, {"LEASE", "ATTACH", id, a, b}} {
+		for _, command := range [][]string{
+			{"LEASE", "GRANT", fmt.Sprint(ttl.Milliseconds()), "ID", id}, {"MSET", a, "1", b, "1"}, {"LEASE", "ATTACH", id, a, b},
+		} {
 			kind := command[0]
 			if kind == "LEASE" {
 				kind += " " + command[1]
@@ -109,7 +112,8 @@ func checkLeases(ops []op) (wrong []string) {
 	return wrong
 }
 
-// leaseHistory is the history of one lease: requests that extended it, the one that ended it, and reads of its keys.
+// leaseHistory is the history of one lease: requests that extended it, the one that ended it, and
+// reads of its keys.
 type leaseHistory struct {
 	ttl    time.Duration
 	given  []op // GRANT and KEEPALIVE, those of unknown outcome too
@@ -181,7 +185,8 @@ func (l leaseHistory) check(quiet time.Duration, ended bool) (wrong []string) {
 	return wrong
 }
 
-// extended returns the last request before o that certainly extended the lease, and the last moment at which any may have done so.
+// extended returns the last request before o that certainly extended the lease, and the last moment
+// at which any may have done so.
 func (l leaseHistory) extended(o op) (sure op, perhaps time.Duration) {
 	sure = l.given[0]
 	for _, g := range l.given {

@@ -28,8 +28,9 @@ func (q quality) String() string {
 		100*q.doubled, 100*q.overtaking)
 }
 
-// links route packets between the nodes through this process: each namespace has a network device whose other end is a file here. This works on
-// kernels without netem, and only a route decides which packets come this way.
+// links route packets between the nodes through this process: each namespace has a network device
+// whose other end is a file here. This works on kernels without netem, and only a route decides
+// which packets come this way.
 type links struct {
 	files []*os.File
 	ways  [][]chan packet // by sender and receiver
@@ -69,7 +70,8 @@ func newLinks(n *network) (*links, error) {
 	return l, nil
 }
 
-// openTun makes the device in a namespace. The file belongs to that namespace for ever, whichever thread uses it.
+// openTun makes the device in a namespace. The file belongs to that namespace for ever, whichever
+// thread uses it.
 func openTun(space string) (f *os.File, err error) {
 	opened := make(chan struct{})
 	go func() {

@@ -10,8 +10,9 @@ import (
 // apart marks a process that has mounts of its own.
 const apart = "REDOUBT_CHAOS_APART"
 
-// TestMain runs this program again with mounts of its own, if it may. Otherwise another program that copies the mounts would keep a disk in use that
-// has just lost its power. And the mounts end with this process, however it ends.
+// TestMain runs this program again with mounts of its own, if it may. Otherwise another program
+// that copies the mounts would keep a disk in use that has just lost its power. And the mounts end
+// with this process, however it ends.
 func TestMain(m *testing.M) {
 	unshare, err := exec.LookPath("unshare")
 	self, err2 := os.Executable()

@@ -105,7 +105,8 @@ func (l *lane) members() int {
 	return voters
 }
 
-// away keeps a node down until the log has been truncated past it, and kills it while it catches up.
+// away keeps a node down until the log has been truncated past it, and kills it while it catches
+// up.
 func (l *lane) away() error {
 	if l.source != nil { // its log is filled by writes of clients, which a replica group refuses
 		l = &lane{harness: l.source, rng: l.rng}
@@ -146,7 +147,9 @@ func (l *lane) truncateLog(n *cluster.Node) error {
 	})
 }
 
-// overtakeWrite sends a small or a large write to a node that receives nothing until it needs a snapshot. That is how a client gets -APPLIED, and then the write must be there. It uses the fourth node, where the write does not have to wait for a batch of other clients.
+// overtakeWrite sends a small or a large write to a node that receives nothing until it needs a
+// snapshot. That is how a client gets -APPLIED, and then the write must be there. It uses the
+// fourth node, where the write does not have to wait for a batch of other clients.
 func (l *lane) overtakeWrite() error {
 	if l.source != nil {
 		l = &lane{harness: l.source, rng: l.rng}
@@ -229,8 +232,9 @@ func (l *lane) removeQuorumWhileIsolated() error {
 	for _, x := range l.voters() {
 		if x != n {
 			all.Go(func() {
-				// The other lane may break the connection. The node would go on trying, and would succeed after the cut. So the request is repeated
-				// until the node says that it has given up.
+				// The other lane may break the connection. The node would go on trying, and would
+				// succeed after the cut. So the request is repeated until the node says that it has
+				// given up.
 				_ = l.until(startMax, func() error {
 					r, err := n.Do("RAFT", "REMOVE", x.Addr(), "FORCE")
 					switch {

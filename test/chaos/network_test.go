@@ -11,8 +11,8 @@ import (
 
 const tunName = "slow0" // device of the ways through this process
 
-// network is one namespace per node on a bridge, so that any direction between two of them can be cut, or led through
-// this process and disturbed.
+// network is one namespace per node on a bridge, so that any direction between two of them can be
+// cut, or led through this process and disturbed.
 type network struct {
 	name  string // begins all names
 	net   int    // third byte of the addresses
@@ -43,7 +43,8 @@ func newNetwork(size int) (*network, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(ip("link add %s type bridge", n.name), ip("addr add 10.77.%d.254/24 dev %s", n.net, n.name), ip("link set %s up", n.name))
+	err = errors.Join(ip("link add %s type bridge", n.name), ip("addr add 10.77.%d.254/24 dev %s", n.net, n.name), ip("link set %s up",
+		n.name))
 	for i := range size {
 		if err != nil {
 			break

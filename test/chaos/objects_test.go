@@ -20,8 +20,8 @@ const (
 	checkMax    = 30 * time.Second // for one key
 )
 
-// Objects are strings, hashes, sets, sorted sets and lists that all clients write and read. porcupine checks that each key is linearizable with the
-// semantics of Redis.
+// Objects are strings, hashes, sets, sorted sets and lists that all clients write and read.
+// porcupine checks that each key is linearizable with the semantics of Redis.
 func objects() workload {
 	return workload{name: "objects", clientsPerNode: 4, run: handle, check: checkObjects}
 }
@@ -58,7 +58,8 @@ func (c *client) request(kind, key, value string) []string {
 	return pick("RPUSH "+value, "LPUSH "+value, "RPOP", "LPOP", "LRANGE 0 -1", "LLEN")
 }
 
-// objectModel applies a request to the model. If the reply is unknown, it returns every state that the request can lead to.
+// objectModel applies a request to the model. If the reply is unknown, it returns every state that
+// the request can lead to.
 func objectModel() porcupine.Model {
 	model := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{""} },
@@ -116,8 +117,9 @@ func checkObjects(ops []op) (wrong []string) {
 // undecided begins a message that is no violation: porcupine found no answer in time.
 const undecided = "not decided: "
 
-// operations are the requests that porcupine has to order. Refused requests and unanswered reads are left out. After an unanswered request a client
-// gets another number, since porcupine's clients have one request at a time.
+// operations are the requests that porcupine has to order. Refused requests and unanswered reads
+// are left out. After an unanswered request a client gets another number, since porcupine's clients
+// have one request at a time.
 func operations(ops []op) (list []porcupine.Operation) {
 	next := 1 << 20
 	for _, o := range ops {

@@ -78,7 +78,8 @@ func (l *lane) restart(n *cluster.Node) error {
 	return n.Start()
 }
 
-// endedByDisk tells from the end of a node's log whether it says that its disk is slow, full or broken. Another lane may have seen to that.
+// endedByDisk tells from the end of a node's log whether it says that its disk is slow, full or
+// broken. Another lane may have seen to that.
 func endedByDisk(log string) bool {
 	return strings.Contains(log, "ended without flushing the store, as its disk") || strings.Contains(log, "Redoubt cannot go on: the disk")
 }

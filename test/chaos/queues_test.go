@@ -13,8 +13,10 @@ const (
 	queuePause = 4 * time.Millisecond
 )
 
-// Queues are lists to which clients push elements on one node, each once, and from which clients pop on another, some of them blocked. Each element
-// is popped by one client, or is there at the end. The first list is a queue, in order. The other two are heaps, and elements move between them.
+// Queues are lists to which clients push elements on one node, each once, and from which clients
+// pop on another, some of them blocked. Each element is popped by one client, or is there at the
+// end. The first list is a queue, in order. The other two are heaps, and elements move between
+// them.
 func queues() workload {
 	return workload{name: "queues", clientsPerNode: 3, run: pushAndPop, final: queuesLast, check: checkQueues}
 }
@@ -156,8 +158,8 @@ func (f *flow) check() (wrong []string) {
 	return wrong
 }
 
-// checkOrder checks the order of a list that is pushed to on one side and popped from on the other: no element was popped before a pop of an earlier
-// one from the same client began.
+// checkOrder checks the order of a list that is pushed to on one side and popped from on the other:
+// no element was popped before a pop of an earlier one from the same client began.
 func (f *flow) checkOrder() (wrong []string) {
 	type pushed struct {
 		n    int
@@ -185,7 +187,8 @@ func (f *flow) checkOrder() (wrong []string) {
 				continue
 			}
 			if last != nil && p.take.end < last.take.begin {
-				wrong = append(wrong, fmt.Sprintf("an element overtook an earlier one:\n%s\n%s\n%s\n%s", last.push, p.push, last.take, p.take))
+				wrong = append(wrong, fmt.Sprintf("an element overtook an earlier one:\n%s\n%s\n%s\n%s",
+					last.push, p.push, last.take, p.take))
 			}
 			if last == nil || p.take.begin > last.take.begin {
 				last = &list[i]

@@ -24,14 +24,15 @@ const (
 	sourceMemory = "8mb"
 	ledgerPause  = 10 * time.Millisecond
 
-	// Sizes of the ledger's collections. A copy reads the first at once, and needs several steps for the others.
+	// Sizes of the ledger's collections. A copy reads the first at once, and needs several steps
+	// for the others.
 	ledgerFields, ledgerMembers, ledgerItems = 20, 700, 600
 
 	kindLedgerWrite = "EVAL ledger"
 	kindLedgerRead  = "EVAL_RO replica"
 
-	// ledgerWrite counts, and writes the number to a hash, a sorted set and a list. So the count tells
-	// what all of them must hold. It adds keys that can be evicted.
+	// ledgerWrite counts, and writes the number to a hash, a sorted set and a list. So the count
+	// tells what all of them must hold. It adds keys that can be evicted.
 	ledgerWrite = `
 local n = redis.call('INCR', KEYS[1])
 redis.call('HSET', KEYS[2], n % ARGV[1], n)
@@ -59,7 +60,8 @@ func sourceOptions() []string {
 func (tr *harness) addReplicaGroup() {
 	source := tr.rig.Nodes[0]
 	for i := 0; ; i++ {
-		_, err := source.Do("EVAL", "for i=1,1000 do redis.call('SET',ARGV[1]..i,string.rep('x',300),'EX',10000000) end", "0", fmt.Sprint("filler:", i, ":"))
+		_, err := source.Do("EVAL", "for i=1,1000 do redis.call('SET',ARGV[1]..i,string.rep('x',300),'EX',10000000) end", "0",
+			fmt.Sprint("filler:", i, ":"))
 		stats, err2 := source.Do("INFO", "stats")
 		if err := errors.Join(err, err2); err != nil {
 			tr.Fatal(err)
@@ -68,8 +70,9 @@ func (tr *harness) addReplicaGroup() {
 			break
 		}
 	}
-	second := &harness{T: tr.T, dir: filepath.Join(tr.dir, "replica"), net: tr.net, base: voters + 1, faultMax: tr.faultMax, began: tr.began,
-		trap: tr.trap, clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks), source: tr}
+	second := &harness{T: tr.T, dir: filepath.Join(tr.dir, "replica"), net: tr.net, base: voters + 1, faultMax: tr.faultMax,
+		began: tr.began,
+		trap:  tr.trap, clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks), source: tr}
 	args := tr.rig.Args[:len(tr.rig.Args)-len(sourceOptions())]
 	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: args, Timeout: startMax}
 	second.startGroup()
@@ -82,10 +85,13 @@ func (tr *harness) addReplicaGroup() {
 	}
 	// Keys with a deadline may be evicted, leases are not copied, and history is short.
 	tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return named(w.name, "expiry,leases,etcd,followers") })
-	tr.workloads = append(tr.workloads, workload{name: "replica", clientsPerNode: 2, run: useLedger, final: compareReplica, check: checkLedger})
+	tr.workloads = append(tr.workloads, workload{
+		name: "replica", clientsPerNode: 2, run: useLedger, final: compareReplica, check: checkLedger,
+	})
 }
 
-// replicate makes this group follow a member of the source. A new address also ends the pause between two copies.
+// replicate makes this group follow a member of the source. A new address also ends the pause
+// between two copies.
 func (tr *harness) replicate(from *cluster.Node) error {
 	asked := 0
 	return tr.until(startMax, func() error {
@@ -157,7 +163,8 @@ func compareReplica(tr *harness, h *history, _ *client) {
 		keys, err := n.Do("KEYS", "*")
 		ledger, err2 := n.Do(ledgerCall("EVAL_RO", ledgerRead)...)
 		names := slices.Sorted(slices.Values(texts(keys)))
-		return fmt.Sprintf("the ledger %s and %d keys with the hash %x", ledger, len(names), sha1.Sum([]byte(strings.Join(names, " ")))), errors.Join(err, err2)
+		return fmt.Sprintf("the ledger %s and %d keys with the hash %x", ledger, len(names), sha1.Sum([]byte(strings.Join(names, " ")))),
+			errors.Join(err, err2)
 	}
 	err := tr.until(startMax, func() error {
 		want, err := contents(source)
@@ -172,7 +179,8 @@ func compareReplica(tr *harness, h *history, _ *client) {
 	}
 }
 
-// checkLedger checks that the replica group shows only states that its source has had, in their order.
+// checkLedger checks that the replica group shows only states that its source has had, in their
+// order.
 func checkLedger(ops []op) (wrong []string) {
 	reads := slices.DeleteFunc(slices.Clone(ops), func(o op) bool { return o.kind != kindLedgerRead || !o.ok() })
 	sortOps(reads)
@@ -211,7 +219,8 @@ func TestLedgerChecker(t *testing.T) {
 			0 5 1 REPLICA = [(2) (2) (2) (2) (2) (2) (2)]
 			6 7 2 REPLICA = [(1) (1) (1) (1) (1) (1) (1)]`, "went back"},
 	} {
-		if got := strings.Join(checkLedger(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
+		if got := strings.Join(checkLedger(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" &&
+			got != "" {
 			t.Errorf("%s: said %q, want %q", test.name, got, test.want)
 		}
 	}

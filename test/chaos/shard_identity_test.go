@@ -98,8 +98,8 @@ func (l *lane) wipeShard() error {
 	})
 }
 
-// awaitClaim keeps a client away from a new group until the other shard has claimed its address. That
-// takes a moment, for which the manual promises nothing.
+// awaitClaim keeps a client away from a new group until the other shard has claimed its address.
+// That takes a moment, for which the manual promises nothing.
 func (tr *harness) awaitClaim(c *client) {
 	for tr.unclaimed.Load() == c.node && tr.running() {
 		tr.wait(20 * time.Millisecond)

@@ -11,8 +11,9 @@ import (
 	"github.com/redoubt-db/redoubt/test/cluster"
 )
 
-// With -shards there are two groups. All keys of the workloads have one tag, whose slot moves to and fro without a rest, so a fault may meet any
-// step of a move. Each fault happens to one of the groups.
+// With -shards there are two groups. All keys of the workloads have one tag, whose slot moves to
+// and fro without a rest, so a fault may meet any step of a move. Each fault happens to one of the
+// groups.
 var sharded = flag.Bool("shards", false, "run two shards, between which the keys move all the time")
 
 const (
@@ -32,8 +33,9 @@ func groups() int {
 
 // addShard starts the second group.
 func (tr *harness) addShard() {
-	second := &harness{T: tr.T, dir: filepath.Join(tr.dir, "second"), net: tr.net, base: voters + 1, tag: secondTag, faultMax: tr.faultMax, began: tr.began,
-		trap: tr.trap, clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks)}
+	second := &harness{T: tr.T, dir: filepath.Join(tr.dir, "second"), net: tr.net, base: voters + 1, tag: secondTag, faultMax: tr.faultMax,
+		began: tr.began,
+		trap:  tr.trap, clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks)}
 	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: tr.rig.Args, Timeout: startMax}
 	second.startGroup()
 	tr.shards, tr.tag = append(tr.shards, second), firstTag

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Most steps of a move take milliseconds, so a kill at a random moment would seldom meet them. These faults wait until a node logs the step.
+// Most steps of a move take milliseconds, so a kill at a random moment would seldom meet them.
+// These faults wait until a node logs the step.
 
 // stepMax is how long a fault waits for its step. Faults of the other lane may hold up the move.
 const stepMax = 20 * time.Second
@@ -17,7 +18,9 @@ func stepFaults() (list []fault) {
 		{"Want", "step=want"}, {"Come", "step=come"}, {"a page", "step=rows closing=false"}, {"the closing page", "step=rows closing=true"},
 		{"Give", "step=give"}, {"Take", "step=take"}, {"Learn", "step=learn"}, {"Swept", "step=swept"},
 	} {
-		list = append(list, fault{"kill -9 both leaders behind " + step.name, nothing, func(l *lane) error { return l.killAfter(step.logged) }})
+		list = append(list, fault{"kill -9 both leaders behind " + step.name, nothing, func(l *lane) error {
+			return l.killAfter(step.logged)
+		}})
 	}
 	return list
 }

@@ -49,14 +49,16 @@ type day struct {
 
 func newDay(t *testing.T) *day {
 	ca := certs.NewAuthority(t)
-	d := &day{rig: newRig(t, "--tls-cluster", "yes", "--tls-ca-cert-file", ca.File, "--tls-auth-clients", "yes", "--maxclients", strconv.Itoa(clientsMax), "--ballast-size", "0")}
+	d := &day{rig: newRig(t, "--tls-cluster", "yes", "--tls-ca-cert-file", ca.File, "--tls-auth-clients", "yes", "--maxclients",
+		strconv.Itoa(clientsMax), "--ballast-size", "0")}
 	for i := range 3 {
 		n, id, log := d.add(), ca.Issue(t, "127.0.0.1"), &logBuffer{}
 		secure, err := d.freePort()
 		d.must(err)
 		port, err := process.FreePort()
 		d.must(err)
-		n.Log, n.Args = log, []string{"--tls-port", strconv.Itoa(secure), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--metrics-port", strconv.Itoa(port)}
+		n.Log, n.Args = log, []string{"--tls-port", strconv.Itoa(secure), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile,
+			"--metrics-port", strconv.Itoa(port)}
 		d.logs, d.metrics, d.ids = append(d.logs, log), append(d.metrics, port), append(d.ids, id)
 		d.members = append(d.members, "127.0.0.1:"+strconv.Itoa(secure))
 		if i == 0 {
@@ -87,7 +89,8 @@ func (d *day) raised(node int, name string, member int) {
 			return err
 		}
 		text := string(body)
-		if n := strings.Count(text, "redoubt_alarm_raised{"); want == "" && n == 0 && strings.Contains(text, "redoubt_alarms 0\n") || n == 1 && want != "" && strings.Contains(text, want) {
+		if n := strings.Count(text, "redoubt_alarm_raised{"); want == "" && n == 0 && strings.Contains(text, "redoubt_alarms 0\n") ||
+			n == 1 && want != "" && strings.Contains(text, want) {
 			return nil
 		}
 		_, alarms, _ := strings.Cut(text, "redoubt_alarm_raised{")
@@ -110,7 +113,8 @@ func (d *day) named(node int, name string, member int) {
 	}
 }
 
-// TestBadDay lets one thing after another go wrong. Unaffected functions keep working, and the log and /metrics name each event once.
+// TestBadDay lets one thing after another go wrong. Unaffected functions keep working, and the log
+// and /metrics name each event once.
 func TestBadDay(t *testing.T) {
 	t.Parallel()
 	d := newDay(t)

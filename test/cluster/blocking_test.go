@@ -15,7 +15,8 @@ type blocked struct {
 	r *rig
 }
 
-// block lets clients send a command, one after the other, so that they wait on the node in this order.
+// block lets clients send a command, one after the other, so that they wait on the node in this
+// order.
 func (r *rig) block(n *Node, count int, command ...string) (list []blocked) {
 	r.t.Helper()
 	before := r.blockedClients(n)
@@ -56,8 +57,8 @@ func (b blocked) gets(want string) {
 	}
 }
 
-// TestBlockedAcrossNodes: clients wait on one node, and another node pushes. Each element goes to one client, in the order in which they began to
-// wait.
+// TestBlockedAcrossNodes: clients wait on one node, and another node pushes. Each element goes to
+// one client, in the order in which they began to wait.
 func TestBlockedAcrossNodes(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -105,8 +106,9 @@ func TestBlockedAcrossNodes(t *testing.T) {
 	}
 }
 
-// TestBlockedBySnapshot serves a client whose node receives the push inside a snapshot. Rarely the leader sends a second snapshot, with the pop.
-// Then the client learns that it popped something, and the test begins again.
+// TestBlockedBySnapshot serves a client whose node receives the push inside a snapshot. Rarely the
+// leader sends a second snapshot, with the pop. Then the client learns that it popped something,
+// and the test begins again.
 func TestBlockedBySnapshot(t *testing.T) {
 	t.Parallel()
 	const tries = 12
@@ -117,7 +119,8 @@ func TestBlockedBySnapshot(t *testing.T) {
 	}
 }
 
-// connectionEnds is a little longer than a node tries to write to a member that reads nothing. Then it drops the entries that wait.
+// connectionEnds is a little longer than a node tries to write to a member that reads nothing. Then
+// it drops the entries that wait.
 const connectionEnds = 6 * time.Second
 
 // servedBySnapshot returns false if the client was told that its reply was lost.
@@ -157,7 +160,8 @@ func servedBySnapshot(t *testing.T) (served bool) {
 	return served
 }
 
-// TestBlockedWithoutQuorum: clients that already wait go on waiting until their time is up. New ones get an error.
+// TestBlockedWithoutQuorum: clients that already wait go on waiting until their time is up. New
+// ones get an error.
 func TestBlockedWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3, "--write-timeout", "500")

@@ -41,7 +41,8 @@ func pageProgram(t *testing.T, page string) string {
 	return file
 }
 
-// programChecker runs a program unchanged, and accepts two commands: "at REVISION" waits until the program's copy has reached that revision, and "same HOST:PORT" compares the copy with a node.
+// programChecker runs a program unchanged, and accepts two commands: "at REVISION" waits until the
+// program's copy has reached that revision, and "same HOST:PORT" compares the copy with a node.
 const programChecker = `
 import redis, sys, threading, time
 program, page = sys.argv.pop(1), {"__name__": "__main__"}
@@ -71,7 +72,8 @@ for line in sys.stdin:
     print("%d keys, %d of them wrong: %.500s" % (len(there), len(wrong), wrong), flush=True)
 `
 
-// TestProgramOfThePage has the program that docs/revisions.md shows copy the data of a group. The node that it reads from is killed meanwhile.
+// TestProgramOfThePage has the program that docs/revisions.md shows copy the data of a group. The
+// node that it reads from is killed meanwhile.
 func TestProgramOfThePage(t *testing.T) {
 	t.Parallel()
 	python, program := pythonWithRedis(t), pageProgram(t, "revisions.md")
@@ -85,8 +87,10 @@ func TestProgramOfThePage(t *testing.T) {
 		lines := 0
 		for i := from; i < to; i++ {
 			for _, line := range []string{
-				"SET s# #", "HSET h a # b# x", "HDEL h b#", "RPUSH l #", "LPUSH l x#", "SADD m #", "ZADD z # #", "XADD x * n #", "RENAME h h#", "RENAME h# h",
-				"MOVE m 8", "SELECT 8", "SADD m #", "SWAPDB 8 9", "SELECT 0", "DEL s#", "SETRANGE long #00 #", "APPEND long x", "LPOP l", "XTRIM x MAXLEN 40", "LTRIM l 0 60", "SET t# 1 PX 1", "MSET u 1 v# 2 w 3",
+				"SET s# #", "HSET h a # b# x", "HDEL h b#", "RPUSH l #", "LPUSH l x#", "SADD m #", "ZADD z # #", "XADD x * n #",
+				"RENAME h h#", "RENAME h# h",
+				"MOVE m 8", "SELECT 8", "SADD m #", "SWAPDB 8 9", "SELECT 0", "DEL s#", "SETRANGE long #00 #", "APPEND long x", "LPOP l",
+				"XTRIM x MAXLEN 40", "LTRIM l 0 60", "SET t# 1 PX 1", "MSET u 1 v# 2 w 3",
 				"RPUSH big" + strings.Repeat(" #", 150), "LTRIM big 140 -1", // so many are removed in one change
 			} {
 				conn.Append(strings.Fields(strings.ReplaceAll(line, "#", fmt.Sprint(i)))...)

@@ -27,7 +27,8 @@ func (c clocks) set(node int, wrong time.Duration) error {
 	return os.Rename(whole, c[node])
 }
 
-// TestWallClocksApart: three wall clocks are hours apart and jump back and forth. No key ends early or stays, whichever node leads.
+// TestWallClocksApart: three wall clocks are hours apart and jump back and forth. No key ends early
+// or stays, whichever node leads.
 func TestWallClocksApart(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -69,14 +70,17 @@ func TestWallClocksApart(t *testing.T) {
 	}
 }
 
-// lifetime sets a key on one node and reads it on another until it is gone. It returns how much later that was than asked for.
+// lifetime sets a key on one node and reads it on another until it is gone. It returns how much
+// later that was than asked for.
 func lifetime(on, from *Node, key string) (lived time.Duration, err error) {
 	c, err := wire.Dial(from.Addr(), askMax)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
-	begin := time.Now() // a later time is possible: the key's time counts from the moment when its node sends it to the others, not from the reply, which may wait for a new leader
+	// a later time is possible: the key's time counts from the moment when its node sends it to the
+	// others, not from the reply, which may wait for a new leader
+	begin := time.Now()
 	if _, err := on.Do("SET", key, "v", "PX", fmt.Sprint(keyTTL.Milliseconds())); err != nil {
 		return 0, err
 	}

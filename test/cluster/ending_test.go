@@ -18,7 +18,8 @@ const (
 	asksMax = 5                // nodes that ask to be added in TestEndsWhileAsking
 )
 
-// replyDropper is a proxy that passes on requests to a node. After one with a given word it drops the answers.
+// replyDropper is a proxy that passes on requests to a node. After one with a given word it drops
+// the answers.
 type replyDropper struct {
 	net.Listener
 	to        string
@@ -65,7 +66,8 @@ func (d *replyDropper) copy(to io.Writer, from io.Reader, passes func([]byte) bo
 	}
 }
 
-// TestEndsWhileAsking covers a node that asks to be added, and gets no reply although it was added. When it shuts down, it must not wait for the reply.
+// TestEndsWhileAsking covers a node that asks to be added, and gets no reply although it was added.
+// When it shuts down, it must not wait for the reply.
 func TestEndsWhileAsking(t *testing.T) {
 	t.Parallel()
 	r := form(t, 1)
@@ -86,7 +88,9 @@ func TestEndsWhileAsking(t *testing.T) {
 	t.Error("no node asked there")
 }
 
-// TestEndsWithoutOthers shuts down a newly elected node while it waits for a quorum to do a leader's first work. A node begins that work a tenth of a second after its election, and by then the other node is stopped.
+// TestEndsWithoutOthers shuts down a newly elected node while it waits for a quorum to do a
+// leader's first work. A node begins that work a tenth of a second after its election, and by then
+// the other node is stopped.
 func TestEndsWithoutOthers(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -111,7 +115,8 @@ func TestEndsWithoutOthers(t *testing.T) {
 	others[1].Pause()
 	r.must(until(startMax, func() error {
 		if last := number(t, others[0], "log-last"); last < before+2 {
-			return fmt.Errorf("the log ends at %d, %d before the election: the first entry of a new leader is Raft's, the second is of that work", last, before)
+			return fmt.Errorf("the log ends at %d, %d before the election: the first entry of a new leader is Raft's, the second is "+
+				"of that work", last, before)
 		}
 		return nil
 	}))
@@ -132,7 +137,8 @@ func number(t *testing.T, n *Node, field string) int {
 	return value
 }
 
-// TestShutdownWithoutQuorum: SHUTDOWN ends a node that is still waiting for the others, as a signal does.
+// TestShutdownWithoutQuorum: SHUTDOWN ends a node that is still waiting for the others, as a signal
+// does.
 func TestShutdownWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)

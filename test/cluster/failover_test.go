@@ -16,7 +16,8 @@ import (
 var (
 	kills   = flag.Int("kills", 3, "how often TestFailover kills the leader")
 	clients = flag.Int("clients", 50, "clients of TestFailover")
-	pause   = flag.Duration("pause", 5*time.Second, "the longest that TestFailover lets a client wait; make failover says 2s, which other work on the machine may spoil")
+	pause   = flag.Duration("pause", 5*time.Second,
+		"the longest that TestFailover lets a client wait; make failover says 2s, which other work on the machine may spoil")
 )
 
 const (
@@ -70,7 +71,8 @@ func (l *load) client(n *Node, i int) {
 	}
 }
 
-// TestFailover kills the leader again and again, while clients use the other nodes. No client gets an error, and each request counts once.
+// TestFailover kills the leader again and again, while clients use the other nodes. No client gets
+// an error, and each request counts once.
 func TestFailover(t *testing.T) {
 	r := form(t, 3)
 	l := &load{t: t, rig: r, stop: make(chan struct{})}
@@ -110,7 +112,8 @@ func TestFailover(t *testing.T) {
 	}
 	r.must(r.SameState())
 	slices.Sort(pauses)
-	t.Logf("%d kills, %d clients, %d requests: pause p50 %s, max %s", *kills, *clients, l.total.Load(), pauses[len(pauses)/2], pauses[len(pauses)-1])
+	t.Logf("%d kills, %d clients, %d requests: pause p50 %s, max %s", *kills, *clients, l.total.Load(), pauses[len(pauses)/2],
+		pauses[len(pauses)-1])
 	if longest := pauses[len(pauses)-1]; longest > *pause {
 		t.Errorf("the longest pause was %s, want at most %s", longest, *pause)
 	}
@@ -128,7 +131,8 @@ func (l *load) await(more int64) {
 	}))
 }
 
-// TestRollingRestart stops and starts all nodes in turn, while clients use the others. A leader hands over first.
+// TestRollingRestart stops and starts all nodes in turn, while clients use the others. A leader
+// hands over first.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -153,7 +157,9 @@ func TestRollingRestart(t *testing.T) {
 	r.must(r.SameState())
 }
 
-// TestReadsWithoutQuorum checks that reads which join an unanswered ReadIndex request fail together with the first reads, and no later than they would on their own. Reads of a READONLY connection are answered meanwhile.
+// TestReadsWithoutQuorum checks that reads which join an unanswered ReadIndex request fail together
+// with the first reads, and no later than they would on their own. Reads of a READONLY connection
+// are answered meanwhile.
 func TestReadsWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -206,8 +212,8 @@ func TestReadsWithoutQuorum(t *testing.T) {
 	}))
 }
 
-// TestNoQuorum: without a quorum writes end after write-timeout with the right error, and stale reads go on. When the others are back everything
-// works.
+// TestNoQuorum: without a quorum writes end after write-timeout with the right error, and stale
+// reads go on. When the others are back everything works.
 func TestNoQuorum(t *testing.T) {
 	r := form(t, 3)
 	r.expect(r.Nodes[0], "OK", "SET", "a", "1")

@@ -63,7 +63,8 @@ func TestRestart(t *testing.T) {
 	r.must(r.SameState())
 }
 
-// TestMoved starts nodes again at other ports: first one, which finds the others at their old addresses; then all of them, which need one hint.
+// TestMoved starts nodes again at other ports: first one, which finds the others at their old
+// addresses; then all of them, which need one hint.
 func TestMoved(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -197,7 +198,8 @@ func TestDisagreement(t *testing.T) {
 	n.Srv = nil
 }
 
-// TestPassword joins a cluster that asks for a password. The new node then asks its clients for it, too.
+// TestPassword joins a cluster that asks for a password. The new node then asks its clients for it,
+// too.
 func TestPassword(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -211,7 +213,8 @@ func TestPassword(t *testing.T) {
 	r.refused(second, "NOAUTH", "SET", "a", "b") // the members' password is that of its clients, too
 }
 
-// TestLearner joins a node that stays a learner. It serves clients like any other, and does not count for a quorum.
+// TestLearner joins a node that stays a learner. It serves clients like any other, and does not
+// count for a quorum.
 func TestLearner(t *testing.T) {
 	t.Parallel()
 	r := form(t, 1)

@@ -8,8 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestLeaseOutlivesOutage: a lease that falls due without a leader is kept, since its holder could not extend it. Stale reads of its key find it
-// meanwhile.
+// TestLeaseOutlivesOutage: a lease that falls due without a leader is kept, since its holder could
+// not extend it. Stale reads of its key find it meanwhile.
 func TestLeaseOutlivesOutage(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)

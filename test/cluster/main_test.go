@@ -14,7 +14,8 @@ var program string
 
 func TestMain(m *testing.M) { os.Exit(process.BuildAndRun(m, &program)) }
 
-// rig is a Rig that fails its test. Tests that only wait for a state run in parallel, since their nodes are mostly idle. Tests that measure times do not.
+// rig is a Rig that fails its test. Tests that only wait for a state run in parallel, since their
+// nodes are mostly idle. Tests that measure times do not.
 type rig struct {
 	*Rig
 	t *testing.T

@@ -2,7 +2,8 @@ package cluster
 
 import "testing"
 
-// TestPromoteNobody: a node that is down is not made a voter, since a group of one would then have no quorum.
+// TestPromoteNobody: a node that is down is not made a voter, since a group of one would then have
+// no quorum.
 func TestPromoteNobody(t *testing.T) {
 	t.Parallel()
 	r := form(t, 1)

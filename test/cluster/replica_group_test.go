@@ -18,14 +18,16 @@ func (r *rig) untilSays(n *Node, want string, args ...string) {
 	})
 }
 
-// TestReplicaGroup has a group replicate from another one through its own restart, the loss of the member that it is connected to, and compaction. Then it takes over.
+// TestReplicaGroup has a group replicate from another one through its own restart, the loss of the
+// member that it is connected to, and compaction. Then it takes over.
 func TestReplicaGroup(t *testing.T) {
 	r, other := newRig(t), newRig(t)
 	r.must(r.Form(3))
 	named, writer, copied := r.Nodes[0], r.Nodes[1], other.add()
 	r.must(copied.Start())
 	w := r.dialogue(writer)
-	w.says("EVAL for^i=1,3000^do^redis.call('SET','k'..i,i)^redis.call('RPUSH','l',i)^end 0", "nil", "SET t v EX 1000", "OK", "SET n 0", "OK",
+	w.says("EVAL for^i=1,3000^do^redis.call('SET','k'..i,i)^redis.call('RPUSH','l',i)^end 0", "nil", "SET t v EX 1000", "OK", "SET n 0",
+		"OK",
 		"FUNCTION LOAD #!lua^name=a\nredis.register_function{function_name='f',callback=function()^return^7^end,flags={'no-writes'}}", "a")
 	r.expect(copied, "OK", "REPLICAOF", named.Host, strconv.Itoa(named.Port))
 	r.untilSays(copied, "master_link_status:up", "INFO", "replication")

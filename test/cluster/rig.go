@@ -1,5 +1,6 @@
-// Package cluster starts groups of nodes as processes on this machine, as users do, and checks what they promise: forming a group, joining it,
-// moving, losing members, and what clients of the others notice when the leader is killed. test/chaos uses the rig too.
+// Package cluster starts groups of nodes as processes on this machine, as users do, and checks what
+// they promise: forming a group, joining it, moving, losing members, and what clients of the others
+// notice when the leader is killed. test/chaos uses the rig too.
 package cluster
 
 import (
@@ -144,7 +145,8 @@ func (r *Rig) Running() (list []*Node) {
 	return list
 }
 
-// Leader returns the node that says it leads, if another node agrees. In a group of one it returns that node.
+// Leader returns the node that says it leads, if another node agrees. In a group of one it returns
+// that node.
 func (r *Rig) Leader() (*Node, error) {
 	var leader *Node
 	err := until(r.Timeout, func() error {
@@ -180,7 +182,8 @@ func (n *Node) Addr() string {
 	return n.Host + ":" + strconv.Itoa(n.Port)
 }
 
-// ChangePort gives a node that does not run another address. Other goroutines may call Addr meanwhile.
+// ChangePort gives a node that does not run another address. Other goroutines may call Addr
+// meanwhile.
 func (n *Node) ChangePort() error {
 	port, err := n.rig.freePort()
 	if err == nil {
@@ -198,7 +201,8 @@ func (n *Node) Launch(more ...string) (err error) {
 	if log == nil {
 		log = io.Discard
 	}
-	n.Srv, err = process.LaunchLogged(log, n.Prefix+" "+n.rig.Binary+" --port {port} --dir {dir} --enable-debug-command yes", n.Port, n.Dir, args...)
+	n.Srv, err = process.LaunchLogged(log, n.Prefix+" "+n.rig.Binary+" --port {port} --dir {dir} --enable-debug-command yes", n.Port,
+		n.Dir, args...)
 	return err
 }
 
@@ -229,7 +233,8 @@ func (n *Node) Stop(within time.Duration) error {
 	return err
 }
 
-// Pause sends SIGSTOP, and Resume SIGCONT. Pause returns when the process has stopped: the signal goes to one thread, which has to run to stop the others.
+// Pause sends SIGSTOP, and Resume SIGCONT. Pause returns when the process has stopped: the signal
+// goes to one thread, which has to run to stop the others.
 func (n *Node) Pause() {
 	n.paused = true
 	_ = syscall.Kill(n.Srv.Pid, syscall.SIGSTOP)
@@ -294,7 +299,8 @@ func (n *Node) Revision() (map[string]string, error) {
 	return r.Fields(), err
 }
 
-// SameState returns when all running nodes have the same revision and hash. No client may write meanwhile.
+// SameState returns when all running nodes have the same revision and hash. No client may write
+// meanwhile.
 func (r *Rig) SameState() error {
 	return until(r.Timeout, func() error {
 		var first map[string]string

@@ -15,7 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// forward listens on a port of its own and passes every connection on, as the mapped port of a container does.
+// forward listens on a port of its own and passes every connection on, as the mapped port of a
+// container does.
 func forward(t *testing.T, to string) (port int) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -46,14 +47,16 @@ func forward(t *testing.T, to string) (port int) {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// TestSentinel has a Sentinel watch a follower. It has to find the leader, follow it when it hands over or dies, and disconnect nobody.
+// TestSentinel has a Sentinel watch a follower. It has to find the leader, follow it when it hands
+// over or dies, and disconnect nobody.
 func TestSentinel(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
 	followsLeader(t, r, func(n *Node) int { return n.Port })
 }
 
-// TestSentinelBehindMappedPorts is TestSentinel where the nodes are reached at other ports than those they listen on.
+// TestSentinelBehindMappedPorts is TestSentinel where the nodes are reached at other ports than
+// those they listen on.
 func TestSentinelBehindMappedPorts(t *testing.T) {
 	t.Parallel()
 	r, ports := newRig(t, "--cluster-announce-ip", "127.0.0.1"), map[*Node]int{}
@@ -86,7 +89,8 @@ func followsLeader(t *testing.T, r *rig, port func(*Node) int) {
 	r.must(err)
 	const downAfter = 5 * time.Second
 	file := filepath.Join(t.TempDir(), "sentinel.conf")
-	r.must(os.WriteFile(file, fmt.Appendf(nil, "port %d\nsentinel monitor m 127.0.0.1 %d 1\nsentinel down-after-milliseconds m %d\n", own, port(follower), downAfter.Milliseconds()), 0o600))
+	r.must(os.WriteFile(file, fmt.Appendf(nil, "port %d\nsentinel monitor m 127.0.0.1 %d 1\nsentinel down-after-milliseconds m %d\n",
+		own, port(follower), downAfter.Milliseconds()), 0o600))
 	sentinel := exec.Command(command, file, "--sentinel")
 	r.must(sentinel.Start())
 	t.Cleanup(func() {

@@ -168,10 +168,12 @@ func TestForwardedRepliesStayInStep(t *testing.T) {
 	for _, line := range []string{"SUNSUBSCRIBE {a}x {a}y", "SUNSUBSCRIBE", "UNSUBSCRIBE x y", "CLIENT REPLY OFF", "HELLO 3"} {
 		c.says("MULTI", "OK", "GET {a}1", "QUEUED", line, "ERR .*", "EXEC", "EXECABORT.*", "GET {a}2", "two")
 	}
-	c.says("AUTH ada x", "OK", "WATCH {a}1", "OK", "MULTI", "OK", "DISCARD", "OK", "SET {a}1 new", "OK", "MULTI", "OK", "GET {a}1", "QUEUED", "EXEC", "<new>")
+	c.says("AUTH ada x", "OK", "WATCH {a}1", "OK", "MULTI", "OK", "DISCARD", "OK", "SET {a}1 new", "OK", "MULTI", "OK", "GET {a}1",
+		"QUEUED", "EXEC", "<new>")
 }
 
-// TestPipelinedTransactionIsRedirectedAsAWhole exists because clients such as rueidis follow MOVED only where it replaces QUEUED.
+// TestPipelinedTransactionIsRedirectedAsAWhole exists because clients such as rueidis follow MOVED
+// only where it replaces QUEUED.
 func TestPipelinedTransactionIsRedirectedAsAWhole(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
@@ -193,7 +195,8 @@ func TestPipelinedTransactionIsRedirectedAsAWhole(t *testing.T) {
 				replies = append(replies, flat(reply))
 			}
 			got = strings.Join(replies[len(replies)-2:], " ")
-			if got != "QUEUED <-1 2>" && !(strings.HasPrefix(got, "MOVED 3300 "+to.Addr()+" EXECABORT") || strings.HasPrefix(got, "TRYAGAIN")) {
+			if got != "QUEUED <-1 2>" && !(strings.HasPrefix(got, "MOVED 3300 "+to.Addr()+" EXECABORT") ||
+				strings.HasPrefix(got, "TRYAGAIN")) {
 				t.Fatalf("move %d: %q", move, replies)
 			}
 		}

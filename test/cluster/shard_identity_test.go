@@ -61,7 +61,8 @@ func TestReplacedShardComesBack(t *testing.T) {
 	r.dialogue(two).says("INCR b", "CLUSTERDOWN.*", "RAFT SHARD REJOIN", "ERR .*still runs.*")
 	r.dialogue(one).says("RAFT SHARD ADD "+two.Addr(), "ERR .*replaced.*", "GET b", "MOVED 3300 "+three.Addr())
 
-	// The operator goes back to the old group. The restored one starts while no other shard answers.
+	// The operator goes back to the old group. The restored one starts while no other shard
+	// answers.
 	three.Kill()
 	r.dialogue(two).says("RAFT SHARD REJOIN", "OK", "GET b", "2")
 	one.Pause()
@@ -101,7 +102,8 @@ func TestShardIsDown(t *testing.T) {
 	two.Kill()
 	r.untilContains(one, "cluster_state:fail", "CLUSTER", "INFO")
 	r.dialogue(one).says("GET b", "CLUSTERDOWN.*", "GET a", "1", "CLUSTER INFO", ".*slots_ok:16383\r.*slots_fail:1\r.*",
-		"CONFIG SET cluster-require-full-coverage no", "OK", "CLUSTER INFO", ".*cluster_state:ok.*", "CONFIG SET cluster-require-full-coverage yes", "OK")
+		"CONFIG SET cluster-require-full-coverage no", "OK", "CLUSTER INFO", ".*cluster_state:ok.*",
+		"CONFIG SET cluster-require-full-coverage yes", "OK")
 	r.must(two.Start())
 	r.untilContains(one, "MOVED 3300 "+two.Addr(), "GET", "b")
 	r.untilContains(one, "cluster_state:ok", "CLUSTER", "INFO")

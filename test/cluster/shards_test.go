@@ -39,7 +39,8 @@ type dialogue struct{ *talk.Wire }
 
 func (r *rig) dialogue(n *Node) dialogue { return dialogue{talk.DialWire(r.t, n.Addr())} }
 
-// says takes commands and their replies in turn. An empty command only reads, and an empty reply only sends. A ^ stands for a blank in a word.
+// says takes commands and their replies in turn. An empty command only reads, and an empty reply
+// only sends. A ^ stands for a blank in a word.
 func (d dialogue) says(lines ...string) {
 	d.T.Helper()
 	for pair := lines; len(pair) > 0; pair = pair[2:] {
@@ -82,13 +83,17 @@ func (r *rig) untilBlocked(n *Node, count string) {
 func TestShardsRedirect(t *testing.T) {
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
 	c, d, movedB := r.dialogue(one), r.dialogue(two), "MOVED 3300 "+two.Addr()
-	c.says("GET a", "1", "GET b", movedB, "DEL b", movedB, "AT 1 GET b", movedB, "WATCH b", movedB, "MGET a c", "CROSSSLOT.*", "KEYS *", "<a>",
+	c.says("GET a", "1", "GET b", movedB, "DEL b", movedB, "AT 1 GET b", movedB, "WATCH b", movedB, "MGET a c", "CROSSSLOT.*", "KEYS *",
+		"<a>",
 		"MULTI", "OK", "GET a", "QUEUED", "GET c", "QUEUED", "EXEC", "CROSSSLOT.*", "MULTI", "OK", "GET b", movedB, "EXEC", "EXECABORT.*",
 		"CLUSTER NODES", ".*myself,master.* 0-3299 3301-16383\n.* master .* 3300\n", "CLUSTER INFO", ".*slots_ok:16384.*cluster_size:2.*",
-		"CLUSTER SLOTS", "<<0 3299 .*<3300 3300 <127.0.0.1 "+strconv.Itoa(two.Port)+" .*<3301 16383 .*", "CLUSTER MEET ::1 1", "ERR .*RAFT SHARD.*",
-		"XRANGE __changes__ - +", `<<1-0 [^>]*>> <1-1 [^>]*>> <\d-0 <op gone db 0 slots 3300>>>`, "RAFT SHARD MOVE 16384 x", "ERR slots are.*", "RAFT SHARD ALONE", "ERR .*other shards.*")
+		"CLUSTER SLOTS", "<<0 3299 .*<3300 3300 <127.0.0.1 "+strconv.Itoa(two.Port)+" .*<3301 16383 .*", "CLUSTER MEET ::1 1",
+		"ERR .*RAFT SHARD.*",
+		"XRANGE __changes__ - +", `<<1-0 [^>]*>> <1-1 [^>]*>> <\d-0 <op gone db 0 slots 3300>>>`, "RAFT SHARD MOVE 16384 x",
+		"ERR slots are.*", "RAFT SHARD ALONE", "ERR .*other shards.*")
 	d.says("INCR b", "3", "XREVRANGE __changes__ + -", `<<\d{9}-0 <op set db 0 key b value 3>> <\d{9}-0 <op come db 0 slots 3300>>>`,
-		"XRANGE __changes+keys__@3__:x - +", `<<\d{9}-0 <op come db 0 slots 3300>>>`, "CLUSTER SLOT-STATS SLOTSRANGE 0 9000", "<<3300 <key-count 1>>>")
+		"XRANGE __changes+keys__@3__:x - +", `<<\d{9}-0 <op come db 0 slots 3300>>>`, "CLUSTER SLOT-STATS SLOTSRANGE 0 9000",
+		"<<3300 <key-count 1>>>")
 
 	blocked, listener, movedC := r.dialogue(one), r.dialogue(one), "MOVED 7365 "+two.Addr()
 	blocked.says("BLPOP c 0", "")
@@ -104,7 +109,8 @@ func TestShardsRedirect(t *testing.T) {
 
 	two.Kill()
 	r.must(two.Start())
-	c.says("RAFT SHARD REMOVE "+one.Addr(), "ERR the first shard.*", "RAFT SHARD REMOVE "+two.Addr()+" FORCE", "ERR .*answers.*", "RAFT SHARD REMOVE "+two.Addr(), "OK")
+	c.says("RAFT SHARD REMOVE "+one.Addr(), "ERR the first shard.*", "RAFT SHARD REMOVE "+two.Addr()+" FORCE", "ERR .*answers.*",
+		"RAFT SHARD REMOVE "+two.Addr(), "OK")
 	r.must(errors.Join(one.AwaitShards(1), two.AwaitShards(1)))
 	r.dialogue(two).says("SET b 9", "MOVED 3300 "+one.Addr(), "RAFT SHARD ALONE", "OK", "DBSIZE", "0", "GET b", "nil")
 	c.says("RAFT SHARD ALONE", "OK", "MGET a b", "<1 3>")
@@ -114,7 +120,8 @@ func TestShardsHaveInCommon(t *testing.T) {
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
 	c, d := r.dialogue(one), r.dialogue(two)
 	load := "FUNCTION LOAD #!lua^name=lib\nredis.register_function('f',function()return^7^end)"
-	d.says(load, "lib", "FCALL f 1 b", "7", "ACL SETUSER ada on >pw ~* +get", "OK", "CONFIG SET hash-max-listpack-entries 1", "OK", "CONFIG SET requirepass secret", "OK")
+	d.says(load, "lib", "FCALL f 1 b", "7", "ACL SETUSER ada on >pw ~* +get", "OK", "CONFIG SET hash-max-listpack-entries 1", "OK",
+		"CONFIG SET requirepass secret", "OK")
 	c.says(load, "lib", load+"^", "ERR .*already exists", "FCALL f 1 a", "7", "HSET {a}h a 1 b 2", "2", "OBJECT ENCODING {a}h", "hashtable",
 		"FUNCTION DELETE lib", "OK", "FUNCTION DELETE lib", "OK")
 	r.dialogue(one).says("GET b", "NOAUTH.*", "AUTH ada pw", "OK", "GET a", "1", "SET b 1", "NOPERM.*", "RAFT SHARD-CALL AS {}", "NOPERM.*")
@@ -127,7 +134,8 @@ func TestShardsHaveInCommon(t *testing.T) {
 		return strings.HasPrefix(reply.Text, "WRONGPASS") && ready.Text == "OK"
 	})
 	one.Kill()
-	r.dialogue(two).says("AUTH secret", "OK", "INCR b", "3", "FCALL f 1 b", "ERR Function not found", "ACL SETUSER bob", "ERR CLUSTERDOWN.*")
+	r.dialogue(two).says("AUTH secret", "OK", "INCR b", "3", "FCALL f 1 b", "ERR Function not found", "ACL SETUSER bob",
+		"ERR CLUSTERDOWN.*")
 }
 
 func TestShardsForward(t *testing.T) {
@@ -157,7 +165,8 @@ func TestShardsForward(t *testing.T) {
 	d.says("RPUSH {b}l x", "1")
 	blocked.says("", "<{b}l x>")
 	c.says("MULTI", "OK", "INCR b", "QUEUED", "EXEC", "nil", "ACL SETUSER ada on nopass ~b +@all", "OK")
-	d.says("AUTH ada x", "OK", "GET a", "NOPERM.*", "EVAL return^redis.call('GET','{b}n') 1 b", "ERR .*can't access.*", "FLUSHALL", "OK", "GET b", "nil")
+	d.says("AUTH ada x", "OK", "GET a", "NOPERM.*", "EVAL return^redis.call('GET','{b}n') 1 b", "ERR .*can't access.*", "FLUSHALL", "OK",
+		"GET b", "nil")
 }
 
 func TestShardIsRestored(t *testing.T) {
@@ -172,7 +181,8 @@ func TestShardIsRestored(t *testing.T) {
 	c := r.dialogue(three)
 	c.says("GET b", "CLUSTERDOWN .*REJOIN.*", "RAFT SHARD REJOIN", "ERR .*still runs.*")
 	two.Kill()
-	c.says("RAFT SHARD REJOIN", "OK", "GET a", "1", "GET b", "MOVED 3300 "+one.Addr(), "GET c", "CLUSTERDOWN.*", "RAFT SHARD LIST", ".* lost 7365 .*", "RAFT ALARM LIST", ".*SLOTS.*")
+	c.says("RAFT SHARD REJOIN", "OK", "GET a", "1", "GET b", "MOVED 3300 "+one.Addr(), "GET c", "CLUSTERDOWN.*", "RAFT SHARD LIST",
+		".* lost 7365 .*", "RAFT ALARM LIST", ".*SLOTS.*")
 	r.moveTo(three, "7365")
 	c.says("GET c", "nil")
 
@@ -186,7 +196,8 @@ func TestShardIsRestored(t *testing.T) {
 	r.dialogue(three).says("RAFT SHARD ALONE", "OK", "GET a", "1")
 }
 
-// TestShardsAndTools: data are imported into a cluster, and all shards are restored at other addresses.
+// TestShardsAndTools: data are imported into a cluster, and all shards are restored at other
+// addresses.
 func TestShardsAndTools(t *testing.T) {
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
 	file, folder := filepath.Join(r.Dir, "old.aof"), filepath.Join(r.Dir, "all")
@@ -194,7 +205,8 @@ func TestShardsAndTools(t *testing.T) {
 	r.must(r.tool("import", "--from", file, "--to", two.Addr()))
 	r.must(r.tool("backup", "--all", "--from", two.Addr(), "--out", folder))
 	r.must(r.tool("status", "--from", one.Addr()))
-	if err := r.tool("backup", "--revision", "1", "--from", one.Addr(), "--out", file+"2"); !strings.Contains(fmt.Sprint(err), "newest revision only") {
+	if err := r.tool("backup", "--revision", "1", "--from", one.Addr(), "--out", file+"2"); !strings.Contains(fmt.Sprint(err),
+		"newest revision only") {
 		t.Errorf("a backup from before a move: %v", err)
 	}
 	two.Kill()
@@ -203,7 +215,8 @@ func TestShardsAndTools(t *testing.T) {
 	}
 	one.Kill()
 	one, two = r.add(), r.add()
-	r.must(errors.Join(one.Restore(filepath.Join(folder, "shard-1.backup")), two.Restore(filepath.Join(folder, "shard-2.backup")), one.Start(), two.Start()))
+	r.must(errors.Join(one.Restore(filepath.Join(folder, "shard-1.backup")), two.Restore(filepath.Join(folder, "shard-2.backup")),
+		one.Start(), two.Start()))
 	r.dialogue(one).says("RAFT SHARD REJOIN", "CLUSTERDOWN.*", "RAFT SHARD REJOIN "+two.Addr(), "OK", "GET a", "2")
 	r.dialogue(two).says("RAFT SHARD REJOIN", "OK", "GET b", "3", "GET a", "MOVED 15495 "+one.Addr())
 }

@@ -17,7 +17,8 @@ const (
 	diskMax   = 600 << 20 // log and state of one node, after that
 )
 
-// TestAway keeps a node down while the log is truncated, and lets it catch up. Another one is killed while it receives the snapshot. The rest of the group continues meanwhile.
+// TestAway keeps a node down while the log is truncated, and lets it catch up. Another one is
+// killed while it receives the snapshot. The rest of the group continues meanwhile.
 func TestAway(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)

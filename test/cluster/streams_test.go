@@ -9,8 +9,9 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestStreamsAcrossNodes adds entries on one node. A client that reads with BLOCK gets all of them, on any node. Each entry goes to one
-// consumer of a group. When the quorum is lost, waiting clients get an error.
+// TestStreamsAcrossNodes adds entries on one node. A client that reads with BLOCK gets all of them,
+// on any node. Each entry goes to one consumer of a group. When the quorum is lost, waiting clients
+// get an error.
 func TestStreamsAcrossNodes(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -25,7 +26,8 @@ func TestStreamsAcrossNodes(t *testing.T) {
 	var readers, consumers []blocked
 	for i, n := range r.Nodes {
 		readers = append(readers, r.block(n, 1, "XREAD", "BLOCK", "0", "STREAMS", "s", "$")...)
-		consumers = append(consumers, r.block(n, 1, "XREADGROUP", "GROUP", "g", fmt.Sprint("c", i), "COUNT", "1", "BLOCK", "0", "STREAMS", "s", ">")...)
+		consumers = append(consumers, r.block(n, 1, "XREADGROUP", "GROUP", "g", fmt.Sprint("c", i), "COUNT", "1", "BLOCK", "0", "STREAMS",
+			"s", ">")...)
 	}
 	do(r.Nodes[1], "XADD", "s", "1", "a", "b")
 	for _, c := range readers {

@@ -8,7 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestRoles: INFO replication, ROLE, CLUSTER INFO and WAIT name the leader and the followers, on every node, and after the leadership has moved.
+// TestRoles: INFO replication, ROLE, CLUSTER INFO and WAIT name the leader and the followers, on
+// every node, and after the leadership has moved.
 func TestRoles(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -23,8 +24,8 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// TestPromotion: a follower leads after REPLICAOF NO ONE. Sentinel sends that in a transaction to the node that it has chosen, and then waits until
-// the node calls itself a master.
+// TestPromotion: a follower leads after REPLICAOF NO ONE. Sentinel sends that in a transaction to
+// the node that it has chosen, and then waits until the node calls itself a master.
 func TestPromotion(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -32,7 +33,9 @@ func TestPromotion(t *testing.T) {
 		c, err := wire.Dial(n.Addr(), askMax)
 		r.must(err)
 		defer c.Close()
-		for _, line := range []struct{ command, want string }{{"MULTI", "OK"}, {"SLAVEOF NO ONE", "QUEUED"}, {"CLIENT KILL TYPE pubsub", "QUEUED"}} {
+		for _, line := range []struct{ command, want string }{
+			{"MULTI", "OK"}, {"SLAVEOF NO ONE", "QUEUED"}, {"CLIENT KILL TYPE pubsub", "QUEUED"},
+		} {
 			reply, err := c.Do(strings.Fields(line.command)...)
 			r.must(err)
 			if reply.Text != line.want {
@@ -96,7 +99,8 @@ func (r *rig) waits() {
 	}
 }
 
-// TestConfigEverywhere changes a directive of the cluster on one node and finds it on all, after a restart too.
+// TestConfigEverywhere changes a directive of the cluster on one node and finds it on all, after a
+// restart too.
 func TestConfigEverywhere(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)

@@ -21,7 +21,8 @@ const (
 	pressesMax = 10               // of an element that moves
 )
 
-// browser is a headless Chromium, driven by its DevTools protocol over two pipes: JSON with a zero byte behind each message.
+// browser is a headless Chromium, driven by its DevTools protocol over two pipes: JSON with a zero
+// byte behind each message.
 type browser struct {
 	t   *testing.T
 	cmd *exec.Cmd
@@ -67,7 +68,8 @@ func open(t *testing.T) *browser {
 		t.Fatal(err)
 	}
 	b := &browser{t: t, out: out, waiting: map[int]chan message{}}
-	b.cmd = exec.Command(program, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--hide-scrollbars",
+	b.cmd = exec.Command(program, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
+		"--hide-scrollbars",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",
 		"--allow-pre-commit-input",                                                  // or the first click on a new page may be lost
 		"--disable-renderer-backgrounding", "--disable-background-timer-throttling", // nobody sees the page
@@ -125,7 +127,8 @@ func (b *browser) listen(in io.Reader) {
 			delete(b.waiting, m.ID)
 			answer <- m
 		}
-		if m.Method == "Runtime.exceptionThrown" || m.Method == "Log.entryAdded" && !strings.Contains(string(m.Params), "Failed to load resource") {
+		if m.Method == "Runtime.exceptionThrown" || m.Method == "Log.entryAdded" &&
+			!strings.Contains(string(m.Params), "Failed to load resource") {
 			b.problems = append(b.problems, string(m.Params))
 		}
 		b.mu.Unlock()
@@ -233,7 +236,8 @@ func (b *browser) visit(url string) {
 	b.do("Page.navigate", map[string]any{"url": url})
 }
 
-// resize sets the width of the page, as on a screen or a phone. It waits for the next frame, since the page sees the width only then.
+// resize sets the width of the page, as on a screen or a phone. It waits for the next frame, since
+// the page sees the width only then.
 func (b *browser) resize(width int, dark bool) {
 	b.t.Helper()
 	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false})
@@ -260,11 +264,14 @@ func (b *browser) click(expression string) {
 	b.clickWhile(expression, "0")
 }
 
-// clickWhile evaluates happens between the press and the release. If new content moves the element after its position was read, something else is pressed. Then the mouse is released over nothing, and the element is pressed again.
+// clickWhile evaluates happens between the press and the release. If new content moves the element
+// after its position was read, something else is pressed. Then the mouse is released over nothing,
+// and the element is pressed again.
 func (b *browser) clickWhile(expression, happens string) {
 	b.t.Helper()
 	for range pressesMax {
-		at, _ := b.eval(fmt.Sprintf(`(() => { const e = %s; e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); return [r.x + r.width / 2, r.y + r.height / 2]; })()`, expression)).([]any)
+		at, _ := b.eval(fmt.Sprintf(`(() => { const e = %s; e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); `+
+			`return [r.x + r.width / 2, r.y + r.height / 2]; })()`, expression)).([]any)
 		if len(at) != 2 {
 			b.t.Fatalf("%s has no place", expression)
 		}
@@ -312,7 +319,8 @@ func (b *browser) write(text string) {
 	b.do("Input.insertText", map[string]any{"text": text})
 }
 
-// screenshot saves a picture of the whole page where CONSOLE_PICTURES says, so that people can look at it.
+// screenshot saves a picture of the whole page where CONSOLE_PICTURES says, so that people can look
+// at it.
 func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("CONSOLE_PICTURES")
@@ -330,7 +338,8 @@ func (b *browser) screenshot(name string) {
 	}
 }
 
-// checkPage fails if a script failed, if the browser refused something, or if the page does not fit or cannot be read.
+// checkPage fails if a script failed, if the browser refused something, or if the page does not fit
+// or cannot be read.
 func (b *browser) checkPage(where string) {
 	b.t.Helper()
 	b.mu.Lock()
@@ -345,7 +354,8 @@ func (b *browser) checkPage(where string) {
 	}
 }
 
-// findLayoutProblems lists texts with less contrast than 4.5 to 1, edges of controls with less than 3 to 1, what is wider than the window, and short words of tables and lists that are broken.
+// findLayoutProblems lists texts with less contrast than 4.5 to 1, edges of controls with less than
+// 3 to 1, what is wider than the window, and short words of tables and lists that are broken.
 const findLayoutProblems = `(() => {
 	const found = new Set();
 	const rgb = text => (text.match(/[\d.]+/g) ?? [0, 0, 0, 0]).map(Number);

@@ -30,7 +30,8 @@ func start(t *testing.T, command, name string, args ...string) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := process.Start(command, port, t.TempDir(), startMax, append(args, "--node-name", name, "--metrics-port", strconv.Itoa(metrics))...)
+	s, err := process.Start(command, port, t.TempDir(), startMax, append(args, "--node-name", name, "--metrics-port",
+		strconv.Itoa(metrics))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +199,8 @@ func byMouse(b *browser, width int) {
 	b.sees("No key is named or matches confg:*.")
 }
 
-// byKeyboard does the same without a mouse, and looks whether the focus can be seen wherever it goes.
+// byKeyboard does the same without a mouse, and looks whether the focus can be seen wherever it
+// goes.
 func byKeyboard(b *browser, width int) {
 	b.t.Helper()
 	b.press("Escape", "1")
@@ -224,7 +226,8 @@ func byKeyboard(b *browser, width int) {
 	seen := map[any]bool{}
 	for range 25 {
 		b.press("Tab")
-		at, _ := b.eval(`(() => { const e = document.activeElement, s = getComputedStyle(e); return [e.tagName + e.id + e.innerText, parseFloat(s.outlineWidth) >= 2 && s.outlineStyle !== 'none' || e === document.body, e.checkVisibility()]; })()`).([]any)
+		at, _ := b.eval(`(() => { const e = document.activeElement, s = getComputedStyle(e); return [e.tagName + e.id + e.innerText, ` +
+			`parseFloat(s.outlineWidth) >= 2 && s.outlineStyle !== 'none' || e === document.body, e.checkVisibility()]; })()`).([]any)
 		if at[1] != true || at[2] != true {
 			b.t.Errorf("at %d the focus cannot be seen on %v", width, at[0])
 		}

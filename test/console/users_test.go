@@ -33,14 +33,16 @@ func (b *browser) logIn(user, password string) {
 	b.sees(user + ": change user")
 }
 
-// withUsers goes through a group of three whose default user is off, after the history of its keys has aged away.
+// withUsers goes through a group of three whose default user is off, after the history of its keys
+// has aged away.
 func withUsers(t *testing.T, b *browser, command string) {
 	first := start(t, command, "amsterdam1")
 	start(t, command, "amsterdam2", "--join", first.Addr)
 	c := start(t, command, "amsterdam3", "--join", first.Addr).dial(t)
 	c.awaits("OK", "ACL", "SETUSER", "boss", "on", ">b", "~*", "&*", "+@all")
 	for _, line := range []string{"AUTH boss b", "ACL SETUSER shop on >s ~shop:* +@read", "CLIENT SETNAME nightly_report",
-		"SET shop:motd welcome", "HSET shop:configuration:checkout:international currency EUR retries 3", "SET payroll 4711", "SET shop:visits 1",
+		"SET shop:motd welcome", "HSET shop:configuration:checkout:international currency EUR retries 3", "SET payroll 4711",
+		"SET shop:visits 1",
 		"CONFIG SET history-max-age 1000"} {
 		c.do(strings.Fields(line)...)
 	}
@@ -73,7 +75,8 @@ func withUsers(t *testing.T, b *browser, command string) {
 	for range 10 { // the charts adapt to each change of width without waiting for new samples
 		for _, width := range []int{800, 1280} {
 			b.resize(width, false)
-			if b.eval("[...document.querySelectorAll('.chart')].every(c => +c.firstChild.getAttribute('width') === c.clientWidth)") != true {
+			if b.eval("[...document.querySelectorAll('.chart')].every(c => +c.firstChild.getAttribute('width') === c.clientWidth)") !=
+				true {
 				t.Fatalf("at %d a chart is drawn for another width", width)
 			}
 		}

@@ -66,7 +66,8 @@ type Redis struct {
 // ErrNoRedis reports that redis-server is not installed.
 var ErrNoRedis = errors.New("corpus: redis-server is not installed")
 
-// StartRedis starts the installed redis-server, without persistence, on a socket in a directory of its own.
+// StartRedis starts the installed redis-server, without persistence, on a socket in a directory of
+// its own.
 func StartRedis() (*Redis, error) {
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
@@ -86,7 +87,8 @@ func StartRedis() (*Redis, error) {
 	if err := r.process.Start(); err != nil {
 		return nil, err
 	}
-	// The server prints a line when it is ready. After that the pipe need not be read, since the server writes little more.
+	// The server prints a line when it is ready. After that the pipe need not be read, since the
+	// server writes little more.
 	for scan := bufio.NewScanner(out); scan.Scan(); {
 		if strings.Contains(scan.Text(), "eady to accept connections") {
 			return r, nil

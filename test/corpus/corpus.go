@@ -1,4 +1,6 @@
-// Package corpus runs scripts of commands as a user would type them, with the replies that redis-cli would print. It runs them in process, against this server over TCP, or against a real Redis.
+// Package corpus runs scripts of commands as a user would type them, with the replies that
+// redis-cli would print. It runs them in process, against this server over TCP, or against a real
+// Redis.
 //
 //	# a comment
 //	> SET k v EX 100
@@ -11,7 +13,10 @@
 //	> REVISION INFO         # ours
 //	...
 //
-// Arguments are quoted as for redis-cli. A line of three dots matches the rest of a reply, and two integers with two dots between them match any integer in that range. "! proto 3" changes the protocol. "! advance" advances the time by milliseconds; an executor whose clock cannot be set stops reading the file there.
+// Arguments are quoted as for redis-cli. A line of three dots matches the rest of a reply, and two
+// integers with two dots between them match any integer in that range. "! proto 3" changes the
+// protocol. "! advance" advances the time by milliseconds; an executor whose clock cannot be set
+// stops reading the file there.
 package corpus
 
 import (
@@ -143,8 +148,8 @@ func (m Mismatch) String() string {
 	return fmt.Sprintf("%s:%d: %s\ngot\n%s\nwant\n%s", m.Path, m.Step.Line, m.Step.Text, m.Got, m.Step.Want)
 }
 
-// Run executes the script and returns the mismatches. With rewrite it replaces the expected replies by the actual ones, and Format returns the new
-// text.
+// Run executes the script and returns the mismatches. With rewrite it replaces the expected replies
+// by the actual ones, and Format returns the new text.
 func (f *File) Run(e Executor, rewrite bool) ([]Mismatch, error) {
 	var bad []Mismatch
 	_, foreign := e.(Foreign)

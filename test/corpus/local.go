@@ -19,8 +19,8 @@ import (
 // localStart is the log time at which a Local begins, in milliseconds.
 const localStart = 1_700_000_000_000
 
-// Local is an Executor in this process. It runs commands on a store in memory, without log, server or session. Of the session's commands it knows
-// only SELECT.
+// Local is an Executor in this process. It runs commands on a store in memory, without log, server
+// or session. Of the session's commands it knows only SELECT.
 type Local struct {
 	store   *mvcc.Store
 	space   *keyspace.Space
@@ -47,7 +47,8 @@ func NewLocal() (*Local, error) {
 // Close frees the memory.
 func (l *Local) Close() error { return l.store.Close() }
 
-// Advance advances log time, and revokes the shared leases that expire. On a server the leader does that.
+// Advance advances log time, and revokes the shared leases that expire. On a server the leader does
+// that.
 func (l *Local) Advance(millis int64) {
 	l.now += millis
 	argv := [][]byte{[]byte(command.RevokeDue)}

@@ -63,7 +63,8 @@ func readReply(r *bufio.Reader, depth int) (reply, error) {
 	return out, nil
 }
 
-// print returns the reply as redis-cli prints it on a terminal; lines after the first begin with prefix.
+// print returns the reply as redis-cli prints it on a terminal; lines after the first begin with
+// prefix.
 func (r reply) print(prefix string) string {
 	switch r.mark {
 	case '-':

@@ -9,7 +9,8 @@ import (
 
 var errQuote = errors.New("unbalanced quotes")
 
-// splitArgs splits a line into arguments by redis-cli's rules. A word that is "#" alone begins a comment.
+// splitArgs splits a line into arguments by redis-cli's rules. A word that is "#" alone begins a
+// comment.
 func splitArgs(line string) (args []string, comment string, err error) {
 	b := []byte(line)
 	for i := 0; ; {

@@ -126,7 +126,8 @@ func (tr *campaign) start(round int) *process.Server {
 	return srv
 }
 
-// restart starts the server after a kill. One time in three it kills the server again during the start, at a random moment.
+// restart starts the server after a kill. One time in three it kills the server again during the
+// start, at a random moment.
 func (tr *campaign) restart() *process.Server {
 	if tr.rng.IntN(3) == 0 {
 		srv, err := process.Launch(tr.command, tr.port, tr.dir)
@@ -149,8 +150,8 @@ func (tr *campaign) dial(srv *process.Server) *wire.Conn {
 	return c
 }
 
-// load writes on all connections until the target is reached, and kills the server in the middle of that. It returns when every client has
-// noticed.
+// load writes on all connections until the target is reached, and kills the server in the middle of
+// that. It returns when every client has noticed.
 func (tr *campaign) load(srv *process.Server, target int64) {
 	reached := make(chan struct{})
 	var once sync.Once
@@ -186,7 +187,8 @@ func (tr *campaign) load(srv *process.Server, target int64) {
 	}
 }
 
-// burst sends a pipeline of steps and reads their replies. It returns false if the connection has ended.
+// burst sends a pipeline of steps and reads their replies. It returns false if the connection has
+// ended.
 func (tr *campaign) burst(c *wire.Conn, j *journal, depth int) bool {
 	knownRevision := tr.highestRevision.Load() // read before the requests leave: a reply must not have a lower revision
 	for range depth {
@@ -236,7 +238,8 @@ func (tr *campaign) note(s step, r wire.Reply, knownRevision uint64) error {
 	return nil
 }
 
-// checkRevision checks a revision in a reply. It must not be below one that was known before the request.
+// checkRevision checks a revision in a reply. It must not be below one that was known before the
+// request.
 func (tr *campaign) checkRevision(r wire.Reply, knownRevision uint64) error {
 	if r.Kind != ':' || uint64(r.Int) < knownRevision {
 		return fmt.Errorf("REVISION = %s after %d", r, knownRevision)

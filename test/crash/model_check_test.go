@@ -2,7 +2,8 @@ package crash
 
 import "testing"
 
-// The checker must detect a server that loses writes, doubles them, brings them back or splits a transaction.
+// The checker must detect a server that loses writes, doubles them, brings them back or splits a
+// transaction.
 func TestChecker(t *testing.T) {
 	sets := func(pairs ...string) step { return step{cmds: [][]string{append([]string{"SET"}, pairs...)}} }
 	incr := step{cmds: [][]string{{"INCR", "c"}}}

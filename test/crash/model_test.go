@@ -34,7 +34,8 @@ func (s step) shared() bool { return s.cmds[0][0] == "INCR" && s.cmds[0][1] == s
 // model is what a connection's keys must hold. It is as simple as possible.
 type model map[string]string
 
-// apply executes one command and returns its reply as wire prints it, or "" if the model cannot know it.
+// apply executes one command and returns its reply as wire prints it, or "" if the model cannot
+// know it.
 func (m model) apply(cmd []string) string {
 	switch cmd[0] {
 	case "SET":
@@ -90,7 +91,8 @@ func newJournal(id int, revision bool) *journal {
 	return &journal{id: id, acked: model{}, touched: map[string]bool{}, revision: revision}
 }
 
-// next makes the next step. Mostly these are writes of numbered keys; the others can go wrong in other ways.
+// next makes the next step. Mostly these are writes of numbered keys; the others can go wrong in
+// other ways.
 func (j *journal) next() step {
 	j.number++
 	n := strconv.Itoa(j.number)
@@ -151,7 +153,8 @@ func (j *journal) sent(s step) {
 	j.pending = append(j.pending, s)
 }
 
-// acknowledge compares the replies to the oldest pending step with the model, and returns what is wrong.
+// acknowledge compares the replies to the oldest pending step with the model, and returns what is
+// wrong.
 func (j *journal) acknowledge(replies []wire.Reply) error {
 	s := j.pending[0]
 	j.pending = j.pending[1:]
@@ -176,9 +179,10 @@ func (j *journal) acknowledge(replies []wire.Reply) error {
 	return nil
 }
 
-// recovered finds the prefixes of the pending steps that explain the server's data, and continues from there. It returns the least and the
-// greatest number of INCRs of the shared counter that the connection can have made since the last recovery. If no prefix explains the data,
-// the error says why.
+// recovered finds the prefixes of the pending steps that explain the server's data, and continues
+// from there. It returns the least and the greatest number of INCRs of the shared counter that the
+// connection can have made since the last recovery. If no prefix explains the data, the error says
+// why.
 func (j *journal) recovered(lookup func(key string) (string, bool)) (lo, hi int, err error) {
 	try, shared := maps.Clone(j.acked), j.sharedOK
 	var found model
@@ -198,14 +202,16 @@ func (j *journal) recovered(lookup func(key string) (string, bool)) (lo, hi int,
 		}
 	}
 	if found == nil {
-		return 0, 0, fmt.Errorf("connection %d: no prefix of the %d unacknowledged steps explains %v", j.id, len(j.pending), j.differences(j.acked, lookup))
+		return 0, 0, fmt.Errorf("connection %d: no prefix of the %d unacknowledged steps explains %v",
+			j.id, len(j.pending), j.differences(j.acked, lookup))
 	}
 	j.acked, j.pending, j.sharedOK = found, nil, 0
 	clear(j.touched)
 	return lo, hi, nil
 }
 
-// differences compares the touched keys with the server's data, and returns at most ten differences.
+// differences compares the touched keys with the server's data, and returns at most ten
+// differences.
 func (j *journal) differences(want model, lookup func(string) (string, bool)) []string {
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(j.touched)) {

@@ -27,10 +27,12 @@ const (
 	listener                          // on the connection that subscribes: listener_test.go
 )
 
-// isInteractive reports whether the replies decide what is sent next, so that the command cannot be in a pipeline or a transaction.
+// isInteractive reports whether the replies decide what is sent next, so that the command cannot be
+// in a pipeline or a transaction.
 func (l comparison) isInteractive() bool { return l >= randomChoice }
 
-// nearMillis is how far apart two times may be. It is generous, since the machine may be busy; the times themselves differ by far more.
+// nearMillis is how far apart two times may be. It is generous, since the machine may be busy; the
+// times themselves differ by far more.
 const nearMillis = 10_000
 
 // same compares two replies to one command. Errors are always compared exactly.
@@ -61,8 +63,8 @@ func (l comparison) same(want, got wire.Reply) bool {
 	return false
 }
 
-// canon is a text that two replies share only if they are equal. A HyperLogLog keeps its last count in bytes of its value; that is a cache,
-// so it does not count.
+// canon is a text that two replies share only if they are equal. A HyperLogLog keeps its last count
+// in bytes of its value; that is a cache, so it does not count.
 func canon(r wire.Reply) string {
 	var b strings.Builder
 	appendCanon(&b, r)
@@ -90,7 +92,8 @@ func appendCanon(b *strings.Builder, r wire.Reply) {
 
 func isHLL(s string) bool { return len(s) >= 16 && strings.HasPrefix(s, "HYLL") }
 
-// chunks splits a reply into texts of width elements each. An element that is an array of that length is one chunk: RESP3 has pairs as arrays, while RESP2 has them flat.
+// chunks splits a reply into texts of width elements each. An element that is an array of that
+// length is one chunk: RESP3 has pairs as arrays, while RESP2 has them flat.
 func chunks(r wire.Reply, width int) []string {
 	if width > 1 && len(r.Elems) > 0 && len(r.Elems[0].Elems) == width {
 		width = 1
@@ -120,8 +123,9 @@ func sorted(s []string) []string {
 	return s
 }
 
-// tied compares arrays of [name, distance, ...] whose order is by distance: the distances must be equal in order. The names are compared
-// unless they share their distance with another, or stand last, where a COUNT may have cut a tie.
+// tied compares arrays of [name, distance, ...] whose order is by distance: the distances must be
+// equal in order. The names are compared unless they share their distance with another, or stand
+// last, where a COUNT may have cut a tie.
 func tied(want, got wire.Reply) bool {
 	if len(want.Elems) != len(got.Elems) {
 		return false

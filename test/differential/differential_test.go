@@ -42,10 +42,12 @@ var (
 	server   = flag.String("server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 )
 
-// TestDifferential checks that a client cannot tell this server from Redis, except where docs/compatibility.md says so.
+// TestDifferential checks that a client cannot tell this server from Redis, except where
+// docs/compatibility.md says so.
 func TestDifferential(t *testing.T) { runDifferential(t, *only) }
 
-// TestDifferentialScripts runs scripts separately: they change every type, and may hide in a string a difference that known_test.go allows elsewhere, such as a score of -0.
+// TestDifferentialScripts runs scripts separately: they change every type, and may hide in a string
+// a difference that known_test.go allows elsewhere, such as a score of -0.
 func TestDifferentialScripts(t *testing.T) {
 	if *only != "" {
 		t.Skip("-families asks for others")
@@ -56,7 +58,8 @@ func TestDifferentialScripts(t *testing.T) {
 	runDifferential(t, familyScripts)
 }
 
-// TestDifferentialBackground is the short form of a run in which small requests run in the background like large ones.
+// TestDifferentialBackground is the short form of a run in which small requests run in the
+// background like large ones.
 func TestDifferentialBackground(t *testing.T) {
 	needRedis(t)
 	if *server != "redoubt" || *commands > 0 || *against != "redis-server" {
@@ -96,7 +99,8 @@ func runDifferential(t *testing.T, families string) {
 	}
 }
 
-// TestScoresAfterSort: ZSCAN may format a score differently from Redis once SORT has read the sorted set, but the value must be the same.
+// TestScoresAfterSort: ZSCAN may format a score differently from Redis once SORT has read the
+// sorted set, but the value must be the same.
 func TestScoresAfterSort(t *testing.T) {
 	p := emptyPair(t)
 	scan := call{args: []string{"ZSCAN", "z", "0"}}
@@ -118,11 +122,13 @@ func TestScoresAfterSort(t *testing.T) {
 	}
 }
 
-// TestDumpAfterSort: a dump has the encoding that SORT left, which differs. That is no finding after the servers have exchanged their dumps.
+// TestDumpAfterSort: a dump has the encoding that SORT left, which differs. That is no finding
+// after the servers have exchanged their dumps.
 func TestDumpAfterSort(t *testing.T) {
 	p := emptyPair(t)
 	// With the lower limit RESTORE keeps the encoding of either dump.
-	if _, err := p.both([]string{"ZADD", "z", "1", "m"}, []string{"SORT", "z", "ALPHA"}, []string{"CONFIG", "SET", "zset-max-listpack-value", "0"}); err != nil {
+	if _, err := p.both([]string{"ZADD", "z", "1", "m"}, []string{"SORT", "z", "ALPHA"},
+		[]string{"CONFIG", "SET", "zset-max-listpack-value", "0"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, wrong, err := p.exchange(call{args: []string{"DUMP", "z"}}); wrong != "" || err != nil {
@@ -154,7 +160,8 @@ func needRedis(t *testing.T) {
 	}
 }
 
-// deck returns the commands of the requested families that both servers know. It logs those that it skips.
+// deck returns the commands of the requested families that both servers know. It logs those that it
+// skips.
 func (p *pair) deck(t *testing.T) deck {
 	t.Helper()
 	wanted := strings.FieldsFunc(p.families, func(r rune) bool { return r == ',' })
@@ -173,7 +180,9 @@ func (p *pair) deck(t *testing.T) deck {
 	}
 	p.known = nil
 	for _, x := range allDifferences() {
-		if (x.of == 0 || x.of&p.peer != 0) && (x.family == "" || slices.ContainsFunc(of, func(f family) bool { return f.name == x.family })) {
+		if (x.of == 0 || x.of&p.peer != 0) && (x.family == "" || slices.ContainsFunc(of, func(f family) bool {
+			return f.name == x.family
+		})) {
 			p.known = append(p.known, x)
 		}
 	}
@@ -223,7 +232,8 @@ func (p *pair) epochs(t *testing.T, d deck, r run) {
 		if f != nil && !*small {
 			t.Errorf("seed %d, epoch %d: %s: %s\n  redis: %s\n  here:  %s", seed, e, line(f.call.args), f.what, f.want, f.got)
 		} else if f != nil {
-			t.Logf("seed %d, epoch %d, before it is made small: step %d, %s: %s\n  redis: %s\n  here:  %s", seed, e, f.at, line(f.call.args), f.what, f.want, f.got)
+			t.Logf("seed %d, epoch %d, before it is made small: step %d, %s: %s\n  redis: %s\n  here:  %s",
+				seed, e, f.at, line(f.call.args), f.what, f.want, f.got)
 			small, f := p.shrink(how, script, f)
 			t.Fatal(p.report(seed, e, how, len(script), small, f))
 		}
@@ -241,7 +251,8 @@ func (p *pair) report(seed, epoch uint64, how setting, steps int, small []step, 
 	if f.call.args != nil {
 		fmt.Fprintf(&b, "%s: ", line(f.call.args))
 	}
-	fmt.Fprintf(&b, "%s\n  redis: %s\n  here:  %s\n\nagain: go test ./test/differential -v -args -seed %d -epoch %d", f.what, f.want, f.got, seed, epoch)
+	fmt.Fprintf(&b, "%s\n  redis: %s\n  here:  %s\n\nagain: go test ./test/differential -v -args -seed %d -epoch %d",
+		f.what, f.want, f.got, seed, epoch)
 	if p.families != "" {
 		fmt.Fprintf(&b, " -families %s", p.families)
 	}

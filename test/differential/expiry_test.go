@@ -1,6 +1,7 @@
 package differential
 
-// This file tests keys that expire during a run: it sets a deadline of a few milliseconds, and waits until it has passed on both servers.
+// This file tests keys that expire during a run: it sets a deadline of a few milliseconds, and
+// waits until it has passed on both servers.
 
 import (
 	"fmt"
@@ -39,7 +40,8 @@ func (p *pair) awaitExpiry(key string) (wrong string, err error) {
 			return "", err
 		}
 		near := func(r wire.Reply) bool { return r.Int >= 0 && r.Int <= shortTTLMax }
-		if !near(left[0][0]) && !near(left[1][0]) && left[0][0].Int != -1 && left[0][0].Int == left[1][0].Int && left[0][1].Int == left[1][1].Int {
+		if !near(left[0][0]) && !near(left[1][0]) && left[0][0].Int != -1 && left[0][0].Int == left[1][0].Int &&
+			left[0][1].Int == left[1][1].Int {
 			return "", nil // gone, from both
 		}
 		if left[0][0].Int == -1 && left[1][0].Int == -1 || left[0][0].Int > shortTTLMax && left[1][0].Int > shortTTLMax {
@@ -62,7 +64,8 @@ func (p *pair) runWatchedExpiring(c call) (want, got wire.Reply, wrong string, e
 	if !equal.same(replies[0][0], replies[1][0]) {
 		return replies[0][0], replies[1][0], "replies differ", nil
 	}
-	watchedAfterExpiry := replies[0][0].Int == 1 && (replies[0][2].Int <= 0 || replies[1][2].Int <= 0) // WATCH may have arrived after the deadline
+	// WATCH may have arrived after the deadline
+	watchedAfterExpiry := replies[0][0].Int == 1 && (replies[0][2].Int <= 0 || replies[1][2].Int <= 0)
 	if wrong, err = p.awaitExpiry(key); wrong != "" || err != nil {
 		return want, got, wrong, err
 	}

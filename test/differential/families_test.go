@@ -12,7 +12,8 @@ type command struct {
 	weight       int        // relative frequency within its family; 0 means 4
 	neverMutated bool
 	notInMulti   bool // for commands that affect the connection
-	// notWhenWatched names a row of known_test.go. If it is set, the command is not sent between WATCH and EXEC, because Redis may see a change where this server sees none.
+	// notWhenWatched names a row of known_test.go. If it is set, the command is not sent between
+	// WATCH and EXEC, because Redis may see a change where this server sees none.
 	notWhenWatched string
 
 	name   string // "OBJECT ENCODING", from line
@@ -54,5 +55,6 @@ func families() []family {
 }
 
 func container(name string) bool {
-	return slices.Contains([]string{"OBJECT", "MEMORY", "CLIENT", "CONFIG", "COMMAND", "SLOWLOG", "LATENCY", "PUBSUB", "XINFO", "XGROUP"}, name)
+	return slices.Contains([]string{"OBJECT", "MEMORY", "CLIENT", "CONFIG", "COMMAND", "SLOWLOG", "LATENCY", "PUBSUB", "XINFO", "XGROUP"},
+		name)
 }

@@ -14,7 +14,8 @@ var genericCommands = []command{
 	{line: "OBJECT ENCODING key", weight: 8},
 	{line: "OBJECT FREQ key", comparison: shape, weight: 1}, // the counter is probabilistic
 	{line: "OBJECT IDLETIME key", comparison: near, weight: 2},
-	{line: "OBJECT REFCOUNT key", comparison: shape, weight: 2}, // Redis counts a transaction that holds the value, and a copy is not shared
+	// Redis counts a transaction that holds the value, and a copy is not shared
+	{line: "OBJECT REFCOUNT key", comparison: shape, weight: 2},
 	{line: "OBJECT HELP", weight: 1, notInMulti: true},
 	{line: "MEMORY USAGE key [ SAMPLES count ]", comparison: shape, weight: 2},
 	{line: "KEYS pattern", comparison: unordered},
@@ -48,8 +49,9 @@ var expireCommands = []command{
 	{line: "RESTORE key moment payload REPLACE", comparison: expiring, weight: 1, neverMutated: true},
 }
 
-// transactionCommands are those outside of a transaction, where most of them are errors. Whole transactions are made by a function of their
-// own, and while WATCH lasts there is nothing but them.
+// transactionCommands are those outside of a transaction, where most of them are errors. Whole
+// transactions are made by a function of their own, and while WATCH lasts there is nothing but
+// them.
 var transactionCommands = []command{
 	{line: "EXEC", weight: 1, notInMulti: true, neverMutated: true},
 	{line: "DISCARD", weight: 1, notInMulti: true, neverMutated: true},

@@ -115,7 +115,8 @@ func (g *generator) emit(dst []string, n *node) []string {
 	return dst
 }
 
-// times returns a repeat count. It is usually small, and occasionally large enough to change the encoding of a collection.
+// times returns a repeat count. It is usually small, and occasionally large enough to change the
+// encoding of a collection.
 func (g *generator) times(more byte) int {
 	n := 1
 	switch {

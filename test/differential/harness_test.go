@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestDifferencesAreDocumented checks that every difference that the harness allows is documented for users.
+// TestDifferencesAreDocumented checks that every difference that the harness allows is documented
+// for users.
 func TestDifferencesAreDocumented(t *testing.T) {
 	var page []byte
 	for _, name := range []string{"compatibility.md", "corner-cases.md"} {
@@ -30,7 +31,9 @@ func TestDifferencesAreDocumented(t *testing.T) {
 	}
 	for _, f := range families() {
 		for _, c := range f.commands {
-			if c.notWhenWatched != "" && !slices.ContainsFunc(allDifferences(), func(d difference) bool { return d.row == c.notWhenWatched }) {
+			if c.notWhenWatched != "" && !slices.ContainsFunc(allDifferences(), func(d difference) bool {
+				return d.row == c.notWhenWatched
+			}) {
 				t.Errorf("%s is kept from transactions for %q, which is no row of differences", c.line, c.notWhenWatched)
 			}
 		}
@@ -57,7 +60,8 @@ var unsentCommands = map[string]string{
 	"slaveof": "Redis' replication", "failover": "Redis' replication",
 }
 
-// TestTablesAreComplete: every command of Redis in these groups is in a table or named with a reason.
+// TestTablesAreComplete: every command of Redis in these groups is in a table or named with a
+// reason.
 func TestTablesAreComplete(t *testing.T) {
 	s := startReal(t)
 	sent := map[string]bool{"multi": true}
@@ -107,7 +111,8 @@ func TestScriptsFollowFromTheSeed(t *testing.T) {
 		}
 		return out
 	}
-	if !reflect.DeepEqual(words(5, 3), words(5, 3)) || reflect.DeepEqual(words(5, 3), words(5, 4)) || reflect.DeepEqual(words(5, 3), words(6, 3)) {
+	if !reflect.DeepEqual(words(5, 3), words(5, 3)) || reflect.DeepEqual(words(5, 3), words(5, 4)) ||
+		reflect.DeepEqual(words(5, 3), words(6, 3)) {
 		t.Error("scripts do not follow from seed and epoch")
 	}
 }
@@ -159,7 +164,8 @@ func array(elems ...wire.Reply) wire.Reply { return wire.Reply{Kind: '*', Elems:
 
 func number(n int64) wire.Reply { return wire.Reply{Kind: ':', Int: n, Text: strconv.FormatInt(n, 10)} }
 
-// TestComparisons checks that each comparison accepts the differences that it is meant for, and no others.
+// TestComparisons checks that each comparison accepts the differences that it is meant for, and no
+// others.
 func TestComparisons(t *testing.T) {
 	a, b, c := bulk("a"), bulk("b"), bulk("c")
 	failed := wire.Reply{Kind: '-', Text: "ERR x"}
@@ -185,8 +191,10 @@ func TestComparisons(t *testing.T) {
 		{near, number(100_000), number(300_000), false},
 		{near, number(-1), number(-2), false},
 		{near, number(-1), number(1), false},
-		{ties, array(array(a, bulk("1")), array(b, bulk("1")), array(c, bulk("2"))), array(array(b, bulk("1")), array(a, bulk("1")), array(c, bulk("2"))), true},
-		{ties, array(array(a, bulk("1")), array(b, bulk("2")), array(c, bulk("3"))), array(array(b, bulk("1")), array(a, bulk("2")), array(c, bulk("3"))), false},
+		{ties, array(array(a, bulk("1")), array(b, bulk("1")), array(c, bulk("2"))), array(array(b, bulk("1")), array(a, bulk("1")),
+			array(c, bulk("2"))), true},
+		{ties, array(array(a, bulk("1")), array(b, bulk("2")), array(c, bulk("3"))), array(array(b, bulk("1")), array(a, bulk("2")),
+			array(c, bulk("3"))), false},
 		{shape, array(a), array(b, c), true},
 		{shape, array(a), failed, false},
 	} {

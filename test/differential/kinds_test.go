@@ -22,7 +22,8 @@ var (
 		"cached": {"c1", "c2"}, // PFCOUNT caches its result in these keys in Redis; only commands of this family use them
 	}
 	sharedKeys = []string{"k1", "k2", "", "bin\x00\xff\r\n", "a*[b]?{c}"}
-	// wrongTypeKeys are the keys that a command of another type may get. Keys with special rules are not among them.
+	// wrongTypeKeys are the keys that a command of another type may get. Keys with special rules
+	// are not among them.
 	wrongTypeKeys = []string{"s1", "s2", "b1", "h1", "h2", "l1", "l2", "t1", "t2", "z1", "z2", "g1"}
 	anyKeys       = append(append([]string{"s3", "b2", "h3", "l3", "t3", "z3", "g2", "p1", "p2"}, wrongTypeKeys...), sharedKeys...)
 )
@@ -70,7 +71,8 @@ var kinds = map[string]func(*generator) []string{
 	"zset": typed("zset"), "lexset": typed("lexset"), "geo": typed("geo"), "hll": typed("hll"), "cached": typed("cached"),
 	"stream": typed("stream"), "newid": single(newEntryID), "entryid": single(entryID), "rangeid": single(rangeID),
 	"reads":  between(0, 9, "-1", "-2", "x"),
-	"readid": single(entryIDOr("$")), "groupid": single(entryIDOr(">")), "group": from("g", "g", "gg", "g g", ""), "consumer": from("a", "b", "", "a\x00"),
+	"readid": single(entryIDOr("$")), "groupid": single(entryIDOr(">")), "group": from("g", "g", "gg", "g g", ""),
+	"consumer": from("a", "b", "", "a\x00"),
 	"zsource": func(g *generator) []string { // what the commands on several sorted sets take
 		if g.oneIn(5) {
 			return typed("set")(g)
@@ -79,34 +81,41 @@ var kinds = map[string]func(*generator) []string{
 	},
 	"sortable": func(g *generator) []string { return typed(g.one("list", "set", "zset"))(g) },
 
-	"name":      from("me", "you", "", "a b", "\xff"),
-	"nobody":    from("nobody"),
-	"stranger":  from("0", "-1", "999999999", "9223372036854775807", "x"), // an id that no client has
-	"channel":   from("ch1", "ch2", "ch3", "other", "\x00"),               // none without a name: rowChannel
-	"channels":  from("ch*", "ch[12]", "?h?", "ch1", "", "o?her"),
-	"directive": from("hash-max-listpack-entries", "hash-max-ziplist-*", "set-max-*", "zset-max-listpack-value", "list-*", "hll-sparse-max-bytes", "none", "", "slowlog-max-len"),
+	"name":     from("me", "you", "", "a b", "\xff"),
+	"nobody":   from("nobody"),
+	"stranger": from("0", "-1", "999999999", "9223372036854775807", "x"), // an id that no client has
+	"channel":  from("ch1", "ch2", "ch3", "other", "\x00"),               // none without a name: rowChannel
+	"channels": from("ch*", "ch[12]", "?h?", "ch1", "", "o?her"),
+	"directive": from("hash-max-listpack-entries", "hash-max-ziplist-*", "set-max-*", "zset-max-listpack-value", "list-*",
+		"hll-sparse-max-bytes", "none", "", "slowlog-max-len"),
 	"threshold": threshold,
 	"another":   func(g *generator) []string { return g.another() },
 
 	"script": single(scriptText), "luaerror": single(luaError),
-	"sha": from("e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "ffffffffffffffffffffffffffffffffffffffff", "FF", ""), // the first is of "return 1"
+	// the first is of "return 1"
+	"sha": from("e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "ffffffffffffffffffffffffffffffffffffffff", "FF", ""),
 
 	"value": single(value), "member": single(member), "field": single(field),
 	"little": from("1", "2", "a", "", "1", "2", "a"),
-	"digest": from("65cd25028f98f158", "FB95A7322F5DA314", "e6c632b61e964e1f", "2d06800538d394c2", "zzzzzzzzzzzzzzzz"), // digests of the values of "little", and others
+	// digests of the values of "little", and others
+	"digest": from("65cd25028f98f158", "FB95A7322F5DA314", "e6c632b61e964e1f", "2d06800538d394c2", "zzzzzzzzzzzzzzzz"),
 
 	"int": single(integer), "float": single(float), "score": single(score),
-	"weight": between(-9, 9, "0.5", "-2.25", "3.14159", "1e20", "inf", "x"), // scores without -0, which a script could hide in a string: see rowZero
+	// scores without -0, which a script could hide in a string: see rowZero
+	"weight": between(-9, 9, "0.5", "-2.25", "3.14159", "1e20", "inf", "x"),
 	"index":  between(-12, 12, "100", "-100", "9223372036854775807", "-9223372036854775808", "x", ""),
 	"count":  between(0, 6, "-1", "-3", "100", "9223372036854775807", "-9223372036854775808", "x", ""),
-	// a count decides between distinct and repeated elements by its sign; none asks for a billion of the latter
+	// a count decides between distinct and repeated elements by its sign; none asks for a billion
+	// of the latter
 	"signed": between(-6, 6, "30", "-30", "9223372036854775807", "-9223372036854775808", "x"),
 	"db":     from("0", "0", "0", "1", "1", "2", "0", "1", "-1", "16", "x"),
-	"odd": from("", "x", "-1", "0", "00", "+1", " 1", "1 ", "-0", "1.5", "1e3", "0x10", "nan", "inf", "-inf", "(1", "[a", "+", "-", "*", "\x00",
+	"odd": from("", "x", "-1", "0", "00", "+1", " 1", "1 ", "-0", "1.5", "1e3", "0x10", "nan", "inf", "-inf", "(1", "[a", "+", "-", "*",
+		"\x00",
 		"4294967296", "9223372036854775807", "9223372036854775808", "-9223372036854775808", "-9223372036854775809", "18446744073709551616",
 		"NX", "XX", "GET", "GT", "LT", "COUNT", "LIMIT", "WITHSCORES", "MATCH", "STORE", "BY", "#", strings.Repeat("9", 40)),
 
-	// Times have passed or are days away, so that nothing expires during a comparison, and no two times coincide by chance.
+	// Times have passed or are days away, so that nothing expires during a comparison, and no two
+	// times coincide by chance.
 	"moment":  between(1, 20), // for deadlines that the test waits for
 	"seconds": between(200_000, 100_000_000, "0", "-1", "9223372036854775", "9223372036854775807", "-9223372036854775808", "x", "1.5"),
 	"millis":  between(200_000_000, 100_000_000_000, "0", "-1", "9223372036854775807", "-9223372036854775808", "x", "1.5"),
@@ -143,10 +152,11 @@ var kinds = map[string]func(*generator) []string{
 		return out
 	},
 
-	"pattern": from("*", "*", "?", "??", "*1", "h*", "[a-c]", "[^a]*", "k?", "", "a*", "\\*", "[", "*[0-9]", "f[12]", "s1", "*\x00*", "a\\*\\[b]?{c}"),
-	"cursor":  from("0", "0", "0", "0", "0", "0", "0", "0", "0", "x", "-1", "", "18446744073709551616"),
-	"scans":   between(1, 20, "0", "-1", "x", "1000"),
-	"type":    from("string", "list", "set", "zset", "hash", "stream", "nope", "STRING"),
+	"pattern": from("*", "*", "?", "??", "*1", "h*", "[a-c]", "[^a]*", "k?", "", "a*", "\\*", "[", "*[0-9]", "f[12]", "s1", "*\x00*",
+		"a\\*\\[b]?{c}"),
+	"cursor": from("0", "0", "0", "0", "0", "0", "0", "0", "0", "x", "-1", "", "18446744073709551616"),
+	"scans":  between(1, 20, "0", "-1", "x", "1000"),
+	"type":   from("string", "list", "set", "zset", "hash", "stream", "nope", "STRING"),
 
 	"lon":    single(func(g *generator) string { return coordinate(g, 179, "180", "-180", "180.1", "x", "nan") }),
 	"lat":    single(func(g *generator) string { return coordinate(g, 84, "85.05112878", "-85.05112878", "85.06", "x", "") }),
@@ -158,7 +168,8 @@ var kinds = map[string]func(*generator) []string{
 	"payload": single(payload),
 }
 
-// threshold picks a directive that affects encodings or something else that can be compared, and a value for it.
+// threshold picks a directive that affects encodings or something else that can be compared, and a
+// value for it.
 func threshold(g *generator) []string {
 	entries := []string{"0", "1", "4", "8", "16", "16", "64", "512", "-1", "x", "", "1k"}
 	switch g.IntN(10) {
@@ -173,7 +184,8 @@ func threshold(g *generator) []string {
 	case 4:
 		return []string{"hll-sparse-max-bytes", g.one("0", "100", "3000", "16000", "-1", "x")}
 	case 5:
-		return []string{"maxmemory-policy", g.one("noeviction", "allkeys-lru", "volatile-lru", "volatile-ttl", "x")} // no LFU: after a switch, Redis reads LRU data as LFU data
+		// no LFU: after a switch, Redis reads LRU data as LFU data
+		return []string{"maxmemory-policy", g.one("noeviction", "allkeys-lru", "volatile-lru", "volatile-ttl", "x")}
 	case 6:
 		return []string{g.one("slowlog-max-len", "none", ""), g.one("128", "-1", "x")}
 	}
@@ -212,7 +224,8 @@ func member(g *generator) string {
 	case n < 85:
 		return strconv.Itoa(g.IntN(24) - 4)
 	case n < 88:
-		return g.one("1.5", "-0", "007", "+1", " 1", "9223372036854775807", "-9223372036854775808", "9223372036854775808", "32768", "2147483648")
+		return g.one("1.5", "-0", "007", "+1", " 1", "9223372036854775807", "-9223372036854775808", "9223372036854775808", "32768",
+			"2147483648")
 	case n < 91:
 		return g.one("", "\x00", "\xff\xfe", "A", "a b", "aa", "ab", "\r\n")
 	case n < 93:
@@ -252,12 +265,14 @@ func float(g *generator) string {
 	case 2:
 		return strconv.FormatFloat(g.NormFloat64()*1e10, 'e', g.IntN(22), 64)
 	case 3:
-		return g.one("0.1", "0.5", "-.25", "1e3", "1E-3", "+7.", "1e-18", "5e-18", "inf", "-inf", "nan", "0x1.8p1", "1e400", ".e1", "3.0e2", "-0")
+		return g.one("0.1", "0.5", "-.25", "1e3", "1E-3", "+7.", "1e-18", "5e-18", "inf", "-inf", "nan", "0x1.8p1", "1e400", ".e1",
+			"3.0e2", "-0")
 	}
 	return strconv.Itoa(g.IntN(100)) + "." + strconv.Itoa(g.IntN(1000))
 }
 
-// score usually picks one of a few scores, so that ranks tie. None is denormal: parsing one leaves ERANGE in errno in Redis, which makes the next SORT fail.
+// score usually picks one of a few scores, so that ranks tie. None is denormal: parsing one leaves
+// ERANGE in errno in Redis, which makes the next SORT fail.
 func score(g *generator) string {
 	switch n := g.IntN(100); {
 	case n < 60:

@@ -15,9 +15,11 @@ type difference struct {
 	row    string // the exact text of the first column there
 	why    string // what this harness does about it
 	family string // the only family in which it is allowed; empty means all
-	// covers reports whether a pair of replies is this difference. If it is nil, the generator makes no command that would show it.
+	// covers reports whether a pair of replies is this difference. If it is nil, the generator
+	// makes no command that would show it.
 	covers func(args []string, want, got wire.Reply) bool
-	// avoids reports whether a command would cause this difference in the data. Such a command is not sent.
+	// avoids reports whether a command would cause this difference in the data. Such a command is
+	// not sent.
 	avoids func(args []string) bool
 	of     peer // the servers that have this difference; 0 means all
 }
@@ -89,11 +91,13 @@ var differences = []difference{
 		}},
 	{row: rowLater, family: "streams", why: "XREAD knows + as an id",
 		covers: func(args []string, want, _ wire.Reply) bool {
-			return strings.EqualFold(args[0], "XREAD") && slices.Contains(args, "+") && want.Text == "ERR Invalid stream ID specified as stream command argument"
+			return strings.EqualFold(args[0], "XREAD") && slices.Contains(args, "+") &&
+				want.Text == "ERR Invalid stream ID specified as stream command argument"
 		}},
 	{row: rowLater, why: "one argument too many is a syntax error where a later version takes one",
 		covers: func(args []string, want, got wire.Reply) bool {
-			if len(args) == 6 && strings.EqualFold(args[0], "COMMAND") && want.Text == "ERR Invalid number of arguments specified for command" {
+			if len(args) == 6 && strings.EqualFold(args[0], "COMMAND") &&
+				want.Text == "ERR Invalid number of arguments specified for command" {
 				args = args[2:]
 			} else if !strings.HasPrefix(want.Text, "ERR wrong number of arguments") || got.Text != "ERR syntax error" {
 				return false
@@ -112,13 +116,16 @@ var differences = []difference{
 		}},
 	{row: rowCount, why: "its result is masked where it is kept there, and nothing else reads those keys; not between WATCH and EXEC"},
 	{row: rowSession, why: "such commands are not put into transactions (alone)"},
-	{row: rowExpired, why: "nothing expires while it is looked at, but what is set with a deadline in the past is counted there for a moment",
+	{row: rowExpired, why: "nothing expires while it is looked at, but what is set with a deadline in the past is counted there " +
+		"for a moment",
 		covers: func(args []string, want, got wire.Reply) bool {
 			return strings.EqualFold(args[0], "DBSIZE") && want.Kind == ':' && got.Kind == ':' && got.Int < want.Int
 		}},
 }
 
-// collatedAlike reports whether two replies of SORT ALPHA differ only in the order of elements that are equal for strcoll, which stops at a zero byte. The values from GET do not show which elements those are, so with GET the order is not compared at all.
+// collatedAlike reports whether two replies of SORT ALPHA differ only in the order of elements that
+// are equal for strcoll, which stops at a zero byte. The values from GET do not show which elements
+// those are, so with GET the order is not compared at all.
 func collatedAlike(args []string, want, got wire.Reply) bool {
 	has := func(word string) bool {
 		return slices.ContainsFunc(args, func(a string) bool { return strings.EqualFold(a, word) })
@@ -169,7 +176,8 @@ func mapScores(r wire.Reply, f func(wire.Reply) wire.Reply) wire.Reply {
 	return r
 }
 
-// inOneNotation is the number as strconv writes it: 138397933716505024 and 1.3839793371650502e+17 are the same.
+// inOneNotation is the number as strconv writes it: 138397933716505024 and 1.3839793371650502e+17
+// are the same.
 func inOneNotation(r wire.Reply) wire.Reply {
 	if n, err := strconv.ParseFloat(r.Text, 64); err == nil {
 		r.Text = strconv.FormatFloat(n, 'g', -1, 64)

@@ -13,7 +13,8 @@ import (
 
 const rowConsumer = "a consumer that reads or claims nothing"
 
-// laterDifferences are those to Redis 7.4, Redis 8 and Valkey 9. Most are changes of theirs since Redis 7.0, whose replies clients still get here.
+// laterDifferences are those to Redis 7.4, Redis 8 and Valkey 9. Most are changes of theirs since
+// Redis 7.0, whose replies clients still get here.
 var laterDifferences = []difference{
 	{of: later, row: rowConsumer, why: "the consumer is created first"},
 	{of: later, row: "the notation of scores and coordinates", why: "they are compared as numbers", covers: sameNumbers},
@@ -24,7 +25,8 @@ var laterDifferences = []difference{
 	{of: later, row: "fields of XINFO", why: "those that differ are left out", covers: func(args []string, want, got wire.Reply) bool {
 		return named(args, "XINFO") && canon(commonInfo(want)) == canon(commonInfo(got))
 	}},
-	{of: later, row: "the wording of errors and of HELP", why: "the errors of reworded may differ, and so may all help", covers: isReworded},
+	{of: later, row: "the wording of errors and of HELP", why: "the errors of reworded may differ, and so may all help",
+		covers: isReworded},
 	{of: later, row: "arguments that later versions refuse", why: "an error there may be a result here, or the command is not sent",
 		covers: func(args []string, want, got wire.Reply) bool {
 			return want.Text == "ERR invalid cursor" && has(args, "", "-1") || strings.HasPrefix(want.Text, "ERR unknown type name") ||
@@ -46,12 +48,16 @@ var laterDifferences = []difference{
 	{of: later, row: "a client that waits for several keys, when one request fills more of them", why: "clients wait for one key"},
 	{of: later, row: "PUBLISH to a channel that the same client hears", why: "the order of reply and message is not compared",
 		covers: func(args []string, want, got wire.Reply) bool {
-			return named(args, "PUBLISH", "SPUBLISH") && want.Kind == '$' && slices.Equal(sorted(strings.Split(want.Text, "\n")), sorted(strings.Split(got.Text, "\n")))
+			return named(args, "PUBLISH", "SPUBLISH") && want.Kind == '$' &&
+				slices.Equal(sorted(strings.Split(want.Text, "\n")), sorted(strings.Split(got.Text, "\n")))
 		}},
-	{of: later, row: "numbers between a script and its commands", why: "scripts that pass such numbers or read scores are not sent", avoids: func(args []string) bool {
-		return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && otherNotation.MatchString(a) })
+	{of: later, row: "numbers between a script and its commands", why: "scripts that pass such numbers or read scores are not sent",
+		avoids: func(args []string) bool {
+			return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && otherNotation.MatchString(a) })
+		}},
+	{of: redis74 | redis8, row: "a wrong password in a pipeline", why: "AUTH is not sent", avoids: func(args []string) bool {
+		return has(args, "AUTH")
 	}},
-	{of: redis74 | redis8, row: "a wrong password in a pipeline", why: "AUTH is not sent", avoids: func(args []string) bool { return has(args, "AUTH") }},
 	{of: redis8, row: "options of streams that Redis 8 refuses", why: "no option is sent twice", avoids: func(args []string) bool {
 		return named(args, "XCFGSET") && len(args) > 6
 	}},
@@ -63,20 +69,25 @@ var laterDifferences = []difference{
 			return named(args, "SORT", "SORT_RO") && strings.HasPrefix(want.Text, "ERR One or more scores")
 		},
 		avoids: func(args []string) bool { return named(args, "SORT") && has(args, "STORE") && !has(args, "ALPHA") }},
-	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared, and no value or field is given such a deadline", avoids: setsElapsedDeadline},
+	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared, and no value or field is given such a deadline",
+		avoids: setsElapsedDeadline},
 	{of: valkey9, row: "BITCOUNT with a start and no end", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
 		return named(args, "BITCOUNT") && len(args) == 3 && got.Text == "ERR syntax error"
 	}},
-	{of: valkey9, row: "GETEX of a missing key with a wrong time", why: "it is an error there", covers: func(args []string, want, got wire.Reply) bool {
+	{of: valkey9, row: "GETEX of a missing key with a wrong time", why: "it is an error there", covers: func(
+		args []string, want, got wire.Reply,
+	) bool {
 		return named(args, "GETEX") && strings.HasPrefix(want.Text, "ERR ") && (got.Nil || strings.HasPrefix(got.Text, "WRONGTYPE"))
 	}},
 	{of: valkey9, row: "MULTI or WATCH inside MULTI", why: "they are not sent"},
 	{of: valkey9, row: "events of MSETEX", why: "it is sent without a time", avoids: func(args []string) bool {
 		return named(args, "MSETEX") && has(args, "EX")
 	}},
-	{of: valkey9, row: "deadlines of hash fields", why: "errors and key flags may differ, dumps are refused there, and very distant times are not sent",
+	{of: valkey9, row: "deadlines of hash fields",
+		why: "errors and key flags may differ, dumps are refused there, and very distant times are not sent",
 		covers: func(args []string, want, got wire.Reply) bool {
-			return has(args, "FIELDS") && (want.Err() != nil && got.Err() != nil || named(args, "COMMAND")) || named(args, "DUMP") && strings.HasPrefix(want.Text, "ERR DUMP payload version")
+			return has(args, "FIELDS") && (want.Err() != nil && got.Err() != nil || named(args, "COMMAND")) || named(args, "DUMP") &&
+				strings.HasPrefix(want.Text, "ERR DUMP payload version")
 		},
 		avoids: func(args []string) bool {
 			return named(args, "HEXPIRE", "HPEXPIREAT", "HGETEX", "HSETEX") && slices.ContainsFunc(args, func(a string) bool {
@@ -103,7 +114,9 @@ func isReworded(args []string, want, got wire.Reply) bool {
 	if len(args) == 2 && has(args, "HELP") {
 		return shape.same(want, got)
 	}
-	return want.Err() != nil && got.Err() != nil && slices.ContainsFunc(reworded, func(s string) bool { return strings.HasPrefix(want.Text, s) })
+	return want.Err() != nil && got.Err() != nil && slices.ContainsFunc(reworded, func(s string) bool {
+		return strings.HasPrefix(want.Text, s)
+	})
 }
 
 func setsElapsedDeadline(args []string) bool {
@@ -121,12 +134,14 @@ func setsElapsedDeadline(args []string) bool {
 	return false
 }
 
-// commonInfo is a reply of XINFO without the fields that the versions count differently, or that only some have.
+// commonInfo is a reply of XINFO without the fields that the versions count differently, or that
+// only some have.
 func commonInfo(r wire.Reply) wire.Reply {
 	elems := r.Elems
 	r.Elems = nil
 	for i := 0; i < len(elems); i++ {
-		if name, _, _ := strings.Cut(elems[i].Text, "-"); slices.Contains([]string{"lag", "radix", "idmp", "pids", "iids"}, name) || elems[i].Text == "entries-read" {
+		if name, _, _ := strings.Cut(elems[i].Text, "-"); slices.Contains([]string{"lag", "radix", "idmp", "pids", "iids"}, name) ||
+			elems[i].Text == "entries-read" {
 			i++
 		} else {
 			r.Elems = append(r.Elems, commonInfo(elems[i]))
@@ -135,7 +150,8 @@ func commonInfo(r wire.Reply) wire.Reply {
 	return r
 }
 
-// sameNumbers reports whether the replies to a command on sorted sets differ only in how numbers are formatted.
+// sameNumbers reports whether the replies to a command on sorted sets differ only in how numbers
+// are formatted.
 func sameNumbers(args []string, want, got wire.Reply) bool {
 	return hasScores(args) && canon(asNumbers(want)) == canon(asNumbers(got))
 }

@@ -1,6 +1,7 @@
 package differential
 
-// Commands of a subscribing connection have any number of replies, so a PING after them marks the end.
+// Commands of a subscribing connection have any number of replies, so a PING after them marks the
+// end.
 
 import (
 	"fmt"
@@ -50,7 +51,8 @@ func (p *pair) listener(c call) (want, got wire.Reply, wrong string, err error) 
 	return wire.Reply{Kind: '$', Text: theirs}, wire.Reply{Kind: '$', Text: ours}, differs(theirs != ours), nil
 }
 
-// sortMessages sorts adjacent messages that were delivered by patterns, because Redis does not specify the order of patterns.
+// sortMessages sorts adjacent messages that were delivered by patterns, because Redis does not
+// specify the order of patterns.
 func sortMessages(replies []string) {
 	pattern := func(s string) bool { return strings.Contains(s, `"pmessage"`) }
 	for i := 0; i < len(replies); i++ {

@@ -1,6 +1,8 @@
 package differential
 
-// This file compares the side effects of lookups: keymiss events, and keyspace_hits and keyspace_misses in INFO. Each command that takes keys is run on keys that exist, that do not, and that are of another type, both by itself and in a transaction.
+// This file compares the side effects of lookups: keymiss events, and keyspace_hits and
+// keyspace_misses in INFO. Each command that takes keys is run on keys that exist, that do not, and
+// that are of another type, both by itself and in a transaction.
 
 import (
 	"errors"
@@ -12,9 +14,11 @@ import (
 	"time"
 )
 
-// lookupKeys are there before each line: a string s, a number n, and one key of each other type, called by its first letter.
+// lookupKeys are there before each line: a string s, a number n, and one key of each other type,
+// called by its first letter.
 var lookupKeys = []string{
-	"SET s abcdef", "SET n 5", "RPUSH l 3 1 2", "SADD m 1 2 3", "HSET h f 1 g 2", "ZADD z 1 a 2 b", "GEOADD g 13.3 38.1 p 15 37.5 c", "PFADD p a b c",
+	"SET s abcdef", "SET n 5", "RPUSH l 3 1 2", "SADD m 1 2 3", "HSET h f 1 g 2", "ZADD z 1 a 2 b", "GEOADD g 13.3 38.1 p 15 37.5 c",
+	"PFADD p a b c",
 	"XADD x 1-1 f v", "XADD x 2-1 f v", "XGROUP CREATE x group 0", "XREADGROUP GROUP group c COUNT 1 STREAMS x >",
 }
 
@@ -147,7 +151,8 @@ func (s *endpoint) enableMissEvents() error {
 	return err
 }
 
-// commands returns the case's command, preceded by those that create its keys and followed by those that read its side effects.
+// commands returns the case's command, preceded by those that create its keys and followed by those
+// that read its side effects.
 func (c lookupCase) commands() (list [][]string) {
 	list = append(list, []string{"FLUSHALL"})
 	for _, key := range lookupKeys {

@@ -14,14 +14,19 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestDifferentialMigration sends random commands only to the other server. The resulting data must arrive here in three ways: by replication, from its append-only file, and from that file rewritten as commands.
+// TestDifferentialMigration sends random commands only to the other server. The resulting data must
+// arrive here in three ways: by replication, from its append-only file, and from that file
+// rewritten as commands.
 func TestDifferentialMigration(t *testing.T) {
 	needRedis(t)
 	p := newPair(t, *server, *pipeline)
 	d, old := p.deck(t), p.endpoints[0]
 	d.blocking = nil
-	d.cards = slices.DeleteFunc(d.cards, func(c *command) bool { return c.notInMulti || c.comparison.awaitsExpiry() || c.comparison == listener })
-	p.known = append(p.known, difference{covers: func(args []string, _, _ wire.Reply) bool { return named(args, "OBJECT") }}) // a replica of Redis has other encodings too
+	d.cards = slices.DeleteFunc(d.cards, func(c *command) bool {
+		return c.notInMulti || c.comparison.awaitsExpiry() || c.comparison == listener
+	})
+	// a replica of Redis has other encodings too
+	p.known = append(p.known, difference{covers: func(args []string, _, _ wire.Reply) bool { return named(args, "OBJECT") }})
 	old.must(t, "CONFIG SET repl-diskless-sync-delay 0 auto-aof-rewrite-percentage 0 appendfsync no")
 	if err := old.reset(setting{proto: 2}); err != nil {
 		t.Fatal(err)
@@ -43,7 +48,8 @@ func TestDifferentialMigration(t *testing.T) {
 	}
 }
 
-// TestDifferentialIdempotency: an entry that a producer has sent to the old server is a duplicate here.
+// TestDifferentialIdempotency: an entry that a producer has sent to the old server is a duplicate
+// here.
 func TestDifferentialIdempotency(t *testing.T) {
 	if peerOf(t, startReal(t)) != redis8 {
 		t.Skip("only Redis 8.6 and later have IDMP: see -against")
@@ -53,7 +59,8 @@ func TestDifferentialIdempotency(t *testing.T) {
 	old.must(t, "CONFIG SET repl-diskless-sync-delay 0")
 	ids := map[string]string{}
 	send := func(producer string) {
-		for _, line := range []string{"XADD s IDMP P 1 * a 1", "XADD s IDMP P 1 * a 2", "XADD s IDMPAUTO P * a 1 b 2", "XADD s IDMPAUTO P * b 2 a 1", "XADD s IDMPAUTO P * a 2 b 1"} {
+		for _, line := range []string{"XADD s IDMP P 1 * a 1", "XADD s IDMP P 1 * a 2", "XADD s IDMPAUTO P * a 1 b 2",
+			"XADD s IDMPAUTO P * b 2 a 1", "XADD s IDMPAUTO P * a 2 b 1"} {
 			line = strings.Replace(line, " P ", " "+producer+" ", 1)
 			ids[line] = old.must(t, line).Text
 		}
@@ -132,7 +139,8 @@ func (p *pair) caughtUp(t *testing.T) {
 		if fault := here.info(t, "master_link_error"); fault != "" {
 			t.Fatal(fault)
 		}
-		return here.info(t, "master_link_status") == "up" && here.info(t, "slave_repl_offset") == p.endpoints[0].info(t, "master_repl_offset")
+		return here.info(t, "master_link_status") == "up" && here.info(t, "slave_repl_offset") == p.endpoints[0].info(t,
+			"master_repl_offset")
 	})
 }
 

@@ -7,7 +7,8 @@ const (
 	familyValkey       = "valkey"
 )
 
-// newerStreamCommands also need the family "streams". IDMP depends on the clock: see TestDifferentialIdempotency.
+// newerStreamCommands also need the family "streams". IDMP depends on the clock: see
+// TestDifferentialIdempotency.
 var newerStreamCommands = []command{
 	{line: "XDELEX stream { KEEPREF | DELREF | ACKED } IDS #entryid [ ACKED ]", weight: 6},
 	{line: "XACKDEL stream group [ ( KEEPREF | DELREF | ACKED ) ] IDS #entryid", weight: 10},
@@ -49,7 +50,8 @@ var newerCommands = []command{
 	{line: "HGETEX hash [ ( EX seconds | PX millis | EXAT unix | PXAT unixms | PERSIST ) ] FIELDS #field", weight: 10},
 	{line: "HSETEX hash { FNX | FXX | EX seconds | PX millis | EXAT unix | PXAT unixms | KEEPTTL } FIELDS 1 field value", weight: 10},
 	// Redis 8.6 crashes when a field that has a deadline is named twice.
-	{line: "HSETEX hash FIELDS 2 'f1 value 'f2 value { ( FNX | FXX ) | ( EX seconds | PX millis | EXAT unix | KEEPTTL ) }", weight: 10, neverMutated: true},
+	{line: "HSETEX hash FIELDS 2 'f1 value 'f2 value { ( FNX | FXX ) | ( EX seconds | PX millis | EXAT unix | KEEPTTL ) }", weight: 10,
+		neverMutated: true},
 	{line: "HGETDEL hash FIELDS #field", weight: 6},
 	{line: "HDEL hash field+"},
 	{line: "HINCRBY hash field int"},
@@ -64,14 +66,17 @@ var newerCommands = []command{
 	{line: "DUMP string", comparison: exchange},
 	{line: "DUMP zset", comparison: exchange},
 	{line: "SET string value", weight: 8},
-	// Redis replies twice to GET with a digest of the wrong length, so the two are never combined here.
-	{line: "SET string little { ( IFEQ little | IFNE little | IFDEQ digest | IFDNE digest ) | GET | ( EX seconds | PXAT unixms | KEEPTTL ) }", weight: 20, neverMutated: true},
+	// Redis replies twice to GET with a digest of the wrong length, so the two are never combined
+	// here.
+	{line: "SET string little { ( IFEQ little | IFNE little | IFDEQ digest | IFDNE digest ) | GET | ( EX seconds | PXAT unixms | " +
+		"KEEPTTL ) }", weight: 20, neverMutated: true},
 	{line: "SET string value ( IFEQ | IFNE | IFDEQ | IFDNE ) little { EX seconds | PX millis | KEEPTTL }", weight: 8, neverMutated: true},
 	{line: "DELEX string [ ( IFEQ | IFNE | IFDEQ | IFDNE | NOPE ) little ]", weight: 6},
 	{line: "DELEX string ( IFDEQ | IFDNE ) digest", weight: 6},
 	{line: "DIGEST string", weight: 4},
 	{line: "MSETEX 1 string value { ( NX | XX ) | ( EX seconds | PX millis | EXAT unix | PXAT unixms | KEEPTTL ) }", weight: 4},
-	{line: "MSETEX 2 string value string value { ( NX | XX ) | ( EX seconds | PX millis | EXAT unix | PXAT unixms | KEEPTTL ) }", weight: 4},
+	{line: "MSETEX 2 string value string value { ( NX | XX ) | ( EX seconds | PX millis | EXAT unix | PXAT unixms | KEEPTTL ) }",
+		weight: 4},
 	{line: "ZADD zset moment member", neverMutated: true},
 	{line: "ZRANK zset member [ ( WITHSCORE | NOPE ) ]", notInMulti: true},
 	{line: "ZREVRANK zset member [ ( WITHSCORE | NOPE ) ]", notInMulti: true},

@@ -1,6 +1,7 @@
 package differential
 
-// Keyspace notifications: some epochs enable all of them, including keymiss, and both servers must send the same events in the same order.
+// Keyspace notifications: some epochs enable all of them, including keymiss, and both servers must
+// send the same events in the same order.
 
 import (
 	"errors"
@@ -82,7 +83,9 @@ func (p *pair) compareEvents(at int, compared bool) (*finding, error) {
 			return nil, err
 		}
 		if p.peer == valkey9 { // a deadline in the past is "expired" there
-			events = slices.DeleteFunc(events, func(e string) bool { return strings.HasSuffix(e, " del") || strings.Contains(e, "__:del ") })
+			events = slices.DeleteFunc(events, func(e string) bool {
+				return strings.HasSuffix(e, " del") || strings.Contains(e, "__:del ")
+			})
 		}
 		received[i] = strings.Join(events, "\n         ")
 	}

@@ -20,7 +20,8 @@ var unsentOptions = map[string]string{
 	"XINFO STREAM|FULL": "shows times and how a server packs entries", "XINFO STREAM|COUNT": "goes with FULL alone",
 }
 
-// TestOptionsAreSent checks that every option in Redis' documentation of a tested command is sent at least occasionally.
+// TestOptionsAreSent checks that every option in Redis' documentation of a tested command is sent
+// at least occasionally.
 func TestOptionsAreSent(t *testing.T) {
 	docs := redisDocs(t)
 	d := newDeck(families(), func(string) bool { return true })

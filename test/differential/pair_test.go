@@ -19,7 +19,8 @@ const (
 // redisCommand keeps nothing on disk, so that it is quick.
 func redisCommand() string { return *against + " --port {port} --dir {dir} --save '' --appendonly no" }
 
-// directives make collections change their encoding long before they are large. Scripts change them.
+// directives make collections change their encoding long before they are large. Scripts change
+// them.
 var directives = []string{"hash-max-listpack-entries", "16", "hash-max-listpack-value", "48", "set-max-intset-entries", "16",
 	"zset-max-listpack-entries", "16", "zset-max-listpack-value", "48", "list-max-listpack-size", "16", "list-compress-depth", "0",
 	"hll-sparse-max-bytes", "3000", "maxmemory-policy", "noeviction", "slowlog-max-len", "128"}
@@ -112,7 +113,8 @@ func (s *endpoint) configure() error {
 	return nil
 }
 
-// reset gives the side an empty keyspace and a new connection; a server that has died is started again.
+// reset gives the side an empty keyspace and a new connection; a server that has died is started
+// again.
 func (s *endpoint) reset(how setting) error {
 	select {
 	case <-s.srv.Done():
@@ -184,8 +186,8 @@ func (e *lostError) Error() string { return e.endpoint + " does not answer: " + 
 
 func (e *lostError) Unwrap() error { return e.err }
 
-// both sends the commands to both servers, which work at the same time, and returns the replies of each. On an error these are those
-// that came before it.
+// both sends the commands to both servers, which work at the same time, and returns the replies of
+// each. On an error these are those that came before it.
 func (p *pair) both(commands ...[]string) (replies [2][]wire.Reply, err error) {
 	return p.through(func(s *endpoint) *wire.Conn { return s.conn }, commands)
 }

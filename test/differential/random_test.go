@@ -11,7 +11,8 @@ import (
 
 const iterationsMax = 100_000 // of one SCAN; more is a cursor that does not come back to 0
 
-// runInteractive runs a step whose replies decide what is sent next. It returns what is wrong, or "".
+// runInteractive runs a step whose replies decide what is sent next. It returns what is wrong, or
+// "".
 func (p *pair) runInteractive(c call) (want, got wire.Reply, wrong string, err error) {
 	switch c.comparison() {
 	case scan:
@@ -28,7 +29,8 @@ func (p *pair) runInteractive(c call) (want, got wire.Reply, wrong string, err e
 	return p.checkRandomChoice(c)
 }
 
-// listingCommand returns the command that lists the members from which a command chooses, and the number of reply elements per choice.
+// listingCommand returns the command that lists the members from which a command chooses, and the
+// number of reply elements per choice.
 func listingCommand(args []string) (list []string, width int) {
 	switch name := strings.ToUpper(args[0]); {
 	case name == "RANDOMKEY":
@@ -47,7 +49,8 @@ func listingCommand(args []string) (list []string, width int) {
 	return []string{"SMEMBERS", args[1]}, 1
 }
 
-// checkRandomChoice checks what each server chose: the members existed, their number is right, and there are no forbidden duplicates. It then makes the popped members the same on both servers.
+// checkRandomChoice checks what each server chose: the members existed, their number is right, and
+// there are no forbidden duplicates. It then makes the popped members the same on both servers.
 func (p *pair) checkRandomChoice(c call) (want, got wire.Reply, wrong string, err error) {
 	list, width := listingCommand(c.args)
 	all, err := p.both(list, c.args)
@@ -110,7 +113,9 @@ func checkChoice(available, chosen []string, repeats bool) string {
 	return ""
 }
 
-// syncPopped makes our set equal to that of Redis: it adds back what only ours popped, and removes what only Redis popped. It adds first, so that the set never becomes empty and keeps its deadline.
+// syncPopped makes our set equal to that of Redis: it adds back what only ours popped, and removes
+// what only Redis popped. It adds first, so that the set never becomes empty and keeps its
+// deadline.
 func (p *pair) syncPopped(key string, want, got wire.Reply) error {
 	words := func(r wire.Reply) (out []string) {
 		if r.Kind == '$' && !r.Nil {
@@ -138,7 +143,8 @@ func (p *pair) syncPopped(key string, want, got wire.Reply) error {
 	return p.syncEncoding(key)
 }
 
-// syncEncoding makes our set an intset if that of Redis is one. Redis builds a new set when few members are left, and it is random whether those are all integers.
+// syncEncoding makes our set an intset if that of Redis is one. Redis builds a new set when few
+// members are left, and it is random whether those are all integers.
 func (p *pair) syncEncoding(key string) error {
 	var encoding [2]string
 	for i, s := range p.endpoints {
@@ -162,7 +168,8 @@ func (p *pair) syncEncoding(key string) error {
 	return err
 }
 
-// scan iterates on both sides to the end: each must have returned everything, though in an order of its own.
+// scan iterates on both sides to the end: each must have returned everything, though in an order of
+// its own.
 func (p *pair) scan(c call) (want, got wire.Reply, wrong string, err error) {
 	at := 1
 	if !strings.EqualFold(c.args[0], "SCAN") {
@@ -219,8 +226,9 @@ func (p *pair) scan(c call) (want, got wire.Reply, wrong string, err error) {
 	return want, got, "", nil
 }
 
-// exchange gives each server what the other has dumped, in place of its own. The comparison of the whole state sees what became of it.
-// Encodings that SORT has made differ would change sides, so such a value is exchanged twice.
+// exchange gives each server what the other has dumped, in place of its own. The comparison of the
+// whole state sees what became of it. Encodings that SORT has made differ would change sides, so
+// such a value is exchanged twice.
 func (p *pair) exchange(c call) (want, got wire.Reply, wrong string, err error) {
 	if len(c.args) == 2 {
 		asked := []string{"OBJECT", "ENCODING", c.args[1]}

@@ -18,8 +18,8 @@ type finding struct {
 	want, got string
 }
 
-// replay runs a script from an empty keyspace and returns the first difference. An error is one of the harness or of redis; a server
-// of ours that does not answer is a finding.
+// replay runs a script from an empty keyspace and returns the first difference. An error is one of
+// the harness or of redis; a server of ours that does not answer is a finding.
 func (p *pair) replay(how setting, script []step) (*finding, error) {
 	for _, s := range p.endpoints {
 		if err := s.reset(how); err != nil {
@@ -110,7 +110,8 @@ func (p *pair) run(script []step, from, to int) (*finding, error) {
 	return nil, err
 }
 
-// compare checks the replies of a step with the comparisons of its commands. The replies of queued commands are elements of EXEC's reply.
+// compare checks the replies of a step with the comparisons of its commands. The replies of queued
+// commands are elements of EXEC's reply.
 func (p *pair) compare(s step, want, got []wire.Reply) *finding {
 	var queued []call
 	for i, c := range s {
@@ -121,7 +122,8 @@ func (p *pair) compare(s step, want, got []wire.Reply) *finding {
 			queued = nil // an EXEC with arguments has ended the one before
 		}
 		// EXEC of a transaction that ran; one that is alone in its step finds nothing to run.
-		if len(queued) > 0 && strings.EqualFold(c.args[0], "EXEC") && want[i].Kind == '*' && got[i].Kind == '*' && len(want[i].Elems) == len(queued) && len(got[i].Elems) == len(queued) {
+		if len(queued) > 0 && strings.EqualFold(c.args[0], "EXEC") && want[i].Kind == '*' && got[i].Kind == '*' &&
+			len(want[i].Elems) == len(queued) && len(got[i].Elems) == len(queued) {
 			for j, q := range queued {
 				if f := p.difference(q, want[i].Elems[j], got[i].Elems[j]); f != nil {
 					f.what = "in EXEC: " + f.what

@@ -9,7 +9,8 @@ import (
 // familyScripts has a run of its own: see TestDifferentialScripts.
 const familyScripts = "scripts"
 
-// A script is a few statements over what the libraries give and what commands reply. It has no loop without an end, and no table that lists its keys by address.
+// A script is a few statements over what the libraries give and what commands reply. It has no loop
+// without an end, and no table that lists its keys by address.
 var scriptCommands = []command{
 	{line: "EVAL script 0", weight: 30, neverMutated: true},
 	{line: "EVAL script #key", weight: 8, neverMutated: true},
@@ -25,12 +26,15 @@ var scriptCommands = []command{
 
 // calledLines are commands whose replies are the same in both, in this order.
 var calledLines = []string{
-	"SET string value", "GET string", "APPEND string value", "INCRBY string int", "INCRBYFLOAT string float", "STRLEN string", "GETRANGE string index index",
+	"SET string value", "GET string", "APPEND string value", "INCRBY string int", "INCRBYFLOAT string float", "STRLEN string",
+	"GETRANGE string index index",
 	"SETNX string value", "MGET string+", "DEL key+", "EXISTS key+", "TYPE key", "EXPIRE key seconds", "PERSIST key",
 	"HSET hash ( field value )+", "HGET hash field", "HMGET hash field+", "HLEN hash", "HINCRBY hash field int", "HDEL hash field+",
-	"RPUSH list value+", "LPUSH list value+", "LRANGE list index index", "LPOP list", "LLEN list", "LINDEX list index", "LREM list index value",
+	"RPUSH list value+", "LPUSH list value+", "LRANGE list index index", "LPOP list", "LLEN list", "LINDEX list index",
+	"LREM list index value",
 	"SADD set member+", "SREM set member+", "SCARD set", "SISMEMBER set member",
-	"ZADD zset ( weight member )+", "ZSCORE zset member", "ZRANGE zset index index [ WITHSCORES ]", "ZINCRBY zset weight member", "ZRANK zset member", "ZCARD zset",
+	"ZADD zset ( weight member )+", "ZSCORE zset member", "ZRANGE zset index index [ WITHSCORES ]", "ZINCRBY zset weight member",
+	"ZRANK zset member", "ZCARD zset",
 	"PING", "ECHO value", "GET", "NOPE", "SUBSCRIBE channel",
 }
 
@@ -62,14 +66,18 @@ func scriptText(g *generator) string {
 		case 4:
 			b.WriteString("n = " + g.luaNumber() + "\n")
 		case 5:
-			fmt.Fprintf(&b, "for i = 1, %d do t[%s] = %s end\n", g.IntN(6), g.one("i", "#t + 1", "'k' .. i", "i * 2"), g.one("i", "s", "nil", "{i}"))
+			fmt.Fprintf(&b, "for i = 1, %d do t[%s] = %s end\n", g.IntN(6), g.one("i", "#t + 1", "'k' .. i", "i * 2"),
+				g.one("i", "s", "nil", "{i}"))
 		case 6:
-			fmt.Fprintf(&b, "if %s then r[#r + 1] = %s end\n", g.one("n > 3", "s < 'b'", "t.a", "KEYS[1]", "#ARGV == 1", "type(r[1]) == 'table'"), g.one("n", "s", "t"))
+			fmt.Fprintf(&b, "if %s then r[#r + 1] = %s end\n",
+				g.one("n > 3", "s < 'b'", "t.a", "KEYS[1]", "#ARGV == 1", "type(r[1]) == 'table'"), g.one("n", "s", "t"))
 		case 7:
-			b.WriteString("r[#r + 1] = " + g.one("s", "n", "t", "true", "false", "tostring(n)", "redis.status_reply(s)", "redis.error_reply('no ' .. n)", "KEYS", "ARGV") + "\n")
+			b.WriteString("r[#r + 1] = " + g.one("s", "n", "t", "true", "false", "tostring(n)", "redis.status_reply(s)",
+				"redis.error_reply('no ' .. n)", "KEYS", "ARGV") + "\n")
 		}
 	}
-	b.WriteString("return " + g.one("r", "r", "r", "s", "n", "t", "r[1]", "cjson.encode(t)", "cjson.encode(r)", "cmsgpack.pack(r)", "cmsgpack.unpack(cmsgpack.pack(t))", "#r", "nil"))
+	b.WriteString("return " + g.one("r", "r", "r", "s", "n", "t", "r[1]", "cjson.encode(t)", "cjson.encode(r)", "cmsgpack.pack(r)",
+		"cmsgpack.unpack(cmsgpack.pack(t))", "#r", "nil"))
 	return b.String()
 }
 
@@ -100,19 +108,23 @@ func (g *generator) luaText() string {
 	case 5:
 		return "s .. " + g.one("n", "s", "#t", "'-'", luaString(value(g)))
 	case 6:
-		return g.one("table.concat({n, s, 1}, ',')", "s:rep(2)", "s:reverse()", "s:upper()", "redis.sha1hex(s)", "struct.pack('>I4', 7)", "bit.tohex(n)")
+		return g.one("table.concat({n, s, 1}, ',')", "s:rep(2)", "s:reverse()", "s:upper()", "redis.sha1hex(s)", "struct.pack('>I4', 7)",
+			"bit.tohex(n)")
 	}
 	return luaString(value(g))
 }
 
 func (g *generator) luaNumber() string {
-	return g.one("n + 1", "n * 1.5", "n / 3", "n % 4", "-n", "#s", "#t", "n ^ 2", "math.floor(n)", "math.max(n, 3)", "tonumber('0x1f')", "bit.band(n, 12)", "select('#', unpack(t))",
+	return g.one("n + 1", "n * 1.5", "n / 3", "n % 4", "-n", "#s", "#t", "n ^ 2", "math.floor(n)", "math.max(n, 3)", "tonumber('0x1f')",
+		"bit.band(n, 12)", "select('#', unpack(t))",
 		"s:byte()", "s:find(',', 1, true)", "1e15", "1 / 0", "string.len(s)", "tonumber(ARGV[1]) or 0")
 }
 
 // luaError is a script that fails.
 func luaError(g *generator) string {
-	return g.one("return = 1", "x = 1", "return x", "local t = nil return t.x", "error('no')", "error({err = 'ERR mine'})", "return redis.call('NOPE')", "return redis.call()",
-		"return redis.call('GET', {})", "redis.call('LPUSH', 'string', 1) error('late')", "return 'a' .. {}", "return {1, 2, {err = 'in'}, 3}", "return {ok = 'fine'}", "return {err = 'gone'}",
+	return g.one("return = 1", "x = 1", "return x", "local t = nil return t.x", "error('no')", "error({err = 'ERR mine'})",
+		"return redis.call('NOPE')", "return redis.call()",
+		"return redis.call('GET', {})", "redis.call('LPUSH', 'string', 1) error('late')", "return 'a' .. {}",
+		"return {1, 2, {err = 'in'}, 3}", "return {ok = 'fine'}", "return {err = 'gone'}",
 		"return {1, nil, 3}", "return 3.99", "return -0.5", "return true", "return false", "for i = 1, 'x' do end", "\nreturn #5")
 }

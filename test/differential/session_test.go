@@ -1,13 +1,16 @@
 package differential
 
-// Commands of the connection and of the server. Many replies are specific to each server, so only their shape is compared.
+// Commands of the connection and of the server. Many replies are specific to each server, so only
+// their shape is compared.
 var sessionCommands = []command{
 	{line: "CLIENT ID", comparison: shape, weight: 1, notInMulti: true},
 	{line: "CLIENT GETNAME", weight: 1, notInMulti: true},
 	{line: "CLIENT SETNAME name", weight: 1, notInMulti: true},
 	{line: "CLIENT INFO", comparison: shape, weight: 1, notInMulti: true},
-	{line: "CLIENT LIST { TYPE ( NORMAL | MASTER | REPLICA | PUBSUB | X ) | ID stranger+ }", comparison: shape, weight: 1, notInMulti: true, neverMutated: true},
-	{line: "CLIENT KILL { ID stranger | TYPE ( MASTER | REPLICA | SLAVE | X ) | USER nobody | ADDR '1.2.3.4:5 | LADDR '1.2.3.4:5 | SKIPME ( YES | NO | X ) } TYPE REPLICA", weight: 1, notInMulti: true, neverMutated: true},
+	{line: "CLIENT LIST { TYPE ( NORMAL | MASTER | REPLICA | PUBSUB | X ) | ID stranger+ }", comparison: shape, weight: 1,
+		notInMulti: true, neverMutated: true},
+	{line: "CLIENT KILL { ID stranger | TYPE ( MASTER | REPLICA | SLAVE | X ) | USER nobody | ADDR '1.2.3.4:5 | LADDR '1.2.3.4:5 | " +
+		"SKIPME ( YES | NO | X ) } TYPE REPLICA", weight: 1, notInMulti: true, neverMutated: true},
 	{line: "CLIENT KILL '1.2.3.4:5", weight: 1, notInMulti: true, neverMutated: true},
 	{line: "CLIENT NO-EVICT ( ON | OFF | X )", weight: 1, notInMulti: true},
 	{line: "CLIENT UNBLOCK stranger [ ( TIMEOUT | ERROR | X ) ]", weight: 1, notInMulti: true},
@@ -16,7 +19,8 @@ var sessionCommands = []command{
 	{line: "CLIENT REPLY ON", weight: 1, notInMulti: true, neverMutated: true},
 	{line: "CLIENT GETREDIR", weight: 1, notInMulti: true},
 	{line: "CLIENT TRACKINGINFO", weight: 1, notInMulti: true},
-	{line: "HELLO [ ( 2 | 3 | 4 | X ) { AUTH ( 'default | nobody ) value | SETNAME name } ]", comparison: shape, weight: 1, notInMulti: true},
+	{line: "HELLO [ ( 2 | 3 | 4 | X ) { AUTH ( 'default | nobody ) value | SETNAME name } ]", comparison: shape, weight: 1,
+		notInMulti: true},
 	{line: "AUTH [ ( 'default | nobody ) ] value", weight: 1, notInMulti: true},
 	{line: "RESET", weight: 1, notInMulti: true},
 
@@ -28,11 +32,13 @@ var sessionCommands = []command{
 	{line: "COMMAND COUNT", comparison: shape, weight: 1, notInMulti: true},
 	{line: "COMMAND DOCS", comparison: shape, weight: 1, notInMulti: true, neverMutated: true},
 	{line: "COMMAND INFO nobody", weight: 1, notInMulti: true, neverMutated: true},
-	{line: "COMMAND LIST [ FILTERBY ( MODULE nobody | ACLCAT ( 'read | 'write | nobody ) | PATTERN pattern ) ]", comparison: shape, weight: 1, notInMulti: true},
+	{line: "COMMAND LIST [ FILTERBY ( MODULE nobody | ACLCAT ( 'read | 'write | nobody ) | PATTERN pattern ) ]", comparison: shape,
+		weight: 1, notInMulti: true},
 	{line: "COMMAND GETKEYS another", weight: 4, notInMulti: true},
 	{line: "COMMAND GETKEYSANDFLAGS another", weight: 2, notInMulti: true},
 	{line: "COMMAND HELP", weight: 1, notInMulti: true},
-	{line: "INFO [ ( SERVER | CLIENTS | MEMORY | PERSISTENCE | STATS | REPLICATION | CPU | COMMANDSTATS | LATENCYSTATS | MODULES | CLUSTER | KEYSPACE | ERRORSTATS | ALL | DEFAULT | EVERYTHING | X ) ]", comparison: shape, weight: 1, notInMulti: true},
+	{line: "INFO [ ( SERVER | CLIENTS | MEMORY | PERSISTENCE | STATS | REPLICATION | CPU | COMMANDSTATS | LATENCYSTATS | MODULES | " +
+		"CLUSTER | KEYSPACE | ERRORSTATS | ALL | DEFAULT | EVERYTHING | X ) ]", comparison: shape, weight: 1, notInMulti: true},
 	{line: "TIME", comparison: shape, weight: 1, notInMulti: true},
 	{line: "LASTSAVE", comparison: shape, weight: 1, notInMulti: true},
 	{line: "LOLWUT [ VERSION ( 5 | 6 | 7 | X ) ]", comparison: shape, weight: 1, notInMulti: true, neverMutated: true},

@@ -9,7 +9,8 @@ import (
 
 const shrinkMax = time.Minute // time limit for shrinking a script
 
-// without leaves out as many items as it can while fails holds: halves first, then smaller parts, then one by one (delta debugging).
+// without leaves out as many items as it can while fails holds: halves first, then smaller parts,
+// then one by one (delta debugging).
 func without[T any](items []T, fails func([]T) bool) []T {
 	for size := (len(items) + 1) / 2; size > 0; {
 		smaller := false
@@ -65,7 +66,8 @@ func (p *pair) shrink(how setting, script []step, f *finding) ([]step, *finding)
 	return script, f
 }
 
-// shrinkTransaction leaves out commands, but neither the MULTI that keeps others from blocking nor its end.
+// shrinkTransaction leaves out commands, but neither the MULTI that keeps others from blocking nor
+// its end.
 func shrinkTransaction(s step, try func(step) bool) step {
 	multi := slices.IndexFunc(s, func(c call) bool { return strings.EqualFold(c.args[0], "MULTI") })
 	if multi < 0 {

@@ -23,7 +23,8 @@ var content = map[string]struct {
 	"zset":   {equal, func(key string) []string { return []string{"ZRANGE", key, "0", "-1", "WITHSCORES"} }},
 }
 
-// compareState compares everything that both servers hold: names, types, contents, encodings and deadlines.
+// compareState compares everything that both servers hold: names, types, contents, encodings and
+// deadlines.
 func (p *pair) compareState() (*finding, error) {
 	for db := range databases {
 		if f, err := p.compareDatabase(db); f != nil || err != nil {

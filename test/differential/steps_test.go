@@ -17,7 +17,8 @@ type call struct {
 	db      string // of that client
 }
 
-// comparison returns the one from the table, except for mutated commands whose results may have lost their order, such as SORT BY a word without a star.
+// comparison returns the one from the table, except for mutated commands whose results may have
+// lost their order, such as SORT BY a word without a star.
 func (c call) comparison() comparison {
 	switch {
 	case c.loose:
@@ -104,7 +105,8 @@ func (d deck) script(seed, epoch uint64, n int) []step {
 func (d deck) one(g *generator, in where) step {
 	c := d.call(g, in)
 	if strings.HasPrefix(strings.ToUpper(c.args[0]), "SORT") {
-		// Redis mistakes an ERANGE that an earlier command left in errno for an error in its own numbers. Parsing a valid cursor clears it.
+		// Redis mistakes an ERANGE that an earlier command left in errno for an error in its own
+		// numbers. Parsing a valid cursor clears it.
 		return step{{args: []string{"SCAN", "0", "COUNT", "1"}, loose: true}, c}
 	}
 	if d.peer&later != 0 {
@@ -149,7 +151,8 @@ func (d deck) avoids(args []string) bool {
 	return slices.ContainsFunc(d.known, func(x difference) bool { return x.avoids != nil && x.avoids(args) })
 }
 
-// transaction returns a few commands in MULTI, possibly after WATCH and commands that may touch the watched keys.
+// transaction returns a few commands in MULTI, possibly after WATCH and commands that may touch the
+// watched keys.
 func (d deck) transaction(g *generator) step {
 	word := func(args ...string) call { return call{args: args} }
 	var s step
@@ -192,7 +195,8 @@ func (d deck) transaction(g *generator) step {
 	return append(s, word("EXEC"))
 }
 
-// harmful reports whether a command would make the comparison depend on time, block it, or fill the memory. Mutated commands may do so.
+// harmful reports whether a command would make the comparison depend on time, block it, or fill the
+// memory. Mutated commands may do so.
 func harmful(args []string, inMulti bool) bool {
 	if inMulti && len(args) == 4 && (strings.EqualFold(args[0], "ZRANK") || strings.EqualFold(args[0], "ZREVRANK")) {
 		return true // one argument too many ends a transaction there; here it is an option of a later version

@@ -101,7 +101,8 @@ func infoBut(names ...string) func(args []string, want, got wire.Reply) bool {
 	}
 }
 
-// withoutIdle is the reply of XREADGROUP with CLAIM without idle times, and with the entries sorted.
+// withoutIdle is the reply of XREADGROUP with CLAIM without idle times, and with the entries
+// sorted.
 func withoutIdle(r wire.Reply) wire.Reply {
 	r.Elems = slices.Clone(r.Elems)
 	if len(r.Elems) == 4 && r.Elems[2].Kind == ':' {

@@ -1,7 +1,8 @@
 package differential
 
-// Steps with clients that wait. Some clients begin to wait, on connections of their own. Then the connection of the script sends commands that may
-// serve them. Then the clients that still wait are unblocked. Each client must have received the same on both sides.
+// Steps with clients that wait. Some clients begin to wait, on connections of their own. Then the
+// connection of the script sends commands that may serve them. Then the clients that still wait are
+// unblocked. Each client must have received the same on both sides.
 
 import (
 	"fmt"
@@ -22,9 +23,12 @@ const (
 var blockingNames = []string{"BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP"}
 
 // unblockingCommands are commands that serve waiting clients, in addition to the random ones.
-var unblockingCommands = parseAll("LPUSH list value+", "RPUSH list value+", "ZADD zset ( score member )+", "LMOVE list list LEFT RIGHT", "RPOPLPUSH list list",
-	"RENAME list list", "RENAME zset zset", "COPY list list { REPLACE | DB db }", "COPY zset zset { REPLACE | DB db }", "MOVE list 1", "MOVE zset 1", "SWAPDB 0 1",
-	"SORT set ALPHA STORE list", "ZUNIONSTORE zset 1 zset", "ZRANGESTORE zset zset 0 -1", "GEOADD zset lon lat member", "RESTORE list 0 payload REPLACE",
+var unblockingCommands = parseAll("LPUSH list value+", "RPUSH list value+", "ZADD zset ( score member )+", "LMOVE list list LEFT RIGHT",
+	"RPOPLPUSH list list",
+	"RENAME list list", "RENAME zset zset", "COPY list list { REPLACE | DB db }", "COPY zset zset { REPLACE | DB db }", "MOVE list 1",
+	"MOVE zset 1", "SWAPDB 0 1",
+	"SORT set ALPHA STORE list", "ZUNIONSTORE zset 1 zset", "ZRANGESTORE zset zset 0 -1", "GEOADD zset lon lat member",
+	"RESTORE list 0 payload REPLACE",
 	"LINSERT list AFTER member value", "ZINCRBY zset score member", "DEL list", "SET list value", "EXPIRE list 300000")
 
 func parseAll(lines ...string) []*command {
@@ -35,12 +39,15 @@ func parseAll(lines ...string) []*command {
 	return all
 }
 
-// waiting is such a step. SWAPDB brings several keys at once, in an order of Redis' own. So it is not sent while a client waits for several keys, nor
-// does a served client bring one to such a client: see rowSeveral.
+// waiting is such a step. SWAPDB brings several keys at once, in an order of Redis' own. So it is
+// not sent while a client waits for several keys, nor does a served client bring one to such a
+// client: see rowSeveral.
 func (d deck) waiting(g *generator) step {
 	for {
 		s, several := d.waitingOnce(g)
-		if d.peer&later != 0 && (slices.ContainsFunc(s, waitsForSeveral) || slices.ContainsFunc(s, func(c call) bool { return d.avoids(c.args) || named(c.args, "SWAPDB") })) {
+		if d.peer&later != 0 && (slices.ContainsFunc(s, waitsForSeveral) || slices.ContainsFunc(s, func(c call) bool {
+			return d.avoids(c.args) || named(c.args, "SWAPDB")
+		})) {
 			continue
 		}
 		if slices.ContainsFunc(s, func(c call) bool { return named(c.args, "SWAPDB") }) && slices.ContainsFunc(s, s.feedsAnother) {
@@ -59,7 +66,8 @@ func waitsForSeveral(c call) bool {
 	return c.client > 0 && len(c.args) > 3 && !moves(c)
 }
 
-// feedsSeveral reports whether the client, when it is served, fills a list that is one of several keys that another client waits for.
+// feedsSeveral reports whether the client, when it is served, fills a list that is one of several
+// keys that another client waits for.
 func (s step) feedsSeveral(c call) bool {
 	return c.client > 0 && moves(c) && slices.ContainsFunc(s, func(w call) bool {
 		return w.client > 0 && !moves(w) && len(w.args) > 3 && slices.Contains(w.args[1:], c.args[2])
@@ -257,7 +265,9 @@ func (p *pair) wait(s step, at int) (*finding, error) {
 	return nil, nil
 }
 
-// unit returns the end of the unit that starts at from: a command, or a transaction from WATCH or MULTI to its end. The next unit is sent only after the unblocked clients have their replies, because here they may be served slightly after the reply to the command that served them.
+// unit returns the end of the unit that starts at from: a command, or a transaction from WATCH or
+// MULTI to its end. The next unit is sent only after the unblocked clients have their replies,
+// because here they may be served slightly after the reply to the command that served them.
 func unit(s step, from int) int {
 	name := strings.ToUpper(s[from].args[0])
 	if name != "WATCH" && name != "MULTI" {
@@ -292,8 +302,8 @@ func (p *pair) serve(clients [2][]*client) error {
 	return nil
 }
 
-// checkKeyTypes finds out whether a key that the client waits for is of a type that cannot serve it. When such a value is replaced by one that can,
-// as RENAME does, redis does not see it.
+// checkKeyTypes finds out whether a key that the client waits for is of a type that cannot serve
+// it. When such a value is replaced by one that can, as RENAME does, redis does not see it.
 func (s *endpoint) checkKeyTypes(w *client) error {
 	s.control.Deadline(time.Now().Add(replyMax))
 	s.control.Append("SELECT", w.db)
@@ -356,7 +366,8 @@ func (p *pair) finishWaiter(c call, theirs, ours *client, how string) (*finding,
 		return f, nil
 	}
 	if waited != waitedHere {
-		return &finding{call: c, what: fmt.Sprintf("client %d waited there: %t, here: %t", c.client, waited, waitedHere), want: shown(want), got: shown(got)}, nil
+		return &finding{call: c, what: fmt.Sprintf("client %d waited there: %t, here: %t", c.client, waited, waitedHere),
+			want: shown(want), got: shown(got)}, nil
 	}
 	return nil, nil
 }

@@ -57,7 +57,8 @@ var sortCommands = []command{
 	{line: "SORT sortable ALPHA { LIMIT index count | ASC | DESC | GET get | GET get }", weight: 6},
 	{line: "SORT sortable { LIMIT index count | ASC | DESC | GET get }", weight: 6},
 	{line: "SORT sortable BY by { ASC | DESC | GET get | ALPHA }", comparison: unordered},
-	// Without sorting, the order of a set is unspecified, and any key may hold a set. A stored result always has an order.
+	// Without sorting, the order of a set is unspecified, and any key may hold a set. A stored
+	// result always has an order.
 	{line: "SORT sortable BY 'nosort { DESC | GET get }", comparison: unordered},
 	{line: "SORT sortable BY 'nosort LIMIT index count { DESC }", comparison: shape},
 	{line: "SORT sortable BY 'nosort { LIMIT index count | DESC | GET get } STORE list"},
@@ -65,7 +66,8 @@ var sortCommands = []command{
 	{line: "SORT_RO sortable { LIMIT index count | ALPHA | ASC | DESC | GET get }", weight: 6},
 	{line: "SORT_RO sortable BY 'w_* { DESC }"},
 	{line: "SORT_RO sortable { STORE list }", weight: 1},
-	// These create the data to sort, and the weights. They are numbers, because SORT fails at the first value that is not.
+	// These create the data to sort, and the weights. They are numbers, because SORT fails at the
+	// first value that is not.
 	{line: "RPUSH list count+", weight: 6},
 	{line: "SADD set count+", weight: 4},
 	{line: "ZADD zset ( score count )+", weight: 4},
@@ -75,17 +77,22 @@ var sortCommands = []command{
 	{line: "DEL key+", weight: 8},
 }
 
-// Members that are equally far away may come in any order, so those that are sorted show how far they are.
+// Members that are equally far away may come in any order, so those that are sorted show how far
+// they are.
 var geoCommands = []command{
 	{line: "GEOADD geo { ( NX | XX ) | CH } ( lon lat member )+", weight: 24},
 	{line: "GEODIST geo member member [ unit ]", weight: 6},
 	{line: "GEOHASH geo member*"},
 	{line: "GEOPOS geo member*"},
-	{line: "GEOSEARCH geo ( FROMLONLAT lon lat | FROMMEMBER member ) ( BYRADIUS radius unit | BYBOX radius radius unit ) { WITHCOORD | WITHDIST | WITHHASH }", comparison: unordered, weight: 8},
-	{line: "GEOSEARCH geo { FROMLONLAT lon lat | FROMMEMBER member | BYRADIUS radius unit | BYBOX radius radius unit | WITHHASH }", comparison: unordered},
-	{line: "GEOSEARCH geo ( FROMLONLAT lon lat | FROMMEMBER member ) ( BYRADIUS radius unit | BYBOX radius radius unit ) ( ASC | DESC ) { COUNT count | WITHCOORD | WITHHASH } WITHDIST", comparison: ties, weight: 8},
+	{line: "GEOSEARCH geo ( FROMLONLAT lon lat | FROMMEMBER member ) ( BYRADIUS radius unit | BYBOX radius radius unit ) { WITHCOORD | " +
+		"WITHDIST | WITHHASH }", comparison: unordered, weight: 8},
+	{line: "GEOSEARCH geo { FROMLONLAT lon lat | FROMMEMBER member | BYRADIUS radius unit | BYBOX radius radius unit | WITHHASH }",
+		comparison: unordered},
+	{line: "GEOSEARCH geo ( FROMLONLAT lon lat | FROMMEMBER member ) ( BYRADIUS radius unit | BYBOX radius radius unit ) ( ASC | DESC ) " +
+		"{ COUNT count | WITHCOORD | WITHHASH } WITHDIST", comparison: ties, weight: 8},
 	{line: "GEOSEARCH geo FROMLONLAT lon lat BYRADIUS radius unit COUNT count ANY", comparison: shape},
-	{line: "GEOSEARCHSTORE geo geo ( FROMLONLAT lon lat | FROMMEMBER member ) ( BYRADIUS radius unit | BYBOX radius radius unit ) { STOREDIST | ASC | DESC }"},
+	{line: "GEOSEARCHSTORE geo geo ( FROMLONLAT lon lat | FROMMEMBER member ) ( BYRADIUS radius unit | BYBOX radius radius unit ) { " +
+		"STOREDIST | ASC | DESC }"},
 	{line: "GEORADIUS geo lon lat radius unit { WITHCOORD | WITHDIST | WITHHASH }", comparison: unordered},
 	{line: "GEORADIUS geo lon lat radius unit ( ASC | DESC ) { COUNT count | WITHCOORD | WITHHASH } WITHDIST", comparison: ties},
 	{line: "GEORADIUS geo lon lat radius unit { STORE geo | STOREDIST zset | WITHDIST }", comparison: unordered},

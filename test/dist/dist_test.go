@@ -22,7 +22,8 @@ import (
 
 const readyMax = time.Minute
 
-// localNode is one node of a manifest, as the test runs it. Its names and ports are replaced by ports of the loopback interface.
+// localNode is one node of a manifest, as the test runs it. Its names and ports are replaced by
+// ports of the loopback interface.
 type localNode struct {
 	port, metrics int
 	dir           string
@@ -48,7 +49,8 @@ func newLocalNodes(t *testing.T, n int) []*localNode {
 	return all
 }
 
-// local sets a node's arguments, with the manifest's addresses, folders and ports replaced by the node's own. host returns the name of node i.
+// local sets a node's arguments, with the manifest's addresses, folders and ports replaced by the
+// node's own. host returns the name of node i.
 func (p *localNode) local(all []*localNode, args []string, host func(i int) string, replace ...string) {
 	pairs := append(replace, "/data", p.dir, "9121", strconv.Itoa(p.metrics))
 	for i, other := range all {
@@ -148,7 +150,10 @@ func (p *localNode) do(password string, args ...string) (string, error) {
 func survives(t *testing.T, program, password string, all []*localNode) {
 	t.Helper()
 	for i, p := range all {
-		await(t, fmt.Sprintf("a write through node %d", i), func() error { _, err := p.do(password, "SET", "k", strconv.Itoa(i)); return err })
+		await(t, fmt.Sprintf("a write through node %d", i), func() error {
+			_, err := p.do(password, "SET", "k", strconv.Itoa(i))
+			return err
+		})
 	}
 	await(t, "a vote for each node", func() error {
 		c, err := wire.Dial(fmt.Sprintf("127.0.0.1:%d", all[0].port), readyMax)
@@ -170,7 +175,10 @@ func survives(t *testing.T, program, password string, all []*localNode) {
 	for i, p := range all {
 		p.server.Kill()
 		other := all[(i+1)%len(all)]
-		await(t, fmt.Sprintf("a write without node %d", i), func() error { _, err := other.do(password, "SET", "k", fmt.Sprint("without ", i)); return err })
+		await(t, fmt.Sprintf("a write without node %d", i), func() error {
+			_, err := other.do(password, "SET", "k", fmt.Sprint("without ", i))
+			return err
+		})
 		p.start(t, program)
 		await(t, fmt.Sprintf("the return of node %d", i), func() error {
 			got, err := p.do(password, "GET", "k")

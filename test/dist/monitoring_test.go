@@ -38,7 +38,8 @@ var (
 	operators   = []string{"and", "or", "unless", "by", "on", "without", "ignoring"}
 )
 
-// readLabels reads the answer of /metrics. It adds the labels job and instance, and the metric up, as Prometheus does.
+// readLabels reads the answer of /metrics. It adds the labels job and instance, and the metric up,
+// as Prometheus does.
 func readLabels(text string) labels {
 	found := labels{"up": {"job", "instance"}}
 	for _, m := range sample.FindAllStringSubmatch(text, -1) {
@@ -51,7 +52,8 @@ func readLabels(text string) labels {
 	return found
 }
 
-// check returns the metrics and labels of an expression that do not exist. shown is a text that uses labels of the result.
+// check returns the metrics and labels of an expression that do not exist. shown is a text that
+// uses labels of the result.
 func (l labels) check(expr, shown string) (wrong []string) {
 	expr = ranges.ReplaceAllString(quoted.ReplaceAllString(expr, ""), "")
 	var groups, known []string
@@ -230,7 +232,8 @@ func TestAlertsSayWhatToDo(t *testing.T) {
 	}
 }
 
-// TestByPromtool lets Prometheus' own tool check all expressions, those of the dashboard as recording rules, and test the alerts.
+// TestByPromtool lets Prometheus' own tool check all expressions, those of the dashboard as
+// recording rules, and test the alerts.
 func TestByPromtool(t *testing.T) {
 	t.Parallel()
 	promtool, err := exec.LookPath("promtool")

@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/server"
 )
 
-// A node takes the arguments of the program redoubt. This one serves a unix socket only; any client library connects to it.
+// A node takes the arguments of the program redoubt. This one serves a unix socket only; any client
+// library connects to it.
 func Example() {
 	dir, err := os.MkdirTemp("", "embed")
 	if err != nil {

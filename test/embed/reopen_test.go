@@ -12,8 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/server"
 )
 
-// TestReopen: a program can close a node and open its directory again, and the data is still there. Without a client port the node has another
-// address for Raft each time.
+// TestReopen: a program can close a node and open its directory again, and the data is still there.
+// Without a client port the node has another address for Raft each time.
 func TestReopen(t *testing.T) {
 	dir := t.TempDir()
 	for run := 1; run <= 3; run++ {

@@ -71,7 +71,9 @@ func TestWatchesAndLimits(t *testing.T) {
 		}
 		note("progress", c.RequestProgress(ctx), (<-quiet).Header.Revision)
 
-		narrow := must(clientv3.New(clientv3.Config{Endpoints: []string{address}, MaxCallSendMsgSize: 1 << 20, MaxCallRecvMsgSize: 5 << 19}))
+		narrow := must(clientv3.New(clientv3.Config{
+			Endpoints: []string{address}, MaxCallSendMsgSize: 1 << 20, MaxCallRecvMsgSize: 5 << 19,
+		}))
 		defer narrow.Close()
 		deleted := narrow.Watch(ctx, "large/", clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithFragment())
 		must(c.Delete(ctx, "large/", clientv3.WithPrefix()))

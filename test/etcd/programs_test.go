@@ -16,7 +16,8 @@ import (
 func etcdctl(t *testing.T, address, line string) (string, int) {
 	need(t, "etcdctl")
 	args, input, _ := strings.Cut(line, " < ")
-	cmd := exec.CommandContext(within(t), "etcdctl", strings.Fields("--dial-timeout 1m --command-timeout 1m --endpoints "+address+" "+args)...)
+	cmd := exec.CommandContext(within(t), "etcdctl", strings.Fields("--dial-timeout 1m --command-timeout 1m --endpoints "+address+" "+
+		args)...)
 	cmd.Stdin = strings.NewReader(strings.ReplaceAll(input, ";", "\n"))
 	out, _ := cmd.CombinedOutput()
 	return string(out), cmd.ProcessState.ExitCode()
@@ -60,7 +61,8 @@ func TestPatroni(t *testing.T) {
 			note(line)
 		}
 	})
-	guarded := startRedoubt(t, strings.Fields("--requirepass other --user patroni on >secret ~/service/* +get +set +del +revision +lease")...)
+	guarded := startRedoubt(t,
+		strings.Fields("--requirepass other --user patroni on >secret ~/service/* +get +set +del +revision +lease")...)
 	if got := patroni(t, guarded, "patroni", "secret"); got != calls {
 		t.Errorf("as a user with few rights:\n%s\nwant\n%s", got, calls)
 	}

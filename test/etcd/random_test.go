@@ -16,7 +16,8 @@ var (
 	seed     = flag.Uint64("seed", 1, "of the random requests; 0 takes a new one")
 )
 
-// generator creates requests on a few keys. Each has at most one reason to fail in apply, because the servers may check for them in different orders.
+// generator creates requests on a few keys. Each has at most one reason to fail in apply, because
+// the servers may check for them in different orders.
 type generator struct {
 	*rand.Rand
 	rev   int64
@@ -45,7 +46,8 @@ func (d *generator) value() []byte { return d.of("", "1", "22", string(make([]by
 func (d *generator) recent() int64 { return d.rev + 1 - d.Int64N(12) }
 
 func (d *generator) rangeRequest() *pb.RangeRequest {
-	q := &pb.RangeRequest{Key: d.key(), RangeEnd: d.end(), Limit: d.Int64N(4), KeysOnly: d.oneIn(4), CountOnly: d.oneIn(8), Serializable: d.oneIn(4)}
+	q := &pb.RangeRequest{Key: d.key(), RangeEnd: d.end(), Limit: d.Int64N(4), KeysOnly: d.oneIn(4), CountOnly: d.oneIn(8),
+		Serializable: d.oneIn(4)}
 	if d.oneIn(3) {
 		q.SortOrder, q.SortTarget = pb.RangeRequest_SortOrder(1+d.IntN(2)), pb.RangeRequest_SortTarget(d.IntN(5))
 	}
@@ -80,7 +82,8 @@ func (d *generator) delete() *pb.DeleteRangeRequest {
 func (d *generator) txn(depth int) *pb.TxnRequest {
 	q := &pb.TxnRequest{Success: d.ops(depth), Failure: d.ops(depth)}
 	for range d.IntN(3) {
-		c := &pb.Compare{Key: d.key(), RangeEnd: d.end(), Result: pb.Compare_CompareResult(d.IntN(4)), Target: pb.Compare_CompareTarget(d.IntN(5))}
+		c := &pb.Compare{Key: d.key(), RangeEnd: d.end(), Result: pb.Compare_CompareResult(d.IntN(4)),
+			Target: pb.Compare_CompareTarget(d.IntN(5))}
 		switch c.Target {
 		case pb.Compare_VERSION:
 			c.TargetUnion = &pb.Compare_Version{Version: d.Int64N(3)}
@@ -195,7 +198,8 @@ type change struct {
 }
 
 // putAndDeleted returns the keys that a Txn has put, and that one of its deletions covers. etcd
-// refuses most such Txns. For the rest it may send two events of a key, where this server sends one.
+// refuses most such Txns. For the rest it may send two events of a key, where this server sends
+// one.
 func putAndDeleted(q *pb.TxnRequest, reply *pb.TxnResponse) (keys []string) {
 	ops := executed(q, reply)
 	for _, put := range ops {

@@ -49,7 +49,8 @@ func within(t *testing.T) context.Context {
 func startRedoubt(t *testing.T, more ...string) string {
 	port := must(process.FreePort())
 	command := strings.ReplaceAll(process.Redoubt, "{redoubt}", program)
-	s := must(process.Start(command, must(process.FreePort()), t.TempDir(), waitTimeout, append(more, "--bind", "127.0.0.1", "--etcd-port", strconv.Itoa(port))...))
+	s := must(process.Start(command, must(process.FreePort()), t.TempDir(), waitTimeout, append(more, "--bind", "127.0.0.1", "--etcd-port",
+		strconv.Itoa(port))...))
 	t.Cleanup(s.Kill)
 	return local(port)
 }
@@ -60,7 +61,8 @@ func startEtcd(t *testing.T) string {
 	port := must(process.FreePort())
 	client, peer := "http://"+local(port), "http://"+local(must(process.FreePort()))
 	s := must(process.Launch("etcd --data-dir {dir} --name one", port, t.TempDir(), "--initial-cluster", "one="+peer,
-		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer))
+		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls",
+		peer))
 	t.Cleanup(s.Kill)
 	if _, err := dial(t, local(port)).Get(within(t), "ready"); err != nil {
 		t.Fatalf("%v\n%s", err, s.Tail())

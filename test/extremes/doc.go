@@ -1,2 +1,3 @@
-// Package extremes sends every command to a node with little memory, with arguments that are as large as possible.
+// Package extremes sends every command to a node with little memory, with arguments that are as
+// large as possible.
 package extremes

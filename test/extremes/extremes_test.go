@@ -62,7 +62,8 @@ func (n *node) dial() {
 	n.c = c
 }
 
-// do sends commands at once and reads all replies. A closed connection counts as an answer, since a hard limit closes it.
+// do sends commands at once and reads all replies. A closed connection counts as an answer, since a
+// hard limit closes it.
 func (n *node) do(commands ...[]string) (last string) {
 	n.c.Deadline(time.Now().Add(replyIn))
 	sent := make(chan struct{})
@@ -139,7 +140,9 @@ func (n *node) fill() {
 			n.do(append([]string{name}, list...))
 		}
 	}
-	n.do([]string{"SET", "string", strings.Repeat("x", 4<<20)}, []string{"SETBIT", "bitmap", "4294967295", "1"}, []string{"GEOADD", "geo", "13", "38", "a", "14", "38", "b"})
+	n.do([]string{"SET", "string", strings.Repeat("x", 4<<20)}, []string{"SETBIT", "bitmap", "4294967295", "1"}, []string{
+		"GEOADD", "geo", "13", "38", "a", "14", "38", "b",
+	})
 }
 
 func times(n int, words ...string) (list []string) {
@@ -181,7 +184,8 @@ func TestFarBit(t *testing.T) {
 	}
 }
 
-// TestScriptReadsBitmapOnce: a script that uses a cold bitmap repeatedly reads it once, even after another value.
+// TestScriptReadsBitmapOnce: a script that uses a cold bitmap repeatedly reads it once, even after
+// another value.
 func TestScriptReadsBitmapOnce(t *testing.T) {
 	s := newSubject(t)
 	s.renew(0)
@@ -191,19 +195,22 @@ func TestScriptReadsBitmapOnce(t *testing.T) {
 	}
 }
 
-// TestManyNamesOfChanges: a read of the change feed under many names is answered or refused, and does not read the feed once for each name.
+// TestManyNamesOfChanges: a read of the change feed under many names is answered or refused, and
+// does not read the feed once for each name.
 func TestManyNamesOfChanges(t *testing.T) {
 	n := start(t)
 	n.fill()
 	for names, want := range map[int]string{100: "nil", 20_000: "request-steps-max"} {
-		began, args := time.Now(), slices.Concat([]string{"XREAD", "STREAMS"}, times(names, fmt.Sprint("__changes+keys__:none", names)), times(names, "0"))
+		began, args := time.Now(), slices.Concat([]string{"XREAD", "STREAMS"}, times(names, fmt.Sprint("__changes+keys__:none", names)),
+			times(names, "0"))
 		if got := n.do(args); !strings.Contains(got, want) || time.Since(began) > replyIn/4 {
 			t.Errorf("%d names: %s after %s, want %s", names, got, time.Since(began), want)
 		}
 	}
 }
 
-// TestLongReplyRollsBackTransaction: the reads of a short transaction return more than a reply may take.
+// TestLongReplyRollsBackTransaction: the reads of a short transaction return more than a reply may
+// take.
 func TestLongReplyRollsBackTransaction(t *testing.T) {
 	n := start(t)
 	for i := range 20 {
@@ -231,7 +238,8 @@ func TestLongBitOpIsAborted(t *testing.T) {
 	}
 }
 
-// TestLargeResults: commands and MULTI blocks whose result or reply is far larger than the request are answered or refused.
+// TestLargeResults: commands and MULTI blocks whose result or reply is far larger than the request
+// are answered or refused.
 func TestLargeResults(t *testing.T) {
 	n := start(t)
 	n.fill()

@@ -9,9 +9,10 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// A random program makes a few extreme values, and applies one operation to them: for ever, or once for its reply, or keeping every result.
-// In programGrammar, <name> stands for one of the lines of that name. The values are the strings s and z, which are equal, the table t, the
-// list of arguments a and the number n. A program makes only those that its operation uses.
+// A random program makes a few extreme values, and applies one operation to them: for ever, or once
+// for its reply, or keeping every result. In programGrammar, <name> stands for one of the lines of
+// that name. The values are the strings s and z, which are equal, the table t, the list of
+// arguments a and the number n. A program makes only those that its operation uses.
 var programGrammar = map[string][]string{
 	"bytes": {"300", "6e3", "1e5", "1e6", "4e6", "2e7", "5e7"},
 	"count": {"2^12", "2^17", "2^19"},
@@ -75,7 +76,8 @@ var programValues = []struct {
 
 var programSymbol = regexp.MustCompile(`<[a-z]+>`)
 
-// randomProgram returns a script for EVAL without keys that tries to take much time or memory. Most end only by a limit.
+// randomProgram returns a script for EVAL without keys that tries to take much time or memory. Most
+// end only by a limit.
 func randomProgram(r *rand.Rand) string {
 	text := expandProgram(r, "<use>")
 	for _, v := range programValues {

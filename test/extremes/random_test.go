@@ -19,10 +19,12 @@ var (
 	duration = flag.Duration("duration", 0, "send requests for this long, in place of -rounds")
 	only     = flag.String("only", "", "send only requests whose description matches this regular expression")
 	findings = flag.Int("findings", 20, "stop after so many")
-	tries    = flag.Int("tries", 1, "how often a request has to delay a read too long, on new nodes, to be a finding; for a machine whose speed varies")
+	tries    = flag.Int("tries", 1,
+		"how often a request has to delay a read too long, on new nodes, to be a finding; for a machine whose speed varies")
 )
 
-// roundsPerNode is how many rounds share a node. A new node then starts with the initial keys, because random commands delete and damage them.
+// roundsPerNode is how many rounds share a node. A new node then starts with the initial keys,
+// because random commands delete and damage them.
 const roundsPerNode = 20
 
 // request is what one round sends.
@@ -32,8 +34,8 @@ type request struct {
 	nonReadingClients int // number of clients that send the commands and read nothing; 0 means one client that reads
 }
 
-// TestExtremes: whatever a client sends, the node lives within its memory and keeps answering reads.
-// A request that is refused has changed nothing.
+// TestExtremes: whatever a client sends, the node lives within its memory and keeps answering
+// reads. A request that is refused has changed nothing.
 func TestExtremes(t *testing.T) {
 	s := newSubject(t)
 	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)
@@ -67,7 +69,8 @@ func TestExtremes(t *testing.T) {
 			t.Logf("in round %d a read waited for %s: %s", round, took, q.what)
 		}
 	}
-	t.Logf("%d requests from %d commands, %d refused, %d findings, %d too slow only at first", sent, len(s.table), s.refused, found, doubted)
+	t.Logf("%d requests from %d commands, %d refused, %d findings, %d too slow only at first",
+		sent, len(s.table), s.refused, found, doubted)
 }
 
 func randomRequest(r *rand.Rand, table []syntax) request {
@@ -107,7 +110,8 @@ func randomRequest(r *rand.Rand, table []syntax) request {
 	return request{what: shown(args), commands: [][]string{args}}
 }
 
-// longScripts sends different scripts or libraries whose compiled form is far larger than their text.
+// longScripts sends different scripts or libraries whose compiled form is far larger than their
+// text.
 func longScripts(r *rand.Rand) request {
 	piece, n := oneOf(r, programGrammar["code"]...), oneOf(r, 1, 1, 12)
 	piece = strings.Trim(piece, "'")
@@ -127,11 +131,13 @@ func longScripts(r *rand.Rand) request {
 
 func endsBlock(name string) bool { return name == "exec" || name == "discard" || name == "reset" }
 
-// isMaintenance reports whether a command asks for work on the whole store. Other clients are served in the meantime, so many of these in a transaction are like many requests.
+// isMaintenance reports whether a command asks for work on the whole store. Other clients are
+// served in the meantime, so many of these in a transaction are like many requests.
 func isMaintenance(args []string) bool {
-	return slices.ContainsFunc([]string{"save", "bgsave", "bgrewriteaof", "raft snapshot", "raft hash", "memory purge", "backup start"}, func(name string) bool {
-		return args[0] == name || len(args) > 1 && args[0]+" "+args[1] == name
-	})
+	return slices.ContainsFunc([]string{"save", "bgsave", "bgrewriteaof", "raft snapshot", "raft hash", "memory purge", "backup start"},
+		func(name string) bool {
+			return args[0] == name || len(args) > 1 && args[0]+" "+args[1] == name
+		})
 }
 
 // transaction repeats commands in a MULTI block.

@@ -91,7 +91,8 @@ func (n *node) fillMore() {
 	}
 }
 
-// renew replaces the node by one with the first keys. Their values are on disk only, until they are read.
+// renew replaces the node by one with the first keys. Their values are on disk only, until they are
+// read.
 func (s *subject) renew(round int) {
 	s.Kill()
 	if err := errors.Join(os.RemoveAll(s.copied), os.CopyFS(s.copied, os.DirFS(s.filled))); err != nil {
@@ -108,7 +109,8 @@ func (s *subject) renew(round int) {
 	s.Server, s.since, s.tried = started, round, 0
 }
 
-// exhausted reports whether the node has exited, or uses much of its memory. It has no maxmemory, so it may store more than fits.
+// exhausted reports whether the node has exited, or uses much of its memory. It has no maxmemory,
+// so it may store more than fits.
 func (s *subject) exhausted() bool {
 	rss, err := s.RSS()
 	return err != nil || rss > memory/4
@@ -157,8 +159,8 @@ func (s *subject) try(q request) (wait time.Duration, err error) {
 	return wait, err
 }
 
-// readConcurrently reads a key again and again, and reports each answer. It connects again if a request
-// has closed its connection.
+// readConcurrently reads a key again and again, and reports each answer. It connects again if a
+// request has closed its connection.
 func readConcurrently(addr string) (answers <-chan struct{}, stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	answered := make(chan struct{})
@@ -188,7 +190,8 @@ func readConcurrently(addr string) (answers <-chan struct{}, stop func()) {
 // errSlow means that a read was answered, but took up to twice the time that it may.
 var errSlow = errors.New("too slow")
 
-// tryAgain repeats a slow request up to n times, each on a new node that has got the requests before it.
+// tryAgain repeats a slow request up to n times, each on a new node that has got the requests
+// before it.
 func (s *subject) tryAgain(before []request, q request, n int) (took time.Duration, err error) {
 	for err = errSlow; n > 0 && errors.Is(err, errSlow); n-- {
 		s.renew(s.since)
@@ -282,7 +285,8 @@ func readToEnd(c net.Conn, limits []string) (refused bool, _ error) {
 	}
 }
 
-// changedNothing returns an error if the change feed has a change after a revision, other than an expiry.
+// changedNothing returns an error if the change feed has a change after a revision, other than an
+// expiry.
 func changedNothing(addr string, revision int64) error {
 	changes, err := ask(addr, []string{"XRANGE", "__changes+keys__", fmt.Sprint(revision + 1), "+", "COUNT", "20"})
 	for _, change := range changes.Elems {
@@ -309,7 +313,8 @@ func ask(addr string, commands ...[]string) (r wire.Reply, err error) {
 	return r, err
 }
 
-// writeConcurrently returns when a write is applied. The request before may have been answered with TIMEOUT, and still be at work.
+// writeConcurrently returns when a write is applied. The request before may have been answered with
+// TIMEOUT, and still be at work.
 func writeConcurrently(addr string) error {
 	c, err := wire.Dial(addr, replyIn)
 	if err != nil {

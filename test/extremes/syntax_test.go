@@ -67,7 +67,8 @@ func field(r wire.Reply, name string) wire.Reply {
 	return wire.Reply{}
 }
 
-// requestBytes is the size from which a request repeats nothing any more. The test looks for work that is far larger than its request.
+// requestBytes is the size from which a request repeats nothing any more. The test looks for work
+// that is far larger than its request.
 const requestBytes = 2 << 20
 
 // writer makes one command that follows its syntax, with arguments at their extremes.
@@ -148,21 +149,25 @@ func (w *writer) once(s *syntax) {
 }
 
 const (
-	integers = "0 0 -1 -1 1 2 100 65536 1000000 -1000000 536870000 2147483647 -2147483648 4294967295 9223372036854775807 -9223372036854775808"
-	floats   = "0 1 -1 1.7e308 4e-324 1e4900 1e-4900 -inf +inf"
+	integers = "0 0 -1 -1 1 2 100 65536 1000000 -1000000 536870000 2147483647 -2147483648 4294967295 9223372036854775807 " +
+		"-9223372036854775808"
+	floats = "0 1 -1 1.7e308 4e-324 1e4900 1e-4900 -inf +inf"
 )
 
-// keysOf has the keys of fill that fit the commands of a group. Keys whose names begin with "wide" have long elements.
+// keysOf has the keys of fill that fit the commands of a group. Keys whose names begin with "wide"
+// have long elements.
 var keysOf = map[string]string{
 	"string": "string bitmap text new", "bitmap": "string bitmap text new", "hyperloglog": "dense sparse new", "geo": "geo",
-	"list": "list list widelist", "set": "set set wideset", "sorted-set": "zset zset widezset", "hash": "hash widehash", "stream": "stream stream widestream",
+	"list": "list list widelist", "set": "set set wideset", "sorted-set": "zset zset widezset", "hash": "hash widehash",
+	"stream": "stream stream widestream",
 }
 
 // wordsOf has values for arguments that a random word would hardly ever fit.
 var wordsOf = map[string]string{
 	"group": "g", "consumer": "c other", "encoding": "u8 i64", "longitude": "13 180", "latitude": "38 85", "cursor": "0", "bit": "0 1",
 	"radius": "1 1e9", "width": "1e9", "height": "1e9", "min": "-inf -inf - 0", "max": "+inf +inf + -1", "min-idle-time": "0 0 99999999",
-	"start": "0 0 0 1 -1", "stop": "-1 -1 -2 0", "end": "-1 -1 0 536870000", "revision": "1 50 1000", "rev": "1 50 1000", "command": "get smembers sinter dump",
+	"start": "0 0 0 1 -1", "stop": "-1 -1 -2 0", "end": "-1 -1 0 536870000", "revision": "1 50 1000", "rev": "1 50 1000",
+	"command": "get smembers sinter dump",
 }
 
 func (w *writer) word(s *syntax) string {
@@ -175,7 +180,8 @@ func (w *writer) word(s *syntax) string {
 	case s.name == "numkeys", s.name == "numfields", s.name == "numids":
 		return strconv.Itoa(w.repeats)
 	case s.name == "function-code":
-		return "#!lua name=l\n" + oneOf(w.r, "", "while true do end ") + "redis.register_function('m1', function() " + randomProgram(w.r) + " end)"
+		return "#!lua name=l\n" + oneOf(w.r, "", "while true do end ") + "redis.register_function('m1', function() " + randomProgram(w.r) +
+			" end)"
 	case s.name == "script":
 		return randomProgram(w.r)
 	case s.kind == "key" && keysOf[group] != "" && w.r.IntN(10) > 0:
@@ -187,7 +193,8 @@ func (w *writer) word(s *syntax) string {
 	case wordsOf[s.name] != "" && w.r.IntN(10) > 0:
 		return w.pick(wordsOf[s.name])
 	case s.kind == "pattern" || s.name == "pattern":
-		return oneOf(w.r, "*", "#", "*none", "small*", "string*", "widehash*->m1", "*"+strings.Repeat("?", wide/2)+"y", "*["+strings.Repeat("y", wide)+"]")
+		return oneOf(w.r, "*", "#", "*none", "small*", "string*", "widehash*->m1", "*"+strings.Repeat("?", wide/2)+"y",
+			"*["+strings.Repeat("y", wide)+"]")
 	case s.kind == "double", strings.HasSuffix(w.command.name, "float") && s.name == "increment":
 		return w.pick(floats)
 	case s.kind == "integer", s.kind == "unix-time":

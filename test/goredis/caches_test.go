@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// staleMax is how long a client's cache may have an old value after the reply to a write: see docs/guarantees.md.
+	// staleMax is how long a client's cache may have an old value after the reply to a write: see
+	// docs/guarantees.md.
 	staleMax = 5 * time.Second
 
 	counters  = 12
@@ -42,7 +43,8 @@ func (c *counter) acknowledged(value int64) {
 	c.acked = append(c.acked, ack{value, time.Now()})
 }
 
-// staleness is for how long the newest value that a read lacks had been acknowledged when the read began; 0 if it lacks none.
+// staleness is for how long the newest value that a read lacks had been acknowledged when the read
+// began; 0 if it lacks none.
 func (c *counter) staleness(value int64, began time.Time) (d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,7 +54,9 @@ func (c *counter) staleness(value int64, began time.Time) (d time.Duration) {
 	return d
 }
 
-// write counts up until stop is closed. A write without a reply may be applied later and set the counter back, so the next counter replaces it. The last write has a reply, so that each counter has a value.
+// write counts up until stop is closed. A write without a reply may be applied later and set the
+// counter back, so the next counter replaces it. The last write has a reply, so that each counter
+// has a value.
 func write(ctx context.Context, clients []rueidis.Client, at *atomic.Pointer[counter], stop <-chan struct{}) {
 	tick := time.NewTicker(writeTick)
 	defer tick.Stop()
@@ -73,7 +77,8 @@ func write(ctx context.Context, clients []rueidis.Client, at *atomic.Pointer[cou
 	}
 }
 
-// TestClientCaches has clients of three nodes read from their caches while others write, and the leader is killed and comes back.
+// TestClientCaches has clients of three nodes read from their caches while others write, and the
+// leader is killed and comes back.
 func TestClientCaches(t *testing.T) {
 	if os.Getenv("REDOUBT_SERVER") != "" {
 		t.Skip("needs a group of nodes")
@@ -112,7 +117,8 @@ func TestClientCaches(t *testing.T) {
 		for w := worst.Load(); int64(staleFor) > w && !worst.CompareAndSwap(w, int64(staleFor)); w = worst.Load() {
 		}
 		if staleFor > staleMax {
-			return fmt.Errorf("%s = %d (from the cache: %t), %s after a later value was acknowledged", c.name, value, reply.IsCacheHit(), staleFor)
+			return fmt.Errorf("%s = %d (from the cache: %t), %s after a later value was acknowledged",
+				c.name, value, reply.IsCacheHit(), staleFor)
 		}
 		return nil
 	}

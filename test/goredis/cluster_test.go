@@ -77,8 +77,8 @@ func master(ctx context.Context, c *redis.ClusterClient) (string, error) {
 	return node.Options().Addr, nil
 }
 
-// TestClusterClient: with cluster-enabled a client for Redis Cluster finds all nodes, reads from those that follow, and goes on with the next
-// leader when the first is killed.
+// TestClusterClient: with cluster-enabled a client for Redis Cluster finds all nodes, reads from
+// those that follow, and goes on with the next leader when the first is killed.
 func TestClusterClient(t *testing.T) {
 	if os.Getenv("REDOUBT_SERVER") != "" {
 		t.Skip("needs a group of nodes")

@@ -1,5 +1,5 @@
-// Package goredis runs a session of github.com/redis/go-redis, unchanged, against the real binary. It is a module of its own, so that
-// the server's module does not depend on a client:
+// Package goredis runs a session of github.com/redis/go-redis, unchanged, against the real binary.
+// It is a module of its own, so that the server's module does not depend on a client:
 //
 //	make goredis
 //	cd test/goredis && go test ./...                                       # builds the server first

@@ -27,7 +27,8 @@ func TestExamples(t *testing.T) {
 	programs := map[string][]string{"python": pythonExample(t), "node": nodeExample(t), "go": goExample(t)}
 	nodes, addrs := startGroupAs(t, command+" --write-timeout 2000")
 
-	// The first request of each client meets every kind of unknown outcome before it reaches a node.
+	// The first request of each client meets every kind of unknown outcome before it reaches a
+	// node.
 	proxies := []string{
 		faultyProxy(t, addrs[0], fault{reply: timeoutReply}),
 		faultyProxy(t, addrs[0], fault{forward: true, reply: timeoutReply}),

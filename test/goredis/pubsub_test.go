@@ -66,7 +66,8 @@ func TestPubSub(t *testing.T) {
 	}
 }
 
-// TestPubSubReconnects: a subscriber whose connection is closed, or whose server is killed, receives messages again without doing anything, because the library resubscribes.
+// TestPubSubReconnects: a subscriber whose connection is closed, or whose server is killed,
+// receives messages again without doing anything, because the library resubscribes.
 func TestPubSubReconnects(t *testing.T) {
 	s := start(t)
 	ctx := t.Context()

@@ -28,7 +28,8 @@ func TestLock(t *testing.T) {
 	for range 8 {
 		all.Go(func() {
 			for range 5 {
-				m := locks.NewMutex("lock", redsync.WithTries(10000), redsync.WithRetryDelay(time.Millisecond), redsync.WithExpiry(time.Minute))
+				m := locks.NewMutex("lock", redsync.WithTries(10000), redsync.WithRetryDelay(time.Millisecond),
+					redsync.WithExpiry(time.Minute))
 				if err := m.LockContext(t.Context()); err != nil {
 					t.Error(err)
 					return
@@ -89,7 +90,8 @@ func TestRateLimiter(t *testing.T) {
 	}
 }
 
-// TestNPM runs a job queue and a rate limiter of node.js, whose scripts are longer than those above.
+// TestNPM runs a job queue and a rate limiter of node.js, whose scripts are longer than those
+// above.
 func TestNPM(t *testing.T) {
 	npm, err := exec.LookPath("npm")
 	if err != nil {
@@ -106,7 +108,9 @@ func TestNPM(t *testing.T) {
 		}
 	}
 	s := start(t)
-	for _, args := range [][]string{{npm, "ci", "--ignore-scripts", "--no-audit", "--no-fund"}, {"node", "queue.js", strconv.Itoa(s.port)}} {
+	for _, args := range [][]string{
+		{npm, "ci", "--ignore-scripts", "--no-audit", "--no-fund"}, {"node", "queue.js", strconv.Itoa(s.port)},
+	} {
 		c := exec.CommandContext(t.Context(), args[0], args[1:]...)
 		c.Dir = dir
 		if out, err := c.CombinedOutput(); err != nil {

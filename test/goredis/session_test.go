@@ -141,7 +141,8 @@ func watch(t *testing.T, ctx context.Context, c *redis.Client) {
 	check(t, c.Get(ctx, "w"), "2")
 }
 
-// contention increments one key by WATCH, GET and SET from many connections at once: none may be lost.
+// contention increments one key by WATCH, GET and SET from many connections at once: none may be
+// lost.
 func contention(t *testing.T, ctx context.Context, c *redis.Client) {
 	const clients, each = 10, 20
 	var group sync.WaitGroup

@@ -19,14 +19,17 @@ var (
 	shardWriters = flag.Int("shard-writers", 5, "clients that write meanwhile")
 )
 
-// TestGrowAndShrink: a group becomes three shards, and then two, while clients write. They get no error, and each of their writes counts once.
+// TestGrowAndShrink: a group becomes three shards, and then two, while clients write. They get no
+// error, and each of their writes counts once.
 func TestGrowAndShrink(t *testing.T) {
 	if !strings.Contains(command, "redoubt") {
 		t.Skip("another server has no RAFT SHARD")
 	}
 	var nodes []*redis.Client
 	for range 3 {
-		n := redis.NewClient(&redis.Options{Addr: startAs(t, command+" --cluster-enabled yes").addr(), Protocol: 2, ReadTimeout: time.Minute})
+		n := redis.NewClient(&redis.Options{
+			Addr: startAs(t, command+" --cluster-enabled yes").addr(), Protocol: 2, ReadTimeout: time.Minute,
+		})
 		defer n.Close()
 		nodes = append(nodes, n)
 	}
@@ -36,9 +39,12 @@ func TestGrowAndShrink(t *testing.T) {
 		}
 	}
 	for from := 0; from < *shardKeys; from += 1000 {
-		do("EVAL", "for i=ARGV[1],ARGV[2] do redis.call('SET','key:'..i,string.rep('v',i%100)) end return 1", 0, from+1, min(from+1000, *shardKeys))
+		do("EVAL", "for i=ARGV[1],ARGV[2] do redis.call('SET','key:'..i,string.rep('v',i%100)) end return 1",
+			0, from+1, min(from+1000, *shardKeys))
 	}
-	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Options().Addr}, PoolSize: *shardWriters, ReadTimeout: time.Minute})
+	c := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: []string{nodes[0].Options().Addr}, PoolSize: *shardWriters, ReadTimeout: time.Minute,
+	})
 	defer c.Close()
 	w := startWriters(t, c)
 	defer w.stop()
@@ -67,9 +73,11 @@ func TestGrowAndShrink(t *testing.T) {
 	}
 }
 
-// awaitShards returns when there are this many shards, and no slots move. It fails if nothing changes for a long time.
+// awaitShards returns when there are this many shards, and no slots move. It fails if nothing
+// changes for a long time.
 func awaitShards(t *testing.T, c *redis.Client, count int) {
-	for last := ""; strings.Count(last, "state ok") != count || strings.Count(last, "state ") != count; <-time.After(200 * time.Millisecond) {
+	for last := ""; strings.Count(last, "state ok") != count ||
+		strings.Count(last, "state ") != count; <-time.After(200 * time.Millisecond) {
 		until(t, func() error {
 			list, err := c.Do(t.Context(), "RAFT", "SHARD", "LIST").Result()
 			if err != nil || fmt.Sprint(list) == last {

@@ -68,7 +68,8 @@ func TestCompose(t *testing.T) {
 func TestDashboard(t *testing.T) {
 	plugins.RegisterDefaultPlugins() // the kinds of panels and of data sources
 	var d dashboard.Dashboard
-	if err := d.UnmarshalJSONStrict(read(t, "monitoring/grafana.json")); err != nil && err.Error() != "" { // it returns an empty list of errors
+	// it returns an empty list of errors
+	if err := d.UnmarshalJSONStrict(read(t, "monitoring/grafana.json")); err != nil && err.Error() != "" {
 		t.Fatal(err)
 	}
 	if err := d.Validate(); err != nil {

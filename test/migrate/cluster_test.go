@@ -17,7 +17,8 @@ import (
 // masters are the slots of the Redis Cluster's masters, each with a key that lies there.
 var masters = []struct{ first, last, key string }{{"0", "5460", "b"}, {"5461", "10922", "c"}, {"10923", "16383", "a"}}
 
-// TestClusterMigration has three shards replicate from a Redis Cluster while its clients write, and take over all that it has acknowledged.
+// TestClusterMigration has three shards replicate from a Redis Cluster while its clients write, and
+// take over all that it has acknowledged.
 func TestClusterMigration(t *testing.T) {
 	needsRedis(t)
 	old := startRedisCluster(t)
@@ -68,7 +69,8 @@ func TestClusterMigration(t *testing.T) {
 	t.Logf("writers paused for %v, after %v writes", time.Since(began).Round(time.Millisecond), acked)
 }
 
-// linked returns an error unless a node has a whole copy of its source, and if wholly is set, all that the source has.
+// linked returns an error unless a node has a whole copy of its source, and if wholly is set, all
+// that the source has.
 func linked(node, source string, wholly bool) error {
 	theirs, err := info(source)
 	ours, err2 := info(node)
@@ -89,7 +91,8 @@ func startRedisCluster(t *testing.T) (list []master) {
 		port, err := process.FreePort()
 		bus, err2 := process.FreePort()
 		must(t, errors.Join(err, err2))
-		s, err := process.Start(redisServer, port, t.TempDir(), waitMax, "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus), "--bind", "127.0.0.1")
+		s, err := process.Start(redisServer, port, t.TempDir(), waitMax, "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus),
+			"--bind", "127.0.0.1")
 		must(t, err)
 		t.Cleanup(s.Kill)
 		c, err := wire.Dial(s.Addr, replyMax)

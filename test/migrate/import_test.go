@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestImportByHand brings an append-only file into a directory. A damaged file leaves nothing in the way of the next one.
+// TestImportByHand brings an append-only file into a directory. A damaged file leaves nothing in
+// the way of the next one.
 func TestImportByHand(t *testing.T) {
 	program, err := process.Build(t.TempDir())
 	must(t, err)
@@ -26,7 +27,8 @@ func TestImportByHand(t *testing.T) {
 	}
 	bring("*1\r\n$x\r\n", "old.aof, at byte")
 	var log []byte
-	for _, line := range []string{"SELECT 0", "SET kept 1 PXAT 1000", "PERSIST kept", "SET over 1 PXAT 1000"} { // the key was persisted before its deadline
+	// the key was persisted before its deadline
+	for _, line := range []string{"SELECT 0", "SET kept 1 PXAT 1000", "PERSIST kept", "SET over 1 PXAT 1000"} {
 		log = wire.AppendCommand(log, strings.Fields(line)...)
 	}
 	bring(string(log), "")

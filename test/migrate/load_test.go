@@ -14,13 +14,16 @@ import (
 // keysLoaded is enough for a kill to hit each step of a load.
 const keysLoaded = 200_000
 
-// dumpFile creates an RDB file with redis-server, and returns its path. Some keys of each type precede the numbered keys.
+// dumpFile creates an RDB file with redis-server, and returns its path. Some keys of each type
+// precede the numbered keys.
 func dumpFile(t *testing.T) string {
 	t.Helper()
 	s := startSource(t, "--enable-debug-command", "yes")
 	for _, words := range [][]string{
-		{"DEBUG", "POPULATE", strconv.Itoa(keysLoaded - 6), "key", "16"}, {"SET", "timed", "1", "EX", "10000"}, {"RPUSH", "list", "a", "b"}, {"SADD", "set", "1", "2"},
-		{"HSET", "hash", "a", "1"}, {"ZADD", "zset", "1", "a"}, {"XADD", "stream", "1-1", "a", "1"}, {"FUNCTION", "LOAD", "#!lua name=f\nredis.register_function('f', function() return 7 end)"},
+		{"DEBUG", "POPULATE", strconv.Itoa(keysLoaded - 6), "key", "16"}, {"SET", "timed", "1", "EX", "10000"},
+		{"RPUSH", "list", "a", "b"}, {"SADD", "set", "1", "2"},
+		{"HSET", "hash", "a", "1"}, {"ZADD", "zset", "1", "a"}, {"XADD", "stream", "1-1", "a", "1"},
+		{"FUNCTION", "LOAD", "#!lua name=f\nredis.register_function('f', function() return 7 end)"},
 		{"SAVE"},
 	} {
 		s.must(t, words...)
@@ -35,8 +38,11 @@ func loaded(n *cluster.Node) error {
 		want string
 		args []string
 	}{
-		{"(integer) " + strconv.Itoa(keysLoaded), []string{"DBSIZE"}}, {`"value:7"`, []string{"GET", "key:7"}}, {`"b"`, []string{"LINDEX", "list", "-1"}},
-		{"(integer) 2", []string{"SCARD", "set"}}, {`"1"`, []string{"HGET", "hash", "a"}}, {`"1"`, []string{"ZSCORE", "zset", "a"}}, {"(integer) 1", []string{"XLEN", "stream"}},
+		{"(integer) " + strconv.Itoa(keysLoaded), []string{"DBSIZE"}}, {`"value:7"`, []string{"GET", "key:7"}}, {`"b"`, []string{
+			"LINDEX", "list", "-1",
+		}},
+		{"(integer) 2", []string{"SCARD", "set"}}, {`"1"`, []string{"HGET", "hash", "a"}}, {`"1"`, []string{"ZSCORE", "zset", "a"}},
+		{"(integer) 1", []string{"XLEN", "stream"}},
 		{"(integer) 7", []string{"FCALL", "f", "0"}},
 	} {
 		r, err := n.Do(c.args...)
@@ -53,7 +59,8 @@ func loaded(n *cluster.Node) error {
 	return nil
 }
 
-// TestLoadKilled: whenever a first start is killed, the next one has all data of the file. A member that joins then gets them too, though they are in no log.
+// TestLoadKilled: whenever a first start is killed, the next one has all data of the file. A member
+// that joins then gets them too, though they are in no log.
 func TestLoadKilled(t *testing.T) {
 	file := dumpFile(t)
 	rig := newRig(t)

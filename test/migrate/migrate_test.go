@@ -24,8 +24,9 @@ var (
 
 const waitMax = 2 * time.Minute
 
-// redisServer is a redis-server that comes back after a kill. Its log of commands has what it acknowledged: only a power loss could take that away. (With an
-// fsync every second it would answer before it writes while such an fsync takes long.)
+// redisServer is a redis-server that comes back after a kill. Its log of commands has what it
+// acknowledged: only a power loss could take that away. (With an fsync every second it would answer
+// before it writes while such an fsync takes long.)
 const redisServer = "redis-server --port {port} --dir {dir} --appendonly yes --appendfsync no --save '' --repl-diskless-sync-delay 0"
 
 func must(t *testing.T, err error) {
@@ -35,7 +36,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestMigration checks what REPLICAOF promises: nothing that was acknowledged before the switch is missing after it, and nothing counts twice.
+// TestMigration checks what REPLICAOF promises: nothing that was acknowledged before the switch is
+// missing after it, and nothing counts twice.
 func TestMigration(t *testing.T) {
 	needsRedis(t)
 	if *seed == 0 {

@@ -51,7 +51,8 @@ func startSource(t *testing.T, args ...string) *source {
 	needsRedis(t)
 	port, err := process.FreePort()
 	must(t, err)
-	s, err := process.Start("redis-server --port {port} --dir {dir} --save '' --repl-diskless-sync-delay 0", port, t.TempDir(), waitMax, args...)
+	s, err := process.Start("redis-server --port {port} --dir {dir} --save '' --repl-diskless-sync-delay 0", port, t.TempDir(), waitMax,
+		args...)
 	must(t, err)
 	t.Cleanup(s.Kill)
 	return &source{Server: s}
@@ -92,7 +93,8 @@ func has(t *testing.T, n *cluster.Node, key, value string) {
 	}))
 }
 
-// TestSources has a group replicate from a redis-server that requires a password, a user, or certificates. The group must report what is wrong as long as it lacks them.
+// TestSources has a group replicate from a redis-server that requires a password, a user, or
+// certificates. The group must report what is wrong as long as it lacks them.
 func TestSources(t *testing.T) {
 	needsRedis(t)
 	ca := certs.NewAuthority(t)
@@ -108,10 +110,13 @@ func TestSources(t *testing.T) {
 		wantError string   // the error that INFO shows at first
 		fix       []string // CONFIG SET of the group
 	}{
-		{name: "password", source: []string{"--requirepass", "secret word"}, login: []string{"AUTH", "secret word"}, wantError: "NOAUTH", fix: []string{"masterauth", "secret word"}},
-		{name: "user", source: []string{"--user", "default", "off", "--user", "all", "on", ">p", "~*", "&*", "+@all", "--user", "repl", "on", ">secret", "+ping", "+psync", "+replconf"},
+		{name: "password", source: []string{"--requirepass", "secret word"}, login: []string{"AUTH", "secret word"}, wantError: "NOAUTH",
+			fix: []string{"masterauth", "secret word"}},
+		{name: "user", source: []string{"--user", "default", "off", "--user", "all", "on", ">p", "~*", "&*", "+@all", "--user", "repl",
+			"on", ">secret", "+ping", "+psync", "+replconf"},
 			login: []string{"AUTH", "all", "p"}, wantError: "NOAUTH", fix: []string{"masterauth", "secret", "masteruser", "repl"}},
-		{name: "tls", source: append([]string{"--tls-port", strconv.Itoa(securePort)}, tls...), port: securePort, fix: append([]string{"tls-replication", "yes"}, options(tls)...)},
+		{name: "tls", source: append([]string{"--tls-port", strconv.Itoa(securePort)}, tls...), port: securePort,
+			fix: append([]string{"tls-replication", "yes"}, options(tls)...)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := startSource(t, c.source...)
@@ -150,7 +155,8 @@ func options(args []string) (list []string) {
 	return list
 }
 
-// TestFailoverOfSource checks that when a replica of the source replaces it, the group continues from there without a new copy.
+// TestFailoverOfSource checks that when a replica of the source replaces it, the group continues
+// from there without a new copy.
 func TestFailoverOfSource(t *testing.T) {
 	first, second := startSource(t), startSource(t)
 	first.must(t, "SET", "n", "1")

@@ -1,4 +1,6 @@
-// Package migrate moves a busy redis-server into a group of nodes, as its users would: the group replicates from it while clients keep writing, and then takes over. Meanwhile either side is killed repeatedly:
+// Package migrate moves a busy redis-server into a group of nodes, as its users would: the group
+// replicates from it while clients keep writing, and then takes over. Meanwhile either side is
+// killed repeatedly:
 //
 //	go test ./test/migrate                                  # some seconds
 //	go test ./test/migrate -v -args -kills 30 -nodes 3      # either side, 30 times
@@ -20,7 +22,8 @@ const (
 	pause    = 20 * time.Millisecond // between two polls
 )
 
-// writer counts with commands that show at once if one of them is applied twice, left out, or out of order:
+// writer counts with commands that show at once if one of them is applied twice, left out, or out
+// of order:
 //
 //	INCR c:1; RPUSH l:1 n; MULTI, INCR left:1, INCR right:1, EXEC; SET s:1 n EX 1000; SETRANGE, ZINCRBY, HINCRBY ...
 type writer struct {
@@ -33,8 +36,10 @@ func (w *writer) round(n int) [][]string {
 	text := strconv.Itoa(n)
 	return [][]string{
 		{"MULTI"},
-		{"INCR", "c:" + w.id}, {"RPUSH", "l:" + w.id, text}, {"SELECT", "1"}, {"HINCRBY", "h:" + w.id, "f", "1"}, {"ZINCRBY", "z:" + w.id, "1", "m"}, {"SELECT", "0"},
-		{"SET", "s:" + w.id, text, "EX", "1000"}, {"SET", "s:" + w.id + ":" + strconv.Itoa(n%50), text, "PX", "50"}, {"APPEND", "a:" + w.id, "x"},
+		{"INCR", "c:" + w.id}, {"RPUSH", "l:" + w.id, text}, {"SELECT", "1"}, {"HINCRBY", "h:" + w.id, "f", "1"},
+		{"ZINCRBY", "z:" + w.id, "1", "m"}, {"SELECT", "0"},
+		{"SET", "s:" + w.id, text, "EX", "1000"}, {"SET", "s:" + w.id + ":" + strconv.Itoa(n%50), text, "PX", "50"},
+		{"APPEND", "a:" + w.id, "x"},
 		{"EXEC"},
 	}
 }
@@ -143,8 +148,12 @@ func (w *writer) check(c *wire.Conn) error {
 		want string
 		args []string
 	}{
-		{n, []string{"GET", "c:" + w.id}}, {n, []string{"GET", "s:" + w.id}}, {n, []string{"STRLEN", "a:" + w.id}}, {n, []string{"LLEN", "l:" + w.id}},
-		{n, []string{"LINDEX", "l:" + w.id, "-1"}}, {"OK", []string{"SELECT", "1"}}, {n, []string{"HGET", "h:" + w.id, "f"}}, {n, []string{"ZSCORE", "z:" + w.id, "m"}},
+		{n, []string{"GET", "c:" + w.id}}, {n, []string{"GET", "s:" + w.id}}, {n, []string{"STRLEN", "a:" + w.id}}, {n, []string{
+			"LLEN", "l:" + w.id,
+		}},
+		{n, []string{"LINDEX", "l:" + w.id, "-1"}}, {"OK", []string{"SELECT", "1"}}, {n, []string{"HGET", "h:" + w.id, "f"}}, {n, []string{
+			"ZSCORE", "z:" + w.id, "m",
+		}},
 		{"OK", []string{"SELECT", "0"}},
 	} {
 		r, err := c.Do(ask.args...)

@@ -9,12 +9,14 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// moment is when the power goes. It is the same moment for both file systems, at a chosen operation on either of them.
+// moment is when the power goes. It is the same moment for both file systems, at a chosen operation
+// on either of them.
 //
-// The strict file system of the log forgets at once what is synced after that moment. The store's file system is copied instead, which takes a
-// while. So operations that change the store have to wait meanwhile, even those that have begun. Otherwise the copy might be older than a
-// flush, and the log newer. Then the log would have a snapshot with an index that the store does not reach. dragonboat rightly refuses that,
-// and no real disk causes it.
+// The strict file system of the log forgets at once what is synced after that moment. The store's
+// file system is copied instead, which takes a while. So operations that change the store have to
+// wait meanwhile, even those that have begun. Otherwise the copy might be older than a flush, and
+// the log newer. Then the log would have a snapshot with an index that the store does not reach.
+// dragonboat rightly refuses that, and no real disk causes it.
 type moment struct {
 	sync.RWMutex // shared by operations that change the store
 

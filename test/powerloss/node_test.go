@@ -45,7 +45,8 @@ type node struct {
 	senders sync.WaitGroup
 }
 
-// deferredSyncer is a background syncer, as in a server, that syncs the log only when a caller waits for it.
+// deferredSyncer is a background syncer, as in a server, that syncs the log only when a caller
+// waits for it.
 type deferredSyncer struct {
 	file  raftvfs.File
 	begun *atomic.Int64 // number of syncs
@@ -87,8 +88,9 @@ func (n *node) flushes() {
 	}
 }
 
-// journal has every applied entry, by index. An entry that is applied again must be the same. Entries that the log has lost, or replaced by
-// one of Raft's own, are removed: a dead node had applied them before their sync ended.
+// journal has every applied entry, by index. An entry that is applied again must be the same.
+// Entries that the log has lost, or replaced by one of Raft's own, are removed: a dead node had
+// applied them before their sync ended.
 type journal struct {
 	entries         map[uint64][]byte
 	last            uint64
@@ -203,7 +205,8 @@ func (n *node) Apply(entries iter.Seq2[uint64, []byte]) error {
 // Prepare adapts the machine's method to replica.Machine.
 func (n *node) Prepare() (replica.SnapshotSource, error) { return n.Machine.Prepare() }
 
-// Sync flushes. dragonboat calls it at the beginning of a snapshot, which it records in the log afterwards.
+// Sync flushes. dragonboat calls it at the beginning of a snapshot, which it records in the log
+// afterwards.
 func (n *node) Sync() error {
 	n.moment.flush()
 	return n.Machine.Sync()

@@ -32,7 +32,8 @@ var (
 	seed      = flag.Uint64("seed", 0, "of the random choices; 0 takes one from the clock")
 )
 
-// writer is one client. It sends numbered commands one at a time, and remembers which were acknowledged.
+// writer is one client. It sends numbered commands one at a time, and remembers which were
+// acknowledged.
 type writer struct {
 	id               int
 	sent, acked      atomic.Int64
@@ -40,7 +41,8 @@ type writer struct {
 	ackedAtPowerLoss int64        // acked when the power went
 }
 
-// command returns the n-th command of a writer. It depends on n only, so the number says what must be there.
+// command returns the n-th command of a writer. It depends on n only, so the number says what must
+// be there.
 func (w *writer) command(n int64) []string {
 	switch {
 	case n%8 == 1:
@@ -60,7 +62,8 @@ func (w *writer) value(n int64) string {
 	return fmt.Sprint(n, strings.Repeat("x", rng.IntN(1+rng.IntN(valuesMax))))
 }
 
-// state is the simple model: it returns the content of the writer's keys after its first n commands, and its share of the shared counter.
+// state is the simple model: it returns the content of the writer's keys after its first n
+// commands, and its share of the shared counter.
 func (w *writer) state(n int64) (keys map[string]string, shared int64) {
 	keys = map[string]string{}
 	count := 0
@@ -138,7 +141,8 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// One in startsCut runs loses power during startup. The other constants are numbers of operations within which a run ends.
+// One in startsCut runs loses power during startup. The other constants are numbers of operations
+// within which a run ends.
 const (
 	startsCut     = 6
 	startSpan     = 300
@@ -159,8 +163,9 @@ func (tr *harness) moment(on *disks) *moment {
 	return m
 }
 
-// live lets all clients write until the power goes: as soon as enough writes were acknowledged, some operations later, or some operations
-// after a compaction of the log has begun. Half of the rounds have many compactions.
+// live lets all clients write until the power goes: as soon as enough writes were acknowledged,
+// some operations later, or some operations after a compaction of the log has begun. Half of the
+// rounds have many compactions.
 func (tr *harness) live(n *node) *disks {
 	m := n.moment
 	target := int64(1 + tr.rng.IntN(*writesMax))
@@ -232,8 +237,9 @@ func (tr *harness) seen(n *node) {
 	}
 }
 
-// check compares the data with what the clients know. Each client's keys are as after some number of its commands: at least as many as were
-// acknowledged, and at most one more. The shared counter is the sum.
+// check compares the data with what the clients know. Each client's keys are as after some number
+// of its commands: at least as many as were acknowledged, and at most one more. The shared counter
+// is the sum.
 func (tr *harness) check(n *node) {
 	tr.Helper()
 	n.RLock()
@@ -251,7 +257,8 @@ func (tr *harness) check(n *node) {
 		for k := lo; k <= limit && !found; k++ {
 			keys, mine := w.state(k)
 			if why = tr.differs(n, w, keys); why == "" {
-				// Two numbers may fit the same keys if an increment of the shared counter lies between them.
+				// Two numbers may fit the same keys if an increment of the shared counter lies
+				// between them.
 				found = true
 				if next := w.command(k + 1); k < limit && next[1] == sharedCount {
 					w.shared.Store(1)
@@ -270,7 +277,8 @@ func (tr *harness) check(n *node) {
 	tr.settleShared(n, shared)
 }
 
-// settleShared reads the shared counter, and decides which increments of unknown outcome were applied.
+// settleShared reads the shared counter, and decides which increments of unknown outcome were
+// applied.
 func (tr *harness) settleShared(n *node, shared int64) {
 	have := int64(0)
 	fmt.Sscan(tr.get(n, sharedCount), &have)
@@ -315,7 +323,8 @@ func (tr *harness) get(n *node, key string) string {
 	return string(view.Value(it))
 }
 
-// compare applies the whole log to a machine without interruption, and compares the content of both.
+// compare applies the whole log to a machine without interruption, and compares the content of
+// both.
 func (tr *harness) compare(n *node) {
 	twin := sm.New(sm.Options{Table: command.NewTable(command.Families()...), Store: storeOptions(pebblevfs.NewMem())})
 	if _, err := twin.Open("/twin"); err != nil {

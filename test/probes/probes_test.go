@@ -88,13 +88,17 @@ func TestProbesAndMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range []string{
-		`redoubt_commands_total{command="get"} 2`, `redoubt_commands_total{command="set"} 1`, `redoubt_commands_failed_total{command="incr"} 1`,
+		`redoubt_commands_total{command="get"} 2`, `redoubt_commands_total{command="set"} 1`,
+		`redoubt_commands_failed_total{command="incr"} 1`,
 		`redoubt_commands_rejected_total{command="get"} 1`, `redoubt_command_latency_seconds_count{command="get"} 2`,
-		"redoubt_keys 1", "redoubt_revision 1", "redoubt_ready 1", "redoubt_raft_is_leader 1", "redoubt_raft_members 1", "redoubt_alarm_nospace 0",
+		"redoubt_keys 1", "redoubt_revision 1", "redoubt_ready 1", "redoubt_raft_is_leader 1", "redoubt_raft_members 1",
+		"redoubt_alarm_nospace 0",
 		"# TYPE redoubt_commands_total counter", "# TYPE redoubt_command_latency_seconds histogram",
-		`redoubt_command_latency_seconds_bucket{command="set",le="1.073741824"} 1`, `redoubt_command_latency_seconds_bucket{command="get",le="1.073741824"} 2`,
+		`redoubt_command_latency_seconds_bucket{command="set",le="1.073741824"} 1`,
+		`redoubt_command_latency_seconds_bucket{command="get",le="1.073741824"} 2`,
 		`redoubt_command_latency_seconds_bucket{command="set",le="1.024e-06"} 0`, "redoubt_leader_changes_total 1",
-		"# TYPE redoubt_build_info gauge", "# TYPE redoubt_fsync_seconds histogram", "# TYPE redoubt_disk_free_bytes gauge", "# TYPE go_goroutines gauge", "# TYPE process_open_fds gauge",
+		"# TYPE redoubt_build_info gauge", "# TYPE redoubt_fsync_seconds histogram", "# TYPE redoubt_disk_free_bytes gauge",
+		"# TYPE go_goroutines gauge", "# TYPE process_open_fds gauge",
 	} {
 		if !strings.Contains(body, line+"\n") {
 			t.Errorf("/metrics lacks %q", line)
@@ -123,7 +127,8 @@ func TestProbesAndMetrics(t *testing.T) {
 	await(t, func() bool { status, _, _ := b.get("/readyz"); return status == 200 })
 }
 
-// TestProfiles reads the profiles of time and memory. They are available under the same conditions as DEBUG, and never show the command line.
+// TestProfiles reads the profiles of time and memory. They are available under the same conditions
+// as DEBUG, and never show the command line.
 func TestProfiles(t *testing.T) {
 	command, err := process.Resolve("redoubt", t.TempDir())
 	if err != nil {

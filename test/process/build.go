@@ -10,9 +10,12 @@ import (
 	"syscall"
 )
 
-// Build compiles cmd/redoubt into dir and returns the path of the binary. It works from any directory of the module.
+// Build compiles cmd/redoubt into dir and returns the path of the binary. It works from any
+// directory of the module.
 //
-// The go command relinks a program unless its output file is up to date, and linking takes longer than many tests. So all processes build the same file, one at a time, and dir gets a hard link to it, which survives when another version is built.
+// The go command relinks a program unless its output file is up to date, and linking takes longer
+// than many tests. So all processes build the same file, one at a time, and dir gets a hard link to
+// it, which survives when another version is built.
 func Build(dir string) (string, error) {
 	root, err := moduleRoot()
 	if err != nil {
@@ -34,7 +37,9 @@ func Build(dir string) (string, error) {
 	return binary, compile(root, binary) // dir is on another file system
 }
 
-// lockShared opens and locks the directory with the last build until the file is closed. The directory is outside the module, because the go command does not reuse a cached test result if a directory that the test has read has changed.
+// lockShared opens and locks the directory with the last build until the file is closed. The
+// directory is outside the module, because the go command does not reuse a cached test result if a
+// directory that the test has read has changed.
 func lockShared(root string) (*os.File, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {

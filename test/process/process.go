@@ -1,4 +1,6 @@
-// Package process runs a server as a real process, as an operator does: it starts it from a command line, waits for the log to say that it is ready, and stops it with a signal. Black-box tests and benchmarks use it for this server and for redis-server.
+// Package process runs a server as a real process, as an operator does: it starts it from a command
+// line, waits for the log to say that it is ready, and stops it with a signal. Black-box tests and
+// benchmarks use it for this server and for redis-server.
 package process
 
 import (
@@ -22,21 +24,25 @@ const (
 	readyLine = "Ready to accept connections" // logged by both servers when they are ready
 	tailLines = 40                            // of the log, kept for error messages
 
-	// Client ports are below the range that kernels use for outgoing connections, so no client of a test can take the port of a server that is
-	// about to restart. The Raft port is the client port plus 10000, which is below that range too.
+	// Client ports are below the range that kernels use for outgoing connections, so no client of a
+	// test can take the port of a server that is about to restart. The Raft port is the client port
+	// plus 10000, which is below that range too.
 	portFirst      = 20000
 	portLast       = 22700
 	raftPortOffset = 10000
 
 	untilPause = 20 * time.Millisecond // between two calls by Until
 
-	// parallel is how many tests that call t.Parallel run at once. They mostly wait for disks and for other nodes, so there are more of them than CPUs.
+	// parallel is how many tests that call t.Parallel run at once. They mostly wait for disks and
+	// for other nodes, so there are more of them than CPUs.
 	parallel = 4
 )
 
-// Command lines with placeholders for {port} and {dir}. Two single quotes stand for an empty argument.
+// Command lines with placeholders for {port} and {dir}. Two single quotes stand for an empty
+// argument.
 const (
-	// Redis is redis-server with an fsync before every acknowledgement, since this server promises the same.
+	// Redis is redis-server with an fsync before every acknowledgement, since this server promises
+	// the same.
 	Redis = "redis-server --port {port} --dir {dir} --appendonly yes --appendfsync always --save ''"
 	// Redoubt is this server with its defaults.
 	Redoubt = "{redoubt} --port {port} --dir {dir}"
@@ -61,7 +67,8 @@ type Server struct {
 	state error
 }
 
-// BuildAndRun builds the server, stores its path in program, and runs the tests of a package. TestMain exits with the result.
+// BuildAndRun builds the server, stores its path in program, and runs the tests of a package.
+// TestMain exits with the result.
 func BuildAndRun(tests interface{ Run() int }, program *string) int {
 	dir, err := os.MkdirTemp("", "redoubt-test-")
 	if err == nil {
@@ -84,8 +91,8 @@ func Run(tests interface{ Run() int }) int {
 	return tests.Run()
 }
 
-// Resolve returns the command line for a name: for "redoubt" it builds the server into dir, for "redis" it uses the installed redis-server,
-// and anything else is a command line already.
+// Resolve returns the command line for a name: for "redoubt" it builds the server into dir, for
+// "redis" it uses the installed redis-server, and anything else is a command line already.
 func Resolve(name, dir string) (string, error) {
 	switch name {
 	case "redis":
@@ -97,8 +104,8 @@ func Resolve(name, dir string) (string, error) {
 	return name, nil
 }
 
-// FreePort returns a client port on which no process listens, and whose Raft port is free too. While this process lives, no other call returns the
-// same port, in any process.
+// FreePort returns a client port on which no process listens, and whose Raft port is free too.
+// While this process lives, no other call returns the same port, in any process.
 func FreePort() (int, error) {
 	for range 500 {
 		port := portFirst + rand.IntN(portLast-portFirst)
@@ -109,7 +116,8 @@ func FreePort() (int, error) {
 	return 0, errors.New("process: no free port")
 }
 
-// reservePort reserves the port by opening the UDP port of the same number, which no server here uses. Its goroutine keeps it open.
+// reservePort reserves the port by opening the UDP port of the same number, which no server here
+// uses. Its goroutine keeps it open.
 func reservePort(port int) bool {
 	c, err := net.ListenPacket("udp", "127.0.0.1:"+strconv.Itoa(port))
 	if err != nil {
@@ -127,7 +135,8 @@ func free(port int) bool {
 	return l.Close() == nil
 }
 
-// Launch starts the command on the port and the data directory and does not wait for it to be ready.
+// Launch starts the command on the port and the data directory and does not wait for it to be
+// ready.
 func Launch(command string, port int, dir string, more ...string) (*Server, error) {
 	return LaunchLogged(io.Discard, command, port, dir, more...)
 }
@@ -191,7 +200,8 @@ func Serve(name, base string, within time.Duration, more ...string) (*Server, er
 	return Start(command, port, dir, within, more...)
 }
 
-// WaitReady returns when the server has logged that it accepts connections. Otherwise it returns an error with the server's output.
+// WaitReady returns when the server has logged that it accepts connections. Otherwise it returns an
+// error with the server's output.
 func (s *Server) WaitReady(within time.Duration) error {
 	timeout := time.NewTimer(within)
 	defer timeout.Stop()
@@ -214,7 +224,8 @@ func (s *Server) Kill() {
 	<-s.done
 }
 
-// Stop sends SIGTERM and waits for the server to exit. It returns nil for exit code 0 within the timeout.
+// Stop sends SIGTERM and waits for the server to exit. It returns nil for exit code 0 within the
+// timeout.
 func (s *Server) Stop(within time.Duration) error {
 	s.cmd.Process.Signal(syscall.SIGTERM)
 	timeout := time.NewTimer(within)
@@ -238,7 +249,8 @@ func (s *Server) Tail() string {
 // RSS returns the resident memory of the process in bytes.
 func (s *Server) RSS() (int64, error) { return s.status("VmRSS") }
 
-// PeakRSS returns the largest resident memory that the process ever had, or 0 if the system does not report it.
+// PeakRSS returns the largest resident memory that the process ever had, or 0 if the system does
+// not report it.
 func (s *Server) PeakRSS() int64 {
 	n, _ := s.status("VmHWM")
 	return n

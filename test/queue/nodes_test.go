@@ -20,7 +20,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// The job queues that most applications use, on three nodes whose leader is killed again and again. The short form is for every run:
+// The job queues that most applications use, on three nodes whose leader is killed again and again.
+// The short form is for every run:
 //
 //	go test ./... -run Workers -timeout 1h -args -for 10m
 var killFor = flag.Duration("for", 6*time.Second, "how long leaders are killed while jobs are added")
@@ -157,7 +158,8 @@ func (c *cluster) killLeaders(length time.Duration) (kills int) {
 	return kills
 }
 
-// runs runs a program that adds and processes jobs while leaders are killed. The program gets the port and the duration in seconds.
+// runs runs a program that adds and processes jobs while leaders are killed. The program gets the
+// port and the duration in seconds.
 func (c *cluster) runs(dir string, command ...string) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), *killFor+programMax)

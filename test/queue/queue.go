@@ -1,11 +1,16 @@
-// Package queue is a job queue as applications write them. It uses lists for ready and running jobs, sorted sets for delayed jobs and for heartbeats, and transactions, but no scripts. Its test kills workers and the server:
+// Package queue is a job queue as applications write them. It uses lists for ready and running
+// jobs, sorted sets for delayed jobs and for heartbeats, and transactions, but no scripts. Its test
+// kills workers and the server:
 //
 //	cd test/queue && go test ./...
 //	REDOUBT_SERVER='redis-server --port {port} --dir {dir} --appendonly yes --appendfsync always' go test ./...
 //
 // # The guarantee
 //
-// Every job that was added is completed, and takes effect once, even if workers or the server die. At any time a job is in exactly one state: in the ready list, in the delayed set, in the list of one worker, or done. Each move is one atomic step. So a client that does not know whether a step happened looks for the job, and continues from there.
+// Every job that was added is completed, and takes effect once, even if workers or the server die.
+// At any time a job is in exactly one state: in the ready list, in the delayed set, in the list of
+// one worker, or done. Each move is one atomic step. So a client that does not know whether a step
+// happened looks for the job, and continues from there.
 package queue
 
 import (
@@ -43,12 +48,14 @@ var ErrLost = errors.New("queue: the job was given to another worker")
 // Queue gives one client access to the jobs.
 type Queue struct {
 	Client *redis.Client
-	// HeartbeatTimeout is how long a worker may send no heartbeat before its jobs are given to others. It must be longer than a worker waits for a job and works on it. A worker that is only slow loses the job, and gets ErrLost.
+	// HeartbeatTimeout is how long a worker may send no heartbeat before its jobs are given to
+	// others. It must be longer than a worker waits for a job and works on it. A worker that is
+	// only slow loses the job, and gets ErrLost.
 	HeartbeatTimeout time.Duration
 }
 
-// Put adds a job that is due at the given time. Putting a job again does nothing. So a client that does not know whether its call succeeded repeats
-// it.
+// Put adds a job that is due at the given time. Putting a job again does nothing. So a client that
+// does not know whether its call succeeded repeats it.
 func (q *Queue) Put(ctx context.Context, id, payload string, due time.Time) error {
 	return q.atomically(ctx, func(tx *redis.Tx) error {
 		known, err := tx.HExists(ctx, payloads, id).Result()
@@ -101,7 +108,8 @@ func (q *Queue) MoveDue(ctx context.Context) (moved int, err error) {
 	return moved, err
 }
 
-// Reap takes the jobs of workers that were silent for too long and makes them ready again. It returns how many.
+// Reap takes the jobs of workers that were silent for too long and makes them ready again. It
+// returns how many.
 func (q *Queue) Reap(ctx context.Context) (jobs int, err error) {
 	before := time.Now().Add(-q.HeartbeatTimeout).UnixMilli()
 	silent, err := q.Client.ZRangeByScore(ctx, alive, &redis.ZRangeBy{Min: "-inf", Max: strconv.FormatInt(before, 10)}).Result()
@@ -126,7 +134,8 @@ func (q *Queue) Reap(ctx context.Context) (jobs int, err error) {
 	return jobs, nil
 }
 
-// forget removes a worker from the list, unless it has sent a heartbeat or taken another job in the meantime.
+// forget removes a worker from the list, unless it has sent a heartbeat or taken another job in the
+// meantime.
 func (q *Queue) forget(ctx context.Context, worker string, before int64) error {
 	return q.atomically(ctx, func(tx *redis.Tx) error {
 		n, err := tx.LLen(ctx, working+worker).Result()
@@ -152,13 +161,15 @@ func (q *Queue) forget(ctx context.Context, worker string, before int64) error {
 type Worker struct {
 	Queue *Queue
 	Name  string
-	// Do does the work and returns the result of the job. After an error the job is tried again later.
+	// Do does the work and returns the result of the job. After an error the job is tried again
+	// later.
 	Do func(id, payload string) (result string, err error)
 	// Backoff is how long a job waits after it has failed.
 	Backoff time.Duration
 }
 
-// Run works until the context ends. After an error of the connection, it looks up the state of the job again.
+// Run works until the context ends. After an error of the connection, it looks up the state of the
+// job again.
 func (w *Worker) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		id, err := w.take(ctx)
@@ -180,7 +191,8 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// take returns a job that this worker already has, or waits a moment for one. It sends the heartbeat first, so that the holder of a job is always known.
+// take returns a job that this worker already has, or waits a moment for one. It sends the
+// heartbeat first, so that the holder of a job is always known.
 func (w *Worker) take(ctx context.Context) (id string, err error) {
 	c := w.Queue.Client
 	if err := c.ZAdd(ctx, alive, redis.Z{Score: float64(time.Now().UnixMilli()), Member: w.Name}).Err(); err != nil {
@@ -214,7 +226,8 @@ func (w *Worker) work(ctx context.Context, id string) error {
 	})
 }
 
-// leave removes the job from the worker's list, if it is still there, together with the commands that to adds.
+// leave removes the job from the worker's list, if it is still there, together with the commands
+// that to adds.
 func (w *Worker) leave(ctx context.Context, id string, to func(context.Context, *redis.Tx, redis.Pipeliner) error) error {
 	mine := working + w.Name
 	return w.Queue.atomically(ctx, func(tx *redis.Tx) error {

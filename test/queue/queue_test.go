@@ -25,7 +25,8 @@ const (
 	shakyJob  = 7                       // one job in this many fails at first
 )
 
-// system is everything that runs: workers that crash and are replaced, and the goroutines that move jobs.
+// system is everything that runs: workers that crash and are replaced, and the goroutines that move
+// jobs.
 type system struct {
 	*testing.T
 	addr    string
@@ -39,7 +40,9 @@ type system struct {
 
 func (p *system) client() *redis.Client {
 	// No retries: after an unknown outcome the client looks for the job.
-	return redis.NewClient(&redis.Options{Addr: p.addr, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: 5 * time.Second, PoolSize: 4})
+	return redis.NewClient(&redis.Options{
+		Addr: p.addr, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: 5 * time.Second, PoolSize: 4,
+	})
 }
 
 func id(i int) string { return "job:" + strconv.Itoa(i) }
@@ -65,7 +68,8 @@ func (p *system) worker(ctx context.Context, rng *rand.Rand) {
 		workerCtx, crash := context.WithCancel(ctx)
 		c := p.client()
 		crashAfter := 5 + rng.IntN(60)
-		w := &Worker{Queue: &Queue{Client: c, HeartbeatTimeout: silence}, Name: strconv.Itoa(int(p.names.Add(1))), Backoff: 30 * time.Millisecond}
+		w := &Worker{Queue: &Queue{Client: c, HeartbeatTimeout: silence}, Name: strconv.Itoa(int(p.names.Add(1))),
+			Backoff: 30 * time.Millisecond}
 		w.Do = func(name, payload string) (string, error) {
 			if crashAfter--; crashAfter == 0 { // while it has the job
 				p.crashes.Add(1)
@@ -183,7 +187,8 @@ func (p *system) check(ctx context.Context, c *redis.Client) {
 			want, wantDead, wantResult = "", 1, ""
 		}
 		if times[id(i)] != want || up[id(i)] != wantDead || results[id(i)] != wantResult {
-			p.Errorf("%s was done %q times with %q and given up %d times, want %q, %q and %d", id(i), times[id(i)], results[id(i)], up[id(i)], want, wantResult, wantDead)
+			p.Errorf("%s was done %q times with %q and given up %d times, want %q, %q and %d",
+				id(i), times[id(i)], results[id(i)], up[id(i)], want, wantResult, wantDead)
 		}
 	}
 	// Nothing is left over: neither ready nor delayed jobs, nor any in the list of a worker.

@@ -28,7 +28,8 @@ type server struct {
 	log     *strings.Builder // complete once cmd.Wait has returned
 }
 
-// command is a command line with {port} and {dir}. It is built once for all tests, unless REDOUBT_SERVER names another server.
+// command is a command line with {port} and {dir}. It is built once for all tests, unless
+// REDOUBT_SERVER names another server.
 var command = os.Getenv("REDOUBT_SERVER")
 
 func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
@@ -104,7 +105,8 @@ func (s *server) kill() {
 	s.cmd.Wait()
 }
 
-// freePort returns a port below those that kernels use for outgoing connections. The Raft port above it is free as well.
+// freePort returns a port below those that kernels use for outgoing connections. The Raft port
+// above it is free as well.
 func freePort(t *testing.T) int {
 	t.Helper()
 	for range 100 {

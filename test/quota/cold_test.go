@@ -11,7 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// The load of the test of maxmemory: 150 MB of values. A third of them are stored in the leaves of their collections, and the others outside.
+// The load of the test of maxmemory: 150 MB of values. A third of them are stored in the leaves of
+// their collections, and the others outside.
 const (
 	coldLimit  = 48 << 20
 	coldSlack  = coldLimit / 2 // memory may exceed the limit by this much, between two checks and for values that are not in the log yet
@@ -84,7 +85,8 @@ func infoNumber(t *testing.T, info, name string) int {
 	return number
 }
 
-// fits checks the server's memory without Go's heap. That contains garbage and, after a start, the part of the log that was applied again.
+// fits checks the server's memory without Go's heap. That contains garbage and, after a start, the
+// part of the log that was applied again.
 func (n *coldNode) fits(when string) {
 	n.t.Helper()
 	info := do(n.t, n.c, "INFO", "memory")
@@ -146,8 +148,8 @@ func (n *coldNode) check(when string) {
 	n.fits(when)
 }
 
-// Hashes and lists may be several times larger than maxmemory. Their values move to disk, no write is refused, and everything can be read,
-// even after a crash.
+// Hashes and lists may be several times larger than maxmemory. Their values move to disk, no write
+// is refused, and everything can be read, even after a crash.
 func TestValuesOfElementsGoCold(t *testing.T) {
 	command, err := process.Resolve("redoubt", t.TempDir())
 	if err != nil {

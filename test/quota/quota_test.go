@@ -53,7 +53,8 @@ func await(t *testing.T, what string, there func() bool) {
 	}
 }
 
-// Above the quota, writes that need more space are refused on every member and all others work, until space is freed or the quota is raised.
+// Above the quota, writes that need more space are refused on every member and all others work,
+// until space is freed or the quota is raised.
 func TestQuota(t *testing.T) {
 	command, err := process.Resolve("redoubt", t.TempDir())
 	if err != nil {

@@ -9,7 +9,9 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// Lines runs the scripts of a file. Each script follows a >, and its results or its error are on the next line. If redis-server is installed, it must give the same results, except for lines that begin with "ours: ".
+// Lines runs the scripts of a file. Each script follows a >, and its results or its error are on
+// the next line. If redis-server is installed, it must give the same results, except for lines that
+// begin with "ours: ".
 func Lines(t *testing.T, file string, newState func() *lua.State) {
 	text, err := os.ReadFile(file)
 	if err != nil {

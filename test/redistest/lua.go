@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// Scripts makes random scripts, and compares what they return or raise in a new state and in redis-server.
+// Scripts makes random scripts, and compares what they return or raise in a new state and in
+// redis-server.
 func Scripts(t *testing.T, cases int, seed uint64, newState func() *lua.State, random func(r *rand.Rand) string) {
 	conn := Start(t).Dial(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -77,7 +78,8 @@ func Quote(s string) string {
 	return b.String()
 }
 
-// showScript runs each text of ARGV as a script of its own, and returns a line for each. Both engines run it.
+// showScript runs each text of ARGV as a script of its own, and returns a line for each. Both
+// engines run it.
 const showScript = `
 local show
 function show(v, depth)

@@ -1,5 +1,5 @@
-// Package redistest starts a real redis-server to compare replies with, for tests of packages that have no server of their own. Tests of whole
-// servers use test/process.
+// Package redistest starts a real redis-server to compare replies with, for tests of packages that
+// have no server of their own. Tests of whole servers use test/process.
 package redistest
 
 import (
@@ -32,7 +32,8 @@ func Path(t testing.TB) string {
 	return path
 }
 
-// Start starts a redis-server with an empty data set and these arguments. It skips the test if redis-server is not installed.
+// Start starts a redis-server with an empty data set and these arguments. It skips the test if
+// redis-server is not installed.
 func Start(t testing.TB, args ...string) *Server {
 	t.Helper()
 	path := Path(t)

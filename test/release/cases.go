@@ -111,7 +111,8 @@ const (
 	RepliesDatabase = "15"
 )
 
-// Stored returns an EVAL that calls a command and stores its reply, so that a different reply makes a different state.
+// Stored returns an EVAL that calls a command and stores its reply, so that a different reply makes
+// a different state.
 func Stored(mode Mode, args []string) []string {
 	return slices.Concat([]string{"EVAL", store, "0", string(mode)}, args)
 }

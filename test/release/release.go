@@ -1,4 +1,6 @@
-// Package release supports the tests that compare this program with earlier releases. It extracts their source from the history of the repository, and has the cases that every version must apply identically. It starts no goroutines.
+// Package release supports the tests that compare this program with earlier releases. It extracts
+// their source from the history of the repository, and has the cases that every version must apply
+// identically. It starts no goroutines.
 package release
 
 import (
@@ -39,7 +41,8 @@ func Named(version string) (Release, error) {
 	return Release{}, fmt.Errorf("there is no release %q; the newest is %s", version, Last().Version)
 }
 
-// Source returns a folder with the source of the release, in the user's cache. It works from any folder of the repository.
+// Source returns a folder with the source of the release, in the user's cache. It works from any
+// folder of the repository.
 func (r Release) Source() (string, error) {
 	return r.cached("source", func(dir string) error {
 		root, err := run("", nil, "git", "rev-parse", "--show-toplevel")
@@ -68,7 +71,8 @@ func (r Release) Program() (string, error) {
 	return filepath.Join(dir, "redoubt"), err
 }
 
-// cached returns a folder of the cache, and calls fill if it does not exist yet. The folder appears only when it is complete.
+// cached returns a folder of the cache, and calls fill if it does not exist yet. The folder appears
+// only when it is complete.
 func (r Release) cached(name string, fill func(dir string) error) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {

@@ -27,12 +27,13 @@ func dialTLS(t *testing.T, port int, config *tls.Config) *tls.Conn {
 	return c
 }
 
-// TestTLS covers what could differ with TLS: large values in both directions, pipelines, a half-closed connection, and clients that stall at
-// every stage while another one is served.
+// TestTLS covers what could differ with TLS: large values in both directions, pipelines, a
+// half-closed connection, and clients that stall at every stage while another one is served.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t)
-	srv := start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no",
+	srv := start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients",
+		"no",
 		"--client-output-buffer-limit", "normal 8mb 0 0")
 	config := &tls.Config{RootCAs: id.By.Pool}
 	conn := dialTLS(t, port, config)
@@ -119,14 +120,17 @@ func TestTLS(t *testing.T) {
 func TestTLSClients(t *testing.T) {
 	t.Parallel()
 	id, other, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t)
-	start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file", id.By.File)
+	start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
+		id.By.File)
 	with := &client{wire.New(dialTLS(t, port, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})), t}
 	with.want("PONG", "PING")
 	byDir := freePort(t)
-	start(t, "", "--tls-port", fmt.Sprint(byDir), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-dir", filepath.Dir(id.By.File), "--tls-protocols", "TLSv1.3")
+	start(t, "", "--tls-port", fmt.Sprint(byDir), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-dir",
+		filepath.Dir(id.By.File), "--tls-protocols", "TLSv1.3")
 	with = &client{wire.New(dialTLS(t, byDir, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})), t}
 	with.want("PONG", "PING")
-	if _, err := tls.Dial("tcp", fmt.Sprint("127.0.0.1:", byDir), &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}, MaxVersion: tls.VersionTLS12}); err == nil {
+	if _, err := tls.Dial("tcp", fmt.Sprint("127.0.0.1:", byDir),
+		&tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}, MaxVersion: tls.VersionTLS12}); err == nil {
 		t.Error("TLSv1.2 was spoken where tls-protocols says TLSv1.3")
 	}
 	for name, config := range map[string]*tls.Config{
@@ -149,9 +153,12 @@ func TestTLSClients(t *testing.T) {
 		{"", "no tls-cert-file is configured"},
 		{"--tls-cert-file " + id.CertFile, "no tls-key-file is configured"},
 		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile, "tls-auth-clients needs certificates"},
-		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-auth-clients optional --tls-ca-cert-dir " + t.TempDir(), "tls-auth-clients needs certificates"},
-		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-auth-clients no --tls-ca-cert-dir /none", "tls-ca-cert-dir"},
-		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-auth-clients no --tls-protocols TLSv1.1", "tls-protocols"},
+		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-auth-clients optional --tls-ca-cert-dir " +
+			t.TempDir(), "tls-auth-clients needs certificates"},
+		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-auth-clients no --tls-ca-cert-dir /none",
+			"tls-ca-cert-dir"},
+		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-auth-clients no --tls-protocols TLSv1.1",
+			"tls-protocols"},
 		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + other.KeyFile, "tls-key-file"},
 		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-ca-cert-file " + id.KeyFile, "tls-ca-cert-file"},
 	} {
@@ -167,7 +174,8 @@ func TestTLSSessions(t *testing.T) {
 	t.Parallel()
 	for caching, want := range map[string]bool{"yes": true, "no": false} {
 		id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t)
-		start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no",
+		start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients",
+			"no",
 			"--tls-session-caching", caching)
 		config := &tls.Config{RootCAs: id.By.Pool, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 		resumed := false
@@ -242,14 +250,16 @@ func externalAddress(t *testing.T) string {
 	return ""
 }
 
-// TestProtectedMode: without a password, clients from elsewhere get an error with the reason. With a password they are served.
+// TestProtectedMode: without a password, clients from elsewhere get an error with the reason. With
+// a password they are served.
 func TestProtectedMode(t *testing.T) {
 	t.Parallel()
 	address := externalAddress(t)
 	srv := start(t, "", "--bind", "0.0.0.0")
 	conn := raw(t, fmt.Sprint(address, ":", srv.Port))
 	got := rest(t, conn)
-	if !strings.HasPrefix(got, "-DENIED Redis is running in protected mode") && !strings.HasPrefix(got, "-DENIED Redoubt is running in protected mode") || strings.Count(got, "\r\n") != 1 {
+	if !strings.HasPrefix(got, "-DENIED Redis is running in protected mode") &&
+		!strings.HasPrefix(got, "-DENIED Redoubt is running in protected mode") || strings.Count(got, "\r\n") != 1 {
 		t.Errorf("a stranger was told %q", got)
 	}
 	local := dial(t, srv.Addr)
@@ -277,7 +287,8 @@ func TestPasswords(t *testing.T) {
 	c.want(wrong, "AUTH", "default", "secre")
 	c.want(wrong, "AUTH", "someone", "secret")
 	c.want(wrong, "HELLO", "3", "AUTH", "default", "no")
-	c.want("(error) NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time", "HELLO", "3")
+	c.want("(error) NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> "+
+		"option can be used to authenticate the client and select the RESP protocol version at the same time", "HELLO", "3")
 	conn := raw(t, srv.Addr)
 	send(conn, "*100\r\n")
 	if got := rest(t, conn); got != "-ERR Protocol error: unauthenticated multibulk length\r\n" {

@@ -29,7 +29,8 @@ func TestProtocolErrors(t *testing.T) {
 		{"no bulk", "*1\r\nGET\r\n", "-ERR Protocol error: expected '$', got 'G'\r\n"},
 		{"quotes", "SET a \"b\r\n", "-ERR Protocol error: unbalanced quotes in request\r\n"},
 		{"inline without end", strings.Repeat("x", 70000), "-ERR Protocol error: too big inline request\r\n"},
-		{"behind what was right", bulk("SET", "a", "1") + bulk("INCR", "a") + "*x\r\n", "+OK\r\n:2\r\n-ERR Protocol error: invalid multibulk length\r\n"},
+		{"behind what was right", bulk("SET", "a", "1") + bulk("INCR", "a") + "*x\r\n",
+			"+OK\r\n:2\r\n-ERR Protocol error: invalid multibulk length\r\n"},
 		{"behind a read", bulk("GET", "none") + "*1\r\nGET\r\n", "$-1\r\n-ERR Protocol error: expected '$', got 'G'\r\n"},
 	} {
 		conn := raw(t, srv.Addr)
@@ -119,11 +120,14 @@ func TestRandomBytes(t *testing.T) {
 
 // garbage returns a mix of noise, pieces of the protocol and commands with strange arguments.
 func garbage(rng *rand.Rand) []byte {
-	pieces := []string{"*", "$", "\r\n", "\n", "\r", "-1", "0", "1", "3", "99999999999", "GET", "SET", "a", " ", "\"", "'", "\x00", "*1\r\n", "$3\r\n", "\\x",
+	pieces := []string{"*", "$", "\r\n", "\n", "\r", "-1", "0", "1", "3", "99999999999", "GET", "SET", "a", " ", "\"", "'", "\x00",
+		"*1\r\n", "$3\r\n", "\\x",
 		"MULTI\r\n", "EXEC\r\n", "PING\r\n", "INFO\r\n", "COMMAND\r\n", "HELLO 3\r\n"}
-	commands := []string{"SET", "GET", "SETRANGE", "GETRANGE", "BITFIELD", "SCAN", "EXPIRE", "CLIENT", "CONFIG", "OBJECT", "AT", "HISTORY", "COMPACT", "WATCHREV", "LEASE", "LCS", "BITPOS",
+	commands := []string{"SET", "GET", "SETRANGE", "GETRANGE", "BITFIELD", "SCAN", "EXPIRE", "CLIENT", "CONFIG", "OBJECT", "AT", "HISTORY",
+		"COMPACT", "WATCHREV", "LEASE", "LCS", "BITPOS",
 		"SETBIT", "COPY", "SELECT", "HELLO", "AUTH", "MULTI", "EXEC", "WATCH", "RESET", "SORT", "DEBUG", "COMMAND"}
-	words := []string{"a", "b", "", "-1", "0", "1", "9223372036854775807", "-9223372036854775808", "1e400", "nan", "EX", "PX", "GET", "LIST", "LEN", "TYPE", "INFO", "\x00\xff", "*", "[", "KEYS", "FROM"}
+	words := []string{"a", "b", "", "-1", "0", "1", "9223372036854775807", "-9223372036854775808", "1e400", "nan", "EX", "PX", "GET",
+		"LIST", "LEN", "TYPE", "INFO", "\x00\xff", "*", "[", "KEYS", "FROM"}
 	var out []byte
 	for range rng.IntN(40) {
 		switch rng.IntN(3) {
@@ -144,7 +148,8 @@ func garbage(rng *rand.Rand) []byte {
 	return out
 }
 
-// TestClientThatNeverReads requests far more than it reads. It is disconnected at client-output-buffer-limit.
+// TestClientThatNeverReads requests far more than it reads. It is disconnected at
+// client-output-buffer-limit.
 func TestClientThatNeverReads(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")
@@ -174,7 +179,8 @@ func clients(c *client) string {
 	return r.Text
 }
 
-// TestSoftOutputLimit: a client may exceed the soft limit for the configured seconds, and no longer.
+// TestSoftOutputLimit: a client may exceed the soft limit for the configured seconds, and no
+// longer.
 func TestSoftOutputLimit(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--client-output-buffer-limit", "normal 0 1mb 1")
@@ -198,8 +204,8 @@ func nonReadingConn(t *testing.T, addr string) net.Conn {
 	return conn
 }
 
-// TestNonReadingClientWithoutLimit: without a limit, which is the default, such a client delays only itself and takes limited memory. When it reads again,
-// it gets everything.
+// TestNonReadingClientWithoutLimit: without a limit, which is the default, such a client delays
+// only itself and takes limited memory. When it reads again, it gets everything.
 func TestNonReadingClientWithoutLimit(t *testing.T) {
 	t.Parallel()
 	const asked, size = 400, 1 << 20
@@ -233,7 +239,8 @@ func waitingFor(c *client, conn net.Conn) (bytes int64) {
 	return bytes
 }
 
-// TestPipelineWithoutReading sends a million writes before it reads the first reply. All of them are executed and answered.
+// TestPipelineWithoutReading sends a million writes before it reads the first reply. All of them
+// are executed and answered.
 func TestPipelineWithoutReading(t *testing.T) {
 	t.Parallel()
 	const total = 1_000_000
@@ -347,7 +354,8 @@ func TestTimeout(t *testing.T) {
 	busy.want("PONG", "PING")
 }
 
-// TestHalfClose: a client that sends and then closes its sending side, as printf in a pipe does, still gets every reply.
+// TestHalfClose: a client that sends and then closes its sending side, as printf in a pipe does,
+// still gets every reply.
 func TestHalfClose(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")

@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestTLSOnEveryAddress: tls-port is served on all addresses of bind, like port. An address with a dash may be missing.
+// TestTLSOnEveryAddress: tls-port is served on all addresses of bind, like port. An address with a
+// dash may be missing.
 func TestTLSOnEveryAddress(t *testing.T) {
 	t.Parallel()
 	hosts := []string{"127.0.0.1", "127.0.0.2", "[::1]"}
@@ -33,7 +34,9 @@ func TestTLSOnEveryAddress(t *testing.T) {
 	start(t, "", "--bind", "127.0.0.1", "127.0.0.2", "-203.0.113.7", "-::1", // no machine has the third address
 		"--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")
 	for _, host := range hosts {
-		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: replyMax}, "tcp", fmt.Sprint(host, ":", port), &tls.Config{RootCAs: id.By.Pool, ServerName: "localhost"})
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: replyMax}, "tcp", fmt.Sprint(host, ":", port), &tls.Config{
+			RootCAs: id.By.Pool, ServerName: "localhost",
+		})
 		if err != nil {
 			t.Errorf("%s: %v", host, err)
 			continue
@@ -45,10 +48,13 @@ func TestTLSOnEveryAddress(t *testing.T) {
 	}
 }
 
-// TestNoSuchAddress starts with invalid addresses. The error must name the address, and not the directory.
+// TestNoSuchAddress starts with invalid addresses. The error must name the address, and not the
+// directory.
 func TestNoSuchAddress(t *testing.T) {
 	t.Parallel()
-	for _, args := range [][]string{{"--raft-bind", "nosuch..host"}, {"--raft-bind", "127.0.0.1 127.0.0.2"}, {"--cluster-announce-ip", "a!b"}} {
+	for _, args := range [][]string{
+		{"--raft-bind", "nosuch..host"}, {"--raft-bind", "127.0.0.1 127.0.0.2"}, {"--cluster-announce-ip", "a!b"},
+	} {
 		out := lastLine(refused(t, t.TempDir(), args...))
 		if !strings.Contains(out, "an address for the other members") || strings.Contains(out, "damaged") {
 			t.Errorf("%v: %s", args, out)
@@ -79,15 +85,18 @@ func TestJoinsItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer srv.Kill()
-	if err := srv.WaitReady(startMax); !errors.Is(err, process.ErrNotReady) || !strings.Contains(lastLine(srv.Tail()), "join names this node itself") {
+	if err := srv.WaitReady(startMax); !errors.Is(err, process.ErrNotReady) ||
+		!strings.Contains(lastLine(srv.Tail()), "join names this node itself") {
 		t.Error(err)
 	}
 }
 
-// TestUsersAtStartup: configured users apply from the first request on, and a missing ACL file prevents startup.
+// TestUsersAtStartup: configured users apply from the first request on, and a missing ACL file
+// prevents startup.
 func TestUsersAtStartup(t *testing.T) {
 	t.Parallel()
-	if out := lastLine(refused(t, t.TempDir(), "--aclfile", "users.acl")); !strings.Contains(out, "users.acl") || !strings.Contains(out, "no such file") {
+	if out := lastLine(refused(t, t.TempDir(), "--aclfile", "users.acl")); !strings.Contains(out, "users.acl") ||
+		!strings.Contains(out, "no such file") {
 		t.Errorf("without the file: %s", out)
 	}
 	for _, rules := range []string{"default off", " seen"} { // one word, and so no name of a user

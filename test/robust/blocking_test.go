@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// Settings for the stress test of blocking commands. With GOFLAGS=-race the server is built with the race detector.
+// Settings for the stress test of blocking commands. With GOFLAGS=-race the server is built with
+// the race detector.
 const (
 	consumers     = 100
 	producers     = 4
@@ -34,8 +35,9 @@ type workload struct {
 	all   sync.WaitGroup
 }
 
-// TestBlockedClientsUnderKills lets clients wait in many ways while others push, and kills some of them. Every element is delivered once,
-// except those that were on their way to a client when it was killed.
+// TestBlockedClientsUnderKills lets clients wait in many ways while others push, and kills some of
+// them. Every element is delivered once, except those that were on their way to a client when it
+// was killed.
 func TestBlockedClientsUnderKills(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")
@@ -190,14 +192,16 @@ func (m *workload) kill(stop chan struct{}) {
 		}
 		lines := strings.Split(r.Text, "\n")
 		line := lines[rnd.IntN(len(lines))]
-		if id, _, found := strings.Cut(strings.TrimPrefix(line, "id="), " "); found && strings.Contains(line, "flags=b ") { // not a producer
+		// not a producer
+		if id, _, found := strings.Cut(strings.TrimPrefix(line, "id="), " "); found && strings.Contains(line, "flags=b ") {
 			m.kills.Add(1)
 			c.Do("CLIENT", "KILL", "ID", id)
 		}
 	}
 }
 
-// settle waits until all clients wait and nothing is left. Then it ends them, and returns the elements that were moved.
+// settle waits until all clients wait and nothing is left. Then it ends them, and returns the
+// elements that were moved.
 func (m *workload) settle() map[string]bool {
 	c, err := wire.Dial(m.addr, startMax)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// TestDescriptorsUsedUp: clients, and connections to the other ports, take all descriptors that they can get. The server reports its limit of
-// clients, and continues to write.
+// TestDescriptorsUsedUp: clients, and connections to the other ports, take all descriptors that
+// they can get. The server reports its limit of clients, and continues to write.
 func TestDescriptorsUsedUp(t *testing.T) {
 	const limit, leaked = "512", 600
 	limited := "prlimit --nofile=" + limit + ":" + limit + " " + command()
@@ -29,7 +29,8 @@ func TestDescriptorsUsedUp(t *testing.T) {
 	defer srv.Kill()
 	c := dial(t, srv.Addr)
 	c.want(`["maxclients" "320"]`, "CONFIG", "GET", "maxclients")
-	c.want("(error) ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating system is not able to handle the specified number of clients, try with 320",
+	c.want("(error) ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating system is not able to handle the "+
+		"specified number of clients, try with 320",
 		"CONFIG", "SET", "maxclients", "321")
 	if !strings.Contains(srv.Tail(), "maxclients=320") {
 		t.Errorf("the log does not name the limit:\n%s", srv.Tail())

@@ -40,7 +40,8 @@ func used(t *testing.T) string {
 	return dir
 }
 
-// TestDirectoryTakenAway removes or replaces the directory of a running node. The node ends, since the writes that it acknowledges would be lost.
+// TestDirectoryTakenAway removes or replaces the directory of a running node. The node ends, since
+// the writes that it acknowledges would be lost.
 func TestDirectoryTakenAway(t *testing.T) {
 	t.Parallel()
 	for name, take := range map[string]func(dir string) error{
@@ -151,7 +152,9 @@ func TestDirectoryRefusals(t *testing.T) {
 		{"spoilt manifest", func(dir string) { eachFile(t, dir, "data", "MANIFEST-", corrupt) }, "restore"},
 		{"spoilt log", func(dir string) { eachFile(t, dir, "raft", ".raftlog", corrupt) }, "restore"},
 		{"no files of the log", func(dir string) { eachFile(t, dir, "raft", ".raftlog", func(p string) { remove(t, p) }) }, "restore"},
-		{"a byte of the log", func(dir string) { eachFile(t, dir, "raft", "1.raftlog", func(p string) { flip(t, p, 3000) }) }, "cutting the file to"},
+		{"a byte of the log", func(dir string) {
+			eachFile(t, dir, "raft", "1.raftlog", func(p string) { flip(t, p, 3000) })
+		}, "cutting the file to"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := copied(t, whole)
@@ -163,14 +166,17 @@ func TestDirectoryRefusals(t *testing.T) {
 	}
 }
 
-// TestRedundantFilesAreRebuilt: files whose content is stored elsewhere too can be damaged without harm.
+// TestRedundantFilesAreRebuilt: files whose content is stored elsewhere too can be damaged without
+// harm.
 func TestRedundantFilesAreRebuilt(t *testing.T) {
 	t.Parallel()
 	whole := used(t)
 	for name, damage := range map[string]func(path string){
 		"data/store-1/LOCK": corrupt, "ballast": truncate, "raft/LOCK": truncate, "raft/NODEHOST.ID": corrupt,
 	} {
-		for how, damage := range map[string]func(path string){"damaged": damage, "gone": func(p string) { remove(t, p) }, "empty": func(p string) { overwrite(t, "", p, "") }} {
+		for how, damage := range map[string]func(path string){"damaged": damage, "gone": func(p string) {
+			remove(t, p)
+		}, "empty": func(p string) { overwrite(t, "", p, "") }} {
 			t.Run(name+" is "+how, func(t *testing.T) {
 				dir := copied(t, whole)
 				damage(filepath.Join(dir, name))

@@ -33,7 +33,8 @@ func fullPipe(t *testing.T) (read, write *os.File) {
 	return read, write
 }
 
-// TestLogReaderStops: the program that reads the log lives and reads nothing. The server starts, serves and ends all the same.
+// TestLogReaderStops: the program that reads the log lives and reads nothing. The server starts,
+// serves and ends all the same.
 func TestLogReaderStops(t *testing.T) {
 	for name, more := range map[string][]string{"standard output": nil, "logfile": {"--logfile", "/dev/stdout"}} {
 		t.Run(name, func(t *testing.T) {

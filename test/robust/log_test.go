@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestLogReaderEnds: if the program that reads the log ends, the server keeps running without a log.
+// TestLogReaderEnds: if the program that reads the log ends, the server keeps running without a
+// log.
 func TestLogReaderEnds(t *testing.T) {
 	t.Parallel()
 	port, dir := freePort(t), t.TempDir()
@@ -49,8 +50,8 @@ func TestLogReaderEnds(t *testing.T) {
 	}
 }
 
-// TestRotation: after the log file was renamed, the log continues in a new file. It does so with and without the signals that rules of
-// logrotate send, and no signal ends the server.
+// TestRotation: after the log file was renamed, the log continues in a new file. It does so with
+// and without the signals that rules of logrotate send, and no signal ends the server.
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "log")
@@ -79,7 +80,8 @@ func TestRotation(t *testing.T) {
 	if err := os.Rename(name, name+".1"); err != nil {
 		t.Fatal(err)
 	}
-	dial(t, address).want("(error) WRONGPASS invalid username-password pair or user is disabled.", "AUTH", "nobody", "guess") // writes to the log
+	// writes to the log
+	dial(t, address).want("(error) WRONGPASS invalid username-password pair or user is disabled.", "AUTH", "nobody", "guess")
 	until(t, "the wrong password in the new log", func() bool {
 		b, err := os.ReadFile(name)
 		return err == nil && strings.Contains(string(b), "wrong user name")

@@ -141,7 +141,8 @@ func until(t *testing.T, what string, yes func() bool) {
 // bulk returns a command as clients send it.
 func bulk(args ...string) string { return string(wire.AppendCommand(nil, args...)) }
 
-// descriptors counts the process's open files, without those of its data: the server opens and closes them in its own time.
+// descriptors counts the process's open files, without those of its data: the server opens and
+// closes them in its own time.
 func descriptors(t *testing.T, srv *process.Server) (count int) {
 	t.Helper()
 	fds := "/proc/" + strconv.Itoa(srv.Pid) + "/fd"

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// stallMax is how long another client may wait for a PING meanwhile. Time in which the machine was busy with something else does not count.
+	// stallMax is how long another client may wait for a PING meanwhile. Time in which the machine
+	// was busy with something else does not count.
 	stallMax = 500 * time.Millisecond
 
 	pingPause = 2 * time.Millisecond
@@ -55,7 +56,8 @@ func neighbour(t *testing.T, srv *process.Server) (stop func() time.Duration) {
 	}
 }
 
-// queues has, for each thread of a process, how long it was runnable without a free CPU. It is empty if the system does not report that.
+// queues has, for each thread of a process, how long it was runnable without a free CPU. It is
+// empty if the system does not report that.
 type queues struct {
 	pid     int
 	threads map[string]time.Duration

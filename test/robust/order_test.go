@@ -20,8 +20,9 @@ const (
 	pipelineMax      = 200
 )
 
-// TestPipelinesAreAnsweredInOrder sends pipelines of all kinds of commands, split into random pieces, on many connections with keys of their
-// own. It compares each reply with that of the commands executed one after another. Meanwhile values go cold and keys expire.
+// TestPipelinesAreAnsweredInOrder sends pipelines of all kinds of commands, split into random
+// pieces, on many connections with keys of their own. It compares each reply with that of the
+// commands executed one after another. Meanwhile values go cold and keys expire.
 func TestPipelinesAreAnsweredInOrder(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--maxmemory", "2mb", "--io-threads", "2", "--databases", "64")
@@ -248,7 +249,8 @@ func (o *ordered) transaction() {
 // anything stands for a reply that depends on time.
 const anything = "?"
 
-// expired ends a key by a deadline that has passed, or that passes while the pipeline runs. The key is in a database of its own.
+// expired ends a key by a deadline that has passed, or that passes while the pipeline runs. The key
+// is in a database of its own.
 func (o *ordered) expired() {
 	key := o.key()
 	switch o.rng.IntN(3) {

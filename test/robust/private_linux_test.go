@@ -13,8 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// TestOthersReadNothing: other users of the machine can read neither the data nor passwords in the list of processes. Files of other users
-// keep their permissions.
+// TestOthersReadNothing: other users of the machine can read neither the data nor passwords in the
+// list of processes. Files of other users keep their permissions.
 func TestOthersReadNothing(t *testing.T) {
 	old := syscall.Umask(0o022)
 	defer syscall.Umask(old)

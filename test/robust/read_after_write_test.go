@@ -9,11 +9,13 @@ import (
 
 const (
 	readAfterWriteRounds = 150
-	readAfterWriteMax    = 5 * time.Second // for a reply that takes a millisecond; if there are no writes, log time moves only every ten seconds
+	// for a reply that takes a millisecond; if there are no writes, log time moves only every ten
+	// seconds
+	readAfterWriteMax = 5 * time.Second
 )
 
-// TestReadsAfterTheOnlyWrite: a client writes, and sends a read in another packet while the write is in flight. It gets an answer even if no
-// other client writes.
+// TestReadsAfterTheOnlyWrite: a client writes, and sends a read in another packet while the write
+// is in flight. It gets an answer even if no other client writes.
 func TestReadsAfterTheOnlyWrite(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")

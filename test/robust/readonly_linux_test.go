@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestReadOnlyInside: for a read-only file the error says so, and does not report damage or another process' lock.
+// TestReadOnlyInside: for a read-only file the error says so, and does not report damage or another
+// process' lock.
 func TestReadOnlyInside(t *testing.T) {
 	dir := smallDisk(t, "900m")
 	srv := start(t, dir)
@@ -22,7 +23,8 @@ func TestReadOnlyInside(t *testing.T) {
 		if err := unix.Mount("", path, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
 			t.Fatal(err)
 		}
-		if said := lastLine(refused(t, dir)); !strings.Contains(said, "check owner and permissions") || strings.Contains(said, "in use") || strings.Contains(said, "damaged") {
+		if said := lastLine(refused(t, dir)); !strings.Contains(said, "check owner and permissions") || strings.Contains(said, "in use") ||
+			strings.Contains(said, "damaged") {
 			t.Errorf("%s: %s", name, said)
 		}
 		if err := unix.Unmount(path, 0); err != nil {

@@ -11,7 +11,8 @@ import (
 
 const rotKeys = 200
 
-// rotting returns a directory with long values in nearly all rows, which a start does not read. One of them has been changed.
+// rotting returns a directory with long values in nearly all rows, which a start does not read. One
+// of them has been changed.
 func rotting(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -38,8 +39,9 @@ func rotting(t *testing.T) (dir string) {
 	return dir
 }
 
-// TestRotEndsANode: a read of a damaged value gets no answer, rather than a wrong one. The node reports the damage and ends. The next start is
-// refused at once with the same report, and not when the value is read again.
+// TestRotEndsANode: a read of a damaged value gets no answer, rather than a wrong one. The node
+// reports the damage and ends. The next start is refused at once with the same report, and not when
+// the value is read again.
 func TestRotEndsANode(t *testing.T) {
 	t.Parallel()
 	dir := rotting(t)
@@ -53,13 +55,16 @@ func TestRotEndsANode(t *testing.T) {
 		t.Fatal("all values were read")
 	}
 	<-srv.Done()
-	for _, want := range []string{"Redoubt cannot go on: bytes of ", "are not those that were written", "checksum mismatch", "RAFT REMOVE"} {
+	for _, want := range []string{
+		"Redoubt cannot go on: bytes of ", "are not those that were written", "checksum mismatch", "RAFT REMOVE",
+	} {
 		if said := lastLine(srv.Tail()); !strings.Contains(said, want) {
 			t.Errorf("the last words are %q, want %q", said, want)
 		}
 	}
 	for range 2 {
-		if said := lastLine(refused(t, dir)); !strings.Contains(said, "was found damaged: bytes of ") || !strings.Contains(said, "remove "+filepath.Join(dir, "DAMAGED")) {
+		if said := lastLine(refused(t, dir)); !strings.Contains(said, "was found damaged: bytes of ") ||
+			!strings.Contains(said, "remove "+filepath.Join(dir, "DAMAGED")) {
 			t.Errorf("the next start says %q", said)
 		}
 	}

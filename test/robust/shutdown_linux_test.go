@@ -16,7 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// startWithFullStoreDisk starts a node whose log is on a disk with free space, and whose state is on a full one. Some acknowledged writes are only in the log.
+// startWithFullStoreDisk starts a node whose log is on a disk with free space, and whose state is
+// on a full one. Some acknowledged writes are only in the log.
 func startWithFullStoreDisk(t *testing.T, more ...string) (dir, data string, srv *process.Server) {
 	t.Helper()
 	dir = smallDisk(t, "900m")
@@ -33,7 +34,8 @@ func startWithFullStoreDisk(t *testing.T, more ...string) (dir, data string, srv
 	return dir, data, srv
 }
 
-// TestExitsWithoutStore: a node that cannot flush its state exits as quickly as others, and reports that. It loses nothing, since the log has everything.
+// TestExitsWithoutStore: a node that cannot flush its state exits as quickly as others, and reports
+// that. It loses nothing, since the log has everything.
 func TestExitsWithoutStore(t *testing.T) {
 	for name, ask := range map[string]func(srv *process.Server){
 		"SIGTERM":  func(srv *process.Server) { syscall.Kill(srv.Pid, syscall.SIGTERM) },
@@ -68,7 +70,8 @@ func TestExitsWithoutStore(t *testing.T) {
 	}
 }
 
-// TestSignalAfterShutdown: a second request to end takes effect at once, whether the first was SHUTDOWN or a signal.
+// TestSignalAfterShutdown: a second request to end takes effect at once, whether the first was
+// SHUTDOWN or a signal.
 func TestSignalAfterShutdown(t *testing.T) {
 	_, _, srv := startWithFullStoreDisk(t)
 	began := time.Now()
@@ -85,7 +88,8 @@ func TestSignalAfterShutdown(t *testing.T) {
 	}
 }
 
-// TestNoSpaceForStore: a first startup on a disk without space for the state fails with an error that says so.
+// TestNoSpaceForStore: a first startup on a disk without space for the state fails with an error
+// that says so.
 func TestNoSpaceForStore(t *testing.T) {
 	dir := smallDisk(t, "900m")
 	data := filepath.Join(dir, "data")
@@ -124,7 +128,8 @@ func TestToolsOnFullDisk(t *testing.T) {
 		t.Fatal(said, err)
 	}
 	fresh := filepath.Join(small, "new")
-	if said, err := tool("restore", "--from", file, "--dir", fresh); err == nil || !strings.Contains(said, "does not take the data") && !strings.Contains(said, "no space left") {
+	if said, err := tool("restore", "--from", file, "--dir", fresh); err == nil || !strings.Contains(said, "does not take the data") &&
+		!strings.Contains(said, "no space left") {
 		t.Errorf("restore: %s (%v)", said, err)
 	}
 	resize(t, small, "900m")

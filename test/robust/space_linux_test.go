@@ -51,7 +51,8 @@ func free(t *testing.T, dir string) int64 {
 	return int64(st.Bavail) * st.Bsize
 }
 
-// TestReserveByDirective: below the reserve, writes that need more space are refused and all other commands work. Above it, all writes work again.
+// TestReserveByDirective: below the reserve, writes that need more space are refused and all other
+// commands work. Above it, all writes work again.
 func TestReserveByDirective(t *testing.T) {
 	srv := start(t, "")
 	c := dial(t, srv.Addr)
@@ -77,8 +78,8 @@ func TestReserveByDirective(t *testing.T) {
 	until(t, "writes are taken again", func() bool { r, _ := c.Do("SET", "a", "2"); return r.Err() == nil })
 }
 
-// fill writes values of 100 KB on several connections until each is refused or disconnected. It returns how many writes each connection had
-// acknowledged, and how many were refused with NOSPACE.
+// fill writes values of 100 KB on several connections until each is refused or disconnected. It
+// returns how many writes each connection had acknowledged, and how many were refused with NOSPACE.
 func fill(t *testing.T, addr string, connections int) (acked []int64, refused int64) {
 	t.Helper()
 	value := strings.Repeat("x", 100<<10)
@@ -127,7 +128,8 @@ func checkFilled(t *testing.T, c *client, acked []int64) {
 	t.Logf("%d values were acknowledged and are there", total)
 }
 
-// TestReserve: even writers that fill the disk much faster than the server checks it cannot use up the reserve.
+// TestReserve: even writers that fill the disk much faster than the server checks it cannot use up
+// the reserve.
 func TestReserve(t *testing.T) {
 	dir := smallDisk(t, "200m")
 	srv := start(t, dir, "--free-space-reserve", "80mb", "--ballast-size", "0")
@@ -148,7 +150,8 @@ func TestReserve(t *testing.T) {
 	checkFilled(t, dial(t, start(t, dir).Addr), acked)
 }
 
-// TestFullDisk: without a reserve, the log itself runs out of space. The process reports that and exits. It deletes its ballast, so it can start again on the same disk, and nothing is lost.
+// TestFullDisk: without a reserve, the log itself runs out of space. The process reports that and
+// exits. It deletes its ballast, so it can start again on the same disk, and nothing is lost.
 func TestFullDisk(t *testing.T) {
 	dir := smallDisk(t, "160m")
 	srv := start(t, dir, "--free-space-reserve", "0", "--ballast-size", "48mb")

@@ -17,7 +17,8 @@ import (
 
 const writers = 50
 
-// load writes numbered keys and counts on many connections until the server disconnects. acked has the number of acknowledged writes of each.
+// load writes numbered keys and counts on many connections until the server disconnects. acked has
+// the number of acknowledged writes of each.
 type load struct {
 	acked [writers]atomic.Int64
 	total atomic.Int64
@@ -111,7 +112,8 @@ func (l *load) check(c *client) {
 	}
 }
 
-// TestStopUnderLoad: a signal ends the server within two seconds with exit code 0, under any load, and nothing is lost.
+// TestStopUnderLoad: a signal ends the server within two seconds with exit code 0, under any load,
+// and nothing is lost.
 func TestStopUnderLoad(t *testing.T) {
 	t.Parallel()
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
@@ -196,7 +198,8 @@ func TestShutdownCommand(t *testing.T) {
 	dial(t, start(t, dir).Addr).want(`"1"`, "GET", "a")
 }
 
-// TestReadyIsTrue: once the server has logged that it is ready, the first SET succeeds. That holds for a new directory and after a kill.
+// TestReadyIsTrue: once the server has logged that it is ready, the first SET succeeds. That holds
+// for a new directory and after a kill.
 func TestReadyIsTrue(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -209,7 +212,8 @@ func TestReadyIsTrue(t *testing.T) {
 	}
 }
 
-// refused starts the server, which must not become ready, and returns its output. That must not have a stack trace.
+// refused starts the server, which must not become ready, and returns its output. That must not
+// have a stack trace.
 func refused(t *testing.T, dir string, more ...string) string {
 	t.Helper()
 	srv, err := process.Launch(command(), freePort(t), dir, more...)

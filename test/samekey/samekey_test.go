@@ -33,7 +33,8 @@ func TestMain(m *testing.M) {
 	os.Exit(process.BuildAndRun(m, binary))
 }
 
-// scenario writes a history. It returns the node that receives the probes, and the node on which they are observed.
+// scenario writes a history. It returns the node that receives the probes, and the node on which
+// they are observed.
 type scenario func(t *testing.T, history []request) (written, observed *cluster.Node)
 
 func TestKeysBehaveTheSame(t *testing.T) {
@@ -138,7 +139,8 @@ func observe(t *testing.T, w scenario, s script) (seen []observation) {
 	seen = append(seen, observation{what: "used_memory_rss", bytes: rss, slack: rssSlack})
 	for _, read := range s.reads {
 		if r := watcher.send(read); read.commands[0][0] == "MEMORY" {
-			seen = append(seen, observation{what: read.String(), bytes: r.Int, slack: 512 + r.Int/2}) // leaves of trees are half full at least
+			// leaves of trees are half full at least
+			seen = append(seen, observation{what: read.String(), bytes: r.Int, slack: 512 + r.Int/2})
 		} else {
 			seen = append(seen, observation{what: read.String(), text: r.String()})
 		}
@@ -259,7 +261,8 @@ func (c *client) do(args ...string) wire.Reply {
 	return r
 }
 
-// invalidations waits for the invalidation of barrierKey, and returns the keys invalidated since the last call, sorted.
+// invalidations waits for the invalidation of barrierKey, and returns the keys invalidated since
+// the last call, sorted.
 func (c *client) invalidations() []string {
 	c.T.Helper()
 	for !slices.Contains(c.invalidated, barrierKey) {

@@ -29,18 +29,24 @@ type keyType struct {
 
 func keyTypes() []keyType {
 	return []keyType{
-		{"string", "SET K V", "SET K V|SET K V NX|SET K V KEEPTTL|SET K N|INCR K|APPEND K V|SETRANGE K N V|GETDEL K|GETEX K PERSIST", "GET K"},
-		{"bitmap", "SETBIT K G 1", "SETBIT K G 1|SETBIT K G 0|SETBIT K N 1|BITFIELD K SET u8 G N|APPEND K V", "STRLEN K|BITCOUNT K|BITPOS K 1 100"},
+		{"string", "SET K V", "SET K V|SET K V NX|SET K V KEEPTTL|SET K N|INCR K|APPEND K V|SETRANGE K N V|GETDEL K|GETEX K PERSIST",
+			"GET K"},
+		{"bitmap", "SETBIT K G 1", "SETBIT K G 1|SETBIT K G 0|SETBIT K N 1|BITFIELD K SET u8 G N|APPEND K V",
+			"STRLEN K|BITCOUNT K|BITPOS K 1 100"},
 		{"hll", "PFADD K (F)", "PFADD K (F)|PFADD K F|PFMERGE K O", "PFCOUNT K|STRLEN K"},
-		{"list", "RPUSH K (V)", "RPUSH K (V)|LPUSH K V|LPOP K N|RPOP K|LTRIM K N -2|LSET K N V|LINSERT K BEFORE v1 V|LREM K 0 V|LMOVE K O LEFT RIGHT",
+		{"list", "RPUSH K (V)", "RPUSH K (V)|LPUSH K V|LPOP K N|RPOP K|LTRIM K N -2|LSET K N V|LINSERT K BEFORE v1 V|LREM K 0 V|LMOVE K " +
+			"O LEFT RIGHT",
 			"LRANGE K 0 -1"},
 		{"set", "SADD K (F)", "SADD K (F)|SADD K (N)|SADD K F|SREM K (F)|SMOVE K O F|SUNIONSTORE K K O|SDIFFSTORE O K", "SORT_RO K ALPHA"},
 		{"zset", "ZADD K (N F)", "ZADD K (N F)|ZADD K NX N F|ZINCRBY K N F|ZREM K (F)|ZPOPMIN K N|ZREMRANGEBYSCORE K N N|ZUNIONSTORE O 1 K",
 			"ZRANGE K 0 -1 WITHSCORES"},
-		{"hash", "HSET K (F V)", "HSET K (F V)|HSETNX K F V|HDEL K (F)|HINCRBY K n N|HPEXPIREAT K 4102444800000 FIELDS 2 F F|HPERSIST K FIELDS 1 F",
+		{"hash", "HSET K (F V)",
+			"HSET K (F V)|HSETNX K F V|HDEL K (F)|HINCRBY K n N|HPEXPIREAT K 4102444800000 FIELDS 2 F F|HPERSIST K FIELDS 1 F",
 			"HGETALL K|HPEXPIRETIME K FIELDS 3 f1 f2 f3"},
-		{"stream", "XGROUP CREATE K g 0 MKSTREAM", "XADD K I F V|XADD K I F V|XADD K I F V|XADD K I (F V)|XADD K MAXLEN 2 I F V|XTRIM K MAXLEN N|" +
-			"XDEL K J|XDEL K (J)|XSETID K I|XREADGROUP GROUP g F COUNT N STREAMS K >|XACK K g (J)|XGROUP SETID K g J|XGROUP CREATECONSUMER K g F",
+		{"stream", "XGROUP CREATE K g 0 MKSTREAM",
+			"XADD K I F V|XADD K I F V|XADD K I F V|XADD K I (F V)|XADD K MAXLEN 2 I F V|XTRIM K MAXLEN N|" +
+				"XDEL K J|XDEL K (J)|XSETID K I|XREADGROUP GROUP g F COUNT N STREAMS K >|XACK K g (J)|XGROUP SETID K g J|XGROUP " +
+				"CREATECONSUMER K g F",
 			"XRANGE K - +|XINFO GROUPS K|XPENDING K g"},
 	}
 }
@@ -99,7 +105,8 @@ func newScript(seed uint64) (s script) {
 }
 
 // generalCommands returns templates for keys of any type. On every node, COPY writes the gaps of a
-// bitmap, and orders the fields of a hash by the store's random seed. So these two are only renamed.
+// bitmap, and orders the fields of a hash by the store's random seed. So these two are only
+// renamed.
 func (t keyType) generalCommands() string {
 	const always = "|PEXPIREAT K 4102444800000|PERSIST K|RENAME O K|TOUCH K"
 	if t.name == "bitmap" || t.name == "hash" {
@@ -133,7 +140,9 @@ func (g *generator) request(key, template string) request {
 	if block = append(block, command); readsAfter {
 		block = append(block, []string{"EXISTS", key})
 	}
-	return request{key, append(block, []string{"RPUSH", paddingKey, "1", "2", "3", "4", "5"}, []string{"DEL", paddingKey}, []string{"EXEC"})}
+	return request{key, append(block, []string{"RPUSH", paddingKey, "1", "2", "3", "4", "5"}, []string{"DEL", paddingKey}, []string{
+		"EXEC",
+	})}
 }
 
 func (g *generator) command(key, template string) (args []string) {

@@ -113,7 +113,8 @@ func TestStopIsClean(t *testing.T) {
 	expect(t, port, "2", "INCR", "n")
 }
 
-// TestAnotherAddress starts a directory on different ports, since nothing in it may depend on the address.
+// TestAnotherAddress starts a directory on different ports, since nothing in it may depend on the
+// address.
 func TestAnotherAddress(t *testing.T) {
 	command, dir := program+" --port {port} --dir {dir}", t.TempDir()
 	for n := 1; n <= 3; n++ {

@@ -1,4 +1,5 @@
-// Package talk has the clients that the tests of the packages server and clients use to talk to a node in their own process. Any error fails the test.
+// Package talk has the clients that the tests of the packages server and clients use to talk to a
+// node in their own process. Any error fails the test.
 package talk
 
 import (
@@ -16,13 +17,16 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// Timeout is the time after which an operation is considered hung. It is generous because the machine may be busy.
+// Timeout is the time after which an operation is considered hung. It is generous because the
+// machine may be busy.
 const Timeout = time.Minute
 
-// ConnTimeout limits everything that a test does with one connection. Under the race detector that may be minutes of work.
+// ConnTimeout limits everything that a test does with one connection. Under the race detector that
+// may be minutes of work.
 const ConnTimeout = 5 * Timeout
 
-// Configure returns the configuration of a node with its own directory and port. options are as on the command line; the first may be a file.
+// Configure returns the configuration of a node with its own directory and port. options are as on
+// the command line; the first may be a file.
 func Configure(t *testing.T, options ...string) (set *conf.Set, address string) {
 	t.Helper()
 	port, err := process.FreePort()

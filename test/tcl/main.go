@@ -1,4 +1,6 @@
-// Tcl runs units of Redis' own test suite, in its external mode, against this server, and compares the failures with the lists in expect/. The exit code is 1 if a case fails that is not listed there, or if a unit ran fewer cases than it has.
+// Tcl runs units of Redis' own test suite, in its external mode, against this server, and compares
+// the failures with the lists in expect/. The exit code is 1 if a case fails that is not listed
+// there, or if a unit ran fewer cases than it has.
 //
 //	make compat
 //	go run ./test/tcl -units "unit/type/string unit/multi"
@@ -6,7 +8,8 @@
 //	go run ./test/tcl -units unit/scan -print      # the failures, in the format of expect/
 //	go run ./test/tcl -units unit/type/list -only "BLPOP: timeout"
 //
-// The suite is not part of this project: suite.sh gets it from the distribution's redis source package.
+// The suite is not part of this project: suite.sh gets it from the distribution's redis source
+// package.
 package main
 
 import (
@@ -30,7 +33,9 @@ import (
 const (
 	startTimeout = 3 * time.Minute // for a busy machine; an idle one takes less than a second
 
-	// suitePortOffset is the distance from the server's port to the port that the suite uses internally. At startup a suite probes the ports from there on by connecting to them, and another suite that listens on one would mistake it for one of its clients.
+	// suitePortOffset is the distance from the server's port to the port that the suite uses
+	// internally. At startup a suite probes the ports from there on by connecting to them, and
+	// another suite that listens on one would mistake it for one of its clients.
 	suitePortOffset = 3000
 )
 
@@ -49,7 +54,8 @@ proc assert_encoding {enc key} {
 }
 `
 
-// flagsForBusy are for this server in the units that have cases about busy scripts. Those wait for BUSY, and for a script that runs for some seconds.
+// flagsForBusy are for this server in the units that have cases about busy scripts. Those wait for
+// BUSY, and for a script that runs for some seconds.
 var (
 	flagsForBusy = []string{"--busy-replies", "yes", "--script-steps-max", "1000000000"}
 	busyUnits    = []string{"unit/scripting", "unit/functions", "unit/multi"}
@@ -150,7 +156,8 @@ func listedUnits(expect string) ([]string, error) {
 	return units, err
 }
 
-// prepare copies what the suite reads and writes, so that a run leaves nothing behind, and gives it the installed client programs.
+// prepare copies what the suite reads and writes, so that a run leaves nothing behind, and gives it
+// the installed client programs.
 func prepare(suite, tree string) error {
 	if err := os.CopyFS(filepath.Join(tree, "tests"), os.DirFS(filepath.Join(suite, "tests"))); err != nil {
 		return err
@@ -222,7 +229,8 @@ func runUnit(o options, command, work, tree, unit string, want expectation) (out
 		return outcome{}, err
 	}
 	defer srv.Kill()
-	return runSuite(o, work, tree, unit, want, srv, "--host", "127.0.0.1", "--port", strconv.Itoa(port), "--baseport", strconv.Itoa(port+suitePortOffset))
+	return runSuite(o, work, tree, unit, want, srv, "--host", "127.0.0.1", "--port", strconv.Itoa(port), "--baseport",
+		strconv.Itoa(port+suitePortOffset))
 }
 
 // runSuite runs a unit, against srv or servers of its own, and parses what it printed.
@@ -236,7 +244,8 @@ func runSuite(o options, work, tree, unit string, want expectation, srv *process
 	defer log.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), o.unitMax)
 	defer cancel()
-	// Standard error goes to a separate file, since the output comes in blocks that end in the middle of a line.
+	// Standard error goes to a separate file, since the output comes in blocks that end in the
+	// middle of a line.
 	stderr, err := os.Create(filepath.Join(work, name+".err"))
 	if err != nil {
 		return outcome{}, err
@@ -310,7 +319,8 @@ func report(o options, unit string, out outcome, want expectation) int {
 	if len(findings) > 0 {
 		mark = "FAIL"
 	}
-	fmt.Printf("%s %-24s %4d ok, %d failed, %d expected to, %.1f s\n", mark, unit, len(out.ok), len(out.failed), len(want.failing), out.seconds)
+	fmt.Printf("%s %-24s %4d ok, %d failed, %d expected to, %.1f s\n", mark, unit, len(out.ok), len(out.failed), len(want.failing),
+		out.seconds)
 	for _, f := range findings {
 		fmt.Println("     " + strings.ReplaceAll(f, "\n", "\n     "))
 	}

@@ -8,7 +8,9 @@ import (
 	"strings"
 )
 
-// Some units start their own servers, each with a configuration that the unit writes. They run src/redis-server in the folder of the suite, which in that case is a script that starts the server under test.
+// Some units start their own servers, each with a configuration that the unit writes. They run
+// src/redis-server in the folder of the suite, which in that case is a script that starts the
+// server under test.
 
 // The ports on which such servers listen.
 const (
@@ -20,7 +22,8 @@ func startsServers(unit string) bool {
 	return slices.Contains([]string{"unit/acl", "unit/acl-v2"}, unit)
 }
 
-// installServer makes the suite use the program of a command line. The script prints its process ID as redis-server does, because the suite waits for that.
+// installServer makes the suite use the program of a command line. The script prints its process ID
+// as redis-server does, because the suite waits for that.
 func installServer(tree, command string) error {
 	program, _, _ := strings.Cut(command, " ")
 	script := fmt.Sprintf("#!/bin/sh\necho \" PID: $$\"\nexec %s \"$@\" 2>&1\n", program)

@@ -80,7 +80,9 @@ func parse(text string) outcome {
 	return out
 }
 
-// outcomeIn parses a line that reports a case. It returns nil, or the whole line, the text before the report, the kind and the rest. If something else was printed on the same line first, the report is only accepted if it matches up to the end of the line.
+// outcomeIn parses a line that reports a case. It returns nil, or the whole line, the text before
+// the report, the kind and the rest. If something else was printed on the same line first, the
+// report is only accepted if it matches up to the end of the line.
 func outcomeIn(l string) []string {
 	m := line.FindStringSubmatch(l)
 	if m != nil && m[1] != "" && !(m[2] == "ok" && duration.MatchString(m[3])) && !(m[2] == "err" && inFile.MatchString(m[3])) {
@@ -165,7 +167,8 @@ func (e expectation) check(out outcome) []string {
 	return findings
 }
 
-// describeMissing lists the cases that did not run, as far as their names are known, and the unexpected output.
+// describeMissing lists the cases that did not run, as far as their names are known, and the
+// unexpected output.
 func (e expectation) describeMissing(out outcome) string {
 	var b strings.Builder
 	there := append(names(out.failed), out.ok...)

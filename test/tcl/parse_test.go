@@ -36,10 +36,12 @@ func TestCheck(t *testing.T) {
 	}{
 		{"new failure", expectation{cases: 3}, printed, "INCR fails"},
 		{"listed failure", expectation{cases: 3, failing: map[string]string{"INCR fails": "why"}}, printed, ""},
-		{"listed, but passes", expectation{cases: 3, failing: map[string]string{"INCR fails": "why", "DEL all keys": "why"}}, printed, "passes, but"},
+		{"listed, but passes", expectation{cases: 3, failing: map[string]string{"INCR fails": "why", "DEL all keys": "why"}}, printed,
+			"passes, but"},
 		{"too few", expectation{cases: 4, failing: map[string]string{"INCR fails": "why"}}, printed, "3 cases ran, of 4"},
 		{"behind something else", expectation{cases: 2}, "[ok]: one (1 ms)\nWaiting... [ok]: two (2 ms)\n" + endMarker, ""},
-		{"cut in two", expectation{cases: 2}, "[ok]: one (1 ms)\n[o\nk]: two (2 ms)\n" + endMarker, "1 cases ran, of 2\n  printed: [o\n  printed: k]: two (2 ms)"},
+		{"cut in two", expectation{cases: 2}, "[ok]: one (1 ms)\n[o\nk]: two (2 ms)\n" + endMarker,
+			"1 cases ran, of 2\n  printed: [o\n  printed: k]: two (2 ms)"},
 		{"no end", expectation{cases: 1}, "[ok]: one (1 ms)\n", "did not come to its end"},
 		{"exception", expectation{cases: 1}, "[ok]: one (1 ms)\n[exception]: Executing test client: I/O error\n" + endMarker, "I/O error"},
 	} {

@@ -9,11 +9,15 @@ import (
 
 const requests = 1000 // of each test of redis-benchmark
 
-// benchmarks are the tests that redis-benchmark runs by default, each with the command that it needs and the beginning of its row.
+// benchmarks are the tests that redis-benchmark runs by default, each with the command that it
+// needs and the beginning of its row.
 var benchmarks = []struct{ name, needs, row string }{
-	{"ping_inline", "PING", "PING_INLINE"}, {"ping_mbulk", "PING", "PING_MBULK"}, {"set", "SET", "SET"}, {"get", "GET", "GET"}, {"incr", "INCR", "INCR"},
-	{"lpush", "LPUSH", "LPUSH"}, {"rpush", "RPUSH", "RPUSH"}, {"lpop", "LPOP", "LPOP"}, {"rpop", "RPOP", "RPOP"}, {"sadd", "SADD", "SADD"}, {"hset", "HSET", "HSET"},
-	{"spop", "SPOP", "SPOP"}, {"zadd", "ZADD", "ZADD"}, {"zpopmin", "ZPOPMIN", "ZPOPMIN"}, {"lrange_100", "LRANGE", "LRANGE_100"}, {"lrange_300", "LRANGE", "LRANGE_300"},
+	{"ping_inline", "PING", "PING_INLINE"}, {"ping_mbulk", "PING", "PING_MBULK"}, {"set", "SET", "SET"}, {"get", "GET", "GET"},
+	{"incr", "INCR", "INCR"},
+	{"lpush", "LPUSH", "LPUSH"}, {"rpush", "RPUSH", "RPUSH"}, {"lpop", "LPOP", "LPOP"}, {"rpop", "RPOP", "RPOP"}, {"sadd", "SADD", "SADD"},
+	{"hset", "HSET", "HSET"},
+	{"spop", "SPOP", "SPOP"}, {"zadd", "ZADD", "ZADD"}, {"zpopmin", "ZPOPMIN", "ZPOPMIN"}, {"lrange_100", "LRANGE", "LRANGE_100"},
+	{"lrange_300", "LRANGE", "LRANGE_300"},
 	{"lrange_500", "LRANGE", "LRANGE_500"}, {"lrange_600", "LRANGE", "LRANGE_600"}, {"mset", "MSET", "MSET"},
 }
 
@@ -48,7 +52,8 @@ func TestBenchmark(t *testing.T) {
 			}
 		}
 	}
-	// The effects are there: INCR used a single counter, except in the runs with -r, which use many.
+	// The effects are there: INCR used a single counter, except in the runs with -r, which use
+	// many.
 	if n := s.do("GET", "counter:__rand_int__").Text; n != strconv.Itoa(3*requests) {
 		t.Errorf("the counter stands at %s, want %d", n, 3*requests)
 	}

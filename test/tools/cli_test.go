@@ -217,7 +217,8 @@ func TestRDB(t *testing.T) {
 		t.Errorf("redis-check-rdb: %v", err)
 	}
 	s.contains(string(out), "Checksum OK", fmt.Sprintf("%d keys read", len(names)))
-	if out, err := exec.Command("redis-cli", "-p", strconv.Itoa(s.port), "--replica").CombinedOutput(); err == nil || !strings.Contains(string(out), "there is no stream of commands") {
+	if out, err := exec.Command("redis-cli", "-p", strconv.Itoa(s.port), "--replica").CombinedOutput(); err == nil ||
+		!strings.Contains(string(out), "there is no stream of commands") {
 		t.Errorf("redis-cli --replica: %v\n%s", err, out)
 	}
 }

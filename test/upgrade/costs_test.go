@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/cluster"
 )
 
-// callAll calls the commands in ARGV, each of which follows its number of words. The loop uses up the lowest limit that can be set.
+// callAll calls the commands in ARGV, each of which follows its number of words. The loop uses up
+// the lowest limit that can be set.
 const callAll = `
 for i = 1, 100000 do end
 local at = 1
@@ -19,8 +20,9 @@ while at <= #ARGV do
 end
 return redis.call('INCR', 'finished')`
 
-// sendCosts runs each case as one script, and searches for the lowest script-steps-max at which that finishes. The search ends with limits
-// one step apart, so the members diverge if one of them charges a single step more.
+// sendCosts runs each case as one script, and searches for the lowest script-steps-max at which
+// that finishes. The search ends with limits one step apart, so the members diverge if one of them
+// charges a single step more.
 func (g *group) sendCosts(n *cluster.Node) {
 	g.t.Helper()
 	const stepsMin, stepsMax, argumentsMax = 100_000, 1 << 20, 1000

@@ -1,5 +1,7 @@
-// Package upgrade tests a rolling upgrade from a real earlier release to this program: `make upgrade`.
+// Package upgrade tests a rolling upgrade from a real earlier release to this program: `make
+// upgrade`.
 //
-// Three members of the release are replaced one at a time. At each stage, clients send every command: directly, in MULTI, and through a
-// script that stores the reply. Members are killed on the way, and all must have the same state after each case.
+// Three members of the release are replaced one at a time. At each stage, clients send every
+// command: directly, in MULTI, and through a script that stores the reply. Members are killed on
+// the way, and all must have the same state after each case.
 package upgrade

@@ -101,7 +101,8 @@ func (g *group) sendEverything(n *cluster.Node) {
 	g.sendDirectives(c)
 }
 
-// clientLines returns the lines of a case that a client can send, or nil if the case needs internal commands.
+// clientLines returns the lines of a case that a client can send, or nil if the case needs internal
+// commands.
 func clientLines(c release.Case) (lines [][]string) {
 	for _, line := range c.Lines {
 		switch {
@@ -124,7 +125,8 @@ func (g *group) cases() []release.Case {
 	return slices.DeleteFunc(cases, func(c release.Case) bool { return clientLines(c) == nil })
 }
 
-// sendCases sends each case directly, in MULTI and through scripts, and compares the members after each.
+// sendCases sends each case directly, in MULTI and through scripts, and compares the members after
+// each.
 func (g *group) sendCases(n *cluster.Node, sent coverage) {
 	g.t.Helper()
 	c := g.dial(n)
@@ -150,7 +152,8 @@ func (g *group) sendCases(n *cluster.Node, sent coverage) {
 	}
 }
 
-// store has scripts call commands in an empty database, and returns the commands whose replies were stored.
+// store has scripts call commands in an empty database, and returns the commands whose replies were
+// stored.
 func (c client) store(mode release.Mode, lines [][]string) (stored [][]string) {
 	c.g.t.Helper()
 	scripts := [][]string{{"FLUSHALL"}}
@@ -182,7 +185,8 @@ func (g *group) sendSessionCases(n *cluster.Node, sent coverage) {
 	}
 }
 
-// sendArities has scripts call each command with each number of arguments. A script can tell an unknown command from a forbidden one.
+// sendArities has scripts call each command with each number of arguments. A script can tell an
+// unknown command from a forbidden one.
 func (g *group) sendArities(c client, names []string) {
 	g.t.Helper()
 	for arguments := range 8 {
@@ -208,7 +212,8 @@ for _, name in ipairs(ARGV) do
   redis.call('RPUSH', '` + release.RepliesKey + `', name .. ' ' .. tostring((select(2, pcall(redis.acl_check_cmd, unpack(words))))))
 end`
 
-// sendCategories has scripts store what the users of each ACL category may do, and the users who may only read or only write keys.
+// sendCategories has scripts store what the users of each ACL category may do, and the users who
+// may only read or only write keys.
 func (g *group) sendCategories(n *cluster.Node, names []string) {
 	g.t.Helper()
 	admin, user := g.dial(n), g.dial(n)
@@ -228,7 +233,8 @@ func (g *group) sendCategories(n *cluster.Node, names []string) {
 	}
 }
 
-// sendDirectives sets each directive to its value. Those of the whole cluster go into the log, where old members find them at each start.
+// sendDirectives sets each directive to its value. Those of the whole cluster go into the log,
+// where old members find them at each start.
 func (g *group) sendDirectives(c client) {
 	g.t.Helper()
 	values := c.do("CONFIG", "GET", "*").Fields()
@@ -238,7 +244,8 @@ func (g *group) sendDirectives(c client) {
 	g.compare("after CONFIG SET of each directive")
 }
 
-// sendChanged has scripts call the commands of the cases with arguments that are dropped, repeated, or taken from other commands.
+// sendChanged has scripts call the commands of the cases with arguments that are dropped, repeated,
+// or taken from other commands.
 func (g *group) sendChanged(n *cluster.Node) {
 	g.t.Helper()
 	used := cmp.Or(*seed, uint64(time.Now().UnixNano()))
@@ -287,7 +294,8 @@ func (g *group) keepData(n *cluster.Node) {
 	defer c.Close()
 	lease := c.do("LEASE", "GRANT", "3600000")
 	for _, reply := range c.pipeline([][]string{
-		{"FLUSHALL"}, {"SET", "string", "text", "LEASE", strconv.FormatInt(lease.Int, 10)}, {"RPUSH", "list", "a", "b"}, {"SADD", "set", "a"},
+		{"FLUSHALL"}, {"SET", "string", "text", "LEASE", strconv.FormatInt(lease.Int, 10)}, {"RPUSH", "list", "a", "b"},
+		{"SADD", "set", "a"},
 		{"ZADD", "zset", "1", "a"}, {"HSETEX", "hash", "EX", "3600", "FIELDS", "1", "f", "v"}, {"XADD", "stream", "1-1", "f", "v"},
 		{"XGROUP", "CREATE", "stream", "g", "0"}, {"XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">"},
 		{"FUNCTION", "LOAD", "REPLACE", "#!lua name=kept\nredis.register_function('kept', function() return redis.call('DBSIZE') end)"},

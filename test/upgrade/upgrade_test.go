@@ -164,7 +164,8 @@ func (g *group) semantics(n *cluster.Node) (used, known uint64) {
 	return used, known
 }
 
-// killUnderWrites kills a member while a client of another one writes, and starts a program in its place. No acknowledged write may be lost.
+// killUnderWrites kills a member while a client of another one writes, and starts a program in its
+// place. No acknowledged write may be lost.
 func (g *group) killUnderWrites(victim *cluster.Node, program string, through *cluster.Node) {
 	g.t.Helper()
 	var acknowledged []string
@@ -240,8 +241,8 @@ func (g *group) restartAll() {
 	g.compare("after all were killed")
 }
 
-// compare waits until the members have the same revision and the same hash of all changes. If they never do, it shows the stored replies
-// that differ.
+// compare waits until the members have the same revision and the same hash of all changes. If they
+// never do, it shows the stored replies that differ.
 func (g *group) compare(when string) {
 	g.t.Helper()
 	deadline := time.Now().Add(waitMax)
@@ -264,7 +265,8 @@ func (g *group) compare(when string) {
 	}
 }
 
-// differentReplies returns the first lines in which the replies that scripts have stored differ between members.
+// differentReplies returns the first lines in which the replies that scripts have stored differ
+// between members.
 func (g *group) differentReplies() string {
 	const linesMax = 10
 	var first, shown []string
@@ -287,7 +289,8 @@ func (g *group) differentReplies() string {
 	return strings.Join(shown, "\n")
 }
 
-// compareContent compares the hashes of all keys, which a snapshot does not hand over, and checks that no member has noticed a difference.
+// compareContent compares the hashes of all keys, which a snapshot does not hand over, and checks
+// that no member has noticed a difference.
 func (g *group) compareContent() {
 	g.t.Helper()
 	info, err := g.Nodes[0].Revision()

@@ -54,7 +54,8 @@ func start(t *testing.T, command string) *endpoint {
 	return &endpoint{dial(), dial()}
 }
 
-// words of rules. %R, %RW~* and patterns with spaces are not among them: there the servers differ, as docs/compatibility.md says.
+// words of rules. %R, %RW~* and patterns with spaces are not among them: there the servers differ,
+// as docs/compatibility.md says.
 var words = strings.Fields(`
 	+@all -@all allcommands nocommands +get -get +set -set +config -config +config|get -config|get +config|set +client +client|id -client|id +select|0 +select|1
 	+@read +@write +@string +@list +@hash +@set +@sortedset +@keyspace +@fast +@slow +@dangerous +@admin +@pubsub +@scripting +@connection +@stream +@geo +@bitmap +@transaction +@blocking
@@ -179,7 +180,8 @@ func rules(r *rand.Rand) []string {
 	return rules
 }
 
-// decision returns what a reply says about permissions. The reply of an allowed command is not checked by this test.
+// decision returns what a reply says about permissions. The reply of an allowed command is not
+// checked by this test.
 func decision(reply string) string {
 	for _, part := range []string{"NOPERM", "The user executing the script", "insufficient ACL permissions"} {
 		if strings.Contains(reply, part) {

@@ -1,5 +1,6 @@
-// Package wire is a simple RESP client: it sends exactly what a test appends, and returns exactly what the server sent. It shares no code with
-// the server, so a mistake in one is found by the other.
+// Package wire is a simple RESP client: it sends exactly what a test appends, and returns exactly
+// what the server sent. It shares no code with the server, so a mistake in one is found by the
+// other.
 package wire
 
 import (
@@ -81,7 +82,8 @@ func Dial(addr string, within time.Duration) (*Conn, error) {
 	return New(c), nil
 }
 
-// New returns a client on an existing connection, such as one over TLS, a unix socket, or one that a test sends invalid bytes on.
+// New returns a client on an existing connection, such as one over TLS, a unix socket, or one that
+// a test sends invalid bytes on.
 func New(c net.Conn) *Conn { return &Conn{net: c, r: bufio.NewReaderSize(c, readBuffer)} }
 
 // Close closes the connection.
@@ -133,7 +135,8 @@ func (c *Conn) Do(args ...string) (Reply, error) {
 	return r, r.Err()
 }
 
-// Read reads one reply. It returns an error only if the connection fails, and not for an error reply.
+// Read reads one reply. It returns an error only if the connection fails, and not for an error
+// reply.
 func (c *Conn) Read() (Reply, error) {
 	line, err := c.line()
 	if err != nil {

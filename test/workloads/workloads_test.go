@@ -23,7 +23,8 @@ func jobQueues() []workload {
 		return id`
 	addJobs := func(n int) (list []command) {
 		for i := range n {
-			list = append(list, eval(addJob, fmt.Sprintf(`4 bull:q:id bull:q:wait bull:q:events bull:q:parent {"attempts":3} child%d %s`, i, text(200)))...)
+			list = append(list, eval(addJob, fmt.Sprintf(`4 bull:q:id bull:q:wait bull:q:events bull:q:parent {"attempts":3} child%d %s`,
+				i, text(200)))...)
 		}
 		return list
 	}
@@ -39,15 +40,19 @@ func jobQueues() []workload {
 		return #ids`
 	return []workload{
 		{name: "BullMQ flow with 10,000 children", request: func() []command { return multi(addJobs(10_000)) }},
-		{name: "BullMQ cleans 90,000 finished jobs", data: finished, request: func() []command { return eval(cleanJobs, "1 completed 89999") }},
+		{name: "BullMQ cleans 90,000 finished jobs", data: finished, request: func() []command {
+			return eval(cleanJobs, "1 completed 89999")
+		}},
 		{name: "a pipeline of scripts of which one is long", data: finished, request: func() []command {
-			return slices.Concat(eval(cleanJobs, "1 completed 9"), eval(cleanJobs, "1 completed 50000"), addJobs(100), each(1, "ZCARD completed"))
+			return slices.Concat(eval(cleanJobs, "1 completed 9"), eval(cleanJobs, "1 completed 50000"), addJobs(100),
+				each(1, "ZCARD completed"))
 		}},
 		{name: "Sidekiq pushes 20,000 jobs of 2 kB", request: func() []command {
 			return multi(each(1, "SADD queues default"), each(20_000, "LPUSH queue:default #"+text(2000)))
 		}},
 		{name: "RQ enqueues 20,000 jobs", request: func() []command {
-			return multi(each(20_000, "SADD rq:queues default;HSET rq:job:# status queued data "+text(300)+";EXPIRE rq:job:# 500;RPUSH rq:queue #"))
+			return multi(each(20_000, "SADD rq:queues default;HSET rq:job:# status queued data "+text(300)+
+				";EXPIRE rq:job:# 500;RPUSH rq:queue #"))
 		}},
 		{name: "RQ fetches 20,000 jobs", data: func() []command { return each(20_000, "HSET rq:job:# status queued data "+text(50)) },
 			request: func() []command { return multi(each(20_000, "HGETALL rq:job:#")) }},
@@ -71,7 +76,9 @@ func jobQueues() []workload {
 			request: func() []command {
 				return eval("local n = 0 while redis.call('RPOPLPUSH', KEYS[1], KEYS[2]) do n = n + 1 end return n", "2 failed waiting")
 			}},
-		{name: "an outbox adds 100,000 events to a long stream", data: func() []command { return each(150_000, "XADD events #-1 type old") },
+		{name: "an outbox adds 100,000 events to a long stream", data: func() []command {
+			return each(150_000, "XADD events #-1 type old")
+		},
 			request: func() []command {
 				return eval("for i = 1, 100000 do redis.call('XADD', KEYS[1], (200000 + i) .. '-1', 'type', 'new') end", "1 events")
 			}},
@@ -81,14 +88,18 @@ func jobQueues() []workload {
 func limiters() []workload {
 	window := func() []command { return batches("ZADD window", 300_000, "# request#") }
 	return []workload{
-		{name: "a sliding window loses 299,990 entries", data: window, request: func() []command { return each(1, "ZREMRANGEBYSCORE window 0 299989") }},
+		{name: "a sliding window loses 299,990 entries", data: window, request: func() []command {
+			return each(1, "ZREMRANGEBYSCORE window 0 299989")
+		}},
 		{name: "a sliding window is trimmed in MULTI", data: window, request: func() []command {
 			return multi(each(1, "ZREMRANGEBYSCORE window 0 49999;ZADD window 300000 now;ZCARD window;EXPIRE window 600"))
 		}},
 		{name: "a sliding window is trimmed in a pipeline that has filled it", request: func() []command {
 			return slices.Concat(window(), each(1, "ZREMRANGEBYSCORE window 0 249999;ZADD window 1 late;ZCARD window"))
 		}},
-		{name: "100,000 fixed windows are counted", request: func() []command { return multi(each(100_000, "INCR limit:#;EXPIRE limit:# 600")) }},
+		{name: "100,000 fixed windows are counted", request: func() []command {
+			return multi(each(100_000, "INCR limit:#;EXPIRE limit:# 600"))
+		}},
 		{name: "100,000 token buckets are refilled", data: func() []command { return each(100_000, "HSET bucket:# tokens 3 at 100") },
 			request: func() []command {
 				return eval(`
@@ -111,7 +122,9 @@ func caches() []workload {
 	}
 	const deleteByPattern = "local k = redis.call('KEYS', ARGV[1]) for i = 1, #k do redis.call('DEL', k[i]) end return #k"
 	return []workload{
-		{name: "KEYS and DEL of 400,000 keys", data: entries(400_000), request: func() []command { return eval(deleteByPattern, "0 cache:*") }},
+		{name: "KEYS and DEL of 400,000 keys", data: entries(400_000), request: func() []command {
+			return eval(deleteByPattern, "0 cache:*")
+		}},
 		{name: "KEYS and DEL of 1,000,000 keys", largest: true, data: entries(1_000_000),
 			request: func() []command { return eval(deleteByPattern, "0 cache:*") }},
 		{name: "SCAN and UNLINK of 200,000 keys", data: entries(200_000), request: func() []command {
@@ -124,11 +137,16 @@ func caches() []workload {
 				until cursor == '0'
 				return redis.call('DBSIZE')`, "0 cache:*")
 		}},
-		{name: "a tag with 200,000 keys is invalidated", data: func() []command { return append(entries(200_000)(), batches("SADD tag", 200_000, "cache:user:#")...) },
+		{name: "a tag with 200,000 keys is invalidated", data: func() []command {
+			return append(entries(200_000)(), batches("SADD tag", 200_000, "cache:user:#")...)
+		},
 			request: func() []command {
-				return eval("for _, k in ipairs(redis.call('SMEMBERS', KEYS[1])) do redis.call('DEL', k) end return redis.call('DEL', KEYS[1])", "1 tag")
+				return eval("for _, k in ipairs(redis.call('SMEMBERS', KEYS[1])) do redis.call('DEL', k) end return "+
+					"redis.call('DEL', KEYS[1])", "1 tag")
 			}},
-		{name: "delete_many of 300,000 keys", data: entries(300_000), request: func() []command { return one("DEL", 300_000, "cache:user:#") }},
+		{name: "delete_many of 300,000 keys", data: entries(300_000), request: func() []command {
+			return one("DEL", 300_000, "cache:user:#")
+		}},
 		{name: "MSET of 300,000 keys", request: func() []command { return one("MSET", 300_000, "cache:# v#") }},
 		{name: "a cache is flushed and warmed in MULTI", data: entries(10_000), request: func() []command {
 			return multi(each(1, "FLUSHDB"), each(50_000, "SETEX page:# 600 #"+text(1000)))
@@ -161,7 +179,9 @@ func analytics() []workload {
 	positions := func() (list []command) {
 		rng := rand.New(rand.NewPCG(1, 1))
 		for i := range 50_000 {
-			list = append(list, command{"GEOADD", "drivers", fmt.Sprint(13 + rng.Float64()*.3), fmt.Sprint(52 + rng.Float64()*.3), fmt.Sprint("d", i)})
+			list = append(list, command{
+				"GEOADD", "drivers", fmt.Sprint(13 + rng.Float64()*.3), fmt.Sprint(52 + rng.Float64()*.3), fmt.Sprint("d", i),
+			})
 		}
 		return list
 	}
@@ -174,7 +194,8 @@ func analytics() []workload {
 	scores := func() []command { return batches("HSET scores", 200_000, "user# #") }
 	return []workload{
 		{name: "200 searches of places and a write", data: positions, request: func() []command {
-			return multi(each(200, "GEOSEARCH drivers FROMLONLAT 13.15 52.15 BYRADIUS 3 km ASC COUNT 10 WITHDIST"), each(1, "INCR searches"))
+			return multi(each(200, "GEOSEARCH drivers FROMLONLAT 13.15 52.15 BYRADIUS 3 km ASC COUNT 10 WITHDIST"),
+				each(1, "INCR searches"))
 		}},
 		{name: "visitors of 365 weeks", data: func() []command {
 			return eval("for d = 0, 371 do for i = 1, 3000, 500 do local v = {} for j = 1, 500 do v[j] = d * 1000 + i + j end "+
@@ -189,13 +210,17 @@ func analytics() []workload {
 			}
 			return multi(counts)
 		}},
-		{name: "retention of 100 cohorts in bitmaps of 1 MB", data: func() []command { return each(100, "SETBIT day:# 8000000 1;SETBIT day:# 1# 1") },
+		{name: "retention of 100 cohorts in bitmaps of 1 MB", data: func() []command {
+			return each(100, "SETBIT day:# 8000000 1;SETBIT day:# 1# 1")
+		},
 			request: func() []command { return multi(each(100, "BITOP OR seen seen day:#;BITCOUNT seen")) }},
 		{name: "a union of 300,000 scores", data: func() []command {
 			return slices.Concat(batches("ZADD a", 300_000, "# user#"), batches("ZADD b", 100_000, "1 user#"))
 		}, request: func() []command { return each(1, "ZUNIONSTORE total 2 a b") }},
 		{name: "200,000 rows are sorted with a comparator", data: scores, request: func() []command { return eval(rank, "1 scores") }},
-		{name: "200,000 rows are sorted by a read-only script", data: scores, request: func() []command { return []command{{"EVAL_RO", rank, "1", "scores"}} }},
+		{name: "200,000 rows are sorted by a read-only script", data: scores, request: func() []command {
+			return []command{{"EVAL_RO", rank, "1", "scores"}}
+		}},
 		{name: "a Bloom filter of 32 MB gets 200,000 bits", data: func() []command { return each(1, "SETBIT filter 268435455 1") },
 			request: func() []command {
 				return eval("for i = 1, 200000 do redis.call('SETBIT', KEYS[1], i * 7919 % 268435399, 1) end", "1 filter")

@@ -8,7 +8,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// runEvents puts one key again and again. It measures the time from the start of a Put until the watches of all clients have its event.
+// runEvents puts one key again and again. It measures the time from the start of a Put until the
+// watches of all clients have its event.
 func runEvents(o options, stores []store) (result, error) {
 	length := time.Duration(o.seconds * float64(time.Second))
 	ctx, cancel := context.WithTimeout(context.Background(), length+dialMax)

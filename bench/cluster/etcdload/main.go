@@ -1,4 +1,9 @@
-// Etcdload generates the load that bench/cluster puts on etcd, and on this server's etcd-port. Its clients are goroutines with one request in flight each, on their own connections or on shared ones. They use either etcd's Go client library, which is what etcd's users run, or plain gRPC with etcd's messages, which is the cheapest possible generator. The difference shows how much CPU the library takes away from the nodes. It prints a result of bench/cluster. It is a separate module, so that the library is not a dependency of the server.
+// Etcdload generates the load that bench/cluster puts on etcd, and on this server's etcd-port. Its
+// clients are goroutines with one request in flight each, on their own connections or on shared
+// ones. They use either etcd's Go client library, which is what etcd's users run, or plain gRPC
+// with etcd's messages, which is the cheapest possible generator. The difference shows how much CPU
+// the library takes away from the nodes. It prints a result of bench/cluster. It is a separate
+// module, so that the library is not a dependency of the server.
 package main
 
 import (
@@ -56,7 +61,8 @@ type result struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.test, "test", "put", "put, range (linearizable), event (from a Put to the watches of all clients), or fill: every key once")
+	flag.StringVar(&o.test, "test", "put",
+		"put, range (linearizable), event (from a Put to the watches of all clients), or fill: every key once")
 	flag.StringVar(&o.client, "client", "own", "own, etcd's client library, or raw, gRPC with nothing in between")
 	flag.StringVar(&o.addr, "addr", "127.0.0.1:2379", "the node")
 	flag.IntVar(&o.clients, "clients", 50, "requests in flight")
@@ -124,7 +130,8 @@ func values(size int) (all []string) {
 	return all
 }
 
-// sum adds up the workers' results. If strict is set, as for a fill, any failed request is an error.
+// sum adds up the workers' results. If strict is set, as for a fill, any failed request is an
+// error.
 func sum(workers []*worker, took time.Duration, cpu float64, strict bool) (result, error) {
 	r := result{Seconds: took.Seconds(), Clients: cpu}
 	var all []time.Duration

@@ -50,7 +50,8 @@ func (n *node) Range(_ context.Context, r *pb.RangeRequest) (*pb.RangeResponse, 
 	return reply, nil
 }
 
-// TestClients checks that both clients send the same requests, and count replies and refusals as the node does.
+// TestClients checks that both clients send the same requests, and count replies and refusals as
+// the node does.
 func TestClients(t *testing.T) {
 	for client := range dials {
 		t.Run(client, func(t *testing.T) {
@@ -74,8 +75,10 @@ func TestClients(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if want := *test.sent / test.every; r.Failed != want || r.Requests+r.Failed != *test.sent || !strings.Contains(r.Why, test.why) {
-					t.Errorf("%s: %d of %d answered, %d refused with %q, want %d with %q", test.name, r.Requests, *test.sent, r.Failed, r.Why, want, test.why)
+				if want := *test.sent / test.every; r.Failed != want || r.Requests+r.Failed != *test.sent ||
+					!strings.Contains(r.Why, test.why) {
+					t.Errorf("%s: %d of %d answered, %d refused with %q, want %d with %q",
+						test.name, r.Requests, *test.sent, r.Failed, r.Why, want, test.why)
 				}
 			}
 			if n.serializable > 0 {

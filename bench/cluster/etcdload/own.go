@@ -6,7 +6,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// own is etcd's client library with its defaults: its balancer, its retries and its tokens around every call.
+// own is etcd's client library with its defaults: its balancer, its retries and its tokens around
+// every call.
 type own struct{ client *clientv3.Client }
 
 func dialOwn(ctx context.Context, addr string) (store, error) {

@@ -15,7 +15,8 @@ const (
 	batchTotalBytesMax = 256 << 10    // bytes buffered until the next Flush
 )
 
-// batchIO reads or writes many connections with one system call, if the kernel supports that; see clients/uring. A single connection is read or written with a plain call, which costs less.
+// batchIO reads or writes many connections with one system call, if the kernel supports that; see
+// clients/uring. A single connection is read or written with a plain call, which costs less.
 type batchIO struct {
 	ring        *uring.Ring // nil without io_uring
 	in          []byte      // buffer for reads, allocated on first use
@@ -59,7 +60,8 @@ func (l *Loop) serve(events []unix.EpollEvent) {
 	}
 }
 
-// receive reads the connections whose only event is that bytes have arrived, and removes those events.
+// receive reads the connections whose only event is that bytes have arrived, and removes those
+// events.
 func (l *Loop) receive(events []unix.EpollEvent) {
 	if l.in == nil {
 		l.in = make([]byte, batchConnsMax*batchReadBytes)
@@ -90,7 +92,8 @@ func (l *Loop) receive(events []unix.EpollEvent) {
 
 func (l *Loop) readBuffer(i int) []byte { return l.in[i*batchReadBytes : (i+1)*batchReadBytes] }
 
-// batchSend buffers b for the next Flush. If it returns false, b must be written now; everything buffered for c has then been sent first.
+// batchSend buffers b for the next Flush. If it returns false, b must be written now; everything
+// buffered for c has then been sent first.
 func (l *Loop) batchSend(c *Conn, b []byte) bool {
 	if l.ring == nil {
 		return false
@@ -108,7 +111,8 @@ func (l *Loop) batchSend(c *Conn, b []byte) bool {
 	return true
 }
 
-// Flush sends everything written. The loop's user calls it, so that replies do not wait for the user's next work. The loop calls it before it polls.
+// Flush sends everything written. The loop's user calls it, so that replies do not wait for the
+// user's next work. The loop calls it before it polls.
 func (l *Loop) Flush() {
 	switch len(l.sends) {
 	case 0:

@@ -34,7 +34,9 @@ func (c *Conn) Fd() int { return c.fd }
 // Buffered returns how many written bytes the socket has not accepted yet.
 func (c *Conn) Buffered() int { return len(c.out) - c.sent + c.overflow.Len() }
 
-// Write accepts all of b. The loop sends it with the next Flush or earlier. What the socket does not accept is buffered and sent later. After a socket error, written bytes are dropped, and Ended follows.
+// Write accepts all of b. The loop sends it with the next Flush or earlier. What the socket does
+// not accept is buffered and sent later. After a socket error, written bytes are dropped, and Ended
+// follows.
 func (c *Conn) Write(b []byte) {
 	if c.closed || c.writeFailed || len(b) == 0 {
 		return
@@ -57,7 +59,8 @@ func (c *Conn) Write(b []byte) {
 	c.watch(c.events | unix.EPOLLOUT)
 }
 
-// Give is Write for a piece of a long reply, which then belongs to the connection. The loop sends one piece at a time, between other events.
+// Give is Write for a piece of a long reply, which then belongs to the connection. The loop sends
+// one piece at a time, between other events.
 func (c *Conn) Give(piece []byte) {
 	if c.batched {
 		c.loop.Flush()
@@ -147,7 +150,9 @@ func (c *Conn) CloseRead() {
 	}
 }
 
-// PauseReading stops reading while on is true. Bytes from the client then wait in the sockets, and eventually the client has to wait too. The end of the connection is noticed when reading resumes; a reset is noticed at once.
+// PauseReading stops reading while on is true. Bytes from the client then wait in the sockets, and
+// eventually the client has to wait too. The end of the connection is noticed when reading resumes;
+// a reset is noticed at once.
 func (c *Conn) PauseReading(on bool) {
 	switch {
 	case c.readClosed:

@@ -21,7 +21,8 @@ type Owner interface {
 	Received(b []byte)
 	// Drained is called when the socket has accepted some of the buffered bytes.
 	Drained()
-	// Ended is called when no more input will arrive. err is nil if the peer has only closed its sending half; it may still read. The owner closes the connection, now or later.
+	// Ended is called when no more input will arrive. err is nil if the peer has only closed its
+	// sending half; it may still read. The owner closes the connection, now or later.
 	Ended(err error)
 }
 
@@ -73,7 +74,8 @@ type Handler interface {
 	// Begin and End bracket the events of one poll; there may be none.
 	Begin()
 	End()
-	// Idle is called when a poll found nothing. It reports whether there was work. If not, the loop sleeps until an event or Wake.
+	// Idle is called when a poll found nothing. It reports whether there was work. If not, the loop
+	// sleeps until an event or Wake.
 	Idle() (busy bool)
 	// Posted reports whether Wake was called for work that is still to be done.
 	Posted() bool
@@ -85,7 +87,8 @@ type Handler interface {
 func (l *Loop) Run(t Handler) {
 	defer l.close()
 	for n := 0; !l.stopping.Load(); {
-		// Every poll is a system call. A loop that parks polls before it sleeps, so another poll here would be wasted.
+		// Every poll is a system call. A loop that parks polls before it sleeps, so another poll
+		// here would be wasted.
 		if n == eventsMax || t.WaitMode() == WaitInSyscall {
 			n = l.poll(0)
 		} else {
@@ -143,7 +146,8 @@ func (l *Loop) close() {
 	}
 	unix.Close(l.epoll)
 	unix.Close(l.spareFD)
-	// wakeFD stays open. Another goroutine may be about to write to it, so its number must not be reused for another file.
+	// wakeFD stays open. Another goroutine may be about to write to it, so its number must not be
+	// reused for another file.
 }
 
 // poll fetches events, and waits for some if wait is -1.
@@ -155,14 +159,16 @@ func (l *Loop) poll(wait int) int {
 	return max(n, 0)
 }
 
-// Listen calls fn with each connection that arrives at the listening socket fd, as a non-blocking descriptor. fd must not block, and its owner closes
-// it. Call Listen before Run.
+// Listen calls fn with each connection that arrives at the listening socket fd, as a non-blocking
+// descriptor. fd must not block, and its owner closes it. Call Listen before Run.
 func (l *Loop) Listen(fd int, fn func(fd int)) error {
 	l.handlers[int32(fd)] = func() { l.acceptAll(fd, fn) }
 	return l.watch(unix.EPOLL_CTL_ADD, fd, 0, unix.EPOLLIN)
 }
 
-// WatchEventFD calls fn when something has been written to fd, once for all writes since the last call. fd is an eventfd that belongs to the caller and need not be read. Call WatchEventFD before Run.
+// WatchEventFD calls fn when something has been written to fd, once for all writes since the last
+// call. fd is an eventfd that belongs to the caller and need not be read. Call WatchEventFD before
+// Run.
 func (l *Loop) WatchEventFD(fd int, fn func()) error {
 	l.handlers[int32(fd)] = fn
 	return l.watch(unix.EPOLL_CTL_ADD, fd, 0, unix.EPOLLIN|unix.EPOLLET)
@@ -191,8 +197,8 @@ func (l *Loop) watch(op, fd int, serial int32, events uint32) error {
 	return nil
 }
 
-// connOf returns the connection of an event. It is nil for events of a connection that was closed meanwhile, whose descriptor another one may have by
-// now.
+// connOf returns the connection of an event. It is nil for events of a connection that was closed
+// meanwhile, whose descriptor another one may have by now.
 func (l *Loop) connOf(e *unix.EpollEvent) *Conn {
 	if fd := int(e.Fd); fd < len(l.conns) && l.conns[fd] != nil && l.conns[fd].serial == e.Pad {
 		return l.conns[fd]
@@ -245,7 +251,8 @@ func (l *Loop) acceptAll(listener int, fn func(fd int)) {
 	}
 }
 
-// rejectOne closes one connection for which there is no descriptor, by briefly releasing the spare one. If the connection stayed in the accept queue, it would raise events forever.
+// rejectOne closes one connection for which there is no descriptor, by briefly releasing the spare
+// one. If the connection stayed in the accept queue, it would raise events forever.
 func (l *Loop) rejectOne(listener int) {
 	unix.Close(l.spareFD)
 	if fd, _, err := unix.Accept4(listener, unix.SOCK_CLOEXEC); err == nil {

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// echo is a user of a loop that sends back the bytes of each connection. Other goroutines post to it.
+// echo is a user of a loop that sends back the bytes of each connection. Other goroutines post to
+// it.
 type echo struct {
 	loop     *Loop
 	mu       sync.Mutex
@@ -146,7 +147,8 @@ func TestManyClients(t *testing.T) {
 	group.Wait()
 }
 
-// TestSlowReader: bytes that a client does not read are buffered. They all arrive in order, and the owner is notified.
+// TestSlowReader: bytes that a client does not read are buffered. They all arrive in order, and the
+// owner is notified.
 func TestSlowReader(t *testing.T) {
 	_, ln, made := start(t, "tcp", "127.0.0.1:0")
 	c := dial(t, ln)
@@ -173,7 +175,9 @@ func TestSlowReader(t *testing.T) {
 	}
 }
 
-// TestShortRepliesToManyClients: short replies for many clients are sent together, and no client reads. Bytes beyond a socket's capacity are buffered in order, and a client that has disconnected does not delay the others.
+// TestShortRepliesToManyClients: short replies for many clients are sent together, and no client
+// reads. Bytes beyond a socket's capacity are buffered in order, and a client that has disconnected
+// does not delay the others.
 func TestShortRepliesToManyClients(t *testing.T) {
 	const rounds = 12_000
 	e, ln, made := start(t, "tcp", "127.0.0.1:0")
@@ -286,7 +290,8 @@ func TestWake(t *testing.T) {
 	group.Wait()
 }
 
-// TestDescriptorsAreReused: an event of a connection that was closed in the same poll does not reach the next connection with its descriptor.
+// TestDescriptorsAreReused: an event of a connection that was closed in the same poll does not
+// reach the next connection with its descriptor.
 func TestDescriptorsAreReused(t *testing.T) {
 	e, ln, made := start(t, "tcp", "127.0.0.1:0")
 	for range 200 {
@@ -314,7 +319,8 @@ func TestDescriptorsAreReused(t *testing.T) {
 	}
 }
 
-// TestNoDescriptors: if there is no descriptor for a client, it is turned away at once, and the loop does not spin.
+// TestNoDescriptors: if there is no descriptor for a client, it is turned away at once, and the
+// loop does not spin.
 func TestNoDescriptors(t *testing.T) {
 	e, ln, made := start(t, "tcp", "127.0.0.1:0")
 	first := dial(t, ln)

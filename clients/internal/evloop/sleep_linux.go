@@ -16,9 +16,12 @@ const (
 	briefWait            = 50 * time.Microsecond
 )
 
-// sleep waits for events, unless something was posted since the last check. A goroutine that posts after the check sees that the loop is asleep, and wakes it.
+// sleep waits for events, unless something was posted since the last check. A goroutine that posts
+// after the check sees that the loop is asleep, and wakes it.
 //
-// First the loop yields once. Its thread can then run a goroutine that just became ready, instead of waking another thread for it. With 50 clients that write one key at a time, this saves a fifth of the CPU time.
+// First the loop yields once. Its thread can then run a goroutine that just became ready, instead
+// of waking another thread for it. With 50 clients that write one key at a time, this saves a fifth
+// of the CPU time.
 func (l *Loop) sleep(t Handler) int {
 	runtime.Gosched()
 	mode := t.WaitMode()
@@ -71,9 +74,12 @@ func (l *Loop) awaitWake() {
 	}
 }
 
-// parking lets a loop sleep like a goroutine that waits for a socket: Go's own poller watches the loop's epoll descriptor, so no thread waits in a system call. Go's sysmon would check such a thread every 20 us, and would hand its processor to another thread.
+// parking lets a loop sleep like a goroutine that waits for a socket: Go's own poller watches the
+// loop's epoll descriptor, so no thread waits in a system call. Go's sysmon would check such a
+// thread every 20 us, and would hand its processor to another thread.
 //
-// Other goroutines that work on a request find a thread and a processor at once. The price is a few microseconds until the loop sees an event, which only a single client notices.
+// Other goroutines that work on a request find a thread and a processor at once. The price is a few
+// microseconds until the loop sees an event, which only a single client notices.
 type parking struct {
 	file        *os.File // a duplicate of the loop's epoll descriptor; nil until it is needed
 	raw         syscall.RawConn
@@ -123,7 +129,8 @@ func (p *parking) wait() int {
 	return p.n
 }
 
-// wake ends wait, or the next call of it if none is under way. A deadline in the past does that without a system call.
+// wake ends wait, or the next call of it if none is under way. A deadline in the past does that
+// without a system call.
 func (p *parking) wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 
 func (p *parking) close() {

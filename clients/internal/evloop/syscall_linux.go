@@ -21,7 +21,9 @@ func newRing(capacity int) *uring.Ring {
 	return r
 }
 
-// read and write are raw system calls on non-blocking sockets, which bypass Go's scheduler. The scheduler would have a thread monitor the call, and would hand off the processor if the call took longer than 20 us, as writes do on a busy machine. b must not be empty.
+// read and write are raw system calls on non-blocking sockets, which bypass Go's scheduler. The
+// scheduler would have a thread monitor the call, and would hand off the processor if the call took
+// longer than 20 us, as writes do on a busy machine. b must not be empty.
 
 func read(fd int, b []byte) (int, syscall.Errno) {
 	n, _, err := syscall.RawSyscall(syscall.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)))
@@ -43,19 +45,22 @@ func drainEventFD(fd int) {
 	syscall.RawSyscall(syscall.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(&count)), 8)
 }
 
-// shortSleep keeps the processor, because handing it off and getting it back takes longer than the sleep. As a result, timers of other threads may fire up to 50 us late.
+// shortSleep keeps the processor, because handing it off and getting it back takes longer than the
+// sleep. As a result, timers of other threads may fire up to 50 us late.
 func shortSleep(d time.Duration) {
 	t := syscall.NsecToTimespec(int64(d))
 	syscall.RawSyscall(syscall.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(time.Microsecond), 0)
 	syscall.RawSyscall(syscall.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&t)), 0, 0)
 }
 
-// epollWait returns at once if wait is 0. If it is -1, the call may block, and the scheduler is notified.
+// epollWait returns at once if wait is 0. If it is -1, the call may block, and the scheduler is
+// notified.
 func epollWait(epoll int, events []unix.EpollEvent, wait int) (int, error) {
 	if wait != 0 {
 		return unix.EpollWait(epoll, events, wait)
 	}
-	n, _, err := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0, 0, 0)
+	n, _, err := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0,
+		0, 0)
 	if err != 0 {
 		return 0, err
 	}

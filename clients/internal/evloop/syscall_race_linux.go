@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/clients/uring"
 )
 
-// The race detector sees data that passes through these functions. It would not see data that passes through a ring.
+// The race detector sees data that passes through these functions. It would not see data that
+// passes through a ring.
 
 func newRing(int) *uring.Ring { return nil }
 

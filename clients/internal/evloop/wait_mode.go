@@ -8,7 +8,9 @@ const (
 	WaitInSyscall WaitMode = iota + 1
 	// WaitParked waits for the same, but parks the goroutine; see parking.
 	WaitParked
-	// WaitForWake waits only for Wake, for at most a millisecond. Requests that arrive meanwhile would have to wait for whatever Wake announces anyway. So they stay in the sockets, do not wake the loop one by one, and are read with one system call.
+	// WaitForWake waits only for Wake, for at most a millisecond. Requests that arrive meanwhile
+	// would have to wait for whatever Wake announces anyway. So they stay in the sockets, do not
+	// wake the loop one by one, and are read with one system call.
 	WaitForWake
 	// WaitBriefly sleeps for a moment, because many requests are about to arrive.
 	WaitBriefly

@@ -10,8 +10,10 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Caches tracks which keys the clients of a node keep in their own caches, for CLIENT TRACKING. The owner of a cache has type O. Reads add keys with
-// Remember. When a write is applied, Changed looks up the clients to notify. The zero value is ready for use once Post is set, and any goroutine may use it.
+// Caches tracks which keys the clients of a node keep in their own caches, for CLIENT TRACKING. The
+// owner of a cache has type O. Reads add keys with Remember. When a write is applied, Changed looks
+// up the clients to notify. The zero value is ready for use once Post is set, and any goroutine may
+// use it.
 type Caches[O comparable] struct {
 	// Post delivers notices to the owners of the caches. It must not block.
 	Post  func([]Notice[O])
@@ -32,7 +34,8 @@ type Cache[O comparable] struct {
 	Owner O
 	id    Client
 
-	// Only the owner's goroutine changes these fields, and it holds Caches.mu while it does so. It reads them without the lock.
+	// Only the owner's goroutine changes these fields, and it holds Caches.mu while it does so. It
+	// reads them without the lock.
 	broadcast bool // the client is notified of all keys with its prefixes, whether it has read them or not
 	noLoop    bool // the client is not notified of its own writes
 	prefixes  *btree.BTreeG[string]
@@ -50,8 +53,9 @@ type Notice[O comparable] struct {
 	Keys []string // nil means all keys
 }
 
-// dropsPerRead is how many keys a read drops at most while more keys are remembered than the limit allows. A read usually adds one key. It may drop more
-// than one, because the limit may have been lowered.
+// dropsPerRead is how many keys a read drops at most while more keys are remembered than the limit
+// allows. A read usually adds one key. It may drop more than one, because the limit may have been
+// lowered.
 const dropsPerRead = 16
 
 // shrinkStep is how many keys Shrink drops at most while it holds the lock.
@@ -91,7 +95,8 @@ func (c *Caches[O]) Set(cache *Cache[O], broadcast, noLoop bool, prefixes []stri
 	}
 }
 
-// Broadcast reports whether the client is notified of all keys with its prefixes. Only the owner's goroutine may call the methods of a Cache.
+// Broadcast reports whether the client is notified of all keys with its prefixes. Only the owner's
+// goroutine may call the methods of a Cache.
 func (cache *Cache[O]) Broadcast() bool { return cache.broadcast }
 
 // NoLoop reports whether the client is not notified of its own writes.
@@ -109,8 +114,9 @@ func (cache *Cache[O]) Prefixes() (list []string) {
 // Size returns how many prefixes the client has, and their memory.
 func (cache *Cache[O]) Size() (prefixes, bytes int) { return cache.prefixes.Len(), cache.bytes }
 
-// Overlap returns a prefix of the client that overlaps with a new one. The client's prefixes do not overlap with each other, except for the empty
-// one. So only that one and the two neighbours in sorted order can.
+// Overlap returns a prefix of the client that overlaps with a new one. The client's prefixes do not
+// overlap with each other, except for the empty one. So only that one and the two neighbours in
+// sorted order can.
 func (cache *Cache[O]) Overlap(prefix string) (other string, found bool) {
 	var near []string
 	one := func(p string) bool {
@@ -136,8 +142,9 @@ func (c *Caches[O]) Leave(cache *Cache[O]) {
 	c.count.Add(-1)
 }
 
-// Remember records that a client keeps the keys at the indexes at of a command's arguments. No write may be
-// applied between the read of the keys and this call. So the caller holds the store's lock for both, or calls Remember before the read.
+// Remember records that a client keeps the keys at the indexes at of a command's arguments. No
+// write may be applied between the read of the keys and this call. So the caller holds the store's
+// lock for both, or calls Remember before the read.
 func (c *Caches[O]) Remember(cache *Cache[O], args [][]byte, at []int) {
 	c.mu.Lock()
 	for _, i := range at {
@@ -161,7 +168,8 @@ func (c *Caches[O]) RememberKeys(cache *Cache[O], keys [][]byte) {
 	c.post(dropped)
 }
 
-// Untracked returns those keys at the indexes at of args that are not yet remembered for the client.
+// Untracked returns those keys at the indexes at of args that are not yet remembered for the
+// client.
 func (c *Caches[O]) Untracked(cache *Cache[O], args [][]byte, at []int) (keys [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -182,7 +190,8 @@ func (c *Caches[O]) Forget(cache *Cache[O], keys [][]byte) {
 	}
 }
 
-// Limit sets the maximum number of remembered keys; 0 means no limit. Limit itself drops no keys: Shrink does.
+// Limit sets the maximum number of remembered keys; 0 means no limit. Limit itself drops no keys:
+// Shrink does.
 func (c *Caches[O]) Limit(limit int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -199,7 +208,8 @@ func (c *Caches[O]) Shrink() (more bool) {
 	return more
 }
 
-// drop forgets at most limit of the keys beyond the maximum. It returns notices for the clients that cache these keys, since they will not be notified when the keys change.
+// drop forgets at most limit of the keys beyond the maximum. It returns notices for the clients
+// that cache these keys, since they will not be notified when the keys change.
 func (c *Caches[O]) drop(limit int) (list []Notice[O]) {
 	for ; limit > 0 && c.keysMax > 0 && c.keys.Len() > c.keysMax; limit-- {
 		key, by := c.keys.Drop()
@@ -212,7 +222,9 @@ func (c *Caches[O]) drop(limit int) (list []Notice[O]) {
 	return list
 }
 
-// Changed prepares notices for the changes of one applied request. SendNotices sends them. The caller holds the store's lock. by is the session that made the changes, whether it has a cache or not. It is the zero value if no session on this node made them. now is log time.
+// Changed prepares notices for the changes of one applied request. SendNotices sends them. The
+// caller holds the store's lock. by is the session that made the changes, whether it has a cache or
+// not. It is the zero value if no session on this node made them. now is log time.
 func (c *Caches[O]) Changed(changes []mvcc.Change, by O, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -245,7 +257,8 @@ func (c *Caches[O]) changedKey(key []byte, by O) {
 	}
 }
 
-// forgetAll forgets all keys, and prepares a notice for each client that its whole cache is invalid. The caller holds c.mu.
+// forgetAll forgets all keys, and prepares a notice for each client that its whole cache is
+// invalid. The caller holds c.mu.
 func (c *Caches[O]) forgetAll() {
 	c.keys.Clear()
 	c.prefixes.Take(func([]Client, []Changed) {})
@@ -255,8 +268,8 @@ func (c *Caches[O]) forgetAll() {
 	}
 }
 
-// InvalidateAll notifies all clients that their whole caches are invalid. The caller calls it when the state of the node was replaced, or when the node may lack
-// writes of other nodes.
+// InvalidateAll notifies all clients that their whole caches are invalid. The caller calls it when
+// the state of the node was replaced, or when the node may lack writes of other nodes.
 func (c *Caches[O]) InvalidateAll() {
 	if !c.Any() {
 		return
@@ -267,7 +280,8 @@ func (c *Caches[O]) InvalidateAll() {
 	c.SendNotices()
 }
 
-// SendNotices sends the notices for the writes that were applied since the last call. The caller calls it as soon as these writes are committed to the engine.
+// SendNotices sends the notices for the writes that were applied since the last call. The caller
+// calls it as soon as these writes are committed to the engine.
 func (c *Caches[O]) SendNotices() {
 	if !c.Any() {
 		return
@@ -307,7 +321,8 @@ func changedByOthers(keys []Changed, id Client) (names []string) {
 	return names
 }
 
-// Count returns the number of remembered keys, the number of pairs of a key and a client that keeps it, and the number of prefixes.
+// Count returns the number of remembered keys, the number of pairs of a key and a client that keeps
+// it, and the number of prefixes.
 func (c *Caches[O]) Count() (keys, items, prefixes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

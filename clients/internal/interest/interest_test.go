@@ -75,7 +75,8 @@ func TestKeysLikeModel(t *testing.T) {
 	}
 }
 
-// checkKeys checks the structure's invariants. It may still have clients that have left, but no key that was never read.
+// checkKeys checks the structure's invariants. It may still have clients that have left, but no key
+// that was never read.
 func checkKeys(t *testing.T, k *Keys, model slow) {
 	t.Helper()
 	items := 0
@@ -185,7 +186,8 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
-// TestOverlapsAgainstAllPairs compares the fast searches for overlaps with a comparison of all pairs.
+// TestOverlapsAgainstAllPairs compares the fast searches for overlaps with a comparison of all
+// pairs.
 func TestOverlapsAgainstAllPairs(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {

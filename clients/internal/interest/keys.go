@@ -1,17 +1,19 @@
-// Package interest tracks which keys the clients keep in their own caches, and notifies the clients when a key changes. Keys and Prefixes identify clients
-// by numbers. Caches maps the numbers to the owners of the caches. The package does not deal with connections.
+// Package interest tracks which keys the clients keep in their own caches, and notifies the clients
+// when a key changes. Keys and Prefixes identify clients by numbers. Caches maps the numbers to the
+// owners of the caches. The package does not deal with connections.
 package interest
 
 import "slices"
 
-// Client is the number of a client's cache. Numbers are never reused: a client that empties its cache and begins a new one gets a new number.
+// Client is the number of a client's cache. Numbers are never reused: a client that empties its
+// cache and begins a new one gets a new number.
 type Client uint64
 
 // sweepStep is how many keys each Add checks for clients that have left.
 const sweepStep = 2
 
-// Keys maps keys to the clients that have read them and keep them. A key is removed when it changes, since its clients then drop it from their caches.
-// An example with clients 1 and 2:
+// Keys maps keys to the clients that have read them and keep them. A key is removed when it
+// changes, since its clients then drop it from their caches. An example with clients 1 and 2:
 //
 //	1 reads a and b, 2 reads b     a: 1, b: 1 2
 //	b changes                      a: 1          1 and 2 must be notified
@@ -23,7 +25,8 @@ type Keys struct {
 	list   []trackedKey
 	items  int // number of pairs of a key and a client that keeps it
 	cursor int // index in list of the next key for the sweep or for Drop
-	// sweepRemaining is how many keys the sweep still has to check. The sweep restarts when a client leaves. Since keys move within list, a sweep may miss some. A later sweep finds them.
+	// sweepRemaining is how many keys the sweep still has to check. The sweep restarts when a
+	// client leaves. Since keys move within list, a sweep may miss some. A later sweep finds them.
 	sweepRemaining int
 }
 
@@ -117,7 +120,8 @@ func (k *Keys) Take(key []byte) []Client {
 	return k.take(i)
 }
 
-// Drop removes an arbitrary key, and returns it with the clients that keep it. There must be at least one key.
+// Drop removes an arbitrary key, and returns it with the clients that keep it. There must be at
+// least one key.
 func (k *Keys) Drop() (key string, by []Client) {
 	k.wrapCursor()
 	key = k.list[k.cursor].key

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// Prefixes holds the key prefixes that clients subscribe to. A client is notified of each changed key with its prefixes, whether it has read the key or not.
-// The changed keys of a prefix are collected until the next call of Take. An example with clients 1 and 2:
+// Prefixes holds the key prefixes that clients subscribe to. A client is notified of each changed
+// key with its prefixes, whether it has read the key or not. The changed keys of a prefix are
+// collected until the next call of Take. An example with clients 1 and 2:
 //
 //	1 and 2 subscribe to user:, 2 also to job:
 //	user:7, job:1 and user:7 change        user: [user:7] for 1 and 2, job: [job:1] for 2
@@ -76,7 +77,8 @@ func (p *Prefixes) count(length, more int) {
 	}
 }
 
-// Change records that a key has changed. by is the client that changed it, or 0 if that client has no cache.
+// Change records that a key has changed. by is the client that changed it, or 0 if that client has
+// no cache.
 func (p *Prefixes) Change(key []byte, by Client) {
 	for _, n := range p.lengths {
 		if n > len(key) {
@@ -106,8 +108,9 @@ func (g *group) change(key []byte, by Client) {
 	g.keys = append(g.keys, Changed{name, by})
 }
 
-// Take calls f for each prefix with keys that changed since the last call of Take. f gets the clients that subscribe to the prefix, and the changed keys in
-// the order of their first change. f may keep the slice keys, but not the slice clients.
+// Take calls f for each prefix with keys that changed since the last call of Take. f gets the
+// clients that subscribe to the prefix, and the changed keys in the order of their first change. f
+// may keep the slice keys, but not the slice clients.
 func (p *Prefixes) Take(f func(clients []Client, keys []Changed)) {
 	for _, g := range p.changed {
 		if len(g.clients) > 0 {
@@ -118,8 +121,8 @@ func (p *Prefixes) Take(f func(clients []Client, keys []Changed)) {
 	p.changed = p.changed[:0]
 }
 
-// Overlap returns the first string in others that is a prefix of the string prefix, or that begins with it. A client that subscribed to both would be
-// notified of the same key twice.
+// Overlap returns the first string in others that is a prefix of the string prefix, or that begins
+// with it. A client that subscribed to both would be notified of the same key twice.
 func Overlap(prefix string, others []string) (other string, found bool) {
 	for _, o := range others {
 		if strings.HasPrefix(prefix, o) || strings.HasPrefix(o, prefix) {
@@ -129,8 +132,8 @@ func Overlap(prefix string, others []string) (other string, found bool) {
 	return "", false
 }
 
-// Overlapping returns those prefixes of a list that overlap with another one in it. In sorted order, the strings that begin with a prefix follow it
-// directly, so it need not compare all pairs.
+// Overlapping returns those prefixes of a list that overlap with another one in it. In sorted
+// order, the strings that begin with a prefix follow it directly, so it need not compare all pairs.
 func Overlapping(list []string) map[string]bool {
 	found, shortest := map[string]bool{}, ""
 	for i, prefix := range slices.Sorted(slices.Values(list)) {

@@ -1,4 +1,5 @@
-// Package pieces queues the bytes that wait for a socket. Long replies arrive in pieces and are not joined, because an event loop has no time to copy them.
+// Package pieces queues the bytes that wait for a socket. Long replies arrive in pieces and are not
+// joined, because an event loop has no time to copy them.
 package pieces
 
 import "bytes"
@@ -32,7 +33,8 @@ func (q *Queue) Write(b []byte) {
 	q.list[last], q.bytes = append(q.list[last], b...), q.bytes+len(b)
 }
 
-// Take removes the first piece, or at most limit bytes of it, and gives them to the caller. The queue must not be empty.
+// Take removes the first piece, or at most limit bytes of it, and gives them to the caller. The
+// queue must not be empty.
 func (q *Queue) Take(limit int) []byte {
 	piece := q.list[0]
 	if len(piece) > limit {

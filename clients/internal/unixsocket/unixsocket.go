@@ -1,5 +1,5 @@
-// Package unixsocket makes listening unix sockets. Nobody can connect to a socket before it has its permissions. A path on which another process
-// listens is left to that process.
+// Package unixsocket makes listening unix sockets. Nobody can connect to a socket before it has its
+// permissions. A path on which another process listens is left to that process.
 package unixsocket
 
 import (
@@ -33,7 +33,8 @@ type Listener struct {
 	info os.FileInfo
 }
 
-// Listen creates a socket with these permissions, whatever the umask is; 0 leaves those that the umask gives. It replaces a socket that a dead process left there.
+// Listen creates a socket with these permissions, whatever the umask is; 0 leaves those that the
+// umask gives. It replaces a socket that a dead process left there.
 func Listen(path string, perm os.FileMode) (*Listener, error) {
 	err := removeStale(path)
 	for began := time.Now(); errors.Is(err, ErrInUse) && time.Since(began) < staleWaitMax; err = removeStale(path) {

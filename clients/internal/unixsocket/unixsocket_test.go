@@ -27,7 +27,8 @@ func isListening(path string) bool {
 	return c.Close() == nil
 }
 
-// TestInUse: a socket on which another process listens is left alone, and one that a dead process has left is replaced.
+// TestInUse: a socket on which another process listens is left alone, and one that a dead process
+// has left is replaced.
 func TestInUse(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	first := listen(t, path, 0)

@@ -22,10 +22,12 @@ import (
 var statuses = map[codes.Code]int{
 	codes.InvalidArgument: http.StatusBadRequest, codes.OutOfRange: http.StatusBadRequest, codes.FailedPrecondition: http.StatusBadRequest,
 	codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden, codes.NotFound: http.StatusNotFound,
-	codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unimplemented: http.StatusNotImplemented, codes.Unavailable: http.StatusServiceUnavailable,
+	codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unimplemented: http.StatusNotImplemented,
+	codes.Unavailable: http.StatusServiceUnavailable,
 }
 
-// exchange presents an HTTP request and its response as a gRPC stream. The body contains one or more requests, and each reply of a stream is one line.
+// exchange presents an HTTP request and its response as a gRPC stream. The body contains one or
+// more requests, and each reply of a stream is one line.
 type exchange struct {
 	ctx        context.Context
 	w          http.ResponseWriter
@@ -47,7 +49,8 @@ func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, li
 	return x
 }
 
-// beginStream reads a body of known length at once, so that the connection can be reused. Any other body is read while replies are sent.
+// beginStream reads a body of known length at once, so that the connection can be reused. Any other
+// body is read while replies are sent.
 func (x *exchange) beginStream() error {
 	x.streaming, x.duplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.requestMax
 	if x.duplex {
@@ -130,7 +133,9 @@ func (x *exchange) fail(err error) {
 		writeJSON(x.w, code, map[string]any{"error": s.Message(), "message": s.Message(), "code": s.Code()})
 		return
 	}
-	fields := map[string]any{"message": s.Message(), "code": s.Code(), "grpc_code": s.Code(), "http_code": code, "http_status": http.StatusText(code)}
+	fields := map[string]any{
+		"message": s.Message(), "code": s.Code(), "grpc_code": s.Code(), "http_code": code, "http_status": http.StatusText(code),
+	}
 	_ = x.sendLine(code, map[string]any{"error": fields}) // fails only if the client has disconnected
 }
 

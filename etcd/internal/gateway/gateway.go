@@ -1,4 +1,5 @@
-// Package gateway serves etcd's gRPC services as JSON over HTTP, at etcd's paths. It calls the same handlers, and starts no goroutine.
+// Package gateway serves etcd's gRPC services as JSON over HTTP, at etcd's paths. It calls the same
+// handlers, and starts no goroutine.
 package gateway
 
 import (
@@ -87,7 +88,8 @@ func (g *Gateway) RegisterService(desc *grpc.ServiceDesc, service any) {
 
 func (g *Gateway) route(service, method string, serve func(*exchange) error) {
 	handle := func(w http.ResponseWriter, r *http.Request) {
-		md := metadata.Pairs(rpctypes.TokenFieldNameGRPC, r.Header.Get("Authorization"), rpctypes.MetadataRequireLeaderKey, r.Header.Get("Grpc-Metadata-Hasleader"))
+		md := metadata.Pairs(rpctypes.TokenFieldNameGRPC, r.Header.Get("Authorization"), rpctypes.MetadataRequireLeaderKey,
+			r.Header.Get("Grpc-Metadata-Hasleader"))
 		x := newExchange(metadata.NewIncomingContext(r.Context(), md), w, r, g.o.RequestMax)
 		if err := serve(x); err != nil {
 			x.fail(err)
@@ -106,7 +108,8 @@ func (g *Gateway) route(service, method string, serve func(*exchange) error) {
 	}
 }
 
-// ServeHTTP rejects requests from web pages. Otherwise any page could write to a node on the visitor's machine.
+// ServeHTTP rejects requests from web pages. Otherwise any page could write to a node on the
+// visitor's machine.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Origin") != "" {
 		http.Error(w, "requests of web pages are not served", http.StatusForbidden)

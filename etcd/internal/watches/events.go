@@ -84,7 +84,9 @@ func (r *reader) finish(store *mvcc.Store, rev uint64) error {
 	return nil
 }
 
-// emit produces a PUT if the key is a string after the revision, and a DELETE if it was a string only before. A watch that filters out PUTs also gets a DELETE for a key that the revision recreated.
+// emit produces a PUT if the key is a string after the revision, and a DELETE if it was a string
+// only before. A watch that filters out PUTs also gets a DELETE for a key that the revision
+// recreated.
 func (r *reader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err error) {
 	isString := k.after.Type == mvcc.String
 	replaced := !isString || k.after.Create.Main == rev
@@ -141,9 +143,12 @@ func (r *reader) eventPair(kind mvccpb.Event_EventType, kv, prev *mvccpb.KeyValu
 	return [2]*mvccpb.Event{plain, full}
 }
 
-// readCompacted produces the events of the compacted revision itself. etcd lets a watch begin there, and it is often the current revision: after a restore, or when nothing has been written for a long time.
+// readCompacted produces the events of the compacted revision itself. etcd lets a watch begin
+// there, and it is often the current revision: after a restore, or when nothing has been written
+// for a long time.
 //
-// The earlier versions are gone. So the events have no prev_kv, and a key that was deleted or changed its type gets a DELETE even if it was not a string before.
+// The earlier versions are gone. So the events have no prev_kv, and a key that was deleted or
+// changed its type gets a DELETE even if it was not a string before.
 func (r *reader) readCompacted(store *mvcc.Store, watches *index, rev uint64) error {
 	keys, rebound, err := store.KeysChangedAt(rev, r.o.Database)
 	if err != nil {

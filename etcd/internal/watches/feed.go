@@ -1,10 +1,15 @@
 // Package watches serves etcd's watches from the store's change feed.
 //
-// One reader, the Feed, reads each new revision once and queues its events for the synced watches. A watch that starts at an old revision, or whose client reads too slowly, is unsynced: nothing is queued for it, and its stream reads the store itself until it has caught up. In both states the watch tracks its next revision and receives whole revisions. So each event arrives exactly once and in order.
+// One reader, the Feed, reads each new revision once and queues its events for the synced watches.
+// A watch that starts at an old revision, or whose client reads too slowly, is unsynced: nothing is
+// queued for it, and its stream reads the store itself until it has caught up. In both states the
+// watch tracks its next revision and receives whole revisions. So each event arrives exactly once
+// and in order.
 //
 // # Goroutines
 //
-// The caller provides one for Feed.Run, and one for each call of Feed.Serve, which does all sending for its stream. Serve starts a second one that receives requests and exits when the stream ends.
+// The caller provides one for Feed.Run, and one for each call of Feed.Serve, which does all sending
+// for its stream. Serve starts a second one that receives requests and exits when the stream ends.
 package watches
 
 import (
@@ -105,7 +110,8 @@ func (f *Feed) newest() (rev uint64) {
 	return rev
 }
 
-// step queues the events of the next revisions, and reports whether there are more. The caller holds mu.
+// step queues the events of the next revisions, and reports whether there are more. The caller
+// holds mu.
 func (f *Feed) step() (more bool) {
 	newest := f.newest()
 	if newest <= f.revision.Load() {
@@ -151,7 +157,8 @@ func (f *Feed) trySync(w *watch) bool {
 	return true
 }
 
-// CompactionLimit returns the highest revision that can be compacted without watches losing events. ok is false if they impose no limit. It does not block.
+// CompactionLimit returns the highest revision that can be compacted without watches losing events.
+// ok is false if they impose no limit. It does not block.
 func (f *Feed) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
 	rev = math.MaxUint64
 	if at := f.revision.Load(); f.count.Load() > 0 && at >= compacted {

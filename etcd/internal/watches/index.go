@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// index finds the watches on a key. It stores each watch under the longest common prefix of its range. So a key costs one lookup per distinct prefix length, regardless of the number of watches:
+// index finds the watches on a key. It stores each watch under the longest common prefix of its
+// range. So a key costs one lookup per distinct prefix length, regardless of the number of watches:
 //
 //	/pods/ up to /pods0    under "/pods/"
 //	/a up to /c            under "/"

@@ -34,11 +34,13 @@ var (
 // KeyValue converts a string key to etcd's form. It copies the key and omits the value.
 func KeyValue(it *mvcc.Item) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
-		Key: bytes.Clone(it.Key), CreateRevision: int64(it.Create.Main), ModRevision: int64(it.Mod.Main), Version: int64(it.Version), Lease: int64(it.Lease),
+		Key: bytes.Clone(it.Key), CreateRevision: int64(it.Create.Main), ModRevision: int64(it.Mod.Main), Version: int64(it.Version),
+		Lease: int64(it.Lease),
 	}
 }
 
-// delivery is the events of one watch up to a revision. Watches share events, so these must not be changed.
+// delivery is the events of one watch up to a revision. Watches share events, so these must not be
+// changed.
 type delivery struct {
 	watch  *watch
 	events []*mvccpb.Event
@@ -106,7 +108,9 @@ func (r *reader) readChanges(store *mvcc.Store, watches *index) error {
 	defer r.revision.reset()
 	r.changes.Store, r.changes.KeysOnly = store, true
 	db := r.o.Database
-	to, err := r.changes.Read(mvcc.Revision{Main: r.result.to, Sub: math.MaxUint32}, readChangesMax, readBytesMax, func(l *mvcc.FeedChange) error {
+	to, err := r.changes.Read(mvcc.Revision{Main: r.result.to, Sub: math.MaxUint32}, readChangesMax, readBytesMax, func(
+		l *mvcc.FeedChange,
+	) error {
 		if before := l.Rev.Main - 1; before > r.result.to {
 			if err := r.finish(store, r.result.to+1); err != nil {
 				return err

@@ -9,7 +9,8 @@ import (
 
 // This file has what a stream sends without a request: events and progress notifications.
 
-// nearRevisions is the largest lag at which a stream blocks the Feed while it reads. Without that, it might never catch up with a busy Feed.
+// nearRevisions is the largest lag at which a stream blocks the Feed while it reads. Without that,
+// it might never catch up with a busy Feed.
 const nearRevisions = readChangesMax
 
 // offer queues a delivery from the Feed. It returns false if the queue is full.
@@ -31,7 +32,8 @@ func (s *stream) returnWatch(w *watch) {
 	signal(s.wake)
 }
 
-// drainQueue returns what the Feed has queued. The caller must send it before it reads for the unsynced watches.
+// drainQueue returns what the Feed has queued. The caller must send it before it reads for the
+// unsynced watches.
 func (s *stream) drainQueue() []delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,7 +47,8 @@ func (s *stream) drainQueue() []delivery {
 	return queue
 }
 
-// sendPending sends what is due. If more work remains, it wakes the stream again instead of looping, so that requests are handled in between.
+// sendPending sends what is due. If more work remains, it wakes the stream again instead of
+// looping, so that requests are handled in between.
 func (s *stream) sendPending() error {
 	if err := s.send(s.drainQueue()); err != nil {
 		return err
@@ -77,7 +80,8 @@ func (s *stream) catchUp() error {
 	return p.err
 }
 
-// readUnsynced does one read for the unsynced watches. It also returns the watches that cannot continue.
+// readUnsynced does one read for the unsynced watches. It also returns the watches that cannot
+// continue.
 func (s *stream) readUnsynced() (p readResult, lost []*watch) {
 	f := s.f
 	f.mu.Lock()
@@ -103,7 +107,8 @@ func (s *stream) readUnsynced() (p readResult, lost []*watch) {
 	return p, lost
 }
 
-// syncCaughtUp hands all watches that have caught up to the Feed. It returns the revision after which the others continue. The caller holds Feed.mu.
+// syncCaughtUp hands all watches that have caught up to the Feed. It returns the revision after
+// which the others continue. The caller holds Feed.mu.
 func (s *stream) syncCaughtUp() (after uint64, lagging bool) {
 	after = math.MaxUint64
 	for _, w := range s.unsynced.all() {
@@ -156,7 +161,9 @@ func (s *stream) deliver(d delivery) error {
 	return nil
 }
 
-// flush sends everything that is queued, and cancels watches that are no longer permitted. It returns a revision, and the watches that have now received exactly the events up to it. A client that receives such a revision resumes after it when it reconnects.
+// flush sends everything that is queued, and cancels watches that are no longer permitted. It
+// returns a revision, and the watches that have now received exactly the events up to it. A client
+// that receives such a revision resumes after it when it reconnects.
 func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	s.f.mu.Lock()
 	s.f.step()
@@ -177,7 +184,8 @@ func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	return rev, current, s.cancelForbidden(rev, current)
 }
 
-// answerProgress sends one revision that is valid for all watches. If a watch starts in the future there is no such revision, and the request is dropped, as in etcd.
+// answerProgress sends one revision that is valid for all watches. If a watch starts in the future
+// there is no such revision, and the request is dropped, as in etcd.
 func (s *stream) answerProgress() error {
 	all := len(s.watches)
 	rev, current, err := s.flush()
@@ -208,7 +216,8 @@ func (s *stream) cancelForbidden(rev uint64, list []*watch) error {
 	return nil
 }
 
-// notifyProgress sends the revision to the watches that requested progress notifications and have had no event since the last call.
+// notifyProgress sends the revision to the watches that requested progress notifications and have
+// had no event since the last call.
 func (s *stream) notifyProgress() error {
 	rev, current, err := s.flush()
 	for _, w := range current {

@@ -25,7 +25,8 @@ const (
 	tooMany     = "redoubt: this node has too many watches"
 )
 
-// Authorizer returns the keys that a request names, and a function that returns an error whenever the user may not read them.
+// Authorizer returns the keys that a request names, and a function that returns an error whenever
+// the user may not read them.
 type Authorizer func(key, end []byte) (span keyspace.KeySpan, allowed func() error)
 
 type watch struct {
@@ -37,7 +38,8 @@ type watch struct {
 
 	prevKV, noPut, noDelete, fragments, progressNotify bool
 
-	// next is the first revision whose events have not been delivered. While the watch is synced, the Feed owns the field, and it is only a lower bound.
+	// next is the first revision whose events have not been delivered. While the watch is synced,
+	// the Feed owns the field, and it is only a lower bound.
 	next uint64
 
 	// Only the stream uses these.
@@ -45,7 +47,8 @@ type watch struct {
 	hadEvent bool // since the last progress notification was due
 }
 
-// stream holds the watches of one call. One goroutine sends for all of them, so a progress notification cannot overtake an event.
+// stream holds the watches of one call. One goroutine sends for all of them, so a progress
+// notification cannot overtake an event.
 type stream struct {
 	f         *Feed
 	client    pb.Watch_WatchServer
@@ -66,7 +69,9 @@ type stream struct {
 
 // Serve runs a stream until its context is canceled.
 func (f *Feed) Serve(client pb.Watch_WatchServer, authorize Authorizer) (err error) {
-	s := &stream{f: f, client: client, authorize: authorize, wake: make(chan struct{}, 1), watches: map[int64]*watch{}, reader: reader{o: &f.o}}
+	s := &stream{f: f, client: client, authorize: authorize, wake: make(chan struct{}, 1), watches: map[int64]*watch{}, reader: reader{
+		o: &f.o,
+	}}
 	defer s.close()
 	ctx, fail := context.WithCancelCause(client.Context())
 	defer fail(nil)
@@ -127,7 +132,8 @@ func (s *stream) handle(q *pb.WatchRequest) error {
 			return s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(newest)})
 		}
 	case *pb.WatchRequest_ProgressRequest:
-		if s.progressTarget == 0 || s.progressTarget <= s.f.revision.Load() { // repeated requests must not keep moving the target out of reach
+		// repeated requests must not keep moving the target out of reach
+		if s.progressTarget == 0 || s.progressTarget <= s.f.revision.Load() {
 			s.progressTarget = newest
 		}
 		return s.sendPending()
@@ -151,8 +157,10 @@ func (s *stream) revisions() (newest, floor uint64, err error) {
 
 func (s *stream) create(q *pb.WatchCreateRequest, newest, floor uint64) error {
 	w := &watch{
-		id: q.WatchId, stream: s, floor: floor, next: uint64(q.StartRevision), prevKV: q.PrevKv, fragments: q.Fragment, progressNotify: q.ProgressNotify,
-		noPut: slices.Contains(q.Filters, pb.WatchCreateRequest_NOPUT), noDelete: slices.Contains(q.Filters, pb.WatchCreateRequest_NODELETE),
+		id: q.WatchId, stream: s, floor: floor, next: uint64(q.StartRevision), prevKV: q.PrevKv, fragments: q.Fragment,
+		progressNotify: q.ProgressNotify,
+		noPut:          slices.Contains(q.Filters, pb.WatchCreateRequest_NOPUT),
+		noDelete:       slices.Contains(q.Filters, pb.WatchCreateRequest_NODELETE),
 	}
 	w.span, w.allowed = s.authorize(q.Key, q.RangeEnd)
 	header := s.f.o.Header(newest)

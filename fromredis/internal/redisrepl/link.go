@@ -25,7 +25,8 @@ const (
 	replyLineMax = 1024             // longer reply lines are truncated
 )
 
-// valkeyVersion is the version that the replica reports to Valkey, which chooses the RDB format by it. Only the format of 9.0 contains the deadlines of fields.
+// valkeyVersion is the version that the replica reports to Valkey, which chooses the RDB format by
+// it. Only the format of 9.0 contains the deadlines of fields.
 const valkeyVersion = "9.0.0"
 
 // ErrUnreadable means that the RDB file arrived but contains something that cannot be read here.
@@ -51,7 +52,8 @@ type Position struct {
 	Offset uint64 // bytes of the stream up to the position
 }
 
-// Link is a connection to the replication source. One goroutine reads from it; any goroutine may write.
+// Link is a connection to the replication source. One goroutine reads from it; any goroutine may
+// write.
 type Link struct {
 	*Stream
 	conn    net.Conn
@@ -65,7 +67,8 @@ type ErrRefused string
 
 func (e ErrRefused) Error() string { return "the server answers: " + string(e) }
 
-// Dial connects, authenticates and announces itself as a replica. Canceling ctx aborts Dial and all later operations on the link.
+// Dial connects, authenticates and announces itself as a replica. Canceling ctx aborts Dial and all
+// later operations on the link.
 func Dial(ctx context.Context, from Source) (*Link, error) {
 	conn, err := from.Connect(ctx)
 	if err != nil {
@@ -141,7 +144,8 @@ func (l *Link) handshake(from Source) error {
 	return err
 }
 
-// roundTrip sends a command and returns the reply line. For an error reply it also returns an ErrRefused.
+// roundTrip sends a command and returns the reply line. For an error reply it also returns an
+// ErrRefused.
 func (l *Link) roundTrip(args ...string) (string, error) {
 	if err := l.write(args...); err != nil {
 		return "", err
@@ -184,7 +188,10 @@ func (l *Link) readReply() (string, error) {
 	}
 }
 
-// Sync requests the stream after a position. It returns the position where the stream continues, which may have a different replication ID. If the server no longer has that part of the stream, or if from is empty, needsFullSync is true. The caller must then call ReadFullSync, after which the stream continues.
+// Sync requests the stream after a position. It returns the position where the stream continues,
+// which may have a different replication ID. If the server no longer has that part of the stream,
+// or if from is empty, needsFullSync is true. The caller must then call ReadFullSync, after which
+// the stream continues.
 func (l *Link) Sync(from Position, db uint32) (at Position, needsFullSync bool, err error) {
 	history, next := "?", "-1"
 	if from.ReplID != "" {
@@ -211,7 +218,8 @@ func (l *Link) Sync(from Position, db uint32) (at Position, needsFullSync bool, 
 	return at, false, fmt.Errorf("%w: %.100q answers PSYNC", errStream, answer)
 }
 
-// ReadFullSync reads the RDB file that a server sends after Sync: see redisdir.ReadDump. It returns when the file is complete. The stream then begins at the position at.
+// ReadFullSync reads the RDB file that a server sends after Sync: see redisdir.ReadDump. It returns
+// when the file is complete. The stream then begins at the position at.
 func (l *Link) ReadFullSync(at Position, progress func(redisdir.Report), emit func(redisdir.Command) error) (redisdir.Report, error) {
 	head, err := l.readReply()
 	if err != nil {

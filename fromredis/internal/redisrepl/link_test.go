@@ -29,7 +29,8 @@ func TestBlankLines(t *testing.T) {
 	}
 }
 
-// TestUnreadableCopy: another full sync helps after a lost connection, but not after a value of an unknown type.
+// TestUnreadableCopy: another full sync helps after a lost connection, but not after a value of an
+// unknown type.
 func TestUnreadableCopy(t *testing.T) {
 	for text, want := range map[string]bool{"REDIS0011\x00\x01k\x05ab": false, "REDIS0011\x63\x01k\x00": true, "VALKEY099": true} {
 		l := &Link{Stream: NewStream(strings.NewReader("$100\r\n"+text), 0, 0)}
@@ -43,7 +44,8 @@ func TestCopyEndsWhereItShould(t *testing.T) {
 	const file = "REDIS0004\xff"
 	mark, other := strings.Repeat("m", markBytes), strings.Repeat("o", markBytes)
 	for text, want := range map[string]error{
-		"$10\r\n" + file: nil, "$11\r\n" + file: errStream, "$EOF:" + mark + "\r\n" + file + mark: nil, "$EOF:" + mark + "\r\n" + file + other: errStream,
+		"$10\r\n" + file: nil, "$11\r\n" + file: errStream, "$EOF:" + mark + "\r\n" + file + mark: nil, "$EOF:" + mark + "\r\n" + file +
+			other: errStream,
 	} {
 		l := &Link{Stream: NewStream(strings.NewReader(text), 0, 0)}
 		if _, err := l.ReadFullSync(Position{}, nil, nil); !errors.Is(err, want) {
@@ -60,7 +62,8 @@ func TestIntroduction(t *testing.T) {
 		b, _ := io.ReadAll(there)
 		said <- b
 	}()
-	l := &Link{conn: here, Stream: NewStream(strings.NewReader("-NOAUTH\r\n+OK\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option\r\n"), 0, 0)}
+	l := &Link{conn: here, Stream: NewStream(strings.NewReader("-NOAUTH\r\n+OK\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option\r\n"), 0,
+		0)}
 	err := l.handshake(Source{User: "u", Password: "p", Port: 7})
 	l.Close()
 	want := redistest.Commands("PING", "AUTH u p", "REPLCONF listening-port 7", "REPLCONF capa eof capa psync2", "REPLCONF version 9.0.0")

@@ -1,4 +1,5 @@
-// Package redisrepl implements the replica side of the replication protocol of Redis and Valkey: first a full sync, then the stream of write commands.
+// Package redisrepl implements the replica side of the replication protocol of Redis and Valkey:
+// first a full sync, then the stream of write commands.
 package redisrepl
 
 import (

@@ -64,7 +64,8 @@ func TestStream(t *testing.T) {
 }
 
 func TestWrongStream(t *testing.T) {
-	for _, text := range []string{"hello\r\n", "SET a 1\r\n", "#TS:1\r\n", redistest.Commands("SELECT x"), redistest.Commands("SELECT"), redistest.Commands("SELECT -1"), "*0\r\n", "*1\r\n$-1\r\n"} {
+	for _, text := range []string{"hello\r\n", "SET a 1\r\n", "#TS:1\r\n", redistest.Commands("SELECT x"), redistest.Commands("SELECT"),
+		redistest.Commands("SELECT -1"), "*0\r\n", "*1\r\n$-1\r\n"} {
 		if got, err := steps(t, text); len(got) > 0 || !errors.Is(err, errStream) {
 			t.Errorf("%q gives %q, %v", text, got, err)
 		}
@@ -83,7 +84,8 @@ func FuzzStream(f *testing.F) {
 }
 
 func TestTransactionWithoutEnd(t *testing.T) {
-	s := NewStream(strings.NewReader(strings.Repeat(redistest.Commands("SET a 1"), 100)+strings.Repeat(redistest.Commands("MULTI", "SET a 1"), 100)), 0, 0)
+	s := NewStream(strings.NewReader(strings.Repeat(redistest.Commands("SET a 1"), 100)+
+		strings.Repeat(redistest.Commands("MULTI", "SET a 1"), 100)), 0, 0)
 	s.commandBytesMax = 1000
 	for range 100 {
 		if _, err := s.Next(); err != nil {

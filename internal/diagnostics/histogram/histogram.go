@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// A histogram has 16 buckets per power of two, so a percentile is accurate to 6 percent. It ends a little above one second, as Redis' histograms do.
+// A histogram has 16 buckets per power of two, so a percentile is accurate to 6 percent. It ends a
+// little above one second, as Redis' histograms do.
 const (
 	subBits   = 4
 	sub       = 1 << subBits
@@ -14,7 +15,8 @@ const (
 	buckets   = (valueBits - subBits + 1) * sub
 )
 
-// Histogram records the durations of one command's runs. The zero value is ready for use and small, because the first run allocates the buckets. It is safe for concurrent use.
+// Histogram records the durations of one command's runs. The zero value is ready for use and small,
+// because the first run allocates the buckets. It is safe for concurrent use.
 type Histogram struct {
 	buckets atomic.Pointer[counts]
 }
@@ -38,7 +40,8 @@ func (h *Histogram) Record(nanos, n int64) {
 // Reset forgets all runs.
 func (h *Histogram) Reset() { h.buckets.Store(nil) }
 
-// bucketOf is monotonic: 0 to 15 have one bucket each, and after that each power of two has 16 equal buckets.
+// bucketOf is monotonic: 0 to 15 have one bucket each, and after that each power of two has 16
+// equal buckets.
 func bucketOf(nanos int64) int {
 	n := uint64(max(0, min(nanos, 1<<valueBits-1)))
 	if n < sub {
@@ -90,8 +93,9 @@ func (d *Distribution) Percentile(p float64) int64 {
 	return 0
 }
 
-// Cumulative calls fn with the number of runs up to each power of two of nanoseconds, from 1024 on. It gives the bounds in microseconds, as Redis
-// does. The first call is for the first bound that has any runs, and the last one for the bound that has all.
+// Cumulative calls fn with the number of runs up to each power of two of nanoseconds, from 1024 on.
+// It gives the bounds in microseconds, as Redis does. The first call is for the first bound that
+// has any runs, and the last one for the bound that has all.
 func (d *Distribution) Cumulative(fn func(micros int64, runs uint64)) {
 	seen, i := uint64(0), 0
 	for bound := int64(1024); seen < d.Total; bound *= 2 {
@@ -105,7 +109,9 @@ func (d *Distribution) Cumulative(fn func(micros int64, runs uint64)) {
 	}
 }
 
-// Bounds returns the cumulative number of runs up to each power of two of nanoseconds, keyed by the bound in seconds. All histograms have the same bounds, so that Prometheus can add those of several members.
+// Bounds returns the cumulative number of runs up to each power of two of nanoseconds, keyed by the
+// bound in seconds. All histograms have the same bounds, so that Prometheus can add those of
+// several members.
 func (d *Distribution) Bounds() map[float64]uint64 {
 	within := map[float64]uint64{}
 	seen, i := uint64(0), 0

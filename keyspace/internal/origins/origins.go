@@ -1,6 +1,10 @@
-// Package origins records for each revision the client that created it, the node that the client was connected to, and the second. It is part of the replicated state: the same revisions give the same bytes on every member.
+// Package origins records for each revision the client that created it, the node that the client
+// was connected to, and the second. It is part of the replicated state: the same revisions give the
+// same bytes on every member.
 //
-// A revision takes one byte if its client differs from that of the previous revision, and nothing otherwise. Revisions 5, 6 and 7 by deploy-bot through ams-1 in second 1000, 8 by web through ams-2, and 9 by deploy-bot in second 1003 are one group:
+// A revision takes one byte if its client differs from that of the previous revision, and nothing
+// otherwise. Revisions 5, 6 and 7 by deploy-bot through ams-1 in second 1000, 8 by web through
+// ams-2, and 9 by deploy-bot in second 1003 are one group:
 //
 //	5, 1000                       the header
 //	new deploy-bot ams-1          revision 5; this is name 0 from here on
@@ -8,7 +12,9 @@
 //	new web ams-2                 8; name 1
 //	later 3, 0                    the second is 1003; revision 9 has name 0
 //
-// Each group has its own table of names, so nothing refers to it and it can be dropped as a whole. It is stored in rows of a few hundred bytes, and only the last row is rewritten when the group grows.
+// Each group has its own table of names, so nothing refers to it and it can be dropped as a whole.
+// It is stored in rows of a few hundred bytes, and only the last row is rewritten when the group
+// grows.
 package origins
 
 import (
@@ -26,14 +32,17 @@ const (
 	groupBytes = 32 * rowBytes
 	changeMax  = 160 // bytes that one revision adds at most
 
-	// retainedBytes is the size of the groups that are retained even though their revisions are compacted. A key that was last changed long ago still has the version from that time, and on a server with few writes its client stays known for months.
+	// retainedBytes is the size of the groups that are retained even though their revisions are
+	// compacted. A key that was last changed long ago still has the version from that time, and on
+	// a server with few writes its client stays known for months.
 	retainedBytes = 1 << 20
 )
 
 // groupFormat is the first byte of a group. Numbers are never reused.
 const groupFormat = 1
 
-// The rest of a group is a sequence of codes. A code below codeFar is the index of a name that the group already has. The other codes are listed here; their numbers are varints.
+// The rest of a group is a sequence of codes. A code below codeFar is the index of a name that the
+// group already has. The other codes are listed here; their numbers are varints.
 const (
 	codeFar    = 0xf0 // number: a name whose index is codeFar or higher
 	codeNew    = 0xf1 // two lengths with their texts: a name that is new in the group
@@ -48,7 +57,8 @@ type Origin struct {
 	Second int64 // since the Unix epoch
 }
 
-// Log has the origins of all revisions, oldest first. One goroutine calls Record and Save. Reads must not run concurrently with Record.
+// Log has the origins of all revisions, oldest first. One goroutine calls Record and Save. Reads
+// must not run concurrently with Record.
 type Log struct {
 	groups []group
 	bytes  int
@@ -129,7 +139,8 @@ func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// beginGroup closes the open group, and drops old ones. Every member does this at the same revision, so their bytes stay the same.
+// beginGroup closes the open group, and drops old ones. Every member does this at the same
+// revision, so their bytes stay the same.
 func (l *Log) beginGroup(revision uint64, second int64, compacted uint64) {
 	l.unsaved = l.rows(l.unsaved)
 	old := 0
@@ -165,7 +176,8 @@ func (l *Log) rows(list []row) []row {
 	return list
 }
 
-// Save reports what has changed since the last call: first the rows to delete, then the rows to store. A value is valid until the next Record.
+// Save reports what has changed since the last call: first the rows to delete, then the rows to
+// store. A value is valid until the next Record.
 func (l *Log) Save(drop func(name string), store func(name string, value []byte)) {
 	if l.names == nil || len(l.unsaved) == 0 && len(l.droppedRows) == 0 && l.savedBytes == len(l.openGroup().b) {
 		return
@@ -181,7 +193,8 @@ func (l *Log) Save(drop func(name string), store func(name string, value []byte)
 	l.droppedRows, l.unsaved = l.droppedRows[:0], l.unsaved[:0]
 }
 
-// Prefix is what the names of rows begin with. The revision of the group follows, and the number of the row in it.
+// Prefix is what the names of rows begin with. The revision of the group follows, and the number of
+// the row in it.
 const Prefix = "origins:"
 
 func rowName(first uint64, at int) string {
@@ -189,8 +202,9 @@ func rowName(first uint64, at int) string {
 	return string(append(binary.BigEndian.AppendUint64(append(name[:0], Prefix...), first), byte(at/rowBytes)))
 }
 
-// Load returns the Log whose rows were stored, given their names in order. The state ends at revision last. The rows of a backup as of an earlier revision
-// may go further. Those revisions will be made again, so their origins are left out. Origins in damaged rows are lost.
+// Load returns the Log whose rows were stored, given their names in order. The state ends at
+// revision last. The rows of a backup as of an earlier revision may go further. Those revisions
+// will be made again, so their origins are left out. Origins in damaged rows are lost.
 func Load(names []string, values [][]byte, last uint64) *Log {
 	l := &Log{last: last}
 	for i, name := range names {
@@ -217,7 +231,8 @@ func Load(names []string, values [][]byte, last uint64) *Log {
 	return l
 }
 
-// reopenLastGroup makes the last group the open one again. Groups that extend beyond the last revision are truncated.
+// reopenLastGroup makes the last group the open one again. Groups that extend beyond the last
+// revision are truncated.
 func (l *Log) reopenLastGroup() {
 	for len(l.groups) > 0 {
 		g := *l.openGroup()

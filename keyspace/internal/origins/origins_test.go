@@ -25,8 +25,9 @@ func (d disk) load(last uint64) *Log {
 	return Load(names, values, last)
 }
 
-// TestAgreesWithASlice makes revisions by clients that take turns in many ways. It restarts, goes back to earlier revisions, as a restored backup does, skips
-// some, and compacts. Every answer must equal that of a slice. Only the origins of compacted revisions may be unknown.
+// TestAgreesWithASlice makes revisions by clients that take turns in many ways. It restarts, goes
+// back to earlier revisions, as a restored backup does, skips some, and compacts. Every answer must
+// equal that of a slice. Only the origins of compacted revisions may be unknown.
 func TestAgreesWithASlice(t *testing.T) {
 	for seed := range uint64(5) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -94,7 +95,8 @@ func TestAgreesWithASlice(t *testing.T) {
 	}
 }
 
-// TestOldGroupsAreDropped: when a long history is compacted, only its last groups stay. The rows of the others are dropped too.
+// TestOldGroupsAreDropped: when a long history is compacted, only its last groups stay. The rows of
+// the others are dropped too.
 func TestOldGroupsAreDropped(t *testing.T) {
 	const revisions = 3 << 20
 	l, stored := &Log{}, disk{}
@@ -107,7 +109,8 @@ func TestOldGroupsAreDropped(t *testing.T) {
 	stored.save(l)
 	read := l.Read()
 	if got := read.At(revisions / 2); got.Client == "" || l.bytes > revisions*6/10 || read.At(1) != (Origin{}) {
-		t.Errorf("%d bytes are left; the oldest revision that can be read is by %q, the first by %q", l.bytes, got.Client, read.At(1).Client)
+		t.Errorf("%d bytes are left; the oldest revision that can be read is by %q, the first by %q",
+			l.bytes, got.Client, read.At(1).Client)
 	}
 	for rev := uint64(revisions + 1); rev < revisions+10_000; rev++ {
 		l.Record(rev, 1e9, []byte{'a' + byte(rev%20)}, "", revisions)
@@ -151,7 +154,9 @@ func TestSameBytes(t *testing.T) {
 
 func TestLongNamesAreTruncated(t *testing.T) {
 	long := strings.Repeat("n", TextMax-1)
-	for text, want := range map[string]string{"": "", long + "o": long + "o", long + "op": long + "o", long + "é": long, long + "\x80\x80\x80\x80\x80": long[:TextMax-2]} {
+	for text, want := range map[string]string{
+		"": "", long + "o": long + "o", long + "op": long + "o", long + "é": long, long + "\x80\x80\x80\x80\x80": long[:TextMax-2],
+	} {
 		l := &Log{}
 		l.Record(1, 1, []byte(text), text, 0)
 		l.Record(2, 1, []byte(text), text, 0)
@@ -175,7 +180,8 @@ func TestDamagedRowsAreNotKnown(t *testing.T) {
 	l = stored.load(20_000)
 	l.Record(20_001, 1e9, []byte("new"), "n", 0)
 	read := l.Read()
-	if read.At(5000) != (Origin{}) || read.At(20_000) != (Origin{}) || read.At(20_001).Client != "new" || read.At(l.groups[1].first).Client == "" || whole < 3 {
+	if read.At(5000) != (Origin{}) || read.At(20_000) != (Origin{}) || read.At(20_001).Client != "new" ||
+		read.At(l.groups[1].first).Client == "" || whole < 3 {
 		t.Errorf("of %d groups: 5000 is by %+v, 20000 by %+v, 20001 by %+v", whole, read.At(5000), read.At(20_000), read.At(20_001))
 	}
 }

@@ -12,7 +12,8 @@ type span struct {
 	name   int
 }
 
-// Reader looks up origins. It caches the group that it read last, so lookups of nearby revisions are cheap. Record must not run concurrently with At.
+// Reader looks up origins. It caches the group that it read last, so lookups of nearby revisions
+// are cheap. Record must not run concurrently with At.
 type Reader struct {
 	log   *Log
 	first uint64 // the group that was decoded last, and its size at that time

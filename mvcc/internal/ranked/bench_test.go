@@ -196,7 +196,8 @@ func BenchmarkTen(b *testing.B) {
 	})
 }
 
-// BenchmarkEqualMajors finds among a million of one major, as a sorted set has whose scores are all alike.
+// BenchmarkEqualMajors finds among a million of one major, as a sorted set has whose scores are all
+// alike.
 func BenchmarkEqualMajors(b *testing.B) {
 	w := newWorld(false)
 	b.Cleanup(func() { w.finish() })

@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A blob is a name or a value that is too long for a leaf. It holds a count of the leaves that refer to it, and the bytes.
+// A blob is a name or a value that is too long for a leaf. It holds a count of the leaves that
+// refer to it, and the bytes.
 const blobHead = 4
 
 func blobSize(n int) int64 { return int64(slab.Size(blobHead + n)) }
@@ -69,7 +70,8 @@ func (f *Forest) blobBytes(b leaf, l Layout) (n int64) {
 	return n
 }
 
-// addBlobs stores the long strings of an entry as blobs. If the entry that it replaces has the same name or value, its blobs are used again.
+// addBlobs stores the long strings of an entry as blobs. If the entry that it replaces has the same
+// name or value, its blobs are used again.
 func (f *Forest) addBlobs(e *Entry, old entryBlobs) (out entryBlobs) {
 	if len(e.Name) > inlineMax {
 		if out.name = old.name; out.name == 0 {

@@ -123,7 +123,10 @@ func (b *Bulk) deduplicate(onReplace func(i, by int, old *Entry)) {
 	b.keys = b.keys[:n]
 }
 
-// PutAll calls Put for all entries in the order in which they were added. Its cost is per leaf, not per entry, so startup uses it to fill trees. Unless onReplace is nil, it is called for each entry that replaces another, with the indexes of both and the replaced entry. The second index is -1 if that entry was already in the tree.
+// PutAll calls Put for all entries in the order in which they were added. Its cost is per leaf, not
+// per entry, so startup uses it to fill trees. Unless onReplace is nil, it is called for each entry
+// that replaces another, with the indexes of both and the replaced entry. The second index is -1 if
+// that entry was already in the tree.
 func (f *Forest) PutAll(r *Root, b *Bulk, onReplace func(i, by int, old *Entry)) {
 	b.sort()
 	b.deduplicate(onReplace)
@@ -139,7 +142,8 @@ func (f *Forest) PutAll(r *Root, b *Bulk, onReplace func(i, by int, old *Entry))
 	}
 }
 
-// prefetch brings the leaves of the first few positions into the CPU's cache, so that the cache misses overlap. It returns how many.
+// prefetch brings the leaves of the first few positions into the CPU's cache, so that the cache
+// misses overlap. It returns how many.
 func (f *Forest) prefetch(r Root, b *Bulk, positions []bulkKey) int {
 	var refs [16]uint32
 	var leaves [len(refs)]leaf
@@ -210,7 +214,8 @@ func (f *Forest) putSome(r *Root, b *Bulk, positions []bulkKey, onReplace func(i
 	return n
 }
 
-// before counts the positions that precede the leaf at the end of a path. At least the first one does.
+// before counts the positions that precede the leaf at the end of a path. At least the first one
+// does.
 func (f *Forest) before(next *path, l Layout, b *Bulk, positions []bulkKey) int {
 	major := next.nodes[next.depth-1].major[next.slots[next.depth-1]]
 	n := 1
@@ -223,7 +228,8 @@ func (f *Forest) before(next *path, l Layout, b *Bulk, positions []bulkKey) int 
 	return n
 }
 
-// attachAll adds leaves to the tree, each after the previous one. The first is already in the tree. It adds their bytes to the tree's total.
+// attachAll adds leaves to the tree, each after the previous one. The first is already in the tree.
+// It adds their bytes to the tree's total.
 func (f *Forest) attachAll(r *Root, leaves []uint32) {
 	l := r.layout
 	for i := 1; i < len(leaves); i++ {
@@ -242,7 +248,8 @@ func firstBody(b leaf, l Layout) int {
 	return body
 }
 
-// mergeAll merges entries into an unshared leaf, or into nothing if ref is 0, and returns the resulting leaves. The slice is valid until the next call.
+// mergeAll merges entries into an unshared leaf, or into nothing if ref is 0, and returns the
+// resulting leaves. The slice is valid until the next call.
 func (f *Forest) mergeAll(ref uint32, l Layout, b *Bulk, positions []bulkKey, onReplace func(i, by int, old *Entry)) []uint32 {
 	from := baseOf(l, &b.list[positions[0].at])
 	var into leaf
@@ -294,7 +301,8 @@ func (f *Forest) replaced(b leaf, l Layout, at int, p *bulkKey, onReplace func(i
 	return gone
 }
 
-// seekFrom looks for a position, starting with the entry at off. The entry found begins at at and ends at end. If there is no such entry, end equals at, the offset where it would begin.
+// seekFrom looks for a position, starting with the entry at off. The entry found begins at at and
+// ends at end. If there is no such entry, end equals at, the offset where it would begin.
 func (f *Forest) seekFrom(b leaf, l Layout, off, used int, major uint64, name []byte) (at, end int) {
 	from := uint64(0)
 	if l == Positional && used > 0 {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// putAll applies the same entries to a tree and its model, and compares the reported replacements with those that single Puts make.
+// putAll applies the same entries to a tree and its model, and compares the reported replacements
+// with those that single Puts make.
 func (w *world) putAll(i int, list []Entry) string {
 	m, r := w.models[i], w.roots[i]
 	var b Bulk

@@ -23,7 +23,9 @@ func (f *Forest) setRoot(r Root, top *node) {
 	row.bytes += f.grown
 }
 
-// allocRow finds a free row. Clone may call it from several goroutines, concurrently with readers. When a larger table replaces the current one, readers continue with the old table, since their rows do not change meanwhile.
+// allocRow finds a free row. Clone may call it from several goroutines, concurrently with readers.
+// When a larger table replaces the current one, readers continue with the old table, since their
+// rows do not change meanwhile.
 func (f *Forest) allocRow(v row) uint32 {
 	f.rowsMu.Lock()
 	defer f.rowsMu.Unlock()
@@ -51,8 +53,9 @@ func (f *Forest) freeRow(at uint32) {
 	f.spare = append(f.spare, at)
 }
 
-// Clone returns the tree as it is now, in O(1). Both trees share all leaves until one of them changes. Clone counts as a read: several goroutines may
-// clone at once while nobody writes. A clone may only be read. It ends with Release, which counts as a write.
+// Clone returns the tree as it is now, in O(1). Both trees share all leaves until one of them
+// changes. Clone counts as a read: several goroutines may clone at once while nobody writes. A
+// clone may only be read. It ends with Release, which counts as a write.
 func (f *Forest) Clone(r Root) Root {
 	switch {
 	case r.hasNodes:

@@ -2,13 +2,19 @@ package ranked
 
 import "encoding/binary"
 
-// ColdMin is the length in bytes of the shortest value that Offload drops. An entry keeps its position, its revision and a length, which take ten to thirty bytes. Dropping shorter values would save too little to be worth a disk read.
+// ColdMin is the length in bytes of the shortest value that Offload drops. An entry keeps its
+// position, its revision and a length, which take ten to thirty bytes. Dropping shorter values
+// would save too little to be worth a disk read.
 const ColdMin = 64
 
 // offloadLeafSteps is how many leaves can be skipped for the cost of dropping the values of one.
 const offloadLeafSteps = 8
 
-// Offload drops values of at least ColdMin bytes from entries that were written up to a main revision. Entry.Cold keeps their length, and the caller knows where to find them. It begins at a rank and visits steps leaves, or fewer if it drops values. It returns the rank at which to continue, which is 0 at the end, and the steps left. It skips leaves that a clone shares, and trees of layout Scored, which have no revisions.
+// Offload drops values of at least ColdMin bytes from entries that were written up to a main
+// revision. Entry.Cold keeps their length, and the caller knows where to find them. It begins at a
+// rank and visits steps leaves, or fewer if it drops values. It returns the rank at which to
+// continue, which is 0 at the end, and the steps left. It skips leaves that a clone shares, and
+// trees of layout Scored, which have no revisions.
 func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int) {
 	var p path
 	for r.layout != Scored && steps > 0 && rank < f.Len(*r) {
@@ -53,7 +59,8 @@ func (p *path) shared() bool {
 	return false
 }
 
-// offloadLeaf is Offload for a leaf that no clone shares. It returns the leaf's reference, which may have changed.
+// offloadLeaf is Offload for a leaf that no clone shares. It returns the leaf's reference, which
+// may have changed.
 func (f *Forest) offloadLeaf(ref uint32, l Layout, until uint64) uint32 {
 	b := f.leaf(ref)
 	from := b.base(l)

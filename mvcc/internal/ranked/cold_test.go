@@ -13,11 +13,13 @@ func TestOffload(t *testing.T) {
 		const n = 5000
 		sizes := [...]int{0, 10, ColdMin - 1, ColdMin, 200, inlineMax, inlineMax + 1, 3000}
 		for i := range uint64(n) {
-			w.put(0, &Entry{Major: 1<<39 + i, Main: i, Sub: uint32(i % 3), Deadline: int64(i % 2), Value: bytes.Repeat([]byte{byte(i)}, sizes[i%8])})
+			w.put(0, &Entry{Major: 1<<39 + i, Main: i, Sub: uint32(i % 3), Deadline: int64(i % 2),
+				Value: bytes.Repeat([]byte{byte(i)}, sizes[i%8])})
 		}
 		clone, r := w.f.Clone(*w.roots[0]), w.roots[0]
 		if next, left := w.f.Offload(r, 0, n, n); next != 0 || left == 0 || w.f.OffloadableBytes() == 0 {
-			t.Errorf("%s: Chill of what is shared goes on at %d, with %d steps left, and leaves %d bytes", name, next, left, w.f.OffloadableBytes())
+			t.Errorf("%s: Chill of what is shared goes on at %d, with %d steps left, and leaves %d bytes",
+				name, next, left, w.f.OffloadableBytes())
 		}
 		w.f.Release(&clone)
 		before := w.f.Bytes(*r)

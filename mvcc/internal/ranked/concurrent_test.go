@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestConcurrentReadersAndClones runs readers and goroutines that clone at the same time, alternating with one writer.
+// TestConcurrentReadersAndClones runs readers and goroutines that clone at the same time,
+// alternating with one writer.
 func TestConcurrentReadersAndClones(t *testing.T) {
 	w := newWorld(true)
 	sizes := []int{1, 10, 500, 5000}

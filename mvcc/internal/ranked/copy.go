@@ -6,7 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// CopyFrom returns a new tree with the entries of a tree in any forest. It copies whole leaves, which is some fifty times as quick as Put.
+// CopyFrom returns a new tree with the entries of a tree in any forest. It copies whole leaves,
+// which is some fifty times as quick as Put.
 func (f *Forest) CopyFrom(from *Forest, r Root) Root {
 	f.grown = 0
 	switch {

@@ -26,7 +26,8 @@ func TestCopyFrom(t *testing.T) {
 			from.add(from.f.Clone(r), m)
 			from.add(from.f.CopyFrom(from.f, r), m)
 			to.add(to.f.CopyFrom(from.f, r), m)
-			if wrong := cmp.Or(from.check(), m.differs(from.f, *from.roots[2]), from.finish(), to.check(), m.differs(to.f, *to.roots[0]), to.finish()); wrong != "" {
+			if wrong := cmp.Or(from.check(), m.differs(from.f, *from.roots[2]), from.finish(), to.check(), m.differs(to.f, *to.roots[0]),
+				to.finish()); wrong != "" {
 				t.Errorf("layout %d, %d entries: %s", l, n, wrong)
 			}
 		}

@@ -16,7 +16,8 @@ func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
 	return true
 }
 
-// removeEntry removes an entry from an unshared leaf. It returns the leaf, or 0 if that was its last entry.
+// removeEntry removes an entry from an unshared leaf. It returns the leaf, or 0 if that was its
+// last entry.
 func (f *Forest) removeEntry(ref uint32, l Layout, s spot) uint32 {
 	b := f.leaf(ref)
 	if b.count() == 1 {
@@ -40,8 +41,9 @@ func (f *Forest) dropBlobs(out entryBlobs) {
 	}
 }
 
-// TakeFirst removes at most n entries from the front and returns how many. Unless fn is nil, it sees each entry first. The cost is per leaf, not per
-// entry, so that a large tree can be freed in steps.
+// TakeFirst removes at most n entries from the front and returns how many. Unless fn is nil, it
+// sees each entry first. The cost is per leaf, not per entry, so that a large tree can be freed in
+// steps.
 func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 	taken := 0
 	var e Entry
@@ -77,7 +79,8 @@ func (f *Forest) takeLeaf(r *Root, k int) {
 	f.rebalance(r, &p, f.removePrefix(p.leaf(), r.layout, k))
 }
 
-// removePrefix removes the first k entries of a leaf, and returns the leaf, or 0 if it is empty then.
+// removePrefix removes the first k entries of a leaf, and returns the leaf, or 0 if it is empty
+// then.
 func (f *Forest) removePrefix(ref uint32, l Layout, k int) uint32 {
 	if f.leaf(ref).count() == k {
 		f.dropLeaf(ref, l)
@@ -93,7 +96,8 @@ func (f *Forest) removePrefix(ref uint32, l Layout, k int) uint32 {
 	return f.splice(ref, l.head(), end-l.head(), 0, nil)
 }
 
-// rebalance puts a changed leaf back at the end of its path; 0 means that the leaf is gone. Then it repairs the nodes above: empty ones are removed, and small ones are merged with a neighbour.
+// rebalance puts a changed leaf back at the end of its path; 0 means that the leaf is gone. Then it
+// repairs the nodes above: empty ones are removed, and small ones are merged with a neighbour.
 func (f *Forest) rebalance(r *Root, p *path, ref uint32) {
 	d := p.depth - 1
 	n, slot := p.nodes[d], p.slots[d]
@@ -151,8 +155,8 @@ func (f *Forest) joinNode(n *node, slot int) {
 	n.set(slot, nodeChild(left))
 }
 
-// simplify lowers the top of a tree: a single node or leaf takes the place of the node above it. A leaf that is nearly full keeps its node, since
-// the next entry would need it again.
+// simplify lowers the top of a tree: a single node or leaf takes the place of the node above it. A
+// leaf that is nearly full keeps its node, since the next entry would need it again.
 func (f *Forest) simplify(r *Root, top *node) {
 	for top.children != nil && top.n == 1 {
 		f.freeNode(top)

@@ -7,8 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A queue is written and read only at its ends. These are reached without a search: the first and the last leaf are below the first and the last
-// children. On the way only a count changes in each node.
+// A queue is written and read only at its ends. These are reached without a search: the first and
+// the last leaf are below the first and the last children. On the way only a count changes in each
+// node.
 
 // End returns the first entry, or the last. It is false if the tree is empty.
 func (f *Forest) End(r Root, last bool) (e Entry, ok bool) {
@@ -96,7 +97,8 @@ func (p *path) addCount(more int) {
 	}
 }
 
-// setFirstMajor stores the major of the tree's first entry in the nodes of the path that leads to it.
+// setFirstMajor stores the major of the tree's first entry in the nodes of the path that leads to
+// it.
 func (p *path) setFirstMajor(major uint64) {
 	for d := range p.depth {
 		p.nodes[d].major[0] = major
@@ -117,7 +119,10 @@ func (f *Forest) pushBare(r *Root, last bool, e *Entry) {
 	}
 }
 
-// pushLeaf adds an entry at one end of an unshared leaf. If it does not fit, the entry gets its own leaf, and left and right are the two leaves in order. A leaf that moves gets a slot of at least capacity bytes: the leaf at the end of a large tree will fill up, and should not move for each entry.
+// pushLeaf adds an entry at one end of an unshared leaf. If it does not fit, the entry gets its own
+// leaf, and left and right are the two leaves in order. A leaf that moves gets a slot of at least
+// capacity bytes: the leaf at the end of a large tree will fill up, and should not move for each
+// entry.
 func (f *Forest) pushLeaf(ref uint32, l Layout, last bool, e *Entry, capacity int) (left, right uint32) {
 	b := f.leaf(ref)
 	out := f.addBlobs(e, entryBlobs{})
@@ -160,7 +165,8 @@ func (f *Forest) resize(ref uint32, size int) uint32 {
 	return to
 }
 
-// shrinkToFit frees the spare capacity of a leaf that used to be at an end of the tree. A leaf that clones share stays as it is.
+// shrinkToFit frees the spare capacity of a leaf that used to be at an end of the tree. A leaf that
+// clones share stays as it is.
 func (f *Forest) shrinkToFit(ref uint32) uint32 {
 	if b := f.leaf(ref); slab.Size(b.used()) < len(b) && !b.shared() {
 		return f.resize(ref, b.used())
@@ -208,7 +214,8 @@ func (b leaf) endSpot(l Layout, last bool) spot {
 	return s
 }
 
-// popLeaf is removeEntry for the first or last entry. The leaf keeps its slot, since the next entry may go there.
+// popLeaf is removeEntry for the first or last entry. The leaf keeps its slot, since the next entry
+// may go there.
 func (f *Forest) popLeaf(ref uint32, l Layout, last bool) uint32 {
 	b := f.leaf(ref)
 	s := b.endSpot(l, last)

@@ -18,7 +18,8 @@ import (
 //	name    the bytes, or an 8-byte reference if longer than inlineMax
 //	value   the rest or, if flagged, an 8-byte reference and a uvarint length; if cold, only the length
 //
-// A field with a name and a value of ten bytes each, written at the same revision as the first entry of its leaf, takes 28 bytes.
+// A field with a name and a value of ten bytes each, written at the same revision as the first
+// entry of its leaf, takes 28 bytes.
 const (
 	hasDeadline = 1 << iota
 	hasSub
@@ -103,7 +104,8 @@ func packRevision(b []byte, tag uint64, from base, e *Entry) []byte {
 	return b
 }
 
-// seal writes the length into the first two bytes of an entry, and returns the entry without a byte that is not needed.
+// seal writes the length into the first two bytes of an entry, and returns the entry without a byte
+// that is not needed.
 func seal(b []byte) []byte {
 	n := len(b) - 2
 	if n <= shortMax {
@@ -184,7 +186,8 @@ func (f *Forest) name(b leaf, l Layout, p int) []byte {
 
 func (b leaf) ref(p int) slab.Ref { return slab.Ref(binary.LittleEndian.Uint64(b[p:])) }
 
-// unpack unpacks the entry at off into e, which must be zero or of the same layout, and returns where it ends.
+// unpack unpacks the entry at off into e, which must be zero or of the same layout, and returns
+// where it ends.
 func (f *Forest) unpack(b leaf, l Layout, off int, e *Entry) int {
 	p, end := span(b, off)
 	var from uint64

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// FuzzOperations reads operations of four bytes: the operation, the tree, and the entry's major and size.
+// FuzzOperations reads operations of four bytes: the operation, the tree, and the entry's major and
+// size.
 func FuzzOperations(f *testing.F) {
 	f.Add([]byte{1, 0, 1, 2, 3})
 	f.Add(bytes.Repeat([]byte{0, 7, 3, 60, 0, 9, 4, 61, 6, 0, 0, 0, 0, 11, 200, 200, 3, 9, 4, 0}, 30))

@@ -66,8 +66,8 @@ func (f *Forest) storeSize(b leaf) {
 	}
 }
 
-// mark adds flags to a leaf. It stores nothing if they are set already: an unneeded store stalls the next read of the size, which is in the same
-// byte.
+// mark adds flags to a leaf. It stores nothing if they are set already: an unneeded store stalls
+// the next read of the size, which is in the same byte.
 func (f *Forest) mark(b leaf, flags byte) {
 	if flags &^= b.flags(); flags != 0 {
 		f.addFlags(b, flags)
@@ -215,7 +215,9 @@ func (b leaf) skip(off, n int) int {
 	return off
 }
 
-// splice replaces a number of bytes at off with an entry. The leaf must be unshared. It moves if its slot is too small, or far too large. If the last entry is removed, prev is the offset of the entry before it. The caller updates the number of entries.
+// splice replaces a number of bytes at off with an entry. The leaf must be unshared. It moves if
+// its slot is too small, or far too large. If the last entry is removed, prev is the offset of the
+// entry before it. The caller updates the number of entries.
 func (f *Forest) splice(ref uint32, off, removed, prev int, entry []byte) uint32 {
 	b := f.leaf(ref)
 	used, last := b.used(), b.last()
@@ -245,8 +247,8 @@ func (f *Forest) splice(ref uint32, off, removed, prev int, entry []byte) uint32
 	return ref
 }
 
-// halve is splice for a leaf that becomes too full. It splits the leaf where the larger half is smallest. A half is hardly ever larger than leafMax,
-// since an entry takes at most half of that.
+// halve is splice for a leaf that becomes too full. It splits the leaf where the larger half is
+// smallest. A half is hardly ever larger than leafMax, since an entry takes at most half of that.
 func (f *Forest) halve(ref uint32, l Layout, off, removed int, entry []byte, flags byte) (left, right uint32) {
 	b := f.leaf(ref)
 	all := append(f.scratch[:0], b[l.head():off]...)
@@ -289,7 +291,8 @@ func (f *Forest) merge(left, right uint32, l Layout) uint32 {
 	return merged
 }
 
-// prefetch reads one byte of every cache line. A walk finds each entry from the previous one, and would wait for the cache lines one by one. These reads fetch all of them at once.
+// prefetch reads one byte of every cache line. A walk finds each entry from the previous one, and
+// would wait for the cache lines one by one. These reads fetch all of them at once.
 //
 //go:noinline
 func (b leaf) prefetch() (x byte) {

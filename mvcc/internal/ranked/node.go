@@ -121,7 +121,8 @@ func (n *node) move(from *node, i int) {
 	from.n, from.total = int32(i), from.total-moved
 }
 
-// slotOf returns the child that contains a position: the last one whose first entry is not after the position, or the first child.
+// slotOf returns the child that contains a position: the last one whose first entry is not after
+// the position, or the first child.
 func (f *Forest) slotOf(n *node, l Layout, major uint64, name []byte) int {
 	lo := n.upTo(major)
 	if lo == 0 || n.major[lo-1] != major {
@@ -142,7 +143,10 @@ func (f *Forest) slotOf(n *node, l Layout, major uint64, name []byte) int {
 
 // upTo counts the children that begin with a major of at most x.
 //
-// A mispredicted branch is the most expensive instruction here, and a binary search has three on average. So this counts the borrows of subtractions instead. The last of every eight children determines which group x is in. Then the seven before it are counted. For children that begin with
+// A mispredicted branch is the most expensive instruction here, and a binary search has three on
+// average. So this counts the borrows of subtractions instead. The last of every eight children
+// determines which group x is in. Then the seven before it are counted. For children that begin
+// with
 //
 //	3 5 5 6 7 8 8 9 | 9 11 12 14 14 17 18 20 | 22 ...
 //

@@ -3,7 +3,8 @@ package ranked
 // edges tell whether a leaf is the first and the last of its tree.
 type edges struct{ first, last bool }
 
-// Put adds an entry or replaces the one at its position, and reports whether it added one. The strings of e may alias the entry that it replaces.
+// Put adds an entry or replaces the one at its position, and reports whether it added one. The
+// strings of e may alias the entry that it replaces.
 func (f *Forest) Put(r *Root, e *Entry) bool {
 	var at Spot
 	at.findLeaf(f, *r, e.Major, e.Name)
@@ -67,7 +68,8 @@ func baseOf(l Layout, e *Entry) (from base) {
 	return from
 }
 
-// putLeaf is PutAt in an unshared leaf. If the leaf becomes too full it is split, and right is the second half.
+// putLeaf is PutAt in an unshared leaf. If the leaf becomes too full it is split, and right is the
+// second half.
 func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right uint32) {
 	b, s := f.leaf(ref), at.spot
 	var old entryBlobs
@@ -106,7 +108,8 @@ func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right 
 	return left, right
 }
 
-// attach adds a child after the one that the path leads to, and updates the nodes of the path. It returns the topmost node, which is a new one if all were full.
+// attach adds a child after the one that the path leads to, and updates the nodes of the path. It
+// returns the topmost node, which is a new one if all were full.
 func (f *Forest) attach(p *path, k child) *node {
 	more := true
 	for d := p.depth - 1; d >= 0; d-- {
@@ -133,7 +136,9 @@ func (f *Forest) attach(p *path, k child) *node {
 	return top
 }
 
-// split adds a child to a full node, and returns the second of the two resulting nodes. They are halves, except at the edges of the tree, where the inner node stays nearly full. The outer one gets two children, so it survives an entry that is repeatedly added and removed there.
+// split adds a child to a full node, and returns the second of the two resulting nodes. They are
+// halves, except at the edges of the tree, where the inner node stays nearly full. The outer one
+// gets two children, so it survives an entry that is repeatedly added and removed there.
 func (f *Forest) split(n *node, at int, k child, edge edges) *node {
 	splitAt := fan / 2
 	if edge.last && at == fan {

@@ -1,12 +1,15 @@
-// Package ranked keeps entries in order and finds any of them by its rank: the elements of one collection. They are packed in leaves below a counted
-// B+tree. The leaves lie in slabs, which the garbage collector does not scan. A collection that fits one leaf has no tree and no Go object at all.
+// Package ranked keeps entries in order and finds any of them by its rank: the elements of one
+// collection. They are packed in leaves below a counted B+tree. The leaves lie in slabs, which the
+// garbage collector does not scan. A collection that fits one leaf has no tree and no Go object at
+// all.
 //
 //	Root{leaf}           [a b c]                 up to 1 KiB: nothing but the leaf
 //	Root{row of table} → node(3 5)               above: each node knows the number of entries below each child,
 //	                     [a b c] [d e f g h]     which makes ranks cheap
 //
-// Leaves and nodes count the references to them. Clone adds one to the topmost only. A writer that meets a leaf or node with more than one reference
-// copies it, adds one reference to everything below it, and leaves the original to the clones.
+// Leaves and nodes count the references to them. Clone adds one to the topmost only. A writer that
+// meets a leaf or node with more than one reference copies it, adds one reference to everything
+// below it, and leaves the original to the clones.
 package ranked
 
 import (
@@ -16,7 +19,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// Entry is one element. Its position in the order is Major, then Name as bytes. Returned byte strings alias the tree and are valid until its next change; those passed in are copied.
+// Entry is one element. Its position in the order is Major, then Name as bytes. Returned byte
+// strings alias the tree and are valid until its next change; those passed in are copied.
 type Entry struct {
 	Major    uint64
 	Name     []byte
@@ -39,15 +43,16 @@ const (
 	Positional                   // Major is close to that of its neighbours, like a position in a list
 )
 
-// Root is the top of a tree. It holds no pointer, so that it may lie in a slab itself. It must not be copied except by Clone.
+// Root is the top of a tree. It holds no pointer, so that it may lie in a slab itself. It must not
+// be copied except by Clone.
 type Root struct {
 	at       uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
 	layout   Layout
 	hasNodes bool // at is a row
 }
 
-// Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone counts as a read. A clone may be read
-// at any time until it is released.
+// Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone
+// counts as a read. A clone may be read at any time until it is released.
 type Forest struct {
 	leaves *slab.Arena
 	blobs  *slab.Arena
@@ -66,7 +71,8 @@ type Forest struct {
 	scratch []byte // the entries of leaves being split or merged
 }
 
-// New returns an empty forest. Its leaves lie in a narrow arena, and its large names and values in another.
+// New returns an empty forest. Its leaves lie in a narrow arena, and its large names and values in
+// another.
 func New(leaves, blobs *slab.Arena) *Forest {
 	f := &Forest{leaves: leaves, blobs: blobs}
 	f.rows.Store(&[]row{{}})
@@ -103,8 +109,8 @@ func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
 	return e, s.found
 }
 
-// Touch reads the memory that Find of a small tree needs first, so that Find does not wait for it. The result means nothing. The caller must use it,
-// or the compiler may drop the reads.
+// Touch reads the memory that Find of a small tree needs first, so that Find does not wait for it.
+// The result means nothing. The caller must use it, or the compiler may drop the reads.
 func (f *Forest) Touch(r Root) uint64 {
 	if r.hasNodes || r.at == 0 {
 		return 0
@@ -127,7 +133,8 @@ func (f *Forest) At(r Root, rank int) (e Entry, ok bool) {
 	return e, true
 }
 
-// Rank returns the number of entries before a position, and whether there is an entry at that position.
+// Rank returns the number of entries before a position, and whether there is an entry at that
+// position.
 func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
 	if r.at == 0 {
 		return 0, false
@@ -163,8 +170,10 @@ func (f *Forest) Bytes(r Root) int64 {
 	return int64(len(b)) + f.blobBytes(b, r.layout)
 }
 
-// Heap returns the memory that the forest takes outside of its arenas: nodes, and the table of trees.
+// Heap returns the memory that the forest takes outside of its arenas: nodes, and the table of
+// trees.
 func (f *Forest) Heap() int64 { return f.nodes + int64(len(*f.rows.Load()))*rowSize }
 
-// OffloadableBytes returns the memory of the leaves in which Offload may find values to drop, excluding blobs.
+// OffloadableBytes returns the memory of the leaves in which Offload may find values to drop,
+// excluding blobs.
 func (f *Forest) OffloadableBytes() int64 { return f.offloadable }

@@ -96,7 +96,8 @@ func TestRandomOperations(t *testing.T) {
 	}
 }
 
-// byPosition finds a position by name or rank and then writes there. In between, it makes a clone or changes the other tree.
+// byPosition finds a position by name or rank and then writes there. In between, it makes a clone
+// or changes the other tree.
 func (w *world) byPosition(i, between int, e *Entry, rank int) string {
 	r, m := w.roots[i], w.models[i]
 	var at Spot
@@ -229,7 +230,8 @@ func (w *world) queue(i, n int, last, pop bool, e Entry) string {
 	return ""
 }
 
-// split takes the first n entries off a tree, and keeps them as a tree of their own or has the two change places.
+// split takes the first n entries off a tree, and keeps them as a tree of their own or has the two
+// change places.
 func (w *world) split(i, n int, keepFront bool) string {
 	m := w.models[i]
 	at := min(max(n, 0), len(m.list))
@@ -288,7 +290,8 @@ func TestEndsLeaveFullLeaves(t *testing.T) {
 	}
 }
 
-// TestEdgeSplitsOnce: an entry that comes and goes at an end of a tree makes no new node each time, however full the tree is.
+// TestEdgeSplitsOnce: an entry that comes and goes at an end of a tree makes no new node each time,
+// however full the tree is.
 func TestEdgeSplitsOnce(t *testing.T) {
 	for name, step := range map[string]uint64{"append": 1, "prepend": ^uint64(0)} {
 		f, r := newWorld(true).f, Make(Positional)
@@ -364,7 +367,8 @@ func TestEndsAreAsIfPut(t *testing.T) {
 	}
 }
 
-// TestReleaseCostsTheDifference: releasing a clone of a large tree visits only the nodes that differ.
+// TestReleaseCostsTheDifference: releasing a clone of a large tree visits only the nodes that
+// differ.
 func TestReleaseCostsTheDifference(t *testing.T) {
 	w := newWorld(false)
 	w.add(Make(Scored), &model{layout: Scored})
@@ -388,7 +392,8 @@ func TestReleaseCostsTheDifference(t *testing.T) {
 	}
 }
 
-// TestShrunkTreeIsSmall deletes nearly all of a large tree while a clone is held. The clone must not change.
+// TestShrunkTreeIsSmall deletes nearly all of a large tree while a clone is held. The clone must
+// not change.
 func TestShrunkTreeIsSmall(t *testing.T) {
 	const n, left = 100_000, 1000
 	for name, l := range layouts {
@@ -423,7 +428,8 @@ func TestShrunkTreeIsSmall(t *testing.T) {
 	}
 }
 
-// TestTakeFirstOfMany frees a tree of several levels in steps, both while a clone exists and after it is released.
+// TestTakeFirstOfMany frees a tree of several levels in steps, both while a clone exists and after
+// it is released.
 func TestTakeFirstOfMany(t *testing.T) {
 	const n, step = 150_000, 17_777
 	for _, pinned := range []bool{true, false} {

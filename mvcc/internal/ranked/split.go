@@ -2,7 +2,9 @@ package ranked
 
 import "sync/atomic"
 
-// Split removes the first n entries from a tree and returns them as a separate tree. Only the entries of the leaf at the boundary are copied. The nodes and leaves of the smaller part are visited once, to compute their memory.
+// Split removes the first n entries from a tree and returns them as a separate tree. Only the
+// entries of the leaf at the boundary are copied. The nodes and leaves of the smaller part are
+// visited once, to compute their memory.
 func (f *Forest) Split(r *Root, n int) (front Root) {
 	front = Make(r.layout)
 	switch count := f.Len(*r); {
@@ -37,7 +39,8 @@ func (f *Forest) Split(r *Root, n int) (front Root) {
 	return front
 }
 
-// splitNode leaves the first k entries below an unshared node, at least one but not all, and returns a node with the others.
+// splitNode leaves the first k entries below an unshared node, at least one but not all, and
+// returns a node with the others.
 func (f *Forest) splitNode(n *node, l Layout, k int) (back *node) {
 	slot, rest := n.slotAt(k)
 	back = f.newNode(n.children == nil)

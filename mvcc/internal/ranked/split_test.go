@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestSplitOfLargeTree splits at every kind of place: in a leaf, between leaves, and near both ends; with and without a clone of the whole.
+// TestSplitOfLargeTree splits at every kind of place: in a leaf, between leaves, and near both
+// ends; with and without a clone of the whole.
 func TestSplitOfLargeTree(t *testing.T) {
 	const n = 30_000
 	for _, at := range []int{-1, 0, 1, 2, 61, 62, 5000, n / 2, n - 1000, n - 1, n, n + 1} {

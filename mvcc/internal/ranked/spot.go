@@ -5,7 +5,9 @@ import (
 	"math"
 )
 
-// Spot is where an entry is, or would be, in a tree. It lets a caller write there without searching again. A Spot is valid until that tree changes; other trees and clones may change. The zero value is the position in an empty tree.
+// Spot is where an entry is, or would be, in a tree. It lets a caller write there without searching
+// again. A Spot is valid until that tree changes; other trees and clones may change. The zero value
+// is the position in an empty tree.
 type Spot struct {
 	Entry Entry // the entry that Seek found; of a Scored tree only Major, Name and Value are set
 

@@ -1,6 +1,7 @@
 package ranked
 
-// Ascend calls fn with the entries from a rank on until fn returns false. It passes the same Entry each time. fn must not change the tree.
+// Ascend calls fn with the entries from a rank on until fn returns false. It passes the same Entry
+// each time. fn must not change the tree.
 func (f *Forest) Ascend(r Root, rank int, fn func(e *Entry) bool) {
 	rank = max(rank, 0)
 	if rank >= f.Len(r) {

@@ -2,7 +2,8 @@ package slab
 
 import "unsafe"
 
-// AllocGrowing is Alloc for a slot that Grow may enlarge to limit bytes. It reserves address space for all of them, but no memory.
+// AllocGrowing is Alloc for a slot that Grow may enlarge to limit bytes. It reserves address space
+// for all of them, but no memory.
 func (a *Arena) AllocGrowing(n, limit int) Ref {
 	if n <= classMax || n >= limit || a.o.Heap || a.o.Temporary || a.growing == growingMax {
 		return a.Alloc(n)
@@ -19,10 +20,12 @@ func (a *Arena) AllocGrowing(n, limit int) Ref {
 	return Ref(id) << chunkBits
 }
 
-// growingMax limits the slots with reserved address space, since some systems have only 512 GB of it.
+// growingMax limits the slots with reserved address space, since some systems have only 512 GB of
+// it.
 const growingMax = 256
 
-// Grow adds zeros to a slot until it has n bytes, or as many as it may have. It does nothing to a slot that cannot grow in place.
+// Grow adds zeros to a slot until it has n bytes, or as many as it may have. It does nothing to a
+// slot that cannot grow in place.
 func (a *Arena) Grow(r Ref, n int) {
 	k := &a.chunks[r>>chunkBits]
 	if size := min(Size(n), k.capacity); k.class == large && size > k.size && allowAccess(k.mapping()[:size]) {

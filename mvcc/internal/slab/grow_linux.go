@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reserve returns address space for limit bytes, of which the first size may be used. It returns nil if address space is scarce.
+// reserve returns address space for limit bytes, of which the first size may be used. It returns
+// nil if address space is scarce.
 func reserve(size, limit int) []byte {
 	var rlimit unix.Rlimit
 	if bits.UintSize < 64 || unix.Getrlimit(unix.RLIMIT_AS, &rlimit) != nil || rlimit.Cur != unix.RLIM_INFINITY {

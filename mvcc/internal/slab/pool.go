@@ -9,7 +9,10 @@ type pool struct {
 	vacant  []unsafe.Pointer // addresses of pieces that were given back; their memory is gone
 }
 
-// A huge page holds two chunks. Releasing the memory of one would permanently break the page into small ones. On a virtual machine a small page can cost 10 us when it is touched again, while a huge page costs a fortieth of that for the same memory. So a freed chunk keeps its memory while its neighbour is in use, and is the first to be reused.
+// A huge page holds two chunks. Releasing the memory of one would permanently break the page into
+// small ones. On a virtual machine a small page can cost 10 us when it is touched again, while a
+// huge page costs a fortieth of that for the same memory. So a freed chunk keeps its memory while
+// its neighbour is in use, and is the first to be reused.
 type unpairedChunks struct {
 	chunks []unsafe.Pointer
 	at     map[unsafe.Pointer]int // index in chunks
@@ -77,7 +80,8 @@ func (a *Arena) putBack(mem unsafe.Pointer, huge bool) {
 	}
 }
 
-// alloc returns one more piece. All pieces of a pool have the same size. With huge pages, each piece is aligned to a page.
+// alloc returns one more piece. All pieces of a pool have the same size. With huge pages, each
+// piece is aligned to a page.
 func (p *pool) alloc(size, region int, huge bool) unsafe.Pointer {
 	if n := len(p.vacant); n > 0 {
 		mem := p.vacant[n-1]

@@ -1,10 +1,21 @@
-// Package slab allocates memory outside of Go's heap. The garbage collector neither scans nor counts it, so millions of small records cost it nothing and need no headroom.
+// Package slab allocates memory outside of Go's heap. The garbage collector neither scans nor
+// counts it, so millions of small records cost it nothing and need no headroom.
 //
-// Memory is used in chunks of 1 MiB. A chunk serves one size class and has its own free list. When its last slot is freed, the chunk's memory is returned to the system. One empty chunk per class is kept, up to a few MiB in total, so that a slot count that oscillates around a chunk boundary does not release and acquire memory each time; see unpairedChunks. A slot that is larger than the largest class has its own mapping.
+// Memory is used in chunks of 1 MiB. A chunk serves one size class and has its own free list. When
+// its last slot is freed, the chunk's memory is returned to the system. One empty chunk per class
+// is kept, up to a few MiB in total, so that a slot count that oscillates around a chunk boundary
+// does not release and acquire memory each time; see unpairedChunks. A slot that is larger than the
+// largest class has its own mapping.
 //
-// Chunks are allocated from regions that request huge pages. Otherwise random lookups in gigabytes of data spend half their time on the page tables. But the first chunk of a class uses small pages, so that a class with one or two slots takes only a few KiB: a growing record passes through fifty classes.
+// Chunks are allocated from regions that request huge pages. Otherwise random lookups in gigabytes
+// of data spend half their time on the page tables. But the first chunk of a class uses small
+// pages, so that a class with one or two slots takes only a few KiB: a growing record passes
+// through fifty classes.
 //
-// A slab does not track the users of its slots. A slot that is freed too early soon belongs to something else. Nothing here is safe for concurrent use, but any number of goroutines may read slots (Bytes, Pointer) while nobody allocates or frees. A slot that stays in use may be read at any time through Shared.
+// A slab does not track the users of its slots. A slot that is freed too early soon belongs to
+// something else. Nothing here is safe for concurrent use, but any number of goroutines may read
+// slots (Bytes, Pointer) while nobody allocates or frees. A slot that stays in use may be read at
+// any time through Shared.
 package slab
 
 import (
@@ -23,12 +34,15 @@ const (
 	classMax  = 64 << 10             // the largest class; above, a chunk of its own
 	classes   = fineMax/granule + steps*7
 
-	// temporaryChunk is the size of the first chunks of each class in a temporary arena, or one slot if that is larger. The size doubles after every temporaryDouble chunks of a class, up to chunkSize, so that a large arena does not run out of chunk ids.
+	// temporaryChunk is the size of the first chunks of each class in a temporary arena, or one
+	// slot if that is larger. The size doubles after every temporaryDouble chunks of a class, up to
+	// chunkSize, so that a large arena does not run out of chunk ids.
 	temporaryChunk  = 4 << 10
 	temporaryDouble = 16
 
-	// idleMax bounds the memory of the empty chunks that are kept. Without it, collections with leaves of all sizes would leave a hundred MiB behind.
-	// It counts bytes and not chunks, since a single record that grows leaves a chunk of one slot in each class.
+	// idleMax bounds the memory of the empty chunks that are kept. Without it, collections with
+	// leaves of all sizes would leave a hundred MiB behind. It counts bytes and not chunks, since a
+	// single record that grows leaves a chunk of one slot in each class.
 	idleMax = 4 << 20
 
 	large = 0xFFFF // the class of a chunk with one large slot
@@ -198,7 +212,8 @@ func (a *Arena) Pointer(r Ref) unsafe.Pointer {
 	return unsafe.Add(a.chunks[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
 }
 
-// Shared is Pointer for a goroutine that may run concurrently with Alloc and Free of other slots. It takes one more load.
+// Shared is Pointer for a goroutine that may run concurrently with Alloc and Free of other slots.
+// It takes one more load.
 func (a *Arena) Shared(r Ref) unsafe.Pointer {
 	return unsafe.Add((*a.published.Load())[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
 }
@@ -222,8 +237,8 @@ func Size(n int) int {
 	return sizeOf(classOf(n))
 }
 
-// Valid reports whether r is the start of a slot, in use or free, in readable memory. A reference that outlived its slot can then be read without
-// harm, though the bytes mean nothing.
+// Valid reports whether r is the start of a slot, in use or free, in readable memory. A reference
+// that outlived its slot can then be read without harm, though the bytes mean nothing.
 func (a *Arena) Valid(r Ref) bool {
 	id := r >> chunkBits
 	if id == 0 || uint64(id) >= uint64(len(a.chunks)) {
@@ -240,7 +255,9 @@ func (a *Arena) Valid(r Ref) bool {
 	return at%uint32(k.size) == 0 && at/uint32(k.size) < k.bump
 }
 
-// Next returns the first slot after r in the order of references, whether in use or free. From 0 it returns the first slot, and at the end it returns 0. The caller recognises free slots by their content: Free preserves all but the first four bytes.
+// Next returns the first slot after r in the order of references, whether in use or free. From 0 it
+// returns the first slot, and at the end it returns 0. The caller recognises free slots by their
+// content: Free preserves all but the first four bytes.
 func (a *Arena) Next(r Ref) Ref {
 	id, slot := uint32(r>>chunkBits), 0
 	if id != 0 && int(id) < len(a.chunks) && a.chunks[id].mem != nil && a.chunks[id].class != large {
@@ -389,7 +406,8 @@ func (a *Arena) unlink(id uint32) {
 	k.prev, k.next = 0, 0
 }
 
-// classOf returns the smallest class of at least n bytes: 8, 16 ... 512, 576, 640 ... 1024, 1152 ...
+// classOf returns the smallest class of at least n bytes: 8, 16 ... 512, 576, 640 ... 1024, 1152
+// ...
 func classOf(n int) int {
 	if n <= fineMax {
 		return (n+granule-1)/granule - 1

@@ -94,8 +94,8 @@ func TestArenaAgainstStamps(t *testing.T) {
 	}
 }
 
-// TestEmptyChunks: when slots of every size are freed, hardly any memory stays, and a record that grows and shrinks does not return memory with every
-// step.
+// TestEmptyChunks: when slots of every size are freed, hardly any memory stays, and a record that
+// grows and shrinks does not return memory with every step.
 func TestEmptyChunks(t *testing.T) {
 	a := New(Options{})
 	defer a.Release()
@@ -130,8 +130,8 @@ func TestEmptyChunks(t *testing.T) {
 	}
 }
 
-// TestHalfOfHugePage: a chunk keeps its memory while its neighbour in the huge page is in use, and is used again before any other. When both are
-// free, the memory goes back.
+// TestHalfOfHugePage: a chunk keeps its memory while its neighbour in the huge page is in use, and
+// is used again before any other. When both are free, the memory goes back.
 func TestHalfOfHugePage(t *testing.T) {
 	a := New(Options{})
 	defer a.Release()
@@ -151,7 +151,8 @@ func TestHalfOfHugePage(t *testing.T) {
 	state := func(lone, vacant int, when string) {
 		t.Helper()
 		if len(a.unpaired.chunks) != lone || len(a.huge.vacant) != vacant {
-			t.Errorf("%s: %d chunks alone and %d pairs without memory, want %d and %d", when, len(a.unpaired.chunks), len(a.huge.vacant), lone, vacant)
+			t.Errorf("%s: %d chunks alone and %d pairs without memory, want %d and %d",
+				when, len(a.unpaired.chunks), len(a.huge.vacant), lone, vacant)
 		}
 	}
 	for i := range chunks {

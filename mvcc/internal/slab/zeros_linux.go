@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Zeros returns n zero bytes of Go's heap that take no memory until they are written to. make would write the zeros, unless all of its
-// addresses are new to the process.
+// Zeros returns n zero bytes of Go's heap that take no memory until they are written to. make would
+// write the zeros, unless all of its addresses are new to the process.
 func Zeros(n int) []byte {
 	if n < chunkSize {
 		return make([]byte, n)

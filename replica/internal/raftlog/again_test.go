@@ -2,7 +2,8 @@ package raftlog
 
 import "testing"
 
-// TestSnapshotAgain checks that saving a snapshot again, when the log already begins after it, removes no entry.
+// TestSnapshotAgain checks that saving a snapshot again, when the log already begins after it,
+// removes no entry.
 func TestSnapshotAgain(t *testing.T) {
 	l := openOn(t, newDisk())
 	received := update(1, 1, 9)

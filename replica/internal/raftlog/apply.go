@@ -9,8 +9,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// apply updates memory with the items of a record at an offset of a segment. A start calls it for records that it reads, and a commit for the record
-// that it wrote, so both have the same effect.
+// apply updates memory with the items of a record at an offset of a segment. A start calls it for
+// records that it reads, and a commit for the record that it wrote, so both have the same effect.
 func (l *Log) apply(s *segment, offset int64, body []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

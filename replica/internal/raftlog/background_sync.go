@@ -7,7 +7,9 @@ import (
 	"time"
 )
 
-// Syncer syncs a file while its caller continues, one operation at a time; see aio.Syncer. Begin gets a vfs.File, and after an error nothing has started. Ended reports whether the operation has completed, and its error; if wait is set it waits for that.
+// Syncer syncs a file while its caller continues, one operation at a time; see aio.Syncer. Begin
+// gets a vfs.File, and after an error nothing has started. Ended reports whether the operation has
+// completed, and its error; if wait is set it waits for that.
 //
 // BeginWrite writes blocks before the sync. They must not change until it completes.
 type Syncer interface {
@@ -16,13 +18,17 @@ type Syncer interface {
 	Ended(wait bool) (bool, error)
 }
 
-// backgroundSync tracks a record of entries that is still being synced, although SaveRaftState has reported it as saved.
+// backgroundSync tracks a record of entries that is still being synced, although SaveRaftState has
+// reported it as saved.
 //
-// That is allowed only on a single node: a sole voter, whose own disk commits its entries. The caller must not let anything that reveals an entry leave the node until Synced reports the sync. Then a power loss rolls back only what nobody has seen.
+// That is allowed only on a single node: a sole voter, whose own disk commits its entries. The
+// caller must not let anything that reveals an entry leave the node until Synced reports the sync.
+// Then a power loss rolls back only what nobody has seen.
 //
 //	batch 7 is written, its sync begins, the machine applies it; the sync completes; the clients get their replies
 //
-// There is at most one such record, the last of the log: the next one is written after its sync. So a crash leaves the same kind of log as without background syncs.
+// There is at most one such record, the last of the log: the next one is written after its sync. So
+// a crash leaves the same kind of log as without background syncs.
 type backgroundSync struct {
 	begun, done atomic.Uint64 // numbers of syncs; one is in progress while they differ
 	first       atomic.Uint64 // index of the first entry of the record being synced
@@ -36,7 +42,10 @@ type backgroundSync struct {
 	syncs   *syncHistogram
 }
 
-// SetBackgroundSyncer makes s sync entries while the machine applies them, as long as allowed reports that no other node learns of them. If a sync fails, onError is called once, and nothing can be saved any more. With a nil s, entries are synced before SaveRaftState returns. That is the initial state, and the state once a call with nil has returned.
+// SetBackgroundSyncer makes s sync entries while the machine applies them, as long as allowed
+// reports that no other node learns of them. If a sync fails, onError is called once, and nothing
+// can be saved any more. With a nil s, entries are synced before SaveRaftState returns. That is the
+// initial state, and the state once a call with nil has returned.
 func (l *Log) SetBackgroundSyncer(s Syncer, allowed func() bool, onError func(error)) error {
 	b := &l.background
 	b.mu.Lock()
@@ -46,14 +55,16 @@ func (l *Log) SetBackgroundSyncer(s Syncer, allowed func() bool, onError func(er
 	return err
 }
 
-// Unsynced returns the number of the sync in progress, and the first entry that it covers. It returns false if there is none.
+// Unsynced returns the number of the sync in progress, and the first entry that it covers. It
+// returns false if there is none.
 func (l *Log) Unsynced() (sync, first uint64, inProgress bool) {
 	b := &l.background
 	sync = b.begun.Load()
 	return sync, b.first.Load(), b.done.Load() < sync
 }
 
-// Synced reports whether a sync that Unsynced returned has completed. It does not wait. While another goroutine waits for that sync, it returns false.
+// Synced reports whether a sync that Unsynced returned has completed. It does not wait. While
+// another goroutine waits for that sync, it returns false.
 func (l *Log) Synced(sync uint64) bool {
 	b := &l.background
 	if b.done.Load() >= sync {
@@ -67,7 +78,8 @@ func (l *Log) Synced(sync uint64) bool {
 	return b.done.Load() >= sync
 }
 
-// ReapSync records the completion of a sync, if one has completed. Call it when the Syncer signals. It waits only for other calls of this kind.
+// ReapSync records the completion of a sync, if one has completed. Call it when the Syncer signals.
+// It waits only for other calls of this kind.
 func (l *Log) ReapSync() {
 	l.background.mu.Lock()
 	defer l.background.mu.Unlock()
@@ -104,7 +116,8 @@ func (b *backgroundSync) finish(wait bool) error {
 	return b.err
 }
 
-// write starts to write and sync a record in one asynchronous request. It returns false, and has done nothing, if the log may not be synced in the background.
+// write starts to write and sync a record in one asynchronous request. It returns false, and has
+// done nothing, if the log may not be synced in the background.
 func (b *backgroundSync) write(s *segment, rec []byte, first uint64) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -128,7 +141,9 @@ func (b *backgroundSync) sync(s *segment, first uint64) error {
 	return b.markStarted(first)
 }
 
-// markStarted records that a sync is in progress. Then it checks allowed again: a goroutine that is about to send to another node first makes allowed false, and then waits for the sync that it sees. The caller holds mu.
+// markStarted records that a sync is in progress. Then it checks allowed again: a goroutine that is
+// about to send to another node first makes allowed false, and then waits for the sync that it
+// sees. The caller holds mu.
 func (b *backgroundSync) markStarted(first uint64) error {
 	b.first.Store(first) // a reader may pair this index with the previous sync, which has ended
 	b.start = time.Now()

@@ -10,7 +10,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// slowSyncer syncs files of a disk: the data that was there when the sync began. It ends at a random moment, or when the test waits for it.
+// slowSyncer syncs files of a disk: the data that was there when the sync began. It ends at a
+// random moment, or when the test waits for it.
 type slowSyncer struct {
 	d      *disk
 	chance *rand.Rand // nil: it ends only when the test waits
@@ -88,7 +89,8 @@ func startBackgroundSync(t *testing.T, l *Log, s Syncer, alone *bool, lost *erro
 	}
 }
 
-// TestBackgroundSync checks which records are synced in the background, and which before SaveRaftState returns.
+// TestBackgroundSync checks which records are synced in the background, and which before
+// SaveRaftState returns.
 func TestBackgroundSync(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -163,7 +165,8 @@ func TestBackgroundSyncRead(t *testing.T) {
 	}
 }
 
-// TestBackgroundSyncRace: if another node appears while a sync begins, the save waits for that sync.
+// TestBackgroundSyncRace: if another node appears while a sync begins, the save waits for that
+// sync.
 func TestBackgroundSyncRace(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -219,7 +222,8 @@ func TestBackgroundSyncFails(t *testing.T) {
 	}
 }
 
-// TestBackgroundSyncPowerLoss is TestPowerLoss for a log that syncs in the background. All synced entries survive, and a prefix of the later ones.
+// TestBackgroundSyncPowerLoss is TestPowerLoss for a log that syncs in the background. All synced
+// entries survive, and a prefix of the later ones.
 func TestBackgroundSyncPowerLoss(t *testing.T) {
 	lives := 300
 	if testing.Short() {
@@ -263,8 +267,11 @@ func TestBackgroundSyncPowerLoss(t *testing.T) {
 	}
 }
 
-// liveWithBackgroundSync is live; pending are the operations that may have reached the disk, in order.
-func liveWithBackgroundSync(t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand) (left *disk, pending []act, s *slowSyncer) {
+// liveWithBackgroundSync is live; pending are the operations that may have reached the disk, in
+// order.
+func liveWithBackgroundSync(
+	t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand,
+) (left *disk, pending []act, s *slowSyncer) {
 	t.Helper()
 	cut += d.changes
 	d.before = func(change int) error {

@@ -11,7 +11,9 @@ const (
 	blocksMax = 1 << 20 // written at once
 )
 
-// blocks buffers the end of a segment that is written with direct I/O: in whole blocks, from aligned memory. The last block is partly full. It is written again with the next record, as the page cache would do.
+// blocks buffers the end of a segment that is written with direct I/O: in whole blocks, from
+// aligned memory. The last block is partly full. It is written again with the next record, as the
+// page cache would do.
 //
 //	block 3 holds 100 bytes of record 7, and zeros; with record 8, of 5,000 bytes, blocks 3 and 4 are written: 100 bytes, 5,000, and zeros
 type blocks struct {
@@ -23,7 +25,8 @@ type blocks struct {
 // fits reports whether this many more bytes can be written at once.
 func (w *blocks) fits(more int) bool { return w.n%aio.Block+more <= blocksMax }
 
-// fill appends bytes to those of the last block, and pads them with zeros. It returns how many bytes fit. The previous content must have been written.
+// fill appends bytes to those of the last block, and pads them with zeros. It returns how many
+// bytes fit. The previous content must have been written.
 func (w *blocks) fill(b []byte) int {
 	full := w.n - w.n%aio.Block
 	tail := w.buf[full:w.n]

@@ -25,7 +25,8 @@ func (l *Log) fail(err error) error {
 // commit writes the record if it is not empty, syncs it, and then applies it to memory.
 func (l *Log) commit() error { return l.commitTo(0) }
 
-// commitTo is commit. If firstIndex is not zero, the record holds the entries from that index on and may be synced in the background.
+// commitTo is commit. If firstIndex is not zero, the record holds the entries from that index on
+// and may be synced in the background.
 func (l *Log) commitTo(firstIndex uint64) error {
 	if l.out.empty() {
 		return nil

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestPowerLoss cuts the power before each disk operation, over many restarts of a log. Everything saved survives. The save in progress survives completely or not at all.
+// TestPowerLoss cuts the power before each disk operation, over many restarts of a log. Everything
+// saved survives. The save in progress survives completely or not at all.
 func TestPowerLoss(t *testing.T) {
 	lives := 300
 	if testing.Short() {
@@ -77,8 +78,9 @@ func live(t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand)
 	return left, doing
 }
 
-// TestFailedDisk makes all operations on the disk fail from one on, some of them half done. After the first failure, unless it concerns a spare, the
-// log refuses everything. The acknowledged entries are there when it is opened again.
+// TestFailedDisk makes all operations on the disk fail from one on, some of them half done. After
+// the first failure, unless it concerns a spare, the log refuses everything. The acknowledged
+// entries are there when it is opened again.
 func TestFailedDisk(t *testing.T) {
 	for fail := 1; fail < 250; fail++ {
 		r, m, d := newRandom(uint64(fail)), model{}, newDisk()
@@ -129,8 +131,8 @@ func TestFailedDisk(t *testing.T) {
 	}
 }
 
-// TestUnsyncedTail: a process dies between a write and its sync. Another one reads that record, and then the power fails. The record must still be
-// there.
+// TestUnsyncedTail: a process dies between a write and its sync. Another one reads that record, and
+// then the power fails. The record must still be there.
 func TestUnsyncedTail(t *testing.T) {
 	for seed := range uint64(200) {
 		r, m, d := newRandom(seed), model{}, newDisk()

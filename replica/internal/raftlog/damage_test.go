@@ -13,7 +13,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// written returns a disk with a log of several segments, and its content. It was not closed, so the last record is one of entries.
+// written returns a disk with a log of several segments, and its content. It was not closed, so the
+// last record is one of entries.
 func written(t *testing.T, seed uint64, acts int) (*disk, model) {
 	t.Helper()
 	r, m, d := newRandom(seed), model{}, newDisk()
@@ -90,8 +91,8 @@ func refusedOrWhole(d *disk, m model) (refused bool, err error) {
 	return true, nil
 }
 
-// spots returns offsets of a segment that a test should change: its header, the headers, first items and ends of its records, the bytes behind them,
-// and some others.
+// spots returns offsets of a segment that a test should change: its header, the headers, first
+// items and ends of its records, the bytes behind them, and some others.
 func spots(starts []int64, size int, chance *rand.Rand) (at []int) {
 	for i := range segmentHeaderLen {
 		at = append(at, i)
@@ -159,7 +160,8 @@ func TestLostPage(t *testing.T) {
 	}
 }
 
-// TestTornTail leaves as much of the last record as a power loss may: a prefix followed by the end of the file or by zeros, or any subset of its sectors.
+// TestTornTail leaves as much of the last record as a power loss may: a prefix followed by the end
+// of the file or by zeros, or any subset of its sectors.
 func TestTornTail(t *testing.T) {
 	chance := rand.New(rand.NewPCG(5, 6))
 	for seed := range uint64(8) {
@@ -294,7 +296,9 @@ func TestOtherFiles(t *testing.T) {
 func TestReadOfSpoiltEntry(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
-	u := pb.Update{ShardID: 1, ReplicaID: 1, State: pb.State{Term: 1}, EntriesToSave: []pb.Entry{{Index: 1, Term: 1, Cmd: make([]byte, 100)}}}
+	u := pb.Update{ShardID: 1, ReplicaID: 1, State: pb.State{Term: 1}, EntriesToSave: []pb.Entry{
+		{Index: 1, Term: 1, Cmd: make([]byte, 100)},
+	}}
 	if err := l.SaveRaftState([]pb.Update{u}, 1); err != nil {
 		t.Fatal(err)
 	}

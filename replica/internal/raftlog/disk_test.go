@@ -21,8 +21,9 @@ import (
 
 var errPower = errors.New("the power is gone")
 
-// disk is a file system in memory that models a loss of power. Of a file, any of the sectors written since its last sync may remain, and any size in
-// between. Of a directory, any of the changes may.
+// disk is a file system in memory that models a loss of power. Of a file, any of the sectors
+// written since its last sync may remain, and any size in between. Of a directory, any of the
+// changes may.
 type disk struct {
 	vfs.FS // paths only
 
@@ -47,7 +48,9 @@ type node struct {
 
 // options are those of a log on a disk. Its segments are small.
 func (d *disk) options() Options {
-	o := Options{FS: d, Dir: "/log", SegmentBytes: 40_000, Direct: d.setDirect, Run: func(work func()) { work() }, Pause: func(time.Duration) {}}
+	o := Options{FS: d, Dir: "/log", SegmentBytes: 40_000, Direct: d.setDirect, Run: func(work func()) {
+		work()
+	}, Pause: func(time.Duration) {}}
 	if d.writer != nil {
 		o.Writer = d.writer
 	}

@@ -6,7 +6,8 @@ import (
 	"hash/crc32"
 )
 
-// Sizes of the format. They and the kinds of items never change; see the package comment for what they mean.
+// Sizes of the format. They and the kinds of items never change; see the package comment for what
+// they mean.
 const (
 	format = 1
 
@@ -19,8 +20,8 @@ const (
 	sector      = 512 // a disk writes it whole, or not at all
 )
 
-// bodyMax bounds a record, since offsets within a segment have 32 bits. dragonboat saves far less at once, because the number of entries that are not
-// applied is bounded.
+// bodyMax bounds a record, since offsets within a segment have 32 bits. dragonboat saves far less
+// at once, because the number of entries that are not applied is bounded.
 const bodyMax = 1 << 31
 
 // magic begins a segment.
@@ -148,8 +149,9 @@ func itemSum(b []byte) uint32 {
 	return crc32.Update(checksum(b[:8]), castagnoli, b[itemHeaderLen:])
 }
 
-// bodySum returns the checksum at the end of a record. It covers the checksums of the header and the items, so that each byte is summed once and an
-// entry can be checked alone. It is false if an item is not whole.
+// bodySum returns the checksum at the end of a record. It covers the checksums of the header and
+// the items, so that each byte is summed once and an entry can be checked alone. It is false if an
+// item is not whole.
 func bodySum(header, body []byte, check bool) (sum uint32, ok bool) {
 	sum = checksum(header[recordHeaderLen-4 : recordHeaderLen])
 	for len(body) > 0 {

@@ -9,8 +9,9 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// FuzzOpen opens a log whose only segment holds arbitrary bytes. The seeds are below 2 KiB, since the fuzzer changes every part of them. With seal
-// the checksums are corrected first, so that the code behind them is reached too.
+// FuzzOpen opens a log whose only segment holds arbitrary bytes. The seeds are below 2 KiB, since
+// the fuzzer changes every part of them. With seal the checksums are corrected first, so that the
+// code behind them is reached too.
 func FuzzOpen(f *testing.F) {
 	d := newDisk()
 	l, err := Open(Options{FS: d, Dir: "/log"})
@@ -89,7 +90,8 @@ func sealSegment(b []byte) {
 	}
 }
 
-// sealItems corrects the checksums of all items that it finds, and reports whether they cover all bytes.
+// sealItems corrects the checksums of all items that it finds, and reports whether they cover all
+// bytes.
 func sealItems(b []byte) bool {
 	for len(b) > 0 {
 		_, n, ok := nextItem(b)
@@ -122,7 +124,8 @@ func FuzzItems(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := l.begin(link{salt: l.active().salt, end: l.active().end, seq: l.seq}, l.head(), &builder{buf: append(make([]byte, recordHeaderLen), body...)}); err != nil {
+		if err := l.begin(link{salt: l.active().salt, end: l.active().end, seq: l.seq}, l.head(),
+			&builder{buf: append(make([]byte, recordHeaderLen), body...)}); err != nil {
 			return
 		}
 		for id, g := range l.groups {

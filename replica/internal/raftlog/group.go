@@ -28,7 +28,8 @@ type group struct {
 	configChanges []uint64 // indexes of changes of the membership above saved.Commit, ascending
 }
 
-// span is a run of entries in one segment: offsets[i] is the offset of the entry with index first+i.
+// span is a run of entries in one segment: offsets[i] is the offset of the entry with index
+// first+i.
 type span struct {
 	seg     *segment
 	first   uint64
@@ -90,7 +91,8 @@ func (g *group) truncate(last uint64) {
 	g.configChanges = slices.DeleteFunc(g.configChanges, func(i uint64) bool { return i > last })
 }
 
-// setRange makes first and last the bounds of the log. Entries in that range that are not stored are marked as missing.
+// setRange makes first and last the bounds of the log. Entries in that range that are not stored
+// are marked as missing.
 func (g *group) setRange(first, last uint64) {
 	switch {
 	case last < g.last:
@@ -124,9 +126,12 @@ func (g *group) oldest() *segment {
 	return g.spans[0].seg
 }
 
-// canDefer reports whether an update need not be on disk before the next message: at most it advances the commit index, and not past a membership change.
+// canDefer reports whether an update need not be on disk before the next message: at most it
+// advances the commit index, and not past a membership change.
 //
-// Raft recovers the commit index after a restart (Ongaro's thesis, section 3.8). But the membership is determined by the entries that are known to be committed, and a node whose membership is two changes old may consider itself a quorum.
+// Raft recovers the commit index after a restart (Ongaro's thesis, section 3.8). But the membership
+// is determined by the entries that are known to be committed, and a node whose membership is two
+// changes old may consider itself a quorum.
 func (g *group) canDefer(u *pb.Update) bool {
 	switch {
 	case len(u.EntriesToSave) > 0 || !pb.IsEmptySnapshot(u.Snapshot):
@@ -139,7 +144,8 @@ func (g *group) canDefer(u *pb.Update) bool {
 	return len(g.configChanges) == 0 || g.configChanges[0] > u.State.Commit
 }
 
-// onlyEntries reports whether an update holds only entries, and none that changes the term or the members.
+// onlyEntries reports whether an update holds only entries, and none that changes the term or the
+// members.
 func (g *group) onlyEntries(u *pb.Update) bool {
 	if len(u.EntriesToSave) == 0 || !pb.IsEmptySnapshot(u.Snapshot) {
 		return false

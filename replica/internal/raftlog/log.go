@@ -14,7 +14,8 @@ import (
 // Name is what dragonboat writes into its flag file about this log.
 const Name = "redoubt-raftlog"
 
-// defaultSegmentBytes is small compared with the part of the log that is kept, since whole segments are removed.
+// defaultSegmentBytes is small compared with the part of the log that is kept, since whole segments
+// are removed.
 const defaultSegmentBytes = 16 << 20
 
 // Errors of opening a log.
@@ -34,30 +35,36 @@ type Options struct {
 	Dir          string // made if absent
 	SegmentBytes int64
 
-	// Direct makes writes to a file bypass the kernel's cache, or use it again. The default is aio.Direct. If it fails, files are written through the
-	// cache.
+	// Direct makes writes to a file bypass the kernel's cache, or use it again. The default is
+	// aio.Direct. If it fails, files are written through the cache.
 	Direct func(file any, on bool) error
 
-	// Writer writes records of a kilobyte or more to files that bypass the cache. The log closes it. The default is aio.Parked, or none if Direct is
-	// set; records are then written by calls that wait.
+	// Writer writes records of a kilobyte or more to files that bypass the cache. The log closes
+	// it. The default is aio.Parked, or none if Direct is set; records are then written by calls
+	// that wait.
 	Writer Writer
 
-	// Run makes the next segment's file while records are saved. The default starts a goroutine, which sleeps now and then.
+	// Run makes the next segment's file while records are saved. The default starts a goroutine,
+	// which sleeps now and then.
 	Run   func(work func())
 	Pause func(time.Duration)
 }
 
-// Writer writes blocks to a vfs.File. It returns when they, and everything written before, are on the disk; see aio.Parked. There is one call at a
-// time. If the error is aio.ErrUnsupported, nothing was written.
+// Writer writes blocks to a vfs.File. It returns when they, and everything written before, are on
+// the disk; see aio.Parked. There is one call at a time. If the error is aio.ErrUnsupported,
+// nothing was written.
 type Writer interface {
 	WriteSync(file any, blocks []byte, offset int64) error
 	Close()
 }
 
-// writerBytesMin is the size from which a record goes to the Writer. Shorter records come from single clients, and blocking calls are faster for them.
+// writerBytesMin is the size from which a record goes to the Writer. Shorter records come from
+// single clients, and blocking calls are faster for them.
 const writerBytesMin = 1 << 10
 
-// Log is a Raft log. Any goroutine may call its methods; those that write exclude each other. After one write has failed, all fail: the content of the disk is then unknown, and only a restart can determine it.
+// Log is a Raft log. Any goroutine may call its methods; those that write exclude each other. After
+// one write has failed, all fail: the content of the disk is then unknown, and only a restart can
+// determine it.
 type Log struct {
 	fs           vfs.FS
 	dir          string
@@ -89,7 +96,8 @@ var _ raftio.ILogDB = (*Log)(nil)
 // Name returns the type of the log.
 func (l *Log) Name() string { return Name }
 
-// BinaryFormat returns the version of the format, which dragonboat compares with the one that a directory was made with.
+// BinaryFormat returns the version of the format, which dragonboat compares with the one that a
+// directory was made with.
 func (l *Log) BinaryFormat() uint32 { return format }
 
 // active returns the segment that is written.

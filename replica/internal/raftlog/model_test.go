@@ -67,7 +67,8 @@ func (m model) save(u pb.Update) {
 	}
 }
 
-// check compares a log with the model. After a loss of power a commit index that waited for a record may be lost, and removed entries may be back.
+// check compares a log with the model. After a loss of power a commit index that waited for a
+// record may be lost, and removed entries may be back.
 func (m model) check(l *Log, lossy bool) error {
 	var listed []raftio.NodeInfo
 	for id, g := range m {
@@ -87,7 +88,8 @@ func (m model) check(l *Log, lossy bool) error {
 
 func (g *modelGroup) check(l *Log, id raftio.NodeInfo, lossy bool) error {
 	bootstrap, err := l.GetBootstrapInfo(id.ShardID, id.ReplicaID)
-	if g.bootstrap == nil && !errors.Is(err, raftio.ErrNoBootstrapInfo) || g.bootstrap != nil && fmt.Sprint(*g.bootstrap) != fmt.Sprint(bootstrap) {
+	if g.bootstrap == nil && !errors.Is(err, raftio.ErrNoBootstrapInfo) || g.bootstrap != nil &&
+		fmt.Sprint(*g.bootstrap) != fmt.Sprint(bootstrap) {
 		return fmt.Errorf("GetBootstrapInfo = %v, %v, want %v", bootstrap, err, g.bootstrap)
 	}
 	if ss, err := l.GetSnapshot(id.ShardID, id.ReplicaID); err != nil || ss.Index != g.snapshot.Index || ss.Term != g.snapshot.Term {
@@ -187,7 +189,9 @@ func (r *random) next(m model) act {
 		return r.saving(pb.Update{State: state, Snapshot: snapshotOf(index, state.Term)}, id)
 	case n < 98:
 		b := pb.Bootstrap{Join: r.IntN(2) == 0, Type: pb.OnDiskStateMachine, Addresses: map[uint64]string{r.Uint64N(9): "somewhere"}}
-		return act{"bootstrap", func(l *Log) error { return l.SaveBootstrapInfo(id.ShardID, id.ReplicaID, b) }, func(m model) { m.at(id).bootstrap = &b }}
+		return act{"bootstrap", func(l *Log) error { return l.SaveBootstrapInfo(id.ShardID, id.ReplicaID, b) }, func(m model) {
+			m.at(id).bootstrap = &b
+		}}
 	case n < 99:
 		return act{"forget", func(l *Log) error { return l.RemoveNodeData(id.ShardID, id.ReplicaID) }, func(m model) { delete(m, id) }}
 	}
@@ -195,7 +199,8 @@ func (r *random) next(m model) act {
 	ss.ShardID = id.ShardID
 	return act{"import", func(l *Log) error { return l.ImportSnapshot(ss, id.ReplicaID) }, func(m model) {
 		b := pb.Bootstrap{Join: true, Type: ss.Type, Addresses: map[uint64]string{}}
-		m[id] = &modelGroup{bootstrap: &b, state: pb.State{Term: ss.Term, Commit: ss.Index}, durable: ss.Index, snapshot: ss, first: ss.Index + 1}
+		m[id] = &modelGroup{bootstrap: &b, state: pb.State{Term: ss.Term, Commit: ss.Index}, durable: ss.Index, snapshot: ss,
+			first: ss.Index + 1}
 	}}
 }
 

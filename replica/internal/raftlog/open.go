@@ -13,7 +13,8 @@ import (
 
 const zeroBuffer = 256 << 10 // nobody writes to it, so it takes no memory
 
-// Open reads the log in a directory and begins a new segment in it. When it returns, everything that it read is on the disk: see recovery.tail.
+// Open reads the log in a directory and begins a new segment in it. When it returns, everything
+// that it read is on the disk: see recovery.tail.
 func Open(o Options) (*Log, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -30,7 +31,8 @@ func Open(o Options) (*Log, error) {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = defaultSegmentBytes
 	}
-	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, direct: o.Direct, writer: o.Writer, run: o.Run, pause: o.Pause, groups: map[raftio.NodeInfo]*group{}, zeros: aio.Aligned(zeroBuffer)}
+	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, direct: o.Direct, writer: o.Writer, run: o.Run, pause: o.Pause,
+		groups: map[raftio.NodeInfo]*group{}, zeros: aio.Aligned(zeroBuffer)}
 	l.background.syncs = &l.syncs
 	l.plans.New = func() any { return new(readPlan) }
 	if err := l.open(); err != nil {

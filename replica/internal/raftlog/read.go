@@ -49,7 +49,8 @@ func (l *Log) GetSnapshot(shard, replica uint64) (ss pb.Snapshot, err error) {
 	return ss, ss.Unmarshal(g.snapshot)
 }
 
-// ReadRaftState returns the state, and the range of the entries from the newest snapshot's index on.
+// ReadRaftState returns the state, and the range of the entries from the newest snapshot's index
+// on.
 func (l *Log) ReadRaftState(shard, replica, snapshot uint64) (raftio.RaftState, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -78,7 +79,10 @@ const (
 	readMin = 4 << 10 // bytes read at least, if there are as many
 	readMax = 1 << 20 // and at most, unless an entry is longer
 
-	// entriesMax bounds the bytes of entries returned at once, although dragonboat asks for 64 MiB. A leader resends the missing entries for each heartbeat response, until the member has received some. A member that was paused answers hundreds of heartbeats at once. A leader that read 64 MiB for each of them would lose its leadership.
+	// entriesMax bounds the bytes of entries returned at once, although dragonboat asks for 64 MiB.
+	// A leader resends the missing entries for each heartbeat response, until the member has
+	// received some. A member that was paused answers hundreds of heartbeats at once. A leader that
+	// read 64 MiB for each of them would lose its leadership.
 	entriesMax = 1 << 20
 )
 
@@ -91,7 +95,10 @@ type readPlan struct {
 	at      int64 // offset of buf
 }
 
-// IterateEntries appends the entries in [low, high) to ents, and adds their sizes to size. It stops after the entry with which size exceeds maxSize or entriesMax. In the second case it reports a size above maxSize, so that the caller knows that there are more. If maxSize is math.MaxUint64, all entries are returned.
+// IterateEntries appends the entries in [low, high) to ents, and adds their sizes to size. It stops
+// after the entry with which size exceeds maxSize or entriesMax. In the second case it reports a
+// size above maxSize, so that the caller knows that there are more. If maxSize is math.MaxUint64,
+// all entries are returned.
 func (l *Log) IterateEntries(
 	ents []pb.Entry, size, shard, replica, low, high, maxSize uint64,
 ) ([]pb.Entry, uint64, error) {
@@ -125,7 +132,8 @@ func (l *Log) IterateEntries(
 	return ents, size, nil
 }
 
-// locate plans the read of the entries from low on that lie in one segment. It is false if there is none.
+// locate plans the read of the entries from low on that lie in one segment. It is false if there is
+// none.
 func (l *Log) locate(p *readPlan, id raftio.NodeInfo, low, high uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -157,7 +165,8 @@ func (l *Log) putBack(p *readPlan) {
 	l.plans.Put(p)
 }
 
-// item returns the payload of the entry at an offset, which is valid until the next call. It reads at least want bytes, or as many as the entry has.
+// item returns the payload of the entry at an offset, which is valid until the next call. It reads
+// at least want bytes, or as many as the entry has.
 func (l *Log) item(p *readPlan, offset, want int64) ([]byte, error) {
 	want = max(want, readMin)
 	for range 3 { // the first read may not reach the entry, and the second not its end

@@ -44,7 +44,8 @@ func (b *builder) grow(n int) {
 	}
 }
 
-// begin opens an item and end closes it. The bytes appended to buf between the calls are its payload.
+// begin opens an item and end closes it. The bytes appended to buf between the calls are its
+// payload.
 func (b *builder) begin(k kind) {
 	b.at = len(b.buf)
 	b.buf = append(b.buf, 0, 0, 0, 0, byte(k), 0, 0, 0, 0, 0, 0, 0)
@@ -73,7 +74,8 @@ func (b *builder) bytes(k kind, payload []byte) {
 func (b *builder) replica(id raftio.NodeInfo) { b.words(kindReplica, id.ShardID, id.ReplicaID) }
 func (b *builder) state(s pb.State)           { b.words(kindState, s.Term, s.Vote, s.Commit) }
 
-// entry appends an entry: type, term, index, key, client, series and the answered one as varints, then the command.
+// entry appends an entry: type, term, index, key, client, series and the answered one as varints,
+// then the command.
 func (b *builder) entry(e *pb.Entry) {
 	b.begin(kindEntry)
 	for _, v := range [...]uint64{uint64(uint32(e.Type)), e.Term, e.Index, e.Key, e.ClientID, e.SeriesID, e.RespondedTo} {
@@ -95,7 +97,8 @@ func (b *builder) seal(salt, seq uint64, offset int64) ([]byte, error) {
 	clear(rec[recordHeaderLen+body:])
 	h := recordHeader{salt: salt, seq: seq, body: uint32(body)}
 	h.encode(rec)
-	// Checksums have a fixed length and are never zero, so they do not change the number of zero sectors.
+	// Checksums have a fixed length and are never zero, so they do not change the number of zero
+	// sectors.
 	binary.LittleEndian.PutUint32(rec[size-recordTrailerLen:], 1)
 	h.zeros = zeroSectors(rec, offset)
 	h.encode(rec)

@@ -21,13 +21,16 @@ type recovery struct {
 	last     *segment // the newest
 	previous link     // how the next segment continues it
 
-	// tail is the last record, unless it was written together with its segment. It may not be on the disk: the process may have died between the
-	// write and the sync, or because the sync failed. So its segment is said to end before it, and the record is written again into the next segment,
-	// before anything relies on it.
+	// tail is the last record, unless it was written together with its segment. It may not be on
+	// the disk: the process may have died between the write and the sync, or because the sync
+	// failed. So its segment is said to end before it, and the record is written again into the
+	// next segment, before anything relies on it.
 	tail *builder
 }
 
-// list finds the segments. They are removed oldest first, but after a power loss any of the removals may be undone. So segments before a gap are leftovers. If they are not, entries will be missing.
+// list finds the segments. They are removed oldest first, but after a power loss any of the
+// removals may be undone. So segments before a gap are leftovers. If they are not, entries will be
+// missing.
 func (l *Log) list() (*recovery, error) {
 	names, err := l.fs.List(l.dir)
 	if err != nil {
@@ -109,7 +112,8 @@ func (r *recovery) header(i int, s *segment, in *scanner) error {
 	return nil
 }
 
-// segment reads the records of a segment. One before the last is read up to the end that the next one names.
+// segment reads the records of a segment. One before the last is read up to the end that the next
+// one names.
 func (r *recovery) segment(i int, s *segment, in *scanner) error {
 	h := r.headers[i]
 	s.salt, in.salt = h.salt, h.salt
@@ -204,10 +208,11 @@ func (r *recovery) apply(i int, s *segment, rec record) error {
 	return fmt.Errorf("%w: %w", r.damaged(i, rec.offset), err)
 }
 
-// checkComplete fails if live entries are in no segment. It applies the tail to a copy of all groups, since the tail counts but must be written again
-// before it is applied.
+// checkComplete fails if live entries are in no segment. It applies the tail to a copy of all
+// groups, since the tail counts but must be written again before it is applied.
 func (r *recovery) checkComplete() error {
-	scratch := &recovery{l: &Log{fs: r.l.fs, dir: r.l.dir, groups: map[raftio.NodeInfo]*group{}}, numbers: r.numbers, last: r.last, tail: r.tail}
+	scratch := &recovery{l: &Log{fs: r.l.fs, dir: r.l.dir, groups: map[raftio.NodeInfo]*group{}}, numbers: r.numbers, last: r.last,
+		tail: r.tail}
 	for id, g := range r.l.groups {
 		scratch.l.groups[id] = g.clone()
 	}
@@ -227,7 +232,8 @@ func (r *recovery) checkComplete() error {
 	return nil
 }
 
-// damaged describes wrong bytes at an offset of a segment, where a record should begin, and says what the operator can do.
+// damaged describes wrong bytes at an offset of a segment, where a record should begin, and says
+// what the operator can do.
 func (r *recovery) damaged(i int, offset int64) error {
 	var paths []string
 	for _, number := range r.numbers[i:] {
@@ -245,6 +251,7 @@ func (r *recovery) damaged(i int, offset int64) error {
 	default: // the beginning of the log is gone
 		return fmt.Errorf("%w; restore the data directory from a copy", broken)
 	}
-	return fmt.Errorf("%w, in front of acknowledged writes; restore the data directory from a copy, or give up the writes from there on by %s",
+	return fmt.Errorf("%w, in front of acknowledged writes; restore the data directory from a copy, or give up the writes from "+
+		"there on by %s",
 		broken, remedy)
 }

@@ -20,8 +20,8 @@ func (l *Log) rotate() error {
 	return l.begin(link{salt: s.salt, end: s.end, seq: l.seq}, l.head())
 }
 
-// begin makes the next segment and writes to it from now on. The segment begins with the head, and with the record that was found at the end of the
-// log, if there is one.
+// begin makes the next segment and writes to it from now on. The segment begins with the head, and
+// with the record that was found at the end of the log, if there is one.
 func (l *Log) begin(previous link, records ...*builder) error {
 	h := segmentHeader{number: 1, salt: newSalt(), previous: previous}
 	if len(l.segments) > 0 {
@@ -56,7 +56,8 @@ func (l *Log) begin(previous link, records ...*builder) error {
 	return nil
 }
 
-// head returns the first items of a segment: everything known except entries, so that earlier segments can be removed.
+// head returns the first items of a segment: everything known except entries, so that earlier
+// segments can be removed.
 func (l *Log) head() *builder {
 	b := newBuilder()
 	for _, g := range l.sortedGroups() {
@@ -75,7 +76,8 @@ func (l *Log) head() *builder {
 	return b
 }
 
-// create makes a segment with its first records. It gets its name only when all of that is on disk, so a segment without a whole header is damaged.
+// create makes a segment with its first records. It gets its name only when all of that is on disk,
+// so a segment without a whole header is damaged.
 func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 	s := &segment{number: number, salt: salt, path: l.fs.PathJoin(l.dir, segmentName(number))}
 	from := l.fs.PathJoin(l.dir, spareName)
@@ -122,7 +124,8 @@ func (l *Log) writeFirst(s *segment, content [][]byte) error {
 	return err
 }
 
-// drop removes the leading segments that hold no live entry. The ranges of all groups must be on disk.
+// drop removes the leading segments that hold no live entry. The ranges of all groups must be on
+// disk.
 func (l *Log) drop() error {
 	n := l.droppable()
 	if n == 0 {

@@ -60,7 +60,8 @@ func (l *Log) stage(u *pb.Update) error {
 	return l.stageEntries(u.EntriesToSave, first, last)
 }
 
-// stageEntries adds entries to the record. They replace those from their first index on. There must be no gap.
+// stageEntries adds entries to the record. They replace those from their first index on. There must
+// be no gap.
 func (l *Log) stageEntries(entries []pb.Entry, first, last uint64) error {
 	size := 0
 	for i := range entries {
@@ -117,7 +118,9 @@ func (l *Log) SaveBootstrapInfo(shard, replica uint64, bootstrap pb.Bootstrap) e
 	return l.commit()
 }
 
-// SaveSnapshots records snapshots that are newer than the recorded one. Startup rejects a snapshot above the commit index, so the commit index goes into the same record. It is at least the snapshot's index, since applied entries are committed, although dragonboat may report that later.
+// SaveSnapshots records snapshots that are newer than the recorded one. Startup rejects a snapshot
+// above the commit index, so the commit index goes into the same record. It is at least the
+// snapshot's index, since applied entries are committed, although dragonboat may report that later.
 func (l *Log) SaveSnapshots(updates []pb.Update) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -145,7 +148,9 @@ func (l *Log) SaveSnapshots(updates []pb.Update) error {
 	return l.commit()
 }
 
-// RemoveEntriesTo truncates the log up to an index, and removes the segments that hold only such entries. If there are none, the next record says where the log begins. If that record is lost, the entries come back, which is harmless.
+// RemoveEntriesTo truncates the log up to an index, and removes the segments that hold only such
+// entries. If there are none, the next record says where the log begins. If that record is lost,
+// the entries come back, which is harmless.
 func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -165,7 +170,8 @@ func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 	return l.reclaim()
 }
 
-// reclaim removes the leading segments that are no longer needed. It first saves the state that makes them unnecessary.
+// reclaim removes the leading segments that are no longer needed. It first saves the state that
+// makes them unnecessary.
 func (l *Log) reclaim() error {
 	if l.droppable() == 0 {
 		return nil

@@ -39,8 +39,8 @@ func stateOf(t *testing.T, l *Log) pb.State {
 	return rs.State
 }
 
-// TestSyncs counts the syncs of each save: one if the next message relies on it, and none for a commit index, unless that passes a change of the
-// membership.
+// TestSyncs counts the syncs of each save: one if the next message relies on it, and none for a
+// commit index, unless that passes a change of the membership.
 func TestSyncs(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -84,8 +84,8 @@ func TestSyncs(t *testing.T) {
 	}
 }
 
-// TestReplacedChange: a change of the membership needs no sync of the commit index if a new leader replaced it, or if it is on disk below the commit
-// index when the log is opened.
+// TestReplacedChange: a change of the membership needs no sync of the commit index if a new leader
+// replaced it, or if it is on disk below the commit index when the log is opened.
 func TestReplacedChange(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -106,7 +106,8 @@ func TestReplacedChange(t *testing.T) {
 	}
 }
 
-// TestSnapshotTakesCommitWithIt: the next start would refuse a snapshot above the commit index, and a log that begins above it.
+// TestSnapshotTakesCommitWithIt: the next start would refuse a snapshot above the commit index, and
+// a log that begins above it.
 func TestSnapshotTakesCommitWithIt(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -120,8 +121,9 @@ func TestSnapshotTakesCommitWithIt(t *testing.T) {
 	}
 }
 
-// TestSnapshotProvesCommit: dragonboat applies committed entries before it saves the commit index, and may note a snapshot of them in between.
-// Without a commit index in the same record a start would refuse the note.
+// TestSnapshotProvesCommit: dragonboat applies committed entries before it saves the commit index,
+// and may note a snapshot of them in between. Without a commit index in the same record a start
+// would refuse the note.
 func TestSnapshotProvesCommit(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -139,7 +141,8 @@ func TestSnapshotProvesCommit(t *testing.T) {
 	}
 }
 
-// TestSpaceComesBack: segments without live entries are removed, and removed entries are not back after a restart.
+// TestSpaceComesBack: segments without live entries are removed, and removed entries are not back
+// after a restart.
 func TestSpaceComesBack(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -172,7 +175,8 @@ func TestSpaceComesBack(t *testing.T) {
 	}
 }
 
-// TestRefusesGaps checks that entries after a gap are not written. Raft cannot have sent them, so they indicate a bug.
+// TestRefusesGaps checks that entries after a gap are not written. Raft cannot have sent them, so
+// they indicate a bug.
 func TestRefusesGaps(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -263,7 +267,8 @@ func TestReadDuringWrites(t *testing.T) {
 	readers.Wait()
 }
 
-// TestFormat compares the bytes of a log with the example of the package comment. The format is for ever.
+// TestFormat compares the bytes of a log with the example of the package comment. The format is for
+// ever.
 func TestFormat(t *testing.T) {
 	got := segmentHeader{number: 2, salt: 0x1122334455667788, previous: link{salt: 0x99, end: 4096, seq: 40}}.encode()
 	want := "5244425452414654" + "01000000" + "3a14cbd3" + "0200000000000000" + "8877665544332211" +
@@ -291,7 +296,8 @@ func checkHex(t *testing.T, what string, got []byte, want string) {
 	}
 }
 
-// Missing entries are read by the megabyte, however many are asked for, and the size says that there are more.
+// Missing entries are read by the megabyte, however many are asked for, and the size says that
+// there are more.
 func TestReadsByTheMegabyte(t *testing.T) {
 	l := openOn(t, newDisk())
 	const n, each = 30, 300 << 10
@@ -313,8 +319,9 @@ func TestReadsByTheMegabyte(t *testing.T) {
 	}
 }
 
-// TestKilledAgainAndAgain: the record that one start writes again stays in its place at the next start. Otherwise a node that ends at its last entry,
-// and is started again each time, would fill its disk with copies.
+// TestKilledAgainAndAgain: the record that one start writes again stays in its place at the next
+// start. Otherwise a node that ends at its last entry, and is started again each time, would fill
+// its disk with copies.
 func TestKilledAgainAndAgain(t *testing.T) {
 	const large, starts = 1 << 20, 20
 	d := newDisk()

@@ -81,7 +81,11 @@ func (s *scanner) next(offset int64, seq uint64) (r record, v recordStatus, err 
 
 // check classifies a record without looking at later ones.
 //
-// Power may fail while the last record is written. Then some of its sectors are zero, or the file ends before them, since a segment is written once, sequentially, over zeros. The header says how many sectors are zero on purpose. If a checksum is wrong and no more sectors than that are zero, the record is damaged. Damage that looks like a lost sector, that is, a whole sector of zeros, is not detected.
+// Power may fail while the last record is written. Then some of its sectors are zero, or the file
+// ends before them, since a segment is written once, sequentially, over zeros. The header says how
+// many sectors are zero on purpose. If a checksum is wrong and no more sectors than that are zero,
+// the record is damaged. Damage that looks like a lost sector, that is, a whole sector of zeros, is
+// not detected.
 func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err error) {
 	if s.size-offset < recordHeaderLen {
 		return r, torn, nil
@@ -116,7 +120,8 @@ func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err
 	return r, damaged, nil
 }
 
-// hasLaterRecord reports whether a record with a higher number begins at or after an offset. Such a record was written after the previous one had been synced.
+// hasLaterRecord reports whether a record with a higher number begins at or after an offset. Such a
+// record was written after the previous one had been synced.
 func (s *scanner) hasLaterRecord(offset int64, seq uint64) (bool, error) {
 	var salt [8]byte
 	binary.LittleEndian.PutUint64(salt[:], s.salt)

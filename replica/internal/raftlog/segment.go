@@ -12,8 +12,9 @@ import (
 	"github.com/lni/vfs"
 )
 
-// Zeros are written ahead of the records. A sync then finds the file's size and blocks unchanged, and does not wait for the file system's journal.
-// The steps grow with the segment, so that a node that is restarted often does not fill the disk.
+// Zeros are written ahead of the records. A sync then finds the file's size and blocks unchanged,
+// and does not wait for the file system's journal. The steps grow with the segment, so that a node
+// that is restarted often does not fill the disk.
 const (
 	zeroStepMin = 4 << 10
 	zeroStepMax = 1 << 20
@@ -67,8 +68,8 @@ func (s *segment) write(b []byte, offset int64) error {
 	return err
 }
 
-// fitsOneRequest reports whether a record can be written and synced by one request to the kernel. It cannot if the file has to grow, since submitting the
-// request would wait for that.
+// fitsOneRequest reports whether a record can be written and synced by one request to the kernel.
+// It cannot if the file has to grow, since submitting the request would wait for that.
 func (s *segment) fitsOneRequest(length int) bool {
 	return s.blocks != nil && s.end+int64(length) <= s.zeroed && length < zeroSkip && s.blocks.fits(length)
 }

@@ -18,9 +18,12 @@ const (
 	spareStartDivisor = 8                     // a spare is begun when this part of the segment is full: an eighth
 )
 
-// spare is the file of the next segment. It is filled with zeros while the current segment is written, if that one holds small records.
+// spare is the file of the next segment. It is filled with zeros while the current segment is
+// written, if that one holds small records.
 //
-// Writing the zeros a MiB at a time in the current file would make a save wait for 7 ms in a group of three: for the zeros, and then for the file system's journal, which records the new blocks. All members would wait at the same moment, since their logs are alike.
+// Writing the zeros a MiB at a time in the current file would make a save wait for 7 ms in a group
+// of three: for the zeros, and then for the file system's journal, which records the new blocks.
+// All members would wait at the same moment, since their logs are alike.
 type spare struct {
 	work    sync.WaitGroup
 	closing atomic.Bool
@@ -126,7 +129,8 @@ func (s *spare) take() (vfs.File, int64) {
 	return f, size
 }
 
-// closeSpare removes the spare, or leaves that to the next start. It returns when none is being made.
+// closeSpare removes the spare, or leaves that to the next start. It returns when none is being
+// made.
 func (l *Log) closeSpare(remove bool) error {
 	l.spare.closing.Store(true)
 	l.spare.work.Wait()

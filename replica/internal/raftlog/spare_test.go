@@ -8,8 +8,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// TestSpare fills segments with small records. Saves in the first segment write zeros now and then. In later ones the zeros are there, and a save
-// costs one write and one sync.
+// TestSpare fills segments with small records. Saves in the first segment write zeros now and then.
+// In later ones the zeros are there, and a save costs one write and one sync.
 func TestSpare(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -83,7 +83,8 @@ func TestSpareFails(t *testing.T) {
 	}
 }
 
-// TestSlowSpare: if making a spare takes longer than filling a segment, only one is made at a time, and a later segment uses it.
+// TestSlowSpare: if making a spare takes longer than filling a segment, only one is made at a time,
+// and a later segment uses it.
 func TestSlowSpare(t *testing.T) {
 	l := openOn(t, newDisk())
 	var making []func()

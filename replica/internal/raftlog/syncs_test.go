@@ -31,7 +31,8 @@ func TestSyncTimes(t *testing.T) {
 	if got.Count != saved+4 || got.Sum < time.Hour || len(got.Within) != syncBuckets {
 		t.Errorf("%+v, want %d syncs", got, saved+4)
 	}
-	if first, second := got.Within[syncBucketMin.Seconds()], got.Within[2*syncBucketMin.Seconds()]; first < 2 || second < 3 || second < first {
+	if first, second := got.Within[syncBucketMin.Seconds()], got.Within[2*syncBucketMin.Seconds()]; first < 2 || second < 3 ||
+		second < first {
 		t.Errorf("%d within the first bound and %d within the second, want 2 and 3 at least", first, second)
 	}
 	if err := l.Close(); err != nil {

@@ -2,7 +2,9 @@ package raftlog
 
 import "testing"
 
-// TestVoteWithinTerm checks a node that has seen a term before it votes in it, so that only the vote changes. If that were not on disk before the response leaves, the node could vote for another candidate after a crash, and the term could have two leaders.
+// TestVoteWithinTerm checks a node that has seen a term before it votes in it, so that only the
+// vote changes. If that were not on disk before the response leaves, the node could vote for
+// another candidate after a crash, and the term could have two leaders.
 func TestVoteWithinTerm(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)

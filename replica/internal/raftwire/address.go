@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// ValidAddress reports whether an address is a host name or an IP address with a port. dragonboat's own check knows only IPv4.
+// ValidAddress reports whether an address is a host name or an IP address with a port. dragonboat's
+// own check knows only IPv4.
 func ValidAddress(address string) bool {
 	host, port, err := net.SplitHostPort(address)
 	if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n == 0 {
@@ -55,7 +56,8 @@ func listenOn(ctx context.Context, address string) ([]string, error) {
 	return all, nil
 }
 
-// family returns the network to listen on. With "tcp", Go takes all addresses of IPv4 for all addresses of IPv6 too.
+// family returns the network to listen on. With "tcp", Go takes all addresses of IPv4 for all
+// addresses of IPv6 too.
 func family(address string) string {
 	if a, err := netip.ParseAddrPort(address); err == nil && a.Addr().Is4() {
 		return "tcp4"

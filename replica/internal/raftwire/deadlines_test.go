@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// TestSilence runs on simulated time. The bytes in the table are written at the given moments, and then nothing more.
+// TestSilence runs on simulated time. The bytes in the table are written at the given moments, and
+// then nothing more.
 func TestSilence(t *testing.T) {
 	type part struct {
 		at    time.Duration
@@ -27,9 +28,12 @@ func TestSilence(t *testing.T) {
 	}{
 		{"a stranger who says nothing", nil, 0, errIdle, frameMax, frameMax + 2*deadlineCheckInterval},
 		{"who does not go on", []part{{0, small[:5]}}, 0, errSlow, frameMax, frameMax + 2*deadlineCheckInterval},
-		{"who does not finish", []part{{0, frame[:len(frame)-1]}}, 0, errSlow, frameMax + 2*time.Second, frameMax + 2*time.Second + 2*deadlineCheckInterval},
-		{"a slow one", []part{{0, frame[:1000]}, {4 * time.Second, frame[1000:]}}, 1, errIdle, idleMax, idleMax + 4*time.Second + 2*deadlineCheckInterval},
-		{"one who rests", []part{{0, small}, {2 * time.Minute, small}, {4 * time.Minute, small[:20]}}, 2, errSlow, 4*time.Minute + frameMax, 4*time.Minute + frameMax + 2*deadlineCheckInterval},
+		{"who does not finish", []part{{0, frame[:len(frame)-1]}}, 0, errSlow, frameMax + 2*time.Second, frameMax + 2*time.Second +
+			2*deadlineCheckInterval},
+		{"a slow one", []part{{0, frame[:1000]}, {4 * time.Second, frame[1000:]}}, 1, errIdle, idleMax, idleMax + 4*time.Second +
+			2*deadlineCheckInterval},
+		{"one who rests", []part{{0, small}, {2 * time.Minute, small}, {4 * time.Minute, small[:20]}}, 2, errSlow, 4*time.Minute +
+			frameMax, 4*time.Minute + frameMax + 2*deadlineCheckInterval},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,7 +63,8 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// TestSlowReceiver: a receiver that does not read holds up the sender for a bounded time, and one that reads slowly for as long as it takes.
+// TestSlowReceiver: a receiver that does not read holds up the sender for a bounded time, and one
+// that reads slowly for as long as it takes.
 func TestSlowReceiver(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -80,7 +85,9 @@ func TestSlowReceiver(t *testing.T) {
 						<-time.After(c.every)
 					}
 				}()
-				m := &messageConn{outgoing: outgoing{conn: here, sent: new(atomic.Int64), stopWatching: func() bool { return true }}, directConns: &directConns{}}
+				m := &messageConn{outgoing: outgoing{conn: here, sent: new(atomic.Int64), stopWatching: func() bool {
+					return true
+				}}, directConns: &directConns{}}
 				start := time.Now()
 				err := m.SendMessageBatch(batchOf(5 * writePiece))
 				if took := time.Since(start); !errors.Is(err, c.want) || err != nil && (took < writeMax-writeRenew || took > writeMax) {
@@ -94,11 +101,14 @@ func TestSlowReceiver(t *testing.T) {
 	}
 }
 
-// TestDeadlinesAreRenewed: a connection that was idle for longer than a deadline takes the next message.
+// TestDeadlinesAreRenewed: a connection that was idle for longer than a deadline takes the next
+// message.
 func TestDeadlinesAreRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
-		m := &messageConn{outgoing: outgoing{conn: here, sent: new(atomic.Int64), stopWatching: func() bool { return true }}, directConns: &directConns{}}
+		m := &messageConn{outgoing: outgoing{conn: here, sent: new(atomic.Int64), stopWatching: func() bool {
+			return true
+		}}, directConns: &directConns{}}
 		go func() {
 			for range 3 {
 				_ = m.SendMessageBatch(batchOf(10))

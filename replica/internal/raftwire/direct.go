@@ -16,7 +16,10 @@ const (
 
 // directConns holds the connections on which messages are sent by the goroutine that produced them.
 //
-// dragonboat has a goroutine for each peer, which it wakes for each message. Waking it costs more than writing. So a message is written here if that does not block and dragonboat has connected to the peer; see Transport.Send. dragonboat does the rest: it connects, notices failures, waits for slow peers, and sends large messages.
+// dragonboat has a goroutine for each peer, which it wakes for each message. Waking it costs more
+// than writing. So a message is written here if that does not block and dragonboat has connected to
+// the peer; see Transport.Send. dragonboat does the rest: it connects, notices failures, waits for
+// slow peers, and sends large messages.
 type directConns struct {
 	mu sync.Mutex
 	to map[uint64]*messageConn // by replica; those that dragonboat used last
@@ -46,7 +49,9 @@ func (d *directConns) forget(replica uint64, m *messageConn) {
 	}
 }
 
-// Send writes a message to dragonboat's connection to its receiver, and reports whether it did. It never blocks. If it returns false, the caller must pass the message to dragonboat or drop it. Messages of one goroutine stay in order.
+// Send writes a message to dragonboat's connection to its receiver, and reports whether it did. It
+// never blocks. If it returns false, the caller must pass the message to dragonboat or drop it.
+// Messages of one goroutine stay in order.
 func (t *Transport) Send(m *pb.Message) bool {
 	if m.Type == pb.InstallSnapshot { // dragonboat makes a stream of chunks of it
 		return false
@@ -76,7 +81,8 @@ type messageConn struct {
 
 var _ raftio.IConnection = (*messageConn)(nil)
 
-// detour keeps messages in order: while one goes through dragonboat, later ones must follow it there.
+// detour keeps messages in order: while one goes through dragonboat, later ones must follow it
+// there.
 type detour struct {
 	last  messageMark
 	since time.Time // zero: none
@@ -130,7 +136,8 @@ func (m *messageConn) sendBatch(batch *pb.MessageBatch) error {
 	return err
 }
 
-// Close closes the connection. TLS writes then, so Close first shuts out a sender that has found the connection already.
+// Close closes the connection. TLS writes then, so Close first shuts out a sender that has found
+// the connection already.
 func (m *messageConn) Close() {
 	m.directConns.forget(m.peer, m)
 	m.mu.Lock()

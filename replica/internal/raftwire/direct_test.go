@@ -42,7 +42,8 @@ func (n *node) expect(t *testing.T, want ...pb.Message) {
 		got := n.next(t)
 		for _, m := range got.Requests {
 			one, other := batched(m), batched(want[0])
-			if got.DeploymentId != 7 || got.SourceAddress != "node" || got.BinVer != 210 || !bytes.Equal(payloadOf(&one), payloadOf(&other)) {
+			if got.DeploymentId != 7 || got.SourceAddress != "node" || got.BinVer != 210 ||
+				!bytes.Equal(payloadOf(&one), payloadOf(&other)) {
 				t.Fatalf("message %d of %q arrived, want %d", m.LogIndex, got.SourceAddress, want[0].LogIndex)
 			}
 			want = want[1:]
@@ -84,7 +85,8 @@ func TestMessagesAreSentDirectly(t *testing.T) {
 	}
 }
 
-// TestCloseDuringSend: a sender may have found the connection just before it is closed. TLS writes when it closes, so they must not overlap.
+// TestCloseDuringSend: a sender may have found the connection just before it is closed. TLS writes
+// when it closes, so they must not overlap.
 func TestCloseDuringSend(t *testing.T) {
 	ca := certs.NewAuthority(t)
 	a, b := open(t, member(t, ca, "127.0.0.1", ca)), open(t, member(t, ca, "127.0.0.1", ca))
@@ -149,8 +151,8 @@ func TestDragonboatSeesSomeMessages(t *testing.T) {
 	}
 }
 
-// TestPeerThatDoesNotRead: messages are written as long as there is room. If only the beginning of one had room, dragonboat's goroutine writes the
-// rest, since it may wait.
+// TestPeerThatDoesNotRead: messages are written as long as there is room. If only the beginning of
+// one had room, dragonboat's goroutine writes the rest, since it may wait.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	ca := certs.NewAuthority(t)
 	for name, of := range map[string]func() config.NodeHostConfig{
@@ -199,7 +201,8 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	}
 }
 
-// TestBrokenConnections: dragonboat gets messages that cannot be written, and so notices the failure.
+// TestBrokenConnections: dragonboat gets messages that cannot be written, and so notices the
+// failure.
 func TestBrokenConnections(t *testing.T) {
 	a, b := open(t, plain()), open(t, plain())
 	c := connect(t, a, b)
@@ -214,7 +217,8 @@ func TestBrokenConnections(t *testing.T) {
 	}
 }
 
-// TestReconnect: messages wait for the next connection that dragonboat makes. The previous one is not used again.
+// TestReconnect: messages wait for the next connection that dragonboat makes. The previous one is
+// not used again.
 func TestReconnect(t *testing.T) {
 	a, b := open(t, plain()), open(t, plain())
 	old := connect(t, a, b)

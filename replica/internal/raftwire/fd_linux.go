@@ -7,8 +7,9 @@ import (
 	"unsafe"
 )
 
-// Go's sockets do not block, so a read or a write is short, and the runtime need not know of it. If it knew, it would wake the thread that watches
-// system calls (sysmon), take the processor from a goroutine whose call lasts longer than 20 us, as calls do on a busy machine, and wake another
+// Go's sockets do not block, so a read or a write is short, and the runtime need not know of it. If
+// it knew, it would wake the thread that watches system calls (sysmon), take the processor from a
+// goroutine whose call lasts longer than 20 us, as calls do on a busy machine, and wake another
 // thread to use it.
 
 // readNow is read(2). b must not be empty.

@@ -17,8 +17,9 @@ const (
 	methodChunk    = 200
 )
 
-// Limits of a payload, in bytes. dragonboat ends a batch of messages at 64 MiB, unless a single message is larger. The largest message has one entry
-// of a gigabyte (replica's unappliedMax). Snapshots come in chunks of 2 MiB.
+// Limits of a payload, in bytes. dragonboat ends a batch of messages at 64 MiB, unless a single
+// message is larger. The largest message has one entry of a gigabyte (replica's unappliedMax).
+// Snapshots come in chunks of 2 MiB.
 const (
 	messagesMax = 1<<30 + 1<<26
 	chunkMax    = 4 << 20

@@ -50,7 +50,9 @@ func sealed(frame []byte) []byte {
 
 func batchOf(size int) pb.MessageBatch {
 	return pb.MessageBatch{DeploymentId: 7, SourceAddress: "node", BinVer: 210, Requests: []pb.Message{
-		{Type: pb.Replicate, To: 2, From: 1, ShardID: 1, Term: 3, Entries: []pb.Entry{{Term: 3, Index: 9, Cmd: bytes.Repeat([]byte{'x'}, size)}}},
+		{Type: pb.Replicate, To: 2, From: 1, ShardID: 1, Term: 3, Entries: []pb.Entry{
+			{Term: 3, Index: 9, Cmd: bytes.Repeat([]byte{'x'}, size)},
+		}},
 		{Type: pb.HeartbeatResp, To: 2, From: 1, ShardID: 1, Term: 3, Commit: 8, Hint: 5},
 	}}
 }
@@ -173,7 +175,8 @@ func TestMessagesToNobody(t *testing.T) {
 	}
 }
 
-// FuzzFrames reads arbitrary bytes. Whole frames must be returned unchanged, and nothing else may do harm.
+// FuzzFrames reads arbitrary bytes. Whole frames must be returned unchanged, and nothing else may
+// do harm.
 func FuzzFrames(f *testing.F) {
 	batch, chunk := batchOf(10), pb.Chunk{ShardID: 1, ReplicaID: 2, From: 1, ChunkCount: 1, Data: []byte("data"), FileSize: 4}
 	f.Add(frameOf(methodMessages, payloadOf(&batch)))

@@ -8,22 +8,31 @@ import (
 )
 
 const (
-	pauseMin    = 500 * time.Millisecond // time without any message that counts as a pause; a leader sends ten heartbeats in that time, and is replaced soon after
+	// time without any message that counts as a pause; a leader sends ten heartbeats in that time,
+	// and is replaced soon after
+	pauseMin    = 500 * time.Millisecond
 	drainWindow = 250 * time.Millisecond // time in which the messages that queued up during the pause are read
 )
 
-// heartbeatFilter drops redundant heartbeats of a leader on one connection. A member that was paused finds tens of thousands afterwards, one for each read that others wanted confirmed. For each response the leader would resend the missing entries, and responses that confirm a read cannot be dropped (see responseFilter). So only the last of consecutive heartbeats is delivered. It has the newest commit index, and confirming its read confirms all earlier reads.
+// heartbeatFilter drops redundant heartbeats of a leader on one connection. A member that was
+// paused finds tens of thousands afterwards, one for each read that others wanted confirmed. For
+// each response the leader would resend the missing entries, and responses that confirm a read
+// cannot be dropped (see responseFilter). So only the last of consecutive heartbeats is delivered.
+// It has the newest commit index, and confirming its read confirms all earlier reads.
 //
 //	beat 5, beat 6, beat 7, entries, beat 8      is delivered as      beat 7, entries, beat 8
 //
-// This is done only after a pause. The leader answers reads of other members with the context of the last one confirmed, which those members do not know, so they have to retry. On a busy machine some heartbeats are always consecutive, and the retries would never end.
+// This is done only after a pause. The leader answers reads of other members with the context of
+// the last one confirmed, which those members do not know, so they have to retry. On a busy machine
+// some heartbeats are always consecutive, and the retries would never end.
 type heartbeatFilter struct {
 	deferred    []pb.Message // the last heartbeat, while more data has arrived after it; at most one
 	lastMessage time.Time    // time of the last message; zero before the first
 	filterUntil time.Time    // heartbeats are filtered until then
 }
 
-// filter removes heartbeats that are followed by another. If more has arrived, it keeps the last of the batch back for the next one.
+// filter removes heartbeats that are followed by another. If more has arrived, it keeps the last of
+// the batch back for the next one.
 func (h *heartbeatFilter) filter(batch *pb.MessageBatch, now time.Time, more func() bool) {
 	if !h.lastMessage.IsZero() && now.Sub(h.lastMessage) > pauseMin {
 		h.filterUntil = now.Add(drainWindow)

@@ -11,8 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/certs"
 )
 
-// TestHeartbeatsOfAPause: a member that was paused finds a heartbeat for each read that was confirmed meanwhile. It gets only the last ones, and all
-// other messages in order.
+// TestHeartbeatsOfAPause: a member that was paused finds a heartbeat for each read that was
+// confirmed meanwhile. It gets only the last ones, and all other messages in order.
 func TestHeartbeatsOfAPause(t *testing.T) {
 	const n = 5000
 	var stream bytes.Buffer
@@ -32,7 +32,8 @@ func TestHeartbeatsOfAPause(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := conn.Write(frameOf(methodMessages, payloadOf(&pb.MessageBatch{Requests: []pb.Message{{Type: pb.Replicate, To: 2}}}))); err != nil {
+	if _, err := conn.Write(frameOf(methodMessages,
+		payloadOf(&pb.MessageBatch{Requests: []pb.Message{{Type: pb.Replicate, To: 2}}}))); err != nil {
 		t.Fatal(err)
 	}
 	b.next(t)
@@ -59,15 +60,17 @@ func TestHeartbeatsOfAPause(t *testing.T) {
 	}
 }
 
-// TestHeartbeatsOfABusyLeader: without a pause every heartbeat is delivered, though they follow each other, since each may confirm another member's
-// read.
+// TestHeartbeatsOfABusyLeader: without a pause every heartbeat is delivered, though they follow
+// each other, since each may confirm another member's read.
 func TestHeartbeatsOfABusyLeader(t *testing.T) {
 	var h heartbeatFilter
 	now, delivered := time.Unix(1000, 0), 0
 	h.lastMessage = now.Add(-2 * pauseMin)
 	beat := func(after time.Duration) int {
 		now = now.Add(after)
-		batch := batched(pb.Message{Type: pb.Heartbeat, To: 2, From: 1, Term: 3, Hint: 1}, pb.Message{Type: pb.Heartbeat, To: 2, From: 1, Term: 3, Hint: 2})
+		batch := batched(pb.Message{Type: pb.Heartbeat, To: 2, From: 1, Term: 3, Hint: 1}, pb.Message{
+			Type: pb.Heartbeat, To: 2, From: 1, Term: 3, Hint: 2,
+		})
 		h.filter(&batch, now, func() bool { return true })
 		return len(batch.Requests)
 	}
@@ -90,8 +93,9 @@ func TestHeartbeatsOfABusyLeader(t *testing.T) {
 	}
 }
 
-// TestHeartbeatsOfAPauseUnderTLS: the same with TLS, where each heartbeat is a record of its own. How many lie there when the receiver looks depends on
-// the processors, so a busy machine may try again.
+// TestHeartbeatsOfAPauseUnderTLS: the same with TLS, where each heartbeat is a record of its own.
+// How many lie there when the receiver looks depends on the processors, so a busy machine may try
+// again.
 func TestHeartbeatsOfAPauseUnderTLS(t *testing.T) {
 	const n, tries = 2000, 5
 	delivered := n
@@ -103,7 +107,8 @@ func TestHeartbeatsOfAPauseUnderTLS(t *testing.T) {
 	}
 }
 
-// deliveredAfterPause sends n heartbeats over TLS after a pause, and counts those that are delivered.
+// deliveredAfterPause sends n heartbeats over TLS after a pause, and counts those that are
+// delivered.
 func deliveredAfterPause(t *testing.T, n uint64) (delivered int) {
 	ca := certs.NewAuthority(t)
 	a, b := open(t, member(t, ca, "127.0.0.1", ca)), open(t, member(t, ca, "127.0.0.1", ca))

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Allow restricts connections to certificates with one of these names, which may be IP addresses. Without names every certificate of the authority is
-// accepted. It must be called before Start.
+// Allow restricts connections to certificates with one of these names, which may be IP addresses.
+// Without names every certificate of the authority is accepted. It must be called before Start.
 func (t *Transport) Allow(names []string) { t.names = names }
 
 // accepting returns the TLS settings for accepted connections.
@@ -31,5 +31,6 @@ func hasName(cert *x509.Certificate, allowed []string) error {
 	for _, ip := range cert.IPAddresses {
 		own = append(own, ip.String())
 	}
-	return fmt.Errorf("the certificate is of %q (%s), none of which tls-cluster-allowed-names has", cert.Subject.CommonName, strings.Join(own, ", "))
+	return fmt.Errorf("the certificate is of %q (%s), none of which tls-cluster-allowed-names has",
+		cert.Subject.CommonName, strings.Join(own, ", "))
 }

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestRawReadConn compares a rawReadConn with an ordinary connection: data, expired deadlines, and both ways of closing.
+// TestRawReadConn compares a rawReadConn with an ordinary connection: data, expired deadlines, and
+// both ways of closing.
 func TestRawReadConn(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

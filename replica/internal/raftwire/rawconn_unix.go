@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// rawReadConn reads a connection with readNow. It blocks like other connections, and obeys the same deadlines. Only one goroutine reads.
+// rawReadConn reads a connection with readNow. It blocks like other connections, and obeys the same
+// deadlines. Only one goroutine reads.
 type rawReadConn struct {
 	*net.TCPConn
 	raw  syscall.RawConn

@@ -20,7 +20,8 @@ const (
 	largeFirst = 1 << 20 // initial buffer of a larger payload, before any of it has arrived
 	largeKeep  = 3 << 20 // a larger buffer is not kept for the next one
 
-	// How long to wait for the next frame, and for the rest of one. The sender closes a connection after a minute without messages.
+	// How long to wait for the next frame, and for the rest of one. The sender closes a connection
+	// after a minute without messages.
 	idleMax    = 3 * time.Minute
 	frameMax   = 5 * time.Second
 	frameBytes = 1 << 20 // a second is added to frameMax for each of these
@@ -34,7 +35,9 @@ var (
 	errSlow = errors.New("raftwire: the rest of a message did not arrive in time")
 )
 
-// deadlineReader reads from a connection under a time limit that changes with every frame. Setting a deadline is expensive, so it is done only periodically. When one expires, deadlineReader checks how much time has really passed.
+// deadlineReader reads from a connection under a time limit that changes with every frame. Setting
+// a deadline is expensive, so it is done only periodically. When one expires, deadlineReader checks
+// how much time has really passed.
 type deadlineReader struct {
 	net.Conn
 	limit time.Duration
@@ -42,7 +45,8 @@ type deadlineReader struct {
 	every time.Duration
 }
 
-// expect starts to wait for bytes that may take up to limit. It notices a delay up to two checks later.
+// expect starts to wait for bytes that may take up to limit. It notices a delay up to two checks
+// later.
 func (p *deadlineReader) expect(limit time.Duration) {
 	p.limit, p.since = limit, time.Time{}
 }
@@ -90,7 +94,8 @@ func newFrameReader(conn net.Conn, encrypted bool) (*frameReader, error) {
 	return f, conn.SetReadDeadline(time.Now().Add(p.every))
 }
 
-// read returns the next frame. Its payload is valid until the next call. It returns io.EOF if the stream ended between two frames, and errEndOfStream if the sender announced the end.
+// read returns the next frame. Its payload is valid until the next call. It returns io.EOF if the
+// stream ended between two frames, and errEndOfStream if the sender announced the end.
 func (f *frameReader) read() (uint16, []byte, error) {
 	if f.consumed > 0 {
 		if _, err := f.buf.Discard(f.consumed); err != nil {
@@ -147,7 +152,8 @@ func (f *frameReader) payload(h header) ([]byte, error) {
 	return f.readLarge(int(h.size))
 }
 
-// more reports whether the whole next frame has arrived, so that read would not wait. The last payload stays good.
+// more reports whether the whole next frame has arrived, so that read would not wait. The last
+// payload stays good.
 func (f *frameReader) more() bool {
 	rest := f.buf.Buffered() - f.consumed
 	if rest == 0 && f.below != nil {
@@ -164,7 +170,8 @@ func (f *frameReader) more() bool {
 	return err == nil && uint64(rest-headerSize) >= h.size
 }
 
-// readLarge reads a payload that does not fit the buffer. It allocates at most twice the bytes that have arrived.
+// readLarge reads a payload that does not fit the buffer. It allocates at most twice the bytes that
+// have arrived.
 func (f *frameReader) readLarge(size int) ([]byte, error) {
 	b := f.large[:0]
 	for len(b) < size {
@@ -192,7 +199,8 @@ func unexpectedEOF(err error) error {
 	return err
 }
 
-// decode decodes a payload. The result does not alias payload. dragonboat's generated decoders may panic; here that is an error.
+// decode decodes a payload. The result does not alias payload. dragonboat's generated decoders may
+// panic; here that is an error.
 func decode(into pb.Unmarshaler, payload []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

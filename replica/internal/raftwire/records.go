@@ -13,8 +13,8 @@ const (
 	recordsBuffer = 64 << 10
 )
 
-// tlsRecordReader reads ahead of TLS, and passes on at most one record at a time. So if the next record has arrived, it begins where buf does. TLS itself
-// does not say whether more has arrived.
+// tlsRecordReader reads ahead of TLS, and passes on at most one record at a time. So if the next
+// record has arrived, it begins where buf does. TLS itself does not say whether more has arrived.
 type tlsRecordReader struct {
 	net.Conn
 	buf  *bufio.Reader

@@ -18,7 +18,8 @@ const (
 	refusalTTL         = 5 * time.Minute // after the last attempt; a member tries again every few seconds
 )
 
-// Refusal is a host with which a TLS handshake at Raft's port failed: one side did not accept the other's certificate, or there was none.
+// Refusal is a host with which a TLS handshake at Raft's port failed: one side did not accept the
+// other's certificate, or there was none.
 type Refusal struct {
 	Host   string
 	Reason string
@@ -29,7 +30,8 @@ type Refusal struct {
 // refusedError is the reason of a Refusal.
 type refusedError struct{ error }
 
-// handshakeError distinguishes a refused certificate from a broken connection, and from one that does not speak TLS.
+// handshakeError distinguishes a refused certificate from a broken connection, and from one that
+// does not speak TLS.
 func handshakeError(err error) error {
 	whole := fmt.Errorf("raftwire: handshake: %w", err)
 	var other tls.RecordHeaderError
@@ -39,8 +41,8 @@ func handshakeError(err error) error {
 	return refusedError{whole}
 }
 
-// refusals keeps the log from naming a host at each of its attempts, and lists the hosts whose certificates were refused. The zero value is
-// ready; any goroutine may use it.
+// refusals keeps the log from naming a host at each of its attempts, and lists the hosts whose
+// certificates were refused. The zero value is ready; any goroutine may use it.
 type refusals struct {
 	mu       sync.Mutex
 	loggedAt map[string]time.Time // by host and error
@@ -102,5 +104,6 @@ func hostOf(address string) string {
 	return host
 }
 
-// Refusals lists the hosts whose certificates were refused lately, in order. The owner of the transport logs them.
+// Refusals lists the hosts whose certificates were refused lately, in order. The owner of the
+// transport logs them.
 func (t *Transport) Refusals() []Refusal { return t.refused.list(t.clock()) }

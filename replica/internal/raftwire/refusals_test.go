@@ -37,7 +37,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestRefusalsEnd: a host is listed once, until its certificate is accepted or it has not tried for long.
+// TestRefusalsEnd: a host is listed once, until its certificate is accepted or it has not tried for
+// long.
 func TestRefusalsEnd(t *testing.T) {
 	var r refusals
 	now := time.Unix(0, 0)
@@ -52,8 +53,12 @@ func TestRefusalsEnd(t *testing.T) {
 		do   func()
 		want []string
 	}{
-		{"two hosts", func() { r.refuse("10.0.0.2:1", errors.New("no"), now); r.refuse("[::1]:1", errors.New("old"), now) }, []string{"10.0.0.2 no", "::1 old"}},
-		{"another attempt", func() { now = now.Add(refusalTTL); r.refuse("10.0.0.2:2", errors.New("never"), now) }, []string{"10.0.0.2 never", "::1 old"}},
+		{"two hosts", func() { r.refuse("10.0.0.2:1", errors.New("no"), now); r.refuse("[::1]:1", errors.New("old"), now) }, []string{
+			"10.0.0.2 no", "::1 old",
+		}},
+		{"another attempt", func() { now = now.Add(refusalTTL); r.refuse("10.0.0.2:2", errors.New("never"), now) }, []string{
+			"10.0.0.2 never", "::1 old",
+		}},
 		{"silence", func() { now = now.Add(1) }, []string{"10.0.0.2 never"}},
 		{"a good certificate", func() { r.accept("10.0.0.2:3") }, nil},
 		{"too many", func() {

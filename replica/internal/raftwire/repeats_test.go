@@ -6,7 +6,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// TestRepeats: only a heartbeat of the same leader, in the same term and to the same member, makes the one before it needless.
+// TestRepeats: only a heartbeat of the same leader, in the same term and to the same member, makes
+// the one before it needless.
 func TestRepeats(t *testing.T) {
 	beat := pb.Message{Type: pb.Heartbeat, Term: 3, From: 1, To: 2, ShardID: 1, Commit: 5}
 	for _, c := range []struct {

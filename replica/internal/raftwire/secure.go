@@ -9,7 +9,8 @@ import (
 
 const handshakeMax = 5 * time.Second
 
-// coalescingConn puts the records of one message, 16 KiB each, into one write. TLS would write each by itself.
+// coalescingConn puts the records of one message, 16 KiB each, into one write. TLS would write each
+// by itself.
 type coalescingConn struct {
 	net.Conn
 	buffering bool // collect writes instead of passing them on
@@ -59,7 +60,8 @@ func clientHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (ne
 	return s, handshake(ctx, s.Conn)
 }
 
-// serverHandshake is clientHandshake for the server's side. That side writes nothing but an end marker.
+// serverHandshake is clientHandshake for the server's side. That side writes nothing but an end
+// marker.
 func serverHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
 	s := tls.Server(newTLSRecordReader(conn), config)
 	return s, handshake(ctx, s)

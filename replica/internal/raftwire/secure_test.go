@@ -13,7 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/certs"
 )
 
-// member returns a node at an IP address, with a certificate signed by one authority, that trusts another.
+// member returns a node at an IP address, with a certificate signed by one authority, that trusts
+// another.
 func member(t *testing.T, by *certs.Authority, ip string, trusts *certs.Authority) config.NodeHostConfig {
 	t.Helper()
 	id, c := by.Issue(t, ip), plain()
@@ -46,7 +47,8 @@ func TestEncrypted(t *testing.T) {
 	}
 }
 
-// TestStrangersAreRefused: their messages do not arrive. The node that refused them lists those with certificates, and logs the others.
+// TestStrangersAreRefused: their messages do not arrive. The node that refused them lists those
+// with certificates, and logs the others.
 func TestStrangersAreRefused(t *testing.T) {
 	ca, other := certs.NewAuthority(t), certs.NewAuthority(t)
 	for _, c := range []struct {
@@ -86,7 +88,8 @@ func TestStrangersAreRefused(t *testing.T) {
 	}
 }
 
-// TestCertificatesAreReloaded replaces all files of two running nodes. A faulty file is logged, and the previous one stays in use.
+// TestCertificatesAreReloaded replaces all files of two running nodes. A faulty file is logged, and
+// the previous one stays in use.
 func TestCertificatesAreReloaded(t *testing.T) {
 	ca, next := certs.NewAuthority(t), certs.NewAuthority(t)
 	var ids []*certs.Identity

@@ -39,8 +39,9 @@ type snapshotConn struct {
 
 var _ raftio.ISnapshotConnection = (*snapshotConn)(nil)
 
-// SendChunk returns when the kernel has the chunk, or with the last one when the other side has them all. Then dragonboat's leader assumes that the
-// member has the snapshot. If the member soon says that it does not, the leader sends another one.
+// SendChunk returns when the kernel has the chunk, or with the last one when the other side has
+// them all. Then dragonboat's leader assumes that the member has the snapshot. If the member soon
+// says that it does not, the leader sends another one.
 func (c *snapshotConn) SendChunk(chunk pb.Chunk) error {
 	err := c.send(methodChunk, &chunk, chunk.Size())
 	if err == nil && chunk.IsLastChunk() {
@@ -82,7 +83,8 @@ func (o *outgoing) send(method uint16, m pb.Marshaler, size int) error {
 	return o.write(frame)
 }
 
-// frame encodes m, which takes at most size bytes, after its header. The result is valid until the next call.
+// frame encodes m, which takes at most size bytes, after its header. The result is valid until the
+// next call.
 func (o *outgoing) frame(method uint16, m pb.Marshaler, size int) ([]byte, error) {
 	if cap(o.buf) < headerSize+size {
 		o.buf = make([]byte, headerSize+size)

@@ -33,7 +33,8 @@ func New(log *slog.Logger) *Transport {
 	return t
 }
 
-// Limit lowers the number of connections that are accepted at once. It must be called before Start; 0 changes nothing.
+// Limit lowers the number of connections that are accepted at once. It must be called before Start;
+// 0 changes nothing.
 func (t *Transport) Limit(connections int) {
 	if connections > 0 {
 		t.limit = min(t.limit, connections)
@@ -49,7 +50,8 @@ func (t *Transport) Create(c config.NodeHostConfig, deliver raftio.MessageHandle
 // Validate reports whether one can listen on an address, host:port, and connect to it.
 func (t *Transport) Validate(address string) bool { return ValidAddress(address) }
 
-// Transport is the transport of one node. Any goroutine may call its methods, except Start and Close.
+// Transport is the transport of one node. Any goroutine may call its methods, except Start and
+// Close.
 type Transport struct {
 	log     *slog.Logger
 	config  config.NodeHostConfig
@@ -191,7 +193,8 @@ func (t *Transport) remove(conn net.Conn) {
 	delete(t.conns, conn)
 }
 
-// isNoteworthy distinguishes errors that the operator should know about from those that a dying node causes.
+// isNoteworthy distinguishes errors that the operator should know about from those that a dying
+// node causes.
 func isNoteworthy(err error) bool {
 	var network *net.OpError
 	if errors.As(err, &network) {
@@ -241,7 +244,8 @@ func (t *Transport) Bytes() (in, out int64) { return t.in.Load(), t.out.Load() }
 // Received returns the number of messages received.
 func (t *Transport) Received() int64 { return t.received.Load() }
 
-// pauseFilter drops the redundant heartbeats that a paused member reads when it resumes, and the redundant responses that it sends, on one connection.
+// pauseFilter drops the redundant heartbeats that a paused member reads when it resumes, and the
+// redundant responses that it sends, on one connection.
 type pauseFilter struct {
 	responses  responseFilter
 	heartbeats heartbeatFilter
@@ -271,7 +275,8 @@ func (t *Transport) receive(method uint16, payload []byte, filters *pauseFilter)
 	return t.onChunk(chunk), nil // dragonboat logs the reason
 }
 
-// GetConnection connects to a node for messages. The connection ends with ctx, or when it is closed.
+// GetConnection connects to a node for messages. The connection ends with ctx, or when it is
+// closed.
 func (t *Transport) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
 	o, err := t.connect(ctx, target)
 	if err != nil {
@@ -314,8 +319,8 @@ func (t *Transport) connect(ctx context.Context, target string) (outgoing, error
 	return o, nil
 }
 
-// serverTLS reads the files for each connection, as clientTLS does, so that certificates can be replaced without a restart. If they cannot be read,
-// the last good ones are used.
+// serverTLS reads the files for each connection, as clientTLS does, so that certificates can be
+// replaced without a restart. If they cannot be read, the last good ones are used.
 func (t *Transport) serverTLS() *tls.Config {
 	last := t.tls.Load()
 	if last == nil {
@@ -330,7 +335,8 @@ func (t *Transport) serverTLS() *tls.Config {
 	return secure
 }
 
-// clientTLS returns nil if connections are not encrypted. dragonboat refuses IPv6 addresses, so it does not get the address.
+// clientTLS returns nil if connections are not encrypted. dragonboat refuses IPv6 addresses, so it
+// does not get the address.
 func (t *Transport) clientTLS(target string) (*tls.Config, error) {
 	host, _, err := net.SplitHostPort(target)
 	if err != nil {
@@ -346,7 +352,8 @@ func (t *Transport) clientTLS(target string) (*tls.Config, error) {
 	return fullRecords(config), nil
 }
 
-// tune makes a connection notice a dead peer, send small messages at once, and drop unsent bytes when it is closed.
+// tune makes a connection notice a dead peer, send small messages at once, and drop unsent bytes
+// when it is closed.
 func tune(conn net.Conn) error {
 	c, ok := conn.(*net.TCPConn)
 	if !ok {

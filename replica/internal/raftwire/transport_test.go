@@ -126,7 +126,8 @@ func TestDecodedMessagesAreTheirOwn(t *testing.T) {
 	}
 }
 
-// TestBadBytes: the connection is closed, and the log says why. Nothing is delivered, and other connections go on.
+// TestBadBytes: the connection is closed, and the log says why. Nothing is delivered, and other
+// connections go on.
 func TestBadBytes(t *testing.T) {
 	b := open(t, plain())
 	batch := batchOf(10)
@@ -192,7 +193,8 @@ func TestSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range count {
-		chunk := pb.Chunk{ShardID: 1, ReplicaID: 2, From: 1, ChunkId: uint64(i), ChunkCount: count, Data: bytes.Repeat([]byte{byte(i)}, 2<<20)}
+		chunk := pb.Chunk{ShardID: 1, ReplicaID: 2, From: 1, ChunkId: uint64(i), ChunkCount: count,
+			Data: bytes.Repeat([]byte{byte(i)}, 2<<20)}
 		if err := c.SendChunk(chunk); err != nil {
 			t.Fatalf("SendChunk: %v", err)
 		}
@@ -230,7 +232,8 @@ func TestRefusedChunk(t *testing.T) {
 	}
 }
 
-// TestPeerStartsAgain: the connection to a node that went away breaks, and a new one to the same address works.
+// TestPeerStartsAgain: the connection to a node that went away breaks, and a new one to the same
+// address works.
 func TestPeerStartsAgain(t *testing.T) {
 	a, b := open(t, plain()), open(t, plain())
 	c := connect(t, a, b)
@@ -258,7 +261,8 @@ func TestPeerStartsAgain(t *testing.T) {
 	again.next(t)
 }
 
-// TestConnectionsEndWithTheirContext: dragonboat cancels the context when it closes, even while a send waits for a peer that does not read.
+// TestConnectionsEndWithTheirContext: dragonboat cancels the context when it closes, even while a
+// send waits for a peer that does not read.
 func TestConnectionsEndWithTheirContext(t *testing.T) {
 	deaf, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -291,7 +295,8 @@ func TestConnectionsEndWithTheirContext(t *testing.T) {
 	c.Close()
 }
 
-// TestLastChunkEndsWithItsContext: a node that closes does not wait until another one has written a snapshot.
+// TestLastChunkEndsWithItsContext: a node that closes does not wait until another one has written a
+// snapshot.
 func TestLastChunkEndsWithItsContext(t *testing.T) {
 	slow, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -42,7 +42,8 @@ type Change struct {
 	needsLookup bool   // Before is not known yet
 }
 
-// historyReader replays the rows of HISTORY for a key, oldest first, to find the previous value of each change:
+// historyReader replays the rows of HISTORY for a key, oldest first, to find the previous value of
+// each change:
 //
 //	create hash, put a 1, put b 1 | put a 2 | remove b
 //	created, a hash of 2 fields   | a 1 -> 2 | b 1 -> removed
@@ -54,8 +55,8 @@ type historyReader struct {
 	list      []Write             // oldest first
 }
 
-// readHistory reads rows of HISTORY, newest first. now is the type that the key has after the newest row. Among rows up to the compacted revision,
-// those of some elements may be missing.
+// readHistory reads rows of HISTORY, newest first. now is the type that the key has after the
+// newest row. Among rows up to the compacted revision, those of some elements may be missing.
 func readHistory(rows []client.Reply, now string, compacted uint64) *historyReader {
 	h := &historyReader{values: map[string]*Excerpt{}, compacted: compacted}
 	for i, r := range slices.Backward(rows) {
@@ -89,7 +90,8 @@ func (w *Write) readOrigin(row []client.Reply) {
 	}
 }
 
-// serverClientPrefix begins the client name of changes that no client requested, such as expiry. All members make them, whichever member proposes them.
+// serverClientPrefix begins the client name of changes that no client requested, such as expiry.
+// All members make them, whichever member proposes them.
 const serverClientPrefix = "server: "
 
 func (h *historyReader) add(w *Write, kind string, payload client.Reply) {
@@ -128,7 +130,8 @@ func (h *historyReader) add(w *Write, kind string, payload client.Reply) {
 	w.Changes = append(w.Changes, c)
 }
 
-// put reads an element: field and value, member and score, ID and fields, or just a member or an item.
+// put reads an element: field and value, member and score, ID and fields, or just a member or an
+// item.
 func (h *historyReader) put(c *Change, payload client.Reply) {
 	if len(payload.List) < 2 {
 		if h.keyType == "list" {
@@ -153,13 +156,15 @@ func (h *historyReader) put(c *Change, payload client.Reply) {
 	h.values[c.name] = c.After
 }
 
-// before returns the previous value of an element. needsLookup is true if it must be read from an old version.
+// before returns the previous value of an element. needsLookup is true if it must be read from an
+// old version.
 func (h *historyReader) before(name string) (was *Excerpt, needsLookup bool) {
 	was, known := h.values[name]
 	return was, !known && !h.complete
 }
 
-// writes returns the writes newest first. If older rows follow, the oldest write may lack some of its changes. Then it is left to the next page.
+// writes returns the writes newest first. If older rows follow, the oldest write may lack some of
+// its changes. Then it is left to the next page.
 func (h *historyReader) writes(more bool) []Write {
 	list := h.list
 	if more && len(list) > 1 {
@@ -176,7 +181,8 @@ func (h *historyReader) writes(more bool) []Write {
 	return list
 }
 
-// lookUpPrevious reads from old versions the previous values that this page of history does not contain.
+// lookUpPrevious reads from old versions the previous values that this page of history does not
+// contain.
 func (a *querier) lookUpPrevious(key string, list []Write, compacted uint64) {
 	lookups := 0
 	for i := range list {
@@ -197,7 +203,8 @@ func (a *querier) lookUpPrevious(key string, list []Write, compacted uint64) {
 	}
 }
 
-// valueAt returns the value of an element at a revision, or that of a string if element is "". It returns nil if there was none.
+// valueAt returns the value of an element at a revision, or that of a string if element is "". It
+// returns nil if there was none.
 func (a *querier) valueAt(key string, at uint64, element string) (*Excerpt, error) {
 	t, err := a.doAt(at, "TYPE", key)
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package console is the web console that a node serves. It shows whether the group works, what happened to a key, and which commands are slow. It is read-only.
+// Package console is the web console that a node serves. It shows whether the group works, what
+// happened to a key, and which commands are slow. It is read-only.
 package console
 
 import (
@@ -24,16 +25,19 @@ const Path = "/console/"
 const (
 	requestBytesMax  = 1 << 20 // a request may contain a long key name
 	responseBytesMax = 1 << 20
-	concurrentMax    = 4                // requests that a node handles at a time
-	waitingMax       = 8                // further requests that may wait; more are refused, since the port has few connections and probes need them
-	requestTimeout   = 10 * time.Second // including the time spent waiting
-	commandTimeout   = 5 * time.Second
+	concurrentMax    = 4 // requests that a node handles at a time
+	// further requests that may wait; more are refused, since the port has few connections and
+	// probes need them
+	waitingMax     = 8
+	requestTimeout = 10 * time.Second // including the time spent waiting
+	commandTimeout = 5 * time.Second
 )
 
 // Node is the server, as the console sees it. Any goroutine may call its methods.
 type Node interface {
 	Name() string // for display
-	// State returns "" if clients are served. Otherwise it returns Loading, Waiting, or the error that clients get without a quorum.
+	// State returns "" if clients are served. Otherwise it returns Loading, Waiting, or the error
+	// that clients get without a quorum.
 	State(ctx context.Context) string
 	// Dial opens an in-process connection to this node, with all permissions.
 	Dial() (*client.Conn, error)
@@ -47,17 +51,20 @@ type Node interface {
 	RevisionAt(second int64) uint64
 	Journal() []Line // newest first
 
-	// PasswordFingerprint returns a text that changes whenever the user's passwords do; "" if the user needs none.
+	// PasswordFingerprint returns a text that changes whenever the user's passwords do; "" if the
+	// user needs none.
 	PasswordFingerprint(user string) string
 	// CheckPassword reports whether AUTH would accept a password.
 	CheckPassword(user, password string) bool
-	// MayRun reports whether a user may run a command, named as in ACL rules, that reads these keys. It adds nothing to ACL LOG.
+	// MayRun reports whether a user may run a command, named as in ACL rules, that reads these
+	// keys. It adds nothing to ACL LOG.
 	MayRun(user, command string, keys ...string) bool
 	// ReportWrongPassword is called with the address of each failed login.
 	ReportWrongPassword(from string)
 	// Trusts reports whether a client at that address is served without a password.
 	Trusts(from string) bool
-	// Hosts returns the names and addresses of this node, other than those of the loopback interface.
+	// Hosts returns the names and addresses of this node, other than those of the loopback
+	// interface.
 	Hosts() []string
 }
 
@@ -89,11 +96,14 @@ func New(node Node, log *slog.Logger) *Console {
 	if err != nil {
 		panic(err) // the folder is part of the program
 	}
-	return &Console{node: node, log: log, files: http.StripPrefix(Path, http.FileServerFS(files)), semaphore: make(chan struct{}, concurrentMax), groupCache: map[time.Duration]*Group{}}
+	return &Console{node: node, log: log, files: http.StripPrefix(Path, http.FileServerFS(files)),
+		semaphore: make(chan struct{}, concurrentMax), groupCache: map[time.Duration]*Group{}}
 }
 
-// contentSecurityPolicy forbids everything that the page does not need. Names and values are untrusted, so no text may become markup or code.
-const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+// contentSecurityPolicy forbids everything that the page does not need. Names and values are
+// untrusted, so no text may become markup or code.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; form-action 'self'; " +
+	"base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
@@ -233,7 +243,8 @@ func (c *Console) send(w http.ResponseWriter, status int, e envelope) {
 	}
 }
 
-// acquire waits until the session has no other request in progress, and the node has fewer than concurrentMax.
+// acquire waits until the session has no other request in progress, and the node has fewer than
+// concurrentMax.
 func (c *Console) acquire(ctx context.Context, s *session) bool {
 	defer c.waiting.Add(-1)
 	if c.waiting.Add(1) > waitingMax {

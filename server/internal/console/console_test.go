@@ -57,13 +57,16 @@ func TestGuards(t *testing.T) {
 			t.Errorf("%s: the policy is %q", name, csp)
 		}
 	}
-	if r := request(c, "POST", Path+"keys", `{"key":"`+strings.Repeat("x", requestBytesMax)+`"}`, nil); r.StatusCode != http.StatusRequestEntityTooLarge {
+	if r := request(c, "POST", Path+"keys", `{"key":"`+strings.Repeat("x", requestBytesMax)+`"}`,
+		nil); r.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("a question of a megabyte: %d", r.StatusCode)
 	}
 }
 
 func TestLogin(t *testing.T) {
-	n := &fakeNode{password: "secret", replies: map[string]string{"DBSIZE": ":0\r\n", "SCAN 0 MATCH * COUNT 1000": wire([]any{"0", []any{}})}}
+	n := &fakeNode{password: "secret", replies: map[string]string{
+		"DBSIZE": ":0\r\n", "SCAN 0 MATCH * COUNT 1000": wire([]any{"0", []any{}}),
+	}}
 	c := newConsole(t, n)
 	var cookie *http.Cookie
 	keys := func() int {
@@ -172,8 +175,11 @@ func TestConcurrencyLimits(t *testing.T) {
 func TestAllowedCommands(t *testing.T) {
 	for command, want := range map[string]bool{
 		"GETRANGE k 0 9": true, "at 5 hscan k 0": true, "AT 5 AT 4 SET k v": false, "RAFT MEMBERS": true, "raft alarm list": true,
-		"RAFT ALARM DISARM": false, "RAFT REMOVE x": false, "RAFT": false, "CONFIG SET quota-bytes 1": false, "CONFIG GET requirepass": false,
-		"SET k v": false, "KEYS *": false, "MONITOR": false, "HGETALL k": false, "SMEMBERS k": false, "SORT k": false, "AT 5": false, "": false,
+		"RAFT ALARM DISARM": false, "RAFT REMOVE x": false, "RAFT": false, "CONFIG SET quota-bytes 1": false,
+		"CONFIG GET requirepass": false,
+		"SET k v":                false, "KEYS *": false, "MONITOR": false, "HGETALL k": false, "SMEMBERS k": false, "SORT k": false,
+		"AT 5":       false,
+		"":           false,
 		"AT 5 DEL k": false, "CLIENT KILL x": false, "CLIENT NO-TOUCH ON": true,
 	} {
 		if got := isAllowed(strings.Fields(command)); got != want {

@@ -35,7 +35,8 @@ func formatRoughDuration(d time.Duration) string {
 	return fmt.Sprintf("%d s", d/time.Second)
 }
 
-// formatLatency formats a duration in milliseconds, with more decimals the shorter it is. From one second on it uses seconds.
+// formatLatency formats a duration in milliseconds, with more decimals the shorter it is. From one
+// second on it uses seconds.
 func formatLatency(d time.Duration) string {
 	if d >= time.Second {
 		return strconv.FormatFloat(d.Round(100*time.Millisecond).Seconds(), 'f', -1, 64) + " s"
@@ -78,7 +79,8 @@ func groupDigits(digits string) string {
 	return b.String()
 }
 
-// printable escapes invisible characters in a name, and the backtick, which marks code in the page's sentences.
+// printable escapes invisible characters in a name, and the backtick, which marks code in the
+// page's sentences.
 func printable(text string) string {
 	hidden := func(r rune) bool { return !unicode.IsPrint(r) || r == '`' }
 	if strings.IndexFunc(text, hidden) < 0 {

@@ -40,7 +40,8 @@ type Group struct {
 	hasQuorum      bool // this node can answer a linearizable read
 }
 
-// Member is a row of the table, and its lines in the charts. Texts are empty where nothing is known.
+// Member is a row of the table, and its lines in the charts. Texts are empty where nothing is
+// known.
 type Member struct {
 	Name        string `json:"name"`
 	Responding  bool   `json:"works"`
@@ -74,7 +75,8 @@ type Alarm struct {
 	Reason string `json:"reason"`
 }
 
-// LoadHistory has the samples that a node recorded at equal intervals, oldest first. A negative number is a missing sample.
+// LoadHistory has the samples that a node recorded at equal intervals, oldest first. A negative
+// number is a missing sample.
 type LoadHistory struct {
 	Now      int64   `json:"now"`  // of the newest, in milliseconds since 1970
 	Step     int64   `json:"step"` // in milliseconds
@@ -163,7 +165,8 @@ func (c *Console) queryGroup(ctx context.Context, g *Group, span time.Duration) 
 
 func newMember(f map[string]string, own string) Member {
 	m := Member{Name: printable(cmp.Or(f["name"], f["client"], f["node"])), Role: f["role"], Address: f["client"],
-		id: f["node"], self: f["node"] == own, reachable: f["heard-ms"] != "-1", unreachableFor: time.Duration(client.Number(f["silent-ms"])) * time.Millisecond}
+		id: f["node"], self: f["node"] == own, reachable: f["heard-ms"] != "-1",
+		unreachableFor: time.Duration(client.Number(f["silent-ms"])) * time.Millisecond}
 	if f["leader"] == "1" {
 		m.Role = "leader"
 	}
@@ -190,7 +193,8 @@ func (c *Console) queryMembers(ctx context.Context, own *querier, g *Group, span
 	for i := range g.Members {
 		m := &g.Members[i]
 		if !m.reachable {
-			m.State, m.LastContact, m.Lag, m.Sync = "not heard for "+formatDuration(m.unreachableFor), g.queriedAt.Add(-m.unreachableFor).UnixMilli(), formatDuration(m.unreachableFor), ""
+			m.State, m.LastContact, m.Lag, m.Sync = "not heard for "+formatDuration(m.unreachableFor),
+				g.queriedAt.Add(-m.unreachableFor).UnixMilli(), formatDuration(m.unreachableFor), ""
 			continue
 		}
 		wg.Go(func() {
@@ -213,13 +217,15 @@ func (c *Console) queryMember(ctx context.Context, own *querier, m *Member, g *G
 		defer other.close()
 		a = other
 	}
-	info, err := a.do("INFO", "server", "clients", "memory", "replication", "revisions") // all sections would take several times as long, on the loop of that member's clients
+	// all sections would take several times as long, on the loop of that member's clients
+	info, err := a.do("INFO", "server", "clients", "memory", "replication", "revisions")
 	if err != nil {
 		return err
 	}
 	f := client.InfoFields(info.Text)
 	m.Version, m.Uptime = f["redoubt_version"], formatRoughDuration(time.Duration(client.Number(f["uptime_in_seconds"]))*time.Second)
-	m.Clients, m.Memory, m.Disk = groupDigits(f["connected_clients"]), formatSize(client.Number(f["used_memory"])), formatSize(client.Number(f["disk_bytes"]))
+	m.Clients, m.Memory, m.Disk = groupDigits(f["connected_clients"]), formatSize(client.Number(f["used_memory"])),
+		formatSize(client.Number(f["disk_bytes"]))
 	if free, ok := f["disk_free_bytes"]; ok {
 		m.Free = formatSize(client.Number(free))
 	}
@@ -262,7 +268,8 @@ func parseLoadHistory(r client.Reply) *LoadHistory {
 	return f
 }
 
-// computeLag sets the lag of each member: the age of the first revision that it lacks. The number of revisions would say little, since even a healthy member lacks hundreds between two reports.
+// computeLag sets the lag of each member: the age of the first revision that it lacks. The number
+// of revisions would say little, since even a healthy member lacks hundreds between two reports.
 func (c *Console) computeLag(g *Group) {
 	var newest uint64
 	for _, m := range g.Members {

@@ -9,7 +9,8 @@ import (
 
 func TestSummary(t *testing.T) {
 	member := func(name, role string, responded bool) Member {
-		return Member{Name: name, Role: role, Address: name + ":6379", reachable: responded, unreachableFor: 621 * time.Second, self: name == "a"}
+		return Member{Name: name, Role: role, Address: name + ":6379", reachable: responded, unreachableFor: 621 * time.Second,
+			self: name == "a"}
 	}
 	a, b, c := member("a", "leader", true), member("b", "voter", true), member("c", "voter", true)
 	lostB, lostC, learner := member("b", "voter", false), member("c", "voter", false), member("l", "learner", false)
@@ -19,13 +20,16 @@ func TestSummary(t *testing.T) {
 		without     bool // a quorum, as the node found out
 		state, says string
 	}{
-		"all":             {[]Member{a, b, c}, "", false, "ok", "All is well. Reads and writes work. 3 of 3 voters answer; 2 are needed."},
-		"one node":        {[]Member{a}, "", false, "ok", "All is well. The group is one node"},
-		"one lost":        {[]Member{a, b, lostC}, "LOST", false, "warn", "Reads and writes work. Losing one more node would stop both. c has not been heard since 00:00:00, 10 min 21 s ago. 2 of 3 voters answer; 2 are needed."},
-		"a lost learner":  {[]Member{a, b, c, learner}, "LOST", false, "warn", "Reads and writes work. l has not been heard"},
-		"two lost":        {[]Member{a, lostB, lostC}, "LOST", true, "bad", "Writes and reads fail: there is no quorum. 1 of 3 voters answers; 2 are needed. Keys can be looked at, as a last knew them."},
-		"no leader":       {[]Member{a, b, c}, "", true, "bad", "Writes and reads wait"},
-		"a full disk":     {[]Member{a, b, lostC}, "FULLDISK", false, "bad", "b refuses writes that grow the data. FULLDISK, raised by b: why."},
+		"all":      {[]Member{a, b, c}, "", false, "ok", "All is well. Reads and writes work. 3 of 3 voters answer; 2 are needed."},
+		"one node": {[]Member{a}, "", false, "ok", "All is well. The group is one node"},
+		"one lost": {[]Member{a, b, lostC}, "LOST", false, "warn", "Reads and writes work. Losing one more node would stop both. " +
+			"c has not been heard since 00:00:00, 10 min 21 s ago. 2 of 3 voters answer; 2 are needed."},
+		"a lost learner": {[]Member{a, b, c, learner}, "LOST", false, "warn", "Reads and writes work. l has not been heard"},
+		"two lost": {[]Member{a, lostB, lostC}, "LOST", true, "bad", "Writes and reads fail: there is no quorum. 1 of 3 voters " +
+			"answers; 2 are needed. Keys can be looked at, as a last knew them."},
+		"no leader": {[]Member{a, b, c}, "", true, "bad", "Writes and reads wait"},
+		"a full disk": {[]Member{a, b, lostC}, "FULLDISK", false, "bad",
+			"b refuses writes that grow the data. FULLDISK, raised by b: why."},
 		"above the quota": {[]Member{a, b, c}, "NOSPACE", false, "bad", "Writes that grow the data are refused."},
 		"a slow link":     {[]Member{a, b, c}, "SLOWLINK", false, "warn", "Reads and writes work. SLOWLINK, b: why."},
 	} {
@@ -45,7 +49,9 @@ func TestSeverities(t *testing.T) {
 		"": "ok ok ok", "NOSPACE:a": "bad bad bad", "FULLDISK:a": "bad ok ok", "FULLDISK:a FULLDISK:b": "bad bad bad",
 		"NOMEMORY:b LOWDISK:c": "ok bad warn", "CORRUPT:c": "ok ok bad",
 	} {
-		g := &Group{hasQuorum: true, Members: []Member{{Name: "a", Responding: true}, {Name: "b", Responding: true}, {Name: "c", Responding: true}}}
+		g := &Group{hasQuorum: true, Members: []Member{
+			{Name: "a", Responding: true}, {Name: "b", Responding: true}, {Name: "c", Responding: true},
+		}}
 		for a := range strings.FieldsSeq(alarms) {
 			name, member, _ := strings.Cut(a, ":")
 			g.Alarms = append(g.Alarms, Alarm{Name: name, Member: member})
@@ -83,7 +89,8 @@ func TestJournal(t *testing.T) {
 		log.Info("last")
 	}
 	list := j.Newest()
-	if len(list) != 3 || list[0].Text != "last" || list[0].Count != journalMax || list[2].Attrs != "component=raft to=b" || list[2].Count != 3 {
+	if len(list) != 3 || list[0].Text != "last" || list[0].Count != journalMax || list[2].Attrs != "component=raft to=b" ||
+		list[2].Count != 3 {
 		t.Errorf("%+v", list)
 	}
 	for i := range 2 * journalMax {
@@ -96,9 +103,13 @@ func TestJournal(t *testing.T) {
 
 func TestFormat(t *testing.T) {
 	for got, want := range map[string]string{
-		formatDuration(59 * time.Second): "59 s", formatDuration(621 * time.Second): "10 min 21 s", formatDuration(49 * time.Hour): "2 d 1 h",
-		formatLatency(412 * time.Microsecond): "0.4 ms", formatLatency(122 * time.Millisecond): "122 ms", formatLatency(1530 * time.Millisecond): "1.5 s", formatLatency(time.Minute): "60 s", formatLatency(41 * time.Microsecond): "0.04 ms",
-		groupDigits("253669"): "253\u202f669", groupDigits("999"): "999", formatSize(92 << 20): "92 MB", formatSize(3): "3 bytes",
+		formatDuration(59 * time.Second): "59 s", formatDuration(621 * time.Second): "10 min 21 s",
+		formatDuration(49 * time.Hour):        "2 d 1 h",
+		formatLatency(412 * time.Microsecond): "0.4 ms", formatLatency(122 * time.Millisecond): "122 ms",
+		formatLatency(1530 * time.Millisecond): "1.5 s", formatLatency(time.Minute): "60 s",
+		formatLatency(41 * time.Microsecond): "0.04 ms",
+		groupDigits("253669"):                "253\u202f669", groupDigits("999"): "999", formatSize(92 << 20): "92 MB",
+		formatSize(3):        "3 bytes",
 		printable("a`b\x1b"): `a\u0060b\u001b`,
 	} {
 		if got != want {
@@ -112,8 +123,11 @@ func TestSlow(t *testing.T) {
 		return SlowCommand{Client: client, At: at, us: us, Took: formatLatency(time.Duration(us) * time.Microsecond), name: name}
 	}
 	s := &Slow{}
-	s.rank([]SlowCommand{entry("a", 100, 9e3, "GET"), entry("b", 90, 12e3, "SORT"), entry("b", 95, 515e3, "LRANGE"), entry("b", 96, 20e3, "SORT"), entry("a", 10, 1e6, "OLD")}, 50)
-	if s.Title != "547 ms of 556 ms in slow commands came from b" || s.Text != "`LRANGE` 515 ms in 1 call, `SORT` 32 ms in 2 calls. The longest took 515 ms, at 00:01:35." || s.Total != 5 || len(s.Dots) != 4 {
+	s.rank([]SlowCommand{entry("a", 100, 9e3, "GET"), entry("b", 90, 12e3, "SORT"), entry("b", 95, 515e3, "LRANGE"),
+		entry("b", 96, 20e3, "SORT"), entry("a", 10, 1e6, "OLD")}, 50)
+	if s.Title != "547 ms of 556 ms in slow commands came from b" ||
+		s.Text != "`LRANGE` 515 ms in 1 call, `SORT` 32 ms in 2 calls. The longest took 515 ms, at 00:01:35." || s.Total != 5 ||
+		len(s.Dots) != 4 {
 		t.Errorf("%s %s; %d in all, %d dots", s.Title, s.Text, s.Total, len(s.Dots))
 	}
 	s.rank([]SlowCommand{entry("often", 90, 11e3, "GET"), entry("often", 91, 11e3, "GET"), entry("once", 92, 3e6, "KEYS")}, 50)
@@ -121,10 +135,13 @@ func TestSlow(t *testing.T) {
 		t.Error(s.Title)
 	}
 	usage := map[string]*Usage{}
-	addUsage(usage, "cmdstat_get:calls=3,usec=300,usec_per_call=100.00,rejected_calls=1,failed_calls=1\r\nlatency_percentiles_usec_get:p50=4.0,p99=2500.5\r\ncmdstat_raft|hello:calls=9,usec=900\r\n")
-	addUsage(usage, "cmdstat_get:calls=1000,usec=100\r\ncmdstat_config|get:calls=1,usec=100\r\nlatency_percentiles_usec_get:p50=3.0,p99=9000\r\n")
+	addUsage(usage, "cmdstat_get:calls=3,usec=300,usec_per_call=100.00,rejected_calls=1,failed_calls=1\r\n"+
+		"latency_percentiles_usec_get:p50=4.0,p99=2500.5\r\ncmdstat_raft|hello:calls=9,usec=900\r\n")
+	addUsage(usage,
+		"cmdstat_get:calls=1000,usec=100\r\ncmdstat_config|get:calls=1,usec=100\r\nlatency_percentiles_usec_get:p50=3.0,p99=9000\r\n")
 	s.fillUsage(usage)
-	if len(s.Usage) != 2 || s.Usage[0].Command != "GET" || s.Usage[0].Share != 0.8 || s.Usage[0].Calls != "1\u202f003" || s.Usage[0].P99 != "9.00" || s.Usage[0].Failed != "2" || s.Usage[1].Command != "CONFIG GET" {
+	if len(s.Usage) != 2 || s.Usage[0].Command != "GET" || s.Usage[0].Share != 0.8 || s.Usage[0].Calls != "1\u202f003" ||
+		s.Usage[0].P99 != "9.00" || s.Usage[0].Failed != "2" || s.Usage[1].Command != "CONFIG GET" {
 		t.Errorf("%+v", s.Usage)
 	}
 }

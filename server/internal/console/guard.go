@@ -14,7 +14,9 @@ import (
 // bodyTimeout is the time that a request may take to arrive.
 const bodyTimeout = 5 * time.Second
 
-// checkOrigin returns why a request must be refused before any other processing, or "". Another web page may make a browser send requests to this node, either by DNS rebinding, which shows in the Host header, or across origins, which shows in Origin.
+// checkOrigin returns why a request must be refused before any other processing, or "". Another web
+// page may make a browser send requests to this node, either by DNS rebinding, which shows in the
+// Host header, or across origins, which shows in Origin.
 func (c *Console) checkOrigin(r *http.Request) string {
 	if !c.isOwnHost(r) {
 		return "this node is not called by that name: use its address, or set cluster-announce-ip"
@@ -38,7 +40,8 @@ func (c *Console) isOwnHost(r *http.Request) bool {
 	if ip != nil && ip.IsLoopback() {
 		return true
 	}
-	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && ip != nil && ip.Equal(net.ParseIP(hostOf(local.String()))) {
+	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && ip != nil &&
+		ip.Equal(net.ParseIP(hostOf(local.String()))) {
 		return true // the address at which the request has arrived
 	}
 	return slices.ContainsFunc(c.node.Hosts(), func(own string) bool { return host != "" && strings.EqualFold(host, own) })
@@ -54,7 +57,8 @@ func hostOf(address string) string {
 
 // readBody reads the body of a request, which must arrive within bodyTimeout.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil &&
+		!errors.Is(err, http.ErrNotSupported) {
 		return nil, err
 	}
 	return io.ReadAll(http.MaxBytesReader(w, r.Body, requestBytesMax))

@@ -25,7 +25,8 @@ type Line struct {
 	Last  int64  `json:"last"`
 }
 
-// Journal stores the newest lines of a log. A repeated line is stored once; otherwise the messages about a lost member would push out all others within minutes.
+// Journal stores the newest lines of a log. A repeated line is stored once; otherwise the messages
+// about a lost member would push out all others within minutes.
 type Journal struct {
 	mu    sync.Mutex
 	lines []Line // oldest first, by Last
@@ -77,7 +78,8 @@ func (h *journalHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Time.IsZero() {
 		at = time.Now().UnixMilli()
 	}
-	h.journal.add(Line{Level: r.Level.String(), Text: truncate(r.Message), Attrs: truncate(strings.TrimSpace(b.String())), Count: 1, First: at, Last: at})
+	h.journal.add(Line{Level: r.Level.String(), Text: truncate(r.Message), Attrs: truncate(strings.TrimSpace(b.String())), Count: 1,
+		First: at, Last: at})
 	return h.Handler.Handle(ctx, r)
 }
 

@@ -82,7 +82,9 @@ func (a *querier) describe(k *Key, name string) error {
 
 // size is in bytes for a string, else in elements.
 func (a *querier) size(at uint64, kind, name string) (int64, error) {
-	command := map[string]string{"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN"}[kind]
+	command := map[string]string{
+		"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN",
+	}[kind]
 	if command == "" {
 		return 0, nil
 	}
@@ -95,7 +97,9 @@ const (
 	historyBytesMax = 4 << 20 // their total size, estimated from the newest two
 )
 
-// history returns the newest changes before a revision, or the newest of all for 0. It first fetches two, to see how large they are: fifty versions of a 10 MB value would take half a gigabyte.
+// history returns the newest changes before a revision, or the newest of all for 0. It first
+// fetches two, to see how large they are: fifty versions of a 10 MB value would take half a
+// gigabyte.
 func (a *querier) history(name string, before uint64) (rows []client.Reply, more bool, err error) {
 	fetch := func(count int) (bool, error) {
 		args := []string{"HISTORY", name, "REV", "WHO", "COUNT", strconv.Itoa(count)}

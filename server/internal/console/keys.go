@@ -110,7 +110,8 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 	return answer, nil
 }
 
-// findExact finds the key with exactly that name. With deleted, it also finds a key that exists only in history.
+// findExact finds the key with exactly that name. With deleted, it also finds a key that exists
+// only in history.
 func (a *querier) findExact(at uint64, name string, deleted bool) (*KeyLine, error) {
 	t, err := a.doAt(at, "TYPE", name)
 	if err != nil {
@@ -175,7 +176,8 @@ func literalPrefix(find string) string {
 	return find
 }
 
-// groupByPrefix sorts names, and collapses many names with the same prefix into one line. The prefix ends at the first colon after beginning.
+// groupByPrefix sorts names, and collapses many names with the same prefix into one line. The
+// prefix ends at the first colon after beginning.
 func groupByPrefix(names []string, beginning string) []KeyLine {
 	slices.Sort(names)
 	names = slices.Compact(names) // SCAN may return a key twice

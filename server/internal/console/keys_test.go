@@ -43,7 +43,8 @@ func TestGroupByPrefix(t *testing.T) {
 	}
 }
 
-// rows reads lines of HISTORY, oldest first, and returns them newest first as the command does: "5 put field value".
+// rows reads lines of HISTORY, oldest first, and returns them newest first as the command does: "5
+// put field value".
 func rows(lines string) (list []client.Reply) {
 	text := func(s string) client.Reply { return client.Reply{Text: s} }
 	for line := range strings.SplitSeq(lines, "; ") {
@@ -61,7 +62,8 @@ func rows(lines string) (list []client.Reply) {
 	return list
 }
 
-// formatWrites formats changes as the page does: "5 a 1>2", with "?" for a value that needs a lookup.
+// formatWrites formats changes as the page does: "5 a 1>2", with "?" for a value that needs a
+// lookup.
 func formatWrites(list []Write) string {
 	var out []string
 	for _, w := range list {
@@ -116,19 +118,25 @@ func TestHistoryHasPreviousValues(t *testing.T) {
 	}
 }
 
-// TestCompactedElementsAreAskedFor: the row of the creation stays in the history when those of its elements are gone.
+// TestCompactedElementsAreAskedFor: the row of the creation stays in the history when those of its
+// elements are gone.
 func TestCompactedElementsAreAskedFor(t *testing.T) {
-	if got, want := formatWrites(readHistory(rows("1 create hash; 5 put a 5; 6 put a 6"), "hash", 4).writes(false)), "6 put a 5>6; 5 put a ?>5; 1 create"; got != want {
+	if got, want := formatWrites(readHistory(rows("1 create hash; 5 put a 5; 6 put a 6"), "hash", 4).writes(false)),
+		"6 put a 5>6; 5 put a ?>5; 1 create"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
 
 func TestKeyReadsOldVersions(t *testing.T) {
-	history := wire([]any{[]any{"9-0", "put", []any{"a", "3"}, 4, "deploy-bot", "ams-2", 500}, []any{"8-0", "put", []any{"b", "2"}, 3, nil, nil, nil}})
+	history := wire([]any{[]any{"9-0", "put", []any{"a", "3"}, 4, "deploy-bot", "ams-2", 500}, []any{
+		"8-0", "put", []any{"b", "2"}, 3, nil, nil, nil,
+	}})
 	n := &fakeNode{replies: map[string]string{
-		"DBSIZE": ":1\r\n", "TYPE h": "+hash\r\n", "HLEN h": ":2\r\n", "PTTL h": ":-1\r\n", "INFO revisions": wire("revision_compacted:7\r\n"),
-		"CONFIG GET history-max-age": wire([]any{"history-max-age", "600000"}), "HISTORY h REV WHO COUNT 2": history, "HISTORY h REV WHO COUNT 50": history,
-		"AT 8 TYPE h": "+hash\r\n", "AT 8 HGET h a": wire("1"),
+		"DBSIZE": ":1\r\n", "TYPE h": "+hash\r\n", "HLEN h": ":2\r\n", "PTTL h": ":-1\r\n",
+		"INFO revisions":             wire("revision_compacted:7\r\n"),
+		"CONFIG GET history-max-age": wire([]any{"history-max-age", "600000"}), "HISTORY h REV WHO COUNT 2": history,
+		"HISTORY h REV WHO COUNT 50": history,
+		"AT 8 TYPE h":                "+hash\r\n", "AT 8 HGET h a": wire("1"),
 	}}
 	got, err := userConsole{newConsole(t, n), defaultUser}.key(t.Context(), keyRequest{Key: "h"})
 	if err != nil {
@@ -138,7 +146,8 @@ func TestKeyReadsOldVersions(t *testing.T) {
 	if s := formatWrites(k.Writes); k.Retention != "10 min" || k.Size != 2 || len(k.Writes) != 2 {
 		t.Errorf("%+v, %s", k, s)
 	}
-	if w := k.Writes[0]; w.Changes[0].Before == nil || w.Changes[0].Before.Text != "1" || w.At != 500 || w.Client != "deploy-bot" || w.Node != "ams-2" {
+	if w := k.Writes[0]; w.Changes[0].Before == nil || w.Changes[0].Before.Text != "1" || w.At != 500 || w.Client != "deploy-bot" ||
+		w.Node != "ams-2" {
 		t.Errorf("revision 9: %+v", w)
 	}
 	if w := k.Writes[1]; w.Changes[0].BeforeCompacted || w.At != 0 || w.Client != "" {

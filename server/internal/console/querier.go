@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-// allowedCommands lists all commands that the console sends. None changes anything, and none walks over a whole database or collection without a limit.
+// allowedCommands lists all commands that the console sends. None changes anything, and none walks
+// over a whole database or collection without a limit.
 func allowedCommands() []string {
 	return []string{"CLIENT SETNAME", "CLIENT NO-TOUCH", "SELECT", "READONLY",
 		"RAFT MEMBERS", "RAFT INFO", "RAFT ALARM LIST", "RAFT FIGURES", "RAFT SHARD LIST", "INFO", "SLOWLOG GET",
@@ -40,7 +41,8 @@ type querier struct {
 	err  error // the connection's error; no command is sent after it
 }
 
-// connect opens a connection to this node. If stale is set, reads need no quorum, and return what this node has.
+// connect opens a connection to this node. If stale is set, reads need no quorum, and return what
+// this node has.
 func (c *Console) connect(ctx context.Context, db int, stale bool) (*querier, error) {
 	conn, err := c.node.Dial()
 	if err != nil {

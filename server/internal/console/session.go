@@ -37,12 +37,14 @@ type sessions struct {
 	attempts map[string]time.Time // the last wrong password, by host
 }
 
-// blockedByProtectedMode reports whether protected mode refuses a request. As on the client port, that applies to all users.
+// blockedByProtectedMode reports whether protected mode refuses a request. As on the client port,
+// that applies to all users.
 func (c *Console) blockedByProtectedMode(r *http.Request) bool {
 	return c.node.PasswordFingerprint(defaultUser) == "" && !c.node.Trusts(r.RemoteAddr)
 }
 
-// session finds the session of a request. A browser that has not logged in is the default user, if that needs no password.
+// session finds the session of a request. A browser that has not logged in is the default user, if
+// that needs no password.
 func (c *Console) session(r *http.Request) (*session, bool) {
 	now := time.Now()
 	if cookie, err := r.Cookie(cookieName(r)); err == nil {
@@ -105,7 +107,8 @@ func (l *sessions) prune(now time.Time) {
 	}
 }
 
-// allowAttempt allows one wrong password a second for each host. An attempt counts as wrong until forgive is called.
+// allowAttempt allows one wrong password a second for each host. An attempt counts as wrong until
+// forgive is called.
 func (l *sessions) allowAttempt(host string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,7 +122,8 @@ func (l *sessions) allowAttempt(host string, now time.Time) bool {
 	return true
 }
 
-const protectedModeMessage = "This node has no password, and protected mode lets nobody in from other machines. Set requirepass, or open the page on the node's own machine or through a tunnel."
+const protectedModeMessage = "This node has no password, and protected mode lets nobody in from other machines. Set requirepass, or " +
+	"open the page on the node's own machine or through a tunnel."
 
 func (l *sessions) clearAttempt(host string) {
 	l.mu.Lock()
@@ -151,7 +155,8 @@ func (c *Console) login(w http.ResponseWriter, r *http.Request, body []byte) {
 	c.sessions.clearAttempt(hostOf(r.RemoteAddr))
 	id := rand.Text()
 	c.sessions.open(id, user, password, time.Now())
-	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: id, Path: Path, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
+	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: id, Path: Path, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Secure: r.TLS != nil,
 		MaxAge: int(sessionAgeMax / time.Second)})
 	c.reply(w, http.StatusOK, true, "")
 }

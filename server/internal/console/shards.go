@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// queryShards returns a row for each shard of the cluster: ID, state, leader, slots, keys, bytes, and current activity. It returns none if the group is not a shard. The rest of the screen does not wait long for them.
+// queryShards returns a row for each shard of the cluster: ID, state, leader, slots, keys, bytes,
+// and current activity. It returns none if the group is not a shard. The rest of the screen does
+// not wait long for them.
 func (c *Console) queryShards(ctx context.Context) (rows [][]string) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
@@ -23,7 +25,8 @@ func (c *Console) queryShards(ctx context.Context) (rows [][]string) {
 				notes = append(notes, name+": "+f[name])
 			}
 		}
-		rows = append(rows, []string{f["shard"], f["state"], f["leader"], strings.ReplaceAll(f["slots"], ",", ", "), f["keys"], f["bytes"], printable(strings.Join(notes, "; "))})
+		rows = append(rows, []string{f["shard"], f["state"], f["leader"], strings.ReplaceAll(f["slots"], ",", ", "), f["keys"], f["bytes"],
+			printable(strings.Join(notes, "; "))})
 	}
 	return rows
 }

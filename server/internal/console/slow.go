@@ -181,7 +181,8 @@ func readSlow(r client.Reply) (e SlowCommand, ok bool) {
 		return e, false
 	}
 	args := r.List[3].List
-	e = SlowCommand{id: client.Number(r.List[0].Text), At: client.Number(r.List[1].Text), us: client.Number(r.List[2].Text), name: printable(strings.ToUpper(args[0].Text))}
+	e = SlowCommand{id: client.Number(r.List[0].Text), At: client.Number(r.List[1].Text), us: client.Number(r.List[2].Text),
+		name: printable(strings.ToUpper(args[0].Text))}
 	e.Took = formatLatency(time.Duration(e.us) * time.Microsecond)
 	e.Client = printable(cmp.Or(r.List[5].Text, hostOf(r.List[4].Text)))
 	for _, a := range args[:min(len(args), argsShown)] {
@@ -192,7 +193,8 @@ func readSlow(r client.Reply) (e SlowCommand, ok bool) {
 	return e, !strings.EqualFold(args[0].Text, memberCommand)
 }
 
-// rank sorts the entries, newest first, and writes the title, which names the client whose recent entries took the most time.
+// rank sorts the entries, newest first, and writes the title, which names the client whose recent
+// entries took the most time.
 func (s *Slow) rank(logs []SlowCommand, since int64) {
 	slices.SortFunc(logs, func(a, b SlowCommand) int {
 		return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.Node, b.Node), cmp.Compare(b.id, a.id))
@@ -219,15 +221,19 @@ func (s *Slow) rank(logs []SlowCommand, since int64) {
 	first := s.Clients[0]
 	clientEntries := slices.DeleteFunc(slices.Clone(logs[:recent]), func(e SlowCommand) bool { return e.Client != first.Name })
 	longest := slices.MaxFunc(clientEntries, func(a, b SlowCommand) int { return cmp.Compare(a.us, b.us) })
-	s.Title = fmt.Sprintf("%s of %s in slow commands came from %s", first.Took, formatLatency(time.Duration(total)*time.Microsecond), first.Name)
+	s.Title = fmt.Sprintf("%s of %s in slow commands came from %s", first.Took, formatLatency(time.Duration(total)*time.Microsecond),
+		first.Name)
 	var parts []string
 	for _, command := range sumByName(clientEntries, func(e SlowCommand) string { return e.name }) {
-		parts = append(parts, fmt.Sprintf("`%s` %s in %d %s", command.Name, command.Took, command.Count, pluralize(command.Count, "call", "calls")))
+		parts = append(parts, fmt.Sprintf("`%s` %s in %d %s",
+			command.Name, command.Took, command.Count, pluralize(command.Count, "call", "calls")))
 	}
-	s.Text = strings.Join(parts[:min(len(parts), 5)], ", ") + ". The longest took " + longest.Took + ", at " + time.Unix(longest.At, 0).UTC().Format(time.TimeOnly) + "."
+	s.Text = strings.Join(parts[:min(len(parts), 5)], ", ") + ". The longest took " + longest.Took + ", at " +
+		time.Unix(longest.At, 0).UTC().Format(time.TimeOnly) + "."
 }
 
-// sumByName adds up the entries that have the same name, and returns the sums with the longest first.
+// sumByName adds up the entries that have the same name, and returns the sums with the longest
+// first.
 func sumByName(entries []SlowCommand, name func(SlowCommand) string) []SlowClient {
 	sums := map[string]SlowClient{}
 	for _, e := range entries {
@@ -235,7 +241,9 @@ func sumByName(entries []SlowCommand, name func(SlowCommand) string) []SlowClien
 		us := sum.us + e.us
 		sums[name(e)] = SlowClient{Name: name(e), Count: sum.Count + 1, Took: formatLatency(time.Duration(us) * time.Microsecond), us: us}
 	}
-	return slices.SortedFunc(maps.Values(sums), func(a, b SlowClient) int { return cmp.Or(cmp.Compare(b.us, a.us), strings.Compare(a.Name, b.Name)) })
+	return slices.SortedFunc(maps.Values(sums), func(a, b SlowClient) int {
+		return cmp.Or(cmp.Compare(b.us, a.us), strings.Compare(a.Name, b.Name))
+	})
 }
 
 // addUsage reads lines such as

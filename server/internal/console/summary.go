@@ -24,7 +24,9 @@ type Help struct {
 // startupSummary returns the summary for a node that does not serve clients yet.
 func startupSummary(node, state string) Summary {
 	if state == Waiting {
-		return Summary{State: "wait", Title: node + " waits for the other members.", Text: "It serves when a majority of the voters runs. Start them."}
+		return Summary{
+			State: "wait", Title: node + " waits for the other members.", Text: "It serves when a majority of the voters runs. Start them.",
+		}
 	}
 	return Summary{State: "wait", Title: node + " is reading its data.", Text: "That takes about a second for every million keys."}
 }
@@ -45,7 +47,8 @@ func summarize(g *Group, works bool) Summary {
 		}
 	}
 	needed := voters/2 + 1
-	count := fmt.Sprintf("%d of %d voters %s; %d %s needed.", reachable, voters, pluralize(reachable, "answers", "answer"), needed, pluralize(needed, "is", "are"))
+	count := fmt.Sprintf("%d of %d voters %s; %d %s needed.", reachable, voters, pluralize(reachable, "answers", "answer"), needed,
+		pluralize(needed, "is", "are"))
 	if !works || reachable < needed {
 		return noQuorumSummary(g, lost, reachable >= needed, count)
 	}
@@ -53,7 +56,8 @@ func summarize(g *Group, works bool) Summary {
 		return v
 	}
 	if g.isReplicaGroup {
-		return Summary{State: "warn", Title: "Writes are refused: the group follows a redis-server.", Text: "`REPLICAOF NO ONE` ends that. " + count}
+		return Summary{State: "warn", Title: "Writes are refused: the group follows a redis-server.",
+			Text: "`REPLICAOF NO ONE` ends that. " + count}
 	}
 	unreachable := slices.DeleteFunc(slices.Clone(g.Members), func(m Member) bool { return m.reachable })
 	switch {
@@ -77,15 +81,19 @@ func noQuorumSummary(g *Group, lost []Member, electing bool, count string) Summa
 	}
 	last := " Keys can be looked at, as " + own + " last knew them."
 	if electing {
-		return Summary{State: "bad", Title: "Writes and reads wait: there is no leader now.", Text: count + " They elect one within seconds." + last}
+		return Summary{State: "bad", Title: "Writes and reads wait: there is no leader now.", Text: count +
+			" They elect one within seconds." + last}
 	}
 	names := names(lost)
-	v := Summary{State: "bad", Title: "Writes and reads fail: there is no quorum.", Text: count + last, Help: []Help{{"They can run again", "Start " + strings.Join(names, " or ") + "."}}}
+	v := Summary{State: "bad", Title: "Writes and reads fail: there is no quorum.", Text: count + last, Help: []Help{
+		{"They can run again", "Start " + strings.Join(names, " or ") + "."},
+	}}
 	v.Help = append(v.Help, Help{"They are gone for good", "`redoubt recover` on the node that has most"})
 	return v
 }
 
-// alarmSummary covers the alarms that are more serious than a lost member: wrong data, and refused writes.
+// alarmSummary covers the alarms that are more serious than a lost member: wrong data, and refused
+// writes.
 func alarmSummary(g *Group) (Summary, bool) {
 	for _, kind := range []struct{ alarm, title string }{
 		{"CORRUPT", "What %s holds differs from the others."},
@@ -109,7 +117,8 @@ func alarmSummary(g *Group) (Summary, bool) {
 	return Summary{}, false
 }
 
-// setSeverity sets a member's severity, and its worst problem as its state. A member that responds may still refuse its clients.
+// setSeverity sets a member's severity, and its worst problem as its state. A member that responds
+// may still refuse its clients.
 func (m *Member) setSeverity(g *Group) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(g.Alarms, func(a Alarm) bool { return a.Name == name && (a.Member == m.Name || name == "NOSPACE") })
@@ -134,7 +143,8 @@ func (m *Member) setSeverity(g *Group) {
 	}
 }
 
-// quorumLacksSpace reports whether the voters with free disk space are too few for a quorum. All members then refuse writes that need more space.
+// quorumLacksSpace reports whether the voters with free disk space are too few for a quorum. All
+// members then refuse writes that need more space.
 func (g *Group) quorumLacksSpace() bool {
 	voters, full := 0, 0
 	for _, m := range g.Members {

@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Text is bytes that clients wrote. In JSON it is a string if it is UTF-8, else an object with its base64.
+// Text is bytes that clients wrote. In JSON it is a string if it is UTF-8, else an object with its
+// base64.
 type Text string
 
 type binaryText struct {

@@ -12,7 +12,10 @@ import (
 
 // userConsole is the console as one user sees it.
 //
-// Keys are read over a connection that has the user's permissions, so the server checks each command as it does for any client. Members are queried with the node's own permissions, once for all browsers, and the user gets the parts whose commands that user may run. Users are the same on all members.
+// Keys are read over a connection that has the user's permissions, so the server checks each
+// command as it does for any client. Members are queried with the node's own permissions, once for
+// all browsers, and the user gets the parts whose commands that user may run. Users are the same on
+// all members.
 type userConsole struct {
 	*Console
 	user string
@@ -22,7 +25,8 @@ func (c userConsole) may(command string, keys ...string) bool {
 	return c.node.MayRun(c.user, command, keys...)
 }
 
-// missingPermissions returns a sentence that names the commands which the user may not run, or "" if there are none.
+// missingPermissions returns a sentence that names the commands which the user may not run, or ""
+// if there are none.
 func (c userConsole) missingPermissions(commands ...string) string {
 	missing := slices.DeleteFunc(commands, func(command string) bool { return c.may(command) })
 	if len(missing) == 0 {
@@ -31,7 +35,8 @@ func (c userConsole) missingPermissions(commands ...string) string {
 	return "The user " + printable(c.user) + " lacks `+" + strings.Join(missing, " +") + "`."
 }
 
-// database is a connection with a user's permissions, and the facts about history that the page needs.
+// database is a connection with a user's permissions, and the facts about history that the page
+// needs.
 type database struct {
 	*querier
 	stale     bool   // there is no quorum: reads return what this node last knew
@@ -62,7 +67,8 @@ func (c userConsole) open(ctx context.Context, db int) (d *database, err error) 
 	return d, nil
 }
 
-// readState fills in total, compacted and retention. Its first read is linearizable. After that this node has everything that was acknowledged before, so the following reads need no quorum.
+// readState fills in total, compacted and retention. Its first read is linearizable. After that
+// this node has everything that was acknowledged before, so the following reads need no quorum.
 func (d *database) readState() (err error) {
 	if d.total, err = d.number(0, "DBSIZE"); err != nil {
 		return err
@@ -79,11 +85,14 @@ func (d *database) readState() (err error) {
 	return err
 }
 
-// filterByPermissions returns the parts of a Group that the user may see. The original is shared, and is not modified.
+// filterByPermissions returns the parts of a Group that the user may see. The original is shared,
+// and is not modified.
 func (c userConsole) filterByPermissions(all *Group) *Group {
 	g := *all
 	if why := c.missingPermissions("info", "raft|info", "raft|members", "raft|alarm"); why != "" && g.Members != nil {
-		g = Group{Log: g.Log, Summary: Summary{State: "note", Title: "This node serves clients.", Text: "Members and alarms are not shown. " + why}}
+		g = Group{Log: g.Log, Summary: Summary{
+			State: "note", Title: "This node serves clients.", Text: "Members and alarms are not shown. " + why,
+		}}
 		if !all.hasQuorum { // /readyz reveals this to everybody anyway
 			g.Summary.State, g.Summary.Title = "bad", "Writes and reads fail on this node."
 		}

@@ -13,12 +13,14 @@ import (
 
 // Limits of values.
 const (
-	oldVersionElementsMax = 1_000_000 // size of the largest collection whose old versions are shown, since the store may have to rebuild them
-	elementsMax           = 100       // at a time
-	elementShownBytesMax  = 400       // bytes that are shown of an element
-	textMax               = 4096      // bytes that are shown of a string at a time
-	documentMax           = 100_000   // bytes of a string that may be JSON, which is shown as a whole
-	pageBytesMax          = 2 << 20   // that a page of elements may take, if all are as large as the average
+	// size of the largest collection whose old versions are shown, since the store may have to
+	// rebuild them
+	oldVersionElementsMax = 1_000_000
+	elementsMax           = 100     // at a time
+	elementShownBytesMax  = 400     // bytes that are shown of an element
+	textMax               = 4096    // bytes that are shown of a string at a time
+	documentMax           = 100_000 // bytes of a string that may be JSON, which is shown as a whole
+	pageBytesMax          = 2 << 20 // that a page of elements may take, if all are as large as the average
 	downloadChunkSize     = 8 << 20
 )
 
@@ -31,8 +33,9 @@ type valueRequest struct {
 
 // Value is the value of a key after a write, and before it.
 type Value struct {
-	Oldest          string `json:"oldest,omitempty"` // set if the write is compacted: After is as of this revision, the oldest that can be read
-	Stale           bool   `json:"stale,omitempty"`  // there is no quorum
+	// set if the write is compacted: After is as of this revision, the oldest that can be read
+	Oldest          string `json:"oldest,omitempty"`
+	Stale           bool   `json:"stale,omitempty"` // there is no quorum
 	After           *View  `json:"after"`
 	Before          *View  `json:"before,omitempty"`
 	BeforeCompacted bool   `json:"gone,omitempty"`  // the previous value is compacted
@@ -192,7 +195,9 @@ func (a *querier) readStream(at uint64, key string, v *View, from string) error 
 			for i := range fields {
 				fields[i] = e.List[1].List[i].Text
 			}
-			v.Items = append(v.Items, []*Excerpt{excerpt(e.List[0].Text, elementShownBytesMax), excerpt(strings.Join(fields, " "), elementShownBytesMax)})
+			v.Items = append(v.Items, []*Excerpt{
+				excerpt(e.List[0].Text, elementShownBytesMax), excerpt(strings.Join(fields, " "), elementShownBytesMax),
+			})
 		}
 	}
 	if len(r.List) == elementsMax {
@@ -211,7 +216,8 @@ func (v *View) addItems(list []client.Reply, width int) {
 	}
 }
 
-// download sends a string as a file. The browser submits a form, whose field q is the request in JSON.
+// download sends a string as a file. The browser submits a form, whose field q is the request in
+// JSON.
 func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body []byte) {
 	form, err := url.ParseQuery(string(body))
 	if err != nil {
@@ -241,7 +247,8 @@ func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body [
 	h.Set("Content-Disposition", `attachment; filename="value.bin"`)
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
 	for from := int64(0); from < size; from += downloadChunkSize {
-		part, err := a.doAt(at, "GETRANGE", string(q.Key), strconv.FormatInt(from, 10), strconv.FormatInt(min(from+downloadChunkSize, size)-1, 10))
+		part, err := a.doAt(at, "GETRANGE", string(q.Key), strconv.FormatInt(from, 10),
+			strconv.FormatInt(min(from+downloadChunkSize, size)-1, 10))
 		if err == nil {
 			_, err = w.Write([]byte(part.Text))
 		}

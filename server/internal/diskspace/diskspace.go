@@ -1,6 +1,9 @@
 // Package diskspace monitors the disk of the data directory.
 //
-// Writes that need more space are refused while less than free-space-reserve is free. That leaves space for deletes, for compaction, and for the flushes that a restart needs. The ballast is a placeholder file. A node cannot start on a completely full disk, and then nothing could be deleted there, so such a startup removes the ballast.
+// Writes that need more space are refused while less than free-space-reserve is free. That leaves
+// space for deletes, for compaction, and for the flushes that a restart needs. The ballast is a
+// placeholder file. A node cannot start on a completely full disk, and then nothing could be
+// deleted there, so such a startup removes the ballast.
 package diskspace
 
 import (
@@ -23,14 +26,18 @@ import (
 
 // Constants for counting disk space.
 const (
-	// writeAmplification is how many bytes of disk a proposed byte may take before the next check: once in the log, once when that is flushed, once in the store, and once while either is compacted.
+	// writeAmplification is how many bytes of disk a proposed byte may take before the next check:
+	// once in the log, once when that is flushed, once in the store, and once while either is
+	// compacted.
 	writeAmplification = 4
 	// checkBytesMin is the smallest number of proposed bytes between two checks.
 	checkBytesMin = 64 << 10
-	// The disk is low when less than LowFactor times free-space-reserve is free. It stays low until another quarter of the reserve is free, so that the alarm does not flap.
+	// The disk is low when less than LowFactor times free-space-reserve is free. It stays low until
+	// another quarter of the reserve is free, so that the alarm does not flap.
 	LowFactor            = 2
 	lowHysteresisDivisor = 4
-	// StartupBytes is what startup writes before anything can be deleted: memtables that are replayed and flushed.
+	// StartupBytes is what startup writes before anything can be deleted: memtables that are
+	// replayed and flushed.
 	StartupBytes = 32 << 20
 
 	ballastChunkSize = 8 << 20 // written at a time, if the file system cannot preallocate
@@ -38,11 +45,14 @@ const (
 
 // Disk is what a node knows about the disk of its data directory.
 //
-// A check once a second would be too late for a client that writes a gigabyte in that time. So Spend counts the proposed bytes, and checks again before they could have used up the free space. A check is one system call.
+// A check once a second would be too late for a client that writes a gigabyte in that time. So
+// Spend counts the proposed bytes, and checks again before they could have used up the free space.
+// A check is one system call.
 type Disk struct {
 	Conf *conf.Set
 	Log  *slog.Logger
-	// OnFull is called when the free space falls below the reserve, and when it rises above it again.
+	// OnFull is called when the free space falls below the reserve, and when it rises above it
+	// again.
 	OnFull func(full bool)
 
 	bytesUntilCheck atomic.Int64 // bytes that may be proposed before the next check
@@ -112,7 +122,8 @@ func ReleaseBallast(dir string, log *slog.Logger) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if free == 0 {
-			return fmt.Errorf("the disk of the data directory %s is full; free %d MB and start again, nothing acknowledged is lost", dir, StartupBytes>>20)
+			return fmt.Errorf("the disk of the data directory %s is full; free %d MB and start again, nothing acknowledged is lost",
+				dir, StartupBytes>>20)
 		}
 		log.Warn("the disk is nearly full and there is no ballast to give up", "free", free)
 	case err != nil:
@@ -123,7 +134,9 @@ func ReleaseBallast(dir string, log *slog.Logger) error {
 	return nil
 }
 
-// MaintainBallast recreates the ballast when there is space for it in addition to the reserve, and removes it when it is no longer wanted. If the file system cannot preallocate, each call writes one chunk, so that the Raft log is not delayed for long.
+// MaintainBallast recreates the ballast when there is space for it in addition to the reserve, and
+// removes it when it is no longer wanted. If the file system cannot preallocate, each call writes
+// one chunk, so that the Raft log is not delayed for long.
 func (d *Disk) MaintainBallast() {
 	size, reserve := d.Conf.Bytes("ballast-size"), d.Conf.Bytes("free-space-reserve")
 	dir := d.Conf.String("dir")

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// freeBytes multiplies by the fragment size, which is the unit of Bavail. Bsize is the preferred size of a write, and differs from it on some file
-// systems. Old kernels leave Frsize at 0.
+// freeBytes multiplies by the fragment size, which is the unit of Bavail. Bsize is the preferred
+// size of a write, and differs from it on some file systems. Old kernels leave Frsize at 0.
 func freeBytes(st *unix.Statfs_t) int64 {
 	unit := int64(st.Frsize)
 	if unit == 0 {
@@ -27,7 +27,8 @@ func reserveBallast(path string, size int64) error {
 	return errors.Join(unix.Fallocate(int(f.Fd()), 0, 0, size), f.Close())
 }
 
-// takesSpace reports whether a file's blocks are really allocated: ZFS accepts fallocate and reserves nothing.
+// takesSpace reports whether a file's blocks are really allocated: ZFS accepts fallocate and
+// reserves nothing.
 func takesSpace(info os.FileInfo) bool {
 	const unit = 512 // of Blocks, whatever the file system's is
 	st, ok := info.Sys().(*syscall.Stat_t)

@@ -13,10 +13,12 @@ import (
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
-// TestBallastWithoutReserve: a sparse ballast, as ZFS creates it, is replaced by one that is written in chunks.
+// TestBallastWithoutReserve: a sparse ballast, as ZFS creates it, is replaced by one that is
+// written in chunks.
 func TestBallastWithoutReserve(t *testing.T) {
 	const size = ballastChunkSize + ballastChunkSize/2
-	set, _, err := conf.Load([]string{"--dir", t.TempDir(), "--ballast-size", strconv.Itoa(size), "--free-space-reserve", "0"}, strings.NewReader(""))
+	set, _, err := conf.Load([]string{"--dir", t.TempDir(), "--ballast-size", strconv.Itoa(size), "--free-space-reserve", "0"},
+		strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,13 +59,16 @@ func TestFull(t *testing.T) {
 		reserve int64
 		low     bool
 		said    []bool
-	}{{0, false, nil}, {free / 4 * 3, true, nil}, {2 * free, true, []bool{true}}, {2 * free, true, []bool{true}}, {free / 4, false, []bool{true, false}}} {
+	}{{0, false, nil}, {free / 4 * 3, true, nil}, {2 * free, true, []bool{true}}, {2 * free, true, []bool{true}}, {free / 4, false, []bool{
+		true, false,
+	}}} {
 		if err := set.Change([][2]string{{"free-space-reserve", strconv.FormatInt(step.reserve, 10)}}); err != nil {
 			t.Fatal(err)
 		}
 		d.Check()
 		if d.Low() != step.low || !slices.Equal(said, step.said) {
-			t.Errorf("with a reserve of %d of %d bytes: low %v, told %v; want %v, %v", step.reserve, free, d.Low(), said, step.low, step.said)
+			t.Errorf("with a reserve of %d of %d bytes: low %v, told %v; want %v, %v",
+				step.reserve, free, d.Low(), said, step.low, step.said)
 		}
 	}
 }

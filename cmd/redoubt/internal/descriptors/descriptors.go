@@ -1,4 +1,6 @@
-// Package descriptors divides the file descriptors of the process between clients and the server. Clients can use up whatever they are given, and the process exits when the Raft log or the store cannot open a file, so the server's share is reserved first.
+// Package descriptors divides the file descriptors of the process between clients and the server.
+// Clients can use up whatever they are given, and the process exits when the Raft log or the store
+// cannot open a file, so the server's share is reserved first.
 package descriptors
 
 import (
@@ -8,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The descriptors reserved for the server: the store's tables, log segments, connections between members, and probes.
+// The descriptors reserved for the server: the store's tables, log segments, connections between
+// members, and probes.
 const (
 	reservedMax = 2048 // what a node with a large data set uses
 	reservedMin = 192  // enough to work, although tables are reopened often
@@ -20,7 +23,8 @@ type Budget struct {
 	Reserved int64 // for everything else
 }
 
-// Allocate raises the limit of open files, if necessary and permitted, and divides it. The result may allow fewer clients than requested. An error means that the limit is too low for a server.
+// Allocate raises the limit of open files, if necessary and permitted, and divides it. The result
+// may allow fewer clients than requested. An error means that the limit is too low for a server.
 func Allocate(clients int64) (Budget, error) {
 	limit, err := raiseLimit(clients + reservedMax)
 	if err != nil {
@@ -33,13 +37,15 @@ func Allocate(clients int64) (Budget, error) {
 func divide(limit, clients int64) (Budget, error) {
 	reserved := min(reservedMax, max(reservedMin, limit/4))
 	if limit <= reserved {
-		return Budget{}, fmt.Errorf("the limit of open files is %d, and a server needs more than %d: raise it (ulimit -n, LimitNOFILE= of systemd)", limit, reservedMin)
+		return Budget{}, fmt.Errorf("the limit of open files is %d, and a server needs more than %d: raise it (ulimit -n, LimitNOFILE= "+
+			"of systemd)", limit, reservedMin)
 	}
 	clients = min(clients, limit-reserved)
 	return Budget{Clients: clients, Reserved: min(reservedMax, limit-clients)}, nil
 }
 
-// ClientCapacity returns how many of the requested clients fit in addition to the reserved descriptors. It raises the limit if that helps.
+// ClientCapacity returns how many of the requested clients fit in addition to the reserved
+// descriptors. It raises the limit if that helps.
 func (b Budget) ClientCapacity(clients int64) int64 {
 	limit, err := raiseLimit(clients + b.Reserved)
 	if err != nil {
@@ -48,7 +54,8 @@ func (b Budget) ClientCapacity(clients int64) int64 {
 	return max(1, min(clients, limit-b.Reserved))
 }
 
-// raiseLimit raises the limit of open files to want, or as far as this process may. It returns the resulting limit.
+// raiseLimit raises the limit of open files to want, or as far as this process may. It returns the
+// resulting limit.
 func raiseLimit(want int64) (int64, error) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {

@@ -25,7 +25,8 @@ func TestDivide(t *testing.T) {
 	}
 }
 
-// TestClientCapacity: a number of clients that the system allows is granted in full, and one above all limits is not.
+// TestClientCapacity: a number of clients that the system allows is granted in full, and one above
+// all limits is not.
 func TestClientCapacity(t *testing.T) {
 	b, err := Allocate(10)
 	if err != nil {

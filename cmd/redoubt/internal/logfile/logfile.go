@@ -1,4 +1,6 @@
-// Package logfile writes a log to a file that other programs may rename, remove or replace. Before each write it reopens the path if that no longer refers to the open file, so logrotate needs neither a signal nor copytruncate.
+// Package logfile writes a log to a file that other programs may rename, remove or replace. Before
+// each write it reopens the path if that no longer refers to the open file, so logrotate needs
+// neither a signal nor copytruncate.
 package logfile
 
 import (
@@ -15,7 +17,8 @@ type File struct {
 	file *os.File
 }
 
-// Open opens the file for appending. A new file gets exactly these permissions, regardless of the umask.
+// Open opens the file for appending. A new file gets exactly these permissions, regardless of the
+// umask.
 func Open(path string, perm os.FileMode) (*File, error) {
 	l := &File{path: path, perm: perm}
 	var err error
@@ -50,7 +53,8 @@ func (l *File) Reopen() {
 	l.reopen()
 }
 
-// reopen keeps the old file if the new one cannot be opened: a line in the wrong file is better than a lost line.
+// reopen keeps the old file if the new one cannot be opened: a line in the wrong file is better
+// than a lost line.
 func (l *File) reopen() {
 	if next, err := l.open(); err == nil {
 		l.file.Close()

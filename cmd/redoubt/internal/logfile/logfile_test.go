@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestRotation performs the steps of log rotation, writes a line after each, and checks which file has which lines.
+// TestRotation performs the steps of log rotation, writes a line after each, and checks which file
+// has which lines.
 func TestRotation(t *testing.T) {
 	dir := t.TempDir()
 	name := func(file string) string { return filepath.Join(dir, file) }

@@ -9,7 +9,9 @@ import (
 // queueMax is the number of bytes that may be pending while other lines are being written.
 const queueMax = 256 << 10
 
-// Queue writes lines on its own goroutine, so that a reader that stops or a disk that hangs never delays the code that logs. When the queue is full, lines are dropped and counted. Any goroutine may use it.
+// Queue writes lines on its own goroutine, so that a reader that stops or a disk that hangs never
+// delays the code that logs. When the queue is full, lines are dropped and counted. Any goroutine
+// may use it.
 //
 //	lines 1, 2: being written (the pipe is full)   3 to 900: pending   901 to 950: dropped
 //	when the pipe is read again: lines 1 to 900, "50 lines were dropped", line 951
@@ -26,7 +28,8 @@ type Queue struct {
 	wake         chan struct{}
 }
 
-// NewQueue starts a queue that runs until the process exits. dropped formats the line that reports how many lines were dropped.
+// NewQueue starts a queue that runs until the process exits. dropped formats the line that reports
+// how many lines were dropped.
 func NewQueue(to io.Writer, dropped func(lines int) []byte) *Queue {
 	q := &Queue{out: to, droppedNotice: dropped, wake: make(chan struct{}, 1)}
 	go q.run()
@@ -56,7 +59,8 @@ func (q *Queue) add(b []byte) {
 	}
 }
 
-// CloseWith queues a last line, drops all later ones, and then calls Drain. A process that cannot continue uses it, so that the reason is the last line of the log.
+// CloseWith queues a last line, drops all later ones, and then calls Drain. A process that cannot
+// continue uses it, so that the reason is the last line of the log.
 func (q *Queue) CloseWith(line []byte, limit time.Duration) {
 	q.mu.Lock()
 	if !q.closed {
@@ -99,7 +103,8 @@ func (q *Queue) run() {
 	}
 }
 
-// take swaps the pending lines for an empty slice. If there are none, it marks the goroutine as idle.
+// take swaps the pending lines for an empty slice. If there are none, it marks the goroutine as
+// idle.
 func (q *Queue) take(empty []byte) (lines []byte, lost int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

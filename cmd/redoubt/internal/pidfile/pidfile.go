@@ -1,4 +1,6 @@
-// Package pidfile writes the process ID to a file for an operator's scripts. The file belongs to one process at a time: a second server started by mistake neither overwrites nor removes the file of the running one.
+// Package pidfile writes the process ID to a file for an operator's scripts. The file belongs to
+// one process at a time: a second server started by mistake neither overwrites nor removes the file
+// of the running one.
 package pidfile
 
 import (
@@ -15,7 +17,8 @@ var ErrInUse = errors.New("the pidfile is another running server's")
 // File is a pid file. It stays locked until Remove is called or the process exits.
 type File struct{ file *os.File }
 
-// Write locks the file and writes pid to it. The file gets exactly these permissions, regardless of the umask.
+// Write locks the file and writes pid to it. The file gets exactly these permissions, regardless of
+// the umask.
 func Write(path string, pid int, perm os.FileMode) (*File, error) {
 	for {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, perm)
@@ -52,7 +55,8 @@ func refersTo(path string, f *os.File) bool {
 	return err == nil && os.SameFile(opened, atPath)
 }
 
-// Remove removes the file and releases the lock. If another process has replaced the file, the new one stays.
+// Remove removes the file and releases the lock. If another process has replaced the file, the new
+// one stays.
 func (p *File) Remove() {
 	if refersTo(p.file.Name(), p.file) {
 		os.Remove(p.file.Name())

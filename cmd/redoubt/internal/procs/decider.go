@@ -5,22 +5,29 @@ import (
 	"time"
 )
 
-// Limits of a decider. A window is a period of windowTime in which requests are counted. An experiment measures the throughput with one processor and with all of them.
+// Limits of a decider. A window is a period of windowTime in which requests are counted. An
+// experiment measures the throughput with one processor and with all of them.
 const (
-	repliesMin            = 100 // replies per window; with fewer there is nothing to gain
-	repliesPerMessage     = 20  // weight of a Raft message on a node that has few requests of its own
-	requestsPerMessageMax = 64  // up to which one processor is expected to suffice on a node that only replicates; each batch is one message
-	phaseWindows          = 5   // windows per phase of an experiment; the first is not counted, since threads have to settle
+	repliesMin        = 100 // replies per window; with fewer there is nothing to gain
+	repliesPerMessage = 20  // weight of a Raft message on a node that has few requests of its own
+	// up to which one processor is expected to suffice on a node that only replicates; each batch
+	// is one message
+	requestsPerMessageMax = 64
+	phaseWindows          = 5 // windows per phase of an experiment; the first is not counted, since threads have to settle
 	experimentWindows     = 4 * phaseWindows
 	samplesPerChoice      = 2 * (phaseWindows - 1) // windows of an experiment that count for each choice
 	gainMin               = 1.1                    // factor by which the unexpected choice must be better
-	intervalMin           = 50                     // windows until the first experiment for a kind of load, and after an experiment that changed the choice
-	intervalMax           = 1000                   // windows between experiments once they have long confirmed the choice
-	idleWindowsMin        = 50                     // consecutive windows without a request after which the node is idle
-	idleCPUTimeMax        = windowTime / 4         // CPU time per idle window: a node that catches up or compacts is not idle
-	mismatchesMax         = 3                      // consecutive windows with another kind of load after which the decider resets
+	// windows until the first experiment for a kind of load, and after an experiment that changed
+	// the choice
+	intervalMin    = 50
+	intervalMax    = 1000           // windows between experiments once they have long confirmed the choice
+	idleWindowsMin = 50             // consecutive windows without a request after which the node is idle
+	idleCPUTimeMax = windowTime / 4 // CPU time per idle window: a node that catches up or compacts is not idle
+	mismatchesMax  = 3              // consecutive windows with another kind of load after which the decider resets
 
-	cpuTimePerReadMax = 75 * time.Microsecond // CPU time per socket read, including its requests, up to which one processor is expected to suffice
+	// CPU time per socket read, including its requests, up to which one processor is expected to
+	// suffice
+	cpuTimePerReadMax = 75 * time.Microsecond
 )
 
 // load is what happened in a window.
@@ -34,7 +41,8 @@ type load struct {
 	fitsOneProcessor bool          // one processor would have been enough for this window
 }
 
-// throughput returns the number of replies, or the weighted number of messages on a node that only replicates.
+// throughput returns the number of replies, or the weighted number of messages on a node that only
+// replicates.
 func (l load) throughput() int64 {
 	if l.onlyReplicates() {
 		return repliesPerMessage * l.messages
@@ -45,9 +53,13 @@ func (l load) throughput() int64 {
 // onlyReplicates reports whether nearly all work comes from other members.
 func (l load) onlyReplicates() bool { return l.replies < repliesMin }
 
-// expectsOne predicts, without an experiment, whether one processor is enough. The event loop's thread reads each socket and sends the replies. Waking other threads for the rest costs a few microseconds each time, so there must be enough work for them. On a node that only replicates, the same applies to the work per message.
+// expectsOne predicts, without an experiment, whether one processor is enough. The event loop's
+// thread reads each socket and sends the replies. Waking other threads for the rest costs a few
+// microseconds each time, so there must be enough work for them. On a node that only replicates,
+// the same applies to the work per message.
 //
-// CPU time per read with 50 clients and pipelines of 16: SET 34 us, HSET 40, ZADD 53, MSET 190. With pipelines of 64: LPUSH 100.
+// CPU time per read with 50 clients and pipelines of 16: SET 34 us, HSET 40, ZADD 53, MSET 190.
+// With pipelines of 64: LPUSH 100.
 func (l load) expectsOne() (one bool) {
 	if l.onlyReplicates() {
 		return l.applied < requestsPerMessageMax*l.messages
@@ -55,7 +67,9 @@ func (l load) expectsOne() (one bool) {
 	return l.cpuTime < cpuTimePerReadMax*time.Duration(l.reads)
 }
 
-// decider chooses between one processor and all of them, from the kind of load and from experiments. Experiments are noisy, so they must show a clear difference. It uses only counts, so tests need no clock.
+// decider chooses between one processor and all of them, from the kind of load and from
+// experiments. Experiments are noisy, so they must show a clear difference. It uses only counts, so
+// tests need no clock.
 type decider struct {
 	expectedOne      bool // the prediction when the choice was made
 	useOne           bool // the current choice
@@ -69,10 +83,13 @@ type decider struct {
 	idleWindows      int // consecutive windows without a request
 }
 
-// isIdle reports whether the node has no requests. Then only timers run, which wake a thread a hundred times a second for a few microseconds. With more processors, each of them would wake a second thread that looks for work.
+// isIdle reports whether the node has no requests. Then only timers run, which wake a thread a
+// hundred times a second for a few microseconds. With more processors, each of them would wake a
+// second thread that looks for work.
 func (d *decider) isIdle() bool { return d.idleWindows >= idleWindowsMin }
 
-// observe takes the load of the window that has just ended, and returns whether the next window gets one processor.
+// observe takes the load of the window that has just ended, and returns whether the next window
+// gets one processor.
 func (d *decider) observe(l load) (one bool) {
 	switch {
 	case l.hadHeavyWork: // such a window is not representative
@@ -96,7 +113,8 @@ func (d *decider) observe(l load) (one bool) {
 	default:
 		d.mismatches = 0
 		d.untilExperiment--
-		if d.untilExperiment <= 0 && !(d.useOne && l.fitsOneProcessor) || d.untilExperiment <= -intervalMax { // if one processor has time to spare, more of them will hardly do better
+		// if one processor has time to spare, more of them will hardly do better
+		if d.untilExperiment <= 0 && !(d.useOne && l.fitsOneProcessor) || d.untilExperiment <= -intervalMax {
 			d.experimenting, d.experimentWindow, d.sampleCount = true, 0, [2]int{}
 		}
 	}
@@ -107,7 +125,8 @@ func (d *decider) reset(expectedOne bool) {
 	*d = decider{expectedOne: expectedOne, useOne: expectedOne, interval: intervalMin, untilExperiment: intervalMin}
 }
 
-// next returns whether the next window gets one processor. An experiment has the phases A B B A, where A is the current choice, so that a steadily rising or falling load favours neither.
+// next returns whether the next window gets one processor. An experiment has the phases A B B A,
+// where A is the current choice, so that a steadily rising or falling load favours neither.
 func (d *decider) next() bool {
 	if !d.experimenting {
 		return d.useOne

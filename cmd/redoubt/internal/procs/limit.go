@@ -8,9 +8,12 @@ import (
 	"strings"
 )
 
-// cpuQuota returns how many processors the cgroups of this process allow, or 0 if there is no limit. system is the root of the file system. A cgroup's limit also applies to its descendants, so all ancestors are read. A container sees its own cgroup as the root.
+// cpuQuota returns how many processors the cgroups of this process allow, or 0 if there is no
+// limit. system is the root of the file system. A cgroup's limit also applies to its descendants,
+// so all ancestors are read. A container sees its own cgroup as the root.
 //
-// For example, cpu.max "150000 100000" is 1.5 processors, as is cpu.cfs_quota_us 150000 with cpu.cfs_period_us 100000.
+// For example, cpu.max "150000 100000" is 1.5 processors, as is cpu.cfs_quota_us 150000 with
+// cpu.cfs_period_us 100000.
 func cpuQuota(system fs.FS) float64 {
 	text, err := fs.ReadFile(system, "proc/self/cgroup")
 	if err != nil {
@@ -66,7 +69,8 @@ func parseQuota(allowed, period string) float64 {
 	return a / p
 }
 
-// capToQuota returns how many threads should run at once on that many processors under a CPU quota. A fraction of a processor counts as one.
+// capToQuota returns how many threads should run at once on that many processors under a CPU quota.
+// A fraction of a processor counts as one.
 func capToQuota(processors int, limit float64) int {
 	if limit > 0 {
 		processors = min(processors, int(math.Ceil(limit)))

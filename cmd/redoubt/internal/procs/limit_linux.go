@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// allowedProcessors returns how many processors this process may use now. Both the set of processors and the quota can change while it runs.
+// allowedProcessors returns how many processors this process may use now. Both the set of
+// processors and the quota can change while it runs.
 func allowedProcessors() int {
 	n := runtime.NumCPU()
 	var set unix.CPUSet

@@ -20,9 +20,11 @@ func TestQuota(t *testing.T) {
 		{"more than there are", map[string]string{"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/cpu.max": "1600000 100000\n"}, 8},
 		{"no limit", map[string]string{"proc/self/cgroup": "0::/a\n", "sys/fs/cgroup/a/cpu.max": "max 100000\n"}, 8},
 		{"a limit of the group above", map[string]string{"proc/self/cgroup": "0::/system.slice/redoubt.service\n",
-			"sys/fs/cgroup/system.slice/cpu.max": "200000 100000\n", "sys/fs/cgroup/system.slice/redoubt.service/cpu.max": "300000 100000\n"}, 2},
+			"sys/fs/cgroup/system.slice/cpu.max":                 "200000 100000\n",
+			"sys/fs/cgroup/system.slice/redoubt.service/cpu.max": "300000 100000\n"}, 2},
 		{"version 1", map[string]string{"proc/self/cgroup": "4:memory:/a\n2:cpu,cpuacct:/b\n0::/\n",
-			"sys/fs/cgroup/cpu/b/cpu.cfs_quota_us": "300000\n", "sys/fs/cgroup/cpu/b/cpu.cfs_period_us": "100000\n", "sys/fs/cgroup/cpu/cpu.cfs_quota_us": "-1\n"}, 3},
+			"sys/fs/cgroup/cpu/b/cpu.cfs_quota_us": "300000\n", "sys/fs/cgroup/cpu/b/cpu.cfs_period_us": "100000\n",
+			"sys/fs/cgroup/cpu/cpu.cfs_quota_us": "-1\n"}, 3},
 		{"version 1 in a container, which sees itself on top", map[string]string{"proc/self/cgroup": "2:cpu:/docker/0123\n",
 			"sys/fs/cgroup/cpu/cpu.cfs_quota_us": "100000\n", "sys/fs/cgroup/cpu/cpu.cfs_period_us": "100000\n"}, 1},
 	} {

@@ -1,6 +1,12 @@
 // Package procs chooses how many processors Go's scheduler uses for the current load: all, or one.
 //
-// A server with many clients that send single small requests does little work per wake-up of a thread. With several processors, Go's scheduler wakes a thread for nearly everything that becomes ready, and the thread often finds nothing to do. With one processor, the next goroutine runs on the same thread, with a warm cache. If each socket read brings a lot of work, a second processor is useful. The CPU time per read shows which case applies; on a member without clients, the number of requests per message does. Periodic experiments check the prediction. docs/design/scheduling.md has the reasons.
+// A server with many clients that send single small requests does little work per wake-up of a
+// thread. With several processors, Go's scheduler wakes a thread for nearly everything that becomes
+// ready, and the thread often finds nothing to do. With one processor, the next goroutine runs on
+// the same thread, with a warm cache. If each socket read brings a lot of work, a second processor
+// is useful. The CPU time per read shows which case applies; on a member without clients, the
+// number of requests per message does. Periodic experiments check the prediction.
+// docs/design/scheduling.md has the reasons.
 package procs
 
 import (
@@ -17,7 +23,8 @@ const (
 	oneProcessorUsageMax  = 0.9             // fraction of a window below which the CPU time counts as fitting on one processor
 )
 
-// Tuner sets GOMAXPROCS for the whole process, so a program has only one. The methods of a nil Tuner do nothing.
+// Tuner sets GOMAXPROCS for the whole process, so a program has only one. The methods of a nil
+// Tuner do nothing.
 type Tuner struct {
 	setProcessors func(processors int)
 	stop          chan struct{}
@@ -36,7 +43,8 @@ type Tuner struct {
 	current    int  // the current GOMAXPROCS
 }
 
-// New sets GOMAXPROCS to all processors that the system allows; that holds until Start. By itself, Go would use two under a limit of one.
+// New sets GOMAXPROCS to all processors that the system allows; that holds until Start. By itself,
+// Go would use two under a limit of one.
 func New() *Tuner {
 	all := allowedProcessors()
 	runtime.GOMAXPROCS(all)
@@ -46,7 +54,8 @@ func New() *Tuner {
 }
 
 func newTuner(set func(int), all int) *Tuner {
-	return &Tuner{setProcessors: set, machineProcessors: runtime.NumCPU(), available: all, current: all, stop: make(chan struct{}), done: make(chan struct{})}
+	return &Tuner{setProcessors: set, machineProcessors: runtime.NumCPU(), available: all, current: all, stop: make(chan struct{}),
+		done: make(chan struct{})}
 }
 
 // Counts are the program's counters since startup.
@@ -64,9 +73,10 @@ func (t *Tuner) Start(counts func() Counts) {
 	}
 }
 
-// Heavy is called before and after work that would delay others on a single processor, such as a compaction or a long read. Any goroutine may
-// call it. If one processor is in use otherwise, it blocks while the world stops, for some tens of microseconds, and while a cycle of the
-// garbage collector ends.
+// Heavy is called before and after work that would delay others on a single processor, such as a
+// compaction or a long read. Any goroutine may call it. If one processor is in use otherwise, it
+// blocks while the world stops, for some tens of microseconds, and while a cycle of the garbage
+// collector ends.
 func (t *Tuner) Heavy(begins bool) {
 	if t == nil {
 		return
@@ -82,7 +92,9 @@ func (t *Tuner) Heavy(begins bool) {
 	t.adjust()
 }
 
-// Long is Heavy for work that also keeps apply, the garbage collector and the I/O threads busy. When all processors are taken, Go lets a goroutine wait for 10 ms. So on a small machine GOMAXPROCS is set above the number of CPUs, and the kernel shares them.
+// Long is Heavy for work that also keeps apply, the garbage collector and the I/O threads busy.
+// When all processors are taken, Go lets a goroutine wait for 10 ms. So on a small machine
+// GOMAXPROCS is set above the number of CPUs, and the kernel shares them.
 func (t *Tuner) Long(begins bool) {
 	if t == nil {
 		return
@@ -97,7 +109,8 @@ func (t *Tuner) Long(begins bool) {
 	t.Heavy(begins)
 }
 
-// Stop restores all processors, and returns once the tuner's goroutine has exited. Call it only after Start.
+// Stop restores all processors, and returns once the tuner's goroutine has exited. Call it only
+// after Start.
 func (t *Tuner) Stop() {
 	if t == nil {
 		return
@@ -120,7 +133,8 @@ func (t *Tuner) run(counts func() Counts) {
 			return
 		}
 		after, now, cpuAfter := counts(), time.Now(), processCPUTime()
-		// The timer may be late, and more so with one processor. So the counts are scaled to a whole window.
+		// The timer may be late, and more so with one processor. So the counts are scaled to a
+		// whole window.
 		scale := float64(windowTime) / float64(max(now.Sub(began), 1))
 		since := func(after, before int64) int64 { return int64(float64(after-before) * scale) }
 		l := load{

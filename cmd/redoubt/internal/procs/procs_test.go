@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// machine models throughput: requests per window with all processors, per window with one, and per socket read.
+// machine models throughput: requests per window with all processors, per window with one, and per
+// socket read.
 type machine struct{ all, one, together float64 }
 
 func (m machine) window(one bool, noise float64, r *rand.Rand) load {
@@ -75,7 +76,8 @@ func TestAnotherKindOfLoad(t *testing.T) {
 	}
 }
 
-// TestMemberThatOnlyReplicates: on a member with few clients or none, the messages from other members decide.
+// TestMemberThatOnlyReplicates: on a member with few clients or none, the messages from other
+// members decide.
 func TestMemberThatOnlyReplicates(t *testing.T) {
 	for _, test := range []struct {
 		name string
@@ -87,7 +89,8 @@ func TestMemberThatOnlyReplicates(t *testing.T) {
 		{"large batches", load{messages: 60, applied: 6000}, false},
 		{"heartbeats", load{messages: 2}, false},
 		{"a client that looks now and then", load{replies: 3, reads: 3, messages: 60, applied: 1200}, true},
-		{"clients of its own, each read of which brings much to do", load{replies: 3000, reads: 200, messages: 60, applied: 3000, cpuTime: 200 * 2 * cpuTimePerReadMax}, false},
+		{"clients of its own, each read of which brings much to do", load{replies: 3000, reads: 200, messages: 60, applied: 3000,
+			cpuTime: 200 * 2 * cpuTimePerReadMax}, false},
 		{"and with less", load{replies: 3000, reads: 200, messages: 60, applied: 3000, cpuTime: 200 * cpuTimePerReadMax / 2}, true},
 	} {
 		var d decider
@@ -148,7 +151,8 @@ func TestNothingToGain(t *testing.T) {
 	}
 }
 
-// TestProcessorsAreReleasedAfterHeavyWork: GOMAXPROCS drops as soon as heavy work ends. Otherwise a member whose store flushes and compacts all the time would always use all processors.
+// TestProcessorsAreReleasedAfterHeavyWork: GOMAXPROCS drops as soon as heavy work ends. Otherwise a
+// member whose store flushes and compacts all the time would always use all processors.
 func TestProcessorsAreReleasedAfterHeavyWork(t *testing.T) {
 	processors := 4
 	tuner := newTuner(func(n int) { processors = n }, 4)
@@ -165,7 +169,8 @@ func TestProcessorsAreReleasedAfterHeavyWork(t *testing.T) {
 	}
 }
 
-// TestTuner: heavy work has all processors before it begins, and a stopped tuner leaves all of them.
+// TestTuner: heavy work has all processors before it begins, and a stopped tuner leaves all of
+// them.
 func TestTuner(t *testing.T) {
 	var answered, processors atomic.Int64
 	processors.Store(4)

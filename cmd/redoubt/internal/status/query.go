@@ -24,7 +24,8 @@ type Group struct {
 	Revision string
 }
 
-// Member is one node of a group. The fields up to Applied come from the node that was queried first. The others come from the member itself, and are empty if it did not reply.
+// Member is one node of a group. The fields up to Applied come from the node that was queried
+// first. The others come from the member itself, and are empty if it did not reply.
 type Member struct {
 	ID        string
 	Name      string // the ID, if it has no name
@@ -49,10 +50,12 @@ type Alarm struct{ Name, Node, Reason string }
 // ErrJoining is returned if the node that was asked belongs to no group yet.
 var ErrJoining = errors.New("the node is still joining its group, and knows no members yet: its log says what it waits for")
 
-// errReplaced is the error of a member whose directory was wiped. The new node at its address has no vote.
+// errReplaced is the error of a member whose directory was wiped. The new node at its address has
+// no vote.
 var errReplaced = errors.New("another node answers at its address")
 
-// Query asks one node for the members of its group, and then each member for its state. A member that does not reply is not an error.
+// Query asks one node for the members of its group, and then each member for its state. A member
+// that does not reply is not an error.
 func Query(from client.Remote) (*Group, error) {
 	c, err := client.Dial(from, replyTimeout)
 	if err != nil {
@@ -97,8 +100,9 @@ func (g *Group) query(c *client.Conn) error {
 	}
 	for _, r := range members.List {
 		f := r.Pairs()
-		m := Member{ID: f["node"], Name: cmp.Or(f["name"], f["node"]), Role: f["role"], IsLeader: f["leader"] == "1", Address: f["client"], Reachable: f["heard-ms"] != "-1",
-			Applied: client.Number(f["applied"]), SyncTime: time.Duration(client.Number(f["disk-us"])) * time.Microsecond}
+		m := Member{ID: f["node"], Name: cmp.Or(f["name"], f["node"]), Role: f["role"], IsLeader: f["leader"] == "1", Address: f["client"],
+			Reachable: f["heard-ms"] != "-1",
+			Applied:   client.Number(f["applied"]), SyncTime: time.Duration(client.Number(f["disk-us"])) * time.Microsecond}
 		g.Members = append(g.Members, m)
 	}
 	if len(g.Members) == 0 {

@@ -10,7 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// serve starts a node that answers commands by their second word, and all others with an empty list. It returns the address.
+// serve starts a node that answers commands by their second word, and all others with an empty
+// list. It returns the address.
 func serve(t *testing.T, replies map[string]resp.Value) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -50,8 +51,9 @@ func words(text string) resp.Value {
 func TestWipedMemberDoesNotCount(t *testing.T) {
 	node := func(id string) string { return serve(t, map[string]resp.Value{"INFO": words("node " + id)}) }
 	g, err := Query(client.Remote{Address: serve(t, map[string]resp.Value{
-		"MEMBERS": resp.Array(words("node 1 name a role voter heard-ms 0 client "+node("1")), words("node 2 name b role voter heard-ms -1 client "+node("9"))),
-		"ALARM":   resp.Array(words("alarm LOST node 2 reason why")),
+		"MEMBERS": resp.Array(words("node 1 name a role voter heard-ms 0 client "+node("1")),
+			words("node 2 name b role voter heard-ms -1 client "+node("9"))),
+		"ALARM": resp.Array(words("alarm LOST node 2 reason why")),
 	})})
 	if err != nil {
 		t.Fatal(err)

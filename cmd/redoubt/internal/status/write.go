@@ -74,13 +74,15 @@ func (g *Group) Write(w io.Writer) error {
 			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.Applied), m.failure())
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\tanswers\n", printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.Applied), formatSyncTime(m.SyncTime),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\tanswers\n",
+			printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.Applied), formatSyncTime(m.SyncTime),
 			m.Clients, formatSize(m.Memory), formatSize(m.Disk))
 	}
 	return table.Flush()
 }
 
-// failure describes why a member did not reply. It distinguishes a lost member from one that only this machine cannot reach.
+// failure describes why a member did not reply. It distinguishes a lost member from one that only
+// this machine cannot reach.
 func (m *Member) failure() string {
 	err := m.Err
 	for next := errors.Unwrap(err); next != nil; next = errors.Unwrap(err) {
@@ -92,7 +94,8 @@ func (m *Member) failure() string {
 	return "LOST: " + printable(err.Error())
 }
 
-// formatLag formats the number of log entries that a member lacks. Even a healthy member lacks some between two reports.
+// formatLag formats the number of log entries that a member lacks. Even a healthy member lacks some
+// between two reports.
 func formatLag(entries int64) string {
 	if entries == 0 {
 		return "0"
@@ -131,7 +134,8 @@ func formatSize(bytes int64) string {
 	return fmt.Sprintf("%d kB", bytes>>10)
 }
 
-// printable escapes control characters. Names come from other machines, and a terminal would interpret such characters.
+// printable escapes control characters. Names come from other machines, and a terminal would
+// interpret such characters.
 func printable(text string) string {
 	if strings.IndexFunc(text, unprintable) < 0 {
 		return text

@@ -23,11 +23,15 @@ func TestSummary(t *testing.T) {
 		says    string
 		works   bool
 	}{
-		"three of three":           {[]Member{leads, member("b", true, nil), member("c", true, nil)}, "Reads and writes work: 3 of 3 voters answer", true},
-		"one lost":                 {[]Member{leads, member("b", true, nil), member("c", false, gone)}, "Losing one more voter would stop both: 2 of 3", true},
-		"not reachable from here":  {[]Member{leads, member("b", true, gone), member("c", true, gone)}, "Reads and writes work: 3 of 3", true},
-		"two lost":                 {[]Member{leads, member("b", false, gone), member("c", false, gone)}, "lost its quorum", false},
-		"no leader":                {[]Member{member("a", true, nil), member("b", true, nil), member("c", true, nil)}, "no leader now", false},
+		"three of three": {[]Member{leads, member("b", true, nil), member("c", true, nil)},
+			"Reads and writes work: 3 of 3 voters answer", true},
+		"one lost": {[]Member{leads, member("b", true, nil), member("c", false, gone)},
+			"Losing one more voter would stop both: 2 of 3", true},
+		"not reachable from here": {[]Member{leads, member("b", true, gone), member("c", true, gone)}, "Reads and writes work: 3 of 3",
+			true},
+		"two lost": {[]Member{leads, member("b", false, gone), member("c", false, gone)}, "lost its quorum", false},
+		"no leader": {[]Member{member("a", true, nil), member("b", true, nil), member("c", true, nil)}, "no leader now",
+			false},
 		"alone":                    {[]Member{leads}, "The group is one node", true},
 		"a learner does not count": {[]Member{leads, member("b", true, nil), member("c", true, nil), learner}, "3 of 3 voters", true},
 	} {

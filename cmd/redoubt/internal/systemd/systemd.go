@@ -1,4 +1,5 @@
-// Package systemd reports the server's state to the service manager, as sd_notify(3) describes. Units of Type=notify wait for it.
+// Package systemd reports the server's state to the service manager, as sd_notify(3) describes.
+// Units of Type=notify wait for it.
 package systemd
 
 import (
@@ -9,7 +10,8 @@ import (
 )
 
 const (
-	// Startup may take any time: the process asks the manager to extend the timeout before the previous extension runs out.
+	// Startup may take any time: the process asks the manager to extend the timeout before the
+	// previous extension runs out.
 	timeoutExtension = 30 * time.Second
 	extendInterval   = 10 * time.Second
 )
@@ -59,7 +61,8 @@ func (m *Manager) Stopping() {
 	m.notify("STOPPING=1", "STATUS=Ending", fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeoutExtension.Microseconds()))
 }
 
-// notify sends one notification. It ignores errors, since nothing depends on a manager that does not listen.
+// notify sends one notification. It ignores errors, since nothing depends on a manager that does
+// not listen.
 func (m *Manager) notify(fields ...string) {
 	if m == nil {
 		return

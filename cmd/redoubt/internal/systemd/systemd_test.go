@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestNotifications: the manager gets what sd_notify(3) describes, in order, at a path and at an abstract name.
+// TestNotifications: the manager gets what sd_notify(3) describes, in order, at a path and at an
+// abstract name.
 func TestNotifications(t *testing.T) {
 	names := []string{filepath.Join(t.TempDir(), "notify")}
 	if runtime.GOOS == "linux" {

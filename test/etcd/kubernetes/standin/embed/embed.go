@@ -1,4 +1,5 @@
-// Package embed replaces the package with which Kubernetes' tests start an etcd. It has the names that those tests use, and starts the program named by the variable REDOUBT.
+// Package embed replaces the package with which Kubernetes' tests start an etcd. It has the names
+// that those tests use, and starts the program named by the variable REDOUBT.
 //
 // StartEtcd starts one goroutine, which exits with the process.
 package embed
@@ -54,7 +55,8 @@ type Etcd struct {
 // StartEtcd starts a node, and returns when it serves.
 func StartEtcd(c *Config) (*Etcd, error) {
 	port := c.ListenClientUrls[0].Port()
-	args := []string{"--dir", filepath.Join(c.Dir, "node"), "--bind", "127.0.0.1", "--etcd-port", port, "--port", c.ListenPeerUrls[0].Port()}
+	args := []string{"--dir", filepath.Join(c.Dir, "node"), "--bind", "127.0.0.1", "--etcd-port", port, "--port",
+		c.ListenPeerUrls[0].Port()}
 	if every := c.WatchProgressNotifyInterval; every > 0 {
 		args = append(args, "--etcd-progress-interval", strconv.FormatInt(every.Milliseconds(), 10))
 	}
