@@ -7,9 +7,9 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
-	"github.com/redoubt-db/redoubt/shards/slot"
 	"github.com/redoubt-db/redoubt/sm"
 )
 

@@ -3,8 +3,8 @@ package clients
 import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // This file counts commands by hash slot, for CLUSTER SLOT-STATS.

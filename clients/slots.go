@@ -9,9 +9,9 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // In a group that is a shard, a command runs only if the shard serves its slot. Otherwise the

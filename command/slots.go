@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/shards/slot"
+	"github.com/redoubt-db/redoubt/internal/slot"
 )
 
 // ErrCrossSlot refuses a command, or a transaction, with keys of several slots.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // Limits on what one step of an export reads under the lock.

@@ -1,8 +1,8 @@
 package keyspace
 
 import (
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // Guard is what a transaction expects of a key: that it has not changed since a WATCH, or, if

@@ -5,8 +5,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // A shard stores the keys of all slots in the same databases. While slots move, it also has keys

@@ -9,9 +9,9 @@ import (
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // slotMetrics are the metrics of CLUSTER SLOT-STATS, in the order of the reply. All but the first

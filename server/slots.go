@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/shards"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // With cluster-enabled, clients see each group as a shard of a Redis Cluster: the leader is the

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/redoubt-db/redoubt/shards/slot"
+	"github.com/redoubt-db/redoubt/internal/slot"
 )
 
 const (

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // A shard that has lost its disks starts again as a new group, which would serve all keys. The

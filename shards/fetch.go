@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // The leader of the target drives a move. The table says where to continue: see package slot for

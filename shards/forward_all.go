@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"strconv"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // ForAll has the commands without keys that a Forwarder runs in all shards, by their names in lower

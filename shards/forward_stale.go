@@ -1,7 +1,7 @@
 package shards
 
 import (
-	"github.com/redoubt-db/redoubt/shards/slot"
+	"github.com/redoubt-db/redoubt/internal/slot"
 )
 
 // READONLY reads may be stale, but those of one connection never go back in time. A forwarded read

@@ -7,9 +7,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/shards/slot"
 	"github.com/redoubt-db/redoubt/sm"
 )
 

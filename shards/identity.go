@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // An address does not identify a shard. Its members may get other addresses, and a restored group

@@ -1,8 +1,8 @@
 package shards
 
 import (
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // A leader has more work than the other members. After failures one machine may lead many shards.

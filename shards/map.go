@@ -12,9 +12,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // This file has the commands for a shard whose group is lost.

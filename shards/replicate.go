@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // assignSlotsTimeout is how long FOLLOW waits for the empty slots to reach their shards.

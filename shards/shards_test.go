@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 func TestPlan(t *testing.T) {

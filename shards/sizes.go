@@ -3,9 +3,9 @@ package shards
 import (
 	"errors"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/shards/slot"
 	"github.com/redoubt-db/redoubt/sm"
 )
 

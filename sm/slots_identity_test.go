@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // TestIdentitiesNeedRelease4: a member of 0.3.0 drops the fields, so all members must.

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 var moveSeeds = flag.Uint64("move-seeds", 2, "how many random moves TestMoveUnderWrites makes")

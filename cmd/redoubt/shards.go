@@ -16,7 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"github.com/redoubt-db/redoubt/shards/slot"
+	"github.com/redoubt-db/redoubt/internal/slot"
 )
 
 // This file has the parts of the tools that deal with a cluster of several shards.

@@ -3,7 +3,7 @@ package diagnostics
 import (
 	"sync/atomic"
 
-	"github.com/redoubt-db/redoubt/shards/slot"
+	"github.com/redoubt-db/redoubt/internal/slot"
 )
 
 // SlotStats count the commands of this node's clients by hash slot, while

@@ -21,7 +21,7 @@ var mayImport = map[string]string{
 
 	"internal/client":      "resp",
 	"internal/datadir":     "",
-	"internal/diagnostics": "shards/slot resp",
+	"internal/diagnostics": "internal/slot resp",
 	"internal/exact":       "",
 	"internal/glob":        "",
 	"internal/lint":        "",
@@ -32,13 +32,13 @@ var mayImport = map[string]string{
 	"internal/diagnostics/histogram": "",
 
 	// The core.
-	"shards/slot": "",
+	"internal/slot": "",
 
 	"mvcc":                 "",
 	"mvcc/internal/slab":   "",
 	"mvcc/internal/ranked": "mvcc/internal/slab",
 
-	"keyspace":                  "shards/slot mvcc lease rdb internal/glob",
+	"keyspace":                  "internal/slot mvcc lease rdb internal/glob",
 	"keyspace/geo":              "internal/exact",
 	"keyspace/internal/origins": "",
 
@@ -46,8 +46,8 @@ var mayImport = map[string]string{
 	"script/lua": "internal/exact",
 
 	"txn":     "keyspace mvcc acl resp",
-	"command": "txn shards/slot keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
-	"sm":      "shards/slot command keyspace mvcc lease acl resp",
+	"command": "txn internal/slot keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
+	"sm":      "internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.
 	"replica":                   "",
@@ -71,7 +71,7 @@ var mayImport = map[string]string{
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
-	"clients": `shards shards/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+	"clients": `shards internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/diagnostics internal/glob internal/pool`,
 
 	"clients/accounts":            "command keyspace acl conf",
@@ -89,14 +89,14 @@ var mayImport = map[string]string{
 	"etcd/internal/watches": "sm keyspace mvcc",
 
 	// The node and the program.
-	"server": `shards shards/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
+	"server": `shards internal/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
 		replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/malloc internal/memory internal/pool`,
 
 	"server/internal/console":   "internal/client",
 	"server/internal/diskspace": "conf internal/datadir",
 
-	"cmd/redoubt": "command shards/slot server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc " +
+	"cmd/redoubt": "command internal/slot server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc " +
 		"internal/memory",
 
 	"cmd/redoubt/internal/descriptors": "",
@@ -156,7 +156,7 @@ func TestImports(t *testing.T) {
 }
 
 // core is what must be a pure function of the log.
-var core = []string{"mvcc", "lease", "keyspace", "script", "txn", "command", "sm", "shards/slot"}
+var core = []string{"mvcc", "lease", "keyspace", "script", "txn", "command", "sm", "internal/slot"}
 
 // impureImports are what the core may not even import.
 var impureImports = []string{"math/rand", "math/rand/v2", "crypto/rand", "net"}
