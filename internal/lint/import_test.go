@@ -58,7 +58,7 @@ var mayImport = map[string]string{
 	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
-	"shards": "commit members sm command keyspace mvcc conf resp resp/words internal/client",
+	"shards": "internal/slot commit members sm command keyspace mvcc conf resp resp/words internal/client",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
 
@@ -176,5 +176,26 @@ func TestCoreIsPure(t *testing.T) {
 			}
 		}
 		impure(t, s)
+	}
+}
+
+// folderOrder lists the top-level folders so that each imports only from those before it.
+const folderOrder = `resp internal rdb lease acl conf mvcc keyspace script txn command sm replica members commit large watch fromredis
+	shards clients etcd server backup cmd test bench examples`
+
+func TestFolderOrder(t *testing.T) {
+	position := func(dir string) int {
+		top, _, _ := strings.Cut(dir, "/")
+		return slices.Index(strings.Fields(folderOrder), top)
+	}
+	for dir, imports := range mayImport {
+		if position(dir) < 0 {
+			t.Errorf("the folder of %s is not in folderOrder", dir)
+		}
+		for _, imported := range strings.Fields(imports) {
+			if position(imported) > position(dir) {
+				t.Errorf("%s may import %s, which comes later in folderOrder", dir, imported)
+			}
+		}
 	}
 }

@@ -165,9 +165,10 @@ func snippet(t *testing.T, name, code string) *source {
 	t.Helper()
 	fset := token.NewFileSet()
 	dir, _, _ := strings.Cut(name, "/")
-	file, err := parser.ParseFile(fset, name, "package "+dir+"\n"+code, parser.ParseComments)
+	text := "package " + dir + "\n" + code
+	file, err := parser.ParseFile(fset, name, text, parser.ParseComments)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &source{name: name, dir: dir, File: file, fset: fset}
+	return &source{name: name, dir: dir, text: text, File: file, fset: fset}
 }

@@ -74,11 +74,11 @@ func StartEtcd(c *Config) (*Etcd, error) {
 		}
 		close(e.ended)
 	}()
-	for late := time.After(time.Minute); !e.healthy(); {
+	for overdue := time.After(time.Minute); !e.healthy(); {
 		select {
 		case err := <-e.ended:
 			return nil, errors.Join(errors.New("the node did not start"), err)
-		case <-late:
+		case <-overdue:
 			e.Close()
 			return nil, fmt.Errorf("the node does not serve:\n%s", &log)
 		case <-time.After(20 * time.Millisecond):
