@@ -118,6 +118,11 @@ bench-memory:
 bench-elements:
 	go run ./bench/memory -elements $(ARGS)
 
+# As a cache, next to redis-server without a log. ARGS="-parts memory,page -maxmemory 64 -args '--io-threads 2'"
+.PHONY: bench-cache
+bench-cache:
+	go run ./bench/cache $(ARGS)
+
 bench-compaction:
 	go run ./bench/compaction $(ARGS)
 

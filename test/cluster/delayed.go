@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"net"
+	"strconv"
+
+	"github.com/redoubt-db/redoubt/test/link"
+	"github.com/redoubt-db/redoubt/test/process"
+)
+
+// FormDelayed is Form with a proxy before the Raft port of each node, so that links can be slowed
+// down. prepare is called for each node before it starts. The caller closes the proxies, which are
+// returned after an error too.
+func (r *Rig) FormDelayed(size int, prepare func(*Node)) (proxies []*link.Proxy, err error) {
+	for i := range size {
+		n, err := r.Add()
+		if err != nil {
+			return proxies, err
+		}
+		port, err := process.FreePort()
+		if err != nil {
+			return proxies, err
+		}
+		proxy, err := link.Listen(net.JoinHostPort(n.Host, strconv.Itoa(port)))
+		if err != nil {
+			return proxies, err
+		}
+		proxies = append(proxies, proxy)
+		n.Args = []string{"--raft-port", strconv.Itoa(port), "--cluster-announce-bus-port", strconv.Itoa(proxy.Port())}
+		prepare(n)
+		var join []string
+		if i > 0 {
+			join = []string{"--join", r.Nodes[0].Addr()}
+		}
+		if err := n.Start(join...); err != nil {
+			return proxies, err
+		}
+	}
+	return proxies, r.AwaitVoters(size)
+}
