@@ -416,20 +416,3 @@ func (w *waiters) retriesFor(dst []retry, id queueKey, n int) []retry {
 	}
 	return dst
 }
-
-// waitTypes returns the types of keys on which a blocking command waits, or to which a write may
-// add elements. Both depend on the command's group. Generic commands such as RENAME may create a
-// key of any type.
-func waitTypes(e *entry) []mvcc.Type {
-	switch e.Group {
-	case "list":
-		return []mvcc.Type{mvcc.List}
-	case "sorted-set", "geo":
-		return []mvcc.Type{mvcc.ZSet}
-	case "stream":
-		return []mvcc.Type{mvcc.Stream}
-	case "generic":
-		return []mvcc.Type{mvcc.List, mvcc.ZSet, mvcc.Stream}
-	}
-	return nil
-}

@@ -57,7 +57,7 @@ func (b *waiter) runPeek(view *keyspace.View) resp.Value {
 // countEmptyGroupRead counts the keyspace hits of an XREADGROUP that found no entries: two per key,
 // as in Redis. Other write commands that change nothing count none.
 func (svc *Service) countEmptyGroupRead(e *entry, args [][]byte) {
-	if e.Group == "stream" {
+	if e.Flags&command.BlockOption != 0 {
 		svc.machine.Lookups.Add(keyspace.Lookups{Hits: uint64(2 * len(e.Keys.Positions(nil, args)))})
 	}
 }

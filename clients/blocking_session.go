@@ -72,7 +72,7 @@ func (s *Session) block(e *entry, args [][]byte) {
 	b := s.newWaiter(e, args)
 	b.elementsMin, b.elementsMax = e.PopRange(b.args)
 	b.group, b.claimsIdle = string(e.ConsumerGroup(b.args)), e.ClaimsIdle(b.args)
-	b.mayBeLarge = e.large.Route(e.Spec, args, s.svc.limits.Load().LargeChanges) == large.BoundedAttempt &&
+	b.mayBeLarge = large.RouteOf(e.work(), args, s.svc.limits.Load().LargeChanges) == large.BoundedAttempt &&
 		s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys)
 	if b.shouldPeek() {
 		b.peek()
@@ -84,7 +84,7 @@ func (s *Session) block(e *entry, args [][]byte) {
 // newWaiter makes the session wait for a command, and starts the timer of the command's timeout.
 func (s *Session) newWaiter(e *entry, args [][]byte) *waiter {
 	own := argv.Clone(args)
-	b := &waiter{s: s, e: e, args: own, originalArgs: own, proto: s.proto, db: s.db, typ: waitTypes(e)[0], ticket: s.sharding.ticket}
+	b := &waiter{s: s, e: e, args: own, originalArgs: own, proto: s.proto, db: s.db, typ: e.ElementTypes()[0], ticket: s.sharding.ticket}
 	for _, key := range e.BlockingKeys(own) {
 		b.keys = append(b.keys, string(key))
 	}
@@ -150,7 +150,7 @@ func (l *loop) stageRetriesAfter(e *entry, args [][]byte, db uint32) {
 	if !w.any() || e.Write == nil {
 		return
 	}
-	types := waitTypes(e)
+	types := e.ElementTypes()
 	if len(types) == 0 {
 		return
 	}

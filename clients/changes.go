@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
@@ -41,7 +42,7 @@ var (
 // feedForm returns the entry that runs a command on the change feed, or nil if the command does not
 // take a stream.
 func feedForm(spec *command.Spec, e *entry) *entry {
-	if spec.Group != "stream" || len(spec.Sub) > 0 || spec.Keys.None() {
+	if spec.ACL&acl.Stream == 0 || len(spec.Sub) > 0 || spec.Keys.None() {
 		return nil
 	}
 	own := *spec

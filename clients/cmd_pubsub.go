@@ -33,27 +33,33 @@ func pubsubCommands() []sessionCommand {
 		"    Return the currently active shard level channels matching a <pattern> (default: '*').",
 		"SHARDNUMSUB [<shardchannel> ...]",
 		"    Return the number of subscribers for the specified shard level channel(s)"))
+	channels := func(which command.ChannelArgs, c sessionCommand) sessionCommand {
+		c.Channels = which
+		return c
+	}
 	container := declare.Spec("PUBSUB", "", "A container for Pub/Sub commands.", "2.8.0", "pubsub", command.AtLeast(2), 0, 0)
 	container.Complexity = "Depends on subcommand."
 	container.Differs = "It tells of the node that is asked."
 	return []sessionCommand{
-		one("SUBSCRIBE", "channel [channel ...]", "Listens for messages published to channels.", "2.0.0",
+		channels(command.AllAreChannels, one("SUBSCRIBE", "channel [channel ...]", "Listens for messages published to channels.", "2.0.0",
 			"O(N) where N is the number of channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
-			subscribeHandler(byChannel, "subscribe")),
+			subscribeHandler(byChannel, "subscribe"))),
 		one("UNSUBSCRIBE", "[channel [channel ...]]", "Stops listening to messages posted to channels.", "2.0.0",
 			"O(N) where N is the number of clients already subscribed to a channel.", command.AtLeast(1), flags|command.NoScript,
 			unsubscribeHandler(byChannel, "unsubscribe")),
-		one("PSUBSCRIBE", "pattern [pattern ...]", "Listens for messages published to channels that match one or more patterns.", "2.0.0",
+		channels(command.AllArePatterns, one("PSUBSCRIBE", "pattern [pattern ...]",
+			"Listens for messages published to channels that match one or more patterns.", "2.0.0",
 			"O(N) where N is the number of patterns the client is already subscribed to.", command.AtLeast(2), flags|command.NoScript,
-			subscribeHandler(byPattern, "psubscribe")),
+			subscribeHandler(byPattern, "psubscribe"))),
 		one("PUNSUBSCRIBE", "[pattern [pattern ...]]",
 			"Stops listening to messages published to channels that match one or more patterns.", "2.0.0",
 			"O(N+M) where N is the number of patterns the client is already subscribed and M is the number of total patterns subscribed "+
 				"in the system (by any client).",
 			command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byPattern, "punsubscribe")),
-		sharded(one("SSUBSCRIBE", "shardchannel [shardchannel ...]", "Listens for messages published to shard channels.", "7.0.0",
-			"O(N) where N is the number of shard channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
-			subscribeHandler(byShard, "ssubscribe"))),
+		channels(command.AllAreChannels,
+			sharded(one("SSUBSCRIBE", "shardchannel [shardchannel ...]", "Listens for messages published to shard channels.", "7.0.0",
+				"O(N) where N is the number of shard channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
+				subscribeHandler(byShard, "ssubscribe")))),
 		sharded(one("SUNSUBSCRIBE", "[shardchannel [shardchannel ...]]", "Stops listening to messages posted to shard channels.", "7.0.0",
 			"O(N) where N is the number of clients already subscribed to a shard channel.", command.AtLeast(1), flags|command.NoScript,
 			unsubscribeHandler(byShard, "sunsubscribe"))),

@@ -58,7 +58,8 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	var ops []queuedCommand
 	switch {
 	case s.multi == nil && e.Write != nil &&
-		(e.large != 0 || max(len(args), s.loop.requestBytes/large.StringBytesPerChange) > changesMax || s.svc.keyLocks.Any()):
+		(e.work().MayBeLargeWithFewArgs() || max(len(args), s.loop.requestBytes/large.StringBytesPerChange) > changesMax ||
+			s.svc.keyLocks.Any()):
 		ops = []queuedCommand{{e, args}}
 	case s.multi != nil && e.name == "exec":
 		ops = s.multi.ops
@@ -121,7 +122,7 @@ func (s *Session) modeOf(ops []queuedCommand, changesMax int) (mode large.Route)
 		mode, size = s.transactionMode(ops, changesMax), s.multi.bytes
 	}
 	for _, q := range ops {
-		mode = max(mode, q.entry.large.Route(q.entry.Spec, q.args, changesMax))
+		mode = max(mode, large.RouteOf(q.entry.work(), q.args, changesMax))
 		if large.SetsLongString(q.entry.Spec, q.args, changesMax) && !s.svc.writer.Evicts() { // only the normal path evicts keys for it
 			mode = large.Background
 		}

@@ -138,7 +138,7 @@ func (svc *Service) refuseOnReplica(e *entry) resp.Value {
 		return resp.None
 	case svc.machine.ReplicationSource().Phase == sm.ReplicationCopying && e.Flags&command.Loading == 0:
 		return copyingReply
-	case e.Write != nil && e.Writes() && e.Name != "COMPACT":
+	case e.Write != nil && e.Writes() && e.Flags&command.AllowOnReplica == 0:
 		return readOnlyReply
 	}
 	return resp.None

@@ -21,12 +21,8 @@ func (e *entry) isLong(args [][]byte) bool {
 	return e.Flags&command.LongRead != 0 || len(args) > shortReadArgsMax
 }
 
-// mayRunInline reports whether a read may run in apply, after the writes of its session. SCAN and
-// SORT may turn out to be long, and apply could not defer them, because they do not name their
-// keys.
-func (e *entry) mayRunInline() bool {
-	return e.name != "scan" && e.name != "sort" && e.name != "sort_ro"
-}
+// mayRunInline reports whether a read may run in apply, after the writes of its session.
+func (e *entry) mayRunInline() bool { return e.Flags&command.NotInline == 0 }
 
 // readLong runs a scan of many keys on the pool, after its own ReadIndex. The session waits for it.
 func (s *Session) readLong(op readOp) {
@@ -107,7 +103,7 @@ func (svc *Service) answerOnPool(op *readOp) [][]byte {
 		return [][]byte{op.raw}
 	}
 	var reply [][]byte
-	if e := op.entry; e != nil && e.Group == "scripting" && e.Keys.NumKeysAt > 0 {
+	if e := op.entry; e != nil && e.Script != 0 {
 		reply = svc.runReadOnlyScript(op)
 	} else {
 		reply = svc.readOnPool(op, op.s.protoOf(op), nil)
@@ -168,7 +164,7 @@ func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *ke
 // the lock for that.
 func (svc *Service) fetch(op *readOp) []mvcc.Loaded {
 	e := op.entry
-	if e == nil || len(op.args) > shortReadArgsMax || e.name == "strlen" || e.Group != "string" && e.Group != "bitmap" && e.name != "dump" {
+	if e == nil || len(op.args) > shortReadArgsMax || e.Flags&command.ReadsStrings == 0 {
 		return nil
 	}
 	return svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), svc.replyMax())

@@ -10,7 +10,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
-	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -39,7 +38,6 @@ type entry struct {
 	sub     []*entry
 	stats   *diagnostics.CommandStats
 	kindBit uint64 // one bit, shared with few other commands: see window
-	large   large.Kind
 
 	// A command may have several forms, which depend on its arguments; see form. The fields are nil
 	// if it does not have that form.
@@ -77,7 +75,7 @@ func bind(families [][]command.Spec, declared [][]sessionCommand) (*command.Tabl
 }
 
 func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *entry {
-	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kindBit: kind, large: large.KindOf(spec)}
+	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kindBit: kind}
 	if r := spec.ReadVariant(); r != nil {
 		e.readForm = &entry{Spec: r, name: name, stats: e.stats, kindBit: kind}
 	}
@@ -104,6 +102,14 @@ func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *
 		e.sub = append(e.sub, child)
 	}
 	return e
+}
+
+// work returns what the size of the command depends on. A no-writes script is never a large write.
+func (e *entry) work() *command.Work {
+	if e.declaresNoWrites {
+		return &command.Work{Kind: command.WorkBounded}
+	}
+	return &e.Work
 }
 
 func bySpec(entries map[string]*entry) map[*command.Spec]*entry {

@@ -11,15 +11,7 @@ import (
 // RunsInBackground reports whether the command may run on a scratch store. A scratch store has the
 // keys of all databases, but no history and no leases, and its result cannot change scripts or
 // functions.
-func (s *Spec) RunsInBackground() bool {
-	switch s.Group {
-	case "scripting":
-		return s.Keys.NumKeysAt > 0
-	case "redoubt": // scripts under their internal names
-		return s.Keys.NumKeysAt > 0 && s.Flags&AllowInMulti != 0
-	}
-	return true
-}
+func (s *Spec) RunsInBackground() bool { return s.Flags&RealStoreOnly == 0 }
 
 // BeginOnScratch must be called before each command on a scratch store. It panics with
 // mvcc.ErrNeedsRealStore if the command cannot run there.
@@ -34,7 +26,8 @@ func (s *Spec) BeginOnScratch(f *keyspace.ScratchSpace) {
 // on a scratch store, from keyspace.SemanticsOfScriptCosts until keyspace.SemanticsOfRelease4.
 const legacyAccessSteps = 120
 
-// hasLegacyAccessCost reports whether the command was charged legacyAccessSteps.
+// hasLegacyAccessCost reports whether the command was charged legacyAccessSteps. It describes
+// released versions, so its lists never change.
 func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
 	if s.Group != "generic" && s.Group != "server" {
 		return !s.RunsInBackground()

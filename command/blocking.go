@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -26,7 +28,7 @@ const (
 // forever. An error is the reply to the client. The handler checks the timeout as well, at the same
 // point as Redis.
 func (s *Spec) Timeout(argv [][]byte) (ms int64, err error) {
-	if s.Group == streamGroup {
+	if s.Flags&BlockOption != 0 {
 		r, err := args(argv).readArgs(s.Write != nil)
 		return r.blockMillis, err
 	}
@@ -37,7 +39,7 @@ func (s *Spec) Timeout(argv [][]byte) (ms int64, err error) {
 // milliseconds. It does not change argv.
 func (s *Spec) WithTimeout(argv [][]byte, ms int64) [][]byte {
 	result := slices.Clone(argv)
-	if s.Group == streamGroup {
+	if s.Flags&BlockOption != 0 {
 		r, _ := args(argv).readArgs(s.Write != nil)
 		result[r.blockAt] = strconv.AppendInt(nil, ms, 10)
 	} else {
@@ -48,7 +50,7 @@ func (s *Spec) WithTimeout(argv [][]byte, ms int64) [][]byte {
 
 // Blocks reports whether the command blocks with these arguments if it finds nothing.
 func (s *Spec) Blocks(argv [][]byte) bool {
-	if s.Group != streamGroup {
+	if s.Flags&BlockOption == 0 {
 		return s.Flags&Blocking != 0
 	}
 	r, err := args(argv).readArgs(s.Write != nil)
@@ -57,7 +59,7 @@ func (s *Spec) Blocks(argv [][]byte) bool {
 
 // ConsumerGroup returns the consumer group of XREADGROUP, and nil for other commands.
 func (s *Spec) ConsumerGroup(argv [][]byte) []byte {
-	if s.Group != streamGroup {
+	if s.Flags&BlockOption == 0 {
 		return nil
 	}
 	r, _ := args(argv).readArgs(true)
@@ -113,66 +115,73 @@ func (s *Spec) ArgsForKey(argv [][]byte, key []byte) [][]byte {
 	return append(append(result, key), argv[last+1:]...)
 }
 
+// ElementTypes returns the types of the keys on which the command blocks, or to which it may add
+// elements that a blocked client waits for. They follow from its ACL category.
+func (s *Spec) ElementTypes() []mvcc.Type {
+	switch {
+	case s.Flags&AnyType != 0:
+		return []mvcc.Type{mvcc.List, mvcc.ZSet, mvcc.Stream}
+	case s.ACL&acl.List != 0:
+		return []mvcc.Type{mvcc.List}
+	case s.ACL&(acl.SortedSet|acl.Geo) != 0:
+		return []mvcc.Type{mvcc.ZSet}
+	case s.ACL&acl.Stream != 0:
+		return []mvcc.Type{mvcc.Stream}
+	}
+	return nil
+}
+
 // PushKeys returns the keys to which the command may add elements that a blocked client waits for.
 func (s *Spec) PushKeys(argv [][]byte) (keys [][]byte) {
+	editsElements := s.ACL&acl.Keyspace == 0 // EXPIRE also updates its key
 	for _, p := range s.Keys.Positions(nil, argv) {
 		access := s.accessOf(p, argv)
-		if strings.HasPrefix(access, "OW") || s.Group != "generic" && (strings.Contains(access, "insert") ||
-			strings.Contains(access, "update")) {
+		if strings.HasPrefix(access, "OW") || editsElements && (strings.Contains(access, "insert") || strings.Contains(access, "update")) {
 			keys = append(keys, argv[p])
 		}
 	}
 	return keys
 }
 
-// PopRange returns the minimum number of elements that the command needs in order to take any, and
-// the maximum number that it takes.
+// PopRange returns the minimum number of elements that a blocking command needs in order to take
+// any, and the maximum number that it takes.
 func (s *Spec) PopRange(argv [][]byte) (lo, hi int) {
-	a, n := args(argv), len(argv)
-	if s.Group == streamGroup {
-		r, _ := a.readArgs(true)
-		return 1, min(r.count, math.MaxInt32)
+	if s.Work.popRange == nil {
+		return 1, 1
 	}
-	if s.Name == "LMOVEM" || s.Name == "BLMOVEM" {
-		m, err := a.moveOptions(n - 3)
-		switch {
-		case n < 8 || err != nil: // the number is missing or invalid
-			return 1, 1
-		case m.exactly:
-			return m.n, m.n
-		}
-		return 1, m.n
-	}
-	if s.Keys.NumKeysAt > 0 && n > 2 && a.Is(n-2, "COUNT") {
-		if count, ok := parseInt(argv[n-1]); ok && count > 0 {
-			return 1, int(min(count, math.MaxInt32))
-		}
-	}
-	return 1, 1
+	return s.Work.popRange(argv)
 }
 
-// PushCount returns how many elements a command may add to a key on which clients are blocked, and
-// how many it certainly adds unless it fails. It returns 1 and 0 if that is only known after the
-// command has run.
+// PushCount returns the result of Pushes, or 1 and 0 if the command has none.
 func (s *Spec) PushCount(argv [][]byte) (possible, certain int) {
-	a := args(argv)
-	switch s.Name {
-	case "LPUSH", "RPUSH":
-		return a.Len() - 2, a.Len() - 2
-	case "LPUSHX", "RPUSHX", "LINSERT", "LSET": // these only add to existing lists, on which no client is blocked
-		return 0, 0
-	case "LMOVEM", "BLMOVEM":
-		_, possible = s.PopRange(argv)
-		return possible, 0
-	case "ZINCRBY":
-		return 1, 1
-	case "XADD":
-		if o, err := a.streamOptions(true); err == nil && !o.trims && !o.noMkStream && o.producer == nil {
-			return 1, 1
-		}
+	if s.Pushes == nil {
 		return 1, 0
-	case "ZADD", "GEOADD":
-		at := 2
+	}
+	return s.Pushes(argv)
+}
+
+func pushesAll(argv [][]byte) (possible, certain int) { return len(argv) - 2, len(argv) - 2 }
+func pushesOne([][]byte) (possible, certain int)      { return 1, 1 }
+
+// pushesNone is for commands that only add to existing lists, on which no client is blocked.
+func pushesNone([][]byte) (possible, certain int) { return 0, 0 }
+
+func pushesMoved(argv [][]byte) (possible, certain int) {
+	_, possible = moveRange(argv)
+	return possible, 0
+}
+
+func pushesEntry(argv [][]byte) (possible, certain int) {
+	if o, err := args(argv).streamOptions(true); err == nil && !o.trims && !o.noMkStream && o.producer == nil {
+		return 1, 1
+	}
+	return 1, 0
+}
+
+// pushesMembers returns Spec.Pushes of a command with the options of ZADD.
+func pushesMembers(argsPerMember int) func(argv [][]byte) (possible, certain int) {
+	return func(argv [][]byte) (possible, certain int) {
+		a, at := args(argv), 2
 		for ; at < a.Len(); at++ {
 			if a.Is(at, "XX") {
 				return 0, 0
@@ -181,14 +190,9 @@ func (s *Spec) PushCount(argv [][]byte) (possible, certain int) {
 				break
 			}
 		}
-		per := 2
-		if s.Name == "GEOADD" {
-			per = 3
-		}
-		possible = (a.Len() - at) / per
+		possible = (a.Len() - at) / argsPerMember
 		return possible, min(possible, 1) // the others may name the same member again
 	}
-	return 1, 0
 }
 
 // Access flags of the keys from which a command takes elements, and of their destination.

@@ -18,19 +18,24 @@ const (
 // Dumps are DUMP and RESTORE.
 func Dumps() []Spec {
 	return []Spec{
-		{Name: "DUMP", Syntax: "key",
-			Summary: "Return a serialized version of the value stored at the specified key.", Since: "2.6.0", Group: "generic",
+		{Name: "DUMP", Since: "2.6.0", Group: "generic",
+			Syntax:  "key",
+			Summary: "Return a serialized version of the value stored at the specified key.",
 			Complexity: "O(1) to access the key and additional O(N*M) to serialize it, where N is the number of Redis objects composing " +
 				"the value and M their average size. For small string values the time complexity is thus O(1)+O(1*M) where M is small, " +
 				"so simply O(1).",
-			Arity: Exactly(2), Keys: KeyAt(1), ACL: acl.Keyspace, Tips: []string{"nondeterministic_output"}, Read: dump},
-		{Name: "RESTORE", Syntax: "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
-			Summary: "Create a key using the provided serialized value, previously obtained using DUMP.", Since: "2.6.0", Group: "generic",
+			Arity: Exactly(2), Keys: KeyAt(1), Flags: ReturnsStrings | ReadsStrings | ReturnsAll, ACL: acl.Keyspace,
+			Tips: []string{"nondeterministic_output"},
+			Read: dump},
+		{Name: "RESTORE", Since: "2.6.0", Group: "generic",
+			Syntax:  "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+			Summary: "Create a key using the provided serialized value, previously obtained using DUMP.",
 			Complexity: "O(1) to create the new key and additional O(N*M) to reconstruct the serialized value, where N is the number of " +
 				"Redis objects composing the value and M their average size. For small string values the time complexity is thus " +
 				"O(1)+O(1*M) where M is small, so simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because " +
 				"inserting values into sorted sets is O(log(N)).",
-			Arity: AtLeast(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM, ACL: acl.Keyspace | acl.Dangerous, Write: restore},
+			Arity: AtLeast(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM | AnyType, ACL: acl.Keyspace | acl.Dangerous,
+			Write: restore, Work: RestoresDump(3)},
 	}
 }
 

@@ -9,9 +9,12 @@ const EvictKeys = " EVICT"
 // evictions declares the command by which nodes evict keys.
 func evictions() []Spec {
 	return []Spec{
-		{Name: EvictKeys, Syntax: "key revision [key revision ...]", Summary: "End keys chosen to make room.", Since: "redoubt",
-			Group: "redoubt", Complexity: "O(N) with N being the number of keys.",
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -1, 2), Flags: Internal | Fast, Write: evictKeys},
+		{Name: EvictKeys, Since: "redoubt", Group: "redoubt",
+			Syntax:     "key revision [key revision ...]",
+			Summary:    "End keys chosen to make room.",
+			Complexity: "O(N) with N being the number of keys.",
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2), Flags: Internal | Fast | RealStoreOnly,
+			Write: evictKeys},
 	}
 }
 

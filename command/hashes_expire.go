@@ -9,9 +9,12 @@ const ExpireFields = " EXPIRE-FIELDS"
 // fieldExpiryCommands declares the command that the leader proposes when hash fields have expired.
 func fieldExpiryCommands() []Spec {
 	return []Spec{
-		{Name: ExpireFields, Syntax: "max key [key ...]", Summary: "End fields past their deadlines.", Since: "redoubt",
-			Group: "redoubt", Complexity: "O(N) with N being max.",
-			Arity: AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Internal, Write: expireFields},
+		{Name: ExpireFields, Since: "redoubt", Group: "redoubt",
+			Syntax:     "max key [key ...]",
+			Summary:    "End fields past their deadlines.",
+			Complexity: "O(N) with N being max.",
+			Arity:      AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Internal | RealStoreOnly,
+			Write: expireFields},
 	}
 }
 

@@ -31,13 +31,20 @@ func FieldTTLs() []Spec {
 	const each = "O(N) where N is the number of specified fields"
 	const fields = "FIELDS numfields field [field ...]"
 	set := func(name, time, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "key " + time + " [NX | XX | GT | LT] " + fields, Summary: summary, Since: "7.4.0",
-			Group: "hash", Complexity: each,
-			Arity: AtLeast(6), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash, Write: write}
+		return Spec{Name: name, Since: "7.4.0", Group: "hash",
+			Syntax:     "key " + time + " [NX | XX | GT | LT] " + fields,
+			Summary:    summary,
+			Complexity: each,
+			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash,
+			Write: write, Work: PerElement(1)}
 	}
 	get := func(name, summary string, read func(*ReadCall) (resp.Value, error), tips ...string) Spec {
-		return Spec{Name: name, Syntax: "key " + fields, Summary: summary, Since: "7.4.0", Group: "hash", Complexity: each,
-			Arity: AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash, Tips: tips, Read: read}
+		return Spec{Name: name, Since: "7.4.0", Group: "hash",
+			Syntax:     "key " + fields,
+			Summary:    summary,
+			Complexity: each,
+			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash, Tips: tips,
+			Read: read}
 	}
 	specs := []Spec{
 		set("HEXPIRE", "seconds", "Set expiry for hash field using relative time to expire (seconds)", hExpire),
@@ -49,8 +56,12 @@ func FieldTTLs() []Spec {
 		get("HPTTL", "Returns the TTL in milliseconds of a hash field.", hPTTL, "nondeterministic_output"),
 		get("HEXPIRETIME", "Returns the expiration time of a hash field as a Unix timestamp, in seconds.", hExpireTime),
 		get("HPEXPIRETIME", "Returns the expiration time of a hash field as a Unix timestamp, in msec.", hPExpireTime),
-		{Name: "HPERSIST", Syntax: "key " + fields, Summary: "Removes the expiration time for each specified field", Since: "7.4.0",
-			Group: "hash", Complexity: each, Arity: AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash, Write: hPersist},
+		{Name: "HPERSIST", Since: "7.4.0", Group: "hash",
+			Syntax:     "key " + fields,
+			Summary:    "Removes the expiration time for each specified field",
+			Complexity: each,
+			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash,
+			Write: hPersist, Work: PerElement(1)},
 	}
 	return append(specs, fieldValues()...)
 }

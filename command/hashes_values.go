@@ -22,21 +22,27 @@ const (
 func fieldValues() []Spec {
 	const each = "O(N) where N is the number of specified fields"
 	return []Spec{
-		{Name: "HGETEX", Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] " +
-			"FIELDS numfields field [field ...]",
-			Summary: "Get the value of one or more fields of a given hash key, and optionally set their expiration.", Since: "8.0.0",
-			Group: "hash", Complexity: each,
-			Arity: AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"), Flags: Fast,
-			ACL: acl.Hash, Write: hGetEx},
-		{Name: "HSETEX", Syntax: "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds " +
-			"| KEEPTTL] FIELDS numfields field value [field value ...]",
-			Summary: "Set the value of one or more fields of a given hash key, and optionally set their expiration.", Since: "8.0.0",
-			Group: "hash", Complexity: "O(N) where N is the number of fields being set.",
-			Arity: AtLeast(6), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSetEx},
-		{Name: "HGETDEL", Syntax: "key FIELDS numfields field [field ...]",
-			Summary: "Returns the value of a field and deletes it from the hash.", Since: "8.0.0",
-			Group: "hash", Complexity: each,
-			Arity: AtLeast(5), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACL: acl.Hash, Write: hGetDel},
+		{Name: "HGETEX", Since: "8.0.0", Group: "hash",
+			Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] FIELDS " +
+				"numfields field [field ...]",
+			Summary:    "Get the value of one or more fields of a given hash key, and optionally set their expiration.",
+			Complexity: each,
+			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"),
+			Flags: Fast, ACL: acl.Hash,
+			Write: hGetEx, Work: PerElement(1)},
+		{Name: "HSETEX", Since: "8.0.0", Group: "hash",
+			Syntax: "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] " +
+				"FIELDS numfields field value [field value ...]",
+			Summary:    "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
+			Complexity: "O(N) where N is the number of fields being set.",
+			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash,
+			Write: hSetEx, Work: PerElement(2)},
+		{Name: "HGETDEL", Since: "8.0.0", Group: "hash",
+			Syntax:     "key FIELDS numfields field [field ...]",
+			Summary:    "Returns the value of a field and deletes it from the hash.",
+			Complexity: each,
+			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACL: acl.Hash,
+			Write: hGetDel, Work: PerElement(1)},
 	}
 }
 

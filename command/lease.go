@@ -8,43 +8,65 @@ import (
 
 // Leases are the commands on shared leases.
 func Leases() []Spec {
-	return []Spec{{Name: "LEASE", Summary: "A container for commands on shared leases", Since: "redoubt", Group: "redoubt",
-		Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: leaseCommands()}}
+	return []Spec{{Name: "LEASE", Since: "redoubt", Group: "redoubt",
+		Summary:    "A container for commands on shared leases",
+		Complexity: "Depends on subcommand.",
+		Arity:      AtLeast(2), Flags: RealStoreOnly,
+		Sub: leaseCommands()}}
 }
 
 func leaseCommands() []Spec {
 	sub := func(s Spec) Spec {
-		s.Since, s.Group, s.ACL, s.Flags = "redoubt", "redoubt", s.ACL|acl.Keyspace, s.Flags|NoScript
+		s.Since, s.Group, s.ACL, s.Flags = "redoubt", "redoubt", s.ACL|acl.Keyspace, s.Flags|NoScript|RealStoreOnly
 		return s
 	}
 	return []Spec{
-		sub(Spec{Name: "GRANT", Syntax: "ttl-ms [ID id]",
+		sub(Spec{Name: "GRANT",
+			Syntax:     "ttl-ms [ID id]",
 			Summary:    "Make a lease with a time to live in milliseconds and return its id, which is random unless given.",
-			Complexity: "O(log(N)) with N being the number of leases.", Arity: Between(3, 5), Flags: Fast | DenyOOM | SingleShardOnly,
-			Write: leaseGrant}),
-		sub(Spec{Name: "KEEPALIVE", Syntax: "id",
+			Complexity: "O(log(N)) with N being the number of leases.",
+			Arity:      Between(3, 5), Flags: Fast | DenyOOM | SingleShardOnly,
+			Write: leaseGrant, Work: Bounded()}),
+		sub(Spec{Name: "KEEPALIVE",
+			Syntax:     "id",
 			Summary:    "Give a lease its full time to live again; return that time in milliseconds.",
-			Complexity: "O(log(N)) with N being the number of leases.", Arity: Exactly(3), Flags: Fast,
-			Leases: leaseOfSubcommand, Write: leaseKeepAlive}),
-		sub(Spec{Name: "REVOKE", Syntax: "id",
+			Complexity: "O(log(N)) with N being the number of leases.",
+			Arity:      Exactly(3), Flags: Fast,
+			Write: leaseKeepAlive, Work: Bounded(), Leases: leaseOfSubcommand}),
+		sub(Spec{Name: "REVOKE",
+			Syntax:     "id",
 			Summary:    "End a lease and delete its keys in one revision; return the number of keys.",
-			Complexity: "O(N) with N being the number of keys attached.", Arity: Exactly(3), Write: leaseRevoke}),
-		sub(Spec{Name: "TTL", Syntax: "id [KEYS]",
+			Complexity: "O(N) with N being the number of keys attached.",
+			Arity:      Exactly(3),
+			Write:      leaseRevoke, Work: Bounded()}),
+		sub(Spec{Name: "TTL",
+			Syntax:     "id [KEYS]",
 			Summary:    "Return the remaining and the granted time of a lease in milliseconds, and the keys attached to it.",
-			Complexity: "O(1), with KEYS O(N) with N being the number of keys attached.", Arity: Between(3, 4), Flags: NoHistory,
+			Complexity: "O(1), with KEYS O(N) with N being the number of keys attached.",
+			Arity:      Between(3, 4), Flags: NoHistory,
 			Read: leaseTTL}),
-		sub(Spec{Name: "LIST", Summary: "List the ids of all leases.",
-			Complexity: "O(N) with N being the number of leases.", Arity: Exactly(2), Flags: LongRead | NoHistory, Read: leaseList}),
-		sub(Spec{Name: "ATTACH", Syntax: "id key [key ...]",
+		sub(Spec{Name: "LIST",
+			Summary:    "List the ids of all leases.",
+			Complexity: "O(N) with N being the number of leases.",
+			Arity:      Exactly(2), Flags: LongRead | NoHistory,
+			Read: leaseList}),
+		sub(Spec{Name: "ATTACH",
+			Syntax:     "id key [key ...]",
 			Summary:    "Attach keys to a lease, which replaces any other deadline; return how many were not attached before.",
-			Complexity: "O(N) with N being the number of keys.", Arity: AtLeast(4), Keys: KeysFromTo(3, -1, 1), Flags: Fast,
-			Leases: leaseOfSubcommand, Write: leaseAttach}),
-		sub(Spec{Name: "DETACH", Syntax: "key [key ...]",
+			Complexity: "O(N) with N being the number of keys.",
+			Arity:      AtLeast(4), Keys: KeysFromTo(3, -1, 1), Flags: Fast,
+			Write: leaseAttach, Work: Bounded(), Leases: leaseOfSubcommand}),
+		sub(Spec{Name: "DETACH",
+			Syntax:     "key [key ...]",
 			Summary:    "Detach keys from their lease, so that they stay when it ends; return how many were attached.",
-			Complexity: "O(N) with N being the number of keys.", Arity: AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Fast,
-			Write: leaseDetach}),
-		sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)",
-			Arity: Exactly(2), Flags: Loading | Stale | Immediate, Read: leaseHelp}),
+			Complexity: "O(N) with N being the number of keys.",
+			Arity:      AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Fast,
+			Write: leaseDetach, Work: Bounded()}),
+		sub(Spec{Name: "HELP",
+			Summary:    "Show helpful text about the different subcommands",
+			Complexity: "O(1)",
+			Arity:      Exactly(2), Flags: Loading | Stale | Immediate,
+			Read: leaseHelp}),
 	}
 }
 

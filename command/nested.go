@@ -188,7 +188,7 @@ func (n *Nested) find(argv [][]byte) (*Spec, error) {
 	case n.allowsBlocking():
 	case spec.Flags&NoScriptIn70 != 0:
 		return spec, errNestedRefused
-	case spec.Group == streamGroup && spec.Flags&Blocking != 0:
+	case spec.Flags&BlockOption != 0:
 		if r, _ := args(argv).readArgs(spec.Write != nil); r.blocks { // BLOCK is refused, even if other arguments are wrong too
 			return spec, Error("ERR " + string(argv[0]) + " command is not allowed with BLOCK option from scripts")
 		}

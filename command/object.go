@@ -18,16 +18,23 @@ const (
 // objects are the subcommands of OBJECT.
 func objects() []Spec {
 	object := func(name, since, summary string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "key", Summary: summary, Since: since, Group: "generic", Complexity: "O(1)",
-			Arity: Exactly(3), Keys: KeyAt(2).As("RO"), ACL: acl.Keyspace, Tips: []string{"nondeterministic_output"}, Read: read}
+		return Spec{Name: name, Since: since, Group: "generic",
+			Syntax:     "key",
+			Summary:    summary,
+			Complexity: "O(1)",
+			Arity:      Exactly(3), Keys: KeyAt(2).As("RO"), ACL: acl.Keyspace, Tips: []string{"nondeterministic_output"},
+			Read: read}
 	}
 	return []Spec{
 		object("ENCODING", "2.2.3", "Inspect the internal encoding of a Redis object", objectEncoding),
 		object("FREQ", "4.0.0", "Get the logarithmic access frequency counter of a Redis object", objectFreq),
 		object("IDLETIME", "2.2.3", "Get the time since a Redis object was last accessed", objectIdleTime),
 		object("REFCOUNT", "2.2.3", "Get the number of references to the value of the key", objectRefCount),
-		{Name: "HELP", Summary: "Show helpful text about the different subcommands", Since: "6.2.0", Group: "generic",
-			Complexity: "O(1)", Arity: Exactly(2), Flags: Loading | Stale | Immediate, ACL: acl.Keyspace, Read: objectHelp},
+		{Name: "HELP", Since: "6.2.0", Group: "generic",
+			Summary:    "Show helpful text about the different subcommands",
+			Complexity: "O(1)",
+			Arity:      Exactly(2), Flags: Loading | Stale | Immediate, ACL: acl.Keyspace,
+			Read: objectHelp},
 	}
 }
 

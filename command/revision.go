@@ -11,22 +11,29 @@ import (
 // the server declares them.
 func Revisions() []Spec {
 	return []Spec{
-		{Name: "HISTORY", Syntax: "key [FROM rev] [TO rev] [COUNT n] [REV] [WHO]",
-			Summary: "List the versions of a key that are kept: revision, kind, value and version of each, and who made it.",
-			Since:   "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of versions of the key.",
-			Arity: AtLeast(2), Keys: KeyAt(1), Flags: LongRead | NoMulti | NoScript, ACL: acl.Keyspace, Read: history},
-		{Name: "COMPACT", Syntax: "revision", Summary: "Forget what was superseded before a revision.",
-			Since: "redoubt", Group: "redoubt", Complexity: "O(1). The memory comes back in steps.",
-			Arity: Exactly(2), Flags: NoScript, ACL: acl.Keyspace | acl.Dangerous, Write: compact},
+		{Name: "HISTORY", Since: "redoubt", Group: "redoubt",
+			Syntax:     "key [FROM rev] [TO rev] [COUNT n] [REV] [WHO]",
+			Summary:    "List the versions of a key that are kept: revision, kind, value and version of each, and who made it.",
+			Complexity: "O(N) with N being the number of versions of the key.",
+			Arity:      AtLeast(2), Keys: KeyAt(1), Flags: LongRead | NoMulti | NoScript | RealStoreOnly, ACL: acl.Keyspace,
+			Read: history},
+		{Name: "COMPACT", Since: "redoubt", Group: "redoubt",
+			Syntax:     "revision",
+			Summary:    "Forget what was superseded before a revision.",
+			Complexity: "O(1). The memory comes back in steps.",
+			Arity:      Exactly(2), Flags: NoScript | AllowOnReplica | RealStoreOnly, ACL: acl.Keyspace | acl.Dangerous,
+			Write: compact, Work: Bounded()},
 	}
 }
 
 // RevisionKey is the subcommand KEY of REVISION.
 func RevisionKey() Spec {
-	return Spec{Name: "KEY", Syntax: "key",
-		Summary: "Tell in which revisions a key was created and last modified, its version and its lease.",
-		Since:   "redoubt", Group: "redoubt", Complexity: "O(1)",
-		Arity: Exactly(3), Keys: KeyAt(2), Flags: Fast, ACL: acl.Keyspace, Read: revisionKey}
+	return Spec{Name: "KEY", Since: "redoubt", Group: "redoubt",
+		Syntax:     "key",
+		Summary:    "Tell in which revisions a key was created and last modified, its version and its lease.",
+		Complexity: "O(1)",
+		Arity:      Exactly(3), Keys: KeyAt(2), Flags: Fast | RealStoreOnly, ACL: acl.Keyspace,
+		Read: revisionKey}
 }
 
 func revisionKey(c *ReadCall) (resp.Value, error) {

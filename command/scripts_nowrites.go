@@ -14,7 +14,7 @@ import (
 // MayDeclareNoWrites is a very cheap test of whether DeclaresNoWrites has to be called for an EVAL,
 // EVALSHA or FCALL.
 func (s *Scripting) MayDeclareNoWrites(spec *Spec, argv [][]byte) bool {
-	if spec.Name == "EVAL" {
+	if spec.Script == ScriptText {
 		return bytes.HasPrefix(argv[1], []byte("#!"))
 	}
 	return s.anyNoWrites.Load()
@@ -24,12 +24,12 @@ func (s *Scripting) MayDeclareNoWrites(spec *Spec, argv [][]byte) bool {
 // whether it is already stored in the state.
 func (s *Scripting) DeclaresNoWrites(spec *Spec, argv [][]byte, view *keyspace.View) (noWrites, stored bool) {
 	var h scriptHash
-	switch spec.Name {
-	case "FCALL":
+	switch spec.Script {
+	case FunctionName:
 		_, f, err := s.function(string(argv[1]), view.Libraries(), view.ScriptLimits())
 		noWrites = err == nil && f.Flags&script.NoWrites != 0
 		return noWrites, noWrites
-	case "EVAL":
+	case ScriptText:
 		hash := h.compute(argv[1])
 		_, stored = view.Script(hash)
 		return s.hasNoWritesFlag(hash, string(argv[1]), view), stored

@@ -35,10 +35,12 @@ func oomScripts() (list []Spec) {
 				continue
 			}
 			run := s.Write
-			list = append(list, Spec{Name: variant.prefix + s.Name, Syntax: s.Syntax, Summary: "Run a script that may not grow the data.",
-				Since: "redoubt", Group: "redoubt",
-				Complexity: s.Complexity, Arity: s.Arity, Keys: KeysCounted(2), Flags: Internal | AllowInMulti,
+			list = append(list, Spec{Name: variant.prefix + s.Name, Since: "redoubt", Group: "redoubt",
 				SemanticsMin: keyspace.SemanticsOfScripts,
+				Syntax:       s.Syntax,
+				Summary:      "Run a script that may not grow the data.",
+				Complexity:   s.Complexity,
+				Arity:        s.Arity, Keys: KeysCounted(2), Flags: Internal | AllowInMulti,
 				Write: func(c *WriteCall) (resp.Value, error) {
 					c.oomErr = variant.reason
 					defer func() { c.oomErr = "" }()

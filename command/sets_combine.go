@@ -18,19 +18,32 @@ func setCombinations() []Spec {
 		totalCost = "O(N) where N is the total number of elements in all given sets."
 	)
 	read := func(name, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "key [key ...]", Summary: summary, Since: "1.0.0", Group: "set", Complexity: cost,
-			Arity: AtLeast(2), Keys: KeysFromTo(1, -1, 1), ACL: acl.Set, Tips: []string{"nondeterministic_output_order"}, Read: read}
+		return Spec{Name: name, Since: "1.0.0", Group: "set",
+			Syntax:     "key [key ...]",
+			Summary:    summary,
+			Complexity: cost,
+			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1), Flags: ReturnsAll, ACL: acl.Set,
+			Tips: []string{"nondeterministic_output_order"},
+			Read: read, ReadWork: CombinesKeys}
 	}
 	store := func(name, access, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "destination key [key ...]", Summary: summary, Since: "1.0.0", Group: "set", Complexity: cost,
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -1, 1).WithSpecs(KeySpec{Index: 1, Access: access}, KeySpec{
-				Index: 2, Last: -1, Step: 1, Access: "RO access",
-			}),
-			Flags: DenyOOM, ACL: acl.Set, Write: write}
+		return Spec{Name: name, Since: "1.0.0", Group: "set",
+			Syntax:     "destination key [key ...]",
+			Summary:    summary,
+			Complexity: cost,
+			Arity:      AtLeast(3),
+			Keys: KeysFromTo(1, -1, 1).WithSpecs(
+				KeySpec{Index: 1, Access: access}, KeySpec{Index: 2, Last: -1, Step: 1, Access: "RO access"}),
+			Flags: DenyOOM, ACL: acl.Set,
+			Write: write, Work: DataDependent()}
 	}
 	card := func(name, options, since, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "numkeys key [key ...]" + options, Summary: summary, Since: since, Group: "set", Complexity: cost,
-			Arity: AtLeast(3), Keys: KeysCounted(1), ACL: acl.Set, Read: read}
+		return Spec{Name: name, Since: since, Group: "set",
+			Syntax:     "numkeys key [key ...]" + options,
+			Summary:    summary,
+			Complexity: cost,
+			Arity:      AtLeast(3), Keys: KeysCounted(1), ACL: acl.Set,
+			Read: read, ReadWork: CombinesKeys}
 	}
 	union := card("SUNIONCARD", " [APPROX] [LIMIT limit]", "8.10.0", "Returns the number of members of the union of multiple sets.",
 		totalCost, sUnionCard)

@@ -42,11 +42,11 @@ func (s *Spec) SlotInShard(t *slot.Table, argv [][]byte, previous int) (int, err
 	switch {
 	case s.Flags&SingleShardOnly != 0:
 		return slot.None, errSingleShardOnly
-	case t.Handoff != nil && (s.Name == "FLUSHALL" || s.Name == "FLUSHDB"):
+	case t.Handoff != nil && s.Flags&Flushes != 0:
 		// the target would keep the keys, and this shard may still need them
 		return slot.None, ErrMoving
-	case s.Name == "SORT" || s.Name == "SORT_RO":
-		for _, use := range sortPatterns(nil, argv) {
+	case s.KeyPatterns != nil:
+		for _, use := range s.KeyPatterns(nil, argv) {
 			if !staysInSlot(argv[use.At], slot.Of(argv[1])) {
 				return slot.None, Error("ERR " + strings.ToUpper(string(argv[use.At-1])) +
 					" option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.")

@@ -20,18 +20,23 @@ func Sorts() []Spec {
 	unknown := KeySpec{Access: "RO access", Notes: byGet}
 	categories := acl.Set | acl.SortedSet | acl.List | acl.Dangerous
 	return []Spec{
-		{Name: "SORT", Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE " +
-			"destination]",
-			Summary: "Sort the elements in a list, set or sorted set", Since: "1.0.0", Group: "generic", Complexity: cost,
-			Arity: AtLeast(2), Keys: Keys{First: 1, Last: 1, Step: 1, Find: sortKeys}.WithSpecs(sorted, unknown, KeySpec{
-				Access: "OW update", Notes: store,
-			}),
-			Flags: DenyOOM | Movable, ACL: categories, Differs: servedAsRead("no STORE"), Read: sortRead, Write: sortInto,
-			WritesIf: sortStores},
-		{Name: "SORT_RO", Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
-			Summary: "Sort the elements in a list, set or sorted set. Read-only variant of SORT.", Since: "7.0.0", Group: "generic",
+		{Name: "SORT", Since: "1.0.0", Group: "generic",
+			Syntax:     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination]",
+			Summary:    "Sort the elements in a list, set or sorted set",
 			Complexity: cost,
-			Arity:      AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), Flags: Movable, ACL: categories, Read: sortRead},
+			Differs:    servedAsRead("no STORE"),
+			Arity:      AtLeast(2),
+			Keys: Keys{First: 1, Last: 1, Step: 1, Find: sortKeys}.WithSpecs(
+				sorted, unknown, KeySpec{Access: "OW update", Notes: store}),
+			KeyPatterns: sortPatterns, Flags: DenyOOM | Movable | NotInline | AnyType, ACL: categories,
+			Read: sortRead, Write: sortInto, Work: DataDependent(), WritesIf: sortStores},
+		{Name: "SORT_RO", Since: "7.0.0", Group: "generic",
+			Syntax:     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
+			Summary:    "Sort the elements in a list, set or sorted set. Read-only variant of SORT.",
+			Complexity: cost,
+			Arity:      AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), KeyPatterns: sortPatterns, Flags: Movable | NotInline,
+			ACL:  categories,
+			Read: sortRead, ReadWork: Superlinear},
 	}
 }
 

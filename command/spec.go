@@ -66,11 +66,44 @@ type Spec struct {
 	// may serve reads sends this reply without a log entry, provided that the view's Need is 0
 	// afterward. NoOp does not record access to the keys. Write must give the same reply.
 	NoOp func(*ReadCall) (v resp.Value, ok bool)
+
+	// Work says when a write is large. It is required for every write that clients may send.
+	Work Work
+	// ReadWork says why a read may take especially long.
+	ReadWork ReadWork
+	// Pushes returns how many elements the command may add to a key on which clients are blocked,
+	// and how many it certainly adds unless it fails. nil means that only running it can show.
+	Pushes func(argv [][]byte) (possible, certain int)
+	// KeyPatterns appends the arguments from which the command forms the names of further keys, as
+	// SORT does with BY and GET. It is nil if the command names all its keys.
+	KeyPatterns func(dst []acl.Use, argv [][]byte) []acl.Use
+	// Channels says which arguments need a permission for channels.
+	Channels ChannelArgs
+	// Script says how argument 1 names the script that the command runs; 0 for other commands.
+	Script ScriptSource
 }
+
+// ChannelArgs says which arguments of a command are channels.
+type ChannelArgs uint8
+
+const (
+	FirstIsChannel ChannelArgs = iota + 1 // as in PUBLISH
+	AllAreChannels                        // as in SUBSCRIBE
+	AllArePatterns                        // as in PSUBSCRIBE
+)
+
+// ScriptSource says how a command names a script.
+type ScriptSource uint8
+
+const (
+	ScriptText   ScriptSource = iota + 1 // as in EVAL
+	ScriptHash                           // as in EVALSHA
+	FunctionName                         // as in FCALL
+)
 
 // Flags describe how a command behaves. Redis' flags write and readonly are not among them: they
 // are derived from the handler.
-type Flags uint32
+type Flags uint64
 
 const (
 	Fast            Flags = 1 << iota // constant or logarithmic time
@@ -108,6 +141,27 @@ const (
 	AllowInMulti    // Internal, but allowed in a MULTI block
 	SingleShardOnly // refused in a cluster of several shards
 	NoScriptIn70    // like NoScript before keyspace.SemanticsOfRelease4; from then on a script gets the timeout reply at once
+
+	// RealStoreOnly marks a command that cannot run in the background, because it uses something
+	// that a scratch store lacks: see RunsInBackground.
+	RealStoreOnly
+	// OnlyRemoves marks a write that adds no data, and returns its errors before its first change.
+	// It may run in apply without limits if there is no memory to run it in the background.
+	OnlyRemoves
+	// ReturnsStrings marks a read whose reply contains the whole strings at its keys. This affects
+	// where a bounded attempt stops, so an existing command gets it only with a semantics version.
+	ReturnsStrings
+	// NotInline marks a read that may turn out to be long but does not name all its keys. Apply
+	// could not defer it, so it never runs inside a write batch.
+	NotInline
+
+	ReadsStrings   // needs the values of the strings at its keys, so cold ones are loaded before it runs
+	ReturnsAll     // the reply may be as large as the collections at its keys
+	ReturnsRange   // like ReturnsAll if arguments 2 and 3 are the indexes 0 and -1
+	Flushes        // empties whole databases, so it waits while slots move to another shard
+	AllowOnReplica // a write that leaves the current data alone, so a replica group accepts it
+	AnyType        // may create a key of any type, and so unblock any client
+	BlockOption    // has the arguments of XREAD or XREADGROUP, and blocks only with BLOCK
 )
 
 // Arity is how many arguments a command takes, its name included. Max < 0 is no limit.
@@ -242,7 +296,7 @@ func (s *Spec) ReadsOnly(argv [][]byte) bool {
 // form is a read, and is allowed when memory is low.
 func (s *Spec) ReadVariant() *Spec {
 	r := *s
-	r.Write, r.WritesIf, r.Flags = nil, nil, s.Flags&^DenyOOM
+	r.Write, r.WritesIf, r.Work, r.Flags = nil, nil, Work{}, s.Flags&^DenyOOM
 	switch {
 	case s.RunNoWrites != nil:
 		r.Read, r.RunNoWrites, r.Flags = s.RunNoWrites, nil, r.Flags|LongRead
@@ -287,11 +341,4 @@ func (s *Spec) Categories() acl.Category {
 		return c | acl.Fast
 	}
 	return c | acl.Slow
-}
-
-// ReturnsStrings reports whether the command is a read whose reply contains the whole strings at
-// its keys. This affects where a bounded attempt stops, so the list may only change with a
-// semantics version.
-func (s *Spec) ReturnsStrings() bool {
-	return s.Write == nil && (s.Name == "GET" || s.Name == "MGET" || s.Name == "DUMP" && !s.Keys.None())
 }

@@ -35,26 +35,35 @@ const streamGroup = "stream"
 func Streams() []Spec {
 	const needs = keyspace.SemanticsOfStreams
 	list := []Spec{
-		{Name: "XADD", Syntax: "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] " +
-			"[<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
+		{Name: "XADD",
+			Syntax: "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] [<MAXLEN | " +
+				"MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
 			Summary:    "Appends a new entry to a stream",
 			Complexity: "O(1) when adding a new entry, O(N) when trimming where N being the number of entries evicted.",
-			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW update").WithNotes(
-				"UPDATE instead of INSERT because of the optional trimming feature"), Flags: DenyOOM | Fast,
-			Tips: []string{"nondeterministic_output"}, Write: xAdd},
-		{Name: "XDEL", Syntax: "key id [id ...]",
+			Arity:      AtLeast(5),
+			Keys:       KeyAt(1).As("RW update").WithNotes("UPDATE instead of INSERT because of the optional trimming feature"),
+			Flags:      DenyOOM | Fast, Tips: []string{"nondeterministic_output"},
+			Write: xAdd, Work: Bounded(), Pushes: pushesEntry},
+		{Name: "XDEL",
+			Syntax: "key id [id ...]",
 			Summary: "Removes the specified entries from the stream. Returns the number of items actually deleted, that may be " +
 				"different from the number of IDs passed in case certain IDs do not exist.",
 			Complexity: "O(1) for each single item to delete in the stream, regardless of the stream size.",
-			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Write: xDel},
-		{Name: "XTRIM", Syntax: "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast | OnlyRemoves,
+			Write: xDel, Work: PerElement(1)},
+		{Name: "XTRIM",
+			Syntax:  "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
 			Summary: "Trims the stream to (approximately if '~' is passed) a certain size",
 			Complexity: "O(N), with N being the number of evicted entries. Constant times are very small however, since entries are " +
 				"organized in macro nodes containing multiple entries that can be released with a single deallocation.",
-			Arity: AtLeast(4), Keys: KeyAt(1).As("RW delete"), Tips: []string{"nondeterministic_output"}, Write: xTrim},
-		{Name: "XSETID", Syntax: "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
-			Summary: "An internal command for replicating stream values", Complexity: "O(1)",
-			Arity: AtLeast(3), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, Write: xSetID},
+			Arity: AtLeast(4), Keys: KeyAt(1).As("RW delete"), Tips: []string{"nondeterministic_output"},
+			Write: xTrim, Work: Bounded()},
+		{Name: "XSETID",
+			Syntax:     "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
+			Summary:    "An internal command for replicating stream values",
+			Complexity: "O(1)",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast,
+			Write: xSetID, Work: Bounded()},
 	}
 	list = append(list, streamReads()...)
 	list = append(list, streamGroups()...)

@@ -25,30 +25,37 @@ const (
 // newerStreams are the commands on streams that Redis 7.0 does not have.
 func newerStreams() []Spec {
 	return []Spec{
-		{Name: "XDELEX", Syntax: "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", Since: "8.2.0",
-			SemanticsMin: keyspace.SemanticsOfNewerStreams,
-			Summary:      "Deletes one or multiple entries from the stream.",
-			Complexity:   "O(1) for each single item to delete in the stream, regardless of the stream size.",
-			Arity:        AtLeast(5), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Write: xDelEx},
-		{Name: "XACKDEL", Syntax: "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", Since: "8.2.0",
-			SemanticsMin: keyspace.SemanticsOfNewerStreams,
-			Summary:      "Acknowledges and conditionally deletes one or multiple entries for a stream consumer group.",
-			Complexity:   "O(1) for each entry ID processed.",
-			Arity:        AtLeast(6), Keys: KeyAt(1).As("RW update delete"), Flags: Fast, Write: xAckDel},
-		{Name: "XNACK", Syntax: "key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [RETRYCOUNT count] [FORCE]", Since: "8.8.0",
-			SemanticsMin: keyspace.SemanticsOfNewerStreams,
+		{Name: "XDELEX", Since: "8.2.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+			Syntax:     "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
+			Summary:    "Deletes one or multiple entries from the stream.",
+			Complexity: "O(1) for each single item to delete in the stream, regardless of the stream size.",
+			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW delete"), Flags: Fast,
+			Write: xDelEx, Work: PerElement(1)},
+		{Name: "XACKDEL", Since: "8.2.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+			Syntax:     "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
+			Summary:    "Acknowledges and conditionally deletes one or multiple entries for a stream consumer group.",
+			Complexity: "O(1) for each entry ID processed.",
+			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW update delete"), Flags: Fast,
+			Write: xAckDel, Work: PerElement(1)},
+		{Name: "XNACK", Since: "8.8.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+			Syntax: "key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [RETRYCOUNT count] [FORCE]",
 			Summary: "Releases pending messages back to the group's PEL without acknowledging them, making them available for " +
 				"re-delivery.",
 			Complexity: "O(1) for each message ID processed.",
-			Arity:      AtLeast(7), Keys: KeyAt(1).As("RW update"), Flags: Fast, Write: xNack},
-		{Name: "XCFGSET", Syntax: "key [IDMP-DURATION duration] [IDMP-MAXSIZE maxsize]", Since: "8.6.0",
-			SemanticsMin: keyspace.SemanticsOfNewerStreams,
-			Summary:      "Sets the IDMP configuration parameters for a stream.", Complexity: "O(1)",
-			Arity: AtLeast(2), Keys: KeyAt(1).As("RW update"), Flags: Fast, Write: xCfgSet},
-		{Name: "XIDMPRECORD", Syntax: "key producer-id idempotent-id stream-id", Since: "8.6.2",
-			SemanticsMin: keyspace.SemanticsOfRedis8,
-			Summary:      "Notes a producer's own id of an entry that exists. Append-only files of Redis have it.", Complexity: "O(1)",
-			Arity: Exactly(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, Write: xIdmpRecord},
+			Arity:      AtLeast(7), Keys: KeyAt(1).As("RW update"), Flags: Fast,
+			Write: xNack, Work: PerElement(1)},
+		{Name: "XCFGSET", Since: "8.6.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+			Syntax:     "key [IDMP-DURATION duration] [IDMP-MAXSIZE maxsize]",
+			Summary:    "Sets the IDMP configuration parameters for a stream.",
+			Complexity: "O(1)",
+			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW update"), Flags: Fast,
+			Write: xCfgSet, Work: Bounded()},
+		{Name: "XIDMPRECORD", Since: "8.6.2", SemanticsMin: keyspace.SemanticsOfRedis8,
+			Syntax:     "key producer-id idempotent-id stream-id",
+			Summary:    "Notes a producer's own id of an entry that exists. Append-only files of Redis have it.",
+			Complexity: "O(1)",
+			Arity:      Exactly(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast,
+			Write: xIdmpRecord, Work: Bounded()},
 	}
 }
 
@@ -388,7 +395,7 @@ func xReadGroupNoOp(c *ReadCall) (resp.Value, bool) {
 // ClaimsIdle reports whether a blocking command also claims entries that have been pending with
 // other consumers for too long.
 func (s *Spec) ClaimsIdle(argv [][]byte) bool {
-	if s.Group != streamGroup || s.Write == nil {
+	if s.Flags&BlockOption == 0 || s.Write == nil {
 		return false
 	}
 	r, err := args(argv).readArgs(true)

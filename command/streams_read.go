@@ -26,24 +26,35 @@ func streamReads() []Spec {
 	const rangeCost = "O(N) with N being the number of elements being returned. If N is constant (e.g. always asking for the first 10 " +
 		"elements with COUNT), you can consider it O(1)."
 	return []Spec{
-		{Name: "XLEN", Syntax: "key", Summary: "Return the number of entries in a stream", Complexity: "O(1)",
-			Arity: Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, Read: xLen},
-		{Name: "XRANGE", Syntax: "key start end [COUNT count]",
-			Summary: "Return a range of elements in a stream, with IDs matching the specified IDs interval", Complexity: rangeCost,
-			Arity: AtLeast(4), Keys: KeyAt(1), Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 2, 3, false) }},
-		{Name: "XREVRANGE", Syntax: "key end start [COUNT count]",
+		{Name: "XLEN",
+			Syntax:     "key",
+			Summary:    "Return the number of entries in a stream",
+			Complexity: "O(1)",
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast,
+			Read: xLen},
+		{Name: "XRANGE",
+			Syntax:     "key start end [COUNT count]",
+			Summary:    "Return a range of elements in a stream, with IDs matching the specified IDs interval",
+			Complexity: rangeCost,
+			Arity:      AtLeast(4), Keys: KeyAt(1),
+			Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 2, 3, false) }},
+		{Name: "XREVRANGE",
+			Syntax: "key end start [COUNT count]",
 			Summary: "Return a range of elements in a stream, with IDs matching the specified IDs interval, in reverse order (from " +
 				"greater to smaller IDs) compared to XRANGE",
 			Complexity: "O(N) with N being the number of elements returned. If N is constant (e.g. always asking for the first 10 " +
 				"elements with COUNT), you can consider it O(1).",
-			Arity: AtLeast(4), Keys: KeyAt(1), Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 3, 2, true) }},
-		{Name: "XREAD", Syntax: "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
+			Arity: AtLeast(4), Keys: KeyAt(1),
+			Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 3, 2, true) }},
+		{Name: "XREAD",
+			Syntax: "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
 			Summary: "Return never seen elements in multiple streams, with IDs greater than the ones reported by the caller for each " +
 				"stream. Can block.",
 			Complexity: "For each stream mentioned: O(N) with N being the number of elements being returned, it means that XREAD-ing " +
 				"with a fixed COUNT is O(1). Note that when the BLOCK option is used, XADD will pay O(M) time in order to serve the M " +
 				"clients blocked on the stream getting new data.",
-			Arity: AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable, Read: xRead},
+			Arity: AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable | BlockOption,
+			Read: xRead, ReadWork: CombinesKeys},
 	}
 }
 

@@ -20,32 +20,42 @@ const (
 // set, compare and delete, counters with bounds, and many keys with one time to live.
 func NewerStrings() []Spec {
 	return []Spec{
-		{Name: "DELEX", Syntax: "key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]",
-			Summary: "Conditionally removes the specified key based on value or digest comparison.", Since: "8.4.0", Group: "string",
+		{Name: "DELEX", Since: "8.4.0", Group: "string",
+			Syntax:     "key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]",
+			Summary:    "Conditionally removes the specified key based on value or digest comparison.",
 			Complexity: "O(1) for IFEQ/IFNE, O(N) for IFDEQ/IFDNE where N is the length of the string value.",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW delete variable_flags").WithAccessFunc(delexAccess), Flags: Fast,
-			ACL: acl.String, Write: delex},
-		{Name: "DELIFEQ", Syntax: "key value",
-			Summary: "Delete key if value matches string.", Since: "9.0.0", Group: "string", Complexity: "O(1)",
-			Arity: Exactly(3), Keys: KeyAt(1).As("RM delete"), Flags: Fast, ACL: acl.String, Write: delIfEq},
-		{Name: "DIGEST", Syntax: "key",
-			Summary: "Returns the XXH3 hash of a string value.", Since: "8.4.0", Group: "string",
+			ACL:   acl.String,
+			Write: delex, Work: Bounded()},
+		{Name: "DELIFEQ", Since: "9.0.0", Group: "string",
+			Syntax:     "key value",
+			Summary:    "Delete key if value matches string.",
+			Complexity: "O(1)",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RM delete"), Flags: Fast, ACL: acl.String,
+			Write: delIfEq, Work: Bounded()},
+		{Name: "DIGEST", Since: "8.4.0", Group: "string",
+			Syntax:     "key",
+			Summary:    "Returns the XXH3 hash of a string value.",
 			Complexity: "O(N) where N is the length of the string value.",
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACL: acl.String, Read: digest},
-		{Name: "INCREX", Syntax: "key [BYFLOAT float | BYINT integer] [SATURATE] [LBOUND lowerbound] [UBOUND upperbound] [EX seconds | " +
-			"PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] [ENX]",
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast | ReadsStrings, ACL: acl.String,
+			Read: digest},
+		{Name: "INCREX", Since: "8.8.0", Group: "string",
+			Syntax: "key [BYFLOAT float | BYINT integer] [SATURATE] [LBOUND lowerbound] [UBOUND upperbound] [EX seconds | PX " +
+				"milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] [ENX]",
 			Summary: "Increments the numeric value of a key by a number and sets its expiration time. Uses 0 as initial value if the " +
-				"key doesn't exist.", Since: "8.8.0", Group: "string", Complexity: "O(1)",
-			Arity: AtLeast(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String, Write: incrEx,
-			NoOp: incrExNoOp},
-		{Name: "MSETEX", Syntax: "numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | " +
-			"PXAT unix-time-milliseconds | KEEPTTL]",
+				"key doesn't exist.",
+			Complexity: "O(1)",
+			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
+			Write: incrEx, Work: Bounded(), NoOp: incrExNoOp},
+		{Name: "MSETEX", Since: "8.4.0", Group: "string",
+			Syntax: "numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT " +
+				"unix-time-milliseconds | KEEPTTL]",
 			Summary: "Atomically sets multiple string keys with a shared expiration in a single operation. Supports flexible argument " +
 				"parsing where condition and expiration flags can appear in any order.",
-			Since: "8.4.0", Group: "string", Complexity: "O(N) where N is the number of keys to set.",
-			Arity: AtLeast(4), Keys: KeysBy(mSetEXKeys).WithSpecs(KeySpec{Index: 1, Counted: true, Step: 2, Access: "OW update"}),
-			Flags: DenyOOM, ACL: acl.String,
-			Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"}, Write: mSetEX},
+			Complexity: "O(N) where N is the number of keys to set.",
+			Arity:      AtLeast(4), Keys: KeysBy(mSetEXKeys).WithSpecs(KeySpec{Index: 1, Counted: true, Step: 2, Access: "OW update"}),
+			Flags: DenyOOM, ACL: acl.String, Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
+			Write: mSetEX, Work: PerElement(2)},
 	}
 }
 

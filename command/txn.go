@@ -21,21 +21,30 @@ const (
 func txns() []Spec {
 	const cost = "O(N) with N being the number of keys that are named or lie in the ranges."
 	return []Spec{
-		{Name: "TXN", Syntax: "[compare [compare ...]] [THEN step [step ...]] [ELSE step [step ...]]",
-			Summary: "Compare values or revisions of strings, and take one of two lists of steps in one revision.",
-			Since:   "redoubt", Group: "redoubt", Complexity: cost, SemanticsMin: keyspace.SemanticsOfTxn, Arity: AtLeast(2),
-			Keys:  Keys{Find: txnKeys, Uses: txnUses, Access: "RW access update delete"},
-			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys, ACL: acl.String, Leases: leasesOfTxn(txn.RedisDialect),
-			Write: runTxn(txn.RedisDialect)},
-		{Name: EtcdTxn, Syntax: "[word [word ...]]", Summary: "Write for a client of etcd.", Since: "redoubt", Group: "redoubt",
-			Complexity:   cost,
-			SemanticsMin: keyspace.SemanticsOfTxn, Arity: AtLeast(1), Flags: Internal | AllowInMulti, Leases: leasesOfTxn(txn.EtcdDialect),
-			Write: runTxn(txn.EtcdDialect)},
-		{Name: EtcdCompact, Syntax: "revision", Summary: "Compact for etcd's clients.", Since: "redoubt", Group: "redoubt",
-			Complexity:   "O(1)",
-			SemanticsMin: keyspace.SemanticsOfTxn, Arity: Exactly(2), Flags: Internal, Write: etcdCompact},
-		{Name: EtcdBegin, Summary: "Make the first revision.", Since: "redoubt", Group: "redoubt", Complexity: "O(1)",
-			SemanticsMin: keyspace.SemanticsOfTxn, Arity: Exactly(1), Flags: Internal | AllowInMulti, Write: etcdBegin},
+		{Name: "TXN", Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+			Syntax:     "[compare [compare ...]] [THEN step [step ...]] [ELSE step [step ...]]",
+			Summary:    "Compare values or revisions of strings, and take one of two lists of steps in one revision.",
+			Complexity: cost,
+			Arity:      AtLeast(2), Keys: Keys{Find: txnKeys, Uses: txnUses, Access: "RW access update delete"},
+			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys | RealStoreOnly, ACL: acl.String,
+			Write: runTxn(txn.RedisDialect), Work: Bounded(), Leases: leasesOfTxn(txn.RedisDialect)},
+		{Name: EtcdTxn, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+			Syntax:     "[word [word ...]]",
+			Summary:    "Write for a client of etcd.",
+			Complexity: cost,
+			Arity:      AtLeast(1), Flags: Internal | AllowInMulti | RealStoreOnly,
+			Write: runTxn(txn.EtcdDialect), Leases: leasesOfTxn(txn.EtcdDialect)},
+		{Name: EtcdCompact, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+			Syntax:     "revision",
+			Summary:    "Compact for etcd's clients.",
+			Complexity: "O(1)",
+			Arity:      Exactly(2), Flags: Internal | RealStoreOnly,
+			Write: etcdCompact},
+		{Name: EtcdBegin, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+			Summary:    "Make the first revision.",
+			Complexity: "O(1)",
+			Arity:      Exactly(1), Flags: Internal | AllowInMulti | RealStoreOnly,
+			Write: etcdBegin},
 	}
 }
 
@@ -47,11 +56,12 @@ func RevisionRange() Spec {
 		}
 		return []acl.Use{{At: 2, For: acl.ReadKey | acl.Span}}
 	}
-	return Spec{Name: "RANGE", Syntax: "from to [LIMIT count]",
-		Summary: "List the strings from one key up to another in order, with their values and revisions.",
-		Since:   "redoubt", Group: "redoubt", Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
-		Arity: Between(4, 6), Keys: Keys{Uses: span}, Flags: LongRead | NoMulti | NoScript, ACL: acl.Keyspace, Read: revisionRange,
-		ScriptSemanticsMin: keyspace.SemanticsOfTxn}
+	return Spec{Name: "RANGE", Since: "redoubt", Group: "redoubt", ScriptSemanticsMin: keyspace.SemanticsOfTxn,
+		Syntax:     "from to [LIMIT count]",
+		Summary:    "List the strings from one key up to another in order, with their values and revisions.",
+		Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
+		Arity:      Between(4, 6), Keys: Keys{Uses: span}, Flags: LongRead | NoMulti | NoScript | RealStoreOnly, ACL: acl.Keyspace,
+		Read: revisionRange}
 }
 
 func runTxn(d txn.Dialect) func(*WriteCall) (resp.Value, error) {

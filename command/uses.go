@@ -70,11 +70,11 @@ func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 			}
 		}
 	}
-	if s.Flags&PubSub != 0 {
+	if s.Channels != 0 {
 		dst = s.channels(dst, argv)
 	}
-	if s.Flags&Movable != 0 && strings.HasPrefix(s.Name, "SORT") {
-		dst = sortPatterns(dst, argv)
+	if s.KeyPatterns != nil {
+		dst = s.KeyPatterns(dst, argv)
 	}
 	return dst
 }
@@ -103,14 +103,11 @@ func requiredAccess(access string) (need acl.Access, isKey bool) {
 
 func (s *Spec) channels(dst []acl.Use, argv [][]byte) []acl.Use {
 	last, use := len(argv)-1, acl.Channel
-	switch s.Name {
-	case "PUBLISH", "SPUBLISH":
+	switch s.Channels {
+	case FirstIsChannel:
 		last = 1
-	case "SUBSCRIBE", "SSUBSCRIBE":
-	case "PSUBSCRIBE":
+	case AllArePatterns:
 		use = acl.Pattern
-	default:
-		return dst
 	}
 	for i := 1; i <= last; i++ {
 		dst = append(dst, acl.Use{At: i, For: use})

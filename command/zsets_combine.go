@@ -30,17 +30,24 @@ func zSetCombinations() []Spec {
 		weights = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]"
 	)
 	read := func(name, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: keys + syntax, Summary: summary, Since: "6.2.0", Group: "sorted-set", Complexity: cost,
-			Arity: AtLeast(3), Keys: KeysCounted(1), ACL: acl.SortedSet, Read: read}
+		return Spec{Name: name, Since: "6.2.0", Group: "sorted-set",
+			Syntax:     keys + syntax,
+			Summary:    summary,
+			Complexity: cost,
+			Arity:      AtLeast(3), Keys: KeysCounted(1), Flags: ReturnsAll, ACL: acl.SortedSet,
+			Read: read, ReadWork: CombinesKeys}
 	}
 	store := func(name, since, syntax, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "destination " + keys + syntax, Summary: summary, Since: since, Group: "sorted-set",
+		return Spec{Name: name, Since: since, Group: "sorted-set",
+			Syntax:     "destination " + keys + syntax,
+			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACL: acl.SortedSet, Write: write}
+			Arity:      AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACL: acl.SortedSet,
+			Write: write, Work: DataDependent()}
 	}
 	card := read("ZINTERCARD", " [LIMIT limit]", "Intersect multiple sorted sets and return the cardinality of the result",
 		"O(N*K) worst case with N being the smallest input sorted set, K being the number of input sorted sets.", zInterCard)
-	card.Since = "7.0.0"
+	card.Since, card.Flags = "7.0.0", 0
 	return []Spec{
 		read("ZUNION", weights+" [WITHSCORES]", "Add multiple sorted sets", unionCost, zUnion),
 		read("ZINTER", weights+" [WITHSCORES]", "Intersect multiple sorted sets", interCost, zInter),

@@ -17,14 +17,21 @@ func zSetPops() []Spec {
 			"and M being the number of elements popped."
 	)
 	pop := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "key [count]", Summary: summary, Since: "5.0.0", Group: "sorted-set", Complexity: popCost,
-			Arity: AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast, ACL: acl.SortedSet, Write: write, NoOp: zPopNoOp}
+		return Spec{Name: name, Since: "5.0.0", Group: "sorted-set",
+			Syntax:     "key [count]",
+			Summary:    summary,
+			Complexity: popCost,
+			Arity:      AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast | OnlyRemoves, ACL: acl.SortedSet,
+			Write: write, Work: Pops(optionalCount), NoOp: zPopNoOp}
 	}
 	block := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "key [key ...] timeout", Summary: summary, Since: "5.0.0", Group: "sorted-set",
+		return Spec{Name: name, Since: "5.0.0", Group: "sorted-set",
+			Syntax:     "key [key ...] timeout",
+			Summary:    summary,
 			Complexity: blockCost,
 			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | Blocking | NoScriptIn70, ACL: acl.SortedSet,
-			TimeoutAt: -1, Write: write}
+			TimeoutAt: -1,
+			Write:     write, Work: Bounded()}
 	}
 	return []Spec{
 		pop("ZPOPMIN", "Remove and return members with the lowest scores in a sorted set", zPopMin),
@@ -33,13 +40,18 @@ func zSetPops() []Spec {
 			"is available", bZPopMin),
 		block("BZPOPMAX", "Remove and return the member with the highest score from one or more sorted sets, or block until one "+
 			"is available", bZPopMax),
-		{Name: "ZMPOP", Syntax: "numkeys key [key ...] <MIN | MAX> [COUNT count]",
-			Summary: "Remove and return members with scores in a sorted set", Since: "7.0.0", Group: "sorted-set", Complexity: multiPopCost,
-			Arity: AtLeast(4), Keys: KeysCounted(1).As(popAccess), ACL: acl.SortedSet, Write: zMPop},
-		{Name: "BZMPOP", Syntax: "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]",
-			Summary: "Remove and return members with scores in a sorted set or block until one is available", Since: "7.0.0",
-			Group: "sorted-set", Complexity: multiPopCost,
-			Arity: AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACL: acl.SortedSet, TimeoutAt: 1, Write: bZMPop},
+		{Name: "ZMPOP", Since: "7.0.0", Group: "sorted-set",
+			Syntax:     "numkeys key [key ...] <MIN | MAX> [COUNT count]",
+			Summary:    "Remove and return members with scores in a sorted set",
+			Complexity: multiPopCost,
+			Arity:      AtLeast(4), Keys: KeysCounted(1).As(popAccess), Flags: OnlyRemoves, ACL: acl.SortedSet,
+			Write: zMPop, Work: PopsRange(multiPopRange)},
+		{Name: "BZMPOP", Since: "7.0.0", Group: "sorted-set",
+			Syntax:     "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]",
+			Summary:    "Remove and return members with scores in a sorted set or block until one is available",
+			Complexity: multiPopCost,
+			Arity:      AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACL: acl.SortedSet, TimeoutAt: 1,
+			Write: bZMPop, Work: PopsRange(multiPopRange)},
 	}
 }
 

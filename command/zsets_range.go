@@ -28,22 +28,38 @@ func zSetRanges() []Spec {
 		countCost = "O(log(N)) with N being the number of elements in the sorted set."
 	)
 	read := func(name, since, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: "sorted-set", Complexity: cost,
-			Arity: AtLeast(4), Keys: KeyAt(1), ACL: acl.SortedSet, Read: read}
+		return Spec{Name: name, Since: since, Group: "sorted-set",
+			Syntax:     syntax,
+			Summary:    summary,
+			Complexity: cost,
+			Arity:      AtLeast(4), Keys: KeyAt(1), ACL: acl.SortedSet,
+			Read: read}
+	}
+	byIndex := func(s Spec) Spec {
+		s.Flags |= ReturnsRange
+		return s
 	}
 	count := func(name, since, summary string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: "key min max", Summary: summary, Since: since, Group: "sorted-set", Complexity: countCost,
-			Arity: Exactly(4), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet, Read: read}
+		return Spec{Name: name, Since: since, Group: "sorted-set",
+			Syntax:     "key min max",
+			Summary:    summary,
+			Complexity: countCost,
+			Arity:      Exactly(4), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet,
+			Read: read}
 	}
 	remove := func(name, since, syntax, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: "sorted-set", Complexity: removeCost,
-			Arity: Exactly(4), Keys: KeyAt(1).As("RW delete"), ACL: acl.SortedSet, Write: write}
+		return Spec{Name: name, Since: since, Group: "sorted-set",
+			Syntax:     syntax,
+			Summary:    summary,
+			Complexity: removeCost,
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), Flags: OnlyRemoves, ACL: acl.SortedSet,
+			Write: write, Work: DataDependent()}
 	}
 	return []Spec{
-		read("ZRANGE", "1.2.0", "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
-			"Return a range of members in a sorted set", rankCost, zRange),
-		read("ZREVRANGE", "1.2.0", "key start stop [WITHSCORES]",
-			"Return a range of members in a sorted set, by index, with scores ordered from high to low", rankCost, zRevRange),
+		byIndex(read("ZRANGE", "1.2.0", "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
+			"Return a range of members in a sorted set", rankCost, zRange)),
+		byIndex(read("ZREVRANGE", "1.2.0", "key start stop [WITHSCORES]",
+			"Return a range of members in a sorted set, by index, with scores ordered from high to low", rankCost, zRevRange)),
 		read("ZRANGEBYSCORE", "1.0.5", "key min max [WITHSCORES] [LIMIT offset count]",
 			"Return a range of members in a sorted set, by score", limitCost, zRangeByScore),
 		read("ZREVRANGEBYSCORE", "2.2.0", "key max min [WITHSCORES] [LIMIT offset count]",
@@ -53,14 +69,15 @@ func zSetRanges() []Spec {
 		read("ZREVRANGEBYLEX", "2.8.9", "key max min [LIMIT offset count]",
 			"Return a range of members in a sorted set, by lexicographical range, ordered from higher to lower strings.", limitCost,
 			zRevRangeByLex),
-		{Name: "ZRANGESTORE", Syntax: "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
-			Summary: "Store a range of members from sorted set into another key", Since: "6.2.0", Group: "sorted-set",
+		{Name: "ZRANGESTORE", Since: "6.2.0", Group: "sorted-set",
+			Syntax:  "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
+			Summary: "Store a range of members from sorted set into another key",
 			Complexity: "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements stored into the " +
 				"destination key.",
-			Arity: AtLeast(5), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{
-				Index: 2, Access: "RO access",
-			}),
-			Flags: DenyOOM, ACL: acl.SortedSet, Write: zRangeStore},
+			Arity: AtLeast(5),
+			Keys:  KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
+			Flags: DenyOOM, ACL: acl.SortedSet,
+			Write: zRangeStore, Work: DataDependent()},
 		count("ZCOUNT", "2.0.0", "Count the members in a sorted set with scores within the given values", zCount),
 		count("ZLEXCOUNT", "2.8.9", "Count the number of members in a sorted set between a given lexicographical range", zLexCount),
 		remove("ZREMRANGEBYRANK", "2.0.0", "key start stop", "Remove all members in a sorted set within the given indexes",

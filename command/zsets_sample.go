@@ -22,15 +22,19 @@ const randomMax = 1 << 24
 // zSetSamples are the commands that return members of a sorted set in no particular order.
 func zSetSamples() []Spec {
 	return []Spec{
-		{Name: "ZRANDMEMBER", Syntax: "key [count [WITHSCORES]]",
-			Summary: "Get one or multiple random elements from a sorted set", Since: "6.2.0", Group: "sorted-set",
+		{Name: "ZRANDMEMBER", Since: "6.2.0", Group: "sorted-set",
+			Syntax:     "key [count [WITHSCORES]]",
+			Summary:    "Get one or multiple random elements from a sorted set",
 			Complexity: "O(N) where N is the number of elements returned",
-			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"}, Read: zRandMember},
-		{Name: "ZSCAN", Syntax: "key cursor [MATCH pattern] [COUNT count]",
-			Summary: "Incrementally iterate sorted sets elements and associated scores", Since: "2.8.0", Group: "sorted-set",
+			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"},
+			Read: zRandMember, ReadWork: Samples},
+		{Name: "ZSCAN", Since: "2.8.0", Group: "sorted-set",
+			Syntax:  "key cursor [MATCH pattern] [COUNT count]",
+			Summary: "Incrementally iterate sorted sets elements and associated scores",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
 				"back to 0. N is the number of elements inside the collection..",
-			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"}, Read: zScan},
+			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"},
+			Read: zScan, ReadWork: ScansElements},
 	}
 }
 

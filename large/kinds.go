@@ -1,46 +1,11 @@
 package large
 
 import (
-	"bytes"
 	"math"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
-
-// Kind says why a write with few arguments may be large.
-type Kind uint8
-
-const (
-	Searches Kind = iota + 1 // it scans or removes any number of elements of its keys
-	Pops                     // it pops as many elements as an argument says
-	Combines                 // it builds a key from other keys
-	Restores                 // it builds a key from a dump
-	Script                   // it may do anything
-)
-
-// KindOf returns the kind of a command, or 0 if only many arguments make it large.
-func KindOf(s *command.Spec) Kind {
-	switch {
-	case s.Write == nil, s.Keys.None(): // FUNCTION RESTORE has the name RESTORE too
-		return 0
-	case s.RunsScript():
-		return Script
-	}
-	switch s.Name {
-	case "RESTORE":
-		return Restores
-	case "SPOP", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "BZMPOP", "LPOP", "RPOP", "LMPOP", "BLMPOP", "LMOVEM", "BLMOVEM", "XREADGROUP",
-		"XAUTOCLAIM":
-		return Pops
-	case "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX", "LREM", "LINSERT", "PFMERGE", "DELCONSUMER", "DESTROY":
-		return Searches
-	case "COPY", "BITOP", "SORT", "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE",
-		"GEOSEARCHSTORE", "GEORADIUS", "GEORADIUSBYMEMBER":
-		return Combines
-	}
-	return 0
-}
 
 // Route is how a request reaches the log; 0 means unchanged. A MULTI block takes the highest route
 // of its commands.
@@ -58,26 +23,25 @@ const NoLimit = math.MaxInt32
 // dumpBytesPerElement is about how many bytes an element takes in a dump.
 const dumpBytesPerElement = 8
 
-// Route returns the route of a command of this kind. A request with up to changesMax changes is not
-// large.
-func (k Kind) Route(s *command.Spec, args [][]byte, changesMax int) Route {
+// RouteOf returns the route of a write. A request with up to changesMax changes is not large.
+func RouteOf(w *command.Work, args [][]byte, changesMax int) Route {
 	if changesMax == NoLimit {
 		return 0
 	}
-	switch k {
-	case 0:
-		if len(args) > changesMax && s.Write != nil && s.Flags&command.Blocking == 0 && (len(args)-2)/argsPerElement(s) > changesMax {
+	switch w.Kind {
+	case command.WorkPerElement:
+		if (len(args)-2)/w.Arg > changesMax {
 			return Background
 		}
-	case Pops:
-		if popCount(s, args) > int64(changesMax) {
+	case command.WorkPops:
+		if w.Count(args) > int64(changesMax) {
 			return BoundedAttempt
 		}
-	case Restores:
-		if dump := args[3]; len(dump)/dumpBytesPerElement > changesMax && dump[0] != 0 { // type 0 is a string
+	case command.WorkDump:
+		if dump := args[w.Arg]; len(dump)/dumpBytesPerElement > changesMax && dump[0] != 0 { // type 0 is a string
 			return Background
 		}
-	default:
+	case command.WorkDataDependent:
 		return BoundedAttempt
 	}
 	return 0
@@ -93,61 +57,7 @@ const (
 // SetsLongString reports whether a command sets a key to a string that is long enough to make the
 // request large.
 func SetsLongString(s *command.Spec, args [][]byte, changesMax int) bool {
-	switch s.Name {
-	case "SET", "SETNX", "GETSET":
-		return len(args[2])/StringBytesPerChange > changesMax
-	case "SETEX", "PSETEX":
-		return len(args[3])/StringBytesPerChange > changesMax
-	}
-	return false
-}
-
-// popCount returns the maximum number of elements that a command of the kind Pops removes.
-func popCount(s *command.Spec, args [][]byte) int64 {
-	at := 2
-	switch s.Name {
-	case "SPOP", "ZPOPMIN", "ZPOPMAX", "LPOP", "RPOP":
-	case "XAUTOCLAIM": // COUNT n may come before or after JUSTID
-		if at = 7; len(args) > 6 && bytes.EqualFold(args[6], []byte("JUSTID")) {
-			at++
-		}
-	default:
-		_, limit := s.PopRange(args)
-		return int64(limit)
-	}
-	if at >= len(args) {
-		return 0
-	}
-	n, _ := keyspace.ParseInt(args[at])
-	return n
-}
-
-// argsPerElement returns how many arguments of a command make one change.
-func argsPerElement(s *command.Spec) int {
-	switch s.Name {
-	case "DEL", "UNLINK", "XDEL", "XDELEX", "XACK", "XACKDEL", "XNACK", "XCLAIM":
-		return 1
-	case "MSET", "MSETNX", "MSETEX", "HSET", "HMSET", "HSETEX", "ZADD":
-		return 2
-	case "GEOADD":
-		return 3
-	}
-	switch s.Group {
-	case "list", "set", "hash", "sorted-set", "hyperloglog":
-		return 1
-	}
-	return math.MaxInt // its arguments are not elements
-}
-
-// onlyRemoves reports whether a command adds no data, and returns its errors before its first
-// change.
-func onlyRemoves(s *command.Spec) bool {
-	switch s.Name {
-	case "DEL", "UNLINK", "HDEL", "SREM", "SPOP", "ZREM", "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX",
-		"ZPOPMIN", "ZPOPMAX", "ZMPOP", "LREM", "LPOP", "RPOP", "LMPOP", "XDEL":
-		return true
-	}
-	return false
+	return s.Work.Kind == command.WorkString && len(args[s.Work.Arg])/StringBytesPerChange > changesMax
 }
 
 // The reads of a MULTI block run on only one member. So if one of them exceeded a limit in apply,
@@ -172,18 +82,18 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 	if !s.RunsInBackground() {
 		return false
 	}
-	switch s.Name {
-	case "SORT_RO", "LCS":
+	switch s.ReadWork {
+	case command.Superlinear:
 		return true
-	case "SUNION", "SINTER", "SDIFF", "SINTERCARD", "ZUNION", "ZINTER", "ZDIFF", "ZINTERCARD", "XREAD":
+	case command.CombinesKeys:
 		return len(args) > combinedKeysMax
-	case "SRANDMEMBER", "HRANDFIELD", "ZRANDMEMBER":
+	case command.Samples:
 		n, _ := keyspace.ParseInt(args[min(2, len(args)-1)])
 		return len(args) > 2 && n < -int64(changesMax)
-	case "SCAN", "SSCAN", "HSCAN", "ZSCAN":
+	case command.ScansKeys, command.ScansElements:
 		for i := 2; i < len(args); i++ {
 			n, _ := keyspace.ParseInt(args[i])
-			if len(args[i]) > patternBytesMax || s.Name == "SCAN" && n > SlowReadsMax {
+			if len(args[i]) > patternBytesMax || s.ReadWork == command.ScansKeys && n > SlowReadsMax {
 				return true
 			}
 		}
@@ -194,13 +104,8 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 // ReturnsAllElements reports whether the reply to a read may be as large as the collections at its
 // keys.
 func ReturnsAllElements(s *command.Spec, args [][]byte) bool {
-	switch s.Name {
-	case "HGETALL", "HKEYS", "HVALS", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "ZUNION", "ZINTER", "ZDIFF", "DUMP":
-		return true
-	case "LRANGE", "ZRANGE", "ZREVRANGE":
-		return len(args) > 3 && string(args[2]) == "0" && string(args[3]) == "-1"
-	}
-	return false
+	return s.Flags&command.ReturnsAll != 0 ||
+		s.Flags&command.ReturnsRange != 0 && len(args) > 3 && string(args[2]) == "0" && string(args[3]) == "-1"
 }
 
 // stepsPerChange is how many steps a bounded attempt may take for each change that it may make.

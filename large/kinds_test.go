@@ -15,9 +15,8 @@ import (
 func TestShortestCallsAreNotLarge(t *testing.T) {
 	for _, c := range slices.Concat(command.Families()...) {
 		for _, s := range append(c.Sub, c) {
-			kind := KindOf(&s)
-			if kind.Route(&s, make([][]byte, s.Arity.Min), 10) == Background || kind != 0 && len(c.Sub) > 0 && c.Name != "XGROUP" {
-				t.Errorf("%s %s is of kind %d, or large", c.Name, s.Name, kind)
+			if RouteOf(&s.Work, make([][]byte, s.Arity.Min), 10) == Background {
+				t.Errorf("the shortest call of %s %s is large", c.Name, s.Name)
 			}
 		}
 	}
@@ -37,8 +36,8 @@ func TestRoute(t *testing.T) {
 		"XAUTOCLAIM x g c 9 9": 0, "XAUTOCLAIM x g c 0 0 COUNT 3": BoundedAttempt, "XAUTOCLAIM x g c 0 0 justid COUNT 3": BoundedAttempt,
 	} {
 		args := bytes.Fields([]byte(line))
-		if s := table.Lookup(args[0]); KindOf(s).Route(s, args, 2) != want {
-			t.Errorf("%s does not take way %d", line, want)
+		if s := table.Lookup(args[0]); RouteOf(&s.Work, args, 2) != want {
+			t.Errorf("%s does not take route %d", line, want)
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package sm
 
 import (
-	"strings"
-
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
@@ -55,7 +53,7 @@ func (x *execution) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
 // namesItsKeys reports whether a read uses only keys that are among its arguments. Only such a read
 // can be taken out of apply.
 func namesItsKeys(spec *command.Spec) bool {
-	return !spec.Keys.None() && !strings.HasPrefix(spec.Name, "SORT")
+	return !spec.Keys.None() && spec.KeyPatterns == nil
 }
 
 // queuedRead runs a read of a MULTI block, or defers it and leaves a gap in the reply.

@@ -127,7 +127,7 @@ func (x *execution) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error) {
 // whether it has. In apply, a reply that is too long could not roll back the writes of its MULTI
 // block, since only one member builds replies. But all members know the lengths.
 func (x *execution) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spec) bool {
-	if !spec.ReturnsStrings() || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
+	if spec.Flags&command.ReturnsStrings == 0 || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
 		return false
 	}
 	for _, at := range spec.Keys.Positions(nil, x.args) {

@@ -157,7 +157,7 @@ func (d *decoder) sourceRequestHead() (run, from, to uint64, db uint32, ops int)
 // resp.None.
 func (x *execution) replicaRefusal(spec *command.Spec) resp.Value {
 	// it does not change the current data
-	keepsData := spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal || spec.Name == "COMPACT"
+	keepsData := spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal || spec.Flags&command.AllowOnReplica != 0
 	switch f := &x.m.source; {
 	case !f.Active() || x.fromSource || keepsData:
 		return resp.None
