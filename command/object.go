@@ -43,9 +43,6 @@ func objectEncoding(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), nil
 	}
-	if it.Type == mvcc.String {
-		return resp.BulkString(keyspace.StringEncoding(it.Hint, c.View.Peek(it))), nil
-	}
 	return resp.BulkString(c.View.Encoding(it)), nil
 }
 

@@ -126,27 +126,27 @@ func (h *historyEntries) elementsReply(changes []keyspace.ElementChange) resp.Va
 }
 
 func elementName(h *keyspace.ElementChange) resp.Value {
-	switch h.Type {
-	case mvcc.List:
+	switch id, _ := keyspace.ElementKinds(h.Type); id {
+	case keyspace.IDPosition:
 		return resp.Null()
-	case mvcc.Stream:
+	case keyspace.IDEntry:
 		return streamIDBulk(h.Entry.ID)
 	}
 	return resp.Bulk(h.Element.Name)
 }
 
 func elementValue(h *keyspace.ElementChange) resp.Value {
-	switch h.Type {
-	case mvcc.Hash:
-		return resp.Array(resp.Bulk(h.Element.Name), resp.Bulk(h.Element.Value))
-	case mvcc.ZSet:
-		return resp.Array(resp.Bulk(h.Element.Name), resp.Double(mvcc.Score(h.Element.Value)))
-	case mvcc.Set:
-		return resp.Bulk(h.Element.Name)
-	case mvcc.Stream:
+	switch id, value := keyspace.ElementKinds(h.Type); {
+	case value == keyspace.ValueEntry:
 		return entryValue(&h.Entry)
+	case value == keyspace.ValueScore:
+		return resp.Array(resp.Bulk(h.Element.Name), resp.Double(mvcc.Score(h.Element.Value)))
+	case value == keyspace.ValueNone:
+		return resp.Bulk(h.Element.Name)
+	case id == keyspace.IDPosition:
+		return resp.Bulk(h.Element.Value)
 	}
-	return resp.Bulk(h.Element.Value)
+	return resp.Array(resp.Bulk(h.Element.Name), resp.Bulk(h.Element.Value))
 }
 
 func (a args) historyRange(i int) (r keyspace.HistoryRange, who bool, err error) {

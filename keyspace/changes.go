@@ -139,18 +139,19 @@ func (r *ChangeReader) translate(l *mvcc.FeedChange) {
 			c.addField("end", []byte(end))
 		}
 	}
-	if c.Old != nil && l.Attr.Type == mvcc.ZSet {
+	switch value := types[l.Attr.Type].value; {
+	case value == ValueScore && c.Old != nil:
 		c.Old = r.AppendScore(nil, mvcc.Score(c.Old))
-	} else if l.Attr.Type == mvcc.Stream || l.Attr.Type == mvcc.Set {
+	case value == ValueEntry, value == ValueNone:
 		c.Old = nil // an entry never changes, and a member has no value
 	}
 }
 
 func (c *Change) translateKey(l *mvcc.FeedChange) {
 	switch {
-	case l.AttrOnly, l.Attr.Type != mvcc.String && !l.NewCollection && l.From == nil:
+	case l.AttrOnly, !l.Attr.Type.HasValue() && !l.NewCollection && l.From == nil:
 		c.Op, c.Old = opAttr, nil
-	case l.Attr.Type != mvcc.String:
+	case !l.Attr.Type.HasValue():
 		c.Op = opCreate
 		c.addField("type", []byte(TypeName(l.Attr.Type)))
 		if l.From != nil && !l.NewCollection {
@@ -179,12 +180,12 @@ func (c *Change) translateKey(l *mvcc.FeedChange) {
 func (r *ChangeReader) translateElement(l *mvcc.FeedChange) {
 	c, e := &r.change, &l.Element
 	c.addElementID(l)
-	switch l.Attr.Type {
-	case mvcc.Hash, mvcc.List:
+	switch types[l.Attr.Type].value {
+	case ValueBytes:
 		c.addField("value", e.Value)
-	case mvcc.ZSet:
+	case ValueScore:
 		c.addField("score", r.AppendScore(nil, mvcc.Score(e.Value)))
-	case mvcc.Stream:
+	case ValueEntry:
 		for pairs := entryPairs(e.Value, l.Names); len(pairs) > 1; pairs = pairs[2:] {
 			c.addField("."+string(pairs[0]), pairs[1])
 		}
@@ -198,15 +199,15 @@ func (r *ChangeReader) translateElement(l *mvcc.FeedChange) {
 // that they sort in list order.
 func (c *Change) addElementID(l *mvcc.FeedChange) {
 	e := &l.Element
-	switch l.Attr.Type {
-	case mvcc.Hash:
+	switch types[l.Attr.Type].id {
+	case IDField:
 		c.addField("field", e.Name)
-	case mvcc.Set, mvcc.ZSet:
+	case IDMember:
 		c.addField("member", e.Name)
-	case mvcc.List:
+	case IDPosition:
 		pos := append(binary.BigEndian.AppendUint64(nil, e.Major), e.Name...)
 		c.addField("place", hex.AppendEncode(nil, pos))
-	case mvcc.Stream:
+	case IDEntry:
 		c.addField("id", entryID(e).Append(nil))
 	}
 }

@@ -19,7 +19,11 @@ var (
 )
 
 // Dumped is the content of a dump.
-type Dumped struct{ v *rdb.Value }
+type Dumped struct {
+	v      *rdb.Value
+	typ    mvcc.Type
+	stored []byte // the value, if the type has one
+}
 
 // dumpBytesMax limits the total uncompressed length of a dump's compressed strings. A value of 1 GB
 // or more could not be read from a snapshot, and a request of 12 MB is enough to create one. Also,
@@ -60,10 +64,22 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 		return Dumped{}, ErrTooMuch
 	case errors.Is(err, rdb.ErrVersion), errors.Is(err, rdb.ErrChecksum):
 		return Dumped{}, ErrDumpSum
-	case err != nil, v.Type == rdb.Stream && !tx.Since(SemanticsOfStreams):
+	case err != nil:
 		return Dumped{}, ErrDump
 	}
-	return Dumped{v}, nil
+	if tx.Semantics() < types[typeOfDump(v)].since {
+		return Dumped{}, ErrDump
+	}
+	return newDumped(v)
+}
+
+func newDumped(v *rdb.Value) (d Dumped, err error) {
+	if d.v, d.typ = v, typeOfDump(v); d.typ.HasValue() {
+		if d.stored, err = types[d.typ].restoreValue(v); err != nil {
+			return Dumped{}, ErrDump
+		}
+	}
+	return d, nil
 }
 
 // Dump returns the value at key in the format of Redis' DUMP. It returns false if there is no such
@@ -91,13 +107,17 @@ func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
 	if !ok {
 		return nil, false
 	}
-	if it.Type == mvcc.String {
+	if it.Type.HasValue() {
 		v.work.chargeBudgeted(it.Len / bytesCopiedPerStep)
 		v.recordAccess(it)
 		if v.DeferIfLong(it.Len / dumpBytesPerElement) {
 			return nil, false
 		}
-		return &rdb.Value{Type: rdb.String, String: v.text(it).Bytes()}, v.need&NeedDisk == 0
+		stored := v.text(it).Bytes()
+		if v.need&NeedDisk != 0 {
+			return nil, false
+		}
+		return types[it.Type].dumpValue(stored), true
 	}
 	v.recordAccess(it)
 	c := v.openCollection(it)
@@ -109,60 +129,18 @@ func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
 
 // dumpCollection returns the value of a collection.
 func (v *View) dumpCollection(it mvcc.Item, c mvcc.Collection) *rdb.Value {
-	if it.Type == mvcc.Stream {
-		s := v.streamContent(&c)
-		return &rdb.Value{Type: rdb.Stream, Stream: s.dumpValue()}
-	}
-	d := &rdb.Value{Type: dumpType(it.Type), Form: rdb.Packed}
+	d := &rdb.Value{Type: types[it.Type].rdbType, Form: rdb.Packed}
 	if it.Hint == HintLarge {
 		d.Form = rdb.Table
 	}
-	tree := c.Tree
-	if it.Type == mvcc.ZSet {
-		tree = c.Scores
-	}
-	v.UnlockedFor(c.Len(), func() {
-		switch it.Type {
-		case mvcc.List:
-			d.List = make([][]byte, 0, c.Len())
-		case mvcc.Set:
-			d.Set = make([][]byte, 0, c.Len())
-		case mvcc.Hash:
-			d.Hash = make([]rdb.Field, 0, c.Len())
-		case mvcc.ZSet:
-			d.ZSet = make([]rdb.Member, 0, c.Len())
-		}
-	})
-	tree.Ascend(0, func(e *mvcc.Element) bool {
-		v.work.chargeBudgeted(stepsPerLookup + (len(e.Name)+e.Len())/bytesCopiedPerStep)
-		switch it.Type {
-		case mvcc.List:
-			d.List = append(d.List, v.ElementValue(&c, e))
-		case mvcc.Set:
-			d.Set = append(d.Set, e.Name)
-		case mvcc.Hash:
-			if e.Deadline == 0 || v.notExpired(e.Deadline) {
-				d.Hash = append(d.Hash, rdb.Field{Name: e.Name, Value: v.ElementValue(&c, e), Deadline: e.Deadline})
-			}
-		case mvcc.ZSet:
-			d.ZSet = append(d.ZSet, rdb.Member{Name: e.Name, Score: mvcc.MajorScore(e.Major)})
-		}
-		return true
-	})
+	types[it.Type].dumpElements(v, &c, d)
 	return d
-}
-
-func dumpType(t mvcc.Type) rdb.Type {
-	return map[mvcc.Type]rdb.Type{
-		mvcc.List: rdb.List, mvcc.Set: rdb.Set, mvcc.ZSet: rdb.ZSet, mvcc.Hash: rdb.Hash, mvcc.Stream: rdb.Stream,
-	}[t]
 }
 
 // Restore stores the value at key, with a deadline in milliseconds of log time, or 0 for none. It
 // returns ErrBusyKey if key exists and replace is false. If the deadline has passed, the old value
 // is deleted and the new one is not stored.
 func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) error {
-	d := dump.v
 	_, existed := tx.Lookup(key)
 	if existed && !replace {
 		return ErrBusyKey
@@ -174,10 +152,10 @@ func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) err
 		}
 		return nil
 	}
-	if d.Type == rdb.String {
-		tx.Put(key, mvcc.Attr{Type: mvcc.String, Deadline: deadline}, d.String)
+	if dump.typ.HasValue() {
+		tx.Put(key, mvcc.Attr{Type: dump.typ, Deadline: deadline}, dump.stored)
 	} else {
-		tx.restoreElements(key, d, deadline)
+		tx.restoreElements(key, dump, deadline)
 	}
 	if existed {
 		tx.Notify(ClassNew, "new", key) // even if it replaces a value, as in Redis
@@ -187,54 +165,15 @@ func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) err
 }
 
 // restoreElements makes key a collection with the elements of the dump.
-func (tx *Tx) restoreElements(key []byte, d *rdb.Value, deadline int64) {
-	limits := &tx.space.limits
-	var e elements
-	switch d.Type {
-	case rdb.List:
-		e = tx.createForRestore(key, mvcc.List, HintCompact)
-		l := List{e}
-		l.Push(Right, d.List...)
-		e = l.elements
-	case rdb.Set:
-		e = tx.createForRestore(key, mvcc.Set, limits.setHint(d.Set))
-		for _, name := range d.Set {
-			e.put(mvcc.Element{Name: name})
-		}
-	case rdb.Hash:
-		e = tx.createForRestore(key, mvcc.Hash, limits.hashHint(d))
-		for _, f := range d.Hash {
-			if f.Deadline == 0 || f.Deadline > tx.expiryTime {
-				e.put(mvcc.Element{Name: f.Name, Value: f.Value, Deadline: f.Deadline})
-			}
-		}
-		if e.Len() == 0 {
-			e.deleteKey()
-			return
-		}
-	case rdb.Stream:
-		e = tx.createForRestore(key, mvcc.Stream, HintCompact)
-		s := Stream{elements: e}
-		s.restore(d.Stream)
-		e = s.elements
-	case rdb.ZSet:
-		e = tx.createForRestore(key, mvcc.ZSet, limits.zsetHint(d))
-		buf := new([8]byte)
-		for _, m := range d.ZSet {
-			e.put(scoredElement(Scored{m.Name, m.Score}, buf))
-		}
-	}
-	if deadline != 0 {
+func (tx *Tx) restoreElements(key []byte, dump Dumped, deadline int64) {
+	e := tx.newElements(key, dump.typ)
+	e.create(tx.space.limits.hintOfDump(dump.typ, dump.v))
+	types[dump.typ].restoreElements(&e, dump.v)
+	if deadline != 0 && e.live {
 		a := e.it.Attr
 		a.Deadline = deadline
 		tx.mv.SetAttr(tx.ks, key, a)
 	}
-}
-
-func (tx *Tx) createForRestore(key []byte, t mvcc.Type, hint uint8) elements {
-	e := tx.newElements(key, t)
-	e.create(hint)
-	return e
 }
 
 // These methods return the hint for the content of a dump: whether it fits the compact encoding of

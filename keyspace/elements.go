@@ -160,7 +160,7 @@ func (e *elements) remove(el mvcc.Element) bool {
 func (e *elements) value(el *mvcc.Element) []byte { return e.tx.ElementValue(el) }
 
 func (e *elements) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
-	if e.typ == mvcc.List || e.typ == mvcc.Stream {
+	if e.typ.IsPositional() {
 		_, ok = c.Find(el.Major, el.Name)
 	} else {
 		_, ok = c.Lookup(el.Name)
@@ -277,7 +277,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 	tx.beginStore(n)
 	made := tx.mv.Make(to, dest, it.Attr)
 	// the field order of a small hash is given by their revisions
-	if tx.mv.IsBulkChange(n) && (it.Type != mvcc.Hash || n > mvcc.OrderedFieldsMax) {
+	if tx.mv.IsBulkChange(n) && !it.Type.KeepsWriteOrder(n) {
 		tx.mv.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
 			tx.countElement(len(e.Name) + e.Len())
 			return true
@@ -285,7 +285,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 		tx.mv.CopyElements(&it, &made)
 		return
 	}
-	if it.Type == mvcc.Stream {
+	if it.Type.HasMeta() {
 		tx.copyStreamMeta(it, &made)
 	}
 	list := make([]mvcc.Element, 0, min(n, copyBatchSize))

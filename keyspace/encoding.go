@@ -22,9 +22,11 @@ const (
 	listpackClassMax = 64 << 10 // bytes of the largest class
 )
 
-// Encoding returns the name of Redis' internal form for a collection.
+// Encoding returns the name of Redis' internal encoding for a key.
 func (v *View) Encoding(it mvcc.Item) string {
 	switch {
+	case it.Type == mvcc.String:
+		return stringEncoding(it.Hint, v.Peek(it))
 	case it.Type == mvcc.Hash && it.Hint == HintCompact && v.openCollection(it).Volatile > 0:
 		return "listpackex" // the encoding that supports field deadlines
 	case !v.Since(SemanticsOfRelease4):
@@ -33,25 +35,10 @@ func (v *View) Encoding(it mvcc.Item) string {
 	case it.Type == mvcc.Set && it.Hint == HintLarge && v.setIsListpack(v.openCollection(it)):
 		return "listpack"
 	}
-	return encoding(it)
-}
-
-func encoding(it mvcc.Item) string {
-	compact, large := "stream", "stream"
-	switch it.Type {
-	case mvcc.List:
-		compact, large = "quicklist", "quicklist"
-	case mvcc.Set:
-		compact, large = "intset", "hashtable"
-	case mvcc.Hash:
-		compact, large = "listpack", "hashtable"
-	case mvcc.ZSet:
-		compact, large = "listpack", "skiplist"
-	}
 	if it.Hint == HintCompact {
-		return compact
+		return types[it.Type].compactEncoding
 	}
-	return large
+	return types[it.Type].largeEncoding
 }
 
 // ScansWhole reports whether SSCAN returns all members of an existing set at once, whatever COUNT

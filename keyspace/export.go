@@ -40,13 +40,14 @@ type Export struct {
 	cursor       uint64
 	foreign      *slot.Set // slots whose keys belonged to other shards at rev; may be nil
 
-	small      []exportedString
+	small      []exportedValue
 	large      [][]byte // keys
 	smallBytes int      // memory used by small
 }
 
-// exportedString is a key with a string value, which is in memory or on disk.
-type exportedString struct {
+// exportedValue is a key with one value, which is in memory or on disk.
+type exportedValue struct {
+	typ      mvcc.Type
 	name     []byte
 	value    []byte
 	deadline int64
@@ -135,11 +136,11 @@ func (x *Export) collect(it mvcc.Item) {
 	if x.foreign != nil && x.foreign.HasKey(it.Key) {
 		return
 	}
-	if it.Type != mvcc.String || !it.Cold && len(it.Value) > exportBytesMax || x.smallBytes > exportStepBytes {
+	if !it.Type.HasValue() || !it.Cold && len(it.Value) > exportBytesMax || x.smallBytes > exportStepBytes {
 		x.large = append(x.large, bytes.Clone(it.Key))
 		return
 	}
-	e := exportedString{name: bytes.Clone(it.Key), deadline: x.view.Deadline(it)}
+	e := exportedValue{typ: it.Type, name: bytes.Clone(it.Key), deadline: x.view.Deadline(it)}
 	if it.Cold {
 		e.cold, e.cold.Key = it, e.name
 	} else {
@@ -161,10 +162,10 @@ func (x *Export) Write() error {
 			}
 			e.value = value
 		}
-		if err := x.writeKey(e.name, &rdb.Value{Type: rdb.String, String: e.value}, e.deadline); err != nil {
+		if err := x.writeKey(e.name, types[e.typ].dumpValue(e.value), e.deadline); err != nil {
 			return err
 		}
-		*e = exportedString{}
+		*e = exportedValue{}
 	}
 	for _, name := range x.large {
 		if err := x.writeLarge(name); err != nil {
@@ -205,13 +206,15 @@ func (x *Export) readLarge(name []byte) (v *rdb.Value, deadline int64, err error
 		return nil, 0, nil
 	}
 	it.Key, deadline = name, x.view.Deadline(it)
-	if it.Type == mvcc.String && !it.Cold {
-		return &rdb.Value{Type: rdb.String, String: x.view.text(it).Bytes()}, deadline, nil
+	if it.Type.HasValue() && !it.Cold {
+		return types[it.Type].dumpValue(x.view.text(it).Bytes()), deadline, nil
 	}
-	if it.Type == mvcc.String {
-		v = &rdb.Value{Type: rdb.String}
-		x.view.Unlocked(func() { v.String, err = x.view.mv.Load(it) })
-		return v, deadline, err
+	if it.Type.HasValue() {
+		var stored []byte
+		if x.view.Unlocked(func() { stored, err = x.view.mv.Load(it) }); err != nil {
+			return nil, 0, err
+		}
+		return types[it.Type].dumpValue(stored), deadline, nil
 	}
 	c, err := x.view.pinCollection(it)
 	if err != nil {

@@ -55,27 +55,20 @@ func (f *Filler) String(db int, key []byte, deadline int64, value []byte) error 
 // Key puts a key with a value of any type.
 func (f *Filler) Key(k rdb.Key) error {
 	v := k.Value
-	if v.Type == rdb.String {
-		return f.String(k.DB, k.Name, k.Deadline, v.String)
-	}
 	if int64(k.DB) >= f.databases {
 		return &DatabaseError{k.DB, f.databases}
 	}
-	a := mvcc.Attr{Deadline: k.Deadline}
-	switch v.Type {
-	case rdb.List:
-		a.Type = mvcc.List
-	case rdb.Set:
-		a.Type, a.Hint = mvcc.Set, f.limits.setHint(v.Set)
-	case rdb.Hash:
-		a.Type, a.Hint = mvcc.Hash, f.limits.hashHint(v)
-		if !f.hasLiveField(v.Hash) {
-			return nil
+	t := typeOfDump(v)
+	a := mvcc.Attr{Type: t, Hint: f.limits.hintOfDump(t, v), Deadline: k.Deadline}
+	if t.HasValue() {
+		stored, err := types[t].restoreValue(v)
+		if err != nil {
+			return fmt.Errorf("key %.200q: %w", k.Name, err)
 		}
-	case rdb.ZSet:
-		a.Type, a.Hint = mvcc.ZSet, f.limits.zsetHint(v)
-	case rdb.Stream:
-		a.Type = mvcc.Stream
+		return f.f.Put(uint32(k.DB), k.Name, a, stored)
+	}
+	if t.HasElementDeadlines() && !f.hasLiveField(v.Hash) {
+		return nil
 	}
 	if err := f.f.Make(uint32(k.DB), k.Name, a); err != nil {
 		return err

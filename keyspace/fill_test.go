@@ -31,7 +31,11 @@ func TestFill(t *testing.T) {
 		for _, k := range keys {
 			tx := model.Begin(b, now, 1)
 			tx.Select(uint32(k.DB))
-			if err := tx.Restore(k.Name, Dumped{k.Value}, k.Deadline, true); err != nil {
+			dump, err := newDumped(k.Value)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := tx.Restore(k.Name, dump, k.Deadline, true); err != nil {
 				t.Fatal(err)
 			}
 			tx.Commit()

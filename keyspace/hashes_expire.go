@@ -27,7 +27,7 @@ func (h *Hash) deleteExpired(max int) int {
 // allFieldsExpired reports whether the item is a hash whose fields have all expired. The key then
 // counts as expired too, whatever its own deadline.
 func (tx *Tx) allFieldsExpired(it mvcc.Item) bool {
-	if it.Type != mvcc.Hash {
+	if !it.Type.HasElementDeadlines() {
 		return false
 	}
 	d := tx.mv.View().LastDeadline(it)
@@ -104,7 +104,7 @@ func (d *fieldDeadlines) drop(ks mvcc.Keyspace) {
 
 // refreshFieldDeadlines updates the index of field deadlines after a change or its rollback.
 func (s *Space) refreshFieldDeadlines(c *mvcc.Change) {
-	if c.Old.Type == mvcc.Hash || c.New.Type == mvcc.Hash {
+	if c.Old.Type.HasElementDeadlines() || c.New.Type.HasElementDeadlines() {
 		s.fieldDeadlines.refresh(s.Store, c.Keyspace, c.Ref)
 	}
 }

@@ -236,7 +236,7 @@ func (v *View) elementPage(list []ElementChange, key []byte, t *nameSpan, newest
 			list = append(list, ElementChange{
 				Rev: rev, Type: version.Type, Element: e.Element, IsElement: true, Removed: e.Removed, changes: e.Changes,
 			})
-			if version.Type == mvcc.Stream {
+			if types[version.Type].value == ValueEntry {
 				list[len(list)-1].Entry = v.historicalEntry(version.Item, &e.Element)
 			}
 			n++

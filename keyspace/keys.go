@@ -212,22 +212,3 @@ func (v *View) Touch(key []byte) bool {
 	}
 	return ok
 }
-
-// TypeName returns Redis' name of a data type.
-func TypeName(t mvcc.Type) string {
-	switch t {
-	case mvcc.String:
-		return "string"
-	case mvcc.List:
-		return "list"
-	case mvcc.Set:
-		return "set"
-	case mvcc.ZSet:
-		return "zset"
-	case mvcc.Hash:
-		return "hash"
-	case mvcc.Stream:
-		return "stream"
-	}
-	return "none"
-}

@@ -51,7 +51,7 @@ func (s *Space) loadDeadlines() {
 	s.Store.EachExpiring(func(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
 		s.registerExpiry(ks, ref, a)
 		s.orphans.addIfOrphaned(s, ks, ref, a)
-		if a.Type == mvcc.Hash {
+		if a.Type.HasElementDeadlines() {
 			s.fieldDeadlines.refresh(s.Store, ks, ref)
 		}
 	})

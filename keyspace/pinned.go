@@ -78,7 +78,7 @@ func (k *PinnedKeys) add(v *View, it mvcc.Item) (ok bool) {
 			return false
 		}
 		key.value = mvcc.PinLoaded(value)
-	case it.Type == mvcc.String:
+	case it.Type.HasValue():
 		key.value = v.mv.PinValue(it)
 		k.pins.values = append(k.pins.values, key.value)
 		it.Cold = true // makes Peek read the pinned value

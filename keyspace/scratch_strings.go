@@ -7,14 +7,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// addToStagedString is AddToStaged for a string. It skips invalid edits, which ApplyResult detects
-// later.
-func (tx *Tx) addToStagedString(key []byte, edits []mvcc.Edit) {
+// addToStagedValue is AddToStaged for a type with one value. It skips invalid edits, which
+// ApplyResult detects later.
+func (tx *Tx) addToStagedValue(key []byte, t mvcc.Type, edits []mvcc.Edit) {
 	if _, ok := tx.mv.Lookup(mvcc.StagingSpace, key); !ok {
-		tx.mv.MakeStagedString(key, tx.ttlBase+stagedKeyTTL)
+		tx.mv.MakeStagedValue(key, t, tx.ttlBase+stagedKeyTTL)
 	}
 	for _, e := range edits {
-		if it, _ := tx.mv.Lookup(mvcc.StagingSpace, key); it.Type == mvcc.String && e.Major < dumpBytesMax {
+		if it, _ := tx.mv.Lookup(mvcc.StagingSpace, key); it.Type.HasValue() && e.Major < dumpBytesMax {
 			tx.mv.PatchLong(mvcc.StagingSpace, key, it.Attr, tx.Value(it), int(e.Major), e.Value)
 		}
 	}

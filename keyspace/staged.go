@@ -53,8 +53,8 @@ func stagedKeyName(job uint64, n int) []byte {
 // missing elements later.
 func (tx *Tx) AddToStaged(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
 	key := stagedKeyName(job, n)
-	if t == mvcc.String {
-		tx.addToStagedString(key, edits)
+	if t.HasValue() {
+		tx.addToStagedValue(key, t, edits)
 		return
 	}
 	it, ok := tx.mv.Lookup(mvcc.StagingSpace, key)
@@ -209,7 +209,7 @@ func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
 			r.Micros != 0 && it.Mod.Main > r.StartRevision {
 			return false
 		}
-		if it.Type == mvcc.Hash {
+		if it.Type.HasElementDeadlines() {
 			due := mv.Collection(it).Deadlines
 			then, _ := due.Rank(uint64(r.Now)+1, nil)
 			if n, _ := due.Rank(uint64(now)+1, nil); n != then {

@@ -371,8 +371,8 @@ func fromEnd(i, n int64) int64 {
 	return max(i, 0)
 }
 
-// StringEncoding returns the answer of OBJECT ENCODING for a string with that hint and value.
-func StringEncoding(hint uint8, value []byte) string {
+// stringEncoding returns the answer of OBJECT ENCODING for a string with that hint and value.
+func stringEncoding(hint uint8, value []byte) string {
 	const embeddedBytesMax = 44
 	if hint == HintRaw || len(value) > embeddedBytesMax {
 		return "raw"

@@ -177,7 +177,7 @@ func (v *View) live(it *mvcc.Item) bool {
 	if v.historical {
 		return true
 	}
-	if it.Type == mvcc.Hash && !v.notExpired(v.mv.LastDeadline(*it)) {
+	if it.Type.HasElementDeadlines() && !v.notExpired(v.mv.LastDeadline(*it)) {
 		return false
 	}
 	return v.withinDeadline(it.Attr)

@@ -263,7 +263,7 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	}
 	prior := c.prior
 	c.prior, c.last = r, rev
-	if prior.leavesStaging() && r.attr.Type != String {
+	if prior.leavesStaging() && !r.attr.Type.HasValue() {
 		c.adoptions = append(c.adoptions, adoption{r.keyspace, bytes.Clone(r.key)})
 	}
 	if rev.Compare(after) <= 0 || r.isStreamMeta() && c.copyFilter == nil {
@@ -274,7 +274,7 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	case kindPut:
 		l.Kind = ChangePut
 		l.fromStaging = prior.leavesStaging()
-		l.NewCollection = r.collection == rev || l.fromStaging && r.attr.Type != String
+		l.NewCollection = r.collection == rev || l.fromStaging && !r.attr.Type.HasValue()
 		if !prior.leavesStaging() && prior.kind == kindTombstone && prior.flags&flagMoved != 0 {
 			l.From, l.fromSpace = prior.key, prior.keyspace
 		}
@@ -384,7 +384,7 @@ func (c *ChangeReader) resolve() error {
 			cell := s.cell(e.cell)
 			ks = Keyspace(cell.keyspace)
 			l.Key = c.cloneKey(s.key(cell))
-			if l.Kind == ChangeElementPut && l.Attr.Type == Stream && c.FieldNames != nil {
+			if l.Kind == ChangeElementPut && l.Attr.Type.HasMeta() && c.FieldNames != nil {
 				l.Names = c.FieldNames(&l.Element, Tree{f: s.forest, root: s.collection(e.owner).secondary})
 			}
 		}
@@ -433,7 +433,7 @@ func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
 		return nil
 	}
 	r := &l.rec
-	if l.Kind == ChangePut && l.Attr.Type == String {
+	if l.Kind == ChangePut && l.Attr.Type.HasValue() {
 		if l.Value = r.value; r.length > inlineMax {
 			err = c.loadLarge(db, l)
 		}
@@ -447,7 +447,7 @@ func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
 		return missingAsCompacted(err)
 	case was.putsElement():
 		l.OldValue = was.element.Value
-	case was.kind == kindPut && was.attr.Type == String:
+	case was.kind == kindPut && was.attr.Type.HasValue():
 		l.OldValue, err = c.Store.load(was.item(l.old))
 	}
 	return err

@@ -83,7 +83,7 @@ func (h *heap) freeCollection(handle uint32) {
 }
 
 func layout(t Type) ranked.Layout {
-	if t == List || t == Stream {
+	if t.IsPositional() {
 		return ranked.Positional
 	}
 	return ranked.Hashed
@@ -91,14 +91,11 @@ func layout(t Type) ranked.Layout {
 
 // secondaryLayout returns the layout of the secondary tree.
 func secondaryLayout(t Type) ranked.Layout {
-	if t == Stream {
+	if t.HasMeta() {
 		return ranked.Positional
 	}
 	return ranked.Scored
 }
-
-// HasElements reports whether keys of the type are collections.
-func (t Type) HasElements() bool { return t > String && t <= Stream }
 
 func (c *cell) collection() bool { return Type(c.typ).HasElements() && c.live() }
 
@@ -112,7 +109,7 @@ func (k *collection) base() Revision { return Revision{k.baseMain, k.baseSub} }
 // secondaryMajor returns an element's Major in the secondary tree, or false if the element does not
 // belong there.
 func (k *collection) secondaryMajor(e *Element) (major uint64, ok bool) {
-	if Type(k.typ) == ZSet {
+	if Type(k.typ).HasScores() {
 		return binary.BigEndian.Uint64(e.Value), true
 	}
 	return uint64(e.Deadline), e.Deadline != 0

@@ -98,7 +98,7 @@ func (h *Hasher) content(it Item) (sum uint64, err error) {
 
 // elements returns the sum of the hashes of a collection's elements.
 func (h *Hasher) elements(c Collection, typ Type) (sum uint64, err error) {
-	if sum, err = h.tree(&c, c.Tree, layout(typ) == ranked.Positional); err == nil && typ == Stream {
+	if sum, err = h.tree(&c, c.Tree, layout(typ) == ranked.Positional); err == nil && typ.HasMeta() {
 		var meta uint64
 		meta, err = h.tree(&c, c.Meta, true)
 		sum += bits.RotateLeft64(meta, 1) // so that an entry and an equal metadata element hash differently

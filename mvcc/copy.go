@@ -158,7 +158,7 @@ func (s *Store) copyKeys(p *CopyPage, keys KeyFilter) error {
 			return false
 		}
 		o := copyOp{kind: opPut, db: p.Next.Walk.DB, key: it.Key, attr: it.Attr}
-		if it.Type != String {
+		if !it.Type.HasValue() {
 			whole, err = s.copyElements(p, o, s.collection(it.coll), fits)
 			return whole
 		}
@@ -181,7 +181,7 @@ func (s *Store) copyElements(p *CopyPage, o copyOp, k *collection, fits func() b
 		}
 		at.Tree = 1
 	}
-	for whole = true; at.Tree == 1 || at.Tree == 2 && o.attr.Type == Stream; at.Tree, at.Major, at.Name = at.Tree+1, 0, nil {
+	for whole = true; at.Tree == 1 || at.Tree == 2 && o.attr.Type.HasMeta(); at.Tree, at.Major, at.Name = at.Tree+1, 0, nil {
 		tree := c.Tree
 		if o.kind = opElement; at.Tree == 2 {
 			tree, o.kind = c.Meta, opStreamMeta
@@ -208,7 +208,7 @@ func (s *Store) copyElements(p *CopyPage, o copyOp, k *collection, fits func() b
 // orderedFields returns the fields of a small hash that have not changed since a revision, oldest
 // first. Clients see them in that order, so the target has to write them in it.
 func orderedFields(c Collection, t Type, main uint64) (fields []Element, ok bool) {
-	if t != Hash || c.Len() > OrderedFieldsMax {
+	if !t.KeepsWriteOrder(c.Len()) {
 		return nil, false
 	}
 	size := 0
@@ -254,7 +254,7 @@ func (p *CopyPage) addChange(l *FeedChange, keys KeyFilter) error {
 		o.kind, o.number, o.name, o.value, o.attr.Deadline = elementOpKind(l), e.Major, e.Name, e.Value, e.Deadline
 	case l.fromSpace != 0:
 		o.kind, o.number, o.name = opRename, uint64(l.FromDatabase), l.From
-	case l.AttrOnly, l.Attr.Type != String && !l.NewCollection:
+	case l.AttrOnly, !l.Attr.Type.HasValue() && !l.NewCollection:
 		o.kind = opAttr
 	case l.Partial:
 		o.kind, o.number = opPatch, uint64(l.Offset)

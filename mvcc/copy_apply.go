@@ -91,9 +91,9 @@ func (tx *Tx) applyKeyOp(o *copyOp, adaptMeta func(*Item, *Element)) error {
 	}
 	it, live := tx.Lookup(from, name)
 	switch typ := o.attr.Type; {
-	case o.kind == opPut && typ == String:
+	case o.kind == opPut && typ.HasValue():
 		tx.Put(ks, o.key, o.attr, o.value)
-	case o.kind == opPut && String < typ && typ <= Stream:
+	case o.kind == opPut && typ.HasElements():
 		tx.Make(ks, o.key, o.attr)
 	case o.kind == opDelete && live:
 		tx.Delete(ks, o.key)
@@ -103,7 +103,7 @@ func (tx *Tx) applyKeyOp(o *copyOp, adaptMeta func(*Item, *Element)) error {
 		tx.SetAttr(ks, o.key, o.attr)
 	case o.kind == opRename && (from != ks || !bytes.Equal(name, o.key)):
 		tx.Move(from, name, ks, o.key, o.attr)
-	case o.kind == opPatch && typ == String && o.number <= copyOffsetMax:
+	case o.kind == opPatch && typ.HasValue() && o.number <= copyOffsetMax:
 		whole, err := tx.Load(it)
 		if err != nil {
 			return err
@@ -118,20 +118,20 @@ func (tx *Tx) applyKeyOp(o *copyOp, adaptMeta func(*Item, *Element)) error {
 func (tx *Tx) applyElementOp(it *Item, o *copyOp, adaptMeta func(*Item, *Element)) error {
 	e := Element{Major: o.number, Name: o.name, Value: o.value, Deadline: o.attr.Deadline}
 	switch {
-	case it.Type == String, e.Deadline != 0 && it.Type != Hash:
+	case it.Type.HasValue(), e.Deadline != 0 && !it.Type.HasElementDeadlines():
 		return ErrCopyMismatch
-	case o.kind == opElement && (it.Type != ZSet || len(e.Value) == len(ScoreBytes(0))):
+	case o.kind == opElement && it.Type.accepts(e.Value, e.Deadline):
 		tx.PutElement(it.Ref, e)
 	case o.kind == opRemove:
 		tx.DeleteElement(it.Ref, e)
-	case o.kind == opStreamMeta && it.Type == Stream:
+	case o.kind == opStreamMeta && it.Type.HasMeta():
 		if adaptMeta != nil {
 			adaptMeta(it, &e)
 		}
 		tx.PutStreamMeta(it, e)
-	case o.kind == opRemoveStreamMeta && it.Type == Stream:
+	case o.kind == opRemoveStreamMeta && it.Type.HasMeta():
 		tx.DeleteStreamMeta(it, e)
-	case (o.kind == opTrimFirst || o.kind == opTrimLast) && it.Type == positionalType(it.Type):
+	case (o.kind == opTrimFirst || o.kind == opTrimLast) && it.Type.IsPositional():
 		n, found := tx.Collection(*it).Rank(e.Major, e.Name)
 		if o.kind == opTrimLast {
 			n = tx.Count(it) - n

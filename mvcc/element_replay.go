@@ -232,7 +232,7 @@ func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
 		return errRecord
 	}
 	e := &r.element
-	if r.attr.Type != List && r.attr.Type != Stream {
+	if !r.attr.Type.IsPositional() {
 		e.Major = x.hash.name(e.Name)
 	}
 	root := &k.root

@@ -133,10 +133,10 @@ func (tx *Tx) Collection(it Item) Collection { return tx.s.View().Collection(it)
 
 func (s *Store) open(f *ranked.Forest, k *collection, root, scores ranked.Root) Collection {
 	c := Collection{Tree: Tree{f: f, root: root}, Volatile: int(k.volatile), ID: k.id(), s: s}
-	switch second := (Tree{f: f, root: scores}); Type(k.typ) {
-	case ZSet:
+	switch second := (Tree{f: f, root: scores}); {
+	case Type(k.typ).HasScores():
 		c.Scores = second
-	case Stream:
+	case Type(k.typ).HasMeta():
 		c.Meta = second
 	default:
 		c.Deadlines = second

@@ -120,7 +120,7 @@ func (tx *Tx) removeFound(handle uint32, k *collection, at *elementLookup) *elem
 
 // positionalType returns t if its elements are ordered by position, and List otherwise.
 func positionalType(t Type) Type {
-	if t == Stream {
+	if t.IsPositional() {
 		return t
 	}
 	return List

@@ -38,19 +38,6 @@ func (r Revision) String() string {
 // is no keyspace.
 type Keyspace uint32
 
-// Type is the data type of a key's value. The numbers are on disk, so they never get another
-// meaning.
-type Type uint8
-
-const (
-	String Type = iota + 1
-	List
-	Set
-	ZSet
-	Hash
-	Stream
-)
-
 // Attr is what a version of a key has in addition to its value.
 type Attr struct {
 	Type     Type

@@ -79,7 +79,7 @@ func (s *Store) offloadCell(c *cell) (freed int64) {
 
 // hasValues reports whether elements of the collection have values that can be dropped. Members of
 // sets have none, and scores stay in memory.
-func hasValues(k *collection) bool { return Type(k.typ) != Set && Type(k.typ) != ZSet }
+func hasValues(k *collection) bool { return Type(k.typ).has(withValues) }
 
 // queueOldCollections queues the key's earlier collections. They are offloaded without a second
 // chance, since only historical reads need them.

@@ -217,7 +217,7 @@ func (s *Store) rebuildCollection(it Item, main uint64, pause Pause) (Collection
 	r.result.root, r.result.secondary, r.result.volatile = ranked.Make(layout(it.Type)), ranked.Make(secondaryLayout(it.Type)), 0
 	newestOld := k.history
 	var meta Tree
-	if it.Type == Stream {
+	if it.Type.HasMeta() {
 		meta = Tree{f: s.forest, root: k.secondary}
 		if pause != nil {
 			meta = Tree{s.forest, s.forest.Clone(k.secondary), live.pin}

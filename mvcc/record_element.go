@@ -112,5 +112,5 @@ func (r *record) decodeElement(d *decoder, rev Revision) {
 		d.bad = d.bad || r.removed == 0 || layout(r.attr.Type) != ranked.Positional
 	}
 	d.bad = d.bad || !r.attr.Type.HasElements() || r.changes == 0 || r.flags&^allowed != 0 ||
-		r.attr.Type == ZSet && r.kind == kindElement && len(e.Value) != 8 || r.isStreamMeta() && r.attr.Type != Stream
+		r.attr.Type.HasScores() && r.kind == kindElement && len(e.Value) != 8 || r.isStreamMeta() && !r.attr.Type.HasMeta()
 }

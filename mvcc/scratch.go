@@ -206,7 +206,7 @@ func (f *ScratchStore) importCell(sp *space, db uint32, key []byte) (ref uint32,
 		switch {
 		case it.Len > scratchStringMax:
 			f.borrowString(ref, real, it)
-		case it.Type == String:
+		case it.Type.HasValue():
 			s.setValue(c, orFallBack(real.Load(it)), it.Mod)
 			f.recentBytes += it.Len
 		default:
@@ -274,7 +274,7 @@ func (f *ScratchStore) NextCommand() {
 	tx := &f.Batch.tx
 	for i := range tx.changes {
 		c := &tx.changes[i]
-		if c.Old.Type == String && tx.allowance != nil {
+		if c.Old.Type.HasValue() && tx.allowance != nil {
 			tx.allowance.remaining += changeCost // no old version is retained
 		}
 	}

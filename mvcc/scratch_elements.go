@@ -88,10 +88,10 @@ func (f *ScratchStore) record(handle uint32, k *collection, kind EditKind, meta 
 // change feed see the entries of a rewritten stream again, so that takes more changes.
 func (f *ScratchStore) isWorthRewriting(c *scratchCollection, k *collection) bool {
 	n := f.Store.forest.Len(k.root)
-	switch Type(k.typ) {
-	case Stream:
+	switch t := Type(k.typ); {
+	case t.HasMeta():
 		return c.removed > f.o.SmallWeightMax && n <= c.removed*rewriteRatio || c.weight > OutcomeWeightMax && n <= c.weight*9/8
-	case List:
+	case t.IsPositional():
 		return n <= max(c.weight*rewriteRatioList, rewriteAlwaysMax)
 	}
 	return n <= max(c.weight*rewriteRatio, rewriteAlwaysMax)
@@ -242,7 +242,7 @@ func (tx *Tx) CopyElements(from, to *Item) {
 		n++
 		return true
 	}
-	if c.Ascend(0, count); from.Type == Stream {
+	if c.Ascend(0, count); from.Type.HasMeta() {
 		c.Meta.Ascend(0, count)
 	}
 	f.copyTrees(k, &c, false)

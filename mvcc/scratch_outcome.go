@@ -153,7 +153,7 @@ func (p *outcomePass) key(db uint32, one scratchCell) {
 		w.Kind, p.newKinds = WriteAttr, true
 	case it.Len > scratchStringMax:
 		p.stage(&w, func() StagedKey { return f.stageString(&it) })
-	case it.Type == String:
+	case it.Type.HasValue():
 		w.Value = it.Value
 		p.weight += it.Len / bytesPerWeight
 	case real != nil && !created && real.cell == one.ref && !real.rewritten && it.Version > uint64(len(real.edits)):
@@ -184,7 +184,7 @@ func (p *outcomePass) wholeCollection(w *Write, it *Item) {
 	p.edits = p.edits[:0]
 	for e := range d.Edits {
 		edit := *e
-		if d.Type == ZSet { // its buffer is reused
+		if d.Type.HasScores() { // its buffer is reused
 			edit.Value = bytes.Clone(e.Value)
 		}
 		p.edits = append(p.edits, edit)
@@ -215,12 +215,12 @@ type StagedKey struct {
 // Len returns the number of elements, including stream metadata. For a string it returns the cost
 // of its patches.
 func (d StagedKey) Len() int {
-	switch d.Type {
-	case String:
+	switch {
+	case d.Type.HasValue():
 		return d.patches
-	case Stream:
+	case d.Type.HasMeta():
 		return d.c.Len() + d.c.Meta.Len()
-	case ZSet:
+	case d.Type.HasScores():
 		return d.c.Scores.Len()
 	}
 	return d.c.Len()
@@ -229,9 +229,9 @@ func (d StagedKey) Len() int {
 // Bytes estimates the memory of the elements.
 func (d StagedKey) Bytes() int64 {
 	switch {
-	case d.Type == String:
+	case d.Type.HasValue():
 		return int64(len(d.value))
-	case d.Type == ZSet && d.c.Len() == 0: // its tree by name will be about twice as large
+	case d.Type.HasScores() && d.c.Len() == 0: // its tree by name will be about twice as large
 		return 3 * d.c.Bytes()
 	}
 	return d.c.Bytes()
@@ -242,7 +242,7 @@ func (d StagedKey) Bytes() int64 {
 func (d StagedKey) Cost(e *Edit) int {
 	const bytesPerCost, slowEditCost = 32, 4
 	cost := 1 + (len(e.Name)+len(e.Value))/bytesPerCost
-	if d.Type == ZSet || e.Meta || e.Deadline != 0 {
+	if d.Type.HasScores() || e.Meta || e.Deadline != 0 {
 		cost += slowEditCost - 1
 	}
 	return cost
@@ -254,12 +254,12 @@ const OrderedFieldsMax = 4096
 
 // Edits yields the changes that fill an empty collection. It reuses one Edit for all of them.
 func (d StagedKey) Edits(yield func(*Edit) bool) {
-	if d.Type == String {
+	if d.Type.HasValue() {
 		d.stringEdits(yield)
 		return
 	}
 	edit, more := Edit{Kind: EditPut}, true
-	if d.Type == ZSet { // in score order, since random insertion hurts the tree by name less than the tree by score
+	if d.Type.HasScores() { // in score order, since random insertion hurts the tree by name less than the tree by score
 		d.c.Scores.Ascend(0, func(e *Element) bool {
 			edit.Name, edit.Value = e.Name, binary.BigEndian.AppendUint64(edit.Value[:0], e.Major)
 			return yield(&edit)
@@ -268,14 +268,14 @@ func (d StagedKey) Edits(yield func(*Edit) bool) {
 	}
 	put := func(e *Element) bool {
 		edit.Name, edit.Value, edit.Deadline = e.Name, e.Value, e.Deadline
-		if d.Type == List || d.Type == Stream {
+		if d.Type.IsPositional() {
 			edit.Major = e.Major
 		}
 		more = yield(&edit)
 		return more
 	}
-	if d.Type != Hash || d.Len() > OrderedFieldsMax {
-		if d.c.Ascend(0, put); more && d.Type == Stream {
+	if !d.Type.KeepsWriteOrder(d.Len()) {
+		if d.c.Ascend(0, put); more && d.Type.HasMeta() {
 			edit.Meta = true
 			d.c.Meta.Ascend(0, put)
 		}

@@ -81,7 +81,7 @@ func (f *ScratchStore) stageString(it *Item) StagedKey {
 	if !f.o.LongStrings {
 		panic(ErrNeedsRealStore)
 	}
-	d := StagedKey{Type: String, value: it.Value}
+	d := StagedKey{Type: it.Type, value: it.Value}
 	if it.Cold {
 		f.CheckStringRewrite(it.Len)
 		d.value = f.loadString(it)
@@ -104,7 +104,7 @@ func (d StagedKey) stringEdits(yield func(*Edit) bool) {
 	}
 }
 
-// MakeStagedString creates the staged key for a string.
-func (tx *Tx) MakeStagedString(key []byte, deadline int64) {
-	tx.Put(StagingSpace, key, Attr{Type: String, Deadline: deadline}, zeros[:])
+// MakeStagedValue creates the staged key for a type with one value.
+func (tx *Tx) MakeStagedValue(key []byte, t Type, deadline int64) {
+	tx.Put(StagingSpace, key, Attr{Type: t, Deadline: deadline}, zeros[:])
 }

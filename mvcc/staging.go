@@ -49,17 +49,17 @@ func (e *Edit) Weight() int { return 1 + (len(e.Name)+len(e.Value))/bytesPerWeig
 func (tx *Tx) Edit(it *Item, edit *Edit) bool {
 	e := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Deadline: edit.Deadline}
 	switch {
-	case !it.Type.HasElements(), edit.Meta && it.Type != Stream, e.Deadline != 0 && it.Type != Hash:
+	case !it.Type.HasElements(), edit.Meta && !it.Type.HasMeta(), e.Deadline != 0 && !it.Type.HasElementDeadlines():
 		return false
 	case edit.Kind == EditPut && edit.Meta:
 		tx.PutStreamMeta(it, e)
-	case edit.Kind == EditPut && (it.Type != ZSet || len(e.Value) == 8):
+	case edit.Kind == EditPut && it.Type.accepts(e.Value, e.Deadline):
 		tx.PutElement(it.Ref, e)
 	case edit.Kind == EditRemove && edit.Meta:
 		return tx.DeleteStreamMeta(it, e)
 	case edit.Kind == EditRemove:
 		return tx.DeleteElement(it.Ref, e)
-	case edit.Kind >= EditTrimFirst && positionalType(it.Type) == it.Type && 0 < e.Major && e.Major <= uint64(tx.Count(it)):
+	case edit.Kind >= EditTrimFirst && it.Type.IsPositional() && 0 < e.Major && e.Major <= uint64(tx.Count(it)):
 		tx.Trim(it, edit.Kind == EditTrimLast, int(e.Major))
 	default:
 		return false
@@ -108,9 +108,9 @@ func (tx *Tx) Write(w *Write, stagedKey []byte) bool {
 		tx.Flush(w.DB)
 	case w.Kind == WriteSwap && w.Version < StagingDatabase:
 		tx.Swap(w.DB, uint32(w.Version))
-	case w.Kind == WriteAttr && w.Attr.Type == String && it.Type == String && it.Ref != 0:
+	case w.Kind == WriteAttr && w.Attr.Type.HasValue() && it.Type == w.Attr.Type && it.Ref != 0:
 		tx.SetAttr(ks, w.Key, w.Attr)
-	case w.Kind == WriteNew && w.Attr.Type == String:
+	case w.Kind == WriteNew && w.Attr.Type.HasValue():
 		tx.Put(ks, w.Key, w.Attr, w.Value)
 	case w.Kind == WriteStaged:
 		if ks == StagingSpace || !tx.HasStaged(stagedKey, w.Attr.Type, w.Elements) {
@@ -135,7 +135,7 @@ func (tx *Tx) HasStaged(key []byte, t Type, n int) bool {
 	switch {
 	case !ok || it.Type != t:
 		return false
-	case t == String:
+	case t.HasValue():
 		return int(it.patches) == n
 	}
 	return tx.s.elementCount(tx.s.collection(it.coll)) == n
@@ -202,13 +202,13 @@ func (c *ChangeReader) emitAdopted(db pebble.Reader, after Revision, fn func(*Fe
 			if l.Element.Value, err = elements.Load(e); err != nil {
 				return false
 			}
-			if l.Attr.Type == Stream && c.FieldNames != nil {
+			if l.Attr.Type.HasMeta() && c.FieldNames != nil {
 				l.Names = c.FieldNames(&l.Element, elements.Meta)
 			}
 			c.emitted, err = true, fn(&l)
 			return err == nil
 		}
-		if elements.Ascend(0, show); err == nil && c.copyFilter != nil && l.Attr.Type == Stream {
+		if elements.Ascend(0, show); err == nil && c.copyFilter != nil && l.Attr.Type.HasMeta() {
 			l.rec.kind = kindStreamMeta
 			elements.Meta.Ascend(0, show)
 		}

@@ -72,8 +72,7 @@ func (tx *Tx) pushRun(it *Item, edits []Edit) (n int) {
 // isPlainPut reports whether the edit puts an element that is valid for a collection of that type
 // and is not stream metadata.
 func (e *Edit) isPlainPut(t Type) bool {
-	return e.Kind == EditPut && !e.Meta && t.HasElements() && (e.Deadline == 0 || t == Hash) &&
-		(t != ZSet || len(e.Value) == len(ScoreBytes(0)))
+	return e.Kind == EditPut && !e.Meta && t.accepts(e.Value, e.Deadline)
 }
 
 // isStagedElement reports whether an old version belongs to an element of a staged key.

@@ -70,7 +70,7 @@ func (v View) OwnRevision(it Item) Revision {
 // streamMetaRemover returns a function that removes the records of the collection's secondary tree,
 // or nil if that tree has no records.
 func (b *Batch) streamMetaRemover(k *collection) func(e *Element) {
-	if Type(k.typ) != Stream {
+	if !Type(k.typ).HasMeta() {
 		return nil
 	}
 	return func(e *Element) { b.remove('r', Revision{e.Main, e.Sub}) }
@@ -79,7 +79,7 @@ func (b *Batch) streamMetaRemover(k *collection) func(e *Element) {
 // elementCount returns how many elements of a collection have records.
 func (x *index) elementCount(k *collection) int {
 	n := x.forest.Len(k.root)
-	if Type(k.typ) == Stream {
+	if Type(k.typ).HasMeta() {
 		n += x.forest.Len(k.secondary)
 	}
 	return n

@@ -159,10 +159,7 @@ func (srv *Server) debugObject(s *clients.Session, args [][]byte) resp.Value {
 			return resp.Error("ERR no such key")
 		}
 		value := view.Peek(it) // and not Value, which would count as a use of the key
-		encoding := keyspace.StringEncoding(it.Hint, value)
-		if it.Type.HasElements() {
-			encoding = view.Encoding(it)
-		}
+		encoding := view.Encoding(it)
 		idle := view.IdleTime(it) / 1000
 		return resp.Simple("Value at:0x" + strconv.FormatUint(uint64(it.Ref), 16) + " refcount:1 encoding:" + encoding +
 			" serializedlength:" + strconv.Itoa(len(value)+1) + " lru:" + strconv.FormatInt(srv.clock.Nanos()/int64(time.Second)-idle, 10) +

@@ -44,7 +44,7 @@ func digestOf(view *keyspace.View, it mvcc.Item, withKey bool) (d digest) {
 		part(it.Key)
 	}
 	part([]byte(keyspace.TypeName(it.Type)))
-	if it.Type == mvcc.String {
+	if it.Type.HasValue() {
 		part(view.Value(it))
 	} else {
 		part(digestOfElements(view, it))

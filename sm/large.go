@@ -49,7 +49,7 @@ func (x *execution) large(tx *keyspace.Tx, op *LocalOp) error {
 		for n := x.d.count(1); n > 0 && !x.d.bad; n-- {
 			stagedKey, t := x.d.number(), mvcc.Type(x.d.byte())
 			if x.edits = x.d.edits(x.edits[:0]); x.d.bad || !t.HasElements() &&
-				(t != mvcc.String || !tx.Since(keyspace.SemanticsOfLongStrings)) {
+				(!t.HasValue() || !tx.Since(keyspace.SemanticsOfLongStrings)) {
 				return errDamaged
 			}
 			tx.AddToStaged(job, stagedKey, t, x.edits)
