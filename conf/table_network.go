@@ -48,6 +48,8 @@ func tlsDirectives() []Directive {
 			Summary: "File of the authorities whose certificates are trusted."},
 		{Name: "tls-ca-cert-dir", Kind: String, Unset: true, Scope: Node, Mutable: true, Volatile: true, Meaning: Active,
 			Summary: "Directory of the authorities whose certificates are trusted."},
+		{Name: "tls-auto-reload-interval", Kind: Integer, Max: math.MaxInt32, Default: "5", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Seconds between two checks whether the TLS files have changed; 0 reloads them only on CONFIG SET."},
 		{Name: "tls-auth-clients", Kind: Enum, Values: []string{"no", "yes", "optional"}, Default: "yes", Scope: Node, Mutable: true,
 			Meaning: Active,
 			Summary: "Whether clients must show a certificate, may, or are not asked."},

@@ -91,12 +91,16 @@ func (l *sourceLink) replicateFromGroup(ctx context.Context, source redisrepl.So
 		g.request.History, g.request.Position = at.ReplicationID, mvcc.CopyCursor{Revision: at.Offset, Walk: mvcc.Walk{Done: true}}
 	}
 	for delay := pollDelayMin; ctx.Err() == nil; {
+		requestedAt := l.importer.Clock.Mono()
 		a, pieces, err := g.fetchPages()
 		if err == nil {
 			err = g.proposePages(a, pieces)
 		}
 		if err != nil {
 			return g.tryOtherMembers(ctx, at, err)
+		}
+		if !g.inFullSync.Load() {
+			l.importer.sampleOffset(requestedAt, a.Revision)
 		}
 		if delay = min(2*delay, pollDelayMax); len(pieces) > 0 {
 			delay = pollDelayMin
@@ -201,6 +205,7 @@ func (g *groupLink) beginFullSync(a *pagesResponse) error {
 		return err
 	}
 	g.inFullSync.Store(true)
+	g.importer.lag.dropSamples()
 	g.result.fullSync, g.result.stable, g.since, g.offset = true, false, time.Now(), 0
 	g.request = pagesRequest{Group: g.request.Group, History: a.History, Position: mvcc.CopyCursor{Revision: a.Revision}}
 	g.importer.Log.Info("Copying the data of the replication source", "server", g.source.Address)

@@ -75,6 +75,7 @@ func (l *sourceLink) replicateFromRedis(ctx context.Context, at *sm.ReplicationS
 	})
 	if err == nil {
 		began := time.Now()
+		go l.importer.pollOffset(ctx, at.Address)
 		err = l.stream()
 		result.stable = !result.fullSync || time.Since(began) >= stableLinkTime
 	}
@@ -122,6 +123,7 @@ func (l *sourceLink) control(verb string, args ...string) error {
 // fullSync replaces all data of the group with the data of the source.
 func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 	n := l.importer
+	n.lag.dropSamples()
 	if err := l.control("COPY"); err != nil {
 		return err
 	}

@@ -57,6 +57,8 @@ type replication struct {
 	lastActivity  atomic.Int64           // when Tick last saw something from the source, in monotonic nanoseconds
 	link          atomic.Pointer[sourceLink]
 	lastError     atomic.Pointer[string] // the last error of the link; nil after a successful connection
+	lastUp        atomic.Int64           // when Tick last found that no link was missing, in monotonic nanoseconds
+	lag           lagTracker
 }
 
 // IsReplica reports whether the group replicates from a source, or is about to. Clients may not
@@ -68,6 +70,12 @@ func (n *Importer) IsReplica() bool { return n.machine.IsReplica() || n.initialS
 // through run; they exit when stop is closed.
 func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 	now := n.machine.ReplicationSource()
+	if isNew := now.Address != n.lastSource.Address || !now.Active(); isNew || !isLeader {
+		n.lastUp.Store(n.Clock.Mono())
+		n.lag.reset(n.Clock.Mono())
+	} else if n.link.Load() != nil {
+		n.lastUp.Store(n.Clock.Mono())
+	}
 	n.lastSource.Run = now.Run // each attempt to connect is a new run, which is not progress
 	if received := n.machine.SourceRequests(); now != n.lastSource || received != n.lastReceived {
 		n.lastSource, n.lastReceived = now, received
@@ -79,6 +87,7 @@ func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 	case wanted && n.running.CompareAndSwap(false, true):
 		ctx, cancel := context.WithCancel(context.Background())
 		n.cancel = cancel
+		n.lag.reset(n.lastActivity.Load())
 		run(func() {
 			defer n.running.Store(false)
 			defer cancel()
@@ -221,24 +230,33 @@ func (n *Importer) source(address string) (from redisrepl.Source, err error) {
 
 // QuerySource sends one command to a prospective source. It connects and logs in as the link does,
 // using tls-replication, masteruser and masterauth.
-func (n *Importer) QuerySource(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error) {
+func (n *Importer) QuerySource(ctx context.Context, address string, within time.Duration, args ...string) (r client.Reply, err error) {
+	err = n.withSourceConn(ctx, address, within, func(conn *client.Conn) (err error) {
+		r, err = conn.Do(within, args...)
+		return err
+	})
+	return r, err
+}
+
+// withSourceConn calls f with a connection to a source that has logged in within timeout.
+func (n *Importer) withSourceConn(ctx context.Context, address string, timeout time.Duration, f func(*client.Conn) error) error {
 	source, err := n.source(address)
 	if err != nil {
-		return client.Reply{}, err
+		return err
 	}
 	raw, err := source.Connect(ctx)
 	if err != nil {
-		return client.Reply{}, err
+		return err
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	conn := client.NewConn(raw)
 	if login := source.Login(); login != nil {
-		if _, err := conn.Do(within, login...); err != nil {
-			return client.Reply{}, err
+		if _, err := conn.Do(timeout, login...); err != nil {
+			return err
 		}
 	}
-	return conn.Do(within, args...)
+	return f(conn)
 }
 
 // State describes the progress of replication in Redis' terms. Only the leader has the link to the
@@ -251,6 +269,8 @@ type State struct {
 	Link      string        // connect, sync or connected
 	Idle      time.Duration // see IdleTime
 	LastError string        // on the leader: why it has no link
+	DownFor   time.Duration // on the leader: how long it has had no link
+	Lag       time.Duration // on the leader: see lag.go. On other nodes, or if the source reports no offset, it is Idle
 }
 
 // State returns the current State.
@@ -262,7 +282,14 @@ func (n *Importer) State(isLeader bool) State {
 		f.Port, _ = strconv.Atoi(port)
 	}
 	f.Idle = n.IdleTime()
-	up := n.link.Load() != nil
+	up, now := n.link.Load() != nil, n.Clock.Mono()
+	lag, known := n.lag.lag(now, uint64(f.StreamOffset()))
+	if f.Lag = f.Idle; isLeader && known {
+		f.Lag = lag
+	}
+	if isLeader && !up {
+		f.DownFor = time.Duration(now - n.lastUp.Load())
+	}
 	if !isLeader {
 		up = f.Idle < time.Duration(n.Conf.Int("repl-timeout"))*time.Second
 	} else if lastErr := n.lastError.Load(); lastErr != nil && !up {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
@@ -15,24 +16,19 @@ import (
 
 // Alarms that are stored in the log, as in etcd: all members react to the problem of one.
 const (
-	NoSpace = "NOSPACE" // the member's data exceed its quota: all members refuse writes that need more space
-	Corrupt = "CORRUPT" // the member's content differs from that of the others
-	Foreign = "FOREIGN" // another group considers the node one of its members: see foreign.go
+	NoSpace = health.NoSpace // the member's data exceed its quota: all members refuse writes that need more space
+	Corrupt = health.Corrupt // the member's content differs from that of the others
+	Foreign = health.Foreign // another group considers the node one of its members: see foreign.go
 )
 
-// Alarms that are not stored in the log. Most of them are raised when the log cannot be written:
-// without a quorum, or on a full disk. Each member reports its own alarms to the others in RAFT
-// HELLO, and detects by itself which members are missing. So every member knows all alarms. Such an
-// alarm is cleared when its cause goes away.
+// The other alarms of package health are not stored in the log. Most of them are raised when the
+// log cannot be written: without a quorum, or on a full disk. Each member reports its own alarms to
+// the others in RAFT HELLO, and detects by itself which members are missing. So every member knows
+// all alarms. Such an alarm is cleared when its cause goes away. These are about other members:
 const (
-	LowDisk  = "LOWDISK"  // a member's disk will soon be full
-	Slots    = "SLOTS"    // some slots of a cluster of shards are not served
-	FullDisk = "FULLDISK" // a member's disk is full except for the reserve
-	NoMemory = "NOMEMORY" // a member refuses writes that need more space because of maxmemory
-
-	lost        = "LOST"        // a member does not answer
-	certificate = "CERTIFICATE" // this node and a member, or an unknown host at Raft's port, do not accept each other's certificates
-	slowLink    = "SLOWLINK"    // the round trip to a member is too long for Raft's timing
+	lost        = health.Lost        // a member does not answer
+	certificate = health.Certificate // this node and a member, or an unknown host at Raft's port, reject each other's certificates
+	slowLink    = health.SlowLink    // the round trip to a member is too long for Raft's timing
 )
 
 // lostAfter is how long a member may be silent. A restart takes less, unless there is much to load.
@@ -59,10 +55,10 @@ func alarmRequest(name string, node uint64, raised bool) [][]byte {
 // Alarms lists all alarms that are raised, as far as this node knows.
 func (g *Group) Alarms() (list []alarm.Alarm) {
 	for _, a := range g.machine.Alarms() {
-		reason := "the data are above quota-bytes: growing writes are refused on all members; delete and compact, or raise the quota"
+		reason := "the data exceeds quota-bytes: all members refuse writes that need more space; delete and compact, or raise the quota"
 		switch a.Name {
 		case Corrupt:
-			reason = "what this member holds differs from the others: replace it"
+			reason = "this member's data differs from that of the others: replace it"
 		case Foreign:
 			reason = ClaimedReason
 		}
@@ -113,7 +109,7 @@ func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 	case silence < lostAfter:
 		return slices.Concat(h.Alarms, g.Origin.Timing.slowLinkAlarms(h.RoundTrip()))
 	case err == nil:
-		err = errors.New("nobody knows where it is")
+		err = errors.New("its address is unknown")
 	}
 	return []alarm.Alarm{{Name: lost, Reason: "this member does not answer: " + oneLine(err.Error())}}
 }
@@ -165,7 +161,7 @@ func (g *Group) QuorumHasDiskSpace() bool {
 			h, _ := g.LastStatus(voter) // a member whose disk was full at its last answer may have exited because of that
 			alarms = h.Alarms
 		}
-		if slices.ContainsFunc(alarms, func(a alarm.Alarm) bool { return a.Name == FullDisk }) {
+		if slices.ContainsFunc(alarms, func(a alarm.Alarm) bool { return a.Name == health.FullDisk }) {
 			full++
 		}
 	}

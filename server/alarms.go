@@ -1,7 +1,6 @@
 package server
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -9,8 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
@@ -23,32 +22,6 @@ const (
 	reclaimPause       = 3 * time.Second
 	reclaimPauseFactor = 4
 )
-
-// localAlarms returns the alarms that this node raises on its own, without an entry in the log.
-func (srv *Server) localAlarms() (list []alarm.Alarm) {
-	switch {
-	case srv.writer.Guard.NoSpace.Load():
-		list = append(list, alarm.Alarm{Name: members.FullDisk, Reason: "free disk space is below free-space-reserve: this member " +
-			"refuses growing writes, and ends when nothing is left; delete and compact, or make room"})
-	case srv.disk.Low():
-		list = append(list, alarm.Alarm{
-			Name: members.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon "+
-				"be refused; make room", diskspace.LowFactor),
-		})
-	}
-	if !srv.loading.Load() {
-		if why := srv.shards.DownReason(); why != "" {
-			list = append(list, alarm.Alarm{Name: members.Slots, Reason: why})
-		}
-	}
-	if srv.writer.Guard.NoMemory.Load() {
-		list = append(list, alarm.Alarm{
-			Name: members.NoMemory, Reason: "the data need more memory than maxmemory: this member refuses growing writes; delete, or " +
-				"raise maxmemory",
-		})
-	}
-	return list
-}
 
 // onDiskFull makes this node refuse writes that need more space while its disk is full. It also
 // compacts the Raft log to free space.
@@ -147,13 +120,7 @@ func (srv *Server) diskUsed() uint64 {
 func (srv *Server) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
 	switch {
 	case argv.Is(args[2], "LIST") && len(args) == 3:
-		var list []resp.Value
-		for _, a := range srv.group.Alarms() {
-			list = append(list, resp.Map(resp.BulkString("alarm"), resp.BulkString(a.Name), resp.BulkString("node"),
-				resp.BulkString(members.FormatID(a.Node)),
-				resp.BulkString("member"), resp.BulkString(a.Member), resp.BulkString("reason"), resp.BulkString(a.Reason)))
-		}
-		return resp.Array(list...)
+		return health.AlarmsReply(srv.groupAlarms())
 	case argv.Is(args[2], "DISARM"):
 		return srv.disarm(s, args[3:])
 	}

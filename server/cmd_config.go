@@ -19,6 +19,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 // configCommands returns the declarations of CONFIG. Package conf has the table of directives.
@@ -184,7 +185,7 @@ func (srv *Server) rewriteReply(err error) resp.Value {
 		return resp.Error("ERR " + err.Error())
 	case err != nil:
 		srv.log.Warn("CONFIG REWRITE failed", "err", err)
-		return resp.Error("ERR Rewriting config file: " + err.Error())
+		return resp.Error("ERR " + words.OneLine(err.Error()))
 	}
 	srv.log.Warn("CONFIG REWRITE executed with success.")
 	return resp.OK()
@@ -238,6 +239,9 @@ func (srv *Server) applyConf(changed []string) {
 	view := srv.conf.View()
 	if slices.ContainsFunc(changed, isTLS) && (view.Int("tls-port") != 0 || etcdHasTLS(view)) {
 		srv.clientTLS.Use()
+	}
+	if slices.ContainsFunc(changed, isTLS) {
+		srv.certificates.wake()
 	}
 	if slices.Contains(changed, "requirepass") && !srv.users.Supported() {
 		srv.users.SetLocalPassword(view.String("requirepass"))

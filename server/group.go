@@ -49,6 +49,12 @@ func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 		if secure, err = tlsconf.Clients(view); err != nil {
 			return nil, err
 		}
+		// The node may wait here for a long time. If the files cannot be read, the first ones
+		// apply.
+		secure.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			renewed, _ := tlsconf.Clients(view)
+			return renewed, nil
+		}
 	}
 	_, err = members.ListenAt(view, members.ClientPort(view), func(l net.Listener, _ string) {
 		if secure != nil {

@@ -113,21 +113,12 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, m := range nodeMetrics() {
 		emit(m.name, m.help, m.kind, m.value(srv))
 	}
-	srv.collectAlarms(to)
+	srv.collectHealth(to)
 	srv.collectGroup(to)
 	srv.collectRaft(emit)
 	srv.collectData(emit)
 	srv.collectEtcd(emit)
 	srv.collectCommands(to)
-}
-
-// collectAlarms sends one metric for each alarm that redoubt_alarms counts.
-func (srv *Server) collectAlarms(to chan<- prometheus.Metric) {
-	raised := prometheus.NewDesc("redoubt_alarm_raised",
-		"1 for each alarm that is raised, with the client address of the member that has the fault.", []string{"alarm", "member"}, nil)
-	for _, a := range srv.group.Alarms() {
-		to <- prometheus.MustNewConstMetric(raised, gauge, 1, a.Name, strings.ToValidUTF8(cmp.Or(a.Member, members.FormatID(a.Node)), "_"))
-	}
 }
 
 // collectGroup sends the version of the program, the sync times of the Raft log and the round trips

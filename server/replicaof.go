@@ -149,6 +149,7 @@ func (srv *Server) infoReplicaGroup(w *infoWriter) {
 	w.field("master_sync_in_progress", boolNumber(f.Phase == sm.ReplicationCopying))
 	w.field("slave_read_repl_offset", f.StreamOffset())
 	w.field("slave_repl_offset", f.StreamOffset())
+	w.field("master_lag_msec", f.Lag.Milliseconds())
 	if f.Link == "sync" {
 		w.field("master_sync_keys", f.Offset)
 	}

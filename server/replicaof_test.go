@@ -53,6 +53,9 @@ func (p *primary) expect(psync string) *replicaConn {
 				p.t.Fatalf("%s, want %s", said, psync)
 			}
 			return r
+		case strings.HasPrefix(said, "INFO"): // the connection that polls the offset
+			r.send("-NOPERM\r\n")
+			return p.expect(psync)
 		case said == "PING":
 			r.send("+PONG\r\n")
 		default:

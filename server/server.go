@@ -106,6 +106,8 @@ type Server struct {
 	clientTLS tlsconf.Current // after startup it changes only under conf.Set's lock
 	sentinels sentinel.Sentinels
 
+	certificates certificates
+
 	loading         atomic.Bool  // Open has not finished
 	openingStore    atomic.Bool  // startup is reading the store
 	quorumWaitSince atomic.Int64 // monotonic time when a probe first found that the node waits only for other members; 0 if it does not
@@ -139,6 +141,7 @@ func Open(o Options) (*Server, error) {
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientCapacity: o.ClientRoom,
 		writeErrors: writeErrors{log: o.Log}}
 	srv.captureLog()
+	srv.certificates.wakeup = make(chan struct{}, 1)
 	srv.disk.Conf, srv.disk.Log, srv.disk.OnFull = srv.conf, srv.log, srv.onDiskFull
 	srv.runID = fmt.Sprintf("%016x%016x%08x", rand.Uint64(), rand.Uint64(), rand.Uint32())
 	if o.Commands == nil {
@@ -218,6 +221,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		return err
 	}
 	go srv.exitWhenRemoved()
+	go srv.watchCertificates()
 	recognized := time.After(recognition)
 	<-srv.writer.Batcher.Ready()
 	if srv.group.FormedNewGroup() {

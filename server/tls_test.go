@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -236,4 +237,22 @@ func joinFiles(t *testing.T, to string, from ...string) {
 	if err := os.WriteFile(to, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestRenewedFilesAreLoaded: no command is needed. While the files are unusable, the previous
+// certificate stays in use and an alarm says why.
+func TestRenewedFilesAreLoaded(t *testing.T) {
+	t.Parallel()
+	n := startSecure(t)
+	n.Want("CONFIG SET tls-auto-reload-interval 1", "OK")
+	old, next := n.id.By, certs.NewAuthority(t)
+	user := old.Issue(t, loopbackIP)
+	if err := os.WriteFile(n.id.KeyFile, []byte("half a key"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	talk.Until(t, "an alarm", func() bool { return strings.Contains(n.Run("RAFT ALARM LIST"), "TLSRELOAD") })
+	n.served(t, "the previous certificate", true, clientTLS(user, old.Pool))
+	n.id.Renew(t, next, loopbackIP)
+	talk.Until(t, "no alarm", func() bool { return !strings.Contains(n.Run("RAFT ALARM LIST"), "TLSRELOAD") })
+	n.served(t, "the renewed certificate", true, clientTLS(user, next.Pool))
 }

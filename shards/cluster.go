@@ -7,6 +7,7 @@
 //
 //	link.go, handle_request.go   requests between shards
 //	map.go                       what this node knows of the other shards
+//	health.go                    alarms and metrics
 //	identity.go, claim.go        which group is a shard; new groups at a shard's address
 //	fetch.go, handoff.go         the target and the source of a move
 //	common.go, relay.go          users, functions, directives and messages, which all shards share
@@ -36,6 +37,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
@@ -58,6 +60,8 @@ type Options struct {
 	Key            func() string              // the password of keyspace.ShardsUser
 	ReplicateFrom  func(address string) error // makes the group replicate from a Redis server; "" stops replication
 	TransferLeader func(node uint64) error    // makes a member of the group its leader
+	Alarms         func() []health.Alarm      // the alarms of the group
+	ReplicaLink    func() health.Link         // the state of the link to the group's replication source
 
 	// CallRedis sends one command to a Redis server from which the cluster is going to replicate.
 	CallRedis func(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error)
@@ -89,6 +93,7 @@ type Cluster struct {
 	tableHash hashedTable
 	handoff   pendingHandoff
 	claims    claimState
+	moves     moveTracker
 	pings     map[string]pingState // by address
 }
 
@@ -120,7 +125,8 @@ func New(o Options) *Cluster {
 	c.jobs = []*job{
 		{description: "ask the other shards", run: c.pollPeers},
 		{description: "note what other shards say", leaderOnly: true, run: c.recordPeerState},
-		{description: "fetch slots", leaderOnly: true, run: c.fetch},
+		{description: "fetch slots", leaderOnly: true, run: c.fetchAndRecord},
+		{description: "track the progress of a move", whileSuspended: true, run: c.trackMove},
 		{description: "learn whether given slots were taken", leaderOnly: true, run: c.resolveHandoff},
 		{description: "remove keys that have moved away", leaderOnly: true, whileSuspended: true, run: c.sweep},
 		{description: "copy users, functions and directives", leaderOnly: true, run: c.syncCommon},

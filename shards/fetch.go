@@ -81,7 +81,7 @@ func (c *Cluster) checkCanImport(semantics uint64) error {
 		return errors.New("the other shard runs a newer version; the move goes on when this one does")
 	}
 	if r := c.o.Writer.Guard.Refusal(); !r.IsNone() {
-		return fmt.Errorf("this shard has no room: %s", r.Text())
+		return fmt.Errorf("this shard refuses writes: %s", r.Text())
 	}
 	return nil
 }

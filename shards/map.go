@@ -7,14 +7,13 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/members"
 )
 
 const (
@@ -76,6 +75,12 @@ type Hello struct {
 	Bytes      int64       `json:"bytes"` // memory used
 	ReplicaOf  string      `json:"follows"`
 	LastError  string      `json:"fault"`
+
+	// Releases before 0.4.0 do not send these.
+	LinkState string         `json:"link,omitzero"` // of the link to ReplicaOf
+	LagMillis int64          `json:"lag,omitzero"`
+	MoveTotal int            `json:"assigned,omitzero"` // slots of the current move, including those that have arrived
+	Alarms    []health.Alarm `json:"alarms,omitzero"`
 }
 
 // peer is what this node knows of another shard.
@@ -131,28 +136,6 @@ func (c *Cluster) isDown(id uint64) (is bool) {
 	return is
 }
 
-// DownReason returns why some slots of the cluster are not served, or "".
-func (c *Cluster) DownReason() string {
-	t := c.machine.Slots()
-	switch {
-	case t == nil:
-		if reply := c.ClaimedReply(); reply != nil {
-			return strings.TrimPrefix(string(reply.Text()), "CLUSTERDOWN ")
-		}
-		return ""
-	case t.Suspended:
-		return slot.ErrSuspended.Error()
-	case !t.Lost.Empty():
-		return "this shard got slots after its backup was made, and their keys are lost: see RAFT SHARD LIST"
-	}
-	for _, s := range t.Shards {
-		if s.ID != t.Self && c.isSilent(s.ID) {
-			return "no member of shard " + members.FormatID(s.ID) + " answers: see RAFT SHARD LIST"
-		}
-	}
-	return ""
-}
-
 func (c *Cluster) forgetPeers(old, t *slot.Table) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,9 +184,9 @@ func (c *Cluster) hello(knownHash uint64) (*Hello, error) {
 	if h.TableHash = c.hashTable(h.Table); h.TableHash == knownHash {
 		h.Table = nil
 	}
-	if f := c.machine.ReplicationSource(); f.Active() {
-		h.ReplicaOf = f.Address
-	}
+	link := c.o.ReplicaLink()
+	h.ReplicaOf, h.LinkState, h.LagMillis = link.Source, link.State, link.Lag.Milliseconds()
+	h.MoveTotal, h.Alarms = c.moveProgress().total, c.o.Alarms()
 	for _, j := range c.jobs {
 		if text := j.lastErr.Load(); text != nil {
 			h.LastError = *text

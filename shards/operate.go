@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
@@ -263,6 +264,13 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 		if in := h.Table.Import; in != nil {
 			copying = fmt.Sprintf("%s from %s, %d pages so far", in.Slots, members.FormatID(in.Peer), in.Pages)
 		}
+		progress, lag := "", int64(-1)
+		if wanted := h.Table.Wanted.Len(); wanted > 0 && h.MoveTotal >= wanted {
+			progress = fmt.Sprintf("%d of %d slots", h.MoveTotal-wanted, h.MoveTotal)
+		}
+		if h.LinkState != "" {
+			lag = h.LagMillis
+		}
 		rows[i] = resp.Map(
 			text("shard"), text(members.FormatID(id)), text("state"), text(state), text("leader"), text(leader),
 			text("members"), text(strings.Join(t.Shards[i].Addresses, " ")), text("slots"), text(h.Table.Spans.Of(id).String()),
@@ -270,6 +278,8 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 			text("copying"), text(copying), text("lost"), text(h.Table.Lost.String()), text("follows"), text(h.ReplicaOf), text("fault"),
 			text(h.LastError),
 			text("epochs"), resp.Int(epochs(h.Table.Spans, id)),
+			text("progress"), text(progress), text("link"), text(h.LinkState), text("lag-ms"), resp.Int(lag),
+			text("alarms"), health.AlarmsReply(h.Alarms),
 		)
 		return nil
 	})

@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup"
@@ -53,31 +50,6 @@ func listStableShards(remote backup.Remote) ([]shardRow, error) {
 		}
 	}
 	return list, err
-}
-
-// writeShards adds the shards to the output of redoubt status. It returns errNotServing if some
-// slots are not served.
-func writeShards(w io.Writer, remote backup.Remote) (result error) {
-	list, err := listShards(remote)
-	if len(list) == 0 {
-		return err
-	}
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\nSHARD\tSTATE\tLEADER\tKEYS\tBYTES\tSLOTS")
-	for _, s := range list {
-		fmt.Fprintln(table, strings.Join([]string{s["shard"], s["state"], s["leader"], s["keys"], s["bytes"], s["slots"]}, "\t"))
-		if s["leader"] == "" || s["state"] == "restored" || s["lost"] != "" {
-			result = errNotServing
-		}
-	}
-	for _, s := range list {
-		for _, field := range []string{"wanted", "copying", "lost", "follows", "fault"} {
-			if s[field] != "" {
-				fmt.Fprintf(table, "Shard %s, %s: %q\n", s["shard"], field, s[field])
-			}
-		}
-	}
-	return cmp.Or(table.Flush(), result)
 }
 
 // backupAll writes a file for each shard into a new folder. Each slot is in exactly one file; if

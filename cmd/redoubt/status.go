@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/status"
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
 // remoteFlags adds the flags with which a tool reaches a running node. After they are parsed, from
@@ -40,7 +41,7 @@ func remoteFlagsAs(flags *flag.FlagSet, name, address, what string) (from func()
 }
 
 // errNotServing makes the program exit with code 1, after the table that shows the reason.
-var errNotServing = errors.New("the group does not serve reads and writes now")
+var errNotServing = errors.New("the group does not serve all reads and writes now")
 
 func runStatus(args []string) error {
 	flags := toolFlags("status", "status [--from HOST:PORT]")
@@ -62,10 +63,10 @@ func runStatus(args []string) error {
 	if err := group.Write(os.Stdout); err != nil {
 		return err
 	}
-	if _, works := group.Summary(); !works {
+	if group.Summary().Severity == health.Outage {
 		return errNotServing
 	}
-	return writeShards(os.Stdout, remote)
+	return nil
 }
 
 func runCheck(args []string) error {

@@ -1,8 +1,12 @@
 package tlsconf
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
+	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -12,22 +16,73 @@ import (
 // session ticket keys. So a client cannot resume a session from an earlier configuration if its
 // certificate is no longer accepted.
 type Current struct {
-	active   atomic.Pointer[tls.Config]
-	prepared *tls.Config
+	active   atomic.Pointer[loaded]
+	prepared *loaded
+}
+
+// loaded is a TLS configuration with what it was built from.
+type loaded struct {
+	config      *tls.Config
+	view        *conf.View
+	fingerprint [sha256.Size]byte
+}
+
+// load takes the fingerprint first, so that a file which changes in between is loaded again.
+func load(view *conf.View) (l *loaded, err error) {
+	l = &loaded{view: view, fingerprint: fingerprint(view)}
+	if l.config, err = Clients(view); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// fingerprint hashes the content of the files that Clients reads. Modification times would miss a
+// change of a symbolic link, which is how Kubernetes updates a Secret.
+func fingerprint(view *conf.View) (sum [sha256.Size]byte) {
+	h := sha256.New()
+	paths := []string{view.String("tls-cert-file"), view.String("tls-key-file"), view.String("tls-ca-cert-file")}
+	for _, path := range append(paths, filesIn(view.String("tls-ca-cert-dir"))...) {
+		text, _ := os.ReadFile(path) // a missing file counts as an empty one
+		fmt.Fprintln(h, len(text))
+		h.Write(text)
+	}
+	h.Sum(sum[:0])
+	return sum
+}
+
+// filesIn returns the paths in a directory, or none if that cannot be read.
+func filesIn(dir string) (paths []string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		paths = append(paths, filepath.Join(dir, e.Name()))
+	}
+	return paths
 }
 
 // Prepare builds a configuration from the directives and the files that they name. Use puts it in
 // force. Only one goroutine at a time may call Prepare and Use.
 func (c *Current) Prepare(view *conf.View) (err error) {
-	c.prepared, err = Clients(view)
+	c.prepared, err = load(view)
 	return err
 }
 
 // Use puts the configuration that Prepare has built in force for new connections.
 func (c *Current) Use() { c.active.Store(c.prepared) }
 
+// Reload builds the configuration in force again if the content of its files has changed, and
+// reports whether it did. After an error the configuration stays as it is. Reload may run
+// concurrently with Prepare and Use.
+func (c *Current) Reload() (bool, error) {
+	old := c.active.Load()
+	if old == nil || fingerprint(old.view) == old.fingerprint {
+		return false, nil
+	}
+	next, err := load(old.view)
+	return err == nil && c.active.CompareAndSwap(old, next), err
+}
+
 // Config returns the configuration that is in force. The caller must not change it.
-func (c *Current) Config() *tls.Config { return c.active.Load() }
+func (c *Current) Config() *tls.Config { return c.active.Load().config }
 
 // Listener returns a TLS listener on top of plain. Each connection keeps the configuration that was
 // in force when it was accepted.
@@ -44,5 +99,5 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tls.Server(c, l.current.active.Load()), nil
+	return tls.Server(c, l.current.Config()), nil
 }

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They take every scrape job with "redoubt" in its name for nodes of Redoubt.
+# Alert rules for Prometheus. They apply to every scrape job with "redoubt" in its name.
 groups:
   - name: redoubt
     rules:
@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Writes through {{ $labels.instance }} found no quorum"
-          description: "Run `redoubt status` to see which members do not answer. Start them, or mend the network between them. If a majority is lost for good, recover from one member or a backup."
+          description: "Run `redoubt status` to see which members do not answer. Start them, or fix the network between them. If a majority is lost for good, recover from one member or a backup."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/backups.md#disaster-recovery
 
       - alert: RedoubtMemberLost
@@ -28,8 +28,17 @@ groups:
           description: "Start it again, or remove it and add a new one with an empty directory. Until then the group survives one failure less."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#members-come-and-go
 
+      - alert: RedoubtCriticalAlarm
+        expr: max by (job, alarm, member) (redoubt_alarm_raised{alarm=~"REMOVED|SLOTS|REPLICALINK|CORRUPT|NOSPACE|FOREIGN|FULLDISK|NOMEMORY"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The alarm {{ $labels.alarm }} is raised for {{ $labels.member }}"
+          description: "Clients are affected. `redoubt status` gives the reason, and the table of alarms says what to do."
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/alarms.md
+
       - alert: RedoubtAlarm
-        expr: max by (job, alarm, member) (redoubt_alarm_raised{alarm!="LOST"})
+        expr: max by (job, alarm, member) (redoubt_alarm_raised{alarm!~"LOST|REMOVED|SLOTS|REPLICALINK|CORRUPT|NOSPACE|FOREIGN|FULLDISK|NOMEMORY"})
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -43,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
-          description: "Make room or enlarge the disk. If history takes the space, compact it; if something else does, give Redoubt a disk of its own."
+          description: "Free space or enlarge the disk. If history takes the space, compact it; if something else does, give Redoubt a disk of its own."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/alarms.md#a-full-disk
 
       - alert: RedoubtSlowDisk
@@ -62,7 +71,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A write through {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          description: "Compare redoubt_fsync_seconds and redoubt_member_round_trip_seconds of all members to see whether a disk or the network is slow. If neither is, the node has too little processor time."
+          description: "Compare redoubt_fsync_seconds and redoubt_member_round_trip_seconds of all members to see whether a disk or the network is slow. If neither is, the node has too little CPU time."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/monitoring.md#probes-and-metrics
 
       - alert: RedoubtRestarts
@@ -70,5 +79,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has started {{ $value }} times in 15 minutes"
-          description: "The last lines of its log before each start name the cause. If there are none, the kernel may have ended it for want of memory: compare `maxmemory` with the limit of its container."
+          description: "The last lines of its log before each start name the cause. If there are none, the kernel may have killed it for lack of memory: compare `maxmemory` with the limit of its container."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#refusals-to-start

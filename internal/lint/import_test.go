@@ -24,6 +24,7 @@ var mayImport = map[string]string{
 	"internal/diagnostics": "internal/slot resp",
 	"internal/exact":       "",
 	"internal/glob":        "",
+	"internal/health":      "internal/client resp",
 	"internal/lint":        "",
 	"internal/malloc":      "",
 	"internal/memory":      "internal/malloc",
@@ -58,11 +59,11 @@ var mayImport = map[string]string{
 	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
-	"shards": "internal/slot commit members sm command keyspace mvcc conf resp resp/words internal/client",
+	"shards": "internal/health internal/slot commit members sm command keyspace mvcc conf resp resp/words internal/client",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
 
-	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
+	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/health",
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
@@ -91,19 +92,19 @@ var mayImport = map[string]string{
 	// The node and the program.
 	"server": `shards internal/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
 		replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		internal/client internal/datadir internal/diagnostics internal/glob internal/malloc internal/memory internal/pool`,
+		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
 
-	"server/internal/console":   "internal/client",
+	"server/internal/console":   "internal/client internal/health",
 	"server/internal/diskspace": "conf internal/datadir",
 
 	"cmd/redoubt": "command internal/slot server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc " +
-		"internal/memory",
+		"internal/health internal/memory",
 
 	"cmd/redoubt/internal/descriptors": "",
 	"cmd/redoubt/internal/logfile":     "",
 	"cmd/redoubt/internal/pidfile":     "",
 	"cmd/redoubt/internal/procs":       "",
-	"cmd/redoubt/internal/status":      "internal/client",
+	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 
 	// The client of the tutorial, in a module of its own.

@@ -217,6 +217,10 @@ func TestShardsAndTools(t *testing.T) {
 	one, two = r.add(), r.add()
 	r.must(errors.Join(one.Restore(filepath.Join(folder, "shard-1.backup")), two.Restore(filepath.Join(folder, "shard-2.backup")),
 		one.Start(), two.Start()))
+	if err := r.tool("status", "--from", one.Addr()); !strings.Contains(fmt.Sprint(err), "this shard was restored") ||
+		strings.Contains(fmt.Sprint(err), "Reads and writes work") {
+		t.Errorf("status of a restored shard: %v", err)
+	}
 	r.dialogue(one).says("RAFT SHARD REJOIN", "CLUSTERDOWN.*", "RAFT SHARD REJOIN "+two.Addr(), "OK", "GET a", "2")
 	r.dialogue(two).says("RAFT SHARD REJOIN", "OK", "GET b", "3", "GET a", "MOVED 15495 "+one.Addr())
 }

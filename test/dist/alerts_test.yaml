@@ -18,6 +18,7 @@ tests:
       - {eval_time: 110m, alertname: RedoubtWritesFoundNoQuorum}
       - {eval_time: 110m, alertname: RedoubtMemberLost}
       - {eval_time: 110m, alertname: RedoubtAlarm}
+      - {eval_time: 110m, alertname: RedoubtCriticalAlarm}
       - {eval_time: 110m, alertname: RedoubtDiskFillsUp}
       - {eval_time: 110m, alertname: RedoubtSlowDisk}
       - {eval_time: 110m, alertname: RedoubtSlowWrites}
@@ -52,6 +53,7 @@ tests:
       - {series: 'redoubt_alarm_raised{job="redoubt", instance="a", alarm="LOST", member="c:6379"}', values: 1x120}
       - {series: 'redoubt_alarm_raised{job="redoubt", instance="b", alarm="LOST", member="c:6379"}', values: 1x120}
       - {series: 'redoubt_alarm_raised{job="redoubt", instance="a", alarm="LOWDISK", member="b:6379"}', values: 1x120}
+      - {series: 'redoubt_alarm_raised{job="redoubt", instance="a", alarm="REPLICALINK", member="a:6379"}', values: 1x120}
     promql_expr_test:
       - expr: count by (alertname, member) (ALERTS{alertstate="firing"})
         eval_time: 110m
@@ -59,6 +61,7 @@ tests:
           - {labels: '{alertname="RedoubtWritesFoundNoQuorum"}', value: 1}
           - {labels: '{alertname="RedoubtMemberLost", member="c:6379"}', value: 1}
           - {labels: '{alertname="RedoubtAlarm", member="b:6379"}', value: 1}
+          - {labels: '{alertname="RedoubtCriticalAlarm", member="a:6379"}', value: 1}
           - {labels: '{alertname="RedoubtDiskFillsUp"}', value: 1}
           - {labels: '{alertname="RedoubtSlowDisk"}', value: 1}
           - {labels: '{alertname="RedoubtSlowWrites"}', value: 1}

@@ -10,16 +10,21 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
 // replyTimeout is how long a node may take to connect or to reply.
 const replyTimeout = 3 * time.Second
 
+// shardListTimeout is longer, because the node may wait for each member of an unresponsive shard.
+const shardListTimeout = 30 * time.Second
+
 // Group is the state of a group, as its members describe it.
 type Group struct {
 	Source   string // address of the node that listed the members
 	Members  []Member
-	Alarms   []Alarm
+	Alarms   []health.Alarm // of the group and of all shards
+	Shards   []health.Shard // none if the group is not a shard
 	Term     string
 	Revision string
 }
@@ -42,10 +47,8 @@ type Member struct {
 	Clients  int64
 	Memory   int64 // bytes
 	Disk     int64 // bytes
+	Link     health.Link
 }
-
-// Alarm is a raised alarm. Node is the name of the affected member, as shown in the table.
-type Alarm struct{ Name, Node, Reason string }
 
 // ErrJoining is returned if the node that was asked belongs to no group yet.
 var ErrJoining = errors.New("the node is still joining its group, and knows no members yet: its log says what it waits for")
@@ -109,16 +112,27 @@ func (g *Group) query(c *client.Conn) error {
 		return ErrJoining
 	}
 	slices.SortFunc(g.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	return g.queryAlarms(c)
+}
+
+func (g *Group) queryAlarms(c *client.Conn) error {
 	alarms, err := c.Do(replyTimeout, "RAFT", "ALARM", "LIST")
-	for _, r := range alarms.List {
-		f := r.Pairs()
-		a := Alarm{f["alarm"], cmp.Or(f["member"], f["node"]), f["reason"]}
-		if i := slices.IndexFunc(g.Members, func(m Member) bool { return m.ID == f["node"] }); i >= 0 {
-			a.Node = g.Members[i].Name
-		}
-		g.Alarms = append(g.Alarms, a)
+	if err != nil {
+		return err
 	}
-	return err
+	shards, err := c.Do(shardListTimeout, "RAFT", "SHARD", "LIST")
+	if err != nil && !client.Refused(err) { // the user may lack the permission, or the version the command
+		return err
+	}
+	names := map[string]string{}
+	for _, m := range g.Members {
+		if m.Name != m.ID {
+			names[m.ID] = m.Name
+		}
+	}
+	g.Shards = health.ParseShards(shards)
+	g.Alarms = health.Merge(health.ParseAlarms(alarms), g.Shards, names)
+	return nil
 }
 
 // query fills in what a member reports about itself.
@@ -140,6 +154,7 @@ func (m *Member) query(to client.Remote) error {
 		return err
 	}
 	f := client.InfoFields(r.Text)
+	m.Link = health.ParseLink(f)
 	m.Version = f["redoubt_version"]
 	m.Uptime = time.Duration(client.Number(f["uptime_in_seconds"])) * time.Second
 	m.Clients, m.Memory, m.Disk = client.Number(f["connected_clients"]), client.Number(f["used_memory"]), client.Number(f["disk_bytes"])

@@ -4,55 +4,53 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 	"unicode"
+
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
-// Summary describes in a sentence whether the group works, and returns whether it does.
-func (g *Group) Summary() (sentence string, works bool) {
-	voters, reachable, leader := 0, 0, ""
+// Summary returns the health of the group.
+func (g *Group) Summary() health.Summary {
+	h := health.Group{Alarms: g.Alarms, IsReplica: g.link().Source != ""}
 	for _, m := range g.Members {
-		if m.IsLeader {
-			leader = printable(m.Name)
-		}
+		h.HasLeader = h.HasLeader || m.IsLeader
 		if m.Role != "voter" {
 			continue
 		}
-		voters++
+		h.Voters++
 		if m.Reachable || m.Err == nil {
-			reachable++
+			h.ReachableVoters++
 		}
 	}
-	needed := voters/2 + 1
-	count := fmt.Sprintf("%d of %d voters answer, %d are needed", reachable, voters, needed)
-	switch {
-	case reachable < needed:
-		return "The group has lost its quorum: no writes, and no reads but those of READONLY. " + count + ".", false
-	case leader == "":
-		return "The group has no leader now: writes wait. " + count + ".", false
-	case slices.ContainsFunc(g.Alarms, refusesWrites):
-		return "Reads and deletes work, but writes that grow the data are refused, as the alarms say: " + count + ".", true
-	case voters == 1:
-		return "Reads and writes work. The group is one node: without it both stop.", true
-	case reachable == needed:
-		return "Reads and writes work. Losing one more voter would stop both: " + count + ".", true
+	return health.Summarize(h)
+}
+
+// link returns the link to the replication source as the leader sees it, or else another member.
+func (g *Group) link() (link health.Link) {
+	for _, m := range g.Members {
+		if m.Link.Source != "" && (link.Source == "" || m.IsLeader) {
+			link = m.Link
+		}
 	}
-	return "Reads and writes work: " + count + ".", true
+	return link
 }
 
-func refusesWrites(a Alarm) bool {
-	return a.Name == "NOSPACE" || a.Name == "FULLDISK" || a.Name == "NOMEMORY"
-}
-
-// Write writes the summary, the alarms and a table of the members.
+// Write writes the summary, the alarms, and tables of the members and the shards.
 func (g *Group) Write(w io.Writer) error {
-	summary, _ := g.Summary()
-	fmt.Fprintln(w, summary)
+	summary := g.Summary()
+	if summary.Cause == nil {
+		fmt.Fprintf(w, "%s: %s.\n", summary.Title, summary.Quorum)
+	} else {
+		fmt.Fprintf(w, "%s. %s.\n", printable(summary.Title), health.Capitalize(summary.Quorum))
+	}
+	if link := g.link(); link.Source != "" {
+		fmt.Fprintf(w, "Replica of %s.\n", printable(link.String()))
+	}
 	for _, a := range g.Alarms {
-		fmt.Fprintf(w, "ALARM %s, raised by %s: %s\n", printable(a.Name), printable(a.Node), printable(a.Reason))
+		fmt.Fprintf(w, "ALARM %s, raised by %s: %s\n", printable(a.Name), printable(a.Member), printable(a.Reason))
 	}
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")
@@ -77,6 +75,24 @@ func (g *Group) Write(w io.Writer) error {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\tanswers\n",
 			printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.Applied), formatSyncTime(m.SyncTime),
 			m.Clients, formatSize(m.Memory), formatSize(m.Disk))
+	}
+	if err := table.Flush(); err != nil || len(g.Shards) == 0 {
+		return err
+	}
+	return g.writeShards(w)
+}
+
+func (g *Group) writeShards(w io.Writer) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "\nSHARD\tSTATE\tLEADER\tKEYS\tBYTES\tSLOTS")
+	for _, s := range g.Shards {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%d\t%s\n",
+			printable(s.ID), printable(s.State), printable(s.Leader), s.Keys, s.Bytes, printable(s.Slots))
+	}
+	for _, s := range g.Shards {
+		for _, note := range s.Notes() {
+			fmt.Fprintf(table, "Shard %s: %s\n", printable(s.ID), printable(note))
+		}
 	}
 	return table.Flush()
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
 func member(name string, responded bool, err error) Member {
@@ -26,16 +28,17 @@ func TestSummary(t *testing.T) {
 		"three of three": {[]Member{leads, member("b", true, nil), member("c", true, nil)},
 			"Reads and writes work: 3 of 3 voters answer", true},
 		"one lost": {[]Member{leads, member("b", true, nil), member("c", false, gone)},
-			"Losing one more voter would stop both: 2 of 3", true},
+			"2 of 3 voters answer, 2 are needed, so losing one more would stop the group", true},
 		"not reachable from here": {[]Member{leads, member("b", true, gone), member("c", true, gone)}, "Reads and writes work: 3 of 3",
 			true},
 		"two lost": {[]Member{leads, member("b", false, gone), member("c", false, gone)}, "lost its quorum", false},
 		"no leader": {[]Member{member("a", true, nil), member("b", true, nil), member("c", true, nil)}, "no leader now",
 			false},
-		"alone":                    {[]Member{leads}, "The group is one node", true},
+		"alone":                    {[]Member{leads}, "the only voter", true},
 		"a learner does not count": {[]Member{leads, member("b", true, nil), member("c", true, nil), learner}, "3 of 3 voters", true},
 	} {
-		says, works := (&Group{Members: c.members}).Summary()
+		s := (&Group{Members: c.members}).Summary()
+		says, works := s.Title+": "+s.Quorum, s.Severity != health.Outage
 		if !strings.Contains(says, c.says) || works != c.works {
 			t.Errorf("%s: %q, %t; want %q, %t", name, says, works, c.says, c.works)
 		}
@@ -45,14 +48,17 @@ func TestSummary(t *testing.T) {
 func TestWrite(t *testing.T) {
 	leads := member("ams-1", true, nil)
 	leads.IsLeader, leads.Applied = true, 100
-	g := &Group{Source: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []Alarm{{"NOSPACE", "ams-2", "why"}},
+	g := &Group{Source: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []health.Alarm{
+		{Name: "FULLDISK", Member: "a2", Reason: "why"},
+	},
 		Members: []Member{leads, member("red\x1b[31m", true, nil), member("ams-3", false, errors.New("connection refused"))}}
 	var b strings.Builder
 	if err := g.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	want := `Reads and deletes work, but writes that grow the data are refused, as the alarms say: 2 of 3 voters answer, 2 are needed.
-ALARM NOSPACE, raised by ams-2: why
+	want := "a2 refuses writes that need more space, because its disk is full. " +
+		`2 of 3 voters answer, 2 are needed, so losing one more would stop the group.
+ALARM FULLDISK, raised by a2: why
 Revision 253669, term 2, as seen by 10.0.0.1:6379
 
 NODE           ROLE    ADDRESS        VERSION  UP      BEHIND      DISK SYNC  CLIENTS  MEMORY  DATA   STATE

@@ -1,0 +1,157 @@
+// Package health is the one view of a group's health that redoubt status, the web console and the
+// metrics share. It has the table of alarms, and derives a summary from the replies of a node.
+//
+// To report a new problem, add a row to Kinds and to docs/alarms.md, and a function that detects it
+// to alarmSources in server/health.go. The alarm then reaches all members, their logs, RAFT ALARM
+// LIST, redoubt status, the console, the metrics and the alert rules.
+package health
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// The names of the alarms. docs/alarms.md describes them.
+const (
+	Corrupt     = "CORRUPT"
+	Removed     = "REMOVED"
+	Slots       = "SLOTS"
+	ReplicaLink = "REPLICALINK"
+	NoSpace     = "NOSPACE"
+	Foreign     = "FOREIGN"
+	FullDisk    = "FULLDISK"
+	NoMemory    = "NOMEMORY"
+	Lost        = "LOST"
+	Certificate = "CERTIFICATE"
+	ReplicaLag  = "REPLICALAG"
+	StuckMove   = "STUCKMOVE"
+	TLSExpiry   = "TLSEXPIRY"
+	TLSReload   = "TLSRELOAD"
+	LowDisk     = "LOWDISK"
+	SlowLink    = "SLOWLINK"
+)
+
+// Severity is the effect of a problem on clients.
+type Severity int
+
+// The severities, in ascending order.
+const (
+	OK       Severity = iota + 1
+	Warning           // clients are served, but an operator should act
+	Critical          // some writes are refused, or replies may be wrong
+	Outage            // some keys are not served, or a replica group gets no updates
+)
+
+// Kind describes the alarms of one name.
+type Kind struct {
+	Name     string
+	Severity Severity
+	Problem  string // a clause for the summary; {member} stands for the affected member
+}
+
+// Kinds returns all kinds of alarms, the most urgent first.
+func Kinds() []Kind {
+	return []Kind{
+		{Removed, Outage, "this shard was removed from its cluster and serves no slots"},
+		{Slots, Outage, "some slots of the cluster are not served"},
+		{ReplicaLink, Outage, "the link from {member} to its replication source is down"},
+		{Corrupt, Critical, "the data of {member} differs from that of the other members"},
+		{NoSpace, Critical, "writes that need more space are refused, because {member} exceeds its quota"},
+		{Foreign, Critical, "the node at the address of {member} belongs to another group"},
+		{FullDisk, Critical, "{member} refuses writes that need more space, because its disk is full"},
+		{NoMemory, Critical, "{member} refuses writes that need more space, because it has reached maxmemory"},
+		{Lost, Warning, "{member} is unreachable"},
+		{Certificate, Warning, "TLS connections with {member} are rejected"},
+		{ReplicaLag, Warning, "{member} lags behind its replication source"},
+		{StuckMove, Warning, "a slot move is stuck"},
+		{TLSExpiry, Warning, "a TLS certificate of {member} needs renewal"},
+		{TLSReload, Warning, "{member} cannot load its changed TLS files"},
+		{LowDisk, Warning, "the disk of {member} is nearly full"},
+		{SlowLink, Warning, "the network link to {member} is slow"},
+	}
+}
+
+// KindOf returns the kind of an alarm. An unknown name, which comes from a later version, is a
+// warning.
+func KindOf(name string) Kind {
+	if kinds, i := Kinds(), rank(name); i < len(kinds) {
+		return kinds[i]
+	}
+	return Kind{name, Warning, "{member} has raised the alarm " + name}
+}
+
+// rank returns the index of an alarm in Kinds, or the number of kinds if it is unknown.
+func rank(name string) int {
+	kinds := Kinds()
+	if i := slices.IndexFunc(kinds, func(k Kind) bool { return k.Name == name }); i >= 0 {
+		return i
+	}
+	return len(kinds)
+}
+
+// Alarm is an element of RAFT ALARM LIST. Shards also exchange it as JSON.
+type Alarm struct {
+	Name   string `json:"alarm"`
+	Node   string `json:"node"`   // the ID of the affected member
+	Member string `json:"member"` // its client address, or the name under which it is shown
+	Reason string `json:"reason"`
+}
+
+// AlarmsReply returns alarms in the form of RAFT ALARM LIST.
+func AlarmsReply(alarms []Alarm) resp.Value {
+	text := resp.BulkString
+	var list []resp.Value
+	for _, a := range alarms {
+		list = append(list, resp.Map(
+			text("alarm"), text(a.Name), text("node"), text(a.Node), text("member"), text(a.Member), text("reason"), text(a.Reason),
+		))
+	}
+	return resp.Array(list...)
+}
+
+// ParseAlarms parses a reply of RAFT ALARM LIST.
+func ParseAlarms(r client.Reply) (list []Alarm) {
+	for _, row := range r.List {
+		f := row.Pairs()
+		list = append(list, Alarm{f["alarm"], f["node"], cmp.Or(f["member"], f["node"]), f["reason"]})
+	}
+	return list
+}
+
+// Merge returns the alarms of a group and of all shards, the most urgent first. All members that
+// raise SLOTS for the same reason share one alarm. names has the display names of members, by ID.
+func Merge(own []Alarm, shards []Shard, names map[string]string) (merged []Alarm) {
+	all := slices.Clone(own)
+	for _, s := range shards {
+		for _, a := range s.Alarms {
+			if !slices.ContainsFunc(own, func(b Alarm) bool { return a.Name == b.Name && a.Node == b.Node }) {
+				all = append(all, a)
+			}
+		}
+	}
+	if !slices.ContainsFunc(all, func(a Alarm) bool { return a.Name == Slots }) { // members raise it only after some seconds
+		for _, s := range shards {
+			if problem := s.Problem(); problem != "" {
+				all = append(all, Alarm{Name: Slots, Member: "shard " + s.ID, Reason: problem})
+			}
+		}
+	}
+	for _, a := range all {
+		a.Member = cmp.Or(names[a.Node], a.Member)
+		if i := slices.IndexFunc(merged, func(b Alarm) bool { return a.Name == Slots && b.Name == Slots && a.Reason == b.Reason }); i >= 0 {
+			merged[i].Member += ", " + a.Member
+		} else {
+			merged = append(merged, a)
+		}
+	}
+	slices.SortStableFunc(merged, func(a, b Alarm) int { return rank(a.Name) - rank(b.Name) })
+	return merged
+}
+
+func (a *Alarm) problem() string {
+	return strings.ReplaceAll(KindOf(a.Name).Problem, "{member}", a.Member)
+}

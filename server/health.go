@@ -1,0 +1,120 @@
+package server
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/members/alarm"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+)
+
+// alarmSource detects one kind of problem on this node. reason returns a sentence for the operator,
+// with the cause and what to do, or "" if there is no problem. It is called several times a second
+// from any goroutine, including event loops, so it must not block or take the store's lock.
+type alarmSource struct {
+	name          string // a row of health.Kinds
+	reason        func(*Server) string
+	duringStartup bool // reason may be called before Open has returned
+}
+
+// alarmSources lists the alarms that a node raises on its own, without an entry in the log.
+func alarmSources() []alarmSource {
+	return []alarmSource{
+		{name: health.FullDisk, reason: (*Server).fullDiskReason, duringStartup: true},
+		{name: health.LowDisk, reason: (*Server).lowDiskReason, duringStartup: true},
+		{name: health.NoMemory, reason: (*Server).noMemoryReason, duringStartup: true},
+		{name: health.Slots, reason: func(srv *Server) string { return srv.shards.DownReason() }},
+		{name: health.Removed, reason: func(srv *Server) string { return srv.shards.RemovedReason() }},
+		{name: health.StuckMove, reason: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
+		{name: health.ReplicaLink, reason: (*Server).replicaLinkReason},
+		{name: health.ReplicaLag, reason: (*Server).replicaLagReason},
+		{name: health.TLSExpiry, reason: (*Server).tlsExpiryReason, duringStartup: true},
+		{name: health.TLSReload, reason: (*Server).tlsReloadReason, duringStartup: true},
+	}
+}
+
+// localAlarms returns the alarms of alarmSources that are raised now.
+func (srv *Server) localAlarms() (list []alarm.Alarm) {
+	for _, source := range alarmSources() {
+		if !source.duringStartup && srv.loading.Load() {
+			continue
+		}
+		if reason := source.reason(srv); reason != "" {
+			list = append(list, alarm.Alarm{Name: source.name, Reason: reason})
+		}
+	}
+	return list
+}
+
+// groupAlarms returns the alarms of all members.
+func (srv *Server) groupAlarms() (list []health.Alarm) {
+	for _, a := range srv.group.Alarms() {
+		list = append(list, health.Alarm{Name: a.Name, Node: members.FormatID(a.Node), Member: a.Member, Reason: a.Reason})
+	}
+	return list
+}
+
+func (srv *Server) fullDiskReason() string {
+	if !srv.writer.Guard.NoSpace.Load() {
+		return ""
+	}
+	return "free disk space is below free-space-reserve: this member refuses writes that need more space, and exits when the disk " +
+		"is completely full; delete and compact, or free space"
+}
+
+func (srv *Server) lowDiskReason() string {
+	if !srv.disk.Low() || srv.writer.Guard.NoSpace.Load() {
+		return ""
+	}
+	return fmt.Sprintf("free disk space is below %d times free-space-reserve: writes that need more space will soon be refused; "+
+		"free space", diskspace.LowFactor)
+}
+
+func (srv *Server) noMemoryReason() string {
+	if !srv.writer.Guard.NoMemory.Load() {
+		return ""
+	}
+	return "the data needs more memory than maxmemory: this member refuses writes that need more space; delete, or raise maxmemory"
+}
+
+// Thresholds of the alarms about a replica group's link.
+const (
+	linkDownMax   = 5 * time.Second  // enough for several attempts to reconnect
+	replicaLagMax = 30 * time.Second // a Redis server pings its replicas every 10 seconds
+)
+
+// replicaLink returns the state of the link to the replication source.
+func (srv *Server) replicaLink() health.Link {
+	if !srv.machine.IsReplica() {
+		return health.Link{}
+	}
+	s := srv.importer.State(srv.isLeader())
+	return health.Link{Source: s.Address, State: s.Link, Lag: s.Lag}
+}
+
+func (srv *Server) replicaLinkReason() string {
+	if !srv.machine.IsReplica() || !srv.isLeader() {
+		return ""
+	}
+	s := srv.importer.State(true)
+	switch {
+	case srv.importer.GaveUp(s.Run):
+		return fmt.Sprintf("replication from %s has stopped: %s; REPLICAOF retries it", s.Address, s.LastError)
+	case s.DownFor < linkDownMax:
+		return ""
+	case s.LastError == "":
+		s.LastError = "it does not answer"
+	}
+	return fmt.Sprintf("no link to %s for %v, so the data here is out of date: %s", s.Address, s.DownFor.Round(time.Second), s.LastError)
+}
+
+func (srv *Server) replicaLagReason() string {
+	l := srv.replicaLink()
+	if !srv.isLeader() || l.State != "connected" || l.Lag < replicaLagMax {
+		return ""
+	}
+	return fmt.Sprintf("the data is %v behind %s: the source is frozen, or it writes faster than the link or this group can take",
+		l.Lag.Round(time.Second), l.Source)
+}
