@@ -36,13 +36,15 @@ crash:
 
 # Three nodes under faults of processes, networks, disks, clocks and the membership, for DURATION; all is checked after each ROUND.
 # ONLY="kill,power" are faults and WORK="queues,leases" workloads by parts of their names; what went wrong is kept in FOLDER.
+# OPTIONS="--durability replicated" are more arguments for every node.
 DURATION ?= 10m
 ROUND ?= 4m
 INTERVAL ?= 2s
 SEED ?= 0
 chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
-		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)"
+		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)" \
+		-options "$(OPTIONS)"
 
 # A rolling upgrade from a release, which is built from the history of the repository. PREVIOUS=0.2.0; CHANGED rounds of random arguments.
 .PHONY: upgrade golden golden-released

@@ -29,7 +29,6 @@ func (w *Writer) StartBackgroundSync(watchFD func(fd int) error) error {
 		return err
 	}
 	w.syncer = syncer
-	w.syncedReplica.Store(w.replica)
 	return w.replica.SetBackgroundSyncer(syncer, BackgroundSyncRequestsMin)
 }
 

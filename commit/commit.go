@@ -139,6 +139,8 @@ func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 		Gather:       replica.Gather{Fraction: 5, Max: time.Millisecond},
 	})
 	w.startedBatcher.Store(w.Batcher)
+	w.syncedReplica.Store(rep)
+	rep.StartDeferringSyncs()
 }
 
 // Open locks the open batch for requests of size bytes, and adds the evictions first. The caller

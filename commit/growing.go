@@ -2,12 +2,13 @@ package commit
 
 import "github.com/redoubt-db/redoubt/sm"
 
-// SubmitGrowing is SubmitFor for a client's write that may add growth bytes to the data. It evicts
-// keys for them, as the event loops do for their writes. The caller has already checked Guard and
-// CheckAdmission.
+// SubmitGrowing is SubmitDurable for the write of an etcd client that may add growth bytes to the
+// data. It evicts keys for them, as the event loops do for their writes. The caller has already
+// checked Guard and CheckAdmission.
 func (w *Writer) SubmitGrowing(client string, db uint32, args [][]byte, growth int64, done Decided) {
 	reservation := w.Reserve(nil, growth)
 	batch := w.Open(sm.RequestSize(args), w.PlanEvictions(reservation, 1))
+	batch.Durable = true
 	w.appendClientName(batch, client)
 	batch.Body = sm.AppendCommand(batch.Body, db, args)
 	addRequestOp(batch, done)

@@ -49,11 +49,22 @@ func (w *Writer) Submit(db uint32, args [][]byte, done Decided) {
 // for its changes. The state machine itself names the changes of internal commands. If some member
 // may not know the command, nothing is proposed, and done gets an error reply at once.
 func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided) {
+	w.submit(client, db, args, false, done)
+}
+
+// SubmitDurable is Submit for a request that must be on the disks of a quorum when it is applied,
+// also with "durability replicated". So are all requests before it then.
+func (w *Writer) SubmitDurable(db uint32, args [][]byte, done Decided) {
+	w.submit("", db, args, true, done)
+}
+
+func (w *Writer) submit(client string, db uint32, args [][]byte, durable bool, done Decided) {
 	if !w.machine.InForce(args) {
 		done(command.NotEnabled(strings.ToLower(strings.TrimSpace(string(args[0])))).Encode(resp.RESP2), false)
 		return
 	}
 	batch := w.Batcher.OpenFor(sm.RequestSize(args))
+	batch.Durable = batch.Durable || durable
 	if args[0][0] != ' ' {
 		w.appendClientName(batch, client)
 	}
@@ -112,15 +123,15 @@ func (w *Writer) Await(db uint32, args ...[]byte) error {
 // Tick advances log time to this node's estimate.
 func (w *Writer) Tick() error { return w.Await(0, []byte(command.Tick)) }
 
-// Ask submits a request and returns its reply, which must be a single line. It blocks, so a loop
-// must not call it.
+// Ask submits a durable request and returns its reply, which must be a single line. It blocks, so a
+// loop must not call it.
 func (w *Writer) Ask(args [][]byte) (string, error) {
 	type answer struct {
 		reply string
 		err   error
 	}
 	result := make(chan answer, 1)
-	w.Submit(0, args, func(reply []byte, failed bool) {
+	w.SubmitDurable(0, args, func(reply []byte, failed bool) {
 		text := strings.TrimSpace(string(reply))
 		switch {
 		case failed:

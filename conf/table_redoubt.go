@@ -45,6 +45,13 @@ func redoubtDirectives() []Directive {
 		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "stale"}, Default: "linearizable", Scope: Node,
 			Mutable: true, Meaning: Active,
 			Summary: "Whether reads see every acknowledged write (linearizable), or whatever this node has (stale)."},
+		{Name: "durability", Kind: Enum, Values: []string{"fsync", "replicated"}, Default: "fsync", Scope: Node, Meaning: Active,
+			Summary: "When this member acknowledges a write: after it has synced it to disk (fsync), or as soon as its kernel has it " +
+				"(replicated). With replicated, the sync follows within 100 ms, and writes can be lost only if a majority of the " +
+				"machines crash together. Set it on all members."},
+		{Name: "resume-after-power-loss", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "With durability replicated: whether a group continues after a majority of its machines crashed together, although " +
+				"the last acknowledged writes may be lost. It continues when all voters are running. With no, it stops and reports that."},
 		{Name: "history-max-age", Kind: Duration, Max: math.MaxInt64, Default: "600s", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Superseded versions older than this are compacted; 0 sets no limit."},
 		{Name: "history-max-changes", Kind: Integer, Max: math.MaxInt64, Default: "1000000", Scope: Cluster, Mutable: true, Meaning: Active,

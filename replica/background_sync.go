@@ -8,7 +8,7 @@ import "github.com/redoubt-db/redoubt/replica/internal/raftlog"
 // off.
 func (r *Replica) SetBackgroundSyncer(s raftlog.Syncer, requestsMin int) error {
 	allowed := func() bool { return r.proposalSize.Load() >= int64(requestsMin) && r.IsSingleNode() }
-	return r.raftLog.SetBackgroundSyncer(s, allowed, func(err error) { fatal("raft's log: "+err.Error(), "log") })
+	return r.raftLog.SetBackgroundSyncer(s, allowed, fatalLogError)
 }
 
 // setProposalSize records how many requests are in the next proposal.
@@ -34,7 +34,13 @@ func (r *Replica) ReapSync() { r.raftLog.ReapSync() }
 
 // AwaitSync returns when everything applied so far is on disk, at least in the Raft log. An error
 // has already been reported as fatal.
-func (r *Replica) AwaitSync() error { return r.raftLog.AwaitSync() }
+func (r *Replica) AwaitSync() error {
+	err := r.raftLog.AwaitSync()
+	if err != nil && r.opts.DeferSyncs {
+		fatalLogError(err)
+	}
+	return err
+}
 
 func (r *Replica) awaitSync() { _ = r.AwaitSync() }
 

@@ -61,7 +61,7 @@ func TestUnsyncedIsWhatIsApplied(t *testing.T) {
 		}
 	}
 	ends := make(chan error, 2)
-	propose := func(data string) { r.propose([]byte(data), 10*time.Second, func(err error) { ends <- err }) }
+	propose := func(data string) { r.propose([]byte(data), false, 10*time.Second, func(err error) { ends <- err }) }
 
 	propose("first")
 	<-s.begun

@@ -21,7 +21,8 @@ type Batch[L any] struct {
 	// log: reads and ready replies that arrived while an earlier write of their connection was in
 	// flight. If no write follows, a batch with only such operations is proposed.
 	InlineOps int
-	Local     L // data that stays on this node, such as the owners of the replies
+	Local     L    // data that stays on this node, such as the owners of the replies
+	Durable   bool // a quorum must sync the entry before it is committed, even with Options.DeferSyncs
 
 	attempts
 	header        Header
@@ -87,6 +88,6 @@ func (b *Batch[L]) reset() {
 	b.Body, b.entry = b.Body[:0], b.entry[:0]
 	b.Requests, b.InlineOps, b.Local, b.header = 0, 0, none, Header{}
 	b.attempts = attempts{}
-	b.sealed, b.applying, b.decided = false, false, false
+	b.Durable, b.sealed, b.applying, b.decided = false, false, false, false
 	b.openedAt, b.sentAt = 0, 0
 }

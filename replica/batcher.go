@@ -138,7 +138,7 @@ type proposer interface {
 	syncInProgress() bool         // a background sync is in progress, so a proposal would have to wait
 	hasUnsyncedApplied() bool     // the sync in progress covers, or may cover, applied entries, so replies are withheld
 	setProposalSize(requests int) // reports how many requests are in the next proposal
-	propose(data []byte, timeout time.Duration, done func(error))
+	propose(data []byte, durable bool, timeout time.Duration, done func(error))
 }
 
 // NewBatcher starts a batcher over r. It asks for an incarnation at once, and

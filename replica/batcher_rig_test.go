@@ -66,7 +66,7 @@ func (l *fakeLog) elect(term uint64, known bool) {
 	l.hook(l.leader)
 }
 
-func (l *fakeLog) propose(data []byte, timeout time.Duration, done func(error)) {
+func (l *fakeLog) propose(data []byte, _ bool, timeout time.Duration, done func(error)) {
 	data, l.timeout = slices.Clone(data), timeout
 	switch l.treat() {
 	case commit:

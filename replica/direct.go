@@ -45,6 +45,8 @@ func (r *Replica) hookSend() {
 	}
 	*send = func(m raftpb.Message) {
 		r.singleNode.beforeSend(r.awaitSync)
+		r.lostTail.beforeSend(&m)
+		r.syncPolicy.beforeSend(&m)
 		if m.Type == raftpb.InstallSnapshot {
 			r.compactor.retainFor(m.To)
 		}
@@ -56,6 +58,9 @@ func (r *Replica) hookSend() {
 
 // onSaved is called with the updates that the Raft log has written to disk.
 func (r *Replica) onSaved(updates []raftpb.Update) {
+	if r.lostTail.onSaved(updates) {
+		r.log.Info("This node has recovered from the crash of its machine")
+	}
 	for _, m := range r.saveBarrier.release(updates) {
 		r.send(m)
 	}

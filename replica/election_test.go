@@ -8,6 +8,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/lni/vfs"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
 func TestIsSoleMember(t *testing.T) {
@@ -78,7 +80,7 @@ func TestOneOfThreeDoesNotLead(t *testing.T) {
 // setCommit changes the commit index that is stored in a directory.
 func setCommit(t *testing.T, dir string, node uint64, index func(newest uint64) uint64) {
 	t.Helper()
-	log, err := openLog(vfs.Default, logDir(t, dir))
+	log, err := openLog(raftlog.Options{FS: vfs.Default, Dir: logDir(t, dir)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -68,7 +68,7 @@ func playWriter(m Machine, dir string) {
 	for i := 0; ; i++ {
 		datum := fmt.Sprint(i, " ", strings.Repeat("x", 100<<10))
 		done := make(chan error, 1)
-		r.propose([]byte(datum), testTimeout, func(err error) { done <- err })
+		r.propose([]byte(datum), false, testTimeout, func(err error) { done <- err })
 		if <-done == nil {
 			fmt.Println(i)
 		}

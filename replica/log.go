@@ -7,7 +7,6 @@ import (
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
-	"github.com/lni/vfs"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
@@ -19,7 +18,8 @@ const logName = "log"
 // logFactory creates the log in which dragonboat keeps Raft's entries.
 type logFactory struct {
 	watch    *diskWatch
-	onCreate func(*raftlog.Log)
+	options  raftlog.Options // without FS and Dir
+	onCreate func(*raftlog.Log) error
 	onSaved  func([]raftpb.Update)
 }
 
@@ -30,16 +30,29 @@ func (logFactory) Name() string { return raftlog.Name }
 
 // Create is called by dragonboat when it starts.
 func (f logFactory) Create(c config.NodeHostConfig, _ config.LogDBCallback, dirs, _ []string) (raftio.ILogDB, error) {
-	log, err := openLog(c.Expert.FS, c.Expert.FS.PathJoin(dirs[0], logName))
+	f.options.FS, f.options.Dir = c.Expert.FS, c.Expert.FS.PathJoin(dirs[0], logName)
+	log, err := openLog(f.options)
 	if err != nil {
 		return nil, err
 	}
-	f.onCreate(log)
+	if err := f.onCreate(log); err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
 	return &watchedLog{log, f.watch, f.onSaved}, nil
 }
 
-func openLog(fs vfs.FS, dir string) (*raftlog.Log, error) {
-	l, err := raftlog.Open(raftlog.Options{FS: fs, Dir: dir})
+func (r *Replica) logFactory() logFactory {
+	options := raftlog.Options{DeferSyncs: r.opts.DeferSyncs, CacheID: r.opts.CacheID, SyncDelay: r.opts.SyncDelay}
+	return logFactory{watch: &r.disk, options: options, onSaved: r.onSaved, onCreate: func(l *raftlog.Log) error {
+		r.raftLog = l
+		return r.openLostTail()
+	}}
+}
+
+func fatalLogError(err error) { fatal("raft's log: "+err.Error(), "log") }
+
+func openLog(o raftlog.Options) (*raftlog.Log, error) {
+	l, err := raftlog.Open(o)
 	switch {
 	case err == nil:
 		return l, nil

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
 // logDir returns the directory of the log in that of a replica.
@@ -116,7 +118,7 @@ func TestTornTailStarts(t *testing.T) {
 		if err := os.Truncate(path, int64(len(content)-chance.IntN(min(len(content)-2000, 40<<10)))); err != nil {
 			t.Fatal(err)
 		}
-		l, err := openLog(o.FS, logDir(t, o.Dir))
+		l, err := openLog(raftlog.Options{FS: o.FS, Dir: logDir(t, o.Dir)})
 		if err != nil {
 			t.Fatal(err)
 		}

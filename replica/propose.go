@@ -17,9 +17,10 @@ type proposal struct {
 // propose is the only function in the program that proposes. It passes a copy of data to Raft once,
 // and does not block. done is called exactly once, perhaps before propose returns: with nil when
 // the entry was applied on this node, with ErrDropped when it will never be applied, and with
-// ErrUnknown otherwise.
-func (r *Replica) propose(data []byte, timeout time.Duration, done func(error)) {
-	state, err := r.submitProposal(data, timeout)
+// ErrUnknown otherwise. A durable entry is committed only when a quorum has synced it, even if the
+// members defer syncs.
+func (r *Replica) propose(data []byte, durable bool, timeout time.Duration, done func(error)) {
+	state, err := r.submitProposal(data, durable, timeout)
 	if err != nil {
 		done(r.dropError(err))
 		return
@@ -31,13 +32,16 @@ func (r *Replica) propose(data []byte, timeout time.Duration, done func(error)) 
 	}
 }
 
-func (r *Replica) submitProposal(data []byte, timeout time.Duration) (*dragonboat.RequestState, error) {
+func (r *Replica) submitProposal(data []byte, durable bool, timeout time.Duration) (*dragonboat.RequestState, error) {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
 	if r.calls.closed {
 		return nil, ErrClosed
 	}
 	session := r.sessions[r.session.Add(1)%sessionCount]
+	if durable {
+		session = r.durableSession
+	}
 	return r.user.Propose(session, data, max(timeout, 2*r.opts.Tick))
 }
 

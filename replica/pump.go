@@ -45,7 +45,7 @@ func (b *Batcher[L]) pumpOne() bool {
 		b.incarnationRequest.begin(b.leader.Term)
 		entry, done := b.incarnationRequest.entry, b.incarnationAttemptDone(b.incarnationRequest.nonce)
 		b.mu.Unlock()
-		b.proposer.propose(entry, attemptTimeout, done)
+		b.proposer.propose(entry, true, attemptTimeout, done)
 		b.mu.Lock()
 		return true
 	}
@@ -132,7 +132,7 @@ func (b *Batcher[L]) send(f *Batch[L]) {
 	if seal {
 		f.entry = b.o.Seal(f.entry[:0], header, f.Body)
 	}
-	b.proposer.propose(f.entry, attemptTime(len(f.entry)), f.onAttemptDone)
+	b.proposer.propose(f.entry, f.Durable, attemptTime(len(f.entry)), f.onAttemptDone)
 	b.mu.Lock()
 }
 

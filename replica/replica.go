@@ -98,6 +98,17 @@ type Options struct {
 	// the user reads.
 	OnFatal func(reason string)
 
+	// DeferSyncs lets this member acknowledge entries before it has synced them; see
+	// StartDeferringSyncs.
+	DeferSyncs bool
+	// ResumeAfterLoss reports whether this member agrees that the group continues after a majority
+	// may have lost entries; see lostTail. By default it does not.
+	ResumeAfterLoss func() bool
+	// CacheID replaces aio.CacheID in tests.
+	CacheID func(dir string) string
+	// SyncDelay is added to every sync of the log, to simulate a slow disk.
+	SyncDelay time.Duration
+
 	// FS holds Raft's directory; the operating system's files by default. dragonboat refuses file
 	// systems other than lni/vfs' own.
 	FS vfs.FS
@@ -140,6 +151,9 @@ func (o *Options) setDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
+	if o.ResumeAfterLoss == nil {
+		o.ResumeAfterLoss = func() bool { return false }
+	}
 	if o.HostName == nil {
 		o.HostName = os.Hostname
 	}
@@ -170,11 +184,13 @@ type Replica struct {
 	peers *registry
 	wire  *raftwire.Transport
 
-	nodeHost   *dragonboat.NodeHost
-	user       dragonboat.INodeUser
-	membership atomic.Pointer[versionedMembership] // cached result of Membership
-	sessions   [sessionCount]*client.Session
-	session    atomic.Uint64
+	nodeHost       *dragonboat.NodeHost
+	user           dragonboat.INodeUser
+	membership     atomic.Pointer[versionedMembership] // cached result of Membership
+	sessions       [sessionCount]*client.Session
+	session        atomic.Uint64
+	durableSession *client.Session // for entries that every member syncs before it acknowledges them
+	started        atomic.Bool     // nodeHost and user are set
 
 	applied atomic.Uint64
 
@@ -210,6 +226,12 @@ type Replica struct {
 	workers       sync.WaitGroup
 	closing       sync.Once
 	closeErr      error
+
+	syncPolicy         syncPolicy
+	lostTail           lostTail
+	recoveryTransfers  chan recoveryTransfer
+	failedTransferTerm atomic.Uint64 // the last term in which such a transfer failed
+	stoppedWarning     atomic.Int64  // time of the last warning of warnIfStopped, in Unix nanoseconds
 
 	timeoutNow chan raftpb.Message // TimeoutNow messages from the leader; see retryTimeoutNow
 	removing   sync.Once
@@ -265,6 +287,9 @@ func (r *Replica) open() error {
 		return err
 	}
 	r.id = id
+	r.syncPolicy = syncPolicy{self: id.node, now: time.Now, lastResponse: map[uint64]time.Time{},
+		window: missedHeartbeatsMax * r.opts.Tick * time.Duration(r.opts.HeartbeatTicks)}
+	r.recoveryTransfers = make(chan recoveryTransfer, 1)
 	for node, address := range r.opts.Addresses {
 		r.peers.set(node, address)
 	}
@@ -320,6 +345,9 @@ func (r *Replica) start(opened uint64) error {
 	for i := range r.sessions {
 		r.sessions[i] = nodeHost.GetNoOPSession(shardID)
 	}
+	r.durableSession = nodeHost.GetNoOPSession(shardID)
+	r.durableSession.ClientID = raftlog.DurableClient
+	r.started.Store(true)
 	r.workers.Go(r.awaitProposals)
 	r.workers.Go(r.awaitReads)
 	r.workers.Go(r.compactor.run)
@@ -361,7 +389,7 @@ func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 		Expert: config.ExpertConfig{
 			FS:           r.opts.FS,
 			LogDB:        logDB,
-			LogDBFactory: logFactory{&r.disk, func(l *raftlog.Log) { r.raftLog = l }, r.onSaved},
+			LogDBFactory: r.logFactory(),
 			Engine: config.EngineConfig{
 				ExecShards: execShards, CommitShards: 4, ApplyShards: 4, SnapshotShards: 8, CloseShards: 4,
 			},
@@ -376,7 +404,12 @@ func (r *Replica) transport() config.TransportFactory {
 	if r.opts.stockTransport {
 		return nil
 	}
-	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.compactor.recordProgress, r.backlog.filter}
+	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.compactor.recordProgress, r.filter}
+}
+
+// filter returns those of the received messages that Raft is to see.
+func (r *Replica) filter(messages []raftpb.Message) []raftpb.Message {
+	return r.backlog.filter(r.filterForRecovery(messages))
 }
 
 // config always describes a node that joined as one that does not vote. It was added as that, and

@@ -57,7 +57,7 @@ func mustOpen(t testing.TB, o Options) *Replica {
 func proposeNow(t testing.TB, r *Replica, data string) error {
 	t.Helper()
 	done := make(chan error, 2)
-	r.propose([]byte(data), testTimeout, func(err error) { done <- err })
+	r.propose([]byte(data), false, testTimeout, func(err error) { done <- err })
 	return await(t, done)
 }
 

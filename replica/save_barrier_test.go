@@ -47,7 +47,7 @@ func TestLearnerAwaitsTheOnlyVoter(t *testing.T) {
 	proposeAll(t, learner, []string{"a"})
 	result := make(chan error, 1)
 	disk.shut.Store(true)
-	learner.propose([]byte("b"), testTimeout, func(err error) { result <- err })
+	learner.propose([]byte("b"), false, testTimeout, func(err error) { result <- err })
 	await(t, disk.reached)
 	select {
 	case err := <-result:

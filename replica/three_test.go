@@ -130,7 +130,7 @@ func TestMembershipDoesNotWaitForApply(t *testing.T) {
 	reached, ends := make(chan struct{}), make(chan struct{})
 	m.onApply = func(Entry) { close(reached); <-ends }
 	result := make(chan error, 1)
-	r.propose([]byte("b"), testTimeout, func(err error) { result <- err })
+	r.propose([]byte("b"), false, testTimeout, func(err error) { result <- err })
 	await(t, reached)
 	during := make(chan Membership, 1)
 	go func() { during <- r.Membership() }()

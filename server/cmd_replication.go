@@ -54,8 +54,8 @@ func (srv *Server) waitReplicas(s *clients.Session, args [][]byte) resp.Value {
 	return resp.Int(int64(srv.replicasWith(s.Peer().LastRev)))
 }
 
-// waitAOF runs WAITAOF, and replies at once as WAIT does. A node reports only writes that are on
-// its disk, so it counts the same nodes as WAIT.
+// waitAOF runs WAITAOF. By default a node reports only writes that are on its disk, so it replies
+// at once, with the same nodes as WAIT.
 func (srv *Server) waitAOF(s *clients.Session, args [][]byte) resp.Value {
 	local, ok := keyspace.ParseInt(args[1])
 	switch {
@@ -69,6 +69,10 @@ func (srv *Server) waitAOF(s *clients.Session, args [][]byte) resp.Value {
 	}
 	if errReply := checkWaitTimeout(args[3]); !errReply.IsNone() {
 		return errReply
+	}
+	if srv.mayDeferSyncs() {
+		timeout, _ := keyspace.ParseInt(args[3])
+		return srv.awaitQuorumSync(s, timeout)
 	}
 	return resp.Array(resp.Int(1), resp.Int(int64(srv.replicasWith(s.Peer().LastRev))))
 }
@@ -91,17 +95,22 @@ func checkWaitTimeout(timeout []byte) resp.Value {
 // if more nodes have reported the revision.
 func (srv *Server) replicasWith(rev uint64) int {
 	m := srv.replica.Membership()
-	quorum := len(m.Voters)/2 + 1
-	if slices.Contains(m.Voters, srv.replica.ID()) {
-		quorum-- // this node may belong to it
-	}
 	confirmed := 0
 	for _, node := range slices.Concat(m.Voters, m.Learners) {
 		if h, ok := srv.group.LastStatus(node); ok && node != srv.replica.ID() && h.Revision >= rev {
 			confirmed++
 		}
 	}
-	return max(quorum, confirmed)
+	return max(srv.restOfQuorum(), confirmed)
+}
+
+// restOfQuorum returns how many other nodes are at least part of any quorum.
+func (srv *Server) restOfQuorum() int {
+	voters := srv.replica.Membership().Voters
+	if slices.Contains(voters, srv.replica.ID()) {
+		return len(voters) / 2
+	}
+	return len(voters)/2 + 1
 }
 
 // replicationView describes the group as this node sees it, in Redis' terms: the leader is the

@@ -61,6 +61,9 @@ type Options struct {
 	Recognition time.Duration
 	// Wall is this machine's wall clock; time.Now by default.
 	Wall func() time.Time
+	// SyncDelay is added to every sync of the Raft log. Tests and benchmarks simulate a slow disk
+	// with it.
+	SyncDelay time.Duration
 	// OwnFiles is the number of file descriptors reserved for everything but clients. Half of them
 	// are for the store, and a quarter for connections from other members. 0 means no limit.
 	OwnFiles int

@@ -59,7 +59,7 @@ func (srv *Server) runOnShardWorker(s *clients.Session, work func() resp.Value) 
 func (srv *Server) submitDirectives(pairs [][2]string, done commit.Decided) {
 	request := members.ConfigRequest(pairs)
 	if srv.machine.Slots() == nil {
-		srv.writer.Submit(0, request, done)
+		srv.writer.SubmitDurable(0, request, done)
 		return
 	}
 	srv.shards.Go(func() {

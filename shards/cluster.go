@@ -244,7 +244,7 @@ var errOutcomeUnknown = errors.New(string(commit.OutcomeUnknown.Text()))
 // reply is a client.Refusal.
 func (c *Cluster) submit(db uint32, args ...[]byte) ([]byte, error) {
 	replies := make(chan []byte, 1)
-	c.o.Writer.Submit(db, args, func(reply []byte, _ bool) { replies <- bytes.Clone(reply) })
+	c.o.Writer.SubmitDurable(db, args, func(reply []byte, _ bool) { replies <- bytes.Clone(reply) })
 	reply := <-replies
 	c.o.Writer.AwaitSync() // a single node applies before it syncs, and other shards must not see a change that it can still lose
 	switch {

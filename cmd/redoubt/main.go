@@ -104,8 +104,9 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	shutdown := make(chan string, 1)
 	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay,
-		Wall:     wallClock(os.Getenv(testClockVariable)),
-		OwnFiles: int(files.Reserved), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}
+		Wall:      wallClock(os.Getenv(testClockVariable)),
+		SyncDelay: testSyncDelay(),
+		OwnFiles:  int(files.Reserved), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}
 	o.Fatal = func(reason string) {
 		var last bytes.Buffer
 		slog.New(slog.NewTextHandler(&last, nil)).Error("Redoubt cannot go on: " + reason)

@@ -21,15 +21,16 @@ import (
 )
 
 var (
-	duration  = flag.Duration("duration", 6*time.Second, "how long faults go on")
-	roundTime = flag.Duration("round", 4*time.Minute, "after which all comes to rest, and histories are checked")
-	interval  = flag.Duration("interval", time.Second, "between the end of a fault and the next, on average")
-	seed      = flag.Uint64("seed", 0, "of the choice of faults; 0 takes one from the clock")
-	only      = flag.String("only", "", "faults whose names contain one of these, separated by commas")
-	work      = flag.String("work", "", "workloads whose names contain one of these, separated by commas")
-	program   = flag.String("binary", "", "server to run; built by default")
-	few       = flag.String("large", "", "large-request-changes of the servers; 3 lets many requests run beside the log")
-	folder    = flag.String("folder", "", "in which a folder is made for data, logs, and histories, which stays when something is wrong")
+	duration     = flag.Duration("duration", 6*time.Second, "how long faults go on")
+	roundTime    = flag.Duration("round", 4*time.Minute, "after which all comes to rest, and histories are checked")
+	interval     = flag.Duration("interval", time.Second, "between the end of a fault and the next, on average")
+	seed         = flag.Uint64("seed", 0, "of the choice of faults; 0 takes one from the clock")
+	only         = flag.String("only", "", "faults whose names contain one of these, separated by commas")
+	work         = flag.String("work", "", "workloads whose names contain one of these, separated by commas")
+	program      = flag.String("binary", "", "server to run; built by default")
+	few          = flag.String("large", "", "large-request-changes of the servers; 3 lets many requests run beside the log")
+	extraOptions = flag.String("options", "", "more arguments for every server, such as --durability replicated")
+	folder       = flag.String("folder", "", "in which a folder is made for data, logs, and histories, which stays when something is wrong")
 )
 
 const (
@@ -264,6 +265,7 @@ func (tr *harness) form() {
 	if *few != "" {
 		options = append(options, "--large-request-changes", *few)
 	}
+	options = append(options, strings.Fields(*extraOptions)...)
 	rig, err := cluster.NewRig(tr.dir, *program, append(options, sourceOptions()...)...)
 	if err != nil {
 		tr.Fatal(err)

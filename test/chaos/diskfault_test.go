@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -12,7 +13,8 @@ func diskFaults() []fault {
 	return []fault{
 		{"power loss of one", disks, func(l *lane) error { return l.powerLoss(l.any()) }},
 		{"power loss of the leader", disks, func(l *lane) error { return l.powerLoss(l.leader()) }},
-		{"power loss of all", disks, func(l *lane) error { return l.powerLoss(l.rig.Running()...) }},
+		{"power loss of all", disks, (*lane).powerLossOfAll},
+		{"power loss of one while another is cut off", disksAndCuts, (*lane).powerLossInPartition},
 		{"the disk of one fails", disks, func(l *lane) error { return l.failDisk(l.any()) }},
 		{"the leader's disk is stuck", disks, func(l *lane) error { return l.stick(l.leader()) }},
 		{"the disk of one is stuck", disks, func(l *lane) error { return l.stick(l.any()) }},
@@ -38,6 +40,61 @@ func (l *lane) powerLoss(nodes ...*cluster.Node) error {
 	}
 	l.sleepUpTo(l.faultMax)
 	return startAll(nodes)
+}
+
+// powerLossOfAll cuts the power of all machines. Members that defer their syncs promise nothing if
+// that happens at once. So one goes first, and the others follow as soon as they have noticed.
+func (l *lane) powerLossOfAll() error {
+	nodes := l.rig.Running()
+	if !strings.Contains(*extraOptions, "replicated") {
+		return l.powerLoss(nodes...)
+	}
+	first := l.any()
+	first.Kill()
+	for _, n := range l.rig.Running() {
+		err := l.until(startMax, func() error {
+			if reply, err := n.Do("INFO", "persistence"); err != nil || !strings.Contains(reply.String(), "syncs_deferred:0") {
+				return fmt.Errorf("%s defers its syncs although %s is down: %v", n.Name, first.Name, err)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return l.powerLoss(nodes...)
+}
+
+// powerLossInPartition lets the leader commit with one follower only, and cuts the power of one of
+// these two. The other one is then cut off, so the two members that lack entries meet alone.
+func (l *lane) powerLossInPartition() error {
+	nodes := l.voters()
+	l.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	isolate := func(n *cluster.Node) (err error) {
+		for _, other := range nodes {
+			if other != n {
+				err = errors.Join(err, l.net.cut(l.index(n), l.index(other)), l.net.cut(l.index(other), l.index(n)))
+			}
+		}
+		return err
+	}
+	defer l.net.heal()
+	lagging, crashing, complete := nodes[0], nodes[1], nodes[2]
+	if err := isolate(lagging); err != nil {
+		return err
+	}
+	l.sleepUpTo(100 * time.Millisecond)
+	crashing.Kill()
+	if err := errors.Join(l.disk(crashing).losePower(), l.disk(crashing).again()); err != nil {
+		return err
+	}
+	l.net.heal()
+	if err := errors.Join(isolate(complete), crashing.Launch()); err != nil {
+		return err
+	}
+	l.sleepUpTo(3 * l.faultMax)
+	l.net.heal()
+	return crashing.Srv.WaitReady(startMax)
 }
 
 // failDisk makes every request to the disk fail. The process has to notice and end.

@@ -26,6 +26,7 @@ const (
 	cuts                 // namespaces for networks
 	slow                 // and links that delay
 	disks                // disks of their own
+	disksAndCuts         // both
 	minutes              // it takes minutes, which the short form does not have
 	minutesAndCuts       // both
 )
@@ -67,6 +68,8 @@ func (tr *harness) has(n needs) bool {
 		return tr.net != nil && tr.net.links != nil
 	case disks:
 		return tr.disks != nil
+	case disksAndCuts:
+		return tr.has(disks) && tr.has(cuts)
 	case minutes:
 		return *duration >= time.Minute
 	case minutesAndCuts:

@@ -87,7 +87,12 @@ func (l *Log) ReapSync() {
 }
 
 // AwaitSync returns when everything saved is on the disk.
-func (l *Log) AwaitSync() error { return l.background.awaitSync() }
+func (l *Log) AwaitSync() error {
+	if l.deferSyncs {
+		return l.syncWritten()
+	}
+	return l.background.awaitSync()
+}
 
 func (b *backgroundSync) awaitSync() error {
 	if b.done.Load() == b.begun.Load() {

@@ -23,11 +23,11 @@ func (l *Log) fail(err error) error {
 }
 
 // commit writes the record if it is not empty, syncs it, and then applies it to memory.
-func (l *Log) commit() error { return l.commitTo(0) }
+func (l *Log) commit() error { return l.commitTo(0, false) }
 
 // commitTo is commit. If firstIndex is not zero, the record holds the entries from that index on
-// and may be synced in the background.
-func (l *Log) commitTo(firstIndex uint64) error {
+// and may be synced in the background. mayDefer is the result of mayDeferSync.
+func (l *Log) commitTo(firstIndex uint64, mayDefer bool) error {
 	if l.out.empty() {
 		return nil
 	}
@@ -41,12 +41,11 @@ func (l *Log) commitTo(firstIndex uint64) error {
 		}
 	}
 	s := l.active()
-	rec, err := l.out.seal(s.salt, l.seq+1, s.end)
-	if err == nil {
-		err = s.preallocate(size, l.segmentBytes, l.zeros)
-	}
-	if err == nil {
-		err = l.put(s, rec, firstIndex)
+	var err error
+	if l.deferSyncs {
+		err = l.putDeferring(s, mayDefer)
+	} else {
+		err = l.put(s, firstIndex)
 	}
 	if err == nil {
 		err = l.apply(s, s.end, l.out.body())
@@ -54,15 +53,24 @@ func (l *Log) commitTo(firstIndex uint64) error {
 	if err != nil {
 		return l.fail(err)
 	}
-	l.prepareNext(s, len(rec))
+	if !l.deferSyncs {
+		l.prepareNext(s, int(size))
+	}
 	l.out.reset()
 	return nil
 }
 
-// put writes a record and syncs it or, if firstIndex is not zero, may only start the sync.
-func (l *Log) put(s *segment, rec []byte, firstIndex uint64) error {
+// put writes the staged record and syncs it or, if firstIndex is not zero, may only start the sync.
+func (l *Log) put(s *segment, firstIndex uint64) error {
+	rec, err := l.out.seal(s.salt, l.seq+1, s.end, syncState{})
+	if err == nil {
+		err = s.preallocate(int64(len(rec)), l.segmentBytes, l.zeros)
+	}
+	if err != nil {
+		return err
+	}
 	startTime, before := time.Now(), l.background.begun.Load()
-	err := l.putNow(s, rec, firstIndex)
+	err = l.putNow(s, rec, firstIndex)
 	if err == nil && l.background.begun.Load() == before { // otherwise backgroundSync.finish records the time
 		l.syncs.observe(time.Since(startTime))
 	}
@@ -83,7 +91,7 @@ func (l *Log) putNow(s *segment, rec []byte, firstIndex uint64) error {
 	if err := s.write(rec, s.end); err != nil {
 		return err
 	}
-	if firstIndex > 0 {
+	if firstIndex > 0 && l.syncDelay == 0 {
 		return l.background.sync(s, firstIndex)
 	}
 	return s.sync()

@@ -34,7 +34,7 @@
 // replica 7 of shard 1:
 //
 //	88 77 66 55 44 33 22 11  29 00 00 00 00 00 00 00 salt of the segment, number of the record: 41
-//	59 00 00 00  00 00 00 00  00 00 00 00            89 bytes of items, sectors that are meant to be zero, unused
+//	59 00 00 00  00 00 00 00  00 00 00 00            89 bytes of items, sectors that are meant to be zero, sync state
 //	ef e4 50 9c                                      checksum of these 28 bytes
 //	10 00 00 00  01 00 00 00  d2 17 46 3e            item: 16 bytes, kind 1, checksum of length, kind and payload
 //	  01 00 00 00 00 00 00 00  07 00 00 00 00 00 00 00  the next items are about shard 1, replica 7
@@ -71,10 +71,15 @@
 // A change of only the commit index waits in memory for the next record, unless it passes a
 // membership change: see group.canDefer. So does the start of the log, unless segments are removed.
 //
+// With Options.DeferSyncs, records of entries may be synced a moment after they were saved. Each
+// record then says how many before it were not yet synced, so that a gap among those is not taken
+// for damage. The log ends at the gap. All that is said above of the last record applies to them.
+//
 // # Where to read on
 //
 //	save.go     assembles Raft's updates into a record
 //	commit.go   writes and syncs the record; background_sync.go does so while the machine applies it
+//	deferred_sync.go  syncs records later; lost_tail.go notices at startup that some may be lost
 //	apply.go    applies the record's items to the in-memory index; group.go has that for each replica
 //	rotate.go   creates and removes segments; spare.go prepares the next one's file
 //	recover.go  reads the segments at startup; scan.go distinguishes a torn record from a damaged one

@@ -89,20 +89,43 @@ func decodeSegmentHeader(b []byte) (h segmentHeader, err error) {
 
 // recordHeader begins a record:
 //
-//	salt of the segment (8) seq (8) length of the body (4) zero sectors (4) zero (4) crc (4)
+//	salt of the segment (8) seq (8) length of the body (4) zero sectors (4) sync state (4) crc (4)
 type recordHeader struct {
 	salt, seq uint64
 	body      uint32 // length of the items
 	zeros     uint32 // whole sectors of the record that are zero on purpose
+	state     syncState
 	sum       uint32
 }
+
+// syncState is zero unless the log defers syncs; see deferredSync.
+type syncState struct {
+	unsynced  uint32 // so many records before this one may not have been on disk when it was written
+	deferring bool   // later records may have been reported as saved without a sync
+}
+
+const deferringBit = 1 << 31
+
+func (s syncState) encode() uint32 {
+	if s.deferring {
+		return s.unsynced | deferringBit
+	}
+	return s.unsynced
+}
+
+func decodeSyncState(word uint32) syncState {
+	return syncState{word &^ deferringBit, word&deferringBit != 0}
+}
+
+// lastSynced returns the number of the last record that was on disk when this one was written.
+func (h recordHeader) lastSynced() uint64 { return h.seq - min(h.seq, 1+uint64(h.state.unsynced)) }
 
 func (h recordHeader) encode(b []byte) {
 	binary.LittleEndian.PutUint64(b, h.salt)
 	binary.LittleEndian.PutUint64(b[8:], h.seq)
 	binary.LittleEndian.PutUint32(b[16:], h.body)
 	binary.LittleEndian.PutUint32(b[20:], h.zeros)
-	binary.LittleEndian.PutUint32(b[24:], 0)
+	binary.LittleEndian.PutUint32(b[24:], h.state.encode())
 	binary.LittleEndian.PutUint32(b[28:], notZero(checksum(b[:28])))
 }
 
@@ -111,6 +134,7 @@ func decodeRecordHeader(b []byte, salt uint64) (h recordHeader, ok bool) {
 	h = recordHeader{
 		salt: binary.LittleEndian.Uint64(b), seq: binary.LittleEndian.Uint64(b[8:]),
 		body: binary.LittleEndian.Uint32(b[16:]), zeros: binary.LittleEndian.Uint32(b[20:]), sum: binary.LittleEndian.Uint32(b[28:]),
+		state: decodeSyncState(binary.LittleEndian.Uint32(b[24:])),
 	}
 	return h, h.salt == salt && h.body <= bodyMax && h.sum == notZero(checksum(b[:28]))
 }

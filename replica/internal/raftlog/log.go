@@ -48,6 +48,14 @@ type Options struct {
 	// which sleeps now and then.
 	Run   func(work func())
 	Pause func(time.Duration)
+
+	// DeferSyncs prepares the log for AllowDeferredSyncs.
+	DeferSyncs bool
+	// CacheID identifies the kernel's cache for a directory. The default is aio.CacheID.
+	CacheID func(dir string) string
+
+	// SyncDelay is added to the sync of every record, to simulate a slow disk.
+	SyncDelay time.Duration
 }
 
 // Writer writes blocks to a vfs.File. It returns when they, and everything written before, are on
@@ -71,6 +79,10 @@ type Log struct {
 	segmentBytes int64
 	direct       func(file any, on bool) error
 	writer       Writer // guarded by writing
+	deferSyncs   bool
+	syncDelay    time.Duration
+	lostTerm     uint64
+	lostAtOpen   bool
 
 	// Locks are taken in the order writing, files, mu.
 	writing sync.Mutex   // held while a record is made, written and synced
@@ -84,6 +96,7 @@ type Log struct {
 	out        builder    // guarded by writing, as zeros are
 	zeros      []byte
 	background backgroundSync
+	deferred   deferredSync
 	syncs      syncHistogram
 	spare      spare
 	run        func(work func())
@@ -143,8 +156,11 @@ func (l *Log) Close() error {
 		for _, g := range l.sortedGroups() {
 			l.stageDeferred(g)
 		}
+		l.deferred.allowed = nil
+		l.stageEndOfDeferring()
 		err = l.commit()
 	}
+	err = errors.Join(err, l.syncWritten()) // after a failure, no sync may still use the file
 	l.failed = errClosed
 	l.files.Lock()
 	defer l.files.Unlock()

@@ -28,14 +28,17 @@ func Open(o Options) (*Log, error) {
 	if o.Run == nil {
 		o.Run, o.Pause = func(work func()) { go work() }, time.Sleep
 	}
+	if o.CacheID == nil {
+		o.CacheID = aio.CacheID
+	}
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = defaultSegmentBytes
 	}
 	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, direct: o.Direct, writer: o.Writer, run: o.Run, pause: o.Pause,
-		groups: map[raftio.NodeInfo]*group{}, zeros: aio.Aligned(zeroBuffer)}
+		groups: map[raftio.NodeInfo]*group{}, zeros: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs, syncDelay: o.SyncDelay}
 	l.background.syncs = &l.syncs
 	l.plans.New = func() any { return new(readPlan) }
-	if err := l.open(); err != nil {
+	if err := l.open(o.CacheID); err != nil {
 		if l.writer != nil {
 			l.writer.Close()
 		}
@@ -59,7 +62,7 @@ func (o *Options) setDefaultWriter() error {
 	return nil
 }
 
-func (l *Log) open() error {
+func (l *Log) open(cacheID func(dir string) string) error {
 	if err := l.makeDir(); err != nil {
 		return err
 	}
@@ -70,20 +73,20 @@ func (l *Log) open() error {
 	if err := r.replay(); err != nil {
 		return err
 	}
-	if err := r.checkComplete(); err != nil {
+	term, err := r.checkComplete()
+	if err != nil {
 		return err
 	}
 	if err := l.sweep(r.unfinished); err != nil {
 		return err
 	}
-	records := []*builder{l.head()}
-	if !r.tail.empty() {
-		records = append(records, r.tail)
+	if err := l.detectLostTail(r, term, cacheID(l.dir)); err != nil {
+		return fmt.Errorf("raftlog: %s: %w", l.dir, err)
 	}
-	if err := l.begin(r.previous, records...); err != nil {
+	if err := l.begin(r.previous, append([]*builder{l.head()}, r.tail...)...); err != nil {
 		return fmt.Errorf("raftlog: write %s: %w", l.dir, err)
 	}
-	if err := l.sweep(r.leftover); err != nil {
+	if err := errors.Join(l.sweep(r.leftover), l.leaveLostTerm()); err != nil {
 		return errors.Join(err, l.active().close())
 	}
 	return nil

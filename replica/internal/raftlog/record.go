@@ -86,7 +86,7 @@ func (b *builder) entry(e *pb.Entry) {
 }
 
 // seal makes a record of the items, for an offset of its segment.
-func (b *builder) seal(salt, seq uint64, offset int64) ([]byte, error) {
+func (b *builder) seal(salt, seq uint64, offset int64, state syncState) ([]byte, error) {
 	body := len(b.buf) - recordHeaderLen
 	if body > bodyMax {
 		return nil, fmt.Errorf("raftlog: a record of %d bytes, at most %d are allowed", body, bodyMax)
@@ -95,7 +95,7 @@ func (b *builder) seal(salt, seq uint64, offset int64) ([]byte, error) {
 	b.grow(size - len(b.buf))
 	rec := b.buf[:size]
 	clear(rec[recordHeaderLen+body:])
-	h := recordHeader{salt: salt, seq: seq, body: uint32(body)}
+	h := recordHeader{salt: salt, seq: seq, body: uint32(body), state: state}
 	h.encode(rec)
 	// Checksums have a fixed length and are never zero, so they do not change the number of zero
 	// sectors.

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -21,11 +22,12 @@ type recovery struct {
 	last     *segment // the newest
 	previous link     // how the next segment continues it
 
-	// tail is the last record, unless it was written together with its segment. It may not be on
-	// the disk: the process may have died between the write and the sync, or because the sync
-	// failed. So its segment is said to end before it, and the record is written again into the
-	// next segment, before anything relies on it.
-	tail *builder
+	// tail has the last records, which no later record proves to be synced: one at most, unless
+	// syncs were deferred. They may not be on the disk: the process may have died between the write
+	// and the sync, or because the sync failed. So their segment is said to end before them, and
+	// they are written again into the next segment, before anything relies on them.
+	tail      []*builder
+	deferring bool // the flag of the last record
 }
 
 // list finds the segments. They are removed oldest first, but after a power loss any of the
@@ -36,7 +38,7 @@ func (l *Log) list() (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{l: l, tail: newBuilder()}
+	r := &recovery{l: l}
 	for _, name := range names {
 		if number, ok := segmentNumber(name); ok {
 			r.numbers = append(r.numbers, number)
@@ -157,7 +159,7 @@ func (r *recovery) newest(i int, s *segment, in *scanner) error {
 	offset := int64(segmentHeaderLen)
 	initialEnd := max(r.headers[i].initialEnd, segmentHeaderLen+1) // the head at least
 	for {
-		rec, v, err := in.next(offset, r.l.seq+1+r.pending())
+		rec, v, err := in.next(offset, r.l.seq+1+uint64(len(r.tail)))
 		switch {
 		case err != nil:
 			return err
@@ -167,15 +169,16 @@ func (r *recovery) newest(i int, s *segment, in *scanner) error {
 			r.previous = link{salt: s.salt, end: s.end, seq: r.l.seq}
 			return nil
 		}
-		if err := r.applyTail(); err != nil {
+		if err := r.applyTail(rec.header.lastSynced()); err != nil {
 			return err
 		}
+		r.deferring = rec.header.state.deferring
 		if offset < initialEnd {
 			err = r.apply(i, s, rec)
 		} else {
-			r.tail.reset()
-			r.tail.grow(len(rec.body) + recordAlign)
-			r.tail.buf = append(r.tail.buf, rec.body...)
+			b := &builder{buf: make([]byte, recordHeaderLen, recordSize(int64(len(rec.body))))}
+			b.buf = append(b.buf, rec.body...)
+			r.tail = append(r.tail, b)
 		}
 		if err != nil {
 			return err
@@ -184,20 +187,14 @@ func (r *recovery) newest(i int, s *segment, in *scanner) error {
 	}
 }
 
-// pending counts the record that was read and not applied.
-func (r *recovery) pending() uint64 {
-	if !r.tail.empty() {
-		return 1
+// applyTail applies the records of the tail up to the one with the given number.
+func (r *recovery) applyTail(seq uint64) error {
+	for ; len(r.tail) > 0 && r.l.seq < seq; r.tail = r.tail[1:] {
+		if err := r.apply(len(r.numbers)-1, r.last, record{offset: r.last.end, body: r.tail[0].body()}); err != nil {
+			return err
+		}
 	}
-	return 0
-}
-
-// applyTail applies the records of the tail.
-func (r *recovery) applyTail() error {
-	if r.tail.empty() {
-		return nil
-	}
-	return r.apply(len(r.numbers)-1, r.last, record{offset: r.last.end, body: r.tail.body()})
+	return nil
 }
 
 func (r *recovery) apply(i int, s *segment, rec record) error {
@@ -209,8 +206,9 @@ func (r *recovery) apply(i int, s *segment, rec record) error {
 }
 
 // checkComplete fails if live entries are in no segment. It applies the tail to a copy of all
-// groups, since the tail counts but must be written again before it is applied.
-func (r *recovery) checkComplete() error {
+// groups, since the tail counts but must be written again before it is applied. It returns the
+// highest term.
+func (r *recovery) checkComplete() (term uint64, err error) {
 	scratch := &recovery{l: &Log{fs: r.l.fs, dir: r.l.dir, groups: map[raftio.NodeInfo]*group{}}, numbers: r.numbers, last: r.last,
 		tail: r.tail}
 	for id, g := range r.l.groups {
@@ -220,16 +218,17 @@ func (r *recovery) checkComplete() error {
 		end := r.last.end
 		defer func() { r.last.end = end }()
 	}
-	if err := scratch.applyTail(); err != nil {
-		return err
+	if err := scratch.applyTail(math.MaxUint64); err != nil {
+		return 0, err
 	}
 	for _, g := range scratch.l.sortedGroups() {
 		if g.hasMissing() {
-			return fmt.Errorf("%w: %s does not hold the entries from %d to %d any more; restore the data directory from a copy",
+			return 0, fmt.Errorf("%w: %s does not hold the entries from %d to %d any more; restore the data directory from a copy",
 				ErrDamaged, r.l.dir, g.first, min(g.missing, g.last))
 		}
+		term = max(term, g.newest().Term)
 	}
-	return nil
+	return term, nil
 }
 
 // damaged describes wrong bytes at an offset of a segment, where a record should begin, and says

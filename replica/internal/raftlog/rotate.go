@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"syscall"
+	"time"
 
 	pb "github.com/lni/dragonboat/v4/raftpb"
 	"github.com/lni/vfs"
@@ -11,6 +12,9 @@ import (
 
 // rotate closes the segment that is written and begins the next.
 func (l *Log) rotate() error {
+	if err := l.syncWritten(); err != nil {
+		return err
+	}
 	s := l.active()
 	out := s.out
 	s.out, s.blocks = nil, nil
@@ -21,7 +25,7 @@ func (l *Log) rotate() error {
 }
 
 // begin makes the next segment and writes to it from now on. The segment begins with the head, and
-// with the record that was found at the end of the log, if there is one.
+// with the records at the end of the log that startup has to write again.
 func (l *Log) begin(previous link, records ...*builder) error {
 	h := segmentHeader{number: 1, salt: newSalt(), previous: previous}
 	if len(l.segments) > 0 {
@@ -30,7 +34,7 @@ func (l *Log) begin(previous link, records ...*builder) error {
 	content, seq, end := [][]byte{nil}, previous.seq, int64(segmentHeaderLen)
 	for _, b := range records {
 		seq++
-		rec, err := b.seal(h.salt, seq, end)
+		rec, err := b.seal(h.salt, seq, end, syncState{deferring: l.deferred.deferring})
 		if err != nil {
 			return err
 		}
@@ -90,6 +94,12 @@ func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 		}
 	}
 	s.out, s.sync = f, vfs.NewSyncingFile(f, vfs.SyncingFileOptions{}).Sync // vfs' Close would sync once more
+	if sync := s.sync; l.syncDelay > 0 {
+		s.sync = func() error {
+			time.Sleep(l.syncDelay)
+			return sync()
+		}
+	}
 	err := l.writeFirst(s, content)
 	if err == nil {
 		err = f.Sync()
@@ -110,7 +120,7 @@ func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 // writeFirst writes the first records of a segment, with direct I/O if possible.
 func (l *Log) writeFirst(s *segment, content [][]byte) error {
 	all := slices.Concat(content...)
-	if l.direct(s.out, true) == nil {
+	if !l.deferSyncs && l.syncDelay == 0 && l.direct(s.out, true) == nil {
 		s.blocks = new(blocks)
 	}
 	err := s.write(all, 0)

@@ -14,7 +14,7 @@ func (l *Log) SaveRaftState(updates []pb.Update, _ uint64) error {
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
-	firstIndex := uint64(0)
+	firstIndex, mayDefer := uint64(0), l.mayDeferSync(updates)
 	for i := range updates {
 		u := &updates[i]
 		if len(updates) == 1 && l.group(u.ShardID, u.ReplicaID).onlyEntries(u) {
@@ -24,7 +24,7 @@ func (l *Log) SaveRaftState(updates []pb.Update, _ uint64) error {
 			return l.fail(err)
 		}
 	}
-	return l.commitTo(firstIndex)
+	return l.commitTo(firstIndex, mayDefer)
 }
 
 // stage adds an update to the record, or keeps its state for the next one.

@@ -278,7 +278,7 @@ func TestFormat(t *testing.T) {
 	b.replica(raftio.GetNodeInfo(1, 7))
 	b.state(pb.State{Term: 3, Vote: 7, Commit: 41})
 	b.entry(&pb.Entry{Type: pb.EncodedEntry, Term: 3, Index: 42, Key: 300, Cmd: []byte("hello")})
-	rec, err := b.seal(0x1122334455667788, 41, 64)
+	rec, err := b.seal(0x1122334455667788, 41, 64, syncState{})
 	if err != nil {
 		t.Fatal(err)
 	}

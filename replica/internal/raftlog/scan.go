@@ -62,6 +62,7 @@ const (
 // record is a complete record.
 type record struct {
 	offset int64
+	header recordHeader
 	body   []byte // the scanner's
 }
 
@@ -108,7 +109,7 @@ func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err
 	if b, err = s.bytes(offset, size); err != nil {
 		return r, 0, err
 	}
-	r = record{offset: offset, body: b[recordHeaderLen : recordHeaderLen+h.body]}
+	r = record{offset: offset, header: h, body: b[recordHeaderLen : recordHeaderLen+h.body]}
 	trailer := binary.LittleEndian.Uint32(b[size-recordTrailerLen:])
 	sum, ok := bodySum(b, r.body, true)
 	switch {
@@ -120,8 +121,8 @@ func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err
 	return r, damaged, nil
 }
 
-// hasLaterRecord reports whether a record with a higher number begins at or after an offset. Such a
-// record was written after the previous one had been synced.
+// hasLaterRecord reports whether a record at or after an offset was written when the one with the
+// given number had been synced.
 func (s *scanner) hasLaterRecord(offset int64, seq uint64) (bool, error) {
 	var salt [8]byte
 	binary.LittleEndian.PutUint64(salt[:], s.salt)
@@ -137,7 +138,7 @@ func (s *scanner) hasLaterRecord(offset int64, seq uint64) (bool, error) {
 				break
 			}
 			at += i
-			if h, ok := decodeRecordHeader(b[at:at+recordHeaderLen], s.salt); ok && h.seq > seq {
+			if h, ok := decodeRecordHeader(b[at:at+recordHeaderLen], s.salt); ok && h.lastSynced() >= seq {
 				return true, nil
 			}
 		}

@@ -25,3 +25,10 @@ func wallClock(path string) func() time.Time {
 		return time.Now().Add(time.Duration(ms) * time.Millisecond)
 	}
 }
+
+// testSyncDelay returns the duration in REDOUBT_TEST_SYNC_DELAY, which makes every sync of the Raft
+// log that much slower.
+func testSyncDelay() time.Duration {
+	delay, _ := time.ParseDuration(os.Getenv("REDOUBT_TEST_SYNC_DELAY")) // unset means no delay
+	return delay
+}

@@ -1,0 +1,151 @@
+package replica
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+)
+
+const (
+	syncInterval = raftlog.UnsyncedMax / 2
+
+	// A member counts as missing after this many heartbeat intervals without a message.
+	missedHeartbeatsMax = 3
+
+	// With two voters, one that has lost entries would leave no quorum.
+	deferringVotersMin = 3
+)
+
+// syncPolicy decides when a member with Options.DeferSyncs may acknowledge entries before it has
+// synced them. Safety does not depend on it (see lostTail), but availability does: a group stops
+// if a majority crashes while deferring. So members defer only while all voters are healthy, and
+// sync every write as soon as one is missing. Then a second crash, a moment later, loses nothing.
+//
+// The leader tells its followers in the Reject field of its heartbeats, which Raft does not use.
+// Older versions never set it, so their followers sync every write.
+type syncPolicy struct {
+	self   uint64
+	window time.Duration // see missedHeartbeatsMax
+	now    func() time.Time
+
+	active atomic.Bool // set by StartDeferringSyncs
+
+	mu             sync.Mutex
+	voters         []uint64
+	lastResponse   map[uint64]time.Time // from each voter that is not recovering
+	permittedUntil time.Time
+}
+
+func (p *syncPolicy) setVoters(voters []uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.voters = voters
+}
+
+// beforeSend adds the leader's permission to a heartbeat.
+func (p *syncPolicy) beforeSend(m *raftpb.Message) {
+	if m.Type != raftpb.Heartbeat || !p.active.Load() {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m.Reject = len(p.voters) >= deferringVotersMin && len(p.healthyPeers()) == len(p.voters)-1
+	p.permit(m.Reject)
+}
+
+// onReceive records permissions from the leader, and signs of life from its followers.
+func (p *syncPolicy) onReceive(m *raftpb.Message) {
+	if m.Type != raftpb.Heartbeat && m.Type != raftpb.HeartbeatResp || !p.active.Load() {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case m.Type == raftpb.Heartbeat:
+		p.permit(m.Reject)
+	case m.Reject: // see lostTail.beforeSend
+		delete(p.lastResponse, m.From)
+	case slices.Contains(p.voters, m.From):
+		p.lastResponse[m.From] = p.now()
+	}
+}
+
+// permit requires mu.
+func (p *syncPolicy) permit(permitted bool) {
+	if p.permittedUntil = (time.Time{}); permitted {
+		p.permittedUntil = p.now().Add(p.window)
+	}
+}
+
+// healthyPeers returns the other voters that answer this leader. It requires mu.
+func (p *syncPolicy) healthyPeers() (peers []uint64) {
+	now := p.now()
+	for _, node := range p.voters {
+		if node != p.self && now.Sub(p.lastResponse[node]) < p.window {
+			peers = append(peers, node)
+		}
+	}
+	return peers
+}
+
+// successor returns a healthy voter other than the given one, or 0.
+func (p *syncPolicy) successor(except uint64) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, node := range p.healthyPeers() {
+		if node != except {
+			return node
+		}
+	}
+	return 0
+}
+
+func (p *syncPolicy) permitted() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.now().Before(p.permittedUntil) && slices.Contains(p.voters, p.self)
+}
+
+// StartDeferringSyncs puts Options.DeferSyncs into effect. From then on the machine must call
+// AwaitSync before it writes to its own files. Call it once, before Close.
+func (r *Replica) StartDeferringSyncs() {
+	if !r.opts.DeferSyncs {
+		return
+	}
+	r.syncPolicy.setVoters(r.Membership().Voters)
+	r.syncPolicy.active.Store(true)
+	r.raftLog.AllowDeferredSyncs(r.mayDeferSyncs)
+	r.workers.Go(r.syncPeriodically)
+	r.workers.Go(r.transferForRecovery)
+}
+
+// DefersSyncs reports whether this member currently acknowledges entries before it has synced them.
+func (r *Replica) DefersSyncs() bool { return r.raftLog.DefersSyncs() }
+
+func (r *Replica) mayDeferSyncs() bool {
+	return r.syncPolicy.active.Load() && !r.lostTail.recovering() && (r.IsSingleNode() || r.syncPolicy.permitted())
+}
+
+func (r *Replica) syncPeriodically() {
+	tick := time.NewTicker(syncInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-r.stop:
+			r.syncPolicy.active.Store(false)
+			return
+		}
+		if err := r.raftLog.SyncDeferred(); err != nil {
+			fatalLogError(err)
+		}
+		if !r.IsSingleNode() {
+			r.syncPolicy.setVoters(r.Membership().Voters)
+		}
+	}
+}

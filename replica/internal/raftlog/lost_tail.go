@@ -1,0 +1,151 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	pb "github.com/lni/dragonboat/v4/raftpb"
+)
+
+// markerName is a file that exists only in logs that have deferred their syncs.
+const markerName = "deferred-syncs"
+
+const (
+	markerFormat   = "lost-term %d\ncache %q\n"
+	markerBytesMax = 4 << 10
+)
+
+// marker is the content of that file.
+type marker struct {
+	lostTerm uint64 // see Log.LostTerm
+	cache    string // Options.CacheID of the last process that deferred syncs
+}
+
+// LostTerm returns the last term in which this log may have lost entries that it had reported as
+// saved, or 0 if it never did. The saved term is higher.
+func (l *Log) LostTerm() uint64 { return l.lostTerm }
+
+// LostAtOpen reports whether it was this call of Open that found out.
+func (l *Log) LostAtOpen() bool { return l.lostAtOpen }
+
+// LastTerm returns the term of a replica's last entry, or of its snapshot if it has no entries.
+func (l *Log) LastTerm(shard, replica uint64) (uint64, error) {
+	l.mu.RLock()
+	last := uint64(0)
+	if g := l.groups[raftio.GetNodeInfo(shard, replica)]; g != nil {
+		last = g.last
+	}
+	l.mu.RUnlock()
+	entries, _, err := l.IterateEntries(nil, 0, shard, replica, last, last+1, math.MaxUint64)
+	if err != nil {
+		return 0, err
+	}
+	if len(entries) > 0 {
+		return entries[0].Term, nil
+	}
+	snapshot, err := l.GetSnapshot(shard, replica)
+	return snapshot.Term, err
+}
+
+// detectLostTail decides whether the log may have lost its end, and records that before the next
+// segment hides the evidence. term is the highest term in the log.
+//
+// Unsynced records are safe as long as the kernel's cache that holds them exists, and the kernel
+// has not failed to write them.
+func (l *Log) detectLostTail(r *recovery, term uint64, cache string) error {
+	old, valid, err := l.readMarker()
+	if err != nil {
+		return err
+	}
+	l.lostTerm = old.lostTerm
+	if !valid || r.deferring && (cache == "" || cache != old.cache || l.syncFile(r.last.path) != nil) {
+		l.lostTerm, l.lostAtOpen = max(l.lostTerm, term), true
+	}
+	if next := (marker{l.lostTerm, cache}); l.lostAtOpen || l.deferSyncs && next != old {
+		return l.writeMarker(next)
+	}
+	return nil
+}
+
+// leaveLostTerm raises the saved term above the lost one. The leader of that term believes that
+// this log has the lost entries, and would never send them again.
+func (l *Log) leaveLostTerm() error {
+	l.out.reset()
+	for _, g := range l.sortedGroups() {
+		if state := g.newest(); !pb.IsEmptyState(state) && l.lostTerm > 0 && state.Term <= l.lostTerm {
+			l.out.replica(g.id)
+			l.out.state(pb.State{Term: l.lostTerm + 1, Commit: state.Commit})
+		}
+	}
+	return l.commit()
+}
+
+// readMarker returns the zero marker if there is none. valid is false if the file is damaged.
+func (l *Log) readMarker() (m marker, valid bool, err error) {
+	f, err := l.fs.Open(l.fs.PathJoin(l.dir, markerName))
+	if errors.Is(err, os.ErrNotExist) {
+		return m, true, nil
+	}
+	if err != nil {
+		return m, false, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return m, false, err
+	}
+	text := make([]byte, min(info.Size(), markerBytesMax))
+	if err := readFull(f, text, 0); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+		return m, false, err
+	}
+	m, valid = parseMarker(string(text))
+	return m, valid, nil
+}
+
+func (m marker) encode() string { return fmt.Sprintf(markerFormat, m.lostTerm, m.cache) }
+
+func parseMarker(text string) (m marker, valid bool) {
+	if _, err := fmt.Sscanf(text, markerFormat, &m.lostTerm, &m.cache); err != nil || m.lostTerm == math.MaxUint64 {
+		return marker{}, false
+	}
+	return m, true
+}
+
+func (l *Log) writeMarker(m marker) error {
+	path := l.fs.PathJoin(l.dir, markerName)
+	f, err := l.fs.Create(path + newSuffix)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt([]byte(m.encode()), 0); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = l.fs.Rename(path+newSuffix, path)
+	}
+	if err != nil {
+		return err
+	}
+	return l.syncDir(l.dir)
+}
+
+// invalidateMarker makes the next startup distrust the kernel's cache. It leaves an empty file,
+// which counts as damaged. If even that fails, the file system has to be mounted again, which
+// changes the cache's id.
+func (l *Log) invalidateMarker() {
+	if f, err := l.fs.Create(l.fs.PathJoin(l.dir, markerName)); err == nil {
+		_ = f.Close()
+	}
+}
+
+func (l *Log) syncFile(path string) error {
+	f, err := l.fs.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}

@@ -1,0 +1,127 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
+)
+
+// logPosition is the end of a node's Raft log at a moment when it deferred its syncs.
+type logPosition struct {
+	segment string
+	size    int64
+}
+
+// deferringPosition writes until the last record of n's log says that later ones may be unsynced.
+func (r *rig) deferringPosition(n *Node) (p logPosition) {
+	r.t.Helper()
+	talk.Until(r.t, n.Name+" defers its syncs", func() bool {
+		r.expect(n, "OK", "SET", "probe", "1")
+		segments, err := filepath.Glob(filepath.Join(n.Dir, "raft", "*", "*", "log", "*.raftlog"))
+		r.must(err)
+		p = logPosition{segment: segments[len(segments)-1], size: 64}
+		data, err := os.ReadFile(p.segment)
+		r.must(err)
+		deferring := false
+		for rest := data[p.size:]; len(rest) >= 32; rest = data[p.size:] { // see package raftlog
+			size := (32 + int64(binary.LittleEndian.Uint32(rest[16:])) + 4 + 31) &^ 31
+			if size > int64(len(rest)) {
+				break
+			}
+			p.size, deferring = p.size+size, rest[27]&0x80 != 0
+		}
+		return deferring
+	})
+	return p
+}
+
+// loseTail leaves the log of a killed node as a crash of its machine would, had it synced nothing
+// after p.
+func (r *rig) loseTail(p logPosition) {
+	r.t.Helper()
+	r.must(os.Truncate(p.segment, p.size))
+	marker := filepath.Join(filepath.Dir(p.segment), "deferred-syncs")
+	text, err := os.ReadFile(marker)
+	r.must(err)
+	r.must(os.WriteFile(marker, regexp.MustCompile(`cache ".*"`).ReplaceAll(text, []byte(`cache "an earlier boot"`)), 0o600))
+}
+
+func (r *rig) launchAll() {
+	r.t.Helper()
+	for _, n := range r.Nodes {
+		r.must(n.Launch())
+	}
+}
+
+func (r *rig) expectEverywhere(want string, args ...string) {
+	r.t.Helper()
+	for _, n := range r.Nodes {
+		r.must(n.Srv.WaitReady(startMax))
+		r.expect(n, want, args...)
+	}
+	r.must(r.SameState())
+}
+
+func newReplicatedGroup(t *testing.T) *rig {
+	t.Parallel()
+	r := newRig(t, "--durability", "replicated", "--election-timeout", "1000")
+	r.must(r.Form(3))
+	return r
+}
+
+// TestOneMemberLosesItsTail: whichever member loses acknowledged writes gets them back.
+func TestOneMemberLosesItsTail(t *testing.T) {
+	r := newReplicatedGroup(t)
+	for i, n := range r.Nodes {
+		r.must(until(startMax, func() error { _, err := n.Do("RAFT", "TRANSFER", r.Nodes[0].Addr()); return err }))
+		p := r.deferringPosition(n)
+		for j := range 20 {
+			r.expect(n, fmt.Sprint("(integer) ", 20*i+j+1), "INCR", "counter")
+		}
+		n.Kill()
+		r.loseTail(p)
+		r.must(n.Start())
+		r.expectEverywhere(fmt.Sprintf(`"%d"`, 20*i+20), "GET", "counter")
+		r.untilContains(n, "recovering_from_power_loss:0", "INFO", "persistence")
+	}
+	r.expect(r.Nodes[0], "[(integer) 1 (integer) 1]", "WAITAOF", "1", "1", "0")
+}
+
+// TestAllMembersLoseTheirTails: killed processes lose nothing. After a crash of all machines the
+// group stops, and resumes on request with the most complete log.
+func TestAllMembersLoseTheirTails(t *testing.T) {
+	r := newReplicatedGroup(t)
+	killAll := func() {
+		for _, n := range r.Nodes {
+			n.Kill()
+		}
+	}
+	r.deferringPosition(r.Nodes[0])
+	r.expect(r.Nodes[0], "OK", "SET", "k", "first")
+	killAll()
+	r.launchAll()
+	r.expectEverywhere(`"first"`, "GET", "k")
+
+	tails := []logPosition{r.deferringPosition(r.Nodes[0]), r.deferringPosition(r.Nodes[1])}
+	r.expect(r.Nodes[2], "OK", "SET", "k", "on one disk")
+	tails = append(tails, r.deferringPosition(r.Nodes[2]))
+	r.expect(r.Nodes[2], "OK", "SET", "k", "on no disk")
+	killAll()
+	for _, p := range tails {
+		r.loseTail(p)
+	}
+	r.launchAll()
+	for _, n := range r.Nodes {
+		r.untilContains(n, "stopped_by_power_loss:1", "INFO", "persistence")
+		r.refused(n, "LOADING", "GET", "k")
+	}
+	for _, n := range r.Nodes {
+		r.expect(n, "OK", "CONFIG", "SET", "resume-after-power-loss", "yes")
+	}
+	r.expectEverywhere(`"on one disk"`, "GET", "k")
+}
