@@ -3,6 +3,7 @@ package chaos
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,7 +69,7 @@ func (l *lane) powerLossOfAll() error {
 // powerLossInPartition lets the leader commit with one follower only, and cuts the power of one of
 // these two. The other one is then cut off, so the two members that lack entries meet alone.
 func (l *lane) powerLossInPartition() error {
-	nodes := l.voters()
+	nodes := slices.Clone(l.voters())
 	l.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	isolate := func(n *cluster.Node) (err error) {
 		for _, other := range nodes {
