@@ -28,7 +28,7 @@ ci:
 lint:
 	go vet ./... && go test ./internal/lint && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 
-# ROUNDS of kill -9 under load. SERVER=redis judges the judge.
+# ROUNDS of kill -9 under load. SERVER=redis tests the checker itself.
 ROUNDS ?= 30
 SERVER ?= redoubt
 crash:
@@ -107,7 +107,7 @@ AGAINST ?= redis-server
 differential:
 	go test ./test/differential -count=1 -timeout 2h -v -run TestDifferential -args -commands $(COMMANDS) -against "$(AGAINST)" -server "$(SERVER)" $(ARGS)
 
-# Beside redis-server with an fsync before every acknowledgement; ARGS="-runs 3 -tests SET", ARGS="-tests writes,lrange,hot".
+# Compared with redis-server, with an fsync before every acknowledgement; ARGS="-runs 3 -tests SET", ARGS="-tests writes,lrange,hot".
 bench:
 	go run ./bench/compare $(ARGS)
 
@@ -116,7 +116,7 @@ bench-memory:
 	go run ./bench/memory -server redis $(ARGS)
 	go run ./bench/memory -server redoubt $(ARGS)
 
-# What elements of collections take beside redis-server, as a table
+# The memory of elements of collections, compared with redis-server, as a table
 bench-elements:
 	go run ./bench/memory -elements $(ARGS)
 
@@ -128,7 +128,7 @@ bench-cache:
 bench-compaction:
 	go run ./bench/compaction $(ARGS)
 
-# Three nodes beside three of etcd and three of redis-server; ARGS="-seconds 2 -runs 1 -clients 50 -tests write -where leader"
+# Three nodes compared with three of etcd and three of redis-server; ARGS="-seconds 2 -runs 1 -clients 50 -tests write -where leader"
 bench-cluster:
 	bash bench/cluster/tools.sh
 	go run ./bench/cluster $(ARGS)
@@ -138,11 +138,11 @@ docs:
 	go test ./conf -run TestDocumentation -args -rewrite
 	go test ./server -run TestCommandsPage -args -rewrite
 
-# Large commands beside a neighbour, and beside redis-server. ARGS="-commands @tour -nodes 3"
+# How long large commands delay another client, here and in redis-server. ARGS="-commands @tour -nodes 3"
 bigkeys:
 	go test -count=1 -timeout 2h -v ./test/bigkeys -run Commands -args -measure -elements 1000000 $(ARGS)
 
-# The freeing of large keys, beside a neighbour. ARGS="-elements 1000000"
+# How long the freeing of large keys delays another client. ARGS="-elements 1000000"
 .PHONY: bigkeys-upkeep
 bigkeys-upkeep:
 	go test -count=1 -timeout 1h -v ./test/bigkeys -skip Commands -args -measure $(ARGS)
