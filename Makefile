@@ -4,6 +4,7 @@
 
 # As in the packages; only the race detector needs cgo.
 export CGO_ENABLED = 0
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 
 build:
 	go build -o redoubt ./cmd/redoubt

@@ -19,13 +19,14 @@ func TestPlainEnglish(t *testing.T) {
 	}
 }
 
+var who = regexp.MustCompile(`(?i)^who(ever|m|mever)?\b`)
+
 // loneWho returns the first "who" of a text that does not follow a noun, with the words around it.
 // Every word that is not listed below counts as a noun.
 func loneWho(text string) string {
 	notNouns := strings.Fields("a all an and are as ask asks at be but by for from had has have if in is keep keeps know knows let lets " +
 		"make makes " +
 		"of on or say says see show shows so tell tells than that the then to was were what when where with")
-	who := regexp.MustCompile(`(?i)^who(ever|m|mever)?\b`)
 	words := strings.Fields(text)
 	for i, word := range words {
 		if !who.MatchString(strings.TrimLeft(word, "(")) {

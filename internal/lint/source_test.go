@@ -61,8 +61,19 @@ func walk(t *testing.T, f func(name string)) {
 	}
 }
 
-// sources parses every Go file.
+// parsedSources is the result of the first call of sources. Tests must not change it.
+var parsedSources []*source
+
+// sources returns every Go file.
 func sources(t *testing.T) []*source {
+	t.Helper()
+	if parsedSources == nil {
+		parsedSources = parseSources(t)
+	}
+	return slices.Clone(parsedSources)
+}
+
+func parseSources(t *testing.T) []*source {
 	t.Helper()
 	var all []*source
 	fset := token.NewFileSet()

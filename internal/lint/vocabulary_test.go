@@ -49,6 +49,17 @@ var retiredWords = map[string]string{
 	"mend mended":        "fix",
 }
 
+// replacementOf is retiredWords by single words.
+var replacementOf = func() map[string]string {
+	byWord := map[string]string{}
+	for words, replacement := range retiredWords {
+		for word := range strings.FieldsSeq(words) {
+			byWord[word] = replacement
+		}
+	}
+	return byWord
+}()
+
 // standardPhrases contain a retired word in its ordinary sense.
 var standardPhrases = []string{"at least", "at most", "in place"}
 
@@ -60,11 +71,9 @@ func retiredWord(name string, inTest bool) (word, replacement string) {
 	previous := ""
 	for _, word := range wordPattern.FindAllString(name, -1) {
 		word = strings.ToLower(word)
-		standard := slices.Contains(standardPhrases, previous+" "+word) || inTest && strings.HasPrefix(word, "fault")
-		for words, replacement := range retiredWords {
-			if !standard && slices.Contains(strings.Fields(words), word) {
-				return word, replacement
-			}
+		replacement, retired := replacementOf[word]
+		if retired && !slices.Contains(standardPhrases, previous+" "+word) && !(inTest && strings.HasPrefix(word, "fault")) {
+			return word, replacement
 		}
 		previous = word
 	}
