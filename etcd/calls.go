@@ -71,6 +71,7 @@ func (s *Service) register(r grpc.ServiceRegistrar) {
 	pb.RegisterClusterServer(r, a)
 	pb.RegisterMaintenanceServer(r, a)
 	pb.RegisterAuthServer(r, a)
+	a.registerConcurrency(r)
 }
 
 // interceptUnary authorizes and runs a unary call.
@@ -88,8 +89,7 @@ func (s *Service) interceptUnary(
 	return reply, errorOfStore(err)
 }
 
-// interceptStream authorizes and runs a streaming call. The call's context is also canceled when
-// the node shuts down, or when the node loses its leader and the client requires one.
+// interceptStream authorizes and runs a streaming call.
 func (s *Service) interceptStream(
 	service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
 ) (err error) {
@@ -98,15 +98,25 @@ func (s *Service) interceptStream(
 	if err != nil {
 		return err
 	}
+	ctx, release := s.boundToNode(ctx)
+	defer release()
+	c, _ := ctx.Value(callerKey{}).(*caller)
+	return errorOfStore(handle(service, authorizedStream{stream, ctx, s, c}))
+}
+
+// boundToNode returns a context that is also canceled when the node shuts down, or when the node
+// loses its leader and the client requires one.
+func (s *Service) boundToNode(ctx context.Context) (_ context.Context, release func()) {
 	until := s.ctx
 	if requiresLeader(ctx) {
 		until = *s.leaderCtx.Load()
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(until, func() { cancel(context.Cause(until)) })()
-	c, _ := ctx.Value(callerKey{}).(*caller)
-	return errorOfStore(handle(service, authorizedStream{stream, ctx, s, c}))
+	stop := context.AfterFunc(until, func() { cancel(context.Cause(until)) })
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
 }
 
 // authorizedStream is a stream with the context returned by authorize. No message passes in either

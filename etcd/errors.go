@@ -32,12 +32,11 @@ var (
 		"protected mode accepts only clients on the loopback interface; set a password, or protected-mode no")
 	errInternal = redoubtError(codes.Internal, "internal error; see the log of the node")
 
-	errUnknownCall = redoubtError(codes.Unimplemented,
-		"this call is not served; for locks and elections use those of the client library, which need only KV, Watch and Lease")
-	errUseACL     = redoubtError(codes.Unimplemented, "users and their rights are managed on Redis' port, by ACL SETUSER")
-	errUseJoin    = redoubtError(codes.Unimplemented, "a node joins by itself when it is started with --join, and tells its own addresses")
-	errUseBackup  = redoubtError(codes.Unimplemented, "there is no file in etcd's format; use redoubt backup")
-	errRaiseAlarm = redoubtError(codes.Unimplemented, "only the members raise alarms")
+	errUnknownCall = redoubtError(codes.Unimplemented, "this call is not served")
+	errUseACL      = redoubtError(codes.Unimplemented, "users and their rights are managed on Redis' port, by ACL SETUSER")
+	errUseJoin     = redoubtError(codes.Unimplemented, "a node joins by itself when it is started with --join, and tells its own addresses")
+	errUseBackup   = redoubtError(codes.Unimplemented, "there is no file in etcd's format; use redoubt backup")
+	errRaiseAlarm  = redoubtError(codes.Unimplemented, "only the members raise alarms")
 )
 
 func redoubtError(code codes.Code, text string) error { return status.Error(code, "redoubt: "+text) }

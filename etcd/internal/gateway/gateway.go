@@ -62,7 +62,7 @@ func New(o Options) *Gateway {
 // RegisterService serves each call of a service at the paths that its definition names.
 func (g *Gateway) RegisterService(desc *grpc.ServiceDesc, service any) {
 	for _, m := range desc.Methods {
-		g.route(desc.ServiceName, m.MethodName, func(x *exchange) error {
+		g.route(desc, m.MethodName, func(x *exchange) error {
 			reply, err := m.Handler(service, x.ctx, x.RecvMsg, g.o.Call)
 			if err != nil {
 				return err
@@ -76,7 +76,7 @@ func (g *Gateway) RegisterService(desc *grpc.ServiceDesc, service any) {
 	}
 	for _, m := range desc.Streams {
 		info := &grpc.StreamServerInfo{FullMethod: "/" + desc.ServiceName + "/" + m.StreamName}
-		g.route(desc.ServiceName, m.StreamName, func(x *exchange) error {
+		g.route(desc, m.StreamName, func(x *exchange) error {
 			if err := x.beginStream(); err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ func (g *Gateway) RegisterService(desc *grpc.ServiceDesc, service any) {
 	}
 }
 
-func (g *Gateway) route(service, method string, serve func(*exchange) error) {
+func (g *Gateway) route(desc *grpc.ServiceDesc, method string, serve func(*exchange) error) {
 	handle := func(w http.ResponseWriter, r *http.Request) {
 		md := metadata.Pairs(rpctypes.TokenFieldNameGRPC, r.Header.Get("Authorization"), rpctypes.MetadataRequireLeaderKey,
 			r.Header.Get("Grpc-Metadata-Hasleader"))
@@ -95,17 +95,32 @@ func (g *Gateway) route(service, method string, serve func(*exchange) error) {
 			x.fail(err)
 		}
 	}
-	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + method))
+	for _, path := range pathsOf(desc, method) {
+		g.mux.HandleFunc("POST /v3/"+path, handle)
+		g.mux.HandleFunc("POST /v3beta/"+path, handle)
+	}
+}
+
+// Folder is the Metadata of a service whose definition is not in the global registry. Its calls are
+// served at /v3/FOLDER/METHOD, with the method in lower case.
+type Folder string
+
+// pathsOf returns the paths of a call, without the leading /v3/.
+func pathsOf(desc *grpc.ServiceDesc, method string) (paths []string) {
+	if folder, ok := desc.Metadata.(Folder); ok {
+		return []string{string(folder) + "/" + strings.ToLower(method)}
+	}
+	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(desc.ServiceName + "." + method))
 	if err != nil {
 		panic("gateway: " + err.Error())
 	}
 	rule := proto.GetExtension(d.Options(), annotations.E_Http).(*annotations.HttpRule)
 	for _, rule := range append([]*annotations.HttpRule{rule}, rule.GetAdditionalBindings()...) {
 		if path, ok := strings.CutPrefix(rule.GetPost(), "/v3/"); ok {
-			g.mux.HandleFunc("POST /v3/"+path, handle)
-			g.mux.HandleFunc("POST /v3beta/"+path, handle)
+			paths = append(paths, path)
 		}
 	}
+	return paths
 }
 
 // ServeHTTP rejects requests from web pages. Otherwise any page could write to a node on the
