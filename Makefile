@@ -70,6 +70,16 @@ kubernetes: build
 	REDOUBT=$(CURDIR)/redoubt go test -C test/etcd/kubernetes -vet=off -count=1 -timeout 1h -p 1 -parallel 4 \
 		k8s.io/apiserver/pkg/storage/etcd3 k8s.io/apiserver/pkg/storage/cacher
 
+# The programs of Kubernetes and Helm from conda-forge, installed with micromamba unless KUBERNETES has them in bin.
+.PHONY: kubernetes-import
+KUBERNETES ?= $(HOME)/.cache/redoubt-tests/kubernetes-1.34.3
+$(KUBERNETES)/bin/helm:
+	micromamba create -y -p $(KUBERNETES) -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0
+
+# kube-apiserver moves from Debian's etcd to this server and back, and must see the same objects.
+kubernetes-import: $(KUBERNETES)/bin/helm
+	go test -C test/etcd -vet=off -count=1 -v -run TestKubernetesMoves . -args -kubernetes $(KUBERNETES)/bin
+
 # etcd's own client against three nodes of this server and three of etcd.
 bench-etcd:
 	go run ./bench/cluster -as-etcd -against etcd -tests write,read,event -where leader -clients 1,64 -conns 4 -keys 5000 -seconds 1.2 $(ARGS)

@@ -95,12 +95,18 @@ type offlineNode struct {
 
 // open opens the state and the log in dir. A state without a log becomes a single-node group.
 func (t Tool) open(dir string, skip uint64) (*offlineNode, error) {
+	return t.openFilled(dir, skip, nil)
+}
+
+// openFilled is open, and calls fill if the state is new.
+func (t Tool) openFilled(dir string, skip uint64, fill func(*mvcc.Store) error) (*offlineNode, error) {
 	s, valueBytes := &offlineNode{machine: &offlineMachine{skip: skip}}, valuesMemory()
 	s.machine.Machine = sm.New(sm.Options{
 		Table: command.NewTable(command.Families()...),
 		Store: mvcc.Options{
 			MaxMemory: valueBytes, CacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil),
 		},
+		Fill:          fill,
 		OnIncarnation: s.machine.onIncarnation,
 		OnPanic: func(name string, reason any, _ []byte) {
 			t.Log.Warn("a command in the log failed, as it did when it was first applied", "command", name, "reason", reason)

@@ -60,7 +60,7 @@ func (srv *Server) openDir(dir string) error {
 // store. It runs before anything there is changed. It only warns if the node has data of its own,
 // or if etcd's directory is a subdirectory: that etcd may be the source of a migration.
 func (srv *Server) checkEtcdData(dir string) error {
-	const advice = "copy the keys from the running etcd with etcdctl make-mirror"
+	const advice = "move its data with redoubt import"
 	found := datadir.FindEtcd(dir)
 	if slices.Contains(found, dir) && !datadir.HasData(dir) {
 		return fmt.Errorf("data directory %s holds the data of an etcd, which this server cannot read; name another directory with "+

@@ -12,7 +12,8 @@ func TestHints(t *testing.T) {
 		{[]string{"--port", "many"}, ""},
 		{[]string{"--nothing-like-any", "1"}, ""},
 		{[]string{"/no/such/file.conf"}, ""},
-		{[]string{"statsu"}, `"statsu" is neither a file nor a tool: the tools are status, backup, check, restore, recover, import. See ` +
+		{[]string{"statsu"}, `"statsu" is neither a file nor a tool: the tools are status, backup, check, restore, recover, import, ` +
+			`export. See ` +
 			`redoubt --help`},
 		{nil, ""},
 	} {

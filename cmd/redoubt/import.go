@@ -7,11 +7,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/etcd/snapshot"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/server"
@@ -23,8 +25,9 @@ const (
 )
 
 func runImport(args []string) error {
-	flags := toolFlags("import", "import --from FILE (--to HOST:PORT | --dir NEW)")
-	file := flags.String("from", "", "an RDB `file`, an append-only file, or the folder of one")
+	flags := toolFlags("import", "import --from (FILE | URL) (--to HOST:PORT | --dir NEW)")
+	file := flags.String("from", "", "an RDB `file`, an append-only file or its folder, a snapshot of etcd, or the URL of a running etcd")
+	passwords := flags.String("passwords", "", "`file` with the passwords of etcd's users, as lines user:password")
 	dir := flags.String("dir", "", "data `directory` to be made; it must hold no data yet")
 	to := remoteFlagsAs(flags, "to", "", "client `address` of a running node; keys of the same names are replaced")
 	renames := redisdir.Renames{}
@@ -39,6 +42,9 @@ func runImport(args []string) error {
 	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
+	if err := enableTLSForHTTPS(flags); err != nil {
+		return err
+	}
 	remote, err := to()
 	if err != nil {
 		return err
@@ -46,9 +52,18 @@ func runImport(args []string) error {
 	if *file == "" || (remote.Address == "") == (*dir == "") {
 		return errors.New("give --from, and either --to or --dir; see redoubt import --help")
 	}
-	if *dir != "" {
+	switch fromEtcd := isURL(*file) || snapshot.Is(*file); {
+	case fromEtcd && *dir == "":
+		err = errors.New("the data of etcd needs --dir, because only a new group can take over its revisions")
+	case fromEtcd:
+		err = importEtcd(*file, *dir, *passwords, remote)
+	case slices.Contains(datadir.FindEtcd(*file), *file):
+		err = fmt.Errorf("%s is the data directory of an etcd; give --from its URL, or a file of etcdctl snapshot save", *file)
+	case *passwords != "":
+		err = fmt.Errorf("--passwords is for a snapshot of etcd, and %s is not one", *file)
+	case *dir != "":
 		err = importIntoDir(*dir, *file, renames)
-	} else {
+	default:
 		err = importToNode(remote, *file, renames)
 	}
 	if err != nil {

@@ -21,7 +21,7 @@ type tool struct {
 
 func tools() []tool {
 	return []tool{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover},
-		{"import", runImport}}
+		{"import", runImport}, {"export", runExport}}
 }
 
 // runTool runs the tool that args name, and reports whether they name one.

@@ -5,12 +5,13 @@ _redoubt() {
 	COMPREPLY=()
 	case $COMP_CWORD:$tool in
 	1:-*) COMPREPLY=($(compgen -W "--port --bind --dir --join --initial-cluster --requirepass --maxmemory --logfile --metrics-port --help --version" -- "$word")) ;;
-	1:*) COMPREPLY=($(compgen -W "status backup check restore recover import" -- "$word") $(compgen -f -- "$word")) ;;
+	1:*) COMPREPLY=($(compgen -W "status backup check restore recover import export" -- "$word") $(compgen -f -- "$word")) ;;
 	*:status) COMPREPLY=($(compgen -W "$remote" -- "$word")) ;;
 	*:backup) COMPREPLY=($(compgen -W "$remote --dir --revision --all --out" -- "$word")) ;;
 	*:restore) COMPREPLY=($(compgen -W "--from --dir --bump-revision --help" -- "$word")) ;;
 	*:recover) COMPREPLY=($(compgen -W "--dir --skip-entry --bump-revision --help" -- "$word")) ;;
-	*:import) COMPREPLY=($(compgen -W "$remote --to --dir" -- "$word")) ;;
+	*:import) COMPREPLY=($(compgen -W "$remote --to --dir --passwords" -- "$word")) ;;
+	*:export) COMPREPLY=($(compgen -W "$remote --out" -- "$word")) ;;
 	esac
 	[ ${#COMPREPLY[@]} -gt 0 ] || COMPREPLY=($(compgen -f -- "$word"))
 }

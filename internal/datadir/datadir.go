@@ -83,8 +83,8 @@ func StillLocked(dir string, lock *os.File) bool {
 // format into a new directory.
 func Check(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, Unfinished)); err == nil {
-		return fmt.Errorf("data directory %s is half made: redoubt restore or recover was interrupted; run it again (restore into an "+
-			"empty directory)", dir)
+		return fmt.Errorf("data directory %s is half made: redoubt restore, import or recover was interrupted; run it again "+
+			"(restore and import into an empty directory)", dir)
 	}
 	return CheckFormat(dir)
 }

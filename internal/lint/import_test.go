@@ -87,6 +87,8 @@ var mayImport = map[string]string{
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf",
 	"etcd/internal/gateway": "",
+	"etcd/internal/lockpb":  "",
+	"etcd/snapshot":         "keyspace mvcc acl internal/datadir",
 	"etcd/internal/watches": "sm keyspace mvcc",
 
 	// The node and the program.
@@ -97,8 +99,8 @@ var mayImport = map[string]string{
 	"server/internal/console":   "internal/client internal/health",
 	"server/internal/diskspace": "conf internal/datadir",
 
-	"cmd/redoubt": "command internal/slot server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc " +
-		"internal/health internal/memory",
+	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
+		internal/client internal/datadir internal/health internal/malloc internal/memory`,
 
 	"cmd/redoubt/internal/descriptors": "",
 	"cmd/redoubt/internal/logfile":     "",

@@ -47,20 +47,28 @@ func within(t *testing.T) context.Context {
 
 // startRedoubt returns the address of etcd-port of a new node.
 func startRedoubt(t *testing.T, more ...string) string {
+	address, _ := startRedoubtIn(t, t.TempDir(), more...)
+	return address
+}
+
+func startRedoubtIn(t *testing.T, dir string, more ...string) (address string, s *process.Server) {
 	port := must(process.FreePort())
 	command := strings.ReplaceAll(process.Redoubt, "{redoubt}", program)
-	s := must(process.Start(command, must(process.FreePort()), t.TempDir(), waitTimeout, append(more, "--bind", "127.0.0.1", "--etcd-port",
+	s = must(process.Start(command, must(process.FreePort()), dir, waitTimeout, append(more, "--bind", "127.0.0.1", "--etcd-port",
 		strconv.Itoa(port))...))
 	t.Cleanup(s.Kill)
-	return local(port)
+	return local(port), s
 }
 
 // startEtcd returns the address of a new etcd.
-func startEtcd(t *testing.T) string {
+func startEtcd(t *testing.T) string { return startEtcdIn(t, t.TempDir()) }
+
+func startEtcdIn(t *testing.T, dir string) string {
 	need(t, "etcd")
 	port := must(process.FreePort())
 	client, peer := "http://"+local(port), "http://"+local(must(process.FreePort()))
-	s := must(process.Launch("etcd --data-dir {dir} --name one", port, t.TempDir(), "--initial-cluster", "one="+peer,
+	s := must(process.Launch("etcd --data-dir {dir} --name one --election-timeout 250 --heartbeat-interval 25 --bcrypt-cost 4", port, dir,
+		"--initial-cluster", "one="+peer,
 		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls",
 		peer))
 	t.Cleanup(s.Kill)
