@@ -40,8 +40,9 @@ func clusterDirectives() []Directive {
 		{Name: "cluster-announce-ip", Kind: String, Unset: true, Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Address or name at which other members and clients reach this node. If it is not set, that is the address of " +
 				"`raft-bind` or `bind`."},
-		{Name: "cluster-announce-hostname", Kind: String, Unset: true, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: whyCluster, validate: validHostname},
+		{Name: "cluster-announce-hostname", Kind: String, Unset: true, Scope: Node, Mutable: true, Meaning: Active,
+			Summary:  "Name of this node in CLUSTER NODES, SLOTS and SHARDS. Members do not use it to reach each other.",
+			validate: validHostname},
 		{Name: "cluster-announce-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Client port that this node announces to others; 0 is `port`."},
 		{Name: "cluster-announce-tls-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true,
@@ -49,7 +50,8 @@ func clusterDirectives() []Directive {
 		{Name: "cluster-announce-bus-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Raft port that this node announces to others; 0 is `raft-port`."},
 		{Name: "cluster-preferred-endpoint-type", Kind: Enum, Values: []string{"ip", "hostname", "unknown-endpoint"}, Default: "ip",
-			Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster},
+			Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "How this node names others in MOVED, CLUSTER SLOTS and SHARDS. A node without a hostname is named by its address."},
 	}
 }
 

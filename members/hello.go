@@ -62,6 +62,7 @@ type Hello struct {
 	// the port for clients without TLS, if members use another one; 0: there is none, or the node's
 	// version does not say
 	PlainPort int
+	Hostname  string // cluster-announce-hostname
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
@@ -168,6 +169,7 @@ func (h *Hello) Value() resp.Value {
 		text("directives"), resp.Array(directives...),
 		text("alarms"), resp.Array(alarms...),
 		text("plain"), number(uint64(h.PlainPort)),
+		text("hostname"), text(h.Hostname),
 		text("followed"), number(h.FeedCompactionLimit),
 	)
 }
@@ -218,6 +220,9 @@ func parseHello(r client.Reply) (*Hello, error) {
 	for _, p := range pairs(fields["alarms"]) {
 		h.Alarms = append(h.Alarms, alarm.Alarm{Name: p[0], Reason: p[1]})
 	}
+	if name := fields["hostname"].Text; isHost(name) {
+		h.Hostname = name
+	}
 	h.PlainPort, _ = strconv.Atoi(fields["plain"].Text)
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	return h, bad
@@ -260,6 +265,7 @@ func (g *Group) hello(requester uint64) *Hello {
 		Applied: g.replica.Applied(), Estimate: g.Clock.Estimate(), Live: g.Clock.live.Load(), Wall: g.Clock.Wall().UnixMilli(),
 		DiskMicros: g.replica.DiskTime().Microseconds(), Semantics: g.Semantics, SemanticsUsed: g.machine.Semantics(),
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
+		Hostname: g.Conf.String("cluster-announce-hostname"),
 	}
 	if l := g.replica.Leader(); l.Known {
 		h.Leader = l.ID

@@ -10,8 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// refusedClusterSubcommands change slots or nodes, or ask for the keys of a slot. They are refused,
-// because slots and nodes change only through the log, and keys are not stored by slot.
+// refusedClusterSubcommands change slots or nodes. They are refused, because slots and nodes change
+// only through the log.
 var refusedClusterSubcommands = []struct {
 	name, syntax, since string
 	arity               command.Arity
@@ -21,13 +21,10 @@ var refusedClusterSubcommands = []struct {
 	{"ADDSLOTSRANGE", "start-slot end-slot [start-slot end-slot ...]", "7.0.0", command.AtLeast(4), command.Admin},
 	{"BUMPEPOCH", "", "3.0.0", command.Exactly(2), command.Admin},
 	{"COUNT-FAILURE-REPORTS", "node-id", "3.0.0", command.Exactly(3), command.Admin},
-	{"COUNTKEYSINSLOT", "slot", "3.0.0", command.Exactly(3), 0},
 	{"DELSLOTS", "slot [slot ...]", "3.0.0", command.AtLeast(3), command.Admin},
 	{"DELSLOTSRANGE", "start-slot end-slot [start-slot end-slot ...]", "7.0.0", command.AtLeast(4), command.Admin},
-	{"FAILOVER", "[FORCE | TAKEOVER]", "3.0.0", command.AtLeast(2), command.Admin},
 	{"FLUSHSLOTS", "", "3.0.0", command.Exactly(2), command.Admin},
 	{"FORGET", "node-id", "3.0.0", command.Exactly(3), command.Admin},
-	{"GETKEYSINSLOT", "slot count", "3.0.0", command.Exactly(4), 0},
 	{"MEET", "ip port [cluster-bus-port]", "3.0.0", command.AtLeast(4), command.Admin},
 	{"REPLICATE", "node-id", "3.0.0", command.Exactly(3), command.Admin},
 	{"RESET", "[HARD | SOFT]", "3.0.0", command.AtLeast(2), command.Admin | command.NoScript},
@@ -46,9 +43,16 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		return declare.WithGroup("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity,
 			flags|command.Stale, 0, srv.requireClusterMode(f)))
 	}
+	const allKeys = "O(N) with N being the number of keys."
 	subcommands := []sessionCommand{
 		one("INFO", "Returns information about the state of a node.", "3.0.0", srv.clusterInfo),
 		one("MYID", "Returns the ID of a node.", "3.0.0", srv.clusterMyID),
+		declare.WithComplexity(allKeys, clusterOnly("COUNTKEYSINSLOT", "slot", "Returns the number of keys in a hash slot.", "3.0.0",
+			command.Exactly(3), 0, srv.clusterCountKeysInSlot)),
+		clusterOnly("FAILOVER", "[FORCE | TAKEOVER]", "Makes this node the leader of its group.", "3.0.0", command.AtLeast(2),
+			command.Admin, srv.clusterFailover),
+		declare.WithComplexity(allKeys, clusterOnly("GETKEYSINSLOT", "slot count", "Returns the key names in a hash slot.", "3.0.0",
+			command.Exactly(4), 0, srv.clusterGetKeysInSlot)),
 		clusterOnly("KEYSLOT", "key", "Returns the hash slot for a key.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
 		clusterOnly("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(
 			*clients.Session, [][]byte,
@@ -67,7 +71,7 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		clusterOnly("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin,
 			srv.clusterReplicas),
 		declare.Added(keyspace.SemanticsOfShards, declare.WithTip("request_policy:all_shards", declare.WithTip("nondeterministic_output",
-			declare.WithComplexity("O(N) with N being the number of keys.",
+			declare.WithComplexity(allKeys,
 				clusterOnly("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
 					"Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats))))),
 		clusterOnly("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0",
@@ -77,21 +81,19 @@ func (srv *Server) clusterCommands() []sessionCommand {
 			"MYID", "    Return the node id.",
 			"SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC])",
 			"    Return the keys, memory and load of slots.",
+			"COUNTKEYSINSLOT <slot>, FAILOVER [FORCE|TAKEOVER], GETKEYSINSLOT <slot> <count>,",
 			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS",
 			"    Answer as a Redis Cluster does, with cluster-enabled."),
 	}
 	for _, c := range refusedClusterSubcommands {
-		unsharded, inShard, summary := errFixedSlots, errShardSlots, "Refused: see RAFT and RAFT SHARD."
-		if c.flags == 0 {
-			unsharded, inShard, summary = errKeysOfSlots, errShardKeys, "Refused: see CLUSTER SLOT-STATS."
-		}
 		f := func(*clients.Session, [][]byte) resp.Value {
 			if srv.machine.Slots() != nil {
-				return inShard
+				return errShardSlots
 			}
-			return unsharded
+			return errFixedSlots
 		}
-		subcommands = append(subcommands, declare.WithGroup("cluster", declare.Node(c.name, c.syntax, summary, c.since, c.arity,
+		subcommands = append(subcommands, declare.WithGroup("cluster", declare.Node(c.name, c.syntax, "Refused: see RAFT and RAFT SHARD.",
+			c.since, c.arity,
 			c.flags|command.Stale, 0, srv.requireClusterMode(f))))
 	}
 	asking := srv.requireClusterMode(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })

@@ -84,6 +84,21 @@ func (srv *Server) failover(s *clients.Session, args [][]byte) resp.Value {
 	return srv.transferWithin(s, o.timeout, node)
 }
 
+// clusterFailover runs CLUSTER FAILOVER, and replies when this node leads or the transfer has
+// failed. FORCE and TAKEOVER change nothing: no node becomes the leader without a quorum, or
+// without all acknowledged writes.
+func (srv *Server) clusterFailover(s *clients.Session, args [][]byte) resp.Value {
+	switch {
+	case len(args) > 3:
+		return argv.WrongSubcommand("CLUSTER", args[1])
+	case len(args) == 3 && !argv.Is(args[2], "FORCE") && !argv.Is(args[2], "TAKEOVER"):
+		return argv.ErrSyntax
+	case srv.isLeader():
+		return resp.Error("ERR You should send CLUSTER FAILOVER to a replica")
+	}
+	return srv.transferWithin(s, 0, srv.replica.ID())
+}
+
 // transferWithin transfers the leadership to a node, or to any other reachable voter if node is 0.
 // If timeout is 0, the usual limit for membership changes applies.
 func (srv *Server) transferWithin(s *clients.Session, timeout time.Duration, node uint64) resp.Value {

@@ -94,6 +94,7 @@ type Server struct {
 	pool        *pool.Pool
 	writer      *commit.Writer
 	shards      *shards.Cluster
+	slotKeys    shards.KeyCounter
 	clients     *clients.Service
 	users       *accounts.Users
 	importer    *fromredis.Importer

@@ -24,11 +24,9 @@ var (
 	errClusterDisabled = resp.Error("ERR This instance has cluster support disabled")
 	errFixedSlots      = resp.Error("ERR every node has all slots, and they stay there: nodes come, go and lead by RAFT ADD, RAFT " +
 		"REMOVE and RAFT TRANSFER")
-	errKeysOfSlots = resp.Error("ERR keys are not kept by slots: use DBSIZE and SCAN, as every node has them all")
 
 	errShardSlots = resp.Error("ERR shards come and go, and slots move, by RAFT SHARD ADD, REMOVE, BALANCE and MOVE; nodes by RAFT ADD, " +
 		"REMOVE and TRANSFER")
-	errShardKeys = resp.Error("ERR keys are not kept by slots: use CLUSTER SLOT-STATS and SCAN")
 )
 
 // requireClusterMode returns a handler that runs f if cluster-enabled is set. Otherwise the handler
@@ -73,8 +71,10 @@ func (srv *Server) ownShard() shards.Group {
 		n.PlainPort = srv.clientPort(m.Node, n.Port, false)
 		_, n.RaftPort = splitAddress(m.Raft)
 		leads := leader.Known && leader.ID == m.Node
+		n.Hostname = srv.conf.String("cluster-announce-hostname")
 		if n.Up = n.Self || leads; !n.Self {
 			h, responded := srv.group.LastStatus(m.Node)
+			n.Hostname = h.Hostname
 			n.Up = n.Up || responded && h.Age < members.StatusAgeMax && h.KnowsCluster()
 			if n.Applied = h.Applied; responded {
 				n.LastResponse = srv.clock.Wall().UnixMilli() - h.Age.Milliseconds()
@@ -103,8 +103,7 @@ func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
 		var nodes []resp.Value
 		for i, n := range shard.Nodes {
 			if n.Up || i == 0 {
-				nodes = append(nodes, resp.Array(resp.BulkString(n.Host), resp.Int(int64(n.PortFor(secure))),
-					resp.BulkString(clusterID(n.ID)), resp.Map()))
+				nodes = append(nodes, slotsNode(&n, srv.shards.EndpointType(), secure))
 			}
 		}
 		if nodes == nil { // this node belongs to no group yet
@@ -119,6 +118,23 @@ func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
 		list = append(list, ranges[first])
 	}
 	return resp.Array(list...)
+}
+
+// slotsNode describes a node in CLUSTER SLOTS. The map at the end has the addresses other than the
+// preferred one.
+func slotsNode(n *shards.Node, preferred shards.EndpointType, secure bool) resp.Value {
+	endpoint := resp.BulkString(n.Endpoint(preferred))
+	if preferred == shards.EndpointUnknown {
+		endpoint = resp.Null()
+	}
+	var others []resp.Value
+	if preferred != shards.EndpointIP {
+		others = append(others, resp.BulkString("ip"), resp.BulkString(n.Host))
+	}
+	if preferred != shards.EndpointHostname && n.Hostname != "" {
+		others = append(others, resp.BulkString("hostname"), resp.BulkString(n.Hostname))
+	}
+	return resp.Array(endpoint, resp.Int(int64(n.PortFor(secure))), resp.BulkString(clusterID(n.ID)), resp.Map(others...))
 }
 
 func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
@@ -137,11 +153,15 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 			if !n.Up {
 				health = "fail"
 			}
-			nodes = append(nodes, resp.Map(
+			fields := []resp.Value{
 				text("id"), text(clusterID(n.ID)), text(port), resp.Int(int64(n.PortFor(secure))), text("ip"), text(n.Host),
-				text("endpoint"), text(n.Host),
-				text("role"), text(role), text("replication-offset"), resp.Int(int64(n.Applied)), text("health"), text(health),
-			))
+				text("endpoint"), text(n.Endpoint(srv.shards.EndpointType())),
+			}
+			if n.Hostname != "" {
+				fields = append(fields, text("hostname"), text(n.Hostname))
+			}
+			nodes = append(nodes, resp.Map(append(fields,
+				text("role"), text(role), text("replication-offset"), resp.Int(int64(n.Applied)), text("health"), text(health))...))
 		}
 		for first, last := range shard.Slots.Ranges() {
 			slots = append(slots, resp.Int(int64(first)), resp.Int(int64(last)))
@@ -167,8 +187,12 @@ func nodeLine(shard *shards.Shard, i int, secure bool) string {
 	if !n.Up {
 		flags, link = flags+",fail?", "disconnected"
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s %s", clusterID(n.ID), n.Host, n.PortFor(secure), n.RaftPort, flags,
-		masterID, n.LastResponse, shard.Term, link, slots))
+	address := fmt.Sprintf("%s:%d@%d", n.Host, n.PortFor(secure), n.RaftPort)
+	if n.Hostname != "" {
+		address += "," + n.Hostname
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s %s %s %s 0 %d %d %s %s", clusterID(n.ID), address, flags, masterID, n.LastResponse,
+		shard.Term, link, slots))
 }
 
 func (srv *Server) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {

@@ -25,8 +25,9 @@ const (
 type Node struct {
 	ID           uint64 `json:"id"`
 	Host         string `json:"host"`
-	Port         int    `json:"port"`  // the port that members use; with tls-cluster it speaks TLS
-	PlainPort    int    `json:"plain"` // for clients without TLS
+	Hostname     string `json:"hostname,omitempty"` // its cluster-announce-hostname
+	Port         int    `json:"port"`               // the port that members use; with tls-cluster it speaks TLS
+	PlainPort    int    `json:"plain"`              // for clients without TLS
 	RaftPort     int    `json:"bus"`
 	Up           bool   `json:"up"`
 	IsVoter      bool   `json:"votes"`
@@ -41,6 +42,33 @@ func (n *Node) PortFor(secure bool) int {
 		return n.Port
 	}
 	return n.PlainPort
+}
+
+// EndpointType is a value of cluster-preferred-endpoint-type.
+type EndpointType string
+
+// The ways in which a node is named to clients.
+const (
+	EndpointIP       EndpointType = "ip"
+	EndpointHostname EndpointType = "hostname"
+	EndpointUnknown  EndpointType = "unknown-endpoint" // the client keeps the host to which it is connected
+)
+
+// EndpointType returns how this node names nodes to its clients.
+func (c *Cluster) EndpointType() EndpointType {
+	return EndpointType(c.o.Conf.String("cluster-preferred-endpoint-type"))
+}
+
+// Endpoint returns the host to which clients should connect. If a hostname is preferred but not
+// known, that is the node's address, which works more often than Redis' "?".
+func (n *Node) Endpoint(preferred EndpointType) string {
+	switch preferred {
+	case EndpointHostname:
+		return cmp.Or(n.Hostname, n.Host)
+	case EndpointUnknown:
+		return ""
+	}
+	return n.Host
 }
 
 func (n *Node) address() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Port)) }

@@ -50,7 +50,7 @@ func (c *Cluster) Route(t *slot.Table, n int, secure bool) (reply resp.Value, ch
 	if len(nodes) == 0 || c.isSilent(id) {
 		return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied"), false
 	}
-	return resp.Error(fmt.Sprintf("MOVED %d %s:%d", n, nodes[0].Host, nodes[0].PortFor(secure))), changing
+	return resp.Error(fmt.Sprintf("MOVED %d %s:%d", n, nodes[0].Endpoint(c.EndpointType()), nodes[0].PortFor(secure))), changing
 }
 
 // Redirect is Route for a request whose client is not known. If the port depends on the client, the
