@@ -24,6 +24,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 		svc.checkTouched(false)
 		applied(node, incarnation, number)
 	}
+	o.Mono, o.OnSlowCommand = svc.clock.Mono, svc.onSlowCommand
 	o.OnAllApplied = svc.posts.flush
 	o.OnMessages = func(list []keyspace.Message, lost int) {
 		onMessages(list, lost)

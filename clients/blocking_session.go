@@ -63,6 +63,7 @@ type waiter struct {
 	onDone      []func(canceled bool) // called when the wait is over: see cancel
 
 	resolvedIDs [][]byte // XREAD: its ids, if "$" or "+" were among them
+	applyNanos  int64    // how long its last run in apply took
 	reporter    reporter
 }
 
@@ -173,6 +174,7 @@ func (l *loop) stageRetriesAfter(e *entry, args [][]byte, db uint32) {
 
 // handleResult handles the result of one run of the command. It runs on the client's loop.
 func (b *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value) {
+	b.applyNanos = op.Nanos
 	switch {
 	case op.Large != nil && b.handleLargeResult(op, errReply):
 	case b.done:
@@ -266,7 +268,7 @@ func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	s.lastRev = max(s.lastRev, rev)
 	// the time spent waiting does not count as idle: see the directive timeout
 	s.info.lastUsed.Store(s.svc.mono())
-	s.deferredCmd.start = s.svc.mono() - s.svc.writer.ApplyTime() // the time spent waiting is not part of the command's duration
+	s.deferredCmd.start = s.svc.mono() - b.applyNanos // the time spent waiting is not part of the command's duration
 	v := resp.Raw(reply)
 	if len(reply) > 0 && reply[0] == '-' { // so that it counts as an error
 		v = resp.Error(string(bytes.TrimSuffix(reply[1:], []byte("\r\n"))))

@@ -54,6 +54,9 @@ func latencyReset(s *Session, args [][]byte) resp.Value {
 	for _, arg := range args[2:] {
 		names = append(names, string(arg))
 	}
+	if names == nil {
+		s.svc.stats.Stages.ResetRecent(s.svc.clock.Up())
+	}
 	return resp.Int(int64(s.svc.latency.Reset(names)))
 }
 
@@ -87,8 +90,6 @@ func latencyGraph(s *Session, args [][]byte) resp.Value {
 	}
 	return resp.Verbatim(ev.Graph(name))
 }
-
-func latencyDoctor(s *Session, _ [][]byte) resp.Value { return resp.Verbatim(s.svc.latency.Report()) }
 
 // latencyHistogram shows the histograms of the named commands, or of all. The name of a container
 // command, such as CONFIG, also selects its subcommands.

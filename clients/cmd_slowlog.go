@@ -60,16 +60,40 @@ func slowlogReset(s *Session, args [][]byte) resp.Value { return logReset(&s.svc
 // carry passwords, and EXEC, since the commands of a transaction are noted one by one. If args is
 // empty, it notes the command's name alone.
 func (s *Session) noteCommand(log *diagnostics.CommandLog, e *entry, args [][]byte, cost int64) {
+	s.logCommand(log, e, args, cost, s.large.droppedArgs(e))
+}
+
+// logCommand is noteCommand for any goroutine. omitted is the number of arguments after args.
+func (s *Session) logCommand(log *diagnostics.CommandLog, e *entry, args [][]byte, cost int64, omitted int) {
 	if e.Flags&command.SkipSlowlog != 0 {
 		return
+	}
+	name, key := e.name, e.firstKey(args)
+	if e.IsSession() {
+		name, key = "", nil
 	}
 	if len(args) == 0 {
 		args = bytes.Split([]byte(e.name), []byte("|"))
 	}
 	log.Record(diagnostics.LoggedCommand{
-		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args), OmittedArgs: s.large.droppedArgs(e),
+		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args), OmittedArgs: omitted,
+		Command: name, DB: s.info.db.Load(), Key: key,
 		Client: s.info.remote, Name: stringOr(s.info.name.Load(), ""),
 	})
+}
+
+// firstKey returns the first key among args, which may be only the beginning of a command, or nil.
+func (e *entry) firstKey(args [][]byte) []byte {
+	at := e.Keys.First
+	if at == 0 && e.Arity.Allows(len(args)) {
+		if positions := e.Keys.Positions(nil, args); len(positions) > 0 {
+			at = positions[0]
+		}
+	}
+	if at <= 0 || at >= len(args) {
+		return nil
+	}
+	return args[at]
 }
 
 // redacted is shown in place of a secret.

@@ -273,7 +273,7 @@ func (j *largeJob) answer(op *sm.LocalOp, reply []byte, d *delivery, mute bool) 
 	s := j.s
 	defer s.stageSkipped()
 	if op.Spec == nil {
-		s.large.job = nil
+		s.large.job, op.Nanos = nil, s.svc.mono()-j.start
 		s.loop.deliverTo(s, op, reply, d, mute)
 		return
 	}

@@ -48,6 +48,7 @@ type loop struct {
 	subscribers     subscribers
 	messageBytes    int               // bytes of messages for subscribers since deliverMessages last flushed
 	withheld        []withheldReplies // replies that wait for a sync of the log, in the order of the syncs
+	answered        []answeredWrites  // oldest first
 	syncChecked     bool              // hasSynced has already asked the kernel during this flush
 	polls           int               // polls of the sockets since the last iteration ended
 	eagerWaits      int               // remaining waits that last only until the next event
@@ -208,6 +209,7 @@ func (l *loop) flush() {
 		l.dirty = l.dirty[:0]
 		l.flushSockets() // marks sessions dirty whose sockets did not accept everything
 	}
+	l.recordSentWrites()
 	l.awaitSync()
 }
 

@@ -369,10 +369,9 @@ func unwatch(s *Session, _ [][]byte) resp.Value {
 }
 
 // multiDone is called when the oldest transaction in progress has its reply. It adds the commands
-// of the transaction to the statistics, each with an equal share of the average time of a request
-// in the last batch. If there is no reply, or if it is null because a watched key has changed, no
-// command ran.
-func (s *Session) multiDone(reply []byte) {
+// of the transaction to the statistics. If there is no reply, or if it is null because a watched
+// key has changed, no command ran.
+func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
 	if len(s.stagedMultis) == 0 {
 		return
 	}
@@ -392,9 +391,17 @@ func (s *Session) multiDone(reply []byte) {
 	if !ran {
 		return
 	}
-	for _, q := range x.ops {
-		if !q.entry.IsSession() {
-			s.svc.recordCommand(s, q.entry, q.args, s.svc.writer.ApplyTime()/int64(len(x.ops)), false)
-		}
+	applied := slices.DeleteFunc(x.ops, func(q queuedCommand) bool { return q.entry.IsSession() })
+	for i, q := range applied {
+		s.svc.recordCommand(s, q.entry, q.args, queuedNanos(op, i, len(applied)), false)
 	}
+}
+
+// queuedNanos returns the duration of the i-th of a transaction's n commands on keys. They get
+// equal shares if they were not all timed, as in a transaction that ran in the background.
+func queuedNanos(op *sm.LocalOp, i, n int) int64 {
+	if len(op.QueuedNanos) == n {
+		return op.QueuedNanos[i]
+	}
+	return op.Nanos / int64(n)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
@@ -60,7 +61,8 @@ type readBatch struct {
 	prefetcher   mvcc.Prefetcher
 	prefetchKeys [mvcc.PrefetchMax][]byte
 
-	logTime int64 // estimated log time, for the whole batch
+	logTime  int64 // estimated log time, for the whole batch
+	openedAt int64 // monotonic nanoseconds; when the first read was added
 }
 
 // arenaKeepMax is the largest arena that is kept for the next batch.
@@ -128,6 +130,7 @@ func (l *loop) openReadBatch(at **readBatch) *readBatch {
 		} else {
 			*at = &readBatch{}
 		}
+		(*at).openedAt = l.svc.mono()
 	}
 	return *at
 }
@@ -196,6 +199,7 @@ const (
 // runReadBatch answers the batch's reads from the local view. It runs many under one acquisition of
 // the lock, and encodes the replies while the lock is held.
 func (l *loop) runReadBatch(t *readBatch, err error) {
+	l.svc.recordStage(diagnostics.StageReadWait, l.svc.mono()-t.openedAt, int64(len(t.ops)))
 	if err != nil {
 		for i := range t.ops {
 			t.ops[i].s.readDone(&t.ops[i], commit.NoQuorum)

@@ -54,6 +54,7 @@ func sessionOf(owner any) *Session {
 // deliver hands this loop's sessions their replies, in order.
 func (l *loop) deliver(d *delivery) {
 	l.writesInFlight = 0
+	l.recordBatch(d.local)
 	out, start := d.local.Out, 0
 	failed, aborted := !d.err.IsNone(), false
 	for i := range d.local.Ops {
@@ -103,7 +104,7 @@ func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 		return
 	}
 	if op.Kind == sm.OpRequest && op.Spec == nil {
-		s.multiDone(s.beginMultiReply(op, reply, mute || !d.err.IsNone()))
+		s.multiDone(op, s.beginMultiReply(op, reply, mute || !d.err.IsNone()))
 		l.passReply(s, op, reply, d, mute)
 		s.endMultiReply()
 		return
@@ -134,7 +135,7 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 			s.noteSize(&l.svc.largeReplies, l.tally.entry, op.Args, len(reply))
 		}
 		if stats := l.svc.stats.Slots.Load(); stats != nil {
-			countReply(stats, op.Spec, op.Args, l.svc.writer.ApplyTime(), len(reply))
+			countReply(stats, op.Spec, op.Args, op.Nanos, len(reply))
 		}
 	}
 	countsError := op.Kind != sm.OpReply && op.LongReply == nil // otherwise it was counted when it was built, or is the tail of a reply

@@ -36,7 +36,8 @@ func (w scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 	}
 	if svc.stats.Slow.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
 		svc.stats.Slow.Record(diagnostics.LoggedCommand{
-			At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Client: noClient,
+			At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Command: e.name, DB: db, Key: e.firstKey(argv),
+			Client: noClient,
 		})
 	}
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {

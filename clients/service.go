@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
@@ -52,6 +53,8 @@ type Node struct {
 	IsReplica        func() bool                // whether the group replicates from a source, so that clients may not write
 	Role             func() (mode, role string) // as HELLO shows them
 	OtherConnections func() int64               // how many connections of other protocols count towards maxclients; may be nil
+
+	GroupLatency func() diagnostics.GroupLatency // for LATENCY DOCTOR
 
 	// Export writes all data to a file in the format of Redis, or returns an error reply. It blocks
 	// until it is done or ctx ends.
@@ -151,6 +154,7 @@ func (svc *Service) Changes() *watch.Feed { return svc.changes }
 // Listen opens the client ports, and returns their addresses.
 func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error) {
 	svc.replica = rep
+	rep.OnSync(func(took time.Duration) { svc.recordStage(diagnostics.StageFsync, int64(took), 1) })
 	if err := svc.listen(); err != nil {
 		return nil, err
 	}
@@ -178,6 +182,7 @@ func (svc *Service) Maintain() {
 	svc.failLeaderlessReads()
 	svc.checkUnread()
 	svc.closeIdle()
+	svc.stats.Stages.Advance(svc.clock.Up())
 }
 
 // CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a

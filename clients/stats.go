@@ -37,36 +37,50 @@ func (svc *Service) countRuns(e *entry, nanos, runs int64) {
 	}
 }
 
-// tally adds up successive writes of the same command while a loop delivers the replies of a batch.
-// Then one call of count serves them all.
+// tally adds up successive quick writes of the same command while a loop delivers the replies of a
+// batch. Then one call of countRuns serves them all, with their mean duration.
 type tally struct {
 	spec   *command.Spec
 	entry  *entry // nil if the server has no entry for spec
-	nanos  int64  // of each write: its share of the time that the batch took
+	nanos  int64  // of all runs
 	runs   int64
 	failed int64
 }
+
+// talliedNanosMax is the duration from which a write is counted by itself, so that it stands out in
+// the percentiles.
+const talliedNanosMax = int64(20 * time.Microsecond)
 
 // recordWrite counts one write of an applied batch. endTally must be called after the last one.
 func (l *loop) recordWrite(s *Session, op *sm.LocalOp, failed bool) {
 	t := &l.tally
 	if op.Spec != t.spec {
 		l.endTally()
-		t.spec, t.entry, t.nanos = op.Spec, l.svc.bySpec[op.Spec], l.svc.writer.ApplyTime()
+		t.spec, t.entry = op.Spec, l.svc.bySpec[op.Spec]
 	}
-	t.runs++
+	if t.entry == nil {
+		return
+	}
 	if failed {
 		t.failed++
 	}
-	if t.entry != nil && l.svc.wantsSample(&l.svc.stats.Slow, int(t.nanos)) {
-		s.noteTime(t.entry, op.Args, t.nanos)
+	if op.Nanos < talliedNanosMax {
+		t.runs, t.nanos = t.runs+1, t.nanos+op.Nanos
+	} else {
+		l.svc.countRuns(t.entry, op.Nanos, 1)
+	}
+	if !op.InSlowLog && l.svc.wantsSample(&l.svc.stats.Slow, int(op.Nanos)) {
+		s.noteTime(t.entry, op.Args, op.Nanos)
 	}
 }
 
 // endTally adds the tally to the counters, and empties it.
 func (l *loop) endTally() {
-	if t := &l.tally; t.entry != nil {
-		l.svc.countRuns(t.entry, t.nanos, t.runs)
+	t := &l.tally
+	if t.runs > 0 {
+		l.svc.countRuns(t.entry, t.nanos/t.runs, t.runs)
+	}
+	if t.failed > 0 {
 		t.entry.stats.Failed.Add(t.failed)
 	}
 	l.tally = tally{}

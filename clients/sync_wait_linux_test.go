@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/replica/aio"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -235,4 +236,19 @@ func TestStreamsAwaitTheDisk(t *testing.T) {
 func (n *testNode) revision() uint64 {
 	now, _ := n.changes.Revisions()
 	return now
+}
+
+// The latency of a write includes the time for which its reply is withheld.
+func TestWriteLatencyAwaitsTheDisk(t *testing.T) {
+	n, s := startGated(t)
+	writer := n.wire(t)
+	recorded := func(stage diagnostics.Stage) uint64 { return n.stats.Stages.Total(stage).Count() }
+	s.shut.Store(true)
+	writer.sendGated("SET", "k", "v")
+	talk.Until(t, "both writes to be answered", func() bool { return recorded(diagnostics.StageApply) == 2 })
+	if n.withheld() == 0 || recorded(diagnostics.StageWrite) != 0 {
+		t.Errorf("%d writes count as finished while %d replies are withheld", recorded(diagnostics.StageWrite), n.withheld())
+	}
+	s.release(t)
+	talk.Until(t, "both writes to be recorded", func() bool { return recorded(diagnostics.StageWrite) == 2 })
 }

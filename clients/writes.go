@@ -25,6 +25,7 @@ type stage struct {
 	client      string              // client of the last request: see attribute
 	names       []clientRun         // in order
 	local       sm.Local            // arena for arguments
+	startedAt   int64               // monotonic nanoseconds; when the first op was added
 	pending     bool                // there is something to submit when the iteration ends
 	reservation *commit.Reservation // how much the iteration's writes may add to the data; nil without a limit
 }
@@ -33,6 +34,9 @@ type stage struct {
 // complete. The pointer is valid until the next call. An op is large, so it is written in place.
 func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.LocalOp {
 	st := &l.stage
+	if !st.pending {
+		st.startedAt = l.svc.mono()
+	}
 	st.ops = slices.Grow(st.ops, 1)[:len(st.ops)+1] // zero, as submitStage has left it
 	last := &st.ops[len(st.ops)-1]
 	last.Kind, last.Owner, last.Proto = kind, owner, proto
@@ -137,6 +141,7 @@ func (l *loop) submitOps(from, to int, evictions commit.Evictions, c *commit.Res
 	writes := 0
 	for i := from; i < to; i++ {
 		op := &st.ops[i]
+		op.StagedAt = st.startedAt
 		if op.Args != nil && !op.OwnsArgs { // of a read, or for the slow log
 			op.Args = batch.Local.CopyArgs(op.Args)
 		}

@@ -34,6 +34,7 @@
 package commit
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"math/rand/v2"
@@ -171,7 +172,7 @@ func (w *Writer) Local(node, incarnation, number uint64) *sm.Local {
 	w.applyStart = w.clock.Mono()
 	local, _ := b.InFlight(incarnation, number)
 	if local != nil {
-		w.applyOps = len(local.Ops)
+		w.applyOps, local.Times.ApplyStarted = len(local.Ops), w.applyStart
 	}
 	return local
 }
@@ -217,6 +218,7 @@ func (w *Writer) ApplyTime() int64 { return w.applyTime.Load() }
 func (w *Writer) onDecided(b *Batch, err error) {
 	local, start := b.Local, 0
 	b.Local = nil
+	w.completeTimes(b, &local.Times)
 	for i := range local.Ops {
 		op := &local.Ops[i]
 		switch o := op.Owner.(type) {
@@ -232,6 +234,12 @@ func (w *Writer) onDecided(b *Batch, err error) {
 		start = op.ReplyEnd
 	}
 	w.Deliver(local, errorReply(err))
+}
+
+func (w *Writer) completeTimes(b *Batch, t *sm.BatchTimes) {
+	t.Decided = w.clock.Mono()
+	t.Proposed = t.Decided - int64(w.Batcher.SinceProposed(b))
+	t.ApplyStarted = cmp.Or(t.ApplyStarted, t.Decided)
 }
 
 // Recycle takes back the value passed to Deliver, once all replies have been copied out of it.

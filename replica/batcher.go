@@ -386,6 +386,15 @@ func (b *Batcher[L]) Counts() Counts {
 	return c
 }
 
+// SinceProposed returns how long ago a batch was proposed, or 0 if it never was. Only Decided may
+// call it.
+func (b *Batcher[L]) SinceProposed(batch *Batch[L]) time.Duration {
+	if batch.sentAt == 0 {
+		return 0
+	}
+	return b.clock() - batch.sentAt
+}
+
 // Drain returns when nothing waits or is in flight any more, or with ctx's error.
 func (b *Batcher[L]) Drain(ctx context.Context) error {
 	b.mu.Lock()

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"reflect"
+	"time"
 	"unsafe"
 
 	"github.com/lni/dragonboat/v4"
@@ -39,6 +40,7 @@ func (r *Replica) hookSend() {
 		}
 	}
 	r.send = func(m raftpb.Message) {
+		r.acks.sent(&m, time.Now)
 		if !r.commitDelayer.delay(&m) {
 			sendNow(m)
 		}

@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/redoubt-db/redoubt/replica/internal/raftlog"
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+)
 
 // Role is a member's role in the group.
 type Role int
@@ -34,6 +38,9 @@ type SyncTimes = raftlog.SyncTimes
 
 // SyncTimes returns the sync times of this process.
 func (r *Replica) SyncTimes() SyncTimes { return r.raftLog.SyncTimes() }
+
+// OnSync makes the replica call f with the duration of each sync of its log. f must not block.
+func (r *Replica) OnSync(f func(took time.Duration)) { r.raftLog.OnSync(f) }
 
 // LeaderChanges returns how often this node has learned of a leader that differed from the previous
 // one.

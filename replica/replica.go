@@ -217,6 +217,7 @@ type Replica struct {
 	backlog       backlog
 	send          func(raftpb.Message) // set by hookSend
 	disk          diskWatch
+	acks          ackWatch
 	raftLog       *raftlog.Log // the log that dragonboat uses
 	proposalSize  atomic.Int64 // requests in the last proposal
 	proposals     *queue[proposal]
@@ -404,7 +405,7 @@ func (r *Replica) transport() config.TransportFactory {
 	if r.opts.stockTransport {
 		return nil
 	}
-	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.compactor.recordProgress, r.filter}
+	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.onProgress, r.filter}
 }
 
 // filter returns those of the received messages that Raft is to see.

@@ -13,6 +13,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			IsReplica:        func() bool { return srv.importer.IsReplica() },
 			Role:             srv.helloRole,
 			OtherConnections: srv.etcdConnections,
+			GroupLatency:     srv.groupLatency,
 			Export:           srv.exportFor,
 		},
 	})

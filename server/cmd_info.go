@@ -42,6 +42,7 @@ func infoSections() []infoSection {
 		{"commandstats", "Commandstats", false, infoCommandStats},
 		{"errorstats", "Errorstats", true, infoErrorStats},
 		{"latencystats", "Latencystats", false, infoLatencyStats},
+		{"stagestats", "Stagestats", false, infoStageStats},
 		{"cluster", "Cluster", true, infoCluster},
 		{"raft", "Raft", true, infoRaft},
 		{"revisions", "Revisions", true, infoRevisions},

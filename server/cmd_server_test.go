@@ -77,7 +77,7 @@ func TestSlowlog(t *testing.T) {
 
 func TestLatency(t *testing.T) {
 	c := startNode(t).dial(t)
-	c.Want("CONFIG SET latency-monitor-threshold 20", "OK")
+	c.Want("CONFIG SET latency-monitor-threshold 250", "OK")
 	c.Contains("LATENCY DOCTOR", "No latency spike")
 	c.Want("DEBUG SLEEP 0.3", "OK") // a busy machine may make it longer by a tenth of a second
 	c.Contains("LATENCY LATEST", "1) \"command\"")

@@ -43,6 +43,7 @@ func (srv *Server) sampleLoad() {
 // resetStats implements CONFIG RESETSTAT.
 func (srv *Server) resetStats() {
 	srv.stats.Reset()
+	srv.stats.Stages.Reset(srv.clock.Up())
 	srv.stats.ExpiredBefore.Store(srv.expiredKeys())
 	srv.stats.EvictedBefore.Store(srv.evictedKeys())
 	srv.stats.DroppedBefore.Store(srv.droppedCollections())

@@ -119,6 +119,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	srv.collectData(emit)
 	srv.collectEtcd(emit)
 	srv.collectCommands(to)
+	srv.collectStages(to)
 }
 
 // collectGroup sends the version of the program, the sync times of the Raft log and the round trips

@@ -39,6 +39,8 @@ type execution struct {
 	local  *Local // nil if this node builds no replies
 	nextOp int    // index into local.Ops
 
+	lapStart int64 // see lap
+
 	handlerErr     error // the error that the handler of the last command returned
 	writeLimitErr  error // the first limit that a write of the current request has exceeded; the same on all members
 	readLimitErr   error // the same for its reads, which only this node knows
@@ -88,6 +90,7 @@ func (x *execution) run(h Header, local *Local) error {
 	x.hasSubscribers = x.m.o.HasSubscribers != nil && x.m.o.HasSubscribers()
 	x.space.SetHasSubscribers(x.hasSubscribers)
 	x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
+	x.startStopwatch()
 	x.runInlineOps()
 	for i := range h.Count {
 		x.yieldLock()
@@ -123,6 +126,7 @@ func (x *execution) yieldLock() {
 		x.unlock()
 		x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
 		x.lock()
+		x.startStopwatch() // waiting for readers is not part of the next op
 	}
 	x.opsUnderLock++
 }
@@ -174,7 +178,7 @@ func (x *execution) runInlineOps() {
 		default:
 			l.Out = x.runInlineRead(op).Append(l.Out, op.Proto)
 		}
-		l.Ops[x.nextOp].ReplyEnd = len(l.Out)
+		l.Ops[x.nextOp].ReplyEnd, l.Ops[x.nextOp].Nanos = len(l.Out), x.lap()
 	}
 }
 
@@ -271,6 +275,7 @@ func (x *execution) request(i int) error {
 		if changed {
 			op.Rev = rev
 		}
+		x.timeRequest(op)
 	}
 	return nil
 }

@@ -33,10 +33,16 @@ type Local struct {
 	Ops []LocalOp
 	Out []byte // the encoded replies, in the order of Ops
 
+	Times BatchTimes // only the server uses it
+
 	arena  []byte
 	argv   [][]byte
 	client string // name of the client whose requests are appended next: see SwitchClient
 }
+
+// BatchTimes are the stages of a batch, in monotonic nanoseconds. A stage that the batch never
+// reached has the time at which it was decided.
+type BatchTimes struct{ Proposed, ApplyStarted, Decided int64 }
 
 // LocalOp is an operation that a client waits for. It gets one reply. A batch has thousands of
 // them, and they pass through the caches of two CPUs. So an op is kept small, and the fields that a
@@ -53,10 +59,13 @@ type LocalOp struct {
 	Discreet       bool // OpRead: see keyspace.View
 	Chained        bool // the op is in the chain of an earlier op of this batch: see AppendChain
 	IsAttempt      bool // OpRequest: it is a bounded attempt, which may be rolled back. Only the server uses it
+	InSlowLog      bool // Options.OnSlowCommand has logged it. Only the server uses it
 	Blocked        bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 
 	ReplyEnd  int           // set by the Machine: where this op's reply ends in Out
 	Rev       uint64        // set by the Machine: the main revision of the request, 0 for none
+	StagedAt  int64         // monotonic nanoseconds. Only the server uses it
+	Nanos     int64         // set by the Machine: how long the op ran, without QueuedNanos
 	Deferred  *DeferredRead // set by the Machine: this OpRead was deferred, because it or the replies of the batch are long
 	LongReply *LongReply    // set by the Machine: the beginning of a long reply to a request; Out has its end. If nil, Out has all of it
 	Large     *Large        // OpRequest: nil unless the request is large
@@ -73,6 +82,8 @@ type LocalOp struct {
 	// encoded replies that the server has built: that of an OpReply if a client waits for it, or
 	// those for the slots of a MULTI block, in order
 	ReadyReplies [][]byte
+
+	QueuedNanos []int64 // set by the Machine: how long each command of a MULTI block ran
 }
 
 // DeferredRead says on which state the server runs a deferred read. Exactly one of the two fields
@@ -102,7 +113,7 @@ func (l *Local) Reset() {
 	clear(l.argv)
 	l.Ops, l.argv = l.Ops[:0], l.argv[:0]
 	l.Out, l.arena = l.Out[:0], l.arena[:0]
-	l.client = ""
+	l.client, l.Times = "", BatchTimes{}
 	if cap(l.Ops) > localOpsKeepMax {
 		l.Ops = nil
 	}

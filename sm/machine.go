@@ -69,6 +69,11 @@ type Options struct {
 	// OnApplied is called for every batch of any member when it is committed to Pebble, and again
 	// if the log has it twice.
 	OnApplied func(node, incarnation, number uint64)
+	// Mono returns monotonic nanoseconds, with which ops are timed: see timing.go.
+	Mono func() int64
+	// OnSlowCommand is called after a request of a single command that took SlowCommandNanos or
+	// more, if a client of this node waits for it. It must copy the arguments that it keeps.
+	OnSlowCommand func(op *LocalOp, args [][]byte)
 	// OnAllApplied is called after the last call of OnApplied for a commit.
 	OnAllApplied func()
 	// OnIncarnation is called for every incarnation that the log issues.

@@ -78,7 +78,7 @@ func (x *execution) rollBackRequest(tx *keyspace.Tx, op *LocalOp, from int) {
 	tx.DiscardAttempt()
 	if op != nil {
 		op.Unpin()
-		x.local.Out, op.LongReply, op.NotifiedChanges = x.local.Out[:from], nil, 0
+		x.local.Out, op.LongReply, op.NotifiedChanges, op.QueuedNanos = x.local.Out[:from], nil, 0, nil
 	}
 }
 
@@ -118,6 +118,9 @@ func (x *execution) runQueued(tx *keyspace.Tx, op *LocalOp, run bool) error {
 	before := len(x.local.Out)
 	x.local.Out = v.Append(x.local.Out, op.Proto)
 	x.replyBytes += len(x.local.Out) - before
+	if x.m.o.Mono != nil {
+		op.QueuedNanos = append(op.QueuedNanos, x.lap())
+	}
 	return nil
 }
 

@@ -5,6 +5,7 @@
 package diagnostics
 
 import (
+	"bytes"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -39,7 +40,14 @@ type LoggedCommand struct {
 	OmittedArgs int    // number of arguments after Args that the caller has dropped
 	Client      string // address of the client
 	Name        string // connection name, as set with CLIENT SETNAME
+
+	// For LATENCY DOCTOR:
+	Command string // such as "xinfo|stream"; empty for a session command
+	DB      uint32
+	Key     []byte // the first key; nil if there is none, or if it is longer than loggedKeyMax
 }
+
+const loggedKeyMax = 1024
 
 // Configure sets the threshold, and how many entries are kept. A negative threshold turns the log
 // off.
@@ -54,22 +62,24 @@ func (l *CommandLog) Wants(n int64) bool {
 	return t >= 0 && n >= t
 }
 
-// NeedsWriteArgs reports whether the server must keep a copy of each write's arguments until the
-// write is applied. The slow log needs the copy, since otherwise only the entry in the Raft log has
-// the arguments. NeedsWriteArgs is true if the threshold is so low that many writes may reach it.
+// NeedsWriteArgs reports whether the threshold is so low that the server must keep a copy of each
+// write's arguments until the write is applied.
 func (l *CommandLog) NeedsWriteArgs() bool {
 	t := l.threshold.Load()
 	return t >= 0 && t < slowWritesBelow
 }
 
-// slowWritesBelow is a limit for the threshold, in nanoseconds. If the threshold is lower, the
-// arguments of every write are kept until it is applied. Otherwise the copies would cost more than
-// they are worth, and the slow log shows only the name of a slow write's command.
+// slowWritesBelow is the threshold, in nanoseconds, below which the arguments of every write are
+// kept. Apply itself reports the arguments of slower writes: see sm.SlowCommandNanos.
 const slowWritesBelow = int64(time.Millisecond)
 
 // Record adds a command. It copies the arguments, so the caller may reuse them.
 func (l *CommandLog) Record(c LoggedCommand) {
 	c.Args = trimmed(c.Args, len(c.Args)+c.OmittedArgs)
+	if len(c.Key) > loggedKeyMax {
+		c.Key = nil
+	}
+	c.Key = bytes.Clone(c.Key)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.ID = l.nextID

@@ -128,8 +128,7 @@ func (ev *LatencyEvent) Graph(name string) string {
 	return b.String()
 }
 
-// Report returns the text of LATENCY DOCTOR. It lists all events, without the advice about forks
-// and disks that Redis gives.
+// Report returns the part of LATENCY DOCTOR that lists the events.
 func (l *Latency) Report() string {
 	if !l.On() {
 		return "Latency monitoring is disabled in this instance. You may use \"CONFIG SET latency-monitor-threshold <milliseconds>.\" " +

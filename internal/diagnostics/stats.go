@@ -31,6 +31,7 @@ type Stats struct {
 
 	ByCommand      []*CommandStats // sorted by name; fixed before clients are served
 	Slow           CommandLog
+	Stages         Stages // has its own Reset
 	WrongPasswords WrongPasswords
 
 	mu     sync.Mutex       // guards errors

@@ -3,6 +3,7 @@ package histogram
 
 import (
 	"math/bits"
+	"slices"
 	"sync/atomic"
 )
 
@@ -123,4 +124,24 @@ func (d *Distribution) Bounds() map[float64]uint64 {
 		within[float64(bound)/1e9] = seen
 	}
 	return within
+}
+
+// Since returns the runs that were added after an earlier reading of the same histogram.
+func (d *Distribution) Since(earlier *Distribution) Distribution {
+	added := Distribution{Nanos: d.Nanos - earlier.Nanos, runs: slices.Clone(d.runs)}
+	for i := range added.runs {
+		if earlier.runs != nil {
+			added.runs[i] -= earlier.runs[i]
+		}
+		added.Total += added.runs[i]
+	}
+	return added
+}
+
+// CountBelow returns the number of runs below a bound, which must be a power of two.
+func (d *Distribution) CountBelow(bound int64) (n uint64) {
+	for i := 0; i < len(d.runs) && bucketEnd(i) < bound; i++ {
+		n += d.runs[i]
+	}
+	return n
 }

@@ -14,6 +14,7 @@ const (
 type syncHistogram struct {
 	counts [syncBuckets + 1]atomic.Uint64 // the last one counts syncs beyond all bounds
 	nanos  atomic.Int64
+	onSync atomic.Pointer[func(time.Duration)]
 }
 
 func (s *syncHistogram) observe(took time.Duration) {
@@ -23,7 +24,13 @@ func (s *syncHistogram) observe(took time.Duration) {
 	}
 	s.counts[i].Add(1)
 	s.nanos.Add(int64(took))
+	if f := s.onSync.Load(); f != nil {
+		(*f)(took)
+	}
 }
+
+// OnSync makes the log call f with the duration of each sync. f must not block.
+func (l *Log) OnSync(f func(took time.Duration)) { l.syncs.onSync.Store(&f) }
 
 // SyncTimes is the distribution of the time from writing a record to its being on the disk.
 type SyncTimes struct {

@@ -1,0 +1,67 @@
+package clients
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+const (
+	doctorCommandsMax = 3    // slow commands in a report
+	doctorEntriesMax  = 1000 // newest entries of the slow log that it is based on
+
+	// The slow log may have a lower threshold, but quicker commands are not worth a finding.
+	doctorCommandMin = 5 * time.Millisecond
+)
+
+// latencyDoctor runs LATENCY DOCTOR. It runs on the pool, since it takes the store's lock, and it
+// needs no quorum.
+func latencyDoctor(s *Session, _ [][]byte) resp.Value {
+	return s.RunOnPool(func() resp.Value {
+		svc := s.svc
+		symptoms := diagnostics.Symptoms{Group: svc.node.GroupLatency()}
+		symptoms.Stages, symptoms.Period = svc.stats.Stages.Recent(svc.clock.Up())
+		symptoms.Commands = s.slowestCommands(time.Now().Add(-symptoms.Period))
+		return resp.Verbatim(symptoms.Report() + "\n" + svc.latency.Report())
+	})
+}
+
+// slowestCommands summarizes the slow log since a time. It ignores session commands, most of which
+// are slow only because they wait for something.
+func (s *Session) slowestCommands(since time.Time) (list []diagnostics.SlowCommand) {
+	entries := slices.DeleteFunc(s.svc.stats.Slow.Newest(doctorEntriesMax), func(c diagnostics.LoggedCommand) bool {
+		return c.Command == "" || c.At.Before(since) || c.Cost < doctorCommandMin.Microseconds()
+	})
+	slices.SortStableFunc(entries, func(a, b diagnostics.LoggedCommand) int { return cmp.Compare(b.Cost, a.Cost) })
+	for _, logged := range entries {
+		c := diagnostics.SlowCommand{Name: strings.ToUpper(logged.Command), Longest: time.Duration(logged.Cost) * time.Microsecond}
+		rights := s.rights()
+		if logged.Key != nil && (rights == nil || rights.Knows(logged.Key)) {
+			c.Key = strconv.Quote(string(logged.Key))
+		}
+		i := slices.IndexFunc(list, func(other diagnostics.SlowCommand) bool { return other.Name == c.Name && other.Key == c.Key })
+		if i < 0 && len(list) < doctorCommandsMax {
+			if c.Key != "" {
+				c.KeyBytes = s.svc.keyMemory(logged.DB, logged.Key)
+			}
+			i, list = len(list), append(list, c)
+		}
+		if i >= 0 {
+			list[i].Count++
+		}
+	}
+	return list
+}
+
+func (svc *Service) keyMemory(db uint32, key []byte) int64 {
+	defer svc.machine.RUnlock()
+	if !svc.machine.RLock() {
+		return 0
+	}
+	return svc.machine.Space().KeyMemory(db, key)
+}

@@ -1,0 +1,186 @@
+package diagnostics
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Thresholds of the findings. They lie above what healthy cloud disks and links between zones show.
+const (
+	slowTypical = 10 * time.Millisecond  // a median from which a disk, a link or a stage is slow
+	stall       = 100 * time.Millisecond // a single wait that is worth reporting
+	silent      = 3 * time.Second        // without a response, a member is unreachable
+	largeKey    = 1 << 20                // bytes
+)
+
+// Symptoms are the measurements from which LATENCY DOCTOR draws its conclusions.
+type Symptoms struct {
+	Stages   [StageCount]Durations
+	Period   time.Duration // that Stages and Commands cover
+	Group    GroupLatency
+	Commands []SlowCommand // the slowest first
+}
+
+// GroupLatency describes the node's group.
+type GroupLatency struct {
+	HasLeader bool
+	Disk      time.Duration   // this node's current median; 0 if unknown
+	Others    []MemberLatency // the other members
+}
+
+// MemberLatency describes another member. A duration of 0 is unknown.
+type MemberLatency struct {
+	Name      string
+	IsLeader  bool
+	Silence   time.Duration // since its last response
+	RoundTrip time.Duration
+	Disk      time.Duration // its current median for saving entries
+
+	// Only the leader knows how long the member takes to acknowledge entries.
+	Ack        time.Duration // the current median
+	LongestAck time.Duration // of the last minutes, including an entry that is still unacknowledged
+}
+
+// SlowCommand summarizes the entries of the slow log that have the same command and first key.
+type SlowCommand struct {
+	Name     string
+	Key      string // quoted; empty if there is none
+	KeyBytes int64  // the memory that the key takes now
+	Count    int
+	Longest  time.Duration
+}
+
+// Report returns the findings, followed by the measurements.
+func (s *Symptoms) Report() string {
+	var b strings.Builder
+	findings := s.findings()
+	if len(findings) == 0 {
+		b.WriteString("Found no slow disk, link, member or command.\n")
+	}
+	for _, finding := range findings {
+		b.WriteString("- " + finding + "\n")
+	}
+	const row = "%-18s %10v %10s %10s %10s\n"
+	fmt.Fprintf(&b, "\n"+row, "Last "+s.Period.Round(time.Second).String(), "count", "median", "p99", "max")
+	for stage, d := range s.Stages {
+		fmt.Fprintf(&b, row, Stage(stage), d.Count(), millis(d.Percentile(50)), millis(d.Percentile(99)), millis(d.Percentile(100)))
+	}
+	if len(s.Group.Others) > 0 {
+		const row = "%-29s %10s %10s %10s\n"
+		fmt.Fprintf(&b, "\n"+row, "Other members", "round trip", "fsync", "ack")
+		for _, m := range s.Group.Others {
+			fmt.Fprintf(&b, row, m.title(), millis(m.RoundTrip), millis(m.Disk), millis(m.Ack))
+		}
+	}
+	return b.String()
+}
+
+func (s *Symptoms) findings() (list []string) {
+	add := func(finding string) {
+		if finding != "" {
+			list = append(list, finding)
+		}
+	}
+	if !s.Group.HasLeader {
+		add("No leader: writes and linearizable reads wait until a quorum has elected one. See RAFT MEMBERS.")
+	}
+	add(s.diskFinding())
+	for _, m := range s.Group.Others {
+		add(m.finding())
+	}
+	explained := len(list) > 0
+	for _, c := range s.Commands {
+		add(c.finding())
+	}
+	if !explained {
+		add(s.unexplainedWait())
+	}
+	return list
+}
+
+func (s *Symptoms) diskFinding() string {
+	fsync := s.Stages[StageFsync]
+	switch typical := max(s.Group.Disk, fsync.Percentile(50)); {
+	case typical >= slowTypical:
+		return fmt.Sprintf("Slow disk on this node: an fsync takes %s. Use a faster disk, or one that nothing else writes to.",
+			millis(typical))
+	case fsync.Percentile(100) >= stall:
+		return fmt.Sprintf("The disk of this node stalled: an fsync took %s. Look for other writers, or a throttled volume.",
+			millis(fsync.Percentile(100)))
+	}
+	return ""
+}
+
+func (m *MemberLatency) title() string {
+	if m.IsLeader {
+		return m.Name + " (leader)"
+	}
+	return m.Name
+}
+
+func (m *MemberLatency) finding() string {
+	inTransit := m.Ack - 2*m.Disk // an entry may wait for the fsync in progress, and then for its own
+	switch {
+	case m.Silence >= silent:
+		return fmt.Sprintf("Unreachable member %s: no response for %v. See RAFT ALARM LIST.",
+			m.title(), m.Silence.Round(time.Second))
+	case m.Disk >= max(slowTypical, m.RoundTrip, inTransit):
+		return fmt.Sprintf("Slow disk on member %s: an fsync takes %s.", m.title(), millis(m.Disk))
+	case m.RoundTrip >= slowTypical:
+		return fmt.Sprintf("Slow link to member %s: a round trip takes %s.", m.title(), millis(m.RoundTrip))
+	case m.Disk > 0 && inTransit >= slowTypical:
+		return fmt.Sprintf("Slow link to member %s, or it is short of CPU: it acknowledges entries after %s, of which its disk takes %s.",
+			m.title(), millis(m.Ack), millis(m.Disk))
+	case inTransit >= slowTypical:
+		return fmt.Sprintf("Slow member %s: it acknowledges entries after %s. Run LATENCY DOCTOR there.", m.title(), millis(m.Ack))
+	case m.LongestAck >= stall:
+		return fmt.Sprintf("Member %s stalled: it did not acknowledge an entry for %s. Run LATENCY DOCTOR there.",
+			m.title(), millis(m.LongestAck))
+	}
+	return ""
+}
+
+func (c *SlowCommand) finding() string {
+	runs := fmt.Sprintf("took up to %s (entries in SLOWLOG: %d)", millis(c.Longest), c.Count)
+	switch {
+	case c.KeyBytes >= largeKey:
+		return fmt.Sprintf("Large key %s (%.1f MB): %s %s. Split the key, or access it in parts.", c.Key, float64(c.KeyBytes)/(1<<20),
+			c.Name, runs)
+	case c.Key != "":
+		return fmt.Sprintf("Slow command: %s on %s %s.", c.Name, c.Key, runs)
+	}
+	return fmt.Sprintf("Slow command: %s %s.", c.Name, runs)
+}
+
+// unexplainedWait reports the most specific stage that was slow.
+func (s *Symptoms) unexplainedWait() string {
+	causes := []struct {
+		stage  Stage
+		advice string
+	}{
+		{StageApply, "Apply is slow. Look for slow commands in SLOWLOG on every member, or a shortage of CPU."},
+		{StageReplication, "The quorum was slow, there was an election, or apply was busy with other members' writes. " +
+			"Run LATENCY DOCTOR on the leader."},
+		{StageReadWait, "The leader was slow to confirm reads, or apply had fallen behind. Run LATENCY DOCTOR on the leader."},
+		{StageQueue, "Writes arrived faster than they were committed, or there was no leader."},
+		{StageWrite, "The event loop was busy, or the process was short of CPU."},
+	}
+	for _, c := range causes {
+		d := s.Stages[c.stage]
+		if d.Percentile(100) >= stall || d.Percentile(50) >= 2*slowTypical {
+			return fmt.Sprintf("The stage %s took up to %s. %s", c.stage, millis(d.Percentile(100)), c.advice)
+		}
+	}
+	return ""
+}
+
+func millis(d time.Duration) string {
+	switch {
+	case d == 0:
+		return "-"
+	case d < 10*time.Millisecond:
+		return fmt.Sprintf("%.2f ms", d.Seconds()*1000)
+	}
+	return fmt.Sprintf("%.0f ms", d.Seconds()*1000)
+}

@@ -1,0 +1,72 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/members"
+)
+
+// This file shows how long clients wait, in INFO and the metrics, and describes the group for
+// LATENCY DOCTOR.
+
+func (srv *Server) groupLatency() diagnostics.GroupLatency {
+	leader := srv.replica.Leader()
+	group := diagnostics.GroupLatency{HasLeader: leader.Known, Disk: srv.replica.DiskTime()}
+	for _, m := range srv.group.Members() {
+		if m.Node == srv.replica.ID() {
+			continue
+		}
+		acks := srv.replica.AckTimes(m.Node)
+		other := diagnostics.MemberLatency{
+			Name: cmp.Or(m.Client, members.FormatID(m.Node)), IsLeader: leader.Known && leader.ID == m.Node,
+			Ack: acks.Median, LongestAck: acks.Longest,
+		}
+		if m.Client != "" { // members without a client port cannot be asked
+			other.Silence = srv.group.Silence(m.Node)
+		}
+		if status, ok := srv.group.RecentStatus(m.Node); ok {
+			other.RoundTrip, other.Disk = status.RoundTrip(), time.Duration(status.DiskMicros)*time.Microsecond
+		}
+		group.Others = append(group.Others, other)
+	}
+	return group
+}
+
+// infoStageStats shows the percentiles of each stage, in microseconds.
+func infoStageStats(srv *Server, w *infoWriter) {
+	wanted := srv.conf.View().List("latency-tracking-info-percentiles")
+	for stage := range diagnostics.StageCount {
+		d := srv.stats.Stages.Total(stage)
+		text := fmt.Sprintf("count=%d,usec=%.0f", d.Count(), d.Sum()*1e6)
+		for _, word := range wanted {
+			if p, err := strconv.ParseFloat(word, 64); err == nil {
+				text += fmt.Sprintf(",p%s=%d", word, d.Percentile(p).Microseconds())
+			}
+		}
+		w.field("stagestat_"+strings.ReplaceAll(stage.String(), "-", "_"), fmt.Sprintf("%s,max=%d", text, d.Percentile(100).Microseconds()))
+	}
+}
+
+// collectStages sends a histogram for each stage but fsync, which has redoubt_fsync_seconds.
+func (srv *Server) collectStages(to chan<- prometheus.Metric) {
+	for _, h := range []struct {
+		stage      diagnostics.Stage
+		name, help string
+	}{
+		{diagnostics.StageWrite, "redoubt_write_seconds", "Time from parsing a client's write to sending its reply."},
+		{diagnostics.StageQueue, "redoubt_write_queue_seconds", "Time until a write's batch is proposed."},
+		{diagnostics.StageReplication, "redoubt_write_replication_seconds", "Time from the proposal until this node starts to apply it."},
+		{diagnostics.StageApply, "redoubt_write_apply_seconds", "Time to apply a write's whole batch."},
+		{diagnostics.StageReadWait, "redoubt_read_wait_seconds", "Time from parsing a client's read until it may run."},
+	} {
+		d := srv.stats.Stages.Total(h.stage)
+		to <- prometheus.MustNewConstHistogram(prometheus.NewDesc(h.name, h.help, nil, nil), d.Count(), d.Sum(), d.Buckets())
+	}
+}
