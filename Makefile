@@ -47,6 +47,11 @@ chaos:
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)" \
 		-options "$(OPTIONS)"
 
+# The larger model of read leases, with the counterexample for each rule. It takes minutes, and some gigabytes of memory.
+.PHONY: read-model
+read-model:
+	go test ./replica/internal/readindex -run Model -count=1 -v -args -full-model
+
 # A rolling upgrade from a release, which is built from the history of the repository. PREVIOUS=0.2.0; CHANGED rounds of random arguments.
 .PHONY: upgrade golden golden-released
 PREVIOUS ?= last

@@ -108,8 +108,8 @@ func (l *loop) Begin() { l.enter() }
 // End also runs the functions posted meanwhile, so that all replies are sent together.
 func (l *loop) End() {
 	l.drain()
-	if l.reads != nil && l.svc.replica.IsSingleNode() {
-		l.startReads()
+	if l.reads != nil && l.svc.replica.IsCurrent() {
+		l.runReadsNow()
 	}
 	l.leave()
 	if l.polls++; l.polls >= pollsMax {

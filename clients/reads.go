@@ -162,18 +162,26 @@ func (l *loop) mayStartReads() bool {
 // startReads requests one ReadIndex for all collected reads, or runs them at once if none is
 // needed.
 func (l *loop) startReads() {
-	t := l.reads
-	l.reads = nil
-	if l.svc.replica.IsSingleNode() {
-		l.readIndexes.runAll(l.runReadBatch)
-		l.runReadBatch(t, nil)
+	if l.svc.replica.IsCurrent() {
+		l.runReadsNow()
 		return
 	}
+	t := l.reads
+	l.reads = nil
 	request := l.readIndexes.add(t)
 	l.lastReadIndexAt = l.svc.mono()
 	l.svc.replica.ReadIndex(func(err error) {
 		l.post(func() { l.readIndexes.complete(request, err, l.runReadBatch) })
 	})
+}
+
+// runReadsNow runs the collected reads, after those that still wait for a ReadIndex. The caller has
+// found the local state current.
+func (l *loop) runReadsNow() {
+	t := l.reads
+	l.reads = nil
+	l.readIndexes.runAll(l.runReadBatch)
+	l.runReadBatch(t, nil)
 }
 
 // runLocalReads answers READONLY reads from this node's own state, so it needs no quorum.

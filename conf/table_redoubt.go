@@ -42,9 +42,10 @@ func redoubtDirectives() []Directive {
 				"them, and is at least five heartbeats. A member uses a new value from its next restart on."},
 		{Name: "write-timeout", Kind: Duration, Min: 1, Max: math.MaxInt32, Default: "10000", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds that a write waits for a quorum before the client is told that there is none."},
-		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "stale"}, Default: "linearizable", Scope: Node,
-			Mutable: true, Meaning: Active,
-			Summary: "Whether reads see every acknowledged write (linearizable), or whatever this node has (stale)."},
+		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "lease", "stale"}, Default: "linearizable",
+			Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Whether reads see every acknowledged write (linearizable), do so without a round trip by relying on the rate of " +
+				"the members' clocks (lease; set it on all members), or see whatever this node has (stale)."},
 		{Name: "durability", Kind: Enum, Values: []string{"fsync", "replicated"}, Default: "fsync", Scope: Node, Meaning: Active,
 			Summary: "When this member acknowledges a write: after it has synced it to disk (fsync), or as soon as its kernel has it " +
 				"(replicated). With replicated, the sync follows within 100 ms, and writes can be lost only if a majority of the " +

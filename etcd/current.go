@@ -17,7 +17,7 @@ const pollEvery = 10 * time.Millisecond
 
 // awaitCurrent returns when this node has applied everything that was committed before the call.
 func (s *Service) awaitCurrent(ctx context.Context) error {
-	if s.o.Replica.IsSingleNode() {
+	if s.o.Replica.IsCurrent() {
 		return nil
 	}
 	q := s.readBatcher.join()

@@ -26,7 +26,6 @@ func (r *Replica) hookSend() {
 		return
 	}
 	viaDragonboat := *send
-	r.singleNode.sendHooked.Store(true)
 	sendNow := func(m raftpb.Message) {
 		if !r.wire.Send(&m) {
 			viaDragonboat(m)
@@ -39,12 +38,14 @@ func (r *Replica) hookSend() {
 			sendNow(m)
 		}
 	}
+	r.tracker.hook(r, user, viaDragonboat)
 	r.send = func(m raftpb.Message) {
 		r.acks.sent(&m, time.Now)
-		if !r.commitDelayer.delay(&m) {
+		if r.tracker.Sending(&m) && !r.commitDelayer.delay(&m) {
 			sendNow(m)
 		}
 	}
+	r.singleNode.sendHooked.Store(true)
 	*send = func(m raftpb.Message) {
 		r.singleNode.beforeSend(r.awaitSync)
 		r.lostTail.beforeSend(&m)
@@ -60,6 +61,9 @@ func (r *Replica) hookSend() {
 
 // onSaved is called with the updates that the Raft log has written to disk.
 func (r *Replica) onSaved(updates []raftpb.Update) {
+	for i := range updates {
+		r.tracker.Saved(&updates[i])
+	}
 	if r.lostTail.onSaved(updates) {
 		r.log.Info("This node has recovered from the crash of its machine")
 	}

@@ -15,7 +15,7 @@ func TestMessagesAreSentDirectly(t *testing.T) {
 	if !ok {
 		t.Fatal("dragonboat's node has no function to send messages by")
 	}
-	if name := runtime.FuncForPC(reflect.ValueOf(*send).Pointer()).Name(); !strings.Contains(name, "sendDirectly") {
+	if name := runtime.FuncForPC(reflect.ValueOf(*send).Pointer()).Name(); !strings.Contains(name, "hookSend") {
 		t.Errorf("messages are sent by %s", name)
 	}
 }

@@ -28,6 +28,7 @@
 //
 //	awaitProposals    outcomes of proposals       Replica.Open to Close, which waits
 //	awaitReads        answers to ReadIndex        likewise
+//	pollOnDemand      two, for read_lease.go      likewise
 //	compactor.run     compaction of the log       likewise
 //	retryTimeoutNow   leadership transfers        likewise
 //	electSoleVoter    a sole voter's election     exits once there is a leader

@@ -23,13 +23,21 @@ type pendingRead struct {
 // exactly once, from another goroutine or before ReadIndex returns, and must not block. It gets
 // ErrNoQuorum after Options.ReadTimeout, and ErrClosed when the replica closes.
 //
-// A call costs a trip to Raft's goroutine and back, for any number of reads. So event loops call it
-// once per iteration.
+// Without a lease a call costs a round trip, for any number of reads. So event loops call it once
+// per iteration.
 func (r *Replica) ReadIndex(done func(error)) {
-	if r.IsSingleNode() {
+	switch {
+	case r.IsSingleNode():
 		done(nil)
-		return
+	case r.hasPeers() && !r.opts.stockReads:
+		r.tracker.Read(done)
+	default:
+		r.readThroughRaft(done)
 	}
+}
+
+// readThroughRaft is ReadIndex by dragonboat's protocol, which works with members of any version.
+func (r *Replica) readThroughRaft(done func(error)) {
 	item := pendingRead{leader: r.leader.Load(), done: done}
 	item.state, _ = r.requestReadIndex() // if it is refused, awaitReads retries
 	if !r.reads.push(item) {

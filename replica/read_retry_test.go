@@ -38,6 +38,7 @@ func openLossyPair(t *testing.T, lose func(*raftpb.Message) bool) (leader, follo
 	options := func(m Machine) Options {
 		o := testOptions(t, m)
 		o.Tick, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 500 // so that a busy machine causes no elections
+		o.stockReads = true
 		return o
 	}
 	leader = mustOpen(t, options(newCounting()))

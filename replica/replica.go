@@ -131,6 +131,8 @@ type Options struct {
 	// stockTransport makes the member use dragonboat's own transport, as other members of a group
 	// may: see replica/internal/raftwire.
 	stockTransport bool
+	// stockReads makes the member's own reads use only dragonboat's ReadIndex.
+	stockReads bool
 }
 
 // TLS names the PEM files of a transport on which both sides of a connection show a certificate.
@@ -214,6 +216,7 @@ type Replica struct {
 	singleNode    singleNodeDetector
 	commitDelayer *commitDelayer
 	saveBarrier   saveBarrier
+	tracker       readTracker
 	backlog       backlog
 	send          func(raftpb.Message) // set by hookSend
 	disk          diskWatch
@@ -291,6 +294,9 @@ func (r *Replica) open() error {
 	r.syncPolicy = syncPolicy{self: id.node, now: time.Now, lastResponse: map[uint64]time.Time{},
 		window: missedHeartbeatsMax * r.opts.Tick * time.Duration(r.opts.HeartbeatTicks)}
 	r.recoveryTransfers = make(chan recoveryTransfer, 1)
+	if err := r.openReadTracker(); err != nil {
+		return err
+	}
 	for node, address := range r.opts.Addresses {
 		r.peers.set(node, address)
 	}
@@ -349,6 +355,7 @@ func (r *Replica) start(opened uint64) error {
 	r.durableSession = nodeHost.GetNoOPSession(shardID)
 	r.durableSession.ClientID = raftlog.DurableClient
 	r.started.Store(true)
+	r.startReadTracker()
 	r.workers.Go(r.awaitProposals)
 	r.workers.Go(r.awaitReads)
 	r.workers.Go(r.compactor.run)
@@ -363,9 +370,14 @@ func (r *Replica) joined() bool { return r.id.state.completed() == joined }
 func (r *Replica) machine(opened uint64) statemachine.CreateOnDiskStateMachineFunc {
 	return func(uint64, uint64) statemachine.IOnDiskStateMachine {
 		return &machineAdapter{machine: r.opts.Machine, openedIndex: opened, applied: &r.applied, applying: &r.applying,
-			onBatch: r.compactor.appliedBatch, onOpen: r.hookSend,
+			onBatch: r.onApplied, onOpen: r.hookSend,
 			recovering: &r.backlog.recovering, marker: &r.marker}
 	}
+}
+
+func (r *Replica) onApplied(last uint64, bytes int) {
+	r.tracker.Applied()
+	r.compactor.appliedBatch(last, bytes)
 }
 
 func (r *Replica) nodeHostConfig() config.NodeHostConfig {
@@ -408,9 +420,10 @@ func (r *Replica) transport() config.TransportFactory {
 	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.onProgress, r.filter}
 }
 
-// filter returns those of the received messages that Raft is to see.
+// filter returns those of the received messages that Raft is to see. The tracker has to be last,
+// since it must see exactly the acknowledgements that reach Raft.
 func (r *Replica) filter(messages []raftpb.Message) []raftpb.Message {
-	return r.backlog.filter(r.filterForRecovery(messages))
+	return r.tracker.Received(r.backlog.filter(r.filterForRecovery(messages)))
 }
 
 // config always describes a node that joined as one that does not vote. It was added as that, and
@@ -433,7 +446,9 @@ func (r *Replica) config() config.Config {
 func (r *Replica) Close() error {
 	r.closing.Do(func() {
 		r.singleNode.beforeSend(r.awaitSync) // from now on no read is answered without Raft
+		r.SetLeases(false)
 		r.giveUpLeadership()
+		r.tracker.Close()
 		close(r.stop)
 		r.commitDelayer.stop()
 		r.workers.Wait()

@@ -249,6 +249,9 @@ func (srv *Server) applyConf(changed []string) {
 	if srv.replica != nil && (slices.Contains(changed, "heartbeat-interval") || slices.Contains(changed, "election-timeout")) {
 		srv.log.Info("heartbeat-interval and election-timeout take effect when this member restarts")
 	}
+	if srv.replica != nil && slices.Contains(changed, "read-consistency") {
+		srv.replica.SetLeases(view.String("read-consistency") == "lease")
+	}
 	if srv.maintenance != nil {
 		srv.maintenance.wake()
 	}

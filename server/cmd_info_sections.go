@@ -225,6 +225,7 @@ func infoRaft(srv *Server, w *infoWriter) {
 	}
 	w.field("leader_id", leader)
 	w.field("is_leader", boolNumber(r.Leader.Known && r.Leader.Self))
+	w.field("read_lease", boolNumber(srv.replica.HasLease()))
 	w.field("term", r.Term)
 	w.field("applied_index", r.Applied)
 	w.field("log_first", r.LogFirst)

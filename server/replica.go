@@ -88,6 +88,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		return err
 	}
 	srv.replica = rep
+	rep.SetLeases(srv.conf.String("read-consistency") == "lease")
 	srv.writer.Start(srv.machine, rep)
 	return nil
 }

@@ -51,10 +51,11 @@ var mayImport = map[string]string{
 	"sm":      "internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.
-	"replica":                   "",
-	"replica/aio":               "",
-	"replica/internal/raftlog":  "replica/aio",
-	"replica/internal/raftwire": "",
+	"replica":                    "",
+	"replica/aio":                "",
+	"replica/internal/raftlog":   "replica/aio",
+	"replica/internal/raftwire":  "",
+	"replica/internal/readindex": "",
 
 	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",

@@ -80,7 +80,8 @@ type workload struct {
 
 func workloads() []workload {
 	// followers records where the round begins
-	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(), etcdWatches(),
+	return []workload{followers(), counters(), freshReads(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(),
+		etcdWatches(),
 		etcdLocks()}
 }
 

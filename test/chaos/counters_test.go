@@ -68,6 +68,25 @@ func (tr *harness) compareAndSet(h *history, c *client, key string) {
 	}
 }
 
+// freshReads has a client on each node that only reads a counter, and one that only increments it.
+// Clients that do both are waiting for a write when their node is cut off, so they would not notice
+// if that node kept answering reads.
+func freshReads() workload {
+	return workload{
+		name: "fresh reads", clientsPerNode: 2, check: checkCounters,
+		run: func(tr *harness, h *history, c *client) {
+			kind := [...]string{kindGet, kindIncr}[c.id/voters%2]
+			for tr.running() {
+				tr.ask(h, c, kind, []string{kind, tr.key("fresh")})
+				tr.wait(counterPause)
+			}
+		},
+		final: func(tr *harness, h *history, c *client) {
+			tr.retryUntilAnswered(h, c, calm+" GET", []string{"GET", tr.key("fresh")})
+		},
+	}
+}
+
 func countLast(tr *harness, h *history, c *client) {
 	for k := range counterKeys {
 		tr.retryUntilAnswered(h, c, calm+" GET", []string{"GET", tr.key("counter", k)})

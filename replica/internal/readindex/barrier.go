@@ -1,0 +1,90 @@
+package readindex
+
+import (
+	"math"
+	"time"
+
+	pb "github.com/lni/dragonboat/v4/raftpb"
+)
+
+// limitResponses keeps the leader from committing an entry that some holder of a lease lacks.
+//
+// Raft commits an entry when a quorum has acknowledged it. So an acknowledgement beyond the limit
+// is lowered, which is still true, and is repeated with its real index when the limit has risen:
+//
+//	a has 8, b holds a lease and has 7      Raft learns: a has 7
+//	b has 8, or its lease has expired       Raft learns: a has 8
+//
+// An expired lease needs no timer, since each heartbeat brings responses.
+func (t *Tracker) limitResponses(list []pb.Message) []pb.Message {
+	l := &t.led
+	if l.term != t.term || l.term == 0 {
+		return list
+	}
+	isAck := func(m *pb.Message) bool {
+		return m.Type == pb.ReplicateResp && !m.Reject && m.Term == l.term && m.To == t.o.Self
+	}
+	for i := range list {
+		if m := &list[i]; isAck(m) {
+			p := l.peer(m.From)
+			p.match = max(p.match, m.LogIndex)
+		}
+	}
+	limit := uint64(math.MaxUint64)
+	if l.round != 0 {
+		now := t.o.Now()
+		t.measureLag(now)
+		limit = l.commitLimit(now)
+	}
+	for i := range list {
+		if m := &list[i]; isAck(m) {
+			p := l.peer(m.From)
+			m.LogIndex = min(m.LogIndex, max(limit, p.passed))
+			p.passed = max(p.passed, m.LogIndex)
+		}
+	}
+	for _, p := range l.peers {
+		if index := min(p.match, limit); index > p.passed {
+			p.passed = index
+			list = append(list, pb.Message{
+				Type: pb.ReplicateResp, ShardID: t.o.Shard, From: p.id, To: t.o.Self, Term: l.term, LogIndex: index,
+			})
+		}
+	}
+	return list
+}
+
+// commitLimit returns the last entry that may be committed. A membership change waits until no
+// follower has a lease, since the promises behind that lease come from a quorum of the old voters.
+func (l *leadership) commitLimit(now time.Duration) uint64 {
+	limit := uint64(math.MaxUint64)
+	for _, p := range l.peers {
+		if p.holdsUntil <= now {
+			continue
+		}
+		if limit = min(limit, p.match); l.voters == nil {
+			limit = min(limit, l.changeIndex-1)
+		}
+	}
+	return limit
+}
+
+// measureLag records how much later than a quorum each member acknowledges entries. That is how
+// long it would delay writes as a holder.
+func (t *Tracker) measureLag(now time.Duration) {
+	l := &t.led
+	match := quorumValue(t, math.MaxUint64, func(p *peer) uint64 { return p.match })
+	advanced := match > l.quorumMatch && match != math.MaxUint64
+	if advanced {
+		l.quorumMatch = match
+	}
+	for _, p := range l.peers {
+		if advanced && p.awaitIndex == 0 {
+			p.awaitIndex, p.awaitSince = match, now
+		}
+		if p.awaitIndex != 0 && p.match >= p.awaitIndex {
+			p.awaitIndex = 0
+			t.recordLag(p, now-p.awaitSince)
+		}
+	}
+}

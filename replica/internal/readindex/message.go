@@ -1,0 +1,94 @@
+package readindex
+
+import (
+	"encoding/binary"
+	"time"
+
+	pb "github.com/lni/dragonboat/v4/raftpb"
+)
+
+// kind is the type of a message. The numbers are part of the protocol between members.
+type kind uint64
+
+const (
+	kindRequest kind = 1 // reader to leader and voters: process, seq
+	kindAnswer  kind = 2 // the reply: process, seq, term; from the leader also index and voters
+	kindRenew   kind = 3 // leader to all: term, round, promise; with a grant also process, stamp, lease and index
+	kindAck     kind = 4 // the reply: term, round, process, stamp, flags
+	kindRelease kind = 5 // leader to all: term, round
+)
+
+// flags are the facts that a kindAck reports.
+type flags uint64
+
+const (
+	flagPromised flags = 1 << iota // the sender made the promise that the round asked for
+	flagWants                      // the sender wants a lease
+	flagHolds                      // the sender holds a lease
+	flagLeader                     // in a kindRequest: the sender takes the receiver for the leader
+)
+
+// votersMax bounds the list in a message. A larger group uses dragonboat's ReadIndex.
+const votersMax = 64
+
+// message is a message of this package. It travels as the only entry of a Ping without a term,
+// which dragonboat ignores. So a member of an older version simply does not answer.
+type message struct {
+	kind    kind
+	flags   flags
+	term    uint64
+	process uint64        // random id of the reader's or the holder's process
+	seq     uint64        // number of a read in that process
+	index   uint64        // what the reader or holder has to apply
+	round   time.Duration // the leader's clock when it sent the renewal; it also identifies the round
+	promise time.Duration // how long the receiver is asked not to vote; 0 if it is not asked
+	stamp   time.Duration // the holder's clock when it sent an acknowledgement
+	lease   time.Duration // how long after stamp the receiver may read locally; 0 revokes its lease
+	voters  []uint64
+}
+
+// encode returns the fields as varints, in their order.
+func (m *message) encode() []byte {
+	b := make([]byte, 0, 64)
+	for _, n := range [...]uint64{
+		uint64(m.kind), uint64(m.flags), m.term, m.process, m.seq, m.index,
+		uint64(m.round), uint64(m.promise), uint64(m.stamp), uint64(m.lease), uint64(len(m.voters)),
+	} {
+		b = binary.AppendUvarint(b, n)
+	}
+	for _, voter := range m.voters {
+		b = binary.AppendUvarint(b, voter)
+	}
+	return b
+}
+
+// decode is the inverse of encode. It ignores further bytes, which a later version may add.
+func decode(b []byte) (m message, ok bool) {
+	ok = true
+	next := func() uint64 {
+		n, size := binary.Uvarint(b)
+		if size <= 0 {
+			ok = false
+			return 0
+		}
+		b = b[size:]
+		return n
+	}
+	m.kind, m.flags, m.term, m.process, m.seq, m.index = kind(next()), flags(next()), next(), next(), next(), next()
+	m.round, m.promise, m.stamp, m.lease = time.Duration(next()), time.Duration(next()), time.Duration(next()), time.Duration(next())
+	count := next()
+	if count > votersMax {
+		return message{}, false
+	}
+	for range count {
+		m.voters = append(m.voters, next())
+	}
+	return m, ok
+}
+
+// post queues a message, which unlock sends.
+func (t *Tracker) post(to uint64, m message) {
+	t.outbox = append(t.outbox, pb.Message{
+		Type: pb.Ping, ShardID: t.o.Shard, From: t.o.Self, To: to, Entries: []pb.Entry{{Cmd: m.encode()}},
+	})
+}

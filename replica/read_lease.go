@@ -1,0 +1,207 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/replica/internal/readindex"
+)
+
+// This file connects a readindex.Tracker, which confirms reads and keeps leases, to the replica.
+
+// promiseName is a file in the raft directory. It holds the longest time for which this node may
+// have promised not to vote, such as "400ms". The next process waits that long before it votes. A
+// node that never used leases has no such file.
+const promiseName = "promise"
+
+// readTracker is a Tracker with what its goroutines need.
+type readTracker struct {
+	*readindex.Tracker
+	pollWake, setupWake chan struct{}
+	raftApplied         atomic.Pointer[func() uint64] // set by hook
+	send                func(raftpb.Message)          // set by hook
+
+	mu         sync.Mutex // orders the calls of Tracker.SetLeases
+	wantLeases bool
+	usedLeases bool // they were wanted at some time in this process
+
+	// Used only by setUpReads.
+	stored      time.Duration // the content of the file
+	storedUntil time.Duration // when the promise of the previous process ends
+}
+
+// leaseClock returns the time since the machine started. Go's own monotonic clock stops while the
+// machine is suspended, so a lease would outlast the promises behind it.
+func leaseClock() time.Duration {
+	var now unix.Timespec
+	if err := unix.ClockGettime(leaseClockID, &now); err != nil {
+		panic(fmt.Sprintf("replica: read the monotonic clock: %v", err))
+	}
+	return time.Duration(now.Nano())
+}
+
+// openReadTracker must be called before dragonboat starts.
+func (r *Replica) openReadTracker() error {
+	t := &r.tracker
+	text, err := r.dir.read(promiseName)
+	if err == nil {
+		if t.stored, err = time.ParseDuration(strings.TrimSpace(string(text))); err != nil {
+			return fmt.Errorf("%w: %s; remove that file", ErrDamaged, r.dir.path(promiseName))
+		}
+	} else if !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	t.storedUntil = leaseClock() + t.stored
+	t.pollWake, t.setupWake = make(chan struct{}, 1), make(chan struct{}, 1)
+	t.Tracker = readindex.New(readindex.Options{
+		Self: r.id.node, Shard: shardID, EarlierPromise: t.stored,
+		Heartbeat: r.opts.Tick * time.Duration(r.opts.HeartbeatTicks), Election: r.electionTimeout(),
+		Now: leaseClock, Applied: r.hasApplied, Applying: r.applying.Load, Fallback: r.readThroughRaft,
+		OnReader: r.commitDelayer.markActive,
+		NeedPoll: func() { signal(t.pollWake) }, NeedMembers: func() { signal(t.setupWake) },
+		Send: func(m raftpb.Message) {
+			if r.hasPeers() {
+				t.send(m)
+			}
+		},
+	})
+	return nil
+}
+
+// hook gives the tracker access to dragonboat's node.
+func (t *readTracker) hook(r *Replica, user dragonboat.INodeUser, viaDragonboat func(raftpb.Message)) {
+	if machine, ok := machineOf(user).(interface{ GetLastApplied() uint64 }); ok {
+		applied := machine.GetLastApplied
+		t.raftApplied.Store(&applied)
+	}
+	t.send = func(m raftpb.Message) {
+		// The lock is busy only during Close, which may be waiting for the calling goroutine.
+		if r.wire.Send(&m) || !r.calls.TryRLock() {
+			return
+		}
+		defer r.calls.RUnlock()
+		if !r.calls.closed {
+			viaDragonboat(m)
+		}
+	}
+}
+
+// startReadTracker is called when dragonboat has read the log.
+func (r *Replica) startReadTracker() {
+	t := &r.tracker
+	if log, err := r.nodeHost.GetLogReader(shardID); err == nil {
+		_, last := log.GetRange()
+		t.Started(last)
+	}
+	signal(t.setupWake)
+	r.workers.Go(func() { r.pollOnDemand(t.pollWake, t.Poll) })
+	r.workers.Go(func() { r.pollOnDemand(t.setupWake, r.setUpReads) })
+}
+
+func (r *Replica) electionTimeout() time.Duration {
+	return r.opts.Tick * time.Duration(r.opts.ElectionTicks)
+}
+
+// hasPeers reports whether Raft has sent a message, and the tracker saw it.
+func (r *Replica) hasPeers() bool {
+	return r.singleNode.hasSent.Load() && r.singleNode.sendHooked.Load()
+}
+
+// hasApplied reports whether an entry is applied. It may be one of Raft's own.
+func (r *Replica) hasApplied(index uint64) bool {
+	if r.applied.Load() >= index {
+		return true
+	}
+	applied := r.tracker.raftApplied.Load()
+	return applied != nil && (*applied)() >= index
+}
+
+// SetLeases turns read leases on or off for this node. With them, it promises the leader not to
+// vote for a short time, and reads without asking another member while it holds a lease.
+func (r *Replica) SetLeases(on bool) {
+	t := &r.tracker
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.wantLeases, t.usedLeases = on, t.usedLeases || on
+	if !on {
+		t.SetLeases(false)
+	}
+	signal(t.setupWake)
+}
+
+// HasLease reports whether this node holds a read lease.
+func (r *Replica) HasLease() bool { return r.tracker.HasLease() }
+
+// IsCurrent reports whether a read of the local machine is linearizable now, without ReadIndex.
+func (r *Replica) IsCurrent() bool { return r.IsSingleNode() || r.tracker.IsCurrent() }
+
+// setUpReads does the tracker's work that may block. It reports whether some is left.
+func (r *Replica) setUpReads() bool {
+	t := &r.tracker
+	if index := t.MembersNeeded(); index != 0 {
+		if applied := t.raftApplied.Load(); applied != nil && (*applied)() >= index {
+			m := r.Membership()
+			t.SetMembers(index, m.Voters, m.Learners)
+		}
+	}
+	return r.storePromise() || t.MembersNeeded() != 0
+}
+
+// storePromise updates the file, and then turns leases on if they are wanted. The stored time is
+// lowered only when the earlier promise has ended; storePromise reports whether it waits for that.
+func (r *Replica) storePromise() (waiting bool) {
+	t := &r.tracker
+	var needed time.Duration
+	t.mu.Lock()
+	if t.usedLeases {
+		needed = readindex.PromiseFor(r.electionTimeout())
+	}
+	t.mu.Unlock()
+	waiting = needed < t.stored && leaseClock() < t.storedUntil
+	if needed != t.stored && !waiting {
+		t.stored = min(t.stored, needed) // after an error the file may have either value
+		if err := r.dir.write(promiseName, []byte(needed.String()+"\n")); err != nil {
+			r.log.Warn("The length of read leases could not be stored; this node may not use them", "err", err)
+		} else {
+			t.stored = needed
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.SetLeases(t.wantLeases && t.stored >= readindex.PromiseFor(r.electionTimeout()))
+	return waiting
+}
+
+// pollOnDemand calls work after each signal, and then every pollInterval until it returns false.
+func (r *Replica) pollOnDemand(wake <-chan struct{}, work func() bool) {
+	timer := time.NewTimer(time.Hour)
+	timer.Stop()
+	for {
+		select {
+		case <-wake:
+		case <-timer.C:
+		case <-r.stop:
+			return
+		}
+		if work() {
+			timer.Reset(pollInterval)
+		}
+	}
+}
+
+// signal wakes the goroutine that waits for a channel with a capacity of one.
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

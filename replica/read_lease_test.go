@@ -1,0 +1,116 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/lni/vfs"
+)
+
+// openVoters returns three voters, of which the first leads. A busy machine causes no elections.
+func openVoters(t *testing.T, change func(*Options)) *group {
+	g := &group{t: t}
+	for i := range 3 {
+		m := newCounting()
+		o := testOptions(t, m)
+		o.Tick, o.HeartbeatTicks, o.ElectionTicks = 5*time.Millisecond, 20, 4000
+		if change(&o); i == 0 {
+			g.add(mustOpen(t, o), m, o)
+			continue
+		}
+		o.Join = g.replicas[0].Cluster()
+		r, err := Open(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.add(r, m, o)
+		addVoter(t, g.replicas[0], r.ID())
+	}
+	return g
+}
+
+// TestReadsDoNotWaitForTheDisk blocks the disks of all members with an uncommitted write.
+func TestReadsDoNotWaitForTheDisk(t *testing.T) {
+	var gates []*gate
+	g := openVoters(t, func(o *Options) {
+		gates = append(gates, &gate{reached: make(chan struct{}), opens: make(chan struct{})})
+		o.FS, o.Dir = vfs.Wrap(vfs.NewStrictMem(), gates[len(gates)-1]), "/raft"
+	})
+	proposeAll(t, g.replicas[0], []string{"a"})
+	for i, r := range g.replicas {
+		awaitLog(t, r, g.machines[i], []string{"a"})
+	}
+	for _, disk := range gates {
+		disk.shut.Store(true)
+		defer close(disk.opens)
+	}
+	g.replicas[0].propose([]byte("b"), false, testTimeout, func(error) {})
+	for _, disk := range gates {
+		await(t, disk.reached)
+	}
+	for _, r := range g.replicas {
+		finished := make(chan error, 1)
+		until(t, func() error { // a member's first reads may use only dragonboat's ReadIndex
+			r.ReadIndex(func(err error) {
+				if err == nil {
+					select {
+					case finished <- nil:
+					default:
+					}
+				}
+			})
+			if len(finished) == 0 {
+				return errors.New("no read finishes while the disks are blocked")
+			}
+			return nil
+		})
+	}
+}
+
+// TestLeases checks that all members get leases, see each other's writes with them, and can
+// transfer the leadership long before their promises end.
+func TestLeases(t *testing.T) {
+	g := openVoters(t, func(*Options) {})
+	for _, r := range g.replicas {
+		r.SetLeases(true)
+	}
+	written := 0
+	for leader := range 2 {
+		start := time.Now()
+		if err := g.replicas[0].Transfer(soon(t), g.replicas[leader].ID()); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(start); took > g.replicas[0].electionTimeout()/2 {
+			t.Errorf("the transfer took %v", took)
+		}
+		until(t, func() error {
+			for i, r := range g.replicas {
+				if !r.IsCurrent() {
+					return fmt.Errorf("member %d does not read locally", i)
+				}
+			}
+			return nil
+		})
+		for range 30 {
+			proposeAll(t, g.replicas[written%3], []string{"x"})
+			written++
+			for i, r := range g.replicas {
+				if !r.IsCurrent() {
+					if err := readNow(t, r); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := len(g.machines[i].log()); got != written {
+					t.Fatalf("member %d reads %d writes, want %d", i, got, written)
+				}
+			}
+		}
+	}
+	if text, err := os.ReadFile(filepath.Join(g.options[2].Dir, promiseName)); string(text) != "16s\n" {
+		t.Errorf("the stored promise is %q (%v), want 16s", text, err)
+	}
+}
