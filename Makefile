@@ -94,6 +94,11 @@ KILLS ?= 30
 failover:
 	go test ./test/cluster -count=1 -timeout 1h -v -run TestFailover -args -kills $(KILLS) -pause 2s
 
+# Continuous backup to a real S3 server, with killed leaders and 20 restores. It needs micromamba and curl.
+.PHONY: s3
+s3:
+	bash test/backup/s3.sh
+
 goredis:
 	cd test/goredis && go test -count=1 ./...
 	cd test/queue && go test -count=1 ./...

@@ -32,7 +32,7 @@ func (t Tool) Create(dir string, fill func(*mvcc.Store) error) error {
 	}
 	var node *offlineNode
 	if err == nil {
-		node, err = t.openFilled(dir, 0, fill)
+		node, err = t.openWith(dir, 0, valuesMemory(), fill)
 	}
 	if err == nil {
 		err = errors.Join(node.beginLog(), node.close())

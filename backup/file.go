@@ -1,5 +1,6 @@
 // Package backup copies the data of a group to a file, and creates a new group from such a file. It
-// also creates a new group from the directory of a single node, for when the other nodes are lost.
+// also creates a new group from a continuous backup, and from the directory of a single node, for
+// when the other nodes are lost.
 package backup
 
 import (
@@ -15,13 +16,15 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/redoubt-db/redoubt/backup/internal/compress"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
 // A backup file consists of a header in text, an empty line, and the state as mvcc.Snapshot writes
-// it. The state ends with a checksum of its own:
+// it. The state ends with a checksum of its own. In format 2 the state is compressed; releases
+// before 0.4.0 wrote format 1.
 //
-//	redoubt-backup 1
+//	redoubt-backup 2
 //	cluster 0004601f6c1e04c2
 //	node 000e8d2c5a0b9f31
 //	revision 42
@@ -33,9 +36,11 @@ import (
 //
 // sum is the xxhash64 of the lines before it. Numbers of formats are never reused.
 const (
-	fileFormat = 1
-	headerMax  = 4 << 10
-	sumBytes   = 8 // size of the checksum after the state
+	formatPlain      = 1
+	formatCompressed = 2
+
+	headerMax = 4 << 10
+	sumBytes  = 8 // size of the checksum after the state
 )
 
 // ErrFile means that the file is not a complete backup.
@@ -51,43 +56,59 @@ type Header struct {
 	Content       uint64 // hash of everything visible at Revision
 }
 
-func (h *Header) fields() []byte {
+func (h *Header) fields(format int) []byte {
 	return fmt.Appendf(nil, "redoubt-backup %d\ncluster %016x\nnode %016x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\n"+
 		"content %016x\n",
-		fileFormat, h.Cluster, h.Node, h.Revision, h.Compacted, h.Applied, h.LogTime, h.Content)
+		format, h.Cluster, h.Node, h.Revision, h.Compacted, h.Applied, h.LogTime, h.Content)
 }
 
-func (h *Header) text() []byte {
-	fields := h.fields()
+func (h *Header) text(format int) []byte {
+	fields := h.fields(format)
 	return fmt.Appendf(fields, "sum %016x\n\n", xxhash.Sum64(fields))
 }
 
-// readHeader reads the header, and leaves the reader at the start of the state.
-func readHeader(in *bufio.Reader) (h Header, err error) {
+// readHeader reads the header, and returns the uncompressed state after it.
+func readHeader(in *bufio.Reader) (h Header, state io.Reader, err error) {
 	var text strings.Builder
 	for !strings.HasSuffix(text.String(), "\n\n") {
 		line, err := in.ReadString('\n')
 		if text.WriteString(line); err != nil && err != io.EOF {
-			return Header{}, err
+			return Header{}, nil, err
 		} else if err != nil || text.Len() > headerMax {
-			return Header{}, fmt.Errorf("%w: it has no header", ErrFile)
+			return Header{}, nil, fmt.Errorf("%w: it has no header", ErrFile)
 		}
 	}
 	var format int
 	var sum uint64
 	if _, err := fmt.Sscanf(text.String(), "redoubt-backup %d\n", &format); err != nil {
-		return Header{}, fmt.Errorf("%w: it does not begin with redoubt-backup", ErrFile)
+		return Header{}, nil, fmt.Errorf("%w: it does not begin with redoubt-backup", ErrFile)
 	}
-	if format != fileFormat {
-		return Header{}, fmt.Errorf("the backup has format %d and this version knows %d: use a newer redoubt", format, fileFormat)
+	if format != formatPlain && format != formatCompressed {
+		return Header{}, nil, fmt.Errorf("the backup has format %d and this version knows %d: use a newer redoubt", format,
+			formatCompressed)
 	}
 	_, err = fmt.Sscanf(text.String(),
 		"redoubt-backup %d\ncluster %x\nnode %x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\ncontent %x\nsum %x\n",
 		&format, &h.Cluster, &h.Node, &h.Revision, &h.Compacted, &h.Applied, &h.LogTime, &h.Content, &sum)
-	if err != nil || string(h.text()) != text.String() {
-		return Header{}, fmt.Errorf("%w: the header is damaged", ErrFile)
+	if err != nil || string(h.text(format)) != text.String() {
+		return Header{}, nil, fmt.Errorf("%w: the header is damaged", ErrFile)
 	}
-	return h, nil
+	if format == formatPlain {
+		return h, in, nil
+	}
+	r, err := compress.NewReader(in)
+	return h, stateReader{r}, err
+}
+
+// stateReader reports damage to the compressed state as ErrFile.
+type stateReader struct{ io.Reader }
+
+func (r stateReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if errors.Is(err, compress.ErrDamaged) {
+		err = fmt.Errorf("%w: %w", ErrFile, err)
+	}
+	return n, err
 }
 
 // checksumVerifier receives a state piece by piece. At the end it checks that the state is
@@ -122,13 +143,12 @@ func Check(file string) (Header, error) {
 		return Header{}, err
 	}
 	defer f.Close()
-	in := bufio.NewReader(f)
-	h, err := readHeader(in)
+	h, state, err := readHeader(bufio.NewReader(f))
 	if err != nil {
 		return Header{}, fmt.Errorf("%s: %w", file, err)
 	}
 	c := newChecksumVerifier()
-	if _, err = io.Copy(c, in); err == nil {
+	if _, err = io.Copy(c, state); err == nil {
 		err = c.check()
 	}
 	if err != nil {
@@ -198,11 +218,18 @@ func (t Tool) writeFile(from source, file string, create func(name string) (outp
 func (t Tool) writeChecked(from source, w io.Writer) error {
 	w = &progressCounter{t: t, step: "writing the backup", w: w}
 	h, c := from.header(), newChecksumVerifier()
-	if _, err := w.Write(h.text()); err != nil {
+	if _, err := w.Write(h.text(formatCompressed)); err != nil {
 		return err
 	}
-	if err := from.writeTo(io.MultiWriter(w, c)); err != nil {
+	state, err := compress.NewWriter(w, compress.Small)
+	if err != nil {
 		return err
 	}
-	return c.check()
+	if err := from.writeTo(io.MultiWriter(state, c)); err != nil {
+		return err
+	}
+	if err := c.check(); err != nil {
+		return err
+	}
+	return state.Close()
 }

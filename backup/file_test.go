@@ -1,12 +1,12 @@
 package backup
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
@@ -57,7 +57,8 @@ type disk struct {
 func (d *disk) Write(b []byte) (int, error) {
 	d.unsynced += len(b)
 	if d.damage {
-		b = []byte(strings.Replace(string(b), "store", "stare", 1))
+		b = bytes.Clone(b)
+		b[len(b)-20] ^= 1 // in the compressed state
 	}
 	return d.File.Write(b)
 }

@@ -13,8 +13,9 @@ import (
 func TestToolsPreserveExistingFiles(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "monday.backup")
-	if err := errors.Join(os.WriteFile(file, new(Header).text(), 0o600), os.WriteFile(filepath.Join(dir, datadir.Unfinished),
-		[]byte("restore\n"), 0o600)); err != nil {
+	if err := errors.Join(os.WriteFile(file, new(Header).text(formatCompressed), 0o600),
+		os.WriteFile(filepath.Join(dir, datadir.Unfinished),
+			[]byte("restore\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	refused := func(err error, want string) {

@@ -26,48 +26,62 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 		return h, err
 	}
 	in := bufio.NewReaderSize(&progressCounter{t: t, step: "reading the backup", total: info.Size(), r: f}, 1<<20)
-	if h, err = readHeader(in); err != nil {
+	h, state, err := readHeader(in)
+	if err != nil {
 		return h, fmt.Errorf("%s: %w", file, err)
 	}
+	err = t.createDir(dir, func(stateDir string, o mvcc.Options) error {
+		err := sm.Restore(stateDir, o, state, bump, nil)
+		if err == nil {
+			t.reportProgress("checking the content", 0, 0)
+			err = t.createGroup(dir, valuesMemory(), func(node *offlineNode) error { return node.verifyContent(&h, bump) })
+		}
+		if err != nil {
+			return fmt.Errorf("restore %s: %w", file, err)
+		}
+		return nil
+	})
+	return h, err
+}
+
+// createDir has fill create a state and a log in dir, which must be empty or missing. If fill
+// fails, no files remain.
+func (t Tool) createDir(dir string, fill func(stateDir string, o mvcc.Options) error) error {
 	made := outermostMissing(dir)
 	lock, err := datadir.Lock(dir)
 	if err != nil {
-		return h, err
+		return err
 	}
 	defer lock.Close()
 	empty, err := datadir.Empty(dir)
 	if err != nil {
-		return h, err
+		return err
 	}
 	if !empty {
-		return h, fmt.Errorf("%s is not empty; name a new directory", dir)
+		return fmt.Errorf("%s is not empty; name a new directory", dir)
 	}
 	undo := func(dir string) error { return errors.Join(removeRestored(dir), removeUpTo(dir, made)) }
 	err = datadir.WriteAtomic(filepath.Join(dir, datadir.Unfinished), []byte("restore\n"))
 	if err == nil {
-		err = sm.Restore(filepath.Join(dir, datadir.Data), mvcc.Options{OnError: t.failOnWriteErrors(dir, undo)}, in, bump, nil)
-	}
-	if err == nil {
-		t.reportProgress("checking the content", 0, 0)
-		err = t.createGroup(dir, &h, bump)
+		err = fill(filepath.Join(dir, datadir.Data), mvcc.Options{OnError: t.failOnWriteErrors(dir, undo)})
 	}
 	if err != nil {
-		return h, errors.Join(fmt.Errorf("restore %s: %w", file, err), undo(dir))
+		return errors.Join(err, undo(dir))
 	}
-	return h, markComplete(dir)
+	return markComplete(dir)
 }
 
-// createGroup creates the log of a single-node group for the state in dir. The state must match
-// want, with bump added to the revision.
-func (t Tool) createGroup(dir string, want *Header, bump uint64) error {
+// createGroup creates the log of a single-node group for the state in dir, if verify accepts it.
+// valueBytes is the memory for values.
+func (t Tool) createGroup(dir string, valueBytes int64, verify func(*offlineNode) error) error {
 	if err := datadir.CheckFormat(dir); err != nil {
 		return err
 	}
-	node, err := t.open(dir, 0)
+	node, err := t.openWith(dir, 0, valueBytes, nil)
 	if err != nil {
 		return err
 	}
-	err = node.verifyContent(want, bump)
+	err = verify(node)
 	if err == nil {
 		err = node.beginLog()
 	}

@@ -95,12 +95,12 @@ type offlineNode struct {
 
 // open opens the state and the log in dir. A state without a log becomes a single-node group.
 func (t Tool) open(dir string, skip uint64) (*offlineNode, error) {
-	return t.openFilled(dir, skip, nil)
+	return t.openWith(dir, skip, valuesMemory(), nil)
 }
 
-// openFilled is open, and calls fill if the state is new.
-func (t Tool) openFilled(dir string, skip uint64, fill func(*mvcc.Store) error) (*offlineNode, error) {
-	s, valueBytes := &offlineNode{machine: &offlineMachine{skip: skip}}, valuesMemory()
+// openWith is open with a limit on the memory for values. It calls fill if the state is new.
+func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvcc.Store) error) (*offlineNode, error) {
+	s := &offlineNode{machine: &offlineMachine{skip: skip}}
 	s.machine.Machine = sm.New(sm.Options{
 		Table: command.NewTable(command.Families()...),
 		Store: mvcc.Options{

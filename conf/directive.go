@@ -111,6 +111,7 @@ type section struct {
 func sections() []section {
 	return []section{
 		{"Redoubt", redoubtDirectives()},
+		{"Continuous backup", backupDirectives()},
 		{"etcd's clients", etcdDirectives()},
 		{"Network", networkDirectives()},
 		{"TLS", tlsDirectives()},

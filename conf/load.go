@@ -61,7 +61,7 @@ func (e *FileError) Error() string {
 		file = " " + file
 	}
 	return fmt.Sprintf("*** FATAL CONFIG FILE ERROR (Redoubt) ***\nReading the configuration file%s, at line %d\n>>> '%s'\n%s",
-		file, e.Line, e.Text, e.Reason)
+		file, e.Line, hideBackupURL(e.Text), e.Reason)
 }
 
 // Load reads the configuration from the arguments after the program's name, as redis-server does:

@@ -8,6 +8,10 @@ import (
 // Origin says which client created a revision, through which node, and in which second.
 type Origin = origins.Origin
 
+// OriginsRowPrefix begins the names of the meta rows that hold origins. The rows may extend beyond
+// the store's revision.
+const OriginsRowPrefix = origins.Prefix
+
 // ClientName shortens a client's name to the length that is stored.
 func ClientName(name string) string { return origins.Truncate(name) }
 

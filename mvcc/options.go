@@ -15,6 +15,10 @@ type Options struct {
 	OpenFiles     int           // about how many files Pebble keeps open; 0 is its own default
 	Logger        pebble.Logger // Pebble's own log; nil drops it
 
+	// RestoreRoundBytes is how much history a Restorer adds between two compactions. By default it
+	// depends on the size of the data.
+	RestoreRoundBytes int64
+
 	// OnError receives the errors of Pebble's background goroutines, and runs on them. Pebble
 	// retries a flush that failed on a full disk, but unflushed data is not durable. Nil ignores
 	// the errors.

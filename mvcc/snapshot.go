@@ -147,21 +147,12 @@ func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 		if n%snapshotStopRow == 0 && closed(stop) {
 			return ErrStopped
 		}
-		size, err := in.length(snapshotKeyMax)
+		more, err := in.nextRow()
 		if err != nil {
 			return err
 		}
-		if size == 0 {
+		if !more {
 			break
-		}
-		if in.key, err = in.bytes(in.key, size); err != nil {
-			return err
-		}
-		if size, err = in.length(snapshotRowMax); err != nil {
-			return err
-		}
-		if in.val, err = in.bytes(in.val, size); err != nil {
-			return err
 		}
 		if err := b.Set(in.key, in.val, nil); err != nil {
 			return err
@@ -182,6 +173,22 @@ func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 		return fmt.Errorf("%w: checksum %x, where its rows have %x", ErrSnapshot, got, want)
 	}
 	return b.Commit(pebble.NoSync)
+}
+
+// nextRow reads a row into in.key and in.val. It returns false at the end of the rows.
+func (in *snapshotReader) nextRow() (bool, error) {
+	size, err := in.length(snapshotKeyMax)
+	if err != nil || size == 0 {
+		return false, err
+	}
+	if in.key, err = in.bytes(in.key, size); err != nil {
+		return false, err
+	}
+	if size, err = in.length(snapshotRowMax); err != nil {
+		return false, err
+	}
+	in.val, err = in.bytes(in.val, size)
+	return err == nil, err
 }
 
 // ReadByte is for binary.ReadUvarint.

@@ -109,6 +109,7 @@ func infoPersistence(srv *Server, w *infoWriter) {
 	w.field("aof_last_bgrewrite_status", okOrErr(p.rewriteOK))
 	w.field("aof_rewrites", p.rewrites)
 	w.field("aof_last_write_status", "ok")
+	infoBackup(srv, w)
 	srv.infoDurability(w)
 }
 

@@ -69,6 +69,7 @@ func (srv *Server) localCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 	}
 	lowerTo(srv.clients.Changes().RetainedRevision(compacted))
 	lowerTo(srv.importer.CompactionLimit(compacted))
+	lowerTo(srv.backupCompactionLimit(compacted))
 	moving := srv.shards.RetainedRevision() // a shard that copies slots reads the changes too
 	lowerTo(max(moving, compacted), moving != math.MaxUint64)
 	if s := srv.etcd.Load(); s != nil {
@@ -82,7 +83,7 @@ func (srv *Server) localCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 func (srv *Server) advertisedCompactionLimit() uint64 {
 	changes := srv.clients.Changes()
 	if _, hasReplicas := srv.importer.CompactionLimit(0); !hasReplicas && srv.etcd.Load() == nil &&
-		srv.shards.RetainedRevision() == math.MaxUint64 {
+		srv.shards.RetainedRevision() == math.MaxUint64 && srv.conf.String("backup-url") == "" {
 		return changes.AnnouncedRetention()
 	}
 	_, compacted := changes.Revisions()

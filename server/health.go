@@ -30,6 +30,7 @@ func alarmSources() []alarmSource {
 		{name: health.StuckMove, reason: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
 		{name: health.ReplicaLink, reason: (*Server).replicaLinkReason},
 		{name: health.ReplicaLag, reason: (*Server).replicaLagReason},
+		{name: health.Backup, reason: (*Server).backupReason},
 		{name: health.TLSExpiry, reason: (*Server).tlsExpiryReason, duringStartup: true},
 		{name: health.TLSReload, reason: (*Server).tlsReloadReason, duringStartup: true},
 	}

@@ -118,6 +118,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	srv.collectRaft(emit)
 	srv.collectData(emit)
 	srv.collectEtcd(emit)
+	srv.collectBackup(emit)
 	srv.collectCommands(to)
 	srv.collectStages(to)
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/backup/archive"
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/command"
@@ -104,7 +105,8 @@ type Server struct {
 	machine     *sm.Machine
 	replica     *replica.Replica
 	maintenance *maintenance
-	etcd        atomic.Pointer[etcd.Service] // nil without etcd-port
+	uploader    atomic.Pointer[archive.Uploader] // nil during startup
+	etcd        atomic.Pointer[etcd.Service]     // nil without etcd-port
 
 	addresses []string        // at which clients are served
 	clientTLS tlsconf.Current // after startup it changes only under conf.Set's lock
@@ -251,6 +253,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.importer.Import(srv.replica.Base); err != nil {
 		return err
 	}
+	srv.startContinuousBackup()
 	srv.shards.CheckMembership()
 	srv.shards.Start()
 	if err := srv.openEtcd(); err != nil {

@@ -70,12 +70,19 @@ func (srv *Server) close() error {
 		}
 		srv.writer.StopBackgroundSync()
 	})
+	uploader := srv.uploader.Load()
+	if uploader != nil {
+		uploader.Stop(finalUploadTimeout)
+	}
 	srv.writer.Batcher.Close()
 	srv.clients.Changes().Close()
 	if srv.maintenance != nil {
 		srv.maintenance.wait()
 	}
 	srv.shards.Wait()
+	if uploader != nil {
+		uploader.Wait()
+	}
 	srv.backups.stop()
 	srv.exports.wait()
 	srv.group.HandOver()

@@ -53,6 +53,7 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 // get their replies.
 func (m *Machine) commit() error {
 	b := m.batch
+	m.announceCompaction()
 	m.saveSource()
 	m.saveSlots(b)
 	m.batch = nil

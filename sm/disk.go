@@ -269,7 +269,7 @@ func (m *Machine) loadStore(number int, fill func(*mvcc.Store) error) (*openStor
 
 // install makes h the Machine's state.
 func (m *Machine) install(h *openStore) {
-	m.index = h.store.Applied()
+	m.index, m.committedCompaction = h.store.Applied(), h.store.Compacted()
 	m.logTime.Store(m.state.logTime)
 	m.semantics.Store(h.semantics)
 	m.batch, m.uncommitted, m.failed = nil, m.uncommitted[:0], nil

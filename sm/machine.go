@@ -74,6 +74,10 @@ type Options struct {
 	// OnSlowCommand is called after a request of a single command that took SlowCommandNanos or
 	// more, if a client of this node waits for it. It must copy the arguments that it keeps.
 	OnSlowCommand func(op *LocalOp, args [][]byte)
+	// BeforeCompaction is called before a commit that raises the compacted revision, without the
+	// store's lock. Prepare still pins the previous state, which has the history that is about to
+	// go.
+	BeforeCompaction func(compacted uint64)
 	// OnAllApplied is called after the last call of OnApplied for a commit.
 	OnAllApplied func()
 	// OnIncarnation is called for every incarnation that the log issues.
@@ -176,14 +180,15 @@ type Machine struct {
 	Lookups         Lookups // safe for any goroutine
 
 	// Only the goroutine that applies uses the fields below.
-	state         machineState
-	index         uint64 // index of the last entry executed
-	batch         *mvcc.Batch
-	failed        error // the error that has stopped the Machine
-	uncommitted   []batchID
-	source        ReplicationSource
-	sourceChanged bool // source has changed since the last commit
-	x             execution
+	state               machineState
+	index               uint64 // index of the last entry executed
+	batch               *mvcc.Batch
+	failed              error // the error that has stopped the Machine
+	uncommitted         []batchID
+	committedCompaction uint64 // the compacted revision as of the last commit
+	source              ReplicationSource
+	sourceChanged       bool // source has changed since the last commit
+	x                   execution
 
 	onScratch bool // the Machine runs one request on a scratch store, and has no state: see scratch.go
 }

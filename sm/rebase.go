@@ -35,6 +35,11 @@ func (m *Machine) ContentHash(rev uint64, stop <-chan struct{}) (uint64, error) 
 // of file. Of o, Restore uses only the file system and mvcc.Options.OnError. For bump see
 // mvcc.ResetForNewLog.
 func Restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan struct{}) error {
+	return restore(dir, o, r, bump, stop, func(mvcc.Options) error { return nil })
+}
+
+// restore is Restore with a function that may change the store before it is reset for the new log.
+func restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan struct{}, update func(mvcc.Options) error) error {
 	m := New(Options{Store: o})
 	m.dir = dir
 	if err := m.makeDir(dir); err != nil {
@@ -49,6 +54,9 @@ func Restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan s
 	}
 	if _, err := in.ReadByte(); err != io.EOF {
 		return errors.Join(fmt.Errorf("%w: there is more behind its end", mvcc.ErrSnapshot), err)
+	}
+	if err := update(m.storeOptions(path)); err != nil {
+		return err
 	}
 	if err := mvcc.ResetForNewLog(m.storeOptions(path), bump, clearGroupState); err != nil {
 		return err

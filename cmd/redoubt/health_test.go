@@ -118,6 +118,11 @@ func groupProblems() []injectedProblem {
 			return startObserved(t, 0, "--free-space-reserve", "1000000gb")
 		}, "because its disk is full", []string{"ALARM FULLDISK"}, []string{`alarm="FULLDISK"`, "redoubt_health 2"}},
 
+		{"failing backup", func(t *testing.T) *observedNode {
+			return startObserved(t, 0, "--backup-url", t.TempDir()+"/not-mounted")
+		}, "the continuous backup is failing", []string{"ALARM BACKUP", "not-mounted: no such file or directory"},
+			[]string{`alarm="BACKUP"`, "redoubt_backup_lag_seconds", "redoubt_health 1"}},
+
 		{"expiring certificate", func(t *testing.T) *observedNode {
 			id := certs.NewAuthority(t).Issue(t, "127.0.0.1") // for an hour
 			return startObserved(t, 55*time.Minute, "--tls-port", unusedPort(t), "--tls-auth-clients", "no",

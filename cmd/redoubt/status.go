@@ -70,12 +70,18 @@ func runStatus(args []string) error {
 }
 
 func runCheck(args []string) error {
-	flags := toolFlags("check", "check FILE")
+	flags := toolFlags("check", "check FILE\n       redoubt check [--group ID] [--credentials-file FILE] URL")
+	var continuous backup.Continuous
+	storeFlags(flags, &continuous)
 	if err := parseLeadingFlags(flags, args); err != nil {
 		return err
 	}
 	if flags.NArg() != 1 {
-		return errors.New("check: name one file that redoubt backup wrote")
+		return errors.New("check: name one file that redoubt backup wrote, or the URL of a continuous backup after all options")
+	}
+	if url, ok := continuousURL(flags.Arg(0)); ok {
+		continuous.URL = url
+		return checkContinuous(continuous)
 	}
 	h, err := backup.Check(flags.Arg(0))
 	if err != nil {

@@ -138,15 +138,30 @@ func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 }
 
 func runRestore(args []string) error {
-	flags := toolFlags("restore", "restore --from FILE --dir NEW [--bump-revision N]")
-	file := flags.String("from", "", "`file` that redoubt backup wrote")
+	flags := toolFlags("restore", "restore --from FILE --dir NEW [--bump-revision N]\n"+
+		"       redoubt restore --from URL --dir NEW [--to-time T | --to-revision N] [--group ID] [--bump-revision N]\n"+
+		"       redoubt restore --from URL --list")
+	file := flags.String("from", "", "`file` that redoubt backup wrote, or the folder or s3:// URL of a continuous backup")
+	list := flags.Bool("list", false, "show what can be restored from a continuous backup")
+	var continuous backup.Continuous
+	storeFlags(flags, &continuous)
+	targetFlags(flags, &continuous)
 	dir := flags.String("dir", "", "data `directory` to be made; it must be empty or not there")
 	bump := bumpFlag(flags)
 	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
-	if *file == "" || *dir == "" {
+	url, isContinuous := continuousURL(*file)
+	switch {
+	case *file == "" || *dir == "" && !*list:
 		return errors.New("give --from and --dir; see redoubt restore --help")
+	case !isContinuous && (*list || continuous != backup.Continuous{}):
+		return errors.New("these options need a continuous backup, and --from names neither a folder nor an s3:// URL")
+	case isContinuous:
+		if continuous.URL = url; *list {
+			return listContinuous(continuous)
+		}
+		return restoreContinuous(continuous, *dir, *bump)
 	}
 	h, err := newBackupTool().Restore(*file, *dir, *bump)
 	if err != nil {

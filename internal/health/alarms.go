@@ -28,6 +28,7 @@ const (
 	Lost        = "LOST"
 	Certificate = "CERTIFICATE"
 	ReplicaLag  = "REPLICALAG"
+	Backup      = "BACKUP"
 	StuckMove   = "STUCKMOVE"
 	TLSExpiry   = "TLSEXPIRY"
 	TLSReload   = "TLSRELOAD"
@@ -67,6 +68,7 @@ func Kinds() []Kind {
 		{Lost, Warning, "{member} is unreachable"},
 		{Certificate, Warning, "TLS connections with {member} are rejected"},
 		{ReplicaLag, Warning, "{member} lags behind its replication source"},
+		{Backup, Warning, "the continuous backup is failing"},
 		{StuckMove, Warning, "a slot move is stuck"},
 		{TLSExpiry, Warning, "a TLS certificate of {member} needs renewal"},
 		{TLSReload, Warning, "{member} cannot load its changed TLS files"},

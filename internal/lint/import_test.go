@@ -16,7 +16,7 @@ var mayImport = map[string]string{
 	"rdb":          "",
 	"lease":        "",
 	"acl":          "internal/glob",
-	"conf":         "internal/glob resp/words",
+	"conf":         "internal/glob internal/objectstore/location resp/words",
 	"conf/tlsconf": "conf",
 
 	"internal/client":      "resp",
@@ -31,6 +31,9 @@ var mayImport = map[string]string{
 	"internal/pool":        "",
 
 	"internal/diagnostics/histogram": "",
+
+	"internal/objectstore":          "internal/datadir",
+	"internal/objectstore/location": "",
 
 	// The core.
 	"internal/slot": "",
@@ -61,8 +64,11 @@ var mayImport = map[string]string{
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace mvcc conf resp resp/words internal/client",
-	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
+	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory internal/objectstore",
 	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
+
+	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot",
+	"backup/internal/compress": "",
 
 	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/health",
 	"members/alarm":    "",
@@ -94,14 +100,15 @@ var mayImport = map[string]string{
 
 	// The node and the program.
 	"server": `shards internal/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
-		replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+		backup/archive internal/objectstore replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
 
 	"server/internal/console":   "internal/client internal/health",
 	"server/internal/diskspace": "conf internal/datadir",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
-		internal/client internal/datadir internal/health internal/malloc internal/memory`,
+		internal/client internal/datadir internal/health internal/malloc internal/memory
+		backup/archive internal/objectstore internal/objectstore/location`,
 
 	"cmd/redoubt/internal/descriptors": "",
 	"cmd/redoubt/internal/logfile":     "",
@@ -185,7 +192,7 @@ func TestCoreIsPure(t *testing.T) {
 
 // folderOrder lists the top-level folders so that each imports only from those before it.
 const folderOrder = `resp internal rdb lease acl conf mvcc keyspace script txn command sm replica members commit large watch fromredis
-	shards clients etcd server backup cmd test bench examples`
+	shards clients etcd backup server cmd test bench examples`
 
 func TestFolderOrder(t *testing.T) {
 	position := func(dir string) int {

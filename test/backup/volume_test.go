@@ -3,15 +3,17 @@ package backup
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/klauspost/compress/zstd"
 )
 
 // TestRestoreIntoVolume: backups of newer versions are refused as such, and leave the volume as it
-// was. Then one of this version fills it.
+// was. Then one in the format of release 0.3.0 fills it.
 func TestRestoreIntoVolume(t *testing.T) {
 	t.Parallel()
 	n, volume, file := start(t, ""), t.TempDir(), filepath.Join(t.TempDir(), "backup")
@@ -24,6 +26,7 @@ func TestRestoreIntoVolume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	whole = uncompressed(t, whole)
 	// a version follows each
 	for _, before := range []string{"redoubt-backup ", "redoubt snapshot", "m\x00format\x01", "msemantics\x02\x01"} {
 		b := bytes.Clone(whole[:len(whole)-8])
@@ -37,6 +40,25 @@ func TestRestoreIntoVolume(t *testing.T) {
 			t.Fatalf("the volume holds %q", got)
 		}
 	}
+	if err := os.WriteFile(file, whole, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	run(t, "restore", "--from", file, "--dir", volume)
 	start(t, volume).want("GET a", `"1"`)
+}
+
+// uncompressed converts a backup to format 1.
+func uncompressed(t *testing.T, backup []byte) []byte {
+	header, frame, _ := bytes.Cut(backup[:len(backup)-8], []byte("\n\n"))
+	header, _, _ = bytes.Cut(bytes.Replace(header, []byte("redoubt-backup 2"), []byte("redoubt-backup 1"), 1), []byte("sum "))
+	decoder, err := zstd.NewReader(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer decoder.Close()
+	plain, err := decoder.DecodeAll(frame, fmt.Appendf(header, "sum %016x\n\n", xxhash.Sum64(header)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plain
 }

@@ -1,0 +1,282 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/redoubt-db/redoubt/backup/internal/compress"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+const (
+	stallTimeout  = 2 * time.Minute  // for a request without progress; enough for a part of 8 MB at 70 KB/s
+	auditTimeout  = 30 * time.Minute // an audit that runs out of time continues in the next one
+	auditInterval = time.Hour
+	retryPauseMax = 10 * time.Minute // after a base or an audit has failed
+	recentPeriod  = 2 * time.Minute  // a new leader looks for the newest increment in this period first
+	unfinishedTTL = 7 * 24 * time.Hour
+)
+
+// unknownBase is the time of a base until an audit has found it.
+const unknownBase = -1
+
+var errStalled = errors.New("the store has made no progress for " + stallTimeout.String())
+
+// chain is the state of one leadership with one store. Only the Uploader's goroutine uses it.
+type chain struct {
+	u     *Uploader
+	group groupStore
+
+	tip     *header         // of the point at which the next increment begins; nil if there is none
+	digests mvcc.RowDigests // at the tip; nil if they are not known
+	epoch   int             // increases when the chain starts over
+
+	baseTime  int64 // log time of the base that the tip is restored from; 0 if it has none
+	auditAt   time.Time
+	jobAt     time.Time // no job starts before
+	jobPause  time.Duration
+	job       chan jobResult // nil unless a base or an audit is running
+	cancelJob context.CancelFunc
+}
+
+type jobResult struct {
+	epoch    int
+	isAudit  bool
+	baseTime int64 // as in chain
+	err      error
+}
+
+// resumeChain continues after the newest object, whichever member has uploaded it.
+func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*chain, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, stallTimeout, errStalled)
+	defer cancel()
+	c := &chain{u: u, group: g}
+	newest, err := g.newest(ctx, u.o.Machine.LogTime()-recentPeriod.Milliseconds())
+	if newest == nil && err == nil {
+		newest, err = g.newest(ctx, 0)
+	}
+	if newest == nil || err != nil {
+		c.auditAt = time.Now().Add(auditInterval) // there is nothing to audit before the first base
+		return c, err
+	}
+	tip, err := g.header(ctx, newest)
+	if errors.Is(err, errDamaged) || errors.Is(err, compress.ErrDamaged) || errors.Is(err, sm.ErrNewer) {
+		c.startOver(fmt.Sprintf("%s cannot be continued: %v", g.path(newest.name()), err))
+		return c, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if err := u.awaitReadIndex(ctx); err != nil { // so that this node has all that an earlier leader had
+		return nil, err
+	}
+	now, err := u.o.Machine.Checkpoint()
+	if err != nil {
+		return nil, err
+	}
+	defer now.Close()
+	if tip.To.Index > now.Applied || tip.To.Revision > now.Revision || tip.To.Time > now.LogTime ||
+		tip.To.Revision >= now.Compacted && now.SecondOf(tip.To.Revision) != tip.RevisionSecond {
+		c.startOver(fmt.Sprintf("the backup ends at %s, which is not in this group's history", tip.To))
+		return c, nil
+	}
+	c.tip, c.baseTime = &tip, unknownBase
+	return c, nil
+}
+
+func (u *Uploader) awaitReadIndex(ctx context.Context) error {
+	done := make(chan error, 1)
+	u.o.ReadIndex(func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// newest returns the newest object from a time on, or nil.
+func (g groupStore) newest(ctx context.Context, since int64) (newest *object, err error) {
+	for _, folder := range []string{changesFolder, baseFolder} {
+		list, err := g.list(ctx, folder, since)
+		if err != nil {
+			return nil, err
+		}
+		if n := len(list); n > 0 && (newest == nil || list[n-1].to.compare(newest.to) > 0) {
+			newest = &list[n-1]
+		}
+	}
+	return newest, nil
+}
+
+// startOver reports a gap, and makes the next checkpoint the beginning of a new range.
+func (c *chain) startOver(reason string) {
+	c.tip, c.digests, c.baseTime = nil, nil, 0
+	c.epoch++
+	c.auditAt = time.Now().Add(auditInterval)
+	c.u.reportGap(reason)
+}
+
+// upload stores the changes up to a checkpoint, and releases it.
+func (c *chain) upload(ctx context.Context, cp *checkpoint, s Settings) error {
+	c.u.o.AwaitSync() // a single node applies before it syncs, and the backup must have nothing that the node can lose
+	h := cp.header
+	h.Group = c.group.id
+	if c.tip != nil && cp.Compacted > c.tip.To.Revision {
+		c.startOver(fmt.Sprintf("the changes after %s were compacted before they could be uploaded", c.tip.To))
+	}
+	if c.tip != nil && c.tip.To != h.To {
+		h.From, h.SlotsChanged = c.tip.To, h.SlotsHash != c.tip.SlotsHash
+		var digests mvcc.RowDigests
+		err := c.put(ctx, &object{from: h.From, to: h.To}, &h, compress.Fast, func(w io.Writer) (err error) {
+			digests, err = cp.WriteIncrement(w, h.From.Revision, c.digests)
+			return err
+		})
+		if err != nil {
+			cp.release()
+			c.auditAt = time.Time{} // the store may come back empty
+			return err
+		}
+		c.digests = digests
+	}
+	c.tip = &h
+	c.u.reportUpload(cp)
+	if !c.startJob(ctx, cp, s) {
+		cp.release()
+	}
+	return nil
+}
+
+// startJob starts an audit or a base, if one is due. It reports whether the job has taken cp, which
+// is the checkpoint of the tip.
+func (c *chain) startJob(ctx context.Context, cp *checkpoint, s Settings) (taken bool) {
+	now, tip := time.Now(), *c.tip
+	auditDue := !now.Before(c.auditAt)
+	baseDue := c.baseTime == 0 || tip.To.Time-c.baseTime >= s.BaseInterval.Milliseconds()
+	if c.job != nil || now.Before(c.jobAt) || !auditDue && !baseDue {
+		return false
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	result, results := jobResult{epoch: c.epoch, isAudit: auditDue, baseTime: unknownBase}, make(chan jobResult, 1)
+	c.job, c.cancelJob = results, cancel
+	go func() {
+		defer cancel()
+		if auditDue {
+			result.baseTime, result.err = c.group.audit(ctx, tip.To, s.Retention)
+		} else if result.err = c.putBase(ctx, cp, tip); result.err == nil {
+			result.baseTime = tip.To.Time
+		}
+		results <- result
+		c.u.wake()
+	}()
+	return !auditDue
+}
+
+// putBase runs on the goroutine of a job.
+func (c *chain) putBase(ctx context.Context, cp *checkpoint, h header) error {
+	defer cp.release()
+	h.From, h.Seconds, h.SlotsChanged = Point{}, nil, false
+	base := object{isBase: true, to: h.To}
+	if err := c.put(ctx, &base, &h, compress.Small, cp.WriteBase); err != nil {
+		return fmt.Errorf("cannot upload a base backup: %w", err)
+	}
+	c.u.o.Log.Info("Uploaded a base backup", "object", c.group.path(base.name()), "took", time.Since(cp.takenAt).Round(time.Millisecond))
+	return nil
+}
+
+// collectJob handles the result of the job, if that has finished.
+func (c *chain) collectJob(s Settings) {
+	if len(c.job) == 0 {
+		return
+	}
+	r, now := <-c.job, time.Now()
+	c.job = nil
+	if r.epoch == c.epoch && r.baseTime != unknownBase {
+		if r.baseTime == 0 && c.baseTime != 0 {
+			c.u.reportGap("the store lacks a base or an increment that the newest changes depend on")
+		}
+		c.baseTime, c.auditAt = r.baseTime, now // retention follows each base
+		if r.isAudit {
+			c.auditAt = now.Add(auditInterval)
+		}
+		c.u.reportBase(r.baseTime)
+	}
+	if c.u.reportJob(r.err); r.err == nil {
+		c.jobPause = 0
+		return
+	}
+	c.jobPause = min(max(2*c.jobPause, s.Interval), retryPauseMax)
+	if r.isAudit && r.baseTime != unknownBase {
+		c.auditAt = now.Add(c.jobPause) // only deleting has failed, which must not delay a base
+		return
+	}
+	c.jobAt = now.Add(c.jobPause)
+}
+
+// close cancels the job, and waits for it.
+func (c *chain) close() {
+	if c.job != nil {
+		c.cancelJob()
+		<-c.job
+	}
+}
+
+// audit finds the base from which the tip is restored, and deletes expired objects. baseTime is as
+// in jobResult.
+func (g groupStore) audit(ctx context.Context, tip Point, retention time.Duration) (baseTime int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+	defer cancel()
+	c, err := g.catalog(ctx)
+	if err != nil {
+		return unknownBase, fmt.Errorf("cannot list the backup: %w", err)
+	}
+	baseTime = c.routes[tip].base.Time
+	if retention == 0 {
+		return baseTime, nil
+	}
+	for _, o := range c.expired(tip.Time - retention.Milliseconds()) {
+		if err := g.store.Delete(ctx, g.path(o.name())); err != nil {
+			return baseTime, fmt.Errorf("cannot delete an expired object: %w", err)
+		}
+	}
+	for _, folder := range []string{baseFolder, changesFolder} {
+		// This only saves space, and a bucket's policy may forbid it.
+		_ = g.store.DeleteUnfinished(ctx, g.path(folder), time.Now().Add(-unfinishedTTL))
+	}
+	return baseTime, nil
+}
+
+// put uploads an object while body writes it. It returns when body has, even if the store hangs.
+// Any goroutine may call it.
+func (c *chain) put(ctx context.Context, o *object, h *header, level compress.Level, body func(io.Writer) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
+	defer stall.Stop()
+	r, w := io.Pipe()
+	defer context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })()
+	stored := make(chan error, 1)
+	go func() {
+		err := c.group.store.Put(ctx, c.group.path(o.name()), countingReader{r, func(n int) {
+			stall.Reset(stallTimeout)
+			c.u.uploadedBytes.Add(int64(n))
+		}})
+		r.CloseWithError(err)
+		stored <- err
+	}()
+	writeErr := writeObject(w, h, level, body)
+	w.CloseWithError(writeErr) // after an error the store discards the object
+	select {
+	case err := <-stored:
+		if err == nil {
+			return writeErr
+		} else if ctx.Err() == nil {
+			return err
+		}
+	case <-ctx.Done():
+	}
+	return context.Cause(ctx)
+}

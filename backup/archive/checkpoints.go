@@ -1,0 +1,106 @@
+package archive
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// checkpointsMax is how many checkpoints may wait for their upload. Each keeps deleted data on
+// disk.
+const checkpointsMax = 64
+
+// checkpoint is a pinned state that waits for its upload.
+type checkpoint struct {
+	*sm.Checkpoint
+	header  header // without the fields that depend on the previous object
+	takenAt time.Time
+}
+
+func (c *checkpoint) release() {
+	_ = c.Close() // an error concerns a store that a snapshot has replaced
+}
+
+// checkpointQueue holds the checkpoints that were not uploaded yet.
+//
+// Compaction usually waits for the backup, but COMPACT does not, nor does a FLUSHALL that exceeds
+// the limits of history. The seconds before these commands are the ones that a user wants back. So
+// apply adds a checkpoint before it compacts changes that no checkpoint has.
+type checkpointQueue struct {
+	// protected is the revision after which compaction needs a checkpoint. It is math.MaxUint64
+	// while this node does not upload, or cannot: a failing store must not fill the node's disk.
+	protected atomic.Uint64
+
+	mu   sync.Mutex // apply may wait for it, so no I/O happens while it is held
+	list []*checkpoint
+}
+
+// add takes a checkpoint. Unless the queue is active, uploaded is the revision of the last upload.
+func (q *checkpointQueue) add(m *sm.Machine, uploaded uint64) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if protected := q.protected.Load(); protected != math.MaxUint64 {
+		uploaded = protected
+	}
+	return q.addLocked(m, uploaded)
+}
+
+// addBeforeCompaction takes a checkpoint if one is needed, and reports whether it was.
+func (q *checkpointQueue) addBeforeCompaction(m *sm.Machine, compacted uint64) bool {
+	if compacted <= q.protected.Load() {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	protected := q.protected.Load()
+	return compacted > protected && q.addLocked(m, protected) == nil // otherwise the next upload reports a gap
+}
+
+func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
+	if len(q.list) == checkpointsMax {
+		return nil
+	}
+	takenAt := time.Now()
+	c, err := m.Checkpoint()
+	if err != nil {
+		return err
+	}
+	h := header{To: pointOf(c), RevisionSecond: c.SecondOf(c.Revision)}
+	if previous >= c.Compacted {
+		h.Seconds = c.SecondEnds(previous)
+	}
+	if t := c.Slots; t != nil {
+		h.Shard, h.Slots, h.SlotsHash = t.Self, t.Owned().String(), xxhash.Sum64(slot.Encode(t))
+	}
+	q.list = append(q.list, &checkpoint{c, h, takenAt})
+	q.protected.Store(c.Revision)
+	return nil
+}
+
+// pop returns the oldest checkpoint, or nil. The caller has to release it.
+func (q *checkpointQueue) pop() (c *checkpoint) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.list) > 0 {
+		c, q.list[0], q.list = q.list[0], nil, q.list[1:]
+	}
+	return c
+}
+
+// deactivate releases all checkpoints. Apply adds none until the next call of add.
+func (q *checkpointQueue) deactivate() {
+	q.mu.Lock()
+	list := q.list
+	q.list = nil
+	q.protected.Store(math.MaxUint64)
+	q.mu.Unlock()
+	for _, c := range list {
+		c.release()
+	}
+}

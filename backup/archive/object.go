@@ -1,0 +1,238 @@
+// Package archive is continuous backup. The leader of a group uploads a base with the whole state
+// on a schedule, and an increment with the changes every few seconds. A restore applies a base and
+// the increments after it. docs/design/backup.md explains the design.
+//
+//	object.go             names and format of the objects
+//	catalog.go, plan.go   what can be restored from a list of objects, and what may be deleted
+//	reader.go             listing, verifying and restoring
+//	uploader.go           the node's part, with checkpoints.go, chain.go and status.go
+//
+// # Goroutines
+//
+// Uploader.Start starts one, which uploads increments. That starts at most one more at a time, for
+// a base or an audit. Uploader.Stop waits for both. Each upload has a goroutine for the store's
+// I/O, which nothing waits for once the upload is cancelled, since a file system may hang. A
+// restore has some that download ahead.
+package archive
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/backup/internal/compress"
+	"github.com/redoubt-db/redoubt/internal/objectstore"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// Each group has a folder that is named after its id:
+//
+//	0004601f6c1e04c2/base/20270108T120000.000Z-i1017-r42
+//	0004601f6c1e04c2/changes/20270108T120005.000Z-i1130-r97_20270108T120000.000Z-i1017-r42
+//
+// A base is named after its Point. An increment is named after the points at which it ends and
+// begins. So a listing says what can be restored, and is in the order of time.
+//
+// An object is objectMagic and a compressed stream. That has the header as one line of JSON, and
+// then what sm.Checkpoint wrote.
+const (
+	baseFolder    = "base/"
+	changesFolder = "changes/"
+	timeLayout    = "20060102T150405.000Z"
+
+	objectMagic    = "redoubt-archive 1\n"
+	headerBytesMax = 64 << 20 // an increment after a long outage has an entry for each second
+)
+
+// Point is a state of a group. All members agree on it.
+type Point struct {
+	Time     int64  `json:"time"` // log time, in milliseconds since 1970
+	Index    uint64 `json:"index"`
+	Revision uint64 `json:"revision"`
+}
+
+func pointOf(c *sm.Checkpoint) Point { return Point{c.LogTime, c.Applied, c.Revision} }
+
+func (p Point) compare(o Point) int {
+	return cmp.Or(cmp.Compare(p.Time, o.Time), cmp.Compare(p.Index, o.Index), cmp.Compare(p.Revision, o.Revision))
+}
+
+func (p Point) second() int64 { return p.Time / 1000 }
+
+func (p Point) String() string {
+	return fmt.Sprintf("%s (revision %d)", formatSecond(p.second()), p.Revision)
+}
+
+func formatSecond(second int64) string { return time.Unix(second, 0).UTC().Format(time.RFC3339) }
+
+// timeName returns how the names of points at a time begin.
+func timeName(millis int64) string { return time.UnixMilli(millis).UTC().Format(timeLayout) }
+
+func (p Point) name() string { return fmt.Sprintf("%s-i%d-r%d", timeName(p.Time), p.Index, p.Revision) }
+
+func parsePoint(name string) (p Point, ok bool) {
+	stamp, numbers, _ := strings.Cut(name, "-i")
+	index, revision, _ := strings.Cut(numbers, "-r")
+	t, _ := time.Parse(timeLayout, stamp)
+	p.Time = t.UnixMilli()
+	p.Index, _ = strconv.ParseUint(index, 10, 64)
+	p.Revision, _ = strconv.ParseUint(revision, 10, 63)
+	return p, p.name() == name // false after any error
+}
+
+// object is a base or an increment.
+type object struct {
+	isBase   bool
+	from, to Point // a base has only to
+	size     int64
+}
+
+// name returns the object's name within its group's folder.
+func (o *object) name() string {
+	if o.isBase {
+		return baseFolder + o.to.name()
+	}
+	return changesFolder + o.to.name() + "_" + o.from.name()
+}
+
+// parseObject reports false for files that are not ours.
+func parseObject(folder string, e objectstore.Entry) (o object, ok bool) {
+	o = object{isBase: folder == baseFolder, size: e.Size}
+	if o.isBase {
+		o.to, ok = parsePoint(e.Name)
+		return o, ok
+	}
+	to, from, _ := strings.Cut(e.Name, "_")
+	if o.to, ok = parsePoint(to); ok {
+		o.from, ok = parsePoint(from)
+	}
+	return o, ok && o.from.compare(o.to) < 0
+}
+
+// header describes an object. It repeats the name, so that a renamed object is noticed.
+type header struct {
+	Group uint64 `json:"group"`
+	From  Point  `json:"from,omitzero"`
+	To    Point  `json:"to"`
+
+	Seconds []sm.SecondEnd `json:"seconds,omitzero"` // of an increment's revisions
+	// RevisionSecond is when To.Revision was made. If a group has another time for it, the group
+	// has lost that revision and made it again, for example after its disks were rolled back.
+	RevisionSecond int64 `json:"revision-second"`
+
+	Shard        uint64 `json:"shard,omitzero"`
+	Slots        string `json:"slots,omitzero"`
+	SlotsHash    uint64 `json:"slots-hash,omitzero"`    // of the whole table
+	SlotsChanged bool   `json:"slots-changed,omitzero"` // the table differs from that at From
+}
+
+func writeObject(w io.Writer, h *header, level compress.Level, body func(io.Writer) error) error {
+	if _, err := io.WriteString(w, objectMagic); err != nil {
+		return err
+	}
+	out, err := compress.NewWriter(w, level)
+	if err != nil {
+		return err
+	}
+	if err := json.NewEncoder(out).Encode(h); err != nil {
+		return err
+	}
+	if err := body(out); err != nil {
+		return err
+	}
+	return out.Close()
+}
+
+// errDamaged means that an object is not what was uploaded under its name.
+var errDamaged = errors.New("the object is damaged")
+
+// readObject reads the header of an object, and returns the rest. Both are verified only when body
+// has returned io.EOF.
+func readObject(r io.Reader, group uint64, o *object) (h header, body io.Reader, err error) {
+	magic := make([]byte, len(objectMagic))
+	if _, err := io.ReadFull(r, magic); err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+		return h, nil, err
+	}
+	if version := len(magic) - 2; string(magic[:version]) == objectMagic[:version] && magic[version] > objectMagic[version] {
+		return h, nil, sm.ErrNewer
+	}
+	if string(magic) != objectMagic {
+		return h, nil, fmt.Errorf("%w: it does not begin with %q", errDamaged, objectMagic)
+	}
+	decompressed, err := compress.NewReader(r)
+	if err != nil {
+		return h, nil, err
+	}
+	in := bufio.NewReader(decompressed)
+	var line []byte
+	for err = bufio.ErrBufferFull; err == bufio.ErrBufferFull && len(line) <= headerBytesMax; {
+		var piece []byte
+		piece, err = in.ReadSlice('\n')
+		line = append(line, piece...)
+	}
+	switch {
+	case err != nil && err != io.EOF && err != bufio.ErrBufferFull:
+		return h, nil, err
+	case err != nil || json.Unmarshal(line, &h) != nil:
+		return h, nil, fmt.Errorf("%w: it has no header", errDamaged)
+	case h.Group != group || h.From != o.from || h.To != o.to:
+		return h, nil, fmt.Errorf("%w: its content belongs to another name", errDamaged)
+	}
+	return h, in, nil
+}
+
+// groupStore is the folder of one group.
+type groupStore struct {
+	store objectstore.Store
+	id    uint64
+}
+
+func (g groupStore) path(name string) string { return fmt.Sprintf("%016x/%s", g.id, name) }
+
+// list returns the objects of a folder from a time on, oldest first.
+func (g groupStore) list(ctx context.Context, folder string, since int64) (list []object, err error) {
+	after := ""
+	if since > 0 {
+		after = timeName(since)
+	}
+	entries, err := g.store.List(ctx, g.path(folder), after)
+	for _, e := range entries {
+		if o, ok := parseObject(folder, e); ok {
+			list = append(list, o)
+		}
+	}
+	sortObjects(list)
+	return list, err
+}
+
+// catalog lists all objects. Bases come first: the increment that ends at a base is stored before
+// the base, so a base that is added meanwhile does not look like the end of a gap.
+func (g groupStore) catalog(ctx context.Context) (*catalog, error) {
+	bases, err := g.list(ctx, baseFolder, 0)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := g.list(ctx, changesFolder, 0)
+	if err != nil {
+		return nil, err
+	}
+	return newCatalog(append(bases, changes...)), nil
+}
+
+// header downloads only the beginning of an object.
+func (g groupStore) header(ctx context.Context, o *object) (header, error) {
+	r, err := g.store.Get(ctx, g.path(o.name()))
+	if err != nil {
+		return header{}, err
+	}
+	defer r.Close()
+	h, _, err := readObject(r, g.id, o)
+	return h, err
+}

@@ -1,0 +1,262 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/objectstore"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// A day has 17,000 increments, and most are small. Downloading them one by one would take a round
+// trip each.
+const (
+	prefetchObjects  = 16
+	prefetchBytesMax = 1 << 20 // larger objects are streamed
+)
+
+// Reader reads the backups in a store. It never changes them.
+type Reader struct {
+	Store    objectstore.Store
+	Progress func(step string, done, total int64) // done and total are bytes
+}
+
+// Summary describes the backup of one group.
+type Summary struct {
+	Group  uint64
+	Shard  uint64 // 0 for a standalone group, or if the newest object is damaged
+	Slots  string // that the shard owns at the end
+	Ranges []Range
+	Gaps   []Gap
+}
+
+// Groups returns the ids of the groups that have a folder.
+func (r Reader) Groups(ctx context.Context) (ids []uint64, err error) {
+	entries, err := r.Store.List(ctx, "", "")
+	for _, e := range entries {
+		id, _ := strconv.ParseUint(strings.TrimSuffix(e.Name, "/"), 16, 64)
+		if (groupStore{id: id}).path("") == e.Name {
+			ids = append(ids, id)
+		}
+	}
+	if err == nil && len(ids) == 0 {
+		err = errors.New("there is no continuous backup at this location")
+	}
+	return ids, err
+}
+
+// Summarize says what can be restored, according to the names of the objects.
+func (r Reader) Summarize(ctx context.Context, group uint64) (Summary, error) {
+	g := groupStore{r.Store, group}
+	c, err := g.catalog(ctx)
+	if err != nil {
+		return Summary{}, err
+	}
+	return summarize(ctx, g, c), nil
+}
+
+func summarize(ctx context.Context, g groupStore, c *catalog) Summary {
+	s := Summary{Group: g.id, Ranges: c.ranges, Gaps: c.gaps()}
+	if n := len(c.objects); n == 0 {
+		s.Gaps = []Gap{{}}
+	} else if h, err := g.header(ctx, &c.objects[n-1]); err == nil { // Verify reports errors
+		s.Shard, s.Slots = h.Shard, h.Slots
+	}
+	return s
+}
+
+// Verify reads every object of a group. It returns an error for each one that is damaged or cannot
+// be read, and what the others can restore.
+func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []error, err error) {
+	g := groupStore{r.Store, group}
+	c, err := g.catalog(ctx)
+	if err != nil {
+		return s, nil, err
+	}
+	all := make([]*object, len(c.objects))
+	for i := range all {
+		all[i] = &c.objects[i]
+	}
+	var intact []object
+	for d := range r.download(ctx, g, all, "verifying") {
+		err := d.read(func(_ *header, body io.Reader) error {
+			_, err := io.Copy(io.Discard, body)
+			return err
+		})
+		if err != nil {
+			damaged = append(damaged, err)
+		} else {
+			intact = append(intact, *d.object)
+		}
+	}
+	return summarize(ctx, g, newCatalog(intact)), damaged, nil
+}
+
+// Restore is a restore that has been planned.
+type Restore struct {
+	reader  Reader
+	group   groupStore
+	target  Target
+	objects []*object
+}
+
+// Plan returns an error if the backup of a group does not cover the target.
+func (r Reader) Plan(ctx context.Context, group uint64, t Target) (*Restore, error) {
+	g := groupStore{r.Store, group}
+	c, err := g.catalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := c.plan(t)
+	if err != nil {
+		return nil, err
+	}
+	return &Restore{r, g, t, objects}, nil
+}
+
+// Run creates a state in dir, as sm.Restore does, and returns its time and revision.
+func (p *Restore) Run(ctx context.Context, dir string, o mvcc.Options, bump uint64) (reached Point, err error) {
+	next, stop := iter.Pull(p.reader.download(ctx, p.group, p.objects, "restoring"))
+	defer stop()
+	base, _ := next()
+	reached = base.object.to
+	var incrementErr error
+	increments := func(apply sm.ApplyIncrement) error {
+		for d, more := next(); more && incrementErr == nil; d, more = next() {
+			incrementErr = d.read(func(h *header, body io.Reader) (err error) {
+				upTo := uint64(mvcc.WholeIncrement)
+				if d.object == p.objects[len(p.objects)-1] {
+					if upTo, reached, err = p.target.cut(h); err != nil {
+						return err
+					}
+				}
+				return apply(body, upTo)
+			})
+		}
+		return incrementErr
+	}
+	err = base.read(func(_ *header, body io.Reader) error { return sm.RestoreWithIncrements(dir, o, body, bump, increments) })
+	if incrementErr != nil {
+		return reached, incrementErr // it is not about the base
+	}
+	return reached, err
+}
+
+// download is an object that is about to be read.
+type download struct {
+	group    groupStore
+	object   *object
+	open     func() (io.ReadCloser, error)
+	progress func(bytes int)
+}
+
+// read calls fn with the object's content. An error names the object.
+func (d *download) read(fn func(h *header, body io.Reader) error) error {
+	r, err := d.open()
+	if err == nil {
+		defer r.Close()
+		var h header
+		var body io.Reader
+		if h, body, err = readObject(countingReader{r, d.progress}, d.group.id, d.object); err == nil {
+			err = fn(&h, body)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", d.group.path(d.object.name()), err)
+	}
+	return nil
+}
+
+// download yields objects in order, and fetches small ones ahead.
+func (r Reader) download(ctx context.Context, g groupStore, objects []*object, step string) iter.Seq[*download] {
+	return func(yield func(*download) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var done, total int64
+		for _, o := range objects {
+			total += o.size
+		}
+		progress := func(n int) {
+			done += int64(n)
+			r.Progress(step, done, total)
+		}
+		var queue []*download
+		for len(objects)+len(queue) > 0 {
+			for ; len(objects) > 0 && len(queue) < prefetchObjects; objects = objects[1:] {
+				queue = append(queue, &download{g, objects[0], g.opener(ctx, objects[0]), progress})
+			}
+			if !yield(queue[0]) {
+				return
+			}
+			queue[0], queue = nil, queue[1:]
+		}
+	}
+}
+
+// opener returns a function that opens an object. It starts to download a small one at once.
+func (g groupStore) opener(ctx context.Context, o *object) func() (io.ReadCloser, error) {
+	open := func() (io.ReadCloser, error) { return g.get(ctx, o) }
+	if o.size > prefetchBytesMax {
+		return open
+	}
+	var content bytes.Buffer
+	result := make(chan error, 1)
+	go func() {
+		r, err := open()
+		if err == nil {
+			_, err = content.ReadFrom(io.LimitReader(r, prefetchBytesMax+1))
+			r.Close()
+		}
+		result <- err
+	}()
+	return func() (io.ReadCloser, error) { return io.NopCloser(&content), <-result }
+}
+
+// get opens an object. A read fails if the store sends nothing for stallTimeout.
+func (g groupStore) get(ctx context.Context, o *object) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
+	defer timer.Stop()
+	r, err := g.store.Get(ctx, g.path(o.name()))
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	return &stallReader{r, timer, cancel}, nil
+}
+
+type stallReader struct {
+	r      io.ReadCloser
+	timer  *time.Timer
+	cancel context.CancelCauseFunc
+}
+
+func (s *stallReader) Read(p []byte) (int, error) {
+	s.timer.Reset(stallTimeout)
+	defer s.timer.Stop()
+	return s.r.Read(p)
+}
+
+func (s *stallReader) Close() error {
+	defer s.cancel(nil)
+	return s.r.Close()
+}
+
+type countingReader struct {
+	r     io.Reader
+	count func(bytes int)
+}
+
+func (c countingReader) Read(p []byte) (int, error) {
+	n, err := c.r.Read(p)
+	c.count(n)
+	return n, err
+}

@@ -1,0 +1,236 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/objectstore"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+const (
+	pollInterval    = time.Second      // between two looks at the settings and the leadership
+	observeInterval = 30 * time.Second // between two looks of a follower at the store
+)
+
+// Settings are the directives of continuous backup.
+type Settings struct {
+	URL             string // empty if there is no continuous backup
+	CredentialsFile string
+	Interval        time.Duration
+	BaseInterval    time.Duration
+	Retention       time.Duration // 0 deletes nothing
+}
+
+// Options are what an Uploader needs of its node. Any goroutine may call the functions.
+type Options struct {
+	Machine   *sm.Machine
+	Group     uint64
+	Log       *slog.Logger
+	Settings  func() Settings
+	IsLeader  func() bool
+	ReadIndex func(done func(error))
+	AwaitSync func() // returns when the log entries of everything applied are on disk
+	OpenStore func(url, credentialsFile string) (objectstore.Store, error)
+}
+
+// Uploader runs continuous backup while its node is the leader. On other nodes it checks that the
+// leader does. It keeps no state of its own: the store says where to continue.
+type Uploader struct {
+	o      Options
+	cancel context.CancelFunc
+	wakeup chan struct{}
+	finish chan struct{} // closed by Stop
+	done   chan struct{}
+
+	queue         checkpointQueue
+	uploadedBytes atomic.Int64
+
+	// Only the Uploader's goroutine uses these fields.
+	settings Settings   // for which store was opened
+	store    groupStore // its store is nil until it is opened
+	leading  bool
+	chain    *chain // nil until the leader has found the newest object
+	dueAt    time.Time
+	misses   int // consecutive times that a follower found no recent object
+
+	mu       sync.Mutex
+	progress progress
+}
+
+// NewUploader returns an Uploader that does nothing until Start.
+func NewUploader(o Options) *Uploader {
+	u := &Uploader{o: o, wakeup: make(chan struct{}, 1), finish: make(chan struct{}), done: make(chan struct{})}
+	u.queue.deactivate()
+	return u
+}
+
+// Start starts the Uploader. Stop must follow.
+func (u *Uploader) Start() {
+	var ctx context.Context
+	ctx, u.cancel = context.WithCancel(context.Background())
+	go u.run(ctx)
+}
+
+// Stop uploads the last changes, if that takes less than grace. Wait must follow.
+func (u *Uploader) Stop(grace time.Duration) {
+	close(u.finish)
+	select {
+	case <-u.done:
+	case <-time.After(grace):
+	}
+	u.cancel()
+}
+
+// Wait returns when the Uploader has released the state.
+func (u *Uploader) Wait() { <-u.done }
+
+// BeforeCompaction is sm.Options.BeforeCompaction.
+func (u *Uploader) BeforeCompaction(compacted uint64) {
+	if u.queue.addBeforeCompaction(u.o.Machine, compacted) {
+		u.wake()
+	}
+}
+
+func (u *Uploader) wake() {
+	select {
+	case u.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+func (u *Uploader) run(ctx context.Context) {
+	defer close(u.done)
+	defer u.resign()
+	for {
+		u.step(ctx)
+		pause := pollInterval
+		if u.settings.URL != "" {
+			pause = min(pause, time.Until(u.dueAt))
+		}
+		select {
+		case <-time.After(pause):
+		case <-u.wakeup:
+		case <-u.finish:
+			if u.chain != nil && ctx.Err() == nil {
+				u.chain.jobAt = time.Now().Add(retryPauseMax)
+				u.reportAttempt(u.upload(ctx, true))
+			}
+			return
+		}
+	}
+}
+
+func (u *Uploader) step(ctx context.Context) {
+	s, now := u.o.Settings(), time.Now()
+	leads := s.URL != "" && u.o.IsLeader()
+	if s.URL != u.settings.URL || s.CredentialsFile != u.settings.CredentialsFile || leads != u.leading {
+		u.resign()
+		u.store, u.leading, u.dueAt, u.misses = groupStore{}, leads, now, 0
+		u.reportRole(leads)
+	}
+	if s.Interval < u.settings.Interval {
+		u.dueAt = now
+	}
+	if u.settings = s; s.URL == "" {
+		return
+	}
+	due := !now.Before(u.dueAt)
+	switch {
+	case leads && due:
+		u.dueAt = now.Add(s.Interval)
+		u.reportAttempt(u.upload(ctx, true))
+	case leads && u.queue.protected.Load() != math.MaxUint64: // apply may have added checkpoints
+		u.reportAttempt(u.upload(ctx, false))
+	case !leads && due:
+		u.dueAt = now.Add(observeInterval)
+		u.reportAttempt(u.observe(ctx))
+	}
+}
+
+// resign ends the leader's work.
+func (u *Uploader) resign() {
+	u.queue.deactivate()
+	if u.chain != nil {
+		u.chain.close()
+		u.chain = nil
+	}
+}
+
+func (u *Uploader) openStore() error {
+	if u.store.store != nil {
+		return nil
+	}
+	store, err := u.o.OpenStore(u.settings.URL, u.settings.CredentialsFile)
+	if err == nil {
+		u.store = groupStore{store, u.o.Group}
+	}
+	return err
+}
+
+// upload uploads the checkpoints that wait, and if current is set, the current state.
+func (u *Uploader) upload(ctx context.Context, current bool) (err error) {
+	defer func() {
+		if err != nil {
+			u.queue.deactivate()
+		}
+	}()
+	if u.chain == nil {
+		if err := u.openStore(); err != nil {
+			return err
+		}
+		c, err := resumeChain(ctx, u, u.store)
+		if err != nil {
+			return fmt.Errorf("cannot read the backup: %w", err)
+		}
+		u.chain = c
+	}
+	if u.chain.collectJob(u.settings); current {
+		uploaded := uint64(math.MaxUint64)
+		if u.chain.tip != nil {
+			uploaded = u.chain.tip.To.Revision
+		}
+		if err := u.queue.add(u.o.Machine, uploaded); err != nil {
+			return err
+		}
+	}
+	for range checkpointsMax { // apply may add them as fast as they are uploaded
+		cp := u.queue.pop()
+		if cp == nil {
+			return nil
+		}
+		if err := u.chain.upload(ctx, cp, u.settings); err != nil {
+			return fmt.Errorf("cannot upload changes: %w", err)
+		}
+	}
+	u.wake()
+	return nil
+}
+
+// observe checks that this follower could take over, and that some member uploads. Log time
+// advances every few seconds even without writes, and each advance is uploaded.
+func (u *Uploader) observe(ctx context.Context) error {
+	if err := u.openStore(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, stallTimeout, errStalled)
+	defer cancel()
+	newest, err := u.store.newest(ctx, u.o.Machine.LogTime()-(u.settings.Interval+observeInterval).Milliseconds())
+	if err != nil {
+		return fmt.Errorf("cannot read the backup: %w", err)
+	}
+	if u.misses++; newest != nil {
+		u.misses = 0
+	}
+	if u.misses < 2 { // the leader may have started just now
+		return nil
+	}
+	return errors.New("no recent changes are in the backup: the leader cannot upload, or has another backup-url, or the folder " +
+		"is not shared")
+}

@@ -1,0 +1,41 @@
+package conf
+
+import (
+	"regexp"
+
+	"github.com/redoubt-db/redoubt/internal/objectstore/location"
+)
+
+const backupPeriodMax = 100 * 365 * 24 * 3600 * 1000 // milliseconds; fits a time.Duration
+
+// backupDirectives belong to the node, and not to the group: a restored copy of a group must not
+// inherit where the original uploads.
+func backupDirectives() []Directive {
+	return []Directive{
+		{Name: "backup-url", Kind: String, Unset: true, Scope: Node, Mutable: true, Protected: true, Sensitive: true, Meaning: Active,
+			Summary: "Folder or `s3://bucket/prefix` for the [continuous backup](backups.md#continuous-backup). Give all members the " +
+				"same one.", validate: validBackupURL},
+		{Name: "backup-credentials-file", Kind: String, Unset: true, Scope: Node, Mutable: true, Protected: true, Meaning: Active,
+			Summary: "File with the credentials of that bucket. If it is not set, they come from the environment."},
+		{Name: "backup-interval", Kind: Duration, Min: 10, Max: 3600 * 1000, Default: "5s", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Time between two uploads of changes."},
+		{Name: "backup-base-interval", Kind: Duration, Min: 100, Max: backupPeriodMax, Default: "24h", Scope: Node, Mutable: true,
+			Meaning: Active, Summary: "Time between two base backups, which have all data."},
+		{Name: "backup-retention", Kind: Duration, Max: backupPeriodMax, Default: "7d", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "How far back the continuous backup can be restored. Objects that this does not need are deleted; 0 deletes none."},
+	}
+}
+
+func validBackupURL(value string) error {
+	if value == "" {
+		return nil
+	}
+	_, err := location.Parse(value)
+	return err
+}
+
+// hideBackupURL removes the value from a line that sets backup-url. A line may be invalid because
+// it has credentials.
+func hideBackupURL(line string) string {
+	return regexp.MustCompile(`(?is)^(\s*"?backup-url"?)[\s=].*`).ReplaceAllString(line, "$1 (redacted)")
+}

@@ -1,0 +1,179 @@
+package objectstore
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/redoubt-db/redoubt/internal/objectstore/location"
+)
+
+const (
+	// The size of an object is not known in advance, and S3 allows 10,000 parts of at least 5 MiB.
+	// Parts begin small, since each is held in memory, and double in size to reach S3's limit of 5
+	// TB.
+	partBytesMin     = 8 << 20
+	partsPerDoubling = 1000
+
+	requestAttemptsMax = 3 // callers retry too, and report the error meanwhile
+	abortTimeout       = 5 * time.Second
+)
+
+// bucket stores objects in S3. It loads the credentials for each operation, so that they can be
+// rotated without a restart.
+type bucket struct {
+	location.Location
+	credentialsFile string
+
+	mu          sync.Mutex
+	credentials staticCredentials
+	client      *minio.Core // for these credentials
+}
+
+func newBucket(l location.Location, credentialsFile string) *bucket {
+	return &bucket{Location: l, credentialsFile: credentialsFile}
+}
+
+// do runs an operation, and removes the credentials from its error.
+func (b *bucket) do(operation func(*minio.Core) error) error {
+	c, err := loadCredentials(b.credentialsFile)
+	if err != nil {
+		return err
+	}
+	client, err := b.clientFor(c)
+	if err == nil {
+		err = operation(client)
+	}
+	if err != nil {
+		return fmt.Errorf("bucket %s: %w", b.Bucket, c.redact(err))
+	}
+	return nil
+}
+
+func (b *bucket) clientFor(c staticCredentials) (*minio.Core, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.client != nil && b.credentials == c {
+		return b.client, nil
+	}
+	client, err := minio.NewCore(b.Host, &minio.Options{
+		Creds: credentials.NewStaticV4(c.accessKey, c.secretKey, c.sessionToken), Secure: b.TLS, Region: b.Region,
+		MaxRetries: requestAttemptsMax,
+	})
+	if err == nil {
+		b.client, b.credentials = client, c
+	}
+	return client, err
+}
+
+func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
+	return b.do(func(client *minio.Core) error {
+		var part bytes.Buffer
+		if _, err := io.CopyN(&part, r, partBytesMin); err == nil {
+			return b.putInParts(ctx, client, b.Prefix+name, &part, r)
+		} else if err != io.EOF {
+			return err
+		}
+		md5Sum, shaSum := checksums(part.Bytes())
+		_, err := client.PutObject(ctx, b.Bucket, b.Prefix+name, bytes.NewReader(part.Bytes()), int64(part.Len()), md5Sum, shaSum,
+			minio.PutObjectOptions{DisableContentSha256: true})
+		return err
+	})
+}
+
+// putInParts uploads an object that consists of part and the rest of r.
+func (b *bucket) putInParts(ctx context.Context, client *minio.Core, key string, part *bytes.Buffer, r io.Reader) (err error) {
+	id, err := client.NewMultipartUpload(ctx, b.Bucket, key, minio.PutObjectOptions{})
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+			defer cancel()
+			_ = client.AbortMultipartUpload(ctx, b.Bucket, key, id) // otherwise DeleteUnfinished removes the parts
+		}
+	}()
+	var parts []minio.CompletePart
+	for part.Len() > 0 {
+		md5Sum, shaSum := checksums(part.Bytes())
+		stored, err := client.PutObjectPart(ctx, b.Bucket, key, id, len(parts)+1, bytes.NewReader(part.Bytes()), int64(part.Len()),
+			minio.PutObjectPartOptions{Md5Base64: md5Sum, Sha256Hex: shaSum, DisableContentSha256: true})
+		if err != nil {
+			return err
+		}
+		parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: stored.ETag})
+		part.Reset()
+		if _, err := io.CopyN(part, r, partBytesMin<<(len(parts)/partsPerDoubling)); err != nil && err != io.EOF {
+			return err
+		}
+	}
+	_, err = client.CompleteMultipartUpload(ctx, b.Bucket, key, id, parts, minio.PutObjectOptions{})
+	return err
+}
+
+// checksums returns the values of Content-MD5, which buckets with Object Lock require, and of the
+// signed hash. With the latter a request needs no chunked signature, which not all servers support.
+func checksums(data []byte) (md5Base64, sha256Hex string) {
+	md5Sum, shaSum := md5.Sum(data), sha256.Sum256(data)
+	return base64.StdEncoding.EncodeToString(md5Sum[:]), hex.EncodeToString(shaSum[:])
+}
+
+func (b *bucket) Get(ctx context.Context, name string) (body io.ReadCloser, err error) {
+	err = b.do(func(client *minio.Core) (err error) {
+		body, _, _, err = client.GetObject(ctx, b.Bucket, b.Prefix+name, minio.GetObjectOptions{})
+		return err
+	})
+	return body, err
+}
+
+func (b *bucket) List(ctx context.Context, folder, after string) (list []Entry, err error) {
+	o := minio.ListObjectsOptions{Prefix: b.Prefix + folder}
+	if after != "" {
+		o.StartAfter = o.Prefix + after
+	}
+	err = b.do(func(client *minio.Core) error {
+		for object := range client.ListObjectsIter(ctx, b.Bucket, o) {
+			if object.Err != nil {
+				return object.Err
+			}
+			if name := strings.TrimPrefix(object.Key, o.Prefix); name > after {
+				list = append(list, Entry{name, object.Size})
+			}
+		}
+		return ctx.Err() // the iterator may just end when ctx is done
+	})
+	slices.SortFunc(list, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
+	return list, err
+}
+
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	return b.do(func(client *minio.Core) error {
+		return client.RemoveObject(ctx, b.Bucket, b.Prefix+name, minio.RemoveObjectOptions{})
+	})
+}
+
+// DeleteUnfinished handles one page of uploads. The next call gets the others.
+func (b *bucket) DeleteUnfinished(ctx context.Context, folder string, before time.Time) error {
+	return b.do(func(client *minio.Core) error {
+		page, err := client.ListMultipartUploads(ctx, b.Bucket, b.Prefix+folder, "", "", "", 1000)
+		for _, u := range page.Uploads {
+			if err == nil && !u.Initiated.IsZero() && u.Initiated.Before(before) {
+				err = client.AbortMultipartUpload(ctx, b.Bucket, u.Key, u.UploadID)
+			}
+		}
+		return err
+	})
+}

@@ -1,0 +1,117 @@
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// unfinishedPrefix begins the name of a file that is being written.
+const unfinishedPrefix = ".unfinished-"
+
+// folder stores objects as files. It never creates its root: if a volume is not mounted, backups
+// must fail, and not fill the disk below the mount point.
+type folder struct{ root string }
+
+func (f folder) path(name string) string { return filepath.Join(f.root, filepath.FromSlash(name)) }
+
+func (f folder) Put(ctx context.Context, name string, r io.Reader) error {
+	if err := f.makeFolder(path.Dir(name)); err != nil {
+		return err
+	}
+	dir := f.path(path.Dir(name))
+	file, err := os.CreateTemp(dir, unfinishedPrefix)
+	if err != nil {
+		return err
+	}
+	if _, err = io.Copy(file, r); err == nil {
+		err = file.Sync()
+	}
+	if err = errors.Join(err, file.Close(), ctx.Err()); err == nil {
+		err = os.Rename(file.Name(), f.path(name))
+	}
+	if err != nil {
+		_ = os.Remove(file.Name()) // otherwise DeleteUnfinished removes it
+		return err
+	}
+	return datadir.Sync(dir)
+}
+
+// makeFolder creates a folder below the root, durably.
+func (f folder) makeFolder(name string) error {
+	_, err := os.Stat(f.path(name))
+	if name == "." || !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := f.makeFolder(path.Dir(name)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(f.path(name), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return datadir.Sync(f.path(path.Dir(name)))
+}
+
+func (f folder) Get(_ context.Context, name string) (io.ReadCloser, error) {
+	return os.Open(f.path(name))
+}
+
+func (f folder) List(_ context.Context, dir, after string) (list []Entry, err error) {
+	err = f.eachFile(dir, func(name string) bool { return name > after && !strings.HasPrefix(name, ".") }, func(info fs.FileInfo) error {
+		e := Entry{info.Name(), info.Size()}
+		if info.IsDir() {
+			e = Entry{Name: info.Name() + "/"}
+		}
+		list = append(list, e)
+		return nil
+	})
+	return list, err
+}
+
+func (f folder) Delete(_ context.Context, name string) error {
+	if err := os.Remove(f.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (f folder) DeleteUnfinished(ctx context.Context, dir string, before time.Time) error {
+	return f.eachFile(dir, func(name string) bool { return strings.HasPrefix(name, unfinishedPrefix) }, func(info fs.FileInfo) error {
+		if !info.ModTime().Before(before) {
+			return nil
+		}
+		return f.Delete(ctx, dir+info.Name())
+	})
+}
+
+// eachFile calls fn for the selected entries of a folder, in the order of their names.
+func (f folder) eachFile(dir string, selects func(name string) bool, fn func(fs.FileInfo) error) error {
+	entries, err := os.ReadDir(f.path(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		_, err = os.Stat(f.root)
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if !selects(e.Name()) {
+			continue
+		}
+		info, err := e.Info()
+		if err == nil {
+			err = fn(info)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // another member may be deleting
+			return err
+		}
+	}
+	return nil
+}

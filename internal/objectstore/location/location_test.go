@@ -1,0 +1,38 @@
+package location
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestParse(t *testing.T) {
+	for text, want := range map[string]Location{
+		"/mnt/backups/":                  {Folder: "/mnt/backups"},
+		"file:///mnt/my%20backups":       {Folder: "/mnt/my backups"},
+		"s3://b":                         {Bucket: "b", Host: amazonHost, TLS: true},
+		"s3://b/p/q/?region=r":           {Bucket: "b", Prefix: "p/q/", Host: amazonHost, TLS: true, Region: "r"},
+		"s3://b/p?endpoint=http://h:90/": {Bucket: "b", Prefix: "p/", Host: "h:90"},
+	} {
+		if got, err := Parse(text); got != want || err != nil {
+			t.Errorf("Parse(%q) = %+v, %v, want %+v", text, got, err, want)
+		}
+	}
+	for _, text := range []string{
+		"", "backups", "file://host/x", "https://SECRET/b", "s3://", "s3://key:SECRET@b", "s3://key:12/SECRET@b", "s3://key:SECRET%zz",
+		"s3://b?password=SECRET", "s3://b?SECRET", "s3://b?endpoint=h", "s3://b?endpoint=http://key:SECRET%40h",
+		"s3://b?endpoint=http://h/SECRET", "s3://b?region=a&region=b", "s3://b#SECRET",
+	} {
+		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("Parse(%q): %v", text, err)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add("s3://b/p?endpoint=http://h:90&region=r")
+	f.Fuzz(func(t *testing.T, text string) {
+		if l, err := Parse(text); err == nil && (l.Folder == "") == (l.Bucket == "" || l.Host == "") {
+			t.Errorf("Parse(%q) = %+v", text, l)
+		}
+	})
+}

@@ -1,0 +1,241 @@
+package mvcc
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Increments have every version of every key, and opening a store needs memory for each old
+// version. A day of changes would not fit. So a Restorer opens the store from time to time, and
+// frees what the original store had compacted by then. The restored store therefore has the history
+// of the original one, plus at most one round of uncompacted changes.
+const (
+	roundCostMin     = 64 << 20 // bytes of history between two compactions; half of the index if that is more
+	oldVersionCost   = 64       // bytes of memory for an old version
+	valueCostDivisor = 16       // large values take no memory, but their disk space is freed in the same rounds
+	freedPerBatch    = 64 << 10
+)
+
+// WholeIncrement is the revision with which Restorer.Apply omits nothing.
+const WholeIncrement = math.MaxUint64
+
+// Restorer applies increments to a store that is not open.
+type Restorer struct {
+	o         Options
+	db        *pebble.DB // nil between a compaction and the next increment
+	cost      int64      // of the changes since the last compaction
+	roundCost int64
+}
+
+// NewRestorer returns a Restorer for the store in o.Dir. It has to be closed.
+func NewRestorer(o Options) *Restorer {
+	return &Restorer{o: Options{Dir: o.Dir, FS: o.FS, OnError: o.OnError, MaxMemory: 1, RestoreRoundBytes: o.RestoreRoundBytes},
+		roundCost: cmp.Or(o.RestoreRoundBytes, roundCostMin)}
+}
+
+// Apply applies the increment that begins at the store's revision, and reads in to its end. After
+// an error the directory has to be deleted.
+//
+// Unless upTo is WholeIncrement, later records are omitted, and no further increment may follow.
+// Rows without revisions cannot be cut like that. Leases are then added and not removed, so that
+// keys keep theirs. The caller's m rows stay as they were before the increment, except for those
+// that takesNewer selects.
+func (r *Restorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string) bool) (err error) {
+	if r.cost >= r.roundCost {
+		if err := r.freeHistory(); err != nil {
+			return fmt.Errorf("compact the restored store: %w", err)
+		}
+	}
+	if r.db == nil {
+		if r.db, err = openEngine(r.o); err != nil {
+			return err
+		}
+	}
+	a := incrementApplier{Restorer: r, upTo: upTo, takesNewer: takesNewer, batch: r.db.NewBatch()}
+	defer func() { err = errors.Join(err, a.batch.Close()) }()
+	rows := &snapshotReader{r: bufio.NewReaderSize(in, 64<<10), sum: xxhash.New()}
+	if err := a.begin(rows); err != nil {
+		return err
+	}
+	for {
+		more, err := rows.nextRow()
+		if err != nil {
+			return err
+		}
+		if !more {
+			break
+		}
+		if err := a.applyRow(rows.key, rows.val); err != nil {
+			return fmt.Errorf("%w: row %.40x: %w", ErrSnapshot, rows.key, err)
+		}
+		if a.batch.Len() >= restoreBatch {
+			if err := a.batch.Commit(pebble.NoSync); err != nil {
+				return err
+			}
+			a.batch.Reset()
+		}
+	}
+	if _, err := rows.ReadByte(); err != io.EOF {
+		return cmp.Or(err, fmt.Errorf("%w: an increment has trailing bytes", ErrSnapshot))
+	}
+	if !a.hasState {
+		return fmt.Errorf("%w: an increment has no state", ErrSnapshot)
+	}
+	return a.batch.Commit(pebble.NoSync)
+}
+
+// Close makes the store durable.
+func (r *Restorer) Close() error {
+	if r.db == nil {
+		return nil
+	}
+	db := r.db
+	r.db = nil
+	return errors.Join(db.Flush(), db.Close())
+}
+
+// freeHistory removes the versions below the store's compacted revision.
+func (r *Restorer) freeHistory() error {
+	if err := r.Close(); err != nil {
+		return err
+	}
+	s, err := Open(r.o)
+	if err != nil {
+		return err
+	}
+	for freed := freedPerBatch; freed >= freedPerBatch && err == nil; {
+		b := s.Begin()
+		s.Lock()
+		tx := b.Tx()
+		freed = tx.CompactStep(freedPerBatch)
+		tx.Commit()
+		s.Unlock()
+		err = b.Commit(s.Applied())
+	}
+	r.cost, r.roundCost = 0, cmp.Or(r.o.RestoreRoundBytes, max(roundCostMin, s.IndexMemory()/2))
+	return errors.Join(err, s.Close())
+}
+
+// incrementApplier applies one increment.
+type incrementApplier struct {
+	*Restorer
+	from, to   uint64 // the revisions before and after the whole increment
+	upTo       uint64
+	takesNewer func(name string) bool
+	batch      *pebble.Batch
+	hasState   bool
+}
+
+// begin reads the magic and the header.
+func (a *incrementApplier) begin(rows *snapshotReader) error {
+	magic, err := rows.bytes(nil, len(incrementMagic))
+	if err != nil {
+		return err
+	}
+	if last := len(magic) - 1; string(magic[:last]) == incrementMagic[:last] && magic[last] > incrementMagic[last] {
+		return ErrNewerFormat
+	}
+	more, err := rows.nextRow()
+	if err != nil {
+		return err
+	}
+	d := decoder{b: rows.val}
+	a.from, a.to = d.number(math.MaxInt64), d.number(math.MaxInt64)
+	hasAllRows := d.byte() == 1
+	if string(magic) != incrementMagic || !more || string(rows.key) != string(rowHeader) || d.bad || a.to < a.from {
+		return fmt.Errorf("%w: an increment has no header", ErrSnapshot)
+	}
+	current := Snapshot{a.db.NewSnapshot()}
+	defer current.Close()
+	st, err := current.state()
+	switch {
+	case err != nil:
+		return err
+	case st.revision != a.from || a.upTo < a.from:
+		return fmt.Errorf("%w: the store is at revision %d, and the increment begins at %d", ErrSnapshot, st.revision, a.from)
+	case hasAllRows && a.upTo == WholeIncrement:
+		return a.batch.DeleteRange([]byte("l"), []byte("n"), nil)
+	}
+	return nil
+}
+
+func (a *incrementApplier) applyRow(key, value []byte) error {
+	switch key[0] {
+	case 'c', 'v':
+		return a.applyVersioned(key, value, key)
+	case 'p':
+		if len(key) != patchKeyLen {
+			return errRecord
+		}
+		return a.applyVersioned(key, value, key[rowKeyLen-1:])
+	case 'l':
+		if len(key) != 9 {
+			return errRecord
+		}
+		return a.batch.Set(key, value, nil)
+	case 'm':
+		return a.applyMeta(key, value)
+	case rowDeleted:
+		if len(value) == 0 || value[0] != 'l' && value[0] != 'm' {
+			return errRecord
+		}
+		if a.upTo != WholeIncrement {
+			return nil
+		}
+		return a.batch.Delete(value, nil)
+	}
+	return ErrNewerFormat
+}
+
+// applyVersioned applies a row whose revision is that of revisionKey.
+func (a *incrementApplier) applyVersioned(key, value, revisionKey []byte) error {
+	rev, err := rowRevision(revisionKey)
+	if err != nil || rev.Main <= a.from || rev.Main > a.to {
+		return errRecord
+	}
+	if rev.Main > a.upTo {
+		return nil
+	}
+	if key[0] != 'c' {
+		a.cost += int64(len(value) / valueCostDivisor)
+		return a.batch.Set(key, value, nil)
+	}
+	r := readChunk(rev, value)
+	for record, ok := r.next(); ok; record, ok = r.next() {
+		a.cost += oldVersionCost + int64(len(record))
+	}
+	if r.err() != nil || r.rev.Main > a.to {
+		return errRecord
+	}
+	if r.rev.Main > a.upTo {
+		if value, err = truncateChunk(rev, value, a.upTo); err != nil {
+			return err
+		}
+	}
+	return a.batch.Set(key, value, nil)
+}
+
+func (a *incrementApplier) applyMeta(key, value []byte) error {
+	switch name := string(key[1:]); {
+	case name == "":
+		return errRecord
+	case name == metaState:
+		var st state
+		if st.decode(value) != nil || st.revision != a.to || st.compacted > a.from {
+			return errRecord
+		}
+		st.revision, a.hasState = min(st.revision, a.upTo), true
+		value = st.append(nil)
+	case a.upTo != WholeIncrement && !strings.HasPrefix(name, "\x00") && !a.takesNewer(name):
+		return nil
+	}
+	return a.batch.Set(key, value, nil)
+}

@@ -1,0 +1,123 @@
+package sm
+
+import (
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// This file has the state machine's part in continuous backup: see docs/design/backup.md.
+
+// Checkpoint is a pinned state with its description. The state at an applied index is the same on
+// every member, and so is the description.
+type Checkpoint struct {
+	*SnapshotSource
+	mvcc.SnapshotInfo
+	LogTime int64       // milliseconds since 1970
+	Slots   *slot.Table // nil for a standalone group
+}
+
+// Checkpoint pins the state like Prepare. The result must be closed.
+func (m *Machine) Checkpoint() (*Checkpoint, error) {
+	source, err := m.Prepare()
+	if err != nil {
+		return nil, err
+	}
+	c := &Checkpoint{SnapshotSource: source}
+	if err := c.describe(); err != nil {
+		return nil, errors.Join(err, source.Close())
+	}
+	return c, nil
+}
+
+func (c *Checkpoint) describe() (err error) {
+	if c.SnapshotInfo, err = c.sn.Info(); err != nil {
+		return err
+	}
+	row, err := c.sn.Meta(stateName)
+	if err != nil {
+		return err
+	}
+	state, err := decodeState(row)
+	if err != nil {
+		return err
+	}
+	c.LogTime = state.logTime
+	if row, err = c.sn.Meta(slotsName); err == nil {
+		c.Slots, err = decodeSlots(row)
+	}
+	return err
+}
+
+// WriteBase writes the whole state, for RestoreWithIncrements.
+func (c *Checkpoint) WriteBase(w io.Writer) error { return c.sn.WriteAt(c.Revision, w, nil) }
+
+// WriteIncrement writes the changes since an earlier checkpoint: see mvcc.Snapshot.WriteIncrement.
+func (c *Checkpoint) WriteIncrement(w io.Writer, from uint64, before mvcc.RowDigests) (mvcc.RowDigests, error) {
+	return c.sn.WriteIncrement(w, from, before)
+}
+
+// SecondEnd is the last revision that was made up to the end of a second of log time.
+type SecondEnd struct {
+	Second   int64  `json:"second"`
+	Revision uint64 `json:"revision"`
+}
+
+// SecondEnds returns when the revisions after from were made, in ascending order. Revisions whose
+// origin is not known count as made at the checkpoint's time, so never earlier than they were. It
+// takes the store's read lock once for each second.
+func (c *Checkpoint) SecondEnds(from uint64) (list []SecondEnd) {
+	space, last := c.opened.space, c.LogTime/1000
+	for from < c.Revision {
+		space.Store.RLock()
+		end := SecondEnd{Second: space.Origin(from + 1).Second}
+		end.Revision = min(space.RevisionAt(end.Second), c.Revision)
+		space.Store.RUnlock()
+		if end.Second == 0 || end.Revision <= from {
+			end = SecondEnd{last, c.Revision}
+		}
+		list, from = append(list, end), end.Revision
+	}
+	return list
+}
+
+// SecondOf returns the second of log time in which a revision was made, or 0 if it is not known.
+func (c *Checkpoint) SecondOf(revision uint64) int64 {
+	c.opened.store.RLock()
+	defer c.opened.store.RUnlock()
+	return c.opened.space.Origin(revision).Second
+}
+
+// announceCompaction calls Options.BeforeCompaction if the open batch has compacted.
+func (m *Machine) announceCompaction() {
+	if compacted := m.opened.Load().store.Compacted(); compacted != m.committedCompaction {
+		if m.committedCompaction = compacted; m.o.BeforeCompaction != nil {
+			m.o.BeforeCompaction(compacted)
+		}
+	}
+}
+
+// ApplyIncrement applies what Checkpoint.WriteIncrement wrote: see mvcc.Restorer.Apply.
+type ApplyIncrement func(r io.Reader, upTo uint64) error
+
+// RestoreWithIncrements is Restore for a base that increments follow. It calls increments once,
+// after it has read the base.
+func RestoreWithIncrements(dir string, o mvcc.Options, base io.Reader, bump uint64, increments func(ApplyIncrement) error) error {
+	return restore(dir, o, base, bump, nil, func(store mvcc.Options) error {
+		store.RestoreRoundBytes = o.RestoreRoundBytes
+		restorer := mvcc.NewRestorer(store)
+		err := increments(func(r io.Reader, upTo uint64) error { return restorer.Apply(r, upTo, describesRevisions) })
+		return errors.Join(err, restorer.Close())
+	})
+}
+
+// describesRevisions reports whether a meta row must be at least as new as the newest revision.
+// Other rows, such as users and functions, must not be newer: a restore to the second before
+// FUNCTION FLUSH has to bring the functions back.
+func describesRevisions(name string) bool {
+	return name == stateName || name == semanticsName || strings.HasPrefix(name, keyspace.OriginsRowPrefix)
+}
