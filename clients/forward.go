@@ -46,7 +46,7 @@ func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) routing
 }
 
 // shouldForward reports whether the session's commands go to other nodes if the group is a shard.
-// The console's commands do not: it shows the keys of this shard.
+// The console's commands do not: it queries the other shards itself.
 func (s *Session) shouldForward() bool {
 	return s.svc.forwards && !s.sharding.forwardedHere && s.loop != s.svc.net.inProcess
 }

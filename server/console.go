@@ -27,7 +27,7 @@ const consoleAddress = "console"
 const consoleLoginTimeout = 5 * time.Second
 
 // captureLog copies the server's log to the journal, which the console shows. Without metrics-port
-// there is no console.
+// the node keeps no journal.
 func (srv *Server) captureLog() {
 	if srv.conf.Int("metrics-port") != 0 {
 		srv.log = slog.New(srv.journal.Handler(srv.log.Handler()))
@@ -76,6 +76,19 @@ func (c consoleNode) Dial() (*client.Conn, error) {
 
 func (c consoleNode) DialMember(ctx context.Context, address string) (*client.Conn, error) {
 	return c.srv.group.Dial(ctx, address)
+}
+
+func (c consoleNode) Shards() (own string, all []string) {
+	if c.srv.loading.Load() {
+		return "", nil
+	}
+	return c.srv.shards.IDs()
+}
+
+func (c consoleNode) ShardOf(key string) string { return c.srv.shards.OwnerOf([]byte(key)) }
+
+func (c consoleNode) CallShard(ctx context.Context, shard string, request []byte) ([]byte, error) {
+	return c.srv.shards.CallConsole(ctx, shard, request)
 }
 
 func (c consoleNode) RevisionTime(revision uint64) int64 {

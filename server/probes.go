@@ -59,7 +59,7 @@ func startProbes(srv *Server) (*probes, error) {
 	} {
 		mux.HandleFunc("GET /debug/pprof/"+path, srv.debugOnly(profile))
 	}
-	mux.Handle(console.Path, console.New(consoleNode{srv}, srv.log))
+	mux.Handle(console.Path, srv.console)
 	p := &probes{registry: registry, http: &http.Server{
 		Handler: mux, ReadHeaderTimeout: probeHeaderTimeout, WriteTimeout: probeWriteTimeout, IdleTimeout: probeIdleTimeout,
 		ErrorLog: slog.NewLogLogger(srv.log.Handler(), slog.LevelDebug),

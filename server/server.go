@@ -113,6 +113,7 @@ type Server struct {
 	sentinels sentinel.Sentinels
 
 	certificates certificates
+	console      *console.Console // without metrics-port it serves only the consoles of other shards
 
 	loading         atomic.Bool  // Open has not finished
 	openingStore    atomic.Bool  // startup is reading the store
@@ -147,6 +148,7 @@ func Open(o Options) (*Server, error) {
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientCapacity: o.ClientRoom,
 		writeErrors: writeErrors{log: o.Log}}
 	srv.captureLog()
+	srv.console = console.New(consoleNode{srv}, srv.log)
 	srv.certificates.wakeup = make(chan struct{}, 1)
 	srv.disk.Conf, srv.disk.Log, srv.disk.OnFull = srv.conf, srv.log, srv.onDiskFull
 	srv.runID = fmt.Sprintf("%016x%016x%08x", rand.Uint64(), rand.Uint64(), rand.Uint32())

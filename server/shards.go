@@ -23,9 +23,10 @@ func (srv *Server) newShards() *shards.Cluster {
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer,
 		Group: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.disk.Spend, ReplicateFrom: srv.setReplicationSource,
 		TransferLeader: srv.makeLeader, Alarms: srv.groupAlarms, ReplicaLink: srv.replicaLink,
-		Paused:     func() bool { return srv.clients.Paused() },
-		IsNewGroup: func() bool { return srv.group.FormedNewGroup() },
-		Key:        func() string { return srv.users.ShardsKey() },
+		Paused:       func() bool { return srv.clients.Paused() },
+		IsNewGroup:   func() bool { return srv.group.FormedNewGroup() },
+		Key:          func() string { return srv.users.ShardsKey() },
+		ServeConsole: srv.console.ServeShard,
 		CallRedis: func(ctx context.Context, address string, timeout time.Duration, args ...string) (client.Reply, error) {
 			return srv.importer.QuerySource(ctx, address, timeout, args...)
 		},

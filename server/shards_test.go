@@ -1,8 +1,13 @@
 package server
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -20,5 +25,53 @@ func TestConsoleInShard(t *testing.T) {
 	defer conn.Close()
 	if r, err := conn.Do(talk.Timeout, "TYPE", "a"); r.Text != "string" {
 		t.Errorf("TYPE a = %v, %v", r, err)
+	}
+}
+
+// TestConsoleCoversAllShards uses the console of the first shard. The second has no metrics-port.
+func TestConsoleCoversAllShards(t *testing.T) {
+	t.Parallel()
+	port, err := process.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, second := startNode(t, "--metrics-port", fmt.Sprint(port)), startNode(t, "--node-name", "far")
+	c := first.dial(t)
+	c.Want("RAFT SHARD ADD "+second.addr, "OK")
+	c.Want(fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("user")), second.addr), "OK")
+	talk.Until(t, "the move", func() bool { return first.shards.OwnerOf([]byte("user")) == members.FormatID(second.replica.Cluster()) })
+	for _, command := range []string{
+		"SET user:7 near", "SET user far-value", "SET {user}hidden secret", "ACL SETUSER shop on >s ~user* +@read",
+	} {
+		c.Want(command, "OK")
+	}
+	c.Run(fmt.Sprintf("SETRANGE {user}large %d end", 5<<20))
+	ask := browserOf(t, fmt.Sprintf("http://127.0.0.1:%d/console/", port))
+	if got := ask("download", `q={"key":"{user}large"}`); got != "200 "+strings.Repeat("\x00", 5<<20)+"end" {
+		t.Errorf("the download has %d bytes: %.100q", len(got), got)
+	}
+	inSecond := `{"shard":"` + second.shards.OwnerOf([]byte("user")) + `"}`
+	for _, step := range []struct{ name, request, has, lacks string }{
+		{"keys", `{"find":"user"}`, `"lines":[{"name":{"t":"user"},"type":"string"},{"name":{"t":"user:7"},"type":"string"}]`, "MOVED"},
+		{"keys", `{"find":"user"}`, `"total":4`, "missing"},
+		{"keys", `{"cursor":"` + second.shards.OwnerOf([]byte("user")) + `:0"}`, "hidden", "user:7"},
+		{"key", `{"key":"user"}`, "far-value", "error"},
+		{"value", `{"key":"user:7"}`, "near", "error"},
+		{"group", inSecond, `"members":[{"name":"far"`, `"error"`},
+		{"slow", inSecond, `"source":"far"`, "error"},
+		{"group", `{"shard":"1"}`, "Cannot query shard 1", "members"},
+		{"login", `{"user":"shop","password":"s"}`, "200", "error"},
+		{"keys", "{}", `"t":"user"`, "hidden"},
+		{"value", `{"key":"{user}hidden"}`, "NOPERM", "secret"},
+		{"download", `q={"key":"{user}hidden"}`, "NOPERM", "secret"},
+		{"group", inSecond, "+raft|members", "leader"},
+	} {
+		if got := ask(step.name, step.request); !strings.Contains(got, step.has) || strings.Contains(got, step.lacks) {
+			t.Errorf("%+v: %.1000s", step, got)
+		}
+	}
+	second.Close()
+	if got := ask("keys", `{"find":"user"}`); !strings.Contains(got, "user:7") || !strings.Contains(got, "are missing") {
+		t.Errorf("without the second shard: %s", got)
 	}
 }

@@ -7,7 +7,7 @@
 //
 //	link.go, handle_request.go   requests between shards
 //	map.go                       what this node knows of the other shards
-//	health.go                    alarms and metrics
+//	health.go, console.go        alarms, metrics, and requests of the web console
 //	identity.go, claim.go        which group is a shard; new groups at a shard's address
 //	fetch.go, handoff.go         the target and the source of a move
 //	common.go, relay.go          users, functions, directives and messages, which all shards share
@@ -62,6 +62,9 @@ type Options struct {
 	TransferLeader func(node uint64) error    // makes a member of the group its leader
 	Alarms         func() []health.Alarm      // the alarms of the group
 	ReplicaLink    func() health.Link         // the state of the link to the group's replication source
+
+	// ServeConsole runs a request of the web console of another shard.
+	ServeConsole func(ctx context.Context, request []byte) ([]byte, error)
 
 	// CallRedis sends one command to a Redis server from which the cluster is going to replicate.
 	CallRedis func(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error)

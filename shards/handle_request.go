@@ -99,6 +99,8 @@ func (c *Cluster) serve(verb string, q *request, a *response) (err error) {
 		_, err = c.submit(0, append([][]byte{[]byte(sm.RelayedCommand)}, q.Args...)...)
 	case "OPERATE":
 		err = c.operate(q.Args)
+	case "CONSOLE":
+		a.Data, err = c.o.ServeConsole(c.ctx, q.Data)
 	case "LEAD":
 		err = c.o.TransferLeader(q.Node)
 	case "FOLLOW":

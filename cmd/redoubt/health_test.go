@@ -169,7 +169,7 @@ func TestHealthNamesTheCause(t *testing.T) {
 			awaitTexts(t, func() string { return strings.SplitN(n.status(), "\n", 2)[0] }, p.title)
 			awaitTexts(t, n.status, p.details...)
 			awaitTexts(t, func() string { return n.fetch("GET", "/metrics") }, p.metrics...)
-			t.Log(n.status())
+			awaitTexts(t, func() string { return n.fetch("POST", "/console/group") }, p.title)
 		})
 	}
 }

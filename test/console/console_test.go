@@ -83,6 +83,7 @@ func TestConsole(t *testing.T) {
 	t.Run("a password", func(t *testing.T) { b.t = t; password(t, b, command) })
 	t.Run("without a quorum", func(t *testing.T) { b.t = t; withoutQuorum(t, b, command) })
 	t.Run("a group with users", func(t *testing.T) { b.t = t; withUsers(t, b, command) })
+	t.Run("shards", func(t *testing.T) { b.t = t; withShards(t, b, command) })
 	b.t = t
 }
 
@@ -122,15 +123,15 @@ func oneNode(t *testing.T, b *browser, command string) {
 			b.t = t
 			b.resize(width, false)
 			b.visit(n.console)
-			b.sees("All is well.")
-			b.sees("The group is one node")
+			b.sees("Reads and writes work.")
+			b.sees("The only voter answers")
 			b.shot("group", width)
 			byMouse(b, width)
 			byKeyboard(b, width)
 			b.resize(width, true)
 			b.press("3")
 			b.sees("came from deploy-bot")
-			b.sees("Where the time goes")
+			b.sees("Time by command")
 			b.shot("slow", width)
 		})
 	}
@@ -149,7 +150,7 @@ func byMouse(b *browser, width int) {
 	choose := func(name, says string) {
 		b.t.Helper()
 		b.awaitDrawn()
-		if phone && b.eval("!!document.querySelector('aside.behind')") == true {
+		if phone && b.eval("!!document.querySelector('aside.secondary')") == true {
 			b.click("document.querySelector('.phone a')")
 		}
 		b.click(link(name))
@@ -164,7 +165,7 @@ func byMouse(b *browser, width int) {
 	choose("config:checkout", "hash, 3 fields, no expiry, database 0")
 	b.sees("retries 2 → 5")
 	b.sees("created, a hash of 4 fields")
-	b.sees("No write since: this is the value now.")
+	b.sees("No later write: this is the current value.")
 	b.sees("deploy-bot through ams-1 at ")
 	b.until("document.querySelectorAll('.history td.by').length === 4")
 	b.shot("key", width)
@@ -179,7 +180,7 @@ func byMouse(b *browser, width int) {
 		b.t.Error("a value became markup")
 	}
 	choose(`\x89PNG\x0d\x0a\x00\xff`, "89 50 4e 47 0d 0a 00 ff ·PNG····")
-	choose(`a\u202eb`, "It is empty.")
+	choose(`a\u202eb`, "The string is empty.")
 	choose(`""`, "no name")
 	choose("large", "10 MB")
 	choose("wide", "<b>note</b>")
@@ -196,7 +197,7 @@ func byMouse(b *browser, width int) {
 	b.eval("document.getElementById('find').select()")
 	b.write("confg:*")
 	b.press("Enter")
-	b.sees("No key is named or matches confg:*.")
+	b.sees("No key matches confg:*.")
 }
 
 // byKeyboard does the same without a mouse, and looks whether the focus can be seen wherever it
@@ -204,7 +205,7 @@ func byMouse(b *browser, width int) {
 func byKeyboard(b *browser, width int) {
 	b.t.Helper()
 	b.press("Escape", "1")
-	b.sees("All is well.")
+	b.sees("Reads and writes work.")
 	b.press("/")
 	b.until("document.activeElement.id === 'find'")
 	b.write("config:checkout")
@@ -213,11 +214,11 @@ func byKeyboard(b *browser, width int) {
 	b.press("Escape", "j")
 	b.sees("retries 2 → 5")
 	b.press("[")
-	b.until("document.querySelector('.past') !== null")
+	b.until("document.querySelector('.old-revision') !== null")
 	b.press("]")
-	b.sees("No write since")
+	b.sees("No later write")
 	b.press(" ")
-	b.until("document.getElementById('pause').innerText === 'Go on'")
+	b.until("document.getElementById('pause').innerText === 'Resume'")
 	b.press(" ", "?")
 	b.until("document.getElementById('help').open")
 	b.press("Escape")
@@ -249,13 +250,13 @@ func password(t *testing.T, b *browser, command string) {
 		b.shot("login", width)
 		b.write("wrong")
 		b.press("Enter")
-		b.sees("That is not the password.")
+		b.sees("Wrong user name or password")
 		b.until("document.activeElement.id === 'password'")
-		for b.eval("document.body.innerText.includes('All is well')") != true {
+		for b.eval("document.body.innerText.includes('Reads and writes work')") != true {
 			b.eval("document.getElementById('password')?.select()")
 			b.write("secret")
 			b.press("Enter")
-			b.until("/All is well|Only one attempt|Loading/.test(document.body.innerText)")
+			b.until("/Reads and writes work|Only one attempt|Loading/.test(document.body.innerText)")
 		}
 		b.checkPage("after the login")
 	}
@@ -270,12 +271,12 @@ func withoutQuorum(t *testing.T, b *browser, command string) {
 	b.visit(first.console)
 	b.sees("3 of 3 voters answer")
 	third.Kill()
-	b.sees("Losing one more node would stop both.")
+	b.sees("losing one more would stop the group")
 	b.sees("RAFT REMOVE ams-3")
-	b.sees("not heard for")
+	b.sees("unreachable for")
 	b.shot("lost", 1280)
 	second.Kill()
-	b.sees("Writes and reads fail: there is no quorum.")
+	b.sees("The group has lost its quorum")
 	for _, width := range widths {
 		b.resize(width, width < 700)
 		b.shot("quorum", width)
@@ -284,17 +285,17 @@ func withoutQuorum(t *testing.T, b *browser, command string) {
 	b.click(link("Keys"))
 	b.click(link("greeting"))
 	b.sees("string, 5 bytes")
-	b.sees("This is what ams-1 last knew")
-	b.lacks("value now")
+	b.sees("This is the last known data of ams-1")
+	b.lacks("current value")
 	b.shot("stale", 1280)
 	b.click(link("Group"))
-	b.sees("no quorum")
+	b.sees("lost its quorum")
 	b.click(link("Keys"))
 	b.awaitDrawn()
 	first.Kill()
 	b.clickWhile(link("greeting"), "location.hash = '#keys&find=other', new Promise(failed => setTimeout(failed, 500))")
 	b.until("location.hash.includes('key=greeting')") // though the node turned out to be gone between press and release
 	b.click(link("Group"))
-	b.sees("ams-1 has not answered since")
+	b.sees("ams-1 has not responded since")
 	b.shot("gone", 1280)
 }

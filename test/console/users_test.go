@@ -66,7 +66,7 @@ func withUsers(t *testing.T, b *browser, command string) {
 
 	c.do("CONFIG", "SET", "free-space-reserve", "1000000gb")
 	b.click(link("Group"))
-	b.sees("amsterdam3 ✕ refuses growing writes")
+	b.sees("amsterdam3 ✕ out of space")
 	b.until("[...document.querySelectorAll('svg .name')].some(e => e.textContent === 'amsterdam3')")
 	for _, width := range []int{390, 800, 1280} {
 		b.resize(width, false)

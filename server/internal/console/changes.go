@@ -22,8 +22,8 @@ type Write struct {
 	Client    Text     `json:"client,omitempty"` // the client that made the write; empty if not known
 	Node      Text     `json:"node,omitempty"`   // to which the client was connected
 	Changes   []Change `json:"changes"`
-	More      int      `json:"more,omitempty"` // changes that are left out
-	Truncated bool     `json:"cut,omitempty"`  // there are further changes, which were not read
+	More      int      `json:"more,omitempty"`      // changes that are left out
+	Truncated bool     `json:"truncated,omitempty"` // there are further changes, which were not read
 
 	main uint64
 }
@@ -36,7 +36,7 @@ type Change struct {
 	Element         *Excerpt `json:"element,omitempty"` // the element's name, if it has one
 	Before          *Excerpt `json:"before,omitempty"`  // nil if there was nothing
 	After           *Excerpt `json:"after,omitempty"`
-	BeforeCompacted bool     `json:"gone,omitempty"` // the previous value is compacted
+	BeforeCompacted bool     `json:"compacted,omitempty"` // the previous value is compacted
 
 	name        string // of the element
 	needsLookup bool   // Before is not known yet

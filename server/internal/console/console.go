@@ -45,6 +45,13 @@ type Node interface {
 	SwitchUser(conn *client.Conn, user string) error
 	// DialMember connects to the client port of another member, as members do.
 	DialMember(ctx context.Context, address string) (*client.Conn, error)
+	// Shards returns the ID of this node's shard, and those of all shards; none outside a cluster.
+	Shards() (own string, all []string)
+	// ShardOf returns the ID of the shard that owns a key.
+	ShardOf(key string) string
+	// CallShard passes a request to Console.ServeShard on a node of another shard.
+	CallShard(ctx context.Context, shard string, request []byte) ([]byte, error)
+
 	// RevisionTime returns the second in which a revision was made, 0 if it is not known.
 	RevisionTime(revision uint64) int64
 	// RevisionAt returns the last revision made up to a second, 0 if it is not known.
@@ -122,7 +129,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case http.MethodPost:
 		c.serveAPI(w, r)
 	default:
-		http.Error(w, "the console only reads", http.StatusMethodNotAllowed)
+		http.Error(w, "The console is read-only.", http.StatusMethodNotAllowed)
 	}
 }
 
@@ -137,6 +144,7 @@ func apiHandlers() map[string]apiHandler {
 		"keys":  jsonHandler(userConsole.keys),
 		"key":   jsonHandler(userConsole.key),
 		"value": jsonHandler(userConsole.value),
+		"chunk": jsonHandler(userConsole.chunk),
 	}
 }
 
@@ -145,7 +153,7 @@ func jsonHandler[Q any](f func(c userConsole, ctx context.Context, q Q) (any, er
 	return func(c userConsole, ctx context.Context, body []byte) (any, error) {
 		var q Q
 		if err := json.Unmarshal(body, &q); err != nil {
-			return nil, httpError{http.StatusBadRequest, "the question is not what this version of the page asks: load it again"}
+			return nil, errBadRequest
 		}
 		return f(c, ctx, q)
 	}
@@ -159,6 +167,8 @@ type httpError struct {
 
 func (f httpError) Error() string { return f.text }
 
+var errBadRequest = httpError{http.StatusBadRequest, "The request is invalid. Reload the page."}
+
 // envelope wraps each response.
 type envelope struct {
 	Node  string `json:"node"`
@@ -166,12 +176,16 @@ type envelope struct {
 	At    int64  `json:"at"` // milliseconds since 1970
 	Error string `json:"error,omitempty"`
 	Data  any    `json:"data,omitempty"`
+
+	Source string   `json:"source,omitempty"` // the node that the data comes from
+	Shard  string   `json:"shard,omitempty"`  // its shard
+	Shards []string `json:"shards,omitempty"` // all shards of the cluster
 }
 
 func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 	body, err := readBody(w, r)
 	if err != nil {
-		c.reply(w, http.StatusRequestEntityTooLarge, nil, "the question is too long")
+		c.reply(w, http.StatusRequestEntityTooLarge, nil, "The request is too large.")
 		return
 	}
 	name := r.URL.Path[len(Path):]
@@ -196,7 +210,7 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	if !c.acquire(ctx, session) {
-		c.reply(w, http.StatusServiceUnavailable, nil, "this node has other questions to answer")
+		c.reply(w, http.StatusServiceUnavailable, nil, "This node is busy with other console requests. Try again.")
 		return
 	}
 	defer c.release(session)
@@ -204,22 +218,12 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 		v.download(ctx, w, body)
 		return
 	}
-	f := apiHandlers()[name]
-	if f == nil {
-		c.reply(w, http.StatusNotFound, nil, "there is no such question")
-		return
+	result, shard := v.route(ctx, name, body)
+	e := envelope{User: Text(v.user), Error: result.Error, Source: result.Node, Shard: shard}
+	if _, e.Shards = c.node.Shards(); result.Data != nil {
+		e.Data = result.Data
 	}
-	data, err := f(v, ctx, body)
-	if err != nil {
-		status := http.StatusOK // the page shows the error instead of the data
-		var httpErr httpError
-		if errors.As(err, &httpErr) {
-			status = httpErr.status
-		}
-		c.send(w, status, envelope{User: Text(v.user), Error: errorText(err)})
-		return
-	}
-	c.send(w, http.StatusOK, envelope{User: Text(v.user), Data: data})
+	c.send(w, result.Status, e)
 }
 
 func (c *Console) reply(w http.ResponseWriter, status int, data any, text string) {
@@ -230,7 +234,7 @@ func (c *Console) send(w http.ResponseWriter, status int, e envelope) {
 	e.Node, e.At = c.node.Name(), time.Now().UnixMilli()
 	b, err := json.Marshal(e)
 	if err == nil && len(b) > responseBytesMax {
-		err = errors.New("the answer is too long to be shown")
+		err = errors.New("the response is too large to be shown")
 	}
 	if err != nil {
 		e.Data, e.Error = nil, err.Error()

@@ -223,7 +223,7 @@ func TestAnswersAreBounded(t *testing.T) {
 	w := httptest.NewRecorder()
 	c.reply(w, 200, strings.Repeat("x", responseBytesMax), "")
 	b, err := io.ReadAll(w.Result().Body)
-	if err != nil || !strings.Contains(string(b), "too long") {
+	if err != nil || !strings.Contains(string(b), "too large") {
 		t.Errorf("%d bytes: %v", len(b), err)
 	}
 }

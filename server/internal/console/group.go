@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
 // The time spans of the charts, and how long one query of the group serves all browsers.
@@ -22,57 +23,51 @@ const (
 
 // Group is the content of the first screen.
 type Group struct {
-	Summary   Summary    `json:"verdict"`
-	Term      string     `json:"term"`
-	Revision  string     `json:"revision"`
-	Shards    [][]string `json:"shards,omitempty"` // see queryShards
-	Members   []Member   `json:"members"`
-	Alarms    []Alarm    `json:"alarms"`
-	Log       []Line     `json:"log"`
-	Span      int64      `json:"span"` // of the charts, in seconds
-	MaxMemory int64      `json:"maxmemory"`
-	Quota     int64      `json:"quota"`
-	NoLog     string     `json:"nolog,omitempty"`    // why the user does not get the log
-	NoCharts  string     `json:"nocharts,omitempty"` // why the user does not get the charts
+	Summary   Summary        `json:"summary"`
+	Term      string         `json:"term"`
+	Revision  string         `json:"revision"`
+	Shards    []Shard        `json:"shards,omitempty"`
+	Members   []Member       `json:"members"`
+	Alarms    []health.Alarm `json:"alarms"`
+	Log       []Line         `json:"log"`
+	Span      int64          `json:"span"` // of the charts, in seconds
+	MaxMemory int64          `json:"maxmemory"`
+	Quota     int64          `json:"quota"`
+	NoLog     string         `json:"nolog,omitempty"`    // why the user does not get the log
+	NoCharts  string         `json:"nocharts,omitempty"` // why the user does not get the charts
 
-	queriedAt      time.Time
-	isReplicaGroup bool // the group replicates from a source, and accepts no writes from clients
-	hasQuorum      bool // this node can answer a linearizable read
+	queriedAt time.Time
+	link      health.Link // to the replication source; its Source is "" if there is none
+	hasQuorum bool        // this node can answer a linearizable read
 }
 
 // Member is a row of the table, and its lines in the charts. Texts are empty where nothing is
 // known.
 type Member struct {
 	Name        string `json:"name"`
-	Responding  bool   `json:"works"`
-	Severity    string `json:"mark"` // ok, warn or bad
+	Responding  bool   `json:"responding"`
+	Severity    string `json:"severity"` // ok, warn or bad
 	State       string `json:"state"`
 	Role        string `json:"role"`
 	Address     string `json:"address"`
 	Version     string `json:"version"`
-	Uptime      string `json:"up"`
-	Lag         string `json:"behind"`
+	Uptime      string `json:"uptime"`
+	Lag         string `json:"lag"`
 	Sync        string `json:"sync"`
 	Clients     string `json:"clients"`
 	Memory      string `json:"memory"`
 	Disk        string `json:"disk"`
-	Free        string `json:"free"`           // disk space
-	LastContact int64  `json:"lost,omitempty"` // of an unreachable member, in milliseconds since 1970
+	Free        string `json:"free"`                  // disk space
+	LastContact int64  `json:"lastContact,omitempty"` // of an unreachable member, in milliseconds since 1970
 
-	LoadHistory *LoadHistory `json:"figures,omitempty"`
+	LoadHistory *LoadHistory `json:"load,omitempty"`
 
 	id             string
 	self           bool
 	reachable      bool
 	unreachableFor time.Duration
 	revision       uint64
-}
-
-// Alarm is a raised alarm. Reason says what it prevents and how to clear it.
-type Alarm struct {
-	Name   string `json:"name"`
-	Member string `json:"member"`
-	Reason string `json:"reason"`
+	link           health.Link
 }
 
 // LoadHistory has the samples that a node recorded at equal intervals, oldest first. A negative
@@ -119,9 +114,18 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*Group, er
 		return nil, err
 	}
 	c.computeLag(g)
-	g.Shards = c.queryShards(ctx)
+	shards, names := c.queryShards(ctx), map[string]string{}
+	for i := range shards {
+		g.Shards = append(g.Shards, shardRow(&shards[i]))
+	}
+	for _, m := range g.Members {
+		if names[m.id] = m.Name; m.link.Source != "" && (g.link.Source == "" || m.Role == "leader") {
+			g.link = m.link
+		}
+	}
+	g.Alarms = health.Merge(g.Alarms, shards, names)
 	g.hasQuorum = state == ""
-	g.Summary = summarize(g, g.hasQuorum)
+	g.Summary = summarize(g)
 	for i := range g.Members {
 		g.Members[i].setSeverity(g)
 	}
@@ -153,10 +157,7 @@ func (c *Console) queryGroup(ctx context.Context, g *Group, span time.Duration) 
 	if err != nil {
 		return err
 	}
-	for _, r := range alarms.List {
-		f := r.Pairs()
-		g.Alarms = append(g.Alarms, Alarm{f["alarm"], nameOf(g.Members, f["node"]), f["reason"]})
-	}
+	g.Alarms = health.ParseAlarms(alarms)
 	c.queryMembers(ctx, a, g, span)
 	quota, err := a.do("CONFIG", "GET", "quota-bytes")
 	g.Quota = client.Number(quota.Pairs()["quota-bytes"])
@@ -176,15 +177,6 @@ func newMember(f map[string]string, own string) Member {
 	return m
 }
 
-func nameOf(members []Member, id string) string {
-	for _, m := range members {
-		if m.id == id {
-			return m.Name
-		}
-	}
-	return id
-}
-
 // queryMembers asks each reachable member for its state.
 func (c *Console) queryMembers(ctx context.Context, own *querier, g *Group, span time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
@@ -193,14 +185,14 @@ func (c *Console) queryMembers(ctx context.Context, own *querier, g *Group, span
 	for i := range g.Members {
 		m := &g.Members[i]
 		if !m.reachable {
-			m.State, m.LastContact, m.Lag, m.Sync = "not heard for "+formatDuration(m.unreachableFor),
+			m.State, m.LastContact, m.Lag, m.Sync = "unreachable for "+formatDuration(m.unreachableFor),
 				g.queriedAt.Add(-m.unreachableFor).UnixMilli(), formatDuration(m.unreachableFor), ""
 			continue
 		}
 		wg.Go(func() {
-			m.Responding, m.State = true, "answers"
+			m.Responding, m.State = true, "healthy"
 			if err := c.queryMember(ctx, own, m, g, span); err != nil {
-				m.Responding, m.State = false, "works, but gives no answer here: "+printable(errorText(err))
+				m.Responding, m.State = false, "running, but the query failed: "+printable(errorText(err))
 			}
 		})
 	}
@@ -230,9 +222,8 @@ func (c *Console) queryMember(ctx context.Context, own *querier, m *Member, g *G
 		m.Free = formatSize(client.Number(free))
 	}
 	m.revision, _ = strconv.ParseUint(f["revision_current"], 10, 64)
-	if m.self {
+	if m.link = health.ParseLink(f); m.self {
 		g.Revision, g.MaxMemory = f["revision_current"], client.Number(f["maxmemory"])
-		g.isReplicaGroup = f["slave_read_only"] == "1"
 	}
 	samples, err := a.do("RAFT", "FIGURES", strconv.FormatInt(int64(span/time.Second), 10))
 	if client.Refused(err) {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
 func TestSummary(t *testing.T) {
@@ -20,24 +22,25 @@ func TestSummary(t *testing.T) {
 		without     bool // a quorum, as the node found out
 		state, says string
 	}{
-		"all":      {[]Member{a, b, c}, "", false, "ok", "All is well. Reads and writes work. 3 of 3 voters answer; 2 are needed."},
-		"one node": {[]Member{a}, "", false, "ok", "All is well. The group is one node"},
-		"one lost": {[]Member{a, b, lostC}, "LOST", false, "warn", "Reads and writes work. Losing one more node would stop both. " +
-			"c has not been heard since 00:00:00, 10 min 21 s ago. 2 of 3 voters answer; 2 are needed."},
-		"a lost learner": {[]Member{a, b, c, learner}, "LOST", false, "warn", "Reads and writes work. l has not been heard"},
-		"two lost": {[]Member{a, lostB, lostC}, "LOST", true, "bad", "Writes and reads fail: there is no quorum. 1 of 3 voters " +
-			"answers; 2 are needed. Keys can be looked at, as a last knew them."},
-		"no leader": {[]Member{a, b, c}, "", true, "bad", "Writes and reads wait"},
+		"all":      {[]Member{a, b, c}, "", false, "ok", "Reads and writes work. 3 of 3 voters answer, 2 are needed."},
+		"one node": {[]Member{a}, "", false, "ok", "Reads and writes work. The only voter answers"},
+		"one lost": {[]Member{a, lostB, c}, "LOST", false, "warn", "Reads and writes work, but b is unreachable. " +
+			"b has been unreachable since 00:00:00, for 10 min 21 s. 2 of 3 voters answer, 2 are needed, so losing one more"},
+		"a lost learner": {[]Member{a, b, c, learner}, "", false, "warn", "Reads and writes work. l has been unreachable"},
+		"two lost": {[]Member{a, lostB, lostC}, "LOST", true, "bad",
+			"The group has lost its quorum, so only READONLY reads work. 1 of 3 voters answer, 2 are needed. The Keys screen"},
+		"no leader": {[]Member{a, b, c}, "", true, "bad", "The group has no leader now"},
 		"a full disk": {[]Member{a, b, lostC}, "FULLDISK", false, "bad",
-			"b refuses writes that grow the data. FULLDISK, raised by b: why."},
-		"above the quota": {[]Member{a, b, c}, "NOSPACE", false, "bad", "Writes that grow the data are refused."},
-		"a slow link":     {[]Member{a, b, c}, "SLOWLINK", false, "warn", "Reads and writes work. SLOWLINK, b: why."},
+			"b refuses writes that need more space, because its disk is full. FULLDISK, raised by b: why."},
+		"above the quota": {[]Member{a, b, c}, "NOSPACE", false, "bad", "Writes that need more space are refused"},
+		"a slow link": {[]Member{a, b, c}, "SLOWLINK", false, "warn",
+			"Reads and writes work, but the network link to b is slow. SLOWLINK, raised by b: why."},
 	} {
-		g := &Group{Members: test.members, queriedAt: time.Unix(621, 0)}
+		g := &Group{Members: test.members, queriedAt: time.Unix(621, 0), hasQuorum: !test.without}
 		if test.alarm != "" {
-			g.Alarms = []Alarm{{test.alarm, "b", "why"}}
+			g.Alarms = []health.Alarm{{Name: test.alarm, Member: "b", Reason: "why"}}
 		}
-		v := summarize(g, !test.without)
+		v := summarize(g)
 		if says := v.Title + " " + v.Text; v.State != test.state || !strings.HasPrefix(says, test.says) {
 			t.Errorf("%s: %s, %s\nwant %s, %s", name, v.State, says, test.state, test.says)
 		}
@@ -47,14 +50,14 @@ func TestSummary(t *testing.T) {
 func TestSeverities(t *testing.T) {
 	for alarms, want := range map[string]string{
 		"": "ok ok ok", "NOSPACE:a": "bad bad bad", "FULLDISK:a": "bad ok ok", "FULLDISK:a FULLDISK:b": "bad bad bad",
-		"NOMEMORY:b LOWDISK:c": "ok bad warn", "CORRUPT:c": "ok ok bad",
+		"NOMEMORY:b LOWDISK:c": "ok bad warn", "CORRUPT:c": "ok ok bad", "NOSPACE:of-another-shard": "ok ok ok",
 	} {
 		g := &Group{hasQuorum: true, Members: []Member{
-			{Name: "a", Responding: true}, {Name: "b", Responding: true}, {Name: "c", Responding: true},
+			{id: "a", Responding: true}, {id: "b", Responding: true}, {id: "c", Responding: true},
 		}}
 		for a := range strings.FieldsSeq(alarms) {
 			name, member, _ := strings.Cut(a, ":")
-			g.Alarms = append(g.Alarms, Alarm{Name: name, Member: member})
+			g.Alarms = append(g.Alarms, health.Alarm{Name: name, Node: member})
 		}
 		var marks []string
 		for _, m := range g.Members {
@@ -72,7 +75,7 @@ func TestReplicaGroupIsNotGreen(t *testing.T) {
 		"RAFT INFO": wire([]any{"node", "1"}), "RAFT MEMBERS": wire([]any{[]any{"node", "1", "role", "voter"}}),
 		"INFO server clients memory replication revisions": wire("slave_read_only:1\r\n"),
 	}}).readGroup(t.Context(), spanShort)
-	if err != nil || g.Summary.State != "warn" || g.Members[0].State != "refuses writes" {
+	if err != nil || g.Summary.State != "note" || g.Members[0].State != "read-only" {
 		t.Errorf("%+v, %v", g, err)
 	}
 }

@@ -19,14 +19,14 @@ const bodyTimeout = 5 * time.Second
 // Host header, or across origins, which shows in Origin.
 func (c *Console) checkOrigin(r *http.Request) string {
 	if !c.isOwnHost(r) {
-		return "this node is not called by that name: use its address, or set cluster-announce-ip"
+		return "Unknown host name: use the address of this node, or set cluster-announce-ip."
 	}
 	if r.Method != http.MethodPost {
 		return ""
 	}
 	origin, err := url.Parse(r.Header.Get("Origin"))
 	if err != nil || origin.Host == "" || !strings.EqualFold(origin.Host, r.Host) {
-		return "the request comes from another page"
+		return "Cross-origin requests are refused."
 	}
 	return ""
 }

@@ -22,10 +22,10 @@ type Key struct {
 	Next      string  `json:"next,omitempty"` // set if there are older writes, before this revision
 	Compacted string  `json:"compacted"`      // nothing older can be read
 	Since     int64   `json:"since"`          // when that was, in seconds since 1970; 0 if not known
-	Retention string  `json:"kept"`           // how long history is retained; "" without a limit
+	Retention string  `json:"retention"`      // how long history is retained; "" without a limit
 	Large     bool    `json:"large,omitempty"`
-	Stale     bool    `json:"stale,omitempty"`  // there is no quorum
-	NoHistory string  `json:"nopast,omitempty"` // why the user gets no history
+	Stale     bool    `json:"stale,omitempty"`     // there is no quorum
+	NoHistory string  `json:"nohistory,omitempty"` // why the user gets no history
 }
 
 func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/client"
 )
 
 // Limits of the list of keys.
@@ -34,11 +36,22 @@ type Keys struct {
 	Exact   *KeyLine  `json:"exact,omitempty"`
 	Lines   []KeyLine `json:"lines"`
 	More    int       `json:"more"`             // lines that are left out
-	Scanned int       `json:"looked"`           // keys that were scanned
+	Scanned int       `json:"scanned"`          // keys that were scanned
 	Total   int64     `json:"total"`            // -1 if the user may not count keys
 	Stale   bool      `json:"stale,omitempty"`  // there is no quorum
 	NoList  string    `json:"nolist,omitempty"` // why the user gets no list
 	Cursor  string    `json:"cursor,omitempty"` // set if there are more keys to scan
+
+	Missing []string `json:"missing,omitempty"` // a sentence for each shard that could not be searched
+}
+
+// cursorDone is the cursor of a shard whose keys have all been scanned.
+const cursorDone = "done"
+
+func (k *Keys) truncate() {
+	if n := len(k.Lines) - listedMax; n > 0 {
+		k.Lines, k.More = k.Lines[:listedMax], k.More+n
+	}
 }
 
 // KeyLine is a key, or all keys with a common prefix.
@@ -55,7 +68,7 @@ func parseRevision(text string) (uint64, error) {
 	}
 	rev, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, httpError{400, "that is no revision"}
+		return 0, httpError{400, "The revision is not a number."}
 	}
 	return rev, nil
 }
@@ -67,7 +80,7 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 	}
 	if q.Ago > 0 {
 		if at = c.node.RevisionAt(time.Now().Unix() - q.Ago); at == 0 {
-			return nil, httpError{200, "This node does not know the revision of that moment. It keeps times for as long as the history."}
+			return nil, httpError{200, "That time is outside the retained history."}
 		}
 	}
 	a, err := c.open(ctx, q.DB)
@@ -84,7 +97,7 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 			return nil, err
 		}
 	}
-	if answer.NoList != "" {
+	if answer.NoList != "" || q.Cursor == cursorDone {
 		return answer, nil
 	}
 	names, err := a.scan(at, pattern(string(q.Find)), q.Cursor, answer)
@@ -93,28 +106,38 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !c.may("type", name) })
 	answer.Lines = groupByPrefix(names, literalPrefix(string(q.Find)))
-	if n := len(answer.Lines) - listedMax; n > 0 {
-		answer.Lines, answer.More = answer.Lines[:listedMax], n
-	}
+	answer.truncate()
 	for i := range answer.Lines {
 		l := &answer.Lines[i]
 		if l.Count > 0 || l.Name.Size > 0 {
 			continue
 		}
 		t, err := a.doAt(at, "TYPE", string(l.Name.Text))
-		if err != nil {
+		if err == nil {
+			l.Type = t.Text
+		} else if !isElsewhere(err) {
 			return nil, err
 		}
-		l.Type = t.Text
 	}
 	return answer, nil
+}
+
+// isElsewhere reports whether an error says that this shard does not serve a key.
+func isElsewhere(err error) bool {
+	if !client.Refused(err) {
+		return false
+	}
+	code, _, _ := strings.Cut(errorText(err), " ")
+	return code == "MOVED" || code == "CLUSTERDOWN" || code == "TRYAGAIN"
 }
 
 // findExact finds the key with exactly that name. With deleted, it also finds a key that exists
 // only in history.
 func (a *querier) findExact(at uint64, name string, deleted bool) (*KeyLine, error) {
 	t, err := a.doAt(at, "TYPE", name)
-	if err != nil {
+	if isElsewhere(err) {
+		return nil, nil
+	} else if err != nil {
 		return nil, err
 	}
 	if t.Text != "none" {
@@ -142,7 +165,7 @@ func (a *querier) scan(at uint64, match, cursor string, answer *Keys) (names []s
 			return nil, err
 		}
 		if len(r.List) != 2 {
-			return nil, httpError{200, "SCAN gave no list"}
+			return nil, httpError{200, "SCAN returned an unexpected reply."}
 		}
 		for _, name := range r.List[1].List {
 			names = append(names, name.Text)

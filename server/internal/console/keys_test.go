@@ -154,3 +154,20 @@ func TestKeyReadsOldVersions(t *testing.T) {
 		t.Errorf("revision 8: %+v, and revision 7 can be read", w)
 	}
 }
+
+func TestMergeKeys(t *testing.T) {
+	line := func(name string, count int) KeyLine { return KeyLine{Name: &Excerpt{Text: Text(name)}, Count: count} }
+	all := mergeKeys([]string{"1", "2", "3", "4"}, []Keys{
+		{Lines: []KeyLine{line("a", 0), line("u:", 20)}, Total: 21},
+		{Lines: []KeyLine{line("u:", 0), line("u:7", 0), line("z", 0)}, Total: 3, Cursor: "9"},
+		{Lines: []KeyLine{line("u:", 30)}, Total: 30, Cursor: "5"},
+		{},
+	}, []error{nil, nil, nil, errBadRequest})
+	got := fmt.Sprint(all.Total, " ", all.Cursor, " ", len(all.Missing))
+	for _, l := range all.Lines {
+		got += fmt.Sprint(" ", l.Name.Text, "=", l.Count)
+	}
+	if want := "54 2:9,3:5 1 a=0 u:=52 z=0"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}

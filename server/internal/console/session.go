@@ -122,7 +122,7 @@ func (l *sessions) allowAttempt(host string, now time.Time) bool {
 	return true
 }
 
-const protectedModeMessage = "This node has no password, and protected mode lets nobody in from other machines. Set requirepass, or " +
+const protectedModeMessage = "This node has no password, so protected mode refuses other machines. Set requirepass, or " +
 	"open the page on the node's own machine or through a tunnel."
 
 func (l *sessions) clearAttempt(host string) {
@@ -139,17 +139,17 @@ func (c *Console) login(w http.ResponseWriter, r *http.Request, body []byte) {
 	password := c.node.PasswordFingerprint(user) // before CheckPassword, so that a change in between ends the session
 	switch {
 	case err != nil:
-		c.reply(w, http.StatusBadRequest, nil, "the question is not what this version of the page asks: load it again")
+		c.reply(w, http.StatusBadRequest, nil, errBadRequest.text)
 		return
 	case c.blockedByProtectedMode(r):
 		c.reply(w, http.StatusForbidden, nil, protectedModeMessage)
 		return
 	case !c.sessions.allowAttempt(hostOf(r.RemoteAddr), time.Now()):
-		c.reply(w, http.StatusTooManyRequests, nil, "Only one attempt a second is taken. Try again.")
+		c.reply(w, http.StatusTooManyRequests, nil, "Only one attempt per second is allowed. Try again.")
 		return
 	case !c.node.CheckPassword(user, q.Password):
 		c.node.ReportWrongPassword(r.RemoteAddr)
-		c.reply(w, http.StatusForbidden, nil, "That is not the password. Or the user does not exist, or is off.")
+		c.reply(w, http.StatusForbidden, nil, "Wrong user name or password, or the user is disabled.")
 		return
 	}
 	c.sessions.clearAttempt(hostOf(r.RemoteAddr))

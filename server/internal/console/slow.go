@@ -38,7 +38,7 @@ type Slow struct {
 	NoUsage   string        `json:"nousage,omitempty"` // why the user gets no Usage
 	Usage     []Usage       `json:"usage"`
 	Missing   []string      `json:"missing"` // members that gave no answer
-	Lost      []Member      `json:"lost"`
+	Lost      []Member      `json:"unreachable"`
 	Span      int64         `json:"span"` // of the chart, in seconds
 }
 
@@ -214,7 +214,7 @@ func (s *Slow) rank(logs []SlowCommand, since int64) {
 	if recent == 0 {
 		s.Title = "No command was slow in the last 15 minutes"
 		if s.Threshold == "" {
-			s.Title, s.Text = "Slow commands are not noted", "`slowlog-log-slower-than` is negative."
+			s.Title, s.Text = "The slow log is disabled", "`slowlog-log-slower-than` is negative."
 		}
 		return
 	}

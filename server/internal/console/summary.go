@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
 // Summary says in a sentence whether the group works. Code in its texts is enclosed in backticks.
@@ -25,122 +27,91 @@ type Help struct {
 func startupSummary(node, state string) Summary {
 	if state == Waiting {
 		return Summary{
-			State: "wait", Title: node + " waits for the other members.", Text: "It serves when a majority of the voters runs. Start them.",
+			State: "wait", Title: node + " is waiting for the other members.",
+			Text: "It serves clients once a majority of the voters runs.",
 		}
 	}
-	return Summary{State: "wait", Title: node + " is reading its data.", Text: "That takes about a second for every million keys."}
+	return Summary{State: "wait", Title: node + " is loading its data.", Text: "That takes about a second per million keys."}
 }
 
-// summarize returns the summary of a group. It names the worst problem, if there is one.
-func summarize(g *Group, works bool) Summary {
-	voters, reachable := 0, 0
-	var lost []Member
+// severityClass returns the state by which the page shows a severity.
+func severityClass(s health.Severity) string {
+	switch s {
+	case health.OK:
+		return "ok"
+	case health.Warning:
+		return "warn"
+	}
+	return "bad"
+}
+
+// summarize returns the summary of package health, with details and advice.
+func summarize(g *Group) Summary {
+	h := health.Group{HasLeader: g.hasQuorum, IsReplica: g.link.Source != "", Alarms: g.Alarms}
+	var unreachable, unreachableVoters []Member
 	for _, m := range g.Members {
+		if !m.reachable {
+			unreachable = append(unreachable, m)
+		}
 		if m.Role == "learner" {
 			continue
 		}
-		voters++
-		if m.reachable {
-			reachable++
+		if h.Voters++; m.reachable {
+			h.ReachableVoters++
 		} else {
-			lost = append(lost, m)
+			unreachableVoters = append(unreachableVoters, m)
 		}
 	}
-	needed := voters/2 + 1
-	count := fmt.Sprintf("%d of %d voters %s; %d %s needed.", reachable, voters, pluralize(reachable, "answers", "answer"), needed,
-		pluralize(needed, "is", "are"))
-	if !works || reachable < needed {
-		return noQuorumSummary(g, lost, reachable >= needed, count)
-	}
-	if v, ok := alarmSummary(g); ok {
-		return v
-	}
-	if g.isReplicaGroup {
-		return Summary{State: "warn", Title: "Writes are refused: the group follows a redis-server.",
-			Text: "`REPLICAOF NO ONE` ends that. " + count}
-	}
-	unreachable := slices.DeleteFunc(slices.Clone(g.Members), func(m Member) bool { return m.reachable })
-	switch {
+	common := health.Summarize(h)
+	s := Summary{State: severityClass(common.Severity), Title: sentence(common.Title), Text: sentence(health.Capitalize(common.Quorum))}
+	switch cause := common.Cause; {
+	case common.Severity == health.Outage && cause == nil:
+		s.Text += " The Keys screen shows the last known data."
+		if h.ReachableVoters <= h.Voters/2 {
+			s.Help = []Help{
+				{"If they can run again", "Start " + strings.Join(names(unreachableVoters), " or ") + "."},
+				{"If they are lost permanently", "Run `redoubt recover` on the node with the newest data."},
+			}
+		}
+	case cause != nil && (cause.Name != health.Lost || len(unreachable) == 0):
+		s.Text = cause.Name + ", raised by " + printable(cause.Member) + ": " + sentence(cause.Reason) + " " + s.Text
 	case len(unreachable) > 0:
-		return lostMembersSummary(g, unreachable, reachable == needed, count)
-	case len(g.Alarms) > 0:
-		a := g.Alarms[0]
-		return Summary{State: "warn", Title: "Reads and writes work.", Text: a.Name + ", " + a.Member + ": " + sentence(a.Reason)}
-	case voters == 1:
-		return Summary{State: "ok", Title: "All is well.", Text: "The group is one node: without it, reads and writes stop."}
+		s.addLostMembers(g, unreachable)
+	case h.IsReplica:
+		s.State = "note"
 	}
-	return Summary{State: "ok", Title: "All is well.", Text: "Reads and writes work. " + count}
-}
-
-func noQuorumSummary(g *Group, lost []Member, electing bool, count string) Summary {
-	own := "this node"
-	for _, m := range g.Members {
-		if m.self {
-			own = m.Name
-		}
+	if h.IsReplica {
+		s.Text += " Replica of " + sentence(g.link.String())
 	}
-	last := " Keys can be looked at, as " + own + " last knew them."
-	if electing {
-		return Summary{State: "bad", Title: "Writes and reads wait: there is no leader now.", Text: count +
-			" They elect one within seconds." + last}
-	}
-	names := names(lost)
-	v := Summary{State: "bad", Title: "Writes and reads fail: there is no quorum.", Text: count + last, Help: []Help{
-		{"They can run again", "Start " + strings.Join(names, " or ") + "."},
-	}}
-	v.Help = append(v.Help, Help{"They are gone for good", "`redoubt recover` on the node that has most"})
-	return v
-}
-
-// alarmSummary covers the alarms that are more serious than a lost member: wrong data, and refused
-// writes.
-func alarmSummary(g *Group) (Summary, bool) {
-	for _, kind := range []struct{ alarm, title string }{
-		{"CORRUPT", "What %s holds differs from the others."},
-		{"SLOTS", "Some slots of the cluster are not served."},
-		{"NOSPACE", "Writes that grow the data are refused."},
-		{"FOREIGN", "Writes that grow the data may be refused."},
-		{"FULLDISK", "%s refuses writes that grow the data."},
-		{"NOMEMORY", "%s refuses writes that grow the data."},
-	} {
-		for _, a := range g.Alarms {
-			if a.Name != kind.alarm {
-				continue
-			}
-			title := kind.title
-			if strings.Contains(title, "%s") {
-				title = fmt.Sprintf(title, a.Member)
-			}
-			return Summary{State: "bad", Title: title, Text: a.Name + ", raised by " + a.Member + ": " + sentence(a.Reason)}, true
-		}
-	}
-	return Summary{}, false
+	return s
 }
 
 // setSeverity sets a member's severity, and its worst problem as its state. A member that responds
 // may still refuse its clients.
 func (m *Member) setSeverity(g *Group) {
-	has := func(name string) bool {
-		return slices.ContainsFunc(g.Alarms, func(a Alarm) bool { return a.Name == name && (a.Member == m.Name || name == "NOSPACE") })
-	}
+	overQuota := slices.ContainsFunc(g.Members, func(other Member) bool { return g.hasAlarm(&other, health.NoSpace) })
+	own := slices.IndexFunc(g.Alarms, func(a health.Alarm) bool { return a.Node == m.id && a.Name != health.Slots })
 	switch {
 	case !m.Responding:
 		m.Severity = "warn"
 	case !g.hasQuorum:
-		m.Severity, m.State = "bad", "answers, without a quorum"
-	case has("CORRUPT"):
-		m.Severity, m.State = "bad", "differs from the others"
-	case has("NOSPACE"), has("FULLDISK"), has("NOMEMORY"), g.quorumLacksSpace():
-		m.Severity, m.State = "bad", "refuses growing writes"
-	case has("FOREIGN"):
-		m.Severity, m.State = "bad", "is apart from its cluster"
-	case g.isReplicaGroup:
-		m.Severity, m.State = "warn", "refuses writes"
-	case has("LOWDISK"):
-		m.Severity, m.State = "warn", "disk nearly full"
+		m.Severity, m.State = "bad", "running, without a quorum"
+	case g.hasAlarm(m, health.Corrupt):
+		m.Severity, m.State = "bad", "data differs from the others"
+	case overQuota, g.hasAlarm(m, health.FullDisk), g.hasAlarm(m, health.NoMemory), g.quorumLacksSpace():
+		m.Severity, m.State = "bad", "out of space"
+	case own >= 0:
+		name := g.Alarms[own].Name
+		m.Severity, m.State = severityClass(health.KindOf(name).Severity), "alarm "+printable(name)
+	case g.link.Source != "":
+		m.Severity, m.State = "ok", "read-only"
 	default:
 		m.Severity = "ok"
 	}
+}
+
+func (g *Group) hasAlarm(m *Member, name string) bool {
+	return slices.ContainsFunc(g.Alarms, func(a health.Alarm) bool { return a.Name == name && a.Node == m.id })
 }
 
 // quorumLacksSpace reports whether the voters with free disk space are too few for a quorum. All
@@ -152,23 +123,20 @@ func (g *Group) quorumLacksSpace() bool {
 			continue
 		}
 		voters++
-		if slices.ContainsFunc(g.Alarms, func(a Alarm) bool { return a.Name == "FULLDISK" && a.Member == m.Name }) {
+		if g.hasAlarm(&m, health.FullDisk) {
 			full++
 		}
 	}
 	return voters-full <= voters/2
 }
 
-func lostMembersSummary(g *Group, unreachable []Member, atQuorum bool, count string) Summary {
-	title := "Reads and writes work."
-	if atQuorum {
-		title += " Losing one more node would stop both."
-	}
+// addLostMembers says since when members are unreachable, and what to do.
+func (s *Summary) addLostMembers(g *Group, unreachable []Member) {
 	first := unreachable[0]
 	since := g.queriedAt.Add(-first.unreachableFor).UTC().Format(time.TimeOnly)
-	text := fmt.Sprintf("%s has not been heard since %s, %s ago. ", first.Name, since, formatDuration(first.unreachableFor))
+	text := fmt.Sprintf("%s has been unreachable since %s, for %s. ", first.Name, since, formatDuration(first.unreachableFor))
 	if len(unreachable) > 1 {
-		text = strings.Join(names(unreachable), " and ") + " are not heard, the first since " + since + ". "
+		text = strings.Join(names(unreachable), " and ") + " are unreachable, the first since " + since + ". "
 	}
 	join := ""
 	for _, m := range g.Members {
@@ -177,11 +145,11 @@ func lostMembersSummary(g *Group, unreachable []Member, atQuorum bool, count str
 			break
 		}
 	}
-	return Summary{State: "warn", Title: title, Text: text + count, Help: []Help{
-		{"It can run again", "Start it as it was. It catches up by itself."},
-		{"Its disk is lost", "Start it with an empty directory and `--join" + join + "`"},
-		{"It is gone for good", "`RAFT REMOVE " + first.Name + "`, then start a new node with `--join`"},
-	}}
+	s.State, s.Text, s.Help = "warn", text+s.Text, []Help{
+		{"If it can run again", "Start it as before. It catches up automatically."},
+		{"If its disk is lost", "Start it with an empty directory and `--join" + join + "`."},
+		{"If it is lost permanently", "Run `RAFT REMOVE " + first.Name + "`, then start a new node with `--join`."},
+	}
 }
 
 func names(members []Member) (list []string) {

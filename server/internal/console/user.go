@@ -94,7 +94,7 @@ func (c userConsole) filterByPermissions(all *Group) *Group {
 			State: "note", Title: "This node serves clients.", Text: "Members and alarms are not shown. " + why,
 		}}
 		if !all.hasQuorum { // /readyz reveals this to everybody anyway
-			g.Summary.State, g.Summary.Title = "bad", "Writes and reads fail on this node."
+			g.Summary.State, g.Summary.Title = "bad", "Reads and writes fail on this node."
 		}
 	}
 	if c.missingPermissions("raft|shard") != "" {

@@ -2,9 +2,6 @@ package console
 
 import (
 	"context"
-	"encoding/json"
-	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 
@@ -21,7 +18,6 @@ const (
 	textMax               = 4096    // bytes that are shown of a string at a time
 	documentMax           = 100_000 // bytes of a string that may be JSON, which is shown as a whole
 	pageBytesMax          = 2 << 20 // that a page of elements may take, if all are as large as the average
-	downloadChunkSize     = 8 << 20
 )
 
 type valueRequest struct {
@@ -38,8 +34,8 @@ type Value struct {
 	Stale           bool   `json:"stale,omitempty"` // there is no quorum
 	After           *View  `json:"after"`
 	Before          *View  `json:"before,omitempty"`
-	BeforeCompacted bool   `json:"gone,omitempty"`  // the previous value is compacted
-	Large           bool   `json:"large,omitempty"` // too large to show an old version
+	BeforeCompacted bool   `json:"compacted,omitempty"` // the previous value is compacted
+	Large           bool   `json:"large,omitempty"`     // too large to show an old version
 }
 
 // View is a part of a value.
@@ -214,56 +210,4 @@ func (v *View) addItems(list []client.Reply, width int) {
 		}
 		v.Items = append(v.Items, row)
 	}
-}
-
-// download sends a string as a file. The browser submits a form, whose field q is the request in
-// JSON.
-func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body []byte) {
-	form, err := url.ParseQuery(string(body))
-	if err != nil {
-		http.Error(w, "no question", http.StatusBadRequest)
-		return
-	}
-	var a *database
-	q, at, err := readDownload(form.Get("q"))
-	if err == nil {
-		a, err = c.open(ctx, q.DB)
-	}
-	if err != nil {
-		http.Error(w, errorText(err), http.StatusBadRequest)
-		return
-	}
-	defer a.close()
-	size, err := a.number(at, "STRLEN", string(q.Key))
-	if err == nil { // the user may be allowed STRLEN but not GETRANGE
-		_, err = a.doAt(at, "GETRANGE", string(q.Key), "0", "0")
-	}
-	if err != nil {
-		http.Error(w, errorText(err), http.StatusConflict)
-		return
-	}
-	h := w.Header()
-	h.Set("Content-Type", "application/octet-stream")
-	h.Set("Content-Disposition", `attachment; filename="value.bin"`)
-	h.Set("Content-Length", strconv.FormatInt(size, 10))
-	for from := int64(0); from < size; from += downloadChunkSize {
-		part, err := a.doAt(at, "GETRANGE", string(q.Key), strconv.FormatInt(from, 10),
-			strconv.FormatInt(min(from+downloadChunkSize, size)-1, 10))
-		if err == nil {
-			_, err = w.Write([]byte(part.Text))
-		}
-		if err != nil {
-			c.log.Debug("a download from the console ended early", "err", err)
-			panic(http.ErrAbortHandler) // so that the browser notices that the file is incomplete
-		}
-	}
-}
-
-// readDownload parses a valueRequest from JSON.
-func readDownload(text string) (q valueRequest, at uint64, err error) {
-	if err := json.Unmarshal([]byte(text), &q); err != nil {
-		return q, 0, httpError{http.StatusBadRequest, "no question"}
-	}
-	at, err = parseRevision(q.At)
-	return q, at, err
 }

@@ -1,50 +1,50 @@
-// The frame of the page: which screen is open, when it asks again, and the keyboard.
-import { ask, NoSession, Unanswered } from './ask.js';
+// The frame of the page: which screen is open, when it refreshes, and the keyboard.
+import { request, NoSession, NoResponse } from './api.js';
 import { drawAll } from './chart.js';
 import { clock, el, mark, show as shown } from './dom.js';
 import { group } from './group.js';
 import * as keys from './keys.js';
 import { slow } from './slow.js';
 
-const every = 5000, retries = [5000, 10000, 20000, 30000];
+const refreshInterval = 5000, retries = [5000, 10000, 20000, 30000];
 const screens = { group, keys: keys.keys, slow };
 const $ = id => document.getElementById(id);
 const main = $('screen');
-const state = { paused: false, turn: 0, timer: 0, failed: 0, last: null, search: false, pressed: null };
+const state = { paused: false, generation: 0, timer: 0, failed: 0, last: null, search: false, pressed: null };
 
-// place reads the address: #keys&key=...&at=...
-const place = () => new URLSearchParams(location.hash.slice(1));
+// params parses the URL fragment: #keys&key=...&at=...
+const params = () => new URLSearchParams(location.hash.slice(1));
 const nameOf = p => p.has('slow') ? 'slow' : p.has('keys') || p.has('key') || p.has('key64') ? 'keys' : 'group';
 
-async function show(again = false) {
-	const turn = ++state.turn, p = place(), name = nameOf(p);
+async function show(refresh = false) {
+	const generation = ++state.generation, p = params(), name = nameOf(p);
 	clearTimeout(state.timer);
 	for (const tab of Object.keys(screens)) tab === name ? $(`tab-${tab}`).setAttribute('aria-current', 'page') : $(`tab-${tab}`).removeAttribute('aria-current');
 	main.setAttribute('aria-busy', 'true');
 	try {
-		const view = await screens[name](p, again);
+		const view = await screens[name](p, refresh);
 		await state.pressed;
-		if (turn !== state.turn) return;
-		if (!again || !selected()) put(name, view);
+		if (generation !== state.generation) return;
+		if (!refresh || !selected()) render(name, view);
 		answered(view);
 	} catch (error) {
 		await state.pressed;
-		if (turn !== state.turn) return;
+		if (generation !== state.generation) return;
 		main.removeAttribute('aria-busy');
-		if (error instanceof NoSession) return login(); // which nothing may take away while the password is typed
+		if (error instanceof NoSession) return login(); // no refresh may replace the form while the password is typed
 		fail(error);
 	}
 	main.removeAttribute('aria-busy');
 	if (!state.paused && !document.hidden && (name !== 'keys' || state.failed)) {
-		state.timer = setTimeout(() => show(true), state.failed ? retries[Math.min(state.failed, retries.length) - 1] : every);
+		state.timer = setTimeout(() => show(true), state.failed ? retries[Math.min(state.failed, retries.length) - 1] : refreshInterval);
 	}
 }
 
 const releases = ['pointerup', 'pointercancel', 'blur'];
 
-// hold keeps the screen as it is until a press has become a click. Drawn anew in between, the link under the pointer would be another
-// element, and the browser makes no click of a press on one element and a release on another.
-function hold() {
+// delayRedraw keeps the screen as it is until a press has become a click. A redraw in between would replace the link under the pointer,
+// and a press on one element with a release on another is not a click.
+function delayRedraw() {
 	state.pressed = new Promise(done => {
 		const release = event => {
 			if (event.type === 'blur' && event.target !== window) return; // the press itself takes the focus from another element
@@ -55,10 +55,10 @@ function hold() {
 	});
 }
 
-// selected tells whether the user is about to copy text, which new figures would take away.
+// selected reports whether the user has selected text, which a refresh would deselect.
 const selected = () => !getSelection().isCollapsed && main.contains(getSelection().anchorNode);
 
-function put(name, view) {
+function render(name, view) {
 	const focus = main.contains(document.activeElement) && document.activeElement.id;
 	main.className = name;
 	main.replaceChildren(...view.parts.flat().filter(Boolean));
@@ -71,11 +71,11 @@ function put(name, view) {
 function answered({ answer, state: found }) {
 	state.failed = 0;
 	state.last = answer;
-	$('trouble').replaceChildren();
+	$('error').replaceChildren();
 	$('through').textContent = `read-only, through ${answer.node}`;
 	$('asof').textContent = `as of ${clock(answer.at, answer.at)} UTC`;
-	$('who').textContent = `${shown(answer.user)}: change user`;
-	$('who').hidden = false;
+	$('account').textContent = `${shown(answer.user)}: change user`;
+	$('account').hidden = false;
 	if (found) {
 		$('mark').replaceChildren(...(found === 'ok' ? [] : [mark(found)].filter(Boolean)));
 		document.title = `${found === 'warn' || found === 'bad' ? '▲ ' : ''}Redoubt ${answer.node}`;
@@ -83,54 +83,54 @@ function answered({ answer, state: found }) {
 }
 
 function fail(error) {
-	if (!(error instanceof Unanswered)) {
-		$('trouble').replaceChildren(el('p', { class: 'verdict bad' }, mark('bad'), ` ${error.message}`));
+	if (!(error instanceof NoResponse)) {
+		$('error').replaceChildren(el('p', { class: 'summary bad' }, mark('bad'), ` ${error.message}`));
 		return;
 	}
 	const wait = retries[Math.min(state.failed++, retries.length - 1)] / 1000;
-	const since = state.last ? `${state.last.node} has not answered since ${clock(state.last.at)}.` : 'The node does not answer.';
-	$('trouble').replaceChildren(el('p', { class: 'verdict warn' }, mark('warn'), el('b', {}, ` ${since}`),
-		`${state.last ? ' What you see is from then.' : ''} ${state.paused ? '' : `Trying again every ${wait} s.`}`));
+	const since = state.last ? `${state.last.node} has not responded since ${clock(state.last.at)}.` : 'The node does not respond.';
+	$('error').replaceChildren(el('p', { class: 'summary warn' }, mark('warn'), el('b', {}, ` ${since}`),
+		`${state.last ? ' The data shown is from that time.' : ''} ${state.paused ? '' : `Retrying every ${wait} s.`}`));
 }
 
 function login() {
-	state.turn++;
+	state.generation++;
 	clearTimeout(state.timer);
 	keys.forget();
 	main.removeAttribute('aria-busy');
-	$('trouble').replaceChildren();
-	$('who').hidden = true;
+	$('error').replaceChildren();
+	$('account').hidden = true;
 	const user = el('input', { id: 'user', autocomplete: 'username', placeholder: 'default', autocapitalize: 'none', spellcheck: 'false' });
 	const field = el('input', { type: 'password', id: 'password', autocomplete: 'current-password' });
-	const said = el('p', { class: 'bad', role: 'alert' });
+	const message = el('p', { class: 'bad', role: 'alert' });
 	const enter = async event => {
 		event.preventDefault();
 		try {
-			await ask('login', { user: user.value, password: field.value });
+			await request('login', { user: user.value, password: field.value });
 			show();
 		} catch (error) {
-			said.textContent = error instanceof Unanswered ? 'The node does not answer.' : error.message;
+			message.textContent = error instanceof NoResponse ? 'The node does not respond.' : error.message;
 			field.select();
 		}
 	};
 	const local = ['localhost', '127.0.0.1', '[::1]'].includes(location.hostname);
 	main.className = 'login';
 	main.replaceChildren(el('form', { submit: enter }, el('label', { for: 'user' }, 'User'), user,
-		el('label', { for: 'password' }, 'Password (', el('code', {}, 'requirepass'), ' for the default user)'), field, el('button', {}, 'Open, read-only'), said,
-		location.protocol === 'http:' && !local && el('p', { class: 'verdict warn' }, mark('warn'), ' This page came over plain HTTP: the password can be read on the way. Use a tunnel, such as ',
+		el('label', { for: 'password' }, 'Password (', el('code', {}, 'requirepass'), ' for the default user)'), field, el('button', {}, 'Log in'), message,
+		location.protocol === 'http:' && !local && el('p', { class: 'summary warn' }, mark('warn'), ' This page uses plain HTTP, so the password can be intercepted. Use a tunnel, such as ',
 			el('code', {}, `ssh -L ${location.port}:localhost:${location.port} ${location.hostname}`), '.')));
 	field.focus();
 }
 
 function pause(on = !state.paused) {
 	state.paused = on;
-	$('pause').textContent = on ? 'Go on' : 'Pause';
+	$('pause').textContent = on ? 'Resume' : 'Pause';
 	$('pause').setAttribute('aria-pressed', on);
 	clearTimeout(state.timer);
 	if (!on) show(true);
 }
 
-const used = () => { try { return localStorage.getItem('shortcuts') !== 'off'; } catch { return true; } };
+const shortcutsEnabled = () => { try { return localStorage.getItem('shortcuts') !== 'off'; } catch { return true; } };
 
 function search() {
 	if (main.classList.contains('keys')) return keys.find();
@@ -146,11 +146,11 @@ function press(event) {
 		return;
 	}
 	if (event.key === '?') return $('help').showModal();
-	if (!used()) return;
+	if (!shortcutsEnabled()) return;
 	const go = { 1: '#group', 2: '#keys', 3: '#slow' }[event.key];
 	if (go) location.hash = go;
 	else if (event.key === '/') search();
-	else if (event.key === 'Escape') location.hash = keys.up(place()) ?? location.hash;
+	else if (event.key === 'Escape') location.hash = keys.up(params()) ?? location.hash;
 	else if (event.key === ' ' && !event.target.closest('a, button')) pause();
 	else if (!keys.press(event.key)) return;
 	event.preventDefault();
@@ -158,14 +158,14 @@ function press(event) {
 
 addEventListener('hashchange', () => show());
 addEventListener('keydown', press);
-addEventListener('pointerdown', hold, true);
+addEventListener('pointerdown', delayRedraw, true);
 addEventListener('resize', () => drawAll(main));
 document.addEventListener('visibilitychange', () => {
 	clearTimeout(state.timer);
-	if (!document.hidden && !state.paused && main.className !== 'login' && (state.failed || nameOf(place()) !== 'keys')) show(true);
+	if (!document.hidden && !state.paused && main.className !== 'login' && (state.failed || nameOf(params()) !== 'keys')) show(true);
 });
-$('who').addEventListener('click', () => ask('logout', {}).then(login, fail));
+$('account').addEventListener('click', () => request('logout', {}).then(login, fail));
 $('pause').addEventListener('click', () => pause());
-$('shortcuts').checked = used();
-$('shortcuts').addEventListener('change', event => { try { localStorage.setItem('shortcuts', event.target.checked ? 'on' : 'off'); } catch { /* it holds until the page is closed */ } });
+$('shortcuts').checked = shortcutsEnabled();
+$('shortcuts').addEventListener('change', event => { try { localStorage.setItem('shortcuts', event.target.checked ? 'on' : 'off'); } catch { /* the setting lasts until the page is closed */ } });
 show();

@@ -1,16 +1,16 @@
-// Charts, drawn for the width that they have. Their colours are classes, since the policy of the page forbids styles in markup.
+// Charts, drawn for the width that they have. Their colours are classes, since the content security policy forbids styles in markup.
 import { el, clock } from './dom.js';
 
 const left = 34, top = 8, bottom = 16;
 
-// chart makes a place for a drawing that is made anew when the width changes.
+// chart creates a container for a drawing that is redrawn when the width changes.
 export function chart(draw, label) {
-	const place = el('div', { class: 'chart' });
-	place.draw = () => {
-		const width = place.clientWidth;
-		if (width > 0) place.replaceChildren(el('svg', { width, height: draw.height, role: 'img', 'aria-label': label }, draw(width)));
+	const container = el('div', { class: 'chart' });
+	container.draw = () => {
+		const width = container.clientWidth;
+		if (width > 0) container.replaceChildren(el('svg', { width, height: draw.height, role: 'img', 'aria-label': label }, draw(width)));
 	};
-	return place;
+	return container;
 }
 
 export const drawAll = root => root.querySelectorAll('.chart').forEach(c => c.draw());
@@ -34,13 +34,13 @@ function lostLines(lost, from, x, height, named) {
 	return lost.filter(m => m.at > from).map((m, i) => {
 		const before = x(m.at) > left + 70;
 		return el('g', { class: 'lost' }, el('line', { x1: x(m.at), x2: x(m.at), y1: top, y2: height - bottom }),
-			named && el('text', { x: x(m.at) + (before ? -4 : 4), y: top + 7 + 11 * i, 'text-anchor': before ? 'end' : 'start' }, `${m.name} lost`));
+			named && el('text', { x: x(m.at) + (before ? -4 : 4), y: top + 7 + 11 * i, 'text-anchor': before ? 'end' : 'start' }, `${m.name} down`));
 	});
 }
 
 const nameMax = 15, letterWidth = 7;
 
-// short cuts a name that is too long for the end of a line. It keeps the part in which the names differ.
+// short truncates a name that is too long for the end of a line. It keeps the part in which the names differ.
 function short(name, all) {
 	if (name.length <= nameMax) return name;
 	let same = 0;
@@ -55,13 +55,13 @@ export function lines({ from, to, series, lost, named, limit }) {
 	const draw = width => {
 		const right = width - 8 - letterWidth * Math.max(6, ...series.map(s => label(s).length)), low = draw.height - bottom;
 		const values = series.flatMap(s => s.points.map(p => p[1] ?? 0));
-		const highest = Math.max(...values, 0), near = limit && limit < 4 * highest; // a limit far above would press the lines down
-		const most = nice((near ? Math.max(limit, highest) : highest) || 1);
-		const x = t => left + (right - left) * (t - from) / (to - from), y = v => low - (low - top) * v / most;
-		const out = [0, most / 2, most].map(v => el('g', { class: 'grid' }, el('line', { x1: left, x2: right, y1: y(v), y2: y(v) }),
+		const highest = Math.max(...values, 0), near = limit && limit < 4 * highest; // a limit far above would flatten the lines
+		const upper = nice((near ? Math.max(limit, highest) : highest) || 1);
+		const x = t => left + (right - left) * (t - from) / (to - from), y = v => low - (low - top) * v / upper;
+		const out = [0, upper / 2, upper].map(v => el('g', { class: 'grid' }, el('line', { x1: left, x2: right, y1: y(v), y2: y(v) }),
 			el('text', { x: left - 4, y: y(v) + 3.5, 'text-anchor': 'end' }, String(+v.toPrecision(2)))));
 		out.push(...timeAxis(from, to, x, draw.height - 3), ...lostLines(lost, from, x, draw.height, named));
-		if (limit && limit <= most) out.push(el('g', { class: 'lost' }, el('line', { x1: left, x2: right, y1: y(limit), y2: y(limit) }), el('text', { x: left + 4, y: y(limit) - 3 }, 'limit')));
+		if (limit && limit <= upper) out.push(el('g', { class: 'lost' }, el('line', { x1: left, x2: right, y1: y(limit), y2: y(limit) }), el('text', { x: left + 4, y: y(limit) - 3 }, 'limit')));
 		const ends = [];
 		for (const s of series) {
 			let path = '', pen = 'M', last = null;
@@ -76,7 +76,7 @@ export function lines({ from, to, series, lost, named, limit }) {
 		ends.sort((a, b) => a.at - b.at);
 		let free = 0;
 		for (const end of ends) free = (end.y = Math.max(end.at + 3.5, free)) + 11;
-		const over = Math.max(0, free - 11 - low - 3.5); // names that would stand below the chart
+		const over = Math.max(0, free - 11 - low - 3.5); // names that would fall below the chart
 		for (const { s, y } of ends) out.push(el('text', { x: right + 5, y: y - over, class: `name c${s.colour}` }, label(s)));
 		return out;
 	};
@@ -89,10 +89,10 @@ export function dots({ from, to, list, lost }) {
 	const draw = width => {
 		const low = draw.height - bottom - 2, right = width - 8;
 		const powers = list.map(d => Math.log10(Math.max(d.us, 1)));
-		const least = Math.floor(Math.min(...powers, 4)), most = Math.max(least + 2, Math.ceil(Math.max(...powers, 0)));
-		const x = t => left + 12 + (right - left - 12) * (t - from) / (to - from), y = p => low - (low - top) * (p - least) / (most - least);
+		const lower = Math.floor(Math.min(...powers, 4)), upper = Math.max(lower + 2, Math.ceil(Math.max(...powers, 0)));
+		const x = t => left + 12 + (right - left - 12) * (t - from) / (to - from), y = p => low - (low - top) * (p - lower) / (upper - lower);
 		const out = [];
-		for (let p = least; p <= most; p++) {
+		for (let p = lower; p <= upper; p++) {
 			const text = p >= 6 ? `${10 ** (p - 6)} s` : p >= 3 ? `${10 ** (p - 3)} ms` : `${10 ** p} µs`;
 			out.push(el('g', { class: 'grid' }, el('line', { x1: left + 12, x2: right, y1: y(p), y2: y(p) }), el('text', { x: left + 7, y: y(p) + 3.5, 'text-anchor': 'end' }, text)));
 		}

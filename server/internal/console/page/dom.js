@@ -1,8 +1,8 @@
-// What all screens are made of. Text is set as text alone: names and values were written by strangers.
+// Building blocks of all screens. Names and values are untrusted, so they are only ever set as text.
 
 const svgNames = new Set(['svg', 'g', 'path', 'line', 'circle', 'rect', 'text', 'title', 'pattern', 'defs']);
 
-// el makes an element. Attributes that are functions listen to the event of that name.
+// el creates an element. Attributes that are functions listen to the event of that name.
 export function el(tag, attributes = {}, ...children) {
 	const e = svgNames.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
 	for (const [name, value] of Object.entries(attributes)) {
@@ -13,14 +13,14 @@ export function el(tag, attributes = {}, ...children) {
 	return e;
 }
 
-// sentence writes what stands between backticks as code.
+// sentence renders text between backticks as code.
 export function sentence(text) {
 	return text.split('`').map((part, i) => i % 2 ? el('code', {}, part) : part);
 }
 
 const hidden = /[\p{Cc}\p{Cf}\p{Cn}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/gu;
 
-// readable shows characters that cannot be seen, or that turn the direction of the text.
+// readable escapes invisible characters, and those that change the direction of the text.
 export function readable(text, lines = false) {
 	return text.replace(hidden, c => {
 		if (c === '\n') return lines ? c : '\\n';
@@ -36,7 +36,7 @@ export function bytesOf(text) {
 	return Uint8Array.from(atob(text.b64), c => c.charCodeAt(0));
 }
 
-// show returns a short text for people.
+// show returns a short text for display.
 export function show(text) {
 	if (typeof text === 'string') return text === '' ? '""' : readable(text);
 	let out = '';
@@ -44,8 +44,8 @@ export function show(text) {
 	return out;
 }
 
-// piece is show for a text that may be cut.
-export function piece(p) {
+// excerpt is show for a text that may be truncated.
+export function excerpt(p) {
 	const text = show(p.t);
 	return p.size ? [text, el('span', { class: 'dim' }, ` … ${bytes(p.size)}`)] : [text];
 }
@@ -63,8 +63,8 @@ export function bytes(n) {
 	return n === 1 ? '1 byte' : `${grouped(n)} bytes`;
 }
 
-// span writes seconds by their two largest units.
-export function span(s) {
+// duration formats seconds by their two largest units.
+export function duration(s) {
 	s = Math.max(0, Math.floor(s));
 	if (s >= 86400) return `${Math.floor(s / 86400)} d ${Math.floor(s % 86400 / 3600)} h`;
 	if (s >= 3600) return `${Math.floor(s / 3600)} h ${Math.floor(s % 3600 / 60)} min`;
@@ -72,7 +72,7 @@ export function span(s) {
 	return `${s} s`;
 }
 
-// clock is the time of day in UTC, with the date if that is another one than today's.
+// clock is the time of day in UTC, with the date if that is not today.
 export function clock(ms, now = Date.now()) {
 	const iso = new Date(ms).toISOString();
 	const time = iso.slice(11, 19);
@@ -80,19 +80,19 @@ export function clock(ms, now = Date.now()) {
 }
 
 const marks = { ok: '●', warn: '▲', bad: '✕', wait: '' };
-const spoken = { ok: 'works', warn: 'look at it', bad: 'refused' };
+const spoken = { ok: 'healthy', warn: 'warning', bad: 'error' };
 
-// mark is the sign of a state, which says it without colour.
+// mark is the symbol of a state, which does not rely on colour.
 export function mark(state) {
 	return marks[state] ? el('span', { class: `mark ${state}`, role: 'img', 'aria-label': spoken[state] }, marks[state]) : null;
 }
 
-// verdict is the answer of a screen, as a sentence.
-export function verdict(state, title, ...more) {
-	return el('div', { class: `verdict ${state}` }, el('h1', {}, mark(state), ' ', title), ...more.map(m => el('p', {}, m)));
+// summary is the headline of a screen.
+export function summary(state, title, ...more) {
+	return el('div', { class: `summary ${state}` }, el('h1', {}, mark(state), ' ', title), ...more.map(m => el('p', {}, m)));
 }
 
-// table makes rows that a narrow screen shows as cards. A column is [title, class].
+// table creates rows that a narrow screen shows as cards. A column is [title, class].
 export function table(name, columns, rows) {
 	return el('table', { role: 'table', class: name, 'aria-label': name },
 		el('thead', { role: 'rowgroup' }, el('tr', { role: 'row' }, columns.map(([title, kind]) => el('th', { role: 'columnheader', class: kind, scope: 'col' }, title)))),
@@ -102,11 +102,15 @@ export function table(name, columns, rows) {
 
 export const heading = (title, ...more) => el('h2', {}, title, more.length ? [' ', el('span', { class: 'dim' }, more)] : null);
 
-// unbroken keeps a short name on one line, where a table would squeeze its column. Only a long one is broken.
+// unbroken keeps a short name on one line in a narrow column. Only a long name wraps.
 export const unbroken = (...name) => el('span', { class: 'unbroken' }, name);
 
-// jointed lets the name of a key break behind its separators rather than within a word.
-export const jointed = text => text.split(/(?<=[:/._])/).map(part => [part, el('wbr')]);
+// breakable lets a key name wrap after its separators rather than within a word.
+export const breakable = text => text.split(/(?<=[:/._])/).map(part => [part, el('wbr')]);
 
-// withheld stands in place of a part that the user may not see.
-export const withheld = (title, why) => el('section', {}, heading(title), el('p', { class: 'dim' }, 'Not shown. ', sentence(why)));
+// forbidden replaces a part that the user may not see.
+export const forbidden = (title, why) => el('section', {}, heading(title), el('p', { class: 'dim' }, 'Not shown. ', sentence(why)));
+
+// shardLinks lets the user choose the shard that a screen shows. It returns nothing outside a cluster.
+export const shardLinks = (screen, answer) => answer.shards?.length > 1 && el('nav', { class: 'shard-links', 'aria-label': 'Shards' }, el('span', { class: 'dim' }, 'Shard'),
+	answer.shards.map(id => id === answer.shard ? el('b', { 'aria-current': true }, id) : el('a', { href: `#${screen}&shard=${id}`, id: `shard-${id}` }, id)));

@@ -1,38 +1,38 @@
-// The third screen: what is slow, since when, and whose it is.
-import { ask } from './ask.js';
+// The third screen: which commands are slow, since when, and which clients send them.
+import { request } from './api.js';
 import { chart, dots } from './chart.js';
-import { clock, el, grouped, heading, piece, sentence, table, unbroken, verdict, withheld } from './dom.js';
+import { clock, el, grouped, heading, excerpt, sentence, shardLinks, table, unbroken, summary, forbidden } from './dom.js';
 
 const coloured = 3; // clients with a colour of their own; the others are grey
 
-export async function slow() {
-	const answer = await ask('slow', {});
+export async function slow(params) {
+	const answer = await request('slow', { shard: params.get('shard') ?? '' });
 	const s = answer.data;
 	const clients = s.clients ?? [], colour = new Map(clients.slice(0, coloured).map((c, i) => [c.name, i]));
 	const of = client => colour.get(client) ?? 'rest';
 	const dot = client => el('span', { class: `spot c${of(client)}`, 'aria-hidden': 'true' }, '●');
 	const from = answer.at - s.span * 1000;
-	const lost = (s.lost ?? []).map(m => ({ name: m.name, at: m.lost }));
-	const missing = s.missing?.length ? `all nodes but ${s.missing.join(', ')}` : 'all nodes';
-	const parts = [el('div', { class: 'top' }, verdict('note', sentence(s.title), sentence(s.text)))];
+	const lost = (s.unreachable ?? []).map(m => ({ name: m.name, at: m.lastContact }));
+	const missing = s.missing?.length ? `all nodes except ${s.missing.join(', ')}` : 'all nodes';
+	const parts = [shardLinks('slow', answer), el('div', { class: 'top' }, summary('note', sentence(s.title), sentence(s.text)))];
 	if (!s.span) return { answer, parts };
 	parts.push(el('section', {},
 		el('div', { class: 'legend' }, heading('Slow commands', `${s.threshold ? `over ${s.threshold}, ` : ''}last 15 minutes, ${missing}; one dot is one command`),
 			el('ul', {}, clients.slice(0, coloured).map(c => el('li', {}, dot(c.name), ` ${c.name} ${c.took}`)))),
 		chart(dots({ from, to: answer.at, list: (s.dots ?? []).map(d => ({ at: d.at * 1000, us: d.us, colour: of(d.client) })), lost }), `${s.recent} slow commands by time and duration`)));
-	parts.push(el('div', { class: 'halves' }, log(s, answer.at, dot), s.nousage ? withheld('Where the time goes', s.nousage) : usage(s)));
+	parts.push(el('div', { class: 'halves' }, log(s, answer.at, dot), s.nousage ? forbidden('Time by command', s.nousage) : usage(s)));
 	return { answer, parts };
 }
 
 function log(s, now, dot) {
 	const list = s.entries ?? [];
-	const columns = [['Time', 'time'], ['Took', 'took r'], ['Command', 'command code'], ['Client', 'client'], ['Node', 'through']];
+	const columns = [['Time', 'time'], ['Duration', 'took r'], ['Command', 'command code'], ['Client', 'client'], ['Node', 'through']];
 	const rows = list.map(e => {
-		const [figure, unit] = e.took.split(' ');
-		return { cells: [clock(e.at * 1000, now), [el('b', {}, figure), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', piece(a)]), e.more && ` … ${e.more} more`], unbroken(dot(e.client), ` ${e.client}`), unbroken(e.node)] };
+		const [number, unit] = e.took.split(' ');
+		return { cells: [clock(e.at * 1000, now), [el('b', {}, number), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', excerpt(a)]), e.more && ` … ${e.more} more`], unbroken(dot(e.client), ` ${e.client}`), unbroken(e.node)] };
 	});
 	return el('section', {}, heading('Slow log', s.total > list.length ? `newest ${list.length} of ${s.total}` : `${s.total}, newest first`),
-		list.length ? table('slow', columns, rows) : el('p', { class: 'dim' }, 'It is empty.'));
+		list.length ? table('slow', columns, rows) : el('p', { class: 'dim' }, 'The slow log is empty.'));
 }
 
 function usage(s) {
@@ -42,6 +42,6 @@ function usage(s) {
 		const bar = el('svg', { width: 90, height: 8, 'aria-hidden': 'true' }, el('rect', { class: 'all', width: 90, height: 8 }), el('rect', { class: 'part', width: Math.max(1, u.share * 90), height: 8 }));
 		return { cells: [u.command, [bar, ` ${percent}`], u.calls, u.median || '–', u.p99 || '–', u.failed] };
 	});
-	return el('section', {}, heading('Where the time goes', 'since each node was started, or CONFIG RESETSTAT'), table('usage', columns, rows),
+	return el('section', {}, heading('Time by command', 'since startup or CONFIG RESETSTAT'), table('usage', columns, rows),
 		el('p', { class: 'dim' }, 'Median and p99 are those of the slowest node. Waiting, as in BLPOP, is not counted.'));
 }

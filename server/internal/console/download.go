@@ -1,0 +1,83 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strconv"
+)
+
+const downloadChunkSize = 4 << 20
+
+// chunkRequest asks for the bytes of a string from an offset on.
+type chunkRequest struct {
+	DB     int    `json:"db"`
+	Key    Text   `json:"key"`
+	At     string `json:"at"` // a revision; "" is now
+	Offset int64  `json:"offset"`
+}
+
+type chunk struct {
+	Size  int64  `json:"size"` // of the whole string
+	Bytes []byte `json:"bytes"`
+}
+
+func (c userConsole) chunk(ctx context.Context, q chunkRequest) (any, error) {
+	at, err := parseRevision(q.At)
+	if err != nil {
+		return nil, err
+	}
+	a, err := c.open(ctx, q.DB)
+	if err != nil {
+		return nil, err
+	}
+	defer a.close()
+	size, err := a.number(at, "STRLEN", string(q.Key))
+	if err != nil {
+		return nil, err
+	}
+	first := min(max(q.Offset, 0), size)
+	r, err := a.doAt(at, "GETRANGE", string(q.Key), strconv.FormatInt(first, 10), strconv.FormatInt(first+downloadChunkSize-1, 10))
+	return chunk{size, []byte(r.Text)}, err
+}
+
+// download sends a string as a file. The browser submits a form, whose field q is a chunkRequest in
+// JSON.
+func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body []byte) {
+	var q chunkRequest
+	form, err := url.ParseQuery(string(body))
+	if err == nil {
+		err = json.Unmarshal([]byte(form.Get("q")), &q)
+	}
+	if err != nil {
+		http.Error(w, errBadRequest.text, http.StatusBadRequest)
+		return
+	}
+	fetch := func(offset int64) (part chunk, err error) {
+		q.Offset = offset
+		request, _ := json.Marshal(q) // cannot fail
+		r, _ := c.route(ctx, "chunk", request)
+		err = r.decode(&part)
+		return part, err
+	}
+	part, err := fetch(0)
+	if err != nil {
+		http.Error(w, errorText(err), http.StatusConflict)
+		return
+	}
+	size, h := part.Size, w.Header()
+	h.Set("Content-Type", "application/octet-stream")
+	h.Set("Content-Disposition", `attachment; filename="value.bin"`)
+	h.Set("Content-Length", strconv.FormatInt(size, 10))
+	_, err = w.Write(part.Bytes)
+	for offset := int64(downloadChunkSize); offset < size && err == nil; offset += downloadChunkSize {
+		if part, err = fetch(offset); err == nil {
+			_, err = w.Write(part.Bytes)
+		}
+	}
+	if err != nil {
+		c.log.Debug("a download from the console ended early", "err", err)
+		panic(http.ErrAbortHandler) // so that the browser notices that the file is incomplete
+	}
+}
