@@ -16,7 +16,7 @@ func Markdown() string {
 		"Also read in files: `include`, `rename-command`, `user`. Accepted without effect: `loadmodule`, and directives that only later " +
 		"versions of Redis, or only Valkey or KeyDB have. Their other names for directives of this table, such as `primaryauth`, work " +
 		"too.\n\nIf a file has no `bind`, the node listens on all addresses, as redis-server does. Without a file it listens on the " +
-		"loopback. Files may be UTF-8 or UTF-16.\n")
+		"loopback. Files may be UTF-8 or UTF-16, with LF, CRLF or CR line ends.\n")
 	title := ""
 	var accepted []Directive
 	for _, d := range Directives() {

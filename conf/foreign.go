@@ -24,7 +24,12 @@ type foreignDirective struct {
 	why          string
 }
 
-const whyNewer = "It tunes a part of the other server that is not here."
+const (
+	whyNewer      = "It tunes a part of the other server that does not exist here."
+	whyOneAddress = "Clients and members get the same address: see cluster-announce-ip and cluster-announce-port."
+	whyXCFGSET    = "XCFGSET sets this for each stream."
+	whyRDMA       = "RDMA is not supported."
+)
 
 // foreignDirectives returns the directives of Redis 7.2 and later, and those that only Valkey or
 // KeyDB have.
@@ -49,5 +54,34 @@ func foreignDirectives() map[string]foreignDirective {
 		"mptcp":                             {"no", whyNewer},
 		"replica-weighting-factor":          {"2", whyNewer},
 		"active-client-balancing":           {"yes", whyNewer},
+
+		"active-defrag-cycle-us":                       {"500", whyDefrag},
+		"aof-load-corrupt-tail-max-size":               {"0", whyAOF},
+		"cluster-announce-client-ipv4":                 {"", whyOneAddress},
+		"cluster-announce-client-ipv6":                 {"", whyOneAddress},
+		"cluster-announce-client-port":                 {"0", whyOneAddress},
+		"cluster-announce-client-tls-port":             {"0", whyOneAddress},
+		"cluster-announce-human-nodename":              {"", "Use node-name."},
+		"cluster-blacklist-ttl":                        {"60", whyCluster},
+		"cluster-compatibility-sample-ratio":           {"0", "See cluster-slot-stats-enabled."},
+		"cluster-config-save-behavior":                 {"sync", whyCluster},
+		"cluster-databases":                            {"1", "The directive databases applies to shards too."},
+		"cluster-manual-failover-timeout":              {"5000", whyCluster},
+		"cluster-slot-migration-handoff-max-lag-bytes": {"1048576", whyCluster},
+		"cluster-slot-migration-log-max-len":           {"1000", whyCluster},
+		"cluster-slot-migration-write-pause-timeout":   {"10000", whyCluster},
+		"hash-seed":                              {"", "All members of a group already scan in the same order."},
+		"key-memory-histograms":                  {"no", whyNewer},
+		"lookahead":                              {"16", whyNewer},
+		"rdma-bind":                              {"", whyRDMA},
+		"rdma-completion-vector":                 {"-1", whyRDMA},
+		"rdma-port":                              {"0", whyRDMA},
+		"rdma-rx-size":                           {"1048576", whyRDMA},
+		"slot-migration-max-failover-repl-bytes": {"0", whyCluster},
+		"stream-idmp-duration":                   {"100", whyXCFGSET},
+		"stream-idmp-maxsize":                    {"100", whyXCFGSET},
+		"tls-auth-clients-user":                  {"off", "A certificate does not select a user: clients log in with AUTH."},
+		"unixsocketgroup":                        {"", "The socket gets the group of the process, or that of a setgid directory."},
+		"vset-force-single-threaded-execution":   {"no", whyNewer},
 	}
 }

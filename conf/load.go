@@ -101,6 +101,9 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 		if err != nil {
 			return nil, nil, err
 		}
+		if len(files) == 0 {
+			l.notices = append(l.notices, Notice{Directive: "include", Text: "No configuration file matches " + abs})
+		}
 		for _, f := range files {
 			appendLines(&text, f.text)
 		}
@@ -196,10 +199,11 @@ func parseArgs(args []string) commandLine {
 // namedText is a file and its content.
 type namedText struct{ path, text string }
 
-// readFiles reads one file, or all that a pattern matches, which may be none.
+// readFiles reads one file, or all that a pattern matches, which may be none. A path that exists is
+// not a pattern.
 func readFiles(path string) ([]namedText, error) {
 	paths := []string{path}
-	if strings.ContainsAny(path, "*?[") {
+	if _, err := os.Stat(path); err != nil && strings.ContainsAny(path, "*?[") {
 		matches, err := filepath.Glob(path)
 		if err != nil {
 			return nil, nil // a pattern that cannot match, as glob(3) sees it
@@ -230,7 +234,7 @@ func readLimited(r io.Reader) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return asUTF8(text)
+	return decodeFile(text)
 }
 
 // systemErrorText formats a system error as C does: capitalised, and without operation and path.
@@ -314,7 +318,7 @@ func (l *loader) directive(at FileError, name string, args []string, depth int) 
 		l.notice(name, "Redis itself ignores it.")
 	default:
 		other, known := foreignDirectives()[name]
-		if !known || len(args) != 1 {
+		if !known || len(args) == 0 || len(args) > 1 && name != "rdma-bind" {
 			return errBadDirective
 		}
 		if args[0] != other.defaultValue {

@@ -108,3 +108,38 @@ func TestRewriteKeepsLaterDirectives(t *testing.T) {
 		t.Errorf("the file says %q, want %q in front", b, lines)
 	}
 }
+
+func TestLineEnds(t *testing.T) {
+	for text, password := range map[string]string{
+		"# a comment\rrequirepass a\r":             "a",
+		"port 1\n # it's mixed\rrequirepass b\r\n": "b",
+		"requirepass 'c\\''\rport 1":               "c'",
+		"requirepass \"d\\\\\"\rport 1":            `d\`,
+		"requirepass \"e\rf\"\rport 1":             "e\rf",
+	} {
+		path := filepath.Join(t.TempDir(), "redis[1].conf") // not a pattern
+		write(t, path, text)
+		for range 2 { // the second time after CONFIG REWRITE
+			s, _, err := Load([]string{path}, nil)
+			if err != nil || s.String("requirepass") != password || s.Rewrite() != nil {
+				t.Fatalf("%q: %v, or the password is not %q", text, err, password)
+			}
+		}
+	}
+	if _, err := decodeFile([]byte("\xff\xfe\x00\x00#\x00\x00\x00")); err != errUTF32 {
+		t.Errorf("UTF-32: %v", err)
+	}
+}
+
+func TestForeignDirectivesGiveNotices(t *testing.T) {
+	for name, d := range foreignDirectives() {
+		for value, want := range map[string]int{d.defaultValue: 0, "other": 1} {
+			if _, notices, err := Load([]string{"--" + name, value}, nil); err != nil || len(notices) != want {
+				t.Errorf("%s %q: %v, %v", name, value, notices, err)
+			}
+		}
+	}
+	if _, notices, err := Load([]string{"--rdma-bind", "a", "b", "--lookahead", "4"}, nil); err != nil || len(notices) != 2 {
+		t.Errorf("%v, %v", notices, err)
+	}
+}

@@ -36,7 +36,7 @@ func (s *Set) rewrite(users [][]string) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("Rewriting config file: %s", systemErrorText(err))
 	}
-	text, err := asUTF8(old)
+	text, err := decodeFile(old)
 	if err == nil {
 		text, err = overrideIncludes(rewriteText(text, s.View(), users...), s.View())
 	}

@@ -71,6 +71,9 @@ func (g *Group) LoadDirectives() error {
 			propose = append(propose, [2]string{d.Name, given})
 		case known && value != given:
 			adopt = append(adopt, [2]string{d.Name, value})
+			if g.Conf.Given(d.Name) {
+				g.logOverridden(d.Name, given, value)
+			}
 		}
 	}
 	if err := g.Conf.Adopt(adopt); err != nil {
@@ -92,6 +95,12 @@ func (g *Group) LoadDirectives() error {
 	}
 	g.logChanged(propose, logged)
 	return nil
+}
+
+// logOverridden warns that a directive of this node's configuration is not in force.
+func (g *Group) logOverridden(name, given, value string) {
+	g.Log.Warn("This node was given another value than its cluster has. The cluster's value counts: CONFIG SET changes it for all members",
+		"directive", name, "given", given, "cluster", value)
 }
 
 // memoryUpdates returns what the log does not know yet about the members' memory: the size for this
@@ -191,9 +200,8 @@ func (g *Group) adoptGroupSettings(logged [][2]string) error {
 			continue
 		}
 		adopt = append(adopt, [2]string{name, value})
-		if given != defaults.Canonical(name) {
-			g.Log.Warn("This node was given another value than its cluster has. The cluster's value counts: CONFIG SET changes it for "+
-				"all members", "directive", name, "given", given, "cluster", value)
+		if g.Conf.Given(name) || given != defaults.Canonical(name) {
+			g.logOverridden(name, given, value)
 		}
 	}
 	return g.Conf.Adopt(adopt)

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -101,4 +103,39 @@ func leaderFirst(nodes []*groupNode) (leader, follower *groupNode) {
 		return nodes[0], nodes[1]
 	}
 	return nodes[1], nodes[0]
+}
+
+// TestIgnoredConfigurationIsLogged restarts a node with other options each time.
+func TestIgnoredConfigurationIsLogged(t *testing.T) {
+	t.Parallel()
+	const superseded, overridden, ignored = "are not in force", "directive=history-max-changes given=", "requirepass is ignored"
+	dir := t.TempDir()
+	for _, start := range []struct{ options, warning string }{
+		{"--requirepass first --history-max-changes 5", ""},
+		{"--requirepass second", ""},
+		{"--requirepass first", superseded},
+		{"--requirepass second --history-max-changes 1000000", overridden}, // the default
+		{"--requirepass third --user default on nopass +@read", ignored},
+		{"--user default on nopass +@read", ""},
+	} {
+		var log talk.Log
+		startNodeLogging(t, &log, append(strings.Fields(start.options), "--dir", dir)...).Close()
+		for _, warning := range []string{superseded, overridden, ignored} {
+			if strings.Contains(log.String(), warning) != (warning == start.warning) {
+				t.Errorf("%s: the log is wrong about %q:\n%s", start.options, warning, log.String())
+			}
+		}
+	}
+}
+
+func TestRewriteErrorIsNotRepeated(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "redis.conf")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := startNode(t, file).dial(t)
+	if err := os.RemoveAll(filepath.Dir(file)); err != nil {
+		t.Fatal(err)
+	}
+	c.Want("CONFIG REWRITE", "(error) ERR Rewriting config file: No such file or directory")
 }

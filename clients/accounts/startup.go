@@ -65,6 +65,10 @@ func (u *Users) LoadConfigured() error {
 		}
 		list, password = append(list, defaultUser), ""
 	}
+	if i := slices.IndexFunc(list, func(user *acl.User) bool { return user.Name == acl.Default }); i >= 0 && password != "" &&
+		(list[i].NoPass || !list[i].Admits([]byte(password))) {
+		u.Log.Warn("requirepass is ignored, because a user directive or aclfile defines the default user with other passwords or none")
+	}
 	for _, user := range list {
 		u.put(user)
 	}
@@ -194,12 +198,13 @@ func (u *Users) ImportIntoGroup() error {
 	if g == nil || !u.Supported() {
 		return nil
 	}
-	changed := false
+	changed, superseded := false, false
 	err := u.Change(func(now State) ([]keyspace.User, error) {
+		changes, err := now.changesBy(g)
 		if slices.Contains(strings.Fields(now.space.UserLine(seenLine)), g.hash()) {
+			superseded = err == nil && !g.keepExisting && now.differsFrom(changes)
 			return nil, nil
 		}
-		changes, err := now.changesBy(g)
 		if err != nil {
 			return nil, err
 		}
@@ -216,12 +221,28 @@ func (u *Users) ImportIntoGroup() error {
 	if changed {
 		u.Log.Info("The users of this node's configuration are those of the whole cluster now")
 	}
+	if superseded {
+		u.Log.Warn("The password or the users in this node's configuration are not in force: the group has had them before, and they " +
+			"were changed since. To go back to them, use CONFIG SET requirepass, ACL SETUSER or ACL LOAD")
+	}
 	u.startup.CompareAndSwap(g, nil)
 	u.Read(func(space *keyspace.Space) { // until now, configured users stood in for some of the group's
 		list, _ := space.Users()
 		u.Update(list, true)
 	})
 	return nil
+}
+
+// differsFrom reports whether changes would do more than drop redundant rules.
+func (s State) differsFrom(changes []keyspace.User) bool {
+	return slices.ContainsFunc(changes, func(change keyspace.User) bool {
+		current := s.User(change.Name)
+		if current == nil || change.Line == "" {
+			return true
+		}
+		reduced, err := s.Rules.Set(s.Rules.NewUser(current.Name), current.Words()[1:])
+		return err != nil || Line(reduced).Line != change.Line
+	})
 }
 
 func (s State) changesBy(g *startupUsers) ([]keyspace.User, error) {
