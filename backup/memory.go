@@ -12,7 +12,7 @@ import (
 const (
 	valuesMemoryDivisor = 2         // values may take the free memory divided by this
 	valuesMemoryDefault = 256 << 20 // used if the system does not report the free memory
-	cacheBytesMin       = 32 << 20  // minimum size of the store's block cache; it gets half of the memory for values if that is more
+	cacheBytesMin       = 16 << 20  // minimum size of the store's block cache; it gets half of the memory for values if that is more
 )
 
 // valuesMemory returns how many bytes of values a tool may hold in memory. A tool reads each value

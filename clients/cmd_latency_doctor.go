@@ -63,5 +63,5 @@ func (svc *Service) keyMemory(db uint32, key []byte) int64 {
 	if !svc.machine.RLock() {
 		return 0
 	}
-	return svc.machine.Space().KeyMemory(db, key)
+	return svc.machine.Space().KeySize(db, key)
 }

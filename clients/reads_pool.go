@@ -1,6 +1,9 @@
 package clients
 
 import (
+	"cmp"
+	"math"
+
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -57,7 +60,19 @@ func (s *Session) readLongNoCopy(op readOp) {
 // reads of the session take the same path until these are done.
 func (s *Session) runDeferredReads() {
 	s.deferredRunning = true
-	op, more := s.deferredReads[0], make(chan bool, 1)
+	op := s.deferredReads[0]
+	if len(s.deferredReads) == 1 { // the goroutine exits at once, instead of being woken to learn that nothing follows
+		s.svc.pool.Run(func() {
+			reply := s.svc.answerOnPool(&op)
+			s.loop.post(func() {
+				if s.deferredReadDone(&op, reply) {
+					s.runDeferredReads()
+				}
+			})
+		})
+		return
+	}
+	more := make(chan bool, 1)
 	s.svc.pool.Run(func() {
 		for proceed := true; proceed; proceed = <-more {
 			reply := s.svc.answerOnPool(&op)
@@ -160,24 +175,27 @@ func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *ke
 	return v
 }
 
-// fetch reads the long strings of a read from disk before it runs, since the read itself would hold
+// fetch reads the cold strings of a read from disk before it runs, since the read itself would hold
 // the lock for that.
 func (svc *Service) fetch(op *readOp) []mvcc.Loaded {
 	e := op.entry
 	if e == nil || len(op.args) > shortReadArgsMax || e.Flags&command.ReadsStrings == 0 {
 		return nil
 	}
-	return svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), svc.replyMax())
+	return svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), cmp.Or(svc.replyMax(), math.MaxInt64))
 }
 
 // readHistorical runs a read as of its revision, or of its position in the log.
 func (svc *Service) readHistorical(op *readOp, call *command.ReadCall, p resp.Protocol) [][]byte {
+	var view keyspace.View
+	if op.pinned != nil {
+		defer func() { svc.machine.MakeResident(view.Loaded()) }() // after RUnlock
+	}
 	open := svc.machine.RLock()
 	defer svc.machine.RUnlock()
 	if !open {
 		return errNoState.Pieces(p)
 	}
-	var view keyspace.View
 	var err error
 	switch {
 	case op.pinned != nil:

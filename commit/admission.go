@@ -36,19 +36,19 @@ const (
 	extraFreeMax            = 1 << 16 // upper bound of extraVersionsToFree
 )
 
-// admission keeps the data set within maxmemory under a policy that evicts. Each node evicts keys
-// before the writes that it proposes, in the same batch. So the limit holds however fast writes
-// arrive. When there are no writes, the leader's maintenance evicts.
+// admission keeps the data set within its limits (DataLimits) under a policy that evicts. Each node
+// evicts keys before the writes that it proposes, in the same batch. So the limit holds however
+// fast writes arrive. When there are no writes, the leader's maintenance evicts.
 //
-// The limit applies to the data set with its history (mvcc.DataMemory), plus the bytes that writes
-// in flight may add. History is freed before keys are evicted. A small share of it is retained,
-// since WATCH needs recent history.
+// The limit applies to the data set with its history (mvcc.DataMemory.Size), plus the bytes that
+// writes in flight may add. History is freed before keys are evicted. A small share of it is
+// retained, since WATCH needs recent history.
 //
 // When there is nothing to evict, a write is refused if the applied data exceeds the limit. If only
 // the writes in flight exceed it, the client waits until their outcome is known. So a pipeline that
 // deletes and then writes is not refused.
 type admission struct {
-	limit atomic.Int64 // maxmemory; 0 if there is none or the policy is noeviction
+	limits atomic.Pointer[DataLimits] // nil if there are none or the policy is noeviction
 
 	pinned atomic.Uint64 // the history after this revision is needed by a reader: see pinned.go
 
@@ -61,6 +61,7 @@ type admission struct {
 	mu         sync.Mutex
 	policy     keyspace.Policy
 	samples    int
+	bySize     bool
 	mayCompact bool // history may be compacted
 	evictor    keyspace.Evictor
 	waiters    map[uint64]func() // wakes each client that waits for a reservation to be released
@@ -85,25 +86,28 @@ const (
 
 // configureAdmission applies the maxmemory directives.
 func (w *Writer) configureAdmission(view *conf.View) {
-	policy, limit := keyspace.ParsePolicy(view.String("maxmemory-policy")), view.Bytes("maxmemory")
+	policy, limits := keyspace.ParsePolicy(view.String("maxmemory-policy")), LimitsOf(view)
+	ranksKeys := limits.Size > 0 && (policy.LRU() || policy.LFU())
 	w.Uses.Set(keyspace.AccessSettings{
-		Policy: policy, Unshared: limit > 0 && (policy.LRU() || policy.LFU()),
+		Policy: policy, Unshared: ranksKeys, SampleReads: ranksKeys,
 		LogFactor: view.Int("lfu-log-factor"), DecayMinutes: view.Int("lfu-decay-time"),
 	})
-	if policy == keyspace.NoEviction {
-		limit = 0
-	}
 	r := &w.admission
 	r.mu.Lock()
 	r.policy, r.samples, r.mayCompact = policy, int(view.Int("maxmemory-samples")), view.String("compaction") != "off"
+	r.bySize = view.Bool("evict-by-size")
 	r.mu.Unlock()
 	r.headroom.Store(0)
-	r.limit.Store(limit)
+	if policy == keyspace.NoEviction || limits.Size == 0 {
+		r.limits.Store(nil)
+	} else {
+		r.limits.Store(&limits)
+	}
 	r.wakeWaiters()
 }
 
-// Evicts reports whether there is a maxmemory with a policy that evicts.
-func (w *Writer) Evicts() bool { return w.admission.limit.Load() > 0 }
+// Evicts reports whether there is a maxmemory or max-data-size with a policy that evicts.
+func (w *Writer) Evicts() bool { return w.admission.limits.Load() != nil }
 
 // Growth estimates how many bytes a command may add to the data. It returns 0 for commands that add
 // nothing.
@@ -128,21 +132,24 @@ func (w *Writer) CheckAdmission(growth int64) Decision {
 	// read before the data: if a reservation is released in between, the decision may be MustWait,
 	// but never wrongly Refused
 	pending := r.reservations.Load()
-	limit, inFlight := r.limit.Load(), r.inFlight.Load()
+	limits, inFlight := r.limits.Load(), r.inFlight.Load()
+	if limits == nil {
+		return Admitted
+	}
 	r.mu.Lock()
 	policy := r.policy
 	r.mu.Unlock()
-	var applied int64
-	evictable := false
+	applied, limit, evictable := int64(0), limits.Size, false
 	if w.machine.RLock() {
 		space := w.machine.Space()
-		applied, evictable = countedBytes(space.Store.DataMemory(), limit), space.Evictable(policy)
+		m := space.Store.DataMemory()
+		applied, limit, evictable = limits.countedBytes(m), limits.evictAt(m), space.Evictable(policy)
 	}
 	w.machine.RUnlock()
 	over := applied + inFlight - limit
 	r.headroom.Store(-over)
 	switch {
-	case over <= 0 || limit == 0:
+	case over <= 0:
 		return Admitted
 	case evictable && !r.evictionExhausted.Load():
 		return Admitted // PlanEvictions evicts keys before the write
@@ -152,12 +159,6 @@ func (w *Writer) CheckAdmission(growth int64) Decision {
 		return Refused
 	}
 	return Admitted
-}
-
-// countedBytes returns how many bytes of the data count toward the limit: all except the history
-// that compactHistory will free.
-func countedBytes(m mvcc.DataMemory, limit int64) int64 {
-	return m.Used - m.History + min(m.History, limit/historyShare)
 }
 
 // NotifyOnRelease arranges for wake to be called for a client when a reservation is released. It
@@ -246,8 +247,8 @@ func (c *Reservation) addTo(batch *Batch) {
 // history. The more writes the reservation covers, the more old versions are freed.
 func (w *Writer) PlanEvictions(c *Reservation, writes int) (f Evictions) {
 	r := &w.admission
-	limit := r.limit.Load()
-	if limit == 0 || c == nil {
+	limits := r.limits.Load()
+	if limits == nil || c == nil {
 		return f
 	}
 	r.mu.Lock()
@@ -258,12 +259,13 @@ func (w *Writer) PlanEvictions(c *Reservation, writes int) (f Evictions) {
 	}
 	space := w.machine.Space()
 	m := space.Store.DataMemory()
-	written := c.bytes
-	over := countedBytes(m, limit) + r.inFlight.Load() - limit
+	written, limit := c.bytes, limits.evictAt(m)
+	over := limits.countedBytes(m) + r.inFlight.Load() - limit
 	if over > 0 {
-		want := over + limit/marginShare
+		want := over + limits.Memory/marginShare
 		c.victims = r.evictor.Choose(space, keyspace.EvictOptions{
 			Policy: r.policy, Samples: r.samples, Now: w.clock.Estimate(), Seed: rand.Uint64(), Bytes: want, Max: evictPerIteration,
+			BySize: r.bySize,
 		})
 		var freed int64
 		for _, v := range c.victims {
@@ -276,8 +278,8 @@ func (w *Writer) PlanEvictions(c *Reservation, writes int) (f Evictions) {
 	}
 	r.headroom.Store(-over)
 	if r.mayCompact {
-		excess := m.Used + r.inFlight.Load() - limit
-		if garbage := w.compactHistory(&f, space.Store, m.History, excess, limit); garbage > 0 {
+		excess := m.Size() + r.inFlight.Load() - min(limit, limits.Memory)
+		if garbage := w.compactHistory(&f, space.Store, m.History, excess, limits.Memory); garbage > 0 {
 			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.victims))+extraVersionsToFree(garbage, excess,
 				written)))
 		}

@@ -43,9 +43,9 @@ func (w *Writer) pinnedBytesMax(limit int64) int64 {
 // PinnedBytes returns how many bytes of the data do not count toward maxmemory because they are
 // pinned.
 func (w *Writer) PinnedBytes(m mvcc.DataMemory) int64 {
-	limit := w.admission.limit.Load()
-	if limit == 0 || w.admission.pinned.Load() == NothingPinned {
+	limits := w.admission.limits.Load()
+	if limits == nil || w.admission.pinned.Load() == NothingPinned {
 		return 0
 	}
-	return min(m.Used-countedBytes(m, limit), w.pinnedBytesMax(limit))
+	return min(m.Size()-limits.countedBytes(m), m.Used, w.pinnedBytesMax(limits.Memory))
 }

@@ -4,7 +4,7 @@ import "math"
 
 const (
 	whyLazyfree = "No command waits until memory is freed."
-	whyDefrag   = "Go's collector places memory; there is no allocator to defragment."
+	whyDefrag   = "Memory is defragmented automatically when maxmemory is set."
 )
 
 func memoryDirectives() []Directive {
@@ -32,8 +32,8 @@ func memoryDirectives() []Directive {
 			Summary: "Keys that this node remembers for the caches of clients (CLIENT TRACKING); beyond it, clients are told to drop " +
 				"some. 0 sets no limit."},
 		{Name: "maxmemory", Kind: Memory, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Memory for data. Beyond it keys are evicted; with noeviction, values leave memory and stay on disk only. 0 " +
-				"sets no limit."},
+			Summary: "Memory for data. Beyond it keys are evicted; with noeviction or a larger max-data-size, values leave memory " +
+				"and stay on disk only. 0 sets no limit."},
 		{Name: "maxmemory-policy", Kind: Enum, Default: "noeviction", Scope: Cluster, Mutable: true, Meaning: Active,
 			Values: []string{"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu",
 				"allkeys-random", "noeviction"},

@@ -65,6 +65,11 @@ func redoubtDirectives() []Directive {
 			Summary: "Time in which the leader compares the content of all keys on all members once; 0 is never."},
 		{Name: "free-space-reserve", Kind: Memory, Max: math.MaxInt64, Default: "256mb", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Writes that grow the data are refused with -NOSPACE while the disk has less than this free."},
+		{Name: "max-data-size", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
+			Summary: "Size of the data, in memory and on disk only, beyond which keys are evicted; with noeviction, writes are refused. " +
+				"maxmemory then decides only how much stays in memory. With 0, keys are evicted beyond maxmemory."},
+		{Name: "evict-by-size", Kind: Bool, Default: "no", Scope: Cluster, Mutable: true, Meaning: Active,
+			Summary: "Whether the LRU and LFU policies evict large keys sooner than small ones. More requests hit, but fewer bytes."},
 		{Name: "quota-bytes", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Largest size of this node's data on disk. While they take more, all members refuse writes that grow the data, " +
 				"with -NOSPACE; 0 is no quota."},

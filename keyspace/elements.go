@@ -252,6 +252,10 @@ func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 		v.need |= NeedDisk
 		return nil
 	}
+	if v.DeferCold {
+		v.DeferRead()
+		return nil
+	}
 	v.chargeDiskRead(e.Cold)
 	return v.work.budget.coldValue(e, c.Load)
 }

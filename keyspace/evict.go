@@ -33,6 +33,7 @@ type EvictOptions struct {
 	Seed    uint64 // for random choices
 	Bytes   int64  // to be freed
 	Max     int    // number of keys at most
+	BySize  bool   // under an LRU or LFU policy, large keys are evicted sooner
 }
 
 // Victim is a key chosen for eviction.
@@ -41,7 +42,7 @@ type Victim struct {
 	Key   []byte // a copy
 	Ref   mvcc.Ref
 	Mod   uint64 // the revision seen
-	Bytes int64  // the memory that it takes
+	Bytes int64  // its size: see mvcc.Store.KeySize
 }
 
 // Evictor chooses keys. It belongs to one node, and to one goroutine at a time.
@@ -138,7 +139,7 @@ func (c *selection) addVictim(db uint32, ref mvcc.Ref, mod uint64) bool {
 	if !ok || it.Mod.Main != mod || c.ineligible(it) || c.space.exemptFromEviction(c.o.Policy, db) {
 		return false
 	}
-	v := Victim{DB: db, Key: slices.Clone(it.Key), Ref: ref, Mod: mod, Bytes: c.space.Store.KeyMemory(ref)}
+	v := Victim{DB: db, Key: slices.Clone(it.Key), Ref: ref, Mod: mod, Bytes: c.space.Store.KeySize(ref)}
 	c.victims = append(c.victims, v)
 	c.bytes += v.Bytes
 	c.chosen[ref] = mod
@@ -209,8 +210,15 @@ func (c *selection) consider(db uint32, it mvcc.Item) {
 // score returns a number that is higher the sooner the key should be evicted.
 func (c *selection) score(it mvcc.Item) int64 {
 	u := c.space.accessInfoOf(it.Ref, c.o.Now)
-	if c.o.Policy.LFU() {
+	switch lfu := c.o.Policy.LFU(); {
+	case lfu && c.o.BySize:
+		// The counter grows with the square root of the number of accesses.
+		uses := max(0, int64(u.frequency(c.o.Now, c.decay))-lfuCounterInitial) + 1
+		return c.space.Store.KeySize(it.Ref) * lfuCounterMax / (uses * uses)
+	case lfu:
 		return lfuCounterMax - int64(u.frequency(c.o.Now, c.decay))
+	case c.o.BySize:
+		return c.space.Store.KeySize(it.Ref) * ((c.o.Now-u.at)/1000 + 1)
 	}
 	return c.o.Now - u.at
 }
@@ -294,7 +302,7 @@ func (c *selection) chooseByDeadline() {
 		left, bytes := c.o.Max, int64(0)
 		c.inOrder(b, func(it mvcc.Item) bool {
 			list = append(list, candidate{it.Deadline, b.Database, it.Ref, it.Mod.Main})
-			left, bytes = left-1, bytes+c.space.Store.KeyMemory(it.Ref)
+			left, bytes = left-1, bytes+c.space.Store.KeySize(it.Ref)
 			return left > 0 && bytes < c.o.Bytes
 		})
 	}

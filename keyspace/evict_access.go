@@ -13,7 +13,8 @@ import (
 // days: a key that is idle for longer looks more recent than it is.
 //
 // None of this is in the log or on disk, and no change in apply may depend on it. Reads are counted
-// by the node that answers them. Writes are counted by every replica, using log time.
+// by the node that answers them, which sends a sample to the others (evict_reads.go). Writes are
+// counted by every replica, using log time.
 const (
 	accessClockBits   = 23
 	lfuCounterBits    = 8
@@ -78,12 +79,14 @@ func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
 type AccessTracking struct {
 	settings atomic.Pointer[AccessSettings]
 	since    atomic.Int64
+	reads    readSample
 }
 
 // AccessSettings are the directives of AccessTracking.
 type AccessSettings struct {
 	Policy       Policy
 	Unshared     bool  // small integers are not shared objects, as in Redis under an LRU or LFU policy
+	SampleReads  bool  // reads are sampled for the other members: see evict_reads.go
 	LogFactor    int64 // lfu-log-factor
 	DecayMinutes int64 // lfu-decay-time; 0 means never
 }
@@ -125,11 +128,14 @@ func (s *Space) accessInfoOf(ref mvcc.Ref, now int64) accessInfo {
 	return accessInfo{at: now - int64(ago)*1000, counter: uint8(word)}
 }
 
-// recordAccess counts one access to a key. It needs only the store's read lock.
-func (s *Space) recordAccess(ref mvcc.Ref, now int64, seed uint64) {
-	o := s.Access.load()
-	counter := s.accessInfoOf(ref, now).frequency(now, o.DecayMinutes)
-	s.storeAccessInfo(ref, accessInfo{now, incrementLFU(counter, o.LogFactor, seed^uint64(ref))})
+// recordAccess counts one access to a key, and reports whether the other members should learn of
+// it: it is the first one in this second, or it has raised the counter of an LFU policy. It needs
+// only the store's read lock.
+func (s *Space) recordAccess(ref mvcc.Ref, now int64, seed uint64) (sample bool) {
+	o, last := s.Access.load(), s.accessInfoOf(ref, now)
+	counter := incrementLFU(last.frequency(now, o.DecayMinutes), o.LogFactor, seed^uint64(ref))
+	s.storeAccessInfo(ref, accessInfo{now, counter})
+	return o.SampleReads && (last.at != now || counter > last.counter && o.Policy.LFU())
 }
 
 // storeAccessInfo saves u for a key. It never stores 0, which means that there was no access.
@@ -207,7 +213,9 @@ func (tx *Tx) updateAccessInfo(key []byte, set func(*accessInfo)) {
 // recordAccess counts one access to an item, unless it is an old version.
 func (v *View) recordAccess(it mvcc.Item) {
 	if it.Ref != 0 && !v.historical && !v.NoTouch {
-		v.space.recordAccess(it.Ref, v.estimate, v.Seed)
+		if v.space.recordAccess(it.Ref, v.estimate, v.Seed) && !v.replicated {
+			v.space.Access.reads.add(it.Ref, v.Seed)
+		}
 	}
 }
 
@@ -246,13 +254,13 @@ func (v *View) MemoryUsage(it mvcc.Item) int64 {
 	return v.space.Store.KeyMemory(it.Ref)
 }
 
-// KeyMemory returns the memory that a key takes now, or 0 if there is none. It needs the store's
-// read lock, and does not count as an access to the key.
-func (s *Space) KeyMemory(db uint32, key []byte) int64 {
+// KeySize returns the memory that a key takes with all its values resident, or 0 if there is none.
+// It needs the store's read lock, and does not count as an access to the key.
+func (s *Space) KeySize(db uint32, key []byte) int64 {
 	mv := s.Store.View()
 	it, ok := mv.Lookup(mv.Keyspace(db), key)
 	if !ok {
 		return 0
 	}
-	return s.Store.KeyMemory(it.Ref)
+	return s.Store.KeySize(it.Ref)
 }

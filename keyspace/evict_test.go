@@ -199,3 +199,60 @@ func TestAccessesAreRecorded(t *testing.T) {
 		t.Errorf("a key that was not used for ever has %s, want %s", got, want)
 	}
 }
+
+// With BySize, a large key is evicted before smaller ones that were used less recently or less
+// often.
+func TestChooseBySize(t *testing.T) {
+	r := evictionRig(t)
+	r.apply(day+9000, func(tx *Tx) { tx.Put([]byte("plain:9"), text(0), make([]byte, 100_000)) })
+	for _, policy := range []Policy{AllKeysLRU, AllKeysLFU} {
+		for _, bySize := range []bool{false, true} {
+			o := EvictOptions{Policy: policy, Samples: 400, Now: day + 20_000, Seed: 1, Bytes: 1, Max: 1, BySize: bySize}
+			if got := victimNames(new(Evictor).Choose(r.space, o)); got == "0/plain:9" != bySize {
+				t.Errorf("%v, by size %v: %s is evicted", policy, bySize, got)
+			}
+		}
+	}
+}
+
+// Keys that are read on one member are not the first to be evicted on another.
+func TestReadsOfAnotherMember(t *testing.T) {
+	for _, policy := range []Policy{AllKeysLRU, AllKeysLFU} {
+		reader, writer := evictionRig(t), evictionRig(t)
+		reader.space.Access.Set(AccessSettings{Policy: policy, SampleReads: true})
+		v := reader.space.View(1, day, day+15_000, true)
+		for range 20 {
+			v.Touch([]byte("plain:0"))
+			v.Touch([]byte("timed:0"))
+		}
+		reads := reader.space.TakeReads(day + 15_000)
+		if policy.LRU() && len(reads) != 2*sampledReadBytes {
+			t.Errorf("reads of two keys in one second take %d bytes", len(reads))
+		}
+		if again := reader.space.TakeReads(day + 15_000); len(again) != 0 {
+			t.Errorf("%v: %d bytes are taken twice", policy, len(again))
+		}
+		writer.space.ApplyReads(reads, day+16_000)
+		var got []string
+		for _, v := range writer.choose(&Evictor{}, policy, 1, 6) {
+			if strings.HasSuffix(string(v.Key), ":0") {
+				got = append(got, fmt.Sprint(v.DB))
+			}
+		}
+		if !slices.Equal(got, []string{"0", "0"}) {
+			t.Errorf("%v: the oldest keys are evicted from the databases %v, want only the two of database 0", policy, got)
+		}
+	}
+}
+
+// FuzzApplyReads checks that no sample from another member does harm.
+func FuzzApplyReads(f *testing.F) {
+	f.Add([]byte("\x00\x00\x00\x01\xff\xff\xff\xff\xff\x05\x00"))
+	f.Add(slices.Repeat([]byte("\x00\x00\x00\x01\x3f\x01\x02\x03\x04\x05"), 2*readsPerLock))
+	f.Fuzz(func(t *testing.T, reads []byte) {
+		r := evictionRig(t)
+		r.space.Store.RLock()
+		defer r.space.Store.RUnlock()
+		r.space.ApplyReads(reads, day)
+	})
+}

@@ -61,6 +61,7 @@ type pinSet struct {
 	budget      *Budget // notified of pauses; may be nil
 	collections []mvcc.Collection
 	values      []*mvcc.PinnedValue
+	disk        *mvcc.Snapshot // has the cold strings; nil if there are none
 }
 
 func (v *View) pinSet() *pinSet {
@@ -92,7 +93,10 @@ func (h *pinSet) release() {
 	for _, value := range h.values {
 		value.Release()
 	}
-	h.collections, h.values = nil, nil
+	if h.disk != nil {
+		h.disk.Close()
+	}
+	h.collections, h.values, h.disk = nil, nil, nil
 }
 
 // pause briefly releases the lock. Nothing that was read from the store before is valid afterwards,
@@ -139,7 +143,7 @@ func (v *View) TryQuick(read func()) bool {
 
 // AllowLongReads clears Quick and Need, so that a view that has set NeedLong can run the read
 // again.
-func (v *View) AllowLongReads() { v.Quick, v.need, v.lookups = false, 0, Lookups{} }
+func (v *View) AllowLongReads() { v.Quick, v.DeferCold, v.need, v.lookups = false, false, 0, Lookups{} }
 
 // openCollection returns the collection of an item that the view found. If the view may pause, it
 // pins the collection, so that scans of it can release the lock. The collection is valid until

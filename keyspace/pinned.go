@@ -33,7 +33,8 @@ type PinnedKeys struct {
 type pinnedKey struct {
 	item     mvcc.Item
 	elements mvcc.Collection
-	value    *mvcc.PinnedValue
+	value    *mvcc.PinnedValue // nil for a cold string until it is read
+	ref      mvcc.Ref          // of a cold string, so that it can become resident
 }
 
 // pinRegistry tracks all PinnedKeys, so that they can be released before the store is closed.
@@ -43,8 +44,8 @@ type pinRegistry struct {
 }
 
 // PinKeys pins the keys at some positions of args. The view must not be historical. It returns nil
-// if there are too many keys or waiting reads, or if a string is cold and the view has not loaded
-// it.
+// if there are too many keys or waiting reads, or if a string of a scratch store is cold and the
+// view has not loaded it.
 func (v *View) PinKeys(args [][]byte, positions []int) *PinnedKeys {
 	set := &v.space.pinned
 	set.mu.Lock()
@@ -73,11 +74,14 @@ func (k *PinnedKeys) add(v *View, it mvcc.Item) (ok bool) {
 	case duplicate:
 		return true
 	case it.Cold:
-		value, ok := v.loaded.find(&it)
-		if !ok {
-			return false
+		if value, ok := v.loaded.find(&it); ok {
+			key.value = mvcc.PinLoaded(value)
+		} else if key.ref = it.Ref; k.pins.disk == nil {
+			var err error
+			if k.pins.disk, err = v.space.Store.Snapshot(); err != nil {
+				return false
+			}
 		}
-		key.value = mvcc.PinLoaded(value)
 	case it.Type.HasValue():
 		key.value = v.mv.PinValue(it)
 		k.pins.values = append(k.pins.values, key.value)
@@ -147,4 +151,23 @@ func (v *View) lookupPinned(key []byte) (mvcc.Item, bool) {
 		v.lookups.add(ok)
 	}
 	return k.item, ok
+}
+
+// pinnedString returns the value of a pinned string. It reads a cold one without the lock.
+func (v *View) pinnedString(name []byte) *mvcc.PinnedValue {
+	key := v.pinnedKeys.keys[string(name)]
+	if key.value != nil || key.ref == 0 {
+		return key.value
+	}
+	it := key.item
+	v.chargeLoad(&it)
+	var value []byte
+	var err error
+	if v.Unlocked(func() { value, err = v.space.Store.LoadFrom(v.pins.disk, it) }); err != nil {
+		panic(&DiskError{err})
+	}
+	it.Ref, key.value = key.ref, mvcc.PinLoaded(value)
+	v.loaded.add(&it, value)
+	v.pinnedKeys.keys[string(name)] = key
+	return key.value
 }

@@ -41,7 +41,7 @@ func (v *View) Text(key []byte) (t Text, ok bool, err error) {
 func (v *View) text(it mvcc.Item) Text {
 	switch {
 	case v.pinnedKeys != nil:
-		return Text{v: v, pinned: v.pinnedKeys.keys[string(it.Key)].value}
+		return Text{v: v, pinned: v.pinnedString(it.Key)}
 	case !v.MayPause || it.Cold:
 		return Text{v: v, plain: v.Peek(it)}
 	case it.Len < mvcc.PinnedLenMin:
@@ -164,23 +164,30 @@ func (t Text) Digest() []byte {
 	return fmt.Appendf(nil, "%0*x", digestLen, sum.Sum64())
 }
 
-// Fetch reads the long strings among some keys from disk, up to limit bytes, and releases the lock
+// Fetch reads the cold strings among some keys from disk, up to limit bytes, and releases the lock
 // while it reads. Pass the result to View.Reuse of a view that is created afterwards. That view
 // reloads any value that has changed or could not be read.
 func (s *Space) Fetch(db uint32, args [][]byte, positions []int, limit int64) []mvcc.Loaded {
 	var values loadedValues
-	for _, at := range positions[:min(len(positions), loadedMax)] {
-		v := s.View(db, 0, 0, true)
-		it, _ := v.mv.Lookup(v.ks, args[at])
-		if _, duplicate := values.find(&it); duplicate || !it.Cold || it.Len < mvcc.LongString || int64(it.Len) > limit {
+	for _, at := range positions {
+		mv := s.Store.View()
+		it, _ := mv.Lookup(mv.Keyspace(db), args[at])
+		if !it.Cold || int64(it.Len) > limit || !values.accepts(&it) {
 			continue
 		}
-		limit, v.MayPause = limit-int64(it.Len), true
-		v.Unlocked(func() {
-			if b, err := v.mv.Load(it); err == nil {
-				values.add(&it, b)
-			}
-		})
+		if _, duplicate := values.find(&it); duplicate {
+			continue
+		}
+		limit -= int64(it.Len)
+		if b, err := s.loadUnlocked(it); err == nil {
+			values.add(&it, b)
+		}
 	}
 	return values
+}
+
+func (s *Space) loadUnlocked(it mvcc.Item) ([]byte, error) {
+	s.Store.RUnlock()
+	defer s.Store.RLock()
+	return s.Store.View().Load(it)
 }

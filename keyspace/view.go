@@ -20,6 +20,9 @@ type View struct {
 	// read the disk.
 	Quick bool
 
+	// DeferCold makes the view set NeedLong instead of reading a value from disk.
+	DeferCold bool
+
 	NoTouch bool // reads other than Touch do not count as accesses
 
 	space         *Space
@@ -228,11 +231,11 @@ func (v *View) Peek(it mvcc.Item) []byte {
 	if b, ok := v.loaded.find(&it); ok {
 		return b
 	}
-	if v.nodeLocal && (!it.MayHaveGaps() || v.loadedSparse) {
-		v.allowance.Charge(it.Len)
+	if v.DeferCold {
+		v.DeferRead()
+		return nil
 	}
-	v.loadedSparse = v.loadedSparse || it.MayHaveGaps()
-	v.chargeDiskRead(it.Len)
+	v.chargeLoad(&it)
 	b, err := v.mv.Load(it)
 	if err != nil {
 		panic(&DiskError{err})
@@ -241,14 +244,28 @@ func (v *View) Peek(it mvcc.Item) []byte {
 	return b
 }
 
+// chargeLoad charges for reading a string from disk.
+func (v *View) chargeLoad(it *mvcc.Item) {
+	if v.nodeLocal && (!it.MayHaveGaps() || v.loadedSparse) {
+		v.allowance.Charge(it.Len)
+	}
+	v.loadedSparse = v.loadedSparse || it.MayHaveGaps()
+	v.chargeDiskRead(it.Len)
+}
+
 // Loaded returns the values that the view has read from disk, for sm.Machine.MakeResident.
 func (v *View) Loaded() []mvcc.Loaded { return v.loaded }
 
 // Reuse lets the view find values that were read from disk before. Loaded returns them too.
 func (v *View) Reuse(values []mvcc.Loaded) { v.loaded = values }
 
-// loadedMax is how many values one read may bring back into memory.
-const loadedMax = 64
+// One read may bring loadedMax values of any size back into memory, and up to loadedSmallMax as
+// long as they total at most loadedSmallBytes.
+const (
+	loadedMax        = 64
+	loadedSmallMax   = 1024
+	loadedSmallBytes = 8 << 20
+)
 
 type loadedValues []mvcc.Loaded
 
@@ -266,8 +283,18 @@ func (l loadedValues) find(it *mvcc.Item) (value []byte, ok bool) {
 // cached. The garbage collector counts gaps as memory in use.
 const sparseLoadedBytesMax = StringBytesMax + 64<<20
 
+func (l loadedValues) accepts(it *mvcc.Item) bool {
+	switch {
+	case it.Ref == 0 || len(l) >= loadedSmallMax:
+		return false
+	case len(l) >= loadedMax:
+		return l.bytes()+int64(it.Len) <= loadedSmallBytes
+	}
+	return !it.MayHaveGaps() || l.bytes()+int64(it.Len) <= sparseLoadedBytesMax
+}
+
 func (l *loadedValues) add(it *mvcc.Item, value []byte) {
-	if it.Ref != 0 && len(*l) < loadedMax && (!it.MayHaveGaps() || l.bytes()+int64(len(value)) <= sparseLoadedBytesMax) {
+	if l.accepts(it) {
 		*l = append(*l, mvcc.Loaded{Ref: it.Ref, Mod: it.Mod, Value: value})
 	}
 }

@@ -218,11 +218,22 @@ func (j *job) lockIfOverMaxmemory(f *sm.ScratchRun) error {
 
 func (j *job) fitsMaxmemory(bytes int64) bool {
 	limit, m := j.o.Conf.Bytes("maxmemory"), j.o.Machine
+	evicts := j.o.Conf.String("maxmemory-policy") != "noeviction"
+	if evicts {
+		limit = commit.LimitsOf(j.o.Conf.View()).Size
+	}
 	if limit == 0 || bytes == 0 {
 		return true
 	}
 	defer m.RUnlock()
-	return m.RLock() && m.Space().Store.DataMemory().Used+2*bytes <= limit
+	if !m.RLock() {
+		return false
+	}
+	data := m.Space().Store.DataMemory()
+	if evicts {
+		return data.Size()+2*bytes <= limit
+	}
+	return data.Used+2*bytes <= limit
 }
 
 // submitResult is the outcome of a request that the job itself has proposed.

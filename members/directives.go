@@ -186,7 +186,7 @@ func (g *Group) adoptGroupSettings(logged [][2]string) error {
 	view, defaults := g.Conf.View(), conf.Default().View()
 	var adopt [][2]string
 	for _, name := range []string{
-		"maxmemory", "maxmemory-policy", "heartbeat-interval", "election-timeout",
+		"maxmemory", "maxmemory-policy", "max-data-size", "evict-by-size", "heartbeat-interval", "election-timeout",
 		"list-max-listpack-size", "set-max-listpack-entries", "set-max-listpack-value",
 	} {
 		value := defaults.Canonical(name)

@@ -131,6 +131,7 @@ type Group struct {
 	loggedErrors          errorDeduper
 	contentPasses         atomic.Uint64 // see ContentPasses
 	slowDisk              slowDiskWatch
+	reads                 readLog
 
 	mu         sync.Mutex
 	peerStatus map[uint64]PeerStatus

@@ -63,6 +63,9 @@ type Hello struct {
 	// version does not say
 	PlainPort int
 	Hostname  string // cluster-announce-hostname
+	// a sample of the keys that the node's clients have read since its last answer to the
+	// requesting member: see reads.go
+	Reads string
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
@@ -171,6 +174,7 @@ func (h *Hello) Value() resp.Value {
 		text("plain"), number(uint64(h.PlainPort)),
 		text("hostname"), text(h.Hostname),
 		text("followed"), number(h.FeedCompactionLimit),
+		text("reads"), text(h.Reads),
 	)
 }
 
@@ -225,6 +229,7 @@ func parseHello(r client.Reply) (*Hello, error) {
 	}
 	h.PlainPort, _ = strconv.Atoi(fields["plain"].Text)
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
+	h.Reads = fields["reads"].Text
 	return h, bad
 }
 
@@ -275,7 +280,7 @@ func (g *Group) hello(requester uint64) *Hello {
 	}
 	h.Seed, _ = g.machine.Seed()
 	if role, ok := membership.Role(requester); ok {
-		h.RequesterRole = RoleName(role)
+		h.RequesterRole, h.Reads = RoleName(role), string(g.reads.unsent(requester))
 	} else if slices.Contains(membership.Removed, requester) {
 		h.RequesterRole = roleRemoved
 	}

@@ -27,7 +27,7 @@ func readReply(b []byte) (client.Reply, error) {
 func TestHello(t *testing.T) {
 	h := &Hello{
 		State: stateMember, Loading: true, RequesterRole: roleLearner, Run: "r", Cluster: 1 << 52, Node: 2, Seed: 1<<64 - 1, Applied: 4,
-		Revision: 5, Leader: 6, Estimate: 7, Live: true, Wall: 8,
+		Revision: 5, Leader: 6, Estimate: 7, Live: true, Wall: 8, Reads: "\x00\r\n\xff",
 		Hashes: []mvcc.Milestone{{Revision: 1024, Chain: 1<<64 - 1}, {Revision: 1025, Chain: 3}},
 		Members: []Member{{sm.Member{Node: 2, Raft: "a:1", Client: "b:2", Name: "c d"}, replica.Voter},
 			{sm.Member{Node: 3}, replica.Learner}},

@@ -70,7 +70,9 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	}
 	switch {
 	case h.Cluster == g.replica.Cluster():
-		g.recordStatus(h, sentAt, time.Since(start))
+		took := time.Since(start)
+		g.applyReads(h)
+		g.recordStatus(h, sentAt, took)
 		g.requestJoin(c, h, self)
 	case h.State != stateForming:
 		err = errForeign

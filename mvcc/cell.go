@@ -37,6 +37,7 @@ const (
 	cellLease                 // lease is a shared lease's id, not a deadline
 	cellCold                  // the value is on disk only
 	cellLongKey               // the key is in a slot of the values' arena: 8 bytes of reference, 4 of length
+	cellDropped               // its keyspace was dropped, so its cold value no longer counts as data
 )
 
 const (
@@ -54,6 +55,10 @@ const (
 	largePrefix = 16
 	patchesAt   = 12
 
+	// valueSmallChunks is how many chunks of each size of values use small pages. A cache has
+	// values of a hundred sizes, and would otherwise waste half a chunk for each.
+	valueSmallChunks = 8
+
 	accessTouched = 1 << 31 // accessed since the clock hand passed
 )
 
@@ -68,6 +73,8 @@ type heap struct {
 	forest      *ranked.Forest // of the elements of collections
 
 	pinnedValues *pinnedValues
+	cold         coldBytes
+	longKeyBytes int64 // of the keys that are stored in values
 
 	compacted uint64 // no view is below this revision; raised before anything is freed
 	lastFound uint32 // the cell that seek found last; 0 if there is none or it was freed
@@ -82,12 +89,13 @@ func newHeap(o *Options) heap {
 	onHeap := o.HeapMemory
 	h := heap{
 		cells:       slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		values:      slab.New(slab.Options{Heap: onHeap, Background: o.Background}),
+		values:      slab.New(slab.Options{Heap: onHeap, Background: o.Background, SmallChunks: valueSmallChunks}),
 		historySlab: slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 		tables:      slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 		colls:       slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 		leaves:      slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 	}
+	h.cold.byCollection = map[uint32]int64{}
 	h.forest = ranked.New(h.leaves, h.values)
 	h.pinnedValues = &pinnedValues{readers: map[slab.Ref][]*PinnedValue{}}
 	return h
@@ -116,6 +124,7 @@ func (h *heap) newCell(ks Keyspace, key []byte) (uint32, *cell) {
 		return ref, c
 	}
 	c.flags |= cellLongKey
+	h.longKeyBytes += int64(slab.Size(len(key)))
 	slot := h.values.Alloc(len(key))
 	copy(h.values.Bytes(slot, len(key)), key)
 	putUint64(into, uint64(slot))
@@ -138,6 +147,7 @@ func (h *heap) freeCell(ref uint32) {
 	h.freeValue(c)
 	if c.flags&cellLongKey != 0 {
 		inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
+		h.longKeyBytes -= int64(slab.Size(len(h.key(c))))
 		h.values.Free(slab.Ref(getUint64(inside)))
 	}
 	c.flags = 0
@@ -210,6 +220,7 @@ func (h *heap) setValue(c *cell, value []byte, rev Revision) {
 func (h *heap) setCold(c *cell, n int, rev Revision) {
 	c.value, c.valueLen = 0, uint32(n)
 	c.flags |= cellCold
+	h.countCold(c, 1)
 	if n > inlineMax {
 		slot := h.values.Alloc(largePrefix)
 		b := h.values.Bytes(slot, largePrefix)
@@ -243,6 +254,7 @@ func (h *heap) valueRow(c *cell) Revision {
 
 // freeValue frees the slot of the cell's value, if it has one.
 func (h *heap) freeValue(c *cell) {
+	h.countCold(c, -1)
 	if c.hasSlot() && (!c.large() || !h.pinnedValues.deferFree(slab.Ref(c.value))) {
 		h.values.Free(slab.Ref(c.value))
 	}

@@ -78,6 +78,7 @@ func (h *heap) newCollection(t Type, id Revision) uint32 {
 
 // freeCollection frees a collection that has no elements left.
 func (h *heap) freeCollection(handle uint32) {
+	h.addColdBytes(handle, -h.cold.byCollection[handle])
 	h.collection(handle).flags = 0
 	h.colls.Free(slab.Ref(handle))
 }
@@ -164,6 +165,7 @@ func (x *index) supersedeElement(handle uint32, k *collection, old *Element, to 
 	if old == nil {
 		x.supersedeElementAt(handle, k, Revision{}, 0, to, deletes)
 	} else {
+		x.countColdElement(handle, old, -1)
 		x.supersedeElementAt(handle, k, Revision{old.Main, old.Sub}, len(old.Name)+old.Len(), to, deletes)
 	}
 }
@@ -284,7 +286,7 @@ func (b *Batch) emptyCollection(max int) (done int) {
 	handle := s.unreachable.at(0)
 	k := s.collection(handle)
 	s.unreachableBytes -= s.collectionBytes(handle)
-	done = s.forest.TakeFirst(&k.root, max, func(e *Element) { b.remove('r', Revision{e.Main, e.Sub}) })
+	done = s.forest.TakeFirst(&k.root, max, b.elementRemover(handle))
 	done += s.forest.TakeFirst(&k.secondary, max-done, b.streamMetaRemover(k))
 	s.unreachableElements -= done
 	if done < max {
@@ -299,6 +301,14 @@ func (b *Batch) emptyCollection(max int) (done int) {
 	}
 	s.unreachableBytes += s.collectionBytes(handle)
 	return done
+}
+
+// elementRemover returns a function that removes the record of an element that compaction frees.
+func (b *Batch) elementRemover(handle uint32) func(e *Element) {
+	return func(e *Element) {
+		b.s.countColdElement(handle, e, -1)
+		b.remove('r', Revision{e.Main, e.Sub})
+	}
 }
 
 // deletedCollection is a collection whose key was deleted at rev. Its elements are history until

@@ -151,7 +151,7 @@ func (b *Batch) emptySpace(max int) (done int) {
 			s.releaseDroppedBytes(sp, s.collectionBytes(c.handle()))
 			s.markUnreachable(c.handle())
 		} else {
-			s.releaseDroppedBytes(sp, int64(c.valueBytes()))
+			s.releaseDroppedBytes(sp, int64(c.valueBytes()+c.coldBytes()))
 		}
 		if c.large() && s.valueRow(c) != (Revision{}) {
 			b.remove('v', s.valueRow(c))
@@ -205,9 +205,13 @@ func (s *Store) offloadSpace(max int) (done int) {
 			n := s.elementCount(s.collection(c.handle()))
 			sp.elements += n
 			s.dropElements += n
-		} else if c.live() && !c.cold() && c.valueLen > tinyMax {
-			s.releaseDroppedBytes(sp, int64(c.valueBytes()))
-			s.offloadValue(c)
+		} else if c.live() && c.valueLen > tinyMax {
+			s.releaseDroppedBytes(sp, int64(c.valueBytes()+c.coldBytes()))
+			if !c.cold() {
+				s.offloadValue(c)
+			}
+			s.cold.total -= int64(c.coldBytes())
+			c.flags |= cellDropped
 		}
 		done++
 		return true
@@ -276,7 +280,7 @@ func (s *Store) meanKeyBytes() int64 {
 	if cells.Slots == 0 {
 		return 0
 	}
-	return recordOverhead - int64(cellHead) + (cells.Used+values.Used)/cells.Slots
+	return recordOverhead - int64(cellHead) + (cells.Used+values.Used+s.cold.total)/cells.Slots
 }
 
 // RevisionBefore returns the lowest revision whose compaction leaves at most keep superseded

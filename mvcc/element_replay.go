@@ -136,7 +136,7 @@ func (s *Store) addToRun(p *replayer, r *record) error {
 	e := &r.element
 	e.Major = s.hash.name(e.Name)
 	if !p.loadValues {
-		k.leaveCold(e)
+		s.leaveCold(handle, e)
 	}
 	run.bulk.Add(e)
 	run.changes = append(run.changes, r.changes)
@@ -160,6 +160,7 @@ func (x *index) replayRun(run *elementRun) {
 			o.major, o.inSecondary = k.secondaryMajor(old)
 			o.deadline = old.Deadline != 0
 		}
+		x.countColdElement(run.handle, old, -1)
 		o.at, o.size = Revision{old.Main, old.Sub}, len(old.Name)+old.Len()
 	})
 	for i := range n {
@@ -219,10 +220,11 @@ func (x *index) replaySecondary(run *elementRun, k *collection, e *Element, o *r
 }
 
 // leaveCold leaves the value of an element on disk.
-func (k *collection) leaveCold(e *Element) {
+func (x *index) leaveCold(handle uint32, e *Element) {
 	if len(e.Value) >= ranked.ColdMin {
 		e.Value, e.Cold = nil, len(e.Value)
-		k.flags |= collCold
+		x.collection(handle).flags |= collCold
+		x.countColdElement(handle, e, 1)
 	}
 }
 
@@ -263,7 +265,7 @@ func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
 	case r.isStreamMeta():
 	case !deletes:
 		if !p.loadValues {
-			k.leaveCold(e)
+			x.leaveCold(handle, e)
 		}
 		if had {
 			k.countVolatile(&old, e)

@@ -12,7 +12,7 @@ import (
 type Tree struct {
 	f    *ranked.Forest
 	root ranked.Root
-	pin  *pin // nil unless the collection is pinned: see View.FixRevision
+	pin  *pin // nil unless the collection is pinned: see View.Pin
 }
 
 // Len returns the number of elements.

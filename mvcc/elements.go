@@ -182,6 +182,9 @@ func (tx *Tx) rollBackElement(u *undo) {
 		tx.unrecordElement(k, n)
 		return
 	}
+	if n.existed {
+		s.countColdElement(u.ref, &n.old, 1)
+	}
 	now, _ := s.forest.Find(k.root, n.major, n.name)
 	now.Name, now.Value = n.name, bytes.Clone(now.Value)
 	switch {

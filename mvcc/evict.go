@@ -6,15 +6,21 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// DataMemory is the memory that maxmemory limits under an eviction policy: everything that grows
-// with the keys. It includes neither the allocator's reserve nor the engine's caches, whose sizes
-// are configured separately.
+// DataMemory measures everything that grows with the keys. It includes neither the allocator's
+// reserve nor the engine's caches.
 type DataMemory struct {
-	Used int64
-	// History estimates how much of Used compaction could free: superseded versions, deleted keys
+	Used        int64 // memory in use
+	Offloadable int64 // estimates how much of Used Offload could free
+	Cold        int64 // additional memory that the cold values would take if they were resident
+
+	// History estimates how much of Size compaction could free: superseded versions, deleted keys
 	// and dropped keyspaces.
 	History int64
 }
+
+// Size returns the memory that the data would take if all values were resident. It is about the
+// same on all members, so eviction is based on it.
+func (m DataMemory) Size() int64 { return m.Used + m.Cold }
 
 // elementBytes estimates the size of an element's record where nothing has measured it.
 const elementBytes = 48
@@ -24,7 +30,8 @@ func (s *Store) DataMemory() DataMemory {
 	x := s.index
 	cells, tables := x.cells.Stats(), x.tables.Stats()
 	history := x.historySlab.Stats().Used + int64(x.oldVersions.len)*4
-	m := DataMemory{History: history + x.historyValueBytes()}
+	m := DataMemory{History: history + x.historyValueBytes(), Cold: x.cold.total}
+	m.Offloadable = x.values.Stats().Used - x.longKeyBytes - x.forest.NameBytes() - x.cold.headers*largePrefix + x.forest.OffloadableBytes()
 	m.Used = cells.Used + x.valuesAndElements() + tables.Used + cells.Slots*treeBytes + history
 	if cells.Slots == 0 {
 		return m
@@ -36,7 +43,7 @@ func (s *Store) DataMemory() DataMemory {
 		}
 	}
 	m.History += (cells.Slots - live) * ((cells.Used+tables.Used)/cells.Slots + treeBytes)
-	m.History = min(m.History, m.Used)
+	m.History = min(m.History, m.Size())
 	return m
 }
 
@@ -53,11 +60,23 @@ func (s *Store) KeyMemory(ref Ref) int64 {
 		n += int64(slab.Size(len(s.key(c))))
 	}
 	if c.collection() {
-		n += s.collectionBytes(c.handle())
+		n += s.residentCollectionBytes(c.handle())
 	} else {
 		n += int64(c.valueBytes())
 	}
 	return n + s.tables.Stats().Used/max(1, s.cells.Stats().Slots)
+}
+
+// KeySize is KeyMemory as if all values of the key were resident.
+func (s *Store) KeySize(ref Ref) int64 {
+	switch c := s.validCell(ref); {
+	case c == nil:
+		return 0
+	case c.collection():
+		return s.KeyMemory(ref) + max(0, s.cold.byCollection[c.handle()])
+	default:
+		return s.KeyMemory(ref) + int64(c.coldBytes())
+	}
 }
 
 // valuesAndElements returns the memory of all values and elements, including those in history.
@@ -65,7 +84,8 @@ func (x *index) valuesAndElements() int64 {
 	return x.values.Stats().Used + x.colls.Stats().Used + x.leaves.Stats().Used + x.forest.Heap()
 }
 
-// historyValueBytes returns the part of valuesAndElements that only history retains.
+// historyValueBytes returns the size of the values and elements that only history retains, whether
+// they are resident or cold.
 func (x *index) historyValueBytes() int64 {
 	return x.deletedBytes - x.deletedBytesFreed + x.unreachableBytes + x.droppedBytes
 }
@@ -75,7 +95,7 @@ func (x *index) historyValueBytes() int64 {
 // keys, since measuring would add work to every change.
 func (x *index) estimateSpaceBytes(sp *space) int64 {
 	keys := max(int(x.cells.Stats().Slots)-x.dropped-x.tombs.len, sp.live, 1)
-	return int64(float64(max(0, x.valuesAndElements()-x.historyValueBytes())) * float64(sp.live) / float64(keys))
+	return int64(float64(max(0, x.valuesAndElements()+x.cold.total-x.historyValueBytes())) * float64(sp.live) / float64(keys))
 }
 
 // releaseDroppedBytes subtracts freed memory from the estimate for a dropped keyspace.
@@ -85,8 +105,12 @@ func (x *index) releaseDroppedBytes(sp *space, bytes int64) {
 	x.droppedBytes -= bytes
 }
 
-// collectionBytes returns the memory of a collection and its elements.
+// collectionBytes returns the size of a collection and its elements, including cold values.
 func (x *index) collectionBytes(handle uint32) int64 {
+	return x.residentCollectionBytes(handle) + max(0, x.cold.byCollection[handle])
+}
+
+func (x *index) residentCollectionBytes(handle uint32) int64 {
 	k := x.collection(handle)
 	return int64(slab.Size(int(unsafe.Sizeof(*k)))) + x.forest.Bytes(k.root) + x.forest.Bytes(k.secondary)
 }

@@ -37,6 +37,28 @@ func (s *Store) Accessed(ref Ref) uint32 {
 	return 0
 }
 
+// NameHash returns the keyspace of a key and the hash of its name, which identify it on all
+// replicas, apart from rare collisions. It returns false if the handle outlived its key. It needs
+// RLock.
+func (s *Store) NameHash(ref Ref) (ks Keyspace, hash uint64, ok bool) {
+	c := s.validCell(ref)
+	if c == nil {
+		return 0, 0, false
+	}
+	return Keyspace(c.keyspace), s.hash.name(s.key(c)), true
+}
+
+// EachWithHash calls fn with the live keys whose names have that hash. It needs RLock.
+func (s *Store) EachWithHash(ks Keyspace, hash uint64, fn func(Ref)) {
+	if sp := s.View().space(ks); sp != nil && hash>>hashBits == 0 {
+		sp.table.eachWithHash(hash, func(ref uint32) {
+			if s.cell(ref).live() {
+				fn(Ref(ref))
+			}
+		})
+	}
+}
+
 // treeBytes estimates what a handle costs in the tree: 4 bytes, in nodes that are half full where
 // keys come in order, and the nodes' own fields.
 const treeBytes = 10

@@ -28,6 +28,7 @@ const oldVersionsScanned = 8
 // hand last passed them, and values that are not on disk yet. Collections are offloaded leaf by
 // leaf, and a leaf counts as at least one key. Offload needs Lock.
 func (s *Store) Offload(target int64, steps int) (freed int64) {
+	s.pinnedValues.sweep(s.values) // without writes, no transaction does it
 	for steps > 0 && freed < target {
 		if len(s.offload.colls) > 0 {
 			var n int64
@@ -126,7 +127,9 @@ func (s *Store) offloadElements(steps int) (left int, freed int64) {
 		k := s.collection(handle)
 		k.flags |= collCold // even if nothing is freed, since a smaller leaf may still need a slot of the same size
 		before := s.leaves.Stats().Used + s.values.Stats().Used
+		offloaded := s.forest.OffloadedBytes()
 		c.rank, left = s.forest.Offload(&k.root, c.rank, steps, s.Revision())
+		s.addColdBytes(handle, s.forest.OffloadedBytes()-offloaded)
 		freed = before - s.leaves.Stats().Used - s.values.Stats().Used
 		if c.rank > 0 {
 			return left, freed

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -29,8 +30,12 @@ const (
 	// Pebble keeps for reuse. Larger ones would save nothing, since records share rows. They would
 	// cost time, since the system has to zero memory that is new to the process.
 	memTableBytesDefault = 8 << 20
-	memTablesMax         = 8        // number that may wait to be flushed; beyond it writes wait
-	cacheBytesDefault    = 32 << 20 // Pebble subtracts memtables from it: two leave half
+	memTablesMax         = 8 // number that may wait to be flushed; beyond it writes wait
+	cacheBytesDefault    = 16 << 20
+
+	// filterBitsPerKey sizes the Bloom filter of each table. Deletions make the tables of level 0
+	// span all revisions, so without filters a read of a cold value would search each of them.
+	filterBitsPerKey = 10
 
 	// levelZeroDepthMax is how many flushes may overlap in level 0 before Pebble compacts it. All
 	// of them contain the metadata rows, and little else that overlaps (see tableSpans). A read by
@@ -61,7 +66,9 @@ func Open(o Options) (*Store, error) {
 			onError(err)
 		}
 	}
-	db, err := openEngine(o)
+	cache := pebble.NewCache(o.cacheCapacity(max(o.CacheBytes, cacheBytesDefault)))
+	defer cache.Unref()
+	db, err := openEngineWith(o, cache)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
 	}
@@ -70,6 +77,8 @@ func Open(o Options) (*Store, error) {
 	o.pebbleBatchBytesMax = cmp.Or(o.pebbleBatchBytesMax, pebbleBatchBytesMax)
 	s := &Store{db: db, o: o, meta: map[string][]byte{}}
 	s.batch.s, s.batch.tx.s, s.batch.tx.b = s, s, &s.batch
+	s.blockCache.cache = cache
+	s.SetCacheBytes(o.CacheBytes)
 	if err := s.rebuild(errs); err != nil {
 		if s.index != nil {
 			s.release()
@@ -80,11 +89,14 @@ func Open(o Options) (*Store, error) {
 }
 
 func openEngine(o Options) (*pebble.DB, error) {
+	cache := pebble.NewCache(o.cacheCapacity(o.CacheBytes))
+	defer cache.Unref()
+	return openEngineWith(o, cache)
+}
+
+func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
-	}
-	if o.CacheBytes == 0 {
-		o.CacheBytes = cacheBytesDefault
 	}
 	if o.MemTableBytes == 0 {
 		o.MemTableBytes = memTableBytesDefault
@@ -92,8 +104,6 @@ func openEngine(o Options) (*pebble.DB, error) {
 	if o.Logger == nil {
 		o.Logger = discardLogger{}
 	}
-	cache := pebble.NewCache(o.CacheBytes)
-	defer cache.Unref()
 	engine := &pebble.Options{
 		FS: largeWrites{o.FS, o.BeginTable}, Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
 		DisableWAL:                  true, // the Raft log is the WAL
@@ -105,6 +115,7 @@ func openEngine(o Options) (*pebble.DB, error) {
 		MaxOpenFiles:                o.OpenFiles,
 	}
 	engine.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
+	engine.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey) // the other levels inherit it
 	engine.Experimental.SpanPolicyFunc = tableSpans
 	db, err := pebble.Open(o.Dir, engine)
 	if err != nil && strings.Contains(err.Error(), "unknown format major version") { // Pebble has no value for this error

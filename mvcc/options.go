@@ -10,7 +10,7 @@ import (
 type Options struct {
 	Dir           string
 	FS            vfs.FS        // nil is the disk
-	CacheBytes    int64         // Pebble's block cache; 0 is cacheBytesDefault
+	CacheBytes    int64         // for Pebble's cache of disk blocks, in addition to the memtables; 0 is cacheBytesDefault
 	MemTableBytes uint64        // 0 is memTableBytesDefault
 	OpenFiles     int           // about how many files Pebble keeps open; 0 is its own default
 	Logger        pebble.Logger // Pebble's own log; nil drops it
@@ -52,7 +52,7 @@ type Options struct {
 	// MaxMemory limits the values that startup loads into memory; 0 means no limit.
 	MaxMemory int64
 
-	// RebuildBytesMax limits the memory of one rebuilt historical collection: see View.FixRevision.
+	// RebuildBytesMax limits the memory of one rebuilt historical collection: see View.Pin.
 	// 0 means rebuildBytesDefault.
 	RebuildBytesMax int64
 

@@ -169,7 +169,7 @@ func (s *Store) loadInto(slot []byte, it *Item) {
 	row, err := readRow(s.db, 'v', it.row)
 	if err == nil {
 		copySparse(slot, row)
-		_, err = s.patch(slot[:it.Len], it)
+		_, err = s.patch(s.db, slot[:it.Len], it)
 	}
 	if err != nil {
 		panic(fmt.Sprintf("mvcc: value of key %q, which was read a moment ago: %v", it.Key, err))
@@ -255,8 +255,8 @@ func (b *Batch) removePatches(row Revision) {
 }
 
 // patch applies the patches of the item's version to a value from disk.
-func (s *Store) patch(value []byte, it *Item) (_ []byte, err error) {
-	rows, err := s.db.NewIter(&pebble.IterOptions{
+func (s *Store) patch(db pebble.Reader, value []byte, it *Item) (_ []byte, err error) {
+	rows, err := db.NewIter(&pebble.IterOptions{
 		LowerBound: appendRowKey(nil, 'p', it.row), UpperBound: appendPatchKey(nil, it.row, Revision{it.Mod.Main, it.Mod.Sub + 1}),
 	})
 	if err != nil {

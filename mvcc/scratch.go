@@ -10,7 +10,7 @@ import (
 // A scratch store is a private store for one large request: see docs/design/large.md. It has no
 // disk and no history. It imports a key from the real store when the key is first looked up. A
 // short string or a small collection is copied at that point. A larger collection is only pinned
-// (see View.FixRevision), and is copied before its first change: see scratch_elements.go.
+// (see View.Pin), and is copied before its first change: see scratch_elements.go.
 
 // A scratch store panics with one of these if its request has to be restarted in another way.
 var (

@@ -84,6 +84,7 @@ func (m *sim) catchUp() {
 			m.s.Unlock()
 		}
 	}
+	checkColdBytes(m.t, m.s)
 	if got := m.s.Meta("at"); len(m.log) > 0 && string(got) != fmt.Sprint(len(m.log)) {
 		m.t.Fatalf("meta says %q, want %d", got, len(m.log))
 	}

@@ -38,8 +38,13 @@ type Snapshot struct {
 }
 
 // Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps
-// deleted rows on disk until Close.
-func (s *Store) Snapshot() (*Snapshot, error) { return &Snapshot{s.db.NewSnapshot()}, nil }
+// deleted rows on disk until Close. It fails for a scratch store.
+func (s *Store) Snapshot() (*Snapshot, error) {
+	if s.scratch != nil {
+		return nil, ErrNeedsRealStore
+	}
+	return &Snapshot{s.db.NewSnapshot()}, nil
+}
 
 // Close releases the rows.
 func (sn *Snapshot) Close() {
@@ -229,3 +234,7 @@ func (in *snapshotReader) bytes(buf []byte, n int) ([]byte, error) {
 	in.sum.Write(buf)
 	return buf, nil
 }
+
+// LoadFrom is View.Load for a cold item that was current when the snapshot was taken. Later changes
+// and compaction do not affect it. It needs no lock.
+func (s *Store) LoadFrom(sn *Snapshot, it Item) ([]byte, error) { return s.loadFrom(sn.db, it) }

@@ -55,6 +55,9 @@ type Store struct {
 	batch   Batch
 	chunks  chunks // used only by the applier and by replay
 	offload offloadCursor
+	defrag  defragCursor
+
+	blockCache blockCache
 }
 
 // Close flushes and closes the store. Nobody may use it any more.
@@ -185,7 +188,9 @@ func readRow(db pebble.Reader, kind byte, rev Revision) ([]byte, error) {
 }
 
 // load reads the value of an item from disk.
-func (s *Store) load(it Item) ([]byte, error) {
+func (s *Store) load(it Item) ([]byte, error) { return s.loadFrom(s.db, it) }
+
+func (s *Store) loadFrom(db pebble.Reader, it Item) ([]byte, error) {
 	if !it.Cold {
 		return it.Value, nil
 	}
@@ -193,13 +198,13 @@ func (s *Store) load(it Item) ([]byte, error) {
 		return s.scratch.loadString(&it), nil
 	}
 	if it.Len > inlineMax {
-		b, err := readRow(s.db, 'v', it.row)
+		b, err := readRow(db, 'v', it.row)
 		if err == nil && it.patches != 0 {
-			b, err = s.patch(b, &it)
+			b, err = s.patch(db, b, &it)
 		}
 		return b, missingAsCompacted(err)
 	}
-	r, err := s.readRecord(it.Mod)
+	r, err := s.readRecordOf(db, it.Mod)
 	return r.value, missingAsCompacted(err)
 }
 

@@ -89,6 +89,18 @@ func (t *table) find(h *heap, hash uint64, key []byte) uint32 {
 	return 0
 }
 
+// eachWithHash calls fn with the handles that have exactly that hash.
+func (t *table) eachWithHash(hash uint64, fn func(ref uint32)) {
+	d, tag := t.root[hash>>tagBits], uint32(hash)
+	if d == nil || d.at(tag).n == 0 {
+		return
+	}
+	list := t.entries(d.at(tag))
+	for i := seek(list, tag, d.at(tag).depth); i < len(list) && uint32(list[i]>>32) == tag; i++ {
+		fn(uint32(list[i]))
+	}
+}
+
 // insert adds a handle that is not in the table.
 func (t *table) insert(hash uint64, ref uint32) {
 	d := t.root[hash>>tagBits]

@@ -79,7 +79,11 @@ func (x *index) recordTrim(handle uint32, k *collection, off ranked.Root, to Rev
 	h := x.collection(removed)
 	h.root = off
 	h.flags |= collBound
-	k.flags |= collTrimmed | collCold // historical views need the removed elements, whose values may be offloaded
+	k.flags |= collTrimmed | collCold  // historical views need the removed elements, whose values may be offloaded
+	if n := x.forest.Len(off); n > 0 { // an estimate, since counting would take time for each element
+		share := float64(n) / float64(n+x.forest.Len(k.root))
+		x.moveColdBytes(handle, removed, int64(share*float64(x.cold.byCollection[handle])))
+	}
 	x.noteCollectionDeleted(removed, to)
 	made := uint32(x.historySlab.Alloc(int(unsafe.Sizeof(oldTrim{}))))
 	x.oldTrim(made).removed = removed
@@ -94,6 +98,7 @@ func (tx *Tx) rollBackTrim(u *undo) {
 	k.root = n.whole
 	off := s.oldTrim(k.history).removed
 	s.undoCollectionDeleted()
+	s.moveColdBytes(off, u.ref, s.cold.byCollection[off])
 	s.forest.Release(&s.collection(off).root)
 	s.freeCollection(off)
 	tx.unrecordChange(k, n.mod)
@@ -115,8 +120,8 @@ func (b *Batch) emptyTrimmed(ref uint32, max int) int {
 	if s.oldVersion(ref).flags&oldIsTrim == 0 {
 		return 0
 	}
-	k := s.collection(s.oldTrim(ref).removed)
-	n := s.forest.TakeFirst(&k.root, max, func(e *Element) { b.remove('r', Revision{e.Main, e.Sub}) })
+	removed := s.oldTrim(ref).removed
+	n := s.forest.TakeFirst(&s.collection(removed).root, max, b.elementRemover(removed))
 	s.deletedElementsFreed += uint64(n)
 	return n
 }
@@ -126,7 +131,9 @@ func (b *Batch) freeTrimmed(ref uint32) {
 	s := b.s
 	e := s.deletedColls.pop()
 	s.deletedElementsFreed, s.deletedBytesFreed = e.elements, e.bytes
-	s.freeCollection(s.oldTrim(ref).removed)
+	p := s.oldTrim(ref)
+	s.moveColdBytes(p.removed, p.owner, s.cold.byCollection[p.removed]) // the error of recordTrim's estimate
+	s.freeCollection(p.removed)
 }
 
 // replayTrim repeats a trim on the elements that startup has found so far.

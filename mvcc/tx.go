@@ -160,7 +160,7 @@ func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
 	s.nextVersion(sp, c, rev, a)
 	if cold != nil {
 		s.setValue(c, cold, rev) // its row is not on disk yet
-		u.freeNew = true
+		u.freeOld, u.freeNew = true, true
 	}
 	tx.addKeyChange(ChangePut, ks, ref, c, old, a)
 	tx.writePut(c, rev)

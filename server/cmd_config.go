@@ -255,7 +255,7 @@ func (srv *Server) applyConf(changed []string) {
 	if srv.maintenance != nil {
 		srv.maintenance.wake()
 	}
-	if srv.machine != nil && (slices.Contains(changed, "maxmemory") || slices.Contains(changed, "maxmemory-policy")) {
+	if srv.machine != nil && slices.ContainsFunc(changed, limitsData) {
 		srv.enforceMaxMemory()
 	}
 }

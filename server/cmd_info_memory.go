@@ -119,6 +119,9 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("number_of_libraries", r.libraries)
 	w.size("maxmemory", srv.conf.Bytes("maxmemory"))
 	w.field("maxmemory_policy", srv.conf.String("maxmemory-policy"))
+	w.size("max_data_size", srv.conf.Bytes("max-data-size"))
+	w.size("data_size", r.data.Size()-r.data.History)
+	w.size("data_size_cold", r.data.Cold)
 	w.field("mem_not_counted_for_evict", r.used-r.data.Used+srv.writer.PinnedBytes(r.data))
 	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rss, r.used)))
 	w.field("mem_fragmentation_bytes", r.rss-r.used)
@@ -127,7 +130,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("mem_cluster_links", 0)
 	w.field("mem_aof_buffer", 0)
 	w.field("mem_allocator", "go")
-	w.field("active_defrag_running", 0)
+	w.field("active_defrag_running", boolNumber(srv.defragRunning.Load()))
 	w.field("lazyfree_pending_objects", 0)
 	w.field("lazyfreed_objects", sinceReset(srv.droppedCollections(), &srv.stats.DroppedBefore))
 }

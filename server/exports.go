@@ -221,7 +221,8 @@ func (x *export) createOnce(srv *Server, client uint64, o keyspace.ExportOptions
 
 // write writes all data as of one revision to a file.
 func (x *export) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
-	now, used := time.Now().Unix(), srv.memoryUsed().Total
+	memory, _ := srv.memoryUsed()
+	now, used := time.Now().Unix(), memory.Total
 	o.Aux = func(rev uint64) []string {
 		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10),
 			"used-mem", strconv.FormatInt(used, 10),

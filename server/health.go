@@ -77,7 +77,11 @@ func (srv *Server) noMemoryReason() string {
 	if !srv.writer.Guard.NoMemory.Load() {
 		return ""
 	}
-	return "the data needs more memory than maxmemory: this member refuses writes that need more space; delete, or raise maxmemory"
+	limit := "maxmemory"
+	if srv.conf.Bytes("max-data-size") > 0 {
+		limit = "maxmemory or max-data-size"
+	}
+	return "the data needs more memory than " + limit + ": this member refuses writes that need more space; delete, or raise " + limit
 }
 
 // Thresholds of the alarms about a replica group's link.

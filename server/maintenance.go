@@ -9,7 +9,6 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/memory"
-	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -24,15 +23,11 @@ const (
 	compactBacklogDivisor = 1000
 	compactPerEntryMax    = 1000 // versions that one request of compactStep frees at most: half a millisecond of apply
 	// between two requests of compactStep, so that fewer than one write in a hundred waits for one
-	compactPause          = 20 * time.Millisecond
-	compactPauseIdle      = 2 * time.Millisecond // between two requests of compactStep while no client of any node writes
-	ageSampleInterval     = time.Second          // between two samples of the revision, for history-max-age
-	logTimeLagMax         = 10 * time.Second     // log time advances at least this often
-	offloadBytesMax       = 64 << 20             // bytes of values that one maintenance step offloads
-	offloadStepsPerLock   = 1000                 // keys visited per acquisition of the store's lock: well under a millisecond
-	offloadLocksMax       = 20                   // acquisitions of that lock in one maintenance step
-	offloadRepeatBytesMin = 1 << 20              // bytes that a step must have freed for the next step to follow at once
-	housekeepingInterval  = time.Second
+	compactPause         = 20 * time.Millisecond
+	compactPauseIdle     = 2 * time.Millisecond // between two requests of compactStep while no client of any node writes
+	ageSampleInterval    = time.Second          // between two samples of the revision, for history-max-age
+	logTimeLagMax        = 10 * time.Second     // log time advances at least this often
+	housekeepingInterval = time.Second
 )
 
 // maintenance runs the node's background tasks. The leader expires and evicts keys and compacts
@@ -51,6 +46,7 @@ type maintenance struct {
 	lastChanges          atomic.Int64     // Writer.Changes when wakeAfterPause was last called
 	revisionSamples      []revisionSample // oldest first
 	idleDetector         memory.IdleDetector
+	memoryDefrag         memoryDefrag
 	// memory or disk space is being returned to the system. Only one of them runs at a time, since
 	// both flush the store
 	releasing atomic.Bool
@@ -103,6 +99,8 @@ func (c *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task f
 // compaction, unless an earlier proposal is still pending.
 func (c *maintenance) step() {
 	c.srv.enforceMaxMemory()
+	c.defragmentMemory()
+	c.srv.group.SampleReads()
 	c.srv.pinHistory()
 	l := c.srv.replica.Leader()
 	leads := l.Known && l.Self && c.ensureTakeover(l)
@@ -240,54 +238,6 @@ func (c *maintenance) compactStep() bool {
 	}
 	c.proposeThen(c.wakeAfterPause, 0, commit.CompactStep(min(compactPerEntryMin+garbage/compactBacklogDivisor, compactPerEntryMax))...)
 	return true
-}
-
-// baseMemory approximates the memory of a process without data. No key fits into a lower maxmemory.
-const baseMemory = 1 << 20
-
-// loadHeadroomDivisor keeps 1/loadHeadroomDivisor of maxmemory free of cold values that are loaded
-// by reads. Otherwise such values would push each other out.
-const loadHeadroomDivisor = 8
-
-// enforceMaxMemory keeps memory below maxmemory under the policy noeviction. It offloads the values
-// of keys and elements, which are also on disk. If what remains is still above maxmemory, writes
-// that need more space are refused. History does not count for that: retention keeps it small, and
-// no write should be refused because of old versions.
-func (srv *Server) enforceMaxMemory() {
-	limit := srv.conf.Bytes("maxmemory")
-	if limit == 0 || srv.writer.Evicts() {
-		srv.machine.SetResidentLimit(limit / loadHeadroomDivisor * (loadHeadroomDivisor - 1))
-		srv.writer.Guard.NoMemory.Store(false)
-		return
-	}
-	memory := srv.memoryUsed()
-	srv.machine.SetResidentLimit(max(1, limit/loadHeadroomDivisor*(loadHeadroomDivisor-1)-memory.Engine))
-	if memory.Total > limit {
-		target := min(memory.Total-limit, offloadBytesMax)
-		if freed := srv.offload(target); freed < target && freed >= offloadRepeatBytesMin && srv.maintenance != nil {
-			srv.maintenance.wake()
-		}
-		memory = srv.memoryUsed()
-	}
-	srv.writer.Guard.NoMemory.Store(memory.Records+memory.Elements-memory.Offloadable+memory.Tree+memory.Table+baseMemory > limit)
-}
-
-// memoryUsed returns the memory that the store takes.
-func (srv *Server) memoryUsed() mvcc.MemoryStats {
-	defer srv.machine.RUnlock()
-	if !srv.machine.RLock() {
-		return mvcc.MemoryStats{}
-	}
-	return srv.machine.Space().Store.MemoryUsed()
-}
-
-// offload drops values from memory that were not used recently, and returns how many bytes that
-// freed.
-func (srv *Server) offload(bytes int64) (freed int64) {
-	for n := 0; n < offloadLocksMax && freed < bytes; n++ {
-		freed += srv.machine.Offload(bytes-freed, offloadStepsPerLock)
-	}
-	return freed
 }
 
 // housekeeping is run once a second, on every node.

@@ -173,6 +173,10 @@ func (srv *Server) collectData(emit emitMetric) {
 	emit("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.used))
 	emit("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.rss))
 	emit("redoubt_memory_max_bytes", "The directive maxmemory; 0 is no limit.", gauge, float64(srv.conf.Bytes("maxmemory")))
+	emit("redoubt_data_size_bytes", "Size of the data with the values that are on disk only, data_size of INFO.", gauge,
+		float64(memory.data.Size()-memory.data.History))
+	emit("redoubt_data_cold_bytes", "Size of the values that are on disk only.", gauge, float64(memory.data.Cold))
+	emit("redoubt_data_max_bytes", "The directive max-data-size; 0 is no limit.", gauge, float64(srv.conf.Bytes("max-data-size")))
 	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keys))
 	defer srv.machine.RUnlock()
 	if !srv.machine.RLock() {

@@ -3,7 +3,6 @@ package server
 import (
 	"io"
 	"iter"
-	"math/rand/v2"
 	"path/filepath"
 
 	"github.com/redoubt-db/redoubt/internal/memory"
@@ -13,15 +12,6 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
-)
-
-// The size of a memtable in bytes is memTableMin plus a random part below memTableJitter, which
-// each node chooses at startup. All members apply the same entries, and flush a memtable when it is
-// full. With equal sizes they would all flush at the same moment. With different sizes, the members
-// that are not flushing can form a quorum.
-const (
-	memTableMin    = 6 << 20
-	memTableJitter = 4 << 20
 )
 
 // oldVersionMemoryDivisor limits a collection that is rebuilt as of an old revision to
@@ -35,7 +25,8 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		Store: mvcc.Options{
 			MaxMemory:       srv.conf.Bytes("maxmemory"),
 			RebuildBytesMax: srv.memoryLimit / oldVersionMemoryDivisor,
-			MemTableBytes:   memTableMin + rand.Uint64N(memTableJitter),
+			MemTableBytes:   srv.memTableBytes(),
+			CacheBytes:      srv.cacheBytes(),
 			Seed:            origin.Seed,
 			ReseedIfUnused:  origin.Fresh,
 			Run:             pool.Parallel,
@@ -61,6 +52,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		OnMessages:       func(list []keyspace.Message, _ int) { srv.sentinels.Observe(list, srv.mono()) },
 		ScriptLog:        srv.logScriptMessage,
 	}))
+	srv.enforceMaxMemory() // for the entries that startup applies
 	srv.importer.SetMachine(srv.machine)
 	srv.shards.SetMachine(srv.machine)
 	srv.clients.Attach(srv.machine)

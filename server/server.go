@@ -132,6 +132,8 @@ type Server struct {
 	journal     console.Journal
 	peak        memoryPeak
 
+	defragRunning atomic.Bool // a pass of defragmentMemory is under way
+
 	shutdown       func(by string)           // Options.Shutdown
 	fatal          func(reason string)       // Options.Fatal
 	clientCapacity func(clients int64) int64 // Options.ClientRoom

@@ -15,7 +15,7 @@ var errNoState = errors.New("LOADING Redoubt is loading a snapshot or shutting d
 type Size struct{ Keys, Bytes int64 }
 
 // Measure returns the size of each slot that this node serves. It scans all keys, and locks the
-// store for a few of them at a time. Cold strings count with their length.
+// store for a few of them at a time. Cold values count as if they were resident.
 func Measure(m *sm.Machine) ([]Size, error) {
 	sizes := make([]Size, slot.Count)
 	for w := (mvcc.Walk{}); !w.Done; {
@@ -23,9 +23,7 @@ func Measure(m *sm.Machine) ([]Size, error) {
 			s.Store.View().Step(&w, s.Databases, s.Slots().ServesKey, func(it *mvcc.Item) bool {
 				size := &sizes[slot.Of(it.Key)]
 				size.Keys++
-				if size.Bytes += s.Store.KeyMemory(it.Ref); it.Cold {
-					size.Bytes += int64(it.Len)
-				}
+				size.Bytes += s.Store.KeySize(it.Ref)
 				return true
 			})
 		})

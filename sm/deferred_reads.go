@@ -29,6 +29,7 @@ func tooLongFor(view *keyspace.View, hurried bool) error {
 // later run instead of a reply.
 func (x *execution) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.PinnedKeys) {
 	x.view.Quick = op.DeferLongReads && spec.Flags&command.LongRead == 0
+	x.view.DeferCold = x.view.Quick && !x.m.onScratch && namesItsKeys(spec)
 	v := x.runReadFor(op, spec)
 	if x.view.Need()&keyspace.NeedLong == 0 {
 		return v, nil

@@ -175,7 +175,8 @@ type Machine struct {
 	copying         atomic.Bool // only a part of the source's data is here; changes under the store's lock
 	scripting       *command.Scripting
 	semantics       atomic.Uint64
-	residentLimit   atomic.Int64
+	residentLimit   atomic.Pointer[ResidentLimit]
+	offloadStalled  atomic.Bool // offloading freed nothing, and pauses until the next SetResidentLimit
 	counts          counts
 	Lookups         Lookups // safe for any goroutine
 

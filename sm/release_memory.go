@@ -31,13 +31,40 @@ func (m *Machine) Reclaim(ctx context.Context) error {
 // Offload drops values from memory, with the store's lock held: see mvcc.Store.Offload. It may run
 // whenever ReleaseMemory may.
 func (m *Machine) Offload(target int64, steps int) (freed int64) {
-	_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store any more
-		store.Lock()
-		defer store.Unlock()
-		freed = store.Offload(target, steps)
+	m.withLockedStore(func(store *mvcc.Store) { freed = store.Offload(target, steps) })
+	return freed
+}
+
+// BeginDefragment calls mvcc.Store.BeginDefragment with the store's lock held.
+func (m *Machine) BeginDefragment(gainMin int64) (running bool) {
+	m.withLockedStore(func(store *mvcc.Store) { running = store.BeginDefragment(gainMin) })
+	return running
+}
+
+// Defragment calls mvcc.Store.Defragment with the store's lock held. A snapshot that replaces the
+// store ends the pass.
+func (m *Machine) Defragment(steps int) (done bool) {
+	done = true
+	m.withLockedStore(func(store *mvcc.Store) { done = store.Defragment(steps) })
+	return done
+}
+
+// SetCacheBytes calls mvcc.Store.SetCacheBytes, if there is a store.
+func (m *Machine) SetCacheBytes(bytes int64) {
+	_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store
+		store.SetCacheBytes(bytes)
 		return nil
 	})
-	return freed
+}
+
+// withLockedStore runs work with the store's lock held. It does nothing if there is no store.
+func (m *Machine) withLockedStore(work func(*mvcc.Store)) {
+	_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store
+		store.Lock()
+		defer store.Unlock()
+		work(store)
+		return nil
+	})
 }
 
 // withStore runs work on the current store. The store stays open meanwhile, even if Recover

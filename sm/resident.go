@@ -3,46 +3,79 @@ package sm
 import "github.com/redoubt-db/redoubt/mvcc"
 
 // After startup all values except the shortest are only on disk. A value that is read becomes
-// resident in memory, where a GET takes a tenth of the time.
+// resident in memory, where a GET takes a fraction of the time. If memory is full, it displaces
+// values that were not used recently. So do the values that are written.
 
-// SetResidentLimit sets the data memory up to which MakeResident keeps values in memory; 0 means no
-// limit. Any goroutine may call it.
-func (m *Machine) SetResidentLimit(bytes int64) { m.residentLimit.Store(bytes) }
+const (
+	// displaceDivisor limits a value that displaces others to 1/displaceDivisor of the limit.
+	displaceDivisor = 4
+
+	offloadAheadBytes = 64 << 10 // freed beyond the excess, so that not every entry has to offload
+	offloadStepsMax   = 4000     // keys visited after one entry or read: well under a millisecond
+)
+
+// ResidentLimit limits the memory of the data, which is mvcc.DataMemory.Used.
+type ResidentLimit struct {
+	Bytes   int64 // 0 means no limit
+	Offload bool  // values leave memory to meet the limit; otherwise it only stops values from being loaded
+}
+
+// SetResidentLimit sets the limit. Any goroutine may call it.
+func (m *Machine) SetResidentLimit(limit ResidentLimit) {
+	m.residentLimit.Store(&limit)
+	m.offloadStalled.Store(false)
+}
 
 // MakeResident keeps values in memory that a read has loaded from disk. It takes the store's lock,
 // so the caller must hold neither that nor RLock.
 func (m *Machine) MakeResident(loaded []mvcc.Loaded) {
-	if len(loaded) == 0 {
-		return
+	if len(loaded) > 0 {
+		m.withLockedStore(func(store *mvcc.Store) { m.makeResident(store, loaded, true) })
 	}
-	_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store any more
-		store.Lock()
-		defer store.Unlock()
-		m.makeResident(store, loaded, true)
-		return nil
-	})
 }
 
+// makeResident adds the loaded values to memory, and then offloads others if that exceeds the
+// limit.
 func (m *Machine) makeResident(store *mvcc.Store, loaded []mvcc.Loaded, mayPause bool) {
 	limit := m.residentLimit.Load()
+	if limit == nil {
+		limit = &ResidentLimit{}
+	}
 	for _, l := range loaded {
-		if limit > 0 && store.IndexMemory()+int64(len(l.Value)) > limit {
-			return
-		}
-		if mayPause && len(l.Value) >= mvcc.LongString {
+		switch {
+		case !limit.admits(store, int64(len(l.Value))):
+		case mayPause && len(l.Value) >= mvcc.LongString:
 			store.MakeResidentLong(l)
-		} else {
+		default:
 			store.MakeResident(l.Ref, l.Mod, l.Value)
 		}
 	}
+	if !limit.Offload || m.offloadStalled.Load() {
+		return
+	}
+	if data := store.DataMemory(); data.Used > limit.Bytes && data.Offloadable > 0 {
+		m.offloadStalled.Store(store.Offload(data.Used-limit.Bytes+offloadAheadBytes, offloadStepsMax) == 0)
+	}
 }
 
-// makeResident is Machine.MakeResident for the values that the entry has loaded. The caller holds
-// the store's lock.
-func (x *execution) makeResident() {
-	if len(x.loaded) > 0 {
-		x.m.makeResident(x.space.Store, x.loaded, false)
-		clear(x.loaded)
-		x.loaded = x.loaded[:0]
+// admits reports whether a value of that length may become resident.
+func (l *ResidentLimit) admits(store *mvcc.Store, length int64) bool {
+	if l.Bytes == 0 {
+		return true
 	}
+	data := store.DataMemory()
+	if data.Used+length <= l.Bytes {
+		return true
+	}
+	// Offloading must keep up, so loads stop while memory is far above the limit.
+	share := l.Bytes / displaceDivisor
+	return l.Offload && data.Used+length <= l.Bytes+share && data.Used-data.Offloadable+length <= l.Bytes && length <= share
+}
+
+// makeResident is Machine.MakeResident at the end of an entry, for the values that it has loaded.
+// The caller holds the store's lock.
+func (x *execution) makeResident() {
+	x.m.makeResident(x.space.Store, x.loaded, false)
+	clear(x.loaded)
+	x.loaded = x.loaded[:0]
 }

@@ -1,6 +1,7 @@
 package sm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -16,7 +17,7 @@ import (
 func TestReadsMakeValuesResident(t *testing.T) {
 	for name, read := range map[string]func(r *rig){
 		"request": func(r *rig) { r.do("SHOW big") },
-		"rider": func(r *rig) {
+		"inline read": func(r *rig) {
 			var b batch
 			b.command("PUT other 1")
 			r.addInlineRead(&b, "SHOW big")
@@ -39,11 +40,81 @@ func TestReadsMakeValuesResident(t *testing.T) {
 			below int64
 			cold  bool
 		}{{1, true}, {0, false}} {
-			r.m.SetResidentLimit(c.below)
+			r.m.SetResidentLimit(ResidentLimit{Bytes: c.below})
 			read(r)
 			if it, ok := r.m.Space().Store.View().Lookup(mvcc.Keyspace(1), []byte("big")); !ok || it.Cold != c.cold {
 				t.Errorf("%s, with %d bytes for values: there %v, cold %v, want %v", name, c.below, ok, it.Cold, c.cold)
 			}
 		}
+	}
+}
+
+// Writes stay within the limit without any maintenance, and values that are read displace the
+// others.
+func TestReadsDisplaceUnusedValues(t *testing.T) {
+	const keys, hot, size, limit = 300, 40, 10_000, 1 << 20
+	r := newRig(t, vfs.NewMem())
+	r.m.SetResidentLimit(ResidentLimit{Bytes: limit, Offload: true})
+	store := r.m.Space().Store
+	run := func(line string) {
+		r.do(line)
+		if used := store.DataMemory().Used; used > limit {
+			t.Fatalf("%d bytes are used after %.20s, want at most %d", used, line, limit)
+		}
+	}
+	for i := range keys {
+		run(fmt.Sprint("PUT k", i, " ", strings.Repeat("x", size)))
+	}
+	cold := func() (n int) {
+		for i := range hot {
+			if it, _ := store.View().Lookup(1, fmt.Append(nil, "k", i)); it.Cold {
+				n++
+			}
+		}
+		return n
+	}
+	if cold() < hot/2 {
+		t.Fatalf("only %d of the %d oldest values are cold", cold(), hot)
+	}
+	for i := range 4 * hot {
+		run(fmt.Sprint("SHOW k", i%hot))
+	}
+	if n := cold(); n > 0 {
+		t.Errorf("%d of %d values are still cold after four reads each", n, hot)
+	}
+}
+
+// Apply leaves the disk reads of inline reads to another goroutine. They see the value as of their
+// position, even after compaction has removed it.
+func TestInlineReadOfColdValueIsDeferred(t *testing.T) {
+	r := newRig(t, vfs.NewMem())
+	value := strings.Repeat("x", 5000)
+	r.do("PUT big " + value)
+	r.reopen()
+	var b batch
+	b.command("PUT other 1")
+	r.addInlineRead(&b, "SHOW big")
+	b.local.Ops[1].DeferLongReads = true
+	b.command("PUT big new")
+	r.run(&b)
+	deferred := b.local.Ops[1].Deferred
+	if deferred == nil || deferred.Pinned == nil {
+		t.Fatal("apply has read the disk")
+	}
+	r.do(fmt.Sprint("FORGET ", r.revision()))
+	store := r.m.Space().Store
+	compaction := store.Begin()
+	tx := compaction.Tx()
+	freed := tx.CompactStep(1000)
+	tx.Commit()
+	if err := compaction.Commit(store.Applied()); err != nil || freed == 0 {
+		t.Fatalf("compaction freed %d versions: %v", freed, err)
+	}
+	r.m.RLock()
+	defer r.m.RUnlock()
+	view, _ := r.m.Space().Resume(deferred.Pinned)
+	defer view.Release()
+	if got, _, err := view.String([]byte("big")); string(got) != value || err != nil {
+		t.Errorf("the deferred read got %.20q, %v", got, err)
 	}
 }

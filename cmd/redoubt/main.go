@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -74,7 +75,7 @@ func run(args []string, publicPerm os.FileMode) error {
 		return err
 	}
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+		tuneCollector(set)
 	}
 	malloc.SetMmapThreshold()
 	if path := set.String("pidfile"); path != "" {
@@ -95,9 +96,31 @@ func run(args []string, publicPerm os.FileMode) error {
 // at which other members check whether a missing one is back.
 const recognitionDelay = 250 * time.Millisecond
 
-// gcPercent is how much the heap may grow between collections. Almost all data is outside Go's
-// heap, so the heap is small and mostly garbage.
-const gcPercent = 100
+// The heap may grow by a percentage between collections. Almost all data is outside Go's heap, so
+// the heap is small and mostly garbage, and a collection takes a few milliseconds. Under a small
+// maxmemory it may grow by one percent per maxmemoryPerGCPercent bytes.
+const (
+	gcPercent             = 100
+	gcPercentMin          = 35
+	maxmemoryPerGCPercent = 8 << 20
+)
+
+// tuneCollector sets the collector's percentage, now and whenever maxmemory changes.
+func tuneCollector(set *conf.Set) {
+	tune := func() {
+		percent := int64(gcPercent)
+		if limit := set.Bytes("maxmemory"); limit > 0 {
+			percent = min(max(limit/maxmemoryPerGCPercent, gcPercentMin), gcPercent)
+		}
+		debug.SetGCPercent(int(percent))
+	}
+	tune()
+	set.Subscribe(func(changed []string) {
+		if slices.Contains(changed, "maxmemory") {
+			tune()
+		}
+	})
+}
 
 func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files descriptors.Budget, publicPerm os.FileMode) error {
 	signals := make(chan os.Signal, 2)

@@ -8,7 +8,18 @@ import (
 
 // A blob is a name or a value that is too long for a leaf. It holds a count of the leaves that
 // refer to it, and the bytes.
-const blobHead = 4
+const (
+	blobHead   = 4
+	blobIsName = 1 << 31 // a flag in the count
+)
+
+// ValueBytes estimates the memory that a resident value of n bytes takes.
+func ValueBytes(n int) int64 {
+	if n > inlineMax {
+		return blobSize(n)
+	}
+	return int64(n)
+}
 
 func blobSize(n int) int64 { return int64(slab.Size(blobHead + n)) }
 
@@ -20,9 +31,13 @@ func (f *Forest) blob(ref slab.Ref, n int) []byte {
 }
 
 // addBlob copies a string into a new one.
-func (f *Forest) addBlob(s []byte) slab.Ref {
+func (f *Forest) addBlob(s []byte, isName bool) slab.Ref {
 	ref := f.blobs.Alloc(blobHead + len(s))
 	*f.blobRefs(ref) = 1
+	if isName {
+		*f.blobRefs(ref) |= blobIsName
+		f.nameBytes += blobSize(len(s))
+	}
 	copy(f.blob(ref, len(s)), s)
 	f.grown += blobSize(len(s))
 	return ref
@@ -38,7 +53,10 @@ func (f *Forest) shareBlob(ref slab.Ref, n int) {
 func (f *Forest) dropBlob(ref slab.Ref, n int) {
 	f.grown -= blobSize(n)
 	refs := f.blobRefs(ref)
-	if *refs--; *refs == 0 {
+	if *refs--; *refs&^blobIsName == 0 {
+		if *refs == blobIsName {
+			f.nameBytes -= blobSize(n)
+		}
 		f.blobs.Free(ref)
 	}
 }
@@ -65,6 +83,23 @@ func (b leaf) blobsUntil(l Layout, end int, fn func(ref slab.Ref, n int)) {
 	}
 }
 
+// eachBlobOf calls fn for the blobs of the entry at off. at is the offset of the blob's reference.
+func (b leaf) eachBlobOf(l Layout, off int, fn func(at int, ref slab.Ref, n int, isName bool)) {
+	out := b.blobsOf(l, off)
+	at, _ := span(b, off)
+	_, at = b.majorAt(l, at, 0)
+	_, at = b.nameAt(l, at)
+	if out.name != 0 {
+		fn(at, out.name, out.nameLen, true)
+		at += refBytes
+	} else {
+		at += out.nameLen
+	}
+	if out.value != 0 {
+		fn(at, out.value, out.valueLen, false)
+	}
+}
+
 func (f *Forest) blobBytes(b leaf, l Layout) (n int64) {
 	b.eachBlob(l, func(_ slab.Ref, size int) { n += blobSize(size) })
 	return n
@@ -75,14 +110,14 @@ func (f *Forest) blobBytes(b leaf, l Layout) (n int64) {
 func (f *Forest) addBlobs(e *Entry, old entryBlobs) (out entryBlobs) {
 	if len(e.Name) > inlineMax {
 		if out.name = old.name; out.name == 0 {
-			out.name = f.addBlob(e.Name)
+			out.name = f.addBlob(e.Name, true)
 		}
 	}
 	if n := len(e.Value); n > inlineMax {
 		if old.valueLen == n && unsafe.SliceData(e.Value) == unsafe.SliceData(f.blob(old.value, n)) {
 			out.value = old.value
 		} else {
-			out.value = f.addBlob(e.Value)
+			out.value = f.addBlob(e.Value, false)
 		}
 	}
 	return out

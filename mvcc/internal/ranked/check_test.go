@@ -57,7 +57,7 @@ func (w *world) check() (wrong string) {
 		c.that(int(got) == refs, "a leaf has %d references, says %d", refs, got)
 	}
 	for ref, refs := range c.blobs {
-		got := *w.f.blobRefs(ref)
+		got := *w.f.blobRefs(ref) &^ blobIsName
 		c.that(int(got) == refs, "a blob has %d references, says %d", refs, got)
 	}
 	c.that(int(w.f.leaves.Stats().Slots) == len(c.leafs), "%d leaves, and %d slots", len(c.leafs), w.f.leaves.Stats().Slots)

@@ -77,6 +77,7 @@ func (f *Forest) offloadLeaf(ref uint32, l Layout, until uint64) uint32 {
 			off = v.end
 			continue
 		}
+		f.offloaded += ValueBytes(v.n)
 		if v.out {
 			f.dropBlob(b.ref(v.at), v.n)
 		}

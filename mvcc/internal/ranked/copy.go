@@ -48,20 +48,7 @@ func (f *Forest) copyLeaf(from *Forest, ref uint32, l Layout) uint32 {
 
 // copyBlobs gives the entry at off blobs of its own.
 func (f *Forest) copyBlobs(from *Forest, b leaf, l Layout, off int) {
-	own := func(at int, ref slab.Ref, n int) {
-		binary.LittleEndian.PutUint64(b[at:], uint64(f.addBlob(from.blob(ref, n))))
-	}
-	out := b.blobsOf(l, off)
-	at, _ := span(b, off)
-	_, at = b.majorAt(l, at, 0)
-	_, at = b.nameAt(l, at)
-	if out.name != 0 {
-		own(at, out.name, out.nameLen)
-		at += refBytes
-	} else {
-		at += out.nameLen
-	}
-	if out.value != 0 {
-		own(at, out.value, out.valueLen)
-	}
+	b.eachBlobOf(l, off, func(at int, ref slab.Ref, n int, isName bool) {
+		binary.LittleEndian.PutUint64(b[at:], uint64(f.addBlob(from.blob(ref, n), isName)))
+	})
 }

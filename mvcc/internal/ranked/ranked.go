@@ -63,6 +63,8 @@ type Forest struct {
 
 	nodes       int64 // bytes of all nodes
 	offloadable int64 // bytes of leaves that have values for Offload to drop
+	offloaded   int64 // see OffloadedBytes
+	nameBytes   int64 // bytes of the blobs that hold names
 	garbage     []garbageNode
 
 	// The fields below belong to the write under way.
@@ -177,3 +179,9 @@ func (f *Forest) Heap() int64 { return f.nodes + int64(len(*f.rows.Load()))*rowS
 // OffloadableBytes returns the memory of the leaves in which Offload may find values to drop,
 // excluding blobs.
 func (f *Forest) OffloadableBytes() int64 { return f.offloadable }
+
+// OffloadedBytes returns the sum of ValueBytes over all values that Offload has ever dropped.
+func (f *Forest) OffloadedBytes() int64 { return f.offloaded }
+
+// NameBytes returns the memory of the blobs that hold names. Offload cannot drop these.
+func (f *Forest) NameBytes() int64 { return f.nameBytes }

@@ -62,6 +62,11 @@ type Options struct {
 	Heap      bool // take chunks from Go's heap, as systems without mmap do: for tests and the race detector
 	Temporary bool // Heap, in small chunks: for an arena that has one reader and is then left to the collector
 
+	// SmallChunks is how many chunks of each class use small pages, if that is more than one. A
+	// chunk in huge pages takes all its memory at once, which adds up in an arena with many
+	// classes.
+	SmallChunks uint32
+
 	// Background starts work that need not be waited for. Free uses it to unmap a very large slot,
 	// which takes a millisecond for every few megabytes. If it is nil, Free does that itself.
 	Background func(work func())
@@ -75,17 +80,18 @@ type Stats struct {
 }
 
 type chunk struct {
-	mem      unsafe.Pointer // nil when the chunk's number is free
-	heap     []byte         // keeps heap memory alive; nil when mapped
-	size     int            // bytes of a slot; of the whole when large
-	capacity int            // bytes of all slots; for a large slot, the size to which it may grow, or 0
-	class    uint16
-	huge     bool   // its memory is in huge pages
-	used     uint32 // slots handed out
-	bump     uint32 // slots ever handed out; those above were never touched
-	free     uint32 // first free slot below bump, as granule offset + 1; 0 is none
-	prev     uint32 // neighbours in the class' list of chunks with free slots
-	next     uint32
+	mem        unsafe.Pointer // nil when the chunk's number is free
+	heap       []byte         // keeps heap memory alive; nil when mapped
+	size       int            // bytes of a slot; of the whole when large
+	capacity   int            // bytes of all slots; for a large slot, the size to which it may grow, or 0
+	class      uint16
+	huge       bool   // its memory is in huge pages
+	evacuating bool   // it is in no list, and is freed with its last slot: see evacuate.go
+	used       uint32 // slots handed out
+	bump       uint32 // slots ever handed out; those above were never touched
+	free       uint32 // first free slot below bump, as granule offset + 1; 0 is none
+	prev       uint32 // neighbours in the class' list of chunks with free slots
+	next       uint32
 }
 
 // Arena is a set of chunks.
@@ -105,7 +111,8 @@ type Arena struct {
 	unpaired   unpairedChunks
 	stats      Stats
 
-	growing int // large slots that can grow
+	growing    int      // large slots that can grow
+	evacuating []uint32 // the chunks that BeginEvacuation chose
 }
 
 // New returns an empty arena; it takes nothing from the system before the first Alloc.
@@ -180,6 +187,13 @@ func (a *Arena) Free(r Ref) {
 	*(*uint32)(unsafe.Add(k.mem, uintptr(at)*granule)) = k.free
 	k.free = at + 1
 	k.used--
+	if k.evacuating {
+		if k.used == 0 {
+			a.stats.Mapped -= k.mapped()
+			a.drop(id)
+		}
+		return
+	}
 	if wasFull {
 		a.link(id)
 	}
@@ -306,7 +320,7 @@ func (a *Arena) newChunk(class int) uint32 {
 	id := a.allocChunkID()
 	k := &a.chunks[id]
 	k.size, k.class, k.capacity = sizeOf(class), uint16(class), chunkSize
-	k.huge = a.chunkCount[class] > 0
+	k.huge = a.usesHugePages(class)
 	a.chunkCount[class]++
 	if a.o.Temporary {
 		doubled := min((a.chunkCount[class]-1)/temporaryDouble, chunkBits)
@@ -316,6 +330,9 @@ func (a *Arena) newChunk(class int) uint32 {
 	a.link(id)
 	return id
 }
+
+// usesHugePages reports whether the next chunk of a class would be in huge pages.
+func (a *Arena) usesHugePages(class int) bool { return a.chunkCount[class] >= max(1, a.o.SmallChunks) }
 
 func (a *Arena) allocChunkID() uint32 {
 	if n := len(a.spare); n > 0 {

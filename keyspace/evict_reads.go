@@ -1,0 +1,79 @@
+package keyspace
+
+import (
+	"encoding/binary"
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// A member evicts keys for its own writes, but other members may be answering the reads. So each
+// member keeps a sample of the keys that its clients read, and sends it to the others outside the
+// log. A key enters the sample about once per second at most. On the wire it is
+//
+//	keyspace(4) hash of the name(5) LFU counter(1)     big endian
+
+const (
+	// readSampleMax is how many keys the sample holds between two calls of TakeReads.
+	readSampleMax = 2048
+
+	sampledReadBytes = 10
+	readsPerLock     = 256 // keys handled per acquisition of the store's lock
+)
+
+// readSample is a uniform sample of the keys added to it (reservoir sampling). It takes no lock, so
+// a key that is added during TakeReads may be lost.
+type readSample struct {
+	added atomic.Uint64
+	refs  [readSampleMax]atomic.Uint32
+}
+
+func (s *readSample) add(ref mvcc.Ref, seed uint64) {
+	at := s.added.Add(1) - 1
+	if at >= readSampleMax {
+		r := rng{seed ^ at}
+		at = r.next() % (at + 1)
+	}
+	if at < readSampleMax {
+		s.refs[at].Store(uint32(ref))
+	}
+}
+
+// TakeReads empties the sample of reads and returns it encoded. now is this node's estimate of log
+// time. It needs the store's read lock, which it releases at intervals.
+func (s *Space) TakeReads(now int64) (reads []byte) {
+	if s.Access == nil {
+		return nil
+	}
+	sample, decay := &s.Access.reads, s.Access.load().DecayMinutes
+	for i := range min(sample.added.Swap(0), readSampleMax) {
+		s.yieldAfter(int(i))
+		ref := mvcc.Ref(sample.refs[i].Load())
+		if ks, hash, ok := s.Store.NameHash(ref); ok {
+			reads = binary.BigEndian.AppendUint32(reads, uint32(ks))
+			reads = binary.BigEndian.AppendUint32(append(reads, byte(hash>>32)), uint32(hash))
+			reads = append(reads, s.accessInfoOf(ref, now).frequency(now, decay))
+		}
+	}
+	return reads
+}
+
+// ApplyReads counts the result of another member's TakeReads as accesses at now. It ignores keys
+// that this node does not have. It needs the store's read lock, which it releases at intervals.
+func (s *Space) ApplyReads(reads []byte, now int64) {
+	decay := s.Access.load().DecayMinutes
+	for i := 0; len(reads) >= sampledReadBytes; i, reads = i+1, reads[sampledReadBytes:] {
+		s.yieldAfter(i)
+		ks, hash := binary.BigEndian.Uint32(reads), uint64(reads[4])<<32|uint64(binary.BigEndian.Uint32(reads[5:]))
+		s.Store.EachWithHash(mvcc.Keyspace(ks), hash, func(ref mvcc.Ref) {
+			s.storeAccessInfo(ref, accessInfo{now, max(reads[9], s.accessInfoOf(ref, now).frequency(now, decay))})
+		})
+	}
+}
+
+func (s *Space) yieldAfter(keys int) {
+	if keys > 0 && keys%readsPerLock == 0 {
+		s.Store.RUnlock()
+		s.Store.RLock()
+	}
+}

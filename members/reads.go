@@ -1,0 +1,86 @@
+package members
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// Members tell each other which keys their clients read, so that each of them evicts the keys that
+// nobody reads: see keyspace.Space.TakeReads. The samples travel in the answers to RAFT HELLO. A
+// lost one only makes eviction less exact.
+
+const (
+	// readsInterval is the least time between two samples. It limits what a member sends to about
+	// 200 KB a second.
+	readsInterval = 90 * time.Millisecond
+
+	readsAgeMax = 2 * roundInterval // older samples are dropped
+)
+
+// readLog holds this node's recent samples of reads. The zero value is ready for use.
+type readLog struct {
+	mu      sync.Mutex
+	samples []readSample     // oldest first
+	takenAt int64            // monotonic nanoseconds, of the last attempt
+	sentTo  map[uint64]int64 // for each member, the time of the newest sample that it has got
+}
+
+type readSample struct {
+	at    int64 // monotonic nanoseconds
+	reads []byte
+}
+
+// SampleReads saves the keys that were read since the last call, for the other members. One
+// goroutine calls it, about ten times a second.
+func (g *Group) SampleReads() {
+	now := g.Clock.Mono()
+	if now-g.reads.takenAt < int64(readsInterval) {
+		return
+	}
+	g.reads.takenAt = now
+	var reads []byte
+	if len(g.machine.Members()) > 1 {
+		if g.machine.RLock() {
+			reads = g.machine.Space().TakeReads(g.Clock.Estimate())
+		}
+		g.machine.RUnlock()
+	}
+	g.reads.add(now, reads)
+}
+
+func (l *readLog) add(now int64, reads []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.samples = slices.DeleteFunc(l.samples, func(s readSample) bool { return now-s.at > int64(readsAgeMax) })
+	if len(reads) > 0 {
+		l.samples = append(l.samples, readSample{now, reads})
+	}
+}
+
+// unsent returns the samples that a member has not got yet.
+func (l *readLog) unsent(node uint64) (reads []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.sentTo == nil {
+		l.sentTo = map[uint64]int64{}
+	}
+	for _, s := range l.samples {
+		if s.at > l.sentTo[node] {
+			reads, l.sentTo[node] = append(reads, s.reads...), s.at
+		}
+	}
+	return reads
+}
+
+// applyReads counts the reads in another member's answer as accesses on this node.
+func (g *Group) applyReads(h *Hello) {
+	reads := h.Reads
+	if h.Reads = ""; reads == "" { // the answer is kept, but its reads are not needed again
+		return
+	}
+	defer g.machine.RUnlock()
+	if g.machine.RLock() {
+		g.machine.Space().ApplyReads([]byte(reads), g.Clock.Estimate())
+	}
+}

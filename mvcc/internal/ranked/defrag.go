@@ -1,0 +1,61 @@
+package ranked
+
+import (
+	"encoding/binary"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
+)
+
+// Defragment moves the leaves and blobs of a tree out of the chunks that are being evacuated: see
+// slab.Arena.BeginEvacuation. It begins at a rank and visits steps leaves, or fewer if it moves
+// much. It returns the rank at which to continue, which is 0 at the end, and the steps left. It
+// skips what a clone shares.
+func (f *Forest) Defragment(r *Root, rank, steps int) (next, left int) {
+	if rank >= f.Len(*r) {
+		return 0, steps
+	}
+	if !r.hasNodes {
+		return 0, max(0, steps-f.defragmentLeaf(&r.at, r.layout))
+	}
+	var p path
+	rank -= p.rank(f.root(*r), rank)
+	for {
+		ref := &p.nodes[p.depth-1].leaf[p.slots[p.depth-1]]
+		rank += f.leaf(*ref).count()
+		if p.shared() {
+			steps--
+		} else {
+			steps -= f.defragmentLeaf(ref, r.layout)
+		}
+		if !p.next() {
+			return 0, max(0, steps)
+		} else if steps <= 0 {
+			return rank, 0
+		}
+	}
+}
+
+// MovedBytesPerStep is how many bytes can be moved for the cost of visiting one leaf or key.
+const MovedBytesPerStep = 256
+
+// defragmentLeaf updates ref if it moves the leaf, and returns the steps used.
+func (f *Forest) defragmentLeaf(ref *uint32, l Layout) (steps int) {
+	b, moved := f.leaf(*ref), 0
+	if b.shared() {
+		return 1
+	}
+	for off := l.head(); b.blobs() && off < b.used(); _, off = span(b, off) {
+		b.eachBlobOf(l, off, func(at int, blob slab.Ref, n int, _ bool) {
+			if f.blobs.Evacuating(blob) && *f.blobRefs(blob)&^blobIsName == 1 {
+				binary.LittleEndian.PutUint64(b[at:], uint64(f.blobs.Move(blob)))
+				f.blobs.Free(blob)
+				moved += n
+			}
+		})
+	}
+	if old := slab.Ref(*ref); f.leaves.Evacuating(old) {
+		*ref, moved = uint32(f.leaves.Move(old)), moved+len(b)
+		f.leaves.Free(old)
+	}
+	return 1 + moved/MovedBytesPerStep
+}

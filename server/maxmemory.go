@@ -1,0 +1,178 @@
+package server
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file keeps the node's memory within maxmemory: it offloads values, defragments, and sizes
+// the engine. Package commit evicts keys.
+
+const (
+	// baseMemory approximates the memory of a process without data. No key fits into a lower
+	// maxmemory.
+	baseMemory = 1 << 20
+
+	offloadBytesMax       = 64 << 20  // bytes of values that one maintenance step offloads
+	offloadStepsPerLock   = 1000      // keys visited per acquisition of the store's lock: well under a millisecond
+	offloadLocksMax       = 20        // acquisitions of that lock in one maintenance step
+	offloadRepeatBytesMin = 128 << 10 // bytes that a step must have freed for the next step to follow at once
+)
+
+// offloads reports whether values leave memory when it is full.
+func (srv *Server) offloads() bool {
+	view := srv.conf.View()
+	return view.Bytes("maxmemory") > 0 && (view.String("maxmemory-policy") == "noeviction" || commit.LimitsOf(view).ExceedsMemory())
+}
+
+// enforceMaxMemory offloads values while memory exceeds maxmemory, if the data may be larger than
+// that. Apply and reads do most of this work as they add values; this does what they leave.
+//
+// Under the policy noeviction it also decides whether writes that need more space are refused.
+// History does not count for that: retention keeps it small, and no write should be refused because
+// of old versions.
+func (srv *Server) enforceMaxMemory() {
+	limit, sizeMax, offloads := srv.conf.Bytes("maxmemory"), srv.conf.Bytes("max-data-size"), srv.offloads()
+	srv.machine.SetCacheBytes(srv.cacheBytes())
+	refuses := !srv.writer.Evicts() && (limit > 0 || sizeMax > 0)
+	if !offloads {
+		srv.machine.SetResidentLimit(sm.ResidentLimit{Bytes: limit})
+	}
+	if !offloads && !refuses {
+		srv.writer.Guard.NoMemory.Store(false)
+		return
+	}
+	memory, data := srv.memoryUsed()
+	if offloads {
+		resident := limit - min(memory.Total-data.Used, limit/2) // the rest is the engine and fragmentation
+		srv.machine.SetResidentLimit(sm.ResidentLimit{Bytes: max(1, resident), Offload: true})
+		if target := min(data.Used-resident, offloadBytesMax); target > 0 && data.Offloadable > 0 {
+			if freed := srv.offload(target); freed < target && freed >= offloadRepeatBytesMin && srv.maintenance != nil {
+				srv.maintenance.wake()
+			}
+			memory, data = srv.memoryUsed()
+		}
+	}
+	required := memory.Records + memory.Elements - memory.Offloadable + memory.Tree + memory.Table + baseMemory
+	srv.writer.Guard.NoMemory.Store(refuses && (limit > 0 && required > limit || sizeMax > 0 && data.Size()-data.History > sizeMax))
+}
+
+// memoryUsed returns the memory that the store takes.
+func (srv *Server) memoryUsed() (mvcc.MemoryStats, mvcc.DataMemory) {
+	defer srv.machine.RUnlock()
+	if !srv.machine.RLock() {
+		return mvcc.MemoryStats{}, mvcc.DataMemory{}
+	}
+	store := srv.machine.Space().Store
+	return store.MemoryUsed(), store.DataMemory()
+}
+
+// offload drops values from memory that were not used recently, and returns how many bytes that
+// freed.
+func (srv *Server) offload(bytes int64) (freed int64) {
+	for n := 0; n < offloadLocksMax && freed < bytes; n++ {
+		freed += srv.machine.Offload(bytes-freed, offloadStepsPerLock)
+	}
+	return freed
+}
+
+// The size of a memtable in bytes is memTableMin plus a random part below memTableJitter, which
+// each node chooses at startup. All members apply the same entries, and flush a memtable when it is
+// full. With equal sizes they would all flush at the same moment. With different sizes, the members
+// that are not flushing can form a quorum.
+const (
+	memTableMin    = 6 << 20
+	memTableJitter = 4 << 20
+
+	// Below this maxmemory, memtables are half as large. That costs writes a tenth more CPU time.
+	smallMemory = 128 << 20
+)
+
+func (srv *Server) memTableBytes() uint64 {
+	size := memTableMin + rand.Uint64N(memTableJitter)
+	if limit := srv.conf.Bytes("maxmemory"); limit > 0 && limit < smallMemory {
+		size /= 2
+	}
+	return size
+}
+
+// cacheBytes returns the memory for the engine's cache of disk blocks; 0 is the store's default. A
+// node with values on disk needs the indexes of its files there. Other nodes rarely read the disk.
+func (srv *Server) cacheBytes() int64 {
+	switch limit := srv.conf.Bytes("maxmemory"); {
+	case limit == 0:
+		return 0
+	case srv.offloads():
+		return min(max(limit/16, 4<<20), 256<<20)
+	default:
+		return min(max(limit/64, 2<<20), 16<<20)
+	}
+}
+
+const (
+	// Defragmentation begins when the unused memory among values exceeds both
+	// 1/fragmentationDivisor of maxmemory and fragmentationMin bytes.
+	fragmentationDivisor = 24
+	fragmentationMin     = 6 << 20
+
+	defragStepsPerLock = 2000                   // keys per acquisition of the store's lock: well under a millisecond
+	defragSliceTime    = 15 * time.Millisecond  // of work in one maintenance step
+	defragSlicePause   = 75 * time.Millisecond  // between two slices
+	defragPassPause    = 500 * time.Millisecond // between two passes
+
+	// defragFutileFactor: a pass that has freed little is followed by a pause this many times as
+	// long as the pass.
+	defragFutileFactor = 20
+)
+
+// memoryDefrag is the state of defragmentMemory.
+type memoryDefrag struct {
+	nextAt  int64 // monotonic nanoseconds
+	beganAt int64
+	before  int64 // the fragmentation at beganAt
+}
+
+// defragmentMemory does a slice of mvcc.Store.Defragment if that is due. Only step calls it.
+func (c *maintenance) defragmentMemory() {
+	srv, d := c.srv, &c.memoryDefrag
+	limit, now := srv.conf.Bytes("maxmemory"), srv.mono()
+	if now < d.nextAt || limit == 0 && !srv.defragRunning.Load() {
+		return
+	}
+	threshold := max(limit/fragmentationDivisor, fragmentationMin)
+	if !srv.defragRunning.Load() {
+		d.beganAt, d.before, d.nextAt = now, srv.fragmentation(), now+int64(defragPassPause)
+		if d.before < threshold || !srv.machine.BeginDefragment(threshold/2) {
+			return
+		}
+		srv.defragRunning.Store(true)
+	}
+	for !srv.machine.Defragment(defragStepsPerLock) {
+		if srv.mono()-now > int64(defragSliceTime) {
+			d.nextAt = srv.mono() + int64(defragSlicePause)
+			return
+		}
+	}
+	srv.defragRunning.Store(false)
+	now = srv.mono()
+	if d.nextAt = now + int64(defragPassPause); d.before-srv.fragmentation() < threshold/4 {
+		d.nextAt += defragFutileFactor * (now - d.beganAt)
+	}
+}
+
+func (srv *Server) fragmentation() int64 {
+	defer srv.machine.RUnlock()
+	if !srv.machine.RLock() {
+		return 0
+	}
+	return srv.machine.Space().Store.Fragmentation()
+}
+
+// limitsData reports whether enforceMaxMemory depends on a directive.
+func limitsData(directive string) bool {
+	return directive == "maxmemory" || directive == "maxmemory-policy" || directive == "max-data-size"
+}
