@@ -36,13 +36,21 @@ func (b *bench) runAside(start startFunc, dataBytes int64, args ...string) (r as
 	if err := w.fill(srv, 0, keys, valueSize); err != nil {
 		return r, err
 	}
+	if err := w.cacheAside(srv, keys, b.requests/2); err != nil { // until the cache has the popular keys
+		return r, err
+	}
+	awaitIdle(srv)
+	w.gets.Store(0)
+	w.misses.Store(0)
 	filled, sets := usageOf(srv), w.sets.Load()
 	if err := w.cacheAside(srv, keys, b.requests); err != nil {
 		return r, err
 	}
+	resident := residentMB(srv)
+	awaitIdle(srv) // background work counts toward the requests that caused it
 	end := usageOf(srv)
 	return asideResult{
-		residentMB:    residentMB(srv),
+		residentMB:    resident,
 		missPercent:   100 * float64(w.misses.Load()) / float64(w.gets.Load()),
 		cpuMicros:     end.since(filled).microsPer(w.gets.Load() + w.sets.Load() - sets),
 		amplification: float64(end.since(empty).diskBytes) / float64(w.bytesStored.Load()),
