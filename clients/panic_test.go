@@ -84,7 +84,7 @@ func TestPanicInSessionCommand(t *testing.T) {
 	}
 	neighbour.Send("GET", "k")
 	neighbour.Want("$ 2")
-	if !strings.Contains(log.String(), "clients.breaking.func") || !strings.Contains(log.String(), "command=breaklater") {
+	if !strings.Contains(log.String(), "clients.panickingCommands.func") || !strings.Contains(log.String(), "command=breaklater") {
 		t.Errorf("the log does not say where:\n%s", log.String())
 	}
 }
