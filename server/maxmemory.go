@@ -88,7 +88,8 @@ const (
 	memTableMin    = 6 << 20
 	memTableJitter = 4 << 20
 
-	// Below this maxmemory, memtables are half as large. That costs writes a tenth more CPU time.
+	// Below this maxmemory, memtables are half as large. Writes then cost more CPU time and disk
+	// traffic.
 	smallMemory = 128 << 20
 )
 
