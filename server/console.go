@@ -52,6 +52,9 @@ func (c consoleNode) State(ctx context.Context) string {
 		if srv.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
 			return console.Loading
 		}
+		if srv.replica.Recovery().Stopped {
+			return console.Stopped
+		}
 		return console.Waiting
 	}
 	if why := srv.notReadyReason(); why != "" {

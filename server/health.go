@@ -22,6 +22,8 @@ type alarmSource struct {
 // alarmSources lists the alarms that a node raises on its own, without an entry in the log.
 func alarmSources() []alarmSource {
 	return []alarmSource{
+		{name: health.PowerLoss, reason: (*Server).powerLossReason, duringStartup: true},
+		{name: health.Recovering, reason: (*Server).recoveringReason, duringStartup: true},
 		{name: health.FullDisk, reason: (*Server).fullDiskReason, duringStartup: true},
 		{name: health.LowDisk, reason: (*Server).lowDiskReason, duringStartup: true},
 		{name: health.NoMemory, reason: (*Server).noMemoryReason, duringStartup: true},
@@ -55,6 +57,20 @@ func (srv *Server) groupAlarms() (list []health.Alarm) {
 		list = append(list, health.Alarm{Name: a.Name, Node: members.FormatID(a.Node), Member: a.Member, Reason: a.Reason})
 	}
 	return list
+}
+
+func (srv *Server) powerLossReason() string {
+	if !srv.replica.Recovery().Stopped {
+		return ""
+	}
+	return health.PowerLossAdvice
+}
+
+func (srv *Server) recoveringReason() string {
+	if r := srv.replica.Recovery(); !r.Recovering || r.Stopped {
+		return ""
+	}
+	return "this member may have lost its last writes in a crash, and has not caught up with a leader yet"
 }
 
 func (srv *Server) fullDiskReason() string {

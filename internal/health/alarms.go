@@ -18,6 +18,8 @@ import (
 // The names of the alarms. docs/alarms.md describes them.
 const (
 	Corrupt     = "CORRUPT"
+	PowerLoss   = "POWERLOSS"
+	Recovering  = "RECOVERING"
 	Removed     = "REMOVED"
 	Slots       = "SLOTS"
 	ReplicaLink = "REPLICALINK"
@@ -35,6 +37,10 @@ const (
 	LowDisk     = "LOWDISK"
 	SlowLink    = "SLOWLINK"
 )
+
+// PowerLossAdvice is the reason of the alarm PowerLoss.
+const PowerLossAdvice = "to continue with the most complete log, start all voters and run CONFIG SET resume-after-power-loss yes on " +
+	"each; if a voter is lost or the group has learners, use redoubt recover"
 
 // Severity is the effect of a problem on clients.
 type Severity int
@@ -57,6 +63,7 @@ type Kind struct {
 // Kinds returns all kinds of alarms, the most urgent first.
 func Kinds() []Kind {
 	return []Kind{
+		{PowerLoss, Outage, "the group has stopped, because a majority of its voters may have lost writes in a crash"},
 		{Removed, Outage, "this shard was removed from its cluster and serves no slots"},
 		{Slots, Outage, "some slots of the cluster are not served"},
 		{ReplicaLink, Outage, "the link from {member} to its replication source is down"},
@@ -66,6 +73,7 @@ func Kinds() []Kind {
 		{FullDisk, Critical, "{member} refuses writes that need more space, because its disk is full"},
 		{NoMemory, Critical, "{member} refuses writes that need more space, because it has reached maxmemory"},
 		{Lost, Warning, "{member} is unreachable"},
+		{Recovering, Warning, "{member} is recovering from a power loss"},
 		{Certificate, Warning, "TLS connections with {member} are rejected"},
 		{ReplicaLag, Warning, "{member} lags behind its replication source"},
 		{Backup, Warning, "the continuous backup is failing"},

@@ -20,6 +20,8 @@ func TestSummarize(t *testing.T) {
 		{Group{3, 3, true, true, nil}, "", "", OK, "This replica group serves reads only"},
 		{Group{3, 1, true, false, nil}, "LOST", "", Outage, "The group has lost its quorum, so only READONLY reads work"},
 		{Group{3, 3, false, false, nil}, "", "", Outage, "The group has no leader now, so reads and writes wait"},
+		{Group{3, 2, false, false, nil}, "LOST POWERLOSS", "", Outage,
+			"The group has stopped, because a majority of its voters may have lost writes in a crash"},
 		{Group{3, 2, true, false, nil}, "LOWDISK LOST", "", Warning, "Reads and writes work, but ams-1 is unreachable"},
 		{Group{3, 3, true, false, nil}, "LOST FULLDISK", "", Critical,
 			"ams-1 refuses writes that need more space, because its disk is full"},

@@ -34,10 +34,11 @@ func Summarize(g Group) Summary {
 	if g.IsReplica {
 		s.Title = "This replica group serves reads only"
 	}
+	explained := len(g.Alarms) > 0 && g.Alarms[0].Name == PowerLoss // it says why there is no leader
 	switch {
-	case g.ReachableVoters < needed:
+	case g.ReachableVoters < needed && !explained:
 		s.Severity, s.Title = Outage, "The group has lost its quorum, so only READONLY reads work"
-	case !g.HasLeader:
+	case !g.HasLeader && !explained:
 		s.Severity, s.Title = Outage, "The group has no leader now, so reads and writes wait"
 	case len(g.Alarms) > 0:
 		s.Cause = &g.Alarms[0]

@@ -36,8 +36,8 @@ const (
 // Node is the server, as the console sees it. Any goroutine may call its methods.
 type Node interface {
 	Name() string // for display
-	// State returns "" if clients are served. Otherwise it returns Loading, Waiting, or the error
-	// that clients get without a quorum.
+	// State returns "" if clients are served. Otherwise it returns Loading, Waiting, Stopped, or
+	// the error that clients get without a quorum.
 	State(ctx context.Context) string
 	// Dial opens an in-process connection to this node, with all permissions.
 	Dial() (*client.Conn, error)
@@ -79,6 +79,7 @@ type Node interface {
 const (
 	Loading = "loading" // reading its data
 	Waiting = "waiting" // for the other members
+	Stopped = "stopped" // by a power loss, until an operator resumes the group
 )
 
 // Console serves the page and its JSON API.

@@ -106,7 +106,7 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*Group, er
 	}
 	g := &Group{queriedAt: time.Now(), Span: int64(span / time.Second), Log: c.node.Journal()}
 	state := c.node.State(ctx)
-	if state == Loading || state == Waiting {
+	if state == Loading || state == Waiting || state == Stopped {
 		g.Summary = startupSummary(printable(c.node.Name()), state)
 		return g, nil
 	}

@@ -148,3 +148,11 @@ func TestSlow(t *testing.T) {
 		t.Errorf("%+v", s.Usage)
 	}
 }
+
+func TestStoppedGroup(t *testing.T) {
+	g, err := newConsole(t, &fakeNode{state: Stopped}).readGroup(t.Context(), spanShort)
+	if err != nil || !strings.HasPrefix(g.Summary.Title, "The group has stopped") ||
+		!strings.Contains(g.Summary.Text, "resume-after-power-loss") {
+		t.Errorf("%+v, %v", g, err)
+	}
+}

@@ -96,7 +96,7 @@ func (c userConsole) slow(ctx context.Context, _ struct{}) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if g.Summary.State == "wait" {
+	if g.Members == nil {
 		return nil, httpError{200, g.Summary.Title}
 	}
 	own, err := c.connect(ctx, 0, true)

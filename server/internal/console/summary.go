@@ -25,6 +25,10 @@ type Help struct {
 
 // startupSummary returns the summary for a node that does not serve clients yet.
 func startupSummary(node, state string) Summary {
+	if state == Stopped {
+		common := health.Summarize(health.Group{Alarms: []health.Alarm{{Name: health.PowerLoss}}})
+		return Summary{State: "bad", Title: sentence(common.Title), Text: sentence(health.Capitalize(health.PowerLossAdvice))}
+	}
 	if state == Waiting {
 		return Summary{
 			State: "wait", Title: node + " is waiting for the other members.",
