@@ -128,7 +128,7 @@ func (b *bench) pageInGroup(w *workload, name string, args []string) error {
 func (b *bench) reads() error {
 	rate := func(servers ...*process.Server) (string, error) {
 		defer b.stopServers()
-		w, n := newWorkload(), b.requests/4
+		w, n := newWorkload(), b.requests/4*len(servers)
 		if err := w.fill(servers[0], 0, pageKeys, fixedSize(pageValueBytes)); err != nil {
 			return "", err
 		}

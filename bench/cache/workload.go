@@ -23,10 +23,10 @@ const (
 	overwritePercent = 7
 	ttlSeconds       = "86400"
 
-	connections = 6
-	fillDepth   = 16 // SETs per pipeline while a cache is filled
-	noiseBytes  = 8 * mb
-	runMax      = 30 * time.Minute // a connection fails after this, so that a stuck server ends the run
+	connectionsPerServer = 6
+	fillDepth            = 16 // SETs per pipeline while a cache is filled
+	noiseBytes           = 8 * mb
+	runMax               = 30 * time.Minute // a connection fails after this, so that a stuck server ends the run
 )
 
 // workload generates requests and counts their outcome.
@@ -96,6 +96,7 @@ func (c *client) set(first, end int, size func(key int) int) error {
 // drive calls step for 0 to n-1, on connections that are spread over the servers.
 func (w *workload) drive(servers []*process.Server, n int, step func(c *client, i int) error) error {
 	var all sync.WaitGroup
+	connections := connectionsPerServer * len(servers)
 	errs := make([]error, connections)
 	for id := range connections {
 		all.Go(func() {
