@@ -13,7 +13,7 @@ package acl
 
 import "strings"
 
-// Category is a set of ACL categories, one bit each, with Redis 7's names.
+// Category is a set of ACL categories, one bit each, with Redis' names.
 type Category uint32
 
 const (
@@ -38,12 +38,15 @@ const (
 	Connection
 	Transaction
 	Scripting
+	JSON
+	Bloom
 )
 
 // categoryNames are in the order of the bits, which is the order of Redis' ACL CAT.
 var categoryNames = [...]string{
 	"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo",
 	"stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
+	"json", "bloom",
 }
 
 // Names lists the categories in c, in Redis' order.

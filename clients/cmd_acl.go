@@ -94,7 +94,7 @@ func bulkArray(list []string) resp.Value {
 func aclCat(s *Session, args [][]byte) resp.Value {
 	switch len(args) {
 	case 2:
-		return bulkArray((acl.Scripting<<1 - 1).Names())
+		return bulkArray((^acl.Category(0)).Names())
 	case 3:
 		category, ok := acl.CategoryNamed(string(args[2]))
 		if !ok {

@@ -126,7 +126,7 @@ func hello(s *Session, args [][]byte) resp.Value {
 		resp.BulkString("id"), resp.Int(int64(s.info.id)),
 		resp.BulkString("mode"), resp.BulkString(mode),
 		resp.BulkString("role"), resp.BulkString(role),
-		resp.BulkString("modules"), resp.Array(),
+		resp.BulkString("modules"), command.ModuleList(),
 	)
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/txn"
@@ -87,6 +88,17 @@ var errorTexts = []struct {
 	{keyspace.ErrBusyKey, errBusyKey},
 	{keyspace.ErrDumpSum, errDumpSum},
 	{keyspace.ErrDump, errDumpFormat},
+	{keyspace.ErrBloomFull, "ERR non scaling filter is full"},
+	{keyspace.ErrBloomSize, "ERR could not create filter: it would be larger than proto-max-bulk-len"},
+	{keyspace.ErrBloomData, "ERR received bad data"},
+	{keyspace.ErrBloomOffset, "ERR invalid offset - no link found"},
+	{keyspace.ErrBloomChunk, "ERR invalid chunk - Too big for current filter"},
+	{jsondoc.ErrNotUTF8, "Couldn't parse as UTF-8 string"},
+	{jsondoc.ErrDepth, "ERR recursion limit exceeded: arrays and objects may be nested 128 levels deep"},
+	{jsondoc.ErrTooLong, "ERR the document would be larger than proto-max-bulk-len"},
+	{jsondoc.ErrOverflow, "ERR numeric overflow"},
+	{jsondoc.ErrNotFinite, "ERR result is not a number"},
+	{jsondoc.ErrPattern, "ERR the regular expression is too large"},
 	{mvcc.ErrCompacted, errCompacted},
 	{mvcc.ErrFuture, errFuture},
 	{txn.ErrSyntax, errSyntax},

@@ -14,6 +14,8 @@ func Families() [][]Spec {
 		ZSets(),
 		Streams(),
 		Geos(),
+		JSONs(),
+		Blooms(),
 		Generics(),
 		Sorts(),
 		Dumps(),

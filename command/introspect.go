@@ -232,12 +232,12 @@ func appendNames(dst []resp.Value, specs []*Spec, container string, keep func(*S
 	return dst
 }
 
-// listFilter returns the condition of COMMAND LIST FILTERBY, or nil if there is no such filter. No
-// command belongs to a module.
+// listFilter returns the condition of COMMAND LIST FILTERBY, or nil if there is no such filter.
 func listFilter(kind, arg []byte) func(s *Spec, full string) bool {
 	switch {
 	case equalFold(kind, "MODULE"):
-		return func(*Spec, string) bool { return false }
+		want := categoryOfModule(arg)
+		return func(s *Spec, _ string) bool { return s.ACL&want != 0 }
 	case equalFold(kind, "ACLCAT"):
 		want, _ := acl.CategoryNamed(string(arg))
 		return func(s *Spec, _ string) bool { return s.Categories()&want != 0 }

@@ -75,6 +75,7 @@ const (
 	Samples                           // argument 2 is a count, and if that is negative, elements may repeat
 	ScansElements                     // it matches elements against a pattern
 	ScansKeys                         // it matches as many keys against a pattern as an argument says
+	FollowsPaths                      // it follows JSON paths, which can match a value many times
 )
 
 // optionalCount is Work.Count of a command with the syntax "key [count]".

@@ -185,7 +185,7 @@ func (n *Importer) Import(persist func() error) error {
 			"at", report.TruncatedAt)
 	}
 	if report.SkippedModuleKeys > 0 {
-		n.Log.Warn("Skipped module values, because modules are not supported",
+		n.Log.Warn("Skipped values of module types that are not supported",
 			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
 	if err := persist(); err != nil {

@@ -153,7 +153,7 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 	l.inFullSync.Store(false)
 	l.requestAck()
 	if report.SkippedModuleKeys > 0 {
-		n.Log.Warn("Skipped module values, because modules are not supported",
+		n.Log.Warn("Skipped values of module types that are not supported",
 			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
 	n.Log.Info("Full sync complete; now replicating changes", "server", source, "keys", report.Keys-report.SkippedModuleKeys,

@@ -1,7 +1,5 @@
 package keyspace
 
-import "github.com/redoubt-db/redoubt/mvcc"
-
 // A bounded attempt is a request that runs in apply with low limits on its changes and steps. If it
 // exceeds them, all members roll it back at the same point, and the proposing node then runs it on
 // a scratch store.
@@ -47,9 +45,10 @@ func (tx *Tx) DiscardAttempt() {
 	tx.lookups = Lookups{}
 }
 
-// StringLen returns the length of the string at a key, or 0. It does not count as a lookup.
+// StringLen returns the length of the value at a key, or 0 for a collection. It does not count as a
+// lookup.
 func (tx *Tx) StringLen(key []byte) int {
-	if it, ok := tx.mv.Lookup(tx.ks, key); ok && it.Type == mvcc.String {
+	if it, ok := tx.mv.Lookup(tx.ks, key); ok && it.Type.HasValue() {
 		return it.Len
 	}
 	return 0

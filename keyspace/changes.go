@@ -21,8 +21,8 @@ import (
 //
 // Clients rely on the names of operations and fields.
 const (
-	opSet    = "set"    // a string has a new value
-	opPatch  = "patch"  // a part of a string was written
+	opSet    = "set"    // a string, or another type with one value, has a new value
+	opPatch  = "patch"  // a part of such a value was written
 	opCreate = "create" // a collection was created: empty, or with the elements that it had under its old name
 	opAttr   = "attr"   // only the deadline or lease of a key has changed
 	opPut    = "put"    // an element was added or has a new value
@@ -168,6 +168,9 @@ func (c *Change) translateKey(l *mvcc.FeedChange) {
 	default:
 		c.Op = opSet
 		c.addField("value", l.Value)
+	}
+	if (c.Op == opSet || c.Op == opPatch) && l.Attr.Type != mvcc.String {
+		c.addField("type", []byte(TypeName(l.Attr.Type)))
 	}
 	if l.Attr.Deadline != 0 {
 		c.addIntField("expires", l.Attr.Deadline)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
@@ -49,7 +50,11 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 		free := uint64(max(f.opts.Monitor.FreeMemory(), 0))
 		limits.Expanded, limits.Items = min(dumpBytesMax, free/3), free/dumpItemScratchBytes
 	}
-	v, err := rdb.DecodeWithin(limits, payload)
+	decode := rdb.DecodeWithin
+	if tx.Since(SemanticsOfRelease4) {
+		decode = rdb.DecodeWithModules
+	}
+	v, err := decode(limits, payload)
 	if f != nil && !tx.space.bounds.resultIsSet && errors.Is(err, rdb.ErrLimit) && limits.Expanded < dumpBytesMax {
 		panic(AbortError{ErrNoMemory})
 	}
@@ -67,15 +72,15 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 	case err != nil:
 		return Dumped{}, ErrDump
 	}
-	if tx.Semantics() < types[typeOfDump(v)].since {
+	if tx.Semantics() < types[typeOfDump(v)].semanticsMin {
 		return Dumped{}, ErrDump
 	}
-	return newDumped(v)
+	return newDumped(tx.JSONWork(), v)
 }
 
-func newDumped(v *rdb.Value) (d Dumped, err error) {
+func newDumped(w *jsondoc.Work, v *rdb.Value) (d Dumped, err error) {
 	if d.v, d.typ = v, typeOfDump(v); d.typ.HasValue() {
-		if d.stored, err = types[d.typ].restoreValue(v); err != nil {
+		if d.stored, err = types[d.typ].restoreValue(w, v); err != nil {
 			return Dumped{}, ErrDump
 		}
 	}

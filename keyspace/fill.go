@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
@@ -61,7 +62,7 @@ func (f *Filler) Key(k rdb.Key) error {
 	t := typeOfDump(v)
 	a := mvcc.Attr{Type: t, Hint: f.limits.hintOfDump(t, v), Deadline: k.Deadline}
 	if t.HasValue() {
-		stored, err := types[t].restoreValue(v)
+		stored, err := types[t].restoreValue(new(jsondoc.Work), v)
 		if err != nil {
 			return fmt.Errorf("key %.200q: %w", k.Name, err)
 		}

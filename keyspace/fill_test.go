@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
@@ -31,7 +32,7 @@ func TestFill(t *testing.T) {
 		for _, k := range keys {
 			tx := model.Begin(b, now, 1)
 			tx.Select(uint32(k.DB))
-			dump, err := newDumped(k.Value)
+			dump, err := newDumped(new(jsondoc.Work), k.Value)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -36,7 +36,7 @@ const (
 	ClassExpired                   // x: a key reached its deadline
 	ClassEvicted                   // e: a key was evicted for maxmemory
 	ClassStream                    // t
-	ClassModule                    // d: never raised here
+	ClassModule                    // d: commands on JSON documents
 	ClassNew                       // n: a key was created
 	ClassMiss                      // m: a read found no key
 

@@ -328,14 +328,8 @@ func (tx *Tx) putChanged(key []byte, it mvcc.Item, value []byte) {
 		tx.putEdited(key, it, value)
 		return
 	}
-	old, from, to := tx.Value(it), 0, len(value)-1
-	for from < to && old[from] == value[from] {
-		from++
-	}
-	for to > from && old[to] == value[to] {
-		to--
-	}
-	tx.splice(key, it, from, value[from:to+1])
+	from, to := changedRange(tx.Value(it), value)
+	tx.splice(key, it, from, value[from:to])
 }
 
 func editedAttr(it *mvcc.Item) mvcc.Attr {

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
@@ -8,17 +9,17 @@ import (
 // typeInfo has everything that commands on keys of any type need to know about one type. How the
 // type is stored is its shape in mvcc. CONTRIBUTING.md has the recipe for adding a type.
 type typeInfo struct {
-	name    string    // as TYPE, HISTORY and the change feed show it
-	since   Semantics // the version from which keys of the type may exist; 0 means always
-	rdbType rdb.Type  // in dumps and RDB files
+	name         string    // as TYPE, HISTORY and the change feed show it
+	semanticsMin Semantics // the version from which keys of the type may exist; 0 means always
+	rdbType      rdb.Type  // in dumps and RDB files
 
 	// The replies of OBJECT ENCODING for HintCompact, and for any other hint.
 	compactEncoding, largeEncoding string
 
 	// For a type with one value: the conversions between the stored bytes and a dump. The results
-	// may alias the arguments.
+	// may alias the arguments. restoreValue validates the dump, and counts that in w.
 	dumpValue    func(stored []byte) *rdb.Value
-	restoreValue func(d *rdb.Value) (stored []byte, err error)
+	restoreValue func(w *jsondoc.Work, d *rdb.Value) (stored []byte, err error)
 
 	// For a collection:
 	id              ElementIDKind
@@ -54,7 +55,7 @@ var types = [mvcc.TypeEnd]typeInfo{
 		name: "string", rdbType: rdb.String,
 		compactEncoding: "embstr", largeEncoding: "raw", // View.Encoding also looks at the value
 		dumpValue:    func(stored []byte) *rdb.Value { return &rdb.Value{Type: rdb.String, String: stored} },
-		restoreValue: func(d *rdb.Value) ([]byte, error) { return d.String, nil },
+		restoreValue: func(_ *jsondoc.Work, d *rdb.Value) ([]byte, error) { return d.String, nil },
 	},
 	mvcc.List: {
 		name: "list", rdbType: rdb.List, compactEncoding: "quicklist", largeEncoding: "quicklist",
@@ -74,8 +75,16 @@ var types = [mvcc.TypeEnd]typeInfo{
 		id: IDField, value: ValueBytes, dumpElements: dumpHash, restoreElements: restoreHash, hint: (*compactLimits).hashHint,
 	},
 	mvcc.Stream: {
-		name: "stream", since: SemanticsOfStreams, rdbType: rdb.Stream, compactEncoding: "stream", largeEncoding: "stream",
+		name: "stream", semanticsMin: SemanticsOfStreams, rdbType: rdb.Stream, compactEncoding: "stream", largeEncoding: "stream",
 		id: IDEntry, value: ValueEntry, dumpElements: dumpStream, restoreElements: restoreStream,
+	},
+	mvcc.JSON: {
+		name: "ReJSON-RL", semanticsMin: SemanticsOfRelease4, rdbType: rdb.JSON, compactEncoding: "raw", largeEncoding: "raw",
+		dumpValue: dumpJSON, restoreValue: restoreJSON,
+	},
+	mvcc.Bloom: {
+		name: "MBbloom--", semanticsMin: SemanticsOfRelease4, rdbType: rdb.Bloom, compactEncoding: "raw", largeEncoding: "raw",
+		dumpValue: dumpBloom, restoreValue: restoreBloom,
 	},
 }
 

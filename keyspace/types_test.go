@@ -13,7 +13,7 @@ func TestTypeTableHasNoGaps(t *testing.T) {
 		row := &types[typ]
 		for property, ok := range map[string]bool{
 			"a name of its own":     row.name != "" && !names[row.name],
-			"a semantics version":   row.since != 0 || typ <= mvcc.Hash, // the types of the first release
+			"a semantics version":   row.semanticsMin != 0 || typ <= mvcc.Hash, // the types of the first release
 			"an rdbType of its own": row.rdbType != 0 && typeOfDump(&rdb.Value{Type: row.rdbType}) == typ,
 			"encodings":             row.compactEncoding != "" && row.largeEncoding != "",
 			"dumpValue":             typ.HasValue() == (row.dumpValue != nil),

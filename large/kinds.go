@@ -1,7 +1,9 @@
 package large
 
 import (
+	"bytes"
 	"math"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -38,8 +40,13 @@ func RouteOf(w *command.Work, args [][]byte, changesMax int) Route {
 			return BoundedAttempt
 		}
 	case command.WorkDump:
-		if dump := args[w.Arg]; len(dump)/dumpBytesPerElement > changesMax && dump[0] != 0 { // type 0 is a string
+		const typeString, typeModule = 0, 7
+		switch dump := args[w.Arg]; {
+		case len(dump) == 0 || dump[0] == typeString:
+		case len(dump)/dumpBytesPerElement > changesMax:
 			return Background
+		case dump[0] == typeModule: // a short dump may expand to a document that takes long to parse
+			return BoundedAttempt
 		}
 	case command.WorkDataDependent:
 		return BoundedAttempt
@@ -87,6 +94,14 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 		return true
 	case command.CombinesKeys:
 		return len(args) > combinedKeysMax
+	case command.FollowsPaths:
+		paths := args[min(2, len(args)):]
+		if s.Keys.Last < 0 { // all other arguments are keys
+			paths = args[len(args)-1:]
+		}
+		if len(paths) > combinedKeysMax || slices.ContainsFunc(paths, mayMatchRepeatedly) {
+			return true
+		}
 	case command.Samples:
 		n, _ := keyspace.ParseInt(args[min(2, len(args)-1)])
 		return len(args) > 2 && n < -int64(changesMax)
@@ -99,6 +114,13 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 		}
 	}
 	return s.Flags&command.LongRead != 0 || len(args) > readArgsMax
+}
+
+// mayMatchRepeatedly reports whether a JSON path may visit a value more than once, or an option of
+// JSON.GET may make the reply far longer than the document.
+func mayMatchRepeatedly(path []byte) bool {
+	return len(path) > patternBytesMax || bytes.Contains(path, []byte("..")) || bytes.ContainsAny(path, "?,") ||
+		bytes.EqualFold(path, []byte("INDENT")) || bytes.EqualFold(path, []byte("NEWLINE")) || bytes.EqualFold(path, []byte("SPACE"))
 }
 
 // ReturnsAllElements reports whether the reply to a read may be as large as the collections at its

@@ -11,6 +11,8 @@ const (
 	ZSet
 	Hash
 	Stream
+	JSON
+	Bloom
 
 	// TypeEnd is one more than the number of the last type.
 	TypeEnd
@@ -41,6 +43,8 @@ var shapes = [256]shape{
 	ZSet:   namedElements | withScores,
 	Hash:   namedElements | withValues | withDeadlines | withWriteOrder,
 	Stream: positionalElements | withValues | withMeta,
+	JSON:   oneValue,
+	Bloom:  oneValue,
 }
 
 func (t Type) has(s shape) bool { return shapes[t]&s != 0 }

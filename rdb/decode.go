@@ -38,6 +38,16 @@ var ErrLimit = fmt.Errorf("%w: it is larger than it may be", ErrCorrupt)
 
 // DecodeWithin is Decode of a payload within limits.
 func DecodeWithin(limits Limits, payload []byte) (*Value, error) {
+	return decode(limits, payload, false)
+}
+
+// DecodeWithModules is like DecodeWithin, but also returns JSON documents and Bloom filters. Values
+// of other modules are ErrModule.
+func DecodeWithModules(limits Limits, payload []byte) (*Value, error) {
+	return decode(limits, payload, true)
+}
+
+func decode(limits Limits, payload []byte, modules bool) (*Value, error) {
 	if len(payload) < footerBytes {
 		return nil, ErrChecksum
 	}
@@ -49,11 +59,11 @@ func DecodeWithin(limits Limits, payload []byte) (*Value, error) {
 	if checksum(0, payload[:len(payload)-8]) != binary.LittleEndian.Uint64(footer[2:]) {
 		return nil, ErrChecksum
 	}
-	return decodeBody(version, body, limits)
+	return decodeBody(version, body, limits, modules)
 }
 
 // decodeBody reads a payload without its footer.
-func decodeBody(version int, body []byte, limits Limits) (*Value, error) {
+func decodeBody(version int, body []byte, limits Limits, modules bool) (*Value, error) {
 	s := &source{b: body, expandBytesLeft: limits.Expanded, itemsLeft: limits.Items}
 	k, err := s.byte()
 	if err != nil {
@@ -62,6 +72,8 @@ func decodeBody(version int, body []byte, limits Limits) (*Value, error) {
 	read := readValue
 	if version == VersionMax && kind(k) > kindStream3 {
 		read = readValkey
+	} else if modules && kind(k) == kindModule2 {
+		read = readModuleValue
 	}
 	v, err := read(s, kind(k))
 	if err != nil {

@@ -117,6 +117,8 @@ func kindOf(v *Value) kind {
 		return kindZSetListpack
 	case Stream:
 		return kindStream2
+	case JSON, Bloom:
+		return kindModule2
 	}
 	panic(fmt.Sprintf("rdb: no type has the number %d", v.Type))
 }
@@ -195,6 +197,8 @@ func (e *encoder) value(v *Value) {
 		}
 	case kindStream2:
 		e.stream(v.Stream)
+	case kindModule2:
+		e.moduleValue(v)
 	}
 }
 

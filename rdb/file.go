@@ -56,6 +56,9 @@ type Visitor struct {
 	Function func(code []byte) error         // a library of functions, beginning with "#!lua name="
 	Aux      func(name, value []byte) error  // such as "redis-ver"
 	Module   func(db int, name []byte) error // a key whose value belongs to a module, and is skipped
+
+	// DecodeModules passes JSON documents and Bloom filters to Key instead of Module.
+	DecodeModules bool
 }
 
 // readHead reads the name and the version of a file.
@@ -174,7 +177,7 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 	if err != nil {
 		return err
 	}
-	if k == kindModule2 && visit.Module != nil {
+	if k == kindModule2 && visit.Module != nil && !visit.DecodeModules {
 		if _, err := s.length(); err != nil { // which module it is
 			return err
 		}
@@ -186,9 +189,13 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 	read := readValue
 	if s.valkey && k > kindStream3 {
 		read = readValkey
+	} else if k == kindModule2 && visit.DecodeModules {
+		read = readModuleValue
 	}
 	value, err := read(s, k)
 	switch {
+	case errors.Is(err, ErrModule) && k == kindModule2 && visit.Module != nil:
+		return visit.Module(key.DB, name)
 	case errors.Is(err, ErrEmpty):
 		return nil
 	case err != nil:

@@ -202,7 +202,7 @@ func TestNewEncodings(t *testing.T) {
 			Type: Set, Set: [][]byte{[]byte("7"), []byte("a")},
 		}},
 	} {
-		got, err := decodeBody(VersionFields, []byte(c.body), Limits{Items: math.MaxUint64})
+		got, err := decodeBody(VersionFields, []byte(c.body), Limits{Items: math.MaxUint64}, false)
 		if err != nil || !same(got, c.want, true) {
 			t.Errorf("%s: %v, %v", c.name, got, err)
 		}
@@ -222,7 +222,7 @@ func TestNewEncodings(t *testing.T) {
 		{Name: []byte("c"), Seen: 10, Active: 11},
 	},
 		Pending: []Pending{{ID: StreamID{0, 7}, Delivered: 9, Deliveries: 3}}}}}
-	if got, err := decodeBody(VersionFields, []byte(stream), Limits{Items: math.MaxUint64}); err != nil ||
+	if got, err := decodeBody(VersionFields, []byte(stream), Limits{Items: math.MaxUint64}, false); err != nil ||
 		!same(got, &Value{Type: Stream, Stream: want}, true) {
 		t.Errorf("a stream with active times: %v, %v", got, err)
 	}

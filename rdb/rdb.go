@@ -43,6 +43,8 @@ const (
 	Hash
 	ZSet
 	Stream
+	JSON  // only from DecodeWithModules, or with Visitor.DecodeModules
+	Bloom // likewise
 )
 
 // Value is the value of one key. Byte strings of a decoded Value may alias each other's memory and
@@ -50,13 +52,14 @@ const (
 // hold a member twice.
 type Value struct {
 	Type   Type
-	String []byte
+	String []byte // also the text of a JSON document, which is not validated
 	List   [][]byte
 	Set    [][]byte // in no particular order
 	Hash   []Field  // in no particular order
 	ZSet   []Member // by score, then by name
 	Stream *StreamValue
 	Form   Form
+	Bloom  *BloomValue
 }
 
 // Form is how a server stored a collection, if the dump says so; 0 if not.

@@ -38,7 +38,7 @@ func infoSections() []infoSection {
 		{"stats", "Stats", true, infoStats},
 		{"replication", "Replication", true, infoReplication},
 		{"cpu", "CPU", true, infoCPU},
-		{"modules", "Modules", true, func(*Server, *infoWriter) {}},
+		{"modules", "Modules", true, infoModules},
 		{"commandstats", "Commandstats", false, infoCommandStats},
 		{"errorstats", "Errorstats", true, infoErrorStats},
 		{"latencystats", "Latencystats", false, infoLatencyStats},
@@ -136,4 +136,10 @@ func safeInfo(s string) string {
 		}
 		return r
 	}, s)
+}
+
+func infoModules(_ *Server, w *infoWriter) {
+	for _, m := range command.Modules() {
+		w.field("module", fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", m.Name, m.Version))
+	}
 }

@@ -88,7 +88,7 @@ func TestMigrateKeepsWhatChanges(t *testing.T) {
 // advice.
 func TestUnsupportedRedisCommands(t *testing.T) {
 	c := startNode(t, "--enable-module-command", "yes").dial(t)
-	c.Want("MODULE LIST", "(empty array)")
+	c.Contains("MODULE LIST", "ReJSON", "bf")
 	c.Contains("MODULE LOAD x.so", "(error) ERR there are no modules", "FUNCTION LOAD")
 	c.Want("FAILOVER", "(error) ERR FAILOVER requires connected replicas.")
 	c.Want("FAILOVER ABORT", "(error) ERR No failover in progress.")

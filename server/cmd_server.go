@@ -45,7 +45,7 @@ func (srv *Server) lolwut(_ *clients.Session, args [][]byte) resp.Value {
 var errNoModules = resp.Error("ERR there are no modules: a module's code would have to do the same on every node. Scripts and functions " +
 	"(EVAL, FUNCTION LOAD) run on all of them")
 
-// moduleCommands returns the MODULE commands, which reply that there are no modules.
+// moduleCommands returns the MODULE commands, which list the built-in modules and load no others.
 func moduleCommands() []sessionCommand {
 	refused := func(name, syntax, summary, since string, arity command.Arity) sessionCommand {
 		c := declare.Node(name, syntax, summary, since, arity, declare.Operator|command.NoAsyncLoading|command.Protected, 0, func(
@@ -53,13 +53,13 @@ func moduleCommands() []sessionCommand {
 		) resp.Value {
 			return errNoModules
 		})
-		c.Differs = "Refused: there are no modules."
+		c.Differs = "Refused: modules cannot be loaded or unloaded."
 		return c
 	}
 	list := declare.Node("LIST", "", "List all modules loaded by the server", "4.0.0", command.Exactly(2), declare.Operator, 0, func(
 		*clients.Session, [][]byte,
 	) resp.Value {
-		return resp.Array()
+		return command.ModuleList()
 	})
 	return []sessionCommand{declare.Node("MODULE", "", "A container for module commands", "4.0.0", command.AtLeast(2), 0, 0, nil,
 		declare.Help[*clients.Session]("5.0.0", "MODULE", 0,

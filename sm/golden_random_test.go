@@ -50,7 +50,7 @@ func TestGoldenRandom(t *testing.T) {
 
 // randomGoldenLog is random commands of all types, and leases of all kinds, some of which expire.
 func randomGoldenLog(t *testing.T, version uint64) []entry {
-	g := newGrammar(t, rand.New(rand.NewPCG(2026, 11)))
+	g := newGoldenGrammar(t, rand.New(rand.NewPCG(2026, 11)))
 	var log []request
 	for i := range 40 {
 		log = append(log, g.log(50)...)

@@ -14,6 +14,7 @@ import (
 // Random commands of all types, as lines of a small grammar. A word of one capital letter stands
 // for
 //
+//	J B      a JSON document, a Bloom filter     W  a JSON string
 //	H L S Z  a key that mostly holds that type   K  any key       D  a database    P  what DUMP once made
 //	F M      a field or member, one of a few     V  a value       C  a score       T  milliseconds from now
 //	N        0..4                                I  -4..4         E  an end of a list
@@ -21,6 +22,9 @@ import (
 // and a star behind words in parentheses for those words several times, now and then hundreds of
 // times.
 var typedFamilies = map[string]string{
+	"modules": `JSON.SET J $ {"a":[1,2],"n":1,"s":""}|JSON.MERGE J $ {"a":[3],"n":10,"o":{"n":1}}|JSON.ARRAPPEND J $.a (N)*|` +
+		"JSON.NUMINCRBY J $..n I|JSON.ARRPOP J $.a I|JSON.ARRTRIM J $.a I I|JSON.DEL J $.o|JSON.MSET J $.n N J $.m N|JSON.SET J $.s W|" +
+		"BF.ADD B M|BF.MADD B (M)*|BF.RESERVE B 0.01 90000|BF.INSERT B CAPACITY 2 EXPANSION 50 ITEMS (M)*",
 	"strings": "SET K V|SET K V PX T|APPEND K V|INCR K|GETDEL K|GETEX K PX T|SETRANGE K N V|SET K V KEEPTTL GET|MSET (K V)*|" +
 		"SETBIT K N 1|PFADD K (M)*|PFMERGE K K K",
 	"keys": "DEL K|DEL (K)*|UNLINK K|RENAME K K|RENAME K K|RENAMENX K K|COPY K K|COPY K K REPLACE|COPY K K DB D REPLACE|MOVE K D|" +
@@ -41,26 +45,40 @@ var typedFamilies = map[string]string{
 
 // typedProbes are reads that tell all there is about a key of a type.
 var typedProbes = map[string][]string{
-	"":       {"TYPE", "EXISTS", "DUMP", "PEXPIRETIME", "OBJECT ENCODING"},
-	"string": {"GET", "STRLEN"},
-	"hash":   {"HGETALL", "HLEN", "HKEYS"},
-	"list":   {"LRANGE 0 -1", "LLEN", "LINDEX -1", "LPOS 3", "SORT_RO ALPHA BY s* GET h*->m1 GET # GET k*"},
-	"set":    {"SMEMBERS", "SCARD", "SISMEMBER m3", "SORT_RO ALPHA DESC"},
-	"zset":   {"ZRANGE 0 -1 WITHSCORES", "ZREVRANGEBYSCORE +inf -inf LIMIT 1 3", "ZCARD", "ZRANK m3"},
+	"":          {"TYPE", "EXISTS", "DUMP", "PEXPIRETIME", "OBJECT ENCODING"},
+	"string":    {"GET", "STRLEN"},
+	"ReJSON-RL": {"JSON.GET", "JSON.GET $..n", "JSON.ARRLEN $.a"},
+	"MBbloom--": {"BF.INFO", "BF.MEXISTS m1 m2 m3"},
+	"hash":      {"HGETALL", "HLEN", "HKEYS"},
+	"list":      {"LRANGE 0 -1", "LLEN", "LINDEX -1", "LPOS 3", "SORT_RO ALPHA BY s* GET h*->m1 GET # GET k*"},
+	"set":       {"SMEMBERS", "SCARD", "SISMEMBER m3", "SORT_RO ALPHA DESC"},
+	"zset":      {"ZRANGE 0 -1 WITHSCORES", "ZREVRANGEBYSCORE +inf -inf LIMIT 1 3", "ZCARD", "ZRANK m3"},
 }
 
 const typedKeys = 3 // of each type, in each database
 
 // grammar makes commands of the lines that the table knows.
 type grammar struct {
-	rng      *rand.Rand
-	now      int64
-	lines    [][]string // by family
-	payloads []string
+	rng        *rand.Rand
+	now        int64
+	lines      [][]string // by family
+	payloads   []string
+	keyLetters string // what K stands for
 }
 
+// newGrammar makes commands of all types.
 func newGrammar(t *testing.T, rng *rand.Rand) *grammar {
-	g := &grammar{rng: rng, now: 1000}
+	g := newGoldenGrammar(t, rng)
+	g.keyLetters += "JB"
+	g.lines = append(g.lines, strings.Split(typedFamilies["modules"], "|"))
+	g.addPayloads(t, `JSON.SET j $ {"a":[],"n":1}`, "BF.ADD f m1")
+	return g
+}
+
+// newGoldenGrammar makes the commands of the golden log "random". Every release has recorded that
+// log, so newer types go into newGrammar.
+func newGoldenGrammar(t *testing.T, rng *rand.Rand) *grammar {
+	g := &grammar{rng: rng, now: 1000, keyLetters: "HLSZK"}
 	table := command.NewTable(command.Families()...)
 	for _, family := range []string{"strings", "keys", "hashes", "lists", "sets", "zsets", "keys", "hashes", "lists", "sets", "zsets"} {
 		var known []string
@@ -72,17 +90,21 @@ func newGrammar(t *testing.T, rng *rand.Rand) *grammar {
 		}
 		g.lines = append(g.lines, known)
 	}
+	g.addPayloads(t, "SET a text", "SET b 17", "RPUSH l a b 3", "HSET h f v g 2", "SADD s m1 m2", "SADD i 1 2 3", "ZADD z 1 m1 2.5 m2")
+	return g
+}
+
+// addPayloads runs the commands and adds the dump of the key of each.
+func (g *grammar) addPayloads(t *testing.T, commands ...string) {
 	r := newReplica(t)
-	made := []string{"SET a text", "SET b 17", "RPUSH l a b 3", "HSET h f v g 2", "SADD s m1 m2", "SADD i 1 2 3", "ZADD z 1 m1 2.5 m2"}
-	for _, e := range batches(requestsOf(made), one) {
+	for _, e := range batches(requestsOf(commands), one) {
 		r.apply([]entry{e})
 	}
-	for _, key := range strings.Fields("a b l h s i z") {
-		payload := r.ask(0, 0, "DUMP", key)
+	for _, line := range commands {
+		payload := r.ask(0, 0, "DUMP", strings.Fields(line)[1])
 		_, payload, _ = strings.Cut(payload, "\r\n")
 		g.payloads = append(g.payloads, strings.TrimSuffix(payload, "\r\n"))
 	}
-	return g
 }
 
 func requestsOf(lines []string) (log []request) {
@@ -149,9 +171,9 @@ func (g *grammar) words(args []string, text string) []string {
 func (g *grammar) word(letter byte) string {
 	n := g.rng.IntN
 	switch letter {
-	case 'K', 'H', 'L', 'S', 'Z':
+	case 'K', 'H', 'L', 'S', 'Z', 'J', 'B':
 		if letter == 'K' || n(30) == 0 {
-			letter = "HLSZK"[n(5)]
+			letter = g.keyLetters[n(len(g.keyLetters))]
 		}
 		return fmt.Sprintf("%c%d", letter|0x20, n(typedKeys))
 	case 'F', 'M':
@@ -164,6 +186,8 @@ func (g *grammar) word(letter byte) string {
 			return strings.Repeat(strconv.Itoa(n(10)), n(700))
 		}
 		return strconv.Itoa(n(9))
+	case 'W': // some are long enough to be patched, or staged
+		return strconv.Quote(strings.Repeat("w", [...]int{3, 3, 3, 5000, 5000, 600_000}[n(6)]))
 	case 'C':
 		return [...]string{"0", "1", "-1", "2.5", "1e3", "17", "inf"}[n(7)]
 	case 'T':
@@ -214,8 +238,8 @@ func (r *replicaRig) ask(rev uint64, db uint32, args ...string) string {
 func (r *replicaRig) probe(rev uint64) string {
 	var out strings.Builder
 	for db := range uint32(worldDatabases) {
-		for i := range 5 * typedKeys {
-			key := fmt.Sprintf("%c%d", "hlszk"[i/typedKeys], i%typedKeys)
+		for i := range 7 * typedKeys {
+			key := fmt.Sprintf("%c%d", "hlszkjb"[i/typedKeys], i%typedKeys)
 			kind := strings.TrimSpace(r.ask(rev, db, "TYPE", key)[1:])
 			for _, line := range append(typedProbes[""], typedProbes[kind]...) {
 				words := strings.Fields(line)

@@ -59,6 +59,8 @@ func (r *reader) emitKey(k rdb.Key) error {
 			args = append(args, []byte("PXAT"), decimal(k.Deadline))
 		}
 		return r.emit(Command{k.DB, args})
+	case rdb.JSON, rdb.Bloom:
+		return r.emitRestore(k)
 	case rdb.Stream:
 		if sizeOf(v) > wholeStreamMax {
 			return r.emitStreamEntries(k)
@@ -205,6 +207,11 @@ func sizeOf(v *rdb.Value) (n int) {
 	}
 	for _, m := range v.ZSet {
 		n += len(m.Name) + 16
+	}
+	if v.Bloom != nil {
+		for i := range v.Bloom.Layers {
+			n += len(v.Bloom.Layers[i].Bits)
+		}
 	}
 	if v.Stream != nil {
 		n += sizeOfStream(v.Stream)

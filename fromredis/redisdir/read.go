@@ -222,6 +222,7 @@ const progressKeys = 1 << 16
 // readRDB reads an RDB file.
 func (r *reader) readRDB(in *bufio.Reader) error {
 	visit := rdb.Visitor{
+		DecodeModules: true,
 		Key: func(k rdb.Key) error {
 			if !r.countKey(k.Deadline) {
 				return nil

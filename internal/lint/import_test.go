@@ -42,7 +42,8 @@ var mayImport = map[string]string{
 	"mvcc/internal/slab":   "",
 	"mvcc/internal/ranked": "mvcc/internal/slab",
 
-	"keyspace":                  "internal/slot mvcc lease rdb internal/glob",
+	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact keyspace/jsondoc",
+	"keyspace/jsondoc":          "internal/exact",
 	"keyspace/geo":              "internal/exact",
 	"keyspace/internal/origins": "",
 
@@ -50,7 +51,7 @@ var mayImport = map[string]string{
 	"script/lua": "internal/exact",
 
 	"txn":     "keyspace mvcc acl resp",
-	"command": "txn internal/slot keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
+	"command": "txn internal/slot keyspace keyspace/geo keyspace/jsondoc script script/lua acl resp mvcc internal/glob",
 	"sm":      "internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.

@@ -88,7 +88,7 @@ func (r *semanticsRules) checkFile(s *source) (wrong []string) {
 				}
 			}
 		case *ast.KeyValueExpr:
-			if key, ok := n.Key.(*ast.Ident); ok && key.Name == semanticsNeeds {
+			if key, ok := n.Key.(*ast.Ident); ok && strings.EqualFold(key.Name, semanticsNeeds) { // of a command, or of a type
 				named(n.Value)
 			}
 		}

@@ -38,6 +38,11 @@ func step(state string, args []string) (reply, next string) {
 		return stepHash(pairs(state), args)
 	case "ZADD", "ZINCRBY", "ZREM", "ZSCORE", "ZRANGE", "ZPOPMIN":
 		return stepSorted(pairs(state), args)
+	case "JSON.SET", "JSON.MERGE", "JSON.DEL", "JSON.GET":
+		return stepDocument(state, args)
+	case "BF.ADD", "BF.EXISTS", "BF.CARD":
+		name := map[string]string{"BF.ADD": "SADD", "BF.EXISTS": "SISMEMBER", "BF.CARD": "SCARD"}[args[0]]
+		return stepSet(items(state), append([]string{name}, args[1:]...))
 	}
 	panic("no model of " + args[0])
 }
@@ -228,3 +233,31 @@ func bulk(text string, there bool) string {
 }
 
 func bulks(list []string) string { return fmt.Sprintf("%q", list) }
+
+// stepDocument models an object whose members have names of one letter and numbers as values.
+func stepDocument(doc string, args []string) (reply, next string) {
+	members := strings.FieldsFunc(doc, func(c rune) bool { return strings.ContainsRune("{,}", c) })
+	find := func(letter byte) int { return slices.IndexFunc(members, func(m string) bool { return m[1] == letter }) }
+	switch args[0] {
+	case "JSON.GET":
+		return bulk(doc, doc != ""), doc
+	case "JSON.SET": // with NX
+		if doc != "" {
+			return bulk("", false), doc
+		}
+		return "OK", args[3]
+	case "JSON.MERGE":
+		member := strings.Trim(args[3], "{}")
+		if i := find(member[1]); i >= 0 {
+			members[i] = member
+		} else {
+			members = append(members, member)
+		}
+		return "OK", "{" + strings.Join(members, ",") + "}"
+	}
+	i := find(args[2][len("$.")])
+	if i < 0 {
+		return number(0), doc
+	}
+	return number(1), "{" + strings.Join(slices.Delete(members, i, i+1), ",") + "}"
+}

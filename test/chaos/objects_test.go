@@ -20,14 +20,15 @@ const (
 	checkMax    = 30 * time.Second // for one key
 )
 
-// Objects are strings, hashes, sets, sorted sets and lists that all clients write and read.
-// porcupine checks that each key is linearizable with the semantics of Redis.
+// Objects are strings, hashes, sets, sorted sets, lists, JSON documents and Bloom filters that all
+// clients write and read. porcupine checks that each key is linearizable with the semantics of
+// Redis.
 func objects() workload {
 	return workload{name: "objects", clientsPerNode: 4, run: handle, check: checkObjects}
 }
 
 func handle(tr *harness, h *history, c *client) {
-	kinds := []string{"string", "hash", "set", "zset", "list"}
+	kinds := []string{"string", "hash", "set", "zset", "list", "json", "bloom"}
 	for n := c.id; tr.running(); n++ {
 		kind := kinds[n%len(kinds)]
 		key := tr.key(kind, int(tr.now()/objectEpoch), c.rng.IntN(objectKeys))
@@ -52,6 +53,11 @@ func (c *client) request(kind, key, value string) []string {
 		return pick("HSET "+some+" "+small, "HDEL "+some, "HGET "+some, "HGETALL", "HINCRBY "+some+" "+small)
 	case "set":
 		return pick("SADD "+some, "SADD "+some, "SREM "+some, "SISMEMBER "+some, "SMEMBERS", "SPOP", "SCARD")
+	case "json":
+		return pick(`JSON.MERGE $ {"`+some+`":`+small+"}", `JSON.SET $ {"`+some+`":`+small+"} NX", "JSON.DEL $."+some, "JSON.GET",
+			"JSON.GET")
+	case "bloom": // with so few items, it has no false positives
+		return pick("BF.ADD "+some, "BF.EXISTS "+some, "BF.CARD")
 	case "zset":
 		return pick("ZADD "+small+" "+some, "ZINCRBY "+small+" "+some, "ZREM "+some, "ZSCORE "+some, "ZRANGE 0 -1 WITHSCORES", "ZPOPMIN")
 	}
@@ -94,7 +100,8 @@ func objectModel() porcupine.Model {
 }
 
 func reads(name string) bool {
-	return slices.Contains([]string{"GET", "HGET", "HGETALL", "SISMEMBER", "SMEMBERS", "SCARD", "ZSCORE", "ZRANGE", "LRANGE", "LLEN"}, name)
+	return slices.Contains([]string{"GET", "HGET", "HGETALL", "SISMEMBER", "SMEMBERS", "SCARD", "ZSCORE", "ZRANGE", "LRANGE", "LLEN",
+		"JSON.GET", "BF.EXISTS", "BF.CARD"}, name)
 }
 
 func checkObjects(ops []op) (wrong []string) {

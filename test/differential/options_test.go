@@ -12,7 +12,7 @@ import (
 var unsentOptions = map[string]string{
 	"CLIENT KILL|NORMAL": "would end this harness' own connections", "CLIENT KILL|PUBSUB": "would end this harness' own connections",
 	"CLIENT REPLY|OFF": "replies would be missing", "CLIENT REPLY|SKIP": "replies would be missing",
-	"COMMAND LIST|MODULE": "there are no modules",
+	"COMMAND LIST|MODULE": "the built-in modules differ",
 	"XADD|*":              "the id is the clock's", "XCLAIM|TIME": "the idle time is the clock's",
 	"XADD|~": "what it removes depends on how a server packs entries", "XADD|LIMIT": "goes with ~ alone",
 	"XTRIM|~": "what it removes depends on how a server packs entries", "XTRIM|LIMIT": "goes with ~ alone",

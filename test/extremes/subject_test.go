@@ -85,6 +85,9 @@ func (n *node) fillMore() {
 			redis.call('xgroup', 'create', key, 'g', 0)
 			redis.call('xreadgroup', 'group', 'g', 'c', 'count', 9000, 'streams', key, '>')
 		end
+		redis.call('json.set', 'json', '$', '{"s":"' .. ARGV[1] .. '","a":[' .. ('1,'):rep(100000) .. '1]}')
+		redis.call('json.set', 'deepjson', '$', ('['):rep(127) .. '"' .. ARGV[1] .. '"' .. (']'):rep(127))
+		redis.call('bf.reserve', 'bloom', 0.01, 10000000)
 		return redis.call('mset', 'text', ARGV[1]:sub(1, 10000), ARGV[1], 1)`
 	if said := n.do([]string{"EVAL", program, "0", strings.Repeat("x", wide)}); !strings.Contains(said, "OK") {
 		n.t.Fatal(said)

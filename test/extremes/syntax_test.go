@@ -159,7 +159,7 @@ const (
 var keysOf = map[string]string{
 	"string": "string bitmap text new", "bitmap": "string bitmap text new", "hyperloglog": "dense sparse new", "geo": "geo",
 	"list": "list list widelist", "set": "set set wideset", "sorted-set": "zset zset widezset", "hash": "hash widehash",
-	"stream": "stream stream widestream",
+	"stream": "stream stream widestream", "json": "json json deepjson new", "bf": "bloom new",
 }
 
 // wordsOf has values for arguments that a random word would hardly ever fit.
@@ -167,6 +167,7 @@ var wordsOf = map[string]string{
 	"group": "g", "consumer": "c other", "encoding": "u8 i64", "longitude": "13 180", "latitude": "38 85", "cursor": "0", "bit": "0 1",
 	"radius": "1 1e9", "width": "1e9", "height": "1e9", "min": "-inf -inf - 0", "max": "+inf +inf + -1", "min-idle-time": "0 0 99999999",
 	"start": "0 0 0 1 -1", "stop": "-1 -1 -2 0", "end": "-1 -1 0 536870000", "revision": "1 50 1000", "rev": "1 50 1000",
+	"error_rate": "0.01 1e-300", "error": "0.01 1e-300", "capacity": "1 300000000", "expansion": "1 32768",
 	"command": "get smembers sinter dump",
 }
 
@@ -188,6 +189,11 @@ func (w *writer) word(s *syntax) string {
 		return w.pick(keysOf[group])
 	case s.kind == "key", s.name == "arg":
 		return w.pick("string bitmap list set zset hash stream widelist wideset widehash new")
+	case group == "json" && s.name == "path":
+		return oneOf(w.r, "$", ".a", "$.a", "$.a[*]", "$..*", "$..s", "$"+strings.Repeat("..*", 9), "$"+strings.Repeat("[0,0]", 60),
+			"$..[?(@ == $..s)]", `$..[?(@ =~ "(x*){999}y")]`)
+	case group == "json" && s.name == "value":
+		return oneOf(w.r, "1", "4e-324", `{"s":null}`, strconv.Quote(strings.Repeat("x", wide)), "["+strings.Repeat("4e-324,", wide)+"1]")
 	case group == "stream" && (s.name == "id" || s.name == "start" || s.name == "end"):
 		return w.pick(map[string]string{"id": "0 1 1 > 18446744073709551615", "start": "-", "end": "+"}[s.name])
 	case wordsOf[s.name] != "" && w.r.IntN(10) > 0:

@@ -214,6 +214,11 @@ func (a *querier) valueAt(key string, at uint64, element string) (*Excerpt, erro
 	switch t.Text {
 	case "string":
 		args = []string{"GETRANGE", key, "0", strconv.Itoa(changeBytesMax)}
+	case typeJSON:
+		if size, err := a.size(at, typeJSON, key); err != nil || size > pageBytesMax {
+			return nil, err
+		}
+		args = []string{"JSON.GET", key}
 	case "hash":
 		args = []string{"HGET", key, element}
 	case "zset":

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"strconv"
+	"strings"
 
 	"github.com/redoubt-db/redoubt/internal/client"
 )
@@ -75,20 +76,24 @@ func (a *querier) describe(k *Key, name string) error {
 	if k.Size, err = a.size(0, k.Type, name); err != nil {
 		return err
 	}
-	k.Large = k.Type != "string" && k.Size > oldVersionElementsMax
+	k.Large = k.Type != "string" && k.Type != typeJSON && k.Type != typeBloom && k.Size > oldVersionElementsMax
 	k.TTL, err = a.number(0, "PTTL", name)
 	return err
 }
 
-// size is in bytes for a string, else in elements.
+// The replies of TYPE for a JSON document and a Bloom filter.
+const typeJSON, typeBloom = "ReJSON-RL", "MBbloom--"
+
+// size is in bytes for a string or a document, else in elements.
 func (a *querier) size(at uint64, kind, name string) (int64, error) {
 	command := map[string]string{
 		"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN",
+		typeJSON: "JSON.DEBUG MEMORY", typeBloom: "BF.CARD",
 	}[kind]
 	if command == "" {
 		return 0, nil
 	}
-	return a.number(at, command, name)
+	return a.number(at, append(strings.Fields(command), name)...)
 }
 
 // Limits of a page of history.

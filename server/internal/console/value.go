@@ -96,6 +96,12 @@ func (a *querier) view(at uint64, key, from string) (v *View, err error) {
 	switch v.Type {
 	case "string":
 		return v, a.readString(at, key, v)
+	case typeJSON:
+		return v, a.readDocument(at, key, v)
+	case typeBloom:
+		r, err := a.doAt(at, "BF.INFO", key)
+		v.addItems(r.List, 2)
+		return v, err
 	case "hash", "set":
 		return v, a.readByScan(at, key, v, from)
 	case "list", "zset":
@@ -125,6 +131,23 @@ func (a *querier) readString(at uint64, key string, v *View) error {
 	}
 	v.Text = &Excerpt{Text: Text(text)}
 	return nil
+}
+
+// readDocument reads a JSON document. No command returns a range of its text, so a very large one
+// is not shown.
+func (a *querier) readDocument(at uint64, key string, v *View) error {
+	if v.Size > pageBytesMax {
+		return nil
+	}
+	r, err := a.doAt(at, "JSON.GET", key)
+	v.From = max(0, min(v.From, int64(len(r.Text))))
+	text := r.Text[v.From:]
+	if v.Size > documentMax && len(text) > textMax {
+		text = text[:runeEnd(text, textMax)]
+		v.Next = strconv.FormatInt(v.From+int64(len(text)), 10)
+	}
+	v.Text = &Excerpt{Text: Text(text)}
+	return err
 }
 
 // pageSize returns how many elements to ask for at a time: fewer if they are large.

@@ -104,7 +104,7 @@ async function key(p, db, name, list, refresh) {
 	const picked = writes.findIndex(w => w.rev === at), write = writes[picked], newest = picked === 0 && !before;
 	open = { ...open, writes, at };
 	const exists = k.type !== 'none';
-	const size = k.type === 'string' ? bytes(k.size) : elements(k.type, k.size);
+	const size = ['string', 'ReJSON-RL'].includes(k.type) ? bytes(k.size) : elements(k.type, k.size);
 	const where = `database ${db}${answer.shard ? `, shard ${answer.shard}` : ''}`;
 	const about = exists ? `${k.type}, ${size}, ${k.ttl < 0 ? 'no expiry' : `expires in ${duration(k.ttl / 1000)}`}, ${where}` : `does not exist, ${where}`;
 	const old = +at <= +k.compacted; // nothing is left to compare this write with
@@ -127,7 +127,7 @@ function change(write, title, now) {
 		el('p', {}, by, write.at ? `at ${clock(write.at * 1000, now)}, ` : '', `revision ${grouped(write.rev)}`));
 }
 
-const units = { hash: ['field', 'fields'], list: ['item', 'items'], stream: ['entry', 'entries'] };
+const units = { hash: ['field', 'fields'], list: ['item', 'items'], 'MBbloom--': ['item', 'items'], stream: ['entry', 'entries'] };
 const elements = (type, n) => `${grouped(n)} ${(units[type] ?? ['member', 'members'])[n === 1 ? 0 : 1]}`;
 
 const was = p => el('del', {}, excerpt(p)), is = p => el('ins', {}, excerpt(p));
@@ -205,7 +205,7 @@ function steps(p, writes, picked) {
 	return picked < 0 ? {} : { older: to(writes[picked + 1]), newer: to(writes[picked - 1]) };
 }
 
-const reads = { string: k => `GET ${k}`, hash: k => `HGETALL ${k}`, list: k => `LRANGE ${k} 0 99`, set: k => `SSCAN ${k} 0 COUNT 100`, zset: k => `ZRANGE ${k} 0 99 WITHSCORES`, stream: k => `XRANGE ${k} - + COUNT 100` };
+const reads = { 'ReJSON-RL': k => `JSON.GET ${k}`, 'MBbloom--': k => `BF.INFO ${k}`, string: k => `GET ${k}`, hash: k => `HGETALL ${k}`, list: k => `LRANGE ${k} 0 99`, set: k => `SSCAN ${k} 0 COUNT 100`, zset: k => `ZRANGE ${k} 0 99 WITHSCORES`, stream: k => `XRANGE ${k} - + COUNT 100` };
 
 // quoted quotes a name for redis-cli.
 function quoted(name) {

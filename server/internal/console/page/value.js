@@ -17,7 +17,7 @@ export async function valueOf(p, db, key, { at, newest, exists, large, link, ste
 		after.next && el('a', { class: 'button', id: 'next', href: link({ from: after.next }) }, after.text ? 'Next 4 kB' : `Next ${after.items?.length ?? ''}`),
 		from && el('a', { class: 'button', href: link({ from: null }) }, 'From the beginning'),
 		['list', 'zset'].includes(after.type) && after.size > 100 && offsetForm(link, after),
-		after.text && after.size > 0 && download(db, key, currentOnly ? '' : at)];
+		after.type === 'string' && after.text && after.size > 0 && download(db, key, currentOnly ? '' : at)];
 	const notes = [v.compacted && 'The previous value is compacted.', large && 'The key is too large to show old versions; its history is still available.',
 		newest && exists && !large && !v.stale && (currentOnly ? 'This is the current value.' : 'No later write: this is the current value.')].filter(Boolean);
 	return [answer, title, body, el('div', { class: 'more' }, more), notes.length > 0 && el('p', { class: 'dim' }, notes.join(' '))];
@@ -90,9 +90,9 @@ export function layOut(text) {
 // elements lists the old and the new elements in one table, and marks what differs.
 function elements(before, after, at, present, compacted) {
 	const old = before?.items ?? [], now = after?.items ?? [], type = after?.type ?? before?.type;
-	const isList = type === 'list', wide = ['hash', 'zset', 'stream'].includes(type);
+	const isList = type === 'list', wide = ['hash', 'zset', 'stream', 'MBbloom--'].includes(type);
 	const both = !present && !compacted && before;
-	const head = { hash: 'Field', zset: 'Member', set: 'Member', stream: 'ID', list: 'Item' }[type];
+	const head = { hash: 'Field', zset: 'Member', set: 'Member', stream: 'ID', list: 'Item', 'MBbloom--': 'Property' }[type];
 	const name = (row, view, i) => isList ? grouped((view?.from ?? 0) + i) : row[0];
 	const rows = new Map();
 	const add = (list, view, column) => list.forEach((row, i) => {
@@ -110,7 +110,7 @@ function elements(before, after, at, present, compacted) {
 	});
 	if (type === 'hash') body.sort((x, y) => x.textContent < y.textContent ? -1 : 1);
 	const titles = [(wide || isList) && head, both && `Before, ${grouped(at - 1)}`, present ? wide || isList ? 'Value' : head : `After, ${grouped(at)}`].filter(Boolean);
-	if (!body.length) return el('p', { class: 'dim' }, 'No value.');
+	if (!body.length) return el('p', { class: 'dim' }, type === 'ReJSON-RL' ? 'The document is too large to be shown.' : 'No value.');
 	return el('table', { role: 'table', class: 'elements', 'aria-label': 'Value' }, el('thead', { role: 'rowgroup' }, el('tr', { role: 'row' }, titles.map(t => el('th', { role: 'columnheader', scope: 'col' }, t)))),
 		el('tbody', { role: 'rowgroup' }, body));
 }

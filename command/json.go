@@ -1,0 +1,162 @@
+package command
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// JSONs are the commands on JSON documents. With a path that starts with $, most reply with a list
+// that has one element for each match, which is null if the match is of the wrong kind. With a
+// legacy path they reply with one value, or with an error.
+func JSONs() []Spec {
+	read := func(name, syntax, summary string, arity Arity, handler func(*ReadCall) (resp.Value, error)) Spec {
+		s := jsonSpec(name, syntax, summary, arity)
+		s.Read, s.Flags, s.ReadWork = handler, ReadsStrings, FollowsPaths
+		return s
+	}
+	returning := func(s Spec) Spec {
+		s.Flags |= ReturnsStrings | ReturnsAll
+		return s
+	}
+	mGet := returning(read("JSON.MGET", "key [key ...] path", "Get the values at a path from several documents", AtLeast(3), jsonMGet))
+	mGet.Keys = KeysFromTo(1, -2, 1)
+	memory := read("MEMORY", "key [path]", "Get the size of JSON values in bytes", Between(3, 4), jsonMemory)
+	memory.Keys, memory.Differs = KeyAt(2), "The size is that of the value's text."
+	help := jsonSpec("HELP", "", "Show helpful text about the different subcommands", Exactly(2))
+	help.Keys, help.Complexity, help.Flags, help.Read = Keys{}, "O(1)", Loading|Stale|Immediate, jsonHelp
+	debug := jsonSpec("JSON.DEBUG", "", "A container for commands that inspect JSON documents", AtLeast(2))
+	debug.Keys, debug.ACL, debug.Complexity, debug.Sub = Keys{}, 0, "Depends on subcommand.", []Spec{memory, help}
+	return append(jsonWrites(),
+		returning(read("JSON.GET", "key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]",
+			"Get the values at one or more paths as JSON text", AtLeast(2), jsonGet)),
+		mGet,
+		returning(read("JSON.RESP", "key [path]", "Get JSON values as nested replies", Between(2, 3), jsonResp)),
+		read("JSON.TYPE", "key [path]", "Get the types of JSON values", Between(2, 3), jsonType),
+		read("JSON.STRLEN", "key [path]", "Get the lengths of JSON strings", Between(2, 3), jsonStrLen),
+		read("JSON.ARRLEN", "key [path]", "Get the lengths of JSON arrays", Between(2, 3), jsonArrLen),
+		read("JSON.ARRINDEX", "key path value [start [stop]]", "Find a value in JSON arrays", Between(4, 6), jsonArrIndex),
+		read("JSON.OBJLEN", "key [path]", "Get the numbers of members of JSON objects", Between(2, 3), jsonObjLen),
+		returning(read("JSON.OBJKEYS", "key [path]", "Get the member names of JSON objects", Between(2, 3), jsonObjKeys)),
+		debug,
+	)
+}
+
+func jsonSpec(name, syntax, summary string, arity Arity) Spec {
+	return Spec{Name: name, Syntax: syntax, Summary: summary, Since: "8.0.0", Group: "json",
+		Complexity: "O(N) where N is the size of the document.", Arity: arity, Keys: KeyAt(1), ACL: acl.JSON,
+		SemanticsMin: keyspace.SemanticsOfRelease4}
+}
+
+// Errors of JSON commands.
+const (
+	errJSONWrongType Error = "Existing key has wrong Redis type"
+	errJSONNoKey     Error = "ERR could not perform this operation on a key that doesn't exist"
+	errJSONNotRoot   Error = "ERR new objects must be created at the root"
+	errJSONNotStatic Error = "ERR wrong static path"
+	errJSONSetIndex  Error = "ERR array index out of range"
+	errJSONIndex     Error = "ERR index out of bounds"
+	errJSONNumber    Error = "ERR bad input number"
+	errJSONInteger   Error = "Couldn't parse as integer"
+)
+
+// jsonError returns the reply for an error of a JSON command.
+func jsonError(err error) error {
+	var syntax *jsondoc.SyntaxError
+	var path *jsondoc.PathError
+	switch {
+	case errors.Is(err, keyspace.ErrWrongType):
+		return errJSONWrongType
+	case errors.As(err, &syntax), errors.As(err, &path):
+		return Error(err.Error())
+	}
+	return err
+}
+
+// noJSONPath is the error for a legacy path without a match. otherwise is "", or the alternative
+// that the match is of the wrong kind.
+func noJSONPath(path, otherwise string) Error {
+	if otherwise != "" {
+		otherwise = " or " + otherwise
+	}
+	return Error("ERR Path '" + path + "' does not exist" + otherwise)
+}
+
+func wrongJSONKind(want jsondoc.Kind, found string) Error {
+	return Error("WRONGTYPE wrong type of path value - expected " + want.String() + " but found " + found)
+}
+
+func unsupportedJSONOption(name string) Error {
+	return Error("ERR the option " + name + " is not supported")
+}
+
+// jsonPath parses argument i, or returns the legacy root if there is no such argument.
+func (a args) jsonPath(w *jsondoc.Work, i int) (*jsondoc.Path, error) {
+	text := []byte(".")
+	if i < len(a) {
+		text = a[i]
+	}
+	// Parsing a byte of a path takes as long as scanning this many of a document.
+	const slowness, filterSlowness = 32, 400
+	if bytes.IndexByte(text, '?') >= 0 {
+		w.Scan(min(len(text), jsondoc.PathBytesMax) * filterSlowness)
+	}
+	if !w.Scan(min(len(text), jsondoc.PathBytesMax) * slowness) {
+		return nil, w.Err()
+	}
+	path, err := jsondoc.ParsePath(text)
+	if err != nil {
+		return nil, jsonError(err)
+	}
+	return path, nil
+}
+
+// jsonInt is argument i as an integer, or the default if there is no such argument.
+func (a args) jsonInt(i int, otherwise int64) (int64, error) {
+	if i >= len(a) {
+		return otherwise, nil
+	}
+	if n, ok := parseInt(a[i]); ok {
+		return n, nil
+	}
+	return 0, errJSONInteger
+}
+
+func parseJSON(w *jsondoc.Work, text []byte) ([]byte, error) {
+	value, err := jsondoc.Parse(w, text)
+	if err != nil {
+		return nil, jsonError(err)
+	}
+	return value, nil
+}
+
+// jsonLen returns the length of a string in bytes, or the number of items or members.
+func jsonLen(w *jsondoc.Work, value []byte) int {
+	switch {
+	case !w.Scan(len(value)):
+		return 0
+	case jsondoc.KindOf(value) == jsondoc.String:
+		return len(jsondoc.Unquote(value))
+	}
+	return jsondoc.Len(value)
+}
+
+// jsonNumber returns a number as an integer or a double.
+func jsonNumber(value []byte) resp.Value {
+	if n, ok := jsondoc.Int(value); ok {
+		return resp.Int(n)
+	}
+	return resp.Double(jsondoc.Float(value))
+}
+
+// clampIndex converts an index that may count from the end into the nearest one among n > 0 items.
+func clampIndex(index int64, n int) int {
+	if index < 0 {
+		index += int64(n)
+	}
+	return int(max(min(index, int64(n)-1), 0))
+}
