@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -32,7 +33,12 @@ func (t Tool) Create(dir string, fill func(*mvcc.Store) error) error {
 	}
 	var node *offlineNode
 	if err == nil {
-		node, err = t.openWith(dir, 0, valuesMemory(), fill)
+		var fillErr error // as it is, without the layers that it passes
+		node, err = t.openWith(dir, 0, valuesMemory(), func(store *mvcc.Store) error {
+			fillErr = fill(store)
+			return fillErr
+		})
+		err = cmp.Or(fillErr, err)
 	}
 	if err == nil {
 		err = errors.Join(node.beginLog(), node.close())

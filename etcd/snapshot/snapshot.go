@@ -10,7 +10,7 @@
 //	authUsers  name                                     ->  authpb.User
 //	authRoles  name                                     ->  authpb.Role
 //
-// Numbers of fixed size are big endian. etcd 3.4 to 3.6 have the same layout.
+// Numbers of fixed size are big endian.
 package snapshot
 
 import (
