@@ -76,7 +76,7 @@ kubernetes: build
 		k8s.io/apiserver/pkg/storage/etcd3 k8s.io/apiserver/pkg/storage/cacher
 
 # The programs of Kubernetes and Helm from conda-forge, installed with micromamba unless KUBERNETES has them in bin.
-.PHONY: kubernetes-import
+.PHONY: kubernetes-import helm
 KUBERNETES ?= $(HOME)/.cache/redoubt-tests/kubernetes-1.34.3
 $(KUBERNETES)/bin/helm:
 	micromamba create -y -p $(KUBERNETES) -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0
@@ -84,6 +84,11 @@ $(KUBERNETES)/bin/helm:
 # kube-apiserver moves from Debian's etcd to this server and back, and must see the same objects.
 kubernetes-import: $(KUBERNETES)/bin/helm
 	go test -C test/etcd -vet=off -count=1 -v -run TestKubernetesMoves . -args -kubernetes $(KUBERNETES)/bin
+
+# The Helm chart on a real kube-apiserver, and its pods as processes in network namespaces; it needs root.
+helm: build $(KUBERNETES)/bin/helm
+	go test -C test/etcd -vet=off -count=1 -v -run TestHelmChart . -args -kubernetes $(KUBERNETES)/bin
+	test/dist/pods.py ./redoubt $(KUBERNETES)/bin/helm
 
 # etcd's own client against three nodes of this server and three of etcd.
 bench-etcd:

@@ -13,8 +13,7 @@ func TestHints(t *testing.T) {
 		{[]string{"--nothing-like-any", "1"}, ""},
 		{[]string{"/no/such/file.conf"}, ""},
 		{[]string{"statsu"}, `"statsu" is neither a file nor a tool: the tools are status, backup, check, restore, recover, import, ` +
-			`export. See ` +
-			`redoubt --help`},
+			`export, add-shards. See redoubt --help`},
 		{nil, ""},
 	} {
 		if got := hintFor(c.args); got != c.want {

@@ -1,5 +1,5 @@
 // Command redoubt is the server, redoubt [redis.conf] [--directive value ...], and its tools:
-// status, backup, check, restore, recover, import and export.
+// status, backup, check, restore, recover, import, export and add-shards.
 package main
 
 import (
@@ -281,7 +281,7 @@ const usage = `Usage: redoubt [/path/to/redis.conf] [options] [-]
        redoubt --defaults [options] -- ... (a file and later options win over these)
        redoubt -v or --version
        redoubt -h or --help
-       redoubt status | backup | check | restore | recover | import | export [--help]
+       redoubt status | backup | check | restore | recover | import | export | add-shards [--help]
 
 Examples:
        redoubt (a durable node on 127.0.0.1:6379, data in ./redoubt-data)

@@ -21,7 +21,7 @@ type tool struct {
 
 func tools() []tool {
 	return []tool{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover},
-		{"import", runImport}, {"export", runExport}}
+		{"import", runImport}, {"export", runExport}, {"add-shards", runAddShards}}
 }
 
 // runTool runs the tool that args name, and reports whether they name one.

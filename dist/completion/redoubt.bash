@@ -5,8 +5,8 @@ _redoubt() {
 	COMPREPLY=()
 	case $COMP_CWORD:$tool in
 	1:-*) COMPREPLY=($(compgen -W "--port --bind --dir --join --initial-cluster --requirepass --maxmemory --logfile --metrics-port --help --version" -- "$word")) ;;
-	1:*) COMPREPLY=($(compgen -W "status backup check restore recover import export" -- "$word") $(compgen -f -- "$word")) ;;
-	*:status) COMPREPLY=($(compgen -W "$remote" -- "$word")) ;;
+	1:*) COMPREPLY=($(compgen -W "status backup check restore recover import export add-shards" -- "$word") $(compgen -f -- "$word")) ;;
+	*:status | *:add-shards) COMPREPLY=($(compgen -W "$remote" -- "$word")) ;;
 	*:backup) COMPREPLY=($(compgen -W "$remote --dir --revision --all --out" -- "$word")) ;;
 	*:restore) COMPREPLY=($(compgen -W "--from --dir --bump-revision --help" -- "$word")) ;;
 	*:recover) COMPREPLY=($(compgen -W "--dir --skip-entry --bump-revision --help" -- "$word")) ;;

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/backup"
+	"github.com/redoubt-db/redoubt/internal/client"
+)
+
+// addShardTimeout is longer than the timeouts of the calls that RAFT SHARD ADD makes.
+const addShardTimeout = 2 * time.Minute
+
+// runAddShards does RAFT SHARD ADD and BALANCE where there is no redis-cli, as in the container
+// image. It can be repeated until it succeeds.
+func runAddShards(args []string) error {
+	flags := toolFlags("add-shards", "add-shards [--from HOST:PORT] HOST:PORT...")
+	from := remoteFlags(flags, "127.0.0.1:6379", "client `address` of a member of the first shard")
+	if err := parseLeadingFlags(flags, args); err != nil {
+		return err
+	}
+	remote, err := from()
+	if err != nil {
+		return err
+	}
+	if flags.NArg() == 0 || slices.ContainsFunc(flags.Args(), func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		return errors.New("after the options, give the client address of one member of each group; see redoubt add-shards --help")
+	}
+	if err := addShards(remote, flags.Args()); err != nil {
+		return fmt.Errorf("add-shards: %w", err)
+	}
+	return nil
+}
+
+func addShards(first backup.Remote, addresses []string) error {
+	c, err := client.Dial(first, dialTimeout)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for _, address := range addresses { // for a shard that was added before, ADD only records its addresses
+		if _, err := c.Do(addShardTimeout, "RAFT", "SHARD", "ADD", address); err != nil {
+			return err
+		}
+	}
+	list, err := listShards(first)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("The cluster has %d shards\n", len(list))
+	if !slices.ContainsFunc(list, func(s shardRow) bool { return s["slots"] == "" && s["wanted"] == "" }) {
+		return nil
+	}
+	if _, err := c.Do(addShardTimeout, "RAFT", "SHARD", "BALANCE"); err != nil {
+		return err
+	}
+	fmt.Println("Slots are moving to the new shards; redoubt status shows the progress")
+	return nil
+}

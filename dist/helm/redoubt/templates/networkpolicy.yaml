@@ -1,0 +1,31 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "redoubt.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "redoubt.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "redoubt.members" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    # The Raft port asks for no password.
+    - ports: [{port: 16379}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "redoubt.members" . | nindent 14 }}
+    # Members and the Job also use the client port.
+    - ports: [{port: 6379}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "redoubt.instance" . | nindent 14 }}
+    - ports: [{port: 6379}{{ if .Values.etcd.enabled }}, {port: 2379}{{ end }}]
+      {{- with .Values.networkPolicy.clientsFrom }}
+      from: {{ toJson . }}
+      {{- end }}
+    - ports: [{port: 9121}]
+      {{- with .Values.networkPolicy.metricsFrom }}
+      from: {{ toJson . }}
+      {{- end }}
+{{- end }}

@@ -1,0 +1,32 @@
+# Clients enter through the first shard. A new shard is a separate group until the Job has added it, and must not get writes before.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "redoubt.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "redoubt.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "redoubt.shard" (list . 0) | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379}
+    {{- if .Values.etcd.enabled }}
+    - {name: etcd, port: 2379}
+    {{- end }}
+---
+# The names by which the members find each other, also before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "redoubt.name" . }}-members
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "redoubt.labels" . | nindent 4 }}
+    app.kubernetes.io/component: member
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "redoubt.members" . | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379}
+    - {name: raft, port: 16379}
+    - {name: metrics, port: 9121}

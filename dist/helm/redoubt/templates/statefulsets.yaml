@@ -1,0 +1,119 @@
+{{- if and .Values.etcd.enabled (gt (int .Values.shards) 1) }}
+{{- fail "etcd.enabled needs shards: 1, because etcd's clients need all keys in one group" }}
+{{- end }}
+{{- range $shard := until (int .Values.shards) }}
+{{- $selector := include "redoubt.shard" (list $ $shard) }}
+{{- /* The list ends at three, so that further replicas join without a restart of the others. */}}
+{{- $founders := list }}
+{{- range until (int (min $.Values.replicas 3)) }}
+{{- $founders = append $founders (include "redoubt.address" (list $ $shard .)) }}
+{{- end }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "redoubt.name" $ }}-s{{ $shard }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "redoubt.labels" $ | nindent 4 }}
+spec:
+  serviceName: {{ include "redoubt.name" $ }}-members
+  replicas: {{ $.Values.replicas }}
+  # No pod is ready without a quorum, so they must start together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $selector | nindent 8 }}
+      {{- with $.Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "redoubt.pod" $ | nindent 6 }}
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          whenUnsatisfiable: {{ $.Values.spread.zones }}
+          labelSelector:
+            matchLabels: {{- $selector | nindent 14 }}
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          whenUnsatisfiable: {{ $.Values.spread.nodes }}
+          labelSelector:
+            matchLabels: {{- $selector | nindent 14 }}
+      containers:
+        - name: redoubt
+          {{- include "redoubt.container" $ | nindent 10 }}
+          {{- with $.Values.backup.credentialsSecretName }}
+          envFrom:
+            - secretRef: {name: {{ quote . }}}
+          {{- end }}
+          args: [
+            --raft-bind, "*",
+            --metrics-port, "9121",
+            --cluster-announce-ip, "$(POD).{{ include "redoubt.domain" $ }}",
+            --initial-cluster, {{ join "," $founders | quote }},
+            --requirepass, "$(REDISCLI_AUTH)",
+            --masterauth, "$(REDISCLI_AUTH)",
+            {{- if $.Values.clusterEnabled }}
+            --cluster-enabled, "yes",
+            {{- end }}
+            {{- if $.Values.tls.secretName }}
+            --port, "0",
+            --tls-port, "6379",
+            --tls-cluster, "yes",
+            --tls-cert-file, /tls/tls.crt,
+            --tls-key-file, /tls/tls.key,
+            --tls-ca-cert-file, /tls/ca.crt,
+            --tls-auth-clients, {{ ternary "yes" "no" $.Values.tls.authClients | quote }},
+            --tls-cluster-allowed-names, {{ include "redoubt.address" (list $ 0 0) | trimSuffix ":6379" | quote }},
+            {{- end }}
+            {{- if $.Values.etcd.enabled }}
+            --etcd-port, "2379",
+            --etcd-tls, {{ ternary "no" "yes" (empty $.Values.tls.secretName) | quote }},
+            {{- end }}
+            {{- with $.Values.backup.url }}
+            --backup-url, {{ include "redoubt.argument" . }},
+            --backup-retention, {{ include "redoubt.argument" $.Values.backup.retention }},
+            {{- end }}
+            {{- range $name, $value := $.Values.config }}
+            {{ printf "--%s" $name | quote }}, {{ include "redoubt.argument" $value }},
+            {{- end }}
+          ]
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: raft, containerPort: 16379}
+            - {name: metrics, containerPort: 9121}
+            {{- if $.Values.etcd.enabled }}
+            - {name: etcd, containerPort: 2379}
+            {{- end }}
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          resources: {{ toJson $.Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            {{- if $.Values.tls.secretName }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ quote $.Values.persistence.size }}}
+{{- end }}

@@ -1,0 +1,63 @@
+# docs/kubernetes.md explains these values.
+
+image:
+  repository: redoubt # build it from dist/container/Containerfile, and push it to your registry
+  tag: ""             # the default is the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: []     # names of Secrets
+
+shards: 1             # each is a Raft group, and a StatefulSet
+replicas: 3           # members of each shard; three survive the loss of one, five the loss of two
+clusterEnabled: false # true requires clients for Redis Cluster; otherwise the nodes forward commands to their shard
+clusterDomain: cluster.local
+
+auth:
+  secretName: "" # required: a Secret with the password of the user "default"
+  key: password
+
+tls:
+  secretName: ""    # a Secret with tls.crt, tls.key and ca.crt; the client, Raft and etcd ports then speak only TLS
+  authClients: true # clients need a certificate of that CA
+
+etcd:
+  enabled: false # serve etcd's API on port 2379; it needs a single shard
+
+backup:
+  url: ""                   # s3://bucket/prefix for the continuous backup
+  credentialsSecretName: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  retention: 7d
+
+# Further directives, such as maxmemory: 2gb. Put yes and no in quotes.
+config: {}
+
+# Kubernetes does not allow changing these after the installation.
+persistence:
+  size: 10Gi
+  storageClass: "" # the default class of the cluster
+
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 1Gi} # the server sizes its caches and limits by it
+
+# What to do if the members of a shard cannot be spread evenly: ScheduleAnyway or DoNotSchedule.
+spread:
+  zones: ScheduleAnyway
+  nodes: DoNotSchedule
+
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+podDisruptionBudget:
+  enabled: true
+
+networkPolicy:
+  enabled: true   # only the members may reach the Raft port
+  clientsFrom: [] # NetworkPolicy peers that may reach the client ports; empty allows all
+  metricsFrom: [] # the same for the metrics port
+
+serviceMonitor:
+  enabled: false # needs the Prometheus Operator
+  interval: 15s
+  labels: {}

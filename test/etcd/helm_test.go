@@ -1,0 +1,70 @@
+package etcd
+
+import (
+	"strings"
+	"testing"
+)
+
+// serviceMonitors lets the API server store that kind. It checks only the fields that the chart
+// uses.
+const serviceMonitors = `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
+  metadata: {name: servicemonitors.monitoring.coreos.com},
+  spec: {group: monitoring.coreos.com, scope: Namespaced, names: {kind: ServiceMonitor, plural: servicemonitors},
+    versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, properties: {
+      spec: {type: object, required: [selector, endpoints], x-kubernetes-preserve-unknown-fields: true}}}}}]}}`
+
+// TestHelmChart installs and upgrades the chart on a real API server, which here stores its objects
+// in Redoubt. No pod runs: test/dist/pods.py tests what they do.
+func TestHelmChart(t *testing.T) {
+	const chart = "../../dist/helm/redoubt"
+	a := newAPIServer(t)
+	a.start(startRedoubt(t))
+	a.run(serviceMonitors, "kubectl", "create", "-f", "-")
+	a.run("", "kubectl", "wait", "--for", "condition=established", "crd", "--all")
+	a.run("", "kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/warn=restricted")
+	install := func(release, values, wantObjects string) {
+		t.Helper()
+		a.run(values, "helm", "lint", "--strict", "--set", "auth.secretName=password", "-f", "-", chart)
+		args := []string{release, chart, "--set", "auth.secretName=password", "-f", "-"}
+		manifests := a.run(values, "helm", append([]string{"template"}, args...)...)
+		a.run(values, "helm", append([]string{"upgrade", "--install"}, args...)...)
+		// Warnings name violations of the Pod Security Standard, and deprecated fields.
+		out := a.run(manifests, "kubectl", "apply", "--server-side", "--force-conflicts", "--dry-run=server", "--validate=strict", "-f",
+			"-")
+		if strings.Contains(out, "Warning") {
+			t.Error(out)
+		}
+		got := a.run("", "kubectl", "get", "statefulset,service,job,pdb,networkpolicy,servicemonitor",
+			"-l", "app.kubernetes.io/instance="+release, "-o", "jsonpath={.items[*].kind}")
+		if got != wantObjects {
+			t.Errorf("%s has the objects\n%s\nwant\n%s", values, got, wantObjects)
+		}
+	}
+	const budget, twoServices = " PodDisruptionBudget", " Service Service"
+	install("one", `{etcd: {enabled: true}}`, "StatefulSet"+twoServices+budget+" NetworkPolicy")
+	install("one", `{replicas: 5, podDisruptionBudget: {enabled: false}, networkPolicy: {enabled: false}}`, "StatefulSet"+twoServices)
+	install("one", `{replicas: 5, shards: 2}`, "StatefulSet StatefulSet"+twoServices+" Job"+budget+budget+" NetworkPolicy")
+	everything := `shards: 2, clusterEnabled: true, tls: {secretName: tls}, config: {maxmemory: 1000000000, notify-keyspace-events: K$},
+		backup: {url: "s3://bucket/prefix?region=a", credentialsSecretName: s3}, persistence: {storageClass: fast},
+		nodeSelector: {disk: ssd}, tolerations: [{key: db, operator: Exists}], priorityClassName: high, podAnnotations: {a: b},
+		networkPolicy: {clientsFrom: [{podSelector: {}}], metricsFrom: [{namespaceSelector: {}}]},
+		serviceMonitor: {enabled: true, labels: {release: prometheus}}`
+	everything = strings.ReplaceAll(everything, "\t", " ")
+	for _, tag := range []string{"first", "second"} { // a Job cannot be changed, so the upgrade must replace it
+		install(strings.Repeat("x", 38), "{image: {tag: "+tag+", pullSecrets: [registry]}, "+everything+"}",
+			"StatefulSet StatefulSet"+twoServices+" Job"+budget+budget+" NetworkPolicy ServiceMonitor")
+	}
+
+	for args, want := range map[string]string{
+		"db --set replicas=3":                                   "auth.secretName must name",
+		"db --set auth.secretName=a,replica=5":                  "replica",
+		"db --set auth.secretName=a,config.appendonly=true":     "appendonly",
+		"db --set auth.secretName=a,etcd.enabled=true,shards=2": "needs shards: 1",
+		strings.Repeat("x", 39) + " --set auth.secretName=a":    "longer than 46",
+	} {
+		out, err := a.attempt("", "helm", append(append([]string{"install"}, strings.Fields(args)...), chart)...)
+		if err == nil || !strings.Contains(out, want) {
+			t.Errorf("helm install %s printed %q, want a failure with %q", args, out, want)
+		}
+	}
+}
