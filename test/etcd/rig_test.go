@@ -67,7 +67,7 @@ func startEtcdIn(t *testing.T, dir string) string {
 	need(t, "etcd")
 	port := must(process.FreePort())
 	client, peer := "http://"+local(port), "http://"+local(must(process.FreePort()))
-	s := must(process.Launch("etcd --data-dir {dir} --name one --election-timeout 250 --heartbeat-interval 25 --bcrypt-cost 4", port, dir,
+	s := must(process.Launch("etcd --data-dir {dir} --name one --bcrypt-cost 4", port, dir,
 		"--initial-cluster", "one="+peer,
 		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls",
 		peer))
