@@ -191,9 +191,13 @@ func (g *Group) run() {
 	defer timer.Stop()
 	defer probe.Stop()
 	for {
+		var probes <-chan time.Time // nil while all members answer, so that an idle node is not woken
+		if len(g.closedAddresses()) > 0 {
+			probes = probe.C
+		}
 		select {
 		case <-timer.C:
-		case <-probe.C:
+		case <-probes:
 			if !g.probeClosedPorts() {
 				continue
 			}

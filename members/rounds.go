@@ -124,21 +124,25 @@ func (g *Group) requestJoin(c *client.Conn, h *Hello, self sm.Member) {
 // round. So a node that took over a member's address is contacted before it serves clients, and a
 // member that comes back is noticed at once.
 func (g *Group) probeClosedPorts() bool {
-	g.mu.Lock()
-	var closed []string
-	for address, err := range g.failed {
-		if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) { // EOF: the process exited during the request
-			closed = append(closed, address)
-		}
-	}
-	g.mu.Unlock()
-	for _, address := range closed {
+	for _, address := range g.closedAddresses() {
 		if c, err := net.DialTimeout("tcp", address, probeInterval); err == nil {
 			c.Close()
 			return true
 		}
 	}
 	return false
+}
+
+// closedAddresses returns the addresses at which no process listened in the last round.
+func (g *Group) closedAddresses() (closed []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for address, err := range g.failed {
+		if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) { // EOF: the process exited during the request
+			closed = append(closed, address)
+		}
+	}
+	return closed
 }
 
 // errorDeduper keeps an error that recurs every second from being logged every second. The zero

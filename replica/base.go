@@ -22,7 +22,8 @@ func (r *Replica) Base() error {
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	for {
-		state, err := r.nodeHost.RequestSnapshot(shardID, dragonboat.SnapshotOption{OverrideCompactionOverhead: true}, compactTimeout)
+		state, err := r.nodeHost.RequestSnapshot(shardID, dragonboat.SnapshotOption{OverrideCompactionOverhead: true},
+			r.raftTimeout(compactTimeout))
 		if err == nil {
 			err = r.compactor.await(state)
 		}

@@ -140,7 +140,7 @@ func (c *compactor) compact(all bool) error {
 		return err
 	}
 	total, option := c.plan(all)
-	state, err := c.r.nodeHost.RequestSnapshot(shardID, option, compactTimeout)
+	state, err := c.r.nodeHost.RequestSnapshot(shardID, option, c.r.raftTimeout(compactTimeout))
 	if err != nil {
 		return err
 	}

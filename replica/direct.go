@@ -21,6 +21,7 @@ func (r *Replica) hookSend() {
 	if err != nil {
 		return
 	}
+	r.ticker.attach(user, r.id.node, r.opts.Tick)
 	send, ok := sendFunc(user)
 	if !ok {
 		return
@@ -48,6 +49,7 @@ func (r *Replica) hookSend() {
 	r.singleNode.sendHooked.Store(true)
 	*send = func(m raftpb.Message) {
 		r.singleNode.beforeSend(r.awaitSync)
+		r.ticker.wake()
 		r.lostTail.beforeSend(&m)
 		r.syncPolicy.beforeSend(&m)
 		if m.Type == raftpb.InstallSnapshot {

@@ -26,7 +26,8 @@
 //
 // # Goroutines
 //
-//	awaitProposals    outcomes of proposals       Replica.Open to Close, which waits
+//	runTicks          Raft's clock                Replica.Open to Close, which waits
+//	awaitProposals    outcomes of proposals       likewise
 //	awaitReads        answers to ReadIndex        likewise
 //	pollOnDemand      two, for read_lease.go      likewise
 //	compactor.run     compaction of the log       likewise

@@ -10,6 +10,7 @@ var _ raftio.ISystemEventListener = systemListener{}
 
 // MembershipChanged is called when a change was applied here.
 func (l systemListener) MembershipChanged(raftio.NodeInfo) {
+	l.r.ticker.wake()
 	if l.r.opts.OnMembers != nil {
 		l.r.opts.OnMembers()
 	}

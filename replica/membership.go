@@ -210,11 +210,13 @@ func (r *Replica) tryChange(
 	}
 	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	m, err := r.nodeHost.SyncGetShardMembership(attempt, shardID)
+	scaled, release := r.raftContext(attempt, attemptTimeout)
+	defer release()
+	m, err := r.nodeHost.SyncGetShardMembership(scaled, shardID)
 	if err != nil {
 		return false, r.errIfRemoved()
 	}
-	state, err := request(m, attemptTimeout)
+	state, err := request(m, r.raftTimeout(attemptTimeout))
 	if state == nil {
 		if err == nil || errors.Is(err, ErrRemoved) || errors.Is(err, ErrNotMember) || errors.Is(err, ErrLastVoter) {
 			return true, err

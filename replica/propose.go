@@ -42,7 +42,7 @@ func (r *Replica) submitProposal(data []byte, durable bool, timeout time.Duratio
 	if durable {
 		session = r.durableSession
 	}
-	return r.user.Propose(session, data, max(timeout, 2*r.opts.Tick))
+	return r.user.Propose(session, data, r.raftTimeout(timeout))
 }
 
 // dropError translates an error from passing an entry to Raft. All such errors are definite.

@@ -53,7 +53,7 @@ func (r *Replica) requestReadIndex() (*dragonboat.RequestState, error) {
 	if r.calls.closed {
 		return nil, ErrClosed
 	}
-	return r.nodeHost.ReadIndex(shardID, r.opts.ReadTimeout)
+	return r.nodeHost.ReadIndex(shardID, r.raftTimeout(r.opts.ReadTimeout))
 }
 
 // awaitReads completes reads in the order of their requests, which is the order of the answers.

@@ -216,6 +216,7 @@ type Replica struct {
 	singleNode    singleNodeDetector
 	commitDelayer *commitDelayer
 	saveBarrier   saveBarrier
+	ticker        raftTicker
 	tracker       readTracker
 	backlog       backlog
 	send          func(raftpb.Message) // set by hookSend
@@ -268,6 +269,7 @@ func Open(opts Options) (*Replica, error) {
 		r.wire.Allow(r.opts.TLS.Names)
 	}
 	r.commitDelayer = newCommitDelayer(nil)
+	r.ticker.wakeup = make(chan struct{}, 1)
 	r.backlog.bytesMax, r.backlog.heartbeatGapMin = opts.Unapplied, opts.Tick*time.Duration(opts.HeartbeatTicks)/2
 	r.backlog.isApplying = func() bool { return r.applying.Load() > r.applied.Load() }
 	r.leader.Store(&Leader{})
@@ -338,6 +340,9 @@ func (r *Replica) start(opened uint64) error {
 	if err == nil {
 		r.user, err = nodeHost.GetNodeUser(shardID)
 	}
+	if err == nil && r.ticker.tick == nil {
+		err = errNodeChanged
+	}
 	if err == nil {
 		r.backlog.attach(r.user)
 	}
@@ -356,6 +361,7 @@ func (r *Replica) start(opened uint64) error {
 	r.durableSession.ClientID = raftlog.DurableClient
 	r.started.Store(true)
 	r.startReadTracker()
+	r.workers.Go(r.runTicks)
 	r.workers.Go(r.awaitProposals)
 	r.workers.Go(r.awaitReads)
 	r.workers.Go(r.compactor.run)
@@ -392,7 +398,7 @@ func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 		DeploymentID:        r.id.cluster,
 		NodeHostDir:         r.opts.Dir,
 		NodeHostID:          targetOf(r.id.node),
-		RTTMillisecond:      uint64(r.opts.Tick / time.Millisecond),
+		RTTMillisecond:      uint64(stockTick.Milliseconds()),
 		RaftAddress:         r.opts.Address,
 		ListenAddress:       r.opts.Listen,
 		RaftEventListener:   listener{r},

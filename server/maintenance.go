@@ -81,11 +81,15 @@ func (c *maintenance) wait() { c.done.Wait() }
 // run calls task at each tick, and whenever wakeup receives a signal. It returns after stop.
 func (c *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task func()) {
 	defer c.done.Done()
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
+	// Ticks fall on multiples of the interval, so that an idle process wakes once for all its
+	// timers.
+	untilTick := func() time.Duration { return interval - time.Duration(time.Now().UnixNano())%interval }
+	timer := time.NewTimer(untilTick())
+	defer timer.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(untilTick())
 			task()
 		case <-wakeup:
 			task()

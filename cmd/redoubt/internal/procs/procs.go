@@ -153,7 +153,9 @@ func (t *Tuner) run(counts func() Counts) {
 		}
 		t.setChoice(d.observe(l))
 		if d.isIdle() {
-			timer.Reset(idleWindowTime)
+			// The server's maintenance runs at the same multiples, so the process wakes once for
+			// both.
+			timer.Reset(idleWindowTime - time.Duration(now.UnixNano())%idleWindowTime)
 		} else {
 			timer.Reset(windowTime)
 		}

@@ -1,0 +1,56 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// TestIdleNodeStopsTicking checks that a single node stops its ticks, and needs nothing but a
+// request to write again, or to send heartbeats to a new member.
+func TestIdleNodeStopsTicking(t *testing.T) {
+	g := newGroup(t)
+	r := g.replicas[0]
+	awaitSleep := func() {
+		t.Helper()
+		until(t, func() error {
+			if !r.ticker.sleeping.Load() {
+				return errors.New("an idle node still ticks")
+			}
+			return nil
+		})
+	}
+	if err := readNow(t, r); err != nil {
+		t.Fatal(err)
+	}
+	awaitSleep()
+	proposeAll(t, r, []string{"a"})
+	awaitSleep()
+	awaitLog(t, g.join(0), g.machines[1], []string{"a"})
+	if r.ticker.sleeping.Load() {
+		t.Error("a leader with a learner does not tick")
+	}
+}
+
+// TestTimeoutsCountOurTicks checks that dragonboat gives up a request that is never answered.
+func TestTimeoutsCountOurTicks(t *testing.T) {
+	g := newGroup(t)
+	r := g.replicas[0]
+	o := testOptions(t, newCounting())
+	o.Join = r.Cluster()
+	second, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.add(second, nil, o)
+	addVoter(t, r, second.ID())
+	mustClose(t, second)
+	state, err := r.submitProposal([]byte("a"), false, 20*time.Millisecond)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// On a busy machine the leader may have stepped down already.
+	if result := await(t, state.AppliedC()); !result.Timeout() && !result.Dropped() {
+		t.Errorf("a proposal without a quorum has the result %+v", result)
+	}
+}
