@@ -229,7 +229,9 @@ func (b *Batcher[L]) run() {
 			if b.tick() {
 				timer.Reset(batcherTick)
 			} else {
-				timer.Reset(batcherIdleTick)
+				// At a multiple of the interval, so that an idle process wakes once for all its
+				// timers.
+				timer.Reset(batcherIdleTick - time.Duration(time.Now().UnixNano())%batcherIdleTick)
 			}
 		case <-b.stop:
 			return

@@ -81,6 +81,11 @@ func (b *bench) startGroup(delayed bool, args ...string) ([]*process.Server, err
 	if err != nil {
 		return nil, err
 	}
+	if slices.Contains(args, "lease") {
+		if err := process.Until(time.Minute, func() error { return checkLeases(rig) }); err != nil {
+			return nil, err
+		}
+	}
 	leader, err := rig.Leader()
 	if err != nil {
 		return nil, err
@@ -92,6 +97,17 @@ func (b *bench) startGroup(delayed bool, args ...string) ([]*process.Server, err
 		}
 	}
 	return servers, nil
+}
+
+// checkLeases returns an error unless all nodes hold a read lease, which they get a moment after
+// the last change of the membership.
+func checkLeases(rig *cluster.Rig) error {
+	for _, n := range rig.Nodes {
+		if info, err := n.Do("INFO", "raft"); err != nil || !strings.Contains(info.Text, "read_lease:1") {
+			return errors.Join(err, fmt.Errorf("%s has no read lease", n.Name))
+		}
+	}
+	return nil
 }
 
 func (b *bench) formDelayed(rig *cluster.Rig) error {

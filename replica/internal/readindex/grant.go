@@ -38,9 +38,10 @@ type peer struct {
 	grantIndex uint64
 	holdsUntil time.Duration // until then it may hold a lease; 0 if it is known to hold none
 
-	lag        time.Duration // moving average of how much later than a quorum it responds
-	awaitIndex uint64        // an entry that a quorum has and it lacks; 0 if there is none
-	awaitSince time.Duration
+	// Moving averages of how much later than a quorum it acknowledges entries, and renewals.
+	lag, linkLag time.Duration
+	awaitIndex   uint64 // an entry that a quorum has and it lacks; 0 if there is none
+	awaitSince   time.Duration
 }
 
 // The clock of one member may run a quarter slower than that of another. shorten and lengthen
@@ -109,7 +110,7 @@ func (t *Tracker) mayHold(p *peer, now time.Duration) bool {
 	if p.holdsUntil <= now {
 		lagMax /= 2 // so that a member near the limit does not gain and lose its lease all the time
 	}
-	keepsUp := p.lag <= lagMax && p.match >= l.changeIndex && (p.awaitIndex == 0 || now-p.awaitSince < t.o.Heartbeat)
+	keepsUp := max(p.lag, p.linkLag) <= lagMax && p.match >= l.changeIndex && (p.awaitIndex == 0 || now-p.awaitSince < t.o.Heartbeat)
 	return keepsUp && p.wants && now-p.ackedRound < 3*t.o.Heartbeat && len(l.voters) > 1 && now < l.leaseUntil
 }
 
@@ -191,9 +192,9 @@ func (t *Tracker) onAck(from uint64, m *message) {
 	}
 	p.promisedRound = m.round
 	if t.countPromises(now); m.round < l.quorumRound {
-		t.recordLag(p, t.o.Heartbeat)
+		t.recordLinkLag(p, t.o.Heartbeat)
 	} else if m.round == l.quorumRound {
-		t.recordLag(p, now-l.quorumAt)
+		t.recordLinkLag(p, now-l.quorumAt)
 	}
 }
 
@@ -230,4 +231,16 @@ func quorumValue[T cmp.Ordered](t *Tracker, own T, of func(*peer) T) (value T) {
 // recordLag adds a sample to a member's average. A single delay does not cost the lease.
 func (t *Tracker) recordLag(p *peer, lag time.Duration) {
 	p.lag += (min(lag, t.o.Heartbeat) - p.lag) / 8
+}
+
+// recordLinkLag is recordLag for a renewal. It keeps a distant member from getting a lease between
+// rare writes. The average falls faster than it rises, since a member that is only busy with reads
+// should keep its lease. The lag of entries fades too, or it would last until the next write.
+func (t *Tracker) recordLinkLag(p *peer, lag time.Duration) {
+	if change := min(lag, t.o.Heartbeat) - p.linkLag; change < 0 {
+		p.linkLag += change / 2
+	} else {
+		p.linkLag += change / 16
+	}
+	t.recordLag(p, 0)
 }

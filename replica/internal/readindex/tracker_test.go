@@ -277,6 +277,21 @@ func TestSlowMemberLosesItsLease(t *testing.T) {
 	}
 }
 
+func TestDistantMemberLosesItsLease(t *testing.T) {
+	g := newSimGroup(t, true, []uint64{1, 2, 3})
+	for range 20 {
+		g.now += heartbeat / 2
+		g.members[1].Sending(&pb.Message{Type: pb.Heartbeat, From: 1, To: 2, Term: 1})
+		toDistant := g.inFlight[1]
+		g.inFlight = g.inFlight[:1]
+		g.deliver()
+		g.now += heartbeat / 2
+		g.inFlight = append(g.inFlight, toDistant)
+		g.deliver()
+	}
+	g.wantCurrent("member 3 answers 25 ms after member 2", 1, 2)
+}
+
 func TestTransferReleasesPromises(t *testing.T) {
 	g := newSimGroup(t, true, []uint64{1, 2, 3}, 4)
 	g.send(pb.Message{Type: pb.TimeoutNow, From: 1, To: 3, Term: 1})
