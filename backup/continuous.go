@@ -39,7 +39,7 @@ func (t Tool) RestoreContinuous(from Continuous, dir string, bump uint64) (Heade
 		return Header{}, err
 	}
 	var reached archive.Point
-	err = t.createDir(dir, func(stateDir string, o mvcc.Options) (err error) {
+	err = t.createDir(dir, "restore", func(stateDir string, o mvcc.Options) (err error) {
 		if reached, err = plan.Run(ctx, stateDir, o, bump); err != nil {
 			return err
 		}

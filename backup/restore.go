@@ -30,7 +30,7 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", file, err)
 	}
-	err = t.createDir(dir, func(stateDir string, o mvcc.Options) error {
+	err = t.createDir(dir, "restore", func(stateDir string, o mvcc.Options) error {
 		err := sm.Restore(stateDir, o, state, bump, nil)
 		if err == nil {
 			t.reportProgress("checking the content", 0, 0)
@@ -44,9 +44,9 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	return h, err
 }
 
-// createDir has fill create a state and a log in dir, which must be empty or missing. If fill
-// fails, no files remain.
-func (t Tool) createDir(dir string, fill func(stateDir string, o mvcc.Options) error) error {
+// createDir marks dir as unfinished by a tool, and has fill create a state and a log there. dir
+// must be empty or missing. If fill fails, no files remain.
+func (t Tool) createDir(dir, tool string, fill func(stateDir string, o mvcc.Options) error) error {
 	made := outermostMissing(dir)
 	lock, err := datadir.Lock(dir)
 	if err != nil {
@@ -61,7 +61,7 @@ func (t Tool) createDir(dir string, fill func(stateDir string, o mvcc.Options) e
 		return fmt.Errorf("%s is not empty; name a new directory", dir)
 	}
 	undo := func(dir string) error { return errors.Join(removeRestored(dir), removeUpTo(dir, made)) }
-	err = datadir.WriteAtomic(filepath.Join(dir, datadir.Unfinished), []byte("restore\n"))
+	err = datadir.WriteAtomic(filepath.Join(dir, datadir.Unfinished), []byte(tool+"\n"))
 	if err == nil {
 		err = fill(filepath.Join(dir, datadir.Data), mvcc.Options{OnError: t.failOnWriteErrors(dir, undo)})
 	}
