@@ -1,5 +1,6 @@
-// Package compress compresses backups. A stream is one zstd frame, followed by the xxhash64 of that
-// frame, big endian. zstd's own checksum has only 32 bits, and does not cover the frame's header.
+// Package compress compresses backups. A stream is in the format of zstd or of S2, followed by the
+// xxhash64 of the compressed bytes, big endian. The formats' own checksums have only 32 bits, and
+// do not cover their headers.
 package compress
 
 import (
@@ -10,11 +11,14 @@ import (
 	"io"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 )
 
 const (
 	sumBytes       = 8
+	s2BlockBytes   = 256 << 10
+	s2FirstByte    = 0xff // a zstd frame begins with 0x28
 	windowBytes    = 1 << 20
 	windowBytesMax = 64 << 20 // bounds the memory that a damaged header can ask for
 )
@@ -23,26 +27,33 @@ const (
 var ErrDamaged = errors.New("the compressed data are damaged or incomplete")
 
 // Level is the trade-off between CPU time and size.
-type Level = zstd.EncoderLevel
+type Level int
 
 // The levels.
 const (
-	Fast  = zstd.SpeedFastest
-	Small = zstd.SpeedDefault
+	// Fast is S2. It takes a third of the CPU time of zstd's fastest level, which would be most of
+	// what a continuous backup costs a busy leader.
+	Fast Level = iota + 1
+	// Small is zstd.
+	Small
 )
 
 // Writer compresses on the goroutine that calls it.
 type Writer struct {
 	out     io.Writer
 	sum     *xxhash.Digest
-	encoder *zstd.Encoder
+	encoder io.WriteCloser
 }
 
 // NewWriter returns a Writer. The stream is complete after Close.
 func NewWriter(out io.Writer, level Level) (*Writer, error) {
 	w := &Writer{out: out, sum: xxhash.New()}
+	if level == Fast {
+		w.encoder = s2.NewWriter(io.MultiWriter(out, w.sum), s2.WriterConcurrency(1), s2.WriterBlockSize(s2BlockBytes))
+		return w, nil
+	}
 	var err error
-	w.encoder, err = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithEncoderLevel(level), zstd.WithEncoderConcurrency(1),
+	w.encoder, err = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(windowBytes), zstd.WithEncoderCRC(false))
 	return w, err
 }
@@ -62,13 +73,20 @@ func (w *Writer) Close() error {
 // returned io.EOF.
 type Reader struct {
 	frame   frameReader
-	decoder *zstd.Decoder
+	decoder io.Reader
 }
 
 // NewReader returns a Reader for a stream that extends to the end of in.
 func NewReader(in io.Reader) (*Reader, error) {
 	r := &Reader{frame: frameReader{in: bufio.NewReaderSize(in, 64<<10), sum: xxhash.New()}}
-	var err error
+	first, err := r.frame.in.Peek(1)
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	if len(first) == 1 && first[0] == s2FirstByte {
+		r.decoder = s2.NewReader(&r.frame, s2.ReaderAllocBlock(s2BlockBytes))
+		return r, nil
+	}
 	r.decoder, err = zstd.NewReader(&r.frame, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytesMax))
 	return r, err
 }
