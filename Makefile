@@ -110,6 +110,11 @@ goredis:
 	cd test/embed && go test -count=1 ./...
 	cd test/manifests && go test -count=1 ./...
 
+# Client libraries that use search and JSON: RedisVL, Redis OM, LangChain, LangGraph. It needs npm and micromamba.
+.PHONY: frameworks
+frameworks: build
+	test/frameworks/run.sh $(CURDIR)/redoubt
+
 smoke:
 	go test -count=1 ./test/smoke
 

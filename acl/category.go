@@ -40,13 +40,14 @@ const (
 	Scripting
 	JSON
 	Bloom
+	Search
 )
 
 // categoryNames are in the order of the bits, which is the order of Redis' ACL CAT.
 var categoryNames = [...]string{
 	"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo",
 	"stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
-	"json", "bloom",
+	"json", "bloom", "search",
 }
 
 // Names lists the categories in c, in Redis' order.

@@ -135,13 +135,16 @@ func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.Timed
 	if op.atRevision || op.pinned != nil || op.position != (sm.Position{}) {
 		return svc.readHistorical(op, &call, p)
 	}
+	// Keys that expire after the read has started need no tick. Otherwise a read of many keys, of
+	// which some expire every millisecond, would be repeated forever.
+	started := svc.clock.Estimate()
 	for {
 		if !svc.machine.RLock() {
 			svc.machine.RUnlock()
 			return errNoState.Pieces(p)
 		}
 		fetched := svc.fetch(op)
-		view := svc.machine.View(op.db, svc.clock.Estimate(), true)
+		view := svc.machine.View(op.db, min(started, svc.clock.Estimate()), true)
 		view.Reuse(fetched)
 		view.MayPause = true
 		v := op.answerUnbatched(svc, &call, &view)

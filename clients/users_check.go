@@ -170,6 +170,8 @@ func (s *Session) asUser(e *entry, args [][]byte) [][]byte {
 		return [][]byte{[]byte(command.RevokeAs), []byte(s.user().Name), args[2]}
 	case e.Leases != nil && len(e.Leases(args)) > 0 && s.svc.supportsLeaseAs():
 		return append([][]byte{[]byte(command.LeaseAs), []byte(s.user().Name)}, args...)
+	case e.Flags&command.ChecksRights != 0:
+		return append([][]byte{[]byte(command.CheckAs), []byte(s.user().Name)}, args...)
 	case e.ACL&acl.Scripting == 0 || e.Keys.None():
 		return args
 	}

@@ -23,6 +23,7 @@ func Families() [][]Spec {
 		Expires(),
 		Leases(),
 		Revisions(),
+		Searches(),
 		txns(),
 		Publishing(),
 		Scripts(),

@@ -28,8 +28,8 @@ type geoForm uint8
 const (
 	byPoint  geoForm = iota + 1 // GEORADIUS
 	byMember                    // GEORADIUSBYMEMBER
-	search                      // GEOSEARCH
-	searchStore
+	byArea                      // GEOSEARCH
+	byAreaStore
 )
 
 // geoQuery has the parsed arguments of a search.
@@ -80,7 +80,7 @@ func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool
 				err = q.parseRadius(a, 3)
 			}
 		}
-	case searchStore:
+	case byAreaStore:
 		q.store = a[1]
 	}
 	for i := options; i < len(a) && err == nil; {
@@ -96,7 +96,7 @@ func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool
 
 // option reads the option at argument i, and returns how many arguments it takes.
 func (q *geoQuery) option(a args, i int) (n int, err error) {
-	searching := q.form == search || q.form == searchStore
+	searching := q.form == byArea || q.form == byAreaStore
 	storing := !searching && !q.readOnly && i+1 < len(a)
 	switch {
 	case a.Is(i, "WITHDIST"):
@@ -119,7 +119,7 @@ func (q *geoQuery) option(a args, i int) (n int, err error) {
 	case storing && (a.Is(i, "STORE") || a.Is(i, "STOREDIST")):
 		q.store, q.storeDistances = a[i+1], a.Is(i, "STOREDIST")
 		return 2, nil
-	case q.form == searchStore && a.Is(i, "STOREDIST"):
+	case q.form == byAreaStore && a.Is(i, "STOREDIST"):
 		q.storeDistances = true
 	case searching:
 		return q.searchOption(a, i)
@@ -194,9 +194,9 @@ func (q *geoQuery) parseBox(a args, i int) (err error) {
 
 // check reports options that are missing or exclude each other.
 func (q *geoQuery) check(a args) error {
-	searching := q.form == search || q.form == searchStore
+	searching := q.form == byArea || q.form == byAreaStore
 	switch {
-	case q.store != nil && (q.withDistance || q.withHash || q.withPoint) && q.form == searchStore:
+	case q.store != nil && (q.withDistance || q.withHash || q.withPoint) && q.form == byAreaStore:
 		return errGeoSearchStore
 	case q.store != nil && (q.withDistance || q.withHash || q.withPoint):
 		return errGeoStore

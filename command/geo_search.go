@@ -159,7 +159,7 @@ func truncated(f float64) int64 {
 	return math.MinInt64
 }
 
-func geoSearch(c *ReadCall) (resp.Value, error)   { return geoRead(c, search) }
+func geoSearch(c *ReadCall) (resp.Value, error)   { return geoRead(c, byArea) }
 func geoRadiusRO(c *ReadCall) (resp.Value, error) { return geoRead(c, byPoint) }
 
 func geoRadiusByMemberRO(c *ReadCall) (resp.Value, error) { return geoRead(c, byMember) }
@@ -179,7 +179,7 @@ func geoRadiusByMember(c *WriteCall) (resp.Value, error) {
 	return geoWrite(c, 1, byMember, "georadiusstore")
 }
 func geoSearchStore(c *WriteCall) (resp.Value, error) {
-	return geoWrite(c, 2, searchStore, "geosearchstore")
+	return geoWrite(c, 2, byAreaStore, "geosearchstore")
 }
 
 func geoWrite(c *WriteCall, key int, form geoForm, event string) (resp.Value, error) {

@@ -18,6 +18,7 @@ func Modules() []Module {
 	return []Module{
 		{"ReJSON", 20809, acl.JSON},
 		{"bf", 20809, acl.Bloom},
+		{"search", 21020, acl.Search},
 	}
 }
 

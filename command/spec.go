@@ -154,6 +154,9 @@ const (
 	// NotInline marks a read that may turn out to be long but does not name all its keys. Apply
 	// could not defer it, so it never runs inside a write batch.
 	NotInline
+	// ChecksRights marks a write whose keys depend on the state. For a restricted user it is
+	// proposed inside CheckAs, and its handler checks WriteCall.Rights.
+	ChecksRights
 
 	ReadsStrings   // needs the values of the strings at its keys, so cold ones are loaded before it runs
 	ReturnsAll     // the reply may be as large as the collections at its keys

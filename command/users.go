@@ -17,6 +17,10 @@ const (
 	RunAs       = " AS"        // user command [arg ...]: runs a script with the rights of a user
 	RevokeAs    = " REVOKE-AS" // user id: LEASE REVOKE, if the user may write all keys of the lease
 	LeaseAs     = " LEASE-AS"  // user command [arg ...]: a command with Spec.Leases, if the user may write all keys of those leases
+
+	// CheckAs has the arguments "user command [arg ...]". It runs a command that has the flag
+	// ChecksRights with the rights of a user.
+	CheckAs = " CHECK-AS"
 )
 
 func userCommands() []Spec {
@@ -45,6 +49,12 @@ func userCommands() []Spec {
 			Complexity: "O(N) with N being the number of keys attached.",
 			Arity:      AtLeast(4), Flags: Internal | AllowInMulti | RealStoreOnly,
 			Write: leaseAs},
+		{Name: CheckAs, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
+			Syntax:     "user command [arg ...]",
+			Summary:    "Run a command that checks the permissions of a user.",
+			Complexity: "That of the command.",
+			Arity:      AtLeast(4), Flags: Internal | AllowInMulti | RealStoreOnly | SingleShardOnly,
+			Write: checkAs},
 	}
 }
 
@@ -94,6 +104,17 @@ func runAs(c *WriteCall) (resp.Value, error) {
 		return v, err
 	}
 	c.args, c.Rights = whole[2:], rights
+	defer func() { c.args, c.Rights = whole, nil }()
+	return spec.Write(c)
+}
+
+func checkAs(c *WriteCall) (resp.Value, error) {
+	whole := c.args
+	spec := c.Scripting.Table.Lookup(whole[2])
+	if spec == nil || spec.Flags&ChecksRights == 0 || !spec.Arity.Allows(len(whole)-2) {
+		return resp.None, errSyntax
+	}
+	c.args, c.Rights = whole[2:], c.Scripting.rights(c.Tx.UserLine(string(whole[1])))
 	defer func() { c.args, c.Rights = whole, nil }()
 	return spec.Write(c)
 }

@@ -184,6 +184,7 @@ func (n *Importer) Import(persist func() error) error {
 		n.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable",
 			"at", report.TruncatedAt)
 	}
+	n.warnOfIndexes(report.IndexNames)
 	if report.SkippedModuleKeys > 0 {
 		n.Log.Warn("Skipped values of module types that are not supported",
 			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
@@ -248,4 +249,12 @@ func (i *commandProposer) send(c redisdir.Command) error {
 		i.release(size, err)
 	})
 	return nil
+}
+
+// warnOfIndexes names the search indexes that an import or a full sync has left out.
+func (n *Importer) warnOfIndexes(names []string) {
+	if len(names) > 0 {
+		n.Log.Warn("Skipped the definitions of search indexes; create them again with FT.CREATE",
+			"indexes", strings.Join(printableNames(names), " "))
+	}
 }

@@ -38,12 +38,14 @@ type sourceMembers struct {
 
 // groupLink is a sourceLink to a Redoubt node.
 type groupLink struct {
+	//HERE
 	*sourceLink
 	conn              *client.Conn
 	source            redisrepl.Source
 	configuredAddress string // the argument of REPLICAOF
 	result            *linkResult
 	request           pagesRequest
+	hasIndexes        bool      // the search indexes of the source have been proposed
 	consistentAt      uint64    // during a full sync: the source revision from which the copy is consistent
 	since             time.Time // when the full sync began or ended
 	lastProposal      time.Time
@@ -155,6 +157,14 @@ func (g *groupLink) proposePages(a *pagesResponse, pieces []client.Reply) error 
 		g.request.Libraries = a.Libraries
 		if err := g.send(g.request.Position.Revision,
 			sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
+			return err
+		}
+	}
+	// A new link does not know which indexes this group has, so it takes them once in any case.
+	if (a.Indexes != g.request.Indexes || !g.hasIndexes) && a.Semantics >= uint64(keyspace.SemanticsOfRelease4) {
+		g.request.Indexes, g.hasIndexes = a.Indexes, true
+		if err := g.send(g.request.Position.Revision,
+			sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("INDEXES")}, a.IndexRows...)}); err != nil {
 			return err
 		}
 	}

@@ -152,6 +152,7 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 	l.offset = at.Offset
 	l.inFullSync.Store(false)
 	l.requestAck()
+	n.warnOfIndexes(report.IndexNames)
 	if report.SkippedModuleKeys > 0 {
 		n.Log.Warn("Skipped values of module types that are not supported",
 			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))

@@ -35,7 +35,8 @@ type pagesRequest struct {
 	Group     uint64          `json:"group"`   // ID of the requesting group
 	History   string          `json:"history"` // the history to which Position refers; empty if there is none yet
 	Position  mvcc.CopyCursor `json:"place"`
-	Libraries uint64          `json:"libraries"` // hash of the libraries that it has
+	Libraries uint64          `json:"libraries"`        // hash of the libraries that it has
+	Indexes   uint64          `json:"indexes,omitzero"` // hash of its search indexes: see pagesResponse
 }
 
 // pagesResponse describes the pages that follow the position in a request.
@@ -53,6 +54,9 @@ type pagesResponse struct {
 
 	Libraries uint64   `json:"libraries"`
 	Codes     [][]byte `json:"codes,omitzero"` // alternating names and code, if the request has a different hash
+
+	Indexes   uint64   `json:"indexes,omitzero"`    // hash of the search indexes; 0 if there are none
+	IndexRows [][]byte `json:"index_rows,omitzero"` // alternating names and values, if the request has a different hash
 }
 
 type pageHeader struct {
@@ -64,10 +68,12 @@ func historyOf(group uint64) string { return fmt.Sprintf("%040x", group) }
 
 // pageSource is what a node remembers about the groups that replicate from it.
 type pageSource struct {
-	mu         sync.Mutex
-	requesters map[uint64]requester // by group
-	libraries  []keyspace.Library
-	hash       uint64 // of libraries; 0 before the first request
+	mu          sync.Mutex
+	requesters  map[uint64]requester // by group
+	libraries   []keyspace.Library
+	hash        uint64 // of libraries; 0 before the first request
+	indexes     keyspace.Indexes
+	indexesHash uint64
 }
 
 type requester struct {
@@ -100,6 +106,7 @@ func (n *Importer) Pages(text []byte, secure bool) resp.Value {
 			pieces, err = readPages(s, q.Position, &a)
 		}
 		n.pages.addLibraries(s, q.Libraries, &a)
+		n.pages.addIndexes(s, q.Indexes, &a)
 		a.Revision, a.Semantics = max(a.Revision, s.Store.Revision()), n.machine.Semantics()
 		if a.NeedsFullSync {
 			n.pin(q.Group, a.Revision)
@@ -163,6 +170,29 @@ func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesRespon
 	}
 	for a.Libraries = p.hash; have != p.hash && len(list) > 0; list = list[1:] {
 		a.Codes = append(a.Codes, []byte(list[0].Name), []byte(list[0].Code))
+	}
+}
+
+// addIndexes is addLibraries for the definitions of search indexes.
+func (p *pageSource) addIndexes(s *keyspace.Space, have uint64, a *pagesResponse) {
+	s.Store.RLock()
+	view := s.View(0, 0, 0, false)
+	list := view.Indexes()
+	s.Store.RUnlock()
+	if len(list) == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !slices.Equal(p.indexes, list) {
+		sum := xxhash.New()
+		for _, r := range list {
+			fmt.Fprintf(sum, "%d %d %s%s", len(r.Name), len(r.Value), r.Name, r.Value)
+		}
+		p.indexes, p.indexesHash = list, sum.Sum64()
+	}
+	for a.Indexes = p.indexesHash; have != a.Indexes && len(list) > 0; list = list[1:] {
+		a.IndexRows = append(a.IndexRows, []byte(list[0].Name), []byte(list[0].Value))
 	}
 }
 

@@ -95,14 +95,19 @@ func (tx *Tx) Copy(key []byte, db uint32, dest []byte, replace bool) (bool, erro
 	return true, nil
 }
 
-// Flush empties the selected database. The cost does not depend on the number of keys.
+// Flush empties the selected database. The cost does not depend on the number of keys. Search
+// indexes belong to database 0, and are dropped with it.
 func (tx *Tx) Flush() {
+	if tx.db == 0 {
+		tx.DropAllIndexes()
+	}
 	tx.mv.Flush(tx.db)
 	tx.Select(tx.db)
 }
 
-// FlushAll empties every database.
+// FlushAll empties every database, and drops all search indexes.
 func (tx *Tx) FlushAll() {
+	tx.DropAllIndexes()
 	tx.mv.FlushAll()
 	tx.Select(tx.db)
 }

@@ -192,12 +192,19 @@ func (v *View) ForEachKeyBatch(keys [][]byte, fn func(first bool, group [][]byte
 // publishWaitsMax is how often a reader yields so that the applier can finish its batch.
 const publishWaitsMax = 100_000
 
-func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [][]byte)) (done bool) {
-	store, fixed, seen := v.space.Store, v.historical || v.fixedRevision, v.mv.Revision()
-	for i := 0; i < publishWaitsMax && store.Revision() < seen; i++ { // other clients may have seen changes that are not published yet
+// awaitPublished pauses until the changes that the view sees are published, since other clients may
+// have seen them too. It returns false if that takes too long.
+func (v *View) awaitPublished() bool {
+	store, seen := v.space.Store, v.mv.Revision()
+	for i := 0; i < publishWaitsMax && store.Revision() < seen; i++ {
 		v.Unlocked(runtime.Gosched)
 	}
-	if store.Revision() >= seen && v.FixRevision() {
+	return store.Revision() >= seen
+}
+
+func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [][]byte)) (done bool) {
+	store, fixed := v.space.Store, v.historical || v.fixedRevision
+	if v.awaitPublished() && v.FixRevision() {
 		for at := 0; !v.IsCompacted(); v.pause() {
 			fn(at == 0, keys[at:min(at+pauseEvery, len(keys))])
 			if at += pauseEvery; at >= len(keys) {

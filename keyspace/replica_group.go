@@ -24,7 +24,7 @@ func (tx *Tx) SetReadOnly() { tx.readOnly = true }
 func (tx *Tx) ReadOnly() bool { return tx.readOnly }
 
 // HasNoData reports whether the group has nothing that becoming a replica group would replace: no
-// key in any database, not even an expired one, and no function.
+// key in any database, not even an expired one, no function and no index.
 func (tx *Tx) HasNoData() bool {
 	view := tx.mv.View()
 	for _, b := range view.Databases() {
@@ -32,7 +32,7 @@ func (tx *Tx) HasNoData() bool {
 			return false
 		}
 	}
-	return len(tx.Libraries()) == 0
+	return len(tx.Libraries()) == 0 && len(tx.Indexes()) == 0
 }
 
 // DeleteAllData deletes everything that is replaced when the group becomes a replica group.

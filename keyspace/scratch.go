@@ -90,6 +90,7 @@ func (s *Space) NewScratch(opts ScratchOptions, now int64) (*ScratchSpace, error
 		},
 		notifyClasses: s.notifyClasses, hasSubscribers: true, // other nodes may have subscribers
 	}
+	own.indexes = s.indexes
 	own.texts.byRow, own.texts.evalRows = maps.Clone(s.texts.byRow), slices.Clone(s.texts.evalRows)
 	opts.Now, opts.LongStrings = now, s.semantics >= SemanticsOfLongStrings
 	opts.OnImport = func(it *mvcc.Item) {

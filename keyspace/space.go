@@ -56,6 +56,7 @@ type Space struct {
 	bounds    bounds            // parsed from config
 	etcd      etcdState         // parsed from config
 	texts     texts             // scripts and libraries of functions
+	indexes   Indexes           // of search
 	users     users
 
 	scriptLimits     ScriptLimits
@@ -92,6 +93,7 @@ func Open(store *mvcc.Store) *Space {
 		bounds: boundsOf(nil), scriptLimits: defaultScriptLimits()}
 	s.loadConfig()
 	s.loadTexts()
+	s.loadIndexes()
 	s.loadUsers()
 	s.loadMicros()
 	s.loadLocks()

@@ -232,5 +232,8 @@ func (s *Space) environmentHash() uint64 {
 	for _, l := range s.texts.libs {
 		add(l.Name, l.Code)
 	}
+	for _, r := range s.indexes {
+		add(r.Name, r.Value)
+	}
 	return h.Sum64()
 }

@@ -88,6 +88,10 @@ func (v View) Pin(it Item, pause Pause, pinned ...Collection) (c Collection, err
 	return c, nil
 }
 
+// NeedsRebuild reports whether the item's collection has changed since the view's revision, so that
+// opening it reads the disk.
+func (v View) NeedsRebuild(it Item) bool { return v.s.collection(it.coll).modMain > v.main }
+
 // needsLargeRebuild reports whether the view needs a historical collection with many elements or
 // changes.
 func (v View) needsLargeRebuild(it Item) bool {

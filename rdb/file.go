@@ -56,6 +56,7 @@ type Visitor struct {
 	Function func(code []byte) error         // a library of functions, beginning with "#!lua name="
 	Aux      func(name, value []byte) error  // such as "redis-ver"
 	Module   func(db int, name []byte) error // a key whose value belongs to a module, and is skipped
+	Index    func(name []byte) error         // a search index, whose definition is skipped
 
 	// DecodeModules passes JSON documents and Bloom filters to Key instead of Module.
 	DecodeModules bool
@@ -130,7 +131,11 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 			if err := readMetadata(s, kind(k), &visit); err != nil {
 				return err
 			}
-		case opSlot, opModule, opIdle, opFreq, opSize, opEnterprise, opEnterprise2:
+		case opModule:
+			if err := readModuleAux(s, &visit); err != nil {
+				return err
+			}
+		case opSlot, opIdle, opFreq, opSize, opEnterprise, opEnterprise2:
 			if err := skipPart(s, kind(k)); err != nil {
 				return err
 			}
@@ -275,18 +280,15 @@ func readMetadata(s *source, k kind, visit *Visitor) error {
 
 // skipPart reads and drops a part.
 func skipPart(s *source, k kind) error {
-	lengths := map[kind]int{opSlot: 3, opModule: 3, opIdle: 1, opSize: 2, opEnterprise: 1, opEnterprise2: 1}[k]
+	lengths := map[kind]int{opSlot: 3, opIdle: 1, opSize: 2, opEnterprise: 1, opEnterprise2: 1}[k]
 	for range lengths {
 		if _, err := s.length(); err != nil {
 			return err
 		}
 	}
-	switch k {
-	case opFreq:
+	if k == opFreq {
 		_, err := s.byte()
 		return err
-	case opModule:
-		return skipModuleData(s)
 	}
 	return nil
 }
@@ -326,26 +328,30 @@ const (
 func skipModuleData(s *source) error {
 	for {
 		op, err := s.length()
-		if err != nil {
+		if err != nil || op == moduleEnd {
 			return err
 		}
-		switch op {
-		case moduleEnd:
-			return nil
-		case moduleSigned, moduleUnsigned:
-			_, err = s.length()
-		case moduleFloat:
-			_, err = s.takeSmall(4)
-		case moduleDouble:
-			_, err = s.takeSmall(8)
-		case moduleString:
-			_, err = s.string()
-			s.used = 0 // it is dropped
-		default:
-			err = corrupt("no value of a module is of the kind %d", op)
-		}
-		if err != nil {
+		if _, _, err = readModulePart(s, op); err != nil {
 			return err
 		}
 	}
+}
+
+// readModulePart reads an integer or a string of a module, or skips a float. A string does not
+// count toward the limit of a key, so the caller must not accumulate them.
+func readModulePart(s *source, op uint64) (n uint64, text []byte, err error) {
+	switch op {
+	case moduleSigned, moduleUnsigned:
+		n, err = s.length()
+	case moduleFloat:
+		_, err = s.takeSmall(4)
+	case moduleDouble:
+		_, err = s.takeSmall(8)
+	case moduleString:
+		text, err = s.string()
+		s.used = 0
+	default:
+		err = corrupt("no value of a module is of the kind %d", op)
+	}
+	return n, text, err
 }

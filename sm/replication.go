@@ -249,6 +249,7 @@ func (x *execution) changeSource(tx *keyspace.Tx) resp.Value {
 //
 //	" TAKE" ROWS piece                     a piece of an mvcc.CopyPage
 //	" TAKE" LIBRARIES [name code ...]      these replace all libraries of functions
+//	" TAKE" INDEXES [name value ...]       these keyspace.IndexRows replace all search indexes
 const TakeCommand = " TAKE"
 
 // take executes TakeCommand.
@@ -263,6 +264,11 @@ func (x *execution) take(tx *keyspace.Tx) resp.Value {
 		tx.FlushLibraries()
 		for i := 1; i < len(args) && err == nil; i += 2 {
 			err = tx.PutLibrary(keyspace.Library{Name: string(args[i]), Code: string(args[i+1])})
+		}
+	case len(args)%2 == 1 && string(args[0]) == "INDEXES" && tx.Since(keyspace.SemanticsOfRelease4):
+		tx.DropAllIndexes()
+		for i := 1; i < len(args) && err == nil; i += 2 {
+			err = tx.PutIndexRow(keyspace.IndexRow{Name: string(args[i]), Value: string(args[i+1])})
 		}
 	default:
 		return command.WrongArity(TakeCommand)

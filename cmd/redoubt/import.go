@@ -108,6 +108,9 @@ func importToNode(remote backup.Remote, file string, renames redisdir.Renames) e
 	if report.SkippedModuleKeys > 0 {
 		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
 	}
+	if len(report.IndexNames) > 0 {
+		fmt.Printf("These search indexes were skipped; create them again with FT.CREATE: %q\n", report.IndexNames)
+	}
 	if report.TruncatedAt != "" {
 		fmt.Printf("The file ends in the middle of a command: %s\n", report.TruncatedAt)
 	}

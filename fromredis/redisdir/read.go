@@ -27,11 +27,15 @@ type Report struct {
 	Expired           int64    // keys whose deadline had passed
 	ModuleKeyNames    []string // some names of keys whose values belong to modules, which cannot be read
 	SkippedModuleKeys int64    // how many such keys there are
+	IndexNames        []string // of search indexes, whose definitions cannot be read; at most indexNamesMax
 	TruncatedAt       string   // where the last command was truncated; "" if none was
 	Bytes             int64
 	hasAOF            bool // commands may follow the RDB file
 	SelectedDB        int  // in a full sync: the database that is selected in the stream after it
 }
+
+// indexNamesMax is how many names of search indexes a Report holds.
+const indexNamesMax = 1000
 
 // modulesMax is how many names of keys a Report holds.
 const modulesMax = 10
@@ -244,6 +248,12 @@ func (r *reader) readRDB(in *bufio.Reader) error {
 				if r.direct != nil && string(value) == "1" {
 					r.report.hasAOF, r.now = true, 0
 				}
+			}
+			return nil
+		},
+		Index: func(name []byte) error {
+			if len(r.report.IndexNames) < indexNamesMax {
+				r.report.IndexNames = append(r.report.IndexNames, string(name[:min(len(name), nameMax)]))
 			}
 			return nil
 		},

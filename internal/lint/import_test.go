@@ -44,6 +44,7 @@ var mayImport = map[string]string{
 
 	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact keyspace/jsondoc",
 	"keyspace/jsondoc":          "internal/exact",
+	"keyspace/search":           "keyspace/geo keyspace/jsondoc internal/exact",
 	"keyspace/geo":              "internal/exact",
 	"keyspace/internal/origins": "",
 
@@ -51,7 +52,7 @@ var mayImport = map[string]string{
 	"script/lua": "internal/exact",
 
 	"txn":     "keyspace mvcc acl resp",
-	"command": "txn internal/slot keyspace keyspace/geo keyspace/jsondoc script script/lua acl resp mvcc internal/glob",
+	"command": "txn internal/slot keyspace keyspace/geo keyspace/jsondoc keyspace/search script script/lua acl resp mvcc internal/glob",
 	"sm":      "internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.

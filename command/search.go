@@ -1,0 +1,270 @@
+package command
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/keyspace/search"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Errors of indexes. Programs compare the texts, which are those of Redis before 8.8.
+const (
+	errIndexExists      Error = "Index already exists"
+	errIndexUnknown     Error = "Unknown index name"
+	errIndexDatabase    Error = "Cannot create index on db != 0"
+	errAliasExists      Error = "Alias already exists"
+	errAliasUnknown     Error = "Alias does not exist"
+	errAliasOfAlias     Error = "Unknown index name (or name is an alias itself)"
+	errAliasIsIndex     Error = "Alias conflicts with an existing index name"
+	errAlterAction      Error = "ALTER must be followed by SCHEMA ADD"
+	errIndexName        Error = "ERR the name of an index or alias has at most 1024 bytes"
+	errIndexesFull      Error = "ERR there are 10000 indexes and aliases, or their definitions take 16 MB together"
+	errIndexPermissions Error = "NOPERM this user has no permissions to access all keys with the prefixes of the index"
+)
+
+// Searches are the commands on search indexes.
+func Searches() []Spec {
+	const walks = "O(N) where N is the size of all documents of the index."
+	declare := func(s Spec) Spec {
+		s.Group, s.SemanticsMin, s.Flags = "search", keyspace.SemanticsOfRelease4, s.Flags|NoScript|SingleShardOnly
+		if s.Since, s.ACL = "8.0.0", s.ACL|acl.Search; s.Complexity == "" {
+			s.Complexity = "O(1)"
+		}
+		return s
+	}
+	write := func(s Spec) Spec {
+		s.Flags, s.Work = s.Flags|RealStoreOnly|ChecksRights, Bounded()
+		return declare(s)
+	}
+	return []Spec{
+		write(Spec{Name: "FT.CREATE",
+			Syntax: "index [ON <HASH | JSON>] [PREFIX count prefix [prefix ...]] [STOPWORDS count [stopword ...]] [SCORE score] " +
+				"[SCORE_FIELD field] SCHEMA attribute [attribute ...]",
+			Summary: "Define an index over the hashes or JSON documents with some prefixes.",
+			Differs: "See [search](search.md) for the options.",
+			Arity:   AtLeast(4), Flags: DenyOOM, Write: ftCreate}),
+		write(Spec{Name: "FT.ALTER",
+			Syntax:  "index SCHEMA ADD attribute [attribute ...]",
+			Summary: "Add fields to an index.",
+			Arity:   AtLeast(5), Flags: DenyOOM, Write: ftAlter}),
+		write(Spec{Name: "FT.DROPINDEX",
+			Syntax:     "index [DD]",
+			Summary:    "Remove an index, and with DD its documents.",
+			Complexity: "O(1), with DD O(N) where N is the number of documents.",
+			Differs:    "DD also deletes the documents that have an invalid field.",
+			Arity:      Between(2, 3), ACL: acl.Dangerous, Write: ftDropIndex}),
+		write(Spec{Name: "FT.ALIASADD",
+			Syntax:  "alias index",
+			Summary: "Give an index another name.",
+			Arity:   Exactly(3), Flags: DenyOOM, Write: ftAliasAdd}),
+		write(Spec{Name: "FT.ALIASUPDATE",
+			Syntax:  "alias index",
+			Summary: "Add an alias, or move it to another index.",
+			Arity:   Exactly(3), Flags: DenyOOM, Write: ftAliasUpdate}),
+		write(Spec{Name: "FT.ALIASDEL",
+			Syntax:  "alias",
+			Summary: "Remove an alias.",
+			Arity:   Exactly(2), Write: ftAliasDel}),
+		declare(Spec{Name: "FT.SEARCH",
+			Syntax: "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [RETURN count property [property ...]] [SORTBY field [ASC | DESC]] " +
+				"[LIMIT offset count] [PARAMS count name value [name value ...]] [DIALECT n]",
+			Summary:    "Return the documents that match a query.",
+			Complexity: walks,
+			Differs:    "It reads all documents, so it is exact and works with AT. See [search](search.md).",
+			Arity:      AtLeast(3), Flags: LongRead, Read: ftSearch}),
+		declare(Spec{Name: "FT.AGGREGATE",
+			Syntax:     "index query [step ...]",
+			Summary:    "Load, compute, filter, group and sort the properties of the documents that match a query.",
+			Complexity: walks,
+			Differs:    "WITHCURSOR returns all rows at once, with the cursor 0.",
+			Arity:      AtLeast(3), Flags: LongRead, Read: ftAggregate}),
+		declare(Spec{Name: "FT.TAGVALS",
+			Syntax:     "index field",
+			Summary:    "Return the distinct tags of a field.",
+			Complexity: walks,
+			Arity:      Exactly(3), Flags: LongRead, ACL: acl.Dangerous, Read: ftTagVals}),
+		declare(Spec{Name: "FT.INFO",
+			Syntax:     "index",
+			Summary:    "Return the definition of an index and the number of its documents.",
+			Complexity: walks,
+			Differs:    "The sizes and counters of index structures are 0, because there are none.",
+			Arity:      Exactly(2), Flags: LongRead, Read: ftInfo}),
+		declare(Spec{Name: "FT._LIST",
+			Summary:    "Return the names of all indexes.",
+			Complexity: "O(N) where N is the number of indexes.",
+			Arity:      Exactly(1), Flags: NoHistory, Read: ftList}),
+		declare(Spec{Name: "FT.CONFIG",
+			Syntax:  "GET option",
+			Summary: "Return the fixed settings of search.",
+			Differs: "There is no FT.CONFIG SET.",
+			Arity:   AtLeast(3), Flags: NoHistory, Read: ftConfig}),
+	}
+}
+
+// searchError converts an error of package search, or of the stored definitions, to its reply.
+func searchError(err error) error {
+	var reply search.Error
+	switch {
+	case errors.As(err, &reply):
+		return Error(reply)
+	case errors.Is(err, keyspace.ErrIndexName):
+		return errIndexName
+	case errors.Is(err, keyspace.ErrIndexesFull):
+		return errIndexesFull
+	}
+	return err
+}
+
+// findIndex returns the index with a name or an alias. unknown is the error if there is none.
+func findIndex(all keyspace.Indexes, name string, unknown Error) (*search.Index, error) {
+	if target, ok := all.Alias(name); ok {
+		name = target
+	}
+	definition, ok := all.Definition(name)
+	if !ok {
+		return nil, unknown
+	}
+	x, err := search.Decode(name, definition)
+	return x, searchError(err)
+}
+
+func documentType(x *search.Index) mvcc.Type {
+	if x.OnJSON {
+		return mvcc.JSON
+	}
+	return mvcc.Hash
+}
+
+// checkIndex returns an error unless the user may run the named command on all keys of an index.
+func (c *Caller) checkIndex(s *Scripting, name []byte, x *search.Index, need acl.Access) error {
+	if c.Rights == nil {
+		return nil
+	}
+	id, _ := s.Table.ACL().ID(strings.ToLower(string(name)))
+	for _, prefix := range x.DisjointPrefixes() {
+		argv := [][]byte{name, []byte(x.Name), []byte(prefix), prefixEnd(prefix)}
+		if c.Rights.JudgeIn(0, id, argv, []acl.Use{{At: 2, For: need | acl.Span}}).Missing != acl.Nothing {
+			c.Denials = append(c.Denials, Denial{Missing: acl.KeyPermission, Object: prefix + "*"})
+			return errIndexPermissions
+		}
+	}
+	return nil
+}
+
+// prefixEnd returns the first key after all those with a prefix, or nil if there is none.
+func prefixEnd(prefix string) []byte {
+	for end := []byte(prefix); len(end) > 0; end = end[:len(end)-1] {
+		if end[len(end)-1]++; end[len(end)-1] != 0 {
+			return end
+		}
+	}
+	return nil
+}
+
+// index is findIndex, for a user who needs some access to the index's keys.
+func (c *WriteCall) index(name string, unknown Error, need acl.Access) (*search.Index, error) {
+	x, err := findIndex(c.Tx.Indexes(), name, unknown)
+	if err != nil {
+		return nil, err
+	}
+	c.Tx.ChargeCopy(len(x.Encode()) * parseCostFactor)
+	return x, c.checkIndex(c.Scripting, c.At(0), x, need)
+}
+
+// parseCostFactor is how many times as long it takes to parse a definition as to copy it.
+const parseCostFactor = 10
+
+func ftCreate(c *WriteCall) (resp.Value, error) {
+	name := string(c.At(1))
+	_, exists := c.Tx.Indexes().Definition(name)
+	if _, isAlias := c.Tx.Indexes().Alias(name); c.Tx.Database() != 0 {
+		return resp.None, errIndexDatabase
+	} else if exists || isAlias {
+		return resp.None, errIndexExists
+	}
+	x, err := search.ParseIndex(name, c.From(2))
+	if err == nil {
+		err = c.checkIndex(c.Scripting, c.At(0), x, acl.ReadKey)
+	}
+	if err == nil {
+		err = c.Tx.PutIndex(name, x.Encode())
+	}
+	return resp.OK(), searchError(err)
+}
+
+func ftAlter(c *WriteCall) (resp.Value, error) {
+	x, err := c.index(string(c.At(1)), errIndexUnknown, acl.ReadKey)
+	switch {
+	case err != nil:
+		return resp.None, err
+	case c.Is(2, "SKIPINITIALSCAN"):
+		return resp.None, Error("SKIPINITIALSCAN is not supported")
+	case !c.Is(2, "SCHEMA") || !c.Is(3, "ADD"):
+		return resp.None, errAlterAction
+	}
+	if err = x.Alter(c.From(4)); err == nil {
+		err = c.Tx.PutIndex(x.Name, x.Encode())
+	}
+	return resp.OK(), searchError(err)
+}
+
+func ftDropIndex(c *WriteCall) (resp.Value, error) {
+	deletes, need := c.Is(2, "DD"), acl.ReadKey
+	if deletes {
+		need |= acl.WriteKey
+	} else if c.Len() > 2 && len(c.At(2)) > 0 { // redis-py sends an empty argument in place of DD
+		return resp.None, Error("Unknown argument")
+	}
+	x, err := c.index(string(c.At(1)), errIndexUnknown, need)
+	if err != nil {
+		return resp.None, err
+	}
+	if c.Tx.DropIndex(x.Name); deletes {
+		defer c.Tx.Select(c.Tx.Database())
+		c.Tx.Select(0)
+		for _, prefix := range x.DisjointPrefixes() {
+			c.Tx.DeleteDocuments(documentType(x), []byte(prefix))
+		}
+	}
+	return resp.OK(), nil
+}
+
+func ftAliasAdd(c *WriteCall) (resp.Value, error) {
+	if _, exists := c.Tx.Indexes().Alias(string(c.At(1))); exists {
+		return resp.None, errAliasExists
+	}
+	return ftAliasUpdate(c)
+}
+
+func ftAliasUpdate(c *WriteCall) (resp.Value, error) {
+	alias, name := string(c.At(1)), string(c.At(2))
+	if _, ok := c.Tx.Indexes().Definition(name); !ok {
+		return resp.None, errAliasOfAlias
+	}
+	if _, isIndex := c.Tx.Indexes().Definition(alias); isIndex {
+		return resp.None, errAliasIsIndex
+	}
+	if _, err := c.index(alias, errAliasUnknown, acl.ReadKey); err != nil && err != error(errAliasUnknown) {
+		return resp.None, err
+	}
+	if _, err := c.index(name, errAliasOfAlias, acl.ReadKey); err != nil {
+		return resp.None, err
+	}
+	return resp.OK(), searchError(c.Tx.PutAlias(alias, name))
+}
+
+func ftAliasDel(c *WriteCall) (resp.Value, error) {
+	alias := string(c.At(1))
+	if _, exists := c.Tx.Indexes().Alias(alias); !exists {
+		return resp.None, errAliasUnknown
+	}
+	if _, err := c.index(alias, errAliasUnknown, acl.ReadKey); err != nil {
+		return resp.None, err
+	}
+	c.Tx.DropAlias(alias)
+	return resp.OK(), nil
+}

@@ -1,0 +1,259 @@
+package keyspace
+
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// A search runs without the store's lock, on a view with a fixed revision. It takes the lock only
+// to copy the next batch of documents, which takes well under a millisecond.
+const (
+	documentsPerBatch = 256
+	batchBytesMax     = 512 << 10
+	coldValueBytes    = 32 << 10 // a read from disk counts like this many bytes of a batch
+
+	// documentAttempts is how often a search starts, if compaction keeps passing its revision. The
+	// last attempt holds the lock.
+	documentAttempts = 4
+)
+
+// Documents reads the keys of one type for a search. It implements search.Source.
+type Documents struct {
+	v      *View
+	typ    mvcc.Type
+	relock func() // not nil while the lock is released
+
+	// The current batch.
+	buf    []byte
+	values [][]byte
+	batch  []batchDocument
+	weight int // see batchBytesMax
+}
+
+type batchDocument struct {
+	key []byte
+	end int // of its values
+}
+
+// ReadDocuments calls read with the keys of database 0 that are hashes, or JSON documents. If the
+// view may pause, read runs without the lock, and may be aborted and called again. It must not use
+// the view, and its results must not alias the store.
+func (v *View) ReadDocuments(t mvcc.Type, read func(*Documents)) {
+	if v.DefersLongReads() {
+		v.DeferRead()
+		return
+	}
+	defer v.Select(v.db)
+	v.Select(0)
+	v.grantKeyScan()
+	fixed := v.historical || v.fixedRevision
+	for attempt := 1; v.MayPause && attempt < documentAttempts; attempt++ {
+		if !v.awaitPublished() {
+			continue
+		}
+		p, ok := v.withFixedRevision()
+		if ok && (&Documents{v: &p, typ: t}).runUnlocked(read) {
+			v.need |= p.need
+			return
+		}
+		if fixed {
+			panic(&DiskError{mvcc.ErrCompacted})
+		}
+		v.mv = v.space.Store.View()
+		v.Select(0)
+	}
+	locked := *v
+	locked.MayPause = false
+	read(&Documents{v: &locked, typ: t})
+	v.need |= locked.need
+}
+
+// runUnlocked returns false if the view's revision was compacted before read had finished.
+func (d *Documents) runUnlocked(read func(*Documents)) (done bool) {
+	d.relock = d.v.pinSet().pause()
+	defer func() {
+		d.relock()
+		if !done && d.v.IsCompacted() {
+			if reason := recover(); !isDiskError(reason) {
+				panic(reason)
+			}
+		}
+	}()
+	read(d)
+	return true
+}
+
+func isDiskError(reason any) bool {
+	_, ok := reason.(*DiskError)
+	return ok
+}
+
+// readBatch calls fill under the lock, and then visit for each document that fill has added.
+func (d *Documents) readBatch(fill func(), visit func(key []byte, values [][]byte)) {
+	d.buf, d.values, d.batch, d.weight = d.buf[:0], d.values[:0], d.batch[:0], 0
+	func() {
+		if d.relock != nil {
+			d.relock()
+			defer func() { d.relock = d.v.pinSet().pause() }()
+		}
+		d.checkRevision()
+		fill()
+	}()
+	start := 0
+	for _, doc := range d.batch {
+		visit(doc.key, d.values[start:doc.end])
+		start = doc.end
+	}
+}
+
+func (d *Documents) checkRevision() {
+	if d.v.IsCompacted() {
+		panic(&DiskError{mvcc.ErrCompacted})
+	}
+}
+
+// Walk visits the documents whose keys start with a prefix, in order.
+func (d *Documents) Walk(prefix string, names []string, visit func(key []byte, values [][]byte)) {
+	v, wanted := d.v, []byte(prefix)
+	for from := wanted; from != nil; {
+		d.readBatch(func() {
+			start, passed, changed := from, 0, []byte(nil)
+			from = nil
+			v.mv.Ascend(v.ks, start, func(it mvcc.Item) bool {
+				if v.work.chargeBudgeted(stepsPerKeyVisit); !bytes.HasPrefix(it.Key, wanted) {
+					return false
+				}
+				if it.Type == d.typ && v.live(&it) {
+					if d.hasChanged(&it) {
+						changed = bytes.Clone(it.Key)
+					} else {
+						d.add(it, names, false)
+					}
+				}
+				if passed++; changed != nil || passed == documentsPerBatch || d.weight >= batchBytesMax {
+					from = append(bytes.Clone(it.Key), 0) // the first possible key after this one
+				}
+				return from == nil
+			})
+			if changed != nil {
+				d.addKey(changed, names)
+			}
+		}, visit)
+	}
+}
+
+// hasChanged reports whether a hash has to be rebuilt from disk. That is done with pauses,
+// which Ascend does not allow.
+func (d *Documents) hasChanged(it *mvcc.Item) bool {
+	return d.relock != nil && it.Type == mvcc.Hash && d.v.mv.NeedsRebuild(*it)
+}
+
+// Load visits the documents at keys that Walk has visited.
+func (d *Documents) Load(keys [][]byte, names []string, visit func(key []byte, values [][]byte)) {
+	for len(keys) > 0 {
+		d.readBatch(func() {
+			for ; len(keys) > 0 && len(d.batch) < documentsPerBatch && d.weight < batchBytesMax; keys = keys[1:] {
+				d.addKey(keys[0], names)
+			}
+		}, visit)
+	}
+}
+
+func (d *Documents) addKey(key []byte, names []string) {
+	d.v.work.chargeLookups(1)
+	it, ok := d.v.mv.Lookup(d.v.ks, key)
+	if !ok {
+		panic("keyspace: a document has disappeared from a view")
+	}
+	changed := d.hasChanged(&it)
+	if changed {
+		d.weight += coldValueBytes
+	}
+	d.add(it, names, changed || names == nil && d.relock != nil) // a whole hash may be large
+	d.checkRevision()
+}
+
+// add copies a document into the batch. If pin is true, it may pause.
+func (d *Documents) add(it mvcc.Item, names []string, pin bool) {
+	key := d.copy(it.Key)
+	if it.Type != mvcc.Hash {
+		d.values = append(d.values, d.loadValue(it))
+	} else {
+		c, err := d.openHash(it, pin)
+		if err != nil {
+			panic(&DiskError{err})
+		}
+		if pin {
+			defer c.Release()
+		}
+		d.addFields(&Fields{c, d.v}, names)
+	}
+	d.batch = append(d.batch, batchDocument{key, len(d.values)})
+}
+
+func (d *Documents) openHash(it mvcc.Item, pin bool) (mvcc.Collection, error) {
+	if pin {
+		return d.v.mv.Pin(it, d.v.pinSet().pause)
+	}
+	return d.v.mv.HistoricalCollection(it)
+}
+
+// loadValue returns a copy of a value. A cold one stays on disk, because a search reads all
+// documents and says nothing about which ones are in use.
+func (d *Documents) loadValue(it mvcc.Item) []byte {
+	if !it.Cold {
+		return d.copy(it.Value)
+	}
+	d.v.chargeDiskRead(it.Len)
+	d.weight += coldValueBytes + it.Len
+	value, err := d.v.mv.Load(it)
+	if err != nil {
+		panic(&DiskError{err})
+	}
+	return value
+}
+
+func (d *Documents) addFields(h *Fields, names []string) {
+	value := func(e *mvcc.Element) []byte {
+		if e.Cold != 0 {
+			d.weight += coldValueBytes
+		}
+		return d.copy(h.Value(e))
+	}
+	if names == nil {
+		d.v.work.chargeWalk(h.c.Len())
+		h.All(func(e *mvcc.Element) {
+			d.Reserve(len(e.Name))
+			d.values = append(d.values, d.copy(e.Name), value(e))
+		})
+		return
+	}
+	d.v.work.chargeBudgeted(len(names) * stepsPerVisit)
+	for _, name := range names {
+		if e, ok := h.Lookup([]byte(name)); ok {
+			d.values = append(d.values, value(&e))
+		} else {
+			d.values = append(d.values, nil)
+		}
+	}
+}
+
+// copy returns a copy that is valid until the next batch, and never nil.
+func (d *Documents) copy(b []byte) []byte {
+	const overhead = 64 // a value counts for at least this much, because it had to be found
+	d.weight += overhead + len(b)
+	if d.buf == nil || cap(d.buf)-len(d.buf) < len(b) { // earlier copies keep the old buffer
+		d.buf = make([]byte, 0, max(arenaFirst, 2*cap(d.buf), len(b)))
+		d.Reserve(cap(d.buf))
+	}
+	start := len(d.buf)
+	d.buf = append(d.buf, b...)
+	return d.buf[start:len(d.buf):len(d.buf)]
+}
+
+// Charge counts steps of the search toward the request's budget.
+func (d *Documents) Charge(steps int) { d.v.work.chargeBudgeted(steps) }
+
+// Reserve counts memory of the search toward the limit of the reply.
+func (d *Documents) Reserve(bytes int) { d.v.allowance.Charge(bytes) }

@@ -1,0 +1,381 @@
+package search
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"strconv"
+)
+
+// Aggregation is a parsed FT.AGGREGATE: a query, and a pipeline of steps that transform its rows.
+type Aggregation struct {
+	// WithCursor says that the client expects a cursor. The first reply has all rows.
+	WithCursor bool
+
+	queryOptions
+	index     *Index
+	query     *query
+	addScores bool
+	ranks     bool // see chooseRanking
+	loader    loader
+	steps     []step
+
+	available map[string]bool // while parsing: the properties of the rows after the last step
+	grouped   bool            // while parsing: the rows are no longer documents
+}
+
+// row is the properties of a document or a group.
+type row []Property
+
+func (r row) get(name string) Value {
+	for i := range r {
+		if r[i].Name == name {
+			return r[i].Value
+		}
+	}
+	return Value{}
+}
+
+func (r row) set(name string, v Value) row {
+	if i := slices.IndexFunc(r, func(p Property) bool { return p.Name == name }); i >= 0 {
+		r[i].Value = v
+		return r
+	}
+	return append(r, Property{name, v})
+}
+
+// step transforms rows. It panics with an Error if an expression fails.
+type step func(rows []row, source Source) []row
+
+// scoreProperty is the name of the score that ADDSCORES adds, and keyProperty that of the key.
+const (
+	scoreProperty = "__score"
+	keyProperty   = "__key"
+)
+
+// ParseAggregation parses the arguments of FT.AGGREGATE that follow the index.
+func ParseAggregation(x *Index, args [][]byte) (g *Aggregation, err error) {
+	defer recoverError(&err)
+	g = &Aggregation{queryOptions: defaultQueryOptions(), index: x, loader: loader{index: x}, available: map[string]bool{}}
+	a := &arguments{rest: args}
+	text := a.text("FT.AGGREGATE")
+	var resolve []func() // steps name the query's distances, and the query needs PARAMS, which may come last
+	for a.more() {
+		if f := g.parseOption(a); f != nil {
+			resolve = append(resolve, f)
+		}
+		if len(resolve) > stepsMax {
+			a.fail(errorf("The pipeline has more than %d steps", stepsMax))
+		}
+	}
+	if a.err != nil {
+		return nil, a.err
+	}
+	if g.query, err = parseQuery(x, text, &g.queryOptions); err != nil {
+		return nil, err
+	}
+	g.available[scoreProperty] = g.addScores
+	for _, y := range g.query.yields {
+		g.available[y.name] = true
+	}
+	for _, f := range resolve {
+		f()
+	}
+	g.ranks, err = g.chooseRanking(g.query, g.addScores)
+	return g, err
+}
+
+// parseOption parses an option or a step. For a step it returns a function that adds it.
+func (g *Aggregation) parseOption(a *arguments) (add func()) {
+	switch option := a.keyword(""); option {
+	case "ADDSCORES":
+		g.addScores = true
+	case "WITHCURSOR":
+		for g.WithCursor = true; a.accept("COUNT") || a.accept("MAXIDLE"); {
+			a.integer(option, 0, math.MaxInt)
+		}
+	case "LOAD":
+		return g.parseLoad(a)
+	case "APPLY":
+		text := a.text(option)
+		name := text
+		if a.accept("AS") {
+			name = a.text("AS")
+		}
+		return func() { g.addApply(text, name) }
+	case "FILTER":
+		text := a.text(option)
+		return func() { g.addFilter(text) }
+	case "GROUPBY":
+		return g.parseGroupBy(a)
+	case "SORTBY":
+		return g.parseSortBy(a, slices.ContainsFunc(a.rest, func(arg []byte) bool { return bytes.EqualFold(arg, []byte("LIMIT")) }))
+	case "LIMIT":
+		offset, count := parseLimit(a)
+		addSort := func() {}
+		if a.accept("SORTBY") { // in Redis the two are one step, in either order
+			addSort = g.parseSortBy(a, true)
+		}
+		return func() {
+			addSort()
+			g.addLimit(offset, count)
+		}
+	default:
+		if !g.parse(a, option) {
+			a.fail(errorf("Unknown argument `%s`", option))
+		}
+	}
+	return nil
+}
+
+func (g *Aggregation) parseLoad(a *arguments) (add func()) {
+	var list []projection
+	all := a.accept("*")
+	if !all {
+		list = parseProjections(a, "LOAD", g.index)
+	}
+	return func() {
+		if g.grouped {
+			panic(Error("LOAD cannot be applied after projectors or reducers"))
+		}
+		g.loader.all = g.loader.all || all
+		for _, p := range list {
+			g.load(p)
+		}
+	}
+}
+
+func (g *Aggregation) load(p projection) {
+	if g.available[p.name] {
+		return
+	}
+	if len(g.loader.projections) == fieldsMax {
+		panic(errorf("LOAD takes at most %d properties", fieldsMax))
+	}
+	g.available[p.name], g.loader.projections = true, append(g.loader.projections, p)
+}
+
+// require makes a property available to the next step. Fields of the schema need no LOAD.
+func (g *Aggregation) require(name string) {
+	switch {
+	case g.available[name]:
+	case !g.grouped && (g.index.field(name) >= 0 || g.loader.all || name == keyProperty):
+		g.load(g.index.project(name))
+	default:
+		panic(errorf("Property `%.100s` not loaded nor in pipeline", name))
+	}
+}
+
+func (g *Aggregation) addApply(text, name string) {
+	evaluate := parseExpression(text, g.params, g.require)
+	g.available[name] = true
+	g.steps = append(g.steps, func(rows []row, source Source) []row {
+		for i, r := range rows {
+			source.Charge(len(text) * (1 + len(r)/bytesPerStep))
+			v := evaluate(r, source)
+			source.Reserve(v.size())
+			rows[i] = r.set(name, v)
+		}
+		return rows
+	})
+}
+
+func (g *Aggregation) addFilter(text string) {
+	evaluate := parseExpression(text, g.params, g.require)
+	g.steps = append(g.steps, func(rows []row, source Source) []row {
+		return slices.DeleteFunc(rows, func(r row) bool {
+			source.Charge(len(text) * (1 + len(r)/bytesPerStep))
+			return !isTrue(evaluate(r, source))
+		})
+	})
+}
+
+func (g *Aggregation) addLimit(offset, count int) {
+	g.steps = append(g.steps, func(rows []row, _ Source) []row { return rows[min(offset, len(rows)):min(offset+count, len(rows))] })
+}
+
+// sortColumn is a property by which rows are sorted.
+type sortColumn struct {
+	name       string
+	descending bool
+}
+
+// sortedRowsDefault is how many rows SORTBY keeps without MAX or LIMIT, as in Redis.
+const sortedRowsDefault = 10
+
+func (g *Aggregation) parseSortBy(a *arguments, hasLimit bool) (add func()) {
+	var columns []sortColumn
+	a.counted("SORTBY", func(l *arguments) {
+		name := propertyName(l.text("SORTBY"))
+		if columns = append(columns, sortColumn{name, !l.accept("ASC") && l.accept("DESC")}); len(columns) > fieldsMax {
+			l.fail(errorf("SORTBY takes at most %d properties", fieldsMax))
+		}
+	})
+	count := 0
+	if a.accept("MAX") {
+		count = a.integer("MAX", 0, math.MaxInt32)
+	}
+	if count == 0 && !hasLimit && !g.WithCursor {
+		count = sortedRowsDefault
+	}
+	return func() {
+		for _, c := range columns {
+			g.require(c.name)
+		}
+		g.steps = append(g.steps, func(rows []row, source Source) []row { return sortRows(rows, columns, source) })
+		if count > 0 {
+			g.addLimit(0, count)
+		}
+	}
+}
+
+func sortRows(rows []row, columns []sortColumn, source Source) []row {
+	source.Charge(len(rows) * len(columns) * stepsPerSortedRow)
+	slices.SortStableFunc(rows, func(a, b row) int {
+		for _, c := range columns {
+			if order := compareForSort(a.get(c.name), b.get(c.name), c.descending); order != 0 {
+				return order
+			}
+		}
+		return 0
+	})
+	return rows
+}
+
+func (g *Aggregation) parseGroupBy(a *arguments) (add func()) {
+	names := a.list("GROUPBY", fieldsMax)
+	var reducers []reducer
+	for a.accept("REDUCE") {
+		if reducers = append(reducers, parseReducer(a)); len(reducers) > fieldsMax {
+			a.fail(errorf("GROUPBY takes at most %d reducers", fieldsMax))
+		}
+	}
+	return func() {
+		produced := map[string]bool{}
+		for i := range names {
+			names[i] = propertyName(names[i])
+			g.require(names[i])
+			produced[names[i]] = true
+		}
+		for _, r := range reducers {
+			for _, input := range r.inputs {
+				g.require(input)
+			}
+			produced[r.name] = true
+		}
+		g.available, g.grouped = produced, true
+		g.steps = append(g.steps, func(rows []row, source Source) []row { return groupRows(rows, names, reducers, source) })
+	}
+}
+
+// groupRows returns one row for each combination of values, in the order of first appearance.
+func groupRows(rows []row, names []string, reducers []reducer, source Source) (result []row) {
+	var members [][]row
+	position := map[string]int{}
+	for _, r := range rows {
+		source.Charge((1 + len(names) + len(reducers)) * (stepsPerSortedRow + len(r)))
+		eachCombination(r, names, nil, func(group row) {
+			var key []byte
+			for _, p := range group {
+				key = p.appendKey(key)
+			}
+			source.Reserve(32)
+			i, ok := position[string(key)]
+			if !ok {
+				source.Reserve(len(key) + hitBytes*(1+len(names)))
+				i, position[string(key)] = len(result), len(result)
+				result, members = append(result, slices.Clone(group)), append(members, nil)
+			}
+			members[i] = append(members[i], r)
+		})
+	}
+	for i := range result {
+		for _, r := range reducers {
+			v := r.reduce(members[i])
+			source.Reserve(v.size())
+			result[i] = result[i].set(r.name, v)
+		}
+	}
+	return result
+}
+
+// eachCombination calls fn with the values of some properties. A row that has a list belongs to the
+// group of each item.
+func eachCombination(r row, names []string, chosen row, fn func(row)) {
+	if len(names) == 0 {
+		fn(chosen)
+		return
+	}
+	for _, v := range r.get(names[0]).items() {
+		eachCombination(r, names[1:], append(chosen, Property{names[0], v}), fn)
+	}
+}
+
+// items returns the items of a list, or else the value itself.
+func (v Value) items() []Value {
+	if v.Kind == ListValue && len(v.List) > 0 {
+		return v.List
+	}
+	return []Value{v}
+}
+
+// appendKey appends an encoding that is the same for equal values only.
+func (v Value) appendKey(dst []byte) []byte {
+	dst = append(dst, byte(v.Kind))
+	switch v.Kind {
+	case NumberValue:
+		dst = strconv.AppendFloat(dst, v.Number+0, 'g', -1, 64) // the sum turns -0 into 0
+	case TextValue:
+		dst = strconv.AppendQuote(dst, v.Text)
+	case ListValue:
+		for _, item := range v.List {
+			dst = item.appendKey(dst)
+		}
+	}
+	return append(dst, ';')
+}
+
+// Run returns the rows of the last step. The documents enter the pipeline in the order of their
+// keys, or of their distances for KNN.
+func (g *Aggregation) Run(source Source) (result [][]Property, err error) {
+	defer recoverError(&err)
+	rows := g.documentRows(source)
+	for _, s := range g.steps {
+		rows = s(rows, source)
+	}
+	if len(rows) > ResultsMax {
+		return nil, errorf("The result has more than %d rows; add a LIMIT", ResultsMax)
+	}
+	for _, r := range rows {
+		if !g.grouped { // a missing field of a document is left out, but a group may be that of null
+			r = slices.DeleteFunc(r, func(p Property) bool { return p.Kind == NullValue })
+		}
+		result = append(result, r)
+	}
+	return result, nil
+}
+
+func (g *Aggregation) documentRows(source Source) []row {
+	c := newCollector(g.index, g.query, source, g.ranks)
+	c.collect()
+	rows := make([]row, 0, len(c.hits))
+	l := g.loader
+	l.source, l.asArrays = source, g.dialect >= 3
+	l.load(keysOf(c.hits), func(loaded []Property) {
+		h := c.hits[len(rows)]
+		var r row
+		for i, y := range g.query.yields {
+			r = append(r, Property{y.name, h.distances[i]})
+		}
+		if g.addScores {
+			r = append(r, Property{scoreProperty, numberValue(h.score)})
+		}
+		for i, p := range l.projections {
+			if p.source == keyProperty {
+				loaded[i].Value = textValue(string(h.key))
+			}
+		}
+		rows = append(rows, append(r, loaded...))
+	})
+	return rows
+}

@@ -1,0 +1,63 @@
+// Package search implements Redis' query engine without an index: schemas, the query language,
+// ranking, vector distances and aggregation. It knows neither storage nor RESP, and starts no
+// goroutines.
+//
+// A search walks all documents with the prefixes of its index, and tests each one against the
+// query. So it is exact, it needs no memory between searches, and it works at any revision. Its
+// time grows with the number of documents.
+//
+//	index.go      FT.CREATE and FT.ALTER
+//	request.go    the options of FT.SEARCH
+//	query.go      the query language; query_field.go has the conditions on single fields
+//	document.go   from stored values to tags, words, numbers, points and vectors
+//	match.go      whether a document matches
+//	search.go     the walk, scores and order
+//	aggregate.go  FT.AGGREGATE, with expression.go and reduce.go
+//
+// Definitions are parsed in apply, and stored as their arguments. So ParseIndex and Index.Alter may
+// only change with a semantics version, and must always accept what they once accepted. Everything
+// else runs on one node. Products are converted to float64 explicitly, which keeps the compiler
+// from fusing operations, so that all processors compute the same distances and scores.
+package search
+
+import "fmt"
+
+// Limits.
+const (
+	fieldsMax     = 1024    // of an index, as in Redis
+	prefixesMax   = 1024    // of an index
+	stopwordsMax  = 1024    // of an index, as in Redis
+	dimensionsMax = 1 << 15 // of a vector
+
+	queryBytesMax = 4 << 20 // of a query or an expression
+	conditionsMax = 1 << 16 // words, tags and other conditions of a query
+	depthMax      = 128     // nested brackets and operators of a query or an expression
+	stepsMax      = 1024    // of a pipeline of FT.AGGREGATE
+
+	// ResultsMax is the largest number of results in one reply.
+	ResultsMax = 1_000_000
+)
+
+// Error is an error reply. Like those of Redis' query engine, it has no error code.
+type Error string
+
+func (e Error) Error() string { return string(e) }
+
+func errorf(format string, a ...any) error { return Error(fmt.Sprintf(format, a...)) }
+
+// unsupported refuses a feature of Redis that would change the results.
+func unsupported(name string) error { return errorf("%.100s is not supported", name) }
+
+// Source reads the documents of one index at one revision. For a hash, values has the values of the
+// fields in names, with nil for a missing field; if names is nil, it has all fields and values in
+// alternation. For a JSON document, values has only its text. The arguments of visit are valid
+// until it returns.
+type Source interface {
+	// Walk visits the documents whose keys start with a prefix, in the order of their keys.
+	Walk(prefix string, names []string, visit func(key []byte, values [][]byte))
+	// Load visits the documents at keys that Walk has visited, in the given order.
+	Load(keys [][]byte, names []string, visit func(key []byte, values [][]byte))
+	// Charge counts steps of work, and Reserve bytes of memory. Both panic at the request's limit.
+	Charge(steps int)
+	Reserve(bytes int)
+}

@@ -1,0 +1,279 @@
+package search
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+)
+
+// Index is the definition of an index: which keys are its documents, and which fields they have.
+type Index struct {
+	Name       string
+	OnJSON     bool     // its documents are JSON values, and not hashes
+	Prefixes   []string // as given; never empty
+	Stopwords  []string // in lower case; nil means the default list
+	Score      float64  // of a document that has no ScoreField
+	ScoreField string
+	Fields     []Field
+
+	scorePath  *jsondoc.Path
+	definition []byte // see Encode
+}
+
+// FieldType is the type of a field, as FT.CREATE names it.
+type FieldType string
+
+// The types of fields.
+const (
+	Text    FieldType = "TEXT"
+	Tag     FieldType = "TAG"
+	Numeric FieldType = "NUMERIC"
+	Geo     FieldType = "GEO"
+	Vector  FieldType = "VECTOR"
+)
+
+// Field is one attribute of a schema.
+type Field struct {
+	Identifier string // the field of a hash, or a JSON path
+	Name       string // as queries name it
+	Type       FieldType
+
+	Weight    float64 // of a Text
+	Separator string  // of a Tag: one byte, or empty if values are not split
+	Vector    VectorOptions
+
+	CaseSensitive, NoStem, Sortable, Unnormalized, NoIndex, SuffixTrie, IndexEmpty, IndexMissing bool
+
+	path *jsondoc.Path
+}
+
+// VectorOptions describe the values of a Vector field.
+type VectorOptions struct {
+	Algorithm, Type, Metric string
+	Dimensions              int
+	Tuning                  [][2]string // options of approximate algorithms; they are only reported
+}
+
+// ParseIndex parses the arguments of FT.CREATE that follow the name.
+func ParseIndex(name string, args [][]byte) (*Index, error) {
+	x, a := &Index{Name: name, Score: 1}, &arguments{rest: args}
+	for a.more() && a.peek() != "SCHEMA" {
+		x.parseOption(a)
+	}
+	if !a.accept("SCHEMA") {
+		a.fail(Error("No schema found"))
+	}
+	if len(x.Prefixes) == 0 {
+		x.Prefixes = []string{""}
+	}
+	if x.OnJSON && x.ScoreField != "" {
+		x.scorePath = parseFieldPath(a, x.ScoreField)
+	}
+	return x, x.parseFields(a, args)
+}
+
+// Alter adds the fields in the arguments of FT.ALTER that follow SCHEMA ADD. After an error the
+// Index must be discarded.
+func (x *Index) Alter(args [][]byte) error { return x.parseFields(&arguments{rest: args}, args) }
+
+func (x *Index) parseOption(a *arguments) {
+	switch option := a.keyword(""); option {
+	case "ON":
+		on := a.keyword(option)
+		if x.OnJSON = on == "JSON"; !x.OnJSON && on != "HASH" {
+			a.fail(Error("Invalid rule type"))
+		}
+	case "PREFIX":
+		x.Prefixes = a.list(option, prefixesMax)
+	case "STOPWORDS":
+		x.Stopwords = a.list(option, stopwordsMax)
+		for i, word := range x.Stopwords {
+			x.Stopwords[i] = string(appendLower(nil, []byte(word)))
+		}
+	case "SCORE":
+		x.Score = a.number(option, 0, 1)
+	case "SCORE_FIELD":
+		x.ScoreField = a.text(option)
+	case "LANGUAGE":
+		parseLanguage(a)
+	case "MAXTEXTFIELDS", "NOHL": // they only affect the memory of an index, and highlighting
+	case "FILTER", "LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY", "NOOFFSETS", "NOFIELDS", "NOFREQS", "SKIPINITIALSCAN", "INDEXALL":
+		a.fail(unsupported(option))
+	default:
+		a.fail(errorf("Unknown argument `%s`", option))
+	}
+}
+
+func parseLanguage(a *arguments) {
+	if language := a.keyword("LANGUAGE"); language != "ENGLISH" {
+		a.fail(unsupported("LANGUAGE " + language))
+	}
+}
+
+// parseFields parses the rest of a as fields, and adds all of the command's args to the definition.
+func (x *Index) parseFields(a *arguments, args [][]byte) error {
+	if !a.more() {
+		a.fail(Error("Fields arguments are missing"))
+	}
+	for a.more() {
+		f := x.parseField(a)
+		if x.field(f.Name) >= 0 {
+			a.fail(errorf("Duplicate field in schema - %.100s", f.Name))
+		}
+		if x.Fields = append(x.Fields, f); len(x.Fields) > fieldsMax {
+			a.fail(errorf("Schema is limited to %d fields", fieldsMax))
+		}
+	}
+	x.definition = binary.AppendUvarint(x.definition, uint64(len(args)))
+	for _, arg := range args {
+		x.definition = append(binary.AppendUvarint(x.definition, uint64(len(arg))), arg...)
+	}
+	return a.err
+}
+
+func (x *Index) parseField(a *arguments) (f Field) {
+	f.Identifier, f.Weight = a.text("SCHEMA"), 1
+	if f.Name = f.Identifier; a.accept("AS") {
+		f.Name = a.text("AS")
+	}
+	if !a.more() {
+		a.fail(errorf("Field `%.100s` does not have a type", f.Name))
+	}
+	if x.OnJSON {
+		f.path = parseFieldPath(a, f.Identifier)
+	}
+	switch f.Type = FieldType(a.keyword("SCHEMA")); f.Type {
+	case Text, Numeric, Geo:
+	case Tag:
+		if !x.OnJSON {
+			f.Separator = ","
+		}
+	case Vector:
+		f.Vector = parseVectorOptions(a)
+	case "GEOSHAPE":
+		a.fail(unsupported("GEOSHAPE"))
+	default:
+		a.fail(errorf("Invalid field type for field `%.100s`", f.Name))
+	}
+	for f.parseOption(a) {
+	}
+	return f
+}
+
+// parseOption parses one option of a field. It returns false if the next field begins.
+func (f *Field) parseOption(a *arguments) bool {
+	hasText := f.Type == Text || f.Type == Tag
+	switch {
+	case f.Type == Text && a.accept("WEIGHT"):
+		f.Weight = a.number("WEIGHT", 0, math.MaxFloat32)
+	case f.Type == Text && a.accept("NOSTEM"):
+		f.NoStem = true
+	case f.Type == Text && a.accept("PHONETIC"):
+		a.fail(unsupported("PHONETIC"))
+	case f.Type == Tag && a.accept("SEPARATOR"):
+		if f.Separator = a.text("SEPARATOR"); len(f.Separator) != 1 {
+			a.fail(errorf("Tag separator must be a single character. Got `%.100s`", f.Separator))
+		}
+	case f.Type == Tag && a.accept("CASESENSITIVE"):
+		f.CaseSensitive = true
+	case hasText && a.accept("WITHSUFFIXTRIE"):
+		f.SuffixTrie = true
+	case hasText && a.accept("INDEXEMPTY"):
+		f.IndexEmpty = true
+	case a.accept("INDEXMISSING"):
+		f.IndexMissing = true
+	case f.Type != Vector && a.accept("SORTABLE"):
+		f.Sortable = true
+	case f.Sortable && a.accept("UNF"):
+		f.Unnormalized = true
+	case a.accept("NOINDEX"):
+		f.NoIndex = true
+	default:
+		return false
+	}
+	return true
+}
+
+func parseVectorOptions(a *arguments) (v VectorOptions) {
+	if v.Algorithm = a.keyword("VECTOR"); v.Algorithm != "FLAT" && v.Algorithm != "HNSW" && v.Algorithm != "SVS-VAMANA" {
+		a.fail(Error("Bad arguments for vector similarity algorithm: Unknown argument"))
+	}
+	a.counted("vector similarity number of parameters", func(l *arguments) {
+		switch option := l.keyword(""); option {
+		case "TYPE":
+			if v.Type = l.keyword(option); componentBytes(v.Type) == 0 {
+				l.fail(errorf("Bad arguments for vector similarity %s index `TYPE`: Unknown argument", v.Algorithm))
+			}
+		case "DIM":
+			v.Dimensions = l.integer(option, 1, dimensionsMax)
+		case "DISTANCE_METRIC":
+			if v.Metric = l.keyword(option); v.Metric != "COSINE" && v.Metric != "L2" && v.Metric != "IP" {
+				l.fail(errorf("Bad arguments for vector similarity %s index `DISTANCE_METRIC`: Unknown argument", v.Algorithm))
+			}
+		case "COMPRESSION":
+			v.Tuning = append(v.Tuning, [2]string{option, l.text(option)})
+		case "INITIAL_CAP", "BLOCK_SIZE", "M", "EF_CONSTRUCTION", "EF_RUNTIME", "EPSILON", "GRAPH_MAX_DEGREE", "CONSTRUCTION_WINDOW_SIZE",
+			"SEARCH_WINDOW_SIZE", "TRAINING_THRESHOLD", "REDUCE":
+			v.Tuning = append(v.Tuning, [2]string{option, formatNumber(l.number(option, 0, math.MaxFloat64))})
+		default:
+			l.fail(errorf("Bad arguments for algorithm %s: %s", v.Algorithm, option))
+		}
+	})
+	if v.Type == "" || v.Dimensions == 0 || v.Metric == "" {
+		a.fail(errorf("Missing mandatory parameter: cannot create %s index without specifying TYPE, DIM and DISTANCE_METRIC", v.Algorithm))
+	}
+	return v
+}
+
+// field returns the position of the field that queries call name, or -1.
+func (x *Index) field(name string) int {
+	return slices.IndexFunc(x.Fields, func(f Field) bool { return f.Name == name })
+}
+
+// DisjointPrefixes returns the prefixes in order, without those that another one covers.
+func (x *Index) DisjointPrefixes() (list []string) {
+	for _, prefix := range slices.Sorted(slices.Values(x.Prefixes)) {
+		if len(list) == 0 || !strings.HasPrefix(prefix, list[len(list)-1]) {
+			list = append(list, prefix)
+		}
+	}
+	return list
+}
+
+// Encode returns the definition for storage: the arguments of FT.CREATE, and then those of each
+// FT.ALTER. Each list is a count and the arguments, each with its length; numbers are uvarints.
+func (x *Index) Encode() string { return string(x.definition) }
+
+var errDamaged error = Error("The definition of the index is damaged")
+
+// Decode is the inverse of Encode.
+func Decode(name, definition string) (x *Index, err error) {
+	b := []byte(definition)
+	length := func() int {
+		n, size := binary.Uvarint(b)
+		if size <= 0 || n > uint64(len(b)-size) {
+			b, err = nil, errDamaged
+			return 0
+		}
+		b = b[size:]
+		return int(n)
+	}
+	for err == nil && (x == nil || len(b) > 0) {
+		args := make([][]byte, length())
+		for i := range args {
+			n := length()
+			args[i], b = b[:n], b[n:]
+		}
+		switch {
+		case err != nil:
+		case x == nil:
+			x, err = ParseIndex(name, args)
+		default:
+			err = x.Alter(args)
+		}
+	}
+	return x, err
+}

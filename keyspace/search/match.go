@@ -1,0 +1,197 @@
+package search
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/keyspace/geo"
+)
+
+// condition is a node of a parsed query.
+type condition interface {
+	matches(d *document) bool
+}
+
+// constant matches all documents or none.
+type constant bool
+
+func (c constant) matches(*document) bool { return bool(c) }
+
+// allOf is an intersection, and anyOf a union.
+type (
+	allOf []condition
+	anyOf []condition
+)
+
+func (list allOf) matches(d *document) bool {
+	d.spend(len(list))
+	return !slices.ContainsFunc(list, func(c condition) bool { return !c.matches(d) })
+}
+
+func (list anyOf) matches(d *document) bool {
+	d.spend(len(list))
+	return slices.ContainsFunc(list, func(c condition) bool { return c.matches(d) })
+}
+
+type negation struct{ of condition }
+
+func (n negation) matches(d *document) bool { return !n.of.matches(d) }
+
+// optional matches all documents, and raises the score of those that match its condition.
+type optional struct{ of condition }
+
+func (optional) matches(*document) bool { return true }
+
+// weighted multiplies the score of a condition.
+type weighted struct {
+	condition
+	weight float64
+}
+
+// word matches a word in some of the text fields.
+type word struct {
+	pattern
+	fields []int
+	number int // position in query.words
+}
+
+func (w *word) matches(d *document) bool {
+	return slices.ContainsFunc(w.fields, func(i int) bool { return w.find(d, i, d.terms(i)) >= 0 })
+}
+
+// find returns the position of the first match among some terms of a field, or -1.
+func (w *word) find(d *document, field int, terms [][]byte) int {
+	d.spend(1)
+	for i, term := range terms {
+		if term != nil && d.matchWord(&w.pattern, &d.index.Fields[field], term) {
+			return i
+		}
+	}
+	return -1
+}
+
+// frequency returns the number of matches, each multiplied by the weight of its field.
+func (w *word) frequency(d *document) (sum float64) {
+	for _, i := range w.fields {
+		terms := d.terms(i)
+		for at := w.find(d, i, terms); at >= 0; at = w.find(d, i, terms) {
+			sum, terms = sum+d.index.Fields[i].Weight, terms[at+1:]
+		}
+	}
+	return sum
+}
+
+// proximity matches words that are close to each other in one text. A phrase has them in order and
+// without slop.
+type proximity struct {
+	words   []*word
+	slop    int // how many other words may be between them in total
+	inOrder bool
+}
+
+func (p *proximity) matches(d *document) bool {
+	for _, i := range p.words[0].fields {
+		if slices.ContainsFunc(p.words, func(w *word) bool { return !slices.Contains(w.fields, i) }) {
+			continue
+		}
+		for terms := d.terms(i); len(terms) > 0; {
+			end := slices.IndexFunc(terms, func(term []byte) bool { return term == nil })
+			if end < 0 {
+				end = len(terms)
+			}
+			if p.matchesText(d, i, terms[:end]) {
+				return true
+			}
+			terms = terms[min(end+1, len(terms)):]
+		}
+	}
+	return false
+}
+
+// matchesText tries the earliest position of each word, and then drops the first of those.
+func (p *proximity) matchesText(d *document, field int, terms [][]byte) bool {
+	for {
+		first, last := len(terms), -1
+		for _, w := range p.words {
+			from := 0
+			if p.inOrder {
+				from = last + 1
+			}
+			at := w.find(d, field, terms[from:])
+			if at < 0 {
+				return false
+			}
+			first, last = min(first, from+at), max(last, from+at)
+		}
+		if last-first+1-len(p.words) <= p.slop {
+			return true
+		}
+		terms = terms[first+1:]
+	}
+}
+
+// tags matches any of several tags.
+type tags struct {
+	field    int
+	exact    map[string]bool
+	patterns []pattern
+}
+
+func (t *tags) matches(d *document) bool {
+	for _, tag := range d.terms(t.field) {
+		if d.spend(4 + len(tag)/bytesPerStep); t.exact[string(tag)] {
+			return true
+		}
+		for i := range t.patterns {
+			if d.matchPattern(&t.patterns[i], tag) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// numberRange matches the numbers from lo to hi, both included.
+type numberRange struct {
+	field  int
+	lo, hi float64
+}
+
+func (r numberRange) matches(d *document) bool {
+	numbers := d.field(r.field).numbers
+	d.spend(len(numbers))
+	return slices.ContainsFunc(numbers, func(n float64) bool { return r.lo <= n && n <= r.hi })
+}
+
+// circle matches the points within a distance of its center.
+type circle struct {
+	field  int
+	center geo.Point
+	meters float64
+}
+
+func (c circle) matches(d *document) bool {
+	v := d.field(c.field)
+	d.spend(len(v.points) * stepsPerDistance)
+	return !v.invalid && slices.ContainsFunc(v.points, func(p geo.Point) bool { return geo.Distance(c.center, p) <= c.meters })
+}
+
+// vectorRange matches the vectors within a distance of the query's.
+type vectorRange struct {
+	*queryVector
+	radius float64
+}
+
+func (r *vectorRange) matches(d *document) bool {
+	distance, ok := r.distanceTo(d)
+	return ok && distance <= r.radius
+}
+
+// missing matches the documents without that field.
+type missing int
+
+func (m missing) matches(d *document) bool { return !d.field(int(m)).present }
+
+// keySet matches the documents at some keys.
+type keySet map[string]bool
+
+func (s keySet) matches(d *document) bool { return s[string(d.key)] }

@@ -1,0 +1,469 @@
+package search
+
+import (
+	"math"
+	"strconv"
+	"strings"
+)
+
+// This file parses the query language. From dialect 2 on its grammar is:
+//
+//	query        = union [ "=>" "[" KNN ... "]" [ attributes ] ]
+//	union        = intersection { "|" intersection }
+//	intersection = unary { unary }
+//	unary        = "-" unary | "~" unary | "@" fields ":" unary | atom [ attributes ]
+//	atom         = "(" union ")" | "*" | word | phrase | a condition on one field
+//
+// Dialect 1 differs in what binds more tightly:
+//
+//	             dialect 1     dialect 2
+//	a b | c      (a b) | c     (a b) | c     consecutive words form one atom
+//	"a" b | c    "a" (b | c)   ("a" b) | c
+//	-a @t:{b}    -(a @t:{b})   (-a) @t:{b}
+//	@f:a b | c   @f:(a b | c)  (@f:a b) | c  in dialect 2, only a is restricted to f
+//
+// A stop word gives no condition at all, which the parser returns as nil.
+
+// query is a parsed query.
+type query struct {
+	root      condition
+	words     []*word // all words, for scoring
+	nearest   *queryVector
+	neighbors int     // how many of the nearest vectors match
+	yields    []yield // the first one is the distance from nearest, if that is set
+}
+
+// yield is a distance that becomes a property of each result.
+type yield struct {
+	name string
+	from *queryVector
+}
+
+// queryParser panics with an Error, which parseQuery recovers.
+type queryParser struct {
+	*queryOptions
+	index      *Index
+	stopwords  map[string]bool
+	text       string
+	pos        int
+	depth      int
+	conditions int
+	vectors    int
+	paramBytes int
+	q          query
+}
+
+// recoverError turns the panic of a parser into its result.
+func recoverError(err *error) {
+	switch reason := recover().(type) {
+	case nil:
+	case Error:
+		*err = reason
+	default:
+		panic(reason)
+	}
+}
+
+func parseQuery(x *Index, text string, o *queryOptions) (q *query, err error) {
+	if len(text) > queryBytesMax {
+		return nil, errorf("The query is longer than %d bytes", queryBytesMax)
+	}
+	defer recoverError(&err)
+	p := &queryParser{queryOptions: o, index: x, text: text}
+	if !o.noStopwords {
+		p.stopwords = x.stopwordSet()
+	}
+	if p.atOperand() {
+		p.q.root = p.expression(o.textFields(x))
+	}
+	if p.accept("=>") {
+		p.nearestNeighbors()
+	}
+	if p.skipPunctuation(); p.pos < len(text) {
+		panic(p.syntaxError())
+	}
+	if p.q.root == nil {
+		p.q.root = constant(false)
+	}
+	if len(o.filters) > 0 {
+		p.q.root = append(allOf{p.q.root}, o.filters...)
+	}
+	return &p.q, nil
+}
+
+// syntaxError returns the error for the current position, with the nearest word.
+func (p *queryParser) syntaxError() error {
+	near, _ := nextWord([]byte(p.text[p.pos:]))
+	for rest := []byte(p.text); len(near) == 0 && len(rest) > 0; {
+		var w []byte
+		if w, rest = nextWord(rest); len(w) == 0 {
+			break
+		}
+		if next, _ := nextWord(rest); len(next) == 0 {
+			near = w
+		}
+	}
+	return errorf("Syntax error at offset %d near %.100s", p.pos, near)
+}
+
+// peek skips spaces and returns the next byte, or 0 at the end.
+func (p *queryParser) peek() byte {
+	for ; p.pos < len(p.text); p.pos++ {
+		if c := p.text[p.pos]; c > ' ' {
+			return c
+		}
+	}
+	return 0
+}
+
+// at reports whether the text continues with s, without skipping spaces.
+func (p *queryParser) at(s string) bool { return strings.HasPrefix(p.text[p.pos:], s) }
+
+// skip consumes s if the text continues with it, without skipping spaces.
+func (p *queryParser) skip(s string) bool {
+	if !p.at(s) {
+		return false
+	}
+	p.pos += len(s)
+	return true
+}
+
+func (p *queryParser) accept(s string) bool { return p.peek() != 0 && p.skip(s) }
+
+func (p *queryParser) expect(s string) {
+	if !p.accept(s) {
+		panic(p.syntaxError())
+	}
+}
+
+// skipPunctuation skips what separates words but has no meaning in a query.
+func (p *queryParser) skipPunctuation() {
+	for strings.IndexByte(",./?!'`#&+=<>^\x7f", p.peek()) >= 0 && !p.at("=>") || p.dialect == 1 && p.params == nil && p.at("$") {
+		p.pos++
+	}
+}
+
+// atOperand reports whether another operand of an intersection follows.
+func (p *queryParser) atOperand() bool {
+	p.skipPunctuation()
+	return p.peek() != 0 && !p.at(")") && !p.at("|") && !p.at("=>")
+}
+
+// atWord reports whether a word begins at the current position.
+func (p *queryParser) atWord() bool {
+	return p.pos < len(p.text) && isWordByte(p.text[p.pos]) || p.at(`\`) && p.pos+1 < len(p.text)
+}
+
+// rawWord consumes the word at the current position, which must exist, and unescapes it.
+func (p *queryParser) rawWord() string {
+	if !p.atWord() {
+		panic(p.syntaxError())
+	}
+	start := p.pos
+	for p.atWord() {
+		p.skip(`\`)
+		p.pos++
+	}
+	return string(unescape([]byte(p.text[start:p.pos])))
+}
+
+// wordOrParameter consumes a word, or a $name and returns the value of that parameter.
+func (p *queryParser) wordOrParameter() string {
+	if !p.skip("$") {
+		return p.rawWord()
+	}
+	name := p.rawWord()
+	value, ok := p.params[name]
+	if !ok {
+		panic(errorf("No such parameter `%.100s`", name))
+	}
+	if p.paramBytes += len(value); p.paramBytes > paramBytesMax {
+		panic(errorf("The parameters of the query expand to more than %d bytes", paramBytesMax))
+	}
+	return value
+}
+
+// quoted consumes the text up to a closing quote, and returns it with its backslashes.
+func (p *queryParser) quoted(quote byte) []byte {
+	for start := p.pos; p.pos < len(p.text); p.pos++ {
+		if p.text[p.pos] == quote {
+			p.pos++
+			return []byte(p.text[start : p.pos-1])
+		}
+		if p.at(`\`) && p.pos+1 < len(p.text) {
+			p.pos++
+		}
+	}
+	panic(p.syntaxError())
+}
+
+func (p *queryParser) countCondition() {
+	if p.conditions++; p.conditions > conditionsMax {
+		panic(errorf("The query has more than %d conditions", conditionsMax))
+	}
+}
+
+// expression parses up to a closing bracket or the end. Its words are searched in fields.
+func (p *queryParser) expression(fields []int) condition {
+	unary := func() condition { return p.unary(fields) }
+	if p.dialect == 1 {
+		return p.intersection(func() condition { return p.union(unary) }, p.atOperand)
+	}
+	return p.union(func() condition { return p.intersection(unary, p.atOperand) })
+}
+
+func (p *queryParser) union(operand func() condition) condition {
+	var list anyOf
+	for more := true; more; more = p.accept("|") {
+		if c := operand(); c != nil {
+			list = append(list, c)
+		}
+		p.skipPunctuation()
+	}
+	switch len(list) {
+	case 0:
+		return nil
+	case 1:
+		return list[0]
+	}
+	return list
+}
+
+func (p *queryParser) intersection(operand func() condition, hasMore func() bool) condition {
+	var list allOf
+	for more := true; more; more = hasMore() {
+		if c := operand(); c != nil {
+			list = append(list, c)
+		}
+	}
+	switch len(list) {
+	case 0:
+		return nil
+	case 1:
+		return list[0]
+	}
+	if p.slop != anySlop || p.inOrder {
+		return withProximity(list, p.slop, p.inOrder)
+	}
+	return list
+}
+
+// anySlop is the slop of words that may be any distance apart.
+const anySlop = math.MaxInt32
+
+// withProximity makes the words of an intersection a proximity.
+func withProximity(c condition, slop int, inOrder bool) condition {
+	switch c := c.(type) {
+	case *proximity:
+		return &proximity{c.words, slop, inOrder}
+	case allOf:
+		near, others := &proximity{slop: slop, inOrder: inOrder}, allOf{}
+		for _, operand := range c {
+			if w, ok := operand.(*word); ok {
+				near.words = append(near.words, w)
+			} else {
+				others = append(others, operand)
+			}
+		}
+		groups := 0
+		for _, operand := range others {
+			if hasWords(operand) {
+				groups++
+			}
+		}
+		switch {
+		case groups > 0 && groups+len(near.words) > 1:
+			panic(unsupported("SLOP or INORDER between groups of words"))
+		case len(others) == 0:
+			return near
+		case len(near.words) > 1:
+			return append(others, near)
+		}
+	}
+	return c
+}
+
+func hasWords(c condition) (found bool) {
+	eachScoringWord(c, nil, 1, func(*word, float64) { found = true })
+	return found
+}
+
+func (p *queryParser) unary(fields []int) condition {
+	if p.depth++; p.depth > depthMax {
+		panic(errorf("The query is nested more than %d levels deep", depthMax))
+	}
+	defer func() { p.depth-- }()
+	p.skipPunctuation()
+	p.countCondition()
+	switch {
+	case p.skip("-"):
+		if c := p.prefixOperand(fields, `-~"`); c != nil {
+			return negation{c}
+		}
+		return nil
+	case p.skip("~"):
+		if c := p.prefixOperand(fields, "~"); c != nil {
+			return optional{c}
+		}
+		return nil
+	case p.at("@"):
+		return p.attributes(p.fieldCondition())
+	}
+	return p.attributes(p.atom(fields))
+}
+
+// prefixOperand parses the operand of - or ~. In dialect 1 it ends only before one of stops.
+func (p *queryParser) prefixOperand(fields []int, stops string) condition {
+	if p.dialect > 1 {
+		return p.unary(fields)
+	}
+	return p.intersection(func() condition { return p.union(func() condition { return p.unary(fields) }) },
+		func() bool { return p.atOperand() && strings.IndexByte(stops, p.peek()) < 0 })
+}
+
+func (p *queryParser) atom(fields []int) condition {
+	switch {
+	case p.skip("("):
+		c := p.expression(fields)
+		p.expect(")")
+		return c
+	case p.skip(`"`):
+		return p.phrase(fields, p.quoted('"'))
+	case p.skip("''"):
+		return p.phrase(fields, nil)
+	case p.skip("ismissing("):
+		return p.isMissing()
+	case p.skip("w'"):
+		return p.newWord(fields, pattern{kind: wildcard, text: appendLower(nil, p.wildcard())})
+	case p.at("%"):
+		return p.fuzzyWord(fields)
+	case p.dialect == 1 && p.atWord():
+		return p.intersection(func() condition { return p.word(fields) },
+			func() bool { return p.atOperand() && p.atWord() && !p.at("w'") && !p.at("ismissing(") })
+	}
+	return p.word(fields)
+}
+
+// wildcard consumes the rest of a pattern w'...'.
+func (p *queryParser) wildcard() []byte {
+	if !p.at("$") {
+		return p.quoted('\'')
+	}
+	text := p.wordOrParameter()
+	p.expect("'")
+	return []byte(text)
+}
+
+// word parses a word with optional asterisks, or a single asterisk.
+func (p *queryParser) word(fields []int) condition {
+	before := p.skip("*")
+	if before && !p.atWord() && !p.at("$") {
+		return constant(true)
+	}
+	text := appendLower(nil, []byte(p.wordOrParameter()))
+	w := affixPattern(text, before, p.skip("*"))
+	if w.kind == whole && p.stopwords[string(text)] {
+		return nil
+	}
+	if w.kind == whole && !p.verbatim && len(text) <= stemMax {
+		w.stem = stemmer{}.stem(text)
+	}
+	return p.newWord(fields, w)
+}
+
+func (p *queryParser) newWord(fields []int, with pattern) *word {
+	w := &word{pattern: with, fields: fields, number: len(p.q.words)}
+	if p.q.words = append(p.q.words, w); len(p.q.words) > conditionsMax {
+		panic(errorf("The query has more than %d conditions", conditionsMax))
+	}
+	return w
+}
+
+func (p *queryParser) fuzzyWord(fields []int) condition {
+	const distanceMax = 3
+	distance := 0
+	for distance < distanceMax && p.skip("%") {
+		distance++
+	}
+	text := appendLower(nil, []byte(p.wordOrParameter()))
+	p.expect(strings.Repeat("%", distance))
+	return p.newWord(fields, pattern{kind: fuzzy, text: text, distance: distance})
+}
+
+func (p *queryParser) phrase(fields []int, text []byte) condition {
+	if len(text) == 0 {
+		if len(fields) == 1 {
+			p.requireIndexEmpty(fields[0])
+		}
+		return p.newWord(fields, pattern{kind: whole})
+	}
+	phrase := &proximity{inOrder: true}
+	for w, rest := nextWord(appendLower(nil, text)); len(w) > 0; w, rest = nextWord(rest) {
+		if w = unescape(w); !p.stopwords[string(w)] {
+			phrase.words = append(phrase.words, p.newWord(fields, pattern{kind: whole, text: w}))
+		}
+	}
+	if len(phrase.words) == 0 {
+		return nil
+	}
+	return phrase
+}
+
+// attributeList parses "=> { $name: value; ... }" if that follows, and calls set for each name.
+func (p *queryParser) attributeList(set func(name, value string)) {
+	start := p.pos
+	if !p.accept("=>") || !p.accept("{") {
+		p.pos = start
+		return
+	}
+	for !p.accept("}") {
+		p.expect("$")
+		name := strings.ToUpper(p.rawWord())
+		p.expect(":")
+		set(name, p.token())
+		if !p.accept(";") && p.peek() != '}' {
+			panic(p.syntaxError())
+		}
+	}
+}
+
+// attributes applies the attributes that follow a condition.
+func (p *queryParser) attributes(c condition) condition {
+	weight, slop, inOrder, hasProximity := 1.0, anySlop, false, false
+	r, isRange := c.(*vectorRange)
+	p.attributeList(func(name, value string) {
+		var err error
+		switch {
+		case name == "WEIGHT":
+			if weight, err = strconv.ParseFloat(value, 32); !(weight >= 0) || math.IsInf(weight, 0) {
+				err = strconv.ErrRange
+			}
+		case name == "SLOP":
+			if slop, err = strconv.Atoi(value); slop < 0 {
+				slop = anySlop
+			}
+			hasProximity = true
+		case name == "INORDER":
+			inOrder, err = strconv.ParseBool(value)
+			hasProximity = hasProximity || inOrder
+		case name == "PHONETIC":
+			if value != "false" {
+				panic(unsupported("PHONETIC"))
+			}
+		case isRange && name == "YIELD_DISTANCE_AS":
+			p.addYield(len(p.q.yields), yield{value, r.queryVector})
+		case !isRange || !isVectorTuning(name):
+			panic(errorf("Invalid attribute %.100s", strings.ToLower(name)))
+		}
+		if err != nil {
+			panic(errorf("Invalid value (%.100s) for `%s`", value, strings.ToLower(name)))
+		}
+	})
+	if hasProximity {
+		c = withProximity(c, slop, inOrder)
+	}
+	if c != nil && weight != 1 {
+		c = weighted{c, weight}
+	}
+	return c
+}

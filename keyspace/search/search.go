@@ -1,0 +1,329 @@
+package search
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/internal/exact"
+)
+
+// hit is a document that matches.
+type hit struct {
+	key       []byte
+	distances []Value // one for each of query.yields
+	sortKey   Value
+	score     float64
+
+	// What the score depends on, until the statistics of all documents are known.
+	length      float64
+	occurrences []occurrence
+}
+
+// occurrence says how often a word of the query is in a document.
+type occurrence struct {
+	word              int
+	frequency, weight float64
+}
+
+// hitBytes is about the memory of a hit, without its texts and lists.
+const hitBytes = 200
+
+// collector finds the hits of a query.
+type collector struct {
+	*document
+	query     *query
+	ranks     bool // scores are needed, and depend on the words
+	sortField int  // the field that gives hit.sortKey, or noField
+
+	order func(a, b *hit) int // does not depend on scores
+	limit int                 // only the first hits in that order are needed
+	hits  []*hit
+	worst *hit // if not nil, limit hits are known that come no later than this one
+	total int
+
+	// Statistics for BM25.
+	documents, lengths float64
+	withWord           []float64 // for each word, the documents that have it
+	frequencies        []float64 // of each word in the current document
+}
+
+func newCollector(x *Index, q *query, source Source, ranks bool) *collector {
+	return &collector{
+		document: newDocument(x, source), query: q, ranks: ranks, sortField: noField, limit: math.MaxInt32,
+		order: func(a, b *hit) int { return bytes.Compare(a.key, b.key) },
+	}
+}
+
+// byDistance is the order of nearest neighbors.
+func byDistance(a, b *hit) int {
+	return cmp.Or(cmp.Compare(a.distances[0].Number, b.distances[0].Number), bytes.Compare(a.key, b.key))
+}
+
+// collect walks the documents, and leaves the hits in order and with their scores.
+func (c *collector) collect() {
+	if c.query.nearest != nil {
+		c.order, c.limit = byDistance, c.query.neighbors
+	}
+	c.withWord, c.frequencies = make([]float64, len(c.query.words)), make([]float64, len(c.query.words))
+	c.walk(c.visit)
+	if c.truncate(); c.query.nearest != nil {
+		c.total = len(c.hits)
+	}
+	if c.ranks {
+		c.score()
+	}
+}
+
+func (c *collector) visit() {
+	h := hit{key: c.key}
+	if c.ranks && c.invalidField() == nil {
+		h.length = c.countWords()
+	}
+	if !c.query.root.matches(c.document) || c.invalidField() != nil {
+		return
+	}
+	for _, y := range c.query.yields {
+		var v Value
+		if distance, ok := y.from.distanceTo(c.document); ok {
+			v = numberValue(distance)
+		} else if y.from == c.query.nearest {
+			return
+		}
+		h.distances = append(h.distances, v)
+	}
+	if c.total++; c.limit == 0 {
+		return
+	}
+	if h.score = c.baseScore(); c.sortField != noField {
+		h.sortKey = c.sortKey(c.sortField)
+	}
+	if c.worst == nil || c.order(&h, c.worst) < 0 {
+		c.add(h)
+	}
+}
+
+func (c *collector) add(h hit) {
+	if h.key = bytes.Clone(h.key); c.ranks {
+		eachScoringWord(c.query.root, c.document, 1, func(w *word, weight float64) {
+			h.occurrences = append(h.occurrences, occurrence{w.number, c.frequencies[w.number], weight})
+		})
+	}
+	if c.worst == nil { // afterwards the memory no longer grows
+		c.source.Reserve(hitBytes + len(h.key) + len(h.sortKey.Text) + 64*len(h.distances) + 24*len(h.occurrences))
+	}
+	if c.hits = append(c.hits, &h); len(c.hits)/2 >= c.limit {
+		c.truncate()
+		c.worst = c.hits[c.limit-1]
+	}
+}
+
+func (c *collector) truncate() {
+	c.spend(len(c.hits) * stepsPerSortedRow)
+	slices.SortFunc(c.hits, c.order)
+	c.hits = c.hits[:min(len(c.hits), c.limit)]
+}
+
+// stepsPerSortedRow is the cost of sorting, for each hit or row.
+const stepsPerSortedRow = 50
+
+// sortKey returns the first value of a field. As in Redis, a sortable text is in lower case.
+func (d *document) sortKey(i int) Value {
+	switch v, f := d.field(i), &d.index.Fields[i]; {
+	case len(v.numbers) > 0:
+		return numberValue(v.numbers[0])
+	case len(v.points) > 0:
+		return numberValue(float64(v.points[0].Score()))
+	case len(v.texts) == 0:
+		return Value{}
+	case f.Sortable && !f.Unnormalized && !f.CaseSensitive:
+		return textValue(string(appendLower(nil, v.texts[0])))
+	default:
+		return textValue(string(v.texts[0]))
+	}
+}
+
+// countWords adds the current document to the statistics, and returns its weighted number of words.
+func (c *collector) countWords() (length float64) {
+	for i := range c.index.Fields {
+		if f := &c.index.Fields[i]; f.Type == Text && !f.NoIndex {
+			separators := max(len(c.field(i).texts)-1, 0)
+			length += float64(float64(len(c.terms(i))-separators) * f.Weight)
+		}
+	}
+	for i, w := range c.query.words {
+		if c.frequencies[i] = w.frequency(c.document); c.frequencies[i] > 0 {
+			c.withWord[i]++
+		}
+	}
+	c.documents, c.lengths = c.documents+1, c.lengths+length
+	return length
+}
+
+// eachScoringWord calls fn with the words of those parts of a condition that d matches, and with
+// the product of their weights. If d is nil, it takes all parts that are not negated.
+func eachScoringWord(c condition, d *document, weight float64, fn func(w *word, weight float64)) {
+	var alternatives []condition
+	switch c := c.(type) {
+	case *word:
+		fn(c, weight)
+	case *proximity:
+		for _, w := range c.words {
+			fn(w, weight)
+		}
+	case weighted:
+		eachScoringWord(c.condition, d, weight*c.weight, fn)
+	case allOf:
+		for _, operand := range c {
+			eachScoringWord(operand, d, weight, fn)
+		}
+	case anyOf:
+		alternatives = c
+	case optional:
+		alternatives = []condition{c.of}
+	}
+	for _, operand := range alternatives {
+		if d == nil || operand.matches(d) {
+			eachScoringWord(operand, d, weight, fn)
+		}
+	}
+}
+
+// score multiplies the score of each hit by Okapi BM25, with the parameters of Redis' BM25STD.
+func (c *collector) score() {
+	const k1, b = 1.2, 0.75
+	idf := make([]float64, len(c.withWord))
+	for i, n := range c.withWord {
+		idf[i] = exact.Log(1 + (c.documents-n+0.5)/(n+0.5))
+	}
+	for _, h := range c.hits {
+		sum := 0.0
+		for _, o := range h.occurrences {
+			if o.frequency > 0 { // a field may have the weight 0
+				saturation := float64(k1 * (1 - b + b*h.length*c.documents/c.lengths))
+				sum += o.weight * idf[o.word] * o.frequency * (k1 + 1) / (o.frequency + saturation)
+			}
+		}
+		h.score, h.occurrences = h.score*sum, nil
+	}
+}
+
+// Result is one document of a reply.
+type Result struct {
+	Key        []byte
+	Score      float64
+	Properties []Property // none is null
+}
+
+// Run returns the number of documents that match, and those within the request's LIMIT. Without
+// SORTBY, nearest neighbors are ordered by distance, and other documents by score. Ties are ordered
+// by key, so that all nodes agree.
+func (r *Request) Run(source Source) (total int, results []Result) {
+	c := newCollector(r.index, r.query, source, r.ranks)
+	order := r.order(c)
+	if c.order = order; !r.ranks || !r.ordersByScore() {
+		c.limit = r.offset + r.count
+	}
+	c.collect()
+	slices.SortFunc(c.hits, order)
+	hits := c.hits[min(r.offset, len(c.hits)):min(r.offset+r.count, len(c.hits))]
+	for _, h := range hits {
+		results = append(results, Result{Key: h.key, Score: h.score})
+	}
+	if !r.NoContent {
+		r.loadContent(source, hits, results)
+	}
+	return c.total, results
+}
+
+// order returns the order of the results, and makes c record what that depends on.
+func (r *Request) order(c *collector) func(a, b *hit) int {
+	compare := func(a, b *hit) int { return cmp.Compare(b.score, a.score) }
+	switch y := r.query.yield(r.sortBy); {
+	case r.sortBy == "" && r.query.nearest != nil:
+		return byDistance
+	case r.sortBy == "":
+	case y >= 0:
+		compare = func(a, b *hit) int { return compareForSort(a.distances[y], b.distances[y], r.descending) }
+	default:
+		c.sortField = r.index.field(r.sortBy)
+		compare = func(a, b *hit) int { return compareForSort(a.sortKey, b.sortKey, r.descending) }
+	}
+	return func(a, b *hit) int { return cmp.Or(compare(a, b), bytes.Compare(a.key, b.key)) }
+}
+
+// loadContent sets the properties of the results. Without RETURN they are, as in Redis, the
+// distances, the field of SORTBY, and the whole document.
+func (r *Request) loadContent(source Source, hits []*hit, results []Result) {
+	l := loader{index: r.index, source: source, projections: r.returned, all: r.returned == nil, asArrays: r.dialect >= 3}
+	if l.all {
+		for _, y := range r.query.yields {
+			l.projections = append(l.projections, r.index.project(y.name))
+		}
+		if r.sortBy != "" && r.query.yield(r.sortBy) < 0 {
+			l.projections = append(l.projections, r.index.project(r.sortBy))
+		}
+	}
+	i := 0
+	l.load(keysOf(hits), func(list []Property) {
+		for j, p := range l.projections {
+			if y := r.query.yield(p.source); y >= 0 {
+				list[j].Value = hits[i].distances[y]
+			}
+		}
+		results[i].Properties = slices.DeleteFunc(list, func(p Property) bool { return p.Kind == NullValue })
+		i++
+	})
+}
+
+func keysOf(hits []*hit) [][]byte {
+	keys := make([][]byte, len(hits))
+	for i, h := range hits {
+		keys[i] = h.key
+	}
+	return keys
+}
+
+// Census counts the documents of an index.
+type Census struct {
+	Documents int
+	Failures  int    // keys that are left out because a value does not fit the type of its field
+	LastKey   string // of those
+	LastError string
+}
+
+// Count walks the documents of the index.
+func (x *Index) Count(source Source) (c Census) {
+	d := newDocument(x, source)
+	d.walk(func() {
+		if f := d.invalidField(); f != nil {
+			c.Failures, c.LastKey, c.LastError = c.Failures+1, string(d.key), "Invalid "+string(f.Type)+" value in field "+f.Name
+		} else {
+			c.Documents++
+		}
+	})
+	return c
+}
+
+// TagValues returns the distinct tags of a field, in order.
+func (x *Index) TagValues(source Source, name string) ([]string, error) {
+	i := x.field(name)
+	switch {
+	case i < 0:
+		return nil, Error("No such field")
+	case x.Fields[i].Type != Tag:
+		return nil, Error("Not a tag field")
+	}
+	d, set := newDocument(x, source), map[string]bool{}
+	d.walk(func() {
+		for _, tag := range d.terms(i) {
+			if !set[string(tag)] && d.invalidField() == nil {
+				source.Reserve(hitBytes + len(tag))
+				set[string(tag)] = true
+			}
+		}
+	})
+	return slices.Sorted(maps.Keys(set)), nil
+}
