@@ -220,7 +220,8 @@ var mixedWrites = []string{
 	"SADD e# m# m#", "SPOP e#", "ZINCRBY z# # m#", "XADD x# * f v#", "XTRIM x# MAXLEN 5", "XGROUP CREATE x# g 0 MKSTREAM",
 	"XREADGROUP GROUP g c STREAMS x# >", "SETRANGE long# #000 v#", "SETBIT long# #000# 1", "PFADD p# a# b#", "RENAME h# h#",
 	"COPY l# l# REPLACE",
-	"MOVE z# 1", "SUNIONSTORE e# e# e#", "GEOADD g# 1# 2# m#",
+	"MOVE z# 1", `JSON.SET j# $ {"a":[#]}`, "JSON.ARRAPPEND j# $.a #", "BF.ADD b# m#",
+	"SUNIONSTORE e# e# e#", "GEOADD g# 1# 2# m#",
 }
 
 // writeMixed sends a pipeline. Error replies, such as those for missing keys, do not matter.
