@@ -132,15 +132,18 @@ func (l *lane) checkAlive(after string) {
 	for _, n := range l.rig.Running() {
 		select {
 		case <-n.Srv.Done():
-			if end := lastLine(n.Srv.Tail()); strings.Contains(end, "no space left on device") {
-				l.Logf("          %s ended: %s", n.Name, end)
+			end := lastLine(n.Srv.Tail())
+			// as a full ext4 may report it
+			directWrite := strings.HasSuffix(after, "is full") && strings.Contains(end, "input/output error")
+			if directWrite || strings.Contains(end, "no space left on device") {
+				l.Logf("          %s exited: %s", n.Name, end)
 				n.Kill()
 				if err := n.Start(); err != nil {
-					l.Errorf("behind %q: %v", after, err)
+					l.Errorf("after %q: %v", after, err)
 				}
 				continue
 			}
-			l.Errorf("%s ended by itself behind %q:\n%s", n.Name, after, n.Srv.Tail())
+			l.Errorf("%s exited by itself after %q:\n%s", n.Name, after, n.Srv.Tail())
 			n.Srv = nil
 		default:
 		}
