@@ -90,8 +90,8 @@ func Scripts() []Spec {
 				sub(Spec{Name: "KILL", Since: "2.6.0",
 					Summary:    "Kill the script currently in execution.",
 					Complexity: "O(1)",
-					Differs: "It also ends a script that has written, and nothing of that stays. It reaches the scripts that this " +
-						"node runs [in the background](guarantees.md#large-commands); those of other nodes end by `request-time-max`.",
+					Differs: "It also aborts a script that has written, and rolls it back. It reaches only the scripts that this " +
+						"node runs [in the background](guarantees.md#large-commands).",
 					Arity: Exactly(2), Flags: NoScript | AllowBusy,
 					Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 					Read: scriptKill}),

@@ -17,7 +17,7 @@ func Markdown() string {
 		"versions of Redis, or only Valkey or KeyDB have. Their other names for directives of this table, such as `primaryauth`, work " +
 		"too.\n\nIf a file has no `bind`, the node listens on all addresses, as redis-server does. Without a file it listens on the " +
 		"loopback. Files may be UTF-8 or UTF-16, with LF, CRLF or CR line ends.\n")
-	title := ""
+	title, details := "", ""
 	var accepted []Directive
 	for _, d := range Directives() {
 		if d.Meaning == AcceptedWithNotice {
@@ -26,20 +26,26 @@ func Markdown() string {
 		}
 		if d.Section != title {
 			title = d.Section
-			fmt.Fprintf(&b, "\n## %s\n\n| directive | default | | |\n|---|---|---|---|\n", title)
+			fmt.Fprintf(&b, "%s\n## %s\n\n| Directive | Default | Scope | Meaning |\n|---|---|---|---|\n", details, title)
+			details = ""
 		}
-		d.row(&b, d.Summary)
+		details += d.row(&b, d.Summary)
 	}
-	b.WriteString("\n## Accepted without effect\n\nKept and shown by CONFIG GET as Redis does; a start that is given another value logs " +
-		"a notice.\n\n" +
-		"| directive | default | | why |\n|---|---|---|---|\n")
+	b.WriteString(details + "\n## Accepted without effect\n\nCONFIG GET shows these as Redis does. A node that starts with another value " +
+		"logs a notice.\n\n| Directive | Default | Scope | Reason |\n|---|---|---|---|\n")
+	details = ""
 	for _, d := range accepted {
-		d.row(&b, d.Why)
+		details += d.row(&b, d.Why)
 	}
-	return b.String()
+	return b.String() + details
 }
 
-func (d *Directive) row(b *strings.Builder, sentence string) {
+// cellMax is the length of the longest text in a table cell.
+const cellMax = 200
+
+// row writes the directive's table row. Of a long description the row gets the first sentence, and
+// the rest is returned as a paragraph for after the table.
+func (d *Directive) row(b *strings.Builder, sentence string) (paragraph string) {
 	name := "`" + d.Name + "`"
 	for _, alias := range d.Aliases {
 		name += ", `" + alias + "`"
@@ -60,5 +66,9 @@ func (d *Directive) row(b *strings.Builder, sentence string) {
 	if len(d.Values) > 0 {
 		sentence += " Values: " + strings.Join(d.Values, ", ") + "."
 	}
+	if first, rest, found := strings.Cut(sentence, ". "); found && len(sentence) > cellMax {
+		sentence, paragraph = first+". See below.", fmt.Sprintf("\n**`%s`:** %s\n", d.Name, rest)
+	}
 	fmt.Fprintf(b, "| %s | `%s` | %s | %s |\n", name, text, strings.Join(marks, ", "), sentence)
+	return paragraph
 }

@@ -18,7 +18,7 @@ func etcdDirectives() []Directive {
 		{Name: "etcd-max-txn-ops", Kind: Integer, Min: 1, Max: 1 << 16, Default: "128", Scope: Node, Meaning: Active,
 			Summary: "Most compares, and most operations of each branch, in a Txn of etcd's clients."},
 		{Name: "etcd-progress-interval", Kind: Duration, Min: 100, Max: math.MaxInt32, Default: "5000", Scope: Node, Meaning: Active,
-			Summary: "Milliseconds without an event after which a watch of etcd's clients is told the newest revision, if it has " +
+			Summary: "Milliseconds without an event after which a watch of an etcd client is sent the newest revision, if it has " +
 				"asked for that."},
 	}
 }

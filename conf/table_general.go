@@ -40,7 +40,8 @@ func generalDirectives() []Directive {
 			Why:     "The process list shows the command line.", validate: validTitleTemplate},
 		{Name: "daemonize", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice, Why: whyForeground},
 		{Name: "supervised", Kind: Enum, Values: []string{"upstart", "systemd", "auto", "no"}, Default: "no", Scope: Node, Meaning: Active,
-			Summary: "Service manager of the process. The value has no effect: systemd is told of readiness whenever it asks for that " +
+			Summary: "Service manager of the process. The value has no effect: systemd is notified of readiness whenever it " +
+				"asks for that " +
 				"(NOTIFY_SOCKET, as with Type=notify)."},
 		{Name: "always-show-logo", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice, Why: "There is no logo to show."},
 		{Name: "syslog-enabled", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice, Why: whySyslog},

@@ -10,7 +10,7 @@ const (
 func memoryDirectives() []Directive {
 	return []Directive{
 		{Name: "maxclients", Kind: Integer, Min: 1, Max: math.MaxUint32, Default: "10000", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Number of clients beyond which new connections are refused. A start reduces it to what the limit of open " +
+			Summary: "Number of clients beyond which new connections are refused. Startup reduces it to what the limit of open " +
 				"files allows."},
 		{Name: "client-output-buffer-limit", Kind: OutputLimits, Default: "normal 0 0 0 replica 256mb 64mb 60 pubsub 32mb 8mb 60",
 			Scope: Node, Mutable: true, Meaning: Active,
@@ -29,7 +29,7 @@ func memoryDirectives() []Directive {
 				"the process may use, and never the last of them. Less than 128kb counts as 128kb."},
 		{Name: "tracking-table-max-keys", Kind: Integer, Max: math.MaxInt64, Default: "1000000", Scope: Node, Mutable: true,
 			Meaning: Active,
-			Summary: "Keys that this node remembers for the caches of clients (CLIENT TRACKING); beyond it, clients are told to drop " +
+			Summary: "Keys that this node remembers for the caches of clients (CLIENT TRACKING); beyond it, clients are asked to drop " +
 				"some. 0 sets no limit."},
 		{Name: "maxmemory", Kind: Memory, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Memory for data. Beyond it keys are evicted; with noeviction or a larger max-data-size, values leave memory " +

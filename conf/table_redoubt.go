@@ -29,7 +29,7 @@ func redoubtDirectives() []Directive {
 				"themselves included, in any order and by any name. When all are there, one of them forms the cluster and the " +
 				"others join it."},
 		{Name: "node-name", Kind: String, Unset: true, Scope: Node, Meaning: Active,
-			Summary: "A name for people, shown beside the node's id."},
+			Summary: "A name for people, shown next to the node's id."},
 		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active,
 			validate: validVersion,
 			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. It changes no behaviour, and " +
@@ -41,7 +41,7 @@ func redoubtDirectives() []Directive {
 			Summary: "Milliseconds without a heartbeat after which members elect another leader. It should be ten round trips between " +
 				"them, and is at least five heartbeats. A member uses a new value from its next restart on."},
 		{Name: "write-timeout", Kind: Duration, Min: 1, Max: math.MaxInt32, Default: "10000", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Milliseconds that a write waits for a quorum before the client is told that there is none."},
+			Summary: "Milliseconds that a write waits for a quorum before it fails."},
 		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "lease", "stale"}, Default: "linearizable",
 			Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether reads see every acknowledged write (linearizable), do so without a round trip by relying on the rate of " +
@@ -64,7 +64,7 @@ func redoubtDirectives() []Directive {
 		{Name: "content-check-period", Kind: Duration, Max: 1e12, Default: "24h", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Time in which the leader compares the content of all keys on all members once; 0 is never."},
 		{Name: "free-space-reserve", Kind: Memory, Max: math.MaxInt64, Default: "256mb", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Writes that grow the data are refused with -NOSPACE while the disk has less than this free."},
+			Summary: "Writes that need more space are refused with -NOSPACE while the disk has less than this free."},
 		{Name: "max-data-size", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Size of the data, in memory and on disk only, beyond which keys are evicted; with noeviction, writes are refused. " +
 				"maxmemory then decides only how much stays in memory. With 0, keys are evicted beyond maxmemory."},
@@ -74,7 +74,7 @@ func redoubtDirectives() []Directive {
 			Summary: "Largest size of this node's data on disk. While they take more, all members refuse writes that grow the data, " +
 				"with -NOSPACE; 0 is no quota."},
 		{Name: "ballast-size", Kind: Memory, Max: math.MaxInt64, Default: "64mb", Scope: Node, Meaning: Active,
-			Summary: "Size of a file in `dir` that only reserves space. A start that finds the disk full removes it."},
+			Summary: "Size of a file in `dir` that only reserves space. It is deleted if the disk is full at startup."},
 		{Name: "commandlog-request-larger-than", Kind: Integer, Min: -1, Max: math.MaxInt64, Default: "1048576", Scope: Node,
 			Mutable: true, Meaning: Active,
 			Summary: "Bytes from which COMMANDLOG remembers a request; 0 remembers all, -1 none."},
@@ -107,7 +107,7 @@ func redoubtDirectives() []Directive {
 				"is set to more than 560 million."},
 		{Name: "busy-replies", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether this node answers BUSY, as Redis does, while a script has run on it for longer than " +
-				"`busy-reply-threshold`. That is for watchdogs that send SCRIPT KILL then. Otherwise clients are served beside " +
+				"`busy-reply-threshold`. That is for watchdogs that send SCRIPT KILL then. Otherwise clients keep being served during " +
 				"the script."},
 		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its " +

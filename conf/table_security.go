@@ -11,7 +11,7 @@ func securityDirectives() []Directive {
 		{Name: "requirepass", Kind: String, Unset: true, Scope: Node, Mutable: true, Sensitive: true, Meaning: Active,
 			Summary: "Password of the default user, on all members."},
 		{Name: "enable-protected-configs", Kind: Enum, Values: guardValues(), Default: "no", Scope: Node, Meaning: Active,
-			Summary: "Who may change protected directives: nobody, everybody, or local clients."},
+			Summary: "Which clients may change protected directives: nobody, everybody, or local clients."},
 		{Name: "enable-debug-command", Kind: Enum, Values: guardValues(), Default: "no", Scope: Node, Meaning: Active,
 			Summary: "The clients that may use DEBUG: none, all, or local ones."},
 		{Name: "enable-module-command", Kind: Enum, Values: guardValues(), Default: "no", Scope: Node, Meaning: Active,

@@ -59,7 +59,7 @@ func nodeMetrics() []metric {
 		{"redoubt_error_replies_total", "Replies that were errors.", counter, func(srv *Server) float64 {
 			return float64(srv.stats.ErrorReplies.Load())
 		}},
-		{"redoubt_keys_expired_total", "Keys that ended at their deadline.", counter, func(srv *Server) float64 {
+		{"redoubt_keys_expired_total", "Keys that have expired.", counter, func(srv *Server) float64 {
 			return float64(srv.expiredKeys())
 		}},
 		{"redoubt_keys_evicted_total", "Keys evicted for want of memory.", counter, func(srv *Server) float64 {
