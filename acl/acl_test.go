@@ -71,28 +71,28 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-func texts(words []word) (list []string) {
+func texts(words []ruleWord) (list []string) {
 	for _, w := range words {
-		list = append(list, w.text)
+		list = append(list, w.unquoted)
 	}
 	return list
 }
 
 // checkCall checks a command that is written as in testdata/users.txt.
-func checkCall(c *Commands, u *User, words []word) string {
-	id, known := c.ID(strings.ToLower(words[0].text))
+func checkCall(c *Commands, u *User, words []ruleWord) string {
+	id, known := c.ID(strings.ToLower(words[0].unquoted))
 	if !known {
 		return "unknown"
 	}
 	var args [][]byte
 	var uses []Use
 	for i, w := range words {
-		how, name, marked := strings.Cut(w.text, ":")
+		how, name, marked := strings.Cut(w.unquoted, ":")
 		access, is := map[string]Access{
 			"R": ReadKey, "W": WriteKey, "RW": ReadKey | WriteKey, "K": 0, "C": Channel, "P": Pattern, "ALL": EveryKey,
 		}[how]
 		if !marked || !is {
-			name = w.text
+			name = w.unquoted
 		} else {
 			uses = append(uses, Use{i, access})
 		}
@@ -142,7 +142,7 @@ func TestCommandRules(t *testing.T) {
 	}
 }
 
-func calls(t *testing.T, line string) []word {
+func calls(t *testing.T, line string) []ruleWord {
 	words, err := split(line)
 	if err != nil {
 		t.Fatal(err)
@@ -153,13 +153,13 @@ func calls(t *testing.T, line string) []word {
 // allowedByLastRule is the reference model: the last rule that names a command decides.
 func allowedByLastRule(c *Commands, said []string, call string) bool {
 	name, arg, _ := strings.Cut(call, " ")
-	id := c.ids[name]
+	id := c.idsByName[name]
 	for _, rule := range slices.Backward(said) {
 		word := rule[1:]
 		container, _, _ := strings.Cut(name, "|")
 		category, _ := CategoryNamed(strings.TrimPrefix(word, "@"))
-		if word == "@all" || word == name || word == container || word[0] == '@' && c.list[id].categories&category != 0 ||
-			word == name+"|"+arg && c.ids[word] == 0 {
+		if word == "@all" || word == name || word == container || word[0] == '@' && c.entries[id].categories&category != 0 ||
+			word == name+"|"+arg && c.idsByName[word] == 0 {
 			return rule[0] == '+'
 		}
 	}
@@ -205,7 +205,7 @@ func TestReadsAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := c.Rights(u).ReadsAll(c.ids["get"], nil, []byte(q.pattern)); got != q.want {
+		if got := c.Rights(u).ReadsAll(c.idsByName["get"], nil, []byte(q.pattern)); got != q.want {
 			t.Errorf("%s may read all of %s: %v, want %v", q.rules, q.pattern, got, q.want)
 		}
 	}
@@ -258,11 +258,11 @@ func FuzzSet(f *testing.F) {
 			}
 			return
 		}
-		for id := range c.list {
+		for id := range c.entries {
 			args := [][]byte{nil, []byte(a), []byte(b)}
 			uses := []Use{{1, ReadKey}, {2, Channel}}
 			if v, w := one.Judge(id, args, uses), other.Judge(id, args, uses); v != w {
-				t.Fatalf("%q: %s is judged %v, and once read again %v", u, c.list[id].name, v, w)
+				t.Fatalf("%q: %s is judged %v, and once read again %v", u, c.entries[id].name, v, w)
 			}
 		}
 	})
@@ -280,7 +280,7 @@ func BenchmarkCheck(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	rights, id, args := c.Rights(u), c.ids["get"], [][]byte{[]byte("GET"), []byte("app9:key")}
+	rights, id, args := c.Rights(u), c.idsByName["get"], [][]byte{[]byte("GET"), []byte("app9:key")}
 	uses := []Use{{1, ReadKey}}
 	for b.Loop() {
 		if rights.Judge(id, args, uses).Missing != Nothing {

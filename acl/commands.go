@@ -16,22 +16,22 @@ type Command struct {
 // Commands is the table of all commands that rules can name. It is immutable, so any goroutine may
 // use it.
 type Commands struct {
-	list []commandEntry
-	ids  map[string]int
+	entries   []commandEntry
+	idsByName map[string]int
 }
 
 // commandEntry is a command with its full name. Its subcommands follow it in the table.
 //
 //	0 get   1 config (subs: 3)   2 config|get   3 config|set   4 config|rewrite   5 ping
 type commandEntry struct {
-	name       string
-	categories Category
-	subs       int
+	name            string
+	categories      Category
+	subcommandCount int
 }
 
 // NewCommands builds the table from a list of commands with distinct names.
 func NewCommands(list []Command) *Commands {
-	c := &Commands{ids: map[string]int{}}
+	c := &Commands{idsByName: map[string]int{}}
 	for _, command := range list {
 		c.add(command.Name, command.Categories, len(command.Sub))
 		for _, sub := range command.Sub {
@@ -42,22 +42,22 @@ func NewCommands(list []Command) *Commands {
 }
 
 func (c *Commands) add(name string, categories Category, subs int) {
-	c.ids[name] = len(c.list)
-	c.list = append(c.list, commandEntry{name, categories, subs})
+	c.idsByName[name] = len(c.entries)
+	c.entries = append(c.entries, commandEntry{name, categories, subs})
 }
 
 // ID returns the number that identifies a command in Judge. name is the full name in lower case,
 // such as "config|get".
 func (c *Commands) ID(name string) (id int, ok bool) {
-	id, ok = c.ids[name]
+	id, ok = c.idsByName[name]
 	return id, ok
 }
 
 // In lists the commands of a category, and the subcommands, in the order of the table.
 func (c *Commands) In(category Category) (names []string) {
-	for i := range c.list {
-		if c.list[i].categories&category != 0 {
-			names = append(names, c.list[i].name)
+	for i := range c.entries {
+		if c.entries[i].categories&category != 0 {
+			names = append(names, c.entries[i].name)
 		}
 	}
 	return names
@@ -66,13 +66,13 @@ func (c *Commands) In(category Category) (names []string) {
 // commandSet is a set of commands, and of commands with a specific first argument.
 type commandSet struct {
 	commands  bitset
-	firstArgs map[firstArg]bool
+	firstArgs map[commandWithFirstArg]bool
 }
 
-// firstArg is a command with its first argument, as in the rule +select|0.
-type firstArg struct {
-	id  int
-	arg string
+// commandWithFirstArg is a command with its first argument, as in the rule +select|0.
+type commandWithFirstArg struct {
+	commandID int
+	arg       string
 }
 
 // bitset has one bit for each command.
@@ -87,7 +87,7 @@ func (s *commandSet) equal(t *commandSet) bool {
 }
 
 func (c *Commands) emptySet() commandSet {
-	return commandSet{make(bitset, (len(c.list)+63)/64), map[firstArg]bool{}}
+	return commandSet{make(bitset, (len(c.entries)+63)/64), map[commandWithFirstArg]bool{}}
 }
 
 // apply applies a command rule to s, such as "+@all", "-config|set" or "+select|0".
@@ -96,7 +96,7 @@ func (c *Commands) apply(s *commandSet, rule string) {
 	ids, arg := c.resolve(rule[1:])
 	if arg != "" {
 		if allow && !s.commands.has(ids[0]) {
-			s.firstArgs[firstArg{ids[0], arg}] = true
+			s.firstArgs[commandWithFirstArg{ids[0], arg}] = true
 		}
 		return
 	}
@@ -107,7 +107,7 @@ func (c *Commands) apply(s *commandSet, rule string) {
 			s.commands.remove(id)
 		}
 		for f := range s.firstArgs {
-			if f.id == id {
+			if f.commandID == id {
 				delete(s.firstArgs, f)
 			}
 		}
@@ -120,21 +120,21 @@ func (c *Commands) apply(s *commandSet, rule string) {
 func (c *Commands) resolve(name string) (ids []int, arg string) {
 	if category, ok := strings.CutPrefix(name, "@"); ok {
 		want, _ := CategoryNamed(category)
-		for id := range c.list {
-			if category == "all" || c.list[id].categories&want != 0 {
+		for id := range c.entries {
+			if category == "all" || c.entries[id].categories&want != 0 {
 				ids = append(ids, id)
 			}
 		}
 		return ids, ""
 	}
-	if id, ok := c.ids[name]; ok {
-		for i := range c.list[id].subs + 1 {
+	if id, ok := c.idsByName[name]; ok {
+		for i := range c.entries[id].subcommandCount + 1 {
 			ids = append(ids, id+i)
 		}
 		return ids, ""
 	}
 	name, arg, _ = strings.Cut(name, "|")
-	if id, ok := c.ids[name]; ok && c.list[id].subs == 0 {
+	if id, ok := c.idsByName[name]; ok && c.entries[id].subcommandCount == 0 {
 		return []int{id}, arg
 	}
 	return nil, ""

@@ -55,11 +55,11 @@ func (u *User) LimitsDatabases() bool {
 	return slices.ContainsFunc(u.Selectors, func(s Selector) bool { return s.Databases != nil })
 }
 
-// limitedSelector is a selector with all its commands, and the databases in which it allows them.
+// dbLimitedSelector is a selector with all its commands, and the databases in which it allows them.
 // Nil means all databases.
-type limitedSelector struct {
+type dbLimitedSelector struct {
 	compiledSelector
-	databases []uint32
+	allowedDBs []uint32
 }
 
 // limitToDatabases saves the user's selectors for JudgeIn, and removes the data commands from the
@@ -68,15 +68,15 @@ func (c *Commands) limitToDatabases(r *Rights, u *User) {
 	r.commands = c
 	for i := range r.selectors {
 		s, databases := &r.selectors[i], u.Selectors[i].Databases
-		r.limited = append(r.limited, limitedSelector{*s, databases})
+		r.dbLimitedSelectors = append(r.dbLimitedSelectors, dbLimitedSelector{*s, databases})
 		if databases == nil {
 			continue
 		}
 		rules := u.Selectors[i]
 		rules.Commands = slices.Clone(rules.Commands)
-		for j := range c.list {
-			if c.list[j].usesSelectedDB() || c.list[j].usesAllDBs() {
-				rules.Commands = append(rules.Commands, "-"+c.list[j].name)
+		for j := range c.entries {
+			if c.entries[j].usesSelectedDB() || c.entries[j].usesAllDBs() {
+				rules.Commands = append(rules.Commands, "-"+c.entries[j].name)
 			}
 		}
 		*s = c.compile(&rules)
@@ -98,13 +98,13 @@ func (c *commandEntry) usesAllDBs() bool {
 
 // JudgeIn is Judge for a command that runs in a database.
 func (r *Rights) JudgeIn(db uint32, id int, args [][]byte, uses []Use) Verdict {
-	if r.limited == nil {
+	if r.dbLimitedSelectors == nil {
 		return r.Judge(id, args, uses)
 	}
 	worst := Verdict{Missing: DatabasePermission}
-	for i := range r.limited {
-		s := &r.limited[i]
-		if !s.allowsDatabases(db, &r.commands.list[id], args, uses) {
+	for i := range r.dbLimitedSelectors {
+		s := &r.dbLimitedSelectors[i]
+		if !s.allowsDatabases(db, &r.commands.entries[id], args, uses) {
 			continue
 		}
 		v := s.check(id, args, uses)
@@ -119,8 +119,8 @@ func (r *Rights) JudgeIn(db uint32, id int, args [][]byte, uses []Use) Verdict {
 }
 
 // allowsDatabases reports whether the selector allows all databases that a command uses.
-func (s *limitedSelector) allowsDatabases(db uint32, command *commandEntry, args [][]byte, uses []Use) bool {
-	if s.databases == nil {
+func (s *dbLimitedSelector) allowsDatabases(db uint32, command *commandEntry, args [][]byte, uses []Use) bool {
+	if s.allowedDBs == nil {
 		return true
 	}
 	named := func(i int) bool { // the command itself rejects an argument that is not a number
@@ -128,9 +128,9 @@ func (s *limitedSelector) allowsDatabases(db uint32, command *commandEntry, args
 			return true
 		}
 		n, err := strconv.ParseInt(string(args[i]), 10, 64)
-		return err != nil || slices.Contains(s.databases, uint32(n))
+		return err != nil || slices.Contains(s.allowedDBs, uint32(n))
 	}
-	selected := slices.Contains(s.databases, db)
+	selected := slices.Contains(s.allowedDBs, db)
 	switch command.name {
 	case "select":
 		return named(1)

@@ -12,14 +12,14 @@ import (
 //	alice on #5e88... ~app:* resetchannels -@all +@read (%R~log:* resetchannels -@all +xread)
 //	bob on nopass "~my files/*" resetchannels +@all
 
-// word is a part of a line: the text, and how it was written.
-type word struct{ text, raw string }
+// ruleWord is a part of a line: the text, and how it was written.
+type ruleWord struct{ unquoted, asWritten string }
 
 var errQuotes = errors.New("unbalanced quotes")
 
 // split splits a line into words. Quotes are special at the beginning of a word, and after the
 // parenthesis that opens a selector. Elsewhere they are ordinary characters.
-func split(line string) (words []word, err error) {
+func split(line string) (words []ruleWord, err error) {
 	const spaces = " \t\r\n"
 	for {
 		line = strings.TrimLeft(line, spaces)
@@ -42,7 +42,7 @@ func split(line string) (words []word, err error) {
 		if length > 0 && strings.Trim(line[length:length+tail], ")") != "" {
 			return nil, errQuotes
 		}
-		words = append(words, word{text + line[length:length+tail], line[:length+tail]})
+		words = append(words, ruleWord{text + line[length:length+tail], line[:length+tail]})
 		line = line[length+tail:]
 	}
 }
@@ -84,19 +84,19 @@ func (r Rules) read(line string) (*User, error) {
 	case len(words) == 0:
 		return nil, ErrSyntax
 	}
-	return r.Set(r.NewUser(words[0].text), rulesOf(words[1:]))
+	return r.Set(r.NewUser(words[0].unquoted), rulesOf(words[1:]))
 }
 
 // rulesOf returns the words of a line as arguments of ACL SETUSER. Words of a selector keep their
 // quotes, since the selector is split again later.
-func rulesOf(words []word) (rules []string) {
+func rulesOf(words []ruleWord) (rules []string) {
 	inside := false
 	for _, w := range words {
-		if inside = inside || w.raw[0] == '('; inside {
-			rules = append(rules, w.raw)
-			inside = !strings.HasSuffix(w.raw, ")")
+		if inside = inside || w.asWritten[0] == '('; inside {
+			rules = append(rules, w.asWritten)
+			inside = !strings.HasSuffix(w.asWritten, ")")
 		} else {
-			rules = append(rules, w.text)
+			rules = append(rules, w.unquoted)
 		}
 	}
 	return rules
@@ -153,14 +153,14 @@ func (r Rules) parseUserLine(line string) (name string, rules []string, lineErr 
 	if err != nil {
 		return "", nil, fmt.Errorf(": %w", err)
 	}
-	if len(words) < 2 || words[0].text != "user" {
+	if len(words) < 2 || words[0].unquoted != "user" {
 		return "", nil, errors.New(" should start with user keyword followed by the username")
 	}
-	if !ValidName(words[1].text) {
-		return "", nil, fmt.Errorf(": username '%s' contains invalid characters", words[1].text)
+	if !ValidName(words[1].unquoted) {
+		return "", nil, fmt.Errorf(": username '%s' contains invalid characters", words[1].unquoted)
 	}
 	if rules, err = joinSelectors(rulesOf(words[2:])); err != nil {
 		return "", nil, errors.New(": Unmatched parenthesis in selector definition")
 	}
-	return words[1].text, rules, nil
+	return words[1].unquoted, rules, nil
 }

@@ -11,30 +11,30 @@ import (
 // Rights hold what a user may do, in a form that is quick to check. They never change, so any
 // goroutine may use them. The zero value allows nothing.
 type Rights struct {
-	selectors []compiledSelector
-	limited   []limitedSelector // nil unless the user is limited to some databases: see databases.go
-	commands  *Commands         // set with limited
+	selectors          []compiledSelector
+	dbLimitedSelectors []dbLimitedSelector // nil unless the user is limited to some databases: see databases.go
+	commands           *Commands           // set with limited
 }
 
 // compiledSelector is a selector in the form that Rights uses.
 type compiledSelector struct {
-	commands    bitset
-	firstArgs   map[int][]string // by command, in lower case; nil if there are none
-	keys        []matcher
-	channels    []matcher
-	allKeys     bool
-	allChannels bool
+	allowedCommands    bitset
+	firstArgsByCommand map[int][]string // by command, in lower case; nil if there are none
+	keyPatterns        []patternMatcher
+	channelPatterns    []patternMatcher
+	allowsAllKeys      bool
+	allowsAllChannels  bool
 }
 
-// matcher is a pattern whose literal prefix is compared first. Most patterns are a name or a
+// patternMatcher is a pattern whose literal prefix is compared first. Most patterns are a name or a
 // prefix, and most do not match, which a comparison of the first eight bytes detects.
-type matcher struct {
-	head    uint64 // the first eight bytes of prefix
-	mask    uint64 // the bits of head that prefix fills
-	access  Access
-	suffix  suffixKind
-	prefix  string // the common prefix of all names that match
-	pattern []byte
+type patternMatcher struct {
+	prefixFirst8     uint64 // the first eight bytes of prefix
+	prefixFirst8Mask uint64 // the bits of head that prefix fills
+	access           Access
+	suffix           suffixKind
+	literalPrefix    string // the common prefix of all names that match
+	pattern          []byte
 }
 
 // suffixKind says what may follow the prefix.
@@ -46,17 +46,17 @@ const (
 	suffixGlob                       // the whole pattern has to be matched
 )
 
-func newMatcher(pattern string, access Access) matcher {
+func newMatcher(pattern string, access Access) patternMatcher {
 	text := []byte(pattern)
 	prefix, exact := glob.LiteralPrefix(text)
-	m := matcher{prefix: string(prefix), suffix: suffixGlob, pattern: text, access: access, head: head(prefix)}
+	m := patternMatcher{literalPrefix: string(prefix), suffix: suffixGlob, pattern: text, access: access, prefixFirst8: head(prefix)}
 	for i := range min(len(prefix), 8) {
-		m.mask |= 0xff << (8 * i)
+		m.prefixFirst8Mask |= 0xff << (8 * i)
 	}
 	switch {
 	case exact:
 		m.suffix = suffixNone
-	case pattern == m.prefix+"*":
+	case pattern == m.literalPrefix+"*":
 		m.suffix = suffixAny
 	}
 	return m
@@ -73,11 +73,11 @@ func head(name []byte) (first uint64) {
 	return first
 }
 
-func (m *matcher) matches(name []byte) bool {
-	if len(name) < len(m.prefix) || string(name[:len(m.prefix)]) != m.prefix {
+func (m *patternMatcher) matches(name []byte) bool {
+	if len(name) < len(m.literalPrefix) || string(name[:len(m.literalPrefix)]) != m.literalPrefix {
 		return false
 	}
-	return m.suffix == suffixAny || m.suffix == suffixNone && len(name) == len(m.prefix) || m.suffix == suffixGlob &&
+	return m.suffix == suffixAny || m.suffix == suffixNone && len(name) == len(m.literalPrefix) || m.suffix == suffixGlob &&
 		glob.Match(m.pattern, name)
 }
 
@@ -99,18 +99,18 @@ func (c *Commands) Rights(u *User) *Rights {
 
 func (c *Commands) compile(s *Selector) compiledSelector {
 	allowed := c.allowed(s)
-	out := compiledSelector{commands: allowed.commands, allKeys: s.allKeys(), allChannels: s.allChannels()}
+	out := compiledSelector{allowedCommands: allowed.commands, allowsAllKeys: s.allKeys(), allowsAllChannels: s.allChannels()}
 	for f := range allowed.firstArgs {
-		if out.firstArgs == nil {
-			out.firstArgs = map[int][]string{}
+		if out.firstArgsByCommand == nil {
+			out.firstArgsByCommand = map[int][]string{}
 		}
-		out.firstArgs[f.id] = append(out.firstArgs[f.id], f.arg) // their order does not matter
+		out.firstArgsByCommand[f.commandID] = append(out.firstArgsByCommand[f.commandID], f.arg) // their order does not matter
 	}
 	for _, k := range s.Keys {
-		out.keys = append(out.keys, newMatcher(k.Pattern, k.Access))
+		out.keyPatterns = append(out.keyPatterns, newMatcher(k.Pattern, k.Access))
 	}
 	for _, pattern := range s.Channels {
-		out.channels = append(out.channels, newMatcher(pattern, 0))
+		out.channelPatterns = append(out.channelPatterns, newMatcher(pattern, 0))
 	}
 	return out
 }
@@ -168,17 +168,17 @@ func (r *Rights) Judge(id int, args [][]byte, uses []Use) Verdict {
 }
 
 func (s *compiledSelector) check(id int, args [][]byte, uses []Use) Verdict {
-	if !s.commands.has(id) && !s.allowsFirst(id, args) {
+	if !s.allowedCommands.has(id) && !s.allowsFirst(id, args) {
 		return Verdict{Missing: CommandPermission}
 	}
-	if !s.allKeys {
+	if !s.allowsAllKeys {
 		for _, u := range uses {
 			if u.For&notKey == 0 && !s.allowsUse(args, u) {
 				return Verdict{KeyPermission, u.At}
 			}
 		}
 	}
-	if !s.allChannels {
+	if !s.allowsAllChannels {
 		for _, u := range uses {
 			if u.For&(Channel|Pattern) != 0 && !s.allowsChannel(args[u.At], u.For == Pattern) {
 				return Verdict{ChannelPermission, u.At}
@@ -194,10 +194,10 @@ func (s *compiledSelector) check(id int, args [][]byte, uses []Use) Verdict {
 }
 
 func (s *compiledSelector) allowsFirst(id int, args [][]byte) bool {
-	if s.firstArgs == nil || len(args) < 2 {
+	if s.firstArgsByCommand == nil || len(args) < 2 {
 		return false
 	}
-	for _, arg := range s.firstArgs[id] {
+	for _, arg := range s.firstArgsByCommand[id] {
 		if strings.EqualFold(arg, string(args[1])) {
 			return true
 		}
@@ -207,8 +207,8 @@ func (s *compiledSelector) allowsFirst(id int, args [][]byte) bool {
 
 func (s *compiledSelector) allowsKey(key []byte, access Access) bool {
 	first := head(key)
-	for i := range s.keys {
-		if m := &s.keys[i]; first&m.mask == m.head && m.access&access == access && m.matches(key) {
+	for i := range s.keyPatterns {
+		if m := &s.keyPatterns[i]; first&m.prefixFirst8Mask == m.prefixFirst8 && m.access&access == access && m.matches(key) {
 			return true
 		}
 	}
@@ -218,11 +218,11 @@ func (s *compiledSelector) allowsKey(key []byte, access Access) bool {
 // allowsChannel reports whether messages of a channel may be sent or received. A pattern must be
 // equal to one of the allowed patterns.
 func (s *compiledSelector) allowsChannel(name []byte, isPattern bool) bool {
-	if s.allChannels {
+	if s.allowsAllChannels {
 		return true
 	}
-	for i := range s.channels {
-		m := &s.channels[i]
+	for i := range s.channelPatterns {
+		m := &s.channelPatterns[i]
 		if isPattern && bytes.Equal(name, m.pattern) || !isPattern && m.matches(name) {
 			return true
 		}
@@ -247,7 +247,7 @@ func (r *Rights) Hears(name []byte, isPattern bool) bool {
 func (r *Rights) ReadsAll(id int, args [][]byte, pattern []byte) bool {
 	for i := range r.selectors {
 		s := &r.selectors[i]
-		if (s.commands.has(id) || s.allowsFirst(id, args)) && s.readsAll(pattern) {
+		if (s.allowedCommands.has(id) || s.allowsFirst(id, args)) && s.readsAll(pattern) {
 			return true
 		}
 	}
@@ -255,17 +255,17 @@ func (r *Rights) ReadsAll(id int, args [][]byte, pattern []byte) bool {
 }
 
 func (s *compiledSelector) readsAll(pattern []byte) bool {
-	if s.allKeys {
+	if s.allowsAllKeys {
 		return true
 	}
 	prefix, exact := glob.LiteralPrefix(pattern)
-	for i := range s.keys {
-		m := &s.keys[i]
+	for i := range s.keyPatterns {
+		m := &s.keyPatterns[i]
 		if m.access&ReadKey == 0 {
 			continue
 		}
 		if bytes.Equal(pattern, m.pattern) || exact && m.matches(prefix) || m.suffix == suffixAny &&
-			strings.HasPrefix(string(prefix), m.prefix) {
+			strings.HasPrefix(string(prefix), m.literalPrefix) {
 			return true
 		}
 	}

@@ -4,7 +4,7 @@ package acl
 // it.
 func (r *Rights) Knows(key []byte) bool {
 	for i := range r.selectors {
-		if s := &r.selectors[i]; s.allKeys || s.allowsKey(key, 0) {
+		if s := &r.selectors[i]; s.allowsAllKeys || s.allowsKey(key, 0) {
 			return true
 		}
 	}

@@ -149,7 +149,7 @@ func (r Rules) addSelector(u *User, word string) error {
 	}
 	s := newSelector(r.Channels)
 	for _, w := range words {
-		if err := r.setSelector(&s, w.text); err != nil {
+		if err := r.setSelector(&s, w.unquoted); err != nil {
 			return err
 		}
 	}
@@ -299,17 +299,17 @@ func (c *Commands) check(rule string) error {
 		}
 		return nil
 	}
-	if _, ok := c.ids[name]; ok {
+	if _, ok := c.idsByName[name]; ok {
 		return nil
 	}
 	name, arg, isFirst := strings.Cut(name, "|")
-	id, known := c.ids[name]
+	id, known := c.idsByName[name]
 	switch {
 	case !known || !isFirst:
 		return ErrUnknown
-	case c.list[id].subs > 0:
+	case c.entries[id].subcommandCount > 0:
 		if sub, _, more := strings.Cut(arg, "|"); more {
-			if _, ok := c.ids[name+"|"+sub]; ok {
+			if _, ok := c.idsByName[name+"|"+sub]; ok {
 				return ErrFirstArg
 			}
 		}

@@ -9,9 +9,9 @@ func (s *compiledSelector) allowsUse(args [][]byte, u Use) bool {
 		return s.allowsKey(args[u.At], u.For)
 	}
 	access := u.For &^ Span
-	for i := range s.keys {
-		if m := &s.keys[i]; m.access&access == access && m.suffix == suffixAny &&
-			rangeHasPrefix(m.prefix, string(args[u.At]), string(args[u.At+1])) {
+	for i := range s.keyPatterns {
+		if m := &s.keyPatterns[i]; m.access&access == access && m.suffix == suffixAny &&
+			rangeHasPrefix(m.literalPrefix, string(args[u.At]), string(args[u.At+1])) {
 			return true
 		}
 	}

@@ -27,14 +27,14 @@ func (t Tool) RestoreContinuous(from Continuous, dir string, bump uint64) (Heade
 	if err != nil {
 		return Header{}, fmt.Errorf("the address of the backup: %w", err)
 	}
-	ctx, reader := context.Background(), archive.Reader{Store: store, Progress: t.reportProgress}
+	ctx, reader := context.Background(), archive.Reader{Store: store, OnProgress: t.reportProgress}
 	t.reportProgress("listing the backup", 0, 0)
 	if from.Group == 0 {
 		if from.Group, err = onlyGroup(ctx, reader); err != nil {
 			return Header{}, err
 		}
 	}
-	plan, err := reader.Plan(ctx, from.Group, archive.Target{Revision: from.Revision, Time: from.Time})
+	plan, err := reader.Plan(ctx, from.Group, archive.RestoreTarget{Revision: from.Revision, Time: from.Time})
 	if err != nil {
 		return Header{}, err
 	}

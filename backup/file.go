@@ -114,23 +114,23 @@ func (r stateReader) Read(p []byte) (int, error) {
 // checksumVerifier receives a state piece by piece. At the end it checks that the state is
 // complete: its last eight bytes must be the hash of the rest.
 type checksumVerifier struct {
-	sum  hash.Hash64
-	tail []byte
+	sum              hash.Hash64
+	trailingChecksum []byte
 }
 
 func newChecksumVerifier() *checksumVerifier { return &checksumVerifier{sum: xxhash.New()} }
 
 func (c *checksumVerifier) Write(p []byte) (int, error) {
-	c.tail = append(c.tail, p...)
-	if n := len(c.tail) - sumBytes; n > 0 {
-		c.sum.Write(c.tail[:n])
-		c.tail = append(c.tail[:0], c.tail[n:]...)
+	c.trailingChecksum = append(c.trailingChecksum, p...)
+	if n := len(c.trailingChecksum) - sumBytes; n > 0 {
+		c.sum.Write(c.trailingChecksum[:n])
+		c.trailingChecksum = append(c.trailingChecksum[:0], c.trailingChecksum[n:]...)
 	}
 	return len(p), nil
 }
 
 func (c *checksumVerifier) check() error {
-	if len(c.tail) < sumBytes || binary.BigEndian.Uint64(c.tail) != c.sum.Sum64() {
+	if len(c.trailingChecksum) < sumBytes || binary.BigEndian.Uint64(c.trailingChecksum) != c.sum.Sum64() {
 		return fmt.Errorf("%w: the checksum of the state is wrong", ErrFile)
 	}
 	return nil
@@ -157,34 +157,34 @@ func Check(file string) (Header, error) {
 	return h, nil
 }
 
-// source is a state that can be backed up.
-type source interface {
+// backupSource is a state that can be backed up.
+type backupSource interface {
 	header() Header
 	writeTo(w io.Writer) error
 }
 
 // write writes a backup to a file, durably, and verifies it by reading it back. If file is empty,
 // it writes to w.
-func (t Tool) write(from source, file string, w io.Writer) error {
+func (t Tool) write(from backupSource, file string, w io.Writer) error {
 	if file == "" {
 		return t.writeChecked(from, w)
 	}
 	return t.writeFile(from, file, createFile)
 }
 
-// output is a file that is being written.
-type output interface {
+// outputFile is a file that is being written.
+type outputFile interface {
 	io.WriteCloser
 	Sync() error
 }
 
-func createFile(name string) (output, error) {
+func createFile(name string) (outputFile, error) {
 	return os.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 }
 
 // writeFile writes the backup under a temporary name, and renames it once it is synced and
 // verified.
-func (t Tool) writeFile(from source, file string, create func(name string) (output, error)) error {
+func (t Tool) writeFile(from backupSource, file string, create func(name string) (outputFile, error)) error {
 	if _, err := os.Stat(file); err == nil {
 		return fmt.Errorf("%s is there already", file)
 	}
@@ -215,8 +215,8 @@ func (t Tool) writeFile(from source, file string, create func(name string) (outp
 	return datadir.Sync(filepath.Dir(file))
 }
 
-func (t Tool) writeChecked(from source, w io.Writer) error {
-	w = &progressCounter{t: t, step: "writing the backup", w: w}
+func (t Tool) writeChecked(from backupSource, w io.Writer) error {
+	w = &progressCounter{tool: t, stepName: "writing the backup", w: w}
 	h, c := from.header(), newChecksumVerifier()
 	if _, err := w.Write(h.text(formatCompressed)); err != nil {
 		return err

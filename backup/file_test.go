@@ -75,7 +75,7 @@ func TestWriteIsDurable(t *testing.T) {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "backup")
 		d := &disk{damage: damage}
-		err := (Tool{}).writeFile(text("all that is in the store"), file, func(name string) (output, error) {
+		err := (Tool{}).writeFile(text("all that is in the store"), file, func(name string) (outputFile, error) {
 			f, err := createFile(name)
 			d.File = f.(*os.File)
 			return d, err

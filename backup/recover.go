@@ -93,7 +93,7 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 	if err != nil {
 		return r, err
 	}
-	if !known || id.Fresh {
+	if !known || id.IsFirstStartup {
 		return r, fmt.Errorf("the node in %s never belonged to a cluster: there is nothing to recover", dir)
 	}
 	node, err := t.open(dir, skip)
@@ -104,7 +104,7 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 	if err != nil {
 		return r, errors.Join(err, node.close())
 	}
-	r.Cluster, r.Behind = id.Cluster, len(uncommitted)
+	r.Cluster, r.Behind = id.GroupID, len(uncommitted)
 	if err := node.replica.Close(); err != nil {
 		return r, err
 	}
@@ -117,7 +117,7 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 	})
 	if err == nil {
 		store := node.machine.Space().Store
-		r.Revision, r.Applied, r.Skipped = store.Revision(), store.Applied(), node.machine.skipped
+		r.Revision, r.Applied, r.Skipped = store.Revision(), store.Applied(), node.machine.entrySkipped
 	}
 	return r, errors.Join(err, node.machine.Machine.Close())
 }

@@ -44,22 +44,22 @@ func (t Tool) Take(from Remote, revision uint64, file string, w io.Writer) (Head
 	}
 	err = t.write(remote, file, w)
 	if err != nil {
-		_, _ = c.Do(dialMax, "BACKUP", "STOP", remote.id) // otherwise the node stops it after a timeout
+		_, _ = c.Do(dialMax, "BACKUP", "STOP", remote.backupID) // otherwise the node stops it after a timeout
 	}
-	return remote.h, err
+	return remote.backupHeader, err
 }
 
 // remoteBackup is a backup in progress on a node.
 type remoteBackup struct {
-	c  *client.Conn
-	id string
-	h  Header
+	conn         *client.Conn
+	backupID     string
+	backupHeader Header
 }
 
 // parseStartReply parses the reply to BACKUP START, a list of alternating names and values. It
 // ignores names that later versions add.
 func parseStartReply(c *client.Conn, r client.Reply) (*remoteBackup, error) {
-	b := &remoteBackup{c: c}
+	b := &remoteBackup{conn: c}
 	var bad error
 	for i := 0; i+1 < len(r.List); i += 2 {
 		value := r.List[i+1].Text
@@ -70,34 +70,34 @@ func parseStartReply(c *client.Conn, r client.Reply) (*remoteBackup, error) {
 		}
 		switch r.List[i].Text {
 		case "id":
-			b.id = value
+			b.backupID = value
 		case "cluster":
-			b.h.Cluster = number(16)
+			b.backupHeader.Cluster = number(16)
 		case "node":
-			b.h.Node = number(16)
+			b.backupHeader.Node = number(16)
 		case "revision":
-			b.h.Revision = number(10)
+			b.backupHeader.Revision = number(10)
 		case "compacted":
-			b.h.Compacted = number(10)
+			b.backupHeader.Compacted = number(10)
 		case "applied":
-			b.h.Applied = number(10)
+			b.backupHeader.Applied = number(10)
 		case "logtime":
-			b.h.LogTime = int64(number(10))
+			b.backupHeader.LogTime = int64(number(10))
 		case "content":
-			b.h.Content = number(16)
+			b.backupHeader.Content = number(16)
 		}
 	}
-	if bad != nil || b.id == "" {
+	if bad != nil || b.backupID == "" {
 		return nil, errors.Join(client.ErrReply, bad)
 	}
 	return b, nil
 }
 
-func (b *remoteBackup) header() Header { return b.h }
+func (b *remoteBackup) header() Header { return b.backupHeader }
 
 func (b *remoteBackup) writeTo(w io.Writer) error {
 	for {
-		r, err := b.c.Do(startMax, "BACKUP", "READ", b.id)
+		r, err := b.conn.Do(startMax, "BACKUP", "READ", b.backupID)
 		if err != nil || r.Null {
 			return err
 		}

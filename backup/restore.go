@@ -25,7 +25,7 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	if err != nil {
 		return h, err
 	}
-	in := bufio.NewReaderSize(&progressCounter{t: t, step: "reading the backup", total: info.Size(), r: f}, 1<<20)
+	in := bufio.NewReaderSize(&progressCounter{tool: t, stepName: "reading the backup", totalBytes: info.Size(), r: f}, 1<<20)
 	h, state, err := readHeader(in)
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", file, err)

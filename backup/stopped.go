@@ -45,24 +45,24 @@ func (t Tool) reportProgress(step string, done, total int64) {
 
 // progressCounter reports how many bytes have passed through a reader or a writer.
 type progressCounter struct {
-	t           Tool
-	step        string
-	done, total int64
-	r           io.Reader
-	w           io.Writer
+	tool                  Tool
+	stepName              string
+	doneBytes, totalBytes int64
+	r                     io.Reader
+	w                     io.Writer
 }
 
 func (c *progressCounter) Read(b []byte) (int, error) {
 	n, err := c.r.Read(b)
-	c.done += int64(n)
-	c.t.reportProgress(c.step, c.done, c.total)
+	c.doneBytes += int64(n)
+	c.tool.reportProgress(c.stepName, c.doneBytes, c.totalBytes)
 	return n, err
 }
 
 func (c *progressCounter) Write(b []byte) (int, error) {
 	n, err := c.w.Write(b)
-	c.done += int64(n)
-	c.t.reportProgress(c.step, c.done, c.total)
+	c.doneBytes += int64(n)
+	c.tool.reportProgress(c.stepName, c.doneBytes, c.totalBytes)
 	return n, err
 }
 
@@ -100,14 +100,14 @@ func (t Tool) open(dir string, skip uint64) (*offlineNode, error) {
 
 // openWith is open with a limit on the memory for values. It calls fill if the state is new.
 func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvcc.Store) error) (*offlineNode, error) {
-	s := &offlineNode{machine: &offlineMachine{skip: skip}}
+	s := &offlineNode{machine: &offlineMachine{skipIndex: skip}}
 	s.machine.Machine = sm.New(sm.Options{
-		Table: command.NewTable(command.Families()...),
-		Store: mvcc.Options{
-			MaxMemory: valueBytes, CacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil),
+		CommandTable: command.NewTable(command.Families()...),
+		StoreOptions: mvcc.Options{
+			StartupLoadBytesMax: valueBytes, BlockCacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil),
 		},
-		Fill:          fill,
-		OnIncarnation: s.machine.onIncarnation,
+		LoadInitialKeys: fill,
+		OnIncarnation:   s.machine.onIncarnation,
 		OnPanic: func(name string, reason any, _ []byte) {
 			t.Log.Warn("a command in the log failed, as it did when it was first applied", "command", name, "reason", reason)
 		},
@@ -117,8 +117,8 @@ func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvc
 		return nil, err
 	}
 	s.replica, err = replica.Open(replica.Options{
-		Dir: filepath.Join(dir, datadir.Raft), MachineDir: filepath.Join(dir, datadir.Data),
-		Address: address, Machine: s.machine, Logger: t.Log, OnFatal: t.Fatal,
+		RaftDir: filepath.Join(dir, datadir.Raft), MachineDir: filepath.Join(dir, datadir.Data),
+		AdvertisedAddress: address, Machine: s.machine, Logger: t.Log, OnFatal: t.Fatal,
 	})
 	if err != nil {
 		return nil, err
@@ -149,11 +149,13 @@ func (s *offlineNode) close() error { return errors.Join(s.replica.Close(), s.ma
 // it, so that new members receive the state and not only later entries.
 func (s *offlineNode) beginLog() error {
 	b := replica.NewBatcher(s.replica, replica.BatcherOptions[struct{}]{
-		Seal:      func(dst []byte, h replica.Header, body []byte) []byte { return sm.SealBatch(dst, sm.Header(h), body) },
-		Incarnate: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
-		Now:       s.machine.LogTime,
-		Seed:      rand.Uint64, // for the nonce of the request for an incarnation
-		Decided:   func(*replica.Batch[struct{}], error) {},
+		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
+			return sm.SealBatch(dst, sm.BatchHeader(h), body)
+		},
+		EncodeIncarnation: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
+		LogTimeMillis:     s.machine.LogTime,
+		RandomSeed:        rand.Uint64, // for the nonce of the request for an incarnation
+		OnDecided:         func(*replica.Batch[struct{}], error) {},
 	})
 	defer b.Close()
 	s.machine.batcher.Store(b)
@@ -179,31 +181,31 @@ func (s *offlineNode) contentHash(rev uint64) (uint64, error) {
 // skip one entry.
 type offlineMachine struct {
 	*sm.Machine
-	skip    uint64
-	skipped bool
+	skipIndex    uint64
+	entrySkipped bool
 
-	batcher atomic.Pointer[replica.Batcher[struct{}]]
-	granted atomic.Pointer[grant]
+	batcher            atomic.Pointer[replica.Batcher[struct{}]]
+	grantedIncarnation atomic.Pointer[incarnationGrant]
 }
 
-type grant struct{ nonce, incarnation uint64 }
+type incarnationGrant struct{ nonce, incarnation uint64 }
 
 // Apply passes entries to the machine, without the requests of the entry to skip. The state after
 // that entry is synced at once: a client may have sent its command again, and the next run can skip
 // only that later entry.
 func (c *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
-	if c.skip == 0 || c.skipped {
+	if c.skipIndex == 0 || c.entrySkipped {
 		return c.Machine.Apply(entries)
 	}
 	for index, data := range entries {
-		if index == c.skip {
-			c.skipped, data = true, c.EmptyEntry(data)
+		if index == c.skipIndex {
+			c.entrySkipped, data = true, c.EmptyEntry(data)
 		}
 		if data == nil {
 			continue
 		}
 		err := c.Machine.Apply(func(yield func(uint64, []byte) bool) { yield(index, data) })
-		if err == nil && index == c.skip {
+		if err == nil && index == c.skipIndex {
 			err = c.Sync()
 		}
 		if err != nil {
@@ -225,13 +227,13 @@ func (c *offlineMachine) Recover(r io.Reader, stop <-chan struct{}) error {
 func (c *offlineMachine) Close() error { return c.Sync() }
 
 func (c *offlineMachine) onIncarnation(_, nonce, incarnation uint64) {
-	c.granted.Store(&grant{nonce, incarnation})
+	c.grantedIncarnation.Store(&incarnationGrant{nonce, incarnation})
 	c.deliverIncarnation()
 }
 
 // deliverIncarnation gives the granted incarnation to the batcher as soon as both exist.
 func (c *offlineMachine) deliverIncarnation() {
-	if b, g := c.batcher.Load(), c.granted.Load(); b != nil && g != nil {
+	if b, g := c.batcher.Load(), c.grantedIncarnation.Load(); b != nil && g != nil {
 		b.Incarnated(g.nonce, g.incarnation)
 	}
 }

@@ -57,8 +57,8 @@ func TestToolsPreloadValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	view := node.machine.Space().Store.View()
-	if it, ok := view.Lookup(view.Databases()[0].Keyspace, []byte("k")); !ok || it.Cold {
-		t.Errorf("the key is there: %v, and its value on disk: %v", ok, it.Cold)
+	if it, ok := view.Lookup(view.Databases()[0].Keyspace, []byte("k")); !ok || it.ValueOnDisk {
+		t.Errorf("the key is there: %v, and its value on disk: %v", ok, it.ValueOnDisk)
 	}
 	if err := node.close(); err != nil {
 		t.Error(err)
@@ -73,7 +73,7 @@ func TestProgressCounter(t *testing.T) {
 			t.Errorf("told of %s %d of %d", step, done, total)
 		}
 	}}
-	text, err := io.ReadAll(&progressCounter{t: tool, step: "reading", total: 7, r: strings.NewReader("seven b")})
+	text, err := io.ReadAll(&progressCounter{tool: tool, stepName: "reading", totalBytes: 7, r: strings.NewReader("seven b")})
 	if err != nil || string(text) != "seven b" || reported != 7 {
 		t.Errorf("read %q, %v, told of %d bytes", text, err, reported)
 	}

@@ -66,7 +66,7 @@ func checkNodeDir(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, datadir.Data)); err != nil {
 		return fmt.Errorf("there is no node's data in %s: %w", dir, err)
 	}
-	if id, _, err := replica.ReadIdentity(filepath.Join(dir, datadir.Raft)); err == nil && id.Fresh {
+	if id, _, err := replica.ReadIdentity(filepath.Join(dir, datadir.Raft)); err == nil && id.IsFirstStartup {
 		return fmt.Errorf("there is no node's data in %s: nothing in %s says which node it is", dir, datadir.Raft)
 	}
 	return nil
@@ -75,7 +75,7 @@ func checkNodeDir(dir string) error {
 // pinnedState is the state of a stopped node as of a revision.
 type pinnedState struct {
 	*sm.SnapshotSource
-	h Header
+	backupHeader Header
 }
 
 func pinState(node *offlineNode, revision uint64) (*pinnedState, error) {
@@ -95,11 +95,11 @@ func pinState(node *offlineNode, revision uint64) (*pinnedState, error) {
 		return nil, errors.Join(err, src.Close())
 	}
 	return &pinnedState{src, Header{
-		Cluster: node.replica.Cluster(), Node: node.replica.ID(), Revision: revision, Compacted: facts.Compacted,
-		Applied: facts.Applied, LogTime: node.machine.LogTime(), Content: sum,
+		Cluster: node.replica.Cluster(), Node: node.replica.ID(), Revision: revision, Compacted: facts.CompactedRev,
+		Applied: facts.AppliedIndex, LogTime: node.machine.LogTime(), Content: sum,
 	}}, nil
 }
 
-func (p *pinnedState) header() Header { return p.h }
+func (p *pinnedState) header() Header { return p.backupHeader }
 
-func (p *pinnedState) writeTo(w io.Writer) error { return p.WriteAt(p.h.Revision, w, nil) }
+func (p *pinnedState) writeTo(w io.Writer) error { return p.WriteAt(p.backupHeader.Revision, w, nil) }

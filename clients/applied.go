@@ -18,26 +18,26 @@ import (
 // Hooks returns o with the command table and the callbacks that concern clients. The original
 // o.Applied and o.Said are still called.
 func (svc *Service) Hooks(o sm.Options) sm.Options {
-	applied, onMessages := o.OnApplied, o.OnMessages
-	o.OnApplied = func(node, incarnation, number uint64) {
-		svc.hub.caches.SendNotices()
+	applied, onMessages := o.OnBatchApplied, o.OnPubSubMessages
+	o.OnBatchApplied = func(node, incarnation, number uint64) {
+		svc.pubSub.clientCaches.SendNotices()
 		svc.checkTouched(false)
 		applied(node, incarnation, number)
 	}
-	o.Mono, o.OnSlowCommand = svc.clock.Mono, svc.onSlowCommand
-	o.OnAllApplied = svc.posts.flush
-	o.OnMessages = func(list []keyspace.Message, lost int) {
+	o.MonotonicNanos, o.OnSlowCommand = svc.clock.Mono, svc.onSlowCommand
+	o.OnAllApplied = svc.applyNotifications.flush
+	o.OnPubSubMessages = func(list []keyspace.PubSubMessage, lost int) {
 		onMessages(list, lost)
 		svc.publishCommitted(list, lost)
 	}
-	o.Table, o.OnPanic, o.ReplyMax = svc.table, svc.logPanic, svc.replyMax
-	o.BatchReplyBytesMax = svc.memory / (2 * replyShare) // replies are copied once more, to their clients
-	o.OnUsers, o.Rights, o.OnDenied = svc.users.Update, rightsOf, svc.onDenied
-	o.HasSubscribers, o.CountSubscribers = svc.hub.hasSubscribers, svc.hub.countReceivers
+	o.CommandTable, o.OnPanic, o.ReplyBytesMax = svc.commandTable, svc.logPanic, svc.replyMax
+	o.BatchReplyBytesMax = svc.memoryLimitBytes / (2 * replyShare) // replies are copied once more, to their clients
+	o.OnUsersChanged, o.RightsOfOp, o.OnACLDenied = svc.users.Update, rightsOf, svc.onDenied
+	o.HasSubscribers, o.CountSubscribers = svc.pubSub.hasSubscribers, svc.pubSub.countReceivers
 	o.OnCommit, o.OnCachedRead, o.OnBlocked = svc.onCommit, svc.trackRead, svc.commandBlocked
-	o.OnSlots, o.Redirect, o.Relay = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
+	o.OnSlotsChanged, o.RedirectReply, o.RelayPubSub = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
 	o.OnStagedChanges = svc.writer.Changed
-	o.OnKeyLocks = func(job uint64, keys []mvcc.SeenKey, locked bool) {
+	o.OnKeyLocks = func(job uint64, keys []mvcc.ReadSetKey, locked bool) {
 		svc.keyLocks.Set(job, keys, locked && !svc.node.Loading.Load()) // most jobs in the log that is replayed at startup have finished
 	}
 	o.OnDatabaseLock = func(job uint64, db uint32) {
@@ -52,8 +52,8 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 // machine applies anything.
 func (svc *Service) Attach(m *sm.Machine) {
 	svc.machine = m
-	svc.large = large.New(large.Options{
-		Context: svc.ctx, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks,
+	svc.largeWriteRunner = large.New(large.Options{
+		Context: svc.ctx, Conf: svc.conf, MemoryLimitBytes: svc.memoryLimitBytes, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks,
 		EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run,
 	})
 	m.ObserveScripts(scriptObserver{svc})
@@ -62,8 +62,8 @@ func (svc *Service) Attach(m *sm.Machine) {
 // Apply applies entries to the state machine. While it runs, no invalidation overtakes a reply: see
 // tracking_order.go.
 func (svc *Service) Apply(entries iter.Seq2[uint64, []byte]) error {
-	svc.posts.setApplying(true)
-	defer svc.posts.setApplying(false)
+	svc.applyNotifications.setApplying(true)
+	defer svc.applyNotifications.setApplying(false)
 	return svc.machine.Apply(entries)
 }
 
@@ -71,8 +71,8 @@ func (svc *Service) Apply(entries iter.Seq2[uint64, []byte]) error {
 // messages.
 func (svc *Service) Recovered() {
 	svc.checkTouched(true)
-	svc.hub.disconnectAll()
-	svc.hub.caches.InvalidateAll()
+	svc.pubSub.disconnectAll()
+	svc.pubSub.clientCaches.InvalidateAll()
 }
 
 // onCommit handles the changes of one request: it records which client-side caches must invalidate
@@ -80,10 +80,10 @@ func (svc *Service) Recovered() {
 // request. Apply calls onCommit with the store's lock held.
 func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 	svc.writer.Changed(len(changes))
-	if svc.hub.caches.Any() {
+	if svc.pubSub.clientCaches.Any() {
 		svc.invalidateCaches(changes, op)
 	}
-	w := &svc.waiters
+	w := &svc.blockedClients
 	if !w.any() {
 		return
 	}
@@ -95,12 +95,12 @@ func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 		}
 		switch c := &changes[i]; c.Kind {
 		case mvcc.ChangeElementPut, mvcc.ChangePut:
-			for db := range w.queuesByDB {
-				w.touch(w.queues[queueKey{key: string(c.Key), db: db, typ: c.New.Type}])
+			for db := range w.queueCountByDB {
+				w.touch(w.queues[waitQueueKey{key: string(c.Key), db: db, keyType: c.NewAttrs.Type}])
 			}
 		case mvcc.ChangeBind:
-			if w.queuesByDB[c.Database] > 0 && !slices.Contains(w.reboundDBs, c.Database) {
-				w.reboundDBs = append(w.reboundDBs, c.Database)
+			if w.queueCountByDB[c.Database] > 0 && !slices.Contains(w.swappedOrFlushedDBs, c.Database) {
+				w.swappedOrFlushedDBs = append(w.swappedOrFlushedDBs, c.Database)
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 // changes are handled first, because the read has seen them.
 func (svc *Service) trackRead(op *sm.LocalOp, before []mvcc.Change, keys [][]byte) {
 	svc.invalidateCaches(before, op)
-	svc.hub.caches.RememberKeys(op.Cache.(*cache).Cache, keys)
+	svc.pubSub.clientCaches.RememberKeys(op.ClientCache.(*clientCache).ClientCache, keys)
 }
 
 // invalidateCaches prepares invalidations for those changes of a request that no earlier call has
@@ -118,15 +118,15 @@ func (svc *Service) trackRead(op *sm.LocalOp, before []mvcc.Change, keys [][]byt
 func (svc *Service) invalidateCaches(changes []mvcc.Change, op *sm.LocalOp) {
 	var by *Session
 	if op != nil {
-		by = sessionOf(op.Owner)
-		changes, op.NotifiedChanges = changes[min(int(op.NotifiedChanges), len(changes)):], int32(len(changes))
+		by = sessionOf(op.ReplyReceiver)
+		changes, op.InvalidatedChanges = changes[min(int(op.InvalidatedChanges), len(changes)):], int32(len(changes))
 	}
-	svc.hub.caches.Changed(changes, by, svc.machine.LogTime())
+	svc.pubSub.clientCaches.Changed(changes, by, svc.machine.LogTime())
 }
 
 // rightsOf returns the rights of the client that waits for an op.
 func rightsOf(op *sm.LocalOp) *acl.Rights {
-	if s := sessionOf(op.Owner); s != nil {
+	if s := sessionOf(op.ReplyReceiver); s != nil {
 		return s.rights()
 	}
 	return nil
@@ -134,20 +134,22 @@ func rightsOf(op *sm.LocalOp) *acl.Rights {
 
 // commandBlocked registers the client of a command that found nothing. Apply calls it with the
 // store's lock held.
-func (svc *Service) commandBlocked(op *sm.LocalOp) { svc.waiters.register(op.Owner.(*waiter)) }
+func (svc *Service) commandBlocked(op *sm.LocalOp) {
+	svc.blockedClients.register(op.ReplyReceiver.(*waiter))
+}
 
 // publishCommitted delivers the messages of committed requests to this node's subscribers. lost is
 // the number of messages that were dropped because there were too many. Apply calls it.
-func (svc *Service) publishCommitted(list []keyspace.Message, lost int) {
+func (svc *Service) publishCommitted(list []keyspace.PubSubMessage, lost int) {
 	if lost > 0 {
 		svc.log.Warn("too many messages in one batch; some were not delivered to subscribers", "delivered", len(list), "lost", lost)
 	}
-	svc.hub.publish(list)
+	svc.pubSub.publish(list)
 }
 
 // onDenied is noteDenials for a command that ran from the log. Apply calls it.
-func (svc *Service) onDenied(op *sm.LocalOp, denials []command.Denial) {
-	if s := sessionOf(op.Owner); s != nil {
+func (svc *Service) onDenied(op *sm.LocalOp, denials []command.ACLDenial) {
+	if s := sessionOf(op.ReplyReceiver); s != nil {
 		s.noteDenials(&command.Caller{Denials: denials})
 	}
 }

@@ -20,7 +20,7 @@ func (s *Session) clientName() string {
 	if user := s.info.user.Load(); user != nil && *user != acl.Default {
 		return keyspace.ClientName(*user)
 	}
-	return s.info.host
+	return s.info.remoteHost
 }
 
 // hostOf returns an address without its port, as the name of a client.
@@ -39,27 +39,27 @@ func (l *loop) attribute(s *Session) {
 	if !l.svc.writer.LogsClientNames() {
 		return
 	}
-	st, name := &l.stage, s.clientName()
-	if name == st.client {
+	st, name := &l.stagedWrites, s.clientName()
+	if name == st.lastClientName {
 		return
 	}
-	if st.client != "" {
-		st.body = sm.AppendClient(st.body, name)
+	if st.lastClientName != "" {
+		st.encodedRequests = sm.AppendClient(st.encodedRequests, name)
 	}
-	st.client, st.names = name, append(st.names, clientRun{len(st.ops), name})
+	st.lastClientName, st.clientRanges = name, append(st.clientRanges, clientOpRange{len(st.ops), name})
 }
 
-// clientRun names the client that sent the staged ops from index first on.
-type clientRun struct {
-	first  int
-	client string
+// clientOpRange names the client that sent the staged ops from index first on.
+type clientOpRange struct {
+	firstOpIndex int
+	clientName   string
 }
 
 // clientOf returns the name of the client that sent a staged op, or "".
-func (st *stage) clientOf(op int) string {
-	for _, n := range slices.Backward(st.names) {
-		if n.first <= op {
-			return n.client
+func (st *stagedWrites) clientOf(op int) string {
+	for _, n := range slices.Backward(st.clientRanges) {
+		if n.firstOpIndex <= op {
+			return n.clientName
 		}
 	}
 	return ""
@@ -67,13 +67,13 @@ func (st *stage) clientOf(op int) string {
 
 // attributeFirst appends a client's name to a batch, for the first request among the staged ops
 // [from, to), and returns the batch's body.
-func (st *stage) attributeFirst(batch *replica.Batch[*sm.Local], from, to int) []byte {
+func (st *stagedWrites) attributeFirst(batch *replica.Batch[*sm.LocalBatch], from, to int) []byte {
 	for i := from; i < to; i++ {
 		if st.ops[i].Kind == sm.OpRequest {
-			body := batch.Local.SwitchClient(batch.Body, st.clientOf(i))
-			batch.Local.SetClient(st.clientOf(to - 1))
+			body := batch.LocalState.SwitchClient(batch.EncodedRequests, st.clientOf(i))
+			batch.LocalState.SetClient(st.clientOf(to - 1))
 			return body
 		}
 	}
-	return batch.Body
+	return batch.EncodedRequests
 }

@@ -47,7 +47,7 @@ func TestPipelinesKeepTheirOrder(t *testing.T) {
 			t.Fatalf("round %d: %.40q has the replies\n%swant\n%s", round, lines, replies[0], replies[1])
 		}
 	}
-	if jobs := forking.large.InBackground.Load(); jobs < 30 {
+	if jobs := forking.largeWriteRunner.JobsRunInBackground.Load(); jobs < 30 {
 		t.Errorf("only %d requests ran in the background", jobs)
 	}
 }
@@ -59,7 +59,7 @@ func TestSkippedWritesOutliveTheirClient(t *testing.T) {
 	sender.Append("EVAL", "while redis.call('INCR','n') < 100000 do end", "0")
 	sender.Send("RENAME", "n", "done")
 	talk.Until(t, "the script has begun", func() bool {
-		return n.keyLocks.Any() || n.machine.Scripting().AnyKillable() || n.large.InBackground.Load() > 0
+		return n.keyLocks.Any() || n.machine.Scripting().AnyKillable() || n.largeWriteRunner.JobsRunInBackground.Load() > 0
 	})
 	sender.Close()
 	talk.Until(t, "the second write is applied", func() bool { return c.Run("GET done") == `"100000"` })
@@ -124,7 +124,7 @@ func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 		}
 	}
 	c.Want("GET n", fmt.Sprintf(`"%d"`, 3*rounds*2000+increments))
-	if got := n.large.InApply.Load(); got > 0 {
+	if got := n.largeWriteRunner.JobsRunInApply.Load(); got > 0 {
 		t.Errorf("%d requests ran in apply", got)
 	}
 }
@@ -173,10 +173,10 @@ func TestLostReplyOfAttemptIsUnknown(t *testing.T) {
 	for _, c := range []struct {
 		op   sm.LocalOp
 		want resp.Value
-	}{{sm.LocalOp{}, commit.ReplyLost}, {sm.LocalOp{IsAttempt: true}, commit.OutcomeUnknown},
-		{sm.LocalOp{Chained: true}, commit.OutcomeUnknown}} {
+	}{{sm.LocalOp{}, commit.ReplyLost}, {sm.LocalOp{IsBoundedAttempt: true}, commit.OutcomeUnknown},
+		{sm.LocalOp{InWriteChain: true}, commit.OutcomeUnknown}} {
 		if got := failureOf(&c.op, commit.ReplyLost); string(got.Text()) != string(c.want.Text()) {
-			t.Errorf("trial %v, chained %v: %s, want %s", c.op.IsAttempt, c.op.Chained, got.Text(), c.want.Text())
+			t.Errorf("trial %v, chained %v: %s, want %s", c.op.IsBoundedAttempt, c.op.InWriteChain, got.Text(), c.want.Text())
 		}
 	}
 }

@@ -30,117 +30,119 @@ import (
 // So if a client stops waiting during its retry, or because the retry failed, the server checks the
 // key again and retries the next client.
 
-// waiters holds the clients of this node that wait in blocking commands.
-type waiters struct {
-	registered atomic.Int64 // number of clients in queues; while it is 0, writes skip the lookup
-	blocked    atomic.Int64 // clients whose command has found nothing yet: blocked_clients of INFO
+// blockedClients holds the clients of this node that wait in blocking commands.
+type blockedClients struct {
+	registeredCount atomic.Int64 // number of clients in queues; while it is 0, writes skip the lookup
+	blockedCount    atomic.Int64 // clients whose command has found nothing yet: blocked_clients of INFO
 
-	mu           sync.Mutex // innermost; may be locked while the store's lock is held
-	seq          uint64     // highest waiter.seq; tracks the wall clock, so that it is comparable across nodes
-	queues       map[queueKey]*waitQueue
-	queuesByDB   map[uint32]int          // number of queues in each database
-	streamQueues map[queueKey][]queueKey // queues of each stream, by queueKey.streamKey
-	touched      []*waitQueue            // queues whose keys were written since the last checkTouched
-	reboundDBs   []uint32                // databases that were swapped or flushed since the last checkTouched
-	retryLoop    *loop                   // stages all retries that checkQueues finds, so that they have a single order
+	mu                  sync.Mutex // innermost; may be locked while the store's lock is held
+	lastWaiterSeq       uint64     // highest waiter.arrivalSeq; tracks the wall clock, so that it is comparable across nodes
+	queues              map[waitQueueKey]*waitQueue
+	queueCountByDB      map[uint32]int                  // number of queues in each database
+	streamQueues        map[waitQueueKey][]waitQueueKey // queues of each stream, by waitQueueKey.streamKey
+	touchedQueues       []*waitQueue                    // queues whose keys were written since the last checkTouched
+	swappedOrFlushedDBs []uint32                        // databases that were swapped or flushed since the last checkTouched
+	retryLoop           *loop                           // stages all retries that checkQueues finds, so that they have a single order
 }
 
 // waitQueue holds the clients that wait for elements of one type at one key of a database. They are
 // linked in the order in which they started waiting.
 type waitQueue struct {
-	id            queueKey
-	first, last   *waitEntry
-	firstIdle     *waitEntry // no earlier client can be retried now; nil if none can
-	retries       int        // number of retries in flight for this queue
-	uncertain     int        // clients in this queue whose retry in flight, for any queue, may find nothing
-	hasLargeRetry bool       // a retry in flight may become a job, which later retries would overtake
-	touched       bool       // is in waiters.touched
+	id               waitQueueKey
+	first, last      *waitEntry
+	firstIdle        *waitEntry // no earlier client can be retried now; nil if none can
+	retriesInFlight  int        // number of retries in flight for this queue
+	uncertainRetries int        // clients in this queue whose retry in flight, for any queue, may find nothing
+	hasLargeRetry    bool       // a retry in flight may become a job, which later retries would overtake
+	keyWasWritten    bool       // is in waiters.touchedQueues
 }
 
-type queueKey struct {
-	key string
-	db  uint32
-	typ mvcc.Type
+type waitQueueKey struct {
+	key     string
+	db      uint32
+	keyType mvcc.Type
 
 	// A stream has one queue per consumer group, and one for clients that read without a group and
 	// consume nothing.
-	group    string
-	readOnly bool
+	consumerGroup string
+	readOnly      bool
 }
 
 // streamKey returns id without group and readOnly. The result is the same for all queues of a
 // stream.
-func (id queueKey) streamKey() queueKey { return queueKey{key: id.key, db: id.db, typ: id.typ} }
+func (id waitQueueKey) streamKey() waitQueueKey {
+	return waitQueueKey{key: id.key, db: id.db, keyType: id.keyType}
+}
 
 // waitEntry is one client's entry in a queue. A client that waits for several keys has an entry in
 // the queue of each.
 type waitEntry struct {
-	b          *waiter
+	waiter     *waiter
 	queue      *waitQueue
 	prev, next *waitEntry
 }
 
-// retry is an attempt to serve the client b from the queue id. It has not been staged yet.
-type retry struct {
-	b  *waiter
-	id queueKey
+// waiterRetry is an attempt to serve the client b from the queue id. It has not been staged yet.
+type waiterRetry struct {
+	waiter  *waiter
+	queueID waitQueueKey
 }
 
-func (w *waiters) any() bool { return w.registered.Load() > 0 }
+func (w *blockedClients) any() bool { return w.registeredCount.Load() > 0 }
 
 // register adds a client whose command found nothing to its queues. If the client is already
 // registered, register ends its latest retry, and the client keeps waiting. Apply calls register at
 // the command's position in the log. Reads that find nothing call it with the store's read lock
 // held.
-func (w *waiters) register(b *waiter) {
+func (w *blockedClients) register(b *waiter) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if b.unregistered {
 		return
 	}
-	if b.registered {
+	if b.inWaitQueues {
 		w.endRetry(b)
 		if b.elementsMin > 1 { // there may be elements, but too few for this client: others may take them
-			for i := range b.entries {
-				w.touch(b.entries[i].queue)
+			for i := range b.queueEntries {
+				w.touch(b.queueEntries[i].queue)
 			}
 		}
 		return
 	}
 	if w.queues == nil {
-		w.queues, w.queuesByDB, w.streamQueues = map[queueKey]*waitQueue{}, map[uint32]int{}, map[queueKey][]queueKey{}
+		w.queues, w.queueCountByDB, w.streamQueues = map[waitQueueKey]*waitQueue{}, map[uint32]int{}, map[waitQueueKey][]waitQueueKey{}
 	}
 	if w.retryLoop == nil {
-		w.retryLoop = b.s.loop
+		w.retryLoop = b.session.loop
 	}
-	w.seq = max(w.seq+1, uint64(time.Now().UnixNano()), b.ticket)
-	b.seq, b.registered, b.retrying = cmp.Or(b.ticket, w.seq), true, false
-	b.entries = make([]waitEntry, 0, len(b.keys))
+	w.lastWaiterSeq = max(w.lastWaiterSeq+1, uint64(time.Now().UnixNano()), b.seqOnOtherNode)
+	b.arrivalSeq, b.inWaitQueues, b.retryInFlight = cmp.Or(b.seqOnOtherNode, w.lastWaiterSeq), true, false
+	b.queueEntries = make([]waitEntry, 0, len(b.keys))
 	for _, key := range b.keys {
 		w.enqueue(b, b.queueOf(key))
 	}
-	w.registered.Add(1)
+	w.registeredCount.Add(1)
 }
 
-func (w *waiters) enqueue(b *waiter, id queueKey) {
+func (w *blockedClients) enqueue(b *waiter, id waitQueueKey) {
 	l := w.queues[id]
 	if l == nil {
 		l = &waitQueue{id: id}
 		w.queues[id] = l
-		w.queuesByDB[id.db]++
-		if id.typ == mvcc.Stream {
+		w.queueCountByDB[id.db]++
+		if id.keyType == mvcc.Stream {
 			w.streamQueues[id.streamKey()] = append(w.streamQueues[id.streamKey()], id)
 		}
 	}
 	prev := l.last
-	for prev != nil && prev.b.seq > b.seq { // b has waited on another node before
+	for prev != nil && prev.waiter.arrivalSeq > b.arrivalSeq { // b has waited on another node before
 		prev = prev.prev
 	}
-	if prev != nil && prev.b == b {
+	if prev != nil && prev.waiter == b {
 		return // the command names the key twice
 	}
-	b.entries = append(b.entries, waitEntry{b: b, queue: l, prev: prev})
-	p := &b.entries[len(b.entries)-1]
+	b.queueEntries = append(b.queueEntries, waitEntry{waiter: b, queue: l, prev: prev})
+	p := &b.queueEntries[len(b.queueEntries)-1]
 	if prev != nil {
 		p.next, prev.next = prev.next, p
 	} else {
@@ -151,7 +153,7 @@ func (w *waiters) enqueue(b *waiter, id queueKey) {
 	} else {
 		l.last = p
 	}
-	if l.firstIdle == nil || b.seq < l.firstIdle.b.seq {
+	if l.firstIdle == nil || b.arrivalSeq < l.firstIdle.waiter.arrivalSeq {
 		l.firstIdle = p
 	}
 }
@@ -159,26 +161,26 @@ func (w *waiters) enqueue(b *waiter, id queueKey) {
 // unregister removes a client from its queues. recheck is true if the client had a retry in flight
 // for the queue retried, and that queue has other clients to retry. The caller must then call
 // Service.checkQueues for it.
-func (w *waiters) unregister(b *waiter) (retried queueKey, recheck bool) {
+func (w *blockedClients) unregister(b *waiter) (retried waitQueueKey, recheck bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	b.unregistered = true
-	if !b.registered {
-		return queueKey{}, false
+	if !b.inWaitQueues {
+		return waitQueueKey{}, false
 	}
-	retried, recheck = b.retryQueue, b.retrying
+	retried, recheck = b.retryQueue, b.retryInFlight
 	w.endRetry(b)
-	b.registered = false
-	w.registered.Add(-1)
-	for i := range b.entries {
-		w.dequeue(&b.entries[i])
+	b.inWaitQueues = false
+	w.registeredCount.Add(-1)
+	for i := range b.queueEntries {
+		w.dequeue(&b.queueEntries[i])
 	}
-	b.entries = nil
+	b.queueEntries = nil
 	l := w.queues[retried]
 	return retried, recheck && l != nil && l.firstIdle != nil
 }
 
-func (w *waiters) dequeue(p *waitEntry) {
+func (w *blockedClients) dequeue(p *waitEntry) {
 	l := p.queue
 	if l.firstIdle == p {
 		l.firstIdle = p.next
@@ -197,17 +199,17 @@ func (w *waiters) dequeue(p *waitEntry) {
 		return
 	}
 	delete(w.queues, l.id)
-	if l.id.typ == mvcc.Stream {
+	if l.id.keyType == mvcc.Stream {
 		w.removeStreamQueue(l.id)
 	}
-	if w.queuesByDB[l.id.db]--; w.queuesByDB[l.id.db] == 0 {
-		delete(w.queuesByDB, l.id.db)
+	if w.queueCountByDB[l.id.db]--; w.queueCountByDB[l.id.db] == 0 {
+		delete(w.queueCountByDB, l.id.db)
 	}
 }
 
-func (w *waiters) removeStreamQueue(id queueKey) {
+func (w *blockedClients) removeStreamQueue(id waitQueueKey) {
 	list := w.streamQueues[id.streamKey()]
-	if list = slices.DeleteFunc(list, func(o queueKey) bool { return o == id }); len(list) == 0 {
+	if list = slices.DeleteFunc(list, func(o waitQueueKey) bool { return o == id }); len(list) == 0 {
 		delete(w.streamQueues, id.streamKey())
 	} else {
 		w.streamQueues[id.streamKey()] = list
@@ -216,35 +218,35 @@ func (w *waiters) removeStreamQueue(id queueKey) {
 
 // beginRetry marks a client as having a retry in flight for a queue. uncertain means that the retry
 // may find nothing. The caller holds w.mu.
-func (w *waiters) beginRetry(b *waiter, l *waitQueue, uncertain bool) retry {
-	b.retrying, b.retryQueue, b.uncertain = true, l.id, uncertain
-	l.retries++
-	l.hasLargeRetry = b.mayBeLarge && b.typ != mvcc.Stream // the order of a group's consumers is not worth waiting for
+func (w *blockedClients) beginRetry(b *waiter, l *waitQueue, uncertain bool) waiterRetry {
+	b.retryInFlight, b.retryQueue, b.retryMayFindNothing = true, l.id, uncertain
+	l.retriesInFlight++
+	l.hasLargeRetry = b.mayBeLarge && b.keyType != mvcc.Stream // the order of a group's consumers is not worth waiting for
 	if uncertain {
-		for i := range b.entries {
-			b.entries[i].queue.uncertain++
+		for i := range b.queueEntries {
+			b.queueEntries[i].queue.uncertainRetries++
 		}
 	}
-	return retry{b, l.id}
+	return waiterRetry{b, l.id}
 }
 
 // endRetry marks a client as having no retry in flight, so that it can be retried again. The caller
 // holds w.mu.
-func (w *waiters) endRetry(b *waiter) {
-	if !b.retrying {
+func (w *blockedClients) endRetry(b *waiter) {
+	if !b.retryInFlight {
 		return
 	}
-	b.retrying = false
-	for i := range b.entries {
-		p := &b.entries[i]
+	b.retryInFlight = false
+	for i := range b.queueEntries {
+		p := &b.queueEntries[i]
 		if p.queue.id == b.retryQueue {
-			p.queue.retries--
+			p.queue.retriesInFlight--
 			p.queue.hasLargeRetry = p.queue.hasLargeRetry && !b.mayBeLarge
 		}
-		if b.uncertain {
-			p.queue.uncertain--
+		if b.retryMayFindNothing {
+			p.queue.uncertainRetries--
 		}
-		if p.queue.firstIdle == nil || b.seq < p.queue.firstIdle.b.seq {
+		if p.queue.firstIdle == nil || b.arrivalSeq < p.queue.firstIdle.waiter.arrivalSeq {
 			p.queue.firstIdle = p
 		}
 	}
@@ -252,13 +254,13 @@ func (w *waiters) endRetry(b *waiter) {
 
 // next returns the first client in the queue that can be retried now, or nil.
 func (l *waitQueue) next() *waiter {
-	for l.firstIdle != nil && (l.firstIdle.b.retrying || l.firstIdle.b.canceling) {
+	for l.firstIdle != nil && (l.firstIdle.waiter.retryInFlight || l.firstIdle.waiter.canceling) {
 		l.firstIdle = l.firstIdle.next
 	}
 	if l.firstIdle == nil {
 		return nil
 	}
-	return l.firstIdle.b
+	return l.firstIdle.waiter
 }
 
 // nextFor returns the first client in the queue that can be retried now and needs no more than n
@@ -269,7 +271,7 @@ func (l *waitQueue) nextFor(n int) *waiter {
 		return b
 	}
 	for p := l.firstIdle.next; p != nil; p = p.next {
-		if b := p.b; b.elementsMin <= n && !b.retrying && !b.canceling {
+		if b := p.waiter; b.elementsMin <= n && !b.retryInFlight && !b.canceling {
 			return b
 		}
 	}
@@ -279,10 +281,10 @@ func (l *waitQueue) nextFor(n int) *waiter {
 // tryCancel unregisters a client, and reports whether it could. It cannot while a retry is in
 // flight. In that case it only prevents further retries, and the caller must call it again if the
 // current retry finds nothing.
-func (w *waiters) tryCancel(b *waiter) bool {
+func (w *blockedClients) tryCancel(b *waiter) bool {
 	w.mu.Lock()
 	b.canceling = true
-	retrying := b.retrying
+	retrying := b.retryInFlight
 	w.mu.Unlock()
 	if retrying {
 		return false
@@ -295,11 +297,11 @@ func (w *waiters) tryCancel(b *waiter) bool {
 // maxAdded elements for the queue id, and at least minAdded unless it fails. Nothing is appended
 // while a client in the queue has a retry in flight that may find nothing: that client comes first,
 // and may need the new elements.
-func (w *waiters) retriesAfterWrite(dst []retry, id queueKey, maxAdded, minAdded int) []retry {
+func (w *blockedClients) retriesAfterWrite(dst []waiterRetry, id waitQueueKey, maxAdded, minAdded int) []waiterRetry {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := w.queues[id]
-	if l == nil || l.uncertain > 0 {
+	if l == nil || l.uncertainRetries > 0 {
 		return dst
 	}
 	for len(dst) < retriesPerWriteMax && maxAdded > 0 && !l.hasLargeRetry {
@@ -317,10 +319,10 @@ func (w *waiters) retriesAfterWrite(dst []retry, id queueKey, maxAdded, minAdded
 // touch marks a queue for the next checkTouched. l may be nil. A queue in which no client can be
 // retried now is skipped: either a retry in flight finds the new elements, or the queue is checked
 // when that retry ends.
-func (w *waiters) touch(l *waitQueue) {
-	if l != nil && !l.touched && l.next() != nil {
-		l.touched = true
-		w.touched = append(w.touched, l)
+func (w *blockedClients) touch(l *waitQueue) {
+	if l != nil && !l.keyWasWritten && l.next() != nil {
+		l.keyWasWritten = true
+		w.touchedQueues = append(w.touchedQueues, l)
 	}
 }
 
@@ -328,21 +330,21 @@ func (w *waiters) touch(l *waitQueue) {
 // just applied. After a snapshot was loaded, all is true, and it checks every queue. The apply
 // goroutine calls it with no lock held.
 func (svc *Service) checkTouched(all bool) {
-	w := &svc.waiters
-	svc.changes.NotifyApplied()
+	w := &svc.blockedClients
+	svc.changeFeed.NotifyApplied()
 	if !w.any() {
 		return
 	}
 	w.mu.Lock()
-	queues := w.touched
+	queues := w.touchedQueues
 	for _, l := range queues {
-		l.touched = false
+		l.keyWasWritten = false
 	}
-	if all || len(w.reboundDBs) > 0 {
-		queues = append(queues, w.queuesOf(w.reboundDBs, all)...)
+	if all || len(w.swappedOrFlushedDBs) > 0 {
+		queues = append(queues, w.queuesOf(w.swappedOrFlushedDBs, all)...)
 	}
-	w.touched, w.reboundDBs = nil, w.reboundDBs[:0]
-	ids := make([]queueKey, len(queues))
+	w.touchedQueues, w.swappedOrFlushedDBs = nil, w.swappedOrFlushedDBs[:0]
+	ids := make([]waitQueueKey, len(queues))
 	for i, l := range queues {
 		ids[i] = l.id
 	}
@@ -352,14 +354,14 @@ func (svc *Service) checkTouched(all bool) {
 
 // queuesOf returns the queues of some databases, or of all. The queue whose first client has waited
 // longest comes first. The caller holds w.mu.
-func (w *waiters) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
+func (w *blockedClients) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
 	for id, l := range w.queues {
 		if all || slices.Contains(dbs, id.db) {
 			queues = append(queues, l)
 		}
 	}
 	slices.SortFunc(queues, func(a, b *waitQueue) int {
-		return cmp.Or(cmp.Compare(a.first.b.seq, b.first.b.seq), cmp.Compare(a.id.key, b.id.key))
+		return cmp.Or(cmp.Compare(a.first.waiter.arrivalSeq, b.first.waiter.arrivalSeq), cmp.Compare(a.id.key, b.id.key))
 	})
 	return queues
 }
@@ -367,46 +369,46 @@ func (w *waiters) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
 // checkQueues counts the elements that are available for some queues, and retries as many clients
 // as these can serve. Clients that only read are woken instead. Any goroutine may call it, with no
 // lock held.
-func (svc *Service) checkQueues(ids []queueKey) {
+func (svc *Service) checkQueues(ids []waitQueueKey) {
 	if len(ids) == 0 {
 		return
 	}
-	var retries []retry
+	var retries []waiterRetry
 	if svc.machine.RLock() {
 		for _, id := range ids {
 			if id.readOnly {
-				svc.waiters.wake(id)
+				svc.blockedClients.wake(id)
 				continue
 			}
 			view := svc.machine.View(id.db, svc.machine.LogTime(), true)
-			if id.typ == mvcc.Stream {
-				n, err := view.GroupReady([]byte(id.key), []byte(id.group))
+			if id.keyType == mvcc.Stream {
+				n, err := view.GroupReady([]byte(id.key), []byte(id.consumerGroup))
 				if err != nil {
-					svc.waiters.failQueue(id, err)
+					svc.blockedClients.failQueue(id, err)
 				}
-				retries = svc.waiters.retriesFor(retries, id, n)
+				retries = svc.blockedClients.retriesFor(retries, id, n)
 				continue
 			}
-			retries = svc.waiters.retriesFor(retries, id, view.Ready([]byte(id.key), id.typ))
+			retries = svc.blockedClients.retriesFor(retries, id, view.Ready([]byte(id.key), id.keyType))
 		}
 	}
 	svc.machine.RUnlock()
 	if len(retries) > 0 {
-		retryLoop := svc.waiters.retryLoop // needs no lock: set when the first client registered, and never changed
+		retryLoop := svc.blockedClients.retryLoop // needs no lock: set when the first client registered, and never changed
 		retryLoop.post(func() { retryLoop.stageRetries(retries) })
 	}
 }
 
 // retriesFor appends retries for a queue that has n elements now. Each retry in flight counts for
 // one element; the remaining elements go to clients without a retry in flight.
-func (w *waiters) retriesFor(dst []retry, id queueKey, n int) []retry {
+func (w *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) []waiterRetry {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := w.queues[id]
 	if l == nil {
 		return dst
 	}
-	for n -= l.retries; n > 0 && !l.hasLargeRetry; {
+	for n -= l.retriesInFlight; n > 0 && !l.hasLargeRetry; {
 		b := l.nextFor(n)
 		if b == nil {
 			break

@@ -22,13 +22,13 @@ const claimPollInterval = 250 * time.Millisecond
 
 // shouldPeek reports whether the server first checks with a read. If the connection has pending
 // writes, the read would have to wait for them, so the command enters the log after them instead.
-func (b *waiter) shouldPeek() bool { return b.e.NoOp != nil && b.s.pendingWrites == 0 }
+func (b *waiter) shouldPeek() bool { return b.cmd.ReplyIfNoOp != nil && b.session.pendingWrites == 0 }
 
 // peek queues the first read.
 func (b *waiter) peek() {
-	b.keyRead = keyRead{inFlight: true}
-	l := b.s.loop
-	l.openReadBatch(&l.reads).add(b.s, readOp{db: b.db, proto: b.proto, run: b.runPeek, onReply: b.peekDone})
+	b.keyRead = blockedReadState{inFlight: true}
+	l := b.session.loop
+	l.openReadBatch(&l.collectedReads).add(b.session, readOp{db: b.db, proto: b.proto, customRead: b.runPeek, onReply: b.peekDone})
 }
 
 // nothingToDeliver reports whether there is nothing for the client now. The caller holds the
@@ -36,7 +36,7 @@ func (b *waiter) peek() {
 func (b *waiter) nothingToDeliver(view *keyspace.View) bool {
 	var call command.ReadCall
 	call.Reset(b.args, view, b.proto)
-	_, idle := b.e.NoOp(&call)
+	_, idle := b.cmd.ReplyIfNoOp(&call)
 	return idle
 }
 
@@ -47,18 +47,18 @@ func (b *waiter) runPeek(view *keyspace.View) resp.Value {
 	if view.Need() != 0 {
 		return resp.None
 	}
-	if b.keyRead.ran, b.keyRead.empty = true, idle; idle {
-		b.s.svc.waiters.register(b)
-		b.s.svc.countEmptyGroupRead(b.e, b.args)
+	if b.keyRead.handlerRan, b.keyRead.foundNothing = true, idle; idle {
+		b.session.svc.blockedClients.register(b)
+		b.session.svc.countEmptyGroupRead(b.cmd, b.args)
 	}
 	return resp.None
 }
 
 // countEmptyGroupRead counts the keyspace hits of an XREADGROUP that found no entries: two per key,
 // as in Redis. Other write commands that change nothing count none.
-func (svc *Service) countEmptyGroupRead(e *entry, args [][]byte) {
+func (svc *Service) countEmptyGroupRead(e *commandEntry, args [][]byte) {
 	if e.Flags&command.BlockOption != 0 {
-		svc.machine.Lookups.Add(keyspace.Lookups{Hits: uint64(2 * len(e.Keys.Positions(nil, args)))})
+		svc.machine.Lookups.Add(keyspace.LookupCounts{Hits: uint64(2 * len(e.Keys.Positions(nil, args)))})
 	}
 }
 
@@ -66,16 +66,16 @@ func (svc *Service) countEmptyGroupRead(e *entry, args [][]byte) {
 // deliver, the command enters the log, and apply builds the reply, even if that is an error.
 func (b *waiter) peekDone(v resp.Value) bool {
 	var failed []byte
-	if !b.keyRead.ran { // there is no quorum, or no state to read; v is the error
+	if !b.keyRead.handlerRan { // there is no quorum, or no state to read; v is the error
 		failed = v.Append(nil, b.proto)
 	}
-	b.s.loop.post(func() {
+	b.session.loop.post(func() {
 		b.keyRead.inFlight = false
 		switch {
 		case b.done:
 		case failed != nil:
 			b.finish(failed, 0, false)
-		case !b.keyRead.empty:
+		case !b.keyRead.foundNothing:
 			b.stageAsWrite()
 		default:
 			b.keepWaiting()
@@ -87,8 +87,8 @@ func (b *waiter) peekDone(v resp.Value) bool {
 // stageAsWrite stages the command as a write, followed by the retries of other clients that it may
 // serve.
 func (b *waiter) stageAsWrite() {
-	b.s.loop.stageBlocking(b, b.args, false)
-	b.s.loop.stageRetriesAfter(b.e, b.args, b.db)
+	b.session.loop.stageBlocking(b, b.args, false)
+	b.session.loop.stageRetriesAfter(b.cmd, b.args, b.db)
 }
 
 // keepWaiting blocks a client after its command found nothing. If the client has disconnected or
@@ -100,44 +100,44 @@ func (b *waiter) keepWaiting() {
 	b.markBlocked()
 	b.startReports()
 	switch {
-	case b.s.inputClosed:
+	case b.session.inputClosed:
 		b.onHalfClose()
-	case b.expired:
+	case b.timedOutOrUnblocked:
 		b.cancel(nil, nil)
-	case b.keyRead.repeat:
+	case b.keyRead.mustRepeat:
 		b.read(true)
-	case b.claimsIdle && b.claimTimer == nil:
-		b.claimTimer = time.AfterFunc(claimPollInterval, func() { b.s.loop.post(b.pollIdleEntries) })
+	case b.claimsIdleEntries && b.claimTimer == nil:
+		b.claimTimer = time.AfterFunc(claimPollInterval, func() { b.session.loop.post(b.pollIdleEntries) })
 	}
 }
 
 // pollIdleEntries checks whether entries of other consumers have been idle long enough. If so, it
 // stages the client's command.
 func (b *waiter) pollIdleEntries() {
-	if b.done || b.expired {
+	if b.done || b.timedOutOrUnblocked {
 		return
 	}
 	b.claimTimer.Reset(claimPollInterval)
 	if b.keyRead.inFlight {
 		return
 	}
-	b.keyRead = keyRead{inFlight: true}
+	b.keyRead = blockedReadState{inFlight: true}
 	run := func(view *keyspace.View) resp.Value {
 		idle := b.nothingToDeliver(view)
 		if view.Need() == 0 {
-			b.keyRead.ran, b.keyRead.empty = true, idle
+			b.keyRead.handlerRan, b.keyRead.foundNothing = true, idle
 		}
 		return resp.None
 	}
-	b.s.loop.queueLocal(b.s, readOp{db: b.db, proto: b.proto, run: run, onReply: func(resp.Value) bool {
-		b.s.loop.post(func() {
+	b.session.loop.queueLocal(b.session, readOp{db: b.db, proto: b.proto, customRead: run, onReply: func(resp.Value) bool {
+		b.session.loop.post(func() {
 			b.keyRead.inFlight = false
-			if b.done || !b.keyRead.ran || b.keyRead.empty {
+			if b.done || !b.keyRead.handlerRan || b.keyRead.foundNothing {
 				return
 			}
-			if t, ok := b.s.svc.waiters.takeRetry(b); ok {
-				retryLoop := b.s.svc.waiters.retryLoop
-				retryLoop.post(func() { retryLoop.stageRetries([]retry{t}) })
+			if t, ok := b.session.svc.blockedClients.takeRetry(b); ok {
+				retryLoop := b.session.svc.blockedClients.retryLoop
+				retryLoop.post(func() { retryLoop.stageRetries([]waiterRetry{t}) })
 			}
 		})
 		return true
@@ -146,11 +146,11 @@ func (b *waiter) pollIdleEntries() {
 
 // takeRetry returns a retry of a waiting client, for the caller to stage. ok is false if the
 // client's command is already in the log, or the client is no longer waiting.
-func (w *waiters) takeRetry(b *waiter) (t retry, ok bool) {
+func (w *blockedClients) takeRetry(b *waiter) (t waiterRetry, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if b.unregistered || !b.registered || b.retrying || b.canceling || len(b.entries) == 0 {
+	if b.unregistered || !b.inWaitQueues || b.retryInFlight || b.canceling || len(b.queueEntries) == 0 {
 		return t, false
 	}
-	return w.beginRetry(b, b.entries[0].queue, true), true
+	return w.beginRetry(b, b.queueEntries[0].queue, true), true
 }

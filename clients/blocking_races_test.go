@@ -35,9 +35,9 @@ func TestEntryAsTheReaderBeginsToWait(t *testing.T) {
 	n := startNode(t, "--io-threads", "1")
 	c := n.blockClients(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "s", "$")[0]
 	n.onLoop(func(l *loop) {
-		for _, s := range l.sessions {
-			if b := s.blocked; b != nil {
-				b.keyRead = keyRead{inFlight: true, ran: true, empty: true}
+		for _, s := range l.sessionsByID {
+			if b := s.blockingCommand; b != nil {
+				b.keyRead = blockedReadState{inFlight: true, handlerRan: true, foundNothing: true}
 				n.write(t, "XADD s 1-1 f v")
 				b.readDone(resp.NullArray())
 			}
@@ -109,15 +109,15 @@ func TestTooFewForTheFirstClient(t *testing.T) {
 // TestFailedRetryKeepsQueuePosition: the queue has advanced to the second client during the first
 // one's retry. The first names its key twice, and counts once.
 func TestFailedRetryKeepsQueuePosition(t *testing.T) {
-	var w waiters
+	var w blockedClients
 	s := &Session{loop: &loop{}}
-	first := &waiter{s: s, keys: []string{"a", "a"}, elementsMin: 1, elementsMax: 1}
-	second := &waiter{s: s, keys: []string{"a"}, elementsMin: 1, elementsMax: 1}
+	first := &waiter{session: s, keys: []string{"a", "a"}, elementsMin: 1, elementsMax: 1}
+	second := &waiter{session: s, keys: []string{"a"}, elementsMin: 1, elementsMax: 1}
 	w.register(first)
 	w.register(second)
 	id := first.queueOf("a")
 	for range 2 {
-		if tries := w.retriesFor(nil, id, 1); len(tries) != 1 || tries[0].b != first || w.queues[id].next() != second {
+		if tries := w.retriesFor(nil, id, 1); len(tries) != 1 || tries[0].waiter != first || w.queues[id].next() != second {
 			t.Fatalf("one element makes the tries %v, want one of the first client", tries)
 		}
 		w.register(first) // the retry found nothing

@@ -23,31 +23,31 @@ import (
 //	client   XREAD BLOCK 0 STREAMS s $ -- ReadIndex -- empty, registered; $ is 5-1 --- read 6-0, reply
 //	apply                                                    XADD s 6-0, wake -- post --^
 
-// keyRead is the state of a waiting client's read of its keys. Only the client's loop uses it,
-// except that the read itself sets ran and empty, possibly on the pool.
-type keyRead struct {
-	inFlight bool // the read has been queued and has not finished
-	repeat   bool // the keys changed meanwhile, so another read must follow
-	ran      bool // the handler has run
-	empty    bool // the handler found nothing
+// blockedReadState is the state of a waiting client's read of its keys. Only the client's loop uses
+// it, except that the read itself sets ran and empty, possibly on the pool.
+type blockedReadState struct {
+	inFlight     bool // the read has been queued and has not finished
+	mustRepeat   bool // the keys changed meanwhile, so another read must follow
+	handlerRan   bool // the handler has run
+	foundNothing bool // the handler found nothing
 }
 
 // blockRead runs a read that may wait. The session runs no other command until the reply.
-func (s *Session) blockRead(e *entry, args [][]byte) {
+func (s *Session) blockRead(e *commandEntry, args [][]byte) {
 	b := s.newWaiter(e, args)
-	b.readOnly, b.elementsMin, b.elementsMax, b.cache = true, 1, 1, s.trackingCache()
+	b.readOnly, b.elementsMin, b.elementsMax, b.clientCache = true, 1, 1, s.trackingCache()
 	b.read(false)
 }
 
 // read reads the streams. If a write has woken the client, this node's own state is recent enough.
 // Otherwise it is an ordinary read.
 func (b *waiter) read(woken bool) {
-	b.keyRead = keyRead{inFlight: true}
-	op := readOp{db: b.db, proto: b.proto, run: b.readStreams, onReply: b.readDone}
+	b.keyRead = blockedReadState{inFlight: true}
+	op := readOp{db: b.db, proto: b.proto, customRead: b.readStreams, onReply: b.readDone}
 	if woken {
-		b.s.loop.queueLocal(b.s, op)
+		b.session.loop.queueLocal(b.session, op)
 	} else {
-		b.s.loop.queueRead(b.s, op)
+		b.session.loop.queueRead(b.session, op)
 	}
 }
 
@@ -57,17 +57,17 @@ func (b *waiter) readStreams(view *keyspace.View) resp.Value {
 	var call command.ReadCall
 	call.Reset(b.args, view, b.proto)
 	call.WasBlocked = b.blocked
-	if b.cache != nil {
-		b.s.svc.hub.caches.remember(b.cache, b.e.Spec, b.args)
+	if b.clientCache != nil {
+		b.session.svc.pubSub.clientCaches.remember(b.clientCache, b.cmd.Spec, b.args)
 	}
-	v := b.s.svc.machine.RunRead(&call, b.e.Spec)
+	v := b.session.svc.machine.RunRead(&call, b.cmd.Spec)
 	if view.Need() != 0 {
 		return v
 	}
-	b.keyRead.ran, b.keyRead.empty = true, v.IsNull()
-	if b.keyRead.empty {
+	b.keyRead.handlerRan, b.keyRead.foundNothing = true, v.IsNull()
+	if b.keyRead.foundNothing {
 		if b.args = call.ResolvedArgs(); view.Need() == 0 {
-			b.s.svc.waiters.register(b)
+			b.session.svc.blockedClients.register(b)
 		}
 	}
 	return v
@@ -77,10 +77,10 @@ func (b *waiter) readStreams(view *keyspace.View) resp.Value {
 // so the result is handled by a function posted to the loop.
 func (b *waiter) readDone(v resp.Value) bool {
 	var reply []byte
-	if !b.keyRead.ran || !b.keyRead.empty {
+	if !b.keyRead.handlerRan || !b.keyRead.foundNothing {
 		reply = v.Append(nil, b.proto)
 	}
-	b.s.loop.post(func() {
+	b.session.loop.post(func() {
 		b.keyRead.inFlight = false
 		switch {
 		case b.done:
@@ -95,14 +95,14 @@ func (b *waiter) readDone(v resp.Value) bool {
 
 // wake makes all clients that wait to read a stream read it again. If a client's read is in flight,
 // another one follows it.
-func (w *waiters) wake(id queueKey) {
+func (w *blockedClients) wake(id waitQueueKey) {
 	for l, list := range w.byLoop(id) {
 		l.post(func() {
 			for _, b := range list {
 				switch {
 				case b.done:
 				case b.keyRead.inFlight:
-					b.keyRead.repeat = true
+					b.keyRead.mustRepeat = true
 				default:
 					b.read(true)
 				}
@@ -112,7 +112,7 @@ func (w *waiters) wake(id queueKey) {
 }
 
 // byLoop returns the clients in a queue grouped by loop, each group in queue order.
-func (w *waiters) byLoop(id queueKey) map[*loop][]*waiter {
+func (w *blockedClients) byLoop(id waitQueueKey) map[*loop][]*waiter {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := w.queues[id]
@@ -121,7 +121,7 @@ func (w *waiters) byLoop(id queueKey) map[*loop][]*waiter {
 	}
 	loops := map[*loop][]*waiter{}
 	for p := l.first; p != nil; p = p.next {
-		loops[p.b.s.loop] = append(loops[p.b.s.loop], p.b)
+		loops[p.waiter.session.loop] = append(loops[p.waiter.session.loop], p.waiter)
 	}
 	return loops
 }
@@ -134,7 +134,7 @@ var (
 
 // failQueue sends an error to the clients in a queue, because their stream or consumer group no
 // longer exists.
-func (w *waiters) failQueue(id queueKey, gone error) {
+func (w *blockedClients) failQueue(id waitQueueKey, gone error) {
 	text := errStreamGone
 	if errors.Is(gone, keyspace.ErrNoGroup) {
 		text = errGroupGone
@@ -150,20 +150,20 @@ func (w *waiters) failQueue(id queueKey, gone error) {
 
 // touchStreams touches the queues of a stream if the change may concern their clients. The caller
 // holds w.mu.
-func (w *waiters) touchStreams(c *mvcc.Change) {
-	entry := c.Kind == mvcc.ChangeElementPut && !c.Meta && c.New.Type == mvcc.Stream
+func (w *blockedClients) touchStreams(c *mvcc.Change) {
+	entry := c.Kind == mvcc.ChangeElementPut && !c.IsStreamMeta && c.NewAttrs.Type == mvcc.Stream
 	if !entry && c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete && !keyspace.DeletesGroup(c) {
 		return
 	}
-	for db := range w.queuesByDB {
-		for _, id := range w.streamQueues[queueKey{key: string(c.Key), db: db, typ: mvcc.Stream}] {
+	for db := range w.queueCountByDB {
+		for _, id := range w.streamQueues[waitQueueKey{key: string(c.Key), db: db, keyType: mvcc.Stream}] {
 			w.touch(w.queues[id])
 		}
 	}
 }
 
 // groupQueues returns the queues of a stream's consumer groups.
-func (w *waiters) groupQueues(id queueKey) (list []queueKey) {
+func (w *blockedClients) groupQueues(id waitQueueKey) (list []waitQueueKey) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, l := range w.streamQueues[id] {
@@ -183,19 +183,19 @@ const leaderlessMax = 5 * time.Second
 // keep waiting.
 func (svc *Service) failLeaderlessReads() {
 	now := svc.mono()
-	svc.changes.PruneConsumers(svc.clients.ids)
-	if svc.leaderSeenAt == 0 || svc.replica.Leader().Known {
-		svc.leaderSeenAt = now
+	svc.changeFeed.PruneConsumers(svc.clients.ids)
+	if svc.leaderSeenAtNanos == 0 || svc.replica.Leader().Known {
+		svc.leaderSeenAtNanos = now
 	}
-	if now-svc.leaderSeenAt > int64(leaderlessMax) {
-		svc.waiters.failReads()
+	if now-svc.leaderSeenAtNanos > int64(leaderlessMax) {
+		svc.blockedClients.failReads()
 		svc.failConsumers(commit.NoQuorum)
 	}
 }
 
-func (w *waiters) failReads() {
+func (w *blockedClients) failReads() {
 	w.mu.Lock()
-	var ids []queueKey
+	var ids []waitQueueKey
 	for id := range w.queues {
 		if id.readOnly {
 			ids = append(ids, id)
@@ -206,7 +206,7 @@ func (w *waiters) failReads() {
 		for l, list := range w.byLoop(id) {
 			l.post(func() {
 				for _, b := range list {
-					if !b.s.staleReads {
+					if !b.session.allowsStaleReads {
 						b.cancel(commit.NoQuorum.Append(nil, b.proto), nil)
 					}
 				}

@@ -21,59 +21,59 @@ const retriesPerWriteMax = 1024
 // command first runs. After that only args may change: XREAD replaces the ID $ with the last ID of
 // the stream.
 type waiter struct {
-	s            *Session
-	e            *entry
-	args         [][]byte
-	originalArgs [][]byte // args as the client sent them
-	patterns     [][]byte // change feed only: patterns of the keys whose changes it waits for
-	proto        resp.Protocol
-	db           uint32
-	keys         []string
-	typ          mvcc.Type // the type of keys that can serve the command
-	group        string    // XREADGROUP: the consumer group
-	readOnly     bool      // the command removes nothing from its keys: see blocking_reads.go
-	claimsIdle   bool      // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_groups.go
-	cache        *cache    // the client's cache, if it caches the reply; otherwise nil
-	elementsMin  int       // the fewest elements that the command takes
-	elementsMax  int       // the most elements that the command takes
-	mayBeLarge   bool      // it runs as a bounded attempt: see large.go
-	ticket       uint64    // the seq that it had on another node, or 0
-	deadline     time.Time // when the command times out; zero if it never does
+	session           *Session
+	cmd               *commandEntry
+	args              [][]byte
+	originalArgs      [][]byte // args as the client sent them
+	feedKeyPatterns   [][]byte // change feed only: patterns of the keys whose changes it waits for
+	proto             resp.Protocol
+	db                uint32
+	keys              []string
+	keyType           mvcc.Type    // the type of keys that can serve the command
+	consumerGroup     string       // XREADGROUP: the consumer group
+	readOnly          bool         // the command removes nothing from its keys: see blocking_reads.go
+	claimsIdleEntries bool         // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_groups.go
+	clientCache       *clientCache // the client's cache, if it caches the reply; otherwise nil
+	elementsMin       int          // the fewest elements that the command takes
+	elementsMax       int          // the most elements that the command takes
+	mayBeLarge        bool         // it runs as a bounded attempt: see large.go
+	seqOnOtherNode    uint64       // the seq that it had on another node, or 0
+	deadline          time.Time    // when the command times out; zero if it never does
 
 	// waiters.mu guards the fields of this group.
-	registered   bool     // the client is in the queues of its keys
-	retrying     bool     // a retry is in flight: in a batch, or about to be staged
-	uncertain    bool     // the retry in flight may find nothing
-	canceling    bool     // no further retries; the client is answered when none is in flight
-	unregistered bool     // the client is no longer waiting
-	retryQueue   queueKey // the queue for which the client was last retried
-	seq          uint64   // increases in the order in which clients started waiting
-	entries      []waitEntry
+	inWaitQueues        bool         // the client is in the queues of its keys
+	retryInFlight       bool         // a retry is in flight: in a batch, or about to be staged
+	retryMayFindNothing bool         // the retry in flight may find nothing
+	canceling           bool         // no further retries; the client is answered when none is in flight
+	unregistered        bool         // the client is no longer waiting
+	retryQueue          waitQueueKey // the queue for which the client was last retried
+	arrivalSeq          uint64       // increases in the order in which clients started waiting
+	queueEntries        []waitEntry
 
 	// Only the client's loop uses the fields of this group.
-	timer       *time.Timer
-	claimTimer  *time.Timer // fires when it is time to check for idle entries to claim
-	blocked     bool        // the command found nothing, so the client counts as blocked
-	expired     bool        // timed out or unblocked; a retry in flight still finishes first
-	done        bool
-	keyRead     keyRead
-	job         *largeJob             // the background job that runs the command, or nil
-	feedRequest *watch.Request        // the client's request to the change feed, if it reads that
-	cancelReply []byte                // the reply if the wait is canceled; nil means null
-	onDone      []func(canceled bool) // called when the wait is over: see cancel
+	timeoutTimer        *time.Timer
+	claimTimer          *time.Timer // fires when it is time to check for idle entries to claim
+	blocked             bool        // the command found nothing, so the client counts as blocked
+	timedOutOrUnblocked bool        // timed out or unblocked; a retry in flight still finishes first
+	done                bool
+	keyRead             blockedReadState
+	backgroundJob       *largeWriteJob        // the background job that runs the command, or nil
+	feedRequest         *watch.Request        // the client's request to the change feed, if it reads that
+	cancelReply         []byte                // the reply if the wait is canceled; nil means null
+	onDone              []func(canceled bool) // called when the wait is over: see cancel
 
-	resolvedIDs [][]byte // XREAD: its ids, if "$" or "+" were among them
-	applyNanos  int64    // how long its last run in apply took
-	reporter    reporter
+	resolvedStreamIDs [][]byte // XREAD: its ids, if "$" or "+" were among them
+	applyNanos        int64    // how long its last run in apply took
+	reporter          waitStatusReporter
 }
 
 // block runs a write that may wait, such as BLPOP. The session runs no other command until this one
 // is answered.
-func (s *Session) block(e *entry, args [][]byte) {
+func (s *Session) block(e *commandEntry, args [][]byte) {
 	b := s.newWaiter(e, args)
 	b.elementsMin, b.elementsMax = e.PopRange(b.args)
-	b.group, b.claimsIdle = string(e.ConsumerGroup(b.args)), e.ClaimsIdle(b.args)
-	b.mayBeLarge = large.RouteOf(e.work(), args, s.svc.limits.Load().LargeChanges) == large.BoundedAttempt &&
+	b.consumerGroup, b.claimsIdleEntries = string(e.ConsumerGroup(b.args)), e.ClaimsIdle(b.args)
+	b.mayBeLarge = large.RouteOf(e.work(), args, s.svc.limits.Load().LargeRequestChanges) == large.BoundedAttempt &&
 		s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys)
 	if b.shouldPeek() {
 		b.peek()
@@ -83,62 +83,64 @@ func (s *Session) block(e *entry, args [][]byte) {
 }
 
 // newWaiter makes the session wait for a command, and starts the timer of the command's timeout.
-func (s *Session) newWaiter(e *entry, args [][]byte) *waiter {
+func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 	own := argv.Clone(args)
-	b := &waiter{s: s, e: e, args: own, originalArgs: own, proto: s.proto, db: s.db, typ: e.ElementTypes()[0], ticket: s.sharding.ticket}
+	b := &waiter{session: s, cmd: e, args: own, originalArgs: own, proto: s.proto, db: s.db, keyType: e.ElementTypes()[0],
+		seqOnOtherNode: s.sharding.waitQueueTicket}
 	for _, key := range e.BlockingKeys(own) {
 		b.keys = append(b.keys, string(key))
 	}
 	s.suspend()
-	s.blocked = b
+	s.blockingCommand = b
 	s.deferredCmd = newDeferredCommand(e, own, s.svc.mono())
 	if b.deadline = deadlineOf(e, own); !b.deadline.IsZero() {
-		b.timer = time.AfterFunc(time.Until(b.deadline), func() { s.loop.post(func() { b.cancel(nil, nil) }) })
+		b.timeoutTimer = time.AfterFunc(time.Until(b.deadline), func() { s.loop.post(func() { b.cancel(nil, nil) }) })
 	}
 	return b
 }
 
 // queueOf returns the queue in which the client waits for a key.
-func (b *waiter) queueOf(key string) queueKey {
-	return queueKey{key: key, db: b.db, typ: b.typ, group: b.group, readOnly: b.readOnly}
+func (b *waiter) queueOf(key string) waitQueueKey {
+	return waitQueueKey{key: key, db: b.db, keyType: b.keyType, consumerGroup: b.consumerGroup, readOnly: b.readOnly}
 }
 
 // stageBlocking adds a client's command to this loop's writes. The client may belong to another
 // loop. isRetry means that the client is already waiting.
 func (l *loop) stageBlocking(b *waiter, args [][]byte, isRetry bool) {
-	if l.attribute(b.s); b.mayBeLarge {
+	if l.attribute(b.session); b.mayBeLarge {
 		l.beginAttempt()
 	}
-	l.stage.body = sm.AppendCommand(l.stage.body, b.db, args)
+	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, b.db, args)
 	op := l.stageOp(sm.OpRequest, b, b.proto)
-	op.IsRetry, op.IsAttempt = isRetry, b.mayBeLarge
+	op.IsRetry, op.IsBoundedAttempt = isRetry, b.mayBeLarge
 }
 
 // stageRetries adds retries to this loop's writes. A retried command may itself add elements to a
 // key, as BLMOVE does. The clients that wait for that key are then retried after it.
-func (l *loop) stageRetries(retries []retry) {
-	w := &l.svc.waiters
+func (l *loop) stageRetries(retries []waiterRetry) {
+	w := &l.svc.blockedClients
 	for i := 0; i < len(retries); i++ {
 		t := retries[i]
-		if w.isUnregistered(t.b) {
+		if w.isUnregistered(t.waiter) {
 			continue // cleanUp retries the next client in the queue instead
 		}
-		if !t.b.allowed() { // its user changed just before the write that serves it
-			t.b.s.loop.post(func() { t.b.answer(resp.Raw(t.b.refusal())) })
+		if !t.waiter.allowed() { // its user changed just before the write that serves it
+			t.waiter.session.loop.post(func() { t.waiter.answer(resp.Raw(t.waiter.refusal())) })
 			continue
 		}
-		l.stageBlocking(t.b, t.b.e.ArgsForKey(t.b.args, []byte(t.id.key)), true)
+		l.stageBlocking(t.waiter, t.waiter.cmd.ArgsForKey(t.waiter.args, []byte(t.queueID.key)), true)
 		minAdded := 1
-		if t.b.uncertain {
+		if t.waiter.retryMayFindNothing {
 			minAdded = 0
 		}
-		for _, key := range t.b.e.PushKeys(t.b.args) {
-			retries = w.retriesAfterWrite(retries, queueKey{key: string(key), db: t.b.db, typ: t.b.typ}, t.b.elementsMax, minAdded)
+		for _, key := range t.waiter.cmd.PushKeys(t.waiter.args) {
+			retries = w.retriesAfterWrite(retries, waitQueueKey{key: string(key), db: t.waiter.db, keyType: t.waiter.keyType},
+				t.waiter.elementsMax, minAdded)
 		}
 	}
 }
 
-func (w *waiters) isUnregistered(b *waiter) bool {
+func (w *blockedClients) isUnregistered(b *waiter) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return b.unregistered
@@ -146,8 +148,8 @@ func (w *waiters) isUnregistered(b *waiter) bool {
 
 // stageRetriesAfter stages retries directly after a write of this node, for the clients that wait
 // for the elements that the write may add.
-func (l *loop) stageRetriesAfter(e *entry, args [][]byte, db uint32) {
-	w := &l.svc.waiters
+func (l *loop) stageRetriesAfter(e *commandEntry, args [][]byte, db uint32) {
+	w := &l.svc.blockedClients
 	if !w.any() || e.Write == nil {
 		return
 	}
@@ -156,10 +158,10 @@ func (l *loop) stageRetriesAfter(e *entry, args [][]byte, db uint32) {
 		return
 	}
 	maxAdded, minAdded := e.PushCount(args)
-	var retries []retry
+	var retries []waiterRetry
 	for _, key := range e.PushKeys(args) {
 		for _, t := range types {
-			id := queueKey{key: string(key), db: db, typ: t}
+			id := waitQueueKey{key: string(key), db: db, keyType: t}
 			if t != mvcc.Stream {
 				retries = w.retriesAfterWrite(retries, id, maxAdded, minAdded)
 				continue
@@ -174,9 +176,9 @@ func (l *loop) stageRetriesAfter(e *entry, args [][]byte, db uint32) {
 
 // handleResult handles the result of one run of the command. It runs on the client's loop.
 func (b *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value) {
-	b.applyNanos = op.Nanos
+	b.applyNanos = op.RunNanos
 	switch {
-	case op.Large != nil && b.handleLargeResult(op, errReply):
+	case op.LargeState != nil && b.handleLargeResult(op, errReply):
 	case b.done:
 	case !errReply.IsNone():
 		b.finish(failureOf(op, errReply).Append(nil, b.proto), 0, false)
@@ -196,8 +198,8 @@ func (b *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value)
 func (b *waiter) markBlocked() {
 	if !b.blocked {
 		b.blocked = true
-		b.s.setFlag(flagBlocked, true)
-		b.s.svc.waiters.blocked.Add(1)
+		b.session.setFlag(flagBlocked, true)
+		b.session.svc.blockedClients.blockedCount.Add(1)
 	}
 }
 
@@ -205,19 +207,19 @@ func (b *waiter) markBlocked() {
 // because the client may be gone. If a retry is in flight, the connection stays open until the
 // retry finishes, so that the elements that it takes are delivered.
 func (b *waiter) onHalfClose() {
-	if b.blocked && b.s.svc.waiters.tryCancel(b) {
-		b.s.closeAfterReplies()
+	if b.blocked && b.session.svc.blockedClients.tryCancel(b) {
+		b.session.closeAfterReplies()
 	}
 }
 
 // checkAllKeys checks all keys for which the client waits, and retries clients for the elements
 // found there.
 func (b *waiter) checkAllKeys() {
-	ids := make([]queueKey, len(b.keys))
+	ids := make([]waitQueueKey, len(b.keys))
 	for i, key := range b.keys {
 		ids[i] = b.queueOf(key)
 	}
-	b.s.svc.checkQueues(ids)
+	b.session.svc.checkQueues(ids)
 }
 
 // cancel ends the wait with cancelReply, or with null if that is nil. A retry in flight finishes
@@ -236,13 +238,14 @@ func (b *waiter) cancel(cancelReply []byte, onDone func(canceled bool)) {
 	if b.cancelReply == nil {
 		b.cancelReply = cancelReply
 	}
-	b.expired = true
-	if !b.blocked || b.feedRequest != nil && !b.s.svc.changes.CancelWait(b.feedRequest) || !b.s.svc.waiters.tryCancel(b) {
+	b.timedOutOrUnblocked = true
+	if !b.blocked || b.feedRequest != nil && !b.session.svc.changeFeed.CancelWait(b.feedRequest) ||
+		!b.session.svc.blockedClients.tryCancel(b) {
 		return
 	}
 	reply := b.cancelReply
 	if reply == nil && b.feedRequest != nil {
-		reply = b.s.svc.changes.Reply(b.feedRequest, true) // reports how far the feed was read, if the client asked for that
+		reply = b.session.svc.changeFeed.Reply(b.feedRequest, true) // reports how far the feed was read, if the client asked for that
 	}
 	if reply == nil {
 		reply = resp.NullArray().Append(nil, b.proto) // even for commands that reply differently when they cannot block
@@ -256,7 +259,7 @@ func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	if b.forwardRedirected(reply) {
 		return
 	}
-	s := b.s
+	s := b.session
 	b.cleanUp(canceled)
 	if s.closed {
 		return
@@ -264,11 +267,11 @@ func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	if (b.readOnly || b.feedRequest != nil) && !canceled && !b.allowed() { // the user changed while the read was in flight
 		reply = b.refusal()
 	}
-	s.blocked = nil
-	s.lastRev = max(s.lastRev, rev)
+	s.blockingCommand = nil
+	s.lastWriteRev = max(s.lastWriteRev, rev)
 	// the time spent waiting does not count as idle: see the directive timeout
-	s.info.lastUsed.Store(s.svc.mono())
-	s.deferredCmd.start = s.svc.mono() - b.applyNanos // the time spent waiting is not part of the command's duration
+	s.info.lastUsedNanos.Store(s.svc.mono())
+	s.deferredCmd.startNanos = s.svc.mono() - b.applyNanos // the time spent waiting is not part of the command's duration
 	v := resp.Raw(reply)
 	if len(reply) > 0 && reply[0] == '-' { // so that it counts as an error
 		v = resp.Error(string(bytes.TrimSuffix(reply[1:], []byte("\r\n"))))
@@ -279,7 +282,7 @@ func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
 
 // finishLong is finish for a reply in pieces, which are not copied.
 func (b *waiter) finishLong(op *sm.LocalOp) {
-	if s := b.s; s.replyMode != replyOn || s.pendingWrites+s.pendingReads > 0 {
+	if s := b.session; s.replyMode != replyOn || s.pendingWrites+s.pendingReads > 0 {
 		b.finish(bytes.Join(op.LongReply.Pieces, nil), op.Rev, false)
 		return
 	}
@@ -288,25 +291,25 @@ func (b *waiter) finishLong(op *sm.LocalOp) {
 	pieces := op.LongReply.Pieces
 	last := pieces[len(pieces)-1]
 	pieces = append(pieces[:len(pieces)-1], last[:len(last)-1], last[len(last)-1:])
-	b.finish(b.s.queueLongReply(pieces), op.Rev, false)
+	b.finish(b.session.queueLongReply(pieces), op.Rev, false)
 }
 
 // cleanUp ends the wait without sending a reply. It is called by finish, and for a client that has
 // disconnected. If the client had a retry in flight, the next client in that queue is retried.
 func (b *waiter) cleanUp(canceled bool) {
 	b.done = true
-	svc := b.s.svc
+	svc := b.session.svc
 	if b.feedRequest != nil {
-		svc.changes.CancelWait(b.feedRequest)
+		svc.changeFeed.CancelWait(b.feedRequest)
 	}
-	if on, recheck := svc.waiters.unregister(b); recheck {
-		svc.checkQueues([]queueKey{on})
+	if on, recheck := svc.blockedClients.unregister(b); recheck {
+		svc.checkQueues([]waitQueueKey{on})
 	}
 	if b.blocked {
-		b.s.setFlag(flagBlocked, false)
-		svc.waiters.blocked.Add(-1)
+		b.session.setFlag(flagBlocked, false)
+		svc.blockedClients.blockedCount.Add(-1)
 	}
-	for _, t := range [...]*time.Timer{b.timer, b.claimTimer, b.reporter.timer} {
+	for _, t := range [...]*time.Timer{b.timeoutTimer, b.claimTimer, b.reporter.timer} {
 		if t != nil {
 			t.Stop()
 		}
@@ -332,7 +335,7 @@ func (s *Session) unblock(other *Session, withError bool) resp.Value {
 		s.answer(resp.Int(n))
 	}
 	other.loop.post(func() {
-		if other.blocked == nil {
+		if other.blockingCommand == nil {
 			onDone(false)
 			return
 		}
@@ -340,7 +343,7 @@ func (s *Session) unblock(other *Session, withError bool) resp.Value {
 		if withError {
 			cancelReply = errUnblocked.Append(nil, other.proto)
 		}
-		other.blocked.cancel(cancelReply, onDone)
+		other.blockingCommand.cancel(cancelReply, onDone)
 	})
 	return resp.None
 }

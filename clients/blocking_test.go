@@ -35,7 +35,7 @@ func (n *testNode) untilBlocked(t *testing.T, want int64) {
 // are blocked in this order.
 func (n *testNode) blockClients(t *testing.T, count int, command ...string) (list []*wireClient) {
 	t.Helper()
-	before := n.waiters.blocked.Load()
+	before := n.blockedClients.blockedCount.Load()
 	for i := range count {
 		c := n.wire(t)
 		c.Send(command...)
@@ -49,12 +49,12 @@ func (n *testNode) blockClients(t *testing.T, count int, command ...string) (lis
 func (n *testNode) wantNoWaiters(t *testing.T) {
 	t.Helper()
 	n.untilBlocked(t, 0)
-	w := &n.waiters
+	w := &n.blockedClients
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.registered.Load() != 0 || len(w.queues) != 0 || len(w.queuesByDB) != 0 {
+	if w.registeredCount.Load() != 0 || len(w.queues) != 0 || len(w.queueCountByDB) != 0 {
 		t.Errorf("%d clients wait in %d lines of %d databases, and nobody is blocked",
-			w.registered.Load(), len(w.queues), len(w.queuesByDB))
+			w.registeredCount.Load(), len(w.queues), len(w.queueCountByDB))
 	}
 }
 
@@ -496,10 +496,10 @@ func TestBlockedMany(t *testing.T) {
 	}
 	n.untilBlocked(t, clients)
 	c := n.dial(t)
-	before := n.machine.Stats().Requests
+	before := n.machine.Stats().ExecutedRequests
 	c.Want("RPUSH x 1", "(integer) 1")
 	n.untilBlocked(t, clients-1)
-	if tries := n.machine.Stats().Requests - before; tries > 100 {
+	if tries := n.machine.Stats().ExecutedRequests - before; tries > 100 {
 		t.Errorf("one element was tried for %d clients", tries)
 	}
 	for _, w := range list {
@@ -534,21 +534,21 @@ func TestBlockedShutdown(t *testing.T) {
 
 // TestWaitQueueOrder compares the queues with a list that is searched linearly.
 func TestWaitQueueOrder(t *testing.T) {
-	w := &waiters{}
-	one, both := queueKey{key: "a", typ: mvcc.List}, queueKey{key: "b", typ: mvcc.List}
+	w := &blockedClients{}
+	one, both := waitQueueKey{key: "a", keyType: mvcc.List}, waitQueueKey{key: "b", keyType: mvcc.List}
 	var all []*waiter
 	s := &Session{loop: &loop{}}
 	for i := range 100 {
-		b := &waiter{s: s, typ: mvcc.List, elementsMax: 1, keys: []string{"a"}}
+		b := &waiter{session: s, keyType: mvcc.List, elementsMax: 1, keys: []string{"a"}}
 		if i%3 == 0 {
 			b.keys = []string{"b", "a", "b"}
 		}
 		w.register(b)
 		all = append(all, b)
 	}
-	first := func(id queueKey) *waiter {
+	first := func(id waitQueueKey) *waiter {
 		for _, b := range all {
-			if !b.unregistered && !b.retrying && !b.canceling && (id == one || len(b.keys) > 1) {
+			if !b.unregistered && !b.retryInFlight && !b.canceling && (id == one || len(b.keys) > 1) {
 				return b
 			}
 		}
@@ -564,7 +564,7 @@ func TestWaitQueueOrder(t *testing.T) {
 				w.unregister(b)
 			}
 		case 1, 2, 3, 4, 5, 6, 7:
-			if b.retrying {
+			if b.retryInFlight {
 				w.register(b)
 			}
 		default:
@@ -574,7 +574,7 @@ func TestWaitQueueOrder(t *testing.T) {
 			}
 			want := first(id)
 			got := w.retriesAfterWrite(nil, id, 1, 1)
-			if want == nil && len(got) > 0 || want != nil && (len(got) != 1 || got[0].b != want) {
+			if want == nil && len(got) > 0 || want != nil && (len(got) != 1 || got[0].waiter != want) {
 				t.Fatalf("took %v, want %v", got, want)
 			}
 		}
@@ -582,7 +582,7 @@ func TestWaitQueueOrder(t *testing.T) {
 	for _, b := range all {
 		w.unregister(b)
 	}
-	if len(w.queues) != 0 || len(w.queuesByDB) != 0 || w.any() {
+	if len(w.queues) != 0 || len(w.queueCountByDB) != 0 || w.any() {
 		t.Errorf("%d lines are left", len(w.queues))
 	}
 }

@@ -14,13 +14,13 @@ import (
 // chainBytesMax is the size at which a chain accepts no more commands.
 const chainBytesMax = stageBytesMax
 
-// chain is a session's state for chains.
-type chain struct {
+// writeChainState is a session's state for chains.
+type writeChainState struct {
 	hasMoreInput bool // more input follows the command that is being parsed
-	open         bool // the session's ops join the chain
-	start        int  // offset of the chain in the stage's body
+	acceptsOps   bool // the session's ops join the chain
+	bodyOffset   int  // offset of the chain in the stage's body
 
-	skipped []skippedOp // oldest first; they are staged again when the session's job has ended
+	skippedOps []skippedOp // oldest first; they are staged again when the session's job has ended
 }
 
 // skippedOp is a pending op that apply has skipped.
@@ -31,16 +31,17 @@ type skippedOp struct {
 
 // beginRequest stages the prefix of a command or a transaction. endRequest must follow.
 func (s *Session) beginRequest() {
-	l, c := s.loop, &s.large.chain
+	l, c := s.loop, &s.largeWrites.writeChain
 	l.attribute(s)
-	isAttempt := s.large.mode == large.BoundedAttempt
+	isAttempt := s.largeWrites.route == large.BoundedAttempt
 	switch {
-	case c.open:
-		l.stage.body = sm.AppendChain(l.stage.body, false)
+	case c.acceptsOps:
+		l.stagedWrites.encodedRequests = sm.AppendChain(l.stagedWrites.encodedRequests, false)
 	case isAttempt && c.hasMoreInput:
-		c.start, l.stage.body = len(l.stage.body), sm.AppendChain(l.stage.body, true)
+		c.bodyOffset, l.stagedWrites.encodedRequests = len(l.stagedWrites.encodedRequests), sm.AppendChain(l.stagedWrites.encodedRequests,
+			true)
 	case isAttempt:
-		s.parked, s.large.awaitsWrites = true, true
+		s.parsingPaused, s.largeWrites.awaitsWrites = true, true
 	}
 	if isAttempt {
 		l.beginAttempt()
@@ -49,9 +50,9 @@ func (s *Session) beginRequest() {
 
 // endRequest adds the op for the request that was just staged: see loop.stageOp.
 func (s *Session) endRequest() *sm.LocalOp {
-	op, c := s.stageOp(sm.OpRequest, s.owner()), &s.large.chain
-	if op.IsAttempt = s.large.mode == large.BoundedAttempt; op.IsAttempt && c.hasMoreInput {
-		c.open = true
+	op, c := s.stageOp(sm.OpRequest, s.owner()), &s.largeWrites.writeChain
+	if op.IsBoundedAttempt = s.largeWrites.route == large.BoundedAttempt; op.IsBoundedAttempt && c.hasMoreInput {
+		c.acceptsOps = true
 	}
 	return op
 }
@@ -59,20 +60,20 @@ func (s *Session) endRequest() *sm.LocalOp {
 // stageOp is loop.stageOp for an op of the session itself.
 func (s *Session) stageOp(kind sm.OpKind, owner any) *sm.LocalOp {
 	op := s.loop.stageOp(kind, owner, s.proto)
-	op.Chained = s.large.chain.open
+	op.InWriteChain = s.largeWrites.writeChain.acceptsOps
 	return op
 }
 
 // chainIsFull reports whether the session's open chain accepts no more commands.
 func (s *Session) chainIsFull() bool {
-	return len(s.loop.stage.body)-s.large.chain.start >= chainBytesMax
+	return len(s.loop.stagedWrites.encodedRequests)-s.largeWrites.writeChain.bodyOffset >= chainBytesMax
 }
 
 // closeChain is called when the session stops parsing.
 func (s *Session) closeChain() {
-	c := &s.large.chain
-	if c.hasMoreInput = false; c.open {
-		c.open, s.parked, s.large.awaitsWrites = false, true, true
+	c := &s.largeWrites.writeChain
+	if c.hasMoreInput = false; c.acceptsOps {
+		c.acceptsOps, s.parsingPaused, s.largeWrites.awaitsWrites = false, true, true
 	}
 }
 
@@ -82,21 +83,21 @@ func (s *Session) saveSkipped(op *sm.LocalOp, request []byte) {
 	if op.Args != nil && !op.OwnsArgs { // they are in the batch's memory
 		saved.op.Args, saved.op.OwnsArgs = argv.Clone(op.Args), true
 	}
-	s.large.chain.skipped = append(s.large.chain.skipped, saved)
+	s.largeWrites.writeChain.skippedOps = append(s.largeWrites.writeChain.skippedOps, saved)
 }
 
 // stageSkipped stages the skipped ops again, as a new chain. It does so even if the client has
 // disconnected, because Redis would have run them.
 func (s *Session) stageSkipped() {
-	l, skipped, first := s.loop, s.large.chain.skipped, true
-	if s.large.chain.skipped = nil; l.shuttingDown {
+	l, skipped, first := s.loop, s.largeWrites.writeChain.skippedOps, true
+	if s.largeWrites.writeChain.skippedOps = nil; l.shuttingDown {
 		return
 	}
 	for _, one := range skipped {
-		one.op.Chained = !first
+		one.op.InWriteChain = !first
 		if one.request != nil {
 			l.attribute(s)
-			l.stage.body = append(sm.AppendChain(l.stage.body, first), one.request...)
+			l.stagedWrites.encodedRequests = append(sm.AppendChain(l.stagedWrites.encodedRequests, first), one.request...)
 			first = false
 		}
 		*l.stageOp(one.op.Kind, nil, 0) = one.op

@@ -41,22 +41,22 @@ var (
 
 // feedForm returns the entry that runs a command on the change feed, or nil if the command does not
 // take a stream.
-func feedForm(spec *command.Spec, e *entry) *entry {
-	if spec.ACL&acl.Stream == 0 || len(spec.Sub) > 0 || spec.Keys.None() {
+func feedForm(spec *command.Spec, e *commandEntry) *commandEntry {
+	if spec.ACLCategories&acl.Stream == 0 || len(spec.Subcommands) > 0 || spec.Keys.None() {
 		return nil
 	}
 	own := *spec
-	own.Read, own.Write, own.Keys = nil, nil, command.Keys{} // the feed is not a key
+	own.Read, own.Write, own.Keys = nil, nil, command.KeyPositions{} // the feed is not a key
 	own.Flags |= command.NoMulti
 	r := feedHandlers[e.name]
 	if r == nil {
 		r = func(*Session, [][]byte) resp.Value { return errChangesWritten }
 	}
-	return &entry{Spec: &own, name: e.name, stats: e.stats, kindBit: e.kindBit, run: r}
+	return &commandEntry{Spec: &own, name: e.name, stats: e.stats, windowBit: e.windowBit, sessionHandler: r}
 }
 
 // namesFeed reports whether the arguments of a stream command name the change feed.
-func (e *entry) namesFeed(args [][]byte) bool {
+func (e *commandEntry) namesFeed(args [][]byte) bool {
 	if first := e.Keys.First; first > 0 {
 		return first < len(args) && watch.IsName(args[first])
 	}
@@ -90,7 +90,7 @@ func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
 }
 
 func (s *Session) requestReadIndex(then func(error)) {
-	if s.staleReads {
+	if s.allowsStaleReads {
 		then(nil)
 		return
 	}
@@ -99,12 +99,12 @@ func (s *Session) requestReadIndex(then func(error)) {
 
 // readableName parses the name of the change feed as a client wrote it. errReply is set if the name
 // is invalid, or if the user may not read all keys that the name covers.
-func (s *Session) readableName(args [][]byte, text []byte) (name watch.Name, errReply resp.Value) {
+func (s *Session) readableName(args [][]byte, text []byte) (name watch.FeedKey, errReply resp.Value) {
 	name, ok := watch.Parse(text)
 	switch {
 	case !ok:
 		return name, errChangesName
-	case !s.mayReadAll(s.info.command.Load(), args, name.Pattern()):
+	case !s.mayReadAll(s.info.lastCommand.Load(), args, name.Pattern()):
 		return name, errChangesDenied
 	}
 	return name, resp.None
@@ -124,7 +124,7 @@ func rangeOfChanges(s *Session, args [][]byte, reverse bool) resp.Value {
 		return resp.NullArray()
 	}
 	return s.afterReadIndex(func() resp.Value {
-		found, err := s.svc.changes.Between(name, query, reverse)
+		found, err := s.svc.changeFeed.Between(name, query, reverse)
 		if err != nil {
 			return command.ErrorReply(err)
 		}
@@ -138,7 +138,7 @@ func countChanges(s *Session, args [][]byte) resp.Value {
 		return errChangesName
 	}
 	return s.afterReadIndex(func() resp.Value {
-		now, compacted := s.svc.changes.Revisions()
+		now, compacted := s.svc.changeFeed.Revisions()
 		return resp.Int(int64(now - compacted))
 	})
 }
@@ -151,14 +151,14 @@ func describeChanges(s *Session, args [][]byte) resp.Value {
 	}
 	proto := s.proto
 	return s.afterReadIndex(func() resp.Value {
-		now, compacted := s.svc.changes.Revisions()
-		last, err := s.svc.changes.Last(now)
+		now, compacted := s.svc.changeFeed.Revisions()
+		last, err := s.svc.changeFeed.Last(now)
 		if err != nil {
 			return command.ErrorReply(err)
 		}
-		var edges [2]*watch.Entries
+		var edges [2]*watch.EncodedEntries
 		for i := range edges {
-			if edges[i], err = s.svc.changes.Between(name, command.XRangeArgs{To: watch.EndOf(now), Count: 1}, i == 1); err != nil {
+			if edges[i], err = s.svc.changeFeed.Between(name, command.XRangeArgs{To: watch.EndOf(now), Count: 1}, i == 1); err != nil {
 				return command.ErrorReply(err)
 			}
 		}

@@ -11,21 +11,21 @@ import (
 
 // feedConsumer is a client that reads the change feed with XREAD.
 type feedConsumer struct {
-	s *Session
-	b *waiter // nil without BLOCK
-	q *watch.Request
+	session *Session
+	waiter  *waiter // nil without BLOCK
+	request *watch.Request
 }
 
 // ID returns the id of the client.
-func (f *feedConsumer) ID() uint64 { return f.s.info.id }
+func (f *feedConsumer) ID() uint64 { return f.session.info.id }
 
 // newChangeFeed returns the change feed for this node's clients.
 func (svc *Service) newChangeFeed() *watch.Feed {
 	return watch.NewFeed(watch.Options{
 		WithSpace: func(read func(*keyspace.Space) error) error {
 			return svc.machine.WithSpace(read)
-		}, ReplyMax: svc.replyMax, Mono: svc.mono,
-		Changes: svc.writer.Changes, Run: func(work func()) { svc.pool.Run(work) }, SendReplies: answerConsumers,
+		}, ReplyBytesMax: svc.replyMax, MonotonicNanos: svc.mono,
+		AppliedChangeCount: svc.writer.Changes, RunInBackground: func(work func()) { svc.pool.Run(work) }, SendReplies: answerConsumers,
 	})
 }
 
@@ -34,13 +34,13 @@ func (svc *Service) newChangeFeed() *watch.Feed {
 func answerConsumers(list []watch.Response) {
 	byLoop := map[*loop][]watch.Response{}
 	for _, a := range list {
-		l := a.To.Client().(*feedConsumer).s.loop
+		l := a.Request.Client().(*feedConsumer).session.loop
 		byLoop[l] = append(byLoop[l], a)
 	}
 	for l, part := range byLoop {
 		l.post(func() {
 			for _, a := range part {
-				if b := a.To.Client().(*feedConsumer).b; !b.done {
+				if b := a.Request.Client().(*feedConsumer).waiter; !b.done {
 					b.finish(a.Reply, 0, false)
 				}
 			}
@@ -51,11 +51,11 @@ func answerConsumers(list []watch.Response) {
 // failConsumers sends errReply to all clients that wait for changes, because the node is cut off.
 // READONLY sessions keep waiting.
 func (svc *Service) failConsumers(errReply resp.Value) {
-	for _, q := range svc.changes.Waiting() {
+	for _, q := range svc.changeFeed.Waiting() {
 		f := q.Client().(*feedConsumer)
-		f.s.loop.post(func() {
-			if !f.s.staleReads {
-				f.b.cancel(errReply.Append(nil, f.b.proto), nil)
+		f.session.loop.post(func() {
+			if !f.session.allowsStaleReads {
+				f.waiter.cancel(errReply.Append(nil, f.waiter.proto), nil)
 			}
 		})
 	}
@@ -68,8 +68,8 @@ func readChangeFeed(s *Session, args [][]byte) resp.Value {
 	if err != nil {
 		return command.ErrorReply(err)
 	}
-	l, f := s.svc.changes, &feedConsumer{s: s}
-	f.q = watch.NewRequest(f, query.Count, s.proto)
+	l, f := s.svc.changeFeed, &feedConsumer{session: s}
+	f.request = watch.NewRequest(f, query.Count, s.proto)
 	var patterns [][]byte
 	for i, key := range query.Keys {
 		if !watch.IsName(key) {
@@ -82,31 +82,31 @@ func readChangeFeed(s *Session, args [][]byte) resp.Value {
 		if _, err := command.ParseChangeID(query.IDs[i], 0); err != nil {
 			return command.ErrorReply(err)
 		}
-		f.q.Add(name, key)
+		f.request.Add(name, key)
 		patterns = append(patterns, name.Pattern())
 	}
-	first := func() error { return l.First(f.q, query.IDs, s.staleReads) }
+	first := func() error { return l.First(f.request, query.IDs, s.allowsStaleReads) }
 	if !query.Blocks {
 		return s.afterReadIndex(func() resp.Value {
 			if err := first(); err != nil {
 				return command.ErrorReply(err)
 			}
-			if reply := l.Reply(f.q, true); reply != nil {
+			if reply := l.Reply(f.request, true); reply != nil {
 				return resp.Raw(reply)
 			}
 			return resp.NullArray()
 		})
 	}
-	f.b = s.newWaiter(s.info.command.Load(), args)
-	f.b.feedRequest, f.b.patterns = f.q, patterns
-	if l.Resumes(f.q, query.IDs) {
-		f.b.markBlocked()
-		l.Wait(f.q)
+	f.waiter = s.newWaiter(s.info.lastCommand.Load(), args)
+	f.waiter.feedRequest, f.waiter.feedKeyPatterns = f.request, patterns
+	if l.Resumes(f.request, query.IDs) {
+		f.waiter.markBlocked()
+		l.Wait(f.request)
 		return resp.None
 	}
 	s.requestReadIndex(func(err error) {
 		if err != nil {
-			s.loop.post(func() { f.b.answer(commit.NoQuorum) })
+			s.loop.post(func() { f.waiter.answer(commit.NoQuorum) })
 			return
 		}
 		s.svc.pool.Run(func() { f.Look(first) })
@@ -117,7 +117,7 @@ func readChangeFeed(s *Session, args [][]byte) resp.Value {
 // Look calls find, which searches for changes. The client's loop then sends the reply, or blocks
 // the client if there are no changes. Look must not be called on a loop.
 func (f *feedConsumer) Look(find func() error) {
-	s, l := f.s, f.s.svc.changes
+	s, l := f.session, f.session.svc.changeFeed
 	v, panicked := s.callRecovering(func() resp.Value {
 		if err := find(); err != nil {
 			return command.ErrorReply(err)
@@ -125,12 +125,12 @@ func (f *feedConsumer) Look(find func() error) {
 		return resp.None
 	})
 	if v.IsNone() {
-		if reply := l.Reply(f.q, false); reply != nil {
+		if reply := l.Reply(f.request, false); reply != nil {
 			v = resp.Raw(reply)
 		}
 	}
 	s.loop.post(func() {
-		b := f.b
+		b := f.waiter
 		if b.done {
 			return
 		}
@@ -144,11 +144,11 @@ func (f *feedConsumer) Look(find func() error) {
 		switch {
 		case s.inputClosed:
 			b.onHalfClose()
-		case b.expired:
-			l.LookDone(f.q)
+		case b.timedOutOrUnblocked:
+			l.LookDone(f.request)
 			b.cancel(nil, nil)
 		default:
-			l.Wait(f.q)
+			l.Wait(f.request)
 		}
 	})
 }

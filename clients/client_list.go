@@ -8,26 +8,26 @@ import (
 
 // clientList holds every session of the node. Any goroutine may use it.
 type clientList struct {
-	mu    sync.Mutex
-	byID  map[uint64]*Session
-	count atomic.Int64
+	mu           sync.Mutex
+	sessionsByID map[uint64]*Session
+	count        atomic.Int64
 }
 
 func (c *clientList) add(s *Session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byID == nil {
-		c.byID = map[uint64]*Session{}
+	if c.sessionsByID == nil {
+		c.sessionsByID = map[uint64]*Session{}
 	}
-	c.byID[s.info.id] = s
-	c.count.Store(int64(len(c.byID)))
+	c.sessionsByID[s.info.id] = s
+	c.count.Store(int64(len(c.sessionsByID)))
 }
 
 func (c *clientList) remove(s *Session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.byID, s.info.id)
-	c.count.Store(int64(len(c.byID)))
+	delete(c.sessionsByID, s.info.id)
+	c.count.Store(int64(len(c.sessionsByID)))
 }
 
 func (c *clientList) len() int { return int(c.count.Load()) }
@@ -37,8 +37,8 @@ func (c *clientList) len() int { return int(c.count.Load()) }
 func (c *clientList) all() []*Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	list := make([]*Session, 0, len(c.byID))
-	for _, s := range c.byID {
+	list := make([]*Session, 0, len(c.sessionsByID))
+	for _, s := range c.sessionsByID {
 		list = append(list, s)
 	}
 	slices.SortFunc(list, func(a, b *Session) int { return int(int64(a.info.id) - int64(b.info.id)) })
@@ -49,8 +49,8 @@ func (c *clientList) all() []*Session {
 func (c *clientList) ids() map[uint64]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ids := make(map[uint64]bool, len(c.byID))
-	for id := range c.byID {
+	ids := make(map[uint64]bool, len(c.sessionsByID))
+	for id := range c.sessionsByID {
 		ids[id] = true
 	}
 	return ids
@@ -59,12 +59,12 @@ func (c *clientList) ids() map[uint64]bool {
 func (c *clientList) find(id uint64) *Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.byID[id]
+	return c.sessionsByID[id]
 }
 
 func (c *clientList) largestBuffers() (input, output int64) {
 	for _, s := range c.all() {
-		input, output = max(input, s.info.queryBytes.Load()), max(output, s.info.outputBytes.Load())
+		input, output = max(input, s.info.unparsedBytes.Load()), max(output, s.info.unsentBytes.Load())
 	}
 	return input, output
 }

@@ -52,85 +52,86 @@ func clientClass(bytes int64) int {
 
 // clientMemory adds up the memory of all clients, and chooses the clients to close.
 type clientMemory struct {
-	mu           sync.Mutex // no other lock is taken while it is held
-	limit        int64      // 0 is no limit
-	usesFallback bool       // limit is the fallback, not maxmemory-clients
-	total        int64
-	overLimit    bool // above the limit, and no client is left that may be closed
-	classes      [clientClasses]sizeClass
+	mu                sync.Mutex // no other lock is taken while it is held
+	limitBytes        int64      // 0 is no limit
+	usesFallbackLimit bool       // limit is the fallback, not maxmemory-clients
+	totalBytes        int64
+	overLimit         bool // above the limit, and no client is left that may be closed
+	sizeClasses       [clientClasses]clientSizeClass
 }
 
-// sizeClass lists the evictable clients of one class, in the order in which they entered the class.
-type sizeClass struct {
+// clientSizeClass lists the evictable clients of one class, in the order in which they entered the
+// class.
+type clientSizeClass struct {
 	first, last *Session
-	clients     int
+	clientCount int
 	bytes       int64
 }
 
-// footprint is clientMemory's record of one session. clientMemory.mu guards all fields except
-// reported.
-type footprint struct {
-	reported   int64 // the last measurement; only the session's loop uses it
-	bytes      int64
-	class      int
-	listed     bool // the session is in the list of its class
-	removed    bool // the session is not counted any more
-	prev, next *Session
+// sessionMemoryUse is clientMemory's record of one session. clientMemory.mu guards all fields
+// except reported.
+type sessionMemoryUse struct {
+	lastMeasuredBytes int64 // the last measurement; only the session's loop uses it
+	countedBytes      int64
+	sizeClassIndex    int
+	inSizeClassList   bool // the session is in the list of its class
+	noLongerCounted   bool // the session is not counted any more
+	prev, next        *Session
 }
 
 // memory returns the memory that the session takes. Writes that wait in a batch are counted with
 // the batch instead.
 func (s *Session) memory() int64 {
-	n := sessionBytes + cap(s.in) + cap(s.out) + s.output.buffered + s.output.pieceBytes + s.reader.Room()
+	n := sessionBytes + cap(s.inputBuf) + cap(s.replyBuf) + s.output.unsentBytes + s.output.waitingPieceBytes + s.reader.Room()
 	if s.multi != nil {
 		n += s.multi.memory()
 	}
-	n += s.multiBytes + s.deferredCmd.bytes + s.watchedBytes + cap(s.watched)*int(unsafe.Sizeof(sm.Guard{}))
-	if s.cache != nil {
-		_, bytes := s.cache.Size()
+	n += s.stagedMultiBytes + s.deferredCmd.argsBytes + s.watchedKeyBytes + cap(s.watchedKeys)*int(unsafe.Sizeof(sm.WatchGuard{}))
+	if s.clientCache != nil {
+		_, bytes := s.clientCache.Size()
 		n += bytes
 	}
-	return int64(n + s.subs.bytes + cap(s.subs.deferred))
+	return int64(n + s.subscriptions.memoryBytes + cap(s.subscriptions.deferredMessages))
 }
 
 // memory returns the memory of the queued commands: their bytes, and the slices that hold them.
-func (m *multi) memory() int {
-	return m.bytes + m.args*int(unsafe.Sizeof([]byte{})) + cap(m.ops)*int(unsafe.Sizeof(queuedCommand{}))
+func (m *multiState) memory() int {
+	return m.queuedBytes + m.argCount*int(unsafe.Sizeof([]byte{})) + cap(m.commands)*int(unsafe.Sizeof(queuedCommand{}))
 }
 
 // reportMemory updates clientMemory if the session's memory has changed. That may close s at once,
 // and other sessions a little later on their own loops.
 func (s *Session) reportMemory() {
-	if n := s.memory(); n != s.footprint.reported && !s.closed {
-		s.footprint.reported = n
+	if n := s.memory(); n != s.memoryUse.lastMeasuredBytes && !s.closed {
+		s.memoryUse.lastMeasuredBytes = n
 		s.svc.evictClients(s.svc.clientMemory.update(s, n), s)
 	}
 }
 
-// eviction says which clients to close.
-type eviction struct {
-	victims   []*Session // largest class first; clientMemory does not count them any more
-	exhausted bool       // the remaining clients are not evictable and still exceed the limit; set only on the transition
+// clientEviction says which clients to close.
+type clientEviction struct {
+	victims        []*Session // largest class first; clientMemory does not count them any more
+	stillOverLimit bool       // the remaining clients are not evictable and still exceed the limit; set only on the transition
 }
 
 // update records a new measurement of s, and returns the clients to close as a result.
-func (c *clientMemory) update(s *Session, bytes int64) (e eviction) {
+func (c *clientMemory) update(s *Session, bytes int64) (e clientEviction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f := &s.footprint
-	if f.removed {
+	f := &s.memoryUse
+	if f.noLongerCounted {
 		return e
 	}
-	grows := bytes > f.bytes
-	c.total += bytes - f.bytes
+	grows := bytes > f.countedBytes
+	c.totalBytes += bytes - f.countedBytes
 	c.unlink(s, clientClass(bytes))
-	f.bytes = bytes
+	f.countedBytes = bytes
 	c.link(s)
 	if grows {
 		e = c.selectVictims()
 	}
-	if !f.removed {
-		s.info.memory.Store(bytes)
+	if !f.noLongerCounted {
+		s.info.memoryBytes.Store(bytes)
 	}
 	return e
 }
@@ -138,48 +139,48 @@ func (c *clientMemory) update(s *Session, bytes int64) (e eviction) {
 // unlink subtracts the bytes of s from its class. It also removes s from the class's list, unless
 // class, the next class of s, is the same.
 func (c *clientMemory) unlink(s *Session, class int) {
-	f := &s.footprint
-	if !f.listed {
+	f := &s.memoryUse
+	if !f.inSizeClassList {
 		return
 	}
-	bucket := &c.classes[f.class]
-	bucket.bytes -= f.bytes
-	if class == f.class {
+	bucket := &c.sizeClasses[f.sizeClassIndex]
+	bucket.bytes -= f.countedBytes
+	if class == f.sizeClassIndex {
 		return
 	}
-	bucket.clients--
+	bucket.clientCount--
 	if f.prev != nil {
-		f.prev.footprint.next = f.next
+		f.prev.memoryUse.next = f.next
 	} else {
 		bucket.first = f.next
 	}
 	if f.next != nil {
-		f.next.footprint.prev = f.prev
+		f.next.memoryUse.prev = f.prev
 	} else {
 		bucket.last = f.prev
 	}
-	f.prev, f.next, f.listed = nil, nil, false
+	f.prev, f.next, f.inSizeClassList = nil, nil, false
 }
 
 // link adds the bytes of s to its class, and appends s to the class's list if it is in none. It
 // does nothing if s is not evictable.
 func (c *clientMemory) link(s *Session) {
-	f := &s.footprint
+	f := &s.memoryUse
 	if s.info.flags.Load()&flagNoEvict != 0 {
 		return
 	}
-	if class := clientClass(f.bytes); !f.listed {
-		f.class, f.listed = class, true
-		bucket := &c.classes[class]
+	if class := clientClass(f.countedBytes); !f.inSizeClassList {
+		f.sizeClassIndex, f.inSizeClassList = class, true
+		bucket := &c.sizeClasses[class]
 		if f.prev = bucket.last; f.prev != nil {
-			f.prev.footprint.next = s
+			f.prev.memoryUse.next = s
 		} else {
 			bucket.first = s
 		}
 		bucket.last = s
-		bucket.clients++
+		bucket.clientCount++
 	}
-	c.classes[f.class].bytes += f.bytes
+	c.sizeClasses[f.sizeClassIndex].bytes += f.countedBytes
 }
 
 // remove forgets a session that has ended.
@@ -194,54 +195,55 @@ const noClass = -1
 
 // drop stops counting s. The caller holds mu.
 func (c *clientMemory) drop(s *Session) {
-	if f := &s.footprint; !f.removed {
+	if f := &s.memoryUse; !f.noLongerCounted {
 		c.unlink(s, noClass)
-		c.total -= f.bytes
-		f.removed = true
+		c.totalBytes -= f.countedBytes
+		f.noLongerCounted = true
 	}
 }
 
 // selectVictims chooses clients to close until the rest are below the limit, starting with the
 // largest class. The caller holds mu.
-func (c *clientMemory) selectVictims() (e eviction) {
-	if c.limit == 0 || c.total < c.limit {
+func (c *clientMemory) selectVictims() (e clientEviction) {
+	if c.limitBytes == 0 || c.totalBytes < c.limitBytes {
 		c.overLimit = false
 		return e
 	}
 	for class := clientClasses - 1; class >= 0; class-- {
-		for bucket := &c.classes[class]; bucket.first != nil && c.total >= c.limit && (!c.usesFallback || c.countLarge() > 1); {
+		for bucket := &c.sizeClasses[class]; bucket.first != nil && c.totalBytes >= c.limitBytes &&
+			(!c.usesFallbackLimit || c.countLarge() > 1); {
 			e.victims = append(e.victims, bucket.first)
 			c.drop(bucket.first)
 		}
 	}
 	was := c.overLimit
-	c.overLimit = c.total >= c.limit
-	e.exhausted = c.overLimit && !was && !c.usesFallback
+	c.overLimit = c.totalBytes >= c.limitBytes
+	e.stillOverLimit = c.overLimit && !was && !c.usesFallbackLimit
 	return e
 }
 
 // countLarge returns how many evictable clients use largeClientBytes or more. The caller holds mu.
 func (c *clientMemory) countLarge() (n int) {
-	for _, bucket := range c.classes[clientClass(largeClientBytes):] {
-		n += bucket.clients
+	for _, bucket := range c.sizeClasses[clientClass(largeClientBytes):] {
+		n += bucket.clientCount
 	}
 	return n
 }
 
 // setLimit sets the limit, and returns the clients to close as a result. If limit is 0, fallback
 // applies; if both are 0, there is no limit.
-func (c *clientMemory) setLimit(limit, fallback int64) eviction {
+func (c *clientMemory) setLimit(limit, fallback int64) clientEviction {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.limit, c.usesFallback = cmp.Or(limit, fallback), limit == 0
+	c.limitBytes, c.usesFallbackLimit = cmp.Or(limit, fallback), limit == 0
 	return c.selectVictims()
 }
 
 // setNoEvict implements CLIENT NO-EVICT: while it is on, s may not be closed for its memory.
-func (c *clientMemory) setNoEvict(s *Session, on bool) (e eviction) {
+func (c *clientMemory) setNoEvict(s *Session, on bool) (e clientEviction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.footprint.removed {
+	if s.memoryUse.noLongerCounted {
 		return e
 	}
 	c.unlink(s, noClass)
@@ -254,15 +256,15 @@ func (c *clientMemory) setNoEvict(s *Session, on bool) (e eviction) {
 func (c *clientMemory) bytes() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.total
+	return c.totalBytes
 }
 
 // debugText returns the reply of DEBUG CLIENT-EVICTION.
 func (c *clientMemory) debugText() (b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for class := range c.classes {
-		bucket := &c.classes[class]
+	for class := range c.sizeClasses {
+		bucket := &c.sizeClasses[class]
 		from, to := int64(1)<<(class+clientClassFirst-1), int64(1)<<(class+clientClassFirst)-1
 		switch class {
 		case 0:
@@ -273,14 +275,14 @@ func (c *clientMemory) debugText() (b []byte) {
 		case clientClasses - 1:
 			b = fmt.Appendf(b, "bucket %10d+            :", from)
 		}
-		b = fmt.Appendf(b, " tot-mem: %10d, clients: %d\n", bucket.bytes, bucket.clients)
+		b = fmt.Appendf(b, " tot-mem: %10d, clients: %d\n", bucket.bytes, bucket.clientCount)
 	}
 	return b
 }
 
 // evictClients closes the victims, and runs no more of their commands. The caller is on the loop of
 // self, or self is nil. self is closed at once, and the others on their own loops.
-func (svc *Service) evictClients(e eviction, self *Session) {
+func (svc *Service) evictClients(e clientEviction, self *Session) {
 	for _, s := range e.victims {
 		svc.log.Info("Evicting client", "client", string((*Session)(nil).appendInfo(nil, s, nil)))
 		svc.stats.EvictedClients.Add(1)
@@ -292,7 +294,7 @@ func (svc *Service) evictClients(e eviction, self *Session) {
 			s.loop.post(s.close)
 		}
 	}
-	if e.exhausted {
+	if e.stillOverLimit {
 		svc.log.Warn("Over client maxmemory after evicting all evictable clients")
 	}
 }

@@ -29,7 +29,7 @@ func TestClientsAreEvicted(t *testing.T) {
 		talk.Until(t, "evicted_clients grows by one", func() bool {
 			return strings.Contains(c.Run("INFO stats"), fmt.Sprintf("evicted_clients:%d", evicted))
 		})
-		talk.Until(t, "nothing is counted of it", func() bool { return n.Count().Bytes < 1<<20 })
+		talk.Until(t, "nothing is counted of it", func() bool { return n.Count().MemoryBytes < 1<<20 })
 	}
 	for name, pile := range map[string]func(t *testing.T, client net.Conn){
 		"an unfinished command": func(t *testing.T, client net.Conn) {
@@ -127,7 +127,7 @@ func TestNoEvict(t *testing.T) {
 	spared.Want("+ OK")
 	spared.Send("SET", "k", strings.Repeat("v", 300<<10))
 	spared.Want("+ QUEUED")
-	talk.Until(t, "its memory is known", func() bool { return n.Count().Bytes > 200<<10 })
+	talk.Until(t, "its memory is known", func() bool { return n.Count().MemoryBytes > 200<<10 })
 	other, err := net.Dial("tcp", n.addr)
 	if err != nil {
 		t.Fatal(err)
@@ -140,17 +140,17 @@ func TestNoEvict(t *testing.T) {
 	c.Contains("CLIENT LIST", "flags=xe")
 	spared.Send("EXEC")
 	spared.Want("* ")
-	talk.Until(t, "its memory is free", func() bool { return n.Count().Bytes < 100<<10 })
+	talk.Until(t, "its memory is free", func() bool { return n.Count().MemoryBytes < 100<<10 })
 }
 
 // TestClientMemoryModel compares the size classes with a plain list of clients.
 func TestClientMemoryModel(t *testing.T) {
 	for seed := range int64(50) {
 		rnd := rand.New(rand.NewSource(seed))
-		c := &clientMemory{limit: 1 << 20}
+		c := &clientMemory{limitBytes: 1 << 20}
 		var all []*Session
 		for step := range 2000 {
-			var e eviction
+			var e clientEviction
 			switch {
 			case len(all) < 5 || rnd.Intn(20) == 0:
 				s := &Session{}
@@ -184,36 +184,36 @@ func TestClientMemoryModel(t *testing.T) {
 
 // checkClientMemory recounts. No evictable client that remains may be in a larger class than one
 // that was evicted.
-func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e eviction) {
+func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e clientEviction) {
 	var total int64
 	var clients [clientClasses]int
 	largest := -1
 	for _, s := range left {
-		total += s.footprint.bytes
+		total += s.memoryUse.countedBytes
 		if s.info.flags.Load()&flagNoEvict == 0 {
-			class := clientClass(s.footprint.bytes)
+			class := clientClass(s.memoryUse.countedBytes)
 			clients[class]++
 			largest = max(largest, class)
 		}
 	}
-	if total != c.total {
-		t.Errorf("total %d, want %d", c.total, total)
+	if total != c.totalBytes {
+		t.Errorf("total %d, want %d", c.totalBytes, total)
 	}
 	for class := range clients {
-		if c.classes[class].clients != clients[class] {
-			t.Errorf("class %d has %d clients, want %d", class, c.classes[class].clients, clients[class])
+		if c.sizeClasses[class].clientCount != clients[class] {
+			t.Errorf("class %d has %d clients, want %d", class, c.sizeClasses[class].clientCount, clients[class])
 		}
 	}
 	for _, v := range e.victims {
-		if clientClass(v.footprint.bytes) < largest {
-			t.Errorf("closed one of class %d while there is one of %d", clientClass(v.footprint.bytes), largest)
+		if clientClass(v.memoryUse.countedBytes) < largest {
+			t.Errorf("closed one of class %d while there is one of %d", clientClass(v.memoryUse.countedBytes), largest)
 		}
 	}
-	if len(e.victims) > 0 && total+e.victims[len(e.victims)-1].footprint.bytes < c.limit {
+	if len(e.victims) > 0 && total+e.victims[len(e.victims)-1].memoryUse.countedBytes < c.limitBytes {
 		t.Errorf("closed one more than was needed")
 	}
-	if largest >= 0 && total >= c.limit && len(e.victims) > 0 {
-		t.Errorf("%d bytes are left, limit %d", total, c.limit)
+	if largest >= 0 && total >= c.limitBytes && len(e.victims) > 0 {
+		t.Errorf("%d bytes are left, limit %d", total, c.limitBytes)
 	}
 }
 
@@ -222,7 +222,7 @@ func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e evictio
 func TestClientsThatReadNothing(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	if got, want := n.clientMemory.limit, n.memory/fallbackLimitShare; got != want {
+	if got, want := n.clientMemory.limitBytes, n.memoryLimitBytes/fallbackLimitShare; got != want {
 		t.Errorf("clients may take %d bytes, want %d", got, want)
 	}
 	c.Want("SETRANGE big 999999 x", "(integer) 1000000")

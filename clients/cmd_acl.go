@@ -174,7 +174,7 @@ func aclSetUser(s *Session, args [][]byte) resp.Value {
 	for i, arg := range args[3:] {
 		words[i] = string(arg)
 	}
-	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
+	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) {
 		u := now.User(name)
 		if u == nil {
 			u = now.Rules.NewUser(name)
@@ -196,7 +196,7 @@ func aclDelUser(s *Session, args [][]byte) resp.Value {
 		}
 	}
 	var removed int64
-	return s.ChangeUsers(func(now accounts.State) (changes []keyspace.User, _ error) {
+	return s.ChangeUsers(func(now accounts.AppliedUsers) (changes []keyspace.User, _ error) {
 		found := map[string]bool{}
 		for _, name := range names {
 			if now.User(name) != nil && !found[name] {
@@ -243,10 +243,10 @@ func aclDryRun(s *Session, args [][]byte) resp.Value {
 	}
 	called := args[3:]
 	e := s.svc.commandOf(called[0])
-	if e != nil && len(e.sub) > 0 && len(called) > 1 {
+	if e != nil && len(e.subcommands) > 0 && len(called) > 1 {
 		container := e
 		e = nil
-		for _, sub := range container.sub {
+		for _, sub := range container.subcommands {
 			if argv.Is(called[1], sub.Name) {
 				e = sub
 			}
@@ -287,7 +287,7 @@ func aclLoad(s *Session, _ [][]byte) resp.Value {
 	if s.svc.users.File() == "" {
 		return errNoACLFile
 	}
-	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
+	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) {
 		list, err := s.svc.users.ReadFile()
 		if err != nil {
 			return nil, err
@@ -326,7 +326,7 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 // which saves them to a file.
 func (s *Session) saveUsers(write func(list []*acl.User) resp.Value) resp.Value {
 	list := s.svc.users.All()
-	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
+	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) {
 		return now.Saved(list), nil
 	}, func() resp.Value { return write(list) })
 }
@@ -353,11 +353,11 @@ func aclLogCommand(s *Session, args [][]byte) resp.Value {
 	for _, e := range s.svc.aclLog.Newest(int(max(0, min(count, 1<<30)))) {
 		list = append(list, resp.Map(
 			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"),
-			text(e.Object),
-			text("username"), text(e.User), text("age-seconds"), resp.Double(now.Sub(e.At).Truncate(time.Millisecond).Seconds()),
-			text("client-info"), text(e.Client),
-			text("entry-id"), resp.Int(e.ID), text("timestamp-created"), resp.Int(e.Created.UnixMilli()),
-			text("timestamp-last-updated"), resp.Int(e.At.UnixMilli()),
+			text(e.DeniedName),
+			text("username"), text(e.User), text("age-seconds"), resp.Double(now.Sub(e.LastAt).Truncate(time.Millisecond).Seconds()),
+			text("client-info"), text(e.ClientInfo),
+			text("entry-id"), resp.Int(e.ID), text("timestamp-created"), resp.Int(e.FirstAt.UnixMilli()),
+			text("timestamp-last-updated"), resp.Int(e.LastAt.UnixMilli()),
 		))
 	}
 	return resp.Array(list...)

@@ -149,10 +149,10 @@ func clientNoTouch(s *Session, args [][]byte) resp.Value {
 
 // skipsTouch reports whether a command leaves the access time of its keys unchanged, because the
 // client has set CLIENT NO-TOUCH. TOUCH always updates it, since it has no other purpose.
-func (s *Session) skipsTouch(e *entry) bool { return s.noTouch && e.name != "touch" }
+func (s *Session) skipsTouch(e *commandEntry) bool { return s.noTouch && e.name != "touch" }
 
 // clientPause runs CLIENT PAUSE. It holds back the commands of all sessions of this node: see
-// pauseState.
+// clientPauseState.
 func clientPause(s *Session, args [][]byte) resp.Value {
 	if len(args) > 4 {
 		return argv.WrongSubcommand("CLIENT", args[1])

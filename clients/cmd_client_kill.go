@@ -9,35 +9,35 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// killFilter has the conditions of CLIENT KILL. A field that is zero matches all clients.
-type killFilter struct {
-	id          uint64
-	addr, laddr string
-	user        string
-	kind        clientType
-	maxAge      int64 // seconds; matches connections that are at least this old
-	skipMe      bool
-	hasMaxAge   bool
+// clientKillFilter has the conditions of CLIENT KILL. A field that is zero matches all clients.
+type clientKillFilter struct {
+	clientID              uint64
+	remoteAddr, localAddr string
+	user                  string
+	kind                  clientType
+	maxAgeSeconds         int64 // seconds; matches connections that are at least this old
+	skipMe                bool
+	hasMaxAge             bool
 }
 
-func (f *killFilter) matches(c *clientInfo) bool {
+func (f *clientKillFilter) matches(c *clientInfo) bool {
 	switch {
-	case f.addr != "" && c.remote != f.addr,
-		f.laddr != "" && c.local != f.laddr,
+	case f.remoteAddr != "" && c.remoteAddr != f.remoteAddr,
+		f.localAddr != "" && c.localAddr != f.localAddr,
 		f.kind != 0 && c.clientType() != f.kind,
-		f.id != 0 && c.id != f.id,
+		f.clientID != 0 && c.id != f.clientID,
 		f.user != "" && stringOr(c.user.Load(), "default") != f.user,
-		f.hasMaxAge && int64(time.Since(c.created)/time.Second) < f.maxAge:
+		f.hasMaxAge && int64(time.Since(c.connectedAt)/time.Second) < f.maxAgeSeconds:
 		return false
 	}
 	return true
 }
 
 func clientKill(s *Session, args [][]byte) resp.Value {
-	f := killFilter{}
+	f := clientKillFilter{}
 	if len(args) == 3 {
-		f.addr = string(args[2])
-		if f.addr == "" {
+		f.remoteAddr = string(args[2])
+		if f.remoteAddr == "" {
 			return noSuchClient
 		}
 	} else {
@@ -61,7 +61,7 @@ var noSuchClient = resp.Error("ERR No such client")
 // kill closes the sessions that match f, and returns their number. s itself closes after its reply.
 // If s is a Sentinel or has sent REPLICAOF, a filter by TYPE closes no client: Sentinel sends both
 // to make clients look for a master that takes writes, and here every node takes writes.
-func (s *Session) kill(f *killFilter) (killed int) {
+func (s *Session) kill(f *clientKillFilter) (killed int) {
 	if (s.sentReplicaOf || s.IsSentinel()) && f.kind != 0 {
 		return 0
 	}
@@ -85,7 +85,7 @@ func (s *Session) kill(f *killFilter) (killed int) {
 	return killed
 }
 
-func (s *Session) parseKill(args [][]byte) (f killFilter, errReply resp.Value) {
+func (s *Session) parseKill(args [][]byte) (f clientKillFilter, errReply resp.Value) {
 	f.skipMe = true
 	for i := 0; i < len(args); i += 2 {
 		if i+1 == len(args) {
@@ -98,15 +98,15 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, errReply resp.Value) {
 			if !ok || id < 1 {
 				return f, resp.Error("ERR client-id should be greater than 0")
 			}
-			f.id = uint64(id)
+			f.clientID = uint64(id)
 		case argv.Is(option, "TYPE"):
 			if f.kind, errReply = parseClientType(value); !errReply.IsNone() {
 				return f, errReply
 			}
 		case argv.Is(option, "ADDR"):
-			f.addr = string(value)
+			f.remoteAddr = string(value)
 		case argv.Is(option, "LADDR"):
-			f.laddr = string(value)
+			f.localAddr = string(value)
 		case argv.Is(option, "USER"):
 			if f.user = string(value); s.svc.users.Find(f.user) == nil {
 				return f, resp.Error("ERR No such user '" + argv.Clip(value, 128) + "'")
@@ -128,7 +128,7 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, errReply resp.Value) {
 			if age < 1 {
 				return f, resp.Error("ERR maxage should be greater than 0")
 			}
-			f.maxAge, f.hasMaxAge = age, true
+			f.maxAgeSeconds, f.hasMaxAge = age, true
 		default:
 			return f, argv.ErrSyntax
 		}

@@ -91,7 +91,7 @@ func clientListAll(s *Session, args [][]byte) resp.Value {
 // no meaning in this server are 0.
 func (s *Session) appendInfo(b []byte, target *Session, args [][]byte) []byte {
 	c := &target.info
-	query, memory, argBytes := c.queryBytes.Load(), c.memory.Load(), 0
+	query, memory, argBytes := c.unparsedBytes.Load(), c.memoryBytes.Load(), 0
 	if target == s {
 		query += requestBytes(args)
 		memory += requestBytes(args)
@@ -99,28 +99,28 @@ func (s *Session) appendInfo(b []byte, target *Session, args [][]byte) []byte {
 			argBytes += len(a)
 		}
 	}
-	output := c.outputBytes.Load()
+	output := c.unsentBytes.Load()
 	now := target.svc.mono()
 	last := "NULL"
-	if e := c.command.Load(); e != nil {
+	if e := c.lastCommand.Load(); e != nil {
 		last = e.name
 	}
 	b = append(b, "id="...)
 	b = strconv.AppendUint(b, c.id, 10)
 	text := func(field, value string) { b = append(append(append(append(b, ' '), field...), '='), value...) }
 	number := func(field string, n int64) { text(field, strconv.FormatInt(n, 10)) }
-	text("addr", c.remote)
-	text("laddr", c.local)
+	text("addr", c.remoteAddr)
+	text("laddr", c.localAddr)
 	number("fd", int64(c.fd))
 	text("name", stringOr(c.name.Load(), ""))
-	number("age", int64(time.Since(c.created)/time.Second))
-	number("idle", (now-c.lastUsed.Load())/int64(time.Second))
+	number("age", int64(time.Since(c.connectedAt)/time.Second))
+	number("idle", (now-c.lastUsedNanos.Load())/int64(time.Second))
 	text("flags", c.flagLetters())
 	number("db", int64(c.db.Load()))
-	number("sub", int64(c.subs[byChannel].Load()))
-	number("psub", int64(c.subs[byPattern].Load()))
-	number("ssub", int64(c.subs[byShard].Load()))
-	number("multi", int64(c.multiCommands.Load()))
+	number("sub", int64(c.subscriptionCounts[byChannel].Load()))
+	number("psub", int64(c.subscriptionCounts[byPattern].Load()))
+	number("ssub", int64(c.subscriptionCounts[byShard].Load()))
+	number("multi", int64(c.multiCommandCount.Load()))
 	number("qbuf", query)
 	number("qbuf-free", 0)
 	number("argv-mem", int64(argBytes))
@@ -134,7 +134,7 @@ func (s *Session) appendInfo(b []byte, target *Session, args [][]byte) []byte {
 	text("events", "r")
 	text("cmd", last)
 	text("user", stringOr(c.user.Load(), "default"))
-	number("redir", c.redirect.Load())
+	number("redir", c.redirectClientID.Load())
 	number("resp", int64(c.proto.Load()))
 	text("lib-name", stringOr(c.libName.Load(), ""))
 	text("lib-ver", stringOr(c.libVer.Load(), ""))
@@ -156,7 +156,7 @@ func (c *clientInfo) flagLetters() string {
 		letter byte
 		on     bool
 	}{
-		{'S', flags&flagReplica != 0}, {'O', flags&flagMonitor != 0}, {'P', flags&flagPubSub != 0}, {'x', c.multiCommands.Load() >= 0},
+		{'S', flags&flagReplica != 0}, {'O', flags&flagMonitor != 0}, {'P', flags&flagPubSub != 0}, {'x', c.multiCommandCount.Load() >= 0},
 		{'b', flags&flagBlocked != 0},
 		{'t', flags&flagTracking != 0}, {'R', flags&flagRedirectBroken != 0}, {'B', flags&flagBroadcast != 0}, {'U', c.kind == overUnix},
 		{'e', flags&flagNoEvict != 0}, {'T', flags&flagNoTouch != 0},

@@ -102,7 +102,7 @@ func TestClientPause(t *testing.T) {
 // session is woken.
 func TestPauseWakesParkedSessions(t *testing.T) {
 	svc := &Service{clock: members.NewClock(nil)}
-	s, e := &Session{svc: svc}, &entry{Spec: &command.Spec{}}
+	s, e := &Session{svc: svc}, &commandEntry{Spec: &command.Spec{}}
 	for round := range 50_000 {
 		svc.pause.set(math.MaxInt64, true)
 		var ready, now atomic.Bool

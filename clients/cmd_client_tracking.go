@@ -28,17 +28,17 @@ var (
 
 // trackingOptions holds the options of CLIENT TRACKING.
 type trackingOptions struct {
-	redirect          uint64
+	redirectClientID  uint64
 	broadcast, noLoop bool
 	optIn, optOut     bool
-	prefixes          []string
+	keyPrefixes       []string
 }
 
 func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply resp.Value) {
 	for i := 0; i < len(args); i++ {
 		switch remaining := len(args) - i - 1; {
 		case argv.Is(args[i], "REDIRECT") && remaining >= 1:
-			if i++; o.redirect != 0 {
+			if i++; o.redirectClientID != 0 {
 				return o, errTwoRedirects
 			}
 			id, ok := keyspace.ParseInt(args[i])
@@ -48,7 +48,7 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply re
 			if s.svc.clients.find(uint64(id)) == nil {
 				return o, errNoRedirect
 			}
-			o.redirect = uint64(id)
+			o.redirectClientID = uint64(id)
 		case argv.Is(args[i], "BCAST"):
 			o.broadcast = true
 		case argv.Is(args[i], "OPTIN"):
@@ -59,7 +59,7 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply re
 			o.noLoop = true
 		case argv.Is(args[i], "PREFIX") && remaining >= 1:
 			i++
-			o.prefixes = append(o.prefixes, string(args[i]))
+			o.keyPrefixes = append(o.keyPrefixes, string(args[i]))
 		default:
 			return o, argv.ErrSyntax
 		}
@@ -69,9 +69,9 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply re
 
 // validate returns an error reply if the options contradict each other, or the options of the
 // client's tracking so far, and None otherwise. c is nil if the client does not use tracking yet.
-func (o *trackingOptions) validate(c *cache) resp.Value {
+func (o *trackingOptions) validate(c *clientCache) resp.Value {
 	switch {
-	case !o.broadcast && len(o.prefixes) > 0:
+	case !o.broadcast && len(o.keyPrefixes) > 0:
 		return errPrefixes
 	case c != nil && c.Broadcast() != o.broadcast:
 		return errBroadcastMode
@@ -79,7 +79,7 @@ func (o *trackingOptions) validate(c *cache) resp.Value {
 		return errBroadcastOpts
 	case o.optIn && o.optOut:
 		return errBothOpts
-	case c != nil && (o.optIn && c.opt == optOut || o.optOut && c.opt == optIn):
+	case c != nil && (o.optIn && c.optInOutMode == optOut || o.optOut && c.optInOutMode == optIn):
 		return errOptMode
 	}
 	return o.validatePrefixes(c)
@@ -89,24 +89,24 @@ func (o *trackingOptions) validate(c *cache) resp.Value {
 // takes about a microsecond for each.
 const prefixesMax = 100_000
 
-func (o *trackingOptions) validatePrefixes(c *cache) resp.Value {
+func (o *trackingOptions) validatePrefixes(c *clientCache) resp.Value {
 	before := 0
 	if c != nil {
 		before, _ = c.Size()
 	}
-	if before+len(o.prefixes) > prefixesMax {
+	if before+len(o.keyPrefixes) > prefixesMax {
 		return resp.Error("ERR a client may track " + strconv.Itoa(prefixesMax) +
 			" prefixes at most: use shorter ones, or tracking without BCAST")
 	}
-	overlaps := interest.Overlapping(o.prefixes)
-	for i, prefix := range o.prefixes {
+	overlaps := interest.Overlapping(o.keyPrefixes)
+	for i, prefix := range o.keyPrefixes {
 		if c != nil {
 			if other, found := c.Overlap(prefix); found {
 				return overlapping(prefix, "an existing", other)
 			}
 		}
 		if overlaps[prefix] {
-			other, _ := interest.Overlap(prefix, o.prefixes[i+1:])
+			other, _ := interest.Overlap(prefix, o.keyPrefixes[i+1:])
 			return overlapping(prefix, "another provided", other)
 		}
 	}
@@ -131,11 +131,11 @@ func clientTracking(s *Session, args [][]byte) resp.Value {
 		s.stopTracking()
 		return resp.OK()
 	}
-	if errReply := o.validate(s.cache); !errReply.IsNone() {
+	if errReply := o.validate(s.clientCache); !errReply.IsNone() {
 		return errReply
 	}
-	if o.broadcast && len(o.prefixes) == 0 {
-		o.prefixes = []string{""}
+	if o.broadcast && len(o.keyPrefixes) == 0 {
+		o.keyPrefixes = []string{""}
 	}
 	s.track(&o)
 	return resp.OK()
@@ -143,54 +143,54 @@ func clientTracking(s *Session, args [][]byte) resp.Value {
 
 // track turns on tracking for the session's client, or changes its options.
 func (s *Session) track(o *trackingOptions) {
-	if s.cache == nil {
-		s.cache = &cache{Cache: s.svc.hub.caches.Join(s)}
+	if s.clientCache == nil {
+		s.clientCache = &clientCache{ClientCache: s.svc.pubSub.clientCaches.Join(s)}
 	}
-	c := s.cache
-	s.svc.hub.caches.Set(c.Cache, o.broadcast, o.noLoop, o.prefixes)
-	c.redirect, c.redirectGone, c.opt = o.redirect, false, optNone
+	c := s.clientCache
+	s.svc.pubSub.clientCaches.Set(c.ClientCache, o.broadcast, o.noLoop, o.keyPrefixes)
+	c.redirectClientID, c.redirectClientGone, c.optInOutMode = o.redirectClientID, false, optNone
 	if o.optIn {
-		c.opt = optIn
+		c.optInOutMode = optIn
 	}
 	if o.optOut {
-		c.opt = optOut
+		c.optInOutMode = optOut
 	}
-	if c.opt == optNone {
-		c.nextChoice = cachingUnset
+	if c.optInOutMode == optNone {
+		c.nextCachingChoice = cachingUnset
 	}
 	s.setFlag(flagTracking, true)
 	s.setFlag(flagBroadcast, o.broadcast)
 	s.setFlag(flagRedirectBroken, false)
-	s.info.redirect.Store(int64(o.redirect))
+	s.info.redirectClientID.Store(int64(o.redirectClientID))
 }
 
 // clientCaching is CLIENT CACHING. It says whether to track the keys that the next command reads,
 // if the client chose OPTIN or OPTOUT.
 func clientCaching(s *Session, args [][]byte) resp.Value {
-	c := s.cache
+	c := s.clientCache
 	yes, no := argv.Is(args[2], "YES"), argv.Is(args[2], "NO")
 	switch {
 	case c == nil:
 		return errNotOpting
 	case !yes && !no:
 		return argv.ErrSyntax
-	case yes && c.opt != optIn:
+	case yes && c.optInOutMode != optIn:
 		return errNotOptIn
-	case no && c.opt != optOut:
+	case no && c.optInOutMode != optOut:
 		return errNotOptOut
 	}
-	c.nextChoice = cachingNo
+	c.nextCachingChoice = cachingNo
 	if yes {
-		c.nextChoice = cachingYes
+		c.nextCachingChoice = cachingYes
 	}
 	return resp.OK()
 }
 
 func clientGetRedir(s *Session, _ [][]byte) resp.Value {
-	if s.cache == nil {
+	if s.clientCache == nil {
 		return resp.Int(-1)
 	}
-	return resp.Int(int64(s.cache.redirect))
+	return resp.Int(int64(s.clientCache.redirectClientID))
 }
 
 func clientTrackingInfo(s *Session, _ [][]byte) resp.Value {
@@ -201,17 +201,17 @@ func clientTrackingInfo(s *Session, _ [][]byte) resp.Value {
 			flags = append(flags, resp.BulkString(name))
 		}
 	}
-	c := s.cache
+	c := s.clientCache
 	flag("off", c == nil)
 	flag("on", c != nil)
 	if c != nil {
 		flag("bcast", c.Broadcast())
-		flag("optin", c.opt == optIn)
-		flag("caching-yes", c.nextChoice == cachingYes)
-		flag("optout", c.opt == optOut)
-		flag("caching-no", c.nextChoice == cachingNo)
+		flag("optin", c.optInOutMode == optIn)
+		flag("caching-yes", c.nextCachingChoice == cachingYes)
+		flag("optout", c.optInOutMode == optOut)
+		flag("caching-no", c.nextCachingChoice == cachingNo)
 		flag("noloop", c.NoLoop())
-		flag("broken_redirect", c.redirectGone)
+		flag("broken_redirect", c.redirectClientGone)
 		for _, prefix := range c.Prefixes() {
 			prefixes = append(prefixes, resp.BulkString(prefix))
 		}

@@ -57,49 +57,49 @@ func commandAll(s *Session, args [][]byte) resp.Value {
 	if len(args) > 1 {
 		return unknownSubcommand("command", args[1])
 	}
-	return command.InfoAll(s.svc.publicCommands)
+	return command.InfoAll(s.svc.renamedCommandTable)
 }
 
-func commandCount(s *Session, _ [][]byte) resp.Value { return command.Count(s.svc.publicCommands) }
+func commandCount(s *Session, _ [][]byte) resp.Value { return command.Count(s.svc.renamedCommandTable) }
 
 func commandInfo(s *Session, args [][]byte) resp.Value {
 	if len(args) == 2 {
-		return command.InfoAll(s.svc.publicCommands)
+		return command.InfoAll(s.svc.renamedCommandTable)
 	}
-	return command.InfoOf(s.svc.publicCommands, args[2:])
+	return command.InfoOf(s.svc.renamedCommandTable, args[2:])
 }
 
 func commandDocs(s *Session, args [][]byte) resp.Value {
 	if len(args) == 2 {
-		return command.DocsAll(s.svc.publicCommands)
+		return command.DocsAll(s.svc.renamedCommandTable)
 	}
-	return command.DocsOf(s.svc.publicCommands, args[2:])
+	return command.DocsOf(s.svc.renamedCommandTable, args[2:])
 }
 
 func commandList(s *Session, args [][]byte) resp.Value {
-	return command.ListAll(s.svc.publicCommands, args[2:])
+	return command.ListAll(s.svc.renamedCommandTable, args[2:])
 }
 
 func commandGetKeys(s *Session, args [][]byte) resp.Value {
-	return command.GetKeys(s.svc.publicCommands, args[2:])
+	return command.GetKeys(s.svc.renamedCommandTable, args[2:])
 }
 
 func commandGetKeysAndFlags(s *Session, args [][]byte) resp.Value {
-	return command.GetKeysAndFlags(s.svc.publicCommands, args[2:])
+	return command.GetKeysAndFlags(s.svc.renamedCommandTable, args[2:])
 }
 
 // publicTable returns the table of commands as clients see it. rename-command removes or renames
 // commands for the clients of this node only. The log keeps the original names.
 func (svc *Service) publicTable() *command.Table {
 	if len(svc.conf.Renames()) == 0 {
-		return svc.table
+		return svc.commandTable
 	}
-	called := make(map[*command.Spec]string, len(svc.entries))
-	for name, e := range svc.entries {
+	called := make(map[*command.Spec]string, len(svc.commandsByName))
+	for name, e := range svc.commandsByName {
 		called[e.Spec] = name
 	}
 	var specs []command.Spec
-	for _, spec := range svc.table.List() {
+	for _, spec := range svc.commandTable.List() {
 		if name, ok := called[spec]; ok {
 			own := *spec
 			own.Name = name

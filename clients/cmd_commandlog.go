@@ -42,11 +42,11 @@ func onCommandLog(f func(*diagnostics.CommandLog, [][]byte) resp.Value) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		switch kind := args[len(args)-1]; {
 		case argv.Is(kind, "SLOW"):
-			return f(&s.svc.stats.Slow, args)
+			return f(&s.svc.stats.SlowLog, args)
 		case argv.Is(kind, "LARGE-REQUEST"):
-			return f(&s.svc.largeRequests, args)
+			return f(&s.svc.largeRequestLog, args)
 		case argv.Is(kind, "LARGE-REPLY"):
-			return f(&s.svc.largeReplies, args)
+			return f(&s.svc.largeReplyLog, args)
 		}
 		return resp.Error("ERR type should be one of the following: slow, large-request, large-reply")
 	}
@@ -70,8 +70,8 @@ func logEntries(log *diagnostics.CommandLog, args [][]byte) resp.Value {
 		for i, a := range e.Args {
 			words[i] = resp.Bulk(a)
 		}
-		list = append(list, resp.Array(resp.Int(e.ID), resp.Int(e.At.Unix()), resp.Int(e.Cost), resp.Array(words...),
-			resp.BulkString(e.Client), resp.BulkString(e.Name)))
+		list = append(list, resp.Array(resp.Int(e.ID), resp.Int(e.At.Unix()), resp.Int(e.MicrosOrBytes), resp.Array(words...),
+			resp.BulkString(e.ClientAddr), resp.BulkString(e.ClientName)))
 	}
 	return resp.Array(list...)
 }
@@ -85,35 +85,35 @@ func logReset(log *diagnostics.CommandLog, _ [][]byte) resp.Value {
 
 // wantsSample reports whether a size has to be passed to noteSize, or a duration to noteTime.
 func (svc *Service) wantsSample(log *diagnostics.CommandLog, n int) bool {
-	return log.Wants(int64(n)) || svc.hot.running.Load() != nil
+	return log.Wants(int64(n)) || svc.hotKeys.runningSearch.Load() != nil
 }
 
 // noteSize records the size of a request or a reply, for its command log and for HOTKEYS. e is nil
 // if the bytes belong to no command.
-func (s *Session) noteSize(log *diagnostics.CommandLog, e *entry, args [][]byte, size int) {
+func (s *Session) noteSize(log *diagnostics.CommandLog, e *commandEntry, args [][]byte, size int) {
 	if e == nil {
 		return
 	}
 	if log.Wants(int64(size)) {
 		s.noteCommand(log, e, args, int64(size))
 	}
-	s.svc.hot.add(diagnostics.Net, int64(size), e, args)
+	s.svc.hotKeys.add(diagnostics.Net, int64(size), e, args)
 }
 
 // noteTime records the duration of a command, for the slow log and for HOTKEYS.
-func (s *Session) noteTime(e *entry, args [][]byte, nanos int64) {
-	if log := &s.svc.stats.Slow; log.Wants(nanos) {
+func (s *Session) noteTime(e *commandEntry, args [][]byte, nanos int64) {
+	if log := &s.svc.stats.SlowLog; log.Wants(nanos) {
 		s.noteCommand(log, e, args, nanos/int64(time.Microsecond))
 	}
-	s.svc.hot.add(diagnostics.Time, nanos, e, args)
+	s.svc.hotKeys.add(diagnostics.Time, nanos, e, args)
 }
 
 // replyCounted is reply, and also records the reply's size. A reply that has to wait for earlier
 // ones is not counted.
-func (s *Session) replyCounted(e *entry, args [][]byte, v resp.Value) {
-	before := len(s.out)
+func (s *Session) replyCounted(e *commandEntry, args [][]byte, v resp.Value) {
+	before := len(s.replyBuf)
 	s.reply(v)
-	if size := len(s.out) - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplies, size) {
-		s.noteSize(&s.svc.largeReplies, e, args, size)
+	if size := len(s.replyBuf) - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplyLog, size) {
+		s.noteSize(&s.svc.largeReplyLog, e, args, size)
 	}
 }

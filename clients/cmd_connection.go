@@ -91,7 +91,7 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 		}
 	}
 	if user != accounts.MembersUser { // not an attack: another member may know the members' key before this node does
-		svc.stats.WrongPasswords.Record(svc.log, s.conn.Remote(), svc.mono())
+		svc.stats.FailedLogins.Record(svc.log, s.conn.Remote(), svc.mono())
 		s.noteRefusal("auth", "toplevel", how, user)
 	}
 	return false
@@ -180,7 +180,7 @@ func reset(s *Session, _ [][]byte) resp.Value {
 	s.unsubscribeAll()
 	s.stopTracking()
 	s.db, s.proto, s.replyMode = 0, resp.RESP2, replyOn
-	s.staleReads = s.svc.conf.String("read-consistency") == "stale"
+	s.allowsStaleReads = s.svc.conf.String("read-consistency") == "stale"
 	s.noTouch = false
 	s.info.db.Store(0)
 	s.info.proto.Store(int32(resp.RESP2))
@@ -210,11 +210,11 @@ func (s *Session) setDB(db uint32) {
 }
 
 func readOnly(s *Session, _ [][]byte) resp.Value {
-	s.staleReads = true
+	s.allowsStaleReads = true
 	return resp.OK()
 }
 
 func readWrite(s *Session, _ [][]byte) resp.Value {
-	s.staleReads = false
+	s.allowsStaleReads = false
 	return resp.OK()
 }

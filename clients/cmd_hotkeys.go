@@ -44,16 +44,16 @@ func hotKeysCommands() []sessionCommand {
 	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }
 
-// hotKeys is the state of HOTKEYS. Any goroutine may use it.
-type hotKeys struct {
-	running atomic.Pointer[diagnostics.HotKeys] // nil unless a search runs
-	last    atomic.Pointer[diagnostics.HotKeys] // the search that GET shows
-	timer   atomic.Pointer[time.Timer]          // ends a search with DURATION
+// hotKeysState is the state of HOTKEYS. Any goroutine may use it.
+type hotKeysState struct {
+	runningSearch atomic.Pointer[diagnostics.HotKeys] // nil unless a search runs
+	lastSearch    atomic.Pointer[diagnostics.HotKeys] // the search that GET shows
+	durationTimer atomic.Pointer[time.Timer]          // ends a search with DURATION
 }
 
 // stop ends a search, and reports whether it was running.
-func (h *hotKeys) stop(search *diagnostics.HotKeys) bool {
-	stops := search != nil && h.running.CompareAndSwap(search, nil)
+func (h *hotKeysState) stop(search *diagnostics.HotKeys) bool {
+	stops := search != nil && h.runningSearch.CompareAndSwap(search, nil)
 	if stops {
 		search.Stop()
 	}
@@ -61,8 +61,8 @@ func (h *hotKeys) stop(search *diagnostics.HotKeys) bool {
 }
 
 // add counts what a command has cost, if a search runs.
-func (h *hotKeys) add(m diagnostics.Metric, cost int64, e *entry, args [][]byte) {
-	search := h.running.Load()
+func (h *hotKeysState) add(m diagnostics.CostMetric, cost int64, e *commandEntry, args [][]byte) {
+	search := h.runningSearch.Load()
 	if search == nil || !e.Arity.Allows(len(args)) { // a write that was staged before the search began has no args
 		return
 	}
@@ -72,54 +72,54 @@ func (h *hotKeys) add(m diagnostics.Metric, cost int64, e *entry, args [][]byte)
 }
 
 func hotStart(s *Session, args [][]byte) resp.Value {
-	o := hotOptions{HotOptions: diagnostics.HotOptions{Count: hotCountDefault, Sample: 1}}
+	o := hotKeysOptions{HotKeysOptions: diagnostics.HotKeysOptions{TopKeyCount: hotCountDefault, SampleOneIn: 1}}
 	if err := o.parse(args[2:], s.svc.conf.Bool("cluster-enabled")); err != nil {
 		return command.ErrorReply(err)
 	}
-	h, search := &s.svc.hot, diagnostics.StartHotKeys(o.HotOptions)
-	if !h.running.CompareAndSwap(nil, search) {
+	h, search := &s.svc.hotKeys, diagnostics.StartHotKeys(o.HotKeysOptions)
+	if !h.runningSearch.CompareAndSwap(nil, search) {
 		return resp.Error("ERR hotkey tracking session already in progress")
 	}
-	h.last.Store(search)
+	h.lastSearch.Store(search)
 	var timer *time.Timer
-	if o.seconds > 0 {
-		timer = time.AfterFunc(secondsOf(o.seconds), func() { h.stop(search) })
+	if o.durationSeconds > 0 {
+		timer = time.AfterFunc(secondsOf(o.durationSeconds), func() { h.stop(search) })
 	}
-	if old := h.timer.Swap(timer); old != nil {
+	if old := h.durationTimer.Swap(timer); old != nil {
 		old.Stop()
 	}
 	return resp.OK()
 }
 
 func hotStop(s *Session, _ [][]byte) resp.Value {
-	if h := &s.svc.hot; !h.stop(h.running.Load()) {
+	if h := &s.svc.hotKeys; !h.stop(h.runningSearch.Load()) {
 		return resp.Null()
 	}
 	return resp.OK()
 }
 
 func hotGet(s *Session, _ [][]byte) resp.Value {
-	if search := s.svc.hot.last.Load(); search != nil {
+	if search := s.svc.hotKeys.lastSearch.Load(); search != nil {
 		return search.Value(slot.Count)
 	}
 	return resp.Null()
 }
 
 func hotReset(s *Session, _ [][]byte) resp.Value {
-	if s.svc.hot.running.Load() != nil {
+	if s.svc.hotKeys.runningSearch.Load() != nil {
 		return resp.Error("ERR hotkey tracking session in progress, stop tracking first")
 	}
-	s.svc.hot.last.Store(nil)
+	s.svc.hotKeys.lastSearch.Store(nil)
 	return resp.OK()
 }
 
-// hotOptions are the options of HOTKEYS START.
-type hotOptions struct {
-	diagnostics.HotOptions
-	seconds int64 // 0: until HOTKEYS STOP
+// hotKeysOptions are the options of HOTKEYS START.
+type hotKeysOptions struct {
+	diagnostics.HotKeysOptions
+	durationSeconds int64 // 0: until HOTKEYS STOP
 }
 
-func (o *hotOptions) parse(args [][]byte, cluster bool) error {
+func (o *hotKeysOptions) parse(args [][]byte, cluster bool) error {
 	args, err := o.parseMetrics(args)
 	for err == nil && len(args) >= 2 {
 		option, value := args[0], args[1]
@@ -127,11 +127,11 @@ func (o *hotOptions) parse(args [][]byte, cluster bool) error {
 		switch args = args[2:]; {
 		case argv.Is(option, "COUNT"):
 			n, err = parseInRange(value, 1, hotCountMax, "ERR COUNT must be between 1 and 64")
-			o.Count = int(n)
+			o.TopKeyCount = int(n)
 		case argv.Is(option, "DURATION"):
-			o.seconds, err = parseInRange(value, 1, hotSecondsMax, "ERR DURATION must be between 1 and 1000000")
+			o.durationSeconds, err = parseInRange(value, 1, hotSecondsMax, "ERR DURATION must be between 1 and 1000000")
 		case argv.Is(option, "SAMPLE"):
-			o.Sample, err = parseInRange(value, 1, math.MaxInt32, "ERR SAMPLE ratio must be positive")
+			o.SampleOneIn, err = parseInRange(value, 1, math.MaxInt32, "ERR SAMPLE ratio must be positive")
 		case !argv.Is(option, "SLOTS"):
 			err = command.Error(argv.ErrSyntax.Text())
 		case !cluster:
@@ -146,7 +146,7 @@ func (o *hotOptions) parse(args [][]byte, cluster bool) error {
 	return err
 }
 
-func (o *hotOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) {
+func (o *hotKeysOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) {
 	if len(args) < 2 || !argv.Is(args[0], "METRICS") {
 		return nil, command.Error("ERR METRICS parameter is required")
 	}
@@ -159,19 +159,19 @@ func (o *hotOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) {
 	}
 	for _, word := range args[:n] {
 		for m, name := range [...]string{diagnostics.Time: "CPU", diagnostics.Net: "NET"} {
-			if argv.Is(word, name) && o.By[m] {
+			if argv.Is(word, name) && o.TrackedMetrics[m] {
 				return nil, command.Error("ERR METRICS " + name + " defined more than once!")
 			}
-			o.By[m] = o.By[m] || argv.Is(word, name)
+			o.TrackedMetrics[m] = o.TrackedMetrics[m] || argv.Is(word, name)
 		}
 	}
-	if !slices.Contains(o.By[:], true) {
+	if !slices.Contains(o.TrackedMetrics[:], true) {
 		return nil, command.Error("ERR METRICS no valid metrics passed. Supported: CPU|NET")
 	}
 	return args[n:], nil
 }
 
-func (o *hotOptions) parseSlots(count []byte, args [][]byte) (rest [][]byte, err error) {
+func (o *hotKeysOptions) parseSlots(count []byte, args [][]byte) (rest [][]byte, err error) {
 	n, err := parseInRange(count, 1, slot.Count, "ERR SLOTS count must be between 1 and 16384")
 	if err != nil {
 		return nil, err

@@ -55,7 +55,7 @@ func latencyReset(s *Session, args [][]byte) resp.Value {
 		names = append(names, string(arg))
 	}
 	if names == nil {
-		s.svc.stats.Stages.ResetRecent(s.svc.clock.Up())
+		s.svc.stats.StageLatencies.ResetRecent(s.svc.clock.Up())
 	}
 	return resp.Int(int64(s.svc.latency.Reset(names)))
 }
@@ -64,7 +64,7 @@ func latencyHistory(s *Session, args [][]byte) resp.Value {
 	ev, _ := s.svc.latency.Event(string(args[2]))
 	list := make([]resp.Value, len(ev.Samples))
 	for i, sample := range ev.Samples {
-		list[i] = resp.Array(resp.Int(sample.At), resp.Int(sample.Millis))
+		list[i] = resp.Array(resp.Int(sample.UnixSeconds), resp.Int(sample.Millis))
 	}
 	return resp.Array(list...)
 }
@@ -77,7 +77,7 @@ func latencyLatest(s *Session, _ [][]byte) resp.Value {
 			continue
 		}
 		last := ev.Samples[len(ev.Samples)-1]
-		list = append(list, resp.Array(resp.BulkString(name), resp.Int(last.At), resp.Int(last.Millis), resp.Int(ev.Max)))
+		list = append(list, resp.Array(resp.BulkString(name), resp.Int(last.UnixSeconds), resp.Int(last.Millis), resp.Int(ev.MaxMillis)))
 	}
 	return resp.Array(list...)
 }
@@ -95,7 +95,7 @@ func latencyGraph(s *Session, args [][]byte) resp.Value {
 // command, such as CONFIG, also selects its subcommands.
 func latencyHistogram(s *Session, args [][]byte) resp.Value {
 	var pairs []resp.Value
-	show := func(e *entry) {
+	show := func(e *commandEntry) {
 		d, ok := e.stats.Latency.Read()
 		if !ok {
 			return
@@ -103,7 +103,7 @@ func latencyHistogram(s *Session, args [][]byte) resp.Value {
 		var buckets []resp.Value
 		d.Cumulative(func(micros int64, runs uint64) { buckets = append(buckets, resp.Int(micros), resp.Int(int64(runs))) })
 		pairs = append(pairs, resp.BulkString(e.name),
-			resp.Map(resp.BulkString("calls"), resp.Int(int64(d.Total)), resp.BulkString("histogram_usec"), resp.Map(buckets...)))
+			resp.Map(resp.BulkString("calls"), resp.Int(int64(d.RunCount)), resp.BulkString("histogram_usec"), resp.Map(buckets...)))
 	}
 	if len(args) == 2 {
 		for _, e := range s.svc.sortedEntries() {
@@ -120,18 +120,18 @@ func latencyHistogram(s *Session, args [][]byte) resp.Value {
 
 // named returns a command and its subcommands, or one subcommand for a name such as "config|set".
 // It returns nil if there is no such command.
-func (svc *Service) named(name string) []*entry {
+func (svc *Service) named(name string) []*commandEntry {
 	container, sub, _ := strings.Cut(name, "|")
-	e := svc.entries[strings.ToUpper(container)]
+	e := svc.commandsByName[strings.ToUpper(container)]
 	if e == nil || e.Flags&command.Internal != 0 {
 		return nil
 	}
 	if sub == "" {
-		return append([]*entry{e}, e.sub...)
+		return append([]*commandEntry{e}, e.subcommands...)
 	}
-	for _, child := range e.sub {
+	for _, child := range e.subcommands {
 		if strings.EqualFold(child.Name, sub) {
-			return []*entry{child}
+			return []*commandEntry{child}
 		}
 	}
 	return nil

@@ -24,9 +24,9 @@ const (
 func latencyDoctor(s *Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
 		svc := s.svc
-		symptoms := diagnostics.Symptoms{Group: svc.node.GroupLatency()}
-		symptoms.Stages, symptoms.Period = svc.stats.Stages.Recent(svc.clock.Up())
-		symptoms.Commands = s.slowestCommands(time.Now().Add(-symptoms.Period))
+		symptoms := diagnostics.LatencyMeasurements{Group: svc.node.GroupLatency()}
+		symptoms.StageDurations, symptoms.Period = svc.stats.StageLatencies.Recent(svc.clock.Up())
+		symptoms.SlowCommands = s.slowestCommands(time.Now().Add(-symptoms.Period))
 		return resp.Verbatim(symptoms.Report() + "\n" + svc.latency.Report())
 	})
 }
@@ -34,20 +34,22 @@ func latencyDoctor(s *Session, _ [][]byte) resp.Value {
 // slowestCommands summarizes the slow log since a time. It ignores session commands, most of which
 // are slow only because they wait for something.
 func (s *Session) slowestCommands(since time.Time) (list []diagnostics.SlowCommand) {
-	entries := slices.DeleteFunc(s.svc.stats.Slow.Newest(doctorEntriesMax), func(c diagnostics.LoggedCommand) bool {
-		return c.Command == "" || c.At.Before(since) || c.Cost < doctorCommandMin.Microseconds()
+	entries := slices.DeleteFunc(s.svc.stats.SlowLog.Newest(doctorEntriesMax), func(c diagnostics.LoggedCommand) bool {
+		return c.CommandName == "" || c.At.Before(since) || c.MicrosOrBytes < doctorCommandMin.Microseconds()
 	})
-	slices.SortStableFunc(entries, func(a, b diagnostics.LoggedCommand) int { return cmp.Compare(b.Cost, a.Cost) })
+	slices.SortStableFunc(entries, func(a, b diagnostics.LoggedCommand) int { return cmp.Compare(b.MicrosOrBytes, a.MicrosOrBytes) })
 	for _, logged := range entries {
-		c := diagnostics.SlowCommand{Name: strings.ToUpper(logged.Command), Longest: time.Duration(logged.Cost) * time.Microsecond}
+		c := diagnostics.SlowCommand{
+			Name: strings.ToUpper(logged.CommandName), Longest: time.Duration(logged.MicrosOrBytes) * time.Microsecond,
+		}
 		rights := s.rights()
-		if logged.Key != nil && (rights == nil || rights.Knows(logged.Key)) {
-			c.Key = strconv.Quote(string(logged.Key))
+		if logged.FirstKey != nil && (rights == nil || rights.Knows(logged.FirstKey)) {
+			c.Key = strconv.Quote(string(logged.FirstKey))
 		}
 		i := slices.IndexFunc(list, func(other diagnostics.SlowCommand) bool { return other.Name == c.Name && other.Key == c.Key })
 		if i < 0 && len(list) < doctorCommandsMax {
 			if c.Key != "" {
-				c.KeyBytes = s.svc.keyMemory(logged.DB, logged.Key)
+				c.KeyBytes = s.svc.keyMemory(logged.DB, logged.FirstKey)
 			}
 			i, list = len(list), append(list, c)
 		}

@@ -36,8 +36,8 @@ func migrateCommands() []sessionCommand {
 	keys := command.KeysBy(migratedKeys).As("RW access delete")
 	keys.First, keys.Last, keys.Step = 3, 3, 1
 	keys = keys.WithSpecs(
-		command.KeySpec{Access: "RW access delete", Index: 3},
-		command.KeySpec{Access: "RW access delete incomplete", Keyword: "KEYS", From: -2, Last: -1})
+		command.KeySpec{AccessFlags: "RW access delete", BeginIndex: 3},
+		command.KeySpec{AccessFlags: "RW access delete incomplete", BeginKeyword: "KEYS", KeywordSearchFrom: -2, LastKeyOffset: -1})
 	migrate := declare.WithComplexity("This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the target "+
 		"instance. See the pages of these commands for time complexity. Also an O(N) data transfer between the two instances is performed.",
 		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> "+
@@ -56,12 +56,12 @@ func migrateCommands() []sessionCommand {
 // restoreAsking runs RESTORE-ASKING as a RESTORE. Nodes of Redis Cluster send it when they move
 // keys to another server.
 func restoreAsking(s *Session, args [][]byte) resp.Value {
-	restore := s.svc.table.Lookup([]byte("RESTORE"))
-	if s.exec != nil {
+	restore := s.svc.commandTable.Lookup([]byte("RESTORE"))
+	if s.runningExec != nil {
 		return resp.Error("ERR RESTORE-ASKING is not for transactions; use RESTORE")
 	}
 	args[0] = []byte(restore.Name)
-	e := s.svc.bySpec[restore]
+	e := s.svc.commandsBySpec[restore]
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		return refusal
 	}
@@ -106,15 +106,15 @@ func redactMigrate(args [][]byte, hide func(i int)) {
 	}
 }
 
-// migration is a parsed MIGRATE.
-type migration struct {
-	client.Target
+// migrateArgs is a parsed MIGRATE.
+type migrateArgs struct {
+	client.MigrationTarget
 	keepSource bool // COPY: the keys are not deleted here
 	replace    bool
 	keys       [][]byte
 }
 
-func parseMigration(args [][]byte) (m migration, errReply resp.Value) {
+func parseMigration(args [][]byte) (m migrateArgs, errReply resp.Value) {
 	m.Address = net.JoinHostPort(string(args[1]), string(args[2]))
 	m.keys = [][]byte{args[3]}
 	for i := 6; i < len(args); i++ {
@@ -145,9 +145,9 @@ func parseMigration(args [][]byte) (m migration, errReply resp.Value) {
 	if !ok || !ok2 {
 		return m, argv.ErrNotInteger
 	}
-	m.DB, m.Timeout = db, time.Duration(min(timeout, int64(time.Hour/time.Millisecond)))*time.Millisecond
+	m.DB, m.IOTimeout = db, time.Duration(min(timeout, int64(time.Hour/time.Millisecond)))*time.Millisecond
 	if timeout <= 0 {
-		m.Timeout = migrateDefaultTimeout
+		m.IOTimeout = migrateDefaultTimeout
 	}
 	return m, resp.None
 }
@@ -157,7 +157,7 @@ func migrate(s *Session, args [][]byte) resp.Value {
 	if !errReply.IsNone() {
 		return errReply
 	}
-	db, moves := s.db, &s.svc.migrations
+	db, moves := s.db, &s.svc.runningMigrations
 	if moves.Add(1) > migrateMax {
 		moves.Add(-1)
 		return resp.Error("BUSY " + strconv.Itoa(migrateMax) + " other clients of this node move keys; try again")
@@ -170,19 +170,19 @@ func migrate(s *Session, args [][]byte) resp.Value {
 
 // dumpedKey is a key that was read to be sent.
 type dumpedKey struct {
-	guard   sm.Guard
-	payload []byte // nil if the key does not exist
-	ttl     int64  // milliseconds; 0 if the key does not expire
+	guard     sm.WatchGuard
+	payload   []byte // nil if the key does not exist
+	ttlMillis int64  // milliseconds; 0 if the key does not expire
 }
 
 // migrate reads and sends one key after the other, so that only one is in memory at a time. The
 // replies are read after the last key.
-func (s *Session) migrate(m *migration, db uint32) resp.Value {
+func (s *Session) migrate(m *migrateArgs, db uint32) resp.Value {
 	if s.svc.writer.AwaitReadIndex() != nil {
 		return commit.NoQuorum
 	}
-	var to *client.Mover
-	var sent []sm.Guard
+	var to *client.KeyMigrator
+	var sent []sm.WatchGuard
 	for _, key := range m.keys {
 		d, errReply := s.dump(db, key)
 		if !errReply.IsNone() {
@@ -193,12 +193,12 @@ func (s *Session) migrate(m *migration, db uint32) resp.Value {
 		}
 		if to == nil {
 			var err error
-			if to, err = client.Move(m.Target); err != nil {
+			if to, err = client.Move(m.MigrationTarget); err != nil {
 				return migrateErrorReply(err)
 			}
 			defer to.Close()
 		}
-		if err := to.Restore(d.guard.Key, d.payload, d.ttl, m.replace); err != nil {
+		if err := to.Restore(d.guard.Key, d.payload, d.ttlMillis, m.replace); err != nil {
 			return s.finishMigration(m, to, sent, err) // the keys before this one may have arrived
 		}
 		sent = append(sent, d.guard)
@@ -211,17 +211,17 @@ func (s *Session) migrate(m *migration, db uint32) resp.Value {
 
 // dump reads a key, and makes a guard that fails if the key changes later.
 func (s *Session) dump(db uint32, key []byte) (d dumpedKey, errReply resp.Value) {
-	op := readOp{s: s, db: db, proto: resp.RESP2}
-	op.run = func(view *keyspace.View) resp.Value {
+	op := readOp{session: s, db: db, proto: resp.RESP2}
+	op.customRead = func(view *keyspace.View) resp.Value {
 		d = dumpedKey{}
 		it, ok := view.Lookup(key)
 		if !ok {
 			return resp.OK()
 		}
 		// before Dump, which may release the lock briefly: a write in between must fail the guard
-		d.guard = sm.Guard{DB: db, Key: key, Rev: it.Mod, Exact: true}
+		d.guard = sm.WatchGuard{DB: db, Key: key, ModRev: it.ModRev, RequiresExactRev: true}
 		if ttl := view.TTL(it); ttl >= 0 {
-			d.ttl = max(ttl, 1)
+			d.ttlMillis = max(ttl, 1)
 		}
 		d.payload, _ = view.Dump(key)
 		return resp.OK()
@@ -234,8 +234,8 @@ func (s *Session) dump(db uint32, key []byte) (d dumpedKey, errReply resp.Value)
 
 // finishMigration reads the replies to the keys in sent, and deletes the keys here that the other
 // server has accepted. err is the error of sending, or nil.
-func (s *Session) finishMigration(m *migration, to *client.Mover, sent []sm.Guard, err error) resp.Value {
-	var arrived []sm.Guard
+func (s *Session) finishMigration(m *migrateArgs, to *client.KeyMigrator, sent []sm.WatchGuard, err error) resp.Value {
+	var arrived []sm.WatchGuard
 	errReply := resp.None
 	for _, guard := range sent {
 		_, readErr := to.Receive()
@@ -269,7 +269,7 @@ func (s *Session) finishMigration(m *migration, to *client.Mover, sent []sm.Guar
 }
 
 func migrateErrorReply(err error) resp.Value {
-	var refused client.Refusal
+	var refused client.ErrorReply
 	if errors.As(err, &refused) {
 		return resp.Error("ERR Target instance replied with error: " + words.OneLine(string(refused)))
 	}
@@ -284,11 +284,11 @@ func migrateErrorReply(err error) resp.Value {
 // deleteUnchanged deletes the keys that have not changed since their guards were made, each in a
 // request of its own. It returns the number of keys that have changed. After an error it is unknown
 // whether some keys were deleted.
-func (svc *Service) deleteUnchanged(client string, guards []sm.Guard) (changed int, err error) {
+func (svc *Service) deleteUnchanged(client string, guards []sm.WatchGuard) (changed int, err error) {
 	type outcome struct{ changed, failed bool }
 	outcomes := make(chan outcome, len(guards))
 	for _, g := range guards {
-		body := sm.AppendMulti(nil, []sm.Guard{g}, []sm.Op{{DB: g.DB, Args: [][]byte{[]byte("DEL"), g.Key}}})
+		body := sm.AppendMulti(nil, []sm.WatchGuard{g}, []sm.MultiCommand{{DB: g.DB, Args: [][]byte{[]byte("DEL"), g.Key}}})
 		done := func(reply []byte, failed bool) {
 			outcomes <- outcome{changed: !failed && string(reply) == "*-1\r\n", failed: failed}
 		}

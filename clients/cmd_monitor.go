@@ -19,38 +19,38 @@ func monitorCommands() []sessionCommand {
 	}
 }
 
-// monitors are the sessions that see every command of this node. While there are none, a command
-// only reads count.
-type monitors struct {
-	count atomic.Int32
-	mu    sync.Mutex
-	all   []*Session
+// monitorSessions are the sessions that see every command of this node. While there are none, a
+// command only reads count.
+type monitorSessions struct {
+	count    atomic.Int32
+	mu       sync.Mutex
+	sessions []*Session
 }
 
 // add makes s a monitor. It does nothing if s is one already.
-func (m *monitors) add(s *Session) {
+func (m *monitorSessions) add(s *Session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, other := range m.all {
+	for _, other := range m.sessions {
 		if other == s {
 			return
 		}
 	}
-	m.all = append(m.all, s)
-	m.count.Store(int32(len(m.all)))
+	m.sessions = append(m.sessions, s)
+	m.count.Store(int32(len(m.sessions)))
 }
 
 // remove takes s out of the monitors, if it is one.
-func (m *monitors) remove(s *Session) {
+func (m *monitorSessions) remove(s *Session) {
 	if m.count.Load() == 0 {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i, other := range m.all {
+	for i, other := range m.sessions {
 		if other == s {
-			m.all = append(append([]*Session(nil), m.all[:i]...), m.all[i+1:]...)
-			m.count.Store(int32(len(m.all)))
+			m.sessions = append(append([]*Session(nil), m.sessions[:i]...), m.sessions[i+1:]...)
+			m.count.Store(int32(len(m.sessions)))
 			return
 		}
 	}
@@ -58,14 +58,14 @@ func (m *monitors) remove(s *Session) {
 
 // list returns the monitors. The slice does not change: add only writes beyond its end, and remove
 // makes a copy.
-func (m *monitors) list() []*Session {
+func (m *monitorSessions) list() []*Session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.all[:len(m.all):len(m.all)]
+	return m.sessions[:len(m.sessions):len(m.sessions)]
 }
 
 func monitor(s *Session, _ [][]byte) resp.Value {
-	if s.exec != nil {
+	if s.runningExec != nil {
 		return resp.Error("ERR MONITOR isn't allowed for DENY BLOCKING client")
 	}
 	s.setFlag(flagMonitor, true)
@@ -81,16 +81,16 @@ func (s *Session) endMonitor() {
 
 // feedMonitors sends a command that is about to run to all monitors. The commands of a transaction
 // are shown before its EXEC. Commands with the flag Admin are not shown.
-func (svc *Service) feedMonitors(s *Session, e *entry, args [][]byte) {
+func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
 	}
-	if e.name == "exec" && s.multi != nil && !s.multi.dirty {
-		for _, q := range s.multi.ops {
-			svc.feedMonitors(s, q.entry, q.args)
+	if e.name == "exec" && s.multi != nil && !s.multi.hasRefusedCommand {
+		for _, q := range s.multi.commands {
+			svc.feedMonitors(s, q.cmd, q.args)
 		}
 	}
-	line := monitorLine(time.Now(), s.db, s.info.remote, redact(svc.conf, e, args))
+	line := monitorLine(time.Now(), s.db, s.info.remoteAddr, redact(svc.conf, e, args))
 	for _, m := range svc.monitors.list() {
 		if m == s && e.name == "reset" { // a monitor does not see its own RESET, which ends MONITOR
 			continue

@@ -34,12 +34,12 @@ func pubsubCommands() []sessionCommand {
 		"SHARDNUMSUB [<shardchannel> ...]",
 		"    Return the number of subscribers for the specified shard level channel(s)"))
 	channels := func(which command.ChannelArgs, c sessionCommand) sessionCommand {
-		c.Channels = which
+		c.ChannelArgs = which
 		return c
 	}
 	container := declare.Spec("PUBSUB", "", "A container for Pub/Sub commands.", "2.8.0", "pubsub", command.AtLeast(2), 0, 0)
 	container.Complexity = "Depends on subcommand."
-	container.Differs = "It tells of the node that is asked."
+	container.RedisDifference = "It tells of the node that is asked."
 	return []sessionCommand{
 		channels(command.AllAreChannels, one("SUBSCRIBE", "channel [channel ...]", "Listens for messages published to channels.", "2.0.0",
 			"O(N) where N is the number of channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
@@ -86,9 +86,9 @@ func pubsubCommands() []sessionCommand {
 }
 
 // subscribeHandler returns the handler of SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
-func subscribeHandler(kind subKind, word string) run {
+func subscribeHandler(kind subscriptionKind, word string) run {
 	return func(s *Session, args [][]byte) resp.Value {
-		if s.exec != nil && kind == byShard {
+		if s.runningExec != nil && kind == byShard {
 			return resp.Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
 		}
 		var pushes []byte
@@ -102,7 +102,7 @@ func subscribeHandler(kind subKind, word string) run {
 
 // unsubscribeHandler returns the handler of UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE. A client
 // without subscriptions gets one confirmation, with null for the channel.
-func unsubscribeHandler(kind subKind, word string) run {
+func unsubscribeHandler(kind subscriptionKind, word string) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		var pushes []byte
 		push := func(name resp.Value, n int) {
@@ -123,7 +123,7 @@ func unsubscribeHandler(kind subKind, word string) run {
 	}
 }
 
-func channelsOf(kind subKind) run {
+func channelsOf(kind subscriptionKind) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		pattern := []byte("*")
 		switch len(args) {
@@ -134,23 +134,23 @@ func channelsOf(kind subKind) run {
 			return argv.WrongSubcommand("PUBSUB", args[1])
 		}
 		var list []resp.Value
-		for _, name := range s.svc.hub.names(kind, pattern) {
+		for _, name := range s.svc.pubSub.names(kind, pattern) {
 			list = append(list, resp.BulkString(name))
 		}
 		return resp.Array(list...)
 	}
 }
 
-func countSubscribers(kind subKind) run {
+func countSubscribers(kind subscriptionKind) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		list := make([]resp.Value, 0, 2*(len(args)-2))
 		for _, name := range args[2:] {
-			list = append(list, resp.Bulk(name), resp.Int(s.svc.hub.count(kind, name)))
+			list = append(list, resp.Bulk(name), resp.Int(s.svc.pubSub.count(kind, name)))
 		}
 		return resp.Array(list...)
 	}
 }
 
 func countPatterns(s *Session, _ [][]byte) resp.Value {
-	return resp.Int(int64(s.svc.hub.len(byPattern)))
+	return resp.Int(int64(s.svc.pubSub.len(byPattern)))
 }

@@ -47,7 +47,7 @@ func revisionInfo(s *Session, _ [][]byte) resp.Value {
 		return resp.Map(
 			resp.BulkString("current"), resp.Int(int64(view.Revision())),
 			resp.BulkString("compacted"), resp.Int(int64(store.Compacted())),
-			resp.BulkString("oldest"), resp.Int(int64(store.History().Oldest)),
+			resp.BulkString("oldest"), resp.Int(int64(store.History().OldestRev)),
 			resp.BulkString("applied-index"), resp.Int(int64(store.Applied())),
 			resp.BulkString("hash"), resp.BulkString(fmt.Sprintf("%016x", store.ChainHash())),
 		)
@@ -70,6 +70,6 @@ func readAt(s *Session, args [][]byte) resp.Value {
 	if e = e.form(args[2:]); e.Read == nil || e.Write != nil || e.Flags&command.NoHistory != 0 {
 		return resp.Error("ERR AT takes a read command on keys")
 	}
-	s.readLong(s.sessionRead(readOp{db: s.db, proto: s.proto, entry: e, args: args[2:], rev: rev, atRevision: true}))
+	s.readLong(s.sessionRead(readOp{db: s.db, proto: s.proto, cmd: e, args: args[2:], historicalRev: rev, isHistorical: true}))
 	return resp.None
 }

@@ -49,22 +49,22 @@ func slowlogGet(s *Session, args [][]byte) resp.Value {
 	if len(args) > 3 {
 		return argv.WrongSubcommand("SLOWLOG", args[1])
 	}
-	return logEntries(&s.svc.stats.Slow, args)
+	return logEntries(&s.svc.stats.SlowLog, args)
 }
 
-func slowlogLen(s *Session, args [][]byte) resp.Value { return logLength(&s.svc.stats.Slow, args) }
+func slowlogLen(s *Session, args [][]byte) resp.Value { return logLength(&s.svc.stats.SlowLog, args) }
 
-func slowlogReset(s *Session, args [][]byte) resp.Value { return logReset(&s.svc.stats.Slow, args) }
+func slowlogReset(s *Session, args [][]byte) resp.Value { return logReset(&s.svc.stats.SlowLog, args) }
 
 // noteCommand adds a command to a log, with its secrets hidden. It skips AUTH and HELLO, which
 // carry passwords, and EXEC, since the commands of a transaction are noted one by one. If args is
 // empty, it notes the command's name alone.
-func (s *Session) noteCommand(log *diagnostics.CommandLog, e *entry, args [][]byte, cost int64) {
-	s.logCommand(log, e, args, cost, s.large.droppedArgs(e))
+func (s *Session) noteCommand(log *diagnostics.CommandLog, e *commandEntry, args [][]byte, cost int64) {
+	s.logCommand(log, e, args, cost, s.largeWrites.droppedArgs(e))
 }
 
 // logCommand is noteCommand for any goroutine. omitted is the number of arguments after args.
-func (s *Session) logCommand(log *diagnostics.CommandLog, e *entry, args [][]byte, cost int64, omitted int) {
+func (s *Session) logCommand(log *diagnostics.CommandLog, e *commandEntry, args [][]byte, cost int64, omitted int) {
 	if e.Flags&command.SkipSlowlog != 0 {
 		return
 	}
@@ -76,14 +76,14 @@ func (s *Session) logCommand(log *diagnostics.CommandLog, e *entry, args [][]byt
 		args = bytes.Split([]byte(e.name), []byte("|"))
 	}
 	log.Record(diagnostics.LoggedCommand{
-		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args), OmittedArgs: omitted,
-		Command: name, DB: s.info.db.Load(), Key: key,
-		Client: s.info.remote, Name: stringOr(s.info.name.Load(), ""),
+		At: time.Now(), MicrosOrBytes: cost, Args: redact(s.svc.conf, e, args), OmittedArgCount: omitted,
+		CommandName: name, DB: s.info.db.Load(), FirstKey: key,
+		ClientAddr: s.info.remoteAddr, ClientName: stringOr(s.info.name.Load(), ""),
 	})
 }
 
 // firstKey returns the first key among args, which may be only the beginning of a command, or nil.
-func (e *entry) firstKey(args [][]byte) []byte {
+func (e *commandEntry) firstKey(args [][]byte) []byte {
 	at := e.Keys.First
 	if at == 0 && e.Arity.Allows(len(args)) {
 		if positions := e.Keys.Positions(nil, args); len(positions) > 0 {
@@ -102,7 +102,7 @@ const redacted = "(redacted)"
 // redact returns the arguments with secrets replaced: the values of sensitive directives in CONFIG
 // SET, the names and passwords in AUTH, HELLO and MIGRATE, and the names and rules in ACL SETUSER,
 // GETUSER and DELUSER. If there are none, it returns args itself. It never changes args.
-func redact(c *conf.Set, e *entry, args [][]byte) [][]byte {
+func redact(c *conf.Set, e *commandEntry, args [][]byte) [][]byte {
 	var hidden [][]byte
 	hide := func(i int) {
 		if hidden == nil {

@@ -38,12 +38,12 @@ func syncCommands() []sessionCommand {
 
 // replconfState holds what a client has declared by REPLCONF.
 type replconfState struct {
-	wantsStream bool // it is a replica that wants the stream of commands
-	rdbOnly     bool
-	filtered    bool // it has sent REPLCONF rdb-filter-only
-	noData      bool // the file is to have no keys
-	noFunctions bool
-	eof         bool // it can read a file whose length is not sent first
+	wantsCommandStream bool // it is a replica that wants the stream of commands
+	rdbOnly            bool
+	hasRDBFilter       bool // it has sent REPLCONF rdb-filter-only
+	omitKeys           bool // the file is to have no keys
+	omitFunctions      bool
+	supportsEOFMarker  bool // it can read a file whose length is not sent first
 }
 
 // noStream also lets a node that tries to replicate from this one recognize a Redoubt server: see
@@ -71,13 +71,13 @@ func replicaConf(s *Session, args [][]byte) resp.Value {
 			if _, ok := keyspace.ParseInt(value); !ok {
 				return argv.ErrNotInteger
 			}
-			s.replconf.wantsStream = true
+			s.replconf.wantsCommandStream = true
 			return errNoStream
 		case argv.Is(option, "IP-ADDRESS"):
-			s.replconf.wantsStream = true
+			s.replconf.wantsCommandStream = true
 			return errNoStream
 		case argv.Is(option, "CAPA"):
-			s.replconf.eof = s.replconf.eof || argv.Is(value, "EOF")
+			s.replconf.supportsEOFMarker = s.replconf.supportsEOFMarker || argv.Is(value, "EOF")
 		case argv.Is(option, "ACK"), argv.Is(option, "GETACK"):
 			return resp.None // no client gets a reply to these
 		case argv.Is(option, "RDB-ONLY"):
@@ -106,18 +106,18 @@ func (r *replconfState) filter(list []byte) (errReply resp.Value) {
 	if err != nil {
 		return resp.Error("ERR Missing rdb-filter-only values")
 	}
-	r.filtered, r.noData, r.noFunctions = true, true, true
+	r.hasRDBFilter, r.omitKeys, r.omitFunctions = true, true, true
 	for _, w := range words {
 		if !argv.Is([]byte(w), "FUNCTIONS") {
 			return resp.Error("ERR Unsupported rdb-filter-only option: " + w)
 		}
-		r.noFunctions = false
+		r.omitFunctions = false
 	}
 	return resp.None
 }
 
 func syncAll(s *Session, _ [][]byte) resp.Value {
-	if s.replconf.wantsStream || s.replconf.noData && s.replconf.noFunctions {
+	if s.replconf.wantsCommandStream || s.replconf.omitKeys && s.replconf.omitFunctions {
 		return errNoStream
 	}
 	return s.startExport("")
@@ -129,8 +129,8 @@ func partialSync(s *Session, args [][]byte) resp.Value {
 	if _, ok := keyspace.ParseInt(args[2]); !ok {
 		return argv.ErrNotInteger
 	}
-	if s.replconf.wantsStream || !s.replconf.rdbOnly {
-		s.replconf.wantsStream = true // so that a SYNC after this is refused too
+	if s.replconf.wantsCommandStream || !s.replconf.rdbOnly {
+		s.replconf.wantsCommandStream = true // so that a SYNC after this is refused too
 		return errNoPsync
 	}
 	return s.startExport(fmt.Sprintf("+FULLRESYNC %040x %d\r\n", s.svc.replica.Cluster(), s.svc.replica.Applied()))
@@ -139,13 +139,13 @@ func partialSync(s *Session, args [][]byte) resp.Value {
 // startExport begins to send a copy of all data. The client gets head first, then the file's
 // length, then the file.
 func (s *Session) startExport(head string) resp.Value {
-	if s.replconf.filtered && !s.replconf.eof {
+	if s.replconf.hasRDBFilter && !s.replconf.supportsEOFMarker {
 		return resp.Error("ERR Filtered replica requires EOF capability")
 	}
-	x := &export{s: s, head: head, drained: make(chan struct{}, 1)}
+	x := &rdbTransfer{session: s, replyPrefix: head, outputDrained: make(chan struct{}, 1)}
 	x.ctx, x.cancel = context.WithCancel(s.svc.ctx)
-	go x.run(s.Peer(), s.replconf.noData)
-	s.export = x
+	go x.run(s.Peer(), s.replconf.omitKeys)
+	s.runningExport = x
 	s.setFlag(flagReplica, true)
 	s.suspend()
 	return resp.None

@@ -5,19 +5,19 @@ import "github.com/redoubt-db/redoubt/resp"
 // deferredCommand is the command whose reply a session waits for. It is added to the statistics
 // when the reply arrives.
 type deferredCommand struct {
-	entry *entry
-	args  [][]byte
-	start int64 // monotonic nanoseconds
-	bytes int   // approximate memory of args
+	cmd        *commandEntry
+	args       [][]byte
+	startNanos int64 // monotonic nanoseconds
+	argsBytes  int   // approximate memory of args
 }
 
-func newDeferredCommand(e *entry, args [][]byte, start int64) deferredCommand {
+func newDeferredCommand(e *commandEntry, args [][]byte, start int64) deferredCommand {
 	return deferredCommand{e, args, start, argumentBytes(args)}
 }
 
 func (s *Session) recordDeferred(v resp.Value) {
-	if c := s.deferredCmd; c.entry != nil {
-		s.svc.recordCommand(s, c.entry, c.args, s.svc.mono()-c.start, v.IsError())
+	if c := s.deferredCmd; c.cmd != nil {
+		s.svc.recordCommand(s, c.cmd, c.args, s.svc.mono()-c.startNanos, v.IsError())
 	}
 	s.deferredCmd = deferredCommand{}
 }

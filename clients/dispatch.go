@@ -16,7 +16,7 @@ import (
 
 // commandOf is Service.commandOf with a cache of one name, since many commands have the same name
 // as the one before.
-func (l *loop) commandOf(name []byte) *entry {
+func (l *loop) commandOf(name []byte) *commandEntry {
 	if l.lastCommand != nil && string(name) == string(l.lastCommandName) {
 		return l.lastCommand
 	}
@@ -40,11 +40,11 @@ func (s *Session) dispatch(args [][]byte) bool {
 	}
 	if e == nil {
 		if s.pendingReads > 0 && endsMulti(args) { // an earlier WATCH has not read its keys yet
-			s.parked = true
+			s.parsingPaused = true
 			return false
 		}
 		s.abortMulti()
-		svc.stats.Unknown.Add(1)
+		svc.stats.UnknownCommands.Add(1)
 		s.reply(s.refusalReply(args, errReply))
 		return true
 	}
@@ -55,33 +55,33 @@ func (s *Session) dispatch(args [][]byte) bool {
 		e = svc.scriptForm(e, args)
 	}
 	if park := s.mustPark(e, args) || s.waitsForAdmission(e, args) || s.waitsForLarge(e, args); park {
-		s.parked = true
+		s.parsingPaused = true
 		return false
 	}
-	if s.info.command.Load() != e { // a store costs more than a load, because other CPUs read the field
-		s.info.command.Store(e)
+	if s.info.lastCommand.Load() != e { // a store costs more than a load, because other CPUs read the field
+		s.info.lastCommand.Store(e)
 	}
 	if t := svc.machine.Slots(); t != nil {
 		outcome := s.routeBySlot(t, e, args)
 		if outcome == routeParked {
-			s.parked = true
+			s.parsingPaused = true
 			return false
 		}
-		if s.sharding.waitingSince = 0; outcome == routeAnswered {
+		if s.sharding.slotWaitStartNanos = 0; outcome == routeAnswered {
 			return true
 		}
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		s.abortMulti()
-		e.stats.Rejected.Add(1)
+		e.stats.RejectedCalls.Add(1)
 		s.reply(s.refusalReply(args, refusal))
 		return true
 	}
 	if stats := svc.stats.Slots.Load(); stats != nil {
 		s.countRequest(stats, e, args)
 	}
-	if svc.wantsSample(&svc.largeRequests, s.loop.requestBytes) {
-		s.noteSize(&svc.largeRequests, e, args, s.loop.requestBytes)
+	if svc.wantsSample(&svc.largeRequestLog, s.loop.currentRequestBytes) {
+		s.noteSize(&svc.largeRequestLog, e, args, s.loop.currentRequestBytes)
 	}
 	if e.RunsScript() {
 		if r := s.spaceRefusal(); !r.IsNone() {
@@ -101,8 +101,8 @@ func (s *Session) dispatch(args [][]byte) bool {
 func isHTTP(name []byte) bool { return argv.Is(name, "POST") || argv.Is(name, "HOST:") }
 
 // mustPark reports whether the command has to wait for earlier replies, or for CLIENT UNPAUSE.
-func (s *Session) mustPark(e *entry, args [][]byte) bool {
-	if s.window.isFull(s.pendingWrites+s.pendingReads, e.kindBit) {
+func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
+	if s.window.isFull(s.pendingWrites+s.pendingReads, e.windowBit) {
 		return true
 	}
 	if s.svc.pause.active() && s.svc.pause.stops(s, e) {
@@ -123,7 +123,7 @@ func (s *Session) mustPark(e *entry, args [][]byte) bool {
 }
 
 // route adds a command to the write batch or the read batch, or runs it if it is a session command.
-func (s *Session) route(e *entry, args [][]byte) {
+func (s *Session) route(e *commandEntry, args [][]byte) {
 	s.svc.feedMonitors(s, e, args)
 	switch {
 	case e.isBlockingRead:
@@ -145,7 +145,7 @@ func (s *Session) route(e *entry, args [][]byte) {
 	default:
 		start := s.svc.mono()
 		v := s.runRecovering(e, args)
-		if s.suspended && s.exec == nil { // otherwise it is EXEC, and one of its commands is deferred
+		if s.awaitsDeferredReply && s.runningExec == nil { // otherwise it is EXEC, and one of its commands is deferred
 			s.deferredCmd = newDeferredCommand(e, argv.Clone(args), start)
 			return
 		}
@@ -156,14 +156,14 @@ func (s *Session) route(e *entry, args [][]byte) {
 
 // checkAllowed returns the error reply for a command that may not run now, for example for lack of
 // authentication or memory. Otherwise it returns None.
-func (s *Session) checkAllowed(e *entry, args [][]byte) resp.Value {
+func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 	svc := s.svc
 	if rights := s.rights(); rights != nil {
 		if r := s.checkACL(rights, e, args); !r.IsNone() {
 			return r
 		}
 	}
-	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.staleReads && e.Read != nil && e.Write == nil) {
+	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.allowsStaleReads && e.Read != nil && e.Write == nil) {
 		return members.LoadingReply
 	}
 	if r := svc.node.Shards.ClaimedReply(); r != nil && !e.Keys.None() {
@@ -192,7 +192,7 @@ func (s *Session) checkAllowed(e *entry, args [][]byte) resp.Value {
 		if svc.writer.Batcher.Busy() {
 			return commit.Busy
 		}
-		if limit := svc.limits.Load().Request; limit > 0 && int64(sm.RequestSize(args)) > limit {
+		if limit := svc.limits.Load().RequestBytesMax; limit > 0 && int64(sm.RequestSize(args)) > limit {
 			return resp.Error("ERR request is larger than max-request-size")
 		}
 	}

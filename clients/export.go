@@ -12,7 +12,7 @@ import (
 )
 
 // This file sends a client the copy of all data that it requested with SYNC. The node writes the
-// file: see Node.Export.
+// file: see Node.ExportRDB.
 
 // Limits of sending an export.
 const (
@@ -22,38 +22,38 @@ const (
 	exportUnsentMax         = 64 << 10        // the next piece is read when at most this many bytes of the last one are unsent
 )
 
-// export is a copy of all data that is being sent to a client. Its goroutine asks the node to write
-// the file, and passes it to the session's loop piece by piece.
-type export struct {
-	s    *Session
-	head string // sent before the file's length
+// rdbTransfer is a copy of all data that is being sent to a client. Its goroutine asks the node to
+// write the file, and passes it to the session's loop piece by piece.
+type rdbTransfer struct {
+	session     *Session
+	replyPrefix string // sent before the file's length
 
-	ctx     context.Context // canceled when the client disconnects, or the service closes
-	cancel  context.CancelFunc
-	drained chan struct{} // signalled when the client has read nearly all of the last piece
+	ctx           context.Context // canceled when the client disconnects, or the service closes
+	cancel        context.CancelFunc
+	outputDrained chan struct{} // signalled when the client has read nearly all of the last piece
 
-	waiting bool // the goroutine waits for drained. Only the session's loop uses this field
+	awaitsDrain bool // the goroutine waits for drained. Only the session's loop uses this field
 }
 
 // run sends the file, on the export's own goroutine. While the file is being written, the client
 // gets newlines as keepalives.
-func (x *export) run(to Peer, noKeys bool) {
+func (x *rdbTransfer) run(to Peer, noKeys bool) {
 	defer x.cancel()
-	svc := x.s.svc
+	svc := x.session.svc
 	endPings := repeat(exportKeepaliveInterval, func() {
-		x.s.loop.post(func() { x.s.exportBytes([]byte("\n")) })
+		x.session.loop.post(func() { x.session.exportBytes([]byte("\n")) })
 	})
-	file, errReply := svc.node.Export(x.ctx, to, noKeys)
+	file, errReply := svc.node.ExportRDB(x.ctx, to, noKeys)
 	endPings()
 	if !errReply.IsNone() {
-		x.s.loop.post(func() { x.s.exportFailed(errReply) })
+		x.session.loop.post(func() { x.session.exportFailed(errReply) })
 		return
 	}
 	defer file.Close()
 	if err := x.send(file); err != nil {
-		svc.log.Warn("sending a copy of the data to a client failed", "client", to.ID, "err", err)
+		svc.log.Warn("sending a copy of the data to a client failed", "client", to.ClientID, "err", err)
 	}
-	x.s.loop.post(x.s.exportDone)
+	x.session.loop.post(x.session.exportDone)
 }
 
 // repeat calls do once per period, on its own goroutine, until end is called. end returns only when
@@ -81,7 +81,7 @@ func repeat(period time.Duration, do func()) (end func()) {
 }
 
 // send hands the file to the session's loop piece by piece, at the pace of the client.
-func (x *export) send(file io.ReadSeeker) error {
+func (x *rdbTransfer) send(file io.ReadSeeker) error {
 	size, err := file.Seek(0, io.SeekEnd)
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
@@ -90,11 +90,11 @@ func (x *export) send(file io.ReadSeeker) error {
 		return err
 	}
 	piece := make([]byte, exportPieceBytes)
-	head := append(piece[:0], fmt.Sprintf("%s$%d\r\n", x.head, size)...)
+	head := append(piece[:0], fmt.Sprintf("%s$%d\r\n", x.replyPrefix, size)...)
 	for next := head; ; {
-		x.s.loop.post(func() {
-			x.waiting = true
-			x.s.exportBytes(next)
+		x.session.loop.post(func() {
+			x.awaitsDrain = true
+			x.session.exportBytes(next)
 		})
 		if err := x.awaitDrained(); err != nil {
 			return err
@@ -112,11 +112,11 @@ func (x *export) send(file io.ReadSeeker) error {
 
 // awaitDrained returns when the client has read nearly all of the last piece. It fails after
 // exportIdleMax.
-func (x *export) awaitDrained() error {
+func (x *rdbTransfer) awaitDrained() error {
 	idle := time.NewTimer(exportIdleMax)
 	defer idle.Stop()
 	select {
-	case <-x.drained:
+	case <-x.outputDrained:
 		return nil
 	case <-x.ctx.Done():
 		return errors.New("the client has gone")
@@ -132,7 +132,7 @@ func (s *Session) exportBytes(b []byte) {
 	if s.closed {
 		return
 	}
-	s.out = append(s.outBuffer(), b...)
+	s.replyBuf = append(s.outBuffer(), b...)
 	s.loop.markDirty(s)
 }
 
@@ -140,15 +140,15 @@ func (s *Session) exportBytes(b []byte) {
 // Otherwise it checks the socket again later, because not every transport reports when its client
 // has read bytes.
 func (s *Session) checkExportDrained() {
-	if !s.export.waiting {
+	if !s.runningExport.awaitsDrain {
 		return
 	}
 	if s.conn.Buffered() > exportUnsentMax {
 		s.pollSocketSoon()
 		return
 	}
-	s.export.waiting = false
-	s.export.drained <- struct{}{}
+	s.runningExport.awaitsDrain = false
+	s.runningExport.outputDrained <- struct{}{}
 }
 
 // exportFailed sends an error instead of the file.
@@ -173,7 +173,7 @@ func (s *Session) exportDone() {
 }
 
 func (s *Session) endExport() {
-	s.export = nil
-	s.deferredCmd.start = s.svc.mono() // the time that the client took to read the file is not part of the command's duration
+	s.runningExport = nil
+	s.deferredCmd.startNanos = s.svc.mono() // the time that the client took to read the file is not part of the command's duration
 	s.setFlag(flagReplica, false)
 }

@@ -92,7 +92,7 @@ func TestSlowReadsDoNotStarveOthers(t *testing.T) {
 // window for a command that it has not sent before.
 func TestWindowOfNewCommands(t *testing.T) {
 	const set, copies = 1, 2
-	var w window
+	var w pipelineWindow
 	for range 20 {
 		w.isFull(pendingMax, set)
 		w.tryReopen(0, 1000)
@@ -101,7 +101,7 @@ func TestWindowOfNewCommands(t *testing.T) {
 		t.Errorf("%d short commands are too many", pendingMax)
 	}
 	if w.tryReopen(0, 1000); !w.isFull(windowInitial, copies) || w.isFull(windowInitial-1, copies) || !w.isFull(windowInitial, copies) {
-		t.Errorf("a session that never sent such a command may have %d of them under way", w.size)
+		t.Errorf("a session that never sent such a command may have %d of them under way", w.pendingRepliesMax)
 	}
 }
 
@@ -113,17 +113,17 @@ func TestMessagesAreSentIncrementally(t *testing.T) {
 	w := n.wire(t)
 	w.Send("SUBSCRIBE", "a")
 	w.Expect("* subscribe a 1")
-	list := make([]keyspace.Message, messages)
+	list := make([]keyspace.PubSubMessage, messages)
 	for i := range list {
-		list[i] = keyspace.Message{Channel: []byte("a"), Payload: []byte(strings.Repeat("x", large))}
+		list[i] = keyspace.PubSubMessage{Channel: []byte("a"), Payload: []byte(strings.Repeat("x", large))}
 	}
 	waits := make(chan int)
 	l := n.loops[0]
 	l.post(func() {
 		l.deliverMessages(list)
 		largest := 0
-		for _, s := range l.sessions {
-			largest = max(largest, len(s.out))
+		for _, s := range l.sessionsByID {
+			largest = max(largest, len(s.replyBuf))
 		}
 		waits <- largest
 	})

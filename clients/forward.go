@@ -24,7 +24,7 @@ var (
 
 // forward sends a command whose slot is n to its shard. Other commands of the session wait for the
 // reply.
-func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) routing {
+func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) slotRoutingResult {
 	switch queues := s.multi != nil && e.name != "exec"; {
 	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
 		return s.rejectOrDeny(e, args, errForwardedMulti)
@@ -32,13 +32,13 @@ func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) routing
 		return routeLocal
 	case s.pendingWrites+s.pendingReads > 0:
 		return routeParked
-	case s.cache != nil:
+	case s.clientCache != nil:
 		return s.rejectOrDeny(e, args, errForwardedCache)
 	}
 	if denial := s.denial(e, args); !denial.IsNone() {
 		return s.reject(e, denial)
 	}
-	if e.name == "exec" && slices.ContainsFunc(s.multi.ops, s.preventsForwarding) { // queued before the group became a shard
+	if e.name == "exec" && slices.ContainsFunc(s.multi.commands, s.preventsForwarding) { // queued before the group became a shard
 		return s.reject(e, s.refusalReply(args, errForwardedMulti))
 	}
 	s.sendForwarded(t, e, s.newForwardedRequest(n, e, args))
@@ -48,13 +48,13 @@ func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) routing
 // shouldForward reports whether the session's commands go to other nodes if the group is a shard.
 // The console's commands do not: it queries the other shards itself.
 func (s *Session) shouldForward() bool {
-	return s.svc.forwards && !s.sharding.forwardedHere && s.loop != s.svc.net.inProcess
+	return s.svc.forwardsToShards && !s.sharding.servesForwarded && s.loop != s.svc.listeners.inProcessLoop
 }
 
 // forwardableInMulti reports whether a command whose slot is n may be part of a forwarded
 // transaction. Others would concern one shard or the wrong connection, or would have several
 // replies.
-func forwardableInMulti(e *entry, n int) bool {
+func forwardableInMulti(e *commandEntry, n int) bool {
 	switch {
 	case shards.ForAll[e.name] != nil, e.name == "sunsubscribe":
 		return false
@@ -65,17 +65,17 @@ func forwardableInMulti(e *entry, n int) bool {
 }
 
 func (s *Session) preventsForwarding(q queuedCommand) bool {
-	n, _ := s.svc.slotWith(q.entry, q.args, slot.None)
-	return !forwardableInMulti(q.entry, n)
+	n, _ := s.svc.slotWith(q.cmd, q.args, slot.None)
+	return !forwardableInMulti(q.cmd, n)
 }
 
 // sendForwarded forwards a request, and makes the session wait for the reply.
-func (s *Session) sendForwarded(t *slot.Table, e *entry, request *shards.ForwardedRequest) {
+func (s *Session) sendForwarded(t *slot.Table, e *commandEntry, request *shards.ForwardedRequest) {
 	h, forAll := &s.sharding, shards.ForAll[e.name]
 	if h.forwarder == nil {
 		h.forwarder = s.svc.node.Shards.NewForwarder()
 	}
-	if h.forwardingBlocking = request.Wait != nil; s.inputClosed {
+	if h.forwardedMayBlock = request.BlockingWait != nil; s.inputClosed {
 		h.onHalfClose()
 	}
 	f := h.forwarder
@@ -89,14 +89,15 @@ func (s *Session) sendForwarded(t *slot.Table, e *entry, request *shards.Forward
 
 // newForwardedRequest describes a command for the forwarder. For EXEC it ends the transaction. For
 // WATCH it records the key, from which EXEC finds the slot.
-func (s *Session) newForwardedRequest(n int, e *entry, args [][]byte) *shards.ForwardedRequest {
+func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *shards.ForwardedRequest {
 	request := &shards.ForwardedRequest{
-		Caller: shards.Caller{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
-			Stale: s.staleReads},
-		Slot: n, Exec: e.name == "exec", Watch: e.name == "watch" || e.name == "watchrev", Watching: len(s.watched) > 0,
+		Caller: shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
+			Stale: s.allowsStaleReads},
+		Slot: n, IsTransaction: e.name == "exec", IsWatch: e.name == "watch" ||
+			e.name == "watchrev", HasWatchedKeys: len(s.watchedKeys) > 0,
 	}
-	if request.Exec {
-		for _, q := range s.multi.ops {
+	if request.IsTransaction {
+		for _, q := range s.multi.commands {
 			q.args[0] = bytes.TrimLeft(q.args[0], " ") // the other node decides for itself whether it is out of memory
 			request.Commands = append(request.Commands, q.args)
 		}
@@ -105,23 +106,23 @@ func (s *Session) newForwardedRequest(n int, e *entry, args [][]byte) *shards.Fo
 	}
 	request.Commands, request.ReadOnly = [][][]byte{argv.Clone(args)}, e.Read != nil && e.Write == nil
 	if e.Flags&command.Blocking != 0 && e.Blocks(args) {
-		request.Wait = &shards.Wait{Spec: e.Spec, Deadline: deadlineOf(e, args)}
+		request.BlockingWait = &shards.BlockingWait{Spec: e.Spec, Deadline: deadlineOf(e, args)}
 	}
-	if request.Watch {
-		s.watch([]sm.Guard{{DB: s.db, Key: bytes.Clone(args[1])}})
+	if request.IsWatch {
+		s.watch([]sm.WatchGuard{{DB: s.db, Key: bytes.Clone(args[1])}})
 	}
 	return request
 }
 
 // onHalfClose is called when the client stops sending. It may be gone, so no blocking command may
 // take elements for it.
-func (h *sharding) onHalfClose() {
-	if h.forwardingBlocking {
+func (h *sessionShardState) onHalfClose() {
+	if h.forwardedMayBlock {
 		h.closeForwarder()
 	}
 }
 
-func (h *sharding) closeForwarder() {
+func (h *sessionShardState) closeForwarder() {
 	if h.forwarder != nil {
 		h.forwarder.Close()
 	}
@@ -130,7 +131,7 @@ func (h *sharding) closeForwarder() {
 // actFor makes the session one that runs the commands of another node's client, with the rights of
 // that client's user.
 func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
-	var c shards.Caller
+	var c shards.ForwardedClientState
 	if json.Unmarshal(text, &c) != nil || c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 ||
 		int64(c.DB) >= s.svc.conf.Int("databases") {
 		return resp.Error("ERR this node cannot act for that client")
@@ -144,8 +145,8 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	}
 	s.logIn(a)
 	s.setDB(c.DB)
-	s.sharding.forwardedHere, s.proto, s.staleReads = true, c.Proto, c.Stale
-	s.sharding.wantsReports, s.sharding.ticket = c.AcceptsReports, c.Ticket
+	s.sharding.servesForwarded, s.proto, s.allowsStaleReads = true, c.Proto, c.Stale
+	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
 	s.info.proto.Store(int32(c.Proto))
 	if s.info.name.Store(nil); c.Name != "" {
 		s.info.name.Store(&c.Name)

@@ -19,7 +19,9 @@ func startWithLowThreshold(t *testing.T, options ...string) *testNode {
 
 func (n *testNode) ranInBackground(t *testing.T, want int64) {
 	t.Helper()
-	talk.Until(t, fmt.Sprint(want, " requests have run beside the log"), func() bool { return n.large.InBackground.Load() == want })
+	talk.Until(t, fmt.Sprint(want, " requests have run beside the log"), func() bool {
+		return n.largeWriteRunner.JobsRunInBackground.Load() == want
+	})
 }
 
 func (c *wireClient) sendAll(lines ...string) {
@@ -56,7 +58,7 @@ func TestLargeIsSeenByOtherClients(t *testing.T) {
 	events.Next()
 	watcher.Run("WATCH m")
 	blocked.sendAll("BLPOP m 0")
-	talk.Until(t, "the client waits", func() bool { return n.Count().Blocked == 1 })
+	talk.Until(t, "the client waits", func() bool { return n.Count().BlockedClients == 1 })
 
 	c.Want("COPY l m", "(integer) 1")
 	blocked.Expect("* m a")
@@ -94,7 +96,7 @@ func TestLargeInChangeFeed(t *testing.T) {
 	if got := ask("XRANGE __changes__ 2-4 +"); got != all[strings.Index(all, "2-4"):] {
 		t.Errorf("from 2-4 on the log has %s", got)
 	}
-	if last, err := n.changes.Last(2); err != nil || last.Sub != 5 {
+	if last, err := n.changeFeed.Last(2); err != nil || last.Sub != 5 {
 		t.Errorf("the last change of revision 2 is %v, %v", last, err)
 	}
 }
@@ -151,7 +153,7 @@ func TestLargeFallsBackToApply(t *testing.T) {
 	c.Run("LEASE GRANT 100000 ID 7")
 	c.Want(`EVAL "for i=1,9 do redis.call('INCR','n') end return redis.call('SET','k','v','LEASE',7)" 0`, "OK")
 	c.Want("GET n", `"9"`)
-	if got := n.large.InApply.Load(); got != 1 {
+	if got := n.largeWriteRunner.JobsRunInApply.Load(); got != 1 {
 		t.Errorf("%d requests ran in apply, want 1", got)
 	}
 }
@@ -159,7 +161,7 @@ func TestLargeFallsBackToApply(t *testing.T) {
 func TestLocksOfLostJobAreReleased(t *testing.T) {
 	t.Parallel()
 	n := startWithLowThreshold(t)
-	n.keyLocks.Set(1, []mvcc.SeenKey{{Key: []byte("k")}}, true)
+	n.keyLocks.Set(1, []mvcc.ReadSetKey{{Key: []byte("k")}}, true)
 	n.dial(t).Want("SET k 1", "OK")
 	if n.keyLocks.Any() {
 		t.Error("the write did not wait")
@@ -201,7 +203,7 @@ func TestLargeBlockingCommands(t *testing.T) {
 			t.Fatalf("%.100s, %v; want %.100s", talk.Plain(r), err, want)
 		}
 	}
-	waits := func() { talk.Until(t, "the client waits", func() bool { return n.Count().Blocked == 1 }) }
+	waits := func() { talk.Until(t, "the client waits", func() bool { return n.Count().BlockedClients == 1 }) }
 	c.Run("ZADD z 1 a 2 b 3 c")
 	c.Run("ZADD z 4 d 5 e 6 f")
 	w.sendAll("BZMPOP 0 2 none z MIN COUNT 5", "ZCARD z")
@@ -249,7 +251,7 @@ func TestLargeRetryKeepsQueuePosition(t *testing.T) {
 	for i, line := range []string{"BLPOP l 0", "BLMPOP 0 1 l LEFT COUNT 5", "BLPOP l 0"} {
 		waiting = append(waiting, n.wire(t))
 		waiting[i].sendAll(line)
-		talk.Until(t, "the client waits", func() bool { return int(n.Count().Blocked) == i+1 })
+		talk.Until(t, "the client waits", func() bool { return int(n.Count().BlockedClients) == i+1 })
 	}
 	c.Run("RPUSH from a b c d e f g h")
 	c.Run("RENAME from l")

@@ -14,39 +14,41 @@ import (
 // iteration share their timestamps, so the clock is read per iteration and per batch.
 
 // recordStage counts n requests that spent nanos in a stage. Any goroutine may call it.
-func (svc *Service) recordStage(stage diagnostics.Stage, nanos, n int64) {
-	svc.stats.Stages.Record(stage, nanos, n)
+func (svc *Service) recordStage(stage diagnostics.LatencyStage, nanos, n int64) {
+	svc.stats.StageLatencies.Record(stage, nanos, n)
 	if svc.latency.Wants(nanos) {
-		svc.latency.Record(stage.String(), diagnostics.LatencySample{At: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
+		svc.latency.Record(stage.String(), diagnostics.LatencySample{
+			UnixSeconds: time.Now().Unix(), Millis: nanos / int64(time.Millisecond),
+		})
 	}
 }
 
 // answeredWrites are writes of one iteration whose replies are built, and not sent yet.
 type answeredWrites struct {
-	stagedAt int64
-	count    int64
-	flushed  bool   // a flush has tried to send the replies
-	sync     uint64 // the last sync for which that flush withheld replies; 0 if none
+	stagedAtNanos     int64
+	count             int64
+	flushAttempted    bool   // a flush has tried to send the replies
+	awaitedSyncNumber uint64 // the last sync for which that flush withheld replies; 0 if none
 }
 
 // recordBatch records the stages of this loop's writes in a completed batch.
-func (l *loop) recordBatch(local *sm.Local) {
-	first := len(l.answered)
+func (l *loop) recordBatch(local *sm.LocalBatch) {
+	first := len(l.unsentWriteReplies)
 	for i := range local.Ops {
 		op := &local.Ops[i]
-		if s := sessionOf(op.Owner); s == nil || s.loop != l || op.Kind != sm.OpRequest {
+		if s := sessionOf(op.ReplyReceiver); s == nil || s.loop != l || op.Kind != sm.OpRequest {
 			continue
 		}
-		if n := len(l.answered); n == first || l.answered[n-1].stagedAt != op.StagedAt {
-			l.answered = append(l.answered, answeredWrites{stagedAt: op.StagedAt})
+		if n := len(l.unsentWriteReplies); n == first || l.unsentWriteReplies[n-1].stagedAtNanos != op.StagedAtNanos {
+			l.unsentWriteReplies = append(l.unsentWriteReplies, answeredWrites{stagedAtNanos: op.StagedAtNanos})
 		}
-		l.answered[len(l.answered)-1].count++
+		l.unsentWriteReplies[len(l.unsentWriteReplies)-1].count++
 	}
 	t := local.Times
-	for _, w := range l.answered[first:] {
-		l.svc.recordStage(diagnostics.StageQueue, max(0, t.Proposed-w.stagedAt), w.count)
-		l.svc.recordStage(diagnostics.StageReplication, max(0, t.ApplyStarted-t.Proposed), w.count)
-		l.svc.recordStage(diagnostics.StageApply, t.Decided-t.ApplyStarted, w.count)
+	for _, w := range l.unsentWriteReplies[first:] {
+		l.svc.recordStage(diagnostics.StageQueue, max(0, t.ProposedNanos-w.stagedAtNanos), w.count)
+		l.svc.recordStage(diagnostics.StageReplication, max(0, t.ApplyStartedNanos-t.ProposedNanos), w.count)
+		l.svc.recordStage(diagnostics.StageApply, t.DecidedNanos-t.ApplyStartedNanos, w.count)
 	}
 }
 
@@ -55,30 +57,31 @@ func (l *loop) recordBatch(local *sm.Local) {
 func (l *loop) recordSentWrites() {
 	var now int64
 	sent := 0
-	for i := range l.answered {
-		w := &l.answered[i]
-		if n := len(l.withheld); !w.flushed && n > 0 {
-			w.sync = l.withheld[n-1].sync
+	for i := range l.unsentWriteReplies {
+		w := &l.unsentWriteReplies[i]
+		if n := len(l.repliesAwaitingSync); !w.flushAttempted && n > 0 {
+			w.awaitedSyncNumber = l.repliesAwaitingSync[n-1].syncNumber
 		}
-		if w.flushed = true; i == sent && (len(l.withheld) == 0 || l.withheld[0].sync > w.sync) {
+		if w.flushAttempted = true; i == sent && (len(l.repliesAwaitingSync) == 0 ||
+			l.repliesAwaitingSync[0].syncNumber > w.awaitedSyncNumber) {
 			if sent++; now == 0 {
 				now = l.svc.mono()
 			}
-			l.svc.recordStage(diagnostics.StageWrite, now-w.stagedAt, w.count)
+			l.svc.recordStage(diagnostics.StageWrite, now-w.stagedAtNanos, w.count)
 		}
 	}
-	l.answered = slices.Delete(l.answered, 0, sent)
+	l.unsentWriteReplies = slices.Delete(l.unsentWriteReplies, 0, sent)
 }
 
 // onSlowCommand adds a slow write to the slow log while its arguments are still at hand, since most
 // ops do not carry them. Apply calls it.
 func (svc *Service) onSlowCommand(op *sm.LocalOp, args [][]byte) {
-	s, e := sessionOf(op.Owner), svc.bySpec[op.Spec]
-	if s == nil || e == nil || op.Args != nil || !svc.stats.Slow.Wants(op.Nanos) {
+	s, e := sessionOf(op.ReplyReceiver), svc.commandsBySpec[op.Spec]
+	if s == nil || e == nil || op.Args != nil || !svc.stats.SlowLog.Wants(op.RunNanos) {
 		return
 	}
 	op.InSlowLog = true
-	s.logCommand(&svc.stats.Slow, e, asSent(args), op.Nanos/int64(time.Microsecond), 0)
+	s.logCommand(&svc.stats.SlowLog, e, asSent(args), op.RunNanos/int64(time.Microsecond), 0)
 }
 
 // asSent undoes what asUser and dispatch have done to a command's arguments. It does not modify

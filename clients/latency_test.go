@@ -28,13 +28,13 @@ func runPipeline(t *testing.T, n *testNode, commands [][]string) {
 // slowlogMicros returns the durations in the slow log by command line, oldest first.
 func slowlogMicros(n *testNode) map[string][]int64 {
 	micros := map[string][]int64{}
-	for _, c := range slices.Backward(n.stats.Slow.Newest(1000)) {
+	for _, c := range slices.Backward(n.stats.SlowLog.Newest(1000)) {
 		var words []string
 		for _, arg := range c.Args {
 			words = append(words, string(arg))
 		}
 		line := strings.Join(words, " ")
-		micros[line] = append(micros[line], c.Cost)
+		micros[line] = append(micros[line], c.MicrosOrBytes)
 	}
 	return micros
 }

@@ -14,14 +14,14 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// limits are the directives that every command is checked against. They are read again only when
-// the configuration changes.
-type limits struct {
+// commandLimits are the directives that every command is checked against. They are read again only
+// when the configuration changes.
+type commandLimits struct {
 	resp.Limits
-	Request      int64 // max-request-size, in bytes of an encoded request
-	LargeChanges int   // large-request-changes
-	Output       conf.OutputLimit
-	PubSub       conf.OutputLimit // replaces Output for clients with a subscription
+	RequestBytesMax     int64 // max-request-size, in bytes of an encoded request
+	LargeRequestChanges int   // large-request-changes
+	OutputLimit         conf.OutputLimit
+	PubSubOutputLimit   conf.OutputLimit // replaces OutputLimit for clients with a subscription
 
 	HasStepLimit bool // request-steps-max is not 0
 }
@@ -29,7 +29,7 @@ type limits struct {
 // spaceRefusal returns the guard's refusal of writes that need more space. If there is none, it
 // refuses the current command if waitsForAdmission found no memory for it.
 func (s *Session) spaceRefusal() resp.Value {
-	if r := s.svc.writer.Guard.Refusal(); !r.IsNone() || !s.outOfMemory {
+	if r := s.svc.writer.GrowthGuard.Refusal(); !r.IsNone() || !s.outOfMemory {
 		return r
 	}
 	return commit.OutOfMemory
@@ -38,35 +38,35 @@ func (s *Session) spaceRefusal() resp.Value {
 // applyConf applies the directives that concern clients.
 func (svc *Service) applyConf([]string) {
 	view := svc.conf.View()
-	svc.limits.Store(&limits{
+	svc.limits.Store(&commandLimits{
 		Limits: resp.Limits{
 			MaxBulk: view.Bytes("proto-max-bulk-len"),
 			Query:   view.Bytes("client-query-buffer-limit"),
 		},
-		Request:      view.Bytes("max-request-size"),
-		LargeChanges: int(cmp.Or(view.Int("large-request-changes"), large.NoLimit)),
-		Output:       view.OutputLimit("normal"),
-		PubSub:       view.OutputLimit("pubsub"),
+		RequestBytesMax:     view.Bytes("max-request-size"),
+		LargeRequestChanges: int(cmp.Or(view.Int("large-request-changes"), large.NoLimit)),
+		OutputLimit:         view.OutputLimit("normal"),
+		PubSubOutputLimit:   view.OutputLimit("pubsub"),
 
 		HasStepLimit: view.Int("request-steps-max") > 0,
 	})
-	svc.stats.Slow.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
-	svc.largeRequests.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
-	svc.largeReplies.Configure(view.Int("commandlog-reply-larger-than"), view.Int("commandlog-large-reply-max-len"))
-	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.memory/fallbackLimitShare), nil)
+	svc.stats.SlowLog.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
+	svc.largeRequestLog.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
+	svc.largeReplyLog.Configure(view.Int("commandlog-reply-larger-than"), view.Int("commandlog-large-reply-max-len"))
+	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.memoryLimitBytes/fallbackLimitShare), nil)
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
-	svc.histograms.Store(view.Bool("latency-tracking"))
-	svc.scripts.setLimit(svc.memory, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
+	svc.latencyTrackingOn.Store(view.Bool("latency-tracking"))
+	svc.scriptLimiter.setLimit(svc.memoryLimitBytes, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))
 }
 
 // admit decides whether to serve a new connection. It returns the error to send, or None.
-func (svc *Service) admit(t transport) resp.Value {
-	<-svc.net.ready
-	svc.stats.Connections.Add(1)
+func (svc *Service) admit(t clientTransport) resp.Value {
+	<-svc.listeners.ready
+	svc.stats.TotalConnections.Add(1)
 	switch {
-	case svc.net.refusing.Load():
+	case svc.listeners.refusesConnections.Load():
 		return resp.Error("LOADING Redoubt is not ready to accept connections")
 	case svc.atMaxClients():
 		svc.stats.RejectedConnections.Add(1)
@@ -81,15 +81,15 @@ func (svc *Service) admit(t transport) resp.Value {
 // atMaxClients reports whether the number of clients has reached maxclients.
 func (svc *Service) atMaxClients() bool {
 	n := int64(svc.clients.len())
-	if svc.node.OtherConnections != nil {
-		n += svc.node.OtherConnections()
+	if svc.node.OtherConnCount != nil {
+		n += svc.node.OtherConnCount()
 	}
 	return n >= svc.conf.Int("maxclients")
 }
 
 // protectedModeAllows reports whether protected mode lets a connection in. As in Redis, a node
 // without a password then serves only loopback and unix sockets.
-func (svc *Service) protectedModeAllows(t transport) bool {
+func (svc *Service) protectedModeAllows(t clientTransport) bool {
 	view := svc.conf.View()
 	return !view.Bool("protected-mode") || !svc.users.Default().NoPass || isLocal(t)
 }
@@ -109,18 +109,18 @@ var protectedMode = resp.Error("DENIED Redoubt is running in protected mode beca
 
 // allowsProtected reports whether enable-debug-command or enable-module-command lets the session
 // run a protected command.
-func (svc *Service) allowsProtected(s *Session, e *entry) bool {
+func (svc *Service) allowsProtected(s *Session, e *commandEntry) bool {
 	return svc.conf.Allows(protectingDirective(e), isLocal(s.conn))
 }
 
-func protectingDirective(e *entry) string {
+func protectingDirective(e *commandEntry) string {
 	if strings.HasPrefix(e.name, "module") {
 		return "enable-module-command"
 	}
 	return "enable-debug-command"
 }
 
-func protectedReply(e *entry) resp.Value {
+func protectedReply(e *commandEntry) resp.Value {
 	d := protectingDirective(e)
 	container, _, _ := strings.Cut(e.name, "|")
 	return resp.Error("ERR " + strings.ToUpper(container) + " command not allowed. If the " + d +
@@ -130,7 +130,7 @@ func protectedReply(e *entry) resp.Value {
 
 // refuseOnReplica returns the error reply to a command that cannot run while the group replicates
 // from a source, and None if the command can run.
-func (svc *Service) refuseOnReplica(e *entry) resp.Value {
+func (svc *Service) refuseOnReplica(e *commandEntry) resp.Value {
 	switch {
 	case !svc.node.IsReplica():
 		return resp.None
@@ -146,7 +146,7 @@ func (svc *Service) refuseOnReplica(e *entry) resp.Value {
 
 // refuseAsBusy returns the reply that Redis gives while a long script runs, if busy-replies is set.
 // Commands between members are exempt.
-func (svc *Service) refuseAsBusy(scripts *command.Scripting, e *entry) resp.Value {
+func (svc *Service) refuseAsBusy(scripts *command.Scripting, e *commandEntry) resp.Value {
 	view := svc.conf.View()
 	threshold := view.Int("busy-reply-threshold")
 	if !view.Bool("busy-replies") || threshold == 0 || e.Flags&command.AllowBusy != 0 || strings.HasPrefix(e.name, "raft|") {
@@ -162,7 +162,7 @@ var (
 
 // waitsForAdmission reports whether a command has to wait because its data may not fit under
 // maxmemory. If it need not wait, s.outOfMemory says whether it must be refused.
-func (s *Session) waitsForAdmission(e *entry, args [][]byte) bool {
+func (s *Session) waitsForAdmission(e *commandEntry, args [][]byte) bool {
 	s.outOfMemory = false
 	if !s.svc.writer.Evicts() || !s.authenticated {
 		return false
@@ -170,7 +170,7 @@ func (s *Session) waitsForAdmission(e *entry, args [][]byte) bool {
 	grows := commit.Growth(e.Spec, args)
 	switch {
 	case s.multi != nil && e.name == "exec":
-		grows = s.multi.growth
+		grows = s.multi.dataGrowthBytes
 	case s.multi != nil:
 		grows = min(grows, 1) // the command is only queued: EXEC counts its bytes
 	}

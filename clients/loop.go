@@ -23,52 +23,52 @@ type loop struct {
 	flushSockets func()        // sends written replies now, on transports that send them in batches
 	stopped      chan struct{} // closed when the goroutine has exited
 
-	mu     sync.Mutex // innermost; held for a few instructions
-	posted []func()
-	woken  bool
+	mu          sync.Mutex // innermost; held for a few instructions
+	postedTasks []func()
+	wakePending bool
 
 	wantsSyncSignal atomic.Bool // releaseWithheld must be called when a sync finishes
 
 	// Only the loop's goroutine uses the fields below.
-	running         []func()
-	sessions        map[uint64]*Session
-	dirty           []*Session     // sessions with replies to write when the current event ends
-	reads           *readBatch     // reads collected since the last ReadIndex request
-	localReads      *readBatch     // reads of READONLY sessions, collected since the last iteration ended
-	readIndexes     readIndexQueue // read batches whose ReadIndex request is in flight
-	lastReadIndexAt int64          // monotonic nanoseconds; when the last of them was sent
-	freeReadBatches []*readBatch
-	stage           stage
-	lastCommand     *entry // the command that was looked up last
-	lastCommandName []byte // the name that its client used
-	requestBytes    int    // size of the request that is being dispatched
-	tally           tally
-	spares          spareBuffers
-	noop            noopBuffers
-	subscribers     subscribers
-	messageBytes    int               // bytes of messages for subscribers since deliverMessages last flushed
-	withheld        []withheldReplies // replies that wait for a sync of the log, in the order of the syncs
-	answered        []answeredWrites  // oldest first
-	syncChecked     bool              // hasSynced has already asked the kernel during this flush
-	polls           int               // polls of the sockets since the last iteration ended
-	eagerWaits      int               // remaining waits that last only until the next event
-	lastAnswered    uint64            // ID of the session that was answered last
-	singleClient    bool              // no other session was in the last two flushes
-	writesInFlight  int               // writes submitted since the last delivery; their completion will be posted
-	depth           int               // nesting depth of enter; replies are sent when it falls to 0
-	shuttingDown    bool              // the node is shutting down: no session parses more input
+	runningTasks         []func()
+	sessionsByID         map[uint64]*Session
+	sessionsToFlush      []*Session     // sessions with replies to write when the current event ends
+	collectedReads       *readBatch     // reads collected since the last ReadIndex request
+	staleReadBatch       *readBatch     // reads of READONLY sessions, collected since the last iteration ended
+	readIndexRequests    readIndexQueue // read batches whose ReadIndex request is in flight
+	lastReadIndexNanos   int64          // monotonic nanoseconds; when the last of them was sent
+	freeReadBatches      []*readBatch
+	stagedWrites         stagedWrites
+	lastCommand          *commandEntry // the command that was looked up last
+	lastCommandName      []byte        // the name that its client used
+	currentRequestBytes  int           // size of the request that is being dispatched
+	writeTally           commandStatsTally
+	spareReplyBuffers    spareReplyBuffers
+	noopWriteBuffers     noopWriteBuffers
+	subscribers          loopSubscribers
+	unflushedPubSubBytes int                   // bytes of messages for subscribers since deliverMessages last flushed
+	repliesAwaitingSync  []repliesAwaitingSync // replies that wait for a sync of the log, in the order of the syncs
+	unsentWriteReplies   []answeredWrites      // oldest first
+	syncChecked          bool                  // hasSynced has already asked the kernel during this flush
+	pollsThisIteration   int                   // polls of the sockets since the last iteration ended
+	eagerWaitsLeft       int                   // remaining waits that last only until the next event
+	lastAnsweredID       uint64                // ID of the session that was answered last
+	servesSingleClient   bool                  // no other session was in the last two flushes
+	writesInFlight       int                   // writes submitted since the last delivery; their completion will be posted
+	enterDepth           int                   // nesting depth of enter; replies are sent when it falls to 0
+	shuttingDown         bool                  // the node is shutting down: no session parses more input
 }
 
 func newLoop(svc *Service, index int) *loop {
-	return &loop{svc: svc, index: index, sessions: map[uint64]*Session{}, stopped: make(chan struct{}), flushSockets: func() {}}
+	return &loop{svc: svc, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}), flushSockets: func() {}}
 }
 
 // post runs fn on the loop's goroutine, after the functions that were posted earlier.
 func (l *loop) post(fn func()) {
 	l.mu.Lock()
-	l.posted = append(l.posted, fn)
-	wake := !l.woken
-	l.woken = true
+	l.postedTasks = append(l.postedTasks, fn)
+	wake := !l.wakePending
+	l.wakePending = true
 	l.mu.Unlock()
 	if wake {
 		l.wake()
@@ -79,17 +79,17 @@ func (l *loop) post(fn func()) {
 // post run in the next drain, after the socket events.
 func (l *loop) drain() bool {
 	l.mu.Lock()
-	if len(l.posted) == 0 {
+	if len(l.postedTasks) == 0 {
 		l.mu.Unlock()
 		return false
 	}
-	l.running, l.posted = l.posted, l.running[:0]
-	l.woken = false
+	l.runningTasks, l.postedTasks = l.postedTasks, l.runningTasks[:0]
+	l.wakePending = false
 	l.mu.Unlock()
 	l.enter()
-	for i, fn := range l.running {
+	for i, fn := range l.runningTasks {
 		fn()
-		l.running[i] = nil
+		l.runningTasks[i] = nil
 	}
 	l.leave()
 	return true
@@ -99,7 +99,7 @@ func (l *loop) drain() bool {
 func (l *loop) Posted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.posted) > 0
+	return len(l.postedTasks) > 0
 }
 
 // Begin and End bracket the events of one poll.
@@ -108,11 +108,11 @@ func (l *loop) Begin() { l.enter() }
 // End also runs the functions posted meanwhile, so that all replies are sent together.
 func (l *loop) End() {
 	l.drain()
-	if l.reads != nil && l.svc.replica.IsCurrent() {
+	if l.collectedReads != nil && l.svc.replica.IsCurrent() {
 		l.runReadsNow()
 	}
 	l.leave()
-	if l.polls++; l.polls >= pollsMax {
+	if l.pollsThisIteration++; l.pollsThisIteration >= pollsMax {
 		l.endIteration()
 	}
 }
@@ -129,15 +129,15 @@ func (l *loop) WaitMode() evloop.WaitMode {
 	singleNode := l.svc.replica.IsSingleNode()
 	pace := l.svc.writer.Batcher.Pace()
 	switch {
-	case l.eagerWaits > 0:
-		l.eagerWaits--
-	case !singleNode && (len(l.readIndexes.list) > 0 || pace == replica.InFlight && l.writesInFlight > 0):
+	case l.eagerWaitsLeft > 0:
+		l.eagerWaitsLeft--
+	case !singleNode && (len(l.readIndexRequests.requests) > 0 || pace == replica.InFlight && l.writesInFlight > 0):
 		return evloop.WaitForWake
 	case pace == replica.Gathering, singleNode && pace == replica.InFlight && l.writesInFlight >= commit.BackgroundSyncRequestsMin:
 		// the end of a sync is an event, not a wake-up
 		return evloop.WaitBriefly
 	}
-	if singleNode && l.singleClient {
+	if singleNode && l.servesSingleClient {
 		return evloop.WaitInSyscall
 	}
 	return evloop.WaitParked
@@ -161,16 +161,16 @@ const earlySubmitOps = 160
 // endIteration submits the iteration's writes to the open batch, and starts its reads. Work that
 // results from this, such as commands that are parsed after a reply, belongs to the next iteration.
 func (l *loop) endIteration() (busy bool) {
-	l.polls = 0
+	l.pollsThisIteration = 0
 	startsReads := l.mayStartReads()
-	if !l.stage.pending && !startsReads && l.localReads == nil {
+	if !l.stagedWrites.needsSubmit && !startsReads && l.staleReadBatch == nil {
 		return false
 	}
 	l.enter()
-	if l.stage.pending {
+	if l.stagedWrites.needsSubmit {
 		l.submitStage()
 	}
-	if l.localReads != nil {
+	if l.staleReadBatch != nil {
 		l.runLocalReads()
 	}
 	if startsReads {
@@ -181,32 +181,32 @@ func (l *loop) endIteration() (busy bool) {
 }
 
 // enter and leave bracket all work on sessions. The outermost leave writes the replies.
-func (l *loop) enter() { l.depth++ }
+func (l *loop) enter() { l.enterDepth++ }
 
 func (l *loop) leave() {
-	if l.depth > 1 {
-		if l.depth == 2 && len(l.stage.ops) >= earlySubmitOps {
+	if l.enterDepth > 1 {
+		if l.enterDepth == 2 && len(l.stagedWrites.ops) >= earlySubmitOps {
 			l.submitStage()
 		}
-		l.depth--
+		l.enterDepth--
 		return
 	}
 	l.flush()
-	l.depth--
+	l.enterDepth--
 }
 
 // flush writes the replies made so far.
 func (l *loop) flush() {
 	l.syncChecked = false
-	for len(l.dirty) > 0 {
-		first := l.dirty[0].info.id
-		l.singleClient, l.lastAnswered = len(l.dirty) == 1 && first == l.lastAnswered, first
-		for i := 0; i < len(l.dirty); i++ { // a flush may make another session dirty
-			s := l.dirty[i]
-			s.dirty = false
+	for len(l.sessionsToFlush) > 0 {
+		first := l.sessionsToFlush[0].info.id
+		l.servesSingleClient, l.lastAnsweredID = len(l.sessionsToFlush) == 1 && first == l.lastAnsweredID, first
+		for i := 0; i < len(l.sessionsToFlush); i++ { // a flush may make another session dirty
+			s := l.sessionsToFlush[i]
+			s.needsFlush = false
 			s.flush()
 		}
-		l.dirty = l.dirty[:0]
+		l.sessionsToFlush = l.sessionsToFlush[:0]
 		l.flushSockets() // marks sessions dirty whose sockets did not accept everything
 	}
 	l.recordSentWrites()
@@ -215,9 +215,9 @@ func (l *loop) flush() {
 
 // markDirty records that s has replies to write when the event ends.
 func (l *loop) markDirty(s *Session) {
-	if !s.dirty {
-		s.dirty = true
-		l.dirty = append(l.dirty, s)
+	if !s.needsFlush {
+		s.needsFlush = true
+		l.sessionsToFlush = append(l.sessionsToFlush, s)
 	}
 }
 
@@ -237,7 +237,8 @@ func (l *loop) startGoroutine(stop <-chan struct{}) {
 			select {
 			case <-signal:
 				for l.drain() || l.endIteration() {
-					if l.polls++; l.polls >= pollsMax { // clients that never pause must not keep the iteration from ending
+					// clients that never pause must not keep the iteration from ending
+					if l.pollsThisIteration++; l.pollsThisIteration >= pollsMax {
 						l.endIteration()
 					}
 				}

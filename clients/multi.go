@@ -16,50 +16,54 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// multi is a transaction between MULTI and EXEC, whose commands are being queued.
-type multi struct {
-	ops        []queuedCommand
-	bytes      int
-	args       int
-	growth     int64 // bytes that its commands may add to the data
-	readsState bool  // a session command among ops may read data, so EXEC waits for earlier writes
-	dirty      bool  // a command was refused, so EXEC aborts
+// multiState is a transaction between MULTI and EXEC, whose commands are being queued.
+type multiState struct {
+	commands          []queuedCommand
+	queuedBytes       int
+	argCount          int
+	dataGrowthBytes   int64 // bytes that its commands may add to the data
+	readsState        bool  // a session command among ops may read data, so EXEC waits for earlier writes
+	hasRefusedCommand bool  // a command was refused, so EXEC aborts
 }
 
 type queuedCommand struct {
-	entry *entry
-	args  [][]byte
+	cmd  *commandEntry
+	args [][]byte
 }
 
 // transactions returns the declarations of MULTI, EXEC and the commands that go with them.
 func transactions() []sessionCommand {
 	immediate := command.Fast | command.Loading | command.Stale | command.AllowBusy
 	return []sessionCommand{
-		{Spec: command.Spec{Name: "MULTI", Summary: "Starts a transaction.", Since: "1.2.0", Group: "transactions", Complexity: "O(1)",
-			Arity: command.Exactly(1), Flags: immediate | command.NoScript | command.Immediate, ACL: acl.Transaction}, Run: startMulti},
-		{Spec: command.Spec{Name: "EXEC", Summary: "Executes all commands in a transaction.", Since: "1.2.0", Group: "transactions",
+		{Spec: command.Spec{Name: "MULTI", Summary: "Starts a transaction.", SinceVersion: "1.2.0", DocGroup: "transactions",
+			Complexity: "O(1)",
+			Arity:      command.Exactly(1), Flags: immediate | command.NoScript | command.Immediate, ACLCategories: acl.Transaction},
+			Run: startMulti},
+		{Spec: command.Spec{Name: "EXEC", Summary: "Executes all commands in a transaction.", SinceVersion: "1.2.0",
+			DocGroup:   "transactions",
 			Complexity: "Depends on commands in the transaction", Arity: command.Exactly(1), Flags: command.Loading | command.Stale |
-				command.NoScript | command.SkipSlowlog, ACL: acl.Transaction}, Run: executeMulti},
-		{Spec: command.Spec{Name: "DISCARD", Summary: "Discards a transaction.", Since: "2.0.0", Group: "transactions",
+				command.NoScript | command.SkipSlowlog, ACLCategories: acl.Transaction}, Run: executeMulti},
+		{Spec: command.Spec{Name: "DISCARD", Summary: "Discards a transaction.", SinceVersion: "2.0.0", DocGroup: "transactions",
 			Complexity: "O(N), when N is the number of queued commands", Arity: command.Exactly(1), Flags: immediate | command.NoScript,
-			ACL: acl.Transaction}, Run: discard},
+			ACLCategories: acl.Transaction}, Run: discard},
 		{Spec: command.Spec{Name: "WATCH", Syntax: "key [key ...]",
-			Summary: "Monitors changes to keys to determine the execution of a transaction.", Since: "2.2.0", Group: "transactions",
+			Summary: "Monitors changes to keys to determine the execution of a transaction.", SinceVersion: "2.2.0",
+			DocGroup:   "transactions",
 			Complexity: "O(1) for every key.", Arity: command.AtLeast(2), Keys: command.KeysFromTo(1, -1, 1),
-			Flags: immediate | command.NoScript, ACL: acl.Transaction}, Run: watchKeys},
+			Flags: immediate | command.NoScript, ACLCategories: acl.Transaction}, Run: watchKeys},
 		{Spec: command.Spec{Name: "WATCHREV", Syntax: "key revision [key revision ...]",
-			Summary: "Makes the next transaction depend on the revisions of keys.", Since: "redoubt", Group: "redoubt",
+			Summary: "Makes the next transaction depend on the revisions of keys.", SinceVersion: "redoubt", DocGroup: "redoubt",
 			Complexity: "O(1) for every key.", Arity: command.AtLeast(3), Keys: command.KeysFromTo(1, -1, 2),
-			Flags: immediate | command.NoScript | command.Immediate, ACL: acl.Transaction}, Run: watchRevisions},
-		{Spec: command.Spec{Name: "UNWATCH", Summary: "Forgets about watched keys of a transaction.", Since: "2.2.0",
-			Group: "transactions", Complexity: "O(1)",
+			Flags: immediate | command.NoScript | command.Immediate, ACLCategories: acl.Transaction}, Run: watchRevisions},
+		{Spec: command.Spec{Name: "UNWATCH", Summary: "Forgets about watched keys of a transaction.", SinceVersion: "2.2.0",
+			DocGroup: "transactions", Complexity: "O(1)",
 			// not Immediate: an earlier WATCH may still wait for its view
-			Arity: command.Exactly(1), Flags: immediate | command.NoScript, ACL: acl.Transaction}, Run: unwatch},
+			Arity: command.Exactly(1), Flags: immediate | command.NoScript, ACLCategories: acl.Transaction}, Run: unwatch},
 	}
 }
 
 // runsInMulti reports whether a command runs at once inside MULTI instead of being queued.
-func runsInMulti(e *entry) bool {
+func runsInMulti(e *commandEntry) bool {
 	switch e.name {
 	case "multi", "exec", "discard", "watch", "watchrev", "quit", "reset":
 		return true
@@ -71,8 +75,8 @@ func startMulti(s *Session, _ [][]byte) resp.Value {
 	if s.multi != nil {
 		return resp.Error("ERR MULTI calls can not be nested")
 	}
-	s.multi = &multi{}
-	s.info.multiCommands.Store(0)
+	s.multi = &multiState{}
+	s.info.multiCommandCount.Store(0)
 	return resp.OK()
 }
 
@@ -80,7 +84,7 @@ func startMulti(s *Session, _ [][]byte) resp.Value {
 // fail.
 func (s *Session) abortMulti() {
 	if s.multi != nil {
-		s.multi.dirty = true
+		s.multi.hasRefusedCommand = true
 	}
 }
 
@@ -99,24 +103,24 @@ func (s *Session) refusalReply(args [][]byte, errReply resp.Value) resp.Value {
 }
 
 // queue adds a command to the transaction and replies.
-func (s *Session) queue(e *entry, args [][]byte) {
+func (s *Session) queue(e *commandEntry, args [][]byte) {
 	m := s.multi
-	if m.dirty { // EXEC will abort. Queuing nothing more limits the memory of a client that ignores the replies
+	if m.hasRefusedCommand { // EXEC will abort. Queuing nothing more limits the memory of a client that ignores the replies
 		s.reply(queuedReply)
 		return
 	}
 	if e.Flags&command.LongRead != 0 && e.Write == nil && e.Read == nil {
-		m.dirty = true
+		m.hasRefusedCommand = true
 	}
-	m.ops = append(m.ops, queuedCommand{e, argv.Clone(args)})
-	s.info.multiCommands.Store(int32(len(m.ops)))
-	m.bytes += sm.RequestSize(args)
-	m.args += len(args)
-	s.info.multiBytes.Store(int64(m.bytes))
-	m.growth += commit.Growth(e.Spec, args)
+	m.commands = append(m.commands, queuedCommand{e, argv.Clone(args)})
+	s.info.multiCommandCount.Store(int32(len(m.commands)))
+	m.queuedBytes += sm.RequestSize(args)
+	m.argCount += len(args)
+	s.info.multiBytes.Store(int64(m.queuedBytes))
+	m.dataGrowthBytes += commit.Growth(e.Spec, args)
 	m.readsState = m.readsState || e.IsSession() && e.Flags&command.Immediate == 0
-	if limit := s.svc.limits.Load().Request; limit > 0 && int64(m.bytes+s.watchedBytes) > limit {
-		m.dirty = true
+	if limit := s.svc.limits.Load().RequestBytesMax; limit > 0 && int64(m.queuedBytes+s.watchedKeyBytes) > limit {
+		m.hasRefusedCommand = true
 		s.reply(resp.Error("ERR transaction is larger than max-request-size"))
 		return
 	}
@@ -124,11 +128,11 @@ func (s *Session) queue(e *entry, args [][]byte) {
 }
 
 func (s *Session) endMulti() {
-	s.multi, s.watched = nil, nil
-	s.info.multiCommands.Store(-1)
+	s.multi, s.watchedKeys = nil, nil
+	s.info.multiCommandCount.Store(-1)
 	s.info.multiBytes.Store(0)
-	s.watchedBytes = 0
-	s.info.watchedKeys.Store(0)
+	s.watchedKeyBytes = 0
+	s.info.watchedKeyCount.Store(0)
 }
 
 func discard(s *Session, _ [][]byte) resp.Value {
@@ -146,97 +150,98 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 	switch {
 	case m == nil:
 		return resp.Error("ERR EXEC without MULTI")
-	case m.dirty:
+	case m.hasRefusedCommand:
 		s.endMulti()
 		return errExecAbort
 	}
-	guards := s.watched
+	guards := s.watchedKeys
 	s.endMulti()
-	if len(m.ops) == 0 && len(guards) == 0 {
+	if len(m.commands) == 0 && len(guards) == 0 {
 		return resp.Array()
 	}
 	if r := s.refuseTransaction(m); !r.IsNone() {
 		return r
 	}
-	s.exec = &execution{queuedCommand: m.ops, guards: guards, ops: make([]sm.Op, len(m.ops)), growth: m.growth, bytes: m.memory(), db: s.db}
-	s.multiBytes += s.exec.bytes
+	s.runningExec = &execState{commands: m.commands, watchGuards: guards, ops: make([]sm.MultiCommand, len(m.commands)),
+		dataGrowthBytes: m.dataGrowthBytes, queuedBytes: m.memory(), dbBeforeExec: s.db}
+	s.stagedMultiBytes += s.runningExec.queuedBytes
 	return s.continueExec()
 }
 
-// execution is an EXEC in progress. First the transaction's session commands run one after the
+// execState is an EXEC in progress. First the transaction's session commands run one after the
 // other; if one has a deferred reply, the next waits for it. Then all other commands go into the
 // log as one request.
-type execution struct {
-	queuedCommand []queuedCommand
-	guards        []sm.Guard
-	ops           []sm.Op
-	costs         execCosts
-	next          int // index in queued of the next command
-	growth        int64
-	bytes         int    // memory of the queued commands
-	db            uint32 // database selected before EXEC
+type execState struct {
+	commands         []queuedCommand
+	watchGuards      []sm.WatchGuard
+	ops              []sm.MultiCommand
+	costs            execCosts
+	nextCommandIndex int // index in queued of the next command
+	dataGrowthBytes  int64
+	queuedBytes      int    // memory of the queued commands
+	dbBeforeExec     uint32 // database selected before EXEC
 }
 
 // stagedMulti is a transaction whose request is staged and whose reply has not come yet.
 type stagedMulti struct {
-	ops          []queuedCommand
-	bytes        int
+	commands     []queuedCommand
+	queuedBytes  int
 	sessionWaits bool   // the session waits for the reply: if the transaction has no effect, SELECT is undone
-	db           uint32 // database selected before EXEC
+	dbBeforeExec uint32 // database selected before EXEC
 }
 
 // continueExec runs the transaction's session commands until one has to wait. When all are done, it
 // stages the request. It returns None, unless the transaction is aborted.
 func (s *Session) continueExec() resp.Value {
-	x := s.exec
-	for ; x.next < len(x.queuedCommand); x.next++ {
-		q := x.queuedCommand[x.next]
+	x := s.runningExec
+	for ; x.nextCommandIndex < len(x.commands); x.nextCommandIndex++ {
+		q := x.commands[x.nextCommandIndex]
 		if r := s.stillAllowed(q); !r.IsNone() {
-			x.ops[x.next].Raw = r.Append([]byte{}, s.proto)
+			x.ops[x.nextCommandIndex].ReadyReply = r.Append([]byte{}, s.proto)
 			continue
 		}
-		if !q.entry.IsSession() {
-			x.ops[x.next] = sm.Op{DB: s.db, Args: s.asUser(q.entry, q.args)}
+		if !q.cmd.IsSession() {
+			x.ops[x.nextCommandIndex] = sm.MultiCommand{DB: s.db, Args: s.asUser(q.cmd, q.args)}
 			continue
 		}
 		start := s.svc.mono()
-		if !x.costs.admits(q.entry, start) {
-			s.exec, s.multiBytes = nil, s.multiBytes-x.bytes
-			s.setDB(x.db)
+		if !x.costs.admits(q.cmd, start) {
+			s.runningExec, s.stagedMultiBytes = nil, s.stagedMultiBytes-x.queuedBytes
+			s.setDB(x.dbBeforeExec)
 			return command.ExecAbort(errExecTooCostly)
 		}
-		v := s.runRecovering(q.entry, q.args)
-		if s.suspended {
-			s.deferredCmd = newDeferredCommand(q.entry, q.args, start)
+		v := s.runRecovering(q.cmd, q.args)
+		if s.awaitsDeferredReply {
+			s.deferredCmd = newDeferredCommand(q.cmd, q.args, start)
 			return resp.None
 		}
-		s.svc.recordCommand(s, q.entry, q.args, s.svc.mono()-start, v.IsError())
-		x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
-		x.costs.replyBytes += len(x.ops[x.next].Raw)
-		x.costs.loopTime += s.svc.mono() - start
+		s.svc.recordCommand(s, q.cmd, q.args, s.svc.mono()-start, v.IsError())
+		x.ops[x.nextCommandIndex].ReadyReply = v.Append([]byte{}, s.proto)
+		x.costs.replyBytes += len(x.ops[x.nextCommandIndex].ReadyReply)
+		x.costs.loopNanos += s.svc.mono() - start
 	}
-	s.exec = nil
-	s.suspended = s.db != x.db
-	s.stagedMultis = append(s.stagedMultis, stagedMulti{x.queuedCommand, x.bytes, s.suspended, x.db})
-	if s.large.mode == large.Background || s.pendingReads > 0 {
+	s.runningExec = nil
+	s.awaitsDeferredReply = s.db != x.dbBeforeExec
+	s.stagedMultis = append(s.stagedMultis, stagedMulti{x.commands, x.queuedBytes, s.awaitsDeferredReply, x.dbBeforeExec})
+	if s.largeWrites.route == large.Background || s.pendingReads > 0 {
 		s.flushQueuedReplies(queuedReply)
 	}
-	if s.large.mode == large.Background {
+	if s.largeWrites.route == large.Background {
 		op := sm.LocalOp{ReadyReplies: readyReplies(x.ops), DeferLongReads: true}
 		s.trackOp(&op)
-		s.stageBackground(sm.Job{Request: sm.AppendMulti(nil, x.guards, x.ops), Op: op})
+		s.stageBackground(sm.BackgroundJob{EncodedRequest: sm.AppendMulti(nil, x.watchGuards, x.ops), Op: op})
 		return resp.None
 	}
 	s.stageQueuedReplies()
 	s.beginRequest()
-	s.loop.stage.body = sm.AppendMulti(s.loop.stage.body, x.guards, x.ops)
+	s.loop.stagedWrites.encodedRequests = sm.AppendMulti(s.loop.stagedWrites.encodedRequests, x.watchGuards, x.ops)
 	op := s.endRequest()
 	op.ReadyReplies, op.DeferLongReads = readyReplies(x.ops), true
 	s.trackOp(op)
-	s.loop.stage.reservation = s.svc.writer.Reserve(s.loop.stage.reservation, x.growth)
+	s.loop.stagedWrites.memoryReservation = s.svc.writer.Reserve(s.loop.stagedWrites.memoryReservation, x.dataGrowthBytes)
 	s.pendingWrites++
-	for i, q := range x.queuedCommand {
-		s.loop.stageRetriesAfter(q.entry, q.args, x.ops[i].DB)
+	for i, q := range x.commands {
+		s.loop.stageRetriesAfter(q.cmd, q.args, x.ops[i].DB)
 	}
 	return resp.None
 }
@@ -244,22 +249,22 @@ func (s *Session) continueExec() resp.Value {
 // sessionCommandDone takes the deferred reply of a session command in a transaction, and continues
 // with the next command.
 func (s *Session) sessionCommandDone(v resp.Value) {
-	x := s.exec
-	x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
-	x.costs.replyBytes += len(x.ops[x.next].Raw)
-	x.next++
+	x := s.runningExec
+	x.ops[x.nextCommandIndex].ReadyReply = v.Append([]byte{}, s.proto)
+	x.costs.replyBytes += len(x.ops[x.nextCommandIndex].ReadyReply)
+	x.nextCommandIndex++
 	s.reply(s.continueExec())
 }
 
 // refuseTransaction repeats the checks whose result may have changed since the commands were
 // queued: whether writes are possible, and whether there is space for more data. It returns None if
 // the transaction may run.
-func (s *Session) refuseTransaction(m *multi) resp.Value {
-	for _, q := range m.ops {
-		if q.entry.Write != nil && s.svc.writer.Batcher.Busy() {
+func (s *Session) refuseTransaction(m *multiState) resp.Value {
+	for _, q := range m.commands {
+		if q.cmd.Write != nil && s.svc.writer.Batcher.Busy() {
 			return command.ExecAbort(commit.Busy)
 		}
-		if q.entry.Flags&command.DenyOOM == 0 {
+		if q.cmd.Flags&command.DenyOOM == 0 {
 			continue
 		}
 		if r := s.spaceRefusal(); !r.IsNone() {
@@ -270,10 +275,10 @@ func (s *Session) refuseTransaction(m *multi) resp.Value {
 }
 
 // readyReplies returns the replies of a transaction that the server has already made, in order.
-func readyReplies(ops []sm.Op) (raw [][]byte) {
+func readyReplies(ops []sm.MultiCommand) (raw [][]byte) {
 	for _, op := range ops {
-		if op.Raw != nil {
-			raw = append(raw, op.Raw)
+		if op.ReadyReply != nil {
+			raw = append(raw, op.ReadyReply)
 		}
 	}
 	return raw
@@ -285,9 +290,9 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 		return resp.Error("ERR WATCH inside MULTI is not allowed")
 	}
 	keys := argv.Clone(args[1:])
-	var guards []sm.Guard
-	op := readOp{db: s.db, run: func(view *keyspace.View) resp.Value {
-		guards = make([]sm.Guard, 0, len(keys))
+	var guards []sm.WatchGuard
+	op := readOp{db: s.db, customRead: func(view *keyspace.View) resp.Value {
+		guards = make([]sm.WatchGuard, 0, len(keys))
 		for _, key := range keys {
 			guards = append(guards, view.Guard(key))
 		}
@@ -306,34 +311,36 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 
 // watch adds guards to the session. If WATCH names a key again, the key's first guard stays. Guards
 // of WATCHREV are all kept.
-func (s *Session) watch(guards []sm.Guard) {
+func (s *Session) watch(guards []sm.WatchGuard) {
 	if len(guards) == 1 { // if each of thousands of WATCHes sorted all guards again, they would take seconds
 		s.watchOne(guards[0])
 	} else {
-		s.watched = append(s.watched, guards...)
-		slices.SortStableFunc(s.watched, compareGuards)
-		s.watched = slices.CompactFunc(s.watched, func(a, b sm.Guard) bool { return !a.Exact && compareGuards(a, b) == 0 })
+		s.watchedKeys = append(s.watchedKeys, guards...)
+		slices.SortStableFunc(s.watchedKeys, compareGuards)
+		s.watchedKeys = slices.CompactFunc(s.watchedKeys, func(a, b sm.WatchGuard) bool {
+			return !a.RequiresExactRev && compareGuards(a, b) == 0
+		})
 	}
-	s.watchedBytes = 0
-	for i := range s.watched {
-		s.watchedBytes += len(s.watched[i].Key)
+	s.watchedKeyBytes = 0
+	for i := range s.watchedKeys {
+		s.watchedKeyBytes += len(s.watchedKeys[i].Key)
 	}
-	s.info.watchedKeys.Store(int32(len(s.watched)))
+	s.info.watchedKeyCount.Store(int32(len(s.watchedKeys)))
 }
 
-func (s *Session) watchOne(g sm.Guard) {
-	at, found := slices.BinarySearchFunc(s.watched, g, compareGuards)
-	if !found || g.Exact {
-		s.watched = slices.Insert(s.watched, at, g)
+func (s *Session) watchOne(g sm.WatchGuard) {
+	at, found := slices.BinarySearchFunc(s.watchedKeys, g, compareGuards)
+	if !found || g.RequiresExactRev {
+		s.watchedKeys = slices.Insert(s.watchedKeys, at, g)
 	}
 }
 
-func compareGuards(a, b sm.Guard) int {
+func compareGuards(a, b sm.WatchGuard) int {
 	order := cmp.Or(cmp.Compare(a.DB, b.DB), bytes.Compare(a.Key, b.Key))
 	switch {
-	case order != 0 || a.Exact == b.Exact:
+	case order != 0 || a.RequiresExactRev == b.RequiresExactRev:
 		return order
-	case a.Exact:
+	case a.RequiresExactRev:
 		return 1
 	}
 	return -1
@@ -346,14 +353,14 @@ func watchRevisions(s *Session, args [][]byte) resp.Value {
 	if len(args)%2 == 0 {
 		return command.WrongArity("watchrev")
 	}
-	guards := make([]sm.Guard, 0, len(args)/2)
+	guards := make([]sm.WatchGuard, 0, len(args)/2)
 	for i := 1; i < len(args); i += 2 {
 		rev, ok := argv.Uint(args[i+1])
 		if !ok {
 			return argv.ErrNotInteger
 		}
-		g := sm.Guard{DB: s.db, Key: append([]byte(nil), args[i]...), Exact: true}
-		g.Rev.Main = rev
+		g := sm.WatchGuard{DB: s.db, Key: append([]byte(nil), args[i]...), RequiresExactRev: true}
+		g.ModRev.Main = rev
 		guards = append(guards, g)
 	}
 	s.watch(guards)
@@ -362,8 +369,8 @@ func watchRevisions(s *Session, args [][]byte) resp.Value {
 
 func unwatch(s *Session, _ [][]byte) resp.Value {
 	if s.multi == nil {
-		s.watched, s.watchedBytes = nil, 0
-		s.info.watchedKeys.Store(0)
+		s.watchedKeys, s.watchedKeyBytes = nil, 0
+		s.info.watchedKeyCount.Store(0)
 	}
 	return resp.OK()
 }
@@ -376,32 +383,32 @@ func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
 		return
 	}
 	x := s.stagedMultis[0]
-	s.multiBytes -= x.bytes
+	s.stagedMultiBytes -= x.queuedBytes
 	if s.stagedMultis = s.stagedMultis[1:]; len(s.stagedMultis) == 0 {
 		s.stagedMultis = nil
 	}
 	ran := len(reply) >= 2 && reply[0] == '*' && reply[1] != '-'
 	if x.sessionWaits {
-		s.suspended = false
+		s.awaitsDeferredReply = false
 		s.recordDeferred(resp.None)
 		if !ran {
-			s.setDB(x.db)
+			s.setDB(x.dbBeforeExec)
 		}
 	}
 	if !ran {
 		return
 	}
-	applied := slices.DeleteFunc(x.ops, func(q queuedCommand) bool { return q.entry.IsSession() })
+	applied := slices.DeleteFunc(x.commands, func(q queuedCommand) bool { return q.cmd.IsSession() })
 	for i, q := range applied {
-		s.svc.recordCommand(s, q.entry, q.args, queuedNanos(op, i, len(applied)), false)
+		s.svc.recordCommand(s, q.cmd, q.args, queuedNanos(op, i, len(applied)), false)
 	}
 }
 
 // queuedNanos returns the duration of the i-th of a transaction's n commands on keys. They get
 // equal shares if they were not all timed, as in a transaction that ran in the background.
 func queuedNanos(op *sm.LocalOp, i, n int) int64 {
-	if len(op.QueuedNanos) == n {
-		return op.QueuedNanos[i]
+	if len(op.MultiCommandNanos) == n {
+		return op.MultiCommandNanos[i]
 	}
-	return op.Nanos / int64(n)
+	return op.RunNanos / int64(n)
 }

@@ -23,22 +23,22 @@ var errExecTooCostly = resp.Error("ERR the commands of this transaction that ask
 // execCosts is what the session commands of a transaction have used so far. Times are monotonic
 // nanoseconds.
 type execCosts struct {
-	slowCommands, replyBytes int
-	began, loopTime          int64
+	slowCommandCount, replyBytes int
+	startNanos, loopNanos        int64
 }
 
 // admits reports whether the next command may run. Fast commands always may: without its SELECT, a
 // transaction would write to another database.
-func (c *execCosts) admits(e *entry, now int64) bool {
+func (c *execCosts) admits(e *commandEntry, now int64) bool {
 	if e.Flags&command.Fast != 0 {
 		return true
 	}
-	if c.slowCommands++; c.slowCommands == 1 {
-		c.began = now
+	if c.slowCommandCount++; c.slowCommandCount == 1 {
+		c.startNanos = now
 	}
-	took := c.loopTime
-	if c.slowCommands > execWallTimeAfter {
-		took = now - c.began
+	took := c.loopNanos
+	if c.slowCommandCount > execWallTimeAfter {
+		took = now - c.startNanos
 	}
-	return c.replyBytes <= execReplyBytesMax && (c.slowCommands <= execSlowAlwaysAllowed || took <= int64(execLoopTimeMax))
+	return c.replyBytes <= execReplyBytesMax && (c.slowCommandCount <= execSlowAlwaysAllowed || took <= int64(execLoopTimeMax))
 }

@@ -26,7 +26,7 @@ var (
 // replyQueued answers a command that was added to the transaction.
 func (s *Session) replyQueued() {
 	if s.svc.machine.Slots() != nil && s.replyMode == replyOn && !s.shouldForward() {
-		s.sharding.withheldQueued++
+		s.sharding.withheldQueuedReplies++
 		return
 	}
 	s.reply(queuedReply)
@@ -34,8 +34,8 @@ func (s *Session) replyQueued() {
 
 // flushQueuedReplies sends v for each QUEUED that is withheld.
 func (s *Session) flushQueuedReplies(v resp.Value) {
-	n := s.sharding.withheldQueued
-	s.sharding.withheldQueued = 0
+	n := s.sharding.withheldQueuedReplies
+	s.sharding.withheldQueuedReplies = 0
 	for range n {
 		s.reply(v)
 	}
@@ -44,8 +44,8 @@ func (s *Session) flushQueuedReplies(v resp.Value) {
 // stageQueuedReplies puts the withheld replies into the batch, as one op. The transaction's request
 // must be the next op.
 func (s *Session) stageQueuedReplies() {
-	if n := s.sharding.withheldQueued; n > 0 {
-		s.sharding.withheldQueued = 0
+	if n := s.sharding.withheldQueuedReplies; n > 0 {
+		s.sharding.withheldQueuedReplies = 0
 		s.loop.stageOp(sm.OpReply, s, s.proto).ReadyReplies = [][]byte{bytes.Repeat([]byte(queuedLine), n)}
 		s.pendingWrites++
 	}
@@ -54,13 +54,14 @@ func (s *Session) stageQueuedReplies() {
 // redirectQueued takes the reply to op i of an applied batch. If that op is from stageQueuedReplies
 // and the next one was redirected, it returns the redirection for each QUEUED, and true. The caller
 // then answers the next op with errExecAbort.
-func redirectQueued(local *sm.Local, i int, reply []byte) ([]byte, bool) {
+func redirectQueued(local *sm.LocalBatch, i int, reply []byte) ([]byte, bool) {
 	if !bytes.HasPrefix(reply, []byte(queuedLine)) || i+1 == len(local.Ops) {
 		return reply, false
 	}
 	op, next := &local.Ops[i], &local.Ops[i+1]
-	refusal := local.Out[op.ReplyEnd:next.ReplyEnd]
-	if next.Owner != op.Owner || next.Kind != sm.OpRequest || next.Spec != nil || next.Large != nil || next.LongReply != nil ||
+	refusal := local.EncodedReplies[op.ReplyEndOffset:next.ReplyEndOffset]
+	if next.ReplyReceiver != op.ReplyReceiver || next.Kind != sm.OpRequest || next.Spec != nil || next.LargeState != nil ||
+		next.LongReply != nil ||
 		!isRedirection(refusal) {
 		return reply, false
 	}

@@ -48,7 +48,7 @@ func TestRefusedTransactionKeepsNothing(t *testing.T) {
 	for range 10 {
 		c.Want(large, "QUEUED")
 	}
-	if bytes := n.Count().Bytes; bytes > 3<<20 {
+	if bytes := n.Count().MemoryBytes; bytes > 3<<20 {
 		t.Errorf("the client takes %d bytes", bytes)
 	}
 	c.Contains("EXEC", "EXECABORT")

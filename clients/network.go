@@ -13,26 +13,26 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 )
 
-// network has the listeners for clients. If the system has epoll, event loops serve plain TCP and
-// unix sockets. Goroutines serve all other connections.
-type network struct {
-	svc       *Service
-	refusing  atomic.Bool
-	plain     []net.Listener // for TCP and unix sockets; see serve
-	tls       []net.Listener // for tls-port, one per address of bind
-	addresses []string
-	unixPath  string        // path of the unix socket; empty if there is none
-	inProcess *loop         // for connections that come from this process: see Service.Dial
-	ready     chan struct{} // closed when listen returns
-	stopped   chan struct{} // closed by stop
+// clientListeners has the listeners for clients. If the system has epoll, event loops serve plain
+// TCP and unix sockets. Goroutines serve all other connections.
+type clientListeners struct {
+	svc                *Service
+	refusesConnections atomic.Bool
+	plainListeners     []net.Listener // for TCP and unix sockets; see serve
+	tlsListeners       []net.Listener // for tls-port, one per address of bind
+	listenAddresses    []string
+	unixSocketPath     string        // path of the unix socket; empty if there is none
+	inProcessLoop      *loop         // for connections that come from this process: see Service.Dial
+	ready              chan struct{} // closed when listen returns
+	stopped            chan struct{} // closed by stop
 }
 
 // listen opens the client ports. New connections wait until all of them are open, so no command
 // runs if a port is in use.
 func (svc *Service) listen() error {
-	n := &network{svc: svc, ready: make(chan struct{}), stopped: make(chan struct{})}
+	n := &clientListeners{svc: svc, ready: make(chan struct{}), stopped: make(chan struct{})}
 	defer close(n.ready)
-	n.refusing.Store(true)
+	n.refusesConnections.Store(true)
 	if err := n.open(); err != nil {
 		n.closeListeners()
 		return err
@@ -40,25 +40,25 @@ func (svc *Service) listen() error {
 	for i := range max(1, int(svc.conf.Int("io-threads"))) {
 		svc.loops = append(svc.loops, newLoop(svc, i))
 	}
-	svc.net = n
+	svc.listeners = n
 	if err := n.serve(svc.loops); err != nil {
 		n.closeListeners()
-		svc.net = nil
+		svc.listeners = nil
 		return err
 	}
 	n.serveInProcess()
 	if err := n.listenTLS(); err != nil {
 		return err
 	}
-	svc.serving.Store(true)
-	n.refusing.Store(false)
+	svc.loopsStarted.Store(true)
+	n.refusesConnections.Store(false)
 	return nil
 }
 
 // servingLoops returns the loops to a goroutine that may run concurrently with listen, as apply
 // does. It returns none while there can be no session.
 func (svc *Service) servingLoops() []*loop {
-	if !svc.serving.Load() {
+	if !svc.loopsStarted.Load() {
 		return nil
 	}
 	return svc.loops
@@ -66,12 +66,12 @@ func (svc *Service) servingLoops() []*loop {
 
 // open binds the TCP and unix addresses one after the other, so that an error names the address
 // that failed.
-func (n *network) open() error {
+func (n *clientListeners) open() error {
 	view := n.svc.conf.View()
 	if port := view.Int("port"); port != 0 {
 		address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-			n.plain = append(n.plain, l)
-			n.addresses = append(n.addresses, "tcp://"+address)
+			n.plainListeners = append(n.plainListeners, l)
+			n.listenAddresses = append(n.listenAddresses, "tcp://"+address)
 		})
 		if err != nil {
 			return fmt.Errorf("Could not create server TCP listening socket %s: %w", address, err)
@@ -82,15 +82,15 @@ func (n *network) open() error {
 		if err != nil {
 			return err
 		}
-		n.unixPath = path
-		n.plain = append(n.plain, ln)
-		n.addresses = append(n.addresses, "unix://"+path)
+		n.unixSocketPath = path
+		n.plainListeners = append(n.plainListeners, ln)
+		n.listenAddresses = append(n.listenAddresses, "unix://"+path)
 	}
 	return nil
 }
 
 // listenTLS opens tls-port, if it is set. Its connections have a loop of their own.
-func (n *network) listenTLS() error {
+func (n *clientListeners) listenTLS() error {
 	view := n.svc.conf.View()
 	port := view.Int("tls-port")
 	if port == 0 {
@@ -105,13 +105,13 @@ func (n *network) listenTLS() error {
 	l.startGoroutine(n.stopped)
 	n.svc.loops = append(n.svc.loops, l)
 	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-		n.tls = append(n.tls, n.svc.tls.Listener(l))
-		n.addresses = append(n.addresses, "tls://"+address)
+		n.tlsListeners = append(n.tlsListeners, n.svc.tls.Listener(l))
+		n.listenAddresses = append(n.listenAddresses, "tls://"+address)
 	})
 	if err != nil {
 		return fmt.Errorf("Could not create TLS listening socket %s: %w", address, err)
 	}
-	for _, ln := range n.tls {
+	for _, ln := range n.tlsListeners {
 		go n.accept(l, ln, overTLS)
 	}
 	return nil
@@ -134,12 +134,12 @@ func listenUnix(path string, perm os.FileMode) (net.Listener, error) {
 }
 
 // stopAccepting makes the server answer new connections with an error from now on.
-func (n *network) stopAccepting() { n.refusing.Store(true) }
+func (n *clientListeners) stopAccepting() { n.refusesConnections.Store(true) }
 
 // quiesce waits until every loop has run the functions posted to it so far, or until ctx is done.
 // After that, no session parses further requests. Otherwise clients that never pause would keep the
 // node from shutting down.
-func (n *network) quiesce(ctx context.Context) {
+func (n *clientListeners) quiesce(ctx context.Context) {
 	for _, l := range n.svc.loops {
 		done := make(chan struct{})
 		l.post(func() {
@@ -155,7 +155,7 @@ func (n *network) quiesce(ctx context.Context) {
 }
 
 // stop closes all connections and stops the loops.
-func (n *network) stop(ctx context.Context) {
+func (n *clientListeners) stop(ctx context.Context) {
 	close(n.stopped)
 	n.closeListeners()
 	for _, l := range n.svc.loops {
@@ -169,11 +169,11 @@ func (n *network) stop(ctx context.Context) {
 	}
 }
 
-func (n *network) closeListeners() {
-	for _, ln := range n.plain {
+func (n *clientListeners) closeListeners() {
+	for _, ln := range n.plainListeners {
 		ln.Close() // this also removes the file of a unix socket
 	}
-	for _, ln := range n.tls {
+	for _, ln := range n.tlsListeners {
 		ln.Close()
 	}
 }
@@ -194,9 +194,9 @@ func addressText(a net.Addr) string {
 
 // serveInProcess starts a separate loop for the console's connections, so that the console's reads
 // do not delay clients.
-func (n *network) serveInProcess() {
+func (n *clientListeners) serveInProcess() {
 	l := newLoop(n.svc, len(n.svc.loops))
 	l.startGoroutine(n.stopped)
 	n.svc.loops = append(n.svc.loops, l)
-	n.inProcess = l
+	n.inProcessLoop = l
 }

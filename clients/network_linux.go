@@ -12,7 +12,7 @@ import (
 
 // serve starts an event loop for each of the loops. The first one accepts connections for all of
 // them.
-func (n *network) serve(loops []*loop) error {
+func (n *clientListeners) serve(loops []*loop) error {
 	engines := make([]*evloop.Loop, len(loops))
 	for i, l := range loops {
 		engine, err := evloop.New()
@@ -25,7 +25,7 @@ func (n *network) serve(loops []*loop) error {
 		return err
 	}
 	next := 0
-	for _, ln := range n.plain {
+	for _, ln := range n.plainListeners {
 		kind := kindOf(ln)
 		accept := func(fd int) {
 			l, engine := loops[next], engines[next]
@@ -67,15 +67,15 @@ func withFD(ln net.Listener, fn func(fd int) error) error {
 
 // opened makes a session for a new connection. If the server refuses the connection, opened sends
 // the reason and closes it.
-func (n *network) opened(l *loop, engine *evloop.Loop, fd int, kind transportKind) {
+func (n *clientListeners) opened(l *loop, engine *evloop.Loop, fd int, kind transportKind) {
 	conn, err := engine.Add(fd)
 	if err != nil {
 		n.svc.log.Warn("accept a connection", "err", err)
 		return
 	}
-	c := &plainConn{Conn: conn, kind: kind, remote: n.unixPath + ":0", local: n.unixPath + ":0"}
+	c := &eventLoopConn{Conn: conn, kind: kind, remoteAddr: n.unixSocketPath + ":0", localAddr: n.unixSocketPath + ":0"}
 	if kind == overTCP {
-		c.local, c.remote = socketAddresses(fd)
+		c.localAddr, c.remoteAddr = socketAddresses(fd)
 		n.setOptions(fd)
 	}
 	if refusal := n.svc.admit(c); !refusal.IsNone() {
@@ -89,7 +89,7 @@ func (n *network) opened(l *loop, engine *evloop.Loop, fd int, kind transportKin
 
 // setOptions sets the options of a TCP socket as Redis does. Errors are ignored, since the
 // connection works without these options.
-func (n *network) setOptions(fd int) {
+func (n *clientListeners) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
 	period := int(n.svc.conf.Int("tcp-keepalive"))
 	if period <= 0 {
@@ -130,15 +130,15 @@ func socketAddress(a unix.Sockaddr) string {
 	return ""
 }
 
-// plainConn is a connection that an event loop reads and writes.
-type plainConn struct {
+// eventLoopConn is a connection that an event loop reads and writes.
+type eventLoopConn struct {
 	*evloop.Conn
-	session       *Session
-	kind          transportKind
-	local, remote string
+	session               *Session
+	kind                  transportKind
+	localAddr, remoteAddr string
 }
 
-func (c *plainConn) Write(b []byte) (int, error) {
+func (c *eventLoopConn) Write(b []byte) (int, error) {
 	c.Conn.Write(b)
 	if c.session.closing || c.session.inputClosed {
 		c.Conn.Flush() // the session closes the connection once the socket has accepted everything, so it must know now
@@ -146,19 +146,19 @@ func (c *plainConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (c *plainConn) Kind() transportKind { return c.kind }
-func (c *plainConn) Remote() string      { return c.remote }
-func (c *plainConn) Local() string       { return c.local }
+func (c *eventLoopConn) Kind() transportKind { return c.kind }
+func (c *eventLoopConn) Remote() string      { return c.remoteAddr }
+func (c *eventLoopConn) Local() string       { return c.localAddr }
 
 // Received gives bytes from the client to the session.
-func (c *plainConn) Received(b []byte) {
+func (c *eventLoopConn) Received(b []byte) {
 	c.session.svc.stats.InputBytes.Add(int64(len(b)))
 	c.session.feed(b)
 }
 
 // Drained makes the loop flush the session, because the socket has accepted some buffered bytes.
-func (c *plainConn) Drained() { c.session.loop.markDirty(c.session) }
+func (c *eventLoopConn) Drained() { c.session.loop.markDirty(c.session) }
 
 // Ended tells the session that the client sends nothing more. Without an error, the client may
 // still read replies.
-func (c *plainConn) Ended(err error) { c.session.onInputClosed(err) }
+func (c *eventLoopConn) Ended(err error) { c.session.onInputClosed(err) }

@@ -24,7 +24,7 @@ const (
 
 // accept accepts the connections of a listener, whose sessions run on l. It returns when the
 // listener is closed.
-func (n *network) accept(l *loop, ln net.Listener, kind transportKind) {
+func (n *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) {
 	arriving := make(chan struct{}, arrivingMax)
 	for {
 		c, err := ln.Accept()
@@ -37,14 +37,14 @@ func (n *network) accept(l *loop, ln net.Listener, kind transportKind) {
 			continue
 		}
 		arriving <- struct{}{}
-		go n.serveStream(l, newStreamConn(c, kind, n.unixPath), func() { <-arriving })
+		go n.serveStream(l, newStreamConn(c, kind, n.unixSocketPath), func() { <-arriving })
 	}
 }
 
 // serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more
 // only after the session has consumed them, so that a client cannot send faster than it is served.
 // It calls arrived when the connection is admitted or refused.
-func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
+func (n *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()) {
 	opened := make(chan *Session)
 	l.post(func() {
 		l.enter()
@@ -89,27 +89,27 @@ func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
 	}
 }
 
-// streamConn is the transport of such a connection. A goroutine of its own writes, so that the loop
-// never waits for a client.
-type streamConn struct {
-	conn net.Conn
-	kind transportKind
-	path string // of a unix socket
+// goroutineConn is the transport of such a connection. A goroutine of its own writes, so that the
+// loop never waits for a client.
+type goroutineConn struct {
+	conn           net.Conn
+	kind           transportKind
+	unixSocketPath string // of a unix socket
 
-	mu          sync.Mutex
-	hasOutput   *sync.Cond   // signalled when buf has bytes to send, and by Close
-	mayRead     *sync.Cond   // signalled when awaitResume may have to return
-	buf         []byte       // written, and not yet taken by writeLoop
-	overflow    pieces.Queue // sent after buf
-	spare       []byte       // an empty buffer that replaces buf when writeLoop takes it; only writeLoop uses it
-	sending     int          // bytes that writeLoop has taken from buf and not sent yet
-	readPaused  bool         // the reader waits, so that the client has to wait too
-	writeFailed bool         // a write has failed, so nothing more can be sent
-	closed      bool
+	mu             sync.Mutex
+	hasOutput      *sync.Cond   // signalled when buf has bytes to send, and by Close
+	mayRead        *sync.Cond   // signalled when awaitResume may have to return
+	unsentOutput   []byte       // written, and not yet taken by writeLoop
+	outputOverflow pieces.Queue // sent after buf
+	spareBuf       []byte       // an empty buffer that replaces buf when writeLoop takes it; only writeLoop uses it
+	bytesBeingSent int          // bytes that writeLoop has taken from buf and not sent yet
+	readPaused     bool         // the reader waits, so that the client has to wait too
+	writeFailed    bool         // a write has failed, so nothing more can be sent
+	closed         bool
 }
 
-func newStreamConn(c net.Conn, kind transportKind, path string) *streamConn {
-	t := &streamConn{conn: c, kind: kind, path: path}
+func newStreamConn(c net.Conn, kind transportKind, path string) *goroutineConn {
+	t := &goroutineConn{conn: c, kind: kind, unixSocketPath: path}
 	t.hasOutput, t.mayRead = sync.NewCond(&t.mu), sync.NewCond(&t.mu)
 	go t.writeLoop()
 	return t
@@ -117,12 +117,12 @@ func newStreamConn(c net.Conn, kind transportKind, path string) *streamConn {
 
 // Write buffers all of b, and never fails. After a write error it drops the bytes; the goroutine
 // that reads will find the connection broken.
-func (t *streamConn) Write(b []byte) (int, error) {
+func (t *goroutineConn) Write(b []byte) (int, error) {
 	t.mu.Lock()
-	if t.overflow.Len() > 0 {
-		t.overflow.Write(b)
+	if t.outputOverflow.Len() > 0 {
+		t.outputOverflow.Write(b)
 	} else if !t.writeFailed {
-		t.buf = append(t.buf, b...)
+		t.unsentOutput = append(t.unsentOutput, b...)
 	}
 	t.mu.Unlock()
 	t.hasOutput.Signal()
@@ -130,10 +130,10 @@ func (t *streamConn) Write(b []byte) (int, error) {
 }
 
 // Give is Write without a copy.
-func (t *streamConn) Give(piece []byte) {
+func (t *goroutineConn) Give(piece []byte) {
 	t.mu.Lock()
 	if !t.writeFailed {
-		t.overflow.Give(piece)
+		t.outputOverflow.Give(piece)
 	}
 	t.mu.Unlock()
 	t.hasOutput.Signal()
@@ -141,42 +141,42 @@ func (t *streamConn) Give(piece []byte) {
 
 // writeLoop sends the bytes that Write has buffered. It closes the connection after an error, or
 // after Close when all bytes are sent.
-func (t *streamConn) writeLoop() {
+func (t *goroutineConn) writeLoop() {
 	defer t.conn.Close()
 	for {
 		t.mu.Lock()
-		for len(t.buf)+t.overflow.Len() == 0 && !t.closed {
+		for len(t.unsentOutput)+t.outputOverflow.Len() == 0 && !t.closed {
 			t.hasOutput.Wait()
 		}
-		given := len(t.buf) == 0 && t.overflow.Len() > 0
+		given := len(t.unsentOutput) == 0 && t.outputOverflow.Len() > 0
 		if given {
-			t.buf = t.overflow.Take(t.overflow.Len())
+			t.unsentOutput = t.outputOverflow.Take(t.outputOverflow.Len())
 		}
-		if len(t.buf) == 0 {
+		if len(t.unsentOutput) == 0 {
 			t.mu.Unlock()
 			return
 		}
-		out := t.buf
-		t.buf, t.sending = t.spare[:0], len(out)
+		out := t.unsentOutput
+		t.unsentOutput, t.bytesBeingSent = t.spareBuf[:0], len(out)
 		t.mu.Unlock()
 		if !t.send(out) {
 			return
 		}
-		if t.spare = out[:0]; given { // it may be part of a far larger array
-			t.spare = nil
+		if t.spareBuf = out[:0]; given { // it may be part of a far larger array
+			t.spareBuf = nil
 		}
 	}
 }
 
 // send writes b in pieces, so that Buffered shows the progress. It returns false after an error,
 // when nothing more can be sent.
-func (t *streamConn) send(b []byte) bool {
+func (t *goroutineConn) send(b []byte) bool {
 	for len(b) > 0 {
 		n, err := t.conn.Write(b[:min(len(b), streamWriteBytes)])
 		b = b[n:]
 		t.mu.Lock()
-		if t.sending = len(b); err != nil {
-			t.writeFailed, t.buf, t.overflow, t.sending = true, nil, pieces.Queue{}, 0
+		if t.bytesBeingSent = len(b); err != nil {
+			t.writeFailed, t.unsentOutput, t.outputOverflow, t.bytesBeingSent = true, nil, pieces.Queue{}, 0
 			t.mayRead.Signal()
 		}
 		t.mu.Unlock()
@@ -188,14 +188,14 @@ func (t *streamConn) send(b []byte) bool {
 }
 
 // Buffered returns how many written bytes the socket has not accepted yet.
-func (t *streamConn) Buffered() int {
+func (t *goroutineConn) Buffered() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.buf) + t.overflow.Len() + t.sending
+	return len(t.unsentOutput) + t.outputOverflow.Len() + t.bytesBeingSent
 }
 
 // PauseReading stops the goroutine that reads the connection while on is true.
-func (t *streamConn) PauseReading(on bool) {
+func (t *goroutineConn) PauseReading(on bool) {
 	t.mu.Lock()
 	t.readPaused = on
 	t.mu.Unlock()
@@ -203,7 +203,7 @@ func (t *streamConn) PauseReading(on bool) {
 }
 
 // awaitResume waits while reading is paused.
-func (t *streamConn) awaitResume() {
+func (t *goroutineConn) awaitResume() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for t.readPaused && !t.closed && !t.writeFailed {
@@ -213,7 +213,7 @@ func (t *streamConn) awaitResume() {
 
 // Close closes the connection after the buffered bytes are sent, or after lingerMax. It does not
 // wait for that.
-func (t *streamConn) Close() {
+func (t *goroutineConn) Close() {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
@@ -222,13 +222,13 @@ func (t *streamConn) Close() {
 	t.hasOutput.Signal()
 }
 
-func (t *streamConn) Kind() transportKind { return t.kind }
-func (t *streamConn) Remote() string      { return t.address(t.conn.RemoteAddr()) }
-func (t *streamConn) Local() string       { return t.address(t.conn.LocalAddr()) }
+func (t *goroutineConn) Kind() transportKind { return t.kind }
+func (t *goroutineConn) Remote() string      { return t.address(t.conn.RemoteAddr()) }
+func (t *goroutineConn) Local() string       { return t.address(t.conn.LocalAddr()) }
 
-func (t *streamConn) address(a net.Addr) string {
+func (t *goroutineConn) address(a net.Addr) string {
 	if t.kind == overUnix {
-		return t.path + ":0"
+		return t.unixSocketPath + ":0"
 	}
 	return addressText(a)
 }

@@ -9,39 +9,39 @@ import (
 // noopSkipMax is the maximum number of a session's commands that answerNoop skips between checks.
 const noopSkipMax = 32
 
-// noopBuffers is the memory for answering writes that change nothing. Each loop has one, and reuses
-// it for every command.
-type noopBuffers struct {
+// noopWriteBuffers is the memory for answering writes that change nothing. Each loop has one, and
+// reuses it for every command.
+type noopWriteBuffers struct {
 	call command.ReadCall
 	view keyspace.View
 }
 
-// noopBackoff decides which of a session's writes are checked for being no-ops. After each check
-// that finds a real change, twice as many commands are skipped:
+// noopCheckBackoff decides which of a session's writes are checked for being no-ops. After each
+// check that finds a real change, twice as many commands are skipped:
 //
 //	SADD of new members: check, skip 1, check, skip 2, check, skip 4 ... skip 32, check
 //	SADD of old members: check every command
-type noopBackoff struct{ skip, next uint8 }
+type noopCheckBackoff struct{ skipsLeft, skipInterval uint8 }
 
-func (h *noopBackoff) shouldCheck() bool {
-	if h.skip > 0 {
-		h.skip--
+func (h *noopCheckBackoff) shouldCheck() bool {
+	if h.skipsLeft > 0 {
+		h.skipsLeft--
 		return false
 	}
 	return true
 }
 
-func (h *noopBackoff) backOff() {
-	h.next = min(max(1, 2*h.next), noopSkipMax)
-	h.skip = h.next
+func (h *noopCheckBackoff) backOff() {
+	h.skipInterval = min(max(1, 2*h.skipInterval), noopSkipMax)
+	h.skipsLeft = h.skipInterval
 }
 
 // answerNoop answers a write that would change nothing, such as SADD of an existing member, and
 // reports whether it did. The reply comes from the local view, without a log entry or a disk sync.
 // Like the reply to a read, it must be linearizable, so this is faster than the log only if this
 // node can read without asking the other members.
-func (s *Session) answerNoop(e *entry, args [][]byte) bool {
-	if e.NoOp == nil || s.pendingWrites+s.pendingReads > 0 || !s.noopBackoff.shouldCheck() || !s.svc.replica.IsSingleNode() {
+func (s *Session) answerNoop(e *commandEntry, args [][]byte) bool {
+	if e.ReplyIfNoOp == nil || s.pendingWrites+s.pendingReads > 0 || !s.noopBackoff.shouldCheck() || !s.svc.replica.IsSingleNode() {
 		return false
 	}
 	m := s.svc.machine
@@ -55,7 +55,7 @@ func (s *Session) answerNoop(e *entry, args [][]byte) bool {
 		s.noopBackoff.backOff()
 		return false
 	}
-	s.noopBackoff = noopBackoff{}
+	s.noopBackoff = noopCheckBackoff{}
 	s.svc.countEmptyGroupRead(e, args)
 	s.svc.recordCommand(s, e, args, s.svc.mono()-start, false)
 	s.reply(v)
@@ -64,13 +64,13 @@ func (s *Session) answerNoop(e *entry, args [][]byte) bool {
 
 // noopReply returns the reply of a command that changes nothing. ok is false if the command changes
 // something, or if that cannot be determined from memory. The caller holds the machine's read lock.
-func (s *Session) noopReply(e *entry, args [][]byte) (v resp.Value, ok bool) {
-	i := &s.loop.noop
+func (s *Session) noopReply(e *commandEntry, args [][]byte) (v resp.Value, ok bool) {
+	i := &s.loop.noopWriteBuffers
 	_, panicked := s.callRecovering(func() resp.Value {
 		i.view = s.svc.machine.View(s.db, s.svc.clock.Estimate(), false)
 		i.call.Reset(args, &i.view, s.proto)
 		if t := i.view.Slots(); t == nil || servesKeys(t, e, args) {
-			v, ok = e.NoOp(&i.call)
+			v, ok = e.ReplyIfNoOp(&i.call)
 		}
 		return v
 	})

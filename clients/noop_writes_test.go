@@ -13,7 +13,7 @@ func TestNoopWritesTakeNoBatch(t *testing.T) {
 	c.Want("GET none", "(nil)") // its reply waits until the node knows that it is the only member
 	c.Want("SADD s a b", "(integer) 2")
 	c.Want("SET lock me", "OK")
-	before := node.machine.Stats().Batches
+	before := node.machine.Stats().ExecutedBatches
 	for range 20 {
 		c.Want("SADD s b a", "(integer) 0")
 		c.Want("LPOP none", "(nil)")
@@ -21,7 +21,7 @@ func TestNoopWritesTakeNoBatch(t *testing.T) {
 		c.Want("DEL none nothing", "(integer) 0")
 		c.Want("SET lock you NX PX 30000", "(nil)")
 	}
-	if took := node.machine.Stats().Batches - before; took > 20 { // ticks and the like are batches too
+	if took := node.machine.Stats().ExecutedBatches - before; took > 20 { // ticks and the like are batches too
 		t.Errorf("100 commands that change nothing took %d batches", took)
 	}
 	c.Want("CONFIG SET maxmemory 1", "OK") // a refused command is refused even if it would change nothing
@@ -35,7 +35,7 @@ func TestNoopWritesTakeNoBatch(t *testing.T) {
 }
 
 func TestNoopBackoff(t *testing.T) {
-	var h noopBackoff
+	var h noopCheckBackoff
 	tried := 0
 	for range 10_000 {
 		if h.shouldCheck() {
@@ -48,7 +48,7 @@ func TestNoopBackoff(t *testing.T) {
 	}
 	for !h.shouldCheck() {
 	}
-	h = noopBackoff{}
+	h = noopCheckBackoff{}
 	for range 2 {
 		if !h.shouldCheck() {
 			t.Error("after one that changed nothing the next is not looked at")

@@ -35,31 +35,31 @@ const (
 	lingerMax          = 10 * time.Second     // how long the client of a closing socket may read nothing
 )
 
-// window bounds the number of replies that one session waits for. It grows while they are small and
-// fast, and shrinks when they are large or slow, because all replies that are requested together
-// are in memory together:
+// pipelineWindow bounds the number of replies that one session waits for. It grows while they are
+// small and fast, and shrinks when they are large or slow, because all replies that are requested
+// together are in memory together:
 //
 //	a pipeline of SETs: 64, 128, ... 16384 commands at a time
 //	a pipeline of GETs of 1 MB: 64, then 16 commands at a time
 //	a pipeline of COPYs that take 2 ms each: 64, then 25 commands at a time
 //	a thousand SETs and then such COPYs: 64, 128, ... SETs, 64 COPYs, then 25
-type window struct {
-	size           int
-	recentReplyMax int    // bytes of the largest recent reply
-	wasFull        bool   // the session parked because the window was full
-	seenKinds      uint64 // kinds of commands that the session has sent: see entry.kindBit
+type pipelineWindow struct {
+	pendingRepliesMax int
+	largestReplyBytes int    // bytes of the largest recent reply
+	wasFull           bool   // the session parked because the window was full
+	seenCommandBits   uint64 // kinds of commands that the session has sent: see entry.windowBit
 }
 
 // isFull reports whether the pending replies fill the window, and records it if so. A kind of
 // command that is new to the session resets the window, because it may take a thousand times as
 // long as the earlier ones.
-func (w *window) isFull(pending int, kind uint64) bool {
-	if w.seenKinds&kind == 0 {
-		w.seenKinds |= kind
-		w.size, w.wasFull = windowInitial, false
-		return pending >= w.size
+func (w *pipelineWindow) isFull(pending int, kind uint64) bool {
+	if w.seenCommandBits&kind == 0 {
+		w.seenCommandBits |= kind
+		w.pendingRepliesMax, w.wasFull = windowInitial, false
+		return pending >= w.pendingRepliesMax
 	}
-	if pending < w.size {
+	if pending < w.pendingRepliesMax {
 		return false
 	}
 	w.wasFull = true
@@ -67,35 +67,35 @@ func (w *window) isFull(pending int, kind uint64) bool {
 }
 
 // tryReopen reports whether a parked session may continue with that many replies pending, and
-// resizes the window if it was full. applyTime is the duration of a write in nanoseconds.
-func (w *window) tryReopen(pending int, applyTime int64) bool {
-	if pending > w.size/2 {
+// resizes the window if it was full. applyNanosPerOp is the duration of a write in nanoseconds.
+func (w *pipelineWindow) tryReopen(pending int, applyTime int64) bool {
+	if pending > w.pendingRepliesMax/2 {
 		return false
 	}
 	if w.wasFull {
 		w.wasFull = false
-		w.size = max(1, min(2*w.size, pendingMax, windowBytesMax/max(1, w.recentReplyMax),
+		w.pendingRepliesMax = max(1, min(2*w.pendingRepliesMax, pendingMax, windowBytesMax/max(1, w.largestReplyBytes),
 			int(int64(windowApplyTimeMax)/max(1, applyTime))))
 	}
 	return true
 }
 
 // recordReply records the size of one reply.
-func (w *window) recordReply(bytes int) {
-	w.recentReplyMax = max(bytes, w.recentReplyMax-w.recentReplyMax/8)
+func (w *pipelineWindow) recordReply(bytes int) {
+	w.largestReplyBytes = max(bytes, w.largestReplyBytes-w.largestReplyBytes/8)
 }
 
 // outputState describes the replies that the client has not read yet.
 type outputState struct {
-	throttled          bool  // too much is unsent, so nothing is parsed
-	missedInvalidation bool  // an invalidation was dropped while throttled: see sendInvalidation
-	pieceBytes         int   // bytes of a transaction's reply that wait for earlier output
-	pollScheduled      bool  // pollSocketSoon has started a timer
-	softSince          int64 // monotonic nanoseconds; when the soft limit was exceeded, 0 below it
-	buffered           int   // unsent bytes outside Session.out, when they were last counted
-	closingBytes       int   // unsent bytes at the last check while closing
-	lastProgress       int64 // monotonic nanoseconds; when closingBytes last decreased
-	acceptedBytes      int64 // bytes that the socket had accepted when closeIdle last found unsent output
+	throttled            bool  // too much is unsent, so nothing is parsed
+	missedInvalidation   bool  // an invalidation was dropped while throttled: see sendInvalidation
+	waitingPieceBytes    int   // bytes of a transaction's reply that wait for earlier output
+	pollScheduled        bool  // pollSocketSoon has started a timer
+	overSoftLimitAtNanos int64 // monotonic nanoseconds; when the soft limit was exceeded, 0 below it
+	unsentBytes          int   // unsent bytes outside Session.replyBuf, when they were last counted
+	unsentBytesAtClose   int   // unsent bytes at the last check while closing
+	lastProgressNanos    int64 // monotonic nanoseconds; when unsentBytesAtClose last decreased
+	socketAcceptedBytes  int64 // bytes that the socket had accepted when closeIdle last found unsent output
 }
 
 // recordReply accounts for one pending reply that has just been appended to out.
@@ -107,7 +107,7 @@ func (s *Session) recordReply(bytes int) {
 // checkOutputIfLarge checks the limits once many bytes of replies have accumulated. It may then
 // close or throttle the client.
 func (s *Session) checkOutputIfLarge() {
-	if len(s.out) >= outputCheckBytes {
+	if len(s.replyBuf) >= outputCheckBytes {
 		s.checkOutput()
 		s.reportMemory()
 	}
@@ -116,19 +116,19 @@ func (s *Session) checkOutputIfLarge() {
 // checkOutput compares the replies that the client has not read with client-output-buffer-limit and
 // unsentMax.
 func (s *Session) checkOutput() {
-	s.output.buffered = s.conn.Buffered() + s.longReplies.Len()
-	n := int64(len(s.out) + len(s.subs.deferred) + s.output.buffered)
-	s.info.outputBytes.Store(n)
+	s.output.unsentBytes = s.conn.Buffered() + s.longReplies.Len()
+	n := int64(len(s.replyBuf) + len(s.subscriptions.deferredMessages) + s.output.unsentBytes)
+	s.info.unsentBytes.Store(n)
 	if n == 0 {
-		s.output.softSince = 0
+		s.output.overSoftLimitAtNanos = 0
 		s.setThrottled(false)
 		return
 	}
-	limit := s.svc.limits.Load().Output
+	limit := s.svc.limits.Load().OutputLimit
 	if s.isSubscriber() {
-		limit = s.svc.limits.Load().PubSub
+		limit = s.svc.limits.Load().PubSubOutputLimit
 	}
-	if s.export != nil { // an export is sent no faster than the client reads it
+	if s.runningExport != nil { // an export is sent no faster than the client reads it
 		limit = conf.OutputLimit{}
 	}
 	if !s.authenticated {
@@ -136,14 +136,14 @@ func (s *Session) checkOutput() {
 	}
 	now := s.svc.mono()
 	if limit.Soft <= 0 || n <= limit.Soft {
-		s.output.softSince = 0
-	} else if s.output.softSince == 0 {
-		s.output.softSince = now
+		s.output.overSoftLimitAtNanos = 0
+	} else if s.output.overSoftLimitAtNanos == 0 {
+		s.output.overSoftLimitAtNanos = now
 	}
-	soft := s.output.softSince != 0 && now-s.output.softSince >= int64(secondsOf(limit.SoftSeconds))
+	soft := s.output.overSoftLimitAtNanos != 0 && now-s.output.overSoftLimitAtNanos >= int64(secondsOf(limit.SoftSeconds))
 	if limit.Hard > 0 && n > limit.Hard || soft {
 		s.svc.log.Warn("client closed for overcoming of output buffer limits", "client", s.info.id, "bytes", n)
-		s.out = nil
+		s.replyBuf = nil
 		s.close()
 		return
 	}
@@ -157,21 +157,22 @@ const replyShare = 4
 
 // replyMax is how many bytes one reply may take.
 func (svc *Service) replyMax() int64 {
-	if limits := svc.limits.Load(); limits != nil && limits.Output.Hard > 0 {
-		return limits.Output.Hard
+	if limits := svc.limits.Load(); limits != nil && limits.OutputLimit.Hard > 0 {
+		return limits.OutputLimit.Hard
 	}
-	return svc.memory / replyShare
+	return svc.memoryLimitBytes / replyShare
 }
 
 // closeOnOverflow closes a client whose reply was truncated at the hard limit of
 // client-output-buffer-limit, and reports whether it did. text is the text of an error reply.
 // Without a hard limit, the client gets the error instead.
 func (s *Session) closeOnOverflow(text []byte) bool {
-	if string(text) != string(command.ReplyTooLong) || s.svc.limits.Load().Output.Hard == 0 {
+	if string(text) != string(command.ReplyTooLong) || s.svc.limits.Load().OutputLimit.Hard == 0 {
 		return false
 	}
-	s.svc.log.Warn("client closed for overcoming of output buffer limits", "client", s.info.id, "limit", s.svc.limits.Load().Output.Hard)
-	s.out = nil
+	s.svc.log.Warn("client closed for overcoming of output buffer limits",
+		"client", s.info.id, "limit", s.svc.limits.Load().OutputLimit.Hard)
+	s.replyBuf = nil
 	s.close()
 	return true
 }
@@ -182,7 +183,7 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 // client-output-buffer-limit has a hard limit, that closes the connection instead, and no read
 // waits.
 func (s *Session) outputFull() bool {
-	return len(s.out)+s.output.buffered > windowBytesMax && s.svc.limits.Load().Output.Hard == 0
+	return len(s.replyBuf)+s.output.unsentBytes > windowBytesMax && s.svc.limits.Load().OutputLimit.Hard == 0
 }
 
 // resumeDeferredReads starts the deferred reads on the pool. If they have to wait for the client to
@@ -199,7 +200,7 @@ func (s *Session) resumeDeferredReads() {
 
 // hasStalledReads reports whether there are deferred reads that the pool is not working on.
 func (s *Session) hasStalledReads() bool {
-	return len(s.deferredReads) > 0 && !s.deferredRunning && !s.closed
+	return len(s.deferredReads) > 0 && !s.deferredReadsRunning && !s.closed
 }
 
 // setThrottled stops or resumes the session's parsing. A throttled session polls its socket,
@@ -218,7 +219,7 @@ func (s *Session) setThrottled(throttled bool) {
 // them only after some time.
 func (svc *Service) checkUnread() {
 	for _, s := range svc.clients.all() {
-		if s.info.outputBytes.Load() > 0 {
+		if s.info.unsentBytes.Load() > 0 {
 			s.loop.post(func() { s.loop.markDirty(s) })
 		}
 	}
@@ -242,20 +243,20 @@ func (s *Session) pollSocketSoon() {
 // closeIdle closes a client that has sent nothing since the time before, unless it is waiting for a
 // reply or reading one.
 func (s *Session) closeIdle(before int64) {
-	if s.info.lastUsed.Load() >= before {
+	if s.info.lastUsedNanos.Load() >= before {
 		return
 	}
-	busy := s.suspended || s.parked || s.pendingWrites+s.pendingReads > 0
+	busy := s.awaitsDeferredReply || s.parsingPaused || s.pendingWrites+s.pendingReads > 0
 	if buffered := s.conn.Buffered(); buffered > 0 {
 		taken := s.bytesWritten - int64(buffered)
-		busy = busy || taken != s.output.acceptedBytes
-		s.output.acceptedBytes = taken
+		busy = busy || taken != s.output.socketAcceptedBytes
+		s.output.socketAcceptedBytes = taken
 	}
 	if !busy {
 		s.close()
 		return
 	}
-	s.info.lastUsed.Store(s.svc.mono())
+	s.info.lastUsedNanos.Store(s.svc.mono())
 }
 
 // finishClosing closes a closing session once everything is answered, and the client has either
@@ -273,10 +274,10 @@ func (s *Session) finishClosing() {
 		s.close()
 		return
 	}
-	if s.output.lastProgress == 0 || n < s.output.closingBytes {
-		s.output.lastProgress = now
+	if s.output.lastProgressNanos == 0 || n < s.output.unsentBytesAtClose {
+		s.output.lastProgressNanos = now
 	}
-	if s.output.closingBytes = n; now-s.output.lastProgress > int64(lingerMax) {
+	if s.output.unsentBytesAtClose = n; now-s.output.lastProgressNanos > int64(lingerMax) {
 		s.close()
 		return
 	}
@@ -287,15 +288,15 @@ func (s *Session) finishClosing() {
 // as in `printf ... | nc`. Its commands are then run and answered, up to the first one that would
 // block.
 func (s *Session) onInputClosed(err error) {
-	if err != nil || s.export != nil || s.closed {
+	if err != nil || s.runningExport != nil || s.closed {
 		s.tearDown()
 		s.conn.Close()
 		return
 	}
 	s.inputClosed = true
 	s.sharding.onHalfClose()
-	if s.blocked != nil {
-		s.blocked.onHalfClose()
+	if s.blockingCommand != nil {
+		s.blockingCommand.onHalfClose()
 	}
 	s.loop.markDirty(s)
 }
@@ -309,7 +310,7 @@ func (svc *Service) closeIdle() {
 	}
 	before := svc.mono() - int64(secondsOf(idle))
 	for _, s := range svc.clients.all() {
-		if s.info.lastUsed.Load() < before && s.info.flags.Load()&(flagPubSub|flagBlocked|flagReplica|flagMonitor) == 0 {
+		if s.info.lastUsedNanos.Load() < before && s.info.flags.Load()&(flagPubSub|flagBlocked|flagReplica|flagMonitor) == 0 {
 			s.loop.post(func() { s.closeIdle(before) })
 		}
 	}

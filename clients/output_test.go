@@ -161,7 +161,7 @@ func TestTransactionOfLargeReplies(t *testing.T) {
 	w.Append("EXEC")
 	w.Send("ECHO", "behind")
 	watchOutput(t, c, id, large)
-	if bytes := n.Count().Bytes; bytes < large*gets/2 || bytes > 2*large*gets {
+	if bytes := n.Count().MemoryBytes; bytes < large*gets/2 || bytes > 2*large*gets {
 		t.Errorf("the clients take %d bytes, want those of the reply", bytes)
 	}
 	c.Want("PUBLISH news 1", "(integer) 1")
@@ -301,7 +301,7 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 	hourLater := func() {
 		for _, s := range n.clients.all() {
 			if stringOr(s.info.name.Load(), "") == "late" {
-				s.info.lastUsed.Store(-int64(2 * time.Hour))
+				s.info.lastUsedNanos.Store(-int64(2 * time.Hour))
 			}
 		}
 		n.closeIdle()
@@ -334,13 +334,13 @@ func TestWindowOfLongWrites(t *testing.T) {
 		each time.Duration
 		want int
 	}{{time.Microsecond, pendingMax}, {2 * time.Millisecond, 25}, {time.Second, 1}} {
-		var w window
+		var w pipelineWindow
 		for range 20 {
 			w.isFull(pendingMax, 1)
 			w.tryReopen(0, int64(x.each))
 		}
-		if w.size != x.want {
-			t.Errorf("writes of %s: %d at a time, want %d", x.each, w.size, x.want)
+		if w.pendingRepliesMax != x.want {
+			t.Errorf("writes of %s: %d at a time, want %d", x.each, w.pendingRepliesMax, x.want)
 		}
 	}
 }
@@ -356,7 +356,7 @@ func TestTimeoutSparesListeners(t *testing.T) {
 		}
 	}
 	for _, s := range n.clients.all() {
-		s.info.lastUsed.Store(n.mono() - int64(time.Hour))
+		s.info.lastUsedNanos.Store(n.mono() - int64(time.Hour))
 	}
 	n.closeIdle()
 	list := n.dial(t).Run("CLIENT LIST")

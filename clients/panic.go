@@ -15,16 +15,16 @@ var errInternal = resp.Error("ERR internal")
 // connections of all clients. So if the command panics, the client gets an error, and only its
 // connection is closed, since the session's state may be corrupt. There are two exceptions: a
 // broken invariant of the store stops the node, and after a disk error the connection stays open.
-func (s *Session) runRecovering(e *entry, args [][]byte) (v resp.Value) {
+func (s *Session) runRecovering(e *commandEntry, args [][]byte) (v resp.Value) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if v = s.svc.panicReply(e.name, reason); !isDiskError(reason) {
-				s.suspended = false
+				s.awaitsDeferredReply = false
 				s.closeAfterReplies()
 			}
 		}
 	}()
-	return e.run(s, args)
+	return e.sessionHandler(s, args)
 }
 
 func (s *Session) closeAfterReplies() {
@@ -69,7 +69,7 @@ func (svc *Service) logPanic(command string, reason any, stack []byte) {
 
 // lastCommand returns the name of the command that the session ran last.
 func (s *Session) lastCommand() string {
-	if e := s.info.command.Load(); e != nil {
+	if e := s.info.lastCommand.Load(); e != nil {
 		return e.name
 	}
 	return ""

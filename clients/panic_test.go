@@ -39,7 +39,7 @@ func TestPanicInSessionCommand(t *testing.T) {
 	n.clients.all()[0].loop.post(func() { // the only one that looks commands up
 		for name, run := range panickingCommands() {
 			spec := &command.Spec{Name: name, Arity: command.Exactly(1)}
-			n.entries[name] = newEntry(spec, strings.ToLower(name), 1, &sessionCommand{Run: run})
+			n.commandsByName[name] = newEntry(spec, strings.ToLower(name), 1, &sessionCommand{Run: run})
 		}
 		close(done)
 	})

@@ -9,33 +9,35 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 )
 
-// pauseState is the state of CLIENT PAUSE. A session whose next command is stopped by the pause is
-// parked until the pause ends.
-type pauseState struct {
-	on     atomic.Bool
-	mu     sync.Mutex
-	until  int64 // monotonic nanoseconds
-	all    bool  // the pause stops all commands, not only writes
-	parked map[*Session]struct{}
+// clientPauseState is the state of CLIENT PAUSE. A session whose next command is stopped by the
+// pause is parked until the pause ends.
+type clientPauseState struct {
+	isActive          atomic.Bool
+	mu                sync.Mutex
+	untilNanos        int64 // monotonic nanoseconds
+	pausesAllCommands bool  // the pause stops all commands, not only writes
+	pausedSessions    map[*Session]struct{}
 }
 
-func (p *pauseState) active() bool { return p.on.Load() }
+func (p *clientPauseState) active() bool { return p.isActive.Load() }
 
 // stops reports whether a command must wait for the end of the pause, and parks its session if so.
 // In mode ALL every command must wait, and otherwise each command that may write.
-func (p *pauseState) stops(s *Session, e *entry) bool {
+func (p *clientPauseState) stops(s *Session, e *commandEntry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case s.svc.mono() >= p.until:
+	case s.svc.mono() >= p.untilNanos:
 		return false
-	case p.all, mayWrite(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.ops, func(q queuedCommand) bool {
-		return mayWrite(q.entry)
+	case p.pausesAllCommands, mayWrite(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.commands, func(
+		q queuedCommand,
+	) bool {
+		return mayWrite(q.cmd)
 	}):
-		if p.parked == nil {
-			p.parked = map[*Session]struct{}{}
+		if p.pausedSessions == nil {
+			p.pausedSessions = map[*Session]struct{}{}
 		}
-		p.parked[s] = struct{}{}
+		p.pausedSessions[s] = struct{}{}
 		return true
 	}
 	return false
@@ -43,64 +45,64 @@ func (p *pauseState) stops(s *Session, e *entry) bool {
 
 // mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and
 // scripts that declare that they write nothing may run.
-func mayWrite(e *entry) bool {
+func mayWrite(e *commandEntry) bool {
 	if e.Flags&(command.WriteFlag|command.MayReplicate) != 0 {
 		return true
 	}
-	return e.Write != nil && !e.declaresNoWrites && (e.ACL&acl.Scripting == 0 || e.RunsScript())
+	return e.Write != nil && !e.declaresNoWrites && (e.ACLCategories&acl.Scripting == 0 || e.RunsScript())
 }
 
-func (p *pauseState) isParked(s *Session) bool {
-	if !p.on.Load() {
+func (p *clientPauseState) isParked(s *Session) bool {
+	if !p.isActive.Load() {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, parked := p.parked[s]
+	_, parked := p.pausedSessions[s]
 	return parked
 }
 
 // parkedCount returns how many sessions are parked.
-func (p *pauseState) parkedCount() int {
+func (p *clientPauseState) parkedCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.parked)
+	return len(p.pausedSessions)
 }
 
-func (p *pauseState) forget(s *Session) {
-	if !p.on.Load() {
+func (p *clientPauseState) forget(s *Session) {
+	if !p.isActive.Load() {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.parked, s)
+	delete(p.pausedSessions, s)
 }
 
 // set begins a pause that lasts until a monotonic time, or prolongs the present one. A pause of all
 // commands does not become one of writes. The caller must ensure that end is called at that time.
-func (p *pauseState) set(until int64, all bool) {
+func (p *clientPauseState) set(until int64, all bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.on.Load() {
-		until, all = max(until, p.until), all || p.all
+	if p.isActive.Load() {
+		until, all = max(until, p.untilNanos), all || p.pausesAllCommands
 	}
-	p.until, p.all = until, all
-	p.on.Store(true)
+	p.untilNanos, p.pausesAllCommands = until, all
+	p.isActive.Store(true)
 }
 
 // end ends the pause if its time has come, or at once if force is set. It returns the sessions to
 // wake.
-func (p *pauseState) end(now int64, force bool) (wake []*Session) {
+func (p *clientPauseState) end(now int64, force bool) (wake []*Session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.on.Load() || now < p.until && !force {
+	if !p.isActive.Load() || now < p.untilNanos && !force {
 		return nil
 	}
-	for s := range p.parked {
+	for s := range p.pausedSessions {
 		wake = append(wake, s)
 	}
-	p.parked, p.all, p.until = nil, false, 0
-	p.on.Store(false)
+	p.pausedSessions, p.pausesAllCommands, p.untilNanos = nil, false, 0
+	p.isActive.Store(false)
 	return wake
 }
 

@@ -15,72 +15,72 @@ import (
 // messages of committed requests to the hub in log order. The hub posts them to the loops that have
 // subscribers, so apply never waits for a client. Each loop then finds its own sessions:
 //
-//	PUBLISH -> entry -> apply -> hub.publish -> loop.deliverMessages -> each subscriber's Session.out
+//	PUBLISH -> entry -> apply -> hub.publish -> loop.deliverMessages -> each subscriber's Session.replyBuf
 //
 // A subscriber that does not read is closed by client-output-buffer-limit, as in Redis.
 
-// subKind is one of the three ways to subscribe. Each has its own set of names.
-type subKind uint8
+// subscriptionKind is one of the three ways to subscribe. Each has its own set of names.
+type subscriptionKind uint8
 
 const (
-	byChannel subKind = iota // SUBSCRIBE
-	byPattern                // PSUBSCRIBE
-	byShard                  // SSUBSCRIBE
+	byChannel subscriptionKind = iota // SUBSCRIBE
+	byPattern                         // PSUBSCRIBE
+	byShard                           // SSUBSCRIBE
 	subKinds
 )
 
-// hub knows the subscriptions of all sessions on this node. Sessions update it on their loops, and
-// apply reads it.
-type hub struct {
-	caches caches       // client-side caches, for CLIENT TRACKING
-	total  atomic.Int64 // number of subscriptions of all sessions
+// pubSubHub knows the subscriptions of all sessions on this node. Sessions update it on their
+// loops, and apply reads it.
+type pubSubHub struct {
+	clientCaches      clientCaches // client-side caches, for CLIENT TRACKING
+	subscriptionCount atomic.Int64 // number of subscriptions of all sessions
 
-	mu     sync.RWMutex             // innermost except for loop.mu, which post locks
-	counts [subKinds]map[string]int // number of sessions that subscribe to each name
-	loops  map[*loop]int            // number of subscriptions of each loop's sessions; loops without any are not in it
+	mu                  sync.RWMutex             // innermost except for loop.mu, which post locks
+	subscribersByName   [subKinds]map[string]int // number of sessions that subscribe to each name
+	subscriptionsByLoop map[*loop]int            // number of subscriptions of each loop's sessions; loops without any are not in it
 }
 
-func (h *hub) add(l *loop, kind subKind, name string) {
+func (h *pubSubHub) add(l *loop, kind subscriptionKind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.counts[kind] == nil {
-		h.counts[kind] = map[string]int{}
+	if h.subscribersByName[kind] == nil {
+		h.subscribersByName[kind] = map[string]int{}
 	}
-	if h.loops == nil {
-		h.loops = map[*loop]int{}
+	if h.subscriptionsByLoop == nil {
+		h.subscriptionsByLoop = map[*loop]int{}
 	}
-	h.counts[kind][name]++
-	h.loops[l]++
-	h.total.Add(1)
+	h.subscribersByName[kind][name]++
+	h.subscriptionsByLoop[l]++
+	h.subscriptionCount.Add(1)
 }
 
-func (h *hub) remove(l *loop, kind subKind, name string) {
+func (h *pubSubHub) remove(l *loop, kind subscriptionKind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.counts[kind][name]--; h.counts[kind][name] == 0 {
-		delete(h.counts[kind], name)
+	if h.subscribersByName[kind][name]--; h.subscribersByName[kind][name] == 0 {
+		delete(h.subscribersByName[kind], name)
 	}
-	if h.loops[l]--; h.loops[l] == 0 {
-		delete(h.loops, l)
+	if h.subscriptionsByLoop[l]--; h.subscriptionsByLoop[l] == 0 {
+		delete(h.subscriptionsByLoop, l)
 	}
-	h.total.Add(-1)
+	h.subscriptionCount.Add(-1)
 }
 
 // hasSubscribers reports whether any session of this node has a subscription.
-func (h *hub) hasSubscribers() bool { return h.total.Load() > 0 }
+func (h *pubSubHub) hasSubscribers() bool { return h.subscriptionCount.Load() > 0 }
 
 // countReceivers returns how many subscriptions of this node match a message to the channel.
-func (h *hub) countReceivers(channel []byte, sharded bool) int64 {
+func (h *pubSubHub) countReceivers(channel []byte, sharded bool) int64 {
 	if !h.hasSubscribers() {
 		return 0
 	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if sharded {
-		return int64(h.counts[byShard][string(channel)])
+		return int64(h.subscribersByName[byShard][string(channel)])
 	}
-	n := h.counts[byChannel][string(channel)]
-	for pattern, sessions := range h.counts[byPattern] {
+	n := h.subscribersByName[byChannel][string(channel)]
+	for pattern, sessions := range h.subscribersByName[byPattern] {
 		if glob.MatchBounded([]byte(pattern), channel) {
 			n += sessions
 		}
@@ -90,25 +90,25 @@ func (h *hub) countReceivers(channel []byte, sharded bool) int64 {
 
 // publish posts messages to the loops that have subscribers, if any subscription may match. It does
 // not block. The list belongs to the hub from then on.
-func (h *hub) publish(list []keyspace.Message) {
+func (h *pubSubHub) publish(list []keyspace.PubSubMessage) {
 	if len(list) > 0 { // every read calls publish, mostly without messages; publishNonEmpty would move list to the heap
 		h.publishNonEmpty(list)
 	}
 }
 
-func (h *hub) publishNonEmpty(list []keyspace.Message) {
+func (h *pubSubHub) publishNonEmpty(list []keyspace.PubSubMessage) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	list = slices.DeleteFunc(list, func(m keyspace.Message) bool {
+	list = slices.DeleteFunc(list, func(m keyspace.PubSubMessage) bool {
 		if m.Sharded {
-			return h.counts[byShard][string(m.Channel)] == 0
+			return h.subscribersByName[byShard][string(m.Channel)] == 0
 		}
-		return h.counts[byChannel][string(m.Channel)] == 0 && len(h.counts[byPattern]) == 0
+		return h.subscribersByName[byChannel][string(m.Channel)] == 0 && len(h.subscribersByName[byPattern]) == 0
 	})
 	if len(list) == 0 {
 		return
 	}
-	for l := range h.loops {
+	for l := range h.subscriptionsByLoop {
 		l.post(func() { l.deliverMessages(list) })
 	}
 }
@@ -117,34 +117,34 @@ func (h *hub) publishNonEmpty(list []keyspace.Message) {
 // has replaced log entries: the node never sees the messages in those entries, and the protocol has
 // no other way to notify subscribers of the loss. A client that keeps data up to date through
 // messages reads the data again when it reconnects.
-func (h *hub) disconnectAll() {
+func (h *pubSubHub) disconnectAll() {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	for l := range h.loops {
+	for l := range h.subscriptionsByLoop {
 		l.post(l.closeSubscribers)
 	}
 }
 
 // count returns how many sessions subscribe to a name.
-func (h *hub) count(kind subKind, name []byte) int64 {
+func (h *pubSubHub) count(kind subscriptionKind, name []byte) int64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return int64(h.counts[kind][string(name)])
+	return int64(h.subscribersByName[kind][string(name)])
 }
 
 // len returns how many names have subscribers.
-func (h *hub) len(kind subKind) int {
+func (h *pubSubHub) len(kind subscriptionKind) int {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return len(h.counts[kind])
+	return len(h.subscribersByName[kind])
 }
 
 // names returns the names that have subscribers and match the pattern, sorted.
-func (h *hub) names(kind subKind, pattern []byte) []string {
+func (h *pubSubHub) names(kind subscriptionKind, pattern []byte) []string {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	var list []string
-	for name := range h.counts[kind] {
+	for name := range h.subscribersByName[kind] {
 		if glob.MatchBounded(pattern, []byte(name)) {
 			list = append(list, name)
 		}
@@ -153,54 +153,54 @@ func (h *hub) names(kind subKind, pattern []byte) []string {
 	return list
 }
 
-// subscribers holds the subscribers among a loop's sessions. Only the loop's goroutine uses it.
-type subscribers struct {
-	groups  [subKinds]map[string]*subscriberGroup
-	created int // number of groups made so far
+// loopSubscribers holds the subscribers among a loop's sessions. Only the loop's goroutine uses it.
+type loopSubscribers struct {
+	groupsByName  [subKinds]map[string]*subscriberGroup
+	groupsCreated int // number of groups made so far
 }
 
 // subscriberGroup is the set of sessions that subscribe to one name.
 type subscriberGroup struct {
-	name     string
-	order    int // number of the group; a message goes to matching patterns in this order
-	sessions map[*Session]struct{}
+	channelOrPattern string
+	creationSeq      int // number of the group; a message goes to matching patterns in this order
+	sessions         map[*Session]struct{}
 }
 
-func (e *subscribers) add(s *Session, kind subKind, name string) {
-	if e.groups[kind] == nil {
-		e.groups[kind] = map[string]*subscriberGroup{}
+func (e *loopSubscribers) add(s *Session, kind subscriptionKind, name string) {
+	if e.groupsByName[kind] == nil {
+		e.groupsByName[kind] = map[string]*subscriberGroup{}
 	}
-	g := e.groups[kind][name]
+	g := e.groupsByName[kind][name]
 	if g == nil {
-		e.created++
-		g = &subscriberGroup{name: name, order: e.created, sessions: map[*Session]struct{}{}}
-		e.groups[kind][name] = g
+		e.groupsCreated++
+		g = &subscriberGroup{channelOrPattern: name, creationSeq: e.groupsCreated, sessions: map[*Session]struct{}{}}
+		e.groupsByName[kind][name] = g
 	}
 	g.sessions[s] = struct{}{}
 }
 
-func (e *subscribers) remove(s *Session, kind subKind, name string) {
-	g := e.groups[kind][name]
+func (e *loopSubscribers) remove(s *Session, kind subscriptionKind, name string) {
+	g := e.groupsByName[kind][name]
 	if delete(g.sessions, s); len(g.sessions) == 0 {
-		delete(e.groups[kind], name)
+		delete(e.groupsByName[kind], name)
 	}
 }
 
 // matching returns the groups whose pattern matches the channel, the oldest first.
-func (e *subscribers) matching(channel []byte) []*subscriberGroup {
+func (e *loopSubscribers) matching(channel []byte) []*subscriberGroup {
 	var found []*subscriberGroup
-	for pattern, g := range e.groups[byPattern] {
+	for pattern, g := range e.groupsByName[byPattern] {
 		if glob.MatchBounded([]byte(pattern), channel) {
 			found = append(found, g)
 		}
 	}
-	slices.SortFunc(found, func(a, b *subscriberGroup) int { return cmp.Compare(a.order, b.order) })
+	slices.SortFunc(found, func(a, b *subscriberGroup) int { return cmp.Compare(a.creationSeq, b.creationSeq) })
 	return found
 }
 
 func (l *loop) closeSubscribers() {
 	var all []*Session
-	for _, s := range l.sessions {
+	for _, s := range l.sessionsByID {
 		if s.isSubscriber() {
 			all = append(all, s)
 		}
@@ -216,21 +216,21 @@ func (l *loop) closeSubscribers() {
 const messageBytesMax = 1 << 20
 
 // deliverMessages sends messages to this loop's subscribers.
-func (l *loop) deliverMessages(list []keyspace.Message) {
+func (l *loop) deliverMessages(list []keyspace.PubSubMessage) {
 	for i := range list {
-		if l.messageBytes > messageBytesMax {
+		if l.unflushedPubSubBytes > messageBytesMax {
 			l.flush()
-			l.messageBytes = 0
+			l.unflushedPubSubBytes = 0
 		}
 		m := &list[i]
 		channel, payload := resp.Bulk(m.Channel), resp.Bulk(m.Payload)
 		if m.Sharded {
-			l.subscribers.groups[byShard][string(m.Channel)].send(resp.Push(resp.BulkString("smessage"), channel, payload))
+			l.subscribers.groupsByName[byShard][string(m.Channel)].send(resp.Push(resp.BulkString("smessage"), channel, payload))
 			continue
 		}
-		l.subscribers.groups[byChannel][string(m.Channel)].send(resp.Push(resp.BulkString("message"), channel, payload))
+		l.subscribers.groupsByName[byChannel][string(m.Channel)].send(resp.Push(resp.BulkString("message"), channel, payload))
 		for _, g := range l.subscribers.matching(m.Channel) {
-			g.send(resp.Push(resp.BulkString("pmessage"), resp.BulkString(g.name), channel, payload))
+			g.send(resp.Push(resp.BulkString("pmessage"), resp.BulkString(g.channelOrPattern), channel, payload))
 		}
 	}
 }
@@ -253,14 +253,14 @@ func (g *subscriberGroup) send(message resp.Value) {
 // sendMessage sends one message, or a line of MONITOR. A session with too many unread bytes is
 // closed, which removes it from every group.
 func (s *Session) sendMessage(message []byte) {
-	s.loop.messageBytes += len(message)
-	if s.subs.deferMessages {
-		s.subs.deferred = append(s.subs.deferred, message...)
+	s.loop.unflushedPubSubBytes += len(message)
+	if s.subscriptions.deferMessages {
+		s.subscriptions.deferredMessages = append(s.subscriptions.deferredMessages, message...)
 	} else {
-		s.out = append(s.outBuffer(), message...)
+		s.replyBuf = append(s.outBuffer(), message...)
 		s.loop.markDirty(s)
 	}
-	if len(s.out)+len(s.subs.deferred) >= outputCheckBytes {
+	if len(s.replyBuf)+len(s.subscriptions.deferredMessages) >= outputCheckBytes {
 		s.checkOutput()
 	}
 }

@@ -19,7 +19,7 @@ func TestSnapshotHangsUpSubscribers(t *testing.T) {
 	c, s := n.dial(t), n.wire(t)
 	s.Send("SUBSCRIBE", "a")
 	s.Expect("* subscribe a 1")
-	n.hub.disconnectAll() // as Recover does, which only Raft may call while the machine is in use
+	n.pubSub.disconnectAll() // as Recover does, which only Raft may call while the machine is in use
 	if r, err := s.Read(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the subscriber reads %v, %v, want the end of its connection", r, err)
 	}
@@ -62,7 +62,7 @@ func TestSubscriber(t *testing.T) {
 		s.Send("RESET")
 		s.Expect("+ RESET")
 		c.Want("SPUBLISH a 5", "(integer) 0")
-		if n.hub.hasSubscribers() {
+		if n.pubSub.hasSubscribers() {
 			t.Error("the node still listens after the last one has stopped")
 		}
 	}
@@ -175,7 +175,7 @@ func TestManySubscribers(t *testing.T) {
 		s.Close()
 	}
 	c := n.dial(t)
-	talk.Until(t, "the connections that were closed to be forgotten", func() bool { return n.hub.count(byChannel, []byte("all")) == 1 })
+	talk.Until(t, "the connections that were closed to be forgotten", func() bool { return n.pubSub.count(byChannel, []byte("all")) == 1 })
 	c.Want("PUBLISH all last", "(integer) 1")
 	all[0].Expect("* message all last")
 }
@@ -196,7 +196,7 @@ func TestSlowSubscriber(t *testing.T) {
 			talk.Until(t, "the slow subscriber to be cut", func() bool {
 				c.Run("PUBLISH a " + message)
 				quick.Expect("* message a " + message)
-				return n.hub.count(byChannel, []byte("a")) == 1
+				return n.pubSub.count(byChannel, []byte("a")) == 1
 			})
 			c.Want("CLIENT KILL TYPE pubsub", "(integer) 1")
 			c.Want("PUBSUB CHANNELS", "(empty array)")

@@ -12,11 +12,11 @@ type readIndexRequest struct {
 // sent. A pipelining client may have reads in several batches, so the batches must run in this
 // order. The responses may arrive in another order, for example if there was no leader for the
 // first request but there was one for the second.
-type readIndexQueue struct{ list []*readIndexRequest }
+type readIndexQueue struct{ requests []*readIndexRequest }
 
 func (q *readIndexQueue) add(t *readBatch) *readIndexRequest {
 	a := &readIndexRequest{batch: t}
-	q.list = append(q.list, a)
+	q.requests = append(q.requests, a)
 	return a
 }
 
@@ -33,19 +33,19 @@ func (q *readIndexQueue) complete(a *readIndexRequest, err error, run func(*read
 		return
 	}
 	if a.err = err; err == nil {
-		q.run(slices.Index(q.list, a)+1, nil, run)
+		q.run(slices.Index(q.requests, a)+1, nil, run)
 	}
-	for len(q.list) > 0 && q.list[0].err != nil {
-		q.run(1, q.list[0].err, run)
+	for len(q.requests) > 0 && q.requests[0].err != nil {
+		q.run(1, q.requests[0].err, run)
 	}
 }
 
 // runAll runs all batches. The caller has found that this node may read without a ReadIndex.
-func (q *readIndexQueue) runAll(run func(*readBatch, error)) { q.run(len(q.list), nil, run) }
+func (q *readIndexQueue) runAll(run func(*readBatch, error)) { q.run(len(q.requests), nil, run) }
 
 func (q *readIndexQueue) run(n int, err error, run func(*readBatch, error)) {
-	due := q.list[:n]
-	q.list = q.list[n:]
+	due := q.requests[:n]
+	q.requests = q.requests[n:]
 	for i, a := range due {
 		t := a.batch
 		a.batch, due[i] = nil, nil

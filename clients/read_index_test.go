@@ -51,8 +51,8 @@ func TestReadIndexQueue(t *testing.T) {
 				t.Errorf("%s: answer %d ran %q, want %q", name, i, ran, a.ran)
 			}
 		}
-		if len(q.list) > 0 {
-			t.Errorf("%s: %d are left", name, len(q.list))
+		if len(q.requests) > 0 {
+			t.Errorf("%s: %d are left", name, len(q.requests))
 		}
 	}
 	var q readIndexQueue
@@ -66,7 +66,7 @@ func TestReadIndexQueue(t *testing.T) {
 		ran++
 	})
 	q.complete(delayed, nil, func(*readBatch, error) { t.Error("a turn ran twice") })
-	if ran != 2 || len(q.list) > 0 {
-		t.Errorf("%d of 2 ran, %d are left", ran, len(q.list))
+	if ran != 2 || len(q.requests) > 0 {
+		t.Errorf("%d of 2 ran, %d are left", ran, len(q.requests))
 	}
 }

@@ -25,44 +25,44 @@ import (
 
 // readOp is one read that waits for its view.
 type readOp struct {
-	s              *Session
-	entry          *entry
-	args           [][]byte
-	db             uint32
-	proto          resp.Protocol
-	mute           bool
-	noTouch        bool   // CLIENT NO-TOUCH: access times are not updated
-	cache          *cache // tracks the keys; nil if the client does not cache the reply
-	atRevision     bool   // AT: runs as of revision rev, and never on the loop
-	rev            uint64
-	position       sm.Position          // log position of a read that apply deferred, which never runs on the loop; otherwise zero
-	pinned         *keyspace.PinnedKeys // instead of position: the keys as they were at that position
-	counted        bool                 // already in the statistics, with its transaction
-	raw            []byte               // if ready: the reply
-	precedingBytes int                  // bytes of a long reply that precede its last piece
-	ready          bool                 // nothing to read: the op only keeps a finished reply in order
-	owned          bool                 // raw is a piece of a transaction's reply, and need not be copied
+	session            *Session
+	cmd                *commandEntry
+	args               [][]byte
+	db                 uint32
+	proto              resp.Protocol
+	discardReply       bool
+	noTouch            bool         // CLIENT NO-TOUCH: access times are not updated
+	clientCache        *clientCache // tracks the keys; nil if the client does not cache the reply
+	isHistorical       bool         // AT: runs as of revision rev, and never on the loop
+	historicalRev      uint64
+	logPosition        sm.ReadPosition      // log position of a read that apply deferred, which never runs on the loop; otherwise zero
+	pinnedKeys         *keyspace.PinnedKeys // instead of position: the keys as they were at that position
+	countedInStats     bool                 // already in the statistics, with its transaction
+	readyReply         []byte               // if ready: the reply
+	earlierPiecesBytes int                  // bytes of a long reply that precede its last piece
+	replyIsReady       bool                 // nothing to read: the op only keeps a finished reply in order
+	ownsReply          bool                 // raw is a piece of a transaction's reply, and need not be copied
 	// onReply is called with the reply on the session's loop, and must copy the parts that it
 	// keeps. If it returns true, the client does not get the reply.
 	onReply func(resp.Value) (taken bool)
-	// run is called instead of a command's handler, with the store's read lock held.
-	run func(view *keyspace.View) resp.Value
+	// customRead is called instead of a command's handler, with the store's read lock held.
+	customRead func(view *keyspace.View) resp.Value
 }
 
 // readBatch holds the reads of one loop iteration, which share a ReadIndex. Their arguments are
 // copied, because the input buffer is reused before the response arrives.
 type readBatch struct {
 	ops          []readOp
-	arena        []byte
+	argsArena    []byte
 	argv         [][]byte
 	call         command.ReadCall
 	view         keyspace.View
-	stopwatch    stopwatch
+	stopwatch    readStopwatch
 	prefetcher   mvcc.Prefetcher
 	prefetchKeys [mvcc.PrefetchMax][]byte
 
-	logTime  int64 // estimated log time, for the whole batch
-	openedAt int64 // monotonic nanoseconds; when the first read was added
+	logTimeMillis int64 // estimated log time, for the whole batch
+	openedAtNanos int64 // monotonic nanoseconds; when the first read was added
 }
 
 // arenaKeepMax is the largest arena that is kept for the next batch.
@@ -73,9 +73,9 @@ func (t *readBatch) reset() {
 	t.ops = t.ops[:0]
 	clear(t.argv)
 	t.argv = t.argv[:0]
-	t.stopwatch.slowNanos = 0
-	if t.arena = t.arena[:0]; cap(t.arena) > arenaKeepMax {
-		t.arena = nil
+	t.stopwatch.slowLapsNanos = 0
+	if t.argsArena = t.argsArena[:0]; cap(t.argsArena) > arenaKeepMax {
+		t.argsArena = nil
 	}
 }
 
@@ -87,9 +87,9 @@ var errNoState = resp.Error("LOADING Redoubt is loading a snapshot or shutting d
 func (t *readBatch) copyArgs(args [][]byte) [][]byte {
 	from := len(t.argv)
 	for _, a := range args {
-		start := len(t.arena)
-		t.arena = append(t.arena, a...)
-		t.argv = append(t.argv, t.arena[start:len(t.arena):len(t.arena)])
+		start := len(t.argsArena)
+		t.argsArena = append(t.argsArena, a...)
+		t.argv = append(t.argv, t.argsArena[start:len(t.argsArena):len(t.argsArena)])
 	}
 	return t.argv[from:len(t.argv):len(t.argv)]
 }
@@ -99,10 +99,10 @@ func (t *readBatch) copyArgs(args [][]byte) [][]byte {
 func (l *loop) queueRead(s *Session, op readOp) { l.readBatchFor(s).add(s, op) }
 
 // queueLocal adds a read of this node's own state, which needs no ReadIndex.
-func (l *loop) queueLocal(s *Session, op readOp) { l.openReadBatch(&l.localReads).add(s, op) }
+func (l *loop) queueLocal(s *Session, op readOp) { l.openReadBatch(&l.staleReadBatch).add(s, op) }
 
 // queueCommand is queueRead for a command of the client. An op is large, so it is written in place.
-func (s *Session) queueCommand(e *entry, args [][]byte) {
+func (s *Session) queueCommand(e *commandEntry, args [][]byte) {
 	t := s.loop.readBatchFor(s)
 	t.ops = slices.Grow(t.ops, 1)[:len(t.ops)+1] // zero, as reset has left it
 	s.initReadOp(&t.ops[len(t.ops)-1], e, t.copyArgs(args))
@@ -110,16 +110,16 @@ func (s *Session) queueCommand(e *entry, args [][]byte) {
 }
 
 // initReadOp fills in a zero op for a command of the client.
-func (s *Session) initReadOp(op *readOp, e *entry, args [][]byte) {
-	op.s, op.entry, op.args, op.db, op.proto, op.noTouch, op.cache = s, e, args, s.db, s.proto, s.skipsTouch(e), s.trackingCache()
-	op.mute = s.owner() == any(&s.mutedOwner)
+func (s *Session) initReadOp(op *readOp, e *commandEntry, args [][]byte) {
+	op.session, op.cmd, op.args, op.db, op.proto, op.noTouch, op.clientCache = s, e, args, s.db, s.proto, s.skipsTouch(e), s.trackingCache()
+	op.discardReply = s.owner() == any(&s.mutedOwner)
 }
 
 func (l *loop) readBatchFor(s *Session) *readBatch {
-	if s.staleReads {
-		return l.openReadBatch(&l.localReads)
+	if s.allowsStaleReads {
+		return l.openReadBatch(&l.staleReadBatch)
 	}
-	return l.openReadBatch(&l.reads)
+	return l.openReadBatch(&l.collectedReads)
 }
 
 // openReadBatch returns one of the loop's two read batches, and starts it if it has no reads yet.
@@ -130,13 +130,13 @@ func (l *loop) openReadBatch(at **readBatch) *readBatch {
 		} else {
 			*at = &readBatch{}
 		}
-		(*at).openedAt = l.svc.mono()
+		(*at).openedAtNanos = l.svc.mono()
 	}
 	return *at
 }
 
 func (t *readBatch) add(s *Session, op readOp) {
-	op.s = s
+	op.session = s
 	if op.args != nil {
 		op.args = t.copyArgs(op.args)
 	}
@@ -153,10 +153,11 @@ const readIndexWaitMax = 50 * time.Millisecond
 // one request in flight at a time, and collects new reads for the next one, because each request
 // costs every member of the group two messages.
 func (l *loop) mayStartReads() bool {
-	if l.reads == nil {
+	if l.collectedReads == nil {
 		return false
 	}
-	return len(l.readIndexes.list) == 0 || l.svc.replica.IsSingleNode() || l.svc.mono()-l.lastReadIndexAt > int64(readIndexWaitMax)
+	return len(l.readIndexRequests.requests) == 0 || l.svc.replica.IsSingleNode() ||
+		l.svc.mono()-l.lastReadIndexNanos > int64(readIndexWaitMax)
 }
 
 // startReads requests one ReadIndex for all collected reads, or runs them at once if none is
@@ -166,29 +167,29 @@ func (l *loop) startReads() {
 		l.runReadsNow()
 		return
 	}
-	t := l.reads
-	l.reads = nil
-	request := l.readIndexes.add(t)
-	l.lastReadIndexAt = l.svc.mono()
+	t := l.collectedReads
+	l.collectedReads = nil
+	request := l.readIndexRequests.add(t)
+	l.lastReadIndexNanos = l.svc.mono()
 	l.svc.replica.ReadIndex(func(err error) {
-		l.post(func() { l.readIndexes.complete(request, err, l.runReadBatch) })
+		l.post(func() { l.readIndexRequests.complete(request, err, l.runReadBatch) })
 	})
 }
 
 // runReadsNow runs the collected reads, after those that still wait for a ReadIndex. The caller has
 // found the local state current.
 func (l *loop) runReadsNow() {
-	t := l.reads
-	l.reads = nil
-	l.readIndexes.runAll(l.runReadBatch)
+	t := l.collectedReads
+	l.collectedReads = nil
+	l.readIndexRequests.runAll(l.runReadBatch)
 	l.runReadBatch(t, nil)
 }
 
 // runLocalReads answers READONLY reads from this node's own state, so it needs no quorum.
 func (l *loop) runLocalReads() {
-	t := l.localReads
-	l.localReads = nil
-	l.eagerWaits = eagerWaitsMax
+	t := l.staleReadBatch
+	l.staleReadBatch = nil
+	l.eagerWaitsLeft = eagerWaitsMax
 	l.runReadBatch(t, nil)
 }
 
@@ -207,10 +208,10 @@ const (
 // runReadBatch answers the batch's reads from the local view. It runs many under one acquisition of
 // the lock, and encodes the replies while the lock is held.
 func (l *loop) runReadBatch(t *readBatch, err error) {
-	l.svc.recordStage(diagnostics.StageReadWait, l.svc.mono()-t.openedAt, int64(len(t.ops)))
+	l.svc.recordStage(diagnostics.StageReadWait, l.svc.mono()-t.openedAtNanos, int64(len(t.ops)))
 	if err != nil {
 		for i := range t.ops {
-			t.ops[i].s.readDone(&t.ops[i], commit.NoQuorum)
+			t.ops[i].session.readDone(&t.ops[i], commit.NoQuorum)
 		}
 	}
 	for done := 0; err == nil && done < len(t.ops); {
@@ -228,24 +229,24 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 	m := l.svc.machine
 	open := m.RLock()
 	defer m.RUnlock()
-	t.stopwatch.since, t.logTime = l.svc.mono(), l.svc.clock.Estimate()
+	t.stopwatch.lapStartNanos, t.logTimeMillis = l.svc.mono(), l.svc.clock.Estimate()
 	defer t.stopwatch.lap(l.svc)
 	replyBytes := 0
 	for i := range ops {
 		op := &ops[i]
 		if !open {
-			op.s.readDone(op, errNoState)
+			op.session.readDone(op, errNoState)
 			continue
 		}
 		if i%mvcc.PrefetchMax == 0 {
 			t.prefetch(m, ops[i:])
 		}
-		s, before := op.s, len(op.s.out)
-		if s.deferredReads != nil || s.outputFull() || t.stopwatch.slowNanos > slowReadsMax || !s.runRead(t, op) {
+		s, before := op.session, len(op.session.replyBuf)
+		if s.deferredReads != nil || s.outputFull() || t.stopwatch.slowLapsNanos > slowReadsMax || !s.runRead(t, op) {
 			s.deferredReads = append(s.deferredReads, detach(op))
 			s.resumeDeferredReads()
 		}
-		if replyBytes += len(s.out) - before; replyBytes >= readFlushBytes {
+		if replyBytes += len(s.replyBuf) - before; replyBytes >= readFlushBytes {
 			return i + 1
 		}
 	}
@@ -256,7 +257,7 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 func (t *readBatch) prefetch(m *sm.Machine, ops []readOp) {
 	n := 0
 	for i := 0; i < len(ops) && n < len(t.prefetchKeys); i++ {
-		if op := &ops[i]; op.entry != nil && op.entry.Keys.First == 1 && len(op.args) > 1 && op.db == ops[0].db {
+		if op := &ops[i]; op.cmd != nil && op.cmd.Keys.First == 1 && len(op.args) > 1 && op.db == ops[0].db {
 			t.prefetchKeys[n] = op.args[1]
 			n++
 		}
@@ -280,12 +281,12 @@ func detach(op *readOp) readOp {
 
 // runRead answers one read on the loop. It returns false if the read needs more than a loop may do.
 func (s *Session) runRead(t *readBatch, op *readOp) bool {
-	if op.ready || s.closed {
-		s.readDone(op, resp.Raw(op.raw))
+	if op.replyIsReady || s.closed {
+		s.readDone(op, resp.Raw(op.readyReply))
 		return true
 	}
 	svc := s.svc
-	t.view = svc.machine.View(op.db, t.logTime, false)
+	t.view = svc.machine.View(op.db, t.logTimeMillis, false)
 	v := op.answer(svc, &t.call, &t.view, &t.stopwatch)
 	if t.view.Need() != 0 {
 		return false
@@ -296,37 +297,37 @@ func (s *Session) runRead(t *readBatch, op *readOp) bool {
 
 // answer runs the read's handler. The caller ends the stopwatch's lap before the client gets the
 // reply.
-func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, watch *stopwatch) (v resp.Value) {
-	watch.begin(svc, op.entry)
-	view.Seed, view.NoTouch = rand.Uint64(), op.noTouch || op.run != nil
-	if op.run != nil {
-		v, panicked := op.s.callRecovering(func() resp.Value { return op.run(view) })
+func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, watch *readStopwatch) (v resp.Value) {
+	watch.begin(svc, op.cmd)
+	view.RandomSeed, view.NoTouch = rand.Uint64(), op.noTouch || op.customRead != nil
+	if op.customRead != nil {
+		v, panicked := op.session.callRecovering(func() resp.Value { return op.customRead(view) })
 		if panicked {
-			op.s.loop.post(op.s.closeAfterReplies) // closes after the reply, because the read is still pending
+			op.session.loop.post(op.session.closeAfterReplies) // closes after the reply, because the read is still pending
 		}
 		return v
 	}
 	call.Reset(op.args, view, op.proto)
-	view.NotifyMisses(svc.hub.hasSubscribers(), false)
-	spec := op.entry.Spec
+	view.NotifyMisses(svc.pubSub.hasSubscribers(), false)
+	spec := op.cmd.Spec
 	switch {
-	case op.cache == nil:
+	case op.clientCache == nil:
 	case readsByScript(spec):
-		spec = svc.trackedScript(op.cache, spec)
+		spec = svc.trackedScript(op.clientCache, spec)
 	default:
-		svc.hub.caches.remember(op.cache, spec, op.args) // before the read, which may release the lock for a while
+		svc.pubSub.clientCaches.remember(op.clientCache, spec, op.args) // before the read, which may release the lock for a while
 	}
-	call.Rights = op.s.rights()
+	call.Rights = op.session.rights()
 	v = svc.machine.RunRead(call, spec)
 	if call.Denials != nil {
-		op.s.noteDenials(&call.Caller)
+		op.session.noteDenials(&call.Caller)
 	}
-	if view.Need() != 0 || op.counted {
+	if view.Need() != 0 || op.countedInStats {
 		watch.skip(svc)
 		return v
 	}
 	watch.add(svc, op, v)
-	svc.hub.publish(view.Misses())
+	svc.pubSub.publish(view.Misses())
 	return v
 }
 
@@ -339,25 +340,25 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 	if op.onReply != nil && op.onReply(v) {
 		return
 	}
-	if !op.mute {
+	if !op.discardReply {
 		if v.IsError() {
 			s.svc.stats.ErrorReply(v.Text())
 			if s.closeOnOverflow(v.Text()) {
 				return
 			}
 		}
-		before := len(s.out)
-		if op.owned {
-			s.output.pieceBytes -= len(op.raw)
+		before := len(s.replyBuf)
+		if op.ownsReply {
+			s.output.waitingPieceBytes -= len(op.readyReply)
 		}
-		if op.owned && before == 0 {
-			s.out = op.raw
+		if op.ownsReply && before == 0 {
+			s.replyBuf = op.readyReply
 		} else {
-			s.out = v.Append(s.outBuffer(), s.protoOf(op))
+			s.replyBuf = v.Append(s.outBuffer(), s.protoOf(op))
 		}
-		size := len(s.out) - before
-		if s.svc.wantsSample(&s.svc.largeReplies, op.precedingBytes+size) {
-			s.noteSize(&s.svc.largeReplies, op.entry, op.args, op.precedingBytes+size)
+		size := len(s.replyBuf) - before
+		if s.svc.wantsSample(&s.svc.largeReplyLog, op.earlierPiecesBytes+size) {
+			s.noteSize(&s.svc.largeReplyLog, op.cmd, op.args, op.earlierPiecesBytes+size)
 		}
 		s.recordReply(size)
 	}
@@ -374,14 +375,14 @@ func (s *Session) protoOf(op *readOp) resp.Protocol {
 // Read answers a session command with the result of run, which is a linearizable read. run is
 // called with the store's read lock held.
 func (s *Session) Read(run func(view *keyspace.View) resp.Value) {
-	s.loop.queueRead(s, s.sessionRead(readOp{run: run, db: s.db}))
+	s.loop.queueRead(s, s.sessionRead(readOp{customRead: run, db: s.db}))
 }
 
 // sessionRead prepares op as the read of a session command. Inside a transaction, the result
 // becomes the command's element of the transaction's reply.
 func (s *Session) sessionRead(op readOp) readOp {
-	if s.exec == nil {
-		op.mute = s.owner() == any(&s.mutedOwner)
+	if s.runningExec == nil {
+		op.discardReply = s.owner() == any(&s.mutedOwner)
 		return op
 	}
 	s.suspend()

@@ -9,7 +9,7 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 	switch {
 	case last == 0 || s.closed:
 		s.readDone(op, resp.Raw(reply[0]))
-	case op.onReply != nil || op.mute:
+	case op.onReply != nil || op.discardReply:
 		parts := make([]resp.Value, len(reply))
 		for i, piece := range reply {
 			parts[i] = resp.Raw(piece)
@@ -17,7 +17,7 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 		s.readDone(op, resp.Joined(parts...))
 	default:
 		for _, piece := range reply[:last] {
-			op.precedingBytes += len(piece)
+			op.earlierPiecesBytes += len(piece)
 		}
 		s.readDone(op, resp.Raw(s.queueLongReply(reply)))
 	}
@@ -26,8 +26,8 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 // queueLongReply appends the pieces of a reply to the session's output, except the last one, which
 // it returns for the caller to append. It may close the session.
 func (s *Session) queueLongReply(reply [][]byte) (last []byte) {
-	s.longReplies.Give(s.out)
-	s.out = nil
+	s.longReplies.Give(s.replyBuf)
+	s.replyBuf = nil
 	for _, piece := range reply[:len(reply)-1] {
 		s.longReplies.Give(piece)
 	}

@@ -20,12 +20,12 @@ import (
 const shortReadArgsMax = 4096
 
 // isLong reports whether a read goes straight to the pool.
-func (e *entry) isLong(args [][]byte) bool {
+func (e *commandEntry) isLong(args [][]byte) bool {
 	return e.Flags&command.LongRead != 0 || len(args) > shortReadArgsMax
 }
 
 // mayRunInline reports whether a read may run in apply, after the writes of its session.
-func (e *entry) mayRunInline() bool { return e.Flags&command.NotInline == 0 }
+func (e *commandEntry) mayRunInline() bool { return e.Flags&command.NotInline == 0 }
 
 // readLong runs a scan of many keys on the pool, after its own ReadIndex. The session waits for it.
 func (s *Session) readLong(op readOp) {
@@ -35,9 +35,9 @@ func (s *Session) readLong(op readOp) {
 
 // readLongNoCopy is readLong for arguments that will not be overwritten.
 func (s *Session) readLongNoCopy(op readOp) {
-	op.s = s
+	op.session = s
 	s.pendingReads++
-	s.parked = true
+	s.parsingPaused = true
 	begin := func(err error) {
 		s.loop.post(func() {
 			if err != nil {
@@ -48,7 +48,7 @@ func (s *Session) readLongNoCopy(op readOp) {
 			s.resumeDeferredReads()
 		})
 	}
-	if s.staleReads {
+	if s.allowsStaleReads {
 		begin(nil)
 		return
 	}
@@ -59,7 +59,7 @@ func (s *Session) readLongNoCopy(op readOp) {
 // whose expiry needs a tick of log time, and scans of many keys. To preserve their order, all later
 // reads of the session take the same path until these are done.
 func (s *Session) runDeferredReads() {
-	s.deferredRunning = true
+	s.deferredReadsRunning = true
 	op := s.deferredReads[0]
 	if len(s.deferredReads) == 1 { // the goroutine exits at once, instead of being woken to learn that nothing follows
 		s.svc.pool.Run(func() {
@@ -86,9 +86,9 @@ func (s *Session) runDeferredReads() {
 func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
 	s.popDeferredRead()
 	s.readDoneInPieces(op, reply)
-	for len(s.deferredReads) > 0 && s.deferredReads[0].ready && len(s.out) < readFlushBytes && !s.closed && !s.outputFull() {
+	for len(s.deferredReads) > 0 && s.deferredReads[0].replyIsReady && len(s.replyBuf) < readFlushBytes && !s.closed && !s.outputFull() {
 		*op = s.popDeferredRead()
-		s.readDone(op, resp.Raw(op.raw))
+		s.readDone(op, resp.Raw(op.readyReply))
 	}
 	if s.closed {
 		return false
@@ -100,7 +100,7 @@ func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
 	if len(s.deferredReads) == 0 {
 		s.deferredReads = nil
 	}
-	s.deferredRunning = false
+	s.deferredReadsRunning = false
 	s.loop.markDirty(s)
 	return false
 }
@@ -114,25 +114,25 @@ func (s *Session) popDeferredRead() readOp {
 
 // answerOnPool returns the encoded reply to a read, in pieces. It may read the disk.
 func (svc *Service) answerOnPool(op *readOp) [][]byte {
-	if op.ready {
-		return [][]byte{op.raw}
+	if op.replyIsReady {
+		return [][]byte{op.readyReply}
 	}
 	var reply [][]byte
-	if e := op.entry; e != nil && e.Script != 0 {
+	if e := op.cmd; e != nil && e.ScriptSource != 0 {
 		reply = svc.runReadOnlyScript(op)
 	} else {
-		reply = svc.readOnPool(op, op.s.protoOf(op), nil)
+		reply = svc.readOnPool(op, op.session.protoOf(op), nil)
 	}
-	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.mute {
+	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.discardReply {
 		svc.stats.ErrorReply(first[1:])
 	}
 	return reply
 }
 
 // readOnPool runs a read. timed is nil unless the read is a script.
-func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.TimedScript) [][]byte {
-	call := command.ReadCall{Timed: timed}
-	if op.atRevision || op.pinned != nil || op.position != (sm.Position{}) {
+func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.ScriptTimeLimit) [][]byte {
+	call := command.ReadCall{TimeLimit: timed}
+	if op.isHistorical || op.pinnedKeys != nil || op.logPosition != (sm.ReadPosition{}) {
 		return svc.readHistorical(op, &call, p)
 	}
 	// Keys that expire after the read has started need no tick. Otherwise a read of many keys, of
@@ -146,12 +146,12 @@ func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.Timed
 		fetched := svc.fetch(op)
 		view := svc.machine.View(op.db, min(started, svc.clock.Estimate()), true)
 		view.Reuse(fetched)
-		view.MayPause = true
+		view.MayReleaseLock = true
 		v := op.answerUnbatched(svc, &call, &view)
 		need := view.Need()
 		// log time does not advance without a leader: keys that are due by this node's estimate
 		// count as expired
-		if op.s.staleReads && !svc.replica.Leader().Known {
+		if op.session.allowsStaleReads && !svc.replica.Leader().Known {
 			need &^= keyspace.NeedTick
 		}
 		var reply [][]byte
@@ -172,7 +172,7 @@ func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.Timed
 
 // answerUnbatched is answer for a read that is not part of a batch.
 func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *keyspace.View) resp.Value {
-	watch := stopwatch{since: svc.mono()}
+	watch := readStopwatch{lapStartNanos: svc.mono()}
 	v := op.answer(svc, call, view, &watch)
 	watch.lap(svc)
 	return v
@@ -180,8 +180,8 @@ func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *ke
 
 // fetch reads the cold strings of a read from disk before it runs, since the read itself would hold
 // the lock for that.
-func (svc *Service) fetch(op *readOp) []mvcc.Loaded {
-	e := op.entry
+func (svc *Service) fetch(op *readOp) []mvcc.LoadedValue {
+	e := op.cmd
 	if e == nil || len(op.args) > shortReadArgsMax || e.Flags&command.ReadsStrings == 0 {
 		return nil
 	}
@@ -191,7 +191,7 @@ func (svc *Service) fetch(op *readOp) []mvcc.Loaded {
 // readHistorical runs a read as of its revision, or of its position in the log.
 func (svc *Service) readHistorical(op *readOp, call *command.ReadCall, p resp.Protocol) [][]byte {
 	var view keyspace.View
-	if op.pinned != nil {
+	if op.pinnedKeys != nil {
 		defer func() { svc.machine.MakeResident(view.Loaded()) }() // after RUnlock
 	}
 	open := svc.machine.RLock()
@@ -201,16 +201,16 @@ func (svc *Service) readHistorical(op *readOp, call *command.ReadCall, p resp.Pr
 	}
 	var err error
 	switch {
-	case op.pinned != nil:
-		if view, open = svc.machine.Space().Resume(op.pinned); !open {
+	case op.pinnedKeys != nil:
+		if view, open = svc.machine.Space().Resume(op.pinnedKeys); !open {
 			return errNoState.Pieces(p)
 		}
-	case op.atRevision:
-		view, err = svc.machine.At(op.db, op.rev)
+	case op.isHistorical:
+		view, err = svc.machine.At(op.db, op.historicalRev)
 		view.SetTTLBase(svc.clock.Estimate())
-		view.MayPause = true
+		view.MayReleaseLock = true
 	default:
-		view, err = svc.machine.AtPosition(op.db, op.position) // without pauses, during which compaction might pass that position
+		view, err = svc.machine.AtPosition(op.db, op.logPosition) // without pauses, during which compaction might pass that position
 	}
 	if err != nil {
 		return command.ErrorReply(err).Pieces(p)

@@ -8,44 +8,44 @@ import (
 // lapMax is how many reads may share one reading of the clock.
 const lapMax = 16
 
-// stopwatch times reads, and adds them to the statistics. Reading the clock and incrementing the
-// counters takes a tenth as long as a GET. So consecutive reads of one fast command form a lap, and
-// each gets an equal share of its time. Any other read is a lap by itself.
-type stopwatch struct {
-	since     int64 // monotonic nanoseconds: the end of the previous lap
-	slowNanos int64 // total of all laps that took slowRead or more per read
+// readStopwatch times reads, and adds them to the statistics. Reading the clock and incrementing
+// the counters takes a tenth as long as a GET. So consecutive reads of one fast command form a lap,
+// and each gets an equal share of its time. Any other read is a lap by itself.
+type readStopwatch struct {
+	lapStartNanos int64 // monotonic nanoseconds: the end of the previous lap
+	slowLapsNanos int64 // total of all laps that took slowRead or more per read
 
-	entry *entry // the command of the reads in the current lap
-	n     int
-	ops   [lapMax]*readOp
+	lapCommand   *commandEntry // the command of the reads in the current lap
+	lapReadCount int
+	lapReads     [lapMax]*readOp
 }
 
 // begin is called before a read. e is nil if the read is not a command.
-func (w *stopwatch) begin(svc *Service, e *entry) {
-	if e != w.entry {
+func (w *readStopwatch) begin(svc *Service, e *commandEntry) {
+	if e != w.lapCommand {
 		w.lap(svc)
-		w.entry = e
+		w.lapCommand = e
 	}
 }
 
 // add is called after a read, with its reply.
-func (w *stopwatch) add(svc *Service, op *readOp, v resp.Value) {
+func (w *readStopwatch) add(svc *Service, op *readOp, v resp.Value) {
 	if v.IsError() {
-		op.entry.stats.Failed.Add(1)
+		op.cmd.stats.FailedCalls.Add(1)
 	}
-	w.ops[w.n] = op
-	w.n++
+	w.lapReads[w.lapReadCount] = op
+	w.lapReadCount++
 	if stats := svc.stats.Slots.Load(); stats != nil {
-		countReply(stats, op.entry.Spec, op.args, w.lap(svc), len(v.Encode(op.proto)))
-	} else if w.n == lapMax || op.entry.Flags&command.Fast == 0 {
+		countReply(stats, op.cmd.Spec, op.args, w.lap(svc), len(v.Encode(op.proto)))
+	} else if w.lapReadCount == lapMax || op.cmd.Flags&command.Fast == 0 {
 		w.lap(svc)
 	}
 }
 
 // skip is called after a read that is counted elsewhere, such as one that has to run again on the
 // pool.
-func (w *stopwatch) skip(svc *Service) {
-	if w.n > 0 {
+func (w *readStopwatch) skip(svc *Service) {
+	if w.lapReadCount > 0 {
 		w.lap(svc)
 		return
 	}
@@ -53,16 +53,16 @@ func (w *stopwatch) skip(svc *Service) {
 }
 
 // lap counts the reads since the previous lap, and returns the nanoseconds of each.
-func (w *stopwatch) lap(svc *Service) (nanos int64) {
-	if w.n == 0 {
+func (w *readStopwatch) lap(svc *Service) (nanos int64) {
+	if w.lapReadCount == 0 {
 		return 0
 	}
-	ops := w.ops[:w.n]
-	nanos, w.n = w.readClock(svc, int64(len(ops))), 0
-	svc.countRuns(w.entry, nanos, int64(len(ops)))
-	if svc.wantsSample(&svc.stats.Slow, int(nanos)) {
+	ops := w.lapReads[:w.lapReadCount]
+	nanos, w.lapReadCount = w.readClock(svc, int64(len(ops))), 0
+	svc.countRuns(w.lapCommand, nanos, int64(len(ops)))
+	if svc.wantsSample(&svc.stats.SlowLog, int(nanos)) {
 		for _, op := range ops {
-			op.s.noteTime(op.entry, op.args, nanos)
+			op.session.noteTime(op.cmd, op.args, nanos)
 		}
 	}
 	clear(ops)
@@ -70,11 +70,11 @@ func (w *stopwatch) lap(svc *Service) (nanos int64) {
 }
 
 // readClock reads the clock after the given number of reads, and returns the nanoseconds per read.
-func (w *stopwatch) readClock(svc *Service, reads int64) (nanos int64) {
+func (w *readStopwatch) readClock(svc *Service, reads int64) (nanos int64) {
 	now := svc.mono()
-	if nanos = (now - w.since) / reads; nanos >= slowRead {
-		w.slowNanos += now - w.since
+	if nanos = (now - w.lapStartNanos) / reads; nanos >= slowRead {
+		w.slowLapsNanos += now - w.lapStartNanos
 	}
-	w.since = now
+	w.lapStartNanos = now
 	return nanos
 }

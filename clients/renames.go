@@ -18,7 +18,7 @@ func absentCommands() []string {
 func (svc *Service) rename() error {
 	for _, r := range svc.conf.Renames() {
 		from, to := strings.ToUpper(r.From), strings.ToUpper(r.To)
-		e := svc.entries[from]
+		e := svc.commandsByName[from]
 		if e == nil && slices.Contains(absentCommands(), from) {
 			svc.log.Info("rename-command is not needed: there is no such command here", "command", from)
 			continue
@@ -26,16 +26,16 @@ func (svc *Service) rename() error {
 		if e == nil {
 			return r.Error("No such command in rename-command")
 		}
-		delete(svc.entries, from)
+		delete(svc.commandsByName, from)
 		if to == "" {
 			continue
 		}
-		if svc.entries[to] != nil {
+		if svc.commandsByName[to] != nil {
 			return r.Error("Target command name already exists")
 		}
-		svc.entries[to] = e
+		svc.commandsByName[to] = e
 		e.originalName = []byte(from)
-		for _, sub := range e.sub {
+		for _, sub := range e.subcommands {
 			sub.originalName = e.originalName
 		}
 	}

@@ -13,18 +13,18 @@ import (
 // This file passes the replies of a completed batch to their sessions. Everything except
 // Service.deliver runs on the session's loop.
 
-// delivery is a completed batch on its way to the loops whose sessions wait for it.
-type delivery struct {
-	local        *sm.Local
-	err          resp.Value // None if the batch was applied
+// replyDelivery is a completed batch on its way to the loops whose sessions wait for it.
+type replyDelivery struct {
+	batch        *sm.LocalBatch
+	errReply     resp.Value // None if the batch was applied
 	pendingLoops atomic.Int32
 }
 
 // deliver posts a completed batch to the loops whose sessions wait for it.
-func (svc *Service) deliver(local *sm.Local, errReply resp.Value) {
+func (svc *Service) deliver(local *sm.LocalBatch, errReply resp.Value) {
 	var concerned []*loop
 	for i := range local.Ops {
-		if s := sessionOf(local.Ops[i].Owner); s != nil && !slices.Contains(concerned, s.loop) {
+		if s := sessionOf(local.Ops[i].ReplyReceiver); s != nil && !slices.Contains(concerned, s.loop) {
 			concerned = append(concerned, s.loop)
 		}
 	}
@@ -32,9 +32,9 @@ func (svc *Service) deliver(local *sm.Local, errReply resp.Value) {
 		svc.writer.Recycle(local)
 		return
 	}
-	d := &delivery{local: local, err: errReply}
+	d := &replyDelivery{batch: local, errReply: errReply}
 	d.pendingLoops.Store(int32(len(concerned)))
-	svc.posts.deliver(d, concerned)
+	svc.applyNotifications.deliver(d, concerned)
 }
 
 // sessionOf returns the session that gets the reply to an op with this owner, or nil if there is
@@ -43,23 +43,23 @@ func sessionOf(owner any) *Session {
 	switch o := owner.(type) {
 	case *Session:
 		return o
-	case *muted:
-		return o.s
+	case *mutedReplyOwner:
+		return o.session
 	case *waiter:
-		return o.s
+		return o.session
 	}
 	return nil
 }
 
 // deliver hands this loop's sessions their replies, in order.
-func (l *loop) deliver(d *delivery) {
+func (l *loop) deliver(d *replyDelivery) {
 	l.writesInFlight = 0
-	l.recordBatch(d.local)
-	out, start := d.local.Out, 0
-	failed, aborted := !d.err.IsNone(), false
-	for i := range d.local.Ops {
-		op := &d.local.Ops[i]
-		end := op.ReplyEnd
+	l.recordBatch(d.batch)
+	out, start := d.batch.EncodedReplies, 0
+	failed, aborted := !d.errReply.IsNone(), false
+	for i := range d.batch.Ops {
+		op := &d.batch.Ops[i]
+		end := op.ReplyEndOffset
 		var reply []byte
 		if !failed {
 			reply = out[start:end]
@@ -67,44 +67,44 @@ func (l *loop) deliver(d *delivery) {
 			if aborted {
 				reply, aborted = errExecAbort.Encode(op.Proto), false
 			} else if op.Kind == sm.OpReply {
-				reply, aborted = redirectQueued(d.local, i, reply)
+				reply, aborted = redirectQueued(d.batch, i, reply)
 			}
 		}
-		switch o := op.Owner.(type) {
+		switch o := op.ReplyReceiver.(type) {
 		case *Session:
 			if o.loop == l {
 				l.deliverTo(o, op, reply, d, false)
 			}
-		case *muted:
-			if o.s.loop == l {
-				l.deliverTo(o.s, op, reply, d, true)
+		case *mutedReplyOwner:
+			if o.session.loop == l {
+				l.deliverTo(o.session, op, reply, d, true)
 			}
 		case *waiter:
-			if o.s.loop == l {
-				o.handleResult(op, reply, d.err)
+			if o.session.loop == l {
+				o.handleResult(op, reply, d.errReply)
 			}
 		}
 	}
 	l.endTally()
 	if d.pendingLoops.Add(-1) == 0 {
-		l.svc.writer.Recycle(d.local)
+		l.svc.writer.Recycle(d.batch)
 	}
 }
 
-func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
-	if s.closed || !d.err.IsNone() || mute && op.Deferred == nil {
+func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *replyDelivery, mute bool) {
+	if s.closed || !d.errReply.IsNone() || mute && op.DeferredRead == nil {
 		op.Unpin()
 	}
-	if op.Large != nil {
+	if op.LargeState != nil {
 		s.deliverLarge(op, reply, d, mute)
 		return
 	}
-	if op.Deferred != nil && d.err.IsNone() {
+	if op.DeferredRead != nil && d.errReply.IsNone() {
 		s.deferRead(op, mute)
 		return
 	}
 	if op.Kind == sm.OpRequest && op.Spec == nil {
-		s.multiDone(op, s.beginMultiReply(op, reply, mute || !d.err.IsNone()))
+		s.multiDone(op, s.beginMultiReply(op, reply, mute || !d.errReply.IsNone()))
 		l.passReply(s, op, reply, d, mute)
 		s.endMultiReply()
 		return
@@ -113,29 +113,29 @@ func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 }
 
 // passLongReply is passReply for a command whose reply may begin with pieces.
-func (l *loop) passLongReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
+func (l *loop) passLongReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDelivery, mute bool) {
 	if op.LongReply == nil {
 		l.passReply(s, op, reply, d, mute)
 		return
 	}
-	s.beginMultiReply(op, reply, mute || !d.err.IsNone())
+	s.beginMultiReply(op, reply, mute || !d.errReply.IsNone())
 	l.passReply(s, op, reply, d, mute)
 	s.endMultiReply()
 }
 
-func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
-	if !d.err.IsNone() {
-		reply = failureOf(op, d.err).Append(nil, s.proto)
+func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDelivery, mute bool) {
+	if !d.errReply.IsNone() {
+		reply = failureOf(op, d.errReply).Append(nil, s.proto)
 		if op.Kind == sm.OpReply {
 			reply = op.ReadyReplies[0]
 		}
 	} else if op.Spec != nil {
 		l.recordWrite(s, op, len(reply) > 0 && reply[0] == '-')
-		if l.svc.wantsSample(&l.svc.largeReplies, len(reply)) {
-			s.noteSize(&l.svc.largeReplies, l.tally.entry, op.Args, len(reply))
+		if l.svc.wantsSample(&l.svc.largeReplyLog, len(reply)) {
+			s.noteSize(&l.svc.largeReplyLog, l.writeTally.cmd, op.Args, len(reply))
 		}
 		if stats := l.svc.stats.Slots.Load(); stats != nil {
-			countReply(stats, op.Spec, op.Args, op.Nanos, len(reply))
+			countReply(stats, op.Spec, op.Args, op.RunNanos, len(reply))
 		}
 	}
 	countsError := op.Kind != sm.OpReply && op.LongReply == nil // otherwise it was counted when it was built, or is the tail of a reply
@@ -148,7 +148,7 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 // failureOf returns the reply to an op whose batch has failed. Knowing that a batch was applied
 // does not reveal whether an op in it was rolled back or skipped.
 func failureOf(op *sm.LocalOp, err resp.Value) resp.Value {
-	if (op.IsAttempt || op.Chained) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
+	if (op.IsBoundedAttempt || op.InWriteChain) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
 		return commit.OutcomeUnknown
 	}
 	return err
@@ -157,15 +157,15 @@ func failureOf(op *sm.LocalOp, err resp.Value) resp.Value {
 // takeReply takes one reply of a batch. It keeps a long one without a copy.
 func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 	s.pendingWrites--
-	if rev > s.lastRev {
-		s.lastRev = rev
+	if rev > s.lastWriteRev {
+		s.lastWriteRev = rev
 	}
 	if s.closed {
 		return
 	}
 	if !mute {
 		if s.pendingReads > 0 { // earlier reads were deferred
-			s.appendDeferred(readOp{s: s, ready: true, raw: slices.Clone(reply)})
+			s.appendDeferred(readOp{session: s, replyIsReady: true, readyReply: slices.Clone(reply)})
 			return
 		}
 		if len(reply) > 0 && reply[0] == '-' && s.closeOnOverflow(bytes.TrimSpace(reply[1:])) {
@@ -176,7 +176,7 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 				return
 			}
 		}
-		s.out = append(s.outBuffer(), reply...)
+		s.replyBuf = append(s.outBuffer(), reply...)
 		s.recordReply(len(reply))
 	}
 	s.loop.markDirty(s)
@@ -193,8 +193,9 @@ func (s *Session) deferRead(op *sm.LocalOp, mute bool) {
 }
 
 func (s *Session) deferredReadOp(op *sm.LocalOp, mute bool) readOp {
-	deferred := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, noTouch: op.Discreet,
-		position: op.Deferred.Position, pinned: op.Deferred.Pinned}
+	deferred := readOp{session: s, cmd: s.svc.commandsBySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, discardReply: mute,
+		noTouch:     op.NoTouch,
+		logPosition: op.DeferredRead.Position, pinnedKeys: op.DeferredRead.PinnedKeys}
 	return detach(&deferred)
 }
 
@@ -206,12 +207,12 @@ func (s *Session) beginMultiReply(op *sm.LocalOp, reply []byte, mute bool) []byt
 	}
 	for i, piece := range op.LongReply.Pieces {
 		if !mute && !s.closed {
-			s.subs.deferMessages = true
-			s.output.pieceBytes += len(piece)
-			s.appendDeferred(readOp{s: s, ready: true, owned: true, raw: piece})
-			if read := op.LongReply.Reads[i]; read != nil {
+			s.subscriptions.deferMessages = true
+			s.output.waitingPieceBytes += len(piece)
+			s.appendDeferred(readOp{session: s, replyIsReady: true, ownsReply: true, readyReply: piece})
+			if read := op.LongReply.DeferredReadsByPiece[i]; read != nil {
 				deferred := s.deferredReadOp(read, false)
-				deferred.counted = true
+				deferred.countedInStats = true
 				s.appendDeferred(deferred)
 			}
 		}
@@ -222,11 +223,11 @@ func (s *Session) beginMultiReply(op *sm.LocalOp, reply []byte, mute bool) []byt
 // endMultiReply sends the messages that waited for the end of a long reply.
 func (s *Session) endMultiReply() {
 	switch {
-	case !s.subs.deferMessages || s.closed:
+	case !s.subscriptions.deferMessages || s.closed:
 	case s.pendingReads == 0:
 		s.sendDeferredMessages()
 	default:
-		s.appendDeferred(readOp{s: s, ready: true, onReply: func(resp.Value) bool {
+		s.appendDeferred(readOp{session: s, replyIsReady: true, onReply: func(resp.Value) bool {
 			s.sendDeferredMessages()
 			return true
 		}})

@@ -21,23 +21,24 @@ type scriptObserver struct{ svc *Service }
 // Called implements command.ScriptObserver.
 func (w scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, steps int, refused, failed bool) {
 	svc := w.svc
-	e := svc.bySpec[spec]
+	e := svc.commandsBySpec[spec]
 	if e == nil {
 		return
 	}
 	if refused {
-		e.stats.Rejected.Add(1)
+		e.stats.RejectedCalls.Add(1)
 		return
 	}
 	nanos := int64(steps) * nanosPerStep
 	svc.countRuns(e, nanos, 1)
 	if failed {
-		e.stats.Failed.Add(1)
+		e.stats.FailedCalls.Add(1)
 	}
-	if svc.stats.Slow.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
-		svc.stats.Slow.Record(diagnostics.LoggedCommand{
-			At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Command: e.name, DB: db, Key: e.firstKey(argv),
-			Client: noClient,
+	if svc.stats.SlowLog.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
+		svc.stats.SlowLog.Record(diagnostics.LoggedCommand{
+			At: time.Now(), MicrosOrBytes: nanos / int64(time.Microsecond), Args: argv, CommandName: e.name, DB: db,
+			FirstKey:   e.firstKey(argv),
+			ClientAddr: noClient,
 		})
 	}
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
@@ -61,7 +62,7 @@ var _ command.ScriptObserver = scriptObserver{}
 // scriptForm returns the form of e, a command that runs scripts, for these args. A script that is
 // declared to write nothing runs as a read. But if its text is not stored yet, the command has to
 // go through the log, which stores the text.
-func (svc *Service) scriptForm(e *entry, args [][]byte) *entry {
+func (svc *Service) scriptForm(e *commandEntry, args [][]byte) *commandEntry {
 	switch quiet, stored := svc.machine.IsReadOnlyScript(e.Spec, args); {
 	case !quiet:
 		return e

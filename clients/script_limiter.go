@@ -18,24 +18,24 @@ const (
 
 // scriptLimiter limits the scripts that run on the pool. Any goroutine may use it.
 type scriptLimiter struct {
-	mu         sync.Mutex
-	runningMax int // 0 means no limit
-	running    int
-	waiting    []chan struct{} // oldest first
+	mu           sync.Mutex
+	runningMax   int // 0 means no limit
+	runningCount int
+	waiters      []chan struct{} // oldest first
 
-	oversized sync.Mutex // held by the one script that has more than the default memory
+	oversizedScriptMu sync.Mutex // held by the one script that has more than the default memory
 }
 
 // runReadOnlyScript runs a read-only script once the limiter admits it. While script-memory-max is
 // 0, a script that exceeds the default runs again with more memory, one at a time. It runs on the
 // pool.
 func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
-	if admitted := svc.scripts.acquire(); admitted != nil {
+	if admitted := svc.scriptLimiter.acquire(); admitted != nil {
 		svc.pool.WaitWithoutSlot(func() { <-admitted })
 	}
-	defer svc.scripts.release()
+	defer svc.scriptLimiter.release()
 	var began time.Time // at the first call of Overdue, which most scripts never make
-	timed := command.TimedScript{CheckTime: func() error {
+	timed := command.ScriptTimeLimit{CheckTime: func() error {
 		if began.IsZero() {
 			began = time.Now()
 		}
@@ -44,14 +44,14 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 		}
 		return nil
 	}}
-	reply := svc.readOnPool(op, op.s.protoOf(op), &timed)
-	timed.Bytes = large.ScriptBytesMax(svc.memory)
-	if !timed.ExceededMemory || timed.Bytes <= keyspace.DefaultScriptBytes || svc.conf.Bytes("script-memory-max") > 0 {
+	reply := svc.readOnPool(op, op.session.protoOf(op), &timed)
+	timed.MemoryLimitBytes = large.ScriptBytesMax(svc.memoryLimitBytes)
+	if !timed.ExceededMemory || timed.MemoryLimitBytes <= keyspace.DefaultScriptBytes || svc.conf.Bytes("script-memory-max") > 0 {
 		return reply
 	}
-	svc.pool.WaitWithoutSlot(svc.scripts.oversized.Lock)
-	defer svc.scripts.oversized.Unlock()
-	return svc.readOnPool(op, op.s.protoOf(op), &timed)
+	svc.pool.WaitWithoutSlot(svc.scriptLimiter.oversizedScriptMu.Lock)
+	defer svc.scriptLimiter.oversizedScriptMu.Unlock()
+	return svc.readOnPool(op, op.session.protoOf(op), &timed)
 }
 
 // setLimit sets how many scripts run at once, from the node's memory, which may be unknown, and the
@@ -71,26 +71,26 @@ func (t *scriptLimiter) acquire() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.hasCapacity() {
-		t.running++
+		t.runningCount++
 		return nil
 	}
 	admitted := make(chan struct{})
-	t.waiting = append(t.waiting, admitted)
+	t.waiters = append(t.waiters, admitted)
 	return admitted
 }
 
 func (t *scriptLimiter) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.running--
+	t.runningCount--
 	t.admit()
 }
 
-func (t *scriptLimiter) hasCapacity() bool { return t.runningMax == 0 || t.running < t.runningMax }
+func (t *scriptLimiter) hasCapacity() bool { return t.runningMax == 0 || t.runningCount < t.runningMax }
 
 func (t *scriptLimiter) admit() {
-	for ; len(t.waiting) > 0 && t.hasCapacity(); t.waiting = t.waiting[1:] {
-		t.running++
-		close(t.waiting[0])
+	for ; len(t.waiters) > 0 && t.hasCapacity(); t.waiters = t.waiters[1:] {
+		t.runningCount++
+		close(t.waiters[0])
 	}
 }

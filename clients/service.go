@@ -32,88 +32,88 @@ import (
 type Options struct {
 	Conf   *conf.Set
 	Log    *slog.Logger
-	Clock  *members.Clock
+	Clock  *members.LogClock
 	Writer *commit.Writer
 	Pool   *pool.Pool
 	Stats  *diagnostics.Stats // the service adds to these counters
-	TLS    *tlsconf.Current
+	TLS    *tlsconf.ActiveConfig
 	Node   Node
 
 	KeyCommands  [][]command.Spec
 	NodeCommands []declare.Command[*Session]
 
-	Memory     int64       // bytes that this process may use; 0 if unknown
-	SocketPerm os.FileMode // of the unix socket, if unixsocketperm is not set
+	MemoryLimitBytes int64       // bytes that this process may use; 0 if unknown
+	SocketPerm       os.FileMode // of the unix socket, if unixsocketperm is not set
 }
 
 // Node is what a Service needs from the node that it runs in.
 type Node struct {
-	Shards           *shards.Cluster
-	Loading          *atomic.Bool               // the node has not finished starting
-	IsReplica        func() bool                // whether the group replicates from a source, so that clients may not write
-	Role             func() (mode, role string) // as HELLO shows them
-	OtherConnections func() int64               // how many connections of other protocols count towards maxclients; may be nil
+	Shards         *shards.Cluster
+	Loading        *atomic.Bool               // the node has not finished starting
+	IsReplica      func() bool                // whether the group replicates from a source, so that clients may not write
+	Role           func() (mode, role string) // as HELLO shows them
+	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
 	GroupLatency func() diagnostics.GroupLatency // for LATENCY DOCTOR
 
-	// Export writes all data to a file in the format of Redis, or returns an error reply. It blocks
-	// until it is done or ctx ends.
-	Export func(ctx context.Context, to Peer, noKeys bool) (file io.ReadSeekCloser, errReply resp.Value)
+	// ExportRDB writes all data to a file in the format of Redis, or returns an error reply. It
+	// blocks until it is done or ctx ends.
+	ExportRDB func(ctx context.Context, to Peer, noKeys bool) (file io.ReadSeekCloser, errReply resp.Value)
 }
 
 // Service serves the clients of one node. The node calls New, Hooks, Attach and Listen in this
 // order, and finally Close.
 type Service struct {
 	// These belong to the node.
-	conf       *conf.Set
-	log        *slog.Logger
-	clock      *members.Clock
-	writer     *commit.Writer
-	pool       *pool.Pool
-	stats      *diagnostics.Stats
-	tls        *tlsconf.Current
-	machine    *sm.Machine      // for reads only
-	replica    *replica.Replica // decides when a read may run, and when a reply may be sent
-	node       Node
-	memory     int64
-	socketPerm os.FileMode
-	forwards   bool // in a shard, clients are not redirected: see forward.go
+	conf             *conf.Set
+	log              *slog.Logger
+	clock            *members.LogClock
+	writer           *commit.Writer
+	pool             *pool.Pool
+	stats            *diagnostics.Stats
+	tls              *tlsconf.ActiveConfig
+	machine          *sm.Machine      // for reads only
+	replica          *replica.Replica // decides when a read may run, and when a reply may be sent
+	node             Node
+	memoryLimitBytes int64
+	socketPerm       os.FileMode
+	forwardsToShards bool // in a shard, clients are not redirected: see forward.go
 
-	table          *command.Table
-	publicCommands *command.Table // table with the names that rename-command gives
-	entries        map[string]*entry
-	bySpec         map[*command.Spec]*entry
+	commandTable        *command.Table
+	renamedCommandTable *command.Table // table with the names that rename-command gives
+	commandsByName      map[string]*commandEntry
+	commandsBySpec      map[*command.Spec]*commandEntry
 
-	net     *network
-	loops   []*loop
-	serving atomic.Bool     // loops is complete
-	ctx     context.Context // canceled by Close
-	cancel  context.CancelFunc
+	listeners    *clientListeners
+	loops        []*loop
+	loopsStarted atomic.Bool     // loops is complete
+	ctx          context.Context // canceled by Close
+	cancel       context.CancelFunc
 
-	clients      clientList
-	clientMemory clientMemory
-	nextClient   atomic.Uint64
-	limits       atomic.Pointer[limits]
-	pause        pauseState
-	migrations   atomic.Int32 // MIGRATE commands in progress
+	clients           clientList
+	clientMemory      clientMemory
+	clientIDCounter   atomic.Uint64
+	limits            atomic.Pointer[commandLimits]
+	pause             clientPauseState
+	runningMigrations atomic.Int32 // MIGRATE commands in progress
 
-	users      *accounts.Users
-	aclLog     diagnostics.Refusals
-	latency    diagnostics.Latency
-	histograms atomic.Bool // whether latency-tracking is on
+	users             *accounts.Users
+	aclLog            diagnostics.ACLLog
+	latency           diagnostics.LatencyMonitor
+	latencyTrackingOn atomic.Bool // whether latency-tracking is on
 
-	largeRequests, largeReplies diagnostics.CommandLog
-	hot                         hotKeys
+	largeRequestLog, largeReplyLog diagnostics.CommandLog
+	hotKeys                        hotKeysState
 
-	monitors     monitors
-	hub          hub
-	posts        commitPosts
-	changes      *watch.Feed
-	waiters      waiters
-	large        *large.Runner
-	keyLocks     large.KeyLocks
-	scripts      scriptLimiter
-	leaderSeenAt int64 // monotonic nanoseconds; when this node last knew a leader. Only Maintain uses it
+	monitors           monitorSessions
+	pubSub             pubSubHub
+	applyNotifications applyNotifications
+	changeFeed         *watch.Feed
+	blockedClients     blockedClients
+	largeWriteRunner   *large.Runner
+	keyLocks           large.KeyLocks
+	scriptLimiter      scriptLimiter
+	leaderSeenAtNanos  int64 // monotonic nanoseconds; when this node last knew a leader. Only Maintain uses it
 }
 
 // New returns a service that does not listen yet. It fails if the configuration has invalid users
@@ -121,35 +121,35 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	svc := &Service{
 		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, tls: o.TLS,
-		node: o.Node, memory: o.Memory, socketPerm: o.SocketPerm, forwards: !o.Conf.Bool("cluster-enabled"),
+		node: o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
-	svc.table, svc.entries = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
+	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
 	svc.users = svc.newUsers()
-	numberCommands(svc.users.Commands, svc.entries)
+	numberCommands(svc.users.Commands, svc.commandsByName)
 	if err := errors.Join(svc.users.LoadConfigured(), svc.rename()); err != nil {
 		return nil, err
 	}
-	svc.publicCommands, svc.bySpec = svc.publicTable(), bySpec(svc.entries)
+	svc.renamedCommandTable, svc.commandsBySpec = svc.publicTable(), bySpec(svc.commandsByName)
 	for _, e := range svc.sortedEntries() {
 		svc.stats.ByCommand = append(svc.stats.ByCommand, e.stats)
 	}
 	svc.ctx, svc.cancel = context.WithCancel(context.Background())
-	svc.changes = svc.newChangeFeed()
-	svc.hub.caches.Post = svc.posts.notify
-	svc.writer.Deliver = svc.deliver
+	svc.changeFeed = svc.newChangeFeed()
+	svc.pubSub.clientCaches.SendInvalidations = svc.applyNotifications.notify
+	svc.writer.DeliverReplies = svc.deliver
 	svc.applyConf(nil)
 	svc.conf.Subscribe(svc.applyConf)
 	return svc, nil
 }
 
 // Table returns all commands, by the names that they have in the log.
-func (svc *Service) Table() *command.Table { return svc.table }
+func (svc *Service) Table() *command.Table { return svc.commandTable }
 
 // Users returns the accounts by which clients log in.
 func (svc *Service) Users() *accounts.Users { return svc.users }
 
 // Changes returns the change feed that clients consume.
-func (svc *Service) Changes() *watch.Feed { return svc.changes }
+func (svc *Service) Changes() *watch.Feed { return svc.changeFeed }
 
 // Listen opens the client ports, and returns their addresses.
 func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error) {
@@ -158,19 +158,19 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 	if err := svc.listen(); err != nil {
 		return nil, err
 	}
-	return svc.net.addresses, nil
+	return svc.listeners.listenAddresses, nil
 }
 
 // Dial connects to the service by a pipe inside the process. CLIENT LIST shows from as the address.
 func (svc *Service) Dial(from string) net.Conn {
 	near, far := net.Pipe()
-	go svc.net.serveStream(svc.net.inProcess, newStreamConn(far, overUnix, from), func() {})
+	go svc.listeners.serveStream(svc.listeners.inProcessLoop, newStreamConn(far, overUnix, from), func() {})
 	return near
 }
 
 // Publish sends messages to this node's subscribers only. The list belongs to the service from then
 // on.
-func (svc *Service) Publish(list []keyspace.Message) { svc.hub.publish(list) }
+func (svc *Service) Publish(list []keyspace.PubSubMessage) { svc.pubSub.publish(list) }
 
 // Paused reports whether CLIENT PAUSE is in force. No key may change then.
 func (svc *Service) Paused() bool { return svc.pause.active() }
@@ -182,7 +182,7 @@ func (svc *Service) Maintain() {
 	svc.failLeaderlessReads()
 	svc.checkUnread()
 	svc.closeIdle()
-	svc.stats.Stages.Advance(svc.clock.Up())
+	svc.stats.StageLatencies.Advance(svc.clock.Up())
 }
 
 // CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a
@@ -193,18 +193,18 @@ func (svc *Service) CheckCaches() { svc.flushCachesIfCutOff() }
 // sends their replies and closes all connections. It stops waiting for the loops when ctx is done.
 func (svc *Service) Close(ctx context.Context, drain func()) {
 	svc.cancel()
-	if svc.net == nil {
+	if svc.listeners == nil {
 		drain()
 		return
 	}
-	svc.net.stopAccepting()
-	svc.net.quiesce(ctx)
+	svc.listeners.stopAccepting()
+	svc.listeners.quiesce(ctx)
 	drain()
 	for _, l := range svc.loops {
 		l.post(l.releaseWithheld)
 	}
-	svc.net.quiesce(ctx)
-	svc.net.stop(ctx)
+	svc.listeners.quiesce(ctx)
+	svc.listeners.stop(ctx)
 }
 
 func (svc *Service) mono() int64 { return svc.clock.Mono() }

@@ -48,83 +48,83 @@ const (
 type Session struct {
 	svc  *Service
 	loop *loop
-	conn transport
+	conn clientTransport
 	info clientInfo
 
-	in            []byte // received input; unparsed from inOffset on
-	inOffset      int
-	parsingBuffer bool // the current command's arguments point into in
-	inRetained    bool // the current command has taken ownership of in: see retainArgs
-	reader        resp.Reader
-	out           []byte       // replies to be written when the event ends
-	longReplies   pieces.Queue // replies that precede out; if there are any, out is not empty
-	bytesWritten  int64        // bytes of replies written so far
-	dirty         bool         // is in loop.dirty
-	readPaused    bool         // the socket is not being read, so the client has to wait
-	window        window
-	noopBackoff   noopBackoff
-	output        outputState
-	large         largeState
+	inputBuf       []byte // received input; unparsed from unparsedOffset on
+	unparsedOffset int
+	argsAliasInput bool // the current command's arguments point into in
+	inputRetained  bool // the current command has taken ownership of in: see retainArgs
+	reader         resp.Reader
+	replyBuf       []byte       // replies to be written when the event ends
+	longReplies    pieces.Queue // replies that precede out; if there are any, out is not empty
+	bytesWritten   int64        // bytes of replies written so far
+	needsFlush     bool         // is in loop.sessionsToFlush
+	readPaused     bool         // the socket is not being read, so the client has to wait
+	window         pipelineWindow
+	noopBackoff    noopCheckBackoff
+	output         outputState
+	largeWrites    largeWriteState
 
-	proto           resp.Protocol
-	db              uint32
-	authenticated   bool
-	account         atomic.Pointer[accounts.Account]
-	implicitLogin   bool // logged in as the default user without AUTH or HELLO
-	changingUsers   bool // the suspended command changes users
-	closeAfterReply bool // the command deleted this session's own user, or revoked rights that it is using
-	replyMode       replyMode
-	staleReads      bool // READONLY: reads are local
-	sentReplicaOf   bool // the client has sent REPLICAOF: see kill
-	noTouch         bool
-	outOfMemory     bool // the current command may not add data: see waitsForAdmission
+	proto            resp.Protocol
+	db               uint32
+	authenticated    bool
+	account          atomic.Pointer[accounts.Account]
+	implicitLogin    bool // logged in as the default user without AUTH or HELLO
+	changingUsers    bool // the suspended command changes users
+	closeAfterReply  bool // the command deleted this session's own user, or revoked rights that it is using
+	replyMode        replyMode
+	allowsStaleReads bool // READONLY: reads are local
+	sentReplicaOf    bool // the client has sent REPLICAOF: see kill
+	noTouch          bool
+	outOfMemory      bool // the current command may not add data: see waitsForAdmission
 
-	pendingWrites   int // ops in batches, including inline reads and replies
-	pendingReads    int // reads that wait for their view
-	parked          bool
-	suspended       bool            // a command's reply is deferred until finish is called
-	deferredCmd     deferredCommand // that command
-	stagedMultis    []stagedMulti   // transactions in flight, oldest first
-	multiBytes      int             // bytes of their commands
-	closing         bool            // closes once all replies are written; nothing more is parsed
-	inputClosed     bool            // the client has stopped sending; closes once its commands are answered
-	closed          bool
-	deferredReads   []readOp // reads that must run on the pool, and the replies after them
-	deferredRunning bool     // a goroutine of the pool is working on deferredReads
+	pendingWrites        int // ops in batches, including inline reads and replies
+	pendingReads         int // reads that wait for their view
+	parsingPaused        bool
+	awaitsDeferredReply  bool            // a command's reply is deferred until finish is called
+	deferredCmd          deferredCommand // that command
+	stagedMultis         []stagedMulti   // transactions in flight, oldest first
+	stagedMultiBytes     int             // bytes of their commands
+	closing              bool            // closes once all replies are written; nothing more is parsed
+	inputClosed          bool            // the client has stopped sending; closes once its commands are answered
+	closed               bool
+	deferredReads        []readOp // reads that must run on the pool, and the replies after them
+	deferredReadsRunning bool     // a goroutine of the pool is working on deferredReads
 
-	blocked    *waiter // the blocking command that is waiting
-	multi      *multi
-	exec       *execution // an EXEC whose session commands are being run
-	watched    []sm.Guard
-	subs       subscriptions
-	cache      *cache // the client-side cache; nil without CLIENT TRACKING
-	replconf   replconfState
-	export     *export // SYNC in progress
-	mutedOwner muted
-	lastRev    uint64 // main revision of the last write, for WAIT
+	blockingCommand *waiter // the blocking command that is waiting
+	multi           *multiState
+	runningExec     *execState // an EXEC whose session commands are being run
+	watchedKeys     []sm.WatchGuard
+	subscriptions   subscriptions
+	clientCache     *clientCache // the client-side cache; nil without CLIENT TRACKING
+	replconf        replconfState
+	runningExport   *rdbTransfer // SYNC in progress
+	mutedOwner      mutedReplyOwner
+	lastWriteRev    uint64 // main revision of the last write, for WAIT
 
-	watchedBytes int // size of the keys in watched
-	footprint    footprint
-	sharding     sharding
+	watchedKeyBytes int // size of the keys in watched
+	memoryUse       sessionMemoryUse
+	sharding        sessionShardState
 }
 
-// muted is the owner of an op whose reply is dropped.
-type muted struct{ s *Session }
+// mutedReplyOwner is the owner of an op whose reply is dropped.
+type mutedReplyOwner struct{ session *Session }
 
-func (l *loop) newSession(conn transport) *Session {
+func (l *loop) newSession(conn clientTransport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
-	s.mutedOwner.s = s
-	s.info.id = l.svc.nextClient.Add(1)
-	s.info.remote, s.info.local, s.info.kind = conn.Remote(), conn.Local(), conn.Kind()
-	s.info.fd, s.info.host = fdOf(conn), hostOf(s.info.remote)
-	s.info.created = time.Now()
-	s.info.lastUsed.Store(l.svc.mono())
-	s.info.multiCommands.Store(-1)
-	s.info.redirect.Store(-1)
+	s.mutedOwner.session = s
+	s.info.id = l.svc.clientIDCounter.Add(1)
+	s.info.remoteAddr, s.info.localAddr, s.info.kind = conn.Remote(), conn.Local(), conn.Kind()
+	s.info.fd, s.info.remoteHost = fdOf(conn), hostOf(s.info.remoteAddr)
+	s.info.connectedAt = time.Now()
+	s.info.lastUsedNanos.Store(l.svc.mono())
+	s.info.multiCommandCount.Store(-1)
+	s.info.redirectClientID.Store(-1)
 	s.info.proto.Store(int32(resp.RESP2))
 	s.logOut()
-	s.staleReads = l.svc.conf.View().String("read-consistency") == "stale"
-	l.sessions[s.info.id] = s
+	s.allowsStaleReads = l.svc.conf.View().String("read-consistency") == "stale"
+	l.sessionsByID[s.info.id] = s
 	l.svc.clients.add(s)
 	s.reportMemory()
 	return s
@@ -137,16 +137,16 @@ func (s *Session) feed(b []byte) {
 	}
 	s.loop.enter()
 	defer s.loop.leave()
-	s.svc.stats.Reads.Add(1)
-	s.info.lastUsed.Store(s.svc.mono())
-	if len(s.in) == 0 && !s.mustWait() {
+	s.svc.stats.SocketReads.Add(1)
+	s.info.lastUsedNanos.Store(s.svc.mono())
+	if len(s.inputBuf) == 0 && !s.mustWait() {
 		n := s.parse(b)
-		s.in = append(s.in, b[n:]...)
+		s.inputBuf = append(s.inputBuf, b[n:]...)
 	} else {
-		if len(s.in)+len(b) > cap(s.in) && len(s.in) > bufferKeepMax { // append would copy a long request five times
-			s.in = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.in...)
+		if len(s.inputBuf)+len(b) > cap(s.inputBuf) && len(s.inputBuf) > bufferKeepMax { // append would copy a long request five times
+			s.inputBuf = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.inputBuf...)
 		}
-		s.in = append(s.in, b...)
+		s.inputBuf = append(s.inputBuf, b...)
 		s.reportMemory() // a command that uses too much memory does not run
 		s.resume()
 	}
@@ -156,8 +156,8 @@ func (s *Session) feed(b []byte) {
 // nextInputCapacity returns the size of the next input buffer, when more bytes do not fit into the
 // current one.
 func (s *Session) nextInputCapacity(more int) int {
-	need := len(s.in) + more
-	if whole := s.inOffset + s.reader.Want(); whole > need { // it is in the middle of a request
+	need := len(s.inputBuf) + more
+	if whole := s.unparsedOffset + s.reader.Want(); whole > need { // it is in the middle of a request
 		return min(2*need, whole+whole/4)
 	}
 	return need + need/4
@@ -166,8 +166,8 @@ func (s *Session) nextInputCapacity(more int) int {
 // checkQuery closes a client whose command is too long, or that has sent too much without waiting
 // for replies.
 func (s *Session) checkQuery() {
-	n := int64(len(s.in) - s.inOffset)
-	s.info.queryBytes.Store(n)
+	n := int64(len(s.inputBuf) - s.unparsedOffset)
+	s.info.unparsedBytes.Store(n)
 	limit := s.svc.limits.Load().Query
 	if s.mustWait() {
 		limit = max(limit, backlogMax)
@@ -183,7 +183,7 @@ func (s *Session) checkQuery() {
 // applyBackpressure stops reading from a client that has sent far more than has been run, until the
 // session catches up.
 func (s *Session) applyBackpressure() {
-	pause := len(s.in)-s.inOffset > readAheadMax && s.parked && s.conn.Buffered() == 0
+	pause := len(s.inputBuf)-s.unparsedOffset > readAheadMax && s.parsingPaused && s.conn.Buffered() == 0
 	if pause != s.readPaused && !s.closed {
 		s.readPaused = pause
 		s.conn.PauseReading(pause)
@@ -192,34 +192,34 @@ func (s *Session) applyBackpressure() {
 
 // mustWait reports whether the next command has to wait. Whatever it waits for calls resume.
 func (s *Session) mustWait() bool {
-	return s.parked || s.suspended || s.closing || s.closed || s.output.throttled || s.loop.shuttingDown
+	return s.parsingPaused || s.awaitsDeferredReply || s.closing || s.closed || s.output.throttled || s.loop.shuttingDown
 }
 
 // resume continues parsing, if the session has nothing more to wait for.
 func (s *Session) resume() {
-	if s.parked && s.pendingReads == 0 && !s.large.staysParked(s.pendingWrites) &&
+	if s.parsingPaused && s.pendingReads == 0 && !s.largeWrites.staysParked(s.pendingWrites) &&
 		s.window.tryReopen(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
-		s.parked = false
+		s.parsingPaused = false
 	}
-	if s.mustWait() || len(s.in) == s.inOffset {
+	if s.mustWait() || len(s.inputBuf) == s.unparsedOffset {
 		return
 	}
-	s.parsingBuffer = true
-	s.inOffset += s.parse(s.in[s.inOffset:])
-	s.parsingBuffer = false
-	switch rest := len(s.in) - s.inOffset; {
+	s.argsAliasInput = true
+	s.unparsedOffset += s.parse(s.inputBuf[s.unparsedOffset:])
+	s.argsAliasInput = false
+	switch rest := len(s.inputBuf) - s.unparsedOffset; {
 	case s.closed: // by the command itself
-	case s.inRetained:
-		s.in, s.inOffset, s.inRetained = bytes.Clone(s.in[s.inOffset:]), 0, false
+	case s.inputRetained:
+		s.inputBuf, s.unparsedOffset, s.inputRetained = bytes.Clone(s.inputBuf[s.unparsedOffset:]), 0, false
 	case rest == 0:
-		if s.in, s.inOffset = s.in[:0], 0; cap(s.in) > bufferKeepMax {
-			s.in = nil
+		if s.inputBuf, s.unparsedOffset = s.inputBuf[:0], 0; cap(s.inputBuf) > bufferKeepMax {
+			s.inputBuf = nil
 		}
-	case s.inOffset > rest: // each byte is moved once at most, however often the session waits
-		copy(s.in, s.in[s.inOffset:])
-		s.in, s.inOffset = s.in[:rest], 0
+	case s.unparsedOffset > rest: // each byte is moved once at most, however often the session waits
+		copy(s.inputBuf, s.inputBuf[s.unparsedOffset:])
+		s.inputBuf, s.unparsedOffset = s.inputBuf[:rest], 0
 	}
-	s.info.queryBytes.Store(int64(len(s.in) - s.inOffset))
+	s.info.unparsedBytes.Store(int64(len(s.inputBuf) - s.unparsedOffset))
 	s.applyBackpressure()
 }
 
@@ -237,15 +237,15 @@ func (s *Session) parse(b []byte) int {
 		if n == 0 {
 			break
 		}
-		if s.loop.requestBytes, s.large.chain.hasMoreInput = n, done+n < len(b); len(args) > 0 && !s.dispatch(args) {
+		if s.loop.currentRequestBytes, s.largeWrites.writeChain.hasMoreInput = n, done+n < len(b); len(args) > 0 && !s.dispatch(args) {
 			break // parked before this command; it is parsed again
 		}
-		if s.cache != nil && len(args) > 0 {
-			s.cache.afterCommand(args[0])
+		if s.clientCache != nil && len(args) > 0 {
+			s.clientCache.afterCommand(args[0])
 		}
 		done += n
 	}
-	if s.sharding.withheldQueued > 0 && !s.parked { // the client may wait for these before it sends EXEC
+	if s.sharding.withheldQueuedReplies > 0 && !s.parsingPaused { // the client may wait for these before it sends EXEC
 		s.flushQueuedReplies(queuedReply)
 	}
 	s.closeChain()
@@ -256,10 +256,10 @@ func (s *Session) parse(b []byte) int {
 // overwritten. A long command would take too long to copy, so it takes ownership of the input
 // buffer.
 func (s *Session) retainArgs(args [][]byte) [][]byte {
-	if n := s.loop.requestBytes; n < retainInputMin || !s.parsingBuffer || 2*n < len(s.in)-s.inOffset {
+	if n := s.loop.currentRequestBytes; n < retainInputMin || !s.argsAliasInput || 2*n < len(s.inputBuf)-s.unparsedOffset {
 		return argv.Clone(args)
 	}
-	if s.inRetained = true; len(args) <= shortReadArgsMax { // the reader may reuse a short list
+	if s.inputRetained = true; len(args) <= shortReadArgsMax { // the reader may reuse a short list
 		return slices.Clone(args)
 	}
 	return args
@@ -283,7 +283,7 @@ func (s *Session) reply(v resp.Value) {
 	if v.IsNone() {
 		return
 	}
-	if s.sharding.withheldQueued > 0 {
+	if s.sharding.withheldQueuedReplies > 0 {
 		s.flushQueuedReplies(queuedReply)
 	}
 	switch s.replyMode {
@@ -300,37 +300,37 @@ func (s *Session) reply(v resp.Value) {
 	case s.pendingWrites > 0:
 		s.svc.stageReply(s, v)
 	case s.pendingReads > 0:
-		s.loop.queueRead(s, readOp{raw: v.Append(nil, s.proto), ready: true})
+		s.loop.queueRead(s, readOp{readyReply: v.Append(nil, s.proto), replyIsReady: true})
 	default:
-		s.out = v.Append(s.outBuffer(), s.proto)
+		s.replyBuf = v.Append(s.outBuffer(), s.proto)
 		s.checkOutputIfLarge()
 		s.loop.markDirty(s)
-		s.loop.eagerWaits = eagerWaitsMax
+		s.loop.eagerWaitsLeft = eagerWaitsMax
 	}
 }
 
 // push sends an out-of-band message at once.
 func (s *Session) push(v resp.Value) {
-	s.out = v.Append(s.outBuffer(), s.proto)
+	s.replyBuf = v.Append(s.outBuffer(), s.proto)
 	s.loop.markDirty(s)
 }
 
 // suspend stops the session until finish is called on its loop. Meanwhile the command runs on
 // another goroutine, or waits for an event.
-func (s *Session) suspend() { s.suspended = true }
+func (s *Session) suspend() { s.awaitsDeferredReply = true }
 
 // finish sends the reply of the suspended command, and resumes the session.
 func (s *Session) finish(v resp.Value) {
-	if !s.suspended {
+	if !s.awaitsDeferredReply {
 		return
 	}
-	s.suspended = false
+	s.awaitsDeferredReply = false
 	cmd := s.deferredCmd
 	s.recordDeferred(v)
-	if s.exec != nil {
+	if s.runningExec != nil {
 		s.sessionCommandDone(v)
 	} else {
-		s.replyCounted(cmd.entry, cmd.args, v)
+		s.replyCounted(cmd.cmd, cmd.args, v)
 	}
 	s.resume()
 }
@@ -357,10 +357,10 @@ func (s *Session) appendDeferred(op readOp) {
 
 // outBuffer returns the buffer to which the next reply is appended.
 func (s *Session) outBuffer() []byte {
-	if s.out == nil {
-		s.out = s.loop.spares.get()
+	if s.replyBuf == nil {
+		s.replyBuf = s.loop.spareReplyBuffers.get()
 	}
-	return s.out
+	return s.replyBuf
 }
 
 // flush resumes a parked session, writes the replies unless they have to wait (see withhold), and
@@ -370,10 +370,10 @@ func (s *Session) flush() {
 		s.finishClosed()
 		return
 	}
-	if s.parked || len(s.in) > s.inOffset {
+	if s.parsingPaused || len(s.inputBuf) > s.unparsedOffset {
 		s.resume()
 	}
-	if len(s.out) > 0 && s.loop.withhold(s) {
+	if len(s.replyBuf) > 0 && s.loop.withhold(s) {
 		return
 	}
 	s.write()
@@ -381,15 +381,15 @@ func (s *Session) flush() {
 
 // write is the part of flush after withhold: the replies may be sent.
 func (s *Session) write() {
-	if len(s.out) > 0 {
+	if len(s.replyBuf) > 0 {
 		s.sendLong(s.longReplies.Len())
-		s.send(s.out)
-		if s.out = s.out[:0]; cap(s.out) > bufferKeepMax {
-			s.loop.spares.put(s.out)
-			s.out = nil
+		s.send(s.replyBuf)
+		if s.replyBuf = s.replyBuf[:0]; cap(s.replyBuf) > bufferKeepMax {
+			s.loop.spareReplyBuffers.put(s.replyBuf)
+			s.replyBuf = nil
 		}
 		s.checkOutput()
-	} else if s.info.outputBytes.Load() != 0 {
+	} else if s.info.unsentBytes.Load() != 0 {
 		s.checkOutput()
 	}
 	s.reportMemory()
@@ -397,7 +397,7 @@ func (s *Session) write() {
 	if !s.closed {
 		s.resumeDeferredReads()
 	}
-	if s.export != nil {
+	if s.runningExport != nil {
 		s.checkExportDrained()
 	}
 	if !s.closed && (s.closing || s.inputClosed) {
@@ -426,13 +426,13 @@ func (s *Session) tearDown() {
 	if s.closed {
 		return
 	}
-	s.closed, s.suspended = true, false
-	s.in, s.inOffset, s.multi, s.watched = nil, 0, nil, nil
+	s.closed, s.awaitsDeferredReply = true, false
+	s.inputBuf, s.unparsedOffset, s.multi, s.watchedKeys = nil, 0, nil, nil
 	s.longReplies = pieces.Queue{}
 	for i := range s.deferredReads {
-		s.deferredReads[i].pinned.Drop()
+		s.deferredReads[i].pinnedKeys.Drop()
 	}
-	delete(s.loop.sessions, s.info.id)
+	delete(s.loop.sessionsByID, s.info.id)
 	s.svc.clients.remove(s)
 	s.svc.clientMemory.remove(s)
 	s.svc.pause.forget(s)
@@ -440,13 +440,13 @@ func (s *Session) tearDown() {
 	s.unsubscribeAll()
 	s.sharding.closeForwarder()
 	s.stopTracking()
-	if s.export != nil {
-		s.export.cancel()
+	if s.runningExport != nil {
+		s.runningExport.cancel()
 	}
-	if s.blocked != nil {
-		s.blocked.cleanUp(false)
+	if s.blockingCommand != nil {
+		s.blockingCommand.cleanUp(false)
 	}
 }
 
 // finishClosed frees the replies of a closed session.
-func (s *Session) finishClosed() { s.out = nil }
+func (s *Session) finishClosed() { s.replyBuf = nil }

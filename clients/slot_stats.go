@@ -11,20 +11,20 @@ import (
 
 // slotOf returns the slot of a command's keys, or slot.None. The keys of EXEC are those that its
 // transaction has watched and queued.
-func (s *Session) slotOf(e *entry, args [][]byte) (n int, err error) {
+func (s *Session) slotOf(e *commandEntry, args [][]byte) (n int, err error) {
 	if e.name != "exec" || s.multi == nil {
 		return s.svc.slotWith(e, args, slot.None)
 	}
 	n = slot.None
-	for i := range s.watched {
-		of := slot.Of(s.watched[i].Key)
+	for i := range s.watchedKeys {
+		of := slot.Of(s.watchedKeys[i].Key)
 		if n != slot.None && of != n {
 			return slot.None, command.ErrCrossSlot
 		}
 		n = of
 	}
-	for _, q := range s.multi.ops {
-		if n, err = s.svc.slotWith(q.entry, q.args, n); err != nil {
+	for _, q := range s.multi.commands {
+		if n, err = s.svc.slotWith(q.cmd, q.args, n); err != nil {
 			break
 		}
 	}
@@ -32,7 +32,7 @@ func (s *Session) slotOf(e *entry, args [][]byte) (n int, err error) {
 }
 
 // slotWith is command.Spec.Slot, which also looks at the command that AT runs.
-func (svc *Service) slotWith(e *entry, args [][]byte, with int) (int, error) {
+func (svc *Service) slotWith(e *commandEntry, args [][]byte, with int) (int, error) {
 	if e.name == "at" {
 		if inner, _ := svc.lookup(svc.commandOf(args[2]), args[2:]); inner != nil {
 			e, args = inner.form(args[2:]), args[2:]
@@ -42,10 +42,10 @@ func (svc *Service) slotWith(e *entry, args [][]byte, with int) (int, error) {
 }
 
 // countRequest counts a command that is about to run, or to be queued.
-func (s *Session) countRequest(stats *diagnostics.SlotStats, e *entry, args [][]byte) {
+func (s *Session) countRequest(stats *diagnostics.SlotStats, e *commandEntry, args [][]byte) {
 	n, err := s.slotOf(e, args)
 	if err != nil {
-		stats.Cross.Add(1)
+		stats.CrossSlotCommands.Add(1)
 	}
 	if n == slot.None {
 		return

@@ -18,40 +18,40 @@ import (
 // client is redirected, or waits briefly while the slot changes its owner. The state machine checks
 // each request again: see sm/slots_check.go.
 
-// sharding is a session's state in a cluster of several shards.
-type sharding struct {
-	waitingSince       int64 // monotonic nanoseconds; 0 unless the next command waits for its slot
+// sessionShardState is a session's state in a cluster of several shards.
+type sessionShardState struct {
+	slotWaitStartNanos int64 // monotonic nanoseconds; 0 unless the next command waits for its slot
 	retryScheduled     bool  // a timer will dispatch that command again
-	forwardedHere      bool  // the session runs the commands that another node forwards
+	servesForwarded    bool  // the session runs the commands that another node forwards
 	forwarder          *shards.Forwarder
-	forwardingBlocking bool // the command that is being forwarded may block forever
+	forwardedMayBlock  bool // the command that is being forwarded may block forever
 
-	wantsReports   bool   // with forwardedHere: the forwarding node expects the status of blocking commands
-	ticket         uint64 // with forwardedHere: the next blocking command's queue position elsewhere, or 0
-	withheldQueued int    // number of QUEUED replies that are withheld: see multi_slots.go
+	wantsWaitStatus       bool   // with servesForwarded: the forwarding node expects the status of blocking commands
+	waitQueueTicket       uint64 // with servesForwarded: the next blocking command's queue position elsewhere, or 0
+	withheldQueuedReplies int    // number of QUEUED replies that are withheld: see multi_slots.go
 }
 
-// routing is what routeBySlot has done with a command.
-type routing uint8
+// slotRoutingResult is what routeBySlot has done with a command.
+type slotRoutingResult uint8
 
 const (
-	routeLocal    routing = iota + 1 // it runs here, as in a group that is not a shard
-	routeAnswered                    // it has its reply, or gets it later
-	routeParked                      // the session has parked before it
+	routeLocal    slotRoutingResult = iota + 1 // it runs here, as in a group that is not a shard
+	routeAnswered                              // it has its reply, or gets it later
+	routeParked                                // the session has parked before it
 )
 
 var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a transaction in a cluster of several shards")
 
 // routeBySlot decides where a command runs.
-func (s *Session) routeBySlot(t *slot.Table, e *entry, args [][]byte) routing {
-	if e.name == "sunsubscribe" && s.multi != nil && (s.shouldForward() || s.sharding.forwardedHere) {
+func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slotRoutingResult {
+	if e.name == "sunsubscribe" && s.multi != nil && (s.shouldForward() || s.sharding.servesForwarded) {
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	}
-	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && (s.multi == nil || s.multi.dirty) {
+	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && (s.multi == nil || s.multi.hasRefusedCommand) {
 		return routeLocal
 	}
 	n, err := s.slotOf(e, args)
-	if err == nil && (n == slot.None || e.Keys.Find != nil) { // these may reach beyond their keys
+	if err == nil && (n == slot.None || e.Keys.FindPositions != nil) { // these may reach beyond their keys
 		_, err = e.SlotInShard(t, args, n)
 	}
 	switch {
@@ -61,7 +61,7 @@ func (s *Session) routeBySlot(t *slot.Table, e *entry, args [][]byte) routing {
 		return s.rejectOrDeny(e, args, command.ErrorReply(err))
 	case n == slot.None && e.Write != nil && strings.HasPrefix(e.name, "function|"):
 		return s.changeFunctions(e, args)
-	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.forwardedHere || s.user() == s.svc.users.Shards):
+	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount):
 		s.reply(s.actFor(t, args[3]))
 		return routeAnswered
 	case s.shouldForward() && e.name != "ssubscribe":
@@ -77,10 +77,10 @@ func (s *Session) routeBySlot(t *slot.Table, e *entry, args [][]byte) routing {
 }
 
 // awaitSlot dispatches a command again shortly, for at most write-timeout.
-func (s *Session) awaitSlot(e *entry, args [][]byte) routing {
+func (s *Session) awaitSlot(e *commandEntry, args [][]byte) slotRoutingResult {
 	h, now := &s.sharding, s.svc.mono()
-	h.waitingSince = cmp.Or(h.waitingSince, now)
-	waited := time.Duration(now - h.waitingSince)
+	h.slotWaitStartNanos = cmp.Or(h.slotWaitStartNanos, now)
+	waited := time.Duration(now - h.slotWaitStartNanos)
 	if waited > s.svc.writer.Timeout() || !s.authenticated {
 		return s.rejectOrDeny(e, args, command.ErrorReply(command.ErrMoving))
 	}
@@ -98,14 +98,14 @@ func (s *Session) awaitSlot(e *entry, args [][]byte) routing {
 
 // rejectOrDeny rejects a command with reply. A user that may not run the command gets only the
 // permission error.
-func (s *Session) rejectOrDeny(e *entry, args [][]byte, reply resp.Value) routing {
+func (s *Session) rejectOrDeny(e *commandEntry, args [][]byte, reply resp.Value) slotRoutingResult {
 	if denial := s.denial(e, args); !denial.IsNone() {
 		reply = denial
 	}
 	return s.reject(e, reply)
 }
 
-func (s *Session) denial(e *entry, args [][]byte) resp.Value {
+func (s *Session) denial(e *commandEntry, args [][]byte) resp.Value {
 	if rights := s.rights(); rights != nil {
 		return s.checkACL(rights, e, args)
 	}
@@ -114,15 +114,15 @@ func (s *Session) denial(e *entry, args [][]byte) resp.Value {
 
 // reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look
 // for MOVED, unless the commands before it can still get the redirection.
-func (s *Session) reject(e *entry, reply resp.Value) routing {
+func (s *Session) reject(e *commandEntry, reply resp.Value) slotRoutingResult {
 	if s.abortMulti(); e.name == "exec" {
 		s.endMulti()
-		if s.sharding.withheldQueued > 0 && isRedirection(reply.Encode(s.proto)) {
+		if s.sharding.withheldQueuedReplies > 0 && isRedirection(reply.Encode(s.proto)) {
 			s.flushQueuedReplies(reply)
 			reply = errExecAbort
 		}
 	}
-	e.stats.Rejected.Add(1)
+	e.stats.RejectedCalls.Add(1)
 	s.reply(reply)
 	return routeAnswered
 }
@@ -133,7 +133,7 @@ func isRedirection(reply []byte) bool {
 }
 
 // changeFunctions runs FUNCTION LOAD and the like in the first shard.
-func (s *Session) changeFunctions(e *entry, args [][]byte) routing {
+func (s *Session) changeFunctions(e *commandEntry, args [][]byte) slotRoutingResult {
 	if s.pendingWrites+s.pendingReads > 0 {
 		return routeParked
 	}
@@ -163,13 +163,13 @@ func (svc *Service) slotsChanged(old, t *slot.Table) {
 	svc.node.Shards.TableChanged(old, t)
 	if old != nil && t == nil {
 		svc.eachSession(func(s *Session) {
-			if s.sharding.forwardedHere { // its commands are meant for the cluster
+			if s.sharding.servesForwarded { // its commands are meant for the cluster
 				s.close()
 			}
 		})
 	}
 	if t != nil && !old.Served().Without(t.Served()).Empty() {
-		svc.hub.caches.InvalidateAll()
+		svc.pubSub.clientCaches.InvalidateAll()
 		svc.eachSession(func(s *Session) { s.leaveSlots(t) })
 	}
 }
@@ -177,7 +177,7 @@ func (svc *Service) slotsChanged(old, t *slot.Table) {
 func (svc *Service) eachSession(f func(*Session)) {
 	for _, l := range svc.servingLoops() {
 		l.post(func() {
-			for _, s := range l.sessions {
+			for _, s := range l.sessionsByID {
 				f(s)
 			}
 		})
@@ -187,7 +187,7 @@ func (svc *Service) eachSession(f func(*Session)) {
 // leaveSlots ends the session's blocking command and its subscriptions to shard channels, if the
 // table does not serve their slots.
 func (s *Session) leaveSlots(t *slot.Table) {
-	if b := s.blocked; b != nil && b.feedRequest == nil {
+	if b := s.blockingCommand; b != nil && b.feedRequest == nil {
 		if i := slices.IndexFunc(b.keys, func(key string) bool { return !t.ServesKey([]byte(key)) }); i >= 0 {
 			reply, _ := s.svc.node.Shards.Route(t, slot.Of([]byte(b.keys[i])), s.info.kind == overTLS)
 			b.cancel(reply.Append(nil, b.proto), nil)
@@ -206,7 +206,7 @@ func (s *Session) leaveSlots(t *slot.Table) {
 }
 
 // servesKeys reports whether a shard may answer a command from its own keys.
-func servesKeys(t *slot.Table, e *entry, args [][]byte) bool {
+func servesKeys(t *slot.Table, e *commandEntry, args [][]byte) bool {
 	n, err := e.SlotInShard(t, args, slot.None)
 	return err == nil && (n == slot.None || t.Serves(n))
 }

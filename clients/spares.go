@@ -6,25 +6,25 @@ const (
 	spareBytesMax = 1 << 20 // of one buffer
 )
 
-// spareBuffers holds reply buffers that are too large for an idle session to keep. The sessions of
-// a loop share them, so that not every large reply allocates a buffer. get returns the buffer that
-// was used last, because it is the most likely to be in the CPU cache.
-type spareBuffers struct{ list [][]byte }
+// spareReplyBuffers holds reply buffers that are too large for an idle session to keep. The
+// sessions of a loop share them, so that not every large reply allocates a buffer. get returns the
+// buffer that was used last, because it is the most likely to be in the CPU cache.
+type spareReplyBuffers struct{ buffers [][]byte }
 
 // put takes a buffer that is no longer in use.
-func (p *spareBuffers) put(b []byte) {
-	if len(p.list) < sparesMax && cap(b) <= spareBytesMax {
-		p.list = append(p.list, b[:0])
+func (p *spareReplyBuffers) put(b []byte) {
+	if len(p.buffers) < sparesMax && cap(b) <= spareBytesMax {
+		p.buffers = append(p.buffers, b[:0])
 	}
 }
 
 // get returns an empty buffer, or nil if there is none.
-func (p *spareBuffers) get() []byte {
-	n := len(p.list)
+func (p *spareReplyBuffers) get() []byte {
+	n := len(p.buffers)
 	if n == 0 {
 		return nil
 	}
-	b := p.list[n-1]
-	p.list[n-1], p.list = nil, p.list[:n-1]
+	b := p.buffers[n-1]
+	p.buffers[n-1], p.buffers = nil, p.buffers[:n-1]
 	return b
 }

@@ -46,7 +46,7 @@ func TestLargeReadBatches(t *testing.T) {
 	result := make(chan int)
 	n.loops[0].post(func() {
 		largest := 0
-		for _, b := range n.loops[0].spares.list {
+		for _, b := range n.loops[0].spareReplyBuffers.buffers {
 			largest = max(largest, cap(b))
 		}
 		result <- largest

@@ -10,22 +10,22 @@ import (
 
 // recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was
 // slow.
-func (svc *Service) recordCommand(s *Session, e *entry, args [][]byte, nanos int64, failed bool) {
+func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, nanos int64, failed bool) {
 	svc.countRuns(e, nanos, 1)
 	if failed {
-		e.stats.Failed.Add(1)
+		e.stats.FailedCalls.Add(1)
 	}
-	if svc.wantsSample(&svc.stats.Slow, int(nanos)) {
+	if svc.wantsSample(&svc.stats.SlowLog, int(nanos)) {
 		s.noteTime(e, args, nanos)
 	}
 }
 
 // countRuns adds runs of a command that took nanos each.
-func (svc *Service) countRuns(e *entry, nanos, runs int64) {
-	svc.stats.Commands.Add(runs)
+func (svc *Service) countRuns(e *commandEntry, nanos, runs int64) {
+	svc.stats.TotalCommands.Add(runs)
 	e.stats.Calls.Add(runs)
-	e.stats.Nanos.Add(nanos * runs)
-	if svc.histograms.Load() {
+	e.stats.TotalNanos.Add(nanos * runs)
+	if svc.latencyTrackingOn.Load() {
 		e.stats.Latency.Record(nanos, runs)
 	}
 	if svc.latency.Wants(nanos) {
@@ -33,18 +33,18 @@ func (svc *Service) countRuns(e *entry, nanos, runs int64) {
 		if e.Flags&command.Fast != 0 {
 			name = "fast-command" // Redis' names of the events
 		}
-		svc.latency.Record(name, diagnostics.LatencySample{At: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
+		svc.latency.Record(name, diagnostics.LatencySample{UnixSeconds: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
 	}
 }
 
-// tally adds up successive quick writes of the same command while a loop delivers the replies of a
-// batch. Then one call of countRuns serves them all, with their mean duration.
-type tally struct {
-	spec   *command.Spec
-	entry  *entry // nil if the server has no entry for spec
-	nanos  int64  // of all runs
-	runs   int64
-	failed int64
+// commandStatsTally adds up successive quick writes of the same command while a loop delivers the
+// replies of a batch. Then one call of countRuns serves them all, with their mean duration.
+type commandStatsTally struct {
+	spec        *command.Spec
+	cmd         *commandEntry // nil if the server has no entry for spec
+	totalNanos  int64         // of all runs
+	runCount    int64
+	failedCount int64
 }
 
 // talliedNanosMax is the duration from which a write is counted by itself, so that it stands out in
@@ -53,62 +53,65 @@ const talliedNanosMax = int64(20 * time.Microsecond)
 
 // recordWrite counts one write of an applied batch. endTally must be called after the last one.
 func (l *loop) recordWrite(s *Session, op *sm.LocalOp, failed bool) {
-	t := &l.tally
+	t := &l.writeTally
 	if op.Spec != t.spec {
 		l.endTally()
-		t.spec, t.entry = op.Spec, l.svc.bySpec[op.Spec]
+		t.spec, t.cmd = op.Spec, l.svc.commandsBySpec[op.Spec]
 	}
-	if t.entry == nil {
+	if t.cmd == nil {
 		return
 	}
 	if failed {
-		t.failed++
+		t.failedCount++
 	}
-	if op.Nanos < talliedNanosMax {
-		t.runs, t.nanos = t.runs+1, t.nanos+op.Nanos
+	if op.RunNanos < talliedNanosMax {
+		t.runCount, t.totalNanos = t.runCount+1, t.totalNanos+op.RunNanos
 	} else {
-		l.svc.countRuns(t.entry, op.Nanos, 1)
+		l.svc.countRuns(t.cmd, op.RunNanos, 1)
 	}
-	if !op.InSlowLog && l.svc.wantsSample(&l.svc.stats.Slow, int(op.Nanos)) {
-		s.noteTime(t.entry, op.Args, op.Nanos)
+	if !op.InSlowLog && l.svc.wantsSample(&l.svc.stats.SlowLog, int(op.RunNanos)) {
+		s.noteTime(t.cmd, op.Args, op.RunNanos)
 	}
 }
 
 // endTally adds the tally to the counters, and empties it.
 func (l *loop) endTally() {
-	t := &l.tally
-	if t.runs > 0 {
-		l.svc.countRuns(t.entry, t.nanos/t.runs, t.runs)
+	t := &l.writeTally
+	if t.runCount > 0 {
+		l.svc.countRuns(t.cmd, t.totalNanos/t.runCount, t.runCount)
 	}
-	if t.failed > 0 {
-		t.entry.stats.Failed.Add(t.failed)
+	if t.failedCount > 0 {
+		t.cmd.stats.FailedCalls.Add(t.failedCount)
 	}
-	l.tally = tally{}
+	l.writeTally = commandStatsTally{}
 }
 
 func secondsOf(n int64) time.Duration { return time.Duration(n) * time.Second }
 
-// Counts describes the clients of a node at one moment.
-type Counts struct {
-	Connected, Blocked, Paused, Tracking int   // clients
-	Channels, Patterns, ShardChannels    int   // names that have subscribers
-	Bytes                                int64 // memory of all clients
-	LargeInBackground, LargeInApply      int64 // large requests so far
+// ClientStats describes the clients of a node at one moment.
+type ClientStats struct {
+	ConnectedClients, BlockedClients, PausedClients, TrackingClients int   // clients
+	PubSubChannels, PubSubPatterns, ShardChannels                    int   // names that have subscribers
+	MemoryBytes                                                      int64 // memory of all clients
+	LargeRequestsInBackground, LargeRequestsInApply                  int64 // large requests so far
 
 	// These take longer, so they are computed on demand.
-	Buffers func() (input, output int64)       // bytes in the largest buffers
-	Tracked func() (keys, items, prefixes int) // what clients have in their caches
-	Classes func() []byte                      // the reply of DEBUG CLIENT-EVICTION
+	LargestBuffers      func() (input, output int64)       // bytes in the largest buffers
+	TrackingTableSizes  func() (keys, items, prefixes int) // what clients have in their caches
+	DescribeSizeClasses func() []byte                      // the reply of DEBUG CLIENT-EVICTION
 }
 
 // Count returns the current counts. Any goroutine may call it.
-func (svc *Service) Count() Counts {
-	return Counts{
-		Connected: svc.clients.len(), Blocked: int(svc.waiters.blocked.Load()), Paused: svc.pause.parkedCount(),
-		Tracking: int(svc.hub.caches.Len()),
-		Channels: svc.hub.len(byChannel), Patterns: svc.hub.len(byPattern), ShardChannels: svc.hub.len(byShard),
-		Bytes:             svc.clientMemory.bytes(),
-		LargeInBackground: svc.large.InBackground.Load(), LargeInApply: svc.large.InApply.Load(),
-		Buffers: svc.clients.largestBuffers, Tracked: svc.hub.caches.Count, Classes: svc.clientMemory.debugText,
+func (svc *Service) Count() ClientStats {
+	return ClientStats{
+		ConnectedClients: svc.clients.len(), BlockedClients: int(svc.blockedClients.blockedCount.Load()),
+		PausedClients:   svc.pause.parkedCount(),
+		TrackingClients: int(svc.pubSub.clientCaches.Len()),
+		PubSubChannels:  svc.pubSub.len(byChannel), PubSubPatterns: svc.pubSub.len(byPattern), ShardChannels: svc.pubSub.len(byShard),
+		MemoryBytes:               svc.clientMemory.bytes(),
+		LargeRequestsInBackground: svc.largeWriteRunner.JobsRunInBackground.Load(),
+		LargeRequestsInApply:      svc.largeWriteRunner.JobsRunInApply.Load(),
+		LargestBuffers:            svc.clients.largestBuffers, TrackingTableSizes: svc.pubSub.clientCaches.Count,
+		DescribeSizeClasses: svc.clientMemory.debugText,
 	}
 }

@@ -70,7 +70,7 @@ func TestResetConsistency(t *testing.T) {
 		stale := func() bool {
 			s := n.clients.all()[0]
 			answer := make(chan bool)
-			s.loop.post(func() { answer <- s.staleReads })
+			s.loop.post(func() { answer <- s.allowsStaleReads })
 			return <-answer
 		}
 		c.Want("PING", "PONG")
@@ -93,7 +93,7 @@ func TestMetadataReadsDoNotTouch(t *testing.T) {
 	n.machine.RLock()
 	view := n.machine.View(0, n.clock.Estimate(), true)
 	it, _ := view.Find([]byte("k"))
-	n.machine.Space().Store.Access(it.Ref, uint32(view.Now()/1000-1000)<<8) // a second of the clock in the upper 24 bits
+	n.machine.Space().Store.Access(it.KeyHandle, uint32(view.Now()/1000-1000)<<8) // a second of the clock in the upper 24 bits
 	n.machine.RUnlock()
 	for _, line := range []string{"TTL k", "PTTL k", "EXPIRETIME k", "TYPE k", "EXISTS k", "OBJECT ENCODING k"} {
 		c.Run(line)
@@ -126,7 +126,7 @@ func TestErrorsAreCountedOnce(t *testing.T) {
 
 func TestRedactKeepsOrdinaryArguments(t *testing.T) {
 	args := [][]byte{[]byte("CONFIG"), []byte("SET"), []byte("timeout"), []byte("1"), []byte("REQUIREPASS"), []byte("x")}
-	got := redact(conf.Default(), &entry{name: "config|set"}, args)
+	got := redact(conf.Default(), &commandEntry{name: "config|set"}, args)
 	if string(got[3]) != "1" || string(got[5]) != redacted || string(args[5]) != "x" {
 		t.Errorf("redact = %q of %q", got, args)
 	}

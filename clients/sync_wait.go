@@ -14,12 +14,12 @@ import (
 // machine applies the batch, and the loop withholds the 50 replies. The end of the sync is an
 // ordinary event on the first loop, which then sends the replies.
 
-// withheldReplies marks a session's replies, up to an offset, as waiting for a sync.
-type withheldReplies struct {
-	s     *Session
-	sync  uint64 // number of the sync: see replica.Unsynced
-	end   int64  // offset after the last of these replies, on the scale of Session.bytesWritten
-	since int64  // when the wait began, in monotonic nanoseconds
+// repliesAwaitingSync marks a session's replies, up to an offset, as waiting for a sync.
+type repliesAwaitingSync struct {
+	session        *Session
+	syncNumber     uint64 // number of the sync: see replica.Unsynced
+	endOffset      int64  // offset after the last of these replies, on the scale of Session.bytesWritten
+	waitStartNanos int64  // when the wait began, in monotonic nanoseconds
 }
 
 // onSyncDone handles the end of a sync. The first loop calls it.
@@ -46,7 +46,9 @@ func (l *loop) withhold(s *Session) bool {
 	if !inProgress || l.hasSynced(sync) {
 		return false
 	}
-	l.withheld = append(l.withheld, withheldReplies{s, sync, s.bytesWritten + int64(s.longReplies.Len()+len(s.out)), l.svc.mono()})
+	l.repliesAwaitingSync = append(l.repliesAwaitingSync, repliesAwaitingSync{
+		s, sync, s.bytesWritten + int64(s.longReplies.Len()+len(s.replyBuf)), l.svc.mono(),
+	})
 	return true
 }
 
@@ -62,13 +64,13 @@ func (svc *Service) expireWithheld() {
 }
 
 func (l *loop) expireWithheld(before int64) {
-	if len(l.withheld) == 0 || l.withheld[0].since > before {
+	if len(l.repliesAwaitingSync) == 0 || l.repliesAwaitingSync[0].waitStartNanos > before {
 		return
 	}
 	l.svc.log.Warn("closing clients: syncing the Raft log has taken longer than write-timeout")
-	for i := range l.withheld {
-		if h := &l.withheld[i]; h.since <= before {
-			h.s.close()
+	for i := range l.repliesAwaitingSync {
+		if h := &l.repliesAwaitingSync[i]; h.waitStartNanos <= before {
+			h.session.close()
 		}
 	}
 }
@@ -88,7 +90,7 @@ func (l *loop) hasSynced(sync uint64) bool {
 // signalled at the end of every sync. The other loops set wantsSyncSignal. If the sync finished
 // before they set it, awaitSync posts releaseWithheld itself.
 func (l *loop) awaitSync() {
-	if len(l.withheld) == 0 || l.index == 0 && !l.forTLS {
+	if len(l.repliesAwaitingSync) == 0 || l.index == 0 && !l.forTLS {
 		return
 	}
 	l.wantsSyncSignal.Store(true)
@@ -102,12 +104,12 @@ func (l *loop) awaitSync() {
 func (l *loop) releaseWithheld() {
 	l.enter()
 	n := 0
-	for ; n < len(l.withheld) && l.svc.replica.Synced(l.withheld[n].sync); n++ {
-		h := &l.withheld[n]
-		h.s.sendUpTo(h.end)
-		h.s = nil
+	for ; n < len(l.repliesAwaitingSync) && l.svc.replica.Synced(l.repliesAwaitingSync[n].syncNumber); n++ {
+		h := &l.repliesAwaitingSync[n]
+		h.session.sendUpTo(h.endOffset)
+		h.session = nil
 	}
-	l.withheld = slices.Delete(l.withheld, 0, n)
+	l.repliesAwaitingSync = slices.Delete(l.repliesAwaitingSync, 0, n)
 	l.awaitSync()
 	l.leave()
 }
@@ -121,10 +123,10 @@ func (s *Session) sendUpTo(end int64) {
 	}
 	long := min(n, s.longReplies.Len())
 	s.sendLong(long)
-	if n -= long; n >= len(s.out) {
+	if n -= long; n >= len(s.replyBuf) {
 		s.write()
 		return
 	}
-	s.send(s.out[:n])
-	s.out = s.out[:copy(s.out, s.out[n:])]
+	s.send(s.replyBuf[:n])
+	s.replyBuf = s.replyBuf[:copy(s.replyBuf, s.replyBuf[n:])]
 }

@@ -71,7 +71,7 @@ func (c *wireClient) sendGated(args ...string) {
 func (n *testNode) withheld() (count int) {
 	for _, l := range n.loops {
 		counted := make(chan int)
-		l.post(func() { counted <- len(l.withheld) })
+		l.post(func() { counted <- len(l.repliesAwaitingSync) })
 		count += <-counted
 	}
 	return count
@@ -134,7 +134,7 @@ func TestWritesAwaitTheDisk(t *testing.T) {
 	s.shut.Store(true)
 	first.sendGated("INCR", "n")
 	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
-	revision, batches := n.revision(), n.writer.Batcher.Counts().Batches
+	revision, batches := n.revision(), n.writer.Batcher.Counts().AppliedBatches
 	others := make([]*wireClient, 20)
 	for i := range others {
 		others[i] = n.wire(t)
@@ -154,7 +154,7 @@ func TestWritesAwaitTheDisk(t *testing.T) {
 	}
 	first.Send("GET", "n")
 	first.Want("$ 21")
-	if got := n.writer.Batcher.Counts().Batches - batches; got > 3 { // including those of the server's maintenance
+	if got := n.writer.Batcher.Counts().AppliedBatches - batches; got > 3 { // including those of the server's maintenance
 		t.Errorf("%d batches of %d writes that waited together", got, len(others))
 	}
 }
@@ -234,7 +234,7 @@ func TestStreamsAwaitTheDisk(t *testing.T) {
 }
 
 func (n *testNode) revision() uint64 {
-	now, _ := n.changes.Revisions()
+	now, _ := n.changeFeed.Revisions()
 	return now
 }
 
@@ -242,7 +242,7 @@ func (n *testNode) revision() uint64 {
 func TestWriteLatencyAwaitsTheDisk(t *testing.T) {
 	n, s := startGated(t)
 	writer := n.wire(t)
-	recorded := func(stage diagnostics.Stage) uint64 { return n.stats.Stages.Total(stage).Count() }
+	recorded := func(stage diagnostics.LatencyStage) uint64 { return n.stats.StageLatencies.Total(stage).Count() }
 	s.shut.Store(true)
 	writer.sendGated("SET", "k", "v")
 	talk.Until(t, "both writes to be answered", func() bool { return recorded(diagnostics.StageApply) == 2 })

@@ -29,98 +29,98 @@ func ownCommands() []sessionCommand {
 		monitorCommands(), aclCommands())
 }
 
-// entry is one command as this server runs it.
-type entry struct {
+// commandEntry is one command as this server runs it.
+type commandEntry struct {
 	*command.Spec
-	name    string // lower case; "config|set" for a subcommand
-	id      int    // the command's number in ACL permissions
-	run     run    // handler of a session command
-	sub     []*entry
-	stats   *diagnostics.CommandStats
-	kindBit uint64 // one bit, shared with few other commands: see window
+	name           string // lower case; "config|set" for a subcommand
+	aclID          int    // the command's number in ACL permissions
+	sessionHandler run    // handler of a session command
+	subcommands    []*commandEntry
+	stats          *diagnostics.CommandStats
+	windowBit      uint64 // one bit, shared with few other commands: see window
 
 	// A command may have several forms, which depend on its arguments; see form. The fields are nil
 	// if it does not have that form.
-	readForm         *entry // stores nothing, such as SORT without STORE: see command.Spec.WritesIf
-	blockingForm     *entry // a read that blocks: XREAD with BLOCK. Only this form has isBlockingRead
+	readForm         *commandEntry // stores nothing, such as SORT without STORE: see command.Spec.WritesIf
+	blockingForm     *commandEntry // a read that blocks: XREAD with BLOCK. Only this form has isBlockingRead
 	isBlockingRead   bool
-	noWritesForm     *entry // runs a no-writes script that is not stored yet. Only this form has declaresNoWrites
+	noWritesForm     *commandEntry // runs a no-writes script that is not stored yet. Only this form has declaresNoWrites
 	declaresNoWrites bool
-	feedForm         *entry // a stream command that reads the change feed: see changes.go
+	changeFeedForm   *commandEntry // a stream command that reads the change feed: see changes.go
 
 	originalName []byte // the command's name in the log, if rename-command has given it another one; else nil
 }
 
 // bind makes the table and the entries of all commands on keys and of the session. A container may
 // have subcommands of both kinds.
-func bind(families [][]command.Spec, declared [][]sessionCommand) (*command.Table, map[string]*entry) {
+func bind(families [][]command.Spec, declared [][]sessionCommand) (*command.Table, map[string]*commandEntry) {
 	var own []command.Spec
 	runs := map[string]*sessionCommand{}
 	for _, family := range declared {
 		for i := range family {
 			c := &family[i]
 			for _, sub := range c.Subcommands {
-				c.Spec.Sub = append(c.Spec.Sub, sub.Spec)
+				c.Spec.Subcommands = append(c.Spec.Subcommands, sub.Spec)
 			}
 			own = append(own, c.Spec)
 			runs[c.Name] = c
 		}
 	}
 	table := command.NewTable(append(families, own)...)
-	entries := make(map[string]*entry, len(table.List()))
+	entries := make(map[string]*commandEntry, len(table.List()))
 	for i, spec := range table.List() {
 		entries[spec.Name] = newEntry(spec, strings.ToLower(spec.Name), 1<<(i%64), runs[spec.Name])
 	}
 	return table, entries
 }
 
-func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *entry {
-	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kindBit: kind}
+func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *commandEntry {
+	e := &commandEntry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, windowBit: kind}
 	if r := spec.ReadVariant(); r != nil {
-		e.readForm = &entry{Spec: r, name: name, stats: e.stats, kindBit: kind}
+		e.readForm = &commandEntry{Spec: r, name: name, stats: e.stats, windowBit: kind}
 	}
 	if spec.Read != nil && spec.Write == nil && spec.Flags&command.Blocking != 0 {
-		e.blockingForm = &entry{Spec: spec, name: name, stats: e.stats, kindBit: kind, isBlockingRead: true}
+		e.blockingForm = &commandEntry{Spec: spec, name: name, stats: e.stats, windowBit: kind, isBlockingRead: true}
 	}
 	if spec.RunNoWrites != nil {
-		e.noWritesForm = &entry{Spec: spec, name: name, stats: e.stats, kindBit: kind, declaresNoWrites: true}
+		e.noWritesForm = &commandEntry{Spec: spec, name: name, stats: e.stats, windowBit: kind, declaresNoWrites: true}
 	}
 	if c != nil {
-		e.run = c.Run
+		e.sessionHandler = c.Run
 	}
-	e.feedForm = feedForm(spec, e)
-	for i := range spec.Sub {
-		sub := &spec.Sub[i]
+	e.changeFeedForm = feedForm(spec, e)
+	for i := range spec.Subcommands {
+		sub := &spec.Subcommands[i]
 		child := newEntry(sub, name+"|"+strings.ToLower(sub.Name), kind, nil)
 		if c != nil {
 			for j := range c.Subcommands {
 				if c.Subcommands[j].Name == sub.Name {
-					child.run = c.Subcommands[j].Run
+					child.sessionHandler = c.Subcommands[j].Run
 				}
 			}
 		}
-		e.sub = append(e.sub, child)
+		e.subcommands = append(e.subcommands, child)
 	}
 	return e
 }
 
 // work returns what the size of the command depends on. A no-writes script is never a large write.
-func (e *entry) work() *command.Work {
+func (e *commandEntry) work() *command.WriteSize {
 	if e.declaresNoWrites {
-		return &command.Work{Kind: command.WorkBounded}
+		return &command.WriteSize{Kind: command.WorkBounded}
 	}
-	return &e.Work
+	return &e.WriteSize
 }
 
-func bySpec(entries map[string]*entry) map[*command.Spec]*entry {
-	m := map[*command.Spec]*entry{}
-	var add func(e *entry)
-	add = func(e *entry) {
+func bySpec(entries map[string]*commandEntry) map[*command.Spec]*commandEntry {
+	m := map[*command.Spec]*commandEntry{}
+	var add func(e *commandEntry)
+	add = func(e *commandEntry) {
 		m[e.Spec] = e
 		if e.readForm != nil {
 			m[e.readForm.Spec] = e
 		}
-		for _, sub := range e.sub {
+		for _, sub := range e.subcommands {
 			add(sub)
 		}
 	}
@@ -131,16 +131,16 @@ func bySpec(entries map[string]*entry) map[*command.Spec]*entry {
 }
 
 // numberCommands sets the id of each entry to the number by which package acl knows the command.
-func numberCommands(c *acl.Commands, entries map[string]*entry) {
-	var number func(e *entry)
-	number = func(e *entry) {
-		e.id, _ = c.ID(e.name)
-		for _, form := range []*entry{e.readForm, e.noWritesForm, e.blockingForm, e.feedForm} {
+func numberCommands(c *acl.Commands, entries map[string]*commandEntry) {
+	var number func(e *commandEntry)
+	number = func(e *commandEntry) {
+		e.aclID, _ = c.ID(e.name)
+		for _, form := range []*commandEntry{e.readForm, e.noWritesForm, e.blockingForm, e.changeFeedForm} {
 			if form != nil {
-				form.id = e.id
+				form.aclID = e.aclID
 			}
 		}
-		for _, sub := range e.sub {
+		for _, sub := range e.subcommands {
 			number(sub)
 		}
 	}
@@ -152,9 +152,9 @@ func numberCommands(c *acl.Commands, entries map[string]*entry) {
 }
 
 // form returns the form of the command that args ask for.
-func (e *entry) form(args [][]byte) *entry {
-	if e.feedForm != nil && e.namesFeed(args) {
-		return e.feedForm
+func (e *commandEntry) form(args [][]byte) *commandEntry {
+	if e.changeFeedForm != nil && e.namesFeed(args) {
+		return e.changeFeedForm
 	}
 	if e.blockingForm != nil && e.Blocks(args) {
 		return e.blockingForm
@@ -166,7 +166,7 @@ func (e *entry) form(args [][]byte) *entry {
 }
 
 // commandOf returns the command of that name in any case, or nil.
-func (svc *Service) commandOf(name []byte) *entry {
+func (svc *Service) commandOf(name []byte) *commandEntry {
 	var upper [64]byte
 	if len(name) > len(upper) {
 		return nil
@@ -177,42 +177,42 @@ func (svc *Service) commandOf(name []byte) *entry {
 		}
 		upper[i] = c
 	}
-	return svc.entries[string(upper[:len(name)])]
+	return svc.commandsByName[string(upper[:len(name)])]
 }
 
 // lookup returns the command that args run: e, which has the name in args[0], or one of its
 // subcommands. If there is none, or it does not take so many arguments, lookup returns nil and the
 // reply.
-func (svc *Service) lookup(e *entry, args [][]byte) (*entry, resp.Value) {
+func (svc *Service) lookup(e *commandEntry, args [][]byte) (*commandEntry, resp.Value) {
 	if e == nil || e.Flags&command.Internal != 0 {
 		return nil, unknownCommand(args)
 	}
-	if len(e.sub) > 0 && len(args) > 1 {
-		for _, sub := range e.sub {
+	if len(e.subcommands) > 0 && len(args) > 1 {
+		for _, sub := range e.subcommands {
 			if argv.Is(args[1], sub.Name) { // matches as apply does: an entry that apply does not recognize stops every member
 				e = sub
 				if !e.Arity.Allows(len(args)) {
-					e.stats.Rejected.Add(1)
+					e.stats.RejectedCalls.Add(1)
 					return nil, command.WrongArity(e.name)
 				}
 				return svc.checkSupported(e)
 			}
 		}
-		if e.run == nil && e.Read == nil && e.Write == nil {
+		if e.sessionHandler == nil && e.Read == nil && e.Write == nil {
 			return nil, unknownSubcommand(e.name, args[1])
 		}
 	}
 	if !e.Arity.Allows(len(args)) {
-		e.stats.Rejected.Add(1)
+		e.stats.RejectedCalls.Add(1)
 		return nil, command.WrongArity(e.name)
 	}
 	return svc.checkSupported(e)
 }
 
 // checkSupported returns e, or an error if some members may run a version without that command.
-func (svc *Service) checkSupported(e *entry) (*entry, resp.Value) {
+func (svc *Service) checkSupported(e *commandEntry) (*commandEntry, resp.Value) {
 	if e.SemanticsMin != 0 && uint64(e.SemanticsMin) > svc.machine.Semantics() {
-		e.stats.Rejected.Add(1)
+		e.stats.RejectedCalls.Add(1)
 		if svc.node.Loading.Load() { // the rest of the log may raise the version
 			return nil, members.LoadingReply
 		}
@@ -238,8 +238,8 @@ func unknownSubcommand(name string, sub []byte) resp.Value {
 }
 
 // sortedEntries returns all commands and subcommands, sorted by name.
-func (svc *Service) sortedEntries() []*entry {
-	list := slices.Collect(maps.Values(svc.bySpec))
-	slices.SortFunc(list, func(a, b *entry) int { return strings.Compare(a.name, b.name) })
+func (svc *Service) sortedEntries() []*commandEntry {
+	list := slices.Collect(maps.Values(svc.commandsBySpec))
+	slices.SortFunc(list, func(a, b *commandEntry) int { return strings.Compare(a.name, b.name) })
 	return slices.Compact(list) // bySpec has two keys for a command that can run as a write or as a read
 }

@@ -24,49 +24,51 @@ import (
 //
 // tracking_order.go decides where the invalidation goes among the client's replies.
 
-// caches knows which keys the clients of this node have in their caches.
-type caches struct {
-	interest.Caches[*Session]
-	quorumSeenAt atomic.Int64 // monotonic nanoseconds; when a quorum last confirmed that this node is not cut off: see flushCachesIfCutOff
+// clientCaches knows which keys the clients of this node have in their caches.
+type clientCaches struct {
+	interest.ClientCaches[*Session]
+	// monotonic nanoseconds; when a quorum last confirmed that this node is not cut off: see
+	// flushCachesIfCutOff
+	quorumSeenAtNanos atomic.Int64
 }
 
-// cache describes a client's cache, from CLIENT TRACKING ON to OFF. Only the client's loop uses the
-// fields below Cache.
-type cache struct {
-	*interest.Cache[*Session]
-	opt          optMode
-	nextChoice   cachingChoice
-	redirect     uint64 // id of the client that gets the messages instead; 0: this client gets them
-	redirectGone bool   // the client named by redirect is gone, and this client has been notified
+// clientCache describes a client's cache, from CLIENT TRACKING ON to OFF. Only the client's loop
+// uses the fields below Cache.
+type clientCache struct {
+	*interest.ClientCache[*Session]
+	optInOutMode       trackingOptMode
+	nextCachingChoice  cachingChoice
+	redirectClientID   uint64 // id of the client that gets the messages instead; 0: this client gets them
+	redirectClientGone bool   // the client named by redirect is gone, and this client has been notified
 }
 
 // remember notes the keys of a command whose reply the client caches. No write may be applied
 // between the read and this call. So callers hold the store's lock for both, or call remember
 // first.
-func (c *caches) remember(own *cache, spec *command.Spec, args [][]byte) {
+func (c *clientCaches) remember(own *clientCache, spec *command.Spec, args [][]byte) {
 	var buf [8]int
-	c.Remember(own.Cache, args, spec.Keys.Positions(buf[:0], args))
+	c.Remember(own.ClientCache, args, spec.Keys.Positions(buf[:0], args))
 }
 
 // readsByScript reports whether a command runs a read-only script, as EVAL_RO does.
 func readsByScript(spec *command.Spec) bool {
-	return spec.Read != nil && spec.ACL&acl.Scripting != 0 && spec.Keys.NumKeysAt > 0
+	return spec.Read != nil && spec.ACLCategories&acl.Scripting != 0 && spec.Keys.NumKeysArgIndex > 0
 }
 
 // trackedScript returns a copy of spec that also remembers the script's keys for a client's cache.
 // It does so before the script runs, since the store's lock may be released meanwhile. If the
 // script has read nothing, the keys are forgotten again.
-func (svc *Service) trackedScript(own *cache, spec *command.Spec) *command.Spec {
+func (svc *Service) trackedScript(own *clientCache, spec *command.Spec) *command.Spec {
 	tracked := *spec
 	tracked.Read = func(call *command.ReadCall) (resp.Value, error) {
-		c := &svc.hub.caches
-		fresh := c.Untracked(own.Cache, call.From(0), spec.Keys.Positions(nil, call.From(0)))
+		c := &svc.pubSub.clientCaches
+		fresh := c.Untracked(own.ClientCache, call.From(0), spec.Keys.Positions(nil, call.From(0)))
 		c.remember(own, spec, call.From(0))
 		v, err := spec.Read(call)
 		lookups := call.View.TakeLookups()
 		svc.machine.Lookups.Add(lookups)
-		if lookups == (keyspace.Lookups{}) && call.View.Need() == 0 {
-			c.Forget(own.Cache, fresh)
+		if lookups == (keyspace.LookupCounts{}) && call.View.Need() == 0 {
+			c.Forget(own.ClientCache, fresh)
 		}
 		return v, err
 	}
@@ -76,7 +78,7 @@ func (svc *Service) trackedScript(own *cache, spec *command.Spec) *command.Spec 
 // limitCaches sets tracking-table-max-keys, and drops the keys beyond that limit: some at once, the
 // rest on the pool.
 func (svc *Service) limitCaches(limit int64) {
-	c := &svc.hub.caches
+	c := &svc.pubSub.clientCaches
 	c.Limit(limit)
 	if c.Shrink() {
 		svc.pool.Run(func() {
@@ -94,20 +96,20 @@ const quorumSilenceMax = 3 * time.Second
 // node for quorumSilenceMax: other nodes may accept writes that do not reach it. It is called once
 // a second, and contacts a quorum each time.
 func (svc *Service) flushCachesIfCutOff() {
-	c, now := &svc.hub.caches, svc.mono()
+	c, now := &svc.pubSub.clientCaches, svc.mono()
 	if !c.Any() {
-		c.quorumSeenAt.Store(now)
+		c.quorumSeenAtNanos.Store(now)
 		return
 	}
-	if now-c.quorumSeenAt.Load() > int64(quorumSilenceMax) {
+	if now-c.quorumSeenAtNanos.Load() > int64(quorumSilenceMax) {
 		c.InvalidateAll()
-		svc.posts.notifyNow()
-		c.quorumSeenAt.Store(now)
+		svc.applyNotifications.notifyNow()
+		c.quorumSeenAtNanos.Store(now)
 		svc.log.Warn("invalidating all client-side caches: no quorum is reachable, so this node may have missed writes")
 	}
 	svc.replica.ReadIndex(func(err error) {
 		if err == nil {
-			c.quorumSeenAt.Store(max(now, c.quorumSeenAt.Load()))
+			c.quorumSeenAtNanos.Store(max(now, c.quorumSeenAtNanos.Load()))
 		}
 	})
 }
@@ -116,13 +118,13 @@ func (svc *Service) flushCachesIfCutOff() {
 // keys.
 const invalidationChannel = "__redis__:invalidate"
 
-// optMode says which reads are remembered.
-type optMode uint8
+// trackingOptMode says which reads are remembered.
+type trackingOptMode uint8
 
 const (
-	optNone optMode = iota // all
-	optIn                  // those after CLIENT CACHING YES
-	optOut                 // all but those after CLIENT CACHING NO
+	optNone trackingOptMode = iota // all
+	optIn                          // those after CLIENT CACHING YES
+	optOut                         // all but those after CLIENT CACHING NO
 )
 
 // cachingChoice is the argument of CLIENT CACHING. It holds for the next command, or for the
@@ -137,9 +139,10 @@ const (
 
 // trackingCache returns the session's cache if the keys that the next command reads are to be
 // remembered, else nil.
-func (s *Session) trackingCache() *cache {
-	c := s.cache
-	if c == nil || c.Broadcast() || c.opt == optIn && c.nextChoice != cachingYes || c.opt == optOut && c.nextChoice == cachingNo {
+func (s *Session) trackingCache() *clientCache {
+	c := s.clientCache
+	if c == nil || c.Broadcast() || c.optInOutMode == optIn && c.nextCachingChoice != cachingYes || c.optInOutMode == optOut &&
+		c.nextCachingChoice == cachingNo {
 		return nil
 	}
 	return c
@@ -149,33 +152,33 @@ func (s *Session) trackingCache() *cache {
 // trackingCache.
 func (s *Session) trackOp(op *sm.LocalOp) {
 	if c := s.trackingCache(); c != nil {
-		op.Cache = c
+		op.ClientCache = c
 	}
 }
 
 // afterCommand is called after each command, and ends the effect of CLIENT CACHING. Commands of
 // CLIENT do not end it, and in a transaction it lasts to the end.
-func (c *cache) afterCommand(name []byte) {
-	if c.nextChoice != cachingUnset && c.Owner.multi == nil && c.Owner.exec == nil && !argv.Is(name, "CLIENT") {
-		c.nextChoice = cachingUnset
+func (c *clientCache) afterCommand(name []byte) {
+	if c.nextCachingChoice != cachingUnset && c.Owner.multi == nil && c.Owner.runningExec == nil && !argv.Is(name, "CLIENT") {
+		c.nextCachingChoice = cachingUnset
 	}
 }
 
 // stopTracking ends CLIENT TRACKING for the session, and forgets which keys the client has read.
 func (s *Session) stopTracking() {
-	if s.cache != nil {
-		s.svc.hub.caches.Leave(s.cache.Cache)
-		s.cache = nil
+	if s.clientCache != nil {
+		s.svc.pubSub.clientCaches.Leave(s.clientCache.ClientCache)
+		s.clientCache = nil
 		s.setFlag(flagTracking|flagBroadcast|flagRedirectBroken, false)
-		s.info.redirect.Store(-1)
+		s.info.redirectClientID.Store(-1)
 	}
 }
 
 // routeInvalidation sends an invalidation to the client, or to the client that it named with
 // REDIRECT.
-func (s *Session) routeInvalidation(n interest.Notice[*Session]) {
-	c := s.cache
-	if c == nil || c.Cache != n.To {
+func (s *Session) routeInvalidation(n interest.Invalidation[*Session]) {
+	c := s.clientCache
+	if c == nil || c.ClientCache != n.To {
 		return
 	}
 	if n.Keys != nil {
@@ -183,11 +186,11 @@ func (s *Session) routeInvalidation(n interest.Notice[*Session]) {
 			return
 		}
 	}
-	if c.redirect == 0 {
+	if c.redirectClientID == 0 {
 		s.sendInvalidation(n.Keys, false)
 		return
 	}
-	other := s.svc.clients.find(c.redirect)
+	other := s.svc.clients.find(c.redirectClientID)
 	if other == nil {
 		s.redirectBroken()
 		return
@@ -240,10 +243,10 @@ func (s *Session) flushCacheIfMissed() {
 // redirectBroken tells the client that the receiver of its messages is gone, so that no changes are
 // reported any more.
 func (s *Session) redirectBroken() {
-	c := s.cache
-	c.redirectGone = true
+	c := s.clientCache
+	c.redirectClientGone = true
 	s.setFlag(flagRedirectBroken, true)
 	if s.proto == resp.RESP3 {
-		s.sendMessage(resp.Push(resp.BulkString("tracking-redir-broken"), resp.Int(int64(c.redirect))).Append(nil, s.proto))
+		s.sendMessage(resp.Push(resp.BulkString("tracking-redir-broken"), resp.Int(int64(c.redirectClientID))).Append(nil, s.proto))
 	}
 }

@@ -15,54 +15,54 @@ import (
 // then gets its replies and its invalidations as one event, and writes to the sockets when the
 // event ends.
 
-// commitPosts orders what the loops get from apply. Any goroutine may use it.
-type commitPosts struct {
-	mu       sync.Mutex          // taken before loop.mu, so that nothing overtakes what was collected
-	applying bool                // replies that were made already may not have been delivered yet
-	byLoop   map[*loop]*loopPost // not empty only while applying is set
+// applyNotifications orders what the loops get from apply. Any goroutine may use it.
+type applyNotifications struct {
+	mu              sync.Mutex                  // taken before loop.mu, so that nothing overtakes what was collected
+	applyInProgress bool                        // replies that were made already may not have been delivered yet
+	pendingByLoop   map[*loop]*loopNotification // not empty only while applying is set
 }
 
-// loopPost is one event for a loop.
-type loopPost struct {
-	deliveries []*delivery
-	notices    []interest.Notice[*Session]
+// loopNotification is one event for a loop.
+type loopNotification struct {
+	replyDeliveries []*replyDelivery
+	invalidations   []interest.Invalidation[*Session]
 }
 
 // setApplying is called before and after apply.
-func (p *commitPosts) setApplying(applying bool) {
+func (p *applyNotifications) setApplying(applying bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.applying = applying
+	p.applyInProgress = applying
 	p.postCollected()
 }
 
 // flush is called when all replies of a commit were passed to deliver.
-func (p *commitPosts) flush() {
+func (p *applyNotifications) flush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.postCollected()
 }
 
 // notify passes each notice to the loop of its client.
-func (p *commitPosts) notify(notices []interest.Notice[*Session]) {
+func (p *applyNotifications) notify(notices []interest.Invalidation[*Session]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, n := range notices {
 		post := p.postFor(n.To.Owner.loop)
-		post.notices = append(post.notices, n)
+		post.invalidations = append(post.invalidations, n)
 	}
-	if !p.applying {
+	if !p.applyInProgress {
 		p.postCollected()
 	}
 }
 
 // notifyNow is for a node whose apply may be stuck. It posts the notices that were collected, and
 // keeps them for the replies that apply has yet to deliver.
-func (p *commitPosts) notifyNow() {
+func (p *applyNotifications) notifyNow() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for l, post := range p.byLoop {
-		notices := post.notices
+	for l, post := range p.pendingByLoop {
+		notices := post.invalidations
 		l.post(func() {
 			for _, n := range notices {
 				n.To.Owner.invalidate(n, false)
@@ -72,49 +72,49 @@ func (p *commitPosts) notifyNow() {
 }
 
 // deliver passes a completed batch to the loops whose sessions wait for it.
-func (p *commitPosts) deliver(d *delivery, loops []*loop) {
+func (p *applyNotifications) deliver(d *replyDelivery, loops []*loop) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range loops {
 		// A batch that has failed does not wait for apply, which may be stuck.
-		if post := p.byLoop[l]; post != nil && (d.err.IsNone() || len(post.deliveries) > 0) {
-			post.deliveries = append(post.deliveries, d)
+		if post := p.pendingByLoop[l]; post != nil && (d.errReply.IsNone() || len(post.replyDeliveries) > 0) {
+			post.replyDeliveries = append(post.replyDeliveries, d)
 		} else {
 			l.post(func() { l.deliver(d) })
 		}
 	}
 }
 
-func (p *commitPosts) postFor(l *loop) *loopPost {
-	if p.byLoop == nil {
-		p.byLoop = map[*loop]*loopPost{}
+func (p *applyNotifications) postFor(l *loop) *loopNotification {
+	if p.pendingByLoop == nil {
+		p.pendingByLoop = map[*loop]*loopNotification{}
 	}
-	if p.byLoop[l] == nil {
-		p.byLoop[l] = &loopPost{}
+	if p.pendingByLoop[l] == nil {
+		p.pendingByLoop[l] = &loopNotification{}
 	}
-	return p.byLoop[l]
+	return p.pendingByLoop[l]
 }
 
-func (p *commitPosts) postCollected() {
-	for l, post := range p.byLoop {
+func (p *applyNotifications) postCollected() {
+	for l, post := range p.pendingByLoop {
 		l.post(func() {
-			for _, d := range post.deliveries {
+			for _, d := range post.replyDeliveries {
 				l.deliver(d)
 			}
-			for _, n := range post.notices {
-				n.To.Owner.invalidate(n, len(post.deliveries) > 0)
+			for _, n := range post.invalidations {
+				n.To.Owner.invalidate(n, len(post.replyDeliveries) > 0)
 			}
 		})
 	}
-	clear(p.byLoop)
+	clear(p.pendingByLoop)
 }
 
 // invalidate tells the client that cached values of some keys are out of date. The replies that
 // apply has made are delivered by now, but those of reads on the pool and of XREAD BLOCK may not
 // be. withReplies says that the same event has delivered replies to writes.
-func (s *Session) invalidate(n interest.Notice[*Session], withReplies bool) {
-	readsBlocked := s.blocked != nil && s.blocked.readOnly
-	if (readsBlocked || len(s.deferredReads) > 0) && withReplies && s.dirty && len(s.out) > 0 && !s.subs.deferMessages {
+func (s *Session) invalidate(n interest.Invalidation[*Session], withReplies bool) {
+	readsBlocked := s.blockingCommand != nil && s.blockingCommand.readOnly
+	if (readsBlocked || len(s.deferredReads) > 0) && withReplies && s.needsFlush && len(s.replyBuf) > 0 && !s.subscriptions.deferMessages {
 		s.routeInvalidation(n) // the reply to the client's own write is sent now, before the reply to the read
 	}
 	if readsBlocked {
@@ -124,11 +124,11 @@ func (s *Session) invalidate(n interest.Notice[*Session], withReplies bool) {
 	s.invalidateAfterReads(n)
 }
 
-func (s *Session) invalidateAfterReads(n interest.Notice[*Session]) {
+func (s *Session) invalidateAfterReads(n interest.Invalidation[*Session]) {
 	switch {
-	case s.cache == nil || s.cache.Cache != n.To: // tracking has ended, or was started again
+	case s.clientCache == nil || s.clientCache.ClientCache != n.To: // tracking has ended, or was started again
 	case len(s.deferredReads) > 0:
-		s.appendDeferred(readOp{s: s, ready: true, onReply: func(resp.Value) bool {
+		s.appendDeferred(readOp{session: s, replyIsReady: true, onReply: func(resp.Value) bool {
 			s.routeInvalidation(n)
 			return true
 		}})

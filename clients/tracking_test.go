@@ -180,16 +180,16 @@ func TestCachesOfOthers(t *testing.T) {
 	w.Want("SWAPDB 0 1", "OK")
 	received(`["invalidate" (nil)]`)
 	get()
-	n.hub.caches.InvalidateAll() // as a snapshot does
+	n.pubSub.clientCaches.InvalidateAll() // as a snapshot does
 	received(`["invalidate" (nil)]`)
-	n.hub.caches.quorumSeenAt.Store(n.mono() - 2*int64(quorumSilenceMax))
+	n.pubSub.clientCaches.quorumSeenAtNanos.Store(n.mono() - 2*int64(quorumSilenceMax))
 	n.flushCachesIfCutOff() // no quorum has answered for long
 	received(`["invalidate" (nil)]`)
-	n.posts.setApplying(true) // apply is stuck as well
-	n.hub.caches.quorumSeenAt.Store(n.mono() - 2*int64(quorumSilenceMax))
+	n.applyNotifications.setApplying(true) // apply is stuck as well
+	n.pubSub.clientCaches.quorumSeenAtNanos.Store(n.mono() - 2*int64(quorumSilenceMax))
 	n.flushCachesIfCutOff()
 	received(`["invalidate" (nil)]`)
-	n.posts.setApplying(false)
+	n.applyNotifications.setApplying(false)
 	w.Contains("CLIENT LIST", "flags=t", "redir=0")
 }
 
@@ -200,7 +200,7 @@ func TestSlowCache(t *testing.T) {
 	c := n.caching(t, "BCAST")
 	c.cached["k"] = "old"
 	const messages = 2 * unsentMax >> 20
-	all, long := &n.hub.caches, strings.Repeat("x", 1<<20)
+	all, long := &n.pubSub.clientCaches, strings.Repeat("x", 1<<20)
 	for range messages {
 		all.Changed([]mvcc.Change{{Kind: mvcc.ChangePut, Key: []byte(long)}}, nil, 0)
 		all.SendNotices()
@@ -333,7 +333,7 @@ func TestReadsAfterOwnWrites(t *testing.T) {
 	t.Run("in the background", func(t *testing.T) {
 		n := startWithLowThreshold(t)
 		testReadsAfterOwnWrites(t, n)
-		if n.large.InBackground.Load() == 0 {
+		if n.largeWriteRunner.JobsRunInBackground.Load() == 0 {
 			t.Error("no request ran in the background")
 		}
 	})

@@ -2,8 +2,8 @@ package clients
 
 import "net"
 
-// transport is where a session's replies go. Its methods are called on the session's loop.
-type transport interface {
+// clientTransport is where a session's replies go. Its methods are called on the session's loop.
+type clientTransport interface {
 	Write(b []byte) (int, error) // accepts all of b, buffering what the socket does not; does not retain b
 	Give(piece []byte)           // is Write without a copy: the piece belongs to the transport
 	Buffered() int               // bytes written and not yet accepted by the socket
@@ -24,14 +24,14 @@ const (
 
 // fdOf returns the file descriptor of a transport's socket, for CLIENT LIST. It returns 0 if the
 // transport does not know it.
-func fdOf(t transport) int {
+func fdOf(t clientTransport) int {
 	if f, ok := t.(interface{ Fd() int }); ok {
 		return f.Fd()
 	}
 	return 0
 }
 
-func isLocal(t transport) bool {
+func isLocal(t clientTransport) bool {
 	if t.Kind() == overUnix {
 		return true
 	}
@@ -41,7 +41,7 @@ func isLocal(t transport) bool {
 
 // reportsDrained reports whether a transport marks its session dirty whenever the socket has
 // accepted bytes.
-func reportsDrained(t transport) bool {
+func reportsDrained(t clientTransport) bool {
 	_, ok := t.(interface{ Drained() })
 	return ok
 }

@@ -16,9 +16,9 @@ import (
 // newUsers returns the users, and gives package accounts the functions of the server that it needs.
 func (svc *Service) newUsers() *accounts.Users {
 	return accounts.New(accounts.Options{
-		Conf: svc.conf, Log: svc.log, Commands: svc.table.ACL(),
-		Supported: svc.usersSupported,
-		Read: func(f func(*keyspace.Space)) bool {
+		Conf: svc.conf, Log: svc.log, Commands: svc.commandTable.ACL(),
+		GroupSupportsUsers: svc.usersSupported,
+		ReadState: func(f func(*keyspace.Space)) bool {
 			defer svc.machine.RUnlock()
 			open := svc.machine.AwaitRLock()
 			if open {
@@ -26,9 +26,9 @@ func (svc *Service) newUsers() *accounts.Users {
 			}
 			return open
 		},
-		Propose:     svc.node.Shards.ProposeUsers,
-		Changed:     svc.reviewSessions,
-		AwaitClosed: svc.syncLoops,
+		Propose:             svc.node.Shards.ProposeUsers,
+		OnUsersChanged:      svc.reviewSessions,
+		AwaitSessionsClosed: svc.syncLoops,
 	})
 }
 
@@ -79,7 +79,7 @@ func (svc *Service) syncLoops() {
 // ChangeUsers runs a command that changes users, off the loop. The function then is called after a
 // successful change, and returns the reply. If the change removes the session's own user, the
 // session is closed after the reply.
-func (s *Session) ChangeUsers(change func(now accounts.State) ([]keyspace.User, error), then func() resp.Value) resp.Value {
+func (s *Session) ChangeUsers(change func(now accounts.AppliedUsers) ([]keyspace.User, error), then func() resp.Value) resp.Value {
 	s.suspend()
 	s.changingUsers = true
 	s.svc.pool.Run(func() {

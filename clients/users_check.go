@@ -24,12 +24,12 @@ const usesOnStack = 8
 
 // checkACL returns an error reply if the session's user may not run a command, and None otherwise.
 // It is not called for users that may do everything.
-func (s *Session) checkACL(rights *acl.Rights, e *entry, args [][]byte) resp.Value {
+func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) resp.Value {
 	if e.Flags&command.NoAuth != 0 {
 		return resp.None
 	}
 	// the forwarding node adds these, and relies on their effect
-	if s.sharding.forwardedHere && (e.name == "multi" || e.name == "unwatch") {
+	if s.sharding.servesForwarded && (e.name == "multi" || e.name == "unwatch") {
 		return resp.None
 	}
 	if !s.authenticated {
@@ -46,7 +46,7 @@ func (s *Session) checkACL(rights *acl.Rights, e *entry, args [][]byte) resp.Val
 		return resp.None // as in Redis, the error comes when the command runs
 	}
 	if v.Missing == acl.DatabasePermission && s.multi != nil && !runsInMulti(e) && e.name != "select" &&
-		slices.ContainsFunc(s.multi.ops, func(q queuedCommand) bool { return q.entry.name == "select" }) {
+		slices.ContainsFunc(s.multi.commands, func(q queuedCommand) bool { return q.cmd.name == "select" }) {
 		return resp.None // it will run in another database, and EXEC checks it there
 	}
 	switch v.Missing {
@@ -69,13 +69,13 @@ func (s *Session) checkACL(rights *acl.Rights, e *entry, args [][]byte) resp.Val
 
 // checkRights checks whether rights allow a command. It also checks the command that AT runs.
 // object is the command, key or channel that is not allowed.
-func (s *Session) checkRights(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
+func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte) (v acl.Verdict, object string) {
 	var buf [usesOnStack]acl.Use
 	uses := e.Uses(buf[:0], args)
 	if e.name == "lease|revoke" && !s.svc.supportsRevokeAs() {
 		return s.checkLeaseRights(rights, e, args)
 	}
-	v = rights.JudgeIn(s.info.db.Load(), e.id, args, uses)
+	v = rights.JudgeIn(s.info.db.Load(), e.aclID, args, uses)
 	switch {
 	case v.Missing == acl.Nothing && e.name == "at" && len(args) > 2:
 		if inner, _ := s.svc.lookup(s.svc.commandOf(args[2]), args[2:]); inner != nil && inner.name != "at" {
@@ -92,7 +92,7 @@ func (s *Session) checkRights(rights *acl.Rights, e *entry, args [][]byte) (v ac
 // checkLeaseRights is checkRights with the keys that a lease has now, if the command deletes or
 // lists them. Other clients may attach keys before the command runs, so normally the command checks
 // them itself.
-func (s *Session) checkLeaseRights(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
+func (s *Session) checkLeaseRights(rights *acl.Rights, e *commandEntry, args [][]byte) (v acl.Verdict, object string) {
 	need := acl.ReadKey
 	switch {
 	case e.name == "lease|revoke":
@@ -111,7 +111,7 @@ func (s *Session) checkLeaseRights(rights *acl.Rights, e *entry, args [][]byte) 
 		}
 	}
 	s.svc.machine.RUnlock()
-	if v = rights.Judge(e.id, args, uses); v.Missing == acl.KeyPermission {
+	if v = rights.Judge(e.aclID, args, uses); v.Missing == acl.KeyPermission {
 		return v, string(args[v.At])
 	}
 	return v, e.name
@@ -131,10 +131,10 @@ func (svc *Service) supportsLeaseAs() bool {
 // if the command is still allowed.
 func (s *Session) stillAllowed(q queuedCommand) resp.Value {
 	rights := s.rights()
-	if rights == nil || q.entry.Flags&command.NoAuth != 0 {
+	if rights == nil || q.cmd.Flags&command.NoAuth != 0 {
 		return resp.None
 	}
-	v, object := s.checkRights(rights, q.entry, q.args)
+	v, object := s.checkRights(rights, q.cmd, q.args)
 	if v.Missing == acl.EveryKeyPermission {
 		return resp.Error(string(command.SortDenied(q.args, v.At)))
 	}
@@ -154,25 +154,25 @@ func (s *Session) stillAllowed(q queuedCommand) resp.Value {
 
 // mayReadAll reports whether the session's user may run a command and read every key that matches a
 // pattern. True is certain. False may be wrong for complex patterns: see acl.Rights.ReadsAll.
-func (s *Session) mayReadAll(e *entry, args [][]byte, pattern []byte) bool {
+func (s *Session) mayReadAll(e *commandEntry, args [][]byte, pattern []byte) bool {
 	rights := s.rights()
-	return rights == nil || rights.ReadsAll(e.id, args, pattern)
+	return rights == nil || rights.ReadsAll(e.aclID, args, pattern)
 }
 
 // asUser returns the arguments of a command as they are proposed. If the command runs a script and
 // its user has limited rights, they begin with the user's name, since every replica checks the
 // commands that the script calls. The same goes for the keys of a lease that it uses.
-func (s *Session) asUser(e *entry, args [][]byte) [][]byte {
+func (s *Session) asUser(e *commandEntry, args [][]byte) [][]byte {
 	switch {
 	case s.rights() == nil:
 		return args
 	case e.name == "lease|revoke" && s.svc.supportsRevokeAs():
 		return [][]byte{[]byte(command.RevokeAs), []byte(s.user().Name), args[2]}
-	case e.Leases != nil && len(e.Leases(args)) > 0 && s.svc.supportsLeaseAs():
+	case e.LeaseIDs != nil && len(e.LeaseIDs(args)) > 0 && s.svc.supportsLeaseAs():
 		return append([][]byte{[]byte(command.LeaseAs), []byte(s.user().Name)}, args...)
 	case e.Flags&command.ChecksRights != 0:
 		return append([][]byte{[]byte(command.CheckAs), []byte(s.user().Name)}, args...)
-	case e.ACL&acl.Scripting == 0 || e.Keys.None():
+	case e.ACLCategories&acl.Scripting == 0 || e.Keys.None():
 		return args
 	}
 	return append([][]byte{[]byte(command.RunAs), []byte(s.user().Name)}, args...)
@@ -194,26 +194,27 @@ func denialReason(m acl.Missing) string {
 // noteDenial records for ACL LOG that a command of this session was refused.
 func (s *Session) noteDenial(m acl.Missing, object string) {
 	context := "toplevel"
-	if s.multi != nil || s.exec != nil {
+	if s.multi != nil || s.runningExec != nil {
 		context = "multi"
 	}
 	s.noteRefusal(denialReason(m), context, object, s.user().Name)
 }
 
 func (s *Session) noteRefusal(reason, context, object, user string) {
-	s.svc.aclLog.Record(diagnostics.Refusal{Reason: reason, Context: context, Object: argv.Clip([]byte(object), diagnostics.ArgumentMax),
-		User: user,
-		At:   time.Now(), Client: string((*Session)(nil).appendInfo(nil, s, nil))}, int(s.svc.conf.Int("acllog-max-len")))
+	s.svc.aclLog.Record(diagnostics.ACLLogEntry{Reason: reason, Context: context,
+		DeniedName: argv.Clip([]byte(object), diagnostics.ArgumentMax),
+		User:       user,
+		LastAt:     time.Now(), ClientInfo: string((*Session)(nil).appendInfo(nil, s, nil))}, int(s.svc.conf.Int("acllog-max-len")))
 }
 
 // noteDenials records for ACL LOG what was denied to a command of this session while it ran.
 func (s *Session) noteDenials(by *command.Caller) {
 	for _, d := range by.Denials {
 		context := "toplevel"
-		if d.Script {
+		if d.FromScript {
 			context = "lua"
 		}
-		s.noteRefusal(denialReason(d.Missing), context, d.Object, stringOr(s.info.user.Load(), acl.Default))
+		s.noteRefusal(denialReason(d.MissingPermission), context, d.DeniedName, stringOr(s.info.user.Load(), acl.Default))
 	}
 	by.Denials = nil
 }

@@ -29,7 +29,7 @@ func (svc *Service) reviewSessions(names []string) {
 // group's users. If the group requires a password, these sessions have to log in now.
 func (l *loop) reviewSessions(names []string, starting bool) {
 	open := l.svc.users.NeedsNoPassword()
-	for _, s := range l.sessions {
+	for _, s := range l.sessionsByID {
 		switch a := s.user(); {
 		case open && !s.authenticated, !open && starting && s.implicitLogin:
 			s.logOut()
@@ -49,7 +49,7 @@ func (l *loop) reviewSessions(names []string, starting bool) {
 func (s *Session) maySubscribe() bool {
 	rights := s.rights()
 	for kind := range subKinds {
-		for name := range s.subs.names[kind] {
+		for name := range s.subscriptions.seqByName[kind] {
 			if rights != nil && !rights.Hears([]byte(name), kind == byPattern) {
 				return false
 			}
@@ -65,42 +65,43 @@ func (s *Session) mayStream() bool {
 		id, _ := s.svc.users.Commands.ID(name)
 		return rights == nil || rights.Judge(id, nil, nil).Missing == acl.Nothing
 	}
-	return (flags&flagMonitor == 0 || may("monitor")) && (s.cache == nil || may("client|tracking")) && (s.export == nil || may("sync") ||
-		may("psync"))
+	return (flags&flagMonitor == 0 || may("monitor")) && (s.clientCache == nil || may("client|tracking")) &&
+		(s.runningExport == nil || may("sync") ||
+			may("psync"))
 }
 
 // reviewWaiting cancels a blocked command that the user may no longer run. It also tells the client
 // to flush its cache, because the client gets no invalidations for keys that it can no longer
 // access.
 func (s *Session) reviewWaiting() {
-	if s.cache != nil {
-		if all := (interest.Notice[*Session]{To: s.cache.Cache}); s.pendingWrites > 0 {
-			s.svc.posts.notify([]interest.Notice[*Session]{all})
+	if s.clientCache != nil {
+		if all := (interest.Invalidation[*Session]{To: s.clientCache.ClientCache}); s.pendingWrites > 0 {
+			s.svc.applyNotifications.notify([]interest.Invalidation[*Session]{all})
 		} else {
 			s.invalidate(all, false)
 		}
 	}
-	if b := s.blocked; b != nil && !b.allowed() {
+	if b := s.blockingCommand; b != nil && !b.allowed() {
 		b.cancel(b.refusal(), nil)
 	}
 }
 
 // allowed reports whether the user may still run the command that waits. Any loop may call it.
 func (b *waiter) allowed() bool {
-	rights := b.s.rights()
+	rights := b.session.rights()
 	if rights == nil {
 		return true
 	}
-	v, _ := b.s.checkRights(rights, b.e, b.originalArgs)
-	return v.Missing == acl.Nothing && !slices.ContainsFunc(b.patterns, func(p []byte) bool {
-		return !rights.ReadsAll(b.e.id, b.originalArgs, p)
+	v, _ := b.session.checkRights(rights, b.cmd, b.originalArgs)
+	return v.Missing == acl.Nothing && !slices.ContainsFunc(b.feedKeyPatterns, func(p []byte) bool {
+		return !rights.ReadsAll(b.cmd.aclID, b.originalArgs, p)
 	})
 }
 
 // refusal returns the reply to a command that waits and is not allowed any more.
 func (b *waiter) refusal() []byte {
-	if rights := b.s.rights(); rights != nil {
-		if v := b.s.checkACL(rights, b.e, b.originalArgs); !v.IsNone() {
+	if rights := b.session.rights(); rights != nil {
+		if v := b.session.checkACL(rights, b.cmd, b.originalArgs); !v.IsNone() {
 			return v.Append(nil, b.proto)
 		}
 	}

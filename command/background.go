@@ -29,7 +29,7 @@ const legacyAccessSteps = 120
 // hasLegacyAccessCost reports whether the command was charged legacyAccessSteps. It describes
 // released versions, so its lists never change.
 func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
-	if s.Group != "generic" && s.Group != "server" {
+	if s.DocGroup != "generic" && s.DocGroup != "server" {
 		return !s.RunsInBackground()
 	}
 	switch s.Name {
@@ -49,7 +49,7 @@ func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
 
 // applyRequestLimits gives a run the limits of its scratch store or bounded attempt, and reports
 // whether a bounded attempt has lowered its step limit.
-func (e *scriptRunner) applyRequestLimits(r *script.Run) bool {
+func (e *scriptRunner) applyRequestLimits(r *script.RunRequest) bool {
 	if e.Tx == nil {
 		e.scratch = e.View.Scratch()
 	} else {
@@ -62,10 +62,10 @@ func (e *scriptRunner) applyRequestLimits(r *script.Run) bool {
 		return false
 	}
 	steps := e.Tx.AttemptSteps()
-	if steps == 0 || steps >= r.Limits.Steps {
+	if steps == 0 || steps >= r.Limits.StepsMax {
 		return false
 	}
-	r.Limits.Steps = steps
+	r.Limits.StepsMax = steps
 	return true
 }
 

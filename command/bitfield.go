@@ -40,11 +40,11 @@ func bitFieldRO(c *ReadCall) (resp.Value, error) {
 	return fieldReply(fields), nil
 }
 
-func fieldReply(fields []keyspace.FieldResult) resp.Value {
+func fieldReply(fields []keyspace.BitfieldResult) resp.Value {
 	list := make([]resp.Value, len(fields))
 	for i, f := range fields {
 		list[i] = resp.Int(f.Value)
-		if f.Failed {
+		if f.Overflowed {
 			list[i] = resp.Null()
 		}
 	}
@@ -52,11 +52,11 @@ func fieldReply(fields []keyspace.FieldResult) resp.Value {
 }
 
 // fieldOps parses the operations after the key, and reports whether any of them writes.
-func (a args) fieldOps() (ops []keyspace.FieldOp, writes bool, err error) {
+func (a args) fieldOps() (ops []keyspace.BitfieldOp, writes bool, err error) {
 	overflow := keyspace.OverflowWrap
 	for i := 2; i < len(a); {
 		remaining := len(a) - i - 1
-		op := keyspace.FieldOp{Overflow: overflow}
+		op := keyspace.BitfieldOp{Overflow: overflow}
 		switch {
 		case a.Is(i, "GET") && remaining >= 2:
 			op.Action = keyspace.FieldGet
@@ -83,7 +83,7 @@ func (a args) fieldOps() (ops []keyspace.FieldOp, writes bool, err error) {
 	return ops, writes, nil
 }
 
-func (a args) fieldOverflow(i int) (keyspace.Overflow, error) {
+func (a args) fieldOverflow(i int) (keyspace.BitfieldOverflow, error) {
 	switch {
 	case a.Is(i, "WRAP"):
 		return keyspace.OverflowWrap, nil
@@ -97,7 +97,7 @@ func (a args) fieldOverflow(i int) (keyspace.Overflow, error) {
 
 // fieldOp reads the operation at argument i, and returns how many arguments it has, including its
 // name.
-func (a args) fieldOp(op *keyspace.FieldOp, i int) (n int, err error) {
+func (a args) fieldOp(op *keyspace.BitfieldOp, i int) (n int, err error) {
 	kind := a[i+1]
 	if len(kind) == 0 || kind[0] != 'i' && kind[0] != 'u' {
 		return 0, errFieldType
@@ -107,8 +107,8 @@ func (a args) fieldOp(op *keyspace.FieldOp, i int) (n int, err error) {
 	if !ok || width < 1 || width > 64 || width == 64 && !op.Signed {
 		return 0, errFieldType
 	}
-	op.Bits = uint(width)
-	if op.Offset, err = a.fieldOffset(i+2, width); err != nil {
+	op.WidthBits = uint(width)
+	if op.BitOffset, err = a.fieldOffset(i+2, width); err != nil {
 		return 0, err
 	}
 	if op.Action == keyspace.FieldGet {

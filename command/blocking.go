@@ -41,7 +41,7 @@ func (s *Spec) WithTimeout(argv [][]byte, ms int64) [][]byte {
 	result := slices.Clone(argv)
 	if s.Flags&BlockOption != 0 {
 		r, _ := args(argv).readArgs(s.Write != nil)
-		result[r.blockAt] = strconv.AppendInt(nil, ms, 10)
+		result[r.blockArgIndex] = strconv.AppendInt(nil, ms, 10)
 	} else {
 		result[s.timeoutAt(argv)] = strconv.AppendFloat(nil, float64(ms)/1000, 'f', 3, 64)
 	}
@@ -67,10 +67,10 @@ func (s *Spec) ConsumerGroup(argv [][]byte) []byte {
 }
 
 func (s *Spec) timeoutAt(argv [][]byte) int {
-	if s.TimeoutAt < 0 {
-		return len(argv) + s.TimeoutAt
+	if s.TimeoutArgIndex < 0 {
+		return len(argv) + s.TimeoutArgIndex
 	}
-	return s.TimeoutAt
+	return s.TimeoutArgIndex
 }
 
 func (a args) timeout(i int) (ms int64, err error) {
@@ -109,8 +109,8 @@ func (s *Spec) ArgsForKey(argv [][]byte, key []byte) [][]byte {
 	}
 	first, last := keys[0], keys[len(keys)-1]
 	result := append([][]byte(nil), argv[:first]...)
-	if s.Keys.NumKeysAt > 0 {
-		result[s.Keys.NumKeysAt] = []byte{'1'}
+	if s.Keys.NumKeysArgIndex > 0 {
+		result[s.Keys.NumKeysArgIndex] = []byte{'1'}
 	}
 	return append(append(result, key), argv[last+1:]...)
 }
@@ -121,11 +121,11 @@ func (s *Spec) ElementTypes() []mvcc.Type {
 	switch {
 	case s.Flags&AnyType != 0:
 		return []mvcc.Type{mvcc.List, mvcc.ZSet, mvcc.Stream}
-	case s.ACL&acl.List != 0:
+	case s.ACLCategories&acl.List != 0:
 		return []mvcc.Type{mvcc.List}
-	case s.ACL&(acl.SortedSet|acl.Geo) != 0:
+	case s.ACLCategories&(acl.SortedSet|acl.Geo) != 0:
 		return []mvcc.Type{mvcc.ZSet}
-	case s.ACL&acl.Stream != 0:
+	case s.ACLCategories&acl.Stream != 0:
 		return []mvcc.Type{mvcc.Stream}
 	}
 	return nil
@@ -133,7 +133,7 @@ func (s *Spec) ElementTypes() []mvcc.Type {
 
 // PushKeys returns the keys to which the command may add elements that a blocked client waits for.
 func (s *Spec) PushKeys(argv [][]byte) (keys [][]byte) {
-	editsElements := s.ACL&acl.Keyspace == 0 // EXPIRE also updates its key
+	editsElements := s.ACLCategories&acl.Keyspace == 0 // EXPIRE also updates its key
 	for _, p := range s.Keys.Positions(nil, argv) {
 		access := s.accessOf(p, argv)
 		if strings.HasPrefix(access, "OW") || editsElements && (strings.Contains(access, "insert") || strings.Contains(access, "update")) {
@@ -146,18 +146,18 @@ func (s *Spec) PushKeys(argv [][]byte) (keys [][]byte) {
 // PopRange returns the minimum number of elements that a blocking command needs in order to take
 // any, and the maximum number that it takes.
 func (s *Spec) PopRange(argv [][]byte) (lo, hi int) {
-	if s.Work.popRange == nil {
+	if s.WriteSize.popRange == nil {
 		return 1, 1
 	}
-	return s.Work.popRange(argv)
+	return s.WriteSize.popRange(argv)
 }
 
-// PushCount returns the result of Pushes, or 1 and 0 if the command has none.
+// PushCount returns the result of PushedElements, or 1 and 0 if the command has none.
 func (s *Spec) PushCount(argv [][]byte) (possible, certain int) {
-	if s.Pushes == nil {
+	if s.PushedElements == nil {
 		return 1, 0
 	}
-	return s.Pushes(argv)
+	return s.PushedElements(argv)
 }
 
 func pushesAll(argv [][]byte) (possible, certain int) { return len(argv) - 2, len(argv) - 2 }
@@ -172,13 +172,13 @@ func pushesMoved(argv [][]byte) (possible, certain int) {
 }
 
 func pushesEntry(argv [][]byte) (possible, certain int) {
-	if o, err := args(argv).streamOptions(true); err == nil && !o.trims && !o.noMkStream && o.producer == nil {
+	if o, err := args(argv).streamOptions(true); err == nil && !o.hasTrim && !o.noMkStream && o.producerID == nil {
 		return 1, 1
 	}
 	return 1, 0
 }
 
-// pushesMembers returns Spec.Pushes of a command with the options of ZADD.
+// pushesMembers returns Spec.PushedElements of a command with the options of ZADD.
 func pushesMembers(argsPerMember int) func(argv [][]byte) (possible, certain int) {
 	return func(argv [][]byte) (possible, certain int) {
 		a, at := args(argv), 2

@@ -15,14 +15,14 @@ func Blooms() []Spec {
 	const perItem = "O(K) for each item, where K is the number of hash functions."
 	list := []Spec{
 		{Name: "BF.RESERVE", Syntax: "key error_rate capacity [EXPANSION expansion] [NONSCALING]", Summary: "Create a Bloom filter",
-			Complexity: "O(1)", Arity: Between(4, 7), Flags: DenyOOM, Write: bfReserve, Work: Bounded()},
+			Complexity: "O(1)", Arity: Between(4, 7), Flags: DenyOOM, Write: bfReserve, WriteSize: Bounded()},
 		{Name: "BF.ADD", Syntax: "key item", Summary: "Add an item to a Bloom filter",
-			Complexity: perItem, Arity: Exactly(3), Flags: DenyOOM, Write: bfAdd, Work: Bounded()},
+			Complexity: perItem, Arity: Exactly(3), Flags: DenyOOM, Write: bfAdd, WriteSize: Bounded()},
 		{Name: "BF.MADD", Syntax: "key item [item ...]", Summary: "Add items to a Bloom filter",
-			Complexity: perItem, Arity: AtLeast(3), Flags: DenyOOM, Write: bfMAdd, Work: DataDependent()},
+			Complexity: perItem, Arity: AtLeast(3), Flags: DenyOOM, Write: bfMAdd, WriteSize: DataDependent()},
 		{Name: "BF.INSERT", Summary: "Add items to a Bloom filter, which is created with the given options if necessary",
 			Syntax:     "key [CAPACITY capacity] [ERROR error] [EXPANSION expansion] [NOCREATE] [NONSCALING] ITEMS item [item ...]",
-			Complexity: perItem, Arity: AtLeast(4), Flags: DenyOOM, Write: bfInsert, Work: DataDependent()},
+			Complexity: perItem, Arity: AtLeast(4), Flags: DenyOOM, Write: bfInsert, WriteSize: DataDependent()},
 		{Name: "BF.EXISTS", Syntax: "key item", Summary: "Check whether an item may be in a Bloom filter",
 			Complexity: perItem, Arity: Exactly(3), Flags: Fast | ReadsStrings, Read: bfExists},
 		{Name: "BF.MEXISTS", Syntax: "key item [item ...]", Summary: "Check whether items may be in a Bloom filter",
@@ -36,11 +36,12 @@ func Blooms() []Spec {
 		{Name: "BF.SCANDUMP", Syntax: "key iterator", Summary: "Read a Bloom filter in chunks",
 			Complexity: "O(N) where N is the size of the chunk.", Arity: Exactly(3), Flags: ReadsStrings | ReturnsAll, Read: bfScanDump},
 		{Name: "BF.LOADCHUNK", Syntax: "key iterator data", Summary: "Restore a chunk from BF.SCANDUMP",
-			Complexity: "O(N) where N is the size of the chunk.", Arity: Exactly(4), Flags: DenyOOM, Write: bfLoadChunk, Work: Bounded()},
+			Complexity: "O(N) where N is the size of the chunk.", Arity: Exactly(4), Flags: DenyOOM, Write: bfLoadChunk,
+			WriteSize: Bounded()},
 	}
 	for i := range list {
 		s := &list[i]
-		s.Since, s.Group, s.ACL, s.Keys = "8.0.0", "bf", acl.Bloom, KeyAt(1)
+		s.SinceVersion, s.DocGroup, s.ACLCategories, s.Keys = "8.0.0", "bf", acl.Bloom, KeyAt(1)
 		if s.SemanticsMin = keyspace.SemanticsOfRelease4; s.Write != nil {
 			s.Keys = s.Keys.As("RW access update")
 		}

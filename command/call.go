@@ -19,14 +19,14 @@ type ReadCall struct {
 	WasBlocked bool          // the client was blocked on its keys, so a key of another type counts as missing
 	reply      resp.Reply
 
-	Scripting *Scripting   // for commands that run scripts
-	Caller                 // the user who runs the script
-	Timed     *TimedScript // for read-only scripts; may be nil
-	inScript  bool         // a script runs this command
+	Scripting *Scripting       // for commands that run scripts
+	Caller                     // the user who runs the script
+	TimeLimit *ScriptTimeLimit // for read-only scripts; may be nil
+	inScript  bool             // a script runs this command
 	listBuf   []resp.Value
 
-	allowance mvcc.Allowance
-	Budget    keyspace.Budget // for the request's reads
+	memoryAllowance mvcc.ByteAllowance
+	StepBudget      keyspace.StepBudget // for the request's reads
 }
 
 // LimitReply limits the memory of the reply; 0 means no limit. A larger reply panics with
@@ -35,8 +35,8 @@ func (c *ReadCall) LimitReply(bytes int64) {
 	if c.reply.Most = bytes; bytes == 0 {
 		return
 	}
-	c.allowance = mvcc.NewAllowance(bytes)
-	c.View.SetAllowance(&c.allowance)
+	c.memoryAllowance = mvcc.NewAllowance(bytes)
+	c.View.SetAllowance(&c.memoryAllowance)
 }
 
 // WriteCall is one execution of a writing command.
@@ -57,10 +57,10 @@ type WriteCall struct {
 
 	// DiscardReply means that no client waits for the reply on this node, so data that only the
 	// reply needs is not read from disk.
-	DiscardReply bool
-	Deferrer     ReplyDeferrer // nil if a script calls the command
+	DiscardReply  bool
+	ReplyDeferrer ReplyDeferrer // nil if a script calls the command
 
-	ReadBudget *keyspace.Budget // for a read-only script, since its steps may differ between members
+	ReadBudget *keyspace.StepBudget // for a read-only script, since its steps may differ between members
 }
 
 // ReplyDeferrer builds long replies to writes outside of apply.

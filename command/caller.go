@@ -12,16 +12,16 @@ import (
 // Caller is the user who runs a script or uses a lease, together with the permissions that were
 // denied.
 type Caller struct {
-	Rights  *acl.Rights // nil: the user may do everything
-	Denials []Denial
-	Cached  *CachedReads // nil unless the client caches the reply
+	Rights      *acl.Rights // nil: the user may do everything
+	Denials     []ACLDenial
+	CachedReads *CachedReads // nil unless the client caches the reply
 }
 
 // CachedReads records the positions of a script's first and last read among its writes. First and
 // Last are results of keyspace.Tx.Progress.
 type CachedReads struct {
-	Any         bool
-	First, Last int
+	HasReads                  bool
+	FirstReadPos, LastReadPos int
 }
 
 // record adds a read at the current position of tx. r may be nil.
@@ -29,31 +29,31 @@ func (r *CachedReads) record(tx *keyspace.Tx) {
 	if r == nil {
 		return
 	}
-	if r.Last = tx.Progress(); !r.Any {
-		r.Any, r.First = true, r.Last
+	if r.LastReadPos = tx.Progress(); !r.HasReads {
+		r.HasReads, r.FirstReadPos = true, r.LastReadPos
 	}
 }
 
-// trackedCommands wraps the commands of a script to record its reads for client-side caching.
-type trackedCommands struct {
-	script.Commands
-	n     *Nested
-	reads *CachedReads
+// readTrackingCommands wraps the commands of a script to record its reads for client-side caching.
+type readTrackingCommands struct {
+	script.CommandRunner
+	scriptCalls *ScriptCalls
+	reads       *CachedReads
 }
 
 // Call records the command if it is a read, and runs it.
-func (o *trackedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	if spec, err := o.n.find(argv); err == nil && spec.ReadsOnly(argv) {
-		o.reads.record(o.n.Tx)
+func (o *readTrackingCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
+	if spec, err := o.scriptCalls.find(argv); err == nil && spec.ReadsOnly(argv) {
+		o.reads.record(o.scriptCalls.Tx)
 	}
-	return o.Commands.Call(argv, p)
+	return o.CommandRunner.Call(argv, p)
 }
 
-// Denial is a command that was refused while it ran, since its user lacks a permission.
-type Denial struct {
-	Missing acl.Missing
-	Object  string // the command, key or channel
-	Script  bool   // a script called it
+// ACLDenial is a command that was refused while it ran, since its user lacks a permission.
+type ACLDenial struct {
+	MissingPermission acl.Missing
+	DeniedName        string // the command, key or channel
+	FromScript        bool   // a script called it
 }
 
 // denialsMax is the maximum number of denials recorded for one run.
@@ -68,27 +68,27 @@ const (
 )
 
 // commands returns the commands that the script may call.
-func (c *Caller) commands(n *Nested) script.Commands {
-	var all script.Commands = n
+func (c *Caller) commands(n *ScriptCalls) script.CommandRunner {
+	var all script.CommandRunner = n
 	if c.Rights != nil {
-		all = &checkedCommands{Nested: n, caller: c}
+		all = &aclCheckedCommands{ScriptCalls: n, caller: c}
 	}
-	if c.Cached != nil && n.Tx != nil {
-		all = &trackedCommands{all, n, c.Cached}
+	if c.CachedReads != nil && n.Tx != nil {
+		all = &readTrackingCommands{all, n, c.CachedReads}
 	}
 	return all
 }
 
-// checkedCommands wraps the commands of a script whose user has restricted permissions.
-type checkedCommands struct {
-	*Nested
+// aclCheckedCommands wraps the commands of a script whose user has restricted permissions.
+type aclCheckedCommands struct {
+	*ScriptCalls
 	caller       *Caller
 	leaseAllowed map[uint64]bool // caches whether the script may use a lease: see checkLeases
 }
 
 // Call runs a command if the user is allowed to. Errors in the command itself are reported first,
 // as in Redis.
-func (j *checkedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
+func (j *aclCheckedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
 	if builtin, arity := j.builtIn(argv); builtin != "" && arity.Allows(len(argv)) {
 		if err := j.checkCommand(strings.ToLower(builtin), nil, argv); err != nil {
 			return ErrorReply(err)
@@ -101,17 +101,17 @@ func (j *checkedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
 			return ErrorReply(err)
 		}
 	}
-	return j.Nested.Call(argv, p)
+	return j.ScriptCalls.Call(argv, p)
 }
 
 // Allowed answers redis.acl_check_cmd. The number of arguments does not matter.
-func (j *checkedCommands) Allowed(argv [][]byte) bool {
+func (j *aclCheckedCommands) Allowed(argv [][]byte) bool {
 	name, spec := "", (*Spec)(nil)
 	if builtin, _ := j.builtIn(argv); builtin != "" {
 		name = strings.ToLower(builtin)
 	} else {
 		spec = j.Table.Lookup(argv[0])
-		if len(spec.Sub) > 0 && len(argv) > 1 {
+		if len(spec.Subcommands) > 0 && len(argv) > 1 {
 			spec = spec.Lookup(argv[1])
 		}
 		name = j.fullNameOf(spec, argv)
@@ -120,17 +120,17 @@ func (j *checkedCommands) Allowed(argv [][]byte) bool {
 	return missing == acl.Nothing || missing == acl.EveryKeyPermission
 }
 
-// Allowed always returns true. checkedCommands overrides it for restricted users.
-func (n *Nested) Allowed([][]byte) bool { return true }
+// Allowed always returns true. aclCheckedCommands overrides it for restricted users.
+func (n *ScriptCalls) Allowed([][]byte) bool { return true }
 
-func (j *checkedCommands) checkCommand(name string, spec *Spec, argv [][]byte) error {
+func (j *aclCheckedCommands) checkCommand(name string, spec *Spec, argv [][]byte) error {
 	v := j.decide(name, spec, argv)
 	object := name
 	if v.At > 0 {
 		object = string(argv[v.At])
 	}
 	if v.Missing != acl.Nothing && v.Missing != acl.EveryKeyPermission && len(j.caller.Denials) < denialsMax {
-		j.caller.Denials = append(j.caller.Denials, Denial{v.Missing, object, true})
+		j.caller.Denials = append(j.caller.Denials, ACLDenial{v.Missing, object, true})
 	}
 	switch v.Missing {
 	case acl.Nothing:
@@ -147,7 +147,7 @@ func (j *checkedCommands) checkCommand(name string, spec *Spec, argv [][]byte) e
 	return errUserCommand
 }
 
-func (j *checkedCommands) decide(name string, spec *Spec, argv [][]byte) acl.Verdict {
+func (j *aclCheckedCommands) decide(name string, spec *Spec, argv [][]byte) acl.Verdict {
 	id, _ := j.Table.ACL().ID(name)
 	var uses []acl.Use
 	if spec != nil {
@@ -160,7 +160,7 @@ func (j *checkedCommands) decide(name string, spec *Spec, argv [][]byte) acl.Ver
 }
 
 // fullNameOf returns the full name of a command that a script calls.
-func (j *checkedCommands) fullNameOf(spec *Spec, argv [][]byte) string {
+func (j *aclCheckedCommands) fullNameOf(spec *Spec, argv [][]byte) string {
 	container := j.Table.Lookup(argv[0])
 	if spec == container {
 		return fullName("", spec)

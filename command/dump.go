@@ -18,24 +18,24 @@ const (
 // Dumps are DUMP and RESTORE.
 func Dumps() []Spec {
 	return []Spec{
-		{Name: "DUMP", Since: "2.6.0", Group: "generic",
+		{Name: "DUMP", SinceVersion: "2.6.0", DocGroup: "generic",
 			Syntax:  "key",
 			Summary: "Return a serialized version of the value stored at the specified key.",
 			Complexity: "O(1) to access the key and additional O(N*M) to serialize it, where N is the number of Redis objects composing " +
 				"the value and M their average size. For small string values the time complexity is thus O(1)+O(1*M) where M is small, " +
 				"so simply O(1).",
-			Arity: Exactly(2), Keys: KeyAt(1), Flags: ReturnsStrings | ReadsStrings | ReturnsAll, ACL: acl.Keyspace,
+			Arity: Exactly(2), Keys: KeyAt(1), Flags: ReturnsStrings | ReadsStrings | ReturnsAll, ACLCategories: acl.Keyspace,
 			Tips: []string{"nondeterministic_output"},
 			Read: dump},
-		{Name: "RESTORE", Since: "2.6.0", Group: "generic",
+		{Name: "RESTORE", SinceVersion: "2.6.0", DocGroup: "generic",
 			Syntax:  "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
 			Summary: "Create a key using the provided serialized value, previously obtained using DUMP.",
 			Complexity: "O(1) to create the new key and additional O(N*M) to reconstruct the serialized value, where N is the number of " +
 				"Redis objects composing the value and M their average size. For small string values the time complexity is thus " +
 				"O(1)+O(1*M) where M is small, so simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because " +
 				"inserting values into sorted sets is O(log(N)).",
-			Arity: AtLeast(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM | AnyType, ACL: acl.Keyspace | acl.Dangerous,
-			Write: restore, Work: RestoresDump(3)},
+			Arity: AtLeast(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM | AnyType, ACLCategories: acl.Keyspace | acl.Dangerous,
+			Write: restore, WriteSize: RestoresDump(3)},
 	}
 }
 
@@ -49,32 +49,32 @@ func dump(c *ReadCall) (resp.Value, error) {
 
 // restoreOptions are those of RESTORE. Idle time and frequency are -1 when not given.
 type restoreOptions struct {
-	replace, absolute bool
-	idle, frequency   int64
+	replace, absoluteTTL      bool
+	idleSeconds, lfuFrequency int64
 }
 
 func (a args) restoreOptions() (o restoreOptions, err error) {
-	o.idle, o.frequency = -1, -1
+	o.idleSeconds, o.lfuFrequency = -1, -1
 	for i := 4; i < len(a); i++ {
 		left := len(a) - i - 1
 		switch {
 		case a.Is(i, "REPLACE"):
 			o.replace = true
 		case a.Is(i, "ABSTTL"):
-			o.absolute = true
-		case a.Is(i, "IDLETIME") && left >= 1 && o.frequency < 0:
-			if o.idle, err = a.Int(i + 1); err != nil {
+			o.absoluteTTL = true
+		case a.Is(i, "IDLETIME") && left >= 1 && o.lfuFrequency < 0:
+			if o.idleSeconds, err = a.Int(i + 1); err != nil {
 				return o, err
 			}
-			if o.idle < 0 {
+			if o.idleSeconds < 0 {
 				return o, errRestoreIdle
 			}
 			i++
-		case a.Is(i, "FREQ") && left >= 1 && o.idle < 0:
-			if o.frequency, err = a.Int(i + 1); err != nil {
+		case a.Is(i, "FREQ") && left >= 1 && o.idleSeconds < 0:
+			if o.lfuFrequency, err = a.Int(i + 1); err != nil {
 				return o, err
 			}
-			if o.frequency < 0 || o.frequency > 255 {
+			if o.lfuFrequency < 0 || o.lfuFrequency > 255 {
 				return o, errRestoreFreq
 			}
 			i++
@@ -104,17 +104,17 @@ func restore(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if ttl > 0 && !o.absolute {
+	if ttl > 0 && !o.absoluteTTL {
 		ttl += c.Tx.TTLBase()
 	}
 	if err := c.Tx.Restore(c.At(1), d, ttl, o.replace); err != nil {
 		return resp.None, err
 	}
-	if o.idle >= 0 {
-		c.Tx.SetIdle(c.At(1), o.idle)
+	if o.idleSeconds >= 0 {
+		c.Tx.SetIdle(c.At(1), o.idleSeconds)
 	}
-	if o.frequency >= 0 {
-		c.Tx.SetFrequency(c.At(1), uint8(o.frequency))
+	if o.lfuFrequency >= 0 {
+		c.Tx.SetFrequency(c.At(1), uint8(o.lfuFrequency))
 	}
 	return resp.OK(), nil
 }

@@ -9,7 +9,7 @@ const EvictKeys = " EVICT"
 // evictions declares the command by which nodes evict keys.
 func evictions() []Spec {
 	return []Spec{
-		{Name: EvictKeys, Since: "redoubt", Group: "redoubt",
+		{Name: EvictKeys, SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "key revision [key revision ...]",
 			Summary:    "End keys chosen to make room.",
 			Complexity: "O(N) with N being the number of keys.",

@@ -19,19 +19,19 @@ const (
 // Expires are the commands on the time to live of keys.
 func Expires() []Spec {
 	set := func(name, unit, since, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "generic",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "generic",
 			Syntax:     "key " + unit + " [NX | XX | GT | LT]",
 			Summary:    summary,
 			Complexity: "O(1)",
-			Arity:      AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.Keyspace,
-			Write: write, Work: Bounded()}
+			Arity:      AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Keyspace,
+			Write: write, WriteSize: Bounded()}
 	}
 	get := func(name, since, summary string, tips []string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "generic",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "generic",
 			Syntax:     "key",
 			Summary:    summary,
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACL: acl.Keyspace, Tips: tips,
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Keyspace, Tips: tips,
 			Read: read}
 	}
 	changing := []string{"nondeterministic_output"}
@@ -45,12 +45,12 @@ func Expires() []Spec {
 		get("PTTL", "2.6.0", "Get the time to live for a key in milliseconds", changing, pttl),
 		get("EXPIRETIME", "7.0.0", "Get the expiration Unix timestamp for a key", nil, expireTime),
 		get("PEXPIRETIME", "7.0.0", "Get the expiration Unix timestamp for a key in milliseconds", nil, pexpireTime),
-		{Name: "PERSIST", Since: "2.2.0", Group: "generic",
+		{Name: "PERSIST", SinceVersion: "2.2.0", DocGroup: "generic",
 			Syntax:     "key",
 			Summary:    "Remove the expiration from a key",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACL: acl.Keyspace,
-			Write: persist, Work: Bounded()},
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Keyspace,
+			Write: persist, WriteSize: Bounded()},
 	}
 }
 

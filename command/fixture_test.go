@@ -28,13 +28,13 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), HeapMemory: true})
+	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
 	families := append(Families(), []Spec{
-		{Name: "REVISION", Arity: AtLeast(2), Sub: []Spec{RevisionKey()}},
+		{Name: "REVISION", Arity: AtLeast(2), Subcommands: []Spec{RevisionKey()}},
 	})
 	return &fixture{t: t, table: NewTable(families...), store: store, space: keyspace.Open(store), now: 1_000_000}
 }
@@ -80,7 +80,7 @@ func (s *fixture) run(tx *keyspace.Tx, args [][]byte) []byte {
 		args[0][0] = ' '
 		spec = s.table.Lookup(args[0])
 	}
-	if spec != nil && len(spec.Sub) > 0 && len(args) > 1 {
+	if spec != nil && len(spec.Subcommands) > 0 && len(args) > 1 {
 		spec = spec.Lookup(args[1])
 	}
 	switch {

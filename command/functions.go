@@ -29,51 +29,52 @@ const (
 func Functions() []Spec {
 	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	call := func(s Spec) Spec {
-		s.Syntax, s.Since, s.Group, s.Complexity = "function numkeys [key [key ...]] [arg [arg ...]]", "7.0.0", "scripting",
+		s.Syntax, s.SinceVersion, s.DocGroup, s.Complexity = "function numkeys [key [key ...]] [arg [arg ...]]", "7.0.0", "scripting",
 			"Depends on the function that is executed."
-		s.Arity, s.Flags, s.ACL, s.SemanticsMin = AtLeast(3), s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting,
+		s.Arity, s.Flags, s.ACLCategories, s.SemanticsMin = AtLeast(3), s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable,
+			acl.Scripting,
 			keyspace.SemanticsOfScripts
 		return s
 	}
 	all := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	sub := func(s Spec) Spec {
 		s.Flags |= RealStoreOnly
-		s.Since, s.Group, s.ACL, s.SemanticsMin = "7.0.0", "scripting", acl.Scripting, keyspace.SemanticsOfScripts
+		s.SinceVersion, s.DocGroup, s.ACLCategories, s.SemanticsMin = "7.0.0", "scripting", acl.Scripting, keyspace.SemanticsOfScripts
 		return s
 	}
 	return []Spec{
 		call(Spec{Name: "FCALL",
-			Summary: "Invoke a function",
-			Differs: "What a function leaves in the variables of its library is gone at the next call.",
-			Keys:    KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"),
-			Write:   fcall, Work: DataDependent(), Script: FunctionName, RunNoWrites: fcallRO}),
+			Summary:         "Invoke a function",
+			RedisDifference: "What a function leaves in the variables of its library is gone at the next call.",
+			Keys:            KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"),
+			Write:           fcall, WriteSize: DataDependent(), ScriptSource: FunctionName, RunNoWrites: fcallRO}),
 		call(Spec{Name: "FCALL_RO",
 			Summary: "Invoke a read-only function",
 			Keys:    KeysCounted(2).WithNotes(notes + "RO and ACCESS"), Flags: LongRead,
-			Read: fcallRO, Script: FunctionName}),
-		{Name: "FUNCTION", Since: "7.0.0", Group: "scripting",
+			Read: fcallRO, ScriptSource: FunctionName}),
+		{Name: "FUNCTION", SinceVersion: "7.0.0", DocGroup: "scripting",
 			Summary:    "A container for function commands",
 			Complexity: "Depends on subcommand.",
 			Arity:      AtLeast(2), Flags: RealStoreOnly,
-			Sub: []Spec{
+			Subcommands: []Spec{
 				sub(Spec{Name: "LOAD",
 					Syntax:     "[REPLACE] function-code",
 					Summary:    "Create a function with the given arguments (name, code, description)",
 					Complexity: "O(1) (considering compilation time is redundant)",
 					Arity:      AtLeast(3), Flags: WriteFlag | DenyOOM | NoScript, Tips: all,
-					Write: functionLoad, Work: Bounded()}),
+					Write: functionLoad, WriteSize: Bounded()}),
 				sub(Spec{Name: "DELETE",
 					Syntax:     "library-name",
 					Summary:    "Delete a function by name",
 					Complexity: "O(1)",
 					Arity:      Exactly(3), Flags: WriteFlag | NoScript, Tips: all,
-					Write: functionDelete, Work: Bounded()}),
+					Write: functionDelete, WriteSize: Bounded()}),
 				sub(Spec{Name: "FLUSH",
 					Syntax:     "[ASYNC | SYNC]",
 					Summary:    "Deleting all functions",
 					Complexity: "O(N) where N is the number of functions deleted",
 					Arity:      AtLeast(2), Flags: WriteFlag | NoScript, Tips: all,
-					Write: functionFlush, Work: Bounded()}),
+					Write: functionFlush, WriteSize: Bounded()}),
 				sub(Spec{Name: "LIST",
 					Syntax:     "[LIBRARYNAME library-name-pattern] [WITHCODE]",
 					Summary:    "List information about all the functions",
@@ -102,7 +103,7 @@ func Functions() []Spec {
 					Summary:    "Restore all the functions on the given payload",
 					Complexity: "O(N) where N is the number of functions on the payload",
 					Arity:      AtLeast(3), Flags: WriteFlag | DenyOOM | NoScript, Tips: all,
-					Write: functionRestore, Work: Bounded()}),
+					Write: functionRestore, WriteSize: Bounded()}),
 				sub(Spec{Name: "HELP",
 					Summary:    "Show helpful text about the different subcommands",
 					Complexity: "O(1)",
@@ -121,7 +122,7 @@ func fcall(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return c.runWithFlags(script.Run{Library: l.Library, Function: f.Name, Keys: keys, Args: others}, f.Flags|script.Shebang)
+	return c.runWithFlags(script.RunRequest{Library: l.Library, FunctionName: f.Name, Keys: keys, Args: others}, f.Flags|script.Shebang)
 }
 
 func fcallRO(c *ReadCall) (resp.Value, error) {
@@ -136,7 +137,7 @@ func fcallRO(c *ReadCall) (resp.Value, error) {
 	case f.Flags&script.NoWrites == 0:
 		return resp.None, errScriptWrites
 	}
-	return c.runReadOnly(script.Run{Library: l.Library, Function: f.Name, Keys: keys, Args: others})
+	return c.runReadOnly(script.RunRequest{Library: l.Library, FunctionName: f.Name, Keys: keys, Args: others})
 }
 
 func (a args) keysOfFunction() (keys, others [][]byte, err error) {
@@ -208,14 +209,14 @@ func functionList(c *ReadCall) (resp.Value, error) {
 		if pattern != nil && !c.View.Matches(pattern, []byte(stored.Name)) {
 			continue
 		}
-		l := all.libraries[stored.Name]
-		if l.err != nil {
-			return resp.None, l.err
+		l := all.librariesByName[stored.Name]
+		if l.loadErr != nil {
+			return resp.None, l.loadErr
 		}
 		var functions []resp.Value
 		for _, f := range l.functions {
 			description := resp.Null()
-			if f.Described {
+			if f.HasDescription {
 				description = resp.BulkString(f.Description)
 			}
 			functions = append(functions, resp.Map(resp.BulkString("name"), resp.BulkString(f.Name), resp.BulkString("description"),
@@ -238,7 +239,7 @@ func functionKill(c *ReadCall) (resp.Value, error) { return c.kill(functionEngin
 // CountFunctions returns the number of functions in all libraries of a view.
 func (s *Scripting) CountFunctions(view *keyspace.View) (n int, err error) {
 	all := s.cachedLibraries(view.Libraries(), view.ScriptLimits())
-	for _, l := range all.libraries { // the order does not affect the sum
+	for _, l := range all.librariesByName { // the order does not affect the sum
 		n += len(l.functions)
 	}
 	return n, all.firstError()

@@ -21,33 +21,35 @@ const libraryOverhead = 16 << 10
 // stepsPerStoredFunction is the cost of each stored function for a request that loads libraries.
 const stepsPerStoredFunction = 10
 
-// library is a compiled library with the functions that it registered when it ran.
-type library struct {
+// functionLibrary is a compiled library with the functions that it registered when it ran.
+type functionLibrary struct {
 	*script.Library
-	code      string
-	functions []script.Function
-	cost      script.Cost // of compiling and running it
-	err       error       // why it failed to load; if set, only code and cost are valid
+	sourceCode string
+	functions  []script.Function
+	loadCost   script.CompileCost // of compiling and running it
+	loadErr    error              // why it failed to load; if set, only code and cost are valid
 }
 
 // load compiles the code of a library, and runs it to see which functions it registers.
-func (s *Scripting) load(code string, limits keyspace.ScriptLimits) *library {
+func (s *Scripting) load(code string, limits keyspace.ScriptLimits) *functionLibrary {
 	compiled, err := script.CompileLibrary(code, script.Limits(limits))
 	if err != nil {
-		return &library{code: code, err: compileError(err), cost: script.Cost{Steps: int64(len(code)) * stepsPerInvalidByte}}
+		return &functionLibrary{sourceCode: code, loadErr: compileError(err), loadCost: script.CompileCost{
+			Steps: int64(len(code)) * stepsPerInvalidByte,
+		}}
 	}
 	e := s.acquire(functionEngine)
 	list, bytes, err := e.engine.Functions(compiled, script.Limits(limits))
-	cost := script.Cost{Steps: e.engine.Steps(), Bytes: libraryOverhead + bytes}
-	cost.Add(compiled.Cost)
+	cost := script.CompileCost{Steps: e.engine.Steps(), Bytes: libraryOverhead + bytes}
+	cost.Add(compiled.CompileCost)
 	s.release(e)
 	if err != nil {
-		return &library{code: code, err: loadError(err), cost: cost}
+		return &functionLibrary{sourceCode: code, loadErr: loadError(err), loadCost: cost}
 	}
 	if slices.ContainsFunc(list, func(f script.Function) bool { return f.Flags&script.NoWrites != 0 }) {
-		s.anyNoWrites.Store(true)
+		s.hasNoWritesScript.Store(true)
 	}
-	return &library{Library: compiled, code: code, functions: list, cost: cost}
+	return &functionLibrary{Library: compiled, sourceCode: code, functions: list, loadCost: cost}
 }
 
 // loadError returns the reply for a library whose code has failed.
@@ -67,27 +69,29 @@ func loadError(err error) error {
 // libraryCache has the loaded libraries of a stored list. It is immutable once it is stored in
 // Scripting.
 type libraryCache struct {
-	stored    []keyspace.Library
-	limits    keyspace.ScriptLimits
-	libraries map[string]*library        // by name
-	functions map[string]libraryFunction // by lower-case name
-	failed    []string                   // names of the libraries that no longer load because the limits were lowered
-	cost      script.Cost
+	storedLibraries    []keyspace.FunctionLibrary
+	limits             keyspace.ScriptLimits
+	librariesByName    map[string]*functionLibrary // by name
+	functionsByName    map[string]libraryFunction  // by lower-case name
+	failedLibraryNames []string                    // names of the libraries that no longer load because the limits were lowered
+	loadCost           script.CompileCost
 }
 
 type libraryFunction struct {
-	*library
+	*functionLibrary
 	*script.Function
 }
 
 // cachedLibraries returns the libraryCache for a list. The state never modifies a list in place, so
 // comparing addresses is enough.
-func (s *Scripting) cachedLibraries(stored []keyspace.Library, limits keyspace.ScriptLimits) *libraryCache {
+func (s *Scripting) cachedLibraries(stored []keyspace.FunctionLibrary, limits keyspace.ScriptLimits) *libraryCache {
 	last := s.libraries.Load()
-	if last != nil && last.limits == limits && len(stored) == len(last.stored) && (len(stored) == 0 || &stored[0] == &last.stored[0]) {
+	if last != nil && last.limits == limits && len(stored) == len(last.storedLibraries) &&
+		(len(stored) == 0 || &stored[0] == &last.storedLibraries[0]) {
 		return last
 	}
-	all := &libraryCache{stored: stored, limits: limits, libraries: map[string]*library{}, functions: map[string]libraryFunction{}}
+	all := &libraryCache{storedLibraries: stored, limits: limits, librariesByName: map[string]*functionLibrary{},
+		functionsByName: map[string]libraryFunction{}}
 	for _, one := range stored {
 		l := last.reusable(one, limits)
 		if l == nil {
@@ -102,50 +106,50 @@ func (s *Scripting) cachedLibraries(stored []keyspace.Library, limits keyspace.S
 // reusable returns the cached library if it need not be loaded again, or nil. With strict limits it
 // must have been loaded under the same limits, since a node that has just started must get the same
 // result.
-func (lc *libraryCache) reusable(stored keyspace.Library, limits keyspace.ScriptLimits) *library {
+func (lc *libraryCache) reusable(stored keyspace.FunctionLibrary, limits keyspace.ScriptLimits) *functionLibrary {
 	if lc == nil {
 		return nil
 	}
-	l := lc.libraries[stored.Name]
-	if l == nil || l.code != stored.Code || lc.limits != limits && (limits.Strict || l.err != nil) {
+	l := lc.librariesByName[stored.Name]
+	if l == nil || l.sourceCode != stored.Code || lc.limits != limits && (limits.StrictAccounting || l.loadErr != nil) {
 		return nil
 	}
 	return l
 }
 
-func (lc *libraryCache) put(name string, l *library) {
-	lc.libraries[name] = l
-	lc.cost.Add(l.cost)
-	if l.err != nil {
-		lc.failed = append(lc.failed, name)
+func (lc *libraryCache) put(name string, l *functionLibrary) {
+	lc.librariesByName[name] = l
+	lc.loadCost.Add(l.loadCost)
+	if l.loadErr != nil {
+		lc.failedLibraryNames = append(lc.failedLibraryNames, name)
 	}
 	for i := range l.functions {
-		lc.functions[strings.ToLower(l.functions[i].Name)] = libraryFunction{l, &l.functions[i]}
+		lc.functionsByName[strings.ToLower(l.functions[i].Name)] = libraryFunction{l, &l.functions[i]}
 	}
 }
 
 func (lc *libraryCache) remove(name string) {
-	l := lc.libraries[name]
-	delete(lc.libraries, name)
-	lc.cost.Add(script.Cost{Steps: -l.cost.Steps, Bytes: -l.cost.Bytes})
-	lc.failed = slices.DeleteFunc(lc.failed, func(other string) bool { return other == name })
+	l := lc.librariesByName[name]
+	delete(lc.librariesByName, name)
+	lc.loadCost.Add(script.CompileCost{Steps: -l.loadCost.Steps, Bytes: -l.loadCost.Bytes})
+	lc.failedLibraryNames = slices.DeleteFunc(lc.failedLibraryNames, func(other string) bool { return other == name })
 	for _, f := range l.functions {
-		delete(lc.functions, strings.ToLower(f.Name))
+		delete(lc.functionsByName, strings.ToLower(f.Name))
 	}
 }
 
 // firstError returns the error of a library that failed to load, or nil.
 func (lc *libraryCache) firstError() error {
-	if len(lc.failed) == 0 {
+	if len(lc.failedLibraryNames) == 0 {
 		return nil
 	}
-	return lc.libraries[lc.failed[0]].err
+	return lc.librariesByName[lc.failedLibraryNames[0]].loadErr
 }
 
 // add adds a library. It fails if the library exists and replace is false, or if another library
 // has a function of the same name. After an error the cache must be discarded.
-func (lc *libraryCache) add(l *library, replace bool) error {
-	if lc.libraries[l.Name] != nil {
+func (lc *libraryCache) add(l *functionLibrary, replace bool) error {
+	if lc.librariesByName[l.Name] != nil {
 		if !replace {
 			return errLibraryExists
 		}
@@ -155,7 +159,7 @@ func (lc *libraryCache) add(l *library, replace bool) error {
 		return err
 	}
 	for _, f := range l.functions {
-		if _, taken := lc.functions[strings.ToLower(f.Name)]; taken {
+		if _, taken := lc.functionsByName[strings.ToLower(f.Name)]; taken {
 			return Error("ERR Function " + f.Name + " already exists")
 		}
 	}
@@ -164,10 +168,12 @@ func (lc *libraryCache) add(l *library, replace bool) error {
 }
 
 // function finds a function by name, ignoring case.
-func (s *Scripting) function(name string, stored []keyspace.Library, limits keyspace.ScriptLimits) (*library, *script.Function, error) {
+func (s *Scripting) function(
+	name string, stored []keyspace.FunctionLibrary, limits keyspace.ScriptLimits,
+) (*functionLibrary, *script.Function, error) {
 	all := s.cachedLibraries(stored, limits)
-	if f, ok := all.functions[strings.ToLower(name)]; ok {
-		return f.library, f.Function, nil
+	if f, ok := all.functionsByName[strings.ToLower(name)]; ok {
+		return f.functionLibrary, f.Function, nil
 	}
 	if err := all.firstError(); err != nil {
 		return nil, nil, err
@@ -180,32 +186,33 @@ func (s *Scripting) function(name string, stored []keyspace.Library, limits keys
 func (c *WriteCall) addLibraries(codes []string, replace bool) (name string, err error) {
 	limits := c.Tx.ScriptLimits()
 	all := *c.Scripting.cachedLibraries(c.Tx.Libraries(), limits)
-	all.libraries, all.functions, all.failed = maps.Clone(all.libraries), maps.Clone(all.functions), slices.Clone(all.failed)
-	var spent script.Cost // includes libraries that later ones replace
-	if limits.Strict {
-		baseSteps := int64(len(all.functions)) * stepsPerStoredFunction
+	all.librariesByName, all.functionsByName, all.failedLibraryNames = maps.Clone(all.librariesByName), maps.Clone(all.functionsByName),
+		slices.Clone(all.failedLibraryNames)
+	var spent script.CompileCost // includes libraries that later ones replace
+	if limits.StrictAccounting {
+		baseSteps := int64(len(all.functionsByName)) * stepsPerStoredFunction
 		defer func() { c.Tx.Budget().Add(baseSteps + spent.Steps) }()
 	}
 	for _, code := range codes {
 		l := c.Scripting.load(code, limits)
-		if spent.Add(l.cost); l.err != nil {
-			return "", l.err
+		if spent.Add(l.loadCost); l.loadErr != nil {
+			return "", l.loadErr
 		}
 		name = l.Name
 		if err := all.add(l, replace); err != nil {
 			return name, err
 		}
-		if !spent.Within(script.Limits(limits)) || !all.cost.Within(script.Limits(limits)) {
+		if !spent.Within(script.Limits(limits)) || !all.loadCost.Within(script.Limits(limits)) {
 			return name, errLibrariesLarge
 		}
-		switch err := c.Tx.PutLibrary(keyspace.Library{Name: name, Code: code}); {
+		switch err := c.Tx.PutLibrary(keyspace.FunctionLibrary{Name: name, Code: code}); {
 		case errors.Is(err, keyspace.ErrScriptsFull):
 			return name, errScriptsFull
 		case err != nil:
 			return name, err
 		}
 	}
-	all.stored = c.Tx.Libraries()
+	all.storedLibraries = c.Tx.Libraries()
 	c.Scripting.libraries.Store(&all)
 	return name, nil
 }

@@ -17,29 +17,29 @@ const errUnit Error = "ERR unsupported unit provided. please use M, KM, FT, MI"
 func Geos() []Spec {
 	const perMember = "O(log(N)) for each member requested, where N is the number of elements in the sorted set."
 	return append([]Spec{
-		{Name: "GEOADD", Since: "3.2.0", Group: "geo",
+		{Name: "GEOADD", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]",
 			Summary:    "Add one or more geospatial items in the geospatial index represented using a sorted set",
 			Complexity: "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
-			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACL: acl.Geo,
-			Write: geoAdd, Work: PerElement(3), Pushes: pushesMembers(3)},
-		{Name: "GEODIST", Since: "3.2.0", Group: "geo",
+			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACLCategories: acl.Geo,
+			Write: geoAdd, WriteSize: PerElement(3), PushedElements: pushesMembers(3)},
+		{Name: "GEODIST", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key member1 member2 [M | KM | FT | MI]",
 			Summary:    "Returns the distance between two members of a geospatial index",
 			Complexity: "O(log(N))",
-			Arity:      AtLeast(4), Keys: KeyAt(1), ACL: acl.Geo,
+			Arity:      AtLeast(4), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoDist},
-		{Name: "GEOHASH", Since: "3.2.0", Group: "geo",
+		{Name: "GEOHASH", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key member [member ...]",
 			Summary:    "Returns members of a geospatial index as standard geohash strings",
 			Complexity: perMember,
-			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Geo,
+			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoHash},
-		{Name: "GEOPOS", Since: "3.2.0", Group: "geo",
+		{Name: "GEOPOS", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key member [member ...]",
 			Summary:    "Returns longitude and latitude of members of a geospatial index",
 			Complexity: "O(N) where N is the number of members requested.",
-			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Geo,
+			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoPos},
 	}, geoSearches()...)
 }
@@ -69,7 +69,7 @@ func sixDecimals(f float64) string {
 	return fmt.Sprintf("%f", f)
 }
 
-func (a args) unit(i int) (geo.Unit, error) {
+func (a args) unit(i int) (geo.LengthUnit, error) {
 	u, ok := geo.ParseUnit(a[i])
 	if !ok {
 		return 0, errUnit
@@ -78,7 +78,7 @@ func (a args) unit(i int) (geo.Unit, error) {
 }
 
 func geoAdd(c *WriteCall) (resp.Value, error) {
-	var o keyspace.AddOptions
+	var o keyspace.ZAddOptions
 	changed := false
 	rest := 2
 options:
@@ -97,13 +97,13 @@ options:
 	if n := c.Len() - rest; n == 0 || n%3 != 0 || o.OnlyNew && o.OnlyExisting {
 		return resp.None, errSyntax
 	}
-	members := make([]keyspace.Scored, 0, (c.Len()-rest)/3)
+	members := make([]keyspace.ScoredMember, 0, (c.Len()-rest)/3)
 	for i := rest; i < c.Len(); i += 3 {
 		p, err := c.point(i)
 		if err != nil {
 			return resp.None, err
 		}
-		members = append(members, keyspace.Scored{Name: c.At(i + 2), Score: float64(p.Score())})
+		members = append(members, keyspace.ScoredMember{Name: c.At(i + 2), Score: float64(p.Score())})
 	}
 	return addMembers(c, members, o, changed)
 }

@@ -22,52 +22,52 @@ const (
 	errGeoSearchStore Error = "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
 )
 
-// geoForm identifies the search command.
-type geoForm uint8
+// geoCommandKind identifies the search command.
+type geoCommandKind uint8
 
 const (
-	byPoint  geoForm = iota + 1 // GEORADIUS
-	byMember                    // GEORADIUSBYMEMBER
-	byArea                      // GEOSEARCH
+	byPoint  geoCommandKind = iota + 1 // GEORADIUS
+	byMember                           // GEORADIUSBYMEMBER
+	byArea                             // GEOSEARCH
 	byAreaStore
 )
 
 // geoQuery has the parsed arguments of a search.
 type geoQuery struct {
-	form       geoForm
-	readOnly   bool            // STORE is not allowed
-	view       *keyspace.View  // the view that z belongs to
-	z          mvcc.Collection // the sorted set to search; valid if exists is true
-	exists     bool
-	center     geo.Point
-	unit       geo.Unit
-	box        bool
-	radius     float64 // of a circle
-	width      float64 // of a box
-	height     float64
-	fromMember bool // these four record which options were given
-	fromPoint  bool
-	byRadius   bool
-	byBox      bool
+	commandKind geoCommandKind
+	readOnly    bool            // STORE is not allowed
+	view        *keyspace.View  // the view that z belongs to
+	sortedSet   mvcc.Collection // the sorted set to search; valid if exists is true
+	keyExists   bool
+	center      geo.Point
+	unit        geo.LengthUnit
+	isBox       bool
+	radius      float64 // of a circle
+	width       float64 // of a box
+	height      float64
+	fromMember  bool // these four record which options were given
+	fromPoint   bool
+	byRadius    bool
+	byBox       bool
 
 	withDistance, withHash, withPoint bool
 
-	sort           int   // 1 is ascending, -1 descending, 0 unsorted
-	count          int64 // 0 is all
-	any            bool  // stop at count matches, instead of finding the nearest
-	store          []byte
+	sortDirection  int   // 1 is ascending, -1 descending, 0 unsorted
+	resultsMax     int64 // 0 is all
+	stopAtCount    bool  // stop at count matches, instead of finding the nearest
+	storeKey       []byte
 	storeDistances bool // store distances as scores instead of positions
 }
 
 // geoQuery looks up the key at argument key, and then parses the other arguments. It uses the same
 // order as Redis, which determines the error for a command with several mistakes.
-func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool) (q geoQuery, err error) {
-	q = geoQuery{form: form, readOnly: readOnly, view: view, unit: geo.Meters}
-	if q.z, q.exists, err = view.Elements(a[key], mvcc.ZSet); err != nil {
+func (a args) geoQuery(view *keyspace.View, key int, commandKind geoCommandKind, readOnly bool) (q geoQuery, err error) {
+	q = geoQuery{commandKind: commandKind, readOnly: readOnly, view: view, unit: geo.Meters}
+	if q.sortedSet, q.keyExists, err = view.Elements(a[key], mvcc.ZSet); err != nil {
 		return q, err
 	}
 	options := key + 1
-	switch form {
+	switch commandKind {
 	case byPoint:
 		options = 6
 		if q.center, err = a.point(2); err == nil {
@@ -75,13 +75,13 @@ func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool
 		}
 	case byMember:
 		options = 5
-		if q.exists { // if the key is missing, only errors in the options are reported
+		if q.keyExists { // if the key is missing, only errors in the options are reported
 			if err = q.parseMember(a, 2); err == nil {
 				err = q.parseRadius(a, 3)
 			}
 		}
 	case byAreaStore:
-		q.store = a[1]
+		q.storeKey = a[1]
 	}
 	for i := options; i < len(a) && err == nil; {
 		var n int
@@ -96,7 +96,7 @@ func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool
 
 // option reads the option at argument i, and returns how many arguments it takes.
 func (q *geoQuery) option(a args, i int) (n int, err error) {
-	searching := q.form == byArea || q.form == byAreaStore
+	searching := q.commandKind == byArea || q.commandKind == byAreaStore
 	storing := !searching && !q.readOnly && i+1 < len(a)
 	switch {
 	case a.Is(i, "WITHDIST"):
@@ -106,20 +106,20 @@ func (q *geoQuery) option(a args, i int) (n int, err error) {
 	case a.Is(i, "WITHCOORD"):
 		q.withPoint = true
 	case a.Is(i, "ANY"):
-		q.any = true
+		q.stopAtCount = true
 	case a.Is(i, "ASC"):
-		q.sort = 1
+		q.sortDirection = 1
 	case a.Is(i, "DESC"):
-		q.sort = -1
+		q.sortDirection = -1
 	case a.Is(i, "COUNT") && i+1 < len(a):
-		if q.count, err = a.Int(i + 1); err == nil && q.count <= 0 {
+		if q.resultsMax, err = a.Int(i + 1); err == nil && q.resultsMax <= 0 {
 			err = errGeoCount
 		}
 		return 2, err
 	case storing && (a.Is(i, "STORE") || a.Is(i, "STOREDIST")):
-		q.store, q.storeDistances = a[i+1], a.Is(i, "STOREDIST")
+		q.storeKey, q.storeDistances = a[i+1], a.Is(i, "STOREDIST")
 		return 2, nil
-	case q.form == byAreaStore && a.Is(i, "STOREDIST"):
+	case q.commandKind == byAreaStore && a.Is(i, "STOREDIST"):
 		q.storeDistances = true
 	case searching:
 		return q.searchOption(a, i)
@@ -135,7 +135,7 @@ func (q *geoQuery) searchOption(a args, i int) (n int, err error) {
 	switch {
 	case a.Is(i, "FROMMEMBER") && left >= 1 && !q.fromPoint:
 		q.fromMember = true
-		if q.exists {
+		if q.keyExists {
 			err = q.parseMember(a, i+1)
 		}
 		return 2, err
@@ -154,7 +154,7 @@ func (q *geoQuery) searchOption(a args, i int) (n int, err error) {
 }
 
 func (q *geoQuery) parseMember(a args, i int) error {
-	p, ok := memberPosition(q.z, a[i])
+	p, ok := memberPosition(q.sortedSet, a[i])
 	if !ok {
 		return errGeoMember
 	}
@@ -187,32 +187,32 @@ func (q *geoQuery) parseBox(a args, i int) (err error) {
 	case w < 0 || h < 0:
 		return errGeoBoxSign
 	}
-	q.width, q.height, q.box = w, h, true
+	q.width, q.height, q.isBox = w, h, true
 	q.unit, err = a.unit(i + 2)
 	return err
 }
 
 // check reports options that are missing or exclude each other.
 func (q *geoQuery) check(a args) error {
-	searching := q.form == byArea || q.form == byAreaStore
+	searching := q.commandKind == byArea || q.commandKind == byAreaStore
 	switch {
-	case q.store != nil && (q.withDistance || q.withHash || q.withPoint) && q.form == byAreaStore:
+	case q.storeKey != nil && (q.withDistance || q.withHash || q.withPoint) && q.commandKind == byAreaStore:
 		return errGeoSearchStore
-	case q.store != nil && (q.withDistance || q.withHash || q.withPoint):
+	case q.storeKey != nil && (q.withDistance || q.withHash || q.withPoint):
 		return errGeoStore
 	case searching && !q.fromMember && !q.fromPoint:
 		return Error(fmt.Sprintf("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for %s", a[0]))
 	case searching && !q.byRadius && !q.byBox:
 		return Error(fmt.Sprintf("ERR exactly one of BYRADIUS and BYBOX can be specified for %s", a[0]))
-	case q.any && q.count == 0:
+	case q.stopAtCount && q.resultsMax == 0:
 		return errGeoAny
 	}
 	return nil
 }
 
-func (q *geoQuery) area() *geo.Area {
+func (q *geoQuery) area() *geo.SearchArea {
 	area := geo.Circle(q.center, q.radius, q.unit)
-	if q.box {
+	if q.isBox {
 		area = geo.Box(q.center, q.width, q.height, q.unit)
 	}
 	return &area

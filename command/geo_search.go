@@ -25,45 +25,47 @@ func geoSearches() []Spec {
 		nearMember = "Query a sorted set representing a geospatial index to fetch members matching a given maximum distance from a member"
 	)
 	return []Spec{
-		{Name: "GEOSEARCH", Since: "6.2.0", Group: "geo",
+		{Name: "GEOSEARCH", SinceVersion: "6.2.0", DocGroup: "geo",
 			Syntax:     "key " + area + shown,
 			Summary:    near + ".",
 			Complexity: searchCost,
-			Arity:      AtLeast(7), Keys: KeyAt(1), ACL: acl.Geo,
+			Arity:      AtLeast(7), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoSearch},
-		{Name: "GEOSEARCHSTORE", Since: "6.2.0", Group: "geo",
+		{Name: "GEOSEARCHSTORE", SinceVersion: "6.2.0", DocGroup: "geo",
 			Syntax:     "destination source " + area + " [STOREDIST]",
 			Summary:    near + ", and store the result in another key.",
 			Complexity: searchCost,
 			Arity:      AtLeast(8),
-			Keys:       KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
-			Flags:      DenyOOM, ACL: acl.Geo,
-			Write: geoSearchStore, Work: DataDependent()},
-		{Name: "GEORADIUS", Since: "3.2.0", Group: "geo",
-			Syntax:     "key longitude latitude " + radius + stored,
-			Summary:    nearPoint,
-			Complexity: radiusCost,
-			Differs:    servedAsRead("no STORE"),
-			Arity:      AtLeast(6), Keys: keysOfRadius(6), Flags: DenyOOM, ACL: acl.Geo,
-			Read: geoRadiusRO, Write: geoRadius, Work: DataDependent(), WritesIf: radiusStores(6)},
-		{Name: "GEORADIUS_RO", Since: "3.2.10", Group: "geo",
+			Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{BeginIndex: 1, AccessFlags: "OW update"}, KeySpec{
+				BeginIndex: 2, AccessFlags: "RO access",
+			}),
+			Flags: DenyOOM, ACLCategories: acl.Geo,
+			Write: geoSearchStore, WriteSize: DataDependent()},
+		{Name: "GEORADIUS", SinceVersion: "3.2.0", DocGroup: "geo",
+			Syntax:          "key longitude latitude " + radius + stored,
+			Summary:         nearPoint,
+			Complexity:      radiusCost,
+			RedisDifference: servedAsRead("no STORE"),
+			Arity:           AtLeast(6), Keys: keysOfRadius(6), Flags: DenyOOM, ACLCategories: acl.Geo,
+			Read: geoRadiusRO, Write: geoRadius, WriteSize: DataDependent(), WritesIf: radiusStores(6)},
+		{Name: "GEORADIUS_RO", SinceVersion: "3.2.10", DocGroup: "geo",
 			Syntax:     "key longitude latitude " + radius,
 			Summary:    "A read-only variant for GEORADIUS",
 			Complexity: radiusCost,
-			Arity:      AtLeast(6), Keys: KeyAt(1), ACL: acl.Geo,
+			Arity:      AtLeast(6), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoRadiusRO},
-		{Name: "GEORADIUSBYMEMBER", Since: "3.2.0", Group: "geo",
-			Syntax:     "key member " + radius + stored,
-			Summary:    nearMember,
-			Complexity: radiusCost,
-			Differs:    servedAsRead("no STORE"),
-			Arity:      AtLeast(5), Keys: keysOfRadius(5), Flags: DenyOOM, ACL: acl.Geo,
-			Read: geoRadiusByMemberRO, Write: geoRadiusByMember, Work: DataDependent(), WritesIf: radiusStores(5)},
-		{Name: "GEORADIUSBYMEMBER_RO", Since: "3.2.10", Group: "geo",
+		{Name: "GEORADIUSBYMEMBER", SinceVersion: "3.2.0", DocGroup: "geo",
+			Syntax:          "key member " + radius + stored,
+			Summary:         nearMember,
+			Complexity:      radiusCost,
+			RedisDifference: servedAsRead("no STORE"),
+			Arity:           AtLeast(5), Keys: keysOfRadius(5), Flags: DenyOOM, ACLCategories: acl.Geo,
+			Read: geoRadiusByMemberRO, Write: geoRadiusByMember, WriteSize: DataDependent(), WritesIf: radiusStores(5)},
+		{Name: "GEORADIUSBYMEMBER_RO", SinceVersion: "3.2.10", DocGroup: "geo",
 			Syntax:     "key member " + radius,
 			Summary:    "A read-only variant for GEORADIUSBYMEMBER",
 			Complexity: radiusCost,
-			Arity:      AtLeast(5), Keys: KeyAt(1), ACL: acl.Geo,
+			Arity:      AtLeast(5), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoRadiusByMemberRO},
 	}
 }
@@ -71,7 +73,7 @@ func geoSearches() []Spec {
 // keysOfRadius finds the keys of a command whose options start at argument at: the source key, the
 // key after each STORE, and the key after each STOREDIST. Redis uses the same order, because it
 // searches for one keyword at a time, and it stores into the last key.
-func keysOfRadius(at int) Keys {
+func keysOfRadius(at int) KeyPositions {
 	find := func(args [][]byte) []int {
 		keys := []int{1}
 		for _, word := range []string{"STORE", "STOREDIST"} {
@@ -83,10 +85,11 @@ func keysOfRadius(at int) Keys {
 		}
 		return keys
 	}
-	stored := KeySpec{Keyword: "STORE", From: at, Access: "OW update"}
+	stored := KeySpec{BeginKeyword: "STORE", KeywordSearchFrom: at, AccessFlags: "OW update"}
 	distances := stored
-	distances.Keyword = "STOREDIST"
-	return Keys{First: 1, Last: 1, Step: 1, Find: find}.WithSpecs(KeySpec{Index: 1, Access: "RO access"}, stored, distances)
+	distances.BeginKeyword = "STOREDIST"
+	return KeyPositions{First: 1, Last: 1, Step: 1, FindPositions: find}.WithSpecs(KeySpec{BeginIndex: 1, AccessFlags: "RO access"},
+		stored, distances)
 }
 
 // radiusStores reports whether the options, which begin at argument at, have a destination.
@@ -106,15 +109,15 @@ func radiusStores(at int) func(argv [][]byte) bool {
 const searchedCells = 18
 
 // matches returns the matching members, sorted and limited to the count.
-func (q *geoQuery) matches() (s keyspace.Search, list []keyspace.Location) {
-	if !q.exists {
+func (q *geoQuery) matches() (s keyspace.GeoSearch, list []keyspace.GeoMatch) {
+	if !q.keyExists {
 		return s, nil
 	}
-	s = keyspace.Search{Area: q.area(), Order: q.sort, Count: q.count, Any: q.any}
-	if q.count > 0 && !q.any && q.sort == 0 {
-		s.Order = 1
+	s = keyspace.GeoSearch{Area: q.area(), SortDirection: q.sortDirection, ResultsMax: q.resultsMax, StopAtCount: q.stopAtCount}
+	if q.resultsMax > 0 && !q.stopAtCount && q.sortDirection == 0 {
+		s.SortDirection = 1
 	}
-	list, found := s.Candidates(q.z)
+	list, found := s.Candidates(q.sortedSet)
 	q.view.ChargeGeoEstimates(searchedCells)
 	q.view.ChargeGeoDistances(found)
 	q.view.UnlockedIfPinned(func() { list = s.Best(list) })
@@ -164,9 +167,9 @@ func geoRadiusRO(c *ReadCall) (resp.Value, error) { return geoRead(c, byPoint) }
 
 func geoRadiusByMemberRO(c *ReadCall) (resp.Value, error) { return geoRead(c, byMember) }
 
-func geoRead(c *ReadCall, form geoForm) (resp.Value, error) {
+func geoRead(c *ReadCall, form geoCommandKind) (resp.Value, error) {
 	q, err := c.geoQuery(c.View, 1, form, true)
-	if err != nil || q.exists && c.View.DeferLongRead(keyspace.Nearby(q.z, q.area())) {
+	if err != nil || q.keyExists && c.View.DeferLongRead(keyspace.Nearby(q.sortedSet, q.area())) {
 		return resp.None, err
 	}
 	var reply resp.Value
@@ -182,25 +185,25 @@ func geoSearchStore(c *WriteCall) (resp.Value, error) {
 	return geoWrite(c, 2, byAreaStore, "geosearchstore")
 }
 
-func geoWrite(c *WriteCall, key int, form geoForm, event string) (resp.Value, error) {
+func geoWrite(c *WriteCall, key int, form geoCommandKind, event string) (resp.Value, error) {
 	view := c.Tx.ReadView()
 	q, err := c.geoQuery(&view, key, form, false)
 	if err != nil {
 		return resp.None, err
 	}
-	if q.store == nil {
+	if q.storeKey == nil {
 		return q.reply(listReply{}, c.Proto, true), nil
 	}
-	if q.exists {
-		view.ChargeWalk(keyspace.Nearby(q.z, q.area()))
+	if q.keyExists {
+		view.ChargeWalk(keyspace.Nearby(q.sortedSet, q.area()))
 	}
 	s, matches := q.matches()
-	list := make([]keyspace.Scored, 0, len(matches))
+	list := make([]keyspace.ScoredMember, 0, len(matches))
 	for _, at := range matches {
 		if q.storeDistances {
 			at.Score = q.unit.Of(s.Measure(&at))
 		}
-		list = append(list, at.Scored)
+		list = append(list, at.ScoredMember)
 	}
-	return resp.Int(int64(c.Tx.StoreZSet(q.store, list, event))), nil
+	return resp.Int(int64(c.Tx.StoreZSet(q.storeKey, list, event))), nil
 }

@@ -22,91 +22,91 @@ func Hashes() []Spec {
 	const whole = "O(N) where N is the size of the hash."
 	anyOrder := []string{"nondeterministic_output_order"}
 	specs := []Spec{
-		{Name: "HSET", Since: "2.0.0", Group: "hash",
+		{Name: "HSET", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:  "key field value [field value ...]",
 			Summary: "Set the string value of a hash field",
 			Complexity: "O(1) for each field/value pair added, so O(N) to add N field/value pairs when the command is called with " +
 				"multiple field/value pairs.",
-			Arity: AtLeast(4), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash,
-			Write: hSet, Work: PerElement(2)},
-		{Name: "HSETNX", Since: "2.0.0", Group: "hash",
+			Arity: AtLeast(4), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
+			Write: hSet, WriteSize: PerElement(2)},
+		{Name: "HSETNX", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key field value",
 			Summary:    "Set the value of a hash field, only if the field does not exist",
 			Complexity: "O(1)",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.Hash,
-			Write: hSetNX, Work: Bounded(), NoOp: hSetNXNoOp},
-		{Name: "HMSET", Since: "2.0.0", Group: "hash",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
+			Write: hSetNX, WriteSize: Bounded(), ReplyIfNoOp: hSetNXNoOp},
+		{Name: "HMSET", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key field value [field value ...]",
 			Summary:    "Set multiple hash fields to multiple values",
 			Complexity: "O(N) where N is the number of fields being set.",
-			Arity:      AtLeast(4), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash,
-			Write: hMSet, Work: PerElement(2)},
-		{Name: "HGET", Since: "2.0.0", Group: "hash",
+			Arity:      AtLeast(4), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
+			Write: hMSet, WriteSize: PerElement(2)},
+		{Name: "HGET", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key field",
 			Summary:    "Get the value of a hash field",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash,
+			Arity:      Exactly(3), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash,
 			Read: hGet},
-		{Name: "HMGET", Since: "2.0.0", Group: "hash",
+		{Name: "HMGET", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key field [field ...]",
 			Summary:    "Get the values of all the given hash fields",
 			Complexity: "O(N) where N is the number of fields being requested.",
-			Arity:      AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash,
+			Arity:      AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash,
 			Read: hMGet},
-		{Name: "HGETALL", Since: "2.0.0", Group: "hash",
+		{Name: "HGETALL", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key",
 			Summary:    "Get all the fields and values in a hash",
 			Complexity: whole,
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: ReturnsAll, ACL: acl.Hash, Tips: anyOrder,
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: ReturnsAll, ACLCategories: acl.Hash, Tips: anyOrder,
 			Read: hGetAll},
-		{Name: "HKEYS", Since: "2.0.0", Group: "hash",
+		{Name: "HKEYS", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key",
 			Summary:    "Get all the fields in a hash",
 			Complexity: whole,
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: ReturnsAll, ACL: acl.Hash, Tips: anyOrder,
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: ReturnsAll, ACLCategories: acl.Hash, Tips: anyOrder,
 			Read: hKeys},
-		{Name: "HVALS", Since: "2.0.0", Group: "hash",
+		{Name: "HVALS", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key",
 			Summary:    "Get all the values in a hash",
 			Complexity: whole,
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: ReturnsAll, ACL: acl.Hash, Tips: anyOrder,
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: ReturnsAll, ACLCategories: acl.Hash, Tips: anyOrder,
 			Read: hVals},
-		{Name: "HLEN", Since: "2.0.0", Group: "hash",
+		{Name: "HLEN", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key",
 			Summary:    "Get the number of fields in a hash",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.Hash,
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACLCategories: acl.Hash,
 			Read: hLen},
-		{Name: "HSTRLEN", Since: "3.2.0", Group: "hash",
+		{Name: "HSTRLEN", SinceVersion: "3.2.0", DocGroup: "hash",
 			Syntax:     "key field",
 			Summary:    "Get the length of the value of a hash field",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.Hash,
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RO"), Flags: Fast, ACLCategories: acl.Hash,
 			Read: hStrLen},
-		{Name: "HEXISTS", Since: "2.0.0", Group: "hash",
+		{Name: "HEXISTS", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key field",
 			Summary:    "Determine if a hash field exists",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.Hash,
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RO"), Flags: Fast, ACLCategories: acl.Hash,
 			Read: hExists},
-		{Name: "HDEL", Since: "2.0.0", Group: "hash",
+		{Name: "HDEL", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key field [field ...]",
 			Summary:    "Delete one or more hash fields",
 			Complexity: "O(N) where N is the number of fields to be removed.",
-			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast | OnlyRemoves, ACL: acl.Hash,
-			Write: hDel, Work: PerElement(1), NoOp: hDelNoOp},
-		{Name: "HINCRBY", Since: "2.0.0", Group: "hash",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast | OnlyRemoves, ACLCategories: acl.Hash,
+			Write: hDel, WriteSize: PerElement(1), ReplyIfNoOp: hDelNoOp},
+		{Name: "HINCRBY", SinceVersion: "2.0.0", DocGroup: "hash",
 			Syntax:     "key field increment",
 			Summary:    "Increment the integer value of a hash field by the given number",
 			Complexity: "O(1)",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.Hash,
-			Write: hIncrBy, Work: Bounded()},
-		{Name: "HINCRBYFLOAT", Since: "2.6.0", Group: "hash",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
+			Write: hIncrBy, WriteSize: Bounded()},
+		{Name: "HINCRBYFLOAT", SinceVersion: "2.6.0", DocGroup: "hash",
 			Syntax:     "key field increment",
 			Summary:    "Increment the float value of a hash field by the given amount",
 			Complexity: "O(1)",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.Hash,
-			Write: hIncrByFloat, Work: Bounded()},
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
+			Write: hIncrByFloat, WriteSize: Bounded()},
 	}
 	return append(specs, hashSamples()...)
 }
@@ -160,7 +160,7 @@ func hGet(c *ReadCall) (resp.Value, error) {
 }
 
 // fieldValue returns the value of a field, or null.
-func fieldValue(h *keyspace.Fields, field []byte) resp.Value {
+func fieldValue(h *keyspace.HashReader, field []byte) resp.Value {
 	e, ok := h.Lookup(field)
 	if !ok {
 		return resp.Null()
@@ -182,23 +182,25 @@ func hMGet(c *ReadCall) (resp.Value, error) {
 }
 
 func hGetAll(c *ReadCall) (resp.Value, error) {
-	return wholeHash(c, (*resp.Reply).Map, func(r *resp.Reply, h *keyspace.Fields, e *mvcc.Element) {
+	return wholeHash(c, (*resp.Reply).Map, func(r *resp.Reply, h *keyspace.HashReader, e *mvcc.Element) {
 		r.Bulk(e.Name)
 		r.Bulk(h.Value(e))
 	})
 }
 
 func hKeys(c *ReadCall) (resp.Value, error) {
-	return wholeHash(c, (*resp.Reply).Array, func(r *resp.Reply, _ *keyspace.Fields, e *mvcc.Element) { r.Bulk(e.Name) })
+	return wholeHash(c, (*resp.Reply).Array, func(r *resp.Reply, _ *keyspace.HashReader, e *mvcc.Element) { r.Bulk(e.Name) })
 }
 
 func hVals(c *ReadCall) (resp.Value, error) {
-	return wholeHash(c, (*resp.Reply).Array, func(r *resp.Reply, h *keyspace.Fields, e *mvcc.Element) { r.Bulk(h.Value(e)) })
+	return wholeHash(c, (*resp.Reply).Array, func(r *resp.Reply, h *keyspace.HashReader, e *mvcc.Element) { r.Bulk(h.Value(e)) })
 }
 
 // wholeHash replies with what addField adds for each field of the hash at the first argument. begin
 // receives the number of fields.
-func wholeHash(c *ReadCall, begin func(*resp.Reply, int), addField func(*resp.Reply, *keyspace.Fields, *mvcc.Element)) (resp.Value, error) {
+func wholeHash(c *ReadCall, begin func(*resp.Reply, int), addField func(
+	*resp.Reply, *keyspace.HashReader, *mvcc.Element,
+)) (resp.Value, error) {
 	reply := c.startReply()
 	h, ok, err := c.View.Hash(c.At(1))
 	if !ok || c.View.DeferLongRead(h.Len()) {

@@ -9,7 +9,7 @@ const ExpireFields = " EXPIRE-FIELDS"
 // fieldExpiryCommands declares the command that the leader proposes when hash fields have expired.
 func fieldExpiryCommands() []Spec {
 	return []Spec{
-		{Name: ExpireFields, Since: "redoubt", Group: "redoubt",
+		{Name: ExpireFields, SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "max key [key ...]",
 			Summary:    "End fields past their deadlines.",
 			Complexity: "O(N) with N being max.",

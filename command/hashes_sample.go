@@ -13,19 +13,19 @@ import (
 func hashSamples() []Spec {
 	tips := []string{"nondeterministic_output"}
 	return []Spec{
-		{Name: "HRANDFIELD", Since: "6.2.0", Group: "hash",
+		{Name: "HRANDFIELD", SinceVersion: "6.2.0", DocGroup: "hash",
 			Syntax:     "key [count [WITHVALUES]]",
 			Summary:    "Get one or multiple random fields from a hash",
 			Complexity: "O(N) where N is the number of fields returned",
-			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Hash, Tips: tips,
-			Read: hRandField, ReadWork: Samples},
-		{Name: "HSCAN", Since: "2.8.0", Group: "hash",
+			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Hash, Tips: tips,
+			Read: hRandField, SlowReadReason: Samples},
+		{Name: "HSCAN", SinceVersion: "2.8.0", DocGroup: "hash",
 			Syntax:  "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
 			Summary: "Incrementally iterate hash fields and associated values",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
 				"back to 0. N is the number of elements inside the collection..",
-			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.Hash, Tips: tips,
-			Read: hScan, ReadWork: ScansElements},
+			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.Hash, Tips: tips,
+			Read: hScan, SlowReadReason: ScansElements},
 	}
 }
 

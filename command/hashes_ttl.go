@@ -31,19 +31,19 @@ func FieldTTLs() []Spec {
 	const each = "O(N) where N is the number of specified fields"
 	const fields = "FIELDS numfields field [field ...]"
 	set := func(name, time, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: "7.4.0", Group: "hash",
+		return Spec{Name: name, SinceVersion: "7.4.0", DocGroup: "hash",
 			Syntax:     "key " + time + " [NX | XX | GT | LT] " + fields,
 			Summary:    summary,
 			Complexity: each,
-			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash,
-			Write: write, Work: PerElement(1)}
+			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash,
+			Write: write, WriteSize: PerElement(1)}
 	}
 	get := func(name, summary string, read func(*ReadCall) (resp.Value, error), tips ...string) Spec {
-		return Spec{Name: name, Since: "7.4.0", Group: "hash",
+		return Spec{Name: name, SinceVersion: "7.4.0", DocGroup: "hash",
 			Syntax:     "key " + fields,
 			Summary:    summary,
 			Complexity: each,
-			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash, Tips: tips,
+			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash, Tips: tips,
 			Read: read}
 	}
 	specs := []Spec{
@@ -56,12 +56,12 @@ func FieldTTLs() []Spec {
 		get("HPTTL", "Returns the TTL in milliseconds of a hash field.", hPTTL, "nondeterministic_output"),
 		get("HEXPIRETIME", "Returns the expiration time of a hash field as a Unix timestamp, in seconds.", hExpireTime),
 		get("HPEXPIRETIME", "Returns the expiration time of a hash field as a Unix timestamp, in msec.", hPExpireTime),
-		{Name: "HPERSIST", Since: "7.4.0", Group: "hash",
+		{Name: "HPERSIST", SinceVersion: "7.4.0", DocGroup: "hash",
 			Syntax:     "key " + fields,
 			Summary:    "Removes the expiration time for each specified field",
 			Complexity: each,
-			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACL: acl.Hash,
-			Write: hPersist, Work: PerElement(1)},
+			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash,
+			Write: hPersist, WriteSize: PerElement(1)},
 	}
 	return append(specs, fieldValues()...)
 }
@@ -90,28 +90,28 @@ func expireFieldsAt(c *WriteCall, name string, unit, base int64) (resp.Value, er
 		return resp.None, err
 	}
 	list := make([]resp.Value, len(fields))
-	var events ttlEvents
+	var events fieldTTLEvents
 	for i, field := range fields {
 		result := h.Expire(field, deadline, when)
 		events.record(result)
 		list[i] = resp.Int(int64(result))
 	}
 	switch {
-	case events.deleted:
+	case events.fieldDeleted:
 		c.Tx.Notify(keyspace.ClassHash, "hdel", c.At(1))
 		h.NotifyIfDeleted()
-	case events.changed:
+	case events.ttlChanged:
 		c.Tx.Notify(keyspace.ClassHash, "hexpire", c.At(1))
 	}
 	return resp.Array(list...), nil
 }
 
-// ttlEvents records which notifications a command on several fields has to publish.
-type ttlEvents struct{ changed, deleted bool }
+// fieldTTLEvents records which notifications a command on several fields has to publish.
+type fieldTTLEvents struct{ ttlChanged, fieldDeleted bool }
 
-func (l *ttlEvents) record(result keyspace.FieldTTLResult) {
-	l.changed = l.changed || result == keyspace.FieldChanged
-	l.deleted = l.deleted || result == keyspace.FieldDeleted
+func (l *fieldTTLEvents) record(result keyspace.FieldTTLResult) {
+	l.ttlChanged = l.ttlChanged || result == keyspace.FieldChanged
+	l.fieldDeleted = l.fieldDeleted || result == keyspace.FieldDeleted
 }
 
 // fieldTime parses argument i as the deadline of a field. The argument is a number of units after
@@ -195,17 +195,17 @@ func (a args) fieldsOnly(i int) ([][]byte, error) {
 	return a[i+2:], nil
 }
 
-func hTTL(c *ReadCall) (resp.Value, error)  { return fieldTTLs(c, 1000, (*keyspace.Fields).TTL) }
-func hPTTL(c *ReadCall) (resp.Value, error) { return fieldTTLs(c, 1, (*keyspace.Fields).TTL) }
+func hTTL(c *ReadCall) (resp.Value, error)  { return fieldTTLs(c, 1000, (*keyspace.HashReader).TTL) }
+func hPTTL(c *ReadCall) (resp.Value, error) { return fieldTTLs(c, 1, (*keyspace.HashReader).TTL) }
 
 func hExpireTime(c *ReadCall) (resp.Value, error)  { return fieldTTLs(c, 1000, deadlineItself) }
 func hPExpireTime(c *ReadCall) (resp.Value, error) { return fieldTTLs(c, 1, deadlineItself) }
 
-func deadlineItself(_ *keyspace.Fields, deadline int64) int64 { return deadline }
+func deadlineItself(_ *keyspace.HashReader, deadline int64) int64 { return deadline }
 
 // fieldTTLs replies with what timeOf returns for the deadline of each field, rounded up to units of
 // that many milliseconds.
-func fieldTTLs(c *ReadCall, unit int64, timeOf func(h *keyspace.Fields, deadline int64) int64) (resp.Value, error) {
+func fieldTTLs(c *ReadCall, unit int64, timeOf func(h *keyspace.HashReader, deadline int64) int64) (resp.Value, error) {
 	h, ok, err := c.View.Hash(c.At(1))
 	if err != nil {
 		return resp.None, err
@@ -219,10 +219,10 @@ func fieldTTLs(c *ReadCall, unit int64, timeOf func(h *keyspace.Fields, deadline
 		if ok {
 			e, had := h.Lookup(fields[i])
 			switch {
-			case had && e.Deadline == 0:
+			case had && e.DeadlineMillis == 0:
 				answer = int64(keyspace.NoDeadline)
 			case had:
-				answer = (timeOf(&h, e.Deadline) + unit - 1) / unit
+				answer = (timeOf(&h, e.DeadlineMillis) + unit - 1) / unit
 			}
 		}
 		return resp.Int(answer)
@@ -239,13 +239,13 @@ func hPersist(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	list := make([]resp.Value, len(fields))
-	var events ttlEvents
+	var events fieldTTLEvents
 	for i, field := range fields {
 		result := h.Persist(field)
 		events.record(result)
 		list[i] = resp.Int(int64(result))
 	}
-	if events.changed {
+	if events.ttlChanged {
 		c.Tx.Notify(keyspace.ClassHash, "hpersist", c.At(1))
 	}
 	return resp.Array(list...), nil

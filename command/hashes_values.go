@@ -22,44 +22,44 @@ const (
 func fieldValues() []Spec {
 	const each = "O(N) where N is the number of specified fields"
 	return []Spec{
-		{Name: "HGETEX", Since: "8.0.0", Group: "hash",
+		{Name: "HGETEX", SinceVersion: "8.0.0", DocGroup: "hash",
 			Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] FIELDS " +
 				"numfields field [field ...]",
 			Summary:    "Get the value of one or more fields of a given hash key, and optionally set their expiration.",
 			Complexity: each,
 			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"),
-			Flags: Fast, ACL: acl.Hash,
-			Write: hGetEx, Work: PerElement(1)},
-		{Name: "HSETEX", Since: "8.0.0", Group: "hash",
+			Flags: Fast, ACLCategories: acl.Hash,
+			Write: hGetEx, WriteSize: PerElement(1)},
+		{Name: "HSETEX", SinceVersion: "8.0.0", DocGroup: "hash",
 			Syntax: "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] " +
 				"FIELDS numfields field value [field value ...]",
 			Summary:    "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
 			Complexity: "O(N) where N is the number of fields being set.",
-			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash,
-			Write: hSetEx, Work: PerElement(2)},
-		{Name: "HGETDEL", Since: "8.0.0", Group: "hash",
+			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
+			Write: hSetEx, WriteSize: PerElement(2)},
+		{Name: "HGETDEL", SinceVersion: "8.0.0", DocGroup: "hash",
 			Syntax:     "key FIELDS numfields field [field ...]",
 			Summary:    "Returns the value of a field and deletes it from the hash.",
 			Complexity: each,
-			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACL: acl.Hash,
-			Write: hGetDel, Work: PerElement(1)},
+			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACLCategories: acl.Hash,
+			Write: hGetDel, WriteSize: PerElement(1)},
 	}
 }
 
-// fieldOptions has the options of HGETEX and HSETEX, which may come in any order.
-type fieldOptions struct {
-	name     string // of the command
-	isSet    bool   // HSETEX: each field is followed by a value
-	now      int64
-	expiry   string // whichever of EX, PX, EXAT, PXAT, PERSIST and KEEPTTL was given
-	deadline int64  // valid if hasTime is true
-	ifAll    bool   // FXX
-	ifNone   bool   // FNX
-	fields   [][]byte
-	hasTime  bool
+// hashFieldOptions has the options of HGETEX and HSETEX, which may come in any order.
+type hashFieldOptions struct {
+	commandName     string // of the command
+	isHSetEx        bool   // HSETEX: each field is followed by a value
+	nowMillis       int64
+	expiryOption    string // whichever of EX, PX, EXAT, PXAT, PERSIST and KEEPTTL was given
+	deadlineMillis  int64  // valid if hasDeadline is true
+	onlyIfAllExist  bool   // FXX
+	onlyIfNoneExist bool   // FNX
+	fields          [][]byte
+	hasDeadline     bool
 }
 
-func (o *fieldOptions) read(a args) error {
+func (o *hashFieldOptions) read(a args) error {
 	for i := 2; i < len(a); i++ {
 		step, err := o.option(a, i)
 		if err != nil {
@@ -74,65 +74,65 @@ func (o *fieldOptions) read(a args) error {
 }
 
 // option reads the option at argument i, and returns how many more arguments belong to it.
-func (o *fieldOptions) option(a args, i int) (step int, err error) {
+func (o *hashFieldOptions) option(a args, i int) (step int, err error) {
 	switch {
 	case a.Is(i, "FIELDS"):
 		return o.readFields(a, i)
 	case a.Is(i, "EX"):
-		return 1, o.readTime(a, i, "EX", 1000, o.now)
+		return 1, o.readTime(a, i, "EX", 1000, o.nowMillis)
 	case a.Is(i, "PX"):
-		return 1, o.readTime(a, i, "PX", 1, o.now)
+		return 1, o.readTime(a, i, "PX", 1, o.nowMillis)
 	case a.Is(i, "EXAT"):
 		return 1, o.readTime(a, i, "EXAT", 1000, 0)
 	case a.Is(i, "PXAT"):
 		return 1, o.readTime(a, i, "PXAT", 1, 0)
-	case a.Is(i, "PERSIST") && !o.isSet:
+	case a.Is(i, "PERSIST") && !o.isHSetEx:
 		return 0, o.readWord("PERSIST")
-	case a.Is(i, "KEEPTTL") && o.isSet:
+	case a.Is(i, "KEEPTTL") && o.isHSetEx:
 		return 0, o.readWord("KEEPTTL")
-	case o.isSet && (a.Is(i, "FXX") || a.Is(i, "FNX")):
-		if o.ifAll || o.ifNone {
+	case o.isHSetEx && (a.Is(i, "FXX") || a.Is(i, "FNX")):
+		if o.onlyIfAllExist || o.onlyIfNoneExist {
 			return 0, errFieldExists
 		}
-		o.ifAll, o.ifNone = a.Is(i, "FXX"), a.Is(i, "FNX")
+		o.onlyIfAllExist, o.onlyIfNoneExist = a.Is(i, "FXX"), a.Is(i, "FNX")
 		return 0, nil
 	}
 	return 0, errUnknown(a[i])
 }
 
-func (o *fieldOptions) readWord(word string) error {
+func (o *hashFieldOptions) readWord(word string) error {
 	switch {
-	case o.expiry == "":
-		o.expiry = word
+	case o.expiryOption == "":
+		o.expiryOption = word
 		return nil
-	case o.isSet:
+	case o.isHSetEx:
 		return errFieldExpirySet
 	}
 	return errFieldExpiry
 }
 
-func (o *fieldOptions) readTime(a args, i int, word string, unit, base int64) (err error) {
+func (o *hashFieldOptions) readTime(a args, i int, word string, unit, base int64) (err error) {
 	if err = o.readWord(word); err != nil {
 		return err
 	}
 	if i+1 == len(a) {
 		return errExpireMissing
 	}
-	o.hasTime = true
-	o.deadline, err = a.fieldTime(i+1, o.name, unit, base)
+	o.hasDeadline = true
+	o.deadlineMillis, err = a.fieldTime(i+1, o.commandName, unit, base)
 	return err
 }
 
-func (o *fieldOptions) readFields(a args, i int) (step int, err error) {
+func (o *hashFieldOptions) readFields(a args, i int) (step int, err error) {
 	width := 1
-	if o.isSet {
+	if o.isHSetEx {
 		width = 2
 	}
 	if o.fields != nil {
 		return 0, errFieldsTwice
 	}
 	if i+1 == len(a) {
-		return 0, Error(WrongArity(o.name).Text())
+		return 0, Error(WrongArity(o.commandName).Text())
 	}
 	n, err := a.Int(i + 1)
 	switch {
@@ -150,27 +150,27 @@ func hGetEx(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	o := fieldOptions{name: "hgetex", now: c.Tx.TTLBase()}
+	o := hashFieldOptions{commandName: "hgetex", nowMillis: c.Tx.TTLBase()}
 	if err := o.read(c.args); err != nil {
 		return resp.None, err
 	}
 	list := make([]resp.Value, len(o.fields))
-	var events ttlEvents
+	var events fieldTTLEvents
 	for i, field := range o.fields {
 		list[i] = copyField(c, &h, field)
 		switch {
-		case o.hasTime:
-			events.record(h.Expire(field, o.deadline, 0))
-		case o.expiry == "PERSIST":
+		case o.hasDeadline:
+			events.record(h.Expire(field, o.deadlineMillis, 0))
+		case o.expiryOption == "PERSIST":
 			events.record(h.Persist(field))
 		}
 	}
 	switch {
-	case events.changed && o.hasTime:
+	case events.ttlChanged && o.hasDeadline:
 		c.Tx.Notify(keyspace.ClassHash, "hexpire", c.At(1))
-	case events.changed:
+	case events.ttlChanged:
 		c.Tx.Notify(keyspace.ClassHash, "hpersist", c.At(1))
-	case events.deleted:
+	case events.fieldDeleted:
 		c.Tx.Notify(keyspace.ClassHash, "hdel", c.At(1))
 		h.NotifyIfDeleted()
 	}
@@ -179,7 +179,7 @@ func hGetEx(c *WriteCall) (resp.Value, error) {
 
 // copyField returns a copy of the value of a field, or null. The value may change before the reply
 // is written.
-func copyField(c *WriteCall, h *keyspace.Hash, field []byte) resp.Value {
+func copyField(c *WriteCall, h *keyspace.HashWriter, field []byte) resp.Value {
 	e, ok := h.Lookup(field)
 	if ok {
 		c.Tx.ChargeCopy(e.Len()) // counted on every member
@@ -213,7 +213,7 @@ func hGetDel(c *WriteCall) (resp.Value, error) {
 }
 
 func hSetEx(c *WriteCall) (resp.Value, error) {
-	o := fieldOptions{name: "hsetex", isSet: true, now: c.Tx.TTLBase()}
+	o := hashFieldOptions{commandName: "hsetex", isHSetEx: true, nowMillis: c.Tx.TTLBase()}
 	if err := o.read(c.args); err != nil {
 		return resp.None, err
 	}
@@ -224,7 +224,7 @@ func hSetEx(c *WriteCall) (resp.Value, error) {
 	if !o.conditionHolds(&h) {
 		return resp.Int(0), nil
 	}
-	expired := o.hasTime && c.Tx.DeadlinePassed(o.deadline)
+	expired := o.hasDeadline && c.Tx.DeadlinePassed(o.deadlineMillis)
 	if expired && !h.Exists() {
 		c.Tx.Notify(keyspace.ClassNew, "new", c.At(1))
 	}
@@ -233,10 +233,10 @@ func hSetEx(c *WriteCall) (resp.Value, error) {
 		switch e, _ := h.Lookup(field); {
 		case expired: // the new values would expire at once
 			h.Delete(field)
-		case o.expiry == "KEEPTTL":
-			h.SetUntil(field, value, e.Deadline)
+		case o.expiryOption == "KEEPTTL":
+			h.SetUntil(field, value, e.DeadlineMillis)
 		default:
-			h.SetUntil(field, value, o.deadline)
+			h.SetUntil(field, value, o.deadlineMillis)
 		}
 	}
 	c.Tx.Notify(keyspace.ClassHash, "hset", c.At(1))
@@ -244,19 +244,19 @@ func hSetEx(c *WriteCall) (resp.Value, error) {
 	case expired:
 		c.Tx.Notify(keyspace.ClassHash, "hdel", c.At(1))
 		h.NotifyIfDeleted()
-	case o.hasTime:
+	case o.hasDeadline:
 		c.Tx.Notify(keyspace.ClassHash, "hexpire", c.At(1))
 	}
 	return resp.Int(1), nil
 }
 
 // conditionHolds reports whether the fields meet FXX or FNX, if given.
-func (o *fieldOptions) conditionHolds(h *keyspace.Hash) bool {
-	if !o.ifAll && !o.ifNone {
+func (o *hashFieldOptions) conditionHolds(h *keyspace.HashWriter) bool {
+	if !o.onlyIfAllExist && !o.onlyIfNoneExist {
 		return true
 	}
 	for i := 0; i < len(o.fields); i += 2 {
-		if _, ok := h.Lookup(o.fields[i]); ok != o.ifAll {
+		if _, ok := h.Lookup(o.fields[i]); ok != o.onlyIfAllExist {
 			return false
 		}
 	}

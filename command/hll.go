@@ -22,40 +22,42 @@ func HyperLogLogs() []Spec {
 		"keys, and much bigger constant times, when called with multiple keys."
 	const countNotes = "RW because it may change the internal representation of the key, and propagate to replicas"
 	return []Spec{
-		{Name: "PFADD", Since: "2.8.9", Group: "hyperloglog",
+		{Name: "PFADD", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:     "key [element [element ...]]",
 			Summary:    "Adds the specified elements to the specified HyperLogLog.",
 			Complexity: "O(1) to add every element.",
-			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.HyperLogLog,
-			Write: pfAdd, Work: PerElement(1)},
-		{Name: "PFCOUNT", Since: "2.8.9", Group: "hyperloglog",
-			Syntax:     "key [key ...]",
-			Summary:    "Return the approximated cardinality of the set(s) observed by the HyperLogLog at key(s).",
-			Complexity: countCost,
-			Differs:    "It only reads: the count is not kept in the value, as Redis keeps it.",
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RW access").WithNotes(countNotes), Flags: MayReplicate,
-			ACL:  acl.HyperLogLog,
-			Read: pfCount},
-		{Name: "PFMERGE", Since: "2.8.9", Group: "hyperloglog",
+			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACLCategories: acl.HyperLogLog,
+			Write: pfAdd, WriteSize: PerElement(1)},
+		{Name: "PFCOUNT", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
+			Syntax:          "key [key ...]",
+			Summary:         "Return the approximated cardinality of the set(s) observed by the HyperLogLog at key(s).",
+			Complexity:      countCost,
+			RedisDifference: "It only reads: the count is not kept in the value, as Redis keeps it.",
+			Arity:           AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RW access").WithNotes(countNotes), Flags: MayReplicate,
+			ACLCategories: acl.HyperLogLog,
+			Read:          pfCount},
+		{Name: "PFMERGE", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:     "destkey sourcekey [sourcekey ...]",
 			Summary:    "Merge N different HyperLogLogs into a single one.",
 			Complexity: "O(N) to merge N HyperLogLogs, but with high constant times.",
 			Arity:      AtLeast(2),
 			Keys: KeysFromTo(1, -1, 1).WithSpecs(
-				KeySpec{Index: 1, Access: "RW access insert"}, KeySpec{Index: 2, Last: -1, Access: "RO access"}),
-			Flags: DenyOOM, ACL: acl.HyperLogLog,
-			Write: pfMerge, Work: DataDependent()},
-		{Name: "PFDEBUG", Since: "2.8.9", Group: "hyperloglog",
+				KeySpec{BeginIndex: 1, AccessFlags: "RW access insert"}, KeySpec{
+					BeginIndex: 2, LastKeyOffset: -1, AccessFlags: "RO access",
+				}),
+			Flags: DenyOOM, ACLCategories: acl.HyperLogLog,
+			Write: pfMerge, WriteSize: DataDependent()},
+		{Name: "PFDEBUG", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:     "subcommand key",
 			Summary:    "Internal commands for debugging HyperLogLog values",
 			Complexity: "N/A",
-			Arity:      Exactly(3), Keys: KeyAt(2).As("RW access"), Flags: DenyOOM | Admin, ACL: acl.HyperLogLog,
-			Write: pfDebug, Work: Bounded()},
-		{Name: "PFSELFTEST", Since: "2.8.9", Group: "hyperloglog",
-			Summary:    "An internal command for testing HyperLogLog values",
-			Complexity: "N/A",
-			Differs:    "It tests a thousandth as much as Redis does, so that nobody has to wait for it.",
-			Arity:      Exactly(1), Flags: Admin | Immediate, ACL: acl.HyperLogLog,
+			Arity:      Exactly(3), Keys: KeyAt(2).As("RW access"), Flags: DenyOOM | Admin, ACLCategories: acl.HyperLogLog,
+			Write: pfDebug, WriteSize: Bounded()},
+		{Name: "PFSELFTEST", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
+			Summary:         "An internal command for testing HyperLogLog values",
+			Complexity:      "N/A",
+			RedisDifference: "It tests a thousandth as much as Redis does, so that nobody has to wait for it.",
+			Arity:           Exactly(1), Flags: Admin | Immediate, ACLCategories: acl.HyperLogLog,
 			Read: pfSelfTest},
 	}
 }
@@ -131,7 +133,7 @@ func hllRegisters(c *WriteCall) (resp.Value, error) {
 
 func pfSelfTest(c *ReadCall) (resp.Value, error) {
 	c.View.ChargeGeoEstimates(50_000) // roughly the number of registers and elements tested
-	if err := keyspace.SelfTestHLL(c.View.Seed); err != nil {
+	if err := keyspace.SelfTestHLL(c.View.RandomSeed); err != nil {
 		return resp.None, Error("ERR TESTFAILED " + err.Error())
 	}
 	return resp.OK(), nil

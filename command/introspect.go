@@ -39,7 +39,7 @@ func (t *Table) LookupFullName(name []byte) (s *Spec, full string) {
 // Public returns the commands that clients may call, in the order of their declaration.
 func (t *Table) Public() []*Spec {
 	var list []*Spec
-	for _, s := range t.list {
+	for _, s := range t.specs {
 		if s.Flags&Internal == 0 {
 			list = append(list, s)
 		}
@@ -91,8 +91,8 @@ func Info(s *Spec, full string) resp.Value {
 	for _, ks := range s.keySpecs() {
 		specs = append(specs, ks.info())
 	}
-	for i := range s.Sub {
-		subs = append(subs, Info(&s.Sub[i], fullName(full, &s.Sub[i])))
+	for i := range s.Subcommands {
+		subs = append(subs, Info(&s.Subcommands[i], fullName(full, &s.Subcommands[i])))
 	}
 	categories := s.Categories().Names()
 	for i, name := range categories {
@@ -125,7 +125,7 @@ func (s *Spec) flagNames() []string {
 		name string
 	}{
 		{s.Writes(), "write"},
-		{s.Reads() || s.Read != nil && s.ACL&acl.Scripting != 0 && !s.Keys.None(), "readonly"},
+		{s.Reads() || s.Read != nil && s.ACLCategories&acl.Scripting != 0 && !s.Keys.None(), "readonly"},
 		{s.Flags&DenyOOM != 0, "denyoom"},
 		{s.Flags&Admin != 0, "admin"},
 		{s.Flags&PubSub != 0, "pubsub"},
@@ -140,7 +140,7 @@ func (s *Spec) flagNames() []string {
 		{s.Flags&NoMandatoryKeys != 0, "no_mandatory_keys"},
 		{s.Flags&NoAsyncLoading != 0, "no_async_loading"},
 		{s.Flags&NoMulti != 0, "no_multi"},
-		{s.Flags&Movable != 0 || s.Keys.NumKeysAt > 0 || s.Keys.Find != nil, "movablekeys"},
+		{s.Flags&Movable != 0 || s.Keys.NumKeysArgIndex > 0 || s.Keys.FindPositions != nil, "movablekeys"},
 		{s.Flags&AllowBusy != 0, "allow_busy"},
 	} {
 		if f.set {
@@ -157,20 +157,20 @@ func (ks *KeySpec) info() resp.Value {
 		pairs = append(pairs, resp.BulkString("notes"), resp.BulkString(ks.Notes))
 	}
 	begin, find := searchStep("unknown"), searchStep("unknown")
-	if ks.Index > 0 || ks.Keyword != "" {
-		find = searchStep("range", "lastkey", ks.Last, "keystep", max(ks.Step, 1), "limit", ks.Limit)
+	if ks.BeginIndex > 0 || ks.BeginKeyword != "" {
+		find = searchStep("range", "lastkey", ks.LastKeyOffset, "keystep", max(ks.KeyStep, 1), "limit", ks.KeyShareDivisor)
 	}
 	switch {
-	case ks.Keyword != "":
-		begin = searchStep("keyword", "keyword", ks.Keyword, "startfrom", ks.From)
-	case ks.Index > 0:
-		begin = searchStep("index", "index", ks.Index)
+	case ks.BeginKeyword != "":
+		begin = searchStep("keyword", "keyword", ks.BeginKeyword, "startfrom", ks.KeywordSearchFrom)
+	case ks.BeginIndex > 0:
+		begin = searchStep("index", "index", ks.BeginIndex)
 	}
-	if ks.Counted {
-		find = searchStep("keynum", "keynumidx", 0, "firstkey", 1, "keystep", max(ks.Step, 1))
+	if ks.HasKeyCount {
+		find = searchStep("keynum", "keynumidx", 0, "firstkey", 1, "keystep", max(ks.KeyStep, 1))
 	}
 	return resp.Map(append(pairs,
-		resp.BulkString("flags"), statuses(accessWords(ks.Access)),
+		resp.BulkString("flags"), statuses(accessWords(ks.AccessFlags)),
 		resp.BulkString("begin_search"), begin,
 		resp.BulkString("find_keys"), find)...)
 }
@@ -224,8 +224,8 @@ func appendNames(dst []resp.Value, specs []*Spec, container string, keep func(*S
 			dst = append(dst, resp.BulkString(full))
 		}
 		var subs []*Spec
-		for i := range s.Sub {
-			subs = append(subs, &s.Sub[i])
+		for i := range s.Subcommands {
+			subs = append(subs, &s.Subcommands[i])
 		}
 		dst = appendNames(dst, subs, full, keep)
 	}
@@ -237,7 +237,7 @@ func listFilter(kind, arg []byte) func(s *Spec, full string) bool {
 	switch {
 	case equalFold(kind, "MODULE"):
 		want := categoryOfModule(arg)
-		return func(s *Spec, _ string) bool { return s.ACL&want != 0 }
+		return func(s *Spec, _ string) bool { return s.ACLCategories&want != 0 }
 	case equalFold(kind, "ACLCAT"):
 		want, _ := acl.CategoryNamed(string(arg))
 		return func(s *Spec, _ string) bool { return s.Categories()&want != 0 }
@@ -264,7 +264,7 @@ func keysOf(t *Table, args [][]byte, format func(s *Spec, p int) resp.Value) res
 	switch {
 	case s == nil:
 		return ErrorReply(errCommand)
-	case !s.Keys.any() || strings.Contains(s.Keys.Access, "not_key"): // not_key: its channels are declared as keys
+	case !s.Keys.any() || strings.Contains(s.Keys.AccessFlags, "not_key"): // not_key: its channels are declared as keys
 		return ErrorReply(errNoKeyArgs)
 	case !s.Arity.Allows(len(args)):
 		return ErrorReply(errArgCount)
@@ -293,7 +293,7 @@ func (t *Table) resolve(args [][]byte) *Spec {
 	switch {
 	case s == nil || s.Flags&Internal != 0:
 		return nil
-	case len(s.Sub) > 0 && len(args) > 1:
+	case len(s.Subcommands) > 0 && len(args) > 1:
 		return s.Lookup(args[1])
 	}
 	return s

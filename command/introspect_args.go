@@ -7,25 +7,26 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// argument is one argument as COMMAND DOCS shows it. It is derived from Spec.Syntax:
+// argumentDoc is one argument as COMMAND DOCS shows it. It is derived from Spec.Syntax:
 //
 //	key value [NX | XX] [EX seconds | KEEPTTL] [member ...]
 //
 // gives a key, a string, an optional oneof of two pure tokens, an optional oneof of an integer with
 // token EX and a pure token, and an optional string that may be repeated. Names of groups are
 // Redis' where a rule gives them, else the joined names of what they hold.
-type argument struct {
-	name, kind, token  string
-	keySpec            int // of a key
-	optional, multiple bool
-	multipleToken      bool // the token is repeated as well
-	list               []argument
+type argumentDoc struct {
+	name, kind, token    string
+	keySpecIndex         int // of a key
+	optional, repeatable bool
+	repeatsToken         bool // the token is repeated as well
+	children             []argumentDoc
 }
 
 // arguments returns the arguments of s.
-func (s *Spec) arguments() []argument {
-	p := syntaxParser{words: syntaxWords(s.Syntax), float: strings.Contains(s.Name, "FLOAT"), bits: s.Group == "bitmap",
-		limit: limitKind(s), blocking: s.TimeoutAt != 0, ids: s.Group == streamGroup}
+func (s *Spec) arguments() []argumentDoc {
+	p := syntaxParser{words: syntaxWords(s.Syntax), incrementIsFloat: strings.Contains(s.Name, "FLOAT"),
+		valueIsInteger: s.DocGroup == "bitmap",
+		minMaxKind:     limitKind(s), timeoutIsFloat: s.TimeoutArgIndex != 0, rangeIsStreamIDs: s.DocGroup == streamGroup}
 	list := p.sequence()
 	numberKeys(list, max(len(s.keySpecs()), 1), new(int))
 	return list
@@ -39,18 +40,18 @@ func syntaxWords(text string) []string {
 // syntaxParser parses the words of a syntax. A closing bracket or a bar ends a sequence, and is
 // consumed by the caller.
 type syntaxParser struct {
-	words    []string
-	float    bool   // the argument increment is a double
-	bits     bool   // the argument value is an integer
-	limit    string // the kind of min and max
-	blocking bool   // the argument timeout is a double
-	ids      bool   // start and end are stream IDs
+	words            []string
+	incrementIsFloat bool   // the argument increment is a double
+	valueIsInteger   bool   // the argument value is an integer
+	minMaxKind       string // the kind of min and max
+	timeoutIsFloat   bool   // the argument timeout is a double
+	rangeIsStreamIDs bool   // start and end are stream IDs
 }
 
 // limitKind returns the kind of min and max: scores or names in sorted sets.
 func limitKind(s *Spec) string {
 	switch {
-	case s.Group != "sorted-set":
+	case s.DocGroup != "sorted-set":
 		return "integer"
 	case s.Name == "ZCOUNT" || strings.HasSuffix(s.Name, "BYSCORE"):
 		return "double"
@@ -72,8 +73,8 @@ func (p *syntaxParser) next() string {
 }
 
 // sequence reads arguments up to the end, a closing bracket or a bar.
-func (p *syntaxParser) sequence() []argument {
-	var list []argument
+func (p *syntaxParser) sequence() []argumentDoc {
+	var list []argumentDoc
 	for {
 		switch word := p.peek(); {
 		case word == "" || word == "]" || word == ">" || word == "|":
@@ -81,8 +82,8 @@ func (p *syntaxParser) sequence() []argument {
 		case word == "...":
 			p.next()
 			if len(list) > 0 {
-				list = []argument{asBlock(list)}
-				list[0].multiple = true
+				list = []argumentDoc{asBlock(list)}
+				list[0].repeatable = true
 			}
 		case word == "[" || word == "<":
 			p.next()
@@ -98,29 +99,29 @@ func (p *syntaxParser) sequence() []argument {
 }
 
 // group reads what is between brackets, and the closing bracket.
-func (p *syntaxParser) group(optional bool) argument {
-	choices := [][]argument{p.sequence()}
+func (p *syntaxParser) group(optional bool) argumentDoc {
+	choices := [][]argumentDoc{p.sequence()}
 	for p.peek() == "|" {
 		p.next()
 		choices = append(choices, p.sequence())
 	}
 	p.next()
-	a := argument{kind: "oneof"}
+	a := argumentDoc{kind: "oneof"}
 	if len(choices) == 1 {
 		a = asBlock(choices[0])
 	} else {
 		for _, c := range choices {
-			a.list = append(a.list, asBlock(c))
+			a.children = append(a.children, asBlock(c))
 		}
-		a.name = oneofName(a.list)
+		a.name = oneofName(a.children)
 	}
 	a.optional = optional
 	return a
 }
 
 // tokenArgument returns a token with the values that follow it.
-func (p *syntaxParser) tokenArgument(token string) argument {
-	var values []argument
+func (p *syntaxParser) tokenArgument(token string) argumentDoc {
+	var values []argumentDoc
 	for word := p.peek(); word != "" && word != "..." && !isPunctuation(word) && !isToken(word); word = p.peek() {
 		p.next()
 		values = append(values, p.valueArgument(word))
@@ -132,64 +133,64 @@ func (p *syntaxParser) tokenArgument(token string) argument {
 		return a
 	}
 	if len(values) == 0 {
-		return argument{name: strings.ToLower(token), kind: "pure-token", token: token}
+		return argumentDoc{name: strings.ToLower(token), kind: "pure-token", token: token}
 	}
 	a := asBlock(values)
 	a.token = token
 	return a
 }
 
-func (p *syntaxParser) valueArgument(name string) argument {
+func (p *syntaxParser) valueArgument(name string) argumentDoc {
 	kind := "string"
 	switch {
 	case isKeyName(name):
 		kind = "key"
-	case p.ids && (name == "start" || name == "end"):
+	case p.rangeIsStreamIDs && (name == "start" || name == "end"):
 	case name == "min" || name == "max":
-		kind = p.limit
+		kind = p.minMaxKind
 	case name == "pattern":
 		kind = "pattern"
 	case strings.HasPrefix(name, "unix-time"):
 		kind = "unix-time"
 	case slices.Contains(strings.Fields("longitude latitude radius width height score float"), name), name == "increment" &&
-		p.float, name == "timeout" && p.blocking:
+		p.incrementIsFloat, name == "timeout" && p.timeoutIsFloat:
 		kind = "double"
-	case name == "value" && p.bits,
+	case name == "value" && p.valueIsInteger,
 		slices.Contains(strings.Fields("count cursor offset start end stop seconds milliseconds increment decrement index index1 index2 "+
 			"numkeys numfields limit db destination-db bit len rank num-matches weight id-ms ttl-ms revision rev n port replicas integer "+
 			"exactly timeout numlocal numreplicas"), name):
 		kind = "integer"
 	}
-	return argument{name: name, kind: kind}
+	return argumentDoc{name: name, kind: kind}
 }
 
 // asBlock returns a list as one argument, which is a block unless the list has only one element.
-func asBlock(list []argument) argument {
+func asBlock(list []argumentDoc) argumentDoc {
 	if len(list) == 1 {
 		return list[0]
 	}
-	return argument{name: joinedNames(list), kind: "block", list: list}
+	return argumentDoc{name: joinedNames(list), kind: "block", children: list}
 }
 
 // appendArgument appends an argument to a list. In "key value [key value ...]" the bracket means
 // that what comes before it may be repeated, so both become one argument. In "FIELDS numfields
 // field [field ...]" it repeats the last part of the token's block.
-func appendArgument(list []argument, a argument) []argument {
-	if last := len(list) - 1; a.optional && a.multiple && last >= 0 && list[last].kind == "block" && list[last].token != "" {
+func appendArgument(list []argumentDoc, a argumentDoc) []argumentDoc {
+	if last := len(list) - 1; a.optional && a.repeatable && last >= 0 && list[last].kind == "block" && list[last].token != "" {
 		block := list[last]
-		if block.list = appendArgument(slices.Clone(block.list), a); !block.list[len(block.list)-1].optional {
+		if block.children = appendArgument(slices.Clone(block.children), a); !block.children[len(block.children)-1].optional {
 			block.name = strings.ToLower(block.token)
 			return append(list[:last], block)
 		}
 	}
 	n := 1
 	if last := len(list) - 1; a.kind == "block" && !(last >= 0 && list[last].kind == "block" && list[last].token == a.token) {
-		n = len(a.list) // they are in the list without a block of their own
+		n = len(a.children) // they are in the list without a block of their own
 	}
-	if a.optional && a.multiple && n <= len(list) {
+	if a.optional && a.repeatable && n <= len(list) {
 		before := asBlock(slices.Clone(list[len(list)-n:]))
 		if before.name == a.name && before.kind == a.kind && (a.token == before.token || a.token == "") {
-			a.optional, a.multipleToken, a.token = false, a.token != "", before.token
+			a.optional, a.repeatsToken, a.token = false, a.token != "", before.token
 			list = list[:len(list)-n]
 		}
 	}
@@ -197,9 +198,9 @@ func appendArgument(list []argument, a argument) []argument {
 }
 
 // oneofName returns the name of a choice. Redis has its own names for the usual ones.
-func oneofName(list []argument) string {
+func oneofName(list []argumentDoc) string {
 	has := func(token string) bool {
-		return slices.ContainsFunc(list, func(a argument) bool { return a.token == token })
+		return slices.ContainsFunc(list, func(a argumentDoc) bool { return a.token == token })
 	}
 	switch {
 	case has("NX") || has("GT") || has("FNX") || has("IFEQ"):
@@ -210,7 +211,7 @@ func oneofName(list []argument) string {
 	return joinedNames(list)
 }
 
-func joinedNames(list []argument) string {
+func joinedNames(list []argumentDoc) string {
 	names := make([]string, len(list))
 	for i, a := range list {
 		names[i] = a.name
@@ -231,25 +232,25 @@ func isKeyName(name string) bool {
 
 // numberKeys sets the index of the key specification for each key. The last specification serves
 // all further keys.
-func numberKeys(list []argument, specs int, seen *int) {
+func numberKeys(list []argumentDoc, specs int, seen *int) {
 	for i := range list {
 		if list[i].kind == "key" {
-			list[i].keySpec = min(*seen, specs-1)
+			list[i].keySpecIndex = min(*seen, specs-1)
 			*seen++
 		}
-		numberKeys(list[i].list, specs, seen)
+		numberKeys(list[i].children, specs, seen)
 	}
 }
 
 // argumentsReply returns a list of arguments as COMMAND DOCS shows them.
-func argumentsReply(list []argument) resp.Value {
+func argumentsReply(list []argumentDoc) resp.Value {
 	values := make([]resp.Value, len(list))
 	for i, a := range list {
 		pairs := []resp.Value{
 			resp.BulkString("name"), resp.BulkString(a.name), resp.BulkString("type"), resp.BulkString(a.kind),
 		}
 		if a.kind == "key" {
-			pairs = append(pairs, resp.BulkString("key_spec_index"), resp.Int(int64(a.keySpec)))
+			pairs = append(pairs, resp.BulkString("key_spec_index"), resp.Int(int64(a.keySpecIndex)))
 		}
 		if a.token != "" {
 			pairs = append(pairs, resp.BulkString("token"), resp.BulkString(a.token))
@@ -257,23 +258,23 @@ func argumentsReply(list []argument) resp.Value {
 		if flags := a.flagNames(); len(flags) > 0 {
 			pairs = append(pairs, resp.BulkString("flags"), statuses(flags))
 		}
-		if len(a.list) > 0 {
-			pairs = append(pairs, resp.BulkString("arguments"), argumentsReply(a.list))
+		if len(a.children) > 0 {
+			pairs = append(pairs, resp.BulkString("arguments"), argumentsReply(a.children))
 		}
 		values[i] = resp.Map(pairs...)
 	}
 	return resp.Array(values...)
 }
 
-func (a *argument) flagNames() []string {
+func (a *argumentDoc) flagNames() []string {
 	var names []string
 	if a.optional {
 		names = append(names, "optional")
 	}
-	if a.multiple {
+	if a.repeatable {
 		names = append(names, "multiple")
 	}
-	if a.multipleToken {
+	if a.repeatsToken {
 		names = append(names, "multiple_token")
 	}
 	return names

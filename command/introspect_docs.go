@@ -37,17 +37,17 @@ func Docs(s *Spec, full string) resp.Value {
 		}
 	}
 	text("summary", s.Summary)
-	text("since", s.Since)
-	text("group", s.Group)
+	text("since", s.SinceVersion)
+	text("group", s.DocGroup)
 	text("complexity", s.Complexity)
 	if arguments := s.arguments(); len(arguments) > 0 {
 		pairs = append(pairs, resp.BulkString("arguments"), argumentsReply(arguments))
 	}
-	if len(s.Sub) > 0 {
+	if len(s.Subcommands) > 0 {
 		var subs []resp.Value
-		for i := range s.Sub {
-			name := fullName(full, &s.Sub[i])
-			subs = append(subs, resp.BulkString(name), Docs(&s.Sub[i], name))
+		for i := range s.Subcommands {
+			name := fullName(full, &s.Subcommands[i])
+			subs = append(subs, resp.BulkString(name), Docs(&s.Subcommands[i], name))
 		}
 		pairs = append(pairs, resp.BulkString("subcommands"), resp.Map(subs...))
 	}
@@ -59,7 +59,7 @@ func Docs(s *Spec, full string) resp.Value {
 func Markdown(t *Table) string {
 	groups := map[string][]*Spec{}
 	for _, s := range t.Public() {
-		groups[s.Group] = append(groups[s.Group], s)
+		groups[s.DocGroup] = append(groups[s.DocGroup], s)
 	}
 	var names []string
 	for name := range groups {
@@ -81,16 +81,17 @@ func Markdown(t *Table) string {
 // markdownRow writes the row of s, or the rows of its subcommands if s is only their container.
 func markdownRow(b *strings.Builder, s *Spec, container string) {
 	name := container + s.Name
-	if len(s.Sub) == 0 || s.Read != nil || s.Write != nil {
+	if len(s.Subcommands) == 0 || s.Read != nil || s.Write != nil {
 		cells := []string{
-			"`" + strings.TrimSpace(name+" "+s.Syntax) + "`", s.Since, strings.Join(s.flagNames(), " "), s.Summary, s.Differs,
+			"`" + strings.TrimSpace(name+" "+s.Syntax) + "`", s.SinceVersion, strings.Join(s.flagNames(), " "), s.Summary,
+			s.RedisDifference,
 		}
 		for _, cell := range cells {
 			b.WriteString("| " + strings.ReplaceAll(cell, "|", `\|`) + " ")
 		}
 		b.WriteString("|\n")
 	}
-	for i := range s.Sub {
-		markdownRow(b, &s.Sub[i], name+" ")
+	for i := range s.Subcommands {
+		markdownRow(b, &s.Subcommands[i], name+" ")
 	}
 }

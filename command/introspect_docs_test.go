@@ -8,7 +8,7 @@ import (
 )
 
 // outline writes arguments in short form: "key:key [condition:oneof(NX XX)]".
-func outline(list []argument) string {
+func outline(list []argumentDoc) string {
 	var words []string
 	for _, a := range list {
 		word := a.name + ":" + a.kind
@@ -18,13 +18,13 @@ func outline(list []argument) string {
 		if a.kind == "pure-token" {
 			word = a.token
 		}
-		if len(a.list) > 0 {
-			word += "(" + outline(a.list) + ")"
+		if len(a.children) > 0 {
+			word += "(" + outline(a.children) + ")"
 		}
-		if a.multiple {
+		if a.repeatable {
 			word += "..."
 		}
-		if a.multipleToken {
+		if a.repeatsToken {
 			word += "!"
 		}
 		if a.optional {

@@ -130,15 +130,15 @@ func TestInfoLikeRedis(t *testing.T) {
 	for _, s := range table.Public() {
 		name := strings.ToLower(s.Name)
 		want := redis.do("COMMAND", "INFO", name).list[0]
-		if s.Since == "redoubt" {
+		if s.SinceVersion == "redoubt" {
 			if want.mark != '_' {
 				t.Errorf("%s is not ours alone", name)
 			}
 			continue
 		}
 		if want.mark == '_' {
-			if s.Since < "7.2" {
-				t.Errorf("%s since %s is unknown to redis-server", name, s.Since)
+			if s.SinceVersion < "7.2" {
+				t.Errorf("%s since %s is unknown to redis-server", name, s.SinceVersion)
 			}
 			continue
 		}

@@ -9,10 +9,10 @@ import (
 // are built, it encodes each value at once, since a list of values would take twice the memory of
 // the reply. Elsewhere it stores the values, which alias the store. The zero value stores them.
 type listReply struct {
-	list    []resp.Value
+	values  []resp.Value
 	encoded *resp.Reply // if not nil, used instead of list
 	proto   resp.Protocol
-	n       int
+	count   int
 }
 
 // newListReply starts a list of about n values. It uses the same buffer as startReply.
@@ -20,7 +20,7 @@ func (c *ReadCall) newListReply(n int) listReply {
 	if c.onPool() {
 		return listReply{encoded: c.startReply(), proto: c.Proto}
 	}
-	return listReply{list: c.newList(n)}
+	return listReply{values: c.newList(n)}
 }
 
 // extraListReply is like newListReply but has its own buffer, for a reply with several lists.
@@ -35,8 +35,8 @@ func (c *ReadCall) extraListReply() listReply {
 // script.
 func (c *WriteCall) newListReply(n int) listReply {
 	const encodeMin = 1000
-	if n < encodeMin || c.Deferrer == nil {
-		return listReply{list: make([]resp.Value, 0, n)}
+	if n < encodeMin || c.ReplyDeferrer == nil {
+		return listReply{values: make([]resp.Value, 0, n)}
 	}
 	return encodedListReply(c.Proto, 0)
 }
@@ -48,11 +48,11 @@ func encodedListReply(p resp.Protocol, limit int64) listReply {
 }
 
 // onPool reports whether the reply goes to a client and may be built without the store's lock.
-func (c *ReadCall) onPool() bool { return c.View.MayPause && !c.inScript }
+func (c *ReadCall) onPool() bool { return c.View.MayReleaseLock && !c.inScript }
 
 func (l *listReply) add(v resp.Value) {
-	if l.n++; l.encoded == nil {
-		l.list = append(l.list, v)
+	if l.count++; l.encoded == nil {
+		l.values = append(l.values, v)
 		return
 	}
 	l.encoded.Put(v)
@@ -71,7 +71,7 @@ func (l *listReply) addArray(values ...resp.Value) {
 	for _, v := range values {
 		l.add(v)
 	}
-	l.n -= len(values) - 1
+	l.count -= len(values) - 1
 }
 
 // addPair adds two values, which are an array of their own in RESP3.
@@ -85,7 +85,7 @@ func (l *listReply) addPair(a, b resp.Value, p resp.Protocol) {
 }
 
 // addMember adds a member of a sorted set, with or without its score.
-func (l *listReply) addMember(m keyspace.Scored, scores bool, p resp.Protocol) {
+func (l *listReply) addMember(m keyspace.ScoredMember, scores bool, p resp.Protocol) {
 	if scores {
 		l.addPair(resp.Bulk(m.Name), resp.Double(m.Score), p)
 	} else {
@@ -95,7 +95,7 @@ func (l *listReply) addMember(m keyspace.Scored, scores bool, p resp.Protocol) {
 
 func (l *listReply) array() resp.Value {
 	if l.encoded == nil {
-		return resp.Array(l.list...)
+		return resp.Array(l.values...)
 	}
 	return l.withHeader('*')
 }
@@ -103,7 +103,7 @@ func (l *listReply) array() resp.Value {
 func (l *listReply) set() resp.Value {
 	switch {
 	case l.encoded == nil:
-		return resp.Set(l.list...)
+		return resp.Set(l.values...)
 	case l.proto == resp.RESP3:
 		return l.withHeader('~')
 	}
@@ -111,7 +111,7 @@ func (l *listReply) set() resp.Value {
 }
 
 func (l *listReply) withHeader(mark byte) resp.Value {
-	return resp.Joined(resp.Raw(resp.AppendHeader(nil, mark, l.n)), l.encoded.Value())
+	return resp.Joined(resp.Raw(resp.AppendHeader(nil, mark, l.count)), l.encoded.Value())
 }
 
 // arrayOf replies with n values. value may run without the lock: see keyspace.View.Unlocked.

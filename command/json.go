@@ -16,7 +16,7 @@ import (
 func JSONs() []Spec {
 	read := func(name, syntax, summary string, arity Arity, handler func(*ReadCall) (resp.Value, error)) Spec {
 		s := jsonSpec(name, syntax, summary, arity)
-		s.Read, s.Flags, s.ReadWork = handler, ReadsStrings, FollowsPaths
+		s.Read, s.Flags, s.SlowReadReason = handler, ReadsStrings, FollowsPaths
 		return s
 	}
 	returning := func(s Spec) Spec {
@@ -26,11 +26,11 @@ func JSONs() []Spec {
 	mGet := returning(read("JSON.MGET", "key [key ...] path", "Get the values at a path from several documents", AtLeast(3), jsonMGet))
 	mGet.Keys = KeysFromTo(1, -2, 1)
 	memory := read("MEMORY", "key [path]", "Get the size of JSON values in bytes", Between(3, 4), jsonMemory)
-	memory.Keys, memory.Differs = KeyAt(2), "The size is that of the value's text."
+	memory.Keys, memory.RedisDifference = KeyAt(2), "The size is that of the value's text."
 	help := jsonSpec("HELP", "", "Show helpful text about the different subcommands", Exactly(2))
-	help.Keys, help.Complexity, help.Flags, help.Read = Keys{}, "O(1)", Loading|Stale|Immediate, jsonHelp
+	help.Keys, help.Complexity, help.Flags, help.Read = KeyPositions{}, "O(1)", Loading|Stale|Immediate, jsonHelp
 	debug := jsonSpec("JSON.DEBUG", "", "A container for commands that inspect JSON documents", AtLeast(2))
-	debug.Keys, debug.ACL, debug.Complexity, debug.Sub = Keys{}, 0, "Depends on subcommand.", []Spec{memory, help}
+	debug.Keys, debug.ACLCategories, debug.Complexity, debug.Subcommands = KeyPositions{}, 0, "Depends on subcommand.", []Spec{memory, help}
 	return append(jsonWrites(),
 		returning(read("JSON.GET", "key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]",
 			"Get the values at one or more paths as JSON text", AtLeast(2), jsonGet)),
@@ -47,8 +47,8 @@ func JSONs() []Spec {
 }
 
 func jsonSpec(name, syntax, summary string, arity Arity) Spec {
-	return Spec{Name: name, Syntax: syntax, Summary: summary, Since: "8.0.0", Group: "json",
-		Complexity: "O(N) where N is the size of the document.", Arity: arity, Keys: KeyAt(1), ACL: acl.JSON,
+	return Spec{Name: name, Syntax: syntax, Summary: summary, SinceVersion: "8.0.0", DocGroup: "json",
+		Complexity: "O(N) where N is the size of the document.", Arity: arity, Keys: KeyAt(1), ACLCategories: acl.JSON,
 		SemanticsMin: keyspace.SemanticsOfRelease4}
 }
 

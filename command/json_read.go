@@ -123,7 +123,7 @@ func jsonMGet(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	var docs []keyspace.Text
+	var docs []keyspace.StringReader
 	c.View.ForEachKeyBatch(keys, func(first bool, batch [][]byte) {
 		if first {
 			docs = docs[:0]

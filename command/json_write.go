@@ -13,7 +13,7 @@ import (
 func jsonWrites() []Spec {
 	write := func(name, syntax, summary string, arity Arity, flags Flags, handler func(*WriteCall) (resp.Value, error)) Spec {
 		s := jsonSpec(name, syntax, summary, arity)
-		s.Write, s.Flags, s.Work, s.Keys = handler, flags, DataDependent(), KeyAt(1).As("RW access update")
+		s.Write, s.Flags, s.WriteSize, s.Keys = handler, flags, DataDependent(), KeyAt(1).As("RW access update")
 		return s
 	}
 	set := write("JSON.SET", "key path value [NX | XX]", "Set the JSON values at a path", AtLeast(4), DenyOOM, jsonSet)

@@ -6,15 +6,21 @@ import "strings"
 // theirs is derived from Keys. It is for commands that use some of their keys differently, or find
 // them in different ways.
 type KeySpec struct {
-	Access  string // as COMMAND shows it: "RW access update"
-	Notes   string
-	Index   int    // the argument at which the search begins; 0 if Keyword applies
-	Keyword string // the search starts after this word; if neither Index nor Keyword is set, only code can find the keys
-	From    int    // the argument at which the search for Keyword starts; if negative, it counts from the end and the search goes backward
-	Last    int    // the last key of a range, relative to its start, or to the end of the arguments if negative
-	Step    int    // the distance between two keys; 0 means 1
-	Limit   int    // for a range with Last -1: the keys are the first 1/Limit of the remaining arguments; 0 means all of them
-	Counted bool   // the argument at which the search begins is the number of keys, which follow it
+	AccessFlags string // as COMMAND shows it: "RW access update"
+	Notes       string
+	BeginIndex  int // the argument at which the search begins; 0 if BeginKeyword applies
+	// the search starts after this word; if neither BeginIndex nor BeginKeyword is set, only code
+	// can find the keys
+	BeginKeyword string
+	// the argument at which the search for BeginKeyword starts; if negative, it counts from the end
+	// and the search goes backward
+	KeywordSearchFrom int
+	LastKeyOffset     int // the last key of a range, relative to its start, or to the end of the arguments if negative
+	KeyStep           int // the distance between two keys; 0 means 1
+	// for a range with Last -1: the keys are the first 1/KeyShareDivisor of the remaining
+	// arguments; 0 means all of them
+	KeyShareDivisor int
+	HasKeyCount     bool // the argument at which the search begins is the number of keys, which follow it
 }
 
 // keyAccess returns the access flags in the order in which they appear in replies.
@@ -23,32 +29,34 @@ func keyAccess() []string {
 }
 
 // As sets what a command does with its keys, in COMMAND's words, such as "RW access update".
-func (k Keys) As(access string) Keys {
-	k.Access = access
+func (k KeyPositions) As(access string) KeyPositions {
+	k.AccessFlags = access
 	return k
 }
 
 // WithNotes adds an explanation to the access.
-func (k Keys) WithNotes(notes string) Keys {
-	k.Notes = notes
+func (k KeyPositions) WithNotes(notes string) KeyPositions {
+	k.AccessNotes = notes
 	return k
 }
 
 // WithAccessFunc sets a function for what a command does with its keys, if that depends on the
 // arguments.
-func (k Keys) WithAccessFunc(access func(args [][]byte) string) Keys {
+func (k KeyPositions) WithAccessFunc(access func(args [][]byte) string) KeyPositions {
 	k.AccessFunc = access
 	return k
 }
 
 // WithSpecs sets key specifications that cannot be derived from k.
-func (k Keys) WithSpecs(specs ...KeySpec) Keys {
+func (k KeyPositions) WithSpecs(specs ...KeySpec) KeyPositions {
 	k.Specs = specs
 	return k
 }
 
 // any reports whether there are keys at all.
-func (k Keys) any() bool { return k.First > 0 || k.NumKeysAt > 0 || k.Find != nil }
+func (k KeyPositions) any() bool {
+	return k.First > 0 || k.NumKeysArgIndex > 0 || k.FindPositions != nil
+}
 
 // keySpecs returns the key specifications of s, declared or derived.
 func (s *Spec) keySpecs() []KeySpec {
@@ -56,17 +64,17 @@ func (s *Spec) keySpecs() []KeySpec {
 	if len(k.Specs) > 0 || !k.any() {
 		return k.Specs
 	}
-	derived := KeySpec{Access: k.Access, Notes: k.Notes}
-	if derived.Access == "" {
-		derived.Access = s.defaultAccess()
+	derived := KeySpec{AccessFlags: k.AccessFlags, Notes: k.AccessNotes}
+	if derived.AccessFlags == "" {
+		derived.AccessFlags = s.defaultAccess()
 	}
 	switch {
-	case k.NumKeysAt > 0:
-		derived.Index, derived.Counted = k.NumKeysAt, true
+	case k.NumKeysArgIndex > 0:
+		derived.BeginIndex, derived.HasKeyCount = k.NumKeysArgIndex, true
 	case k.First > 0:
-		derived.Index, derived.Last, derived.Step = k.First, k.Last, k.Step
+		derived.BeginIndex, derived.LastKeyOffset, derived.KeyStep = k.First, k.Last, k.Step
 		if k.Last > 0 {
-			derived.Last -= k.First
+			derived.LastKeyOffset -= k.First
 		}
 	}
 	return []KeySpec{derived}
@@ -85,31 +93,31 @@ func (ks *KeySpec) covers(p int, args [][]byte) bool {
 	if begin <= 0 || begin >= len(args) {
 		return false
 	}
-	if ks.Counted {
+	if ks.HasKeyCount {
 		n, ok := parseInt(args[begin])
 		return ok && p > begin && int64(p) <= int64(begin)+n
 	}
-	last := begin + ks.Last
-	if ks.Last < 0 {
-		last = len(args) + ks.Last
-		if ks.Limit > 1 {
-			last = begin + (len(args)-begin)/ks.Limit + ks.Last
+	last := begin + ks.LastKeyOffset
+	if ks.LastKeyOffset < 0 {
+		last = len(args) + ks.LastKeyOffset
+		if ks.KeyShareDivisor > 1 {
+			last = begin + (len(args)-begin)/ks.KeyShareDivisor + ks.LastKeyOffset
 		}
 	}
-	return p >= begin && p <= last && (p-begin)%max(ks.Step, 1) == 0
+	return p >= begin && p <= last && (p-begin)%max(ks.KeyStep, 1) == 0
 }
 
 // begin returns the argument at which the search for keys begins, or 0 if there is none.
 func (ks *KeySpec) begin(args [][]byte) int {
-	if ks.Keyword == "" {
-		return ks.Index
+	if ks.BeginKeyword == "" {
+		return ks.BeginIndex
 	}
-	i, by := ks.From, 1
+	i, by := ks.KeywordSearchFrom, 1
 	if i < 0 {
 		i, by = len(args)+i, -1
 	}
 	for ; i > 0 && i < len(args); i += by {
-		if strings.EqualFold(string(args[i]), ks.Keyword) {
+		if strings.EqualFold(string(args[i]), ks.BeginKeyword) {
 			return i + 1
 		}
 	}
@@ -121,7 +129,7 @@ func (ks *KeySpec) begin(args [][]byte) int {
 // does not know what the keys are used for, and lists a destination last.
 func (s *Spec) hasInvalidNumKeys(args [][]byte) bool {
 	for _, ks := range s.keySpecs() {
-		if begin := ks.begin(args); ks.Counted && begin < len(args) {
+		if begin := ks.begin(args); ks.HasKeyCount && begin < len(args) {
 			_, ok := parseInt(args[begin])
 			return !ok
 		}
@@ -140,8 +148,8 @@ func (s *Spec) accessOf(p int, args [][]byte) string {
 	specs := s.keySpecs()
 	for i := range specs {
 		if specs[i].covers(p, args) {
-			return specs[i].Access
+			return specs[i].AccessFlags
 		}
 	}
-	return specs[len(specs)-1].Access // optional keys, which only code can find, use the last specification
+	return specs[len(specs)-1].AccessFlags // optional keys, which only code can find, use the last specification
 }

@@ -14,8 +14,8 @@ const (
 
 // lcsOptions are the options of LCS.
 type lcsOptions struct {
-	length, indexes, matchLength bool
-	matchMin                     int64
+	lengthOnly, withIndexes, withMatchLength bool
+	matchLengthMin                           int64
 }
 
 func lcs(c *ReadCall) (resp.Value, error) {
@@ -28,16 +28,16 @@ func lcs(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if !keyspace.LCSFits(a.Len, b.Len) { // checked before the values are read from disk
+	if !keyspace.LCSFits(a.ValueLen, b.ValueLen) { // checked before the values are read from disk
 		return resp.None, errLCSMemory
 	}
 	text, matches, err := c.View.LCS(valueOrEmpty(c.View, a, hasA), valueOrEmpty(c.View, b, hasB))
 	switch {
 	case err != nil:
 		return resp.None, err
-	case o.indexes:
+	case o.withIndexes:
 		return lcsIndexes(o, text, matches), nil
-	case o.length:
+	case o.lengthOnly:
 		return resp.Int(int64(len(text))), nil
 	}
 	return resp.Bulk(text), nil
@@ -55,34 +55,34 @@ func (a args) lcsOptions() (o lcsOptions, err error) {
 	for i := 3; i < len(a); i++ {
 		switch {
 		case a.Is(i, "IDX"):
-			o.indexes = true
+			o.withIndexes = true
 		case a.Is(i, "LEN"):
-			o.length = true
+			o.lengthOnly = true
 		case a.Is(i, "WITHMATCHLEN"):
-			o.matchLength = true
+			o.withMatchLength = true
 		case a.Is(i, "MINMATCHLEN") && i+1 < len(a):
 			i++
-			if o.matchMin, err = a.Int(i); err != nil {
+			if o.matchLengthMin, err = a.Int(i); err != nil {
 				return o, err
 			}
 		default:
 			return o, errSyntax
 		}
 	}
-	if o.length && o.indexes {
+	if o.lengthOnly && o.withIndexes {
 		return o, errLCSBoth
 	}
 	return o, nil
 }
 
-func lcsIndexes(o lcsOptions, text []byte, matches []keyspace.Match) resp.Value {
+func lcsIndexes(o lcsOptions, text []byte, matches []keyspace.LCSMatch) resp.Value {
 	list := []resp.Value{}
 	for _, m := range matches {
-		if int64(m.Len()) < o.matchMin {
+		if int64(m.Len()) < o.matchLengthMin {
 			continue
 		}
 		one := []resp.Value{span(m.AStart, m.AEnd), span(m.BStart, m.BEnd)}
-		if o.matchLength {
+		if o.withMatchLength {
 			one = append(one, resp.Int(int64(m.Len())))
 		}
 		list = append(list, resp.Array(one...))

@@ -8,16 +8,17 @@ import (
 
 // Leases are the commands on shared leases.
 func Leases() []Spec {
-	return []Spec{{Name: "LEASE", Since: "redoubt", Group: "redoubt",
+	return []Spec{{Name: "LEASE", SinceVersion: "redoubt", DocGroup: "redoubt",
 		Summary:    "A container for commands on shared leases",
 		Complexity: "Depends on subcommand.",
 		Arity:      AtLeast(2), Flags: RealStoreOnly,
-		Sub: leaseCommands()}}
+		Subcommands: leaseCommands()}}
 }
 
 func leaseCommands() []Spec {
 	sub := func(s Spec) Spec {
-		s.Since, s.Group, s.ACL, s.Flags = "redoubt", "redoubt", s.ACL|acl.Keyspace, s.Flags|NoScript|RealStoreOnly
+		s.SinceVersion, s.DocGroup, s.ACLCategories, s.Flags = "redoubt", "redoubt", s.ACLCategories|acl.Keyspace,
+			s.Flags|NoScript|RealStoreOnly
 		return s
 	}
 	return []Spec{
@@ -26,19 +27,19 @@ func leaseCommands() []Spec {
 			Summary:    "Make a lease with a time to live in milliseconds and return its id, which is random unless given.",
 			Complexity: "O(log(N)) with N being the number of leases.",
 			Arity:      Between(3, 5), Flags: Fast | DenyOOM | SingleShardOnly,
-			Write: leaseGrant, Work: Bounded()}),
+			Write: leaseGrant, WriteSize: Bounded()}),
 		sub(Spec{Name: "KEEPALIVE",
 			Syntax:     "id",
 			Summary:    "Give a lease its full time to live again; return that time in milliseconds.",
 			Complexity: "O(log(N)) with N being the number of leases.",
 			Arity:      Exactly(3), Flags: Fast,
-			Write: leaseKeepAlive, Work: Bounded(), Leases: leaseOfSubcommand}),
+			Write: leaseKeepAlive, WriteSize: Bounded(), LeaseIDs: leaseOfSubcommand}),
 		sub(Spec{Name: "REVOKE",
 			Syntax:     "id",
 			Summary:    "End a lease and delete its keys in one revision; return the number of keys.",
 			Complexity: "O(N) with N being the number of keys attached.",
 			Arity:      Exactly(3),
-			Write:      leaseRevoke, Work: Bounded()}),
+			Write:      leaseRevoke, WriteSize: Bounded()}),
 		sub(Spec{Name: "TTL",
 			Syntax:     "id [KEYS]",
 			Summary:    "Return the remaining and the granted time of a lease in milliseconds, and the keys attached to it.",
@@ -55,13 +56,13 @@ func leaseCommands() []Spec {
 			Summary:    "Attach keys to a lease, which replaces any other deadline; return how many were not attached before.",
 			Complexity: "O(N) with N being the number of keys.",
 			Arity:      AtLeast(4), Keys: KeysFromTo(3, -1, 1), Flags: Fast,
-			Write: leaseAttach, Work: Bounded(), Leases: leaseOfSubcommand}),
+			Write: leaseAttach, WriteSize: Bounded(), LeaseIDs: leaseOfSubcommand}),
 		sub(Spec{Name: "DETACH",
 			Syntax:     "key [key ...]",
 			Summary:    "Detach keys from their lease, so that they stay when it ends; return how many were attached.",
 			Complexity: "O(N) with N being the number of keys.",
 			Arity:      AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Fast,
-			Write: leaseDetach, Work: Bounded()}),
+			Write: leaseDetach, WriteSize: Bounded()}),
 		sub(Spec{Name: "HELP",
 			Summary:    "Show helpful text about the different subcommands",
 			Complexity: "O(1)",
@@ -131,7 +132,7 @@ func revokeAs(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	if rights := c.Scripting.rights(c.Tx.UserLine(string(c.At(1)))); rights != nil {
-		if err := c.checkLeaseKeys(c.Scripting.Table, rights, "lease|revoke", c.Tx.LeaseKeys(id), acl.WriteKey); err != nil {
+		if err := c.checkLeaseKeys(c.Scripting.CommandTable, rights, "lease|revoke", c.Tx.LeaseKeys(id), acl.WriteKey); err != nil {
 			return resp.None, err
 		}
 	}
@@ -155,7 +156,7 @@ func (c *Caller) checkLeaseKeys(t *Table, rights *acl.Rights, name string, keys 
 	case acl.KeyPermission:
 		name = string(names[v.At])
 	}
-	c.Denials = append(c.Denials, Denial{Missing: v.Missing, Object: name})
+	c.Denials = append(c.Denials, ACLDenial{MissingPermission: v.Missing, DeniedName: name})
 	return ErrKeyDenied
 }
 
@@ -178,7 +179,7 @@ func leaseTTL(c *ReadCall) (resp.Value, error) {
 	if c.Len() > 3 {
 		keys := c.View.LeaseKeys(id)
 		if c.Rights != nil {
-			if err := c.checkLeaseKeys(c.Scripting.Table, c.Rights, "lease|ttl", keys, acl.ReadKey); err != nil {
+			if err := c.checkLeaseKeys(c.Scripting.CommandTable, c.Rights, "lease|ttl", keys, acl.ReadKey); err != nil {
 				return resp.None, err
 			}
 		}

@@ -16,21 +16,21 @@ import (
 
 // leaseAs is the handler of LeaseAs.
 func leaseAs(c *WriteCall) (resp.Value, error) {
-	whole, inner, table := c.args, c.args[2:], c.Scripting.Table
+	whole, inner, table := c.args, c.args[2:], c.Scripting.CommandTable
 	spec, name := table.Lookup(inner[0]), ""
-	if spec != nil && len(spec.Sub) > 0 {
+	if spec != nil && len(spec.Subcommands) > 0 {
 		name, spec = fullName("", spec), spec.Lookup(inner[1])
 	}
 	switch {
-	case spec == nil || spec.Leases == nil || !spec.Arity.Allows(len(inner)):
+	case spec == nil || spec.LeaseIDs == nil || !spec.Arity.Allows(len(inner)):
 		return resp.None, errSyntax
 	case c.Tx.Slots() != nil: // the group has become a shard in the meantime, and LeaseAs declares no keys
 		return resp.None, ErrMoving
 	}
 	if rights := c.Scripting.rights(c.Tx.UserLine(string(whole[1]))); rights != nil {
-		for _, id := range spec.Leases(inner) {
+		for _, id := range spec.LeaseIDs(inner) {
 			if key, found := forbiddenKey(c.Tx, table, rights, fullName(name, spec), id); found {
-				c.Denials = append(c.Denials, Denial{Missing: acl.KeyPermission, Object: key})
+				c.Denials = append(c.Denials, ACLDenial{MissingPermission: acl.KeyPermission, DeniedName: key})
 				return resp.None, ErrKeyDenied
 			}
 		}
@@ -42,16 +42,16 @@ func leaseAs(c *WriteCall) (resp.Value, error) {
 
 // checkLeases does the same check for a command that a script calls. Each lease is checked once per
 // run, since the script can only add or remove keys that its user may write.
-func (j *checkedCommands) checkLeases(spec *Spec, argv [][]byte) error {
-	if spec.Leases == nil || j.Tx == nil || !j.Tx.Since(keyspace.SemanticsOfRelease4) {
+func (j *aclCheckedCommands) checkLeases(spec *Spec, argv [][]byte) error {
+	if spec.LeaseIDs == nil || j.Tx == nil || !j.Tx.Since(keyspace.SemanticsOfRelease4) {
 		return nil
 	}
-	for _, id := range spec.Leases(argv) {
+	for _, id := range spec.LeaseIDs(argv) {
 		allowed, checked := j.leaseAllowed[id]
 		if !checked && j.Tx.HasLease(id) {
 			key, found := forbiddenKey(j.Tx, j.Table, j.caller.Rights, j.fullNameOf(spec, argv), id)
 			if found && len(j.caller.Denials) < denialsMax {
-				j.caller.Denials = append(j.caller.Denials, Denial{acl.KeyPermission, key, true})
+				j.caller.Denials = append(j.caller.Denials, ACLDenial{acl.KeyPermission, key, true})
 			}
 			if j.leaseAllowed == nil {
 				j.leaseAllowed = map[uint64]bool{}
@@ -84,7 +84,7 @@ func forbiddenKey(tx *keyspace.Tx, t *Table, rights *acl.Rights, name string, le
 	return "", false
 }
 
-// leaseOfSubcommand is Spec.Leases of a subcommand of LEASE.
+// leaseOfSubcommand is Spec.LeaseIDs of a subcommand of LEASE.
 func leaseOfSubcommand(argv [][]byte) []uint64 {
 	if id, err := args(argv).leaseID(2); err == nil {
 		return []uint64{id}
@@ -92,25 +92,25 @@ func leaseOfSubcommand(argv [][]byte) []uint64 {
 	return nil
 }
 
-// leaseOfSet is Spec.Leases of SET.
+// leaseOfSet is Spec.LeaseIDs of SET.
 func leaseOfSet(argv [][]byte) []uint64 {
 	if !slices.ContainsFunc(argv[3:], func(arg []byte) bool { return equalFold(arg, "LEASE") }) {
 		return nil
 	}
-	var s setCall
+	var s setArgs
 	c := &WriteCall{}
 	c.args = argv
-	if !s.options(c) || s.leaseAt == 0 {
+	if !s.options(c) || s.leaseArgIndex == 0 {
 		return nil
 	}
-	if id, err := c.Unsigned(s.leaseAt); err == nil {
+	if id, err := c.Unsigned(s.leaseArgIndex); err == nil {
 		return []uint64{id}
 	}
 	return nil
 }
 
-// leasesOfTxn returns Spec.Leases of TXN in a dialect.
-func leasesOfTxn(d txn.Dialect) func(argv [][]byte) []uint64 {
+// leasesOfTxn returns Spec.LeaseIDs of TXN in a dialect.
+func leasesOfTxn(d txn.ClientProtocol) func(argv [][]byte) []uint64 {
 	return func(argv [][]byte) []uint64 {
 		t, err := txn.Parse(argv, d)
 		if err != nil {

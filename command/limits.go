@@ -19,8 +19,8 @@ const ErrNoMemory Error = "ERR the request needs more memory than the node has f
 
 // LimitError is the error of a request that has exceeded a limit.
 type LimitError struct {
-	Reply        Error
-	ScriptMemory bool // the limit is the memory of a script
+	Reply          Error
+	IsScriptMemory bool // the limit is the memory of a script
 }
 
 func (e LimitError) Error() string { return string(e.Reply) }
@@ -38,7 +38,7 @@ func IsLimit(err error) bool {
 // ExceedsScriptMemory reports whether a script has failed because it exceeded its memory limit.
 func ExceedsScriptMemory(err error) bool {
 	var limit LimitError
-	return errors.As(err, &limit) && limit.ScriptMemory
+	return errors.As(err, &limit) && limit.IsScriptMemory
 }
 
 // ScriptMemoryError returns the error of a script that needed more memory than its limit.
@@ -74,11 +74,11 @@ func ExecAbort(reason resp.Value) resp.Value {
 	return resp.Error("EXECABORT Transaction discarded because of: " + strings.TrimPrefix(string(reason.Text()), "ERR "))
 }
 
-// TimedScript lets a read-only script exceed the default limits, because its node limits it by real
-// time.
-type TimedScript struct {
-	Bytes     int64        // the memory limit, unless script-memory-max is set or its default is higher
-	CheckTime func() error // called about every millisecond; an error aborts the script
+// ScriptTimeLimit lets a read-only script exceed the default limits, because its node limits it by
+// real time.
+type ScriptTimeLimit struct {
+	MemoryLimitBytes int64        // the memory limit, unless script-memory-max is set or its default is higher
+	CheckTime        func() error // called about every millisecond; an error aborts the script
 
 	ExceededMemory bool // set by the call if the script exceeded its memory limit
 }

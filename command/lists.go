@@ -24,82 +24,82 @@ const (
 func Lists() []Spec {
 	const perElement = "O(1) for each element added, so O(N) to add N elements when the command is called with multiple arguments."
 	return append([]Spec{
-		{Name: "LPUSH", Since: "1.0.0", Group: "list",
+		{Name: "LPUSH", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key element [element ...]",
 			Summary:    "Prepend one or multiple elements to a list",
 			Complexity: perElement,
-			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACL: acl.List,
-			Write: lPush, Work: PerElement(1), Pushes: pushesAll},
-		{Name: "RPUSH", Since: "1.0.0", Group: "list",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACLCategories: acl.List,
+			Write: lPush, WriteSize: PerElement(1), PushedElements: pushesAll},
+		{Name: "RPUSH", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key element [element ...]",
 			Summary:    "Append one or multiple elements to a list",
 			Complexity: perElement,
-			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACL: acl.List,
-			Write: rPush, Work: PerElement(1), Pushes: pushesAll},
-		{Name: "LPUSHX", Since: "2.2.0", Group: "list",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACLCategories: acl.List,
+			Write: rPush, WriteSize: PerElement(1), PushedElements: pushesAll},
+		{Name: "LPUSHX", SinceVersion: "2.2.0", DocGroup: "list",
 			Syntax:     "key element [element ...]",
 			Summary:    "Prepend an element to a list, only if the list exists",
 			Complexity: perElement,
-			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACL: acl.List,
-			Write: lPushX, Work: PerElement(1), Pushes: pushesNone},
-		{Name: "RPUSHX", Since: "2.2.0", Group: "list",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACLCategories: acl.List,
+			Write: lPushX, WriteSize: PerElement(1), PushedElements: pushesNone},
+		{Name: "RPUSHX", SinceVersion: "2.2.0", DocGroup: "list",
 			Syntax:     "key element [element ...]",
 			Summary:    "Append an element to a list, only if the list exists",
 			Complexity: perElement,
-			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACL: acl.List,
-			Write: rPushX, Work: PerElement(1), Pushes: pushesNone},
-		{Name: "LINSERT", Since: "2.2.0", Group: "list",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACLCategories: acl.List,
+			Write: rPushX, WriteSize: PerElement(1), PushedElements: pushesNone},
+		{Name: "LINSERT", SinceVersion: "2.2.0", DocGroup: "list",
 			Syntax:  "key <BEFORE | AFTER> pivot element",
 			Summary: "Insert an element before or after another element in a list",
 			Complexity: "O(N) where N is the number of elements to traverse before seeing the value pivot. This means that inserting " +
 				"somewhere on the left end on the list (head) can be considered O(1) and inserting somewhere on the right end (tail) " +
 				"is O(N).",
-			Arity: Exactly(5), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM, ACL: acl.List,
-			Write: lInsert, Work: DataDependent(), Pushes: pushesNone},
-		{Name: "LLEN", Since: "1.0.0", Group: "list",
+			Arity: Exactly(5), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM, ACLCategories: acl.List,
+			Write: lInsert, WriteSize: DataDependent(), PushedElements: pushesNone},
+		{Name: "LLEN", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key",
 			Summary:    "Get the length of a list",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.List,
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACLCategories: acl.List,
 			Read: lLen},
-		{Name: "LINDEX", Since: "1.0.0", Group: "list",
+		{Name: "LINDEX", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:  "key index",
 			Summary: "Get an element from a list by its index",
 			Complexity: "O(N) where N is the number of elements to traverse to get to the element at index. This makes asking for the " +
 				"first or the last element of the list O(1).",
-			Arity: Exactly(3), Keys: KeyAt(1), ACL: acl.List,
+			Arity: Exactly(3), Keys: KeyAt(1), ACLCategories: acl.List,
 			Read: lIndex},
-		{Name: "LSET", Since: "1.0.0", Group: "list",
+		{Name: "LSET", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key index element",
 			Summary:    "Set the value of an element in a list by its index",
 			Complexity: "O(N) where N is the length of the list. Setting either the first or the last element of the list is O(1).",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACL: acl.List,
-			Write: lSet, Work: Bounded(), Pushes: pushesNone},
-		{Name: "LRANGE", Since: "1.0.0", Group: "list",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACLCategories: acl.List,
+			Write: lSet, WriteSize: Bounded(), PushedElements: pushesNone},
+		{Name: "LRANGE", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:  "key start stop",
 			Summary: "Get a range of elements from a list",
 			Complexity: "O(S+N) where S is the distance of start offset from HEAD for small lists, from nearest end (HEAD or TAIL) for " +
 				"large lists; and N is the number of elements in the specified range.",
-			Arity: Exactly(4), Keys: KeyAt(1), Flags: ReturnsRange, ACL: acl.List,
+			Arity: Exactly(4), Keys: KeyAt(1), Flags: ReturnsRange, ACLCategories: acl.List,
 			Read: lRange},
-		{Name: "LTRIM", Since: "1.0.0", Group: "list",
+		{Name: "LTRIM", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key start stop",
 			Summary:    "Trim a list to the specified range",
 			Complexity: "O(N) where N is the number of elements to be removed by the operation.",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), ACL: acl.List,
-			Write: lTrim, Work: Bounded()},
-		{Name: "LREM", Since: "1.0.0", Group: "list",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), ACLCategories: acl.List,
+			Write: lTrim, WriteSize: Bounded()},
+		{Name: "LREM", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key count element",
 			Summary:    "Remove elements from a list",
 			Complexity: "O(N+M) where N is the length of the list and M is the number of elements removed.",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), Flags: OnlyRemoves, ACL: acl.List,
-			Write: lRem, Work: DataDependent(), NoOp: lRemNoOp},
-		{Name: "LPOS", Since: "6.0.6", Group: "list",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), Flags: OnlyRemoves, ACLCategories: acl.List,
+			Write: lRem, WriteSize: DataDependent(), ReplyIfNoOp: lRemNoOp},
+		{Name: "LPOS", SinceVersion: "6.0.6", DocGroup: "list",
 			Syntax:  "key element [RANK rank] [COUNT num-matches] [MAXLEN len]",
 			Summary: "Return the index of matching elements on a list",
 			Complexity: "O(N) where N is the number of elements in the list, for the average case. When searching for elements near the " +
 				"head or the tail of the list, or when the MAXLEN option is provided, the command may run in constant time.",
-			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.List,
+			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.List,
 			Read: lPos},
 	}, listPops()...)
 }
@@ -109,7 +109,7 @@ func rPush(c *WriteCall) (resp.Value, error)  { return push(c, keyspace.Right, f
 func lPushX(c *WriteCall) (resp.Value, error) { return push(c, keyspace.Left, true) }
 func rPushX(c *WriteCall) (resp.Value, error) { return push(c, keyspace.Right, true) }
 
-func push(c *WriteCall, end keyspace.End, ifExists bool) (resp.Value, error) {
+func push(c *WriteCall, end keyspace.ListEnd, ifExists bool) (resp.Value, error) {
 	l, err := c.Tx.List(c.At(1))
 	if err != nil || ifExists && !l.Exists() {
 		return resp.Int(0), err
@@ -119,7 +119,7 @@ func push(c *WriteCall, end keyspace.End, ifExists bool) (resp.Value, error) {
 	return resp.Int(int64(n)), nil
 }
 
-func pushEvent(end keyspace.End) string {
+func pushEvent(end keyspace.ListEnd) string {
 	if end == keyspace.Left {
 		return "lpush"
 	}
@@ -309,10 +309,10 @@ func lPos(c *ReadCall) (resp.Value, error) {
 	switch {
 	case o.count >= 0:
 		return found.array(), nil
-	case found.n == 0:
+	case found.count == 0:
 		return resp.Null(), nil
 	}
-	return found.list[0], nil
+	return found.values[0], nil
 }
 
 func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte, found *listReply) {
@@ -341,7 +341,7 @@ func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte,
 		}
 		index += step
 		seen++
-		return int64(found.n) < limit && (o.maxLen == 0 || seen < o.maxLen)
+		return int64(found.count) < limit && (o.maxLen == 0 || seen < o.maxLen)
 	}
 	if step > 0 {
 		l.Ascend(0, visit)

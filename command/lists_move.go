@@ -8,44 +8,44 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// moveOptions has the arguments of LMOVEM and BLMOVEM: how many items move, and between which ends.
-// Items that move to the same end of another list arrive in reverse order, unless they move in
-// bulk:
+// listMoveOptions has the arguments of LMOVEM and BLMOVEM: how many items move, and between which
+// ends. Items that move to the same end of another list arrive in reverse order, unless they move
+// in bulk:
 //
 //	1 2 3 to x y    LEFT LEFT COUNT 2 OBO    2 1 x y    one by one, as with LMOVE
 //	                LEFT LEFT COUNT 2 BULK   1 2 x y
 //	                LEFT RIGHT COUNT 2       x y 1 2    OBO or BULK
-type moveOptions struct {
-	from, to keyspace.End
-	n        int
-	exactly  bool // move n items or none
-	bulk     bool
+type listMoveOptions struct {
+	from, to     keyspace.ListEnd
+	count        int
+	allOrNothing bool // move n items or none
+	keepsOrder   bool
 }
 
 // moveOptions reads the two ends from arguments 3 and 4, and the number of items from argument i
 // on.
-func (a args) moveOptions(i int) (m moveOptions, err error) {
+func (a args) moveOptions(i int) (m listMoveOptions, err error) {
 	if m.from, err = a.end(3); err != nil {
 		return m, err
 	}
 	if m.to, err = a.end(4); err != nil {
 		return m, err
 	}
-	m.n = 1
+	m.count = 1
 	if i == len(a) {
 		return m, nil
 	}
-	m.exactly = a.Is(i, "EXACTLY")
-	if !m.exactly && !a.Is(i, "COUNT") || i+3 != len(a) {
+	m.allOrNothing = a.Is(i, "EXACTLY")
+	if !m.allOrNothing && !a.Is(i, "COUNT") || i+3 != len(a) {
 		return m, errSyntax
 	}
-	n, err := a.Int(i + 1)
-	if err != nil || n < 1 {
+	count, err := a.Int(i + 1)
+	if err != nil || count < 1 {
 		return m, errCountMin
 	}
-	m.n = int(min(n, math.MaxInt32))
-	m.bulk = a.Is(i+2, "BULK")
-	if !m.bulk && !a.Is(i+2, "OBO") {
+	m.count = int(min(count, math.MaxInt32))
+	m.keepsOrder = a.Is(i+2, "BULK")
+	if !m.keepsOrder && !a.Is(i+2, "OBO") {
 		return m, errSyntax
 	}
 	return m, nil
@@ -76,20 +76,20 @@ func bLMoveM(c *WriteCall) (resp.Value, error) {
 
 // moveItems moves the items, and replies with them in the order that they have at their
 // destination.
-func moveItems(c *WriteCall, m moveOptions) (resp.Value, error) {
+func moveItems(c *WriteCall, m listMoveOptions) (resp.Value, error) {
 	source, err := c.Tx.List(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}
-	if !source.Exists() || m.exactly && source.Len() < m.n {
+	if !source.Exists() || m.allOrNothing && source.Len() < m.count {
 		return resp.NullArray(), ErrBlocked
 	}
 	dest, err := c.Tx.List(c.At(2))
 	if err != nil {
 		return resp.None, errWrongType
 	}
-	items := source.AtEnd(m.from, m.n)
-	if m.from == m.to && !m.bulk {
+	items := source.AtEnd(m.from, m.count)
+	if m.from == m.to && !m.keepsOrder {
 		slices.Reverse(items)
 	}
 	if string(c.At(1)) == string(c.At(2)) {
@@ -111,7 +111,7 @@ func moveItems(c *WriteCall, m moveOptions) (resp.Value, error) {
 }
 
 // moveTo adds items to one end of a list, and keeps their order.
-func moveTo(dest *keyspace.List, to keyspace.End, items [][]byte) {
+func moveTo(dest *keyspace.ListWriter, to keyspace.ListEnd, items [][]byte) {
 	if to == keyspace.Left {
 		items = slices.Clone(items)
 		slices.Reverse(items)
@@ -121,7 +121,7 @@ func moveTo(dest *keyspace.List, to keyspace.End, items [][]byte) {
 
 // moveWithin moves items from one end of a list to the other, or reorders them in place. The list
 // never becomes empty, so its key is not recreated.
-func moveWithin(l *keyspace.List, m moveOptions, items [][]byte) {
+func moveWithin(l *keyspace.ListWriter, m listMoveOptions, items [][]byte) {
 	if m.from != m.to {
 		for range items {
 			l.Rotate(m.from, m.to)
@@ -133,7 +133,7 @@ func moveWithin(l *keyspace.List, m moveOptions, items [][]byte) {
 		first = int64(l.Len() - len(items))
 	}
 	for i, item := range items {
-		if l.Set(first+int64(i), item); m.bulk {
+		if l.Set(first+int64(i), item); m.keepsOrder {
 			return // the order stays the same; one write is enough for WATCH to notice the command
 		}
 	}

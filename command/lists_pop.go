@@ -17,86 +17,86 @@ func listPops() []Spec {
 		multiPopCost = "O(N+M) where N is the number of provided keys and M is the number of elements returned."
 	)
 	from := KeyAt(1).As(popAccess)
-	fromTo := KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: popAccess}, KeySpec{Index: 2, Access: pushAccess})
+	fromTo := KeysFromTo(1, 2, 1).WithSpecs(KeySpec{BeginIndex: 1, AccessFlags: popAccess}, KeySpec{BeginIndex: 2, AccessFlags: pushAccess})
 	return []Spec{
-		{Name: "LPOP", Since: "1.0.0", Group: "list",
+		{Name: "LPOP", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key [count]",
 			Summary:    "Remove and get the first elements in a list",
 			Complexity: popCost,
-			Arity:      AtLeast(2), Keys: from, Flags: Fast | OnlyRemoves, ACL: acl.List,
-			Write: lPop, Work: Pops(optionalCount), NoOp: popNoOp},
-		{Name: "RPOP", Since: "1.0.0", Group: "list",
+			Arity:      AtLeast(2), Keys: from, Flags: Fast | OnlyRemoves, ACLCategories: acl.List,
+			Write: lPop, WriteSize: Pops(optionalCount), ReplyIfNoOp: popNoOp},
+		{Name: "RPOP", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key [count]",
 			Summary:    "Remove and get the last elements in a list",
 			Complexity: popCost,
-			Arity:      AtLeast(2), Keys: from, Flags: Fast | OnlyRemoves, ACL: acl.List,
-			Write: rPop, Work: Pops(optionalCount), NoOp: popNoOp},
-		{Name: "LMOVE", Since: "6.2.0", Group: "list",
+			Arity:      AtLeast(2), Keys: from, Flags: Fast | OnlyRemoves, ACLCategories: acl.List,
+			Write: rPop, WriteSize: Pops(optionalCount), ReplyIfNoOp: popNoOp},
+		{Name: "LMOVE", SinceVersion: "6.2.0", DocGroup: "list",
 			Syntax:     "source destination <LEFT | RIGHT> <LEFT | RIGHT>",
 			Summary:    "Pop an element from a list, push it to another list and return it",
 			Complexity: "O(1)",
-			Arity:      Exactly(5), Keys: fromTo, Flags: DenyOOM, ACL: acl.List,
-			Write: lMove, Work: Bounded()},
-		{Name: "LMOVEM", Since: "8.10.0", Group: "list",
+			Arity:      Exactly(5), Keys: fromTo, Flags: DenyOOM, ACLCategories: acl.List,
+			Write: lMove, WriteSize: Bounded()},
+		{Name: "LMOVEM", SinceVersion: "8.10.0", DocGroup: "list",
 			Syntax:     "source destination <LEFT | RIGHT> <LEFT | RIGHT> [<COUNT count | EXACTLY exactly> <OBO | BULK>]",
 			Summary:    "Move elements from one list to another and return them",
 			Complexity: moveCost,
-			Arity:      AtLeast(5), Keys: fromTo, Flags: DenyOOM, ACL: acl.List,
-			Write: lMoveM, Work: PopsRange(moveRange), Pushes: pushesMoved},
-		{Name: "RPOPLPUSH", Since: "1.2.0", Group: "list",
+			Arity:      AtLeast(5), Keys: fromTo, Flags: DenyOOM, ACLCategories: acl.List,
+			Write: lMoveM, WriteSize: PopsRange(moveRange), PushedElements: pushesMoved},
+		{Name: "RPOPLPUSH", SinceVersion: "1.2.0", DocGroup: "list",
 			Syntax:     "source destination",
 			Summary:    "Remove the last element in a list, prepend it to another list and return it",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: fromTo, Flags: DenyOOM, ACL: acl.List,
-			Write: rPopLPush, Work: Bounded()},
-		{Name: "LMPOP", Since: "7.0.0", Group: "list",
+			Arity:      Exactly(3), Keys: fromTo, Flags: DenyOOM, ACLCategories: acl.List,
+			Write: rPopLPush, WriteSize: Bounded()},
+		{Name: "LMPOP", SinceVersion: "7.0.0", DocGroup: "list",
 			Syntax:     "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]",
 			Summary:    "Pop elements from a list",
 			Complexity: multiPopCost,
-			Arity:      AtLeast(4), Keys: KeysCounted(1).As(popAccess), Flags: OnlyRemoves, ACL: acl.List,
-			Write: lMPop, Work: PopsRange(multiPopRange)},
-		{Name: "BLPOP", Since: "2.0.0", Group: "list",
+			Arity:      AtLeast(4), Keys: KeysCounted(1).As(popAccess), Flags: OnlyRemoves, ACLCategories: acl.List,
+			Write: lMPop, WriteSize: PopsRange(multiPopRange)},
+		{Name: "BLPOP", SinceVersion: "2.0.0", DocGroup: "list",
 			Syntax:     "key [key ...] timeout",
 			Summary:    "Remove and get the first element in a list, or block until one is available",
 			Complexity: blockCost,
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACL: acl.List,
-			TimeoutAt: -1,
-			Write:     bLPop, Work: Bounded()},
-		{Name: "BRPOP", Since: "2.0.0", Group: "list",
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACLCategories: acl.List,
+			TimeoutArgIndex: -1,
+			Write:           bLPop, WriteSize: Bounded()},
+		{Name: "BRPOP", SinceVersion: "2.0.0", DocGroup: "list",
 			Syntax:     "key [key ...] timeout",
 			Summary:    "Remove and get the last element in a list, or block until one is available",
 			Complexity: blockCost,
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACL: acl.List,
-			TimeoutAt: -1,
-			Write:     bRPop, Work: Bounded()},
-		{Name: "BLMOVE", Since: "6.2.0", Group: "list",
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Blocking | NoScriptIn70, ACLCategories: acl.List,
+			TimeoutArgIndex: -1,
+			Write:           bRPop, WriteSize: Bounded()},
+		{Name: "BLMOVE", SinceVersion: "6.2.0", DocGroup: "list",
 			Syntax:     "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout",
 			Summary:    "Pop an element from a list, push it to another list and return it; or block until one is available",
 			Complexity: "O(1)",
-			Arity:      Exactly(6), Keys: fromTo, Flags: DenyOOM | Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: 5,
-			Write: bLMove, Work: Bounded()},
-		{Name: "BLMOVEM", Since: "8.10.0", Group: "list",
+			Arity:      Exactly(6), Keys: fromTo, Flags: DenyOOM | Blocking | NoScriptIn70, ACLCategories: acl.List, TimeoutArgIndex: 5,
+			Write: bLMove, WriteSize: Bounded()},
+		{Name: "BLMOVEM", SinceVersion: "8.10.0", DocGroup: "list",
 			Syntax:     "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout [<COUNT count | EXACTLY exactly> <OBO | BULK>]",
 			Summary:    "Move elements from one list to another and return them; or block until there are enough",
 			Complexity: moveCost,
-			Arity:      AtLeast(6), Keys: fromTo, Flags: DenyOOM | Blocking, ACL: acl.List, TimeoutAt: 5,
-			Write: bLMoveM, Work: PopsRange(moveRange), Pushes: pushesMoved},
-		{Name: "BRPOPLPUSH", Since: "2.2.0", Group: "list",
+			Arity:      AtLeast(6), Keys: fromTo, Flags: DenyOOM | Blocking, ACLCategories: acl.List, TimeoutArgIndex: 5,
+			Write: bLMoveM, WriteSize: PopsRange(moveRange), PushedElements: pushesMoved},
+		{Name: "BRPOPLPUSH", SinceVersion: "2.2.0", DocGroup: "list",
 			Syntax:     "source destination timeout",
 			Summary:    "Pop an element from a list, push it to another list and return it; or block until one is available",
 			Complexity: "O(1)",
-			Arity:      Exactly(4), Keys: fromTo, Flags: DenyOOM | Blocking | NoScriptIn70, ACL: acl.List, TimeoutAt: 3,
-			Write: bRPopLPush, Work: Bounded()},
-		{Name: "BLMPOP", Since: "7.0.0", Group: "list",
+			Arity:      Exactly(4), Keys: fromTo, Flags: DenyOOM | Blocking | NoScriptIn70, ACLCategories: acl.List, TimeoutArgIndex: 3,
+			Write: bRPopLPush, WriteSize: Bounded()},
+		{Name: "BLMPOP", SinceVersion: "7.0.0", DocGroup: "list",
 			Syntax:     "timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]",
 			Summary:    "Pop elements from a list, or block until one is available",
 			Complexity: multiPopCost,
-			Arity:      AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACL: acl.List, TimeoutAt: 1,
-			Write: bLMPop, Work: PopsRange(multiPopRange)},
+			Arity:      AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACLCategories: acl.List, TimeoutArgIndex: 1,
+			Write: bLMPop, WriteSize: PopsRange(multiPopRange)},
 	}
 }
 
-func popEvent(end keyspace.End) string {
+func popEvent(end keyspace.ListEnd) string {
 	if end == keyspace.Left {
 		return "lpop"
 	}
@@ -105,7 +105,7 @@ func popEvent(end keyspace.End) string {
 
 // popItems pops at most n items from one end of a list, and publishes the event. It returns them as
 // an array.
-func popItems(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End, n int) (v resp.Value) {
+func popItems(c *WriteCall, l *keyspace.ListWriter, key []byte, end keyspace.ListEnd, n int) (v resp.Value) {
 	if n = min(n, l.Len()); l.NeedsBulkPop(n) {
 		v = popByTrimming(c, l, end, n)
 	} else {
@@ -121,7 +121,7 @@ func popItems(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End, n in
 	return v
 }
 
-func popByTrimming(c *WriteCall, l *keyspace.List, end keyspace.End, n int) resp.Value {
+func popByTrimming(c *WriteCall, l *keyspace.ListWriter, end keyspace.ListEnd, n int) resp.Value {
 	if c.DiscardReply {
 		l.BulkPop(end, n, nil)
 		return resp.Null()
@@ -134,7 +134,7 @@ func popByTrimming(c *WriteCall, l *keyspace.List, end keyspace.End, n int) resp
 }
 
 // popItem pops one item from a list that exists, and publishes the event.
-func popItem(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End) resp.Value {
+func popItem(c *WriteCall, l *keyspace.ListWriter, key []byte, end keyspace.ListEnd) resp.Value {
 	item := popValue(c, l, end)
 	c.Tx.Notify(keyspace.ClassList, popEvent(end), key)
 	l.NotifyIfDeleted()
@@ -143,7 +143,7 @@ func popItem(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End) resp.
 
 // popValue removes the item at one end of a list, which must have one, and returns it for the
 // reply.
-func popValue(c *WriteCall, l *keyspace.List, end keyspace.End) resp.Value {
+func popValue(c *WriteCall, l *keyspace.ListWriter, end keyspace.ListEnd) resp.Value {
 	if c.DiscardReply {
 		l.Drop(end)
 		return resp.Null()
@@ -157,7 +157,7 @@ func rPop(c *WriteCall) (resp.Value, error) { return pop(c, keyspace.Right, "rpo
 
 // pop checks the number of arguments itself. Its arity allows more, so that MULTI queues the
 // command, as Redis does.
-func pop(c *WriteCall, end keyspace.End, name string) (resp.Value, error) {
+func pop(c *WriteCall, end keyspace.ListEnd, name string) (resp.Value, error) {
 	if c.Len() > 3 {
 		return WrongArity(name), nil
 	}
@@ -186,7 +186,7 @@ func pop(c *WriteCall, end keyspace.End, name string) (resp.Value, error) {
 }
 
 // end returns argument i as an end of a list.
-func (a args) end(i int) (keyspace.End, error) {
+func (a args) end(i int) (keyspace.ListEnd, error) {
 	switch {
 	case a.Is(i, "LEFT"):
 		return keyspace.Left, nil
@@ -231,7 +231,7 @@ func moveEnds(c *WriteCall, timeout int) (resp.Value, error) {
 
 // moveItem moves an item from one end of a list to an end of another list, or of the same one. It
 // adds the item first, so that a list with one item is never empty.
-func moveItem(c *WriteCall, from, to keyspace.End) (resp.Value, error) {
+func moveItem(c *WriteCall, from, to keyspace.ListEnd) (resp.Value, error) {
 	source, err := c.Tx.List(c.At(1))
 	if err != nil {
 		return resp.None, err
@@ -258,7 +258,7 @@ func moveItem(c *WriteCall, from, to keyspace.End) (resp.Value, error) {
 }
 
 // mPopArgs reads numkeys at argument i, the keys, the end and the count.
-func (a args) mPopArgs(i int) (keys [][]byte, end keyspace.End, count int, err error) {
+func (a args) mPopArgs(i int) (keys [][]byte, end keyspace.ListEnd, count int, err error) {
 	n, err := a.Int(i)
 	if err != nil || n < 1 {
 		return nil, 0, 0, errNumKeysMin
@@ -302,7 +302,7 @@ func lMPop(c *WriteCall) (resp.Value, error) {
 }
 
 // popFirst pops from the first list that exists: the reply is its key and an array of items.
-func popFirst(c *WriteCall, keys [][]byte, end keyspace.End, count int) (resp.Value, bool, error) {
+func popFirst(c *WriteCall, keys [][]byte, end keyspace.ListEnd, count int) (resp.Value, bool, error) {
 	for _, key := range keys {
 		l, err := c.Tx.List(key)
 		if err != nil {
@@ -318,7 +318,7 @@ func popFirst(c *WriteCall, keys [][]byte, end keyspace.End, count int) (resp.Va
 func bLPop(c *WriteCall) (resp.Value, error) { return blockingPop(c, keyspace.Left) }
 func bRPop(c *WriteCall) (resp.Value, error) { return blockingPop(c, keyspace.Right) }
 
-func blockingPop(c *WriteCall, end keyspace.End) (resp.Value, error) {
+func blockingPop(c *WriteCall, end keyspace.ListEnd) (resp.Value, error) {
 	last := c.Len() - 1
 	if _, err := c.timeout(last); err != nil {
 		return resp.None, err

@@ -18,44 +18,44 @@ const (
 	errNestedWrite   Error = "ERR Write commands are not allowed from read-only scripts."
 )
 
-// Nested runs the commands that a script calls. The script may store their replies, so the replies
-// must be the same on every member, whether or not a client waits for the script there, and
+// ScriptCalls runs the commands that a script calls. The script may store their replies, so the
+// replies must be the same on every member, whether or not a client waits for the script there, and
 // whatever the member did before. Results that only this node knows, such as how many subscribers
 // got a message, are therefore not available.
 //
 // A panic in a handler propagates, and rolls back everything that the script did.
-type Nested struct {
+type ScriptCalls struct {
 	Table   *Table
 	Tx      *keyspace.Tx           // nil if the script only reads
 	View    *keyspace.View         // nil unless the script only reads
 	scratch *keyspace.ScratchSpace // the scratch store of Tx or View; nil on the real store
 
-	pinned   bool  // View is pinned: other requests may use the store between two commands, and during long ones
-	readOnly bool  // the script may not write
-	strict   bool  // see keyspace.ScriptLimits
-	oomErr   Error // the error for adding data before the script has written anything; empty if that is allowed
+	viewIsPinned bool  // View is pinned: other requests may use the store between two commands, and during long ones
+	readOnly     bool  // the script may not write
+	strictLimits bool  // see keyspace.ScriptLimits
+	oomErr       Error // the error for adding data before the script has written anything; empty if that is allowed
 
-	slot int // 1 + the slot of the keys that the script has used in a shard; 0 if it has used none
+	usedSlotPlusOne int // 1 + the slot of the keys that the script has used in a shard; 0 if it has used none
 
-	read  ReadCall
-	write WriteCall
-	view  keyspace.View
-	work  keyspace.Work // steps of the last call
+	readCall      ReadCall
+	writeCall     WriteCall
+	view          keyspace.View
+	lastCallSteps keyspace.StepCount // steps of the last call
 
-	observer  ScriptObserver // nil if no client waits for the script's reply on this node
-	lastError []byte         // not yet reported to the observer
+	observer        ScriptObserver // nil if no client waits for the script's reply on this node
+	unreportedError []byte         // not yet reported to the observer
 
 	timeReply  [2]resp.Value // buffer for the reply to TIME
 	timeDigits [2][20]byte   // buffer for the numbers in timeReply
 }
 
 // reset drops all state that belongs to one run.
-func (n *Nested) reset() {
-	n.Tx, n.View, n.pinned, n.readOnly, n.oomErr = nil, nil, false, false, ""
-	n.slot = 0
-	n.read.endScript()
-	n.write, n.view = WriteCall{}, keyspace.View{}
-	n.scratch, n.work, n.observer, n.lastError = nil, 0, nil, n.lastError[:0]
+func (n *ScriptCalls) reset() {
+	n.Tx, n.View, n.viewIsPinned, n.readOnly, n.oomErr = nil, nil, false, false, ""
+	n.usedSlotPlusOne = 0
+	n.readCall.endScript()
+	n.writeCall, n.view = WriteCall{}, keyspace.View{}
+	n.scratch, n.lastCallSteps, n.observer, n.unreportedError = nil, 0, nil, n.unreportedError[:0]
 }
 
 // stepsPerArgument is the cost of each argument, since it may name a key or an element.
@@ -63,8 +63,8 @@ const stepsPerArgument = 10
 
 // Call runs one command. If the command fails, only its own changes are rolled back. The reply is
 // valid until the next call.
-func (n *Nested) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	n.work = keyspace.Work(len(argv) * stepsPerArgument)
+func (n *ScriptCalls) Call(argv [][]byte, p resp.Protocol) resp.Value {
+	n.lastCallSteps = keyspace.StepCount(len(argv) * stepsPerArgument)
 	if n.observer != nil {
 		return n.callObserved(argv, p)
 	}
@@ -77,7 +77,7 @@ func (n *Nested) Call(argv [][]byte, p resp.Protocol) resp.Value {
 
 // admit returns the command that argv names, if it may run now. It returns nil for a command that
 // runBuiltIn runs.
-func (n *Nested) admit(argv [][]byte) (*Spec, error) {
+func (n *ScriptCalls) admit(argv [][]byte) (*Spec, error) {
 	if name, arity := n.builtIn(argv); name != "" {
 		if !arity.Allows(len(argv)) {
 			return nil, errNestedArity
@@ -101,45 +101,45 @@ func (n *Nested) admit(argv [][]byte) (*Spec, error) {
 	return spec, nil
 }
 
-func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
+func (n *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	if spec == nil {
 		return n.runBuiltIn(argv)
 	}
-	if spec.ACL&(acl.SortedSet|acl.Geo) != 0 && n.strict {
+	if spec.ACLCategories&(acl.SortedSet|acl.Geo) != 0 && n.strictLimits {
 		for _, arg := range argv[2:] {
-			n.work += keyspace.Work(script.NumberSteps(arg))
+			n.lastCallSteps += keyspace.StepCount(script.NumberSteps(arg))
 		}
 	}
 	if n.scratch != nil {
 		spec.BeginOnScratch(n.scratch)
-	} else if n.strict && n.Tx != nil && !n.Tx.Since(keyspace.SemanticsOfRelease4) && spec.hasLegacyAccessCost(argv) {
-		n.work += legacyAccessSteps
+	} else if n.strictLimits && n.Tx != nil && !n.Tx.Since(keyspace.SemanticsOfRelease4) && spec.hasLegacyAccessCost(argv) {
+		n.lastCallSteps += legacyAccessSteps
 	}
 	if !spec.ReadsOnly(argv) {
 		return n.runWrite(spec, argv, p)
 	}
-	view, before := n.View, keyspace.Work(0)
+	view, before := n.View, keyspace.StepCount(0)
 	if n.Tx != nil {
 		before = n.Tx.Work()
 		n.view = n.Tx.ReplicatedView()
 		view = &n.view
 	} else {
-		view.Seed++
-		view.CountWork(&n.work)
+		view.RandomSeed++
+		view.CountWork(&n.lastCallSteps)
 	}
 	view.Budget().BeginCall()
-	n.read.Reset(argv, view, p)
+	n.readCall.Reset(argv, view, p)
 	view.ChargeArguments(len(argv))
 	var v resp.Value
 	var err error
-	if n.Tx == nil && n.pinned {
+	if n.Tx == nil && n.viewIsPinned {
 		v, err = n.readPinned(spec)
 	} else {
-		v, err = spec.Read(&n.read)
+		v, err = spec.Read(&n.readCall)
 	}
 	if n.Tx != nil {
 		n.Tx.AdoptLoaded(view)
-		n.work += n.Tx.Work() - before
+		n.lastCallSteps += n.Tx.Work() - before
 	}
 	if err != nil {
 		return ErrorReply(err)
@@ -147,16 +147,16 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	return v
 }
 
-func (n *Nested) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
+func (n *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	n.Tx.Budget().BeginCall()
 	mark, before, available := n.Tx.Mark(), n.Tx.Work(), n.Tx.AllowanceLeft()
 	if spec.Flags&PubSub != 0 {
 		n.Tx.ChargeMessage(argv[1], argv[2])
 	}
-	n.write.Reset(argv, n.Tx, p)
+	n.writeCall.Reset(argv, n.Tx, p)
 	n.Tx.ChargeArguments(len(argv))
-	v, err := spec.Write(&n.write)
-	n.work += n.Tx.Work() - before + n.Tx.WriteSteps(&mark, available)
+	v, err := spec.Write(&n.writeCall)
+	n.lastCallSteps += n.Tx.Work() - before + n.Tx.WriteSteps(&mark, available)
 	if err != nil {
 		n.Tx.Rollback(mark)
 	}
@@ -170,12 +170,12 @@ func (n *Nested) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value
 }
 
 // find returns the command that argv names, and an error if scripts may not call it in this way.
-func (n *Nested) find(argv [][]byte) (*Spec, error) {
+func (n *ScriptCalls) find(argv [][]byte) (*Spec, error) {
 	spec := n.Table.Lookup(argv[0])
 	if spec == nil || spec.Flags&Internal != 0 || !n.isEnabled(spec) {
 		return nil, errNestedUnknown
 	}
-	if len(spec.Sub) > 0 && len(argv) > 1 {
+	if len(spec.Subcommands) > 0 && len(argv) > 1 {
 		if spec = spec.Lookup(argv[1]); spec == nil || !n.isEnabled(spec) {
 			return nil, errNestedUnknown
 		}
@@ -197,7 +197,7 @@ func (n *Nested) find(argv [][]byte) (*Spec, error) {
 }
 
 // isEnabled reports whether the command exists in the log's semantics version.
-func (n *Nested) isEnabled(spec *Spec) bool {
+func (n *ScriptCalls) isEnabled(spec *Spec) bool {
 	if n.Tx != nil {
 		return n.Tx.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
 	}
@@ -206,7 +206,7 @@ func (n *Nested) isEnabled(spec *Spec) bool {
 
 // allowsBlocking reports whether scripts may call all commands that can block, as in Redis 7.4.
 // They never block there.
-func (n *Nested) allowsBlocking() bool {
+func (n *ScriptCalls) allowsBlocking() bool {
 	if n.Tx != nil {
 		return n.Tx.Since(keyspace.SemanticsOfRelease4)
 	}
@@ -214,10 +214,10 @@ func (n *Nested) allowsBlocking() bool {
 }
 
 // Work returns the steps of the last call, excluding those for its arguments and its reply.
-func (n *Nested) Work() int { return int(n.work) }
+func (n *ScriptCalls) Work() int { return int(n.lastCallSteps) }
 
 // Known reports whether there is such a command.
-func (n *Nested) Known(argv [][]byte) bool {
+func (n *ScriptCalls) Known(argv [][]byte) bool {
 	if name, _ := n.builtIn(argv); name != "" {
 		return true
 	}
@@ -226,7 +226,7 @@ func (n *Nested) Known(argv [][]byte) bool {
 }
 
 // builtIn finds the session commands that are built into scripts.
-func (n *Nested) builtIn(argv [][]byte) (string, Arity) {
+func (n *ScriptCalls) builtIn(argv [][]byte) (string, Arity) {
 	switch name := argv[0]; {
 	case equalFold(name, "PING"):
 		return "PING", Between(1, 2)
@@ -246,7 +246,7 @@ func (n *Nested) builtIn(argv [][]byte) (string, Arity) {
 	return "", Arity{}
 }
 
-func (n *Nested) runBuiltIn(argv [][]byte) resp.Value {
+func (n *ScriptCalls) runBuiltIn(argv [][]byte) resp.Value {
 	a := args(argv)
 	switch name, _ := n.builtIn(argv); name {
 	case "PING":
@@ -299,7 +299,7 @@ func waitInScript(a args) resp.Value {
 	return resp.Array(resp.Int(0), resp.Int(0))
 }
 
-func (n *Nested) micros() int64 {
+func (n *ScriptCalls) micros() int64 {
 	if n.Tx != nil {
 		return n.Tx.Micros()
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// The functions in this file answer write commands that would change nothing: see Spec.NoOp.
+// The functions in this file answer write commands that would change nothing: see Spec.ReplyIfNoOp.
 // Programs often repeat such commands: they pop from an empty queue, try to take a lock that is
 // held, or add a member that exists. Redis does not sync anything for them either.
 
@@ -55,7 +55,7 @@ func hSetNXNoOp(c *ReadCall) (resp.Value, bool) {
 // zAddNoOp answers ZADD if all members already have the given scores. In that case the conditions
 // make no difference.
 func zAddNoOp(c *ReadCall) (resp.Value, bool) {
-	o, _, rest, err := c.zAddOptions(keyspace.AddOptions{})
+	o, _, rest, err := c.zAddOptions(keyspace.ZAddOptions{})
 	if err != nil || o.Increment {
 		return resp.None, false
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// TestNoOpRepliesLikeWrite checks, in states of all kinds, that whenever NoOp answers, Write gives
-// the same reply and changes nothing.
+// TestNoOpRepliesLikeWrite checks, in states of all kinds, that whenever ReplyIfNoOp answers, Write
+// gives the same reply and changes nothing.
 func TestNoOpRepliesLikeWrite(t *testing.T) {
 	s := newFixture(t)
 	r := rand.New(rand.NewPCG(7, 7))
@@ -87,26 +87,26 @@ func TestNoOpRepliesLikeWrite(t *testing.T) {
 		}
 	}
 	for _, spec := range NewTable(Families()...).List() {
-		if spec.NoOp != nil && idle[spec.Name] < 50 {
+		if spec.ReplyIfNoOp != nil && idle[spec.Name] < 50 {
 			t.Errorf("%s: Idle answered %d times; is it among the lines?", spec.Name, idle[spec.Name])
 		}
 	}
 }
 
-// noOp returns the reply of NoOp, if there is one.
+// noOp returns the reply of ReplyIfNoOp, if there is one.
 func (s *fixture) noOp(line string) (reply string, ok bool) {
 	var args [][]byte
 	for _, word := range strings.Fields(line) {
 		args = append(args, []byte(word))
 	}
 	spec := s.table.Lookup(args[0])
-	if spec == nil || spec.NoOp == nil {
+	if spec == nil || spec.ReplyIfNoOp == nil {
 		return "", false
 	}
 	view := s.space.View(0, s.now, s.now, false)
 	var c ReadCall
 	c.Reset(args, &view, resp.RESP3)
-	v, ok := spec.NoOp(&c)
+	v, ok := spec.ReplyIfNoOp(&c)
 	if !ok || view.Need() != 0 {
 		return "", false
 	}

@@ -18,11 +18,11 @@ const (
 // objects are the subcommands of OBJECT.
 func objects() []Spec {
 	object := func(name, since, summary string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "generic",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "generic",
 			Syntax:     "key",
 			Summary:    summary,
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(2).As("RO"), ACL: acl.Keyspace, Tips: []string{"nondeterministic_output"},
+			Arity:      Exactly(3), Keys: KeyAt(2).As("RO"), ACLCategories: acl.Keyspace, Tips: []string{"nondeterministic_output"},
 			Read: read}
 	}
 	return []Spec{
@@ -30,10 +30,10 @@ func objects() []Spec {
 		object("FREQ", "4.0.0", "Get the logarithmic access frequency counter of a Redis object", objectFreq),
 		object("IDLETIME", "2.2.3", "Get the time since a Redis object was last accessed", objectIdleTime),
 		object("REFCOUNT", "2.2.3", "Get the number of references to the value of the key", objectRefCount),
-		{Name: "HELP", Since: "6.2.0", Group: "generic",
+		{Name: "HELP", SinceVersion: "6.2.0", DocGroup: "generic",
 			Summary:    "Show helpful text about the different subcommands",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Flags: Loading | Stale | Immediate, ACL: acl.Keyspace,
+			Arity:      Exactly(2), Flags: Loading | Stale | Immediate, ACLCategories: acl.Keyspace,
 			Read: objectHelp},
 	}
 }
@@ -80,7 +80,8 @@ func objectRefCount(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), nil
 	}
-	if it.Type == mvcc.String && it.Hint == keyspace.HintContent && it.Len <= len("9999") && !c.View.AccessSettings().Unshared {
+	if it.Type == mvcc.String && it.EncodingHint == keyspace.HintContent && it.ValueLen <= len("9999") &&
+		!c.View.AccessSettings().NoSharedIntegers {
 		if n, ok := parseInt(c.View.Peek(it)); ok && 0 <= n && n < sharedIntegers {
 			return resp.Int(sharedRefCount), nil
 		}

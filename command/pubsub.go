@@ -11,21 +11,21 @@ import (
 func Publishing() []Spec {
 	const flags = PubSub | Loading | Stale | Fast | MayReplicate
 	return []Spec{
-		{Name: "PUBLISH", Since: "2.0.0", Group: "pubsub",
+		{Name: "PUBLISH", SinceVersion: "2.0.0", DocGroup: "pubsub",
 			Syntax:  "channel message",
 			Summary: "Post a message to a channel",
 			Complexity: "O(N+M) where N is the number of clients subscribed to the receiving channel and M is the total number of " +
 				"subscribed patterns (by any client).",
-			Differs: "Subscribers of all nodes get the message; the reply counts those of the node that was asked.",
-			Arity:   Exactly(3), Channels: FirstIsChannel, Flags: flags, ACL: acl.PubSub,
-			Write: publish, Work: Bounded()},
-		{Name: "SPUBLISH", Since: "7.0.0", Group: "pubsub",
-			Syntax:     "shardchannel message",
-			Summary:    "Post a message to a shard channel",
-			Complexity: "O(N) where N is the number of clients subscribed to the receiving shard channel.",
-			Differs:    "The reply counts the subscribers of the node that was asked.",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("not_key"), Channels: FirstIsChannel, Flags: flags, ACL: acl.PubSub,
-			Write: publishSharded, Work: Bounded()},
+			RedisDifference: "Subscribers of all nodes get the message; the reply counts those of the node that was asked.",
+			Arity:           Exactly(3), ChannelArgs: FirstIsChannel, Flags: flags, ACLCategories: acl.PubSub,
+			Write: publish, WriteSize: Bounded()},
+		{Name: "SPUBLISH", SinceVersion: "7.0.0", DocGroup: "pubsub",
+			Syntax:          "shardchannel message",
+			Summary:         "Post a message to a shard channel",
+			Complexity:      "O(N) where N is the number of clients subscribed to the receiving shard channel.",
+			RedisDifference: "The reply counts the subscribers of the node that was asked.",
+			Arity:           Exactly(3), Keys: KeyAt(1).As("not_key"), ChannelArgs: FirstIsChannel, Flags: flags, ACLCategories: acl.PubSub,
+			Write: publishSharded, WriteSize: Bounded()},
 	}
 }
 

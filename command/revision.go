@@ -11,28 +11,28 @@ import (
 // the server declares them.
 func Revisions() []Spec {
 	return []Spec{
-		{Name: "HISTORY", Since: "redoubt", Group: "redoubt",
+		{Name: "HISTORY", SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "key [FROM rev] [TO rev] [COUNT n] [REV] [WHO]",
 			Summary:    "List the versions of a key that are kept: revision, kind, value and version of each, and who made it.",
 			Complexity: "O(N) with N being the number of versions of the key.",
-			Arity:      AtLeast(2), Keys: KeyAt(1), Flags: LongRead | NoMulti | NoScript | RealStoreOnly, ACL: acl.Keyspace,
+			Arity:      AtLeast(2), Keys: KeyAt(1), Flags: LongRead | NoMulti | NoScript | RealStoreOnly, ACLCategories: acl.Keyspace,
 			Read: history},
-		{Name: "COMPACT", Since: "redoubt", Group: "redoubt",
+		{Name: "COMPACT", SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "revision",
 			Summary:    "Forget what was superseded before a revision.",
 			Complexity: "O(1). The memory comes back in steps.",
-			Arity:      Exactly(2), Flags: NoScript | AllowOnReplica | RealStoreOnly, ACL: acl.Keyspace | acl.Dangerous,
-			Write: compact, Work: Bounded()},
+			Arity:      Exactly(2), Flags: NoScript | AllowOnReplica | RealStoreOnly, ACLCategories: acl.Keyspace | acl.Dangerous,
+			Write: compact, WriteSize: Bounded()},
 	}
 }
 
 // RevisionKey is the subcommand KEY of REVISION.
 func RevisionKey() Spec {
-	return Spec{Name: "KEY", Since: "redoubt", Group: "redoubt",
+	return Spec{Name: "KEY", SinceVersion: "redoubt", DocGroup: "redoubt",
 		Syntax:     "key",
 		Summary:    "Tell in which revisions a key was created and last modified, its version and its lease.",
 		Complexity: "O(1)",
-		Arity:      Exactly(3), Keys: KeyAt(2), Flags: Fast | RealStoreOnly, ACL: acl.Keyspace,
+		Arity:      Exactly(3), Keys: KeyAt(2), Flags: Fast | RealStoreOnly, ACLCategories: acl.Keyspace,
 		Read: revisionKey}
 }
 
@@ -42,10 +42,10 @@ func revisionKey(c *ReadCall) (resp.Value, error) {
 		return resp.Null(), nil
 	}
 	return resp.Map(
-		resp.BulkString("create_revision"), resp.Int(int64(it.Create.Main)),
-		resp.BulkString("mod_revision"), resp.Int(int64(it.Mod.Main)),
+		resp.BulkString("create_revision"), resp.Int(int64(it.CreateRev.Main)),
+		resp.BulkString("mod_revision"), resp.Int(int64(it.ModRev.Main)),
 		resp.BulkString("version"), resp.Int(int64(it.Version)),
-		resp.BulkString("lease"), resp.Int(int64(it.Lease)),
+		resp.BulkString("lease"), resp.Int(int64(it.LeaseID)),
 	), nil
 }
 
@@ -59,24 +59,24 @@ func history(c *ReadCall) (resp.Value, error) {
 	if ok || err != nil {
 		return entries.elementsReply(changes), err
 	}
-	err = c.View.History(c.At(1), r, func(v mvcc.Version, value []byte) {
+	err = c.View.History(c.At(1), r, func(v mvcc.KeyVersion, value []byte) {
 		kind, shown := "set", resp.Bulk(value)
-		if v.Tombstone {
+		if v.IsTombstone {
 			kind, shown = "del", resp.Null()
 		}
-		entries.add(v.Mod, kind, shown, v.Version)
+		entries.add(v.ModRev, kind, shown, v.Version)
 	})
 	if err != nil {
 		return resp.None, err
 	}
-	return resp.Array(entries.list...), nil
+	return resp.Array(entries.entries...), nil
 }
 
 // historyEntries collects the reply of HISTORY.
 type historyEntries struct {
-	list       []resp.Value
+	entries    []resp.Value
 	withOrigin bool // each entry also has its client, node and second, or null if they are unknown
-	origins    keyspace.Origins
+	origins    keyspace.OriginReader
 }
 
 func (h *historyEntries) add(rev mvcc.Revision, kind string, shown resp.Value, version uint64) {
@@ -84,12 +84,12 @@ func (h *historyEntries) add(rev mvcc.Revision, kind string, shown resp.Value, v
 	if h.withOrigin {
 		o := h.origins.At(rev.Main)
 		second := resp.Null()
-		if o.Second != 0 {
-			second = resp.Int(o.Second)
+		if o.UnixSecond != 0 {
+			second = resp.Int(o.UnixSecond)
 		}
-		entry = append(entry, textOrNull(o.Client), textOrNull(o.Node), second)
+		entry = append(entry, textOrNull(o.ClientName), textOrNull(o.NodeName), second)
 	}
-	h.list = append(h.list, resp.Array(entry...))
+	h.entries = append(h.entries, resp.Array(entry...))
 }
 
 func textOrNull(text string) resp.Value {
@@ -105,40 +105,40 @@ func textOrNull(text string) resp.Value {
 func (h *historyEntries) elementsReply(changes []keyspace.ElementChange) resp.Value {
 	for i := range changes {
 		c := &changes[i]
-		kind, shown := "create", resp.BulkString(keyspace.TypeName(c.Type))
+		kind, shown := "create", resp.BulkString(keyspace.TypeName(c.KeyType))
 		switch {
-		case c.Tombstone:
+		case c.KeyDeleted:
 			kind, shown = "del", resp.Null()
-		case c.Value != nil:
-			kind, shown = "set", resp.Bulk(c.Value)
-		case c.Removed > 1:
-			kind, shown = "trim", resp.Int(int64(c.Removed))
-		case c.Removed == 1:
+		case c.StringValue != nil:
+			kind, shown = "set", resp.Bulk(c.StringValue)
+		case c.RemovedCount > 1:
+			kind, shown = "trim", resp.Int(int64(c.RemovedCount))
+		case c.RemovedCount == 1:
 			kind, shown = "remove", elementName(c)
 		case c.IsElement:
 			kind, shown = "put", elementValue(c)
-		case !c.Created:
+		case !c.KeyCreated:
 			kind = "set"
 		}
-		h.add(c.Rev, kind, shown, c.Version)
+		h.add(c.Rev, kind, shown, c.KeyVersion)
 	}
-	return resp.Array(h.list...)
+	return resp.Array(h.entries...)
 }
 
 func elementName(h *keyspace.ElementChange) resp.Value {
-	switch id, _ := keyspace.ElementKinds(h.Type); id {
+	switch id, _ := keyspace.ElementKinds(h.KeyType); id {
 	case keyspace.IDPosition:
 		return resp.Null()
 	case keyspace.IDEntry:
-		return streamIDBulk(h.Entry.ID)
+		return streamIDBulk(h.StreamEntry.ID)
 	}
 	return resp.Bulk(h.Element.Name)
 }
 
 func elementValue(h *keyspace.ElementChange) resp.Value {
-	switch id, value := keyspace.ElementKinds(h.Type); {
+	switch id, value := keyspace.ElementKinds(h.KeyType); {
 	case value == keyspace.ValueEntry:
-		return entryValue(&h.Entry)
+		return entryValue(&h.StreamEntry)
 	case value == keyspace.ValueScore:
 		return resp.Array(resp.Bulk(h.Element.Name), resp.Double(mvcc.Score(h.Element.Value)))
 	case value == keyspace.ValueNone:
@@ -161,15 +161,15 @@ func (a args) historyRange(i int) (r keyspace.HistoryRange, who bool, err error)
 		case i+1 == a.Len():
 			return r, who, errSyntax
 		case a.Is(i, "FROM"):
-			r.From, err = a.revision(i + 1)
+			r.FromRev, err = a.revision(i + 1)
 		case a.Is(i, "TO"):
-			r.To, err = a.revision(i + 1)
+			r.ToRev, err = a.revision(i + 1)
 		case a.Is(i, "COUNT"):
 			var n int64
 			if n, err = a.Int(i + 1); err == nil && n <= 0 {
 				err = errNotPositive
 			}
-			r.Count = int(n)
+			r.VersionsMax = int(n)
 		default:
 			return r, who, errSyntax
 		}

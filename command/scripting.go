@@ -13,43 +13,43 @@ import (
 
 // Limits of what a node keeps in memory for scripts, in addition to the state.
 const (
-	compiledBytesMax = 128 << 20 // of the compiled scripts, as script.Cost counts
+	compiledBytesMax = 128 << 20 // of the compiled scripts, as script.CompileCost counts
 	enginesIdleMax   = 4
 )
 
 // Scripting has what a node needs to run scripts: engines and compiled scripts. It is only a cache,
 // so no result depends on it. It is safe for concurrent use.
 type Scripting struct {
-	Table    *Table                       // the commands that scripts may call
-	Log      func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
-	Observer ScriptObserver               // is notified of the commands that scripts call; may be nil
+	CommandTable *Table                       // the commands that scripts may call
+	Log          func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
+	Observer     ScriptObserver               // is notified of the commands that scripts call; may be nil
 
-	mu            sync.Mutex
-	compiled      map[string]*script.Script // by hash
-	compiledBytes int64
-	idleEngines   [2][]*scriptRunner           // by engineKind
-	libraries     atomic.Pointer[libraryCache] // the most recently requested libraries
-	anyNoWrites   atomic.Bool                  // some compiled script or function has declared no-writes
-	killable      map[*scriptRunner]bool       // running scripts that are read-only or run on a scratch store
-	anyKillable   atomic.Bool                  // readers is not empty
-	rightsCache   rightsCache
+	mu                sync.Mutex
+	compiledByHash    map[string]*script.Script // by hash
+	compiledBytes     int64
+	idleEngines       [2][]*scriptRunner           // by engineKind
+	libraries         atomic.Pointer[libraryCache] // the most recently requested libraries
+	hasNoWritesScript atomic.Bool                  // some compiled script or function has declared no-writes
+	killableScripts   map[*scriptRunner]bool       // running scripts that are read-only or run on a scratch store
+	hasKillableScript atomic.Bool                  // readers is not empty
+	rightsCache       rightsCache
 }
 
 // scriptRunner is an engine together with the commands that its script calls.
 type scriptRunner struct {
-	Nested
-	engine  *script.Engine
-	kind    engineKind
-	killed  atomic.Bool
-	timed   *TimedScript // nil unless the script is read-only and limited by real time
-	timeErr error        // the error that timed.CheckTime returned
-	log     scriptLog
-	addLog  func(level int, text string) // log.add as a method value, allocated once for all runs
+	ScriptCalls
+	engine       *script.Engine
+	kind         engineKind
+	killed       atomic.Bool
+	timeLimit    *ScriptTimeLimit // nil unless the script is read-only and limited by real time
+	timeLimitErr error            // the error that timed.CheckTime returned
+	log          scriptLog
+	addLog       func(level int, text string) // log.add as a method value, allocated once for all runs
 
 	// For FUNCTION STATS, if the function only reads:
-	function string
-	argv     [][]byte
-	millis   atomic.Int64
+	functionName  string
+	argv          [][]byte
+	elapsedMillis atomic.Int64
 }
 
 // engineKind says whether an engine runs scripts or functions.
@@ -60,7 +60,7 @@ const (
 	functionEngine
 )
 
-func (e *scriptRunner) budget() *keyspace.Budget {
+func (e *scriptRunner) budget() *keyspace.StepBudget {
 	if e.Tx != nil {
 		return e.Tx.Budget()
 	}
@@ -68,37 +68,37 @@ func (e *scriptRunner) budget() *keyspace.Budget {
 }
 
 // compacted reports whether compaction has removed the state that the script reads.
-func (e *scriptRunner) compacted() bool { return e.pinned && e.View.IsCompacted() }
+func (e *scriptRunner) compacted() bool { return e.viewIsPinned && e.View.IsCompacted() }
 
 // pause is called every millisecond while a script runs that is read-only or on a scratch store. It
 // reports whether the script may continue.
 func (e *scriptRunner) pause() bool {
-	e.millis.Add(1)
-	if e.pinned {
+	e.elapsedMillis.Add(1)
+	if e.viewIsPinned {
 		e.View.YieldLock()
 	}
 	if e.scratch != nil {
 		e.scratch.Check()
 	}
-	if e.timed != nil {
-		e.timeErr = e.timed.CheckTime()
+	if e.timeLimit != nil {
+		e.timeLimitErr = e.timeLimit.CheckTime()
 	}
-	return !e.compacted() && !e.killed.Load() && e.timeErr == nil
+	return !e.compacted() && !e.killed.Load() && e.timeLimitErr == nil
 }
 
 // NewScripting returns a Scripting for the commands of a table.
 func NewScripting(t *Table) *Scripting {
-	return &Scripting{Table: t, compiled: map[string]*script.Script{}, killable: map[*scriptRunner]bool{}}
+	return &Scripting{CommandTable: t, compiledByHash: map[string]*script.Script{}, killableScripts: map[*scriptRunner]bool{}}
 }
 
 // script returns the compiled script for a text. The limits reject the same texts whether or not
 // this node has compiled them before.
 func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimits) (*script.Script, error) {
 	s.mu.Lock()
-	c := s.compiled[string(hash)]
+	c := s.compiledByHash[string(hash)]
 	s.mu.Unlock()
 	if c != nil {
-		if !c.Cost.Within(script.Limits(limits)) {
+		if !c.CompileCost.Within(script.Limits(limits)) {
 			return nil, script.ErrTooLarge
 		}
 		return c, nil
@@ -108,15 +108,15 @@ func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimit
 		return nil, err
 	}
 	if c.Flags&script.NoWrites != 0 {
-		s.anyNoWrites.Store(true)
+		s.hasNoWritesScript.Store(true)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.compiledBytes += c.Cost.Bytes; s.compiledBytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
-		clear(s.compiled)
-		s.compiledBytes = c.Cost.Bytes
+	if s.compiledBytes += c.CompileCost.Bytes; s.compiledBytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
+		clear(s.compiledByHash)
+		s.compiledBytes = c.CompileCost.Bytes
 	}
-	s.compiled[string(hash)] = c
+	s.compiledByHash[string(hash)] = c
 	return c, nil
 }
 
@@ -130,9 +130,9 @@ const freeCompileSteps = 2_000_000
 // compile is like script, but returns an error that can be used as the reply. It charges the
 // request's budget for new and for large texts, whether or not they are in this node's cache.
 func (s *Scripting) compile(
-	hash []byte, text string, stored bool, limits keyspace.ScriptLimits, b *keyspace.Budget,
+	hash []byte, text string, stored bool, limits keyspace.ScriptLimits, b *keyspace.StepBudget,
 ) (*script.Script, error) {
-	if !limits.Strict {
+	if !limits.StrictAccounting {
 		b = nil
 	}
 	c, err := s.script(hash, text, limits)
@@ -140,8 +140,8 @@ func (s *Scripting) compile(
 		b.Add(int64(len(text)) * stepsPerInvalidByte)
 		return nil, compileError(err)
 	}
-	if !stored || c.Cost.Steps > freeCompileSteps {
-		b.Add(c.Cost.Steps)
+	if !stored || c.CompileCost.Steps > freeCompileSteps {
+		b.Add(c.CompileCost.Steps)
 	}
 	return c, nil
 }
@@ -158,14 +158,14 @@ func (s *Scripting) acquire(kind engineKind) *scriptRunner {
 		s.idleEngines[kind] = idle[:len(idle)-1]
 		return e
 	}
-	e := &scriptRunner{engine: newEngine(), kind: kind, Nested: Nested{Table: s.Table, read: ReadCall{inScript: true}}}
+	e := &scriptRunner{engine: newEngine(), kind: kind, ScriptCalls: ScriptCalls{Table: s.CommandTable, readCall: ReadCall{inScript: true}}}
 	e.addLog = e.log.add
 	return e
 }
 
 func (s *Scripting) release(e *scriptRunner) {
 	e.reset()
-	e.log, e.function, e.argv, e.timed, e.timeErr = scriptLog{}, "", nil, nil, nil
+	e.log, e.functionName, e.argv, e.timeLimit, e.timeLimitErr = scriptLog{}, "", nil, nil, nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.idleEngines[e.kind]) < enginesIdleMax {
@@ -175,7 +175,7 @@ func (s *Scripting) release(e *scriptRunner) {
 
 // run runs a script. prepare sets the state that its commands work on. Only the node that replies
 // writes the script's log messages. A panic in a command propagates, and the engine is not reused.
-func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimits, hasClient bool, prepare func(
+func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.ScriptLimits, hasClient bool, prepare func(
 	e *scriptRunner,
 )) (resp.Value, error) {
 	kind := scriptEngine
@@ -184,12 +184,12 @@ func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimi
 	}
 	e := s.acquire(kind)
 	prepare(e)
-	e.function = r.Function
-	r.Commands, r.Limits = caller.commands(&e.Nested), script.Limits(limits)
+	e.functionName = r.FunctionName
+	r.Commands, r.Limits = caller.commands(&e.ScriptCalls), script.Limits(limits)
 	bounded := e.applyRequestLimits(&r)
-	var budget *keyspace.Budget
-	if e.strict = limits.Strict; e.strict {
-		e.read.reply.Most, budget = r.Limits.Bytes, e.budget()
+	var budget *keyspace.StepBudget
+	if e.strictLimits = limits.StrictAccounting; e.strictLimits {
+		e.readCall.reply.Most, budget = r.Limits.BytesMax, e.budget()
 	}
 	if hasClient {
 		e.observer = s.Observer
@@ -197,7 +197,7 @@ func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimi
 			r.Log = e.addLog
 		}
 	}
-	before := budget.Add(limits.Steps) // the steps stay charged if a command aborts the script with a panic
+	before := budget.Add(limits.StepsMax) // the steps stay charged if a command aborts the script with a panic
 	v, err := s.start(e, &r)
 	budget.Settle(before, e.engine.Steps())
 	if bounded && e.failsAttempt(err) {
@@ -212,7 +212,7 @@ func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimi
 		e.log.flush(s.Log)
 	}
 	e.reportReply(v)
-	timeErr := e.timeErr
+	timeErr := e.timeLimitErr
 	s.release(e)
 	if timeErr != nil {
 		return resp.None, timeErr
@@ -234,11 +234,11 @@ func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimi
 const errorCopies = 3
 
 // start runs the script. kill can find it if it is read-only or runs on a scratch store.
-func (s *Scripting) start(e *scriptRunner, r *script.Run) (resp.Value, error) {
+func (s *Scripting) start(e *scriptRunner, r *script.RunRequest) (resp.Value, error) {
 	if e.Tx == nil || e.scratch != nil {
 		s.setKillable(e, true)
 		defer s.setKillable(e, false)
-		r.Pause = e.pause
+		r.ShouldContinue = e.pause
 	}
 	return e.engine.Run(*r)
 }
@@ -248,16 +248,16 @@ func (s *Scripting) setKillable(e *scriptRunner, running bool) {
 	defer s.mu.Unlock()
 	if running {
 		e.killed.Store(false)
-		e.millis.Store(0)
-		s.killable[e] = true
+		e.elapsedMillis.Store(0)
+		s.killableScripts[e] = true
 	} else {
-		delete(s.killable, e)
+		delete(s.killableScripts, e)
 	}
-	s.anyKillable.Store(len(s.killable) > 0)
+	s.hasKillableScript.Store(len(s.killableScripts) > 0)
 }
 
 // AnyKillable reports whether any script is running that SCRIPT KILL or FUNCTION KILL can abort.
-func (s *Scripting) AnyKillable() bool { return s.anyKillable.Load() }
+func (s *Scripting) AnyKillable() bool { return s.hasKillableScript.Load() }
 
 // Busy returns Redis' BUSY reply if such a script has run for about that many milliseconds, and
 // None otherwise.
@@ -265,8 +265,8 @@ func (s *Scripting) Busy(millis int64) resp.Value {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var long [2]bool // by engineKind
-	for e := range s.killable {
-		long[e.kind] = long[e.kind] || e.millis.Load() >= millis
+	for e := range s.killableScripts {
+		long[e.kind] = long[e.kind] || e.elapsedMillis.Load() >= millis
 	}
 	switch {
 	case long[scriptEngine]:
@@ -282,7 +282,7 @@ func (s *Scripting) Busy(millis int64) resp.Value {
 func (s *Scripting) kill(kind engineKind) (killed, others int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for e := range s.killable { // the order does not matter
+	for e := range s.killableScripts { // the order does not matter
 		if e.kind != kind {
 			others++
 			continue
@@ -298,9 +298,9 @@ func (s *Scripting) kill(kind engineKind) (killed, others int) {
 func (s *Scripting) running() (name string, argv [][]byte, millis int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for e := range s.killable {
-		if n := e.millis.Load(); e.kind == functionEngine && (name == "" || n > millis) {
-			name, argv, millis = e.function, e.argv, n
+	for e := range s.killableScripts {
+		if n := e.elapsedMillis.Load(); e.kind == functionEngine && (name == "" || n > millis) {
+			name, argv, millis = e.functionName, e.argv, n
 		}
 	}
 	return name, argv, millis

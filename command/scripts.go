@@ -31,78 +31,78 @@ func Scripts() []Spec {
 	const cost = "Depends on the script that is executed."
 	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	run := func(s Spec) Spec {
-		s.Group, s.Complexity, s.Arity = "scripting", cost, AtLeast(3)
-		s.Flags, s.ACL, s.SemanticsMin = s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting,
+		s.DocGroup, s.Complexity, s.Arity = "scripting", cost, AtLeast(3)
+		s.Flags, s.ACLCategories, s.SemanticsMin = s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting,
 			keyspace.SemanticsOfScripts
 		return s
 	}
 	sub := func(s Spec) Spec {
 		s.Flags |= RealStoreOnly
-		s.Group, s.ACL, s.SemanticsMin = "scripting", acl.Scripting, keyspace.SemanticsOfScripts
+		s.DocGroup, s.ACLCategories, s.SemanticsMin = "scripting", acl.Scripting, keyspace.SemanticsOfScripts
 		return s
 	}
 	return []Spec{
-		run(Spec{Name: "EVAL", Since: "2.6.0",
+		run(Spec{Name: "EVAL", SinceVersion: "2.6.0",
 			Syntax:  "script numkeys [key [key ...]] [arg [arg ...]]",
 			Summary: "Execute a Lua script server side",
 			Keys:    KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"),
-			Write:   eval, Work: DataDependent(), Script: ScriptText, RunNoWrites: evalRO}),
-		run(Spec{Name: "EVALSHA", Since: "2.6.0",
+			Write:   eval, WriteSize: DataDependent(), ScriptSource: ScriptText, RunNoWrites: evalRO}),
+		run(Spec{Name: "EVALSHA", SinceVersion: "2.6.0",
 			Syntax:  "sha1 numkeys [key [key ...]] [arg [arg ...]]",
 			Summary: "Execute a Lua script server side",
 			Keys:    KeysCounted(2).As("RW access update"),
-			Write:   evalSHA, Work: DataDependent(), Script: ScriptHash, RunNoWrites: evalSHARO}),
-		run(Spec{Name: "EVAL_RO", Since: "7.0.0",
+			Write:   evalSHA, WriteSize: DataDependent(), ScriptSource: ScriptHash, RunNoWrites: evalSHARO}),
+		run(Spec{Name: "EVAL_RO", SinceVersion: "7.0.0",
 			Syntax:  "script numkeys [key [key ...]] [arg [arg ...]]",
 			Summary: "Execute a read-only Lua script server side",
 			Keys:    KeysCounted(2).WithNotes(notes + "RO and ACCESS"), Flags: LongRead,
-			Read: evalRO, Script: ScriptText}),
-		run(Spec{Name: "EVALSHA_RO", Since: "7.0.0",
+			Read: evalRO, ScriptSource: ScriptText}),
+		run(Spec{Name: "EVALSHA_RO", SinceVersion: "7.0.0",
 			Syntax:  "sha1 numkeys [key [key ...]] [arg [arg ...]]",
 			Summary: "Execute a read-only Lua script server side",
 			Keys:    KeysCounted(2), Flags: LongRead,
-			Read: evalSHARO, Script: ScriptHash}),
-		{Name: "SCRIPT", Since: "2.6.0", Group: "scripting",
+			Read: evalSHARO, ScriptSource: ScriptHash}),
+		{Name: "SCRIPT", SinceVersion: "2.6.0", DocGroup: "scripting",
 			Summary:    "A container for Lua scripts management commands",
 			Complexity: "Depends on subcommand.",
 			Arity:      AtLeast(2), Flags: RealStoreOnly,
-			Sub: []Spec{
-				sub(Spec{Name: "LOAD", Since: "2.6.0",
+			Subcommands: []Spec{
+				sub(Spec{Name: "LOAD", SinceVersion: "2.6.0",
 					Syntax:     "script",
 					Summary:    "Load the specified Lua script into the script cache.",
 					Complexity: "O(N) with N being the length in bytes of the script body.",
 					Arity:      Exactly(3), Flags: NoScript | Stale,
 					Tips:  []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-					Write: scriptLoad, Work: Bounded()}),
-				sub(Spec{Name: "EXISTS", Since: "2.6.0",
+					Write: scriptLoad, WriteSize: Bounded()}),
+				sub(Spec{Name: "EXISTS", SinceVersion: "2.6.0",
 					Syntax:     "sha1 [sha1 ...]",
 					Summary:    "Check existence of scripts in the script cache.",
 					Complexity: "O(N) with N being the number of scripts to check (so checking a single script is an O(1) operation).",
 					Arity:      AtLeast(3), Flags: NoScript,
 					Tips: []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
 					Read: scriptExists}),
-				sub(Spec{Name: "FLUSH", Since: "2.6.0",
+				sub(Spec{Name: "FLUSH", SinceVersion: "2.6.0",
 					Syntax:     "[ASYNC | SYNC]",
 					Summary:    "Remove all the scripts from the script cache.",
 					Complexity: "O(N) with N being the number of scripts in cache",
 					Arity:      AtLeast(2), Flags: NoScript, Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-					Write: scriptFlush, Work: Bounded()}),
-				sub(Spec{Name: "KILL", Since: "2.6.0",
+					Write: scriptFlush, WriteSize: Bounded()}),
+				sub(Spec{Name: "KILL", SinceVersion: "2.6.0",
 					Summary:    "Kill the script currently in execution.",
 					Complexity: "O(1)",
-					Differs: "It also aborts a script that has written, and rolls it back. It reaches only the scripts that this " +
+					RedisDifference: "It also aborts a script that has written, and rolls it back. It reaches only the scripts that this " +
 						"node runs [in the background](guarantees.md#large-commands).",
 					Arity: Exactly(2), Flags: NoScript | AllowBusy,
 					Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 					Read: scriptKill}),
-				sub(Spec{Name: "DEBUG", Since: "3.2.0",
-					Syntax:     "YES | SYNC | NO",
-					Summary:    "Set the debug mode for executed scripts.",
-					Complexity: "O(1)",
-					Differs:    "There is no debugger.",
-					Arity:      Exactly(3), Flags: NoScript,
+				sub(Spec{Name: "DEBUG", SinceVersion: "3.2.0",
+					Syntax:          "YES | SYNC | NO",
+					Summary:         "Set the debug mode for executed scripts.",
+					Complexity:      "O(1)",
+					RedisDifference: "There is no debugger.",
+					Arity:           Exactly(3), Flags: NoScript,
 					Read: scriptDebug}),
-				sub(Spec{Name: "HELP", Since: "5.0.0",
+				sub(Spec{Name: "HELP", SinceVersion: "5.0.0",
 					Summary:    "Show helpful text about the different subcommands",
 					Complexity: "O(1)",
 					Arity:      Exactly(2), Flags: Loading | Stale,
@@ -166,7 +166,7 @@ func eval(c *WriteCall) (resp.Value, error) {
 			return resp.None, err
 		}
 	}
-	return c.runWithFlags(script.Run{Script: s, Keys: keys, Args: others}, s.Flags)
+	return c.runWithFlags(script.RunRequest{Script: s, Keys: keys, Args: others}, s.Flags)
 }
 
 func evalSHA(c *WriteCall) (resp.Value, error) {
@@ -184,11 +184,11 @@ func evalSHA(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return c.runWithFlags(script.Run{Script: s, Keys: keys, Args: others}, s.Flags)
+	return c.runWithFlags(script.RunRequest{Script: s, Keys: keys, Args: others}, s.Flags)
 }
 
 // runWithFlags runs a script or function according to its flags.
-func (c *WriteCall) runWithFlags(r script.Run, flags script.Flags) (resp.Value, error) {
+func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags) (resp.Value, error) {
 	oomErr := c.oomErr
 	if flags&(script.AllowOOM|script.NoWrites) != 0 {
 		oomErr = ""
@@ -198,7 +198,7 @@ func (c *WriteCall) runWithFlags(r script.Run, flags script.Flags) (resp.Value, 
 	}
 	db := c.Tx.Database()
 	defer c.Tx.Select(db)
-	r.Seed = uint32(c.Tx.Rand())
+	r.RandomSeed = uint32(c.Tx.Rand())
 	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.DiscardReply, func(e *scriptRunner) {
 		e.Tx, e.readOnly, e.oomErr, e.argv = c.Tx, flags&script.NoWrites != 0, oomErr, c.args
 	})
@@ -231,15 +231,15 @@ func (c *ReadCall) readScript(hash []byte, text string, stored bool) (resp.Value
 	case s.Flags&(script.Shebang|script.NoWrites) == script.Shebang:
 		return resp.None, errScriptWrites
 	}
-	return c.runReadOnly(script.Run{Script: s, Keys: keys, Args: others})
+	return c.runReadOnly(script.RunRequest{Script: s, Keys: keys, Args: others})
 }
 
 // runReadOnly runs a read-only script. All its commands see the same state. If the view may pause,
 // that state is pinned, and other requests run every millisecond. If compaction removes the state,
 // the script runs again without pauses.
-func (c *ReadCall) runReadOnly(r script.Run) (resp.Value, error) {
+func (c *ReadCall) runReadOnly(r script.RunRequest) (resp.Value, error) {
 	before := *c.View
-	if !before.MayPause || !c.View.FixRevision() {
+	if !before.MayReleaseLock || !c.View.FixRevision() {
 		return c.runOnView(r, false)
 	}
 	v, err := c.runOnView(r, true)
@@ -254,21 +254,21 @@ func (c *ReadCall) runReadOnly(r script.Run) (resp.Value, error) {
 }
 
 // runOnView runs the script on the call's view. The view does not pause within commands.
-func (c *ReadCall) runOnView(r script.Run, pinned bool) (resp.Value, error) {
-	pauses, db := c.View.MayPause, c.View.Database()
-	c.View.MayPause = false
+func (c *ReadCall) runOnView(r script.RunRequest, pinned bool) (resp.Value, error) {
+	pauses, db := c.View.MayReleaseLock, c.View.Database()
+	c.View.MayReleaseLock = false
 	defer func() {
-		c.View.MayPause = pauses
+		c.View.MayReleaseLock = pauses
 		c.View.Select(db)
 		c.View.CountWork(nil) // the counter belongs to this run
 	}()
-	r.Seed = uint32(c.View.Seed)
-	limits, timed := c.View.ScriptLimits(), (*TimedScript)(nil)
-	if pinned && c.Timed != nil { // a script that holds the lock delays apply
-		limits, timed = c.View.RelaxedScriptLimits(c.Timed.Bytes), c.Timed
+	r.RandomSeed = uint32(c.View.RandomSeed)
+	limits, timed := c.View.ScriptLimits(), (*ScriptTimeLimit)(nil)
+	if pinned && c.TimeLimit != nil { // a script that holds the lock delays apply
+		limits, timed = c.View.RelaxedScriptLimits(c.TimeLimit.MemoryLimitBytes), c.TimeLimit
 	}
 	v, err := c.Scripting.run(r, &c.Caller, limits, true, func(e *scriptRunner) {
-		e.View, e.readOnly, e.pinned, e.argv, e.timed = c.View, true, pinned, c.args, timed
+		e.View, e.readOnly, e.viewIsPinned, e.argv, e.timeLimit = c.View, true, pinned, c.args, timed
 	})
 	if timed != nil {
 		timed.ExceededMemory = ExceedsScriptMemory(err)
@@ -278,7 +278,7 @@ func (c *ReadCall) runOnView(r script.Run, pinned bool) (resp.Value, error) {
 
 // compileError returns the reply for a text that does not compile.
 func compileError(err error) error {
-	var e script.Error
+	var e script.CompileError
 	if errors.As(err, &e) {
 		return Error(e)
 	}

@@ -14,17 +14,17 @@ import (
 // MayDeclareNoWrites is a very cheap test of whether DeclaresNoWrites has to be called for an EVAL,
 // EVALSHA or FCALL.
 func (s *Scripting) MayDeclareNoWrites(spec *Spec, argv [][]byte) bool {
-	if spec.Script == ScriptText {
+	if spec.ScriptSource == ScriptText {
 		return bytes.HasPrefix(argv[1], []byte("#!"))
 	}
-	return s.anyNoWrites.Load()
+	return s.hasNoWritesScript.Load()
 }
 
 // DeclaresNoWrites reports whether the called script or function has the flag no-writes, and
 // whether it is already stored in the state.
 func (s *Scripting) DeclaresNoWrites(spec *Spec, argv [][]byte, view *keyspace.View) (noWrites, stored bool) {
 	var h scriptHash
-	switch spec.Script {
+	switch spec.ScriptSource {
 	case FunctionName:
 		_, f, err := s.function(string(argv[1]), view.Libraries(), view.ScriptLimits())
 		noWrites = err == nil && f.Flags&script.NoWrites != 0

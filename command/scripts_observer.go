@@ -18,7 +18,7 @@ type ScriptObserver interface {
 }
 
 // callObserved is Call with an observer.
-func (n *Nested) callObserved(argv [][]byte, p resp.Protocol) (v resp.Value) {
+func (n *ScriptCalls) callObserved(argv [][]byte, p resp.Protocol) (v resp.Value) {
 	spec, err := n.admit(argv)
 	if err != nil {
 		v = ErrorReply(err)
@@ -29,16 +29,16 @@ func (n *Nested) callObserved(argv [][]byte, p resp.Protocol) (v resp.Value) {
 		spec = n.Table.Lookup(argv[0])
 	}
 	if spec != nil {
-		n.observer.Called(spec, n.database(), argv, int(n.work), err != nil, v.IsError())
+		n.observer.Called(spec, n.database(), argv, int(n.lastCallSteps), err != nil, v.IsError())
 	}
 	if v.IsError() {
 		n.reportError()
-		n.lastError = append(n.lastError, v.Text()...)
+		n.unreportedError = append(n.unreportedError, v.Text()...)
 	}
 	return v
 }
 
-func (n *Nested) database() uint32 {
+func (n *ScriptCalls) database() uint32 {
 	if n.Tx != nil {
 		return n.Tx.Database()
 	}
@@ -46,17 +46,17 @@ func (n *Nested) database() uint32 {
 }
 
 // reportError reports the last error to the observer.
-func (n *Nested) reportError() {
-	if len(n.lastError) > 0 {
-		n.observer.Failed(n.lastError)
-		n.lastError = n.lastError[:0]
+func (n *ScriptCalls) reportError() {
+	if len(n.unreportedError) > 0 {
+		n.observer.Failed(n.unreportedError)
+		n.unreportedError = n.unreportedError[:0]
 	}
 }
 
 // reportReply is called with the script's reply. If a command's error became the reply, it is
 // counted as the reply and not reported again.
-func (n *Nested) reportReply(v resp.Value) {
-	if n.observer != nil && !(v.IsError() && bytes.HasPrefix(v.Text(), n.lastError)) {
+func (n *ScriptCalls) reportReply(v resp.Value) {
+	if n.observer != nil && !(v.IsError() && bytes.HasPrefix(v.Text(), n.unreportedError)) {
 		n.reportError()
 	}
 }

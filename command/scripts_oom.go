@@ -35,7 +35,7 @@ func oomScripts() (list []Spec) {
 				continue
 			}
 			run := s.Write
-			list = append(list, Spec{Name: variant.prefix + s.Name, Since: "redoubt", Group: "redoubt",
+			list = append(list, Spec{Name: variant.prefix + s.Name, SinceVersion: "redoubt", DocGroup: "redoubt",
 				SemanticsMin: keyspace.SemanticsOfScripts,
 				Syntax:       s.Syntax,
 				Summary:      "Run a script that may not grow the data.",

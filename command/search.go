@@ -30,33 +30,33 @@ const (
 func Searches() []Spec {
 	const walks = "O(N) where N is the size of all documents of the index."
 	declare := func(s Spec) Spec {
-		s.Group, s.SemanticsMin, s.Flags = "search", keyspace.SemanticsOfRelease4, s.Flags|NoScript|SingleShardOnly
-		if s.Since, s.ACL = "8.0.0", s.ACL|acl.Search; s.Complexity == "" {
+		s.DocGroup, s.SemanticsMin, s.Flags = "search", keyspace.SemanticsOfRelease4, s.Flags|NoScript|SingleShardOnly
+		if s.SinceVersion, s.ACLCategories = "8.0.0", s.ACLCategories|acl.Search; s.Complexity == "" {
 			s.Complexity = "O(1)"
 		}
 		return s
 	}
 	write := func(s Spec) Spec {
-		s.Flags, s.Work = s.Flags|RealStoreOnly|ChecksRights, Bounded()
+		s.Flags, s.WriteSize = s.Flags|RealStoreOnly|ChecksRights, Bounded()
 		return declare(s)
 	}
 	return []Spec{
 		write(Spec{Name: "FT.CREATE",
 			Syntax: "index [ON <HASH | JSON>] [PREFIX count prefix [prefix ...]] [STOPWORDS count [stopword ...]] [SCORE score] " +
 				"[SCORE_FIELD field] SCHEMA attribute [attribute ...]",
-			Summary: "Define an index over the hashes or JSON documents with some prefixes.",
-			Differs: "See [search](search.md) for the options.",
-			Arity:   AtLeast(4), Flags: DenyOOM, Write: ftCreate}),
+			Summary:         "Define an index over the hashes or JSON documents with some prefixes.",
+			RedisDifference: "See [search](search.md) for the options.",
+			Arity:           AtLeast(4), Flags: DenyOOM, Write: ftCreate}),
 		write(Spec{Name: "FT.ALTER",
 			Syntax:  "index SCHEMA ADD attribute [attribute ...]",
 			Summary: "Add fields to an index.",
 			Arity:   AtLeast(5), Flags: DenyOOM, Write: ftAlter}),
 		write(Spec{Name: "FT.DROPINDEX",
-			Syntax:     "index [DD]",
-			Summary:    "Remove an index, and with DD its documents.",
-			Complexity: "O(1), with DD O(N) where N is the number of documents.",
-			Differs:    "DD also deletes the documents that have an invalid field.",
-			Arity:      Between(2, 3), ACL: acl.Dangerous, Write: ftDropIndex}),
+			Syntax:          "index [DD]",
+			Summary:         "Remove an index, and with DD its documents.",
+			Complexity:      "O(1), with DD O(N) where N is the number of documents.",
+			RedisDifference: "DD also deletes the documents that have an invalid field.",
+			Arity:           Between(2, 3), ACLCategories: acl.Dangerous, Write: ftDropIndex}),
 		write(Spec{Name: "FT.ALIASADD",
 			Syntax:  "alias index",
 			Summary: "Give an index another name.",
@@ -72,36 +72,36 @@ func Searches() []Spec {
 		declare(Spec{Name: "FT.SEARCH",
 			Syntax: "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [RETURN count property [property ...]] [SORTBY field [ASC | DESC]] " +
 				"[LIMIT offset count] [PARAMS count name value [name value ...]] [DIALECT n]",
-			Summary:    "Return the documents that match a query.",
-			Complexity: walks,
-			Differs:    "It reads all documents, so it is exact and works with AT. See [search](search.md).",
-			Arity:      AtLeast(3), Flags: LongRead, Read: ftSearch}),
+			Summary:         "Return the documents that match a query.",
+			Complexity:      walks,
+			RedisDifference: "It reads all documents, so it is exact and works with AT. See [search](search.md).",
+			Arity:           AtLeast(3), Flags: LongRead, Read: ftSearch}),
 		declare(Spec{Name: "FT.AGGREGATE",
-			Syntax:     "index query [step ...]",
-			Summary:    "Load, compute, filter, group and sort the properties of the documents that match a query.",
-			Complexity: walks,
-			Differs:    "WITHCURSOR returns all rows at once, with the cursor 0.",
-			Arity:      AtLeast(3), Flags: LongRead, Read: ftAggregate}),
+			Syntax:          "index query [step ...]",
+			Summary:         "Load, compute, filter, group and sort the properties of the documents that match a query.",
+			Complexity:      walks,
+			RedisDifference: "WITHCURSOR returns all rows at once, with the cursor 0.",
+			Arity:           AtLeast(3), Flags: LongRead, Read: ftAggregate}),
 		declare(Spec{Name: "FT.TAGVALS",
 			Syntax:     "index field",
 			Summary:    "Return the distinct tags of a field.",
 			Complexity: walks,
-			Arity:      Exactly(3), Flags: LongRead, ACL: acl.Dangerous, Read: ftTagVals}),
+			Arity:      Exactly(3), Flags: LongRead, ACLCategories: acl.Dangerous, Read: ftTagVals}),
 		declare(Spec{Name: "FT.INFO",
-			Syntax:     "index",
-			Summary:    "Return the definition of an index and the number of its documents.",
-			Complexity: walks,
-			Differs:    "The sizes and counters of index structures are 0, because there are none.",
-			Arity:      Exactly(2), Flags: LongRead, Read: ftInfo}),
+			Syntax:          "index",
+			Summary:         "Return the definition of an index and the number of its documents.",
+			Complexity:      walks,
+			RedisDifference: "The sizes and counters of index structures are 0, because there are none.",
+			Arity:           Exactly(2), Flags: LongRead, Read: ftInfo}),
 		declare(Spec{Name: "FT._LIST",
 			Summary:    "Return the names of all indexes.",
 			Complexity: "O(N) where N is the number of indexes.",
 			Arity:      Exactly(1), Flags: NoHistory, Read: ftList}),
 		declare(Spec{Name: "FT.CONFIG",
-			Syntax:  "GET option",
-			Summary: "Return the fixed settings of search.",
-			Differs: "There is no FT.CONFIG SET.",
-			Arity:   AtLeast(3), Flags: NoHistory, Read: ftConfig}),
+			Syntax:          "GET option",
+			Summary:         "Return the fixed settings of search.",
+			RedisDifference: "There is no FT.CONFIG SET.",
+			Arity:           AtLeast(3), Flags: NoHistory, Read: ftConfig}),
 	}
 }
 
@@ -144,11 +144,11 @@ func (c *Caller) checkIndex(s *Scripting, name []byte, x *search.Index, need acl
 	if c.Rights == nil {
 		return nil
 	}
-	id, _ := s.Table.ACL().ID(strings.ToLower(string(name)))
+	id, _ := s.CommandTable.ACL().ID(strings.ToLower(string(name)))
 	for _, prefix := range x.DisjointPrefixes() {
 		argv := [][]byte{name, []byte(x.Name), []byte(prefix), prefixEnd(prefix)}
 		if c.Rights.JudgeIn(0, id, argv, []acl.Use{{At: 2, For: need | acl.Span}}).Missing != acl.Nothing {
-			c.Denials = append(c.Denials, Denial{Missing: acl.KeyPermission, Object: prefix + "*"})
+			c.Denials = append(c.Denials, ACLDenial{MissingPermission: acl.KeyPermission, DeniedName: prefix + "*"})
 			return errIndexPermissions
 		}
 	}

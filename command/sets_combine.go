@@ -18,36 +18,38 @@ func setCombinations() []Spec {
 		totalCost = "O(N) where N is the total number of elements in all given sets."
 	)
 	read := func(name, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: "1.0.0", Group: "set",
+		return Spec{Name: name, SinceVersion: "1.0.0", DocGroup: "set",
 			Syntax:     "key [key ...]",
 			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1), Flags: ReturnsAll, ACL: acl.Set,
+			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1), Flags: ReturnsAll, ACLCategories: acl.Set,
 			Tips: []string{"nondeterministic_output_order"},
-			Read: read, ReadWork: CombinesKeys}
+			Read: read, SlowReadReason: CombinesKeys}
 	}
 	store := func(name, access, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: "1.0.0", Group: "set",
+		return Spec{Name: name, SinceVersion: "1.0.0", DocGroup: "set",
 			Syntax:     "destination key [key ...]",
 			Summary:    summary,
 			Complexity: cost,
 			Arity:      AtLeast(3),
 			Keys: KeysFromTo(1, -1, 1).WithSpecs(
-				KeySpec{Index: 1, Access: access}, KeySpec{Index: 2, Last: -1, Step: 1, Access: "RO access"}),
-			Flags: DenyOOM, ACL: acl.Set,
-			Write: write, Work: DataDependent()}
+				KeySpec{BeginIndex: 1, AccessFlags: access}, KeySpec{
+					BeginIndex: 2, LastKeyOffset: -1, KeyStep: 1, AccessFlags: "RO access",
+				}),
+			Flags: DenyOOM, ACLCategories: acl.Set,
+			Write: write, WriteSize: DataDependent()}
 	}
 	card := func(name, options, since, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "set",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "set",
 			Syntax:     "numkeys key [key ...]" + options,
 			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(3), Keys: KeysCounted(1), ACL: acl.Set,
-			Read: read, ReadWork: CombinesKeys}
+			Arity:      AtLeast(3), Keys: KeysCounted(1), ACLCategories: acl.Set,
+			Read: read, SlowReadReason: CombinesKeys}
 	}
 	union := card("SUNIONCARD", " [APPROX] [LIMIT limit]", "8.10.0", "Returns the number of members of the union of multiple sets.",
 		totalCost, sUnionCard)
-	union.Differs = "APPROX counts exactly too."
+	union.RedisDifference = "APPROX counts exactly too."
 	return []Spec{
 		read("SINTER", "Intersect multiple sets", interCost, sInter),
 		read("SUNION", "Add multiple sets", totalCost, sUnion),
@@ -67,7 +69,7 @@ func sInter(c *ReadCall) (resp.Value, error) { return combinedSetsReply(c, keysp
 func sUnion(c *ReadCall) (resp.Value, error) { return combinedSetsReply(c, keyspace.Union) }
 func sDiff(c *ReadCall) (resp.Value, error)  { return combinedSetsReply(c, keyspace.Diff) }
 
-func combinedSetsReply(c *ReadCall, combine keyspace.Combine) (resp.Value, error) {
+func combinedSetsReply(c *ReadCall, combine keyspace.SetCombiner) (resp.Value, error) {
 	sets, ok, err := readSets(c, c.From(1))
 	if !ok {
 		return resp.Set(), err
@@ -85,8 +87,8 @@ func combinedSetsReply(c *ReadCall, combine keyspace.Combine) (resp.Value, error
 
 // readSets returns the sets at keys; missing ones are empty. ok is false after an error, or if the
 // read has to move to the worker pool.
-func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.Members, ok bool, err error) {
-	sets, total := make([]keyspace.Members, 0, len(keys)), 0
+func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.SetReader, ok bool, err error) {
+	sets, total := make([]keyspace.SetReader, 0, len(keys)), 0
 	for _, key := range keys {
 		s, err := c.View.SetAt(key)
 		if err != nil {
@@ -107,8 +109,8 @@ func sUnionStore(c *WriteCall) (resp.Value, error) {
 }
 func sDiffStore(c *WriteCall) (resp.Value, error) { return storeSets(c, keyspace.Diff, "sdiffstore") }
 
-func storeSets(c *WriteCall, combine keyspace.Combine, event string) (resp.Value, error) {
-	sets := make([]keyspace.Members, 0, c.Len()-2)
+func storeSets(c *WriteCall, combine keyspace.SetCombiner, event string) (resp.Value, error) {
+	sets := make([]keyspace.SetReader, 0, c.Len()-2)
 	for _, key := range c.From(2) {
 		s, err := c.Tx.SetAt(key)
 		c.Tx.CountLookup(key, err != nil || s.Len() > 0)
@@ -129,7 +131,7 @@ func sDiffCard(c *ReadCall) (resp.Value, error)  { return countSets(c, keyspace.
 
 // countSets counts the members of a combination. approx allows the option APPROX, which changes
 // nothing: the count is always exact.
-func countSets(c *ReadCall, combine keyspace.Combine, approx bool) (resp.Value, error) {
+func countSets(c *ReadCall, combine keyspace.SetCombiner, approx bool) (resp.Value, error) {
 	n, err := c.Int(1)
 	switch {
 	case err != nil || n < 1:

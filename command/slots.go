@@ -11,8 +11,8 @@ import (
 const ErrCrossSlot Error = "CROSSSLOT Keys in request don't hash to the same slot"
 
 // Slot returns the slot of the command's keys. previous is the slot of earlier keys in the same
-// request, or slot.None; it is also the result for a command without keys. The only error is
-// ErrCrossSlot.
+// request, or usedSlotPlusOne.None; it is also the result for a command without keys. The only
+// error is ErrCrossSlot.
 func (s *Spec) Slot(argv [][]byte, previous int) (int, error) {
 	var buf [8]int
 	for _, i := range s.Keys.Positions(buf[:0], argv) {
@@ -65,8 +65,8 @@ func staysInSlot(pattern []byte, n int) bool {
 
 // admitSlot refuses a script's command unless its keys are served by this shard and are in the same
 // slot as the script's earlier keys.
-func (n *Nested) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
-	of, err := spec.SlotInShard(t, argv, n.slot-1)
+func (n *ScriptCalls) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
+	of, err := spec.SlotInShard(t, argv, n.usedSlotPlusOne-1)
 	switch {
 	case err == ErrCrossSlot:
 		return errNestedSlots
@@ -75,11 +75,11 @@ func (n *Nested) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
 	case of != slot.None && !t.Serves(of):
 		return errNestedForeign
 	}
-	n.slot = of + 1
+	n.usedSlotPlusOne = of + 1
 	return nil
 }
 
-func (n *Nested) slots() *slot.Table {
+func (n *ScriptCalls) slots() *slot.Table {
 	if n.Tx != nil {
 		return n.Tx.Slots()
 	}

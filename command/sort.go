@@ -16,27 +16,28 @@ func Sorts() []Spec {
 		byGet = "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of the key we sort"
 		store = "For the optional STORE keyword. It is marked 'unknown' because the keyword can appear anywhere in the argument array"
 	)
-	sorted := KeySpec{Index: 1, Access: "RO access"}
-	unknown := KeySpec{Access: "RO access", Notes: byGet}
+	sorted := KeySpec{BeginIndex: 1, AccessFlags: "RO access"}
+	unknown := KeySpec{AccessFlags: "RO access", Notes: byGet}
 	categories := acl.Set | acl.SortedSet | acl.List | acl.Dangerous
 	return []Spec{
-		{Name: "SORT", Since: "1.0.0", Group: "generic",
-			Syntax:     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination]",
-			Summary:    "Sort the elements in a list, set or sorted set",
-			Complexity: cost,
-			Differs:    servedAsRead("no STORE"),
-			Arity:      AtLeast(2),
-			Keys: Keys{First: 1, Last: 1, Step: 1, Find: sortKeys}.WithSpecs(
-				sorted, unknown, KeySpec{Access: "OW update", Notes: store}),
-			KeyPatterns: sortPatterns, Flags: DenyOOM | Movable | NotInline | AnyType, ACL: categories,
-			Read: sortRead, Write: sortInto, Work: DataDependent(), WritesIf: sortStores},
-		{Name: "SORT_RO", Since: "7.0.0", Group: "generic",
+		{Name: "SORT", SinceVersion: "1.0.0", DocGroup: "generic",
+			Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE " +
+				"destination]",
+			Summary:         "Sort the elements in a list, set or sorted set",
+			Complexity:      cost,
+			RedisDifference: servedAsRead("no STORE"),
+			Arity:           AtLeast(2),
+			Keys: KeyPositions{First: 1, Last: 1, Step: 1, FindPositions: sortKeys}.WithSpecs(
+				sorted, unknown, KeySpec{AccessFlags: "OW update", Notes: store}),
+			KeyPatterns: sortPatterns, Flags: DenyOOM | Movable | NotInline | AnyType, ACLCategories: categories,
+			Read: sortRead, Write: sortInto, WriteSize: DataDependent(), WritesIf: sortStores},
+		{Name: "SORT_RO", SinceVersion: "7.0.0", DocGroup: "generic",
 			Syntax:     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
 			Summary:    "Sort the elements in a list, set or sorted set. Read-only variant of SORT.",
 			Complexity: cost,
 			Arity:      AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), KeyPatterns: sortPatterns, Flags: Movable | NotInline,
-			ACL:  categories,
-			Read: sortRead, ReadWork: Superlinear},
+			ACLCategories: categories,
+			Read:          sortRead, SlowReadReason: Superlinear},
 	}
 }
 
@@ -85,13 +86,13 @@ func (a args) sortOptions(mayStore bool) (s keyspace.SortOptions, store []byte, 
 			}
 			i += 2
 		case a.Is(i, "STORE") && left >= 1 && mayStore:
-			store, s.Stored, s.Ordered = a[i+1], true, true
+			store, s.StoresResult, s.NeedsDefinedOrder = a[i+1], true, true
 			i++
 		case a.Is(i, "BY") && left >= 1:
-			s.By = append([]byte{}, a[i+1]...)
+			s.ByPattern = append([]byte{}, a[i+1]...)
 			i++
 		case a.Is(i, "GET") && left >= 1:
-			s.Get = append(s.Get, a[i+1])
+			s.GetPatterns = append(s.GetPatterns, a[i+1])
 			i++
 		default:
 			return s, nil, errSyntax
@@ -117,7 +118,7 @@ func sortRead(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	s.Ordered = c.inScript
+	s.NeedsDefinedOrder = c.inScript
 	sorted, err := c.View.Sort(c.At(1), s)
 	list := c.newListReply(len(sorted))
 	c.View.UnlockedIfPinned(func() {
@@ -141,7 +142,7 @@ func sortInto(c *WriteCall) (resp.Value, error) {
 	}
 	for i, item := range items {
 		// a scratch store does not free a collection that is replaced
-		if c.Tx.ChargeCopy(len(item)); c.Tx.Scratch() == nil || s.Get != nil {
+		if c.Tx.ChargeCopy(len(item)); c.Tx.Scratch() == nil || s.GetPatterns != nil {
 			items[i] = append([]byte{}, item...)
 		}
 	}

@@ -25,26 +25,26 @@ import (
 // A command on keys has either Read or Write, or both together with WritesIf. A session command has
 // neither, and server runs it by its name. A container of subcommands has neither.
 type Spec struct {
-	Name         string // upper case; a subcommand's own word only ("SET" of CONFIG SET)
-	Syntax       string // arguments as in Redis' documentation, without the name
-	Summary      string // a sentence
-	Since        string // version of Redis that has it, or "redoubt" for our own
-	Group        string // Redis' documentation group: "string", "generic", "bitmap", ...; "redoubt" for our own
-	Complexity   string
-	Arity        Arity
-	Keys         Keys
-	Flags        Flags
-	ACL          acl.Category // the family, plus Dangerous or Admin where they apply; the other categories are derived
-	Tips         []string     // COMMAND's hints, such as "nondeterministic_output"
-	Differs      string       // how it differs from Redis, as a sentence for the docs; empty if it does not
-	Sub          []Spec
-	TimeoutAt    int                // index of the timeout of a blocking command, from the end if negative
-	SemanticsMin keyspace.Semantics // semantics version that introduced the command; 0 is the first
+	Name            string // upper case; a subcommand's own word only ("SET" of CONFIG SET)
+	Syntax          string // arguments as in Redis' documentation, without the name
+	Summary         string // a sentence
+	SinceVersion    string // version of Redis that has it, or "redoubt" for our own
+	DocGroup        string // Redis' documentation group: "string", "generic", "bitmap", ...; "redoubt" for our own
+	Complexity      string
+	Arity           Arity
+	Keys            KeyPositions
+	Flags           Flags
+	ACLCategories   acl.Category // the family, plus Dangerous or Admin where they apply; the other categories are derived
+	Tips            []string     // COMMAND's hints, such as "nondeterministic_output"
+	RedisDifference string       // how it differs from Redis, as a sentence for the docs; empty if it does not
+	Subcommands     []Spec
+	TimeoutArgIndex int                       // index of the timeout of a blocking command, from the end if negative
+	SemanticsMin    keyspace.SemanticsVersion // semantics version that introduced the command; 0 is the first
 
 	// ScriptSemanticsMin replaces SemanticsMin for a new command that never reaches the log, such
 	// as one about the node. Clients may use it at once. Scripts may not call it, but they could
 	// store the error that they get, so for them it is unknown until this version is enabled.
-	ScriptSemanticsMin keyspace.Semantics
+	ScriptSemanticsMin keyspace.SemanticsVersion
 
 	// Read answers from a view and cannot write. It runs on an event loop under the store's read
 	// lock.
@@ -56,31 +56,34 @@ type Spec struct {
 	// runs in both cases, and its reply must be the same. For invalid arguments, either result is
 	// correct.
 	WritesIf func(argv [][]byte) bool
-	// Leases returns the leases that the command renews or attaches keys to: see LeaseAs. The arity
-	// of argv has been checked.
-	Leases func(argv [][]byte) []uint64
+	// LeaseIDs returns the leases that the command renews or attaches keys to: see LeaseAs. The
+	// arity of argv has been checked.
+	LeaseIDs func(argv [][]byte) []uint64
 	// RunNoWrites runs scripts that have the flag no-writes: see Scripting.DeclaresNoWrites.
 	RunNoWrites func(*ReadCall) (resp.Value, error)
-	// NoOp answers a write command that would change nothing, such as DEL of missing keys. ok is
-	// false if the command might change something, or if that is expensive to find out. A node that
-	// may serve reads sends this reply without a log entry, provided that the view's Need is 0
-	// afterward. NoOp does not record access to the keys. Write must give the same reply.
-	NoOp func(*ReadCall) (v resp.Value, ok bool)
+	// ReplyIfNoOp answers a write command that would change nothing, such as DEL of missing keys.
+	// ok is false if the command might change something, or if that is expensive to find out. A
+	// node that may serve reads sends this reply without a log entry, provided that the view's Need
+	// is 0 afterward. ReplyIfNoOp does not record access to the keys. Write must give the same
+	// reply.
+	ReplyIfNoOp func(*ReadCall) (v resp.Value, ok bool)
 
-	// Work says when a write is large. It is required for every write that clients may send.
-	Work Work
-	// ReadWork says why a read may take especially long.
-	ReadWork ReadWork
-	// Pushes returns how many elements the command may add to a key on which clients are blocked,
-	// and how many it certainly adds unless it fails. nil means that only running it can show.
-	Pushes func(argv [][]byte) (possible, certain int)
+	// WriteSize says when a write is large. It is required for every write that clients may send.
+	WriteSize WriteSize
+	// SlowReadReason says why a read may take especially long.
+	SlowReadReason SlowReadReason
+	// PushedElements returns how many elements the command may add to a key on which clients are
+	// blocked, and how many it certainly adds unless it fails. nil means that only running it can
+	// show.
+	PushedElements func(argv [][]byte) (possible, certain int)
 	// KeyPatterns appends the arguments from which the command forms the names of further keys, as
 	// SORT does with BY and GET. It is nil if the command names all its keys.
 	KeyPatterns func(dst []acl.Use, argv [][]byte) []acl.Use
-	// Channels says which arguments need a permission for channels.
-	Channels ChannelArgs
-	// Script says how argument 1 names the script that the command runs; 0 for other commands.
-	Script ScriptSource
+	// ChannelArgs says which arguments need a permission for channels.
+	ChannelArgs ChannelArgs
+	// ScriptSource says how argument 1 names the script that the command runs; 0 for other
+	// commands.
+	ScriptSource ScriptSource
 }
 
 // ChannelArgs says which arguments of a command are channels.
@@ -190,46 +193,50 @@ func (a Arity) Number() int {
 	return -a.Min
 }
 
-// Keys says where the keys are among a command's arguments. The zero value is a command without
-// keys.
-type Keys struct {
+// KeyPositions says where the keys are among a command's arguments. The zero value is a command
+// without keys.
+type KeyPositions struct {
 	First, Last, Step int                       // as in COMMAND: Last < 0 counts from the end; if First is 0, the fields below apply
-	NumKeysAt         int                       // index of the argument with the number of keys, which follow it; 0 is none
-	Find              func(args [][]byte) []int // returns the positions if the fields above cannot express them
+	NumKeysArgIndex   int                       // index of the argument with the number of keys, which follow it; 0 is none
+	FindPositions     func(args [][]byte) []int // returns the positions if the fields above cannot express them
 
 	// what the command does with the keys, as COMMAND shows it; empty means the default for a read
 	// or a write
-	Access     string
-	AccessFunc func(args [][]byte) string // returns Access if it depends on the arguments
-	Notes      string                     // explains Access in COMMAND's replies
-	Specs      []KeySpec                  // for COMMAND, if one derived specification is not enough
+	AccessFlags string
+	AccessFunc  func(args [][]byte) string // returns AccessFlags if it depends on the arguments
+	AccessNotes string                     // explains AccessFlags in COMMAND's replies
+	Specs       []KeySpec                  // for COMMAND, if one derived specification is not enough
 
-	Uses func(args [][]byte) []acl.Use // returns the permissions that a command on ranges of keys needs
+	RangePermissions func(args [][]byte) []acl.Use // returns the permissions that a command on ranges of keys needs
 }
 
 // KeyAt declares one key, at position i.
-func KeyAt(i int) Keys { return Keys{First: i, Last: i, Step: 1} }
+func KeyAt(i int) KeyPositions { return KeyPositions{First: i, Last: i, Step: 1} }
 
 // KeysFromTo declares every step-th argument from first to last as a key; a negative last counts
 // from the end.
-func KeysFromTo(first, last, step int) Keys { return Keys{First: first, Last: last, Step: step} }
+func KeysFromTo(first, last, step int) KeyPositions {
+	return KeyPositions{First: first, Last: last, Step: step}
+}
 
 // KeysCounted declares that argument i is the number of keys, which follow it.
-func KeysCounted(i int) Keys { return Keys{NumKeysAt: i} }
+func KeysCounted(i int) KeyPositions { return KeyPositions{NumKeysArgIndex: i} }
 
 // KeysBy declares keys whose positions find returns.
-func KeysBy(find func(args [][]byte) []int) Keys { return Keys{Find: find} }
+func KeysBy(find func(args [][]byte) []int) KeyPositions { return KeyPositions{FindPositions: find} }
 
 // None reports whether the command has no keys, whatever its arguments.
-func (k Keys) None() bool { return k.First == 0 && k.NumKeysAt == 0 && k.Find == nil }
+func (k KeyPositions) None() bool {
+	return k.First == 0 && k.NumKeysArgIndex == 0 && k.FindPositions == nil
+}
 
 // Positions appends the indexes of the keys in args to dst, in order. It leaves out positions past
 // the end of args.
-func (k Keys) Positions(dst []int, args [][]byte) []int {
+func (k KeyPositions) Positions(dst []int, args [][]byte) []int {
 	switch {
-	case k.Find != nil:
-		return append(dst, k.Find(args)...)
-	case k.NumKeysAt > 0:
+	case k.FindPositions != nil:
+		return append(dst, k.FindPositions(args)...)
+	case k.NumKeysArgIndex > 0:
 		return k.countedPositions(dst, args)
 	case k.First == 0:
 		return dst
@@ -247,16 +254,16 @@ func (k Keys) Positions(dst []int, args [][]byte) []int {
 	return dst
 }
 
-func (k Keys) countedPositions(dst []int, args [][]byte) []int {
-	if k.NumKeysAt >= len(args) {
+func (k KeyPositions) countedPositions(dst []int, args [][]byte) []int {
+	if k.NumKeysArgIndex >= len(args) {
 		return dst
 	}
-	n := atoi(args[k.NumKeysAt])
-	if n <= 0 || n > len(args)-k.NumKeysAt-1 {
+	n := atoi(args[k.NumKeysArgIndex])
+	if n <= 0 || n > len(args)-k.NumKeysArgIndex-1 {
 		return dst
 	}
 	for i := range n {
-		dst = append(dst, k.NumKeysAt+1+i)
+		dst = append(dst, k.NumKeysArgIndex+1+i)
 	}
 	return dst
 }
@@ -281,12 +288,12 @@ func (s *Spec) IsSession() bool { return s.Read == nil && s.Write == nil }
 // Writes reports whether the command counts as a write for COMMAND and ACL. One that is replicated
 // without writing data does not.
 func (s *Spec) Writes() bool {
-	return s.Write != nil && s.Flags&MayReplicate == 0 && s.ACL&acl.Scripting == 0 || s.Flags&WriteFlag != 0
+	return s.Write != nil && s.Flags&MayReplicate == 0 && s.ACLCategories&acl.Scripting == 0 || s.Flags&WriteFlag != 0
 }
 
 // RunsScript reports whether the command runs scripts that may write.
 func (s *Spec) RunsScript() bool {
-	return s.Write != nil && s.ACL&acl.Scripting != 0 && s.Keys.NumKeysAt > 0
+	return s.Write != nil && s.ACLCategories&acl.Scripting != 0 && s.Keys.NumKeysArgIndex > 0
 }
 
 // ReadsOnly reports whether the command writes nothing with these arguments, so that Read answers
@@ -299,7 +306,7 @@ func (s *Spec) ReadsOnly(argv [][]byte) bool {
 // form is a read, and is allowed when memory is low.
 func (s *Spec) ReadVariant() *Spec {
 	r := *s
-	r.Write, r.WritesIf, r.Work, r.Flags = nil, nil, Work{}, s.Flags&^DenyOOM
+	r.Write, r.WritesIf, r.WriteSize, r.Flags = nil, nil, WriteSize{}, s.Flags&^DenyOOM
 	switch {
 	case s.RunNoWrites != nil:
 		r.Read, r.RunNoWrites, r.Flags = s.RunNoWrites, nil, r.Flags|LongRead
@@ -318,13 +325,13 @@ func servedAsRead(when string) string {
 // Reads reports whether the command counts as a read for COMMAND and ACL. One that reads no data,
 // such as HELP, does not.
 func (s *Spec) Reads() bool {
-	return s.Read != nil && s.Write == nil && s.Flags&Immediate == 0 && s.ACL&acl.Scripting == 0 || s.Flags&ReadFlag != 0
+	return s.Read != nil && s.Write == nil && s.Flags&Immediate == 0 && s.ACLCategories&acl.Scripting == 0 || s.Flags&ReadFlag != 0
 }
 
 // Categories returns the declared ACL categories, and those that follow from the handler and the
 // flags, as in Redis.
 func (s *Spec) Categories() acl.Category {
-	c := s.ACL
+	c := s.ACLCategories
 	if s.Writes() {
 		c |= acl.Write
 	}

@@ -12,7 +12,7 @@ import (
 // declaration calls for. A wrong Work would let a large request block all clients.
 func TestDeclarations(t *testing.T) {
 	for _, container := range slices.Concat(Families()...) {
-		for _, s := range append(container.Sub, container) {
+		for _, s := range append(container.Subcommands, container) {
 			for _, problem := range declarationProblems(&s) {
 				t.Errorf("%s (%s): %s", s.Name, container.Name, problem)
 			}
@@ -27,32 +27,34 @@ func declarationProblems(s *Spec) (problems []string) {
 		}
 	}
 	if s.Flags&Internal != 0 {
-		require(!s.RunsInBackground() || s.Keys.NumKeysAt > 0, "an internal command that runs no script needs RealStoreOnly")
+		require(!s.RunsInBackground() || s.Keys.NumKeysArgIndex > 0, "an internal command that runs no script needs RealStoreOnly")
 		return problems
 	}
-	hasSource := slices.ContainsFunc(s.keySpecs(), func(k KeySpec) bool { return k.Access == "RO access" })
-	require((s.Write != nil) == (s.Work.Kind != 0), "every write needs Work, and no other command has it")
-	require(s.Write == nil || !hasSource || s.Work.MayBeLargeWithFewArgs(), "it reads one key to write another, so it is DataDependent")
-	require(s.Work.Kind != WorkPerElement || s.Work.Arg > 0, "PerElement needs at least one argument")
-	require(s.Work.Kind != WorkString && s.Work.Kind != WorkDump || s.Work.Arg < s.Arity.Min, "Work names an optional argument")
+	hasSource := slices.ContainsFunc(s.keySpecs(), func(k KeySpec) bool { return k.AccessFlags == "RO access" })
+	require((s.Write != nil) == (s.WriteSize.Kind != 0), "every write needs Work, and no other command has it")
+	require(s.Write == nil || !hasSource || s.WriteSize.MayBeLargeWithFewArgs(),
+		"it reads one key to write another, so it is DataDependent")
+	require(s.WriteSize.Kind != WorkPerElement || s.WriteSize.ArgCountOrIndex > 0, "PerElement needs at least one argument")
+	require(s.WriteSize.Kind != WorkString && s.WriteSize.Kind != WorkDump || s.WriteSize.ArgCountOrIndex < s.Arity.Min,
+		"Work names an optional argument")
 	require(s.Flags&OnlyRemoves == 0 || s.Write != nil && s.Flags&DenyOOM == 0, "OnlyRemoves is for writes that add no data")
-	require(s.Flags&(ReadsStrings|ReturnsAll|ReturnsRange|NotInline) == 0 && s.ReadWork == 0 || s.Read != nil, "it needs a Read")
+	require(s.Flags&(ReadsStrings|ReturnsAll|ReturnsRange|NotInline) == 0 && s.SlowReadReason == 0 || s.Read != nil, "it needs a Read")
 	require(s.Flags&ReturnsStrings == 0 || s.Write == nil && s.Flags&ReadsStrings != 0, "ReturnsStrings is for reads with ReadsStrings")
-	require((s.Script != 0) == (s.ACL&acl.Scripting != 0 && !s.Keys.None()), "a command that runs a script needs Script")
-	require(s.Flags&PubSub == 0 || s.Channels != 0, "a command that publishes needs Channels")
+	require((s.ScriptSource != 0) == (s.ACLCategories&acl.Scripting != 0 && !s.Keys.None()), "a command that runs a script needs Script")
+	require(s.Flags&PubSub == 0 || s.ChannelArgs != 0, "a command that publishes needs Channels")
 	if s.Flags&Blocking != 0 {
 		require(len(s.ElementTypes()) == 1, "a blocking command needs the ACL category of one type")
-		require((s.TimeoutAt != 0) != (s.Flags&BlockOption != 0), "a blocking command needs either TimeoutAt or BlockOption")
-		require(s.Write == nil || !strings.Contains(s.Syntax, "COUNT") || s.Work.popRange != nil, "with COUNT it needs PopsRange")
+		require((s.TimeoutArgIndex != 0) != (s.Flags&BlockOption != 0), "a blocking command needs either TimeoutAt or BlockOption")
+		require(s.Write == nil || !strings.Contains(s.Syntax, "COUNT") || s.WriteSize.popRange != nil, "with COUNT it needs PopsRange")
 	}
 	return problems
 }
 
 func TestUndecidedWorkIsFound(t *testing.T) {
 	s := *NewTable(Families()...).Lookup([]byte("SUNIONSTORE"))
-	for _, s.Work = range []Work{{}, Bounded(), PerElement(1)} {
+	for _, s.WriteSize = range []WriteSize{{}, Bounded(), PerElement(1)} {
 		if len(declarationProblems(&s)) == 0 {
-			t.Errorf("SUNIONSTORE passes with work of kind %d", s.Work.Kind)
+			t.Errorf("SUNIONSTORE passes with work of kind %d", s.WriteSize.Kind)
 		}
 	}
 }

@@ -43,27 +43,27 @@ func Streams() []Spec {
 			Arity:      AtLeast(5),
 			Keys:       KeyAt(1).As("RW update").WithNotes("UPDATE instead of INSERT because of the optional trimming feature"),
 			Flags:      DenyOOM | Fast, Tips: []string{"nondeterministic_output"},
-			Write: xAdd, Work: Bounded(), Pushes: pushesEntry},
+			Write: xAdd, WriteSize: Bounded(), PushedElements: pushesEntry},
 		{Name: "XDEL",
 			Syntax: "key id [id ...]",
 			Summary: "Removes the specified entries from the stream. Returns the number of items actually deleted, that may be " +
 				"different from the number of IDs passed in case certain IDs do not exist.",
 			Complexity: "O(1) for each single item to delete in the stream, regardless of the stream size.",
 			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast | OnlyRemoves,
-			Write: xDel, Work: PerElement(1)},
+			Write: xDel, WriteSize: PerElement(1)},
 		{Name: "XTRIM",
 			Syntax:  "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
 			Summary: "Trims the stream to (approximately if '~' is passed) a certain size",
 			Complexity: "O(N), with N being the number of evicted entries. Constant times are very small however, since entries are " +
 				"organized in macro nodes containing multiple entries that can be released with a single deallocation.",
 			Arity: AtLeast(4), Keys: KeyAt(1).As("RW delete"), Tips: []string{"nondeterministic_output"},
-			Write: xTrim, Work: Bounded()},
+			Write: xTrim, WriteSize: Bounded()},
 		{Name: "XSETID",
 			Syntax:     "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
 			Summary:    "An internal command for replicating stream values",
 			Complexity: "O(1)",
 			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast,
-			Write: xSetID, Work: Bounded()},
+			Write: xSetID, WriteSize: Bounded()},
 	}
 	list = append(list, streamReads()...)
 	list = append(list, streamGroups()...)
@@ -72,19 +72,19 @@ func Streams() []Spec {
 	list = append(list, newerStreams()...)
 	for i := range list {
 		s := &list[i]
-		if s.Group = streamGroup; s.SemanticsMin == 0 {
+		if s.DocGroup = streamGroup; s.SemanticsMin == 0 {
 			s.SemanticsMin = needs
 		}
-		if s.Since == "" {
-			s.Since = "5.0.0"
+		if s.SinceVersion == "" {
+			s.SinceVersion = "5.0.0"
 		}
-		if len(s.Sub) == 0 {
-			s.ACL = acl.Stream
+		if len(s.Subcommands) == 0 {
+			s.ACLCategories = acl.Stream
 		}
-		for j := range s.Sub {
-			s.Sub[j].Group, s.Sub[j].ACL, s.Sub[j].SemanticsMin = streamGroup, acl.Stream, needs
-			if s.Sub[j].Since == "" {
-				s.Sub[j].Since = "5.0.0"
+		for j := range s.Subcommands {
+			s.Subcommands[j].DocGroup, s.Subcommands[j].ACLCategories, s.Subcommands[j].SemanticsMin = streamGroup, acl.Stream, needs
+			if s.Subcommands[j].SinceVersion == "" {
+				s.Subcommands[j].SinceVersion = "5.0.0"
 			}
 		}
 	}
@@ -143,21 +143,21 @@ func (a args) streamIDs(i int) ([]keyspace.StreamID, error) {
 
 func streamIDBulk(id keyspace.StreamID) resp.Value { return resp.Bulk(id.Append(nil)) }
 
-// addOptions has the options of XADD and XTRIM.
-type addOptions struct {
-	trim            keyspace.TrimOptions
-	trims           bool
+// streamAddOptions has the options of XADD and XTRIM.
+type streamAddOptions struct {
+	trim            keyspace.StreamTrimOptions
+	hasTrim         bool
 	hasLimit        bool
 	noMkStream      bool
 	hasNewerOptions bool // options that Redis 7.0 does not have were given
-	nextArg         int  // index of the first argument after the options
+	nextArgIndex    int  // index of the first argument after the options
 
-	producer     []byte // the producer ID; if it is set, an entry that is sent twice is only added once
+	producerID   []byte // the producer ID; if it is set, an entry that is sent twice is only added once
 	idempotentID []byte // the producer's ID of the entry; nil to derive one from the content
 }
 
 // streamOptions reads the options of XADD, up to the id, or of XTRIM.
-func (a args) streamOptions(isAdd bool) (o addOptions, err error) {
+func (a args) streamOptions(isAdd bool) (o streamAddOptions, err error) {
 	i := 2
 	for ; i < len(a); i++ {
 		more := len(a) - 1 - i
@@ -169,13 +169,13 @@ func (a args) streamOptions(isAdd bool) (o addOptions, err error) {
 		}
 		switch {
 		case isAdd && string(a[i]) == "*":
-			o.nextArg = i
+			o.nextArgIndex = i
 			return o, o.check(isAdd)
 		case more > 0 && (a.Is(i, "MAXLEN") || a.Is(i, "MINID")):
-			if o.trims {
+			if o.hasTrim {
 				return o, errTrimTwice
 			}
-			o.trims, o.trim.ByID = true, a.Is(i, "MINID")
+			o.hasTrim, o.trim.ByMinID = true, a.Is(i, "MINID")
 			if next := string(a[i+1]); more > 1 && (next == "~" || next == "=") {
 				o.trim.Approximate = next == "~"
 				i++
@@ -186,7 +186,7 @@ func (a args) streamOptions(isAdd bool) (o addOptions, err error) {
 			}
 		case more > 0 && a.Is(i, "LIMIT"):
 			i++
-			if o.trim.Limit, err = a.Int(i); err == nil && o.trim.Limit < 0 {
+			if o.trim.RemovalsMax, err = a.Int(i); err == nil && o.trim.RemovalsMax < 0 {
 				err = errTrimLimit
 			}
 			if err != nil {
@@ -196,7 +196,7 @@ func (a args) streamOptions(isAdd bool) (o addOptions, err error) {
 		case isAdd && a.Is(i, "NOMKSTREAM"):
 			o.noMkStream = true
 		case isAdd:
-			o.nextArg = i
+			o.nextArgIndex = i
 			if _, _, err := parseAddID(a[i]); err != nil {
 				return o, err
 			}
@@ -205,12 +205,12 @@ func (a args) streamOptions(isAdd bool) (o addOptions, err error) {
 			return o, errSyntax
 		}
 	}
-	o.nextArg = i
+	o.nextArgIndex = i
 	return o, o.check(isAdd)
 }
 
-func (o *addOptions) parseThreshold(a args, i int) (err error) {
-	if o.trim.ByID {
+func (o *streamAddOptions) parseThreshold(a args, i int) (err error) {
+	if o.trim.ByMinID {
 		o.trim.MinID, err = streamID(a[i], 0)
 		return err
 	}
@@ -221,16 +221,16 @@ func (o *addOptions) parseThreshold(a args, i int) (err error) {
 }
 
 // check refuses options that exclude each other, and sets the limit of approximate trimming.
-func (o *addOptions) check(isAdd bool) error {
+func (o *streamAddOptions) check(isAdd bool) error {
 	switch {
-	case o.hasLimit && !o.trims:
+	case o.hasLimit && !o.hasTrim:
 		return errLimitWithoutTrim
-	case !isAdd && !o.trims:
+	case !isAdd && !o.hasTrim:
 		return errTrimNone
 	case o.hasLimit && !o.trim.Approximate:
 		return errLimitExact
 	case !o.hasLimit && o.trim.Approximate:
-		o.trim.Limit = keyspace.TrimLimitDefault
+		o.trim.RemovalsMax = keyspace.TrimLimitDefault
 	}
 	return nil
 }
@@ -254,15 +254,15 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 	if o.hasNewerOptions && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
 		return resp.None, errStreamID
 	}
-	pairs := c.From(min(o.nextArg+1, c.Len()))
+	pairs := c.From(min(o.nextArgIndex+1, c.Len()))
 	if len(pairs) < 2 || len(pairs)%2 == 1 {
 		return WrongArity("xadd"), nil
 	}
-	auto := string(c.At(o.nextArg)) == "*"
+	auto := string(c.At(o.nextArgIndex)) == "*"
 	var id keyspace.StreamID
 	autoSeq := false
 	if !auto {
-		if id, autoSeq, err = parseAddID(c.At(o.nextArg)); err == nil && !autoSeq && id.IsZero() {
+		if id, autoSeq, err = parseAddID(c.At(o.nextArgIndex)); err == nil && !autoSeq && id.IsZero() {
 			err = errStreamZero
 		}
 		if err != nil {
@@ -276,11 +276,11 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 	if o.noMkStream && !s.Exists() {
 		return resp.Null(), nil
 	}
-	if o.producer != nil {
+	if o.producerID != nil {
 		if o.idempotentID == nil {
-			o.idempotentID = s.ContentID(o.producer, pairs)
+			o.idempotentID = s.ContentID(o.producerID, pairs)
 		}
-		if entry, ok := s.CheckDuplicate(o.producer, o.idempotentID, id); ok {
+		if entry, ok := s.CheckDuplicate(o.producerID, o.idempotentID, id); ok {
 			return streamIDBulk(entry), nil
 		}
 	}
@@ -289,11 +289,11 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	s.Add(id, pairs)
-	if o.producer != nil {
-		s.RecordProducerID(o.producer, o.idempotentID, id)
+	if o.producerID != nil {
+		s.RecordProducerID(o.producerID, o.idempotentID, id)
 	}
 	c.Tx.Notify(keyspace.ClassStream, "xadd", c.At(1))
-	if o.trims {
+	if o.hasTrim {
 		trimmed := s // Trim makes its receiver escape to the heap; this copy avoids that for XADD without trimming
 		if trimmed.Trim(&o.trim) > 0 {
 			c.Tx.Notify(keyspace.ClassStream, "xtrim", c.At(1))
@@ -363,7 +363,7 @@ func xTrim(c *WriteCall) (resp.Value, error) {
 func xSetID(c *WriteCall) (resp.Value, error) {
 	var f keyspace.SetIDOptions
 	var err error
-	if f.Last, err = streamID(c.At(2), 0); err != nil {
+	if f.LastID, err = streamID(c.At(2), 0); err != nil {
 		return resp.None, err
 	}
 	for i := 3; i < c.Len(); i += 2 {
@@ -379,16 +379,16 @@ func xSetID(c *WriteCall) (resp.Value, error) {
 				return resp.None, err
 			}
 			added := uint64(n)
-			f.Added = &added
+			f.EntriesAdded = &added
 		case c.Is(i, "MAXDELETEDID"):
 			deleted, err := streamID(c.At(i+1), 0)
 			if err != nil {
 				return resp.None, err
 			}
-			if f.Last.Compare(deleted) < 0 {
+			if f.LastID.Compare(deleted) < 0 {
 				return resp.None, errSetIDDeleted
 			}
-			f.Deleted = &deleted
+			f.MaxDeletedID = &deleted
 		default:
 			return resp.None, errSyntax
 		}
@@ -402,10 +402,10 @@ func xSetID(c *WriteCall) (resp.Value, error) {
 	}
 	content := s.Content()
 	if content.Len() > 0 {
-		if f.Last.Compare(content.NewestID()) < 0 {
+		if f.LastID.Compare(content.NewestID()) < 0 {
 			return resp.None, errSetIDSmaller
 		}
-		if f.Added != nil && *f.Added < uint64(content.Len()) {
+		if f.EntriesAdded != nil && *f.EntriesAdded < uint64(content.Len()) {
 			return resp.None, errSetIDAddedFewer
 		}
 	}

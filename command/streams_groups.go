@@ -37,37 +37,37 @@ func streamGroups() []Spec {
 			Summary:    "A container for consumer groups commands",
 			Complexity: "Depends on subcommand.",
 			Arity:      AtLeast(2),
-			Sub: []Spec{
+			Subcommands: []Spec{
 				{Name: "CREATE",
 					Syntax:     "key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read]",
 					Summary:    "Create a consumer group.",
 					Complexity: "O(1)",
 					Arity:      AtLeast(5), Keys: KeyAt(2).As("RW insert"), Flags: DenyOOM,
-					Write: xGroupCreate, Work: Bounded()},
-				{Name: "CREATECONSUMER", Since: "6.2.0",
+					Write: xGroupCreate, WriteSize: Bounded()},
+				{Name: "CREATECONSUMER", SinceVersion: "6.2.0",
 					Syntax:     "key group consumer",
 					Summary:    "Create a consumer in a consumer group.",
 					Complexity: "O(1)",
 					Arity:      Exactly(5), Keys: KeyAt(2).As("RW insert"), Flags: DenyOOM,
-					Write: xGroupCreateConsumer, Work: Bounded()},
+					Write: xGroupCreateConsumer, WriteSize: Bounded()},
 				{Name: "DELCONSUMER",
 					Syntax:     "key group consumer",
 					Summary:    "Delete a consumer from a consumer group.",
 					Complexity: "O(1)",
 					Arity:      Exactly(5), Keys: KeyAt(2).As("RW delete"),
-					Write: xGroupDelConsumer, Work: DataDependent()},
+					Write: xGroupDelConsumer, WriteSize: DataDependent()},
 				{Name: "DESTROY",
 					Syntax:     "key group",
 					Summary:    "Destroy a consumer group.",
 					Complexity: "O(N) where N is the number of entries in the group's pending entries list (PEL).",
 					Arity:      Exactly(4), Keys: KeyAt(2).As("RW delete"),
-					Write: xGroupDestroy, Work: DataDependent()},
+					Write: xGroupDestroy, WriteSize: DataDependent()},
 				{Name: "SETID",
 					Syntax:     "key group <id | $> [ENTRIESREAD entries-read]",
 					Summary:    "Set a consumer group to an arbitrary last delivered ID value.",
 					Complexity: "O(1)",
 					Arity:      AtLeast(5), Keys: KeyAt(2).As("RW update"),
-					Write: xGroupSetID, Work: Bounded()},
+					Write: xGroupSetID, WriteSize: Bounded()},
 				{Name: "HELP",
 					Summary:    "Show helpful text about the different subcommands",
 					Complexity: "O(1)",
@@ -83,13 +83,13 @@ func streamGroups() []Spec {
 				"asking for the first 10 elements with COUNT), you can consider it O(1). On the other side when XREADGROUP blocks, " +
 				"XADD will pay the O(N) time in order to serve the N clients blocked on the stream getting new data.",
 			Arity: AtLeast(7), Keys: streamKeys(4), Flags: Blocking | Movable | BlockOption,
-			Write: xReadGroup, Work: PopsRange(readGroupRange), NoOp: xReadGroupNoOp},
+			Write: xReadGroup, WriteSize: PopsRange(readGroupRange), ReplyIfNoOp: xReadGroupNoOp},
 		{Name: "XACK",
 			Syntax:     "key group id [id ...]",
 			Summary:    "Acknowledge messages, which removes them from the pending entries of a consumer group.",
 			Complexity: "O(1) for each message ID processed.",
 			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: Fast,
-			Write: xAck, Work: PerElement(1)},
+			Write: xAck, WriteSize: PerElement(1)},
 	}
 }
 
@@ -149,10 +149,10 @@ func xGroupCreate(c *WriteCall) (resp.Value, error) {
 	if c.Len() > 8 { // an option is given twice
 		return resp.None, c.wrongOptions("XGROUP")
 	}
-	g := keyspace.StreamGroup{Name: c.At(3), Read: read}
+	g := keyspace.StreamGroup{Name: c.At(3), EntriesRead: read}
 	if string(c.At(4)) == "$" {
-		g.Last = s.LastID()
-	} else if g.Last, err = streamID(c.At(4), 0); err != nil {
+		g.LastDeliveredID = s.LastID()
+	} else if g.LastDeliveredID, err = streamID(c.At(4), 0); err != nil {
 		return resp.None, err
 	}
 	s.Create()
@@ -167,7 +167,7 @@ func xGroupCreate(c *WriteCall) (resp.Value, error) {
 
 // group returns the group that an XGROUP subcommand names. ok is false if the key exists, but not
 // the group.
-func (c *WriteCall) group() (s keyspace.Stream, g keyspace.StreamGroup, ok bool, err error) {
+func (c *WriteCall) group() (s keyspace.StreamWriter, g keyspace.StreamGroup, ok bool, err error) {
 	if s, err = c.Tx.Stream(c.At(2)); err != nil {
 		return s, g, false, err
 	}
@@ -196,11 +196,11 @@ func xGroupSetID(c *WriteCall) (resp.Value, error) {
 		return resp.None, c.wrongOptions("XGROUP")
 	}
 	if string(c.At(4)) == "$" {
-		g.Last = s.LastID()
-	} else if g.Last, err = streamBound(c.At(4), 0); err != nil {
+		g.LastDeliveredID = s.LastID()
+	} else if g.LastDeliveredID, err = streamBound(c.At(4), 0); err != nil {
 		return resp.None, err
 	}
-	g.Read = read
+	g.EntriesRead = read
 	s.PutGroup(&g)
 	c.Tx.Notify(keyspace.ClassStream, "xgroup-setid", c.At(2))
 	return resp.OK(), nil
@@ -234,7 +234,7 @@ func xGroupCreateConsumer(c *WriteCall) (resp.Value, error) {
 
 // touchConsumer records that a consumer was seen, and publishes an event if that created the
 // consumer.
-func (c *WriteCall) touchConsumer(s *keyspace.Stream, key, group, consumer []byte, active bool) {
+func (c *WriteCall) touchConsumer(s *keyspace.StreamWriter, key, group, consumer []byte, active bool) {
 	if s.TouchConsumer(group, consumer, active) {
 		c.Tx.Notify(keyspace.ClassStream, eventNewConsumer, key)
 	}
@@ -258,7 +258,7 @@ func xGroupDelConsumer(c *WriteCall) (resp.Value, error) {
 }
 
 // readStream is Tx.Stream for a command whose look-up counts as a read.
-func (c *WriteCall) readStream(key []byte) (keyspace.Stream, error) {
+func (c *WriteCall) readStream(key []byte) (keyspace.StreamWriter, error) {
 	s, err := c.Tx.Stream(key)
 	c.Tx.CountLookup(key, err != nil || s.Exists())
 	return s, err
@@ -287,23 +287,23 @@ func xAck(c *WriteCall) (resp.Value, error) {
 	return resp.Int(int64(n)), nil
 }
 
-// groupRead is one of the streams that XREADGROUP reads.
-type groupRead struct {
-	s          keyspace.Stream
-	newEntries bool              // if false, read the entries that the consumer has not acknowledged
-	from       keyspace.StreamID // the first unacknowledged entry to read
+// streamGroupRead is one of the streams that XREADGROUP reads.
+type streamGroupRead struct {
+	stream          keyspace.StreamWriter
+	readsNewEntries bool              // if false, read the entries that the consumer has not acknowledged
+	firstPendingID  keyspace.StreamID // the first unacknowledged entry to read
 }
 
 func xReadGroup(c *WriteCall) (resp.Value, error) {
 	r, err := c.readArgs(true)
-	if err == nil && r.claims && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
+	if err == nil && r.claimsIdleEntries && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
 		err = errSyntax
 	}
 	if err != nil {
 		return resp.None, c.textAsRelease2(err)
 	}
 	c.Tx.ChargeSources(2 * (len(r.keys) - 1)) // each additional stream needs a lookup of the group and the consumer
-	parts := make([]groupRead, len(r.keys))
+	parts := make([]streamGroupRead, len(r.keys))
 	for i, key := range r.keys {
 		if err := parts[i].find(c, &r, key, r.ids[i]); err != nil {
 			return resp.None, err
@@ -334,13 +334,13 @@ func xReadGroup(c *WriteCall) (resp.Value, error) {
 }
 
 // find looks up the stream and the group, and reads the id.
-func (p *groupRead) find(c *WriteCall, r *readArgs, key, id []byte) (err error) {
-	if p.s, err = c.readStream(key); err != nil {
+func (p *streamGroupRead) find(c *WriteCall, r *streamReadArgs, key, id []byte) (err error) {
+	if p.stream, err = c.readStream(key); err != nil {
 		return err
 	}
 	known := false
-	if p.s.Exists() {
-		content := p.s.Content()
+	if p.stream.Exists() {
+		content := p.stream.Content()
 		_, known = content.Group(r.group)
 	}
 	if !known {
@@ -348,7 +348,7 @@ func (p *groupRead) find(c *WriteCall, r *readArgs, key, id []byte) (err error) 
 	}
 	switch string(id) {
 	case ">":
-		p.newEntries = true
+		p.readsNewEntries = true
 		return nil
 	case "$":
 		return errLastInGroup
@@ -358,28 +358,28 @@ func (p *groupRead) find(c *WriteCall, r *readArgs, key, id []byte) (err error) 
 		return err
 	}
 	from, ok := after.Next()
-	p.from, p.newEntries = from, !ok // Redis treats the largest possible ID as ">"
+	p.firstPendingID, p.readsNewEntries = from, !ok // Redis treats the largest possible ID as ">"
 	return nil
 }
 
 // read returns a stream's entries for the consumer. some is false if the reply leaves the stream
 // out.
-func (p *groupRead) read(c *WriteCall, r *readArgs, key []byte) (v resp.Value, some bool) {
+func (p *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v resp.Value, some bool) {
 	var reply resp.Reply
 	reply.Reset(c.Proto)
-	if !p.newEntries {
-		c.touchConsumer(&p.s, key, r.group, r.consumer, true)
+	if !p.readsNewEntries {
+		c.touchConsumer(&p.stream, key, r.group, r.consumer, true)
 		p.readPending(c, r, &reply)
 		return reply.Value(), true
 	}
-	content := p.s.Content()
+	content := p.stream.Content()
 	g, _ := content.Group(r.group)
 	g.Name = r.group
-	var idle []keyspace.StreamPending
-	if r.claims {
-		idle = content.IdlePending(r.group, c.Tx.Now()-r.claimMinIdle, r.count)
+	var idle []keyspace.PendingEntry
+	if r.claimsIdleEntries {
+		idle = content.IdlePending(r.group, c.Tx.Now()-r.claimMinIdleMillis, r.count)
 	}
-	first, n := content.After(g.Last)
+	first, n := content.After(g.LastDeliveredID)
 	if n = min(n, r.count-len(idle)); n+len(idle) == 0 {
 		return resp.None, false
 	}
@@ -391,29 +391,29 @@ func (p *groupRead) read(c *WriteCall, r *readArgs, key []byte) (v resp.Value, s
 	} else {
 		content.EntriesFrom(first, n, func(e *keyspace.StreamEntry) {
 			ids = append(ids, e.ID)
-			if r.claims {
+			if r.claimsIdleEntries {
 				putClaimed(&reply, e, 0, 0)
 			} else {
 				putEntry(&reply, e)
 			}
 		})
 	}
-	c.touchConsumer(&p.s, key, r.group, r.consumer, true)
+	c.touchConsumer(&p.stream, key, r.group, r.consumer, true)
 	if len(idle) > 0 {
-		c.claimIdle(&p.s, r, idle)
+		c.claimIdle(&p.stream, r, idle)
 	}
 	if n > 0 {
-		p.s.Deliver(g, r.consumer, ids, !r.noAck)
+		p.stream.Deliver(g, r.consumer, ids, !r.noAck)
 	}
 	return reply.Value(), true
 }
 
 // readPending returns the entries that the consumer has not acknowledged. For those that the stream
 // still has, this counts as another delivery.
-func (p *groupRead) readPending(c *WriteCall, r *readArgs, reply *resp.Reply) {
-	content := p.s.Content()
-	var list []keyspace.StreamPending
-	content.Pending(r.group, p.from, keyspace.StreamIDMax(), func(q *keyspace.StreamPending) bool {
+func (p *streamGroupRead) readPending(c *WriteCall, r *streamReadArgs, reply *resp.Reply) {
+	content := p.stream.Content()
+	var list []keyspace.PendingEntry
+	content.Pending(r.group, p.firstPendingID, keyspace.StreamIDMax(), func(q *keyspace.PendingEntry) bool {
 		if string(q.Consumer) == string(r.consumer) {
 			list = append(list, *q)
 		}
@@ -425,8 +425,8 @@ func (p *groupRead) readPending(c *WriteCall, r *readArgs, reply *resp.Reply) {
 	for _, q := range list {
 		if content.ReadEntry(q.ID, &entry) {
 			putEntry(reply, &entry)
-			q.Consumer, q.Delivered = r.consumer, c.Tx.Now()
-			q.Deliveries = c.incrDeliveries(q.Deliveries)
+			q.Consumer, q.DeliveredAtMillis = r.consumer, c.Tx.Now()
+			q.DeliveryCount = c.incrDeliveries(q.DeliveryCount)
 			redelivered = append(redelivered, q)
 			continue
 		}
@@ -434,7 +434,7 @@ func (p *groupRead) readPending(c *WriteCall, r *readArgs, reply *resp.Reply) {
 		putID(reply, q.ID)
 		reply.Put(resp.NullArray())
 	}
-	e := p.s.EditPending(r.group)
+	e := p.stream.EditPending(r.group)
 	for _, q := range redelivered {
 		e.Put(q)
 	}

@@ -20,7 +20,7 @@ const (
 )
 
 // existingStream returns the stream that the first argument names.
-func (c *WriteCall) existingStream() (keyspace.Stream, error) {
+func (c *WriteCall) existingStream() (keyspace.StreamWriter, error) {
 	s, err := c.Tx.Stream(c.At(1))
 	if err == nil && !s.Exists() {
 		err = errNoSuchKey
@@ -86,7 +86,7 @@ func xIdmpRecord(c *WriteCall) (resp.Value, error) {
 
 // idempotencyInfo returns the fields of XINFO STREAM for a stream with idempotent producers, and
 // nothing for other streams.
-func idempotencyInfo(s *keyspace.StreamContent) (list []resp.Value) {
+func idempotencyInfo(s *keyspace.StreamReader) (list []resp.Value) {
 	o, ok := s.Idempotency()
 	if !ok {
 		return nil
@@ -96,8 +96,9 @@ func idempotencyInfo(s *keyspace.StreamContent) (list []resp.Value) {
 		name  string
 		value uint64
 	}{
-		{"idmp-duration", o.Seconds}, {"idmp-maxsize", o.MaxSize}, {"pids-tracked", uint64(producers)}, {"iids-tracked", uint64(ids)},
-		{"iids-added", o.Added}, {"iids-duplicates", o.Duplicates},
+		{"idmp-duration", o.RetentionSeconds}, {"idmp-maxsize", o.IDsPerProducerMax}, {"pids-tracked", uint64(producers)},
+		{"iids-tracked", uint64(ids)},
+		{"iids-added", o.AddedCount}, {"iids-duplicates", o.DuplicateCount},
 	} {
 		list = append(list, resp.BulkString(f.name), resp.Int(int64(f.value)))
 	}

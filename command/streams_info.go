@@ -11,7 +11,7 @@ func streamInfos() []Spec {
 			Summary:    "A container for stream introspection commands",
 			Complexity: "Depends on subcommand.",
 			Arity:      AtLeast(2),
-			Sub: []Spec{
+			Subcommands: []Spec{
 				{Name: "CONSUMERS",
 					Syntax:     "key group",
 					Summary:    "List the consumers in a consumer group",
@@ -19,11 +19,11 @@ func streamInfos() []Spec {
 					Arity:      Exactly(4), Keys: KeyAt(2), Tips: []string{"nondeterministic_output"},
 					Read: xInfoConsumers},
 				{Name: "GROUPS",
-					Syntax:     "key",
-					Summary:    "List the consumer groups of a stream",
-					Complexity: "O(1)",
-					Differs:    "The lag is always a number, also where entries were deleted.",
-					Arity:      Exactly(3), Keys: KeyAt(2),
+					Syntax:          "key",
+					Summary:         "List the consumer groups of a stream",
+					Complexity:      "O(1)",
+					RedisDifference: "The lag is always a number, also where entries were deleted.",
+					Arity:           Exactly(3), Keys: KeyAt(2),
 					Read: xInfoGroups},
 				{Name: "STREAM",
 					Syntax:     "key [FULL [COUNT count]]",
@@ -53,7 +53,7 @@ func xInfoHelp(*ReadCall) (resp.Value, error) {
 
 // infoStream returns the stream that an XINFO subcommand names. ok is false after an error, or if
 // the read has to move to the worker pool.
-func (c *ReadCall) infoStream() (s keyspace.StreamContent, ok bool, err error) {
+func (c *ReadCall) infoStream() (s keyspace.StreamReader, ok bool, err error) {
 	s, ok, err = c.View.Stream(c.At(2))
 	if err == nil && !ok {
 		err = errNoSuchKey
@@ -69,27 +69,27 @@ func xInfoConsumers(c *ReadCall) (resp.Value, error) {
 	if _, ok := s.Group(c.At(3)); !ok {
 		return resp.None, noGroup(c.At(3), c.At(2))
 	}
-	counts, now := s.PendingSummary(c.At(3)).ByConsumer, c.View.Clock()
+	counts, now := s.PendingSummary(c.At(3)).CountByConsumer, c.View.Clock()
 	var list []resp.Value
 	for _, m := range s.Consumers(c.At(3)) {
 		inactive := int64(-1)
-		if m.Active != 0 {
-			inactive = max(now-m.Active, 0)
+		if m.ActiveAtMillis != 0 {
+			inactive = max(now-m.ActiveAtMillis, 0)
 		}
 		list = append(list, resp.Map(
 			resp.BulkString("name"), resp.Bulk(m.Name),
 			resp.BulkString("pending"), resp.Int(int64(counts[string(m.Name)])),
-			resp.BulkString("idle"), resp.Int(max(now-m.Seen, 0)),
+			resp.BulkString("idle"), resp.Int(max(now-m.SeenAtMillis, 0)),
 			resp.BulkString("inactive"), resp.Int(inactive)))
 	}
 	return resp.Array(list...), nil
 }
 
 func entriesRead(g *keyspace.StreamGroup) resp.Value {
-	if g.Read < 0 {
+	if g.EntriesRead < 0 {
 		return resp.Null()
 	}
-	return resp.Int(g.Read)
+	return resp.Int(g.EntriesRead)
 }
 
 func xInfoGroups(c *ReadCall) (resp.Value, error) {
@@ -103,7 +103,7 @@ func xInfoGroups(c *ReadCall) (resp.Value, error) {
 			resp.BulkString("name"), resp.Bulk(g.Name),
 			resp.BulkString("consumers"), resp.Int(int64(s.ConsumerCount(g.Name))),
 			resp.BulkString("pending"), resp.Int(int64(s.PendingSummary(g.Name).Count)),
-			resp.BulkString("last-delivered-id"), streamIDBulk(g.Last),
+			resp.BulkString("last-delivered-id"), streamIDBulk(g.LastDeliveredID),
 			resp.BulkString("entries-read"), entriesRead(&g),
 			resp.BulkString("lag"), resp.Int(s.ShownLag(&g))))
 	}
@@ -165,7 +165,7 @@ func xInfoStream(c *ReadCall) (resp.Value, error) {
 	return resp.Map(append(info, resp.BulkString("entries"), reply.Value(), resp.BulkString("groups"), resp.Array(groups...))...), nil
 }
 
-func infoEntry(s *keyspace.StreamContent, id keyspace.StreamID) resp.Value {
+func infoEntry(s *keyspace.StreamReader, id keyspace.StreamID) resp.Value {
 	var e keyspace.StreamEntry
 	if !s.ReadEntry(id, &e) {
 		return resp.Null()
@@ -174,8 +174,8 @@ func infoEntry(s *keyspace.StreamContent, id keyspace.StreamID) resp.Value {
 }
 
 func entryValue(e *keyspace.StreamEntry) resp.Value {
-	pairs := make([]resp.Value, len(e.Pairs))
-	for i, b := range e.Pairs {
+	pairs := make([]resp.Value, len(e.FieldValuePairs))
+	for i, b := range e.FieldValuePairs {
 		pairs[i] = resp.Bulk(b)
 	}
 	return resp.Array(streamIDBulk(e.ID), resp.Array(pairs...))
@@ -183,7 +183,7 @@ func entryValue(e *keyspace.StreamEntry) resp.Value {
 
 // infoGroup returns the description of a group and its consumers, with the first count entries of
 // each pending list.
-func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) resp.Value {
+func (c *ReadCall) infoGroup(s *keyspace.StreamReader, g *keyspace.StreamGroup, count int64) resp.Value {
 	members := s.Consumers(g.Name)
 	index := make(map[string]int, len(members))
 	for i := range members {
@@ -194,8 +194,8 @@ func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup,
 		byConsumer[i] = c.extraListReply()
 	}
 	pending := c.extraListReply()
-	s.Pending(g.Name, keyspace.StreamID{}, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
-		delivered, times := resp.Int(p.Delivered), resp.Int(int64(p.Deliveries))
+	s.Pending(g.Name, keyspace.StreamID{}, keyspace.StreamIDMax(), func(p *keyspace.PendingEntry) bool {
+		delivered, times := resp.Int(p.DeliveredAtMillis), resp.Int(int64(p.DeliveryCount))
 		if total++; total <= count {
 			pending.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), delivered, times)
 		}
@@ -211,13 +211,13 @@ func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup,
 	consumers, listed := make([]resp.Value, len(members)), min(total, count)
 	for i, m := range members {
 		listed += min(counts[i], count)
-		active := m.Active
+		active := m.ActiveAtMillis
 		if active == 0 {
 			active = -1
 		}
 		consumers[i] = resp.Map(
 			resp.BulkString("name"), resp.Bulk(m.Name),
-			resp.BulkString("seen-time"), resp.Int(m.Seen),
+			resp.BulkString("seen-time"), resp.Int(m.SeenAtMillis),
 			resp.BulkString("active-time"), resp.Int(active),
 			resp.BulkString("pel-count"), resp.Int(counts[i]),
 			resp.BulkString("pending"), byConsumer[i].array())
@@ -227,7 +227,7 @@ func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup,
 	}
 	return resp.Map(
 		resp.BulkString("name"), resp.Bulk(g.Name),
-		resp.BulkString("last-delivered-id"), streamIDBulk(g.Last),
+		resp.BulkString("last-delivered-id"), streamIDBulk(g.LastDeliveredID),
 		resp.BulkString("entries-read"), entriesRead(g),
 		resp.BulkString("lag"), resp.Int(s.ShownLag(g)),
 		resp.BulkString("pel-count"), resp.Int(total),

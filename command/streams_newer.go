@@ -25,43 +25,43 @@ const (
 // newerStreams are the commands on streams that Redis 7.0 does not have.
 func newerStreams() []Spec {
 	return []Spec{
-		{Name: "XDELEX", Since: "8.2.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+		{Name: "XDELEX", SinceVersion: "8.2.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
 			Syntax:     "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
 			Summary:    "Deletes one or multiple entries from the stream.",
 			Complexity: "O(1) for each single item to delete in the stream, regardless of the stream size.",
 			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW delete"), Flags: Fast,
-			Write: xDelEx, Work: PerElement(1)},
-		{Name: "XACKDEL", Since: "8.2.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+			Write: xDelEx, WriteSize: PerElement(1)},
+		{Name: "XACKDEL", SinceVersion: "8.2.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
 			Syntax:     "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
 			Summary:    "Acknowledges and conditionally deletes one or multiple entries for a stream consumer group.",
 			Complexity: "O(1) for each entry ID processed.",
 			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW update delete"), Flags: Fast,
-			Write: xAckDel, Work: PerElement(1)},
-		{Name: "XNACK", Since: "8.8.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+			Write: xAckDel, WriteSize: PerElement(1)},
+		{Name: "XNACK", SinceVersion: "8.8.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
 			Syntax: "key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [RETRYCOUNT count] [FORCE]",
 			Summary: "Releases pending messages back to the group's PEL without acknowledging them, making them available for " +
 				"re-delivery.",
 			Complexity: "O(1) for each message ID processed.",
 			Arity:      AtLeast(7), Keys: KeyAt(1).As("RW update"), Flags: Fast,
-			Write: xNack, Work: PerElement(1)},
-		{Name: "XCFGSET", Since: "8.6.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
+			Write: xNack, WriteSize: PerElement(1)},
+		{Name: "XCFGSET", SinceVersion: "8.6.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
 			Syntax:     "key [IDMP-DURATION duration] [IDMP-MAXSIZE maxsize]",
 			Summary:    "Sets the IDMP configuration parameters for a stream.",
 			Complexity: "O(1)",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW update"), Flags: Fast,
-			Write: xCfgSet, Work: Bounded()},
-		{Name: "XIDMPRECORD", Since: "8.6.2", SemanticsMin: keyspace.SemanticsOfRedis8,
+			Write: xCfgSet, WriteSize: Bounded()},
+		{Name: "XIDMPRECORD", SinceVersion: "8.6.2", SemanticsMin: keyspace.SemanticsOfRedis8,
 			Syntax:     "key producer-id idempotent-id stream-id",
 			Summary:    "Notes a producer's own id of an entry that exists. Append-only files of Redis have it.",
 			Complexity: "O(1)",
 			Arity:      Exactly(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast,
-			Write: xIdmpRecord, Work: Bounded()},
+			Write: xIdmpRecord, WriteSize: Bounded()},
 	}
 }
 
 // refsOf reads argument i as a word that says what happens to a deleted entry's references in
 // groups. ok is false for another word.
-func (a args) refsOf(i int) (refs keyspace.RefPolicy, ok bool) {
+func (a args) refsOf(i int) (refs keyspace.PendingRefPolicy, ok bool) {
 	switch {
 	case a.Is(i, "KEEPREF"):
 		return keyspace.KeepRefs, true
@@ -88,7 +88,7 @@ func (a args) idBlock(i int, wrongNumber, wrongCount Error) (args, error) {
 
 // idsAndRefs reads the arguments of XDELEX and XACKDEL from i on. Redis checks the ids only if it
 // has found their stream and group.
-func (c *WriteCall) idsAndRefs(i int, found bool) (ids []keyspace.StreamID, refs keyspace.RefPolicy, err error) {
+func (c *WriteCall) idsAndRefs(i int, found bool) (ids []keyspace.StreamID, refs keyspace.PendingRefPolicy, err error) {
 	var block args
 	hasRefs := false
 	for ; i < c.Len(); i++ {
@@ -147,7 +147,7 @@ func xDelEx(c *WriteCall) (resp.Value, error) {
 // deleteEntries deletes entries and replies with a result for each id. acked has the ids that
 // XACKDEL has acknowledged; the others count as unknown. It is nil for XDELEX.
 func (c *WriteCall) deleteEntries(
-	s *keyspace.Stream, ids []keyspace.StreamID, refs keyspace.RefPolicy, acked map[keyspace.StreamID]bool,
+	s *keyspace.StreamWriter, ids []keyspace.StreamID, refs keyspace.PendingRefPolicy, acked map[keyspace.StreamID]bool,
 ) resp.Value {
 	list, deleted, asRedis := make([]resp.Value, len(ids)), 0, c.Tx.Since(keyspace.SemanticsOfRedis8)
 	var unreferred []keyspace.StreamID
@@ -276,11 +276,11 @@ func xNack(c *WriteCall) (resp.Value, error) {
 	}
 	content, e, n := s.Content(), s.EditPending(g.Name), int64(0)
 	for _, id := range ids {
-		q := keyspace.StreamPending{ID: id}
+		q := keyspace.PendingEntry{ID: id}
 		if p := e.Find(id); p != nil {
-			q.Deliveries = o.deliveries(p.Deliveries)
+			q.DeliveryCount = o.deliveries(p.DeliveryCount)
 		} else if o.force && content.Has(id) {
-			q.Deliveries = o.deliveries(0)
+			q.DeliveryCount = o.deliveries(0)
 		} else {
 			continue
 		}
@@ -293,19 +293,19 @@ func xNack(c *WriteCall) (resp.Value, error) {
 
 // newerOption reads an option of XADD or XTRIM that Redis 7.0 does not have. It returns how many
 // arguments the option has, or 0 for another one.
-func (o *addOptions) newerOption(a args, i int, adds bool) (n int, err error) {
+func (o *streamAddOptions) newerOption(a args, i int, adds bool) (n int, err error) {
 	if refs, ok := a.refsOf(i); ok {
-		o.trim.Refs, o.hasNewerOptions = refs, true
+		o.trim.PendingRefPolicy, o.hasNewerOptions = refs, true
 		return 1, nil
 	}
 	more := len(a) - 1 - i
 	switch {
 	case adds && a.Is(i, "IDMPAUTO") && more > 0:
-		if o.producer, n = a[i+1], 2; len(o.producer) == 0 {
+		if o.producerID, n = a[i+1], 2; len(o.producerID) == 0 {
 			err = errAutoProducer
 		}
 	case adds && a.Is(i, "IDMP") && more > 1:
-		if o.producer, o.idempotentID, n = a[i+1], a[i+2], 3; len(o.producer) == 0 {
+		if o.producerID, o.idempotentID, n = a[i+1], a[i+2], 3; len(o.producerID) == 0 {
 			err = errProducer
 		} else if len(o.idempotentID) == 0 {
 			err = errIdempotentID
@@ -348,7 +348,7 @@ func putClaimed(reply *resp.Reply, e *keyspace.StreamEntry, idle, deliveries int
 }
 
 // putIdle adds the claimed entries to the reply.
-func (c *WriteCall) putIdle(reply *resp.Reply, content *keyspace.StreamContent, idle []keyspace.StreamPending) {
+func (c *WriteCall) putIdle(reply *resp.Reply, content *keyspace.StreamReader, idle []keyspace.PendingEntry) {
 	if c.DiscardReply {
 		for i := range idle {
 			content.ReadEntry(idle[i].ID, nil)
@@ -359,15 +359,17 @@ func (c *WriteCall) putIdle(reply *resp.Reply, content *keyspace.StreamContent, 
 	for i := range idle {
 		p := &idle[i]
 		content.ReadEntry(p.ID, &entry)
-		putClaimed(reply, &entry, max(c.Tx.Now()-p.Delivered, 0), int64(p.Deliveries))
+		putClaimed(reply, &entry, max(c.Tx.Now()-p.DeliveredAtMillis, 0), int64(p.DeliveryCount))
 	}
 }
 
 // claimIdle gives the claimed entries to the consumer.
-func (c *WriteCall) claimIdle(s *keyspace.Stream, r *readArgs, idle []keyspace.StreamPending) {
+func (c *WriteCall) claimIdle(s *keyspace.StreamWriter, r *streamReadArgs, idle []keyspace.PendingEntry) {
 	e := s.EditPending(r.group)
 	for _, p := range idle {
-		e.Put(keyspace.StreamPending{ID: p.ID, Consumer: r.consumer, Delivered: c.Tx.Now(), Deliveries: c.incrDeliveries(p.Deliveries)})
+		e.Put(keyspace.PendingEntry{
+			ID: p.ID, Consumer: r.consumer, DeliveredAtMillis: c.Tx.Now(), DeliveryCount: c.incrDeliveries(p.DeliveryCount),
+		})
 	}
 	e.Flush()
 }
@@ -385,7 +387,7 @@ func xReadGroupNoOp(c *ReadCall) (resp.Value, bool) {
 		if n, err := c.View.GroupReady(key, r.group); err != nil || n > 0 {
 			return resp.None, false
 		}
-		if r.claims && c.View.GroupIdle(key, r.group, r.claimMinIdle) {
+		if r.claimsIdleEntries && c.View.GroupIdle(key, r.group, r.claimMinIdleMillis) {
 			return resp.None, false
 		}
 	}
@@ -399,5 +401,5 @@ func (s *Spec) ClaimsIdle(argv [][]byte) bool {
 		return false
 	}
 	r, err := args(argv).readArgs(true)
-	return err == nil && r.claims
+	return err == nil && r.claimsIdleEntries
 }

@@ -28,14 +28,14 @@ func streamPendings() []Spec {
 				"specified consumer.",
 			Complexity: "O(log N) with N being the number of messages in the PEL of the consumer group.",
 			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW update"), Flags: Fast, Tips: []string{"nondeterministic_output"},
-			Write: xClaim, Work: PerElement(1)},
-		{Name: "XAUTOCLAIM", Since: "6.2.0",
+			Write: xClaim, WriteSize: PerElement(1)},
+		{Name: "XAUTOCLAIM", SinceVersion: "6.2.0",
 			Syntax: "key group consumer min-idle-time start [COUNT count] [JUSTID]",
 			Summary: "Changes (or acquires) ownership of messages in a consumer group, as if the messages were delivered to the " +
 				"specified consumer.",
 			Complexity: "O(1) if COUNT is small.",
 			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Tips: []string{"nondeterministic_output"},
-			Write: xAutoClaim, Work: Pops(autoClaimCount)},
+			Write: xAutoClaim, WriteSize: Pops(autoClaimCount)},
 	}
 }
 
@@ -87,17 +87,17 @@ func xPending(c *ReadCall) (resp.Value, error) {
 	now := c.View.Clock()
 	list := c.newListReply(0)
 	if count > 0 {
-		s.Pending(c.At(2), from, to, func(p *keyspace.StreamPending) bool {
-			idleTime := max(now-p.Delivered, 0)
+		s.Pending(c.At(2), from, to, func(p *keyspace.PendingEntry) bool {
+			idleTime := max(now-p.DeliveredAtMillis, 0)
 			fits := idleTime >= idle
 			if p.Released() {
 				idleTime = -1
 			}
 			if (consumer == nil || string(p.Consumer) == string(consumer)) && fits {
 				c.View.ChargeReplies(5)
-				list.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), resp.Int(idleTime), resp.Int(int64(p.Deliveries)))
+				list.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), resp.Int(idleTime), resp.Int(int64(p.DeliveryCount)))
 			}
-			return int64(list.n) < count
+			return int64(list.count) < count
 		})
 	}
 	return list.array(), nil
@@ -105,27 +105,27 @@ func xPending(c *ReadCall) (resp.Value, error) {
 
 // pendingSummary returns how many entries a group has not acknowledged, in total and for each
 // consumer.
-func pendingSummary(s *keyspace.StreamContent, group []byte) resp.Value {
+func pendingSummary(s *keyspace.StreamReader, group []byte) resp.Value {
 	sum := s.PendingSummary(group)
 	if sum.Count == 0 {
 		return resp.Array(resp.Int(0), resp.Null(), resp.Null(), resp.NullArray())
 	}
 	var list []resp.Value
 	for _, m := range s.Consumers(group) {
-		if n := sum.ByConsumer[string(m.Name)]; n > 0 {
+		if n := sum.CountByConsumer[string(m.Name)]; n > 0 {
 			list = append(list, resp.Array(resp.Bulk(m.Name), resp.BulkString(fmt.Sprint(n))))
 		}
 	}
-	return resp.Array(resp.Int(int64(sum.Count)), streamIDBulk(sum.First), streamIDBulk(sum.Last), resp.Array(list...))
+	return resp.Array(resp.Int(int64(sum.Count)), streamIDBulk(sum.FirstID), streamIDBulk(sum.LastID), resp.Array(list...))
 }
 
 // claimOptions says how XCLAIM and XAUTOCLAIM change a pending entry.
 type claimOptions struct {
-	minIdle      int64
-	deliveryTime int64 // the new delivery time
-	retryCount   int64 // the new delivery count; -1 increments it
-	force        bool  // claim the entry even if it is not pending
-	justID       bool  // reply with ids only, and do not count a delivery
+	minIdleMillis      int64
+	deliveryTimeMillis int64 // the new delivery time
+	retryCount         int64 // the new delivery count; -1 increments it
+	force              bool  // claim the entry even if it is not pending
+	justID             bool  // reply with ids only, and do not count a delivery
 }
 
 // claimResult is the result of claiming one entry.
@@ -140,7 +140,7 @@ const (
 // claim gives a pending entry to a consumer. The caller has to make sure that the consumer exists
 // afterwards.
 func (o *claimOptions) claim(
-	c *WriteCall, s *keyspace.StreamContent, e *keyspace.PendingEditor, id keyspace.StreamID, consumer []byte,
+	c *WriteCall, s *keyspace.StreamReader, e *keyspace.PendingEntryEditor, id keyspace.StreamID, consumer []byte,
 ) claimResult {
 	p := e.Find(id)
 	if !s.Has(id) {
@@ -150,17 +150,17 @@ func (o *claimOptions) claim(
 		}
 		return claimUnchanged
 	}
-	q := keyspace.StreamPending{ID: id, Consumer: consumer, Delivered: o.deliveryTime, Deliveries: 1}
+	q := keyspace.PendingEntry{ID: id, Consumer: consumer, DeliveredAtMillis: o.deliveryTimeMillis, DeliveryCount: 1}
 	switch {
-	case p == nil && !o.force, p != nil && o.minIdle > 0 && c.Tx.Now()-p.Delivered < o.minIdle:
+	case p == nil && !o.force, p != nil && o.minIdleMillis > 0 && c.Tx.Now()-p.DeliveredAtMillis < o.minIdleMillis:
 		return claimUnchanged
 	case p != nil:
-		q.Deliveries = p.Deliveries
+		q.DeliveryCount = p.DeliveryCount
 	}
 	if o.retryCount >= 0 {
-		q.Deliveries = uint64(o.retryCount)
+		q.DeliveryCount = uint64(o.retryCount)
 	} else if !o.justID {
-		q.Deliveries = c.incrDeliveries(q.Deliveries)
+		q.DeliveryCount = c.incrDeliveries(q.DeliveryCount)
 	}
 	e.Put(q)
 	return claimChanged
@@ -175,9 +175,9 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	o := claimOptions{retryCount: -1, deliveryTime: c.Tx.Now()}
+	o := claimOptions{retryCount: -1, deliveryTimeMillis: c.Tx.Now()}
 	var ok bool
-	if o.minIdle, ok = parseInt(c.At(4)); !ok {
+	if o.minIdleMillis, ok = parseInt(c.At(4)); !ok {
 		return resp.None, Error("ERR Invalid min-idle-time argument for XCLAIM")
 	}
 	at := 5
@@ -193,8 +193,8 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if last.Compare(g.Last) > 0 {
-		g.Last = last
+	if last.Compare(g.LastDeliveredID) > 0 {
+		g.LastDeliveredID = last
 		s.PutGroup(&g)
 	}
 	content, e := s.Content(), s.EditPending(g.Name)
@@ -209,7 +209,7 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 }
 
 // claimFrom returns the group from which entries are claimed.
-func (c *WriteCall) claimFrom(s keyspace.Stream) (g keyspace.StreamGroup, err error) {
+func (c *WriteCall) claimFrom(s keyspace.StreamWriter) (g keyspace.StreamGroup, err error) {
 	ok := false
 	if s.Exists() {
 		content := s.Content()
@@ -239,11 +239,11 @@ func (c *WriteCall) claimOptions(at int, o *claimOptions) (last keyspace.StreamI
 		case c.Is(at, "JUSTID"):
 			o.justID = true
 		case more && c.Is(at, "IDLE"):
-			if o.deliveryTime, err = number("IDLE"); err == nil {
-				o.deliveryTime = c.Tx.Now() - o.deliveryTime
+			if o.deliveryTimeMillis, err = number("IDLE"); err == nil {
+				o.deliveryTimeMillis = c.Tx.Now() - o.deliveryTimeMillis
 			}
 		case more && c.Is(at, "TIME"):
-			o.deliveryTime, err = number("TIME")
+			o.deliveryTimeMillis, err = number("TIME")
 		case more && c.Is(at, "RETRYCOUNT"):
 			o.retryCount, err = number("RETRYCOUNT")
 		case more && c.Is(at, "LASTID"):
@@ -256,14 +256,14 @@ func (c *WriteCall) claimOptions(at int, o *claimOptions) (last keyspace.StreamI
 			return last, err
 		}
 	}
-	if o.deliveryTime < 0 || o.deliveryTime > c.Tx.Now() {
-		o.deliveryTime = c.Tx.Now()
+	if o.deliveryTimeMillis < 0 || o.deliveryTimeMillis > c.Tx.Now() {
+		o.deliveryTimeMillis = c.Tx.Now()
 	}
 	return last, nil
 }
 
 // claimReply returns the claimed entries for the reply, and records that the consumer was active.
-func (c *WriteCall) claimReply(s *keyspace.Stream, group []byte, got []keyspace.StreamID, justID bool) resp.Value {
+func (c *WriteCall) claimReply(s *keyspace.StreamWriter, group []byte, got []keyspace.StreamID, justID bool) resp.Value {
 	content := s.Content()
 	if _, had := content.Consumer(group, c.At(3)); had || len(got) > 0 {
 		c.touchConsumer(s, c.At(1), group, c.At(3), len(got) > 0)
@@ -291,9 +291,9 @@ const autoClaimScanFactor = 10
 
 func xAutoClaim(c *WriteCall) (resp.Value, error) {
 	s, lookupErr := c.readStream(c.At(1)) // before the options, since this counts as a read even if they are invalid
-	o := claimOptions{retryCount: -1, deliveryTime: c.Tx.Now()}
+	o := claimOptions{retryCount: -1, deliveryTimeMillis: c.Tx.Now()}
 	var ok bool
-	if o.minIdle, ok = parseInt(c.At(4)); !ok {
+	if o.minIdleMillis, ok = parseInt(c.At(4)); !ok {
 		return resp.None, Error("ERR Invalid min-idle-time argument for XAUTOCLAIM")
 	}
 	from, err := c.intervalEnd(5, 0, errStart, keyspace.StreamID.Next)
@@ -325,13 +325,13 @@ func xAutoClaim(c *WriteCall) (resp.Value, error) {
 	attempts := count * autoClaimScanFactor
 	var ids, gone []keyspace.StreamID
 	next := keyspace.StreamID{}
-	content.Pending(g.Name, from, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
+	content.Pending(g.Name, from, keyspace.StreamIDMax(), func(p *keyspace.PendingEntry) bool {
 		if attempts == 0 || count == 0 {
 			next = p.ID
 			return false
 		}
 		attempts--
-		if !content.Has(p.ID) || o.minIdle <= 0 || c.Tx.Now()-p.Delivered >= o.minIdle {
+		if !content.Has(p.ID) || o.minIdleMillis <= 0 || c.Tx.Now()-p.DeliveredAtMillis >= o.minIdleMillis {
 			ids = append(ids, p.ID)
 			count--
 		}

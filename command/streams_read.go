@@ -54,13 +54,13 @@ func streamReads() []Spec {
 				"with a fixed COUNT is O(1). Note that when the BLOCK option is used, XADD will pay O(M) time in order to serve the M " +
 				"clients blocked on the stream getting new data.",
 			Arity: AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable | BlockOption,
-			Read: xRead, ReadWork: CombinesKeys},
+			Read: xRead, SlowReadReason: CombinesKeys},
 	}
 }
 
 // streamKeys declares the first half of the arguments after STREAMS as keys. The other half are
 // IDs.
-func streamKeys(from int) Keys {
+func streamKeys(from int) KeyPositions {
 	return KeysBy(func(argv [][]byte) (list []int) {
 		a := args(argv)
 		for i := from; i < len(a); i++ {
@@ -72,7 +72,8 @@ func streamKeys(from int) Keys {
 			}
 		}
 		return list
-	}).WithSpecs(KeySpec{Access: "RO access", Keyword: "STREAMS", From: from, Last: -1, Step: 1, Limit: 2})
+	}).WithSpecs(KeySpec{AccessFlags: "RO access", BeginKeyword: "STREAMS", KeywordSearchFrom: from, LastKeyOffset: -1, KeyStep: 1,
+		KeyShareDivisor: 2})
 }
 
 func xLen(c *ReadCall) (resp.Value, error) {
@@ -149,8 +150,8 @@ func putEntry(reply *resp.Reply, e *keyspace.StreamEntry) {
 
 func putEntryParts(reply *resp.Reply, e *keyspace.StreamEntry) {
 	putID(reply, e.ID)
-	reply.Array(len(e.Pairs))
-	for _, b := range e.Pairs {
+	reply.Array(len(e.FieldValuePairs))
+	for _, b := range e.FieldValuePairs {
 		reply.Bulk(b)
 	}
 }
@@ -160,28 +161,28 @@ func putID(reply *resp.Reply, id keyspace.StreamID) {
 	reply.Bulk(id.Append(buf[:0]))
 }
 
-// readArgs has the arguments of XREAD and XREADGROUP.
-type readArgs struct {
-	count           int
-	blocks          bool
-	blockMillis     int64 // 0 means forever
-	blockAt         int   // position of that number in the arguments
-	group, consumer []byte
-	noAck           bool
-	claims          bool  // also claim entries that other consumers have not acknowledged
-	claimMinIdle    int64 // the minimum idle time of those entries, in milliseconds
-	keys, ids       [][]byte
+// streamReadArgs has the arguments of XREAD and XREADGROUP.
+type streamReadArgs struct {
+	count              int
+	blocks             bool
+	blockMillis        int64 // 0 means forever
+	blockArgIndex      int   // position of that number in the arguments
+	group, consumer    []byte
+	noAck              bool
+	claimsIdleEntries  bool  // also claim entries that other consumers have not acknowledged
+	claimMinIdleMillis int64 // the minimum idle time of those entries, in milliseconds
+	keys, ids          [][]byte
 }
 
 // readArgs reads the arguments of XREAD, or of XREADGROUP if grouped.
-func (a args) readArgs(grouped bool) (r readArgs, err error) {
+func (a args) readArgs(grouped bool) (r streamReadArgs, err error) {
 	r.count = countAll
 	for i := 1; i < len(a); i++ {
 		more := len(a) - 1 - i
 		switch {
 		case a.Is(i, "BLOCK") && more > 0:
 			i++
-			r.blocks, r.blockAt = true, i
+			r.blocks, r.blockArgIndex = true, i
 			if r.blockMillis, err = a.blockMillis(i); err != nil {
 				return r, err
 			}
@@ -212,8 +213,8 @@ func (a args) readArgs(grouped bool) (r readArgs, err error) {
 			i += 2
 		case grouped && a.Is(i, "CLAIM") && more > 0:
 			i++
-			r.claims = true
-			if r.claimMinIdle, err = a.claimMillis(i); err != nil {
+			r.claimsIdleEntries = true
+			if r.claimMinIdleMillis, err = a.claimMillis(i); err != nil {
 				return r, err
 			}
 		case a.Is(i, "NOACK"):
@@ -241,10 +242,10 @@ func (a args) blockMillis(i int) (int64, error) {
 
 // streamRead has the entries that XREAD returns of one stream.
 type streamRead struct {
-	key   []byte
-	s     keyspace.StreamContent
-	from  keyspace.StreamID
-	count int
+	key     []byte
+	content keyspace.StreamReader
+	startID keyspace.StreamID
+	count   int
 }
 
 func xRead(c *ReadCall) (resp.Value, error) {
@@ -257,20 +258,20 @@ func xRead(c *ReadCall) (resp.Value, error) {
 	for i, key := range r.keys {
 		p := streamRead{key: key}
 		var ok bool
-		if p.s, ok, err = c.View.Stream(key); err != nil && !c.WasBlocked {
+		if p.content, ok, err = c.View.Stream(key); err != nil && !c.WasBlocked {
 			return resp.None, err
 		}
-		after, err := readAfter(&p.s, ok, r.ids[i])
+		after, err := readAfter(&p.content, ok, r.ids[i])
 		if err != nil {
 			return resp.None, err
 		}
 		if !ok {
 			continue
 		}
-		if p.from, ok = after.Next(); !ok {
+		if p.startID, ok = after.Next(); !ok {
 			continue
 		}
-		if p.count = min(p.s.CountBetween(p.from, keyspace.StreamIDMax()), r.count); p.count > 0 {
+		if p.count = min(p.content.CountBetween(p.startID, keyspace.StreamIDMax()), r.count); p.count > 0 {
 			total += p.count
 			parts = append(parts, p)
 		}
@@ -285,7 +286,7 @@ func xRead(c *ReadCall) (resp.Value, error) {
 	putStreams(reply, c.Proto, len(parts), func(i int) []byte { return parts[i].key }, func(i int) {
 		p := &parts[i]
 		reply.Array(p.count)
-		p.s.Range(p.from, keyspace.StreamIDMax(), p.count, false, func(e *keyspace.StreamEntry) { putEntry(reply, e) })
+		p.content.Range(p.startID, keyspace.StreamIDMax(), p.count, false, func(e *keyspace.StreamEntry) { putEntry(reply, e) })
 	})
 	return reply.Value(), nil
 }
@@ -307,7 +308,7 @@ func putStreams(reply *resp.Reply, p resp.Protocol, n int, key func(i int) []byt
 }
 
 // readAfter returns the id after which XREAD begins.
-func readAfter(s *keyspace.StreamContent, ok bool, arg []byte) (keyspace.StreamID, error) {
+func readAfter(s *keyspace.StreamReader, ok bool, arg []byte) (keyspace.StreamID, error) {
 	switch string(arg) {
 	case "$":
 		if !ok {

@@ -26,7 +26,7 @@ func TestSemanticsOfRedis8(t *testing.T) {
 		{"XADD s IDMP p 1 5 a b; XADD s IDMP p 1 100005 a b", "5-0", "100005-0"},
 		{"XGROUP SETID s g 0 ENTRIESREAD 7; XINFO GROUPS s", "lag 4]]", "lag -3]]"},
 	} {
-		for version, want := range map[keyspace.Semantics]string{
+		for version, want := range map[keyspace.SemanticsVersion]string{
 			keyspace.SemanticsOfRedis8 - 1: c.before, keyspace.SemanticsOfRedis8: c.since,
 		} {
 			s := newFixture(t)
@@ -45,9 +45,9 @@ func TestSemanticsOfRedis8(t *testing.T) {
 // bytes. A duplicate is detected across an upgrade.
 func TestContentIDs(t *testing.T) {
 	entries := []string{"ab c", "a bc", "c ab", "x c", "a b c d", "a d c b", "a b a b", "c d c d"}
-	for _, first := range []keyspace.Semantics{keyspace.SemanticsOfRedis8 - 1, keyspace.SemanticsOfRedis8} {
+	for _, first := range []keyspace.SemanticsVersion{keyspace.SemanticsOfRedis8 - 1, keyspace.SemanticsOfRedis8} {
 		s := newFixture(t)
-		for _, version := range []keyspace.Semantics{first, keyspace.SemanticsOfRedis8} {
+		for _, version := range []keyspace.SemanticsVersion{first, keyspace.SemanticsOfRedis8} {
 			s.space.SetSemantics(version)
 			for i, pairs := range entries {
 				if got, want := s.do("XADD s IDMPAUTO p * "+pairs), fmt.Sprint(s.now, "-", i); got != want {
@@ -92,7 +92,7 @@ func TestRestoreOfRedis88(t *testing.T) {
 	for _, payload := range [][]byte{dump, rdb.AppendPlainDump(nil, v)} { // the second has the format of 8.6
 		s := newFixture(t)
 		for i, want := range []string{"Bad data format", "OK"} {
-			s.space.SetSemantics(keyspace.SemanticsOfRedis8 - 1 + keyspace.Semantics(i))
+			s.space.SetSemantics(keyspace.SemanticsOfRedis8 - 1 + keyspace.SemanticsVersion(i))
 			if got := s.do("RESTORE s 0 hex:" + hex.EncodeToString(payload)); !strings.HasSuffix(got, want) {
 				t.Fatalf("RESTORE = %s, want %s", got, want)
 			}

@@ -19,7 +19,7 @@ func Strings() []Spec {
 			"is of any size, since the dynamic string library used by Redis will double the free space available on every reallocation."
 	)
 	return []Spec{
-		{Name: "SET", Since: "1.0.0", Group: "string",
+		{Name: "SET", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax: "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest | IFREV " +
 				"revision] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL | " +
 				"LEASE id]",
@@ -28,143 +28,143 @@ func Strings() []Spec {
 			Arity:      AtLeast(3),
 			Keys: KeyAt(1).As("RW access update variable_flags").
 				WithNotes("RW and ACCESS due to the optional `GET` argument").WithAccessFunc(setAccess),
-			Flags: DenyOOM, ACL: acl.String,
-			Write: set, Work: SetsString(2), NoOp: setNoOp, Leases: leaseOfSet},
-		{Name: "SETNX", Since: "1.0.0", Group: "string",
+			Flags: DenyOOM, ACLCategories: acl.String,
+			Write: set, WriteSize: SetsString(2), ReplyIfNoOp: setNoOp, LeaseIDs: leaseOfSet},
+		{Name: "SETNX", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key value",
 			Summary:    "Set the value of a key, only if the key does not exist",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("OW insert"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: setNX, Work: SetsString(2), NoOp: setNXNoOp},
-		{Name: "SETEX", Since: "2.0.0", Group: "string",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("OW insert"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: setNX, WriteSize: SetsString(2), ReplyIfNoOp: setNXNoOp},
+		{Name: "SETEX", SinceVersion: "2.0.0", DocGroup: "string",
 			Syntax:     "key seconds value",
 			Summary:    "Set the value and expiration of a key",
 			Complexity: "O(1)",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM, ACL: acl.String,
-			Write: setEX, Work: SetsString(3)},
-		{Name: "PSETEX", Since: "2.6.0", Group: "string",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM, ACLCategories: acl.String,
+			Write: setEX, WriteSize: SetsString(3)},
+		{Name: "PSETEX", SinceVersion: "2.6.0", DocGroup: "string",
 			Syntax:     "key milliseconds value",
 			Summary:    "Set the value and expiration in milliseconds of a key",
 			Complexity: "O(1)",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM, ACL: acl.String,
-			Write: pSetEX, Work: SetsString(3)},
-		{Name: "GET", Since: "1.0.0", Group: "string",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM, ACLCategories: acl.String,
+			Write: pSetEX, WriteSize: SetsString(3)},
+		{Name: "GET", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key",
 			Summary:    "Get the value of a key",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast | ReturnsStrings | ReadsStrings, ACL: acl.String,
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast | ReturnsStrings | ReadsStrings, ACLCategories: acl.String,
 			Read: get},
-		{Name: "GETSET", Since: "1.0.0", Group: "string",
+		{Name: "GETSET", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key value",
 			Summary:    "Set the string value of a key and return its old value",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: getSet, Work: SetsString(2)},
-		{Name: "GETDEL", Since: "6.2.0", Group: "string",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: getSet, WriteSize: SetsString(2)},
+		{Name: "GETDEL", SinceVersion: "6.2.0", DocGroup: "string",
 			Syntax:     "key",
 			Summary:    "Get the value of a key and delete the key",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACL: acl.String,
-			Write: getDel, Work: Bounded()},
-		{Name: "GETEX", Since: "6.2.0", Group: "string",
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACLCategories: acl.String,
+			Write: getDel, WriteSize: Bounded()},
+		{Name: "GETEX", SinceVersion: "6.2.0", DocGroup: "string",
 			Syntax:     "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
 			Summary:    "Get the value of a key and optionally set its expiration",
 			Complexity: "O(1)",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"),
-			Flags: Fast | ReadsStrings, ACL: acl.String,
-			Read: get, Write: getEX, Work: Bounded(), WritesIf: func(argv [][]byte) bool { return len(argv) > 2 }},
-		{Name: "GETRANGE", Since: "2.4.0", Group: "string",
+			Flags: Fast | ReadsStrings, ACLCategories: acl.String,
+			Read: get, Write: getEX, WriteSize: Bounded(), WritesIf: func(argv [][]byte) bool { return len(argv) > 2 }},
+		{Name: "GETRANGE", SinceVersion: "2.4.0", DocGroup: "string",
 			Syntax:     "key start end",
 			Summary:    "Get a substring of the string stored at a key",
 			Complexity: getRangeCost,
-			Arity:      Exactly(4), Keys: KeyAt(1), Flags: ReadsStrings, ACL: acl.String,
+			Arity:      Exactly(4), Keys: KeyAt(1), Flags: ReadsStrings, ACLCategories: acl.String,
 			Read: getRange},
-		{Name: "SUBSTR", Since: "1.0.0", Group: "string",
+		{Name: "SUBSTR", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key start end",
 			Summary:    "Get a substring of the string stored at a key",
 			Complexity: getRangeCost,
-			Arity:      Exactly(4), Keys: KeyAt(1), Flags: ReadsStrings, ACL: acl.String,
+			Arity:      Exactly(4), Keys: KeyAt(1), Flags: ReadsStrings, ACLCategories: acl.String,
 			Read: getRange},
-		{Name: "SETRANGE", Since: "2.2.0", Group: "string",
+		{Name: "SETRANGE", SinceVersion: "2.2.0", DocGroup: "string",
 			Syntax:     "key offset value",
 			Summary:    "Overwrite part of a string at key starting at the specified offset",
 			Complexity: setRangeCost,
-			Arity:      Exactly(4), Keys: KeyAt(1), Flags: DenyOOM, ACL: acl.String,
-			Write: setRange, Work: Bounded()},
-		{Name: "APPEND", Since: "2.0.0", Group: "string",
+			Arity:      Exactly(4), Keys: KeyAt(1), Flags: DenyOOM, ACLCategories: acl.String,
+			Write: setRange, WriteSize: Bounded()},
+		{Name: "APPEND", SinceVersion: "2.0.0", DocGroup: "string",
 			Syntax:     "key value",
 			Summary:    "Append a value to a key",
 			Complexity: appendCost,
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: appendTo, Work: Bounded()},
-		{Name: "STRLEN", Since: "2.2.0", Group: "string",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: appendTo, WriteSize: Bounded()},
+		{Name: "STRLEN", SinceVersion: "2.2.0", DocGroup: "string",
 			Syntax:     "key",
 			Summary:    "Get the length of the value stored in a key",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.String,
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACLCategories: acl.String,
 			Read: strLen},
-		{Name: "INCR", Since: "1.0.0", Group: "string",
+		{Name: "INCR", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key",
 			Summary:    "Increment the integer value of a key by one",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: incr, Work: Bounded()},
-		{Name: "DECR", Since: "1.0.0", Group: "string",
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: incr, WriteSize: Bounded()},
+		{Name: "DECR", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key",
 			Summary:    "Decrement the integer value of a key by one",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: decr, Work: Bounded()},
-		{Name: "INCRBY", Since: "1.0.0", Group: "string",
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: decr, WriteSize: Bounded()},
+		{Name: "INCRBY", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key increment",
 			Summary:    "Increment the integer value of a key by the given amount",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: incrBy, Work: Bounded()},
-		{Name: "DECRBY", Since: "1.0.0", Group: "string",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: incrBy, WriteSize: Bounded()},
+		{Name: "DECRBY", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key decrement",
 			Summary:    "Decrement the integer value of a key by the given number",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: decrBy, Work: Bounded()},
-		{Name: "INCRBYFLOAT", Since: "2.6.0", Group: "string",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: decrBy, WriteSize: Bounded()},
+		{Name: "INCRBYFLOAT", SinceVersion: "2.6.0", DocGroup: "string",
 			Syntax:     "key increment",
 			Summary:    "Increment the float value of a key by the given amount",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: incrByFloat, Work: Bounded()},
-		{Name: "MGET", Since: "1.0.0", Group: "string",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: incrByFloat, WriteSize: Bounded()},
+		{Name: "MGET", SinceVersion: "1.0.0", DocGroup: "string",
 			Syntax:     "key [key ...]",
 			Summary:    "Get the values of all the given keys",
 			Complexity: "O(N) where N is the number of keys to retrieve.",
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1), Flags: Fast | ReturnsStrings | ReadsStrings, ACL: acl.String,
+			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1), Flags: Fast | ReturnsStrings | ReadsStrings, ACLCategories: acl.String,
 			Tips: []string{"request_policy:multi_shard"},
 			Read: mGet},
-		{Name: "MSET", Since: "1.0.1", Group: "string",
+		{Name: "MSET", SinceVersion: "1.0.1", DocGroup: "string",
 			Syntax:     "key value [key value ...]",
 			Summary:    "Set multiple keys to multiple values",
 			Complexity: "O(N) where N is the number of keys to set.",
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2).As("OW update"), Flags: DenyOOM, ACL: acl.String,
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2).As("OW update"), Flags: DenyOOM, ACLCategories: acl.String,
 			Tips:  []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
-			Write: mSet, Work: PerElement(2)},
-		{Name: "MSETNX", Since: "1.0.1", Group: "string",
+			Write: mSet, WriteSize: PerElement(2)},
+		{Name: "MSETNX", SinceVersion: "1.0.1", DocGroup: "string",
 			Syntax:     "key value [key value ...]",
 			Summary:    "Set multiple keys to multiple values, only if none of the keys exist",
 			Complexity: "O(N) where N is the number of keys to set.",
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2).As("OW insert"), Flags: DenyOOM, ACL: acl.String,
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2).As("OW insert"), Flags: DenyOOM, ACLCategories: acl.String,
 			Tips:  []string{"request_policy:multi_shard", "response_policy:agg_min"},
-			Write: mSetNX, Work: PerElement(2)},
-		{Name: "LCS", Since: "7.0.0", Group: "string",
+			Write: mSetNX, WriteSize: PerElement(2)},
+		{Name: "LCS", SinceVersion: "7.0.0", DocGroup: "string",
 			Syntax:     "key1 key2 [LEN] [IDX] [MINMATCHLEN len] [WITHMATCHLEN]",
 			Summary:    "Find longest common substring",
 			Complexity: "O(N*M) where N and M are the lengths of s1 and s2, respectively",
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, 2, 1), Flags: ReadsStrings, ACL: acl.String,
-			Read: lcs, ReadWork: Superlinear},
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, 2, 1), Flags: ReadsStrings, ACLCategories: acl.String,
+			Read: lcs, SlowReadReason: Superlinear},
 	}
 }
 
 func setNX(c *WriteCall) (resp.Value, error) {
-	done, err := c.Tx.SetString(c.At(1), c.At(2), keyspace.SetOptions{If: keyspace.SetIfAbsent})
+	done, err := c.Tx.SetString(c.At(1), c.At(2), keyspace.SetOptions{Condition: keyspace.SetIfAbsent})
 	if done {
 		c.Tx.Notify(keyspace.ClassString, "set", c.At(1))
 	}
@@ -172,19 +172,19 @@ func setNX(c *WriteCall) (resp.Value, error) {
 }
 
 func setEX(c *WriteCall) (resp.Value, error) {
-	return setWithExpiry(c, expiry{unit: seconds, at: 2, name: "setex"})
+	return setWithExpiry(c, expiryArg{unitMillis: seconds, argIndex: 2, commandName: "setex"})
 }
 
 func pSetEX(c *WriteCall) (resp.Value, error) {
-	return setWithExpiry(c, expiry{unit: milliseconds, at: 2, name: "psetex"})
+	return setWithExpiry(c, expiryArg{unitMillis: milliseconds, argIndex: 2, commandName: "psetex"})
 }
 
-func setWithExpiry(c *WriteCall, e expiry) (resp.Value, error) {
+func setWithExpiry(c *WriteCall, e expiryArg) (resp.Value, error) {
 	deadline, err := e.deadline(c)
 	if err != nil {
 		return resp.None, err
 	}
-	options := keyspace.SetOptions{Deadline: deadline}
+	options := keyspace.SetOptions{DeadlineMillis: deadline}
 	if _, err = c.Tx.SetString(c.At(1), c.At(3), options); err != nil {
 		return resp.None, err
 	}
@@ -222,7 +222,7 @@ func (c *WriteCall) stringReply(key, value []byte) resp.Value {
 // defersReply reports whether the reply with the current value of a key is left empty, because it
 // is built later or not needed.
 func (c *WriteCall) defersReply(key, value []byte) bool {
-	return c.DiscardReply || c.Deferrer != nil && c.Deferrer.DeferString(key, len(value))
+	return c.DiscardReply || c.ReplyDeferrer != nil && c.ReplyDeferrer.DeferString(key, len(value))
 }
 
 func getSet(c *WriteCall) (resp.Value, error) {

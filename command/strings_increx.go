@@ -23,24 +23,24 @@ const (
 // incrExOptions has the options of INCREX. Whether its bounds are integers depends on the
 // increment, so they are read after all options.
 type incrExOptions struct {
-	incrementAt, lowerAt, upperAt int // indexes of the numbers; 0 if not given
-	intIncrement                  int64
-	floatIncrement                *big.Float // the increment of BYFLOAT, else nil
-	saturate                      bool
-	onlyIfNoTTL                   bool // ENX
-	ttlMode                       ttlMode
-	expiry                        expiry
+	incrementArgIndex, lowerBoundArgIndex, upperBoundArgIndex int // indexes of the numbers; 0 if not given
+	intIncrement                                              int64
+	floatIncrement                                            *big.Float // the increment of BYFLOAT, else nil
+	saturate                                                  bool
+	onlyIfNoTTL                                               bool // ENX
+	ttlMode                                                   ttlMode
+	expiry                                                    expiryArg
 }
 
 // incrEx parses the options starting at argument 2. Unlike in SET, no option may be repeated.
 func (a args) incrEx() (o incrExOptions, err error) {
-	o.expiry.name, o.intIncrement = "increx", 1
+	o.expiry.commandName, o.intIncrement = "increx", 1
 	for i := 2; i < len(a); {
 		n := o.option(a, i)
 		if n == 0 {
 			return o, errSyntax
 		}
-		if o.incrementAt == i+1 {
+		if o.incrementArgIndex == i+1 {
 			if err := o.readIncrement(a); err != nil {
 				return o, err
 			}
@@ -60,11 +60,11 @@ func (o *incrExOptions) option(a args, i int) int {
 	var flag *bool
 	switch {
 	case a.Is(i, "BYINT"), a.Is(i, "BYFLOAT"):
-		number = &o.incrementAt
+		number = &o.incrementArgIndex
 	case a.Is(i, "LBOUND"):
-		number = &o.lowerAt
+		number = &o.lowerBoundArgIndex
 	case a.Is(i, "UBOUND"):
-		number = &o.upperAt
+		number = &o.upperBoundArgIndex
 	case a.Is(i, "SATURATE"):
 		flag = &o.saturate
 	case a.Is(i, "ENX"):
@@ -95,13 +95,13 @@ func (o *incrExOptions) option(a args, i int) int {
 // later options.
 func (o *incrExOptions) readIncrement(a args) (err error) {
 	ok := false
-	if a.Is(o.incrementAt-1, "BYINT") {
-		if o.intIncrement, ok = parseInt(a[o.incrementAt]); !ok {
+	if a.Is(o.incrementArgIndex-1, "BYINT") {
+		if o.intIncrement, ok = parseInt(a[o.incrementArgIndex]); !ok {
 			err = errIncrementInt
 		}
 		return err
 	}
-	switch o.floatIncrement, ok = keyspace.ParseFloat(a[o.incrementAt]); {
+	switch o.floatIncrement, ok = keyspace.ParseFloat(a[o.incrementArgIndex]); {
 	case !ok:
 		return errIncrementFloat
 	case o.floatIncrement.IsInf():
@@ -111,12 +111,12 @@ func (o *incrExOptions) readIncrement(a args) (err error) {
 }
 
 func (o *incrExOptions) intStep(a args) (keyspace.IntIncrement, error) {
-	s := keyspace.IntIncrement{By: o.intIncrement, Min: math.MinInt64, Max: math.MaxInt64, Saturate: o.saturate}
+	s := keyspace.IntIncrement{Delta: o.intIncrement, Min: math.MinInt64, Max: math.MaxInt64, Saturate: o.saturate}
 	for _, n := range []struct {
 		name string
 		at   int
 		to   *int64
-	}{{"LBOUND", o.lowerAt, &s.Min}, {"UBOUND", o.upperAt, &s.Max}} {
+	}{{"LBOUND", o.lowerBoundArgIndex, &s.Min}, {"UBOUND", o.upperBoundArgIndex, &s.Max}} {
 		if n.at == 0 {
 			continue
 		}
@@ -132,12 +132,12 @@ func (o *incrExOptions) intStep(a args) (keyspace.IntIncrement, error) {
 }
 
 func (o *incrExOptions) floatStep(c *WriteCall) (keyspace.FloatIncrement, error) {
-	s := keyspace.FloatIncrement{By: o.floatIncrement, Saturate: o.saturate}
+	s := keyspace.FloatIncrement{Delta: o.floatIncrement, Saturate: o.saturate}
 	for _, n := range []struct {
 		name string
 		at   int
 		to   **big.Float
-	}{{"LBOUND", o.lowerAt, &s.Min}, {"UBOUND", o.upperAt, &s.Max}} {
+	}{{"LBOUND", o.lowerBoundArgIndex, &s.Min}, {"UBOUND", o.upperBoundArgIndex, &s.Max}} {
 		if n.at == 0 {
 			continue
 		}
@@ -157,8 +157,8 @@ func (o *incrExOptions) ttlChange(c *WriteCall) (l keyspace.TTLChange, err error
 	if o.onlyIfNoTTL && o.ttlMode == 0 {
 		return l, errNoExpiration
 	}
-	l.IfNone, l.Persist = o.onlyIfNoTTL, o.ttlMode == ttlPersist
-	l.Deadline, err = o.expiry.deadline(c)
+	l.OnlyIfNoTTL, l.Persist = o.onlyIfNoTTL, o.ttlMode == ttlPersist
+	l.DeadlineMillis, err = o.expiry.deadline(c)
 	return l, err
 }
 
@@ -200,7 +200,8 @@ func incrExFloat(c *WriteCall, o incrExOptions) (resp.Value, error) {
 // while their limit is reached.
 func incrExNoOp(c *ReadCall) (resp.Value, bool) {
 	o, err := c.incrEx()
-	if err != nil || o.floatIncrement != nil || o.onlyIfNoTTL && o.ttlMode == 0 || o.expiry.unit != 0 && !isSmallTTL(c.At(o.expiry.at)) {
+	if err != nil || o.floatIncrement != nil || o.onlyIfNoTTL && o.ttlMode == 0 || o.expiry.unitMillis != 0 &&
+		!isSmallTTL(c.At(o.expiry.argIndex)) {
 		return resp.None, false
 	}
 	step, err := o.intStep(c.args)

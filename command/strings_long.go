@@ -25,7 +25,7 @@ const bytesPerItem = 64
 // longMGet is MGET on the worker pool.
 func (c *ReadCall) longMGet() resp.Value {
 	type found struct {
-		keyspace.Text
+		keyspace.StringReader
 		ok bool
 	}
 	var texts []found

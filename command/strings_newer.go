@@ -20,47 +20,49 @@ const (
 // set, compare and delete, counters with bounds, and many keys with one time to live.
 func NewerStrings() []Spec {
 	return []Spec{
-		{Name: "DELEX", Since: "8.4.0", Group: "string",
+		{Name: "DELEX", SinceVersion: "8.4.0", DocGroup: "string",
 			Syntax:     "key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]",
 			Summary:    "Conditionally removes the specified key based on value or digest comparison.",
 			Complexity: "O(1) for IFEQ/IFNE, O(N) for IFDEQ/IFDNE where N is the length of the string value.",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW delete variable_flags").WithAccessFunc(delexAccess), Flags: Fast,
-			ACL:   acl.String,
-			Write: delex, Work: Bounded()},
-		{Name: "DELIFEQ", Since: "9.0.0", Group: "string",
+			ACLCategories: acl.String,
+			Write:         delex, WriteSize: Bounded()},
+		{Name: "DELIFEQ", SinceVersion: "9.0.0", DocGroup: "string",
 			Syntax:     "key value",
 			Summary:    "Delete key if value matches string.",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1).As("RM delete"), Flags: Fast, ACL: acl.String,
-			Write: delIfEq, Work: Bounded()},
-		{Name: "DIGEST", Since: "8.4.0", Group: "string",
+			Arity:      Exactly(3), Keys: KeyAt(1).As("RM delete"), Flags: Fast, ACLCategories: acl.String,
+			Write: delIfEq, WriteSize: Bounded()},
+		{Name: "DIGEST", SinceVersion: "8.4.0", DocGroup: "string",
 			Syntax:     "key",
 			Summary:    "Returns the XXH3 hash of a string value.",
 			Complexity: "O(N) where N is the length of the string value.",
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast | ReadsStrings, ACL: acl.String,
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast | ReadsStrings, ACLCategories: acl.String,
 			Read: digest},
-		{Name: "INCREX", Since: "8.8.0", Group: "string",
+		{Name: "INCREX", SinceVersion: "8.8.0", DocGroup: "string",
 			Syntax: "key [BYFLOAT float | BYINT integer] [SATURATE] [LBOUND lowerbound] [UBOUND upperbound] [EX seconds | PX " +
 				"milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] [ENX]",
 			Summary: "Increments the numeric value of a key by a number and sets its expiration time. Uses 0 as initial value if the " +
 				"key doesn't exist.",
 			Complexity: "O(1)",
-			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String,
-			Write: incrEx, Work: Bounded(), NoOp: incrExNoOp},
-		{Name: "MSETEX", Since: "8.4.0", Group: "string",
+			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.String,
+			Write: incrEx, WriteSize: Bounded(), ReplyIfNoOp: incrExNoOp},
+		{Name: "MSETEX", SinceVersion: "8.4.0", DocGroup: "string",
 			Syntax: "numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT " +
 				"unix-time-milliseconds | KEEPTTL]",
 			Summary: "Atomically sets multiple string keys with a shared expiration in a single operation. Supports flexible argument " +
 				"parsing where condition and expiration flags can appear in any order.",
 			Complexity: "O(N) where N is the number of keys to set.",
-			Arity:      AtLeast(4), Keys: KeysBy(mSetEXKeys).WithSpecs(KeySpec{Index: 1, Counted: true, Step: 2, Access: "OW update"}),
-			Flags: DenyOOM, ACL: acl.String, Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
-			Write: mSetEX, Work: PerElement(2)},
+			Arity:      AtLeast(4), Keys: KeysBy(mSetEXKeys).WithSpecs(KeySpec{
+				BeginIndex: 1, HasKeyCount: true, KeyStep: 2, AccessFlags: "OW update",
+			}),
+			Flags: DenyOOM, ACLCategories: acl.String, Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
+			Write: mSetEX, WriteSize: PerElement(2)},
 	}
 }
 
 // comparisonOf returns the condition that a word names, or 0 if it names none.
-func comparisonOf(word []byte) keyspace.Comparison {
+func comparisonOf(word []byte) keyspace.StringComparison {
 	switch {
 	case equalFold(word, "IFEQ"):
 		return keyspace.Equal
@@ -92,7 +94,7 @@ func matchError(err error) error {
 }
 
 func delex(c *WriteCall) (resp.Value, error) {
-	var m keyspace.Condition
+	var m keyspace.StringCondition
 	switch c.Len() {
 	case 2:
 	case 4: // Redis looks the key up first: if it is absent, an unknown condition is no error
@@ -101,7 +103,7 @@ func delex(c *WriteCall) (resp.Value, error) {
 		} else if !ok {
 			return resp.Int(0), nil
 		}
-		m = keyspace.Condition{Comparison: comparisonOf(c.At(2)), With: c.At(3)}
+		m = keyspace.StringCondition{Comparison: comparisonOf(c.At(2)), Operand: c.At(3)}
 		if m.Comparison == 0 {
 			return resp.None, errDelexIf
 		}
@@ -113,7 +115,7 @@ func delex(c *WriteCall) (resp.Value, error) {
 }
 
 func delIfEq(c *WriteCall) (resp.Value, error) {
-	done, err := c.Tx.DeleteIf(c.At(1), keyspace.Condition{Comparison: keyspace.Equal, With: c.At(2)})
+	done, err := c.Tx.DeleteIf(c.At(1), keyspace.StringCondition{Comparison: keyspace.Equal, Operand: c.At(2)})
 	return intOf(done), err
 }
 
@@ -160,7 +162,7 @@ func mSetEX(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	s := setCall{expiry: expiry{name: "msetex"}}
+	s := setArgs{expiry: expiryArg{commandName: "msetex"}}
 	for i := 2 + 2*n; i < c.Len(); {
 		taken := s.sharedOption(c, i)
 		if taken == 0 {
@@ -172,21 +174,21 @@ func mSetEX(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	pairs := c.From(2)[:2*n]
-	for i := 0; i < len(pairs) && s.If != keyspace.SetAlways; i += 2 {
-		if _, exists := c.Tx.Lookup(pairs[i]); exists != (s.If == keyspace.SetIfPresent) {
+	for i := 0; i < len(pairs) && s.Condition != keyspace.SetAlways; i += 2 {
+		if _, exists := c.Tx.Lookup(pairs[i]); exists != (s.Condition == keyspace.SetIfPresent) {
 			return resp.Int(0), nil
 		}
 	}
-	s.If = keyspace.SetAlways // checked above for all pairs: if a key is repeated, its first write must not prevent the second
+	s.Condition = keyspace.SetAlways // checked above for all pairs: if a key is repeated, its first write must not prevent the second
 	for i := 0; i < len(pairs); i += 2 {
 		if _, err := c.Tx.SetString(pairs[i], pairs[i+1], s.SetOptions); err != nil {
 			return resp.None, err
 		}
-		if s.Deadline != 0 {
+		if s.DeadlineMillis != 0 {
 			c.Tx.Notify(keyspace.ClassGeneric, "expire", pairs[i])
 		}
 		c.Tx.Notify(keyspace.ClassString, "set", pairs[i])
-		if s.Deadline != 0 && c.Tx.DeadlinePassed(s.Deadline) {
+		if s.DeadlineMillis != 0 && c.Tx.DeadlinePassed(s.DeadlineMillis) {
 			c.Tx.Notify(keyspace.ClassExpired, "expired", pairs[i])
 		}
 	}

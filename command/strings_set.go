@@ -13,30 +13,30 @@ const (
 	seconds      = 1000
 )
 
-// expiry is a time to live or a deadline as given in the arguments.
-type expiry struct {
-	unit     int64 // 0 is no expiry
-	absolute bool
-	at       int    // index of the number
-	name     string // of the command, for error texts
+// expiryArg is a time to live or a deadline as given in the arguments.
+type expiryArg struct {
+	unitMillis  int64 // 0 is no expiry
+	isAbsolute  bool
+	argIndex    int    // index of the number
+	commandName string // of the command, for error texts
 }
 
 // deadline returns the expiry as a deadline, in milliseconds of log time.
-func (e *expiry) deadline(c *WriteCall) (int64, error) {
-	if e.unit == 0 {
+func (e *expiryArg) deadline(c *WriteCall) (int64, error) {
+	if e.unitMillis == 0 {
 		return 0, nil
 	}
-	n, err := c.Int(e.at)
+	n, err := c.Int(e.argIndex)
 	if err != nil {
 		return 0, err
 	}
-	if n <= 0 || n > math.MaxInt64/e.unit {
-		return 0, errExpireTime(e.name)
+	if n <= 0 || n > math.MaxInt64/e.unitMillis {
+		return 0, errExpireTime(e.commandName)
 	}
-	n *= e.unit
-	if !e.absolute {
+	n *= e.unitMillis
+	if !e.isAbsolute {
 		if n > math.MaxInt64-c.Tx.TTLBase() {
-			return 0, errExpireTime(e.name)
+			return 0, errExpireTime(e.commandName)
 		}
 		n += c.Tx.TTLBase()
 	}
@@ -45,21 +45,21 @@ func (e *expiry) deadline(c *WriteCall) (int64, error) {
 
 // parse reads argument i as the option of an expiry. It returns false if it is another option, or
 // if no number follows.
-func (e *expiry) parse(a args, i int) bool {
+func (e *expiryArg) parse(a args, i int) bool {
 	switch {
 	case a.Is(i, "EX"):
-		e.unit, e.absolute = seconds, false
+		e.unitMillis, e.isAbsolute = seconds, false
 	case a.Is(i, "PX"):
-		e.unit, e.absolute = milliseconds, false
+		e.unitMillis, e.isAbsolute = milliseconds, false
 	case a.Is(i, "EXAT"):
-		e.unit, e.absolute = seconds, true
+		e.unitMillis, e.isAbsolute = seconds, true
 	case a.Is(i, "PXAT"):
-		e.unit, e.absolute = milliseconds, true
+		e.unitMillis, e.isAbsolute = milliseconds, true
 	default:
 		return false
 	}
-	e.at = i + 1
-	return e.at < len(a)
+	e.argIndex = i + 1
+	return e.argIndex < len(a)
 }
 
 // ttlMode is what SET or GETEX does with the key's time to live. Only one mode may be given. It may
@@ -76,13 +76,13 @@ const (
 	ttlLease
 )
 
-func (e *expiry) mode() ttlMode {
+func (e *expiryArg) mode() ttlMode {
 	switch {
-	case e.absolute && e.unit == seconds:
+	case e.isAbsolute && e.unitMillis == seconds:
 		return ttlEXAT
-	case e.absolute:
+	case e.isAbsolute:
 		return ttlPXAT
-	case e.unit == seconds:
+	case e.unitMillis == seconds:
 		return ttlEX
 	}
 	return ttlPX
@@ -97,15 +97,15 @@ func (l *ttlMode) choose(to ttlMode) bool {
 	return true
 }
 
-// setCall has the options of SET. Their numbers are parsed later.
-type setCall struct {
+// setArgs has the options of SET. Their numbers are parsed later.
+type setArgs struct {
 	keyspace.SetOptions
-	match      keyspace.Condition
-	ttlMode    ttlMode
-	expiry     expiry
-	revisionAt int // index of the number of IFREV
-	leaseAt    int // index of the number of LEASE
-	get        bool
+	valueCondition   keyspace.StringCondition
+	ttlMode          ttlMode
+	expiry           expiryArg
+	revisionArgIndex int // index of the number of IFREV
+	leaseArgIndex    int // index of the number of LEASE
+	returnsOldValue  bool
 }
 
 // setAccess returns what a SET does with its key.
@@ -131,7 +131,7 @@ func set(c *WriteCall) (resp.Value, error) {
 }
 
 func setWith(c *WriteCall) (resp.Value, error) {
-	s := setCall{expiry: expiry{name: "set"}}
+	s := setArgs{expiry: expiryArg{commandName: "set"}}
 	if !s.options(c) {
 		return resp.None, errSyntax
 	}
@@ -139,13 +139,13 @@ func setWith(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	old := resp.Null()
-	if s.get {
+	if s.returnsOldValue {
 		var err error
 		if old, err = c.oldString(c.At(1)); err != nil {
 			return resp.None, err
 		}
 	}
-	done, err := c.Tx.Matches(c.At(1), s.match)
+	done, err := c.Tx.Matches(c.At(1), s.valueCondition)
 	if err != nil {
 		return resp.None, matchError(err)
 	}
@@ -155,14 +155,14 @@ func setWith(c *WriteCall) (resp.Value, error) {
 	if done {
 		c.Tx.NotifySet(c.At(1), s.SetOptions)
 	}
-	if s.get || !done {
+	if s.returnsOldValue || !done {
 		return old, err
 	}
 	return resp.OK(), err
 }
 
 // options reads the options of SET. It returns false for a syntax error.
-func (s *setCall) options(c *WriteCall) bool {
+func (s *setArgs) options(c *WriteCall) bool {
 	for i := 3; i < c.Len(); {
 		n := s.option(c, i)
 		if n == 0 {
@@ -175,21 +175,21 @@ func (s *setCall) options(c *WriteCall) bool {
 
 // option reads the option at argument i and returns how many arguments it took; 0 is a syntax
 // error.
-func (s *setCall) option(c *WriteCall, i int) int {
+func (s *setArgs) option(c *WriteCall, i int) int {
 	ok, n := false, 1
 	switch {
 	case c.Is(i, "IFREV"):
-		s.revisionAt, n = i+1, 2
+		s.revisionArgIndex, n = i+1, 2
 		ok = i+1 < c.Len() && s.condition(keyspace.SetIfRevision, 0)
 	case comparisonOf(c.At(i)) != 0:
 		n = 2
 		if ok = i+1 < c.Len() && s.condition(keyspace.SetAlways, comparisonOf(c.At(i))); ok {
-			s.match.With = c.At(i + 1)
+			s.valueCondition.Operand = c.At(i + 1)
 		}
 	case c.Is(i, "GET"):
-		s.get, ok = true, true
+		s.returnsOldValue, ok = true, true
 	case c.Is(i, "LEASE"):
-		s.leaseAt, n = i+1, 2
+		s.leaseArgIndex, n = i+1, 2
 		ok = i+1 < c.Len() && s.ttlMode.choose(ttlLease)
 	default:
 		return s.sharedOption(c, i)
@@ -201,7 +201,7 @@ func (s *setCall) option(c *WriteCall, i int) int {
 }
 
 // sharedOption is like option, for the options that SET shares with MSETEX.
-func (s *setCall) sharedOption(c *WriteCall, i int) int {
+func (s *setArgs) sharedOption(c *WriteCall, i int) int {
 	ok, n := false, 1
 	switch {
 	case c.Is(i, "NX"):
@@ -222,27 +222,27 @@ func (s *setCall) sharedOption(c *WriteCall, i int) int {
 }
 
 // condition sets a condition on the key or on its value. It returns false if another one was given.
-func (s *setCall) condition(to keyspace.SetCondition, match keyspace.Comparison) bool {
-	given := s.If != keyspace.SetAlways || s.match.Comparison != 0
-	if given && (s.If != to || s.match.Comparison != match) {
+func (s *setArgs) condition(to keyspace.SetCondition, match keyspace.StringComparison) bool {
+	given := s.Condition != keyspace.SetAlways || s.valueCondition.Comparison != 0
+	if given && (s.Condition != to || s.valueCondition.Comparison != match) {
 		return false
 	}
-	s.If, s.match.Comparison = to, match
+	s.Condition, s.valueCondition.Comparison = to, match
 	return true
 }
 
 // parseNumbers reads the numbers of the options.
-func (s *setCall) parseNumbers(c *WriteCall) (err error) {
-	if s.Deadline, err = s.expiry.deadline(c); err != nil {
+func (s *setArgs) parseNumbers(c *WriteCall) (err error) {
+	if s.DeadlineMillis, err = s.expiry.deadline(c); err != nil {
 		return err
 	}
-	if s.revisionAt > 0 {
-		if s.Revision, err = c.Unsigned(s.revisionAt); err != nil {
+	if s.revisionArgIndex > 0 {
+		if s.ExpectedRev, err = c.Unsigned(s.revisionArgIndex); err != nil {
 			return err
 		}
 	}
-	if s.leaseAt > 0 {
-		if s.Lease, err = c.Unsigned(s.leaseAt); err == nil && s.Lease == 0 {
+	if s.leaseArgIndex > 0 {
+		if s.LeaseID, err = c.Unsigned(s.leaseArgIndex); err == nil && s.LeaseID == 0 {
 			err = errNoLease
 		}
 	}
@@ -251,7 +251,7 @@ func (s *setCall) parseNumbers(c *WriteCall) (err error) {
 
 func getEX(c *WriteCall) (resp.Value, error) {
 	var l ttlMode
-	e := expiry{name: "getex"}
+	e := expiryArg{commandName: "getex"}
 	for i := 2; i < c.Len(); i++ {
 		switch {
 		case c.Is(i, "PERSIST") && l.choose(ttlPersist):

@@ -11,22 +11,22 @@ const nameMax = 64
 
 // Table finds commands by name. It is not changed after New, so any goroutine may read it.
 type Table struct {
-	byName map[string]*Spec
-	list   []*Spec
-	acl    *acl.Commands
+	specsByName map[string]*Spec
+	specs       []*Spec
+	acl         *acl.Commands
 }
 
 // NewTable joins families in order. A name declared twice is a bug and panics.
 func NewTable(families ...[]Spec) *Table {
-	t := &Table{byName: map[string]*Spec{}}
+	t := &Table{specsByName: map[string]*Spec{}}
 	for _, family := range families {
 		for i := range family {
 			s := &family[i]
-			if t.byName[s.Name] != nil {
+			if t.specsByName[s.Name] != nil {
 				panic(fmt.Sprintf("command: %s declared twice", s.Name))
 			}
-			t.byName[s.Name] = s
-			t.list = append(t.list, s)
+			t.specsByName[s.Name] = s
+			t.specs = append(t.specs, s)
 		}
 	}
 	t.acl = t.aclCommands()
@@ -40,17 +40,17 @@ func (t *Table) Lookup(name []byte) *Spec {
 	if len(name) > nameMax {
 		return nil
 	}
-	return t.byName[string(upper[:copyUpper(upper[:], name)])]
+	return t.specsByName[string(upper[:copyUpper(upper[:], name)])]
 }
 
 // List returns all commands in the order of their declaration. The caller must not change the list.
-func (t *Table) List() []*Spec { return t.list }
+func (t *Table) List() []*Spec { return t.specs }
 
 // Lookup finds a subcommand by name, ignoring case. It returns nil if there is none.
 func (s *Spec) Lookup(name []byte) *Spec {
-	for i := range s.Sub {
-		if equalFold(name, s.Sub[i].Name) {
-			return &s.Sub[i]
+	for i := range s.Subcommands {
+		if equalFold(name, s.Subcommands[i].Name) {
+			return &s.Subcommands[i]
 		}
 	}
 	return nil

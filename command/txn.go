@@ -21,26 +21,28 @@ const (
 func txns() []Spec {
 	const cost = "O(N) with N being the number of keys that are named or lie in the ranges."
 	return []Spec{
-		{Name: "TXN", Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+		{Name: "TXN", SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
 			Syntax:     "[compare [compare ...]] [THEN step [step ...]] [ELSE step [step ...]]",
 			Summary:    "Compare values or revisions of strings, and take one of two lists of steps in one revision.",
 			Complexity: cost,
-			Arity:      AtLeast(2), Keys: Keys{Find: txnKeys, Uses: txnUses, Access: "RW access update delete"},
-			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys | RealStoreOnly, ACL: acl.String,
-			Write: runTxn(txn.RedisDialect), Work: Bounded(), Leases: leasesOfTxn(txn.RedisDialect)},
-		{Name: EtcdTxn, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+			Arity:      AtLeast(2), Keys: KeyPositions{
+				FindPositions: txnKeys, RangePermissions: txnUses, AccessFlags: "RW access update delete",
+			},
+			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys | RealStoreOnly, ACLCategories: acl.String,
+			Write: runTxn(txn.RedisDialect), WriteSize: Bounded(), LeaseIDs: leasesOfTxn(txn.RedisDialect)},
+		{Name: EtcdTxn, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
 			Syntax:     "[word [word ...]]",
 			Summary:    "Write for a client of etcd.",
 			Complexity: cost,
 			Arity:      AtLeast(1), Flags: Internal | AllowInMulti | RealStoreOnly,
-			Write: runTxn(txn.EtcdDialect), Leases: leasesOfTxn(txn.EtcdDialect)},
-		{Name: EtcdCompact, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+			Write: runTxn(txn.EtcdDialect), LeaseIDs: leasesOfTxn(txn.EtcdDialect)},
+		{Name: EtcdCompact, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
 			Syntax:     "revision",
 			Summary:    "Compact for etcd's clients.",
 			Complexity: "O(1)",
 			Arity:      Exactly(2), Flags: Internal | RealStoreOnly,
 			Write: etcdCompact},
-		{Name: EtcdBegin, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
+		{Name: EtcdBegin, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
 			Summary:    "Make the first revision.",
 			Complexity: "O(1)",
 			Arity:      Exactly(1), Flags: Internal | AllowInMulti | RealStoreOnly,
@@ -56,15 +58,16 @@ func RevisionRange() Spec {
 		}
 		return []acl.Use{{At: 2, For: acl.ReadKey | acl.Span}}
 	}
-	return Spec{Name: "RANGE", Since: "redoubt", Group: "redoubt", ScriptSemanticsMin: keyspace.SemanticsOfTxn,
+	return Spec{Name: "RANGE", SinceVersion: "redoubt", DocGroup: "redoubt", ScriptSemanticsMin: keyspace.SemanticsOfTxn,
 		Syntax:     "from to [LIMIT count]",
 		Summary:    "List the strings from one key up to another in order, with their values and revisions.",
 		Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
-		Arity:      Between(4, 6), Keys: Keys{Uses: span}, Flags: LongRead | NoMulti | NoScript | RealStoreOnly, ACL: acl.Keyspace,
-		Read: revisionRange}
+		Arity:      Between(4, 6), Keys: KeyPositions{RangePermissions: span}, Flags: LongRead | NoMulti | NoScript | RealStoreOnly,
+		ACLCategories: acl.Keyspace,
+		Read:          revisionRange}
 }
 
-func runTxn(d txn.Dialect) func(*WriteCall) (resp.Value, error) {
+func runTxn(d txn.ClientProtocol) func(*WriteCall) (resp.Value, error) {
 	return func(c *WriteCall) (resp.Value, error) {
 		t, err := txn.Parse(c.args, d)
 		if err != nil {

@@ -16,7 +16,7 @@ const (
 	ChangeUsers = " USERS"
 	RunAs       = " AS"        // user command [arg ...]: runs a script with the rights of a user
 	RevokeAs    = " REVOKE-AS" // user id: LEASE REVOKE, if the user may write all keys of the lease
-	LeaseAs     = " LEASE-AS"  // user command [arg ...]: a command with Spec.Leases, if the user may write all keys of those leases
+	LeaseAs     = " LEASE-AS"  // user command [arg ...]: a command with Spec.LeaseIDs, if the user may write all keys of those leases
 
 	// CheckAs has the arguments "user command [arg ...]". It runs a command that has the flag
 	// ChecksRights with the rights of a user.
@@ -25,31 +25,31 @@ const (
 
 func userCommands() []Spec {
 	return []Spec{
-		{Name: ChangeUsers, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfUsers,
+		{Name: ChangeUsers, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfUsers,
 			Syntax:     "serial [name line ...]",
 			Summary:    "Change users.",
 			Complexity: "O(N) with N being the number of users changed.",
 			Arity:      AtLeast(2), Flags: Internal | RealStoreOnly,
 			Write: changeUsers},
-		{Name: RunAs, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfUsers,
+		{Name: RunAs, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfUsers,
 			Syntax:     "user command [arg ...]",
 			Summary:    "Run a script with the permissions of a user.",
 			Complexity: "That of the script.",
-			Arity:      AtLeast(4), Keys: KeysCounted(4), Flags: Internal | AllowInMulti, ACL: acl.Scripting,
+			Arity:      AtLeast(4), Keys: KeysCounted(4), Flags: Internal | AllowInMulti, ACLCategories: acl.Scripting,
 			Write: runAs},
-		{Name: RevokeAs, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfWork,
+		{Name: RevokeAs, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfWork,
 			Syntax:     "user id",
 			Summary:    "Revoke a lease with the permissions of a user.",
 			Complexity: "O(N) with N being the number of keys attached.",
 			Arity:      Exactly(3), Flags: Internal | AllowInMulti | RealStoreOnly,
 			Write: revokeAs},
-		{Name: LeaseAs, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
+		{Name: LeaseAs, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
 			Syntax:     "user command [arg ...]",
 			Summary:    "Use leases with the permissions of a user.",
 			Complexity: "O(N) with N being the number of keys attached.",
 			Arity:      AtLeast(4), Flags: Internal | AllowInMulti | RealStoreOnly,
 			Write: leaseAs},
-		{Name: CheckAs, Since: "redoubt", Group: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
+		{Name: CheckAs, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
 			Syntax:     "user command [arg ...]",
 			Summary:    "Run a command that checks the permissions of a user.",
 			Complexity: "That of the command.",
@@ -67,7 +67,7 @@ func changeUsers(c *WriteCall) (resp.Value, error) {
 	}
 	var changes []keyspace.User
 	for i := 2; i < c.Len(); i += 2 {
-		changes = append(changes, keyspace.User{Name: string(c.At(i)), Line: string(c.At(i + 1))})
+		changes = append(changes, keyspace.User{Name: string(c.At(i)), ACLLine: string(c.At(i + 1))})
 	}
 	switch err := c.Tx.ChangeUsers(uint64(serial), changes); {
 	case errors.Is(err, keyspace.ErrUsersChanged):
@@ -82,8 +82,8 @@ func changeUsers(c *WriteCall) (resp.Value, error) {
 // that every member allows the script the same commands.
 func runAs(c *WriteCall) (resp.Value, error) {
 	whole := c.args
-	spec := c.Scripting.Table.Lookup(whole[2])
-	if spec == nil || spec.Keys.NumKeysAt != 2 {
+	spec := c.Scripting.CommandTable.Lookup(whole[2])
+	if spec == nil || spec.Keys.NumKeysArgIndex != 2 {
 		return resp.None, errSyntax
 	}
 	rights := c.Scripting.rights(c.Tx.UserLine(string(whole[1])))
@@ -100,7 +100,7 @@ func runAs(c *WriteCall) (resp.Value, error) {
 		read.Reset(whole[2:], &view, c.Proto)
 		v, err := spec.Read(&read)
 		c.Denials = read.Denials
-		c.Cached.record(c.Tx)
+		c.CachedReads.record(c.Tx)
 		return v, err
 	}
 	c.args, c.Rights = whole[2:], rights
@@ -110,7 +110,7 @@ func runAs(c *WriteCall) (resp.Value, error) {
 
 func checkAs(c *WriteCall) (resp.Value, error) {
 	whole := c.args
-	spec := c.Scripting.Table.Lookup(whole[2])
+	spec := c.Scripting.CommandTable.Lookup(whole[2])
 	if spec == nil || spec.Flags&ChecksRights == 0 || !spec.Arity.Allows(len(whole)-2) {
 		return resp.None, errSyntax
 	}
@@ -124,25 +124,25 @@ const rightsCacheMax = 1000
 
 // rightsCache has the parsed rights of users who run scripts, keyed by their ACL lines.
 type rightsCache struct {
-	mu     sync.Mutex
-	byLine map[string]*acl.Rights
+	mu              sync.Mutex
+	rightsByACLLine map[string]*acl.Rights
 }
 
 // rights returns the rights in a user's ACL line. A user that no longer exists has no permissions.
 func (s *Scripting) rights(line string) *acl.Rights {
 	s.rightsCache.mu.Lock()
 	defer s.rightsCache.mu.Unlock()
-	if r, ok := s.rightsCache.byLine[line]; ok {
+	if r, ok := s.rightsCache.rightsByACLLine[line]; ok {
 		return r
 	}
 	r := &acl.Rights{}
 	if u, err := acl.ParseUser(line); err == nil {
-		r = s.Table.ACL().Rights(u)
+		r = s.CommandTable.ACL().Rights(u)
 	}
-	if len(s.rightsCache.byLine) >= rightsCacheMax || s.rightsCache.byLine == nil {
-		s.rightsCache.byLine = map[string]*acl.Rights{}
+	if len(s.rightsCache.rightsByACLLine) >= rightsCacheMax || s.rightsCache.rightsByACLLine == nil {
+		s.rightsCache.rightsByACLLine = map[string]*acl.Rights{}
 	}
-	s.rightsCache.byLine[line] = r
+	s.rightsCache.rightsByACLLine[line] = r
 	return r
 }
 
@@ -152,6 +152,6 @@ func (c *WriteCall) IsReadInWrite(spec *Spec) bool {
 	if spec.Name != RunAs {
 		return false
 	}
-	script := c.Scripting.Table.Lookup(c.At(2))
+	script := c.Scripting.CommandTable.Lookup(c.At(2))
 	return script != nil && script.Write == nil
 }

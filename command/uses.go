@@ -17,8 +17,8 @@ func (t *Table) aclCommands() *acl.Commands {
 	var list []acl.Command
 	for _, s := range t.Public() {
 		c := acl.Command{Name: strings.ToLower(s.Name), Categories: s.Categories()}
-		for i := range s.Sub {
-			c.Sub = append(c.Sub, acl.Command{Name: strings.ToLower(s.Sub[i].Name), Categories: s.Sub[i].Categories()})
+		for i := range s.Subcommands {
+			c.Sub = append(c.Sub, acl.Command{Name: strings.ToLower(s.Subcommands[i].Name), Categories: s.Subcommands[i].Categories()})
 		}
 		list = append(list, c)
 	}
@@ -32,7 +32,7 @@ func (t *Table) aclCommands() *acl.Commands {
 		case "WAITAOF":
 			categories = acl.Connection | acl.Slow | acl.Blocking
 		}
-		if t.byName[name] == nil {
+		if t.specsByName[name] == nil {
 			list = append(list, acl.Command{Name: strings.ToLower(name), Categories: categories})
 		}
 	}
@@ -46,8 +46,8 @@ func (t *Table) ACL() *acl.Commands { return t.acl }
 func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 	k := &s.Keys
 	switch {
-	case k.First > 0 && k.Find == nil && len(k.Specs) == 0: // the fast path for most commands
-		access := k.Access
+	case k.First > 0 && k.FindPositions == nil && len(k.Specs) == 0: // the fast path for most commands
+		access := k.AccessFlags
 		if k.AccessFunc != nil {
 			access = k.AccessFunc(argv)
 		} else if access == "" {
@@ -61,8 +61,8 @@ func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 		for i := k.First; isKey && i <= last && i < len(argv); i += k.Step {
 			dst = append(dst, acl.Use{At: i, For: need})
 		}
-	case k.Uses != nil:
-		dst = append(dst, k.Uses(argv)...)
+	case k.RangePermissions != nil:
+		dst = append(dst, k.RangePermissions(argv)...)
 	case k.any():
 		for _, i := range k.Positions(nil, argv) {
 			if need, isKey := requiredAccess(s.accessOf(i, argv)); isKey {
@@ -70,7 +70,7 @@ func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 			}
 		}
 	}
-	if s.Channels != 0 {
+	if s.ChannelArgs != 0 {
 		dst = s.channels(dst, argv)
 	}
 	if s.KeyPatterns != nil {
@@ -103,7 +103,7 @@ func requiredAccess(access string) (need acl.Access, isKey bool) {
 
 func (s *Spec) channels(dst []acl.Use, argv [][]byte) []acl.Use {
 	last, use := len(argv)-1, acl.Channel
-	switch s.Channels {
+	switch s.ChannelArgs {
 	case FirstIsChannel:
 		last = 1
 	case AllArePatterns:

@@ -5,83 +5,85 @@ import "math"
 // This file declares how much work a command may do. Package large uses that to keep long requests
 // out of apply, where they would block all other clients: see docs/design/large.md.
 
-// Work says what the size of a write depends on. Every write that clients may send declares it with
-// one of the functions below; the zero value is undecided.
-type Work struct {
-	Kind WorkKind
-	Arg  int // for WorkPerElement the arguments of one element; for WorkString and WorkDump the index of the value
+// WriteSize says what the size of a write depends on. Every write that clients may send declares it
+// with one of the functions below; the zero value is undecided.
+type WriteSize struct {
+	Kind            WriteSizeKind
+	ArgCountOrIndex int // for WorkPerElement the arguments of one element; for WorkString and WorkDump the index of the value
 
-	// Count returns how many elements a command of the kind WorkPops takes at most. It may be
+	// PopCountMax returns how many elements a command of the kind WorkPops takes at most. It may be
 	// called with invalid arguments, but the arity has been checked.
-	Count func(argv [][]byte) int64
+	PopCountMax func(argv [][]byte) int64
 
 	popRange func(argv [][]byte) (lo, hi int) // see Spec.PopRange
 }
 
-// WorkKind is the kind of a Work.
-type WorkKind uint8
+// WriteSizeKind is the kind of a Work.
+type WriteSizeKind uint8
 
 const (
-	WorkBounded       WorkKind = iota + 1 // see Bounded
-	WorkPerElement                        // see PerElement
-	WorkString                            // see SetsString
-	WorkPops                              // see Pops
-	WorkDump                              // see RestoresDump
-	WorkDataDependent                     // see DataDependent
+	WorkBounded       WriteSizeKind = iota + 1 // see Bounded
+	WorkPerElement                             // see PerElement
+	WorkString                                 // see SetsString
+	WorkPops                                   // see Pops
+	WorkDump                                   // see RestoresDump
+	WorkDataDependent                          // see DataDependent
 )
 
 // Bounded declares a write that is only large if the request has very many bytes, such as INCR. It
 // also fits writes that leave their work to incremental steps, such as LTRIM, and those that cannot
 // run in the background.
-func Bounded() Work { return Work{Kind: WorkBounded} }
+func Bounded() WriteSize { return WriteSize{Kind: WorkBounded} }
 
 // PerElement declares a write that makes one change for every n arguments, such as HSET with 2.
-func PerElement(n int) Work { return Work{Kind: WorkPerElement, Arg: n} }
+func PerElement(n int) WriteSize { return WriteSize{Kind: WorkPerElement, ArgCountOrIndex: n} }
 
 // SetsString declares a write that makes argument i the value of a key, such as SET.
-func SetsString(i int) Work { return Work{Kind: WorkString, Arg: i} }
+func SetsString(i int) WriteSize { return WriteSize{Kind: WorkString, ArgCountOrIndex: i} }
 
 // Pops declares a write that takes as many elements as count returns, such as SPOP.
-func Pops(count func(argv [][]byte) int64) Work { return Work{Kind: WorkPops, Count: count} }
+func Pops(count func(argv [][]byte) int64) WriteSize {
+	return WriteSize{Kind: WorkPops, PopCountMax: count}
+}
 
 // PopsRange is Pops for a command that may block, or has a variant that does: see Spec.PopRange.
-func PopsRange(popRange func(argv [][]byte) (lo, hi int)) Work {
-	return Work{Kind: WorkPops, popRange: popRange, Count: func(argv [][]byte) int64 {
+func PopsRange(popRange func(argv [][]byte) (lo, hi int)) WriteSize {
+	return WriteSize{Kind: WorkPops, popRange: popRange, PopCountMax: func(argv [][]byte) int64 {
 		_, hi := popRange(argv)
 		return int64(hi)
 	}}
 }
 
 // RestoresDump declares a write that builds a key from the dump in argument i.
-func RestoresDump(i int) Work { return Work{Kind: WorkDump, Arg: i} }
+func RestoresDump(i int) WriteSize { return WriteSize{Kind: WorkDump, ArgCountOrIndex: i} }
 
 // DataDependent declares a write whose arguments do not show its size, such as SUNIONSTORE, LREM or
 // EVAL. Apply starts it with a small budget, and hands it to the background if that runs out.
-func DataDependent() Work { return Work{Kind: WorkDataDependent} }
+func DataDependent() WriteSize { return WriteSize{Kind: WorkDataDependent} }
 
 // MayBeLargeWithFewArgs reports whether even a short request may be large.
-func (w *Work) MayBeLargeWithFewArgs() bool {
+func (w *WriteSize) MayBeLargeWithFewArgs() bool {
 	return w.Kind == WorkPops || w.Kind == WorkDump || w.Kind == WorkDataDependent
 }
 
-// ReadWork says why a read may take longer than one pass over a few keys; 0 means that it does not.
-// A MULTI block with such a read may have to run in the background. Reads with the flag LongRead
-// need no ReadWork.
-type ReadWork uint8
+// SlowReadReason says why a read may take longer than one pass over a few keys; 0 means that it
+// does not. A MULTI block with such a read may have to run in the background. Reads with the flag
+// LongRead need no SlowReadReason.
+type SlowReadReason uint8
 
 const (
-	Superlinear   ReadWork = iota + 1 // its time grows faster than its keys, as for LCS
-	CombinesKeys                      // it reads any number of collections, as SUNION does
-	Samples                           // argument 2 is a count, and if that is negative, elements may repeat
-	ScansElements                     // it matches elements against a pattern
-	ScansKeys                         // it matches as many keys against a pattern as an argument says
-	FollowsPaths                      // it follows JSON paths, which can match a value many times
+	Superlinear   SlowReadReason = iota + 1 // its time grows faster than its keys, as for LCS
+	CombinesKeys                            // it reads any number of collections, as SUNION does
+	Samples                                 // argument 2 is a count, and if that is negative, elements may repeat
+	ScansElements                           // it matches elements against a pattern
+	ScansKeys                               // it matches as many keys against a pattern as an argument says
+	FollowsPaths                            // it follows JSON paths, which can match a value many times
 )
 
-// optionalCount is Work.Count of a command with the syntax "key [count]".
+// optionalCount is Work.PopCountMax of a command with the syntax "key [count]".
 func optionalCount(argv [][]byte) int64 { return countAt(argv, 2) }
 
-// autoClaimCount is Work.Count of XAUTOCLAIM, where COUNT n may come before or after JUSTID.
+// autoClaimCount is Work.PopCountMax of XAUTOCLAIM, where COUNT n may come before or after JUSTID.
 func autoClaimCount(argv [][]byte) int64 {
 	if args(argv).Is(6, "JUSTID") {
 		return countAt(argv, 8)
@@ -113,10 +115,10 @@ func moveRange(argv [][]byte) (lo, hi int) {
 	switch {
 	case len(argv) < 8 || err != nil: // the number is missing or invalid
 		return 1, 1
-	case m.exactly:
-		return m.n, m.n
+	case m.allOrNothing:
+		return m.count, m.count
 	}
-	return 1, m.n
+	return 1, m.count
 }
 
 // readGroupRange is Spec.PopRange of XREADGROUP.

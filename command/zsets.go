@@ -22,65 +22,65 @@ const (
 func ZSets() []Spec {
 	const logarithmic = "O(log(N)) where N is the number of elements in the sorted set."
 	return append([]Spec{
-		{Name: "ZADD", Since: "1.2.0", Group: "sorted-set",
+		{Name: "ZADD", SinceVersion: "1.2.0", DocGroup: "sorted-set",
 			Syntax:     "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]",
 			Summary:    "Add one or more members to a sorted set, or update its score if it already exists",
 			Complexity: "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
-			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, ACL: acl.SortedSet,
-			Write: zAdd, Work: PerElement(2), NoOp: zAddNoOp, Pushes: pushesMembers(2)},
-		{Name: "ZINCRBY", Since: "1.2.0", Group: "sorted-set",
+			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, ACLCategories: acl.SortedSet,
+			Write: zAdd, WriteSize: PerElement(2), ReplyIfNoOp: zAddNoOp, PushedElements: pushesMembers(2)},
+		{Name: "ZINCRBY", SinceVersion: "1.2.0", DocGroup: "sorted-set",
 			Syntax:     "key increment member",
 			Summary:    "Increment the score of a member in a sorted set",
 			Complexity: logarithmic,
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.SortedSet,
-			Write: zIncrBy, Work: Bounded(), Pushes: pushesOne},
-		{Name: "ZREM", Since: "1.2.0", Group: "sorted-set",
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACLCategories: acl.SortedSet,
+			Write: zIncrBy, WriteSize: Bounded(), PushedElements: pushesOne},
+		{Name: "ZREM", SinceVersion: "1.2.0", DocGroup: "sorted-set",
 			Syntax:     "key member [member ...]",
 			Summary:    "Remove one or more members from a sorted set",
 			Complexity: "O(M*log(N)) with N being the number of elements in the sorted set and M the number of elements to be removed.",
-			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast | OnlyRemoves, ACL: acl.SortedSet,
-			Write: zRem, Work: PerElement(1), NoOp: zRemNoOp},
-		{Name: "ZCARD", Since: "1.2.0", Group: "sorted-set",
+			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast | OnlyRemoves, ACLCategories: acl.SortedSet,
+			Write: zRem, WriteSize: PerElement(1), ReplyIfNoOp: zRemNoOp},
+		{Name: "ZCARD", SinceVersion: "1.2.0", DocGroup: "sorted-set",
 			Syntax:     "key",
 			Summary:    "Get the number of members in a sorted set",
 			Complexity: "O(1)",
-			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.SortedSet,
+			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACLCategories: acl.SortedSet,
 			Read: zCard},
-		{Name: "ZSCORE", Since: "1.2.0", Group: "sorted-set",
+		{Name: "ZSCORE", SinceVersion: "1.2.0", DocGroup: "sorted-set",
 			Syntax:     "key member",
 			Summary:    "Get the score associated with the given member in a sorted set",
 			Complexity: "O(1)",
-			Arity:      Exactly(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet,
+			Arity:      Exactly(3), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.SortedSet,
 			Read: zScore},
-		{Name: "ZMSCORE", Since: "6.2.0", Group: "sorted-set",
+		{Name: "ZMSCORE", SinceVersion: "6.2.0", DocGroup: "sorted-set",
 			Syntax:     "key member [member ...]",
 			Summary:    "Get the score associated with the given members in a sorted set",
 			Complexity: "O(N) where N is the number of members being requested.",
-			Arity:      AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet,
+			Arity:      AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.SortedSet,
 			Read: zMScore},
-		{Name: "ZRANK", Since: "2.0.0", Group: "sorted-set",
+		{Name: "ZRANK", SinceVersion: "2.0.0", DocGroup: "sorted-set",
 			Syntax:     "key member [WITHSCORE]",
 			Summary:    "Determine the index of a member in a sorted set",
 			Complexity: "O(log(N))",
-			Arity:      Between(3, 4), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet,
+			Arity:      Between(3, 4), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.SortedSet,
 			Read: zRank},
-		{Name: "ZREVRANK", Since: "2.0.0", Group: "sorted-set",
+		{Name: "ZREVRANK", SinceVersion: "2.0.0", DocGroup: "sorted-set",
 			Syntax:     "key member [WITHSCORE]",
 			Summary:    "Determine the index of a member in a sorted set, with scores ordered from high to low",
 			Complexity: "O(log(N))",
-			Arity:      Between(3, 4), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet,
+			Arity:      Between(3, 4), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.SortedSet,
 			Read: zRevRank},
 	}, slices.Concat(zSetSamples(), zSetRanges(), zSetCombinations(), zSetPops())...)
 }
 
-func zAdd(c *WriteCall) (resp.Value, error) { return zAddOrIncr(c, keyspace.AddOptions{}) }
+func zAdd(c *WriteCall) (resp.Value, error) { return zAddOrIncr(c, keyspace.ZAddOptions{}) }
 func zIncrBy(c *WriteCall) (resp.Value, error) {
-	return zAddOrIncr(c, keyspace.AddOptions{Increment: true})
+	return zAddOrIncr(c, keyspace.ZAddOptions{Increment: true})
 }
 
 // zAddOptions reads the options of ZADD, which ZINCRBY has too. rest is the index of the first
 // score.
-func (a args) zAddOptions(o keyspace.AddOptions) (_ keyspace.AddOptions, changed bool, rest int, err error) {
+func (a args) zAddOptions(o keyspace.ZAddOptions) (_ keyspace.ZAddOptions, changed bool, rest int, err error) {
 	for rest = 2; ; rest++ {
 		switch {
 		case a.Is(rest, "NX"):
@@ -88,9 +88,9 @@ func (a args) zAddOptions(o keyspace.AddOptions) (_ keyspace.AddOptions, changed
 		case a.Is(rest, "XX"):
 			o.OnlyExisting = true
 		case a.Is(rest, "GT"):
-			o.Greater = true
+			o.OnlyIfGreater = true
 		case a.Is(rest, "LT"):
-			o.Less = true
+			o.OnlyIfLess = true
 		case a.Is(rest, "CH"):
 			changed = true
 		case a.Is(rest, "INCR"):
@@ -102,7 +102,7 @@ func (a args) zAddOptions(o keyspace.AddOptions) (_ keyspace.AddOptions, changed
 				err = errSyntax
 			case o.OnlyNew && o.OnlyExisting:
 				err = errAddNew
-			case o.Greater && (o.OnlyNew || o.Less) || o.Less && o.OnlyNew:
+			case o.OnlyIfGreater && (o.OnlyNew || o.OnlyIfLess) || o.OnlyIfLess && o.OnlyNew:
 				err = errAddGreater
 			case o.Increment && n > 2:
 				err = errAddOne
@@ -112,24 +112,24 @@ func (a args) zAddOptions(o keyspace.AddOptions) (_ keyspace.AddOptions, changed
 	}
 }
 
-func zAddOrIncr(c *WriteCall, o keyspace.AddOptions) (resp.Value, error) {
+func zAddOrIncr(c *WriteCall, o keyspace.ZAddOptions) (resp.Value, error) {
 	o, countChanged, rest, err := c.zAddOptions(o)
 	if err != nil {
 		return resp.None, err
 	}
-	members := make([]keyspace.Scored, 0, (c.Len()-rest)/2)
+	members := make([]keyspace.ScoredMember, 0, (c.Len()-rest)/2)
 	for i := rest; i < c.Len(); i += 2 {
 		score, err := c.Float(i)
 		if err != nil {
 			return resp.None, err
 		}
-		members = append(members, keyspace.Scored{Name: c.At(i + 1), Score: score})
+		members = append(members, keyspace.ScoredMember{Name: c.At(i + 1), Score: score})
 	}
 	return addMembers(c, members, o, countChanged)
 }
 
 // addMembers adds members for ZADD and GEOADD, once the arguments are read.
-func addMembers(c *WriteCall, members []keyspace.Scored, o keyspace.AddOptions, countChanged bool) (resp.Value, error) {
+func addMembers(c *WriteCall, members []keyspace.ScoredMember, o keyspace.ZAddOptions, countChanged bool) (resp.Value, error) {
 	z, err := c.Tx.ZSet(c.At(1))
 	if err != nil {
 		return resp.None, err
@@ -244,7 +244,7 @@ func rank(c *ReadCall, reverse bool) (resp.Value, error) {
 		return absent, nil
 	}
 	score := mvcc.Score(e.Value)
-	n, _ := z.Scores.Rank(mvcc.ScoreMajor(score), e.Name)
+	n, _ := z.ByScore.Rank(mvcc.ScoreMajor(score), e.Name)
 	if reverse {
 		n = z.Len() - 1 - n
 	}

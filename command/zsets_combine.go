@@ -30,24 +30,24 @@ func zSetCombinations() []Spec {
 		weights = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]"
 	)
 	read := func(name, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: "6.2.0", Group: "sorted-set",
+		return Spec{Name: name, SinceVersion: "6.2.0", DocGroup: "sorted-set",
 			Syntax:     keys + syntax,
 			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(3), Keys: KeysCounted(1), Flags: ReturnsAll, ACL: acl.SortedSet,
-			Read: read, ReadWork: CombinesKeys}
+			Arity:      AtLeast(3), Keys: KeysCounted(1), Flags: ReturnsAll, ACLCategories: acl.SortedSet,
+			Read: read, SlowReadReason: CombinesKeys}
 	}
 	store := func(name, since, syntax, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "sorted-set",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "sorted-set",
 			Syntax:     "destination " + keys + syntax,
 			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACL: acl.SortedSet,
-			Write: write, Work: DataDependent()}
+			Arity:      AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACLCategories: acl.SortedSet,
+			Write: write, WriteSize: DataDependent()}
 	}
 	card := read("ZINTERCARD", " [LIMIT limit]", "Intersect multiple sorted sets and return the cardinality of the result",
 		"O(N*K) worst case with N being the smallest input sorted set, K being the number of input sorted sets.", zInterCard)
-	card.Since, card.Flags = "7.0.0", 0
+	card.SinceVersion, card.Flags = "7.0.0", 0
 	return []Spec{
 		read("ZUNION", weights+" [WITHSCORES]", "Add multiple sorted sets", unionCost, zUnion),
 		read("ZINTER", weights+" [WITHSCORES]", "Intersect multiple sorted sets", interCost, zInter),
@@ -63,7 +63,7 @@ func zSetCombinations() []Spec {
 }
 
 // destinationAndKeys declares a destination, followed by a number of keys and those keys.
-func destinationAndKeys() Keys {
+func destinationAndKeys() KeyPositions {
 	find := func(args [][]byte) []int {
 		keys := KeysCounted(2).Positions([]int{1}, args)
 		if len(keys) == 1 {
@@ -71,9 +71,10 @@ func destinationAndKeys() Keys {
 		}
 		return keys
 	}
-	return Keys{First: 1, Last: 1, Step: 1, Find: find}.WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{
-		Index: 2, Counted: true, Access: "RO access",
-	})
+	return KeyPositions{First: 1, Last: 1, Step: 1, FindPositions: find}.WithSpecs(KeySpec{BeginIndex: 1, AccessFlags: "OW update"},
+		KeySpec{
+			BeginIndex: 2, HasKeyCount: true, AccessFlags: "RO access",
+		})
 }
 
 // setOperation is the operation that combines sorted sets.
@@ -86,19 +87,19 @@ const (
 	interCard
 )
 
-// combination has the arguments of a command that combines sorted sets.
-type combination struct {
-	op        setOperation
-	sources   []keyspace.ZSource
-	aggregate keyspace.Aggregate
-	scores    bool  // the reply has the scores too
-	limit     int64 // where ZINTERCARD stops counting; 0 is no limit
+// zsetCombineArgs has the arguments of a command that combines sorted sets.
+type zsetCombineArgs struct {
+	op               setOperation
+	sources          []keyspace.ZSetOperand
+	aggregate        keyspace.ScoreAggregate
+	withScores       bool  // the reply has the scores too
+	cardinalityLimit int64 // where ZINTERCARD stops counting; 0 is no limit
 }
 
 // combination parses numkeys at argument at, looks up the keys after it, and then parses the
 // options. Redis reports errors in this order.
-func (a args) combination(view *keyspace.View, at int, op setOperation) (c combination, err error) {
-	c = combination{op: op, aggregate: keyspace.AggregateSum}
+func (a args) combination(view *keyspace.View, at int, op setOperation) (c zsetCombineArgs, err error) {
+	c = zsetCombineArgs{op: op, aggregate: keyspace.AggregateSum}
 	n, err := a.Int(at)
 	switch {
 	case err != nil:
@@ -108,7 +109,7 @@ func (a args) combination(view *keyspace.View, at int, op setOperation) (c combi
 	case n > int64(len(a)-at-1):
 		return c, errSyntax
 	}
-	c.sources = make([]keyspace.ZSource, n)
+	c.sources = make([]keyspace.ZSetOperand, n)
 	for i := range c.sources {
 		if c.sources[i], err = view.ZSource(a[at+1+i]); err != nil {
 			return c, err
@@ -117,7 +118,7 @@ func (a args) combination(view *keyspace.View, at int, op setOperation) (c combi
 	return c, c.options(a, at+1+int(n), at == 2)
 }
 
-func (c *combination) options(a args, i int, storing bool) (err error) {
+func (c *zsetCombineArgs) options(a args, i int, storing bool) (err error) {
 	weighing := c.op == union || c.op == inter
 	for i < len(a) && err == nil {
 		switch {
@@ -133,10 +134,10 @@ func (c *combination) options(a args, i int, storing bool) (err error) {
 			c.aggregate, err = a.aggregate(i + 1)
 			i += 2
 		case c.op != interCard && !storing && a.Is(i, "WITHSCORES"):
-			c.scores = true
+			c.withScores = true
 			i++
 		case c.op == interCard && a.Is(i, "LIMIT") && i+1 < len(a):
-			c.limit, err = a.nonNegative(i+1, errLimitNegative)
+			c.cardinalityLimit, err = a.nonNegative(i+1, errLimitNegative)
 			i += 2
 		default:
 			return errSyntax
@@ -145,7 +146,7 @@ func (c *combination) options(a args, i int, storing bool) (err error) {
 	return err
 }
 
-func (a args) aggregate(i int) (keyspace.Aggregate, error) {
+func (a args) aggregate(i int) (keyspace.ScoreAggregate, error) {
 	switch {
 	case a.Is(i, "SUM"):
 		return keyspace.AggregateSum, nil
@@ -158,7 +159,7 @@ func (a args) aggregate(i int) (keyspace.Aggregate, error) {
 }
 
 // members returns the result.
-func (c *combination) members() []keyspace.Scored {
+func (c *zsetCombineArgs) members() []keyspace.ScoredMember {
 	switch c.op {
 	case union:
 		return keyspace.ZUnion(c.sources, c.aggregate)
@@ -169,7 +170,7 @@ func (c *combination) members() []keyspace.Scored {
 }
 
 // size returns how many members have to be read.
-func (c *combination) size() (n int) {
+func (c *zsetCombineArgs) size() (n int) {
 	for i := range c.sources {
 		n += c.sources[i].Len()
 	}
@@ -189,7 +190,7 @@ func combinationReply(c *ReadCall, op setOperation) (resp.Value, error) {
 	list := c.newListReply(len(members))
 	c.View.Unlocked(func() {
 		for _, m := range members {
-			list.addMember(m, all.scores, c.Proto)
+			list.addMember(m, all.withScores, c.Proto)
 		}
 	})
 	return list.array(), nil
@@ -200,7 +201,7 @@ func zInterCard(c *ReadCall) (resp.Value, error) {
 	if err != nil || c.View.DeferIfLong(all.size()) {
 		return resp.None, err
 	}
-	return resp.Int(keyspace.ZInterCount(all.sources, all.limit)), nil
+	return resp.Int(keyspace.ZInterCount(all.sources, all.cardinalityLimit)), nil
 }
 
 func zUnionStore(c *WriteCall) (resp.Value, error) { return storeCombination(c, union, "zunionstore") }

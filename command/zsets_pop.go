@@ -17,21 +17,22 @@ func zSetPops() []Spec {
 			"and M being the number of elements popped."
 	)
 	pop := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: "5.0.0", Group: "sorted-set",
+		return Spec{Name: name, SinceVersion: "5.0.0", DocGroup: "sorted-set",
 			Syntax:     "key [count]",
 			Summary:    summary,
 			Complexity: popCost,
-			Arity:      AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast | OnlyRemoves, ACL: acl.SortedSet,
-			Write: write, Work: Pops(optionalCount), NoOp: zPopNoOp}
+			Arity:      AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast | OnlyRemoves, ACLCategories: acl.SortedSet,
+			Write: write, WriteSize: Pops(optionalCount), ReplyIfNoOp: zPopNoOp}
 	}
 	block := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: "5.0.0", Group: "sorted-set",
+		return Spec{Name: name, SinceVersion: "5.0.0", DocGroup: "sorted-set",
 			Syntax:     "key [key ...] timeout",
 			Summary:    summary,
 			Complexity: blockCost,
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | Blocking | NoScriptIn70, ACL: acl.SortedSet,
-			TimeoutAt: -1,
-			Write:     write, Work: Bounded()}
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | Blocking | NoScriptIn70,
+			ACLCategories:   acl.SortedSet,
+			TimeoutArgIndex: -1,
+			Write:           write, WriteSize: Bounded()}
 	}
 	return []Spec{
 		pop("ZPOPMIN", "Remove and return members with the lowest scores in a sorted set", zPopMin),
@@ -40,23 +41,23 @@ func zSetPops() []Spec {
 			"is available", bZPopMin),
 		block("BZPOPMAX", "Remove and return the member with the highest score from one or more sorted sets, or block until one "+
 			"is available", bZPopMax),
-		{Name: "ZMPOP", Since: "7.0.0", Group: "sorted-set",
+		{Name: "ZMPOP", SinceVersion: "7.0.0", DocGroup: "sorted-set",
 			Syntax:     "numkeys key [key ...] <MIN | MAX> [COUNT count]",
 			Summary:    "Remove and return members with scores in a sorted set",
 			Complexity: multiPopCost,
-			Arity:      AtLeast(4), Keys: KeysCounted(1).As(popAccess), Flags: OnlyRemoves, ACL: acl.SortedSet,
-			Write: zMPop, Work: PopsRange(multiPopRange)},
-		{Name: "BZMPOP", Since: "7.0.0", Group: "sorted-set",
+			Arity:      AtLeast(4), Keys: KeysCounted(1).As(popAccess), Flags: OnlyRemoves, ACLCategories: acl.SortedSet,
+			Write: zMPop, WriteSize: PopsRange(multiPopRange)},
+		{Name: "BZMPOP", SinceVersion: "7.0.0", DocGroup: "sorted-set",
 			Syntax:     "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]",
 			Summary:    "Remove and return members with scores in a sorted set or block until one is available",
 			Complexity: multiPopCost,
-			Arity:      AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACL: acl.SortedSet, TimeoutAt: 1,
-			Write: bZMPop, Work: PopsRange(multiPopRange)},
+			Arity:      AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACLCategories: acl.SortedSet, TimeoutArgIndex: 1,
+			Write: bZMPop, WriteSize: PopsRange(multiPopRange)},
 	}
 }
 
 // popMembers pops at least one and at most n members, and publishes the event.
-func popMembers(c *WriteCall, z *keyspace.ZSet, key []byte, highest bool, n int) []keyspace.Scored {
+func popMembers(c *WriteCall, z *keyspace.ZSetWriter, key []byte, highest bool, n int) []keyspace.ScoredMember {
 	list := z.Pop(n, highest)
 	event := "zpopmin"
 	if highest {

@@ -28,11 +28,11 @@ func zSetRanges() []Spec {
 		countCost = "O(log(N)) with N being the number of elements in the sorted set."
 	)
 	read := func(name, since, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "sorted-set",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "sorted-set",
 			Syntax:     syntax,
 			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(4), Keys: KeyAt(1), ACL: acl.SortedSet,
+			Arity:      AtLeast(4), Keys: KeyAt(1), ACLCategories: acl.SortedSet,
 			Read: read}
 	}
 	byIndex := func(s Spec) Spec {
@@ -40,20 +40,20 @@ func zSetRanges() []Spec {
 		return s
 	}
 	count := func(name, since, summary string, read func(*ReadCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "sorted-set",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "sorted-set",
 			Syntax:     "key min max",
 			Summary:    summary,
 			Complexity: countCost,
-			Arity:      Exactly(4), Keys: KeyAt(1), Flags: Fast, ACL: acl.SortedSet,
+			Arity:      Exactly(4), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.SortedSet,
 			Read: read}
 	}
 	remove := func(name, since, syntax, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
-		return Spec{Name: name, Since: since, Group: "sorted-set",
+		return Spec{Name: name, SinceVersion: since, DocGroup: "sorted-set",
 			Syntax:     syntax,
 			Summary:    summary,
 			Complexity: removeCost,
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), Flags: OnlyRemoves, ACL: acl.SortedSet,
-			Write: write, Work: DataDependent()}
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), Flags: OnlyRemoves, ACLCategories: acl.SortedSet,
+			Write: write, WriteSize: DataDependent()}
 	}
 	return []Spec{
 		byIndex(read("ZRANGE", "1.2.0", "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
@@ -69,15 +69,17 @@ func zSetRanges() []Spec {
 		read("ZREVRANGEBYLEX", "2.8.9", "key max min [LIMIT offset count]",
 			"Return a range of members in a sorted set, by lexicographical range, ordered from higher to lower strings.", limitCost,
 			zRevRangeByLex),
-		{Name: "ZRANGESTORE", Since: "6.2.0", Group: "sorted-set",
+		{Name: "ZRANGESTORE", SinceVersion: "6.2.0", DocGroup: "sorted-set",
 			Syntax:  "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
 			Summary: "Store a range of members from sorted set into another key",
 			Complexity: "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements stored into the " +
 				"destination key.",
 			Arity: AtLeast(5),
-			Keys:  KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
-			Flags: DenyOOM, ACL: acl.SortedSet,
-			Write: zRangeStore, Work: DataDependent()},
+			Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{BeginIndex: 1, AccessFlags: "OW update"}, KeySpec{
+				BeginIndex: 2, AccessFlags: "RO access",
+			}),
+			Flags: DenyOOM, ACLCategories: acl.SortedSet,
+			Write: zRangeStore, WriteSize: DataDependent()},
 		count("ZCOUNT", "2.0.0", "Count the members in a sorted set with scores within the given values", zCount),
 		count("ZLEXCOUNT", "2.8.9", "Count the number of members in a sorted set between a given lexicographical range", zLexCount),
 		remove("ZREMRANGEBYRANK", "2.0.0", "key start stop", "Remove all members in a sorted set within the given indexes",
@@ -88,36 +90,36 @@ func zSetRanges() []Spec {
 	}
 }
 
-// rangeBy is how a range selects members.
-type rangeBy uint8
+// zRangeKind is how a range selects members.
+type zRangeKind uint8
 
 const (
-	byRank  rangeBy = iota + 1 // by rank, counted from the lowest score, or from the highest in reverse
-	byScore                    // by score
-	byLex                      // by name, among members with the same score
+	byRank  zRangeKind = iota + 1 // by rank, counted from the lowest score, or from the highest in reverse
+	byScore                       // by score
+	byLex                         // by name, among members with the same score
 )
 
 // zRangeSpec is a range of a sorted set, and the format of its reply.
 type zRangeSpec struct {
-	by            rangeBy // says which limits apply: start and stop, score, or lex
-	reverse       bool
-	scores        bool // include the scores in the reply
-	offset, count int64
-	start, stop   int64
-	score         keyspace.ScoreRange
-	lex           keyspace.LexRange
+	kind                zRangeKind // says which limits apply: start and stop, score, or lex
+	reverse             bool
+	withScores          bool // include the scores in the reply
+	offset, count       int64
+	startRank, stopRank int64
+	scoreRange          keyspace.ScoreRange
+	lexRange            keyspace.LexRange
 }
 
 // zRangeSpec parses the limits at arguments at and at+1, and the options after them. If by is
 // given, the command fixes the kind and the direction of the range, and no option may change them.
 // A command that stores the range has no WITHSCORES.
-func (a args) zRangeSpec(at int, by rangeBy, reverse, storing bool) (r zRangeSpec, err error) {
-	r = zRangeSpec{by: by, reverse: reverse, count: -1}
-	chosen := by != 0
+func (a args) zRangeSpec(at int, kind zRangeKind, reverse, storing bool) (r zRangeSpec, err error) {
+	r = zRangeSpec{kind: kind, reverse: reverse, count: -1}
+	chosen := kind != 0
 	for i := at + 2; i < len(a); i++ {
 		switch {
 		case a.Is(i, "WITHSCORES") && !storing:
-			r.scores = true
+			r.withScores = true
 		case a.Is(i, "LIMIT") && i+2 < len(a):
 			if r.offset, err = a.Int(i + 1); err != nil {
 				return r, err
@@ -128,21 +130,21 @@ func (a args) zRangeSpec(at int, by rangeBy, reverse, storing bool) (r zRangeSpe
 			i += 2
 		case a.Is(i, "REV") && !chosen && !r.reverse:
 			r.reverse = true
-		case a.Is(i, "BYLEX") && r.by == 0:
-			r.by = byLex
-		case a.Is(i, "BYSCORE") && r.by == 0:
-			r.by = byScore
+		case a.Is(i, "BYLEX") && r.kind == 0:
+			r.kind = byLex
+		case a.Is(i, "BYSCORE") && r.kind == 0:
+			r.kind = byScore
 		default:
 			return r, errSyntax
 		}
 	}
-	if r.by == 0 {
-		r.by = byRank
+	if r.kind == 0 {
+		r.kind = byRank
 	}
 	switch {
-	case r.count != -1 && r.by == byRank:
+	case r.count != -1 && r.kind == byRank:
 		return r, errRangeLimit
-	case r.scores && r.by == byLex:
+	case r.withScores && r.kind == byLex:
 		return r, errRangeLexScore
 	}
 	return r, r.limits(a, at)
@@ -154,23 +156,23 @@ func (r *zRangeSpec) limits(a args, at int) (err error) {
 	if r.reverse {
 		low, high = high, low
 	}
-	switch r.by {
+	switch r.kind {
 	case byRank:
-		if r.start, err = a.Int(at); err == nil {
-			r.stop, err = a.Int(at + 1)
+		if r.startRank, err = a.Int(at); err == nil {
+			r.stopRank, err = a.Int(at + 1)
 		}
 	case byScore:
-		r.score, err = a.scoreRange(low, high)
+		r.scoreRange, err = a.scoreRange(low, high)
 	case byLex:
-		r.lex, err = a.lexRange(low, high)
+		r.lexRange, err = a.lexRange(low, high)
 	}
 	return err
 }
 
 func (a args) scoreRange(low, high int) (r keyspace.ScoreRange, err error) {
 	var ok, also bool
-	r.Min, r.MinOpen, ok = scoreLimit(a[low])
-	r.Max, r.MaxOpen, also = scoreLimit(a[high])
+	r.Min, r.MinExclusive, ok = scoreLimit(a[low])
+	r.Max, r.MaxExclusive, also = scoreLimit(a[high])
 	if !ok || !also {
 		return r, errScoreRange
 	}
@@ -198,27 +200,27 @@ func (a args) lexRange(low, high int) (r keyspace.LexRange, err error) {
 }
 
 // lexLimit parses a limit of a lexicographic range: -, +, or a name with the prefix "[" or "(".
-func lexLimit(b []byte) (l keyspace.LexLimit, ok bool) {
+func lexLimit(b []byte) (l keyspace.LexBound, ok bool) {
 	switch {
 	case len(b) == 0:
 		return l, false
 	case b[0] == '[', b[0] == '(':
-		return keyspace.LexLimit{Name: b[1:], Open: b[0] == '('}, true
+		return keyspace.LexBound{Name: b[1:], Exclusive: b[0] == '('}, true
 	case len(b) > 1 && b[1] != 0:
 		return l, false
 	}
-	return keyspace.LexLimit{First: b[0] == '-', Last: b[0] == '+'}, b[0] == '-' || b[0] == '+'
+	return keyspace.LexBound{BeforeAll: b[0] == '-', AfterAll: b[0] == '+'}, b[0] == '-' || b[0] == '+'
 }
 
 // ranks returns the range as ranks: from is included, and to is not.
 func (r *zRangeSpec) ranks(z mvcc.Collection) (from, to int) {
-	switch r.by {
+	switch r.kind {
 	case byScore:
-		from, to = r.score.Ranks(z)
+		from, to = r.scoreRange.Ranks(z)
 	case byLex:
-		from, to = r.lex.Ranks(z, r.reverse)
+		from, to = r.lexRange.Ranks(z, r.reverse)
 	default:
-		first, last, ok := keyspace.Span(r.start, r.stop, z.Len())
+		first, last, ok := keyspace.Span(r.startRank, r.stopRank, z.Len())
 		switch {
 		case !ok:
 			return 0, 0
@@ -237,14 +239,14 @@ func (r *zRangeSpec) walk(z mvcc.Collection, from, to int, fn func(name []byte, 
 		return
 	}
 	visit := func(e *mvcc.Element) bool {
-		fn(e.Name, mvcc.MajorScore(e.Major))
+		fn(e.Name, mvcc.MajorScore(e.OrderKey))
 		remaining--
 		return remaining > 0
 	}
 	if r.reverse {
-		z.Scores.Descend(to-1, visit)
+		z.ByScore.Descend(to-1, visit)
 	} else {
-		z.Scores.Ascend(from, visit)
+		z.ByScore.Ascend(from, visit)
 	}
 }
 
@@ -255,7 +257,7 @@ func zRevRangeByScore(c *ReadCall) (resp.Value, error) { return rangeReply(c, by
 func zRangeByLex(c *ReadCall) (resp.Value, error)      { return rangeReply(c, byLex, false) }
 func zRevRangeByLex(c *ReadCall) (resp.Value, error)   { return rangeReply(c, byLex, true) }
 
-func rangeReply(c *ReadCall, by rangeBy, reverse bool) (resp.Value, error) {
+func rangeReply(c *ReadCall, by zRangeKind, reverse bool) (resp.Value, error) {
 	r, err := c.zRangeSpec(2, by, reverse, false)
 	if err != nil {
 		return resp.None, err
@@ -268,8 +270,8 @@ func rangeReply(c *ReadCall, by rangeBy, reverse bool) (resp.Value, error) {
 	if c.View.DeferLongRead(to - from) {
 		return resp.Array(), nil
 	}
-	n, pairs := to-from, r.scores && c.Proto == resp.RESP3
-	if r.scores && !pairs {
+	n, pairs := to-from, r.withScores && c.Proto == resp.RESP3
+	if r.withScores && !pairs {
 		n *= 2
 	}
 	reply := c.startReply()
@@ -279,7 +281,7 @@ func rangeReply(c *ReadCall, by rangeBy, reverse bool) (resp.Value, error) {
 			reply.Array(2)
 		}
 		reply.Bulk(name)
-		if r.scores {
+		if r.withScores {
 			reply.Double(score)
 		}
 	})
@@ -296,13 +298,13 @@ func zRangeStore(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	var list []keyspace.Scored
+	var list []keyspace.ScoredMember
 	if ok {
 		from, to := r.ranks(z)
 		c.Tx.ExpectChanges(to - from)
-		list = make([]keyspace.Scored, 0, to-from)
+		list = make([]keyspace.ScoredMember, 0, to-from)
 		r.walk(z, from, to, func(name []byte, score float64) {
-			list = append(list, keyspace.Scored{Name: name, Score: score})
+			list = append(list, keyspace.ScoredMember{Name: name, Score: score})
 		})
 	}
 	return resp.Int(int64(c.Tx.StoreZSet(c.At(1), list, "zrangestore"))), nil
@@ -313,7 +315,7 @@ func zCount(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return countRange(c, zRangeSpec{by: byScore, score: r, count: -1})
+	return countRange(c, zRangeSpec{kind: byScore, scoreRange: r, count: -1})
 }
 
 func zLexCount(c *ReadCall) (resp.Value, error) {
@@ -321,7 +323,7 @@ func zLexCount(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return countRange(c, zRangeSpec{by: byLex, lex: r, count: -1})
+	return countRange(c, zRangeSpec{kind: byLex, lexRange: r, count: -1})
 }
 
 func countRange(c *ReadCall, r zRangeSpec) (resp.Value, error) {
@@ -346,7 +348,7 @@ func zRemRangeByLex(c *WriteCall) (resp.Value, error) {
 	return removeRange(c, byLex, "zremrangebylex")
 }
 
-func removeRange(c *WriteCall, by rangeBy, event string) (resp.Value, error) {
+func removeRange(c *WriteCall, by zRangeKind, event string) (resp.Value, error) {
 	r, err := c.zRangeSpec(2, by, false, true)
 	if err != nil {
 		return resp.None, err

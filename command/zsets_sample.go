@@ -22,19 +22,19 @@ const randomMax = 1 << 24
 // zSetSamples are the commands that return members of a sorted set in no particular order.
 func zSetSamples() []Spec {
 	return []Spec{
-		{Name: "ZRANDMEMBER", Since: "6.2.0", Group: "sorted-set",
+		{Name: "ZRANDMEMBER", SinceVersion: "6.2.0", DocGroup: "sorted-set",
 			Syntax:     "key [count [WITHSCORES]]",
 			Summary:    "Get one or multiple random elements from a sorted set",
 			Complexity: "O(N) where N is the number of elements returned",
-			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"},
-			Read: zRandMember, ReadWork: Samples},
-		{Name: "ZSCAN", Since: "2.8.0", Group: "sorted-set",
+			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
+			Read: zRandMember, SlowReadReason: Samples},
+		{Name: "ZSCAN", SinceVersion: "2.8.0", DocGroup: "sorted-set",
 			Syntax:  "key cursor [MATCH pattern] [COUNT count]",
 			Summary: "Incrementally iterate sorted sets elements and associated scores",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
 				"back to 0. N is the number of elements inside the collection..",
-			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.SortedSet, Tips: []string{"nondeterministic_output"},
-			Read: zScan, ReadWork: ScansElements},
+			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
+			Read: zScan, SlowReadReason: ScansElements},
 	}
 }
 
@@ -85,7 +85,7 @@ func randomMembers(c *ReadCall) (resp.Value, error) {
 	c.View.Unlocked(func() {
 		for _, i := range ranks(z.Len(), n) {
 			e, _ := z.At(i)
-			list.addMember(keyspace.Scored{Name: e.Name, Score: mvcc.Score(e.Value)}, scores, c.Proto)
+			list.addMember(keyspace.ScoredMember{Name: e.Name, Score: mvcc.Score(e.Value)}, scores, c.Proto)
 		}
 	})
 	return list.array(), nil
@@ -121,8 +121,8 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	c.View.ChargeSeek()
 	next := uint64(0)
 	if compact {
-		z.Scores.Ascend(0, func(e *mvcc.Element) bool {
-			show(e.Name, mvcc.MajorScore(e.Major))
+		z.ByScore.Ascend(0, func(e *mvcc.Element) bool {
+			show(e.Name, mvcc.MajorScore(e.OrderKey))
 			return true
 		})
 	} else {

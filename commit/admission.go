@@ -36,9 +36,9 @@ const (
 	extraFreeMax            = 1 << 16 // upper bound of extraVersionsToFree
 )
 
-// admission keeps the data set within its limits (DataLimits) under a policy that evicts. Each node
-// evicts keys before the writes that it proposes, in the same batch. So the limit holds however
-// fast writes arrive. When there are no writes, the leader's maintenance evicts.
+// memoryAdmission keeps the data set within its limits (DataLimits) under a policy that evicts.
+// Each node evicts keys before the writes that it proposes, in the same batch. So the limit holds
+// however fast writes arrive. When there are no writes, the leader's maintenance evicts.
 //
 // The limit applies to the data set with its history (mvcc.DataMemory.Size), plus the bytes that
 // writes in flight may add. History is freed before keys are evicted. A small share of it is
@@ -47,58 +47,59 @@ const (
 // When there is nothing to evict, a write is refused if the applied data exceeds the limit. If only
 // the writes in flight exceed it, the client waits until their outcome is known. So a pipeline that
 // deletes and then writes is not refused.
-type admission struct {
+type memoryAdmission struct {
 	limits atomic.Pointer[DataLimits] // nil if there are none or the policy is noeviction
 
-	pinned atomic.Uint64 // the history after this revision is needed by a reader: see pinned.go
+	pinnedRev atomic.Uint64 // the history after this revision is needed by a reader: see pinned.go
 
-	headroom          atomic.Int64 // bytes that writes may add before CheckAdmission measures the data again
-	inFlight          atomic.Int64 // bytes that writes in flight may add, minus those of the keys evicted before them
-	reservations      atomic.Int32 // reservations that are not released yet
+	headroomBytes     atomic.Int64 // bytes that writes may add before CheckAdmission measures the data again
+	inFlightBytes     atomic.Int64 // bytes that writes in flight may add, minus those of the keys evicted before them
+	openReservations  atomic.Int32 // reservations that are not released yet
 	evictionExhausted atomic.Bool  // PlanEvictions found too little to evict, and no reservation was released since
 
 	// mu guards the fields below. Lock order: mu is taken before the machine's lock.
-	mu         sync.Mutex
-	policy     keyspace.Policy
-	samples    int
-	bySize     bool
-	mayCompact bool // history may be compacted
-	evictor    keyspace.Evictor
-	waiters    map[uint64]func() // wakes each client that waits for a reservation to be released
+	mu                sync.Mutex
+	evictionPolicy    keyspace.EvictionPolicy
+	evictionSamples   int
+	evictsBySize      bool
+	mayCompactHistory bool // history may be compacted
+	evictor           keyspace.Evictor
+	wakeByClientID    map[uint64]func() // wakes each client that waits for a reservation to be released
 }
 
-// Reservation accounts for the memory of one loop iteration's writes, from when they are staged
-// until their outcome is known.
-type Reservation struct {
-	bytes     int64             // bytes that the writes may add, minus those of victims
-	victims   []keyspace.Victim // keys evicted before the writes
-	onRelease func()            // called after the reservation is released; may be nil
+// MemoryReservation accounts for the memory of one loop iteration's writes, from when they are
+// staged until their outcome is known.
+type MemoryReservation struct {
+	reservedBytes int64                     // bytes that the writes may add, minus those of victims
+	evictedKeys   []keyspace.EvictionVictim // keys evicted before the writes
+	onRelease     func()                    // called after the reservation is released; may be nil
 }
 
-// Decision says whether there is enough memory for a command that may grow the data.
-type Decision uint8
+// AdmissionDecision says whether there is enough memory for a command that may grow the data.
+type AdmissionDecision uint8
 
 const (
-	Admitted Decision = iota + 1 // the command may run
-	MustWait                     // the command has to wait for the outcome of writes in flight
-	Refused                      // the command is refused
+	Admitted AdmissionDecision = iota + 1 // the command may run
+	MustWait                              // the command has to wait for the outcome of writes in flight
+	Refused                               // the command is refused
 )
 
 // configureAdmission applies the maxmemory directives.
 func (w *Writer) configureAdmission(view *conf.View) {
 	policy, limits := keyspace.ParsePolicy(view.String("maxmemory-policy")), LimitsOf(view)
-	ranksKeys := limits.Size > 0 && (policy.LRU() || policy.LFU())
-	w.Uses.Set(keyspace.AccessSettings{
-		Policy: policy, Unshared: ranksKeys, SampleReads: ranksKeys,
-		LogFactor: view.Int("lfu-log-factor"), DecayMinutes: view.Int("lfu-decay-time"),
+	ranksKeys := limits.DataBytesMax > 0 && (policy.LRU() || policy.LFU())
+	w.AccessTracking.Set(keyspace.AccessSettings{
+		Policy: policy, NoSharedIntegers: ranksKeys, SampleReads: ranksKeys,
+		LFULogFactor: view.Int("lfu-log-factor"), LFUDecayMinutes: view.Int("lfu-decay-time"),
 	})
 	r := &w.admission
 	r.mu.Lock()
-	r.policy, r.samples, r.mayCompact = policy, int(view.Int("maxmemory-samples")), view.String("compaction") != "off"
-	r.bySize = view.Bool("evict-by-size")
+	r.evictionPolicy, r.evictionSamples, r.mayCompactHistory = policy, int(view.Int("maxmemory-samples")),
+		view.String("compaction") != "off"
+	r.evictsBySize = view.Bool("evict-by-size")
 	r.mu.Unlock()
-	r.headroom.Store(0)
-	if policy == keyspace.NoEviction || limits.Size == 0 {
+	r.headroomBytes.Store(0)
+	if policy == keyspace.NoEviction || limits.DataBytesMax == 0 {
 		r.limits.Store(nil)
 	} else {
 		r.limits.Store(&limits)
@@ -124,22 +125,22 @@ func Growth(e *command.Spec, args [][]byte) int64 {
 
 // CheckAdmission decides whether a command may add the given number of bytes. It measures the data
 // only when writes have used up the headroom.
-func (w *Writer) CheckAdmission(growth int64) Decision {
+func (w *Writer) CheckAdmission(growth int64) AdmissionDecision {
 	r := &w.admission
-	if r.headroom.Add(-growth) >= 0 {
+	if r.headroomBytes.Add(-growth) >= 0 {
 		return Admitted
 	}
 	// read before the data: if a reservation is released in between, the decision may be MustWait,
 	// but never wrongly Refused
-	pending := r.reservations.Load()
-	limits, inFlight := r.limits.Load(), r.inFlight.Load()
+	pending := r.openReservations.Load()
+	limits, inFlight := r.limits.Load(), r.inFlightBytes.Load()
 	if limits == nil {
 		return Admitted
 	}
 	r.mu.Lock()
-	policy := r.policy
+	policy := r.evictionPolicy
 	r.mu.Unlock()
-	applied, limit, evictable := int64(0), limits.Size, false
+	applied, limit, evictable := int64(0), limits.DataBytesMax, false
 	if w.machine.RLock() {
 		space := w.machine.Space()
 		m := space.Store.DataMemory()
@@ -147,7 +148,7 @@ func (w *Writer) CheckAdmission(growth int64) Decision {
 	}
 	w.machine.RUnlock()
 	over := applied + inFlight - limit
-	r.headroom.Store(-over)
+	r.headroomBytes.Store(-over)
 	switch {
 	case over <= 0:
 		return Admitted
@@ -167,21 +168,21 @@ func (w *Writer) NotifyOnRelease(client uint64, wake func()) bool {
 	r := &w.admission
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.reservations.Load() == 0 {
+	if r.openReservations.Load() == 0 {
 		return false
 	}
-	if r.waiters == nil {
-		r.waiters = map[uint64]func(){}
+	if r.wakeByClientID == nil {
+		r.wakeByClientID = map[uint64]func(){}
 	}
-	r.waiters[client] = wake
+	r.wakeByClientID[client] = wake
 	return true
 }
 
 // wakeWaiters makes the waiting clients check again.
-func (r *admission) wakeWaiters() {
+func (r *memoryAdmission) wakeWaiters() {
 	r.mu.Lock()
-	waiting := r.waiters
-	r.waiters = nil
+	waiting := r.wakeByClientID
+	r.wakeByClientID = nil
 	r.mu.Unlock()
 	for _, wake := range waiting {
 		wake()
@@ -190,26 +191,26 @@ func (r *admission) wakeWaiters() {
 
 // Reserve adds the bytes that a write may add to c, and returns c. If c is nil and memory is
 // limited, it creates a reservation, which must be passed to Done.
-func (w *Writer) Reserve(c *Reservation, growth int64) *Reservation {
+func (w *Writer) Reserve(c *MemoryReservation, growth int64) *MemoryReservation {
 	if growth == 0 || !w.Evicts() {
 		return c
 	}
 	if c == nil {
-		c = &Reservation{}
-		w.admission.reservations.Add(1)
+		c = &MemoryReservation{}
+		w.admission.openReservations.Add(1)
 	}
-	c.bytes += growth
-	w.admission.inFlight.Add(growth)
+	c.reservedBytes += growth
+	w.admission.inFlightBytes.Add(growth)
 	return c
 }
 
 // release releases a reservation and wakes the waiting clients. It is called when the outcome of
 // the reservation's writes is known.
-func (r *admission) release(c *Reservation) {
+func (r *memoryAdmission) release(c *MemoryReservation) {
 	r.mu.Lock()
-	r.evictor.Release(c.victims)
-	r.inFlight.Add(-c.bytes)
-	r.reservations.Add(-1)
+	r.evictor.Release(c.evictedKeys)
+	r.inFlightBytes.Add(-c.reservedBytes)
+	r.openReservations.Add(-1)
 	r.evictionExhausted.Store(false)
 	r.mu.Unlock()
 	r.wakeWaiters()
@@ -218,34 +219,34 @@ func (r *admission) release(c *Reservation) {
 	}
 }
 
-// Evictions collects the requests that free memory before the writes of one loop iteration.
-type Evictions struct {
-	body     []byte
-	requests int // requests in body
+// EvictionRequests collects the requests that free memory before the writes of one loop iteration.
+type EvictionRequests struct {
+	encodedRequests []byte
+	requestCount    int // requests in body
 }
 
-func (f *Evictions) add(db uint32, args [][]byte) {
-	f.body = sm.AppendCommand(f.body, db, args)
-	f.requests++
+func (f *EvictionRequests) add(db uint32, args [][]byte) {
+	f.encodedRequests = sm.AppendCommand(f.encodedRequests, db, args)
+	f.requestCount++
 }
 
 // addTo adds the requests to a batch. Their ops have no owner, so their replies are dropped.
-func (f *Evictions) addTo(batch *Batch) {
-	batch.Body = append(batch.Body, f.body...)
-	batch.Requests += f.requests
-	for range f.requests {
-		batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2})
+func (f *EvictionRequests) addTo(batch *Batch) {
+	batch.EncodedRequests = append(batch.EncodedRequests, f.encodedRequests...)
+	batch.RequestCount += f.requestCount
+	for range f.requestCount {
+		batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2})
 	}
 }
 
 // addTo adds an op to the batch that releases c when the outcome of the batch is known.
-func (c *Reservation) addTo(batch *Batch) {
-	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpReply, Owner: c, Proto: resp.RESP2})
+func (c *MemoryReservation) addTo(batch *Batch) {
+	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpReply, ReplyReceiver: c, Proto: resp.RESP2})
 }
 
 // PlanEvictions returns the requests that free memory for a reservation: they evict keys and free
 // history. The more writes the reservation covers, the more old versions are freed.
-func (w *Writer) PlanEvictions(c *Reservation, writes int) (f Evictions) {
+func (w *Writer) PlanEvictions(c *MemoryReservation, writes int) (f EvictionRequests) {
 	r := &w.admission
 	limits := r.limits.Load()
 	if limits == nil || c == nil {
@@ -259,44 +260,45 @@ func (w *Writer) PlanEvictions(c *Reservation, writes int) (f Evictions) {
 	}
 	space := w.machine.Space()
 	m := space.Store.DataMemory()
-	written, limit := c.bytes, limits.evictAt(m)
-	over := limits.countedBytes(m) + r.inFlight.Load() - limit
+	written, limit := c.reservedBytes, limits.evictAt(m)
+	over := limits.countedBytes(m) + r.inFlightBytes.Load() - limit
 	if over > 0 {
-		want := over + limits.Memory/marginShare
-		c.victims = r.evictor.Choose(space, keyspace.EvictOptions{
-			Policy: r.policy, Samples: r.samples, Now: w.clock.Estimate(), Seed: rand.Uint64(), Bytes: want, Max: evictPerIteration,
-			BySize: r.bySize,
+		want := over + limits.ResidentBytesMax/marginShare
+		c.evictedKeys = r.evictor.Choose(space, keyspace.EvictOptions{
+			Policy: r.evictionPolicy, SamplesPerDB: r.evictionSamples, NowMillis: w.clock.Estimate(), RandomSeed: rand.Uint64(),
+			BytesToFree: want, KeysMax: evictPerIteration,
+			PreferLargeKeys: r.evictsBySize,
 		})
 		var freed int64
-		for _, v := range c.victims {
-			freed += v.Bytes
+		for _, v := range c.evictedKeys {
+			freed += v.SizeBytes
 		}
-		c.bytes -= freed
-		r.inFlight.Add(-freed)
+		c.reservedBytes -= freed
+		r.inFlightBytes.Add(-freed)
 		over -= freed
-		r.evictionExhausted.Store(over > 0 && len(c.victims) < evictPerIteration)
+		r.evictionExhausted.Store(over > 0 && len(c.evictedKeys) < evictPerIteration)
 	}
-	r.headroom.Store(-over)
-	if r.mayCompact {
-		excess := m.Size() + r.inFlight.Load() - min(limit, limits.Memory)
-		if garbage := w.compactHistory(&f, space.Store, m.History, excess, limits.Memory); garbage > 0 {
-			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.victims))+extraVersionsToFree(garbage, excess,
+	r.headroomBytes.Store(-over)
+	if r.mayCompactHistory {
+		excess := m.Size() + r.inFlightBytes.Load() - min(limit, limits.ResidentBytesMax)
+		if garbage := w.compactHistory(&f, space.Store, m.HistoryBytes, excess, limits.ResidentBytesMax); garbage > 0 {
+			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.evictedKeys))+extraVersionsToFree(garbage, excess,
 				written)))
 		}
 	}
-	f.addVictims(c.victims)
+	f.addVictims(c.evictedKeys)
 	return f
 }
 
 // compactHistory compacts as many bytes of history as the data exceeds its limit by, but retains a
 // share. historyBytes is the size of the history, and over is the excess. It returns an upper bound
 // on the number of compacted versions that remain to be freed.
-func (w *Writer) compactHistory(f *Evictions, store *mvcc.Store, historyBytes, over, limit int64) (garbage int64) {
+func (w *Writer) compactHistory(f *EvictionRequests, store *mvcc.Store, historyBytes, over, limit int64) (garbage int64) {
 	share := limit / historyShare / 2
 	if over <= 0 || historyBytes <= share {
 		return 0
 	}
-	retained := int64(store.History().Versions)
+	retained := int64(store.History().VersionCount)
 	garbage = int64(store.Garbage())
 	retainedBytes := int64(float64(historyBytes) * ratio(retained, retained+garbage))
 	if target := max(share, historyBytes-over-share); retainedBytes > target {
@@ -304,7 +306,7 @@ func (w *Writer) compactHistory(f *Evictions, store *mvcc.Store, historyBytes, o
 			return store.RevisionBefore(int(float64(retained) * ratio(bytes, retainedBytes)))
 		}
 		rev := revisionRetaining(target)
-		if pinned := w.admission.pinned.Load(); pinned < rev {
+		if pinned := w.admission.pinnedRev.Load(); pinned < rev {
 			rev = min(rev, max(pinned, revisionRetaining(w.pinnedBytesMax(limit))))
 		}
 		if rev > store.Compacted() {
@@ -326,7 +328,7 @@ func extraVersionsToFree(garbage, excess, written int64) int {
 
 // addVictims adds the requests that evict the victims. Each request names keys of one database, in
 // the order in which they were chosen.
-func (f *Evictions) addVictims(victims []keyspace.Victim) {
+func (f *EvictionRequests) addVictims(victims []keyspace.EvictionVictim) {
 	byDB := map[uint32][][]byte{}
 	var order []uint32
 	flush := func(db uint32) {
@@ -341,7 +343,7 @@ func (f *Evictions) addVictims(victims []keyspace.Victim) {
 			order = append(order, v.DB)
 			flush(v.DB)
 		}
-		if byDB[v.DB] = append(byDB[v.DB], v.Key, strconv.AppendUint(nil, v.Mod, 10)); len(byDB[v.DB]) > 2*evictPerEntry {
+		if byDB[v.DB] = append(byDB[v.DB], v.Key, strconv.AppendUint(nil, v.ModRev, 10)); len(byDB[v.DB]) > 2*evictPerEntry {
 			flush(v.DB)
 		}
 	}
@@ -354,13 +356,13 @@ func (f *Evictions) addVictims(victims []keyspace.Victim) {
 // calls it. It reports whether it proposed anything. If so, it calls then when that batch is
 // decided.
 func (w *Writer) Evict(then func()) bool {
-	c := &Reservation{onRelease: then}
+	c := &MemoryReservation{onRelease: then}
 	f := w.PlanEvictions(c, 0)
-	if f.requests == 0 {
+	if f.requestCount == 0 {
 		return false
 	}
-	w.admission.reservations.Add(1)
-	batch := w.Batcher.OpenFor(len(f.body))
+	w.admission.openReservations.Add(1)
+	batch := w.Batcher.OpenFor(len(f.encodedRequests))
 	f.addTo(batch)
 	c.addTo(batch)
 	w.Batcher.Done()

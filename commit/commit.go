@@ -55,47 +55,47 @@ import (
 type Options struct {
 	Conf            *conf.Set
 	Log             *slog.Logger
-	Clock           *members.Clock
+	Clock           *members.LogClock
 	ReserveLogSpace func(bytes int) // called with the number of bytes that clients are about to add to the log
 
-	Memory int64 // bytes that the node may use; 0 if that is not known
+	MemoryLimitBytes int64 // bytes that the node may use; 0 if that is not known
 }
 
 // Batch is a batch of writes, with the receivers of their replies.
-type Batch = replica.Batch[*sm.Local]
+type Batch = replica.Batch[*sm.LocalBatch]
 
 // Writer proposes the writes of one node to the log. Any goroutine may use it after Start.
 type Writer struct {
-	Guard   Guard
-	Uses    keyspace.AccessTracking // key access statistics, by which keys are chosen for eviction
-	Batcher *replica.Batcher[*sm.Local]
+	GrowthGuard    GrowthGuard
+	AccessTracking keyspace.AccessTracking // key access statistics, by which keys are chosen for eviction
+	Batcher        *replica.Batcher[*sm.LocalBatch]
 
-	// Deliver receives each decided batch, to answer the ops that were added between Open and Done.
-	// errReply is None if the batch was applied. Deliver must not block, and must eventually pass
-	// local to Recycle. It is set before Start.
-	Deliver func(local *sm.Local, errReply resp.Value)
+	// DeliverReplies receives each decided batch, to answer the ops that were added between Open
+	// and Done. errReply is None if the batch was applied. Deliver must not block, and must
+	// eventually pass local to Recycle. It is set before Start.
+	DeliverReplies func(local *sm.LocalBatch, errReply resp.Value)
 
-	conf            *conf.Set
-	log             *slog.Logger
-	clock           *members.Clock
-	reserveLogSpace func(bytes int)
-	memory          int64
-	machine         *sm.Machine
-	replica         *replica.Replica
-	startedBatcher  atomic.Pointer[replica.Batcher[*sm.Local]] // Batcher, for callbacks that may run before Start; nil until then
-	locals          sync.Pool                                  // of *sm.Local
-	admission       admission
+	conf             *conf.Set
+	log              *slog.Logger
+	clock            *members.LogClock
+	reserveLogSpace  func(bytes int)
+	memoryLimitBytes int64
+	machine          *sm.Machine
+	replica          *replica.Replica
+	startedBatcher   atomic.Pointer[replica.Batcher[*sm.LocalBatch]] // Batcher, for callbacks that may run before Start; nil until then
+	localBatchPool   sync.Pool                                       // of *sm.LocalBatch
+	admission        memoryAdmission
 
-	applyTime      atomic.Int64 // see ApplyTime
-	applyStart     int64        // monotonic time at which apply began this node's last batch; used only by the apply goroutine
-	applyOps       int          // number of ops in that batch; used only by the apply goroutine
-	changesApplied int64        // sum of all calls of Changed; used only by the apply goroutine
+	applyNanosPerOp  atomic.Int64 // see ApplyTime
+	applyStartNanos  int64        // monotonic time at which apply began this node's last batch; used only by the apply goroutine
+	lastBatchOpCount int          // number of ops in that batch; used only by the apply goroutine
+	changesApplied   int64        // sum of all calls of Changed; used only by the apply goroutine
 
 	changesPublished atomic.Int64 // see Changes
 	changesCounted   atomic.Int64 // value of changesPublished when freeGarbage last ran
-	garbageDebt      atomic.Int64 // number of changes for which no batch has freed garbage yet
+	changesSinceGC   atomic.Int64 // number of changes for which no batch has freed garbage yet
 	garbageRate      atomic.Int64 // see garbageBudget
-	garbage          atomic.Int64 // versions that compaction has yet to free, as CountGarbage last counted them
+	garbageVersions  atomic.Int64 // versions that compaction has yet to free, as CountGarbage last counted them
 
 	syncer        *aio.Syncer                     // syncs the Raft log while entries are applied; nil if the system cannot
 	syncedReplica atomic.Pointer[replica.Replica] // the replica whose log syncer syncs; nil without syncer
@@ -104,9 +104,9 @@ type Writer struct {
 // New returns a Writer that tracks changes of the configuration. The state machine may call the
 // Writer before Start, while it replays the log.
 func New(o Options) *Writer {
-	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, reserveLogSpace: o.ReserveLogSpace, memory: o.Memory}
+	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, reserveLogSpace: o.ReserveLogSpace, memoryLimitBytes: o.MemoryLimitBytes}
 	w.SetPinned(NothingPinned)
-	w.locals.New = func() any { return new(sm.Local) }
+	w.localBatchPool.New = func() any { return new(sm.LocalBatch) }
 	w.configure(nil)
 	o.Conf.Subscribe(w.configure)
 	return w
@@ -127,17 +127,17 @@ func (w *Writer) Timeout() time.Duration {
 // Start creates the Batcher, which the caller has to close.
 func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 	w.machine, w.replica = machine, rep
-	w.Batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.Local]{
-		Seal: func(dst []byte, h replica.Header, body []byte) []byte {
-			return sm.SealBatchFor(machine.Semantics(), dst, sm.Header(h), body)
+	w.Batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.LocalBatch]{
+		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
+			return sm.SealBatchFor(machine.Semantics(), dst, sm.BatchHeader(h), body)
 		},
-		Incarnate:    func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
-		Now:          w.clock.Estimate,
-		Seed:         rand.Uint64,
-		NewLocal:     func() *sm.Local { return w.locals.Get().(*sm.Local) },
-		Decided:      w.onDecided,
-		WriteTimeout: w.Timeout(),
-		Gather:       replica.Gather{Fraction: 5, Max: time.Millisecond},
+		EncodeIncarnation: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
+		LogTimeMillis:     w.clock.Estimate,
+		RandomSeed:        rand.Uint64,
+		NewLocal:          func() *sm.LocalBatch { return w.localBatchPool.Get().(*sm.LocalBatch) },
+		OnDecided:         w.onDecided,
+		WriteTimeout:      w.Timeout(),
+		BatchDelay:        replica.BatchDelay{CommitTimeFraction: 5, DelayMax: time.Millisecond},
 	})
 	w.startedBatcher.Store(w.Batcher)
 	w.syncedReplica.Store(rep)
@@ -146,15 +146,15 @@ func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 
 // Open locks the open batch for requests of size bytes, and adds the evictions first. The caller
 // appends requests and ops, and then calls Done.
-func (w *Writer) Open(size int, evictions Evictions) *Batch {
-	w.reserveLogSpace(len(evictions.body) + size)
-	batch := w.Batcher.OpenFor(len(evictions.body) + size)
+func (w *Writer) Open(size int, evictions EvictionRequests) *Batch {
+	w.reserveLogSpace(len(evictions.encodedRequests) + size)
+	batch := w.Batcher.OpenFor(len(evictions.encodedRequests) + size)
 	evictions.addTo(batch)
 	return batch
 }
 
 // Done unlocks the batch. If c is not nil, it is released when the batch is decided.
-func (w *Writer) Done(batch *Batch, c *Reservation) {
+func (w *Writer) Done(batch *Batch, c *MemoryReservation) {
 	if c != nil {
 		c.addTo(batch)
 	}
@@ -164,15 +164,15 @@ func (w *Writer) Done(batch *Batch, c *Reservation) {
 
 // Local returns the destination for the replies of a batch that is about to be applied. It returns
 // nil if this process did not propose the batch. Only the apply goroutine calls it.
-func (w *Writer) Local(node, incarnation, number uint64) *sm.Local {
+func (w *Writer) Local(node, incarnation, number uint64) *sm.LocalBatch {
 	b := w.startedBatcher.Load()
 	if b == nil || node != w.replica.ID() {
 		return nil
 	}
-	w.applyStart = w.clock.Mono()
+	w.applyStartNanos = w.clock.Mono()
 	local, _ := b.InFlight(incarnation, number)
 	if local != nil {
-		w.applyOps, local.Times.ApplyStarted = len(local.Ops), w.applyStart
+		w.lastBatchOpCount, local.Times.ApplyStartedNanos = len(local.Ops), w.applyStartNanos
 	}
 	return local
 }
@@ -189,7 +189,7 @@ func (w *Writer) Applied(node, _, number uint64) {
 	if node != w.replica.ID() {
 		return
 	}
-	w.applyTime.Store((w.clock.Mono() - w.applyStart) / int64(max(1, w.applyOps)))
+	w.applyNanosPerOp.Store((w.clock.Mono() - w.applyStartNanos) / int64(max(1, w.lastBatchOpCount)))
 	b.Applied(number)
 }
 
@@ -206,46 +206,47 @@ func (w *Writer) Incarnated(node, nonce, incarnation uint64) {
 func (w *Writer) Recovered() {
 	if b := w.startedBatcher.Load(); b != nil {
 		receipt := w.machine.Receipt(w.replica.ID())
-		b.Recovered(receipt.Incarnation, receipt.Number)
+		b.Recovered(receipt.Incarnation, receipt.BatchNumber)
 	}
 }
 
 // ApplyTime returns the nanoseconds per op that it took to apply the last batch of this node.
-func (w *Writer) ApplyTime() int64 { return w.applyTime.Load() }
+func (w *Writer) ApplyTime() int64 { return w.applyNanosPerOp.Load() }
 
 // onDecided is called when the outcome of a batch is known. It answers the requests of Submit and
 // releases reservations. Deliver does the rest.
 func (w *Writer) onDecided(b *Batch, err error) {
-	local, start := b.Local, 0
-	b.Local = nil
+	local, start := b.LocalState, 0
+	b.LocalState = nil
 	w.completeTimes(b, &local.Times)
 	for i := range local.Ops {
 		op := &local.Ops[i]
-		switch o := op.Owner.(type) {
-		case *Reservation:
+		switch o := op.ReplyReceiver.(type) {
+		case *MemoryReservation:
 			w.admission.release(o)
-		case Decided:
+		case ReplyCallback:
 			if err != nil {
 				o(errorReply(err).Append(nil, resp.RESP2), true)
 			} else {
-				o(local.Out[start:op.ReplyEnd], false)
+				o(local.EncodedReplies[start:op.ReplyEndOffset], false)
 			}
 		}
-		start = op.ReplyEnd
+		start = op.ReplyEndOffset
 	}
-	w.Deliver(local, errorReply(err))
+	w.DeliverReplies(local, errorReply(err))
 }
 
 func (w *Writer) completeTimes(b *Batch, t *sm.BatchTimes) {
-	t.Decided = w.clock.Mono()
-	t.Proposed = t.Decided - int64(w.Batcher.SinceProposed(b))
-	t.ApplyStarted = cmp.Or(t.ApplyStarted, t.Decided)
+	t.DecidedNanos = w.clock.Mono()
+	t.ProposedNanos = t.DecidedNanos - int64(w.Batcher.SinceProposed(b))
+	t.ApplyStartedNanos = cmp.Or(t.ApplyStartedNanos, t.DecidedNanos)
 }
 
-// Recycle takes back the value passed to Deliver, once all replies have been copied out of it.
-func (w *Writer) Recycle(local *sm.Local) {
+// Recycle takes back the value passed to DeliverReplies, once all replies have been copied out of
+// it.
+func (w *Writer) Recycle(local *sm.LocalBatch) {
 	local.Reset()
-	w.locals.Put(local)
+	w.localBatchPool.Put(local)
 }
 
 // Replies to writes whose result is not known, see docs/guarantees.md.

@@ -33,7 +33,7 @@ func (w *Writer) CountGarbage() (garbage int) {
 		garbage = w.machine.Space().Store.Garbage()
 	}
 	w.machine.RUnlock()
-	w.garbage.Store(int64(garbage))
+	w.garbageVersions.Store(int64(garbage))
 	return garbage
 }
 
@@ -44,20 +44,21 @@ func (w *Writer) freeGarbage(batch *Batch) {
 	now := w.changesPublished.Load()
 	changed := now - w.changesCounted.Swap(now)
 	pace := w.garbageBudget(changed)
-	if w.garbage.Load() == 0 {
-		w.garbageDebt.Store(0)
+	if w.garbageVersions.Load() == 0 {
+		w.changesSinceGC.Store(0)
 		return
 	}
-	owed := w.garbageDebt.Add(changed)
+	owed := w.changesSinceGC.Add(changed)
 	if owed < compactChangesMin {
 		return
 	}
 	owed = min(owed, max(compactChangesMin, pace))
-	w.garbageDebt.Add(-owed)
+	w.changesSinceGC.Add(-owed)
 	for ; owed > 0; owed -= compactPerRequestMax { // several requests, since readers get the store's lock between them
-		batch.Body = sm.AppendCommand(batch.Body, 0, CompactStep(compactPerChange*int(min(owed, compactPerRequestMax))))
-		batch.Requests++
-		batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2})
+		batch.EncodedRequests = sm.AppendCommand(batch.EncodedRequests, 0,
+			CompactStep(compactPerChange*int(min(owed, compactPerRequestMax))))
+		batch.RequestCount++
+		batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2})
 	}
 }
 

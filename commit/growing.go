@@ -4,13 +4,13 @@ import "github.com/redoubt-db/redoubt/sm"
 
 // SubmitGrowing is SubmitDurable for the write of an etcd client that may add growth bytes to the
 // data. It evicts keys for them, as the event loops do for their writes. The caller has already
-// checked Guard and CheckAdmission.
-func (w *Writer) SubmitGrowing(client string, db uint32, args [][]byte, growth int64, done Decided) {
+// checked GrowthGuard and CheckAdmission.
+func (w *Writer) SubmitGrowing(client string, db uint32, args [][]byte, growth int64, done ReplyCallback) {
 	reservation := w.Reserve(nil, growth)
 	batch := w.Open(sm.RequestSize(args), w.PlanEvictions(reservation, 1))
-	batch.Durable = true
+	batch.RequiresSync = true
 	w.appendClientName(batch, client)
-	batch.Body = sm.AppendCommand(batch.Body, db, args)
+	batch.EncodedRequests = sm.AppendCommand(batch.EncodedRequests, db, args)
 	addRequestOp(batch, done)
 	w.Done(batch, reservation)
 }

@@ -13,36 +13,36 @@ const indexPercentMax = 75
 
 // DataLimits are the limits that maxmemory and max-data-size set. Both are 0 if neither is set.
 type DataLimits struct {
-	Size   int64 // of the data, including cold values: max-data-size, or else maxmemory
-	Memory int64 // of the resident data: maxmemory, but at most Size
+	DataBytesMax     int64 // of the data, including cold values: max-data-size, or else maxmemory
+	ResidentBytesMax int64 // of the resident data: maxmemory, but at most DataBytesMax
 }
 
 // LimitsOf returns the limits of a configuration.
 func LimitsOf(view *conf.View) DataLimits {
 	memory, size := view.Bytes("maxmemory"), view.Bytes("max-data-size")
 	size = cmp.Or(size, memory)
-	return DataLimits{Size: size, Memory: min(cmp.Or(memory, size), size)}
+	return DataLimits{DataBytesMax: size, ResidentBytesMax: min(cmp.Or(memory, size), size)}
 }
 
 // ExceedsMemory reports whether the data may be larger than memory.
-func (l DataLimits) ExceedsMemory() bool { return l.Size > l.Memory }
+func (l DataLimits) ExceedsMemory() bool { return l.DataBytesMax > l.ResidentBytesMax }
 
-// evictAt returns the size of the data above which keys are evicted. That is Size, unless the parts
-// of the data that cannot be offloaded, such as key names and members of sets, would fill the
-// memory first.
+// evictAt returns the size of the data above which keys are evicted. That is DataBytesMax, unless
+// the parts of the data that cannot be offloaded, such as key names and members of sets, would fill
+// the memory first.
 func (l DataLimits) evictAt(m mvcc.DataMemory) int64 {
-	index := m.Used - m.Offloadable - m.History
+	index := m.UsedBytes - m.OffloadableBytes - m.HistoryBytes
 	if !l.ExceedsMemory() || index <= 0 {
-		return l.Size
+		return l.DataBytesMax
 	}
-	if fits := float64(l.countedBytes(m)) * ratio(l.Memory, index) * indexPercentMax / 100; fits < float64(l.Size) {
+	if fits := float64(l.countedBytes(m)) * ratio(l.ResidentBytesMax, index) * indexPercentMax / 100; fits < float64(l.DataBytesMax) {
 		return int64(fits)
 	}
-	return l.Size
+	return l.DataBytesMax
 }
 
 // countedBytes returns how many bytes of the data count toward the limit: all except the history
 // that compactHistory will free.
 func (l DataLimits) countedBytes(m mvcc.DataMemory) int64 {
-	return m.Size() - m.History + min(m.History, l.Memory/historyShare)
+	return m.Size() - m.HistoryBytes + min(m.HistoryBytes, l.ResidentBytesMax/historyShare)
 }

@@ -20,11 +20,11 @@ const pinnedShare = 4
 const NothingPinned = math.MaxUint64
 
 // SetPinned sets the revision up to which eviction may compact history.
-func (w *Writer) SetPinned(rev uint64) { w.admission.pinned.Store(rev) }
+func (w *Writer) SetPinned(rev uint64) { w.admission.pinnedRev.Store(rev) }
 
 // Pin keeps the history after a revision for a new reader, until the next call of SetPinned.
 func (w *Writer) Pin(rev uint64) {
-	for pinned := &w.admission.pinned; ; {
+	for pinned := &w.admission.pinnedRev; ; {
 		if old := pinned.Load(); old <= rev || pinned.CompareAndSwap(old, rev) {
 			return
 		}
@@ -34,18 +34,18 @@ func (w *Writer) Pin(rev uint64) {
 // pinnedBytesMax returns how much memory pinned history may take. That is at most half of what the
 // node has beyond maxmemory.
 func (w *Writer) pinnedBytesMax(limit int64) int64 {
-	if w.memory == 0 {
+	if w.memoryLimitBytes == 0 {
 		return limit / pinnedShare
 	}
-	return max(0, min(limit/pinnedShare, (w.memory-limit)/2))
+	return max(0, min(limit/pinnedShare, (w.memoryLimitBytes-limit)/2))
 }
 
 // PinnedBytes returns how many bytes of the data do not count toward maxmemory because they are
 // pinned.
 func (w *Writer) PinnedBytes(m mvcc.DataMemory) int64 {
 	limits := w.admission.limits.Load()
-	if limits == nil || w.admission.pinned.Load() == NothingPinned {
+	if limits == nil || w.admission.pinnedRev.Load() == NothingPinned {
 		return 0
 	}
-	return min(m.Size()-limits.countedBytes(m), m.Used, w.pinnedBytesMax(limits.Memory))
+	return min(m.Size()-limits.countedBytes(m), m.UsedBytes, w.pinnedBytesMax(limits.ResidentBytesMax))
 }

@@ -33,12 +33,12 @@ func ErrorReply(err error) resp.Value {
 	return resp.Error(strings.TrimSpace(string(reply[1:])))
 }
 
-// Decided receives the reply to a request, in RESP2. If the batch failed, the reply is NoQuorum,
-// OutcomeUnknown or ReplyLost. The function must not block or keep the reply.
-type Decided = func(reply []byte, failed bool)
+// ReplyCallback receives the reply to a request, in RESP2. If the batch failed, the reply is
+// NoQuorum, OutcomeUnknown or ReplyLost. The function must not block or keep the reply.
+type ReplyCallback = func(reply []byte, failed bool)
 
 // Submit proposes a command of the node itself in the next batch. done may be nil.
-func (w *Writer) Submit(db uint32, args [][]byte, done Decided) {
+func (w *Writer) Submit(db uint32, args [][]byte, done ReplyCallback) {
 	if done == nil {
 		done = func([]byte, bool) {}
 	}
@@ -48,53 +48,53 @@ func (w *Writer) Submit(db uint32, args [][]byte, done Decided) {
 // SubmitFor is Submit for a command that a client could send. client is the name that the log keeps
 // for its changes. The state machine itself names the changes of internal commands. If some member
 // may not know the command, nothing is proposed, and done gets an error reply at once.
-func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided) {
+func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done ReplyCallback) {
 	w.submit(client, db, args, false, done)
 }
 
 // SubmitDurable is Submit for a request that must be on the disks of a quorum when it is applied,
 // also with "durability replicated". So are all requests before it then.
-func (w *Writer) SubmitDurable(db uint32, args [][]byte, done Decided) {
+func (w *Writer) SubmitDurable(db uint32, args [][]byte, done ReplyCallback) {
 	w.submit("", db, args, true, done)
 }
 
-func (w *Writer) submit(client string, db uint32, args [][]byte, durable bool, done Decided) {
+func (w *Writer) submit(client string, db uint32, args [][]byte, durable bool, done ReplyCallback) {
 	if !w.machine.InForce(args) {
 		done(command.NotEnabled(strings.ToLower(strings.TrimSpace(string(args[0])))).Encode(resp.RESP2), false)
 		return
 	}
 	batch := w.Batcher.OpenFor(sm.RequestSize(args))
-	batch.Durable = batch.Durable || durable
+	batch.RequiresSync = batch.RequiresSync || durable
 	if args[0][0] != ' ' {
 		w.appendClientName(batch, client)
 	}
-	batch.Body = sm.AppendCommand(batch.Body, db, args)
+	batch.EncodedRequests = sm.AppendCommand(batch.EncodedRequests, db, args)
 	addRequestOp(batch, done)
 	w.Batcher.Done()
 }
 
 // SubmitEncoded proposes a request of about size bytes, which appendTo encodes. client is as for
 // SubmitFor, or empty if the state machine names the changes.
-func (w *Writer) SubmitEncoded(client string, size int, appendTo func([]byte) []byte, done Decided) {
+func (w *Writer) SubmitEncoded(client string, size int, appendTo func([]byte) []byte, done ReplyCallback) {
 	batch := w.Batcher.OpenFor(size)
 	if client != "" {
 		w.appendClientName(batch, client)
 	}
-	batch.Body = appendTo(batch.Body)
+	batch.EncodedRequests = appendTo(batch.EncodedRequests)
 	addRequestOp(batch, done)
 	w.Done(batch, nil)
 }
 
 // addRequestOp adds the op for the request that was just appended to a batch.
-func addRequestOp(batch *Batch, done Decided) {
-	batch.Requests++
-	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Owner: done, Proto: resp.RESP2})
+func addRequestOp(batch *Batch, done ReplyCallback) {
+	batch.RequestCount++
+	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, ReplyReceiver: done, Proto: resp.RESP2})
 }
 
 // appendClientName appends a client's name to a batch, for the request that is appended next.
 func (w *Writer) appendClientName(batch *Batch, client string) {
 	if w.LogsClientNames() {
-		batch.Body = batch.Local.SwitchClient(batch.Body, client)
+		batch.EncodedRequests = batch.LocalState.SwitchClient(batch.EncodedRequests, client)
 	}
 }
 

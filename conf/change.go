@@ -17,7 +17,7 @@ type Review func(next *View, changed []string) (culprit string, err error)
 func (s *Set) Subscribe(f func(changed []string)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.subscribers = append(s.subscribers, f)
+	s.changeSubscribers = append(s.changeSubscribers, f)
 }
 
 // Change is CONFIG SET by the node itself, which may change protected directives. It applies all
@@ -71,16 +71,16 @@ func (s *Set) CheckWith(local bool, pairs [][2]string, review Review) ([][2]stri
 	return canonical, nil
 }
 
-func (s *Set) change(by requester, pairs [][2]string, review Review) error {
+func (s *Set) change(by changeRequester, pairs [][2]string, review Review) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next, changed, err := s.validate(by, pairs, review)
 	if err != nil {
 		return err
 	}
-	s.view.Store(next)
+	s.currentView.Store(next)
 	if len(changed) > 0 {
-		for _, f := range s.subscribers {
+		for _, f := range s.changeSubscribers {
 			f(slices.Clone(changed))
 		}
 	}
@@ -89,7 +89,7 @@ func (s *Set) change(by requester, pairs [][2]string, review Review) error {
 
 // validate returns the view with pairs applied and the names that changed, if the table and review
 // accept them.
-func (s *Set) validate(by requester, pairs [][2]string, review Review) (*View, []string, error) {
+func (s *Set) validate(by changeRequester, pairs [][2]string, review Review) (*View, []string, error) {
 	next, changed, err := s.View().withChanges(by, pairs)
 	if err == nil && review != nil {
 		if culprit, err := review(next, changed); err != nil {
@@ -99,17 +99,17 @@ func (s *Set) validate(by requester, pairs [][2]string, review Review) (*View, [
 	return next, changed, err
 }
 
-// requester identifies on whose behalf a directive is changed.
-type requester int
+// changeRequester identifies on whose behalf a directive is changed.
+type changeRequester int
 
 const (
-	byNode requester = iota + 1 // the node itself
-	byLog                       // values that the group replicated before this node started
+	byNode changeRequester = iota + 1 // the node itself
+	byLog                             // values that the group replicated before this node started
 	byLocalClient
 	byRemoteClient
 )
 
-func clientRequester(local bool) requester {
+func clientRequester(local bool) changeRequester {
 	if local {
 		return byLocalClient
 	}
@@ -119,7 +119,7 @@ func clientRequester(local bool) requester {
 // withChanges returns the view with pairs applied, and the names that changed. Like Redis, it
 // checks all names before any value, so a wrong name is reported even if it comes after a wrong
 // value.
-func (v *View) withChanges(by requester, pairs [][2]string) (*View, []string, error) {
+func (v *View) withChanges(by changeRequester, pairs [][2]string) (*View, []string, error) {
 	rows := make([]int, len(pairs))
 	names := make([]string, len(pairs)) // as in the table: a name and its alias count as two
 	for i, pair := range pairs {
@@ -128,7 +128,7 @@ func (v *View) withChanges(by requester, pairs [][2]string) (*View, []string, er
 			shown, _, _ := strings.Cut(pair[0], "\x00") // up to a NUL, as Redis shows it
 			return nil, nil, fmt.Errorf("Unknown option or number of arguments for CONFIG SET - '%s'", shown)
 		}
-		d := &v.catalog.list[row]
+		d := &v.catalog.directives[row]
 		switch {
 		case by == byLog:
 		case !d.Mutable && !d.Protected, !d.Mutable && v.mayChangeProtected(by):
@@ -144,7 +144,7 @@ func (v *View) withChanges(by requester, pairs [][2]string) (*View, []string, er
 	next := &View{catalog: v.catalog, values: slices.Clone(v.values)}
 	var changed []string
 	for i, row := range rows {
-		d := &v.catalog.list[row]
+		d := &v.catalog.directives[row]
 		parsed, err := d.parse(d.splitValue(pairs[i][1]), d.baseValue(next.values[row]))
 		if err != nil {
 			return nil, nil, setError(names[i], err.Error())
@@ -157,7 +157,7 @@ func (v *View) withChanges(by requester, pairs [][2]string) (*View, []string, er
 	return next, changed, nil
 }
 
-func (v *View) mayChangeProtected(by requester) bool {
+func (v *View) mayChangeProtected(by changeRequester) bool {
 	return by == byNode || v.Allows("enable-protected-configs", by == byLocalClient)
 }
 
@@ -174,9 +174,9 @@ func (d *Directive) splitValue(text string) []string {
 
 // baseValue returns the value that CONFIG SET modifies: save replaces all points, while
 // client-output-buffer-limit keeps the classes that are not named.
-func (d *Directive) baseValue(old value) value {
+func (d *Directive) baseValue(old directiveValue) directiveValue {
 	if d.Kind == SavePoints {
-		return value{}
+		return directiveValue{}
 	}
 	return old
 }

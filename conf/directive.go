@@ -72,7 +72,7 @@ type Directive struct {
 	// If clampMax is not zero, a number outside clampMin and clampMax is clamped instead of
 	// refused.
 	clampMin, clampMax int64
-	orZero             bool // 0 is allowed too, though it is below Min
+	allowsZero         bool // 0 is allowed too, though it is below Min
 
 	Scope     Scope
 	Mutable   bool // CONFIG SET may change it
@@ -102,14 +102,14 @@ func Directives() []Directive {
 	return all
 }
 
-type section struct {
+type directiveSection struct {
 	title      string
 	directives []Directive
 }
 
 // sections lists the table_*.go files in reading order.
-func sections() []section {
-	return []section{
+func sections() []directiveSection {
+	return []directiveSection{
 		{"Redoubt", redoubtDirectives()},
 		{"Continuous backup", backupDirectives()},
 		{"etcd's clients", etcdDirectives()},
@@ -126,14 +126,14 @@ func sections() []section {
 	}
 }
 
-// catalog finds directives by name. It is built once per Set and never changes.
-type catalog struct {
-	list   []Directive
-	index  map[string]int // by name and alias, in lower case
-	sorted []string       // every name and alias
+// directiveCatalog finds directives by name. It is built once per Set and never changes.
+type directiveCatalog struct {
+	directives  []Directive
+	indexByName map[string]int // by name and alias, in lower case
+	sortedNames []string       // every name and alias
 }
 
-func (c *catalog) find(name string) (int, bool) {
-	i, ok := c.index[lowerASCII(name)]
+func (c *directiveCatalog) find(name string) (int, bool) {
+	i, ok := c.indexByName[lowerASCII(name)]
 	return i, ok
 }

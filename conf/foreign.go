@@ -17,11 +17,11 @@ func foreignAliases() map[string]string {
 	}
 }
 
-// foreignDirective is a directive of a later Redis or of another server. It is accepted in files
-// and has no effect.
-type foreignDirective struct {
+// unsupportedDirective is a directive of a later Redis or of another server. It is accepted in
+// files and has no effect.
+type unsupportedDirective struct {
 	defaultValue string // in that server; this value causes no notice
-	why          string
+	ignoreReason string
 }
 
 const (
@@ -33,8 +33,8 @@ const (
 
 // foreignDirectives returns the directives of Redis 7.2 and later, and those that only Valkey or
 // KeyDB have.
-func foreignDirectives() map[string]foreignDirective {
-	return map[string]foreignDirective{
+func foreignDirectives() map[string]unsupportedDirective {
+	return map[string]unsupportedDirective{
 		"locale-collate": {"", "SORT ALPHA compares as in Redis 7.0."},
 
 		"hide-user-data-from-log":           {"yes", "The log never shows the data of users."},

@@ -191,7 +191,7 @@ func FuzzArguments(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, joined string) {
 		args := strings.Split(joined, "\x00")
-		if line := parseArgs(args); line.file != "" || includes(line.options) {
+		if line := parseArgs(args); line.configFile != "" || includes(line.optionLines) {
 			t.Skip("files of this machine are none of the fuzzer's business")
 		}
 		if s, _, err := Load(args, strings.NewReader("")); err == nil {

@@ -34,15 +34,15 @@ type Notice struct {
 
 // Rename is one rename-command directive. An empty To removes the command.
 type Rename struct {
-	From, To string
-	at       FileError
+	From, To   string
+	sourceLine FileError
 }
 
 // Error returns the message that refuses the directive for reason, which is Redis' text: `No such
 // command in rename-command` or `Target command name already exists`.
 func (r Rename) Error(reason string) error {
-	r.at.Reason = reason
-	return &r.at
+	r.sourceLine.Reason = reason
+	return &r.sourceLine
 }
 
 // FileError reports an invalid line of the configuration. Command-line options count as lines of
@@ -81,22 +81,22 @@ func Load(args []string, stdin io.Reader) (*Set, []Notice, error) { return LoadO
 func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) {
 	line := parseArgs(args)
 	s := Default()
-	l := loader{set: s, view: s.View(), noticed: make(map[string]bool)}
+	l := configLoader{set: s, view: s.View(), noticedDirectives: make(map[string]bool)}
 	defaultArgs := parseArgs(defaults)
-	if defaultArgs.file != "" || defaultArgs.stdin {
+	if defaultArgs.configFile != "" || defaultArgs.readsStdin {
 		return nil, nil, errors.New("defaults are options such as --dir /data, and no file")
 	}
-	if err := l.load(FileError{}, defaultArgs.options, 0); err != nil {
+	if err := l.load(FileError{}, defaultArgs.optionLines, 0); err != nil {
 		return nil, nil, err
 	}
 	l.sawSave = false
 	var text strings.Builder
-	if line.file != "" {
-		abs, err := filepath.Abs(line.file)
+	if line.configFile != "" {
+		abs, err := filepath.Abs(line.configFile)
 		if err != nil {
 			return nil, nil, err
 		}
-		s.file = abs
+		s.filePath = abs
 		files, err := readFiles(abs)
 		if err != nil {
 			return nil, nil, err
@@ -108,21 +108,21 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 			appendLines(&text, f.text)
 		}
 	}
-	if line.stdin {
+	if line.readsStdin {
 		input, err := readLimited(stdin)
 		if err != nil {
 			return nil, nil, fmt.Errorf("Reading config from stdin: %w", err)
 		}
 		appendLines(&text, input)
 	}
-	text.WriteString("\n" + line.options)
+	text.WriteString("\n" + line.optionLines)
 	if err := l.load(FileError{}, text.String(), 0); err != nil {
 		return nil, nil, err
 	}
-	if l.moduleConfig != nil && !l.sawLoadModule {
-		return nil, nil, l.moduleConfig
+	if l.firstModuleDirective != nil && !l.sawLoadModule {
+		return nil, nil, l.firstModuleDirective
 	}
-	if line.file != "" || line.stdin {
+	if line.configFile != "" || line.readsStdin {
 		l.defaultBindToAll()
 	}
 	return s, l.notices, l.absolutePaths()
@@ -134,12 +134,12 @@ const allAddresses = "* -::*"
 // defaultBindToAll makes a file without bind listen on all addresses, as redis-server does. Such
 // files are written for containers, whose loopback interface clients cannot reach. Protected mode
 // still refuses other machines while there is no password.
-func (l *loader) defaultBindToAll() {
-	i := l.view.catalog.index["bind"]
+func (l *configLoader) defaultBindToAll() {
+	i := l.view.catalog.indexByName["bind"]
 	if l.set.Given("bind") {
 		return
 	}
-	l.view.values[i] = value{text: allAddresses}
+	l.view.values[i] = directiveValue{canonicalText: allAddresses}
 	l.notices = append(l.notices, Notice{
 		Directive: "bind", Text: "The configuration has no bind, so clients are served on all addresses, as by redis-server",
 	})
@@ -155,9 +155,9 @@ func appendLines(b *strings.Builder, text string) {
 
 // commandLine is the result of parsing the arguments.
 type commandLine struct {
-	file    string
-	stdin   bool
-	options string // as lines of a configuration file
+	configFile  string
+	readsStdin  bool
+	optionLines string // as lines of a configuration file
 }
 
 // parseArgs follows redis-server, where an option that has no value yet takes the next argument,
@@ -167,14 +167,14 @@ func parseArgs(args []string) commandLine {
 	var options strings.Builder
 	first := 0
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		line.file, first = args[0], 1
+		line.configFile, first = args[0], 1
 	}
 	complete := true // the last option has a value, or needs none
 	for i := first; i < len(args); i++ {
 		arg, last := args[i], i == len(args)-1
 		switch {
 		case arg == "-" && (i == 0 || last):
-			line.stdin = true
+			line.readsStdin = true
 		case complete && strings.HasPrefix(arg, "--"):
 			if options.Len() > 0 {
 				options.WriteByte('\n')
@@ -192,16 +192,16 @@ func parseArgs(args []string) commandLine {
 			complete = true
 		}
 	}
-	line.options = options.String()
+	line.optionLines = options.String()
 	return line
 }
 
-// namedText is a file and its content.
-type namedText struct{ path, text string }
+// fileContent is a file and its content.
+type fileContent struct{ path, text string }
 
 // readFiles reads one file, or all that a pattern matches, which may be none. A path that exists is
 // not a pattern.
-func readFiles(path string) ([]namedText, error) {
+func readFiles(path string) ([]fileContent, error) {
 	paths := []string{path}
 	if _, err := os.Stat(path); err != nil && strings.ContainsAny(path, "*?[") {
 		matches, err := filepath.Glob(path)
@@ -210,7 +210,7 @@ func readFiles(path string) ([]namedText, error) {
 		}
 		paths = matches
 	}
-	var files []namedText
+	var files []fileContent
 	for _, path := range paths {
 		f, err := os.Open(path)
 		if err != nil {
@@ -221,7 +221,7 @@ func readFiles(path string) ([]namedText, error) {
 		if err != nil {
 			return nil, fmt.Errorf("Fatal error, can't read config file '%s': %s", path, systemErrorText(err))
 		}
-		files = append(files, namedText{path, text})
+		files = append(files, fileContent{path, text})
 	}
 	return files, nil
 }
@@ -247,19 +247,19 @@ func systemErrorText(err error) string {
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// loader parses lines into values. It modifies the view of a Set that is not shared yet.
-type loader struct {
-	set           *Set
-	view          *View
-	notices       []Notice
-	noticed       map[string]bool
-	sawSave       bool       // a save line was read; the first replaces the default
-	sawLoadModule bool       // a loadmodule line was read
-	moduleConfig  *FileError // the first directive of a module
+// configLoader parses lines into values. It modifies the view of a Set that is not shared yet.
+type configLoader struct {
+	set                  *Set
+	view                 *View
+	notices              []Notice
+	noticedDirectives    map[string]bool
+	sawSave              bool       // a save line was read; the first replaces the default
+	sawLoadModule        bool       // a loadmodule line was read
+	firstModuleDirective *FileError // the first directive of a module
 }
 
 // load reads all lines of a text. at has the name of the file.
-func (l *loader) load(at FileError, text string, depth int) error {
+func (l *configLoader) load(at FileError, text string, depth int) error {
 	for line := range strings.SplitSeq(text, "\n") {
 		at.Line++
 		line = strings.Trim(line, " \t\r\n")
@@ -290,7 +290,7 @@ type includeError struct{ error }
 
 func (includeError) Is(target error) bool { return target == errInclude }
 
-func (l *loader) directive(at FileError, name string, args []string, depth int) error {
+func (l *configLoader) directive(at FileError, name string, args []string, depth int) error {
 	if i, ok := l.view.catalog.find(name); ok {
 		return l.setValue(i, args)
 	}
@@ -298,9 +298,9 @@ func (l *loader) directive(at FileError, name string, args []string, depth int) 
 	case name == "include" && len(args) == 1:
 		return l.include(args[0], depth)
 	case name == "rename-command" && len(args) == 2:
-		l.set.renames = append(l.set.renames, Rename{From: args[0], To: args[1], at: at})
+		l.set.commandRenames = append(l.set.commandRenames, Rename{From: args[0], To: args[1], sourceLine: at})
 	case name == "user" && len(args) >= 1:
-		l.set.users = append(l.set.users, args)
+		l.set.userDirectives = append(l.set.userDirectives, args)
 	case name == "loadmodule" && len(args) >= 1:
 		l.sawLoadModule = true
 		l.notice(name, "Modules cannot be loaded; their commands stay unknown.")
@@ -308,9 +308,9 @@ func (l *loader) directive(at FileError, name string, args []string, depth int) 
 		if len(args) == 0 {
 			return errModuleValue
 		}
-		if l.moduleConfig == nil {
+		if l.firstModuleDirective == nil {
 			at.Reason = errModuleConfig.Error()
-			l.moduleConfig = &at
+			l.firstModuleDirective = &at
 		}
 	case name == "sentinel":
 		return errSentinel
@@ -322,7 +322,7 @@ func (l *loader) directive(at FileError, name string, args []string, depth int) 
 			return errBadDirective
 		}
 		if args[0] != other.defaultValue {
-			l.notice(name, other.why)
+			l.notice(name, other.ignoreReason)
 		}
 	}
 	return nil
@@ -334,8 +334,8 @@ func deprecatedNames() []string {
 }
 
 // setValue reads the arguments of the directive at index i of the catalog.
-func (l *loader) setValue(i int, args []string) error {
-	d := &l.view.catalog.list[i]
+func (l *configLoader) setValue(i int, args []string) error {
+	d := &l.view.catalog.directives[i]
 	if d.Kind.isMultiword() && len(args) == 1 && args[0] != "" {
 		words, err := SplitArgs(args[0])
 		if err != nil {
@@ -345,14 +345,14 @@ func (l *loader) setValue(i int, args []string) error {
 	}
 	old := l.view.values[i]
 	if d.Kind == SavePoints && !l.sawSave {
-		old, l.sawSave = value{}, true
+		old, l.sawSave = directiveValue{}, true
 	}
 	v, err := d.parse(args, old)
 	if err != nil {
 		return err
 	}
 	l.view.values[i] = v
-	l.set.given[d.Name] = true
+	l.set.givenDirectives[d.Name] = true
 	if d.Meaning != AcceptedWithNotice {
 		return nil
 	}
@@ -363,14 +363,14 @@ func (l *loader) setValue(i int, args []string) error {
 	return nil
 }
 
-func (l *loader) notice(name, why string) {
-	if !l.noticed[name] {
-		l.noticed[name] = true
+func (l *configLoader) notice(name, why string) {
+	if !l.noticedDirectives[name] {
+		l.noticedDirectives[name] = true
 		l.notices = append(l.notices, Notice{Directive: name, Text: "Directive '" + name + "' is accepted and has no effect: " + why})
 	}
 }
 
-func (l *loader) include(path string, depth int) error {
+func (l *configLoader) include(path string, depth int) error {
 	if depth == includeDepthMax {
 		return errIncludeTooDeep
 	}
@@ -387,14 +387,14 @@ func (l *loader) include(path string, depth int) error {
 }
 
 // absolutePaths resolves relative directories against the current working directory.
-func (l *loader) absolutePaths() error {
-	for i, d := range l.view.catalog.list {
+func (l *configLoader) absolutePaths() error {
+	for i, d := range l.view.catalog.directives {
 		if d.Kind == Path {
-			abs, err := filepath.Abs(l.view.values[i].text)
+			abs, err := filepath.Abs(l.view.values[i].canonicalText)
 			if err != nil {
 				return fmt.Errorf("resolve %s: %w", d.Name, err)
 			}
-			l.view.values[i].text = abs
+			l.view.values[i].canonicalText = abs
 		}
 	}
 	return nil

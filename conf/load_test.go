@@ -17,9 +17,9 @@ import (
 func deviations(v *View) []string {
 	var lines []string
 	standard := Default().View()
-	for i, d := range v.catalog.list {
+	for i, d := range v.catalog.directives {
 		if v.values[i] != standard.values[i] && d.Name != "dir" {
-			lines = append(lines, strings.TrimRight(d.Name+" "+v.values[i].text, " "))
+			lines = append(lines, strings.TrimRight(d.Name+" "+v.values[i].canonicalText, " "))
 		}
 	}
 	slices.Sort(lines)

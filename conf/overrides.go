@@ -19,14 +19,14 @@ func overrideIncludes(text string, v *View) (string, error) {
 			return text, err
 		}
 		for _, i := range differ {
-			text += overrideLines(&v.catalog.list[i], v.values[i])
+			text += overrideLines(&v.catalog.directives[i], v.values[i])
 		}
 	}
 	differ, err := overriddenDirectives(text, v)
 	if err != nil || len(differ) == 0 {
 		return text, err
 	}
-	return "", fmt.Errorf("an included file sets %s, and the file cannot say otherwise", v.catalog.list[differ[0]].Name)
+	return "", fmt.Errorf("an included file sets %s, and the file cannot say otherwise", v.catalog.directives[differ[0]].Name)
 }
 
 // overriddenDirectives returns the indexes of the directives for which loading text gives another
@@ -36,7 +36,7 @@ func overriddenDirectives(text string, v *View) (differ []int, err error) {
 		return nil, nil
 	}
 	s := Default()
-	l := loader{set: s, view: s.View(), noticed: make(map[string]bool)}
+	l := configLoader{set: s, view: s.View(), noticedDirectives: make(map[string]bool)}
 	if err := l.load(FileError{}, text, 0); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func overriddenDirectives(text string, v *View) (differ []int, err error) {
 
 // overrideLines returns the lines that set a directive at the end of a file, regardless of earlier
 // lines.
-func overrideLines(d *Directive, v value) string {
+func overrideLines(d *Directive, v directiveValue) string {
 	var b strings.Builder
 	lines := d.lines(v)
 	if len(lines) == 0 || d.Kind == SavePoints {

@@ -23,12 +23,12 @@ var ErrNoFile = errors.New("The server is running without a config file")
 func (s *Set) Rewrite() error { return s.rewrite(nil) }
 
 func (s *Set) rewrite(users [][]string) error {
-	if s.file == "" {
+	if s.filePath == "" {
 		return ErrNoFile
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	path := s.file
+	path := s.filePath
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target // preserves a symbolic link
 	}
@@ -49,22 +49,22 @@ func (s *Set) rewrite(users [][]string) error {
 	return nil
 }
 
-// rewriter holds the lines of the file and, by directive, the numbers of those that can still be
-// reused.
-type rewriter struct {
-	catalog      *catalog
-	lines        []string
-	reusable     map[string][]int
-	hasSignature bool
+// configRewriter holds the lines of the file and, by directive, the numbers of those that can still
+// be reused.
+type configRewriter struct {
+	catalog             *directiveCatalog
+	lines               []string
+	reusableLinesByName map[string][]int
+	hasSignature        bool
 }
 
 func rewriteText(old string, v *View, users ...[]string) string {
-	r := rewriter{catalog: v.catalog, reusable: make(map[string][]int)}
+	r := configRewriter{catalog: v.catalog, reusableLinesByName: make(map[string][]int)}
 	r.read(old)
-	for i := range v.catalog.list {
-		d := &v.catalog.list[i]
+	for i := range v.catalog.directives {
+		d := &v.catalog.directives[i]
 		r.putAll(d.Name, d.lines(v.values[i]))
-		for _, spare := range r.reusable[d.Name] {
+		for _, spare := range r.reusableLinesByName[d.Name] {
 			r.lines[spare] = ""
 		}
 	}
@@ -72,7 +72,7 @@ func rewriteText(old string, v *View, users ...[]string) string {
 	return r.text()
 }
 
-func (r *rewriter) read(old string) {
+func (r *configRewriter) read(old string) {
 	old = strings.TrimSuffix(old, "\n")
 	if old == "" {
 		return
@@ -89,7 +89,7 @@ func (r *rewriter) read(old string) {
 			line = "# ??? " + line
 		}
 		if name != "" {
-			r.reusable[name] = append(r.reusable[name], len(r.lines))
+			r.reusableLinesByName[name] = append(r.reusableLinesByName[name], len(r.lines))
 		}
 		r.lines = append(r.lines, line)
 	}
@@ -97,13 +97,13 @@ func (r *rewriter) read(old string) {
 
 // nameOf returns the table's name of the directive on a line. It is empty for a known line that is
 // not in the table.
-func (r *rewriter) nameOf(line string) (name string, known bool) {
+func (r *configRewriter) nameOf(line string) (name string, known bool) {
 	words, err := SplitArgs(line)
 	if err != nil || len(words) == 0 {
 		return "", false
 	}
 	if i, ok := r.catalog.find(words[0]); ok {
-		return r.catalog.list[i].Name, true
+		return r.catalog.directives[i].Name, true
 	}
 	if lowerASCII(words[0]) == "user" {
 		return "user", true
@@ -114,28 +114,28 @@ func (r *rewriter) nameOf(line string) (name string, known bool) {
 
 // putAll writes a directive's lines. An optional line must not use up a line of the file that a
 // later, needed one requires. Otherwise writing the same values again would change the file.
-func (r *rewriter) putAll(name string, lines []fileLine) {
+func (r *configRewriter) putAll(name string, lines []fileLine) {
 	needed := 0
 	for _, line := range lines {
-		if line.needed {
+		if line.mustBeWritten {
 			needed++
 		}
 	}
 	for _, line := range lines {
-		if line.needed {
+		if line.mustBeWritten {
 			needed--
-		} else if len(r.reusable[name]) <= needed {
+		} else if len(r.reusableLinesByName[name]) <= needed {
 			continue
 		}
-		r.put(name, line.text, line.needed)
+		r.put(name, line.text, line.mustBeWritten)
 	}
 }
 
 // put uses the next line of the directive, or appends one if it is needed.
-func (r *rewriter) put(name, line string, needed bool) {
-	if spare := r.reusable[name]; len(spare) > 0 {
+func (r *configRewriter) put(name, line string, needed bool) {
+	if spare := r.reusableLinesByName[name]; len(spare) > 0 {
 		r.lines[spare[0]] = line
-		r.reusable[name] = spare[1:]
+		r.reusableLinesByName[name] = spare[1:]
 		return
 	}
 	if !needed {
@@ -149,7 +149,7 @@ func (r *rewriter) put(name, line string, needed bool) {
 }
 
 // text joins the lines, and collapses consecutive blank ones.
-func (r *rewriter) text() string {
+func (r *configRewriter) text() string {
 	var b strings.Builder
 	blank := false
 	for _, line := range r.lines {
@@ -164,19 +164,19 @@ func (r *rewriter) text() string {
 
 // fileLine is a line that sets a value. needed is true if the file must contain it.
 type fileLine struct {
-	text   string
-	needed bool
+	text          string
+	mustBeWritten bool
 }
 
 // lines writes v for a file, in as many lines as the kind takes. None at all means "not set".
-func (d *Directive) lines(v value) []fileLine {
+func (d *Directive) lines(v directiveValue) []fileLine {
 	standard, err := d.parseText(d.Default)
 	if err != nil {
 		panic(fmt.Sprintf("conf: default %q of %s: %v", d.Default, d.Name, err))
 	}
 	needed := v != standard
 	if d.Name == "bind" {
-		needed = v.text != allAddresses // a file without the line means this value
+		needed = v.canonicalText != allAddresses // a file without the line means this value
 	}
 	var text string
 	switch d.Kind {
@@ -185,22 +185,22 @@ func (d *Directive) lines(v value) []fileLine {
 	case OutputLimits:
 		return d.limitLines(v, standard)
 	case HostPort, Addresses:
-		if v.text == "" && d.Unset {
+		if v.canonicalText == "" && d.Unset {
 			return nil
 		}
-		text = quoteWords(v.text)
+		text = quoteWords(v.canonicalText)
 	case String, Path, KeyEvents:
-		if v.text == "" && d.Unset {
+		if v.canonicalText == "" && d.Unset {
 			return nil
 		}
-		text = Quote(v.text)
+		text = Quote(v.canonicalText)
 	case Memory, MemoryShare:
-		text = v.text
-		if v.num > 0 {
-			text = formatMemory(v.num)
+		text = v.canonicalText
+		if v.number > 0 {
+			text = formatMemory(v.number)
 		}
 	default:
-		text = v.text
+		text = v.canonicalText
 		if text == "" {
 			text = `""`
 		}
@@ -225,8 +225,8 @@ func quoteWords(text string) string {
 	return strings.Join(words, " ")
 }
 
-func saveLines(v value, needed bool) []fileLine {
-	points := strings.Fields(v.text)
+func saveLines(v directiveValue, needed bool) []fileLine {
+	points := strings.Fields(v.canonicalText)
 	if len(points) == 0 {
 		return []fileLine{{`save ""`, needed}}
 	}
@@ -237,8 +237,8 @@ func saveLines(v value, needed bool) []fileLine {
 	return lines
 }
 
-func (d *Directive) limitLines(v, standard value) []fileLine {
-	limits, standards := splitOutputLimits(v.text), splitOutputLimits(standard.text)
+func (d *Directive) limitLines(v, standard directiveValue) []fileLine {
+	limits, standards := splitOutputLimits(v.canonicalText), splitOutputLimits(standard.canonicalText)
 	var lines []fileLine
 	for _, class := range limitClasses() {
 		shown := class

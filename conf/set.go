@@ -19,14 +19,14 @@ const raftPortOffset = 10000
 // Set is the configuration of one node. Any goroutine may read it at any time; a reader sees all of
 // a change or nothing of it.
 type Set struct {
-	view    atomic.Pointer[View]
-	file    string     // absolute path of the configuration file, empty without one
-	renames []Rename   // of rename-command, in order
-	users   [][]string // the words of each user directive, in order
-	given   map[string]bool
+	currentView     atomic.Pointer[View]
+	filePath        string     // absolute path of the configuration file, empty without one
+	commandRenames  []Rename   // of rename-command, in order
+	userDirectives  [][]string // the words of each user directive, in order
+	givenDirectives map[string]bool
 
-	mu          sync.Mutex // held through Change and Rewrite. A subscriber runs under it and must call neither.
-	subscribers []func(changed []string)
+	mu                sync.Mutex // held through Change and Rewrite. A subscriber runs under it and must call neither.
+	changeSubscribers []func(changed []string)
 }
 
 // View is the configuration at one moment. It never changes. Its methods panic on a name that is
@@ -36,72 +36,72 @@ type Set struct {
 // A lookup costs a hash of the name. A loop that runs per command reads its values once per change,
 // by Subscribe.
 type View struct {
-	catalog *catalog
-	values  []value // indexed like catalog.list
+	catalog *directiveCatalog
+	values  []directiveValue // indexed like catalog.directives
 }
 
 // Default returns the configuration of a node without options or a file.
 func Default() *Set {
 	c := newCatalog()
-	values := make([]value, len(c.list))
-	for i := range c.list {
-		d := &c.list[i]
+	values := make([]directiveValue, len(c.directives))
+	for i := range c.directives {
+		d := &c.directives[i]
 		v, err := d.parseText(d.Default)
 		if err != nil {
 			panic(fmt.Sprintf("conf: default %q of %s: %v", d.Default, d.Name, err))
 		}
 		values[i] = v
 	}
-	s := &Set{given: make(map[string]bool)}
-	s.view.Store(&View{catalog: c, values: values})
+	s := &Set{givenDirectives: make(map[string]bool)}
+	s.currentView.Store(&View{catalog: c, values: values})
 	return s
 }
 
 // parseText reads a default.
-func (d *Directive) parseText(text string) (value, error) {
+func (d *Directive) parseText(text string) (directiveValue, error) {
 	if d.Kind.isMultiword() {
-		return d.parse(strings.Fields(text), value{})
+		return d.parse(strings.Fields(text), directiveValue{})
 	}
 	if text == "" && d.Unset {
-		return value{}, nil
+		return directiveValue{}, nil
 	}
-	return d.parse([]string{text}, value{})
+	return d.parse([]string{text}, directiveValue{})
 }
 
-func newCatalog() *catalog {
-	c := &catalog{list: Directives(), index: make(map[string]int)}
-	for i, d := range c.list {
+func newCatalog() *directiveCatalog {
+	c := &directiveCatalog{directives: Directives(), indexByName: make(map[string]int)}
+	for i, d := range c.directives {
 		for _, name := range append([]string{d.Name}, d.Aliases...) {
-			if _, twice := c.index[name]; twice {
+			if _, twice := c.indexByName[name]; twice {
 				panic("conf: directive " + name + " is in the table twice")
 			}
-			c.index[name] = i
-			c.sorted = append(c.sorted, name)
+			c.indexByName[name] = i
+			c.sortedNames = append(c.sortedNames, name)
 		}
 	}
-	slices.Sort(c.sorted)
+	slices.Sort(c.sortedNames)
 	for other, ours := range foreignAliases() {
-		c.index[other] = c.index[ours]
+		c.indexByName[other] = c.indexByName[ours]
 	}
 	return c
 }
 
 // View returns the configuration of this moment.
-func (s *Set) View() *View { return s.view.Load() }
+func (s *Set) View() *View { return s.currentView.Load() }
 
 // File returns the absolute path of the configuration file, or an empty string.
-func (s *Set) File() string { return s.file }
+func (s *Set) File() string { return s.filePath }
 
 // Renames returns the rename-command directives, in order. The caller checks whether the commands
 // exist, and fails startup with Rename.Error if not.
-func (s *Set) Renames() []Rename { return slices.Clone(s.renames) }
+func (s *Set) Renames() []Rename { return slices.Clone(s.commandRenames) }
 
 // Given reports whether a directive was set at startup, in a file or on the command line. That
 // matters where Redis has a different default.
-func (s *Set) Given(name string) bool { return s.given[name] }
+func (s *Set) Given(name string) bool { return s.givenDirectives[name] }
 
 // Users returns the arguments of each user directive, in order.
-func (s *Set) Users() [][]string { return slices.Clone(s.users) }
+func (s *Set) Users() [][]string { return slices.Clone(s.userDirectives) }
 
 // Bool reads a Bool. See View.
 func (s *Set) Bool(name string) bool { return s.View().Bool(name) }
@@ -130,26 +130,26 @@ func (s *Set) Lookup(name string) (Directive, bool) { return s.View().Lookup(nam
 // RaftPort is the port for other members. See View.
 func (s *Set) RaftPort() int64 { return s.View().RaftPort() }
 
-func (v *View) read(name string, kinds ...Kind) value {
-	i, ok := v.catalog.index[name]
+func (v *View) read(name string, kinds ...Kind) directiveValue {
+	i, ok := v.catalog.indexByName[name]
 	if !ok {
 		panic("conf: no directive " + name)
 	}
-	if kind := v.catalog.list[i].Kind; len(kinds) > 0 && !slices.Contains(kinds, kind) {
+	if kind := v.catalog.directives[i].Kind; len(kinds) > 0 && !slices.Contains(kinds, kind) {
 		panic(fmt.Sprintf("conf: directive %s has kind %d", name, kind))
 	}
 	return v.values[i]
 }
 
 // Bool reads a Bool.
-func (v *View) Bool(name string) bool { return v.read(name, Bool).num != 0 }
+func (v *View) Bool(name string) bool { return v.read(name, Bool).number != 0 }
 
 // Int reads an Integer, an Octal or a Duration (in milliseconds).
-func (v *View) Int(name string) int64 { return v.read(name, Integer, Octal, Duration).num }
+func (v *View) Int(name string) int64 { return v.read(name, Integer, Octal, Duration).number }
 
 // Bytes reads a Memory. A value beyond an int64 is the largest one.
 func (v *View) Bytes(name string) int64 {
-	n := v.read(name, Memory).num
+	n := v.read(name, Memory).number
 	if n < 0 {
 		return math.MaxInt64
 	}
@@ -158,7 +158,7 @@ func (v *View) Bytes(name string) int64 {
 
 // BytesOf reads a MemoryShare: its bytes, or its percentage of total.
 func (v *View) BytesOf(name string, total int64) int64 {
-	n := v.read(name, MemoryShare).num
+	n := v.read(name, MemoryShare).number
 	if n < 0 {
 		return int64(float64(total) * float64(-n) / 100)
 	}
@@ -166,17 +166,17 @@ func (v *View) BytesOf(name string, total int64) int64 {
 }
 
 // String reads a value of any kind as CONFIG GET shows it: an Enum by its name.
-func (v *View) String(name string) string { return v.read(name).text }
+func (v *View) String(name string) string { return v.read(name).canonicalText }
 
 // List reads the words of Addresses, Flags, SavePoints, OOMScores, HostPort or Percentiles. The
 // slice is the caller's.
 func (v *View) List(name string) []string {
-	return strings.Fields(v.read(name, Addresses, Flags, SavePoints, OOMScores, HostPort, Percentiles).text)
+	return strings.Fields(v.read(name, Addresses, Flags, SavePoints, OOMScores, HostPort, Percentiles).canonicalText)
 }
 
 // KeyEvents reads notify-keyspace-events: the letters of its classes, with A written out.
 func (v *View) KeyEvents() string {
-	return eventLetters(v.read("notify-keyspace-events", KeyEvents).num)
+	return eventLetters(v.read("notify-keyspace-events", KeyEvents).number)
 }
 
 // Canonical returns a value of any kind as text, without loss. It differs from String for
@@ -190,7 +190,7 @@ func (v *View) Canonical(name string) string {
 
 // OutputLimit reads the limit of a class of clients: normal, slave or pubsub.
 func (v *View) OutputLimit(class string) OutputLimit {
-	numbers, ok := splitOutputLimits(v.read("client-output-buffer-limit", OutputLimits).text)[class]
+	numbers, ok := splitOutputLimits(v.read("client-output-buffer-limit", OutputLimits).canonicalText)[class]
 	if !ok {
 		panic("conf: no class " + class + " of client-output-buffer-limit")
 	}
@@ -208,14 +208,14 @@ func (v *View) Lookup(name string) (Directive, bool) {
 	if !ok {
 		return Directive{}, false
 	}
-	return v.catalog.list[i], true
+	return v.catalog.directives[i], true
 }
 
 // Allows reports whether the action guarded by name is allowed. name is enable-protected-configs,
 // enable-debug-command or enable-module-command. local is true for a client on the loopback
 // interface or a unix socket.
 func (v *View) Allows(name string, local bool) bool {
-	switch v.read(name, Enum).text {
+	switch v.read(name, Enum).canonicalText {
 	case "yes":
 		return true
 	case "local":
@@ -253,19 +253,19 @@ func (v *View) Get(patterns ...[]byte) [][2]string {
 	add := func(shown, name string) {
 		if !seen[name] {
 			seen[name] = true
-			found = append(found, [2]string{shown, v.values[v.catalog.index[name]].text})
+			found = append(found, [2]string{shown, v.values[v.catalog.indexByName[name]].canonicalText})
 		}
 	}
 	for _, pattern := range patterns {
 		if !isGlob(pattern) {
 			name := lowerASCII(string(pattern))
-			if _, ok := v.catalog.index[name]; ok {
+			if _, ok := v.catalog.indexByName[name]; ok {
 				add(string(pattern), name)
 			}
 			continue
 		}
-		for _, name := range v.catalog.sorted {
-			if !v.catalog.list[v.catalog.index[name]].Hidden && glob.MatchFold(pattern, []byte(name)) {
+		for _, name := range v.catalog.sortedNames {
+			if !v.catalog.directives[v.catalog.indexByName[name]].Hidden && glob.MatchFold(pattern, []byte(name)) {
 				add(name, name)
 			}
 		}

@@ -112,11 +112,11 @@ func redoubtDirectives() []Directive {
 		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its " +
 				"keys](operations.md#what-one-request-may-take); 0 leaves it to `request-time-max`."},
-		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "0", orZero: true, Scope: Cluster,
+		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "0", allowsZero: true, Scope: Cluster,
 			Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that one run of a script may take before it is aborted and rolled back; 0 leaves it to " +
 				"`request-time-max`."},
-		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "0", orZero: true, Scope: Cluster,
+		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "0", allowsZero: true, Scope: Cluster,
 			Mutable: true, Meaning: Active,
 			Summary: "Memory that one run of a script may hold; 0 is a quarter of the node's memory, but at least 128 MB."},
 	}

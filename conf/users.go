@@ -19,7 +19,7 @@ func (s *Set) WriteUsers(path, text string) error {
 }
 
 // putUsers writes the user lines. If users is nil, the file keeps its own.
-func (r *rewriter) putUsers(users [][]string) {
+func (r *configRewriter) putUsers(users [][]string) {
 	if users == nil {
 		return
 	}
@@ -33,7 +33,7 @@ func (r *rewriter) putUsers(users [][]string) {
 		}
 		r.put("user", "user "+strings.Join(quoted, " "), true)
 	}
-	for _, spare := range r.reusable["user"] {
+	for _, spare := range r.reusableLinesByName["user"] {
 		r.lines[spare] = ""
 	}
 }

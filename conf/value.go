@@ -14,10 +14,13 @@ const (
 	portMax       = 65535
 )
 
-// value is a checked value. Text is canonical: what CONFIG GET shows, and equal for equal values.
-type value struct {
-	text string
-	num  int64 // of Bool (0, 1), numbers, Duration (milliseconds), MemoryShare (negative: a percentage), KeyEvents (a bit per letter)
+// directiveValue is a checked value. Text is canonical: what CONFIG GET shows, and equal for equal
+// values.
+type directiveValue struct {
+	canonicalText string
+	// of Bool (0, 1), numbers, Duration (milliseconds), MemoryShare (negative: a percentage),
+	// KeyEvents (a bit per letter)
+	number int64
 }
 
 // The texts are Redis'.
@@ -38,9 +41,9 @@ var (
 
 // parse parses words as a value of d. Kinds that accumulate, or that change only some parts, start
 // from old.
-func (d *Directive) parse(words []string, old value) (value, error) {
+func (d *Directive) parse(words []string, old directiveValue) (directiveValue, error) {
 	if !d.Kind.isMultiword() && len(words) != 1 {
-		return value{}, errWordCount
+		return directiveValue{}, errWordCount
 	}
 	switch d.Kind {
 	case Bool:
@@ -48,7 +51,7 @@ func (d *Directive) parse(words []string, old value) (value, error) {
 	case Integer, Octal, Memory, MemoryShare, Duration:
 		return d.parseNumber(words[0])
 	case String, Path:
-		return d.validated(value{text: words[0]})
+		return d.validated(directiveValue{canonicalText: words[0]})
 	case Enum:
 		return d.parseEnum(words[0])
 	case Flags:
@@ -71,35 +74,35 @@ func (d *Directive) parse(words []string, old value) (value, error) {
 	panic(fmt.Sprintf("conf: directive %s has kind %d", d.Name, d.Kind))
 }
 
-func (d *Directive) validated(v value) (value, error) {
+func (d *Directive) validated(v directiveValue) (directiveValue, error) {
 	if d.validate == nil {
 		return v, nil
 	}
-	return v, d.validate(v.text)
+	return v, d.validate(v.canonicalText)
 }
 
-func parseBool(s string) (value, error) {
+func parseBool(s string) (directiveValue, error) {
 	switch lowerASCII(s) {
 	case "yes":
-		return value{text: "yes", num: 1}, nil
+		return directiveValue{canonicalText: "yes", number: 1}, nil
 	case "no":
-		return value{text: "no"}, nil
+		return directiveValue{canonicalText: "no"}, nil
 	}
-	return value{}, errNotBool
+	return directiveValue{}, errNotBool
 }
 
-func (d *Directive) parseNumber(s string) (value, error) {
+func (d *Directive) parseNumber(s string) (directiveValue, error) {
 	n, err := d.readNumber(s)
 	if err != nil {
-		return value{}, err
+		return directiveValue{}, err
 	}
 	if err := d.inBounds(n); err != nil {
-		return value{}, err
+		return directiveValue{}, err
 	}
 	if d.clampMax != 0 {
 		n = min(max(n, d.clampMin), d.clampMax)
 	}
-	return value{text: d.formatNumber(n), num: n}, nil
+	return directiveValue{canonicalText: d.formatNumber(n), number: n}, nil
 }
 
 func (d *Directive) readNumber(s string) (int64, error) {
@@ -136,7 +139,7 @@ func (d *Directive) readNumber(s string) (int64, error) {
 
 func (d *Directive) inBounds(n int64) error {
 	switch {
-	case d.Min == 0 && d.Max == 0, d.orZero && n == 0:
+	case d.Min == 0 && d.Max == 0, d.allowsZero && n == 0:
 		return nil
 	case d.Kind == MemoryShare && n < 0:
 		if n < d.Min {
@@ -163,28 +166,28 @@ func (d *Directive) formatNumber(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-func (d *Directive) parseEnum(s string) (value, error) {
+func (d *Directive) parseEnum(s string) (directiveValue, error) {
 	for _, name := range d.Values {
 		if lowerASCII(s) == name {
 			if d.Name == "oom-score-adj" && name == "relative" {
 				name = "yes" // Redis has two names for one value and shows the first
 			}
-			return d.validated(value{text: name})
+			return d.validated(directiveValue{canonicalText: name})
 		}
 	}
-	return value{}, d.notOneOf()
+	return directiveValue{}, d.notOneOf()
 }
 
 // parseFlags takes the first of Values as "none of the others".
-func (d *Directive) parseFlags(words []string) (value, error) {
+func (d *Directive) parseFlags(words []string) (directiveValue, error) {
 	if len(words) == 0 {
-		return value{}, d.notOneOf()
+		return directiveValue{}, d.notOneOf()
 	}
 	given := make([]bool, len(d.Values))
 	for _, word := range words {
 		i := slices.Index(d.Values, lowerASCII(word))
 		if i < 0 {
-			return value{}, d.notOneOf()
+			return directiveValue{}, d.notOneOf()
 		}
 		given[i] = true
 	}
@@ -197,29 +200,29 @@ func (d *Directive) parseFlags(words []string) (value, error) {
 	if names == nil {
 		names = d.Values[:1]
 	}
-	return d.validated(value{text: strings.Join(names, " ")})
+	return d.validated(directiveValue{canonicalText: strings.Join(names, " ")})
 }
 
 func (d *Directive) notOneOf() error {
 	return errors.New("argument(s) must be one of the following: " + strings.Join(d.Values, ", "))
 }
 
-func parseSavePoints(words []string, old value) (value, error) {
+func parseSavePoints(words []string, old directiveValue) (directiveValue, error) {
 	if len(words) == 1 && words[0] == "" {
-		return value{}, nil
+		return directiveValue{}, nil
 	}
 	if len(words)%2 != 0 {
-		return value{}, errSave
+		return directiveValue{}, errSave
 	}
-	points := strings.Fields(old.text)
+	points := strings.Fields(old.canonicalText)
 	for i, word := range words {
 		n, ok := parseStrtoll(word, 10)
 		if !ok || n < int64(1-i%2) { // seconds start at 1, changes at 0
-			return value{}, errSave
+			return directiveValue{}, errSave
 		}
 		points = append(points, strconv.FormatInt(n, 10))
 	}
-	return value{text: strings.Join(points, " ")}, nil
+	return directiveValue{canonicalText: strings.Join(points, " ")}, nil
 }
 
 // OutputLimit limits the pending replies for one class of clients. Zero is no limit.
@@ -233,24 +236,24 @@ type OutputLimit struct {
 // replica class has no meaning here.
 func limitClasses() []string { return []string{"normal", "slave", "pubsub"} }
 
-func parseOutputLimits(words []string, old value) (value, error) {
+func parseOutputLimits(words []string, old directiveValue) (directiveValue, error) {
 	if len(words)%4 != 0 {
-		return value{}, errLimitCount
+		return directiveValue{}, errLimitCount
 	}
-	limits := splitOutputLimits(old.text)
+	limits := splitOutputLimits(old.canonicalText)
 	for ; len(words) > 0; words = words[4:] {
 		class := lowerASCII(words[0])
 		if class == "replica" {
 			class = "slave"
 		}
 		if !slices.Contains(limitClasses(), class) {
-			return value{}, errLimitClass
+			return directiveValue{}, errLimitClass
 		}
 		hard, okHard := parseMemory(words[1])
 		soft, okSoft := parseMemory(words[2])
 		seconds, okSeconds := parseStrtoll(words[3], 10)
 		if !okHard || !okSoft || !okSeconds || seconds < 0 {
-			return value{}, errLimitNumbers
+			return directiveValue{}, errLimitNumbers
 		}
 		limits[class] = []string{strconv.FormatUint(hard, 10), strconv.FormatUint(soft, 10), strconv.FormatInt(seconds, 10)}
 	}
@@ -258,7 +261,7 @@ func parseOutputLimits(words []string, old value) (value, error) {
 	for _, class := range limitClasses() {
 		shown = append(append(shown, class), limits[class]...)
 	}
-	return value{text: strings.Join(shown, " ")}, nil
+	return directiveValue{canonicalText: strings.Join(shown, " ")}, nil
 }
 
 // splitOutputLimits takes a canonical text apart: the three numbers of each class.
@@ -274,19 +277,19 @@ func splitOutputLimits(text string) map[string][]string {
 	return limits
 }
 
-func parseOOMScores(words []string) (value, error) {
+func parseOOMScores(words []string) (directiveValue, error) {
 	if len(words) != 3 {
-		return value{}, errWordCount
+		return directiveValue{}, errWordCount
 	}
 	shown := make([]string, len(words))
 	for i, word := range words {
 		n, ok := parseStrtoll(word, 10)
 		if !ok || n < -oomScoreBound || n > oomScoreBound {
-			return value{}, errOOMScore
+			return directiveValue{}, errOOMScore
 		}
 		shown[i] = strconv.FormatInt(n, 10)
 	}
-	return value{text: strings.Join(shown, " ")}, nil
+	return directiveValue{canonicalText: strings.Join(shown, " ")}, nil
 }
 
 // The classes of keyspace notifications, in the order they are shown. A stands for those of
@@ -297,7 +300,7 @@ const (
 )
 
 // parseKeyEvents formats the classes as Redis does, which omits n if A is set. num keeps it.
-func parseKeyEvents(s string) (value, error) {
+func parseKeyEvents(s string) (directiveValue, error) {
 	var bits int64
 	for i := 0; i < len(s); i++ {
 		if s[i] == 'A' {
@@ -306,7 +309,7 @@ func parseKeyEvents(s string) (value, error) {
 		}
 		letter := strings.IndexByte(eventsOrder, s[i])
 		if letter < 0 {
-			return value{}, errKeyEvents
+			return directiveValue{}, errKeyEvents
 		}
 		bits |= 1 << letter
 	}
@@ -314,7 +317,7 @@ func parseKeyEvents(s string) (value, error) {
 	if all, found := strings.CutPrefix(text, eventsAll); found {
 		text = "A" + strings.TrimPrefix(all, "n")
 	}
-	return value{text: text, num: bits}, nil
+	return directiveValue{canonicalText: text, number: bits}, nil
 }
 
 func eventLetters(bits int64) string {
@@ -327,42 +330,42 @@ func eventLetters(bits int64) string {
 	return string(letters)
 }
 
-func parseAddresses(words []string) (value, error) {
+func parseAddresses(words []string) (directiveValue, error) {
 	if len(words) > addressesMax {
-		return value{}, errAddressCount
+		return directiveValue{}, errAddressCount
 	}
-	return value{text: strings.Join(words, " ")}, nil
+	return directiveValue{canonicalText: strings.Join(words, " ")}, nil
 }
 
-func parseHostPort(words []string) (value, error) {
+func parseHostPort(words []string) (directiveValue, error) {
 	if len(words) != 2 {
-		return value{}, errWordCount
+		return directiveValue{}, errWordCount
 	}
 	if lowerASCII(words[0]) == "no" && lowerASCII(words[1]) == "one" {
-		return value{}, nil
+		return directiveValue{}, nil
 	}
 	port, ok := parseStrtoll(words[1], 10)
 	if !ok || port < 0 || port > portMax {
-		return value{}, errPort
+		return directiveValue{}, errPort
 	}
-	return value{text: words[0] + " " + strconv.FormatInt(port, 10)}, nil
+	return directiveValue{canonicalText: words[0] + " " + strconv.FormatInt(port, 10)}, nil
 }
 
-func parsePercentiles(words []string) (value, error) {
+func parsePercentiles(words []string) (directiveValue, error) {
 	if len(words) == 1 && words[0] == "" {
-		return value{}, nil
+		return directiveValue{}, nil
 	}
 	shown := make([]string, len(words))
 	for i, word := range words {
 		p, err := strconv.ParseFloat(word, 64)
 		if err != nil || p != p {
-			return value{}, errPercentile
+			return directiveValue{}, errPercentile
 		}
 		if p < 0 || p > 100 {
-			return value{}, errPercentBounds
+			return directiveValue{}, errPercentBounds
 		}
 		text := strconv.FormatFloat(p, 'f', 6, 64)
 		shown[i] = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
 	}
-	return value{text: strings.Join(shown, " ")}, nil
+	return directiveValue{canonicalText: strings.Join(shown, " ")}, nil
 }

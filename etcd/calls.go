@@ -22,9 +22,9 @@ import (
 
 // accessRule says which clients may make a call. The call's handler checks permissions on keys.
 type accessRule struct {
-	anonymous  bool   // no login is required
-	aclCommand string // the user must be allowed to run this command
-	refusal    error  // if set, the call always fails with this error
+	allowsAnonymous bool   // no login is required
+	aclCommand      string // the user must be allowed to run this command
+	alwaysFailWith  error  // if set, the call always fails with this error
 }
 
 // accessRules lists the exceptions to the default rule, which allows any authenticated user.
@@ -35,25 +35,25 @@ var accessRules = map[string]accessRule{
 	pb.Lease_LeaseKeepAlive_FullMethodName:     {aclCommand: "lease|keepalive"},
 	pb.Lease_LeaseTimeToLive_FullMethodName:    {aclCommand: "lease|ttl"},
 	pb.Lease_LeaseLeases_FullMethodName:        {aclCommand: "lease|list"},
-	pb.Cluster_MemberList_FullMethodName:       {anonymous: true}, // Patroni calls it before it logs in
-	pb.Cluster_MemberAdd_FullMethodName:        {refusal: errUseJoin},
-	pb.Cluster_MemberUpdate_FullMethodName:     {refusal: errUseJoin},
+	pb.Cluster_MemberList_FullMethodName:       {allowsAnonymous: true}, // Patroni calls it before it logs in
+	pb.Cluster_MemberAdd_FullMethodName:        {alwaysFailWith: errUseJoin},
+	pb.Cluster_MemberUpdate_FullMethodName:     {alwaysFailWith: errUseJoin},
 	pb.Cluster_MemberRemove_FullMethodName:     {aclCommand: "raft|remove"},
 	pb.Cluster_MemberPromote_FullMethodName:    {aclCommand: "raft|promote"},
 	pb.Maintenance_MoveLeader_FullMethodName:   {aclCommand: "raft|transfer"},
 	pb.Maintenance_HashKV_FullMethodName:       {aclCommand: "raft|hash"},
 	pb.Maintenance_Defragment_FullMethodName:   {aclCommand: "compact"},
-	pb.Maintenance_Hash_FullMethodName:         {refusal: errUseBackup},
-	pb.Maintenance_Snapshot_FullMethodName:     {refusal: errUseBackup},
-	pb.Maintenance_Downgrade_FullMethodName:    {refusal: errUseBackup},
-	pb.Auth_Authenticate_FullMethodName:        {anonymous: true},
-	pb.Auth_AuthStatus_FullMethodName:          {anonymous: true},
-	grpc_health_v1.Health_Check_FullMethodName: {anonymous: true},
-	grpc_health_v1.Health_Watch_FullMethodName: {anonymous: true},
+	pb.Maintenance_Hash_FullMethodName:         {alwaysFailWith: errUseBackup},
+	pb.Maintenance_Snapshot_FullMethodName:     {alwaysFailWith: errUseBackup},
+	pb.Maintenance_Downgrade_FullMethodName:    {alwaysFailWith: errUseBackup},
+	pb.Auth_Authenticate_FullMethodName:        {allowsAnonymous: true},
+	pb.Auth_AuthStatus_FullMethodName:          {allowsAnonymous: true},
+	grpc_health_v1.Health_Check_FullMethodName: {allowsAnonymous: true},
+	grpc_health_v1.Health_Watch_FullMethodName: {allowsAnonymous: true},
 }
 
-// api implements the gRPC services.
-type api struct {
+// grpcAPI implements the gRPC services.
+type grpcAPI struct {
 	*Service
 	pb.UnimplementedKVServer
 	pb.UnimplementedWatchServer
@@ -64,7 +64,7 @@ type api struct {
 }
 
 func (s *Service) register(r grpc.ServiceRegistrar) {
-	a := &api{Service: s}
+	a := &grpcAPI{Service: s}
 	pb.RegisterKVServer(r, a)
 	pb.RegisterWatchServer(r, a)
 	pb.RegisterLeaseServer(r, a)
@@ -100,7 +100,7 @@ func (s *Service) interceptStream(
 	}
 	ctx, release := s.boundToNode(ctx)
 	defer release()
-	c, _ := ctx.Value(callerKey{}).(*caller)
+	c, _ := ctx.Value(callerCtxKey{}).(*caller)
 	return errorOfStore(handle(service, authorizedStream{stream, ctx, s, c}))
 }
 
@@ -124,7 +124,7 @@ func (s *Service) boundToNode(ctx context.Context) (_ context.Context, release f
 type authorizedStream struct {
 	grpc.ServerStream
 	ctx    context.Context
-	s      *Service
+	svc    *Service
 	caller *caller // nil if the call needs no login
 }
 
@@ -148,7 +148,7 @@ func (a authorizedStream) checkLogin() error {
 	if a.caller == nil {
 		return nil
 	}
-	return a.s.checkLogin(a.caller)
+	return a.svc.checkLogin(a.caller)
 }
 
 // authorize rejects a call, or returns a context that carries the caller.
@@ -157,24 +157,24 @@ func (s *Service) authorize(ctx context.Context, method string) (context.Context
 	from := remoteOf(ctx)
 	r, listed := accessRules[method]
 	switch unready := s.notReadyErr.Load(); {
-	case !from.local && s.o.Users.Default().NoPass && s.o.Conf.Bool("protected-mode"):
+	case !from.isLocal && s.o.Users.Default().NoPass && s.o.Conf.Bool("protected-mode"):
 		return nil, errProtected
-	case r.refusal != nil:
-		return nil, r.refusal
+	case r.alwaysFailWith != nil:
+		return nil, r.alwaysFailWith
 	case !listed && strings.HasPrefix(method, "/etcdserverpb.Auth/"):
 		return nil, errUseACL
 	case unready != nil:
 		return nil, *unready
 	case !s.o.Replica.Leader().Known && requiresLeader(ctx):
 		return nil, rpctypes.ErrGRPCNoLeader
-	case r.anonymous:
+	case r.allowsAnonymous:
 		return ctx, nil
 	}
 	c, err := s.identify(ctx, from)
 	if err == nil && r.aclCommand != "" {
 		err = c.mayRun(r.aclCommand)
 	}
-	return context.WithValue(ctx, callerKey{}, c), err
+	return context.WithValue(ctx, callerCtxKey{}, c), err
 }
 
 func requiresLeader(ctx context.Context) bool {
@@ -210,9 +210,9 @@ func (s *Service) currentHeader() *pb.ResponseHeader {
 }
 
 // Watch serves a stream of watches.
-func (a *api) Watch(stream pb.Watch_WatchServer) error {
+func (a *grpcAPI) Watch(stream pb.Watch_WatchServer) error {
 	c := callerOf(stream.Context())
-	err := a.feed.Serve(stream, func(key, end []byte) (keyspace.KeySpan, func() error) {
+	err := a.watchFeed.Serve(stream, func(key, end []byte) (keyspace.KeySpan, func() error) {
 		if len(key) == 0 {
 			key = []byte{0}
 		}

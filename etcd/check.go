@@ -22,7 +22,7 @@ func spanOf(key, end []byte) keyspace.KeySpan {
 	if string(end) == "\x00" {
 		return keyspace.KeySpan{From: key}
 	}
-	return keyspace.KeySpan{From: key, To: end, One: len(end) == 0}
+	return keyspace.KeySpan{From: key, To: end, SingleKey: len(end) == 0}
 }
 
 func (c *caller) checkRange(q *pb.RangeRequest) error {
@@ -58,21 +58,21 @@ func (c *caller) checkDelete(q *pb.DeleteRangeRequest) error {
 
 // txnFootprint describes what the operations of a Txn may do, over all branches.
 type txnFootprint struct {
-	puts      [][]byte
-	deletes   []keyspace.KeySpan
-	usesLease bool // a put names a lease
+	putKeys      [][]byte
+	deletedSpans []keyspace.KeySpan
+	usesLease    bool // a put names a lease
 
-	ranges, serializable int // number of Ranges, and how many of them allow stale reads
+	rangeCount, serializableRanges int // number of Ranges, and how many of them allow stale reads
 }
 
 func (r *txnFootprint) add(o txnFootprint) {
-	r.puts, r.deletes = append(r.puts, o.puts...), append(r.deletes, o.deletes...)
-	r.ranges, r.serializable = r.ranges+o.ranges, r.serializable+o.serializable
+	r.putKeys, r.deletedSpans = append(r.putKeys, o.putKeys...), append(r.deletedSpans, o.deletedSpans...)
+	r.rangeCount, r.serializableRanges = r.rangeCount+o.rangeCount, r.serializableRanges+o.serializableRanges
 	r.usesLease = r.usesLease || o.usesLease
 }
 
-// checkTxn allows opsMax compares, and the same number of operations in each branch. The limit for
-// a nested Txn is opsMax minus the length of the longest of these lists.
+// checkTxn allows txnOpsMax compares, and the same number of operations in each branch. The limit
+// for a nested Txn is txnOpsMax minus the length of the longest of these lists.
 func (c *caller) checkTxn(q *pb.TxnRequest, opsMax int) (all txnFootprint, err error) {
 	if opsMax -= max(len(q.Compare), len(q.Success), len(q.Failure)); opsMax < 0 {
 		return all, rpctypes.ErrGRPCTooManyOps
@@ -101,16 +101,16 @@ func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all txnFootprint,
 	for _, op := range ops {
 		switch op := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestRange:
-			if all.ranges++; op.RequestRange.Serializable {
-				all.serializable++
+			if all.rangeCount++; op.RequestRange.Serializable {
+				all.serializableRanges++
 			}
 			err = c.checkRange(op.RequestRange)
 		case *pb.RequestOp_RequestPut:
-			all.puts, err = append(all.puts, op.RequestPut.Key), c.checkPut(op.RequestPut)
+			all.putKeys, err = append(all.putKeys, op.RequestPut.Key), c.checkPut(op.RequestPut)
 			all.usesLease = all.usesLease || op.RequestPut.Lease != 0
 		case *pb.RequestOp_RequestDeleteRange:
 			q := op.RequestDeleteRange
-			all.deletes, err = append(all.deletes, spanOf(q.Key, q.RangeEnd)), c.checkDelete(q)
+			all.deletedSpans, err = append(all.deletedSpans, spanOf(q.Key, q.RangeEnd)), c.checkDelete(q)
 		case *pb.RequestOp_RequestTxn:
 			var r txnFootprint
 			r, err = c.checkTxn(op.RequestTxn, opsMax)
@@ -130,25 +130,25 @@ func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all txnFootprint,
 // key that one operation puts and another puts or deletes. Like etcd, it ignores open-ended
 // deletions, and deletions in a nested Txn that comes after the nested Txn with the put.
 func (r *txnFootprint) mergeNested(inner []txnFootprint) error {
-	puts, deletes := int64(len(r.puts)), int64(len(r.deletes))
+	puts, deletes := int64(len(r.putKeys)), int64(len(r.deletedSpans))
 	for _, o := range inner {
-		puts, deletes = puts+int64(len(o.puts)), deletes+int64(len(o.deletes))
+		puts, deletes = puts+int64(len(o.putKeys)), deletes+int64(len(o.deletedSpans))
 	}
 	if puts*deletes > pairsMax {
 		return rpctypes.ErrGRPCTooManyOps
 	}
 	put := map[string]bool{}
 	clashes := func(key []byte) bool {
-		return put[string(key)] || slices.ContainsFunc(r.deletes, func(s keyspace.KeySpan) bool {
-			return (s.One || len(s.To) > 0) && s.Has(key)
+		return put[string(key)] || slices.ContainsFunc(r.deletedSpans, func(s keyspace.KeySpan) bool {
+			return (s.SingleKey || len(s.To) > 0) && s.Has(key)
 		})
 	}
-	own := r.puts
+	own := r.putKeys
 	for _, o := range inner {
-		if slices.ContainsFunc(o.puts, clashes) {
+		if slices.ContainsFunc(o.putKeys, clashes) {
 			return rpctypes.ErrGRPCDuplicateKey
 		}
-		for _, key := range o.puts {
+		for _, key := range o.putKeys {
 			put[string(key)] = true
 		}
 		r.add(o)

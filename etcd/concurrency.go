@@ -25,14 +25,14 @@ var (
 	errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
 )
 
-func (a *api) registerConcurrency(r grpc.ServiceRegistrar) {
+func (a *grpcAPI) registerConcurrency(r grpc.ServiceRegistrar) {
 	const lock, election = "v3lockpb.Lock", "v3electionpb.Election"
 	r.RegisterService(&grpc.ServiceDesc{
-		ServiceName: lock, HandlerType: (*any)(nil), Metadata: gateway.Folder("lock"),
+		ServiceName: lock, HandlerType: (*any)(nil), Metadata: gateway.URLPathSegment("lock"),
 		Methods: []grpc.MethodDesc{a.method(lock, "Lock", a.lock), a.method(lock, "Unlock", a.unlock)},
 	}, a)
 	r.RegisterService(&grpc.ServiceDesc{
-		ServiceName: election, HandlerType: (*any)(nil), Metadata: gateway.Folder("election"),
+		ServiceName: election, HandlerType: (*any)(nil), Metadata: gateway.URLPathSegment("election"),
 		Methods: []grpc.MethodDesc{
 			a.method(election, "Campaign", a.campaign), a.method(election, "Proclaim", a.proclaim),
 			a.method(election, "Leader", a.leader), a.method(election, "Resign", a.resign),
@@ -43,7 +43,7 @@ func (a *api) registerConcurrency(r grpc.ServiceRegistrar) {
 
 // method describes a unary call. Its request has the name of the call, followed by "Request". The
 // call may wait for long, so it is canceled like a stream.
-func (a *api) method(service, name string, handle func(context.Context, lockpb.Message) (lockpb.Message, error)) grpc.MethodDesc {
+func (a *grpcAPI) method(service, name string, handle func(context.Context, lockpb.Message) (lockpb.Message, error)) grpc.MethodDesc {
 	info := &grpc.UnaryServerInfo{Server: a, FullMethod: "/" + service + "/" + name}
 	run := func(ctx context.Context, request any) (any, error) {
 		ctx, release := a.boundToNode(ctx)
@@ -64,7 +64,7 @@ func (a *api) method(service, name string, handle func(context.Context, lockpb.M
 		}}
 }
 
-func (a *api) lock(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
+func (a *grpcAPI) lock(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
 	queue := a.queueOf(q.Bytes("name"))
 	entry, _, err := queue.enqueue(ctx, q.Int("lease"), nil)
 	if err != nil {
@@ -77,7 +77,7 @@ func (a *api) lock(ctx context.Context, q lockpb.Message) (reply lockpb.Message,
 	return lockpb.New("LockResponse").WithNested("header", header).WithBytes("key", entry.Key), nil
 }
 
-func (a *api) unlock(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
+func (a *grpcAPI) unlock(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
 	r, err := a.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: q.Bytes("key")})
 	if err != nil {
 		return reply, err
@@ -85,7 +85,7 @@ func (a *api) unlock(ctx context.Context, q lockpb.Message) (reply lockpb.Messag
 	return lockpb.New("UnlockResponse").WithNested("header", r.Header), nil
 }
 
-func (a *api) campaign(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
+func (a *grpcAPI) campaign(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
 	queue, value := a.queueOf(q.Bytes("name")), q.Bytes("value")
 	entry, header, err := queue.enqueue(ctx, q.Int("lease"), value)
 	if err == nil && string(entry.Value) != string(value) { // the lease was a candidate already
@@ -112,7 +112,7 @@ func leaderOf(q lockpb.Message) (*mvccpb.KeyValue, error) {
 	return &mvccpb.KeyValue{Key: leader.Bytes("key"), CreateRevision: leader.Int("rev"), Lease: leader.Int("lease")}, nil
 }
 
-func (a *api) proclaim(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
+func (a *grpcAPI) proclaim(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
 	entry, err := leaderOf(q)
 	if err != nil {
 		return reply, err
@@ -125,7 +125,7 @@ func (a *api) proclaim(ctx context.Context, q lockpb.Message) (reply lockpb.Mess
 	return lockpb.New("ProclaimResponse").WithNested("header", header), nil
 }
 
-func (a *api) resign(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
+func (a *grpcAPI) resign(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
 	entry, err := leaderOf(q)
 	if err != nil {
 		return reply, err
@@ -137,7 +137,7 @@ func (a *api) resign(ctx context.Context, q lockpb.Message) (reply lockpb.Messag
 	return lockpb.New("ResignResponse").WithNested("header", r.Header), nil
 }
 
-func (a *api) leader(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
+func (a *grpcAPI) leader(ctx context.Context, q lockpb.Message) (reply lockpb.Message, err error) {
 	first, header, err := a.queueOf(q.Bytes("name")).first(ctx)
 	if err != nil {
 		return reply, err
@@ -152,7 +152,7 @@ func leaderResponse(header *pb.ResponseHeader, leader *mvccpb.KeyValue) lockpb.M
 	return lockpb.New("LeaderResponse").WithNested("header", header).WithNested("kv", leader)
 }
 
-func (a *api) observe(_ any, stream grpc.ServerStream) error {
+func (a *grpcAPI) observe(_ any, stream grpc.ServerStream) error {
 	q := lockpb.New("LeaderRequest")
 	if err := stream.RecvMsg(q); err != nil {
 		return err

@@ -59,11 +59,11 @@ func (s *Service) newestRevision(ctx context.Context) (rev, floor uint64, err er
 // nextApplied returns a channel that the next call of Applied closes.
 func (s *Service) nextApplied() <-chan struct{} {
 	for {
-		if waiting := s.applied.Load(); waiting != nil {
+		if waiting := s.appliedSignal.Load(); waiting != nil {
 			return *waiting
 		}
 		fresh := make(chan struct{})
-		s.applied.CompareAndSwap(nil, &fresh)
+		s.appliedSignal.CompareAndSwap(nil, &fresh)
 	}
 }
 

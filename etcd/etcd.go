@@ -56,44 +56,45 @@ const (
 
 // Options holds the parts of the node that a Service uses.
 type Options struct {
-	Conf    *conf.Set
-	Log     *slog.Logger
-	Clock   *members.Clock
-	Machine *sm.Machine
-	Replica *replica.Replica
-	Writer  *commit.Writer
-	Group   *members.Group
-	Users   *accounts.Users
-	Memory  int64 // bytes that this process may use; 0 if unknown
+	Conf             *conf.Set
+	Log              *slog.Logger
+	Clock            *members.LogClock
+	Machine          *sm.Machine
+	Replica          *replica.Replica
+	Writer           *commit.Writer
+	Group            *members.Group
+	Users            *accounts.Users
+	MemoryLimitBytes int64 // bytes that this process may use; 0 if unknown
 
-	TLS    func() *tls.Config // returns the configuration for a new connection; nil without TLS
-	Paused func() bool        // reports whether CLIENT PAUSE is in force
+	TLS           func() *tls.Config // returns the configuration for a new connection; nil without TLS
+	ClientsPaused func() bool        // reports whether CLIENT PAUSE is in force
 
 	DatabaseLocked func(db uint32) bool // reports whether a background request has locked keys of db
 
-	RedisClients func() int64 // returns the number of Redis clients, which also count toward maxclients
-	CountCall    func()       // is called once per call, for statistics
+	RedisClientCount func() int64 // returns the number of Redis clients, which also count toward maxclients
+	CountCall        func()       // is called once per call, for statistics
 
-	// CompactionMax returns the highest revision that can be compacted without affecting readers of
-	// the history.
-	CompactionMax func(compacted uint64) uint64
-	// FreeDisk returns when this node has reclaimed the disk space of all compacted history.
-	FreeDisk func(context.Context) error
+	// CompactableRevMax returns the highest revision that can be compacted without affecting
+	// readers of the history.
+	CompactableRevMax func(compacted uint64) uint64
+	// AwaitDiskReclaimed returns when this node has reclaimed the disk space of all compacted
+	// history.
+	AwaitDiskReclaimed func(context.Context) error
 }
 
 // Service serves the etcd clients of one node. It is safe for concurrent use.
 type Service struct {
-	o          Options
-	db         uint32
-	url        string
-	opsMax     int
-	requestMax int
+	o               Options
+	db              uint32
+	url             string
+	txnOpsMax       int
+	requestBytesMax int
 
-	port        *port
-	feed        *watches.Feed
-	readBatcher readBatcher
-	applied     atomic.Pointer[chan struct{}] // closed by the next call of Applied; nil if no reader waits for that
-	replyBytes  atomic.Int64                  // total size of the replies that reads are building
+	portServer        *portServer
+	watchFeed         *watches.Feed
+	readBatcher       readBatcher
+	appliedSignal     atomic.Pointer[chan struct{}] // closed by the next call of Applied; nil if no reader waits for that
+	pendingReplyBytes atomic.Int64                  // total size of the replies that reads are building
 
 	notReadyErr atomic.Pointer[error]           // why calls are refused; nil if they are served
 	leaderCtx   atomic.Pointer[context.Context] // like ctx, but also canceled after a long time without a leader
@@ -107,8 +108,8 @@ type Service struct {
 // then on.
 func Open(o Options, attach func(*Service)) error {
 	view := o.Conf.View()
-	s := &Service{o: o, db: uint32(view.Int("etcd-database")), opsMax: int(view.Int("etcd-max-txn-ops")),
-		requestMax: int(view.Bytes("etcd-max-request-size"))}
+	s := &Service{o: o, db: uint32(view.Int("etcd-database")), txnOpsMax: int(view.Int("etcd-max-txn-ops")),
+		requestBytesMax: int(view.Bytes("etcd-max-request-size"))}
 	if n := view.Int("databases"); int64(s.db) >= n {
 		return fmt.Errorf("etcd-database is %d, but the databases are 0 to %d", s.db, n-1)
 	}
@@ -119,27 +120,27 @@ func Open(o Options, attach func(*Service)) error {
 	if s.url, err = ownURL(o); err != nil {
 		return err
 	}
-	if s.port, err = listen(s); err != nil {
+	if s.portServer, err = listen(s); err != nil {
 		return err
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.leaderCtx.Store(&s.ctx)
 	s.readBatcher.readIndex = o.Replica.ReadIndex
-	s.feed = watches.NewFeed(watches.Options{
-		Machine: o.Machine, Database: s.db, Header: s.header, Durable: s.awaitDurable, FragmentBytes: s.requestMax,
-		ProgressEvery: time.Duration(view.Int("etcd-progress-interval")) * time.Millisecond,
+	s.watchFeed = watches.NewFeed(watches.Options{
+		Machine: o.Machine, Database: s.db, MakeHeader: s.header, AwaitDurable: s.awaitDurable, FragmentBytesMax: s.requestBytesMax,
+		ProgressInterval: time.Duration(view.Int("etcd-progress-interval")) * time.Millisecond,
 	})
 	attach(s)
 	s.updateReadiness()
-	s.wg.Go(func() { s.feed.Run(s.ctx) })
+	s.wg.Go(func() { s.watchFeed.Run(s.ctx) })
 	s.wg.Go(s.runMaintenance)
-	s.port.serve()
+	s.portServer.serve()
 	o.Log.Info("etcd's clients are served", "url", s.url, "database", s.db)
 	return nil
 }
 
 func ownURL(o Options) (string, error) {
-	host, _, _ := net.SplitHostPort(o.Group.Own.Client) // validated at startup
+	host, _, _ := net.SplitHostPort(o.Group.OwnAddresses.ClientAddress) // validated at startup
 	own := url.URL{Scheme: "http", Host: net.JoinHostPort(host, strconv.FormatInt(o.Conf.Int("etcd-port"), 10))}
 	if o.TLS != nil {
 		own.Scheme = "https"
@@ -244,8 +245,8 @@ func (s *Service) runMaintenance() {
 
 // Applied is called when entries or a snapshot were applied. It does not block.
 func (s *Service) Applied() {
-	s.feed.Wake()
-	if waiting := s.applied.Swap(nil); waiting != nil {
+	s.watchFeed.Wake()
+	if waiting := s.appliedSignal.Swap(nil); waiting != nil {
 		close(*waiting)
 	}
 }
@@ -253,17 +254,17 @@ func (s *Service) Applied() {
 // CompactionLimit returns the highest revision that can be compacted without watches losing events.
 // ok is false if they impose no limit. It does not block.
 func (s *Service) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
-	return s.feed.CompactionLimit(compacted)
+	return s.watchFeed.CompactionLimit(compacted)
 }
 
 // Count returns how many connections and watches there are.
 func (s *Service) Count() (connections, watches int64) {
-	return s.port.openConns.Load(), s.feed.Count()
+	return s.portServer.openConns.Load(), s.watchFeed.Count()
 }
 
 // Close closes the streams, gives other calls a moment to finish, and closes all connections.
 func (s *Service) Close() {
 	s.cancel(rpctypes.ErrGRPCStopped)
-	s.port.close()
+	s.portServer.close()
 	s.wg.Wait()
 }

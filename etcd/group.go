@@ -22,7 +22,7 @@ import (
 // alarmTypes are the alarms that etcd has too.
 var alarmTypes = map[string]pb.AlarmType{members.NoSpace: pb.AlarmType_NOSPACE, members.Corrupt: pb.AlarmType_CORRUPT}
 
-func (a *api) MemberList(ctx context.Context, q *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+func (a *grpcAPI) MemberList(ctx context.Context, q *pb.MemberListRequest) (*pb.MemberListResponse, error) {
 	if q.Linearizable {
 		if err := a.awaitCurrent(ctx); err != nil {
 			return nil, err
@@ -34,16 +34,16 @@ func (a *api) MemberList(ctx context.Context, q *pb.MemberListRequest) (*pb.Memb
 
 // members lists all members. Each gets a name, because clients treat a member without one as not
 // started.
-func (a *api) members() (list []*pb.Member, err error) {
+func (a *grpcAPI) members() (list []*pb.Member, err error) {
 	var urls map[uint64]string
 	err = a.withReadLock(func(space *keyspace.Space) error {
 		urls = space.EtcdURLs()
 		return nil
 	})
 	for _, m := range a.o.Group.Members() {
-		member := &pb.Member{ID: m.Node, Name: cmp.Or(m.Name, members.FormatID(m.Node)), PeerURLs: []string{"raft://" + m.Raft},
+		member := &pb.Member{ID: m.NodeID, Name: cmp.Or(m.Name, members.FormatID(m.NodeID)), PeerURLs: []string{"raft://" + m.RaftAddress},
 			IsLearner: m.Role == replica.Learner}
-		if url := urls[m.Node]; url != "" {
+		if url := urls[m.NodeID]; url != "" {
 			member.ClientURLs = []string{url}
 		}
 		list = append(list, member)
@@ -51,7 +51,7 @@ func (a *api) members() (list []*pb.Member, err error) {
 	return list, err
 }
 
-func (a *api) MemberRemove(ctx context.Context, q *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
+func (a *grpcAPI) MemberRemove(ctx context.Context, q *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
 	if _, is := a.roleOf(q.ID); !is {
 		return nil, rpctypes.ErrGRPCMemberNotFound
 	}
@@ -65,7 +65,7 @@ func (a *api) MemberRemove(ctx context.Context, q *pb.MemberRemoveRequest) (*pb.
 	return &pb.MemberRemoveResponse{Header: a.currentHeader(), Members: list}, err
 }
 
-func (a *api) MemberPromote(ctx context.Context, q *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
+func (a *grpcAPI) MemberPromote(ctx context.Context, q *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
 	switch role, is := a.roleOf(q.ID); {
 	case !is:
 		return nil, rpctypes.ErrGRPCMemberNotFound
@@ -79,7 +79,7 @@ func (a *api) MemberPromote(ctx context.Context, q *pb.MemberPromoteRequest) (*p
 	return &pb.MemberPromoteResponse{Header: a.currentHeader(), Members: list}, err
 }
 
-func (a *api) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
+func (a *grpcAPI) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
 	if role, is := a.roleOf(q.TargetID); !is || role != replica.Voter {
 		return nil, rpctypes.ErrGRPCBadLeaderTransferee
 	}
@@ -87,7 +87,7 @@ func (a *api) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (*pb.Move
 	return &pb.MoveLeaderResponse{Header: a.currentHeader()}, err
 }
 
-func (a *api) roleOf(node uint64) (replica.Role, bool) {
+func (a *grpcAPI) roleOf(node uint64) (replica.Role, bool) {
 	group := a.o.Replica.Membership()
 	return group.Role(node)
 }
@@ -106,13 +106,13 @@ func changeMember(ctx context.Context, do func(context.Context, uint64) error, n
 	}
 }
 
-func (a *api) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+func (a *grpcAPI) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
 	info := a.o.Replica.Info()
-	role, _ := a.roleOf(info.Node)
+	role, _ := a.roleOf(info.NodeID)
 	reply := &pb.StatusResponse{
 		Header: a.currentHeader(), Version: version, StorageVersion: version, DowngradeInfo: &pb.DowngradeInfo{},
 		IsLearner: role == replica.Learner,
-		RaftTerm:  info.Term, RaftIndex: max(info.LogLast, info.Applied), RaftAppliedIndex: info.Applied,
+		RaftTerm:  info.Term, RaftIndex: max(info.LastLogIndex, info.AppliedIndex), RaftAppliedIndex: info.AppliedIndex,
 		DbSizeQuota: a.o.Conf.Bytes("quota-bytes"),
 	}
 	if info.Leader.Known {
@@ -121,7 +121,7 @@ func (a *api) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, er
 		reply.Errors = append(reply.Errors, rpctypes.ErrNoLeader.Error())
 	}
 	for _, alarm := range a.o.Machine.Alarms() {
-		reply.Errors = append(reply.Errors, "alarm "+alarm.Name+" of the member "+members.FormatID(alarm.Node))
+		reply.Errors = append(reply.Errors, "alarm "+alarm.Name+" of the member "+members.FormatID(alarm.NodeID))
 	}
 	return reply, a.withReadLock(func(space *keyspace.Space) error {
 		reply.DbSize = int64(space.Store.DiskUsed())
@@ -130,7 +130,7 @@ func (a *api) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, er
 	})
 }
 
-func (a *api) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse, error) {
+func (a *grpcAPI) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	disarms := q.Action == pb.AlarmRequest_DEACTIVATE
 	if disarms {
 		if err := callerOf(ctx).mayRun("raft|alarm"); err != nil {
@@ -145,20 +145,20 @@ func (a *api) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse,
 	reply := &pb.AlarmResponse{Header: a.currentHeader()}
 	for _, alarm := range a.o.Machine.Alarms() {
 		kind, known := alarmTypes[alarm.Name]
-		if !known || q.Alarm != pb.AlarmType_NONE && q.Alarm != kind || disarms && q.MemberID != alarm.Node {
+		if !known || q.Alarm != pb.AlarmType_NONE && q.Alarm != kind || disarms && q.MemberID != alarm.NodeID {
 			continue
 		}
-		if disarms && a.o.Group.SetAlarm(alarm.Name, alarm.Node, false) != nil {
+		if disarms && a.o.Group.SetAlarm(alarm.Name, alarm.NodeID, false) != nil {
 			return nil, rpctypes.ErrGRPCTimeout
 		}
-		reply.Alarms = append(reply.Alarms, &pb.AlarmMember{MemberID: alarm.Node, Alarm: kind})
+		reply.Alarms = append(reply.Alarms, &pb.AlarmMember{MemberID: alarm.NodeID, Alarm: kind})
 	}
 	return reply, nil
 }
 
 // Defragment removes the history that Compact has hidden, on all members and also for Redis
 // clients. It returns when this member has reclaimed the disk space.
-func (a *api) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
+func (a *grpcAPI) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return nil, err
 	}
@@ -170,28 +170,29 @@ func (a *api) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.Defr
 	if err != nil {
 		return nil, err
 	}
-	if target := min(floor, a.o.CompactionMax(compacted)); target > compacted {
+	if target := min(floor, a.o.CompactableRevMax(compacted)); target > compacted {
 		_, err := a.write(ctx, 0, commandArgs{}.add("COMPACT").addInt(int64(target)))
 		if err != nil && err != rpctypes.ErrGRPCCompacted { // another request may have compacted in the meantime
 			return nil, err
 		}
 	}
-	if err := a.o.FreeDisk(ctx); err != nil {
+	if err := a.o.AwaitDiskReclaimed(ctx); err != nil {
 		return nil, cmp.Or(context.Cause(ctx), redoubtError(codes.Unavailable, "disk space was not freed: "+err.Error()))
 	}
 	return &pb.DefragmentResponse{Header: a.currentHeader()}, nil
 }
 
 // HashKV returns 32 bits of the hash of all databases, for comparing members with each other.
-func (a *api) HashKV(ctx context.Context, q *pb.HashKVRequest) (reply *pb.HashKVResponse, err error) {
+func (a *grpcAPI) HashKV(ctx context.Context, q *pb.HashKVRequest) (reply *pb.HashKVResponse, err error) {
 	err = a.read(ctx, true, func(r *readView) error {
 		c, err := r.open(keyspace.KeySpan{}, q.Revision)
 		if err != nil {
 			return err
 		}
-		sum, err := a.o.Group.PartHash(c.rev, mvcc.Part{}, ctx.Done())
+		sum, err := a.o.Group.PartHash(c.rev, mvcc.KeyPartition{}, ctx.Done())
 		reply = &pb.HashKVResponse{
-			Header: a.header(r.newest), Hash: uint32(sum), HashRevision: int64(c.rev), CompactRevision: cmp.Or(int64(r.floor), -1),
+			Header: a.header(r.newestRev), Hash: uint32(sum), HashRevision: int64(c.rev), CompactRevision: cmp.Or(int64(r.compactedRev),
+				-1),
 		}
 		return c.translateError(err)
 	})

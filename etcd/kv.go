@@ -11,11 +11,11 @@ import (
 
 // This file has the handlers of the KV service.
 
-func (a *api) Range(ctx context.Context, q *pb.RangeRequest) (*pb.RangeResponse, error) {
+func (a *grpcAPI) Range(ctx context.Context, q *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return a.readRange(ctx, q, nil)
 }
 
-func (a *api) RangeStream(q *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
+func (a *grpcAPI) RangeStream(q *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
 	send := func(part *pb.RangeResponse) error {
 		if err := callerOf(stream.Context()).checkRange(q); err != nil { // the permissions may change while a slow client reads
 			return err
@@ -32,7 +32,9 @@ func (a *api) RangeStream(q *pb.RangeRequest, stream pb.KV_RangeStreamServer) er
 	return send(last)
 }
 
-func (a *api) readRange(ctx context.Context, q *pb.RangeRequest, send func([]*mvccpb.KeyValue) error) (reply *pb.RangeResponse, err error) {
+func (a *grpcAPI) readRange(ctx context.Context, q *pb.RangeRequest, send func(
+	[]*mvccpb.KeyValue,
+) error) (reply *pb.RangeResponse, err error) {
 	if err := callerOf(ctx).checkRange(q); err != nil {
 		return nil, err
 	}
@@ -43,7 +45,7 @@ func (a *api) readRange(ctx context.Context, q *pb.RangeRequest, send func([]*mv
 	return reply, err
 }
 
-func (a *api) Put(ctx context.Context, q *pb.PutRequest) (*pb.PutResponse, error) {
+func (a *grpcAPI) Put(ctx context.Context, q *pb.PutRequest) (*pb.PutResponse, error) {
 	if err := callerOf(ctx).checkPut(q); err != nil {
 		return nil, err
 	}
@@ -61,7 +63,7 @@ func (a *api) Put(ctx context.Context, q *pb.PutRequest) (*pb.PutResponse, error
 	return reply, nil
 }
 
-func (a *api) DeleteRange(ctx context.Context, q *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
+func (a *grpcAPI) DeleteRange(ctx context.Context, q *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
 	if err := callerOf(ctx).checkDelete(q); err != nil {
 		return nil, err
 	}
@@ -75,13 +77,13 @@ func (a *api) DeleteRange(ctx context.Context, q *pb.DeleteRangeRequest) (*pb.De
 	return reply, nil
 }
 
-func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
-	all, err := callerOf(ctx).checkTxn(q, a.opsMax)
+func (a *grpcAPI) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
+	all, err := callerOf(ctx).checkTxn(q, a.txnOpsMax)
 	if err != nil {
 		return nil, err
 	}
-	if len(all.puts)+len(all.deletes) == 0 {
-		err = a.read(ctx, all.ranges > 0 && all.serializable == all.ranges, func(r *readView) (err error) {
+	if len(all.putKeys)+len(all.deletedSpans) == 0 {
+		err = a.read(ctx, all.rangeCount > 0 && all.serializableRanges == all.rangeCount, func(r *readView) (err error) {
 			reply, err = r.txnOf(q)
 			return err
 		})
@@ -91,12 +93,12 @@ func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse,
 	if all.usesLease {
 		w = a.withLeaseCheck(ctx, w)
 	}
-	got, err := a.write(ctx, len(all.puts), w)
+	got, err := a.write(ctx, len(all.putKeys), w)
 	if err != nil {
 		return nil, err
 	}
 	reply = got.txn(q)
-	r := readView{s: a.Service, ctx: ctx, newest: got.end()}
+	r := readView{svc: a.Service, ctx: ctx, newestRev: got.end()}
 	defer r.release()
 	for _, p := range got.historyRanges {
 		then, err := r.rangeOf(p.request, nil)
@@ -105,13 +107,13 @@ func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse,
 		}
 		p.reply.Kvs, p.reply.Count, p.reply.More = then.Kvs, then.Count, then.More
 	}
-	reply.Header = a.header(r.newest)
+	reply.Header = a.header(r.newestRev)
 	return reply, nil
 }
 
 // Compact hides history from etcd clients. Redis clients can still read it until Defragment or the
 // history-max-* directives remove it.
-func (a *api) Compact(ctx context.Context, q *pb.CompactionRequest) (*pb.CompactionResponse, error) {
+func (a *grpcAPI) Compact(ctx context.Context, q *pb.CompactionRequest) (*pb.CompactionResponse, error) {
 	if _, err := a.write(ctx, 0, commandArgs{}.add(command.EtcdCompact).addInt(q.Revision)); err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func (s *Service) withLeaseCheck(ctx context.Context, w commandArgs) commandArgs
 	return append(commandArgs{}.add(command.LeaseAs).add(user.Name), w...)
 }
 
-func (a *api) LeaseGrant(ctx context.Context, q *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
+func (a *grpcAPI) LeaseGrant(ctx context.Context, q *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	switch {
 	case q.TTL > keyspace.LeaseTTLMax/millisPerSecond:
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
@@ -54,7 +54,7 @@ func (a *api) LeaseGrant(ctx context.Context, q *pb.LeaseGrantRequest) (*pb.Leas
 	return &pb.LeaseGrantResponse{Header: a.currentHeader(), ID: got.readInt(), TTL: ttl}, nil
 }
 
-func (a *api) LeaseRevoke(ctx context.Context, q *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
+func (a *grpcAPI) LeaseRevoke(ctx context.Context, q *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	w := leaseCommand("REVOKE", q.ID)
 	if user := callerOf(ctx).account; user.Rights() != nil {
 		w[0], w[1] = []byte(command.RevokeAs), []byte(user.Name)
@@ -65,19 +65,19 @@ func (a *api) LeaseRevoke(ctx context.Context, q *pb.LeaseRevokeRequest) (*pb.Le
 	return &pb.LeaseRevokeResponse{Header: a.currentHeader()}, nil
 }
 
-// renewal is a LeaseKeepAlive request in flight, or the error that closes the stream.
-type renewal struct {
-	id      int64
-	outcome outcome
+// leaseRenewal is a LeaseKeepAlive request in flight, or the error that closes the stream.
+type leaseRenewal struct {
+	leaseID int64
+	outcome writeReplyChan
 	err     error
 }
 
 // LeaseKeepAlive proposes the requests of a stream as they arrive, so that the renewals of a client
 // with many leases share log entries.
-func (a *api) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	ctx, renewals := stream.Context(), make(chan renewal, renewalsMax)
+func (a *grpcAPI) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
+	ctx, renewals := stream.Context(), make(chan leaseRenewal, renewalsMax)
 	go func() {
-		for r := (renewal{}); r.err == nil; {
+		for r := (leaseRenewal{}); r.err == nil; {
 			r = a.renew(stream)
 			select {
 			case renewals <- r:
@@ -101,25 +101,25 @@ func (a *api) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	}
 }
 
-func (a *api) renew(stream pb.Lease_LeaseKeepAliveServer) renewal {
+func (a *grpcAPI) renew(stream pb.Lease_LeaseKeepAliveServer) leaseRenewal {
 	q, err := stream.Recv()
 	if err == nil {
 		err = callerOf(stream.Context()).mayRun("lease|keepalive") // the user's rules may have changed since the stream opened
 	}
 	if err != nil {
-		return renewal{err: err}
+		return leaseRenewal{err: err}
 	}
 	o, err := a.start(stream.Context(), 0, a.withLeaseCheck(stream.Context(), leaseCommand("KEEPALIVE", q.ID)))
-	return renewal{q.ID, o, err}
+	return leaseRenewal{q.ID, o, err}
 }
 
 // sendRenewalReply sends the reply to a renewal. A TTL of 0 means that the lease no longer exists.
-func (a *api) sendRenewalReply(stream pb.Lease_LeaseKeepAliveServer, r renewal) error {
+func (a *grpcAPI) sendRenewalReply(stream pb.Lease_LeaseKeepAliveServer, r leaseRenewal) error {
 	if r.err != nil {
 		return r.err
 	}
 	got, err := await(stream.Context(), r.outcome)
-	reply := &pb.LeaseKeepAliveResponse{Header: a.currentHeader(), ID: r.id}
+	reply := &pb.LeaseKeepAliveResponse{Header: a.currentHeader(), ID: r.leaseID}
 	if err == nil {
 		reply.TTL = max(got.readInt()/millisPerSecond, 1)
 	} else if err != rpctypes.ErrGRPCLeaseNotFound {
@@ -131,7 +131,7 @@ func (a *api) sendRenewalReply(stream pb.Lease_LeaseKeepAliveServer, r renewal) 
 	return stream.Send(reply)
 }
 
-func (a *api) LeaseTimeToLive(ctx context.Context, q *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+func (a *grpcAPI) LeaseTimeToLive(ctx context.Context, q *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
 	reply := &pb.LeaseTimeToLiveResponse{ID: q.ID, TTL: -1}
 	err := a.readLeases(ctx, func(v *keyspace.View) error {
 		if left, granted, err := v.Lease(uint64(q.ID)); err == nil {
@@ -155,7 +155,7 @@ func (a *api) LeaseTimeToLive(ctx context.Context, q *pb.LeaseTimeToLiveRequest)
 	return reply, err
 }
 
-func (a *api) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
+func (a *grpcAPI) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
 	var ids []uint64
 	err := a.readLeases(ctx, func(v *keyspace.View) error {
 		ids = v.Leases()
@@ -169,7 +169,7 @@ func (a *api) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.Le
 }
 
 // readLeases runs a linearizable read on the current state, because leases have no history.
-func (a *api) readLeases(ctx context.Context, read func(*keyspace.View) error) error {
+func (a *grpcAPI) readLeases(ctx context.Context, read func(*keyspace.View) error) error {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return err
 	}

@@ -23,18 +23,18 @@ const (
 // lease in hexadecimal. The entry that was created first holds the lock. Client libraries use the
 // same keys, so their locks and those of the services exclude each other.
 type lockQueue struct {
-	*api
-	prefix, end []byte
+	*grpcAPI
+	keyPrefix, rangeEnd []byte
 }
 
-func (a *api) queueOf(name []byte) lockQueue {
+func (a *grpcAPI) queueOf(name []byte) lockQueue {
 	return lockQueue{a, []byte(string(name) + "/"), []byte(string(name) + "0")} // '0' follows '/'
 }
 
 // enqueue creates the entry of a lease, or returns the one that it has.
 func (q lockQueue) enqueue(ctx context.Context, lease int64, value []byte) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
 	caller := callerOf(ctx)
-	if err := caller.mayRead(spanOf(q.prefix, q.end)); err != nil { // before there is an entry that blocks others
+	if err := caller.mayRead(spanOf(q.keyPrefix, q.rangeEnd)); err != nil { // before there is an entry that blocks others
 		return nil, nil, err
 	}
 	if lease == 0 {
@@ -47,7 +47,7 @@ func (q lockQueue) enqueue(ctx context.Context, lease int64, value []byte) (*mvc
 		}
 		lease = granted.ID
 	}
-	entry := &mvccpb.KeyValue{Key: fmt.Appendf(nil, "%s%x", q.prefix, lease), Value: value, Lease: lease}
+	entry := &mvccpb.KeyValue{Key: fmt.Appendf(nil, "%s%x", q.keyPrefix, lease), Value: value, Lease: lease}
 	r, err := q.Txn(ctx, &pb.TxnRequest{Compare: isUnchanged(entry), Success: putEntry(entry),
 		Failure: []*pb.RequestOp{rangeOp(&pb.RangeRequest{Key: entry.Key})}})
 	if err != nil {
@@ -68,7 +68,7 @@ func (q lockQueue) awaitFirst(ctx context.Context, entry *mvccpb.KeyValue) (_ *p
 			q.withdraw(ctx, entry)
 		}
 	}()
-	predecessor := &pb.RangeRequest{Key: q.prefix, RangeEnd: q.end, MaxCreateRevision: entry.CreateRevision - 1, KeysOnly: true,
+	predecessor := &pb.RangeRequest{Key: q.keyPrefix, RangeEnd: q.rangeEnd, MaxCreateRevision: entry.CreateRevision - 1, KeysOnly: true,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND, Limit: 1}
 	for {
 		if err := q.checkLogin(callerOf(ctx)); err != nil {
@@ -99,7 +99,7 @@ func (q lockQueue) awaitFirst(ctx context.Context, entry *mvccpb.KeyValue) (_ *p
 func (q lockQueue) withdraw(ctx context.Context, entry *mvccpb.KeyValue) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
-	noneIsOlder := &pb.Compare{Key: q.prefix, RangeEnd: q.end, Target: pb.Compare_CREATE, Result: pb.Compare_GREATER,
+	noneIsOlder := &pb.Compare{Key: q.keyPrefix, RangeEnd: q.rangeEnd, Target: pb.Compare_CREATE, Result: pb.Compare_GREATER,
 		TargetUnion: &pb.Compare_CreateRevision{CreateRevision: entry.CreateRevision - 1}}
 	_, err := q.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{noneIsOlder},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: deleteEntry(entry)}}}})
@@ -110,7 +110,7 @@ func (q lockQueue) withdraw(ctx context.Context, entry *mvccpb.KeyValue) {
 
 // first returns the oldest entry, or nil.
 func (q lockQueue) first(ctx context.Context) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
-	r, err := q.Range(ctx, &pb.RangeRequest{Key: q.prefix, RangeEnd: q.end, SortTarget: pb.RangeRequest_CREATE,
+	r, err := q.Range(ctx, &pb.RangeRequest{Key: q.keyPrefix, RangeEnd: q.rangeEnd, SortTarget: pb.RangeRequest_CREATE,
 		SortOrder: pb.RangeRequest_ASCEND, Limit: 1})
 	if err != nil || len(r.Kvs) == 0 {
 		return nil, r.GetHeader(), err
@@ -129,7 +129,7 @@ func (q lockQueue) observe(ctx context.Context, send func(*pb.ResponseHeader, *m
 		if err != nil {
 			return err
 		}
-		all := &pb.WatchCreateRequest{Key: q.prefix, RangeEnd: q.end, StartRevision: header.Revision + 1}
+		all := &pb.WatchCreateRequest{Key: q.keyPrefix, RangeEnd: q.rangeEnd, StartRevision: header.Revision + 1}
 		err = q.watchEvents(ctx, all, func(e *mvccpb.Event) error {
 			switch {
 			case leader != nil && string(e.Kv.Key) != string(leader.Key):
@@ -148,7 +148,7 @@ func (q lockQueue) observe(ctx context.Context, send func(*pb.ResponseHeader, *m
 
 // updateEntry sets the value of an entry that still exists. Without a lease in entry, the key keeps
 // the one that it has.
-func (a *api) updateEntry(ctx context.Context, entry *mvccpb.KeyValue) (*pb.ResponseHeader, error) {
+func (a *grpcAPI) updateEntry(ctx context.Context, entry *mvccpb.KeyValue) (*pb.ResponseHeader, error) {
 	if entry.CreateRevision <= 0 { // the comparison would succeed for a missing key
 		return nil, errNotLeader
 	}
@@ -184,8 +184,8 @@ var errStopWatching = errors.New("etcd: stop watching")
 
 // watchEvents passes the events of a watch to handle. It returns nil when handle returns
 // errStopWatching, or when events were compacted. In both cases the caller reads the keys again.
-func (a *api) watchEvents(ctx context.Context, create *pb.WatchCreateRequest, handle func(*mvccpb.Event) error) error {
-	if err := a.Watch(&localWatch{ctx: ctx, create: create, handle: handle}); err != errStopWatching {
+func (a *grpcAPI) watchEvents(ctx context.Context, create *pb.WatchCreateRequest, handle func(*mvccpb.Event) error) error {
+	if err := a.Watch(&localWatch{ctx: ctx, createRequest: create, onEvent: handle}); err != errStopWatching {
 		return err
 	}
 	return nil
@@ -195,16 +195,16 @@ func (a *api) watchEvents(ctx context.Context, create *pb.WatchCreateRequest, ha
 type localWatch struct {
 	grpc.ServerStream // nil; the feed uses only the methods below
 
-	ctx    context.Context
-	create *pb.WatchCreateRequest // nil once Recv has returned it
-	handle func(*mvccpb.Event) error
+	ctx           context.Context
+	createRequest *pb.WatchCreateRequest // nil once Recv has returned it
+	onEvent       func(*mvccpb.Event) error
 }
 
 func (w *localWatch) Context() context.Context { return w.ctx }
 
 func (w *localWatch) Recv() (*pb.WatchRequest, error) {
-	create := w.create
-	if w.create = nil; create == nil {
+	create := w.createRequest
+	if w.createRequest = nil; create == nil {
 		return nil, io.EOF
 	}
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}, nil
@@ -218,7 +218,7 @@ func (w *localWatch) Send(r *pb.WatchResponse) error {
 		return status.Error(codes.Unknown, r.CancelReason)
 	}
 	for _, e := range r.Events {
-		if err := w.handle(e); err != nil {
+		if err := w.onEvent(e); err != nil {
 			return err
 		}
 	}

@@ -41,19 +41,19 @@ const (
 	workers         = 256       // goroutines that are reused for calls, because a new one must first grow its stack
 )
 
-type port struct {
-	s         *Service
+type portServer struct {
+	svc       *Service
 	listeners []net.Listener
 	openConns atomic.Int64
 
-	grpc           *grpc.Server
-	grpcInHTTP     *grpc.Server // see sharedHandler
-	http           *http.Server
-	toGRPC, toHTTP *connListener
+	grpcServer                 *grpc.Server
+	grpcInHTTP                 *grpc.Server // see grpcOrJSONHandler
+	httpServer                 *http.Server
+	grpcListener, httpListener *connListener
 }
 
-func listen(s *Service) (*port, error) {
-	p := &port{s: s}
+func listen(s *Service) (*portServer, error) {
+	p := &portServer{svc: s}
 	_, err := members.ListenAt(s.o.Conf.View(), s.o.Conf.Int("etcd-port"), func(l net.Listener, _ string) {
 		p.listeners = append(p.listeners, l)
 	})
@@ -67,29 +67,30 @@ func listen(s *Service) (*port, error) {
 	return p, nil
 }
 
-func (p *port) serve() {
-	s := p.s
-	p.grpcInHTTP = s.newGRPC(grpc.StatsHandler(readAhead{}))
-	p.grpc = s.newGRPC(
+func (p *portServer) serve() {
+	s := p.svc
+	p.grpcInHTTP = s.newGRPC(grpc.StatsHandler(bodyConsumptionReporter{}))
+	p.grpcServer = s.newGRPC(
 		grpc.MaxHeaderListSize(headerMax), grpc.MaxConcurrentStreams(streamsMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingIntervalMin, PermitWithoutStream: true}),
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.NumStreamWorkers(workers),
 		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(16*windowBytes),
 	)
-	json := gateway.New(gateway.Options{Call: s.interceptUnary, Stream: s.interceptStream, Health: s.health, Version: version,
-		RequestMax: 2 * (s.requestMax + overheadBytes)})
+	json := gateway.New(gateway.Options{UnaryInterceptor: s.interceptUnary, StreamInterceptor: s.interceptStream, CheckHealth: s.health,
+		Version:         version,
+		RequestBytesMax: 2 * (s.requestBytesMax + overheadBytes)})
 	s.register(json)
-	p.http = &http.Server{
-		Handler:   &sharedHandler{p.grpcInHTTP, json, int64(s.requestMax + overheadBytes + windowBytes)},
+	p.httpServer = &http.Server{
+		Handler:   &grpcOrJSONHandler{p.grpcInHTTP, json, int64(s.requestBytesMax + overheadBytes + windowBytes)},
 		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: streamsMax},
 		ConnContext: withRemote, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: headerMax,
 		ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 	}
-	p.http.Protocols.SetHTTP1(true)
-	p.http.Protocols.SetUnencryptedHTTP2(true) // dispatch handles TLS
-	p.toGRPC, p.toHTTP = newConnListener(p.listeners[0].Addr()), newConnListener(p.listeners[0].Addr())
-	go p.grpc.Serve(p.toGRPC) // a connListener fails only when it is closed
-	go p.http.Serve(p.toHTTP)
+	p.httpServer.Protocols.SetHTTP1(true)
+	p.httpServer.Protocols.SetUnencryptedHTTP2(true) // dispatch handles TLS
+	p.grpcListener, p.httpListener = newConnListener(p.listeners[0].Addr()), newConnListener(p.listeners[0].Addr())
+	go p.grpcServer.Serve(p.grpcListener) // a connListener fails only when it is closed
+	go p.httpServer.Serve(p.httpListener)
 	for _, l := range p.listeners {
 		s.wg.Go(func() { p.accept(l) })
 	}
@@ -97,7 +98,8 @@ func (p *port) serve() {
 
 func (s *Service) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 	server := grpc.NewServer(append(options,
-		grpc.UnaryInterceptor(s.interceptUnary), grpc.StreamInterceptor(s.interceptStream), grpc.MaxRecvMsgSize(s.requestMax+overheadBytes),
+		grpc.UnaryInterceptor(s.interceptUnary), grpc.StreamInterceptor(s.interceptStream),
+		grpc.MaxRecvMsgSize(s.requestBytesMax+overheadBytes),
 		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return errUnknownCall }),
 	)...)
 	s.register(server)
@@ -105,7 +107,7 @@ func (s *Service) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 	return server
 }
 
-func (p *port) accept(l net.Listener) {
+func (p *portServer) accept(l net.Listener) {
 	for full := false; ; {
 		c, err := l.Accept()
 		switch {
@@ -113,9 +115,9 @@ func (p *port) accept(l net.Listener) {
 			return
 		case err != nil:
 			time.Sleep(acceptPause)
-		case p.openConns.Load()+p.s.o.RedisClients() >= p.s.o.Conf.Int("maxclients"):
+		case p.openConns.Load()+p.svc.o.RedisClientCount() >= p.svc.o.Conf.Int("maxclients"):
 			if c.Close(); !full {
-				p.s.o.Log.Warn("etcd-port closes new connections, since the node has as many as maxclients allows")
+				p.svc.o.Log.Warn("etcd-port closes new connections, since the node has as many as maxclients allows")
 			}
 			full = true
 		default:
@@ -129,13 +131,13 @@ func (p *port) accept(l net.Listener) {
 // dispatch detects the protocol of a connection and passes it to the matching server. gRPC uses
 // HTTP/2, which begins with PRI. A client that also offers HTTP/1.1 may send JSON too, so its
 // connection goes to the HTTP server.
-func (p *port) dispatch(plain net.Conn) {
+func (p *portServer) dispatch(plain net.Conn) {
 	ip := plain.RemoteAddr().(*net.TCPAddr).IP
-	c := &conn{Conn: plain, from: &remote{plain.RemoteAddr(), ip.String(), ip.IsLoopback()}, prefix: make([]byte, 3)}
+	c := &peekedConn{Conn: plain, clientAddr: &clientAddr{plain.RemoteAddr(), ip.String(), ip.IsLoopback()}, peekedBytes: make([]byte, 3)}
 	c.onClose = sync.OnceFunc(func() { p.openConns.Add(-1) })
 	offersHTTP1 := false
-	if p.s.o.TLS != nil {
-		config := p.s.o.TLS().Clone()
+	if p.svc.o.TLS != nil {
+		config := p.svc.o.TLS().Clone()
 		config.NextProtos = []string{"h2", "http/1.1"}
 		config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
@@ -144,37 +146,37 @@ func (p *port) dispatch(plain net.Conn) {
 		c.Conn = tls.Server(plain, config)
 	}
 	c.SetDeadline(time.Now().Add(handshakeTimeout))
-	if _, err := io.ReadFull(c.Conn, c.prefix); err != nil {
-		p.s.o.Log.Debug("a connection to etcd-port has ended before its first request", "from", c.from, "err", err)
+	if _, err := io.ReadFull(c.Conn, c.peekedBytes); err != nil {
+		p.svc.o.Log.Debug("a connection to etcd-port has ended before its first request", "from", c.clientAddr, "err", err)
 		c.Close()
 		return
 	}
 	c.SetDeadline(time.Time{})
-	if string(c.prefix) == "PRI" && !offersHTTP1 {
-		p.toGRPC.enqueue(c)
+	if string(c.peekedBytes) == "PRI" && !offersHTTP1 {
+		p.grpcListener.enqueue(c)
 	} else {
-		p.toHTTP.enqueue(c)
+		p.httpListener.enqueue(c)
 	}
 }
 
-func (p *port) closeListeners() {
+func (p *portServer) closeListeners() {
 	for _, l := range p.listeners {
 		l.Close()
 	}
 }
 
-func (p *port) close() {
+func (p *portServer) close() {
 	p.closeListeners()
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
-	context.AfterFunc(ctx, p.grpc.Stop)
+	context.AfterFunc(ctx, p.grpcServer.Stop)
 	drained := make(chan struct{})
 	go func() { // may outlive Close by handshakeTimeout, because gRPC waits for clients that are still in their handshake
-		p.grpc.GracefulStop()
+		p.grpcServer.GracefulStop()
 		close(drained)
 	}()
-	if p.http.Shutdown(ctx) != nil {
-		p.http.Close()
+	if p.httpServer.Shutdown(ctx) != nil {
+		p.httpServer.Close()
 	}
 	p.grpcInHTTP.Stop()
 	select {
@@ -183,48 +185,48 @@ func (p *port) close() {
 	}
 }
 
-// remote is the address of a client, with the derived values that every call needs.
-type remote struct {
+// clientAddr is the address of a client, with the derived values that every call needs.
+type clientAddr struct {
 	net.Addr
-	host  string
-	local bool
+	host    string
+	isLocal bool
 }
 
-type remoteKey struct{}
+type clientAddrCtxKey struct{}
 
 // withRemote stores the client's address in the context of an HTTP connection.
 func withRemote(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, remoteKey{}, c.RemoteAddr())
+	return context.WithValue(ctx, clientAddrCtxKey{}, c.RemoteAddr())
 }
 
-func remoteOf(ctx context.Context) *remote {
-	if from, ok := ctx.Value(remoteKey{}).(*remote); ok {
+func remoteOf(ctx context.Context) *clientAddr {
+	if from, ok := ctx.Value(clientAddrCtxKey{}).(*clientAddr); ok {
 		return from
 	}
 	p, _ := peer.FromContext(ctx)
-	return p.Addr.(*remote)
+	return p.Addr.(*clientAddr)
 }
 
-// conn is a connection whose first bytes were read already.
-type conn struct {
+// peekedConn is a connection whose first bytes were read already.
+type peekedConn struct {
 	net.Conn
-	from    *remote
-	prefix  []byte
-	onClose func()
+	clientAddr  *clientAddr
+	peekedBytes []byte
+	onClose     func()
 }
 
-func (c *conn) RemoteAddr() net.Addr { return c.from }
+func (c *peekedConn) RemoteAddr() net.Addr { return c.clientAddr }
 
-func (c *conn) Read(b []byte) (int, error) {
-	if len(c.prefix) == 0 {
+func (c *peekedConn) Read(b []byte) (int, error) {
+	if len(c.peekedBytes) == 0 {
 		return c.Conn.Read(b)
 	}
-	n := copy(b, c.prefix)
-	c.prefix = c.prefix[n:]
+	n := copy(b, c.peekedBytes)
+	c.peekedBytes = c.peekedBytes[n:]
 	return n, nil
 }
 
-func (c *conn) Close() error {
+func (c *peekedConn) Close() error {
 	c.onClose()
 	return c.Conn.Close()
 }

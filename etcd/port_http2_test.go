@@ -14,7 +14,8 @@ func TestBodyIsReadOnlyAsFastAsItIsTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		source := strings.NewReader(strings.Repeat("x", 100))
-		body := &boundedBody{ReadCloser: io.NopCloser(source), ctx: ctx, cancel: cancel, max: 10, consumed: make(chan struct{}, 1)}
+		body := &boundedBody{ReadCloser: io.NopCloser(source), ctx: ctx, cancel: cancel, unreadBytesMax: 10,
+			consumedSignal: make(chan struct{}, 1)}
 		go func() {
 			for err := error(nil); err == nil; {
 				_, err = body.Read(make([]byte, 1))
@@ -23,7 +24,7 @@ func TestBodyIsReadOnlyAsFastAsItIsTaken(t *testing.T) {
 		if synctest.Wait(); source.Len() != 90 {
 			t.Errorf("%d bytes are left before any were taken, want 90", source.Len())
 		}
-		readAhead{}.HandleRPC(context.WithValue(ctx, bodyKey{}, body), &stats.InPayload{WireLength: 4})
+		bodyConsumptionReporter{}.HandleRPC(context.WithValue(ctx, bodyCtxKey{}, body), &stats.InPayload{WireLength: 4})
 		if synctest.Wait(); source.Len() != 86 {
 			t.Errorf("%d bytes are left after 4 were taken, want 86", source.Len())
 		}

@@ -31,11 +31,11 @@ const (
 
 // readView is one call's view of the store.
 type readView struct {
-	s             *Service
-	ctx           context.Context
-	newest        uint64
-	floor         uint64
-	reservedBytes int64 // its share of Service.replyBytes
+	svc                *Service
+	ctx                context.Context
+	newestRev          uint64
+	compactedRev       uint64
+	reservedReplyBytes int64 // its share of Service.pendingReplyBytes
 }
 
 // read calls fn with a view of the newest revision.
@@ -45,10 +45,10 @@ func (s *Service) read(ctx context.Context, serializable bool, fn func(*readView
 			return err
 		}
 	}
-	r := readView{s: s, ctx: ctx}
+	r := readView{svc: s, ctx: ctx}
 	defer r.release()
 	for range readAttempts {
-		if r.newest, r.floor, err = s.newestRevision(ctx); err == nil {
+		if r.newestRev, r.compactedRev, err = s.newestRevision(ctx); err == nil {
 			err = fn(&r)
 		}
 		if err != errCompactedDuringRead {
@@ -60,57 +60,57 @@ func (s *Service) read(ctx context.Context, serializable bool, fn func(*readView
 }
 
 func (r *readView) reserve(bytes int) error {
-	r.reservedBytes += int64(bytes)
-	all, memory := r.s.replyBytes.Add(int64(bytes)), r.s.o.Memory
-	if r.reservedBytes > math.MaxInt32 || r.reservedBytes > stepBytes && memory > 0 && all > memory/replyShare {
+	r.reservedReplyBytes += int64(bytes)
+	all, memory := r.svc.pendingReplyBytes.Add(int64(bytes)), r.svc.o.MemoryLimitBytes
+	if r.reservedReplyBytes > math.MaxInt32 || r.reservedReplyBytes > stepBytes && memory > 0 && all > memory/replyShare {
 		return errReplyTooLarge
 	}
 	return nil
 }
 
 func (r *readView) release() {
-	r.s.replyBytes.Add(-r.reservedBytes)
-	r.reservedBytes = 0
+	r.svc.pendingReplyBytes.Add(-r.reservedReplyBytes)
+	r.reservedReplyBytes = 0
 }
 
-// cursor iterates over the string keys of a span in steps.
-type cursor struct {
+// rangeCursor iterates over the string keys of a span in steps.
+type rangeCursor struct {
 	*readView
 	rev           uint64
 	fixedRevision bool             // the read cannot restart at a newer revision
-	rest          keyspace.KeySpan // From is nil at the end
+	remainingSpan keyspace.KeySpan // From is nil at the end
 }
 
 // open returns a cursor at a revision. 0 or less selects the newest.
-func (r *readView) open(span keyspace.KeySpan, rev int64) (cursor, error) {
+func (r *readView) open(span keyspace.KeySpan, rev int64) (rangeCursor, error) {
 	switch {
 	case rev <= 0:
-		return cursor{r, r.newest, false, span}, nil
-	case uint64(rev) > r.newest:
-		return cursor{}, mvcc.ErrFuture
-	case uint64(rev) < r.floor:
-		return cursor{}, mvcc.ErrCompacted
+		return rangeCursor{r, r.newestRev, false, span}, nil
+	case uint64(rev) > r.newestRev:
+		return rangeCursor{}, mvcc.ErrFuture
+	case uint64(rev) < r.compactedRev:
+		return rangeCursor{}, mvcc.ErrCompacted
 	}
-	return cursor{r, uint64(rev), true, span}, nil
+	return rangeCursor{r, uint64(rev), true, span}, nil
 }
 
-func (c *cursor) done() bool { return c.rest.From == nil }
+func (c *rangeCursor) done() bool { return c.remainingSpan.From == nil }
 
 // step runs work under the lock.
-func (c *cursor) step(work func(mvcc.View, mvcc.Keyspace)) error {
+func (c *rangeCursor) step(work func(mvcc.View, mvcc.KeyspaceID)) error {
 	if c.ctx.Err() != nil {
 		return context.Cause(c.ctx)
 	}
-	return c.translateError(c.s.withReadLock(func(space *keyspace.Space) error {
+	return c.translateError(c.svc.withReadLock(func(space *keyspace.Space) error {
 		v, err := space.Store.At(c.rev)
 		if err == nil {
-			work(v, v.Keyspace(c.s.db))
+			work(v, v.Keyspace(c.svc.db))
 		}
 		return err
 	}))
 }
 
-func (c *cursor) translateError(err error) error {
+func (c *rangeCursor) translateError(err error) error {
 	if !c.fixedRevision && errors.Is(err, mvcc.ErrCompacted) {
 		return errCompactedDuringRead
 	}
@@ -119,15 +119,15 @@ func (c *cursor) translateError(err error) error {
 
 // next returns the string keys of the next step: at most limit, and possibly none. It reads cold
 // values without holding the lock.
-func (c *cursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, err error) {
+func (c *rangeCursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, err error) {
 	var cold map[*mvccpb.KeyValue]mvcc.Item
 	size := 0
 	add := func(it *mvcc.Item) bool {
 		kv := watches.KeyValue(it)
 		if size += entryBytes + len(it.Key); values {
-			kv.Value, size = bytes.Clone(it.Value), size+it.Len
+			kv.Value, size = bytes.Clone(it.Value), size+it.ValueLen
 		}
-		if values && it.Cold {
+		if values && it.ValueOnDisk {
 			if cold == nil {
 				cold = map[*mvccpb.KeyValue]mvcc.Item{}
 			}
@@ -137,21 +137,21 @@ func (c *cursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, err er
 		list = append(list, kv)
 		return int64(len(list)) < limit && size < stepBytes
 	}
-	err = c.step(func(v mvcc.View, ks mvcc.Keyspace) {
-		if !c.rest.One {
-			c.rest.From = v.Strings(ks, c.rest.From, c.rest.To, stepKeys, add)
+	err = c.step(func(v mvcc.View, ks mvcc.KeyspaceID) {
+		if !c.remainingSpan.SingleKey {
+			c.remainingSpan.From = v.Strings(ks, c.remainingSpan.From, c.remainingSpan.To, stepKeys, add)
 			return
 		}
-		if it, ok := v.Lookup(ks, c.rest.From); ok && it.Type == mvcc.String {
+		if it, ok := v.Lookup(ks, c.remainingSpan.From); ok && it.Type == mvcc.String {
 			add(&it)
 		}
-		c.rest.From = nil
+		c.remainingSpan.From = nil
 	})
 	if err = cmp.Or(err, c.reserve(size)); err != nil || cold == nil {
 		return list, err
 	}
 	err = errNoState
-	_ = c.s.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
+	_ = c.svc.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
 		for kv, it := range cold {
 			if kv.Value, err = space.Store.View().Load(it); err != nil {
 				break
@@ -163,15 +163,15 @@ func (c *cursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, err er
 }
 
 // count skips the remaining string keys, and returns their number.
-func (c *cursor) count() (total int64, err error) {
-	if c.rest.One && !c.done() {
+func (c *rangeCursor) count() (total int64, err error) {
+	if c.remainingSpan.SingleKey && !c.done() {
 		list, err := c.next(1, false)
 		return int64(len(list)), err
 	}
 	for err == nil && !c.done() {
-		err = c.step(func(v mvcc.View, ks mvcc.Keyspace) {
+		err = c.step(func(v mvcc.View, ks mvcc.KeyspaceID) {
 			var n int64
-			n, c.rest.From = v.CountStrings(ks, c.rest.From, c.rest.To, stepKeys)
+			n, c.remainingSpan.From = v.CountStrings(ks, c.remainingSpan.From, c.remainingSpan.To, stepKeys)
 			total += n
 		})
 	}
@@ -185,7 +185,7 @@ func (r *readView) rangeOf(q *pb.RangeRequest, send func([]*mvccpb.KeyValue) err
 	if err != nil {
 		return nil, err
 	}
-	reply := &pb.RangeResponse{Header: r.s.header(r.newest)}
+	reply := &pb.RangeResponse{Header: r.svc.header(r.newestRev)}
 	for limit := keysNeeded(q); reply.Count < limit && !c.done(); {
 		if send != nil && isKeyOrdered(q) && len(reply.Kvs) > 0 {
 			if err := send(reply.Kvs); err != nil {
@@ -208,17 +208,17 @@ func (r *readView) rangeOf(q *pb.RangeRequest, send func([]*mvccpb.KeyValue) err
 
 // evalCompare reports whether a comparison is true.
 func (r *readView) evalCompare(compare *txn.Compare) (bool, error) {
-	own := readView{s: r.s, ctx: r.ctx}
+	own := readView{svc: r.svc, ctx: r.ctx}
 	defer own.release()
 	holds := compare.HoldsForNone()
-	for c := (cursor{readView: &own, rev: r.newest, rest: compare.Span}); !c.done(); own.release() {
+	for c := (rangeCursor{readView: &own, rev: r.newestRev, remainingSpan: compare.Span}); !c.done(); own.release() {
 		list, err := c.next(stepKeys, compare.Field == txn.Value)
 		if err != nil {
 			return false, err
 		}
 		for _, kv := range list {
 			it := mvcc.Item{Value: kv.Value, Version: uint64(kv.Version)}
-			it.Create.Main, it.Mod.Main, it.Lease = uint64(kv.CreateRevision), uint64(kv.ModRevision), uint64(kv.Lease)
+			it.CreateRev.Main, it.ModRev.Main, it.LeaseID = uint64(kv.CreateRevision), uint64(kv.ModRevision), uint64(kv.Lease)
 			if holds = compare.Holds(&it); !holds {
 				return false, nil
 			}
@@ -229,7 +229,7 @@ func (r *readView) evalCompare(compare *txn.Compare) (bool, error) {
 
 // txnOf answers a Txn that has no writes in any branch.
 func (r *readView) txnOf(q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
-	reply = &pb.TxnResponse{Header: r.s.header(r.newest), Succeeded: true}
+	reply = &pb.TxnResponse{Header: r.svc.header(r.newestRev), Succeeded: true}
 	for i := 0; i < len(q.Compare) && reply.Succeeded; i++ {
 		c := compareOf(q.Compare[i])
 		if reply.Succeeded, err = r.evalCompare(&c); err != nil {

@@ -24,39 +24,39 @@ type readBatcher struct {
 
 	mu          sync.Mutex
 	inFlight    bool
-	next        *readIndexRequest // not sent yet; nil if no read is waiting for it
+	nextRequest *readIndexRequest // not sent yet; nil if no read is waiting for it
 	targetReads int               // next is delayed until it has this many reads or the timer fires
-	timer       *time.Timer
+	delayTimer  *time.Timer
 }
 
 type readIndexRequest struct {
-	reads int
-	done  chan struct{}
-	err   error
+	readCount int
+	done      chan struct{}
+	err       error
 }
 
 // join returns the request that will serve a read which begins now.
 func (r *readBatcher) join() *readIndexRequest {
 	r.mu.Lock()
 	defer r.unlockAndSend()
-	if r.next == nil {
-		r.next = &readIndexRequest{done: make(chan struct{})}
+	if r.nextRequest == nil {
+		r.nextRequest = &readIndexRequest{done: make(chan struct{})}
 	}
-	r.next.reads++
-	return r.next
+	r.nextRequest.readCount++
+	return r.nextRequest
 }
 
 // unlockAndSend releases mu, and sends the next request if it is due.
 func (r *readBatcher) unlockAndSend() {
-	q := r.next
-	if r.inFlight || q == nil || q.reads < r.targetReads {
+	q := r.nextRequest
+	if r.inFlight || q == nil || q.readCount < r.targetReads {
 		r.mu.Unlock()
 		return
 	}
-	if r.timer != nil {
-		r.timer.Stop()
+	if r.delayTimer != nil {
+		r.delayTimer.Stop()
 	}
-	r.inFlight, r.next, r.targetReads, r.timer = true, nil, 0, nil
+	r.inFlight, r.nextRequest, r.targetReads, r.delayTimer = true, nil, 0, nil
 	r.mu.Unlock()
 	sentAt := time.Now()
 	r.readIndex(func(err error) { r.complete(q, err, time.Since(sentAt)) })
@@ -69,12 +69,12 @@ func (r *readBatcher) complete(q *readIndexRequest, err error, took time.Duratio
 		q.err = rpctypes.ErrGRPCTimeout
 	}
 	close(q.done)
-	waiting := q.reads
-	if r.next != nil {
-		waiting += r.next.reads
+	waiting := q.readCount
+	if r.nextRequest != nil {
+		waiting += r.nextRequest.readCount
 	}
 	if waiting >= batchReadsMin {
-		r.targetReads, r.timer = min(waiting, batchReadsMax), time.AfterFunc(min(2*took, batchWaitMax), r.stopWaiting)
+		r.targetReads, r.delayTimer = min(waiting, batchReadsMax), time.AfterFunc(min(2*took, batchWaitMax), r.stopWaiting)
 	}
 }
 

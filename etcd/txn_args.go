@@ -18,26 +18,26 @@ import (
 // skip unknown fields, and its data would diverge.
 
 var (
-	fields = map[pb.Compare_CompareTarget]txn.Field{
+	fields = map[pb.Compare_CompareTarget]txn.CompareField{
 		pb.Compare_VALUE: txn.Value, pb.Compare_VERSION: txn.Version, pb.Compare_CREATE: txn.Create, pb.Compare_MOD: txn.Mod,
 		pb.Compare_LEASE: txn.Lease,
 	}
-	relations = map[pb.Compare_CompareResult]txn.Relation{
+	relations = map[pb.Compare_CompareResult]txn.CompareOperator{
 		pb.Compare_EQUAL: txn.Equal, pb.Compare_NOT_EQUAL: txn.Unequal, pb.Compare_LESS: txn.Less, pb.Compare_GREATER: txn.Greater,
 	}
 )
 
 func compareOf(q *pb.Compare) txn.Compare {
-	c := txn.Compare{Span: spanOf(q.Key, q.RangeEnd), Field: fields[q.Target], Relation: relations[q.Result], Value: q.GetValue()}
+	c := txn.Compare{Span: spanOf(q.Key, q.RangeEnd), Field: fields[q.Target], Relation: relations[q.Result], ValueOperand: q.GetValue()}
 	switch c.Field {
 	case txn.Version:
-		c.Number = q.GetVersion()
+		c.NumberOperand = q.GetVersion()
 	case txn.Create:
-		c.Number = q.GetCreateRevision()
+		c.NumberOperand = q.GetCreateRevision()
 	case txn.Mod:
-		c.Number = q.GetModRevision()
+		c.NumberOperand = q.GetModRevision()
 	case txn.Lease:
-		c.Number = q.GetLease()
+		c.NumberOperand = q.GetLease()
 	}
 	return c
 }
@@ -66,7 +66,7 @@ func (w commandArgs) addIf(condition bool, word string) commandArgs {
 func (w commandArgs) addInt(n int64) commandArgs { return append(w, strconv.AppendInt(nil, n, 10)) }
 
 func (w commandArgs) span(one, many string, s keyspace.KeySpan) commandArgs {
-	if s.One {
+	if s.SingleKey {
 		return append(w.add(one), s.From)
 	}
 	return append(w.add(many), s.From, s.To)
@@ -76,9 +76,9 @@ func (w commandArgs) txn(q *pb.TxnRequest) commandArgs {
 	for _, compare := range q.Compare {
 		c := compareOf(compare)
 		if w = w.span("IF", "IFRANGE", c.Span).add(string(c.Field)).add(string(c.Relation)); c.Field == txn.Value {
-			w = append(w, c.Value)
+			w = append(w, c.ValueOperand)
 		} else {
-			w = w.addInt(c.Number)
+			w = w.addInt(c.NumberOperand)
 		}
 	}
 	return w.branch("THEN", q.Success).branch("ELSE", q.Failure)
@@ -132,11 +132,11 @@ func needsCount(q *pb.RangeRequest) bool { return len(q.RangeEnd) > 0 && keysNee
 // replyReader parses a RESP2 reply from this node's state machine. The request determines the
 // reply's shape.
 type replyReader struct {
-	rest []byte
+	unparsed []byte
 
 	headers         []*pb.ResponseHeader // of the operations so far
 	opsBeforeChange int                  // number of operations before the first change
-	changed         bool
+	sawChange       bool
 	historyRanges   []historyRange
 }
 
@@ -148,15 +148,15 @@ type historyRange struct {
 
 // readInt reads a line, and returns the integer or the length in it.
 func (a *replyReader) readInt() int64 {
-	end := bytes.IndexByte(a.rest, '\r')
-	n, _ := keyspace.ParseInt(a.rest[1:end]) // 0 for OK
-	a.rest = a.rest[end+2:]
+	end := bytes.IndexByte(a.unparsed, '\r')
+	n, _ := keyspace.ParseInt(a.unparsed[1:end]) // 0 for OK
+	a.unparsed = a.unparsed[end+2:]
 	return n
 }
 
 func (a *replyReader) bulk() (b []byte) {
 	if n := a.readInt(); n >= 0 {
-		b, a.rest = a.rest[:n:n], a.rest[n+2:]
+		b, a.unparsed = a.unparsed[:n:n], a.unparsed[n+2:]
 	}
 	return b
 }
@@ -184,7 +184,7 @@ func (a *replyReader) begin() bool {
 func (a *replyReader) end() uint64 {
 	rev := a.readInt()
 	for i, h := range a.headers {
-		if h.Revision = rev; a.changed && i < a.opsBeforeChange {
+		if h.Revision = rev; a.sawChange && i < a.opsBeforeChange {
 			h.Revision--
 		}
 	}
@@ -193,7 +193,7 @@ func (a *replyReader) end() uint64 {
 
 // header returns the header for an operation of a Txn.
 func (a *replyReader) header(changes bool) *pb.ResponseHeader {
-	if a.changed = a.changed || changes; !a.changed {
+	if a.sawChange = a.sawChange || changes; !a.sawChange {
 		a.opsBeforeChange++
 	}
 	a.headers = append(a.headers, &pb.ResponseHeader{})

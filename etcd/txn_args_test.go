@@ -43,7 +43,7 @@ func FuzzWords(f *testing.F) {
 				writes++
 			}
 		}
-		if want := len(all.puts) + len(all.deletes); writes != want {
+		if want := len(all.putKeys) + len(all.deletedSpans); writes != want {
 			t.Errorf("%v has %d writes, and its words %d", q, want, writes)
 		}
 	})

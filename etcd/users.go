@@ -27,21 +27,21 @@ const nodeName = "etcd-port"
 
 // caller is the user of a call.
 type caller struct {
-	account  *accounts.Account
-	commands *acl.Commands
-	db       uint32
-	name     string // recorded with the caller's changes
-	token    string // empty if the client has not logged in
+	account     *accounts.Account
+	aclCommands *acl.Commands
+	db          uint32
+	clientName  string // recorded with the caller's changes
+	authToken   string // empty if the client has not logged in
 
-	verified atomic.Pointer[acl.User] // the version of the user for which checkLogin last succeeded
+	verifiedUser atomic.Pointer[acl.User] // the version of the user for which checkLogin last succeeded
 }
 
-type callerKey struct{}
+type callerCtxKey struct{}
 
-func callerOf(ctx context.Context) *caller { return ctx.Value(callerKey{}).(*caller) }
+func callerOf(ctx context.Context) *caller { return ctx.Value(callerCtxKey{}).(*caller) }
 
-func (s *Service) identify(ctx context.Context, from *remote) (*caller, error) {
-	c := &caller{account: s.o.Users.DefaultAccount(), commands: s.o.Users.Commands, db: s.db, name: from.host}
+func (s *Service) identify(ctx context.Context, from *clientAddr) (*caller, error) {
+	c := &caller{account: s.o.Users.DefaultAccount(), aclCommands: s.o.Users.Commands, db: s.db, clientName: from.host}
 	tokens := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)
 	if len(tokens) == 0 {
 		tokens = metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)
@@ -52,15 +52,15 @@ func (s *Service) identify(ctx context.Context, from *remote) (*caller, error) {
 		}
 		return c, nil
 	}
-	c.token = strings.TrimPrefix(tokens[0], "Bearer ")
-	if c.account = s.accountOf(c.token); c.account == nil && s.awaitCurrent(ctx) == nil {
-		c.account = s.accountOf(c.token) // the node that issued the token may have been ahead of this one
+	c.authToken = strings.TrimPrefix(tokens[0], "Bearer ")
+	if c.account = s.accountOf(c.authToken); c.account == nil && s.awaitCurrent(ctx) == nil {
+		c.account = s.accountOf(c.authToken) // the node that issued the token may have been ahead of this one
 	}
 	if c.account == nil {
 		return nil, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	if c.account.Name != acl.Default {
-		c.name = keyspace.ClientName(c.account.Name)
+		c.clientName = keyspace.ClientName(c.account.Name)
 	}
 	return c, nil
 }
@@ -70,14 +70,14 @@ func (s *Service) identify(ctx context.Context, from *remote) (*caller, error) {
 func (s *Service) checkLogin(c *caller) error {
 	user := c.account.User()
 	switch {
-	case user != nil && user == c.verified.Load():
+	case user != nil && user == c.verifiedUser.Load():
 		return nil
-	case c.token == "" && (user == nil || !user.Open()):
+	case c.authToken == "" && (user == nil || !user.Open()):
 		return rpctypes.ErrGRPCUserEmpty
-	case c.token != "" && s.accountOf(c.token) != c.account:
+	case c.authToken != "" && s.accountOf(c.authToken) != c.account:
 		return rpctypes.ErrGRPCInvalidAuthToken
 	}
-	c.verified.Store(user)
+	c.verifiedUser.Store(user)
 	return nil
 }
 
@@ -107,7 +107,7 @@ func tokenOf(u *acl.User, key string) string {
 
 // Authenticate returns a token. If the user does not exist and no login is required, the error
 // tells the client to continue without a token.
-func (a *api) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+func (a *grpcAPI) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (a *api) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.
 }
 
 // AuthStatus reports whether clients must log in.
-func (a *api) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
+func (a *grpcAPI) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
 	reply := &pb.AuthStatusResponse{Header: a.currentHeader(), Enabled: !a.o.Users.NeedsNoPassword()}
 	return reply, a.withReadLock(func(space *keyspace.Space) error {
 		reply.AuthRevision = space.UsersSerial()
@@ -145,7 +145,7 @@ func (a *api) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatus
 func (c *caller) mayRun(command string) error { return c.checkACL(command, nil, nil) }
 
 func (c *caller) mayRead(s keyspace.KeySpan) error {
-	if s.One {
+	if s.SingleKey {
 		return c.mayUse("get", s, acl.ReadKey)
 	}
 	return c.mayUse("revision|range", s, acl.ReadKey)
@@ -164,7 +164,7 @@ func (c *caller) mayUse(command string, s keyspace.KeySpan, need acl.Access) err
 	if c.account.Rights() == nil {
 		return nil
 	}
-	if !s.One {
+	if !s.SingleKey {
 		need |= acl.Span
 	}
 	// a rule about a first argument must not see the key
@@ -176,7 +176,7 @@ func (c *caller) checkACL(command string, args [][]byte, uses []acl.Use) error {
 	if rights == nil {
 		return nil
 	}
-	if id, ok := c.commands.ID(command); !ok || rights.JudgeIn(c.db, id, args, uses).Missing != acl.Nothing {
+	if id, ok := c.aclCommands.ID(command); !ok || rights.JudgeIn(c.db, id, args, uses).Missing != acl.Nothing {
 		return rpctypes.ErrGRPCPermissionDenied
 	}
 	return nil

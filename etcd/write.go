@@ -13,8 +13,8 @@ import (
 
 // This file proposes writes, under the same limits as the writes of Redis clients.
 
-// outcome delivers the reply to a write, or nil if its batch has failed.
-type outcome chan []byte
+// writeReplyChan delivers the reply to a write, or nil if its batch has failed.
+type writeReplyChan chan []byte
 
 // write runs a command and returns its reply. adds is the number of keys or leases that it may
 // create.
@@ -27,14 +27,14 @@ func (s *Service) write(ctx context.Context, adds int, w commandArgs) (replyRead
 }
 
 // start is write without waiting for the reply.
-func (s *Service) start(ctx context.Context, adds int, w commandArgs) (outcome, error) {
+func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeReplyChan, error) {
 	size, writer := int64(sm.RequestSize(w)), s.o.Writer
-	if size > int64(s.requestMax) || size > s.o.Conf.Bytes("max-request-size") {
+	if size > int64(s.requestBytesMax) || size > s.o.Conf.Bytes("max-request-size") {
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
 	grows, admission := int64(0), commit.Admitted
 	if adds > 0 {
-		if refusal := writer.Guard.Refusal(); !refusal.IsNone() {
+		if refusal := writer.GrowthGuard.Refusal(); !refusal.IsNone() {
 			return nil, errorOfReply(string(refusal.Text()))
 		}
 		grows = size + int64(adds)*entryBytes
@@ -44,7 +44,7 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (outcome, 
 			admission = writer.CheckAdmission(grows)
 		}
 		locked := string(w[0]) == command.EtcdTxn && s.o.DatabaseLocked(s.db) // keep-alives must not wait
-		return admission != commit.MustWait && !locked && !s.o.Paused()
+		return admission != commit.MustWait && !locked && !s.o.ClientsPaused()
 	})
 	switch {
 	case err != nil:
@@ -54,11 +54,11 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (outcome, 
 	case writer.Batcher.Busy():
 		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	return s.submit(callerOf(ctx).name, grows, w), nil
+	return s.submit(callerOf(ctx).clientName, grows, w), nil
 }
 
-func (s *Service) submit(client string, grows int64, w commandArgs) outcome {
-	o := make(outcome, 1)
+func (s *Service) submit(client string, grows int64, w commandArgs) writeReplyChan {
+	o := make(writeReplyChan, 1)
 	s.o.Writer.SubmitGrowing(client, s.db, w, grows, func(reply []byte, failed bool) {
 		if failed {
 			reply = nil
@@ -68,7 +68,7 @@ func (s *Service) submit(client string, grows int64, w commandArgs) outcome {
 	return o
 }
 
-func await(ctx context.Context, o outcome) (replyReader, error) {
+func await(ctx context.Context, o writeReplyChan) (replyReader, error) {
 	select {
 	case reply := <-o:
 		switch {
@@ -77,7 +77,7 @@ func await(ctx context.Context, o outcome) (replyReader, error) {
 		case reply[0] == '-':
 			return replyReader{}, errorOfReply(string(bytes.TrimSpace(reply[1:])))
 		}
-		return replyReader{rest: reply}, nil
+		return replyReader{unparsed: reply}, nil
 	case <-ctx.Done():
 		return replyReader{}, context.Cause(ctx)
 	}

@@ -33,15 +33,15 @@ const (
 
 // fileImport is the state of the import from the files of a redis-server.
 type fileImport struct {
-	source       *redisdir.Source // nil if there is nothing to import
-	explicitPath bool             // Options.Import of the server names the files; otherwise they were looked for in the data directory
-	began        time.Time
-	pending      atomic.Bool
+	source          *redisdir.Source // nil if there is nothing to import
+	hasExplicitPath bool             // Options.Import of the server names the files; otherwise they were looked for in the data directory
+	startedAt       time.Time
+	pending         atomic.Bool
 }
 
 // Importing reports whether an import is pending or running. The node serves no clients until it
 // completes.
-func (n *Importer) Importing() bool { return n.files.pending.Load() }
+func (n *Importer) Importing() bool { return n.fileImport.pending.Load() }
 
 // Find decides whether the node imports files of a redis-server. If so, it marks dir as incomplete
 // until the import completes. given is the path of the files; if it is empty, Find looks for them
@@ -53,17 +53,17 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 	replicates := len(primary) == 2 && !hasData && view.String("join") == ""
 	if replicates {
 		address := net.JoinHostPort(primary[0], primary[1])
-		n.initialSource.Store(&address)
+		n.initialSourceAddress.Store(&address)
 	}
-	names := redisdir.Names{
-		Dump: view.String("dbfilename"), AppendFile: view.String("appendfilename"), AppendDir: view.String("appenddirname"),
+	names := redisdir.FileNames{
+		RDBFile: view.String("dbfilename"), AppendFile: view.String("appendfilename"), AppendDir: view.String("appenddirname"),
 		AppendOnly: n.Conf.Given("appendonly") && view.Bool("appendonly"), // the default of redis-server is off
 	}
 	var source *redisdir.Source
 	var ignored []string
 	var err error
-	switch n.files.explicitPath = given != ""; {
-	case !n.files.explicitPath:
+	switch n.fileImport.hasExplicitPath = given != ""; {
+	case !n.fileImport.hasExplicitPath:
 		source, ignored, err = redisdir.Find(dir, names)
 	case hasData:
 		ignored = []string{given} // not opened: the file may have been deleted since the first start
@@ -95,29 +95,29 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 		n.Log.Info("Ignoring the data files of redis-server", "files", strings.Join(ignored, " "), "because", why)
 		return nil
 	}
-	source.Renames = n.renames()
-	n.files.source = source
-	n.files.pending.Store(true)
+	source.CommandRenames = n.renames()
+	n.fileImport.source = source
+	n.fileImport.pending.Store(true)
 	return datadir.BeginImport(dir)
 }
 
-// ErrData is the error of a failed import. The node then does not start, because it must never
+// ImportError is the error of a failed import. The node then does not start, because it must never
 // serve an incomplete data set.
-type ErrData struct {
-	path         string
-	explicitPath bool // the path comes from Options.Import of the server
-	err          error
+type ImportError struct {
+	path            string
+	hasExplicitPath bool // the path comes from Options.Import of the server
+	err             error
 }
 
-func (e *ErrData) Error() string {
+func (e *ImportError) Error() string {
 	text := "cannot import the data of redis-server: " + oneLine(e.err.Error())
-	if e.explicitPath {
+	if e.hasExplicitPath {
 		return text
 	}
 	return fmt.Sprintf("%s; to start without them, move %s away", text, e.path)
 }
 
-func (e *ErrData) Unwrap() error { return e.err }
+func (e *ImportError) Unwrap() error { return e.err }
 
 // progress returns a function that logs the progress of reading, at most once per progressLogEvery.
 func (n *Importer) progress() func(redisdir.Report) {
@@ -125,7 +125,7 @@ func (n *Importer) progress() func(redisdir.Report) {
 	return func(r redisdir.Report) {
 		if time.Since(lastLog) >= progressLogEvery {
 			lastLog = time.Now()
-			n.Log.Info("Importing the data of redis-server", "MB", r.Bytes>>20, "keys", r.Keys, "commands", r.Commands)
+			n.Log.Info("Importing the data of redis-server", "MB", r.BytesRead>>20, "keys", r.KeyCount, "commands", r.CommandCount)
 		}
 	}
 }
@@ -134,29 +134,29 @@ func (n *Importer) progress() func(redisdir.Report) {
 // returns nil if there is nothing to import. The keys do not go through the log, because that takes
 // several times as long. The rest of the data goes through the log: see Import.
 func (n *Importer) Fill() func(*mvcc.Store) error {
-	source := n.files.source
+	source := n.fileImport.source
 	if source == nil {
 		return nil
 	}
 	return func(store *mvcc.Store) error {
 		n.Log.Info("Importing the data of redis-server", "from", source.Path)
-		n.files.began = time.Now()
-		now := n.Clock.Wall().UnixMilli()
-		err := keyspace.Fill(store, now, func(f *keyspace.Filler) error {
+		n.fileImport.startedAt = time.Now()
+		now := n.Clock.WallClock().UnixMilli()
+		err := keyspace.Fill(store, now, func(f *keyspace.RDBLoader) error {
 			view := n.Conf.View()
 			for _, d := range conf.Directives() {
 				if d.Scope == conf.Cluster {
 					f.Configure(d.Name, view.Canonical(d.Name))
 				}
 			}
-			_, err := source.ReadKeys(now, n.progress(), redisdir.Keys{Key: f.Key, String: f.String})
+			_, err := source.ReadKeys(now, n.progress(), redisdir.KeyReceiver{OnKey: f.Key, OnString: f.String})
 			return err
 		})
 		if err == nil && source.HasAOF() {
 			err = sm.ReplicateFromFile(store, source.Path)
 		}
 		if err != nil {
-			return &ErrData{source.Path, n.files.explicitPath, err}
+			return &ImportError{source.Path, n.fileImport.hasExplicitPath, err}
 		}
 		return nil
 	}
@@ -166,19 +166,19 @@ func (n *Importer) Fill() func(*mvcc.Store) error {
 // the RDB file. Fill has already stored the keys. Import then calls persist, which makes all
 // imported data durable, and returns when the import is complete.
 func (n *Importer) Import(persist func() error) error {
-	source := n.files.source
+	source := n.fileImport.source
 	if source == nil {
 		return nil
 	}
-	n.files.source = nil
+	n.fileImport.source = nil
 	proposer := newCommandProposer(n)
-	proposer.positioned = source.HasAOF()
+	proposer.includesPosition = source.HasAOF()
 	report, err := source.Read(n.Clock.Estimate(), n.progress(), proposer.send)
-	if err = errors.Join(err, proposer.wait()); err == nil && proposer.positioned {
+	if err = errors.Join(err, proposer.wait()); err == nil && proposer.includesPosition {
 		err = n.control("END")
 	}
 	if err != nil {
-		return &ErrData{source.Path, n.files.explicitPath, err}
+		return &ImportError{source.Path, n.fileImport.hasExplicitPath, err}
 	}
 	if report.TruncatedAt != "" {
 		n.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable",
@@ -192,10 +192,12 @@ func (n *Importer) Import(persist func() error) error {
 	if err := persist(); err != nil {
 		return fmt.Errorf("the data of redis-server are not on disk: %w", err)
 	}
-	n.Log.Info("Imported the data of redis-server", "from", source.Path, "keys", report.Keys-report.Expired-report.SkippedModuleKeys,
-		"commands", report.Commands,
-		"functions", report.Functions, "expired", report.Expired, "took", time.Since(n.files.began).Round(time.Millisecond))
-	n.files.pending.Store(false)
+	n.Log.Info("Imported the data of redis-server",
+		"from", source.Path, "keys", report.KeyCount-report.ExpiredKeys-report.SkippedModuleKeys,
+		"commands", report.CommandCount,
+		"functions", report.FunctionCount, "expired", report.ExpiredKeys,
+		"took", time.Since(n.fileImport.startedAt).Round(time.Millisecond))
+	n.fileImport.pending.Store(false)
 	return datadir.EndImport(n.Conf.String("dir"))
 }
 
@@ -210,9 +212,9 @@ func printableNames(names []string) []string {
 // commandProposer sends commands through the log. It does not wait for one command before it sends
 // the next.
 type commandProposer struct {
-	importer   *Importer
-	positioned bool   // each command is proposed with its position in the file: see sm.ReplicateFromFile
-	position   uint64 // number of the file's commands that were sent
+	importer         *Importer
+	includesPosition bool   // each command is proposed with its position in the file: see sm.ReplicateFromFile
+	commandsSent     uint64 // number of the file's commands that were sent
 	inFlightLimiter
 }
 
@@ -232,16 +234,17 @@ func (i *commandProposer) send(c redisdir.Command) error {
 	if err := i.acquire(size); err != nil {
 		return err
 	}
-	if i.positioned {
-		i.position++
-		i.importer.proposeReplicated(size+requestOverhead, 1, i.position-1, i.position, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, func(
-			reply []byte, failed bool,
-		) {
-			i.release(size, errorOf(reply, failed)) // the error already names the command
-		})
+	if i.includesPosition {
+		i.commandsSent++
+		i.importer.proposeReplicated(size+requestOverhead, 1, i.commandsSent-1, i.commandsSent, 0,
+			[]sm.MultiCommand{{DB: uint32(c.DB), Args: c.Args}}, func(
+				reply []byte, failed bool,
+			) {
+				i.release(size, errorOf(reply, failed)) // the error already names the command
+			})
 		return nil
 	}
-	i.importer.Submit(sm.OriginImport, uint32(c.DB), c.Args, func(reply []byte, failed bool) {
+	i.importer.SubmitCommand(sm.OriginImport, uint32(c.DB), c.Args, func(reply []byte, failed bool) {
 		err := errorOf(reply, failed)
 		if err != nil && !failed {
 			err = fmt.Errorf("%.40q of the key %.100q: %w", c.Args[0], c.Args[min(1, len(c.Args)-1)], err)

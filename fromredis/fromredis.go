@@ -23,31 +23,31 @@ import (
 
 // Options holds the parts of the node that an Importer uses.
 type Options struct {
-	Conf   *conf.Set
-	Log    *slog.Logger
-	Clock  *members.Clock
-	Table  *command.Table // finds the commands that imported data may contain
-	Memory int64          // bytes that the node may use; 0 if that is not known
-	Writer *commit.Writer
-	// Group returns the id of this node's group, and the addresses of its members for a client with
-	// or without TLS.
-	Group func(secure bool) (id uint64, addresses []string)
-	// Submit proposes a command for the database db. origin is the name under which its changes are
-	// recorded. done must not block.
-	Submit func(origin string, db uint32, args [][]byte, done commit.Decided)
-	// Propose adds a request to the next batch. appendTo appends the request, which has about size
-	// bytes, to the batch. done must not block.
-	Propose func(size int, appendTo func(batch []byte) []byte, done commit.Decided)
+	Conf             *conf.Set
+	Log              *slog.Logger
+	Clock            *members.LogClock
+	CommandTable     *command.Table // finds the commands that imported data may contain
+	MemoryLimitBytes int64          // bytes that the node may use; 0 if that is not known
+	Writer           *commit.Writer
+	// DescribeGroup returns the id of this node's group, and the addresses of its members for a
+	// client with or without TLS.
+	DescribeGroup func(secure bool) (id uint64, addresses []string)
+	// SubmitCommand proposes a command for the database db. origin is the name under which its
+	// changes are recorded. done must not block.
+	SubmitCommand func(origin string, db uint32, args [][]byte, done commit.ReplyCallback)
+	// ProposeRequest adds a request to the next batch. appendTo appends the request, which has
+	// about size bytes, to the batch. done must not block.
+	ProposeRequest func(size int, appendTo func(batch []byte) []byte, done commit.ReplyCallback)
 }
 
 // Importer imports the files of a redis-server on this node, or replicates from a source while this
 // node leads the group.
 type Importer struct {
 	Options
-	machine *sm.Machine // nil until SetMachine
-	files   fileImport
-	replication
-	pages pageSource
+	machine    *sm.Machine // nil until SetMachine
+	fileImport fileImport
+	replicationState
+	pageSource pageSource
 }
 
 // New returns an Importer. It does nothing until its methods are called.
@@ -57,8 +57,8 @@ func New(o Options) *Importer { return &Importer{Options: o} }
 // applies any entry.
 func (n *Importer) SetMachine(machine *sm.Machine) { n.machine = machine }
 
-// errorOf returns the error of a request from the arguments of commit.Decided: commit.ErrUndecided,
-// the error reply, or nil.
+// errorOf returns the error of a request from the arguments of commit.ReplyCallback:
+// commit.ErrUndecided, the error reply, or nil.
 func errorOf(reply []byte, failed bool) error {
 	switch {
 	case failed:
@@ -74,7 +74,7 @@ func oneLine(text string) string { return strings.Join(strings.Fields(text), " "
 // submitAndWait proposes a command and waits for its reply.
 func (n *Importer) submitAndWait(args ...[]byte) (reply string, err error) {
 	done := make(chan struct{})
-	n.Submit("", 0, args, func(b []byte, failed bool) {
+	n.SubmitCommand("", 0, args, func(b []byte, failed bool) {
 		reply, err = string(b), errorOf(b, failed)
 		close(done)
 	})
@@ -99,16 +99,16 @@ const requestOverhead = 64
 
 // proposeReplicated proposes the commands between two offsets of the replicated stream or file.
 // They are applied only if the state is exactly at from, and they advance it to to.
-func (n *Importer) proposeReplicated(size int, run, from, to uint64, db uint32, ops []sm.Op, done commit.Decided) {
-	n.Propose(size, func(batch []byte) []byte { return sm.AppendFromSource(batch, run, from, to, db, ops) }, done)
+func (n *Importer) proposeReplicated(size int, run, from, to uint64, db uint32, ops []sm.MultiCommand, done commit.ReplyCallback) {
+	n.ProposeRequest(size, func(batch []byte) []byte { return sm.AppendFromSource(batch, run, from, to, db, ops) }, done)
 }
 
 // checkCommand returns the specification of a command from a redis-server. It returns an error if
 // the command or its database does not exist here, if the command is not a write, or if a member
 // with an older version could not apply it.
 func (n *Importer) checkCommand(c redisdir.Command) (*command.Spec, error) {
-	spec := n.Table.Lookup(c.Args[0])
-	if spec != nil && len(spec.Sub) > 0 && len(c.Args) > 1 {
+	spec := n.CommandTable.Lookup(c.Args[0])
+	if spec != nil && len(spec.Subcommands) > 0 && len(c.Args) > 1 {
 		spec = spec.Lookup(c.Args[1])
 	}
 	if spec == nil || spec.Write == nil || c.Args[0][0] == ' ' {
@@ -118,15 +118,15 @@ func (n *Importer) checkCommand(c redisdir.Command) (*command.Spec, error) {
 		return spec, fmt.Errorf("the command %.40q needs a newer version on some members: finish the upgrade first", c.Args[0])
 	}
 	if c.DB < 0 || int64(c.DB) >= n.Conf.Int("databases") {
-		return spec, &keyspace.DatabaseError{Number: c.DB, Databases: n.Conf.Int("databases")}
+		return spec, &keyspace.DatabaseError{DB: c.DB, DatabaseCount: n.Conf.Int("databases")}
 	}
 	return spec, nil
 }
 
 // renames returns the rename-command directives. The node is expected to have the same ones as the
 // server that it replaces.
-func (n *Importer) renames() redisdir.Renames {
-	renames := redisdir.Renames{}
+func (n *Importer) renames() redisdir.CommandRenames {
+	renames := redisdir.CommandRenames{}
 	for _, r := range n.Conf.Renames() {
 		renames.Add(r.From, r.To)
 	}
@@ -135,23 +135,23 @@ func (n *Importer) renames() redisdir.Renames {
 
 // inFlightLimiter limits the total size of the requests that were proposed and are not decided yet.
 type inFlightLimiter struct {
-	mu      sync.Mutex
-	decided sync.Cond // signaled when bytes decreases or err is set
-	bytes   int
-	err     error // the first error of a request
+	mu             sync.Mutex
+	requestDecided sync.Cond // signaled when bytes decreases or err is set
+	inFlightBytes  int
+	err            error // the first error of a request
 }
 
-func (u *inFlightLimiter) initCond() { u.decided.L = &u.mu }
+func (u *inFlightLimiter) initCond() { u.requestDecided.L = &u.mu }
 
 // acquire waits until a request of the given size may be proposed, or until an earlier request has
 // failed. It returns the error of that earlier request.
 func (u *inFlightLimiter) acquire(size int) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for u.bytes > importBytesMax && u.err == nil {
-		u.decided.Wait()
+	for u.inFlightBytes > importBytesMax && u.err == nil {
+		u.requestDecided.Wait()
 	}
-	u.bytes += size
+	u.inFlightBytes += size
 	return u.err
 }
 
@@ -159,11 +159,11 @@ func (u *inFlightLimiter) acquire(size int) error {
 func (u *inFlightLimiter) release(size int, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.bytes -= size
+	u.inFlightBytes -= size
 	if u.err == nil {
 		u.err = err
 	}
-	u.decided.Signal()
+	u.requestDecided.Signal()
 }
 
 // wait returns nil when all requests are applied and durable. If a request fails, it returns the
@@ -171,8 +171,8 @@ func (u *inFlightLimiter) release(size int, err error) {
 func (u *inFlightLimiter) wait() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for u.bytes > 0 && u.err == nil {
-		u.decided.Wait()
+	for u.inFlightBytes > 0 && u.err == nil {
+		u.requestDecided.Wait()
 	}
 	return u.err
 }

@@ -32,23 +32,23 @@ const (
 // sourceMembers lists the members of the source group, as it last reported them.
 type sourceMembers struct {
 	configuredAddress string // the argument of REPLICAOF
-	history           string
+	historyID         string
 	addresses         []string
 }
 
-// groupLink is a sourceLink to a Redoubt node.
-type groupLink struct {
+// redoubtSourceLink is a sourceLink to a Redoubt node.
+type redoubtSourceLink struct {
 	//HERE
 	*sourceLink
 	conn              *client.Conn
 	source            redisrepl.Source
 	configuredAddress string // the argument of REPLICAOF
 	result            *linkResult
-	request           pagesRequest
+	nextPagesRequest  pagesRequest
 	hasIndexes        bool      // the search indexes of the source have been proposed
-	consistentAt      uint64    // during a full sync: the source revision from which the copy is consistent
-	since             time.Time // when the full sync began or ended
-	lastProposal      time.Time
+	consistentAtRev   uint64    // during a full sync: the source revision from which the copy is consistent
+	fullSyncChangedAt time.Time // when the full sync began or ended
+	lastProposalAt    time.Time
 }
 
 // replicateFromOtherMember is tried when the server named by REPLICAOF cannot be reached. It
@@ -82,15 +82,17 @@ func (l *sourceLink) replicateFromGroup(ctx context.Context, source redisrepl.So
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	g := &groupLink{sourceLink: l, conn: client.NewConn(conn), source: source, configuredAddress: at.Address, result: result}
+	g := &redoubtSourceLink{sourceLink: l, conn: client.NewConn(conn), source: source, configuredAddress: at.Address, result: result}
 	g.conn.SetReplyLimit(int(source.CommandBytesMax) + 2*responseBytes)
 	if login := source.Login(); login != nil {
-		if _, err := g.conn.Do(source.Timeout, login...); err != nil {
+		if _, err := g.conn.Do(source.IdleTimeout, login...); err != nil {
 			return err
 		}
 	}
-	if g.request.Group, _ = l.importer.Group(false); at.Phase == sm.ReplicationStreaming {
-		g.request.History, g.request.Position = at.ReplicationID, mvcc.CopyCursor{Revision: at.Offset, Walk: mvcc.Walk{Done: true}}
+	if g.nextPagesRequest.Group, _ = l.importer.DescribeGroup(false); at.Phase == sm.ReplicationStreaming {
+		g.nextPagesRequest.History, g.nextPagesRequest.Position = at.ReplicationID, mvcc.CopyCursor{
+			Revision: at.ReplicationOffset, Walk: mvcc.KeyWalkCursor{Done: true},
+		}
 	}
 	for delay := pollDelayMin; ctx.Err() == nil; {
 		requestedAt := l.importer.Clock.Mono()
@@ -107,7 +109,7 @@ func (l *sourceLink) replicateFromGroup(ctx context.Context, source redisrepl.So
 		if delay = min(2*delay, pollDelayMax); len(pieces) > 0 {
 			delay = pollDelayMin
 		}
-		if pos := &g.request.Position; pos.Walk.Done && pos.Revision >= a.Revision {
+		if pos := &g.nextPagesRequest.Position; pos.Walk.Done && pos.Revision >= a.Revision {
 			time.Sleep(delay)
 		}
 	}
@@ -116,7 +118,7 @@ func (l *sourceLink) replicateFromGroup(ctx context.Context, source redisrepl.So
 
 // tryOtherMembers returns the error that closed the link. But if the configured member refused the
 // first request, as a member without a quorum does, it tries the other members first.
-func (g *groupLink) tryOtherMembers(ctx context.Context, at *sm.ReplicationSource, err error) error {
+func (g *redoubtSourceLink) tryOtherMembers(ctx context.Context, at *sm.ReplicationSource, err error) error {
 	if g.source.Address == g.configuredAddress && client.Refused(err) && g.importer.link.Load() != g.sourceLink {
 		return g.replicateFromOtherMember(ctx, g.source, at, g.result, err)
 	}
@@ -124,8 +126,8 @@ func (g *groupLink) tryOtherMembers(ctx context.Context, at *sm.ReplicationSourc
 }
 
 // fetchPages sends the next request and returns the response, if this group can use it.
-func (g *groupLink) fetchPages() (a *pagesResponse, pieces []client.Reply, err error) {
-	r, err := g.conn.Do(g.source.Timeout, "RAFT", "PAGES", encode(&g.request))
+func (g *redoubtSourceLink) fetchPages() (a *pagesResponse, pieces []client.Reply, err error) {
+	r, err := g.conn.Do(g.source.IdleTimeout, "RAFT", "PAGES", encode(&g.nextPagesRequest))
 	if errors.Is(err, client.ErrLong) {
 		return nil, nil, redisdir.ErrLarge
 	}
@@ -136,7 +138,7 @@ func (g *groupLink) fetchPages() (a *pagesResponse, pieces []client.Reply, err e
 		return nil, nil, client.ErrReply
 	}
 	switch {
-	case g.source.Address != g.configuredAddress && a.History != g.importer.sourceMembers.history:
+	case g.source.Address != g.configuredAddress && a.History != g.importer.sourceMembers.historyID:
 		return nil, nil, errors.New(g.source.Address + " belongs to another group by now")
 	case a.Refusal != "":
 		return nil, nil, errCannotReplicate{fmt.Errorf("that group cannot be followed: %.200s", a.Refusal)}
@@ -148,23 +150,23 @@ func (g *groupLink) fetchPages() (a *pagesResponse, pieces []client.Reply, err e
 }
 
 // proposePages proposes the content of a response.
-func (g *groupLink) proposePages(a *pagesResponse, pieces []client.Reply) error {
+func (g *redoubtSourceLink) proposePages(a *pagesResponse, pieces []client.Reply) error {
 	g.connected()
 	if a.NeedsFullSync {
 		return g.beginFullSync(a)
 	}
-	if a.Libraries != g.request.Libraries {
-		g.request.Libraries = a.Libraries
-		if err := g.send(g.request.Position.Revision,
-			sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
+	if a.Libraries != g.nextPagesRequest.Libraries {
+		g.nextPagesRequest.Libraries = a.Libraries
+		if err := g.send(g.nextPagesRequest.Position.Revision,
+			sm.MultiCommand{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
 			return err
 		}
 	}
 	// A new link does not know which indexes this group has, so it takes them once in any case.
-	if (a.Indexes != g.request.Indexes || !g.hasIndexes) && a.Semantics >= uint64(keyspace.SemanticsOfRelease4) {
-		g.request.Indexes, g.hasIndexes = a.Indexes, true
-		if err := g.send(g.request.Position.Revision,
-			sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("INDEXES")}, a.IndexRows...)}); err != nil {
+	if (a.Indexes != g.nextPagesRequest.Indexes || !g.hasIndexes) && a.Semantics >= uint64(keyspace.SemanticsOfRelease4) {
+		g.nextPagesRequest.Indexes, g.hasIndexes = a.Indexes, true
+		if err := g.send(g.nextPagesRequest.Position.Revision,
+			sm.MultiCommand{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("INDEXES")}, a.IndexRows...)}); err != nil {
 			return err
 		}
 	}
@@ -172,40 +174,40 @@ func (g *groupLink) proposePages(a *pagesResponse, pieces []client.Reply) error 
 		if page.Pieces < 0 || page.Pieces > len(pieces) {
 			return client.ErrReply
 		}
-		var ops []sm.Op
+		var ops []sm.MultiCommand
 		for _, piece := range pieces[:page.Pieces] {
-			ops = append(ops, sm.Op{Args: [][]byte{[]byte(sm.TakeCommand), []byte("ROWS"), []byte(piece.Text)}})
+			ops = append(ops, sm.MultiCommand{Args: [][]byte{[]byte(sm.TakeCommand), []byte("ROWS"), []byte(piece.Text)}})
 		}
-		if pieces = pieces[page.Pieces:]; !g.request.Position.Walk.Done {
-			g.consistentAt = a.Revision // the scan omits elements that changed up to that revision
+		if pieces = pieces[page.Pieces:]; !g.nextPagesRequest.Position.Walk.Done {
+			g.consistentAtRev = a.Revision // the scan omits elements that changed up to that revision
 		}
-		if len(ops) > 0 || page.Next.Revision != g.request.Position.Revision || time.Since(g.lastProposal) >= heartbeatEvery {
+		if len(ops) > 0 || page.Next.Revision != g.nextPagesRequest.Position.Revision || time.Since(g.lastProposalAt) >= heartbeatEvery {
 			if err := g.send(page.Next.Revision, ops...); err != nil {
 				return err
 			}
 		}
-		g.request.Position = page.Next
+		g.nextPagesRequest.Position = page.Next
 	}
-	if pos := &g.request.Position; g.inFullSync.Load() && pos.Walk.Done && pos.Revision >= g.consistentAt {
+	if pos := &g.nextPagesRequest.Position; g.inFullSync.Load() && pos.Walk.Done && pos.Revision >= g.consistentAtRev {
 		return g.endFullSync()
 	}
-	g.result.stable = !g.inFullSync.Load() && (!g.result.fullSync || time.Since(g.since) >= stableLinkTime)
+	g.result.becameStable = !g.inFullSync.Load() && (!g.result.beganFullSync || time.Since(g.fullSyncChangedAt) >= stableLinkTime)
 	return nil
 }
 
 // send proposes a request that advances the group to a revision of the source. During a full sync,
 // the offset counts requests instead.
-func (g *groupLink) send(revision uint64, ops ...sm.Op) error {
-	if g.lastProposal = time.Now(); g.inFullSync.Load() {
-		revision = g.offset + 1
+func (g *redoubtSourceLink) send(revision uint64, ops ...sm.MultiCommand) error {
+	if g.lastProposalAt = time.Now(); g.inFullSync.Load() {
+		revision = g.proposedOffset + 1
 	}
 	return g.propose(revision, 0, ops, false)
 }
 
 // beginFullSync removes all data. A link does at most one full sync, so that replicateLoop can wait
 // between two of them.
-func (g *groupLink) beginFullSync(a *pagesResponse) error {
-	if g.result.fullSync {
+func (g *redoubtSourceLink) beginFullSync(a *pagesResponse) error {
+	if g.result.beganFullSync {
 		return errors.New("that group has compacted changes that are not here yet; raise its history-max-bytes")
 	}
 	if err := g.wait(); err != nil {
@@ -216,23 +218,24 @@ func (g *groupLink) beginFullSync(a *pagesResponse) error {
 	}
 	g.inFullSync.Store(true)
 	g.importer.lag.dropSamples()
-	g.result.fullSync, g.result.stable, g.since, g.offset = true, false, time.Now(), 0
-	g.request = pagesRequest{Group: g.request.Group, History: a.History, Position: mvcc.CopyCursor{Revision: a.Revision}}
+	g.result.beganFullSync, g.result.becameStable, g.fullSyncChangedAt, g.proposedOffset = true, false, time.Now(), 0
+	g.nextPagesRequest = pagesRequest{Group: g.nextPagesRequest.Group, History: a.History, Position: mvcc.CopyCursor{Revision: a.Revision}}
 	g.importer.Log.Info("Copying the data of the replication source", "server", g.source.Address)
 	return nil
 }
 
-func (g *groupLink) endFullSync() error {
-	revision := g.request.Position.Revision
+func (g *redoubtSourceLink) endFullSync() error {
+	revision := g.nextPagesRequest.Position.Revision
 	if err := g.wait(); err != nil {
 		return fmt.Errorf("the copy is not whole: %w", err)
 	}
-	if err := g.control("COPIED", strconv.FormatUint(g.offset, 10), g.request.History, strconv.FormatUint(revision, 10), "0"); err != nil {
+	if err := g.control("COPIED", strconv.FormatUint(g.proposedOffset, 10), g.nextPagesRequest.History, strconv.FormatUint(revision, 10),
+		"0"); err != nil {
 		return err
 	}
 	g.importer.Log.Info("Full sync complete; now replicating changes",
-		"server", g.source.Address, "took", time.Since(g.since).Round(time.Millisecond))
+		"server", g.source.Address, "took", time.Since(g.fullSyncChangedAt).Round(time.Millisecond))
 	g.inFullSync.Store(false)
-	g.offset, g.since = revision, time.Now()
+	g.proposedOffset, g.fullSyncChangedAt = revision, time.Now()
 	return nil
 }

@@ -27,56 +27,56 @@ const (
 
 // offsetSample says that the source had reached at most offset at the monotonic time at.
 type offsetSample struct {
-	at     int64
-	offset uint64
+	atNanos      int64
+	sourceOffset uint64
 }
 
 // lagTracker computes the lag of a replica group. Any goroutine may use it.
 type lagTracker struct {
-	mu       sync.Mutex
-	samples  []offsetSample // that the group has not reached yet, oldest first
-	syncedAt int64          // the group has everything that the source had at this monotonic time
-	blind    bool           // the source refuses to report its offset
+	mu                sync.Mutex
+	unreachedOffsets  []offsetSample // that the group has not reached yet, oldest first
+	syncedAtNanos     int64          // the group has everything that the source had at this monotonic time
+	sourceHidesOffset bool           // the source refuses to report its offset
 }
 
-// reset forgets all samples, and assumes that the group was up to date at syncedAt.
+// reset forgets all samples, and assumes that the group was up to date at syncedAtNanos.
 func (t *lagTracker) reset(syncedAt int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.samples, t.syncedAt, t.blind = nil, syncedAt, false
+	t.unreachedOffsets, t.syncedAtNanos, t.sourceHidesOffset = nil, syncedAt, false
 }
 
 // dropSamples is called before a full sync, after which offsets have another meaning.
 func (t *lagTracker) dropSamples() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.samples = nil
+	t.unreachedOffsets = nil
 }
 
 func (t *lagTracker) setBlind() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.blind = true
+	t.sourceHidesOffset = true
 }
 
 // observe adds a sample. applied is the group's current offset.
 func (t *lagTracker) observe(s offsetSample, applied uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.samples) == lagSamplesMax {
+	if len(t.unreachedOffsets) == lagSamplesMax {
 		for i := range lagSamplesMax / 2 {
-			t.samples[i] = t.samples[2*i]
+			t.unreachedOffsets[i] = t.unreachedOffsets[2*i]
 		}
-		t.samples = t.samples[:lagSamplesMax/2]
+		t.unreachedOffsets = t.unreachedOffsets[:lagSamplesMax/2]
 	}
-	t.samples, t.blind = append(t.samples, s), false
+	t.unreachedOffsets, t.sourceHidesOffset = append(t.unreachedOffsets, s), false
 	t.advance(applied)
 }
 
 // advance consumes the samples that the group has reached. The caller holds mu.
 func (t *lagTracker) advance(applied uint64) {
-	for len(t.samples) > 0 && t.samples[0].offset <= applied {
-		t.syncedAt, t.samples = t.samples[0].at, t.samples[1:]
+	for len(t.unreachedOffsets) > 0 && t.unreachedOffsets[0].sourceOffset <= applied {
+		t.syncedAtNanos, t.unreachedOffsets = t.unreachedOffsets[0].atNanos, t.unreachedOffsets[1:]
 	}
 }
 
@@ -85,13 +85,13 @@ func (t *lagTracker) lag(now int64, applied uint64) (lag time.Duration, ok bool)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.advance(applied)
-	return time.Duration(max(0, now-t.syncedAt)), !t.blind
+	return time.Duration(max(0, now-t.syncedAtNanos)), !t.sourceHidesOffset
 }
 
 // sampleOffset records that the source was at offset when this node asked it, at the monotonic time
 // at.
 func (n *Importer) sampleOffset(at int64, offset uint64) {
-	state := State{ReplicationSource: n.machine.ReplicationSource()}
+	state := ReplicationStatus{ReplicationSource: n.machine.ReplicationSource()}
 	n.lag.observe(offsetSample{at, offset}, uint64(state.StreamOffset()))
 }
 
@@ -138,7 +138,7 @@ func (n *Importer) queryOffset(conn *client.Conn) error {
 	}
 	offset, err := strconv.ParseUint(client.InfoFields(r.Text)["master_repl_offset"], 10, 64)
 	if err != nil {
-		return client.Refusal("its INFO has no master_repl_offset")
+		return client.ErrorReply("its INFO has no master_repl_offset")
 	}
 	n.sampleOffset(at, offset)
 	return nil

@@ -17,8 +17,8 @@ func TestLag(t *testing.T) {
 		if lag, _ := tracker.lag(now, applied); lag < exact || second < lagSamplesMax && lag != exact {
 			t.Fatalf("after %d s the lag is %v, want %v", second, lag, exact)
 		}
-		if len(tracker.samples) > lagSamplesMax {
-			t.Fatalf("%d samples", len(tracker.samples))
+		if len(tracker.unreachedOffsets) > lagSamplesMax {
+			t.Fatalf("%d samples", len(tracker.unreachedOffsets))
 		}
 	}
 	if lag, ok := tracker.lag(end*int64(time.Second), 10*end); lag != time.Second || !ok {

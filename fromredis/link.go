@@ -25,13 +25,13 @@ var errOvertaken = errors.New("another leader follows, or a request was lost")
 // closes the connection.
 type sourceLink struct {
 	inFlightLimiter
-	importer   *Importer
-	link       *redisrepl.Link // nil if the source is a Redoubt node: see group.go
-	cancel     context.CancelFunc
-	run        uint64
-	offset     uint64 // end of the last proposed request in the stream; during a full sync, the number of requests
-	inFullSync atomic.Bool
-	ackNow     chan struct{} // wakes acknowledge before its next tick
+	importer       *Importer
+	redisLink      *redisrepl.Link // nil if the source is a Redoubt node: see group.go
+	cancel         context.CancelFunc
+	replicationRun uint64
+	proposedOffset uint64 // end of the last proposed request in the stream; during a full sync, the number of requests
+	inFullSync     atomic.Bool
+	ackNow         chan struct{} // wakes acknowledge before its next tick
 }
 
 // replicate connects to the source and replicates until an error occurs. It returns the number of
@@ -43,7 +43,7 @@ func (n *Importer) replicate(ctx context.Context, result *linkResult) (run uint6
 	}
 	run, err = strconv.ParseUint(strings.Trim(reply, ":\r\n"), 10, 64)
 	at := n.machine.ReplicationSource()
-	if err != nil || at.Run != run {
+	if err != nil || at.LeaderRunNumber != run {
 		return run, errOvertaken
 	}
 	source, err := n.source(at.Address)
@@ -52,9 +52,9 @@ func (n *Importer) replicate(ctx context.Context, result *linkResult) (run uint6
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	l := &sourceLink{importer: n, cancel: cancel, run: run, offset: at.Offset, ackNow: make(chan struct{}, 1)}
+	l := &sourceLink{importer: n, cancel: cancel, replicationRun: run, proposedOffset: at.ReplicationOffset, ackNow: make(chan struct{}, 1)}
 	l.initCond()
-	switch l.link, err = redisrepl.Dial(ctx, source); {
+	switch l.redisLink, err = redisrepl.Dial(ctx, source); {
 	case err == nil:
 		err = l.replicateFromRedis(ctx, &at, result)
 	case errors.Is(err, redisrepl.ErrRedoubt):
@@ -70,14 +70,14 @@ func (n *Importer) replicate(ctx context.Context, result *linkResult) (run uint6
 
 func (l *sourceLink) replicateFromRedis(ctx context.Context, at *sm.ReplicationSource, result *linkResult) error {
 	err := l.synchronize(ctx, at, func() {
-		result.fullSync = l.inFullSync.Load()
+		result.beganFullSync = l.inFullSync.Load()
 		l.connected()
 	})
 	if err == nil {
 		began := time.Now()
 		go l.importer.pollOffset(ctx, at.Address)
 		err = l.stream()
-		result.stable = !result.fullSync || time.Since(began) >= stableLinkTime
+		result.becameStable = !result.beganFullSync || time.Since(began) >= stableLinkTime
 	}
 	return err
 }
@@ -93,9 +93,9 @@ func (l *sourceLink) connected() {
 func (l *sourceLink) synchronize(ctx context.Context, at *sm.ReplicationSource, connected func()) error {
 	var from redisrepl.Position
 	if at.Phase == sm.ReplicationStreaming {
-		from = redisrepl.Position{ReplID: at.ReplicationID, Offset: at.Offset}
+		from = redisrepl.Position{ReplID: at.ReplicationID, Offset: at.ReplicationOffset}
 	}
-	next, needsFullSync, err := l.link.Sync(from, at.DB)
+	next, needsFullSync, err := l.redisLink.Sync(from, at.SelectedDB)
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (l *sourceLink) synchronize(ctx context.Context, at *sm.ReplicationSource, 
 
 // control proposes the internal command FOLLOW for this run, and waits until it is applied.
 func (l *sourceLink) control(verb string, args ...string) error {
-	return l.importer.control(append([]string{verb, strconv.FormatUint(l.run, 10)}, args...)...)
+	return l.importer.control(append([]string{verb, strconv.FormatUint(l.replicationRun, 10)}, args...)...)
 }
 
 // fullSync replaces all data of the group with the data of the source.
@@ -127,29 +127,29 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 	if err := l.control("COPY"); err != nil {
 		return err
 	}
-	l.offset = 0
+	l.proposedOffset = 0
 	began, lastLog := time.Now(), time.Now()
 	n.Log.Info("Copying the data of the replication source", "server", source)
-	report, err := l.link.ReadFullSync(at, func(r redisdir.Report) {
+	report, err := l.redisLink.ReadFullSync(at, func(r redisdir.Report) {
 		if time.Since(lastLog) >= progressLogEvery {
 			lastLog = time.Now()
-			n.Log.Info("Copying the data of the replication source", "keys", r.Keys)
+			n.Log.Info("Copying the data of the replication source", "keys", r.KeyCount)
 		}
 	}, func(c redisdir.Command) error {
 		if _, err := n.checkCommand(c); err != nil {
 			return errCannotReplicate{err}
 		}
-		return l.propose(l.offset+1, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, false)
+		return l.propose(l.proposedOffset+1, 0, []sm.MultiCommand{{DB: uint32(c.DB), Args: c.Args}}, false)
 	})
 	if err = errors.Join(err, l.wait()); err != nil {
 		return fmt.Errorf("the copy is not whole: %w", err)
 	}
-	err = l.control("COPIED", strconv.FormatUint(l.offset, 10), at.ReplID, strconv.FormatUint(at.Offset, 10),
+	err = l.control("COPIED", strconv.FormatUint(l.proposedOffset, 10), at.ReplID, strconv.FormatUint(at.Offset, 10),
 		strconv.Itoa(report.SelectedDB))
 	if err != nil {
 		return err
 	}
-	l.offset = at.Offset
+	l.proposedOffset = at.Offset
 	l.inFullSync.Store(false)
 	l.requestAck()
 	n.warnOfIndexes(report.IndexNames)
@@ -157,19 +157,19 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 		n.Log.Warn("Skipped values of module types that are not supported",
 			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
-	n.Log.Info("Full sync complete; now replicating changes", "server", source, "keys", report.Keys-report.SkippedModuleKeys,
-		"functions", report.Functions, "took", time.Since(began).Round(time.Millisecond))
+	n.Log.Info("Full sync complete; now replicating changes", "server", source, "keys", report.KeyCount-report.SkippedModuleKeys,
+		"functions", report.FunctionCount, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
 // stream proposes the changes that the server sends, until an error occurs.
 func (l *sourceLink) stream() error {
 	for {
-		step, err := l.link.Next()
+		step, err := l.redisLink.Next()
 		if err != nil {
 			return err
 		}
-		ops := make([]sm.Op, 0, len(step.Commands))
+		ops := make([]sm.MultiCommand, 0, len(step.Commands))
 		for _, c := range step.Commands {
 			spec, err := l.importer.checkCommand(c)
 			if spec != nil && spec.Read != nil && spec.Write == nil { // it writes nothing here
@@ -178,9 +178,9 @@ func (l *sourceLink) stream() error {
 			if err != nil {
 				return errCannotReplicate{err}
 			}
-			ops = append(ops, sm.Op{DB: uint32(c.DB), Args: c.Args})
+			ops = append(ops, sm.MultiCommand{DB: uint32(c.DB), Args: c.Args})
 		}
-		if err := l.propose(step.To, step.DB, ops, step.WantsAck); err != nil {
+		if err := l.propose(step.EndOffset, step.SelectedDB, ops, step.WantsAck); err != nil {
 			return err
 		}
 	}
@@ -189,7 +189,7 @@ func (l *sourceLink) stream() error {
 // propose proposes ops as one request that advances the group from l.offset to the offset to. It
 // does not wait until the request is applied. The returned error may belong to an earlier request.
 // wantsAck says that the source wants an acknowledgement as soon as the request is applied.
-func (l *sourceLink) propose(to uint64, db uint32, ops []sm.Op, wantsAck bool) error {
+func (l *sourceLink) propose(to uint64, db uint32, ops []sm.MultiCommand, wantsAck bool) error {
 	size := requestOverhead
 	for _, op := range ops {
 		size += sm.RequestSize(op.Args)
@@ -197,10 +197,10 @@ func (l *sourceLink) propose(to uint64, db uint32, ops []sm.Op, wantsAck bool) e
 	if err := l.acquire(size); err != nil {
 		return err
 	}
-	l.importer.proposeReplicated(size, l.run, l.offset, to, db, ops, func(reply []byte, failed bool) {
+	l.importer.proposeReplicated(size, l.replicationRun, l.proposedOffset, to, db, ops, func(reply []byte, failed bool) {
 		l.recordOutcome(size, errorOf(reply, failed), wantsAck)
 	})
-	l.offset = to
+	l.proposedOffset = to
 	return nil
 }
 
@@ -245,9 +245,9 @@ func (l *sourceLink) acknowledge(ctx context.Context) {
 		}
 		err := error(nil)
 		if l.inFullSync.Load() {
-			err = l.link.KeepAlive()
-		} else if at := l.importer.machine.ReplicationSource(); at.Run == l.run {
-			err = l.link.Acknowledge(at.Offset)
+			err = l.redisLink.KeepAlive()
+		} else if at := l.importer.machine.ReplicationSource(); at.LeaderRunNumber == l.replicationRun {
+			err = l.redisLink.Acknowledge(at.ReplicationOffset)
 		}
 		if err != nil {
 			l.cancel()

@@ -44,7 +44,7 @@ type pagesResponse struct {
 	// identifies the group. A restored group has a new one, because its revisions may mean other
 	// changes
 	History   string   `json:"history"`
-	Revision  uint64   `json:"revision"` // the newest one when the pages were read; at least their mvcc.CopyPage.ConsistentAt
+	Revision  uint64   `json:"revision"` // the newest one when the pages were read; at least their mvcc.CopyPage.ConsistentAtRev
 	Semantics uint64   `json:"semantics"`
 	Members   []string `json:"members"`
 
@@ -68,17 +68,17 @@ func historyOf(group uint64) string { return fmt.Sprintf("%040x", group) }
 
 // pageSource is what a node remembers about the groups that replicate from it.
 type pageSource struct {
-	mu          sync.Mutex
-	requesters  map[uint64]requester // by group
-	libraries   []keyspace.Library
-	hash        uint64 // of libraries; 0 before the first request
-	indexes     keyspace.Indexes
-	indexesHash uint64
+	mu                sync.Mutex
+	requestersByGroup map[uint64]replicaGroupProgress // by group
+	libraries         []keyspace.FunctionLibrary
+	librariesHash     uint64 // of libraries; 0 before the first request
+	indexes           keyspace.Indexes
+	indexesHash       uint64
 }
 
-type requester struct {
-	revision    uint64 // it needs the history from here on
-	lastRequest time.Time
+type replicaGroupProgress struct {
+	neededFromRev uint64 // it needs the history from here on
+	lastRequestAt time.Time
 }
 
 // Pages runs RAFT PAGES, for a connection with or without TLS. It blocks.
@@ -90,7 +90,7 @@ func (n *Importer) Pages(text []byte, secure bool) resp.Value {
 	if n.Writer.AwaitReadIndex() != nil { // a partitioned member would keep answering that nothing is new
 		return commit.NoQuorum
 	}
-	own, addresses := n.Group(secure)
+	own, addresses := n.DescribeGroup(secure)
 	a := pagesResponse{History: historyOf(own), Members: addresses}
 	var pieces [][]byte
 	err := n.machine.WithSpace(func(s *keyspace.Space) (err error) {
@@ -105,8 +105,8 @@ func (n *Importer) Pages(text []byte, secure bool) resp.Value {
 			n.pin(q.Group, q.Position.Revision)
 			pieces, err = readPages(s, q.Position, &a)
 		}
-		n.pages.addLibraries(s, q.Libraries, &a)
-		n.pages.addIndexes(s, q.Indexes, &a)
+		n.pageSource.addLibraries(s, q.Libraries, &a)
+		n.pageSource.addIndexes(s, q.Indexes, &a)
 		a.Revision, a.Semantics = max(a.Revision, s.Store.Revision()), n.machine.Semantics()
 		if a.NeedsFullSync {
 			n.pin(q.Group, a.Revision)
@@ -127,7 +127,7 @@ func (n *Importer) Pages(text []byte, secure bool) resp.Value {
 // readPages adds the pages from a position on to a, and returns their pieces.
 func readPages(s *keyspace.Space, at mvcc.CopyCursor, a *pagesResponse) (pieces [][]byte, err error) {
 	s.Store.RLock()
-	keys := mvcc.KeyFilter{Databases: s.Databases}
+	keys := mvcc.KeyFilter{DatabaseCount: s.DatabaseCount}
 	s.Store.RUnlock()
 	for size, newest := 0, false; !newest && size < responseBytes && len(a.Pages) < responsePagesMax; {
 		p, err := s.Store.Copy(at, keys)
@@ -143,11 +143,11 @@ func readPages(s *keyspace.Space, at mvcc.CopyCursor, a *pagesResponse) (pieces 
 		case err != nil:
 			return nil, err
 		}
-		for _, piece := range p.Pieces {
+		for _, piece := range p.EncodedPieces {
 			size += len(piece)
 		}
-		pieces, a.Pages = append(pieces, p.Pieces...), append(a.Pages, pageHeader{len(p.Pieces), p.Next})
-		at, newest, a.Revision = p.Next, p.CaughtUp, max(a.Revision, p.ConsistentAt)
+		pieces, a.Pages = append(pieces, p.EncodedPieces...), append(a.Pages, pageHeader{len(p.EncodedPieces), p.NextCursor})
+		at, newest, a.Revision = p.NextCursor, p.CaughtUp, max(a.Revision, p.ConsistentAtRev)
 	}
 	return pieces, nil
 }
@@ -161,14 +161,14 @@ func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesRespon
 	s.Store.RUnlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hash == 0 || !slices.Equal(p.libraries, list) {
+	if p.librariesHash == 0 || !slices.Equal(p.libraries, list) {
 		sum := xxhash.New()
 		for _, l := range list {
 			fmt.Fprint(sum, len(l.Code), " ", l.Code) // the code contains the name
 		}
-		p.libraries, p.hash = list, sum.Sum64()
+		p.libraries, p.librariesHash = list, sum.Sum64()
 	}
-	for a.Libraries = p.hash; have != p.hash && len(list) > 0; list = list[1:] {
+	for a.Libraries = p.librariesHash; have != p.librariesHash && len(list) > 0; list = list[1:] {
 		a.Codes = append(a.Codes, []byte(list[0].Name), []byte(list[0].Code))
 	}
 }
@@ -199,28 +199,28 @@ func (p *pageSource) addIndexes(s *keyspace.Space, have uint64, a *pagesResponse
 // pin retains the history after a revision for a replica group.
 func (n *Importer) pin(group, revision uint64) {
 	defer n.Writer.Pin(revision)
-	p := &n.pages
+	p := &n.pageSource
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.requesters == nil {
-		p.requesters = map[uint64]requester{}
+	if p.requestersByGroup == nil {
+		p.requestersByGroup = map[uint64]replicaGroupProgress{}
 	}
-	p.requesters[group] = requester{revision, time.Now()}
+	p.requestersByGroup[group] = replicaGroupProgress{revision, time.Now()}
 }
 
 // CompactionLimit returns the oldest revision that a group which replicates from this node still
 // needs. ok is false if there is no such group. A group whose revision is already compacted still
 // counts, because it is about to begin a full sync.
 func (n *Importer) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
-	p := &n.pages
+	p := &n.pageSource
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.requesters, func(_ uint64, a requester) bool { return time.Since(a.lastRequest) > requesterTTL })
+	maps.DeleteFunc(p.requestersByGroup, func(_ uint64, a replicaGroupProgress) bool { return time.Since(a.lastRequestAt) > requesterTTL })
 	rev = math.MaxUint64
-	for _, a := range p.requesters {
-		rev = min(rev, max(a.revision, compacted))
+	for _, a := range p.requestersByGroup {
+		rev = min(rev, max(a.neededFromRev, compacted))
 	}
-	return rev, len(p.requesters) > 0
+	return rev, len(p.requestersByGroup) > 0
 }
 
 func encode(v any) string {

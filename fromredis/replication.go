@@ -39,31 +39,33 @@ const (
 	memoryShare = 16
 )
 
-// replication is this node's state of replication from a source.
-type replication struct {
+// replicationState is this node's state of replication from a source.
+type replicationState struct {
 	// Only the goroutine that calls Tick uses these fields.
-	lastSource       sm.ReplicationSource // the result of machine.Followed at the last Tick
-	lastReceived     uint64               // the result of machine.Heard at the last Tick
-	directiveHandled bool                 // the replicaof directive has taken effect, or a log message has said why not
-	cancel           context.CancelFunc
+	lastSource        sm.ReplicationSource // the result of machine.Followed at the last Tick
+	lastReceivedCount uint64               // the result of machine.Heard at the last Tick
+	replicaOfHandled  bool                 // the replicaof directive has taken effect, or a log message has said why not
+	cancel            context.CancelFunc
 
 	sourceMembers sourceMembers // used only by replicateLoop
 
 	running atomic.Bool
 	// the run that stopped at a command that cannot be applied here; a retry would fail at the same
 	// command
-	abandonedRun  atomic.Uint64
-	initialSource atomic.Pointer[string] // the replicaof address of a new group; nil once the state machine has recorded it
-	lastActivity  atomic.Int64           // when Tick last saw something from the source, in monotonic nanoseconds
-	link          atomic.Pointer[sourceLink]
-	lastError     atomic.Pointer[string] // the last error of the link; nil after a successful connection
-	lastUp        atomic.Int64           // when Tick last found that no link was missing, in monotonic nanoseconds
-	lag           lagTracker
+	abandonedRun         atomic.Uint64
+	initialSourceAddress atomic.Pointer[string] // the replicaof address of a new group; nil once the state machine has recorded it
+	lastActivityNanos    atomic.Int64           // when Tick last saw something from the source, in monotonic nanoseconds
+	link                 atomic.Pointer[sourceLink]
+	lastError            atomic.Pointer[string] // the last error of the link; nil after a successful connection
+	lastLinkUpNanos      atomic.Int64           // when Tick last found that no link was missing, in monotonic nanoseconds
+	lag                  lagTracker
 }
 
 // IsReplica reports whether the group replicates from a source, or is about to. Clients may not
 // write then.
-func (n *Importer) IsReplica() bool { return n.machine.IsReplica() || n.initialSource.Load() != nil }
+func (n *Importer) IsReplica() bool {
+	return n.machine.IsReplica() || n.initialSourceAddress.Load() != nil
+}
 
 // Tick starts replication when this node becomes the leader, and stops it when the node loses
 // leadership. It must be called regularly, and always by the same goroutine. It starts goroutines
@@ -71,23 +73,24 @@ func (n *Importer) IsReplica() bool { return n.machine.IsReplica() || n.initialS
 func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 	now := n.machine.ReplicationSource()
 	if isNew := now.Address != n.lastSource.Address || !now.Active(); isNew || !isLeader {
-		n.lastUp.Store(n.Clock.Mono())
+		n.lastLinkUpNanos.Store(n.Clock.Mono())
 		n.lag.reset(n.Clock.Mono())
 	} else if n.link.Load() != nil {
-		n.lastUp.Store(n.Clock.Mono())
+		n.lastLinkUpNanos.Store(n.Clock.Mono())
 	}
-	n.lastSource.Run = now.Run // each attempt to connect is a new run, which is not progress
-	if received := n.machine.SourceRequests(); now != n.lastSource || received != n.lastReceived {
-		n.lastSource, n.lastReceived = now, received
-		n.lastActivity.Store(n.Clock.Mono())
+	n.lastSource.LeaderRunNumber = now.LeaderRunNumber // each attempt to connect is a new run, which is not progress
+	if received := n.machine.SourceRequests(); now != n.lastSource || received != n.lastReceivedCount {
+		n.lastSource, n.lastReceivedCount = now, received
+		n.lastActivityNanos.Store(n.Clock.Mono())
 	}
 	n.applyReplicaOf(&now, isLeader)
-	wanted := isLeader && now.Active() && n.abandonedRun.Load() != now.Run && !n.Importing() // during an import, the source is a file
+	// during an import, the source is a file
+	wanted := isLeader && now.Active() && n.abandonedRun.Load() != now.LeaderRunNumber && !n.Importing()
 	switch {
 	case wanted && n.running.CompareAndSwap(false, true):
 		ctx, cancel := context.WithCancel(context.Background())
 		n.cancel = cancel
-		n.lag.reset(n.lastActivity.Load())
+		n.lag.reset(n.lastActivityNanos.Load())
 		run(func() {
 			defer n.running.Store(false)
 			defer cancel()
@@ -109,19 +112,19 @@ func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 // applyReplicaOf makes a new group replicate from the server that the replicaof directive names.
 // For any other group the directive has no effect, and a warning is logged once.
 func (n *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
-	first := n.initialSource.Load()
+	first := n.initialSourceAddress.Load()
 	switch primary := n.Conf.View().List("replicaof"); {
 	case first != nil && now.Phase != sm.ReplicationNone:
-		n.initialSource.Store(nil)
-		n.directiveHandled = true
+		n.initialSourceAddress.Store(nil)
+		n.replicaOfHandled = true
 	case first != nil && isLeader && n.machine.Semantics() >= uint64(keyspace.SemanticsOfReplicaGroups):
 		if err := n.StartReplication(*first); err != nil && !errors.Is(err, commit.ErrUndecided) {
 			n.Log.Error("Cannot replicate from the server named by replicaof", "server", *first, "err", err)
-			n.initialSource.Store(nil)
-			n.directiveHandled = true
+			n.initialSourceAddress.Store(nil)
+			n.replicaOfHandled = true
 		}
-	case first == nil && !n.directiveHandled:
-		n.directiveHandled = true
+	case first == nil && !n.replicaOfHandled:
+		n.replicaOfHandled = true
 		if len(primary) == 2 && !(now.Active() && now.Address == net.JoinHostPort(primary[0], primary[1])) {
 			n.Log.Warn("Ignoring replicaof, because this group already has data or replicates from another server; use REPLICAOF to "+
 				"change the source", "replicaof", strings.Join(primary, " "))
@@ -160,9 +163,9 @@ func (n *Importer) replicateLoop(ctx context.Context) {
 			return
 		}
 		pause := reconnectDelay
-		if result.stable {
+		if result.becameStable {
 			copies = 0
-		} else if result.fullSync {
+		} else if result.beganFullSync {
 			copies++
 			pause = retryAfter(copies)
 		}
@@ -177,8 +180,8 @@ func (n *Importer) replicateLoop(ctx context.Context) {
 
 // linkResult says how far a connection to the source got.
 type linkResult struct {
-	fullSync bool // the source began a full sync
-	stable   bool // streaming resumed without a full sync, or lasted for stableLinkTime after one
+	beganFullSync bool // the source began a full sync
+	becameStable  bool // streaming resumed without a full sync, or lasted for stableLinkTime after one
 }
 
 // retryAfter returns the delay after the given number of consecutive full syncs: 1, 4, 16 seconds
@@ -196,7 +199,7 @@ func (n *Importer) pause(ctx context.Context, run uint64, left time.Duration) {
 			return
 		case <-time.After(reconnectDelay):
 		}
-		if n.machine.ReplicationSource().Run != run {
+		if n.machine.ReplicationSource().LeaderRunNumber != run {
 			return
 		}
 	}
@@ -204,7 +207,7 @@ func (n *Importer) pause(ctx context.Context, run uint64, left time.Duration) {
 
 // commandBytesMax returns the maximum size of a command, a transaction or a string from the source.
 func (n *Importer) commandBytesMax() int64 {
-	return max(n.Conf.Bytes("max-request-size"), n.Memory/memoryShare)
+	return max(n.Conf.Bytes("max-request-size"), n.MemoryLimitBytes/memoryShare)
 }
 
 // errCannotReplicate is the error for a command that the source has executed and that cannot be
@@ -216,11 +219,11 @@ func (n *Importer) source(address string) (from redisrepl.Source, err error) {
 	view := n.Conf.View()
 	from = redisrepl.Source{
 		Address: address, User: view.String("masteruser"), Password: view.String("masterauth"),
-		Port: int(view.Int("port")), Timeout: time.Duration(view.Int("repl-timeout")) * time.Second,
-		CommandBytesMax: n.commandBytesMax(), Renames: n.renames(),
+		AnnouncedPort: int(view.Int("port")), IdleTimeout: time.Duration(view.Int("repl-timeout")) * time.Second,
+		CommandBytesMax: n.commandBytesMax(), CommandRenames: n.renames(),
 	}
 	if port := view.Int("replica-announce-port"); port != 0 {
-		from.Port = int(port)
+		from.AnnouncedPort = int(port)
 	}
 	if view.Bool("tls-replication") {
 		from.TLS, err = tlsconf.Source(view)
@@ -259,63 +262,63 @@ func (n *Importer) withSourceConn(ctx context.Context, address string, timeout t
 	return f(conn)
 }
 
-// State describes the progress of replication in Redis' terms. Only the leader has the link to the
-// source. The other nodes infer from the log whether the link is up: the source sends something
-// every few seconds, and the leader proposes it.
-type State struct {
+// ReplicationStatus describes the progress of replication in Redis' terms. Only the leader has the
+// link to the source. The other nodes infer from the log whether the link is up: the source sends
+// something every few seconds, and the leader proposes it.
+type ReplicationStatus struct {
 	sm.ReplicationSource
-	Host      string
-	Port      int
-	Link      string        // connect, sync or connected
-	Idle      time.Duration // see IdleTime
-	LastError string        // on the leader: why it has no link
-	DownFor   time.Duration // on the leader: how long it has had no link
-	Lag       time.Duration // on the leader: see lag.go. On other nodes, or if the source reports no offset, it is Idle
+	SourceHost   string
+	SourcePort   int
+	LinkState    string        // connect, sync or connected
+	LinkIdleTime time.Duration // see IdleTime
+	LastError    string        // on the leader: why it has no link
+	LinkDownFor  time.Duration // on the leader: how long it has had no link
+	Lag          time.Duration // on the leader: see lag.go. On other nodes, or if the source reports no offset, it is LinkIdleTime
 }
 
 // State returns the current State.
-func (n *Importer) State(isLeader bool) State {
-	f := State{ReplicationSource: n.machine.ReplicationSource(), Link: "connect"}
+func (n *Importer) State(isLeader bool) ReplicationStatus {
+	f := ReplicationStatus{ReplicationSource: n.machine.ReplicationSource(), LinkState: "connect"}
 	host, port, err := net.SplitHostPort(f.Address)
 	if err == nil {
-		f.Host = host
-		f.Port, _ = strconv.Atoi(port)
+		f.SourceHost = host
+		f.SourcePort, _ = strconv.Atoi(port)
 	}
-	f.Idle = n.IdleTime()
+	f.LinkIdleTime = n.IdleTime()
 	up, now := n.link.Load() != nil, n.Clock.Mono()
 	lag, known := n.lag.lag(now, uint64(f.StreamOffset()))
-	if f.Lag = f.Idle; isLeader && known {
+	if f.Lag = f.LinkIdleTime; isLeader && known {
 		f.Lag = lag
 	}
 	if isLeader && !up {
-		f.DownFor = time.Duration(now - n.lastUp.Load())
+		f.LinkDownFor = time.Duration(now - n.lastLinkUpNanos.Load())
 	}
 	if !isLeader {
-		up = f.Idle < time.Duration(n.Conf.Int("repl-timeout"))*time.Second
+		up = f.LinkIdleTime < time.Duration(n.Conf.Int("repl-timeout"))*time.Second
 	} else if lastErr := n.lastError.Load(); lastErr != nil && !up {
 		f.LastError = *lastErr
 	}
 	switch {
 	case up && f.Phase == sm.ReplicationCopying:
-		f.Link = "sync"
+		f.LinkState = "sync"
 	case up && f.Phase == sm.ReplicationStreaming:
-		f.Link = "connected"
+		f.LinkState = "connected"
 	}
 	return f
 }
 
 // StreamOffset returns the group's offset in the replication stream. It returns 0 until a full sync
 // has completed.
-func (f *State) StreamOffset() int64 {
+func (f *ReplicationStatus) StreamOffset() int64 {
 	if f.Phase != sm.ReplicationStreaming {
 		return 0
 	}
-	return int64(f.Offset)
+	return int64(f.ReplicationOffset)
 }
 
 // IdleTime returns the time since the log last received something from the source.
 func (n *Importer) IdleTime() time.Duration {
-	return time.Duration(n.Clock.Mono() - n.lastActivity.Load())
+	return time.Duration(n.Clock.Mono() - n.lastActivityNanos.Load())
 }
 
 // GaveUp reports whether this node has stopped the given run at a command that cannot be applied

@@ -8,48 +8,48 @@ package keyspace
 // many changes, or has taken that many steps; 0 means any number of steps. AttemptTooLarge is then
 // true, and the caller has to roll the request back.
 func (tx *Tx) BeginAttempt(changes, steps int64) {
-	tx.allowance.LimitAttempt(changes)
+	tx.memoryAllowance.LimitAttempt(changes)
 	if steps > 0 {
-		tx.space.budget.attemptSteps = steps
-		tx.space.budget.limit = min(steps, tx.space.budget.limit)
+		tx.space.txBudget.attemptStepsMax = steps
+		tx.space.txBudget.stepLimit = min(steps, tx.space.txBudget.stepLimit)
 	}
 }
 
 // ExpectChanges fails a bounded attempt at once if n changes would exceed its limit.
-func (tx *Tx) ExpectChanges(n int) { tx.mv.Expect(n) }
+func (tx *Tx) ExpectChanges(n int) { tx.storeTx.Expect(n) }
 
 // expectPops is ExpectChanges for a pop, which is large even if its only change is the deletion of
 // its key.
 func (tx *Tx) expectPops(n int) {
 	if tx.Since(SemanticsOfLongPops) {
-		tx.mv.Expect(n)
+		tx.storeTx.Expect(n)
 	}
 }
 
 // AttemptSteps returns how many steps a script may take if the request is a bounded attempt, or 0.
-func (tx *Tx) AttemptSteps() int64 { return tx.space.budget.attemptSteps }
+func (tx *Tx) AttemptSteps() int64 { return tx.space.txBudget.attemptStepsMax }
 
 // FailAttempt marks a bounded attempt as too large.
-func (tx *Tx) FailAttempt() { tx.space.budget.spent += tx.space.budget.attemptSteps + 1 }
+func (tx *Tx) FailAttempt() { tx.space.txBudget.spentSteps += tx.space.txBudget.attemptStepsMax + 1 }
 
 // AttemptTooLarge reports whether a bounded attempt has exceeded its limits.
 func (tx *Tx) AttemptTooLarge() bool {
-	b := &tx.space.budget
-	return tx.allowance.AttemptExceeded() || b.attemptSteps > 0 && b.spent > b.limit
+	b := &tx.space.txBudget
+	return tx.memoryAllowance.AttemptExceeded() || b.attemptStepsMax > 0 && b.spentSteps > b.stepLimit
 }
 
 // DiscardAttempt rolls back a bounded attempt, including its keymiss events and its lookup counts.
 func (tx *Tx) DiscardAttempt() {
-	tx.Rollback(Mark{messages: tx.messagesBefore, micros: tx.microsBefore})
-	tx.space.messages.truncate(tx.messagesBefore)
-	tx.lookups = Lookups{}
+	tx.Rollback(Savepoint{messageCount: tx.messageCountAtStart, scriptTimeMicros: tx.scriptMicrosAtStart})
+	tx.space.pendingMessages.truncate(tx.messageCountAtStart)
+	tx.lookups = LookupCounts{}
 }
 
 // StringLen returns the length of the value at a key, or 0 for a collection. It does not count as a
 // lookup.
 func (tx *Tx) StringLen(key []byte) int {
-	if it, ok := tx.mv.Lookup(tx.ks, key); ok && it.Type.HasValue() {
-		return it.Len
+	if it, ok := tx.storeTx.Lookup(tx.keyspace, key); ok && it.Type.HasValue() {
+		return it.ValueLen
 	}
 	return 0
 }
@@ -58,4 +58,6 @@ func (tx *Tx) StringLen(key []byte) int {
 const attemptReplyDivisor = 8
 
 // AttemptReplyBytes returns how many bytes of strings the reads of a bounded attempt may return.
-func (tx *Tx) AttemptReplyBytes() int64 { return tx.space.bounds.minMemberBytes / attemptReplyDivisor }
+func (tx *Tx) AttemptReplyBytes() int64 {
+	return tx.space.requestLimits.smallestMemberMemory / attemptReplyDivisor
+}

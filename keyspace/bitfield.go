@@ -8,42 +8,42 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Overflow says what happens to a value that does not fit its field.
-type Overflow uint8
+// BitfieldOverflow says what happens to a value that does not fit its field.
+type BitfieldOverflow uint8
 
 const (
-	OverflowWrap Overflow = iota // the low bits are kept
-	OverflowSat                  // the nearest value that fits
-	OverflowFail                 // nothing is written and the reply is null
+	OverflowWrap BitfieldOverflow = iota // the low bits are kept
+	OverflowSat                          // the nearest value that fits
+	OverflowFail                         // nothing is written and the reply is null
 )
 
-// FieldAction says what a FieldOp does.
-type FieldAction uint8
+// BitfieldAction says what a BitfieldOp does.
+type BitfieldAction uint8
 
 const (
-	FieldGet FieldAction = iota + 1
+	FieldGet BitfieldAction = iota + 1
 	FieldSet
 	FieldIncrement
 )
 
-// FieldOp is one operation on a field of bits inside a string.
-type FieldOp struct {
-	Action   FieldAction
-	Signed   bool
-	Bits     uint  // width: 1 to 64 if signed, 1 to 63 if unsigned
-	Offset   int64 // first bit
-	Value    int64 // to set or to add
-	Overflow Overflow
+// BitfieldOp is one operation on a field of bits inside a string.
+type BitfieldOp struct {
+	Action    BitfieldAction
+	Signed    bool
+	WidthBits uint  // width: 1 to 64 if signed, 1 to 63 if unsigned
+	BitOffset int64 // first bit
+	Value     int64 // to set or to add
+	Overflow  BitfieldOverflow
 }
 
-// FieldResult is the result of a FieldOp.
-type FieldResult struct {
-	Value  int64 // the old value for FieldGet and FieldSet, the sum for FieldIncrement
-	Failed bool  // because of OverflowFail
+// BitfieldResult is the result of a BitfieldOp.
+type BitfieldResult struct {
+	Value      int64 // the old value for FieldGet and FieldSet, the sum for FieldIncrement
+	Overflowed bool  // because of OverflowFail
 }
 
 // Bitfield runs FieldGet operations on the string at key.
-func (v *View) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
+func (v *View) Bitfield(key []byte, ops []BitfieldOp) ([]BitfieldResult, error) {
 	s, _, err := v.String(key)
 	if err != nil {
 		return nil, err
@@ -51,8 +51,8 @@ func (v *View) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
 	return readFields(s, ops), nil
 }
 
-func readFields(s []byte, ops []FieldOp) []FieldResult {
-	out := make([]FieldResult, len(ops))
+func readFields(s []byte, ops []BitfieldOp) []BitfieldResult {
+	out := make([]BitfieldResult, len(ops))
 	for i := range ops {
 		out[i].Value = ops[i].read(s)
 	}
@@ -61,11 +61,11 @@ func readFields(s []byte, ops []FieldOp) []FieldResult {
 
 // Bitfield runs the operations in order on the string at key. As in Redis, it first extends the
 // string to fit every operation that writes, even one that then fails.
-func (tx *Tx) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
+func (tx *Tx) Bitfield(key []byte, ops []BitfieldOp) ([]BitfieldResult, error) {
 	end := int64(0) // end of the last field that is written, in bits
 	for _, op := range ops {
 		if op.Action != FieldGet {
-			end = max(end, op.Offset+int64(op.Bits))
+			end = max(end, op.BitOffset+int64(op.WidthBits))
 		}
 	}
 	if end == 0 {
@@ -82,11 +82,11 @@ func (tx *Tx) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
 	if !ok {
 		it = mvcc.Item{}
 	}
-	length := max(it.Len, int((end+7)/8))
-	if length > max(it.Len, tx.stringMax()) {
+	length := max(it.ValueLen, int((end+7)/8))
+	if length > max(it.ValueLen, tx.stringMax()) {
 		return nil, ErrTooLong
 	}
-	oldLen := it.Len
+	oldLen := it.ValueLen
 	it = tx.prepareSparseWrite(key, it, length)
 	if tx.shouldSplice(&it) && fieldSpanBytes(ops) > spliceMin {
 		return tx.sparseBitfield(key, it, ops, length), nil
@@ -94,12 +94,12 @@ func (tx *Tx) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
 	b, from := tx.bitfieldWindow(&it, ops, length)
 	grown := length > oldLen || !ok
 	wrote := false
-	out := make([]FieldResult, len(ops))
+	out := make([]BitfieldResult, len(ops))
 	for i, op := range ops {
 		var changed bool
-		op.Offset -= int64(from) * 8
+		op.BitOffset -= int64(from) * 8
 		out[i], changed = op.apply(b)
-		wrote = wrote || changed || grown && op.Action != FieldGet && !out[i].Failed
+		wrote = wrote || changed || grown && op.Action != FieldGet && !out[i].Overflowed
 	}
 	switch {
 	case !grown && !wrote:
@@ -115,36 +115,36 @@ func (tx *Tx) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
 }
 
 // fieldSpanBytes returns the distance in bytes between the first and the last field.
-func fieldSpanBytes(ops []FieldOp) int64 {
-	from, to := ops[0].Offset, ops[0].Offset
+func fieldSpanBytes(ops []BitfieldOp) int64 {
+	from, to := ops[0].BitOffset, ops[0].BitOffset
 	for _, op := range ops {
-		from, to = min(from, op.Offset), max(to, op.Offset)
+		from, to = min(from, op.BitOffset), max(to, op.BitOffset)
 	}
 	return (to - from) / 8
 }
 
 // sparseBitfield runs operations on fields that lie far apart in a long string, such as the bits of
 // a Bloom filter. Each operation writes only its own bytes, not those between the fields.
-func (tx *Tx) sparseBitfield(key []byte, it mvcc.Item, ops []FieldOp, length int) []FieldResult {
-	grown, wrote := length > it.Len, false
+func (tx *Tx) sparseBitfield(key []byte, it mvcc.Item, ops []BitfieldOp, length int) []BitfieldResult {
+	grown, wrote := length > it.ValueLen, false
 	write := func(at int, part []byte) {
 		tx.splice(key, it, at, part)
-		it, _ = tx.mv.Lookup(tx.ks, key)
+		it, _ = tx.storeTx.Lookup(tx.keyspace, key)
 	}
-	it.Value, it.Cold = tx.Value(it), false
+	it.Value, it.ValueOnDisk = tx.Value(it), false
 	if grown {
 		write(length-1, []byte{0})
 	}
-	out := make([]FieldResult, len(ops))
+	out := make([]BitfieldResult, len(ops))
 	for i, op := range ops {
-		from := min(int(op.Offset/8), length)
-		b := bytes.Clone(it.Value[from:min(int(op.Offset+int64(op.Bits)+7)/8, length)])
-		op.Offset -= int64(from) * 8
+		from := min(int(op.BitOffset/8), length)
+		b := bytes.Clone(it.Value[from:min(int(op.BitOffset+int64(op.WidthBits)+7)/8, length)])
+		op.BitOffset -= int64(from) * 8
 		changed := false
 		if out[i], changed = op.apply(b); changed {
 			write(from, b)
 		}
-		wrote = wrote || changed || grown && op.Action != FieldGet && !out[i].Failed
+		wrote = wrote || changed || grown && op.Action != FieldGet && !out[i].Overflowed
 	}
 	if wrote {
 		tx.Notify(ClassString, "setbit", key)
@@ -154,26 +154,26 @@ func (tx *Tx) sparseBitfield(key []byte, it mvcc.Item, ops []FieldOp, length int
 
 // bitfieldWindow returns a copy of the string, extended to length. For a long string it copies only
 // the part that the operations use, which starts at offset from.
-func (tx *Tx) bitfieldWindow(it *mvcc.Item, ops []FieldOp, length int) (b []byte, from int) {
+func (tx *Tx) bitfieldWindow(it *mvcc.Item, ops []BitfieldOp, length int) (b []byte, from int) {
 	if !tx.shouldSplice(it) {
 		return tx.copyForEdit(*it, length), 0
 	}
 	from, to := length, 0
 	for _, op := range ops {
-		from, to = min(from, int(op.Offset/8)), max(to, int((op.Offset+int64(op.Bits)+7)/8))
+		from, to = min(from, int(op.BitOffset/8)), max(to, int((op.BitOffset+int64(op.WidthBits)+7)/8))
 	}
 	b = make([]byte, min(to, length)-from)
-	if from < it.Len {
-		tx.text(*it).Read(b[:min(len(b), it.Len-from)], from)
+	if from < it.ValueLen {
+		tx.text(*it).Read(b[:min(len(b), it.ValueLen-from)], from)
 	}
 	return b, from
 }
 
 // apply runs the operation on b, which must be long enough, and reports whether b has changed.
-func (op *FieldOp) apply(b []byte) (f FieldResult, changed bool) {
+func (op *BitfieldOp) apply(b []byte) (f BitfieldResult, changed bool) {
 	old := op.read(b)
 	if op.Action == FieldGet {
-		return FieldResult{Value: old}, false
+		return BitfieldResult{Value: old}, false
 	}
 	var next int64
 	var over bool
@@ -183,31 +183,31 @@ func (op *FieldOp) apply(b []byte) (f FieldResult, changed bool) {
 		next, over = op.fit(old, op.Value)
 	}
 	if over && op.Overflow == OverflowFail {
-		return FieldResult{Failed: true}, false
+		return BitfieldResult{Overflowed: true}, false
 	}
-	storeBits(b, op.Offset, op.Bits, uint64(next))
+	storeBits(b, op.BitOffset, op.WidthBits, uint64(next))
 	if op.Action == FieldSet {
-		return FieldResult{Value: old}, old != next
+		return BitfieldResult{Value: old}, old != next
 	}
-	return FieldResult{Value: next}, old != next
+	return BitfieldResult{Value: next}, old != next
 }
 
-func (op *FieldOp) read(b []byte) int64 {
-	n := loadBits(b, op.Offset, op.Bits)
+func (op *BitfieldOp) read(b []byte) int64 {
+	n := loadBits(b, op.BitOffset, op.WidthBits)
 	if op.Signed {
-		return int64(n<<(64-op.Bits)) >> (64 - op.Bits)
+		return int64(n<<(64-op.WidthBits)) >> (64 - op.WidthBits)
 	}
 	return int64(n)
 }
 
 // fit returns value + delta after overflow handling, and whether the sum overflowed.
-func (op *FieldOp) fit(value, delta int64) (n int64, over bool) {
+func (op *BitfieldOp) fit(value, delta int64) (n int64, over bool) {
 	lo, hi := int64(0), int64(math.MaxInt64)
 	if op.Signed {
-		hi >>= 64 - op.Bits
+		hi >>= 64 - op.WidthBits
 		lo = -hi - 1
 	} else {
-		hi >>= 63 - op.Bits
+		hi >>= 63 - op.WidthBits
 	}
 	sum := value + delta
 	high := delta > 0 && sum < value || sum > hi && !(delta < 0 && sum > value)
@@ -223,7 +223,7 @@ func (op *FieldOp) fit(value, delta int64) (n int64, over bool) {
 	case op.Overflow == OverflowSat:
 		return lo, true
 	case op.Signed:
-		return sum << (64 - op.Bits) >> (64 - op.Bits), true
+		return sum << (64 - op.WidthBits) >> (64 - op.WidthBits), true
 	}
 	return sum & hi, true
 }
@@ -231,11 +231,11 @@ func (op *FieldOp) fit(value, delta int64) (n int64, over bool) {
 // tooHigh reports whether Redis treats a negative value as too high. It does so for every negative
 // value in an unsigned field, and for a value so low that its distance to the top of a signed field
 // does not fit 64 bits. Saturating then gives the highest value.
-func (op *FieldOp) tooHigh(value, hi int64) bool {
+func (op *BitfieldOp) tooHigh(value, hi int64) bool {
 	if !op.Signed {
 		return value < 0
 	}
-	return op.Bits < 64 && value < 0 && int64(uint64(hi)-uint64(value)) < 0
+	return op.WidthBits < 64 && value < 0 && int64(uint64(hi)-uint64(value)) < 0
 }
 
 // loadBits reads up to 64 bits of s, most significant first. Bits beyond the end of s are 0.

@@ -37,14 +37,14 @@ func (tx *Tx) SetBit(key []byte, offset int64, bit byte) (old byte, err error) {
 	at, oldByte := int(offset/8), byte(0)
 	if !ok {
 		it = mvcc.Item{}
-	} else if at < it.Len {
+	} else if at < it.ValueLen {
 		var one [1]byte
 		tx.text(it).Read(one[:], at)
 		if oldByte, old = one[0], bitOf(one[:], offset%8); old == bit {
 			return old, nil
 		}
 	}
-	if at >= max(it.Len, tx.stringMax()) {
+	if at >= max(it.ValueLen, tx.stringMax()) {
 		return 0, ErrTooLong
 	}
 	mask := byte(1) << (7 - offset%8)
@@ -142,7 +142,7 @@ func (op BitOp) ComparesFirst() bool { return op == BitDiff || op == BitDiff1 ||
 // BitOp stores the result of an operation on the strings at keys in dest, and returns its length.
 // Each string is padded with zeros to the longest. An empty result deletes dest.
 func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
-	sources, n := make([]Text, len(keys)), 0
+	sources, n := make([]StringReader, len(keys)), 0
 	for i, key := range keys {
 		it, ok, err := tx.str(key)
 		if tx.CountLookup(key, ok || err != nil); err != nil {
@@ -151,9 +151,9 @@ func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 		if !ok {
 			continue
 		}
-		tx.work.chargeRead(it.Len)
-		tx.work.chargeBudgeted(op.bufferBytes(it.Len) / bytesPerStep) // the result and its temporary buffers are read again
-		sources[i], n = tx.text(it), max(n, it.Len)
+		tx.stepMeter.chargeRead(it.ValueLen)
+		tx.stepMeter.chargeBudgeted(op.bufferBytes(it.ValueLen) / bytesPerStep) // the result and its temporary buffers are read again
+		sources[i], n = tx.text(it), max(n, it.ValueLen)
 	}
 	if n == 0 {
 		if tx.Delete(dest) {
@@ -162,10 +162,10 @@ func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 		return 0, nil
 	}
 	tx.chargeMemory(op.bufferBytes(n))
-	out := op.computeInPieces(sources, n, tx.work.budget)
-	tx.work.chargeRead(n)
+	out := op.computeInPieces(sources, n, tx.stepMeter.budget)
+	tx.stepMeter.chargeRead(n)
 	tx.Lookup(dest) // deletes dest first if it has expired
-	tx.Put(dest, mvcc.Attr{Type: mvcc.String, Hint: HintRaw}, out)
+	tx.Put(dest, mvcc.KeyAttrs{Type: mvcc.String, EncodingHint: HintRaw}, out)
 	tx.Notify(ClassString, "set", dest)
 	return n, nil
 }

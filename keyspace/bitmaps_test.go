@@ -76,17 +76,17 @@ func TestLoadAndStoreBits(t *testing.T) {
 func TestFieldOverflow(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for range 50_000 {
-		op := FieldOp{Action: FieldIncrement, Signed: r.IntN(2) == 0, Overflow: Overflow(r.IntN(2))}
-		op.Bits = uint(r.IntN(63) + 1)
+		op := BitfieldOp{Action: FieldIncrement, Signed: r.IntN(2) == 0, Overflow: BitfieldOverflow(r.IntN(2))}
+		op.WidthBits = uint(r.IntN(63) + 1)
 		if op.Signed {
-			op.Bits = uint(r.IntN(64) + 1)
+			op.WidthBits = uint(r.IntN(64) + 1)
 		}
-		lo, hi := new(big.Int), new(big.Int).Lsh(big.NewInt(1), op.Bits)
+		lo, hi := new(big.Int), new(big.Int).Lsh(big.NewInt(1), op.WidthBits)
 		if op.Signed {
 			hi.Rsh(hi, 1)
 			lo.Neg(hi)
 		}
-		modulus := new(big.Int).Lsh(big.NewInt(1), op.Bits)
+		modulus := new(big.Int).Lsh(big.NewInt(1), op.WidthBits)
 		hi.Sub(hi, big.NewInt(1))
 		value := op.read(bytes.Repeat([]byte{byte(r.Uint32())}, 8)) // some value that fits the field
 		delta := int64(r.Uint64()) >> r.IntN(64)
@@ -169,11 +169,11 @@ func TestBitOpInPieces(t *testing.T) {
 	chance := rng{1}
 	for round := range 80 {
 		op, n := BitAnd+BitOp(round%8), 0
-		var texts []Text
+		var texts []StringReader
 		var whole [][]byte
 		for len(whole) == 0 || op != BitNot && len(whole) < 2+round%3 {
 			s := bytes.Repeat([]byte{byte(chance.next()), 0, byte(chance.next())}, chance.below(textPiece))
-			texts, whole, n = append(texts, Text{plain: s}), append(whole, s), max(n, len(s))
+			texts, whole, n = append(texts, StringReader{value: s}), append(whole, s), max(n, len(s))
 		}
 		want := make([]byte, n)
 		if op.compute(want, whole); !bytes.Equal(op.computeInPieces(texts, n, nil), want) {

@@ -51,9 +51,9 @@ func (l *BloomLayer) bitsOf(h bloomHash) iter.Seq2[int, byte] {
 // Bloom is a Bloom filter for reading. It is valid as long as its view.
 type Bloom struct {
 	BloomInfo
-	value   Text
+	value   StringReader
 	changed map[int]byte // bytes that differ from value, by offset; only BloomWriter has any
-	work    meter
+	work    stepMeter
 }
 
 // Bloom returns the filter at key; false if there is none, or if the view has set Need.
@@ -62,8 +62,8 @@ func (v *View) Bloom(key []byte) (f Bloom, ok bool, err error) {
 	if !ok {
 		return f, false, err
 	}
-	f = Bloom{BloomInfo: readBloomInfo(value), value: value, work: v.work}
-	v.work.chargeWalk(len(f.Layers))
+	f = Bloom{BloomInfo: readBloomInfo(value), value: value, work: v.stepMeter}
+	v.stepMeter.chargeWalk(len(f.Layers))
 	return f, true, nil
 }
 
@@ -71,8 +71,8 @@ func (f *Bloom) byteAt(at int) byte {
 	if b, ok := f.changed[at]; ok || at >= f.value.Len() {
 		return b
 	}
-	if f.value.pinned == nil {
-		return f.value.plain[at]
+	if f.value.pinnedValue == nil {
+		return f.value.value[at]
 	}
 	var b [1]byte
 	f.value.Read(b[:], at)
@@ -118,7 +118,7 @@ const bloomChunkMax = 4 << 20
 func (f *Bloom) Chunk(position int64) []byte {
 	at, remaining := f.locate(position)
 	remaining = min(remaining, bloomChunkMax)
-	if f.value.v.DeferIfLong(remaining / dumpBytesPerElement) {
+	if f.value.view.DeferIfLong(remaining / dumpBytesPerElement) {
 		return nil
 	}
 	f.work.charge(remaining / bytesCopiedPerStep)
@@ -138,7 +138,7 @@ type BloomWriter struct {
 
 // Bloom returns the filter at key, which may be absent, or ErrWrongType.
 func (tx *Tx) Bloom(key []byte) (*BloomWriter, error) {
-	f := &BloomWriter{tx: tx, key: key, Bloom: Bloom{work: tx.work, changed: map[int]byte{}}}
+	f := &BloomWriter{tx: tx, key: key, Bloom: Bloom{work: tx.stepMeter, changed: map[int]byte{}}}
 	it, ok := tx.Lookup(key)
 	if !ok {
 		return f, nil
@@ -149,7 +149,7 @@ func (tx *Tx) Bloom(key []byte) (*BloomWriter, error) {
 	f.it, f.value = it, tx.text(it)
 	f.BloomInfo = readBloomInfo(f.value)
 	f.stored = len(f.Layers)
-	tx.work.chargeWalk(f.stored)
+	tx.stepMeter.chargeWalk(f.stored)
 	return f, nil
 }
 
@@ -208,7 +208,7 @@ func (f *BloomWriter) Add(item []byte) (bool, error) {
 			f.changed[at] = b | mask
 		}
 	}
-	f.tx.mv.Allowance().Charge((len(f.changed) - before) * changedByteCost)
+	f.tx.storeTx.Allowance().Charge((len(f.changed) - before) * changedByteCost)
 	l.Items++
 	return true, nil
 }
@@ -228,12 +228,12 @@ func (f *BloomWriter) Save() {
 		return
 	}
 	tx := f.tx
-	if f.it.Len < spliceMin { // only a long value can be patched
+	if f.it.ValueLen < spliceMin { // only a long value can be patched
 		start := tx.copyForEdit(f.it, spliceMin)
 		f.appendHeader(start[:0])
 		f.put(start)
 	}
-	if f.it.Len < f.size() { // the zeros before it take no memory
+	if f.it.ValueLen < f.size() { // the zeros before it take no memory
 		tx.patchValue(f.key, &f.it, f.size()-1, []byte{0})
 	}
 	for i := range newLayers {
@@ -250,7 +250,7 @@ func (f *BloomWriter) Save() {
 
 func (f *BloomWriter) saveWhole() {
 	f.work.chargeRead(f.size())
-	f.tx.mv.Allowance().Charge(f.size())
+	f.tx.storeTx.Allowance().Charge(f.size())
 	value := f.tx.copyForEdit(f.it, f.size())
 	f.appendHeader(value[:0])
 	for i := range f.Layers {
@@ -263,8 +263,8 @@ func (f *BloomWriter) saveWhole() {
 }
 
 func (f *BloomWriter) put(value []byte) {
-	f.tx.Put(f.key, mvcc.Attr{Type: mvcc.Bloom, Deadline: f.it.Deadline, Lease: f.it.Lease}, value)
-	f.it, _ = f.tx.mv.Lookup(f.tx.ks, f.key)
+	f.tx.Put(f.key, mvcc.KeyAttrs{Type: mvcc.Bloom, DeadlineMillis: f.it.DeadlineMillis, LeaseID: f.it.LeaseID}, value)
+	f.it, _ = f.tx.storeTx.Lookup(f.tx.keyspace, f.key)
 }
 
 // LoadHeader creates an empty filter from the result of ScanHeader. The error is ErrBloomData.
@@ -286,7 +286,7 @@ func (f *BloomWriter) LoadChunk(position int64, chunk []byte) error {
 	case f.tx.shouldSplice(&f.it):
 		f.tx.patchValue(f.key, &f.it, at, chunk)
 	default:
-		value := f.tx.copyForEdit(f.it, f.it.Len)
+		value := f.tx.copyForEdit(f.it, f.it.ValueLen)
 		copy(value[at:], chunk)
 		f.put(value)
 	}

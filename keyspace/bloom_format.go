@@ -129,7 +129,7 @@ func decodeLayer(b []byte) BloomLayer {
 }
 
 // readBloomInfo reads the headers of a stored filter.
-func readBloomInfo(value Text) (f BloomInfo) {
+func readBloomInfo(value StringReader) (f BloomInfo) {
 	var b [layerHeaderBytes]byte
 	value.Read(b[:bloomHeaderBytes], 0)
 	f.options, f.Expansion = binary.LittleEndian.Uint32(b[:]), binary.LittleEndian.Uint32(b[4:])
@@ -169,7 +169,7 @@ func parseScanHeader(b []byte, bytesMax int) (f BloomInfo, err error) {
 }
 
 func dumpBloom(stored []byte) *rdb.Value {
-	f := readBloomInfo(Text{plain: stored})
+	f := readBloomInfo(StringReader{value: stored})
 	d := &rdb.BloomValue{Options: f.options, Expansion: f.Expansion}
 	for _, l := range f.Layers {
 		d.Layers = append(d.Layers, rdb.BloomLayer{

@@ -44,27 +44,27 @@ func ParseMemberMemoryDirective(name string) (node uint64, ok bool) {
 	return node, ok && err == nil
 }
 
-// bounds are the limits that the group's directives set on requests.
-type bounds struct {
-	stringBytes    int   // maximum length of a string
-	resultBytes    int64 // memory allowance of one request
-	requestSteps   int64 // see Budget
-	multiSteps     int64 // replaces requestSteps for a MULTI block
-	minMemberBytes int64 // memory of the smallest member
+// requestLimits are the limits that the group's directives set on requests.
+type requestLimits struct {
+	stringBytesMax       int   // maximum length of a string
+	resultBytesMax       int64 // memory allowance of one request
+	requestStepsMax      int64 // see Budget
+	multiStepsMax        int64 // replaces requestStepsMax for a MULTI block
+	smallestMemberMemory int64 // memory of the smallest member
 
 	// Whether the operator has set max-result-size, request-steps-max, script-steps-max and
 	// script-memory-max.
-	resultIsSet, stepsAreSet, scriptStepsAreSet, scriptBytesAreSet bool
+	resultLimitSet, stepLimitSet, scriptStepLimitSet, scriptMemoryLimitSet bool
 }
 
 // withoutDefaults returns the bounds for a scratch store. The default limits protect only apply, so
 // it keeps just those that the operator has set.
-func (b bounds) withoutDefaults() bounds {
-	if !b.resultIsSet {
-		b.resultBytes = unlimited
+func (b requestLimits) withoutDefaults() requestLimits {
+	if !b.resultLimitSet {
+		b.resultBytesMax = unlimited
 	}
-	if !b.stepsAreSet {
-		b.requestSteps, b.multiSteps = unlimited, unlimited
+	if !b.stepLimitSet {
+		b.requestStepsMax, b.multiStepsMax = unlimited, unlimited
 	}
 	return b
 }
@@ -72,11 +72,11 @@ func (b bounds) withoutDefaults() bounds {
 // relaxScriptLimits returns the limits of a script that is bounded by real time on its node. bytes
 // is its memory limit, unless the operator has set one.
 func (s *Space) relaxScriptLimits(l ScriptLimits, bytes int64) ScriptLimits {
-	if !s.bounds.scriptStepsAreSet {
-		l.Steps = unlimited
+	if !s.requestLimits.scriptStepLimitSet {
+		l.StepsMax = unlimited
 	}
-	if !s.bounds.scriptBytesAreSet {
-		l.Bytes = max(l.Bytes, bytes)
+	if !s.requestLimits.scriptMemoryLimitSet {
+		l.BytesMax = max(l.BytesMax, bytes)
 	}
 	return l
 }
@@ -87,29 +87,29 @@ func (v *View) RelaxedScriptLimits(bytes int64) ScriptLimits {
 	return v.space.relaxScriptLimits(v.ScriptLimits(), bytes)
 }
 
-func boundsOf(config map[string]string) bounds {
-	b := bounds{
-		stringBytes: StringBytesMax, resultBytes: math.MaxInt64, minMemberBytes: math.MaxInt64,
-		requestSteps: requestStepsMax, multiSteps: requestStepsMax,
+func boundsOf(config map[string]string) requestLimits {
+	b := requestLimits{
+		stringBytesMax: StringBytesMax, resultBytesMax: math.MaxInt64, smallestMemberMemory: math.MaxInt64,
+		requestStepsMax: requestStepsMax, multiStepsMax: requestStepsMax,
 	}
 	for name, value := range config { // the minimum does not depend on the order
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n > 0 && strings.HasPrefix(name, memoryPrefix) {
-			b.minMemberBytes, b.resultBytes = min(b.minMemberBytes, n), min(b.resultBytes, n/resultMemoryDivisor)
-			b.requestSteps = min(b.requestSteps, max(n/memoryBytesPerStep, requestStepsMin))
-			b.multiSteps = min(b.multiSteps, max(n/memoryBytesPerStep, requestStepsMin)/multiStepsDivisor)
+			b.smallestMemberMemory, b.resultBytesMax = min(b.smallestMemberMemory, n), min(b.resultBytesMax, n/resultMemoryDivisor)
+			b.requestStepsMax = min(b.requestStepsMax, max(n/memoryBytesPerStep, requestStepsMin))
+			b.multiStepsMax = min(b.multiStepsMax, max(n/memoryBytesPerStep, requestStepsMin)/multiStepsDivisor)
 		}
 	}
 	if n, err := strconv.ParseInt(config["proto-max-bulk-len"], 10, 64); err == nil && n > 0 {
-		b.stringBytes = int(min(n, StringBytesMax))
+		b.stringBytesMax = int(min(n, StringBytesMax))
 	}
 	if n, err := strconv.ParseInt(config["max-result-size"], 10, 64); err == nil && n > 0 {
-		b.resultBytes, b.resultIsSet = n, true
+		b.resultBytesMax, b.resultLimitSet = n, true
 	}
 	if n, err := strconv.ParseInt(config["request-steps-max"], 10, 64); err == nil && n > 0 {
-		b.requestSteps, b.multiSteps, b.stepsAreSet = n, n, true
+		b.requestStepsMax, b.multiStepsMax, b.stepLimitSet = n, n, true
 	}
 	isSet := func(name string) bool { return config[name] != "" && config[name] != "0" }
-	b.scriptStepsAreSet, b.scriptBytesAreSet = isSet("script-steps-max"), isSet("script-memory-max")
+	b.scriptStepLimitSet, b.scriptMemoryLimitSet = isSet("script-steps-max"), isSet("script-memory-max")
 	return b
 }
 
@@ -118,10 +118,10 @@ func boundsOf(config map[string]string) bounds {
 // mvcc.ErrAllowance.
 func (tx *Tx) SetBounded(bounded bool) {
 	if bounded && tx.Since(SemanticsOfBounds) {
-		tx.mv.SetAllowance(&tx.allowance)
+		tx.storeTx.SetAllowance(&tx.memoryAllowance)
 	} else {
-		tx.mv.SetAllowance(nil)
-		tx.work.budget = nil
+		tx.storeTx.SetAllowance(nil)
+		tx.stepMeter.budget = nil
 	}
 }
 
@@ -129,16 +129,16 @@ func (tx *Tx) SetBounded(bounded bool) {
 // commands have exceeded the budget or the allowance, it panics as they did.
 func (tx *Tx) BeginCommand() {
 	if tx.Since(SemanticsOfWork) {
-		tx.allowance.Charge(0)
-		tx.work.budget = &tx.space.budget
-		tx.work.budget.BeginCommand()
+		tx.memoryAllowance.Charge(0)
+		tx.stepMeter.budget = &tx.space.txBudget
+		tx.stepMeter.budget.BeginCommand()
 	}
 }
 
 // chargeMemory counts n bytes that a command needs in addition to its changes.
 func (tx *Tx) chargeMemory(n int) {
 	if tx.Since(SemanticsOfBounds) {
-		tx.allowance.Charge(n)
+		tx.memoryAllowance.Charge(n)
 	}
 }
 
@@ -155,25 +155,25 @@ const (
 // beginStore must be called before a key of n elements is built as a whole. If a limit would refuse
 // the key, it fails here, before the first change.
 func (tx *Tx) beginStore(n int) {
-	if b := tx.work.budget; b != nil {
+	if b := tx.stepMeter.budget; b != nil {
 		b.deferSteps(0)
-		tx.mv.Allowance().Require(1 + n)
+		tx.storeTx.Allowance().Require(1 + n)
 	}
-	tx.mv.Reserve(1 + n)
+	tx.storeTx.Reserve(1 + n)
 }
 
 // chargeLongElement counts the bytes of a long element a second time, as is done for strings.
 func (tx *Tx) chargeLongElement(bytes int) {
-	if bytes >= longElementMin && tx.work.budget != nil {
-		tx.mv.Allowance().Charge(bytes)
-		tx.work.budget.deferSteps(bytes * stepsPerStoredByte)
+	if bytes >= longElementMin && tx.stepMeter.budget != nil {
+		tx.storeTx.Allowance().Charge(bytes)
+		tx.stepMeter.budget.deferSteps(bytes * stepsPerStoredByte)
 	}
 }
 
 // stringMax returns the length limit of a string.
 func (tx *Tx) stringMax() int {
 	if tx.Since(SemanticsOfBounds) {
-		return tx.space.bounds.stringBytes
+		return tx.space.requestLimits.stringBytesMax
 	}
 	return StringBytesMax
 }
@@ -187,14 +187,14 @@ const sparseStringMin = 1 << 20
 // and the offset are then neither written nor held in memory. n is the new length. It returns the
 // updated item.
 func (tx *Tx) prepareSparseWrite(key []byte, it mvcc.Item, n int) mvcc.Item {
-	if it.Len >= spliceMin || n < sparseStringMin || !tx.Since(SemanticsOfBounds) {
+	if it.ValueLen >= spliceMin || n < sparseStringMin || !tx.Since(SemanticsOfBounds) {
 		return it
 	}
 	head := make([]byte, spliceMin)
-	if it.Len > 0 {
+	if it.ValueLen > 0 {
 		copy(head, tx.Value(it))
 	}
 	tx.Put(key, editedAttr(&it), head)
-	it, _ = tx.mv.Lookup(tx.ks, key)
+	it, _ = tx.storeTx.Lookup(tx.keyspace, key)
 	return it
 }

@@ -35,62 +35,68 @@ const (
 	opGone   = "gone"  // slots have moved to another shard
 )
 
-// Change is one entry of the change feed. It is valid until the function that received it returns.
-type Change struct {
-	Rev         mvcc.Revision
-	Op          string
-	Database    uint32
-	SwappedWith uint32 // opSwap: the other database
-	Key         []byte // nil if the change concerns the whole database
-	Fields      []ChangeField
-	Old         []byte // the previous value, if ChangeReader.WithOld is set; nil if there was none or it is not shown
+// FeedEntry is one entry of the change feed. It is valid until the function that received it
+// returns.
+type FeedEntry struct {
+	Rev           mvcc.Revision
+	OpName        string
+	Database      uint32
+	SwappedWithDB uint32 // opSwap: the other database
+	Key           []byte // nil if the change concerns the whole database
+	Fields        []FeedEntryField
+	OldValue      []byte // the previous value, if ChangeReader.WithOldValues is set; nil if there was none or it is not shown
 }
 
-// ChangeField is a named value that belongs to a change.
-type ChangeField struct {
+// FeedEntryField is a named value that belongs to a change.
+type FeedEntryField struct {
 	Name  string
 	Value []byte
 }
 
 // IsSwap reports whether the change exchanged two databases.
-func (c *Change) IsSwap() bool { return c.Op == opSwap }
+func (c *FeedEntry) IsSwap() bool { return c.OpName == opSwap }
 
 // AffectsAllDatabases reports whether the change concerns all databases.
-func (c *Change) AffectsAllDatabases() bool { return c.Op == opCome || c.Op == opGone }
+func (c *FeedEntry) AffectsAllDatabases() bool { return c.OpName == opCome || c.OpName == opGone }
 
 // Removes reports whether the change removed its key, or elements of it.
-func (c *Change) Removes() bool { return c.Op == opDel || c.Op == opRemove || c.Op == opCut }
-
-func (c *Change) addField(name string, value []byte) {
-	c.Fields = append(c.Fields, ChangeField{name, value})
+func (c *FeedEntry) Removes() bool {
+	return c.OpName == opDel || c.OpName == opRemove || c.OpName == opCut
 }
 
-func (c *Change) addIntField(name string, n int64) { c.addField(name, strconv.AppendInt(nil, n, 10)) }
+func (c *FeedEntry) addField(name string, value []byte) {
+	c.Fields = append(c.Fields, FeedEntryField{name, value})
+}
+
+func (c *FeedEntry) addIntField(name string, n int64) {
+	c.addField(name, strconv.AppendInt(nil, n, 10))
+}
 
 // ChangeReader reads the change feed. It is not safe for concurrent use.
 type ChangeReader struct {
-	WithOld     bool                                   // fill in Change.Old
-	KeysOnly    bool                                   // read operations and keys only, without values
-	AppendScore func(dst []byte, score float64) []byte // formats scores as text
+	WithOldValues bool                                   // fill in Change.Old
+	KeysOnly      bool                                   // read operations and keys only, without values
+	AppendScore   func(dst []byte, score float64) []byte // formats scores as text
 
-	reader mvcc.ChangeReader
-	change Change
+	reader       mvcc.ChangeReader
+	currentEntry FeedEntry
 }
 
 // Read is like mvcc.ChangeReader.Read, but passes translated changes to fn. It holds the store's
 // read lock only briefly.
-func (r *ChangeReader) Read(s *Space, after mvcc.Revision, n, size int, fn func(*Change) error) (to uint64, err error) {
-	r.reader.Store, r.reader.WithOldValues, r.reader.KeysOnly, r.reader.FieldNames, r.reader.WithNotes = s.Store, r.WithOld, r.KeysOnly,
+func (r *ChangeReader) Read(s *Space, after mvcc.Revision, n, size int, fn func(*FeedEntry) error) (to uint64, err error) {
+	r.reader.Store, r.reader.WithOldValues, r.reader.KeysOnly, r.reader.StreamFieldNames, r.reader.WithNotes = s.Store, r.WithOldValues,
+		r.KeysOnly,
 		shapeNames, true
 	return r.readWithoutSlotMoves(s, after, n, size, func(l *mvcc.FeedChange) error {
 		r.translate(l)
-		return fn(&r.change)
+		return fn(&r.currentEntry)
 	})
 }
 
 // shapeNames returns the length-prefixed field names of an entry that is added to a stream. It
 // returns nil if the entry stores its own names.
-func shapeNames(e *mvcc.Element, meta mvcc.Tree) []byte {
+func shapeNames(e *mvcc.Element, meta mvcc.ElementTree) []byte {
 	shape, _ := binary.Uvarint(e.Value)
 	if shape == 0 {
 		return nil
@@ -101,114 +107,114 @@ func shapeNames(e *mvcc.Element, meta mvcc.Tree) []byte {
 
 // translate fills r.change from a change of the store.
 func (r *ChangeReader) translate(l *mvcc.FeedChange) {
-	c := &r.change
-	*c = Change{Rev: l.Rev, Database: l.Database, Key: l.Key, Fields: c.Fields[:0]}
-	if l.Note {
-		c.Op, c.Key = string(l.Key), nil
+	c := &r.currentEntry
+	*c = FeedEntry{Rev: l.Rev, Database: l.Database, Key: l.Key, Fields: c.Fields[:0]}
+	if l.IsNote {
+		c.OpName, c.Key = string(l.Key), nil
 		c.addField("slots", l.Value)
 		return
 	}
-	if l.Existed && r.WithOld {
-		c.Old = l.OldValue
+	if l.ExistedBefore && r.WithOldValues {
+		c.OldValue = l.OldValue
 	}
 	switch l.Kind {
 	case mvcc.ChangePut:
 		c.translateKey(l)
 	case mvcc.ChangeDelete:
-		c.Op = opDel
-		if l.Moved {
+		c.OpName = opDel
+		if l.MovedToOtherKey {
 			c.addIntField("moved", 1)
 		}
 	case mvcc.ChangeBind:
-		c.Op = opFlush
-		if !l.Dropped {
-			c.Op, c.SwappedWith = opSwap, l.FromDatabase
+		c.OpName = opFlush
+		if !l.DatabaseFlushed {
+			c.OpName, c.SwappedWithDB = opSwap, l.FromDatabase
 			c.addIntField("with", int64(l.FromDatabase))
 		}
 	case mvcc.ChangeElementPut:
-		c.Op = opPut
+		c.OpName = opPut
 		r.translateElement(l)
 	case mvcc.ChangeElementDelete:
-		c.Op = opRemove
-		if c.addElementID(l); l.Trimmed {
-			c.Op = opCut
+		c.OpName = opRemove
+		if c.addElementID(l); l.IsTrim {
+			c.OpName = opCut
 			end := "first"
-			if l.Last {
+			if l.TrimmedTail {
 				end = "last"
 			}
 			c.addField("end", []byte(end))
 		}
 	}
-	switch value := types[l.Attr.Type].value; {
-	case value == ValueScore && c.Old != nil:
-		c.Old = r.AppendScore(nil, mvcc.Score(c.Old))
+	switch value := types[l.Attr.Type].elementValueKind; {
+	case value == ValueScore && c.OldValue != nil:
+		c.OldValue = r.AppendScore(nil, mvcc.Score(c.OldValue))
 	case value == ValueEntry, value == ValueNone:
-		c.Old = nil // an entry never changes, and a member has no value
+		c.OldValue = nil // an entry never changes, and a member has no value
 	}
 }
 
-func (c *Change) translateKey(l *mvcc.FeedChange) {
+func (c *FeedEntry) translateKey(l *mvcc.FeedChange) {
 	switch {
-	case l.AttrOnly, !l.Attr.Type.HasValue() && !l.NewCollection && l.From == nil:
-		c.Op, c.Old = opAttr, nil
+	case l.AttrOnly, !l.Attr.Type.HasValue() && !l.NewCollection && l.RenamedFromKey == nil:
+		c.OpName, c.OldValue = opAttr, nil
 	case !l.Attr.Type.HasValue():
-		c.Op = opCreate
+		c.OpName = opCreate
 		c.addField("type", []byte(TypeName(l.Attr.Type)))
-		if l.From != nil && !l.NewCollection {
-			c.addField("from", l.From)
+		if l.RenamedFromKey != nil && !l.NewCollection {
+			c.addField("from", l.RenamedFromKey)
 			if l.FromDatabase != l.Database {
 				c.addIntField("from-db", int64(l.FromDatabase))
 			}
 		}
-	case l.Partial:
-		c.Op, c.Old = opPatch, nil
-		c.addIntField("offset", int64(l.Offset))
+	case l.IsPartialWrite:
+		c.OpName, c.OldValue = opPatch, nil
+		c.addIntField("offset", int64(l.PartialOffset))
 		c.addField("value", l.Value)
-		c.addIntField("length", int64(l.Length))
+		c.addIntField("length", int64(l.FullValueLen))
 	default:
-		c.Op = opSet
+		c.OpName = opSet
 		c.addField("value", l.Value)
 	}
-	if (c.Op == opSet || c.Op == opPatch) && l.Attr.Type != mvcc.String {
+	if (c.OpName == opSet || c.OpName == opPatch) && l.Attr.Type != mvcc.String {
 		c.addField("type", []byte(TypeName(l.Attr.Type)))
 	}
-	if l.Attr.Deadline != 0 {
-		c.addIntField("expires", l.Attr.Deadline)
+	if l.Attr.DeadlineMillis != 0 {
+		c.addIntField("expires", l.Attr.DeadlineMillis)
 	}
-	if l.Attr.Lease != 0 {
-		c.addField("lease", strconv.AppendUint(nil, l.Attr.Lease, 10))
+	if l.Attr.LeaseID != 0 {
+		c.addField("lease", strconv.AppendUint(nil, l.Attr.LeaseID, 10))
 	}
 }
 
 func (r *ChangeReader) translateElement(l *mvcc.FeedChange) {
-	c, e := &r.change, &l.Element
+	c, e := &r.currentEntry, &l.Element
 	c.addElementID(l)
-	switch types[l.Attr.Type].value {
+	switch types[l.Attr.Type].elementValueKind {
 	case ValueBytes:
 		c.addField("value", e.Value)
 	case ValueScore:
 		c.addField("score", r.AppendScore(nil, mvcc.Score(e.Value)))
 	case ValueEntry:
-		for pairs := entryPairs(e.Value, l.Names); len(pairs) > 1; pairs = pairs[2:] {
+		for pairs := entryPairs(e.Value, l.StreamFieldNames); len(pairs) > 1; pairs = pairs[2:] {
 			c.addField("."+string(pairs[0]), pairs[1])
 		}
 	}
-	if e.Deadline != 0 {
-		c.addIntField("expires", e.Deadline)
+	if e.DeadlineMillis != 0 {
+		c.addIntField("expires", e.DeadlineMillis)
 	}
 }
 
 // addElementID adds the fields that identify an element. The positions of list items are encoded so
 // that they sort in list order.
-func (c *Change) addElementID(l *mvcc.FeedChange) {
+func (c *FeedEntry) addElementID(l *mvcc.FeedChange) {
 	e := &l.Element
-	switch types[l.Attr.Type].id {
+	switch types[l.Attr.Type].elementIDKind {
 	case IDField:
 		c.addField("field", e.Name)
 	case IDMember:
 		c.addField("member", e.Name)
 	case IDPosition:
-		pos := append(binary.BigEndian.AppendUint64(nil, e.Major), e.Name...)
+		pos := append(binary.BigEndian.AppendUint64(nil, e.OrderKey), e.Name...)
 		c.addField("place", hex.AppendEncode(nil, pos))
 	case IDEntry:
 		c.addField("id", entryID(e).Append(nil))
@@ -217,13 +223,13 @@ func (c *Change) addElementID(l *mvcc.FeedChange) {
 
 // entryPairs returns the fields and values of a stream's entry. names are those of its shape.
 func entryPairs(value, names []byte) [][]byte {
-	c := StreamContent{shapeNames: [][]byte{}}
+	c := StreamReader{cachedFieldNames: [][]byte{}}
 	shape, _ := binary.Uvarint(value)
-	c.cachedShape = int(shape)
-	for r := (metaReader{names}); len(r.b) > 0; {
-		c.shapeNames = append(c.shapeNames, r.bytes())
+	c.cachedFieldListID = int(shape)
+	for r := (streamMetaDecoder{names}); len(r.unread) > 0; {
+		c.cachedFieldNames = append(c.cachedFieldNames, r.bytes())
 	}
 	var e StreamEntry
 	c.decodeEntry(&mvcc.Element{Value: value}, &e)
-	return e.Pairs
+	return e.FieldValuePairs
 }

@@ -18,9 +18,9 @@ const (
 // Config returns the names and values of the directives that were set for all nodes, sorted by
 // name. It needs the store's read lock. The slice belongs to the caller.
 func (s *Space) Config() [][2]string {
-	pairs := make([][2]string, 0, len(s.config))
-	for _, name := range slices.Sorted(maps.Keys(s.config)) {
-		pairs = append(pairs, [2]string{name, s.config[name]})
+	pairs := make([][2]string, 0, len(s.groupDirectives))
+	for _, name := range slices.Sorted(maps.Keys(s.groupDirectives)) {
+		pairs = append(pairs, [2]string{name, s.groupDirectives[name]})
 	}
 	return pairs
 }
@@ -28,18 +28,18 @@ func (s *Space) Config() [][2]string {
 // Configure sets a directive for the whole group. It is stored as metadata and takes no revision.
 func (tx *Tx) Configure(name, value string) {
 	s := tx.space
-	old, existed := s.config[name]
-	databases, classes, limits, scripts, bounds := s.Databases, s.notifyClasses, s.limits, s.scriptLimits, s.bounds
-	tx.undo = append(tx.undo, func() {
-		s.Databases, s.notifyClasses, s.limits, s.scriptLimits, s.bounds = databases, classes, limits, scripts, bounds
+	old, existed := s.groupDirectives[name]
+	databases, classes, limits, scripts, bounds := s.DatabaseCount, s.notifyClasses, s.listpackLimits, s.scriptLimits, s.requestLimits
+	tx.undoFuncs = append(tx.undoFuncs, func() {
+		s.DatabaseCount, s.notifyClasses, s.listpackLimits, s.scriptLimits, s.requestLimits = databases, classes, limits, scripts, bounds
 		if existed {
-			s.config[name] = old
+			s.groupDirectives[name] = old
 		} else {
-			delete(s.config, name)
+			delete(s.groupDirectives, name)
 		}
-		s.etcd = parseEtcdState(s.config)
+		s.etcd = parseEtcdState(s.groupDirectives)
 	})
-	s.config[name] = value
+	s.groupDirectives[name] = value
 	s.applyConfig(name, value)
 	tx.configChanged = true
 }
@@ -47,15 +47,15 @@ func (tx *Tx) Configure(name, value string) {
 // applyConfig applies the directives that commands on keys depend on.
 func (s *Space) applyConfig(name, value string) {
 	if n, err := strconv.ParseUint(value, 10, 31); err == nil && name == "databases" && n > 0 {
-		s.Databases = uint32(n)
+		s.DatabaseCount = uint32(n)
 	}
 	if name == "notify-keyspace-events" {
 		s.notifyClasses = parseClasses(value)
 	}
-	s.limits.configure(name, value)
+	s.listpackLimits.configure(name, value)
 	s.scriptLimits.configure(name, value)
-	s.bounds = boundsOf(s.config)
-	s.etcd = parseEtcdState(s.config)
+	s.requestLimits = boundsOf(s.groupDirectives)
+	s.etcd = parseEtcdState(s.groupDirectives)
 }
 
 func (s *Space) loadConfig() {
@@ -63,7 +63,7 @@ func (s *Space) loadConfig() {
 	if err != nil {
 		panic(err.Error())
 	}
-	s.config = config
+	s.groupDirectives = config
 	for _, p := range s.Config() {
 		s.applyConfig(p[0], p[1])
 	}

@@ -31,9 +31,9 @@ func FuzzConfigRow(f *testing.F) {
 		if err != nil || len(row) == 0 {
 			return
 		}
-		s := &Space{config: config}
+		s := &Space{groupDirectives: config}
 		again, err := decodeConfig(appendConfig(nil, s.Config()))
-		if err != nil || !bytes.Equal(appendConfig(nil, (&Space{config: again}).Config()), appendConfig(nil, s.Config())) {
+		if err != nil || !bytes.Equal(appendConfig(nil, (&Space{groupDirectives: again}).Config()), appendConfig(nil, s.Config())) {
 			t.Errorf("%q does not survive a round trip: %v", row, err)
 		}
 	})

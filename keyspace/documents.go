@@ -48,30 +48,30 @@ func (v *View) ReadDocuments(t mvcc.Type, read func(*Documents)) {
 	v.Select(0)
 	v.grantKeyScan()
 	fixed := v.historical || v.fixedRevision
-	for attempt := 1; v.MayPause && attempt < documentAttempts; attempt++ {
+	for attempt := 1; v.MayReleaseLock && attempt < documentAttempts; attempt++ {
 		if !v.awaitPublished() {
 			continue
 		}
 		p, ok := v.withFixedRevision()
 		if ok && (&Documents{v: &p, typ: t}).runUnlocked(read) {
-			v.need |= p.need
+			v.unmetNeed |= p.unmetNeed
 			return
 		}
 		if fixed {
 			panic(&DiskError{mvcc.ErrCompacted})
 		}
-		v.mv = v.space.Store.View()
+		v.storeView = v.space.Store.View()
 		v.Select(0)
 	}
 	locked := *v
-	locked.MayPause = false
+	locked.MayReleaseLock = false
 	read(&Documents{v: &locked, typ: t})
-	v.need |= locked.need
+	v.unmetNeed |= locked.unmetNeed
 }
 
 // runUnlocked returns false if the view's revision was compacted before read had finished.
 func (d *Documents) runUnlocked(read func(*Documents)) (done bool) {
-	d.relock = d.v.pinSet().pause()
+	d.relock = d.v.pinSet().pauseReadLock()
 	defer func() {
 		d.relock()
 		if !done && d.v.IsCompacted() {
@@ -95,7 +95,7 @@ func (d *Documents) readBatch(fill func(), visit func(key []byte, values [][]byt
 	func() {
 		if d.relock != nil {
 			d.relock()
-			defer func() { d.relock = d.v.pinSet().pause() }()
+			defer func() { d.relock = d.v.pinSet().pauseReadLock() }()
 		}
 		d.checkRevision()
 		fill()
@@ -120,8 +120,8 @@ func (d *Documents) Walk(prefix string, names []string, visit func(key []byte, v
 		d.readBatch(func() {
 			start, passed, changed := from, 0, []byte(nil)
 			from = nil
-			v.mv.Ascend(v.ks, start, func(it mvcc.Item) bool {
-				if v.work.chargeBudgeted(stepsPerKeyVisit); !bytes.HasPrefix(it.Key, wanted) {
+			v.storeView.Ascend(v.keyspace, start, func(it mvcc.Item) bool {
+				if v.stepMeter.chargeBudgeted(stepsPerKeyVisit); !bytes.HasPrefix(it.Key, wanted) {
 					return false
 				}
 				if it.Type == d.typ && v.live(&it) {
@@ -146,7 +146,7 @@ func (d *Documents) Walk(prefix string, names []string, visit func(key []byte, v
 // hasChanged reports whether a hash has to be rebuilt from disk. That is done with pauses,
 // which Ascend does not allow.
 func (d *Documents) hasChanged(it *mvcc.Item) bool {
-	return d.relock != nil && it.Type == mvcc.Hash && d.v.mv.NeedsRebuild(*it)
+	return d.relock != nil && it.Type == mvcc.Hash && d.v.storeView.NeedsRebuild(*it)
 }
 
 // Load visits the documents at keys that Walk has visited.
@@ -161,8 +161,8 @@ func (d *Documents) Load(keys [][]byte, names []string, visit func(key []byte, v
 }
 
 func (d *Documents) addKey(key []byte, names []string) {
-	d.v.work.chargeLookups(1)
-	it, ok := d.v.mv.Lookup(d.v.ks, key)
+	d.v.stepMeter.chargeLookups(1)
+	it, ok := d.v.storeView.Lookup(d.v.keyspace, key)
 	if !ok {
 		panic("keyspace: a document has disappeared from a view")
 	}
@@ -187,49 +187,49 @@ func (d *Documents) add(it mvcc.Item, names []string, pin bool) {
 		if pin {
 			defer c.Release()
 		}
-		d.addFields(&Fields{c, d.v}, names)
+		d.addFields(&HashReader{c, d.v}, names)
 	}
 	d.batch = append(d.batch, batchDocument{key, len(d.values)})
 }
 
 func (d *Documents) openHash(it mvcc.Item, pin bool) (mvcc.Collection, error) {
 	if pin {
-		return d.v.mv.Pin(it, d.v.pinSet().pause)
+		return d.v.storeView.Pin(it, d.v.pinSet().pauseReadLock)
 	}
-	return d.v.mv.HistoricalCollection(it)
+	return d.v.storeView.HistoricalCollection(it)
 }
 
 // loadValue returns a copy of a value. A cold one stays on disk, because a search reads all
 // documents and says nothing about which ones are in use.
 func (d *Documents) loadValue(it mvcc.Item) []byte {
-	if !it.Cold {
+	if !it.ValueOnDisk {
 		return d.copy(it.Value)
 	}
-	d.v.chargeDiskRead(it.Len)
-	d.weight += coldValueBytes + it.Len
-	value, err := d.v.mv.Load(it)
+	d.v.chargeDiskRead(it.ValueLen)
+	d.weight += coldValueBytes + it.ValueLen
+	value, err := d.v.storeView.Load(it)
 	if err != nil {
 		panic(&DiskError{err})
 	}
 	return value
 }
 
-func (d *Documents) addFields(h *Fields, names []string) {
+func (d *Documents) addFields(h *HashReader, names []string) {
 	value := func(e *mvcc.Element) []byte {
-		if e.Cold != 0 {
+		if e.ColdValueLen != 0 {
 			d.weight += coldValueBytes
 		}
 		return d.copy(h.Value(e))
 	}
 	if names == nil {
-		d.v.work.chargeWalk(h.c.Len())
+		d.v.stepMeter.chargeWalk(h.collection.Len())
 		h.All(func(e *mvcc.Element) {
 			d.Reserve(len(e.Name))
 			d.values = append(d.values, d.copy(e.Name), value(e))
 		})
 		return
 	}
-	d.v.work.chargeBudgeted(len(names) * stepsPerVisit)
+	d.v.stepMeter.chargeBudgeted(len(names) * stepsPerVisit)
 	for _, name := range names {
 		if e, ok := h.Lookup([]byte(name)); ok {
 			d.values = append(d.values, value(&e))
@@ -253,7 +253,7 @@ func (d *Documents) copy(b []byte) []byte {
 }
 
 // Charge counts steps of the search toward the request's budget.
-func (d *Documents) Charge(steps int) { d.v.work.chargeBudgeted(steps) }
+func (d *Documents) Charge(steps int) { d.v.stepMeter.chargeBudgeted(steps) }
 
 // Reserve counts memory of the search toward the limit of the reply.
-func (d *Documents) Reserve(bytes int) { d.v.allowance.Charge(bytes) }
+func (d *Documents) Reserve(bytes int) { d.v.replyAllowance.Charge(bytes) }

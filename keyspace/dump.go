@@ -19,11 +19,11 @@ var (
 	ErrDump = errors.New("keyspace: damaged dump")
 )
 
-// Dumped is the content of a dump.
-type Dumped struct {
-	v      *rdb.Value
-	typ    mvcc.Type
-	stored []byte // the value, if the type has one
+// DecodedDump is the content of a dump.
+type DecodedDump struct {
+	rdbValue    *rdb.Value
+	keyType     mvcc.Type
+	storedValue []byte // the value, if the type has one
 }
 
 // dumpBytesMax limits the total uncompressed length of a dump's compressed strings. A value of 1 GB
@@ -39,14 +39,14 @@ const dumpItemBytes = 1024
 const dumpItemScratchBytes = 128
 
 // ParseDump reads a payload that Dump or Redis wrote. The result aliases payload.
-func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
+func (tx *Tx) ParseDump(payload []byte) (DecodedDump, error) {
 	limits := rdb.Limits{Version: rdb.VersionMax, Expanded: dumpBytesMax, Items: math.MaxUint64}
-	left := uint64(tx.allowance.Remaining())
+	left := uint64(tx.memoryAllowance.Remaining())
 	if tx.Since(SemanticsOfBounds) {
 		limits.Expanded, limits.Items = min(dumpBytesMax, left), left/dumpItemBytes
 	}
 	f := tx.Scratch()
-	if f != nil && !tx.space.bounds.resultIsSet { // the value is in memory three times: decoded, in the scratch store, and staged
+	if f != nil && !tx.space.requestLimits.resultLimitSet { // the value is in memory three times: decoded, in the scratch store, and staged
 		free := uint64(max(f.opts.Monitor.FreeMemory(), 0))
 		limits.Expanded, limits.Items = min(dumpBytesMax, free/3), free/dumpItemScratchBytes
 	}
@@ -55,7 +55,7 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 		decode = rdb.DecodeWithModules
 	}
 	v, err := decode(limits, payload)
-	if f != nil && !tx.space.bounds.resultIsSet && errors.Is(err, rdb.ErrLimit) && limits.Expanded < dumpBytesMax {
+	if f != nil && !tx.space.requestLimits.resultLimitSet && errors.Is(err, rdb.ErrLimit) && limits.Expanded < dumpBytesMax {
 		panic(AbortError{ErrNoMemory})
 	}
 	if rdb.IsNewerStream(payload) && !tx.Since(SemanticsOfRedis8) && (err == nil || errors.Is(err, rdb.ErrLimit)) {
@@ -66,22 +66,22 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 		if tx.Since(SemanticsOfRelease4) { // a script must not catch it
 			panic(mvcc.ErrAllowance)
 		}
-		return Dumped{}, ErrTooMuch
+		return DecodedDump{}, ErrTooMuch
 	case errors.Is(err, rdb.ErrVersion), errors.Is(err, rdb.ErrChecksum):
-		return Dumped{}, ErrDumpSum
+		return DecodedDump{}, ErrDumpSum
 	case err != nil:
-		return Dumped{}, ErrDump
+		return DecodedDump{}, ErrDump
 	}
 	if tx.Semantics() < types[typeOfDump(v)].semanticsMin {
-		return Dumped{}, ErrDump
+		return DecodedDump{}, ErrDump
 	}
 	return newDumped(tx.JSONWork(), v)
 }
 
-func newDumped(w *jsondoc.Work, v *rdb.Value) (d Dumped, err error) {
-	if d.v, d.typ = v, typeOfDump(v); d.typ.HasValue() {
-		if d.stored, err = types[d.typ].restoreValue(w, v); err != nil {
-			return Dumped{}, ErrDump
+func newDumped(w *jsondoc.Work, v *rdb.Value) (d DecodedDump, err error) {
+	if d.rdbValue, d.keyType = v, typeOfDump(v); d.keyType.HasValue() {
+		if d.storedValue, err = types[d.keyType].restoreValue(w, v); err != nil {
+			return DecodedDump{}, ErrDump
 		}
 	}
 	return d, nil
@@ -94,12 +94,12 @@ func (v *View) Dump(key []byte) (payload []byte, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	dumper, _ := v.space.dumpers.Get().(*rdb.Dumper)
+	dumper, _ := v.space.dumperPool.Get().(*rdb.Dumper)
 	if dumper == nil {
 		dumper = new(rdb.Dumper)
 	}
 	v.Unlocked(func() { payload = dumper.Append(nil, d) })
-	v.space.dumpers.Put(dumper)
+	v.space.dumperPool.Put(dumper)
 	return payload, true
 }
 
@@ -113,13 +113,13 @@ func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
 		return nil, false
 	}
 	if it.Type.HasValue() {
-		v.work.chargeBudgeted(it.Len / bytesCopiedPerStep)
+		v.stepMeter.chargeBudgeted(it.ValueLen / bytesCopiedPerStep)
 		v.recordAccess(it)
-		if v.DeferIfLong(it.Len / dumpBytesPerElement) {
+		if v.DeferIfLong(it.ValueLen / dumpBytesPerElement) {
 			return nil, false
 		}
 		stored := v.text(it).Bytes()
-		if v.need&NeedDisk != 0 {
+		if v.unmetNeed&NeedDisk != 0 {
 			return nil, false
 		}
 		return types[it.Type].dumpValue(stored), true
@@ -135,7 +135,7 @@ func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
 // dumpCollection returns the value of a collection.
 func (v *View) dumpCollection(it mvcc.Item, c mvcc.Collection) *rdb.Value {
 	d := &rdb.Value{Type: types[it.Type].rdbType, Form: rdb.Packed}
-	if it.Hint == HintLarge {
+	if it.EncodingHint == HintLarge {
 		d.Form = rdb.Table
 	}
 	types[it.Type].dumpElements(v, &c, d)
@@ -145,20 +145,20 @@ func (v *View) dumpCollection(it mvcc.Item, c mvcc.Collection) *rdb.Value {
 // Restore stores the value at key, with a deadline in milliseconds of log time, or 0 for none. It
 // returns ErrBusyKey if key exists and replace is false. If the deadline has passed, the old value
 // is deleted and the new one is not stored.
-func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) error {
+func (tx *Tx) Restore(key []byte, dump DecodedDump, deadline int64, replace bool) error {
 	_, existed := tx.Lookup(key)
 	if existed && !replace {
 		return ErrBusyKey
 	}
-	if deadline != 0 && deadline <= tx.expiryTime {
+	if deadline != 0 && deadline <= tx.expiredUpToMillis {
 		if existed {
-			tx.mv.Delete(tx.ks, key)
+			tx.storeTx.Delete(tx.keyspace, key)
 			tx.Notify(ClassGeneric, "del", key)
 		}
 		return nil
 	}
-	if dump.typ.HasValue() {
-		tx.Put(key, mvcc.Attr{Type: dump.typ, Deadline: deadline}, dump.stored)
+	if dump.keyType.HasValue() {
+		tx.Put(key, mvcc.KeyAttrs{Type: dump.keyType, DeadlineMillis: deadline}, dump.storedValue)
 	} else {
 		tx.restoreElements(key, dump, deadline)
 	}
@@ -170,44 +170,44 @@ func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) err
 }
 
 // restoreElements makes key a collection with the elements of the dump.
-func (tx *Tx) restoreElements(key []byte, dump Dumped, deadline int64) {
-	e := tx.newElements(key, dump.typ)
-	e.create(tx.space.limits.hintOfDump(dump.typ, dump.v))
-	types[dump.typ].restoreElements(&e, dump.v)
-	if deadline != 0 && e.live {
-		a := e.it.Attr
-		a.Deadline = deadline
-		tx.mv.SetAttr(tx.ks, key, a)
+func (tx *Tx) restoreElements(key []byte, dump DecodedDump, deadline int64) {
+	e := tx.newElements(key, dump.keyType)
+	e.create(tx.space.listpackLimits.hintOfDump(dump.keyType, dump.rdbValue))
+	types[dump.keyType].restoreElements(&e, dump.rdbValue)
+	if deadline != 0 && e.keyExists {
+		a := e.item.KeyAttrs
+		a.DeadlineMillis = deadline
+		tx.storeTx.SetAttr(tx.keyspace, key, a)
 	}
 }
 
 // These methods return the hint for the content of a dump: whether it fits the compact encoding of
 // its type. If it was compact in the dump, only the number of elements counts, as in Redis.
 
-func (l *compactLimits) setHint(names [][]byte) uint8 {
+func (l *listpackLimits) setHint(names [][]byte) uint8 {
 	for _, n := range names {
 		if _, ok := ParseInt(n); !ok {
 			return HintLarge
 		}
 	}
-	return hintFor(int64(len(names)) <= l.setInts)
+	return hintFor(int64(len(names)) <= l.intsetEntriesMax)
 }
 
-func (l *compactLimits) hashHint(d *rdb.Value) uint8 {
-	fits := int64(len(d.Hash)) <= l.hashEntries
+func (l *listpackLimits) hashHint(d *rdb.Value) uint8 {
+	fits := int64(len(d.Hash)) <= l.hashEntriesMax
 	if d.Form != rdb.Packed {
 		for _, f := range d.Hash {
-			fits = fits && int64(max(len(f.Name), len(f.Value))) <= l.hashValue
+			fits = fits && int64(max(len(f.Name), len(f.Value))) <= l.hashValueBytesMax
 		}
 	}
 	return hintFor(fits)
 }
 
-func (l *compactLimits) zsetHint(d *rdb.Value) uint8 {
-	fits := int64(len(d.ZSet)) <= l.zsetEntries
+func (l *listpackLimits) zsetHint(d *rdb.Value) uint8 {
+	fits := int64(len(d.ZSet)) <= l.zsetEntriesMax
 	if d.Form != rdb.Packed {
 		for _, m := range d.ZSet {
-			fits = fits && int64(len(m.Name)) <= l.zsetValue
+			fits = fits && int64(len(m.Name)) <= l.zsetValueBytesMax
 		}
 	}
 	return hintFor(fits)

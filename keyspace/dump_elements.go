@@ -8,34 +8,34 @@ import (
 // This file converts collections to and from dumps, for the table in types.go.
 
 // dumpEach allocates a list for the elements of a tree, and calls add with each element.
-func dumpEach[T any](v *View, tree mvcc.Tree, list *[]T, add func(e *mvcc.Element)) {
+func dumpEach[T any](v *View, tree mvcc.ElementTree, list *[]T, add func(e *mvcc.Element)) {
 	v.UnlockedFor(tree.Len(), func() { *list = make([]T, 0, tree.Len()) })
 	tree.Ascend(0, func(e *mvcc.Element) bool {
-		v.work.chargeBudgeted(stepsPerLookup + (len(e.Name)+e.Len())/bytesCopiedPerStep)
+		v.stepMeter.chargeBudgeted(stepsPerLookup + (len(e.Name)+e.Len())/bytesCopiedPerStep)
 		add(e)
 		return true
 	})
 }
 
 func dumpList(v *View, c *mvcc.Collection, d *rdb.Value) {
-	dumpEach(v, c.Tree, &d.List, func(e *mvcc.Element) { d.List = append(d.List, v.ElementValue(c, e)) })
+	dumpEach(v, c.ElementTree, &d.List, func(e *mvcc.Element) { d.List = append(d.List, v.ElementValue(c, e)) })
 }
 
 func dumpSet(v *View, c *mvcc.Collection, d *rdb.Value) {
-	dumpEach(v, c.Tree, &d.Set, func(e *mvcc.Element) { d.Set = append(d.Set, e.Name) })
+	dumpEach(v, c.ElementTree, &d.Set, func(e *mvcc.Element) { d.Set = append(d.Set, e.Name) })
 }
 
 func dumpHash(v *View, c *mvcc.Collection, d *rdb.Value) {
-	dumpEach(v, c.Tree, &d.Hash, func(e *mvcc.Element) {
-		if e.Deadline == 0 || v.notExpired(e.Deadline) {
-			d.Hash = append(d.Hash, rdb.Field{Name: e.Name, Value: v.ElementValue(c, e), Deadline: e.Deadline})
+	dumpEach(v, c.ElementTree, &d.Hash, func(e *mvcc.Element) {
+		if e.DeadlineMillis == 0 || v.notExpired(e.DeadlineMillis) {
+			d.Hash = append(d.Hash, rdb.Field{Name: e.Name, Value: v.ElementValue(c, e), Deadline: e.DeadlineMillis})
 		}
 	})
 }
 
 func dumpZSet(v *View, c *mvcc.Collection, d *rdb.Value) {
-	dumpEach(v, c.Scores, &d.ZSet, func(e *mvcc.Element) {
-		d.ZSet = append(d.ZSet, rdb.Member{Name: e.Name, Score: mvcc.MajorScore(e.Major)})
+	dumpEach(v, c.ByScore, &d.ZSet, func(e *mvcc.Element) {
+		d.ZSet = append(d.ZSet, rdb.Member{Name: e.Name, Score: mvcc.MajorScore(e.OrderKey)})
 	})
 }
 
@@ -44,22 +44,22 @@ func dumpStream(v *View, c *mvcc.Collection, d *rdb.Value) {
 	d.Stream, d.Form = s.dumpValue(), 0
 }
 
-func restoreList(e *elements, d *rdb.Value) {
-	l := List{*e}
+func restoreList(e *collectionWriter, d *rdb.Value) {
+	l := ListWriter{*e}
 	l.Push(Right, d.List...)
-	*e = l.elements
+	*e = l.collectionWriter
 }
 
-func restoreSet(e *elements, d *rdb.Value) {
+func restoreSet(e *collectionWriter, d *rdb.Value) {
 	for _, name := range d.Set {
 		e.put(mvcc.Element{Name: name})
 	}
 }
 
-func restoreHash(e *elements, d *rdb.Value) {
+func restoreHash(e *collectionWriter, d *rdb.Value) {
 	for _, f := range d.Hash {
-		if f.Deadline == 0 || f.Deadline > e.tx.expiryTime {
-			e.put(mvcc.Element{Name: f.Name, Value: f.Value, Deadline: f.Deadline})
+		if f.Deadline == 0 || f.Deadline > e.tx.expiredUpToMillis {
+			e.put(mvcc.Element{Name: f.Name, Value: f.Value, DeadlineMillis: f.Deadline})
 		}
 	}
 	if e.Len() == 0 {
@@ -67,15 +67,15 @@ func restoreHash(e *elements, d *rdb.Value) {
 	}
 }
 
-func restoreZSet(e *elements, d *rdb.Value) {
+func restoreZSet(e *collectionWriter, d *rdb.Value) {
 	buf := new([8]byte)
 	for _, m := range d.ZSet {
-		e.put(scoredElement(Scored{m.Name, m.Score}, buf))
+		e.put(scoredElement(ScoredMember{m.Name, m.Score}, buf))
 	}
 }
 
-func restoreStream(e *elements, d *rdb.Value) {
-	s := Stream{elements: *e}
+func restoreStream(e *collectionWriter, d *rdb.Value) {
+	s := StreamWriter{collectionWriter: *e}
 	s.restore(d.Stream)
-	*e = s.elements
+	*e = s.collectionWriter
 }

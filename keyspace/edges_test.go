@@ -53,7 +53,7 @@ func TestRevokeInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, key := range []string{"b", "c", "a"} {
-			tx.Put([]byte(key), mvcc.Attr{Type: mvcc.String, Lease: 5}, nil)
+			tx.Put([]byte(key), mvcc.KeyAttrs{Type: mvcc.String, LeaseID: 5}, nil)
 		}
 	})
 	r.apply(1001, func(tx *Tx) {
@@ -77,7 +77,7 @@ func TestPutAfterExpiredPut(t *testing.T) {
 	r.apply(1000, func(tx *Tx) {
 		tx.Put([]byte("a"), text(999), nil)
 		tx.Put([]byte("a"), text(0), nil)
-		if list := tx.Changes(); len(list) != 3 || list[1].Kind != mvcc.ChangeDelete || list[2].Existed {
+		if list := tx.Changes(); len(list) != 3 || list[1].Kind != mvcc.ChangeDelete || list[2].ExistedBefore {
 			t.Errorf("the changes are %+v, want a value, its end, and another", list)
 		}
 	})
@@ -90,7 +90,7 @@ func TestSmallestMemberSetsBounds(t *testing.T) {
 	for node := range uint64(50) {
 		config[MemberMemoryDirective(node)] = strconv.FormatUint(1000*(50-node), 10)
 	}
-	if got := boundsOf(config).resultBytes; got != 1000/resultMemoryDivisor {
+	if got := boundsOf(config).resultBytesMax; got != 1000/resultMemoryDivisor {
 		t.Errorf("the bound is %d, want %d", got, 1000/resultMemoryDivisor)
 	}
 }

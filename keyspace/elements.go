@@ -7,106 +7,109 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Values of mvcc.Attr.Hint for a collection. They record Redis' internal encoding, which only
-// OBJECT ENCODING shows. As in Redis, a collection that has outgrown its compact encoding does not
-// return to it. The numbers are on disk and never reused.
+// Values of mvcc.KeyAttrs.EncodingHint for a collection. They record Redis' internal encoding,
+// which only OBJECT ENCODING shows. As in Redis, a collection that has outgrown its compact
+// encoding does not return to it. The numbers are on disk and never reused.
 const (
 	HintCompact uint8 = 0 // "listpack", or "intset" for a set
 	HintLarge   uint8 = 1 // "hashtable", "skiplist"
 )
 
-// compactLimits are the limits of the compact encodings, set by the directives *-max-listpack-*.
+// listpackLimits are the limits of the compact encodings, set by the directives *-max-listpack-*.
 // The stored hint depends on them, so they are the same on every replica.
-type compactLimits struct {
-	hashEntries, hashValue     int64
-	zsetEntries, zsetValue     int64
-	setInts                    int64
-	setEntries, setValue       int64
-	listSize                   int64
-	streamEntries, streamBytes int64
+type listpackLimits struct {
+	hashEntriesMax, hashValueBytesMax        int64
+	zsetEntriesMax, zsetValueBytesMax        int64
+	intsetEntriesMax                         int64
+	setEntriesMax, setValueBytesMax          int64
+	listNodeSizeMax                          int64
+	streamNodeEntriesMax, streamNodeBytesMax int64
 }
 
-func defaultLimits() compactLimits {
-	return compactLimits{
-		hashEntries: 512, hashValue: 64, zsetEntries: 128, zsetValue: 64, setInts: 512, setEntries: 128, setValue: 64, listSize: -2,
-		streamEntries: 100, streamBytes: 4096,
+func defaultLimits() listpackLimits {
+	return listpackLimits{
+		hashEntriesMax: 512, hashValueBytesMax: 64, zsetEntriesMax: 128, zsetValueBytesMax: 64, intsetEntriesMax: 512, setEntriesMax: 128,
+		setValueBytesMax: 64, listNodeSizeMax: -2,
+		streamNodeEntriesMax: 100, streamNodeBytesMax: 4096,
 	}
 }
 
 // configure applies a directive.
-func (l *compactLimits) configure(name, value string) {
+func (l *listpackLimits) configure(name, value string) {
 	into := map[string]*int64{
-		"hash-max-listpack-entries": &l.hashEntries, "hash-max-listpack-value": &l.hashValue,
-		"zset-max-listpack-entries": &l.zsetEntries, "zset-max-listpack-value": &l.zsetValue,
-		"set-max-listpack-entries": &l.setEntries, "set-max-listpack-value": &l.setValue, "list-max-listpack-size": &l.listSize,
-		"set-max-intset-entries": &l.setInts, "stream-node-max-entries": &l.streamEntries, "stream-node-max-bytes": &l.streamBytes,
+		"hash-max-listpack-entries": &l.hashEntriesMax, "hash-max-listpack-value": &l.hashValueBytesMax,
+		"zset-max-listpack-entries": &l.zsetEntriesMax, "zset-max-listpack-value": &l.zsetValueBytesMax,
+		"set-max-listpack-entries": &l.setEntriesMax, "set-max-listpack-value": &l.setValueBytesMax,
+		"list-max-listpack-size": &l.listNodeSizeMax,
+		"set-max-intset-entries": &l.intsetEntriesMax, "stream-node-max-entries": &l.streamNodeEntriesMax,
+		"stream-node-max-bytes": &l.streamNodeBytesMax,
 	}[name]
 	if n, err := strconv.ParseInt(value, 10, 64); err == nil && into != nil {
 		*into = n
 	}
 }
 
-// elements is a handle for changing the collection at a key. Adding the first element creates the
-// key, and removing the last one deletes it.
-type elements struct {
-	tx        *Tx
-	key       []byte
-	typ       mvcc.Type
-	it        mvcc.Item
-	live      bool // the key exists
-	replacing bool // the command builds the collection as a whole, replacing any old value
+// collectionWriter is a handle for changing the collection at a key. Adding the first element
+// creates the key, and removing the last one deletes it.
+type collectionWriter struct {
+	tx               *Tx
+	key              []byte
+	keyType          mvcc.Type
+	item             mvcc.Item
+	keyExists        bool // the key exists
+	replacesOldValue bool // the command builds the collection as a whole, replacing any old value
 }
 
 // elements finds the collection at key. A missing key is not an error.
-func (tx *Tx) elements(key []byte, t mvcc.Type) (e elements, err error) {
-	e.tx, e.key, e.typ = tx, key, t
-	if e.live = tx.find(&e.it, tx.ks, key); e.live && e.it.Type != t {
-		return elements{}, ErrWrongType
+func (tx *Tx) elements(key []byte, t mvcc.Type) (e collectionWriter, err error) {
+	e.tx, e.key, e.keyType = tx, key, t
+	if e.keyExists = tx.find(&e.item, tx.keyspace, key); e.keyExists && e.item.Type != t {
+		return collectionWriter{}, ErrWrongType
 	}
 	return e, nil
 }
 
 // newElements returns an empty collection for key. Adding its first element replaces the key's
 // current value.
-func (tx *Tx) newElements(key []byte, t mvcc.Type) elements {
-	return elements{tx: tx, key: key, typ: t, replacing: true}
+func (tx *Tx) newElements(key []byte, t mvcc.Type) collectionWriter {
+	return collectionWriter{tx: tx, key: key, keyType: t, replacesOldValue: true}
 }
 
 // collection returns the current collection. The key must exist. Values read from it are valid
 // until the next change.
-func (e *elements) collection() mvcc.Collection { return e.tx.mv.Collection(e.it) }
+func (e *collectionWriter) collection() mvcc.Collection { return e.tx.storeTx.Collection(e.item) }
 
 // collectionForScan is like collection, and adds the steps for visiting all elements to the budget.
-func (e *elements) collectionForScan() mvcc.Collection {
+func (e *collectionWriter) collectionForScan() mvcc.Collection {
 	c := e.collection()
-	e.tx.work.budget.grantCollection(&c)
+	e.tx.stepMeter.budget.grantCollection(&c)
 	return c
 }
 
 // Exists reports whether the key exists.
-func (e *elements) Exists() bool { return e.live }
+func (e *collectionWriter) Exists() bool { return e.keyExists }
 
 // Len returns the number of elements, 0 when the key does not exist.
-func (e *elements) Len() int {
-	if !e.live {
+func (e *collectionWriter) Len() int {
+	if !e.keyExists {
 		return 0
 	}
-	return e.tx.mv.Count(&e.it)
+	return e.tx.storeTx.Count(&e.item)
 }
 
 // lookup returns the element with that name, or nil. It is valid until the next lookup or change.
-func (e *elements) lookup(name []byte) *mvcc.Element {
-	if !e.live {
+func (e *collectionWriter) lookup(name []byte) *mvcc.Element {
+	if !e.keyExists {
 		return nil
 	}
-	return e.tx.mv.Find(&e.it, name)
+	return e.tx.storeTx.Find(&e.item, name)
 }
 
 // create creates the key, and raises the event "new" unless it replaces another value.
-func (e *elements) create(hint uint8) {
+func (e *collectionWriter) create(hint uint8) {
 	_, was := e.tx.Lookup(e.key)
-	e.it = e.tx.mv.Make(e.tx.ks, e.key, mvcc.Attr{Type: e.typ, Hint: hint})
-	e.live = true
+	e.item = e.tx.storeTx.Make(e.tx.keyspace, e.key, mvcc.KeyAttrs{Type: e.keyType, EncodingHint: hint})
+	e.keyExists = true
 	if !was {
 		e.tx.Notify(ClassNew, "new", e.key)
 	}
@@ -114,35 +117,35 @@ func (e *elements) create(hint uint8) {
 
 // Reserve prepares memory for n changes of elements. It saves time if the number is known
 // beforehand.
-func (e *elements) Reserve(n int) {
+func (e *collectionWriter) Reserve(n int) {
 	if n > 1 {
-		e.tx.mv.Reserve(n)
+		e.tx.storeTx.Reserve(n)
 	}
 }
 
 // put adds or replaces an element, and reports whether it added one. It copies the element.
-func (e *elements) put(el mvcc.Element) bool {
-	if e.replacing {
-		e.tx.work.budget.deferSteps(stepsPerStoredElement)
+func (e *collectionWriter) put(el mvcc.Element) bool {
+	if e.replacesOldValue {
+		e.tx.stepMeter.budget.deferSteps(stepsPerStoredElement)
 	}
-	if !e.live {
+	if !e.keyExists {
 		e.create(HintCompact)
 	}
 	e.tx.countElement(len(el.Name) + len(el.Value))
-	return e.tx.mv.PutElement(e.it.Ref, el)
+	return e.tx.storeTx.PutElement(e.item.KeyHandle, el)
 }
 
 // countElement charges the work for storing an element of that many bytes.
 func (tx *Tx) countElement(bytes int) {
-	tx.work.chargeRead(bytes)
+	tx.stepMeter.chargeRead(bytes)
 	tx.chargeLongElement(bytes)
 }
 
 // remove removes an element, and deletes the key if it was the last one. It returns false if there
 // is no such element. A caller that raises an event for the element calls NotifyIfDeleted after
 // that event.
-func (e *elements) remove(el mvcc.Element) bool {
-	if !e.live {
+func (e *collectionWriter) remove(el mvcc.Element) bool {
+	if !e.keyExists {
 		return false
 	}
 	if e.Len() == 1 {
@@ -152,16 +155,16 @@ func (e *elements) remove(el mvcc.Element) bool {
 		e.deleteKey()
 		return true
 	}
-	return e.tx.mv.DeleteElement(e.it.Ref, el)
+	return e.tx.storeTx.DeleteElement(e.item.KeyHandle, el)
 }
 
 // value returns the value of an element that is in the collection, or was until this request
 // removed it.
-func (e *elements) value(el *mvcc.Element) []byte { return e.tx.ElementValue(el) }
+func (e *collectionWriter) value(el *mvcc.Element) []byte { return e.tx.ElementValue(el) }
 
-func (e *elements) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
-	if e.typ.IsPositional() {
-		_, ok = c.Find(el.Major, el.Name)
+func (e *collectionWriter) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
+	if e.keyType.IsPositional() {
+		_, ok = c.Find(el.OrderKey, el.Name)
 	} else {
 		_, ok = c.Lookup(el.Name)
 	}
@@ -169,28 +172,28 @@ func (e *elements) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
 }
 
 // deleteKey deletes the key with all remaining elements.
-func (e *elements) deleteKey() {
-	e.tx.mv.Delete(e.tx.ks, e.key)
-	e.live = false
+func (e *collectionWriter) deleteKey() {
+	e.tx.storeTx.Delete(e.tx.keyspace, e.key)
+	e.keyExists = false
 }
 
 // NotifyIfDeleted raises the event "del" if the key was deleted with its last element. Call it
 // after the event for the removal.
-func (e *elements) NotifyIfDeleted() {
-	if !e.live {
+func (e *collectionWriter) NotifyIfDeleted() {
+	if !e.keyExists {
 		e.tx.Notify(ClassGeneric, "del", e.key)
 	}
 }
 
 // markLarge records that the collection has outgrown its compact encoding.
-func (e *elements) markLarge() {
-	if !e.live {
+func (e *collectionWriter) markLarge() {
+	if !e.keyExists {
 		e.create(HintLarge)
-	} else if e.it.Hint == HintCompact {
-		a := e.it.Attr
-		a.Hint = HintLarge
-		e.tx.mv.SetAttr(e.tx.ks, e.key, a)
-		e.it, _ = e.tx.mv.Lookup(e.tx.ks, e.key)
+	} else if e.item.EncodingHint == HintCompact {
+		a := e.item.KeyAttrs
+		a.EncodingHint = HintLarge
+		e.tx.storeTx.SetAttr(e.tx.keyspace, e.key, a)
+		e.item, _ = e.tx.storeTx.Lookup(e.tx.keyspace, e.key)
 	}
 }
 
@@ -203,7 +206,7 @@ const longMin = 4096
 func (v *View) DeferLongRead(n int) bool {
 	v.ChargeWalk(n)
 	if n < math.MaxInt { // MaxInt stands for an unknown number
-		v.work.budget.spend(int64(n) * stepsPerReplyItem) // scripts count their replies themselves
+		v.stepMeter.budget.spend(int64(n) * stepsPerReplyItem) // scripts count their replies themselves
 	}
 	return v.DeferIfLong(n)
 }
@@ -214,7 +217,7 @@ func (v *View) DeferIfLong(n int) bool {
 	if n < longMin || !v.DefersLongReads() {
 		return false
 	}
-	v.need |= NeedLong
+	v.unmetNeed |= NeedLong
 	return true
 }
 
@@ -236,28 +239,28 @@ func (v *View) Elements(key []byte, t mvcc.Type) (mvcc.Collection, bool, error) 
 // ElementValue returns the value of an element, and reads it from disk if it is cold. The element
 // is in the store, or was before this request.
 func (tx *Tx) ElementValue(e *mvcc.Element) []byte {
-	if e.Cold == 0 {
+	if e.ColdValueLen == 0 {
 		return e.Value
 	}
-	return tx.work.budget.coldValue(e, tx.mv.LoadElement)
+	return tx.stepMeter.budget.coldValue(e, tx.storeTx.LoadElement)
 }
 
 // ElementValue returns the value of an element of a collection that this view opened. If a cold
 // value may not be read, the view sets NeedDisk and returns nil.
 func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
-	if e.Cold == 0 {
+	if e.ColdValueLen == 0 {
 		return e.Value
 	}
-	if !v.mayLoad {
-		v.need |= NeedDisk
+	if !v.mayReadDisk {
+		v.unmetNeed |= NeedDisk
 		return nil
 	}
-	if v.DeferCold {
+	if v.DeferDiskReads {
 		v.DeferRead()
 		return nil
 	}
-	v.chargeDiskRead(e.Cold)
-	return v.work.budget.coldValue(e, c.Load)
+	v.chargeDiskRead(e.ColdValueLen)
+	return v.stepMeter.budget.coldValue(e, c.Load)
 }
 
 // ElementIs reports whether an element has that value. It reads the disk only if the lengths are
@@ -275,36 +278,36 @@ func (v *View) ElementIs(c *mvcc.Collection, e *mvcc.Element, value []byte) bool
 const copyBatchSize = 1024
 
 // copyElements makes dest a collection with the elements of an item. Each element is a change.
-func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
-	n := tx.mv.Collection(it).Len()
-	tx.work.budget.deferSteps(n * stepsPerStoredElement)
+func (tx *Tx) copyElements(it mvcc.Item, to mvcc.KeyspaceID, dest []byte) {
+	n := tx.storeTx.Collection(it).Len()
+	tx.stepMeter.budget.deferSteps(n * stepsPerStoredElement)
 	tx.beginStore(n)
-	made := tx.mv.Make(to, dest, it.Attr)
+	made := tx.storeTx.Make(to, dest, it.KeyAttrs)
 	// the field order of a small hash is given by their revisions
-	if tx.mv.IsBulkChange(n) && !it.Type.KeepsWriteOrder(n) {
-		tx.mv.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
+	if tx.storeTx.IsBulkChange(n) && !it.Type.KeepsWriteOrder(n) {
+		tx.storeTx.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
 			tx.countElement(len(e.Name) + e.Len())
 			return true
 		})
-		tx.mv.CopyElements(&it, &made)
+		tx.storeTx.CopyElements(&it, &made)
 		return
 	}
 	if it.Type.HasMeta() {
 		tx.copyStreamMeta(it, &made)
 	}
 	list := make([]mvcc.Element, 0, min(n, copyBatchSize))
-	var strings arena
+	var strings byteArena
 	for at := 0; at < n; at += len(list) {
-		list, strings.block = list[:0], strings.block[:0]
-		tx.mv.Collection(it).Ascend(at, func(e *mvcc.Element) bool {
+		list, strings.currentBlock = list[:0], strings.currentBlock[:0]
+		tx.storeTx.Collection(it).Ascend(at, func(e *mvcc.Element) bool {
 			list = append(list, mvcc.Element{
-				Major: e.Major, Name: strings.copy(e.Name), Value: strings.copy(tx.ElementValue(e)), Deadline: e.Deadline,
+				OrderKey: e.OrderKey, Name: strings.copy(e.Name), Value: strings.copy(tx.ElementValue(e)), DeadlineMillis: e.DeadlineMillis,
 			})
 			return len(list) < copyBatchSize
 		})
 		for _, e := range list {
 			tx.countElement(len(e.Name) + len(e.Value))
-			tx.mv.PutElement(made.Ref, e)
+			tx.storeTx.PutElement(made.KeyHandle, e)
 		}
 	}
 }

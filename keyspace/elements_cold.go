@@ -13,23 +13,23 @@ const (
 	coldCacheFromCommand = 3        // earlier commands cache nothing, because most requests have no more commands than that
 )
 
-// coldValues caches the element values that a request has read from disk, by the revisions of their
-// records.
-type coldValues struct {
-	byRecord map[mvcc.Revision][]byte
-	bytes    int
+// coldValueCache caches the element values that a request has read from disk, by the revisions of
+// their records.
+type coldValueCache struct {
+	valuesByRecordRev map[mvcc.Revision][]byte
+	cachedBytes       int
 }
 
 // coldValue returns the value of a cold element. It calls load unless the value is cached. The
 // caller must not modify the value.
-func (b *Budget) coldValue(e *mvcc.Element, load func(*mvcc.Element) ([]byte, error)) []byte {
-	record := mvcc.Revision{Main: e.Main, Sub: e.Sub}
-	caches := b != nil && b.commands >= coldCacheFromCommand
-	if caches && b.coldCache == nil {
-		b.coldCache = &coldValues{byRecord: map[mvcc.Revision][]byte{}}
+func (b *StepBudget) coldValue(e *mvcc.Element, load func(*mvcc.Element) ([]byte, error)) []byte {
+	record := mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}
+	caches := b != nil && b.commandsStarted >= coldCacheFromCommand
+	if caches && b.coldValueCache == nil {
+		b.coldValueCache = &coldValueCache{valuesByRecordRev: map[mvcc.Revision][]byte{}}
 	}
 	if caches {
-		if value, ok := b.coldCache.byRecord[record]; ok {
+		if value, ok := b.coldValueCache.valuesByRecordRev[record]; ok {
 			return value
 		}
 	}
@@ -37,15 +37,16 @@ func (b *Budget) coldValue(e *mvcc.Element, load func(*mvcc.Element) ([]byte, er
 	if err != nil {
 		panic(&DiskError{err})
 	}
-	if size := len(value) + coldOverhead; caches && b.coldCache.bytes+size <= coldBytesMax {
-		b.coldCache.byRecord[record], b.coldCache.bytes = value[:len(value):len(value)], b.coldCache.bytes+size
+	if size := len(value) + coldOverhead; caches && b.coldValueCache.cachedBytes+size <= coldBytesMax {
+		b.coldValueCache.valuesByRecordRev[record], b.coldValueCache.cachedBytes = value[:len(value):len(value)],
+			b.coldValueCache.cachedBytes+size
 	}
 	return value
 }
 
 // chargeColdLoad charges a disk read for a value of that length, if n such values would not fit the
 // cache. The steps that the collection adds to the budget pay for two searches.
-func (b *Budget) chargeColdLoad(n, bytes int) {
+func (b *StepBudget) chargeColdLoad(n, bytes int) {
 	if n > coldBytesMax/(bytes+coldOverhead) {
 		b.spend(stepsPerDiskRecord)
 	}

@@ -10,13 +10,13 @@ import (
 // disk once, as far as they fit its cache.
 func TestColdValuesAreReadOnce(t *testing.T) {
 	const capacity = 8
-	var b Budget
+	var b StepBudget
 	value, loads := make([]byte, coldBytesMax/capacity-coldOverhead), 0
 	pass := func(elements int) int {
 		b.BeginCall()
 		loads = 0
 		for i := range elements {
-			b.coldValue(&mvcc.Element{Main: 1, Sub: uint32(i), Cold: len(value)}, func(*mvcc.Element) ([]byte, error) {
+			b.coldValue(&mvcc.Element{RevMain: 1, RevSub: uint32(i), ColdValueLen: len(value)}, func(*mvcc.Element) ([]byte, error) {
 				loads++
 				return value, nil
 			})

@@ -26,16 +26,16 @@ const (
 func (v *View) Encoding(it mvcc.Item) string {
 	switch {
 	case it.Type == mvcc.String:
-		return stringEncoding(it.Hint, v.Peek(it))
-	case it.Type == mvcc.Hash && it.Hint == HintCompact && v.openCollection(it).Volatile > 0:
+		return stringEncoding(it.EncodingHint, v.Peek(it))
+	case it.Type == mvcc.Hash && it.EncodingHint == HintCompact && v.openCollection(it).ExpiringCount > 0:
 		return "listpackex" // the encoding that supports field deadlines
 	case !v.Since(SemanticsOfRelease4):
 	case it.Type == mvcc.List && v.listIsListpack(v.openCollection(it)):
 		return "listpack"
-	case it.Type == mvcc.Set && it.Hint == HintLarge && v.setIsListpack(v.openCollection(it)):
+	case it.Type == mvcc.Set && it.EncodingHint == HintLarge && v.setIsListpack(v.openCollection(it)):
 		return "listpack"
 	}
-	if it.Hint == HintCompact {
+	if it.EncodingHint == HintCompact {
 		return types[it.Type].compactEncoding
 	}
 	return types[it.Type].largeEncoding
@@ -43,19 +43,19 @@ func (v *View) Encoding(it mvcc.Item) string {
 
 // ScansWhole reports whether SSCAN returns all members of an existing set at once, whatever COUNT
 // says. An iteration that began while the set was larger continues at its cursor.
-func (v *View) ScansWhole(m *Members, cursor uint64) bool {
-	return m.ints || cursor == 0 && v.Since(SemanticsOfRelease4) && v.setIsListpack(m.c)
+func (v *View) ScansWhole(m *SetReader, cursor uint64) bool {
+	return m.allIntegers || cursor == 0 && v.Since(SemanticsOfRelease4) && v.setIsListpack(m.collection)
 }
 
 // setIsListpack reports whether a set is within set-max-listpack-entries and -value.
 func (v *View) setIsListpack(c mvcc.Collection) bool {
-	limits := &v.space.limits
-	if int64(c.Len()) > limits.setEntries || v.DeferLongRead(c.Len()) {
+	limits := &v.space.listpackLimits
+	if int64(c.Len()) > limits.setEntriesMax || v.DeferLongRead(c.Len()) {
 		return false
 	}
 	fits := true
 	c.Ascend(0, func(e *mvcc.Element) bool {
-		fits = int64(len(e.Name)) <= limits.setValue
+		fits = int64(len(e.Name)) <= limits.setValueBytesMax
 		return fits
 	})
 	return fits
@@ -65,7 +65,7 @@ func (v *View) setIsListpack(c mvcc.Collection) bool {
 // items, or a size class if it is negative.
 func (v *View) listIsListpack(c mvcc.Collection) bool {
 	free := listpackSafeMax
-	if size := v.space.limits.listSize; size < 0 {
+	if size := v.space.listpackLimits.listNodeSizeMax; size < 0 {
 		free = min(listpackClassMin<<min(-size-1, 8), listpackClassMax)
 	} else if int64(c.Len()) > max(size, 1) {
 		return false

@@ -27,62 +27,63 @@ const (
 
 // EvictOptions say which keys to evict, and how many.
 type EvictOptions struct {
-	Policy  Policy
-	Samples int    // keys sampled per database for each evicted key
-	Now     int64  // this node's estimate of log time
-	Seed    uint64 // for random choices
-	Bytes   int64  // to be freed
-	Max     int    // number of keys at most
-	BySize  bool   // under an LRU or LFU policy, large keys are evicted sooner
+	Policy          EvictionPolicy
+	SamplesPerDB    int    // keys sampled per database for each evicted key
+	NowMillis       int64  // this node's estimate of log time
+	RandomSeed      uint64 // for random choices
+	BytesToFree     int64  // to be freed
+	KeysMax         int    // number of keys at most
+	PreferLargeKeys bool   // under an LRU or LFU policy, large keys are evicted sooner
 }
 
-// Victim is a key chosen for eviction.
-type Victim struct {
-	DB    uint32
-	Key   []byte // a copy
-	Ref   mvcc.Ref
-	Mod   uint64 // the revision seen
-	Bytes int64  // its size: see mvcc.Store.KeySize
+// EvictionVictim is a key chosen for eviction.
+type EvictionVictim struct {
+	DB        uint32
+	Key       []byte // a copy
+	KeyHandle mvcc.KeyHandle
+	ModRev    uint64 // the revision seen
+	SizeBytes int64  // its size: see mvcc.Store.KeySize
 }
 
 // Evictor chooses keys. It belongs to one node, and to one goroutine at a time.
 type Evictor struct {
-	pool   []candidate         // the best candidate last
-	chosen map[mvcc.Ref]uint64 // victims that are not evicted yet, with the revisions seen
-	nextDB int                 // the database from which the random policies take the next key
+	candidates        []evictionCandidate       // the best candidate last
+	pendingVictimRevs map[mvcc.KeyHandle]uint64 // victims that are not evicted yet, with the revisions seen
+	nextDB            int                       // the database from which the random policies take the next key
 }
 
-type candidate struct {
-	score int64
-	db    uint32
-	ref   mvcc.Ref
-	mod   uint64
+type evictionCandidate struct {
+	score     int64
+	db        uint32
+	keyHandle mvcc.KeyHandle
+	modRev    uint64
 }
 
-// selection is the state of one call of Choose.
-type selection struct {
+// victimSelection is the state of one call of Choose.
+type victimSelection struct {
 	*Evictor
-	space   *Space
-	o       EvictOptions
-	decay   int64
-	random  rng
-	view    mvcc.View
-	dbs     []mvcc.DatabaseBinding
-	victims []Victim
-	bytes   int64
+	space           *Space
+	o               EvictOptions
+	lfuDecayMinutes int64
+	random          rng
+	view            mvcc.View
+	dbs             []mvcc.DatabaseBinding
+	victims         []EvictionVictim
+	victimBytes     int64
 }
 
 // Choose picks keys that free the requested number of bytes, or fewer if there are not enough keys.
 // It does not pick them again until Release is called for them. It needs the store's read lock.
-func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
-	c := selection{Evictor: e, space: s, o: o, decay: s.Access.load().DecayMinutes, random: rng{o.Seed}, view: s.Store.View()}
+func (e *Evictor) Choose(s *Space, o EvictOptions) []EvictionVictim {
+	c := victimSelection{Evictor: e, space: s, o: o, lfuDecayMinutes: s.AccessTracking.load().LFUDecayMinutes, random: rng{o.RandomSeed},
+		view: s.Store.View()}
 	for _, b := range c.view.Databases() {
 		if c.count(b.Keyspace) > 0 && !s.exemptFromEviction(o.Policy, b.Database) {
 			c.dbs = append(c.dbs, b)
 		}
 	}
-	if e.chosen == nil {
-		e.chosen = map[mvcc.Ref]uint64{}
+	if e.pendingVictimRevs == nil {
+		e.pendingVictimRevs = map[mvcc.KeyHandle]uint64{}
 	}
 	if len(c.dbs) == 0 {
 		return nil
@@ -99,15 +100,15 @@ func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
 }
 
 // Release forgets victims whose request was applied, or never will be.
-func (e *Evictor) Release(victims []Victim) {
+func (e *Evictor) Release(victims []EvictionVictim) {
 	for _, v := range victims {
-		delete(e.chosen, v.Ref)
+		delete(e.pendingVictimRevs, v.KeyHandle)
 	}
 }
 
 // Evictable reports whether the policy allows any key to be evicted. It needs the store's read
 // lock.
-func (s *Space) Evictable(p Policy) bool {
+func (s *Space) Evictable(p EvictionPolicy) bool {
 	if p == NoEviction {
 		return false
 	}
@@ -121,38 +122,40 @@ func (s *Space) Evictable(p Policy) bool {
 }
 
 // count returns how many keys of the keyspace are evictable under the policy.
-func (c *selection) count(ks mvcc.Keyspace) int {
+func (c *victimSelection) count(ks mvcc.KeyspaceID) int {
 	if !c.o.Policy.Volatile() {
 		return c.view.Len(ks)
 	}
-	if q := c.space.keyDeadlines.queues[ks]; q != nil {
+	if q := c.space.keyDeadlines.queuesByKeyspace[ks]; q != nil {
 		return q.Len()
 	}
 	return 0
 }
 
-func (c *selection) enough() bool { return c.bytes >= c.o.Bytes || len(c.victims) >= c.o.Max }
+func (c *victimSelection) enough() bool {
+	return c.victimBytes >= c.o.BytesToFree || len(c.victims) >= c.o.KeysMax
+}
 
 // addVictim makes a key a victim, unless it has changed since it was seen or is a victim already.
-func (c *selection) addVictim(db uint32, ref mvcc.Ref, mod uint64) bool {
+func (c *victimSelection) addVictim(db uint32, ref mvcc.KeyHandle, mod uint64) bool {
 	_, it, ok := c.space.Store.ByRef(ref)
-	if !ok || it.Mod.Main != mod || c.ineligible(it) || c.space.exemptFromEviction(c.o.Policy, db) {
+	if !ok || it.ModRev.Main != mod || c.ineligible(it) || c.space.exemptFromEviction(c.o.Policy, db) {
 		return false
 	}
-	v := Victim{DB: db, Key: slices.Clone(it.Key), Ref: ref, Mod: mod, Bytes: c.space.Store.KeySize(ref)}
+	v := EvictionVictim{DB: db, Key: slices.Clone(it.Key), KeyHandle: ref, ModRev: mod, SizeBytes: c.space.Store.KeySize(ref)}
 	c.victims = append(c.victims, v)
-	c.bytes += v.Bytes
-	c.chosen[ref] = mod
+	c.victimBytes += v.SizeBytes
+	c.pendingVictimRevs[ref] = mod
 	return true
 }
 
-func (c *selection) ineligible(it mvcc.Item) bool {
-	mod, chosen := c.chosen[it.Ref]
-	return chosen && mod == it.Mod.Main || !c.space.slots.ServesKey(it.Key)
+func (c *victimSelection) ineligible(it mvcc.Item) bool {
+	mod, chosen := c.pendingVictimRevs[it.KeyHandle]
+	return chosen && mod == it.ModRev.Main || !c.space.slotTable.ServesKey(it.Key)
 }
 
 // chooseBySampling picks victims among sampled keys, in the order of the policy.
-func (c *selection) chooseBySampling() {
+func (c *victimSelection) chooseBySampling() {
 	for tries := 0; !c.enough(); {
 		c.sample()
 		if c.takeBestCandidate() {
@@ -167,11 +170,11 @@ func (c *selection) chooseBySampling() {
 }
 
 // takeBestCandidate takes the best candidate of the pool that still exists.
-func (c *selection) takeBestCandidate() bool {
-	for n := len(c.pool); n > 0; n-- {
-		best := c.pool[n-1]
-		c.pool = c.pool[:n-1]
-		if c.addVictim(best.db, best.ref, best.mod) {
+func (c *victimSelection) takeBestCandidate() bool {
+	for n := len(c.candidates); n > 0; n-- {
+		best := c.candidates[n-1]
+		c.candidates = c.candidates[:n-1]
+		if c.addVictim(best.db, best.keyHandle, best.modRev) {
 			return true
 		}
 	}
@@ -179,9 +182,9 @@ func (c *selection) takeBestCandidate() bool {
 }
 
 // sample puts some keys of each database into the pool.
-func (c *selection) sample() {
+func (c *victimSelection) sample() {
 	for _, b := range c.dbs {
-		for range c.o.Samples {
+		for range c.o.SamplesPerDB {
 			if it, ok := c.pick(b.Keyspace); ok {
 				c.consider(b.Database, it)
 			}
@@ -190,41 +193,41 @@ func (c *selection) sample() {
 }
 
 // consider puts a key into the pool if it is among the best candidates.
-func (c *selection) consider(db uint32, it mvcc.Item) {
+func (c *victimSelection) consider(db uint32, it mvcc.Item) {
 	if c.ineligible(it) {
 		return
 	}
-	k := candidate{c.score(it), db, it.Ref, it.Mod.Main}
-	if slices.ContainsFunc(c.pool, func(o candidate) bool { return o.ref == k.ref && o.mod == k.mod }) {
+	k := evictionCandidate{c.score(it), db, it.KeyHandle, it.ModRev.Main}
+	if slices.ContainsFunc(c.candidates, func(o evictionCandidate) bool { return o.keyHandle == k.keyHandle && o.modRev == k.modRev }) {
 		return
 	}
-	at, _ := slices.BinarySearchFunc(c.pool, k, func(a, b candidate) int { return cmp.Compare(a.score, b.score) })
-	if len(c.pool) < poolMax {
-		c.pool = slices.Insert(c.pool, at, k)
+	at, _ := slices.BinarySearchFunc(c.candidates, k, func(a, b evictionCandidate) int { return cmp.Compare(a.score, b.score) })
+	if len(c.candidates) < poolMax {
+		c.candidates = slices.Insert(c.candidates, at, k)
 	} else if at > 0 {
-		copy(c.pool, c.pool[1:at])
-		c.pool[at-1] = k
+		copy(c.candidates, c.candidates[1:at])
+		c.candidates[at-1] = k
 	}
 }
 
 // score returns a number that is higher the sooner the key should be evicted.
-func (c *selection) score(it mvcc.Item) int64 {
-	u := c.space.accessInfoOf(it.Ref, c.o.Now)
+func (c *victimSelection) score(it mvcc.Item) int64 {
+	u := c.space.accessInfoOf(it.KeyHandle, c.o.NowMillis)
 	switch lfu := c.o.Policy.LFU(); {
-	case lfu && c.o.BySize:
+	case lfu && c.o.PreferLargeKeys:
 		// The counter grows with the square root of the number of accesses.
-		uses := max(0, int64(u.frequency(c.o.Now, c.decay))-lfuCounterInitial) + 1
-		return c.space.Store.KeySize(it.Ref) * lfuCounterMax / (uses * uses)
+		uses := max(0, int64(u.frequency(c.o.NowMillis, c.lfuDecayMinutes))-lfuCounterInitial) + 1
+		return c.space.Store.KeySize(it.KeyHandle) * lfuCounterMax / (uses * uses)
 	case lfu:
-		return lfuCounterMax - int64(u.frequency(c.o.Now, c.decay))
-	case c.o.BySize:
-		return c.space.Store.KeySize(it.Ref) * ((c.o.Now-u.at)/1000 + 1)
+		return lfuCounterMax - int64(u.frequency(c.o.NowMillis, c.lfuDecayMinutes))
+	case c.o.PreferLargeKeys:
+		return c.space.Store.KeySize(it.KeyHandle) * ((c.o.NowMillis-u.lastAccessMillis)/1000 + 1)
 	}
-	return c.o.Now - u.at
+	return c.o.NowMillis - u.lastAccessMillis
 }
 
 // pick returns a random key that is evictable under the policy. It may be a victim already.
-func (c *selection) pick(ks mvcc.Keyspace) (it mvcc.Item, ok bool) {
+func (c *victimSelection) pick(ks mvcc.KeyspaceID) (it mvcc.Item, ok bool) {
 	if !c.o.Policy.Volatile() {
 		return c.view.Random(ks, c.random.next())
 	}
@@ -241,7 +244,7 @@ func (c *selection) pick(ks mvcc.Keyspace) (it mvcc.Item, ok bool) {
 	}
 	// Keys with a deadline are few or rare, so pick one among the first of the deadline queue.
 	at := int(c.random.next() % uint64(min(n, volatileWalkMax)))
-	c.space.keyDeadlines.queues[ks].Due(math.MaxInt64, func(_ int64, ref mvcc.Ref) bool {
+	c.space.keyDeadlines.queuesByKeyspace[ks].Due(math.MaxInt64, func(_ int64, ref mvcc.KeyHandle) bool {
 		if at--; at < 0 {
 			_, it, ok = c.space.Store.ByRef(ref)
 		}
@@ -252,41 +255,41 @@ func (c *selection) pick(ks mvcc.Keyspace) (it mvcc.Item, ok bool) {
 
 // isVolatile reports whether a key has a deadline of its own. Keys of a shared lease are deleted
 // together or not at all.
-func isVolatile(it mvcc.Item) bool { return it.Lease == 0 && it.Deadline != 0 }
+func isVolatile(it mvcc.Item) bool { return it.LeaseID == 0 && it.DeadlineMillis != 0 }
 
 // scanCandidates considers keys in order. It is the fallback when random samples find only keys
 // that are victims already.
-func (c *selection) scanCandidates() {
+func (c *victimSelection) scanCandidates() {
 	for _, b := range c.dbs {
 		c.inOrder(b, func(it mvcc.Item) bool {
 			c.consider(b.Database, it)
-			return len(c.pool) < poolMax
+			return len(c.candidates) < poolMax
 		})
 	}
 }
 
 // inOrder calls fn with the evictable keys that are not victims yet. Under a volatile policy they
 // are ordered by deadline.
-func (c *selection) inOrder(b mvcc.DatabaseBinding, fn func(mvcc.Item) bool) {
+func (c *victimSelection) inOrder(b mvcc.DatabaseBinding, fn func(mvcc.Item) bool) {
 	if !c.o.Policy.Volatile() {
 		c.view.Ascend(b.Keyspace, nil, func(it mvcc.Item) bool { return c.ineligible(it) || fn(it) })
 		return
 	}
-	c.space.keyDeadlines.queues[b.Keyspace].Due(math.MaxInt64, func(_ int64, ref mvcc.Ref) bool {
+	c.space.keyDeadlines.queuesByKeyspace[b.Keyspace].Due(math.MaxInt64, func(_ int64, ref mvcc.KeyHandle) bool {
 		_, it, ok := c.space.Store.ByRef(ref)
 		return !ok || c.ineligible(it) || fn(it)
 	})
 }
 
 // chooseRandom takes random keys, from each database in turn.
-func (c *selection) chooseRandom() {
+func (c *victimSelection) chooseRandom() {
 	for tries := 0; !c.enough(); {
 		b := c.dbs[c.nextDB%len(c.dbs)]
 		c.nextDB++
-		if it, ok := c.pick(b.Keyspace); ok && c.addVictim(b.Database, it.Ref, it.Mod.Main) {
+		if it, ok := c.pick(b.Keyspace); ok && c.addVictim(b.Database, it.KeyHandle, it.ModRev.Main) {
 			tries = 0
 		} else if tries++; tries > pickTries*len(c.dbs) {
-			c.pool = c.pool[:0]
+			c.candidates = c.candidates[:0]
 			if c.scanCandidates(); !c.takeBestCandidate() {
 				return
 			}
@@ -296,19 +299,19 @@ func (c *selection) chooseRandom() {
 }
 
 // chooseByDeadline takes the keys with the earliest deadlines.
-func (c *selection) chooseByDeadline() {
-	var list []candidate
+func (c *victimSelection) chooseByDeadline() {
+	var list []evictionCandidate
 	for _, b := range c.dbs {
-		left, bytes := c.o.Max, int64(0)
+		left, bytes := c.o.KeysMax, int64(0)
 		c.inOrder(b, func(it mvcc.Item) bool {
-			list = append(list, candidate{it.Deadline, b.Database, it.Ref, it.Mod.Main})
-			left, bytes = left-1, bytes+c.space.Store.KeySize(it.Ref)
-			return left > 0 && bytes < c.o.Bytes
+			list = append(list, evictionCandidate{it.DeadlineMillis, b.Database, it.KeyHandle, it.ModRev.Main})
+			left, bytes = left-1, bytes+c.space.Store.KeySize(it.KeyHandle)
+			return left > 0 && bytes < c.o.BytesToFree
 		})
 	}
-	slices.SortStableFunc(list, func(a, b candidate) int { return cmp.Compare(a.score, b.score) })
+	slices.SortStableFunc(list, func(a, b evictionCandidate) int { return cmp.Compare(a.score, b.score) })
 	for i := 0; i < len(list) && !c.enough(); i++ {
-		c.addVictim(list[i].db, list[i].ref, list[i].mod)
+		c.addVictim(list[i].db, list[i].keyHandle, list[i].modRev)
 	}
 }
 
@@ -316,11 +319,11 @@ func (c *selection) chooseByDeadline() {
 // did.
 func (tx *Tx) Evict(key []byte, mod uint64) bool {
 	it, ok := tx.Lookup(key)
-	if !ok || it.Mod.Main != mod {
+	if !ok || it.ModRev.Main != mod {
 		return false
 	}
-	tx.mv.Delete(tx.ks, key)
-	tx.space.Evicted++
+	tx.storeTx.Delete(tx.keyspace, key)
+	tx.space.EvictedKeyCount++
 	tx.Notify(ClassEvicted, "evicted", key)
 	return true
 }

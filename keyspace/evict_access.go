@@ -22,12 +22,12 @@ const (
 	lfuCounterInitial = 5 // as in Redis, so that a new key is not the first to be evicted
 )
 
-// Policy says which keys are evicted when memory is short. Its values are named after those of
-// maxmemory-policy.
-type Policy uint8
+// EvictionPolicy says which keys are evicted when memory is short. Its values are named after those
+// of maxmemory-policy.
+type EvictionPolicy uint8
 
 const (
-	NoEviction Policy = iota + 1
+	NoEviction EvictionPolicy = iota + 1
 	AllKeysLRU
 	AllKeysLFU
 	AllKeysRandom
@@ -38,7 +38,7 @@ const (
 )
 
 // ParsePolicy reads a value of maxmemory-policy. An unknown value evicts nothing.
-func ParsePolicy(name string) Policy {
+func ParsePolicy(name string) EvictionPolicy {
 	for p := NoEviction; p <= VolatileTTL; p++ {
 		if p.String() == name {
 			return p
@@ -47,7 +47,7 @@ func ParsePolicy(name string) Policy {
 	return NoEviction
 }
 
-func (p Policy) String() string {
+func (p EvictionPolicy) String() string {
 	switch p {
 	case AllKeysLRU:
 		return "allkeys-lru"
@@ -68,27 +68,27 @@ func (p Policy) String() string {
 }
 
 // Volatile reports whether only keys with a private deadline may be evicted.
-func (p Policy) Volatile() bool { return p >= VolatileLRU }
+func (p EvictionPolicy) Volatile() bool { return p >= VolatileLRU }
 
 // LRU and LFU report how the policy orders keys.
-func (p Policy) LRU() bool { return p == AllKeysLRU || p == VolatileLRU }
-func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
+func (p EvictionPolicy) LRU() bool { return p == AllKeysLRU || p == VolatileLRU }
+func (p EvictionPolicy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
 
 // AccessTracking holds one node's settings for recording and reporting key accesses. Nil means
 // Redis' defaults. It is safe for concurrent use.
 type AccessTracking struct {
-	settings atomic.Pointer[AccessSettings]
-	since    atomic.Int64
-	reads    readSample
+	settings        atomic.Pointer[AccessSettings]
+	startedAtMillis atomic.Int64
+	sampledReads    readKeySample
 }
 
 // AccessSettings are the directives of AccessTracking.
 type AccessSettings struct {
-	Policy       Policy
-	Unshared     bool  // small integers are not shared objects, as in Redis under an LRU or LFU policy
-	SampleReads  bool  // reads are sampled for the other members: see evict_reads.go
-	LogFactor    int64 // lfu-log-factor
-	DecayMinutes int64 // lfu-decay-time; 0 means never
+	Policy           EvictionPolicy
+	NoSharedIntegers bool  // small integers are not shared objects, as in Redis under an LRU or LFU policy
+	SampleReads      bool  // reads are sampled for the other members: see evict_reads.go
+	LFULogFactor     int64 // lfu-log-factor
+	LFUDecayMinutes  int64 // lfu-decay-time; 0 means never
 }
 
 // Set replaces the directives.
@@ -96,7 +96,7 @@ func (u *AccessTracking) Set(s AccessSettings) { u.settings.Store(&s) }
 
 // Begin sets the log time at which this node started tracking. Keys without a later access count as
 // accessed at that time.
-func (u *AccessTracking) Begin(now int64) { u.since.Store(now) }
+func (u *AccessTracking) Begin(now int64) { u.startedAtMillis.Store(now) }
 
 func (u *AccessTracking) load() AccessSettings {
 	if u != nil {
@@ -104,55 +104,55 @@ func (u *AccessTracking) load() AccessSettings {
 			return *s
 		}
 	}
-	return AccessSettings{Policy: NoEviction, LogFactor: 10, DecayMinutes: 1}
+	return AccessSettings{Policy: NoEviction, LFULogFactor: 10, LFUDecayMinutes: 1}
 }
 
-// accessInfo is what the node records for a key: the time of the last access, in milliseconds of
+// keyAccessInfo is what the node records for a key: the time of the last access, in milliseconds of
 // log time with a precision of one second, and the LFU counter at that time.
-type accessInfo struct {
-	at      int64
-	counter uint8
+type keyAccessInfo struct {
+	lastAccessMillis int64
+	lfuCounter       uint8
 }
 
 // accessInfoOf returns what the node has recorded for a key. now is the current time.
-func (s *Space) accessInfoOf(ref mvcc.Ref, now int64) accessInfo {
+func (s *Space) accessInfoOf(ref mvcc.KeyHandle, now int64) keyAccessInfo {
 	word := s.Store.Accessed(ref)
 	if word == 0 {
-		u := accessInfo{at: now, counter: lfuCounterInitial}
-		if s.Access != nil {
-			u.at = min(now, s.Access.since.Load())
+		u := keyAccessInfo{lastAccessMillis: now, lfuCounter: lfuCounterInitial}
+		if s.AccessTracking != nil {
+			u.lastAccessMillis = min(now, s.AccessTracking.startedAtMillis.Load())
 		}
 		return u
 	}
 	ago := (uint32(now/1000) - word>>lfuCounterBits) & (1<<accessClockBits - 1)
-	return accessInfo{at: now - int64(ago)*1000, counter: uint8(word)}
+	return keyAccessInfo{lastAccessMillis: now - int64(ago)*1000, lfuCounter: uint8(word)}
 }
 
 // recordAccess counts one access to a key, and reports whether the other members should learn of
 // it: it is the first one in this second, or it has raised the counter of an LFU policy. It needs
 // only the store's read lock.
-func (s *Space) recordAccess(ref mvcc.Ref, now int64, seed uint64) (sample bool) {
-	o, last := s.Access.load(), s.accessInfoOf(ref, now)
-	counter := incrementLFU(last.frequency(now, o.DecayMinutes), o.LogFactor, seed^uint64(ref))
-	s.storeAccessInfo(ref, accessInfo{now, counter})
-	return o.SampleReads && (last.at != now || counter > last.counter && o.Policy.LFU())
+func (s *Space) recordAccess(ref mvcc.KeyHandle, now int64, seed uint64) (sample bool) {
+	o, last := s.AccessTracking.load(), s.accessInfoOf(ref, now)
+	counter := incrementLFU(last.frequency(now, o.LFUDecayMinutes), o.LFULogFactor, seed^uint64(ref))
+	s.storeAccessInfo(ref, keyAccessInfo{now, counter})
+	return o.SampleReads && (last.lastAccessMillis != now || counter > last.lfuCounter && o.Policy.LFU())
 }
 
 // storeAccessInfo saves u for a key. It never stores 0, which means that there was no access.
-func (s *Space) storeAccessInfo(ref mvcc.Ref, u accessInfo) {
-	word := (uint32(u.at/1000)<<lfuCounterBits | uint32(u.counter)) & (1<<(accessClockBits+lfuCounterBits) - 1)
+func (s *Space) storeAccessInfo(ref mvcc.KeyHandle, u keyAccessInfo) {
+	word := (uint32(u.lastAccessMillis/1000)<<lfuCounterBits | uint32(u.lfuCounter)) & (1<<(accessClockBits+lfuCounterBits) - 1)
 	s.Store.Access(ref, max(word, 1))
 }
 
 // frequency returns the counter after decay: it drops by one for each decay period since the last
 // access, counted in whole clock minutes.
-func (u accessInfo) frequency(now, decayMinutes int64) uint8 {
+func (u keyAccessInfo) frequency(now, decayMinutes int64) uint8 {
 	const minute = 60_000
-	minutes := now/minute - u.at/minute
+	minutes := now/minute - u.lastAccessMillis/minute
 	if decayMinutes <= 0 || minutes < decayMinutes { // avoids the division for a hot key
-		return u.counter
+		return u.lfuCounter
 	}
-	return uint8(max(int64(u.counter)-minutes/decayMinutes, 0))
+	return uint8(max(int64(u.lfuCounter)-minutes/decayMinutes, 0))
 }
 
 // incrementLFU increases a counter with a probability that falls as the counter grows.
@@ -178,12 +178,12 @@ func (tx *Tx) recordWriteAccess(c *mvcc.Change) {
 		return
 	}
 	switch {
-	case c.Kind == mvcc.ChangePut && !c.Existed:
-		tx.space.storeAccessInfo(c.Ref, accessInfo{tx.now, lfuCounterInitial})
-	case c.Ref != tx.lastAccessed:
-		tx.space.recordAccess(c.Ref, tx.now, c.Rev.Main)
+	case c.Kind == mvcc.ChangePut && !c.ExistedBefore:
+		tx.space.storeAccessInfo(c.KeyHandle, keyAccessInfo{tx.nowMillis, lfuCounterInitial})
+	case c.KeyHandle != tx.lastAccessedKey:
+		tx.space.recordAccess(c.KeyHandle, tx.nowMillis, c.Rev.Main)
 	}
-	tx.lastAccessed = c.Ref
+	tx.lastAccessedKey = c.KeyHandle
 }
 
 // idleMax is the longest idle time that SetIdle can set, in seconds: 90 days. The access clock
@@ -193,28 +193,28 @@ const idleMax = 90 * 24 * 3600
 // SetIdle makes a live key look unused for that many seconds, up to idleMax. It is for RESTORE, and
 // works on every node.
 func (tx *Tx) SetIdle(key []byte, seconds int64) {
-	tx.updateAccessInfo(key, func(u *accessInfo) { u.at = tx.now - 1000*min(seconds, idleMax) })
+	tx.updateAccessInfo(key, func(u *keyAccessInfo) { u.lastAccessMillis = tx.nowMillis - 1000*min(seconds, idleMax) })
 }
 
 // SetFrequency sets the LFU counter of a live key: see SetIdle.
 func (tx *Tx) SetFrequency(key []byte, counter uint8) {
-	tx.updateAccessInfo(key, func(u *accessInfo) { u.counter = counter })
+	tx.updateAccessInfo(key, func(u *keyAccessInfo) { u.lfuCounter = counter })
 }
 
-func (tx *Tx) updateAccessInfo(key []byte, set func(*accessInfo)) {
+func (tx *Tx) updateAccessInfo(key []byte, set func(*keyAccessInfo)) {
 	tx.track() // otherwise earlier changes would count as a later access
 	if it, ok := tx.Lookup(key); ok {
-		u := accessInfo{tx.now, lfuCounterInitial}
+		u := keyAccessInfo{tx.nowMillis, lfuCounterInitial}
 		set(&u)
-		tx.space.storeAccessInfo(it.Ref, u)
+		tx.space.storeAccessInfo(it.KeyHandle, u)
 	}
 }
 
 // recordAccess counts one access to an item, unless it is an old version.
 func (v *View) recordAccess(it mvcc.Item) {
-	if it.Ref != 0 && !v.historical && !v.NoTouch {
-		if v.space.recordAccess(it.Ref, v.estimate, v.Seed) && !v.replicated {
-			v.space.Access.reads.add(it.Ref, v.Seed)
+	if it.KeyHandle != 0 && !v.historical && !v.NoTouch {
+		if v.space.recordAccess(it.KeyHandle, v.estimatedNowMillis, v.RandomSeed) && !v.resultsMayBeStored {
+			v.space.AccessTracking.sampledReads.add(it.KeyHandle, v.RandomSeed)
 		}
 	}
 }
@@ -222,36 +222,37 @@ func (v *View) recordAccess(it mvcc.Item) {
 // IdleTime returns the milliseconds since the key was last accessed on this node, with a precision
 // of one second. A key that was not accessed since startup counts as accessed at startup.
 func (v *View) IdleTime(it mvcc.Item) int64 {
-	if it.Ref == 0 || v.replicated {
+	if it.KeyHandle == 0 || v.resultsMayBeStored {
 		return 0
 	}
-	return v.estimate - v.space.accessInfoOf(it.Ref, v.estimate).at
+	return v.estimatedNowMillis - v.space.accessInfoOf(it.KeyHandle, v.estimatedNowMillis).lastAccessMillis
 }
 
 // Frequency returns Redis' logarithmic counter of the key's uses on this node, from 0 to 255.
 func (v *View) Frequency(it mvcc.Item) int {
-	if it.Ref == 0 {
+	if it.KeyHandle == 0 {
 		return 0
 	}
-	return int(v.space.accessInfoOf(it.Ref, v.estimate).frequency(v.estimate, v.space.Access.load().DecayMinutes))
+	return int(v.space.accessInfoOf(it.KeyHandle, v.estimatedNowMillis).frequency(v.estimatedNowMillis,
+		v.space.AccessTracking.load().LFUDecayMinutes))
 }
 
 // AccessSettings returns this node's settings. If the result may be stored, it returns Redis'
 // defaults.
 func (v *View) AccessSettings() AccessSettings {
-	if v.replicated {
+	if v.resultsMayBeStored {
 		return (*AccessTracking)(nil).load()
 	}
-	return v.space.Access.load()
+	return v.space.AccessTracking.load()
 }
 
 // MemoryUsage estimates the memory that the item takes now. For an old version, it estimates what
 // its name and value would take.
 func (v *View) MemoryUsage(it mvcc.Item) int64 {
-	if it.Ref == 0 {
-		return int64(len(it.Key) + it.Len)
+	if it.KeyHandle == 0 {
+		return int64(len(it.Key) + it.ValueLen)
 	}
-	return v.space.Store.KeyMemory(it.Ref)
+	return v.space.Store.KeyMemory(it.KeyHandle)
 }
 
 // KeySize returns the memory that a key takes with all its values resident, or 0 if there is none.
@@ -262,5 +263,5 @@ func (s *Space) KeySize(db uint32, key []byte) int64 {
 	if !ok {
 		return 0
 	}
-	return s.Store.KeySize(it.Ref)
+	return s.Store.KeySize(it.KeyHandle)
 }

@@ -21,34 +21,34 @@ const (
 	readsPerLock     = 256 // keys handled per acquisition of the store's lock
 )
 
-// readSample is a uniform sample of the keys added to it (reservoir sampling). It takes no lock, so
-// a key that is added during TakeReads may be lost.
-type readSample struct {
-	added atomic.Uint64
-	refs  [readSampleMax]atomic.Uint32
+// readKeySample is a uniform sample of the keys added to it (reservoir sampling). It takes no lock,
+// so a key that is added during TakeReads may be lost.
+type readKeySample struct {
+	keysOffered atomic.Uint64
+	keyHandles  [readSampleMax]atomic.Uint32
 }
 
-func (s *readSample) add(ref mvcc.Ref, seed uint64) {
-	at := s.added.Add(1) - 1
+func (s *readKeySample) add(ref mvcc.KeyHandle, seed uint64) {
+	at := s.keysOffered.Add(1) - 1
 	if at >= readSampleMax {
 		r := rng{seed ^ at}
 		at = r.next() % (at + 1)
 	}
 	if at < readSampleMax {
-		s.refs[at].Store(uint32(ref))
+		s.keyHandles[at].Store(uint32(ref))
 	}
 }
 
 // TakeReads empties the sample of reads and returns it encoded. now is this node's estimate of log
 // time. It needs the store's read lock, which it releases at intervals.
 func (s *Space) TakeReads(now int64) (reads []byte) {
-	if s.Access == nil {
+	if s.AccessTracking == nil {
 		return nil
 	}
-	sample, decay := &s.Access.reads, s.Access.load().DecayMinutes
-	for i := range min(sample.added.Swap(0), readSampleMax) {
+	sample, decay := &s.AccessTracking.sampledReads, s.AccessTracking.load().LFUDecayMinutes
+	for i := range min(sample.keysOffered.Swap(0), readSampleMax) {
 		s.yieldAfter(int(i))
-		ref := mvcc.Ref(sample.refs[i].Load())
+		ref := mvcc.KeyHandle(sample.keyHandles[i].Load())
 		if ks, hash, ok := s.Store.NameHash(ref); ok {
 			reads = binary.BigEndian.AppendUint32(reads, uint32(ks))
 			reads = binary.BigEndian.AppendUint32(append(reads, byte(hash>>32)), uint32(hash))
@@ -61,12 +61,12 @@ func (s *Space) TakeReads(now int64) (reads []byte) {
 // ApplyReads counts the result of another member's TakeReads as accesses at now. It ignores keys
 // that this node does not have. It needs the store's read lock, which it releases at intervals.
 func (s *Space) ApplyReads(reads []byte, now int64) {
-	decay := s.Access.load().DecayMinutes
+	decay := s.AccessTracking.load().LFUDecayMinutes
 	for i := 0; len(reads) >= sampledReadBytes; i, reads = i+1, reads[sampledReadBytes:] {
 		s.yieldAfter(i)
 		ks, hash := binary.BigEndian.Uint32(reads), uint64(reads[4])<<32|uint64(binary.BigEndian.Uint32(reads[5:]))
-		s.Store.EachWithHash(mvcc.Keyspace(ks), hash, func(ref mvcc.Ref) {
-			s.storeAccessInfo(ref, accessInfo{now, max(reads[9], s.accessInfoOf(ref, now).frequency(now, decay))})
+		s.Store.EachWithHash(mvcc.KeyspaceID(ks), hash, func(ref mvcc.KeyHandle) {
+			s.storeAccessInfo(ref, keyAccessInfo{now, max(reads[9], s.accessInfoOf(ref, now).frequency(now, decay))})
 		})
 	}
 }

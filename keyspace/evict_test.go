@@ -15,8 +15,8 @@ const day = 86_400_000
 // later the lower the number is.
 func evictionRig(t *testing.T) *rig {
 	r := newRig(t, 1)
-	r.space.Access = &AccessTracking{}
-	r.space.Access.Set(AccessSettings{Policy: AllKeysLRU, LogFactor: 0, DecayMinutes: 0})
+	r.space.AccessTracking = &AccessTracking{}
+	r.space.AccessTracking.Set(AccessSettings{Policy: AllKeysLRU, LFULogFactor: 0, LFUDecayMinutes: 0})
 	for i := range int64(10) {
 		r.apply(day+1000*i, func(tx *Tx) {
 			for db := range uint32(2) {
@@ -36,11 +36,13 @@ func evictionRig(t *testing.T) *rig {
 	return r
 }
 
-func (r *rig) choose(e *Evictor, p Policy, seed uint64, max int) []Victim {
-	return e.Choose(r.space, EvictOptions{Policy: p, Samples: 40, Now: day + 20_000, Seed: seed, Bytes: 1 << 30, Max: max})
+func (r *rig) choose(e *Evictor, p EvictionPolicy, seed uint64, max int) []EvictionVictim {
+	return e.Choose(r.space, EvictOptions{
+		Policy: p, SamplesPerDB: 40, NowMillis: day + 20_000, RandomSeed: seed, BytesToFree: 1 << 30, KeysMax: max,
+	})
 }
 
-func victimNames(victims []Victim) string {
+func victimNames(victims []EvictionVictim) string {
 	var out []string
 	for _, v := range victims {
 		out = append(out, fmt.Sprintf("%d/%s", v.DB, v.Key))
@@ -52,7 +54,7 @@ func victimNames(victims []Victim) string {
 func TestChooseByPolicy(t *testing.T) {
 	r := evictionRig(t)
 	for _, c := range []struct {
-		policy Policy
+		policy EvictionPolicy
 		max    int
 		want   string
 	}{
@@ -81,7 +83,7 @@ func TestChooseReachesAll(t *testing.T) {
 	r := evictionRig(t)
 	for p := AllKeysLRU; p <= VolatileTTL; p++ {
 		e := &Evictor{}
-		var all []Victim
+		var all []EvictionVictim
 		for seed := range uint64(10) {
 			all = append(all, r.choose(e, p, seed, 7)...)
 		}
@@ -109,12 +111,14 @@ func TestChooseStopsWhenEnough(t *testing.T) {
 	r := evictionRig(t)
 	for p := AllKeysLRU; p <= VolatileTTL; p++ {
 		e := &Evictor{}
-		one := e.Choose(r.space, EvictOptions{Policy: p, Samples: 5, Now: day, Bytes: 1, Max: 100})
+		one := e.Choose(r.space, EvictOptions{Policy: p, SamplesPerDB: 5, NowMillis: day, BytesToFree: 1, KeysMax: 100})
 		if len(one) != 1 {
 			t.Fatalf("%v takes %d keys for a byte", p, len(one))
 		}
 		e.Release(one)
-		three := e.Choose(r.space, EvictOptions{Policy: p, Samples: 5, Now: day, Bytes: one[0].Bytes*2 + 1, Max: 100})
+		three := e.Choose(r.space, EvictOptions{
+			Policy: p, SamplesPerDB: 5, NowMillis: day, BytesToFree: one[0].SizeBytes*2 + 1, KeysMax: 100,
+		})
 		if len(three) != 3 {
 			t.Errorf("%v takes %d keys for the bytes of two and one more", p, len(three))
 		}
@@ -125,23 +129,25 @@ func TestChooseStopsWhenEnough(t *testing.T) {
 func TestEvictLeavesWhatChanged(t *testing.T) {
 	r := evictionRig(t)
 	victims := r.choose(&Evictor{}, VolatileTTL, 1, 4)
-	slices.SortFunc(victims, func(a, b Victim) int { return strings.Compare(victimNames([]Victim{a}), victimNames([]Victim{b})) })
+	slices.SortFunc(victims, func(a, b EvictionVictim) int {
+		return strings.Compare(victimNames([]EvictionVictim{a}), victimNames([]EvictionVictim{b}))
+	})
 	var got string
 	r.apply(day+10_000, func(tx *Tx) {
 		tx.Persist([]byte("timed:8"))
 		tx.Delete([]byte("timed:9"))
 		for _, v := range victims {
 			tx.Select(v.DB)
-			got += bit(tx.Evict(v.Key, v.Mod))
+			got += bit(tx.Evict(v.Key, v.ModRev))
 		}
 	})
-	if got != "0011" || r.space.Evicted != 2 {
-		t.Errorf("Evict of a persisted, a deleted and two other keys = %s, want 0011; %d counted", got, r.space.Evicted)
+	if got != "0011" || r.space.EvictedKeyCount != 2 {
+		t.Errorf("Evict of a persisted, a deleted and two other keys = %s, want 0011; %d counted", got, r.space.EvictedKeyCount)
 	}
 }
 
 func TestLFUCounter(t *testing.T) {
-	u := accessInfo{at: 10 * 60_000, counter: 20}
+	u := keyAccessInfo{lastAccessMillis: 10 * 60_000, lfuCounter: 20}
 	for _, c := range []struct {
 		now, decay int64
 		want       uint8
@@ -200,14 +206,15 @@ func TestAccessesAreRecorded(t *testing.T) {
 	}
 }
 
-// With BySize, a large key is evicted before smaller ones that were used less recently or less
-// often.
+// With PreferLargeKeys, a large key is evicted before smaller ones that were used less recently or
+// less often.
 func TestChooseBySize(t *testing.T) {
 	r := evictionRig(t)
 	r.apply(day+9000, func(tx *Tx) { tx.Put([]byte("plain:9"), text(0), make([]byte, 100_000)) })
-	for _, policy := range []Policy{AllKeysLRU, AllKeysLFU} {
+	for _, policy := range []EvictionPolicy{AllKeysLRU, AllKeysLFU} {
 		for _, bySize := range []bool{false, true} {
-			o := EvictOptions{Policy: policy, Samples: 400, Now: day + 20_000, Seed: 1, Bytes: 1, Max: 1, BySize: bySize}
+			o := EvictOptions{Policy: policy, SamplesPerDB: 400, NowMillis: day + 20_000, RandomSeed: 1, BytesToFree: 1, KeysMax: 1,
+				PreferLargeKeys: bySize}
 			if got := victimNames(new(Evictor).Choose(r.space, o)); got == "0/plain:9" != bySize {
 				t.Errorf("%v, by size %v: %s is evicted", policy, bySize, got)
 			}
@@ -217,9 +224,9 @@ func TestChooseBySize(t *testing.T) {
 
 // Keys that are read on one member are not the first to be evicted on another.
 func TestReadsOfAnotherMember(t *testing.T) {
-	for _, policy := range []Policy{AllKeysLRU, AllKeysLFU} {
+	for _, policy := range []EvictionPolicy{AllKeysLRU, AllKeysLFU} {
 		reader, writer := evictionRig(t), evictionRig(t)
-		reader.space.Access.Set(AccessSettings{Policy: policy, SampleReads: true})
+		reader.space.AccessTracking.Set(AccessSettings{Policy: policy, SampleReads: true})
 		v := reader.space.View(1, day, day+15_000, true)
 		for range 20 {
 			v.Touch([]byte("plain:0"))

@@ -23,16 +23,16 @@ const (
 // and met the condition.
 func (tx *Tx) Expire(key []byte, deadline int64, when ExpireIf) bool {
 	it, ok := tx.Lookup(key)
-	if !ok || !when.allows(tx.space.deadline(it.Attr), deadline) {
+	if !ok || !when.allows(tx.space.deadline(it.KeyAttrs), deadline) {
 		return false
 	}
-	if deadline <= tx.expiryTime {
+	if deadline <= tx.expiredUpToMillis {
 		tx.Notify(ClassGeneric, "del", key)
-		return tx.mv.Delete(tx.ks, key)
+		return tx.storeTx.Delete(tx.keyspace, key)
 	}
-	a := it.Attr
-	a.Deadline, a.Lease = deadline, 0
-	tx.mv.SetAttr(tx.ks, key, a)
+	a := it.KeyAttrs
+	a.DeadlineMillis, a.LeaseID = deadline, 0
+	tx.storeTx.SetAttr(tx.keyspace, key, a)
 	tx.Notify(ClassGeneric, "expire", key)
 	return true
 }
@@ -46,18 +46,18 @@ func (c ExpireIf) allows(old, deadline int64) bool {
 // neither.
 func (tx *Tx) Persist(key []byte) bool {
 	it, ok := tx.Lookup(key)
-	if !ok || it.Deadline == 0 && it.Lease == 0 {
+	if !ok || it.DeadlineMillis == 0 && it.LeaseID == 0 {
 		return false
 	}
-	a := it.Attr
-	a.Deadline, a.Lease = 0, 0
-	tx.mv.SetAttr(tx.ks, key, a)
+	a := it.KeyAttrs
+	a.DeadlineMillis, a.LeaseID = 0, 0
+	tx.storeTx.SetAttr(tx.keyspace, key, a)
 	tx.Notify(ClassGeneric, "persist", key)
 	return true
 }
 
-// DueKeys are keys of one database whose own deadlines have passed.
-type DueKeys struct {
+// ExpiredKeys are keys of one database whose own deadlines have passed.
+type ExpiredKeys struct {
 	DB   uint32
 	Keys [][]byte // copies
 }
@@ -66,32 +66,32 @@ type DueKeys struct {
 // earliest first. Each database with such keys gets a fair share. It needs the store's read lock.
 // The keys may change before the request that names them is applied, so that request checks them
 // again. Keys whose lease does not exist are also returned, up to max per database in addition.
-func (s *Space) Due(now int64, max int) []DueKeys {
+func (s *Space) Due(now int64, max int) []ExpiredKeys {
 	out := s.dueKeys(&s.keyDeadlines, now, max)
 	for _, b := range s.Store.View().Databases() {
-		if keys := s.orphans.keys(s, b.Keyspace, max); len(keys) > 0 {
-			out = append(out, DueKeys{b.Database, keys})
+		if keys := s.orphanedLeaseKeys.keys(s, b.Keyspace, max); len(keys) > 0 {
+			out = append(out, ExpiredKeys{b.Database, keys})
 		}
 	}
 	return out
 }
 
-func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
+func (s *Space) dueKeys(due *deadlineIndex, now int64, max int) []ExpiredKeys {
 	var databases []mvcc.DatabaseBinding
 	for _, b := range s.Store.View().DatabasesWithStaging() {
-		if q := due.queues[b.Keyspace]; q != nil {
+		if q := due.queuesByKeyspace[b.Keyspace]; q != nil {
 			if next, ok := q.Next(); ok && next <= now && s.TimeIn(b.Database, now) == now {
 				databases = append(databases, b)
 			}
 		}
 	}
-	var out []DueKeys
+	var out []ExpiredKeys
 	for i, b := range databases {
 		share := (max + len(databases) - i - 1) / (len(databases) - i)
-		d := DueKeys{DB: b.Database}
-		due.queues[b.Keyspace].Due(now, func(_ int64, ref mvcc.Ref) bool {
+		d := ExpiredKeys{DB: b.Database}
+		due.queuesByKeyspace[b.Keyspace].Due(now, func(_ int64, ref mvcc.KeyHandle) bool {
 			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && (b.Keyspace == mvcc.StagingSpace ||
-				s.slots.ServesKey(it.Key)) {
+				s.slotTable.ServesKey(it.Key)) {
 				d.Keys = append(d.Keys, append([]byte(nil), it.Key...))
 			}
 			return len(d.Keys) < share
@@ -116,37 +116,37 @@ func (s *Space) DueLeases(now int64, max int) []uint64 {
 	return ids
 }
 
-// deadlines holds the private deadlines of live keys, with one queue for each keyspace. So the
+// deadlineIndex holds the private deadlines of live keys, with one queue for each keyspace. So the
 // queue of a flushed keyspace is dropped as a whole, however many keys had a deadline.
-type deadlines struct {
-	queues   map[mvcc.Keyspace]*lease.Queue[mvcc.Ref]
-	earliest int64 // Invariant: no deadline is earlier. It saves most requests from looking at the queues.
+type deadlineIndex struct {
+	queuesByKeyspace map[mvcc.KeyspaceID]*lease.Queue[mvcc.KeyHandle]
+	earliestMillis   int64 // Invariant: no deadline is earlier. It saves most requests from looking at the queues.
 }
 
-func newDeadlines() deadlines {
-	return deadlines{queues: map[mvcc.Keyspace]*lease.Queue[mvcc.Ref]{}, earliest: math.MaxInt64}
+func newDeadlines() deadlineIndex {
+	return deadlineIndex{queuesByKeyspace: map[mvcc.KeyspaceID]*lease.Queue[mvcc.KeyHandle]{}, earliestMillis: math.MaxInt64}
 }
 
-func (d *deadlines) add(ks mvcc.Keyspace, deadline int64, ref mvcc.Ref) {
-	q := d.queues[ks]
+func (d *deadlineIndex) add(ks mvcc.KeyspaceID, deadline int64, ref mvcc.KeyHandle) {
+	q := d.queuesByKeyspace[ks]
 	if q == nil {
-		q = lease.NewQueue[mvcc.Ref]()
-		d.queues[ks] = q
+		q = lease.NewQueue[mvcc.KeyHandle]()
+		d.queuesByKeyspace[ks] = q
 	}
 	q.Add(deadline, ref)
-	d.earliest = min(d.earliest, deadline)
+	d.earliestMillis = min(d.earliestMillis, deadline)
 }
 
-func (d *deadlines) remove(ks mvcc.Keyspace, deadline int64, ref mvcc.Ref) {
-	if q := d.queues[ks]; q != nil {
+func (d *deadlineIndex) remove(ks mvcc.KeyspaceID, deadline int64, ref mvcc.KeyHandle) {
+	if q := d.queuesByKeyspace[ks]; q != nil {
 		q.Remove(deadline, ref)
 	}
 }
 
 // next returns the earliest deadline. Readers may call it.
-func (d *deadlines) next() (deadline int64, ok bool) {
+func (d *deadlineIndex) next() (deadline int64, ok bool) {
 	deadline = math.MaxInt64
-	for _, q := range d.queues {
+	for _, q := range d.queuesByKeyspace {
 		if first, some := q.Next(); some {
 			deadline, ok = min(deadline, first), true
 		}
@@ -155,22 +155,22 @@ func (d *deadlines) next() (deadline int64, ok bool) {
 }
 
 // reached reports whether any deadline is at or before now. Only the applier may call it.
-func (d *deadlines) reached(now int64) bool {
-	if d.earliest > now {
+func (d *deadlineIndex) reached(now int64) bool {
+	if d.earliestMillis > now {
 		return false
 	}
-	d.earliest, _ = d.next()
-	return d.earliest <= now
+	d.earliestMillis, _ = d.next()
+	return d.earliestMillis <= now
 }
 
 // overdue counts deadlines at or before now in a keyspace, up to max. It also reports whether there
 // is a later one up to estimate.
-func (d *deadlines) overdue(ks mvcc.Keyspace, now, estimate int64, max int) (n int, soon bool) {
-	q := d.queues[ks]
+func (d *deadlineIndex) overdue(ks mvcc.KeyspaceID, now, estimate int64, max int) (n int, soon bool) {
+	q := d.queuesByKeyspace[ks]
 	if q == nil {
 		return 0, false
 	}
-	q.Due(estimate, func(deadline int64, _ mvcc.Ref) bool {
+	q.Due(estimate, func(deadline int64, _ mvcc.KeyHandle) bool {
 		if soon = deadline > now; !soon {
 			n++
 		}

@@ -43,7 +43,7 @@ func TestDueIsSharedAndBounded(t *testing.T) {
 	}
 }
 
-func named(due []DueKeys) (out string) {
+func named(due []ExpiredKeys) (out string) {
 	for _, d := range due {
 		out += fmt.Sprintf("%d%s ", d.DB, d.Keys)
 	}
@@ -59,7 +59,7 @@ func TestFlushDropsDeadlines(t *testing.T) {
 		}
 		for i := range 1000 {
 			tx.Put(fmt.Appendf(nil, "private:%d", i), text(1100), nil)
-			tx.Put(fmt.Appendf(nil, "shared:%d", i), mvcc.Attr{Type: mvcc.String, Lease: 5}, nil)
+			tx.Put(fmt.Appendf(nil, "shared:%d", i), mvcc.KeyAttrs{Type: mvcc.String, LeaseID: 5}, nil)
 		}
 		tx.Select(1)
 		tx.Put([]byte("stays"), text(1200), nil)
@@ -96,7 +96,7 @@ func TestRandomAmongOverdue(t *testing.T) {
 		tx.Put([]byte("lives"), text(0), nil)
 	})
 	v := r.space.View(0, 1001, 1001, false)
-	for v.Seed = 1; v.Need() == 0; v.Seed++ {
+	for v.RandomSeed = 1; v.Need() == 0; v.RandomSeed++ {
 		if key, ok := v.Random(); ok && string(key) != "lives" {
 			t.Fatalf("Random() = %q, which is over", key)
 		}
@@ -185,7 +185,7 @@ func TestLeaseKeysOffTheLoop(t *testing.T) {
 		t.Errorf("on an event loop: %d keys, need %d", len(keys), loop.Need())
 	}
 	pool := r.space.View(0, 1000, 1000, true)
-	pool.MayPause = true
+	pool.MayReleaseLock = true
 	var got string
 	for _, k := range pool.LeaseKeys(7) {
 		got += string(k.Key)

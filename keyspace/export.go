@@ -22,92 +22,93 @@ const (
 // hold.
 var ErrFieldDeadlines = errors.New("keyspace: fields with deadlines in an export for Redis 7.0")
 
-// An Export writes all databases, as of the end of one revision, to an RDB file. It visits the keys
-// in the order of their names' hashes, as a content hash does, so it does not have to remember
+// An RDBExport writes all databases, as of the end of one revision, to an RDB file. It visits the
+// keys in the order of their names' hashes, as a content hash does, so it does not have to remember
 // which keys it has written. For keys that have changed in the meantime it reads the old version.
 //
 //	Step, under the lock          copies small values, notes the names of large ones
 //	Write, between locks          encodes and writes, reads cold values from disk
 //
-// If the revision is compacted before the export ends, the export fails with mvcc.ErrCompacted.
-type Export struct {
-	space        *Space
-	rev          uint64
-	out          *rdb.Writer
-	remainingDBs []mvcc.DatabaseBinding
-	view         View // of the first database in remainingDBs
-	dbStarted    bool // the header of that database was written
-	cursor       uint64
-	foreign      *slot.Set // slots whose keys belonged to other shards at rev; may be nil
+// Condition the revision is compacted before the export ends, the export fails with
+// mvcc.ErrCompacted.
+type RDBExport struct {
+	space           *Space
+	rev             uint64
+	out             *rdb.Writer
+	remainingDBs    []mvcc.DatabaseBinding
+	view            View // of the first database in remainingDBs
+	dbHeaderWritten bool // the header of that database was written
+	scanCursor      uint64
+	foreignSlots    *slot.Set // slots whose keys belonged to other shards at rev; may be nil
 
-	small      []exportedValue
-	large      [][]byte // keys
-	smallBytes int      // memory used by small
+	smallValues     []exportedValue
+	largeKeys       [][]byte // keys
+	smallValueBytes int      // memory used by small
 }
 
 // exportedValue is a key with one value, which is in memory or on disk.
 type exportedValue struct {
-	typ      mvcc.Type
-	name     []byte
-	value    []byte
-	deadline int64
-	cold     mvcc.Item
+	keyType        mvcc.Type
+	key            []byte
+	value          []byte
+	deadlineMillis int64
+	coldItem       mvcc.Item
 }
 
 // ExportOptions describe the file to write.
 type ExportOptions struct {
 	// write the format of Redis 7.4, which has field deadlines; otherwise that of 7.0, where they
 	// cause ErrFieldDeadlines
-	FieldDeadlines bool
-	NoKeys         bool
-	Aux            func(rev uint64) []string // auxiliary fields: names and values alternate
+	WithFieldDeadlines bool
+	OmitKeys           bool
+	AuxFields          func(rev uint64) []string // auxiliary fields: names and values alternate
 }
 
 // Export begins an export of the newest revision to w. It needs the store's read lock. For a key on
 // a shared lease, it writes the lease's deadline at the moment when the key is written.
-func (s *Space) Export(w io.Writer, o ExportOptions) (*Export, error) {
+func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 	rev := s.Store.Revision()
 	mv, err := s.Store.At(rev)
 	if err != nil {
 		return nil, err
 	}
 	version := rdb.Version
-	if o.FieldDeadlines {
+	if o.WithFieldDeadlines {
 		version = rdb.VersionFields
 	}
-	x := &Export{space: s, foreign: s.foreign, rev: rev, out: rdb.NewWriter(w, version, o.Aux(rev)...)}
-	for _, l := range s.texts.libs {
+	x := &RDBExport{space: s, foreignSlots: s.foreignSlots, rev: rev, out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
+	for _, l := range s.scriptStore.libraries {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
 			return nil, err
 		}
 	}
-	if !o.NoKeys {
+	if !o.OmitKeys {
 		x.remainingDBs = mv.Databases()
 	}
 	return x, nil
 }
 
 // Revision returns the revision that is written.
-func (x *Export) Revision() uint64 { return x.rev }
+func (x *RDBExport) Revision() uint64 { return x.rev }
 
 // Step reads some keys and reports whether those were the last. It needs the store's read lock.
 // Call Write after each Step.
-func (x *Export) Step() (done bool, err error) {
-	x.small, x.large, x.smallBytes = x.small[:0], x.large[:0], 0
+func (x *RDBExport) Step() (done bool, err error) {
+	x.smallValues, x.largeKeys, x.smallValueBytes = x.smallValues[:0], x.largeKeys[:0], 0
 	if len(x.remainingDBs) == 0 {
 		return true, nil
 	}
-	if !x.dbStarted {
+	if !x.dbHeaderWritten {
 		if err := x.beginDatabase(); err != nil {
 			return false, err
 		}
 	}
-	if err := x.view.mv.Err(); err != nil {
+	if err := x.view.storeView.Err(); err != nil {
 		return false, err
 	}
-	x.cursor = x.view.mv.Scan(x.view.ks, x.cursor, exportKeys, x.collect)
-	if x.cursor == 0 {
-		x.remainingDBs, x.dbStarted = x.remainingDBs[1:], false
+	x.scanCursor = x.view.storeView.Scan(x.view.keyspace, x.scanCursor, exportKeys, x.collect)
+	if x.scanCursor == 0 {
+		x.remainingDBs, x.dbHeaderWritten = x.remainingDBs[1:], false
 	}
 	return false, nil
 }
@@ -115,16 +116,16 @@ func (x *Export) Step() (done bool, err error) {
 // beginDatabase starts the next database. It writes the current number of keys, because counting
 // them at the old revision would take a scan. Readers of the file use the number only to reserve
 // memory.
-func (x *Export) beginDatabase() (err error) {
+func (x *RDBExport) beginDatabase() (err error) {
 	db := x.remainingDBs[0].Database
 	if x.view, err = x.space.At(db, x.rev); err != nil {
 		return err
 	}
-	x.view.MayPause, x.dbStarted = true, true
+	x.view.MayReleaseLock, x.dbHeaderWritten = true, true
 	now := x.space.Store.View()
-	if keys := now.Len(x.view.ks); keys > 0 {
+	if keys := now.Len(x.view.keyspace); keys > 0 {
 		volatile := 0
-		if q := x.space.keyDeadlines.queues[x.view.ks]; q != nil {
+		if q := x.space.keyDeadlines.queuesByKeyspace[x.view.keyspace]; q != nil {
 			volatile = q.Len()
 		}
 		x.out.Database(int(db), keys, min(volatile, keys))
@@ -132,42 +133,42 @@ func (x *Export) beginDatabase() (err error) {
 	return nil
 }
 
-func (x *Export) collect(it mvcc.Item) {
-	if x.foreign != nil && x.foreign.HasKey(it.Key) {
+func (x *RDBExport) collect(it mvcc.Item) {
+	if x.foreignSlots != nil && x.foreignSlots.HasKey(it.Key) {
 		return
 	}
-	if !it.Type.HasValue() || !it.Cold && len(it.Value) > exportBytesMax || x.smallBytes > exportStepBytes {
-		x.large = append(x.large, bytes.Clone(it.Key))
+	if !it.Type.HasValue() || !it.ValueOnDisk && len(it.Value) > exportBytesMax || x.smallValueBytes > exportStepBytes {
+		x.largeKeys = append(x.largeKeys, bytes.Clone(it.Key))
 		return
 	}
-	e := exportedValue{typ: it.Type, name: bytes.Clone(it.Key), deadline: x.view.Deadline(it)}
-	if it.Cold {
-		e.cold, e.cold.Key = it, e.name
+	e := exportedValue{keyType: it.Type, key: bytes.Clone(it.Key), deadlineMillis: x.view.Deadline(it)}
+	if it.ValueOnDisk {
+		e.coldItem, e.coldItem.Key = it, e.key
 	} else {
 		e.value = bytes.Clone(it.Value)
 	}
-	x.smallBytes += len(e.name) + len(e.value)
-	x.small = append(x.small, e)
+	x.smallValueBytes += len(e.key) + len(e.value)
+	x.smallValues = append(x.smallValues, e)
 }
 
 // Write writes what the last Step has found. It briefly takes the store's read lock where
 // necessary.
-func (x *Export) Write() error {
-	for i := range x.small {
-		e := &x.small[i]
-		if e.cold.Cold {
-			value, err := x.view.mv.Load(e.cold)
+func (x *RDBExport) Write() error {
+	for i := range x.smallValues {
+		e := &x.smallValues[i]
+		if e.coldItem.ValueOnDisk {
+			value, err := x.view.storeView.Load(e.coldItem)
 			if err != nil {
 				return err
 			}
 			e.value = value
 		}
-		if err := x.writeKey(e.name, types[e.typ].dumpValue(e.value), e.deadline); err != nil {
+		if err := x.writeKey(e.key, types[e.keyType].dumpValue(e.value), e.deadlineMillis); err != nil {
 			return err
 		}
 		*e = exportedValue{}
 	}
-	for _, name := range x.large {
+	for _, name := range x.largeKeys {
 		if err := x.writeLarge(name); err != nil {
 			return err
 		}
@@ -175,7 +176,7 @@ func (x *Export) Write() error {
 	return nil
 }
 
-func (x *Export) writeKey(name []byte, v *rdb.Value, deadline int64) error {
+func (x *RDBExport) writeKey(name []byte, v *rdb.Value, deadline int64) error {
 	err := x.out.Key(rdb.Key{DB: int(x.view.db), Name: name, Deadline: deadline, Value: v})
 	if errors.Is(err, rdb.ErrVersion) {
 		return fmt.Errorf("key %q: %w", name, ErrFieldDeadlines)
@@ -185,7 +186,7 @@ func (x *Export) writeKey(name []byte, v *rdb.Value, deadline int64) error {
 
 // writeLarge writes one large key. It pins the collection, so the elements stay unchanged while
 // they are written without the lock.
-func (x *Export) writeLarge(name []byte) error {
+func (x *RDBExport) writeLarge(name []byte) error {
 	defer x.view.Release()
 	v, deadline, err := x.readLarge(name)
 	if err != nil || v == nil {
@@ -195,23 +196,23 @@ func (x *Export) writeLarge(name []byte) error {
 }
 
 // readLarge returns the value of a key, or nil if the key does not exist.
-func (x *Export) readLarge(name []byte) (v *rdb.Value, deadline int64, err error) {
+func (x *RDBExport) readLarge(name []byte) (v *rdb.Value, deadline int64, err error) {
 	x.space.Store.RLock()
 	defer x.space.Store.RUnlock()
-	if err := x.view.mv.Err(); err != nil {
+	if err := x.view.storeView.Err(); err != nil {
 		return nil, 0, err
 	}
-	it, ok := x.view.mv.Lookup(x.view.ks, name)
+	it, ok := x.view.storeView.Lookup(x.view.keyspace, name)
 	if !ok {
 		return nil, 0, nil
 	}
 	it.Key, deadline = name, x.view.Deadline(it)
-	if it.Type.HasValue() && !it.Cold {
+	if it.Type.HasValue() && !it.ValueOnDisk {
 		return types[it.Type].dumpValue(x.view.text(it).Bytes()), deadline, nil
 	}
 	if it.Type.HasValue() {
 		var stored []byte
-		if x.view.Unlocked(func() { stored, err = x.view.mv.Load(it) }); err != nil {
+		if x.view.Unlocked(func() { stored, err = x.view.storeView.Load(it) }); err != nil {
 			return nil, 0, err
 		}
 		return types[it.Type].dumpValue(stored), deadline, nil
@@ -224,4 +225,4 @@ func (x *Export) readLarge(name []byte) (v *rdb.Value, deadline int64, err error
 }
 
 // Close ends the file. Call it after the last Write.
-func (x *Export) Close() error { return x.out.Close() }
+func (x *RDBExport) Close() error { return x.out.Close() }

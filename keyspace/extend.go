@@ -10,6 +10,6 @@ func (tx *Tx) ExtendLease(id uint64, from int64) {
 		return
 	}
 	ttl, deadline := l.TTL, l.Deadline
-	tx.putLease(id, ttl, max(tx.ttlBase, from)+ttl)
-	tx.undo = append(tx.undo, func() { tx.space.Leases.Put(id, ttl, deadline) })
+	tx.putLease(id, ttl, max(tx.ttlBaseMillis, from)+ttl)
+	tx.undoFuncs = append(tx.undoFuncs, func() { tx.space.Leases.Put(id, ttl, deadline) })
 }

@@ -10,12 +10,12 @@ import (
 // streamFiller writes a stream from its first entry to its last, with the same result as
 // Stream.restore. It remembers what it has written, where Stream.restore reads that from the store.
 type streamFiller struct {
-	f         *mvcc.Filler
-	shapes    [][]byte // shape number 1 is at index 0
-	lastShape int      // the shape of the previous entry
-	lastPairs [][]byte // the fields and values of the previous entry
-	buf       []byte
-	name      []byte
+	storeFiller         *mvcc.BulkLoader
+	fieldNameLists      [][]byte // shape number 1 is at index 0
+	lastFieldListID     int      // the shape of the previous entry
+	lastFieldValuePairs [][]byte // the fields and values of the previous entry
+	buf                 []byte
+	nameBuf             []byte
 }
 
 func (s *streamFiller) fill(d *rdb.StreamValue) error {
@@ -24,8 +24,8 @@ func (s *streamFiller) fill(d *rdb.StreamValue) error {
 			return err
 		}
 	}
-	head := streamHead{last: StreamID(d.Last), maxDeleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)),
-		removedAt: s.f.Revision()}
+	head := streamHeader{lastID: StreamID(d.Last), maxDeletedID: StreamID(d.MaxDeleted), removedCount: d.Added - uint64(len(d.Entries)),
+		lastRemovalRev: s.storeFiller.Revision()}
 	if err := s.addMeta(metaHead, nil, head.append(s.buf[:0])); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (s *streamFiller) fill(d *rdb.StreamValue) error {
 		}
 	}
 	for e := range idempotencyMeta(d.Once) {
-		if err := s.f.AddStreamMeta(&e); err != nil {
+		if err := s.storeFiller.AddStreamMeta(&e); err != nil {
 			return err
 		}
 	}
@@ -43,7 +43,7 @@ func (s *streamFiller) fill(d *rdb.StreamValue) error {
 }
 
 func (s *streamFiller) addMeta(major uint64, name, value []byte) error {
-	return s.f.AddStreamMeta(&mvcc.Element{Major: major, Name: name, Value: value})
+	return s.storeFiller.AddStreamMeta(&mvcc.Element{OrderKey: major, Name: name, Value: value})
 }
 
 func (s *streamFiller) addEntry(e *rdb.Entry) error {
@@ -51,36 +51,36 @@ func (s *streamFiller) addEntry(e *rdb.Entry) error {
 	if err != nil {
 		return err
 	}
-	s.lastShape, s.lastPairs = shape, e.Pairs
+	s.lastFieldListID, s.lastFieldValuePairs = shape, e.Pairs
 	s.buf = binary.AppendUvarint(s.buf[:0], uint64(shape))
 	for i, b := range e.Pairs {
 		if shape == 0 || i%2 == 1 {
 			s.buf = appendSized(s.buf, b)
 		}
 	}
-	s.name = appendSeq(s.name[:0], e.ID.Seq)
-	return s.f.Add(&mvcc.Element{Major: e.ID.Millis, Name: s.name, Value: s.buf})
+	s.nameBuf = appendSeq(s.nameBuf[:0], e.ID.Seq)
+	return s.storeFiller.Add(&mvcc.Element{OrderKey: e.ID.Millis, Name: s.nameBuf, Value: s.buf})
 }
 
 // shapeFor is Stream.shapeFor.
 func (s *streamFiller) shapeFor(pairs [][]byte) (int, error) {
-	if s.lastShape > 0 && sameNames(s.shapes[s.lastShape-1], pairs) {
-		return s.lastShape, nil
+	if s.lastFieldListID > 0 && sameNames(s.fieldNameLists[s.lastFieldListID-1], pairs) {
+		return s.lastFieldListID, nil
 	}
-	if s.lastShape > 0 || len(s.lastPairs) != len(pairs) {
+	if s.lastFieldListID > 0 || len(s.lastFieldValuePairs) != len(pairs) {
 		return 0, nil
 	}
 	for i := 0; i < len(pairs); i += 2 {
-		if string(s.lastPairs[i]) != string(pairs[i]) {
+		if string(s.lastFieldValuePairs[i]) != string(pairs[i]) {
 			return 0, nil
 		}
 	}
-	for i, names := range s.shapes {
+	for i, names := range s.fieldNameLists {
 		if sameNames(names, pairs) {
 			return i + 1, nil
 		}
 	}
-	shape := len(s.shapes) + 1
+	shape := len(s.fieldNameLists) + 1
 	if shape == shapesMax {
 		return 0, nil
 	}
@@ -88,7 +88,7 @@ func (s *streamFiller) shapeFor(pairs [][]byte) (int, error) {
 	for i := 0; i < len(pairs); i += 2 {
 		names = appendSized(names, pairs[i])
 	}
-	s.shapes = append(s.shapes, names)
+	s.fieldNameLists = append(s.fieldNameLists, names)
 	return shape, s.addMeta(metaShape, []byte{byte(shape)}, names)
 }
 
@@ -102,14 +102,15 @@ func (s *streamFiller) addGroup(g *rdb.Group) error {
 		if isReleasedPlaceholder(&m) {
 			continue
 		}
-		s.name = append(append(s.name[:0], prefix...), m.Name...)
-		if err := s.addMeta(metaConsumer, s.name, binary.AppendVarint(binary.AppendVarint(nil, m.Seen), max(m.Active, 0))); err != nil {
+		s.nameBuf = append(append(s.nameBuf[:0], prefix...), m.Name...)
+		if err := s.addMeta(metaConsumer, s.nameBuf, binary.AppendVarint(binary.AppendVarint(nil, m.Seen), max(m.Active, 0))); err != nil {
 			return err
 		}
 	}
-	var run []StreamPending
+	var run []PendingEntry
 	for _, p := range g.Pending {
-		next := StreamPending{ID: StreamID(p.ID), Consumer: g.Consumers[p.Consumer].Name, Delivered: p.Delivered, Deliveries: p.Deliveries}
+		next := PendingEntry{ID: StreamID(p.ID), Consumer: g.Consumers[p.Consumer].Name, DeliveredAtMillis: p.Delivered,
+			DeliveryCount: p.Deliveries}
 		if len(run) > 0 && (len(run) == runMax || !next.canShareRun(&run[0])) {
 			if err := s.addRun(prefix, run); err != nil {
 				return err
@@ -124,8 +125,8 @@ func (s *streamFiller) addGroup(g *rdb.Group) error {
 	return s.addRun(prefix, run)
 }
 
-func (s *streamFiller) addRun(prefix []byte, run []StreamPending) error {
-	s.name = appendRunName(append(s.name[:0], prefix...), run[0].ID)
+func (s *streamFiller) addRun(prefix []byte, run []PendingEntry) error {
+	s.nameBuf = appendRunName(append(s.nameBuf[:0], prefix...), run[0].ID)
 	s.buf = appendPendingRun(s.buf[:0], run[0].ID, run)
-	return s.addMeta(metaRun, s.name, s.buf)
+	return s.addMeta(metaRun, s.nameBuf, s.buf)
 }

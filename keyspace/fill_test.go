@@ -46,11 +46,11 @@ func TestFill(t *testing.T) {
 		}
 
 		fs := vfs.NewMem()
-		store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: fs, HeapMemory: true, Run: parallelRunner(seed)})
+		store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: fs, UseGoHeap: true, RunParallel: parallelRunner(seed)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = Fill(store, now, func(f *Filler) error {
+		err = Fill(store, now, func(f *RDBLoader) error {
 			for _, k := range keys {
 				if err := f.Key(k); err != nil {
 					return err
@@ -96,7 +96,7 @@ func parallelRunner(seed uint64) func(n int, job func(i int)) {
 
 func openSpace(t *testing.T, fs vfs.FS) *Space {
 	t.Helper()
-	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: fs, HeapMemory: true})
+	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: fs, UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,9 +147,9 @@ func compareSpaces(t *testing.T, seed uint64, what string, got, want *Space) {
 			}
 			x, has := g.Lookup(name)
 			y, wants := w.Lookup(name)
-			if has != wants || x.Deadline != y.Deadline || x.Hint != y.Hint {
+			if has != wants || x.DeadlineMillis != y.DeadlineMillis || x.EncodingHint != y.EncodingHint {
 				t.Fatalf("seed %d, %s: %s in database %d is %v with %+v, want %v with %+v",
-					seed, what, name, db, has, x.Attr, wants, y.Attr)
+					seed, what, name, db, has, x.KeyAttrs, wants, y.KeyAttrs)
 			}
 		}
 	}
@@ -244,11 +244,11 @@ func TestFillRefusesDatabases(t *testing.T) {
 		db   int
 		fits bool
 	}{{0, true}, {2, true}, {3, false}} {
-		store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), HeapMemory: true})
+		store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), UseGoHeap: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = Fill(store, 0, func(f *Filler) error {
+		err = Fill(store, 0, func(f *RDBLoader) error {
 			f.Configure("databases", "3")
 			return f.String(c.db, []byte("k"), 0, []byte("v"))
 		})

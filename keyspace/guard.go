@@ -5,20 +5,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Guard is what a transaction expects of a key: that it has not changed since a WATCH, or, if
-// Exact, that it has a certain mod revision.
-type Guard struct {
-	DB           uint32
-	Key          []byte
-	Rev          mvcc.Revision // mod revision of the key, zero if it was absent; with Exact only Main counts
-	ViewRevision uint64        // main revision of the view in which WATCH saw the key
-	Exact        bool          // made by WATCHREV; View is not used
+// WatchGuard is what a transaction expects of a key: that it has not changed since a WATCH, or, if
+// RequiresExactRev, that it has a certain mod revision.
+type WatchGuard struct {
+	DB               uint32
+	Key              []byte
+	ModRev           mvcc.Revision // mod revision of the key, zero if it was absent; with RequiresExactRev only Main counts
+	ViewRevision     uint64        // main revision of the view in which WATCH saw the key
+	RequiresExactRev bool          // made by WATCHREV; View is not used
 }
 
 // Guard returns the guard for a WATCH on this view. It keeps key.
-func (v *View) Guard(key []byte) Guard {
+func (v *View) Guard(key []byte) WatchGuard {
 	it, _ := v.Find(key)
-	return Guard{DB: v.db, Key: key, Rev: v.space.watchRevision(v.mv, &it), ViewRevision: v.mv.Revision()}
+	return WatchGuard{DB: v.db, Key: key, ModRev: v.space.watchRevision(v.storeView, &it), ViewRevision: v.storeView.Revision()}
 }
 
 // Holds reports whether the guard's key is unchanged. It changes nothing, and does not delete
@@ -33,24 +33,25 @@ func (v *View) Guard(key []byte) Guard {
 //	absent at WATCH; FLUSHDB                       holds
 //	the view is compacted; the same mod revision   holds: revisions are never reused
 //	the view is compacted; absent then and now     broken: changes in between are unknown
-func (tx *Tx) Holds(g *Guard) bool {
-	mv := tx.mv.View()
+func (tx *Tx) Holds(g *WatchGuard) bool {
+	mv := tx.storeTx.View()
 	ks := mv.Keyspace(g.DB)
 	it, live := mv.Lookup(ks, g.Key)
-	if len(tx.space.locks) > 0 { // time may be frozen in one database and not in the other
+	if len(tx.space.databaseLocks) > 0 { // time may be frozen in one database and not in the other
 		defer tx.Select(tx.db)
 		tx.Select(g.DB)
 	}
-	live = live && !tx.space.isExpired(it.Attr, tx.expiryTime) && !tx.allFieldsExpired(it)
+	live = live && !tx.space.isExpired(it.KeyAttrs, tx.expiredUpToMillis) && !tx.allFieldsExpired(it)
 	switch {
-	case g.Exact && live:
-		return it.Mod.Main == g.Rev.Main
-	case g.Exact:
-		return g.Rev.Main == 0
-	case tx.space.slots != nil && g.ViewRevision < tx.space.slots.Spans.At(slot.Of(g.Key)).Since: // another shard had the key meanwhile
+	case g.RequiresExactRev && live:
+		return it.ModRev.Main == g.ModRev.Main
+	case g.RequiresExactRev:
+		return g.ModRev.Main == 0
+	case tx.space.slotTable != nil && g.ViewRevision < tx.space.slotTable.Spans.At(slot.Of(g.Key)).Since:
+		// another shard had the key meanwhile
 		return false
-	case !g.Rev.IsZero():
-		return live && tx.space.watchRevision(mv, &it) == g.Rev && mv.Rebound(g.DB, g.ViewRevision) == 0
+	case !g.ModRev.IsZero():
+		return live && tx.space.watchRevision(mv, &it) == g.ModRev && mv.Rebound(g.DB, g.ViewRevision) == 0
 	case live || g.ViewRevision < mv.Compacted():
 		return false
 	}
@@ -61,32 +62,32 @@ func (tx *Tx) Holds(g *Guard) bool {
 // its groups do not count. It returns the newest of three revisions, all of which survive
 // compaction: those of the key itself, of the last entry, and of the last removal.
 func (s *Space) watchRevision(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
-	if it.Type != mvcc.Stream || it.Ref == 0 {
-		return it.Mod
+	if it.Type != mvcc.Stream || it.KeyHandle == 0 {
+		return it.ModRev
 	}
 	rev := mv.OwnRevision(*it)
-	c := StreamContent{c: mv.Collection(*it)}
+	c := StreamReader{collection: mv.Collection(*it)}
 	h := c.head()
 	if s.semantics >= SemanticsOfRelease4 {
 		// Release 0.3.0 stored the head of a copied stream with a revision of the other group. That
 		// may be in this group's future, where it would hide all changes.
-		e, _ := c.c.Meta.Find(metaHead, nil)
-		if written := (mvcc.Revision{Main: e.Main, Sub: e.Sub}); h.removedAt.Compare(written) > 0 {
-			h.removedAt = written
+		e, _ := c.collection.StreamMeta.Find(metaHead, nil)
+		if written := (mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}); h.lastRemovalRev.Compare(written) > 0 {
+			h.lastRemovalRev = written
 		}
 	}
-	if h.removedAt.Compare(rev) > 0 {
-		rev = h.removedAt
+	if h.lastRemovalRev.Compare(rev) > 0 {
+		rev = h.lastRemovalRev
 	}
-	if last, ok := c.c.At(c.Len() - 1); ok && (mvcc.Revision{Main: last.Main, Sub: last.Sub}).Compare(rev) > 0 {
-		rev = mvcc.Revision{Main: last.Main, Sub: last.Sub}
+	if last, ok := c.collection.At(c.Len() - 1); ok && (mvcc.Revision{Main: last.RevMain, Sub: last.RevSub}).Compare(rev) > 0 {
+		rev = mvcc.Revision{Main: last.RevMain, Sub: last.RevSub}
 	}
 	return rev
 }
 
 // stayedAbsent reports whether a key that was absent at g.View and is absent now never existed in
 // between.
-func stayedAbsent(mv mvcc.View, g *Guard) bool {
+func stayedAbsent(mv mvcc.View, g *WatchGuard) bool {
 	switch mv.Rebound(g.DB, g.ViewRevision) {
 	case 0:
 		return unchangedSinceWatch(mv, mv.Keyspace(g.DB), g)
@@ -99,7 +100,7 @@ func stayedAbsent(mv mvcc.View, g *Guard) bool {
 // unchangedSinceWatch reports whether the key in ks has not changed since g.ViewRevision. The
 // removal of a version that had already expired at that time does not count, because the watching
 // client saw no key.
-func unchangedSinceWatch(mv mvcc.View, ks mvcc.Keyspace, g *Guard) bool {
+func unchangedSinceWatch(mv mvcc.View, ks mvcc.KeyspaceID, g *WatchGuard) bool {
 	last, before, ok := mv.Last(ks, g.Key)
 	if !ok || last.Main <= g.ViewRevision {
 		return true

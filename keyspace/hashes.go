@@ -13,73 +13,73 @@ import (
 // exist for clients: a view skips it, and a write treats it as absent. It is deleted from the store
 // by the next write to the hash, or when the leader proposes that: see hashes_expire.go.
 
-// Hash is a handle for changing the hash at a key.
-type Hash struct{ elements }
+// HashWriter is a handle for changing the hash at a key.
+type HashWriter struct{ collectionWriter }
 
 // Hash returns the hash at key, which may be absent, or ErrWrongType. It deletes some of the
 // expired fields.
-func (tx *Tx) Hash(key []byte) (Hash, error) {
+func (tx *Tx) Hash(key []byte) (HashWriter, error) {
 	e, err := tx.elements(key, mvcc.Hash)
-	h := Hash{e}
+	h := HashWriter{e}
 	h.deleteExpired(expiredFieldsPerWrite)
 	return h, err
 }
 
 // countExpired returns how many fields have expired but are still in the store.
-func (h *Hash) countExpired() int {
-	if !h.live || h.tx.mv.Volatile(&h.it) == 0 {
+func (h *HashWriter) countExpired() int {
+	if !h.keyExists || h.tx.storeTx.Volatile(&h.item) == 0 {
 		return 0
 	}
-	return countExpiredAt(h.collection(), h.tx.expiryTime)
+	return countExpiredAt(h.collection(), h.tx.expiredUpToMillis)
 }
 
 // countExpiredAt returns how many elements have expired at the time now.
 func countExpiredAt(c mvcc.Collection, now int64) int {
-	if c.Volatile == 0 {
+	if c.ExpiringCount == 0 {
 		return 0
 	}
-	n, _ := c.Deadlines.Rank(uint64(now)+1, nil)
+	n, _ := c.ByDeadline.Rank(uint64(now)+1, nil)
 	return n
 }
 
 // Len returns the number of fields.
-func (h *Hash) Len() int { return h.elements.Len() - h.countExpired() }
+func (h *HashWriter) Len() int { return h.collectionWriter.Len() - h.countExpired() }
 
 // Value returns the value of a field that Lookup found. It is valid until the next change.
-func (h *Hash) Value(e *mvcc.Element) []byte { return h.value(e) }
+func (h *HashWriter) Value(e *mvcc.Element) []byte { return h.value(e) }
 
 // Lookup returns a field with its deadline. It is valid until the next change.
-func (h *Hash) Lookup(field []byte) (mvcc.Element, bool) {
+func (h *HashWriter) Lookup(field []byte) (mvcc.Element, bool) {
 	e := h.lookup(field)
-	if e == nil || e.Deadline != 0 && e.Deadline <= h.tx.expiryTime {
+	if e == nil || e.DeadlineMillis != 0 && e.DeadlineMillis <= h.tx.expiredUpToMillis {
 		return mvcc.Element{}, false
 	}
 	return *e, true
 }
 
 // Set gives a field a value, without a deadline, and reports whether the field is new.
-func (h *Hash) Set(field, value []byte) (added bool) { return h.SetUntil(field, value, 0) }
+func (h *HashWriter) Set(field, value []byte) (added bool) { return h.SetUntil(field, value, 0) }
 
 // SetUntil gives a field a value and a deadline in the future, 0 for none, and reports whether the
 // field is new.
-func (h *Hash) SetUntil(field, value []byte, deadline int64) (added bool) {
-	limits := &h.tx.space.limits
-	if int64(max(len(field), len(value))) > limits.hashValue {
+func (h *HashWriter) SetUntil(field, value []byte, deadline int64) (added bool) {
+	limits := &h.tx.space.listpackLimits
+	if int64(max(len(field), len(value))) > limits.hashValueBytesMax {
 		h.markLarge()
 	}
 	if h.countExpired() > 0 {
 		_, existed := h.Lookup(field)
 		added = !existed
 	}
-	added = h.put(mvcc.Element{Name: field, Value: value, Deadline: deadline}) || added
-	if int64(h.Len()) > limits.hashEntries { // checked at every write, as in Redis, since the limit may have been lowered
+	added = h.put(mvcc.Element{Name: field, Value: value, DeadlineMillis: deadline}) || added
+	if int64(h.Len()) > limits.hashEntriesMax { // checked at every write, as in Redis, since the limit may have been lowered
 		h.markLarge()
 	}
 	return added
 }
 
 // Delete removes a field, and the key with its last one; false if the field is not there.
-func (h *Hash) Delete(field []byte) bool {
+func (h *HashWriter) Delete(field []byte) bool {
 	if _, ok := h.Lookup(field); !ok {
 		return false
 	}
@@ -93,7 +93,7 @@ func (h *Hash) Delete(field []byte) bool {
 
 // Increment adds delta to the integer in a field, 0 if there is none, and keeps its deadline. The
 // errors are ErrNotInteger and ErrOverflow.
-func (h *Hash) Increment(field []byte, delta int64) (int64, error) {
+func (h *HashWriter) Increment(field []byte, delta int64) (int64, error) {
 	n := int64(0)
 	e, existed := h.Lookup(field)
 	if existed {
@@ -107,13 +107,13 @@ func (h *Hash) Increment(field []byte, delta int64) (int64, error) {
 	}
 	n += delta
 	var digits [intBytesMax]byte
-	h.SetUntil(field, strconv.AppendInt(digits[:0], n, 10), e.Deadline)
+	h.SetUntil(field, strconv.AppendInt(digits[:0], n, 10), e.DeadlineMillis)
 	return n, nil
 }
 
 // IncrementFloat adds delta to the number in a field, 0 if there is none, as FloatSum does, and
 // keeps its deadline. The result belongs to the caller.
-func (h *Hash) IncrementFloat(field, delta []byte) ([]byte, error) {
+func (h *HashWriter) IncrementFloat(field, delta []byte) ([]byte, error) {
 	old := []byte("0")
 	e, existed := h.Lookup(field)
 	if existed {
@@ -124,48 +124,48 @@ func (h *Hash) IncrementFloat(field, delta []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.SetUntil(field, sum, e.Deadline)
+	h.SetUntil(field, sum, e.DeadlineMillis)
 	return sum, nil
 }
 
-// Fields is a hash as a view sees it, without expired fields. It is valid as long as the view.
-type Fields struct {
-	c mvcc.Collection
-	v *View
+// HashReader is a hash as a view sees it, without expired fields. It is valid as long as the view.
+type HashReader struct {
+	collection mvcc.Collection
+	view       *View
 }
 
 // Hash returns the hash at key; false if there is none, and ErrWrongType if it is of another type.
-func (v *View) Hash(key []byte) (Fields, bool, error) {
+func (v *View) Hash(key []byte) (HashReader, bool, error) {
 	c, ok, err := v.Elements(key, mvcc.Hash)
-	return Fields{c, v}, ok, err
+	return HashReader{c, v}, ok, err
 }
 
 // countExpired returns how many fields have expired but are still in the store. It sets NeedTick if
 // only a tick can decide that.
-func (f *Fields) countExpired() int {
-	if f.c.Volatile == 0 || f.v.historical {
+func (f *HashReader) countExpired() int {
+	if f.collection.ExpiringCount == 0 || f.view.historical {
 		return 0
 	}
-	n := countExpiredAt(f.c, f.v.estimate)
-	if n > countExpiredAt(f.c, f.v.now) {
-		f.v.need |= NeedTick
+	n := countExpiredAt(f.collection, f.view.estimatedNowMillis)
+	if n > countExpiredAt(f.collection, f.view.appliedTimeMillis) {
+		f.view.unmetNeed |= NeedTick
 	}
 	return n
 }
 
-func (f *Fields) isLive(e *mvcc.Element) bool {
-	return e.Deadline == 0 || f.v.historical || f.v.notExpired(e.Deadline)
+func (f *HashReader) isLive(e *mvcc.Element) bool {
+	return e.DeadlineMillis == 0 || f.view.historical || f.view.notExpired(e.DeadlineMillis)
 }
 
 // Len returns the number of fields.
-func (f *Fields) Len() int { return f.c.Len() - f.countExpired() }
+func (f *HashReader) Len() int { return f.collection.Len() - f.countExpired() }
 
 // Value returns the value of a field of the hash.
-func (f *Fields) Value(e *mvcc.Element) []byte { return f.v.ElementValue(&f.c, e) }
+func (f *HashReader) Value(e *mvcc.Element) []byte { return f.view.ElementValue(&f.collection, e) }
 
 // Lookup returns a field with its deadline.
-func (f *Fields) Lookup(field []byte) (mvcc.Element, bool) {
-	e, ok := f.c.Lookup(field)
+func (f *HashReader) Lookup(field []byte) (mvcc.Element, bool) {
+	e, ok := f.collection.Lookup(field)
 	if !ok || !f.isLive(&e) {
 		return mvcc.Element{}, false
 	}
@@ -179,23 +179,23 @@ const orderedMax = 512
 
 // All calls fn with each field. Fields of a small hash come in the order in which they were
 // written. The element is valid only until fn returns.
-func (f *Fields) All(fn func(*mvcc.Element)) {
-	if f.c.Len() > orderedMax {
+func (f *HashReader) All(fn func(*mvcc.Element)) {
+	if f.collection.Len() > orderedMax {
 		f.all(fn)
 		return
 	}
-	list := make([]mvcc.Element, 0, f.c.Len())
+	list := make([]mvcc.Element, 0, f.collection.Len())
 	f.all(func(e *mvcc.Element) { list = append(list, *e) })
 	slices.SortFunc(list, func(a, b mvcc.Element) int {
-		return cmp.Or(cmp.Compare(a.Main, b.Main), cmp.Compare(a.Sub, b.Sub))
+		return cmp.Or(cmp.Compare(a.RevMain, b.RevMain), cmp.Compare(a.RevSub, b.RevSub))
 	})
 	for i := range list {
 		fn(&list[i])
 	}
 }
 
-func (f *Fields) all(fn func(*mvcc.Element)) {
-	f.c.Ascend(0, func(e *mvcc.Element) bool {
+func (f *HashReader) all(fn func(*mvcc.Element)) {
+	f.collection.Ascend(0, func(e *mvcc.Element) bool {
 		if f.isLive(e) {
 			fn(e)
 		}
@@ -204,8 +204,8 @@ func (f *Fields) all(fn func(*mvcc.Element)) {
 }
 
 // Scan is like mvcc.Collection.Scan, but skips expired fields.
-func (f *Fields) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (next uint64) {
-	return f.c.Scan(cursor, count, func(e *mvcc.Element) {
+func (f *HashReader) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (next uint64) {
+	return f.collection.Scan(cursor, count, func(e *mvcc.Element) {
 		if f.isLive(e) {
 			fn(e)
 		}
@@ -214,18 +214,18 @@ func (f *Fields) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (next ui
 
 // Indexer returns a function that gives the field with an index from 0 to Len()-1. If expired
 // fields are still in the store, it visits all fields first.
-func (f *Fields) Indexer() func(i int) mvcc.Element {
+func (f *HashReader) Indexer() func(i int) mvcc.Element {
 	if f.countExpired() == 0 {
 		return func(i int) mvcc.Element {
-			e, _ := f.c.At(i)
+			e, _ := f.collection.At(i)
 			return e
 		}
 	}
-	if f.v.DeferLongRead(f.c.Len()) {
+	if f.view.DeferLongRead(f.collection.Len()) {
 		return func(int) mvcc.Element { return mvcc.Element{} }
 	}
 	var list []mvcc.Element
-	f.v.UnlockedFor(f.Len(), func() { list = make([]mvcc.Element, 0, f.Len()) })
+	f.view.UnlockedFor(f.Len(), func() { list = make([]mvcc.Element, 0, f.Len()) })
 	f.All(func(e *mvcc.Element) { list = append(list, *e) })
 	return func(i int) mvcc.Element { return list[i] }
 }

@@ -110,7 +110,7 @@ func (r *hashRig) step(tx *Tx) string {
 	return r.across(tx, db, k, dest)
 }
 
-func (r *hashRig) expire(h *Hash, db uint32, k, f string) string {
+func (r *hashRig) expire(h *HashWriter, db uint32, k, f string) string {
 	was, existed := r.model[db][k][f]
 	deadline := r.now + r.rand.Int64N(60) - 5
 	when := []ExpireIf{0, IfNoDeadline, IfDeadline, IfLater, IfEarlier}[r.rand.IntN(5)]
@@ -204,7 +204,7 @@ func (r *hashRig) check(of func(db uint32) View) {
 			if err != nil || !ok {
 				r.fail("%d> %s is listed, and not there: %v", db, key, err)
 			}
-			h.All(func(e *mvcc.Element) { shown.put(db, string(key), string(e.Name), string(e.Value), e.Deadline) })
+			h.All(func(e *mvcc.Element) { shown.put(db, string(key), string(e.Name), string(e.Value), e.DeadlineMillis) })
 			at := h.Indexer()
 			for i := range h.Len() {
 				if e := at(i); shown[db][string(key)][string(e.Name)].value != string(e.Value) {
@@ -251,13 +251,13 @@ func (r *hashRig) checkReopened() {
 func (r *hashRig) sameFields(fresh *Space) {
 	r.t.Helper()
 	show := func(s *Space) (out string) {
-		for _, ks := range slices.Sorted(maps.Keys(s.fieldDeadlines.queues)) {
-			s.fieldDeadlines.queues[ks].Due(1<<62, func(deadline int64, ref mvcc.Ref) bool {
+		for _, ks := range slices.Sorted(maps.Keys(s.fieldDeadlines.queuesByKeyspace)) {
+			s.fieldDeadlines.queuesByKeyspace[ks].Due(1<<62, func(deadline int64, ref mvcc.KeyHandle) bool {
 				out += fmt.Sprintf("%d: %d %d\n", ks, deadline, ref)
 				return true
 			})
-			if n := s.fieldDeadlines.queues[ks].Len(); n != len(s.fieldDeadlines.at[ks]) {
-				out += fmt.Sprintf("%d in the queue of %d, %d beside it", n, ks, len(s.fieldDeadlines.at[ks]))
+			if n := s.fieldDeadlines.queuesByKeyspace[ks].Len(); n != len(s.fieldDeadlines.earliestByHash[ks]) {
+				out += fmt.Sprintf("%d in the queue of %d, %d beside it", n, ks, len(s.fieldDeadlines.earliestByHash[ks]))
 			}
 		}
 		return out
@@ -312,7 +312,7 @@ func TestFieldsBetweenTimes(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		ask  func(v *View)
-		need Need
+		need RetryReason
 	}{
 		{"the later field", func(v *View) { h, _, _ := v.Hash([]byte("h")); h.Lookup([]byte("later")) }, 0},
 		{"the field", func(v *View) { h, _, _ := v.Hash([]byte("h")); h.Lookup([]byte("soon")) }, NeedTick},

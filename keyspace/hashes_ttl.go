@@ -13,14 +13,14 @@ const (
 )
 
 // Expire gives a field a deadline in milliseconds of log time if the condition holds.
-func (h *Hash) Expire(field []byte, deadline int64, when ExpireIf) FieldTTLResult {
+func (h *HashWriter) Expire(field []byte, deadline int64, when ExpireIf) FieldTTLResult {
 	e, ok := h.Lookup(field)
 	switch {
 	case !ok:
 		return NoField
-	case !when.allows(e.Deadline, deadline):
+	case !when.allows(e.DeadlineMillis, deadline):
 		return FieldRefused
-	case deadline <= h.tx.expiryTime:
+	case deadline <= h.tx.expiredUpToMillis:
 		h.Delete(field)
 		return FieldDeleted
 	}
@@ -29,12 +29,12 @@ func (h *Hash) Expire(field []byte, deadline int64, when ExpireIf) FieldTTLResul
 }
 
 // Persist removes a field's deadline.
-func (h *Hash) Persist(field []byte) FieldTTLResult {
+func (h *HashWriter) Persist(field []byte) FieldTTLResult {
 	e, ok := h.Lookup(field)
 	switch {
 	case !ok:
 		return NoField
-	case e.Deadline == 0:
+	case e.DeadlineMillis == 0:
 		return NoDeadline
 	}
 	h.Set(field, h.value(&e))
@@ -42,4 +42,4 @@ func (h *Hash) Persist(field []byte) FieldTTLResult {
 }
 
 // TTL returns how many milliseconds remain until a field's deadline.
-func (f *Fields) TTL(deadline int64) int64 { return max(deadline-f.v.estimate, 0) }
+func (f *HashReader) TTL(deadline int64) int64 { return max(deadline-f.view.estimatedNowMillis, 0) }

@@ -18,27 +18,27 @@ import (
 // bindingSpan is the range of revisions during which a database was bound to one keyspace. end is
 // zero for the current binding.
 type bindingSpan struct {
-	ks        mvcc.Keyspace
-	from, end mvcc.Revision
+	keyspace         mvcc.KeyspaceID
+	startRev, endRev mvcc.Revision
 }
 
 // bindingSpans returns the spans that overlap a range, oldest first, preceded by the one in effect
 // before the range.
 func (v *View) bindingSpans(r *HistoryRange) ([]bindingSpan, error) {
-	compacted := v.mv.Compacted()
-	before := max(r.From, 1) - 1
-	list := v.mv.Bindings(v.db, max(before, compacted))
-	if r.From != 0 && before < compacted && list[0].From.Main == r.From {
+	compacted := v.storeView.Compacted()
+	before := max(r.FromRev, 1) - 1
+	list := v.storeView.Bindings(v.db, max(before, compacted))
+	if r.FromRev != 0 && before < compacted && list[0].SinceRev.Main == r.FromRev {
 		return nil, mvcc.ErrCompacted // the database's binding at that time may have been compacted
 	}
 	spans := make([]bindingSpan, 0, len(list))
 	for i, b := range list {
 		if i > 0 {
-			spans[i-1].end = b.From
+			spans[i-1].endRev = b.SinceRev
 		}
-		spans = append(spans, bindingSpan{ks: b.Keyspace, from: b.From})
+		spans = append(spans, bindingSpan{keyspace: b.Keyspace, startRev: b.SinceRev})
 	}
-	spans[0].from = mvcc.Revision{} // r.From is later, or asks for all retained history
+	spans[0].startRev = mvcc.Revision{} // r.From is later, or asks for all retained history
 	return spans, nil
 }
 
@@ -54,18 +54,18 @@ func (v *View) historyAcrossBindings(key []byte, r HistoryRange, spans []binding
 		if err != nil {
 			return nil, err
 		}
-		if i > 0 && spans[i].from.Main >= r.From && spans[i].from.Main <= r.To {
+		if i > 0 && spans[i].startRev.Main >= r.FromRev && spans[i].startRev.Main <= r.ToRev {
 			if row, ok := v.rebindChange(key, &spans[i-1], &spans[i]); ok && r.NewestFirst {
 				part = append(part, row)
 			} else if ok {
 				part = slices.Insert(part, 0, row)
 			}
 		}
-		if v.mv.Err() != nil {
+		if v.storeView.Err() != nil {
 			return nil, mvcc.ErrCompacted // the view's revision was compacted during a pause
 		}
-		if list = append(list, part...); r.Count > 0 && len(list) >= r.Count {
-			return list[:r.Count], nil
+		if list = append(list, part...); r.VersionsMax > 0 && len(list) >= r.VersionsMax {
+			return list[:r.VersionsMax], nil
 		}
 	}
 	return list, nil
@@ -73,22 +73,22 @@ func (v *View) historyAcrossBindings(key []byte, r HistoryRange, spans []binding
 
 // historyInBinding returns the changes of a key during one binding span.
 func (v *View) historyInBinding(key []byte, r HistoryRange, e *bindingSpan) ([]ElementChange, error) {
-	if r.From = max(r.From, e.from.Main); r.From < v.mv.Compacted() {
-		r.From = 0
+	if r.FromRev = max(r.FromRev, e.startRev.Main); r.FromRev < v.storeView.Compacted() {
+		r.FromRev = 0
 	}
-	if !e.end.IsZero() {
-		r.To = min(r.To, e.end.Main)
+	if !e.endRev.IsZero() {
+		r.ToRev = min(r.ToRev, e.endRev.Main)
 	}
 	in := *v
-	in.ks = e.ks
+	in.keyspace = e.keyspace
 	list, err := in.changes(key, r)
-	v.need |= in.need
+	v.unmetNeed |= in.unmetNeed
 	all := len(list)
 	list = slices.DeleteFunc(list, func(c ElementChange) bool {
-		return c.Rev.Compare(e.from) < 0 || !e.end.IsZero() && c.Rev.Compare(e.end) > 0
+		return c.Rev.Compare(e.startRev) < 0 || !e.endRev.IsZero() && c.Rev.Compare(e.endRev) > 0
 	})
-	if r.Count > 0 && len(list) < all { // changes from other spans used up the count
-		r.Count = 0
+	if r.VersionsMax > 0 && len(list) < all { // changes from other spans used up the count
+		r.VersionsMax = 0
 		return v.historyInBinding(key, r, e)
 	}
 	return list, err
@@ -100,28 +100,28 @@ func (v *View) changes(key []byte, r HistoryRange) ([]ElementChange, error) {
 	if ok || err != nil {
 		return list, err
 	}
-	err = v.History(key, r, func(row mvcc.Version, value []byte) { list = append(list, v.keyChange(&row, value)) })
+	err = v.History(key, r, func(row mvcc.KeyVersion, value []byte) { list = append(list, v.keyChange(&row, value)) })
 	return list, err
 }
 
 // rebindChange returns what happened to a key when the database was bound to another keyspace;
 // false if the key existed neither before nor after.
 func (v *View) rebindChange(key []byte, old, next *bindingSpan) (c ElementChange, ok bool) {
-	if row, live := v.lastBefore(next.ks, key, next.from); live {
+	if row, live := v.lastBefore(next.keyspace, key, next.startRev); live {
 		c = v.keyChange(&row, v.versionValue(&row))
-		if c.Rev, c.Created = next.from, false; row.Type.HasElements() {
-			c.Version += v.mv.ChangesBefore(row.Item, next.from)
+		if c.Rev, c.KeyCreated = next.startRev, false; row.Type.HasElements() {
+			c.KeyVersion += v.storeView.ChangesBefore(row.Item, next.startRev)
 		}
 		return c, true
 	}
-	_, live := v.lastBefore(old.ks, key, next.from)
-	return ElementChange{Rev: next.from, Tombstone: true}, live
+	_, live := v.lastBefore(old.keyspace, key, next.startRev)
+	return ElementChange{Rev: next.startRev, KeyDeleted: true}, live
 }
 
 // lastBefore returns the newest version of a key before a revision; false if the key did not exist.
-func (v *View) lastBefore(ks mvcc.Keyspace, key []byte, rev mvcc.Revision) (row mvcc.Version, live bool) {
-	v.mv.Versions(ks, key, mvcc.Revision{}, rev, true, func(version mvcc.Version) bool {
-		row, live = version, !version.Tombstone
+func (v *View) lastBefore(ks mvcc.KeyspaceID, key []byte, rev mvcc.Revision) (row mvcc.KeyVersion, live bool) {
+	v.storeView.Versions(ks, key, mvcc.Revision{}, rev, true, func(version mvcc.KeyVersion) bool {
+		row, live = version, !version.IsTombstone
 		return false
 	})
 	return row, live

@@ -9,18 +9,18 @@ import (
 
 // ElementChange is one change in the history of a key that had elements, or of the key itself.
 type ElementChange struct {
-	Rev       mvcc.Revision
-	Type      mvcc.Type    // of the key
-	Tombstone bool         // the key was deleted
-	Created   bool         // the key was created with its collection; false if the collection came from another name
-	Element   mvcc.Element // the element that was written, or only its position if it was removed
-	IsElement bool
-	Removed   int // number of elements removed: more than one for a bulk trim of a list or stream
-	Version   uint64
-	Value     []byte      // of a string
-	Entry     StreamEntry // of a stream: the entry that was put, or only the id of one that was removed
+	Rev          mvcc.Revision
+	KeyType      mvcc.Type    // of the key
+	KeyDeleted   bool         // the key was deleted
+	KeyCreated   bool         // the key was created with its collection; false if the collection came from another name
+	Element      mvcc.Element // the element that was written, or only its position if it was removed
+	IsElement    bool
+	RemovedCount int // number of elements removed: more than one for a bulk trim of a list or stream
+	KeyVersion   uint64
+	StringValue  []byte      // of a string
+	StreamEntry  StreamEntry // of a stream: the entry that was put, or only the id of one that was removed
 
-	changes uint64 // number of changes of elements, up to this one
+	elementChangeCount uint64 // number of changes of elements, up to this one
 }
 
 // ElementHistory returns the history of a key that is or was a collection: its own versions, and
@@ -29,14 +29,14 @@ type ElementChange struct {
 // for that. It holds the whole result in memory, or little more than r.Count changes, and must not
 // run on the event loop.
 func (v *View) ElementHistory(key []byte, r HistoryRange) (list []ElementChange, ok bool, err error) {
-	if r.From != 0 && r.From < v.space.Store.Compacted() {
+	if r.FromRev != 0 && r.FromRev < v.space.Store.Compacted() {
 		return nil, false, mvcc.ErrCompacted
 	}
-	if r.To == 0 {
-		r.To = math.MaxUint64
+	if r.ToRev == 0 {
+		r.ToRev = math.MaxUint64
 	}
 	p := *v
-	if v.MayPause {
+	if v.MayReleaseLock {
 		if pinned, is := v.withFixedRevision(); is {
 			p = pinned
 		}
@@ -51,15 +51,15 @@ func (v *View) ElementHistory(key []byte, r HistoryRange) (list []ElementChange,
 	default:
 		list, ok, err = p.elementHistory(key, r)
 	}
-	v.need |= p.need
+	v.unmetNeed |= p.unmetNeed
 	return list, ok, err
 }
 
 // elementHistory is ElementHistory in the view's keyspace. A view that may pause must have a fixed
 // revision. r.To must be set.
 func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange, ok bool, err error) {
-	for next := r.To; next > 0 && !ok; v.pause() {
-		ok, next = v.mv.HadElements(v.ks, key, next, historySteps)
+	for next := r.ToRev; next > 0 && !ok; v.pause() {
+		ok, next = v.storeView.HadElements(v.keyspace, key, next, historySteps)
 	}
 	if ok {
 		list, err = v.allChanges(key, r)
@@ -69,14 +69,14 @@ func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange,
 	}
 	slices.SortFunc(list, func(a, b ElementChange) int { return a.Rev.Compare(b.Rev) })
 	countVersions(list)
-	if len(list) > 0 && list[0].Rev.Main < r.From {
+	if len(list) > 0 && list[0].Rev.Main < r.FromRev {
 		list = list[1:] // allChanges returns it for countVersions
 	}
 	if r.NewestFirst {
 		slices.Reverse(list)
 	}
-	if r.Count > 0 && r.Count < len(list) {
-		list = list[:r.Count]
+	if r.VersionsMax > 0 && r.VersionsMax < len(list) {
+		list = list[:r.VersionsMax]
 	}
 	return list, true, nil
 }
@@ -84,50 +84,50 @@ func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange,
 // historySteps is how many versions are looked at between pauses, if they need not be read.
 const historySteps = 10_000
 
-// nameSpan is the range of revisions during which a collection had the name in question. Its
-// earlier and later changes belong to another name.
-type nameSpan struct {
-	id                mvcc.Revision // of the collection
-	from, lastVersion mvcc.Revision // the key's first and last version with the collection
-	end               mvcc.Revision // the first version without it; zero if there is none yet
+// collectionNameSpan is the range of revisions during which a collection had the name in question.
+// Its earlier and later changes belong to another name.
+type collectionNameSpan struct {
+	collectionID              mvcc.Revision // of the collection
+	firstVersion, lastVersion mvcc.Revision // the key's first and last version with the collection
+	endRev                    mvcc.Revision // the first version without it; zero if there is none yet
 }
 
 // enough reports whether n changes satisfy Count.
-func (r *HistoryRange) enough(n int) bool { return r.Count > 0 && n >= r.Count }
+func (r *HistoryRange) enough(n int) bool { return r.VersionsMax > 0 && n >= r.VersionsMax }
 
 // allChanges returns the versions of a key and the changes of its elements, in no order. One may be
 // the version that the key had before r.From. The first r.Count changes in the order of r are
 // complete; others may be missing or belong to another name. It pauses after each page, so it looks
 // collections up again by the version that has them.
 func (v *View) allChanges(key []byte, r HistoryRange) (list []ElementChange, err error) {
-	var spans []nameSpan
-	note := func(row mvcc.Version, value []byte) {
+	var spans []collectionNameSpan
+	note := func(row mvcc.KeyVersion, value []byte) {
 		list = append(list, v.keyChange(&row, value))
 		spans = v.extendNameSpans(spans, &row)
 	}
-	own := HistoryRange{From: r.From, To: r.To, Count: math.MaxInt}
+	own := HistoryRange{FromRev: r.FromRev, ToRev: r.ToRev, VersionsMax: math.MaxInt}
 	// Two more than r.Count are read: one is before r.From, and the last may have no end yet.
 	for last, more := v.lastUnneeded(key, &r), true; more && (r.NewestFirst || !r.enough(len(list)-2)); v.pause() {
-		if v.mv.Err() != nil {
+		if v.storeView.Err() != nil {
 			return nil, mvcc.ErrCompacted // the view's revision was compacted during a pause
 		}
 		last, more = v.historyPage(key, &own, last, note)
 	}
 	rows := len(list)
-	lost := r.From > 0 && v.mv.Err() == nil && v.lostChanges(key, spans, r.From)
+	lost := r.FromRev > 0 && v.storeView.Err() == nil && v.lostChanges(key, spans, r.FromRev)
 	if r.NewestFirst {
 		slices.Reverse(spans)
 	}
 	for _, t := range spans {
 		t.clip(&r)
 		for more := true; more && !r.enough(len(list)-rows); v.pause() {
-			if v.mv.Err() != nil {
+			if v.storeView.Err() != nil {
 				return nil, mvcc.ErrCompacted
 			}
 			list, more = v.elementPage(list, key, &t, r.NewestFirst)
 		}
 	}
-	if lost && !(r.NewestFirst && r.enough(countAfter(list, r.From))) {
+	if lost && !(r.NewestFirst && r.enough(countAfter(list, r.FromRev))) {
 		return nil, mvcc.ErrCompacted
 	}
 	return list, nil
@@ -135,12 +135,12 @@ func (v *View) allChanges(key []byte, r HistoryRange) (list []ElementChange, err
 
 // lastUnneeded returns the revision up to which allChanges needs no version of the key, or zero.
 func (v *View) lastUnneeded(key []byte, r *HistoryRange) (last mvcc.Revision) {
-	if r.NewestFirst && r.Count > 0 && r.Count <= historySteps {
-		last = v.mv.BeforeNewest(v.ks, key, r.To, r.Count)
+	if r.NewestFirst && r.VersionsMax > 0 && r.VersionsMax <= historySteps {
+		last = v.storeView.BeforeNewest(v.keyspace, key, r.ToRev, r.VersionsMax)
 	}
-	if last.Main < r.From {
-		v.mv.History(v.ks, key, 0, r.From-1, true, func(row mvcc.Version) bool {
-			last = row.Mod.Previous()
+	if last.Main < r.FromRev {
+		v.storeView.History(v.keyspace, key, 0, r.FromRev-1, true, func(row mvcc.KeyVersion) bool {
+			last = row.ModRev.Previous()
 			return false
 		})
 	}
@@ -158,86 +158,87 @@ func countAfter(list []ElementChange, main uint64) (n int) {
 }
 
 // clip restricts the span to the part within a range, so that it has an end.
-func (t *nameSpan) clip(r *HistoryRange) {
-	if t.from.Main < r.From {
-		t.from = mvcc.Revision{Main: r.From}
+func (t *collectionNameSpan) clip(r *HistoryRange) {
+	if t.firstVersion.Main < r.FromRev {
+		t.firstVersion = mvcc.Revision{Main: r.FromRev}
 	}
-	if t.end.IsZero() || t.end.Main > r.To {
-		t.end = mvcc.EndOf(r.To)
+	if t.endRev.IsZero() || t.endRev.Main > r.ToRev {
+		t.endRev = mvcc.EndOf(r.ToRev)
 	}
 }
 
 // lostChanges reports whether elements changed exactly at the compacted revision. Their new values
 // may still be known then, but not what was removed.
-func (v *View) lostChanges(key []byte, spans []nameSpan, from uint64) (lost bool) {
+func (v *View) lostChanges(key []byte, spans []collectionNameSpan, from uint64) (lost bool) {
 	if from != v.space.Store.Compacted() {
 		return false
 	}
 	for i := range spans {
 		t := &spans[i]
-		if t.from.Main > from || !t.end.IsZero() && t.end.Main < from {
+		if t.firstVersion.Main > from || !t.endRev.IsZero() && t.endRev.Main < from {
 			continue
 		}
-		v.mv.Versions(v.ks, key, t.lastVersion, t.lastVersion, false, func(version mvcc.Version) bool {
-			lost = lost || v.mv.ElementsChangedAt(version.Item, from)
+		v.storeView.Versions(v.keyspace, key, t.lastVersion, t.lastVersion, false, func(version mvcc.KeyVersion) bool {
+			lost = lost || v.storeView.ElementsChangedAt(version.Item, from)
 			return false
 		})
 	}
 	return lost
 }
 
-func (v *View) keyChange(row *mvcc.Version, value []byte) ElementChange {
-	c := ElementChange{Rev: row.Mod, Type: row.Type, Tombstone: row.Tombstone, Version: row.Version}
+func (v *View) keyChange(row *mvcc.KeyVersion, value []byte) ElementChange {
+	c := ElementChange{Rev: row.ModRev, KeyType: row.Type, KeyDeleted: row.IsTombstone, KeyVersion: row.Version}
 	switch {
-	case row.Tombstone:
+	case row.IsTombstone:
 	case row.Type.HasElements():
-		c.Created = row.Create == row.Mod && v.mv.CollectionID(row.Item) == row.Mod
-		c.changes = v.mv.ChangesBefore(row.Item, row.Mod)
+		c.KeyCreated = row.CreateRev == row.ModRev && v.storeView.CollectionID(row.Item) == row.ModRev
+		c.elementChangeCount = v.storeView.ChangesBefore(row.Item, row.ModRev)
 	default:
-		c.Value = value
+		c.StringValue = value
 	}
 	return c
 }
 
 // extendNameSpans extends the last span, or closes it and starts another, according to the key's
 // next version.
-func (v *View) extendNameSpans(list []nameSpan, row *mvcc.Version) []nameSpan {
+func (v *View) extendNameSpans(list []collectionNameSpan, row *mvcc.KeyVersion) []collectionNameSpan {
 	var id mvcc.Revision
-	if !row.Tombstone && row.Type.HasElements() {
-		id = v.mv.CollectionID(row.Item)
+	if !row.IsTombstone && row.Type.HasElements() {
+		id = v.storeView.CollectionID(row.Item)
 	}
-	if n := len(list); n > 0 && list[n-1].end.IsZero() {
-		if list[n-1].id == id {
-			list[n-1].lastVersion = row.Mod
+	if n := len(list); n > 0 && list[n-1].endRev.IsZero() {
+		if list[n-1].collectionID == id {
+			list[n-1].lastVersion = row.ModRev
 			return list
 		}
-		list[n-1].end = row.Mod
+		list[n-1].endRev = row.ModRev
 	}
 	if id.IsZero() {
 		return list
 	}
-	return append(list, nameSpan{id: id, from: row.Mod, lastVersion: row.Mod})
+	return append(list, collectionNameSpan{collectionID: id, firstVersion: row.ModRev, lastVersion: row.ModRev})
 }
 
 // elementPage appends the next element changes of a clipped span, removes their range from the
 // span, and reports whether there may be more. It finds none if the span was compacted in the
 // meantime.
-func (v *View) elementPage(list []ElementChange, key []byte, t *nameSpan, newestFirst bool) ([]ElementChange, bool) {
+func (v *View) elementPage(list []ElementChange, key []byte, t *collectionNameSpan, newestFirst bool) ([]ElementChange, bool) {
 	n := 0
-	v.mv.Versions(v.ks, key, t.lastVersion, t.lastVersion, false, func(version mvcc.Version) bool {
-		v.mv.ElementChanges(version.Item, t.from, t.end, newestFirst, func(e *mvcc.ElementEvent) bool {
+	v.storeView.Versions(v.keyspace, key, t.lastVersion, t.lastVersion, false, func(version mvcc.KeyVersion) bool {
+		v.storeView.ElementChanges(version.Item, t.firstVersion, t.endRev, newestFirst, func(e *mvcc.ElementEvent) bool {
 			v.chargeHistoryEntry(len(e.Name) + len(e.Value))
-			rev := mvcc.Revision{Main: e.Main, Sub: e.Sub}
+			rev := mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}
 			if newestFirst {
-				t.end = rev.Previous()
+				t.endRev = rev.Previous()
 			} else {
-				t.from = rev.Next()
+				t.firstVersion = rev.Next()
 			}
 			list = append(list, ElementChange{
-				Rev: rev, Type: version.Type, Element: e.Element, IsElement: true, Removed: e.Removed, changes: e.Changes,
+				Rev: rev, KeyType: version.Type, Element: e.Element, IsElement: true, RemovedCount: e.RemovedCount,
+				elementChangeCount: e.ChangeNumber,
 			})
-			if types[version.Type].value == ValueEntry {
-				list[len(list)-1].Entry = v.historicalEntry(version.Item, &e.Element)
+			if types[version.Type].elementValueKind == ValueEntry {
+				list[len(list)-1].StreamEntry = v.historicalEntry(version.Item, &e.Element)
 			}
 			n++
 			return n < historyPage
@@ -254,8 +255,8 @@ func countVersions(list []ElementChange) {
 	for i := range list {
 		c := &list[i]
 		if !c.IsElement {
-			own = c.Version
+			own = c.KeyVersion
 		}
-		c.Version = own + c.changes
+		c.KeyVersion = own + c.elementChangeCount
 	}
 }

@@ -32,7 +32,7 @@ const (
 
 // hllSparseMax returns the value of that directive.
 func (s *Space) hllSparseMax() int64 {
-	if n, err := strconv.ParseInt(s.config[hllSparseBytesMax], 10, 64); err == nil {
+	if n, err := strconv.ParseInt(s.groupDirectives[hllSparseBytesMax], 10, 64); err == nil {
 		return n
 	}
 	return hllSparseBytesMaxDefault
@@ -56,11 +56,11 @@ func (tx *Tx) AddHLL(key []byte, elements [][]byte) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	changed, limit := it.Len == 0, tx.space.hllSparseMax()
+	changed, limit := it.ValueLen == 0, tx.space.hllSparseMax()
 	for _, element := range elements {
 		i, rank := hllRank(element)
 		raised := false
-		tx.work.chargeSparseSearch(h)
+		tx.stepMeter.chargeSparseSearch(h)
 		if h, raised, err = h.raise(i, rank, limit); err != nil {
 			return false, err
 		}
@@ -87,8 +87,8 @@ func (tx *Tx) hllCopy(key []byte) (mvcc.Item, HLL, error) {
 	if _, err := asHLL(tx.Value(it)); err != nil {
 		return it, nil, err
 	}
-	tx.ChargeCopy(it.Len - hllDenseBytes) // a corrupted value may have any length
-	return it, HLL(tx.copyForEdit(it, it.Len)), nil
+	tx.ChargeCopy(it.ValueLen - hllDenseBytes) // a corrupted value may have any length
+	return it, HLL(tx.copyForEdit(it, it.ValueLen)), nil
 }
 
 // MergeHLLs makes dest the union of the HyperLogLogs at dest and at keys. It is dense if one of
@@ -97,7 +97,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 	var union hllRegisters
 	dense := false
 	for _, key := range append([][]byte{dest}, keys...) {
-		tx.work.chargeRead(hllReadCostBytes)
+		tx.stepMeter.chargeRead(hllReadCostBytes)
 		s, ok, err := tx.ReadString(key)
 		if err != nil {
 			return err
@@ -109,7 +109,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		if err != nil {
 			return err
 		}
-		tx.work.chargeBudgeted(2 * len(h)) // its registers are read, and raised in the result
+		tx.stepMeter.chargeBudgeted(2 * len(h)) // its registers are read, and raised in the result
 		dense = dense || !h.Sparse()
 		if !union.merge(h) {
 			return ErrHLLCorrupted
@@ -129,7 +129,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		if rank == 0 {
 			continue
 		}
-		tx.work.chargeSparseSearch(h)
+		tx.stepMeter.chargeSparseSearch(h)
 		if h, _, err = h.raise(i, rank, limit); err != nil {
 			return err
 		}
@@ -184,17 +184,17 @@ const hllReadCostBytes = 64 << 10
 // hll returns the HyperLogLog at key. If this view may not load the value, it sets Need and treats
 // the key as absent.
 func (v *View) hll(key []byte) (HLL, bool, error) {
-	v.work.chargeRead(hllReadCostBytes)
+	v.stepMeter.chargeRead(hllReadCostBytes)
 	s, ok, err := v.String(key)
-	if err != nil || !ok || s == nil && v.need&NeedDisk != 0 {
+	if err != nil || !ok || s == nil && v.unmetNeed&NeedDisk != 0 {
 		return nil, false, err
 	}
-	if len(s) > textQuickMax && !v.mayLoad { // a corrupted value may have any length
-		v.need |= NeedLong
+	if len(s) > textQuickMax && !v.mayReadDisk { // a corrupted value may have any length
+		v.unmetNeed |= NeedLong
 		return nil, false, nil
 	}
 	h, err := asHLL(s)
-	v.work.chargeBudgeted(len(h))
+	v.stepMeter.chargeBudgeted(len(h))
 	return h, err == nil, err
 }
 
@@ -208,7 +208,7 @@ func asHLL(s []byte) (HLL, error) {
 
 // chargeSparseSearch charges for finding a register, which scans half of a sparse HyperLogLog on
 // average.
-func (m meter) chargeSparseSearch(h HLL) {
+func (m stepMeter) chargeSparseSearch(h HLL) {
 	if h.Sparse() {
 		m.chargeBudgeted(len(h) / 2)
 	}

@@ -18,8 +18,8 @@ func (all *hllRegisters) merge(h HLL) bool {
 		return true
 	}
 	return h.walk(func(first int, r hllRun) {
-		for i := first; r.value != 0 && i < first+r.n; i++ {
-			all[i] = max(all[i], r.value)
+		for i := first; r.registerValue != 0 && i < first+r.registerCount; i++ {
+			all[i] = max(all[i], r.registerValue)
 		}
 	})
 }
@@ -48,7 +48,7 @@ func (h HLL) Count() (int64, error) {
 		}
 		return histogram.estimate(), nil
 	}
-	if !h.walk(func(_ int, r hllRun) { histogram[r.value] += r.n }) {
+	if !h.walk(func(_ int, r hllRun) { histogram[r.registerValue] += r.registerCount }) {
 		return 0, ErrHLLCorrupted
 	}
 	return histogram.estimate(), nil

@@ -82,9 +82,9 @@ func (h HLL) setRegister(i int, value byte) {
 
 // hllRun is one run of the sparse form.
 type hllRun struct {
-	size  int // in bytes
-	n     int // registers
-	value byte
+	sizeBytes     int // in bytes
+	registerCount int // registers
+	registerValue byte
 }
 
 // run reads the run at p. A missing second byte counts as 0, like the terminator after a string in
@@ -93,15 +93,15 @@ func (h HLL) run(p int) hllRun {
 	c := h[p]
 	switch {
 	case c&0x80 != 0:
-		return hllRun{size: 1, n: int(c&3) + 1, value: c>>2&0x1f + 1}
+		return hllRun{sizeBytes: 1, registerCount: int(c&3) + 1, registerValue: c>>2&0x1f + 1}
 	case c&0x40 != 0:
 		n := int(c&0x3f) << 8
 		if p+1 < len(h) {
 			n |= int(h[p+1])
 		}
-		return hllRun{size: 2, n: n + 1}
+		return hllRun{sizeBytes: 2, registerCount: n + 1}
 	}
-	return hllRun{size: 1, n: int(c) + 1}
+	return hllRun{sizeBytes: 1, registerCount: int(c) + 1}
 }
 
 // walk calls visit for each run of the sparse form. It returns false if the runs do not add up to
@@ -110,12 +110,12 @@ func (h HLL) walk(visit func(first int, r hllRun)) bool {
 	first := 0
 	for p := hllHeaderBytes; p < len(h); {
 		r := h.run(p)
-		if first+r.n > hllRegisterCount {
+		if first+r.registerCount > hllRegisterCount {
 			return false
 		}
 		visit(first, r)
-		first += r.n
-		p += r.size
+		first += r.registerCount
+		p += r.sizeBytes
 	}
 	return first == hllRegisterCount
 }
@@ -129,8 +129,8 @@ func (h HLL) dense() (HLL, error) {
 	copy(d, h[:hllHeaderBytes])
 	d[hllFormAt] = hllDense
 	whole := h.walk(func(first int, r hllRun) {
-		for i := first; r.value != 0 && i < first+r.n; i++ {
-			d.setRegister(i, r.value)
+		for i := first; r.registerValue != 0 && i < first+r.registerCount; i++ {
+			d.setRegister(i, r.registerValue)
 		}
 	})
 	if !whole {
@@ -158,17 +158,17 @@ func (h HLL) raise(i int, value byte, sparseMax int64) (HLL, bool, error) {
 		return nil, false, ErrHLLCorrupted
 	}
 	old := h.run(p)
-	if old.value >= value {
+	if old.registerValue >= value {
 		return h, false, nil
 	}
 	var parts [5]byte // at worst two bytes of zeros, the value, two bytes of zeros
-	split := appendRun(parts[:0], old.value, i-first)
+	split := appendRun(parts[:0], old.registerValue, i-first)
 	split = appendRun(split, value, 1)
-	split = appendRun(split, old.value, first+old.n-1-i)
-	if longer := len(split) - old.size; longer > 0 && int64(len(h)+longer) > sparseMax {
+	split = appendRun(split, old.registerValue, first+old.registerCount-1-i)
+	if longer := len(split) - old.sizeBytes; longer > 0 && int64(len(h)+longer) > sparseMax {
 		return h.raiseDense(i, value)
 	}
-	h = slices.Replace(h, p, p+old.size, split...)
+	h = slices.Replace(h, p, p+old.sizeBytes, split...)
 	h = h.join(before)
 	h.invalidateCount()
 	return h, true, nil
@@ -188,12 +188,12 @@ func (h HLL) find(i int) (before, p, first int, ok bool) {
 	before = hllHeaderBytes
 	for p = hllHeaderBytes; p < len(h); {
 		r := h.run(p)
-		if i < first+r.n {
-			return before, p, first, p+r.size <= len(h)
+		if i < first+r.registerCount {
+			return before, p, first, p+r.sizeBytes <= len(h)
 		}
 		before = p
-		p += r.size
-		first += r.n
+		p += r.sizeBytes
+		first += r.registerCount
 	}
 	return before, p, first, false
 }
@@ -204,14 +204,14 @@ func (h HLL) find(i int) (before, p, first int, ok bool) {
 func (h HLL) join(p int) HLL {
 	for n := 0; p < len(h) && n < hllMergeRunsMax; n++ {
 		r := h.run(p)
-		if r.value != 0 && p+1 < len(h) {
-			if next := h.run(p + 1); next.value == r.value && r.n+next.n <= hllRunValueLen {
-				h[p+1] = valueRun(r.value, r.n+next.n)
+		if r.registerValue != 0 && p+1 < len(h) {
+			if next := h.run(p + 1); next.registerValue == r.registerValue && r.registerCount+next.registerCount <= hllRunValueLen {
+				h[p+1] = valueRun(r.registerValue, r.registerCount+next.registerCount)
 				h = slices.Delete(h, p, p+1)
 				continue
 			}
 		}
-		p += r.size
+		p += r.sizeBytes
 	}
 	return h
 }
@@ -245,14 +245,14 @@ func (h HLL) Decode() string {
 			out = append(out, ' ')
 		}
 		switch {
-		case r.value != 0:
-			out = fmt.Appendf(out, "v:%d,%d", r.value, r.n)
-		case r.size == 2:
-			out = fmt.Appendf(out, "Z:%d", r.n)
+		case r.registerValue != 0:
+			out = fmt.Appendf(out, "v:%d,%d", r.registerValue, r.registerCount)
+		case r.sizeBytes == 2:
+			out = fmt.Appendf(out, "Z:%d", r.registerCount)
 		default:
-			out = fmt.Appendf(out, "z:%d", r.n)
+			out = fmt.Appendf(out, "z:%d", r.registerCount)
 		}
-		p += r.size
+		p += r.sizeBytes
 	}
 	return string(out)
 }

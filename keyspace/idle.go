@@ -18,7 +18,7 @@ func (v *View) peekCollection(key []byte, t mvcc.Type) (c mvcc.Collection, ok bo
 		return c, false
 	}
 	c = v.openCollection(it)
-	return c, c.Volatile == 0
+	return c, c.ExpiringCount == 0
 }
 
 // HasNone reports whether key does not exist, or is of type t and has none of the named elements.
@@ -82,7 +82,7 @@ func (v *View) IsSetWith(key []byte, names [][]byte) bool {
 	if !exists || it.Type != mvcc.Set {
 		return false
 	}
-	m := Members{c: v.openCollection(it), exists: true}
+	m := SetReader{collection: v.openCollection(it), keyExists: true}
 	for _, name := range names {
 		if !m.Has(name) {
 			return false

@@ -98,7 +98,7 @@ func (tx *Tx) PutIndexRow(r IndexRow) error {
 		return ErrIndexesFull
 	}
 	tx.setIndexes(list)
-	tx.mv.PutMeta(searchRow+r.Name, []byte(r.Value))
+	tx.storeTx.PutMeta(searchRow+r.Name, []byte(r.Value))
 	return nil
 }
 
@@ -125,7 +125,7 @@ func (tx *Tx) dropIndexRows(drop func(IndexRow) bool) {
 	tx.setIndexes(slices.DeleteFunc(slices.Clone(old), drop))
 	for _, r := range old {
 		if drop(r) {
-			tx.mv.DeleteMeta(searchRow + r.Name)
+			tx.storeTx.DeleteMeta(searchRow + r.Name)
 		}
 	}
 }
@@ -136,8 +136,8 @@ func (tx *Tx) setIndexes(list Indexes) {
 	if s.scratch != nil { // the result of a background request has only keys
 		panic(mvcc.ErrNeedsRealStore)
 	}
-	tx.work.chargeWalk(len(old))
-	s.indexes, tx.undo = list, append(tx.undo, func() { s.indexes = old })
+	tx.stepMeter.chargeWalk(len(old))
+	s.indexes, tx.undoFuncs = list, append(tx.undoFuncs, func() { s.indexes = old })
 }
 
 func (s *Space) loadIndexes() {
@@ -149,12 +149,12 @@ func (s *Space) loadIndexes() {
 // DeleteDocuments deletes the keys of a type that start with a prefix, and publishes an event for
 // each.
 func (tx *Tx) DeleteDocuments(t mvcc.Type, prefix []byte) {
-	var names arena
+	var names byteArena
 	var keys [][]byte
 	view := tx.View()
 	view.grantKeyScan()
-	tx.mv.View().Ascend(tx.ks, prefix, func(it mvcc.Item) bool {
-		tx.work.chargeWalk(1)
+	tx.storeTx.View().Ascend(tx.keyspace, prefix, func(it mvcc.Item) bool {
+		tx.stepMeter.chargeWalk(1)
 		inRange := hasPrefix(it.Key, prefix)
 		if inRange && it.Type == t {
 			keys = append(keys, names.copy(it.Key))

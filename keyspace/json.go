@@ -27,8 +27,8 @@ func (v *View) JSONWork() *jsondoc.Work {
 			v.DeferRead()
 			return errDeferred
 		}
-		v.work.charge(steps)
-		v.allowance.Charge(bytes)
+		v.stepMeter.charge(steps)
+		v.replyAllowance.Charge(bytes)
 		return nil
 	}}
 }
@@ -36,8 +36,8 @@ func (v *View) JSONWork() *jsondoc.Work {
 // JSONWork returns a Work that charges the request's budget and allowance.
 func (tx *Tx) JSONWork() *jsondoc.Work {
 	return &jsondoc.Work{Check: func(steps, bytes int) error {
-		tx.work.charge(steps)
-		tx.mv.Allowance().Charge(bytes)
+		tx.stepMeter.charge(steps)
+		tx.storeTx.Allowance().Charge(bytes)
 		return nil
 	}}
 }
@@ -53,11 +53,11 @@ func (v *View) JSON(key []byte) (doc []byte, ok bool, err error) {
 }
 
 // JSONText is like JSON, but does not pause. So several calls see the same state.
-func (v *View) JSONText(key []byte) (t Text, ok bool, err error) {
+func (v *View) JSONText(key []byte) (t StringReader, ok bool, err error) {
 	if t, ok, err = v.valueOfType(key, mvcc.JSON); !ok || t.deferIfLong(t.Len()) {
-		return Text{}, false, err
+		return StringReader{}, false, err
 	}
-	v.work.chargeRead(t.Len())
+	v.stepMeter.chargeRead(t.Len())
 	return t, true, nil
 }
 
@@ -83,7 +83,7 @@ func (d *Document) Exists() bool { return d.exists }
 
 // Edit returns an editor for the document, which must exist. Its text aliases the store.
 func (d *Document) Edit(w *jsondoc.Work) jsondoc.Editor {
-	d.tx.work.chargeRead(d.it.Len)
+	d.tx.stepMeter.chargeRead(d.it.ValueLen)
 	return jsondoc.Editor{Doc: d.tx.Value(d.it), Work: w}
 }
 
@@ -109,11 +109,11 @@ func (d *Document) Save(e *jsondoc.Editor, event string) (changes int, err error
 
 // Put replaces the whole document, and raises the event. The key keeps its deadline or lease.
 func (d *Document) Put(text []byte, event string) error {
-	if len(text) > max(d.tx.stringMax(), d.it.Len) {
+	if len(text) > max(d.tx.stringMax(), d.it.ValueLen) {
 		return jsondoc.ErrTooLong
 	}
-	d.tx.work.chargeRead(len(text))
-	d.tx.Put(d.key, mvcc.Attr{Type: mvcc.JSON, Deadline: d.it.Deadline, Lease: d.it.Lease}, text)
+	d.tx.stepMeter.chargeRead(len(text))
+	d.tx.Put(d.key, mvcc.KeyAttrs{Type: mvcc.JSON, DeadlineMillis: d.it.DeadlineMillis, LeaseID: d.it.LeaseID}, text)
 	d.tx.Notify(ClassModule, event, d.key)
 	return nil
 }

@@ -17,10 +17,10 @@ var (
 )
 
 // Databases returns how many databases there are.
-func (tx *Tx) Databases() uint32 { return tx.space.Databases }
+func (tx *Tx) Databases() uint32 { return tx.space.DatabaseCount }
 
 // Databases returns how many databases there are.
-func (v *View) Databases() uint32 { return v.space.Databases }
+func (v *View) Databases() uint32 { return v.space.DatabaseCount }
 
 // Rename moves a key with its deadline or lease, and replaces dest. If ifAbsent is true and dest
 // exists, it does nothing and returns false. Renaming a key to itself does nothing.
@@ -35,7 +35,7 @@ func (tx *Tx) Rename(key, dest []byte, ifAbsent bool) (bool, error) {
 	if _, taken := tx.Lookup(dest); taken && ifAbsent {
 		return false, nil
 	}
-	tx.mv.Move(tx.ks, key, tx.ks, dest, it.Attr)
+	tx.storeTx.Move(tx.keyspace, key, tx.keyspace, dest, it.KeyAttrs)
 	tx.Notify(ClassNew, "new", dest) // even if it replaces another key, as in Redis
 	tx.Notify(ClassGeneric, "rename_from", key)
 	tx.Notify(ClassGeneric, "rename_to", dest)
@@ -55,11 +55,11 @@ func (tx *Tx) Move(key []byte, db uint32) (bool, error) {
 	if !ok {
 		return false, nil
 	}
-	to := tx.mv.Keyspace(db)
+	to := tx.storeTx.Keyspace(db)
 	if _, taken := tx.lookup(to, key); taken {
 		return false, nil
 	}
-	tx.mv.Move(tx.ks, key, to, key, it.Attr)
+	tx.storeTx.Move(tx.keyspace, key, to, key, it.KeyAttrs)
 	tx.NotifyIn(db, ClassNew, "new", key)
 	tx.Notify(ClassGeneric, "move_from", key)
 	tx.NotifyIn(db, ClassGeneric, "move_to", key)
@@ -80,15 +80,15 @@ func (tx *Tx) Copy(key []byte, db uint32, dest []byte, replace bool) (bool, erro
 	if !ok {
 		return false, nil
 	}
-	to := tx.mv.Keyspace(db)
+	to := tx.storeTx.Keyspace(db)
 	if _, taken := tx.lookup(to, dest); taken && !replace {
 		return false, nil
 	}
 	if it.Type.HasElements() {
 		tx.copyElements(it, to, dest)
 	} else {
-		tx.work.chargeRead(it.Len)
-		tx.mv.Put(to, dest, it.Attr, tx.Value(it))
+		tx.stepMeter.chargeRead(it.ValueLen)
+		tx.storeTx.Put(to, dest, it.KeyAttrs, tx.Value(it))
 	}
 	tx.NotifyIn(db, ClassNew, "new", dest)
 	tx.NotifyIn(db, ClassGeneric, "copy_to", dest)
@@ -101,14 +101,14 @@ func (tx *Tx) Flush() {
 	if tx.db == 0 {
 		tx.DropAllIndexes()
 	}
-	tx.mv.Flush(tx.db)
+	tx.storeTx.Flush(tx.db)
 	tx.Select(tx.db)
 }
 
 // FlushAll empties every database, and drops all search indexes.
 func (tx *Tx) FlushAll() {
 	tx.DropAllIndexes()
-	tx.mv.FlushAll()
+	tx.storeTx.FlushAll()
 	tx.Select(tx.db)
 }
 
@@ -117,7 +117,7 @@ func (tx *Tx) Swap(a, b uint32) error {
 	if a >= tx.Databases() || b >= tx.Databases() {
 		return ErrDatabase
 	}
-	tx.mv.Swap(a, b)
+	tx.storeTx.Swap(a, b)
 	tx.Select(tx.db)
 	return nil
 }
@@ -127,49 +127,49 @@ const overdueMax = 10_000
 
 // Len returns the number of keys in the database that have not expired.
 func (v *View) Len() int {
-	if v.space.foreign != nil {
+	if v.space.foreignSlots != nil {
 		return v.countOwnedKeys()
 	}
 	if f := v.space.scratch; f != nil {
 		return f.countKeys(v)
 	}
-	n := v.mv.Len(v.ks)
+	n := v.storeView.Len(v.keyspace)
 	if v.historical {
 		return n
 	}
 	limit := overdueMax
-	if v.mayLoad {
+	if v.mayReadDisk {
 		limit = n
 	}
-	expired, soon := v.space.keyDeadlines.overdue(v.ks, v.now, v.estimate, limit)
-	if expired == limit && !v.mayLoad {
-		v.need |= NeedLong
+	expired, soon := v.space.keyDeadlines.overdue(v.keyspace, v.appliedTimeMillis, v.estimatedNowMillis, limit)
+	if expired == limit && !v.mayReadDisk {
+		v.unmetNeed |= NeedLong
 	}
 	if soon {
-		v.need |= NeedTick
+		v.unmetNeed |= NeedTick
 	}
-	return n - expired - v.countExpiredHashes() - len(v.space.orphans.keys(v.space, v.ks, math.MaxInt))
+	return n - expired - v.countExpiredHashes() - len(v.space.orphanedLeaseKeys.keys(v.space, v.keyspace, math.MaxInt))
 }
 
 // Volatile returns how many keys of the database have a private deadline that has not passed.
 func (v *View) Volatile() int {
-	q := v.space.keyDeadlines.queues[v.ks]
+	q := v.space.keyDeadlines.queuesByKeyspace[v.keyspace]
 	if q == nil {
 		return 0
 	}
-	expired, _ := v.space.keyDeadlines.overdue(v.ks, v.now, v.now, overdueMax)
+	expired, _ := v.space.keyDeadlines.overdue(v.keyspace, v.appliedTimeMillis, v.appliedTimeMillis, overdueMax)
 	return q.Len() - expired
 }
 
-// Random returns a live key of the database, chosen by Seed; false if there is none.
+// Random returns a live key of the database, chosen by RandomSeed; false if there is none.
 func (v *View) Random() (key []byte, ok bool) {
-	random := rng{v.Seed}
+	random := rng{v.RandomSeed}
 	tries := randomTries
-	if v.replicated {
+	if v.resultsMayBeStored {
 		tries = 0 // which key is tried depends on how this replica's table grew
 	}
 	for range tries {
-		it, some := v.mv.Random(v.ks, random.next())
+		it, some := v.storeView.Random(v.keyspace, random.next())
 		if !some {
 			break
 		}
@@ -177,18 +177,18 @@ func (v *View) Random() (key []byte, ok bool) {
 			return it.Key, true
 		}
 	}
-	if v.mv.Len(v.ks) == 0 {
+	if v.storeView.Len(v.keyspace) == 0 {
 		return nil, false
 	}
-	if !v.mayLoad {
-		v.need |= NeedLong
+	if !v.mayReadDisk {
+		v.unmetNeed |= NeedLong
 		return nil, false
 	}
 	v.grantKeyScan()
 	v.ChargeSeek()
 	next := mvcc.RandomCursor(random.next())
 	for rounds := 0; !ok && rounds < 2; v.pause() { // the first round may start after the only live key
-		if v.mv.Err() != nil {
+		if v.storeView.Err() != nil {
 			panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 		}
 		next = v.scan(next, randomTries, func(it mvcc.Item) {

@@ -14,15 +14,15 @@ const lcsQuickPairsMax = 1 << 18
 // ErrLCSTooLarge means that the strings are longer than LCSBytesMax allows.
 var ErrLCSTooLarge = errors.New("keyspace: strings too long for LCS")
 
-// Match is a contiguous range that the longest common subsequence takes from both strings. Both
+// LCSMatch is a contiguous range that the longest common subsequence takes from both strings. Both
 // ends are included.
-type Match struct {
+type LCSMatch struct {
 	AStart, AEnd int
 	BStart, BEnd int
 }
 
 // Len returns the length of the range.
-func (m Match) Len() int { return m.AEnd - m.AStart + 1 }
+func (m LCSMatch) Len() int { return m.AEnd - m.AStart + 1 }
 
 // lcsPairCostBytes is the number of bytes read that a pair of characters is charged as, because
 // comparing takes longer than reading.
@@ -33,13 +33,13 @@ func LCSFits(a, b int) bool { return (int64(a)+1)*(int64(b)+1) <= LCSBytesMax/4 
 
 // LCS returns a longest common subsequence of two strings, and its matches from last to first. For
 // long strings it may set NeedLong instead.
-func (v *View) LCS(a, b []byte) (text []byte, matches []Match, err error) {
+func (v *View) LCS(a, b []byte) (text []byte, matches []LCSMatch, err error) {
 	if !LCSFits(len(a), len(b)) {
 		return nil, nil, ErrLCSTooLarge
 	}
 	pairs := (int64(len(a)) + 1) * (int64(len(b)) + 1)
-	if pairs > lcsQuickPairsMax && !v.mayLoad {
-		v.need |= NeedLong
+	if pairs > lcsQuickPairsMax && !v.mayReadDisk {
+		v.unmetNeed |= NeedLong
 		return nil, nil, nil
 	}
 	v.ChargeRead(int(pairs) * lcsPairCostBytes)
@@ -51,7 +51,7 @@ func (v *View) LCS(a, b []byte) (text []byte, matches []Match, err error) {
 // longestCommon fills the same table of lengths as Redis, row by row. For each cell it keeps only
 // the bit that backtracking needs: whether to drop a's character. So it chooses the same result as
 // Redis among equally long ones, with 1/32 of the memory.
-func longestCommon(a, b []byte) ([]byte, []Match) {
+func longestCommon(a, b []byte) ([]byte, []LCSMatch) {
 	row := make([]uint32, len(b)+1) // lengths for the current prefix of a and every prefix of b
 	dropA := make([]uint64, (len(a)*len(b)+63)/64)
 	for i := range a {
@@ -74,16 +74,16 @@ func longestCommon(a, b []byte) ([]byte, []Match) {
 }
 
 // backtrack walks from the ends of both strings to the start and collects what they share.
-func backtrack(a, b []byte, dropA []uint64, length int) ([]byte, []Match) {
+func backtrack(a, b []byte, dropA []uint64, length int) ([]byte, []LCSMatch) {
 	text := make([]byte, length)
-	var matches []Match
+	var matches []LCSMatch
 	open := false // the last match continues to the left
 	for i, j := len(a), len(b); i > 0 && j > 0; {
 		if a[i-1] == b[j-1] {
 			i, j, length = i-1, j-1, length-1
 			text[length] = a[i]
 			if !open {
-				matches = append(matches, Match{AEnd: i, BEnd: j})
+				matches = append(matches, LCSMatch{AEnd: i, BEnd: j})
 			}
 			last := &matches[len(matches)-1]
 			last.AStart, last.BStart, open = i, j, true

@@ -68,7 +68,7 @@ func TestLCSReleasesLock(t *testing.T) {
 	r.store.RLock()
 	defer r.store.RUnlock()
 	v := r.space.View(0, 1000, 1000, true)
-	v.MayPause = true
+	v.MayReleaseLock = true
 	a, _, _ := v.String([]byte("k"))
 	writerDone := r.applierWaits()
 	text, _, err := v.LCS(a, []byte("xbxd"))

@@ -26,7 +26,7 @@ type LeaseKey struct {
 	DB  uint32
 	Key []byte // aliases the store
 
-	keyspace mvcc.Keyspace
+	keyspace mvcc.KeyspaceID
 }
 
 // Grant makes a shared lease of ttl milliseconds and returns its id. If id is 0, it chooses a
@@ -46,8 +46,8 @@ func (tx *Tx) Grant(id uint64, ttl int64) (uint64, error) {
 	if id == 0 || tx.HasLease(id) {
 		return 0, ErrLeaseExists
 	}
-	tx.putLease(id, ttl, tx.ttlBase+ttl)
-	tx.undo = append(tx.undo, func() { tx.space.Leases.Delete(id) })
+	tx.putLease(id, ttl, tx.ttlBaseMillis+ttl)
+	tx.undoFuncs = append(tx.undoFuncs, func() { tx.space.Leases.Delete(id) })
 	return id, nil
 }
 
@@ -59,8 +59,8 @@ func (tx *Tx) KeepAlive(id uint64) (ttl int64, err error) {
 		return 0, ErrNoLease
 	}
 	deadline := l.Deadline
-	tx.putLease(id, l.TTL, tx.ttlBase+l.TTL)
-	tx.undo = append(tx.undo, func() { tx.space.Leases.Put(id, l.TTL, deadline) })
+	tx.putLease(id, l.TTL, tx.ttlBaseMillis+l.TTL)
+	tx.undoFuncs = append(tx.undoFuncs, func() { tx.space.Leases.Put(id, l.TTL, deadline) })
 	return l.TTL, nil
 }
 
@@ -82,8 +82,8 @@ func (tx *Tx) Revoke(id uint64) (keys int, err error) {
 // keys that readers had found missing would reappear. Therefore a lease and its keys stay visible
 // until the leader revokes the lease, soon after its deadline.
 func (tx *Tx) RevokeDue(id uint64) {
-	if l := tx.space.Leases.Lookup(id); l != nil && l.Deadline <= tx.now {
-		tx.space.Expired += uint64(tx.revoke(l, ClassExpired, "expired"))
+	if l := tx.space.Leases.Lookup(id); l != nil && l.Deadline <= tx.nowMillis {
+		tx.space.ExpiredKeyCount += uint64(tx.revoke(l, ClassExpired, "expired"))
 	}
 }
 
@@ -94,11 +94,11 @@ func (tx *Tx) Attach(id uint64, key []byte) (bool, error) {
 		return false, ErrNoLease
 	}
 	it, ok := tx.Lookup(key)
-	if !ok || it.Lease == id {
+	if !ok || it.LeaseID == id {
 		return false, nil
 	}
-	a := it.Attr
-	a.Deadline, a.Lease = 0, id
+	a := it.KeyAttrs
+	a.DeadlineMillis, a.LeaseID = 0, id
 	tx.SetAttr(key, a)
 	tx.Notify(ClassGeneric, "expire", key)
 	return true, nil
@@ -108,7 +108,7 @@ func (tx *Tx) Attach(id uint64, key []byte) (bool, error) {
 // has no lease.
 func (tx *Tx) Detach(key []byte) bool {
 	it, ok := tx.Lookup(key)
-	return ok && it.Lease != 0 && tx.Persist(key)
+	return ok && it.LeaseID != 0 && tx.Persist(key)
 }
 
 // LeaseKeys returns the names of the keys of a lease. Their order may differ between members. They
@@ -118,8 +118,8 @@ func (tx *Tx) LeaseKeys(id uint64) []LeaseKey { return tx.space.attached(id) }
 // LiveLeaseKeys is LeaseKeys with the numbers of their databases, and without the keys of
 // databases that were flushed.
 func (tx *Tx) LiveLeaseKeys(id uint64) []LeaseKey {
-	numbers := map[mvcc.Keyspace]uint32{}
-	for _, b := range tx.mv.View().Databases() {
+	numbers := map[mvcc.KeyspaceID]uint32{}
+	for _, b := range tx.storeTx.View().Databases() {
 		numbers[b.Keyspace] = b.Database
 	}
 	keys := tx.space.attached(id)
@@ -146,11 +146,11 @@ func (tx *Tx) HasLease(id uint64) bool {
 func (tx *Tx) putLease(id uint64, ttl, deadline int64) {
 	var row [leaseRowMax]byte
 	tx.space.Leases.Put(id, ttl, deadline)
-	tx.mv.PutLease(id, appendLeaseRow(row[:0], ttl, deadline))
+	tx.storeTx.PutLease(id, appendLeaseRow(row[:0], ttl, deadline))
 }
 
 // revoke deletes a lease and its keys, and raises the event for each key.
-func (tx *Tx) revoke(l *lease.Lease, class Class, event string) (keys int) {
+func (tx *Tx) revoke(l *lease.Lease, class EventClass, event string) (keys int) {
 	tx.track()
 	attached := tx.space.attached(l.ID)
 	slices.SortFunc(attached, func(a, b LeaseKey) int {
@@ -158,12 +158,12 @@ func (tx *Tx) revoke(l *lease.Lease, class Class, event string) (keys int) {
 	})
 	for _, k := range attached {
 		tx.notifyKeyspace(k.keyspace, class, event, k.Key)
-		tx.mv.Delete(k.keyspace, k.Key)
+		tx.storeTx.Delete(k.keyspace, k.Key)
 	}
 	id, ttl, deadline := l.ID, l.TTL, l.Deadline
 	tx.space.Leases.Delete(id)
-	tx.mv.DeleteLease(id)
-	tx.undo = append(tx.undo, func() { tx.space.Leases.Put(id, ttl, deadline) })
+	tx.storeTx.DeleteLease(id)
+	tx.undoFuncs = append(tx.undoFuncs, func() { tx.space.Leases.Put(id, ttl, deadline) })
 	return len(attached)
 }
 
@@ -171,7 +171,7 @@ func (tx *Tx) revoke(l *lease.Lease, class Class, event string) (keys int) {
 func (s *Space) attached(id uint64) []LeaseKey {
 	var keys []LeaseKey
 	for _, ref := range s.Leases.Refs(id) {
-		if ks, it, ok := s.Store.ByRef(mvcc.Ref(ref)); ok && it.Lease == id {
+		if ks, it, ok := s.Store.ByRef(mvcc.KeyHandle(ref)); ok && it.LeaseID == id {
 			keys = append(keys, LeaseKey{Key: it.Key, keyspace: ks})
 		}
 	}
@@ -185,7 +185,7 @@ func (v *View) Lease(id uint64) (left, granted int64, err error) {
 	if l == nil {
 		return 0, 0, ErrNoLease
 	}
-	return max(l.Deadline-v.estimate, 0), l.TTL, nil
+	return max(l.Deadline-v.estimatedNowMillis, 0), l.TTL, nil
 }
 
 // Leases returns the ids of all shared leases, ascending.
@@ -197,13 +197,13 @@ func (v *View) LeaseKeys(id uint64) []LeaseKey {
 	if v.DeferLongRead(math.MaxInt) {
 		return nil
 	}
-	numbers := map[mvcc.Keyspace]uint32{}
-	for _, b := range v.mv.Databases() {
+	numbers := map[mvcc.KeyspaceID]uint32{}
+	for _, b := range v.storeView.Databases() {
 		numbers[b.Keyspace] = b.Database
 	}
 	keys := v.space.attached(id)
 	v.grantKeyScan()
-	v.work.chargeBudgeted(len(keys) * stepsPerSortedItem)
+	v.stepMeter.chargeBudgeted(len(keys) * stepsPerSortedItem)
 	for i := range keys {
 		keys[i].Key, keys[i].DB = v.stableBytes(keys[i].Key), numbers[keys[i].keyspace]
 	}

@@ -18,41 +18,41 @@ import (
 // LTRIM is one change for each removed item, or a single change for many: see popMany.
 const listMiddle = 1 << 63 // the position of a list's first item
 
-// End is one end of a list.
-type End uint8
+// ListEnd is one end of a list.
+type ListEnd uint8
 
 const (
-	Left End = iota + 1
+	Left ListEnd = iota + 1
 	Right
 )
 
-// List is a handle for changing the list at a key.
-type List struct{ elements }
+// ListWriter is a handle for changing the list at a key.
+type ListWriter struct{ collectionWriter }
 
 // List returns the list at key, which may be absent; ErrWrongType if it is another type.
-func (tx *Tx) List(key []byte) (List, error) {
+func (tx *Tx) List(key []byte) (ListWriter, error) {
 	e, err := tx.elements(key, mvcc.List)
-	return List{e}, err
+	return ListWriter{e}, err
 }
 
 // NewList returns an empty list at key. Its first item replaces whatever the key has.
-func (tx *Tx) NewList(key []byte) List { return List{tx.newElements(key, mvcc.List)} }
+func (tx *Tx) NewList(key []byte) ListWriter { return ListWriter{tx.newElements(key, mvcc.List)} }
 
 // Push adds items at an end, one after the other, and returns the new length.
-func (l *List) Push(end End, items ...[]byte) int {
+func (l *ListWriter) Push(end ListEnd, items ...[]byte) int {
 	pos := uint64(listMiddle)
 	e, some := l.peek(end)
 	if some && end == Left {
-		pos = e.Major - 1
+		pos = e.OrderKey - 1
 	} else if some {
-		pos = e.Major + 1
+		pos = e.OrderKey + 1
 	}
 	for _, item := range items {
-		if !l.live {
+		if !l.keyExists {
 			l.create(HintCompact)
 		}
 		l.tx.chargeLongElement(len(item))
-		l.tx.mv.Push(&l.it, end == Right, mvcc.Element{Major: pos, Value: item})
+		l.tx.storeTx.Push(&l.item, end == Right, mvcc.Element{OrderKey: pos, Value: item})
 		if pos++; end == Left {
 			pos -= 2
 		}
@@ -61,21 +61,21 @@ func (l *List) Push(end End, items ...[]byte) int {
 }
 
 // peek returns the element at an end, if there is one. It is valid until the next change.
-func (l *List) peek(end End) (mvcc.Element, bool) {
-	if !l.live {
+func (l *ListWriter) peek(end ListEnd) (mvcc.Element, bool) {
+	if !l.keyExists {
 		return mvcc.Element{}, false
 	}
-	return l.tx.mv.End(&l.it, end == Right)
+	return l.tx.storeTx.End(&l.item, end == Right)
 }
 
 // Peek returns the item at an end. It is valid until the next change.
-func (l *List) Peek(end End) ([]byte, bool) {
+func (l *ListWriter) Peek(end ListEnd) ([]byte, bool) {
 	e, ok := l.peek(end)
 	return l.value(&e), ok
 }
 
 // Pop removes and returns the item at an end. It is valid until the request ends.
-func (l *List) Pop(end End) ([]byte, bool) {
+func (l *ListWriter) Pop(end ListEnd) ([]byte, bool) {
 	switch l.Len() {
 	case 0:
 		return nil, false
@@ -85,37 +85,37 @@ func (l *List) Pop(end End) ([]byte, bool) {
 		l.deleteKey()
 		return item, true
 	}
-	e := l.tx.mv.Pop(&l.it, end == Right)
+	e := l.tx.storeTx.Pop(&l.item, end == Right)
 	return l.value(&e), true
 }
 
 // Drop is Pop without a result, so it does not read an item that is on disk.
-func (l *List) Drop(end End) {
+func (l *ListWriter) Drop(end ListEnd) {
 	switch l.Len() {
 	case 0:
 	case 1:
 		l.deleteKey()
 	default:
-		l.tx.mv.Pop(&l.it, end == Right)
+		l.tx.storeTx.Pop(&l.item, end == Right)
 	}
 }
 
 // Rotate moves the item at one end of the list to the other end. The key stays the same even if it
 // has no other item. The list must not be empty.
-func (l *List) Rotate(from, to End) {
+func (l *ListWriter) Rotate(from, to ListEnd) {
 	e, _ := l.peek(from)
-	pos, name, item := e.Major, append([]byte(nil), e.Name...), append([]byte{}, l.value(&e)...)
+	pos, name, item := e.OrderKey, append([]byte(nil), e.Name...), append([]byte{}, l.value(&e)...)
 	if from == to || l.Len() < 2 { // the item stays in place, but counts as written for clients that WATCH the key, as in Redis
-		l.put(mvcc.Element{Major: pos, Name: name, Value: item})
+		l.put(mvcc.Element{OrderKey: pos, Name: name, Value: item})
 		return
 	}
 	l.Push(to, item)
-	l.remove(mvcc.Element{Major: pos, Name: name})
+	l.remove(mvcc.Element{OrderKey: pos, Name: name})
 }
 
 // AtEnd returns copies of the last n items at an end, or of all if there are fewer, in the list's
 // order.
-func (l *List) AtEnd(end End, n int) [][]byte {
+func (l *ListWriter) AtEnd(end ListEnd, n int) [][]byte {
 	items := make([][]byte, 0, min(n, l.Len()))
 	if cap(items) == 0 {
 		return items
@@ -125,7 +125,7 @@ func (l *List) AtEnd(end End, n int) [][]byte {
 		from = l.Len() - cap(items)
 	}
 	l.collectionForScan().Ascend(from, func(e *mvcc.Element) bool {
-		l.tx.work.chargeBudgeted(stepsPerSortedItem + e.Len()/bytesPerStep) // it is copied, and is part of the reply
+		l.tx.stepMeter.chargeBudgeted(stepsPerSortedItem + e.Len()/bytesPerStep) // it is copied, and is part of the reply
 		items = append(items, append([]byte{}, l.value(e)...))
 		return len(items) < cap(items)
 	})
@@ -142,19 +142,19 @@ func Index(i int64, n int) (int, bool) {
 }
 
 // Set overwrites the item at an index. It returns false if there is none.
-func (l *List) Set(index int64, item []byte) bool {
+func (l *ListWriter) Set(index int64, item []byte) bool {
 	i, ok := Index(index, l.Len())
 	if !ok {
 		return false
 	}
 	e, _ := l.collection().At(i)
-	l.put(mvcc.Element{Major: e.Major, Name: e.Name, Value: item})
+	l.put(mvcc.Element{OrderKey: e.OrderKey, Name: e.Name, Value: item})
 	return true
 }
 
 // Insert inserts item next to the first one that equals pivot. It returns false if there is none.
-func (l *List) Insert(before bool, pivot, item []byte) bool {
-	if !l.live {
+func (l *ListWriter) Insert(before bool, pivot, item []byte) bool {
+	if !l.keyExists {
 		return false
 	}
 	rank, found := -1, false
@@ -174,7 +174,7 @@ func (l *List) Insert(before bool, pivot, item []byte) bool {
 }
 
 // insertAt inserts item at that rank of a list that is not empty.
-func (l *List) insertAt(rank int, item []byte) {
+func (l *ListWriter) insertAt(rank int, item []byte) {
 	pos := l.positionForRank(rank)
 	if len(pos.Name) > fractionMax {
 		l.rebalance(rank)
@@ -186,34 +186,34 @@ func (l *List) insertAt(rank int, item []byte) {
 
 // itemEquals reports whether an element has that value. It reads the disk only if the lengths are
 // equal.
-func (l *List) itemEquals(e *mvcc.Element, item []byte) bool {
-	l.tx.work.chargeWalk(1)
+func (l *ListWriter) itemEquals(e *mvcc.Element, item []byte) bool {
+	l.tx.stepMeter.chargeWalk(1)
 	if e.Len() != len(item) {
 		return false
 	}
-	l.tx.work.chargeRead(len(item))
+	l.tx.stepMeter.chargeRead(len(item))
 	if len(item) >= coldValueMin {
-		l.tx.work.budget.chargeColdLoad(l.Len(), len(item))
+		l.tx.stepMeter.budget.chargeColdLoad(l.Len(), len(item))
 	}
 	return string(l.value(e)) == string(item)
 }
 
 // positionForRank returns a position for a new item of that rank.
-func (l *List) positionForRank(rank int) mvcc.Element {
+func (l *ListWriter) positionForRank(rank int) mvcc.Element {
 	c := l.collection()
 	left, hasLeft := c.At(rank - 1)
 	right, hasRight := c.At(rank)
 	switch {
 	case !hasLeft:
-		return mvcc.Element{Major: right.Major - 1}
+		return mvcc.Element{OrderKey: right.OrderKey - 1}
 	case !hasRight:
-		return mvcc.Element{Major: left.Major + 1}
-	case right.Major-left.Major > 1:
-		return mvcc.Element{Major: left.Major + 1}
-	case right.Major-left.Major == 1:
+		return mvcc.Element{OrderKey: left.OrderKey + 1}
+	case right.OrderKey-left.OrderKey > 1:
+		return mvcc.Element{OrderKey: left.OrderKey + 1}
+	case right.OrderKey-left.OrderKey == 1:
 		right.Name = nil // every position that starts with left's number is before right
 	}
-	return mvcc.Element{Major: left.Major, Name: fraction(left.Name, right.Name, insertsNearLeft(&left, &right))}
+	return mvcc.Element{OrderKey: left.OrderKey, Name: fraction(left.Name, right.Name, insertsNearLeft(&left, &right))}
 }
 
 // insertsNearLeft reports whether a new item goes close to its left neighbor, which leaves space on
@@ -223,13 +223,13 @@ func (l *List) positionForRank(rank int) mvcc.Element {
 //	BEFORE p a, BEFORE p b    a b . . . . p
 //	BEFORE p a, BEFORE a b    . . . . b a p
 func insertsNearLeft(left, right *mvcc.Element) bool {
-	return left.Main > right.Main || left.Main == right.Main && left.Sub > right.Sub
+	return left.RevMain > right.RevMain || left.RevMain == right.RevMain && left.RevSub > right.RevSub
 }
 
 // Remove removes items that equal item: the first count from the left, the first -count from the
 // right, or all if count is 0. It returns how many.
-func (l *List) Remove(count int64, item []byte) (removed int) {
-	if !l.live {
+func (l *ListWriter) Remove(count int64, item []byte) (removed int) {
+	if !l.keyExists {
 		return 0
 	}
 	type position struct {
@@ -243,7 +243,7 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 	}
 	collect := func(e *mvcc.Element) bool {
 		if l.itemEquals(e, item) {
-			found = appendYielding(found, position{e.Major, string(e.Name)})
+			found = appendYielding(found, position{e.OrderKey, string(e.Name)})
 		}
 		return count == 0 || int64(len(found)) < limit
 	}
@@ -254,14 +254,14 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 	}
 	l.Reserve(len(found))
 	for _, at := range found {
-		l.remove(mvcc.Element{Major: at.major, Name: []byte(at.fraction)})
+		l.remove(mvcc.Element{OrderKey: at.major, Name: []byte(at.fraction)})
 	}
 	return len(found)
 }
 
 // Trim keeps the items of the ranks from start to stop, both included. If there are none, it
 // deletes the key.
-func (l *List) Trim(start, stop int64) {
+func (l *ListWriter) Trim(start, stop int64) {
 	n := l.Len()
 	from, to, ok := Span(start, stop, n)
 	switch {

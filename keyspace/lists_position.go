@@ -55,7 +55,7 @@ func digit(b []byte, i int) uint64 {
 //	spread(5, 9, 3)    6, 7, 8
 //	spread(5, 6, 3)    5 + 40000000, 5 + 80000000, 5 + c0000000
 func spread(low, high mvcc.Element, n, digits int) []mvcc.Element {
-	gap, size := high.Major-low.Major, 0
+	gap, size := high.OrderKey-low.OrderKey, 0
 	for ; gap <= uint64(n); size += digitBytes { // gap is less than one digit here, so adding another does not overflow
 		if size == digits*digitBytes {
 			return nil
@@ -63,11 +63,11 @@ func spread(low, high mvcc.Element, n, digits int) []mvcc.Element {
 		gap = gap*digitBase + digit(high.Name, size) - digit(low.Name, size)
 	}
 	positions := make([]mvcc.Element, n)
-	at := mvcc.Element{Major: low.Major, Name: make([]byte, size)}
+	at := mvcc.Element{OrderKey: low.OrderKey, Name: make([]byte, size)}
 	copy(at.Name, low.Name)
 	for i := range positions {
 		advance(&at, gap/uint64(n+1))
-		positions[i] = mvcc.Element{Major: at.Major, Name: append([]byte(nil), trimZeroDigits(at.Name)...)}
+		positions[i] = mvcc.Element{OrderKey: at.OrderKey, Name: append([]byte(nil), trimZeroDigits(at.Name)...)}
 	}
 	return positions
 }
@@ -79,7 +79,7 @@ func advance(at *mvcc.Element, step uint64) {
 		binary.BigEndian.PutUint32(at.Name[i:], uint32(step))
 		step /= digitBase
 	}
-	at.Major += step
+	at.OrderKey += step
 }
 
 // trimZeroDigits returns a fraction without trailing zeros.

@@ -28,7 +28,7 @@ const (
 )
 
 // rebalance gives new positions to the items around a rank, so that a new item of that rank fits.
-func (l *List) rebalance(rank int) {
+func (l *ListWriter) rebalance(rank int) {
 	for radius, digits := rebalanceRadius, rebalanceDigits; ; radius, digits = 2*radius, digits-1 {
 		from, to := max(rank-radius, 0), min(rank+radius, l.Len())
 		low, high := l.boundsAround(from, to)
@@ -41,40 +41,40 @@ func (l *List) rebalance(rank int) {
 
 // boundsAround returns the positions between which the items with the ranks from..to-1 lie. At an
 // end of the list, the range is wide enough for whole numbers.
-func (l *List) boundsAround(from, to int) (low, high mvcc.Element) {
+func (l *ListWriter) boundsAround(from, to int) (low, high mvcc.Element) {
 	c, width := l.collection(), uint64(to-from+1)
 	low, hasLow := c.At(from - 1)
 	high, hasHigh := c.At(to)
 	switch {
 	case !hasLow && !hasHigh:
-		low.Major, high.Major = listMiddle, listMiddle+width
+		low.OrderKey, high.OrderKey = listMiddle, listMiddle+width
 	case !hasLow:
-		low.Major = high.Major - width
+		low.OrderKey = high.OrderKey - width
 	case !hasHigh:
-		high.Major = low.Major + width
+		high.OrderKey = low.OrderKey + width
 	}
 	return low, high
 }
 
 // reposition gives new positions to the items starting at a rank, in the same order. It removes all
 // of them before it puts the first back, because a new position may be the old one of another item.
-func (l *List) reposition(from int, positions []mvcc.Element) {
+func (l *ListWriter) reposition(from int, positions []mvcc.Element) {
 	items := l.copyItems(from, len(positions))
 	for _, e := range items {
-		l.tx.mv.DeleteElement(l.it.Ref, e)
+		l.tx.storeTx.DeleteElement(l.item.KeyHandle, e)
 	}
 	for i, e := range items {
 		positions[i].Value = e.Value
-		l.tx.mv.PutElement(l.it.Ref, positions[i])
+		l.tx.storeTx.PutElement(l.item.KeyHandle, positions[i])
 	}
 }
 
 // copyItems returns copies of n items starting at a rank, with their positions.
-func (l *List) copyItems(from, n int) []mvcc.Element {
+func (l *ListWriter) copyItems(from, n int) []mvcc.Element {
 	items := make([]mvcc.Element, 0, n)
 	l.collection().Ascend(from, func(e *mvcc.Element) bool {
 		items = append(items, mvcc.Element{
-			Major: e.Major, Name: append([]byte(nil), e.Name...), Value: append([]byte(nil), l.value(e)...),
+			OrderKey: e.OrderKey, Name: append([]byte(nil), e.Name...), Value: append([]byte(nil), l.value(e)...),
 		})
 		return len(items) < n
 	})

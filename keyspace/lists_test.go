@@ -12,7 +12,7 @@ import (
 )
 
 // change is apply for the list l. It returns the number of changes.
-func (r *rig) change(fn func(l *List)) (n int) {
+func (r *rig) change(fn func(l *ListWriter)) (n int) {
 	r.apply(1000, func(tx *Tx) {
 		l, err := tx.List([]byte("l"))
 		if err != nil {
@@ -42,7 +42,7 @@ func (r *rig) itemsAt(rev uint64) (items []string) {
 
 // pushed makes l a list of the numbers below n.
 func (r *rig) pushed(n int) {
-	r.change(func(l *List) {
+	r.change(func(l *ListWriter) {
 		for i := range n {
 			l.Push(Right, strconv.AppendInt(nil, int64(i), 10))
 		}
@@ -58,7 +58,7 @@ type listModel struct {
 	last string // the item inserted last; the next one usually goes next to it
 }
 
-func (m *listModel) step(l *List) {
+func (m *listModel) step(l *ListWriter) {
 	m.next++
 	item, at := strconv.Itoa(m.next), m.rand.IntN(len(m.want))
 	switch m.rand.IntN(100) {
@@ -79,7 +79,7 @@ func (m *listModel) step(l *List) {
 	}
 }
 
-func (m *listModel) insert(l *List, item string) {
+func (m *listModel) insert(l *ListWriter, item string) {
 	at := slices.Index(m.want, m.last)
 	if at < 0 || m.rand.IntN(500) == 0 {
 		at = m.rand.IntN(len(m.want))
@@ -105,7 +105,7 @@ func TestListModel(t *testing.T) {
 		m := &listModel{rand: rand.New(rand.NewPCG(seed, 9)), want: r.itemsAt(r.store.Revision()), next: 1000}
 		history, maxChanges := map[uint64][]string{}, 0
 		for range 100 {
-			maxChanges = max(maxChanges, r.change(func(l *List) {
+			maxChanges = max(maxChanges, r.change(func(l *ListWriter) {
 				for range 20 {
 					m.step(l)
 				}
@@ -142,7 +142,7 @@ func TestInsertMovesFew(t *testing.T) {
 		pivot := []byte("600")
 		for i := range 1000 {
 			item := fmt.Appendf(nil, "new%d", i)
-			if n := r.change(func(l *List) { l.Insert(c.before(), pivot, item) }); n > c.maxChanges {
+			if n := r.change(func(l *ListWriter) { l.Insert(c.before(), pivot, item) }); n > c.maxChanges {
 				t.Fatalf("item %d inserted %s makes %d changes, want at most %d", i, c.name, n, c.maxChanges)
 			}
 			pivot = item
@@ -156,14 +156,14 @@ func TestRebalanceWidens(t *testing.T) {
 	r := newRig(t, 1)
 	r.pushed(6000)
 	crowd := make([]byte, fractionMax)
-	r.change(func(l *List) {
+	r.change(func(l *ListWriter) {
 		for i := range 1500 { // after item 2999, as close as possible
 			binary.BigEndian.PutUint32(crowd[fractionMax-digitBytes:], uint32(i+1))
-			l.put(mvcc.Element{Major: listMiddle + 2999, Name: crowd, Value: fmt.Appendf(nil, "crowd%d", i)})
+			l.put(mvcc.Element{OrderKey: listMiddle + 2999, Name: crowd, Value: fmt.Appendf(nil, "crowd%d", i)})
 		}
 	})
 	want := slices.Insert(r.itemsAt(r.store.Revision()), 3750, "new")
-	n := r.change(func(l *List) { l.insertAt(3750, []byte("new")) })
+	n := r.change(func(l *ListWriter) { l.insertAt(3750, []byte("new")) })
 	if maxChanges := 1 + 2*2*4*rebalanceRadius; n != maxChanges {
 		t.Errorf("%d changes, want %d", n, maxChanges)
 	}
@@ -176,7 +176,7 @@ func TestRebalanceWidens(t *testing.T) {
 func TestSpread(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	pos := func() mvcc.Element {
-		e := mvcc.Element{Major: listMiddle + rnd.Uint64N(3)}
+		e := mvcc.Element{OrderKey: listMiddle + rnd.Uint64N(3)}
 		for range rnd.IntN(4) {
 			e.Name = binary.BigEndian.AppendUint32(e.Name, []uint32{0, 1, 2, 1<<32 - 1, rnd.Uint32()}[rnd.IntN(5)])
 		}
@@ -205,8 +205,8 @@ func TestSpread(t *testing.T) {
 }
 
 func comparePositions(a, b mvcc.Element) int {
-	if a.Major != b.Major {
-		return int(int64(a.Major - b.Major))
+	if a.OrderKey != b.OrderKey {
+		return int(int64(a.OrderKey - b.OrderKey))
 	}
 	return slices.Compare(a.Name, b.Name)
 }

@@ -30,10 +30,10 @@ const (
 )
 
 type databaseLock struct {
-	job      uint64
-	db       uint32 // or mvcc.AllDatabases
-	frozenAt int64  // the log time at which the database was frozen
-	deadline int64
+	jobID          uint64
+	db             uint32 // or mvcc.AllDatabases
+	frozenAtMillis int64  // the log time at which the database was frozen
+	deadlineMillis int64
 }
 
 func (l *databaseLock) covers(db uint32) bool {
@@ -43,26 +43,26 @@ func (l *databaseLock) covers(db uint32) bool {
 // LockDatabase locks a database for a job from this point of the log on, or all databases. It
 // replaces the job's earlier lock. It returns false if another job has a lock that overlaps.
 func (tx *Tx) LockDatabase(job uint64, db uint32) bool {
-	tx.dropLocks(func(l *databaseLock) bool { return l.job == job || l.deadline <= tx.now })
+	tx.dropLocks(func(l *databaseLock) bool { return l.jobID == job || l.deadlineMillis <= tx.nowMillis })
 	s := tx.space
-	if slices.ContainsFunc(s.locks, func(l databaseLock) bool { return l.covers(db) }) {
+	if slices.ContainsFunc(s.databaseLocks, func(l databaseLock) bool { return l.covers(db) }) {
 		return false
 	}
-	s.locks = append(s.locks, databaseLock{job, db, tx.now, tx.ttlBase + lockTTL})
+	s.databaseLocks = append(s.databaseLocks, databaseLock{job, db, tx.nowMillis, tx.ttlBaseMillis + lockTTL})
 	tx.saveLocks()
 	return true
 }
 
 // RenewLock extends the lock of a job, if it has one that is intact.
 func (tx *Tx) RenewLock(job uint64) {
-	if l := tx.space.lockOf(job, tx.now); l != nil {
-		l.deadline = tx.ttlBase + lockTTL
+	if l := tx.space.lockOf(job, tx.nowMillis); l != nil {
+		l.deadlineMillis = tx.ttlBaseMillis + lockTTL
 		tx.saveLocks()
 	}
 }
 
 // Unlock releases the lock of a job.
-func (tx *Tx) Unlock(job uint64) { tx.dropLocks(func(l *databaseLock) bool { return l.job == job }) }
+func (tx *Tx) Unlock(job uint64) { tx.dropLocks(func(l *databaseLock) bool { return l.jobID == job }) }
 
 // BreakLocks drops all locks.
 func (tx *Tx) BreakLocks() { tx.dropLocks(func(*databaseLock) bool { return true }) }
@@ -71,9 +71,9 @@ func (tx *Tx) BreakLocks() { tx.dropLocks(func(*databaseLock) bool { return true
 // out.
 func (tx *Tx) breakLocksBy(changes []mvcc.Change) {
 	tx.dropLocks(func(l *databaseLock) bool {
-		all, ks := l.db == mvcc.AllDatabases, mvcc.Keyspace(0)
+		all, ks := l.db == mvcc.AllDatabases, mvcc.KeyspaceID(0)
 		if !all {
-			ks = tx.mv.Keyspace(l.db)
+			ks = tx.storeTx.Keyspace(l.db)
 		}
 		for i := range changes {
 			c := &changes[i]
@@ -81,21 +81,21 @@ func (tx *Tx) breakLocksBy(changes []mvcc.Change) {
 				return true
 			}
 		}
-		return l.deadline <= tx.now
+		return l.deadlineMillis <= tx.nowMillis
 	})
 }
 
 func (tx *Tx) dropLocks(drop func(*databaseLock) bool) {
-	s, before := tx.space, len(tx.space.locks)
-	if s.locks = slices.DeleteFunc(s.locks, func(l databaseLock) bool { return drop(&l) }); len(s.locks) < before {
+	s, before := tx.space, len(tx.space.databaseLocks)
+	if s.databaseLocks = slices.DeleteFunc(s.databaseLocks, func(l databaseLock) bool { return drop(&l) }); len(s.databaseLocks) < before {
 		tx.saveLocks()
 	}
 }
 
 // lockOf returns the lock of a job, or nil if it has none at that log time.
 func (s *Space) lockOf(job uint64, now int64) *databaseLock {
-	for i := range s.locks {
-		if l := &s.locks[i]; l.job == job && now < l.deadline {
+	for i := range s.databaseLocks {
+		if l := &s.databaseLocks[i]; l.jobID == job && now < l.deadlineMillis {
 			return l
 		}
 	}
@@ -105,9 +105,9 @@ func (s *Space) lockOf(job uint64, now int64) *databaseLock {
 // TimeIn returns the time up to which deadlines have passed in a database when the clock shows now.
 // That is now itself unless the database is locked. It needs the store's read lock.
 func (s *Space) TimeIn(db uint32, now int64) int64 {
-	for i := range s.locks {
-		if l := &s.locks[i]; l.covers(db) && now < l.deadline && db != mvcc.StagingDatabase {
-			return min(l.frozenAt, now)
+	for i := range s.databaseLocks {
+		if l := &s.databaseLocks[i]; l.covers(db) && now < l.deadlineMillis && db != mvcc.StagingDatabase {
+			return min(l.frozenAtMillis, now)
 		}
 	}
 	return now
@@ -115,7 +115,7 @@ func (s *Space) TimeIn(db uint32, now int64) int64 {
 
 // AnyLocked reports whether a database is locked at that time. It needs the store's read lock.
 func (s *Space) AnyLocked(now int64) bool {
-	return slices.ContainsFunc(s.locks, func(l databaseLock) bool { return now < l.deadline })
+	return slices.ContainsFunc(s.databaseLocks, func(l databaseLock) bool { return now < l.deadlineMillis })
 }
 
 // leaseIsLocked reports whether a lease has keys in a locked database.
@@ -129,13 +129,13 @@ func (s *Space) leaseIsLocked(id uint64, now int64) bool {
 }
 
 func (tx *Tx) saveLocks() {
-	if len(tx.space.locks) == 0 {
+	if len(tx.space.databaseLocks) == 0 {
 		tx.batch.DropMeta(locksRow)
 		return
 	}
 	row := []byte{locksFormat}
-	for _, l := range tx.space.locks {
-		for _, n := range []uint64{l.job, uint64(l.db), uint64(l.frozenAt), uint64(l.deadline)} {
+	for _, l := range tx.space.databaseLocks {
+		for _, n := range []uint64{l.jobID, uint64(l.db), uint64(l.frozenAtMillis), uint64(l.deadlineMillis)} {
 			row = binary.AppendUvarint(row, n)
 		}
 	}
@@ -160,6 +160,8 @@ func (s *Space) loadLocks() {
 		return n
 	}
 	for len(rest) > 0 {
-		s.locks = append(s.locks, databaseLock{job: next(), db: uint32(next()), frozenAt: int64(next()), deadline: int64(next())})
+		s.databaseLocks = append(s.databaseLocks, databaseLock{
+			jobID: next(), db: uint32(next()), frozenAtMillis: int64(next()), deadlineMillis: int64(next()),
+		})
 	}
 }

@@ -5,10 +5,10 @@ package keyspace
 // the old value of SET GET, but not lookups of keys to be changed. Hits and misses still count if
 // the command then fails and is rolled back.
 
-// Lookups counts lookups in the current state: of keys that existed, and of keys that did not.
-type Lookups struct{ Hits, Misses uint64 }
+// LookupCounts counts lookups in the current state: of keys that existed, and of keys that did not.
+type LookupCounts struct{ Hits, Misses uint64 }
 
-func (l *Lookups) add(found bool) {
+func (l *LookupCounts) add(found bool) {
 	if found {
 		l.Hits++
 	} else {
@@ -18,17 +18,17 @@ func (l *Lookups) add(found bool) {
 
 // TakeLookups returns the lookups since its last call. It returns nothing if the view's results
 // will be discarded.
-func (v *View) TakeLookups() Lookups {
+func (v *View) TakeLookups() LookupCounts {
 	l := v.lookups
-	v.lookups = Lookups{}
-	if v.need != 0 || v.historical {
-		return Lookups{}
+	v.lookups = LookupCounts{}
+	if v.unmetNeed != 0 || v.historical {
+		return LookupCounts{}
 	}
 	return l
 }
 
 // Lookups returns the hits and misses of the request's reads.
-func (tx *Tx) Lookups() Lookups { return tx.lookups }
+func (tx *Tx) Lookups() LookupCounts { return tx.lookups }
 
 // CountLookup records a lookup by a read, and whether the key existed.
 func (tx *Tx) CountLookup(key []byte, found bool) {

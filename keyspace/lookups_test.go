@@ -26,11 +26,11 @@ func TestMissesSurviveRollback(t *testing.T) {
 	view.Lookup([]byte("a"))
 	view.FindUncounted([]byte("e"))
 	tx.Rollback(mark)
-	if l := tx.Lookups(); l != (Lookups{Hits: 1, Misses: 2}) {
+	if l := tx.Lookups(); l != (LookupCounts{Hits: 1, Misses: 2}) {
 		t.Errorf("%+v, want 1 hit and 2 misses", l)
 	}
 	got := ""
-	for _, m := range s.messages.list {
+	for _, m := range s.pendingMessages.messages {
 		got += fmt.Sprintf("%s=%s ", m.Channel, m.Payload)
 	}
 	want := "__keyspace@0__:a=set __keyevent@0__:set=a " +
@@ -39,7 +39,7 @@ func TestMissesSurviveRollback(t *testing.T) {
 		t.Errorf("said %q, want %q", got, want)
 	}
 	tx.Abort()
-	if n := len(s.messages.list); n > 0 {
+	if n := len(s.pendingMessages.messages); n > 0 {
 		t.Errorf("%d messages of a request that was given up", n)
 	}
 }

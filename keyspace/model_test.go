@@ -89,12 +89,12 @@ type rig struct {
 
 func newRig(t *testing.T, seed uint64) *rig {
 	r := &rig{t: t, rand: rand.New(rand.NewPCG(seed, 1)), fs: vfs.NewMem(), model: newModel(), seed: seed}
-	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: r.fs, HeapMemory: true})
+	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: r.fs, UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.store, r.space = store, Open(store)
-	r.space.Databases = modelDatabases
+	r.space.DatabaseCount = modelDatabases
 	t.Cleanup(func() { _ = r.store.Close() })
 	r.model.at(1000)
 	return r
@@ -204,7 +204,7 @@ func (r *rig) setOp(tx *Tx, db uint32, k string) (name, got, want string) {
 		return fmt.Sprintf("lease %d", v.lease), "there", "gone"
 	}
 	r.model.dbs[db][k] = v
-	tx.Put([]byte(k), mvcc.Attr{Type: mvcc.String, Deadline: v.deadline, Lease: v.lease}, []byte(v.value))
+	tx.Put([]byte(k), mvcc.KeyAttrs{Type: mvcc.String, DeadlineMillis: v.deadline, LeaseID: v.lease}, []byte(v.value))
 	return fmt.Sprintf("%d> set %s %+v", db, k, v), "", ""
 }
 
@@ -391,8 +391,8 @@ func (r *rig) checkViews(of func(db uint32) View) {
 		}
 		for _, k := range want {
 			it, _ := v.Lookup([]byte(k))
-			if mk := m.dbs[db][k]; string(v.Value(it)) != mk.value || v.Deadline(it) != m.end(mk) || it.Lease != mk.lease {
-				r.fail("%d> %s is %q until %d of lease %d, want %+v", db, k, it.Value, v.Deadline(it), it.Lease, mk)
+			if mk := m.dbs[db][k]; string(v.Value(it)) != mk.value || v.Deadline(it) != m.end(mk) || it.LeaseID != mk.lease {
+				r.fail("%d> %s is %q until %d of lease %d, want %+v", db, k, it.Value, v.Deadline(it), it.LeaseID, mk)
 			}
 			if id := m.dbs[db][k].lease; id != 0 {
 				attached[id] = append(attached[id], fmt.Sprint(db, k))
@@ -461,8 +461,8 @@ func (r *rig) checkReopened() {
 
 func dump(s *Space) string {
 	var b strings.Builder
-	for _, ks := range slices.Sorted(maps.Keys(s.keyDeadlines.queues)) {
-		s.keyDeadlines.queues[ks].Due(1<<62, func(deadline int64, ref mvcc.Ref) bool {
+	for _, ks := range slices.Sorted(maps.Keys(s.keyDeadlines.queuesByKeyspace)) {
+		s.keyDeadlines.queuesByKeyspace[ks].Due(1<<62, func(deadline int64, ref mvcc.KeyHandle) bool {
 			fmt.Fprintf(&b, "%d: %d %d\n", ks, deadline, ref)
 			return true
 		})
@@ -503,7 +503,7 @@ func TestModel(t *testing.T) {
 			r.store.RLock()
 			r.checkViews(func(db uint32) View {
 				v := r.space.View(db, now, now, true)
-				v.MayPause = true
+				v.MayReleaseLock = true
 				return v
 			})
 			r.store.RUnlock()
@@ -526,12 +526,12 @@ func (r *rig) restart() {
 	if err := r.store.Close(); err != nil {
 		r.fail("close: %v", err)
 	}
-	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: r.fs, HeapMemory: true})
+	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: r.fs, UseGoHeap: true})
 	if err != nil {
 		r.fail("open again: %v", err)
 	}
 	r.store, r.space = store, Open(store)
-	r.space.Databases = modelDatabases
+	r.space.DatabaseCount = modelDatabases
 }
 
 // checkHistory: a view of an earlier revision shows the keys of that time, if nothing was due then.

@@ -22,23 +22,24 @@ import (
 // in another way has to raise "new" as well. If notifications are off, or this node has no
 // subscribers, Notify is a single comparison.
 
-// Class is a class of notifications, or a set of them. Each has a letter in notify-keyspace-events.
-type Class uint16
+// EventClass is a class of notifications, or a set of them. Each has a letter in
+// notify-keyspace-events.
+type EventClass uint16
 
 // The classes of events. The letters K and E are not classes: they select the channels for events.
 const (
-	ClassGeneric Class = 1 << iota // g: commands of any type: del, expire, rename_from
-	ClassString                    // $
-	ClassList                      // l
-	ClassSet                       // s
-	ClassHash                      // h
-	ClassZSet                      // z
-	ClassExpired                   // x: a key reached its deadline
-	ClassEvicted                   // e: a key was evicted for maxmemory
-	ClassStream                    // t
-	ClassModule                    // d: commands on JSON documents
-	ClassNew                       // n: a key was created
-	ClassMiss                      // m: a read found no key
+	ClassGeneric EventClass = 1 << iota // g: commands of any type: del, expire, rename_from
+	ClassString                         // $
+	ClassList                           // l
+	ClassSet                            // s
+	ClassHash                           // h
+	ClassZSet                           // z
+	ClassExpired                        // x: a key reached its deadline
+	ClassEvicted                        // e: a key was evicted for maxmemory
+	ClassStream                         // t
+	ClassModule                         // d: commands on JSON documents
+	ClassNew                            // n: a key was created
+	ClassMiss                           // m: a read found no key
 
 	toKeyspace // K: __keyspace@<db>__:<key>, with the event as the message
 	toKeyevent // E: __keyevent@<db>__:<event>, with the key as the message
@@ -59,22 +60,22 @@ const (
 	messageBufferBytes = 64 << 10
 )
 
-// Message is a message for the subscribers of a channel.
-type Message struct {
+// PubSubMessage is a message for the subscribers of a channel.
+type PubSubMessage struct {
 	Channel, Payload []byte
 	Sharded          bool // of SPUBLISH, for subscribers by SSUBSCRIBE
 	survivesRollback bool // the message is sent even if the command is rolled back
 }
 
-// messageQueue holds the messages of requests that the server has not taken yet.
-type messageQueue struct {
-	list  []Message
-	bytes []byte // backing array of the messages, or only of the newest ones
-	lost  int
+// pubSubQueue holds the messages of requests that the server has not taken yet.
+type pubSubQueue struct {
+	messages     []PubSubMessage
+	backingBuf   []byte // backing array of the messages, or only of the newest ones
+	droppedCount int
 }
 
 // parseClasses reads a value of notify-keyspace-events. Without K or E it selects nothing.
-func parseClasses(value string) (c Class) {
+func parseClasses(value string) (c EventClass) {
 	for _, letter := range value {
 		if letter == 'A' {
 			c |= classesAll
@@ -100,17 +101,17 @@ func (s *Space) SetHasSubscribers(hasSubscribers bool) {
 // TakeMessages returns the messages of the requests committed so far, in order, and how many were
 // lost because there were too many. They belong to the caller. Only the applier may call it,
 // between requests.
-func (s *Space) TakeMessages() (list []Message, lost int) {
-	list, lost = s.messages.list, s.messages.lost
-	s.messages = messageQueue{}
+func (s *Space) TakeMessages() (list []PubSubMessage, lost int) {
+	list, lost = s.pendingMessages.messages, s.pendingMessages.droppedCount
+	s.pendingMessages = pubSubQueue{}
 	return list, lost
 }
 
 // rollback drops the messages from index before on, except those about missing keys.
-func (n *messageQueue) rollback(before int) {
-	for i := min(before, len(n.list)); i < len(n.list); i++ {
-		if n.list[i].survivesRollback {
-			n.list[before] = n.list[i]
+func (n *pubSubQueue) rollback(before int) {
+	for i := min(before, len(n.messages)); i < len(n.messages); i++ {
+		if n.messages[i].survivesRollback {
+			n.messages[before] = n.messages[i]
 			before++
 		}
 	}
@@ -118,22 +119,22 @@ func (n *messageQueue) rollback(before int) {
 }
 
 // truncate drops all messages from index before on.
-func (n *messageQueue) truncate(before int) {
-	if before < len(n.list) {
-		clear(n.list[before:])
-		n.list = n.list[:before]
+func (n *pubSubQueue) truncate(before int) {
+	if before < len(n.messages) {
+		clear(n.messages[before:])
+		n.messages = n.messages[:before]
 	}
 }
 
 // Notify raises an event for a key in the selected database. It copies what it needs.
-func (tx *Tx) Notify(class Class, event string, key []byte) {
+func (tx *Tx) Notify(class EventClass, event string, key []byte) {
 	if tx.notifyClasses&class != 0 {
 		tx.raise(tx.db, event, key)
 	}
 }
 
 // NotifyIn is Notify for a key of another database.
-func (tx *Tx) NotifyIn(db uint32, class Class, event string, key []byte) {
+func (tx *Tx) NotifyIn(db uint32, class EventClass, event string, key []byte) {
 	if tx.notifyClasses&class != 0 {
 		tx.raise(db, event, key)
 	}
@@ -141,15 +142,15 @@ func (tx *Tx) NotifyIn(db uint32, class Class, event string, key []byte) {
 
 // notifyKeyspace is Notify for callers that know only the keyspace. If no database is bound to
 // that, it does nothing.
-func (tx *Tx) notifyKeyspace(ks mvcc.Keyspace, class Class, event string, key []byte) {
+func (tx *Tx) notifyKeyspace(ks mvcc.KeyspaceID, class EventClass, event string, key []byte) {
 	if tx.notifyClasses&class == 0 {
 		return
 	}
-	if ks == tx.ks {
+	if ks == tx.keyspace {
 		tx.raise(tx.db, event, key)
 		return
 	}
-	for _, b := range tx.mv.View().Databases() {
+	for _, b := range tx.storeTx.View().Databases() {
 		if b.Keyspace == ks {
 			tx.raise(b.Database, event, key)
 			return
@@ -159,12 +160,12 @@ func (tx *Tx) notifyKeyspace(ks mvcc.Keyspace, class Class, event string, key []
 
 // raise is separate from Notify, so that the compiler can inline the comparison there.
 func (tx *Tx) raise(db uint32, event string, key []byte) {
-	tx.space.messages.addEvent(tx.notifyClasses, db, event, key)
+	tx.space.pendingMessages.addEvent(tx.notifyClasses, db, event, key)
 }
 
 // addEvent adds an event's messages for the channels selected in classes.
-func (n *messageQueue) addEvent(classes Class, db uint32, event string, key []byte) {
-	before := len(n.list)
+func (n *pubSubQueue) addEvent(classes EventClass, db uint32, event string, key []byte) {
+	before := len(n.messages)
 	if classes&toKeyspace != 0 {
 		n.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyspace@", db), key...) },
 			func(b []byte) []byte { return append(b, event...) })
@@ -174,8 +175,8 @@ func (n *messageQueue) addEvent(classes Class, db uint32, event string, key []by
 			func(b []byte) []byte { return append(b, key...) })
 	}
 	if event == missEvent {
-		for i := range n.list[before:] {
-			n.list[before+i].survivesRollback = true
+		for i := range n.messages[before:] {
+			n.messages[before+i].survivesRollback = true
 		}
 	}
 }
@@ -191,42 +192,44 @@ func (v *View) NotifyMisses(hasSubscribers, inRequest bool) {
 	switch {
 	case !hasSubscribers || v.historical || v.space.notifyClasses&ClassMiss == 0:
 	case inRequest:
-		v.misses = &v.space.messages
+		v.keyMissEvents = &v.space.pendingMessages
 	default:
-		v.misses = &messageQueue{}
+		v.keyMissEvents = &pubSubQueue{}
 	}
 }
 
 // Misses returns the messages gathered because of NotifyMisses.
-func (v *View) Misses() []Message {
-	if v.misses == nil {
+func (v *View) Misses() []PubSubMessage {
+	if v.keyMissEvents == nil {
 		return nil
 	}
-	return v.misses.list
+	return v.keyMissEvents.messages
 }
 
 // Publish sends a message to the subscribers of a channel on all nodes, once the request is
 // committed. It copies both strings.
 func (tx *Tx) Publish(channel, payload []byte, sharded bool) {
 	if tx.space.hasSubscribers {
-		tx.space.messages.add(sharded, func(b []byte) []byte { return append(b, channel...) },
+		tx.space.pendingMessages.add(sharded, func(b []byte) []byte { return append(b, channel...) },
 			func(b []byte) []byte { return append(b, payload...) })
 	}
 }
 
 // add appends a message. Its bytes stay valid when more messages are added.
-func (n *messageQueue) add(sharded bool, channel, payload func([]byte) []byte) {
-	if len(n.list) == messagesMax {
-		n.lost++
+func (n *pubSubQueue) add(sharded bool, channel, payload func([]byte) []byte) {
+	if len(n.messages) == messagesMax {
+		n.droppedCount++
 		return
 	}
-	if cap(n.bytes) > messageBufferBytes && len(n.bytes) > cap(n.bytes)/2 {
-		n.bytes = nil // a new array, without copying the old one
+	if cap(n.backingBuf) > messageBufferBytes && len(n.backingBuf) > cap(n.backingBuf)/2 {
+		n.backingBuf = nil // a new array, without copying the old one
 	}
-	from := len(n.bytes)
-	n.bytes = channel(n.bytes)
-	middle := len(n.bytes)
-	n.bytes = payload(n.bytes)
-	end := len(n.bytes)
-	n.list = append(n.list, Message{Channel: n.bytes[from:middle:middle], Payload: n.bytes[middle:end:end], Sharded: sharded})
+	from := len(n.backingBuf)
+	n.backingBuf = channel(n.backingBuf)
+	middle := len(n.backingBuf)
+	n.backingBuf = payload(n.backingBuf)
+	end := len(n.backingBuf)
+	n.messages = append(n.messages, PubSubMessage{
+		Channel: n.backingBuf[from:middle:middle], Payload: n.backingBuf[middle:end:end], Sharded: sharded,
+	})
 }

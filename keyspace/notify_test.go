@@ -8,7 +8,7 @@ import (
 )
 
 func TestParseClasses(t *testing.T) {
-	for value, want := range map[string]Class{
+	for value, want := range map[string]EventClass{
 		"":      0,
 		"g$lA":  0, // no channel for events
 		"K$":    toKeyspace | ClassString,
@@ -75,12 +75,12 @@ func TestMessagesAreBounded(t *testing.T) {
 	s := newRig(t, 1).space
 	word := func(b []byte) []byte { return append(b, 'x') }
 	for range messagesMax + 5 {
-		s.messages.add(false, word, word)
+		s.pendingMessages.add(false, word, word)
 	}
 	if list, lost := s.TakeMessages(); len(list) != messagesMax || lost != 5 {
 		t.Errorf("%d messages kept and %d lost, want %d and 5", len(list), lost, messagesMax)
 	}
-	s.messages.add(true, word, word)
+	s.pendingMessages.add(true, word, word)
 	if list, lost := s.TakeMessages(); len(list) != 1 || lost != 0 || !list[0].Sharded {
 		t.Errorf("then %v, %d lost", list, lost)
 	}
@@ -96,7 +96,7 @@ func TestNotifyOff(t *testing.T) {
 	s.SetHasSubscribers(false)
 	tx := s.Begin(b, 1, 1)
 	key := []byte("a")
-	tx.Put(key, mvcc.Attr{Type: mvcc.String}, nil)
+	tx.Put(key, mvcc.KeyAttrs{Type: mvcc.String}, nil)
 	if n := testing.AllocsPerRun(100, func() { tx.Notify(ClassString, "set", key) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}

@@ -48,9 +48,9 @@ func (s *Space) loadLeases() {
 
 // loadDeadlines collects the deadlines and leases of all keys, in one walk.
 func (s *Space) loadDeadlines() {
-	s.Store.EachExpiring(func(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
+	s.Store.EachExpiring(func(ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
 		s.registerExpiry(ks, ref, a)
-		s.orphans.addIfOrphaned(s, ks, ref, a)
+		s.orphanedLeaseKeys.addIfOrphaned(s, ks, ref, a)
 		if a.Type.HasElementDeadlines() {
 			s.fieldDeadlines.refresh(s.Store, ks, ref)
 		}

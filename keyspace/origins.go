@@ -17,33 +17,33 @@ func ClientName(name string) string { return origins.Truncate(name) }
 
 func (s *Space) loadOrigins() {
 	names, values := s.Store.TakeMetas(origins.Prefix)
-	s.origins = origins.Load(names, values, s.Store.Revision())
+	s.originLog = origins.Load(names, values, s.Store.Revision())
 }
 
 // RecordOrigin stores the origin of a revision that a request has just made. now is log time in
 // milliseconds. It needs the store's lock.
 func (s *Space) RecordOrigin(revision uint64, now int64, client []byte, node string) {
-	s.origins.Record(revision, now/1000, client, node, s.Store.Compacted())
+	s.originLog.Record(revision, now/1000, client, node, s.Store.Compacted())
 }
 
 // SaveOrigins adds the origins noted since the last call to the batch that has their revisions.
 // Call it right before the commit.
-func (s *Space) SaveOrigins(b *mvcc.Batch) { s.origins.Save(b.DropMeta, b.StoreMeta) }
+func (s *Space) SaveOrigins(b *mvcc.Batch) { s.originLog.Save(b.DropMeta, b.StoreMeta) }
 
 // Origin returns the origin of a revision, or zero if it is unknown. It needs the store's read
 // lock.
 func (s *Space) Origin(revision uint64) Origin {
-	r := s.origins.Read()
+	r := s.originLog.Read()
 	return r.At(revision)
 }
 
 // RevisionAt returns the last revision made up to the end of a second, or 0 if it is unknown. It
 // needs the store's read lock.
-func (s *Space) RevisionAt(second int64) uint64 { return s.origins.Until(second) }
+func (s *Space) RevisionAt(second int64) uint64 { return s.originLog.Until(second) }
 
-// Origins finds the origins of revisions.
-type Origins = origins.Reader
+// OriginReader finds the origins of revisions.
+type OriginReader = origins.Reader
 
 // Origins returns the origins of all revisions, even of those after the view's. Hold the store's
 // read lock while you use them.
-func (v *View) Origins() Origins { return v.space.origins.Read() }
+func (v *View) Origins() OriginReader { return v.space.originLog.Read() }

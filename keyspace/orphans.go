@@ -15,27 +15,27 @@ import (
 //
 // Such keys are hidden, and the leader deletes them. Code that applies the log must not read this
 // map, because a node that opened the state later may know fewer of them.
-type orphanedKeys map[mvcc.Keyspace]map[mvcc.Ref]struct{}
+type orphanedKeys map[mvcc.KeyspaceID]map[mvcc.KeyHandle]struct{}
 
 // addIfOrphaned adds a key if its lease does not exist.
-func (l orphanedKeys) addIfOrphaned(s *Space, ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
-	if a.Lease == 0 || s.Leases.Lookup(a.Lease) != nil {
+func (l orphanedKeys) addIfOrphaned(s *Space, ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
+	if a.LeaseID == 0 || s.Leases.Lookup(a.LeaseID) != nil {
 		return
 	}
 	if l[ks] == nil {
-		l[ks] = map[mvcc.Ref]struct{}{}
+		l[ks] = map[mvcc.KeyHandle]struct{}{}
 	}
 	l[ks][ref] = struct{}{}
 }
 
 // remove removes a key that is not attached to its lease any more.
-func (l orphanedKeys) remove(ks mvcc.Keyspace, ref mvcc.Ref) { delete(l[ks], ref) }
+func (l orphanedKeys) remove(ks mvcc.KeyspaceID, ref mvcc.KeyHandle) { delete(l[ks], ref) }
 
 // keys returns copies of at most max such keys of a keyspace. The lease of some may have been
 // granted again.
-func (l orphanedKeys) keys(s *Space, ks mvcc.Keyspace, max int) (list [][]byte) {
+func (l orphanedKeys) keys(s *Space, ks mvcc.KeyspaceID, max int) (list [][]byte) {
 	for ref := range l[ks] {
-		if _, it, ok := s.Store.ByRef(ref); ok && len(list) < max && s.Leases.Lookup(it.Lease) == nil {
+		if _, it, ok := s.Store.ByRef(ref); ok && len(list) < max && s.Leases.Lookup(it.LeaseID) == nil {
 			list = append(list, bytes.Clone(it.Key))
 		}
 	}

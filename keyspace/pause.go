@@ -11,10 +11,10 @@ import (
 //
 //   - It pins the collections and strings of its keys, which is quick, and reads them without the
 //     lock.
-//   - If it visits many keys, it works in steps and releases the lock between them. Its data must
-//     not change in the meantime, so the view is fixed at the newest published revision, which has
-//     every acknowledged write. Deadlines are part of the versions. Keys that were attached to a
-//     shared lease count as existing.
+//   - Condition it visits many keys, it works in steps and releases the lock between them. Its data
+//     must not change in the meantime, so the view is fixed at the newest published revision, which
+//     has every acknowledged write. Deadlines are part of the versions. Keys that were attached to
+//     a shared lease count as existing.
 
 // pauseEvery is how many keys a long read visits between pauses, which takes well under a
 // millisecond.
@@ -30,7 +30,7 @@ func (v *View) withFixedRevision() (View, bool) {
 		if err != nil {
 			return p, false
 		}
-		p.mv, p.ks, p.fixedRevision = mv, mv.Keyspace(v.db), true
+		p.storeView, p.keyspace, p.fixedRevision = mv, mv.Keyspace(v.db), true
 	}
 	return p, true
 }
@@ -53,20 +53,20 @@ func (v *View) YieldLock() {
 
 // IsCompacted reports whether the view's fixed revision was compacted during a pause. Later results
 // of the view are then wrong.
-func (v *View) IsCompacted() bool { return v.mv.Err() != nil }
+func (v *View) IsCompacted() bool { return v.storeView.Err() != nil }
 
 // pinSet holds the collections and strings that a view has pinned, until Release.
 type pinSet struct {
-	pause       mvcc.Pause
-	budget      *Budget // notified of pauses; may be nil
-	collections []mvcc.Collection
-	values      []*mvcc.PinnedValue
-	disk        *mvcc.Snapshot // has the cold strings; nil if there are none
+	pauseReadLock mvcc.ReadLockPause
+	budget        *StepBudget // notified of pauses; may be nil
+	collections   []mvcc.Collection
+	pinnedStrings []*mvcc.PinnedValue
+	diskSnapshot  *mvcc.Snapshot // has the cold strings; nil if there are none
 }
 
 func (v *View) pinSet() *pinSet {
 	if v.pins == nil {
-		v.pins = &pinSet{budget: v.work.budget}
+		v.pins = &pinSet{budget: v.stepMeter.budget}
 		v.pins.begin(v.space.Store)
 	}
 	return v.pins
@@ -79,7 +79,7 @@ func (h *pinSet) begin(store *mvcc.Store) {
 		h.budget.endPause()
 		relock()
 	}
-	h.pause = func() func() {
+	h.pauseReadLock = func() func() {
 		relock = pause()
 		h.budget.beginPause()
 		return resume
@@ -90,13 +90,13 @@ func (h *pinSet) release() {
 	for _, c := range h.collections {
 		c.Release()
 	}
-	for _, value := range h.values {
+	for _, value := range h.pinnedStrings {
 		value.Release()
 	}
-	if h.disk != nil {
-		h.disk.Close()
+	if h.diskSnapshot != nil {
+		h.diskSnapshot.Close()
 	}
-	h.collections, h.values, h.disk = nil, nil, nil
+	h.collections, h.pinnedStrings, h.diskSnapshot = nil, nil, nil
 }
 
 // pause briefly releases the lock. Nothing that was read from the store before is valid afterwards,
@@ -106,8 +106,8 @@ func (v *View) pause() { v.Unlocked(func() {}) }
 // Unlocked runs fn without the lock if the view may pause. fn may use the view's collections and
 // texts, but must not look up keys.
 func (v *View) Unlocked(fn func()) {
-	if v.MayPause {
-		defer v.pinSet().pause()()
+	if v.MayReleaseLock {
+		defer v.pinSet().pauseReadLock()()
 	}
 	fn()
 }
@@ -123,27 +123,29 @@ func (v *View) UnlockedFor(n int, fn func()) {
 }
 
 // DefersLongReads reports whether the view leaves long reads to another goroutine.
-func (v *View) DefersLongReads() bool { return !v.mayLoad || v.Quick }
+func (v *View) DefersLongReads() bool { return !v.mayReadDisk || v.DeferLongScans }
 
 // DeferRead sets NeedLong.
-func (v *View) DeferRead() { v.need |= NeedLong }
+func (v *View) DeferRead() { v.unmetNeed |= NeedLong }
 
-// TryQuick runs a read with Quick set. If the read is long, it discards the read's lookups and
-// returns false.
+// TryQuick runs a read with DeferLongScans set. If the read is long, it discards the read's lookups
+// and returns false.
 func (v *View) TryQuick(read func()) bool {
-	need, lookups := v.need, v.lookups
-	v.Quick = true
+	need, lookups := v.unmetNeed, v.lookups
+	v.DeferLongScans = true
 	read()
-	if v.Quick = false; v.need&NeedLong == 0 {
+	if v.DeferLongScans = false; v.unmetNeed&NeedLong == 0 {
 		return true
 	}
-	v.need, v.lookups = need, lookups
+	v.unmetNeed, v.lookups = need, lookups
 	return false
 }
 
-// AllowLongReads clears Quick and Need, so that a view that has set NeedLong can run the read
-// again.
-func (v *View) AllowLongReads() { v.Quick, v.DeferCold, v.need, v.lookups = false, false, 0, Lookups{} }
+// AllowLongReads clears DeferLongScans and Need, so that a view that has set NeedLong can run the
+// read again.
+func (v *View) AllowLongReads() {
+	v.DeferLongScans, v.DeferDiskReads, v.unmetNeed, v.lookups = false, false, 0, LookupCounts{}
+}
 
 // openCollection returns the collection of an item that the view found. If the view may pause, it
 // pins the collection, so that scans of it can release the lock. The collection is valid until
@@ -161,17 +163,17 @@ func (v *View) openCollection(it mvcc.Item) mvcc.Collection {
 func (v *View) pinCollection(it mvcc.Item) (c mvcc.Collection, err error) {
 	switch {
 	case v.pinnedKeys != nil:
-		c = v.pinnedKeys.keys[string(it.Key)].elements
-	case !v.MayPause:
-		c, err = v.mv.HistoricalCollection(it)
+		c = v.pinnedKeys.keysByName[string(it.Key)].elements
+	case !v.MayReleaseLock:
+		c, err = v.storeView.HistoricalCollection(it)
 	default:
 		h := v.pinSet()
-		if c, err = v.mv.Pin(it, h.pause, h.collections...); err == nil {
+		if c, err = v.storeView.Pin(it, h.pauseReadLock, h.collections...); err == nil {
 			h.collections = append(h.collections, c)
 		}
 	}
 	if err == nil {
-		v.work.budget.grantCollection(&c)
+		v.stepMeter.budget.grantCollection(&c)
 	}
 	return c, err
 }
@@ -183,7 +185,7 @@ func (v *View) ForEachKeyBatch(keys [][]byte, fn func(first bool, group [][]byte
 	if v.DeferIfLong(len(keys)) {
 		return
 	}
-	if len(keys) >= longMin && v.MayPause && v.batchesAtFixedRevision(keys, fn) {
+	if len(keys) >= longMin && v.MayReleaseLock && v.batchesAtFixedRevision(keys, fn) {
 		return
 	}
 	fn(true, keys)
@@ -195,7 +197,7 @@ const publishWaitsMax = 100_000
 // awaitPublished pauses until the changes that the view sees are published, since other clients may
 // have seen them too. It returns false if that takes too long.
 func (v *View) awaitPublished() bool {
-	store, seen := v.space.Store, v.mv.Revision()
+	store, seen := v.space.Store, v.storeView.Revision()
 	for i := 0; i < publishWaitsMax && store.Revision() < seen; i++ {
 		v.Unlocked(runtime.Gosched)
 	}
@@ -215,7 +217,7 @@ func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [
 	if fixed {
 		panic(&DiskError{mvcc.ErrCompacted})
 	}
-	v.mv, v.fixedRevision, v.lookups = store.View(), false, Lookups{}
+	v.storeView, v.fixedRevision, v.lookups = store.View(), false, LookupCounts{}
 	v.Select(v.db)
 	return false
 }
@@ -224,7 +226,7 @@ func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [
 // everything else. fn may use only the results of this view's reads.
 func (v *View) UnlockedIfPinned(fn func()) {
 	if v.pins != nil && len(v.pins.collections) > 0 {
-		defer v.pins.pause()()
+		defer v.pins.pauseReadLock()()
 	}
 	fn()
 }
@@ -239,9 +241,9 @@ func (v *View) Release() {
 // stableBytes returns b, or a copy of it if the view may pause, so that the result is valid across
 // pauses.
 func (v *View) stableBytes(b []byte) []byte {
-	if b == nil || !v.MayPause {
+	if b == nil || !v.MayReleaseLock {
 		return b
 	}
-	v.allowance.Charge(len(b))
+	v.replyAllowance.Charge(len(b))
 	return append([]byte{}, b...)
 }

@@ -23,37 +23,37 @@ func (v *View) HasPinnedKeys() bool { return v.pinnedKeys != nil }
 type PinnedKeys struct {
 	LookupsCounted bool // a write has already counted the lookups
 
-	registry *pinRegistry
-	db       uint32
-	now      int64
-	keys     map[string]pinnedKey // those that existed
-	pins     pinSet
+	registry   *pinRegistry
+	db         uint32
+	nowMillis  int64
+	keysByName map[string]pinnedKey // those that existed
+	pins       pinSet
 }
 
 type pinnedKey struct {
-	item     mvcc.Item
-	elements mvcc.Collection
-	value    *mvcc.PinnedValue // nil for a cold string until it is read
-	ref      mvcc.Ref          // of a cold string, so that it can become resident
+	item          mvcc.Item
+	elements      mvcc.Collection
+	value         *mvcc.PinnedValue // nil for a cold string until it is read
+	coldKeyHandle mvcc.KeyHandle    // of a cold string, so that it can become resident
 }
 
 // pinRegistry tracks all PinnedKeys, so that they can be released before the store is closed.
 type pinRegistry struct {
-	mu  sync.Mutex
-	all map[*PinnedKeys]bool
+	mu         sync.Mutex
+	activePins map[*PinnedKeys]bool
 }
 
 // PinKeys pins the keys at some positions of args. The view must not be historical. It returns nil
 // if there are too many keys or waiting reads, or if a string of a scratch store is cold and the
 // view has not loaded it.
 func (v *View) PinKeys(args [][]byte, positions []int) *PinnedKeys {
-	set := &v.space.pinned
+	set := &v.space.pinRegistry
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	if len(positions) >= longMin || len(set.all) >= pinnedReadsMax {
+	if len(positions) >= longMin || len(set.activePins) >= pinnedReadsMax {
 		return nil
 	}
-	k := &PinnedKeys{registry: set, db: v.db, now: v.now, keys: map[string]pinnedKey{}}
+	k := &PinnedKeys{registry: set, db: v.db, nowMillis: v.appliedTimeMillis, keysByName: map[string]pinnedKey{}}
 	k.pins.begin(v.space.Store)
 	for _, at := range positions {
 		if it, ok := v.FindUncounted(args[at]); ok && !k.add(v, it) {
@@ -61,55 +61,55 @@ func (v *View) PinKeys(args [][]byte, positions []int) *PinnedKeys {
 			return nil
 		}
 	}
-	if set.all == nil {
-		set.all = map[*PinnedKeys]bool{}
+	if set.activePins == nil {
+		set.activePins = map[*PinnedKeys]bool{}
 	}
-	set.all[k] = true
+	set.activePins[k] = true
 	return k
 }
 
 func (k *PinnedKeys) add(v *View, it mvcc.Item) (ok bool) {
-	key, duplicate := k.keys[string(it.Key)]
+	key, duplicate := k.keysByName[string(it.Key)]
 	switch {
 	case duplicate:
 		return true
-	case it.Cold:
-		if value, ok := v.loaded.find(&it); ok {
+	case it.ValueOnDisk:
+		if value, ok := v.loadedFromDisk.find(&it); ok {
 			key.value = mvcc.PinLoaded(value)
-		} else if key.ref = it.Ref; k.pins.disk == nil {
+		} else if key.coldKeyHandle = it.KeyHandle; k.pins.diskSnapshot == nil {
 			var err error
-			if k.pins.disk, err = v.space.Store.Snapshot(); err != nil {
+			if k.pins.diskSnapshot, err = v.space.Store.Snapshot(); err != nil {
 				return false
 			}
 		}
 	case it.Type.HasValue():
-		key.value = v.mv.PinValue(it)
-		k.pins.values = append(k.pins.values, key.value)
-		it.Cold = true // makes Peek read the pinned value
+		key.value = v.storeView.PinValue(it)
+		k.pins.pinnedStrings = append(k.pins.pinnedStrings, key.value)
+		it.ValueOnDisk = true // makes Peek read the pinned value
 	default:
 		var err error
-		if key.elements, err = v.mv.Pin(it, k.pins.pause); err != nil {
+		if key.elements, err = v.storeView.Pin(it, k.pins.pauseReadLock); err != nil {
 			return false
 		}
 		k.pins.collections = append(k.pins.collections, key.elements)
 	}
-	it.Key, it.Value, it.Ref = bytes.Clone(it.Key), nil, 0
+	it.Key, it.Value, it.KeyHandle = bytes.Clone(it.Key), nil, 0
 	key.item = it
-	k.keys[string(it.Key)] = key
+	k.keysByName[string(it.Key)] = key
 	return true
 }
 
 // Resume returns a view that may pause and has only the pinned keys. The caller must Release it.
 // Resume returns false if the keys were dropped.
 func (s *Space) Resume(k *PinnedKeys) (View, bool) {
-	s.pinned.mu.Lock()
-	defer s.pinned.mu.Unlock()
-	if !s.pinned.all[k] {
+	s.pinRegistry.mu.Lock()
+	defer s.pinRegistry.mu.Unlock()
+	if !s.pinRegistry.activePins[k] {
 		return View{}, false
 	}
-	delete(s.pinned.all, k)
-	v := s.View(k.db, k.now, k.now, true)
-	v.MayPause, v.pinnedKeys, v.pins = true, k, &k.pins
+	delete(s.pinRegistry.activePins, k)
+	v := s.View(k.db, k.nowMillis, k.nowMillis, true)
+	v.MayReleaseLock, v.pinnedKeys, v.pins = true, k, &k.pins
 	return v, true
 }
 
@@ -121,32 +121,32 @@ func (k *PinnedKeys) Drop() {
 	}
 	k.registry.mu.Lock()
 	defer k.registry.mu.Unlock()
-	if k.registry.all[k] {
-		delete(k.registry.all, k)
+	if k.registry.activePins[k] {
+		delete(k.registry.activePins, k)
 		k.pins.release()
 	}
 }
 
 // DropPinned unpins the keys of all waiting reads. Call it before the store is closed.
 func (s *Space) DropPinned() {
-	s.pinned.mu.Lock()
-	defer s.pinned.mu.Unlock()
-	for k := range s.pinned.all {
+	s.pinRegistry.mu.Lock()
+	defer s.pinRegistry.mu.Unlock()
+	for k := range s.pinRegistry.activePins {
 		k.pins.release()
 	}
-	clear(s.pinned.all)
+	clear(s.pinRegistry.activePins)
 }
 
 // PinnedReads returns how many reads are waiting with pinned keys.
 func (s *Space) PinnedReads() int {
-	s.pinned.mu.Lock()
-	defer s.pinned.mu.Unlock()
-	return len(s.pinned.all)
+	s.pinRegistry.mu.Lock()
+	defer s.pinRegistry.mu.Unlock()
+	return len(s.pinRegistry.activePins)
 }
 
 // lookupPinned raises no event for a missing key, because the read did that before it was deferred.
 func (v *View) lookupPinned(key []byte) (mvcc.Item, bool) {
-	k, ok := v.pinnedKeys.keys[string(key)]
+	k, ok := v.pinnedKeys.keysByName[string(key)]
 	if !v.pinnedKeys.LookupsCounted {
 		v.lookups.add(ok)
 	}
@@ -155,19 +155,19 @@ func (v *View) lookupPinned(key []byte) (mvcc.Item, bool) {
 
 // pinnedString returns the value of a pinned string. It reads a cold one without the lock.
 func (v *View) pinnedString(name []byte) *mvcc.PinnedValue {
-	key := v.pinnedKeys.keys[string(name)]
-	if key.value != nil || key.ref == 0 {
+	key := v.pinnedKeys.keysByName[string(name)]
+	if key.value != nil || key.coldKeyHandle == 0 {
 		return key.value
 	}
 	it := key.item
 	v.chargeLoad(&it)
 	var value []byte
 	var err error
-	if v.Unlocked(func() { value, err = v.space.Store.LoadFrom(v.pins.disk, it) }); err != nil {
+	if v.Unlocked(func() { value, err = v.space.Store.LoadFrom(v.pins.diskSnapshot, it) }); err != nil {
 		panic(&DiskError{err})
 	}
-	it.Ref, key.value = key.ref, mvcc.PinLoaded(value)
-	v.loaded.add(&it, value)
-	v.pinnedKeys.keys[string(name)] = key
+	it.KeyHandle, key.value = key.coldKeyHandle, mvcc.PinLoaded(value)
+	v.loadedFromDisk.add(&it, value)
+	v.pinnedKeys.keysByName[string(name)] = key
 	return key.value
 }

@@ -9,11 +9,11 @@ import (
 // Ready returns how many elements the live collection at key has, or 0 if it is of another type. It
 // is for blocked clients, and does not count as an access to the key.
 func (v *View) Ready(key []byte, t mvcc.Type) int {
-	it, ok := v.mv.Lookup(v.ks, key)
+	it, ok := v.storeView.Lookup(v.keyspace, key)
 	if !ok || it.Type != t || !v.live(&it) {
 		return 0
 	}
-	return v.mv.Collection(it).Len()
+	return v.storeView.Collection(it).Len()
 }
 
 // ErrNoGroup means that a stream has no such consumer group.
@@ -23,11 +23,11 @@ var ErrNoGroup = errors.New("keyspace: no such consumer group")
 // error is ErrNoKey if the stream no longer exists, or ErrNoGroup. Like Ready, it does not count as
 // an access to the key.
 func (v *View) GroupReady(key, group []byte) (int, error) {
-	it, ok := v.mv.Lookup(v.ks, key)
+	it, ok := v.storeView.Lookup(v.keyspace, key)
 	if !ok || it.Type != mvcc.Stream || !v.live(&it) {
 		return 0, ErrNoKey
 	}
-	s := StreamContent{c: v.mv.Collection(it)}
+	s := StreamReader{collection: v.storeView.Collection(it)}
 	g, ok := s.Group(group)
 	if !ok {
 		return 0, ErrNoGroup
@@ -39,21 +39,21 @@ func (v *View) GroupReady(key, group []byte) (int, error) {
 // returns nil if a stream or the group is missing. Like GroupReady, it counts no lookup.
 func (v *View) LastDelivered(keys [][]byte, group []byte) (ids []StreamID) {
 	for _, key := range keys {
-		it, ok := v.mv.Lookup(v.ks, key)
+		it, ok := v.storeView.Lookup(v.keyspace, key)
 		if !ok || it.Type != mvcc.Stream || !v.live(&it) {
 			return nil
 		}
-		s := StreamContent{c: v.mv.Collection(it)}
+		s := StreamReader{collection: v.storeView.Collection(it)}
 		g, ok := s.Group(group)
 		if !ok {
 			return nil
 		}
-		ids = append(ids, g.Last)
+		ids = append(ids, g.LastDeliveredID)
 	}
 	return ids
 }
 
 // DeletesGroup reports whether a change removes a consumer group.
 func DeletesGroup(c *mvcc.Change) bool {
-	return c.Kind == mvcc.ChangeElementDelete && c.Meta && c.Major == metaGroup
+	return c.Kind == mvcc.ChangeElementDelete && c.IsStreamMeta && c.ElementOrderKey == metaGroup
 }

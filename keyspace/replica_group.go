@@ -8,13 +8,15 @@ package keyspace
 
 // MarkFromSource marks the request as coming from the replication source: no key or field expires
 // in it.
-func (tx *Tx) MarkFromSource() { tx.expiryTime, tx.mayHaveExpired, tx.readOnly = 0, false, false }
+func (tx *Tx) MarkFromSource() {
+	tx.expiredUpToMillis, tx.mayHaveExpired, tx.readOnly = 0, false, false
+}
 
 // fromSource reports whether MarkFromSource was called.
-func (tx *Tx) fromSource() bool { return tx.expiryTime == 0 }
+func (tx *Tx) fromSource() bool { return tx.expiredUpToMillis == 0 }
 
 // DeadlinePassed reports whether a deadline has passed.
-func (tx *Tx) DeadlinePassed(deadline int64) bool { return deadline <= tx.expiryTime }
+func (tx *Tx) DeadlinePassed(deadline int64) bool { return deadline <= tx.expiredUpToMillis }
 
 // SetReadOnly forbids the request to write. Commands that write are refused before they run, so
 // this matters to scripts only.
@@ -26,7 +28,7 @@ func (tx *Tx) ReadOnly() bool { return tx.readOnly }
 // HasNoData reports whether the group has nothing that becoming a replica group would replace: no
 // key in any database, not even an expired one, no function and no index.
 func (tx *Tx) HasNoData() bool {
-	view := tx.mv.View()
+	view := tx.storeTx.View()
 	for _, b := range view.Databases() {
 		if view.Len(b.Keyspace) > 0 {
 			return false

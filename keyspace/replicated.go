@@ -11,17 +11,17 @@ import "encoding/binary"
 // Call AdoptLoaded afterwards.
 func (tx *Tx) ReplicatedView() View {
 	v := tx.ReadView()
-	v.Seed, v.replicated, v.loaded = tx.Rand(), true, tx.loaded
+	v.RandomSeed, v.resultsMayBeStored, v.loadedFromDisk = tx.Rand(), true, tx.loadedFromDisk
 	return v
 }
 
 // AdoptLoaded records the values that a view of the request has read from disk.
-func (tx *Tx) AdoptLoaded(v *View) { tx.loaded = v.loaded }
+func (tx *Tx) AdoptLoaded(v *View) { tx.loadedFromDisk = v.loadedFromDisk }
 
 // Select makes db the database of later reads.
 func (v *View) Select(db uint32) {
-	if v.db, v.ks = db, v.mv.Keyspace(db); v.unfrozenTimes[0] != 0 {
-		v.now, v.estimate = v.space.TimeIn(db, v.unfrozenTimes[0]), v.space.TimeIn(db, v.unfrozenTimes[1])
+	if v.db, v.keyspace = db, v.storeView.Keyspace(db); v.unlockedDBTimes[0] != 0 {
+		v.appliedTimeMillis, v.estimatedNowMillis = v.space.TimeIn(db, v.unlockedDBTimes[0]), v.space.TimeIn(db, v.unlockedDBTimes[1])
 	}
 }
 
@@ -34,18 +34,18 @@ const microsRow = "micros"
 // might overwrite some.
 func (tx *Tx) Micros() int64 {
 	s := tx.space
-	s.lastScriptMicros = max(tx.now*1000, s.lastScriptMicros+1)
+	s.lastScriptTimeMicros = max(tx.nowMillis*1000, s.lastScriptTimeMicros+1)
 	var row [8]byte
-	binary.BigEndian.PutUint64(row[:], uint64(s.lastScriptMicros))
-	tx.mv.PutMeta(microsRow, row[:])
-	return s.lastScriptMicros
+	binary.BigEndian.PutUint64(row[:], uint64(s.lastScriptTimeMicros))
+	tx.storeTx.PutMeta(microsRow, row[:])
+	return s.lastScriptTimeMicros
 }
 
 // Micros returns the time for read-only scripts.
-func (v *View) Micros() int64 { return max(v.estimate, v.unfrozenTimes[1]) * 1000 }
+func (v *View) Micros() int64 { return max(v.estimatedNowMillis, v.unlockedDBTimes[1]) * 1000 }
 
 func (s *Space) loadMicros() {
 	if row := s.Store.Meta(microsRow); len(row) == 8 {
-		s.lastScriptMicros = int64(binary.BigEndian.Uint64(row))
+		s.lastScriptTimeMicros = int64(binary.BigEndian.Uint64(row))
 	}
 }

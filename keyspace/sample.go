@@ -2,7 +2,7 @@ package keyspace
 
 import "math/bits"
 
-// Random numbers for reads. They are the same on every replica with the same View.Seed.
+// Random numbers for reads. They are the same on every replica with the same View.RandomSeed.
 
 // below returns the next number below n, which must be at least 1.
 func (r *rng) below(n int) int {
@@ -15,8 +15,8 @@ const stepsPerPick = 115
 
 // Picks returns k random numbers below n. They may repeat.
 func (v *View) Picks(n, k int) []int {
-	random := rng{v.Seed}
-	v.work.chargeBudgeted(k * stepsPerPick)
+	random := rng{v.RandomSeed}
+	v.stepMeter.chargeBudgeted(k * stepsPerPick)
 	list := make([]int, k)
 	for i := range list {
 		list[i] = random.below(n)
@@ -30,9 +30,9 @@ const sampleSparse = 3
 // Sample returns k different random numbers below n, or all if there are fewer. Their order is not
 // random.
 func (v *View) Sample(n, k int) []int {
-	random := rng{v.Seed}
+	random := rng{v.RandomSeed}
 	k = min(k, n)
-	v.work.chargeBudgeted(k * stepsPerPick)
+	v.stepMeter.chargeBudgeted(k * stepsPerPick)
 	list := make([]int, 0, k)
 	if k*sampleSparse > n {
 		for i := range n {

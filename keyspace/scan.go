@@ -24,11 +24,11 @@ func (v *View) Keys(pattern []byte) [][]byte {
 		return nil
 	}
 	v.grantKeyScan()
-	v.work.chargeBudgeted(2 * stepsPerSortedItem) // to find the prefix among all names
-	if v.MayPause {
+	v.stepMeter.chargeBudgeted(2 * stepsPerSortedItem) // to find the prefix among all names
+	if v.MayReleaseLock {
 		if p, ok := v.withFixedRevision(); ok {
 			keys, ok := p.keysInSteps(prefix, pattern)
-			if v.need |= p.need; ok {
+			if v.unmetNeed |= p.unmetNeed; ok {
 				return keys
 			}
 			if v.historical {
@@ -37,14 +37,14 @@ func (v *View) Keys(pattern []byte) [][]byte {
 		}
 	}
 	var keys [][]byte
-	v.mv.Ascend(v.ks, prefix, func(it mvcc.Item) bool {
+	v.storeView.Ascend(v.keyspace, prefix, func(it mvcc.Item) bool {
 		v.ChargeWalk(1)
-		v.work.chargeBudgeted(stepsPerKeyVisit)
+		v.stepMeter.chargeBudgeted(stepsPerKeyVisit)
 		if !bytes.HasPrefix(it.Key, prefix) {
 			return false
 		}
 		if v.Matches(pattern, it.Key) && v.live(&it) {
-			v.work.chargeBudgeted(stepsPerReplyItem)
+			v.stepMeter.chargeBudgeted(stepsPerReplyItem)
 			keys = appendYielding(keys, v.stableBytes(it.Key))
 		}
 		return true
@@ -55,7 +55,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 // keysInSteps is Keys on a view with a fixed revision, with pauses. It returns false if that
 // revision was compacted in the meantime.
 func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
-	var names arena
+	var names byteArena
 	var full [][][]byte // full batches, so that no long slice grows under the lock
 	v.eachWithPrefix(prefix, func(it *mvcc.Item) bool {
 		if v.Matches(pattern, it.Key) && v.live(it) {
@@ -65,7 +65,7 @@ func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 		}
 		return true
 	})
-	ok = v.mv.Err() == nil
+	ok = v.storeView.Err() == nil
 	v.UnlockedFor(len(full)*pauseEvery, func() {
 		all := make([][]byte, 0, len(full)*pauseEvery+len(keys))
 		for _, some := range append(full, keys) {
@@ -81,12 +81,12 @@ func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 // eachWithPrefix calls fn with the keys that start with a prefix, in order, until fn returns false.
 // It pauses every few keys, and stops if the view's revision is compacted in the meantime.
 func (v *View) eachWithPrefix(prefix []byte, fn func(it *mvcc.Item) bool) {
-	for from, more := prefix, true; more && v.mv.Err() == nil; v.pause() {
+	for from, more := prefix, true; more && v.storeView.Err() == nil; v.pause() {
 		var last []byte
 		steps := 0
-		v.mv.Ascend(v.ks, from, func(it mvcc.Item) bool {
+		v.storeView.Ascend(v.keyspace, from, func(it mvcc.Item) bool {
 			v.ChargeWalk(1)
-			v.work.chargeBudgeted(stepsPerKeyVisit)
+			v.stepMeter.chargeBudgeted(stepsPerKeyVisit)
 			if !bytes.HasPrefix(it.Key, prefix) || !fn(&it) {
 				return false
 			}
@@ -100,29 +100,29 @@ func (v *View) eachWithPrefix(prefix []byte, fn func(it *mvcc.Item) bool) {
 	}
 }
 
-// arena holds copies of many small byte strings, in blocks that double.
-type arena struct{ block []byte }
+// byteArena holds copies of many small byte strings, in blocks that double.
+type byteArena struct{ currentBlock []byte }
 
 const (
 	arenaFirst = 256 // bytes
 	arenaBlock = 64 << 10
 )
 
-func (a *arena) copy(b []byte) []byte {
-	if cap(a.block)-len(a.block) < len(b) {
-		a.block = make([]byte, 0, max(arenaFirst, min(2*cap(a.block), arenaBlock), len(b)))
+func (a *byteArena) copy(b []byte) []byte {
+	if cap(a.currentBlock)-len(a.currentBlock) < len(b) {
+		a.currentBlock = make([]byte, 0, max(arenaFirst, min(2*cap(a.currentBlock), arenaBlock), len(b)))
 	}
-	begin := len(a.block)
-	a.block = append(a.block, b...)
-	return a.block[begin:len(a.block):len(a.block)]
+	begin := len(a.currentBlock)
+	a.currentBlock = append(a.currentBlock, b...)
+	return a.currentBlock[begin:len(a.currentBlock):len(a.currentBlock)]
 }
 
 // Scan calls fn with the live keys among about count keys from the cursor on, which is 0 at first.
 // It returns the next cursor, or 0 at the end. A key that exists from the first call to the last is
 // shown exactly once.
 func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)) (next uint64) {
-	if count > scanCountMax && !v.mayLoad {
-		v.need |= NeedLong
+	if count > scanCountMax && !v.mayReadDisk {
+		v.unmetNeed |= NeedLong
 		return 0
 	}
 	v.grantKeyScan()
@@ -130,7 +130,7 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 		return 0
 	}
 	for next = cursor; ; v.pause() {
-		if v.mv.Err() != nil {
+		if v.storeView.Err() != nil {
 			panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 		}
 		next = v.scan(next, min(count, pauseEvery), func(it mvcc.Item) {
@@ -149,14 +149,14 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 
 // scan calls the kind of scan that fits this view.
 func (v *View) scan(cursor uint64, count int, fn func(mvcc.Item)) (next uint64) {
-	if v.replicated {
-		return v.mv.ScanReplicated(v.ks, cursor, count, func(it mvcc.Item) {
-			v.work.chargeBudgeted(stepsPerLookup) // hash order causes random memory accesses
-			v.work.chargeScriptOnly(stepsPerLookup / 2)
+	if v.resultsMayBeStored {
+		return v.storeView.ScanReplicated(v.keyspace, cursor, count, func(it mvcc.Item) {
+			v.stepMeter.chargeBudgeted(stepsPerLookup) // hash order causes random memory accesses
+			v.stepMeter.chargeScriptOnly(stepsPerLookup / 2)
 			fn(it)
 		})
 	}
-	return v.mv.Scan(v.ks, cursor, count, fn)
+	return v.storeView.Scan(v.keyspace, cursor, count, fn)
 }
 
 // scanPrefix completes a scan in one call if at most count keys start with the literal prefix of
@@ -175,7 +175,7 @@ func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 	if len(prefix) == 0 {
 		return false
 	}
-	v.work.chargeScriptOnly(4 * stepsPerSortedItem) // the prefix is searched twice among all names
+	v.stepMeter.chargeScriptOnly(4 * stepsPerSortedItem) // the prefix is searched twice among all names
 	left := count
 	if v.eachWithPrefix(prefix, func(*mvcc.Item) bool { left--; return left >= 0 }); left < 0 {
 		return false
@@ -187,7 +187,7 @@ func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 		}
 		return true
 	})
-	if v.mv.Err() != nil {
+	if v.storeView.Err() != nil {
 		panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 	}
 	return true

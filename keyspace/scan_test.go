@@ -26,7 +26,9 @@ func (r *rig) apply(now int64, fn func(tx *Tx)) {
 	}
 }
 
-func text(deadline int64) mvcc.Attr { return mvcc.Attr{Type: mvcc.String, Deadline: deadline} }
+func text(deadline int64) mvcc.KeyAttrs {
+	return mvcc.KeyAttrs{Type: mvcc.String, DeadlineMillis: deadline}
+}
 
 // A key that exists from the first call to the last is shown exactly once, whatever else is added
 // or removed. A key that never existed, or was past its deadline all the time, is never shown.
@@ -118,7 +120,7 @@ func TestNeeds(t *testing.T) {
 	for name, fn := range read {
 		for _, c := range []struct {
 			now, estimate int64
-			need          Need
+			need          RetryReason
 		}{{1000, 1009, 0}, {1000, 1010, NeedTick}, {1009, 1100, NeedTick}, {1010, 1100, 0}} {
 			v := r.space.View(0, c.now, c.estimate, false)
 			if fn(&v); v.Need() != c.need {
@@ -170,7 +172,7 @@ func TestKeysPausesAtOneRevision(t *testing.T) {
 	for range 10 {
 		r.store.RLock()
 		v := r.space.View(0, 1000, 1000, true)
-		v.MayPause = true
+		v.MayReleaseLock = true
 		keys := v.Keys([]byte("[xy]:*"))
 		r.store.RUnlock()
 		seen := map[string]int{}
@@ -201,9 +203,9 @@ func TestHistoryInPages(t *testing.T) {
 			for _, newest := range []bool{false, true} {
 				r.store.RLock()
 				v := r.space.View(0, 1000, 1000, true)
-				v.MayPause = pauses
+				v.MayReleaseLock = pauses
 				var got []string
-				err := v.History([]byte("k"), HistoryRange{Count: count, NewestFirst: newest}, func(_ mvcc.Version, value []byte) {
+				err := v.History([]byte("k"), HistoryRange{VersionsMax: count, NewestFirst: newest}, func(_ mvcc.KeyVersion, value []byte) {
 					got = append(got, string(value))
 				})
 				r.store.RUnlock()
@@ -243,7 +245,7 @@ func TestElementHistoryInPages(t *testing.T) {
 	for _, pauses := range []bool{false, true} {
 		r.store.RLock()
 		v := r.space.View(0, 1000, 1000, true)
-		v.MayPause = pauses
+		v.MayReleaseLock = pauses
 		list, ok, err := v.ElementHistory([]byte("k"), HistoryRange{})
 		r.store.RUnlock()
 		var got []string
@@ -277,7 +279,8 @@ func TestElementHistoryOfFew(t *testing.T) {
 	defer r.store.RUnlock()
 	v := r.space.View(0, 1000, 1000, true)
 	for _, few := range []HistoryRange{
-		{Count: 3}, {Count: 3, NewestFirst: true}, {Count: 3, From: 2500}, {Count: 3, To: 2500, NewestFirst: true},
+		{VersionsMax: 3}, {VersionsMax: 3, NewestFirst: true}, {VersionsMax: 3, FromRev: 2500},
+		{VersionsMax: 3, ToRev: 2500, NewestFirst: true},
 	} {
 		n := testing.AllocsPerRun(1, func() {
 			if list, _, err := v.ElementHistory([]byte("k"), few); err != nil || len(list) != 3 {
@@ -311,7 +314,7 @@ func TestScanPauses(t *testing.T) {
 		if i%2 == 0 {
 			v = r.space.View(0, 1000, 1000, true)
 		}
-		v.MayPause = true
+		v.MayReleaseLock = true
 		writerDone := r.applierWaits()
 		seen, existed := map[string]bool{}, false
 		next := v.Scan(0, 2*keys, pattern, func(it mvcc.Item) {
@@ -368,7 +371,7 @@ func TestRandomAmongDeleted(t *testing.T) {
 		t.Errorf("on an event loop: %q, %v, need %b, want %b", key, ok, loop.Need(), NeedLong)
 	}
 	pool := r.space.View(0, 1000, 1000, true)
-	pool.MayPause = true
+	pool.MayReleaseLock = true
 	writerDone := r.applierWaits()
 	key, ok := pool.Random()
 	select {

@@ -19,39 +19,39 @@ type ScratchSpace struct {
 	Space *Space
 	Tx    *Tx
 
-	base            *Space
-	opts            ScratchOptions
-	baseRevision    uint64 // revision of the base store at the start
-	environmentHash uint64
-	scriptSerial    uint64 // serial of the newest script at the start
+	realSpace           *Space
+	opts                ScratchOptions
+	baseRevision        uint64 // revision of the base store at the start
+	environmentHash     uint64
+	scriptSerialAtStart uint64 // serial of the newest script at the start
 }
 
 // ScratchOptions say how a request runs on a scratch store.
 type ScratchOptions struct {
-	mvcc.ScratchOptions // NewScratch sets Now, LockedDB, LongStrings and OnImport
+	mvcc.ScratchOptions // NewScratch sets Now, LockedDB, MayStageStrings and OnImport
 
-	Job         uint64
-	Seed        uint64 // as for Begin
-	ScriptBytes int64  // memory limit of a script, unless script-memory-max is set
-	Monitor     Monitor
+	JobID          uint64
+	RandomSeed     uint64 // as for Begin
+	ScriptBytesMax int64  // memory limit of a script, unless script-memory-max is set
+	Monitor        ResourceMonitor
 }
 
-// Monitor bounds the real time and memory of a background request, which the deterministic core
-// cannot measure.
-type Monitor interface {
+// ResourceMonitor bounds the real time and memory of a background request, which the deterministic
+// core cannot measure.
+type ResourceMonitor interface {
 	// Check is called about every millisecond, and before large allocations. An error aborts the
 	// request.
-	Check(u Usage) error
+	Check(u ResourceUsage) error
 	// FreeMemory returns about how many more bytes the request may allocate.
 	FreeMemory() int64
 }
 
-// Usage is what a background request has consumed, and what it is about to consume.
-type Usage struct {
-	Bytes     int64 // size of the keys and values in the scratch store
-	BytesMax  int64 // limit for Bytes, derived from the smallest member's memory
-	NextBytes int64
-	NextSteps int64
+// ResourceUsage is what a background request has consumed, and what it is about to consume.
+type ResourceUsage struct {
+	ScratchBytes    int64 // size of the keys and values in the scratch store
+	ScratchBytesMax int64 // limit for Bytes, derived from the smallest member's memory
+	UpcomingBytes   int64
+	UpcomingSteps   int64
 }
 
 // AbortError is the panic value with which a background request ends without a result.
@@ -73,83 +73,87 @@ const unlimited = math.MaxInt64 / 4
 // NewScratch starts a request on a scratch store at log time now. It needs the store's read lock.
 // Its only error is ErrLockBroken.
 func (s *Space) NewScratch(opts ScratchOptions, now int64) (*ScratchSpace, error) {
-	if opts.Locked {
-		l := s.lockOf(opts.Job, now)
+	if opts.HasLockedDB {
+		l := s.lockOf(opts.JobID, now)
 		if l == nil {
 			return nil, ErrLockBroken
 		}
-		now, opts.LockedDB = l.frozenAt, l.db
+		now, opts.LockedDB = l.frozenAtMillis, l.db
 	}
 	own := &Space{
-		Leases: lease.NewTable(), Databases: s.Databases, Access: s.Access, keyDeadlines: newDeadlines(),
+		Leases: lease.NewTable(), DatabaseCount: s.DatabaseCount, AccessTracking: s.AccessTracking, keyDeadlines: newDeadlines(),
 		fieldDeadlines: newFieldDeadlines(),
-		semantics:      s.semantics, config: maps.Clone(s.config), limits: s.limits, bounds: s.bounds.withoutDefaults(),
-		scriptLimits:     s.scriptLimits,
-		lastScriptMicros: s.lastScriptMicros, slots: s.slots, foreign: s.foreign, texts: s.texts, users: users{
-			lines: maps.Clone(s.users.lines),
+		semantics:      s.semantics, groupDirectives: maps.Clone(s.groupDirectives), listpackLimits: s.listpackLimits,
+		requestLimits:        s.requestLimits.withoutDefaults(),
+		scriptLimits:         s.scriptLimits,
+		lastScriptTimeMicros: s.lastScriptTimeMicros, slotTable: s.slotTable, foreignSlots: s.foreignSlots, scriptStore: s.scriptStore,
+		users: userStore{
+			aclLinesByName: maps.Clone(s.users.aclLinesByName),
 		},
 		notifyClasses: s.notifyClasses, hasSubscribers: true, // other nodes may have subscribers
 	}
 	own.indexes = s.indexes
-	own.texts.byRow, own.texts.evalRows = maps.Clone(s.texts.byRow), slices.Clone(s.texts.evalRows)
-	opts.Now, opts.LongStrings = now, s.semantics >= SemanticsOfLongStrings
+	own.scriptStore.scriptsByRowName, own.scriptStore.evalScriptRows = maps.Clone(s.scriptStore.scriptsByRowName),
+		slices.Clone(s.scriptStore.evalScriptRows)
+	opts.NowMillis, opts.MayStageStrings = now, s.semantics >= SemanticsOfLongStrings
 	opts.OnImport = func(it *mvcc.Item) {
-		if it.Lease == 0 {
+		if it.LeaseID == 0 {
 			return
 		}
-		l := s.Leases.Lookup(it.Lease)
+		l := s.Leases.Lookup(it.LeaseID)
 		if l == nil { // the lease could be granted again without changing any key
 			panic(mvcc.ErrNeedsRealStore)
 		}
 		own.Leases.Put(l.ID, l.TTL, l.Deadline)
 	}
 	f := &ScratchSpace{
-		ScratchStore: s.Store.NewScratchStore(opts.ScratchOptions), Space: own, base: s, opts: opts,
-		baseRevision: s.Store.View().Revision(), environmentHash: s.environmentHash(), scriptSerial: s.texts.serial,
+		ScratchStore: s.Store.NewScratchStore(opts.ScratchOptions), Space: own, realSpace: s, opts: opts,
+		baseRevision: s.Store.View().Revision(), environmentHash: s.environmentHash(), scriptSerialAtStart: s.scriptStore.newestSerial,
 	}
 	own.Store, own.scratch = f.Store, f
-	f.Tx = own.Begin(f.Batch, now, opts.Seed)
+	f.Tx = own.Begin(f.Batch, now, opts.RandomSeed)
 	f.Tx.mayHaveExpired = true // a scratch store has no deadline queues
-	f.Tx.allowance.SetCheckpoint(func(n int) { f.check(Usage{NextBytes: int64(n)}) })
-	f.MonitorBudget(&own.budget)
+	f.Tx.memoryAllowance.SetCheckpoint(func(n int) { f.check(ResourceUsage{UpcomingBytes: int64(n)}) })
+	f.MonitorBudget(&own.txBudget)
 	return f, nil
 }
 
 // MonitorBudget makes b call the Monitor as its steps are spent.
-func (f *ScratchSpace) MonitorBudget(b *Budget) { b.scratch = f }
+func (f *ScratchSpace) MonitorBudget(b *StepBudget) { b.scratch = f }
 
 // Check panics with AbortError if the request has to be aborted.
-func (f *ScratchSpace) Check() { f.check(Usage{}) }
+func (f *ScratchSpace) Check() { f.check(ResourceUsage{}) }
 
-func (f *ScratchSpace) check(u Usage) {
-	u.Bytes, u.BytesMax = f.Bytes(), f.Space.bounds.minMemberBytes/scratchMemoryDivisor
+func (f *ScratchSpace) check(u ResourceUsage) {
+	u.ScratchBytes, u.ScratchBytesMax = f.Bytes(), f.Space.requestLimits.smallestMemberMemory/scratchMemoryDivisor
 	if err := f.opts.Monitor.Check(u); err != nil {
 		panic(AbortError{err})
 	}
-	if f.opts.Locked && !f.hasLock() {
+	if f.opts.HasLockedDB && !f.hasLock() {
 		panic(AbortError{ErrLockBroken})
 	}
 }
 
 func (f *ScratchSpace) hasLock() bool {
-	f.base.Store.RLock()
-	defer f.base.Store.RUnlock()
-	return f.base.lockOf(f.opts.Job, f.Tx.now) != nil
+	f.realSpace.Store.RLock()
+	defer f.realSpace.Store.RUnlock()
+	return f.realSpace.lockOf(f.opts.JobID, f.Tx.nowMillis) != nil
 }
 
 // Result returns what the request has read, and its effects without the writes. It may panic as
 // mvcc.ScratchStore.Outcome does.
-func (f *ScratchSpace) Result() (Result, mvcc.Outcome) {
+func (f *ScratchSpace) Result() (ScratchResult, mvcc.ScratchOutcome) {
 	s, outcome := f.Space, f.Outcome()
-	r := Result{EnvironmentHash: f.environmentHash, Now: f.Tx.now, ReadSet: outcome.SeenKey, Locked: f.opts.Locked, Effects: Effects{
-		Messages: s.messages.list,
-	}}
-	if s.lastScriptMicros != f.Tx.microsBefore {
-		r.Micros, r.StartRevision = s.lastScriptMicros, f.baseRevision
+	r := ScratchResult{EnvironmentHash: f.environmentHash, LogTimeMillis: f.Tx.nowMillis, ReadSet: outcome.ReadSet,
+		UsedLockedDB: f.opts.HasLockedDB, ScratchEffects: ScratchEffects{
+			Messages: s.pendingMessages.messages,
+		}}
+	if s.lastScriptTimeMicros != f.Tx.scriptMicrosAtStart {
+		r.ScriptTimeMicros, r.StartRevision = s.lastScriptTimeMicros, f.baseRevision
 	}
-	for _, row := range s.texts.evalRows {
-		if t := s.texts.byRow[row]; t.serial > f.scriptSerial {
-			r.Scripts = append(r.Scripts, [2]string{row[len(scriptRow):], t.text})
+	for _, row := range s.scriptStore.evalScriptRows {
+		if t := s.scriptStore.scriptsByRowName[row]; t.serial > f.scriptSerialAtStart {
+			r.StoredScripts = append(r.StoredScripts, [2]string{row[len(scriptRow):], t.sourceCode})
 		}
 	}
 	return r, outcome
@@ -171,19 +175,19 @@ func (tx *Tx) RunLimits() ScriptLimits {
 
 // RunLimits returns the limits of one run of a script on the scratch store.
 func (f *ScratchSpace) RunLimits() ScriptLimits {
-	return f.Space.relaxScriptLimits(f.Tx.ScriptLimits(), f.opts.ScriptBytes)
+	return f.Space.relaxScriptLimits(f.Tx.ScriptLimits(), f.opts.ScriptBytesMax)
 }
 
 // countKeys is View.Len on a scratch store. That has no deadline queues, so it uses those of the
 // base store to find keys that may have expired.
 func (f *ScratchSpace) countKeys(v *View) int {
-	n := v.mv.Len(v.ks)
-	db, ok := f.Source(v.ks)
+	n := v.storeView.Len(v.keyspace)
+	db, ok := f.Source(v.keyspace)
 	if !ok {
 		return n
 	}
 	for _, key := range f.expiredKeys(db) {
-		if it, ok := v.mv.Lookup(v.ks, key); ok && !v.live(&it) {
+		if it, ok := v.storeView.Lookup(v.keyspace, key); ok && !v.live(&it) {
 			n--
 		}
 	}
@@ -193,15 +197,15 @@ func (f *ScratchSpace) countKeys(v *View) int {
 // expiredKeys returns the keys in a database of the base store that have expired or have expired
 // fields.
 func (f *ScratchSpace) expiredKeys(db uint32) (keys [][]byte) {
-	s := f.base
+	s := f.realSpace
 	s.Store.RLock()
 	defer s.Store.RUnlock()
-	ks, listed := s.Store.View().Keyspace(db), map[mvcc.Ref]bool{}
-	for _, q := range []*lease.Queue[mvcc.Ref]{s.keyDeadlines.queues[ks], s.fieldDeadlines.queues[ks]} {
+	ks, listed := s.Store.View().Keyspace(db), map[mvcc.KeyHandle]bool{}
+	for _, q := range []*lease.Queue[mvcc.KeyHandle]{s.keyDeadlines.queuesByKeyspace[ks], s.fieldDeadlines.queuesByKeyspace[ks]} {
 		if q == nil {
 			continue
 		}
-		q.Due(f.Tx.now, func(_ int64, ref mvcc.Ref) bool {
+		q.Due(f.Tx.nowMillis, func(_ int64, ref mvcc.KeyHandle) bool {
 			if _, it, ok := s.Store.ByRef(ref); ok && !listed[ref] {
 				listed[ref], keys = true, append(keys, bytes.Clone(it.Key))
 			}
@@ -219,5 +223,5 @@ func (tx *Tx) nextRevision() mvcc.Revision {
 	if tx.space.scratch != nil {
 		return mvcc.Revision{Main: unknownRevision}
 	}
-	return tx.mv.Revision()
+	return tx.storeTx.Revision()
 }

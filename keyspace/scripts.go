@@ -37,51 +37,51 @@ const (
 	scriptRowMax    = len(scriptRow) + 2*sha1.Size
 )
 
-// textKind says how a text was stored.
-type textKind byte
+// scriptKind says how a text was stored.
+type scriptKind byte
 
 const (
-	textFromEval textKind = iota + 1 // by EVAL
-	textFromLoad                     // by SCRIPT LOAD
+	textFromEval scriptKind = iota + 1 // by EVAL
+	textFromLoad                       // by SCRIPT LOAD
 	textOfLibrary
 )
 
-// savedText is one script or library.
-type savedText struct {
-	kind   textKind
-	serial uint64
-	text   string
+// storedScript is one script or library.
+type storedScript struct {
+	kind       scriptKind
+	serial     uint64
+	sourceCode string
 }
 
 // size returns how much of scriptsBytesMax the text takes.
-func (s savedText) size() int { return len(s.text) + textOverhead }
+func (s storedScript) size() int { return len(s.sourceCode) + textOverhead }
 
-// texts holds all scripts and libraries, by the names of their rows.
-type texts struct {
-	byRow    map[string]savedText
-	evalRows []string  // rows of the scripts stored by EVAL, oldest first
-	libs     []Library // sorted by name; a change makes a new list, so callers may keep one
-	bytes    int
-	serial   uint64 // serial of the newest existing text, because a restart knows no other
+// scriptStore holds all scripts and libraries, by the names of their rows.
+type scriptStore struct {
+	scriptsByRowName map[string]storedScript
+	evalScriptRows   []string          // rows of the scripts stored by EVAL, oldest first
+	libraries        []FunctionLibrary // sorted by name; a change makes a new list, so callers may keep one
+	totalBytes       int
+	newestSerial     uint64 // serial of the newest existing text, because a restart knows no other
 }
 
 // ErrScriptsFull means that there is no space for another script or library.
 var ErrScriptsFull = fmt.Errorf("keyspace: scripts and functions take %d bytes, which is the most", scriptsBytesMax)
 
 // Script returns the text of the script with that SHA1, given in lower-case hexadecimal.
-func (v *View) Script(hash []byte) (text string, ok bool) { return v.space.texts.script(hash) }
+func (v *View) Script(hash []byte) (text string, ok bool) { return v.space.scriptStore.script(hash) }
 
 // Script is View.Script.
-func (tx *Tx) Script(hash []byte) (text string, ok bool) { return tx.space.texts.script(hash) }
+func (tx *Tx) Script(hash []byte) (text string, ok bool) { return tx.space.scriptStore.script(hash) }
 
-func (t *texts) script(hash []byte) (string, bool) {
+func (t *scriptStore) script(hash []byte) (string, bool) {
 	var row [scriptRowMax]byte
 	name := append(row[:0], scriptRow...)
 	if len(hash) > len(row)-len(name) {
 		return "", false
 	}
-	s, ok := t.byRow[string(append(name, hash...))]
-	return s.text, ok
+	s, ok := t.scriptsByRowName[string(append(name, hash...))]
+	return s.sourceCode, ok
 }
 
 // StoreScript stores the text of a script. The caller has computed its hash. If loaded is false,
@@ -91,42 +91,42 @@ func (tx *Tx) StoreScript(hash, script string, loaded bool) error {
 	if loaded {
 		kind = textFromLoad
 	}
-	t, row := &tx.space.texts, scriptRow+hash
-	if old, exists := t.byRow[row]; exists && (old.kind == textFromLoad || !loaded) {
+	t, row := &tx.space.scriptStore, scriptRow+hash
+	if old, exists := t.scriptsByRowName[row]; exists && (old.kind == textFromLoad || !loaded) {
 		return nil
 	}
-	for kind == textFromEval && len(t.evalRows) >= evalScriptsMax || t.bytes+len(script)+textOverhead > scriptsBytesMax &&
-		len(t.evalRows) > 0 {
-		tx.dropText(t.evalRows[0])
+	for kind == textFromEval && len(t.evalScriptRows) >= evalScriptsMax || t.totalBytes+len(script)+textOverhead > scriptsBytesMax &&
+		len(t.evalScriptRows) > 0 {
+		tx.dropText(t.evalScriptRows[0])
 	}
-	return tx.putText(row, savedText{kind: kind, text: script})
+	return tx.putText(row, storedScript{kind: kind, sourceCode: script})
 }
 
 // FlushScripts removes all scripts.
 func (tx *Tx) FlushScripts() { tx.flushTexts(scriptRow) }
 
-// Library is the code of a library of functions.
-type Library struct{ Name, Code string }
+// FunctionLibrary is the code of a library of functions.
+type FunctionLibrary struct{ Name, Code string }
 
 // Libraries returns all libraries, sorted by name. The slice is never modified, and the same slice
 // is returned until the libraries change.
-func (v *View) Libraries() []Library { return v.space.texts.libs }
+func (v *View) Libraries() []FunctionLibrary { return v.space.scriptStore.libraries }
 
 // Libraries is View.Libraries.
-func (tx *Tx) Libraries() []Library { return tx.space.texts.libs }
+func (tx *Tx) Libraries() []FunctionLibrary { return tx.space.scriptStore.libraries }
 
 // replaceLibrary builds a new list in which with replaces the library of a row.
-func (t *texts) replaceLibrary(row string, with ...Library) {
+func (t *scriptStore) replaceLibrary(row string, with ...FunctionLibrary) {
 	name, ok := strings.CutPrefix(row, libraryRow)
 	if !ok {
 		return
 	}
-	at, exists := slices.BinarySearchFunc(t.libs, name, func(l Library, name string) int { return cmp.Compare(l.Name, name) })
+	at, exists := slices.BinarySearchFunc(t.libraries, name, func(l FunctionLibrary, name string) int { return cmp.Compare(l.Name, name) })
 	rest := at
 	if exists {
 		rest++
 	}
-	t.libs = slices.Concat(t.libs[:at], with, t.libs[rest:])
+	t.libraries = slices.Concat(t.libraries[:at], with, t.libraries[rest:])
 }
 
 // DumpLibraries returns all libraries in the format of FUNCTION DUMP.
@@ -158,7 +158,7 @@ func (tx *Tx) ParseLibraries(payload []byte) (codes []string, err error) {
 	if err != nil {
 		bytes = min(len(payload)*expansionMax, scriptsBytesMax)
 	}
-	tx.work.budget.Add(int64(bytes / bytesCopiedPerStep))
+	tx.stepMeter.budget.Add(int64(bytes / bytesCopiedPerStep))
 	return codes, err
 }
 
@@ -179,16 +179,16 @@ func parseLibraries(payload []byte, limit uint64) (codes []string, err error) {
 }
 
 // PutLibrary adds or replaces a library.
-func (tx *Tx) PutLibrary(l Library) error {
+func (tx *Tx) PutLibrary(l FunctionLibrary) error {
 	if len(l.Name) > libraryNameMax {
 		return fmt.Errorf("keyspace: a library's name has at most %d bytes", libraryNameMax)
 	}
-	return tx.putText(libraryRow+l.Name, savedText{kind: textOfLibrary, text: l.Code})
+	return tx.putText(libraryRow+l.Name, storedScript{kind: textOfLibrary, sourceCode: l.Code})
 }
 
 // DeleteLibrary removes a library; false if there is none.
 func (tx *Tx) DeleteLibrary(name string) bool {
-	if _, exists := tx.space.texts.byRow[libraryRow+name]; !exists {
+	if _, exists := tx.space.scriptStore.scriptsByRowName[libraryRow+name]; !exists {
 		return false
 	}
 	tx.dropText(libraryRow + name)
@@ -199,7 +199,7 @@ func (tx *Tx) DeleteLibrary(name string) bool {
 func (tx *Tx) FlushLibraries() { tx.flushTexts(libraryRow) }
 
 func (tx *Tx) flushTexts(prefix string) {
-	for _, row := range slices.Sorted(maps.Keys(tx.space.texts.byRow)) {
+	for _, row := range slices.Sorted(maps.Keys(tx.space.scriptStore.scriptsByRowName)) {
 		if strings.HasPrefix(row, prefix) {
 			tx.dropText(row)
 		}
@@ -207,34 +207,34 @@ func (tx *Tx) flushTexts(prefix string) {
 }
 
 // putText writes a row. Rollback can undo it.
-func (tx *Tx) putText(row string, n savedText) error {
-	t := &tx.space.texts
+func (tx *Tx) putText(row string, n storedScript) error {
+	t := &tx.space.scriptStore
 	before := 0
-	if old, exists := t.byRow[row]; exists {
+	if old, exists := t.scriptsByRowName[row]; exists {
 		before = old.size()
 	}
-	if t.bytes-before+n.size() > scriptsBytesMax {
+	if t.totalBytes-before+n.size() > scriptsBytesMax {
 		return ErrScriptsFull
 	}
 	tx.addTextUndo(row)
-	n.serial = t.serial + 1
+	n.serial = t.newestSerial + 1
 	t.set(row, n)
 	b := binary.AppendUvarint([]byte{textFormat, byte(n.kind)}, n.serial)
-	tx.mv.PutMeta(row, append(b, n.text...))
+	tx.storeTx.PutMeta(row, append(b, n.sourceCode...))
 	return nil
 }
 
 func (tx *Tx) dropText(row string) {
 	tx.addTextUndo(row)
-	tx.space.texts.drop(row)
-	tx.mv.DeleteMeta(row)
+	tx.space.scriptStore.drop(row)
+	tx.storeTx.DeleteMeta(row)
 }
 
 // addTextUndo registers how to undo a change of a row.
 func (tx *Tx) addTextUndo(row string) {
-	t := &tx.space.texts
-	old, exists := t.byRow[row]
-	tx.undo = append(tx.undo, func() {
+	t := &tx.space.scriptStore
+	old, exists := t.scriptsByRowName[row]
+	tx.undoFuncs = append(tx.undoFuncs, func() {
 		t.drop(row)
 		if exists {
 			t.set(row, old)
@@ -242,76 +242,76 @@ func (tx *Tx) addTextUndo(row string) {
 	})
 }
 
-func (t *texts) set(row string, n savedText) {
+func (t *scriptStore) set(row string, n storedScript) {
 	t.drop(row)
-	t.byRow[row] = n
-	t.bytes += n.size()
-	t.serial = max(t.serial, n.serial)
-	t.replaceLibrary(row, Library{strings.TrimPrefix(row, libraryRow), n.text})
+	t.scriptsByRowName[row] = n
+	t.totalBytes += n.size()
+	t.newestSerial = max(t.newestSerial, n.serial)
+	t.replaceLibrary(row, FunctionLibrary{strings.TrimPrefix(row, libraryRow), n.sourceCode})
 	if n.kind == textFromEval {
-		t.evalRows = slices.Insert(t.evalRows, t.evalIndex(n.serial), row)
+		t.evalScriptRows = slices.Insert(t.evalScriptRows, t.evalIndex(n.serial), row)
 	}
 }
 
-// evalIndex returns the index of a serial in evalRows, or where it would be inserted.
-func (t *texts) evalIndex(serial uint64) int {
-	at, _ := slices.BinarySearchFunc(t.evalRows, serial, func(row string, serial uint64) int {
-		return cmp.Compare(t.byRow[row].serial, serial)
+// evalIndex returns the index of a serial in evalScriptRows, or where it would be inserted.
+func (t *scriptStore) evalIndex(serial uint64) int {
+	at, _ := slices.BinarySearchFunc(t.evalScriptRows, serial, func(row string, serial uint64) int {
+		return cmp.Compare(t.scriptsByRowName[row].serial, serial)
 	})
 	return at
 }
 
-func (t *texts) drop(row string) {
-	old, exists := t.byRow[row]
+func (t *scriptStore) drop(row string) {
+	old, exists := t.scriptsByRowName[row]
 	if !exists {
 		return
 	}
 	if old.kind == textFromEval {
 		at := t.evalIndex(old.serial)
-		t.evalRows = slices.Delete(t.evalRows, at, at+1)
+		t.evalScriptRows = slices.Delete(t.evalScriptRows, at, at+1)
 	}
-	delete(t.byRow, row)
+	delete(t.scriptsByRowName, row)
 	t.replaceLibrary(row)
-	t.bytes -= old.size()
-	if old.serial == t.serial {
-		t.serial = 0
-		for _, s := range t.byRow {
-			t.serial = max(t.serial, s.serial)
+	t.totalBytes -= old.size()
+	if old.serial == t.newestSerial {
+		t.newestSerial = 0
+		for _, s := range t.scriptsByRowName {
+			t.newestSerial = max(t.newestSerial, s.serial)
 		}
 	}
 }
 
 // loadTexts reads the rows of scripts and libraries.
 func (s *Space) loadTexts() {
-	s.texts = texts{byRow: map[string]savedText{}}
+	s.scriptStore = scriptStore{scriptsByRowName: map[string]storedScript{}}
 	for _, row := range append(s.Store.Metas(scriptRow), s.Store.Metas(libraryRow)...) {
 		n, err := decodeText(s.Store.Meta(row))
 		if err != nil {
 			panic(fmt.Sprintf("%v (%s)", err, row))
 		}
-		s.texts.set(row, n)
+		s.scriptStore.set(row, n)
 	}
 }
 
-func decodeText(row []byte) (n savedText, err error) {
+func decodeText(row []byte) (n storedScript, err error) {
 	if len(row) < textRowHead || row[0] != textFormat {
 		return n, fmt.Errorf("keyspace: a script's row of unknown format: % .20x", row)
 	}
 	serial, size := binary.Uvarint(row[textRowHead:])
-	n = savedText{kind: textKind(row[1]), serial: serial}
+	n = storedScript{kind: scriptKind(row[1]), serial: serial}
 	if size <= 0 || n.kind < textFromEval || n.kind > textOfLibrary {
 		return n, fmt.Errorf("keyspace: damaged row of a script: % .20x", row)
 	}
-	n.text = string(row[textRowHead+size:])
+	n.sourceCode = string(row[textRowHead+size:])
 	return n, nil
 }
 
 // ScriptLimits limit one run of a script, and are the same on all nodes: script-steps-max and
 // script-memory-max.
 type ScriptLimits struct {
-	Steps, Bytes int64
-	Strict       bool // all work and memory count: SemanticsOfScriptCosts is in force
-	Redis74      bool // redis.REDIS_VERSION is 7.4: SemanticsOfRelease4 is in force
+	StepsMax, BytesMax int64
+	StrictAccounting   bool // all work and memory count: SemanticsOfScriptCosts is in force
+	ReportsRedis74     bool // redis.REDIS_VERSION is 7.4: SemanticsOfRelease4 is in force
 }
 
 // The limits for running a script in apply, and for compiling one, while the directives are 0.
@@ -321,7 +321,7 @@ const (
 )
 
 func defaultScriptLimits() ScriptLimits {
-	return ScriptLimits{Steps: DefaultScriptSteps, Bytes: DefaultScriptBytes}
+	return ScriptLimits{StepsMax: DefaultScriptSteps, BytesMax: DefaultScriptBytes}
 }
 
 func (l *ScriptLimits) configure(name, value string) {
@@ -329,33 +329,33 @@ func (l *ScriptLimits) configure(name, value string) {
 	switch {
 	case err != nil:
 	case name == "script-steps-max":
-		l.Steps = cmp.Or(n, DefaultScriptSteps)
+		l.StepsMax = cmp.Or(n, DefaultScriptSteps)
 	case name == "script-memory-max":
-		l.Bytes = cmp.Or(n, DefaultScriptBytes)
+		l.BytesMax = cmp.Or(n, DefaultScriptBytes)
 	}
 }
 
 // ScriptLimits returns the current limits.
 func (tx *Tx) ScriptLimits() ScriptLimits {
 	l := tx.space.scriptLimits
-	l.Strict, l.Redis74 = tx.Since(SemanticsOfScriptCosts), tx.Since(SemanticsOfRelease4)
+	l.StrictAccounting, l.ReportsRedis74 = tx.Since(SemanticsOfScriptCosts), tx.Since(SemanticsOfRelease4)
 	return l
 }
 
 // ScriptLimits returns the current limits.
 func (v *View) ScriptLimits() ScriptLimits {
 	l := v.space.scriptLimits
-	l.Strict, l.Redis74 = v.Since(SemanticsOfScriptCosts), v.Since(SemanticsOfRelease4)
+	l.StrictAccounting, l.ReportsRedis74 = v.Since(SemanticsOfScriptCosts), v.Since(SemanticsOfRelease4)
 	return l
 }
 
 // ScriptsInUse returns how many scripts and libraries there are, and the size of their texts in
 // bytes.
 func (s *Space) ScriptsInUse() (scripts, libraries, bytes int) {
-	for row := range s.texts.byRow {
+	for row := range s.scriptStore.scriptsByRowName {
 		if strings.HasPrefix(row, libraryRow) {
 			libraries++
 		}
 	}
-	return len(s.texts.byRow) - libraries, libraries, s.texts.bytes
+	return len(s.scriptStore.scriptsByRowName) - libraries, libraries, s.scriptStore.totalBytes
 }

@@ -9,24 +9,24 @@ const (
 )
 
 // AllowanceLeft returns how many bytes remain of the request's allowance.
-func (tx *Tx) AllowanceLeft() int64 { return tx.allowance.Remaining() }
+func (tx *Tx) AllowanceLeft() int64 { return tx.memoryAllowance.Remaining() }
 
 // WriteSteps returns the steps for the long values that were written since a mark. leftBefore is
 // what AllowanceLeft returned at the mark.
-func (tx *Tx) WriteSteps(since *Mark, leftBefore int64) Work {
+func (tx *Tx) WriteSteps(since *Savepoint, leftBefore int64) StepCount {
 	made := leftBefore - tx.AllowanceLeft()
 	if made <= freeWriteBytes || !tx.Since(SemanticsOfScriptCosts) {
 		return 0
 	}
-	changes := int64(len(tx.mv.Changes()) - since.changes)
-	return Work(max(made-changes*freeWriteBytes, 0) / writeBytesPerStep)
+	changes := int64(len(tx.storeTx.Changes()) - since.changeCount)
+	return StepCount(max(made-changes*freeWriteBytes, 0) / writeBytesPerStep)
 }
 
 // ChargeMessage charges a message that a script publishes to the allowance, because it stays in
 // memory until the request ends.
 func (tx *Tx) ChargeMessage(channel, text []byte) {
 	if tx.Since(SemanticsOfScriptCosts) {
-		tx.allowance.Charge(messageBytes + 2*(len(channel)+len(text)))
+		tx.memoryAllowance.Charge(messageBytes + 2*(len(channel)+len(text)))
 	}
 }
 
@@ -36,20 +36,20 @@ func (tx *Tx) ChargeMessage(channel, text []byte) {
 
 // Add counts steps that can cause only later commands to be refused. It returns the steps that were
 // spent before.
-func (b *Budget) Add(steps int64) (before int64) {
+func (b *StepBudget) Add(steps int64) (before int64) {
 	if b == nil {
 		return 0
 	}
-	before = b.spent
-	b.spent += min(steps, spendMax)
-	b.spentBeforeCall = b.spent
+	before = b.spentSteps
+	b.spentSteps += min(steps, spendMax)
+	b.stepsBeforeCall = b.spentSteps
 	return before
 }
 
 // Settle replaces the steps counted since a call of Add with steps. before is the result of that
 // call.
-func (b *Budget) Settle(before, steps int64) {
+func (b *StepBudget) Settle(before, steps int64) {
 	if b != nil {
-		b.spent = before + steps
+		b.spentSteps = before + steps
 	}
 }

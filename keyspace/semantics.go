@@ -1,10 +1,10 @@
 package keyspace
 
-// Semantics is a version of what commands do to the data. The version is part of the replicated
-// state, so it is the same on every member at each position of the log. Members with an older
-// program apply the same entries, and a newer program may replay entries that were first applied by
-// an older one. So the behavior of a command may change only with a new version. Its handler, or
-// the code that it calls, checks for that version:
+// SemanticsVersion is a version of what commands do to the data. The version is part of the
+// replicated state, so it is the same on every member at each position of the log. Members with an
+// older program apply the same entries, and a newer program may replay entries that were first
+// applied by an older one. So the behavior of a command may change only with a new version. Its
+// handler, or the code that it calls, checks for that version:
 //
 //	if c.Tx.Since(keyspace.SemanticsOfTries) {
 //		// the new way
@@ -21,18 +21,18 @@ package keyspace
 //   - Lua's libraries and constants, and the steps and memory that a script is charged.
 //
 // Only the reply of a command that scripts may not call can change without a version.
-// command.Spec.NoOp checks the version of its View. command.Spec.WritesIf has no access to the
-// version, so it reports arguments that write in any version.
-type Semantics uint64
+// command.Spec.ReplyIfNoOp checks the version of its View. command.Spec.WritesIf has no access to
+// the version, so it reports arguments that write in any version.
+type SemanticsVersion uint64
 
 // The versions, oldest first. A new one is added at the end, with a comment on what it changes. A
 // new command names its version in command.Spec.SemanticsMin. Versions are never removed or
 // reordered. internal/lint enforces these rules, and sm's golden test fixes what a log means at
 // each version.
 const (
-	SemanticsFirst     Semantics = iota + 9 // the first release; no data from earlier versions exists
-	SemanticsOfStreams                      // streams: their commands, and RESTORE of them
-	SemanticsOfScripts                      // scripts and functions
+	SemanticsFirst     SemanticsVersion = iota + 9 // the first release; no data from earlier versions exists
+	SemanticsOfStreams                             // streams: their commands, and RESTORE of them
+	SemanticsOfScripts                             // scripts and functions
 
 	// SemanticsOfBounds limits the memory of a request's result, and limits strings by
 	// proto-max-bulk-len. The gap in a sparse string is not written.
@@ -97,17 +97,17 @@ const SemanticsNewest = semanticsEnd - 1
 
 // SetSemantics sets the version in force. Only the state machine calls it, as directed by the log.
 // The caller holds the store's lock, or is the only user of the Space.
-func (s *Space) SetSemantics(v Semantics) { s.semantics = v }
+func (s *Space) SetSemantics(v SemanticsVersion) { s.semantics = v }
 
 // Since reports whether a version, or a later one, is in force at this position of the log.
-func (tx *Tx) Since(v Semantics) bool { return tx.space.semantics >= v }
+func (tx *Tx) Since(v SemanticsVersion) bool { return tx.space.semantics >= v }
 
 // Since reports whether a version, or a later one, is in force. A historical view uses the current
 // version.
-func (v *View) Since(version Semantics) bool { return v.space.semantics >= version }
+func (v *View) Since(version SemanticsVersion) bool { return v.space.semantics >= version }
 
 // Semantics returns the version in force, for comparison with the version that a command needs.
-func (tx *Tx) Semantics() Semantics { return tx.space.semantics }
+func (tx *Tx) Semantics() SemanticsVersion { return tx.space.semantics }
 
 // Semantics returns the version in force. A historical view uses the current version.
-func (v *View) Semantics() Semantics { return v.space.semantics }
+func (v *View) Semantics() SemanticsVersion { return v.space.semantics }

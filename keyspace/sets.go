@@ -10,41 +10,41 @@ import (
 // A member of a set is an element of that name. If a set has only integers, and not too many, Redis
 // stores it as an intset and returns the members in numerical order. So does this program.
 
-// Set is a handle for changing the set at a key.
-type Set struct{ elements }
+// SetWriter is a handle for changing the set at a key.
+type SetWriter struct{ collectionWriter }
 
 // SetAt returns the set at key, which may be absent; ErrWrongType if it is another type.
-func (tx *Tx) SetAt(key []byte) (Set, error) {
+func (tx *Tx) SetAt(key []byte) (SetWriter, error) {
 	e, err := tx.elements(key, mvcc.Set)
-	return Set{e}, err
+	return SetWriter{e}, err
 }
 
 // Add adds a member. It returns false, and changes nothing, if the set has that member.
-func (s *Set) Add(name []byte) bool {
+func (s *SetWriter) Add(name []byte) bool {
 	if s.Has(name) {
 		return false
 	}
-	ints := !s.live || s.it.Hint == HintCompact
+	ints := !s.keyExists || s.item.EncodingHint == HintCompact
 	if ints {
 		if _, ints = ParseInt(name); !ints {
 			s.markLarge()
 		}
 	}
 	s.put(mvcc.Element{Name: name})
-	if ints && int64(s.Len()) > s.tx.space.limits.setInts {
+	if ints && int64(s.Len()) > s.tx.space.listpackLimits.intsetEntriesMax {
 		s.markLarge()
 	}
 	return true
 }
 
 // Remove removes a member. It returns false if there is no such member.
-func (s *Set) Remove(name []byte) bool { return s.remove(mvcc.Element{Name: name}) }
+func (s *SetWriter) Remove(name []byte) bool { return s.remove(mvcc.Element{Name: name}) }
 
 // Has reports whether name is a member.
-func (s *Set) Has(name []byte) bool { return s.lookup(name) != nil }
+func (s *SetWriter) Has(name []byte) bool { return s.lookup(name) != nil }
 
 // Pop removes n random members, or all if there are fewer. They are valid until the request ends.
-func (s *Set) Pop(n int) [][]byte {
+func (s *SetWriter) Pop(n int) [][]byte {
 	n = min(n, s.Len())
 	s.tx.expectPops(n)
 	list := make([][]byte, 0, n)
@@ -59,7 +59,7 @@ func (s *Set) Pop(n int) [][]byte {
 	}
 	s.Reserve(n)
 	for range n {
-		list = append(list, s.tx.mv.RemoveAt(&s.it, s.tx.rng.below(s.Len())).Name)
+		list = append(list, s.tx.storeTx.RemoveAt(&s.item, s.tx.rng.below(s.Len())).Name)
 	}
 	if n > 0 && s.Len()*popRebuildRatio <= n {
 		s.shrink()
@@ -72,8 +72,8 @@ func (s *Set) Pop(n int) [][]byte {
 const popRebuildRatio = 5
 
 // shrink gives the set its compact form if that fits.
-func (s *Set) shrink() {
-	m, fits := s.Members(), s.it.Hint != HintCompact && int64(s.Len()) <= s.tx.space.limits.setInts
+func (s *SetWriter) shrink() {
+	m, fits := s.Members(), s.item.EncodingHint != HintCompact && int64(s.Len()) <= s.tx.space.listpackLimits.intsetEntriesMax
 	m.each(func(name []byte) bool {
 		if fits {
 			_, fits = ParseInt(name)
@@ -81,19 +81,20 @@ func (s *Set) shrink() {
 		return fits
 	})
 	if fits {
-		a := s.it.Attr
-		a.Hint = HintCompact
-		s.it = s.tx.mv.SetAttr(s.tx.ks, s.key, a)
+		a := s.item.KeyAttrs
+		a.EncodingHint = HintCompact
+		s.item = s.tx.storeTx.SetAttr(s.tx.keyspace, s.key, a)
 	}
 }
 
 // Members returns the current members of the set. They are valid until its next change.
-func (s *Set) Members() Members {
-	if !s.live {
-		return Members{}
+func (s *SetWriter) Members() SetReader {
+	if !s.keyExists {
+		return SetReader{}
 	}
-	return Members{c: s.collectionForScan(), exists: true, ints: s.it.Hint == HintCompact, work: s.tx.work,
-		linear: s.tx.Since(SemanticsOfWork)}
+	return SetReader{collection: s.collectionForScan(), keyExists: true, allIntegers: s.item.EncodingHint == HintCompact,
+		stepMeter:            s.tx.stepMeter,
+		usesLinearAlgorithms: s.tx.Since(SemanticsOfWork)}
 }
 
 // StoreSet replaces the value of key by a set of those members, and raises the event. The names
@@ -107,72 +108,73 @@ func (tx *Tx) StoreSet(key []byte, names [][]byte, event string) {
 	}
 	tx.beginStore(len(names))
 	e := tx.newElements(key, mvcc.Set)
-	e.create(tx.space.limits.setHint(names))
+	e.create(tx.space.listpackLimits.setHint(names))
 	for _, name := range names {
 		e.put(mvcc.Element{Name: name})
 	}
 	tx.Notify(ClassSet, event, key)
 }
 
-// Members is a set for reading. The zero value stands for an absent key.
-type Members struct {
-	c      mvcc.Collection
-	exists bool
-	ints   bool // all are integers, and Redis would return them in numerical order
-	linear bool // use the algorithms of SemanticsOfWork, which give the same results in fewer steps
-	work   meter
+// SetReader is a set for reading. The zero value stands for an absent key.
+type SetReader struct {
+	collection           mvcc.Collection
+	keyExists            bool
+	allIntegers          bool // all are integers, and Redis would return them in numerical order
+	usesLinearAlgorithms bool // use the algorithms of SemanticsOfWork, which give the same results in fewer steps
+	stepMeter            stepMeter
 }
 
 // SetAt returns the set at key, which is empty if there is none; ErrWrongType if it is of another
 // type. It is valid as long as the view.
-func (v *View) SetAt(key []byte) (Members, error) {
+func (v *View) SetAt(key []byte) (SetReader, error) {
 	it, ok := v.Lookup(key)
 	if !ok {
-		return Members{}, nil
+		return SetReader{}, nil
 	}
 	if it.Type != mvcc.Set {
-		return Members{}, ErrWrongType
+		return SetReader{}, ErrWrongType
 	}
 	v.recordAccess(it)
-	return Members{c: v.openCollection(it), exists: true, ints: it.Hint == HintCompact, work: v.work, linear: v.Since(SemanticsOfWork)}, nil
+	return SetReader{collection: v.openCollection(it), keyExists: true, allIntegers: it.EncodingHint == HintCompact,
+		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork)}, nil
 }
 
 // Exists reports whether the key exists.
-func (m *Members) Exists() bool { return m.exists }
+func (m *SetReader) Exists() bool { return m.keyExists }
 
 // Len returns the number of members.
-func (m *Members) Len() int {
-	if !m.exists {
+func (m *SetReader) Len() int {
+	if !m.keyExists {
 		return 0
 	}
-	return m.c.Len()
+	return m.collection.Len()
 }
 
 // Has reports whether name is a member.
-func (m *Members) Has(name []byte) bool {
-	if !m.exists {
+func (m *SetReader) Has(name []byte) bool {
+	if !m.keyExists {
 		return false
 	}
-	m.work.chargeLookups(1)
-	m.work.chargeName(name)
-	if m.c.Len() >= longMin { // the tree is deeper, and not in the CPU cache
-		m.work.chargeBudgeted(stepsPerLookup)
+	m.stepMeter.chargeLookups(1)
+	m.stepMeter.chargeName(name)
+	if m.collection.Len() >= longMin { // the tree is deeper, and not in the CPU cache
+		m.stepMeter.chargeBudgeted(stepsPerLookup)
 	}
-	_, ok := m.c.Lookup(name)
+	_, ok := m.collection.Lookup(name)
 	return ok
 }
 
 // At returns the member with index i, which must be below Len.
-func (m *Members) At(i int) []byte {
-	e, _ := m.c.At(i)
+func (m *SetReader) At(i int) []byte {
+	e, _ := m.collection.At(i)
 	return e.Name
 }
 
 // All calls fn with the members until fn returns false. Integers come in numerical order.
-func (m *Members) All(fn func(name []byte) bool) {
+func (m *SetReader) All(fn func(name []byte) bool) {
 	switch {
-	case !m.exists:
-	case m.ints:
+	case !m.keyExists:
+	case m.allIntegers:
 		list := make([][]byte, 0, m.Len())
 		m.each(func(name []byte) bool {
 			list = append(list, name)
@@ -184,11 +186,11 @@ func (m *Members) All(fn func(name []byte) bool) {
 	}
 }
 
-func (m *Members) each(fn func(name []byte) bool) {
-	if m.exists {
-		m.c.Ascend(0, func(e *mvcc.Element) bool {
-			m.work.chargeWalk(1)
-			m.work.chargeName(e.Name)
+func (m *SetReader) each(fn func(name []byte) bool) {
+	if m.keyExists {
+		m.collection.Ascend(0, func(e *mvcc.Element) bool {
+			m.stepMeter.chargeWalk(1)
+			m.stepMeter.chargeName(e.Name)
 			return fn(e.Name)
 		})
 	}
@@ -215,13 +217,13 @@ func inOrder(names [][]byte, fn func(name []byte) bool) {
 
 // Scan calls fn with about count members from the cursor on, and returns the next cursor, like
 // mvcc.Collection's Scan. A set of integers is returned as a whole.
-func (m *Members) Scan(cursor uint64, count int, fn func(name []byte)) (next uint64) {
-	if !m.exists || m.ints {
+func (m *SetReader) Scan(cursor uint64, count int, fn func(name []byte)) (next uint64) {
+	if !m.keyExists || m.allIntegers {
 		m.All(func(name []byte) bool {
 			fn(name)
 			return true
 		})
 		return 0
 	}
-	return m.c.Scan(cursor, count, func(e *mvcc.Element) { fn(e.Name) })
+	return m.collection.Scan(cursor, count, func(e *mvcc.Element) { fn(e.Name) })
 }

@@ -6,13 +6,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Combine calls fn once for each member of a combination of sets, until fn returns false.
-type Combine func(sets []Members, fn func(name []byte) bool)
+// SetCombiner calls fn once for each member of a combination of sets, until fn returns false.
+type SetCombiner func(sets []SetReader, fn func(name []byte) bool)
 
 // Inter finds the members that all sets have. It walks over the smallest set.
-func Inter(sets []Members, fn func(name []byte) bool) {
+func Inter(sets []SetReader, fn func(name []byte) bool) {
 	sets = distinct(sets)
-	slices.SortStableFunc(sets, func(a, b Members) int { return a.Len() - b.Len() })
+	slices.SortStableFunc(sets, func(a, b SetReader) int { return a.Len() - b.Len() })
 	sets[0].All(func(name []byte) bool {
 		for i := range sets[1:] {
 			if !sets[i+1].Has(name) {
@@ -24,11 +24,11 @@ func Inter(sets []Members, fn func(name []byte) bool) {
 }
 
 // distinct returns a copy of sets without those that were named before.
-func distinct(sets []Members) []Members {
+func distinct(sets []SetReader) []SetReader {
 	seen := map[mvcc.Revision]bool{}
-	return slices.DeleteFunc(slices.Clone(sets), func(m Members) bool {
-		duplicate := m.linear && seen[m.c.ID]
-		seen[m.c.ID] = true
+	return slices.DeleteFunc(slices.Clone(sets), func(m SetReader) bool {
+		duplicate := m.usesLinearAlgorithms && seen[m.collection.ID]
+		seen[m.collection.ID] = true
 		return duplicate
 	})
 }
@@ -39,11 +39,11 @@ func distinct(sets []Members) []Members {
 const diffLookups = 4
 
 // Diff finds the members of the first set that no other set has.
-func Diff(sets []Members, fn func(name []byte) bool) {
-	others := slices.DeleteFunc(distinct(sets[1:]), func(m Members) bool { return !m.exists })
-	slices.SortStableFunc(others, func(a, b Members) int { return b.Len() - a.Len() })
+func Diff(sets []SetReader, fn func(name []byte) bool) {
+	others := slices.DeleteFunc(distinct(sets[1:]), func(m SetReader) bool { return !m.keyExists })
+	slices.SortStableFunc(others, func(a, b SetReader) int { return b.Len() - a.Len() })
 	excluded := map[string]bool{}
-	for n := len(others); sets[0].linear && n > diffLookups && others[n-1].Len() < sets[0].Len(); n-- {
+	for n := len(others); sets[0].usesLinearAlgorithms && n > diffLookups && others[n-1].Len() < sets[0].Len(); n-- {
 		others[n-1].each(func(name []byte) bool {
 			if sets[0].Has(name) {
 				excluded[string(name)] = true
@@ -70,9 +70,9 @@ func Diff(sets []Members, fn func(name []byte) bool) {
 const unionLookups = 4
 
 // Union finds the members of all sets together. If all are integers, they come in numerical order.
-func Union(sets []Members, fn func(name []byte) bool) {
-	sets = slices.DeleteFunc(distinct(sets), func(m Members) bool { return !m.exists })
-	if slices.ContainsFunc(sets, func(m Members) bool { return !m.ints }) {
+func Union(sets []SetReader, fn func(name []byte) bool) {
+	sets = slices.DeleteFunc(distinct(sets), func(m SetReader) bool { return !m.keyExists })
+	if slices.ContainsFunc(sets, func(m SetReader) bool { return !m.allIntegers }) {
 		unionEach(sets, fn)
 		return
 	}
@@ -84,8 +84,8 @@ func Union(sets []Members, fn func(name []byte) bool) {
 	inOrder(list, fn)
 }
 
-func unionEach(sets []Members, fn func(name []byte) bool) {
-	slices.SortStableFunc(sets, func(a, b Members) int { return b.Len() - a.Len() })
+func unionEach(sets []SetReader, fn func(name []byte) bool) {
+	slices.SortStableFunc(sets, func(a, b SetReader) int { return b.Len() - a.Len() })
 	seen := map[string]bool{}
 	more := true
 	for i := range sets {
@@ -111,9 +111,9 @@ func unionEach(sets []Members, fn func(name []byte) bool) {
 }
 
 // CombineNames returns copies of the members of a combination.
-func CombineNames(how Combine, sets []Members) [][]byte {
+func CombineNames(how SetCombiner, sets []SetReader) [][]byte {
 	var list [][]byte
-	var names arena
+	var names byteArena
 	how(sets, func(name []byte) bool {
 		list = appendYielding(list, names.copy(name))
 		return true

@@ -93,7 +93,7 @@ func TestCombinations(t *testing.T) {
 		r, rnd := newRig(t, seed), rand.New(rand.NewPCG(seed, 5))
 		models := make([]map[string]bool, 1+rnd.IntN(9))
 		r.apply(1000, func(tx *Tx) {
-			sets := make([]Members, len(models))
+			sets := make([]SetReader, len(models))
 			for i := range models {
 				s, _ := tx.SetAt(fmt.Appendf(nil, "s%d", i))
 				models[i] = map[string]bool{}
@@ -107,7 +107,7 @@ func TestCombinations(t *testing.T) {
 				}
 				sets[i] = s.Members()
 			}
-			for how, combine := range map[string]Combine{"inter": Inter, "union": Union, "diff": Diff} {
+			for how, combine := range map[string]SetCombiner{"inter": Inter, "union": Union, "diff": Diff} {
 				var got []string
 				for _, name := range CombineNames(combine, sets) {
 					got = append(got, string(name))

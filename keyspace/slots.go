@@ -20,31 +20,31 @@ const OriginMove = "server: moving slots"
 // SetSlots sets the slot table of a shard, or nil for a group that is not a shard. Like
 // SetSemantics, only the state machine calls it.
 func (s *Space) SetSlots(t *slot.Table) {
-	s.slots, s.foreign = t, t.Foreign()
+	s.slotTable, s.foreignSlots = t, t.Foreign()
 	s.wasShard.Store(t != nil || s.UserLine(ShardsUser) != "")
 }
 
 // Slots returns the slot table, or nil if the group is not a shard. It needs the store's read lock.
-func (s *Space) Slots() *slot.Table { return s.slots }
+func (s *Space) Slots() *slot.Table { return s.slotTable }
 
 // Slots is Space.Slots.
-func (tx *Tx) Slots() *slot.Table { return tx.space.slots }
+func (tx *Tx) Slots() *slot.Table { return tx.space.slotTable }
 
 // Slots is Space.Slots. It returns the current table, even for a historical view.
-func (v *View) Slots() *slot.Table { return v.space.slots }
+func (v *View) Slots() *slot.Table { return v.space.slotTable }
 
 // IsHistorical reports whether the view reads an earlier revision, as AT does.
 func (v *View) IsHistorical() bool { return v.historical }
 
 // Foreign reports whether a key belongs to another shard. It needs the store's read lock.
-func (s *Space) Foreign(key []byte) bool { return s.foreign != nil && s.foreign.HasKey(key) }
+func (s *Space) Foreign(key []byte) bool { return s.foreignSlots != nil && s.foreignSlots.HasKey(key) }
 
 // countOwnedKeys is Len while there are keys of other shards. It has to scan all keys. On an event
 // loop it sets NeedLong and includes the keys of other shards.
 func (v *View) countOwnedKeys() (n int) {
-	if !v.mayLoad {
-		v.need |= NeedLong
-		return v.mv.Len(v.ks)
+	if !v.mayReadDisk {
+		v.unmetNeed |= NeedLong
+		return v.storeView.Len(v.keyspace)
 	}
 	v.grantKeyScan()
 	v.eachWithPrefix(nil, func(it *mvcc.Item) bool {
@@ -59,11 +59,11 @@ func (v *View) countOwnedKeys() (n int) {
 // ApplyCopiedChanges applies changes that another group has sent, for the keys of some slots, or
 // for all keys if slots is nil: see mvcc.Tx.Take. After an error nothing has changed.
 func (tx *Tx) ApplyCopiedChanges(piece []byte, slots *slot.Set) error {
-	mark, keys := tx.Mark(), mvcc.KeyFilter{Databases: tx.Databases()}
+	mark, keys := tx.Mark(), mvcc.KeyFilter{DatabaseCount: tx.Databases()}
 	if slots != nil {
-		keys.Wanted = slots.HasKey
+		keys.WantsKey = slots.HasKey
 	}
-	err := tx.mv.ApplyCopy(piece, keys, tx.restampHead)
+	err := tx.storeTx.ApplyCopy(piece, keys, tx.restampHead)
 	tx.Select(tx.db) // the database may have been flushed
 	if errors.Is(err, mvcc.ErrCopyMismatch) {
 		tx.Rollback(mark)
@@ -76,16 +76,16 @@ func (tx *Tx) ApplyCopiedChanges(piece []byte, slots *slot.Set) error {
 // restampHead gives the head of a stream from another group a revision of this one, since WATCH
 // compares it with those of the entries.
 func (tx *Tx) restampHead(stream *mvcc.Item, e *mvcc.Element) {
-	if e.Major != metaHead || !tx.Since(SemanticsOfRelease4) {
+	if e.OrderKey != metaHead || !tx.Since(SemanticsOfRelease4) {
 		return
 	}
-	var h streamHead
+	var h streamHeader
 	h.decode(e.Value)
-	c := StreamContent{c: tx.mv.Collection(*stream)}
-	if old := c.head(); h.removed == old.removed { // XSETID, which does not break a WATCH
-		h.removedAt = old.removedAt
+	c := StreamReader{collection: tx.storeTx.Collection(*stream)}
+	if old := c.head(); h.removedCount == old.removedCount { // XSETID, which does not break a WATCH
+		h.lastRemovalRev = old.lastRemovalRev
 	} else {
-		h.removedAt = tx.nextRevision()
+		h.lastRemovalRev = tx.nextRevision()
 	}
 	e.Value = h.append(nil)
 }
@@ -94,36 +94,36 @@ func (tx *Tx) restampHead(stream *mvcc.Item, e *mvcc.Element) {
 // lost. It reports whether there were any.
 func (tx *Tx) RecordSlotChanges(before, after slot.Set) bool {
 	if lost := before.Without(after); !lost.Empty() {
-		tx.mv.Note(opGone, []byte(lost.String()))
+		tx.storeTx.Note(opGone, []byte(lost.String()))
 	}
 	if gained := after.Without(before); !gained.Empty() {
-		tx.mv.Note(opCome, []byte(gained.String()))
+		tx.storeTx.Note(opCome, []byte(gained.String()))
 	}
 	return before != after
 }
 
 // SkipRevisions skips the revisions up to main: see mvcc.Tx.Pass.
 func (tx *Tx) SkipRevisions(main uint64) {
-	if main >= tx.mv.Revision().Main {
-		tx.mv.SkipTo(main)
-		tx.space.RecordOrigin(main, tx.now, []byte(OriginMove), "") // startup expects an origin for the newest revision
+	if main >= tx.storeTx.Revision().Main {
+		tx.storeTx.SkipTo(main)
+		tx.space.RecordOrigin(main, tx.nowMillis, []byte(OriginMove), "") // startup expects an origin for the newest revision
 	}
 }
 
 // Sweep deletes a key if its slot is stale. It raises no event, because the key still exists on
 // another shard.
 func (tx *Tx) Sweep(key []byte) {
-	if t := tx.space.slots; t != nil && t.Stale.HasKey(key) {
-		tx.mv.Delete(tx.ks, key)
+	if t := tx.space.slotTable; t != nil && t.Stale.HasKey(key) {
+		tx.storeTx.Delete(tx.keyspace, key)
 	}
 }
 
 // Relay queues a PUBLISH message for the other shards, if there are any.
 func (tx *Tx) Relay(channel, message []byte) {
-	if s := tx.space; s.slots != nil && s.relayBytes < relayBytesMax {
-		before, size := s.relayed, s.relayBytes
-		tx.undo = append(tx.undo, func() { s.relayed, s.relayBytes = before, size })
-		s.relayed, s.relayBytes = append(before, string(channel), string(message)), size+len(channel)+len(message)+relayOverhead
+	if s := tx.space; s.slotTable != nil && s.relayBytes < relayBytesMax {
+		before, size := s.messagesToRelay, s.relayBytes
+		tx.undoFuncs = append(tx.undoFuncs, func() { s.messagesToRelay, s.relayBytes = before, size })
+		s.messagesToRelay, s.relayBytes = append(before, string(channel), string(message)), size+len(channel)+len(message)+relayOverhead
 	}
 }
 
@@ -134,13 +134,13 @@ const (
 
 // TakeRelayed returns what Relay has queued since the last call. Channels and messages alternate.
 func (s *Space) TakeRelayed() (list []string) {
-	list, s.relayed, s.relayBytes = s.relayed, nil, 0
+	list, s.messagesToRelay, s.relayBytes = s.messagesToRelay, nil, 0
 	return list
 }
 
-// Common is what all shards copy from the first one. Each list has names and texts, sorted by name.
-// These need not be UTF-8.
-type Common struct {
+// ClusterWideState is what all shards copy from the first one. Each list has names and texts,
+// sorted by name. These need not be UTF-8.
+type ClusterWideState struct {
 	Users      [][2][]byte `json:"users"`
 	Libraries  [][2][]byte `json:"libraries"`
 	Directives [][2][]byte `json:"directives"`
@@ -156,14 +156,14 @@ func IsCommonUser(name string) bool { return name == ShardsUser || !strings.HasP
 
 // ApplyCommon makes the users, libraries and directives equal to those of the first shard. After an
 // error the caller has to roll back.
-func (tx *Tx) ApplyCommon(c *Common) error {
+func (tx *Tx) ApplyCommon(c *ClusterWideState) error {
 	for _, d := range c.Directives {
 		tx.Configure(string(d[0]), string(d[1]))
 	}
 	if !tx.readOnly { // a replica group takes its libraries from its source
 		tx.FlushLibraries()
 		for _, l := range c.Libraries {
-			if err := tx.PutLibrary(Library{string(l[0]), string(l[1])}); err != nil {
+			if err := tx.PutLibrary(FunctionLibrary{string(l[0]), string(l[1])}); err != nil {
 				return err
 			}
 		}
@@ -195,16 +195,16 @@ func (r *ChangeReader) readWithoutSlotMoves(s *Space, after mvcc.Revision, n, si
 	if !s.wasShard.Load() {
 		return r.reader.Read(after, n, size, fn)
 	}
-	origins, main, moves := s.origins.Read(), uint64(0), false
+	origins, main, moves := s.originLog.Read(), uint64(0), false
 	for shown, skipped := false, true; err == nil && skipped && !shown; after = (mvcc.Revision{Main: to, Sub: math.MaxUint32}) {
 		skipped = false
 		to, err = r.reader.Read(after, n, size, func(l *mvcc.FeedChange) error {
 			if l.Rev.Main != main {
 				s.Store.RLock()
-				main, moves = l.Rev.Main, origins.At(l.Rev.Main).Client == OriginMove
+				main, moves = l.Rev.Main, origins.At(l.Rev.Main).ClientName == OriginMove
 				s.Store.RUnlock()
 			}
-			if skipped = moves && !l.Note; skipped {
+			if skipped = moves && !l.IsNote; skipped {
 				return nil
 			}
 			shown = true

@@ -18,14 +18,14 @@ var ErrSortNumber = errors.New("keyspace: sort by what is no number")
 // SortOptions says what SORT does with the elements of a list, set or sorted set. The zero value
 // sorts them as numbers and returns all.
 type SortOptions struct {
-	By         []byte   // a pattern of keys to sort by; nil sorts by the elements. Without a * in it, nothing is sorted
-	Get        [][]byte // patterns of keys whose values are returned; if there is none, the elements are
-	Offset     int64
-	Count      int64 // negative means all
-	Descending bool
-	Alpha      bool
-	Stored     bool // the result is stored
-	Ordered    bool // sort an unsorted set as text, because results that are stored or given to scripts need a defined order
+	ByPattern         []byte   // a pattern of keys to sort by; nil sorts by the elements. Without a * in it, nothing is sorted
+	GetPatterns       [][]byte // patterns of keys whose values are returned; if there is none, the elements are
+	Offset            int64
+	Count             int64 // negative means all
+	Descending        bool
+	Alpha             bool
+	StoresResult      bool // the result is stored
+	NeedsDefinedOrder bool // sort an unsorted set as text, because results that are stored or given to scripts need a defined order
 }
 
 // The memory charged for a sortItem and for a string of the result, in bytes. It is the same on
@@ -41,23 +41,23 @@ const sortResultBytes = 2 * sliceBytes
 
 // sortItem is an element with the value to sort it by.
 type sortItem struct {
-	item  []byte
-	by    []byte  // with Alpha; nil if there is no such key
-	score float64 // with Alpha, the first bytes of by, which decide most comparisons without reading by
-	rank  int     // before the sort; equal elements keep their order
+	element       []byte
+	alphaSortKey  []byte  // with Alpha; nil if there is no such key
+	score         float64 // with Alpha, the first bytes of by, which decide most comparisons without reading by
+	originalIndex int     // before the sort; equal elements keep their order
 }
 
-// Sort returns the elements of the list, set or sorted set at key in order, or what Get makes of
-// them, with nil for a missing key. The errors are ErrWrongType and ErrSortNumber. The result is
-// valid as long as the view.
+// Sort returns the elements of the list, set or sorted set at key in order, or what GetPatterns
+// makes of them, with nil for a missing key. The errors are ErrWrongType and ErrSortNumber. The
+// result is valid as long as the view.
 func (v *View) Sort(key []byte, s SortOptions) ([][]byte, error) {
-	if !v.MayPause || len(s.Get) == 0 && s.By == nil {
+	if !v.MayReleaseLock || len(s.GetPatterns) == 0 && s.ByPattern == nil {
 		return v.sort(key, s)
 	}
 	// Other keys are read between pauses, so all reads must be of one revision.
 	if p, ok := v.withFixedRevision(); ok {
 		list, err := p.sort(key, s)
-		if v.need, v.lookups = v.need|p.need, p.lookups; p.mv.Err() == nil {
+		if v.unmetNeed, v.lookups = v.unmetNeed|p.unmetNeed, p.lookups; p.storeView.Err() == nil {
 			return list, err
 		}
 		if v.historical || v.fixedRevision {
@@ -65,8 +65,8 @@ func (v *View) Sort(key []byte, s SortOptions) ([][]byte, error) {
 		}
 	}
 	v.Release() // the retry keeps the lock throughout, because its results are not pinned
-	v.MayPause = false
-	defer func() { v.MayPause = true }()
+	v.MayReleaseLock = false
+	defer func() { v.MayReleaseLock = true }()
 	return v.sort(key, s)
 }
 
@@ -83,17 +83,17 @@ func (v *View) sort(key []byte, s SortOptions) ([][]byte, error) {
 	if err != nil || v.DeferLongRead(c.Len()) {
 		return nil, err
 	}
-	if s.By != nil || len(s.Get) > 0 {
+	if s.ByPattern != nil || len(s.GetPatterns) > 0 {
 		v.grantKeyScan()
 	}
-	unsorted := s.By != nil && !bytes.ContainsRune(s.By, '*')
-	if unsorted && it.Type == mvcc.Set && s.Ordered {
-		unsorted, s.Alpha, s.By = false, true, nil
+	unsorted := s.ByPattern != nil && !bytes.ContainsRune(s.ByPattern, '*')
+	if unsorted && it.Type == mvcc.Set && s.NeedsDefinedOrder {
+		unsorted, s.Alpha, s.ByPattern = false, true, nil
 	}
 	var list []sortItem
 	v.UnlockedFor(c.Len(), func() { list = v.sortItems(&c, it.Type, unsorted && s.Descending) })
 	if !unsorted {
-		if s.By == nil {
+		if s.ByPattern == nil {
 			v.UnlockedFor(len(list), func() { err = v.computeWeights(list, &s) })
 		} else {
 			err = v.computeWeights(list, &s)
@@ -104,24 +104,24 @@ func (v *View) sort(key []byte, s SortOptions) ([][]byte, error) {
 		v.ChargeWalk(len(list) * bits.Len(uint(len(list)))) // comparisons
 		v.UnlockedIfPinned(func() { sortFirst(list, s.end(len(list)), s.compare) })
 	}
-	return v.sortResult(s.window(list), s.Get), nil
+	return v.sortResult(s.window(list), s.GetPatterns), nil
 }
 
 // sortItems returns the elements in their own order, or in reverse.
 func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortItem {
-	v.allowance.Charge(c.Len() * sortItemBytes)
+	v.replyAllowance.Charge(c.Len() * sortItemBytes)
 	list := make([]sortItem, 0, c.Len())
-	tree := c.Tree
+	tree := c.ElementTree
 	if t == mvcc.ZSet {
-		tree = c.Scores
+		tree = c.ByScore
 	}
 	tree.Ascend(0, func(e *mvcc.Element) bool {
 		item := e.Name
 		if t == mvcc.List {
 			item = v.ElementValue(c, e)
 		}
-		v.work.chargeName(item)
-		list = append(list, sortItem{item: item, rank: len(list)})
+		v.stepMeter.chargeName(item)
+		list = append(list, sortItem{element: item, originalIndex: len(list)})
 		return true
 	})
 	if backward && t != mvcc.Set {
@@ -134,18 +134,18 @@ func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortI
 // has the lowest weight.
 func (v *View) computeWeights(list []sortItem, s *SortOptions) error {
 	for i := range list {
-		by := list[i].item
-		if s.By != nil {
+		by := list[i].element
+		if s.ByPattern != nil {
 			if v.pausePeriodically(i) != nil {
 				return nil
 			}
-			if by = v.byPattern(s.By, by); by == nil {
+			if by = v.byPattern(s.ByPattern, by); by == nil {
 				continue
 			}
 		}
-		v.work.chargeBudgeted(stepsPerSortedItem + (len(by)+len(list[i].item))/bytesPerStep)
+		v.stepMeter.chargeBudgeted(stepsPerSortedItem + (len(by)+len(list[i].element))/bytesPerStep)
 		if s.Alpha {
-			list[i].by, list[i].score = s.sortText(by)
+			list[i].alphaSortKey, list[i].score = s.sortText(by)
 			continue
 		}
 		score, ok := sortScore(by)
@@ -174,7 +174,7 @@ func (s *SortOptions) sortText(by []byte) ([]byte, float64) {
 	if by == nil {
 		return nil, 0
 	}
-	if !s.Stored { // like C's strcoll, which ends at a zero byte
+	if !s.StoresResult { // like C's strcoll, which ends at a zero byte
 		by, _, _ = bytes.Cut(by, []byte{0})
 	}
 	var first [8]byte
@@ -187,13 +187,13 @@ func (s *SortOptions) compare(a, b sortItem) int {
 	switch {
 	case order != 0:
 	case s.Alpha:
-		order = bytes.Compare(a.by, b.by)
+		order = bytes.Compare(a.alphaSortKey, b.alphaSortKey)
 	default:
-		order = bytes.Compare(a.item, b.item)
+		order = bytes.Compare(a.element, b.element)
 	}
 	switch {
 	case order == 0:
-		return a.rank - b.rank
+		return a.originalIndex - b.originalIndex
 	case s.Descending:
 		return -order
 	}
@@ -239,16 +239,16 @@ func sortFirst[T any](list []T, n int, compare func(a, b T) int) {
 
 func (v *View) sortResult(list []sortItem, get [][]byte) [][]byte {
 	for range get { // one by one, since the product of both may overflow
-		v.allowance.Charge(len(list) * sliceBytes)
+		v.replyAllowance.Charge(len(list) * sliceBytes)
 	}
 	if v.Scratch() != nil { // the allowance is unlimited there, and the Monitor has to see the whole allocation
-		v.allowance.NoteAllocation(len(list) * len(get) * sortResultBytes)
+		v.replyAllowance.NoteAllocation(len(list) * len(get) * sortResultBytes)
 	}
 	var out [][]byte
 	v.UnlockedFor(len(list), func() {
 		out = make([][]byte, 0, len(list)*max(1, len(get)))
 		for i := 0; i < len(list) && len(get) == 0; i++ {
-			out = append(out, list[i].item)
+			out = append(out, list[i].element)
 		}
 	})
 	if len(get) == 0 {
@@ -259,7 +259,7 @@ func (v *View) sortResult(list []sortItem, get [][]byte) [][]byte {
 			return nil
 		}
 		for _, pattern := range get {
-			out = append(out, v.byPattern(pattern, it.item))
+			out = append(out, v.byPattern(pattern, it.element))
 		}
 	}
 	return out
@@ -268,7 +268,7 @@ func (v *View) sortResult(list []sortItem, get [][]byte) [][]byte {
 // byPattern returns the string at the key that the pattern makes of an element, or the field of a
 // hash if the pattern has "->". It returns nil if there is none. "#" stands for the element itself.
 func (v *View) byPattern(pattern, item []byte) []byte {
-	v.work.chargeBudgeted(stepsPerVisit + (len(pattern)+len(item))/bytesCopiedPerStep)
+	v.stepMeter.chargeBudgeted(stepsPerVisit + (len(pattern)+len(item))/bytesCopiedPerStep)
 	if string(pattern) == "#" {
 		return item
 	}
@@ -281,7 +281,7 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 		after, field = after[:i], after[i+2:]
 	}
 	key := slices.Concat(before, item, after)
-	v.work.chargeLookups(1)
+	v.stepMeter.chargeLookups(1)
 	if field == nil {
 		if value, ok, err := v.String(key); ok && err == nil {
 			v.ChargeRead(len(value))
@@ -294,15 +294,15 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 		return nil
 	}
 	v.recordAccess(it)
-	c, err := v.mv.HistoricalCollection(it) // not pinned, because there may be one hash for each element
+	c, err := v.storeView.HistoricalCollection(it) // not pinned, because there may be one hash for each element
 	if err != nil {
 		panic(&DiskError{err})
 	}
 	e, ok := c.Lookup(field)
-	if !ok || e.Deadline != 0 && !v.notExpired(e.Deadline) {
+	if !ok || e.DeadlineMillis != 0 && !v.notExpired(e.DeadlineMillis) {
 		return nil
 	}
-	v.work.chargeBudgeted(stepsPerLookup + e.Len()/bytesPerStep)
+	v.stepMeter.chargeBudgeted(stepsPerLookup + e.Len()/bytesPerStep)
 	return v.stableBytes(v.ElementValue(&c, &e))
 }
 
@@ -312,5 +312,5 @@ func (v *View) pausePeriodically(i int) error {
 	if i%pauseEvery == pauseEvery-1 {
 		v.pause()
 	}
-	return v.mv.Err()
+	return v.storeView.Err()
 }

@@ -31,56 +31,56 @@ const databasesDefault = 16
 // Space combines the store with the state derived from it, such as deadlines, leases, directives
 // and scripts. The applier owns it. Readers use a View under the store's read lock.
 type Space struct {
-	Store     *mvcc.Store
-	Leases    *lease.Table // shared leases, and the attached keys by keyspace
-	Databases uint32       // number of databases, the same on every replica; changes only under the store's lock
+	Store         *mvcc.Store
+	Leases        *lease.Table // shared leases, and the attached keys by keyspace
+	DatabaseCount uint32       // number of databases, the same on every replica; changes only under the store's lock
 
-	Expired            uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
-	DroppedCollections uint64 // collections deleted since Open; compaction frees their elements later
-	Evicted            uint64 // keys evicted for maxmemory since Open
+	ExpiredKeyCount    uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
+	DeletedCollections uint64 // collections deleted since Open; compaction frees their elements later
+	EvictedKeyCount    uint64 // keys evicted for maxmemory since Open
 
-	dumpers sync.Pool // of *rdb.Dumper
+	dumperPool sync.Pool // of *rdb.Dumper
 
-	Access *AccessTracking // this node's settings; nil means Redis' defaults
+	AccessTracking *AccessTracking // this node's settings; nil means Redis' defaults
 
-	keyDeadlines   deadlines
-	orphans        orphanedKeys
-	fieldDeadlines fieldDeadlines
-	tx             Tx     // reused: one request is applied at a time
-	budget         Budget // of tx
-	entryBuf       []byte // reused buffer for encoding a stream entry
+	keyDeadlines      deadlineIndex
+	orphanedLeaseKeys orphanedKeys
+	fieldDeadlines    fieldDeadlineIndex
+	reusedTx          Tx         // reused: one request is applied at a time
+	txBudget          StepBudget // of tx
+	entryBuf          []byte     // reused buffer for encoding a stream entry
 
-	semantics Semantics         // in force, the same on every replica; changes only under the store's lock
-	config    map[string]string // directives of the whole group
-	limits    compactLimits     // parsed from config
-	bounds    bounds            // parsed from config
-	etcd      etcdState         // parsed from config
-	texts     texts             // scripts and libraries of functions
-	indexes   Indexes           // of search
-	users     users
+	semantics       SemanticsVersion  // in force, the same on every replica; changes only under the store's lock
+	groupDirectives map[string]string // directives of the whole group
+	listpackLimits  listpackLimits    // parsed from config
+	requestLimits   requestLimits     // parsed from config
+	etcd            etcdSettings      // parsed from config
+	scriptStore     scriptStore       // scripts and libraries of functions
+	indexes         Indexes           // of search
+	users           userStore
 
-	scriptLimits     ScriptLimits
-	lastScriptMicros int64 // the last time that was given to a script
+	scriptLimits         ScriptLimits
+	lastScriptTimeMicros int64 // the last time that was given to a script
 
-	notifyClasses  Class // parsed from notify-keyspace-events
-	hasSubscribers bool  // on this node; changes only under the store's lock
-	messages       messageQueue
+	notifyClasses   EventClass // parsed from notify-keyspace-events
+	hasSubscribers  bool       // on this node; changes only under the store's lock
+	pendingMessages pubSubQueue
 
-	slots      *slot.Table // nil if the group is not a shard; changes only under the store's lock
-	foreign    *slot.Set   // slots.Foreign()
-	relayed    []string    // see Tx.Relay
-	relayBytes int
-	wasShard   atomic.Bool // the group is a shard, or has been one
+	slotTable       *slot.Table // nil if the group is not a shard; changes only under the store's lock
+	foreignSlots    *slot.Set   // slots.Foreign()
+	messagesToRelay []string    // see Tx.Relay
+	relayBytes      int
+	wasShard        atomic.Bool // the group is a shard, or has been one
 
-	origins *origins.Log // of revisions
+	originLog *origins.Log // of revisions
 
-	pinned pinRegistry
+	pinRegistry pinRegistry
 
 	prefetcher    mvcc.Prefetcher
-	valueBuf      []byte        // buffer for building values before they are stored
-	pendingEditor PendingEditor // reused: one request is applied at a time
+	valueBuf      []byte             // buffer for building values before they are stored
+	pendingEditor PendingEntryEditor // reused: one request is applied at a time
 
-	locks []databaseLock // change only under the store's lock
+	databaseLocks []databaseLock // change only under the store's lock
 
 	scratch *ScratchSpace // nil unless this Space belongs to a background request
 }
@@ -88,9 +88,10 @@ type Space struct {
 // Open rebuilds the deadlines from the store, with one walk over the keys. The newest semantics are
 // in force until SetSemantics is called.
 func Open(store *mvcc.Store) *Space {
-	s := &Space{Store: store, Leases: lease.NewTable(), Databases: databasesDefault, semantics: SemanticsNewest,
-		keyDeadlines: newDeadlines(), orphans: orphanedKeys{}, fieldDeadlines: newFieldDeadlines(), limits: defaultLimits(),
-		bounds: boundsOf(nil), scriptLimits: defaultScriptLimits()}
+	s := &Space{Store: store, Leases: lease.NewTable(), DatabaseCount: databasesDefault, semantics: SemanticsNewest,
+		keyDeadlines: newDeadlines(), orphanedLeaseKeys: orphanedKeys{}, fieldDeadlines: newFieldDeadlines(),
+		listpackLimits: defaultLimits(),
+		requestLimits:  boundsOf(nil), scriptLimits: defaultScriptLimits()}
 	s.loadConfig()
 	s.loadTexts()
 	s.loadIndexes()
@@ -119,7 +120,7 @@ func (s *Space) NextDeadline() (deadline int64, ok bool) {
 // Volatile returns the number of keys with a private deadline.
 func (s *Space) Volatile() int {
 	n := 0
-	for _, q := range s.keyDeadlines.queues {
+	for _, q := range s.keyDeadlines.queuesByKeyspace {
 		n += q.Len()
 	}
 	return n
@@ -131,11 +132,11 @@ func (s *Space) track(c *mvcc.Change) {
 	if c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete {
 		return
 	}
-	if c.Existed {
-		s.unregisterExpiry(c.Keyspace, c.Ref, c.Old)
+	if c.ExistedBefore {
+		s.unregisterExpiry(c.Keyspace, c.KeyHandle, c.OldAttrs)
 	}
 	if c.Kind == mvcc.ChangePut {
-		s.registerExpiry(c.Keyspace, c.Ref, c.New)
+		s.registerExpiry(c.Keyspace, c.KeyHandle, c.NewAttrs)
 	}
 }
 
@@ -145,72 +146,72 @@ func (s *Space) untrack(c *mvcc.Change) {
 		return
 	}
 	if c.Kind == mvcc.ChangePut {
-		s.unregisterExpiry(c.Keyspace, c.Ref, c.New)
+		s.unregisterExpiry(c.Keyspace, c.KeyHandle, c.NewAttrs)
 	}
-	if c.Existed {
-		s.registerExpiry(c.Keyspace, c.Ref, c.Old)
-	}
-}
-
-func (s *Space) registerExpiry(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
-	switch {
-	case a.Lease != 0:
-		s.Leases.Attach(a.Lease, uint32(ks), uint32(ref))
-	case a.Deadline != 0:
-		s.keyDeadlines.add(ks, a.Deadline, ref)
+	if c.ExistedBefore {
+		s.registerExpiry(c.Keyspace, c.KeyHandle, c.OldAttrs)
 	}
 }
 
-func (s *Space) unregisterExpiry(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
+func (s *Space) registerExpiry(ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
 	switch {
-	case a.Lease != 0:
-		s.Leases.Detach(a.Lease, uint32(ks), uint32(ref))
-		s.orphans.remove(ks, ref)
-	case a.Deadline != 0:
-		s.keyDeadlines.remove(ks, a.Deadline, ref)
+	case a.LeaseID != 0:
+		s.Leases.Attach(a.LeaseID, uint32(ks), uint32(ref))
+	case a.DeadlineMillis != 0:
+		s.keyDeadlines.add(ks, a.DeadlineMillis, ref)
+	}
+}
+
+func (s *Space) unregisterExpiry(ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
+	switch {
+	case a.LeaseID != 0:
+		s.Leases.Detach(a.LeaseID, uint32(ks), uint32(ref))
+		s.orphanedLeaseKeys.remove(ks, ref)
+	case a.DeadlineMillis != 0:
+		s.keyDeadlines.remove(ks, a.DeadlineMillis, ref)
 	}
 }
 
 // dropUnbound drops all deadlines in keyspaces to which no database is bound any more. No client
 // sees their keys, and compaction frees them.
 func (s *Space) dropUnbound() {
-	bound := map[mvcc.Keyspace]bool{}
+	bound := map[mvcc.KeyspaceID]bool{}
 	for _, b := range s.Store.View().DatabasesWithStaging() {
 		bound[b.Keyspace] = true
 	}
-	for ks := range s.keyDeadlines.queues {
+	for ks := range s.keyDeadlines.queuesByKeyspace {
 		if !bound[ks] {
-			delete(s.keyDeadlines.queues, ks)
+			delete(s.keyDeadlines.queuesByKeyspace, ks)
 		}
 	}
-	for ks := range s.fieldDeadlines.queues {
+	for ks := range s.fieldDeadlines.queuesByKeyspace {
 		if !bound[ks] {
 			s.fieldDeadlines.drop(ks)
 		}
 	}
 	for _, group := range s.Leases.Groups() {
-		if !bound[mvcc.Keyspace(group)] {
+		if !bound[mvcc.KeyspaceID(group)] {
 			s.Leases.Drop(group)
 		}
 	}
 }
 
 // isExpired reports whether an item's own deadline has passed, or its lease no longer exists.
-func (s *Space) isExpired(a mvcc.Attr, now int64) bool {
-	if a.Lease != 0 {
-		return s.Leases.Lookup(a.Lease) == nil
+func (s *Space) isExpired(a mvcc.KeyAttrs, now int64) bool {
+	if a.LeaseID != 0 {
+		return s.Leases.Lookup(a.LeaseID) == nil
 	}
-	return a.Deadline != 0 && a.Deadline <= now
+	return a.DeadlineMillis != 0 && a.DeadlineMillis <= now
 }
 
 // deadline returns when an item expires: its own deadline or that of its lease; 0 means never. If
 // the lease no longer exists, its keys are about to be deleted in the same revision, so they expire
 // at once.
-func (s *Space) deadline(a mvcc.Attr) int64 {
-	if a.Lease == 0 {
-		return a.Deadline
+func (s *Space) deadline(a mvcc.KeyAttrs) int64 {
+	if a.LeaseID == 0 {
+		return a.DeadlineMillis
 	}
-	if l := s.Leases.Lookup(a.Lease); l != nil {
+	if l := s.Leases.Lookup(a.LeaseID); l != nil {
 		return l.Deadline
 	}
 	return 1

@@ -8,15 +8,15 @@ import (
 )
 
 // KeySpan is the range of keys from From up to but not including To. An empty To means no upper
-// limit. If One is set, the span is only the key From.
+// limit. If SingleKey is set, the span is only the key From.
 type KeySpan struct {
-	From, To []byte
-	One      bool
+	From, To  []byte
+	SingleKey bool
 }
 
 // Has reports whether a key is in the span.
 func (s KeySpan) Has(key []byte) bool {
-	if s.One {
+	if s.SingleKey {
 		return bytes.Equal(key, s.From)
 	}
 	return bytes.Compare(key, s.From) >= 0 && (len(s.To) == 0 || bytes.Compare(key, s.To) < 0)
@@ -36,9 +36,9 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 	if v.space.Slots() != nil {
 		return nil, ErrSpanInShard
 	}
-	pauses := v.MayPause && v.FixRevision()
+	pauses := v.MayReleaseLock && v.FixRevision()
 	for {
-		from = v.mv.Strings(v.ks, from, to, pauseEvery, func(it *mvcc.Item) bool {
+		from = v.storeView.Strings(v.keyspace, from, to, pauseEvery, func(it *mvcc.Item) bool {
 			if !v.live(it) {
 				return true
 			}
@@ -46,13 +46,13 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 				beyond = bytes.Clone(it.Key)
 				return false
 			}
-			v.allowance.Charge(entryBytes)
+			v.replyAllowance.Charge(entryBytes)
 			it.Key, it.Value = v.stableBytes(it.Key), v.stableBytes(v.Peek(*it))
 			fn(it)
-			return !it.Cold // a pause follows each read of the disk
+			return !it.ValueOnDisk // a pause follows each read of the disk
 		})
 		if from == nil || beyond != nil {
-			return beyond, v.mv.Err()
+			return beyond, v.storeView.Err()
 		}
 		if pauses {
 			v.pause()
@@ -63,22 +63,22 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 // Strings calls fn with the strings of a span in order, until it returns false. fn must not write.
 // Expired keys that the scan finds are deleted.
 func (tx *Tx) Strings(s KeySpan, fn func(*mvcc.Item) bool) {
-	if s.One {
+	if s.SingleKey {
 		if it, ok := tx.Lookup(s.From); ok && it.Type == mvcc.String {
 			fn(&it)
 		}
 		return
 	}
 	var expired [][]byte
-	tx.mv.View().Between(tx.ks, s.From, s.To, func(it *mvcc.Item) bool {
-		if tx.work.chargeWalk(1); tx.space.isExpired(it.Attr, tx.expiryTime) {
+	tx.storeTx.View().Between(tx.keyspace, s.From, s.To, func(it *mvcc.Item) bool {
+		if tx.stepMeter.chargeWalk(1); tx.space.isExpired(it.KeyAttrs, tx.expiredUpToMillis) {
 			expired = append(expired, bytes.Clone(it.Key))
 			return true
 		}
 		return it.Type != mvcc.String || fn(it)
 	})
 	for _, key := range expired {
-		tx.deleteExpired(tx.ks, key)
+		tx.deleteExpired(tx.keyspace, key)
 	}
 }
 
@@ -92,8 +92,8 @@ func (tx *Tx) ChargeEntry(n int) {
 // LatestRevision returns the newest main revision, which is that of this request if it has changed
 // something.
 func (tx *Tx) LatestRevision() uint64 {
-	if next := tx.mv.Revision(); next.Sub > 0 {
+	if next := tx.storeTx.Revision(); next.Sub > 0 {
 		return next.Main
 	}
-	return tx.mv.View().Revision()
+	return tx.storeTx.View().Revision()
 }

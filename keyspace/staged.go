@@ -15,34 +15,34 @@ import (
 // cleanup is needed after a crash.
 const stagedKeyTTL = 60_000
 
-// Result is the effect of a request that ran on a scratch store, and the state that the effect
-// depends on.
-type Result struct {
-	EnvironmentHash uint64 // see Space.environmentHash
-	Now             int64  // the log time of the scratch store
-	Micros          int64  // the last time that was given to a script, or 0 if no script asked for it
-	StartRevision   uint64 // set if Micros is: the revision at the start; a key changed after it may contain a later time
-	ReadSet         []mvcc.SeenKey
+// ScratchResult is the effect of a request that ran on a scratch store, and the state that the
+// effect depends on.
+type ScratchResult struct {
+	EnvironmentHash  uint64 // see Space.environmentHash
+	LogTimeMillis    int64  // the log time of the scratch store
+	ScriptTimeMicros int64  // the last time that was given to a script, or 0 if no script asked for it
+	StartRevision    uint64 // set if Micros is: the revision at the start; a key changed after it may contain a later time
+	ReadSet          []mvcc.ReadSetKey
 
 	// These are in the log from SemanticsOfRelease4 on.
-	Locked     bool          // the result also depends on the database that its job has kept locked since Now
-	StagedKeys []StagedShape // set if there are chunks, so that ValidateResult can check the staged keys beforehand
-	Chunks     int           // number of staged strings after StagedKeys that hold further Effects
+	UsedLockedDB     bool            // the result also depends on the database that its job has kept locked since Now
+	StagedKeys       []StagedKeyInfo // set if there are chunks, so that ValidateResult can check the staged keys beforehand
+	EffectChunkCount int             // number of staged strings after StagedKeys that hold further ScratchEffects
 
-	Effects
+	ScratchEffects
 }
 
-// StagedShape describes a complete staged key.
-type StagedShape struct {
+// StagedKeyInfo describes a complete staged key.
+type StagedKeyInfo struct {
 	Type mvcc.Type
 	Len  int // see mvcc.StagedKey.Len
 }
 
-// Effects are the changes of a result, or of one of its chunks.
-type Effects struct {
-	Writes   []mvcc.Write
-	Scripts  [][2]string // hashes and texts of the scripts that EVAL has stored
-	Messages []Message
+// ScratchEffects are the changes of a result, or of one of its chunks.
+type ScratchEffects struct {
+	Writes        []mvcc.KeyWrite
+	StoredScripts [][2]string // hashes and texts of the scripts that EVAL has stored
+	Messages      []PubSubMessage
 }
 
 func stagedKeyName(job uint64, n int) []byte {
@@ -51,30 +51,30 @@ func stagedKeyName(job uint64, n int) []byte {
 
 // AddToStaged adds elements to a staged key, which it creates if necessary. ApplyResult detects
 // missing elements later.
-func (tx *Tx) AddToStaged(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
+func (tx *Tx) AddToStaged(job uint64, n int, t mvcc.Type, edits []mvcc.ElementEdit) {
 	key := stagedKeyName(job, n)
 	if t.HasValue() {
 		tx.addToStagedValue(key, t, edits)
 		return
 	}
-	it, ok := tx.mv.Lookup(mvcc.StagingSpace, key)
+	it, ok := tx.storeTx.Lookup(mvcc.StagingSpace, key)
 	if !ok {
-		it = tx.mv.Make(mvcc.StagingSpace, key, mvcc.Attr{Type: t, Deadline: tx.ttlBase + stagedKeyTTL})
+		it = tx.storeTx.Make(mvcc.StagingSpace, key, mvcc.KeyAttrs{Type: t, DeadlineMillis: tx.ttlBaseMillis + stagedKeyTTL})
 	}
-	tx.applyEdits(&it, tx.mv.FillStaged(&it, edits))
+	tx.applyEdits(&it, tx.storeTx.FillStaged(&it, edits))
 }
 
-func (tx *Tx) applyEdits(it *mvcc.Item, edits []mvcc.Edit) bool {
+func (tx *Tx) applyEdits(it *mvcc.Item, edits []mvcc.ElementEdit) bool {
 	for i := range edits {
 		e := &edits[i]
-		if e.Meta && e.Kind == mvcc.EditPut && e.Major == metaHead {
-			var h streamHead
-			if h.decode(e.Value); h.removedAt.Main == unknownRevision {
-				h.removedAt = tx.nextRevision()
+		if e.IsStreamMeta && e.Kind == mvcc.EditPut && e.OrderKey == metaHead {
+			var h streamHeader
+			if h.decode(e.Value); h.lastRemovalRev.Main == unknownRevision {
+				h.lastRemovalRev = tx.nextRevision()
 				e.Value = h.append(nil)
 			}
 		}
-		if !tx.mv.Edit(it, e) {
+		if !tx.storeTx.Edit(it, e) {
 			return false
 		}
 	}
@@ -83,10 +83,10 @@ func (tx *Tx) applyEdits(it *mvcc.Item, edits []mvcc.Edit) bool {
 
 // applyFinalEdits is applyEdits for a stream when nothing will be rolled back. It writes runs of
 // pending entries faster, because clients need no notification for each run.
-func (tx *Tx) applyFinalEdits(it *mvcc.Item, edits []mvcc.Edit) {
+func (tx *Tx) applyFinalEdits(it *mvcc.Item, edits []mvcc.ElementEdit) {
 	for i := range edits {
-		if e := &edits[i]; i > 0 && e.Meta && e.Major == metaRun && e.Kind <= mvcc.EditRemove {
-			tx.mv.EditStreamMetaNoUndo(it, e)
+		if e := &edits[i]; i > 0 && e.IsStreamMeta && e.OrderKey == metaRun && e.Kind <= mvcc.EditRemove {
+			tx.storeTx.EditStreamMetaNoUndo(it, e)
 		} else {
 			tx.applyEdits(it, edits[i:i+1])
 		}
@@ -97,54 +97,55 @@ func (tx *Tx) applyFinalEdits(it *mvcc.Item, edits []mvcc.Edit) {
 func (tx *Tx) RenewStaged(job uint64) {
 	for n := 0; ; n++ {
 		key := stagedKeyName(job, n)
-		it, ok := tx.mv.Lookup(mvcc.StagingSpace, key)
+		it, ok := tx.storeTx.Lookup(mvcc.StagingSpace, key)
 		if !ok {
 			return
 		}
-		if it.Deadline < tx.ttlBase+stagedKeyTTL/2 {
-			it.Deadline = tx.ttlBase + stagedKeyTTL
-			tx.mv.SetAttr(mvcc.StagingSpace, key, it.Attr)
+		if it.DeadlineMillis < tx.ttlBaseMillis+stagedKeyTTL/2 {
+			it.DeadlineMillis = tx.ttlBaseMillis + stagedKeyTTL
+			tx.storeTx.SetAttr(mvcc.StagingSpace, key, it.KeyAttrs)
 		}
 	}
 }
 
 // DropStaged deletes the staged keys of a job.
 func (tx *Tx) DropStaged(job uint64) {
-	for n := 0; tx.mv.Delete(mvcc.StagingSpace, stagedKeyName(job, n)); n++ {
+	for n := 0; tx.storeTx.Delete(mvcc.StagingSpace, stagedKeyName(job, n)); n++ {
 	}
 }
 
 // PutChunk stores a chunk of a result as staged string number n.
 func (tx *Tx) PutChunk(job uint64, n int, chunk []byte) {
-	tx.mv.Put(mvcc.StagingSpace, stagedKeyName(job, n), mvcc.Attr{Type: mvcc.String, Deadline: tx.ttlBase + stagedKeyTTL}, chunk)
+	tx.storeTx.Put(mvcc.StagingSpace, stagedKeyName(job, n), mvcc.KeyAttrs{Type: mvcc.String, DeadlineMillis: tx.ttlBaseMillis +
+		stagedKeyTTL}, chunk)
 }
 
 // TakeChunk deletes and returns a chunk that ValidateResult has found. The chunk is valid until the
 // next Spill.
 func (tx *Tx) TakeChunk(job uint64, n int) []byte {
 	key := stagedKeyName(job, n)
-	it, _ := tx.mv.Lookup(mvcc.StagingSpace, key)
-	chunk, err := tx.mv.Load(it)
+	it, _ := tx.storeTx.Lookup(mvcc.StagingSpace, key)
+	chunk, err := tx.storeTx.Load(it)
 	if err != nil {
 		panic(&DiskError{err})
 	}
-	tx.mv.Delete(mvcc.StagingSpace, key)
+	tx.storeTx.Delete(mvcc.StagingSpace, key)
 	return chunk
 }
 
 // ValidateResult reports whether a result is up to date, and all its chunks and their staged keys
 // exist.
-func (tx *Tx) ValidateResult(job uint64, r *Result) bool {
-	if tx.readOnly || !tx.space.UpToDate(job, r, tx.now) {
+func (tx *Tx) ValidateResult(job uint64, r *ScratchResult) bool {
+	if tx.readOnly || !tx.space.UpToDate(job, r, tx.nowMillis) {
 		return false
 	}
 	for n, d := range r.StagedKeys {
-		if !tx.mv.HasStaged(stagedKeyName(job, n), d.Type, d.Len) {
+		if !tx.storeTx.HasStaged(stagedKeyName(job, n), d.Type, d.Len) {
 			return false
 		}
 	}
-	for n := range r.Chunks {
-		if it, ok := tx.mv.Lookup(mvcc.StagingSpace, stagedKeyName(job, len(r.StagedKeys)+n)); !ok || it.Type != mvcc.String {
+	for n := range r.EffectChunkCount {
+		if it, ok := tx.storeTx.Lookup(mvcc.StagingSpace, stagedKeyName(job, len(r.StagedKeys)+n)); !ok || it.Type != mvcc.String {
 			return false
 		}
 	}
@@ -153,13 +154,13 @@ func (tx *Tx) ValidateResult(job uint64, r *Result) bool {
 
 // ApplyResult applies a validated result without chunks, as the first changes of the request. If a
 // staged key is incomplete, it changes nothing and returns false.
-func (tx *Tx) ApplyResult(job uint64, r *Result) bool {
-	if !tx.ApplyEffects(job, &r.Effects, false) {
+func (tx *Tx) ApplyResult(job uint64, r *ScratchResult) bool {
+	if !tx.ApplyEffects(job, &r.ScratchEffects, false) {
 		tx.DiscardAttempt()
 		return false
 	}
-	if r.Micros > tx.space.lastScriptMicros {
-		tx.space.lastScriptMicros = r.Micros
+	if r.ScriptTimeMicros > tx.space.lastScriptTimeMicros {
+		tx.space.lastScriptTimeMicros = r.ScriptTimeMicros
 		tx.Micros()
 	}
 	return true
@@ -167,27 +168,27 @@ func (tx *Tx) ApplyResult(job uint64, r *Result) bool {
 
 // ApplyEffects makes the changes of a result or a chunk. final means that none will be rolled back.
 // It stops and returns false at a write that does not match the state of the store.
-func (tx *Tx) ApplyEffects(job uint64, e *Effects, final bool) bool {
+func (tx *Tx) ApplyEffects(job uint64, e *ScratchEffects, final bool) bool {
 	for i := range e.Writes {
 		w := &e.Writes[i]
 		var staged []byte
 		if w.Kind == mvcc.WriteStaged {
-			staged = stagedKeyName(job, w.StagedIndex)
+			staged = stagedKeyName(job, w.StagedKeyIndex)
 		}
-		if w.Attr.Lease != 0 && !tx.HasLease(w.Attr.Lease) || !tx.mv.Write(w, staged) {
+		if w.Attr.LeaseID != 0 && !tx.HasLease(w.Attr.LeaseID) || !tx.storeTx.Write(w, staged) {
 			return false
 		}
 		if len(w.Edits) == 0 {
 			continue
 		}
-		it, _ := tx.mv.Lookup(tx.mv.Keyspace(w.DB), w.Key)
+		it, _ := tx.storeTx.Lookup(tx.storeTx.Keyspace(w.DB), w.Key)
 		if (final || i == len(e.Writes)-1) && it.Type == mvcc.Stream && tx.Since(SemanticsOfLongPops) {
 			tx.applyFinalEdits(&it, w.Edits)
 		} else if !tx.applyEdits(&it, w.Edits) {
 			return false
 		}
 	}
-	for _, s := range e.Scripts {
+	for _, s := range e.StoredScripts {
 		_ = tx.StoreScript(s[0], s[1], false) // a script runs even if the script cache is full
 	}
 	for _, m := range e.Messages {
@@ -198,20 +199,21 @@ func (tx *Tx) ApplyEffects(job uint64, e *Effects, final bool) bool {
 
 // UpToDate reports whether a request would read the same data at log time now as it did on its
 // scratch store. It needs the store's read lock.
-func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
-	if l := s.lockOf(job, now); r.Locked && (l == nil || l.frozenAt != r.Now) {
+func (s *Space) UpToDate(job uint64, r *ScratchResult, now int64) bool {
+	if l := s.lockOf(job, now); r.UsedLockedDB && (l == nil || l.frozenAtMillis != r.LogTimeMillis) {
 		return false
 	}
 	mv := s.Store.View()
 	for _, seen := range r.ReadSet {
 		it, _ := mv.Lookup(mv.Keyspace(seen.DB), seen.Key)
-		if it.Mod != seen.Mod || !s.slots.ServesKey(seen.Key) || r.Now < it.Deadline && it.Deadline <= now ||
-			r.Micros != 0 && it.Mod.Main > r.StartRevision {
+		if it.ModRev != seen.ModRev || !s.slotTable.ServesKey(seen.Key) || r.LogTimeMillis < it.DeadlineMillis &&
+			it.DeadlineMillis <= now ||
+			r.ScriptTimeMicros != 0 && it.ModRev.Main > r.StartRevision {
 			return false
 		}
 		if it.Type.HasElementDeadlines() {
-			due := mv.Collection(it).Deadlines
-			then, _ := due.Rank(uint64(r.Now)+1, nil)
+			due := mv.Collection(it).ByDeadline
+			then, _ := due.Rank(uint64(r.LogTimeMillis)+1, nil)
 			if n, _ := due.Rank(uint64(now)+1, nil); n != then {
 				return false
 			}
@@ -225,11 +227,11 @@ func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
 func (s *Space) environmentHash() uint64 {
 	h := fnv.New64a()
 	add := func(name, text string) { fmt.Fprintf(h, " %d %d %s%s", len(name), len(text), name, text) }
-	fmt.Fprintf(h, "%d %d", s.semantics, s.users.serial)
+	fmt.Fprintf(h, "%d %d", s.semantics, s.users.changeSerial)
 	for _, pair := range s.Config() {
 		add(pair[0], pair[1])
 	}
-	for _, l := range s.texts.libs {
+	for _, l := range s.scriptStore.libraries {
 		add(l.Name, l.Code)
 	}
 	for _, r := range s.indexes {

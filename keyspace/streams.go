@@ -15,7 +15,7 @@ import (
 // elements:
 //
 //	Major              Name              Value
-//	1 head             ""                the last ID, and what was removed: streamHead
+//	1 head             ""                the last ID, and what was removed: streamHeader
 //	2 shape            number            field names that entries share: see streams_entry.go
 //	3 group            name              what the group has read: StreamGroup
 //	4 consumer         group, name       when it was last active
@@ -98,60 +98,61 @@ func readSeq(b []byte) (seq uint64) {
 // position returns an element with the Major and Name of the entry.
 func (id StreamID) position() mvcc.Element {
 	if id.Seq == 0 {
-		return mvcc.Element{Major: id.Millis}
+		return mvcc.Element{OrderKey: id.Millis}
 	}
-	return mvcc.Element{Major: id.Millis, Name: appendSeq(make([]byte, 0, 9), id.Seq)}
+	return mvcc.Element{OrderKey: id.Millis, Name: appendSeq(make([]byte, 0, 9), id.Seq)}
 }
 
-func entryID(e *mvcc.Element) StreamID { return StreamID{e.Major, readSeq(e.Name)} }
+func entryID(e *mvcc.Element) StreamID { return StreamID{e.OrderKey, readSeq(e.Name)} }
 
-// streamHead records what is known about entries that the stream no longer has.
-type streamHead struct {
-	last       StreamID      // the last id is at least this one
-	maxDeleted StreamID      // the greatest id that XDEL removed
-	removed    uint64        // number of entries removed, from which the number ever added follows; it may wrap around
-	removedAt  mvcc.Revision // revision of the last removal
+// streamHeader records what is known about entries that the stream no longer has.
+type streamHeader struct {
+	lastID         StreamID      // the last id is at least this one
+	maxDeletedID   StreamID      // the greatest id that XDEL removed
+	removedCount   uint64        // number of entries removed, from which the number ever added follows; it may wrap around
+	lastRemovalRev mvcc.Revision // revision of the last removal
 }
 
-func (h *streamHead) append(dst []byte) []byte {
+func (h *streamHeader) append(dst []byte) []byte {
 	for _, n := range [...]uint64{
-		h.last.Millis, h.last.Seq, h.maxDeleted.Millis, h.maxDeleted.Seq, h.removed, h.removedAt.Main, uint64(h.removedAt.Sub),
+		h.lastID.Millis, h.lastID.Seq, h.maxDeletedID.Millis, h.maxDeletedID.Seq, h.removedCount, h.lastRemovalRev.Main,
+		uint64(h.lastRemovalRev.Sub),
 	} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	return dst
 }
 
-func (h *streamHead) decode(b []byte) {
-	r := metaReader{b}
-	h.last = r.id()
-	h.maxDeleted = r.id()
-	h.removed = r.number()
-	h.removedAt = mvcc.Revision{Main: r.number(), Sub: uint32(r.number())}
+func (h *streamHeader) decode(b []byte) {
+	r := streamMetaDecoder{b}
+	h.lastID = r.id()
+	h.maxDeletedID = r.id()
+	h.removedCount = r.number()
+	h.lastRemovalRev = mvcc.Revision{Main: r.number(), Sub: uint32(r.number())}
 }
 
-// metaReader decodes the values of a stream's meta elements. This program wrote them, so a missing
-// field is read as zero.
-type metaReader struct{ b []byte }
+// streamMetaDecoder decodes the values of a stream's meta elements. This program wrote them, so a
+// missing field is read as zero.
+type streamMetaDecoder struct{ unread []byte }
 
-func (r *metaReader) number() uint64 {
-	n, size := binary.Uvarint(r.b)
-	r.b = r.b[max(size, 0):]
+func (r *streamMetaDecoder) number() uint64 {
+	n, size := binary.Uvarint(r.unread)
+	r.unread = r.unread[max(size, 0):]
 	return n
 }
 
-func (r *metaReader) signed() int64 {
-	n, size := binary.Varint(r.b)
-	r.b = r.b[max(size, 0):]
+func (r *streamMetaDecoder) signed() int64 {
+	n, size := binary.Varint(r.unread)
+	r.unread = r.unread[max(size, 0):]
 	return n
 }
 
-func (r *metaReader) id() StreamID { return StreamID{r.number(), r.number()} }
+func (r *streamMetaDecoder) id() StreamID { return StreamID{r.number(), r.number()} }
 
-func (r *metaReader) bytes() []byte {
-	n := min(r.number(), uint64(len(r.b)))
-	s := r.b[:n:n]
-	r.b = r.b[n:]
+func (r *streamMetaDecoder) bytes() []byte {
+	n := min(r.number(), uint64(len(r.unread)))
+	s := r.unread[:n:n]
+	r.unread = r.unread[n:]
 	return s
 }
 
@@ -163,45 +164,45 @@ func appendID(dst []byte, id StreamID) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, id.Millis), id.Seq)
 }
 
-// Stream is a handle for changing the stream at a key. Unlike other collections, a stream still
-// exists when it is empty.
-type Stream struct {
-	elements
+// StreamWriter is a handle for changing the stream at a key. Unlike other collections, a stream
+// still exists when it is empty.
+type StreamWriter struct {
+	collectionWriter
 	buf []byte // buffer for encoding an element
 }
 
 // Stream returns the stream at key, which may be absent; ErrWrongType if it is another type.
-func (tx *Tx) Stream(key []byte) (Stream, error) {
+func (tx *Tx) Stream(key []byte) (StreamWriter, error) {
 	e, err := tx.elements(key, mvcc.Stream)
-	return Stream{elements: e}, err
+	return StreamWriter{collectionWriter: e}, err
 }
 
 // Create creates the key without an entry, unless it exists.
-func (s *Stream) Create() {
-	if !s.live {
+func (s *StreamWriter) Create() {
+	if !s.keyExists {
 		s.create(HintCompact)
 	}
 }
 
 // Content returns the current content of the stream. The key must exist, and the content is valid
 // until the next change.
-func (s *Stream) Content() StreamContent {
-	return StreamContent{c: s.collectionForScan(), tx: s.tx}
+func (s *StreamWriter) Content() StreamReader {
+	return StreamReader{collection: s.collectionForScan(), tx: s.tx}
 }
 
-func (s *Stream) putMeta(major uint64, name, value []byte) {
-	s.tx.mv.PutStreamMeta(&s.it, mvcc.Element{Major: major, Name: name, Value: value})
+func (s *StreamWriter) putMeta(major uint64, name, value []byte) {
+	s.tx.storeTx.PutStreamMeta(&s.item, mvcc.Element{OrderKey: major, Name: name, Value: value})
 }
 
-func (s *Stream) deleteMeta(major uint64, name []byte) {
-	s.tx.mv.DeleteStreamMeta(&s.it, mvcc.Element{Major: major, Name: name})
+func (s *StreamWriter) deleteMeta(major uint64, name []byte) {
+	s.tx.storeTx.DeleteStreamMeta(&s.item, mvcc.Element{OrderKey: major, Name: name})
 }
 
-func (s *Stream) putHead(h *streamHead) { s.putMeta(metaHead, nil, h.append(nil)) }
+func (s *StreamWriter) putHead(h *streamHeader) { s.putMeta(metaHead, nil, h.append(nil)) }
 
 // LastID returns the greatest id that the stream ever had, or zero if the key does not exist.
-func (s *Stream) LastID() StreamID {
-	if !s.live {
+func (s *StreamWriter) LastID() StreamID {
+	if !s.keyExists {
 		return StreamID{}
 	}
 	c := s.Content()
@@ -212,31 +213,31 @@ func (s *Stream) LastID() StreamID {
 const entryBufMax = 16 << 10
 
 // Add appends an entry. Its id must be greater than LastID. It creates the key if necessary.
-func (s *Stream) Add(id StreamID, pairs [][]byte) {
+func (s *StreamWriter) Add(id StreamID, pairs [][]byte) {
 	s.Create()
 	space := s.tx.space
 	text := s.appendEntry(space.entryBuf[:0], pairs)
 	e := id.position()
 	e.Value = text
-	s.tx.mv.Push(&s.it, true, e)
+	s.tx.storeTx.Push(&s.item, true, e)
 	if cap(text) <= entryBufMax {
 		space.entryBuf = text
 	}
 }
 
 // Delete removes entries, and returns how many of them existed.
-func (s *Stream) Delete(ids []StreamID) (removed int) {
-	if !s.live {
+func (s *StreamWriter) Delete(ids []StreamID) (removed int) {
+	if !s.keyExists {
 		return 0
 	}
 	c := s.Content()
 	h := c.head()
-	h.last = c.LastID()
+	h.lastID = c.LastID()
 	for _, id := range ids {
-		if s.tx.mv.DeleteElement(s.it.Ref, id.position()) {
+		if s.tx.storeTx.DeleteElement(s.item.KeyHandle, id.position()) {
 			removed++
-			if id.Compare(h.maxDeleted) > 0 {
-				h.maxDeleted = id
+			if id.Compare(h.maxDeletedID) > 0 {
+				h.maxDeletedID = id
 			}
 		}
 	}
@@ -244,45 +245,45 @@ func (s *Stream) Delete(ids []StreamID) (removed int) {
 	return removed
 }
 
-func (s *Stream) recordRemoved(h *streamHead, n int) {
+func (s *StreamWriter) recordRemoved(h *streamHeader, n int) {
 	if n > 0 {
-		h.removed += uint64(n)
-		h.removedAt = s.tx.nextRevision()
+		h.removedCount += uint64(n)
+		h.lastRemovalRev = s.tx.nextRevision()
 		s.putHead(h)
 	}
 }
 
-// TrimOptions say which entries Trim removes: the oldest ones, until MaxLen are left, or up to
-// MinID.
-type TrimOptions struct {
-	ByID        bool
-	MaxLen      int64    // number of entries that stay
-	MinID       StreamID // with ByID: the first id that stays
-	Approximate bool     // remove only what would be whole nodes in Redis, so that not every XADD removes something
-	Limit       int64    // with Approximate: the most entries to remove; 0 means no limit, and TrimLimitDefault a hundred nodes
-	Refs        RefPolicy
+// StreamTrimOptions say which entries Trim removes: the oldest ones, until MaxLen are left, or up
+// to MinID.
+type StreamTrimOptions struct {
+	ByMinID          bool
+	MaxLen           int64    // number of entries that stay
+	MinID            StreamID // with ByMinID: the first id that stays
+	Approximate      bool     // remove only what would be whole nodes in Redis, so that not every XADD removes something
+	RemovalsMax      int64    // with Approximate: the most entries to remove; 0 means no limit, and TrimLimitDefault a hundred nodes
+	PendingRefPolicy PendingRefPolicy
 }
 
 // Trim removes the oldest entries, and returns how many.
-func (s *Stream) Trim(t *TrimOptions) int {
-	if !s.live {
+func (s *StreamWriter) Trim(t *StreamTrimOptions) int {
+	if !s.keyExists {
 		return 0
 	}
 	c := s.Content()
 	n := int64(c.Len())
-	if t.ByID {
+	if t.ByMinID {
 		n = int64(c.rank(t.MinID))
 	} else {
 		n = max(n-t.MaxLen, 0)
 	}
 	h := c.head()
 	if t.Approximate {
-		n = s.wholeNodes(t, n, int64(c.Len()), h.removed)
+		n = s.wholeNodes(t, n, int64(c.Len()), h.removedCount)
 	}
 	if n <= 0 {
 		return 0
 	}
-	if t.Refs != KeepRefs && c.GroupCount() > 0 {
+	if t.PendingRefPolicy != KeepRefs && c.GroupCount() > 0 {
 		return s.trimRefs(t, int(n))
 	}
 	s.trimOldest(int(n))
@@ -290,13 +291,13 @@ func (s *Stream) Trim(t *TrimOptions) int {
 }
 
 // trimOldest removes the n oldest entries.
-func (s *Stream) trimOldest(n int) {
+func (s *StreamWriter) trimOldest(n int) {
 	if n == 0 {
 		return
 	}
 	c := s.Content()
 	h := c.head()
-	h.last = c.LastID()
+	h.lastID = c.LastID()
 	s.popMany(n, false)
 	s.recordRemoved(&h, n)
 }
@@ -304,8 +305,8 @@ func (s *Stream) trimOldest(n int) {
 // wholeNodes returns how many of the n oldest entries are in whole nodes. A node begins at every
 // hundredth entry ever added, and after stream-node-max-bytes. With DELREF and ACKED, Redis also
 // trims inside a node.
-func (s *Stream) wholeNodes(t *TrimOptions, n, all int64, removed uint64) int64 {
-	node, limit := s.tx.space.limits.streamNodeEntries(), t.Limit
+func (s *StreamWriter) wholeNodes(t *StreamTrimOptions, n, all int64, removed uint64) int64 {
+	node, limit := s.tx.space.listpackLimits.streamNodeEntries(), t.RemovalsMax
 	if limit == TrimLimitDefault {
 		limit = min(100*node, trimLimitDefaultMax)
 	}
@@ -319,7 +320,7 @@ func (s *Stream) wholeNodes(t *TrimOptions, n, all int64, removed uint64) int64 
 	switch {
 	case !s.tx.Since(SemanticsOfRedis8):
 		return whole
-	case t.Refs != KeepRefs:
+	case t.PendingRefPolicy != KeepRefs:
 		return n
 	}
 	return s.fullNodes(max(whole, 0), n)
@@ -330,15 +331,15 @@ const nodeEntryBytes = 10
 
 // fullNodes divides the entries with the ranks from..to into nodes by their size, and returns the
 // rank at which the last node begins.
-func (s *Stream) fullNodes(from, to int64) (begins int64) {
-	limit := s.tx.space.limits.streamBytes
+func (s *StreamWriter) fullNodes(from, to int64) (begins int64) {
+	limit := s.tx.space.listpackLimits.streamNodeBytesMax
 	if limit <= 0 || from == to {
 		return from
 	}
 	begins = from
 	rank, size := from, int64(0)
 	s.collection().Ascend(int(from), func(e *mvcc.Element) bool {
-		entry := max(int64(len(e.Value)), int64(e.Cold)) + nodeEntryBytes
+		entry := max(int64(len(e.Value)), int64(e.ColdValueLen)) + nodeEntryBytes
 		if size += entry; size >= limit {
 			begins, size = rank, entry
 		}
@@ -350,21 +351,21 @@ func (s *Stream) fullNodes(from, to int64) (begins int64) {
 
 // SetIDOptions are what XSETID sets. Nil leaves a field as it is.
 type SetIDOptions struct {
-	Last    StreamID
-	Added   *uint64
-	Deleted *StreamID
+	LastID       StreamID
+	EntriesAdded *uint64
+	MaxDeletedID *StreamID
 }
 
 // SetID changes the last id and the counters of the stream, which must exist.
-func (s *Stream) SetID(f SetIDOptions) {
+func (s *StreamWriter) SetID(f SetIDOptions) {
 	c := s.Content()
 	h := c.head()
-	h.last = f.Last
-	if f.Added != nil {
-		h.removed = *f.Added - uint64(c.Len())
+	h.lastID = f.LastID
+	if f.EntriesAdded != nil {
+		h.removedCount = *f.EntriesAdded - uint64(c.Len())
 	}
-	if f.Deleted != nil && !f.Deleted.IsZero() {
-		h.maxDeleted = *f.Deleted
+	if f.MaxDeletedID != nil && !f.MaxDeletedID.IsZero() {
+		h.maxDeletedID = *f.MaxDeletedID
 	}
 	s.putHead(&h)
 }
@@ -377,25 +378,25 @@ const trimLimitDefaultMax = 1_000_000
 
 // streamNodeEntries returns how many entries Redis stores in one node. Trimming with ~ removes
 // whole nodes.
-func (l *compactLimits) streamNodeEntries() int64 {
-	if l.streamEntries <= 0 {
-		return defaultLimits().streamEntries
+func (l *listpackLimits) streamNodeEntries() int64 {
+	if l.streamNodeEntriesMax <= 0 {
+		return defaultLimits().streamNodeEntriesMax
 	}
-	return l.streamEntries
+	return l.streamNodeEntriesMax
 }
 
 // StreamNodeEntries returns how many entries Redis stores in one node.
-func (v *View) StreamNodeEntries() int64 { return v.space.limits.streamNodeEntries() }
+func (v *View) StreamNodeEntries() int64 { return v.space.listpackLimits.streamNodeEntries() }
 
 // copyStreamMeta copies all data of a stream except its entries to another.
 func (tx *Tx) copyStreamMeta(from mvcc.Item, to *mvcc.Item) {
-	var strings arena
+	var strings byteArena
 	var list []mvcc.Element
-	tx.mv.Collection(from).Meta.Ascend(0, func(e *mvcc.Element) bool {
-		list = append(list, mvcc.Element{Major: e.Major, Name: strings.copy(e.Name), Value: strings.copy(e.Value)})
+	tx.storeTx.Collection(from).StreamMeta.Ascend(0, func(e *mvcc.Element) bool {
+		list = append(list, mvcc.Element{OrderKey: e.OrderKey, Name: strings.copy(e.Name), Value: strings.copy(e.Value)})
 		return true
 	})
 	for _, e := range list {
-		tx.mv.PutStreamMeta(to, e)
+		tx.storeTx.PutStreamMeta(to, e)
 	}
 }

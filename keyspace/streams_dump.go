@@ -14,18 +14,18 @@ import (
 const stepsPerDumpedEntry = 300
 
 // dumpValue returns the stream in the form for dumps and RDB files. Its strings alias the store.
-func (c *StreamContent) dumpValue() *rdb.StreamValue {
+func (c *StreamReader) dumpValue() *rdb.StreamValue {
 	d := &rdb.StreamValue{
 		Last: rdb.StreamID(c.LastID()), First: rdb.StreamID(c.FirstID()),
 		MaxDeleted: rdb.StreamID(c.MaxDeletedID()), Added: c.Added(),
 	}
-	c.view.work.chargeScriptOnly(c.Len() * stepsPerDumpedEntry)
+	c.view.stepMeter.chargeScriptOnly(c.Len() * stepsPerDumpedEntry)
 	c.view.UnlockedFor(c.Len(), func() { d.Entries = make([]rdb.Entry, 0, c.Len()) })
 	c.Range(StreamID{}, StreamIDMax(), c.Len(), false, func(e *StreamEntry) {
-		d.Entries = append(d.Entries, rdb.Entry{ID: rdb.StreamID(e.ID), Pairs: slices.Clone(e.Pairs)})
+		d.Entries = append(d.Entries, rdb.Entry{ID: rdb.StreamID(e.ID), Pairs: slices.Clone(e.FieldValuePairs)})
 	})
 	for _, g := range c.Groups() {
-		out := rdb.Group{Name: g.Name, Last: rdb.StreamID(g.Last), Read: g.Read}
+		out := rdb.Group{Name: g.Name, Last: rdb.StreamID(g.LastDeliveredID), Read: g.EntriesRead}
 		consumerIndex := map[string]int{}
 		members := c.Consumers(g.Name)
 		if _, has := c.Consumer(g.Name, nil); !has && c.hasReleased(g.Name) {
@@ -33,11 +33,12 @@ func (c *StreamContent) dumpValue() *rdb.StreamValue {
 		}
 		for i, m := range members {
 			consumerIndex[string(m.Name)] = i
-			out.Consumers = append(out.Consumers, rdb.Consumer{Name: m.Name, Seen: m.Seen, Active: m.Active})
+			out.Consumers = append(out.Consumers, rdb.Consumer{Name: m.Name, Seen: m.SeenAtMillis, Active: m.ActiveAtMillis})
 		}
-		c.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *StreamPending) bool {
+		c.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *PendingEntry) bool {
 			out.Pending = appendYielding(out.Pending, rdb.Pending{
-				ID: rdb.StreamID(p.ID), Consumer: consumerIndex[string(p.Consumer)], Delivered: p.Delivered, Deliveries: p.Deliveries,
+				ID: rdb.StreamID(p.ID), Consumer: consumerIndex[string(p.Consumer)], Delivered: p.DeliveredAtMillis,
+				Deliveries: p.DeliveryCount,
 			})
 			return true
 		})
@@ -47,18 +48,18 @@ func (c *StreamContent) dumpValue() *rdb.StreamValue {
 }
 
 // restore fills an empty stream from a dump.
-func (s *Stream) restore(d *rdb.StreamValue) {
+func (s *StreamWriter) restore(d *rdb.StreamValue) {
 	s.Reserve(len(d.Entries))
 	for _, e := range d.Entries {
 		s.Add(StreamID(e.ID), e.Pairs)
 	}
-	s.putHead(&streamHead{
-		last: StreamID(d.Last), maxDeleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)),
-		removedAt: s.tx.nextRevision(),
+	s.putHead(&streamHeader{
+		lastID: StreamID(d.Last), maxDeletedID: StreamID(d.MaxDeleted), removedCount: d.Added - uint64(len(d.Entries)),
+		lastRemovalRev: s.tx.nextRevision(),
 	})
 	for i := range d.Groups {
 		g := &d.Groups[i]
-		s.PutGroup(&StreamGroup{Name: g.Name, Last: StreamID(g.Last), Read: g.Read})
+		s.PutGroup(&StreamGroup{Name: g.Name, LastDeliveredID: StreamID(g.Last), EntriesRead: g.Read})
 		for _, m := range g.Consumers {
 			if s.tx.Since(SemanticsOfRedis8) {
 				if isReleasedPlaceholder(&m) {
@@ -66,17 +67,17 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 				}
 				m.Active = max(m.Active, 0) // Redis writes -1 for never
 			}
-			s.PutConsumer(g.Name, &StreamConsumer{Name: m.Name, Seen: m.Seen, Active: m.Active})
+			s.PutConsumer(g.Name, &StreamConsumer{Name: m.Name, SeenAtMillis: m.Seen, ActiveAtMillis: m.Active})
 		}
 		e := s.EditPending(g.Name)
 		for _, p := range g.Pending {
-			e.Put(StreamPending{ID: StreamID(p.ID), Consumer: g.Consumers[p.Consumer].Name, Delivered: p.Delivered,
-				Deliveries: p.Deliveries})
+			e.Put(PendingEntry{ID: StreamID(p.ID), Consumer: g.Consumers[p.Consumer].Name, DeliveredAtMillis: p.Delivered,
+				DeliveryCount: p.Deliveries})
 		}
 		e.Flush()
 	}
 	for e := range idempotencyMeta(d.Once) {
-		s.putMeta(e.Major, e.Name, e.Value)
+		s.putMeta(e.OrderKey, e.Name, e.Value)
 	}
 }
 
@@ -92,7 +93,7 @@ func idempotencyMeta(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
 			return
 		}
 		o := StreamIdempotency{d.Seconds, d.Most, d.Added, d.Duplicates}
-		if !yield(mvcc.Element{Major: metaIdempotency, Value: o.append(nil)}) {
+		if !yield(mvcc.Element{OrderKey: metaIdempotency, Value: o.append(nil)}) {
 			return
 		}
 		for _, p := range d.Producers {
@@ -104,8 +105,8 @@ func idempotencyMeta(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
 				}
 				seen[entry] = true
 				value := binary.AppendVarint(appendID(nil, entry), int64(min(entry.Millis, math.MaxInt64)))
-				if !yield(mvcc.Element{Major: metaProducerID, Name: append(prefix, sent.Name...), Value: value}) ||
-					!yield(mvcc.Element{Major: metaProducerOrder, Name: appendRunName(prefix, entry), Value: sent.Name}) {
+				if !yield(mvcc.Element{OrderKey: metaProducerID, Name: append(prefix, sent.Name...), Value: value}) ||
+					!yield(mvcc.Element{OrderKey: metaProducerOrder, Name: appendRunName(prefix, entry), Value: sent.Name}) {
 					return
 				}
 			}

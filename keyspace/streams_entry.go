@@ -21,7 +21,7 @@ const shapesMax = 64 // including 0, which stands for none
 
 // appendEntry appends the value of an entry that becomes the last one. Fields and values alternate
 // in pairs.
-func (s *Stream) appendEntry(dst []byte, pairs [][]byte) []byte {
+func (s *StreamWriter) appendEntry(dst []byte, pairs [][]byte) []byte {
 	shape := s.shapeFor(pairs)
 	dst = binary.AppendUvarint(dst, uint64(shape))
 	for i, b := range pairs {
@@ -33,13 +33,13 @@ func (s *Stream) appendEntry(dst []byte, pairs [][]byte) []byte {
 }
 
 // shapeFor returns the shape for the next entry, or 0 if none fits.
-func (s *Stream) shapeFor(pairs [][]byte) int {
-	last, ok := s.tx.mv.End(&s.it, true)
+func (s *StreamWriter) shapeFor(pairs [][]byte) int {
+	last, ok := s.tx.storeTx.End(&s.item, true)
 	if !ok {
 		return 0
 	}
 	value := s.tx.ElementValue(&last)
-	r := metaReader{value}
+	r := streamMetaDecoder{value}
 	shape := int(r.number())
 	c := s.Content()
 	if shape > 0 {
@@ -49,12 +49,12 @@ func (s *Stream) shapeFor(pairs [][]byte) int {
 		return shape
 	}
 	for i := 0; i < len(pairs); i += 2 {
-		if len(r.b) == 0 || string(r.bytes()) != string(pairs[i]) {
+		if len(r.unread) == 0 || string(r.bytes()) != string(pairs[i]) {
 			return 0
 		}
 		r.bytes()
 	}
-	if len(r.b) > 0 {
+	if len(r.unread) > 0 {
 		return 0
 	}
 	for shape = 1; shape < shapesMax; shape++ {
@@ -79,18 +79,18 @@ func (s *Stream) shapeFor(pairs [][]byte) int {
 
 // sameNames reports whether an entry has the fields of a shape.
 func sameNames(shape []byte, pairs [][]byte) bool {
-	r := metaReader{shape}
+	r := streamMetaDecoder{shape}
 	for i := 0; i < len(pairs); i += 2 {
-		if len(r.b) == 0 || string(r.bytes()) != string(pairs[i]) {
+		if len(r.unread) == 0 || string(r.bytes()) != string(pairs[i]) {
 			return false
 		}
 	}
-	return len(r.b) == 0
+	return len(r.unread) == 0
 }
 
 // shape returns the length-prefixed names of a shape, or nil if there is none.
-func (c *StreamContent) shape(number int) []byte {
-	e, ok := c.c.Meta.Find(metaShape, []byte{byte(number)})
+func (c *StreamReader) shape(number int) []byte {
+	e, ok := c.collection.StreamMeta.Find(metaShape, []byte{byte(number)})
 	if !ok {
 		return nil
 	}
@@ -99,40 +99,40 @@ func (c *StreamContent) shape(number int) []byte {
 
 // StreamEntry is an entry. Fields and values alternate. It aliases the store.
 type StreamEntry struct {
-	ID    StreamID
-	Pairs [][]byte
+	ID              StreamID
+	FieldValuePairs [][]byte
 }
 
-// decodeEntry decodes an entry into a StreamEntry, and reuses its Pairs slice.
-func (c *StreamContent) decodeEntry(e *mvcc.Element, into *StreamEntry) {
-	into.ID, into.Pairs = entryID(e), into.Pairs[:0]
-	r := metaReader{c.value(e)}
+// decodeEntry decodes an entry into a StreamEntry, and reuses its FieldValuePairs slice.
+func (c *StreamReader) decodeEntry(e *mvcc.Element, into *StreamEntry) {
+	into.ID, into.FieldValuePairs = entryID(e), into.FieldValuePairs[:0]
+	r := streamMetaDecoder{c.value(e)}
 	shape := int(r.number())
 	if shape == 0 {
-		for len(r.b) > 0 {
-			into.Pairs = append(into.Pairs, r.bytes())
+		for len(r.unread) > 0 {
+			into.FieldValuePairs = append(into.FieldValuePairs, r.bytes())
 		}
 		return
 	}
-	if shape != c.cachedShape || c.shapeNames == nil {
-		c.cachedShape, c.shapeNames = shape, c.shapeNames[:0]
-		for names := (metaReader{c.shape(shape)}); len(names.b) > 0; {
-			c.shapeNames = append(c.shapeNames, names.bytes())
+	if shape != c.cachedFieldListID || c.cachedFieldNames == nil {
+		c.cachedFieldListID, c.cachedFieldNames = shape, c.cachedFieldNames[:0]
+		for names := (streamMetaDecoder{c.shape(shape)}); len(names.unread) > 0; {
+			c.cachedFieldNames = append(c.cachedFieldNames, names.bytes())
 		}
 	}
-	into.Pairs = slices.Grow(into.Pairs, 2*len(c.shapeNames))
-	for _, name := range c.shapeNames {
-		into.Pairs = append(into.Pairs, name, r.bytes())
+	into.FieldValuePairs = slices.Grow(into.FieldValuePairs, 2*len(c.cachedFieldNames))
+	for _, name := range c.cachedFieldNames {
+		into.FieldValuePairs = append(into.FieldValuePairs, name, r.bytes())
 	}
 }
 
 // historicalEntry returns an entry that a stream once had, read from its record. Shapes are never
 // removed, so the current ones give its fields. The entry belongs to the caller.
 func (v *View) historicalEntry(it mvcc.Item, e *mvcc.Element) (entry StreamEntry) {
-	c := StreamContent{c: mvcc.Collection{Meta: v.mv.CurrentStreamMeta(it)}}
+	c := StreamReader{collection: mvcc.Collection{StreamMeta: v.storeView.CurrentStreamMeta(it)}}
 	c.decodeEntry(e, &entry)
-	for i, b := range entry.Pairs {
-		entry.Pairs[i] = append([]byte{}, b...)
+	for i, b := range entry.FieldValuePairs {
+		entry.FieldValuePairs[i] = append([]byte{}, b...)
 	}
 	return entry
 }

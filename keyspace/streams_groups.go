@@ -9,26 +9,26 @@ import (
 
 // StreamGroup is a consumer group.
 type StreamGroup struct {
-	Name []byte
-	Last StreamID // the last one delivered
-	Read int64    // number of entries read, as Redis counts them; -1 if it is not known
+	Name            []byte
+	LastDeliveredID StreamID // the last one delivered
+	EntriesRead     int64    // number of entries read, as Redis counts them; -1 if it is not known
 }
 
 // StreamConsumer is one consumer of a group.
 type StreamConsumer struct {
-	Name   []byte
-	Seen   int64 // time of its last request, in milliseconds of log time
-	Active int64 // when it last got an entry; 0 means never
+	Name           []byte
+	SeenAtMillis   int64 // time of its last request, in milliseconds of log time
+	ActiveAtMillis int64 // when it last got an entry; 0 means never
 }
 
 func (g *StreamGroup) decode(e *mvcc.Element) {
-	r := metaReader{e.Value}
-	g.Name, g.Last, g.Read = e.Name, r.id(), r.signed()
+	r := streamMetaDecoder{e.Value}
+	g.Name, g.LastDeliveredID, g.EntriesRead = e.Name, r.id(), r.signed()
 }
 
 // Group returns the group with that name.
-func (c *StreamContent) Group(name []byte) (g StreamGroup, ok bool) {
-	e, ok := c.c.Meta.Find(metaGroup, name)
+func (c *StreamReader) Group(name []byte) (g StreamGroup, ok bool) {
+	e, ok := c.collection.StreamMeta.Find(metaGroup, name)
 	if ok {
 		g.decode(&e)
 	}
@@ -36,7 +36,7 @@ func (c *StreamContent) Group(name []byte) (g StreamGroup, ok bool) {
 }
 
 // Groups returns all groups, by name.
-func (c *StreamContent) Groups() (list []StreamGroup) {
+func (c *StreamReader) Groups() (list []StreamGroup) {
 	c.eachMeta(metaGroup, nil, nil, func(_ []byte, e *mvcc.Element) bool {
 		list = append(list, StreamGroup{})
 		list[len(list)-1].decode(e)
@@ -46,11 +46,11 @@ func (c *StreamContent) Groups() (list []StreamGroup) {
 }
 
 // GroupCount returns how many groups there are.
-func (c *StreamContent) GroupCount() int { return c.countMeta(metaGroup, nil) }
+func (c *StreamReader) GroupCount() int { return c.countMeta(metaGroup, nil) }
 
 // Lag returns how many entries the group has not read yet.
-func (c *StreamContent) Lag(g *StreamGroup) int {
-	next, ok := g.Last.Next()
+func (c *StreamReader) Lag(g *StreamGroup) int {
+	next, ok := g.LastDeliveredID.Next()
 	if !ok {
 		return 0
 	}
@@ -59,19 +59,19 @@ func (c *StreamContent) Lag(g *StreamGroup) int {
 
 // ShownLag is Lag as XINFO shows it. Redis trusts ENTRIESREAD, so a number that is too high lowers
 // the lag, even below zero.
-func (c *StreamContent) ShownLag(g *StreamGroup) int64 {
+func (c *StreamReader) ShownLag(g *StreamGroup) int64 {
 	lag, deleted := int64(c.Lag(g)), c.MaxDeletedID()
-	counted := g.Read != entriesReadUnknown && c.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.Last) < 0)
+	counted := g.EntriesRead != entriesReadUnknown && c.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.LastDeliveredID) < 0)
 	if counted && c.view.Since(SemanticsOfRedis8) {
-		return min(lag, int64(c.Added())-g.Read)
+		return min(lag, int64(c.Added())-g.EntriesRead)
 	}
 	return lag
 }
 
 // Consumers returns the consumers of a group, by name.
-func (c *StreamContent) Consumers(group []byte) (list []StreamConsumer) {
+func (c *StreamReader) Consumers(group []byte) (list []StreamConsumer) {
 	c.eachMeta(metaConsumer, appendSized(nil, group), nil, func(name []byte, e *mvcc.Element) bool {
-		r := metaReader{e.Value}
+		r := streamMetaDecoder{e.Value}
 		list = append(list, StreamConsumer{name, r.signed(), r.signed()})
 		return true
 	})
@@ -79,28 +79,28 @@ func (c *StreamContent) Consumers(group []byte) (list []StreamConsumer) {
 }
 
 // ConsumerCount returns how many consumers a group has.
-func (c *StreamContent) ConsumerCount(group []byte) int {
+func (c *StreamReader) ConsumerCount(group []byte) int {
 	return c.countMeta(metaConsumer, appendSized(nil, group))
 }
 
 // Consumer returns the consumer with that name.
-func (c *StreamContent) Consumer(group, name []byte) (found StreamConsumer, ok bool) {
-	e, ok := c.c.Meta.Find(metaConsumer, append(appendSized(nil, group), name...))
+func (c *StreamReader) Consumer(group, name []byte) (found StreamConsumer, ok bool) {
+	e, ok := c.collection.StreamMeta.Find(metaConsumer, append(appendSized(nil, group), name...))
 	if ok {
-		r := metaReader{e.Value}
+		r := streamMetaDecoder{e.Value}
 		found = StreamConsumer{name, r.signed(), r.signed()}
 	}
 	return found, ok
 }
 
 // PutGroup creates or changes a group.
-func (s *Stream) PutGroup(g *StreamGroup) {
-	s.buf = binary.AppendVarint(appendID(s.buf[:0], g.Last), g.Read)
+func (s *StreamWriter) PutGroup(g *StreamGroup) {
+	s.buf = binary.AppendVarint(appendID(s.buf[:0], g.LastDeliveredID), g.EntriesRead)
 	s.putMeta(metaGroup, g.Name, s.buf)
 }
 
 // DropGroup removes a group with its consumers and pending entries.
-func (s *Stream) DropGroup(name []byte) {
+func (s *StreamWriter) DropGroup(name []byte) {
 	for _, major := range [...]uint64{metaConsumer, metaRun} {
 		s.deleteMetaPrefix(major, appendSized(nil, name))
 	}
@@ -108,10 +108,10 @@ func (s *Stream) DropGroup(name []byte) {
 }
 
 // PutConsumer creates or changes a consumer.
-func (s *Stream) PutConsumer(group []byte, m *StreamConsumer) {
+func (s *StreamWriter) PutConsumer(group []byte, m *StreamConsumer) {
 	s.buf = append(appendSized(s.buf[:0], group), m.Name...)
 	name := len(s.buf)
-	s.buf = binary.AppendVarint(binary.AppendVarint(s.buf, m.Seen), m.Active)
+	s.buf = binary.AppendVarint(binary.AppendVarint(s.buf, m.SeenAtMillis), m.ActiveAtMillis)
 	s.putMeta(metaConsumer, s.buf[:name], s.buf[name:])
 }
 
@@ -121,26 +121,26 @@ const seenResolutionMillis = 100
 
 // TouchConsumer records a request of a consumer, and whether it got an entry. It creates the
 // consumer if necessary, and reports whether it did.
-func (s *Stream) TouchConsumer(group, name []byte, active bool) (created bool) {
+func (s *StreamWriter) TouchConsumer(group, name []byte, active bool) (created bool) {
 	c := s.Content()
 	m, existed := c.Consumer(group, name)
-	now := s.tx.now
-	if existed && now-m.Seen < seenResolutionMillis && (!active || now-m.Active < seenResolutionMillis) {
+	now := s.tx.nowMillis
+	if existed && now-m.SeenAtMillis < seenResolutionMillis && (!active || now-m.ActiveAtMillis < seenResolutionMillis) {
 		return false
 	}
-	m.Name, m.Seen = name, now
+	m.Name, m.SeenAtMillis = name, now
 	if active {
-		m.Active = now
+		m.ActiveAtMillis = now
 	}
 	s.PutConsumer(group, &m)
 	return !existed
 }
 
 // DropConsumer removes a consumer with its pending entries, and returns how many there were.
-func (s *Stream) DropConsumer(group, name []byte) (pending int) {
+func (s *StreamWriter) DropConsumer(group, name []byte) (pending int) {
 	c := s.Content()
 	var ids []StreamID
-	c.Pending(group, StreamID{}, StreamIDMax(), func(p *StreamPending) bool {
+	c.Pending(group, StreamID{}, StreamIDMax(), func(p *PendingEntry) bool {
 		if string(p.Consumer) == string(name) {
 			ids = append(ids, p.ID)
 		}
@@ -164,21 +164,21 @@ const entriesReadUnknown = -1
 
 // advance moves a group's position to an entry that it reads. The entry must exist, and deleted is
 // the greatest ID that was ever deleted.
-func (c *StreamContent) advance(g *StreamGroup, id, deleted StreamID) {
-	if id.Compare(g.Last) <= 0 {
+func (c *StreamReader) advance(g *StreamGroup, id, deleted StreamID) {
+	if id.Compare(g.LastDeliveredID) <= 0 {
 		return
 	}
-	if g.Read != entriesReadUnknown && (deleted.IsZero() || deleted.Compare(id) < 0) {
-		g.Read = min(g.Read, math.MaxInt64-1) + 1
+	if g.EntriesRead != entriesReadUnknown && (deleted.IsZero() || deleted.Compare(id) < 0) {
+		g.EntriesRead = min(g.EntriesRead, math.MaxInt64-1) + 1
 	} else {
-		g.Read = c.readUpTo(id, deleted)
+		g.EntriesRead = c.readUpTo(id, deleted)
 	}
-	g.Last = id
+	g.LastDeliveredID = id
 }
 
 // readUpTo returns how many entries were ever added up to an existing id, or -1 if that is not
 // known.
-func (c *StreamContent) readUpTo(id, deleted StreamID) int64 {
+func (c *StreamReader) readUpTo(id, deleted StreamID) int64 {
 	switch {
 	case id == c.LastID():
 		return int64(min(c.Added(), math.MaxInt64))
@@ -190,7 +190,7 @@ func (c *StreamContent) readUpTo(id, deleted StreamID) int64 {
 
 // Deliver gives a consumer entries that its group has not read yet, by their ids. If pending is
 // true, they wait for its acknowledgement.
-func (s *Stream) Deliver(g StreamGroup, consumer []byte, ids []StreamID, pending bool) {
+func (s *StreamWriter) Deliver(g StreamGroup, consumer []byte, ids []StreamID, pending bool) {
 	c, group := s.Content(), g.Name
 	deleted := c.MaxDeletedID()
 	for _, id := range ids {
@@ -202,7 +202,7 @@ func (s *Stream) Deliver(g StreamGroup, consumer []byte, ids []StreamID, pending
 	}
 	e := s.EditPending(group)
 	for _, id := range ids {
-		e.Put(StreamPending{ID: id, Consumer: consumer, Delivered: s.tx.now, Deliveries: 1})
+		e.Put(PendingEntry{ID: id, Consumer: consumer, DeliveredAtMillis: s.tx.nowMillis, DeliveryCount: 1})
 	}
 	e.Flush()
 }

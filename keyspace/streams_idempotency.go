@@ -25,46 +25,46 @@ const (
 
 // StreamIdempotency holds the settings and counters for entries with an idempotency ID.
 type StreamIdempotency struct {
-	Seconds    uint64 // how long an id is remembered
-	MaxSize    uint64 // number of ids remembered for one producer
-	Added      uint64 // number of entries added with an id
-	Duplicates uint64 // number of entries that were sent again
+	RetentionSeconds  uint64 // how long an id is remembered
+	IDsPerProducerMax uint64 // number of ids remembered for one producer
+	AddedCount        uint64 // number of entries added with an id
+	DuplicateCount    uint64 // number of entries that were sent again
 }
 
 // Idempotency returns the settings and counters. It returns false, with the default settings, if
 // the stream has none of its own.
-func (c *StreamContent) Idempotency() (o StreamIdempotency, ok bool) {
-	e, ok := c.c.Meta.Find(metaIdempotency, nil)
+func (c *StreamReader) Idempotency() (o StreamIdempotency, ok bool) {
+	e, ok := c.collection.StreamMeta.Find(metaIdempotency, nil)
 	if !ok {
-		return StreamIdempotency{Seconds: IdempotencySecondsDefault, MaxSize: IdempotencySizeDefault}, false
+		return StreamIdempotency{RetentionSeconds: IdempotencySecondsDefault, IDsPerProducerMax: IdempotencySizeDefault}, false
 	}
-	r := metaReader{e.Value}
+	r := streamMetaDecoder{e.Value}
 	return StreamIdempotency{r.number(), r.number(), r.number(), r.number()}, true
 }
 
 func (o *StreamIdempotency) append(dst []byte) []byte {
-	for _, n := range [...]uint64{o.Seconds, o.MaxSize, o.Added, o.Duplicates} {
+	for _, n := range [...]uint64{o.RetentionSeconds, o.IDsPerProducerMax, o.AddedCount, o.DuplicateCount} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	return dst
 }
 
-func (s *Stream) putIdempotency(o *StreamIdempotency) {
+func (s *StreamWriter) putIdempotency(o *StreamIdempotency) {
 	s.buf = o.append(s.buf[:0])
 	s.putMeta(metaIdempotency, nil, s.buf)
 }
 
 // SetIdempotency changes the settings, and forgets all IDs if they differ from the old ones. A
 // setting of 0 is left unchanged.
-func (s *Stream) SetIdempotency(seconds, maxSize uint64) {
+func (s *StreamWriter) SetIdempotency(seconds, maxSize uint64) {
 	c := s.Content()
 	o, existed := c.Idempotency()
 	was := o
 	if seconds > 0 {
-		o.Seconds = seconds
+		o.RetentionSeconds = seconds
 	}
 	if maxSize > 0 {
-		o.MaxSize = maxSize
+		o.IDsPerProducerMax = maxSize
 	}
 	if existed && o == was && s.tx.Since(SemanticsOfRedis8) {
 		return
@@ -80,9 +80,9 @@ const bytesHashedPerStep = 2
 
 // ContentID returns an id made from an entry's content, for producers that give none. Equal fields
 // and values have equal ids.
-func (s *Stream) ContentID(producer []byte, pairs [][]byte) []byte {
+func (s *StreamWriter) ContentID(producer []byte, pairs [][]byte) []byte {
 	for _, b := range pairs {
-		s.tx.work.chargeBudgeted(len(b) / bytesHashedPerStep)
+		s.tx.stepMeter.chargeBudgeted(len(b) / bytesHashedPerStep)
 	}
 	legacy := legacyContentID(pairs)
 	if _, remembered := s.LookupProducerID(producer, legacy); remembered || !s.tx.Since(SemanticsOfRedis8) {
@@ -121,17 +121,17 @@ func legacyContentID(pairs [][]byte) []byte {
 
 // LookupProducerID returns the entry that a producer has added under an id. It returns false if no
 // such id is remembered.
-func (s *Stream) LookupProducerID(producer, id []byte) (entry StreamID, ok bool) {
-	if !s.live {
+func (s *StreamWriter) LookupProducerID(producer, id []byte) (entry StreamID, ok bool) {
+	if !s.keyExists {
 		return entry, false
 	}
 	c := s.Content()
-	e, ok := c.c.Meta.Find(metaProducerID, append(appendSized(nil, producer), id...))
+	e, ok := c.collection.StreamMeta.Find(metaProducerID, append(appendSized(nil, producer), id...))
 	if !ok {
 		return entry, false
 	}
 	o, _ := c.Idempotency()
-	r := metaReader{e.Value}
+	r := streamMetaDecoder{e.Value}
 	entry = r.id()
 	return entry, !s.idExpired(&o, r.signed())
 }
@@ -142,45 +142,45 @@ func (s *Stream) LookupProducerID(producer, id []byte) (entry StreamID, ok bool)
 // The log of a Redis server names the ID of each entry that it added, and is read here much faster
 // than it was written. So the entry IDs, not the clock, tell how much time has passed between two
 // entries. An entry from a replication source is never a duplicate.
-func (s *Stream) CheckDuplicate(producer, id []byte, given StreamID) (entry StreamID, ok bool) {
+func (s *StreamWriter) CheckDuplicate(producer, id []byte, given StreamID) (entry StreamID, ok bool) {
 	if entry, ok = s.LookupProducerID(producer, id); !ok {
 		return entry, false
 	}
 	c := s.Content()
 	o, _ := c.Idempotency()
-	expired := given.Millis > entry.Millis && given.Millis-entry.Millis >= o.Seconds*1000
+	expired := given.Millis > entry.Millis && given.Millis-entry.Millis >= o.RetentionSeconds*1000
 	if (expired || s.tx.fromSource()) && s.tx.Since(SemanticsOfRedis8) {
 		return entry, false
 	}
-	o.Duplicates++
+	o.DuplicateCount++
 	s.putIdempotency(&o)
 	return entry, true
 }
 
 // idExpired reports whether an ID that was recorded at that time is too old.
-func (s *Stream) idExpired(o *StreamIdempotency, at int64) bool {
-	return s.tx.now-at >= int64(o.Seconds)*1000
+func (s *StreamWriter) idExpired(o *StreamIdempotency, at int64) bool {
+	return s.tx.nowMillis-at >= int64(o.RetentionSeconds)*1000
 }
 
 // RecordProducerID records the ID under which a producer has added an entry, and evicts some old
 // IDs.
-func (s *Stream) RecordProducerID(producer, id []byte, entry StreamID) {
+func (s *StreamWriter) RecordProducerID(producer, id []byte, entry StreamID) {
 	c := s.Content()
 	o, _ := c.Idempotency()
-	o.Added++
+	o.AddedCount++
 	s.putIdempotency(&o)
 	prefix := appendSized(nil, producer)
 	name := append(prefix[:len(prefix):len(prefix)], id...)
-	if e, existed := c.c.Meta.Find(metaProducerID, name); existed { // the id was too old, but not removed yet
-		r := metaReader{e.Value}
+	if e, existed := c.collection.StreamMeta.Find(metaProducerID, name); existed { // the id was too old, but not removed yet
+		r := streamMetaDecoder{e.Value}
 		s.deleteMeta(metaProducerOrder, appendRunName(prefix[:len(prefix):len(prefix)], r.id()))
 	}
 	c = s.Content()
-	if e, existed := c.c.Meta.Find(metaProducerOrder, appendRunName(prefix[:len(prefix):len(prefix)], entry)); existed &&
+	if e, existed := c.collection.StreamMeta.Find(metaProducerOrder, appendRunName(prefix[:len(prefix):len(prefix)], entry)); existed &&
 		s.tx.Since(SemanticsOfRedis8) {
 		s.deleteMeta(metaProducerID, append(prefix[:len(prefix):len(prefix)], e.Value...)) // an entry has one id for each producer
 	}
-	s.putMeta(metaProducerID, name, binary.AppendVarint(appendID(nil, entry), s.tx.now))
+	s.putMeta(metaProducerID, name, binary.AppendVarint(appendID(nil, entry), s.tx.nowMillis))
 	s.putMeta(metaProducerOrder, appendRunName(prefix[:len(prefix):len(prefix)], entry), id)
 	for range idsEvictedPerAdd {
 		if !s.evictOldestID(&o, prefix) {
@@ -190,18 +190,18 @@ func (s *Stream) RecordProducerID(producer, id []byte, entry StreamID) {
 }
 
 // evictOldestID removes the oldest id of a producer if there are too many, or if it is too old.
-func (s *Stream) evictOldestID(o *StreamIdempotency, prefix []byte) bool {
+func (s *StreamWriter) evictOldestID(o *StreamIdempotency, prefix []byte) bool {
 	c := s.Content()
-	rank, _ := c.c.Meta.Rank(metaProducerOrder, prefix)
-	oldest, ok := c.c.Meta.At(rank)
-	if !ok || oldest.Major != metaProducerOrder || !hasPrefix(oldest.Name, prefix) {
+	rank, _ := c.collection.StreamMeta.Rank(metaProducerOrder, prefix)
+	oldest, ok := c.collection.StreamMeta.At(rank)
+	if !ok || oldest.OrderKey != metaProducerOrder || !hasPrefix(oldest.Name, prefix) {
 		return false
 	}
 	name := append(prefix[:len(prefix):len(prefix)], oldest.Value...)
-	sent, _ := c.c.Meta.Find(metaProducerID, name)
-	r := metaReader{sent.Value}
+	sent, _ := c.collection.StreamMeta.Find(metaProducerID, name)
+	r := streamMetaDecoder{sent.Value}
 	r.id()
-	if c.countMeta(metaProducerOrder, prefix) <= int(o.MaxSize) && !s.idExpired(o, r.signed()) {
+	if c.countMeta(metaProducerOrder, prefix) <= int(o.IDsPerProducerMax) && !s.idExpired(o, r.signed()) {
 		return false
 	}
 	s.deleteMeta(metaProducerOrder, append([]byte{}, oldest.Name...))
@@ -210,9 +210,9 @@ func (s *Stream) evictOldestID(o *StreamIdempotency, prefix []byte) bool {
 }
 
 // deleteMetaPrefix removes all meta elements with that major whose names start with prefix.
-func (s *Stream) deleteMetaPrefix(major uint64, prefix []byte) {
+func (s *StreamWriter) deleteMetaPrefix(major uint64, prefix []byte) {
 	c := s.Content()
-	var names arena
+	var names byteArena
 	var all [][]byte
 	c.eachMeta(major, prefix, nil, func(_ []byte, e *mvcc.Element) bool {
 		all = append(all, names.copy(e.Name))
@@ -226,15 +226,15 @@ func (s *Stream) deleteMetaPrefix(major uint64, prefix []byte) {
 
 // IdempotencyCounts returns how many producers and ids the stream remembers. Ids that are too old
 // count until they are removed.
-func (c *StreamContent) IdempotencyCounts() (producers, ids int) {
+func (c *StreamReader) IdempotencyCounts() (producers, ids int) {
 	ids = c.countMeta(metaProducerID, nil)
-	for rank, _ := c.c.Meta.Rank(metaProducerID, nil); ; producers++ {
-		e, ok := c.c.Meta.At(rank)
-		if !ok || e.Major != metaProducerID {
+	for rank, _ := c.collection.StreamMeta.Rank(metaProducerID, nil); ; producers++ {
+		e, ok := c.collection.StreamMeta.At(rank)
+		if !ok || e.OrderKey != metaProducerID {
 			return producers, ids
 		}
-		r := metaReader{e.Name}
+		r := streamMetaDecoder{e.Name}
 		r.bytes()
-		rank += c.countMeta(metaProducerID, e.Name[:len(e.Name)-len(r.b)])
+		rank += c.countMeta(metaProducerID, e.Name[:len(e.Name)-len(r.unread)])
 	}
 }

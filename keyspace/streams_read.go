@@ -7,20 +7,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// StreamContent is the content of a stream, as a view or a request sees it. Its results are valid
+// StreamReader is the content of a stream, as a view or a request sees it. Its results are valid
 // as long as that is.
-type StreamContent struct {
-	c    mvcc.Collection
-	tx   *Tx   // loads cold values in a request
-	view *View // loads cold values in a view
+type StreamReader struct {
+	collection mvcc.Collection
+	tx         *Tx   // loads cold values in a request
+	view       *View // loads cold values in a view
 
-	cachedShape int // the shape whose names are in shapeNames
-	shapeNames  [][]byte
+	cachedFieldListID int // the shape whose names are in shapeNames
+	cachedFieldNames  [][]byte
 }
 
 // Stream returns the stream at key; false if there is none, and ErrWrongType if it is of another
 // type. It counts as an access to the key.
-func (v *View) Stream(key []byte) (s StreamContent, ok bool, err error) {
+func (v *View) Stream(key []byte) (s StreamReader, ok bool, err error) {
 	c, ok, err := v.Elements(key, mvcc.Stream)
 	if !ok {
 		return s, false, err
@@ -28,68 +28,68 @@ func (v *View) Stream(key []byte) (s StreamContent, ok bool, err error) {
 	return v.streamContent(&c), true, nil
 }
 
-func (v *View) streamContent(c *mvcc.Collection) StreamContent {
-	return StreamContent{c: *c, view: v}
+func (v *View) streamContent(c *mvcc.Collection) StreamReader {
+	return StreamReader{collection: *c, view: v}
 }
 
 // value returns the value of an entry.
-func (c *StreamContent) value(e *mvcc.Element) []byte {
+func (c *StreamReader) value(e *mvcc.Element) []byte {
 	switch {
-	case e.Cold == 0:
+	case e.ColdValueLen == 0:
 		return e.Value
 	case c.tx != nil:
 		return c.tx.ElementValue(e)
 	}
-	return c.view.ElementValue(&c.c, e)
+	return c.view.ElementValue(&c.collection, e)
 }
 
 // work returns the meter of the request or view.
-func (c *StreamContent) work() meter {
+func (c *StreamReader) work() stepMeter {
 	switch {
 	case c.tx != nil:
-		return c.tx.work
+		return c.tx.stepMeter
 	case c.view != nil:
-		return c.view.work
+		return c.view.stepMeter
 	}
-	return meter{}
+	return stepMeter{}
 }
 
 // chargeEntry charges for an entry of a reply. Members that build no reply must charge the same.
-func (c *StreamContent) chargeEntry(e *mvcc.Element) {
+func (c *StreamReader) chargeEntry(e *mvcc.Element) {
 	c.work().chargeBudgeted(stepsPerLookup + e.Len()/bytesCopiedPerStep)
 }
 
 // Len returns the number of entries.
-func (c *StreamContent) Len() int { return c.c.Len() }
+func (c *StreamReader) Len() int { return c.collection.Len() }
 
 // MetaLen returns the number of meta elements, which is the length of a scan over them.
-func (c *StreamContent) MetaLen() int { return c.c.Meta.Len() }
+func (c *StreamReader) MetaLen() int { return c.collection.StreamMeta.Len() }
 
-func (c *StreamContent) head() (h streamHead) {
-	if e, ok := c.c.Meta.Find(metaHead, nil); ok {
+func (c *StreamReader) head() (h streamHeader) {
+	if e, ok := c.collection.StreamMeta.Find(metaHead, nil); ok {
 		h.decode(e.Value)
 	}
 	return h
 }
 
 // rank returns how many entries come before an id.
-func (c *StreamContent) rank(id StreamID) int {
+func (c *StreamReader) rank(id StreamID) int {
 	at := id.position()
-	n, _ := c.c.Rank(at.Major, at.Name)
+	n, _ := c.collection.Rank(at.OrderKey, at.Name)
 	return n
 }
 
 // Has reports whether there is an entry with that id.
-func (c *StreamContent) Has(id StreamID) bool {
+func (c *StreamReader) Has(id StreamID) bool {
 	c.work().chargeBudgeted(2 * stepsPerLookup)
 	at := id.position()
-	_, ok := c.c.Find(at.Major, at.Name)
+	_, ok := c.collection.Find(at.OrderKey, at.Name)
 	return ok
 }
 
 // idAt returns the id of the entry with a rank; zero if there is none.
-func (c *StreamContent) idAt(rank int) StreamID {
-	e, ok := c.c.At(rank)
+func (c *StreamReader) idAt(rank int) StreamID {
+	e, ok := c.collection.At(rank)
 	if !ok {
 		return StreamID{}
 	}
@@ -97,34 +97,34 @@ func (c *StreamContent) idAt(rank int) StreamID {
 }
 
 // LastID returns the greatest id that the stream ever had.
-func (c *StreamContent) LastID() StreamID {
+func (c *StreamReader) LastID() StreamID {
 	last, h := c.idAt(c.Len()-1), c.head()
-	if h.last.Compare(last) > 0 {
-		return h.last
+	if h.lastID.Compare(last) > 0 {
+		return h.lastID
 	}
 	return last
 }
 
 // FirstID returns the id of the first entry; zero if there is none.
-func (c *StreamContent) FirstID() StreamID { return c.idAt(0) }
+func (c *StreamReader) FirstID() StreamID { return c.idAt(0) }
 
 // NewestID returns the id of the last entry that exists; zero if there is none.
-func (c *StreamContent) NewestID() StreamID { return c.idAt(c.Len() - 1) }
+func (c *StreamReader) NewestID() StreamID { return c.idAt(c.Len() - 1) }
 
 // Added returns how many entries were ever added.
-func (c *StreamContent) Added() uint64 {
+func (c *StreamReader) Added() uint64 {
 	h := c.head()
-	return h.removed + uint64(c.Len())
+	return h.removedCount + uint64(c.Len())
 }
 
 // MaxDeletedID returns the greatest id that was deleted, except by trimming.
-func (c *StreamContent) MaxDeletedID() StreamID {
+func (c *StreamReader) MaxDeletedID() StreamID {
 	h := c.head()
-	return h.maxDeleted
+	return h.maxDeletedID
 }
 
 // CountBetween returns how many entries there are from one id to another, both included.
-func (c *StreamContent) CountBetween(from, to StreamID) int {
+func (c *StreamReader) CountBetween(from, to StreamID) int {
 	n := c.Len()
 	if next, ok := to.Next(); ok {
 		n = c.rank(next)
@@ -134,7 +134,7 @@ func (c *StreamContent) CountBetween(from, to StreamID) int {
 
 // Range calls fn with at most count entries from one ID to another, both included. If reverse is
 // true, it starts with the last one. The entry is the same object each time.
-func (c *StreamContent) Range(from, to StreamID, count int, reverse bool, fn func(*StreamEntry)) {
+func (c *StreamReader) Range(from, to StreamID, count int, reverse bool, fn func(*StreamEntry)) {
 	n := min(c.CountBetween(from, to), count)
 	if n == 0 {
 		return
@@ -149,15 +149,15 @@ func (c *StreamContent) Range(from, to StreamID, count int, reverse bool, fn fun
 	}
 	first := c.rank(from)
 	if reverse {
-		c.c.Descend(first+c.CountBetween(from, to)-1, each)
+		c.collection.Descend(first+c.CountBetween(from, to)-1, each)
 	} else {
-		c.c.Ascend(first, each)
+		c.collection.Ascend(first, each)
 	}
 }
 
 // After returns the rank of the first entry after an ID, and the number of entries from there to
 // the end.
-func (c *StreamContent) After(id StreamID) (rank, n int) {
+func (c *StreamReader) After(id StreamID) (rank, n int) {
 	next, ok := id.Next()
 	if !ok {
 		return 0, 0
@@ -168,11 +168,11 @@ func (c *StreamContent) After(id StreamID) (rank, n int) {
 
 // IDs calls fn with the ids of n entries, beginning with the one of a rank. There must be that
 // many.
-func (c *StreamContent) IDs(rank, n int, fn func(StreamID)) {
+func (c *StreamReader) IDs(rank, n int, fn func(StreamID)) {
 	if n == 0 {
 		return
 	}
-	c.c.Ascend(rank, func(e *mvcc.Element) bool {
+	c.collection.Ascend(rank, func(e *mvcc.Element) bool {
 		c.chargeEntry(e)
 		fn(entryID(e))
 		n--
@@ -182,12 +182,12 @@ func (c *StreamContent) IDs(rank, n int, fn func(StreamID)) {
 
 // EntriesFrom calls fn with n entries, beginning with the one of a rank. There must be that many.
 // The entry is the same object each time.
-func (c *StreamContent) EntriesFrom(rank, n int, fn func(*StreamEntry)) {
+func (c *StreamReader) EntriesFrom(rank, n int, fn func(*StreamEntry)) {
 	if n == 0 {
 		return
 	}
 	var entry StreamEntry
-	c.c.Ascend(rank, func(e *mvcc.Element) bool {
+	c.collection.Ascend(rank, func(e *mvcc.Element) bool {
 		c.chargeEntry(e)
 		c.decodeEntry(e, &entry)
 		fn(&entry)
@@ -198,9 +198,9 @@ func (c *StreamContent) EntriesFrom(rank, n int, fn func(*StreamEntry)) {
 
 // ReadEntry reads the entry with an id; false if there is none. If into is nil, it only counts the
 // steps.
-func (c *StreamContent) ReadEntry(id StreamID, into *StreamEntry) bool {
+func (c *StreamReader) ReadEntry(id StreamID, into *StreamEntry) bool {
 	at := id.position()
-	e, ok := c.c.Find(at.Major, at.Name)
+	e, ok := c.collection.Find(at.OrderKey, at.Name)
 	c.work().chargeBudgeted(stepsPerSortedItem)
 	if c.chargeEntry(&e); ok && into != nil {
 		c.decodeEntry(&e, into)
@@ -210,28 +210,28 @@ func (c *StreamContent) ReadEntry(id StreamID, into *StreamEntry) bool {
 
 // eachMeta calls fn with the meta elements with that major whose names start with prefix, starting
 // at the name from, until fn returns false. fn gets the names without the prefix.
-func (c *StreamContent) eachMeta(major uint64, prefix, from []byte, fn func(name []byte, e *mvcc.Element) bool) {
-	rank, _ := c.c.Meta.Rank(major, append(prefix[:len(prefix):len(prefix)], from...))
-	c.c.Meta.Ascend(rank, func(e *mvcc.Element) bool {
+func (c *StreamReader) eachMeta(major uint64, prefix, from []byte, fn func(name []byte, e *mvcc.Element) bool) {
+	rank, _ := c.collection.StreamMeta.Rank(major, append(prefix[:len(prefix):len(prefix)], from...))
+	c.collection.StreamMeta.Ascend(rank, func(e *mvcc.Element) bool {
 		c.work().chargeBudgeted(stepsPerLookup + len(e.Name)/bytesPerStep)
-		return e.Major == major && bytes.HasPrefix(e.Name, prefix) && fn(e.Name[len(prefix):], e)
+		return e.OrderKey == major && bytes.HasPrefix(e.Name, prefix) && fn(e.Name[len(prefix):], e)
 	})
 }
 
 // countMeta returns the number of meta elements with that major whose names start with prefix.
-func (c *StreamContent) countMeta(major uint64, prefix []byte) int {
-	from, _ := c.c.Meta.Rank(major, prefix)
-	to := c.c.Meta.Len()
+func (c *StreamReader) countMeta(major uint64, prefix []byte) int {
+	from, _ := c.collection.StreamMeta.Rank(major, prefix)
+	to := c.collection.StreamMeta.Len()
 	if upper := bytes.Clone(prefix); len(upper) > 0 {
 		for i := len(upper) - 1; i >= 0; i-- {
 			if upper[i]++; upper[i] != 0 {
-				to, _ = c.c.Meta.Rank(major, upper[:i+1])
+				to, _ = c.collection.StreamMeta.Rank(major, upper[:i+1])
 				return to - from
 			}
 		}
 	}
 	if major < math.MaxUint64 {
-		to, _ = c.c.Meta.Rank(major+1, nil)
+		to, _ = c.collection.StreamMeta.Rank(major+1, nil)
 	}
 	return to - from
 }

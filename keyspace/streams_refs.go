@@ -7,18 +7,18 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// RefPolicy says what deleting an entry does to groups in which the entry is pending.
-type RefPolicy uint8
+// PendingRefPolicy says what deleting an entry does to groups in which the entry is pending.
+type PendingRefPolicy uint8
 
 const (
-	KeepRefs   RefPolicy = iota // KEEPREF: the entry is deleted, and its ID stays pending
-	DeleteRefs                  // DELREF: the ID is also removed from all groups
-	OnlyAcked                   // ACKED: the entry is kept until every group has read and acknowledged it
+	KeepRefs   PendingRefPolicy = iota // KEEPREF: the entry is deleted, and its ID stays pending
+	DeleteRefs                         // DELREF: the ID is also removed from all groups
+	OnlyAcked                          // ACKED: the entry is kept until every group has read and acknowledged it
 )
 
 // RemoveRefs removes IDs from the pending entries of all groups.
-func (s *Stream) RemoveRefs(ids []StreamID) {
-	if !s.live || len(ids) == 0 {
+func (s *StreamWriter) RemoveRefs(ids []StreamID) {
+	if !s.keyExists || len(ids) == 0 {
 		return
 	}
 	c := s.Content()
@@ -32,8 +32,8 @@ func (s *Stream) RemoveRefs(ids []StreamID) {
 }
 
 // groupNames returns the names of all groups, which stay valid when the stream changes.
-func (c *StreamContent) groupNames() (names [][]byte) {
-	var strings arena
+func (c *StreamReader) groupNames() (names [][]byte) {
+	var strings byteArena
 	for _, g := range c.Groups() {
 		names = append(names, strings.copy(g.Name))
 	}
@@ -41,11 +41,11 @@ func (c *StreamContent) groupNames() (names [][]byte) {
 }
 
 // IsReferenced reports whether some group has not read an entry, or has not acknowledged it.
-func (c *StreamContent) IsReferenced(id StreamID) bool {
+func (c *StreamReader) IsReferenced(id StreamID) bool {
 	for _, g := range c.Groups() {
-		referenced := g.Last.Compare(id) < 0
+		referenced := g.LastDeliveredID.Compare(id) < 0
 		if !referenced {
-			c.Pending(g.Name, id, id, func(*StreamPending) bool {
+			c.Pending(g.Name, id, id, func(*PendingEntry) bool {
 				referenced = true
 				return false
 			})
@@ -59,20 +59,20 @@ func (c *StreamContent) IsReferenced(id StreamID) bool {
 
 // readByAll returns the ID up to which all groups have read, or the last possible ID if there are
 // no groups.
-func (c *StreamContent) readByAll() StreamID {
+func (c *StreamReader) readByAll() StreamID {
 	lowest := StreamIDMax()
 	for _, g := range c.Groups() {
-		if g.Last.Compare(lowest) < 0 {
-			lowest = g.Last
+		if g.LastDeliveredID.Compare(lowest) < 0 {
+			lowest = g.LastDeliveredID
 		}
 	}
 	return lowest
 }
 
 // pendingUpTo returns the IDs up to last that some group has not acknowledged, in order.
-func (c *StreamContent) pendingUpTo(last StreamID) (ids []StreamID) {
+func (c *StreamReader) pendingUpTo(last StreamID) (ids []StreamID) {
 	for _, g := range c.Groups() {
-		c.Pending(g.Name, StreamID{}, last, func(p *StreamPending) bool {
+		c.Pending(g.Name, StreamID{}, last, func(p *PendingEntry) bool {
 			ids = append(ids, p.ID)
 			return true
 		})
@@ -84,10 +84,10 @@ func (c *StreamContent) pendingUpTo(last StreamID) (ids []StreamID) {
 // trimRefs deletes those of the n oldest entries that t.Refs allows, and with DeleteRefs their
 // pending IDs too. It returns how many entries it deleted. With MAXLEN, a later entry is deleted
 // for each one that has to stay.
-func (s *Stream) trimRefs(t *TrimOptions, n int) int {
-	c, refs := s.Content(), t.Refs
+func (s *StreamWriter) trimRefs(t *StreamTrimOptions, n int) int {
+	c, refs := s.Content(), t.PendingRefPolicy
 	if refs == OnlyAcked {
-		if !t.ByID && s.tx.Since(SemanticsOfRedis8) {
+		if !t.ByMinID && s.tx.Since(SemanticsOfRedis8) {
 			for _, id := range c.pendingUpTo(c.readByAll()) {
 				if c.rank(id) >= n {
 					break
@@ -134,10 +134,12 @@ func (s *Stream) trimRefs(t *TrimOptions, n int) int {
 // IdlePending returns at most n pending entries of a group that were delivered at the time until or
 // earlier and are still in the stream. The oldest deliveries come first, after all entries that
 // XNACK has released.
-func (c *StreamContent) IdlePending(group []byte, until int64, n int) (list []StreamPending) {
-	older := func(a, b StreamPending) int { return cmp.Or(cmp.Compare(a.Delivered, b.Delivered), a.ID.Compare(b.ID)) }
-	c.eachRun(group, StreamID{}, func(run []StreamPending) bool {
-		if run[0].Delivered > until { // all entries of a run were delivered together
+func (c *StreamReader) IdlePending(group []byte, until int64, n int) (list []PendingEntry) {
+	older := func(a, b PendingEntry) int {
+		return cmp.Or(cmp.Compare(a.DeliveredAtMillis, b.DeliveredAtMillis), a.ID.Compare(b.ID))
+	}
+	c.eachRun(group, StreamID{}, func(run []PendingEntry) bool {
+		if run[0].DeliveredAtMillis > until { // all entries of a run were delivered together
 			return true
 		}
 		for _, p := range run {
@@ -162,14 +164,14 @@ const idleSlack = 1024
 // GroupIdle reports whether a group has pending entries that were delivered at least that many
 // milliseconds ago, or were released. Like GroupReady, it does not count as an access to the key.
 func (v *View) GroupIdle(key, group []byte, millis int64) (found bool) {
-	it, ok := v.mv.Lookup(v.ks, key)
+	it, ok := v.storeView.Lookup(v.keyspace, key)
 	if !ok || it.Type != mvcc.Stream {
 		return false
 	}
-	c, until := StreamContent{c: v.mv.Collection(it)}, v.Clock()-millis
-	c.eachRun(group, StreamID{}, func(run []StreamPending) bool {
+	c, until := StreamReader{collection: v.storeView.Collection(it)}, v.Clock()-millis
+	c.eachRun(group, StreamID{}, func(run []PendingEntry) bool {
 		for i := range run {
-			found = found || run[i].Delivered <= until && c.Has(run[i].ID)
+			found = found || run[i].DeliveredAtMillis <= until && c.Has(run[i].ID)
 		}
 		return !found
 	})
@@ -177,8 +179,8 @@ func (v *View) GroupIdle(key, group []byte, millis int64) (found bool) {
 }
 
 // hasReleased reports whether a group has entries that no consumer has.
-func (c *StreamContent) hasReleased(group []byte) (found bool) {
-	c.eachRun(group, StreamID{}, func(run []StreamPending) bool {
+func (c *StreamReader) hasReleased(group []byte) (found bool) {
+	c.eachRun(group, StreamID{}, func(run []PendingEntry) bool {
 		found = run[0].Released()
 		return !found
 	})
@@ -186,4 +188,4 @@ func (c *StreamContent) hasReleased(group []byte) (found bool) {
 }
 
 // Released reports whether no consumer has the entry, as XNACK leaves it.
-func (p *StreamPending) Released() bool { return len(p.Consumer) == 0 && p.Delivered == 0 }
+func (p *PendingEntry) Released() bool { return len(p.Consumer) == 0 && p.DeliveredAtMillis == 0 }

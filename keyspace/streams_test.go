@@ -15,7 +15,7 @@ type streamModel struct {
 	entries []string // "id field value ..."
 	ids     []StreamID
 	last    StreamID
-	pending map[string][]StreamPending // by group
+	pending map[string][]PendingEntry // by group
 	read    map[string]StreamID
 }
 
@@ -28,22 +28,22 @@ func (m *streamModel) text() string {
 	for _, g := range []string{"g", "gg"} {
 		fmt.Fprintln(&b, g, m.read[g])
 		for _, p := range m.pending[g] {
-			fmt.Fprintf(&b, "%v %s %d %d\n", p.ID, p.Consumer, p.Delivered, p.Deliveries)
+			fmt.Fprintf(&b, "%v %s %d %d\n", p.ID, p.Consumer, p.DeliveredAtMillis, p.DeliveryCount)
 		}
 	}
 	return b.String()
 }
 
-func streamText(c *StreamContent) string {
+func streamText(c *StreamReader) string {
 	var b strings.Builder
 	c.Range(StreamID{}, StreamIDMax(), c.Len(), false, func(e *StreamEntry) {
-		fmt.Fprintf(&b, "%v %s\n", e.ID, bytes.Join(e.Pairs, []byte(" ")))
+		fmt.Fprintf(&b, "%v %s\n", e.ID, bytes.Join(e.FieldValuePairs, []byte(" ")))
 	})
 	fmt.Fprintln(&b, "last", c.LastID())
 	for _, g := range c.Groups() {
-		fmt.Fprintf(&b, "%s %v\n", g.Name, g.Last)
-		c.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *StreamPending) bool {
-			fmt.Fprintf(&b, "%v %s %d %d\n", p.ID, p.Consumer, p.Delivered, p.Deliveries)
+		fmt.Fprintf(&b, "%s %v\n", g.Name, g.LastDeliveredID)
+		c.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *PendingEntry) bool {
+			fmt.Fprintf(&b, "%v %s %d %d\n", p.ID, p.Consumer, p.DeliveredAtMillis, p.DeliveryCount)
 			return true
 		})
 	}
@@ -63,11 +63,11 @@ func (r *rig) streamAt(rev uint64) string {
 	return streamText(&c)
 }
 
-func findPending(list []StreamPending, id StreamID) (int, bool) {
-	return slices.BinarySearchFunc(list, id, func(p StreamPending, id StreamID) int { return p.ID.Compare(id) })
+func findPending(list []PendingEntry, id StreamID) (int, bool) {
+	return slices.BinarySearchFunc(list, id, func(p PendingEntry, id StreamID) int { return p.ID.Compare(id) })
 }
 
-func putPending(list []StreamPending, p StreamPending) []StreamPending {
+func putPending(list []PendingEntry, p PendingEntry) []PendingEntry {
 	at, found := findPending(list, p.ID)
 	if found {
 		list[at] = p
@@ -77,7 +77,7 @@ func putPending(list []StreamPending, p StreamPending) []StreamPending {
 }
 
 // step does one random operation on both.
-func (m *streamModel) step(r *rig, tx *Tx, s *Stream) {
+func (m *streamModel) step(r *rig, tx *Tx, s *StreamWriter) {
 	group := []string{"g", "gg"}[r.rand.IntN(2)]
 	consumer := []string{"a", "b", "a longer name"}[r.rand.IntN(3)]
 	list := m.pending[group]
@@ -105,7 +105,7 @@ func (m *streamModel) step(r *rig, tx *Tx, s *Stream) {
 		}
 	case 2:
 		keep := len(m.ids) - min(len(m.ids), r.rand.IntN(12))
-		s.Trim(&TrimOptions{MaxLen: int64(keep)})
+		s.Trim(&StreamTrimOptions{MaxLen: int64(keep)})
 		m.ids, m.entries = m.ids[len(m.ids)-keep:], m.entries[len(m.entries)-keep:]
 	case 3, 4, 5: // deliver new entries
 		from, _ := m.read[group].Next()
@@ -117,7 +117,7 @@ func (m *streamModel) step(r *rig, tx *Tx, s *Stream) {
 		s.Deliver(groupNow(s, group), []byte(consumer), ids, true)
 		s.TouchConsumer([]byte(group), []byte(consumer), true)
 		for _, id := range ids {
-			list = putPending(list, StreamPending{id, []byte(consumer), tx.Now(), 1})
+			list = putPending(list, PendingEntry{id, []byte(consumer), tx.Now(), 1})
 		}
 		m.read[group] = ids[len(ids)-1]
 	case 6, 7: // acknowledge some entries from one on
@@ -134,19 +134,19 @@ func (m *streamModel) step(r *rig, tx *Tx, s *Stream) {
 		if got := e.Find(id); (got != nil) != found {
 			r.fail("%v is pending: %v, want %v", id, got != nil, found)
 		}
-		p := StreamPending{id, []byte(consumer), tx.Now(), r.rand.Uint64N(5)}
+		p := PendingEntry{id, []byte(consumer), tx.Now(), r.rand.Uint64N(5)}
 		e.Put(p)
 		e.Flush()
 		s.TouchConsumer([]byte(group), []byte(consumer), true)
 		list = putPending(list, p)
 	case 11:
 		s.DropConsumer([]byte(group), []byte(consumer))
-		list = slices.DeleteFunc(list, func(p StreamPending) bool { return string(p.Consumer) == consumer })
+		list = slices.DeleteFunc(list, func(p PendingEntry) bool { return string(p.Consumer) == consumer })
 	}
 	m.pending[group] = list
 }
 
-func groupNow(s *Stream, name string) StreamGroup {
+func groupNow(s *StreamWriter, name string) StreamGroup {
 	c := s.Content()
 	g, _ := c.Group([]byte(name))
 	g.Name = []byte(name)
@@ -159,7 +159,7 @@ func TestStreamAgainstModel(t *testing.T) {
 	for seed := range uint64(8) {
 		r := newRig(t, seed)
 		r.space.SetSemantics(SemanticsNewest)
-		m := &streamModel{pending: map[string][]StreamPending{}, read: map[string]StreamID{}}
+		m := &streamModel{pending: map[string][]PendingEntry{}, read: map[string]StreamID{}}
 		var states []string
 		var revs []uint64
 		for i := range 120 {
@@ -200,7 +200,7 @@ func TestStreamAgainstModel(t *testing.T) {
 			v := tx.View()
 			payload, _ := v.Dump([]byte("s"))
 			d, err := tx.ParseDump(bytes.Clone(payload))
-			if err != nil || d.v.Type != rdb.Stream {
+			if err != nil || d.rdbValue.Type != rdb.Stream {
 				r.fail("dump: %v", err)
 			}
 			if err := tx.Restore([]byte("s"), d, 0, true); err != nil {

@@ -35,8 +35,8 @@ var (
 	ErrTooLong = errors.New("keyspace: string too long")
 )
 
-// Values of mvcc.Attr.Hint for a string. They record Redis' internal encoding, which only OBJECT
-// ENCODING shows. The numbers are on disk and never reused.
+// Values of mvcc.KeyAttrs.EncodingHint for a string. They record Redis' internal encoding, which
+// only OBJECT ENCODING shows. The numbers are on disk and never reused.
 const (
 	HintContent uint8 = iota // "int", "embstr" or "raw", depending on the content
 	HintRaw                  // "raw": built in place
@@ -56,11 +56,11 @@ const (
 // SetOptions say under which condition a string is set, and how long it lives. The zero value sets
 // it without a condition or deadline.
 type SetOptions struct {
-	If       SetCondition
-	Revision uint64 // for SetIfRevision
-	Deadline int64  // in milliseconds of log time; 0 means none. One that has passed deletes the key
-	Lease    uint64 // shared lease to attach to; 0 means none
-	KeepTTL  bool   // keep deadline and lease
+	Condition      SetCondition
+	ExpectedRev    uint64 // for SetIfRevision
+	DeadlineMillis int64  // in milliseconds of log time; 0 means none. One that has passed deletes the key
+	LeaseID        uint64 // shared lease to attach to; 0 means none
+	KeepTTL        bool   // keep deadline and lease
 }
 
 // String returns the string at key; false if there is none. It is valid until the key's next
@@ -100,12 +100,12 @@ func (v *View) StringLen(key []byte) (int, error) {
 	if ok && it.Type != mvcc.String {
 		return 0, ErrWrongType
 	}
-	return it.Len, nil
+	return it.ValueLen, nil
 }
 
 // Set makes key a string without a deadline, whatever it was.
 func (tx *Tx) Set(key, value []byte) {
-	tx.Put(key, mvcc.Attr{Type: mvcc.String}, value)
+	tx.Put(key, mvcc.KeyAttrs{Type: mvcc.String}, value)
 	tx.Notify(ClassString, "set", key)
 }
 
@@ -119,7 +119,7 @@ func (tx *Tx) SetAll(pairs [][]byte) {
 		for i := range len(some) / 2 {
 			keys[i] = some[2*i]
 		}
-		tx.mv.View().PrefetchWrites(&tx.space.prefetcher, tx.ks, keys[:len(some)/2])
+		tx.storeTx.View().PrefetchWrites(&tx.space.prefetcher, tx.keyspace, keys[:len(some)/2])
 		for i := 0; i < len(some); i += 2 {
 			tx.Set(some[i], some[i+1])
 		}
@@ -132,18 +132,18 @@ func (tx *Tx) SetAll(pairs [][]byte) {
 func (tx *Tx) SetString(key, value []byte, o SetOptions) (bool, error) {
 	var it mvcc.Item
 	ok := false
-	if o.If != SetAlways || o.KeepTTL { // otherwise Put finds what it supersedes
+	if o.Condition != SetAlways || o.KeepTTL { // otherwise Put finds what it supersedes
 		if it, ok = tx.Lookup(key); !o.holds(it, ok) {
 			return false, nil
 		}
 	}
-	a := mvcc.Attr{Type: mvcc.String, Deadline: o.Deadline, Lease: o.Lease}
+	a := mvcc.KeyAttrs{Type: mvcc.String, DeadlineMillis: o.DeadlineMillis, LeaseID: o.LeaseID}
 	switch {
-	case o.Lease != 0 && !tx.HasLease(o.Lease):
+	case o.LeaseID != 0 && !tx.HasLease(o.LeaseID):
 		return false, ErrNoLease
 	case o.KeepTTL && ok:
-		a.Deadline, a.Lease = it.Deadline, it.Lease
-	case o.Deadline != 0 && o.Deadline <= tx.expiryTime:
+		a.DeadlineMillis, a.LeaseID = it.DeadlineMillis, it.LeaseID
+	case o.DeadlineMillis != 0 && o.DeadlineMillis <= tx.expiredUpToMillis:
 		if !tx.Delete(key) {
 			tx.Notify(ClassNew, "new", key) // in Redis the key is created before it expires
 		}
@@ -156,22 +156,22 @@ func (tx *Tx) SetString(key, value []byte, o SetOptions) (bool, error) {
 // NotifySet raises the events of a SetString with those options.
 func (tx *Tx) NotifySet(key []byte, o SetOptions) {
 	tx.Notify(ClassString, "set", key)
-	if o.Deadline != 0 || o.Lease != 0 {
+	if o.DeadlineMillis != 0 || o.LeaseID != 0 {
 		tx.Notify(ClassGeneric, "expire", key)
 	}
-	if o.Deadline != 0 && o.Deadline <= tx.expiryTime {
+	if o.DeadlineMillis != 0 && o.DeadlineMillis <= tx.expiredUpToMillis {
 		tx.Notify(ClassExpired, "expired", key)
 	}
 }
 
 func (o *SetOptions) holds(it mvcc.Item, exists bool) bool {
-	switch o.If {
+	switch o.Condition {
 	case SetIfAbsent:
 		return !exists
 	case SetIfPresent:
 		return exists
 	case SetIfRevision:
-		return exists && it.Mod.Main == o.Revision || !exists && o.Revision == 0
+		return exists && it.ModRev.Main == o.ExpectedRev || !exists && o.ExpectedRev == 0
 	}
 	return true
 }
@@ -179,22 +179,22 @@ func (o *SetOptions) holds(it mvcc.Item, exists bool) bool {
 // Increment adds delta to the integer at key, 0 if there is none, and keeps its deadline.
 func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
 	var it mvcc.Item
-	a, n := mvcc.Attr{Type: mvcc.String}, int64(0)
-	if ok := tx.find(&it, tx.ks, key); ok {
+	a, n := mvcc.KeyAttrs{Type: mvcc.String}, int64(0)
+	if ok := tx.find(&it, tx.keyspace, key); ok {
 		if it.Type != mvcc.String {
 			return 0, ErrWrongType
 		}
 		if n, ok = tx.integer(&it); !ok {
 			return 0, ErrNotInteger
 		}
-		a.Deadline, a.Lease = it.Deadline, it.Lease
+		a.DeadlineMillis, a.LeaseID = it.DeadlineMillis, it.LeaseID
 	}
 	if delta < 0 && n < math.MinInt64-delta || delta > 0 && n > math.MaxInt64-delta {
 		return 0, ErrOverflow
 	}
 	n += delta
 	var digits [intBytesMax]byte
-	tx.putFound(tx.ks, key, a, strconv.AppendInt(digits[:0], n, 10))
+	tx.putFound(tx.keyspace, key, a, strconv.AppendInt(digits[:0], n, 10))
 	tx.Notify(ClassString, "incrby", key)
 	return n, nil
 }
@@ -202,9 +202,9 @@ func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
 // integer parses a string as an integer. It does not read a long string from disk.
 func (tx *Tx) integer(it *mvcc.Item) (int64, bool) {
 	switch {
-	case it.Len > intBytesMax:
+	case it.ValueLen > intBytesMax:
 		return 0, false
-	case it.Cold:
+	case it.ValueOnDisk:
 		return ParseInt(tx.Value(*it))
 	}
 	return ParseInt(it.Value)
@@ -217,10 +217,10 @@ func (tx *Tx) IncrementFloat(key, delta []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, old := mvcc.Attr{Type: mvcc.String, Hint: HintBytes}, []byte("0")
+	a, old := mvcc.KeyAttrs{Type: mvcc.String, EncodingHint: HintBytes}, []byte("0")
 	if ok {
 		old = tx.Value(it)
-		a.Deadline, a.Lease = it.Deadline, it.Lease
+		a.DeadlineMillis, a.LeaseID = it.DeadlineMillis, it.LeaseID
 	}
 	tx.ChargeFloats(old, delta)
 	sum, err := FloatSum(old, delta)
@@ -239,16 +239,16 @@ func (tx *Tx) Append(key, tail []byte) (int, error) {
 		return 0, err
 	}
 	if !ok {
-		tx.Put(key, mvcc.Attr{Type: mvcc.String}, tail)
+		tx.Put(key, mvcc.KeyAttrs{Type: mvcc.String}, tail)
 		tx.Notify(ClassString, "append", key)
 		return len(tail), nil
 	}
-	if len(tail) > tx.stringMax()-it.Len {
+	if len(tail) > tx.stringMax()-it.ValueLen {
 		return 0, ErrTooLong
 	}
-	tx.splice(key, it, it.Len, tail)
+	tx.splice(key, it, it.ValueLen, tail)
 	tx.Notify(ClassString, "append", key)
-	return it.Len + len(tail), nil
+	return it.ValueLen + len(tail), nil
 }
 
 // SetRange overwrites the string at key with part, from offset on, and returns the new length. If
@@ -256,7 +256,7 @@ func (tx *Tx) Append(key, tail []byte) (int, error) {
 func (tx *Tx) SetRange(key []byte, offset int64, part []byte) (int, error) {
 	it, ok, err := tx.str(key)
 	if err != nil || len(part) == 0 {
-		return it.Len, err
+		return it.ValueLen, err
 	}
 	if offset > int64(tx.stringMax()-len(part)) {
 		return 0, ErrTooLong
@@ -266,7 +266,7 @@ func (tx *Tx) SetRange(key []byte, offset int64, part []byte) (int, error) {
 	}
 	tx.splice(key, it, int(offset), part)
 	tx.Notify(ClassString, "setrange", key)
-	return max(it.Len, int(offset)+len(part)), nil
+	return max(it.ValueLen, int(offset)+len(part)), nil
 }
 
 // spliceMin is the length from which a partial change does not rewrite the whole string: see
@@ -274,7 +274,7 @@ func (tx *Tx) SetRange(key []byte, offset int64, part []byte) (int, error) {
 const spliceMin = 4 << 10
 
 func (tx *Tx) shouldSplice(it *mvcc.Item) bool {
-	return it.Len >= spliceMin
+	return it.ValueLen >= spliceMin
 }
 
 // splice writes part into a string at offset. If the string is shorter than that, zeros fill the
@@ -282,16 +282,17 @@ func (tx *Tx) shouldSplice(it *mvcc.Item) bool {
 func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 	it = tx.prepareSparseWrite(key, it, offset+len(part))
 	if tx.shouldSplice(&it) {
-		if f := tx.Scratch(); it.Cold && f != nil { // check before the string is copied
-			f.CheckStringRewrite(it.Len)
+		if f := tx.Scratch(); it.ValueOnDisk && f != nil { // check before the string is copied
+			f.CheckStringRewrite(it.ValueLen)
 		}
-		tx.work.chargeBudgeted(min(it.Len/8, offset-it.Len)) // a gap of an eighth of its length or more makes the string move in memory
-		tx.work.chargeBudgeted(2 * stepsPerChange)           // for the row of the part, and the bytes that it overwrites
-		tx.work.chargeScriptOnly(len(part) * stepsPerStoredByte)
+		// a gap of an eighth of its length or more makes the string move in memory
+		tx.stepMeter.chargeBudgeted(min(it.ValueLen/8, offset-it.ValueLen))
+		tx.stepMeter.chargeBudgeted(2 * stepsPerChange) // for the row of the part, and the bytes that it overwrites
+		tx.stepMeter.chargeScriptOnly(len(part) * stepsPerStoredByte)
 		if tx.Since(SemanticsOfLongStrings) {
-			tx.mv.PatchLong(tx.ks, key, editedAttr(&it), tx.Value(it), offset, part)
+			tx.storeTx.PatchLong(tx.keyspace, key, editedAttr(&it), tx.Value(it), offset, part)
 		} else {
-			tx.mv.Patch(tx.ks, key, editedAttr(&it), tx.Value(it), offset, part)
+			tx.storeTx.Patch(tx.keyspace, key, editedAttr(&it), tx.Value(it), offset, part)
 		}
 		return
 	}
@@ -303,13 +304,13 @@ func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 // copyForEdit returns a copy of the item's value for building the next one. It is at least n bytes
 // long, padded with zeros, and valid until the next call.
 func (tx *Tx) copyForEdit(it mvcc.Item, n int) []byte {
-	n = max(n, it.Len)
+	n = max(n, it.ValueLen)
 	b := slices.Grow(tx.space.valueBuf[:0], n)[:n]
 	if cap(b) <= valueBufMax {
 		tx.space.valueBuf = b
 	}
 	done := 0
-	if it.Len > 0 {
+	if it.ValueLen > 0 {
 		done = copy(b, tx.Value(it))
 	}
 	clear(b[done:])
@@ -324,7 +325,7 @@ func (tx *Tx) putEdited(key []byte, it mvcc.Item, value []byte) {
 // putChanged is putEdited for a value that may differ from the item's in only a few bytes. A long
 // value is then not rewritten as a whole.
 func (tx *Tx) putChanged(key []byte, it mvcc.Item, value []byte) {
-	if !tx.shouldSplice(&it) || len(value) != it.Len {
+	if !tx.shouldSplice(&it) || len(value) != it.ValueLen {
 		tx.putEdited(key, it, value)
 		return
 	}
@@ -332,8 +333,8 @@ func (tx *Tx) putChanged(key []byte, it mvcc.Item, value []byte) {
 	tx.splice(key, it, from, value[from:to])
 }
 
-func editedAttr(it *mvcc.Item) mvcc.Attr {
-	return mvcc.Attr{Type: mvcc.String, Hint: HintRaw, Deadline: it.Deadline, Lease: it.Lease}
+func editedAttr(it *mvcc.Item) mvcc.KeyAttrs {
+	return mvcc.KeyAttrs{Type: mvcc.String, EncodingHint: HintRaw, DeadlineMillis: it.DeadlineMillis, LeaseID: it.LeaseID}
 }
 
 // Range returns the part of s from start to end, both included. Negative indexes count from the

@@ -28,22 +28,22 @@ var (
 
 // IntIncrement is an increment of an integer, with the bounds of its result, both included.
 type IntIncrement struct {
-	By, Min, Max int64
-	Saturate     bool
+	Delta, Min, Max int64
+	Saturate        bool
 }
 
 // Apply returns n after the increment, and the amount added. ok is false if the result would be out
 // of bounds.
 func (s IntIncrement) Apply(n int64) (sum, added int64, ok bool, err error) {
-	sum = n + s.By
-	above, below := s.By > 0 && sum < n, s.By < 0 && sum > n // the sum does not fit 64 bits
+	sum = n + s.Delta
+	above, below := s.Delta > 0 && sum < n, s.Delta < 0 && sum > n // the sum does not fit 64 bits
 	switch {
 	case above || !below && sum > s.Max:
 		sum = s.Max
 	case below || sum < s.Min:
 		sum = s.Min
 	default:
-		return sum, s.By, true, nil
+		return sum, s.Delta, true, nil
 	}
 	if !s.Saturate {
 		return n, 0, false, nil
@@ -58,8 +58,8 @@ func (s IntIncrement) Apply(n int64) (sum, added int64, ok bool, err error) {
 // FloatIncrement is an increment in the arithmetic of FloatSum, with the bounds of its result, both
 // included. A nil bound is the largest finite magnitude, and an infinite bound lies beyond it.
 type FloatIncrement struct {
-	By, Min, Max *big.Float
-	Saturate     bool
+	Delta, Min, Max *big.Float
+	Saturate        bool
 }
 
 // Ordered reports whether the lower bound is not above the upper one.
@@ -70,7 +70,7 @@ func (s FloatIncrement) Ordered() bool {
 // Apply is IntIncrement.Apply.
 func (s FloatIncrement) Apply(x *big.Float) (sum, added *big.Float, ok bool, err error) {
 	var bound *big.Float
-	sum = newFloat().Add(x, s.By)
+	sum = newFloat().Add(x, s.Delta)
 	switch hi, lo := floatBound(s.Max, false), floatBound(s.Min, true); {
 	case sum.Cmp(hi) > 0:
 		sum, bound = hi, s.Max
@@ -128,9 +128,9 @@ func ParseFloat(b []byte) (*big.Float, bool) {
 
 // TTLChange says how a write changes a key's deadline. The zero value leaves it as it is.
 type TTLChange struct {
-	Deadline int64 // in milliseconds of log time; 0 means none. One that has passed deletes the key
-	IfNone   bool  // set the deadline only if the key has neither a deadline nor a lease
-	Persist  bool  // remove deadline or lease
+	DeadlineMillis int64 // in milliseconds of log time; 0 means none. One that has passed deletes the key
+	OnlyIfNoTTL    bool  // set the deadline only if the key has neither a deadline nor a lease
+	Persist        bool  // remove deadline or lease
 }
 
 // IncrementWithin applies an increment to the integer at key, 0 if there is none. It returns the
@@ -184,17 +184,17 @@ func (tx *Tx) IncrementFloatWithin(key []byte, s FloatIncrement, l TTLChange) (s
 
 // putNumber stores the new value of an item, which may not exist yet.
 func (tx *Tx) putNumber(key []byte, it mvcc.Item, hint uint8, value []byte, l TTLChange, event string) {
-	a := mvcc.Attr{Type: mvcc.String, Hint: hint, Deadline: it.Deadline, Lease: it.Lease}
-	hasTTL := a.Deadline != 0 || a.Lease != 0
-	expires := l.Deadline != 0 && !(l.IfNone && hasTTL)
+	a := mvcc.KeyAttrs{Type: mvcc.String, EncodingHint: hint, DeadlineMillis: it.DeadlineMillis, LeaseID: it.LeaseID}
+	hasTTL := a.DeadlineMillis != 0 || a.LeaseID != 0
+	expires := l.DeadlineMillis != 0 && !(l.OnlyIfNoTTL && hasTTL)
 	switch {
-	case expires && l.Deadline <= tx.expiryTime:
+	case expires && l.DeadlineMillis <= tx.expiredUpToMillis:
 		if tx.Delete(key) {
 			tx.Notify(ClassGeneric, "del", key)
 		}
 		return
 	case expires, l.Persist:
-		a.Deadline, a.Lease = l.Deadline, 0
+		a.DeadlineMillis, a.LeaseID = l.DeadlineMillis, 0
 	}
 	tx.Put(key, a, value)
 	tx.Notify(ClassString, event, key)

@@ -15,7 +15,7 @@ func TestIntStep(t *testing.T) {
 		return near + r.Int64N(7) - 3
 	}
 	for range 200_000 {
-		n, s := some(), IntIncrement{By: some(), Min: some(), Max: some(), Saturate: r.IntN(2) == 0}
+		n, s := some(), IntIncrement{Delta: some(), Min: some(), Max: some(), Saturate: r.IntN(2) == 0}
 		s.Min, s.Max = min(s.Min, s.Max), max(s.Min, s.Max)
 		want, wantOK, wantErr := slowStep(s, n)
 		sum, added, ok, err := s.Apply(n)
@@ -26,7 +26,7 @@ func TestIntStep(t *testing.T) {
 }
 
 func slowStep(s IntIncrement, n int64) (sum int64, ok bool, err error) {
-	x := new(big.Int).Add(big.NewInt(n), big.NewInt(s.By))
+	x := new(big.Int).Add(big.NewInt(n), big.NewInt(s.Delta))
 	lowest, highest := big.NewInt(s.Min), big.NewInt(s.Max)
 	inside := x.Cmp(lowest) >= 0 && x.Cmp(highest) <= 0
 	if !inside && !s.Saturate {
@@ -73,7 +73,7 @@ func TestFloatStepAtTheEnd(t *testing.T) {
 		{from: "-" + highest, by: "1", lowest: "0", saturate: true, want: "0"},
 		{from: "-" + highest, by: "1", lowest: "1e4932", saturate: true, err: ErrAddedInfinite},
 	} {
-		s := FloatIncrement{By: float(c.by), Saturate: c.saturate}
+		s := FloatIncrement{Delta: float(c.by), Saturate: c.saturate}
 		if c.lowest != "" {
 			s.Min = float(c.lowest)
 		}

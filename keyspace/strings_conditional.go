@@ -15,41 +15,42 @@ const digestLen = 16
 // ErrDigest means that the given digest has the wrong number of digits.
 var ErrDigest = errors.New("keyspace: digest has the wrong length")
 
-// Comparison says how to compare a string with a given one.
-type Comparison uint8
+// StringComparison says how to compare a string with a given one.
+type StringComparison uint8
 
 const (
-	Equal          Comparison = iota + 1 // IFEQ: same value
-	NotEqual                             // IFNE: another value, or no string
-	DigestEqual                          // IFDEQ: same digest
-	DigestNotEqual                       // IFDNE: another digest, or no string
+	Equal          StringComparison = iota + 1 // IFEQ: same value
+	NotEqual                                   // IFNE: another value, or no string
+	DigestEqual                                // IFDEQ: same digest
+	DigestNotEqual                             // IFDNE: another digest, or no string
 )
 
-// Condition is a condition for the string at a key. The zero value holds for any key of any type.
-type Condition struct {
-	Comparison Comparison
-	With       []byte // a string, or a digest in text
+// StringCondition is a condition for the string at a key. The zero value holds for any key of any
+// type.
+type StringCondition struct {
+	Comparison StringComparison
+	Operand    []byte // a string, or a digest in text
 }
 
 // holds reports whether the condition holds for a string.
-func (c Condition) holds(s []byte) (bool, error) {
+func (c StringCondition) holds(s []byte) (bool, error) {
 	switch c.Comparison {
 	case Equal:
-		return bytes.Equal(s, c.With), nil
+		return bytes.Equal(s, c.Operand), nil
 	case NotEqual:
-		return !bytes.Equal(s, c.With), nil
+		return !bytes.Equal(s, c.Operand), nil
 	}
 	// Redis checks only the length: a digest with wrong letters matches nothing.
-	if len(c.With) != digestLen {
+	if len(c.Operand) != digestLen {
 		return false, ErrDigest
 	}
-	same := bytes.EqualFold(Digest(s), c.With)
+	same := bytes.EqualFold(Digest(s), c.Operand)
 	return same == (c.Comparison == DigestEqual), nil
 }
 
 // Matches reports whether the condition holds for the string at key. An absent key is equal to
 // nothing.
-func (tx *Tx) Matches(key []byte, c Condition) (bool, error) {
+func (tx *Tx) Matches(key []byte, c StringCondition) (bool, error) {
 	if c.Comparison == 0 {
 		return true, nil
 	}
@@ -60,12 +61,12 @@ func (tx *Tx) Matches(key []byte, c Condition) (bool, error) {
 	if !ok {
 		return c.Comparison == NotEqual || c.Comparison == DigestNotEqual, nil
 	}
-	tx.work.chargeRead(len(s))
+	tx.stepMeter.chargeRead(len(s))
 	return c.holds(s)
 }
 
 // DeleteIf deletes key if it exists and the condition holds. It reports whether it did.
-func (tx *Tx) DeleteIf(key []byte, c Condition) (bool, error) {
+func (tx *Tx) DeleteIf(key []byte, c StringCondition) (bool, error) {
 	if _, ok := tx.Lookup(key); !ok {
 		return false, nil
 	}

@@ -48,12 +48,12 @@ func (m *longString) step(tx *Tx) {
 			m.farFields(tx)
 			return
 		}
-		set := FieldOp{Action: FieldSet, Bits: uint(1 + m.rand.IntN(63)), Offset: int64(at*8 + m.rand.IntN(8)), Value: 1}
-		see := FieldOp{Action: FieldGet, Bits: 20, Offset: max(0, set.Offset-int64(m.rand.IntN(100)))}
+		set := BitfieldOp{Action: FieldSet, WidthBits: uint(1 + m.rand.IntN(63)), BitOffset: int64(at*8 + m.rand.IntN(8)), Value: 1}
+		see := BitfieldOp{Action: FieldGet, WidthBits: 20, BitOffset: max(0, set.BitOffset-int64(m.rand.IntN(100)))}
 		before := set.read(m.want)
-		m.reach(int(set.Offset+int64(set.Bits)+7) / 8)
-		storeBits(m.want, set.Offset, set.Bits, 1)
-		out, err := tx.Bitfield(key, []FieldOp{set, see})
+		m.reach(int(set.BitOffset+int64(set.WidthBits)+7) / 8)
+		storeBits(m.want, set.BitOffset, set.WidthBits, 1)
+		out, err := tx.Bitfield(key, []BitfieldOp{set, see})
 		if err != nil || out[0].Value != before || out[1].Value != see.read(m.want) {
 			m.t.Fatalf("BITFIELD = %v, %v; want %d and %d", out, err, before, see.read(m.want))
 		}
@@ -62,14 +62,14 @@ func (m *longString) step(tx *Tx) {
 
 // farFields is a BITFIELD with fields anywhere in the string, or beyond its end.
 func (m *longString) farFields(tx *Tx) {
-	var ops []FieldOp
+	var ops []BitfieldOp
 	for range 1 + m.rand.IntN(5) {
-		ops = append(ops, FieldOp{Action: FieldGet + FieldAction(m.rand.IntN(2)), Bits: uint(1 + m.rand.IntN(63)),
-			Offset: int64(m.rand.IntN(8*len(m.want) + 99)), Value: m.rand.Int64N(2)})
+		ops = append(ops, BitfieldOp{Action: FieldGet + BitfieldAction(m.rand.IntN(2)), WidthBits: uint(1 + m.rand.IntN(63)),
+			BitOffset: int64(m.rand.IntN(8*len(m.want) + 99)), Value: m.rand.Int64N(2)})
 	}
 	for _, op := range ops {
 		if op.Action == FieldSet {
-			m.reach(int(op.Offset+int64(op.Bits)+7) / 8)
+			m.reach(int(op.BitOffset+int64(op.WidthBits)+7) / 8)
 		}
 	}
 	out, err := tx.Bitfield([]byte("s"), ops)
@@ -81,7 +81,7 @@ func (m *longString) farFields(tx *Tx) {
 			m.t.Fatalf("operation %d of %v = %d, want %d", i, ops, out[i].Value, before)
 		}
 		if op.Action == FieldSet {
-			storeBits(m.want, op.Offset, op.Bits, uint64(op.Value))
+			storeBits(m.want, op.BitOffset, op.WidthBits, uint64(op.Value))
 		}
 	}
 }
@@ -134,9 +134,9 @@ func TestLongStringInOneTransaction(t *testing.T) {
 			}
 		},
 		"BITFIELD": func(tx *Tx) {
-			var ops []FieldOp
+			var ops []BitfieldOp
 			for i := range bits {
-				ops = append(ops, FieldOp{Action: FieldSet, Bits: 1, Offset: int64(i * 170), Value: 1})
+				ops = append(ops, BitfieldOp{Action: FieldSet, WidthBits: 1, BitOffset: int64(i * 170), Value: 1})
 			}
 			if _, err := tx.Bitfield(key, ops); err != nil {
 				t.Fatal(err)
@@ -154,8 +154,8 @@ func TestLongStringInOneTransaction(t *testing.T) {
 			t.Errorf("%s: %d bytes were written, want %d at most", name, n, limit)
 		}
 		view, versions := r.space.View(0, 1000, 1000, true), 0
-		if err := view.History(key, HistoryRange{}, func(v mvcc.Version, value []byte) {
-			if n := CountBits(value, 0, length*8-1); v.Tombstone || len(value) != length || n != int64(versions+4) {
+		if err := view.History(key, HistoryRange{}, func(v mvcc.KeyVersion, value []byte) {
+			if n := CountBits(value, 0, length*8-1); v.IsTombstone || len(value) != length || n != int64(versions+4) {
 				t.Fatalf("%s: version %d has %d bytes and %d ones", name, versions, len(value), n)
 			}
 			versions++

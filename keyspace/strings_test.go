@@ -11,7 +11,7 @@ import (
 
 // TestLongStringsLeaveTheLoop: operations just beyond each limit do not run on an event loop.
 func TestLongStringsLeaveTheLoop(t *testing.T) {
-	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), HeapMemory: true})
+	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestLongStringsLeaveTheLoop(t *testing.T) {
 		mayLoad bool
 		ask     func(*View) (length int)
 		want    int
-		need    Need
+		need    RetryReason
 	}{
 		{"bits of a quick string", false, bitsLen("quick"), textQuickMax, 0},
 		{"bits of a long string", false, bitsLen("long"), 0, NeedLong},
@@ -74,7 +74,7 @@ func lcsLen(a, b string) func(*View) int {
 
 // TestStringLimit: a string can grow to StringBytesMax, but not beyond.
 func TestStringLimit(t *testing.T) {
-	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), HeapMemory: true})
+	store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: vfs.NewMem(), UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,55 +17,55 @@ const (
 	textPiece = 32 << 10 // bytes that a scan processes at once; they fit the CPU cache
 )
 
-// Text is a string of any length, for reading. It is valid as long as its view. If the view pauses,
-// it is read without the lock.
-type Text struct {
-	v      *View
-	plain  []byte
-	pinned *mvcc.PinnedValue // used instead of plain if not nil
+// StringReader is a string of any length, for reading. It is valid as long as its view. If the view
+// pauses, it is read without the lock.
+type StringReader struct {
+	view        *View
+	value       []byte
+	pinnedValue *mvcc.PinnedValue // used instead of plain if not nil
 }
 
 // Text is String for a command that may read much of it.
-func (v *View) Text(key []byte) (t Text, ok bool, err error) {
-	it, ok := v.Lookup(key)
+func (view *View) Text(key []byte) (t StringReader, ok bool, err error) {
+	it, ok := view.Lookup(key)
 	if !ok {
-		return Text{v: v}, false, nil
+		return StringReader{view: view}, false, nil
 	}
 	if it.Type != mvcc.String {
-		return Text{v: v}, false, ErrWrongType
+		return StringReader{view: view}, false, ErrWrongType
 	}
-	v.recordAccess(it)
-	return v.text(it), true, nil
+	view.recordAccess(it)
+	return view.text(it), true, nil
 }
 
-func (v *View) text(it mvcc.Item) Text {
+func (v *View) text(it mvcc.Item) StringReader {
 	switch {
 	case v.pinnedKeys != nil:
-		return Text{v: v, pinned: v.pinnedString(it.Key)}
-	case !v.MayPause || it.Cold:
-		return Text{v: v, plain: v.Peek(it)}
-	case it.Len < mvcc.PinnedLenMin:
-		return Text{v: v, plain: v.stableBytes(it.Value)}
+		return StringReader{view: v, pinnedValue: v.pinnedString(it.Key)}
+	case !v.MayReleaseLock || it.ValueOnDisk:
+		return StringReader{view: v, value: v.Peek(it)}
+	case it.ValueLen < mvcc.PinnedLenMin:
+		return StringReader{view: v, value: v.stableBytes(it.Value)}
 	}
-	h, value := v.pinSet(), v.mv.PinValue(it)
-	h.values = append(h.values, value)
-	return Text{v: v, pinned: value}
+	h, value := v.pinSet(), v.storeView.PinValue(it)
+	h.pinnedStrings = append(h.pinnedStrings, value)
+	return StringReader{view: v, pinnedValue: value}
 }
 
 // Len returns the length in bytes.
-func (t Text) Len() int {
-	if t.pinned != nil {
-		return t.pinned.Len()
+func (t StringReader) Len() int {
+	if t.pinnedValue != nil {
+		return t.pinnedValue.Len()
 	}
-	return len(t.plain)
+	return len(t.value)
 }
 
 // Read fills dst with the bytes from an offset on. There must be that many.
-func (t Text) Read(dst []byte, at int) {
-	if t.pinned != nil {
-		t.pinned.Read(dst, at)
+func (t StringReader) Read(dst []byte, at int) {
+	if t.pinnedValue != nil {
+		t.pinnedValue.Read(dst, at)
 	} else {
-		copy(dst, t.plain[at:])
+		copy(dst, t.value[at:])
 	}
 }
 
@@ -73,35 +73,35 @@ func (t Text) Read(dst []byte, at int) {
 const sparseCopyMin = 64 << 20
 
 // Bytes returns all of the text in one slice.
-func (t Text) Bytes() (b []byte) {
-	if t.pinned == nil {
-		return t.plain
+func (t StringReader) Bytes() (b []byte) {
+	if t.pinnedValue == nil {
+		return t.value
 	}
-	t.v.Unlocked(func() {
+	t.view.Unlocked(func() {
 		if t.Len() >= sparseCopyMin {
-			b = t.pinned.Sparse()
+			b = t.pinnedValue.Sparse()
 			return
 		}
 		b = make([]byte, t.Len())
-		t.pinned.Read(b, 0)
+		t.pinnedValue.Read(b, 0)
 	})
 	return b
 }
 
 // each calls fn with the bytes from..to in pieces, until fn returns false. A view that defers long
 // reads sets NeedLong if that takes too long.
-func (t Text) each(from, to int, fn func(piece []byte, at int) bool) {
-	t.v.Unlocked(func() {
+func (t StringReader) each(from, to int, fn func(piece []byte, at int) bool) {
+	t.view.Unlocked(func() {
 		var piece []byte
 		for at := from; at < to; at += len(piece) {
 			if at > from && t.deferIfLong(to-from) {
 				return
 			}
-			if n := min(textPiece, to-at); t.pinned == nil {
-				piece = t.plain[at : at+n]
+			if n := min(textPiece, to-at); t.pinnedValue == nil {
+				piece = t.value[at : at+n]
 			} else {
 				piece = slices.Grow(piece[:0], n)[:n]
-				t.pinned.Read(piece, at)
+				t.pinnedValue.Read(piece, at)
 			}
 			if !fn(piece, at) {
 				return
@@ -110,17 +110,17 @@ func (t Text) each(from, to int, fn func(piece []byte, at int) bool) {
 	})
 }
 
-func (t Text) deferIfLong(n int) bool {
-	if n <= textQuickMax || !t.v.DefersLongReads() {
+func (t StringReader) deferIfLong(n int) bool {
+	if n <= textQuickMax || !t.view.DefersLongReads() {
 		return false
 	}
-	t.v.DeferRead()
+	t.view.DeferRead()
 	return true
 }
 
 // eachBits is each for the bits from..to, both included. fn gets the number of the piece's first
 // bit, and the range within the piece.
-func (t Text) eachBits(from, to int64, fn func(piece []byte, base, from, to int64) bool) {
+func (t StringReader) eachBits(from, to int64, fn func(piece []byte, base, from, to int64) bool) {
 	if from > to {
 		return
 	}
@@ -131,7 +131,7 @@ func (t Text) eachBits(from, to int64, fn func(piece []byte, base, from, to int6
 }
 
 // CountBits is the function CountBits for a text.
-func (t Text) CountBits(from, to int64) (n int64) {
+func (t StringReader) CountBits(from, to int64) (n int64) {
 	t.eachBits(from, to, func(piece []byte, _, from, to int64) bool {
 		n += CountBits(piece, from, to)
 		return true
@@ -140,7 +140,7 @@ func (t Text) CountBits(from, to int64) (n int64) {
 }
 
 // FirstBit is the function FirstBit for a text.
-func (t Text) FirstBit(bit byte, from, to int64) int64 {
+func (t StringReader) FirstBit(bit byte, from, to int64) int64 {
 	pos := int64(-1)
 	t.eachBits(from, to, func(piece []byte, base, from, to int64) bool {
 		if at := FirstBit(piece, bit, from, to); at >= 0 {
@@ -152,7 +152,7 @@ func (t Text) FirstBit(bit byte, from, to int64) int64 {
 }
 
 // Digest is the function Digest for a text.
-func (t Text) Digest() []byte {
+func (t StringReader) Digest() []byte {
 	if t.Len() <= textPiece {
 		return Digest(t.Bytes())
 	}
@@ -167,18 +167,18 @@ func (t Text) Digest() []byte {
 // Fetch reads the cold strings among some keys from disk, up to limit bytes, and releases the lock
 // while it reads. Pass the result to View.Reuse of a view that is created afterwards. That view
 // reloads any value that has changed or could not be read.
-func (s *Space) Fetch(db uint32, args [][]byte, positions []int, limit int64) []mvcc.Loaded {
+func (s *Space) Fetch(db uint32, args [][]byte, positions []int, limit int64) []mvcc.LoadedValue {
 	var values loadedValues
 	for _, at := range positions {
 		mv := s.Store.View()
 		it, _ := mv.Lookup(mv.Keyspace(db), args[at])
-		if !it.Cold || int64(it.Len) > limit || !values.accepts(&it) {
+		if !it.ValueOnDisk || int64(it.ValueLen) > limit || !values.accepts(&it) {
 			continue
 		}
 		if _, duplicate := values.find(&it); duplicate {
 			continue
 		}
-		limit -= int64(it.Len)
+		limit -= int64(it.ValueLen)
 		if b, err := s.loadUnlocked(it); err == nil {
 			values.add(&it, b)
 		}

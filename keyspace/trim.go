@@ -9,14 +9,14 @@ import "github.com/redoubt-db/redoubt/mvcc"
 const bulkTrimMin = 128
 
 // popMany removes n elements from one end of a list or stream, which must have that many.
-func (e *elements) popMany(n int, last bool) {
+func (e *collectionWriter) popMany(n int, last bool) {
 	if n >= bulkTrimMin && e.tx.Since(SemanticsOfBulkTrim) {
-		e.tx.mv.Trim(&e.it, last, n)
+		e.tx.storeTx.Trim(&e.item, last, n)
 		return
 	}
 	e.Reserve(n)
 	for range n {
-		e.tx.mv.Pop(&e.it, last)
+		e.tx.storeTx.Pop(&e.item, last)
 	}
 }
 
@@ -25,16 +25,18 @@ func (e *elements) popMany(n int, last bool) {
 const bulkPopMin = 10_000
 
 // NeedsBulkPop reports whether a pop of n items has to use BulkPop.
-func (l *List) NeedsBulkPop(n int) bool { return n >= bulkPopMin && l.tx.Since(SemanticsOfLongPops) }
+func (l *ListWriter) NeedsBulkPop(n int) bool {
+	return n >= bulkPopMin && l.tx.Since(SemanticsOfLongPops)
+}
 
 // BulkPop removes n items from one end in a single change. The list must have that many. If visit
 // is not nil, it is first called with each item, starting at that end.
-func (l *List) BulkPop(end End, n int, visit func(item []byte)) {
-	l.tx.mv.Expect(n)
+func (l *ListWriter) BulkPop(end ListEnd, n int, visit func(item []byte)) {
+	l.tx.storeTx.Expect(n)
 	left, c := n, l.collectionForScan()
 	each := func(e *mvcc.Element) bool {
-		l.tx.work.chargeWalk(1)
-		if l.tx.mv.Allowance().Charge(e.Len()); visit != nil {
+		l.tx.stepMeter.chargeWalk(1)
+		if l.tx.storeTx.Allowance().Charge(e.Len()); visit != nil {
 			visit(l.value(e))
 		}
 		left--
@@ -48,6 +50,6 @@ func (l *List) BulkPop(end End, n int, visit func(item []byte)) {
 	if n == c.Len() {
 		l.deleteKey()
 	} else {
-		l.tx.mv.Trim(&l.it, end == Right, n)
+		l.tx.storeTx.Trim(&l.item, end == Right, n)
 	}
 }

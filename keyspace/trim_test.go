@@ -13,7 +13,7 @@ import (
 // items are left in both cases, at present and at each revision.
 func TestTrimOfMany(t *testing.T) {
 	const n = 5 * bulkTrimMin
-	for _, semantics := range []Semantics{SemanticsOfBounds, SemanticsNewest} {
+	for _, semantics := range []SemanticsVersion{SemanticsOfBounds, SemanticsNewest} {
 		for _, keep := range [][2]int{
 			{0, 9}, {n - 10, n - 1}, {bulkTrimMin, n - 1 - bulkTrimMin}, {bulkTrimMin - 1, n - bulkTrimMin}, {300, 301}, {0, n - 1},
 		} {
@@ -21,9 +21,9 @@ func TestTrimOfMany(t *testing.T) {
 			r.space.SetSemantics(semantics)
 			r.pushed(n)
 			full, all := r.store.Revision(), r.itemsAt(r.store.Revision())
-			changes := r.change(func(l *List) { l.Trim(int64(keep[0]), int64(keep[1])) })
+			changes := r.change(func(l *ListWriter) { l.Trim(int64(keep[0]), int64(keep[1])) })
 			trimmed, want := r.store.Revision(), slices.Clone(all[keep[0]:keep[1]+1])
-			r.change(func(l *List) {
+			r.change(func(l *ListWriter) {
 				l.Push(Left, []byte("first"))
 				l.Push(Right, []byte("last"))
 			})
@@ -51,14 +51,14 @@ func TestHistoryOfTrim(t *testing.T) {
 	r := newRig(t, 1)
 	r.space.SetSemantics(SemanticsNewest)
 	r.pushed(1000)
-	r.change(func(l *List) { l.Trim(500, -2) })
+	r.change(func(l *ListWriter) { l.Trim(500, -2) })
 	r.store.RLock()
 	defer r.store.RUnlock()
 	v := r.space.View(0, 1000, 1000, true)
-	list, ok, err := v.ElementHistory([]byte("l"), HistoryRange{From: r.store.Revision()})
+	list, ok, err := v.ElementHistory([]byte("l"), HistoryRange{FromRev: r.store.Revision()})
 	var got []string
 	for _, c := range list {
-		got = append(got, strconv.Itoa(c.Removed)+" at "+c.Rev.String()+", version "+strconv.FormatUint(c.Version, 10))
+		got = append(got, strconv.Itoa(c.RemovedCount)+" at "+c.Rev.String()+", version "+strconv.FormatUint(c.KeyVersion, 10))
 	}
 	if want := []string{"1 at 2-0, version 1002", "500 at 2-1, version 1003"}; err != nil || !ok || !slices.Equal(got, want) {
 		t.Errorf("history %q, %v, %v; want %q", got, ok, err, want)
@@ -69,10 +69,10 @@ func TestHistoryOfTrim(t *testing.T) {
 // by single entries.
 func TestStreamTrimOfMany(t *testing.T) {
 	var want string
-	for _, semantics := range []Semantics{SemanticsOfBounds, SemanticsNewest} {
+	for _, semantics := range []SemanticsVersion{SemanticsOfBounds, SemanticsNewest} {
 		r := newRig(t, 1)
 		r.space.SetSemantics(semantics)
-		stream := func(fn func(s *Stream)) {
+		stream := func(fn func(s *StreamWriter)) {
 			r.apply(1000, func(tx *Tx) {
 				s, err := tx.Stream([]byte("s"))
 				if err != nil {
@@ -81,14 +81,14 @@ func TestStreamTrimOfMany(t *testing.T) {
 				fn(&s)
 			})
 		}
-		stream(func(s *Stream) {
+		stream(func(s *StreamWriter) {
 			for i := range uint64(1000) {
 				s.Add(StreamID{i + 1, 0}, [][]byte{[]byte("f"), []byte("v")})
 			}
 		})
-		stream(func(s *Stream) { s.Trim(&TrimOptions{MaxLen: 7}) })
-		stream(func(s *Stream) {
-			s.Trim(&TrimOptions{MaxLen: 0})
+		stream(func(s *StreamWriter) { s.Trim(&StreamTrimOptions{MaxLen: 7}) })
+		stream(func(s *StreamWriter) {
+			s.Trim(&StreamTrimOptions{MaxLen: 0})
 			s.Add(StreamID{2000, 1}, [][]byte{[]byte("f"), []byte("w")})
 		})
 		got := ""
@@ -100,8 +100,8 @@ func TestStreamTrimOfMany(t *testing.T) {
 			c, _, _ := v.Elements([]byte("s"), mvcc.Stream)
 			got += fmt.Sprint(c.Len(), " ")
 			c.Ascend(0, func(e *mvcc.Element) bool {
-				got += fmt.Sprintf("%d-%q ", e.Major, e.Name)
-				return e.Major%100 != 0
+				got += fmt.Sprintf("%d-%q ", e.OrderKey, e.Name)
+				return e.OrderKey%100 != 0
 			})
 		}
 		if want == "" {
@@ -117,18 +117,18 @@ func TestNewestHistoryOfTrim(t *testing.T) {
 	r := newRig(t, 1)
 	r.space.SetSemantics(SemanticsNewest)
 	for i := range 200 {
-		r.change(func(l *List) {
+		r.change(func(l *ListWriter) {
 			for j := range 100 {
 				l.Push(Right, fmt.Appendf(nil, "%d-%d", i, j))
 			}
 		})
 	}
-	r.change(func(l *List) { l.Trim(-1000, -1) })
+	r.change(func(l *ListWriter) { l.Trim(-1000, -1) })
 	r.store.RLock()
 	defer r.store.RUnlock()
 	v := r.space.View(0, 1000, 1000, true)
-	list, ok, err := v.ElementHistory([]byte("l"), HistoryRange{NewestFirst: true, Count: 2})
-	if err != nil || !ok || len(list) != 2 || list[0].Removed != 19_000 || string(list[1].Element.Value) != "199-99" {
+	list, ok, err := v.ElementHistory([]byte("l"), HistoryRange{NewestFirst: true, VersionsMax: 2})
+	if err != nil || !ok || len(list) != 2 || list[0].RemovedCount != 19_000 || string(list[1].Element.Value) != "199-99" {
 		t.Errorf("history %+v, %v, %v", list, ok, err)
 	}
 }

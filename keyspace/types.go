@@ -6,12 +6,12 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// typeInfo has everything that commands on keys of any type need to know about one type. How the
+// keyTypeInfo has everything that commands on keys of any type need to know about one type. How the
 // type is stored is its shape in mvcc. CONTRIBUTING.md has the recipe for adding a type.
-type typeInfo struct {
-	name         string    // as TYPE, HISTORY and the change feed show it
-	semanticsMin Semantics // the version from which keys of the type may exist; 0 means always
-	rdbType      rdb.Type  // in dumps and RDB files
+type keyTypeInfo struct {
+	name         string           // as TYPE, HISTORY and the change feed show it
+	semanticsMin SemanticsVersion // the version from which keys of the type may exist; 0 means always
+	rdbType      rdb.Type         // in dumps and RDB files
 
 	// The replies of OBJECT ENCODING for HintCompact, and for any other hint.
 	compactEncoding, largeEncoding string
@@ -22,11 +22,11 @@ type typeInfo struct {
 	restoreValue func(w *jsondoc.Work, d *rdb.Value) (stored []byte, err error)
 
 	// For a collection:
-	id              ElementIDKind
-	value           ElementValueKind
-	hint            func(l *compactLimits, d *rdb.Value) uint8 // of a restored key; nil means HintCompact
-	dumpElements    func(v *View, c *mvcc.Collection, d *rdb.Value)
-	restoreElements func(e *elements, d *rdb.Value) // e exists, and is empty
+	elementIDKind    ElementIDKind
+	elementValueKind ElementValueKind
+	encodingHint     func(l *listpackLimits, d *rdb.Value) uint8 // of a restored key; nil means HintCompact
+	dumpElements     func(v *View, c *mvcc.Collection, d *rdb.Value)
+	restoreElements  func(e *collectionWriter, d *rdb.Value) // e exists, and is empty
 }
 
 // ElementIDKind says how HISTORY and the change feed identify an element.
@@ -49,7 +49,7 @@ const (
 	ValueEntry                             // as the fields and values of a stream entry
 )
 
-var types = [mvcc.TypeEnd]typeInfo{
+var types = [mvcc.TypeEnd]keyTypeInfo{
 	0: {name: "none"},
 	mvcc.String: {
 		name: "string", rdbType: rdb.String,
@@ -59,24 +59,26 @@ var types = [mvcc.TypeEnd]typeInfo{
 	},
 	mvcc.List: {
 		name: "list", rdbType: rdb.List, compactEncoding: "quicklist", largeEncoding: "quicklist",
-		id: IDPosition, value: ValueBytes, dumpElements: dumpList, restoreElements: restoreList,
+		elementIDKind: IDPosition, elementValueKind: ValueBytes, dumpElements: dumpList, restoreElements: restoreList,
 	},
 	mvcc.Set: {
 		name: "set", rdbType: rdb.Set, compactEncoding: "intset", largeEncoding: "hashtable",
-		id: IDMember, value: ValueNone, dumpElements: dumpSet, restoreElements: restoreSet,
-		hint: func(l *compactLimits, d *rdb.Value) uint8 { return l.setHint(d.Set) },
+		elementIDKind: IDMember, elementValueKind: ValueNone, dumpElements: dumpSet, restoreElements: restoreSet,
+		encodingHint: func(l *listpackLimits, d *rdb.Value) uint8 { return l.setHint(d.Set) },
 	},
 	mvcc.ZSet: {
 		name: "zset", rdbType: rdb.ZSet, compactEncoding: "listpack", largeEncoding: "skiplist",
-		id: IDMember, value: ValueScore, dumpElements: dumpZSet, restoreElements: restoreZSet, hint: (*compactLimits).zsetHint,
+		elementIDKind: IDMember, elementValueKind: ValueScore, dumpElements: dumpZSet, restoreElements: restoreZSet,
+		encodingHint: (*listpackLimits).zsetHint,
 	},
 	mvcc.Hash: {
 		name: "hash", rdbType: rdb.Hash, compactEncoding: "listpack", largeEncoding: "hashtable",
-		id: IDField, value: ValueBytes, dumpElements: dumpHash, restoreElements: restoreHash, hint: (*compactLimits).hashHint,
+		elementIDKind: IDField, elementValueKind: ValueBytes, dumpElements: dumpHash, restoreElements: restoreHash,
+		encodingHint: (*listpackLimits).hashHint,
 	},
 	mvcc.Stream: {
 		name: "stream", semanticsMin: SemanticsOfStreams, rdbType: rdb.Stream, compactEncoding: "stream", largeEncoding: "stream",
-		id: IDEntry, value: ValueEntry, dumpElements: dumpStream, restoreElements: restoreStream,
+		elementIDKind: IDEntry, elementValueKind: ValueEntry, dumpElements: dumpStream, restoreElements: restoreStream,
 	},
 	mvcc.JSON: {
 		name: "ReJSON-RL", semanticsMin: SemanticsOfRelease4, rdbType: rdb.JSON, compactEncoding: "raw", largeEncoding: "raw",
@@ -97,7 +99,9 @@ func TypeName(t mvcc.Type) string {
 }
 
 // ElementKinds returns how the elements of a collection are identified and shown.
-func ElementKinds(t mvcc.Type) (ElementIDKind, ElementValueKind) { return types[t].id, types[t].value }
+func ElementKinds(t mvcc.Type) (ElementIDKind, ElementValueKind) {
+	return types[t].elementIDKind, types[t].elementValueKind
+}
 
 // typeOfDump returns the type of a value from a dump, or 0 if there is none.
 func typeOfDump(d *rdb.Value) mvcc.Type {
@@ -110,8 +114,8 @@ func typeOfDump(d *rdb.Value) mvcc.Type {
 }
 
 // hintOfDump returns the hint of a key that is restored from a dump.
-func (l *compactLimits) hintOfDump(t mvcc.Type, d *rdb.Value) uint8 {
-	if hint := types[t].hint; hint != nil {
+func (l *listpackLimits) hintOfDump(t mvcc.Type, d *rdb.Value) uint8 {
+	if hint := types[t].encodingHint; hint != nil {
 		return hint(l, d)
 	}
 	return HintCompact

@@ -20,8 +20,9 @@ func TestTypeTableHasNoGaps(t *testing.T) {
 			"restoreValue":          typ.HasValue() == (row.restoreValue != nil),
 			"dumpElements":          typ.HasElements() == (row.dumpElements != nil),
 			"restoreElements":       typ.HasElements() == (row.restoreElements != nil),
-			"id":                    typ.HasElements() == (row.id != 0),
-			"value":                 typ.HasElements() == (row.value != 0) && typ.HasScores() == (row.value == ValueScore),
+			"id":                    typ.HasElements() == (row.elementIDKind != 0),
+			"value": typ.HasElements() == (row.elementValueKind != 0) &&
+				typ.HasScores() == (row.elementValueKind == ValueScore),
 		} {
 			if !ok {
 				t.Errorf("type %d (%s): %s is missing, or does not fit its shape", typ, row.name, property)

@@ -30,14 +30,14 @@ const (
 
 // User is a stored user. Names that begin with a space are the server's internal records, and no
 // real user can have one.
-type User struct{ Name, Line string } // an empty line means that the user does not exist
+type User struct{ Name, ACLLine string } // an empty line means that the user does not exist
 
-// users has the lines of all users, by name.
-type users struct {
-	lines   map[string]string
-	serial  uint64
-	bytes   int
-	changed []User // changes that TakeUserChanges has not returned yet
+// userStore has the lines of all users, by name.
+type userStore struct {
+	aclLinesByName    map[string]string
+	changeSerial      uint64
+	totalBytes        int
+	unreportedChanges []User // changes that TakeUserChanges has not returned yet
 }
 
 // Errors of changes of users.
@@ -49,93 +49,93 @@ var (
 // Users returns all users in the order of their names, and the serial that the next change has to
 // name. It needs the store's read lock.
 func (s *Space) Users() (list []User, serial uint64) {
-	for _, name := range slices.Sorted(maps.Keys(s.users.lines)) {
-		list = append(list, User{name, s.users.lines[name]})
+	for _, name := range slices.Sorted(maps.Keys(s.users.aclLinesByName)) {
+		list = append(list, User{name, s.users.aclLinesByName[name]})
 	}
-	return list, s.users.serial
+	return list, s.users.changeSerial
 }
 
 // UsersSerial returns the serial that the next change has to name; 0 if there was no change yet.
-func (s *Space) UsersSerial() uint64 { return s.users.serial }
+func (s *Space) UsersSerial() uint64 { return s.users.changeSerial }
 
 // UserLine returns the line of a user, or "" if there is no such user. It needs the store's read
 // lock.
-func (s *Space) UserLine(name string) string { return s.users.lines[name] }
+func (s *Space) UserLine(name string) string { return s.users.aclLinesByName[name] }
 
 // UserLine is Space.UserLine.
-func (tx *Tx) UserLine(name string) string { return tx.space.users.lines[name] }
+func (tx *Tx) UserLine(name string) string { return tx.space.users.aclLinesByName[name] }
 
 // ChangeUsers adds, replaces and removes users, unless they have changed since serial.
 func (tx *Tx) ChangeUsers(serial uint64, changes []User) error {
 	u := &tx.space.users
-	if serial != u.serial {
+	if serial != u.changeSerial {
 		return ErrUsersChanged
 	}
-	bytes := u.bytes
+	bytes := u.totalBytes
 	for _, c := range changes {
-		bytes += sizeOfUser(c) - sizeOfUser(User{c.Name, u.lines[c.Name]})
+		bytes += sizeOfUser(c) - sizeOfUser(User{c.Name, u.aclLinesByName[c.Name]})
 	}
-	if bytes > max(usersBytesMax, u.bytes) {
+	if bytes > max(usersBytesMax, u.totalBytes) {
 		return ErrUsersFull
 	}
 	before := *u
 	old := make([]User, len(changes))
 	for i, c := range changes {
-		old[i] = User{c.Name, u.lines[c.Name]}
+		old[i] = User{c.Name, u.aclLinesByName[c.Name]}
 		u.put(c)
-		if c.Line == "" {
-			tx.mv.DeleteMeta(userRow + c.Name)
+		if c.ACLLine == "" {
+			tx.storeTx.DeleteMeta(userRow + c.Name)
 		} else {
-			tx.mv.PutMeta(userRow+c.Name, append([]byte{usersFormat}, c.Line...))
+			tx.storeTx.PutMeta(userRow+c.Name, append([]byte{usersFormat}, c.ACLLine...))
 		}
 	}
-	u.serial++
-	u.changed = append(u.changed, changes...)
-	tx.mv.PutMeta(usersRow, binary.AppendUvarint([]byte{usersFormat}, u.serial))
-	tx.undo = append(tx.undo, func() {
+	u.changeSerial++
+	u.unreportedChanges = append(u.unreportedChanges, changes...)
+	tx.storeTx.PutMeta(usersRow, binary.AppendUvarint([]byte{usersFormat}, u.changeSerial))
+	tx.undoFuncs = append(tx.undoFuncs, func() {
 		for _, c := range slices.Backward(old) {
 			u.put(c)
 		}
-		u.serial, u.changed = before.serial, before.changed
+		u.changeSerial, u.unreportedChanges = before.changeSerial, before.unreportedChanges
 	})
 	return nil
 }
 
 func sizeOfUser(u User) int {
-	if u.Line == "" {
+	if u.ACLLine == "" {
 		return 0
 	}
-	return len(u.Name) + len(u.Line) + userOverhead
+	return len(u.Name) + len(u.ACLLine) + userOverhead
 }
 
-func (u *users) put(c User) {
-	u.bytes += sizeOfUser(c) - sizeOfUser(User{c.Name, u.lines[c.Name]})
-	if c.Line == "" {
-		delete(u.lines, c.Name)
+func (u *userStore) put(c User) {
+	u.totalBytes += sizeOfUser(c) - sizeOfUser(User{c.Name, u.aclLinesByName[c.Name]})
+	if c.ACLLine == "" {
+		delete(u.aclLinesByName, c.Name)
 	} else {
-		u.lines[c.Name] = c.Line
+		u.aclLinesByName[c.Name] = c.ACLLine
 	}
 }
 
 // TakeUserChanges returns the users that were changed since its last call. If a user changed more
 // than once, the last change counts.
 func (s *Space) TakeUserChanges() []User {
-	changed := s.users.changed
+	changed := s.users.unreportedChanges
 	if changed != nil {
-		s.users.changed = nil
+		s.users.unreportedChanges = nil
 	}
 	return changed
 }
 
 // loadUsers reads the rows of users.
 func (s *Space) loadUsers() {
-	s.users = users{lines: map[string]string{}}
+	s.users = userStore{aclLinesByName: map[string]string{}}
 	if row := s.Store.Meta(usersRow); row != nil {
 		serial, size := binary.Uvarint(row[min(1, len(row)):])
 		if row[0] != usersFormat || size <= 0 {
 			panic(fmt.Sprintf("keyspace: row of users of unknown format: % x", row))
 		}
-		s.users.serial = serial
+		s.users.changeSerial = serial
 	}
 	for _, name := range s.Store.Metas(userRow) {
 		row := s.Store.Meta(name)

@@ -38,7 +38,7 @@ func TestChangeUsers(t *testing.T) {
 	if got := fmt.Sprint(r.space.TakeUserChanges(), r.space.TakeUserChanges()); got != "[{b b on} {a a off} { note x}] []" {
 		t.Errorf("the changes told of are %s", got)
 	}
-	if again := Open(r.store); users(again) != users(r.space) || again.users.bytes != r.space.users.bytes {
+	if again := Open(r.store); users(again) != users(r.space) || again.users.totalBytes != r.space.users.totalBytes {
 		t.Errorf("opened again there are %s, before %s", users(again), users(r.space))
 	}
 }

@@ -10,29 +10,29 @@ import (
 
 // valueOfType returns the value at key; false if there is none, or if it is cold and the view may
 // not load it.
-func (v *View) valueOfType(key []byte, t mvcc.Type) (value Text, ok bool, err error) {
+func (v *View) valueOfType(key []byte, t mvcc.Type) (value StringReader, ok bool, err error) {
 	it, ok := v.Lookup(key)
 	if !ok {
-		return Text{}, false, nil
+		return StringReader{}, false, nil
 	}
 	if it.Type != t {
-		return Text{}, false, ErrWrongType
+		return StringReader{}, false, ErrWrongType
 	}
 	v.recordAccess(it)
 	value = v.text(it)
-	return value, value.Len() == it.Len, nil
+	return value, value.Len() == it.ValueLen, nil
 }
 
 // patchValue writes part into a long value at offset, and updates the item. If the value is shorter
 // than offset, zeros fill the gap.
 func (tx *Tx) patchValue(key []byte, it *mvcc.Item, offset int, part []byte) {
-	if f := tx.Scratch(); it.Cold && f != nil { // check before the value is copied
-		f.CheckStringRewrite(it.Len)
+	if f := tx.Scratch(); it.ValueOnDisk && f != nil { // check before the value is copied
+		f.CheckStringRewrite(it.ValueLen)
 	}
-	tx.work.chargeBudgeted(min(it.Len/8, offset-it.Len)) // as in splice
-	tx.work.chargeBudgeted(stepsPerChange + len(part)/bytesPerStep)
-	tx.mv.PatchLong(tx.ks, key, it.Attr, tx.Value(*it), offset, part)
-	*it, _ = tx.mv.Lookup(tx.ks, key)
+	tx.stepMeter.chargeBudgeted(min(it.ValueLen/8, offset-it.ValueLen)) // as in splice
+	tx.stepMeter.chargeBudgeted(stepsPerChange + len(part)/bytesPerStep)
+	tx.storeTx.PatchLong(tx.keyspace, key, it.KeyAttrs, tx.Value(*it), offset, part)
+	*it, _ = tx.storeTx.Lookup(tx.keyspace, key)
 }
 
 // changedRange returns the shortest range outside of which two values of equal length are equal. It

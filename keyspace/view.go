@@ -9,57 +9,57 @@ import (
 // what is needed, and retries. The store's read lock must be held while a View and its results are
 // in use.
 type View struct {
-	Seed uint64 // for random choices, such as RANDOMKEY; set by the creator of the View
+	RandomSeed uint64 // for random choices, such as RANDOMKEY; set by the creator of the View
 
-	// MayPause lets long reads release the store's read lock, so that they do not block the
+	// MayReleaseLock lets long reads release the store's read lock, so that they do not block the
 	// applier. Only a caller that holds that lock as a reader, and keeps no byte strings of the
 	// store across calls, may set it. The caller must call Release.
-	MayPause bool
+	MayReleaseLock bool
 
-	// Quick makes the view set NeedLong for long scans of collections and strings, even if it may
-	// read the disk.
-	Quick bool
+	// DeferLongScans makes the view set NeedLong for long scans of collections and strings, even if
+	// it may read the disk.
+	DeferLongScans bool
 
-	// DeferCold makes the view set NeedLong instead of reading a value from disk.
-	DeferCold bool
+	// DeferDiskReads makes the view set NeedLong instead of reading a value from disk.
+	DeferDiskReads bool
 
 	NoTouch bool // reads other than Touch do not count as accesses
 
-	space         *Space
-	mv            mvcc.View
-	now           int64    // applied log time
-	estimate      int64    // this node's estimate of log time, at least now
-	unfrozenTimes [2]int64 // now and estimate in a database that is not locked; zero if there was no lock when the view was made
-	db            uint32
-	ks            mvcc.Keyspace
-	historical    bool // the view is at an old revision, where deadlines are ignored and only tombstones delete keys
-	mayLoad       bool // may read the disk (in apply, or on a goroutine of the pool)
-	need          Need
-	fixedRevision bool          // the view stays at one revision across pauses, but deadlines apply
-	replicated    bool          // the results may be stored: see Tx.ReplicatedView
-	misses        *messageQueue // collects events for absent keys; nil if there are no subscribers
-	lookups       Lookups
-	lookupCounter *Lookups    // counts lookups; nil means the field lookups
-	pins          *pinSet     // for a view that may pause; nil until it is needed
-	pinnedKeys    *PinnedKeys // if not nil, the view has only these keys
-	loaded        loadedValues
-	work          meter
+	space              *Space
+	storeView          mvcc.View
+	appliedTimeMillis  int64    // applied log time
+	estimatedNowMillis int64    // this node's estimate of log time, at least now
+	unlockedDBTimes    [2]int64 // now and estimate in a database that is not locked; zero if there was no lock when the view was made
+	db                 uint32
+	keyspace           mvcc.KeyspaceID
+	historical         bool // the view is at an old revision, where deadlines are ignored and only tombstones delete keys
+	mayReadDisk        bool // may read the disk (in apply, or on a goroutine of the pool)
+	unmetNeed          RetryReason
+	fixedRevision      bool         // the view stays at one revision across pauses, but deadlines apply
+	resultsMayBeStored bool         // the results may be stored: see Tx.ReplicatedView
+	keyMissEvents      *pubSubQueue // collects events for absent keys; nil if there are no subscribers
+	lookups            LookupCounts
+	lookupCounter      *LookupCounts // counts lookups; nil means the field lookups
+	pins               *pinSet       // for a view that may pause; nil until it is needed
+	pinnedKeys         *PinnedKeys   // if not nil, the view has only these keys
+	loadedFromDisk     loadedValues
+	stepMeter          stepMeter
 
-	allowance    *mvcc.Allowance // limits the memory of the reply; nil means no limit
-	nodeLocal    bool            // the view belongs to a read on one node, so it may charge costs that differ between members
-	loadedSparse bool            // a value with gaps was loaded; the first is not charged, so that GETBIT can read any bitmap
+	replyAllowance    *mvcc.ByteAllowance // limits the memory of the reply; nil means no limit
+	nodeLocal         bool                // the view belongs to a read on one node, so it may charge costs that differ between members
+	loadedSparseValue bool                // a value with gaps was loaded; the first is not charged, so that GETBIT can read any bitmap
 }
 
 // SetAllowance limits the memory of the reply. Calls that exceed it panic with mvcc.ErrAllowance.
-func (v *View) SetAllowance(a *mvcc.Allowance) { v.allowance, v.nodeLocal = a, true }
+func (v *View) SetAllowance(a *mvcc.ByteAllowance) { v.replyAllowance, v.nodeLocal = a, true }
 
-// Need says what a View lacks in order to answer.
-type Need uint8
+// RetryReason says what a View lacks in order to answer.
+type RetryReason uint8
 
 const (
 	// NeedTick means that a key has expired by this node's estimate, but not by applied log time.
 	// Propose a tick and retry, so that all nodes agree about which keys have expired.
-	NeedTick Need = 1 << iota
+	NeedTick RetryReason = 1 << iota
 	// NeedDisk means that a value is cold. Retry where reading the disk is allowed.
 	NeedDisk
 	// NeedLong means that the read has to scan many keys or long strings. Retry outside the event
@@ -69,11 +69,12 @@ const (
 
 // View returns the current state of database db. now is applied log time and estimate is this
 // node's estimate of it, both in milliseconds. mayLoad allows disk reads.
-func (s *Space) View(db uint32, now, estimate int64, mayLoad bool) (v View) {
-	mv := s.Store.View()
-	v = View{space: s, mv: mv, now: now, estimate: max(now, estimate), db: db, ks: mv.Keyspace(db), mayLoad: mayLoad}
-	if len(s.locks) > 0 {
-		v.unfrozenTimes = [2]int64{v.now, v.estimate}
+func (s *Space) View(db uint32, appliedTimeMillis, estimatedNowMillis int64, mayReadDisk bool) (v View) {
+	storeView := s.Store.View()
+	v = View{space: s, storeView: storeView, appliedTimeMillis: appliedTimeMillis,
+		estimatedNowMillis: max(appliedTimeMillis, estimatedNowMillis), db: db, keyspace: storeView.Keyspace(db), mayReadDisk: mayReadDisk}
+	if len(s.databaseLocks) > 0 {
+		v.unlockedDBTimes = [2]int64{v.appliedTimeMillis, v.estimatedNowMillis}
 		v.Select(db)
 	}
 	return v
@@ -86,7 +87,7 @@ func (s *Space) At(db uint32, rev uint64) (View, error) {
 	if err != nil {
 		return View{}, err
 	}
-	return View{space: s, mv: mv, db: db, ks: mv.Keyspace(db), historical: true, mayLoad: true}, nil
+	return View{space: s, storeView: mv, db: db, keyspace: mv.Keyspace(db), historical: true, mayReadDisk: true}, nil
 }
 
 // FixedView returns database db as of the end of a main revision. now is the log time when that
@@ -94,39 +95,39 @@ func (s *Space) At(db uint32, rev uint64) (View, error) {
 // FixedView uses the oldest retained one. The error is mvcc.ErrFuture.
 func (s *Space) FixedView(db uint32, rev uint64, now int64) (View, error) {
 	v, err := s.At(db, max(rev, s.Store.Compacted()))
-	v.historical, v.fixedRevision, v.now, v.estimate = false, true, now, now
+	v.historical, v.fixedRevision, v.appliedTimeMillis, v.estimatedNowMillis = false, true, now, now
 	return v, err
 }
 
 // SetTTLBase gives a historical view the time from which TTL counts: this node's estimate of log
 // time. It does not affect which keys exist.
-func (v *View) SetTTLBase(estimate int64) { v.estimate = estimate }
+func (v *View) SetTTLBase(estimate int64) { v.estimatedNowMillis = estimate }
 
 // Need returns what the calls so far have lacked. If it is 0, their results are correct.
-func (v *View) Need() Need { return v.need }
+func (v *View) Need() RetryReason { return v.unmetNeed }
 
 // Now returns the log time of the view in milliseconds, or 0 for a historical view.
-func (v *View) Now() int64 { return v.now }
+func (v *View) Now() int64 { return v.appliedTimeMillis }
 
 // Clock returns the time from which idle times count: this node's estimate of log time, in
 // milliseconds.
-func (v *View) Clock() int64 { return v.estimate }
+func (v *View) Clock() int64 { return v.estimatedNowMillis }
 
 // Revision returns the main revision of the view.
-func (v *View) Revision() uint64 { return v.mv.Revision() }
+func (v *View) Revision() uint64 { return v.storeView.Revision() }
 
 // Database returns the number of the view's database.
 func (v *View) Database() uint32 { return v.db }
 
 // Lookup finds a live key. An expired key is absent.
-func (v *View) Lookup(key []byte) (mvcc.Item, bool) { return v.lookup(v.ks, key) }
+func (v *View) Lookup(key []byte) (mvcc.Item, bool) { return v.lookup(v.keyspace, key) }
 
 // Find is like Lookup, but raises no event if the key does not exist.
 func (v *View) Find(key []byte) (mvcc.Item, bool) {
 	if v.pinnedKeys != nil {
 		return v.lookupPinned(key)
 	}
-	it, ok := v.mv.Lookup(v.ks, key)
+	it, ok := v.storeView.Lookup(v.keyspace, key)
 	if !v.countLookup(&it, ok) {
 		return mvcc.Item{}, false
 	}
@@ -136,10 +137,10 @@ func (v *View) Find(key []byte) (mvcc.Item, bool) {
 // FindUncounted is Find for lookups that Redis does not count as a hit or a miss.
 func (v *View) FindUncounted(key []byte) (mvcc.Item, bool) {
 	if v.pinnedKeys != nil {
-		k, ok := v.pinnedKeys.keys[string(key)]
+		k, ok := v.pinnedKeys.keysByName[string(key)]
 		return k.item, ok
 	}
-	it, ok := v.mv.Lookup(v.ks, key)
+	it, ok := v.storeView.Lookup(v.keyspace, key)
 	if !ok || !v.live(&it) {
 		return mvcc.Item{}, false
 	}
@@ -157,16 +158,16 @@ func (v *View) countLookup(it *mvcc.Item, ok bool) bool {
 	return ok
 }
 
-func (v *View) lookup(ks mvcc.Keyspace, key []byte) (mvcc.Item, bool) {
+func (v *View) lookup(ks mvcc.KeyspaceID, key []byte) (mvcc.Item, bool) {
 	if v.pinnedKeys != nil {
 		return v.lookupPinned(key)
 	}
-	it, ok := v.mv.Lookup(ks, key)
+	it, ok := v.storeView.Lookup(ks, key)
 	if v.countLookup(&it, ok) {
 		return it, true
 	}
-	if v.misses != nil && ks == v.ks {
-		v.misses.addEvent(v.space.notifyClasses, v.db, missEvent, key)
+	if v.keyMissEvents != nil && ks == v.keyspace {
+		v.keyMissEvents.addEvent(v.space.notifyClasses, v.db, missEvent, key)
 	}
 	return mvcc.Item{}, false
 }
@@ -174,38 +175,38 @@ func (v *View) lookup(ks mvcc.Keyspace, key []byte) (mvcc.Item, bool) {
 // live reports whether the item is visible: it has not expired and does not belong to another
 // shard. It sets NeedTick if only a tick can decide that.
 func (v *View) live(it *mvcc.Item) bool {
-	if v.space.foreign != nil && v.space.Foreign(it.Key) {
+	if v.space.foreignSlots != nil && v.space.Foreign(it.Key) {
 		return false
 	}
 	if v.historical {
 		return true
 	}
-	if it.Type.HasElementDeadlines() && !v.notExpired(v.mv.LastDeadline(*it)) {
+	if it.Type.HasElementDeadlines() && !v.notExpired(v.storeView.LastDeadline(*it)) {
 		return false
 	}
-	return v.withinDeadline(it.Attr)
+	return v.withinDeadline(it.KeyAttrs)
 }
 
 // withinDeadline reports whether a key with these attributes has not expired. A key on a shared
 // lease exists until the lease is revoked, even after the deadline: see Tx.RevokeDue. A view with a
 // fixed revision shows the keys that existed at that revision.
-func (v *View) withinDeadline(a mvcc.Attr) bool {
-	if a.Lease != 0 {
-		return v.fixedRevision || v.space.Leases.Lookup(a.Lease) != nil
+func (v *View) withinDeadline(a mvcc.KeyAttrs) bool {
+	if a.LeaseID != 0 {
+		return v.fixedRevision || v.space.Leases.Lookup(a.LeaseID) != nil
 	}
-	return v.notExpired(a.Deadline)
+	return v.notExpired(a.DeadlineMillis)
 }
 
 // notExpired reports whether a deadline has not passed; 0 means never. It sets NeedTick if only a
 // tick can decide that.
 func (v *View) notExpired(d int64) bool {
 	switch {
-	case d == 0 || d > v.estimate:
+	case d == 0 || d > v.estimatedNowMillis:
 		return true
-	case d <= v.now:
+	case d <= v.appliedTimeMillis:
 		return false
 	}
-	v.need |= NeedTick
+	v.unmetNeed |= NeedTick
 	return false
 }
 
@@ -218,46 +219,46 @@ func (v *View) Value(it mvcc.Item) []byte {
 
 // Peek is like Value, but does not count as an access to the key.
 func (v *View) Peek(it mvcc.Item) []byte {
-	if !it.Cold {
+	if !it.ValueOnDisk {
 		return it.Value
 	}
 	if v.pinnedKeys != nil {
 		return v.text(it).Bytes()
 	}
-	if !v.mayLoad {
-		v.need |= NeedDisk
+	if !v.mayReadDisk {
+		v.unmetNeed |= NeedDisk
 		return nil
 	}
-	if b, ok := v.loaded.find(&it); ok {
+	if b, ok := v.loadedFromDisk.find(&it); ok {
 		return b
 	}
-	if v.DeferCold {
+	if v.DeferDiskReads {
 		v.DeferRead()
 		return nil
 	}
 	v.chargeLoad(&it)
-	b, err := v.mv.Load(it)
+	b, err := v.storeView.Load(it)
 	if err != nil {
 		panic(&DiskError{err})
 	}
-	v.loaded.add(&it, b)
+	v.loadedFromDisk.add(&it, b)
 	return b
 }
 
 // chargeLoad charges for reading a string from disk.
 func (v *View) chargeLoad(it *mvcc.Item) {
-	if v.nodeLocal && (!it.MayHaveGaps() || v.loadedSparse) {
-		v.allowance.Charge(it.Len)
+	if v.nodeLocal && (!it.MayHaveGaps() || v.loadedSparseValue) {
+		v.replyAllowance.Charge(it.ValueLen)
 	}
-	v.loadedSparse = v.loadedSparse || it.MayHaveGaps()
-	v.chargeDiskRead(it.Len)
+	v.loadedSparseValue = v.loadedSparseValue || it.MayHaveGaps()
+	v.chargeDiskRead(it.ValueLen)
 }
 
 // Loaded returns the values that the view has read from disk, for sm.Machine.MakeResident.
-func (v *View) Loaded() []mvcc.Loaded { return v.loaded }
+func (v *View) Loaded() []mvcc.LoadedValue { return v.loadedFromDisk }
 
 // Reuse lets the view find values that were read from disk before. Loaded returns them too.
-func (v *View) Reuse(values []mvcc.Loaded) { v.loaded = values }
+func (v *View) Reuse(values []mvcc.LoadedValue) { v.loadedFromDisk = values }
 
 // One read may bring loadedMax values of any size back into memory, and up to loadedSmallMax as
 // long as they total at most loadedSmallBytes.
@@ -267,12 +268,12 @@ const (
 	loadedSmallBytes = 8 << 20
 )
 
-type loadedValues []mvcc.Loaded
+type loadedValues []mvcc.LoadedValue
 
 // find returns a value that was read before, since a script may ask for the same value many times.
 func (l loadedValues) find(it *mvcc.Item) (value []byte, ok bool) {
 	for i := range l {
-		if it.Ref != 0 && l[i].Ref == it.Ref && l[i].Mod == it.Mod {
+		if it.KeyHandle != 0 && l[i].KeyHandle == it.KeyHandle && l[i].ModRev == it.ModRev {
 			return l[i].Value, true
 		}
 	}
@@ -285,17 +286,17 @@ const sparseLoadedBytesMax = StringBytesMax + 64<<20
 
 func (l loadedValues) accepts(it *mvcc.Item) bool {
 	switch {
-	case it.Ref == 0 || len(l) >= loadedSmallMax:
+	case it.KeyHandle == 0 || len(l) >= loadedSmallMax:
 		return false
 	case len(l) >= loadedMax:
-		return l.bytes()+int64(it.Len) <= loadedSmallBytes
+		return l.bytes()+int64(it.ValueLen) <= loadedSmallBytes
 	}
-	return !it.MayHaveGaps() || l.bytes()+int64(it.Len) <= sparseLoadedBytesMax
+	return !it.MayHaveGaps() || l.bytes()+int64(it.ValueLen) <= sparseLoadedBytesMax
 }
 
 func (l *loadedValues) add(it *mvcc.Item, value []byte) {
 	if l.accepts(it) {
-		*l = append(*l, mvcc.Loaded{Ref: it.Ref, Mod: it.Mod, Value: value})
+		*l = append(*l, mvcc.LoadedValue{KeyHandle: it.KeyHandle, ModRev: it.ModRev, Value: value})
 	}
 }
 
@@ -308,17 +309,17 @@ func (l loadedValues) bytes() (n int64) {
 
 // TTL returns the remaining time to live of a key in milliseconds, or -1 if it has no deadline.
 func (v *View) TTL(it mvcc.Item) int64 {
-	d := v.space.deadline(it.Attr)
+	d := v.space.deadline(it.KeyAttrs)
 	if d == 0 {
 		return -1
 	}
-	return max(d-v.estimate, 0)
+	return max(d-v.estimatedNowMillis, 0)
 }
 
 // ExpireTime returns when the item expires, in milliseconds of log time, or -1 if it has no
 // deadline.
 func (v *View) ExpireTime(it mvcc.Item) int64 {
-	if d := v.space.deadline(it.Attr); d != 0 {
+	if d := v.space.deadline(it.KeyAttrs); d != 0 {
 		return d
 	}
 	return -1
@@ -326,4 +327,4 @@ func (v *View) ExpireTime(it mvcc.Item) int64 {
 
 // Deadline returns when the item expires, in milliseconds of log time: by its own deadline or that
 // of its lease. 0 means never.
-func (v *View) Deadline(it mvcc.Item) int64 { return v.space.deadline(it.Attr) }
+func (v *View) Deadline(it mvcc.Item) int64 { return v.space.deadline(it.KeyAttrs) }

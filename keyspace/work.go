@@ -23,37 +23,37 @@ const (
 // is used up by copying a quarter of a member's memory.
 const bytesCopiedPerStep = 2
 
-// Work is a number of steps.
-type Work int
+// StepCount is a number of steps.
+type StepCount int
 
-// meter counts the steps of a Tx or View. Its methods may panic with ErrTooSlow.
-type meter struct {
-	steps  *Work   // for scripts; may be nil
-	budget *Budget // may be nil
+// stepMeter counts the steps of a Tx or View. Its methods may panic with ErrTooSlow.
+type stepMeter struct {
+	scriptSteps *StepCount  // for scripts; may be nil
+	budget      *StepBudget // may be nil
 }
 
-func (m meter) charge(steps int) {
-	if m.steps != nil {
-		*m.steps += Work(steps)
+func (m stepMeter) charge(steps int) {
+	if m.scriptSteps != nil {
+		*m.scriptSteps += StepCount(steps)
 	}
 	m.budget.spend(int64(steps))
 }
 
 // chargeWalk charges for visiting n elements or keys. Scripts before SemanticsOfWork paid half as
 // much.
-func (m meter) chargeWalk(n int) {
+func (m stepMeter) chargeWalk(n int) {
 	if m.budget != nil {
 		n *= 2
 	}
 	m.charge(n * stepsPerVisit)
 }
 
-func (m meter) chargeLookups(n int)  { m.charge(n * stepsPerLookup) }
-func (m meter) chargeRead(bytes int) { m.charge(bytes / bytesPerStep) }
+func (m stepMeter) chargeLookups(n int)  { m.charge(n * stepsPerLookup) }
+func (m stepMeter) chargeRead(bytes int) { m.charge(bytes / bytesPerStep) }
 
 // chargeBudgeted charges steps only if the request has a budget. Writes have none before
 // SemanticsOfWork, so older scripts stop at the same point as they did then.
-func (m meter) chargeBudgeted(steps int) {
+func (m stepMeter) chargeBudgeted(steps int) {
 	if m.budget != nil && steps > 0 {
 		m.charge(steps)
 	}
@@ -61,40 +61,40 @@ func (m meter) chargeBudgeted(steps int) {
 
 // chargeScriptOnly is like chargeBudgeted, but counts only toward a script's limit and not toward
 // the request's budget.
-func (m meter) chargeScriptOnly(steps int) {
-	if m.budget != nil && m.steps != nil {
-		*m.steps += Work(steps)
+func (m stepMeter) chargeScriptOnly(steps int) {
+	if m.budget != nil && m.scriptSteps != nil {
+		*m.scriptSteps += StepCount(steps)
 	}
 }
 
 // chargeName charges for the bytes of a name that is hashed or compared.
-func (m meter) chargeName(b []byte) { m.chargeBudgeted(len(b) / bytesPerStep) }
+func (m stepMeter) chargeName(b []byte) { m.chargeBudgeted(len(b) / bytesPerStep) }
 
 // Work returns how many steps the request has taken so far. Changes that were undone do not count
 // any more.
-func (tx *Tx) Work() Work { return tx.steps + Work(len(tx.mv.Changes())*stepsPerChange) }
+func (tx *Tx) Work() StepCount { return tx.steps + StepCount(len(tx.storeTx.Changes())*stepsPerChange) }
 
 // CountWork makes the view add the steps of its reads to w. Nil stops counting. A view of a request
 // begins with the request's counter.
-func (v *View) CountWork(w *Work) { v.work.steps = w }
+func (v *View) CountWork(w *StepCount) { v.stepMeter.scriptSteps = w }
 
 // ChargeWalk charges for visiting n elements or keys.
-func (v *View) ChargeWalk(n int) { v.work.chargeWalk(n) }
+func (v *View) ChargeWalk(n int) { v.stepMeter.chargeWalk(n) }
 
 // ChargeReplies charges for n elements of a reply whose length was not known beforehand. Scripts
 // count their replies themselves.
-func (v *View) ChargeReplies(n int) { v.work.budget.spend(int64(n) * stepsPerReplyItem) }
+func (v *View) ChargeReplies(n int) { v.stepMeter.budget.spend(int64(n) * stepsPerReplyItem) }
 
 // ChargeSeek charges for finding the position where a scan or a range starts.
-func (v *View) ChargeSeek() { v.work.chargeBudgeted(2 * stepsPerSortedItem) }
+func (v *View) ChargeSeek() { v.stepMeter.chargeBudgeted(2 * stepsPerSortedItem) }
 
 // ChargeRead charges for reading that many bytes of a string.
-func (v *View) ChargeRead(bytes int) { v.work.chargeRead(bytes) }
+func (v *View) ChargeRead(bytes int) { v.stepMeter.chargeRead(bytes) }
 
 // ChargeCopy charges for bytes that a command is about to copy, for its reply or its result.
 func (tx *Tx) ChargeCopy(bytes int) {
-	if tx.work.chargeBudgeted(bytes / bytesCopiedPerStep); tx.space.scratch != nil {
-		tx.allowance.NoteAllocation(bytes)
+	if tx.stepMeter.chargeBudgeted(bytes / bytesCopiedPerStep); tx.space.scratch != nil {
+		tx.memoryAllowance.NoteAllocation(bytes)
 	}
 }
 
@@ -104,7 +104,7 @@ const stepsPerPatternByte = 2
 // Matches reports whether a name matches a pattern. That may take the product of their lengths, so
 // its steps are counted.
 func (v *View) Matches(pattern, name []byte) bool {
-	return glob.MatchCounted(pattern, name, func(tried int) { v.work.chargeBudgeted(tried * stepsPerPatternByte) })
+	return glob.MatchCounted(pattern, name, func(tried int) { v.stepMeter.chargeBudgeted(tried * stepsPerPatternByte) })
 }
 
 // stepsPerSource is for each key of a combination, which is opened, ordered by its size and
@@ -112,20 +112,20 @@ func (v *View) Matches(pattern, name []byte) bool {
 const stepsPerSource = 150
 
 // ChargeSources charges for the n source keys of a set or sorted set operation.
-func (v *View) ChargeSources(n int) { v.work.chargeBudgeted(n * stepsPerSource) }
+func (v *View) ChargeSources(n int) { v.stepMeter.chargeBudgeted(n * stepsPerSource) }
 
 // ChargeSources is View.ChargeSources.
-func (tx *Tx) ChargeSources(n int) { tx.work.chargeBudgeted(n * stepsPerSource) }
+func (tx *Tx) ChargeSources(n int) { tx.stepMeter.chargeBudgeted(n * stepsPerSource) }
 
 // ChargeGeoEstimates charges for n elements whose coordinates or distances are computed.
-func (v *View) ChargeGeoEstimates(n int) { v.work.chargeBudgeted(n * stepsPerSortedItem) }
+func (v *View) ChargeGeoEstimates(n int) { v.stepMeter.chargeBudgeted(n * stepsPerSortedItem) }
 
 // ChargeGeoDistances charges for n exact distances. One search may find any number of members, so
 // half of the steps are deferred: they count toward the budget only if a later command searches
 // too.
 func (v *View) ChargeGeoDistances(n int) {
 	const steps = 3 * stepsPerSortedItem
-	if m := v.work; m.budget != nil && n > 0 {
+	if m := v.stepMeter; m.budget != nil && n > 0 {
 		m.charge(n * steps)
 		m.budget.deferSteps(n * steps)
 		m.chargeScriptOnly(n * steps)
@@ -136,7 +136,7 @@ func (v *View) ChargeGeoDistances(n int) {
 // steps are deferred: they count only if a later command lists some too.
 func (v *View) ChargePending(n int64) {
 	if n > 0 {
-		v.work.budget.deferSteps(int(n) * stepsPerReplyItem)
+		v.stepMeter.budget.deferSteps(int(n) * stepsPerReplyItem)
 	}
 }
 
@@ -144,7 +144,7 @@ func (v *View) ChargePending(n int64) {
 // node-local reads are charged.
 func (v *View) chargeDiskRead(bytes int) {
 	if v.nodeLocal {
-		v.work.budget.spend(int64(stepsPerDiskRecord + bytes/bytesPerStep))
+		v.stepMeter.budget.spend(int64(stepsPerDiskRecord + bytes/bytesPerStep))
 	}
 }
 
@@ -166,7 +166,7 @@ func (tx *Tx) ChargeFloats(texts ...[]byte) {
 		} else if e > 0 && len(b)-e == len("e308") && b[e+1] >= '0' {
 			digits += largeExponentDigits
 		}
-		tx.work.chargeBudgeted(stepsPerFloat + digits*stepsPerDigit)
+		tx.stepMeter.chargeBudgeted(stepsPerFloat + digits*stepsPerDigit)
 	}
 }
 
@@ -178,7 +178,11 @@ const (
 )
 
 // ChargeArguments charges for the n arguments of a command that a script calls.
-func (tx *Tx) ChargeArguments(n int) { tx.work.chargeBudgeted((n - freeArguments) * stepsPerArgument) }
+func (tx *Tx) ChargeArguments(n int) {
+	tx.stepMeter.chargeBudgeted((n - freeArguments) * stepsPerArgument)
+}
 
 // ChargeArguments is Tx.ChargeArguments.
-func (v *View) ChargeArguments(n int) { v.work.chargeBudgeted((n - freeArguments) * stepsPerArgument) }
+func (v *View) ChargeArguments(n int) {
+	v.stepMeter.chargeBudgeted((n - freeArguments) * stepsPerArgument)
+}

@@ -11,7 +11,7 @@ import (
 )
 
 // A member of a sorted set is an element of that name whose value is its score. The store also
-// ranks the members by score and then by name, in Collection.Scores.
+// ranks the members by score and then by name, in Collection.ByScore.
 //
 // Redis treats -0 and 0 as equal, so members with either are ordered by name. In its compact form
 // it stores 0 for both. This program always stores 0.
@@ -19,47 +19,47 @@ import (
 // ErrScore means that the score is not a number, because infinities of both signs were added.
 var ErrScore = errors.New("keyspace: score is not a number")
 
-// ZSet is a handle for changing the sorted set at a key.
-type ZSet struct{ elements }
+// ZSetWriter is a handle for changing the sorted set at a key.
+type ZSetWriter struct{ collectionWriter }
 
 // ZSet returns the sorted set at key, which may be absent; ErrWrongType if it is another type.
-func (tx *Tx) ZSet(key []byte) (ZSet, error) {
+func (tx *Tx) ZSet(key []byte) (ZSetWriter, error) {
 	e, err := tx.elements(key, mvcc.ZSet)
-	return ZSet{e}, err
+	return ZSetWriter{e}, err
 }
 
-// Scored is a member and its score.
-type Scored struct {
+// ScoredMember is a member and its score.
+type ScoredMember struct {
 	Name  []byte
 	Score float64
 }
 
-func compareScored(a, b Scored) int {
+func compareScored(a, b ScoredMember) int {
 	if c := cmp.Compare(a.Score, b.Score); c != 0 {
 		return c
 	}
 	return bytes.Compare(a.Name, b.Name)
 }
 
-// AddOptions say how Add treats new and existing members.
-type AddOptions struct {
-	OnlyNew, OnlyExisting bool // only members that do not exist yet; only those that do
-	Greater, Less         bool // update an existing member only if its score increases; only if it decreases
-	Increment             bool // add the score to the current one
+// ZAddOptions say how Add treats new and existing members.
+type ZAddOptions struct {
+	OnlyNew, OnlyExisting     bool // only members that do not exist yet; only those that do
+	OnlyIfGreater, OnlyIfLess bool // update an existing member only if its score increases; only if it decreases
+	Increment                 bool // add the score to the current one
 }
 
-// AddResult is the result of Add.
-type AddResult uint8
+// ZAddResult is the result of Add.
+type ZAddResult uint8
 
 const (
-	Refused   AddResult = iota + 1 // a condition did not hold
-	Unchanged                      // the member already had this score
-	Updated                        // the member has a new score
-	Inserted                       // the member is new
+	Refused   ZAddResult = iota + 1 // a condition did not hold
+	Unchanged                       // the member already had this score
+	Updated                         // the member has a new score
+	Inserted                        // the member is new
 )
 
 // Add gives a member a score, and returns the score given. The error is ErrScore.
-func (z *ZSet) Add(m Scored, o AddOptions) (result AddResult, score float64, err error) {
+func (z *ZSetWriter) Add(m ScoredMember, o ZAddOptions) (result ZAddResult, score float64, err error) {
 	old := z.lookup(m.Name)
 	existed := old != nil
 	switch {
@@ -76,26 +76,26 @@ func (z *ZSet) Add(m Scored, o AddOptions) (result AddResult, score float64, err
 	switch {
 	case math.IsNaN(m.Score):
 		return Refused, 0, ErrScore
-	case o.Greater && m.Score <= was || o.Less && m.Score >= was:
+	case o.OnlyIfGreater && m.Score <= was || o.OnlyIfLess && m.Score >= was:
 		return Refused, 0, nil
 	case m.Score == was:
 		return Unchanged, m.Score, nil
 	}
-	z.elements.put(scoredElement(m, new([8]byte)))
+	z.collectionWriter.put(scoredElement(m, new([8]byte)))
 	return Updated, m.Score, nil
 }
 
 // put adds a new member. It also notes if the set has become too large for the compact form.
-func (z *ZSet) put(m Scored) {
-	limits := &z.tx.space.limits
-	if int64(z.Len()) >= limits.zsetEntries || int64(len(m.Name)) > limits.zsetValue {
+func (z *ZSetWriter) put(m ScoredMember) {
+	limits := &z.tx.space.listpackLimits
+	if int64(z.Len()) >= limits.zsetEntriesMax || int64(len(m.Name)) > limits.zsetValueBytesMax {
 		z.markLarge()
 	}
-	z.elements.put(scoredElement(m, new([8]byte)))
+	z.collectionWriter.put(scoredElement(m, new([8]byte)))
 }
 
 // scoredElement returns the element of a member. Its value is stored in buf.
-func scoredElement(m Scored, buf *[8]byte) mvcc.Element {
+func scoredElement(m ScoredMember, buf *[8]byte) mvcc.Element {
 	*buf = mvcc.ScoreBytes(withoutSignOfZero(m.Score))
 	return mvcc.Element{Name: m.Name, Value: buf[:]}
 }
@@ -108,11 +108,11 @@ func withoutSignOfZero(score float64) float64 {
 }
 
 // Remove removes a member. It returns false if there is none of that name.
-func (z *ZSet) Remove(name []byte) bool { return z.remove(mvcc.Element{Name: name}) }
+func (z *ZSetWriter) Remove(name []byte) bool { return z.remove(mvcc.Element{Name: name}) }
 
 // RemoveRanks removes the members from rank from up to, but not including, rank to. It returns how
 // many.
-func (z *ZSet) RemoveRanks(from, to int) int {
+func (z *ZSetWriter) RemoveRanks(from, to int) int {
 	if from >= to {
 		return 0
 	}
@@ -120,12 +120,12 @@ func (z *ZSet) RemoveRanks(from, to int) int {
 		z.deleteKey()
 		return to
 	}
-	if z.tx.mv.IsBulkChange(to-from) && z.tx.mv.RemoveRanks(&z.it, from, to) {
+	if z.tx.storeTx.IsBulkChange(to-from) && z.tx.storeTx.RemoveRanks(&z.item, from, to) {
 		return to - from
 	}
 	z.Reserve(to - from)
 	for range to - from {
-		m, _ := z.collection().Scores.At(from)
+		m, _ := z.collection().ByScore.At(from)
 		z.remove(m)
 	}
 	return to - from
@@ -133,18 +133,18 @@ func (z *ZSet) RemoveRanks(from, to int) int {
 
 // Pop removes n members, or all if there are fewer, beginning with the lowest score, or with the
 // highest. The names are valid until the request ends.
-func (z *ZSet) Pop(n int, highest bool) []Scored {
+func (z *ZSetWriter) Pop(n int, highest bool) []ScoredMember {
 	n = min(n, z.Len())
 	if n == 0 {
 		return nil
 	}
 	// several of the highest are removed in ascending order
-	if z.tx.expectPops(n); n < z.Len() && (!highest || n == 1) && !z.tx.mv.IsBulkChange(n) {
+	if z.tx.expectPops(n); n < z.Len() && (!highest || n == 1) && !z.tx.storeTx.IsBulkChange(n) {
 		z.Reserve(n)
-		list := make([]Scored, n)
+		list := make([]ScoredMember, n)
 		for i := range list {
-			e := z.tx.mv.PopScored(&z.it, highest)
-			list[i] = Scored{e.Name, mvcc.Score(e.Value)}
+			e := z.tx.storeTx.PopScored(&z.item, highest)
+			list[i] = ScoredMember{e.Name, mvcc.Score(e.Value)}
 		}
 		return list
 	}
@@ -152,10 +152,10 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 	if highest {
 		from, to = z.Len()-n, z.Len()
 	}
-	list := make([]Scored, 0, n)
+	list := make([]ScoredMember, 0, n)
 	names := arenaFor(n)
-	z.collection().Scores.Ascend(from, func(e *mvcc.Element) bool {
-		list = append(list, Scored{names.copy(e.Name), mvcc.MajorScore(e.Major)})
+	z.collection().ByScore.Ascend(from, func(e *mvcc.Element) bool {
+		list = append(list, ScoredMember{names.copy(e.Name), mvcc.MajorScore(e.OrderKey)})
 		return len(list) < n
 	})
 	if highest {
@@ -167,26 +167,26 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 
 // Collection returns the current members. The key must exist, and the result is valid until the
 // next change.
-func (z *ZSet) Collection() mvcc.Collection { return z.collection() }
+func (z *ZSetWriter) Collection() mvcc.Collection { return z.collection() }
 
 // StoreZSet replaces the value of key by a sorted set of those members, and raises the event.
 // Without members, it deletes the key. The names must be different. It copies them first, since
 // they may alias the old value, and may reorder the list. It returns the number of members.
-func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
+func (tx *Tx) StoreZSet(key []byte, members []ScoredMember, event string) int {
 	if len(members) == 0 {
 		if tx.Delete(key) {
 			tx.Notify(ClassGeneric, "del", key)
 		}
 		return 0
 	}
-	limits := &tx.space.limits
-	names, many := arenaFor(len(members)), tx.mv.IsBulkChange(len(members))
-	compact := int64(len(members)) <= limits.zsetEntries
+	limits := &tx.space.listpackLimits
+	names, many := arenaFor(len(members)), tx.storeTx.IsBulkChange(len(members))
+	compact := int64(len(members)) <= limits.zsetEntriesMax
 	for i := range members {
 		if !many { // no copy is needed on a scratch store, which never frees a replaced value
 			members[i].Name = names.copy(members[i].Name)
 		}
-		compact = compact && int64(len(members[i].Name)) <= limits.zsetValue
+		compact = compact && int64(len(members[i].Name)) <= limits.zsetValueBytesMax
 	}
 	tx.beginStore(len(members))
 	e := tx.newElements(key, mvcc.ZSet)
@@ -204,14 +204,14 @@ func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
 }
 
 // fillScores is put for all members of a large sorted set on a scratch store.
-func (e *elements) fillScores(members []Scored) {
+func (e *collectionWriter) fillScores(members []ScoredMember) {
 	slices.SortFunc(members, compareScored)
-	e.tx.mv.FillScores(&e.it, func(yield func(*mvcc.Element) bool) {
+	e.tx.storeTx.FillScores(&e.item, func(yield func(*mvcc.Element) bool) {
 		var el mvcc.Element
 		for _, m := range members {
-			e.tx.work.budget.deferSteps(stepsPerStoredElement)
+			e.tx.stepMeter.budget.deferSteps(stepsPerStoredElement)
 			e.tx.countElement(len(m.Name) + len(mvcc.ScoreBytes(0)))
-			if el.Major, el.Name = mvcc.ScoreMajor(withoutSignOfZero(m.Score)), m.Name; !yield(&el) {
+			if el.OrderKey, el.Name = mvcc.ScoreMajor(withoutSignOfZero(m.Score)), m.Name; !yield(&el) {
 				return
 			}
 		}
@@ -219,11 +219,11 @@ func (e *elements) fillScores(members []Scored) {
 }
 
 // arenaFor returns an arena for n names of usual length. For a few names it takes little memory.
-func arenaFor(n int) arena { return arena{make([]byte, 0, min(32*n, arenaBlock))} }
+func arenaFor(n int) byteArena { return byteArena{make([]byte, 0, min(32*n, arenaBlock))} }
 
 // IsCompactEncoded reports whether Redis would store the collection at key in its compact form. A
 // scan returns such a collection as a whole.
 func (v *View) IsCompactEncoded(key []byte) bool {
 	it, ok := v.FindUncounted(key)
-	return ok && it.Hint == HintCompact
+	return ok && it.EncodingHint == HintCompact
 }

@@ -10,51 +10,51 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// ZSource is a sorted set to be combined with others. It may also be a set, whose members all have
-// the score 1. The source of an absent key is empty.
-type ZSource struct {
-	Weight float64 // factor for the scores
-	c      mvcc.Collection
-	live   bool
-	set    bool
-	v      *View
+// ZSetOperand is a sorted set to be combined with others. It may also be a set, whose members all
+// have the score 1. The source of an absent key is empty.
+type ZSetOperand struct {
+	Weight     float64 // factor for the scores
+	collection mvcc.Collection
+	keyExists  bool
+	isPlainSet bool
+	view       *View
 }
 
 // ZSource returns the source at key, with weight 1; ErrWrongType if it is neither a sorted set nor
 // a set. It is valid as long as the view.
-func (v *View) ZSource(key []byte) (ZSource, error) {
-	v.ChargeSources(1)
-	it, ok := v.Lookup(key)
+func (view *View) ZSource(key []byte) (ZSetOperand, error) {
+	view.ChargeSources(1)
+	it, ok := view.Lookup(key)
 	if !ok {
-		return ZSource{Weight: 1, v: v}, nil
+		return ZSetOperand{Weight: 1, view: view}, nil
 	}
 	if it.Type != mvcc.ZSet && it.Type != mvcc.Set {
-		return ZSource{}, ErrWrongType
+		return ZSetOperand{}, ErrWrongType
 	}
-	v.recordAccess(it)
-	return ZSource{Weight: 1, c: v.openCollection(it), live: true, set: it.Type == mvcc.Set, v: v}, nil
+	view.recordAccess(it)
+	return ZSetOperand{Weight: 1, collection: view.openCollection(it), keyExists: true, isPlainSet: it.Type == mvcc.Set, view: view}, nil
 }
 
 // Len returns the number of members.
-func (s *ZSource) Len() int {
-	if !s.live {
+func (s *ZSetOperand) Len() int {
+	if !s.keyExists {
 		return 0
 	}
-	return s.c.Len()
+	return s.collection.Len()
 }
 
-func (s *ZSource) each(fn func(*mvcc.Element) bool) {
-	if s.live {
-		s.c.Ascend(0, func(e *mvcc.Element) bool {
-			s.v.ChargeWalk(1)
-			s.v.work.chargeName(e.Name)
+func (s *ZSetOperand) each(fn func(*mvcc.Element) bool) {
+	if s.keyExists {
+		s.collection.Ascend(0, func(e *mvcc.Element) bool {
+			s.view.ChargeWalk(1)
+			s.view.stepMeter.chargeName(e.Name)
 			return fn(e)
 		})
 	}
 }
 
-func (s *ZSource) score(e *mvcc.Element) float64 {
-	if s.set {
+func (s *ZSetOperand) score(e *mvcc.Element) float64 {
+	if s.isPlainSet {
 		return 1
 	}
 	return mvcc.Score(e.Value)
@@ -62,31 +62,31 @@ func (s *ZSource) score(e *mvcc.Element) float64 {
 
 // find returns the score of the member with the same position as e. All collections of names have
 // the same order.
-func (s *ZSource) find(e *mvcc.Element) (float64, bool) {
-	if !s.live {
+func (s *ZSetOperand) find(e *mvcc.Element) (float64, bool) {
+	if !s.keyExists {
 		return 0, false
 	}
-	s.v.work.chargeLookups(1)
-	s.v.work.chargeBudgeted(stepsPerLookup) // for the score
-	s.v.work.chargeName(e.Name)
-	found, ok := s.c.Find(e.Major, e.Name)
+	s.view.stepMeter.chargeLookups(1)
+	s.view.stepMeter.chargeBudgeted(stepsPerLookup) // for the score
+	s.view.stepMeter.chargeName(e.Name)
+	found, ok := s.collection.Find(e.OrderKey, e.Name)
 	if !ok {
 		return 0, false
 	}
 	return s.score(&found), true
 }
 
-// Aggregate says how to combine the scores of a member that several sources have.
-type Aggregate uint8
+// ScoreAggregate says how to combine the scores of a member that several sources have.
+type ScoreAggregate uint8
 
 const (
-	AggregateSum Aggregate = iota + 1
+	AggregateSum ScoreAggregate = iota + 1
 	AggregateMin
 	AggregateMax
 )
 
 // combine adds one more score to the combination. Infinities that cancel each other give 0.
-func (a Aggregate) combine(scores, score float64) float64 {
+func (a ScoreAggregate) combine(scores, score float64) float64 {
 	switch {
 	case a == AggregateSum:
 		return zeroForNaN(scores + score)
@@ -105,30 +105,30 @@ func zeroForNaN(f float64) float64 {
 
 // bySize sorts sources by size, the smallest first. Redis combines scores in this order, and sums
 // depend on it.
-func bySize(sources []ZSource) []ZSource {
+func bySize(sources []ZSetOperand) []ZSetOperand {
 	sources = slices.Clone(sources)
-	slices.SortStableFunc(sources, func(a, b ZSource) int { return cmp.Compare(a.Len(), b.Len()) })
+	slices.SortStableFunc(sources, func(a, b ZSetOperand) int { return cmp.Compare(a.Len(), b.Len()) })
 	return sources
 }
 
 // ZUnion returns the members of any source, sorted by score. The names alias the sources.
-func ZUnion(sources []ZSource, a Aggregate) (list []Scored) {
+func ZUnion(sources []ZSetOperand, a ScoreAggregate) (list []ScoredMember) {
 	sources = bySize(sources)
 	total := 0
 	for _, s := range sources {
-		s.v.allowance.Charge(s.Len() * weightedMemberBytes)
-		s.v.work.chargeBudgeted(s.Len() * (stepsPerSortedItem + stepsPerVisit*bits.Len(uint(len(sources)))))
+		s.view.replyAllowance.Charge(s.Len() * weightedMemberBytes)
+		s.view.stepMeter.chargeBudgeted(s.Len() * (stepsPerSortedItem + stepsPerVisit*bits.Len(uint(len(sources)))))
 		total += s.Len()
 	}
 	largest := &sources[len(sources)-1]
 	step := max(unionStep, unionStep/64*len(sources))
 	runUnlocked(sources, func() {
-		list = make([]Scored, 0, min(total, 2*largest.Len()))
+		list = make([]ScoredMember, 0, min(total, 2*largest.Len()))
 		runs, ranks := make([][]weightedMember, len(sources)), make([]int, len(sources))
 		for at := 0; at < largest.Len(); at += step {
 			end := uint64(math.MaxUint64)
-			if e, more := largest.c.At(at + step); more {
-				end = e.Major
+			if e, more := largest.collection.At(at + step); more {
+				end = e.OrderKey
 			}
 			for i := range sources {
 				runs[i] = sources[i].appendRun(runs[i][:0], ranks[i], end)
@@ -147,34 +147,34 @@ func ZUnion(sources []ZSource, a Aggregate) (list []Scored) {
 const unionStep = 1024
 
 // appendRun appends the members starting at a rank whose majors are below end.
-func (s *ZSource) appendRun(run []weightedMember, rank int, end uint64) []weightedMember {
-	if !s.live {
+func (s *ZSetOperand) appendRun(run []weightedMember, rank int, end uint64) []weightedMember {
+	if !s.keyExists {
 		return run
 	}
 	run = slices.Grow(run, min(s.Len(), unionStep))
-	s.c.Ascend(rank, func(e *mvcc.Element) bool {
-		if e.Major >= end {
+	s.collection.Ascend(rank, func(e *mvcc.Element) bool {
+		if e.OrderKey >= end {
 			return false
 		}
-		s.v.ChargeWalk(1)
-		s.v.work.chargeName(e.Name)
-		run = append(run, weightedMember{e.Major, Scored{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
+		s.view.ChargeWalk(1)
+		s.view.stepMeter.chargeName(e.Name)
+		run = append(run, weightedMember{e.OrderKey, ScoredMember{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
 		return true
 	})
 	return run
 }
 
 // runUnlocked runs fn without the lock if possible: see View.UnlockedIfPinned.
-func runUnlocked(sources []ZSource, fn func()) { sources[0].v.UnlockedIfPinned(fn) }
+func runUnlocked(sources []ZSetOperand, fn func()) { sources[0].view.UnlockedIfPinned(fn) }
 
 // appendAggregated appends members to list, and combines those that occur more than once.
-func appendAggregated(list []Scored, all []weightedMember, a Aggregate) []Scored {
+func appendAggregated(list []ScoredMember, all []weightedMember, a ScoreAggregate) []ScoredMember {
 	for i, m := range all {
 		if i > 0 && all[i-1].compare(m) == 0 {
 			last := &list[len(list)-1]
 			last.Score = a.combine(last.Score, m.Score)
 		} else {
-			list = appendYielding(list, m.Scored)
+			list = appendYielding(list, m.ScoredMember)
 		}
 	}
 	return list
@@ -186,12 +186,12 @@ const weightedMemberBytes = 80
 
 // weightedMember is a member of a source, with its position there and its weighted score.
 type weightedMember struct {
-	major uint64
-	Scored
+	orderKey uint64
+	ScoredMember
 }
 
 func (m weightedMember) compare(o weightedMember) int {
-	if c := cmp.Compare(m.major, o.major); c != 0 {
+	if c := cmp.Compare(m.orderKey, o.orderKey); c != 0 {
 		return c
 	}
 	return bytes.Compare(m.Name, o.Name)
@@ -232,21 +232,21 @@ func mergePair(a, b []weightedMember) []weightedMember {
 }
 
 // ZInter returns the members that all sources have, sorted by score. The names alias the sources.
-func ZInter(sources []ZSource, a Aggregate) []Scored {
-	var list []Scored
-	zInter(sources, a, func(m Scored) bool {
+func ZInter(sources []ZSetOperand, a ScoreAggregate) []ScoredMember {
+	var list []ScoredMember
+	zInter(sources, a, func(m ScoredMember) bool {
 		list = appendYielding(list, m)
 		return true
 	})
-	sources[0].v.work.chargeBudgeted(len(list) * stepsPerSortedItem)
+	sources[0].view.stepMeter.chargeBudgeted(len(list) * stepsPerSortedItem)
 	runUnlocked(sources, func() { slices.SortFunc(list, compareScored) })
 	return list
 }
 
 // ZInterCount returns how many members all sources have in common, but at most limit. A limit of 0
 // means none.
-func ZInterCount(sources []ZSource, limit int64) (n int64) {
-	zInter(sources, AggregateSum, func(Scored) bool {
+func ZInterCount(sources []ZSetOperand, limit int64) (n int64) {
+	zInter(sources, AggregateSum, func(ScoredMember) bool {
 		n++
 		return n != limit
 	})
@@ -255,7 +255,7 @@ func ZInterCount(sources []ZSource, limit int64) (n int64) {
 
 // zInter calls fn with the members that all sources have, in no particular order, until fn returns
 // false.
-func zInter(sources []ZSource, a Aggregate, fn func(Scored) bool) {
+func zInter(sources []ZSetOperand, a ScoreAggregate, fn func(ScoredMember) bool) {
 	sources = bySize(sources)
 	first := &sources[0]
 	first.each(func(e *mvcc.Element) bool {
@@ -268,13 +268,13 @@ func zInter(sources []ZSource, a Aggregate, fn func(Scored) bool) {
 			}
 			scores = a.combine(scores, float64(score*s.Weight))
 		}
-		return fn(Scored{e.Name, scores})
+		return fn(ScoredMember{e.Name, scores})
 	})
 }
 
 // ZDiff returns the members that only the first source has, sorted by score. The names alias the
 // source.
-func ZDiff(sources []ZSource) (list []Scored) {
+func ZDiff(sources []ZSetOperand) (list []ScoredMember) {
 	first := &sources[0]
 	others, excluded := planDiff(first, sources[1:])
 	first.each(func(e *mvcc.Element) bool {
@@ -286,24 +286,24 @@ func ZDiff(sources []ZSource) (list []Scored) {
 				return true
 			}
 		}
-		list = appendYielding(list, Scored{e.Name, first.score(e)})
+		list = appendYielding(list, ScoredMember{e.Name, first.score(e)})
 		return true
 	})
-	sources[0].v.work.chargeBudgeted(len(list) * stepsPerSortedItem)
+	sources[0].view.stepMeter.chargeBudgeted(len(list) * stepsPerSortedItem)
 	runUnlocked(sources, func() { slices.SortFunc(list, compareScored) })
 	return list
 }
 
 // planDiff returns the sources in which ZDiff has to look up members, and the members of first that
 // the remaining sources have: see diffLookups.
-func planDiff(first *ZSource, sources []ZSource) (others []ZSource, excluded map[string]bool) {
-	if !first.v.Since(SemanticsOfWork) {
+func planDiff(first *ZSetOperand, sources []ZSetOperand) (others []ZSetOperand, excluded map[string]bool) {
+	if !first.view.Since(SemanticsOfWork) {
 		return sources, nil
 	}
 	seen, excluded := map[mvcc.Revision]bool{}, map[string]bool{}
 	for _, s := range sources {
 		switch {
-		case !s.live || seen[s.c.ID]:
+		case !s.keyExists || seen[s.collection.ID]:
 		case len(others) < diffLookups || s.Len() >= first.Len():
 			others = append(others, s)
 		default:
@@ -314,7 +314,7 @@ func planDiff(first *ZSource, sources []ZSource) (others []ZSource, excluded map
 				return true
 			})
 		}
-		seen[s.c.ID] = true
+		seen[s.collection.ID] = true
 	}
 	return others, excluded
 }

@@ -9,15 +9,15 @@ import (
 
 // ScoreRange is the range of scores from Min to Max. An open end is not included.
 type ScoreRange struct {
-	Min, Max         float64
-	MinOpen, MaxOpen bool
+	Min, Max                   float64
+	MinExclusive, MaxExclusive bool
 }
 
 // Ranks returns the ranks of the members whose scores are in the range: from up to, but not
 // including, to. They are equal if there are none.
 func (r *ScoreRange) Ranks(c mvcc.Collection) (from, to int) {
-	from, _ = c.Scores.Rank(limitMajor(r.Min, r.MinOpen), nil)
-	to, _ = c.Scores.Rank(limitMajor(r.Max, !r.MaxOpen), nil)
+	from, _ = c.ByScore.Rank(limitMajor(r.Min, r.MinExclusive), nil)
+	to, _ = c.ByScore.Rank(limitMajor(r.Max, !r.MaxExclusive), nil)
 	return from, max(from, to)
 }
 
@@ -35,35 +35,35 @@ func limitMajor(limit float64, after bool) uint64 {
 	return mvcc.ScoreMajor(limit)
 }
 
-// LexLimit is an end of a range of names: a name, or an end that is before or after all names.
-type LexLimit struct {
-	Name        []byte
-	Open        bool // without Name itself
-	First, Last bool // before all names; after all names
+// LexBound is an end of a range of names: a name, or an end that is before or after all names.
+type LexBound struct {
+	Name                []byte
+	Exclusive           bool // without Name itself
+	BeforeAll, AfterAll bool // before all names; after all names
 }
 
 // compare returns whether a name is before the limit, equal to it, or after it.
-func (l *LexLimit) compare(name []byte) int {
+func (l *LexBound) compare(name []byte) int {
 	switch {
-	case l.First:
+	case l.BeforeAll:
 		return 1
-	case l.Last:
+	case l.AfterAll:
 		return -1
 	}
 	return bytes.Compare(name, l.Name)
 }
 
 // LexRange is the names between two limits.
-type LexRange struct{ Min, Max LexLimit }
+type LexRange struct{ Min, Max LexBound }
 
 func (r *LexRange) aboveMin(name []byte) bool {
 	c := r.Min.compare(name)
-	return c > 0 || c == 0 && !r.Min.Open
+	return c > 0 || c == 0 && !r.Min.Exclusive
 }
 
 func (r *LexRange) beyondMax(name []byte) bool {
 	c := r.Max.compare(name)
-	return c > 0 || c == 0 && r.Max.Open
+	return c > 0 || c == 0 && r.Max.Exclusive
 }
 
 // lexWalkMax is the size up to which a range of names is found by a linear scan, if the scores
@@ -74,28 +74,28 @@ const lexWalkMax = 128
 // well defined only if all members have the same score. Otherwise, and if there are few members, it
 // returns what Redis finds when it goes forward or in reverse.
 func (r *LexRange) Ranks(c mvcc.Collection, reverse bool) (from, to int) {
-	n := c.Scores.Len()
-	first, some := c.Scores.At(0)
-	last, _ := c.Scores.At(n - 1)
+	n := c.ByScore.Len()
+	first, some := c.ByScore.At(0)
+	last, _ := c.ByScore.At(n - 1)
 	switch {
-	case !some || r.Min.Last || r.Max.First:
+	case !some || r.Min.AfterAll || r.Max.BeforeAll:
 		return 0, 0
-	case first.Major == last.Major:
+	case first.OrderKey == last.OrderKey:
 		from, to = 0, n
-		if !r.Min.First {
-			from = rankOfName(c.Scores, first.Major, r.Min.Name, r.Min.Open)
+		if !r.Min.BeforeAll {
+			from = rankOfName(c.ByScore, first.OrderKey, r.Min.Name, r.Min.Exclusive)
 		}
-		if !r.Max.Last {
-			to = rankOfName(c.Scores, first.Major, r.Max.Name, !r.Max.Open)
+		if !r.Max.AfterAll {
+			to = rankOfName(c.ByScore, first.OrderKey, r.Max.Name, !r.Max.Exclusive)
 		}
 		return from, max(from, to)
 	case !r.aboveMin(last.Name) || r.beyondMax(first.Name):
 		return 0, 0
 	case n <= lexWalkMax:
-		return r.walk(c.Scores, n, reverse)
+		return r.walk(c.ByScore, n, reverse)
 	}
 	at := func(i int) []byte {
-		e, _ := c.Scores.At(i)
+		e, _ := c.ByScore.At(i)
 		return e.Name
 	}
 	from = sort.Search(n, func(i int) bool { return r.aboveMin(at(i)) })
@@ -105,7 +105,7 @@ func (r *LexRange) Ranks(c mvcc.Collection, reverse bool) (from, to int) {
 
 // rankOfName returns the rank at which a name is or would be. If after is true, it returns the rank
 // that follows the name.
-func rankOfName(t mvcc.Tree, major uint64, name []byte, after bool) int {
+func rankOfName(t mvcc.ElementTree, major uint64, name []byte, after bool) int {
 	rank, exists := t.Rank(major, name)
 	if exists && after {
 		rank++
@@ -115,7 +115,7 @@ func rankOfName(t mvcc.Tree, major uint64, name []byte, after bool) int {
 
 // walk goes in the given direction. It finds the first name that is not before the range, and the
 // members from there up to one that is after the range.
-func (r *LexRange) walk(t mvcc.Tree, n int, reverse bool) (from, to int) {
+func (r *LexRange) walk(t mvcc.ElementTree, n int, reverse bool) (from, to int) {
 	if reverse {
 		to = n
 		t.Descend(n-1, func(e *mvcc.Element) bool {

@@ -12,14 +12,14 @@ import (
 )
 
 // slowZSet has the members in order.
-type slowZSet []Scored
+type slowZSet []ScoredMember
 
 func (s slowZSet) without(name string) slowZSet {
-	return slices.DeleteFunc(slices.Clone(s), func(m Scored) bool { return string(m.Name) == name })
+	return slices.DeleteFunc(slices.Clone(s), func(m ScoredMember) bool { return string(m.Name) == name })
 }
 
 func (s slowZSet) with(name string, score float64) slowZSet {
-	s = append(s.without(name), Scored{[]byte(name), score})
+	s = append(s.without(name), ScoredMember{[]byte(name), score})
 	slices.SortFunc(s, compareScored)
 	return s
 }
@@ -33,7 +33,7 @@ func (s slowZSet) String() (out string) {
 
 // span returns the number of members that are inside, and the rank of the first. They must be
 // consecutive.
-func (s slowZSet) span(inside func(Scored) bool) (n, from int) {
+func (s slowZSet) span(inside func(ScoredMember) bool) (n, from int) {
 	from = slices.IndexFunc(s, inside)
 	for _, m := range s {
 		if inside(m) {
@@ -56,8 +56,8 @@ func randomScore(r *rand.Rand) float64 {
 }
 
 func contents(c mvcc.Collection) (s slowZSet) {
-	c.Scores.Ascend(0, func(e *mvcc.Element) bool {
-		s = append(s, Scored{bytes.Clone(e.Name), mvcc.MajorScore(e.Major)})
+	c.ByScore.Ascend(0, func(e *mvcc.Element) bool {
+		s = append(s, ScoredMember{bytes.Clone(e.Name), mvcc.MajorScore(e.OrderKey)})
 		return true
 	})
 	return s
@@ -94,7 +94,7 @@ func TestZSetModel(t *testing.T) {
 				z.Remove([]byte(name))
 				slow = slow.without(name)
 			default:
-				if _, _, err := z.Add(Scored{[]byte(name), score}, AddOptions{}); err != nil {
+				if _, _, err := z.Add(ScoredMember{[]byte(name), score}, ZAddOptions{}); err != nil {
 					t.Fatal(err)
 				}
 				slow = slow.with(name, score+0)
@@ -119,9 +119,9 @@ func checkRanges(t *testing.T, r *rand.Rand, c mvcc.Collection, slow slowZSet) {
 		}
 	}
 	for range 20 {
-		s := ScoreRange{Min: randomScore(r), Max: randomScore(r), MinOpen: r.IntN(2) == 0, MaxOpen: r.IntN(2) == 0}
-		n, want := slow.span(func(m Scored) bool {
-			return (m.Score > s.Min || m.Score == s.Min && !s.MinOpen) && (m.Score < s.Max || m.Score == s.Max && !s.MaxOpen)
+		s := ScoreRange{Min: randomScore(r), Max: randomScore(r), MinExclusive: r.IntN(2) == 0, MaxExclusive: r.IntN(2) == 0}
+		n, want := slow.span(func(m ScoredMember) bool {
+			return (m.Score > s.Min || m.Score == s.Min && !s.MinExclusive) && (m.Score < s.Max || m.Score == s.Max && !s.MaxExclusive)
 		})
 		if from, to := s.Ranks(c); to-from != n || n > 0 && from != want {
 			t.Fatalf("%+v is %d to %d, want %d from %d", s, from, to, n, want)
@@ -132,9 +132,9 @@ func checkRanges(t *testing.T, r *rand.Rand, c mvcc.Collection, slow slowZSet) {
 // TestLexRanks compares ranges of names with those of a list, for few members and many.
 func TestLexRanks(t *testing.T) {
 	r := newRig(t, 2)
-	limit := func() LexLimit {
-		return LexLimit{Name: fmt.Append(nil, r.rand.IntN(400)), Open: r.rand.IntN(2) == 0, First: r.rand.IntN(8) == 0,
-			Last: r.rand.IntN(8) == 0}
+	limit := func() LexBound {
+		return LexBound{Name: fmt.Append(nil, r.rand.IntN(400)), Exclusive: r.rand.IntN(2) == 0, BeforeAll: r.rand.IntN(8) == 0,
+			AfterAll: r.rand.IntN(8) == 0}
 	}
 	for _, size := range []int{1, 5, 300} {
 		var slow slowZSet
@@ -146,13 +146,13 @@ func TestLexRanks(t *testing.T) {
 			z, _ := tx.ZSet([]byte("z"))
 			for range 2000 {
 				x := LexRange{limit(), limit()}
-				if x.Min.First {
-					x.Min.Last = false
+				if x.Min.BeforeAll {
+					x.Min.AfterAll = false
 				}
-				if x.Max.First {
-					x.Max.Last = false
+				if x.Max.BeforeAll {
+					x.Max.AfterAll = false
 				}
-				n, want := slow.span(func(m Scored) bool { return x.aboveMin(m.Name) && !x.beyondMax(m.Name) })
+				n, want := slow.span(func(m ScoredMember) bool { return x.aboveMin(m.Name) && !x.beyondMax(m.Name) })
 				if from, to := x.Ranks(z.Collection(), r.rand.IntN(2) == 0); to-from != n || n > 0 && from != want {
 					t.Fatalf("of %d, %+v is %d to %d, want %d from %d", size, x, from, to, n, want)
 				}
@@ -166,7 +166,7 @@ func TestZUnionModel(t *testing.T) {
 	r := newRig(t, 3)
 	for round := range int64(60) {
 		r.apply(1000+round, func(tx *Tx) {
-			var sources []ZSource
+			var sources []ZSetOperand
 			var models []map[string]float64
 			for i := range r.rand.IntN(6) + 1 {
 				key := fmt.Appendf(nil, "s%d", i)
@@ -174,9 +174,9 @@ func TestZUnionModel(t *testing.T) {
 				for range r.rand.IntN(60) {
 					model[fmt.Sprint(r.rand.IntN(80))] = float64(r.rand.IntN(100))
 				}
-				var list []Scored
+				var list []ScoredMember
 				for name, score := range model {
-					list = append(list, Scored{[]byte(name), score})
+					list = append(list, ScoredMember{[]byte(name), score})
 				}
 				slices.SortFunc(list, compareScored)
 				tx.StoreZSet(key, list, "")
@@ -223,7 +223,7 @@ func TestZUnionModel(t *testing.T) {
 
 func TestSample(t *testing.T) {
 	for seed := range uint64(200) {
-		v := View{Seed: seed}
+		v := View{RandomSeed: seed}
 		for _, c := range [][2]int{{1, 1}, {10, 3}, {10, 4}, {10, 10}, {10, 12}, {1000, 5}} {
 			list := v.Sample(c[0], c[1])
 			slices.Sort(list)

@@ -58,7 +58,7 @@ func (j *job) runAttempts() error {
 	for {
 		err := j.attempt()
 		if err == nil {
-			j.InBackground.Add(1)
+			j.JobsRunInBackground.Add(1)
 			return nil
 		}
 		var answered bool
@@ -78,23 +78,23 @@ func (j *job) prepareRetry(reason error) (answered bool, err error) {
 	case errors.As(reason, &needs):
 		return false, j.widenLock(needs.DB)
 	case reason == mvcc.ErrCopyTooLarge:
-		j.copyAll = true
+		j.mayCopyAnySize = true
 		request := append(sm.AppendAttempt(nil, longAttemptFactor*j.SmallChangesMax, AttemptSteps(longAttemptFactor*j.SmallChangesMax)),
-			j.Request...)
-		if answered = j.client.Propose(request, &sm.Large{}, true); answered {
-			j.InApply.Add(1)
+			j.EncodedRequest...)
+		if answered = j.client.Propose(request, &sm.LargeOpState{}, true); answered {
+			j.JobsRunInApply.Add(1)
 		}
 		return answered, nil
 	case reason != errConflict && reason != keyspace.ErrLockBroken && reason != sm.ErrStateReplaced:
 		return false, reason
 	}
-	switch j.conflicts++; {
-	case j.conflicts == conflictsMax:
+	switch j.conflictCount++; {
+	case j.conflictCount == conflictsMax:
 		err = mvcc.ErrNeedsRealStore
 	case j.locksDB:
-		j.db = mvcc.AllDatabases
-	case j.conflicts >= keyConflictsMax:
-		for _, k := range j.keys {
+		j.dbToLock = mvcc.AllDatabases
+	case j.conflictCount >= keyConflictsMax:
+		for _, k := range j.keysToLock {
 			err = j.widenLock(k.DB)
 		}
 	}
@@ -106,10 +106,10 @@ func (j *job) widenLock(db uint32) error {
 	if !j.isRelease4() {
 		return mvcc.ErrNeedsRealStore
 	}
-	if j.locksDB && j.db != db {
+	if j.locksDB && j.dbToLock != db {
 		db = mvcc.AllDatabases
 	}
-	j.locksDB, j.db = true, db
+	j.locksDB, j.dbToLock = true, db
 	return nil
 }
 
@@ -120,12 +120,12 @@ func (j *job) attempt() error {
 	}
 	f, err := j.runOnScratch()
 	if err == nil {
-		j.keys = f.Seen()
+		j.keysToLock = f.Seen()
 		err = j.proposeParts(f)
 		f.Close()
 	}
 	j.scratchBytes.Add(-j.ownScratchBytes)
-	if j.ownScratchBytes = 0; err == nil && !j.client.Propose(f.Result, &sm.Large{Run: f}, true) {
+	if j.ownScratchBytes = 0; err == nil && !j.client.Propose(f.ResultRequest, &sm.LargeOpState{ScratchRun: f}, true) {
 		return errConflict
 	}
 	return err
@@ -137,26 +137,27 @@ func (j *job) runOnScratch() (*sm.ScratchRun, error) {
 		scriptShare = shareScriptExclusive
 	}
 	defer func() { j.runTime += time.Since(m.start) }()
-	return j.o.Machine.RunOnScratch(&j.Job, sm.RunOptions{
-		Estimate: j.o.EstimateLogTime(), Seed: rand.Uint64(), Locked: j.locksDB, CopyAll: j.copyAll, ScriptBytes: j.share(scriptShare),
-		Monitor: m,
+	return j.o.Machine.RunOnScratch(&j.BackgroundJob, sm.ScratchRunOptions{
+		LogTimeMillis: j.o.EstimateLogTime(), RandomSeed: rand.Uint64(), HasLockedDB: j.locksDB, MayCopyAnySize: j.mayCopyAnySize,
+		ScriptBytesMax: j.share(scriptShare),
+		Monitor:        m,
 	})
 }
 
 // acquireLocks returns when no node has writes in flight for the job's keys or its locked database.
 func (j *job) acquireLocks() error {
-	keys := j.keys
+	keys := j.keysToLock
 	for rounds := 0; rounds < lockRounds; rounds++ {
 		request := sm.AppendLockKeys(nil, j.ID, keys)
 		if j.locksDB {
-			request = sm.AppendLockDatabase(nil, j.ID, j.db)
+			request = sm.AppendLockDatabase(nil, j.ID, j.dbToLock)
 		}
 		start := time.Now()
 		reply, err := j.await(j.submit(request))
 		if err != nil {
 			return err
 		}
-		if j.roundTrip, keys = min(j.roundTrip, time.Since(start)), nil; reply == lockRefused {
+		if j.fastestCommit, keys = min(j.fastestCommit, time.Since(start)), nil; reply == lockRefused {
 			rounds = -1
 			time.Sleep(lockRetryDelay)
 		}
@@ -190,7 +191,7 @@ func (j *job) proposeParts(f *sm.ScratchRun) error {
 		return err
 	}
 	var last <-chan submitResult
-	for part := range f.Parts(min(max(int(j.roundTrip/timePerElement), partElementsMin), partElementsMax)) {
+	for part := range f.Parts(min(max(int(j.fastestCommit/timePerElement), partElementsMin), partElementsMax)) {
 		if _, err := j.await(last); err != nil {
 			return err
 		}
@@ -220,7 +221,7 @@ func (j *job) fitsMaxmemory(bytes int64) bool {
 	limit, m := j.o.Conf.Bytes("maxmemory"), j.o.Machine
 	evicts := j.o.Conf.String("maxmemory-policy") != "noeviction"
 	if evicts {
-		limit = commit.LimitsOf(j.o.Conf.View()).Size
+		limit = commit.LimitsOf(j.o.Conf.View()).DataBytesMax
 	}
 	if limit == 0 || bytes == 0 {
 		return true
@@ -233,7 +234,7 @@ func (j *job) fitsMaxmemory(bytes int64) bool {
 	if evicts {
 		return data.Size()+2*bytes <= limit
 	}
-	return data.Used+2*bytes <= limit
+	return data.UsedBytes+2*bytes <= limit
 }
 
 // submitResult is the outcome of a request that the job itself has proposed.
@@ -245,11 +246,11 @@ type submitResult struct {
 func (j *job) submit(request []byte) <-chan submitResult {
 	done := make(chan submitResult, 1)
 	if j.o.Context.Err() == nil {
-		batch := j.o.Writer.Open(len(request), commit.Evictions{})
-		batch.Body = append(batch.Body, request...)
-		batch.Requests++
+		batch := j.o.Writer.Open(len(request), commit.EvictionRequests{})
+		batch.EncodedRequests = append(batch.EncodedRequests, request...)
+		batch.RequestCount++
 		decided := func(reply []byte, failed bool) { done <- submitResult{string(reply), failed} }
-		batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2, Owner: decided})
+		batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2, ReplyReceiver: decided})
 		j.o.Writer.Done(batch, nil)
 	}
 	return done

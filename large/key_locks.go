@@ -18,18 +18,18 @@ const lockTTL = 3 * time.Second
 // succeed: whether a result is accepted depends only on the revisions of its keys. The zero value
 // is ready to use, and KeyLocks is safe for concurrent use.
 type KeyLocks struct {
-	count atomic.Int32 // the number of jobs
+	jobCount atomic.Int32 // the number of jobs
 
-	mu   sync.Mutex // innermost
-	jobs map[uint64]*jobLock
+	mu           sync.Mutex // innermost
+	locksByJobID map[uint64]*jobLock
 }
 
 type jobLock struct {
-	keys    map[lockedKey]bool
-	hasDB   bool   // all keys of db are locked
-	db      uint32 // may be mvcc.AllDatabases
-	expiry  *time.Timer
-	waiters []func()
+	lockedKeys   map[lockedKey]bool
+	locksWholeDB bool   // all keys of db are locked
+	db           uint32 // may be mvcc.AllDatabases
+	expiryTimer  *time.Timer
+	onRelease    []func()
 }
 
 type lockedKey struct {
@@ -38,20 +38,20 @@ type lockedKey struct {
 }
 
 // Any reports whether anything is locked.
-func (l *KeyLocks) Any() bool { return l.count.Load() > 0 }
+func (l *KeyLocks) Any() bool { return l.jobCount.Load() > 0 }
 
 // Set adds keys to the lock of a job and renews the lock. If locked is false, it releases the lock
 // instead.
-func (l *KeyLocks) Set(job uint64, keys []mvcc.SeenKey, locked bool) {
+func (l *KeyLocks) Set(job uint64, keys []mvcc.ReadSetKey, locked bool) {
 	var waiting []func()
 	l.mu.Lock()
 	if locked {
 		l.add(job, keys)
-	} else if j := l.jobs[job]; j != nil {
-		j.expiry.Stop()
-		waiting = j.waiters
-		delete(l.jobs, job)
-		l.count.Add(-1)
+	} else if j := l.locksByJobID[job]; j != nil {
+		j.expiryTimer.Stop()
+		waiting = j.onRelease
+		delete(l.locksByJobID, job)
+		l.jobCount.Add(-1)
 	}
 	l.mu.Unlock()
 	for _, wake := range waiting {
@@ -64,46 +64,46 @@ func (l *KeyLocks) SetDatabase(job uint64, db uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	j := l.renew(job)
-	j.hasDB, j.db = true, db
+	j.locksWholeDB, j.db = true, db
 }
 
-func (l *KeyLocks) add(job uint64, keys []mvcc.SeenKey) {
-	if len(keys) == 0 && l.jobs[job] == nil {
+func (l *KeyLocks) add(job uint64, keys []mvcc.ReadSetKey) {
+	if len(keys) == 0 && l.locksByJobID[job] == nil {
 		return
 	}
 	j := l.renew(job)
 	for _, k := range keys {
-		j.keys[lockedKey{k.DB, string(k.Key)}] = true
+		j.lockedKeys[lockedKey{k.DB, string(k.Key)}] = true
 	}
 }
 
 // renew restarts the time to live of a job's lock and returns the lock. It creates one if there is
 // none.
 func (l *KeyLocks) renew(job uint64) *jobLock {
-	if j := l.jobs[job]; j != nil {
-		j.expiry.Reset(lockTTL)
+	if j := l.locksByJobID[job]; j != nil {
+		j.expiryTimer.Reset(lockTTL)
 		return j
 	}
-	if l.jobs == nil {
-		l.jobs = map[uint64]*jobLock{}
+	if l.locksByJobID == nil {
+		l.locksByJobID = map[uint64]*jobLock{}
 	}
-	j := &jobLock{keys: map[lockedKey]bool{}, expiry: time.AfterFunc(lockTTL, func() { l.Set(job, nil, false) })}
-	l.jobs[job] = j
-	l.count.Add(1)
+	j := &jobLock{lockedKeys: map[lockedKey]bool{}, expiryTimer: time.AfterFunc(lockTTL, func() { l.Set(job, nil, false) })}
+	l.locksByJobID[job] = j
+	l.jobCount.Add(1)
 	return j
 }
 
 func (j *jobLock) hasDatabase(db uint32) bool {
-	return j.hasDB && (j.db == db || j.db == mvcc.AllDatabases)
+	return j.locksWholeDB && (j.db == db || j.db == mvcc.AllDatabases)
 }
 
 // DelayIfDatabaseLocked is like DelayIfLocked, for a lock on the whole database.
 func (l *KeyLocks) DelayIfDatabaseLocked(db uint32, wake func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, j := range l.jobs {
+	for _, j := range l.locksByJobID {
 		if j.hasDatabase(db) {
-			j.waiters = append(j.waiters, wake)
+			j.onRelease = append(j.onRelease, wake)
 			return true
 		}
 	}
@@ -117,7 +117,7 @@ func (l *KeyLocks) IsDatabaseLocked(db uint32) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, j := range l.jobs {
+	for _, j := range l.locksByJobID {
 		if j.hasDatabase(db) {
 			return true
 		}
@@ -134,9 +134,9 @@ func (l *KeyLocks) DelayIfLocked(db uint32, key []byte, wake func()) bool {
 }
 
 func (l *KeyLocks) addWaiter(db uint32, key []byte, wake func()) bool {
-	for _, j := range l.jobs {
-		if j.hasDatabase(db) || j.keys[lockedKey{db, string(key)}] {
-			j.waiters = append(j.waiters, wake)
+	for _, j := range l.locksByJobID {
+		if j.hasDatabase(db) || j.lockedKeys[lockedKey{db, string(key)}] {
+			j.onRelease = append(j.onRelease, wake)
 			return true
 		}
 	}
@@ -149,7 +149,7 @@ const acquireWaitsMax = 2 * jobsMax
 
 // acquire locks keys for a job of this node once no other job has locked any of them, since only
 // one of two such jobs could succeed.
-func (l *KeyLocks) acquire(ctx context.Context, job uint64, keys []mvcc.SeenKey) {
+func (l *KeyLocks) acquire(ctx context.Context, job uint64, keys []mvcc.ReadSetKey) {
 	for range acquireWaitsMax {
 		released, taken := make(chan struct{}), false
 		l.mu.Lock()

@@ -9,13 +9,13 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Route is how a request reaches the log; 0 means unchanged. A MULTI block takes the highest route
-// of its commands.
-type Route uint8
+// RequestRoute is how a request reaches the log; 0 means unchanged. A MULTI block takes the highest
+// route of its commands.
+type RequestRoute uint8
 
 const (
-	BoundedAttempt Route = iota + 1 // apply finds out whether it is large
-	Background                      // it is large: see Runner
+	BoundedAttempt RequestRoute = iota + 1 // apply finds out whether it is large
+	Background                             // it is large: see Runner
 )
 
 // NoLimit is the number of changes that turns background requests off: all requests go to the log
@@ -26,22 +26,22 @@ const NoLimit = math.MaxInt32
 const dumpBytesPerElement = 8
 
 // RouteOf returns the route of a write. A request with up to changesMax changes is not large.
-func RouteOf(w *command.Work, args [][]byte, changesMax int) Route {
+func RouteOf(w *command.WriteSize, args [][]byte, changesMax int) RequestRoute {
 	if changesMax == NoLimit {
 		return 0
 	}
 	switch w.Kind {
 	case command.WorkPerElement:
-		if (len(args)-2)/w.Arg > changesMax {
+		if (len(args)-2)/w.ArgCountOrIndex > changesMax {
 			return Background
 		}
 	case command.WorkPops:
-		if w.Count(args) > int64(changesMax) {
+		if w.PopCountMax(args) > int64(changesMax) {
 			return BoundedAttempt
 		}
 	case command.WorkDump:
 		const typeString, typeModule = 0, 7
-		switch dump := args[w.Arg]; {
+		switch dump := args[w.ArgCountOrIndex]; {
 		case len(dump) == 0 || dump[0] == typeString:
 		case len(dump)/dumpBytesPerElement > changesMax:
 			return Background
@@ -64,7 +64,7 @@ const (
 // SetsLongString reports whether a command sets a key to a string that is long enough to make the
 // request large.
 func SetsLongString(s *command.Spec, args [][]byte, changesMax int) bool {
-	return s.Work.Kind == command.WorkString && len(args[s.Work.Arg])/StringBytesPerChange > changesMax
+	return s.WriteSize.Kind == command.WorkString && len(args[s.WriteSize.ArgCountOrIndex])/StringBytesPerChange > changesMax
 }
 
 // The reads of a MULTI block run on only one member. So if one of them exceeded a limit in apply,
@@ -89,7 +89,7 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 	if !s.RunsInBackground() {
 		return false
 	}
-	switch s.ReadWork {
+	switch s.SlowReadReason {
 	case command.Superlinear:
 		return true
 	case command.CombinesKeys:
@@ -108,7 +108,7 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 	case command.ScansKeys, command.ScansElements:
 		for i := 2; i < len(args); i++ {
 			n, _ := keyspace.ParseInt(args[i])
-			if len(args[i]) > patternBytesMax || s.ReadWork == command.ScansKeys && n > SlowReadsMax {
+			if len(args[i]) > patternBytesMax || s.SlowReadReason == command.ScansKeys && n > SlowReadsMax {
 				return true
 			}
 		}

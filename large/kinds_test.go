@@ -14,8 +14,8 @@ import (
 
 func TestShortestCallsAreNotLarge(t *testing.T) {
 	for _, c := range slices.Concat(command.Families()...) {
-		for _, s := range append(c.Sub, c) {
-			if RouteOf(&s.Work, make([][]byte, s.Arity.Min), 10) == Background {
+		for _, s := range append(c.Subcommands, c) {
+			if RouteOf(&s.WriteSize, make([][]byte, s.Arity.Min), 10) == Background {
 				t.Errorf("the shortest call of %s %s is large", c.Name, s.Name)
 			}
 		}
@@ -24,7 +24,7 @@ func TestShortestCallsAreNotLarge(t *testing.T) {
 
 func TestRoute(t *testing.T) {
 	table := command.NewTable(command.Families()...)
-	for line, want := range map[string]Route{
+	for line, want := range map[string]RequestRoute{
 		"SADD s a b": 0, "SADD s a b c": Background, "HSET h a 1 b 2": 0, "HSET h a 1 b 2 c 3": Background, "DEL a b": 0,
 		"DEL a b c d e": Background, "MSET a 1 b 2": 0, "MSET a 1 b 2 c 3 d 4": Background, "PFMERGE a b": BoundedAttempt,
 		"SPOP s 2": 0, "SPOP s 3": BoundedAttempt, "SPOP 3": 0, "COPY a b": BoundedAttempt, "EVALSHA x 0": BoundedAttempt,
@@ -36,7 +36,7 @@ func TestRoute(t *testing.T) {
 		"XAUTOCLAIM x g c 9 9": 0, "XAUTOCLAIM x g c 0 0 COUNT 3": BoundedAttempt, "XAUTOCLAIM x g c 0 0 justid COUNT 3": BoundedAttempt,
 	} {
 		args := bytes.Fields([]byte(line))
-		if s := table.Lookup(args[0]); RouteOf(&s.Work, args, 2) != want {
+		if s := table.Lookup(args[0]); RouteOf(&s.WriteSize, args, 2) != want {
 			t.Errorf("%s does not take route %d", line, want)
 		}
 	}

@@ -43,14 +43,14 @@ const (
 
 // Options has what a Runner needs from its node.
 type Options struct {
-	Context         context.Context
-	Conf            *conf.Set
-	Memory          int64 // bytes that the node may use; 0 if that is not known
-	Machine         *sm.Machine
-	Writer          *commit.Writer
-	KeyLocks        *KeyLocks
-	EstimateLogTime func() int64      // returns the estimated current log time
-	RunCPUBound     func(work func()) // starts work that needs a lot of CPU time
+	Context          context.Context
+	Conf             *conf.Set
+	MemoryLimitBytes int64 // bytes that the node may use; 0 if that is not known
+	Machine          *sm.Machine
+	Writer           *commit.Writer
+	KeyLocks         *KeyLocks
+	EstimateLogTime  func() int64      // returns the estimated current log time
+	RunCPUBound      func(work func()) // starts work that needs a lot of CPU time
 }
 
 // Client is the sender of a large request. Its methods run on a goroutine of the job.
@@ -58,54 +58,54 @@ type Client interface {
 	// Propose proposes a request on behalf of the client, and waits for the outcome. It returns
 	// false if the request was rolled back; otherwise the client has received its reply. large is
 	// attached to the request's op, and bounded marks a bounded attempt, which may be rolled back.
-	Propose(request []byte, large *sm.Large, bounded bool) bool
+	Propose(request []byte, large *sm.LargeOpState, bounded bool) bool
 	// Refuse answers a request that had no effect.
 	Refuse(reply []byte)
 }
 
 // Runner runs the large requests of one node. It is safe for concurrent use.
 type Runner struct {
-	InBackground atomic.Int64 // counts the jobs that completed on a scratch store
-	InApply      atomic.Int64 // counts the jobs that ran in apply after all
+	JobsRunInBackground atomic.Int64 // counts the jobs that completed on a scratch store
+	JobsRunInApply      atomic.Int64 // counts the jobs that ran in apply after all
 
-	o            Options
-	slots        chan struct{}
-	exclusive    sync.RWMutex // shared by running jobs, and held exclusively by a job that needs all memory; taken after a slot
-	scratchBytes atomic.Int64 // memory of all scratch stores
-	started      atomic.Int64 // counts the jobs that have got a slot
+	o              Options
+	jobSemaphore   chan struct{}
+	exclusiveRunMu sync.RWMutex // shared by running jobs, and held exclusively by a job that needs all memory; taken after a slot
+	scratchBytes   atomic.Int64 // memory of all scratch stores
+	jobsStarted    atomic.Int64 // counts the jobs that have got a slot
 }
 
 // New returns a Runner.
 func New(o Options) *Runner {
 	jobs := int64(jobsMax)
-	if o.Memory > 0 {
-		jobs = min(max(o.Memory/memoryPerJob, 1), jobsMax)
+	if o.MemoryLimitBytes > 0 {
+		jobs = min(max(o.MemoryLimitBytes/memoryPerJob, 1), jobsMax)
 	}
-	return &Runner{o: o, slots: make(chan struct{}, jobs)}
+	return &Runner{o: o, jobSemaphore: make(chan struct{}, jobs)}
 }
 
 // job is a large request in progress.
 type job struct {
 	*Runner
-	sm.Job
+	sm.BackgroundJob
 	client          Client
-	roundTrip       time.Duration // the shortest time that one of its log entries took
+	fastestCommit   time.Duration // the shortest time that one of its log entries took
 	runTime         time.Duration // time spent on scratch stores so far
 	ownScratchBytes int64         // its share of Runner.scratchBytes
 
 	// The following fields configure the next attempt. Each failed attempt widens them.
-	keys            []mvcc.SeenKey // the keys to lock
-	locksDB         bool           // lock db instead of keys
-	db              uint32         // may be mvcc.AllDatabases
-	copyAll         bool
+	keysToLock      []mvcc.ReadSetKey // the keys to lock
+	locksDB         bool              // lock db instead of keys
+	dbToLock        uint32            // may be mvcc.AllDatabases
+	mayCopyAnySize  bool
 	runsExclusively bool
-	conflicts       int
+	conflictCount   int
 }
 
 // Start starts a job and returns at once. The client gets exactly one reply, unless the node shuts
 // down first.
-func (r *Runner) Start(request sm.Job, c Client) {
-	j := &job{Runner: r, Job: request, client: c, roundTrip: time.Hour}
+func (r *Runner) Start(request sm.BackgroundJob, c Client) {
+	j := &job{Runner: r, BackgroundJob: request, client: c, fastestCommit: time.Hour}
 	go j.run()
 }
 
@@ -126,15 +126,15 @@ func (j *job) run() {
 func (j *job) plan() (err error) {
 	j.runCPUBound(func() {
 		var inBackground bool
-		if j.keys, inBackground = j.o.Machine.Plan(&j.Job); !inBackground {
+		if j.keysToLock, inBackground = j.o.Machine.Plan(&j.BackgroundJob); !inBackground {
 			err = mvcc.ErrNeedsRealStore
 		}
 	})
-	if err == nil && len(j.keys) > mvcc.ScratchKeysMax {
-		for _, k := range j.keys {
+	if err == nil && len(j.keysToLock) > mvcc.ScratchKeysMax {
+		for _, k := range j.keysToLock {
 			err = j.widenLock(k.DB)
 		}
-		j.keys = nil
+		j.keysToLock = nil
 	}
 	return err
 }
@@ -142,21 +142,21 @@ func (j *job) plan() (err error) {
 // runInSlot returns nil if the client has received its reply. A job that runs out of memory is
 // retried as the only job, if that gives it more memory.
 func (j *job) runInSlot() error {
-	j.slots <- struct{}{}
-	defer func() { <-j.slots }()
-	number, others := j.started.Add(1), len(j.slots) > 1
-	j.exclusive.RLock()
+	j.jobSemaphore <- struct{}{}
+	defer func() { <-j.jobSemaphore }()
+	number, others := j.jobsStarted.Add(1), len(j.jobSemaphore) > 1
+	j.exclusiveRunMu.RLock()
 	err := j.runWithLocks()
-	j.exclusive.RUnlock()
+	j.exclusiveRunMu.RUnlock()
 
 	scriptMayGrow := j.o.Conf.Bytes("script-memory-max") == 0 && j.share(shareScriptExclusive) > keyspace.DefaultScriptBytes
-	others = others || j.started.Load() > number
+	others = others || j.jobsStarted.Load() > number
 	if j.runsExclusively = command.ExceedsScriptMemory(err) && scriptMayGrow || errors.Is(err, keyspace.ErrNoMemory) &&
 		others; !j.runsExclusively {
 		return err
 	}
-	j.exclusive.Lock()
-	defer j.exclusive.Unlock()
+	j.exclusiveRunMu.Lock()
+	defer j.exclusiveRunMu.Unlock()
 	return j.runWithLocks()
 }
 
@@ -165,7 +165,7 @@ func (j *job) runWithLocks() (err error) {
 	j.ID = rand.Uint64()
 	ctx, cancel := context.WithCancel(j.o.Context)
 	defer cancel()
-	j.o.KeyLocks.acquire(ctx, j.ID, j.keys)
+	j.o.KeyLocks.acquire(ctx, j.ID, j.keysToLock)
 	go j.keepAlive(ctx, j.ID)
 	j.runCPUBound(func() { err = j.runAttempts() })
 	return err
@@ -183,12 +183,12 @@ func (j *job) runCPUBound(work func()) {
 // runInApply proposes the request unchanged. A command that only removes data has no limits in
 // apply, and needs little memory.
 func (j *job) runInApply() {
-	j.InApply.Add(1)
-	request := j.Request
+	j.JobsRunInApply.Add(1)
+	request := j.EncodedRequest
 	if j.onlyRemoves() {
 		request = append(sm.AppendRemoval(nil), request...)
 	}
-	j.client.Propose(request, &sm.Large{}, false)
+	j.client.Propose(request, &sm.LargeOpState{}, false)
 }
 
 // onlyRemoves reports whether the job may run as a removal: see sm.AppendRemoval.

@@ -54,30 +54,32 @@ func ScriptBytesMax(node int64) int64 {
 }
 
 // share returns that many 32nds of the node's memory.
-func (r *Runner) share(n int64) int64 { return cmp.Or(r.o.Memory, memoryUnknown) / memoryShares * n }
-
-// monitor is the keyspace.Monitor of one attempt.
-type monitor struct {
-	j             *job
-	start         time.Time
-	limit         time.Duration // for all attempts together
-	startResident int64         // resident memory of the process at the start of the attempt
+func (r *Runner) share(n int64) int64 {
+	return cmp.Or(r.o.MemoryLimitBytes, memoryUnknown) / memoryShares * n
 }
 
-func (j *job) newMonitor() *monitor {
+// attemptMonitor is the keyspace.ResourceMonitor of one attempt.
+type attemptMonitor struct {
+	job                *job
+	start              time.Time
+	totalTimeLimit     time.Duration // for all attempts together
+	startResidentBytes int64         // resident memory of the process at the start of the attempt
+}
+
+func (j *job) newMonitor() *attemptMonitor {
 	resident, _ := memory.Resident()
-	return &monitor{j: j, start: time.Now(), limit: TimeLimit(j.o.Conf.View()), startResident: resident}
+	return &attemptMonitor{job: j, start: time.Now(), totalTimeLimit: TimeLimit(j.o.Conf.View()), startResidentBytes: resident}
 }
 
-// Check implements keyspace.Monitor.
-func (m *monitor) Check(u keyspace.Usage) error {
-	j := m.j
+// Check implements keyspace.ResourceMonitor.
+func (m *attemptMonitor) Check(u keyspace.ResourceUsage) error {
+	j := m.job
 	if err := j.o.Context.Err(); err != nil {
 		return err
 	}
 	// Some commands announce all their steps at once, and cannot be interrupted afterwards.
-	if j.runTime+time.Since(m.start) > m.limit || u.NextSteps/2 > int64(m.limit/timePerStep) {
-		return command.TimeLimitError(m.limit.Milliseconds())
+	if j.runTime+time.Since(m.start) > m.totalTimeLimit || u.UpcomingSteps/2 > int64(m.totalTimeLimit/timePerStep) {
+		return command.TimeLimitError(m.totalTimeLimit.Milliseconds())
 	}
 	if !m.fits(u, shareCollect) {
 		if debug.FreeOSMemory(); !m.fits(u, shareRefuse) {
@@ -89,20 +91,20 @@ func (m *monitor) Check(u keyspace.Usage) error {
 
 // fits reports whether the process would stay within a share of the node's memory if the real store
 // got a copy of the data of all scratch stores.
-func (m *monitor) fits(u keyspace.Usage, share int64) bool {
-	j := m.j
+func (m *attemptMonitor) fits(u keyspace.ResourceUsage, share int64) bool {
+	j := m.job
 	resident, _ := memory.Resident()
-	resident = cmp.Or(resident, u.Bytes)
-	own := min(u.Bytes, resident) // the gaps of bitmaps take no memory
+	resident = cmp.Or(resident, u.ScratchBytes)
+	own := min(u.ScratchBytes, resident) // the gaps of bitmaps take no memory
 	all := j.scratchBytes.Add(own - j.ownScratchBytes)
-	if j.ownScratchBytes = own; own > u.BytesMax {
+	if j.ownScratchBytes = own; own > u.ScratchBytesMax {
 		return false
 	}
-	return resident+all+u.NextBytes <= j.share(share) || resident-m.startResident+own+u.NextBytes <= j.share(shareGuaranteed)
+	return resident+all+u.UpcomingBytes <= j.share(share) || resident-m.startResidentBytes+own+u.UpcomingBytes <= j.share(shareGuaranteed)
 }
 
-// FreeMemory implements keyspace.Monitor.
-func (m *monitor) FreeMemory() int64 {
+// FreeMemory implements keyspace.ResourceMonitor.
+func (m *attemptMonitor) FreeMemory() int64 {
 	resident, _ := memory.Resident()
-	return max(m.j.share(shareRefuse)-resident-m.j.scratchBytes.Load(), m.j.share(shareGuaranteed))
+	return max(m.job.share(shareRefuse)-resident-m.job.scratchBytes.Load(), m.job.share(shareGuaranteed))
 }

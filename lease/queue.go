@@ -7,12 +7,12 @@ import "cmp"
 // Queue holds deadlines in order. The zero Queue is not ready; use NewQueue. Not safe for
 // concurrent use.
 type Queue[ID cmp.Ordered] struct {
-	root *node[ID]
+	root *deadlineNode[ID]
 	len  int
 }
 
 // NewQueue returns an empty queue.
-func NewQueue[ID cmp.Ordered]() *Queue[ID] { return &Queue[ID]{root: &node[ID]{}} }
+func NewQueue[ID cmp.Ordered]() *Queue[ID] { return &Queue[ID]{root: &deadlineNode[ID]{}} }
 
 // Add adds id with a deadline. An id may have several deadlines. Adding the same pair again changes
 // nothing.
@@ -22,7 +22,7 @@ func (q *Queue[ID]) Add(deadline int64, id ID) {
 	}
 	q.len++
 	if r := q.root; len(r.pairs) > nodeMax {
-		q.root = &node[ID]{pairs: []deadlinePair[ID]{r.pairs[0]}, children: []*node[ID]{r}}
+		q.root = &deadlineNode[ID]{pairs: []deadlinePair[ID]{r.pairs[0]}, children: []*deadlineNode[ID]{r}}
 		q.root.split(0)
 	}
 }

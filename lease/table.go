@@ -21,85 +21,85 @@ type Lease struct {
 // with one key each cost 16 bytes for each attachment, and a whole group can be removed at once. A
 // lease and its attachments are independent of each other: either may be made or deleted first.
 type Table struct {
-	leases map[uint64]*Lease
-	queue  *Queue[uint64]
-	groups map[uint32]*btree.BTreeG[attachment]
+	leasesByID         map[uint64]*Lease
+	deadlineQueue      *Queue[uint64]
+	attachmentsByGroup map[uint32]*btree.BTreeG[keyAttachment]
 }
 
 // treeDegree fits a node of attachments into a few cache lines.
 const treeDegree = 32
 
-type attachment struct {
-	id  uint64
-	ref uint32
+type keyAttachment struct {
+	leaseID   uint64
+	keyHandle uint32
 }
 
-func (a attachment) before(b attachment) bool {
-	if a.id != b.id {
-		return a.id < b.id
+func (a keyAttachment) before(b keyAttachment) bool {
+	if a.leaseID != b.leaseID {
+		return a.leaseID < b.leaseID
 	}
-	return a.ref < b.ref
+	return a.keyHandle < b.keyHandle
 }
 
 // NewTable returns an empty table.
 func NewTable() *Table {
 	return &Table{
-		leases: map[uint64]*Lease{}, queue: NewQueue[uint64](), groups: map[uint32]*btree.BTreeG[attachment]{},
+		leasesByID: map[uint64]*Lease{}, deadlineQueue: NewQueue[uint64](), attachmentsByGroup: map[uint32]*btree.BTreeG[keyAttachment]{},
 	}
 }
 
 // Lookup returns a lease, or nil if there is none. The Lease belongs to the table, and the caller
 // must not change it.
-func (t *Table) Lookup(id uint64) *Lease { return t.leases[id] }
+func (t *Table) Lookup(id uint64) *Lease { return t.leasesByID[id] }
 
 // Put grants a lease, or changes an existing one.
 func (t *Table) Put(id uint64, ttl, deadline int64) {
-	l := t.leases[id]
+	l := t.leasesByID[id]
 	if l == nil {
 		l = &Lease{ID: id}
-		t.leases[id] = l
+		t.leasesByID[id] = l
 	} else {
-		t.queue.Remove(l.Deadline, id)
+		t.deadlineQueue.Remove(l.Deadline, id)
 	}
 	l.TTL, l.Deadline = ttl, deadline
-	t.queue.Add(deadline, id)
+	t.deadlineQueue.Add(deadline, id)
 }
 
 // Delete removes a lease. The caller has to remove its attachments.
 func (t *Table) Delete(id uint64) {
-	if l := t.leases[id]; l != nil {
-		t.queue.Remove(l.Deadline, id)
-		delete(t.leases, id)
+	if l := t.leasesByID[id]; l != nil {
+		t.deadlineQueue.Remove(l.Deadline, id)
+		delete(t.leasesByID, id)
 	}
 }
 
 // Attach attaches a thing to a lease. ref is the thing's handle.
 func (t *Table) Attach(id uint64, group, ref uint32) {
-	g := t.groups[group]
+	g := t.attachmentsByGroup[group]
 	if g == nil {
-		g = btree.NewG(treeDegree, attachment.before)
-		t.groups[group] = g
+		g = btree.NewG(treeDegree, keyAttachment.before)
+		t.attachmentsByGroup[group] = g
 	}
-	g.ReplaceOrInsert(attachment{id, ref})
+	g.ReplaceOrInsert(keyAttachment{id, ref})
 }
 
 // Detach detaches a thing from a lease. It does nothing if the thing is not attached.
 func (t *Table) Detach(id uint64, group, ref uint32) {
-	g := t.groups[group]
+	g := t.attachmentsByGroup[group]
 	if g == nil {
 		return
 	}
-	g.Delete(attachment{id, ref})
+	g.Delete(keyAttachment{id, ref})
 	if g.Len() == 0 {
-		delete(t.groups, group)
+		delete(t.attachmentsByGroup, group)
 	}
 }
 
 // Groups returns the groups that have attachments, ascending.
-func (t *Table) Groups() []uint32 { return slices.Sorted(maps.Keys(t.groups)) }
+func (t *Table) Groups() []uint32 { return slices.Sorted(maps.Keys(t.attachmentsByGroup)) }
 
 // Drop removes all attachments of a group.
-func (t *Table) Drop(group uint32) { delete(t.groups, group) }
+func (t *Table) Drop(group uint32) { delete(t.attachmentsByGroup, group) }
 
 // Refs returns the handles of the things attached to a lease. Their order differs between replicas,
 // so sort them by key before they affect the log, the disk or a reply. The slice belongs to the
@@ -107,11 +107,11 @@ func (t *Table) Drop(group uint32) { delete(t.groups, group) }
 func (t *Table) Refs(id uint64) []uint32 {
 	var refs []uint32
 	for _, group := range t.Groups() {
-		t.groups[group].AscendGreaterOrEqual(attachment{id, 0}, func(a attachment) bool {
-			if a.id == id {
-				refs = append(refs, a.ref)
+		t.attachmentsByGroup[group].AscendGreaterOrEqual(keyAttachment{id, 0}, func(a keyAttachment) bool {
+			if a.leaseID == id {
+				refs = append(refs, a.keyHandle)
 			}
-			return a.id == id
+			return a.leaseID == id
 		})
 	}
 	return refs
@@ -120,12 +120,12 @@ func (t *Table) Refs(id uint64) []uint32 {
 // Attached returns how many things of a group are attached to a lease.
 func (t *Table) Attached(id uint64, group uint32) int {
 	n := 0
-	if g := t.groups[group]; g != nil {
-		g.AscendGreaterOrEqual(attachment{id, 0}, func(a attachment) bool {
-			if a.id == id {
+	if g := t.attachmentsByGroup[group]; g != nil {
+		g.AscendGreaterOrEqual(keyAttachment{id, 0}, func(a keyAttachment) bool {
+			if a.leaseID == id {
 				n++
 			}
-			return a.id == id
+			return a.leaseID == id
 		})
 	}
 	return n
@@ -134,14 +134,14 @@ func (t *Table) Attached(id uint64, group uint32) int {
 // Due calls fn for each lease whose deadline is at or before now, earliest first, until fn returns
 // false. fn must not change the table.
 func (t *Table) Due(now int64, fn func(*Lease) bool) {
-	t.queue.Due(now, func(_ int64, id uint64) bool { return fn(t.leases[id]) })
+	t.deadlineQueue.Due(now, func(_ int64, id uint64) bool { return fn(t.leasesByID[id]) })
 }
 
 // Next returns the earliest deadline.
-func (t *Table) Next() (int64, bool) { return t.queue.Next() }
+func (t *Table) Next() (int64, bool) { return t.deadlineQueue.Next() }
 
 // IDs returns the ids of all leases, ascending.
-func (t *Table) IDs() []uint64 { return slices.Sorted(maps.Keys(t.leases)) }
+func (t *Table) IDs() []uint64 { return slices.Sorted(maps.Keys(t.leasesByID)) }
 
 // Len returns the number of leases.
-func (t *Table) Len() int { return len(t.leases) }
+func (t *Table) Len() int { return len(t.leasesByID) }

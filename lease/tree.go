@@ -22,16 +22,16 @@ func (a *deadlinePair[ID]) before(b *deadlinePair[ID]) bool {
 	return a.deadline < b.deadline || a.deadline == b.deadline && a.id < b.id
 }
 
-// node is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not be in the
-// queue: all pairs in children[i] are at or after it, and all in children[i-1] are before it.
-// Invariant: only the root may be empty.
-type node[ID cmp.Ordered] struct {
+// deadlineNode is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not
+// be in the queue: all pairs in children[i] are at or after it, and all in children[i-1] are before
+// it. Invariant: only the root may be empty.
+type deadlineNode[ID cmp.Ordered] struct {
 	pairs    []deadlinePair[ID]
-	children []*node[ID]
+	children []*deadlineNode[ID]
 }
 
 // seek returns the position of d, or the one where it would be inserted.
-func (n *node[ID]) seek(d *deadlinePair[ID]) (at int, found bool) {
+func (n *deadlineNode[ID]) seek(d *deadlinePair[ID]) (at int, found bool) {
 	end := len(n.pairs)
 	for at < end {
 		if mid := int(uint(at+end) / 2); n.pairs[mid].before(d) {
@@ -44,7 +44,7 @@ func (n *node[ID]) seek(d *deadlinePair[ID]) (at int, found bool) {
 }
 
 // childFor returns the index of the child node that may have d, or -1 if d is before all of them.
-func (n *node[ID]) childFor(d *deadlinePair[ID]) int {
+func (n *deadlineNode[ID]) childFor(d *deadlinePair[ID]) int {
 	at, found := n.seek(d)
 	if !found {
 		at--
@@ -54,7 +54,7 @@ func (n *node[ID]) childFor(d *deadlinePair[ID]) int {
 
 // add adds a pair, and returns false if it is there already. The caller splits a node that has
 // become too large.
-func (n *node[ID]) add(d deadlinePair[ID]) bool {
+func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
 	if n.children == nil {
 		at, found := n.seek(&d)
 		if !found {
@@ -77,15 +77,15 @@ func (n *node[ID]) add(d deadlinePair[ID]) bool {
 
 // split moves the second half of a child to a new node. From the last child it moves only an
 // eighth: most new deadlines are later than all others, so the old node stays nearly full.
-func (n *node[ID]) split(i int) {
+func (n *deadlineNode[ID]) split(i int) {
 	left := n.children[i]
 	half := len(left.pairs) / 2
 	if i == len(n.children)-1 {
 		half = len(left.pairs) * 7 / 8
 	}
-	right := &node[ID]{pairs: append(make([]deadlinePair[ID], 0, nodeMax+1), left.pairs[half:]...)}
+	right := &deadlineNode[ID]{pairs: append(make([]deadlinePair[ID], 0, nodeMax+1), left.pairs[half:]...)}
 	if left.children != nil {
-		right.children = append(make([]*node[ID], 0, nodeMax+1), left.children[half:]...)
+		right.children = append(make([]*deadlineNode[ID], 0, nodeMax+1), left.children[half:]...)
 		left.children = slices.Delete(left.children, half, len(left.children))
 	}
 	left.pairs = slices.Delete(left.pairs, half, len(left.pairs))
@@ -94,7 +94,7 @@ func (n *node[ID]) split(i int) {
 }
 
 // remove removes a pair, and returns false if it is not there.
-func (n *node[ID]) remove(d deadlinePair[ID]) bool {
+func (n *deadlineNode[ID]) remove(d deadlinePair[ID]) bool {
 	if n.children == nil {
 		at, found := n.seek(&d)
 		if found {
@@ -114,7 +114,7 @@ func (n *node[ID]) remove(d deadlinePair[ID]) bool {
 
 // join merges a small child with a neighbour if both fit into one node. An empty child is always
 // removed.
-func (n *node[ID]) join(i int) {
+func (n *deadlineNode[ID]) join(i int) {
 	for at := max(i-1, 0); at <= i && at+1 < len(n.children); at++ {
 		left, right := n.children[at], n.children[at+1]
 		if len(left.pairs)+len(right.pairs) <= nodeMax {
@@ -129,7 +129,7 @@ func (n *node[ID]) join(i int) {
 }
 
 // ascend calls fn with each pair in order, until fn returns false.
-func (n *node[ID]) ascend(fn func(deadlinePair[ID]) bool) bool {
+func (n *deadlineNode[ID]) ascend(fn func(deadlinePair[ID]) bool) bool {
 	for _, b := range n.children {
 		if !b.ascend(fn) {
 			return false

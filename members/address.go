@@ -11,17 +11,17 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Addresses are the addresses at which other members reach a node, and the one on which its Raft
-// transport listens.
+// Addresses are the addresses at which other members reach a node, and the one on which its
+// RaftAddress transport listens.
 type Addresses struct {
-	Raft, Listen string
-	TLS          *replica.TLS
-	Client       string // also used for requests between members; "" if there is no client port
+	RaftAddress, RaftListenAddress string
+	TLS                            *replica.TLSFiles
+	ClientAddress                  string // also used for requests between members; "" if there is no client port
 }
 
 // ownAddresses reads this node's addresses from the configuration. Raft listens on loopback unless
 // raft-bind is set, and cluster-announce-* override the advertised addresses. A node that serves
-// clients only on a Unix socket gets a free port for Raft.
+// clients only on a Unix socket gets a free port for RaftAddress.
 func ownAddresses(view *conf.View) (a Addresses, err error) {
 	port := view.RaftPort()
 	if a.TLS, err = raftTLS(view); err != nil {
@@ -40,17 +40,17 @@ func ownAddresses(view *conf.View) (a Addresses, err error) {
 			return a, fmt.Errorf("raft-port: %w", err)
 		}
 	}
-	a.Listen = net.JoinHostPort(ListenHost(bind), strconv.FormatInt(port, 10))
+	a.RaftListenAddress = net.JoinHostPort(ListenHost(bind), strconv.FormatInt(port, 10))
 	if p := view.Int("cluster-announce-bus-port"); p != 0 {
 		port = p
 	}
-	a.Raft = net.JoinHostPort(host, strconv.FormatInt(port, 10))
+	a.RaftAddress = net.JoinHostPort(host, strconv.FormatInt(port, 10))
 	client := view.Int("cluster-announce-port")
 	if client == 0 {
 		client = ClientPort(view)
 	}
 	if client != 0 {
-		a.Client = net.JoinHostPort(clientHost(view, host), strconv.FormatInt(client, 10))
+		a.ClientAddress = net.JoinHostPort(clientHost(view, host), strconv.FormatInt(client, 10))
 	}
 	return a, nil
 }
@@ -66,7 +66,7 @@ func freePort(host string) (int64, error) {
 }
 
 // clientHost returns the host of the client port. If clients are served on all addresses it is
-// Raft's host, since other members connect to the client port too.
+// RaftAddress's host, since other members connect to the client port too.
 func clientHost(view *conf.View, raftHost string) string {
 	host := ListenHost(strings.TrimPrefix(view.List("bind")[0], "-"))
 	if ip := net.ParseIP(host); view.String("cluster-announce-ip") != "" || ip != nil && ip.IsUnspecified() {
@@ -119,7 +119,8 @@ func firstAddress(all []net.Addr, ipv6 bool) string {
 
 // Self returns this node as others should know it.
 func (g *Group) Self() sm.Member {
-	return sm.Member{Node: g.replica.ID(), Raft: g.Own.Raft, Client: g.Own.Client, Name: g.Conf.String("node-name")}
+	return sm.Member{NodeID: g.replica.ID(), RaftAddress: g.OwnAddresses.RaftAddress, ClientAddress: g.OwnAddresses.ClientAddress,
+		Name: g.Conf.String("node-name")}
 }
 
 // FormatID returns the id of a node or a cluster as commands show it.

@@ -23,7 +23,7 @@ func TestOwnAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		a, err := ownAddresses(set.View())
-		if got := fmt.Sprintf("{%s %s %s}", a.Raft, a.Listen, a.Client); err != nil || got != c.want {
+		if got := fmt.Sprintf("{%s %s %s}", a.RaftAddress, a.RaftListenAddress, a.ClientAddress); err != nil || got != c.want {
 			t.Errorf("%s: %s, %v; want %s", c.options, got, err, c.want)
 		}
 	}
@@ -73,8 +73,9 @@ func TestAddressesOfMembers(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.err) {
 				t.Errorf("%s: %v, want %q", c.options, err, c.err)
 			}
-		} else if err != nil || got.Listen != c.listen || got.Client != c.client {
-			t.Errorf("%s: listens at %s, clients at %s (%v), want %s and %s", c.options, got.Listen, got.Client, err, c.listen, c.client)
+		} else if err != nil || got.RaftListenAddress != c.listen || got.ClientAddress != c.client {
+			t.Errorf("%s: listens at %s, clients at %s (%v), want %s and %s", c.options, got.RaftListenAddress, got.ClientAddress, err,
+				c.listen, c.client)
 		}
 	}
 }

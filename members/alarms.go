@@ -27,8 +27,8 @@ const (
 // all alarms. Such an alarm is cleared when its cause goes away. These are about other members:
 const (
 	lost        = health.Lost        // a member does not answer
-	certificate = health.Certificate // this node and a member, or an unknown host at Raft's port, reject each other's certificates
-	slowLink    = health.SlowLink    // the round trip to a member is too long for Raft's timing
+	certificate = health.Certificate // this node and a member, or an unknown host at RaftAddress's port, reject each other's certificates
+	slowLink    = health.SlowLink    // the round trip to a member is too long for RaftAddress's timing
 )
 
 // lostAfter is how long a member may be silent. A restart takes less, unless there is much to load.
@@ -36,7 +36,7 @@ const lostAfter = 5 * time.Second
 
 // SetAlarm raises or disarms an alarm through the log, and returns when that is applied.
 func (g *Group) SetAlarm(name string, node uint64, raised bool) error {
-	return g.Await(alarmRequest(name, node, raised)...)
+	return g.SubmitAndWait(alarmRequest(name, node, raised)...)
 }
 
 // SetAlarmAsync is SetAlarm without waiting. A lost request is not reported.
@@ -62,30 +62,30 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 		case Foreign:
 			reason = ClaimedReason
 		}
-		list = append(list, alarm.Alarm{Name: a.Name, Node: a.Node, Reason: reason})
+		list = append(list, alarm.Alarm{Name: a.Name, NodeID: a.NodeID, Reason: reason})
 	}
 	own, members := g.replica.ID(), g.Members()
 	list = append(list, withNode(own, g.LocalAlarms())...)
 	list = append(list, withNode(own, g.splitGroupAlarms(members))...)
 	list = append(list, g.unknownHostAlarms(members)...)
 	for _, m := range members {
-		if m.Node != own {
-			list = append(list, withNode(m.Node, g.alarmsOf(m))...)
+		if m.NodeID != own {
+			list = append(list, withNode(m.NodeID, g.alarmsOf(m))...)
 		}
 		for i := range list {
-			if list[i].Node == m.Node {
-				list[i].Member = m.Client
+			if list[i].NodeID == m.NodeID {
+				list[i].MemberAddress = m.ClientAddress
 			}
 		}
 	}
 	return alarm.Sort(list)
 }
 
-// withNode returns a copy of the alarms with their Node set to node.
+// withNode returns a copy of the alarms with their NodeID set to node.
 func withNode(node uint64, list []alarm.Alarm) []alarm.Alarm {
 	list = slices.Clone(list)
 	for i := range list {
-		list[i].Node = node
+		list[i].NodeID = node
 	}
 	return list
 }
@@ -93,10 +93,10 @@ func withNode(node uint64, list []alarm.Alarm) []alarm.Alarm {
 // alarmsOf lists the alarms of another member: those that it reported, or one that says that it
 // does not answer.
 func (g *Group) alarmsOf(m Member) []alarm.Alarm {
-	h, fresh := g.RecentStatus(m.Node)
-	silence := g.Silence(m.Node)
+	h, fresh := g.RecentStatus(m.NodeID)
+	silence := g.Silence(m.NodeID)
 	g.mu.Lock()
-	err := g.failed[m.Client]
+	err := g.helloErrsByAddress[m.ClientAddress]
 	g.mu.Unlock()
 	if fresh {
 		err = nil // the member has moved, and answered from its new address
@@ -107,7 +107,7 @@ func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 	case err == errForeign:
 		return []alarm.Alarm{{Name: Foreign, Reason: err.Error()}}
 	case silence < lostAfter:
-		return slices.Concat(h.Alarms, g.Origin.Timing.slowLinkAlarms(h.RoundTrip()))
+		return slices.Concat(h.Alarms, g.JoinPlan.Timing.slowLinkAlarms(h.RoundTrip()))
 	case err == nil:
 		err = errors.New("its address is unknown")
 	}
@@ -118,12 +118,13 @@ func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 // certificate was refused.
 const certificateRetryInterval = 10 * time.Second
 
-// unknownHostAlarms returns alarms about hosts whose certificates Raft's port refused. It skips
-// hosts where a member that does not answer may be, since that member has an alarm of its own.
+// unknownHostAlarms returns alarms about hosts whose certificates RaftAddress's port refused. It
+// skips hosts where a member that does not answer may be, since that member has an alarm of its
+// own.
 func (g *Group) unknownHostAlarms(members []Member) (list []alarm.Alarm) {
 	for _, r := range g.replica.Refusals() {
 		if !slices.ContainsFunc(members, func(m Member) bool { return g.mayBeAt(&m, r.Host) || g.hasValidCertificateAgain(&m, r) }) {
-			list = append(list, alarm.Alarm{Name: certificate, Member: r.Host, Reason: oneLine(r.Reason)})
+			list = append(list, alarm.Alarm{Name: certificate, MemberAddress: r.Host, Reason: oneLine(r.Reason)})
 		}
 	}
 	return list
@@ -132,21 +133,21 @@ func (g *Group) unknownHostAlarms(members []Member) (list []alarm.Alarm) {
 // mayBeAt reports whether a member that does not answer now may be at a host. A member that is
 // known by a host name may be at any host.
 func (g *Group) mayBeAt(m *Member, host string) bool {
-	at, _, _ := net.SplitHostPort(m.Raft)
-	if net.ParseIP(at) != nil && at != host || m.Node == g.replica.ID() {
+	at, _, _ := net.SplitHostPort(m.RaftAddress)
+	if net.ParseIP(at) != nil && at != host || m.NodeID == g.replica.ID() {
 		return false
 	}
-	h, known := g.LastStatus(m.Node)
+	h, known := g.LastStatus(m.NodeID)
 	return !known || h.Age > 2*roundInterval
 }
 
 // hasValidCertificateAgain reports whether a refused host belongs to a member that has a valid
-// certificate now. The member need not have retried Raft's port, since a follower only talks to the
-// leader.
-func (g *Group) hasValidCertificateAgain(m *Member, r replica.Refusal) bool {
-	at, _, _ := net.SplitHostPort(m.Raft)
-	h, known := g.LastStatus(m.Node)
-	return at == r.Host && m.Node != g.replica.ID() && known && r.Age > certificateRetryInterval && h.Age < r.Age
+// certificate now. The member need not have retried RaftAddress's port, since a follower only talks
+// to the leader.
+func (g *Group) hasValidCertificateAgain(m *Member, r replica.TLSRefusal) bool {
+	at, _, _ := net.SplitHostPort(m.RaftAddress)
+	h, known := g.LastStatus(m.NodeID)
+	return at == r.Host && m.NodeID != g.replica.ID() && known && r.Age > certificateRetryInterval && h.Age < r.Age
 }
 
 // QuorumHasDiskSpace reports whether the voters whose disks are not full are a quorum. One full
@@ -172,7 +173,7 @@ func (g *Group) QuorumHasDiskSpace() bool {
 func (g *Group) Corrupted() (list []uint64) {
 	for _, a := range g.machine.Alarms() {
 		if a.Name == Corrupt {
-			list = append(list, a.Node)
+			list = append(list, a.NodeID)
 		}
 	}
 	return list
@@ -181,19 +182,19 @@ func (g *Group) Corrupted() (list []uint64) {
 // raiseCorrupt raises the alarm for each node that a comparison found to differ, if this node is
 // the leader. It raises the alarm again if it was disarmed without a fix. It logs the nodes when
 // the list changes; logged holds the list that was logged last.
-func (g *Group) raiseCorrupt(f comparison, logged *[]uint64, more ...any) {
-	for _, node := range f.divergent {
-		if g.IsLeader() && !slices.Contains(g.machine.Alarms(), sm.Alarm{Name: Corrupt, Node: node}) {
+func (g *Group) raiseCorrupt(f hashComparison, logged *[]uint64, more ...any) {
+	for _, node := range f.divergentNodes {
+		if g.IsLeader() && !slices.Contains(g.machine.Alarms(), sm.Alarm{Name: Corrupt, NodeID: node}) {
 			g.SetAlarmAsync(Corrupt, node, true)
 		}
 	}
-	if slices.Equal(*logged, f.divergent) {
+	if slices.Equal(*logged, f.divergentNodes) {
 		return
 	}
-	*logged = f.divergent
+	*logged = f.divergentNodes
 	g.Log.Error("CORRUPT: members differ in what they hold at the same revision; replace the members named here by new nodes with empty "+
 		"directories",
-		append([]any{"nodes", strings.Join(FormatIDs(f.divergent), " "), "revision", f.revision, "hashes", f.text()}, more...)...)
+		append([]any{"nodes", strings.Join(FormatIDs(f.divergentNodes), " "), "revision", f.revision, "hashes", f.text()}, more...)...)
 }
 
 // FormatIDs is FormatID for a list.

@@ -10,12 +10,12 @@ import (
 )
 
 // bootstrapListener serves the client port while a node waits for the other nodes of its
-// initial-cluster. The node has no data and no Raft yet, so it only answers other nodes.
+// initial-cluster. The node has no data and no RaftAddress yet, so it only answers other nodes.
 type bootstrapListener struct {
-	authenticate func(auth [][]byte) bool
-	reply        func(args [][]byte) resp.Value // answers the commands of authenticated connections
-	listeners    []net.Listener
-	done         sync.WaitGroup
+	authenticate  func(auth [][]byte) bool
+	handleCommand func(args [][]byte) resp.Value // answers the commands of authenticated connections
+	listeners     []net.Listener
+	done          sync.WaitGroup
 
 	mu    sync.Mutex
 	conns map[net.Conn]bool // nil once it is closed
@@ -31,9 +31,9 @@ const (
 var LoadingReply = resp.Error("LOADING Redoubt is replaying its log or waiting for a quorum of its cluster")
 
 func (g *Group) openBootstrapListener(reply func(args [][]byte) resp.Value) (*bootstrapListener, error) {
-	a := &bootstrapListener{authenticate: g.Authenticate, reply: reply, conns: map[net.Conn]bool{}}
+	a := &bootstrapListener{authenticate: g.Authenticate, handleCommand: reply, conns: map[net.Conn]bool{}}
 	var err error
-	if a.listeners, err = g.Listen(); err != nil {
+	if a.listeners, err = g.ListenForBootstrap(); err != nil {
 		return nil, err
 	}
 	for _, l := range a.listeners {
@@ -111,7 +111,7 @@ func (a *bootstrapListener) answer(args [][]byte, authenticated *bool) resp.Valu
 	case !*authenticated:
 		return resp.Error("NOAUTH Authentication required.")
 	}
-	return a.reply(args)
+	return a.handleCommand(args)
 }
 
 // isRaft reports whether a command is RAFT with the given subcommand.

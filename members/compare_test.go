@@ -8,10 +8,10 @@ import (
 )
 
 func TestCompareHashes(t *testing.T) {
-	type reported = map[uint64][]mvcc.Milestone
-	at := func(pairs ...uint64) (list []mvcc.Milestone) {
+	type reported = map[uint64][]mvcc.RevisionHash
+	at := func(pairs ...uint64) (list []mvcc.RevisionHash) {
 		for i := 0; i < len(pairs); i += 2 {
-			list = append(list, mvcc.Milestone{Revision: pairs[i], Chain: pairs[i+1]})
+			list = append(list, mvcc.RevisionHash{Revision: pairs[i], ChainHash: pairs[i+1]})
 		}
 		return list
 	}
@@ -31,8 +31,8 @@ func TestCompareHashes(t *testing.T) {
 		{"two, and none to decide", reported{7: at(5, 51), 2: at(5, 50)}, 5, []uint64{2, 7}},
 		{"three opinions", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 52)}, 5, []uint64{1, 2, 3}},
 	} {
-		if got := compareHashes(c.reported); got.revision != c.revision || !slices.Equal(got.divergent, c.differ) {
-			t.Errorf("%s: at %d differ %v, want at %d %v", c.what, got.revision, got.divergent, c.revision, c.differ)
+		if got := compareHashes(c.reported); got.revision != c.revision || !slices.Equal(got.divergentNodes, c.differ) {
+			t.Errorf("%s: at %d differ %v, want at %d %v", c.what, got.revision, got.divergentNodes, c.revision, c.differ)
 		}
 	}
 }

@@ -30,10 +30,10 @@ const (
 // contentChecker is the state of the content comparison. It is used by one goroutine.
 type contentChecker struct {
 	*Group
-	part       mvcc.Part
-	partsLeft  uint64 // parts that remain in this pass
-	passStart  time.Time
-	lastLogged []uint64 // the divergent nodes that were logged last
+	currentPart          mvcc.KeyPartition
+	partsLeft            uint64 // parts that remain in this pass
+	passStart            time.Time
+	loggedDivergentNodes []uint64 // the divergent nodes that were logged last
 }
 
 // CompareContent starts comparing the members' content whenever this node is the leader. It runs
@@ -56,7 +56,7 @@ func (g *Group) CompareContent() {
 }
 
 // ContentPasses returns how often all parts have been compared.
-func (g *Group) ContentPasses() uint64 { return g.contentPasses.Load() }
+func (g *Group) ContentPasses() uint64 { return g.contentCheckPasses.Load() }
 
 // interval returns the time until the next part.
 func (w *contentChecker) interval() time.Duration {
@@ -64,7 +64,7 @@ func (w *contentChecker) interval() time.Duration {
 	if period == 0 || w.partsLeft == 0 {
 		return contentIdle
 	}
-	return max(period>>w.part.Bits, time.Millisecond)
+	return max(period>>w.currentPart.CountLog2, time.Millisecond)
 }
 
 // checkNextPart compares the next part, if this node is the leader.
@@ -77,17 +77,18 @@ func (w *contentChecker) checkNextPart() {
 		w.beginPass()
 	}
 	f := w.compare()
-	if len(f.divergent) > 0 {
+	if len(f.divergentNodes) > 0 {
 		f = w.compare() // at another revision, so that a bug in the comparison itself is not blamed on a member
 	}
-	if len(f.divergent) > 0 {
-		w.raiseCorrupt(f, &w.lastLogged, "part", strconv.FormatUint(w.part.Number, 10)+"/"+strconv.FormatUint(1<<w.part.Bits, 10))
+	if len(f.divergentNodes) > 0 {
+		w.raiseCorrupt(f, &w.loggedDivergentNodes, "part", strconv.FormatUint(w.currentPart.Index, 10)+"/"+
+			strconv.FormatUint(1<<w.currentPart.CountLog2, 10))
 	}
-	w.part.Number = (w.part.Number + 1) & (1<<w.part.Bits - 1)
+	w.currentPart.Index = (w.currentPart.Index + 1) & (1<<w.currentPart.CountLog2 - 1)
 	if w.partsLeft--; w.partsLeft == 0 {
-		w.contentPasses.Add(1)
+		w.contentCheckPasses.Add(1)
 		w.Log.Debug("The content of all keys was compared",
-			"parts", uint64(1)<<w.part.Bits, "took", time.Since(w.passStart).Round(time.Millisecond))
+			"parts", uint64(1)<<w.currentPart.CountLog2, "took", time.Since(w.passStart).Round(time.Millisecond))
 	}
 }
 
@@ -102,23 +103,23 @@ func (w *contentChecker) beginPass() {
 		}
 	}
 	w.machine.RUnlock()
-	w.part.Bits = uint8(min(max(bits.Len(uint(keys/contentPartKeys)), contentBitsMin), mvcc.PartBitsMax))
-	w.partsLeft, w.passStart = 1<<w.part.Bits, time.Now()
-	w.part.Number = rand.Uint64N(w.partsLeft)
+	w.currentPart.CountLog2 = uint8(min(max(bits.Len(uint(keys/contentPartKeys)), contentBitsMin), mvcc.PartBitsMax))
+	w.partsLeft, w.passStart = 1<<w.currentPart.CountLog2, time.Now()
+	w.currentPart.Index = rand.Uint64N(w.partsLeft)
 }
 
 // compare asks all members that answer for their hash of the part. It asks those again that have
 // not applied the revision yet.
-func (w *contentChecker) compare() comparison {
+func (w *contentChecker) compare() hashComparison {
 	rev := w.revision()
-	own, err := w.PartHash(rev, w.part, w.ctx.Done())
+	own, err := w.PartHash(rev, w.currentPart, w.ctx.Done())
 	if err != nil {
-		return comparison{}
+		return hashComparison{}
 	}
-	reported := map[uint64][]mvcc.Milestone{w.replica.ID(): {{Revision: rev, Chain: own}}}
+	reported := map[uint64][]mvcc.RevisionHash{w.replica.ID(): {{Revision: rev, ChainHash: own}}}
 	var waiting []Member
 	for _, m := range w.Members() {
-		if _, ok := w.RecentStatus(m.Node); ok && m.Node != w.replica.ID() {
+		if _, ok := w.RecentStatus(m.NodeID); ok && m.NodeID != w.replica.ID() {
 			waiting = append(waiting, m)
 		}
 	}
@@ -130,29 +131,29 @@ func (w *contentChecker) compare() comparison {
 		select {
 		case <-time.After(contentPause):
 		case <-w.ctx.Done():
-			return comparison{}
+			return hashComparison{}
 		}
 	}
 	return compareHashes(reported)
 }
 
 // requestHashes asks all members at the same time, and returns the members to ask again.
-func (w *contentChecker) requestHashes(members []Member, rev uint64, reported map[uint64][]mvcc.Milestone) (retry []Member) {
+func (w *contentChecker) requestHashes(members []Member, rev uint64, reported map[uint64][]mvcc.RevisionHash) (retry []Member) {
 	hashes, errs := make([]uint64, len(members)), make([]error, len(members))
 	var all sync.WaitGroup
 	for i, m := range members {
-		all.Go(func() { hashes[i], errs[i] = w.requestHash(m.Client, rev) })
+		all.Go(func() { hashes[i], errs[i] = w.requestHash(m.ClientAddress, rev) })
 	}
 	all.Wait()
 	for i, m := range members {
-		refused := client.Refusal("")
+		refused := client.ErrorReply("")
 		switch {
 		case errs[i] == nil:
-			reported[m.Node] = []mvcc.Milestone{{Revision: rev, Chain: hashes[i]}}
+			reported[m.NodeID] = []mvcc.RevisionHash{{Revision: rev, ChainHash: hashes[i]}}
 		case errors.As(errs[i], &refused) && strings.HasPrefix(string(refused), "FUTUREREV"):
 			retry = append(retry, m)
 		case w.ctx.Err() == nil: // the member is shutting down, or its version has no such command
-			w.Log.Debug("The content of a member was not compared", "node", FormatID(m.Node), "part", w.part.Number, "err", errs[i])
+			w.Log.Debug("The content of a member was not compared", "node", FormatID(m.NodeID), "part", w.currentPart.Index, "err", errs[i])
 		}
 	}
 	return retry
@@ -166,7 +167,7 @@ func (w *contentChecker) requestHash(address string, rev uint64) (uint64, error)
 	defer c.Close()
 	defer context.AfterFunc(w.ctx, func() { c.Close() })()
 	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
-	r, err := c.Do(contentRequestTimeout, "RAFT", "HASH", number(rev), number(w.part.Number), number(uint64(w.part.Bits)))
+	r, err := c.Do(contentRequestTimeout, "RAFT", "HASH", number(rev), number(w.currentPart.Index), number(uint64(w.currentPart.CountLog2)))
 	if err != nil {
 		return 0, err
 	}
@@ -175,12 +176,12 @@ func (w *contentChecker) requestHash(address string, rev uint64) (uint64, error)
 
 // PartHash returns this node's hash of a part as of a revision. It returns early when stop is
 // closed.
-func (g *Group) PartHash(rev uint64, part mvcc.Part, stop <-chan struct{}) (uint64, error) {
+func (g *Group) PartHash(rev uint64, part mvcc.KeyPartition, stop <-chan struct{}) (uint64, error) {
 	sum, err := g.machine.PartHash(rev, part, stop)
 	switch {
 	case err == nil, errors.Is(err, mvcc.ErrCompacted), errors.Is(err, mvcc.ErrFuture), errors.Is(err, mvcc.ErrStopped):
 	default: // the disk could not be read
-		g.Log.Warn("The content of this node could not be compared with that of others", "part", part.Number, "err", err)
+		g.Log.Warn("The content of this node could not be compared with that of others", "part", part.Index, "err", err)
 	}
 	return sum, err
 }

@@ -12,7 +12,7 @@ import (
 
 // Dial connects to the client port of a member. It gives up when ctx is done.
 func (g *Group) Dial(ctx context.Context, address string) (*client.Conn, error) {
-	return g.dial(ctx, g.Key(), address)
+	return g.dial(ctx, g.MemberPassword(), address)
 }
 
 // dial authenticates with the members' key. If there is none, or the other node does not know it
@@ -26,7 +26,7 @@ func (g *Group) dial(ctx context.Context, key, address string) (*client.Conn, er
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	c := client.NewConn(conn)
 	if key != "" {
-		if _, err = c.Do(dialMax, "AUTH", g.User, key); err == nil {
+		if _, err = c.Do(dialMax, "AUTH", g.MemberUser, key); err == nil {
 			return c, nil
 		}
 	}
@@ -61,14 +61,14 @@ func dialPlain(ctx context.Context, view *conf.View, address string) (net.Conn, 
 }
 
 // requestHello sends RAFT HELLO to a client address over a new connection. key may be "".
-func (g *Group) requestHello(key, address string) (*Hello, error) {
+func (g *Group) requestHello(key, address string) (*HelloReply, error) {
 	c, err := g.dial(context.Background(), key, address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	defer c.Close()
 	r, err := c.Do(dialMax, "RAFT", "HELLO")
-	var h *Hello
+	var h *HelloReply
 	if err == nil {
 		h, err = parseHello(r)
 	}

@@ -90,7 +90,7 @@ func (g *Group) LoadDirectives() error {
 	if len(propose) == 0 {
 		return nil
 	}
-	if err := g.Await(ConfigRequest(propose)...); err != nil {
+	if err := g.SubmitAndWait(ConfigRequest(propose)...); err != nil {
 		return err
 	}
 	g.logChanged(propose, logged)
@@ -107,7 +107,7 @@ func (g *Group) logOverridden(name, given, value string) {
 // node, and 0 for nodes that are no longer members. The member with the least memory limits what
 // one request may write.
 func (g *Group) memoryUpdates(logged map[string]string) (updates [][2]string) {
-	own, has := keyspace.MemberMemoryDirective(g.replica.ID()), strconv.FormatInt(g.Memory, 10)
+	own, has := keyspace.MemberMemoryDirective(g.replica.ID()), strconv.FormatInt(g.MemoryLimitBytes, 10)
 	if logged[own] != has {
 		updates = append(updates, [2]string{own, has})
 	}
@@ -145,7 +145,7 @@ func (g *Group) checkDatabaseCount() error {
 		return errNoState
 	}
 	count, space := g.Conf.Int("databases"), g.machine.Space()
-	if count >= int64(space.Databases) {
+	if count >= int64(space.DatabaseCount) {
 		return nil
 	}
 	for _, db := range space.Store.View().Databases() {
@@ -153,7 +153,7 @@ func (g *Group) checkDatabaseCount() error {
 		if int64(db.Database) >= count && view.Len() > 0 {
 			return fmt.Errorf("Data file was created with a Redis server configured to handle more than %d databases: number %d has "+
 				"keys; start without databases to keep the cluster's %d",
-				count, db.Database, space.Databases)
+				count, db.Database, space.DatabaseCount)
 		}
 	}
 	return nil
@@ -178,10 +178,10 @@ func (g *Group) SyncDirectives() {
 	}
 }
 
-// adoptGroupSettings adopts the group's memory limits and Raft timing, whatever this node was
-// given. The same file or template may start the first member and one that joins years later, after
-// an operator has changed these values. It does the same for the directives that releases before
-// 0.4.0 accepted but did not log.
+// adoptGroupSettings adopts the group's memory limits and RaftAddress timing, whatever this node
+// was given. The same file or template may start the first member and one that joins years later,
+// after an operator has changed these values. It does the same for the directives that releases
+// before 0.4.0 accepted but did not log.
 func (g *Group) adoptGroupSettings(logged [][2]string) error {
 	view, defaults := g.Conf.View(), conf.Default().View()
 	var adopt [][2]string

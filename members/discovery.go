@@ -11,51 +11,51 @@ import (
 
 // receivedHello is the last introduction of a member.
 type receivedHello struct {
-	introduction
-	at int64 // monotonic nanoseconds
+	helloRequest
+	receivedAtNanos int64 // monotonic nanoseconds
 }
 
 // recordHello records a member that introduces itself. Raft reconnects to it if the current
 // connection may be dead.
-func (g *Group) recordHello(i introduction) {
-	if i.node == g.replica.ID() {
+func (g *Group) recordHello(i helloRequest) {
+	if i.nodeID == g.replica.ID() {
 		return
 	}
-	if i.raft != "" && g.replica.Address(i.node) != i.raft {
-		g.replica.SetAddress(i.node, i.raft)
+	if i.raftAddress != "" && g.replica.Address(i.nodeID) != i.raftAddress {
+		g.replica.SetAddress(i.nodeID, i.raftAddress)
 	}
 	now := g.Clock.Mono()
 	g.mu.Lock()
-	last := g.lastHello[i.node]
-	g.lastHello[i.node] = receivedHello{i, now}
+	last := g.lastHello[i.nodeID]
+	g.lastHello[i.nodeID] = receivedHello{i, now}
 	g.mu.Unlock()
 	if last.mayBeDisconnected(i, now) {
-		g.replica.Reconnect(i.node)
+		g.replica.Reconnect(i.nodeID)
 	}
 }
 
-// mayBeDisconnected reports whether Raft's connection to a member may be dead. That is the case if
-// the member is a new process, was silent for a while, or says hello for the first time. In the
-// last case this node may have sent messages to an earlier process. An election between two
+// mayBeDisconnected reports whether RaftAddress's connection to a member may be dead. That is the
+// case if the member is a new process, was silent for a while, or says hello for the first time. In
+// the last case this node may have sent messages to an earlier process. An election between two
 // followers needs that connection, and a vote that is lost on it costs half a second or more.
-func (m *receivedHello) mayBeDisconnected(i introduction, now int64) bool {
-	return m.node == 0 || m.run != i.run || now-m.at > int64(StatusAgeMax)
+func (m *receivedHello) mayBeDisconnected(i helloRequest, now int64) bool {
+	return m.nodeID == 0 || m.runID != i.runID || now-m.receivedAtNanos > int64(StatusAgeMax)
 }
 
 // recentAddresses returns the addresses that a member recently reported for itself. They take
 // precedence over the log: a node that restarts replays old addresses, and a member that has moved
 // cannot write its new ones to the log until the others have found it.
-func (g *Group) recentAddresses(node uint64) (addresses introduction, ok bool) {
+func (g *Group) recentAddresses(node uint64) (addresses helloRequest, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	at := g.Clock.Mono() - int64(StatusAgeMax)
-	if m, known := g.lastHello[node]; known && m.at > at && m.raft != "" && m.client != "" {
-		addresses, at, ok = m.introduction, m.at, true
+	if m, known := g.lastHello[node]; known && m.receivedAtNanos > at && m.raftAddress != "" && m.clientAddress != "" {
+		addresses, at, ok = m.helloRequest, m.receivedAtNanos, true
 	}
-	if h, known := g.peerStatus[node]; known && h.at > at {
+	if h, known := g.peerStatus[node]; known && h.receivedAtNanos > at {
 		for _, m := range h.Members {
-			if m.Node == node && m.Raft != "" && m.Client != "" {
-				addresses, ok = introduction{node: node, raft: m.Raft, client: m.Client}, true
+			if m.NodeID == node && m.RaftAddress != "" && m.ClientAddress != "" {
+				addresses, ok = helloRequest{nodeID: node, raftAddress: m.RaftAddress, clientAddress: m.ClientAddress}, true
 			}
 		}
 	}
@@ -71,15 +71,15 @@ func (g *Group) targets() (list []string) {
 	membership := g.replica.Membership()
 	lost := false
 	for _, m := range g.machine.Members() {
-		if _, ok := membership.Role(m.Node); !ok || m.Node == own {
+		if _, ok := membership.Role(m.NodeID); !ok || m.NodeID == own {
 			continue
 		}
-		if m.Client != "" {
-			list = append(list, m.Client)
+		if m.ClientAddress != "" {
+			list = append(list, m.ClientAddress)
 		}
-		addresses, ok := g.recentAddresses(m.Node)
+		addresses, ok := g.recentAddresses(m.NodeID)
 		if ok {
-			list = append(list, addresses.client)
+			list = append(list, addresses.clientAddress)
 		}
 		lost = lost || !ok
 	}
@@ -93,33 +93,33 @@ func (g *Group) targets() (list []string) {
 // fallbackAddresses returns the members' addresses at startup, and the addresses that other members
 // have for them. When all have moved, two members find each other through a third that both know.
 func (g *Group) fallbackAddresses() []string {
-	list := slices.Clone(g.Origin.Contacts)
+	list := slices.Clone(g.JoinPlan.MemberClientAddresses)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, h := range g.peerStatus {
 		for _, m := range h.Members {
-			if m.Node != g.replica.ID() && m.Client != "" {
-				list = append(list, m.Client)
+			if m.NodeID != g.replica.ID() && m.ClientAddress != "" {
+				list = append(list, m.ClientAddress)
 			}
 		}
 	}
 	return list
 }
 
-// SetAddresses gives Raft the addresses of the members in a list. An address that a member recently
-// reported for itself takes precedence over the list. SetAddresses does nothing before Start, which
-// calls it.
+// SetAddresses gives RaftAddress the addresses of the members in a list. An address that a member
+// recently reported for itself takes precedence over the list. SetAddresses does nothing before
+// Start, which calls it.
 func (g *Group) SetAddresses(list []sm.Member) {
 	if !g.Running() {
 		return
 	}
 	for _, m := range list {
-		if m.Node == g.replica.ID() {
+		if m.NodeID == g.replica.ID() {
 			continue
 		}
-		if addresses, ok := g.recentAddresses(m.Node); ok {
-			m.Raft = addresses.raft
+		if addresses, ok := g.recentAddresses(m.NodeID); ok {
+			m.RaftAddress = addresses.raftAddress
 		}
-		g.replica.SetAddress(m.Node, m.Raft)
+		g.replica.SetAddress(m.NodeID, m.RaftAddress)
 	}
 }

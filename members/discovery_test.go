@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// TestMayBeDisconnected checks when Raft reconnects to a member that says hello.
+// TestMayBeDisconnected checks when RaftAddress reconnects to a member that says hello.
 func TestMayBeDisconnected(t *testing.T) {
 	const now = int64(10 * time.Second)
-	last := receivedHello{introduction{node: 2, run: "a"}, now - int64(time.Second)}
+	last := receivedHello{helloRequest{nodeID: 2, runID: "a"}, now - int64(time.Second)}
 	old := last
-	old.at = now - int64(StatusAgeMax) - 1
+	old.receivedAtNanos = now - int64(StatusAgeMax) - 1
 	for _, c := range []struct {
 		name string
 		last receivedHello
@@ -22,7 +22,7 @@ func TestMayBeDisconnected(t *testing.T) {
 		{"a new process", last, "b", true},
 		{"the same, behind a silence", old, "a", true},
 	} {
-		if got := c.last.mayBeDisconnected(introduction{node: 2, run: c.run}, now); got != c.want {
+		if got := c.last.mayBeDisconnected(helloRequest{nodeID: 2, runID: c.run}, now); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

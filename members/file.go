@@ -27,11 +27,11 @@ import (
 const membersFileFormat = 1
 
 type membersFile struct {
-	cluster uint64
-	seed    uint64
-	voter   bool
-	members []sm.Member
-	timing  Timing // stored in milliseconds; zero in files of early versions, which ignore that line
+	groupID     uint64
+	scanSeed    uint64
+	wantsToVote bool
+	members     []sm.Member
+	timing      RaftTiming // stored in milliseconds; zero in files of early versions, which ignore that line
 }
 
 // readMembersFile returns nil if there is no such file.
@@ -55,20 +55,20 @@ func readMembersFile(dir string) (*membersFile, error) {
 	if format > membersFileFormat {
 		return nil, fmt.Errorf("%s was written by a newer version; start that version instead", path)
 	}
-	if _, err := fmt.Fscanf(in, "cluster %d\nseed %d\nwants %s\n", &f.cluster, &f.seed, &wants); err != nil {
+	if _, err := fmt.Fscanf(in, "cluster %d\nseed %d\nwants %s\n", &f.groupID, &f.scanSeed, &wants); err != nil {
 		return nil, damaged
 	}
-	f.voter = wants != roleLearner
+	f.wantsToVote = wants != roleLearner
 	for {
 		var m sm.Member
 		line, err := in.ReadString('\n')
 		if err != nil {
 			return &f, nil
 		}
-		if _, err := fmt.Sscanf(line, "member %d %s %s\n", &m.Node, &m.Raft, &m.Client); err != nil {
+		if _, err := fmt.Sscanf(line, "member %d %s %s\n", &m.NodeID, &m.RaftAddress, &m.ClientAddress); err != nil {
 			var heartbeat, election int64
 			if n, _ := fmt.Sscanf(line, "timing %d %d\n", &heartbeat, &election); n == 2 {
-				f.timing = Timing{time.Duration(heartbeat) * time.Millisecond, time.Duration(election) * time.Millisecond}
+				f.timing = RaftTiming{time.Duration(heartbeat) * time.Millisecond, time.Duration(election) * time.Millisecond}
 			}
 			return &f, nil
 		}
@@ -78,17 +78,17 @@ func readMembersFile(dir string) (*membersFile, error) {
 
 func (f *membersFile) write(dir string) error {
 	wants := roleVoter
-	if !f.voter {
+	if !f.wantsToVote {
 		wants = roleLearner
 	}
-	text := fmt.Appendf(nil, "redoubt-members %d\ncluster %d\nseed %d\nwants %s\n", membersFileFormat, f.cluster, f.seed, wants)
+	text := fmt.Appendf(nil, "redoubt-members %d\ncluster %d\nseed %d\nwants %s\n", membersFileFormat, f.groupID, f.scanSeed, wants)
 	for _, m := range f.members {
-		if m.Raft != "" && m.Client != "" {
-			text = fmt.Appendf(text, "member %d %s %s\n", m.Node, m.Raft, m.Client)
+		if m.RaftAddress != "" && m.ClientAddress != "" {
+			text = fmt.Appendf(text, "member %d %s %s\n", m.NodeID, m.RaftAddress, m.ClientAddress)
 		}
 	}
-	if f.timing.Heartbeat > 0 {
-		text = fmt.Appendf(text, "timing %d %d\n", f.timing.Heartbeat.Milliseconds(), f.timing.Election.Milliseconds())
+	if f.timing.HeartbeatInterval > 0 {
+		text = fmt.Appendf(text, "timing %d %d\n", f.timing.HeartbeatInterval.Milliseconds(), f.timing.ElectionTimeout.Milliseconds())
 	}
 	return datadir.WriteAtomic(filepath.Join(dir, datadir.Members), text)
 }
@@ -97,17 +97,17 @@ func (f *membersFile) write(dir string) error {
 func (g *Group) writeFile() {
 	list := g.machine.Members()
 	now := timingOf(g.Conf.View())
-	if len(list) < 2 || slices.Equal(list, g.writtenFile.members) && now == g.writtenFile.timing {
+	if len(list) < 2 || slices.Equal(list, g.writtenMembersFile.members) && now == g.writtenMembersFile.timing {
 		return
 	}
 	seed, ok := g.machine.Seed()
 	if !ok {
 		return
 	}
-	f := membersFile{cluster: g.replica.Cluster(), seed: seed, voter: g.Origin.Voter, members: list, timing: now}
-	if err := f.write(g.Dir); err != nil {
+	f := membersFile{groupID: g.replica.Cluster(), scanSeed: seed, wantsToVote: g.JoinPlan.WantsToVote, members: list, timing: now}
+	if err := f.write(g.DataDir); err != nil {
 		g.Log.Warn("The file MEMBERS, with the addresses of the members, was not written", "err", err)
 		return
 	}
-	g.writtenFile = f
+	g.writtenMembersFile = f
 }

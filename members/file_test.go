@@ -17,8 +17,9 @@ func TestMembersFile(t *testing.T) {
 	if f, err := readMembersFile(dir); f != nil || err != nil {
 		t.Errorf("of an empty directory: %v, %v", f, err)
 	}
-	want := membersFile{cluster: 1, seed: 1<<64 - 1, voter: true, members: []sm.Member{{Node: 2, Raft: "a:1", Client: "b:2"},
-		{Node: 3, Raft: "[::1]:1", Client: "c:2"}}, timing: Timing{60 * time.Millisecond, time.Second}}
+	want := membersFile{groupID: 1, scanSeed: 1<<64 - 1, wantsToVote: true,
+		members: []sm.Member{{NodeID: 2, RaftAddress: "a:1", ClientAddress: "b:2"},
+			{NodeID: 3, RaftAddress: "[::1]:1", ClientAddress: "c:2"}}, timing: RaftTiming{60 * time.Millisecond, time.Second}}
 	if err := want.write(dir); err != nil {
 		t.Fatal(err)
 	}

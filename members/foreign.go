@@ -32,7 +32,7 @@ const ClaimedReason = "members of another cluster take this node for one of thei
 // Other nodes may connect before the first log entry has made this node a member.
 func (g *Group) FormedNewGroup() bool {
 	m := g.replica.Membership()
-	return g.Origin.Fresh && g.Origin.Cluster == 0 && len(m.Voters)+len(m.Learners) <= 1
+	return g.JoinPlan.IsFirstStartup && g.JoinPlan.GroupID == 0 && len(m.Voters)+len(m.Learners) <= 1
 }
 
 // handleForeignClaim is called when a member of another group expects one of its own members here.
@@ -42,15 +42,15 @@ func (g *Group) handleForeignClaim(by string) {
 		return
 	}
 	g.mu.Lock()
-	known := g.claimed
-	g.claimed = true
+	known := g.claimedByOtherGroup
+	g.claimedByOtherGroup = true
 	g.mu.Unlock()
 	if known {
 		return // the alarm was raised, and may have been disarmed
 	}
 	g.Log.Error("This node has formed a cluster, and members of another one take it for one of theirs: it refuses growing writes",
 		"asked by", by)
-	if g.Ready() {
+	if g.IsLogReplayed() {
 		g.Submit(alarmRequest(Foreign, g.replica.ID(), true), nil)
 	}
 }
@@ -59,10 +59,10 @@ func (g *Group) handleForeignClaim(by string) {
 // written.
 func (g *Group) RaisePendingForeignAlarm() {
 	g.mu.Lock()
-	claimed := g.claimed
+	claimed := g.claimedByOtherGroup
 	g.mu.Unlock()
 	if claimed {
-		_ = g.Await(alarmRequest(Foreign, g.replica.ID(), true)...) // a single node that cannot write the log refuses writes anyway
+		_ = g.SubmitAndWait(alarmRequest(Foreign, g.replica.ID(), true)...) // a single node that cannot write the log refuses writes anyway
 	}
 }
 
@@ -70,8 +70,8 @@ func (g *Group) RaisePendingForeignAlarm() {
 func (g *Group) memberAt(address string) uint64 {
 	membership := g.replica.Membership()
 	for _, m := range g.machine.Members() {
-		if _, ok := membership.Role(m.Node); ok && m.Client == address {
-			return m.Node
+		if _, ok := membership.Role(m.NodeID); ok && m.ClientAddress == address {
+			return m.NodeID
 		}
 	}
 	return 0
@@ -87,7 +87,7 @@ func (g *Group) splitGroupAlarms(members []Member) []alarm.Alarm {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, contact := range addressList(g.Conf.String("initial-cluster")) {
-		if g.failed[contact] == errForeign {
+		if g.helloErrsByAddress[contact] == errForeign {
 			return []alarm.Alarm{{Name: Foreign, Reason: "this node is a cluster of one, and " + contact +
 				" of its initial-cluster belongs to another: " +
 				"keep the directory of the node whose data count, and start the others with empty directories"}}

@@ -18,12 +18,12 @@ import (
 // formTogether implements --initial-cluster in an empty directory. One node forms the group, and
 // the others join it. A node forms the group only when every other node says that it is waiting for
 // that. So a node that lost its disk joins the existing group, and can never form a second one.
-func (g *Group) formTogether(o *Origin, all []string) error {
+func (g *Group) formTogether(o *JoinPlan, all []string) error {
 	if !slices.ContainsFunc(all, g.mayBeSelf) {
 		return g.joinUnlisted(o, all)
 	}
-	var current atomic.Pointer[Hello]
-	current.Store(&Hello{State: stateForming, RequesterRole: roleUnknown, Run: g.Run})
+	var current atomic.Pointer[HelloReply]
+	current.Store(&HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: g.RunID})
 	listener, err := g.openBootstrapListener(func(args [][]byte) resp.Value {
 		if isRaft(args, "HELLO") {
 			return current.Load().Value()
@@ -36,7 +36,7 @@ func (g *Group) formTogether(o *Origin, all []string) error {
 	defer listener.close()
 	report := time.Now()
 	for {
-		f := formationRound{own: g.Own.Client, run: g.Run}
+		f := formationRound{ownAddress: g.OwnAddresses.ClientAddress, ownRunID: g.RunID}
 		for _, contact := range all {
 			if g.isSelf(contact) {
 				f.foundSelf = true
@@ -69,7 +69,7 @@ func (g *Group) formTogether(o *Origin, all []string) error {
 
 // joinUnlisted implements --initial-cluster on a node that the list does not name, such as an
 // additional pod with the arguments of the first ones. It joins their group if that is running.
-func (g *Group) joinUnlisted(o *Origin, all []string) error {
+func (g *Group) joinUnlisted(o *JoinPlan, all []string) error {
 	for _, contact := range all {
 		h, err := g.requestHello("", contact)
 		if err == nil && h.KnowsCluster() {
@@ -80,14 +80,14 @@ func (g *Group) joinUnlisted(o *Origin, all []string) error {
 		}
 	}
 	return fmt.Errorf("initial-cluster does not name this node, which others reach at %s, and no node that it names has a cluster to join",
-		g.Own.Client)
+		g.OwnAddresses.ClientAddress)
 }
 
 // mayBeSelf reports whether an address may be this node's, judging by its port. The answer from
 // that address shows whether the host is this one.
 func (g *Group) mayBeSelf(address string) bool {
 	_, port, _ := net.SplitHostPort(address)
-	_, announced, _ := net.SplitHostPort(g.Own.Client)
+	_, announced, _ := net.SplitHostPort(g.OwnAddresses.ClientAddress)
 	return port == announced || port == strconv.FormatInt(ClientPort(g.Conf.View()), 10)
 }
 
@@ -99,69 +99,69 @@ func (g *Group) mayBeSelf(address string) bool {
 // So a node is identified by the address that it advertises, and the node with the lowest address
 // forms the group.
 type formationRound struct {
-	own, run string // of this node
+	ownAddress, ownRunID string // of this node
 
-	foundSelf     bool       // this node was found in its own list
-	answered      []string   // the other nodes that answered, by their advertised addresses
-	peersFound    [][]string // the nodes that each of them has found
-	silent        []string   // the nodes that did not answer, as the list names them
-	hasLegacyNode bool       // a node of the first version, which does not advertise its address, has answered
+	foundSelf         bool       // this node was found in its own list
+	answeredAddresses []string   // the other nodes that answered, by their advertised addresses
+	peersFound        [][]string // the nodes that each of them has found
+	silentAddresses   []string   // the nodes that did not answer, as the list names them
+	hasLegacyNode     bool       // a node of the first version, which does not advertise its address, has answered
 }
 
 // addAnswer records the answer of the node at an address of the list.
-func (f *formationRound) addAnswer(contact string, h *Hello, err error) error {
+func (f *formationRound) addAnswer(contact string, h *HelloReply, err error) error {
 	switch {
 	case err != nil || h.State != stateForming:
-		f.silent = append(f.silent, contact)
-	case h.Run == f.run:
+		f.silentAddresses = append(f.silentAddresses, contact)
+	case h.RunID == f.ownRunID:
 		f.foundSelf = true
-	case h.Run == "":
+	case h.RunID == "":
 		f.hasLegacyNode = true
 	case len(h.Members) == 0:
-		f.silent = append(f.silent, contact) // it has not asked the others yet
-	case h.Members[0].Client == f.own:
+		f.silentAddresses = append(f.silentAddresses, contact) // it has not asked the others yet
+	case h.Members[0].ClientAddress == f.ownAddress:
 		return fmt.Errorf("initial-cluster: the node at %s says that others reach it at %s, as this one does: set cluster-announce-ip "+
-			"or cluster-announce-port on both", contact, f.own)
-	case !slices.Contains(f.answered, h.Members[0].Client):
-		f.answered = append(f.answered, h.Members[0].Client)
+			"or cluster-announce-port on both", contact, f.ownAddress)
+	case !slices.Contains(f.answeredAddresses, h.Members[0].ClientAddress):
+		f.answeredAddresses = append(f.answeredAddresses, h.Members[0].ClientAddress)
 		f.peersFound = append(f.peersFound, addressesOf(h))
 	}
 	return nil
 }
 
-func addressesOf(h *Hello) (list []string) {
+func addressesOf(h *HelloReply) (list []string) {
 	for _, m := range h.Members {
-		list = append(list, m.Client)
+		list = append(list, m.ClientAddress)
 	}
 	slices.Sort(list)
 	return list
 }
 
 // hello returns this node's answer to the others: its address, and the nodes that it has found.
-func (f *formationRound) hello() *Hello {
-	h := &Hello{State: stateForming, RequesterRole: roleUnknown, Run: f.run}
-	for _, address := range append([]string{f.own}, f.answered...) {
-		h.Members = append(h.Members, Member{Member: sm.Member{Client: address}, Role: replica.Voter})
+func (f *formationRound) hello() *HelloReply {
+	h := &HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: f.ownRunID}
+	for _, address := range append([]string{f.ownAddress}, f.answeredAddresses...) {
+		h.Members = append(h.Members, Member{Member: sm.Member{ClientAddress: address}, Role: replica.Voter})
 	}
 	return h
 }
 
 // missing describes what prevents the group from being formed, or returns "" if nothing does.
 func (f *formationRound) missing() string {
-	if len(f.silent) > 0 {
-		return strings.Join(f.silent, " ")
+	if len(f.silentAddresses) > 0 {
+		return strings.Join(f.silentAddresses, " ")
 	}
 	if f.hasLegacyNode {
 		return ""
 	}
 	if !f.foundSelf {
-		return "this node, which others reach at " + f.own + ", in its own list"
+		return "this node, which others reach at " + f.ownAddress + ", in its own list"
 	}
 	own := addressesOf(f.hello())
 	for i, list := range f.peersFound {
 		if !slices.Equal(list, own) {
 			return fmt.Sprintf("agreement: %s has found %s, and this node %s",
-				f.answered[i], strings.Join(list, " "), strings.Join(own, " "))
+				f.answeredAddresses[i], strings.Join(list, " "), strings.Join(own, " "))
 		}
 	}
 	return ""
@@ -173,5 +173,5 @@ func (f *formationRound) isFounder(all []string, own func(string) bool) bool {
 	if f.hasLegacyNode {
 		return own(slices.Min(all))
 	}
-	return f.own <= slices.Min(append(f.answered, f.own))
+	return f.ownAddress <= slices.Min(append(f.answeredAddresses, f.ownAddress))
 }

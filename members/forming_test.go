@@ -9,30 +9,31 @@ import (
 
 // TestForming checks how the answers of the nodes of initial-cluster are evaluated.
 func TestForming(t *testing.T) {
-	says := func(run string, addresses ...string) *Hello {
-		f := formationRound{own: addresses[0], run: run, answered: addresses[1:]}
+	says := func(run string, addresses ...string) *HelloReply {
+		f := formationRound{ownAddress: addresses[0], ownRunID: run, answeredAddresses: addresses[1:]}
 		return f.hello()
 	}
 	for _, c := range []struct {
 		name    string
-		answers []*Hello // of the others; nil does not answer
+		answers []*HelloReply // of the others; nil does not answer
 		self    bool
 		missing string
 		first   bool
 	}{
-		{"all agree", []*Hello{says("2", "b:1", "c:1", "a:1"), says("3", "c:1", "a:1", "b:1")}, true, "", true},
-		{"another is the least", []*Hello{says("2", "A:1", "c:1", "a:1"), says("3", "c:1", "a:1", "A:1")}, true, "", false},
-		{"one is named twice", []*Hello{says("2", "b:1", "a:1"), says("2", "b:1", "a:1")}, true, "", true},
-		{"one is away", []*Hello{says("2", "b:1", "a:1"), nil}, true, "x1", true},
-		{"one has not asked yet", []*Hello{{State: stateForming, Run: "2"}}, true, "x0", true},
-		{"one waits for another", []*Hello{says("2", "b:1", "a:1", "d:1")}, true,
+		{"all agree", []*HelloReply{says("2", "b:1", "c:1", "a:1"), says("3", "c:1", "a:1", "b:1")}, true, "", true},
+		{"another is the least", []*HelloReply{says("2", "A:1", "c:1", "a:1"), says("3", "c:1", "a:1", "A:1")}, true, "", false},
+		{"one is named twice", []*HelloReply{says("2", "b:1", "a:1"), says("2", "b:1", "a:1")}, true, "", true},
+		{"one is away", []*HelloReply{says("2", "b:1", "a:1"), nil}, true, "x1", true},
+		{"one has not asked yet", []*HelloReply{{State: stateForming, RunID: "2"}}, true, "x0", true},
+		{"one waits for another", []*HelloReply{says("2", "b:1", "a:1", "d:1")}, true,
 			"agreement: b:1 has found a:1 b:1 d:1, and this node a:1 b:1", true},
-		{"this node is not in the list", []*Hello{says("2", "b:1", "a:1")}, false, "this node, which others reach at a:1, in its own list",
+		{"this node is not in the list", []*HelloReply{says("2", "b:1", "a:1")}, false,
+			"this node, which others reach at a:1, in its own list",
 			true},
-		{"found by its answer", []*Hello{says("1", "a:1")}, false, "", true},
-		{"of the first version", []*Hello{{State: stateForming}}, true, "", false},
+		{"found by its answer", []*HelloReply{says("1", "a:1")}, false, "", true},
+		{"of the first version", []*HelloReply{{State: stateForming}}, true, "", false},
 	} {
-		f := formationRound{own: "a:1", run: "1", foundSelf: c.self}
+		f := formationRound{ownAddress: "a:1", ownRunID: "1", foundSelf: c.self}
 		for i, h := range c.answers {
 			var err error
 			if h == nil {
@@ -48,7 +49,7 @@ func TestForming(t *testing.T) {
 			t.Errorf("%s: missing %q, forms the cluster: %v; want %q, %v", c.name, got, first, c.missing, c.first)
 		}
 	}
-	f := formationRound{own: "a:1", run: "1"}
+	f := formationRound{ownAddress: "a:1", ownRunID: "1"}
 	if err := f.addAnswer("x", says("2", "a:1"), nil); err == nil || !strings.Contains(err.Error(), "cluster-announce-ip") {
 		t.Errorf("two nodes have one address: %v", err)
 	}

@@ -8,10 +8,10 @@
 // # How members talk
 //
 // Once a second each member sends RAFT HELLO, with its own addresses, to the client port of every
-// other member. The answer is a Hello: the other node's identity, how far it has applied the log,
-// its alarms, and the members that it knows. Raft cannot do this, since it cannot deliver anything
-// to a node whose address is unknown. Addresses come from three sources, and all are tried: the
-// log, recent answers of members, and the configuration or the file MEMBERS at startup
+// other member. The answer is a HelloReply: the other node's identity, how far it has applied the
+// log, its alarms, and the members that it knows. Raft cannot do this, since it cannot deliver
+// anything to a node whose address is unknown. Addresses come from three sources, and all are
+// tried: the log, recent answers of members, and the configuration or the file MEMBERS at startup
 // (discovery.go).
 //
 // # How a group forms
@@ -77,27 +77,28 @@ const ChangeMax = 5 * time.Second
 
 // Options are what a Group needs from its node. All functions may be called by any goroutine.
 type Options struct {
-	Conf      *conf.Set
-	Log       *slog.Logger
-	Clock     *Clock
-	Dir       string // the data directory
-	Run       string // the id of this process
-	Semantics uint64 // the newest semantics version that this program knows
-	Memory    int64  // bytes that this process may take; 0 if unknown
+	Conf             *conf.Set
+	Log              *slog.Logger
+	Clock            *LogClock
+	DataDir          string // the data directory
+	RunID            string // the id of this process
+	NewestSemantics  uint64 // the newest semantics version that this program knows
+	MemoryLimitBytes int64  // bytes that this process may take; 0 if unknown
 
 	// Submit proposes a request. It calls done with the reply, unless done is nil. Await returns
 	// when the request is applied.
-	Submit func(request [][]byte, done func(reply []byte, failed bool))
-	Await  func(request ...[]byte) error
-	// Ready reports whether the log is replayed, so that requests can be proposed. Loading reports
-	// whether startup is still in progress.
-	Ready, Loading func() bool
-	// User and Key are the name and password with which members authenticate at each other's client
-	// ports. The password is "" while they have none.
-	User string
-	Key  func() string
-	// Listen opens the client port for other members, while a group forms and no client is served.
-	Listen func() ([]net.Listener, error)
+	Submit        func(request [][]byte, done func(reply []byte, failed bool))
+	SubmitAndWait func(request ...[]byte) error
+	// IsLogReplayed reports whether the log is replayed, so that requests can be proposed. Loading
+	// reports whether startup is still in progress.
+	IsLogReplayed, IsStarting func() bool
+	// MemberUser and MemberPassword are the name and password with which members authenticate at
+	// each other's client ports. The password is "" while they have none.
+	MemberUser     string
+	MemberPassword func() string
+	// ListenForBootstrap opens the client port for other members, while a group forms and no client
+	// is served.
+	ListenForBootstrap func() ([]net.Listener, error)
 	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it
 	// reports whether clients need no password.
 	Authenticate func(auth [][]byte) bool
@@ -106,61 +107,62 @@ type Options struct {
 	// FeedCompactionLimit returns one more than the highest revision that may be compacted without
 	// affecting this node's change feed consumers; 0 means no limit.
 	FeedCompactionLimit func() uint64
-	// OnRound is called after each round of RAFT HELLO.
-	OnRound func()
+	// OnHelloRound is called after each round of RAFT HELLO.
+	OnHelloRound func()
 }
 
 // Group is this node's view of its group. Its methods may be called by any goroutine.
 type Group struct {
 	Options
-	Own    Addresses // of this node; set by Find
-	Origin Origin    // how this node finds its group; set by Find
+	OwnAddresses Addresses // of this node; set by Find
+	JoinPlan     JoinPlan  // how this node finds its group; set by Find
 
 	// These are set by Start.
-	replica   *replica.Replica
-	machine   *sm.Machine
-	startedAt int64       // monotonic nanoseconds
-	running   atomic.Bool // true once the fields above are set
+	replica        *replica.Replica
+	machine        *sm.Machine
+	startedAtNanos int64       // monotonic nanoseconds
+	running        atomic.Bool // true once the fields above are set
 
-	roundRequests         chan struct{}
+	helloRoundRequests    chan struct{}
 	ctx                   context.Context // canceled by Stop, which aborts everything that a Group waits for
 	cancel                context.CancelFunc
 	done                  sync.WaitGroup
-	board                 alarm.Board
+	alarmBoard            alarm.RaisedAlarms
 	announcing, promoting atomic.Bool
 	loggedErrors          errorDeduper
-	contentPasses         atomic.Uint64 // see ContentPasses
+	contentCheckPasses    atomic.Uint64 // see ContentPasses
 	slowDisk              slowDiskWatch
-	reads                 readLog
+	readSamples           readSampleLog
 
-	mu         sync.Mutex
-	peerStatus map[uint64]PeerStatus
-	failed     map[string]error // why there was no answer from a client address in the last round
-	lastHello  map[uint64]receivedHello
-	claimed    bool  // see foreign.go
-	caughtUpAt int64 // monotonic nanoseconds: when this node had last applied all that the leader had
-	catchUp    struct {
+	mu                  sync.Mutex
+	peerStatus          map[uint64]PeerStatus
+	helloErrsByAddress  map[string]error // why there was no answer from a client address in the last round
+	lastHello           map[uint64]receivedHello
+	claimedByOtherGroup bool  // see foreign.go
+	caughtUpAtNanos     int64 // monotonic nanoseconds: when this node had last applied all that the leader had
+	catchUpTarget       struct {
 		applied uint64 // the leader's applied index ...
 		at      int64  // ... at the time of this request; 0 if there is nothing to catch up with
 	}
 
 	// These belong to the goroutine of run.
-	conns         map[string]*client.Conn
-	writtenFile   membersFile // the last written content of the file MEMBERS
-	lastDivergent []uint64    // the divergent nodes that compare logged last
+	connsByAddress       map[string]*client.Conn
+	writtenMembersFile   membersFile // the last written content of the file MEMBERS
+	loggedDivergentNodes []uint64    // the divergent nodes that compare logged last
 }
 
 // New returns a Group that knows nothing yet. Find comes next, then Start.
 func New(o Options) *Group {
-	g := &Group{Options: o, roundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{},
-		lastHello: map[uint64]receivedHello{}, conns: map[string]*client.Conn{}, failed: map[string]error{}, board: alarm.Board{Log: o.Log}}
+	g := &Group{Options: o, helloRoundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{},
+		lastHello: map[uint64]receivedHello{}, connsByAddress: map[string]*client.Conn{}, helloErrsByAddress: map[string]error{},
+		alarmBoard: alarm.RaisedAlarms{Log: o.Log}}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }
 
 // Start starts the rounds of RAFT HELLO.
 func (g *Group) Start(r *replica.Replica, m *sm.Machine) {
-	g.replica, g.machine, g.startedAt = r, m, g.Clock.Mono()
+	g.replica, g.machine, g.startedAtNanos = r, m, g.Clock.Mono()
 	g.running.Store(true)
 	g.SetAddresses(m.Members())
 	g.done.Go(g.run)
@@ -181,7 +183,7 @@ func (g *Group) Context() context.Context { return g.ctx }
 // RequestRound asks for an immediate round of RAFT HELLO. It does not wait for it.
 func (g *Group) RequestRound() {
 	select {
-	case g.roundRequests <- struct{}{}:
+	case g.helloRoundRequests <- struct{}{}:
 	default:
 	}
 }
@@ -201,9 +203,9 @@ func (g *Group) run() {
 			if !g.probeClosedPorts() {
 				continue
 			}
-		case <-g.roundRequests:
+		case <-g.helloRoundRequests:
 		case <-g.ctx.Done():
-			for _, c := range g.conns {
+			for _, c := range g.connsByAddress {
 				c.Close()
 			}
 			return
@@ -212,8 +214,8 @@ func (g *Group) run() {
 		g.SetAddresses(g.machine.Members())
 		g.compare()
 		g.Staleness()
-		g.board.Update(g.Alarms())
-		g.OnRound()
+		g.alarmBoard.Update(g.Alarms())
+		g.OnHelloRound()
 		if g.register() {
 			timer.Reset(roundInterval)
 		} else {
@@ -226,11 +228,11 @@ func (g *Group) run() {
 // addresses and role. It reports whether all of them are up to date.
 func (g *Group) register() bool {
 	role := g.role()
-	if role == 0 || !g.Ready() {
+	if role == 0 || !g.IsLogReplayed() {
 		return false
 	}
 	g.writeFile()
-	announced, promoted := g.announce(), role == replica.Voter || !g.Origin.Voter
+	announced, promoted := g.announce(), role == replica.Voter || !g.JoinPlan.WantsToVote
 	if !promoted && g.promoting.CompareAndSwap(false, true) {
 		g.done.Go(func() {
 			defer g.promoting.Store(false)
@@ -278,5 +280,5 @@ func (g *Group) promoteSelf() {
 // IsLeader reports whether this node is the leader, as far as it knows.
 func (g *Group) IsLeader() bool {
 	l := g.replica.Leader()
-	return l.Known && l.Self
+	return l.Known && l.IsSelf
 }

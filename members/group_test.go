@@ -28,8 +28,8 @@ func (n *node) votes(count int) bool {
 func TestGroup(t *testing.T) {
 	first, second, third := newNodeSite(t), newNodeSite(t), newNodeSite(t)
 	a := first.open(t)
-	if !a.FormedNewGroup() || a.Origin.Cluster != 0 {
-		t.Errorf("a node that is told of no other one forms no group: %+v", a.Origin)
+	if !a.FormedNewGroup() || a.JoinPlan.GroupID != 0 {
+		t.Errorf("a node that is told of no other one forms no group: %+v", a.JoinPlan)
 	}
 	b := second.open(t, "--join", first.addr())
 	c := third.open(t, "--join", second.addr())

@@ -33,29 +33,29 @@ const (
 	roleRemoved = "removed"
 )
 
-// Hello is the answer to RAFT HELLO. It also serves nodes that cannot learn anything through Raft,
-// because they are about to join or have a new address.
-type Hello struct {
-	State         string
-	Loading       bool   // startup is still in progress
-	RequesterRole string // the requesting node's role, as this node knows it
-	Run           string // the id of the process; "" from early versions
-	Cluster       uint64
-	Node          uint64
-	Seed          uint64 // the seed of SCAN's order; valid only if the node has a state
-	Applied       uint64 // the applied index
-	Revision      uint64
-	Leader        uint64           // 0: not known
-	Estimate      int64            // of log time
-	Live          bool             // Estimate continues from the log time of a running group
-	Wall          int64            // the node's wall clock, in milliseconds
-	Semantics     uint64           // the newest version that the node knows
-	SemanticsUsed uint64           // the group's version, as far as the node has applied the log
-	DiskMicros    int64            // microseconds that saving a batch took recently; 0 if unknown
-	Hashes        []mvcc.Milestone // the newest, for compare
-	Members       []Member
-	Directives    [][2]string   // the shared directives
-	Alarms        []alarm.Alarm // the node's own alarms
+// HelloReply is the answer to RAFT HELLO. It also serves nodes that cannot learn anything through
+// RaftAddress, because they are about to join or have a new address.
+type HelloReply struct {
+	State              string
+	Loading            bool   // startup is still in progress
+	RequesterRole      string // the requesting node's role, as this node knows it
+	RunID              string // the id of the process; "" from early versions
+	GroupID            uint64
+	NodeID             uint64
+	ScanSeed           uint64 // the seed of SCAN's order; valid only if the node has a state
+	AppliedIndex       uint64 // the applied index
+	Revision           uint64
+	LeaderID           uint64              // 0: not known
+	LogTimeMillis      int64               // of log time
+	ContinuesGroupTime bool                // Estimate continues from the log time of a running group
+	WallClockMillis    int64               // the node's wall clock, in milliseconds
+	NewestSemantics    uint64              // the newest version that the node knows
+	GroupSemantics     uint64              // the group's version, as far as the node has applied the log
+	DiskSaveMicros     int64               // microseconds that saving a batch took recently; 0 if unknown
+	RevisionHashes     []mvcc.RevisionHash // the newest, for compare
+	Members            []Member
+	SharedDirectives   [][2]string   // the shared directives
+	Alarms             []alarm.Alarm // the node's own alarms
 	// one more than the highest main revision that may be compacted without affecting the node's
 	// change feed consumers; 0 means no limit
 	FeedCompactionLimit uint64
@@ -65,14 +65,14 @@ type Hello struct {
 	Hostname  string // cluster-announce-hostname
 	// a sample of the keys that the node's clients have read since its last answer to the
 	// requesting member: see reads.go
-	Reads string
+	SampledReadKeys string
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
 // starting may have been given shared directives that are not in its log yet.
-func (h *Hello) KnowsCluster() bool { return h.State == stateMember && !h.Loading }
+func (h *HelloReply) KnowsCluster() bool { return h.State == stateMember && !h.Loading }
 
-// Member is a member of the group: its role by Raft, and its addresses by the log.
+// Member is a member of the group: its role by RaftAddress, and its addresses by the log.
 type Member struct {
 	sm.Member
 	Role replica.Role
@@ -86,35 +86,36 @@ func RoleName(role replica.Role) string {
 	return roleVoter
 }
 
-// introduction is sent by a node with RAFT HELLO.
-type introduction struct {
-	cluster, node uint64
-	raft, client  string
-	run           string // of this process
-	member        uint64 // the member that is expected to answer; 0 for any
+// helloRequest is sent by a node with RAFT HELLO.
+type helloRequest struct {
+	groupID, nodeID            uint64
+	raftAddress, clientAddress string
+	runID                      string // of this process
+	expectedMemberID           uint64 // the member that is expected to answer; 0 for any
 }
 
-func (i introduction) args() []string {
-	return []string{"RAFT", "HELLO", strconv.FormatUint(i.cluster, 10), strconv.FormatUint(i.node, 10), i.raft, i.client, i.run,
-		strconv.FormatUint(i.member, 10)}
+func (i helloRequest) args() []string {
+	return []string{"RAFT", "HELLO", strconv.FormatUint(i.groupID, 10), strconv.FormatUint(i.nodeID, 10), i.raftAddress, i.clientAddress,
+		i.runID,
+		strconv.FormatUint(i.expectedMemberID, 10)}
 }
 
 // parseIntroduction parses the arguments after RAFT HELLO. Early versions sent four.
-func parseIntroduction(args [][]byte) (i introduction, errReply resp.Value) {
+func parseIntroduction(args [][]byte) (i helloRequest, errReply resp.Value) {
 	var errs [2]error
-	i.cluster, errs[0] = strconv.ParseUint(string(args[0]), 10, 63)
-	i.node, errs[1] = strconv.ParseUint(string(args[1]), 10, 63)
-	i.raft, i.client = string(args[2]), string(args[3])
+	i.groupID, errs[0] = strconv.ParseUint(string(args[0]), 10, 63)
+	i.nodeID, errs[1] = strconv.ParseUint(string(args[1]), 10, 63)
+	i.raftAddress, i.clientAddress = string(args[2]), string(args[3])
 	if len(args) > 4 {
-		i.run = string(args[4])
+		i.runID = string(args[4])
 	}
 	if len(args) > 5 {
-		i.member, _ = strconv.ParseUint(string(args[5]), 10, 64)
+		i.expectedMemberID, _ = strconv.ParseUint(string(args[5]), 10, 64)
 	}
 	switch {
 	case errors.Join(errs[:]...) != nil:
 		return i, resp.Error("ERR value is not an integer or out of range")
-	case !isWord(i.raft) || !isWord(i.client):
+	case !isWord(i.raftAddress) || !isWord(i.clientAddress):
 		return i, resp.Error("ERR syntax error")
 	}
 	return i, resp.None
@@ -126,7 +127,7 @@ func isWord(text string) bool {
 }
 
 // Value returns the answer as it is sent: alternating names and values.
-func (h *Hello) Value() resp.Value {
+func (h *HelloReply) Value() resp.Value {
 	text := resp.BulkString
 	number := func(n uint64) resp.Value { return text(strconv.FormatUint(n, 10)) }
 	boolean := func(is bool) resp.Value {
@@ -137,13 +138,13 @@ func (h *Hello) Value() resp.Value {
 	}
 	members := make([]resp.Value, len(h.Members))
 	for i, m := range h.Members {
-		members[i] = resp.Array(number(m.Node), text(RoleName(m.Role)), text(m.Raft), text(m.Client), text(m.Name))
+		members[i] = resp.Array(number(m.NodeID), text(RoleName(m.Role)), text(m.RaftAddress), text(m.ClientAddress), text(m.Name))
 	}
 	var hashes, directives, alarms []resp.Value
-	for _, m := range h.Hashes {
-		hashes = append(hashes, number(m.Revision), number(m.Chain))
+	for _, m := range h.RevisionHashes {
+		hashes = append(hashes, number(m.Revision), number(m.ChainHash))
 	}
-	for _, d := range h.Directives {
+	for _, d := range h.SharedDirectives {
 		directives = append(directives, text(d[0]), text(d[1]))
 	}
 	for _, a := range h.Alarms {
@@ -154,19 +155,19 @@ func (h *Hello) Value() resp.Value {
 		text("state"), text(h.State),
 		text("loading"), boolean(h.Loading),
 		text("you"), text(h.RequesterRole),
-		text("run"), text(h.Run),
-		text("cluster"), number(h.Cluster),
-		text("node"), number(h.Node),
-		text("seed"), number(h.Seed),
-		text("applied"), number(h.Applied),
+		text("run"), text(h.RunID),
+		text("cluster"), number(h.GroupID),
+		text("node"), number(h.NodeID),
+		text("seed"), number(h.ScanSeed),
+		text("applied"), number(h.AppliedIndex),
 		text("revision"), number(h.Revision),
-		text("leader"), number(h.Leader),
-		text("estimate"), number(uint64(h.Estimate)),
-		text("live"), boolean(h.Live),
-		text("wall"), number(uint64(h.Wall)),
-		text("disk"), number(uint64(h.DiskMicros)),
-		text("semantics"), number(h.Semantics),
-		text("semantics-used"), number(h.SemanticsUsed),
+		text("leader"), number(h.LeaderID),
+		text("estimate"), number(uint64(h.LogTimeMillis)),
+		text("live"), boolean(h.ContinuesGroupTime),
+		text("wall"), number(uint64(h.WallClockMillis)),
+		text("disk"), number(uint64(h.DiskSaveMicros)),
+		text("semantics"), number(h.NewestSemantics),
+		text("semantics-used"), number(h.GroupSemantics),
 		text("hashes"), resp.Array(hashes...),
 		text("members"), resp.Array(members...),
 		text("directives"), resp.Array(directives...),
@@ -174,14 +175,14 @@ func (h *Hello) Value() resp.Value {
 		text("plain"), number(uint64(h.PlainPort)),
 		text("hostname"), text(h.Hostname),
 		text("followed"), number(h.FeedCompactionLimit),
-		text("reads"), text(h.Reads),
+		text("reads"), text(h.SampledReadKeys),
 	)
 }
 
 var errNotRedoubt = errors.New("what answers there is not a redoubt of a version that can be joined")
 
 // parseHello parses an answer. It skips unknown names, which come from later versions.
-func parseHello(r client.Reply) (*Hello, error) {
+func parseHello(r client.Reply) (*HelloReply, error) {
 	fields := map[string]client.Reply{}
 	for i := 0; i+1 < len(r.List); i += 2 {
 		fields[r.List[i].Text] = r.List[i+1]
@@ -198,22 +199,22 @@ func parseHello(r client.Reply) (*Hello, error) {
 		return n
 	}
 	field := func(name string) uint64 { return number(fields[name].Text) }
-	h := &Hello{
-		State: fields["state"].Text, Loading: fields["loading"].Text == "1", RequesterRole: fields["you"].Text, Run: fields["run"].Text,
-		Cluster: field("cluster"), Node: field("node"), Seed: field("seed"),
-		Applied: field("applied"), Revision: field("revision"), Leader: field("leader"), Estimate: int64(field("estimate")),
-		Live: field("live") == 1, Wall: int64(field("wall")),
-		DiskMicros: int64(field("disk")), Semantics: field("semantics"), SemanticsUsed: field("semantics-used"),
-		Directives: pairs(fields["directives"]),
+	h := &HelloReply{
+		State: fields["state"].Text, Loading: fields["loading"].Text == "1", RequesterRole: fields["you"].Text, RunID: fields["run"].Text,
+		GroupID: field("cluster"), NodeID: field("node"), ScanSeed: field("seed"),
+		AppliedIndex: field("applied"), Revision: field("revision"), LeaderID: field("leader"), LogTimeMillis: int64(field("estimate")),
+		ContinuesGroupTime: field("live") == 1, WallClockMillis: int64(field("wall")),
+		DiskSaveMicros: int64(field("disk")), NewestSemantics: field("semantics"), GroupSemantics: field("semantics-used"),
+		SharedDirectives: pairs(fields["directives"]),
 	}
 	for _, p := range pairs(fields["hashes"]) {
-		h.Hashes = append(h.Hashes, mvcc.Milestone{Revision: number(p[0]), Chain: number(p[1])})
+		h.RevisionHashes = append(h.RevisionHashes, mvcc.RevisionHash{Revision: number(p[0]), ChainHash: number(p[1])})
 	}
 	for _, m := range fields["members"].List {
 		if len(m.List) < 5 {
 			return nil, errNotRedoubt
 		}
-		member := Member{Member: sm.Member{Node: number(m.List[0].Text), Raft: m.List[2].Text, Client: m.List[3].Text,
+		member := Member{Member: sm.Member{NodeID: number(m.List[0].Text), RaftAddress: m.List[2].Text, ClientAddress: m.List[3].Text,
 			Name: m.List[4].Text}, Role: replica.Voter}
 		if m.List[1].Text == roleLearner {
 			member.Role = replica.Learner
@@ -229,7 +230,7 @@ func parseHello(r client.Reply) (*Hello, error) {
 	}
 	h.PlainPort, _ = strconv.Atoi(fields["plain"].Text)
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
-	h.Reads = fields["reads"].Text
+	h.SampledReadKeys = fields["reads"].Text
 	return h, bad
 }
 
@@ -250,11 +251,11 @@ func (g *Group) AnswerHello(args [][]byte) resp.Value {
 		switch {
 		case !errReply.IsNone():
 			return errReply
-		case i.cluster == g.replica.Cluster():
-			requester = i.node
+		case i.groupID == g.replica.Cluster():
+			requester = i.nodeID
 			g.recordHello(i)
-		case i.member != 0:
-			g.handleForeignClaim(i.client)
+		case i.expectedMemberID != 0:
+			g.handleForeignClaim(i.clientAddress)
 		}
 	}
 	return g.hello(requester).Value()
@@ -262,32 +263,34 @@ func (g *Group) AnswerHello(args [][]byte) resp.Value {
 
 // hello returns this node's answer to the node requester, which is 0 if that node did not identify
 // itself.
-func (g *Group) hello(requester uint64) *Hello {
+func (g *Group) hello(requester uint64) *HelloReply {
 	membership := g.replica.Membership()
-	h := &Hello{
-		State: stateMember, Loading: g.Loading(), RequesterRole: roleUnknown, Run: g.Run, Cluster: g.replica.Cluster(),
-		Node:    g.replica.ID(),
-		Applied: g.replica.Applied(), Estimate: g.Clock.Estimate(), Live: g.Clock.live.Load(), Wall: g.Clock.Wall().UnixMilli(),
-		DiskMicros: g.replica.DiskTime().Microseconds(), Semantics: g.Semantics, SemanticsUsed: g.machine.Semantics(),
+	h := &HelloReply{
+		State: stateMember, Loading: g.IsStarting(), RequesterRole: roleUnknown, RunID: g.RunID, GroupID: g.replica.Cluster(),
+		NodeID:       g.replica.ID(),
+		AppliedIndex: g.replica.Applied(), LogTimeMillis: g.Clock.Estimate(), ContinuesGroupTime: g.Clock.continuesGroupTime.Load(),
+		WallClockMillis: g.Clock.WallClock().UnixMilli(),
+		DiskSaveMicros:  g.replica.DiskTime().Microseconds(), NewestSemantics: g.NewestSemantics, GroupSemantics: g.machine.Semantics(),
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
 		Hostname: g.Conf.String("cluster-announce-hostname"),
 	}
 	if l := g.replica.Leader(); l.Known {
-		h.Leader = l.ID
+		h.LeaderID = l.ID
 	}
-	if _, ok := membership.Role(h.Node); !ok {
+	if _, ok := membership.Role(h.NodeID); !ok {
 		h.State = stateJoining
 	}
-	h.Seed, _ = g.machine.Seed()
+	h.ScanSeed, _ = g.machine.Seed()
 	if role, ok := membership.Role(requester); ok {
-		h.RequesterRole, h.Reads = RoleName(role), string(g.reads.unsent(requester))
+		h.RequesterRole, h.SampledReadKeys = RoleName(role), string(g.readSamples.unsent(requester))
 	} else if slices.Contains(membership.Removed, requester) {
 		h.RequesterRole = roleRemoved
 	}
 	defer g.machine.RUnlock()
 	if g.machine.RLock() {
 		space := g.machine.Space()
-		h.Directives, h.Revision, h.Hashes = space.Config(), space.Store.Revision(), space.Store.Milestones(milestonesPerHello)
+		h.SharedDirectives, h.Revision, h.RevisionHashes = space.Config(), space.Store.Revision(),
+			space.Store.Milestones(milestonesPerHello)
 	}
 	return h
 }

@@ -23,16 +23,17 @@ func readReply(b []byte) (client.Reply, error) {
 	return client.NewConn(near).Receive()
 }
 
-// TestHello encodes a Hello and parses it again.
+// TestHello encodes a HelloReply and parses it again.
 func TestHello(t *testing.T) {
-	h := &Hello{
-		State: stateMember, Loading: true, RequesterRole: roleLearner, Run: "r", Cluster: 1 << 52, Node: 2, Seed: 1<<64 - 1, Applied: 4,
-		Revision: 5, Leader: 6, Estimate: 7, Live: true, Wall: 8, Reads: "\x00\r\n\xff",
-		Hashes: []mvcc.Milestone{{Revision: 1024, Chain: 1<<64 - 1}, {Revision: 1025, Chain: 3}},
-		Members: []Member{{sm.Member{Node: 2, Raft: "a:1", Client: "b:2", Name: "c d"}, replica.Voter},
-			{sm.Member{Node: 3}, replica.Learner}},
-		Directives: [][2]string{{"databases", "32"}},
-		Alarms:     []alarm.Alarm{{Name: "LOWDISK", Reason: "few bytes"}},
+	h := &HelloReply{
+		State: stateMember, Loading: true, RequesterRole: roleLearner, RunID: "r", GroupID: 1 << 52, NodeID: 2, ScanSeed: 1<<64 - 1,
+		AppliedIndex: 4,
+		Revision:     5, LeaderID: 6, LogTimeMillis: 7, ContinuesGroupTime: true, WallClockMillis: 8, SampledReadKeys: "\x00\r\n\xff",
+		RevisionHashes: []mvcc.RevisionHash{{Revision: 1024, ChainHash: 1<<64 - 1}, {Revision: 1025, ChainHash: 3}},
+		Members: []Member{{sm.Member{NodeID: 2, RaftAddress: "a:1", ClientAddress: "b:2", Name: "c d"}, replica.Voter},
+			{sm.Member{NodeID: 3}, replica.Learner}},
+		SharedDirectives: [][2]string{{"databases", "32"}},
+		Alarms:           []alarm.Alarm{{Name: "LOWDISK", Reason: "few bytes"}},
 	}
 	r, err := readReply(h.Value().Append(nil, resp.RESP2))
 	if err != nil {
@@ -46,7 +47,7 @@ func TestHello(t *testing.T) {
 
 // FuzzPeerReply checks that this node either parses or rejects any answer on a member's port.
 func FuzzPeerReply(f *testing.F) {
-	f.Add((&Hello{State: stateForming}).Value().Append(nil, resp.RESP2))
+	f.Add((&HelloReply{State: stateForming}).Value().Append(nil, resp.RESP2))
 	for _, s := range []string{"+OK\r\n", "-ERR x\r\n", ":12\r\n", "$-1\r\n", "$3\r\nabc\r\n", "*2\r\n*1\r\n:1\r\n+x\r\n", "*-1\r\n",
 		"$99999999999\r\n", "*99999\r\n", "\r\n", "?"} {
 		f.Add([]byte(s))

@@ -21,67 +21,69 @@ const (
 	joinReport = 5 * time.Second        // between two log lines that name the nodes which do not answer
 )
 
-// Origin describes how this node finds its group. It is decided before the state and the log are
+// JoinPlan describes how this node finds its group. It is decided before the state and the log are
 // opened.
-type Origin struct {
-	Cluster  uint64            // the group to join; 0 forms a new one, or resumes the directory's own
-	Fresh    bool              // no startup on this directory was ever completed
-	Seed     uint64            // the seed of SCAN's order, for a store that is not created yet
-	Known    map[uint64]string // Raft addresses by node
-	Contacts []string          // client addresses of members
-	Timing   Timing            // for Raft
-	Voter    bool              // this node wants to vote when it has caught up
+type JoinPlan struct {
+	GroupID               uint64            // the group to join; 0 forms a new one, or resumes the directory's own
+	IsFirstStartup        bool              // no startup on this directory was ever completed
+	ScanSeed              uint64            // the seed of SCAN's order, for a store that is not created yet
+	RaftAddressesByNode   map[uint64]string // Raft addresses by node
+	MemberClientAddresses []string          // client addresses of members
+	Timing                RaftTiming        // for RaftAddress
+	WantsToVote           bool              // this node wants to vote when it has caught up
 }
 
 // Find decides how this node finds its group. It inspects the data directory, and queries the
 // members that --join or --initial-cluster name until it knows.
 func (g *Group) Find() (err error) {
-	if g.Own, err = ownAddresses(g.Conf.View()); err != nil {
+	if g.OwnAddresses, err = ownAddresses(g.Conf.View()); err != nil {
 		return err
 	}
 	g.warnAboutTLS()
 	o, err := g.find()
 	o.Timing = startTiming(g.Conf.View(), o.Timing)
-	g.Origin = o
+	g.JoinPlan = o
 	return err
 }
 
-func (g *Group) find() (Origin, error) {
+func (g *Group) find() (JoinPlan, error) {
 	view := g.Conf.View()
 	join, first := addressList(view.String("join")), addressList(view.String("initial-cluster"))
 	if err := cmp.Or(checkAddresses("join", join, 1), checkAddresses("initial-cluster", first, 1)); err != nil {
-		return Origin{}, err
+		return JoinPlan{}, err
 	}
-	id, _, err := replica.ReadIdentity(filepath.Join(g.Dir, "raft"))
+	id, _, err := replica.ReadIdentity(filepath.Join(g.DataDir, "raft"))
 	if err != nil && !errors.Is(err, replica.ErrRemoved) {
-		return Origin{}, err
+		return JoinPlan{}, err
 	}
-	file, err := readMembersFile(g.Dir)
+	file, err := readMembersFile(g.DataDir)
 	if err != nil {
-		return Origin{}, err
+		return JoinPlan{}, err
 	}
-	o := Origin{Fresh: id.Fresh, Seed: rand.Uint64(), Known: map[uint64]string{}, Voter: view.String("join-as") != roleLearner}
-	o.Contacts = slices.Concat(join, first)
+	o := JoinPlan{IsFirstStartup: id.IsFirstStartup, ScanSeed: rand.Uint64(), RaftAddressesByNode: map[uint64]string{},
+		WantsToVote: view.String("join-as") != roleLearner}
+	o.MemberClientAddresses = slices.Concat(join, first)
 	if file != nil {
-		o.Seed, o.Voter, o.Timing = file.seed, file.voter, file.timing
+		o.ScanSeed, o.WantsToVote, o.Timing = file.scanSeed, file.wantsToVote, file.timing
 		for _, m := range file.members {
-			o.Known[m.Node] = m.Raft
-			o.Contacts = append(o.Contacts, m.Client)
+			o.RaftAddressesByNode[m.NodeID] = m.RaftAddress
+			o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
 		}
 	}
-	o.Contacts = g.others(o.Contacts)
-	if !id.Fresh || file != nil {
-		if o.Cluster = id.Cluster; id.Fresh {
-			o.Cluster = file.cluster
+	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
+	if !id.IsFirstStartup || file != nil {
+		if o.GroupID = id.GroupID; id.IsFirstStartup {
+			o.GroupID = file.groupID
 		}
-		return o, g.checkSameCluster(o.Cluster, join)
+		return o, g.checkSameCluster(o.GroupID, join)
 	}
-	if err := g.checkReach(o.Contacts); err != nil {
+	if err := g.checkReach(o.MemberClientAddresses); err != nil {
 		return o, err
 	}
 	switch {
-	case len(join) > 0 && len(o.Contacts) == 0:
-		return o, fmt.Errorf("join names this node itself, which others reach at %s: name a member of the cluster", g.Own.Client)
+	case len(join) > 0 && len(o.MemberClientAddresses) == 0:
+		return o, fmt.Errorf("join names this node itself, which others reach at %s: name a member of the cluster",
+			g.OwnAddresses.ClientAddress)
 	case len(join) > 0:
 		return o, g.findCluster(&o)
 	case len(first) > 0:
@@ -103,7 +105,7 @@ func (g *Group) others(contacts []string) (list []string) {
 // isSelf reports whether an address is certainly this node's: either the advertised one, or its
 // client port at a loopback address on which it listens.
 func (g *Group) isSelf(address string) bool {
-	if address == g.Own.Client {
+	if address == g.OwnAddresses.ClientAddress {
 		return true
 	}
 	host, port, err := net.SplitHostPort(address)
@@ -130,10 +132,10 @@ func isLocalhost(host string) bool {
 func (g *Group) checkSameCluster(own uint64, join []string) error {
 	for _, contact := range join {
 		h, err := g.requestHello("", contact)
-		if err == nil && h.State != stateForming && h.Cluster != own {
+		if err == nil && h.State != stateForming && h.GroupID != own {
 			return fmt.Errorf("the data directory belongs to cluster %s and %s to cluster %s: start with an empty directory to "+
 				"join that one",
-				FormatID(own), contact, FormatID(h.Cluster))
+				FormatID(own), contact, FormatID(h.GroupID))
 		}
 	}
 	return nil
@@ -141,11 +143,11 @@ func (g *Group) checkSameCluster(own uint64, join []string) error {
 
 // findCluster retries until a member answers, and saves the answer, so that a restart needs no
 // --join.
-func (g *Group) findCluster(o *Origin) error {
+func (g *Group) findCluster(o *JoinPlan) error {
 	report := time.Now()
 	for {
 		var last error
-		for _, contact := range o.Contacts {
+		for _, contact := range o.MemberClientAddresses {
 			h, err := g.requestHello("", contact)
 			if err == nil && h.KnowsCluster() {
 				return g.adoptCluster(o, h)
@@ -156,7 +158,7 @@ func (g *Group) findCluster(o *Origin) error {
 			last = err
 		}
 		if time.Since(report) > joinReport {
-			g.Log.Warn("Waiting for a member of the cluster to be joined", "asked", strings.Join(o.Contacts, " "), "err", last)
+			g.Log.Warn("Waiting for a member of the cluster to be joined", "asked", strings.Join(o.MemberClientAddresses, " "), "err", last)
 			report = time.Now()
 		}
 		time.Sleep(joinRetry)
@@ -165,26 +167,26 @@ func (g *Group) findCluster(o *Origin) error {
 
 // isPermanent reports whether retrying cannot change the answer, as with WRONGPASS.
 func isPermanent(err error) bool {
-	refusal := client.Refusal("")
+	refusal := client.ErrorReply("")
 	return errors.As(err, &refusal) && !strings.HasPrefix(string(refusal), "LOADING") || errors.Is(err, errNotRedoubt)
 }
 
 // adoptCluster adopts what a member reported about its group.
-func (g *Group) adoptCluster(o *Origin, h *Hello) error {
-	if err := g.adoptGroupSettings(h.Directives); err != nil {
+func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
+	if err := g.adoptGroupSettings(h.SharedDirectives); err != nil {
 		return err
 	}
-	if err := errors.Join(g.checkSemantics(h), checkDirectivesMatch(g.Conf.View(), h.Directives)); err != nil {
+	if err := errors.Join(g.checkSemantics(h), checkDirectivesMatch(g.Conf.View(), h.SharedDirectives)); err != nil {
 		return err
 	}
-	o.Cluster, o.Seed, o.Timing = h.Cluster, h.Seed, timingOf(g.Conf.View())
-	file := membersFile{cluster: h.Cluster, seed: h.Seed, voter: o.Voter, timing: o.Timing}
+	o.GroupID, o.ScanSeed, o.Timing = h.GroupID, h.ScanSeed, timingOf(g.Conf.View())
+	file := membersFile{groupID: h.GroupID, scanSeed: h.ScanSeed, wantsToVote: o.WantsToVote, timing: o.Timing}
 	for _, m := range h.Members {
-		o.Known[m.Node] = m.Raft
-		o.Contacts = append(o.Contacts, m.Client)
+		o.RaftAddressesByNode[m.NodeID] = m.RaftAddress
+		o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
 		file.members = append(file.members, m.Member)
 	}
-	o.Contacts = g.others(o.Contacts)
-	g.Log.Info("Joining a cluster", "cluster", FormatID(h.Cluster), "members", len(h.Members))
-	return file.write(g.Dir)
+	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
+	g.Log.Info("Joining a cluster", "cluster", FormatID(h.GroupID), "members", len(h.Members))
+	return file.write(g.DataDir)
 }

@@ -29,15 +29,15 @@ func TestJoinRefusals(t *testing.T) {
 		n.checkSameCluster(own+1, []string{p.addr()}) == nil {
 		t.Error("a directory of this cluster is refused, or one of another is taken")
 	}
-	m := sm.Member{Node: 7, Raft: newNodeSite(t).addr(), Client: newNodeSite(t).addr(), Name: "two\nlines"}
+	m := sm.Member{NodeID: 7, RaftAddress: newNodeSite(t).addr(), ClientAddress: newNodeSite(t).addr(), Name: "two\nlines"}
 	if n.Add(m) == nil {
 		t.Fatal("a name with a line break is taken")
 	}
 	m.Name = "seven"
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	err := errors.Join(n.Add(m), n.Remove(ctx, m.Node), process.Until(testTimeout, func() error {
-		if !slices.Contains(n.replica.Membership().Removed, m.Node) {
+	err := errors.Join(n.Add(m), n.Remove(ctx, m.NodeID), process.Until(testTimeout, func() error {
+		if !slices.Contains(n.replica.Membership().Removed, m.NodeID) {
 			return errors.New("the member is not removed")
 		}
 		return nil
@@ -52,7 +52,7 @@ func TestJoinRefusals(t *testing.T) {
 
 func TestJoinAsksAgain(t *testing.T) {
 	for err, final := range map[error]bool{
-		client.Refusal(LoadingReply.Text()): false, io.EOF: false, client.Refusal("WRONGPASS"): true, errNotRedoubt: true,
+		client.ErrorReply(LoadingReply.Text()): false, io.EOF: false, client.ErrorReply("WRONGPASS"): true, errNotRedoubt: true,
 	} {
 		if isPermanent(err) != final {
 			t.Errorf("isFinal(%v) = %t", err, !final)
@@ -61,7 +61,9 @@ func TestJoinAsksAgain(t *testing.T) {
 }
 
 func TestJoinNeedsPasswordWhileForming(t *testing.T) {
-	a := bootstrapListener{authenticate: func(auth [][]byte) bool { return string(auth[0]) == "secret" }, reply: func([][]byte) resp.Value {
+	a := bootstrapListener{authenticate: func(auth [][]byte) bool { return string(auth[0]) == "secret" }, handleCommand: func(
+		[][]byte,
+	) resp.Value {
 		return resp.OK()
 	}}
 	known := false
@@ -97,7 +99,7 @@ func TestContactsThatAreThisNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		g := New(Options{Conf: set, Log: slog.New(slog.DiscardHandler)})
-		g.Own.Client = bind + ":7001"
+		g.OwnAddresses.ClientAddress = bind + ":7001"
 		if got := g.others(contacts); !slices.Equal(got, want) {
 			t.Errorf("bind %s: the others are %v, want %v", bind, got, want)
 		}

@@ -25,8 +25,8 @@ func (g *Group) TakeOver() bool {
 		return false
 	}
 	g.Clock.Observe(now)
-	g.Clock.live.Store(true)
-	return g.Await(clockRequest(now)...) == nil
+	g.Clock.continuesGroupTime.Store(true)
+	return g.SubmitAndWait(clockRequest(now)...) == nil
 }
 
 // extendLeases renews every shared lease to its full TTL from now, a bounded number per entry.
@@ -41,7 +41,7 @@ func (g *Group) extendLeases(now int64) error {
 		for _, id := range chunk {
 			request = append(request, strconv.AppendUint(nil, id, 10))
 		}
-		if err := g.Await(request...); err != nil {
+		if err := g.SubmitAndWait(request...); err != nil {
 			return err
 		}
 	}
@@ -57,8 +57,8 @@ func (g *Group) HandOver() {
 	var next uint64
 	var highest uint64
 	for _, voter := range g.replica.Membership().Voters {
-		if h, ok := g.RecentStatus(voter); ok && voter != g.replica.ID() && h.Applied >= highest {
-			next, highest = voter, h.Applied
+		if h, ok := g.RecentStatus(voter); ok && voter != g.replica.ID() && h.AppliedIndex >= highest {
+			next, highest = voter, h.AppliedIndex
 		}
 	}
 	if next == 0 {
@@ -86,31 +86,31 @@ const (
 
 // slowDiskWatch belongs to the goroutine that calls CheckSlowDisk.
 type slowDiskWatch struct {
-	slowChecks  int
-	nextAttempt int64 // earliest time of the next transfer, in monotonic nanoseconds
+	slowCheckCount    int
+	nextTransferNanos int64 // earliest time of the next transfer, in monotonic nanoseconds
 }
 
 // diskStatus is the state that a voter reported.
 type diskStatus struct {
-	node    uint64
-	disk    time.Duration // 0: not known
-	applied uint64
+	nodeID       uint64
+	saveTime     time.Duration // 0: not known
+	appliedIndex uint64
 }
 
 // fasterDisk returns the voter with the fastest disk if that is worth a change of the leader, else
 // 0.
 func fasterDisk(own diskStatus, others []diskStatus) uint64 {
-	if own.disk < slowDisk {
+	if own.saveTime < slowDisk {
 		return 0
 	}
 	var best diskStatus
 	for _, o := range others {
-		known, near := o.disk > 0, o.applied+slowDiskLagMax >= own.applied
-		if known && near && o.disk*slowDiskFactor <= own.disk && (best.node == 0 || o.disk < best.disk) {
+		known, near := o.saveTime > 0, o.appliedIndex+slowDiskLagMax >= own.appliedIndex
+		if known && near && o.saveTime*slowDiskFactor <= own.saveTime && (best.nodeID == 0 || o.saveTime < best.saveTime) {
 			best = o
 		}
 	}
-	return best.node
+	return best.nodeID
 }
 
 // CheckSlowDisk is called once a second. If this node's disk has become much slower than another
@@ -118,27 +118,27 @@ func fasterDisk(own diskStatus, others []diskStatus) uint64 {
 // may take some seconds.
 func (g *Group) CheckSlowDisk() func() {
 	w, now := &g.slowDisk, g.Clock.Mono()
-	if !g.IsLeader() || now < w.nextAttempt {
-		w.slowChecks = 0
+	if !g.IsLeader() || now < w.nextTransferNanos {
+		w.slowCheckCount = 0
 		return nil
 	}
 	own := diskStatus{g.replica.ID(), g.replica.DiskTime(), g.replica.Applied()}
 	var others []diskStatus
 	for _, voter := range g.replica.Membership().Voters {
-		if h, ok := g.RecentStatus(voter); ok && voter != own.node {
-			others = append(others, diskStatus{voter, time.Duration(h.DiskMicros) * time.Microsecond, h.Applied})
+		if h, ok := g.RecentStatus(voter); ok && voter != own.nodeID {
+			others = append(others, diskStatus{voter, time.Duration(h.DiskSaveMicros) * time.Microsecond, h.AppliedIndex})
 		}
 	}
 	to := fasterDisk(own, others)
 	if to == 0 {
-		w.slowChecks = 0
+		w.slowCheckCount = 0
 		return nil
 	}
-	if w.slowChecks++; w.slowChecks < slowDiskChecks {
+	if w.slowCheckCount++; w.slowCheckCount < slowDiskChecks {
 		return nil
 	}
-	w.slowChecks, w.nextAttempt = 0, now+int64(slowDiskPause)
-	g.Log.Warn("This node's disk is slow: transferring the leadership to another member", "disk", own.disk, "node", FormatID(to))
+	w.slowCheckCount, w.nextTransferNanos = 0, now+int64(slowDiskPause)
+	g.Log.Warn("This node's disk is slow: transferring the leadership to another member", "disk", own.saveTime, "node", FormatID(to))
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), slowDiskTransferTimeout)
 		defer cancel()

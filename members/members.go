@@ -35,20 +35,20 @@ func (g *Group) Members() []Member {
 func (g *Group) members(membership *replica.Membership) (list []Member) {
 	where := map[uint64]sm.Member{}
 	for _, m := range g.machine.Members() {
-		where[m.Node] = m
+		where[m.NodeID] = m
 	}
 	own := g.Self()
-	where[own.Node] = own
+	where[own.NodeID] = own
 	add := func(nodes []uint64, role replica.Role) {
 		for _, node := range nodes {
 			m := where[node]
-			m.Node = node
+			m.NodeID = node
 			list = append(list, Member{m, role})
 		}
 	}
 	add(membership.Voters, replica.Voter)
 	add(membership.Learners, replica.Learner)
-	slices.SortFunc(list, func(a, b Member) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(list, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	return list
 }
 
@@ -57,8 +57,8 @@ func (g *Group) members(membership *replica.Membership) (list []Member) {
 // may still name one that was removed.
 func (g *Group) Lookup(name string) (node uint64, ok bool) {
 	for _, m := range g.Members() {
-		if name == m.Client || m.Name != "" && name == m.Name {
-			return m.Node, true
+		if name == m.ClientAddress || m.Name != "" && name == m.Name {
+			return m.NodeID, true
 		}
 	}
 	node, err := strconv.ParseUint(name, 16, 64)
@@ -73,43 +73,45 @@ func (g *Group) Add(m sm.Member) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*ChangeMax)
 	defer cancel()
-	if slices.Contains(g.replica.Membership().Removed, m.Node) {
+	if slices.Contains(g.replica.Membership().Removed, m.NodeID) {
 		return replica.ErrRemoved
 	}
 	for _, old := range g.Members() {
-		if old.Node == m.Node || old.Raft != m.Raft && old.Client != m.Client {
+		if old.NodeID == m.NodeID || old.RaftAddress != m.RaftAddress && old.ClientAddress != m.ClientAddress {
 			continue
 		}
 		if err := g.checkGone(old.Member); err != nil {
 			return err
 		}
-		g.Log.Warn("Removing a member, since a new one has its address", "member", FormatID(old.Node), "new", FormatID(m.Node),
-			"address", m.Client)
-		if err := g.Remove(ctx, old.Node); err != nil {
+		g.Log.Warn("Removing a member, since a new one has its address", "member", FormatID(old.NodeID), "new", FormatID(m.NodeID),
+			"address", m.ClientAddress)
+		if err := g.Remove(ctx, old.NodeID); err != nil {
 			return err
 		}
 	}
-	if err := g.Await(memberRequest(m)...); err != nil {
+	if err := g.SubmitAndWait(memberRequest(m)...); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoQuorum, err)
 	}
-	return g.replica.AddLearner(ctx, m.Node)
+	return g.replica.AddLearner(ctx, m.NodeID)
 }
 
 func checkMember(m sm.Member) error {
 	if strings.ContainsFunc(m.Name, unicode.IsControl) {
 		return errors.New("a node's name has no line breaks or other control characters")
 	}
-	return cmp.Or(checkAddresses("raft-address", []string{m.Raft}, 1), checkAddresses("client-address", []string{m.Client}, 0))
+	return cmp.Or(checkAddresses("raft-address", []string{m.RaftAddress}, 1), checkAddresses("client-address", []string{
+		m.ClientAddress,
+	}, 0))
 }
 
 // memberRequest returns the request that writes a member's addresses to the log. A member without
 // addresses is deleted.
 func memberRequest(m sm.Member) [][]byte {
-	request := [][]byte{[]byte(sm.MemberCommand), strconv.AppendUint(nil, m.Node, 10)}
-	if m.Raft == "" {
+	request := [][]byte{[]byte(sm.MemberCommand), strconv.AppendUint(nil, m.NodeID, 10)}
+	if m.RaftAddress == "" {
 		return request
 	}
-	return append(request, []byte(m.Raft), []byte(m.Client), []byte(m.Name))
+	return append(request, []byte(m.RaftAddress), []byte(m.ClientAddress), []byte(m.Name))
 }
 
 // checkGone returns an error unless a member is certainly gone from its address: nothing listens
@@ -117,15 +119,15 @@ func memberRequest(m sm.Member) [][]byte {
 // after a move. A member that answers with an error, or too late, may be busy, full or paused, or
 // have another password. It must not be removed, since removal is permanent.
 func (g *Group) checkGone(old sm.Member) error {
-	h, err := g.requestHello(g.Key(), old.Client)
-	if old.Node == g.replica.ID() || err == nil && h.Node == old.Node || err != nil && !errors.Is(err, unix.ECONNREFUSED) {
+	h, err := g.requestHello(g.MemberPassword(), old.ClientAddress)
+	if old.NodeID == g.replica.ID() || err == nil && h.NodeID == old.NodeID || err != nil && !errors.Is(err, unix.ECONNREFUSED) {
 		return fmt.Errorf("member %s is reached at that address: give the new node another port, or set cluster-announce-ip and "+
 			"raft-bind; if that member is gone for good, RAFT REMOVE it",
-			FormatID(old.Node))
+			FormatID(old.NodeID))
 	}
-	if _, reachable := g.recentAddresses(old.Node); reachable {
+	if _, reachable := g.recentAddresses(old.NodeID); reachable {
 		return fmt.Errorf("member %s, which has that address, was there a moment ago: ask again in some seconds if it is gone",
-			FormatID(old.Node))
+			FormatID(old.NodeID))
 	}
 	return nil
 }
@@ -135,10 +137,10 @@ func (g *Group) Remove(ctx context.Context, node uint64) error {
 	if err := g.replica.Remove(ctx, node); err != nil {
 		return err
 	}
-	forget := memberRequest(sm.Member{Node: node})
+	forget := memberRequest(sm.Member{NodeID: node})
 	if node == g.replica.ID() { // a removed node cannot wait for its proposals
 		g.Submit(forget, nil)
-	} else if err := g.Await(forget...); err != nil {
+	} else if err := g.SubmitAndWait(forget...); err != nil {
 		g.Log.Warn("A member was removed, and the log still has its address", "member", FormatID(node), "err", err)
 	}
 	g.Submit(ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(node), "0"}}), nil)
@@ -164,10 +166,10 @@ func (g *Group) awaitCaughtUp(node uint64) error {
 		h, reachable := g.RecentStatus(node)
 		own := g.replica.Applied()
 		switch expired := time.Now().After(deadline); {
-		case reachable && h.Applied >= own/promoteShare*(promoteShare-1):
+		case reachable && h.AppliedIndex >= own/promoteShare*(promoteShare-1):
 			return nil
 		case expired && reachable:
-			return fmt.Errorf("that node has applied %d of %d entries: wait until it has caught up", h.Applied, own)
+			return fmt.Errorf("that node has applied %d of %d entries: wait until it has caught up", h.AppliedIndex, own)
 		case expired:
 			return errors.New("that node does not answer, and a voter that is not there counts for the quorum: start it first")
 		}

@@ -23,10 +23,10 @@ import (
 
 const testTimeout = 30 * time.Second
 
-// node is a member without clients: a state, Raft, and a port that answers other members.
+// node is a member without clients: a state, RaftAddress, and a port that answers other members.
 type node struct {
 	*Group
-	batcher *replica.Batcher[*sm.Local]
+	batcher *replica.Batcher[*sm.LocalBatch]
 	opened  chan struct{} // closed when replica and batcher are there
 	port    *bootstrapListener
 }
@@ -57,10 +57,10 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 	}
 	n := &node{opened: make(chan struct{})}
 	n.Group = New(Options{
-		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), Dir: p.dir, Run: strconv.FormatUint(rand.Uint64(), 16),
-		Semantics: sm.NewestSemantics,
-		Submit:    n.submit, Await: n.await,
-		Ready: func() bool {
+		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), DataDir: p.dir, RunID: strconv.FormatUint(rand.Uint64(), 16),
+		NewestSemantics: sm.NewestSemantics,
+		Submit:          n.submit, SubmitAndWait: n.await,
+		IsLogReplayed: func() bool {
 			select {
 			case <-n.batcher.Ready():
 				return true
@@ -68,13 +68,13 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 				return false
 			}
 		},
-		Loading:             func() bool { return false },
-		Key:                 func() string { return "" },
+		IsStarting:          func() bool { return false },
+		MemberPassword:      func() string { return "" },
 		Authenticate:        func([][]byte) bool { return true },
 		LocalAlarms:         func() []alarm.Alarm { return nil },
 		FeedCompactionLimit: func() uint64 { return 0 },
-		OnRound:             func() {},
-		Listen: func() ([]net.Listener, error) {
+		OnHelloRound:        func() {},
+		ListenForBootstrap: func() ([]net.Listener, error) {
 			l, err := net.Listen("tcp", p.addr())
 			return []net.Listener{l}, err
 		},
@@ -83,19 +83,20 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 		t.Fatal(err)
 	}
 	machine := sm.New(sm.Options{
-		Table: command.NewTable(command.Families()...),
-		Store: mvcc.Options{MemTableBytes: 256 << 10, CacheBytes: 1 << 20, Seed: n.Origin.Seed, ReseedIfUnused: n.Origin.Fresh},
-		OnMembers: func(list []sm.Member) {
+		CommandTable: command.NewTable(command.Families()...),
+		StoreOptions: mvcc.Options{MemTableBytes: 256 << 10, BlockCacheBytes: 1 << 20, KeyHashSeed: n.JoinPlan.ScanSeed,
+			ReseedIfUnused: n.JoinPlan.IsFirstStartup},
+		OnMembersChanged: func(list []sm.Member) {
 			n.SetAddresses(list)
 			n.RequestRound()
 		},
-		Local: func(id, incarnation, number uint64) (local *sm.Local) {
+		FindLocalBatch: func(id, incarnation, number uint64) (local *sm.LocalBatch) {
 			if b := n.ownBatcher(id); b != nil {
 				local, _ = b.InFlight(incarnation, number)
 			}
 			return local
 		},
-		OnApplied: func(id, _, number uint64) {
+		OnBatchApplied: func(id, _, number uint64) {
 			if b := n.ownBatcher(id); b != nil {
 				b.Applied(number)
 			}
@@ -106,23 +107,26 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 			}
 		},
 	})
-	heartbeat, election := n.Origin.Timing.Ticks()
+	heartbeat, election := n.JoinPlan.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
-		Tick: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, Dir: filepath.Join(p.dir, "raft"),
-		MachineDir: filepath.Join(p.dir, "data"),
-		Address:    n.Own.Raft, Listen: n.Own.Listen, Join: n.Origin.Cluster, Addresses: n.Origin.Known, OnMembers: n.RequestRound,
+		TickInterval: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, RaftDir: filepath.Join(p.dir, "raft"),
+		MachineDir:        filepath.Join(p.dir, "data"),
+		AdvertisedAddress: n.OwnAddresses.RaftAddress, ListenAddress: n.OwnAddresses.RaftListenAddress, JoinGroupID: n.JoinPlan.GroupID,
+		AddressesByNode: n.JoinPlan.RaftAddressesByNode, OnMembershipChange: n.RequestRound,
 		Machine: applier{machine, n}, Logger: n.Log,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.Local]{
-		Seal:      func(dst []byte, h replica.Header, body []byte) []byte { return sm.SealBatch(dst, sm.Header(h), body) },
-		Incarnate: func(id, nonce uint64) []byte { return sm.AppendIncarnate(nil, id, nonce) },
-		Now:       n.Clock.Estimate,
-		Seed:      rand.Uint64,
-		NewLocal:  func() *sm.Local { return &sm.Local{} },
-		Decided:   onDecided,
+	n.batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.LocalBatch]{
+		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
+			return sm.SealBatch(dst, sm.BatchHeader(h), body)
+		},
+		EncodeIncarnation: func(id, nonce uint64) []byte { return sm.AppendIncarnate(nil, id, nonce) },
+		LogTimeMillis:     n.Clock.Estimate,
+		RandomSeed:        rand.Uint64,
+		NewLocal:          func() *sm.LocalBatch { return &sm.LocalBatch{} },
+		OnDecided:         onDecided,
 	})
 	n.Start(rep, machine)
 	close(n.opened)
@@ -156,7 +160,7 @@ func (n *node) answer(args [][]byte) resp.Value {
 		return n.AnswerHello(args[2:])
 	case isRaft(args, "ADD"):
 		id, _ := strconv.ParseUint(string(args[2]), 16, 64)
-		if err := n.Add(sm.Member{Node: id, Raft: string(args[3]), Client: string(args[4])}); err != nil {
+		if err := n.Add(sm.Member{NodeID: id, RaftAddress: string(args[3]), ClientAddress: string(args[4])}); err != nil {
 			return resp.Error("ERR " + err.Error())
 		}
 		return resp.OK()
@@ -165,7 +169,7 @@ func (n *node) answer(args [][]byte) resp.Value {
 }
 
 // ownBatcher returns the batcher if a batch is this node's.
-func (n *node) ownBatcher(id uint64) *replica.Batcher[*sm.Local] {
+func (n *node) ownBatcher(id uint64) *replica.Batcher[*sm.LocalBatch] {
 	select {
 	case <-n.opened:
 		if id == n.replica.ID() {
@@ -183,9 +187,9 @@ func (n *node) submit(request [][]byte, then func(reply []byte, failed bool)) {
 		then = func([]byte, bool) {}
 	}
 	batch := n.batcher.OpenFor(sm.RequestSize(request))
-	batch.Body = sm.AppendCommand(batch.Body, 0, request)
-	batch.Requests++
-	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Owner: done(then), Proto: resp.RESP2})
+	batch.EncodedRequests = sm.AppendCommand(batch.EncodedRequests, 0, request)
+	batch.RequestCount++
+	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, ReplyReceiver: done(then), Proto: resp.RESP2})
 	n.batcher.Done()
 }
 
@@ -200,15 +204,15 @@ func (n *node) await(request ...[]byte) error {
 	return <-result
 }
 
-func onDecided(b *replica.Batch[*sm.Local], err error) {
+func onDecided(b *replica.Batch[*sm.LocalBatch], err error) {
 	from := 0
-	for _, op := range b.Local.Ops {
+	for _, op := range b.LocalState.Ops {
 		var reply []byte
 		if err == nil {
-			reply = b.Local.Out[from:op.ReplyEnd]
-			from = op.ReplyEnd
+			reply = b.LocalState.EncodedReplies[from:op.ReplyEndOffset]
+			from = op.ReplyEndOffset
 		}
-		op.Owner.(done)(reply, err != nil)
+		op.ReplyReceiver.(done)(reply, err != nil)
 	}
 }
 
@@ -227,7 +231,7 @@ func (a applier) Recover(r io.Reader, stop <-chan struct{}) error {
 	if err == nil {
 		if b := a.n.ownBatcher(a.n.replica.ID()); b != nil {
 			receipt := a.Receipt(a.n.replica.ID())
-			b.Recovered(receipt.Incarnation, receipt.Number)
+			b.Recovered(receipt.Incarnation, receipt.BatchNumber)
 		}
 	}
 	return err

@@ -4,10 +4,10 @@ import "time"
 
 // PeerStatus is the last answer of a member.
 type PeerStatus struct {
-	Hello
+	HelloReply
 	Age time.Duration // since it arrived
-	roundTrips
-	at int64 // monotonic nanoseconds
+	roundTripStats
+	receivedAtNanos int64 // monotonic nanoseconds
 }
 
 // LastStatus returns the last answer of a member, however old. It returns false if there was none.
@@ -15,7 +15,7 @@ func (g *Group) LastStatus(node uint64) (PeerStatus, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	h, ok := g.peerStatus[node]
-	h.Age = time.Duration(g.Clock.Mono() - h.at)
+	h.Age = time.Duration(g.Clock.Mono() - h.receivedAtNanos)
 	return h, ok
 }
 
@@ -30,17 +30,17 @@ func (g *Group) RecentStatus(node uint64) (PeerStatus, bool) {
 // Start.
 func (g *Group) Silence(node uint64) time.Duration {
 	h, _ := g.LastStatus(node)
-	return time.Duration(g.Clock.Mono() - max(h.at, g.startedAt))
+	return time.Duration(g.Clock.Mono() - max(h.receivedAtNanos, g.startedAtNanos))
 }
 
 // HighestKnownIndex returns the index of the last log entry that this node knows any member to
 // have.
 func (g *Group) HighestKnownIndex() uint64 {
-	last := g.replica.Info().LogLast
+	last := g.replica.Info().LastLogIndex
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, h := range g.peerStatus {
-		last = max(last, h.Applied)
+		last = max(last, h.AppliedIndex)
 	}
 	return last
 }
@@ -53,8 +53,8 @@ func (g *Group) Staleness() time.Duration {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.catchUp.at > 0 && g.replica.Applied() >= g.catchUp.applied {
-		g.caughtUpAt, g.catchUp.at = g.catchUp.at, 0
+	if g.catchUpTarget.at > 0 && g.replica.Applied() >= g.catchUpTarget.applied {
+		g.caughtUpAtNanos, g.catchUpTarget.at = g.catchUpTarget.at, 0
 	}
-	return time.Duration(g.Clock.Mono() - g.caughtUpAt)
+	return time.Duration(g.Clock.Mono() - g.caughtUpAtNanos)
 }

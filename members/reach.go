@@ -28,7 +28,7 @@ func (g *Group) checkReach(contacts []string) error {
 		ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host)
 		if err == nil && !slices.ContainsFunc(ips, func(ip net.IP) bool { return isOwnIP(ip, own) }) {
 			return fmt.Errorf("%s is on another machine, and cannot reach this node's Raft port at %s: set raft-bind to an address of "+
-				"this machine, on each member", contact, g.Own.Raft)
+				"this machine, on each member", contact, g.OwnAddresses.RaftAddress)
 		}
 	}
 	return nil

@@ -18,27 +18,27 @@ const (
 	readsAgeMax = 2 * roundInterval // older samples are dropped
 )
 
-// readLog holds this node's recent samples of reads. The zero value is ready for use.
-type readLog struct {
-	mu      sync.Mutex
-	samples []readSample     // oldest first
-	takenAt int64            // monotonic nanoseconds, of the last attempt
-	sentTo  map[uint64]int64 // for each member, the time of the newest sample that it has got
+// readSampleLog holds this node's recent samples of reads. The zero value is ready for use.
+type readSampleLog struct {
+	mu                    sync.Mutex
+	samples               []readSample     // oldest first
+	lastSampledNanos      int64            // monotonic nanoseconds, of the last attempt
+	sentUpToNanosByMember map[uint64]int64 // for each member, the time of the newest sample that it has got
 }
 
 type readSample struct {
-	at    int64 // monotonic nanoseconds
-	reads []byte
+	takenAtNanos int64 // monotonic nanoseconds
+	encodedKeys  []byte
 }
 
 // SampleReads saves the keys that were read since the last call, for the other members. One
 // goroutine calls it, about ten times a second.
 func (g *Group) SampleReads() {
 	now := g.Clock.Mono()
-	if now-g.reads.takenAt < int64(readsInterval) {
+	if now-g.readSamples.lastSampledNanos < int64(readsInterval) {
 		return
 	}
-	g.reads.takenAt = now
+	g.readSamples.lastSampledNanos = now
 	var reads []byte
 	if len(g.machine.Members()) > 1 {
 		if g.machine.RLock() {
@@ -46,37 +46,37 @@ func (g *Group) SampleReads() {
 		}
 		g.machine.RUnlock()
 	}
-	g.reads.add(now, reads)
+	g.readSamples.add(now, reads)
 }
 
-func (l *readLog) add(now int64, reads []byte) {
+func (l *readSampleLog) add(now int64, reads []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.samples = slices.DeleteFunc(l.samples, func(s readSample) bool { return now-s.at > int64(readsAgeMax) })
+	l.samples = slices.DeleteFunc(l.samples, func(s readSample) bool { return now-s.takenAtNanos > int64(readsAgeMax) })
 	if len(reads) > 0 {
 		l.samples = append(l.samples, readSample{now, reads})
 	}
 }
 
 // unsent returns the samples that a member has not got yet.
-func (l *readLog) unsent(node uint64) (reads []byte) {
+func (l *readSampleLog) unsent(node uint64) (reads []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.sentTo == nil {
-		l.sentTo = map[uint64]int64{}
+	if l.sentUpToNanosByMember == nil {
+		l.sentUpToNanosByMember = map[uint64]int64{}
 	}
 	for _, s := range l.samples {
-		if s.at > l.sentTo[node] {
-			reads, l.sentTo[node] = append(reads, s.reads...), s.at
+		if s.takenAtNanos > l.sentUpToNanosByMember[node] {
+			reads, l.sentUpToNanosByMember[node] = append(reads, s.encodedKeys...), s.takenAtNanos
 		}
 	}
 	return reads
 }
 
 // applyReads counts the reads in another member's answer as accesses on this node.
-func (g *Group) applyReads(h *Hello) {
-	reads := h.Reads
-	if h.Reads = ""; reads == "" { // the answer is kept, but its reads are not needed again
+func (g *Group) applyReads(h *HelloReply) {
+	reads := h.SampledReadKeys
+	if h.SampledReadKeys = ""; reads == "" { // the answer is kept, but its reads are not needed again
 		return
 	}
 	defer g.machine.RUnlock()

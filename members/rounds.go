@@ -19,26 +19,26 @@ import (
 // round sends RAFT HELLO to all members at once.
 func (g *Group) round() {
 	targets := g.targets()
-	for address, c := range g.conns {
+	for address, c := range g.connsByAddress {
 		if !slices.Contains(targets, address) {
 			c.Close()
-			delete(g.conns, address)
+			delete(g.connsByAddress, address)
 		}
 	}
 	after := make([]*client.Conn, len(targets))
 	var all sync.WaitGroup
 	for i, address := range targets {
-		c := g.conns[address]
+		c := g.connsByAddress[address]
 		all.Go(func() { after[i] = g.sendHello(address, c) })
 	}
 	all.Wait()
 	for i, address := range targets {
-		if delete(g.conns, address); after[i] != nil {
-			g.conns[address] = after[i]
+		if delete(g.connsByAddress, address); after[i] != nil {
+			g.connsByAddress[address] = after[i]
 		}
 	}
 	g.mu.Lock()
-	maps.DeleteFunc(g.failed, func(address string, _ error) bool { return !slices.Contains(targets, address) })
+	maps.DeleteFunc(g.helloErrsByAddress, func(address string, _ error) bool { return !slices.Contains(targets, address) })
 	g.mu.Unlock()
 }
 
@@ -55,11 +55,12 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	}
 	defer context.AfterFunc(g.ctx, func() { c.Close() })()
 	self, sentAt := g.Self(), g.Clock.Mono()
-	own := introduction{cluster: g.replica.Cluster(), node: self.Node, raft: self.Raft, client: self.Client, run: g.Run,
-		member: g.memberAt(address)}
+	own := helloRequest{groupID: g.replica.Cluster(), nodeID: self.NodeID, raftAddress: self.RaftAddress,
+		clientAddress: self.ClientAddress, runID: g.RunID,
+		expectedMemberID: g.memberAt(address)}
 	start := time.Now()
 	r, err := c.Do(dialMax, own.args()...)
-	var h *Hello
+	var h *HelloReply
 	if err == nil {
 		h, err = parseHello(r)
 	}
@@ -69,7 +70,7 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		return nil
 	}
 	switch {
-	case h.Cluster == g.replica.Cluster():
+	case h.GroupID == g.replica.Cluster():
 		took := time.Since(start)
 		g.applyReads(h)
 		g.recordStatus(h, sentAt, took)
@@ -84,38 +85,40 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 func (g *Group) recordResult(address string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.failed[address] = err; err == nil {
-		delete(g.failed, address)
+	if g.helloErrsByAddress[address] = err; err == nil {
+		delete(g.helloErrsByAddress, address)
 	}
 }
 
 // recordStatus stores the answer of another member. sentAt is the monotonic time of the request,
 // and took its round trip.
-func (g *Group) recordStatus(h *Hello, sentAt int64, took time.Duration) {
+func (g *Group) recordStatus(h *HelloReply, sentAt int64, took time.Duration) {
 	g.mu.Lock()
-	g.peerStatus[h.Node] = PeerStatus{Hello: *h, roundTrips: g.peerStatus[h.Node].withSample(took), at: g.Clock.Mono()}
-	if leader := g.replica.Leader(); leader.Known && leader.ID == h.Node && g.catchUp.at == 0 {
-		g.catchUp.applied, g.catchUp.at = h.Applied, sentAt
+	g.peerStatus[h.NodeID] = PeerStatus{
+		HelloReply: *h, roundTripStats: g.peerStatus[h.NodeID].withSample(took), receivedAtNanos: g.Clock.Mono(),
+	}
+	if leader := g.replica.Leader(); leader.Known && leader.ID == h.NodeID && g.catchUpTarget.at == 0 {
+		g.catchUpTarget.applied, g.catchUpTarget.at = h.AppliedIndex, sentAt
 	}
 	g.mu.Unlock()
 	if h.RequesterRole == roleRemoved {
 		g.replica.MarkRemoved()
 	}
 	for _, m := range h.Members {
-		known := g.replica.Address(m.Node)
-		if m.Raft != "" && m.Node != g.replica.ID() && (known == "" || m.Node == h.Node && known != m.Raft) {
-			g.replica.SetAddress(m.Node, m.Raft)
+		known := g.replica.Address(m.NodeID)
+		if m.RaftAddress != "" && m.NodeID != g.replica.ID() && (known == "" || m.NodeID == h.NodeID && known != m.RaftAddress) {
+			g.replica.SetAddress(m.NodeID, m.RaftAddress)
 		}
 	}
 }
 
 // requestJoin asks a member to add this node, if this node is not a member yet.
-func (g *Group) requestJoin(c *client.Conn, h *Hello, self sm.Member) {
+func (g *Group) requestJoin(c *client.Conn, h *HelloReply, self sm.Member) {
 	if h.RequesterRole != roleUnknown || h.State != stateMember || g.role() != 0 {
 		return
 	}
-	_, err := c.Do(2*ChangeMax, "RAFT", "ADD", FormatID(self.Node), self.Raft, self.Client, self.Name)
-	if g.loggedErrors.isNew("RAFT ADD "+FormatID(h.Node), err) {
+	_, err := c.Do(2*ChangeMax, "RAFT", "ADD", FormatID(self.NodeID), self.RaftAddress, self.ClientAddress, self.Name)
+	if g.loggedErrors.isNew("RAFT ADD "+FormatID(h.NodeID), err) {
 		g.Log.Warn("The cluster has not added this node yet; retrying", "err", err)
 	}
 }
@@ -137,7 +140,7 @@ func (g *Group) probeClosedPorts() bool {
 func (g *Group) closedAddresses() (closed []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for address, err := range g.failed {
+	for address, err := range g.helloErrsByAddress {
 		if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) { // EOF: the process exited during the request
 			closed = append(closed, address)
 		}
@@ -148,8 +151,8 @@ func (g *Group) closedAddresses() (closed []string) {
 // errorDeduper keeps an error that recurs every second from being logged every second. The zero
 // value is ready; any goroutine may use it.
 type errorDeduper struct {
-	mu   sync.Mutex
-	last map[string]string // the last error of each operation
+	mu                   sync.Mutex
+	lastErrorByOperation map[string]string // the last error of each operation
 }
 
 // isNew reports whether err should be logged: it differs from the last error of the same operation.
@@ -157,14 +160,14 @@ func (c *errorDeduper) isNew(about string, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
-		delete(c.last, about)
+		delete(c.lastErrorByOperation, about)
 		return false
 	}
-	if c.last == nil {
-		c.last = map[string]string{}
+	if c.lastErrorByOperation == nil {
+		c.lastErrorByOperation = map[string]string{}
 	}
-	known := c.last[about] == err.Error()
-	c.last[about] = err.Error()
+	known := c.lastErrorByOperation[about] == err.Error()
+	c.lastErrorByOperation[about] = err.Error()
 	return !known
 }
 
@@ -172,7 +175,7 @@ func (c *errorDeduper) isNew(about string, err error) bool {
 // status from any member, and nothing else explains why. A member that does not answer at all is
 // not logged here: it gets an alarm.
 func (g *Group) logRefusal(address string, err error) {
-	refusal := client.Refusal("")
+	refusal := client.ErrorReply("")
 	if err != nil && !errors.As(err, &refusal) || strings.HasPrefix(string(refusal), "LOADING") ||
 		!g.loggedErrors.isNew("RAFT HELLO "+address, err) {
 		return

@@ -34,7 +34,7 @@ func TestRefusalIsLogged(t *testing.T) {
 	for _, reply := range []string{"NOAUTH Authentication required.", "WRONGPASS invalid username-password pair"} {
 		log.Reset()
 		for range 2 {
-			g.logRefusal("a:1", fmt.Errorf("a:1: %w", client.Refusal(reply)))
+			g.logRefusal("a:1", fmt.Errorf("a:1: %w", client.ErrorReply(reply)))
 		}
 		if said := log.String(); strings.Count(said, reply) != 1 || !strings.Contains(said, "set masterauth") {
 			t.Errorf("of two times %s the log says\n%s", reply, said)

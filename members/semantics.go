@@ -16,14 +16,14 @@ func (g *Group) RaiseSemantics() {
 	}
 	all := g.machine.KnownSemantics()
 	for _, m := range g.Members() {
-		if m.Node == g.replica.ID() {
+		if m.NodeID == g.replica.ID() {
 			continue
 		}
-		h, ok := g.RecentStatus(m.Node)
+		h, ok := g.RecentStatus(m.NodeID)
 		if !ok {
 			return
 		}
-		all = min(all, h.Semantics)
+		all = min(all, h.NewestSemantics)
 	}
 	if all > g.machine.Semantics() {
 		g.Log.Info("All members know a later semantics version: it is in force from now on", "version", all)
@@ -36,7 +36,7 @@ func (g *Group) RaiseSemantics() {
 func (g *Group) RaiseSemanticsIfSingleNode() {
 	m, known := g.replica.Membership(), g.machine.KnownSemantics()
 	if len(m.Voters)+len(m.Learners) == 1 && known > g.machine.Semantics() {
-		_ = g.Await(semanticsRequest(known)...)
+		_ = g.SubmitAndWait(semanticsRequest(known)...)
 	}
 }
 
@@ -45,10 +45,10 @@ func semanticsRequest(version uint64) [][]byte {
 }
 
 // checkSemantics refuses to join a group whose semantics version this program does not know.
-func (g *Group) checkSemantics(h *Hello) error {
-	if h.SemanticsUsed > g.Semantics {
+func (g *Group) checkSemantics(h *HelloReply) error {
+	if h.GroupSemantics > g.NewestSemantics {
 		return fmt.Errorf("cannot join: the cluster is at semantics version %d, and this program knows %d; start a newer one",
-			h.SemanticsUsed, g.Semantics)
+			h.GroupSemantics, g.NewestSemantics)
 	}
 	return nil
 }

@@ -23,13 +23,13 @@ func (g *Group) StartClock() error {
 	if len(g.replica.Membership().Voters) > 1 || !g.IsLeader() {
 		return nil
 	}
-	g.Clock.live.Store(true)
-	wall := g.Clock.Wall()
+	g.Clock.continuesGroupTime.Store(true)
+	wall := g.Clock.WallClock()
 	if wall.UnixMilli() <= g.Clock.Estimate() {
 		return nil
 	}
 	g.Clock.advanceTo(wall.UnixNano()) // otherwise log time would lag by a fraction of a millisecond
-	if err := g.Await(clockRequest(wall.UnixMilli())...); err != nil {
+	if err := g.SubmitAndWait(clockRequest(wall.UnixMilli())...); err != nil {
 		return fmt.Errorf("set log time: %w", err)
 	}
 	return nil
@@ -65,14 +65,14 @@ func (g *Group) SlewClock(every time.Duration) {
 // learnTime takes log time from a member that knows it, if this node does not. It reports whether
 // this node knows it afterwards.
 func (g *Group) learnTime() bool {
-	if g.Clock.live.Load() {
+	if g.Clock.continuesGroupTime.Load() {
 		return true
 	}
 	if known, _ := g.reportedTimes(); known > 0 {
 		g.Clock.Observe(known)
-		g.Clock.live.Store(true)
+		g.Clock.continuesGroupTime.Store(true)
 	}
-	return g.Clock.live.Load()
+	return g.Clock.continuesGroupTime.Load()
 }
 
 // resumeTime returns the log time from which a new leader continues. A node that was up while the
@@ -80,7 +80,7 @@ func (g *Group) learnTime() bool {
 // members' wall clocks, so that one wrong clock has no effect.
 func (g *Group) resumeTime() int64 {
 	now := g.Clock.Estimate()
-	if !g.Clock.live.Load() {
+	if !g.Clock.continuesGroupTime.Load() {
 		g.Log.Info("This node leads a group that was down, and asks the others for the time")
 		now = max(now, g.queryTime())
 	}
@@ -106,12 +106,12 @@ func (g *Group) queryTime() int64 {
 // reportedTimes returns the latest estimate of the members that know log time, or 0, and the wall
 // clocks of all members.
 func (g *Group) reportedTimes() (known int64, walls []int64) {
-	walls = []int64{g.Clock.Wall().UnixMilli()}
+	walls = []int64{g.Clock.WallClock().UnixMilli()}
 	for _, voter := range g.replica.Membership().Voters {
 		if h, ok := g.RecentStatus(voter); ok && voter != g.replica.ID() {
-			walls = append(walls, h.Wall+h.Age.Milliseconds())
-			if h.Live {
-				known = max(known, h.Estimate+h.Age.Milliseconds())
+			walls = append(walls, h.WallClockMillis+h.Age.Milliseconds())
+			if h.ContinuesGroupTime {
+				known = max(known, h.LogTimeMillis+h.Age.Milliseconds())
 			}
 		}
 	}
@@ -125,14 +125,14 @@ func (g *Group) slewTarget() (target time.Time, ok bool) {
 	if !leader.Known {
 		return target, false
 	}
-	if !leader.Self {
+	if !leader.IsSelf {
 		h, ok := g.RecentStatus(leader.ID)
 		// the estimate is truncated to milliseconds, which loses half a millisecond on average
-		return time.UnixMilli(h.Estimate + h.Age.Milliseconds()).Add(time.Millisecond / 2), ok && h.Live
+		return time.UnixMilli(h.LogTimeMillis + h.Age.Milliseconds()).Add(time.Millisecond / 2), ok && h.ContinuesGroupTime
 	}
 	_, walls := g.reportedTimes()
 	target = time.UnixMilli(median(walls))
-	if own := g.Clock.Wall(); own.Sub(target).Abs() < 2*time.Millisecond {
+	if own := g.Clock.WallClock(); own.Sub(target).Abs() < 2*time.Millisecond {
 		target = own // the same time, but not truncated to milliseconds
 	}
 	return target, len(walls) > len(g.replica.Membership().Voters)/2

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/members/alarm"
 )
 
-// Tick is Raft's unit of time.
+// Tick is RaftAddress's unit of time.
 const Tick = 10 * time.Millisecond
 
 const (
@@ -17,66 +17,66 @@ const (
 	tripSamplesMin        = 5  // round trips that are measured before the result is used
 )
 
-// Timing is how long the members of a group wait for each other: the directives heartbeat-interval
-// and election-timeout. They belong to the group and are stored in its log, but Raft needs them
-// before it can read the log. So startup takes them from the configuration, or else from the file
-// MEMBERS.
-type Timing struct{ Heartbeat, Election time.Duration }
+// RaftTiming is how long the members of a group wait for each other: the directives
+// heartbeat-interval and election-timeout. They belong to the group and are stored in its log, but
+// RaftAddress needs them before it can read the log. So startup takes them from the configuration,
+// or else from the file MEMBERS.
+type RaftTiming struct{ HeartbeatInterval, ElectionTimeout time.Duration }
 
-func timingOf(view *conf.View) Timing {
+func timingOf(view *conf.View) RaftTiming {
 	ms := func(name string) time.Duration { return time.Duration(view.Int(name)) * time.Millisecond }
-	return Timing{ms("heartbeat-interval"), ms("election-timeout")}
+	return RaftTiming{ms("heartbeat-interval"), ms("election-timeout")}
 }
 
 // startTiming returns the timing to start with. last is the timing in the file MEMBERS, or zero if
 // there is none.
-func startTiming(view *conf.View, last Timing) Timing {
+func startTiming(view *conf.View, last RaftTiming) RaftTiming {
 	t, standard := timingOf(view), timingOf(conf.Default().View())
-	if t.Heartbeat == standard.Heartbeat && last.Heartbeat > 0 {
-		t.Heartbeat = last.Heartbeat
+	if t.HeartbeatInterval == standard.HeartbeatInterval && last.HeartbeatInterval > 0 {
+		t.HeartbeatInterval = last.HeartbeatInterval
 	}
-	if t.Election == standard.Election && last.Election > 0 {
-		t.Election = last.Election
+	if t.ElectionTimeout == standard.ElectionTimeout && last.ElectionTimeout > 0 {
+		t.ElectionTimeout = last.ElectionTimeout
 	}
 	return t
 }
 
 // Ticks returns both times in ticks.
-func (t Timing) Ticks() (heartbeat, election uint64) {
-	heartbeat = uint64(max(1, t.Heartbeat/Tick))
-	return heartbeat, max(uint64(t.Election/Tick), electionHeartbeatsMin*heartbeat)
+func (t RaftTiming) Ticks() (heartbeat, election uint64) {
+	heartbeat = uint64(max(1, t.HeartbeatInterval/Tick))
+	return heartbeat, max(uint64(t.ElectionTimeout/Tick), electionHeartbeatsMin*heartbeat)
 }
 
 // slowLinkAlarms returns an alarm if a member's round trip is too long for the timing: the others
 // would consider it lost although it is up.
-func (t Timing) slowLinkAlarms(trip time.Duration) (list []alarm.Alarm) {
-	if trip*electionTrips <= t.Election {
+func (t RaftTiming) slowLinkAlarms(trip time.Duration) (list []alarm.Alarm) {
+	if trip*electionTrips <= t.ElectionTimeout {
 		return nil
 	}
 	fit := func(d time.Duration) int64 { return int64((d + Tick - 1) / Tick * Tick / time.Millisecond) }
 	return []alarm.Alarm{{Name: slowLink, Reason: fmt.Sprintf("a round trip to this member takes %s, too long for an election-timeout "+
 		"of %s: CONFIG SET heartbeat-interval %d election-timeout %d, and restart the members one after the other",
-		trip.Round(time.Millisecond), t.Election, fit(trip), fit(trip*electionTrips))}}
+		trip.Round(time.Millisecond), t.ElectionTimeout, fit(trip), fit(trip*electionTrips))}}
 }
 
-// roundTrips measures round trips to a member. A single slow answer says little about the network,
-// so the shortest recent round trip is used.
-type roundTrips struct {
-	shortest time.Duration
-	count    int
+// roundTripStats measures round trips to a member. A single slow answer says little about the
+// network, so the shortest recent round trip is used.
+type roundTripStats struct {
+	shortestRoundTrip time.Duration
+	sampleCount       int
 }
 
-func (t roundTrips) withSample(took time.Duration) roundTrips {
-	if longer := t.shortest + t.shortest/8; t.count > 0 && took > longer {
+func (t roundTripStats) withSample(took time.Duration) roundTripStats {
+	if longer := t.shortestRoundTrip + t.shortestRoundTrip/8; t.sampleCount > 0 && took > longer {
 		took = longer
 	}
-	return roundTrips{took, t.count + 1}
+	return roundTripStats{took, t.sampleCount + 1}
 }
 
 // RoundTrip returns the usual round trip to the member, or 0 while too few were measured.
-func (t roundTrips) RoundTrip() time.Duration {
-	if t.count < tripSamplesMin {
+func (t roundTripStats) RoundTrip() time.Duration {
+	if t.sampleCount < tripSamplesMin {
 		return 0
 	}
-	return t.shortest
+	return t.shortestRoundTrip
 }

@@ -12,14 +12,14 @@ func TestTiming(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		options             string
-		last                Timing
+		last                RaftTiming
 		heartbeat, election uint64 // in ticks
 	}{
-		{"", Timing{}, 5, 50},
-		{"", Timing{100 * ms, 1000 * ms}, 10, 100},
-		{"--heartbeat-interval 200 --election-timeout 2000", Timing{100 * ms, 1000 * ms}, 20, 200},
-		{"--election-timeout 3000", Timing{100 * ms, 1000 * ms}, 10, 300},
-		{"--heartbeat-interval 400", Timing{}, 40, 200}, // not less than five heartbeats
+		{"", RaftTiming{}, 5, 50},
+		{"", RaftTiming{100 * ms, 1000 * ms}, 10, 100},
+		{"--heartbeat-interval 200 --election-timeout 2000", RaftTiming{100 * ms, 1000 * ms}, 20, 200},
+		{"--election-timeout 3000", RaftTiming{100 * ms, 1000 * ms}, 10, 300},
+		{"--heartbeat-interval 400", RaftTiming{}, 40, 200}, // not less than five heartbeats
 	} {
 		set, _, err := conf.Load(strings.Fields(c.options), nil)
 		if err != nil {
@@ -35,7 +35,7 @@ func TestTiming(t *testing.T) {
 // names values that would fit. A single late answer raises none.
 func TestSlowLink(t *testing.T) {
 	standard := timingOf(conf.Default().View())
-	far, near := roundTrips{}, roundTrips{}
+	far, near := roundTripStats{}, roundTripStats{}
 	for i := range 50 {
 		if typical := far.RoundTrip(); i < tripSamplesMin && typical != 0 {
 			t.Errorf("after %d round trips %s is typical", i, typical)
@@ -55,7 +55,7 @@ func TestSlowLink(t *testing.T) {
 		!strings.Contains(got[0].Reason, "heartbeat-interval 120 election-timeout 1200") {
 		t.Errorf("a member 120 ms away: %v", got)
 	}
-	if got := (Timing{120 * time.Millisecond, 1200 * time.Millisecond}).slowLinkAlarms(far.RoundTrip()); got != nil {
+	if got := (RaftTiming{120 * time.Millisecond, 1200 * time.Millisecond}).slowLinkAlarms(far.RoundTrip()); got != nil {
 		t.Errorf("with the settings that were advised: %v", got)
 	}
 }

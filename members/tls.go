@@ -13,8 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 )
 
-// With tls-cluster, members use TLS between themselves: on Raft's port, and for their requests to
-// the client port. Both sides present a certificate signed by tls-ca-cert-file.
+// With tls-cluster, members use TLS between themselves: on RaftAddress's port, and for their
+// requests to the client port. Both sides present a certificate signed by tls-ca-cert-file.
 
 // ClientPort returns the client port to which other members connect: tls-port if tls-cluster is
 // set.
@@ -34,36 +34,38 @@ func (g *Group) PlainPort() int {
 	return 0
 }
 
-// raftTLS names the files of the Raft transport. It returns nil without tls-cluster.
-func raftTLS(view *conf.View) (*replica.TLS, error) {
+// raftTLS names the files of the RaftAddress transport. It returns nil without tls-cluster.
+func raftTLS(view *conf.View) (*replica.TLSFiles, error) {
 	if !view.Bool("tls-cluster") {
 		return nil, nil
 	}
-	files := &replica.TLS{CA: view.String("tls-ca-cert-file"), Certificate: view.String("tls-cert-file"), Key: view.String("tls-key-file")}
-	if view.Int("tls-port") == 0 || files.CA == "" || files.Certificate == "" || files.Key == "" {
+	files := &replica.TLSFiles{
+		CAFile: view.String("tls-ca-cert-file"), CertFile: view.String("tls-cert-file"), KeyFile: view.String("tls-key-file"),
+	}
+	if view.Int("tls-port") == 0 || files.CAFile == "" || files.CertFile == "" || files.KeyFile == "" {
 		return nil,
 			errors.New("tls-cluster needs tls-port, tls-cert-file, tls-key-file and tls-ca-cert-file: members show each other certificates")
 	}
-	files.Names = strings.Fields(view.String("tls-cluster-allowed-names"))
+	files.AllowedNames = strings.Fields(view.String("tls-cluster-allowed-names"))
 	return files, nil
 }
 
 // warnAboutTLS warns about a certificate that other members would refuse, since their refusal does
 // not say why. It also warns if clients could impersonate members.
 func (g *Group) warnAboutTLS() {
-	files := g.Own.TLS
+	files := g.OwnAddresses.TLS
 	if files == nil {
 		return
 	}
-	pair, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
+	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
 	if err != nil {
 		return // startup fails with that error elsewhere
 	}
-	host, _, _ := net.SplitHostPort(g.Own.Raft)
+	host, _, _ := net.SplitHostPort(g.OwnAddresses.RaftAddress)
 	if problem := certificateProblem(pair.Leaf, host); problem != "" {
-		g.Log.Warn("Other members will refuse this node's certificate: "+problem, "tls-cert-file", files.Certificate)
+		g.Log.Warn("Other members will refuse this node's certificate: "+problem, "tls-cert-file", files.CertFile)
 	}
-	if len(files.Names) == 0 && g.Conf.String("tls-auth-clients") != "no" {
+	if len(files.AllowedNames) == 0 && g.Conf.String("tls-auth-clients") != "no" {
 		g.Log.Warn("Clients have certificates of the authority that the Raft port trusts, so they could speak as members: set " +
 			"tls-cluster-allowed-names to the names of the members")
 	}

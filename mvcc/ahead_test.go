@@ -17,12 +17,13 @@ func (fs *countingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	return fs.FS.Create(name, category)
 }
 
-// TestFlushWaitsForLog: before a flush makes its file, the store calls WaitForLog and waits for it.
+// TestFlushWaitsForLog: before a flush makes its file, the store calls AwaitLogDurable and waits
+// for it.
 func TestFlushWaitsForLog(t *testing.T) {
 	fs := &countingFS{FS: vfs.NewMem()}
 	asked, made := 0, 0
-	o := Options{Dir: "store", FS: fs, Seed: 7, HeapMemory: true}
-	o.WaitForLog = func() { asked, made = asked+1, fs.made }
+	o := Options{Dir: "store", FS: fs, KeyHashSeed: 7, UseGoHeap: true}
+	o.AwaitLogDurable = func() { asked, made = asked+1, fs.made }
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +35,7 @@ func TestFlushWaitsForLog(t *testing.T) {
 	b := s.Begin()
 	s.Lock()
 	tx := b.Tx()
-	tx.Put(tx.Keyspace(0), []byte("k"), Attr{Type: String}, []byte("v"))
+	tx.Put(tx.Keyspace(0), []byte("k"), KeyAttrs{Type: String}, []byte("v"))
 	tx.Commit()
 	s.Unlock()
 	if err := b.Commit(1); err != nil {

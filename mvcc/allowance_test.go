@@ -26,11 +26,11 @@ func TestAllowance(t *testing.T) {
 	s := newStore(t)
 	long := bytes.Repeat([]byte("x"), 10_000)
 	apply(t, s, func(tx *Tx) {
-		tx.Put(1, []byte("s"), Attr{Type: String}, long)
-		h := tx.Make(1, []byte("h"), Attr{Type: Hash})
-		tx.PutElement(h.Ref, Element{Name: []byte("a")})
-		l := tx.Make(1, []byte("l"), Attr{Type: List})
-		tx.PutElement(l.Ref, Element{Major: 7, Value: []byte("a")})
+		tx.Put(1, []byte("s"), KeyAttrs{Type: String}, long)
+		h := tx.Make(1, []byte("h"), KeyAttrs{Type: Hash})
+		tx.PutElement(h.KeyHandle, Element{Name: []byte("a")})
+		l := tx.Make(1, []byte("l"), KeyAttrs{Type: List})
+		tx.PutElement(l.KeyHandle, Element{OrderKey: 7, Value: []byte("a")})
 	})
 	apply(t, s, func(tx *Tx) {
 		before := text(tx.Collection(must3(tx.View().Lookup(1, []byte("h")))))
@@ -41,18 +41,18 @@ func TestAllowance(t *testing.T) {
 			cost int
 			do   func()
 		}{
-			"Put":           {changeCost + 1 + 20, func() { tx.Put(1, key, Attr{Type: String}, long[:10]) }},
-			"Patch":         {changeCost + 1 + 2, func() { tx.Patch(1, key, Attr{Type: String}, long, 5, []byte("y")) }},
-			"SetAttr":       {changeCost + 1, func() { tx.SetAttr(1, key, Attr{Type: String}) }},
+			"Put":           {changeCost + 1 + 20, func() { tx.Put(1, key, KeyAttrs{Type: String}, long[:10]) }},
+			"Patch":         {changeCost + 1 + 2, func() { tx.Patch(1, key, KeyAttrs{Type: String}, long, 5, []byte("y")) }},
+			"SetAttr":       {changeCost + 1, func() { tx.SetAttr(1, key, KeyAttrs{Type: String}) }},
 			"Delete":        {changeCost + 1, func() { tx.Delete(1, key) }},
-			"Make":          {changeCost + 1, func() { tx.Make(1, key, Attr{Type: Set}) }},
-			"PutElement":    {changeCost + 3, func() { tx.PutElement(h.Ref, Element{Name: []byte("b"), Value: []byte("xy")}) }},
-			"DeleteElement": {changeCost + 1, func() { tx.DeleteElement(h.Ref, Element{Name: []byte("a")}) }},
-			"Push":          {changeCost + 2, func() { tx.Push(&l, true, Element{Major: 8, Value: []byte("xy")}) }},
+			"Make":          {changeCost + 1, func() { tx.Make(1, key, KeyAttrs{Type: Set}) }},
+			"PutElement":    {changeCost + 3, func() { tx.PutElement(h.KeyHandle, Element{Name: []byte("b"), Value: []byte("xy")}) }},
+			"DeleteElement": {changeCost + 1, func() { tx.DeleteElement(h.KeyHandle, Element{Name: []byte("a")}) }},
+			"Push":          {changeCost + 2, func() { tx.Push(&l, true, Element{OrderKey: 8, Value: []byte("xy")}) }},
 			"Pop":           {changeCost + 1, func() { tx.Pop(&l, true) }},
 		} {
 			for _, less := range []int{0, 1} {
-				var m Mark
+				var m Savepoint
 				tx.MarkIn(&m)
 				a := NewAllowance(int64(c.cost - less))
 				tx.SetAllowance(&a)
@@ -60,7 +60,7 @@ func TestAllowance(t *testing.T) {
 					t.Errorf("%s with %d bytes of %d: stopped is %t", name, c.cost-less, c.cost, stopped)
 				}
 				tx.SetAllowance(nil)
-				if less > 0 && len(tx.Changes()) != m.changes {
+				if less > 0 && len(tx.Changes()) != m.changeCount {
 					t.Errorf("%s was stopped, and made a change", name)
 				}
 				tx.Rollback(m)
@@ -85,15 +85,15 @@ func TestGapsAreZeros(t *testing.T) {
 		return b
 	}
 	patch := func(tx *Tx, at int, part string) {
-		tx.Patch(1, []byte("k"), Attr{Type: String}, value(tx), at, []byte(part))
+		tx.Patch(1, []byte("k"), KeyAttrs{Type: String}, value(tx), at, []byte(part))
 	}
 	want := make([]byte, all)
 	copy(want, bytes.Repeat([]byte("x"), first))
 	want[all-1] = 'z'
-	apply(t, s, func(tx *Tx) { tx.Put(1, []byte("k"), Attr{Type: String}, want[:first]) })
+	apply(t, s, func(tx *Tx) { tx.Put(1, []byte("k"), KeyAttrs{Type: String}, want[:first]) })
 	apply(t, s, func(tx *Tx) {
 		patch(tx, all-20_000, "y") // makes room for more
-		var m Mark
+		var m Savepoint
 		tx.MarkIn(&m)
 		patch(tx, all-10_000, "what is taken back")
 		tx.Rollback(m)

@@ -14,33 +14,33 @@ import (
 // Batch holds the changes of one committed Raft batch. They reach Pebble together with the applied
 // index.
 type Batch struct {
-	s        *Store
-	db       *pebble.Batch // nil between Commit and Begin
-	overflow *pebble.Batch // rows that do not fit into db; nil if there are none
-	err      error         // from committing overflow rows
+	store         *Store
+	pebbleBatch   *pebble.Batch // nil between Commit and Begin
+	overflowBatch *pebble.Batch // rows that do not fit into db; nil if there are none
+	overflowErr   error         // from committing overflow rows
 
 	overflowBytes int // bytes of overflow rows committed so far
 	tx            Tx
-	meta          []metaRow
-	deletions     []deletedRow // records and rows that Commit deletes
+	metaRows      []metaRow
+	rowsToDelete  []deletedRow // records and rows that Commit deletes
 
-	chunkBuf    []byte   // the value of the open chunk's row
-	chunk       chunk    // the open chunk; it has no records if none is open
-	lastInChunk Revision // the last record of the open chunk
-	recordCount int      // number of records added and freed, which bounds the cleaning in Commit
+	chunkBuf       []byte      // the value of the open chunk's row
+	openChunk      recordChunk // the open chunk; it has no records if none is open
+	lastRevInChunk Revision    // the last record of the open chunk
+	recordCount    int         // number of records added and freed, which bounds the cleaning in Commit
 }
 
 // deletedRow identifies a record or a v row.
 type deletedRow struct {
-	kind byte // p: all patches of the v row of rev
-	rev  Revision
+	rowKind byte // p: all patches of the v row of rev
+	rev     Revision
 }
 
 type metaRow struct {
-	name     string
-	value    []byte
-	dropped  bool
-	uncached bool // Meta does not return it
+	name       string
+	value      []byte
+	isDeletion bool
+	uncached   bool // Meta does not return it
 }
 
 // Names of the store's own m rows. Callers' names cannot begin with a zero byte.
@@ -54,11 +54,11 @@ const (
 // Begin opens the batch. Only one is open at a time, and Begin returns the same object each time.
 func (s *Store) Begin() *Batch {
 	b := &s.batch
-	if b.db != nil {
-		panic(fmt.Sprintf("mvcc: a batch is open at revision %d", s.current))
+	if b.pebbleBatch != nil {
+		panic(fmt.Sprintf("mvcc: a batch is open at revision %d", s.currentRev))
 	}
-	b.db = s.db.NewBatch()
-	b.meta, b.deletions, b.recordCount, b.overflowBytes = b.meta[:0], b.deletions[:0], 0, 0
+	b.pebbleBatch = s.db.NewBatch()
+	b.metaRows, b.rowsToDelete, b.recordCount, b.overflowBytes = b.metaRows[:0], b.rowsToDelete[:0], 0, 0
 	return b
 }
 
@@ -66,44 +66,44 @@ func (s *Store) Begin() *Batch {
 // object each time. Tx and the transaction's methods need Lock.
 func (b *Batch) Tx() *Tx {
 	tx := &b.tx
-	if tx.open {
-		panic(fmt.Sprintf("mvcc: a transaction is open at revision %d", b.s.current))
+	if tx.isOpen {
+		panic(fmt.Sprintf("mvcc: a transaction is open at revision %d", b.store.currentRev))
 	}
-	tx.open = true
+	tx.isOpen = true
 	tx.reset()
-	b.s.sweep()
+	b.store.sweep()
 	return tx
 }
 
 // SetMeta writes an m row with the batch; it copies value. Meta shows it after Commit.
 func (b *Batch) SetMeta(name string, value []byte) {
 	checkMeta(name)
-	b.meta = append(b.meta, metaRow{name: name, value: bytes.Clone(value)})
+	b.metaRows = append(b.metaRows, metaRow{name: name, value: bytes.Clone(value)})
 }
 
 // putMeta is SetMeta for a transaction. If the previous transaction wrote the same row, as scripts
 // that read the time do, only the last value is stored.
 func (b *Batch) putMeta(name, value []byte) {
-	if n := len(b.meta); n > 0 {
-		if last := &b.meta[n-1]; last.name == string(name) && !last.dropped && !last.uncached {
+	if n := len(b.metaRows); n > 0 {
+		if last := &b.metaRows[n-1]; last.name == string(name) && !last.isDeletion && !last.uncached {
 			last.value = append(last.value[:0], value...)
 			return
 		}
 	}
-	b.meta = append(b.meta, metaRow{name: string(name), value: bytes.Clone(value)})
+	b.metaRows = append(b.metaRows, metaRow{name: string(name), value: bytes.Clone(value)})
 }
 
 // StoreMeta is SetMeta for a row whose owner already has the value in memory. Meta does not return
 // it; after a restart TakeMetas does. The value must not change before Commit.
 func (b *Batch) StoreMeta(name string, value []byte) {
 	checkMeta(name)
-	b.meta = append(b.meta, metaRow{name: name, value: value, uncached: true})
+	b.metaRows = append(b.metaRows, metaRow{name: name, value: value, uncached: true})
 }
 
 // DropMeta removes an m row with the batch.
 func (b *Batch) DropMeta(name string) {
 	checkMeta(name)
-	b.meta = append(b.meta, metaRow{name: name, dropped: true})
+	b.metaRows = append(b.metaRows, metaRow{name: name, isDeletion: true})
 }
 
 func checkMeta(name string) {
@@ -115,63 +115,64 @@ func checkMeta(name string) {
 // requireFormat raises the directory's format, so that versions which know only lower formats
 // refuse to open it.
 func (b *Batch) requireFormat(format byte) {
-	if b.s.format < format {
-		b.s.format = format
-		b.meta = append(b.meta, metaRow{name: metaFormat, value: []byte{format}})
+	if b.store.formatVersion < format {
+		b.store.formatVersion = format
+		b.metaRows = append(b.metaRows, metaRow{name: metaFormat, value: []byte{format}})
 	}
 }
 
 // Commit writes the batch to Pebble, without waiting for the disk, and publishes its revision. Call
 // it without Lock. After an error the store must not be used any more.
 func (b *Batch) Commit(applied uint64) error {
-	s := b.s
-	if b.tx.open {
+	s := b.store
+	if b.tx.isOpen {
 		panic(fmt.Sprintf("mvcc: batch %d committed with a transaction open", applied))
 	}
-	if last := s.applied.Load(); applied < last {
+	if last := s.appliedIndex.Load(); applied < last {
 		panic(fmt.Sprintf("mvcc: applied index %d follows %d", applied, last))
 	}
 	b.closeChunk()
-	if b.commitOverflow(); b.err != nil {
-		return fmt.Errorf("commit rows of batch %d: %w", applied, b.err)
+	if b.commitOverflow(); b.overflowErr != nil {
+		return fmt.Errorf("commit rows of batch %d: %w", applied, b.overflowErr)
 	}
 	b.removeDead()
 	b.removeRows()
 	if err := b.clean(); err != nil {
 		return fmt.Errorf("commit batch %d: %w", applied, err)
 	}
-	for _, m := range b.meta {
-		if m.dropped {
-			op := b.db.DeleteDeferred(1 + len(m.name))
+	for _, m := range b.metaRows {
+		if m.isDeletion {
+			op := b.pebbleBatch.DeleteDeferred(1 + len(m.name))
 			copy(op.Key, "m"+m.name)
 			finish(op)
 			continue
 		}
-		setMeta(b.db, m.name, m.value)
+		setMeta(b.pebbleBatch, m.name, m.value)
 	}
-	st := state{applied: applied, revision: s.current, compacted: s.compacted, chain: s.chain, flushSpaces: s.flushSpaces}
+	st := storeStateRow{appliedIndex: applied, revision: s.currentRev, compactedRev: s.compactedRev, chainHash: s.chainHash,
+		flushKeyspaceCount: s.flushKeyspaceCount}
 	var buf [64]byte
-	setMeta(b.db, metaState, st.append(buf[:0]))
-	if err := b.commitRows(b.db); err != nil {
+	setMeta(b.pebbleBatch, metaState, st.append(buf[:0]))
+	if err := b.commitRows(b.pebbleBatch); err != nil {
 		return fmt.Errorf("commit batch %d: %w", applied, err)
 	}
-	b.db = nil
-	if len(b.meta) > 0 {
+	b.pebbleBatch = nil
+	if len(b.metaRows) > 0 {
 		s.metaMu.Lock()
-		for _, m := range b.meta {
-			if m.dropped {
-				delete(s.meta, m.name)
+		for _, m := range b.metaRows {
+			if m.isDeletion {
+				delete(s.metaRows, m.name)
 			} else if !m.uncached {
-				s.meta[m.name] = m.value
+				s.metaRows[m.name] = m.value
 			}
 		}
 		s.metaMu.Unlock()
 	}
-	s.frontier.Store(s.chunks.frontier())
-	s.chunkBytes.Store(s.chunks.list.bytes())
-	s.publishedChain.Store(s.chain)
-	s.published.Store(s.current)
-	s.applied.Store(applied)
+	s.firstChunkedRev.Store(s.chunks.frontier())
+	s.chunkDirectoryBytes.Store(s.chunks.list.bytes())
+	s.publishedChainHash.Store(s.chainHash)
+	s.publishedRev.Store(s.currentRev)
+	s.appliedIndex.Store(applied)
 	return nil
 }
 
@@ -186,16 +187,16 @@ const pebbleBatchBytesMax = 16 << 20
 // ends at that revision: the next startup drops the rows (see dropUnfinished), and the entry is
 // applied again.
 func (b *Batch) newRow(kind byte, rev Revision, length int) *pebble.DeferredBatchOp {
-	to, limit := b.db, b.s.o.pebbleBatchBytesMax
+	to, limit := b.pebbleBatch, b.store.o.pebbleBatchBytesMax
 	if to.Len()+length > limit {
-		if b.overflow != nil && b.overflow.Len()+length > limit {
+		if b.overflowBatch != nil && b.overflowBatch.Len()+length > limit {
 			b.commitOverflow()
 		}
-		if b.overflow == nil {
-			b.overflow = b.s.db.NewBatchWithSize(length + overflowSlack)
-			setMeta(b.overflow, metaOverflow, binary.BigEndian.AppendUint64(nil, b.s.published.Load()))
+		if b.overflowBatch == nil {
+			b.overflowBatch = b.store.db.NewBatchWithSize(length + overflowSlack)
+			setMeta(b.overflowBatch, metaOverflow, binary.BigEndian.AppendUint64(nil, b.store.publishedRev.Load()))
 		}
-		to = b.overflow
+		to = b.overflowBatch
 	}
 	return beginRow(to, kind, rev, length)
 }
@@ -206,29 +207,29 @@ func beginRow(b *pebble.Batch, kind byte, rev Revision, length int) *pebble.Defe
 	return op
 }
 
-// overflowSlack is the capacity that Batch.overflow needs in addition to a value.
+// overflowSlack is the capacity that Batch.overflowBatch needs in addition to a value.
 const overflowSlack = 128
 
-// commitOverflow commits the rows in Batch.overflow. Any error is returned by Commit.
+// commitOverflow commits the rows in Batch.overflowBatch. Any error is returned by Commit.
 func (b *Batch) commitOverflow() {
-	if b.overflow != nil && b.err == nil {
-		b.overflowBytes += b.overflow.Len()
-		b.err = b.commitRows(b.overflow)
+	if b.overflowBatch != nil && b.overflowErr == nil {
+		b.overflowBytes += b.overflowBatch.Len()
+		b.overflowErr = b.commitRows(b.overflowBatch)
 	}
-	b.overflow = nil
+	b.overflowBatch = nil
 }
 
 // commitRows commits rows to Pebble without waiting for the disk.
 func (b *Batch) commitRows(rows *pebble.Batch) error {
-	b.s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
+	b.store.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
 	return errors.Join(rows.Commit(pebble.NoSync), rows.Close())
 }
 
 // Bytes returns how much the batch has written so far, with an estimate for its deletions.
 func (b *Batch) Bytes() int {
-	n := b.overflowBytes + b.db.Len() + len(b.deletions)*memtableRowOverhead
-	if b.overflow != nil {
-		n += b.overflow.Len()
+	n := b.overflowBytes + b.pebbleBatch.Len() + len(b.rowsToDelete)*memtableRowOverhead
+	if b.overflowBatch != nil {
+		n += b.overflowBatch.Len()
 	}
 	return n
 }
@@ -251,29 +252,30 @@ func finish(op *pebble.DeferredBatchOp) {
 // remove deletes a record, or a row that was written only once. After a restart, the v row of a
 // version may already be gone; deleting it again is harmless.
 func (b *Batch) remove(kind byte, rev Revision) {
-	b.deletions = append(b.deletions, deletedRow{kind, rev})
+	b.rowsToDelete = append(b.rowsToDelete, deletedRow{kind, rev})
 }
 
-// deletionsReuseMax is the largest capacity of Batch.deletions that is reused for the next batch.
+// deletionsReuseMax is the largest capacity of Batch.rowsToDelete that is reused for the next
+// batch.
 const deletionsReuseMax = 64 << 10
 
 // removeRows passes the deletions to Pebble in row order. Compaction frees versions in the order in
 // which they were superseded, which is not the order of their revisions. When sorted, each deletion
 // lands in the memtable next to the previous one.
 func (b *Batch) removeRows() {
-	slices.SortFunc(b.deletions, func(x, y deletedRow) int {
-		return cmp.Or(cmp.Compare(x.kind, y.kind), x.rev.Compare(y.rev))
+	slices.SortFunc(b.rowsToDelete, func(x, y deletedRow) int {
+		return cmp.Or(cmp.Compare(x.rowKind, y.rowKind), x.rev.Compare(y.rev))
 	})
-	for _, g := range b.deletions {
-		if g.kind == 'p' {
+	for _, g := range b.rowsToDelete {
+		if g.rowKind == 'p' {
 			b.removePatches(g.rev)
 			continue
 		}
-		op := b.db.SingleDeleteDeferred(rowKeyLen)
-		appendRowKey(op.Key[:0], g.kind, g.rev)
+		op := b.pebbleBatch.SingleDeleteDeferred(rowKeyLen)
+		appendRowKey(op.Key[:0], g.rowKind, g.rev)
 		finish(op)
 	}
-	if b.deletions = b.deletions[:0]; cap(b.deletions) > deletionsReuseMax {
-		b.deletions = nil
+	if b.rowsToDelete = b.rowsToDelete[:0]; cap(b.rowsToDelete) > deletionsReuseMax {
+		b.rowsToDelete = nil
 	}
 }

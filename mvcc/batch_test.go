@@ -18,9 +18,9 @@ func TestBatchStaysSmall(t *testing.T) {
 	s.Lock()
 	for i := range 100 {
 		tx := b.Tx()
-		it := tx.Make(1, fmt.Append(nil, "hash", i), Attr{Type: Hash})
+		it := tx.Make(1, fmt.Append(nil, "hash", i), KeyAttrs{Type: Hash})
 		for j := range 50 {
-			tx.PutElement(it.Ref, Element{Name: fmt.Append(nil, j), Value: bytes.Repeat([]byte("v"), 100*j)})
+			tx.PutElement(it.KeyHandle, Element{Name: fmt.Append(nil, j), Value: bytes.Repeat([]byte("v"), 100*j)})
 		}
 		tx.Commit()
 	}
@@ -28,7 +28,7 @@ func TestBatchStaysSmall(t *testing.T) {
 	if n := b.Bytes(); n < 10_000_000 {
 		t.Errorf("%d bytes written, want more than 10 MB", n)
 	}
-	if n := b.db.Len() + b.overflow.Len(); n > 2*s.o.pebbleBatchBytesMax {
+	if n := b.pebbleBatch.Len() + b.overflowBatch.Len(); n > 2*s.o.pebbleBatchBytesMax {
 		t.Errorf("%d bytes in memory, where %d go to Pebble at once", n, s.o.pebbleBatchBytesMax)
 	}
 	if err := b.Commit(1); err != nil {
@@ -42,13 +42,13 @@ func TestHistoryCountsBytes(t *testing.T) {
 	s := newStore(t)
 	for range 2 {
 		apply(t, s, func(tx *Tx) {
-			it := tx.Make(1, []byte("hash"), Attr{Type: Hash})
+			it := tx.Make(1, []byte("hash"), KeyAttrs{Type: Hash})
 			for i := range 100 {
-				tx.PutElement(it.Ref, Element{Name: fmt.Append(nil, i), Value: bytes.Repeat([]byte("v"), 1000)})
+				tx.PutElement(it.KeyHandle, Element{Name: fmt.Append(nil, i), Value: bytes.Repeat([]byte("v"), 1000)})
 			}
 		})
 	}
-	if n := s.History().Bytes; n < 100_000 || n > 200_000 {
+	if n := s.History().DiskBytes; n < 100_000 || n > 200_000 {
 		t.Errorf("a superseded hash of 100 kB counts as %d bytes of history", n)
 	}
 }
@@ -61,12 +61,12 @@ func TestResetForNewLogWithinABatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	apply(t, s, func(tx *Tx) { tx.Put(1, []byte("a"), Attr{Type: String}, []byte("1")) })
+	apply(t, s, func(tx *Tx) { tx.Put(1, []byte("a"), KeyAttrs{Type: String}, []byte("1")) })
 	b := s.Begin()
 	s.Lock()
 	for range 100 {
 		tx := b.Tx()
-		tx.Put(1, []byte("a"), Attr{Type: String}, bytes.Repeat([]byte("2"), 1000))
+		tx.Put(1, []byte("a"), KeyAttrs{Type: String}, bytes.Repeat([]byte("2"), 1000))
 		tx.Commit()
 	}
 	s.Unlock()
@@ -80,7 +80,7 @@ func TestResetForNewLogWithinABatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if it, ok := s.View().Lookup(1, []byte("a")); !ok || it.Len != 1 {
-		t.Errorf("the key has %d bytes, of a batch that was never applied", it.Len)
+	if it, ok := s.View().Lookup(1, []byte("a")); !ok || it.ValueLen != 1 {
+		t.Errorf("the key has %d bytes, of a batch that was never applied", it.ValueLen)
 	}
 }

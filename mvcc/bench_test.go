@@ -20,7 +20,7 @@ func benchKey(buf []byte, i int) []byte {
 
 func openBench(b *testing.B, dir string) *Store {
 	b.Helper()
-	s, err := Open(Options{Dir: dir, Run: runBoth})
+	s, err := Open(Options{Dir: dir, RunParallel: runBoth})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func load(b *testing.B, s *Store, n int) {
 		s.Lock()
 		for range min(1000, n-i) {
 			tx := batch.Tx()
-			tx.Put(1, benchKey(key, i), Attr{Type: String}, value)
+			tx.Put(1, benchKey(key, i), KeyAttrs{Type: String}, value)
 			tx.Commit()
 			i++
 		}
@@ -83,7 +83,7 @@ func overwrite(b *testing.B, s *Store, n int) {
 		for range min(50, b.N-i) {
 			tx := batch.Tx()
 			binary.LittleEndian.PutUint64(value, uint64(i))
-			tx.Put(1, keys[splitMix(uint64(i))%uint64(n)], Attr{Type: String}, value)
+			tx.Put(1, keys[splitMix(uint64(i))%uint64(n)], KeyAttrs{Type: String}, value)
 			tx.Commit()
 			i++
 		}
@@ -113,8 +113,8 @@ func BenchmarkCompact(b *testing.B) {
 		batch := s.Begin()
 		s.Lock()
 		tx := batch.Tx()
-		if s.compacted < s.current {
-			tx.Compact(s.current)
+		if s.compactedRev < s.currentRev {
+			tx.Compact(s.currentRev)
 		}
 		n -= min(n, tx.CompactStep(1000))
 		tx.Commit()

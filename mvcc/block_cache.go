@@ -12,9 +12,9 @@ import (
 type blockCache struct {
 	cache *pebble.Cache
 
-	mu       sync.Mutex
-	reserved int64
-	release  func() // ends the reservation; nil if there is none
+	mu                 sync.Mutex
+	reservedBytes      int64
+	releaseReservation func() // ends the reservation; nil if there is none
 }
 
 // cacheCapacity returns the size of Pebble's cache. Pebble subtracts its memtables from that, of
@@ -23,18 +23,18 @@ func (o *Options) cacheCapacity(blockBytes int64) int64 {
 	return cmp.Or(blockBytes, cacheBytesDefault) + 2*int64(cmp.Or(o.MemTableBytes, memTableBytesDefault))
 }
 
-// SetCacheBytes changes Options.CacheBytes. The cache cannot grow beyond its initial size or the
-// default, whichever is larger. Any goroutine may call it.
+// SetCacheBytes changes Options.BlockCacheBytes. The cache cannot grow beyond its initial size or
+// the default, whichever is larger. Any goroutine may call it.
 func (s *Store) SetCacheBytes(bytes int64) {
 	c := &s.blockCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	reserved := max(0, c.cache.MaxSize()-s.o.cacheCapacity(bytes))
-	if reserved == c.reserved {
+	if reserved == c.reservedBytes {
 		return
 	}
-	if c.release != nil {
-		c.release()
+	if c.releaseReservation != nil {
+		c.releaseReservation()
 	}
-	c.reserved, c.release = reserved, c.cache.Reserve(int(reserved))
+	c.reservedBytes, c.releaseReservation = reserved, c.cache.Reserve(int(reserved))
 }

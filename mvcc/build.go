@@ -9,55 +9,55 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// sortItem is a handle with the eight bytes of its key that distinguish most keys of the keyspace.
-// With them, sorting rarely has to look at a cell.
-type sortItem struct {
-	prefix uint64
-	ref    uint32
+// keySortItem is a handle with the eight bytes of its key that distinguish most keys of the
+// keyspace. With them, sorting rarely has to look at a cell.
+type keySortItem struct {
+	keyPrefix uint64
+	keyHandle uint32
 }
 
 const (
 	buckets      = 1 << 16 // by the top 16 bits of the prefix
 	sortJobs     = 16
-	sortItemSize = unsafe.Sizeof(sortItem{})
+	sortItemSize = unsafe.Sizeof(keySortItem{})
 )
 
 // buildTrees fills the trees of all keyspaces. It sorts the handles first and appends them in
 // order, since inserts at random positions would take two microseconds each.
 func (s *Store) buildTrees() {
-	counts := map[Keyspace]int{}
-	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {
-		counts[Keyspace(s.cell(uint32(ref)).keyspace)]++
+	counts := map[KeyspaceID]int{}
+	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
+		counts[KeyspaceID(s.cell(uint32(ref)).keyspaceID)]++
 	}
-	scratch := slab.New(slab.Options{Heap: s.o.HeapMemory})
+	scratch := slab.New(slab.Options{UseGoHeap: s.o.UseGoHeap})
 	defer scratch.Release()
-	lists := map[Keyspace][]sortItem{}
+	lists := map[KeyspaceID][]keySortItem{}
 	for ks, n := range counts {
 		lists[ks] = scratchItems(scratch, n)[:0]
 	}
-	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {
-		ks := Keyspace(s.cell(uint32(ref)).keyspace)
-		lists[ks] = append(lists[ks], sortItem{ref: uint32(ref)})
+	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
+		ks := KeyspaceID(s.cell(uint32(ref)).keyspaceID)
+		lists[ks] = append(lists[ks], keySortItem{keyHandle: uint32(ref)})
 	}
 	for ks, list := range lists {
-		t := s.spaces[ks].tree
+		t := s.keyspacesByID[ks].orderedKeys
 		for _, it := range s.sortKeys(list, scratch) {
-			t.insertLast(it.ref)
+			t.insertLast(it.keyHandle)
 		}
 	}
 }
 
-func scratchItems(a *slab.Arena, n int) []sortItem {
-	return unsafe.Slice((*sortItem)(a.Pointer(a.Alloc(n*int(sortItemSize)))), n)
+func scratchItems(a *slab.Arena, n int) []keySortItem {
+	return unsafe.Slice((*keySortItem)(a.Pointer(a.Alloc(n*int(sortItemSize)))), n)
 }
 
 // sortKeys sorts handles of one keyspace by key: first into buckets, then within each bucket.
-func (s *Store) sortKeys(list []sortItem, scratch *slab.Arena) []sortItem {
+func (s *Store) sortKeys(list []keySortItem, scratch *slab.Arena) []keySortItem {
 	skip := s.commonPrefix(list)
 	ends := make([]int, buckets+1)
 	for i := range list {
-		list[i].prefix = prefix(s.key(s.cell(list[i].ref))[skip:])
-		ends[list[i].prefix>>48+1]++
+		list[i].keyPrefix = prefix(s.key(s.cell(list[i].keyHandle))[skip:])
+		ends[list[i].keyPrefix>>48+1]++
 	}
 	for i := range buckets {
 		ends[i+1] += ends[i]
@@ -65,18 +65,18 @@ func (s *Store) sortKeys(list []sortItem, scratch *slab.Arena) []sortItem {
 	sorted := scratchItems(scratch, len(list))
 	at := slices.Clone(ends[:buckets])
 	for _, it := range list {
-		b := it.prefix >> 48
+		b := it.keyPrefix >> 48
 		sorted[at[b]] = it
 		at[b]++
 	}
-	compare := func(a, b sortItem) int {
-		if a.prefix != b.prefix {
-			if a.prefix < b.prefix {
+	compare := func(a, b keySortItem) int {
+		if a.keyPrefix != b.keyPrefix {
+			if a.keyPrefix < b.keyPrefix {
 				return -1
 			}
 			return 1
 		}
-		return bytes.Compare(s.key(s.cell(a.ref)), s.key(s.cell(b.ref)))
+		return bytes.Compare(s.key(s.cell(a.keyHandle)), s.key(s.cell(b.keyHandle)))
 	}
 	bounds := jobBounds(ends, len(list))
 	s.run(len(bounds)-1, func(job int) {
@@ -99,11 +99,11 @@ func jobBounds(ends []int, n int) []int {
 }
 
 // commonPrefix returns the length of the prefix that all keys share.
-func (s *Store) commonPrefix(list []sortItem) int {
-	first := s.key(s.cell(list[0].ref))
+func (s *Store) commonPrefix(list []keySortItem) int {
+	first := s.key(s.cell(list[0].keyHandle))
 	n := len(first)
 	for _, it := range list {
-		k := s.key(s.cell(it.ref))
+		k := s.key(s.cell(it.keyHandle))
 		n = min(n, len(k))
 		for !bytes.Equal(k[:n], first[:n]) {
 			n--

@@ -8,27 +8,29 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A cell is the newest version of one key, stored in a slab: the header below, followed by the
-// key's bytes. Its handle (a 32-bit slab reference) is the key's Ref. The handle stays the same
-// until the key is removed from the index, since each value has its own slot. A cell with a 16-byte
-// key takes 88 bytes.
-type cell struct {
-	modMain    uint64
-	createMain uint64
-	version    uint64
-	lease      uint64 // a deadline, or a shared lease when cellLease is set
-	value      uint64 // the value's bytes if they fit (tinyMax), else a reference: see cellCold and cellLarge; for a collection its handle
-	modSub     uint32
-	createSub  uint32
-	valueLen   uint32
-	history    uint32 // newest superseded version; 0 if none is retained
-	keyspace   uint32
-	access     uint32 // atomic: accessTouched and the caller's clock
-	keyLen     uint16
-	typ        uint8
-	hint       uint8
-	flags      uint8
-	head       [3]byte // the key begins here and continues after the struct
+// A keyCell is the newest version of one key, stored in a slab: the header below, followed by the
+// key's bytes. Its handle (a 32-bit slab reference) is the key's KeyHandle. The handle stays the
+// same until the key is removed from the index, since each value has its own slot. A cell with a
+// 16-byte key takes 88 bytes.
+type keyCell struct {
+	modRevMain        uint64
+	createRevMain     uint64
+	version           uint64
+	deadlineOrLeaseID uint64 // a deadline, or a shared lease when cellLease is set
+	// the value's bytes if they fit (tinyMax), else a reference: see cellCold and cellLarge; for a
+	// collection its handle
+	valueOrHandle    uint64
+	modRevSub        uint32
+	createRevSub     uint32
+	valueLen         uint32
+	newestOldVersion uint32 // newest superseded version; 0 if none is retained
+	keyspaceID       uint32
+	accessClock      uint32 // atomic: accessTouched and the caller's clock
+	keyLen           uint16
+	keyType          uint8
+	encodingHint     uint8
+	flags            uint8
+	keyFirstBytes    [3]byte // the key begins here and continues after the struct
 }
 
 const (
@@ -41,7 +43,7 @@ const (
 )
 
 const (
-	cellHead   = unsafe.Offsetof(cell{}.head)
+	cellHead   = unsafe.Offsetof(keyCell{}.keyFirstBytes)
 	longKeyMin = 2048 // from this length on a key lives outside its cell
 	tinyMax    = 8    // up to this length a value lives in the cell's own field, so counters need no slot
 
@@ -62,62 +64,65 @@ const (
 	accessTouched = 1 << 31 // accessed since the clock hand passed
 )
 
-// heap is the memory of the index: cells, values, superseded versions.
-type heap struct {
-	cells       *slab.Arena
-	values      *slab.Arena
-	historySlab *slab.Arena
-	tables      *slab.Arena
-	colls       *slab.Arena
-	leaves      *slab.Arena
-	forest      *ranked.Forest // of the elements of collections
+// indexMemory is the memory of the index: cells, values, superseded versions.
+type indexMemory struct {
+	cellArena       *slab.Arena
+	valueArena      *slab.Arena
+	oldVersionArena *slab.Arena
+	hashTableArena  *slab.Arena
+	collectionArena *slab.Arena
+	leafArena       *slab.Arena
+	elementTrees    *ranked.Forest // of the elements of collections
 
-	pinnedValues *pinnedValues
-	cold         coldBytes
+	pinnedValues *pinnedValueRegistry
+	coldBytes    coldValueSizes
 	longKeyBytes int64 // of the keys that are stored in values
 
-	compacted uint64 // no view is below this revision; raised before anything is freed
-	lastFound uint32 // the cell that seek found last; 0 if there is none or it was freed
+	compactedRev  uint64 // no view is below this revision; raised before anything is freed
+	lastFoundCell uint32 // the cell that seek found last; 0 if there is none or it was freed
 
-	// expected holds the cells that seek will probably look for next, in order; 0 stands for a key
-	// without a cell. It is a slice of prefetched. Invariant: none of these cells has been freed.
-	expected   []uint32
-	prefetched [PrefetchMax]uint32
+	// expectedCells holds the cells that seek will probably look for next, in order; 0 stands for a
+	// key without a cell. It is a slice of prefetched. Invariant: none of these cells has been
+	// freed.
+	expectedCells   []uint32
+	prefetchedCells [PrefetchMax]uint32
 }
 
-func newHeap(o *Options) heap {
-	onHeap := o.HeapMemory
-	h := heap{
-		cells:       slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		values:      slab.New(slab.Options{Heap: onHeap, Background: o.Background, SmallChunks: valueSmallChunks}),
-		historySlab: slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		tables:      slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		colls:       slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		leaves:      slab.New(slab.Options{Narrow: true, Heap: onHeap}),
+func newHeap(o *Options) indexMemory {
+	onHeap := o.UseGoHeap
+	h := indexMemory{
+		cellArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
+		valueArena:      slab.New(slab.Options{UseGoHeap: onHeap, RunInBackground: o.RunInBackground, SmallPageChunks: valueSmallChunks}),
+		oldVersionArena: slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
+		hashTableArena:  slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
+		collectionArena: slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
+		leafArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 	}
-	h.cold.byCollection = map[uint32]int64{}
-	h.forest = ranked.New(h.leaves, h.values)
-	h.pinnedValues = &pinnedValues{readers: map[slab.Ref][]*PinnedValue{}}
+	h.coldBytes.bytesByCollection = map[uint32]int64{}
+	h.elementTrees = ranked.New(h.leafArena, h.valueArena)
+	h.pinnedValues = &pinnedValueRegistry{readersBySlot: map[slab.SlotRef][]*PinnedValue{}}
 	return h
 }
 
-func (h *heap) release() {
-	for _, a := range []*slab.Arena{h.cells, h.values, h.historySlab, h.tables, h.colls, h.leaves} {
+func (h *indexMemory) release() {
+	for _, a := range []*slab.Arena{h.cellArena, h.valueArena, h.oldVersionArena, h.hashTableArena, h.collectionArena, h.leafArena} {
 		a.Release()
 	}
 }
 
-func (h *heap) cell(ref uint32) *cell { return (*cell)(h.cells.Pointer(slab.Ref(ref))) }
+func (h *indexMemory) cell(ref uint32) *keyCell {
+	return (*keyCell)(h.cellArena.Pointer(slab.SlotRef(ref)))
+}
 
 // newCell makes a cell for key. The caller fills in the version.
-func (h *heap) newCell(ks Keyspace, key []byte) (uint32, *cell) {
+func (h *indexMemory) newCell(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 	inside := len(key)
 	if inside >= longKeyMin {
 		inside = 12
 	}
-	ref := uint32(h.cells.Alloc(int(cellHead) + max(inside, 3)))
+	ref := uint32(h.cellArena.Alloc(int(cellHead) + max(inside, 3)))
 	c := h.cell(ref)
-	*c = cell{keyspace: uint32(ks), flags: cellUsed, keyLen: uint16(inside)}
+	*c = keyCell{keyspaceID: uint32(ks), flags: cellUsed, keyLen: uint16(inside)}
 	into := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), inside)
 	if len(key) < longKeyMin {
 		copy(into, key)
@@ -125,73 +130,73 @@ func (h *heap) newCell(ks Keyspace, key []byte) (uint32, *cell) {
 	}
 	c.flags |= cellLongKey
 	h.longKeyBytes += int64(slab.Size(len(key)))
-	slot := h.values.Alloc(len(key))
-	copy(h.values.Bytes(slot, len(key)), key)
+	slot := h.valueArena.Alloc(len(key))
+	copy(h.valueArena.Bytes(slot, len(key)), key)
 	putUint64(into, uint64(slot))
 	putUint32(into[8:], uint32(len(key)))
 	return ref, c
 }
 
 // key returns the cell's key, which aliases the slab.
-func (h *heap) key(c *cell) []byte {
+func (h *indexMemory) key(c *keyCell) []byte {
 	inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
 	if c.flags&cellLongKey == 0 {
 		return inside
 	}
-	return h.values.Bytes(slab.Ref(getUint64(inside)), int(getUint32(inside[8:])))
+	return h.valueArena.Bytes(slab.SlotRef(getUint64(inside)), int(getUint32(inside[8:])))
 }
 
 // freeCell frees a cell and its value.
-func (h *heap) freeCell(ref uint32) {
+func (h *indexMemory) freeCell(ref uint32) {
 	c := h.cell(ref)
 	h.freeValue(c)
 	if c.flags&cellLongKey != 0 {
 		inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
 		h.longKeyBytes -= int64(slab.Size(len(h.key(c))))
-		h.values.Free(slab.Ref(getUint64(inside)))
+		h.valueArena.Free(slab.SlotRef(getUint64(inside)))
 	}
 	c.flags = 0
-	if h.lastFound == ref {
-		h.lastFound = 0
+	if h.lastFoundCell == ref {
+		h.lastFoundCell = 0
 	}
-	h.expected = nil
-	h.cells.Free(slab.Ref(ref))
+	h.expectedCells = nil
+	h.cellArena.Free(slab.SlotRef(ref))
 }
 
-func (c *cell) live() bool       { return c.flags&cellTombstone == 0 }
-func (c *cell) cold() bool       { return c.flags&cellCold != 0 }
-func (c *cell) large() bool      { return c.valueLen > inlineMax }
-func (c *cell) mod() Revision    { return Revision{c.modMain, c.modSub} }
-func (c *cell) create() Revision { return Revision{c.createMain, c.createSub} }
+func (c *keyCell) live() bool       { return c.flags&cellTombstone == 0 }
+func (c *keyCell) cold() bool       { return c.flags&cellCold != 0 }
+func (c *keyCell) large() bool      { return c.valueLen > inlineMax }
+func (c *keyCell) mod() Revision    { return Revision{c.modRevMain, c.modRevSub} }
+func (c *keyCell) create() Revision { return Revision{c.createRevMain, c.createRevSub} }
 
-func (c *cell) attr() (a Attr) {
+func (c *keyCell) attr() (a KeyAttrs) {
 	c.attrInto(&a)
 	return a
 }
 
 // attrInto fills in attributes. They must be zero before.
-func (c *cell) attrInto(a *Attr) {
-	a.Type, a.Hint = Type(c.typ), c.hint
+func (c *keyCell) attrInto(a *KeyAttrs) {
+	a.Type, a.EncodingHint = Type(c.keyType), c.encodingHint
 	if c.flags&cellLease != 0 {
-		a.Lease = c.lease
+		a.LeaseID = c.deadlineOrLeaseID
 	} else {
-		a.Deadline = int64(c.lease)
+		a.DeadlineMillis = int64(c.deadlineOrLeaseID)
 	}
 }
 
-func (c *cell) setAttr(a Attr) {
-	c.typ, c.hint = uint8(a.Type), a.Hint
+func (c *keyCell) setAttr(a KeyAttrs) {
+	c.keyType, c.encodingHint = uint8(a.Type), a.EncodingHint
 	c.flags &^= cellLease
-	c.lease = uint64(a.Deadline)
-	if a.Lease != 0 {
+	c.deadlineOrLeaseID = uint64(a.DeadlineMillis)
+	if a.LeaseID != 0 {
 		c.flags |= cellLease
-		c.lease = a.Lease
+		c.deadlineOrLeaseID = a.LeaseID
 	}
 }
 
 // setValue gives the cell a value of its own. The caller frees the old one, which the new value may
 // alias. A large value has its row at rev.
-func (h *heap) setValue(c *cell, value []byte, rev Revision) {
+func (h *indexMemory) setValue(c *keyCell, value []byte, rev Revision) {
 	n := len(value)
 	var field uint64
 	switch {
@@ -200,72 +205,72 @@ func (h *heap) setValue(c *cell, value []byte, rev Revision) {
 		copy(tiny[:], value)
 		field = nativeUint64(tiny)
 	case n <= inlineMax:
-		slot := h.values.Alloc(n)
-		copy(h.values.Bytes(slot, n), value)
+		slot := h.valueArena.Alloc(n)
+		copy(h.valueArena.Bytes(slot, n), value)
 		field = uint64(slot)
 	default:
 		slot := h.allocValue(n)
-		b := h.values.Bytes(slot, largePrefix+n)
+		b := h.valueArena.Bytes(slot, largePrefix+n)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)
 		copySparse(b[largePrefix:], value)
 		field = uint64(slot)
 	}
-	c.value, c.valueLen = field, uint32(n)
+	c.valueOrHandle, c.valueLen = field, uint32(n)
 	c.flags &^= cellCold
 }
 
 // setCold gives the cell a value that is on disk: a small one in the record of the cell's revision,
 // a large one in the v row of rev. The caller frees the old value.
-func (h *heap) setCold(c *cell, n int, rev Revision) {
-	c.value, c.valueLen = 0, uint32(n)
+func (h *indexMemory) setCold(c *keyCell, n int, rev Revision) {
+	c.valueOrHandle, c.valueLen = 0, uint32(n)
 	c.flags |= cellCold
 	h.countCold(c, 1)
 	if n > inlineMax {
-		slot := h.values.Alloc(largePrefix)
-		b := h.values.Bytes(slot, largePrefix)
+		slot := h.valueArena.Alloc(largePrefix)
+		b := h.valueArena.Bytes(slot, largePrefix)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)
-		c.value = uint64(slot)
+		c.valueOrHandle = uint64(slot)
 	}
 }
 
 // value returns the cell's value, which aliases the slab; nil if it is cold.
-func (h *heap) value(c *cell) []byte {
+func (h *indexMemory) value(c *keyCell) []byte {
 	n := int(c.valueLen)
 	switch {
 	case c.cold():
 		return nil
 	case n <= tinyMax:
-		return unsafe.Slice((*byte)(unsafe.Pointer(&c.value)), n)
+		return unsafe.Slice((*byte)(unsafe.Pointer(&c.valueOrHandle)), n)
 	case n <= inlineMax:
-		return h.values.Bytes(slab.Ref(c.value), n)
+		return h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), n)
 	}
-	return h.values.Bytes(slab.Ref(c.value), largePrefix+n)[largePrefix:]
+	return h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix+n)[largePrefix:]
 }
 
 // valueRow returns the revision of the row that holds the cell's value.
-func (h *heap) valueRow(c *cell) Revision {
+func (h *indexMemory) valueRow(c *keyCell) Revision {
 	if !c.large() {
 		return c.mod()
 	}
-	return getRevision(h.values.Bytes(slab.Ref(c.value), largePrefix))
+	return getRevision(h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix))
 }
 
 // freeValue frees the slot of the cell's value, if it has one.
-func (h *heap) freeValue(c *cell) {
+func (h *indexMemory) freeValue(c *keyCell) {
 	h.countCold(c, -1)
-	if c.hasSlot() && (!c.large() || !h.pinnedValues.deferFree(slab.Ref(c.value))) {
-		h.values.Free(slab.Ref(c.value))
+	if c.hasSlot() && (!c.large() || !h.pinnedValues.deferFree(slab.SlotRef(c.valueOrHandle))) {
+		h.valueArena.Free(slab.SlotRef(c.valueOrHandle))
 	}
-	c.value, c.valueLen = 0, 0
+	c.valueOrHandle, c.valueLen = 0, 0
 	c.flags &^= cellCold
 }
 
-func (c *cell) hasSlot() bool { return c.valueLen > tinyMax && (!c.cold() || c.large()) }
+func (c *keyCell) hasSlot() bool { return c.valueLen > tinyMax && (!c.cold() || c.large()) }
 
 // valueBytes returns the memory that the cell's value takes.
-func (c *cell) valueBytes() int {
+func (c *keyCell) valueBytes() int {
 	switch {
 	case !c.hasSlot():
 		return 0
@@ -277,29 +282,29 @@ func (c *cell) valueBytes() int {
 	return slab.Size(largePrefix + int(c.valueLen))
 }
 
-func (h *heap) item(ref uint32, c *cell) (it Item) {
+func (h *indexMemory) item(ref uint32, c *keyCell) (it Item) {
 	h.fill(&it, ref, c)
 	return it
 }
 
 // fill sets it to the cell's current version. An Item is large, so it is filled in place rather
 // than returned.
-func (h *heap) fill(it *Item, ref uint32, c *cell) {
-	it.Attr, it.Ref, it.Key = c.attr(), Ref(ref), h.key(c)
-	it.Create, it.Mod, it.Version = c.create(), c.mod(), c.version
-	it.Len, it.Value, it.Cold, it.row, it.coll = int(c.valueLen), h.value(c), c.cold(), h.valueRow(c), 0
-	it.patches = h.patches(c)
+func (h *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
+	it.KeyAttrs, it.KeyHandle, it.Key = c.attr(), KeyHandle(ref), h.key(c)
+	it.CreateRev, it.ModRev, it.Version = c.create(), c.mod(), c.version
+	it.ValueLen, it.Value, it.ValueOnDisk, it.valueRowRev, it.collectionHandle = int(c.valueLen), h.value(c), c.cold(), h.valueRow(c), 0
+	it.patchCost = h.patches(c)
 	if c.collection() {
-		it.coll = c.handle()
-		k := h.collection(it.coll)
-		it.Version += k.changes
-		if mod := k.mod(); mod.Compare(it.Mod) > 0 {
-			it.Mod = mod
+		it.collectionHandle = c.handle()
+		k := h.collection(it.collectionHandle)
+		it.Version += k.changeCount
+		if mod := k.mod(); mod.Compare(it.ModRev) > 0 {
+			it.ModRev = mod
 		}
 	}
 }
 
-func (c *cell) clock() *atomic.Uint32 { return (*atomic.Uint32)(unsafe.Pointer(&c.access)) }
+func (c *keyCell) clock() *atomic.Uint32 { return (*atomic.Uint32)(unsafe.Pointer(&c.accessClock)) }
 
 // Numbers inside slots never leave this process, so they have the byte order of the machine.
 

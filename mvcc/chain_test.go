@@ -18,7 +18,7 @@ func TestChainHashIsOfTheRows(t *testing.T) {
 		s.Lock()
 		tx := b.Tx()
 		for j, v := range values {
-			tx.Put(1, []byte{'k', byte(j)}, Attr{Type: String}, []byte(v))
+			tx.Put(1, []byte{'k', byte(j)}, KeyAttrs{Type: String}, []byte(v))
 		}
 		rev, _ := tx.Commit()
 		s.Unlock()

@@ -27,38 +27,38 @@ import (
 type FeedChange struct {
 	Kind     ChangeKind
 	Rev      Revision
-	Database uint32 // where the change happened
-	Key      []byte // nil for ChangeBind
-	Attr     Attr   // the new attributes for ChangePut; only the key's Type for a change of an element
+	Database uint32   // where the change happened
+	Key      []byte   // nil for ChangeBind
+	Attr     KeyAttrs // the new attributes for ChangePut; only the key's Type for a change of an element
 
-	Value         []byte // for a string: the whole value or, if Partial is set, the bytes written at Offset
-	Partial       bool
-	Offset        int
-	Length        int  // length of the whole string, if Partial is set
-	AttrOnly      bool // ChangePut: only Attr changed
-	NewCollection bool // ChangePut: the key got a new collection, which is still empty
-	Moved         bool // ChangeDelete: the next change gives the value to another key
+	Value           []byte // for a string: the whole value or, if IsPartialWrite is set, the bytes written at PartialOffset
+	IsPartialWrite  bool
+	PartialOffset   int
+	FullValueLen    int  // length of the whole string, if IsPartialWrite is set
+	AttrOnly        bool // ChangePut: only Attr changed
+	NewCollection   bool // ChangePut: the key got a new collection, which is still empty
+	MovedToOtherKey bool // ChangeDelete: the next change gives the value to another key
 
 	// ChangePut: the previous name of a value that was renamed or moved; nil for any other change.
-	// ChangeBind: the database with which this one was exchanged, unless Dropped is set.
-	From         []byte
-	FromDatabase uint32
-	Dropped      bool // ChangeBind: the database was emptied
+	// ChangeBind: the database with which this one was exchanged, unless DatabaseFlushed is set.
+	RenamedFromKey  []byte
+	FromDatabase    uint32
+	DatabaseFlushed bool // ChangeBind: the database was emptied
 
-	Element Element // the element that was put, or the position of one that was removed
-	Trimmed bool    // ChangeElementDelete: all elements before this one were removed too,
-	Last    bool    // or, if Last is set, all after it
-	Names   []byte  // for a stream entry: the result of ChangeReader.FieldNames
+	Element          Element // the element that was put, or the position of one that was removed
+	IsTrim           bool    // ChangeElementDelete: all elements before this one were removed too,
+	TrimmedTail      bool    // or, if Last is set, all after it
+	StreamFieldNames []byte  // for a stream entry: the result of ChangeReader.StreamFieldNames
 
-	Note bool // a note rather than a change: see Tx.Note. Key is its name and Value its text
+	IsNote bool // a note rather than a change: see Tx.Note. Key is its name and Value its text
 
-	Existed  bool   // the key, or the element, existed before
-	OldValue []byte // the previous value of a string or element, if ChangeReader.WithOldValues is set
+	ExistedBefore bool   // the key, or the element, existed before
+	OldValue      []byte // the previous value of a string or element, if ChangeReader.WithOldValues is set
 
-	rec         record // the record of the change
-	fromStaging bool   // the value came from a staged key
-	fromSpace   Keyspace
-	old         Revision // revision of the superseded record
+	record        diskRecord // the record of the change
+	fromStagedKey bool       // the value came from a staged key
+	fromKeyspace  KeyspaceID
+	supersededRev Revision // revision of the superseded record
 }
 
 // ChangeReader reads the change feed. It is used by one goroutine, which must not hold the store's
@@ -69,25 +69,25 @@ type ChangeReader struct {
 	KeysOnly      bool // omit the values of strings
 	WithNotes     bool // also return notes
 
-	// FieldNames returns what a reader needs to decode an entry that was added to a stream. It
-	// finds that in the stream's metadata (see stream_meta.go). It runs with the store's read lock
-	// held, and its result must stay valid after the lock is released.
-	FieldNames func(e *Element, meta Tree) []byte
+	// StreamFieldNames returns what a reader needs to decode an entry that was added to a stream.
+	// It finds that in the stream's metadata (see stream_meta.go). It runs with the store's read
+	// lock held, and its result must stay valid after the lock is released.
+	StreamFieldNames func(e *Element, meta ElementTree) []byte
 
 	copyFilter *KeyFilter // set by Store.Copy, which also needs stream metadata
 
-	pending []FeedChange // changes read from disk whose keys are not resolved yet
-	bytes   []byte       // the records of pending
-	keys    []byte
-	prior   record // the previous record, if it has the same main revision as the next one
+	unresolvedChanges []FeedChange // changes read from disk whose keys are not resolved yet
+	recordBuf         []byte       // the records of pending
+	keyBuf            []byte
+	previousRecord    diskRecord // the previous record, if it has the same main revision as the next one
 
-	last      Revision   // revision of the last record
-	adoptions []adoption // in the main revision of last: see staging.go
-	emitted   bool       // the current Read has passed a change to its callback
+	lastRecordRev Revision          // revision of the last record
+	adoptions     []stagedKeyTarget // in the main revision of last: see staging.go
+	emittedAny    bool              // the current Read has passed a change to its callback
 
-	binding       Keyspace // the keyspace that databaseOf looked up last,
-	database      uint32   // and its database at that time
-	bindingCached bool
+	cachedKeyspace KeyspaceID // the keyspace that databaseOf looked up last,
+	cachedDatabase uint32     // and its database at that time
+	bindingCached  bool
 }
 
 // changesPerLock is how many changes are resolved per acquisition of the lock, which takes about
@@ -123,8 +123,8 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
-	c.pending, c.bytes, c.prior, c.bindingCached = c.pending[:0], c.bytes[:0], record{}, false
-	c.adoptions, c.emitted = nil, false
+	c.unresolvedChanges, c.recordBuf, c.previousRecord, c.bindingCached = c.unresolvedChanges[:0], c.recordBuf[:0], diskRecord{}, false
+	c.adoptions, c.emittedAny = nil, false
 	seen, used, at := 0, 0, from
 	err = rows.each(func(rev Revision, b []byte) error {
 		if rev.Main < from {
@@ -136,21 +136,21 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 				return err
 			}
 			if seen += adopted; seen >= n || used >= size {
-				if err := c.emit(db, fn); err != nil || c.emitted { // callers treat a read without changes as the end of the feed
+				if err := c.emit(db, fn); err != nil || c.emittedAny { // callers treat a read without changes as the end of the feed
 					return cmp.Or(err, errEnough)
 				}
 				seen, used = 0, 0
 			}
-			at, c.prior = rev.Main, record{}
+			at, c.previousRecord = rev.Main, diskRecord{}
 		}
 		added, err := c.add(rev, after, b)
 		if added {
 			seen, used = seen+1, used+len(b)
-			if r := &c.prior; c.copyFilter != nil && r.flags&flagFarRow == 0 && c.copyFilter.wants(r.key) {
-				used += r.length // a page holds all of its values at once
+			if r := &c.previousRecord; c.copyFilter != nil && r.flags&flagFarRow == 0 && c.copyFilter.wants(r.key) {
+				used += r.valueLen // a page holds all of its values at once
 			}
 		}
-		if err == nil && len(c.pending) == changesPerLock {
+		if err == nil && len(c.unresolvedChanges) == changesPerLock {
 			err = c.emit(db, fn)
 		}
 		return err
@@ -197,7 +197,7 @@ func (s *Store) lastOf(db pebble.Reader, main uint64) (sub uint32, err error) {
 	if err != nil {
 		return 0, err
 	}
-	var adopted adoptedCounter
+	var adopted stagedElementCounter
 	err = rows.each(func(rev Revision, b []byte) error {
 		if rev.Main != main {
 			return nil
@@ -205,13 +205,13 @@ func (s *Store) lastOf(db pebble.Reader, main uint64) (sub uint32, err error) {
 		sub = rev.Sub
 		return adopted.add(s, rev, b)
 	})
-	return sub + adopted.elements, errors.Join(err, rows.close())
+	return sub + adopted.elementCount, errors.Join(err, rows.close())
 }
 
 // recordRowsFrom returns the rows with the records of the main revisions from..last. The first row
 // may begin with earlier records.
-func recordRowsFrom(db pebble.Reader, from, last uint64) (*recordRows, error) {
-	w := &recordRows{}
+func recordRowsFrom(db pebble.Reader, from, last uint64) (*recordRowIterator, error) {
+	w := &recordRowIterator{}
 	for _, kind := range []byte{'r', 'c'} {
 		it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: appendRowKey(nil, kind, Revision{Main: last + 1})})
 		if err != nil {
@@ -221,25 +221,25 @@ func recordRowsFrom(db pebble.Reader, from, last uint64) (*recordRows, error) {
 		if kind == 'r' || !it.SeekLT(append(first, 0)) {
 			it.SeekGE(first)
 		}
-		w.all = append(w.all, it)
+		w.iterators = append(w.iterators, it)
 	}
 	return w, nil
 }
 
 // each calls fn with the records of the rows, in order, until it returns an error.
-func (w *recordRows) each(fn func(rev Revision, record []byte) error) error {
+func (w *recordRowIterator) each(fn func(rev Revision, record []byte) error) error {
 	for ok := w.pick(); ok; ok = w.next() {
-		rev, err := rowRevision(w.at.Key())
+		rev, err := rowRevision(w.current.Key())
 		if err != nil {
 			return err
 		}
-		if w.at.Key()[0] == 'r' {
-			if err := fn(rev, w.at.Value()); err != nil {
+		if w.current.Key()[0] == 'r' {
+			if err := fn(rev, w.current.Value()); err != nil {
 				return err
 			}
 			continue
 		}
-		r := readChunk(rev, w.at.Value())
+		r := readChunk(rev, w.current.Value())
 		for record, more := r.next(); more; record, more = r.next() {
 			if err := fn(r.rev, record); err != nil {
 				return err
@@ -255,38 +255,38 @@ func (w *recordRows) each(fn func(rev Revision, record []byte) error) error {
 // add decodes a record and appends its change to c.pending, unless the change is hidden from
 // readers. The previous record of the same revision identifies what was renamed or swapped.
 func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error) {
-	from := len(c.bytes)
-	c.bytes = append(c.bytes, b...) // append may move the bytes, but earlier records stay valid in the old array
-	var r record
-	if err := r.decode(rev, c.bytes[from:]); err != nil {
+	from := len(c.recordBuf)
+	c.recordBuf = append(c.recordBuf, b...) // append may move the bytes, but earlier records stay valid in the old array
+	var r diskRecord
+	if err := r.decode(rev, c.recordBuf[from:]); err != nil {
 		return false, fmt.Errorf("record %v: %w", rev, err)
 	}
-	prior := c.prior
-	c.prior, c.last = r, rev
+	prior := c.previousRecord
+	c.previousRecord, c.lastRecordRev = r, rev
 	if prior.leavesStaging() && !r.attr.Type.HasValue() {
-		c.adoptions = append(c.adoptions, adoption{r.keyspace, bytes.Clone(r.key)})
+		c.adoptions = append(c.adoptions, stagedKeyTarget{r.keyspace, bytes.Clone(r.key)})
 	}
 	if rev.Compare(after) <= 0 || r.isStreamMeta() && c.copyFilter == nil {
 		return false, nil
 	}
-	l := FeedChange{Rev: rev, rec: r, Key: r.key, Attr: r.attr}
+	l := FeedChange{Rev: rev, record: r, Key: r.key, Attr: r.attr}
 	switch r.kind {
 	case kindPut:
 		l.Kind = ChangePut
-		l.fromStaging = prior.leavesStaging()
-		l.NewCollection = r.collection == rev || l.fromStaging && !r.attr.Type.HasValue()
+		l.fromStagedKey = prior.leavesStaging()
+		l.NewCollection = r.collectionID == rev || l.fromStagedKey && !r.attr.Type.HasValue()
 		if !prior.leavesStaging() && prior.kind == kindTombstone && prior.flags&flagMoved != 0 {
-			l.From, l.fromSpace = prior.key, prior.keyspace
+			l.RenamedFromKey, l.fromKeyspace = prior.key, prior.keyspace
 		}
 	case kindTombstone:
-		l.Kind, l.Moved = ChangeDelete, r.flags&flagMoved != 0
+		l.Kind, l.MovedToOtherKey = ChangeDelete, r.flags&flagMoved != 0
 	case kindBind:
-		l.Kind, l.Database, l.Dropped = ChangeBind, r.database, r.dropped != 0
-		if !l.Dropped {
-			if prior.kind != kindBind || prior.dropped != 0 || prior.flags&flagSecond != 0 {
+		l.Kind, l.Database, l.DatabaseFlushed = ChangeBind, r.database, r.droppedKeyspace != 0
+		if !l.DatabaseFlushed {
+			if prior.kind != kindBind || prior.droppedKeyspace != 0 || prior.flags&flagSecond != 0 {
 				return false, nil // the first record of a swap, which the second one completes
 			}
-			c.prior.flags |= flagSecond
+			c.previousRecord.flags |= flagSecond
 			l.FromDatabase = prior.database
 		}
 	case kindElement, kindStreamMeta:
@@ -295,11 +295,11 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 		l.Kind, l.Element = ChangeElementDelete, r.element
 	case kindTrim:
 		l.Kind, l.Element = ChangeElementDelete, r.element
-		l.Trimmed, l.Last = true, r.flags&flagLast != 0
+		l.IsTrim, l.TrimmedTail = true, r.flags&flagLast != 0
 	default:
 		return false, fmt.Errorf("record %v: %w", rev, errRecord)
 	}
-	c.pending = append(c.pending, l)
+	c.unresolvedChanges = append(c.unresolvedChanges, l)
 	return true, nil
 }
 
@@ -308,32 +308,32 @@ const flagSecond = 1 << 7
 
 // emit resolves the pending changes and calls fn with each.
 func (c *ChangeReader) emit(db pebble.Reader, fn func(*FeedChange) error) error {
-	if len(c.pending) == 0 {
+	if len(c.unresolvedChanges) == 0 {
 		return nil
 	}
 	if err := c.resolve(); err != nil {
 		return err
 	}
-	for i := range c.pending {
-		l := &c.pending[i]
+	for i := range c.unresolvedChanges {
+		l := &c.unresolvedChanges[i]
 		if l.Database == StagingDatabase && !(c.WithNotes && l.readNote()) {
 			continue
 		}
 		if err := c.load(db, l); err != nil {
 			return err
 		}
-		c.emitted = true
+		c.emittedAny = true
 		if err := fn(l); err != nil {
 			return err
 		}
 	}
-	clear(c.pending)
-	c.pending, c.bytes = c.pending[:0], c.bytes[:0]
-	if cap(c.bytes) > changesReuseMax {
-		c.bytes = nil
+	clear(c.unresolvedChanges)
+	c.unresolvedChanges, c.recordBuf = c.unresolvedChanges[:0], c.recordBuf[:0]
+	if cap(c.recordBuf) > changesReuseMax {
+		c.recordBuf = nil
 	}
-	if c.prior.kind != 0 { // its key aliases c.bytes, which the next records overwrite
-		c.prior.key = bytes.Clone(c.prior.key)
+	if c.previousRecord.kind != 0 { // its key aliases c.bytes, which the next records overwrite
+		c.previousRecord.key = bytes.Clone(c.previousRecord.key)
 	}
 	return nil
 }
@@ -346,14 +346,14 @@ func (c *ChangeReader) resolve() error {
 	s := c.Store
 	s.RLock()
 	defer s.RUnlock()
-	first := c.pending[0].Rev
-	if first.Main <= s.compacted {
+	first := c.unresolvedChanges[0].Rev
+	if first.Main <= s.compactedRev {
 		return ErrCompacted
 	}
-	c.keys = c.keys[:0]
+	c.keyBuf = c.keyBuf[:0]
 	at := s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).to().Compare(first) >= 0 })
-	for i := range c.pending {
-		l := &c.pending[i]
+	for i := range c.unresolvedChanges {
+		l := &c.unresolvedChanges[i]
 		if l.Kind == ChangeBind {
 			c.bindingCached = false
 			continue
@@ -366,31 +366,33 @@ func (c *ChangeReader) resolve() error {
 		}
 		if p != nil && p.to() != l.Rev {
 			// it has no old version: see FillStaged
-			if l.rec.isElementChange() && p.toMain == l.Rev.Main && s.isStagedElement(s.oldVersions.at(at)) {
+			if l.record.isElementChange() && p.toRevMain == l.Rev.Main && s.isStagedElement(s.oldVersions.at(at)) {
 				l.Database = StagingDatabase
 				continue
 			}
 			p = nil
 		}
 		if p != nil && p.flags&oldAbsent == 0 {
-			l.Existed, l.old = true, p.from()
+			l.ExistedBefore, l.supersededRev = true, p.from()
 		}
-		ks := l.rec.keyspace
-		if l.rec.isElementChange() {
+		ks := l.record.keyspace
+		if l.record.isElementChange() {
 			if p == nil || p.flags&oldIsElement == 0 {
 				return fmt.Errorf("change %v of an element is of no key: %w", l.Rev, errRecord)
 			}
 			e := s.oldElement(s.oldVersions.at(at))
-			cell := s.cell(e.cell)
-			ks = Keyspace(cell.keyspace)
+			cell := s.cell(e.keyCellAtChange)
+			ks = KeyspaceID(cell.keyspaceID)
 			l.Key = c.cloneKey(s.key(cell))
-			if l.Kind == ChangeElementPut && l.Attr.Type.HasMeta() && c.FieldNames != nil {
-				l.Names = c.FieldNames(&l.Element, Tree{f: s.forest, root: s.collection(e.owner).secondary})
+			if l.Kind == ChangeElementPut && l.Attr.Type.HasMeta() && c.StreamFieldNames != nil {
+				l.StreamFieldNames = c.StreamFieldNames(&l.Element, ElementTree{
+					forest: s.elementTrees, root: s.collection(e.ownerKeyCell).secondaryTree,
+				})
 			}
 		}
 		l.Database = c.databaseOf(ks, l.Rev)
-		if l.From != nil {
-			l.FromDatabase = c.databaseOf(l.fromSpace, l.Rev)
+		if l.RenamedFromKey != nil {
+			l.FromDatabase = c.databaseOf(l.fromKeyspace, l.Rev)
 		}
 	}
 	return nil
@@ -398,26 +400,26 @@ func (c *ChangeReader) resolve() error {
 
 // cloneKey returns a copy of b that stays valid until fn has seen the changes.
 func (c *ChangeReader) cloneKey(b []byte) []byte {
-	from := len(c.keys)
-	c.keys = append(c.keys, b...)
-	return c.keys[from:len(c.keys):len(c.keys)]
+	from := len(c.keyBuf)
+	c.keyBuf = append(c.keyBuf, b...)
+	return c.keyBuf[from:len(c.keyBuf):len(c.keyBuf)]
 }
 
 // databaseOf returns the database that was bound to a keyspace at a revision.
-func (c *ChangeReader) databaseOf(ks Keyspace, at Revision) uint32 {
-	if !c.bindingCached || c.binding != ks {
-		c.binding, c.database, c.bindingCached = ks, c.Store.databaseOf(ks, at), true
+func (c *ChangeReader) databaseOf(ks KeyspaceID, at Revision) uint32 {
+	if !c.bindingCached || c.cachedKeyspace != ks {
+		c.cachedKeyspace, c.cachedDatabase, c.bindingCached = ks, c.Store.databaseOf(ks, at), true
 	}
-	return c.database
+	return c.cachedDatabase
 }
 
 // databaseOf returns the database that was bound to a keyspace at a revision, which must be above
 // the compacted one.
-func (x *index) databaseOf(ks Keyspace, at Revision) uint32 {
-	for db, list := range x.bound {
+func (x *keyIndex) databaseOf(ks KeyspaceID, at Revision) uint32 {
+	for db, list := range x.bindingsByDB {
 		for i := len(list) - 1; i >= 0; i-- {
-			if list[i].from.Compare(at) <= 0 {
-				if list[i].ks == ks {
+			if list[i].sinceRev.Compare(at) <= 0 {
+				if list[i].keyspace == ks {
 					return db
 				}
 				break
@@ -429,46 +431,46 @@ func (x *index) databaseOf(ks Keyspace, at Revision) uint32 {
 
 // load reads the value that a change gave to a string, and the previous value if it is wanted.
 func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
-	if c.KeysOnly && !l.Note || c.copyFilter != nil && !c.copyFilter.wants(l.Key) {
+	if c.KeysOnly && !l.IsNote || c.copyFilter != nil && !c.copyFilter.wants(l.Key) {
 		return nil
 	}
-	r := &l.rec
+	r := &l.record
 	if l.Kind == ChangePut && l.Attr.Type.HasValue() {
-		if l.Value = r.value; r.length > inlineMax {
+		if l.Value = r.inlineValue; r.valueLen > inlineMax {
 			err = c.loadLarge(db, l)
 		}
 	}
-	if err != nil || !c.WithOldValues || !l.Existed {
+	if err != nil || !c.WithOldValues || !l.ExistedBefore {
 		return err
 	}
-	was, err := c.Store.readRecordOf(db, l.old)
+	was, err := c.Store.readRecordOf(db, l.supersededRev)
 	switch {
 	case err != nil:
 		return missingAsCompacted(err)
 	case was.putsElement():
 		l.OldValue = was.element.Value
 	case was.kind == kindPut && was.attr.Type.HasValue():
-		l.OldValue, err = c.Store.load(was.item(l.old))
+		l.OldValue, err = c.Store.load(was.item(l.supersededRev))
 	}
 	return err
 }
 
 // loadLarge reads a large string, or only the part of it that was written.
 func (c *ChangeReader) loadLarge(db pebble.Reader, l *FeedChange) (err error) {
-	r := &l.rec
+	r := &l.record
 	if r.flags&flagFarRow != 0 {
-		part, closer, err := db.Get(appendPatchKey(nil, r.row, l.Rev))
+		part, closer, err := db.Get(appendPatchKey(nil, r.valueRowRev, l.Rev))
 		switch {
 		case err == nil:
 			at, n := binary.Uvarint(part)
 			if n <= 0 {
 				err = fmt.Errorf("patch %v: %w", l.Rev, errRecord)
 			}
-			l.Partial, l.Length, l.Offset, l.Value = true, r.length, int(at), bytes.Clone(part[max(n, 0):])
+			l.IsPartialWrite, l.FullValueLen, l.PartialOffset, l.Value = true, r.valueLen, int(at), bytes.Clone(part[max(n, 0):])
 			return errors.Join(err, closer.Close())
 		case !errors.Is(err, pebble.ErrNotFound):
 			return err
-		case l.From == nil && !l.fromStaging:
+		case l.RenamedFromKey == nil && !l.fromStagedKey:
 			l.AttrOnly = true
 			return nil
 		}
@@ -477,9 +479,10 @@ func (c *ChangeReader) loadLarge(db pebble.Reader, l *FeedChange) (err error) {
 	return err
 }
 
-func (p *oldVersion) to() Revision { return Revision{p.toMain, p.toSub} }
+func (p *oldVersion) to() Revision { return Revision{p.toRevMain, p.toRevSub} }
 
 // item returns the version that the record of a string made.
-func (r *record) item(rev Revision) Item {
-	return Item{Attr: r.attr, Mod: rev, Len: r.length, Value: r.value, Cold: r.length > inlineMax, row: r.row, patches: r.patches}
+func (r *diskRecord) item(rev Revision) Item {
+	return Item{KeyAttrs: r.attr, ModRev: rev, ValueLen: r.valueLen, Value: r.inlineValue, ValueOnDisk: r.valueLen > inlineMax,
+		valueRowRev: r.valueRowRev, patchCost: r.patchCost}
 }

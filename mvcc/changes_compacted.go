@@ -17,7 +17,7 @@ func (s *Store) KeysChangedAt(main uint64, database uint32) (keys [][]byte, rebo
 	defer func() { err = errors.Join(err, db.Close()) }()
 	s.RLock() // after the snapshot was taken: records that are missing there were compacted before
 	v, err := s.At(main)
-	var ks Keyspace
+	var ks KeyspaceID
 	if err == nil {
 		ks = v.Keyspace(database)
 	}
@@ -33,7 +33,7 @@ func (s *Store) KeysChangedAt(main uint64, database uint32) (keys [][]byte, rebo
 		if rev.Main != main {
 			return nil
 		}
-		var r record
+		var r diskRecord
 		if err := r.decode(rev, b); err != nil {
 			return fmt.Errorf("record %v: %w", rev, err)
 		}

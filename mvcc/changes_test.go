@@ -18,15 +18,15 @@ type changeSim struct {
 	*sim
 	noted []string // every change that the log is to show, in order
 	revs  []Revision
-	bound map[uint32]Keyspace
-	seen  map[Keyspace]bool // that a database was bound to
+	bound map[uint32]KeyspaceID
+	seen  map[KeyspaceID]bool // that a database was bound to
 }
 
 // request has one new request applied.
 func (m *changeSim) request() {
-	before := m.s.current
+	before := m.s.currentRev
 	m.sim.grow(1)
-	if m.s.current == before {
+	if m.s.currentRev == before {
 		return
 	}
 	first := true
@@ -48,8 +48,8 @@ func (m *changeSim) request() {
 				}
 			}
 		}
-		if !c.Meta {
-			m.note(c.Rev, c.Kind, db, c.Key, c.Name)
+		if !c.IsStreamMeta {
+			m.note(c.Rev, c.Kind, db, c.Key, c.ElementName)
 		}
 	}
 }
@@ -160,32 +160,32 @@ func (r *rebuilt) String() string {
 
 func (r *rebuilt) apply(l *FeedChange, reader *ChangeReader) {
 	keys, key := r.dbs[l.Database], string(l.Key)
-	if reader.WithOldValues && l.Kind == ChangePut && l.Attr.Type == String && l.Existed && keys[key].elements == nil &&
+	if reader.WithOldValues && l.Kind == ChangePut && l.Attr.Type == String && l.ExistedBefore && keys[key].elements == nil &&
 		string(l.OldValue) != keys[key].value {
 		panic(fmt.Sprintf("%v: %q was %q, and the log says %q", l.Rev, key, keys[key].value, l.OldValue))
 	}
 	switch l.Kind {
 	case ChangePut:
 		switch k := keys[key]; {
-		case l.Partial:
-			whole := append([]byte(k.value), make([]byte, l.Length-len(k.value))...)
-			copy(whole[l.Offset:], l.Value)
+		case l.IsPartialWrite:
+			whole := append([]byte(k.value), make([]byte, l.FullValueLen-len(k.value))...)
+			copy(whole[l.PartialOffset:], l.Value)
 			keys[key] = rebuiltKey{value: string(whole)}
 		case l.AttrOnly:
 		case l.Attr.Type == String:
 			keys[key] = rebuiltKey{value: string(l.Value)}
 		case l.NewCollection:
 			keys[key] = rebuiltKey{elements: map[string]string{}}
-		case l.From != nil:
+		case l.RenamedFromKey != nil:
 			keys[key] = r.moved
 		}
 	case ChangeDelete:
-		if l.Moved {
+		if l.MovedToOtherKey {
 			r.moved = keys[key]
 		}
 		delete(keys, key)
 	case ChangeBind:
-		if l.Dropped {
+		if l.DatabaseFlushed {
 			clear(keys)
 		} else {
 			r.dbs[l.Database], r.dbs[l.FromDatabase] = r.dbs[l.FromDatabase], keys
@@ -196,8 +196,8 @@ func (r *rebuilt) apply(l *FeedChange, reader *ChangeReader) {
 		switch {
 		case l.Kind == ChangeElementPut:
 			keys[key].elements[pos] = value
-		case l.Trimmed:
-			maps.DeleteFunc(keys[key].elements, func(p, _ string) bool { return p == pos || p > pos == l.Last })
+		case l.IsTrim:
+			maps.DeleteFunc(keys[key].elements, func(p, _ string) bool { return p == pos || p > pos == l.TrimmedTail })
 		default:
 			delete(keys[key].elements, pos)
 		}
@@ -239,7 +239,7 @@ func (m *changeSim) disturb() {
 func TestChangesAgainstModel(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			m := &changeSim{sim: newSim(t, 100+seed), bound: map[uint32]Keyspace{}, seen: map[Keyspace]bool{}}
+			m := &changeSim{sim: newSim(t, 100+seed), bound: map[uint32]KeyspaceID{}, seen: map[KeyspaceID]bool{}}
 			for range 10 {
 				for range 40 {
 					m.request()

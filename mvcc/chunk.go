@@ -17,19 +17,19 @@ import (
 // megabytes along with it.
 const (
 	chunkFormat  = 1
-	chunkRecords = 64   // the width of chunk.newMains and chunk.dead
+	chunkRecords = 64   // the width of chunk.newMainRevBits and chunk.freedRecordBits
 	chunkBytes   = 4096 // only a chunk with a single record can be larger
 )
 
-// chunk is the in-memory summary of a chunk on disk: which revisions it contains, and which of them
-// compaction has freed.
-type chunk struct {
-	main     uint64 // the revision of its first record
-	sub      uint32
-	n        uint8 // number of records
-	flags    uint8
-	newMains uint64 // bit i: record i starts a new main revision
-	dead     uint64 // bit i: record i has been freed, and is deleted with the chunk
+// recordChunk is the in-memory summary of a chunk on disk: which revisions it contains, and which
+// of them compaction has freed.
+type recordChunk struct {
+	firstRevMain    uint64 // the revision of its first record
+	firstRevSub     uint32
+	recordCount     uint8 // number of records
+	flags           uint8
+	newMainRevBits  uint64 // bit i: record i starts a new main revision
+	freedRecordBits uint64 // bit i: record i has been freed, and is deleted with the chunk
 }
 
 const (
@@ -37,36 +37,38 @@ const (
 	chunkDeleted             // it is no longer on disk
 )
 
-func (c *chunk) first() Revision { return Revision{c.main, c.sub} }
+func (c *recordChunk) first() Revision { return Revision{c.firstRevMain, c.firstRevSub} }
 
 // allDead reports whether nothing in the chunk is needed any more.
-func (c *chunk) allDead() bool { return bits.OnesCount64(c.dead) == int(c.n) }
+func (c *recordChunk) allDead() bool {
+	return bits.OnesCount64(c.freedRecordBits) == int(c.recordCount)
+}
 
 // above returns 1 if the chunk begins above rev, else 0.
-func (c *chunk) above(rev Revision) int {
-	_, borrow := bits.Sub64(uint64(rev.Sub), uint64(c.sub), 0)
-	_, borrow = bits.Sub64(rev.Main, c.main, borrow)
+func (c *recordChunk) above(rev Revision) int {
+	_, borrow := bits.Sub64(uint64(rev.Sub), uint64(c.firstRevSub), 0)
+	_, borrow = bits.Sub64(rev.Main, c.firstRevMain, borrow)
 	return int(borrow)
 }
 
 // indexOf returns the index of the record with that revision, or -1 if the chunk does not contain
 // it.
 //
-//	3-7 3-8 4-0 4-1 5-0   has newMains 00101, lowest bit first; 4-1 comes right after the first set bit
-func (c *chunk) indexOf(rev Revision) int {
-	up := rev.Main - c.main
-	if up > uint64(bits.OnesCount64(c.newMains)) {
+//	3-7 3-8 4-0 4-1 5-0   has newMainRevBits 00101, lowest bit first; 4-1 comes right after the first set bit
+func (c *recordChunk) indexOf(rev Revision) int {
+	up := rev.Main - c.firstRevMain
+	if up > uint64(bits.OnesCount64(c.newMainRevBits)) {
 		return -1
 	}
-	if up > 0 && rev.Sub == 0 && c.newMains == 1<<c.n-2 { // usually each record has its own main revision
+	if up > 0 && rev.Sub == 0 && c.newMainRevBits == 1<<c.recordCount-2 { // usually each record has its own main revision
 		return int(up)
 	}
-	left, start, sub := c.newMains, 0, rev.Sub
+	left, start, sub := c.newMainRevBits, 0, rev.Sub
 	if up == 0 {
-		if sub < c.sub {
+		if sub < c.firstRevSub {
 			return -1
 		}
-		sub -= c.sub
+		sub -= c.firstRevSub
 	} else {
 		for ; up > 1; up-- {
 			left &= left - 1
@@ -74,7 +76,7 @@ func (c *chunk) indexOf(rev Revision) int {
 		start = bits.TrailingZeros64(left)
 		left &= left - 1
 	}
-	end := min(bits.TrailingZeros64(left), int(c.n))
+	end := min(bits.TrailingZeros64(left), int(c.recordCount))
 	if uint64(sub) >= uint64(end-start) {
 		return -1
 	}
@@ -83,20 +85,20 @@ func (c *chunk) indexOf(rev Revision) int {
 
 // extend adds a record to the chunk. It returns false if the record's revision does not follow the
 // last one.
-func (c *chunk) extend(last, rev Revision, record []byte) bool {
+func (c *recordChunk) extend(last, rev Revision, record []byte) bool {
 	switch {
 	case rev == Revision{last.Main, last.Sub + 1}:
 	case rev == Revision{last.Main + 1, 0}:
-		c.newMains |= 1 << c.n
+		c.newMainRevBits |= 1 << c.recordCount
 	default:
 		return false
 	}
-	c.n++
+	c.recordCount++
 	c.noteShadowing(record)
 	return true
 }
 
-func (c *chunk) noteShadowing(record []byte) {
+func (c *recordChunk) noteShadowing(record []byte) {
 	if shadows(record) {
 		c.flags |= chunkShadows
 	}
@@ -120,42 +122,42 @@ func appendToChunk(dst, record []byte, opens bool) []byte {
 
 // chunkReader reads the records in the value of a chunk's row.
 type chunkReader struct {
-	rest    []byte
-	rev     Revision // of the record that next returned
-	n       int      // records returned
-	newMain bool     // that record starts a new main revision
-	bad     bool
+	unread           []byte
+	rev              Revision // of the record that next returned
+	recordsRead      int      // records returned
+	startsNewMainRev bool     // that record starts a new main revision
+	corrupt          bool
 }
 
 func readChunk(first Revision, row []byte) chunkReader {
 	if len(row) < 2 || row[0] != chunkFormat {
-		return chunkReader{bad: true}
+		return chunkReader{corrupt: true}
 	}
-	return chunkReader{rest: row[1:], rev: first}
+	return chunkReader{unread: row[1:], rev: first}
 }
 
 // next returns the next record, which aliases the row. It returns false at the end, or if the row
 // is damaged.
 func (r *chunkReader) next() ([]byte, bool) {
-	if len(r.rest) == 0 {
+	if len(r.unread) == 0 {
 		return nil, false
 	}
-	head, n := binary.Uvarint(r.rest)
+	head, n := binary.Uvarint(r.unread)
 	size := head >> 1
-	if n <= 0 || size < 3 || size > uint64(len(r.rest)-n) || r.n == chunkRecords || !r.step(head&1 == 1) {
-		r.rest, r.bad = nil, true
+	if n <= 0 || size < 3 || size > uint64(len(r.unread)-n) || r.recordsRead == chunkRecords || !r.step(head&1 == 1) {
+		r.unread, r.corrupt = nil, true
 		return nil, false
 	}
-	record := r.rest[n : n+int(size) : n+int(size)]
-	r.rest = r.rest[n+int(size):]
-	r.n++
+	record := r.unread[n : n+int(size) : n+int(size)]
+	r.unread = r.unread[n+int(size):]
+	r.recordsRead++
 	return record, true
 }
 
 func (r *chunkReader) step(opens bool) bool {
-	r.newMain = opens
+	r.startsNewMainRev = opens
 	switch {
-	case r.n == 0:
+	case r.recordsRead == 0:
 		return !opens
 	case opens:
 		r.rev = Revision{r.rev.Main + 1, 0}
@@ -167,18 +169,18 @@ func (r *chunkReader) step(opens bool) bool {
 
 // err returns errRecord if the chunk ended in the middle of a record.
 func (r *chunkReader) err() error {
-	if r.bad {
-		return fmt.Errorf("%w: chunk of %d records", errRecord, r.n)
+	if r.corrupt {
+		return fmt.Errorf("%w: chunk of %d records", errRecord, r.recordsRead)
 	}
 	return nil
 }
 
 // add adds the reader's current record to the summary.
-func (c *chunk) add(r *chunkReader, record []byte) {
-	if r.newMain {
-		c.newMains |= 1 << c.n
+func (c *recordChunk) add(r *chunkReader, record []byte) {
+	if r.startsNewMainRev {
+		c.newMainRevBits |= 1 << c.recordCount
 	}
-	c.n++
+	c.recordCount++
 	c.noteShadowing(record)
 }
 
@@ -187,7 +189,7 @@ func (c *chunk) add(r *chunkReader, record []byte) {
 func truncateChunk(first Revision, row []byte, main uint64) ([]byte, error) {
 	r := readChunk(first, row)
 	for {
-		end := len(row) - len(r.rest)
+		end := len(row) - len(r.unread)
 		if _, ok := r.next(); !ok {
 			return row, r.err()
 		}

@@ -33,14 +33,14 @@ func scanRows(t testing.TB, s *Store, kind byte, fn func(rev Revision, value []b
 func diskRecords(t testing.TB, s *Store) (out []Revision) {
 	t.Helper()
 	scanRows(t, s, 'r', func(rev Revision, _ []byte) { out = append(out, rev) })
-	var retained []chunk
+	var retained []recordChunk
 	for i := range s.chunks.list.len {
 		if c := s.chunks.list.at(i); c.flags&chunkDeleted == 0 {
 			retained = append(retained, c)
 		}
 	}
 	scanRows(t, s, 'c', func(first Revision, row []byte) {
-		var b block
+		var b recordBlock
 		if err := b.addChunk(first, row); err != nil {
 			t.Fatalf("chunk %v: %v", first, err)
 		}
@@ -48,7 +48,7 @@ func diskRecords(t testing.TB, s *Store) (out []Revision) {
 			t.Fatalf("chunk %v is on disk, and memory has no more", first)
 		}
 		got, want := retained[0], b.chunks[0]
-		want.dead = got.dead
+		want.freedRecordBits = got.freedRecordBits
 		if retained = retained[1:]; got != want {
 			t.Fatalf("chunk %+v is %+v on disk", got, want)
 		}
@@ -72,13 +72,13 @@ func diskRecords(t testing.TB, s *Store) (out []Revision) {
 	records, dead := 0, 0
 	for i := range s.chunks.list.len {
 		if c := s.chunks.list.at(i); c.flags&chunkDeleted == 0 {
-			records += int(c.n)
-			for i := range c.n {
-				dead += int(c.dead >> i & 1)
+			records += int(c.recordCount)
+			for i := range c.recordCount {
+				dead += int(c.freedRecordBits >> i & 1)
 			}
 		}
 	}
-	if records != s.chunks.records || dead != s.chunks.dead {
+	if records != s.chunks.recordCount || dead != s.chunks.deadRecordCount {
 		t.Fatalf("%d records, %d dead, where counts say %+v", records, dead, s.chunks)
 	}
 	return out
@@ -86,7 +86,7 @@ func diskRecords(t testing.TB, s *Store) (out []Revision) {
 
 func openChunked(t testing.TB, records, minimum int) (*Store, Options) {
 	t.Helper()
-	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true, chunkRecords: records, chunkRecordsMin: minimum}
+	o := Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true, chunkRecords: records, chunkRecordsMin: minimum}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func layoutOf(t testing.TB, s *Store) string {
 				break
 			}
 			mark := ""
-			if c, i := s.chunks.find(r.rev); c.dead>>i&1 == 1 {
+			if c, i := s.chunks.find(r.rev); c.freedRecordBits>>i&1 == 1 {
 				mark = "x"
 			}
 			list = append(list, r.rev.String()+mark)
@@ -174,11 +174,11 @@ func TestMovedCollectionIsFreed(t *testing.T) {
 	s, o := openChunked(t, 2, 1)
 	together(t, s, func(tx *Tx) {
 		put("anchor", "1")(tx)
-		tx.PutElement(tx.Make(1, []byte("a"), Attr{Type: Set}).Ref, Element{Name: []byte("e")})
+		tx.PutElement(tx.Make(1, []byte("a"), KeyAttrs{Type: Set}).KeyHandle, Element{Name: []byte("e")})
 	})
 	together(t, s, func(tx *Tx) {
 		put("anchor2", "1")(tx)
-		tx.Move(1, []byte("a"), 1, []byte("b"), Attr{Type: Set})
+		tx.Move(1, []byte("a"), 1, []byte("b"), KeyAttrs{Type: Set})
 	})
 	together(t, s, put("b", "a string"))
 	compact(t, s, 3)
@@ -192,7 +192,7 @@ func TestMovedCollectionIsFreed(t *testing.T) {
 	if got := layoutOf(t, s); got != left {
 		t.Errorf("after a start there is %s on disk, want %s", got, left)
 	}
-	if n := s.colls.Stats().Slots; n != 0 {
+	if n := s.collectionArena.Stats().UsedSlots; n != 0 {
 		t.Errorf("%d collections are left", n)
 	}
 }
@@ -205,7 +205,7 @@ func TestGoneChunksAreForgotten(t *testing.T) {
 	for i := range 5 * deletedChunksMin {
 		together(t, s, put("hot", fmt.Sprint(i)), func(tx *Tx) {
 			if i%10 == 0 {
-				tx.Compact(s.current)
+				tx.Compact(s.currentRev)
 				tx.CompactStep(100)
 			}
 		})
@@ -264,7 +264,7 @@ func FuzzChunk(f *testing.F) {
 	row = appendToChunk(row, appendTombstone(nil, 1, []byte("b"), false), true)
 	f.Add(uint64(7), uint32(3), row)
 	f.Fuzz(func(t *testing.T, main uint64, sub uint32, row []byte) {
-		var b block
+		var b recordBlock
 		first := Revision{main, sub}
 		if b.addChunk(first, row) != nil {
 			return
@@ -276,7 +276,7 @@ func FuzzChunk(f *testing.F) {
 			if !ok {
 				break
 			}
-			again = appendToChunk(again, record, r.newMain)
+			again = appendToChunk(again, record, r.startsNewMainRev)
 			if got := c.indexOf(r.rev); got != i {
 				t.Fatalf("record %v has place %d, want %d", r.rev, got, i)
 			}
@@ -287,10 +287,10 @@ func FuzzChunk(f *testing.F) {
 			t.Fatalf("a record behind %v has a place in %+v", last, c)
 		}
 		cut, err := truncateChunk(first, row, first.Main)
-		if err != nil || !bytes.HasPrefix(row, cut) || c.newMains == 0 != (len(cut) == len(row)) {
+		if err != nil || !bytes.HasPrefix(row, cut) || c.newMainRevBits == 0 != (len(cut) == len(row)) {
 			t.Fatalf("%x is cut to %x, %v", row, cut, err)
 		}
-		var whole block
+		var whole recordBlock
 		if whole.addChunk(first, again) != nil || whole.chunks[0] != c || !bytes.Equal(whole.buf, b.buf) {
 			t.Fatalf("%x is written again as %x", row, again)
 		}
@@ -302,11 +302,11 @@ func FuzzChunk(f *testing.F) {
 func TestFindsChunks(t *testing.T) {
 	r := rand.New(rand.NewPCG(11, 12))
 	for range 50 {
-		var q chunks
+		var q chunkDirectory
 		where := map[Revision]int{}
 		rev, limit := Revision{Main: 1 + r.Uint64N(100)}, 1+r.IntN(chunkRecords)
 		for i := range 1 + r.IntN(300) {
-			c := chunk{main: rev.Main, sub: rev.Sub, n: 1}
+			c := recordChunk{firstRevMain: rev.Main, firstRevSub: rev.Sub, recordCount: 1}
 			where[rev] = i
 			for range r.IntN(limit) {
 				next := Revision{rev.Main, rev.Sub + 1}
@@ -337,6 +337,6 @@ func TestFindsChunks(t *testing.T) {
 }
 
 // find returns the chunk that holds the record of a revision, and the record's number in it.
-func (q *chunks) find(rev Revision) (*chunk, int) {
+func (q *chunkDirectory) find(rev Revision) (*recordChunk, int) {
 	return q.containing(rev, q.search([]deletedRow{{'r', rev}})[0])
 }

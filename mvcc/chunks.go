@@ -33,11 +33,11 @@ import (
 // deleted only when it is the oldest: everything older is then in r rows, which contain no dead
 // records. For the same reason such a record is not written to an r row while an older chunk
 // exists.
-type chunks struct {
-	list    queue[chunk] // ordered by revision
-	records int          // number of records in the chunks on disk
-	dead    int          // dead records that are still on disk
-	deleted int          // chunks in list that are no longer on disk
+type chunkDirectory struct {
+	list              queue[recordChunk] // ordered by revision
+	recordCount       int                // number of records in the chunks on disk
+	deadRecordCount   int                // dead records that are still on disk
+	deletedChunkCount int                // chunks in list that are no longer on disk
 }
 
 const (
@@ -52,9 +52,9 @@ const (
 	deletedChunksMin       = 1024
 )
 
-func (q *chunks) push(c chunk) {
+func (q *chunkDirectory) push(c recordChunk) {
 	q.list.push(c)
-	q.records += int(c.n)
+	q.recordCount += int(c.recordCount)
 }
 
 // searchMax is how many records are searched for at once. The searches are interleaved, so that
@@ -63,7 +63,7 @@ const searchMax = 16
 
 // search returns for each row the index in list of the last chunk that does not begin above it, or
 // 0. It does not branch on the data, since the CPU would mispredict half of those branches.
-func (q *chunks) search(rows []deletedRow) (positions [searchMax]int) {
+func (q *chunkDirectory) search(rows []deletedRow) (positions [searchMax]int) {
 	for n := q.list.len; n > 1; n -= n >> 1 {
 		for i := range rows {
 			positions[i] += n >> 1 & (q.list.ref(positions[i]+n>>1).above(rows[i].rev) - 1)
@@ -74,7 +74,7 @@ func (q *chunks) search(rows []deletedRow) (positions [searchMax]int) {
 
 // containing returns the chunk at an index that search found, and the record's index in that chunk.
 // It returns nil if the record is in no chunk.
-func (q *chunks) containing(rev Revision, pos int) (*chunk, int) {
+func (q *chunkDirectory) containing(rev Revision, pos int) (*recordChunk, int) {
 	if q.list.len == 0 || q.list.ref(pos).above(rev) == 1 {
 		return nil, 0
 	}
@@ -88,94 +88,95 @@ func (q *chunks) containing(rev Revision, pos int) (*chunk, int) {
 
 // free marks a record as dead and returns its chunk, or nil if the record has its own row. pos is
 // the result of search.
-func (q *chunks) free(rev Revision, pos int) *chunk {
+func (q *chunkDirectory) free(rev Revision, pos int) *recordChunk {
 	c, i := q.containing(rev, pos)
 	if c == nil {
 		return nil
 	}
-	if bit := uint64(1) << i; c.dead&bit != 0 {
+	if bit := uint64(1) << i; c.freedRecordBits&bit != 0 {
 		panic(fmt.Sprintf("mvcc: record %v is freed twice", rev))
 	} else {
-		c.dead |= bit
+		c.freedRecordBits |= bit
 	}
-	q.dead++
+	q.deadRecordCount++
 	return c
 }
 
 // markDeleted removes a chunk that is being deleted from the counts.
-func (q *chunks) markDeleted(c *chunk) {
-	q.dead -= bits.OnesCount64(c.dead)
-	q.records -= int(c.n)
+func (q *chunkDirectory) markDeleted(c *recordChunk) {
+	q.deadRecordCount -= bits.OnesCount64(c.freedRecordBits)
+	q.recordCount -= int(c.recordCount)
 	c.flags |= chunkDeleted
-	q.deleted++
+	q.deletedChunkCount++
 }
 
 // trim drops deleted chunks from the front of the list, and from the whole list if there are too
 // many.
-func (q *chunks) trim() {
+func (q *chunkDirectory) trim() {
 	for q.list.len > 0 && q.list.ref(0).flags&chunkDeleted != 0 {
 		q.list.pop()
-		q.deleted--
+		q.deletedChunkCount--
 	}
-	if q.deleted < deletedChunksMin || q.deleted < q.list.len/2 {
+	if q.deletedChunkCount < deletedChunksMin || q.deletedChunkCount < q.list.len/2 {
 		return
 	}
-	var list queue[chunk]
+	var list queue[recordChunk]
 	for i := range q.list.len {
 		if c := q.list.at(i); c.flags&chunkDeleted == 0 {
 			list.push(c)
 		}
 	}
-	q.list, q.deleted = list, 0
+	q.list, q.deletedChunkCount = list, 0
 }
 
 // needsCleaning reports whether the oldest chunk has to be cleaned.
-func (q *chunks) needsCleaning(o *Options) bool {
-	small := q.list.len - q.deleted
-	return q.dead > max(o.deadRecordsMin, q.records/deadRecordRatio) || small > max(o.smallChunksMax, q.records/chunkRecordsMeanMin)
+func (q *chunkDirectory) needsCleaning(o *Options) bool {
+	small := q.list.len - q.deletedChunkCount
+	return q.deadRecordCount > max(o.deadRecordsMin, q.recordCount/deadRecordRatio) ||
+		small > max(o.smallChunksMax, q.recordCount/chunkRecordsMeanMin)
 }
 
 // frontier returns the main revision at which chunks begin.
-func (q *chunks) frontier() uint64 {
+func (q *chunkDirectory) frontier() uint64 {
 	if q.list.len == 0 {
 		return math.MaxUint64
 	}
-	return q.list.ref(0).main
+	return q.list.ref(0).firstRevMain
 }
 
 // addRecord adds a record to the batch's open chunk.
 func (b *Batch) addRecord(rev Revision, record []byte) {
-	if b.chunk.n > 0 {
-		fits := int(b.chunk.n) < b.s.o.chunkRecords && len(b.chunkBuf)+len(record) <= chunkBytes
-		was := b.chunk.newMains
-		if fits && b.chunk.extend(b.lastInChunk, rev, record) {
-			b.chunkBuf = appendToChunk(b.chunkBuf, record, b.chunk.newMains != was)
-			b.lastInChunk = rev
+	if b.openChunk.recordCount > 0 {
+		fits := int(b.openChunk.recordCount) < b.store.o.chunkRecords && len(b.chunkBuf)+len(record) <= chunkBytes
+		was := b.openChunk.newMainRevBits
+		if fits && b.openChunk.extend(b.lastRevInChunk, rev, record) {
+			b.chunkBuf = appendToChunk(b.chunkBuf, record, b.openChunk.newMainRevBits != was)
+			b.lastRevInChunk = rev
 			return
 		}
 		b.closeChunk()
 	}
-	b.chunk = chunk{main: rev.Main, sub: rev.Sub, n: 1}
-	b.chunk.noteShadowing(record)
+	b.openChunk = recordChunk{firstRevMain: rev.Main, firstRevSub: rev.Sub, recordCount: 1}
+	b.openChunk.noteShadowing(record)
 	b.chunkBuf = appendToChunk(append(b.chunkBuf[:0], chunkFormat), record, false)
-	b.lastInChunk = rev
+	b.lastRevInChunk = rev
 }
 
 // closeChunk hands the open chunk to Pebble's batch.
 func (b *Batch) closeChunk() {
-	if b.chunk.n == 0 {
+	if b.openChunk.recordCount == 0 {
 		return
 	}
-	if c := &b.chunk; int(c.n) < b.s.o.chunkRecordsMin && c.flags&chunkShadows == 0 {
+	if c := &b.openChunk; int(c.recordCount) < b.store.o.chunkRecordsMin && c.flags&chunkShadows == 0 {
 		b.writeRecords(c, b.chunkBuf, (*Batch).newRow)
 	} else {
 		op := b.newRow('c', c.first(), len(b.chunkBuf))
 		copy(op.Value, b.chunkBuf)
 		finish(op)
-		b.s.chunks.push(*c)
+		b.store.chunks.push(*c)
 	}
-	b.recordCount += int(b.chunk.n)
-	b.chunk.n = 0
+	b.recordCount += int(b.openChunk.recordCount)
+	b.openChunk.recordCount = 0
 	if cap(b.chunkBuf) > chunkBufReuseMax {
 		b.chunkBuf = nil
 	}
@@ -185,23 +186,23 @@ func (b *Batch) closeChunk() {
 const chunkBufReuseMax = 1 << 20
 
 // removeChunk deletes a chunk's row, which was written once.
-func (b *Batch) removeChunk(c *chunk) {
-	op := b.db.SingleDeleteDeferred(rowKeyLen)
+func (b *Batch) removeChunk(c *recordChunk) {
+	op := b.pebbleBatch.SingleDeleteDeferred(rowKeyLen)
 	appendRowKey(op.Key[:0], 'c', c.first())
 	finish(op)
-	b.s.chunks.markDeleted(c)
+	b.store.chunks.markDeleted(c)
 }
 
 // removeDead marks the records that the batch has freed, and removes dead chunks. Afterwards
 // b.deletions contains only rows.
 func (b *Batch) removeDead() {
-	q := &b.s.chunks
-	b.recordCount += len(b.deletions)
-	rows := b.deletions[:0]
-	for some := range slices.Chunk(b.deletions, searchMax) {
+	q := &b.store.chunks
+	b.recordCount += len(b.rowsToDelete)
+	rows := b.rowsToDelete[:0]
+	for some := range slices.Chunk(b.rowsToDelete, searchMax) {
 		positions := q.search(some)
 		for i, g := range some {
-			if g.kind != 'r' {
+			if g.rowKind != 'r' {
 				rows = append(rows, g)
 			} else if c := q.free(g.rev, positions[i]); c == nil {
 				rows = append(rows, g)
@@ -210,13 +211,13 @@ func (b *Batch) removeDead() {
 			}
 		}
 	}
-	b.deletions = rows
+	b.rowsToDelete = rows
 	b.removeOldestDead()
 }
 
 // removeOldestDead removes the oldest chunks as long as they are dead.
 func (b *Batch) removeOldestDead() {
-	q := &b.s.chunks
+	q := &b.store.chunks
 	for q.trim(); q.list.len > 0 && q.list.ref(0).allDead(); q.trim() {
 		b.removeChunk(q.list.ref(0))
 	}
@@ -226,10 +227,10 @@ func (b *Batch) removeOldestDead() {
 // disk. A batch cleans in proportion to its other work, so that no batch takes long, and stops
 // after large records.
 func (b *Batch) clean() error {
-	s, published := b.s, b.s.published.Load()
+	s, published := b.store, b.store.publishedRev.Load()
 	q := &s.chunks
-	for left := 1 + b.recordCount/recordsPerClean; left > 0 && q.needsCleaning(&s.o) && q.list.ref(0).main <= published &&
-		b.db.Len() <= s.o.pebbleBatchBytesMax; left-- {
+	for left := 1 + b.recordCount/recordsPerClean; left > 0 && q.needsCleaning(&s.o) && q.list.ref(0).firstRevMain <= published &&
+		b.pebbleBatch.Len() <= s.o.pebbleBatchBytesMax; left-- {
 		c := q.list.ref(0)
 		if err := b.rewriteLive(c); err != nil {
 			return fmt.Errorf("clean chunk %v: %w", c.first(), err)
@@ -240,9 +241,9 @@ func (b *Batch) clean() error {
 	return nil
 }
 
-func (b *Batch) rewriteLive(c *chunk) error {
+func (b *Batch) rewriteLive(c *recordChunk) error {
 	var buf [rowKeyLen]byte
-	row, closer, err := b.s.db.Get(appendRowKey(buf[:0], 'c', c.first()))
+	row, closer, err := b.store.db.Get(appendRowKey(buf[:0], 'c', c.first()))
 	if err != nil {
 		return err
 	}
@@ -251,23 +252,23 @@ func (b *Batch) rewriteLive(c *chunk) error {
 
 // movedRow begins the new row of a record whose chunk is deleted in the same batch.
 func (b *Batch) movedRow(kind byte, rev Revision, length int) *pebble.DeferredBatchOp {
-	return beginRow(b.db, kind, rev, length)
+	return beginRow(b.pebbleBatch, kind, rev, length)
 }
 
 // writeRecords writes the live records of a chunk as r rows. begin begins each row.
 func (b *Batch) writeRecords(
-	c *chunk, row []byte, begin func(b *Batch, kind byte, rev Revision, length int) *pebble.DeferredBatchOp,
+	c *recordChunk, row []byte, begin func(b *Batch, kind byte, rev Revision, length int) *pebble.DeferredBatchOp,
 ) error {
 	r := readChunk(c.first(), row)
 	for record, ok := r.next(); ok; record, ok = r.next() {
-		if c.dead>>(r.n-1)&1 == 0 {
+		if c.freedRecordBits>>(r.recordsRead-1)&1 == 0 {
 			op := begin(b, 'r', r.rev, len(record))
 			copy(op.Value, record)
 			finish(op)
 		}
 	}
-	if r.bad || r.n != int(c.n) {
-		return fmt.Errorf("%w: chunk of %d records, where %d were written", errRecord, r.n, c.n)
+	if r.corrupt || r.recordsRead != int(c.recordCount) {
+		return fmt.Errorf("%w: chunk of %d records, where %d were written", errRecord, r.recordsRead, c.recordCount)
 	}
 	return nil
 }
@@ -276,7 +277,7 @@ func (b *Batch) writeRecords(
 // more). It needs no lock: a record moves from its chunk to a row of its own in one batch, so it is
 // in one of the two. The frontier tells which one to try first.
 func (s *Store) readRecordRow(db pebble.Reader, rev Revision) ([]byte, error) {
-	if rev.Main >= s.frontier.Load() {
+	if rev.Main >= s.firstChunkedRev.Load() {
 		if b, err := readFromChunk(db, rev); !errors.Is(err, errNoRow) {
 			return b, err
 		}

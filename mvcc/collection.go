@@ -21,34 +21,34 @@ import (
 // the next change of the collection, and only while the lock (or the Tx) is held.
 type Element = ranked.Entry
 
-// A collection holds the live elements of one generation of a key, in a slab. The key's cell holds
-// the collection's handle where a string has its value, so RENAME, MOVE and DEL touch only the
-// cell. Elements that are no longer live are retained as old versions, in a list that starts at the
-// collection, newest first. Each old version records when an element changed, and where its
+// A collectionHeader holds the live elements of one generation of a key, in a slab. The key's cell
+// holds the collection's handle where a string has its value, so RENAME, MOVE and DEL touch only
+// the cell. Elements that are no longer live are retained as old versions, in a list that starts at
+// the collection, newest first. Each old version records when an element changed, and where its
 // previous version is stored. So the state at revision R is
 //
 //	the live elements written at or before R, plus the element at from for each old version with from <= R < to
 //
 // and the cost of reading it is proportional to the number of changes since R. (Storing versions in
 // each element would make that cheaper, but every element larger.)
-type collection struct {
-	idMain    uint64 // the revision that created the collection, which is its name on disk
-	modMain   uint64 // the newest change of an element; the id if there was none
-	baseMain  uint64 // the newest change whose old version has been freed; zero if there is none
-	idSub     uint32
-	modSub    uint32
-	baseSub   uint32
-	history   uint32 // the newest old version of an element; 0 if none is retained
-	changes   uint64 // number of changes of elements so far; it is part of the key's version
-	freed     uint64 // the value of changes at the newest change whose old version has been freed
-	root      ranked.Root
-	secondary ranked.Root // a zset's members by score; a stream's metadata; otherwise the elements with a deadline, by deadline
-	volatile  uint32      // elements with a deadline
-	typ       uint8
-	flags     uint8
+type collectionHeader struct {
+	createRevMain        uint64 // the revision that created the collection, which is its name on disk
+	modRevMain           uint64 // the newest change of an element; the id if there was none
+	compactedRevMain     uint64 // the newest change whose old version has been freed; zero if there is none
+	createRevSub         uint32
+	modRevSub            uint32
+	compactedRevSub      uint32
+	newestOldElement     uint32 // the newest old version of an element; 0 if none is retained
+	changeCount          uint64 // number of changes of elements so far; it is part of the key's version
+	compactedChangeCount uint64 // the value of changes at the newest change whose old version has been freed
+	elementTree          ranked.Root
+	secondaryTree        ranked.Root // a zset's members by score; a stream's metadata; otherwise the elements with a deadline, by deadline
+	expiringElementCount uint32      // elements with a deadline
+	keyType              uint8
+	flags                uint8
 }
 
-const collectionSize = int(unsafe.Sizeof(collection{}))
+const collectionSize = int(unsafe.Sizeof(collectionHeader{}))
 
 const (
 	collUsed           = 1 << iota // the slot holds a collection
@@ -62,28 +62,28 @@ const (
 	collPartial = collBorrowed | collScoresOnly
 )
 
-func (h *heap) collection(handle uint32) *collection {
-	return (*collection)(h.colls.Pointer(slab.Ref(handle)))
+func (h *indexMemory) collection(handle uint32) *collectionHeader {
+	return (*collectionHeader)(h.collectionArena.Pointer(slab.SlotRef(handle)))
 }
 
 // newCollection makes an empty collection whose id is the revision that creates it.
-func (h *heap) newCollection(t Type, id Revision) uint32 {
-	handle := uint32(h.colls.Alloc(collectionSize))
-	*h.collection(handle) = collection{
-		idMain: id.Main, idSub: id.Sub, modMain: id.Main, modSub: id.Sub, typ: uint8(t), flags: collUsed,
-		root: ranked.Make(layout(t)), secondary: ranked.Make(secondaryLayout(t)),
+func (h *indexMemory) newCollection(t Type, id Revision) uint32 {
+	handle := uint32(h.collectionArena.Alloc(collectionSize))
+	*h.collection(handle) = collectionHeader{
+		createRevMain: id.Main, createRevSub: id.Sub, modRevMain: id.Main, modRevSub: id.Sub, keyType: uint8(t), flags: collUsed,
+		elementTree: ranked.Make(layout(t)), secondaryTree: ranked.Make(secondaryLayout(t)),
 	}
 	return handle
 }
 
 // freeCollection frees a collection that has no elements left.
-func (h *heap) freeCollection(handle uint32) {
-	h.addColdBytes(handle, -h.cold.byCollection[handle])
+func (h *indexMemory) freeCollection(handle uint32) {
+	h.addColdBytes(handle, -h.coldBytes.bytesByCollection[handle])
 	h.collection(handle).flags = 0
-	h.colls.Free(slab.Ref(handle))
+	h.collectionArena.Free(slab.SlotRef(handle))
 }
 
-func layout(t Type) ranked.Layout {
+func layout(t Type) ranked.EntryLayout {
 	if t.IsPositional() {
 		return ranked.Positional
 	}
@@ -91,88 +91,88 @@ func layout(t Type) ranked.Layout {
 }
 
 // secondaryLayout returns the layout of the secondary tree.
-func secondaryLayout(t Type) ranked.Layout {
+func secondaryLayout(t Type) ranked.EntryLayout {
 	if t.HasMeta() {
 		return ranked.Positional
 	}
 	return ranked.Scored
 }
 
-func (c *cell) collection() bool { return Type(c.typ).HasElements() && c.live() }
+func (c *keyCell) collection() bool { return Type(c.keyType).HasElements() && c.live() }
 
 // handle returns the handle of the cell's collection. The cell must have one.
-func (c *cell) handle() uint32 { return uint32(c.value) }
+func (c *keyCell) handle() uint32 { return uint32(c.valueOrHandle) }
 
-func (k *collection) id() Revision   { return Revision{k.idMain, k.idSub} }
-func (k *collection) mod() Revision  { return Revision{k.modMain, k.modSub} }
-func (k *collection) base() Revision { return Revision{k.baseMain, k.baseSub} }
+func (k *collectionHeader) id() Revision   { return Revision{k.createRevMain, k.createRevSub} }
+func (k *collectionHeader) mod() Revision  { return Revision{k.modRevMain, k.modRevSub} }
+func (k *collectionHeader) base() Revision { return Revision{k.compactedRevMain, k.compactedRevSub} }
 
 // secondaryMajor returns an element's Major in the secondary tree, or false if the element does not
 // belong there.
-func (k *collection) secondaryMajor(e *Element) (major uint64, ok bool) {
-	if Type(k.typ).HasScores() {
+func (k *collectionHeader) secondaryMajor(e *Element) (major uint64, ok bool) {
+	if Type(k.keyType).HasScores() {
 		return binary.BigEndian.Uint64(e.Value), true
 	}
-	return uint64(e.Deadline), e.Deadline != 0
+	return uint64(e.DeadlineMillis), e.DeadlineMillis != 0
 }
 
 // putElement puts an element into the trees. If had is true, it replaces old.
-func (x *index) putElement(k *collection, e, old *Element, had bool) {
+func (x *keyIndex) putElement(k *collectionHeader, e, old *Element, had bool) {
 	x.putSecondary(k, e, old, had)
-	x.forest.Put(&k.root, e)
+	x.elementTrees.Put(&k.elementTree, e)
 }
 
 // putSecondary is the part of putElement that updates the secondary tree.
-func (x *index) putSecondary(k *collection, e, old *Element, had bool) {
+func (x *keyIndex) putSecondary(k *collectionHeader, e, old *Element, had bool) {
 	major, is := k.secondaryMajor(e)
 	if had {
 		was, stands := k.secondaryMajor(old)
 		had = stands && is && was == major
 		if stands && !had {
-			x.forest.Delete(&k.secondary, was, e.Name)
+			x.elementTrees.Delete(&k.secondaryTree, was, e.Name)
 		}
 	}
 	if is && !had {
-		x.forest.Put(&k.secondary, &Element{Major: major, Name: e.Name})
+		x.elementTrees.Put(&k.secondaryTree, &Element{OrderKey: major, Name: e.Name})
 	}
 }
 
 // dropElement removes an element from the trees.
-func (x *index) dropElement(k *collection, e *Element) {
+func (x *keyIndex) dropElement(k *collectionHeader, e *Element) {
 	x.dropSecondary(k, e)
-	x.forest.Delete(&k.root, e.Major, e.Name)
+	x.elementTrees.Delete(&k.elementTree, e.OrderKey, e.Name)
 }
 
 // dropSecondary is the part of dropElement that updates the secondary tree.
-func (x *index) dropSecondary(k *collection, e *Element) {
+func (x *keyIndex) dropSecondary(k *collectionHeader, e *Element) {
 	if major, is := k.secondaryMajor(e); is {
-		x.forest.Delete(&k.secondary, major, e.Name)
+		x.elementTrees.Delete(&k.secondaryTree, major, e.Name)
 	}
 }
 
 // countVolatile updates the number of elements with a deadline.
-func (k *collection) countVolatile(old, e *Element) {
-	if old != nil && old.Deadline != 0 {
-		k.volatile--
+func (k *collectionHeader) countVolatile(old, e *Element) {
+	if old != nil && old.DeadlineMillis != 0 {
+		k.expiringElementCount--
 	}
-	if e != nil && e.Deadline != 0 {
-		k.volatile++
+	if e != nil && e.DeadlineMillis != 0 {
+		k.expiringElementCount++
 	}
 }
 
 // supersedeElement records that the change at to superseded an element's version, or its absence.
-func (x *index) supersedeElement(handle uint32, k *collection, old *Element, to Revision, deletes bool) {
+func (x *keyIndex) supersedeElement(handle uint32, k *collectionHeader, old *Element, to Revision, deletes bool) {
 	if old == nil {
 		x.supersedeElementAt(handle, k, Revision{}, 0, to, deletes)
 	} else {
 		x.countColdElement(handle, old, -1)
-		x.supersedeElementAt(handle, k, Revision{old.Main, old.Sub}, len(old.Name)+old.Len(), to, deletes)
+		x.supersedeElementAt(handle, k, Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len(), to, deletes)
 	}
 }
 
 // supersedeElementAt is supersedeElement for a version written at from, whose name and value total
 // size bytes. A zero from means that the element was absent.
-func (x *index) supersedeElementAt(handle uint32, k *collection, from Revision, size int, to Revision, deletes bool) {
+func (x *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from Revision, size int, to Revision, deletes bool) {
 	flags := uint8(oldIsElement)
 	if deletes {
 		flags |= oldRemoved
@@ -180,41 +180,43 @@ func (x *index) supersedeElementAt(handle uint32, k *collection, from Revision, 
 	if from.IsZero() {
 		flags |= oldAbsent
 	}
-	x.addOldElement(uint32(x.historySlab.Alloc(int(unsafe.Sizeof(oldElement{})))), handle, k, flags, from, recordOverhead+size, to)
+	x.addOldElement(uint32(x.oldVersionArena.Alloc(int(unsafe.Sizeof(oldElementVersion{})))), handle, k, flags, from, recordOverhead+size,
+		to)
 }
 
 // addOldElement links a new slot into a collection's history, as its newest old version.
-func (x *index) addOldElement(made, handle uint32, k *collection, flags uint8, from Revision, size int, to Revision) {
+func (x *keyIndex) addOldElement(made, handle uint32, k *collectionHeader, flags uint8, from Revision, size int, to Revision) {
 	p := x.oldElement(made)
-	*p = oldElement{}
-	p.seq, p.owner, p.next, p.flags, p.size = k.changes, handle, k.history, flags, packSize(size)
-	p.fromMain, p.fromSub, p.toMain, p.toSub = from.Main, from.Sub, to.Main, to.Sub
-	if k.history != 0 {
-		x.setJump(&p.oldVersion, x.oldVersion(k.history))
+	*p = oldElementVersion{}
+	p.changeNumber, p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = k.changeCount, handle, k.newestOldElement, flags,
+		packSize(size)
+	p.fromRevMain, p.fromRevSub, p.toRevMain, p.toRevSub = from.Main, from.Sub, to.Main, to.Sub
+	if k.newestOldElement != 0 {
+		x.setJump(&p.oldVersion, x.oldVersion(k.newestOldElement))
 	}
-	k.history = made
+	k.newestOldElement = made
 	x.oldVersions.push(made)
-	x.historyDiskBytes += unpackSize(p.size)
+	x.historyDiskBytes += unpackSize(p.packedDiskSize)
 }
 
-// oldElement is an old version of an element: to is the change that superseded it, and owner is its
-// collection.
-type oldElement struct {
+// oldElementVersion is an old version of an element: to is the change that superseded it, and owner
+// is its collection.
+type oldElementVersion struct {
 	oldVersion
-	seq  uint64 // the value of collection.changes at that change
-	cell uint32 // the key that owned the collection then; 0 if startup found the change below the compacted revision
+	changeNumber    uint64 // the value of collection.changeCount at that change
+	keyCellAtChange uint32 // the key that owned the collection then; 0 if startup found the change below the compacted revision
 }
 
-func (h *heap) oldElement(ref uint32) *oldElement {
-	return (*oldElement)(h.historySlab.Pointer(slab.Ref(ref)))
+func (h *indexMemory) oldElement(ref uint32) *oldElementVersion {
+	return (*oldElementVersion)(h.oldVersionArena.Pointer(slab.SlotRef(ref)))
 }
 
 // older returns the old version before p, or 0 if it has been compacted. p must have been
 // superseded above the compacted revision. Below that, startup may have found only some of the
 // changes (see chunks.go), so the version before p may be gone.
-func (k *collection) older(p *oldElement) uint32 {
-	if p.seq-1 > k.freed {
-		return p.next
+func (k *collectionHeader) older(p *oldElementVersion) uint32 {
+	if p.changeNumber-1 > k.compactedChangeCount {
+		return p.olderVersion
 	}
 	return 0
 }
@@ -224,7 +226,7 @@ func (k *collection) older(p *oldElement) uint32 {
 //
 // The row of the newest such change stays, even if it is a deletion, because startup may find no
 // other row with the key's mod revision and version.
-func (k *collection) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
+func (k *collectionHeader) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
 	if k.base().Compare(to) > 0 { // startup has made a newer change the base
 		if deletes {
 			return to
@@ -234,7 +236,7 @@ func (k *collection) rebase(to Revision, seq uint64, deletes bool) (row Revision
 	if k.flags&collBaseIsDeletion != 0 {
 		row = k.base()
 	}
-	k.baseMain, k.baseSub, k.freed = to.Main, to.Sub, seq
+	k.compactedRevMain, k.compactedRevSub, k.compactedChangeCount = to.Main, to.Sub, seq
 	k.flags &^= collBaseIsDeletion
 	if deletes {
 		k.flags |= collBaseIsDeletion
@@ -244,36 +246,36 @@ func (k *collection) rebase(to Revision, seq uint64, deletes bool) (row Revision
 
 // freeOldElement frees an old version of an element, and its rows, once compaction has reached it.
 func (b *Batch) freeOldElement(ref uint32) {
-	s := b.s
+	s := b.store
 	p := s.oldElement(ref)
-	k := s.collection(p.owner)
+	k := s.collection(p.ownerKeyCell)
 	if p.flags&oldAbsent == 0 {
 		b.remove('r', p.from())
 	}
-	if row := k.rebase(Revision{p.toMain, p.toSub}, p.seq, p.flags&oldRemoved != 0); !row.IsZero() {
+	if row := k.rebase(Revision{p.toRevMain, p.toRevSub}, p.changeNumber, p.flags&oldRemoved != 0); !row.IsZero() {
 		b.remove('r', row)
 	}
-	if k.history == ref {
-		k.history = 0
+	if k.newestOldElement == ref {
+		k.newestOldElement = 0
 	}
 	if p.flags&oldIsTrim != 0 {
 		b.freeTrimmed(ref)
 	}
-	s.index.freeOldVersion(ref)
+	s.keyIndex.freeOldVersion(ref)
 }
 
 // markUnreachable queues a collection that no view can reach any more, for compaction to free.
-func (x *index) markUnreachable(handle uint32) {
-	x.unreachable.push(handle)
+func (x *keyIndex) markUnreachable(handle uint32) {
+	x.unreachableColls.push(handle)
 	k := x.collection(handle)
-	x.unreachableElements += x.forest.Len(k.root) + x.forest.Len(k.secondary)
+	x.unreachableElements += x.elementTrees.Len(k.elementTree) + x.elementTrees.Len(k.secondaryTree)
 	x.unreachableBytes += x.collectionBytes(handle)
 }
 
 // emptyCollections removes at most max elements from the unreachable collections. Each emptied
 // collection counts as one more.
 func (b *Batch) emptyCollections(max int) (done int) {
-	for done < max && b.s.unreachable.len > 0 {
+	for done < max && b.store.unreachableColls.len > 0 {
 		done += b.emptyCollection(max - done)
 	}
 	return done
@@ -282,21 +284,21 @@ func (b *Batch) emptyCollections(max int) (done int) {
 // emptyCollection removes at most max elements from the oldest unreachable collection, and the
 // collection itself after its last element.
 func (b *Batch) emptyCollection(max int) (done int) {
-	s := b.s
-	handle := s.unreachable.at(0)
+	s := b.store
+	handle := s.unreachableColls.at(0)
 	k := s.collection(handle)
 	s.unreachableBytes -= s.collectionBytes(handle)
-	done = s.forest.TakeFirst(&k.root, max, b.elementRemover(handle))
-	done += s.forest.TakeFirst(&k.secondary, max-done, b.streamMetaRemover(k))
+	done = s.elementTrees.TakeFirst(&k.elementTree, max, b.elementRemover(handle))
+	done += s.elementTrees.TakeFirst(&k.secondaryTree, max-done, b.streamMetaRemover(k))
 	s.unreachableElements -= done
 	if done < max {
 		if k.flags&collBaseIsDeletion != 0 {
 			b.remove('r', k.base())
 		}
-		s.forest.Release(&k.root)
-		s.forest.Release(&k.secondary)
+		s.elementTrees.Release(&k.elementTree)
+		s.elementTrees.Release(&k.secondaryTree)
 		s.freeCollection(handle)
-		s.unreachable.pop()
+		s.unreachableColls.pop()
 		return done + 1
 	}
 	s.unreachableBytes += s.collectionBytes(handle)
@@ -306,52 +308,52 @@ func (b *Batch) emptyCollection(max int) (done int) {
 // elementRemover returns a function that removes the record of an element that compaction frees.
 func (b *Batch) elementRemover(handle uint32) func(e *Element) {
 	return func(e *Element) {
-		b.s.countColdElement(handle, e, -1)
-		b.remove('r', Revision{e.Main, e.Sub})
+		b.store.countColdElement(handle, e, -1)
+		b.remove('r', Revision{e.RevMain, e.RevSub})
 	}
 }
 
 // deletedCollection is a collection whose key was deleted at rev. Its elements are history until
 // compaction passes rev.
 type deletedCollection struct {
-	rev      Revision
-	elements uint64 // running total over all collections ever deleted, including this one
-	bytes    int64  // running total of their memory
+	deletedAtRev       Revision
+	cumulativeElements uint64 // running total over all collections ever deleted, including this one
+	cumulativeBytes    int64  // running total of their memory
 }
 
 // noteCollectionDeleted counts the elements of a collection that only historical views can reach
 // from now on.
-func (x *index) noteCollectionDeleted(handle uint32, rev Revision) {
+func (x *keyIndex) noteCollectionDeleted(handle uint32, rev Revision) {
 	x.deletedElements += uint64(x.elementCount(x.collection(handle)))
-	x.deletedBytes += x.collectionBytes(handle)
-	x.deletedColls.push(deletedCollection{rev, x.deletedElements, x.deletedBytes})
+	x.deletedCollBytes += x.collectionBytes(handle)
+	x.deletedColls.push(deletedCollection{rev, x.deletedElements, x.deletedCollBytes})
 }
 
-func (x *index) undoCollectionDeleted() {
+func (x *keyIndex) undoCollectionDeleted() {
 	x.deletedColls.popBack()
-	x.deletedElements, x.deletedBytes = x.deletedElementsFreed, x.deletedBytesFreed
+	x.deletedElements, x.deletedCollBytes = x.deletedElementsFreed, x.deletedCollBytesFreed
 	if n := x.deletedColls.len; n > 0 {
 		last := x.deletedColls.at(n - 1)
-		x.deletedElements, x.deletedBytes = last.elements, last.bytes
+		x.deletedElements, x.deletedCollBytes = last.cumulativeElements, last.cumulativeBytes
 	}
 }
 
 // deletedElementsUpTo returns how many elements of deleted collections a compaction to the end of
 // main could free.
-func (x *index) deletedElementsUpTo(main uint64) int {
-	n := x.deletedColls.before(func(e deletedCollection) bool { return e.rev.Main > main })
+func (x *keyIndex) deletedElementsUpTo(main uint64) int {
+	n := x.deletedColls.before(func(e deletedCollection) bool { return e.deletedAtRev.Main > main })
 	if n == 0 {
 		return 0
 	}
-	return int(x.deletedColls.at(n-1).elements - x.deletedElementsFreed)
+	return int(x.deletedColls.at(n-1).cumulativeElements - x.deletedElementsFreed)
 }
 
 // deletedElementsAfter returns how many elements of deleted collections would remain after
 // compaction to rev.
-func (x *index) deletedElementsAfter(rev uint64) int {
+func (x *keyIndex) deletedElementsAfter(rev uint64) int {
 	gone := x.deletedElementsFreed
-	if n := x.deletedColls.before(func(e deletedCollection) bool { return e.rev.Main > rev }); n > 0 {
-		gone = x.deletedColls.at(n - 1).elements
+	if n := x.deletedColls.before(func(e deletedCollection) bool { return e.deletedAtRev.Main > rev }); n > 0 {
+		gone = x.deletedColls.at(n - 1).cumulativeElements
 	}
 	return int(x.deletedElements - gone)
 }

@@ -19,15 +19,15 @@ import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 // Compact sets the compacted revision; views below it are refused from now on. CompactStep frees
 // what they could see. Compact takes no revision, and Rollback and Abort do not undo it.
 func (tx *Tx) Compact(rev uint64) error {
-	s := tx.s
-	if rev <= s.compacted {
+	s := tx.store
+	if rev <= s.compactedRev {
 		return ErrCompacted
 	}
-	if rev > s.current {
+	if rev > s.currentRev {
 		return ErrFuture
 	}
-	s.compacted = rev
-	s.oldest.Store(rev)
+	s.compactedRev = rev
+	s.oldestReadableRev.Store(rev)
 	return nil
 }
 
@@ -36,10 +36,10 @@ func (tx *Tx) Compact(rev uint64) error {
 // freed; less than max means that none are left. It cannot be undone, so it must be a transaction's
 // only work.
 func (tx *Tx) CompactStep(max int) (done int) {
-	if len(tx.undo) > 0 {
+	if len(tx.undoLog) > 0 {
 		panic("mvcc: compaction in a transaction that may be undone")
 	}
-	s, b := tx.s, tx.b
+	s, b := tx.store, tx.batch
 	for ahead := 0; done < max && s.dueOldVersion(); ahead-- {
 		if ahead == 0 {
 			ahead = s.prefetchOwners()
@@ -51,58 +51,58 @@ func (tx *Tx) CompactStep(max int) (done int) {
 		b.freeOldVersion(s.oldVersions.pop())
 		done++
 	}
-	for ; done < max && len(s.stale) > 0; done++ {
-		last := len(s.stale) - 1
-		b.remove('r', s.stale[last])
-		s.stale = s.stale[:last]
+	for ; done < max && len(s.unneededRows) > 0; done++ {
+		last := len(s.unneededRows) - 1
+		b.remove('r', s.unneededRows[last])
+		s.unneededRows = s.unneededRows[:last]
 	}
 	done += b.emptyCollections(max - done)
 	if done == max {
 		return done
 	}
-	for ; done < max && s.tombs.len > 0 && s.tombs.at(0).rev.Main < s.compacted; done++ {
-		b.freeTombstone(s.tombs.pop())
+	for ; done < max && s.tombstones.len > 0 && s.tombstones.at(0).rev.Main < s.compactedRev; done++ {
+		b.freeTombstone(s.tombstones.pop())
 	}
 	for done < max && s.dueDrop() {
 		done += b.emptySpace(max - done)
 		done += b.emptyCollections(max - done)
 	}
 	for ; done < max && s.dueBind(); done++ {
-		b.freeBinding(s.binds.pop())
+		b.freeBinding(s.oldBindings.pop())
 	}
-	for done < max && s.toOffload.len > 0 {
+	for done < max && s.keyspacesToOffload.len > 0 {
 		done += s.offloadSpace(max - done)
 	}
 	return done
 }
 
-func (x *index) dueOldVersion() bool {
-	return x.oldVersions.len > 0 && x.oldVersion(x.oldVersions.at(0)).toMain <= x.compacted
+func (x *keyIndex) dueOldVersion() bool {
+	return x.oldVersions.len > 0 && x.oldVersion(x.oldVersions.at(0)).toRevMain <= x.compactedRev
 }
 
-func (x *index) dueDrop() bool {
-	return x.drops.len > 0 && x.drops.at(0).rev.Main < x.compacted
+func (x *keyIndex) dueDrop() bool {
+	return x.droppedKeyspaces.len > 0 && x.droppedKeyspaces.at(0).rev.Main < x.compactedRev
 }
 
 // dueBind reports whether the oldest superseded binding can be freed. One that dropped a keyspace
 // stays until the keyspace is gone.
-func (x *index) dueBind() bool {
-	if x.binds.len == 0 || x.binds.at(0).to.Main > x.compacted {
+func (x *keyIndex) dueBind() bool {
+	if x.oldBindings.len == 0 || x.oldBindings.at(0).toRev.Main > x.compactedRev {
 		return false
 	}
-	return x.drops.len == 0 || x.drops.at(0).rev.Compare(x.binds.at(0).from) > 0
+	return x.droppedKeyspaces.len == 0 || x.droppedKeyspaces.at(0).rev.Compare(x.oldBindings.at(0).fromRev) > 0
 }
 
 // freeOldVersion frees the oldest superseded version, and its rows.
 func (b *Batch) freeOldVersion(ref uint32) {
-	s := b.s
+	s := b.store
 	p := s.oldVersion(ref)
 	if p.flags&oldIsElement != 0 {
 		b.freeOldElement(ref)
 		return
 	}
-	if c := s.cell(p.owner); c.history == ref {
-		c.history = 0
+	if c := s.cell(p.ownerKeyCell); c.newestOldVersion == ref {
+		c.newestOldVersion = 0
 	}
 	if p.flags&oldAbsent == 0 {
 		b.remove('r', p.from())
@@ -115,33 +115,33 @@ func (b *Batch) freeOldVersion(ref uint32) {
 		}
 	case oldOwnsRow | oldIsCollection:
 		e := s.deletedColls.pop()
-		s.deletedElementsFreed, s.deletedBytesFreed = e.elements, e.bytes
+		s.deletedElementsFreed, s.deletedCollBytesFreed = e.cumulativeElements, e.cumulativeBytes
 		s.markUnreachable(p.handle())
 	}
-	s.index.freeOldVersion(ref)
+	s.keyIndex.freeOldVersion(ref)
 }
 
-func (x *index) freeOldVersion(ref uint32) {
+func (x *keyIndex) freeOldVersion(ref uint32) {
 	p := x.oldVersion(ref)
-	x.historyDiskBytes -= unpackSize(p.size)
-	x.heap.historySlab.Free(slab.Ref(ref))
+	x.historyDiskBytes -= unpackSize(p.packedDiskSize)
+	x.indexMemory.oldVersionArena.Free(slab.SlotRef(ref))
 }
 
 func (b *Batch) freeTombstone(t tombstone) {
-	s := b.s
+	s := b.store
 	b.remove('r', t.rev)
-	if c := s.cell(t.ref); c.mod() == t.rev {
-		s.removeCell(s.spaces[Keyspace(c.keyspace)], t.ref, c)
+	if c := s.cell(t.keyHandle); c.mod() == t.rev {
+		s.removeCell(s.keyspacesByID[KeyspaceID(c.keyspaceID)], t.keyHandle, c)
 	}
 }
 
 // emptySpace removes at most max keys of the oldest dropped keyspace, and the keyspace itself after
 // its last key.
 func (b *Batch) emptySpace(max int) (done int) {
-	s := b.s
-	sp := s.spaces[s.drops.at(0).ks]
+	s := b.store
+	sp := s.keyspacesByID[s.droppedKeyspaces.at(0).keyspace]
 	for ; done < max; done++ {
-		ref := sp.tree.takeMin()
+		ref := sp.orderedKeys.takeMin()
 		if ref == 0 {
 			break
 		}
@@ -160,21 +160,21 @@ func (b *Batch) emptySpace(max int) (done int) {
 			}
 		}
 		s.freeCell(ref)
-		sp.live--
-		s.dropped--
+		sp.liveKeyCount--
+		s.droppedKeyCount--
 	}
 	// No view reaches the table any more. What is left to free are at most a few entries for each
 	// of its parts.
 	for done < max {
-		if sp.table.drop() < 0 {
-			if s.toOffload.len > 0 && s.toOffload.at(0) == sp.id {
-				s.toOffload.pop()
-				s.offloadFrom = nil
+		if sp.hashTable.drop() < 0 {
+			if s.keyspacesToOffload.len > 0 && s.keyspacesToOffload.at(0) == sp.id {
+				s.keyspacesToOffload.pop()
+				s.offloadResumeKey = nil
 			}
-			s.dropElements -= sp.elements
-			s.releaseDroppedBytes(sp, sp.bytes)
-			delete(s.spaces, sp.id)
-			s.drops.pop()
+			s.droppedElementCount -= sp.droppedElementCount
+			s.releaseDroppedBytes(sp, sp.droppedBytes)
+			delete(s.keyspacesByID, sp.id)
+			s.droppedKeyspaces.pop()
 			return done + 1
 		}
 		done++
@@ -182,50 +182,50 @@ func (b *Batch) emptySpace(max int) (done int) {
 	return done
 }
 
-func (b *Batch) freeBinding(r oldBinding) {
-	b.remove('r', r.from)
-	s := b.s
-	s.bound[r.database] = s.bound[r.database][1:]
+func (b *Batch) freeBinding(r oldKeyspaceBinding) {
+	b.remove('r', r.fromRev)
+	s := b.store
+	s.bindingsByDB[r.database] = s.bindingsByDB[r.database][1:]
 }
 
 // offloadSpace offloads the values of at most max keys of a dropped keyspace, which only historical
 // views can reach. It also counts the elements of its collections, which are history now.
 // (Maintaining that count for each keyspace would add work to every change of an element.)
 func (s *Store) offloadSpace(max int) (done int) {
-	sp := s.spaces[s.toOffload.at(0)]
+	sp := s.keyspacesByID[s.keyspacesToOffload.at(0)]
 	more := false
-	sp.tree.ascend(s.offloadFrom, func(ref uint32) bool {
+	sp.orderedKeys.ascend(s.offloadResumeKey, func(ref uint32) bool {
 		c := s.cell(ref)
 		if done == max {
-			s.offloadFrom = append(s.offloadFrom[:0], s.key(c)...)
+			s.offloadResumeKey = append(s.offloadResumeKey[:0], s.key(c)...)
 			more = true
 			return false
 		}
 		if c.collection() {
 			n := s.elementCount(s.collection(c.handle()))
-			sp.elements += n
-			s.dropElements += n
+			sp.droppedElementCount += n
+			s.droppedElementCount += n
 		} else if c.live() && c.valueLen > tinyMax {
 			s.releaseDroppedBytes(sp, int64(c.valueBytes()+c.coldBytes()))
 			if !c.cold() {
 				s.offloadValue(c)
 			}
-			s.cold.total -= int64(c.coldBytes())
+			s.coldBytes.totalBytes -= int64(c.coldBytes())
 			c.flags |= cellDropped
 		}
 		done++
 		return true
 	})
 	if !more {
-		s.toOffload.pop()
-		s.offloadFrom = s.offloadFrom[:0]
+		s.keyspacesToOffload.pop()
+		s.offloadResumeKey = s.offloadResumeKey[:0]
 		done = min(done+1, max)
 	}
 	return done
 }
 
 // offloadValue drops a value from memory. The value must be on disk.
-func (h *heap) offloadValue(c *cell) {
+func (h *indexMemory) offloadValue(c *keyCell) {
 	n, row, patches := int(c.valueLen), h.valueRow(c), h.patches(c)
 	h.freeValue(c)
 	h.setCold(c, n, row)
@@ -236,17 +236,17 @@ func (h *heap) offloadValue(c *cell) {
 
 // Garbage returns how many items CompactStep could free now. It needs RLock.
 func (s *Store) Garbage() int {
-	n := s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toMain > s.compacted })
-	n += len(s.stale) + s.unreachable.len + s.unreachableElements + s.deletedElementsUpTo(s.compacted)
-	n += s.tombs.before(func(t tombstone) bool { return t.rev.Main >= s.compacted })
-	for i := 0; i < s.drops.len && s.drops.at(i).rev.Main < s.compacted; i++ {
-		n += max(1, s.spaces[s.drops.at(i).ks].tree.t.Len())
+	n := s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toRevMain > s.compactedRev })
+	n += len(s.unneededRows) + s.unreachableColls.len + s.unreachableElements + s.deletedElementsUpTo(s.compactedRev)
+	n += s.tombstones.before(func(t tombstone) bool { return t.rev.Main >= s.compactedRev })
+	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).rev.Main < s.compactedRev; i++ {
+		n += max(1, s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace].orderedKeys.btree.Len())
 	}
 	if s.dueBind() {
-		n += s.binds.before(func(r oldBinding) bool { return r.to.Main > s.compacted })
+		n += s.oldBindings.before(func(r oldKeyspaceBinding) bool { return r.toRev.Main > s.compactedRev })
 	}
-	for i := range s.toOffload.len {
-		n += max(1, s.spaces[s.toOffload.at(i)].tree.t.Len())
+	for i := range s.keyspacesToOffload.len {
+		n += max(1, s.keyspacesByID[s.keyspacesToOffload.at(i)].orderedKeys.btree.Len())
 	}
 	return n
 }
@@ -254,40 +254,40 @@ func (s *Store) Garbage() int {
 // History reports how much history is retained. It needs RLock.
 func (s *Store) History() HistoryStats {
 	return HistoryStats{
-		Versions: s.retainedAfter(s.compacted),
-		Bytes: s.historyDiskBytes + int64(s.tombs.len)*recordOverhead + int64(s.dropped)*s.meanKeyBytes() +
-			s.deletedBytes - s.deletedBytesFreed + int64(s.dropElements)*elementBytes,
-		Oldest: s.compacted,
+		VersionCount: s.retainedAfter(s.compactedRev),
+		DiskBytes: s.historyDiskBytes + int64(s.tombstones.len)*recordOverhead + int64(s.droppedKeyCount)*s.meanKeyBytes() +
+			s.deletedCollBytes - s.deletedCollBytesFreed + int64(s.droppedElementCount)*elementBytes,
+		OldestRev: s.compactedRev,
 	}
 }
 
 // retainedAfter returns how many superseded versions, tombstones, dropped keys and elements of
 // deleted collections would remain after Compact(rev).
 func (s *Store) retainedAfter(rev uint64) int {
-	n := s.oldVersions.len - s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toMain > rev })
-	n += s.tombs.len - s.tombs.before(func(t tombstone) bool { return t.rev.Main >= rev })
-	n += s.dropped + s.dropElements + s.deletedElementsAfter(rev)
-	for i := 0; i < s.drops.len && s.drops.at(i).rev.Main < rev; i++ {
-		sp := s.spaces[s.drops.at(i).ks]
-		n -= sp.live + sp.elements
+	n := s.oldVersions.len - s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toRevMain > rev })
+	n += s.tombstones.len - s.tombstones.before(func(t tombstone) bool { return t.rev.Main >= rev })
+	n += s.droppedKeyCount + s.droppedElementCount + s.deletedElementsAfter(rev)
+	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).rev.Main < rev; i++ {
+		sp := s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace]
+		n -= sp.liveKeyCount + sp.droppedElementCount
 	}
 	return n
 }
 
 // meanKeyBytes estimates what a key takes on disk.
 func (s *Store) meanKeyBytes() int64 {
-	cells, values := s.cells.Stats(), s.values.Stats()
-	if cells.Slots == 0 {
+	cells, values := s.cellArena.Stats(), s.valueArena.Stats()
+	if cells.UsedSlots == 0 {
 		return 0
 	}
-	return recordOverhead - int64(cellHead) + (cells.Used+values.Used+s.cold.total)/cells.Slots
+	return recordOverhead - int64(cellHead) + (cells.UsedBytes+values.UsedBytes+s.coldBytes.totalBytes)/cells.UsedSlots
 }
 
 // RevisionBefore returns the lowest revision whose compaction leaves at most keep superseded
 // versions, tombstones and dropped keys. That is the compacted revision if the limit is already
 // met, and the newest revision if no compaction is enough. It needs RLock.
 func (s *Store) RevisionBefore(keep int) uint64 {
-	low, high := s.compacted, s.current
+	low, high := s.compactedRev, s.currentRev
 	for low < high {
 		if mid := low + (high-low)/2; s.retainedAfter(mid) <= keep {
 			high = mid
@@ -298,12 +298,12 @@ func (s *Store) RevisionBefore(keep int) uint64 {
 	return low
 }
 
-// RevisionBeforeBytes is RevisionBefore for a limit on HistoryStats.Bytes. It assumes that all
+// RevisionBeforeBytes is RevisionBefore for a limit on HistoryStats.DiskBytes. It assumes that all
 // versions have the same size.
 func (s *Store) RevisionBeforeBytes(limit int64) uint64 {
 	h := s.History()
-	if h.Bytes <= limit {
-		return s.compacted
+	if h.DiskBytes <= limit {
+		return s.compactedRev
 	}
-	return s.RevisionBefore(int(float64(h.Versions) * float64(limit) / float64(h.Bytes)))
+	return s.RevisionBefore(int(float64(h.VersionCount) * float64(limit) / float64(h.DiskBytes)))
 }

@@ -50,15 +50,15 @@ func (w *overwriter) run(b *testing.B, n int) {
 		for range min(w.batch, n) {
 			tx := batch.Tx()
 			binary.LittleEndian.PutUint64(w.value, w.iteration)
-			tx.Put(1, w.keys[splitMix(w.iteration)%uint64(len(w.keys))], Attr{Type: String}, w.value)
+			tx.Put(1, w.keys[splitMix(w.iteration)%uint64(len(w.keys))], KeyAttrs{Type: String}, w.value)
 			tx.Commit()
 			w.iteration++
 			w.owed++
 			n--
 		}
-		if w.owed >= 1024 && s.current > w.history {
+		if w.owed >= 1024 && s.currentRev > w.history {
 			tx := batch.Tx()
-			tx.Compact(s.current - w.history)
+			tx.Compact(s.currentRev - w.history)
 			tx.Commit()
 			tx = batch.Tx()
 			tx.CompactStep(2 * w.owed)

@@ -16,7 +16,7 @@ import (
 // all keys.
 func TestReadersDuringApply(t *testing.T) {
 	const keys, requests = 8, 400
-	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true, MemTableBytes: 256 << 10, chunkRecords: 5, deadRecordsMin: 10})
+	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true, MemTableBytes: 256 << 10, chunkRecords: 5, deadRecordsMin: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestReadersDuringApply(t *testing.T) {
 		s.Lock()
 		tx := b.Tx()
 		for key := range keys {
-			tx.Put(1, fmt.Append(nil, "k", key), Attr{Type: String}, []byte(value(n, key)))
+			tx.Put(1, fmt.Append(nil, "k", key), KeyAttrs{Type: String}, []byte(value(n, key)))
 		}
 		tx.Commit()
 		tx = b.Tx()
@@ -76,20 +76,20 @@ func readWhole(s *Store, keys int, iteration uint64, value func(n uint64, key in
 	items := make([]Item, keys)
 	for key := range items {
 		it, ok := v.Lookup(1, fmt.Append(nil, "k", key))
-		if !ok || it.Mod.Main != at {
+		if !ok || it.ModRev.Main != at {
 			s.RUnlock()
-			return fmt.Errorf("revision %d shows key %d at %v: %v", at, key, it.Mod, ok)
+			return fmt.Errorf("revision %d shows key %d at %v: %v", at, key, it.ModRev, ok)
 		}
 		if it.Value != nil && string(it.Value) != value(at, key) {
 			s.RUnlock()
 			return fmt.Errorf("revision %d shows key %d as %.20q", at, key, it.Value)
 		}
-		s.Access(it.Ref, uint32(iteration))
+		s.Access(it.KeyHandle, uint32(iteration))
 		items[key] = it
 	}
 	s.RUnlock()
 	for key, it := range items {
-		if !it.Cold {
+		if !it.ValueOnDisk {
 			continue
 		}
 		got, err := v.Load(it)

@@ -17,167 +17,168 @@ import (
 // PartBitsMax limits how small parts may be.
 const PartBitsMax = 24
 
-// Part is one of 1<<Bits equal parts of all keys, by the hashes of their names. It has the same
-// keys on every replica. Number counts from 0.
-type Part struct {
-	Number uint64
-	Bits   uint8 // at most PartBitsMax
+// KeyPartition is one of 1<<CountLog2 equal parts of all keys, by the hashes of their names. It has
+// the same keys on every replica. Number counts from 0.
+type KeyPartition struct {
+	Index     uint64
+	CountLog2 uint8 // at most PartBitsMax
 }
 
 // Valid reports whether there is such a part.
-func (p Part) Valid() bool { return p.Bits <= PartBitsMax && p.Number>>p.Bits == 0 }
+func (p KeyPartition) Valid() bool { return p.CountLog2 <= PartBitsMax && p.Index>>p.CountLog2 == 0 }
 
-// PartHasher computes the content hash of one part of a view. The sum over all parts of a view is
-// the hash that Hasher computes.
-type PartHasher struct {
-	h      Hasher
-	at, to uint64 // name hashes: where to continue in h.databases[0], and where the part ends
-	from   uint64
+// PartitionHasher computes the content hash of one part of a view. The sum over all parts of a view
+// is the hash that Hasher computes.
+type PartitionHasher struct {
+	hasher                      ContentHasher
+	resumeNameHash, endNameHash uint64 // name hashes: where to continue in h.databases[0], and where the part ends
+	startNameHash               uint64
 
 	// Items that Step found but has not added yet.
-	cold        []coldItem
-	collections []collectionKey
+	pendingColdItems   []coldItem
+	pendingCollections []collectionKey
 }
 
 type coldItem struct {
-	db uint32
-	it Item
+	db   uint32
+	item Item
 }
 
 // valueRow returns the revision of the row that holds the value.
 func (c *coldItem) valueRow() Revision {
-	if c.it.Len > inlineMax {
-		return c.it.row
+	if c.item.ValueLen > inlineMax {
+		return c.item.valueRowRev
 	}
-	return c.it.Mod
+	return c.item.ModRev
 }
 
 type collectionKey struct {
-	db  uint32
-	ks  Keyspace
-	key []byte
+	db       uint32
+	keyspace KeyspaceID
+	key      []byte
 }
 
 // PartHasher begins the content hash of a part of the view at main. It needs RLock.
-func (s *Store) PartHasher(main uint64, p Part) (*PartHasher, error) {
+func (s *Store) PartHasher(main uint64, p KeyPartition) (*PartitionHasher, error) {
 	v, err := s.At(main)
 	if err != nil {
 		return nil, err
 	}
 	if !p.Valid() {
-		panic(fmt.Sprintf("mvcc: there is no part %d of 1<<%d", p.Number, p.Bits))
+		panic(fmt.Sprintf("mvcc: there is no part %d of 1<<%d", p.Index, p.CountLog2))
 	}
-	width := uint64(1) << (hashBits - p.Bits)
-	from := p.Number * width
-	return &PartHasher{h: Hasher{v: v, databases: v.Databases()}, from: from, at: from, to: from + width}, nil
+	width := uint64(1) << (hashBits - p.CountLog2)
+	startNameHash := p.Index * width
+	return &PartitionHasher{hasher: ContentHasher{view: v, remainingDBs: v.Databases()}, startNameHash: startNameHash,
+		resumeNameHash: startNameHash, endNameHash: startNameHash + width}, nil
 }
 
 // Step adds about n more keys and reports whether those were the last. It needs RLock, which pause
 // releases for a moment, so that a large collection does not block writes for long. Call Load after
 // the last Step; it may also run between Steps. Step returns ErrCompacted if compaction passed the
 // view.
-func (p *PartHasher) Step(n int, pause Pause) (done bool, err error) {
-	if err := p.h.v.Err(); err != nil {
+func (p *PartitionHasher) Step(n int, pause ReadLockPause) (done bool, err error) {
+	if err := p.hasher.view.Err(); err != nil {
 		return false, err
 	}
-	if len(p.h.databases) == 0 {
+	if len(p.hasher.remainingDBs) == 0 {
 		return true, nil
 	}
-	base := p.h.databases[0]
-	next := p.h.v.Scan(base.Keyspace, p.at, n, func(it Item) {
+	base := p.hasher.remainingDBs[0]
+	next := p.hasher.view.Scan(base.Keyspace, p.resumeNameHash, n, func(it Item) {
 		switch {
-		case err != nil || p.h.v.s.hash.name(it.Key) >= p.to:
-		case it.coll != 0 || it.Len >= LongString:
-			p.collections = append(p.collections, collectionKey{base.Database, base.Keyspace, bytes.Clone(it.Key)})
-		case it.Cold:
+		case err != nil || p.hasher.view.store.keyHasher.name(it.Key) >= p.endNameHash:
+		case it.collectionHandle != 0 || it.ValueLen >= LongString:
+			p.pendingCollections = append(p.pendingCollections, collectionKey{base.Database, base.Keyspace, bytes.Clone(it.Key)})
+		case it.ValueOnDisk:
 			it.Key = bytes.Clone(it.Key)
-			p.cold = append(p.cold, coldItem{base.Database, it})
+			p.pendingColdItems = append(p.pendingColdItems, coldItem{base.Database, it})
 		default:
-			err = p.h.add(base.Database, it)
+			err = p.hasher.add(base.Database, it)
 		}
 	})
 	if err != nil {
 		return false, err
 	}
-	if p.at = next; next == 0 || next >= p.to {
-		p.h.databases, p.at = p.h.databases[1:], p.from
+	if p.resumeNameHash = next; next == 0 || next >= p.endNameHash {
+		p.hasher.remainingDBs, p.resumeNameHash = p.hasher.remainingDBs[1:], p.startNameHash
 	}
-	for _, k := range p.collections {
+	for _, k := range p.pendingCollections {
 		if err := p.collection(k, pause); err != nil {
 			return false, err
 		}
 	}
-	p.collections = p.collections[:0]
-	return len(p.h.databases) == 0, nil
+	p.pendingCollections = p.pendingCollections[:0]
+	return len(p.hasher.remainingDBs) == 0, nil
 }
 
 // collection adds the collection or the long string of a key.
-func (p *PartHasher) collection(k collectionKey, pause Pause) error {
-	if err := p.h.v.Err(); err != nil {
+func (p *PartitionHasher) collection(k collectionKey, pause ReadLockPause) error {
+	if err := p.hasher.view.Err(); err != nil {
 		return err
 	}
-	it, ok := p.h.v.Lookup(k.ks, k.key)
+	it, ok := p.hasher.view.Lookup(k.keyspace, k.key)
 	if !ok {
 		return fmt.Errorf("content of key %q: it is not where a scan had found it", k.key)
 	}
 	it.Key = k.key // pause has invalidated the item's own key
-	if it.coll == 0 {
+	if it.collectionHandle == 0 {
 		p.longString(k.db, it, pause)
 		return nil
 	}
-	c, err := p.h.v.Pin(it, pause)
+	c, err := p.hasher.view.Pin(it, pause)
 	if err != nil {
 		return err
 	}
 	defer c.Release()
-	sum, err := p.h.elements(c, it.Type)
+	sum, err := p.hasher.elements(c, it.Type)
 	if err == nil {
-		p.h.mix(k.db, it, sum)
+		p.hasher.mix(k.db, it, sum)
 	}
 	return err
 }
 
 // PendingLoads returns how many values Load still has to read.
-func (p *PartHasher) PendingLoads() int { return len(p.cold) }
+func (p *PartitionHasher) PendingLoads() int { return len(p.pendingColdItems) }
 
 // Load adds at most max of the values that are on disk only. It needs no lock. It reads the values
 // in the order in which they are stored: neighbours share a block, and reading a block takes as
 // long as hashing a hundred values. It returns ErrCompacted if compaction passed the view.
-func (p *PartHasher) Load(max int) (err error) {
-	if len(p.cold) == 0 {
+func (p *PartitionHasher) Load(max int) (err error) {
+	if len(p.pendingColdItems) == 0 {
 		return nil
 	}
 	// the lowest row goes last, where the loop takes it first
-	slices.SortFunc(p.cold, func(a, b coldItem) int { return b.valueRow().Compare(a.valueRow()) })
-	rows, err := p.h.v.s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
+	slices.SortFunc(p.pendingColdItems, func(a, b coldItem) int { return b.valueRow().Compare(a.valueRow()) })
+	rows, err := p.hasher.view.store.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
-	for ; max > 0 && len(p.cold) > 0; max-- {
-		c := &p.cold[len(p.cold)-1]
-		value, err := p.read(rows, &c.it)
+	for ; max > 0 && len(p.pendingColdItems) > 0; max-- {
+		c := &p.pendingColdItems[len(p.pendingColdItems)-1]
+		value, err := p.read(rows, &c.item)
 		if err != nil {
-			return fmt.Errorf("content of key %q at %v: %w", c.it.Key, c.it.Mod, err)
+			return fmt.Errorf("content of key %q at %v: %w", c.item.Key, c.item.ModRev, err)
 		}
-		p.h.mix(c.db, c.it, xxhash.Sum64(value))
-		p.cold = p.cold[:len(p.cold)-1]
+		p.hasher.mix(c.db, c.item, xxhash.Sum64(value))
+		p.pendingColdItems = p.pendingColdItems[:len(p.pendingColdItems)-1]
 	}
 	return nil
 }
 
 // read is View.Load for ascending rows, so that one iterator serves all of them. The value is valid
 // until the next call.
-func (p *PartHasher) read(rows *pebble.Iterator, it *Item) ([]byte, error) {
-	if it.Len <= inlineMax || it.patches != 0 {
-		return p.h.v.Load(*it)
+func (p *PartitionHasher) read(rows *pebble.Iterator, it *Item) ([]byte, error) {
+	if it.ValueLen <= inlineMax || it.patchCost != 0 {
+		return p.hasher.view.Load(*it)
 	}
-	p.h.buf = appendRowKey(p.h.buf[:0], 'v', it.row)
-	if rows.SeekGE(p.h.buf) && bytes.Equal(rows.Key(), p.h.buf) {
+	p.hasher.buf = appendRowKey(p.hasher.buf[:0], 'v', it.valueRowRev)
+	if rows.SeekGE(p.hasher.buf) && bytes.Equal(rows.Key(), p.hasher.buf) {
 		return rows.ValueAndErr()
 	}
 	return nil, cmp.Or(rows.Error(), ErrCompacted)
 }
 
 // Sum returns the hash. It is complete once Step has returned true and Load has run after it.
-func (p *PartHasher) Sum() uint64 { return p.h.sum }
+func (p *PartitionHasher) Sum() uint64 { return p.hasher.hashSum }

@@ -13,7 +13,7 @@ import (
 func partHashes(t *testing.T, s *Store, main uint64, bits uint8, step int) (sum uint64) {
 	t.Helper()
 	for number := range uint64(1) << bits {
-		h, err := s.PartHasher(main, Part{number, bits})
+		h, err := s.PartHasher(main, KeyPartition{number, bits})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,11 +32,11 @@ func partHashes(t *testing.T, s *Store, main uint64, bits uint8, step int) (sum 
 
 func TestValidParts(t *testing.T) {
 	for _, c := range []struct {
-		part Part
+		part KeyPartition
 		want bool
 	}{
-		{Part{0, 0}, true}, {Part{1, 0}, false}, {Part{7, 3}, true}, {Part{8, 3}, false},
-		{Part{1<<PartBitsMax - 1, PartBitsMax}, true}, {Part{0, PartBitsMax + 1}, false},
+		{KeyPartition{0, 0}, true}, {KeyPartition{1, 0}, false}, {KeyPartition{7, 3}, true}, {KeyPartition{8, 3}, false},
+		{KeyPartition{1<<PartBitsMax - 1, PartBitsMax}, true}, {KeyPartition{0, PartBitsMax + 1}, false},
 	} {
 		if got := c.part.Valid(); got != c.want {
 			t.Errorf("%+v is valid: %t, want %t", c.part, got, c.want)
@@ -53,7 +53,7 @@ func TestPartOfACompactedView(t *testing.T) {
 	apply(t, s, fill("h", 4000))
 	main := s.Revision()
 	apply(t, s, edit("h", 1))
-	h, err := s.PartHasher(main, Part{})
+	h, err := s.PartHasher(main, KeyPartition{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,8 +61,8 @@ func TestPartOfACompactedView(t *testing.T) {
 		t.Fatalf("a step before: %t, %v", done, err)
 	}
 	compactOnce := func() func() {
-		if s.compacted < main {
-			compact(t, s, s.current)
+		if s.compactedRev < main {
+			compact(t, s, s.currentRev)
 		}
 		return noopPause()
 	}
@@ -71,7 +71,7 @@ func TestPartOfACompactedView(t *testing.T) {
 			t.Errorf("a step while %s: %t, %v, want %v", while, done, err, ErrCompacted)
 		}
 	}
-	if _, err := s.PartHasher(main, Part{}); !errors.Is(err, ErrCompacted) {
+	if _, err := s.PartHasher(main, KeyPartition{}); !errors.Is(err, ErrCompacted) {
 		t.Errorf("a part of a compacted view: %v, want %v", err, ErrCompacted)
 	}
 }
@@ -93,7 +93,7 @@ func TestPartsDuringApply(t *testing.T) {
 	}
 	sum := uint64(0)
 	for number := range uint64(4) {
-		h, err := s.PartHasher(main, Part{number, 2})
+		h, err := s.PartHasher(main, KeyPartition{number, 2})
 		for done := false; !done && err == nil; meanwhile() {
 			if done, err = h.Step(7, func() func() {
 				meanwhile()

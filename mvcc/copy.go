@@ -40,18 +40,20 @@ var (
 
 // KeyFilter selects the keys to copy.
 type KeyFilter struct {
-	Databases uint32                // databases below this number
-	Wanted    func(key []byte) bool // nil means all keys; only then can whole databases be flushed and swapped
+	DatabaseCount uint32                // databases below this number
+	WantsKey      func(key []byte) bool // nil means all keys; only then can whole databases be flushed and swapped
 }
 
-func (c KeyFilter) wants(key []byte) bool { return c.Wanted == nil || c.Wanted(key) }
+func (c KeyFilter) wants(key []byte) bool { return c.WantsKey == nil || c.WantsKey(key) }
 
-func (c KeyFilter) has(db uint64, key []byte) bool { return db < uint64(c.Databases) && c.wants(key) }
+func (c KeyFilter) has(db uint64, key []byte) bool {
+	return db < uint64(c.DatabaseCount) && c.wants(key)
+}
 
 // CopyCursor is the progress of a copy. A new copy sets only Revision.
 type CopyCursor struct {
-	Revision uint64 `json:"revision"` // during Walk, the revision of the keys; afterwards, the last one whose changes were read
-	Walk     Walk   `json:"walk"`
+	Revision uint64        `json:"revision"` // during Walk, the revision of the keys; afterwards, the last one whose changes were read
+	Walk     KeyWalkCursor `json:"walk"`
 
 	// These are set in the middle of the collection at Walk.Key.
 	Tree  int    `json:"tree"` // 1: its elements, 2: its stream metadata
@@ -61,29 +63,29 @@ type CopyCursor struct {
 
 // CopyPage is a part of a copy.
 type CopyPage struct {
-	Pieces   [][]byte // input for ApplyCopy, in order. There are several if a string is long, or if one revision has many changes
-	Next     CopyCursor
-	CaughtUp bool // no changes were left to read
+	EncodedPieces [][]byte // input for ApplyCopy, in order. There are several if a string is long, or if one revision has many changes
+	NextCursor    CopyCursor
+	CaughtUp      bool // no changes were left to read
 
-	// ConsistentAt is the revision up to which the page may lack elements that changed after the
+	// ConsistentAtRev is the revision up to which the page may lack elements that changed after the
 	// copy began. The copy matches no state of the store until it has the changes up to that
-	// revision. ConsistentAt may be above Store.Revision, since the walk also sees changes that are
-	// not published yet.
-	ConsistentAt uint64
+	// revision. ConsistentAtRev may be above Store.Revision, since the walk also sees changes that
+	// are not published yet.
+	ConsistentAtRev uint64
 
-	ops, opsInPiece, bytes int
-	leased                 bool
+	opCount, opsInPiece, totalBytes int
+	hasLeasedKeys                   bool
 }
 
 func (p *CopyPage) add(o copyOp) {
-	if n := len(p.Pieces); n == 0 || p.opsInPiece == 2*pageOpsMax || len(p.Pieces[n-1]) >= 2*pageBytesMax {
-		p.Pieces, p.opsInPiece = append(p.Pieces, nil), 0
+	if n := len(p.EncodedPieces); n == 0 || p.opsInPiece == 2*pageOpsMax || len(p.EncodedPieces[n-1]) >= 2*pageBytesMax {
+		p.EncodedPieces, p.opsInPiece = append(p.EncodedPieces, nil), 0
 	}
-	last := &p.Pieces[len(p.Pieces)-1]
+	last := &p.EncodedPieces[len(p.EncodedPieces)-1]
 	before := len(*last)
 	*last = o.append(*last)
-	p.ops, p.opsInPiece, p.bytes = p.ops+1, p.opsInPiece+1, p.bytes+len(*last)-before
-	p.leased = p.leased || o.attr.Lease != 0
+	p.opCount, p.opsInPiece, p.totalBytes = p.opCount+1, p.opsInPiece+1, p.totalBytes+len(*last)-before
+	p.hasLeasedKeys = p.hasLeasedKeys || o.attr.LeaseID != 0
 }
 
 // addString adds an operation with a value of any length.
@@ -96,7 +98,7 @@ func (p *CopyPage) addString(o copyOp, value []byte) {
 		n := min(len(value), pageBytesMax)
 		o.value, value = value[:n], value[n:]
 		p.add(o)
-		o.kind, o.number = opPatch, o.number+uint64(n)
+		o.kind, o.numericArg = opPatch, o.numericArg+uint64(n)
 	}
 }
 
@@ -111,33 +113,33 @@ func (p *CopyPage) addSparse(o copyOp, value []byte) {
 		for to < len(value) && to-from < pageBytesMax && !isZero(value[to:]) {
 			to += sparsePage
 		}
-		o.number, o.value = uint64(from), value[from:min(to, len(value))]
+		o.numericArg, o.value = uint64(from), value[from:min(to, len(value))]
 		p.add(o)
 		o.kind = opPatch
 	}
 }
 
-func (p *CopyPage) full() bool { return p.ops >= pageOpsMax || p.bytes >= pageBytesMax }
+func (p *CopyPage) full() bool { return p.opCount >= pageOpsMax || p.totalBytes >= pageBytesMax }
 
 // Copy returns the page that begins at a cursor. It takes the store's read lock briefly, several
 // times. After ErrFuture it may be called again; after any other error the copy cannot continue.
 func (s *Store) Copy(from CopyCursor, keys KeyFilter) (p CopyPage, err error) {
-	p.Next = from
+	p.NextCursor = from
 	changes := ChangeReader{Store: s, copyFilter: &keys}
 	newest := s.Revision()
 	for steps := 0; err == nil && steps < pageSteps && !p.full() && !p.CaughtUp; steps++ {
-		if !p.Next.Walk.Done {
+		if !p.NextCursor.Walk.Done {
 			err = s.copyKeys(&p, keys)
 			continue
 		}
-		p.Next.Revision, err = changes.Read(Revision{p.Next.Revision, math.MaxUint32}, stepChanges, pageBytesMax, func(
+		p.NextCursor.Revision, err = changes.Read(Revision{p.NextCursor.Revision, math.MaxUint32}, stepChanges, pageBytesMax, func(
 			l *FeedChange,
 		) error {
 			return p.addChange(l, keys)
 		})
-		p.CaughtUp = p.Next.Revision >= newest
+		p.CaughtUp = p.NextCursor.Revision >= newest
 	}
-	if err == nil && p.leased {
+	if err == nil && p.hasLeasedKeys {
 		err = ErrLeased
 	}
 	return p, err
@@ -146,20 +148,20 @@ func (s *Store) Copy(from CopyCursor, keys KeyFilter) (p CopyPage, err error) {
 func (s *Store) copyKeys(p *CopyPage, keys KeyFilter) error {
 	s.RLock()
 	defer s.RUnlock()
-	v, err := s.At(p.Next.Revision)
+	v, err := s.At(p.NextCursor.Revision)
 	if err != nil {
 		return err
 	}
-	p.ConsistentAt = s.current
+	p.ConsistentAtRev = s.currentRev
 	left := opsPerLock
 	fits := func() bool { left--; return err == nil && left >= 0 && !p.full() }
-	v.Step(&p.Next.Walk, keys.Databases, keys.wants, func(it *Item) (whole bool) {
+	v.Step(&p.NextCursor.Walk, keys.DatabaseCount, keys.wants, func(it *Item) (whole bool) {
 		if !fits() {
 			return false
 		}
-		o := copyOp{kind: opPut, db: p.Next.Walk.DB, key: it.Key, attr: it.Attr}
+		o := copyOp{kind: opPut, db: p.NextCursor.Walk.DB, key: it.Key, attr: it.KeyAttrs}
 		if !it.Type.HasValue() {
-			whole, err = s.copyElements(p, o, s.collection(it.coll), fits)
+			whole, err = s.copyElements(p, o, s.collection(it.collectionHandle), fits)
 			return whole
 		}
 		var value []byte
@@ -172,8 +174,8 @@ func (s *Store) copyKeys(p *CopyPage, keys KeyFilter) error {
 
 // copyElements continues copying a collection while the page has space, and reports whether it
 // reached the end. o is the operation that creates the collection.
-func (s *Store) copyElements(p *CopyPage, o copyOp, k *collection, fits func() bool) (whole bool, err error) {
-	at, c := &p.Next, s.open(s.forest, k, k.root, k.secondary)
+func (s *Store) copyElements(p *CopyPage, o copyOp, k *collectionHeader, fits func() bool) (whole bool, err error) {
+	at, c := &p.NextCursor, s.open(s.elementTrees, k, k.elementTree, k.secondaryTree)
 	if at.Tree == 0 {
 		p.add(o)
 		if fields, ok := orderedFields(c, o.attr.Type, at.Revision); ok {
@@ -182,16 +184,16 @@ func (s *Store) copyElements(p *CopyPage, o copyOp, k *collection, fits func() b
 		at.Tree = 1
 	}
 	for whole = true; at.Tree == 1 || at.Tree == 2 && o.attr.Type.HasMeta(); at.Tree, at.Major, at.Name = at.Tree+1, 0, nil {
-		tree := c.Tree
+		tree := c.ElementTree
 		if o.kind = opElement; at.Tree == 2 {
-			tree, o.kind = c.Meta, opStreamMeta
+			tree, o.kind = c.StreamMeta, opStreamMeta
 		}
 		rank, _ := tree.Rank(at.Major, at.Name)
 		tree.Ascend(rank, func(e *Element) bool {
 			if whole = fits(); !whole {
-				at.Major, at.Name = e.Major, bytes.Clone(e.Name)
-			} else if e.Main <= at.Revision {
-				o.number, o.name, o.attr.Deadline = e.Major, e.Name, e.Deadline
+				at.Major, at.Name = e.OrderKey, bytes.Clone(e.Name)
+			} else if e.RevMain <= at.Revision {
+				o.numericArg, o.name, o.attr.DeadlineMillis = e.OrderKey, e.Name, e.DeadlineMillis
 				o.value, err = c.Load(e)
 				p.add(o)
 			}
@@ -213,12 +215,12 @@ func orderedFields(c Collection, t Type, main uint64) (fields []Element, ok bool
 	}
 	size := 0
 	c.Ascend(0, func(e *Element) bool {
-		if e.Main <= main {
+		if e.RevMain <= main {
 			fields, size = append(fields, *e), size+len(e.Name)+e.Len()
 		}
 		return size <= orderedBytesMax
 	})
-	slices.SortFunc(fields, func(a, b Element) int { return Revision{a.Main, a.Sub}.Compare(Revision{b.Main, b.Sub}) })
+	slices.SortFunc(fields, func(a, b Element) int { return Revision{a.RevMain, a.RevSub}.Compare(Revision{b.RevMain, b.RevSub}) })
 	return fields, size <= orderedBytesMax
 }
 
@@ -226,7 +228,7 @@ func (p *CopyPage) addFields(o copyOp, c Collection, fields []Element) (err erro
 	o.kind = opElement
 	for i := range fields {
 		e := &fields[i]
-		o.number, o.name, o.attr.Deadline = e.Major, e.Name, e.Deadline
+		o.numericArg, o.name, o.attr.DeadlineMillis = e.OrderKey, e.Name, e.DeadlineMillis
 		if o.value, err = c.Load(e); err != nil {
 			return err
 		}
@@ -237,13 +239,13 @@ func (p *CopyPage) addFields(o copyOp, c Collection, fields []Element) (err erro
 
 func (p *CopyPage) addChange(l *FeedChange, keys KeyFilter) error {
 	chosen := keys.has(uint64(l.Database), l.Key)
-	if l.Kind == ChangeBind && keys.Wanted == nil {
+	if l.Kind == ChangeBind && keys.WantsKey == nil {
 		return p.addBind(l, keys)
 	}
-	if l.Kind == ChangeBind || l.fromSpace != 0 && chosen != keys.has(uint64(l.FromDatabase), l.From) {
+	if l.Kind == ChangeBind || l.fromKeyspace != 0 && chosen != keys.has(uint64(l.FromDatabase), l.RenamedFromKey) {
 		return ErrRecopy
 	}
-	if !chosen || l.Moved { // the next change has the old name too
+	if !chosen || l.MovedToOtherKey { // the next change has the old name too
 		return nil
 	}
 	o := copyOp{kind: opPut, db: l.Database, key: l.Key, attr: l.Attr}
@@ -251,13 +253,13 @@ func (p *CopyPage) addChange(l *FeedChange, keys KeyFilter) error {
 	case l.Kind == ChangeDelete:
 		o.kind = opDelete
 	case l.Kind != ChangePut:
-		o.kind, o.number, o.name, o.value, o.attr.Deadline = elementOpKind(l), e.Major, e.Name, e.Value, e.Deadline
-	case l.fromSpace != 0:
-		o.kind, o.number, o.name = opRename, uint64(l.FromDatabase), l.From
+		o.kind, o.numericArg, o.name, o.value, o.attr.DeadlineMillis = elementOpKind(l), e.OrderKey, e.Name, e.Value, e.DeadlineMillis
+	case l.fromKeyspace != 0:
+		o.kind, o.numericArg, o.name = opRename, uint64(l.FromDatabase), l.RenamedFromKey
 	case l.AttrOnly, !l.Attr.Type.HasValue() && !l.NewCollection:
 		o.kind = opAttr
-	case l.Partial:
-		o.kind, o.number = opPatch, uint64(l.Offset)
+	case l.IsPartialWrite:
+		o.kind, o.numericArg = opPatch, uint64(l.PartialOffset)
 		fallthrough
 	default:
 		p.addString(o, l.Value)
@@ -271,25 +273,25 @@ func (p *CopyPage) addBind(l *FeedChange, keys KeyFilter) error {
 	switch {
 	case !keys.has(uint64(max(l.Database, l.FromDatabase)), nil):
 		return ErrRecopy
-	case l.Dropped:
+	case l.DatabaseFlushed:
 		p.add(copyOp{kind: opFlush, db: l.Database})
 	default:
-		p.add(copyOp{kind: opSwap, db: l.Database, number: uint64(l.FromDatabase)})
+		p.add(copyOp{kind: opSwap, db: l.Database, numericArg: uint64(l.FromDatabase)})
 	}
 	return nil
 }
 
 func elementOpKind(l *FeedChange) byte {
 	switch {
-	case l.rec.kind == kindStreamMeta:
+	case l.record.kind == kindStreamMeta:
 		return opStreamMeta
-	case l.rec.kind == kindStreamMetaRemoved:
+	case l.record.kind == kindStreamMetaRemoved:
 		return opRemoveStreamMeta
 	case l.Kind == ChangeElementPut:
 		return opElement
-	case l.Last:
+	case l.TrimmedTail:
 		return opTrimLast
-	case l.Trimmed:
+	case l.IsTrim:
 		return opTrimFirst
 	}
 	return opRemove

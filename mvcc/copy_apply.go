@@ -37,21 +37,21 @@ type copyOp struct {
 	kind        byte
 	db          uint32
 	key         []byte
-	attr        Attr
-	number      uint64
+	attr        KeyAttrs
+	numericArg  uint64
 	name, value []byte
 }
 
 func (o *copyOp) append(dst []byte) []byte {
 	dst = appendBytes(binary.AppendUvarint(append(dst, o.kind), uint64(o.db)), o.key)
-	dst = binary.AppendVarint(append(dst, byte(o.attr.Type), o.attr.Hint), o.attr.Deadline)
-	return appendBytes(appendBytes(binary.AppendUvarint(dst, o.number), o.name), o.value)
+	dst = binary.AppendVarint(append(dst, byte(o.attr.Type), o.attr.EncodingHint), o.attr.DeadlineMillis)
+	return appendBytes(appendBytes(binary.AppendUvarint(dst, o.numericArg), o.name), o.value)
 }
 
 func (o *copyOp) decode(d *decoder) {
 	o.kind, o.db, o.key = d.byte(), uint32(d.number(math.MaxUint32)), d.bytes()
-	o.attr = Attr{Type: Type(d.byte()), Hint: d.byte(), Deadline: d.signed()}
-	o.number, o.name, o.value = d.number(math.MaxUint64), d.bytes(), d.bytes()
+	o.attr = KeyAttrs{Type: Type(d.byte()), EncodingHint: d.byte(), DeadlineMillis: d.signed()}
+	o.numericArg, o.name, o.value = d.number(math.MaxUint64), d.bytes(), d.bytes()
 }
 
 // ErrCopyMismatch means that copy operations are damaged, or do not match the store's keys.
@@ -65,15 +65,15 @@ const copyOffsetMax = 1 << 31
 // change a stream metadata element before it is stored; it may be nil.
 func (tx *Tx) ApplyCopy(piece []byte, keys KeyFilter, adaptMeta func(stream *Item, e *Element)) error {
 	var o copyOp
-	for d := (decoder{b: piece}); len(d.b) > 0; {
-		if o.decode(&d); d.bad || !keys.has(uint64(o.db), o.key) || o.kind == opRename && !keys.has(o.number, o.name) {
+	for d := (decoder{unread: piece}); len(d.unread) > 0; {
+		if o.decode(&d); d.malformed || !keys.has(uint64(o.db), o.key) || o.kind == opRename && !keys.has(o.numericArg, o.name) {
 			return ErrCopyMismatch
 		}
 		switch {
-		case o.kind == opFlush && keys.Wanted == nil:
+		case o.kind == opFlush && keys.WantsKey == nil:
 			tx.Flush(o.db)
-		case o.kind == opSwap && keys.Wanted == nil && keys.has(o.number, nil):
-			tx.Swap(o.db, uint32(o.number))
+		case o.kind == opSwap && keys.WantsKey == nil && keys.has(o.numericArg, nil):
+			tx.Swap(o.db, uint32(o.numericArg))
 		default:
 			if err := tx.applyKeyOp(&o, adaptMeta); err != nil {
 				return err
@@ -87,7 +87,7 @@ func (tx *Tx) applyKeyOp(o *copyOp, adaptMeta func(*Item, *Element)) error {
 	ks := tx.Keyspace(o.db)
 	from, name := ks, o.key
 	if o.kind == opRename {
-		from, name = tx.Keyspace(uint32(o.number)), o.name
+		from, name = tx.Keyspace(uint32(o.numericArg)), o.name
 	}
 	it, live := tx.Lookup(from, name)
 	switch typ := o.attr.Type; {
@@ -103,12 +103,12 @@ func (tx *Tx) applyKeyOp(o *copyOp, adaptMeta func(*Item, *Element)) error {
 		tx.SetAttr(ks, o.key, o.attr)
 	case o.kind == opRename && (from != ks || !bytes.Equal(name, o.key)):
 		tx.Move(from, name, ks, o.key, o.attr)
-	case o.kind == opPatch && typ.HasValue() && o.number <= copyOffsetMax:
+	case o.kind == opPatch && typ.HasValue() && o.numericArg <= copyOffsetMax:
 		whole, err := tx.Load(it)
 		if err != nil {
 			return err
 		}
-		tx.Patch(ks, o.key, o.attr, whole, int(o.number), o.value)
+		tx.Patch(ks, o.key, o.attr, whole, int(o.numericArg), o.value)
 	default:
 		return tx.applyElementOp(&it, o, adaptMeta)
 	}
@@ -116,14 +116,14 @@ func (tx *Tx) applyKeyOp(o *copyOp, adaptMeta func(*Item, *Element)) error {
 }
 
 func (tx *Tx) applyElementOp(it *Item, o *copyOp, adaptMeta func(*Item, *Element)) error {
-	e := Element{Major: o.number, Name: o.name, Value: o.value, Deadline: o.attr.Deadline}
+	e := Element{OrderKey: o.numericArg, Name: o.name, Value: o.value, DeadlineMillis: o.attr.DeadlineMillis}
 	switch {
-	case it.Type.HasValue(), e.Deadline != 0 && !it.Type.HasElementDeadlines():
+	case it.Type.HasValue(), e.DeadlineMillis != 0 && !it.Type.HasElementDeadlines():
 		return ErrCopyMismatch
-	case o.kind == opElement && it.Type.accepts(e.Value, e.Deadline):
-		tx.PutElement(it.Ref, e)
+	case o.kind == opElement && it.Type.accepts(e.Value, e.DeadlineMillis):
+		tx.PutElement(it.KeyHandle, e)
 	case o.kind == opRemove:
-		tx.DeleteElement(it.Ref, e)
+		tx.DeleteElement(it.KeyHandle, e)
 	case o.kind == opStreamMeta && it.Type.HasMeta():
 		if adaptMeta != nil {
 			adaptMeta(it, &e)
@@ -132,7 +132,7 @@ func (tx *Tx) applyElementOp(it *Item, o *copyOp, adaptMeta func(*Item, *Element
 	case o.kind == opRemoveStreamMeta && it.Type.HasMeta():
 		tx.DeleteStreamMeta(it, e)
 	case (o.kind == opTrimFirst || o.kind == opTrimLast) && it.Type.IsPositional():
-		n, found := tx.Collection(*it).Rank(e.Major, e.Name)
+		n, found := tx.Collection(*it).Rank(e.OrderKey, e.Name)
 		if o.kind == opTrimLast {
 			n = tx.Count(it) - n
 		} else if found {
@@ -150,11 +150,11 @@ func (tx *Tx) applyElementOp(it *Item, o *copyOp, adaptMeta func(*Item, *Element
 // SkipTo makes main the newest revision, without a change. It cannot be undone, so it must be a
 // transaction's only work.
 func (tx *Tx) SkipTo(main uint64) {
-	if len(tx.changes) > 0 || main < tx.s.current {
+	if len(tx.changes) > 0 || main < tx.store.currentRev {
 		panic(fmt.Sprintf("mvcc: pass on to revision %d at %v", main, tx.Revision()))
 	}
-	tx.b.closeChunk()
-	tx.s.current = main
+	tx.batch.closeChunk()
+	tx.store.currentRev = main
 }
 
 // ChangedUpTo returns the newest revision up to main that has records, or 0. Skipped revisions have
@@ -164,7 +164,7 @@ func (s *Store) ChangedUpTo(main uint64) (last uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, it := range rows.all {
+	for _, it := range rows.iterators {
 		it.Last()
 	}
 	err = rows.each(func(rev Revision, _ []byte) error {

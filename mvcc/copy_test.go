@@ -22,9 +22,9 @@ func TestCopyDuringOpenBatch(t *testing.T) {
 		tx := b.Tx()
 		it, ok := tx.Lookup(tx.Keyspace(0), key)
 		if !ok {
-			it = tx.Make(tx.Keyspace(0), key, Attr{Type: Hash})
+			it = tx.Make(tx.Keyspace(0), key, KeyAttrs{Type: Hash})
 		}
-		tx.PutElement(it.Ref, Element{Name: []byte("f"), Value: []byte(value)})
+		tx.PutElement(it.KeyHandle, Element{Name: []byte("f"), Value: []byte(value)})
 		tx.Commit()
 		return b
 	}
@@ -32,10 +32,10 @@ func TestCopyDuringOpenBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	open := write("new")
-	p, err := s.Copy(CopyCursor{Revision: s.Revision()}, KeyFilter{Databases: 1})
-	if err != nil || p.ops != 1 || p.Next.Revision != 1 || p.ConsistentAt != 2 {
+	p, err := s.Copy(CopyCursor{Revision: s.Revision()}, KeyFilter{DatabaseCount: 1})
+	if err != nil || p.opCount != 1 || p.NextCursor.Revision != 1 || p.ConsistentAtRev != 2 {
 		t.Errorf("the page has %d orders up to revision %d, and is whole at %d: %v; want 1, 1 and 2",
-			p.ops, p.Next.Revision, p.ConsistentAt, err)
+			p.opCount, p.NextCursor.Revision, p.ConsistentAtRev, err)
 	}
 	if err := open.Commit(2); err != nil {
 		t.Fatal(err)

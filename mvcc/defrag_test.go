@@ -13,15 +13,15 @@ func TestDefragment(t *testing.T) {
 	s := newStore(t)
 	value := func(i int) []byte { return []byte(strings.Repeat(fmt.Sprintf("%05d", i), 250+100*(i/1000))) }
 	makeHash := func(tx *Tx, name []byte, fields int, value []byte) {
-		it := tx.Make(1, name, Attr{Type: Hash})
+		it := tx.Make(1, name, KeyAttrs{Type: Hash})
 		for f := range fields {
-			tx.PutElement(it.Ref, Element{Name: fmt.Append(nil, "short", f), Value: value[:200], Deadline: int64(1 + f)})
+			tx.PutElement(it.KeyHandle, Element{Name: fmt.Append(nil, "short", f), Value: value[:200], DeadlineMillis: int64(1 + f)})
 		}
-		tx.PutElement(it.Ref, Element{Name: value[:300], Value: value})
+		tx.PutElement(it.KeyHandle, Element{Name: value[:300], Value: value})
 	}
 	apply(t, s, func(tx *Tx) {
 		for i := range keys {
-			tx.Put(1, fmt.Append(nil, "s", i), Attr{Type: String}, value(i))
+			tx.Put(1, fmt.Append(nil, "s", i), KeyAttrs{Type: String}, value(i))
 			makeHash(tx, fmt.Append(nil, "h", i), 3+i%7, value(i))
 		}
 	})
@@ -50,7 +50,7 @@ func TestDefragment(t *testing.T) {
 			t.Fatal("there is nothing to defragment")
 		}
 		for i := 0; !s.Defragment(50); i++ {
-			apply(t, s, func(tx *Tx) { tx.Put(1, []byte("other"), Attr{Type: String}, value(i%keys)) })
+			apply(t, s, func(tx *Tx) { tx.Put(1, []byte("other"), KeyAttrs{Type: String}, value(i%keys)) })
 		}
 	}
 	pass()

@@ -17,9 +17,10 @@ package mvcc
 // the chunk is deleted, and startup frees it again: see chunks.go.
 //
 // Revisions, rows, keyspace ids and hashes depend only on the log, so they are equal on all
-// replicas. Handles (Ref), the set of values in memory, and the amount of garbage differ; nothing
-// that reaches the log, the disk or a reply may depend on them. CompactStep with the same budget
-// may free less on one replica than on another that started later, but the views are the same.
+// replicas. Handles (KeyHandle), the set of values in memory, and the amount of garbage differ;
+// nothing that reaches the log, the disk or a reply may depend on them. CompactStep with the same
+// budget may free less on one replica than on another that started later, but the views are the
+// same.
 //
 // # Collections
 //

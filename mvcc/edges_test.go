@@ -14,7 +14,7 @@ func TestReboundAfterRevision(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, put("a", "1"))
 	flushed := apply(t, s, func(tx *Tx) { tx.Flush(0) })
-	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("b"), Attr{Type: String}, nil) })
+	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("b"), KeyAttrs{Type: String}, nil) })
 	for main, want := range map[uint64]int{flushed - 1: 1, flushed: 0, flushed + 1: 0} {
 		if got := s.View().Rebound(0, main); got != want {
 			t.Errorf("Rebound(0, %d) = %d, want %d", main, got, want)
@@ -69,18 +69,21 @@ func TestResetForNewLogSkipsRevisions(t *testing.T) {
 // TestHashHasEverything: all attributes of a key are part of its content hash.
 func TestHashHasEverything(t *testing.T) {
 	sum := func(it Item) uint64 {
-		var h Hasher
+		var h ContentHasher
 		h.mix(0, it, 0)
 		return h.Sum()
 	}
 	seen := map[uint64]string{sum(Item{}): "nothing"}
 	for name, it := range map[string]Item{
-		"created": {Create: Revision{Main: 1}}, "created at a place": {Create: Revision{Sub: 1}}, "changed": {Mod: Revision{Main: 1}},
-		"changed at a place": {Mod: Revision{Sub: 1}},
-		"version":            {Version: 1}, "deadline": {Attr: Attr{Deadline: 1}}, "lease": {Attr: Attr{Lease: 1}}, "type": {Attr: Attr{
+		"created": {CreateRev: Revision{Main: 1}}, "created at a place": {CreateRev: Revision{Sub: 1}}, "changed": {ModRev: Revision{
+			Main: 1,
+		}},
+		"changed at a place": {ModRev: Revision{Sub: 1}},
+		"version":            {Version: 1}, "deadline": {KeyAttrs: KeyAttrs{DeadlineMillis: 1}}, "lease": {KeyAttrs: KeyAttrs{LeaseID: 1}},
+		"type": {KeyAttrs: KeyAttrs{
 			Type: 1,
 		}},
-		"hint": {Attr: Attr{Hint: 1}}, "key": {Key: []byte{0}},
+		"hint": {KeyAttrs: KeyAttrs{EncodingHint: 1}}, "key": {Key: []byte{0}},
 	} {
 		if other := seen[sum(it)]; other != "" {
 			t.Errorf("%s gives the same hash as %s", name, other)
@@ -101,8 +104,8 @@ func TestMakeResidentOfAnotherVersion(t *testing.T) {
 	s.Offload(1<<40, 100)
 	s.Offload(1<<40, 100)
 	is, _ := s.View().Lookup(1, []byte("a"))
-	if !is.Cold || s.MakeResident(is.Ref, was.Mod, []byte(old)) {
-		t.Errorf("cold %v, and the old value is taken back", is.Cold)
+	if !is.ValueOnDisk || s.MakeResident(is.KeyHandle, was.ModRev, []byte(old)) {
+		t.Errorf("cold %v, and the old value is taken back", is.ValueOnDisk)
 	}
 	s.Unlock()
 }

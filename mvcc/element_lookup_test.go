@@ -12,14 +12,14 @@ func TestRollbackForgetsLookups(t *testing.T) {
 	for fields := range 60 {
 		s := newStore(t)
 		apply(t, s, func(tx *Tx) {
-			it := tx.Make(1, []byte("h"), Attr{Type: Hash})
+			it := tx.Make(1, []byte("h"), KeyAttrs{Type: Hash})
 			put := func(name string) {
-				tx.PutElement(it.Ref, Element{Name: []byte(name), Value: bytes.Repeat([]byte(name[:1]), 100)})
+				tx.PutElement(it.KeyHandle, Element{Name: []byte(name), Value: bytes.Repeat([]byte(name[:1]), 100)})
 			}
 			for i := range fields {
 				put(fmt.Sprint("f", i))
 			}
-			var m Mark
+			var m Savepoint
 			tx.MarkIn(&m)
 			put("b")
 			put("c")

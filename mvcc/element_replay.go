@@ -16,12 +16,12 @@ import (
 // one. There may be millions of collections, most of which are looked up only once, and a Go map
 // would use more memory than the handles themselves.
 type collectionsByID struct {
-	slots  []uint64 // a hash in the high half and a handle in the low half; 0 is free. The number of slots is a power of two
-	cells  []uint32 // the key that owns each slot's collection, as of the last record; 0 if unknown
-	n      int
-	id     Revision
-	handle uint32
-	at     uint64 // the slot of the collection seen last
+	hashSlots     []uint64 // a hash in the high half and a handle in the low half; 0 is free. The number of slots is a power of two
+	ownerCells    []uint32 // the key that owns each slot's collection, as of the last record; 0 if unknown
+	count         int
+	lastID        Revision
+	lastHandle    uint32
+	lastSlotIndex uint64 // the slot of the collection seen last
 }
 
 const byIDMin = 1 << 10
@@ -31,237 +31,238 @@ func hashID(id Revision) uint64 {
 	return h ^ h>>32
 }
 
-func (x *index) ensureCollection(seen *collectionsByID, t Type, id Revision) (uint32, *collection) {
-	if seen.id != id || seen.handle == 0 {
-		seen.id, seen.handle = id, x.lookupOrCreateCollection(seen, t, id)
+func (x *keyIndex) ensureCollection(seen *collectionsByID, t Type, id Revision) (uint32, *collectionHeader) {
+	if seen.lastID != id || seen.lastHandle == 0 {
+		seen.lastID, seen.lastHandle = id, x.lookupOrCreateCollection(seen, t, id)
 	}
-	return seen.handle, x.collection(seen.handle)
+	return seen.lastHandle, x.collection(seen.lastHandle)
 }
 
-func (x *index) lookupOrCreateCollection(seen *collectionsByID, t Type, id Revision) uint32 {
-	if 2*seen.n >= len(seen.slots) {
+func (x *keyIndex) lookupOrCreateCollection(seen *collectionsByID, t Type, id Revision) uint32 {
+	if 2*seen.count >= len(seen.hashSlots) {
 		seen.grow()
 	}
-	hash, mask := hashID(id), uint64(len(seen.slots)-1)
+	hash, mask := hashID(id), uint64(len(seen.hashSlots)-1)
 	at := hash & mask
-	for ; seen.slots[at] != 0; at = (at + 1) & mask {
-		if s := seen.slots[at]; uint32(s>>32) == uint32(hash) && x.collection(uint32(s)).id() == id {
-			seen.at = at
+	for ; seen.hashSlots[at] != 0; at = (at + 1) & mask {
+		if s := seen.hashSlots[at]; uint32(s>>32) == uint32(hash) && x.collection(uint32(s)).id() == id {
+			seen.lastSlotIndex = at
 			return uint32(s)
 		}
 	}
 	handle := x.newCollection(t, id)
-	seen.slots[at], seen.at = hash<<32|uint64(handle), at
-	seen.n++
+	seen.hashSlots[at], seen.lastSlotIndex = hash<<32|uint64(handle), at
+	seen.count++
 	return handle
 }
 
 // grow needs only the hashes in the slots, since the number of slots always fits in 32 bits.
 func (seen *collectionsByID) grow() {
-	old, cells := seen.slots, seen.cells
-	seen.slots = make([]uint64, max(byIDMin, 2*len(old)))
-	seen.cells = make([]uint32, len(seen.slots))
-	mask := uint64(len(seen.slots) - 1)
+	old, cells := seen.hashSlots, seen.ownerCells
+	seen.hashSlots = make([]uint64, max(byIDMin, 2*len(old)))
+	seen.ownerCells = make([]uint32, len(seen.hashSlots))
+	mask := uint64(len(seen.hashSlots) - 1)
 	for i, s := range old {
 		if s == 0 {
 			continue
 		}
 		at := s >> 32 & mask
-		for seen.slots[at] != 0 {
+		for seen.hashSlots[at] != 0 {
 			at = (at + 1) & mask
 		}
-		seen.slots[at], seen.cells[at] = s, cells[i]
+		seen.hashSlots[at], seen.ownerCells[at] = s, cells[i]
 	}
 }
 
 // forgetOthers empties a large table, except for the collection seen last. It is for records that
 // never return to an earlier collection.
 func (seen *collectionsByID) forgetOthers() {
-	if seen.n < byIDMin {
+	if seen.count < byIDMin {
 		return
 	}
-	slot, cell := seen.slots[seen.at], seen.cells[seen.at]
-	clear(seen.slots)
-	seen.at = hashID(seen.id) & uint64(len(seen.slots)-1)
-	seen.slots[seen.at], seen.cells[seen.at], seen.n = slot, cell, 1
+	slot, cell := seen.hashSlots[seen.lastSlotIndex], seen.ownerCells[seen.lastSlotIndex]
+	clear(seen.hashSlots)
+	seen.lastSlotIndex = hashID(seen.lastID) & uint64(len(seen.hashSlots)-1)
+	seen.hashSlots[seen.lastSlotIndex], seen.ownerCells[seen.lastSlotIndex], seen.count = slot, cell, 1
 }
 
-// elementRun collects elements of one collection that were put one after the other. The trees take
-// a whole run at once, which costs a fraction of single inserts. Lists and streams have no runs,
-// since they grow at the end, where inserts are cheap.
-type elementRun struct {
-	handle    uint32
-	cell      uint32 // the key that owns it
-	bulk      ranked.Bulk
-	changes   []uint64
-	old       []runOld
-	secondary ranked.Bulk // for the secondary tree
+// bulkElementInsert collects elements of one collection that were put one after the other. The
+// trees take a whole run at once, which costs a fraction of single inserts. Lists and streams have
+// no runs, since they grow at the end, where inserts are cheap.
+type bulkElementInsert struct {
+	collectionHandle uint32
+	ownerKeyCell     uint32 // the key that owns it
+	entries          ranked.BulkInsert
+	changeNumbers    []uint64
+	replacedElements []replacedElement
+	secondaryEntries ranked.BulkInsert // for the secondary tree
 
 	noHistory bool // new elements get no old versions, as if compaction had passed them: see FillStaged
 }
 
-// runOld describes what an element of a run replaces.
-type runOld struct {
-	at          Revision // zero if it replaces nothing
-	size        int      // bytes of name and value
-	before      int      // the number of the element of the run that this one replaces, plus one; 0 if none
-	replaced    bool     // another element of the run replaces this one
-	inSecondary bool     // before the run, the secondary tree had this element, at major
-	major       uint64
-	deadline    bool // before the run, this element had a deadline
+// replacedElement describes what an element of a run replaces.
+type replacedElement struct {
+	rev                  Revision // zero if it replaces nothing
+	sizeBytes            int      // bytes of name and value
+	replacedIndexPlusOne int      // the number of the element of the run that this one replaces, plus one; 0 if none
+	replacedLaterInRun   bool     // another element of the run replaces this one
+	wasInSecondaryTree   bool     // before the run, the secondary tree had this element, at major
+	secondaryOrderKey    uint64
+	hadDeadline          bool // before the run, this element had a deadline
 }
 
 // accepts reports whether a record belongs to a run.
-func (run *elementRun) accepts(r *record) bool {
+func (run *bulkElementInsert) accepts(r *diskRecord) bool {
 	return r.kind == kindElement && layout(r.attr.Type) == ranked.Hashed
 }
 
 // addToRun adds an element to the run of its collection. The element's strings must stay valid
 // until replayRun.
-func (s *Store) addToRun(p *replayer, r *record) error {
-	handle, k := s.ensureCollection(&p.collections, r.attr.Type, r.collection)
-	run := &p.run
-	if handle != run.handle {
+func (s *Store) addToRun(p *recordReplayer, r *diskRecord) error {
+	handle, k := s.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
+	run := &p.bulkInsert
+	if handle != run.collectionHandle {
 		s.replayRun(run)
-		run.handle = handle
+		run.collectionHandle = handle
 	}
-	run.cell = p.collections.cells[p.collections.at]
-	last := k.changes
-	if n := len(run.changes); n > 0 {
-		last = run.changes[n-1]
+	run.ownerKeyCell = p.collections.ownerCells[p.collections.lastSlotIndex]
+	last := k.changeCount
+	if n := len(run.changeNumbers); n > 0 {
+		last = run.changeNumbers[n-1]
 	}
-	if Type(k.typ) != r.attr.Type || r.changes <= last {
+	if Type(k.keyType) != r.attr.Type || r.changeCount <= last {
 		return errRecord
 	}
 	e := &r.element
-	e.Major = s.hash.name(e.Name)
+	e.OrderKey = s.keyHasher.name(e.Name)
 	if !p.loadValues {
 		s.leaveCold(handle, e)
 	}
-	run.bulk.Add(e)
-	run.changes = append(run.changes, r.changes)
+	run.entries.Add(e)
+	run.changeNumbers = append(run.changeNumbers, r.changeCount)
 	return nil
 }
 
 // replayRun does for each element of a run what replayElement does for one.
-func (x *index) replayRun(run *elementRun) {
-	n := run.bulk.Len()
+func (x *keyIndex) replayRun(run *bulkElementInsert) {
+	n := run.entries.Len()
 	if n == 0 {
 		return
 	}
-	k := x.collection(run.handle)
-	run.old = slices.Grow(run.old[:0], n)[:n]
-	clear(run.old)
-	x.forest.PutAll(&k.root, &run.bulk, func(i, by int, old *Element) {
-		o := &run.old[i]
+	k := x.collection(run.collectionHandle)
+	run.replacedElements = slices.Grow(run.replacedElements[:0], n)[:n]
+	clear(run.replacedElements)
+	x.elementTrees.PutAll(&k.elementTree, &run.entries, func(i, by int, old *Element) {
+		o := &run.replacedElements[i]
 		if by >= 0 {
-			run.old[by].replaced, o.before = true, by+1
+			run.replacedElements[by].replacedLaterInRun, o.replacedIndexPlusOne = true, by+1
 		} else {
-			o.major, o.inSecondary = k.secondaryMajor(old)
-			o.deadline = old.Deadline != 0
+			o.secondaryOrderKey, o.wasInSecondaryTree = k.secondaryMajor(old)
+			o.hadDeadline = old.DeadlineMillis != 0
 		}
-		x.countColdElement(run.handle, old, -1)
-		o.at, o.size = Revision{old.Main, old.Sub}, len(old.Name)+old.Len()
+		x.countColdElement(run.collectionHandle, old, -1)
+		o.rev, o.sizeBytes = Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len()
 	})
 	for i := range n {
-		e, o := run.bulk.Entry(i), &run.old[i]
-		rev := Revision{e.Main, e.Sub}
-		k.changes = run.changes[i]
-		if o.before > 0 {
-			before := &run.old[o.before-1]
-			o.inSecondary, o.major, o.deadline = before.inSecondary, before.major, before.deadline
+		e, o := run.entries.Entry(i), &run.replacedElements[i]
+		rev := Revision{e.RevMain, e.RevSub}
+		k.changeCount = run.changeNumbers[i]
+		if o.replacedIndexPlusOne > 0 {
+			before := &run.replacedElements[o.replacedIndexPlusOne-1]
+			o.wasInSecondaryTree, o.secondaryOrderKey, o.hadDeadline = before.wasInSecondaryTree, before.secondaryOrderKey,
+				before.hadDeadline
 		}
-		if !o.at.IsZero() || rev.Main > x.compacted && !run.noHistory {
-			x.supersedeElementAt(run.handle, k, o.at, o.size, rev, false)
-			x.oldElement(k.history).cell = run.cell
+		if !o.rev.IsZero() || rev.Main > x.compactedRev && !run.noHistory {
+			x.supersedeElementAt(run.collectionHandle, k, o.rev, o.sizeBytes, rev, false)
+			x.oldElement(k.newestOldElement).keyCellAtChange = run.ownerKeyCell
 		} else {
 			x.advanceBase(k, rev, false)
 		}
-		if run.noHistory && o.at.IsZero() {
-			k.history = 0
+		if run.noHistory && o.rev.IsZero() {
+			k.newestOldElement = 0
 		}
-		k.modMain, k.modSub = rev.Main, rev.Sub
-		if !o.replaced {
+		k.modRevMain, k.modRevSub = rev.Main, rev.Sub
+		if !o.replacedLaterInRun {
 			x.replaySecondary(run, k, e, o)
 		}
 	}
-	x.forest.PutAll(&k.secondary, &run.secondary, nil)
-	run.secondary.Reset()
-	run.bulk.Reset()
-	run.changes = run.changes[:0]
+	x.elementTrees.PutAll(&k.secondaryTree, &run.secondaryEntries, nil)
+	run.secondaryEntries.Reset()
+	run.entries.Reset()
+	run.changeNumbers = run.changeNumbers[:0]
 }
 
 // advanceBase records that a collection's newest change, at rev, has no old version.
-func (x *index) advanceBase(k *collection, rev Revision, deletes bool) {
-	if row := k.rebase(rev, k.changes, deletes); !row.IsZero() {
-		x.stale = append(x.stale, row)
+func (x *keyIndex) advanceBase(k *collectionHeader, rev Revision, deletes bool) {
+	if row := k.rebase(rev, k.changeCount, deletes); !row.IsZero() {
+		x.unneededRows = append(x.unneededRows, row)
 	}
 }
 
 // replaySecondary updates the secondary tree for an element that stays. Insertions are collected in
 // the run.
-func (x *index) replaySecondary(run *elementRun, k *collection, e *Element, o *runOld) {
-	if o.deadline {
-		k.volatile--
+func (x *keyIndex) replaySecondary(run *bulkElementInsert, k *collectionHeader, e *Element, o *replacedElement) {
+	if o.hadDeadline {
+		k.expiringElementCount--
 	}
-	if e.Deadline != 0 {
-		k.volatile++
+	if e.DeadlineMillis != 0 {
+		k.expiringElementCount++
 	}
 	major, stands := k.secondaryMajor(e)
-	if o.inSecondary && stands && o.major == major {
+	if o.wasInSecondaryTree && stands && o.secondaryOrderKey == major {
 		return
 	}
-	if o.inSecondary {
-		x.forest.Delete(&k.secondary, o.major, e.Name)
+	if o.wasInSecondaryTree {
+		x.elementTrees.Delete(&k.secondaryTree, o.secondaryOrderKey, e.Name)
 	}
 	if stands {
-		run.secondary.Add(&Element{Major: major, Name: e.Name})
+		run.secondaryEntries.Add(&Element{OrderKey: major, Name: e.Name})
 	}
 }
 
 // leaveCold leaves the value of an element on disk.
-func (x *index) leaveCold(handle uint32, e *Element) {
+func (x *keyIndex) leaveCold(handle uint32, e *Element) {
 	if len(e.Value) >= ranked.ColdMin {
-		e.Value, e.Cold = nil, len(e.Value)
+		e.Value, e.ColdValueLen = nil, len(e.Value)
 		x.collection(handle).flags |= collCold
 		x.countColdElement(handle, e, 1)
 	}
 }
 
-func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
-	handle, k := x.ensureCollection(&p.collections, r.attr.Type, r.collection)
-	if Type(k.typ) != r.attr.Type || r.changes <= k.changes {
+func (x *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision) error {
+	handle, k := x.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
+	if Type(k.keyType) != r.attr.Type || r.changeCount <= k.changeCount {
 		return errRecord
 	}
 	e := &r.element
 	if !r.attr.Type.IsPositional() {
-		e.Major = x.hash.name(e.Name)
+		e.OrderKey = x.keyHasher.name(e.Name)
 	}
-	root := &k.root
+	root := &k.elementTree
 	if r.isStreamMeta() {
-		root = &k.secondary
+		root = &k.secondaryTree
 	}
-	old, had := x.forest.Find(*root, e.Major, e.Name)
+	old, had := x.elementTrees.Find(*root, e.OrderKey, e.Name)
 	deletes := !r.putsElement()
-	k.changes = r.changes
+	k.changeCount = r.changeCount
 	switch {
 	case had:
 		old.Name, old.Value = e.Name, append([]byte(nil), old.Value...)
 		x.supersedeElement(handle, k, &old, rev, deletes)
-	case rev.Main > x.compacted:
+	case rev.Main > x.compactedRev:
 		x.supersedeElement(handle, k, nil, rev, deletes)
 	default:
 		x.advanceBase(k, rev, deletes)
 	}
-	if k.history != 0 {
-		x.oldElement(k.history).cell = p.collections.cells[p.collections.at]
+	if k.newestOldElement != 0 {
+		x.oldElement(k.newestOldElement).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
 	}
-	k.modMain, k.modSub = rev.Main, rev.Sub
+	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
 	switch {
 	case r.isStreamMeta() && !deletes:
-		x.forest.Put(root, e)
+		x.elementTrees.Put(root, e)
 	case r.isStreamMeta() && had:
-		x.forest.Delete(root, e.Major, e.Name)
+		x.elementTrees.Delete(root, e.OrderKey, e.Name)
 	case r.isStreamMeta():
 	case !deletes:
 		if !p.loadValues {
@@ -281,8 +282,8 @@ func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
 }
 
 // dropOrphans marks collections without a key as unreachable.
-func (x *index) dropOrphans() {
-	for ref := x.colls.Next(0); ref != 0; ref = x.colls.Next(ref) {
+func (x *keyIndex) dropOrphans() {
+	for ref := x.collectionArena.Next(0); ref != 0; ref = x.collectionArena.Next(ref) {
 		if k := x.collection(uint32(ref)); k.flags&(collUsed|collBound) == collUsed {
 			x.markUnreachable(uint32(ref))
 		}

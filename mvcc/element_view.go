@@ -7,41 +7,45 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// Tree holds ordered elements: see package ranked for its methods. It is a small value that owns no
-// resources, and is valid as long as the view that it came from.
-type Tree struct {
-	f    *ranked.Forest
-	root ranked.Root
-	pin  *pin // nil unless the collection is pinned: see View.Pin
+// ElementTree holds ordered elements: see package ranked for its methods. It is a small value that
+// owns no resources, and is valid as long as the view that it came from.
+type ElementTree struct {
+	forest *ranked.Forest
+	root   ranked.Root
+	pin    *collectionPin // nil unless the collection is pinned: see View.Pin
 }
 
 // Len returns the number of elements.
-func (t Tree) Len() int { return t.f.Len(t.root) }
+func (t ElementTree) Len() int { return t.forest.Len(t.root) }
 
 // Find returns the element at a position.
-func (t Tree) Find(major uint64, name []byte) (Element, bool) { return t.f.Find(t.root, major, name) }
+func (t ElementTree) Find(major uint64, name []byte) (Element, bool) {
+	return t.forest.Find(t.root, major, name)
+}
 
 // At returns the element of a rank, the first being 0.
-func (t Tree) At(rank int) (Element, bool) { return t.f.At(t.root, rank) }
+func (t ElementTree) At(rank int) (Element, bool) { return t.forest.At(t.root, rank) }
 
 // Rank returns how many elements precede a position, and whether there is an element at that
 // position.
-func (t Tree) Rank(major uint64, name []byte) (int, bool) { return t.f.Rank(t.root, major, name) }
+func (t ElementTree) Rank(major uint64, name []byte) (int, bool) {
+	return t.forest.Rank(t.root, major, name)
+}
 
 // Ascend calls fn with the elements from a rank on, until fn returns false. The element is the same
 // object each time. fn must not change the collection.
-func (t Tree) Ascend(rank int, fn func(*Element) bool) {
+func (t ElementTree) Ascend(rank int, fn func(*Element) bool) {
 	if t.pin == nil {
-		t.f.Ascend(t.root, rank, fn)
+		t.forest.Ascend(t.root, rank, fn)
 	} else {
 		t.walkPinned(max(rank, 0), 1, fn)
 	}
 }
 
 // Descend is Ascend in the opposite direction.
-func (t Tree) Descend(rank int, fn func(*Element) bool) {
+func (t ElementTree) Descend(rank int, fn func(*Element) bool) {
 	if t.pin == nil {
-		t.f.Descend(t.root, rank, fn)
+		t.forest.Descend(t.root, rank, fn)
 	} else {
 		t.walkPinned(min(rank, t.Len()-1), -1, fn)
 	}
@@ -51,35 +55,37 @@ func (t Tree) Descend(rank int, fn func(*Element) bool) {
 // Those of a Hash, Set and ZSet are ordered by the hash of their names, which is also the order of
 // SCAN, and is the same on every replica and after a restart.
 type Collection struct {
-	Tree
-	Scores Tree // for a zset: members by score, then name. Major is ScoreMajor; of the other fields only Name is set
-	Meta   Tree // for a stream: its metadata (see stream_meta.go)
+	ElementTree
+	ByScore    ElementTree // for a zset: members by score, then name. Major is ScoreMajor; of the other fields only Name is set
+	StreamMeta ElementTree // for a stream: its metadata (see stream_meta.go)
 	// for others: elements with a deadline, by deadline, then name. Major is the deadline; of the
 	// other fields only Name is set
-	Deadlines Tree
-	Volatile  int // elements with a deadline
-	ID        Revision
-	s         *Store
+	ByDeadline    ElementTree
+	ExpiringCount int // elements with a deadline
+	ID            Revision
+	store         *Store
 }
 
 // Lookup returns the element of a name in a Hash, Set or ZSet.
-func (c Collection) Lookup(name []byte) (Element, bool) { return c.Find(c.s.hash.name(name), name) }
+func (c Collection) Lookup(name []byte) (Element, bool) {
+	return c.Find(c.store.keyHasher.name(name), name)
+}
 
 // Bytes estimates the memory that the elements take.
 func (c Collection) Bytes() int64 {
 	second := c.secondaryTree()
-	return int64(slab.Size(collectionSize)) + c.f.Bytes(c.root) + second.f.Bytes(second.root)
+	return int64(slab.Size(collectionSize)) + c.forest.Bytes(c.root) + second.forest.Bytes(second.root)
 }
 
-// secondaryTree returns whichever of Scores, Meta and Deadlines the collection has.
-func (c Collection) secondaryTree() Tree {
+// secondaryTree returns whichever of ByScore, Meta and ByDeadline the collection has.
+func (c Collection) secondaryTree() ElementTree {
 	switch {
-	case c.Meta.f != nil:
-		return c.Meta
-	case c.Deadlines.f != nil:
-		return c.Deadlines
+	case c.StreamMeta.forest != nil:
+		return c.StreamMeta
+	case c.ByDeadline.forest != nil:
+		return c.ByDeadline
 	}
-	return c.Scores
+	return c.ByScore
 }
 
 // Scan calls fn with about count elements of a Hash, Set or ZSet, from the cursor on, which is 0 at
@@ -91,11 +97,11 @@ func (c Collection) Scan(cursor uint64, count int, fn func(*Element)) (next uint
 	rank, _ := c.Rank(cursor, nil)
 	seen, last := 0, uint64(0)
 	c.Ascend(rank, func(e *Element) bool {
-		if seen >= max(count, 1) && e.Major != last {
-			next = e.Major
+		if seen >= max(count, 1) && e.OrderKey != last {
+			next = e.OrderKey
 			return false
 		}
-		seen, last = seen+1, e.Major
+		seen, last = seen+1, e.OrderKey
 		fn(e)
 		return true
 	})
@@ -107,7 +113,7 @@ func (c Collection) Scan(cursor uint64, count int, fn func(*Element)) (next uint
 func (v View) Collection(it Item) Collection {
 	c, err := v.HistoricalCollection(it)
 	if err != nil {
-		panic(fmt.Sprintf("mvcc: elements of key %q at %d, where %d is compacted: %v", it.Key, v.main, v.s.compacted, err))
+		panic(fmt.Sprintf("mvcc: elements of key %q at %d, where %d is compacted: %v", it.Key, v.mainRev, v.store.compactedRev, err))
 	}
 	return c
 }
@@ -115,67 +121,67 @@ func (v View) Collection(it Item) Collection {
 // HistoricalCollection is Collection for any view, including historical ones. It reads from disk
 // whatever has changed since the view's revision. It returns the same errors as Pin.
 func (v View) HistoricalCollection(it Item) (Collection, error) {
-	if it.coll == 0 {
+	if it.collectionHandle == 0 {
 		panic(fmt.Sprintf("mvcc: key %q of type %d has no elements", it.Key, it.Type))
 	}
-	k := v.s.collection(it.coll)
+	k := v.store.collection(it.collectionHandle)
 	if k.flags&collPartial != 0 {
-		return v.s.scratch.partial(it.coll, k), nil
+		return v.store.scratch.partial(it.collectionHandle, k), nil
 	}
-	if k.modMain <= v.main {
-		return v.s.open(v.s.forest, k, k.root, k.secondary), nil
+	if k.modRevMain <= v.mainRev {
+		return v.store.open(v.store.elementTrees, k, k.elementTree, k.secondaryTree), nil
 	}
-	return v.s.rebuildCollection(it, v.main, nil)
+	return v.store.rebuildCollection(it, v.mainRev, nil)
 }
 
 // Collection is View.Collection for the current state.
-func (tx *Tx) Collection(it Item) Collection { return tx.s.View().Collection(it) }
+func (tx *Tx) Collection(it Item) Collection { return tx.store.View().Collection(it) }
 
-func (s *Store) open(f *ranked.Forest, k *collection, root, scores ranked.Root) Collection {
-	c := Collection{Tree: Tree{f: f, root: root}, Volatile: int(k.volatile), ID: k.id(), s: s}
-	switch second := (Tree{f: f, root: scores}); {
-	case Type(k.typ).HasScores():
-		c.Scores = second
-	case Type(k.typ).HasMeta():
-		c.Meta = second
+func (s *Store) open(f *ranked.Forest, k *collectionHeader, root, scores ranked.Root) Collection {
+	c := Collection{ElementTree: ElementTree{forest: f, root: root}, ExpiringCount: int(k.expiringElementCount), ID: k.id(), store: s}
+	switch second := (ElementTree{forest: f, root: scores}); {
+	case Type(k.keyType).HasScores():
+		c.ByScore = second
+	case Type(k.keyType).HasMeta():
+		c.StreamMeta = second
 	default:
-		c.Deadlines = second
+		c.ByDeadline = second
 	}
 	return c
 }
 
 // FirstDeadline returns the earliest deadline among the elements of the key with that handle. It
 // returns 0 if no element has one, or if there is no such key.
-func (s *Store) FirstDeadline(ref Ref) int64 {
+func (s *Store) FirstDeadline(ref KeyHandle) int64 {
 	c := s.validCell(ref)
 	if c == nil || !c.collection() {
 		return 0
 	}
 	k := s.collection(c.handle())
-	if k.volatile == 0 {
+	if k.expiringElementCount == 0 {
 		return 0
 	}
-	first, _ := s.forest.At(k.secondary, 0)
-	return int64(first.Major)
+	first, _ := s.elementTrees.At(k.secondaryTree, 0)
+	return int64(first.OrderKey)
 }
 
 // LastDeadline returns the time at which an item's last element expires, or 0 if some element never
 // does. It uses the current state, regardless of the view.
 func (v View) LastDeadline(it Item) int64 {
-	if it.coll == 0 {
+	if it.collectionHandle == 0 {
 		return 0
 	}
-	k := v.s.collection(it.coll)
-	n := v.s.forest.Len(k.root)
-	if n == 0 || int(k.volatile) != n {
+	k := v.store.collection(it.collectionHandle)
+	n := v.store.elementTrees.Len(k.elementTree)
+	if n == 0 || int(k.expiringElementCount) != n {
 		return 0
 	}
-	last, _ := v.s.forest.At(k.secondary, n-1)
-	return int64(last.Major)
+	last, _ := v.store.elementTrees.At(k.secondaryTree, n-1)
+	return int64(last.OrderKey)
 }
 
 func newPrivateForest() *ranked.Forest {
-	return ranked.New(slab.New(slab.Options{Narrow: true, Temporary: true}), slab.New(slab.Options{Temporary: true}))
+	return ranked.New(slab.New(slab.Options{Uses32BitRefs: true, Temporary: true}), slab.New(slab.Options{Temporary: true}))
 }
 
 // readElementRecord reads the record of an element, live or superseded, and reports whether the
@@ -189,27 +195,27 @@ func (s *Store) readElementRecord(key []byte, rev Revision) (e *Element, meta bo
 		panic(fmt.Sprintf("mvcc: record %v of an element of key %q: %v", rev, key, err))
 	}
 	if layout(r.attr.Type) == ranked.Hashed {
-		r.element.Major = s.hash.name(r.element.Name)
+		r.element.OrderKey = s.keyHasher.name(r.element.Name)
 	}
 	return &r.element, r.isStreamMeta()
 }
 
 // CollectionID returns the revision that created the collection of an item whose type has elements.
-func (v View) CollectionID(it Item) Revision { return v.s.collection(it.coll).id() }
+func (v View) CollectionID(it Item) Revision { return v.store.collection(it.collectionHandle).id() }
 
 // changeAt returns the revision and number of the newest change of a collection's elements at or
 // before the end of main. If there was none, it returns the revision that created the collection,
 // and 0.
-func (s *Store) changeAt(k *collection, main uint64) (rev Revision, seq uint64) {
-	if k.modMain <= main {
-		return k.mod(), k.changes
+func (s *Store) changeAt(k *collectionHeader, main uint64) (rev Revision, seq uint64) {
+	if k.modRevMain <= main {
+		return k.mod(), k.changeCount
 	}
 	if ref := s.oldElementAt(k, main); ref != 0 {
 		p := s.oldElement(ref)
-		return Revision{p.toMain, p.toSub}, p.seq
+		return Revision{p.toRevMain, p.toRevSub}, p.changeNumber
 	}
-	if k.freed > 0 {
-		return k.base(), k.freed
+	if k.compactedChangeCount > 0 {
+		return k.base(), k.compactedChangeCount
 	}
 	return k.id(), 0
 }
@@ -217,7 +223,7 @@ func (s *Store) changeAt(k *collection, main uint64) (rev Revision, seq uint64) 
 // ElementsChangedAt reports whether elements of a collection changed at a main revision, which must
 // not be below the compacted one.
 func (v View) ElementsChangedAt(it Item, main uint64) bool {
-	rev, changes := v.s.changeAt(v.s.collection(it.coll), main)
+	rev, changes := v.store.changeAt(v.store.collection(it.collectionHandle), main)
 	return rev.Main == main && changes > 0
 }
 
@@ -225,31 +231,31 @@ func (v View) ElementsChangedAt(it Item, main uint64) bool {
 // version at rev. If rev is compacted and did not create the collection, that number is not known
 // any more, and ChangesBefore returns the number at the compacted revision.
 func (v View) ChangesBefore(it Item, rev Revision) uint64 {
-	s, k := v.s, v.s.collection(it.coll)
+	s, k := v.store, v.store.collection(it.collectionHandle)
 	if k.id() == rev {
 		return 0
 	}
-	if rev.Main <= s.compacted {
-		_, n := s.changeAt(k, s.compacted)
+	if rev.Main <= s.compactedRev {
+		_, n := s.changeAt(k, s.compactedRev)
 		return n
 	}
 	if _, p := s.changesAround(k, rev); p != nil {
-		return p.seq
+		return p.changeNumber
 	}
-	return k.freed
+	return k.compactedChangeCount
 }
 
 // oldElementAt returns the newest old version that was superseded at or before the end of main,
 // which must not be below the compacted revision.
-func (s *Store) oldElementAt(k *collection, main uint64) uint32 {
-	ref := k.history
+func (s *Store) oldElementAt(k *collectionHeader, main uint64) uint32 {
+	ref := k.newestOldElement
 	for ref != 0 {
 		p := s.oldElement(ref)
 		switch {
-		case p.toMain <= main:
+		case p.toRevMain <= main:
 			return ref
-		case p.jump != 0 && p.jumpTo > main:
-			ref = p.jump
+		case p.skipLink != 0 && p.skipToRevMain > main:
+			ref = p.skipLink
 		default:
 			ref = k.older(p)
 		}
@@ -257,14 +263,14 @@ func (s *Store) oldElementAt(k *collection, main uint64) uint32 {
 	return 0
 }
 
-// asOf returns the item with its Mod and Version as the view sees them.
+// asOf returns the item with its ModRev and Version as the view sees them.
 func (v View) asOf(it Item, handle uint32) Item {
-	k := v.s.collection(handle)
-	it.coll = handle
-	mod, seq := v.s.changeAt(k, v.main)
+	k := v.store.collection(handle)
+	it.collectionHandle = handle
+	mod, seq := v.store.changeAt(k, v.mainRev)
 	it.Version += seq
-	if mod.Compare(it.Mod) > 0 {
-		it.Mod = mod
+	if mod.Compare(it.ModRev) > 0 {
+		it.ModRev = mod
 	}
 	return it
 }

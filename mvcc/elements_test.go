@@ -20,18 +20,19 @@ func (m *sim) elements(c Collection, t Type) []byte {
 	var last Element
 	n := 0
 	c.Ascend(0, func(e *Element) bool {
-		if n > 0 && (last.Major > e.Major || last.Major == e.Major && string(last.Name) >= string(e.Name)) {
-			m.t.Fatalf("element %d %q follows %d %q", e.Major, e.Name, last.Major, last.Name)
+		if n > 0 && (last.OrderKey > e.OrderKey || last.OrderKey == e.OrderKey && string(last.Name) >= string(e.Name)) {
+			m.t.Fatalf("element %d %q follows %d %q", e.OrderKey, e.Name, last.OrderKey, last.Name)
 		}
-		if got, ok := c.At(n); !ok || string(got.Name) != string(e.Name) || string(got.Value) != string(e.Value) || got.Cold != e.Cold {
+		if got, ok := c.At(n); !ok || string(got.Name) != string(e.Name) || string(got.Value) != string(e.Value) ||
+			got.ColdValueLen != e.ColdValueLen {
 			m.t.Fatalf("element %d is %q, want %q", n, got.Name, e.Name)
 		}
 		if layout(t) == ranked.Hashed {
-			if got, ok := c.Lookup(e.Name); !ok || got.Main != e.Main || got.Sub != e.Sub {
+			if got, ok := c.Lookup(e.Name); !ok || got.RevMain != e.RevMain || got.RevSub != e.RevSub {
 				m.t.Fatalf("element %q is %v, want %v", e.Name, got, *e)
 			}
 		}
-		last = Element{Major: e.Major, Name: slices.Clone(e.Name)}
+		last = Element{OrderKey: e.OrderKey, Name: slices.Clone(e.Name)}
 		n++
 		whole := *e
 		var err error
@@ -48,7 +49,7 @@ func (m *sim) elements(c Collection, t Type) []byte {
 	case ZSet:
 		m.checkScores(c)
 	case Stream:
-		c.Meta.Ascend(0, func(e *Element) bool {
+		c.StreamMeta.Ascend(0, func(e *Element) bool {
 			lines = append(lines, metaMark+elementLine(t, e))
 			return true
 		})
@@ -62,9 +63,9 @@ func (m *sim) elements(c Collection, t Type) []byte {
 func (m *sim) checkScores(c Collection) {
 	m.t.Helper()
 	n := 0
-	c.Scores.Ascend(0, func(s *Element) bool {
-		if e, ok := c.Lookup(s.Name); !ok || Score(e.Value) != MajorScore(s.Major) {
-			m.t.Fatalf("member %q has score %v, by score %v", s.Name, Score(e.Value), MajorScore(s.Major))
+	c.ByScore.Ascend(0, func(s *Element) bool {
+		if e, ok := c.Lookup(s.Name); !ok || Score(e.Value) != MajorScore(s.OrderKey) {
+			m.t.Fatalf("member %q has score %v, by score %v", s.Name, Score(e.Value), MajorScore(s.OrderKey))
 		}
 		n++
 		return true
@@ -77,38 +78,39 @@ func (m *sim) checkScores(c Collection) {
 func (m *sim) checkDue(c Collection) {
 	m.t.Helper()
 	n := 0
-	c.Deadlines.Ascend(0, func(d *Element) bool {
-		if e, ok := c.Lookup(d.Name); !ok || uint64(e.Deadline) != d.Major {
-			m.t.Fatalf("element %q has deadline %d, by deadline %d", d.Name, e.Deadline, d.Major)
+	c.ByDeadline.Ascend(0, func(d *Element) bool {
+		if e, ok := c.Lookup(d.Name); !ok || uint64(e.DeadlineMillis) != d.OrderKey {
+			m.t.Fatalf("element %q has deadline %d, by deadline %d", d.Name, e.DeadlineMillis, d.OrderKey)
 		}
 		n++
 		return true
 	})
 	volatile := 0
 	c.Ascend(0, func(e *Element) bool {
-		if e.Deadline != 0 {
+		if e.DeadlineMillis != 0 {
 			volatile++
 		}
 		return true
 	})
-	if n != volatile || c.Volatile != volatile {
-		m.t.Fatalf("%d deadlines, where %d are by deadline and Volatile says %d", volatile, n, c.Volatile)
+	if n != volatile || c.ExpiringCount != volatile {
+		m.t.Fatalf("%d deadlines, where %d are by deadline and Volatile says %d", volatile, n, c.ExpiringCount)
 	}
 }
 
 func elementLine(t Type, e *Element) string {
 	pos := uint64(0)
 	if layout(t) == ranked.Positional {
-		pos = e.Major
+		pos = e.OrderKey
 	}
-	return fmt.Sprintf("%020d %q = %d:%016x @%d-%d !%d\n", pos, e.Name, len(e.Value), xxhash.Sum64(e.Value), e.Main, e.Sub, e.Deadline)
+	return fmt.Sprintf("%020d %q = %d:%016x @%d-%d !%d\n", pos, e.Name, len(e.Value), xxhash.Sum64(e.Value), e.RevMain, e.RevSub,
+		e.DeadlineMillis)
 }
 
 // metaMark begins the line of a stream metadata element.
 const metaMark = "side "
 
 // elementOp puts or deletes one element of a live collection.
-func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
+func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
 	it, ok := tx.Lookup(ks, []byte(key))
 	if !ok {
 		m.t.Fatalf("collection %q is gone", key)
@@ -122,7 +124,7 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 	e := Element{Name: []byte(fmt.Sprint("e", rnd.IntN(9))), Value: simValue(rnd)}
 	switch it.Type {
 	case List, Stream:
-		e.Major, e.Name = 1<<63+rnd.Uint64N(12), e.Name[:rnd.IntN(3)]
+		e.OrderKey, e.Name = 1<<63+rnd.Uint64N(12), e.Name[:rnd.IntN(3)]
 	case ZSet:
 		b := ScoreBytes([...]float64{0, 1, -1, 2.5, 1e300}[rnd.IntN(5)])
 		e.Value = b[:]
@@ -130,11 +132,11 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 		e.Value = nil
 	case Hash:
 		if rnd.IntN(4) == 0 {
-			e.Deadline = 1 + rnd.Int64N(1<<41)
+			e.DeadlineMillis = 1 + rnd.Int64N(1<<41)
 		}
 	}
 	rev, was := tx.Revision(), must(m.now.get(ks, key))
-	pos := elementLine(it.Type, &Element{Major: e.Major, Name: e.Name})
+	pos := elementLine(it.Type, &Element{OrderKey: e.OrderKey, Name: e.Name})
 	pos = pos[:strings.Index(pos, " = ")+3]
 	meta := it.Type == Stream && rnd.IntN(2) == 0
 	if meta {
@@ -150,7 +152,7 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 		}
 	}
 	if rnd.IntN(3) == 0 {
-		remove := func() bool { return tx.DeleteElement(it.Ref, e) }
+		remove := func() bool { return tx.DeleteElement(it.KeyHandle, e) }
 		if meta {
 			remove = func() bool { return tx.DeleteStreamMeta(&it, e) }
 		}
@@ -165,17 +167,17 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 		if meta {
 			tx.PutStreamMeta(&it, e)
 			mark = metaMark
-		} else if got := tx.PutElement(it.Ref, e); got == had {
+		} else if got := tx.PutElement(it.KeyHandle, e); got == had {
 			m.t.Fatalf("put of element %q at %v added: %v", e.Name, rev, got)
 		}
-		e.Main, e.Sub = rev.Main, rev.Sub
+		e.RevMain, e.RevSub = rev.Main, rev.Sub
 		lines = append(lines, mark+elementLine(it.Type, &e))
 	}
 	m.changeElements(ks, key, was, lines, rev)
 }
 
 // changeElements gives the model of a collection other elements by one change.
-func (m *sim) changeElements(ks Keyspace, key string, was modelVersion, lines []string, rev Revision) {
+func (m *sim) changeElements(ks KeyspaceID, key string, was modelVersion, lines []string, rev Revision) {
 	slices.Sort(lines)
 	was.value, was.mod = strings.Join(lines, ""), rev
 	was.version++
@@ -185,7 +187,7 @@ func (m *sim) changeElements(ks Keyspace, key string, was modelVersion, lines []
 }
 
 // trimOp trims n elements from a live list or stream.
-func (m *sim) trimOp(tx *Tx, ks Keyspace, key string, it Item, n int, last bool) {
+func (m *sim) trimOp(tx *Tx, ks KeyspaceID, key string, it Item, n int, last bool) {
 	rev, was := tx.Revision(), must(m.now.get(ks, key))
 	lines := strings.SplitAfter(was.value, "\n") // ordered by position, with the metadata at the end
 	lines = lines[:len(lines)-1]
@@ -203,7 +205,7 @@ func (m *sim) trimOp(tx *Tx, ks Keyspace, key string, it Item, n int, last bool)
 func (m *sim) checkOwned() {
 	m.t.Helper()
 	s, owned := m.s, map[uint32]bool{}
-	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {
+	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
 		if c := s.cell(uint32(ref)); c.flags&cellUsed != 0 && c.collection() {
 			owned[c.handle()] = true
 		}
@@ -213,10 +215,10 @@ func (m *sim) checkOwned() {
 		case p.flags&oldIsCollection != 0:
 			owned[p.handle()] = true
 		case p.flags&oldIsTrim != 0:
-			owned[s.oldTrim(s.oldVersions.at(i)).removed] = true
+			owned[s.oldTrim(s.oldVersions.at(i)).removedCollHandle] = true
 		}
 	}
-	for ref := s.colls.Next(0); ref != 0; ref = s.colls.Next(ref) {
+	for ref := s.collectionArena.Next(0); ref != 0; ref = s.collectionArena.Next(ref) {
 		if k := s.collection(uint32(ref)); k.flags&collUsed != 0 && !owned[uint32(ref)] {
 			m.t.Fatalf("collection %v is nobody's", k.id())
 		}

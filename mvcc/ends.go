@@ -8,44 +8,44 @@ import "fmt"
 // seek returns the handle of a key's cell, or 0 if it has none. A key that was just written is
 // often written again at once, so seek tries the cell found last first, and then the next one that
 // PrefetchWrites has found. Only the applier may call it.
-func (x *index) seek(sp *space, key []byte) uint32 {
-	if x.lastFound != 0 && x.isCellOf(x.lastFound, sp, key) {
-		return x.lastFound
+func (x *keyIndex) seek(sp *keyspaceIndex, key []byte) uint32 {
+	if x.lastFoundCell != 0 && x.isCellOf(x.lastFoundCell, sp, key) {
+		return x.lastFoundCell
 	}
-	if len(x.expected) > 0 {
-		if ref := x.expected[0]; ref == 0 { // most likely this key, which does not exist
-			x.expected = x.expected[1:]
+	if len(x.expectedCells) > 0 {
+		if ref := x.expectedCells[0]; ref == 0 { // most likely this key, which does not exist
+			x.expectedCells = x.expectedCells[1:]
 		} else if x.isCellOf(ref, sp, key) {
-			x.lastFound, x.expected = ref, x.expected[1:]
+			x.lastFoundCell, x.expectedCells = ref, x.expectedCells[1:]
 			return ref
 		}
 	}
-	ref := sp.table.find(&x.heap, x.hash.name(key), key)
+	ref := sp.hashTable.find(&x.indexMemory, x.keyHasher.name(key), key)
 	if ref == 0 {
 		return x.onMiss(sp, key)
 	}
-	x.lastFound = ref
+	x.lastFoundCell = ref
 	return ref
 }
 
-func (h *heap) isCellOf(ref uint32, sp *space, key []byte) bool {
+func (h *indexMemory) isCellOf(ref uint32, sp *keyspaceIndex, key []byte) bool {
 	c := h.cell(ref)
-	return c.keyspace == uint32(sp.id) && string(h.key(c)) == string(key)
+	return c.keyspaceID == uint32(sp.id) && string(h.key(c)) == string(key)
 }
 
 // Count returns the current number of elements of an item whose type has elements.
 func (tx *Tx) Count(it *Item) int {
-	k := tx.s.collection(it.coll)
+	k := tx.store.collection(it.collectionHandle)
 	if k.flags&collPartial != 0 {
-		return tx.s.scratch.count(it.coll, k)
+		return tx.store.scratch.count(it.collectionHandle, k)
 	}
-	return tx.s.forest.Len(k.root)
+	return tx.store.elementTrees.Len(k.elementTree)
 }
 
 // End returns the first element of an item, or the last one if last is true; false if there is
 // none. It is valid until the next change of the collection.
 func (tx *Tx) End(it *Item, last bool) (Element, bool) {
-	return tx.s.forest.End(tx.s.elementsOf(it.coll).root, last)
+	return tx.store.elementTrees.End(tx.store.elementsOf(it.collectionHandle).elementTree, last)
 }
 
 // Push is PutElement for an element of a list or stream that goes before all others, or after them
@@ -53,68 +53,69 @@ func (tx *Tx) End(it *Item, last bool) (Element, bool) {
 func (tx *Tx) Push(it *Item, last bool, e Element) {
 	tx.charge(1, len(e.Name)+len(e.Value))
 	c, k := tx.cellAndCollection(it, positionalType(it.Type))
-	u := tx.saveElementUndo(it.coll, k, &e, nil, false)
-	tx.recordElement(it.coll, k, &e, u)
-	tx.s.forest.Push(&k.root, last, &e)
-	tx.addElementChange(ChangeElementPut, it.Ref, c, u)
+	u := tx.saveElementUndo(it.collectionHandle, k, &e, nil, false)
+	tx.recordElement(it.collectionHandle, k, &e, u)
+	tx.store.elementTrees.Push(&k.elementTree, last, &e)
+	tx.addElementChange(ChangeElementPut, it.KeyHandle, c, u)
 }
 
 // Pop is DeleteElement for the first element of a list or stream, or for the last one. There must
 // be one. It returns the element as it was, valid until the next transaction.
 func (tx *Tx) Pop(it *Item, last bool) Element {
 	c, k := tx.cellAndCollection(it, positionalType(it.Type))
-	e, ok := tx.s.forest.End(k.root, last)
+	e, ok := tx.store.elementTrees.End(k.elementTree, last)
 	if !ok {
 		panic(fmt.Sprintf("mvcc: an element of key %q at %v, which has none", it.Key, tx.Revision()))
 	}
 	tx.charge(1, len(e.Name)+e.Len())
-	u := tx.saveElementUndo(it.coll, k, &Element{Major: e.Major, Name: e.Name}, &e, true)
-	tx.recordElementRemoval(it.coll, k, u)
-	tx.s.forest.Pop(&k.root, last)
-	tx.addElementChange(ChangeElementDelete, it.Ref, c, u)
-	return u.old
+	u := tx.saveElementUndo(it.collectionHandle, k, &Element{OrderKey: e.OrderKey, Name: e.Name}, &e, true)
+	tx.recordElementRemoval(it.collectionHandle, k, u)
+	tx.store.elementTrees.Pop(&k.elementTree, last)
+	tx.addElementChange(ChangeElementDelete, it.KeyHandle, c, u)
+	return u.previousElement
 }
 
 // PopScored is Pop for the member of a zset with the lowest score, or with the highest if last is
 // true.
 func (tx *Tx) PopScored(it *Item, last bool) Element {
 	c, k := tx.cellAndCollection(it, ZSet)
-	m, ok := tx.s.forest.End(k.secondary, last)
-	at := tx.seekElement(it.coll, k, 0, m.Name)
+	m, ok := tx.store.elementTrees.End(k.secondaryTree, last)
+	at := tx.seekElement(it.collectionHandle, k, 0, m.Name)
 	if !ok || !at.found {
 		panic(fmt.Sprintf("mvcc: member %q of key %q at %v, which has no such member", m.Name, it.Key, tx.Revision()))
 	}
 	tx.charge(1, len(m.Name))
-	u := tx.removeFound(it.coll, k, at)
-	tx.s.forest.Pop(&k.secondary, last)
-	tx.addElementChange(ChangeElementDelete, it.Ref, c, u)
-	return u.old
+	u := tx.removeFound(it.collectionHandle, k, at)
+	tx.store.elementTrees.Pop(&k.secondaryTree, last)
+	tx.addElementChange(ChangeElementDelete, it.KeyHandle, c, u)
+	return u.previousElement
 }
 
 // RemoveAt is DeleteElement for the member of a set that has a rank. There must be one. It returns
 // the member as it was, valid until the next transaction.
 func (tx *Tx) RemoveAt(it *Item, rank int) Element {
 	c, k := tx.cellAndCollection(it, Set)
-	at := &tx.lookup
-	at.handle = 0
-	if !tx.s.forest.SeekRank(k.root, rank, &at.spot) {
-		panic(fmt.Sprintf("mvcc: member %d of key %q at %v, which has %d", rank, it.Key, tx.Revision(), tx.s.forest.Len(k.root)))
+	at := &tx.lastElementLookup
+	at.collectionHandle = 0
+	if !tx.store.elementTrees.SeekRank(k.elementTree, rank, &at.treePosition) {
+		panic(fmt.Sprintf("mvcc: member %d of key %q at %v, which has %d",
+			rank, it.Key, tx.Revision(), tx.store.elementTrees.Len(k.elementTree)))
 	}
-	tx.charge(1, len(at.spot.Entry.Name))
-	at.major = at.spot.Entry.Major
-	u := tx.removeFound(it.coll, k, at)
-	tx.addElementChange(ChangeElementDelete, it.Ref, c, u)
-	return u.old
+	tx.charge(1, len(at.treePosition.Entry.Name))
+	at.orderKey = at.treePosition.Entry.OrderKey
+	u := tx.removeFound(it.collectionHandle, k, at)
+	tx.addElementChange(ChangeElementDelete, it.KeyHandle, c, u)
+	return u.previousElement
 }
 
 // removeFound removes the element that was looked up last, which must exist, from the primary tree
 // only.
-func (tx *Tx) removeFound(handle uint32, k *collection, at *elementLookup) *elementUndo {
-	e := &at.spot.Entry
-	u := tx.saveElementUndo(handle, k, &Element{Major: at.major, Name: e.Name}, e, true)
+func (tx *Tx) removeFound(handle uint32, k *collectionHeader, at *cachedElementLookup) *elementUndo {
+	e := &at.treePosition.Entry
+	u := tx.saveElementUndo(handle, k, &Element{OrderKey: at.orderKey, Name: e.Name}, e, true)
 	tx.recordElementRemoval(handle, k, u)
-	k.countVolatile(&u.old, nil)
-	tx.s.forest.DeleteAt(&k.root, &at.spot)
+	k.countVolatile(&u.previousElement, nil)
+	tx.store.elementTrees.DeleteAt(&k.elementTree, &at.treePosition)
 	return u
 }
 
@@ -128,13 +129,13 @@ func positionalType(t Type) Type {
 
 // cellAndCollection returns the cell and the collection of an item. The item must be of that type,
 // and the live version of its key.
-func (tx *Tx) cellAndCollection(it *Item, t Type) (*cell, *collection) {
-	return tx.cellOf(it, t), tx.s.elementsOf(it.coll)
+func (tx *Tx) cellAndCollection(it *Item, t Type) (*keyCell, *collectionHeader) {
+	return tx.cellOf(it, t), tx.store.elementsOf(it.collectionHandle)
 }
 
-func (tx *Tx) cellOf(it *Item, t Type) *cell {
-	c := tx.s.cell(uint32(it.Ref))
-	if it.Type != t || !c.collection() || c.handle() != it.coll {
+func (tx *Tx) cellOf(it *Item, t Type) *keyCell {
+	c := tx.store.cell(uint32(it.KeyHandle))
+	if it.Type != t || !c.collection() || c.handle() != it.collectionHandle {
 		panic(fmt.Sprintf("mvcc: key %q at %v is no live collection of type %d", it.Key, tx.Revision(), t))
 	}
 	return c

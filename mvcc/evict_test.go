@@ -26,21 +26,21 @@ func TestDataMemoryAddsUp(t *testing.T) {
 	value := make([]byte, 1000)
 	run(func(tx *Tx) {
 		for i := range n {
-			tx.Put(tx.Keyspace(0), fmt.Appendf(nil, "key:%d", i), Attr{Type: String}, value)
+			tx.Put(tx.Keyspace(0), fmt.Appendf(nil, "key:%d", i), KeyAttrs{Type: String}, value)
 		}
 	})
 	full := s.DataMemory()
-	if full.History != 0 {
-		t.Errorf("nothing is superseded, and %d bytes are of the past", full.History)
+	if full.HistoryBytes != 0 {
+		t.Errorf("nothing is superseded, and %d bytes are of the past", full.HistoryBytes)
 	}
 	var sum int64
 	v := s.View()
 	v.Ascend(v.Keyspace(0), nil, func(it Item) bool {
-		sum += s.KeyMemory(it.Ref)
+		sum += s.KeyMemory(it.KeyHandle)
 		return true
 	})
-	if sum < full.Used*95/100 || sum > full.Used*105/100 {
-		t.Errorf("all keys take %d together, the store %d", sum, full.Used)
+	if sum < full.UsedBytes*95/100 || sum > full.UsedBytes*105/100 {
+		t.Errorf("all keys take %d together, the store %d", sum, full.UsedBytes)
 	}
 	run(func(tx *Tx) {
 		for i := range n / 2 {
@@ -48,8 +48,8 @@ func TestDataMemoryAddsUp(t *testing.T) {
 		}
 	})
 	half := s.DataMemory()
-	if live := half.Used - half.History; live < full.Used*45/100 || live > full.Used*55/100 {
-		t.Errorf("half of %d bytes deleted leaves %d of %d", full.Used, live, half.Used)
+	if live := half.UsedBytes - half.HistoryBytes; live < full.UsedBytes*45/100 || live > full.UsedBytes*55/100 {
+		t.Errorf("half of %d bytes deleted leaves %d of %d", full.UsedBytes, live, half.UsedBytes)
 	}
 	run(func(tx *Tx) {
 		if err := tx.Compact(2); err != nil {
@@ -60,8 +60,8 @@ func TestDataMemoryAddsUp(t *testing.T) {
 		run(func(tx *Tx) { tx.CompactStep(1000) })
 	}
 	run(func(tx *Tx) { tx.Flush(0) })
-	if m := s.DataMemory(); m.Used-m.History > full.Used/50 {
-		t.Errorf("a flushed store still has %d bytes of %d that are not of the past", m.Used-m.History, m.Used)
+	if m := s.DataMemory(); m.UsedBytes-m.HistoryBytes > full.UsedBytes/50 {
+		t.Errorf("a flushed store still has %d bytes of %d that are not of the past", m.UsedBytes-m.HistoryBytes, m.UsedBytes)
 	}
 }
 
@@ -73,19 +73,19 @@ func TestHistoryOfCollections(t *testing.T) {
 		const keys, elements = 500, 100
 		apply(t, s, func(tx *Tx) {
 			for k := range keys {
-				it := tx.Make(tx.Keyspace(0), fmt.Append(nil, "key", k), Attr{Type: Set})
+				it := tx.Make(tx.Keyspace(0), fmt.Append(nil, "key", k), KeyAttrs{Type: Set})
 				for e := range elements {
-					tx.PutElement(it.Ref, Element{Name: fmt.Appendf(nil, name, e)})
+					tx.PutElement(it.KeyHandle, Element{Name: fmt.Appendf(nil, name, e)})
 				}
 			}
 		})
 		full := s.DataMemory()
-		data := full.Used - full.History
+		data := full.UsedBytes - full.HistoryBytes
 		check := func(when string, percent int64) {
 			t.Helper()
 			m := s.DataMemory()
-			if live := m.Used - m.History; live < data*(percent-5)/100 || live > data*(percent+5)/100 {
-				t.Errorf("%q, %s: %d of %d bytes are not of the past, want %d %% of %d", name, when, live, m.Used, percent, data)
+			if live := m.UsedBytes - m.HistoryBytes; live < data*(percent-5)/100 || live > data*(percent+5)/100 {
+				t.Errorf("%q, %s: %d of %d bytes are not of the past, want %d %% of %d", name, when, live, m.UsedBytes, percent, data)
 			}
 		}
 		apply(t, s, func(tx *Tx) {

@@ -7,24 +7,24 @@ import (
 	"math"
 )
 
-// Filler writes the initial content of a new store, such as the data of another server.
+// BulkLoader writes the initial content of a new store, such as the data of another server.
 // Transactions would cost several times as much per key, because they keep undo entries and a
-// history that nobody will read. Instead, a Filler writes the records that startup would find, and
-// indexes them with the same code as startup (replay.go). So a filled store is in the same state as
-// after a restart.
+// history that nobody will read. Instead, a BulkLoader writes the records that startup would find,
+// and indexes them with the same code as startup (replay.go). So a filled store is in the same
+// state as after a restart.
 //
 // Each key takes a main revision, and its elements take the sub revisions. Everything except the
 // final state is compacted.
-type Filler struct {
-	s      *Store
-	b      *Batch
-	next   Revision
-	page   *block     // records for the index
-	coll   collection // the collection being filled; only the fields that its records need
-	record []byte
+type BulkLoader struct {
+	store             *Store
+	batch             *Batch
+	nextRev           Revision
+	pendingRecords    *recordBlock     // records for the index
+	currentCollection collectionHeader // the collection being filled; only the fields that its records need
+	recordBuf         []byte
 
-	full, spare chan *block // to and from the goroutine that builds the index; nil if there is none
-	replay      replayer
+	fullBlocks, emptyBlocks chan *recordBlock // to and from the goroutine that builds the index; nil if there is none
+	replay                  recordReplayer
 }
 
 // pagesMax is how many blocks of records may wait for the index.
@@ -32,16 +32,16 @@ const pagesMax = 4
 
 // Fill gives a new store the content that produce makes. It returns when all of it is in the store,
 // but only the next Flush makes it durable. After an error the store must not be used.
-func (s *Store) Fill(produce func(f *Filler) error) error {
-	if s.current != 0 || s.applied.Load() != 0 {
-		panic(fmt.Sprintf("mvcc: a store of revision %d is to be filled", s.current))
+func (s *Store) Fill(produce func(f *BulkLoader) error) error {
+	if s.currentRev != 0 || s.appliedIndex.Load() != 0 {
+		panic(fmt.Sprintf("mvcc: a store of revision %d is to be filled", s.currentRev))
 	}
-	f := &Filler{s: s, b: s.Begin(), next: Revision{Main: 1}, page: &block{}}
-	s.compacted = math.MaxUint64 // the records that follow leave no history
-	s.filling = &names{spaces: map[Keyspace]*spaceNames{}}
-	f.replay.last = math.MaxUint64
+	f := &BulkLoader{store: s, batch: s.Begin(), nextRev: Revision{Main: 1}, pendingRecords: &recordBlock{}}
+	s.compactedRev = math.MaxUint64 // the records that follow leave no history
+	s.bulkLoadKeys = &bulkLoadKeys{byKeyspace: map[KeyspaceID]*bulkLoadKeyspace{}}
+	f.replay.mainRevMax = math.MaxUint64
 	if err := f.run(produce); err != nil {
-		return errors.Join(fmt.Errorf("fill %s: %w", s.o.Dir, err), f.b.db.Close())
+		return errors.Join(fmt.Errorf("fill %s: %w", s.o.Dir, err), f.batch.pebbleBatch.Close())
 	}
 	s.run(2, func(job int) {
 		if job == 0 {
@@ -51,147 +51,147 @@ func (s *Store) Fill(produce func(f *Filler) error) error {
 		}
 	})
 	f.begin()
-	s.current, s.compacted = f.next.Main-1, f.next.Main-1
-	twice := s.filling.hasDuplicate
-	s.filling = nil
-	if err := f.b.Commit(0); err != nil {
+	s.currentRev, s.compactedRev = f.nextRev.Main-1, f.nextRev.Main-1
+	twice := s.bulkLoadKeys.hasDuplicate
+	s.bulkLoadKeys = nil
+	if err := f.batch.Commit(0); err != nil {
 		return err
 	}
-	s.oldest.Store(s.compacted)
+	s.oldestReadableRev.Store(s.compactedRev)
 	if !twice {
 		return nil
 	}
 	s.release()
-	s.chunks = chunks{}
-	return s.reindex(&state{revision: s.current, compacted: s.current})
+	s.chunks = chunkDirectory{}
+	return s.reindex(&storeStateRow{revision: s.currentRev, compactedRev: s.currentRev})
 }
 
 // run runs produce, and builds the index on another goroutine meanwhile if Options.Run can do that.
-func (f *Filler) run(produce func(f *Filler) error) (err error) {
-	if f.s.o.Run == nil {
+func (f *BulkLoader) run(produce func(f *BulkLoader) error) (err error) {
+	if f.store.o.RunParallel == nil {
 		return errors.Join(produce(f), f.flushPage())
 	}
-	f.full, f.spare = make(chan *block, pagesMax), make(chan *block, pagesMax)
+	f.fullBlocks, f.emptyBlocks = make(chan *recordBlock, pagesMax), make(chan *recordBlock, pagesMax)
 	for range pagesMax - 1 {
-		f.spare <- &block{}
+		f.emptyBlocks <- &recordBlock{}
 	}
 	var wrong error
-	f.s.o.Run(2, func(job int) {
+	f.store.o.RunParallel(2, func(job int) {
 		if job == 0 {
 			err = errors.Join(produce(f), f.flushPage())
-			close(f.full)
+			close(f.fullBlocks)
 			return
 		}
-		for page := range f.full {
+		for page := range f.fullBlocks {
 			if wrong == nil {
 				wrong = f.index(page)
 			}
-			f.spare <- page
+			f.emptyBlocks <- page
 		}
 	})
 	return errors.Join(err, wrong)
 }
 
 // flushPage passes the records to the index, and their rows to Pebble.
-func (f *Filler) flushPage() error {
-	f.b.closeChunk()
-	rows := f.b.db
-	f.b.db = f.s.db.NewBatch()
-	if err := f.b.commitRows(rows); err != nil {
+func (f *BulkLoader) flushPage() error {
+	f.batch.closeChunk()
+	rows := f.batch.pebbleBatch
+	f.batch.pebbleBatch = f.store.db.NewBatch()
+	if err := f.batch.commitRows(rows); err != nil {
 		return err
 	}
-	if f.full == nil {
-		return f.index(f.page)
+	if f.fullBlocks == nil {
+		return f.index(f.pendingRecords)
 	}
-	f.full <- f.page
-	f.page = <-f.spare
+	f.fullBlocks <- f.pendingRecords
+	f.pendingRecords = <-f.emptyBlocks
 	return nil
 }
 
 // index puts a block of records into the index.
-func (f *Filler) index(page *block) error {
-	err := f.s.replayBlock(page, &f.replay)
+func (f *BulkLoader) index(page *recordBlock) error {
+	err := f.store.replayBlock(page, &f.replay)
 	f.replay.collections.forgetOthers()
 	return err
 }
 
 // add adds the record of the next revision.
-func (f *Filler) add() error {
-	f.b.addRecord(f.next, f.record)
-	f.page.add(f.next, f.record)
-	f.next.Sub++
-	if len(f.page.buf) < blockBytes && f.page.rows < blockRows {
+func (f *BulkLoader) add() error {
+	f.batch.addRecord(f.nextRev, f.recordBuf)
+	f.pendingRecords.add(f.nextRev, f.recordBuf)
+	f.nextRev.Sub++
+	if len(f.pendingRecords.buf) < blockBytes && f.pendingRecords.recordCount < blockRows {
 		return nil
 	}
 	return f.flushPage()
 }
 
 // begin begins the next key.
-func (f *Filler) begin() {
-	if f.next.Sub > 0 {
-		f.next = Revision{Main: f.next.Main + 1}
+func (f *BulkLoader) begin() {
+	if f.nextRev.Sub > 0 {
+		f.nextRev = Revision{Main: f.nextRev.Main + 1}
 	}
 }
 
 // Revision returns the revision of the next record.
-func (f *Filler) Revision() Revision { return f.next }
+func (f *BulkLoader) Revision() Revision { return f.nextRev }
 
 // Put makes a key with a value. If the key was there already, it is replaced, and the index is
 // built a second time.
-func (f *Filler) Put(db uint32, key []byte, a Attr, value []byte) error {
+func (f *BulkLoader) Put(db uint32, key []byte, a KeyAttrs, value []byte) error {
 	f.begin()
 	flags := byte(0)
 	if len(value) > inlineMax {
 		flags = flagRow
-		op := f.b.newRow('v', f.next, len(value))
+		op := f.batch.newRow('v', f.nextRev, len(value))
 		copy(op.Value, value)
 		finish(op)
 	}
 	f.appendKey(db, key, a, flags)
-	f.record = binary.AppendUvarint(f.record, uint64(len(value)))
+	f.recordBuf = binary.AppendUvarint(f.recordBuf, uint64(len(value)))
 	if flags == 0 {
-		f.record = append(f.record, value...)
+		f.recordBuf = append(f.recordBuf, value...)
 	}
 	return f.add()
 }
 
 // Make makes a key that has elements. They have to be added next.
-func (f *Filler) Make(db uint32, key []byte, a Attr) error {
+func (f *BulkLoader) Make(db uint32, key []byte, a KeyAttrs) error {
 	f.begin()
-	f.coll = collection{idMain: f.next.Main, typ: uint8(a.Type)}
+	f.currentCollection = collectionHeader{createRevMain: f.nextRev.Main, keyType: uint8(a.Type)}
 	f.appendKey(db, key, a, 0)
-	f.record = appendCollection(f.record, f.next, f.next)
+	f.recordBuf = appendCollection(f.recordBuf, f.nextRev, f.nextRev)
 	return f.add()
 }
 
 // appendKey begins the record of a key: see appendPut.
-func (f *Filler) appendKey(db uint32, key []byte, a Attr, flags byte) {
+func (f *BulkLoader) appendKey(db uint32, key []byte, a KeyAttrs, flags byte) {
 	flags |= flagCreated
-	if a.Deadline != 0 {
+	if a.DeadlineMillis != 0 {
 		flags |= flagDeadline
 	}
-	f.record = append(f.record[:0], recordFormat, kindPut, flags)
-	f.record = binary.AppendUvarint(f.record, uint64(originalKeyspace(db)))
-	f.record = appendBytes(f.record, key)
-	f.record = append(f.record, byte(a.Type), a.Hint)
-	f.record = binary.AppendUvarint(f.record, 1)
-	if a.Deadline != 0 {
-		f.record = binary.AppendVarint(f.record, a.Deadline)
+	f.recordBuf = append(f.recordBuf[:0], recordFormat, kindPut, flags)
+	f.recordBuf = binary.AppendUvarint(f.recordBuf, uint64(originalKeyspace(db)))
+	f.recordBuf = appendBytes(f.recordBuf, key)
+	f.recordBuf = append(f.recordBuf, byte(a.Type), a.EncodingHint)
+	f.recordBuf = binary.AppendUvarint(f.recordBuf, 1)
+	if a.DeadlineMillis != 0 {
+		f.recordBuf = binary.AppendVarint(f.recordBuf, a.DeadlineMillis)
 	}
 }
 
 // Add adds an element to the key that was made last. Elements of lists and streams come in their
 // order.
-func (f *Filler) Add(e *Element) error { return f.addElement(e, false) }
+func (f *BulkLoader) Add(e *Element) error { return f.addElement(e, false) }
 
 // AddStreamMeta adds a metadata element to the stream that was made last.
-func (f *Filler) AddStreamMeta(e *Element) error {
-	f.b.requireFormat(streamMetaFormat)
+func (f *BulkLoader) AddStreamMeta(e *Element) error {
+	f.batch.requireFormat(streamMetaFormat)
 	return f.addElement(e, true)
 }
 
-func (f *Filler) addElement(e *Element, meta bool) error {
-	f.coll.changes++
-	f.record = appendElement(f.record[:0], &f.coll, e, meta, f.next)
+func (f *BulkLoader) addElement(e *Element, meta bool) error {
+	f.currentCollection.changeCount++
+	f.recordBuf = appendElement(f.recordBuf[:0], &f.currentCollection, e, meta, f.nextRev)
 	return f.add()
 }

@@ -4,18 +4,18 @@ package mvcc
 // batches, because they include changes that are not in Pebble yet.
 
 // Compacted is Store.Compacted.
-func (v View) Compacted() uint64 { return v.s.compacted }
+func (v View) Compacted() uint64 { return v.store.compactedRev }
 
 // KeyspaceAt returns the keyspace to which the database was bound at the end of main, which must
 // not be below Compacted.
-func (v View) KeyspaceAt(db uint32, main uint64) Keyspace { return v.s.keyspace(db, main) }
+func (v View) KeyspaceAt(db uint32, main uint64) KeyspaceID { return v.store.keyspace(db, main) }
 
 // Rebound returns how often the database was bound to another keyspace after main. If main is below
 // Compacted, the number may be too low, but it is 0 only if that never happened.
 func (v View) Rebound(db uint32, main uint64) int {
-	list := v.s.bound[db]
+	list := v.store.bindingsByDB[db]
 	for i := len(list) - 1; i >= 0; i-- {
-		if list[i].from.Main <= main {
+		if list[i].sinceRev.Main <= main {
 			return len(list) - 1 - i
 		}
 	}
@@ -25,16 +25,16 @@ func (v View) Rebound(db uint32, main uint64) int {
 // Last returns the revision of a key's newest change, which may be a tombstone, and that of the
 // change before; false if nothing is known of the key. before is zero if there was no such change,
 // or if compaction has passed last.
-func (v View) Last(ks Keyspace, key []byte) (last, before Revision, ok bool) {
+func (v View) Last(ks KeyspaceID, key []byte) (last, before Revision, ok bool) {
 	if v.space(ks) == nil {
 		return Revision{}, Revision{}, false
 	}
-	_, c := v.s.find(ks, key)
+	_, c := v.store.find(ks, key)
 	if c == nil {
 		return Revision{}, Revision{}, false
 	}
-	if c.history != 0 && c.modMain > v.s.compacted {
-		before = v.s.oldVersion(c.history).from()
+	if c.newestOldVersion != 0 && c.modRevMain > v.store.compactedRev {
+		before = v.store.oldVersion(c.newestOldVersion).from()
 	}
 	return c.mod(), before, true
 }

@@ -9,12 +9,12 @@ import (
 // keys about two hundred share theirs.
 const hashBits = rootBits + tagBits
 
-// hasher is SipHash-1-3 with a key, so that names chosen by an attacker spread as well as others.
-// SCAN follows the order of the hash, which is the same on every replica of a cluster.
-type hasher struct{ k0, k1 uint64 }
+// sipHasher is SipHash-1-3 with a key, so that names chosen by an attacker spread as well as
+// others. SCAN follows the order of the hash, which is the same on every replica of a cluster.
+type sipHasher struct{ k0, k1 uint64 }
 
-func newHasher(seed uint64) hasher {
-	return hasher{splitMix(seed), splitMix(seed + 0x9E3779B97F4A7C15)}
+func newHasher(seed uint64) sipHasher {
+	return sipHasher{splitMix(seed), splitMix(seed + 0x9E3779B97F4A7C15)}
 }
 
 func splitMix(x uint64) uint64 {
@@ -25,7 +25,7 @@ func splitMix(x uint64) uint64 {
 }
 
 // name returns the hash of a key, which has hashBits bits.
-func (h hasher) name(p []byte) uint64 {
+func (h sipHasher) name(p []byte) uint64 {
 	v0, v1 := h.k0^0x736f6d6570736575, h.k1^0x646f72616e646f6d
 	v2, v3 := h.k0^0x6c7967656e657261, h.k1^0x7465646279746573
 	last := uint64(len(p)) << 56

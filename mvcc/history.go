@@ -30,22 +30,22 @@ func (r Revision) Previous() Revision {
 
 // published lowers a revision to the newest one whose history the view shows.
 func (v View) published(to Revision) Revision {
-	if limit := min(v.main, v.s.Revision()); to.Main > limit {
+	if limit := min(v.mainRev, v.store.Revision()); to.Main > limit {
 		return EndOf(limit)
 	}
 	return to
 }
 
 // History is Versions for the main revisions from..to.
-func (v View) History(ks Keyspace, key []byte, from, to uint64, newestFirst bool, fn func(Version) bool) {
+func (v View) History(ks KeyspaceID, key []byte, from, to uint64, newestFirst bool, fn func(KeyVersion) bool) {
 	v.Versions(ks, key, Revision{Main: from}, EndOf(to), newestFirst, fn)
 }
 
-// Versions calls fn with the versions of a key whose Mod is from..to, tombstones included, until fn
-// returns false. It leaves out versions that only compacted views could see, and those above
+// Versions calls fn with the versions of a key whose ModRev is from..to, tombstones included, until
+// fn returns false. It leaves out versions that only compacted views could see, and those above
 // Revision or above the view.
-func (v View) Versions(ks Keyspace, key []byte, from, to Revision, newestFirst bool, fn func(Version) bool) {
-	s := v.s
+func (v View) Versions(ks KeyspaceID, key []byte, from, to Revision, newestFirst bool, fn func(KeyVersion) bool) {
+	s := v.store
 	ref, c := v.cellOf(ks, key)
 	if c == nil {
 		return
@@ -71,16 +71,16 @@ func (v View) Versions(ks Keyspace, key []byte, from, to Revision, newestFirst b
 // BeforeNewest returns the revision of the version that a key had before its n newest ones up to
 // the end of to, or zero if there is none. It takes n steps and does not read the disk. n is at
 // least 1.
-func (v View) BeforeNewest(ks Keyspace, key []byte, to uint64, n int) (rev Revision) {
+func (v View) BeforeNewest(ks KeyspaceID, key []byte, to uint64, n int) (rev Revision) {
 	_, c := v.cellOf(ks, key)
 	if c == nil {
 		return Revision{}
 	}
 	end := v.published(EndOf(to))
-	if c.modMain <= end.Main {
+	if c.modRevMain <= end.Main {
 		n--
 	}
-	v.s.eachOldVersion(c, end, func(p *oldVersion) bool {
+	v.store.eachOldVersion(c, end, func(p *oldVersion) bool {
 		if n--; n < 0 {
 			rev = p.from()
 		}
@@ -90,10 +90,10 @@ func (v View) BeforeNewest(ks Keyspace, key []byte, to uint64, n int) (rev Revis
 }
 
 // cellOf returns the cell of a key, live or not; nil if there is none.
-func (v View) cellOf(ks Keyspace, key []byte) (uint32, *cell) {
+func (v View) cellOf(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 	if sp := v.space(ks); sp != nil {
-		if ref := sp.table.find(&v.s.heap, v.s.hash.name(key), key); ref != 0 {
-			return ref, v.s.cell(ref)
+		if ref := sp.hashTable.find(&v.store.indexMemory, v.store.keyHasher.name(key), key); ref != 0 {
+			return ref, v.store.cell(ref)
 		}
 	}
 	return 0, nil
@@ -101,7 +101,7 @@ func (v View) cellOf(ks Keyspace, key []byte) (uint32, *cell) {
 
 // eachOldVersion calls fn with the old versions that begin at or before to, newest first, until fn
 // returns false.
-func (s *Store) eachOldVersion(c *cell, to Revision, fn func(*oldVersion) bool) {
+func (s *Store) eachOldVersion(c *keyCell, to Revision, fn func(*oldVersion) bool) {
 	for _, p := s.oldVersionsAround(c, to.Next()); p != nil && fn(p); {
 		p = s.olderVersion(p)
 	}
@@ -109,13 +109,14 @@ func (s *Store) eachOldVersion(c *cell, to Revision, fn func(*oldVersion) bool) 
 
 // oldVersionsAround returns a key's oldest old version that begins at or after rev, and the newest
 // one that begins before rev. Each is nil if there is none.
-func (s *Store) oldVersionsAround(c *cell, rev Revision) (later, before *oldVersion) {
-	if c.history != 0 {
-		before = s.oldVersion(c.history)
+func (s *Store) oldVersionsAround(c *keyCell, rev Revision) (later, before *oldVersion) {
+	if c.newestOldVersion != 0 {
+		before = s.oldVersion(c.newestOldVersion)
 	}
 	for before != nil && before.from().Compare(rev) >= 0 {
-		if later = before; later.jump != 0 && later.jumpTo > s.compacted && s.oldVersion(later.jump).from().Compare(rev) >= 0 {
-			before = s.oldVersion(later.jump)
+		if later = before; later.skipLink != 0 && later.skipToRevMain > s.compactedRev &&
+			s.oldVersion(later.skipLink).from().Compare(rev) >= 0 {
+			before = s.oldVersion(later.skipLink)
 		} else {
 			before = s.olderVersion(later)
 		}
@@ -126,18 +127,18 @@ func (s *Store) oldVersionsAround(c *cell, rev Revision) (later, before *oldVers
 // olderVersion returns the version of a key before p, or nil if there is none or compaction may
 // have freed it.
 func (s *Store) olderVersion(p *oldVersion) *oldVersion {
-	if p.next == 0 || p.fromMain <= s.compacted {
+	if p.olderVersion == 0 || p.fromRevMain <= s.compactedRev {
 		return nil
 	}
-	return s.oldVersion(p.next)
+	return s.oldVersion(p.olderVersion)
 }
 
 // ElementEvent is one change of a collection's elements.
 type ElementEvent struct {
-	Element        // the element that was put, or the position of one that was removed
-	Removed int    // how many elements were removed: 0 for a put, more than 1 if a trim removed this element and all before it
-	Last    bool   // the trim removed this element and all after it
-	Changes uint64 // number of the collection's changes so far, including this one
+	Element             // the element that was put, or the position of one that was removed
+	RemovedCount int    // how many elements were removed: 0 for a put, more than 1 if a trim removed this element and all before it
+	TrimmedTail  bool   // the trim removed this element and all after it
+	ChangeNumber uint64 // number of the collection's changes so far, including this one
 }
 
 // ElementHistory is ElementChanges from just after a revision to the end of to, oldest first.
@@ -149,12 +150,12 @@ func (v View) ElementHistory(it Item, after Revision, to uint64, fn func(e *Elem
 // false. It omits changes that only compacted views could see, changes above Revision or above the
 // view, and changes of stream metadata. It reads the disk.
 func (v View) ElementChanges(it Item, from, to Revision, newestFirst bool, fn func(e *ElementEvent) bool) {
-	s, k := v.s, v.s.collection(it.coll)
-	if to = v.published(to); from.Main <= s.compacted {
-		from = Revision{Main: s.compacted + 1}
+	s, k := v.store, v.store.collection(it.collectionHandle)
+	if to = v.published(to); from.Main <= s.compactedRev {
+		from = Revision{Main: s.compactedRev + 1}
 	}
 	for from.Compare(to) <= 0 {
-		var p *oldElement
+		var p *oldElementVersion
 		if newestFirst {
 			_, p = s.changesAround(k, to.Next())
 		} else {
@@ -180,9 +181,9 @@ func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
 	if err != nil || !r.isElementChange() {
 		panic(fmt.Sprintf("mvcc: record %v of an element of key %q: %v", rev, key, err))
 	}
-	e := ElementEvent{r.element, r.removed, r.kind == kindTrim && r.flags&flagLast != 0, r.changes}
+	e := ElementEvent{r.element, r.trimmedCount, r.kind == kindTrim && r.flags&flagLast != 0, r.changeCount}
 	if r.kind == kindElementRemoved {
-		e.Removed = 1
+		e.RemovedCount = 1
 	}
 	return e, !r.isStreamMeta()
 }
@@ -190,14 +191,14 @@ func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
 // changesAround returns the old versions left by the oldest element change at or after rev, and by
 // the newest one before rev. Each is nil if there is none. rev must be above the compacted
 // revision.
-func (s *Store) changesAround(k *collection, rev Revision) (later, before *oldElement) {
-	for ref := k.history; ref != 0; {
+func (s *Store) changesAround(k *collectionHeader, rev Revision) (later, before *oldElementVersion) {
+	for ref := k.newestOldElement; ref != 0; {
 		p := s.oldElement(ref)
 		if p.to().Compare(rev) < 0 {
 			return later, p
 		}
-		if later = p; p.jump != 0 && p.jumpTo >= rev.Main && s.oldVersion(p.jump).to().Compare(rev) >= 0 {
-			ref = p.jump
+		if later = p; p.skipLink != 0 && p.skipToRevMain >= rev.Main && s.oldVersion(p.skipLink).to().Compare(rev) >= 0 {
+			ref = p.skipLink
 		} else {
 			ref = k.older(p)
 		}

@@ -14,7 +14,7 @@ import (
 // newStore is an empty store in memory.
 func newStore(t testing.TB) *Store {
 	t.Helper()
-	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true})
+	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func apply(t testing.TB, s *Store, request func(tx *Tx)) uint64 {
 }
 
 func put(key, value string) func(*Tx) {
-	return func(tx *Tx) { tx.Put(1, []byte(key), Attr{Type: String}, []byte(value)) }
+	return func(tx *Tx) { tx.Put(1, []byte(key), KeyAttrs{Type: String}, []byte(value)) }
 }
 
 func del(key string) func(*Tx) {
@@ -61,7 +61,7 @@ func rows(t testing.TB, s *Store) string {
 	t.Helper()
 	var out []string
 	for _, rev := range diskRecords(t, s) {
-		if c, i := s.chunks.find(rev); c == nil || c.dead>>i&1 == 0 {
+		if c, i := s.chunks.find(rev); c == nil || c.freedRecordBits>>i&1 == 0 {
 			out = append(out, rev.String())
 		}
 	}
@@ -99,7 +99,7 @@ func TestCompactGenerations(t *testing.T) {
 		if got := rows(t, s); got != step.want {
 			t.Errorf("compact(%d) leaves rows %s, want %s", step.rev, got, step.want)
 		}
-		if got := s.spaces[1].table.len; got != step.cells {
+		if got := s.keyspacesByID[1].hashTable.keyCount; got != step.cells {
 			t.Errorf("compact(%d) leaves %d keys in the index, want %d", step.rev, got, step.cells)
 		}
 		if _, err := s.At(step.rev - 1); !errors.Is(err, ErrCompacted) {
@@ -138,17 +138,17 @@ func TestHistorySearchIsShort(t *testing.T) {
 		t.Fatal("no key")
 	}
 	for main := uint64(versions / 3); main < versions; main += 37 {
-		steps, p := 0, c.history
-		for s.oldVersion(p).fromMain > main {
-			if q := s.oldVersion(p); q.jump != 0 && q.jumpTo > main {
-				p = q.jump
+		steps, p := 0, c.newestOldVersion
+		for s.oldVersion(p).fromRevMain > main {
+			if q := s.oldVersion(p); q.skipLink != 0 && q.skipToRevMain > main {
+				p = q.skipLink
 			} else {
-				p = q.next
+				p = q.olderVersion
 			}
 			steps++
 		}
-		if got := s.oldVersionAt(c, main); got != p || s.oldVersion(p).fromMain != main {
-			t.Fatalf("revision %d: past %d from %d, want %d", main, got, s.oldVersion(p).fromMain, p)
+		if got := s.oldVersionAt(c, main); got != p || s.oldVersion(p).fromRevMain != main {
+			t.Fatalf("revision %d: past %d from %d, want %d", main, got, s.oldVersion(p).fromRevMain, p)
 		}
 		if steps > 45 { // 3 log2(20,000)
 			t.Errorf("revision %d was found after %d steps", main, steps)
@@ -171,7 +171,7 @@ func TestCompactStepCountsGarbage(t *testing.T) {
 	apply(t, s, put("k12", "w"))
 	var steps []int
 	apply(t, s, func(tx *Tx) {
-		tx.Compact(s.current)
+		tx.Compact(s.currentRev)
 		if got := s.Garbage(); got != 13 {
 			t.Errorf("garbage %d, want 12 versions and a tombstone", got)
 		}
@@ -182,7 +182,7 @@ func TestCompactStepCountsGarbage(t *testing.T) {
 	if want := []int{5, 5, 3, 0}; !slices.Equal(steps, want) {
 		t.Errorf("steps freed %v, want %v", steps, want)
 	}
-	if h := s.History(); h.Versions != 0 || h.Bytes != 0 {
+	if h := s.History(); h.VersionCount != 0 || h.DiskBytes != 0 {
 		t.Errorf("history %+v after compaction to the end", h)
 	}
 }
@@ -191,7 +191,7 @@ func TestCompactStepCountsGarbage(t *testing.T) {
 // tombstones without the versions between them. The count of keys is right all the same.
 func TestKeysAreCountedBetweenSteps(t *testing.T) {
 	for steps := range 8 {
-		o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
+		o := Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true}
 		s, err := Open(o)
 		if err != nil {
 			t.Fatal(err)
@@ -203,7 +203,7 @@ func TestKeysAreCountedBetweenSteps(t *testing.T) {
 		}
 		apply(t, s, put("new", "v"))
 		apply(t, s, func(tx *Tx) {
-			tx.Compact(s.current)
+			tx.Compact(s.currentRev)
 			tx.CompactStep(steps)
 		})
 		s = reopen(t, s, o)
@@ -222,8 +222,8 @@ func TestFlushedKeyspaceGoesInSteps(t *testing.T) {
 		}
 	})
 	apply(t, s, func(tx *Tx) { tx.Flush(0) })
-	if h := s.History(); h.Versions != 100 {
-		t.Errorf("history has %d versions after a flush of 100 keys", h.Versions)
+	if h := s.History(); h.VersionCount != 100 {
+		t.Errorf("history has %d versions after a flush of 100 keys", h.VersionCount)
 	}
 	apply(t, s, func(tx *Tx) {
 		for tx.CompactStep(10) == 10 { // offloads the values
@@ -232,10 +232,10 @@ func TestFlushedKeyspaceGoesInSteps(t *testing.T) {
 	if v, err := s.At(1); err != nil || v.Len(v.Keyspace(0)) != 100 {
 		t.Fatalf("the flushed keys are not in the past: %v", err)
 	}
-	if it, ok := must2(s.At(1)).Lookup(1, []byte("k7")); !ok || !it.Cold {
-		t.Errorf("a flushed key is there: %v, cold: %v", ok, it.Cold)
+	if it, ok := must2(s.At(1)).Lookup(1, []byte("k7")); !ok || !it.ValueOnDisk {
+		t.Errorf("a flushed key is there: %v, cold: %v", ok, it.ValueOnDisk)
 	}
-	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("new"), Attr{Type: String}, nil) })
+	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("new"), KeyAttrs{Type: String}, nil) })
 	if got := s.RevisionBefore(99); got != 3 { // the flush is revision 2; its keys go when compaction is above that
 		t.Errorf("history of 99 versions begins at %d, want 3", got)
 	}
@@ -246,7 +246,7 @@ func TestFlushedKeyspaceGoesInSteps(t *testing.T) {
 	if got := rows(t, s); got != "2-0 3-0" {
 		t.Errorf("rows %s are left, want the binding and the new key", got)
 	}
-	if got := s.cells.Stats().Slots; got != 1 {
+	if got := s.cellArena.Stats().UsedSlots; got != 1 {
 		t.Errorf("%d cells are left, want 1", got)
 	}
 }
@@ -254,29 +254,29 @@ func TestFlushedKeyspaceGoesInSteps(t *testing.T) {
 // TestGarbageOfSortedSets: elements in the order by score are garbage as well. Steps of compaction
 // grow with the garbage counted, so uncounted garbage would be freed slowly.
 func TestGarbageOfSortedSets(t *testing.T) {
-	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true})
+	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
 	apply(t, s, func(tx *Tx) {
-		it := tx.Make(1, []byte("zset"), Attr{Type: ZSet})
+		it := tx.Make(1, []byte("zset"), KeyAttrs{Type: ZSet})
 		for i := range 1000 {
 			score := ScoreBytes(float64(i))
-			tx.PutElement(it.Ref, Element{Name: fmt.Appendf(nil, "member%d", i), Value: score[:]})
+			tx.PutElement(it.KeyHandle, Element{Name: fmt.Appendf(nil, "member%d", i), Value: score[:]})
 		}
 	})
 	compact(t, s, s.Revision())
 	apply(t, s, del("zset"))
 	apply(t, s, func(tx *Tx) {
-		tx.Compact(s.current)
+		tx.Compact(s.currentRev)
 		tx.CompactStep(10) // hands the collection over
 	})
 	if got := s.Garbage(); got < 1990 {
 		t.Errorf("garbage %d, want the 1000 members in both orders", got)
 	}
 	apply(t, s, func(tx *Tx) { tx.CompactStep(s.Garbage()) })
-	if got := s.leaves.Stats().Slots; s.Garbage() != 0 || got != 0 {
+	if got := s.leafArena.Stats().UsedSlots; s.Garbage() != 0 || got != 0 {
 		t.Errorf("%d leaves are left, and garbage %d", got, s.Garbage())
 	}
 }
@@ -284,7 +284,7 @@ func TestGarbageOfSortedSets(t *testing.T) {
 // TestFlushedElementsAreHistory: the limits of history include the elements that FLUSHDB
 // superseded, as soon as the first steps have counted them.
 func TestFlushedElementsAreHistory(t *testing.T) {
-	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
+	o := Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -292,25 +292,25 @@ func TestFlushedElementsAreHistory(t *testing.T) {
 	defer func() { s.Close() }()
 	for key := range 3 {
 		apply(t, s, func(tx *Tx) {
-			it := tx.Make(1, fmt.Appendf(nil, "set%d", key), Attr{Type: Set})
+			it := tx.Make(1, fmt.Appendf(nil, "set%d", key), KeyAttrs{Type: Set})
 			for i := range 100 {
-				tx.PutElement(it.Ref, Element{Name: fmt.Appendf(nil, "member%d", i)})
+				tx.PutElement(it.KeyHandle, Element{Name: fmt.Appendf(nil, "member%d", i)})
 			}
 		})
 	}
 	compact(t, s, s.Revision())
-	if h := s.History(); h.Versions != 0 || h.Bytes != 0 {
+	if h := s.History(); h.VersionCount != 0 || h.DiskBytes != 0 {
 		t.Fatalf("history is %+v, want none", h)
 	}
 	flushed := apply(t, s, func(tx *Tx) { tx.Flush(0) })
-	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("new"), Attr{Type: String}, nil) })
+	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("new"), KeyAttrs{Type: String}, nil) })
 	for steps := 0; s.Garbage() > 0; steps++ {
 		if steps > 10 {
 			t.Fatalf("%d items of garbage after %d steps", s.Garbage(), steps)
 		}
 		apply(t, s, func(tx *Tx) { tx.CompactStep(2) })
 	}
-	if h := s.History(); h.Versions != 303 || h.Bytes < 300*recordOverhead {
+	if h := s.History(); h.VersionCount != 303 || h.DiskBytes < 300*recordOverhead {
 		t.Errorf("history is %+v, want 3 keys with 300 elements", h)
 	}
 	if rev := s.RevisionBefore(200); rev != flushed+1 {
@@ -318,7 +318,7 @@ func TestFlushedElementsAreHistory(t *testing.T) {
 	}
 	s = reopen(t, s, o)
 	compact(t, s, flushed+1)
-	if h := s.History(); h.Versions != 0 || h.Bytes != 0 {
+	if h := s.History(); h.VersionCount != 0 || h.DiskBytes != 0 {
 		t.Errorf("history is %+v, want none", h)
 	}
 }
@@ -337,7 +337,7 @@ func TestInvariantsPanic(t *testing.T) {
 		"mvcc: a batch is open at revision 0":       func(s *Store) { s.Begin(); s.Begin() },
 		"mvcc: a transaction is open at revision 0": func(s *Store) { b := s.Begin(); b.Tx(); b.Tx() },
 		"mvcc: a change in keyspace 0, which is none": func(s *Store) {
-			s.Begin().Tx().Put(0, []byte("k"), Attr{}, nil)
+			s.Begin().Tx().Put(0, []byte("k"), KeyAttrs{}, nil)
 		},
 		"mvcc: a change at 1-2 in keyspace 1, which was dropped at 1-1": func(s *Store) {
 			tx := s.Begin().Tx()
@@ -351,7 +351,7 @@ func TestInvariantsPanic(t *testing.T) {
 			tx.CompactStep(1)
 		},
 	} {
-		s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true})
+		s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true})
 		if err != nil {
 			t.Fatal(err)
 		}

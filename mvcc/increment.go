@@ -36,7 +36,7 @@ type RowDigests map[string]uint64
 
 // Meta returns the m row of that name, or nil if there is none.
 func (sn *Snapshot) Meta(name string) ([]byte, error) {
-	value, closer, err := sn.db.Get([]byte("m" + name))
+	value, closer, err := sn.pebbleSnapshot.Get([]byte("m" + name))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {
@@ -53,7 +53,7 @@ func (sn *Snapshot) WriteIncrement(w io.Writer, from uint64, before RowDigests) 
 	switch {
 	case err != nil:
 		return nil, err
-	case from < st.compacted:
+	case from < st.compactedRev:
 		return nil, ErrCompacted
 	case from > st.revision:
 		return nil, ErrFuture
@@ -86,7 +86,7 @@ func (sn *Snapshot) WriteIncrement(w io.Writer, from uint64, before RowDigests) 
 
 // writeRecords writes the records in the range (from, to] as chunks, and their patches.
 func (sn *Snapshot) writeRecords(out *bufio.Writer, from, to uint64) error {
-	rows, err := recordRowsFrom(sn.db, from+1, to)
+	rows, err := recordRowsFrom(sn.pebbleSnapshot, from+1, to)
 	if err != nil {
 		return err
 	}
@@ -114,12 +114,12 @@ func (sn *Snapshot) writeRecords(out *bufio.Writer, from, to uint64) error {
 // writePatch writes the p row of a record, if it has one. A record that only renames a patched
 // value or sets its deadline has none.
 func (sn *Snapshot) writePatch(out *bufio.Writer, rev Revision, b []byte) error {
-	var r record
+	var r diskRecord
 	if err := r.decode(rev, b); err != nil {
 		return err
 	}
-	key := appendPatchKey(nil, r.row, rev)
-	value, closer, err := sn.db.Get(key)
+	key := appendPatchKey(nil, r.valueRowRev, rev)
+	value, closer, err := sn.pebbleSnapshot.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
 	} else if err != nil {
@@ -157,7 +157,7 @@ func (sn *Snapshot) writeUnversioned(out *bufio.Writer, before RowDigests) (RowD
 }
 
 func (sn *Snapshot) eachRow(bounds *pebble.IterOptions, fn func(key, value []byte) error) error {
-	it, err := sn.db.NewIter(bounds)
+	it, err := sn.pebbleSnapshot.NewIter(bounds)
 	if err != nil {
 		return err
 	}
@@ -169,28 +169,28 @@ func (sn *Snapshot) eachRow(bounds *pebble.IterOptions, fn func(key, value []byt
 
 // chunkWriter packs ascending records into the rows of chunks.
 type chunkWriter struct {
-	out   *bufio.Writer
-	chunk chunk
-	last  Revision
-	row   []byte
+	out     *bufio.Writer
+	chunk   recordChunk
+	lastRev Revision
+	rowBuf  []byte
 }
 
 func (w *chunkWriter) add(rev Revision, record []byte) error {
-	fits := w.chunk.n > 0 && w.chunk.n < chunkRecords && len(w.row)+len(record) <= chunkBytes
-	if fits && w.chunk.extend(w.last, rev, record) {
-		w.row, w.last = appendToChunk(w.row, record, rev.Main != w.last.Main), rev
+	fits := w.chunk.recordCount > 0 && w.chunk.recordCount < chunkRecords && len(w.rowBuf)+len(record) <= chunkBytes
+	if fits && w.chunk.extend(w.lastRev, rev, record) {
+		w.rowBuf, w.lastRev = appendToChunk(w.rowBuf, record, rev.Main != w.lastRev.Main), rev
 		return nil
 	}
 	err := w.flush()
-	w.chunk, w.last = chunk{main: rev.Main, sub: rev.Sub, n: 1}, rev
-	w.row = appendToChunk(append(w.row[:0], chunkFormat), record, false)
+	w.chunk, w.lastRev = recordChunk{firstRevMain: rev.Main, firstRevSub: rev.Sub, recordCount: 1}, rev
+	w.rowBuf = appendToChunk(append(w.rowBuf[:0], chunkFormat), record, false)
 	return err
 }
 
 func (w *chunkWriter) flush() error {
-	if w.chunk.n == 0 {
+	if w.chunk.recordCount == 0 {
 		return nil
 	}
-	w.chunk.n = 0
-	return writeRow(w.out, appendRowKey(nil, 'c', w.chunk.first()), w.row)
+	w.chunk.recordCount = 0
+	return writeRow(w.out, appendRowKey(nil, 'c', w.chunk.first()), w.rowBuf)
 }

@@ -14,9 +14,9 @@ import (
 )
 
 // Increments have every version of every key, and opening a store needs memory for each old
-// version. A day of changes would not fit. So a Restorer opens the store from time to time, and
-// frees what the original store had compacted by then. The restored store therefore has the history
-// of the original one, plus at most one round of uncompacted changes.
+// version. A day of changes would not fit. So a IncrementRestorer opens the store from time to
+// time, and frees what the original store had compacted by then. The restored store therefore has
+// the history of the original one, plus at most one round of uncompacted changes.
 const (
 	roundCostMin     = 64 << 20 // bytes of history between two compactions; half of the index if that is more
 	oldVersionCost   = 64       // bytes of memory for an old version
@@ -24,32 +24,34 @@ const (
 	freedPerBatch    = 64 << 10
 )
 
-// WholeIncrement is the revision with which Restorer.Apply omits nothing.
+// WholeIncrement is the revision with which IncrementRestorer.Apply omits nothing.
 const WholeIncrement = math.MaxUint64
 
-// Restorer applies increments to a store that is not open.
-type Restorer struct {
-	o         Options
-	db        *pebble.DB // nil between a compaction and the next increment
-	cost      int64      // of the changes since the last compaction
-	roundCost int64
+// IncrementRestorer applies increments to a store that is not open.
+type IncrementRestorer struct {
+	o                    Options
+	db                   *pebble.DB // nil between a compaction and the next increment
+	bytesSinceCompaction int64      // of the changes since the last compaction
+	compactAfterBytes    int64
 }
 
-// NewRestorer returns a Restorer for the store in o.Dir. It has to be closed.
-func NewRestorer(o Options) *Restorer {
-	return &Restorer{o: Options{Dir: o.Dir, FS: o.FS, OnError: o.OnError, MaxMemory: 1, RestoreRoundBytes: o.RestoreRoundBytes},
-		roundCost: cmp.Or(o.RestoreRoundBytes, roundCostMin)}
+// NewRestorer returns a IncrementRestorer for the store in o.Dir. It has to be closed.
+func NewRestorer(o Options) *IncrementRestorer {
+	return &IncrementRestorer{o: Options{
+		Dir: o.Dir, FS: o.FS, OnError: o.OnError, StartupLoadBytesMax: 1, RestoreRoundBytes: o.RestoreRoundBytes,
+	},
+		compactAfterBytes: cmp.Or(o.RestoreRoundBytes, roundCostMin)}
 }
 
 // Apply applies the increment that begins at the store's revision, and reads in to its end. After
 // an error the directory has to be deleted.
 //
-// Unless upTo is WholeIncrement, later records are omitted, and no further increment may follow.
-// Rows without revisions cannot be cut like that. Leases are then added and not removed, so that
-// keys keep theirs. The caller's m rows stay as they were before the increment, except for those
-// that takesNewer selects.
-func (r *Restorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string) bool) (err error) {
-	if r.cost >= r.roundCost {
+// Unless stopAtRev is WholeIncrement, later records are omitted, and no further increment may
+// follow. Rows without revisions cannot be cut like that. Leases are then added and not removed, so
+// that keys keep theirs. The caller's m rows stay as they were before the increment, except for
+// those that takesNewerMetaRow selects.
+func (r *IncrementRestorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string) bool) (err error) {
+	if r.bytesSinceCompaction >= r.compactAfterBytes {
 		if err := r.freeHistory(); err != nil {
 			return fmt.Errorf("compact the restored store: %w", err)
 		}
@@ -59,9 +61,9 @@ func (r *Restorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string)
 			return err
 		}
 	}
-	a := incrementApplier{Restorer: r, upTo: upTo, takesNewer: takesNewer, batch: r.db.NewBatch()}
+	a := incrementApplier{IncrementRestorer: r, stopAtRev: upTo, takesNewerMetaRow: takesNewer, batch: r.db.NewBatch()}
 	defer func() { err = errors.Join(err, a.batch.Close()) }()
-	rows := &snapshotReader{r: bufio.NewReaderSize(in, 64<<10), sum: xxhash.New()}
+	rows := &snapshotReader{r: bufio.NewReaderSize(in, 64<<10), checksum: xxhash.New()}
 	if err := a.begin(rows); err != nil {
 		return err
 	}
@@ -73,8 +75,8 @@ func (r *Restorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string)
 		if !more {
 			break
 		}
-		if err := a.applyRow(rows.key, rows.val); err != nil {
-			return fmt.Errorf("%w: row %.40x: %w", ErrSnapshot, rows.key, err)
+		if err := a.applyRow(rows.keyBuf, rows.valueBuf); err != nil {
+			return fmt.Errorf("%w: row %.40x: %w", ErrSnapshot, rows.keyBuf, err)
 		}
 		if a.batch.Len() >= restoreBatch {
 			if err := a.batch.Commit(pebble.NoSync); err != nil {
@@ -86,14 +88,14 @@ func (r *Restorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string)
 	if _, err := rows.ReadByte(); err != io.EOF {
 		return cmp.Or(err, fmt.Errorf("%w: an increment has trailing bytes", ErrSnapshot))
 	}
-	if !a.hasState {
+	if !a.sawStateRow {
 		return fmt.Errorf("%w: an increment has no state", ErrSnapshot)
 	}
 	return a.batch.Commit(pebble.NoSync)
 }
 
 // Close makes the store durable.
-func (r *Restorer) Close() error {
+func (r *IncrementRestorer) Close() error {
 	if r.db == nil {
 		return nil
 	}
@@ -103,7 +105,7 @@ func (r *Restorer) Close() error {
 }
 
 // freeHistory removes the versions below the store's compacted revision.
-func (r *Restorer) freeHistory() error {
+func (r *IncrementRestorer) freeHistory() error {
 	if err := r.Close(); err != nil {
 		return err
 	}
@@ -120,18 +122,18 @@ func (r *Restorer) freeHistory() error {
 		s.Unlock()
 		err = b.Commit(s.Applied())
 	}
-	r.cost, r.roundCost = 0, cmp.Or(r.o.RestoreRoundBytes, max(roundCostMin, s.IndexMemory()/2))
+	r.bytesSinceCompaction, r.compactAfterBytes = 0, cmp.Or(r.o.RestoreRoundBytes, max(roundCostMin, s.IndexMemory()/2))
 	return errors.Join(err, s.Close())
 }
 
 // incrementApplier applies one increment.
 type incrementApplier struct {
-	*Restorer
-	from, to   uint64 // the revisions before and after the whole increment
-	upTo       uint64
-	takesNewer func(name string) bool
-	batch      *pebble.Batch
-	hasState   bool
+	*IncrementRestorer
+	fromRev, toRev    uint64 // the revisions before and after the whole increment
+	stopAtRev         uint64
+	takesNewerMetaRow func(name string) bool
+	batch             *pebble.Batch
+	sawStateRow       bool
 }
 
 // begin reads the magic and the header.
@@ -147,10 +149,10 @@ func (a *incrementApplier) begin(rows *snapshotReader) error {
 	if err != nil {
 		return err
 	}
-	d := decoder{b: rows.val}
-	a.from, a.to = d.number(math.MaxInt64), d.number(math.MaxInt64)
+	d := decoder{unread: rows.valueBuf}
+	a.fromRev, a.toRev = d.number(math.MaxInt64), d.number(math.MaxInt64)
 	hasAllRows := d.byte() == 1
-	if string(magic) != incrementMagic || !more || string(rows.key) != string(rowHeader) || d.bad || a.to < a.from {
+	if string(magic) != incrementMagic || !more || string(rows.keyBuf) != string(rowHeader) || d.malformed || a.toRev < a.fromRev {
 		return fmt.Errorf("%w: an increment has no header", ErrSnapshot)
 	}
 	current := Snapshot{a.db.NewSnapshot()}
@@ -159,9 +161,9 @@ func (a *incrementApplier) begin(rows *snapshotReader) error {
 	switch {
 	case err != nil:
 		return err
-	case st.revision != a.from || a.upTo < a.from:
-		return fmt.Errorf("%w: the store is at revision %d, and the increment begins at %d", ErrSnapshot, st.revision, a.from)
-	case hasAllRows && a.upTo == WholeIncrement:
+	case st.revision != a.fromRev || a.stopAtRev < a.fromRev:
+		return fmt.Errorf("%w: the store is at revision %d, and the increment begins at %d", ErrSnapshot, st.revision, a.fromRev)
+	case hasAllRows && a.stopAtRev == WholeIncrement:
 		return a.batch.DeleteRange([]byte("l"), []byte("n"), nil)
 	}
 	return nil
@@ -187,7 +189,7 @@ func (a *incrementApplier) applyRow(key, value []byte) error {
 		if len(value) == 0 || value[0] != 'l' && value[0] != 'm' {
 			return errRecord
 		}
-		if a.upTo != WholeIncrement {
+		if a.stopAtRev != WholeIncrement {
 			return nil
 		}
 		return a.batch.Delete(value, nil)
@@ -198,25 +200,25 @@ func (a *incrementApplier) applyRow(key, value []byte) error {
 // applyVersioned applies a row whose revision is that of revisionKey.
 func (a *incrementApplier) applyVersioned(key, value, revisionKey []byte) error {
 	rev, err := rowRevision(revisionKey)
-	if err != nil || rev.Main <= a.from || rev.Main > a.to {
+	if err != nil || rev.Main <= a.fromRev || rev.Main > a.toRev {
 		return errRecord
 	}
-	if rev.Main > a.upTo {
+	if rev.Main > a.stopAtRev {
 		return nil
 	}
 	if key[0] != 'c' {
-		a.cost += int64(len(value) / valueCostDivisor)
+		a.bytesSinceCompaction += int64(len(value) / valueCostDivisor)
 		return a.batch.Set(key, value, nil)
 	}
 	r := readChunk(rev, value)
 	for record, ok := r.next(); ok; record, ok = r.next() {
-		a.cost += oldVersionCost + int64(len(record))
+		a.bytesSinceCompaction += oldVersionCost + int64(len(record))
 	}
-	if r.err() != nil || r.rev.Main > a.to {
+	if r.err() != nil || r.rev.Main > a.toRev {
 		return errRecord
 	}
-	if r.rev.Main > a.upTo {
-		if value, err = truncateChunk(rev, value, a.upTo); err != nil {
+	if r.rev.Main > a.stopAtRev {
+		if value, err = truncateChunk(rev, value, a.stopAtRev); err != nil {
 			return err
 		}
 	}
@@ -228,13 +230,13 @@ func (a *incrementApplier) applyMeta(key, value []byte) error {
 	case name == "":
 		return errRecord
 	case name == metaState:
-		var st state
-		if st.decode(value) != nil || st.revision != a.to || st.compacted > a.from {
+		var st storeStateRow
+		if st.decode(value) != nil || st.revision != a.toRev || st.compactedRev > a.fromRev {
 			return errRecord
 		}
-		st.revision, a.hasState = min(st.revision, a.upTo), true
+		st.revision, a.sawStateRow = min(st.revision, a.stopAtRev), true
 		value = st.append(nil)
-	case a.upTo != WholeIncrement && !strings.HasPrefix(name, "\x00") && !a.takesNewer(name):
+	case a.stopAtRev != WholeIncrement && !strings.HasPrefix(name, "\x00") && !a.takesNewerMetaRow(name):
 		return nil
 	}
 	return a.batch.Set(key, value, nil)

@@ -10,37 +10,38 @@ import (
 // tableBuffer is how many bytes of a new table are written at once.
 const tableBuffer = 128 << 10
 
-// largeWrites writes tables in large pieces. Pebble writes each block of some kilobytes by itself.
-// That would be a system call for every ten to forty writes of a client, and again at every
+// bufferedTableFS writes tables in large pieces. Pebble writes each block of some kilobytes by
+// itself. That would be a system call for every ten to forty writes of a client, and again at every
 // compaction.
-type largeWrites struct {
+type bufferedTableFS struct {
 	vfs.FS
-	begin func() // Options.BeginTable, may be nil
+	onBeginTable func() // Options.BeforeTableWrite, may be nil
 }
 
 // Unwrap returns the file system below.
-func (fs largeWrites) Unwrap() vfs.FS { return fs.FS }
+func (fs bufferedTableFS) Unwrap() vfs.FS { return fs.FS }
 
 // Create implements vfs.FS.
-func (fs largeWrites) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs bufferedTableFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	table := strings.HasSuffix(name, ".sst")
-	if table && fs.begin != nil {
-		fs.begin()
+	if table && fs.onBeginTable != nil {
+		fs.onBeginTable()
 	}
 	f, err := fs.FS.Create(name, category)
 	if err != nil || !table {
 		return f, err
 	}
-	return &tableFile{File: f, buffer: make([]byte, 0, tableBuffer)}, nil
+	return &bufferedTableFile{File: f, buffer: make([]byte, 0, tableBuffer)}, nil
 }
 
-// tableFile is written from front to back by one goroutine, and is not read before it is closed.
-type tableFile struct {
+// bufferedTableFile is written from front to back by one goroutine, and is not read before it is
+// closed.
+type bufferedTableFile struct {
 	vfs.File
 	buffer []byte
 }
 
-func (f *tableFile) Write(b []byte) (int, error) {
+func (f *bufferedTableFile) Write(b []byte) (int, error) {
 	if len(f.buffer)+len(b) > cap(f.buffer) {
 		if err := f.flush(); err != nil {
 			return 0, err
@@ -53,7 +54,7 @@ func (f *tableFile) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (f *tableFile) flush() error {
+func (f *bufferedTableFile) flush() error {
 	b := f.buffer
 	f.buffer = f.buffer[:0]
 	if len(b) == 0 {
@@ -63,16 +64,16 @@ func (f *tableFile) flush() error {
 	return err
 }
 
-func (f *tableFile) Sync() error { return errors.Join(f.flush(), f.File.Sync()) }
+func (f *bufferedTableFile) Sync() error { return errors.Join(f.flush(), f.File.Sync()) }
 
-func (f *tableFile) SyncData() error { return errors.Join(f.flush(), f.File.SyncData()) }
+func (f *bufferedTableFile) SyncData() error { return errors.Join(f.flush(), f.File.SyncData()) }
 
 // SyncTo may sync more than length. It then reports that everything is synced.
-func (f *tableFile) SyncTo(length int64) (bool, error) {
+func (f *bufferedTableFile) SyncTo(length int64) (bool, error) {
 	if err := f.flush(); err != nil {
 		return false, err
 	}
 	return f.File.SyncTo(length)
 }
 
-func (f *tableFile) Close() error { return errors.Join(f.flush(), f.File.Close()) }
+func (f *bufferedTableFile) Close() error { return errors.Join(f.flush(), f.File.Close()) }

@@ -18,51 +18,51 @@ const (
 
 // allocValue returns a slot for a large value of n bytes. If that is long, the slot can grow in
 // place.
-func (h *heap) allocValue(n int) slab.Ref {
+func (h *indexMemory) allocValue(n int) slab.SlotRef {
 	if n < LongString {
-		return h.values.Alloc(largePrefix + n)
+		return h.valueArena.Alloc(largePrefix + n)
 	}
-	return h.values.AllocGrowing(largePrefix+n, largePrefix+stringMax)
+	return h.valueArena.AllocGrowing(largePrefix+n, largePrefix+stringMax)
 }
 
 // MakeResidentLong is MakeResident for a long value. It releases the lock while it copies, so the
 // applier must not call it.
-func (s *Store) MakeResidentLong(l Loaded) {
-	if s.coldCell(l.Ref, l.Mod, len(l.Value)) == nil {
+func (s *Store) MakeResidentLong(l LoadedValue) {
+	if s.coldCell(l.KeyHandle, l.ModRev, len(l.Value)) == nil {
 		return
 	}
 	slot := s.allocValue(len(l.Value))
-	b := s.values.Bytes(slot, largePrefix+len(l.Value))
+	b := s.valueArena.Bytes(slot, largePrefix+len(l.Value))
 	s.Unlock()
 	copySparse(b[largePrefix:], l.Value)
 	s.Lock()
-	c := s.coldCell(l.Ref, l.Mod, len(l.Value))
+	c := s.coldCell(l.KeyHandle, l.ModRev, len(l.Value))
 	if c == nil {
-		s.values.Free(slot)
+		s.valueArena.Free(slot)
 		return
 	}
-	copy(b, s.values.Bytes(slab.Ref(c.value), largePrefix))
+	copy(b, s.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix))
 	s.freeValue(c)
-	c.value, c.valueLen = uint64(slot), uint32(len(l.Value))
+	c.valueOrHandle, c.valueLen = uint64(slot), uint32(len(l.Value))
 }
 
 // longString adds a string to the hash without the lock.
-func (p *PartHasher) longString(db uint32, it Item, pause Pause) {
-	if it.Cold {
-		p.cold = append(p.cold, coldItem{db, it})
+func (p *PartitionHasher) longString(db uint32, it Item, pause ReadLockPause) {
+	if it.ValueOnDisk {
+		p.pendingColdItems = append(p.pendingColdItems, coldItem{db, it})
 		return
 	}
-	value, sum := p.h.v.PinValue(it), xxhash.New()
+	value, sum := p.hasher.view.PinValue(it), xxhash.New()
 	defer value.Release()
 	pause.during(func() {
 		piece := make([]byte, hashPiece)
-		for at := 0; at < it.Len; at += hashPiece {
-			piece = piece[:min(hashPiece, it.Len-at)]
+		for at := 0; at < it.ValueLen; at += hashPiece {
+			piece = piece[:min(hashPiece, it.ValueLen-at)]
 			value.Read(piece, at)
 			sum.Write(piece)
 		}
 	})
-	p.h.mix(db, it, sum.Sum64())
+	p.hasher.mix(db, it, sum.Sum64())
 }
 
 // Zeros returns n zero bytes. If they are many, they take no memory until they are written to.

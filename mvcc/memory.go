@@ -7,8 +7,8 @@ import (
 )
 
 // validCell returns the cell of a handle, or nil if the handle outlived its key.
-func (s *Store) validCell(ref Ref) *cell {
-	if !s.cells.Valid(slab.Ref(ref)) {
+func (s *Store) validCell(ref KeyHandle) *keyCell {
+	if !s.cellArena.Valid(slab.SlotRef(ref)) {
 		return nil
 	}
 	if c := s.cell(uint32(ref)); c.flags&cellUsed != 0 {
@@ -19,7 +19,7 @@ func (s *Store) validCell(ref Ref) *cell {
 
 // Access records that a key was used. Offload then skips it once, and Accessed returns the clock,
 // of which 31 bits are stored. Access needs only RLock.
-func (s *Store) Access(ref Ref, clock uint32) {
+func (s *Store) Access(ref KeyHandle, clock uint32) {
 	c := s.validCell(ref)
 	if c == nil {
 		return
@@ -30,7 +30,7 @@ func (s *Store) Access(ref Ref, clock uint32) {
 }
 
 // Accessed returns the clock of the key's last Access, or 0 if there was none since startup.
-func (s *Store) Accessed(ref Ref) uint32 {
+func (s *Store) Accessed(ref KeyHandle) uint32 {
 	if c := s.validCell(ref); c != nil {
 		return c.clock().Load() &^ accessTouched
 	}
@@ -40,20 +40,20 @@ func (s *Store) Accessed(ref Ref) uint32 {
 // NameHash returns the keyspace of a key and the hash of its name, which identify it on all
 // replicas, apart from rare collisions. It returns false if the handle outlived its key. It needs
 // RLock.
-func (s *Store) NameHash(ref Ref) (ks Keyspace, hash uint64, ok bool) {
+func (s *Store) NameHash(ref KeyHandle) (ks KeyspaceID, hash uint64, ok bool) {
 	c := s.validCell(ref)
 	if c == nil {
 		return 0, 0, false
 	}
-	return Keyspace(c.keyspace), s.hash.name(s.key(c)), true
+	return KeyspaceID(c.keyspaceID), s.keyHasher.name(s.key(c)), true
 }
 
 // EachWithHash calls fn with the live keys whose names have that hash. It needs RLock.
-func (s *Store) EachWithHash(ks Keyspace, hash uint64, fn func(Ref)) {
+func (s *Store) EachWithHash(ks KeyspaceID, hash uint64, fn func(KeyHandle)) {
 	if sp := s.View().space(ks); sp != nil && hash>>hashBits == 0 {
-		sp.table.eachWithHash(hash, func(ref uint32) {
+		sp.hashTable.eachWithHash(hash, func(ref uint32) {
 			if s.cell(ref).live() {
-				fn(Ref(ref))
+				fn(KeyHandle(ref))
 			}
 		})
 	}
@@ -65,38 +65,40 @@ const treeBytes = 10
 
 // MemoryUsed reports the memory that the store takes. It needs RLock.
 func (s *Store) MemoryUsed() MemoryStats {
-	cells, values, history, tables := s.cells.Stats(), s.values.Stats(), s.historySlab.Stats(), s.tables.Stats()
-	colls, leaves := s.colls.Stats(), s.leaves.Stats()
-	nodes, queues, directories := s.forest.Heap(), s.queueBytes(), s.directoryBytes()
+	cells, values, history, tables := s.cellArena.Stats(), s.valueArena.Stats(), s.oldVersionArena.Stats(), s.hashTableArena.Stats()
+	colls, leaves := s.collectionArena.Stats(), s.leafArena.Stats()
+	nodes, queues, directories := s.elementTrees.Heap(), s.queueBytes(), s.directoryBytes()
 	m := MemoryStats{
-		Records: cells.Used + colls.Used, Values: values.Used, Elements: leaves.Used + nodes,
-		History: history.Used + queues, Table: tables.Used + directories, Tree: cells.Slots * treeBytes,
-		Chunks: s.chunkBytes.Load(), Offloadable: s.forest.OffloadableBytes(),
+		KeyRecordBytes: cells.UsedBytes + colls.UsedBytes, ValueBytes: values.UsedBytes, ElementBytes: leaves.UsedBytes + nodes,
+		HistoryBytes: history.UsedBytes + queues, HashIndexBytes: tables.UsedBytes + directories,
+		OrderedIndexBytes:   cells.UsedSlots * treeBytes,
+		ChunkDirectoryBytes: s.chunkDirectoryBytes.Load(), OffloadableBytes: s.elementTrees.OffloadableBytes(),
 	}
-	m.Heap = nodes + queues + directories + m.Tree + m.Chunks
+	m.GoHeapBytes = nodes + queues + directories + m.OrderedIndexBytes + m.ChunkDirectoryBytes
 	for _, a := range []slab.Stats{cells, values, history, tables, colls, leaves} {
-		m.Slack += a.Mapped - a.Used
+		m.UnusedBytes += a.MappedBytes - a.UsedBytes
 	}
 	e := s.db.Metrics()
 	memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
-	m.Reserved = memtables - min(memtables, s.MemtableBytesWritten())
-	m.Engine = memtables - m.Reserved + e.BlockCache.Size
-	m.Total = m.Records + m.Values + m.Elements + m.History + m.Tree + m.Table + m.Chunks + m.Slack + m.Engine
+	m.ReservedBytes = memtables - min(memtables, s.MemtableBytesWritten())
+	m.PebbleBytes = memtables - m.ReservedBytes + e.BlockCache.Size
+	m.TotalBytes = m.KeyRecordBytes + m.ValueBytes + m.ElementBytes + m.HistoryBytes + m.OrderedIndexBytes + m.HashIndexBytes +
+		m.ChunkDirectoryBytes + m.UnusedBytes + m.PebbleBytes
 	return m
 }
 
 // queueBytes returns the memory of the queues of garbage.
-func (x *index) queueBytes() int64 {
-	return x.oldVersions.bytes() + x.tombs.bytes() + x.unreachable.bytes() + x.deletedColls.bytes() +
-		int64(cap(x.stale))*int64(unsafe.Sizeof(Revision{}))
+func (x *keyIndex) queueBytes() int64 {
+	return x.oldVersions.bytes() + x.tombstones.bytes() + x.unreachableColls.bytes() + x.deletedColls.bytes() +
+		int64(cap(x.unneededRows))*int64(unsafe.Sizeof(Revision{}))
 }
 
 // directoryBytes returns the memory of the tables without their segments.
-func (x *index) directoryBytes() (n int64) {
-	for _, sp := range x.spaces {
-		for _, d := range sp.table.root {
+func (x *keyIndex) directoryBytes() (n int64) {
+	for _, sp := range x.keyspacesByID {
+		for _, d := range sp.hashTable.rootDirectories {
 			if d != nil {
-				n += int64(len(d.slots)) * int64(unsafe.Sizeof(segment{}))
+				n += int64(len(d.segments)) * int64(unsafe.Sizeof(hashSegment{}))
 			}
 		}
 	}
@@ -116,6 +118,7 @@ func (s *Store) DiskObsolete() uint64 {
 // IndexMemory is the part of MemoryUsed that is cheap to compute: all but the engine. It needs
 // RLock.
 func (s *Store) IndexMemory() int64 {
-	return s.cells.Stats().Mapped + s.values.Stats().Mapped + s.historySlab.Stats().Mapped +
-		s.tables.Stats().Mapped + s.colls.Stats().Mapped + s.leaves.Stats().Mapped + s.forest.Heap() + s.cells.Stats().Slots*treeBytes
+	return s.cellArena.Stats().MappedBytes + s.valueArena.Stats().MappedBytes + s.oldVersionArena.Stats().MappedBytes +
+		s.hashTableArena.Stats().MappedBytes + s.collectionArena.Stats().MappedBytes + s.leafArena.Stats().MappedBytes +
+		s.elementTrees.Heap() + s.cellArena.Stats().UsedSlots*treeBytes
 }

@@ -9,35 +9,35 @@ const (
 	milestonesRetained = 64   // two seconds at 32,768 writes a second
 )
 
-// Milestone is the chain hash after a revision.
-type Milestone struct{ Revision, Chain uint64 }
+// RevisionHash is the chain hash after a revision.
+type RevisionHash struct{ Revision, ChainHash uint64 }
 
-// milestones holds the milestones of revisions made since the store was opened.
-type milestones struct {
-	last Milestone
-	ring [milestonesRetained]Milestone // the multiples of milestoneEvery, each at its number modulo the ring's length
+// revisionHashLog holds the milestones of revisions made since the store was opened.
+type revisionHashLog struct {
+	newest         RevisionHash
+	periodicHashes [milestonesRetained]RevisionHash // the multiples of milestoneEvery, each at its number modulo the ring's length
 }
 
-func (m *milestones) record(rev, chain uint64) {
-	m.last = Milestone{rev, chain}
+func (m *revisionHashLog) record(rev, chain uint64) {
+	m.newest = RevisionHash{rev, chain}
 	if rev%milestoneEvery == 0 {
-		m.ring[rev/milestoneEvery%milestonesRetained] = m.last
+		m.periodicHashes[rev/milestoneEvery%milestonesRetained] = m.newest
 	}
 }
 
 // Milestones returns at most max of the newest milestones, oldest first. The last one is that of
 // the newest revision, if that was made since the store was opened. It needs RLock.
-func (s *Store) Milestones(max int) (list []Milestone) {
-	m := &s.milestones
-	newest := m.last.Revision / milestoneEvery
+func (s *Store) Milestones(max int) (list []RevisionHash) {
+	m := &s.revisionHashes
+	newest := m.newest.Revision / milestoneEvery
 	for back := uint64(min(max-1, milestonesRetained)); back > 0; back-- {
 		number := newest - back + 1
-		if at := m.ring[number%milestonesRetained]; at.Revision == number*milestoneEvery && at.Revision > 0 && at != m.last {
+		if at := m.periodicHashes[number%milestonesRetained]; at.Revision == number*milestoneEvery && at.Revision > 0 && at != m.newest {
 			list = append(list, at)
 		}
 	}
-	if m.last.Revision > 0 {
-		list = append(list, m.last)
+	if m.newest.Revision > 0 {
+		list = append(list, m.newest)
 	}
 	return list
 }

@@ -11,7 +11,7 @@ import (
 // The model keeps everything as full copies: one state after each main revision.
 
 type modelVersion struct {
-	attr        Attr
+	attr        KeyAttrs
 	value       string
 	create, mod Revision
 	row         Revision // of the key itself: mod without the changes of elements since
@@ -20,13 +20,13 @@ type modelVersion struct {
 }
 
 type modelState struct {
-	bound map[uint32]Keyspace
-	keys  map[Keyspace]map[string][]modelVersion // every version that ever existed, oldest first
+	bound map[uint32]KeyspaceID
+	keys  map[KeyspaceID]map[string][]modelVersion // every version that ever existed, oldest first
 	made  uint32
 }
 
 func (m *modelState) clone() *modelState {
-	c := &modelState{maps.Clone(m.bound), map[Keyspace]map[string][]modelVersion{}, m.made}
+	c := &modelState{maps.Clone(m.bound), map[KeyspaceID]map[string][]modelVersion{}, m.made}
 	for ks, keys := range m.keys {
 		c.keys[ks] = map[string][]modelVersion{}
 		for k, list := range keys {
@@ -36,21 +36,21 @@ func (m *modelState) clone() *modelState {
 	return c
 }
 
-func (m *modelState) keyspace(db uint32) Keyspace {
+func (m *modelState) keyspace(db uint32) KeyspaceID {
 	if ks := m.bound[db]; ks != 0 {
 		return ks
 	}
-	return Keyspace(db + 1)
+	return KeyspaceID(db + 1)
 }
 
-func (m *modelState) get(ks Keyspace, key string) (v modelVersion, ok bool) {
+func (m *modelState) get(ks KeyspaceID, key string) (v modelVersion, ok bool) {
 	if list := m.keys[ks][key]; len(list) > 0 && !list[len(list)-1].dead {
 		return list[len(list)-1], true
 	}
 	return v, false
 }
 
-func (m *modelState) live(ks Keyspace) []string {
+func (m *modelState) live(ks KeyspaceID) []string {
 	var out []string
 	for k := range m.keys[ks] {
 		if _, ok := m.get(ks, k); ok {
@@ -61,14 +61,14 @@ func (m *modelState) live(ks Keyspace) []string {
 	return out
 }
 
-func (m *modelState) add(ks Keyspace, key string, v modelVersion) {
+func (m *modelState) add(ks KeyspaceID, key string, v modelVersion) {
 	if m.keys[ks] == nil {
 		m.keys[ks] = map[string][]modelVersion{}
 	}
 	m.keys[ks][key] = append(m.keys[ks][key], v)
 }
 
-func (m *modelState) put(ks Keyspace, key string, a Attr, value string, rev Revision) {
+func (m *modelState) put(ks KeyspaceID, key string, a KeyAttrs, value string, rev Revision) {
 	v := modelVersion{attr: a, value: value, create: rev, mod: rev, row: rev, version: 1}
 	if old, ok := m.get(ks, key); ok {
 		v.create, v.version = old.create, old.version+1
@@ -87,14 +87,14 @@ func (m *sim) checkItem(v View, it Item, key string, want modelVersion) {
 	m.t.Helper()
 	value, err := v.Load(it)
 	if err != nil {
-		m.t.Fatalf("load %q at %v: %v", key, it.Mod, err)
+		m.t.Fatalf("load %q at %v: %v", key, it.ModRev, err)
 	}
 	length := len(want.value)
 	if it.Type.HasElements() {
 		value, length = m.elements(v.Collection(it), it.Type), 0
 	}
-	got := modelVersion{it.Attr, string(value), it.Create, it.Mod, want.row, it.Version, false}
-	if got != want || string(it.Key) != key || it.Len != length {
+	got := modelVersion{it.KeyAttrs, string(value), it.CreateRev, it.ModRev, want.row, it.Version, false}
+	if got != want || string(it.Key) != key || it.ValueLen != length {
 		m.t.Fatalf("revision %d, key %.20q: got %.20q %+.60v\nwant %+.60v", v.Revision(), key, it.Key, got, want)
 	}
 }
@@ -134,7 +134,7 @@ func (m *sim) checkView(v View, want *modelState) {
 	}
 }
 
-func (m *sim) checkScan(v View, ks Keyspace, keys []string) {
+func (m *sim) checkScan(v View, ks KeyspaceID, keys []string) {
 	m.t.Helper()
 	var got []string
 	for cursor, first := uint64(0), true; first || cursor != 0; first = false {
@@ -193,12 +193,12 @@ func (m *sim) checkHistories(compacted, current uint64) {
 			slices.Reverse(want)
 		}
 		i := 0
-		m.s.View().History(ks, []byte(key), from, to, newest, func(v Version) bool {
-			if i == len(want) || v.Tombstone != want[i].dead || v.Tombstone && v.Mod != want[i].mod ||
-				!v.Tombstone && v.Mod != want[i].row {
-				m.t.Fatalf("history of %q, %d..%d: version %d is %v %v", key, from, to, i, v.Mod, v.Tombstone)
+		m.s.View().History(ks, []byte(key), from, to, newest, func(v KeyVersion) bool {
+			if i == len(want) || v.IsTombstone != want[i].dead || v.IsTombstone && v.ModRev != want[i].mod ||
+				!v.IsTombstone && v.ModRev != want[i].row {
+				m.t.Fatalf("history of %q, %d..%d: version %d is %v %v", key, from, to, i, v.ModRev, v.IsTombstone)
 			}
-			if !v.Tombstone && !v.Type.HasElements() {
+			if !v.IsTombstone && !v.Type.HasElements() {
 				m.checkItem(m.s.View(), v.Item, key, want[i])
 			}
 			i++
@@ -240,20 +240,20 @@ func (m *sim) checkRows() {
 			row('v', rev)
 		}
 	}
-	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {
+	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
 		if c := s.cell(uint32(ref)); c.flags&cellUsed != 0 {
 			row('r', c.mod())
 			if c.live() && c.large() {
-				drop := s.spaces[Keyspace(c.keyspace)].drop
-				value(!drop.IsZero() && drop.Main < s.compacted, s.valueRow(c))
+				drop := s.keyspacesByID[KeyspaceID(c.keyspaceID)].droppedAtRev
+				value(!drop.IsZero() && drop.Main < s.compactedRev, s.valueRow(c))
 			}
 		}
 	}
-	for ref := s.colls.Next(0); ref != 0; ref = s.colls.Next(ref) {
+	for ref := s.collectionArena.Next(0); ref != 0; ref = s.collectionArena.Next(ref) {
 		if k := s.collection(uint32(ref)); k.flags&collUsed != 0 {
-			s.forest.Ascend(k.root, 0, func(e *Element) bool { row('r', Revision{e.Main, e.Sub}); return true })
-			if Type(k.typ) == Stream {
-				s.forest.Ascend(k.secondary, 0, func(e *Element) bool { row('r', Revision{e.Main, e.Sub}); return true })
+			s.elementTrees.Ascend(k.elementTree, 0, func(e *Element) bool { row('r', Revision{e.RevMain, e.RevSub}); return true })
+			if Type(k.keyType) == Stream {
+				s.elementTrees.Ascend(k.secondaryTree, 0, func(e *Element) bool { row('r', Revision{e.RevMain, e.RevSub}); return true })
 			}
 			if k.flags&collBaseIsDeletion != 0 {
 				row('r', k.base())
@@ -263,7 +263,7 @@ func (m *sim) checkRows() {
 	for i := range s.oldVersions.len {
 		p := s.oldVersion(s.oldVersions.at(i))
 		if p.flags&oldIsElement != 0 && p.flags&oldRemoved != 0 {
-			row('r', Revision{p.toMain, p.toSub})
+			row('r', Revision{p.toRevMain, p.toRevSub})
 		}
 		if p.flags&(oldIsElement|oldAbsent) == oldIsElement|oldAbsent {
 			continue
@@ -274,18 +274,18 @@ func (m *sim) checkRows() {
 		}
 		row('r', p.from())
 		if p.flags&(oldOwnsRow|oldIsCollection) == oldOwnsRow {
-			value(p.toMain <= s.compacted, p.row())
+			value(p.toRevMain <= s.compactedRev, p.row())
 		}
 	}
-	for i := range s.tombs.len {
-		row('r', s.tombs.at(i).rev)
+	for i := range s.tombstones.len {
+		row('r', s.tombstones.at(i).rev)
 	}
-	for _, rev := range s.stale {
+	for _, rev := range s.unneededRows {
 		row('r', rev)
 	}
-	for _, list := range s.bound {
+	for _, list := range s.bindingsByDB {
 		for _, b := range list {
-			row('r', b.from)
+			row('r', b.sinceRev)
 		}
 	}
 	var stray []string
@@ -297,7 +297,7 @@ func (m *sim) checkRows() {
 		delete(want, k)
 	}
 	for _, rev := range diskRecords(m.t, s) {
-		if c, i := s.chunks.find(rev); c == nil || c.dead>>i&1 == 0 {
+		if c, i := s.chunks.find(rev); c == nil || c.freedRecordBits>>i&1 == 0 {
 			found('r', rev)
 		}
 	}
@@ -314,6 +314,6 @@ func (m *sim) checkRows() {
 	}
 	slices.SortFunc(stray, cmp.Compare[string])
 	if len(stray) > 0 {
-		m.t.Fatalf("rows on disk differ from the index at compacted %d: %v", s.compacted, stray)
+		m.t.Fatalf("rows on disk differ from the index at compacted %d: %v", s.compactedRev, stray)
 	}
 }

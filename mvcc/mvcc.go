@@ -33,41 +33,41 @@ func (r Revision) String() string {
 	return strconv.FormatUint(r.Main, 10) + "-" + strconv.FormatUint(uint64(r.Sub), 10)
 }
 
-// Keyspace is the id of one generation of a database. FLUSHDB binds a database number to a new id,
-// and SWAPDB exchanges the ids of two numbers; neither touches a key. Ids are never used again; 0
-// is no keyspace.
-type Keyspace uint32
+// KeyspaceID is the id of one generation of a database. FLUSHDB binds a database number to a new
+// id, and SWAPDB exchanges the ids of two numbers; neither touches a key. Ids are never used again;
+// 0 is no keyspace.
+type KeyspaceID uint32
 
-// Attr is what a version of a key has in addition to its value.
-type Attr struct {
-	Type     Type
-	Hint     uint8  // keyspace's own note about the value (its OBJECT ENCODING), which mvcc only stores
-	Deadline int64  // when the key expires, in milliseconds of log time; 0 means never
-	Lease    uint64 // the shared lease the key is attached to; 0 is none. Deadline is then 0
+// KeyAttrs is what a version of a key has in addition to its value.
+type KeyAttrs struct {
+	Type           Type
+	EncodingHint   uint8  // keyspace's own note about the value (its OBJECT ENCODING), which mvcc only stores
+	DeadlineMillis int64  // when the key expires, in milliseconds of log time; 0 means never
+	LeaseID        uint64 // the shared lease the key is attached to; 0 is none. Deadline is then 0
 }
 
-// Ref is a handle on a live key in this process' memory. It stays the same while the key exists or
-// is a tombstone that is not compacted. It differs between replicas, and must never reach log, disk
-// or reply.
-type Ref uint32
+// KeyHandle is a handle on a live key in this process' memory. It stays the same while the key
+// exists or is a tombstone that is not compacted. It differs between replicas, and must never reach
+// log, disk or reply.
+type KeyHandle uint32
 
 // Item is one key's version as a Tx or View sees it. Key and Value alias the store. They are valid
 // until the next change of the key, and only while the lock (or the Tx) is held.
 type Item struct {
-	Attr
-	Ref     Ref // 0 for a historical item
-	Key     []byte
-	Create  Revision // first version of this generation
-	Mod     Revision // this version
-	Version uint64   // 1 at Create, plus one for each change of this generation
-	Len     int      // length of the value in bytes; 0 for a collection, whose elements View.Collection returns
-	Value   []byte   // nil when Cold
-	Cold    bool     // the value is on disk only: Load reads it
+	KeyAttrs
+	KeyHandle   KeyHandle // 0 for a historical item
+	Key         []byte
+	CreateRev   Revision // first version of this generation
+	ModRev      Revision // this version
+	Version     uint64   // 1 at Create, plus one for each change of this generation
+	ValueLen    int      // length of the value in bytes; 0 for a collection, whose elements View.Collection returns
+	Value       []byte   // nil when Cold
+	ValueOnDisk bool     // the value is on disk only: Load reads it
 
-	row Revision // the row that holds the value
+	valueRowRev Revision // the row that holds the value
 
-	patches uint32 // the cost of the patches of that row up to this version
-	coll    uint32 // the handle of the collection, for types that have elements
+	patchCost        uint32 // the cost of the patches of that row up to this version
+	collectionHandle uint32 // the handle of the collection, for types that have elements
 }
 
 // ChangeKind is what happened to a key.
@@ -83,20 +83,20 @@ const (
 
 // Change is one change of a committed request, in the order of its sub revisions.
 type Change struct {
-	Kind     ChangeKind
-	Rev      Revision
-	Keyspace Keyspace
-	Database uint32 // ChangeBind only
-	Ref      Ref
-	Key      []byte // aliases the store
-	Existed  bool   // the key was live before; Old is then its attributes
-	Old, New Attr
+	Kind               ChangeKind
+	Rev                Revision
+	Keyspace           KeyspaceID
+	Database           uint32 // ChangeBind only
+	KeyHandle          KeyHandle
+	Key                []byte // aliases the store
+	ExistedBefore      bool   // the key was live before; OldAttrs is then its attributes
+	OldAttrs, NewAttrs KeyAttrs
 
 	// For changes of an element: its position, as in Element. Name aliases the transaction and is
 	// valid until the next one.
-	Major uint64
-	Name  []byte
-	Meta  bool // the element is stream metadata: see stream_meta.go
+	ElementOrderKey uint64
+	ElementName     []byte
+	IsStreamMeta    bool // the element is stream metadata: see stream_meta.go
 }
 
 // Errors of reads at a revision.

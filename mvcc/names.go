@@ -2,19 +2,20 @@ package mvcc
 
 import "slices"
 
-// names groups the handles of a new store's keys by the top bits of their hashes, so that each
-// table can be built at once from sorted entries. Looking up each key in its table and inserting it
-// would take two cache misses, and twice as long as everything else that a new key needs.
-type names struct {
-	spaces       map[Keyspace]*spaceNames
-	last         *spaceNames
+// bulkLoadKeys groups the handles of a new store's keys by the top bits of their hashes, so that
+// each table can be built at once from sorted entries. Looking up each key in its table and
+// inserting it would take two cache misses, and twice as long as everything else that a new key
+// needs.
+type bulkLoadKeys struct {
+	byKeyspace   map[KeyspaceID]*bulkLoadKeyspace
+	lastUsed     *bulkLoadKeyspace
 	hasDuplicate bool // some key was added twice
 }
 
-// spaceNames has the entries of a keyspace's table, in blocks.
-type spaceNames struct {
-	sp    *space
-	roots [1 << rootBits][][]uint64
+// bulkLoadKeyspace has the entries of a keyspace's table, in blocks.
+type bulkLoadKeyspace struct {
+	index             *keyspaceIndex
+	entriesByRootSlot [1 << rootBits][][]uint64
 }
 
 // Number of entries per block. The first block is small, since there may be many databases with few
@@ -24,14 +25,14 @@ const (
 	namesMax   = 4096
 )
 
-func (n *names) add(sp *space, hash uint64, ref uint32) {
-	if n.last == nil || n.last.sp != sp {
-		if n.last = n.spaces[sp.id]; n.last == nil {
-			n.last = &spaceNames{sp: sp}
-			n.spaces[sp.id] = n.last
+func (n *bulkLoadKeys) add(sp *keyspaceIndex, hash uint64, ref uint32) {
+	if n.lastUsed == nil || n.lastUsed.index != sp {
+		if n.lastUsed = n.byKeyspace[sp.id]; n.lastUsed == nil {
+			n.lastUsed = &bulkLoadKeyspace{index: sp}
+			n.byKeyspace[sp.id] = n.lastUsed
 		}
 	}
-	blocks := &n.last.roots[hash>>tagBits]
+	blocks := &n.lastUsed.entriesByRootSlot[hash>>tagBits]
 	last := len(*blocks) - 1
 	if last < 0 || len((*blocks)[last]) == cap((*blocks)[last]) {
 		size := namesFirst
@@ -45,32 +46,32 @@ func (n *names) add(sp *space, hash uint64, ref uint32) {
 }
 
 // newCellFor is ensureCell for a key that is assumed to be new. buildTables detects if it was not.
-func (x *index) newCellFor(r *record) (sp *space, ref uint32, c *cell, made bool) {
+func (x *keyIndex) newCellFor(r *diskRecord) (sp *keyspaceIndex, ref uint32, c *keyCell, made bool) {
 	sp = x.ensureSpace(r.keyspace)
 	ref, c = x.newCell(r.keyspace, r.key)
-	x.filling.add(sp, x.hash.name(r.key), ref)
+	x.bulkLoadKeys.add(sp, x.keyHasher.name(r.key), ref)
 	return sp, ref, c, true
 }
 
 // buildTables fills the tables of all keyspaces.
-func (x *index) buildTables() {
+func (x *keyIndex) buildTables() {
 	var all []uint64
-	for _, n := range x.filling.spaces {
-		for root, blocks := range n.roots {
+	for _, n := range x.bulkLoadKeys.byKeyspace {
+		for root, blocks := range n.entriesByRootSlot {
 			all = all[:0]
 			for _, b := range blocks {
 				all = append(all, b...)
 			}
-			n.roots[root] = nil
+			n.entriesByRootSlot[root] = nil
 			slices.Sort(all)
-			x.filling.hasDuplicate = x.filling.hasDuplicate || x.hasDuplicateKey(all)
-			n.sp.table.build(root, all)
+			x.bulkLoadKeys.hasDuplicate = x.bulkLoadKeys.hasDuplicate || x.hasDuplicateKey(all)
+			n.index.hashTable.build(root, all)
 		}
 	}
 }
 
 // hasDuplicateKey reports whether two handles of a sorted list have the same key.
-func (x *index) hasDuplicateKey(list []uint64) bool {
+func (x *keyIndex) hasDuplicateKey(list []uint64) bool {
 	for i := 1; i < len(list); i++ {
 		for j := i - 1; j >= 0 && list[j]>>32 == list[i]>>32; j-- {
 			if string(x.key(x.cell(uint32(list[i])))) == string(x.key(x.cell(uint32(list[j])))) {
@@ -82,23 +83,23 @@ func (x *index) hasDuplicateKey(list []uint64) bool {
 }
 
 // build makes one directory of an empty table from its sorted entries. Segments get spare capacity.
-func (t *table) build(root int, list []uint64) {
+func (t *keyHashTable) build(root int, list []uint64) {
 	if len(list) == 0 {
 		return
 	}
-	d := &directory{}
-	for len(list)>>d.depth > segmentMax*3/4 && d.depth < depthMax {
-		d.depth++
+	d := &hashDirectory{}
+	for len(list)>>d.depthBits > segmentMax*3/4 && d.depthBits < depthMax {
+		d.depthBits++
 	}
-	d.slots = make([]segment, 1<<d.depth)
-	t.root[root] = d
-	t.len += len(list)
-	for i := range d.slots {
+	d.segments = make([]hashSegment, 1<<d.depthBits)
+	t.rootDirectories[root] = d
+	t.keyCount += len(list)
+	for i := range d.segments {
 		end := 0
-		for end < len(list) && list[end]>>32>>(tagBits-d.depth) == uint64(i) {
+		for end < len(list) && list[end]>>32>>(tagBits-d.depthBits) == uint64(i) {
 			end++
 		}
-		d.slots[i] = t.part(list[:end], d.depth)
+		d.segments[i] = t.part(list[:end], d.depthBits)
 		list = list[end:]
 	}
 }

@@ -14,19 +14,19 @@ import (
 
 // SnapshotInfo describes a snapshot, according to its state row.
 type SnapshotInfo struct {
-	Applied   uint64 // index of the last entry in it
-	Revision  uint64 // its newest main revision
-	Compacted uint64 // views below are refused
+	AppliedIndex uint64 // index of the last entry in it
+	Revision     uint64 // its newest main revision
+	CompactedRev uint64 // views below are refused
 }
 
 // Info reads the description of the snapshot.
 func (sn *Snapshot) Info() (SnapshotInfo, error) {
 	st, err := sn.state()
-	return SnapshotInfo{st.applied, st.revision, st.compacted}, err
+	return SnapshotInfo{st.appliedIndex, st.revision, st.compactedRev}, err
 }
 
-func (sn *Snapshot) state() (st state, err error) {
-	row, closer, err := sn.db.Get([]byte("m" + metaState))
+func (sn *Snapshot) state() (st storeStateRow, err error) {
+	row, closer, err := sn.pebbleSnapshot.Get([]byte("m" + metaState))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return st, nil // nothing was applied yet
 	}
@@ -45,7 +45,7 @@ func (sn *Snapshot) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) erro
 	switch {
 	case err != nil:
 		return err
-	case main < st.compacted:
+	case main < st.compactedRev:
 		return ErrCompacted
 	case main > st.revision:
 		return ErrFuture
@@ -93,7 +93,7 @@ func ResetForNewLog(o Options, bump uint64, change func(meta map[string][]byte) 
 }
 
 func resetForNewLog(db *pebble.DB, bump uint64, change func(meta map[string][]byte) error) error {
-	s := &Store{db: db, meta: map[string][]byte{}}
+	s := &Store{db: db, metaRows: map[string][]byte{}}
 	st, fresh, err := s.loadMeta()
 	if err != nil {
 		return err
@@ -104,19 +104,19 @@ func resetForNewLog(db *pebble.DB, bump uint64, change func(meta map[string][]by
 	if err := s.dropUnfinished(st.revision); err != nil { // after the bump, the next startup would not find them
 		return err
 	}
-	meta := maps.Clone(s.meta)
+	meta := maps.Clone(s.metaRows)
 	maps.DeleteFunc(meta, func(name string, _ []byte) bool { return name[0] == 0 })
 	names := slices.Sorted(maps.Keys(meta))
 	if err := change(meta); err != nil {
 		return err
 	}
-	st.applied = 0
+	st.appliedIndex = 0
 	if bump > 0 {
 		if bump > math.MaxInt64-st.revision { // clients read revisions as signed numbers
 			return ErrRevisionMax
 		}
 		st.revision += bump
-		st.compacted = st.revision
+		st.compactedRev = st.revision
 	}
 	b := db.NewBatch()
 	err = b.Set([]byte("m"+metaState), st.append(nil), nil)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestNewerIsNotDamaged(t *testing.T) {
-	decode := func(b ...byte) error { return new(record).decode(Revision{Main: 1}, b) }
+	decode := func(b ...byte) error { return new(diskRecord).decode(Revision{Main: 1}, b) }
 	restore := func(text string) error {
 		return Restore(Options{Dir: "r", FS: vfs.NewMem()}, strings.NewReader(text), nil)
 	}

@@ -12,7 +12,7 @@ const notePrefix = "a note for the log of changes: "
 // Note adds a note to the change feed.
 func (tx *Tx) Note(name string, text []byte) {
 	key := []byte(notePrefix + name)
-	tx.Put(StagingSpace, key, Attr{Type: String}, text)
+	tx.Put(StagingSpace, key, KeyAttrs{Type: String}, text)
 	tx.Delete(StagingSpace, key)
 }
 
@@ -21,7 +21,7 @@ func (tx *Tx) Note(name string, text []byte) {
 func (l *FeedChange) readNote() bool {
 	name, ok := bytes.CutPrefix(l.Key, []byte(notePrefix))
 	if ok && l.Kind == ChangePut {
-		l.Note, l.Key, l.Database = true, name, 0
+		l.IsNote, l.Key, l.Database = true, name, 0
 	}
-	return l.Note
+	return l.IsNote
 }

@@ -14,9 +14,9 @@ import (
 
 // offloadCursor is the position at which Offload continues.
 type offloadCursor struct {
-	hand  uint64   // the hand of the CLOCK algorithm: a reference in cells
-	colls []uint32 // collections of the key at the hand that are still to be offloaded, last one first,
-	rank  int      // and the rank reached in that one
+	clockHand          uint64   // the hand of the CLOCK algorithm: a reference in cells
+	pendingCollections []uint32 // collections of the key at the hand that are still to be offloaded, last one first,
+	elementRank        int      // and the rank reached in that one
 }
 
 // oldVersionsScanned is how many versions of a key are searched for collections that only history
@@ -28,41 +28,41 @@ const oldVersionsScanned = 8
 // hand last passed them, and values that are not on disk yet. Collections are offloaded leaf by
 // leaf, and a leaf counts as at least one key. Offload needs Lock.
 func (s *Store) Offload(target int64, steps int) (freed int64) {
-	s.pinnedValues.sweep(s.values) // without writes, no transaction does it
+	s.pinnedValues.sweep(s.valueArena) // without writes, no transaction does it
 	for steps > 0 && freed < target {
-		if len(s.offload.colls) > 0 {
+		if len(s.offloadCursor.pendingCollections) > 0 {
 			var n int64
 			steps, n = s.offloadElements(steps)
 			freed += n
 			continue
 		}
 		steps--
-		s.offload.hand = uint64(s.cells.Next(slab.Ref(s.offload.hand)))
-		if s.offload.hand == 0 {
-			if s.cells.Stats().Slots == 0 {
+		s.offloadCursor.clockHand = uint64(s.cellArena.Next(slab.SlotRef(s.offloadCursor.clockHand)))
+		if s.offloadCursor.clockHand == 0 {
+			if s.cellArena.Stats().UsedSlots == 0 {
 				return freed
 			}
 			continue
 		}
-		freed += s.offloadCell(s.cell(uint32(s.offload.hand)))
+		freed += s.offloadCell(s.cell(uint32(s.offloadCursor.clockHand)))
 	}
 	return freed
 }
 
 // offloadCell drops a key's value from memory, or queues its collection to be offloaded next.
-func (s *Store) offloadCell(c *cell) (freed int64) {
+func (s *Store) offloadCell(c *keyCell) (freed int64) {
 	if c.flags&cellUsed == 0 {
 		return 0
 	}
-	if s.forest.OffloadableBytes() > 0 {
+	if s.elementTrees.OffloadableBytes() > 0 {
 		s.queueOldCollections(c)
 	}
 	if c.collection() {
-		if !hasValues(s.collection(c.handle())) || s.forest.OffloadableBytes() == 0 {
+		if !hasValues(s.collection(c.handle())) || s.elementTrees.OffloadableBytes() == 0 {
 			return 0
 		}
 		s.queueTrimmed(s.collection(c.handle()))
-	} else if c.cold() || c.valueLen <= tinyMax || c.modMain > s.Revision() {
+	} else if c.cold() || c.valueLen <= tinyMax || c.modRevMain > s.Revision() {
 		return 0
 	}
 	if clock := c.clock().Load(); clock&accessTouched != 0 {
@@ -70,7 +70,7 @@ func (s *Store) offloadCell(c *cell) (freed int64) {
 		return 0
 	}
 	if c.collection() {
-		s.offload.colls = append(s.offload.colls, c.handle())
+		s.offloadCursor.pendingCollections = append(s.offloadCursor.pendingCollections, c.handle())
 		return 0
 	}
 	before := int64(c.valueBytes())
@@ -80,37 +80,37 @@ func (s *Store) offloadCell(c *cell) (freed int64) {
 
 // hasValues reports whether elements of the collection have values that can be dropped. Members of
 // sets have none, and scores stay in memory.
-func hasValues(k *collection) bool { return Type(k.typ).has(withValues) }
+func hasValues(k *collectionHeader) bool { return Type(k.keyType).has(withValues) }
 
 // queueOldCollections queues the key's earlier collections. They are offloaded without a second
 // chance, since only historical reads need them.
-func (s *Store) queueOldCollections(c *cell) {
-	ref := c.history
+func (s *Store) queueOldCollections(c *keyCell) {
+	ref := c.newestOldVersion
 	for n := 0; ref != 0 && n < oldVersionsScanned; n++ {
 		p := s.oldVersion(ref)
 		if p.flags&(oldIsCollection|oldOwnsRow) == oldIsCollection|oldOwnsRow && hasValues(s.collection(p.handle())) {
-			s.offload.colls = append(s.offload.colls, p.handle())
+			s.offloadCursor.pendingCollections = append(s.offloadCursor.pendingCollections, p.handle())
 		}
-		if p.fromMain <= s.compacted {
+		if p.fromRevMain <= s.compactedRev {
 			return // older versions may have been freed
 		}
-		ref = p.next
+		ref = p.olderVersion
 	}
 }
 
 // queueTrimmed queues the elements that the latest trims removed from a collection.
-func (s *Store) queueTrimmed(k *collection) {
+func (s *Store) queueTrimmed(k *collectionHeader) {
 	if k.flags&collTrimmed == 0 {
 		return
 	}
-	ref := k.history
+	ref := k.newestOldElement
 	for n := 0; ref != 0 && n < oldVersionsScanned; n++ {
 		p := s.oldElement(ref)
-		if p.toMain <= s.compacted {
+		if p.toRevMain <= s.compactedRev {
 			return
 		}
 		if p.flags&oldIsTrim != 0 {
-			s.offload.colls = append(s.offload.colls, s.oldTrim(ref).removed)
+			s.offloadCursor.pendingCollections = append(s.offloadCursor.pendingCollections, s.oldTrim(ref).removedCollHandle)
 		}
 		ref = k.older(p)
 	}
@@ -118,37 +118,37 @@ func (s *Store) queueTrimmed(k *collection) {
 
 // offloadElements drops values of the next queued collection, and returns how many steps are left.
 func (s *Store) offloadElements(steps int) (left int, freed int64) {
-	c := &s.offload
-	last := len(c.colls) - 1
-	handle := c.colls[last]
+	c := &s.offloadCursor
+	last := len(c.pendingCollections) - 1
+	handle := c.pendingCollections[last]
 	left = steps - 1
 	// otherwise the collection has been freed since it was queued
-	if s.colls.Valid(slab.Ref(handle)) && s.collection(handle).flags&collUsed != 0 {
+	if s.collectionArena.Valid(slab.SlotRef(handle)) && s.collection(handle).flags&collUsed != 0 {
 		k := s.collection(handle)
 		k.flags |= collCold // even if nothing is freed, since a smaller leaf may still need a slot of the same size
-		before := s.leaves.Stats().Used + s.values.Stats().Used
-		offloaded := s.forest.OffloadedBytes()
-		c.rank, left = s.forest.Offload(&k.root, c.rank, steps, s.Revision())
-		s.addColdBytes(handle, s.forest.OffloadedBytes()-offloaded)
-		freed = before - s.leaves.Stats().Used - s.values.Stats().Used
-		if c.rank > 0 {
+		before := s.leafArena.Stats().UsedBytes + s.valueArena.Stats().UsedBytes
+		offloaded := s.elementTrees.OffloadedBytes()
+		c.elementRank, left = s.elementTrees.Offload(&k.elementTree, c.elementRank, steps, s.Revision())
+		s.addColdBytes(handle, s.elementTrees.OffloadedBytes()-offloaded)
+		freed = before - s.leafArena.Stats().UsedBytes - s.valueArena.Stats().UsedBytes
+		if c.elementRank > 0 {
 			return left, freed
 		}
 	}
-	c.colls, c.rank = c.colls[:last], 0
+	c.pendingCollections, c.elementRank = c.pendingCollections[:last], 0
 	return min(left, steps-1), freed
 }
 
-// Loaded is a current value that was read from disk.
-type Loaded struct {
-	Ref   Ref
-	Mod   Revision
-	Value []byte
+// LoadedValue is a current value that was read from disk.
+type LoadedValue struct {
+	KeyHandle KeyHandle
+	ModRev    Revision
+	Value     []byte
 }
 
 // MakeResident puts a value that Load has read back into memory, unless the key has changed since.
 // It copies value and reports whether the value is in memory now. It needs Lock.
-func (s *Store) MakeResident(ref Ref, mod Revision, value []byte) bool {
+func (s *Store) MakeResident(ref KeyHandle, mod Revision, value []byte) bool {
 	c := s.coldCell(ref, mod, len(value))
 	if c == nil {
 		return false
@@ -163,7 +163,7 @@ func (s *Store) MakeResident(ref Ref, mod Revision, value []byte) bool {
 }
 
 // coldCell returns the cell of a handle if it still has that version of n bytes, on disk only.
-func (s *Store) coldCell(ref Ref, mod Revision, n int) *cell {
+func (s *Store) coldCell(ref KeyHandle, mod Revision, n int) *keyCell {
 	if c := s.validCell(ref); c != nil && c.mod() == mod && c.live() && c.cold() && n == int(c.valueLen) {
 		return c
 	}
@@ -174,7 +174,7 @@ func (s *Store) coldCell(ref Ref, mod Revision, n int) *cell {
 // caller owns it. Load needs the same lock as the view of the collection; for a pinned collection,
 // it reads the disk without the lock.
 func (c *Collection) Load(e *Element) ([]byte, error) {
-	if e.Cold == 0 {
+	if e.ColdValueLen == 0 {
 		return e.Value, nil
 	}
 	return c.load(e)
@@ -182,28 +182,28 @@ func (c *Collection) Load(e *Element) ([]byte, error) {
 
 func (c *Collection) load(e *Element) (value []byte, err error) {
 	if c.pin == nil {
-		return c.s.loadElement(c.s.db, e)
+		return c.store.loadElement(c.store.db, e)
 	}
-	c.pin.pause.during(func() { value, err = c.s.loadElement(c.pin.rows, e) })
+	c.pin.pauseReadLock.during(func() { value, err = c.store.loadElement(c.pin.diskSnapshot, e) })
 	return value, err
 }
 
 // LoadElement returns the value of an element that exists, or existed before this transaction. It
 // reads the disk if necessary.
 func (tx *Tx) LoadElement(e *Element) ([]byte, error) {
-	if e.Cold == 0 {
+	if e.ColdValueLen == 0 {
 		return e.Value, nil
 	}
-	if f := tx.s.scratch; f != nil {
+	if f := tx.store.scratch; f != nil {
 		return f.load(e), nil
 	}
-	return tx.s.loadElement(tx.s.db, e)
+	return tx.store.loadElement(tx.store.db, e)
 }
 
 func (s *Store) loadElement(db pebble.Reader, e *Element) ([]byte, error) {
-	rev := Revision{e.Main, e.Sub}
+	rev := Revision{e.RevMain, e.RevSub}
 	r, err := s.readRecordOf(db, rev)
-	if err == nil && (r.kind != kindElement || len(r.element.Value) != e.Cold) {
+	if err == nil && (r.kind != kindElement || len(r.element.Value) != e.ColdValueLen) {
 		err = errRecord
 	}
 	if err != nil {

@@ -15,16 +15,16 @@ func BenchmarkLoadElement(b *testing.B) {
 				apply(b, s, func(tx *Tx) {
 					it, ok := tx.Lookup(1, []byte("k"))
 					if !ok {
-						it = tx.Make(1, []byte("k"), Attr{Type: t})
+						it = tx.Make(1, []byte("k"), KeyAttrs{Type: t})
 					}
 					for j := range 100 {
 						e := Element{Value: []byte(strings.Repeat("v", 1000))}
 						if t == List {
-							e.Major = 1<<63 + uint64(i*100+j)
+							e.OrderKey = 1<<63 + uint64(i*100+j)
 						} else {
 							e.Name = []byte{byte(i), byte(j)}
 						}
-						tx.PutElement(it.Ref, e)
+						tx.PutElement(it.KeyHandle, e)
 					}
 				})
 			}
@@ -34,7 +34,7 @@ func BenchmarkLoadElement(b *testing.B) {
 			c := v.Collection(must3(v.Lookup(1, []byte("k"))))
 			for n := 0; n < b.N; {
 				c.Ascend(0, func(e *Element) bool {
-					if _, err := c.Load(e); err != nil || e.Cold == 0 {
+					if _, err := c.Load(e); err != nil || e.ColdValueLen == 0 {
 						b.Fatal(err)
 					}
 					n++

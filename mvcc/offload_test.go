@@ -31,24 +31,24 @@ func TestOffloadElements(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, fill("h", 4000))
 	apply(t, s, func(tx *Tx) {
-		it := tx.Make(1, []byte("l"), Attr{Type: List})
+		it := tx.Make(1, []byte("l"), KeyAttrs{Type: List})
 		for i := range 2000 {
-			tx.Push(&it, true, Element{Major: 1<<63 + uint64(i), Value: []byte(strings.Repeat("i", i%200))})
+			tx.Push(&it, true, Element{OrderKey: 1<<63 + uint64(i), Value: []byte(strings.Repeat("i", i%200))})
 		}
 	})
 	v := s.View()
 	hash, list := must3(v.Lookup(1, []byte("h"))), must3(v.Lookup(1, []byte("l")))
 	want := text(v.Collection(hash)) + text(v.Collection(list))
-	before := s.DataMemory().Used
-	if freed := offloadAll(s); freed < before*7/10 || s.DataMemory().Used > before-freed || s.MemoryUsed().Offloadable != 0 {
+	before := s.DataMemory().UsedBytes
+	if freed := offloadAll(s); freed < before*7/10 || s.DataMemory().UsedBytes > before-freed || s.MemoryUsed().OffloadableBytes != 0 {
 		t.Errorf("%d of %d bytes were cooled, %d are left, of which %d could go",
-			freed, before, s.DataMemory().Used, s.MemoryUsed().Offloadable)
+			freed, before, s.DataMemory().UsedBytes, s.MemoryUsed().OffloadableBytes)
 	}
 	for _, it := range []Item{hash, list} {
 		c := v.Collection(it)
 		c.Ascend(0, func(e *Element) bool {
-			if cold := e.Len() >= ranked.ColdMin; cold != (e.Cold > 0) {
-				t.Fatalf("an element of %q with a value of %d bytes is cold by %d", it.Key, e.Len(), e.Cold)
+			if cold := e.Len() >= ranked.ColdMin; cold != (e.ColdValueLen > 0) {
+				t.Fatalf("an element of %q with a value of %d bytes is cold by %d", it.Key, e.Len(), e.ColdValueLen)
 			}
 			return true
 		})
@@ -94,7 +94,7 @@ func TestPinColdValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(t, s, del("h"))
-	compact(t, s, s.current)
+	compact(t, s, s.currentRev)
 	if n := len(diskRecords(t, s)); n > 100 {
 		t.Errorf("%d records are left", n)
 	}
@@ -113,11 +113,11 @@ func TestPinColdValueThatFreedNothing(t *testing.T) {
 	for i := range slots {
 		key := fmt.Sprint("h", i)
 		apply(t, s, func(tx *Tx) {
-			it := tx.Make(1, []byte(key), Attr{Type: Hash})
-			tx.PutElement(it.Ref, Element{Name: []byte("cold"), Value: []byte(strings.Repeat("c", ranked.ColdMin))})
-			tx.PutElement(it.Ref, Element{Name: []byte("rest"), Value: []byte(strings.Repeat("r", i))})
+			it := tx.Make(1, []byte(key), KeyAttrs{Type: Hash})
+			tx.PutElement(it.KeyHandle, Element{Name: []byte("cold"), Value: []byte(strings.Repeat("c", ranked.ColdMin))})
+			tx.PutElement(it.KeyHandle, Element{Name: []byte("rest"), Value: []byte(strings.Repeat("r", i))})
 			for j := range 10 {
-				tx.PutElement(it.Ref, Element{Name: fmt.Append(nil, "f", j), Value: []byte(strings.Repeat("f", 50))})
+				tx.PutElement(it.KeyHandle, Element{Name: fmt.Append(nil, "f", j), Value: []byte(strings.Repeat("f", 50))})
 			}
 		})
 		want[key] = text(s.View().Collection(must3(s.View().Lookup(1, []byte(key)))))
@@ -155,7 +155,7 @@ func TestOffloadHistory(t *testing.T) {
 
 // Startup loads no more values than fit into the memory limit.
 func TestOpenLeavesElementsCold(t *testing.T) {
-	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
+	o := Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -165,12 +165,12 @@ func TestOpenLeavesElementsCold(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	o.MaxMemory = 1
+	o.StartupLoadBytesMax = 1
 	if s, err = Open(o); err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if n := s.MemoryUsed().Offloadable; n != 0 {
+	if n := s.MemoryUsed().OffloadableBytes; n != 0 {
 		t.Errorf("a start with no memory for values leaves %d bytes to cool", n)
 	}
 	if got := text(s.View().Collection(must3(s.View().Lookup(1, []byte("h"))))); got != want {

@@ -6,9 +6,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// An oldVersion is one superseded version of a key. Views R with from.Main <= R < to.Main see it. A
-// key's old versions form a list, newest first, without gaps: next.to == from. If a key was deleted
-// and recreated, the time in between is an old version as well (oldAbsent).
+// An oldVersion is one superseded version of a key. Views R with from.Main <= R < to.Main see item.
+// A key's old versions form a list, newest first, without gaps: next.to == from. If a key was
+// deleted and recreated, the time in between is an old version as well (oldAbsent).
 //
 //	put@1 put@2 put@5 del@7 put@9   is the cell @9 with the old versions [7,9)† [5,7) [2,5) [1,2)
 //	compact(5) leaves               the cell @9 with the old versions [7,9)† [5,7)
@@ -16,30 +16,30 @@ import (
 // The old versions of all keys are freed in the order of to, without updating any list. So a
 // pointer may lead to a freed version. It is followed only if its target must still exist: the
 // target's to is above the view, and the view is not below the compacted revision. So next is
-// followed from a version whose from is above the view, and jump is followed if jumpTo is above the
-// view.
+// followed from a version whose from is above the view, and jump is followed if skipToRevMain is
+// above the view.
 //
 // jump makes the search logarithmic. The list is Myers' skew-binary list, in which a version of
 // rank k jumps over the 2^(k+1)-1 versions of its tree. (With updates at each removal, or with an
 // array of revisions per key as in etcd, every compaction of a counter with a million versions
 // would take a million steps.)
 type oldVersion struct {
-	fromMain, toMain uint64
-	jumpTo           uint64 // to.Main of jump
-	fromSub, toSub   uint32
-	next, jump       uint32
-	owner            uint32 // the cell
-	size             uint16 // estimate of what its rows take on disk: see packSize
-	rank             uint8
-	flags            uint8
+	fromRevMain, toRevMain uint64
+	skipToRevMain          uint64 // to.Main of jump
+	fromRevSub, toRevSub   uint32
+	olderVersion, skipLink uint32
+	ownerKeyCell           uint32 // the cell
+	packedDiskSize         uint16 // estimate of what its rows take on disk: see packSize
+	skipRank               uint8
+	flags                  uint8
 }
 
 const (
 	oldAbsent  = 1 << iota // the key did not exist: from is a tombstone
 	oldOwnsRow             // the v row of its value is freed with it; if a later version has the same value, that one owns the row
-	oldFarRow              // the row is not at from, so the slot is a farOldVersion
-	// the version was a collection, whose handle is in farOldVersion.rowMain; with oldOwnsRow the
-	// collection is freed with it
+	oldFarRow              // the row is not at from, so the slot is a sharedRowOldVersion
+	// the version was a collection, whose handle is in sharedRowOldVersion.valueRowRevMain; with
+	// oldOwnsRow the collection is freed with it
 	oldIsCollection
 	oldIsElement // an old version of an element: the slot is an oldElement
 	oldRemoved   // for an element: the change at to removed it
@@ -47,17 +47,17 @@ const (
 	oldIsTrim    // the elements that a trim removed: the slot is an oldTrim
 )
 
-// farOldVersion is an old version whose value is in the row of an earlier version.
-type farOldVersion struct {
+// sharedRowOldVersion is an old version whose value is in the row of an earlier version.
+type sharedRowOldVersion struct {
 	oldVersion
-	rowMain uint64
-	rowSub  uint32
+	valueRowRevMain uint64
+	valueRowRevSub  uint32
 }
 
-func (p *oldVersion) from() Revision { return Revision{p.fromMain, p.fromSub} }
+func (p *oldVersion) from() Revision { return Revision{p.fromRevMain, p.fromRevSub} }
 
-func (h *heap) oldVersion(ref uint32) *oldVersion {
-	return (*oldVersion)(h.historySlab.Pointer(slab.Ref(ref)))
+func (h *indexMemory) oldVersion(ref uint32) *oldVersion {
+	return (*oldVersion)(h.oldVersionArena.Pointer(slab.SlotRef(ref)))
 }
 
 // row returns the revision of the v row that is freed with this version. It requires oldOwnsRow.
@@ -65,16 +65,18 @@ func (p *oldVersion) row() Revision {
 	if p.flags&oldFarRow == 0 {
 		return p.from()
 	}
-	far := (*farOldVersion)(unsafe.Pointer(p))
-	return Revision{far.rowMain, far.rowSub}
+	far := (*sharedRowOldVersion)(unsafe.Pointer(p))
+	return Revision{far.valueRowRevMain, far.valueRowRevSub}
 }
 
 // handle returns the collection of this version. It requires oldIsCollection.
-func (p *oldVersion) handle() uint32 { return uint32((*farOldVersion)(unsafe.Pointer(p)).rowMain) }
+func (p *oldVersion) handle() uint32 {
+	return uint32((*sharedRowOldVersion)(unsafe.Pointer(p)).valueRowRevMain)
+}
 
 // supersede turns the cell's version into an old version that ends at to. ownsRow means that no
 // later version has the same value.
-func (h *heap) supersede(ref uint32, c *cell, to Revision, ownsRow bool) uint32 {
+func (h *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow bool) uint32 {
 	var flags uint8
 	row := c.mod()
 	size := unsafe.Sizeof(oldVersion{})
@@ -86,57 +88,57 @@ func (h *heap) supersede(ref uint32, c *cell, to Revision, ownsRow bool) uint32 
 			flags |= oldOwnsRow
 		}
 		row = Revision{Main: uint64(c.handle())}
-		size = unsafe.Sizeof(farOldVersion{})
+		size = unsafe.Sizeof(sharedRowOldVersion{})
 	} else if ownsRow && c.large() {
 		flags |= oldOwnsRow
 		if row = h.valueRow(c); row != c.mod() {
 			flags |= oldFarRow
-			size = unsafe.Sizeof(farOldVersion{})
+			size = unsafe.Sizeof(sharedRowOldVersion{})
 		}
 		if h.patches(c) != 0 {
 			flags |= oldPatched
 		}
 	}
-	made := uint32(h.historySlab.Alloc(int(size)))
+	made := uint32(h.oldVersionArena.Alloc(int(size)))
 	p := h.oldVersion(made)
 	*p = oldVersion{}
-	p.owner, p.next, p.flags, p.size = ref, c.history, flags, packSize(h.diskBytes(c))
-	p.fromMain, p.fromSub, p.toMain, p.toSub = c.modMain, c.modSub, to.Main, to.Sub
+	p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = ref, c.newestOldVersion, flags, packSize(h.diskBytes(c))
+	p.fromRevMain, p.fromRevSub, p.toRevMain, p.toRevSub = c.modRevMain, c.modRevSub, to.Main, to.Sub
 	if flags&(oldFarRow|oldIsCollection) != 0 {
-		far := (*farOldVersion)(unsafe.Pointer(p))
-		far.rowMain, far.rowSub = row.Main, row.Sub
+		far := (*sharedRowOldVersion)(unsafe.Pointer(p))
+		far.valueRowRevMain, far.valueRowRevSub = row.Main, row.Sub
 	}
-	if c.history != 0 {
-		h.setJump(p, h.oldVersion(c.history))
+	if c.newestOldVersion != 0 {
+		h.setJump(p, h.oldVersion(c.newestOldVersion))
 	}
 	return made
 }
 
 // setJump sets the jump pointer of p, whose next older version is next. A jump to freed versions
 // counts as the end of the list.
-func (h *heap) setJump(p, next *oldVersion) {
-	p.jump, p.jumpTo = p.next, next.toMain
-	if next.jump == 0 || next.jumpTo <= h.compacted {
+func (h *indexMemory) setJump(p, next *oldVersion) {
+	p.skipLink, p.skipToRevMain = p.olderVersion, next.toRevMain
+	if next.skipLink == 0 || next.skipToRevMain <= h.compactedRev {
 		return
 	}
-	if over := h.oldVersion(next.jump); over.rank == next.rank {
-		p.rank, p.jump, p.jumpTo = next.rank+1, over.jump, over.jumpTo
+	if over := h.oldVersion(next.skipLink); over.skipRank == next.skipRank {
+		p.skipRank, p.skipLink, p.skipToRevMain = next.skipRank+1, over.skipLink, over.skipToRevMain
 	}
 }
 
 // oldVersionAt returns the old version that a view at main sees of a cell whose current version is
 // above the view, or 0 if there is none.
-func (h *heap) oldVersionAt(c *cell, main uint64) uint32 {
-	ref := c.history
+func (h *indexMemory) oldVersionAt(c *keyCell, main uint64) uint32 {
+	ref := c.newestOldVersion
 	for ref != 0 {
 		p := h.oldVersion(ref)
 		switch {
-		case p.fromMain <= main:
+		case p.fromRevMain <= main:
 			return ref
-		case p.jump != 0 && p.jumpTo > main:
-			ref = p.jump
+		case p.skipLink != 0 && p.skipToRevMain > main:
+			ref = p.skipLink
 		default:
-			ref = p.next
+			ref = p.olderVersion
 		}
 	}
 	return 0
@@ -144,7 +146,7 @@ func (h *heap) oldVersionAt(c *cell, main uint64) uint32 {
 
 // diskBytes estimates what the cell's version takes on disk. A large value counts for the version
 // that wrote it.
-func (h *heap) diskBytes(c *cell) int {
+func (h *indexMemory) diskBytes(c *keyCell) int {
 	n := int(c.keyLen) + recordOverhead
 	if h.valueRow(c) == c.mod() {
 		n += int(c.valueLen)
@@ -169,9 +171,9 @@ func unpackSize(s uint16) int64 { return int64(s&(1<<11-1)) << (s >> 11) }
 
 // queue is a FIFO queue. It consists of chunks, and gives access to any element by index.
 type queue[T any] struct {
-	chunks [][]T
-	head   int // elements already popped from the first chunk
-	len    int
+	chunks    [][]T
+	headIndex int // elements already popped from the first chunk
+	len       int
 }
 
 const queueChunk = 1024
@@ -187,25 +189,25 @@ func (q *queue[T]) push(v T) {
 
 // at returns the i-th element from the front.
 func (q *queue[T]) at(i int) T {
-	i += q.head
+	i += q.headIndex
 	return q.chunks[i/queueChunk][i%queueChunk]
 }
 
 // ref returns a pointer to the i-th element, which is valid until the element is popped.
 func (q *queue[T]) ref(i int) *T {
-	at := uint(i + q.head)
+	at := uint(i + q.headIndex)
 	return &q.chunks[at/queueChunk][at%queueChunk]
 }
 
 func (q *queue[T]) pop() T {
 	v := q.at(0)
-	q.head++
+	q.headIndex++
 	q.len--
 	if q.len == 0 {
 		q.clear()
-	} else if q.head == queueChunk {
+	} else if q.headIndex == queueChunk {
 		q.chunks[0] = nil
-		q.chunks, q.head = q.chunks[1:], 0
+		q.chunks, q.headIndex = q.chunks[1:], 0
 	}
 	return v
 }
@@ -233,7 +235,7 @@ func (q *queue[T]) bytes() int64 {
 // clear keeps one chunk, so that a queue that is often empty does not allocate each time.
 func (q *queue[T]) clear() {
 	q.chunks[0] = q.chunks[len(q.chunks)-1][:0]
-	q.chunks, q.head = q.chunks[:1], 0
+	q.chunks, q.headIndex = q.chunks[:1], 0
 }
 
 // before returns the number of elements in front of the first one for which reached is true.

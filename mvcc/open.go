@@ -66,7 +66,7 @@ func Open(o Options) (*Store, error) {
 			onError(err)
 		}
 	}
-	cache := pebble.NewCache(o.cacheCapacity(max(o.CacheBytes, cacheBytesDefault)))
+	cache := pebble.NewCache(o.cacheCapacity(max(o.BlockCacheBytes, cacheBytesDefault)))
 	defer cache.Unref()
 	db, err := openEngineWith(o, cache)
 	if err != nil {
@@ -75,12 +75,12 @@ func Open(o Options) (*Store, error) {
 	o.chunkRecords, o.chunkRecordsMin = cmp.Or(o.chunkRecords, chunkRecords), cmp.Or(o.chunkRecordsMin, chunkRecordsMinDefault)
 	o.smallChunksMax, o.deadRecordsMin = cmp.Or(o.smallChunksMax, smallChunksMaxDefault), cmp.Or(o.deadRecordsMin, deadRecordsMinDefault)
 	o.pebbleBatchBytesMax = cmp.Or(o.pebbleBatchBytesMax, pebbleBatchBytesMax)
-	s := &Store{db: db, o: o, meta: map[string][]byte{}}
-	s.batch.s, s.batch.tx.s, s.batch.tx.b = s, s, &s.batch
+	s := &Store{db: db, o: o, metaRows: map[string][]byte{}}
+	s.batch.store, s.batch.tx.store, s.batch.tx.batch = s, s, &s.batch
 	s.blockCache.cache = cache
-	s.SetCacheBytes(o.CacheBytes)
+	s.SetCacheBytes(o.BlockCacheBytes)
 	if err := s.rebuild(errs); err != nil {
-		if s.index != nil {
+		if s.keyIndex != nil {
 			s.release()
 		}
 		return nil, errors.Join(fmt.Errorf("open %s: %w", o.Dir, err), db.Close())
@@ -89,7 +89,7 @@ func Open(o Options) (*Store, error) {
 }
 
 func openEngine(o Options) (*pebble.DB, error) {
-	cache := pebble.NewCache(o.cacheCapacity(o.CacheBytes))
+	cache := pebble.NewCache(o.cacheCapacity(o.BlockCacheBytes))
 	defer cache.Unref()
 	return openEngineWith(o, cache)
 }
@@ -105,14 +105,14 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 		o.Logger = discardLogger{}
 	}
 	engine := &pebble.Options{
-		FS: largeWrites{o.FS, o.BeginTable}, Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
+		FS: bufferedTableFS{o.FS, o.BeforeTableWrite}, Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
 		DisableWAL:                  true, // the Raft log is the WAL
 		FormatMajorVersion:          engineFormat,
 		MemTableStopWritesThreshold: memTablesMax,
 		L0CompactionThreshold:       2 * levelZeroDepthMax, // depth counts double
 		L0StopWritesThreshold:       100,
 		EventListener:               listener(o),
-		MaxOpenFiles:                o.OpenFiles,
+		MaxOpenFiles:                o.OpenFilesMax,
 	}
 	engine.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	engine.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey) // the other levels inherit it
@@ -142,8 +142,8 @@ func listener(o Options) *pebble.EventListener {
 		l.DataCorruption = func(info pebble.DataCorruptionInfo) { o.OnCorruption(info.Path, info.Details) }
 	}
 	l.FlushBegin = func(pebble.FlushInfo) {
-		if o.WaitForLog != nil {
-			o.WaitForLog()
+		if o.AwaitLogDurable != nil {
+			o.AwaitLogDurable()
 		}
 		if o.OnHeavyIO != nil {
 			o.OnHeavyIO(true)
@@ -171,7 +171,7 @@ func (s *Store) rebuild(errs <-chan error) error {
 	if err != nil {
 		return err
 	}
-	if _, used := s.meta[metaState]; fresh || s.o.ReseedIfUnused && !used {
+	if _, used := s.metaRows[metaState]; fresh || s.o.ReseedIfUnused && !used {
 		if err := s.initialize(errs); err != nil {
 			return err
 		}
@@ -183,37 +183,37 @@ func (s *Store) rebuild(errs <-chan error) error {
 }
 
 // reindex builds the index from the records.
-func (s *Store) reindex(st *state) error {
-	s.index = newIndex(s.seed, &s.o)
-	s.compacted, s.flushSpaces = st.compacted, st.flushSpaces
-	s.current, s.chain = st.revision, st.chain
+func (s *Store) reindex(st *storeStateRow) error {
+	s.keyIndex = newIndex(s.keyHashSeed, &s.o)
+	s.compactedRev, s.flushKeyspaceCount = st.compactedRev, st.flushKeyspaceCount
+	s.currentRev, s.chainHash = st.revision, st.chainHash
 	if err := s.replay(st.revision); err != nil {
 		return err
 	}
 	s.buildTrees()
-	s.oldest.Store(st.compacted)
-	s.frontier.Store(s.chunks.frontier())
-	s.chunkBytes.Store(s.chunks.list.bytes())
-	s.published.Store(st.revision)
-	s.publishedChain.Store(st.chain)
-	s.applied.Store(st.applied)
+	s.oldestReadableRev.Store(st.compactedRev)
+	s.firstChunkedRev.Store(s.chunks.frontier())
+	s.chunkDirectoryBytes.Store(s.chunks.list.bytes())
+	s.publishedRev.Store(st.revision)
+	s.publishedChainHash.Store(st.chainHash)
+	s.appliedIndex.Store(st.appliedIndex)
 	return nil
 }
 
 // loadMeta reads the m rows. fresh reports that the store has no rows at all.
-func (s *Store) loadMeta() (st state, fresh bool, err error) {
+func (s *Store) loadMeta() (st storeStateRow, fresh bool, err error) {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte("m"), UpperBound: []byte("n")})
 	if err != nil {
 		return st, false, err
 	}
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
-		s.meta[string(it.Key()[1:])] = append([]byte{}, it.Value()...)
+		s.metaRows[string(it.Key()[1:])] = append([]byte{}, it.Value()...)
 	}
 	if err := it.Error(); err != nil {
 		return st, false, err
 	}
-	format, has := s.meta[metaFormat]
+	format, has := s.metaRows[metaFormat]
 	if !has {
 		if empty, err := s.empty(); err != nil || !empty {
 			return st, false, errors.Join(ErrNotStore, err)
@@ -225,13 +225,13 @@ func (s *Store) loadMeta() (st state, fresh bool, err error) {
 	} else if v > trimFormat {
 		return st, false, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", v, trimFormat, ErrNewerFormat)
 	} else {
-		s.format = byte(v)
+		s.formatVersion = byte(v)
 	}
-	if len(s.meta[metaSeed]) != 8 {
+	if len(s.metaRows[metaSeed]) != 8 {
 		return st, false, fmt.Errorf("%w: no hash seed", errRecord)
 	}
-	s.seed = binary.BigEndian.Uint64(s.meta[metaSeed])
-	if row, has := s.meta[metaState]; has {
+	s.keyHashSeed = binary.BigEndian.Uint64(s.metaRows[metaSeed])
+	if row, has := s.metaRows[metaState]; has {
 		err = st.decode(row)
 	}
 	return st, false, err
@@ -249,11 +249,11 @@ func (s *Store) empty() (bool, error) {
 // initialize writes the rows that a store never changes, and makes them durable. A crash may lose
 // the first batch, but the seed must not change afterwards.
 func (s *Store) initialize(errs <-chan error) error {
-	s.seed = s.o.Seed
+	s.keyHashSeed = s.o.KeyHashSeed
 	b := s.db.NewBatch()
 	err := errors.Join(
 		b.Set([]byte("m"+metaFormat), binary.AppendUvarint(nil, diskFormat), nil),
-		b.Set([]byte("m"+metaSeed), binary.BigEndian.AppendUint64(nil, s.seed), nil),
+		b.Set([]byte("m"+metaSeed), binary.BigEndian.AppendUint64(nil, s.keyHashSeed), nil),
 		b.Commit(pebble.NoSync), b.Close())
 	if err != nil {
 		return err
@@ -282,10 +282,10 @@ func (s *Store) flushFirst(errs <-chan error) error {
 // in the new format are written later, so they cannot become durable before the new format number.
 func (s *Store) raiseFormat() error {
 	row := binary.AppendUvarint(nil, diskFormat)
-	if string(s.meta[metaFormat]) == string(row) || s.meta[metaFormat] == nil || s.format > diskFormat {
+	if string(s.metaRows[metaFormat]) == string(row) || s.metaRows[metaFormat] == nil || s.formatVersion > diskFormat {
 		return nil
 	}
-	s.meta[metaFormat] = row
+	s.metaRows[metaFormat] = row
 	return s.db.Set([]byte("m"+metaFormat), row, pebble.NoSync)
 }
 
@@ -293,7 +293,7 @@ func (s *Store) raiseFormat() error {
 // eventually deleted by a SingleDelete, which removes only one write. So two writes of the same key
 // must be separated by this deletion.
 func (s *Store) dropUnfinished(last uint64) error {
-	if ahead := s.meta[metaOverflow]; len(ahead) != 8 || binary.BigEndian.Uint64(ahead) != last {
+	if ahead := s.metaRows[metaOverflow]; len(ahead) != 8 || binary.BigEndian.Uint64(ahead) != last {
 		return nil
 	}
 	b := s.db.NewBatch()
@@ -307,8 +307,8 @@ func (s *Store) dropUnfinished(last uint64) error {
 
 // run runs jobs, concurrently if Options.Run does so.
 func (s *Store) run(n int, job func(i int)) {
-	if s.o.Run != nil {
-		s.o.Run(n, job)
+	if s.o.RunParallel != nil {
+		s.o.RunParallel(n, job)
 		return
 	}
 	for i := range n {

@@ -44,7 +44,7 @@ func fillElements(b *testing.B, s *Store, t Type, rounds, each int, key func(i i
 		k := key(i)
 		it, ok := tx.Lookup(1, k)
 		if !ok {
-			it = tx.Make(1, k, Attr{Type: t})
+			it = tx.Make(1, k, KeyAttrs{Type: t})
 		}
 		for j := range each {
 			name := fmt.Appendf(nil, "f%d", i*each+j)
@@ -54,7 +54,7 @@ func fillElements(b *testing.B, s *Store, t Type, rounds, each int, key func(i i
 			if t == ZSet {
 				value = binary.BigEndian.AppendUint64(nil, ScoreMajor(float64(splitMix(uint64(i*each+j))%1_000_003)))
 			}
-			tx.PutElement(it.Ref, Element{Name: name, Value: value})
+			tx.PutElement(it.KeyHandle, Element{Name: name, Value: value})
 		}
 		tx.Commit()
 		s.Unlock()
@@ -135,7 +135,7 @@ func compactAll(b *testing.B, s *Store) {
 		s.Lock()
 		tx := batch.Tx()
 		if first {
-			if err := tx.Compact(s.current); err != nil {
+			if err := tx.Compact(s.currentRev); err != nil {
 				b.Fatal(err)
 			}
 		}

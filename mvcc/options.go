@@ -8,15 +8,15 @@ import (
 // Options say where a store lives and what it may use. The zero value of each field but Dir is a
 // default.
 type Options struct {
-	Dir           string
-	FS            vfs.FS        // nil is the disk
-	CacheBytes    int64         // for Pebble's cache of disk blocks, in addition to the memtables; 0 is cacheBytesDefault
-	MemTableBytes uint64        // 0 is memTableBytesDefault
-	OpenFiles     int           // about how many files Pebble keeps open; 0 is its own default
-	Logger        pebble.Logger // Pebble's own log; nil drops it
+	Dir             string
+	FS              vfs.FS        // nil is the disk
+	BlockCacheBytes int64         // for Pebble's cache of disk blocks, in addition to the memtables; 0 is cacheBytesDefault
+	MemTableBytes   uint64        // 0 is memTableBytesDefault
+	OpenFilesMax    int           // about how many files Pebble keeps open; 0 is its own default
+	Logger          pebble.Logger // Pebble's own log; nil drops it
 
-	// RestoreRoundBytes is how much history a Restorer adds between two compactions. By default it
-	// depends on the size of the data.
+	// RestoreRoundBytes is how much history a IncrementRestorer adds between two compactions. By
+	// default it depends on the size of the data.
 	RestoreRoundBytes int64
 
 	// OnError receives the errors of Pebble's background goroutines, and runs on them. Pebble
@@ -26,9 +26,9 @@ type Options struct {
 	// OnSparseCopy is called for a copy of a long value on Go's heap, with the number of its bytes
 	// that use no memory. It may be nil.
 	OnSparseCopy func(value []byte, bytes int)
-	// BeginTable is called before each table is written, on the goroutine that writes it. It may
-	// block, for example to delay the retry after OnError. It may be nil.
-	BeginTable func()
+	// BeforeTableWrite is called before each table is written, on the goroutine that writes it. It
+	// may block, for example to delay the retry after OnError. It may be nil.
+	BeforeTableWrite func()
 	// OnCorruption receives the path of a corrupted file. It may run on any goroutine. The read
 	// that found the corruption fails as well, so nobody gets a wrong answer. But Pebble retries a
 	// compaction of such a file forever, so the store must not be used any more. Nil ignores
@@ -38,34 +38,35 @@ type Options struct {
 	// ends. It may block while it frees resources for that work. It may be nil.
 	OnHeavyIO func(begins bool)
 
-	// WaitForLog is called before anything that was applied is written to disk. It returns once the
-	// log entries for that data are durable, and Pebble waits until then. Nil means that entries
-	// are always durable before they are applied.
-	WaitForLog func()
+	// AwaitLogDurable is called before anything that was applied is written to disk. It returns
+	// once the log entries for that data are durable, and Pebble waits until then. Nil means that
+	// entries are always durable before they are applied.
+	AwaitLogDurable func()
 
-	// Seed is the key for hashing names in a new store. An existing store keeps its original seed,
-	// unless ReseedIfUnused is set and nothing was ever applied to the store, so that it has never
-	// served a client.
-	Seed           uint64
+	// KeyHashSeed is the key for hashing names in a new store. An existing store keeps its original
+	// seed, unless ReseedIfUnused is set and nothing was ever applied to the store, so that it has
+	// never served a client.
+	KeyHashSeed    uint64
 	ReseedIfUnused bool
 
-	// MaxMemory limits the values that startup loads into memory; 0 means no limit.
-	MaxMemory int64
+	// StartupLoadBytesMax limits the values that startup loads into memory; 0 means no limit.
+	StartupLoadBytesMax int64
 
 	// RebuildBytesMax limits the memory of one rebuilt historical collection: see View.Pin.
 	// 0 means rebuildBytesDefault.
 	RebuildBytesMax int64
 
-	// Run runs job(0..n-1), concurrently if it can, and returns when all are done. Startup uses it.
-	// If it is nil, the jobs run one after the other. The store itself starts no goroutine.
-	Run func(n int, job func(i int))
+	// RunParallel runs job(0..n-1), concurrently if it can, and returns when all are done. Startup
+	// uses it. If it is nil, the jobs run one after the other. The store itself starts no
+	// goroutine.
+	RunParallel func(n int, job func(i int))
 
-	// Background starts work that nobody waits for: giving the memory of a very long value back to
-	// the system. If it is nil, the caller does that work, with the lock held.
-	Background func(work func())
+	// RunInBackground starts work that nobody waits for: giving the memory of a very long value
+	// back to the system. If it is nil, the caller does that work, with the lock held.
+	RunInBackground func(work func())
 
-	// HeapMemory keeps slabs on Go's heap, where the race detector and tests can watch them.
-	HeapMemory bool
+	// UseGoHeap keeps slabs on Go's heap, where the race detector and tests can watch them.
+	UseGoHeap bool
 
 	chunkRecords, chunkRecordsMin, smallChunksMax, deadRecordsMin int // 0 means the value in chunks.go; tests make them small
 	pebbleBatchBytesMax                                           int // likewise in batch.go
@@ -74,35 +75,37 @@ type Options struct {
 // DatabaseBinding is a database number with its keyspace.
 type DatabaseBinding struct {
 	Database uint32
-	Keyspace Keyspace
+	Keyspace KeyspaceID
 }
 
-// Version is one version in the history of a key.
-type Version struct {
+// KeyVersion is one version in the history of a key.
+type KeyVersion struct {
 	Item
-	Tombstone bool // the key was deleted at Mod; of the rest of Item only the key is set
+	IsTombstone bool // the key was deleted at ModRev; of the rest of Item only the key is set
 }
 
 // HistoryStats describe how much history is retained.
 type HistoryStats struct {
-	Versions int    // retained superseded versions and tombstones
-	Bytes    int64  // estimate of what they take on disk
-	Oldest   uint64 // oldest main revision that can be read
+	VersionCount int    // retained superseded versions and tombstones
+	DiskBytes    int64  // estimate of what they take on disk
+	OldestRev    uint64 // oldest main revision that can be read
 }
 
 // MemoryStats are bytes of memory in use, by purpose.
 type MemoryStats struct {
-	Records     int64 // key records with the names, and the heads of collections
-	Values      int64 // values in memory, and the long strings of elements; Offload can drop the values
-	Elements    int64 // elements of collections
-	Offloadable int64 // part of Elements: leaves with values that Offload can drop
-	History     int64 // superseded versions, and the queues of garbage
-	Tree        int64 // ordered index
-	Table       int64 // hash index
-	Chunks      int64 // where records are on disk
-	Slack       int64 // allocated from the system and not in use
-	Engine      int64 // Pebble's block cache, and its memtables as far as they were written to
-	Reserved    int64 // the rest of the memtables: reserved addresses without memory, not in Total
-	Total       int64
-	Heap        int64 // part of Total that lies on Go's heap: all or part of Tree, Table, Elements, History and Chunks
+	KeyRecordBytes      int64 // key records with the names, and the heads of collections
+	ValueBytes          int64 // values in memory, and the long strings of elements; Offload can drop the values
+	ElementBytes        int64 // elements of collections
+	OffloadableBytes    int64 // part of Elements: leaves with values that Offload can drop
+	HistoryBytes        int64 // superseded versions, and the queues of garbage
+	OrderedIndexBytes   int64 // ordered index
+	HashIndexBytes      int64 // hash index
+	ChunkDirectoryBytes int64 // where records are on disk
+	UnusedBytes         int64 // allocated from the system and not in use
+	PebbleBytes         int64 // Pebble's block cache, and its memtables as far as they were written to
+	ReservedBytes       int64 // the rest of the memtables: reserved addresses without memory, not in TotalBytes
+	TotalBytes          int64
+	// part of TotalBytes that lies on Go's heap: all or part of Tree, HashIndexBytes, Elements,
+	// History and ChunkDirectoryBytes
+	GoHeapBytes int64
 }

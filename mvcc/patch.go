@@ -33,27 +33,27 @@ const (
 
 // patchUndo has the bytes that an in-place change overwrote.
 type patchUndo struct {
-	at      int
-	old     []byte
-	length  int // length of the value before the change
-	patches uint32
+	offset       int
+	overwritten  []byte
+	oldValueLen  int // length of the value before the change
+	oldPatchCost uint32
 }
 
 // Patch writes part at offset into the value of a live key. If part begins after the end of the
 // value, zeros fill the gap. whole is the current value, as Load returned it. Patch copies part,
 // which must not alias the value.
-func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
+func (tx *Tx) Patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset int, part []byte) {
 	tx.patch(ks, key, a, whole, offset, part, false)
 }
 
 // PatchLong is Patch, but allows a long value additional patches up to its own length. So a value
 // that was built from patches, as a staged string is, is not rewritten for that reason.
-func (tx *Tx) PatchLong(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
+func (tx *Tx) PatchLong(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset int, part []byte) {
 	tx.patch(ks, key, a, whole, offset, part, true)
 }
 
-func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte, long bool) {
-	s, rev := tx.s, tx.Revision()
+func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset int, part []byte, long bool) {
+	s, rev := tx.store, tx.Revision()
 	ref, c := s.find(ks, key)
 	if c == nil || !c.live() || c.collection() || len(whole) != int(c.valueLen) {
 		panic(fmt.Sprintf("mvcc: patch of key %q of keyspace %d, which has no value of %d bytes", key, ks, len(whole)))
@@ -89,21 +89,21 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 	}
 	old := c.attr()
 	u := tx.addUndo(undoVersion, ref)
-	u.old = *c
+	u.previousCell = *c
 	s.retireVersion(ref, c, rev, false)
 	s.nextVersion(tx.space(ks), c, rev, a)
-	if largePrefix+length > s.values.Capacity(slab.Ref(c.value)) {
-		s.values.Grow(slab.Ref(c.value), largePrefix+length+LongString/growthDivisor)
+	if largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
+		s.valueArena.Grow(slab.SlotRef(c.valueOrHandle), largePrefix+length+LongString/growthDivisor)
 	}
-	if c.cold() || largePrefix+length > s.values.Capacity(slab.Ref(c.value)) {
-		u.freeOld, u.freeNew = true, true
+	if c.cold() || largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
+		u.freeOldOnCommit, u.freeNewOnRollback = true, true
 		if slot := s.lengthen(c, len(whole), length); cold.MayHaveGaps() {
 			s.loadInto(slot, &cold)
 		} else {
 			copySparse(slot, whole)
 		}
 	} else {
-		s.pinnedValues.save(slab.Ref(c.value), min(offset, len(whole)), offset+len(part))
+		s.pinnedValues.save(slab.SlotRef(c.valueOrHandle), min(offset, len(whole)), offset+len(part))
 		tx.savePatchUndo(ref, c, offset, min(len(part), max(0, len(whole)-offset)))
 	}
 	c.valueLen = uint32(length)
@@ -121,10 +121,10 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 // saveRowValue copies a value whose v row is in this transaction before the value is changed, since
 // Commit writes such rows from memory.
 func (tx *Tx) saveRowValue(rev Revision, value []byte) {
-	for i := len(tx.rows) - 1; ; i-- {
-		if r := &tx.rows[i]; r.kind == 'v' && r.rev == rev {
-			tx.savedRows = append(tx.savedRows, bytes.Clone(value))
-			r.id = uint64(len(tx.savedRows))
+	for i := len(tx.pendingRows) - 1; ; i-- {
+		if r := &tx.pendingRows[i]; r.kind == 'v' && r.rev == rev {
+			tx.savedRowValues = append(tx.savedRowValues, bytes.Clone(value))
+			r.leaseOrSavedRowID = uint64(len(tx.savedRowValues))
 			return
 		}
 	}
@@ -136,15 +136,15 @@ const growthDivisor = 8
 
 // lengthen gives the cell a slot for a value that grows to that length. The caller fills it, and
 // frees the old slot.
-func (h *heap) lengthen(c *cell, had, length int) []byte {
+func (h *indexMemory) lengthen(c *keyCell, had, length int) []byte {
 	row, capacity := h.valueRow(c), length
 	if length > had {
 		capacity += length / growthDivisor
 	}
 	slot := h.allocValue(capacity)
-	b := h.values.Bytes(slot, largePrefix+length)
+	b := h.valueArena.Bytes(slot, largePrefix+length)
 	putRevision(b, row)
-	c.value = uint64(slot)
+	c.valueOrHandle = uint64(slot)
 	c.flags &^= cellCold
 	return b[largePrefix:]
 }
@@ -154,7 +154,7 @@ const gapBytesMin = 16 << 20
 
 // MayHaveGaps reports whether the value is long, and may take far less memory than its length when
 // it is loaded.
-func (it *Item) MayHaveGaps() bool { return it.patches != 0 && it.Len >= gapBytesMin }
+func (it *Item) MayHaveGaps() bool { return it.patchCost != 0 && it.ValueLen >= gapBytesMin }
 
 // notifyGaps calls Options.OnSparseCopy if the gaps are large enough to matter.
 func (s *Store) notifyGaps(value []byte, bytes int) {
@@ -166,10 +166,10 @@ func (s *Store) notifyGaps(value []byte, bytes int) {
 // loadInto reads a value into a zeroed slot. That is faster than searching a loaded value for the
 // few pages that are not zero.
 func (s *Store) loadInto(slot []byte, it *Item) {
-	row, err := readRow(s.db, 'v', it.row)
+	row, err := readRow(s.db, 'v', it.valueRowRev)
 	if err == nil {
 		copySparse(slot, row)
-		_, err = s.patch(s.db, slot[:it.Len], it)
+		_, err = s.patch(s.db, slot[:it.ValueLen], it)
 	}
 	if err != nil {
 		panic(fmt.Sprintf("mvcc: value of key %q, which was read a moment ago: %v", it.Key, err))
@@ -198,39 +198,39 @@ const sparsePage = 4096
 var zeros [sparsePage]byte
 
 // savePatchUndo saves n bytes of a cell's value before they are overwritten.
-func (tx *Tx) savePatchUndo(ref uint32, c *cell, at, n int) {
+func (tx *Tx) savePatchUndo(ref uint32, c *keyCell, at, n int) {
 	var old []byte
 	if n > 0 {
-		old = tx.copyBytes(tx.s.value(c)[at : at+n])
+		old = tx.copyBytes(tx.store.value(c)[at : at+n])
 	}
-	tx.addUndo(undoPatch, ref).element = len(tx.patched)
-	tx.patched = append(ensureCapacity(tx.patched, 1), patchUndo{at, old, int(c.valueLen), tx.s.patches(c)})
+	tx.addUndo(undoPatch, ref).detailIndex = len(tx.patchUndos)
+	tx.patchUndos = append(ensureCapacity(tx.patchUndos, 1), patchUndo{at, old, int(c.valueLen), tx.store.patches(c)})
 }
 
-func (tx *Tx) rollBackPatch(u *undo) {
-	p := &tx.patched[u.element]
-	c := tx.s.cell(u.ref)
-	value := tx.s.value(c)
-	tx.s.pinnedValues.save(slab.Ref(c.value), p.at, p.at+len(p.old))
-	copy(value[p.at:], p.old)
-	if len(value) > p.length {
-		tx.s.pinnedValues.save(slab.Ref(c.value), p.length, len(value))
-		clear(value[max(p.at, p.length):]) // the spare capacity after a value in its slot stays zero
+func (tx *Tx) rollBackPatch(u *undoEntry) {
+	p := &tx.patchUndos[u.detailIndex]
+	c := tx.store.cell(u.keyHandle)
+	value := tx.store.value(c)
+	tx.store.pinnedValues.save(slab.SlotRef(c.valueOrHandle), p.offset, p.offset+len(p.overwritten))
+	copy(value[p.offset:], p.overwritten)
+	if len(value) > p.oldValueLen {
+		tx.store.pinnedValues.save(slab.SlotRef(c.valueOrHandle), p.oldValueLen, len(value))
+		clear(value[max(p.offset, p.oldValueLen):]) // the spare capacity after a value in its slot stays zero
 	}
-	tx.s.setPatches(c, p.patches)
-	tx.patched = tx.patched[:u.element]
+	tx.store.setPatches(c, p.oldPatchCost)
+	tx.patchUndos = tx.patchUndos[:u.detailIndex]
 }
 
 // patches returns the cost of the patches of the cell's value; 0 if the value equals its row.
-func (h *heap) patches(c *cell) uint32 {
+func (h *indexMemory) patches(c *keyCell) uint32 {
 	if !c.large() {
 		return 0
 	}
-	return getUint32(h.values.Bytes(slab.Ref(c.value), largePrefix)[patchesAt:])
+	return getUint32(h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:])
 }
 
-func (h *heap) setPatches(c *cell, n uint32) {
-	putUint32(h.values.Bytes(slab.Ref(c.value), largePrefix)[patchesAt:], n)
+func (h *indexMemory) setPatches(c *keyCell, n uint32) {
+	putUint32(h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:], n)
 }
 
 const patchKeyLen = 1 + 2*(rowKeyLen-1)
@@ -242,14 +242,17 @@ func appendPatchKey(dst []byte, row, rev Revision) []byte {
 }
 
 func (tx *Tx) writePatch(of, rev Revision, offset int, part []byte) {
-	from := len(tx.buf)
-	tx.buf = append(binary.AppendUvarint(ensureCapacity(tx.buf, binary.MaxVarintLen64+len(part)), uint64(offset)), part...)
-	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: 'p', rev: rev, of: of, from: from, to: len(tx.buf)})
+	from := len(tx.rowBuf)
+	tx.rowBuf = append(binary.AppendUvarint(ensureCapacity(tx.rowBuf, binary.MaxVarintLen64+len(part)), uint64(offset)), part...)
+	tx.pendingRows = append(ensureCapacity(tx.pendingRows, 1), pendingRow{
+		kind: 'p', rev: rev, patchedRowRev: of, bufStart: from, bufEnd: len(tx.rowBuf),
+	})
 }
 
 // removePatches deletes the patches of a row.
 func (b *Batch) removePatches(row Revision) {
-	if err := b.db.DeleteRange(appendRowKey(nil, 'p', row), appendRowKey(nil, 'p', Revision{row.Main, row.Sub + 1}), nil); err != nil {
+	if err := b.pebbleBatch.DeleteRange(appendRowKey(nil, 'p', row), appendRowKey(nil, 'p', Revision{row.Main, row.Sub + 1}),
+		nil); err != nil {
 		panic("mvcc: " + err.Error()) // as in finish
 	}
 }
@@ -257,16 +260,18 @@ func (b *Batch) removePatches(row Revision) {
 // patch applies the patches of the item's version to a value from disk.
 func (s *Store) patch(db pebble.Reader, value []byte, it *Item) (_ []byte, err error) {
 	rows, err := db.NewIter(&pebble.IterOptions{
-		LowerBound: appendRowKey(nil, 'p', it.row), UpperBound: appendPatchKey(nil, it.row, Revision{it.Mod.Main, it.Mod.Sub + 1}),
+		LowerBound: appendRowKey(nil, 'p', it.valueRowRev), UpperBound: appendPatchKey(nil, it.valueRowRev, Revision{
+			it.ModRev.Main, it.ModRev.Sub + 1,
+		}),
 	})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
-	if it.Len > len(value) {
-		longer := slab.Zeros(it.Len)
+	if it.ValueLen > len(value) {
+		longer := slab.Zeros(it.ValueLen)
 		copy(longer, value)
-		s.notifyGaps(longer, it.Len-len(value)-int(it.patches)*(sparsePage/patchCost)) // the shortest patch touches a page
+		s.notifyGaps(longer, it.ValueLen-len(value)-int(it.patchCost)*(sparsePage/patchCost)) // the shortest patch touches a page
 		value = longer
 	}
 	found := uint32(0)
@@ -280,7 +285,7 @@ func (s *Store) patch(db pebble.Reader, value []byte, it *Item) (_ []byte, err e
 	if err := rows.Error(); err != nil {
 		return nil, err
 	}
-	if found != it.patches {
+	if found != it.patchCost {
 		return nil, errNoRow // compaction has passed the version since its row was read
 	}
 	return value, nil

@@ -44,9 +44,9 @@ const (
 
 // releasedTrees holds the trees of collections that their readers have released.
 type releasedTrees struct {
-	pending atomic.Bool
-	mu      sync.Mutex // innermost of all locks
-	roots   []ranked.Root
+	hasPending atomic.Bool
+	mu         sync.Mutex // innermost of all locks
+	roots      []ranked.Root
 }
 
 // Pin is Collection for long walks. The elements stay unchanged, and valid without any lock, until
@@ -57,66 +57,68 @@ type releasedTrees struct {
 // passed the view meanwhile, and ErrRebuildTooLarge if the collection uses too much memory. pinned
 // lists the collections that the caller has not released yet. Only one reader at a time may have
 // large historical collections: others wait in Pin until it has released all of them.
-func (v View) Pin(it Item, pause Pause, pinned ...Collection) (c Collection, err error) {
-	s := v.s
-	h := &pin{pause: pause}
+func (v View) Pin(it Item, pause ReadLockPause, pinned ...Collection) (c Collection, err error) {
+	s := v.store
+	h := &collectionPin{pauseReadLock: pause}
 	if v.needsLargeRebuild(it) && !slices.ContainsFunc(pinned, func(c Collection) bool { return c.pin.holdsRebuildLock }) {
 		it.Key = bytes.Clone(it.Key)
-		pause.during(s.rebuilding.Lock)
+		pause.during(s.largeRebuildMu.Lock)
 		h.holdsRebuildLock = true
 		defer func() {
 			if err != nil {
-				s.rebuilding.Unlock()
+				s.largeRebuildMu.Unlock()
 			}
 		}()
 		if err := v.Err(); err != nil {
 			return Collection{}, err
 		}
 	}
-	k := s.collection(it.coll)
+	k := s.collection(it.collectionHandle)
 	if k.flags&collCold != 0 {
-		h.rows = s.db.NewSnapshot()
+		h.diskSnapshot = s.db.NewSnapshot()
 	}
-	if k.modMain > v.main {
-		if c, err = s.rebuildCollection(it, v.main, pause); err != nil {
+	if k.modRevMain > v.mainRev {
+		if c, err = s.rebuildCollection(it, v.mainRev, pause); err != nil {
 			return Collection{}, cmp.Or(err, h.end())
 		}
 	} else {
-		c = s.open(s.forest, k, s.forest.Clone(k.root), s.forest.Clone(k.secondary))
+		c = s.open(s.elementTrees, k, s.elementTrees.Clone(k.elementTree), s.elementTrees.Clone(k.secondaryTree))
 	}
-	c.pin, c.Scores.pin, c.Meta.pin, c.Deadlines.pin = h, h, h, h
+	c.pin, c.ByScore.pin, c.StreamMeta.pin, c.ByDeadline.pin = h, h, h, h
 	return c, nil
 }
 
 // NeedsRebuild reports whether the item's collection has changed since the view's revision, so that
 // opening it reads the disk.
-func (v View) NeedsRebuild(it Item) bool { return v.s.collection(it.coll).modMain > v.main }
+func (v View) NeedsRebuild(it Item) bool {
+	return v.store.collection(it.collectionHandle).modRevMain > v.mainRev
+}
 
 // needsLargeRebuild reports whether the view needs a historical collection with many elements or
 // changes.
 func (v View) needsLargeRebuild(it Item) bool {
-	k := v.s.collection(it.coll)
-	if k.modMain <= v.main {
+	k := v.store.collection(it.collectionHandle)
+	if k.modRevMain <= v.mainRev {
 		return false
 	}
-	_, seq := v.s.changeAt(k, v.main)
-	return k.flags&collTrimmed != 0 || v.s.forest.Len(k.root)+int(k.changes-seq) >= largeRebuildMin
+	_, seq := v.store.changeAt(k, v.mainRev)
+	return k.flags&collTrimmed != 0 || v.store.elementTrees.Len(k.elementTree)+int(k.changeCount-seq) >= largeRebuildMin
 }
 
-// Pause releases the caller's read lock until resume is called. Pauses may nest, and then the inner
-// ones do nothing.
+// ReadLockPause releases the caller's read lock until resume is called. Pauses may nest, and then
+// the inner ones do nothing.
 //
 // It does not take the work as a function, because the callback of every walk would then have to
 // live on the heap.
-type Pause func() (resume func())
+type ReadLockPause func() (resume func())
 
-func (p Pause) during(work func()) {
+func (p ReadLockPause) during(work func()) {
 	defer p()()
 	work()
 }
 
 // Pause returns a Pause for one reader that holds RLock.
-func (s *Store) Pause() Pause {
+func (s *Store) Pause() ReadLockPause {
 	depth := 0
 	resume := func() {
 		if depth--; depth == 0 {
@@ -131,18 +133,18 @@ func (s *Store) Pause() Pause {
 	}
 }
 
-// pin is the state that the trees of a pinned collection share.
-type pin struct {
-	pause            Pause
-	holdsRebuildLock bool             // it holds Store.rebuilding
-	rows             *pebble.Snapshot // preserves cold values, whose records compaction may free meanwhile; nil if there are none
+// collectionPin is the state that the trees of a pinned collection share.
+type collectionPin struct {
+	pauseReadLock    ReadLockPause
+	holdsRebuildLock bool             // it holds Store.largeRebuildMu
+	diskSnapshot     *pebble.Snapshot // preserves cold values, whose records compaction may free meanwhile; nil if there are none
 }
 
-func (h *pin) end() error {
-	if h.rows == nil {
+func (h *collectionPin) end() error {
+	if h.diskSnapshot == nil {
 		return nil
 	}
-	return h.rows.Close()
+	return h.diskSnapshot.Close()
 }
 
 // Release unpins the collection. It needs no lock, but the store must be open.
@@ -153,38 +155,38 @@ func (c Collection) Release() {
 	if err := c.pin.end(); err != nil {
 		panic(fmt.Sprintf("mvcc: end a snapshot: %v", err)) // this happens if the collection has already been released
 	}
-	if c.f == c.s.forest { // otherwise it has its own memory
-		c.s.releaseTrees(c.root, c.Scores.root, c.Meta.root, c.Deadlines.root)
+	if c.forest == c.store.elementTrees { // otherwise it has its own memory
+		c.store.releaseTrees(c.root, c.ByScore.root, c.StreamMeta.root, c.ByDeadline.root)
 	}
 	if c.pin.holdsRebuildLock {
-		c.s.rebuilding.Unlock()
+		c.store.largeRebuildMu.Unlock()
 	}
 }
 
 func (s *Store) releaseTrees(roots ...ranked.Root) {
-	s.released.mu.Lock()
-	s.released.roots = append(s.released.roots, roots...)
-	s.released.mu.Unlock()
-	s.released.pending.Store(true)
+	s.releasedTrees.mu.Lock()
+	s.releasedTrees.roots = append(s.releasedTrees.roots, roots...)
+	s.releasedTrees.mu.Unlock()
+	s.releasedTrees.hasPending.Store(true)
 }
 
 // sweep frees part of the trees that readers have released.
 func (s *Store) sweep() {
-	if s.released.pending.Load() {
-		s.released.pending.Store(false) // before reading the list, so that a reader that appends later sets it again
-		s.released.mu.Lock()
-		for i := range s.released.roots {
-			s.forest.Discard(&s.released.roots[i])
+	if s.releasedTrees.hasPending.Load() {
+		s.releasedTrees.hasPending.Store(false) // before reading the list, so that a reader that appends later sets it again
+		s.releasedTrees.mu.Lock()
+		for i := range s.releasedTrees.roots {
+			s.elementTrees.Discard(&s.releasedTrees.roots[i])
 		}
-		s.released.roots = s.released.roots[:0]
-		s.released.mu.Unlock()
+		s.releasedTrees.roots = s.releasedTrees.roots[:0]
+		s.releasedTrees.mu.Unlock()
 	}
-	s.forest.Sweep(sweepPerTx)
-	s.pinnedValues.sweep(s.values)
+	s.elementTrees.Sweep(sweepPerTx)
+	s.pinnedValues.sweep(s.valueArena)
 }
 
 // walkPinned is Ascend for a step of 1, and Descend for -1.
-func (t Tree) walkPinned(rank, step int, fn func(*Element) bool) {
+func (t ElementTree) walkPinned(rank, step int, fn func(*Element) bool) {
 	n, size, long := 0, 0, false
 	t.walk(rank, step, func(e *Element) bool {
 		size += len(e.Name) + e.Len()
@@ -195,48 +197,51 @@ func (t Tree) walkPinned(rank, step int, fn func(*Element) bool) {
 		return fn(e)
 	})
 	if long {
-		t.pin.pause.during(func() { t.walk(rank+n*step, step, fn) })
+		t.pin.pauseReadLock.during(func() { t.walk(rank+n*step, step, fn) })
 	}
 }
 
-func (t Tree) walk(rank, step int, fn func(*Element) bool) {
+func (t ElementTree) walk(rank, step int, fn func(*Element) bool) {
 	if step > 0 {
-		t.f.Ascend(t.root, rank, fn)
+		t.forest.Ascend(t.root, rank, fn)
 	} else {
-		t.f.Descend(t.root, rank, fn)
+		t.forest.Descend(t.root, rank, fn)
 	}
 }
 
 // rebuildCollection makes the collection as of the end of main, in memory of its own.
-func (s *Store) rebuildCollection(it Item, main uint64, pause Pause) (Collection, error) {
-	r := rebuild{s: s, it: it, main: main, pause: pause, x: &index{heap: heap{forest: newPrivateForest()}}}
-	k := s.collection(it.coll)
-	live := Tree{f: s.forest, root: k.root}
+func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause) (Collection, error) {
+	r := collectionRebuild{store: s, item: it, targetRev: main, pauseReadLock: pause, index: &keyIndex{
+		indexMemory: indexMemory{elementTrees: newPrivateForest()},
+	}}
+	k := s.collection(it.collectionHandle)
+	live := ElementTree{forest: s.elementTrees, root: k.elementTree}
 	if pause != nil {
-		r.it.Key = bytes.Clone(it.Key)
-		live = Tree{s.forest, s.forest.Clone(k.root), &pin{pause: pause}}
+		r.item.Key = bytes.Clone(it.Key)
+		live = ElementTree{s.elementTrees, s.elementTrees.Clone(k.elementTree), &collectionPin{pauseReadLock: pause}}
 		defer s.releaseTrees(live.root)
 	}
 	r.result = *k
-	r.result.root, r.result.secondary, r.result.volatile = ranked.Make(layout(it.Type)), ranked.Make(secondaryLayout(it.Type)), 0
-	newestOld := k.history
-	var meta Tree
+	r.result.elementTree, r.result.secondaryTree, r.result.expiringElementCount = ranked.Make(layout(it.Type)),
+		ranked.Make(secondaryLayout(it.Type)), 0
+	newestOld := k.newestOldElement
+	var meta ElementTree
 	if it.Type.HasMeta() {
-		meta = Tree{f: s.forest, root: k.secondary}
+		meta = ElementTree{forest: s.elementTrees, root: k.secondaryTree}
 		if pause != nil {
-			meta = Tree{s.forest, s.forest.Clone(k.secondary), live.pin}
+			meta = ElementTree{s.elementTrees, s.elementTrees.Clone(k.secondaryTree), live.pin}
 			defer s.releaseTrees(meta.root)
 		}
 	}
 	live.Ascend(0, func(e *Element) bool {
-		if e.Main <= main {
+		if e.RevMain <= main {
 			r.put(e, false)
 		}
 		return !r.tooLarge()
 	})
-	if meta.f != nil {
+	if meta.forest != nil {
 		meta.Ascend(0, func(e *Element) bool {
-			if e.Main <= main {
+			if e.RevMain <= main {
 				r.put(e, true)
 			}
 			return !r.tooLarge()
@@ -248,63 +253,63 @@ func (s *Store) rebuildCollection(it Item, main uint64, pause Pause) (Collection
 	if err := r.addOldVersions(newestOld); err != nil {
 		return Collection{}, err
 	}
-	return s.open(r.x.forest, &r.result, r.result.root, r.result.secondary), nil
+	return s.open(r.index.elementTrees, &r.result, r.result.elementTree, r.result.secondaryTree), nil
 }
 
-// rebuild is a historical collection under construction.
-type rebuild struct {
-	s      *Store
-	it     Item
-	main   uint64
-	pause  Pause
-	x      *index
-	result collection
+// collectionRebuild is a historical collection under construction.
+type collectionRebuild struct {
+	store         *Store
+	item          Item
+	targetRev     uint64
+	pauseReadLock ReadLockPause
+	index         *keyIndex
+	result        collectionHeader
 }
 
-func (r *rebuild) put(e *Element, meta bool) {
+func (r *collectionRebuild) put(e *Element, meta bool) {
 	if meta {
-		r.x.forest.Put(&r.result.secondary, e)
+		r.index.elementTrees.Put(&r.result.secondaryTree, e)
 		return
 	}
 	r.result.countVolatile(nil, e)
-	r.x.putElement(&r.result, e, nil, false)
+	r.index.putElement(&r.result, e, nil, false)
 }
 
 // tooLarge reports whether the collection exceeds its memory limit.
-func (r *rebuild) tooLarge() bool {
-	f := r.x.forest
-	return f.Bytes(r.result.root)+f.Bytes(r.result.secondary) > cmp.Or(r.s.o.RebuildBytesMax, rebuildBytesDefault)
+func (r *collectionRebuild) tooLarge() bool {
+	f := r.index.elementTrees
+	return f.Bytes(r.result.elementTree)+f.Bytes(r.result.secondaryTree) > cmp.Or(r.store.o.RebuildBytesMax, rebuildBytesDefault)
 }
 
 // addOldVersions adds the elements that were live at r.main and no longer are, starting at the
 // newest old version.
-func (r *rebuild) addOldVersions(ref uint32) error {
-	s, n := r.s, 0
+func (r *collectionRebuild) addOldVersions(ref uint32) error {
+	s, n := r.store, 0
 	for ref != 0 {
-		if r.main < s.compacted {
+		if r.targetRev < s.compactedRev {
 			return ErrCompacted // the old version may have been freed
 		}
 		p := s.oldElement(ref)
-		if p.toMain <= r.main {
+		if p.toRevMain <= r.targetRev {
 			break
 		}
 		if p.flags&oldIsTrim != 0 {
 			if err := r.addTrimmed(ref); err != nil {
 				return err
 			}
-		} else if p.flags&oldAbsent == 0 && p.fromMain <= r.main {
-			r.put(s.readElementRecord(r.it.Key, p.from()))
+		} else if p.flags&oldAbsent == 0 && p.fromRevMain <= r.targetRev {
+			r.put(s.readElementRecord(r.item.Key, p.from()))
 			if r.tooLarge() {
 				return ErrRebuildTooLarge
 			}
 		}
-		if n++; n%lockedWalkElementsMax == 0 && r.pause != nil {
-			r.pause.during(func() {})
-			if r.main < s.compacted {
+		if n++; n%lockedWalkElementsMax == 0 && r.pauseReadLock != nil {
+			r.pauseReadLock.during(func() {})
+			if r.targetRev < s.compactedRev {
 				return ErrCompacted
 			}
 		}
-		ref = s.collection(p.owner).older(p) // after the pause: p is above the view and stays, but older versions may be freed
+		ref = s.collection(p.ownerKeyCell).older(p) // after the pause: p is above the view and stays, but older versions may be freed
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func text(c Collection) string {
 		if err != nil {
 			panic(err)
 		}
-		fmt.Fprintf(&b, "%s=%.20s@%d ", e.Name, value, e.Main)
+		fmt.Fprintf(&b, "%s=%.20s@%d ", e.Name, value, e.RevMain)
 		return true
 	})
 	return b.String()
@@ -26,9 +26,9 @@ func text(c Collection) string {
 // fill makes a hash of n fields, some of them long.
 func fill(key string, n int) func(*Tx) {
 	return func(tx *Tx) {
-		it := tx.Make(1, []byte(key), Attr{Type: Hash})
+		it := tx.Make(1, []byte(key), KeyAttrs{Type: Hash})
 		for i := range n {
-			tx.PutElement(it.Ref, Element{Name: fmt.Append(nil, "f", i), Value: fmt.Append(nil, i, strings.Repeat("v", i%700))})
+			tx.PutElement(it.KeyHandle, Element{Name: fmt.Append(nil, "f", i), Value: fmt.Append(nil, i, strings.Repeat("v", i%700))})
 		}
 	}
 }
@@ -36,8 +36,8 @@ func fill(key string, n int) func(*Tx) {
 func edit(key string, i int) func(*Tx) {
 	return func(tx *Tx) {
 		it, _ := tx.Lookup(1, []byte(key))
-		tx.PutElement(it.Ref, Element{Name: fmt.Append(nil, "f", i%4000), Value: []byte("changed")})
-		tx.DeleteElement(it.Ref, Element{Name: fmt.Append(nil, "f", (i*7)%4000)})
+		tx.PutElement(it.KeyHandle, Element{Name: fmt.Append(nil, "f", i%4000), Value: []byte("changed")})
+		tx.DeleteElement(it.KeyHandle, Element{Name: fmt.Append(nil, "f", (i*7)%4000)})
 	}
 }
 
@@ -93,12 +93,12 @@ func TestPinDuringApply(t *testing.T) {
 	}
 	readers.Wait()
 	apply(t, s, del("h"))
-	compact(t, s, s.current)
+	compact(t, s, s.currentRev)
 	for range 100 { // a few nodes with each
 		apply(t, s, func(*Tx) {})
 	}
-	if n := s.leaves.Stats().Slots + s.colls.Stats().Slots; n != 0 || s.forest.Heap() > 1<<12 {
-		t.Errorf("%d leaves and collections, %d bytes of nodes are left", n, s.forest.Heap())
+	if n := s.leafArena.Stats().UsedSlots + s.collectionArena.Stats().UsedSlots; n != 0 || s.elementTrees.Heap() > 1<<12 {
+		t.Errorf("%d leaves and collections, %d bytes of nodes are left", n, s.elementTrees.Heap())
 	}
 }
 
@@ -117,8 +117,8 @@ func TestPinOfCompactedView(t *testing.T) {
 	apply(t, s, edit("h", 1))
 	v := must2(s.At(1))
 	if _, err := v.Pin(must3(v.Lookup(1, []byte("h"))), func() func() {
-		if s.compacted == 0 {
-			compact(t, s, s.current)
+		if s.compactedRev == 0 {
+			compact(t, s, s.currentRev)
 		}
 		return noopPause()
 	}); !errors.Is(err, ErrCompacted) {
@@ -142,8 +142,8 @@ func TestOneRebuildAtATime(t *testing.T) {
 		c, err := v.Pin(must3(v.Lookup(1, []byte(key))), func() func() {
 			s.RUnlock()
 			return func() {
-				if s.rebuilding.TryLock() { // it does not need the lock
-					s.rebuilding.Unlock()
+				if s.largeRebuildMu.TryLock() { // it does not need the lock
+					s.largeRebuildMu.Unlock()
 				} else if !begun { // it has waited for the lock
 					begun = true
 					lockWaits.Add(1)
@@ -192,11 +192,11 @@ func TestOneReaderOfLargeRebuilds(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Release()
-	if s.rebuilding.TryLock() {
+	if s.largeRebuildMu.TryLock() {
 		t.Error("others may read a large collection of the past while one is held")
 	}
 	a.Release()
-	if !s.rebuilding.TryLock() {
+	if !s.largeRebuildMu.TryLock() {
 		t.Error("others may not read a large collection of the past though none is held")
 	}
 }
@@ -223,9 +223,9 @@ func TestRebuildTooLarge(t *testing.T) {
 			t.Errorf("Hold of %d bytes, where %d are allowed: %v, want %v", size, c.bytesMax, err, c.want)
 		}
 		pinned.Release()
-		if !s.rebuilding.TryLock() {
+		if !s.largeRebuildMu.TryLock() {
 			t.Fatal("others may not read a large collection of the past though none is held")
 		}
-		s.rebuilding.Unlock()
+		s.largeRebuildMu.Unlock()
 	}
 }

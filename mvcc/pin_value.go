@@ -25,33 +25,33 @@ const (
 
 // PinnedValue is a string as it was at one moment. It needs no lock, but the store must be open.
 type PinnedValue struct {
-	registry *pinnedValues // nil if value is a copy
-	slot     slab.Ref
+	registry *pinnedValueRegistry // nil if value is a copy
+	slot     slab.SlotRef
 	value    []byte
 
-	mu    sync.Mutex     // held while a page of value is read or saved; locked after pinnedValues.mu
-	saved map[int][]byte // pages that have changed, by number
+	mu            sync.Mutex     // held while a page of value is read or saved; locked after pinnedValues.mu
+	originalPages map[int][]byte // pages that have changed, by number
 }
 
-// pinnedValues tracks the readers of each slot.
-type pinnedValues struct {
-	needsSweep atomic.Bool // a reader has left since the last sweep
-	mu         sync.Mutex
-	readers    map[slab.Ref][]*PinnedValue
-	orphans    []slab.Ref // slots that no key has any more
+// pinnedValueRegistry tracks the readers of each slot.
+type pinnedValueRegistry struct {
+	needsSweep    atomic.Bool // a reader has left since the last sweep
+	mu            sync.Mutex
+	readersBySlot map[slab.SlotRef][]*PinnedValue
+	orphanedSlots []slab.SlotRef // slots that no key has any more
 }
 
 // PinValue pins the value of a resident string, until Release.
 func (v View) PinValue(it Item) *PinnedValue {
-	c := v.s.validCell(it.Ref)
-	if it.Len < PinnedLenMin || c == nil || c.mod() != it.Mod {
+	c := v.store.validCell(it.KeyHandle)
+	if it.ValueLen < PinnedLenMin || c == nil || c.mod() != it.ModRev {
 		return &PinnedValue{value: bytes.Clone(it.Value)}
 	}
-	all := v.s.pinnedValues
-	h := &PinnedValue{registry: all, slot: slab.Ref(c.value), value: it.Value, saved: map[int][]byte{}}
+	all := v.store.pinnedValues
+	h := &PinnedValue{registry: all, slot: slab.SlotRef(c.valueOrHandle), value: it.Value, originalPages: map[int][]byte{}}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.readers[h.slot] = append(all.readers[h.slot], h)
+	all.readersBySlot[h.slot] = append(all.readersBySlot[h.slot], h)
 	return h
 }
 
@@ -65,7 +65,7 @@ func (h *PinnedValue) Len() int { return len(h.value) }
 func (h *PinnedValue) Read(dst []byte, at int) {
 	for len(dst) > 0 {
 		h.mu.Lock()
-		page, changed := h.saved[at/pinnedPageBytes]
+		page, changed := h.originalPages[at/pinnedPageBytes]
 		if !changed {
 			page = h.page(at / pinnedPageBytes)
 		}
@@ -106,28 +106,28 @@ func (h *PinnedValue) Release() {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.readers[h.slot] = slices.DeleteFunc(all.readers[h.slot], func(r *PinnedValue) bool { return r == h })
-	if len(all.readers[h.slot]) == 0 {
-		delete(all.readers, h.slot)
+	all.readersBySlot[h.slot] = slices.DeleteFunc(all.readersBySlot[h.slot], func(r *PinnedValue) bool { return r == h })
+	if len(all.readersBySlot[h.slot]) == 0 {
+		delete(all.readersBySlot, h.slot)
 		all.needsSweep.Store(true)
 	}
 }
 
 // save is called before the bytes from..to of the value in a slot are overwritten.
-func (all *pinnedValues) save(slot slab.Ref, from, to int) {
+func (all *pinnedValueRegistry) save(slot slab.SlotRef, from, to int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for number := from / pinnedPageBytes; number*pinnedPageBytes < to; number++ {
 		var old []byte // readers share one copy
-		for _, h := range all.readers[slot] {
-			if max(from, number*pinnedPageBytes) >= len(h.value) || h.saved[number] != nil {
+		for _, h := range all.readersBySlot[slot] {
+			if max(from, number*pinnedPageBytes) >= len(h.value) || h.originalPages[number] != nil {
 				continue
 			}
 			if page := h.page(number); len(page) != len(old) {
 				old = bytes.Clone(page)
 			}
 			h.mu.Lock()
-			h.saved[number] = old
+			h.originalPages[number] = old
 			h.mu.Unlock()
 		}
 	}
@@ -135,27 +135,27 @@ func (all *pinnedValues) save(slot slab.Ref, from, to int) {
 
 // deferFree reports whether a slot that is about to be freed has readers. If so, sweep frees it
 // later.
-func (all *pinnedValues) deferFree(slot slab.Ref) bool {
+func (all *pinnedValueRegistry) deferFree(slot slab.SlotRef) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	_, read := all.readers[slot]
+	_, read := all.readersBySlot[slot]
 	if read {
-		all.orphans = append(all.orphans, slot)
+		all.orphanedSlots = append(all.orphanedSlots, slot)
 	}
 	return read
 }
 
-func (all *pinnedValues) sweep(values *slab.Arena) {
+func (all *pinnedValueRegistry) sweep(values *slab.Arena) {
 	if all.needsSweep.Load() {
 		all.freeOrphans(values)
 	}
 }
 
-func (all *pinnedValues) freeOrphans(values *slab.Arena) {
+func (all *pinnedValueRegistry) freeOrphans(values *slab.Arena) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.orphans = slices.DeleteFunc(all.orphans, func(slot slab.Ref) bool {
-		_, read := all.readers[slot]
+	all.orphanedSlots = slices.DeleteFunc(all.orphanedSlots, func(slot slab.SlotRef) bool {
+		_, read := all.readersBySlot[slot]
 		if !read {
 			values.Free(slot)
 		}

@@ -16,11 +16,11 @@ func TestPinnedValues(t *testing.T) {
 	var checks []func()
 	hold := func() {
 		it := must3(s.View().Lookup(1, key))
-		h, want, from := s.View().PinValue(it), bytes.Clone(it.Value), chance.IntN(it.Len)
+		h, want, from := s.View().PinValue(it), bytes.Clone(it.Value), chance.IntN(it.ValueLen)
 		read := func() {
 			got := make([]byte, h.Len()-from)
 			if h.Read(got, from); !bytes.Equal(got, want[from:]) {
-				t.Errorf("the value held at %v has changed", it.Mod)
+				t.Errorf("the value held at %v has changed", it.ModRev)
 			}
 		}
 		readers.Go(read)
@@ -29,16 +29,16 @@ func TestPinnedValues(t *testing.T) {
 	for i := range 300 {
 		apply(t, s, func(tx *Tx) {
 			if i%50 == 0 {
-				tx.Put(1, key, Attr{Type: String}, bytes.Repeat([]byte{byte(i)}, 500+i*400))
+				tx.Put(1, key, KeyAttrs{Type: String}, bytes.Repeat([]byte{byte(i)}, 500+i*400))
 			}
-			var mark Mark
+			var mark Savepoint
 			tx.MarkIn(&mark)
 			whole, err := tx.Load(must3(tx.Lookup(1, key)))
 			if err != nil {
 				t.Fatal(err)
 			}
 			at := []int{chance.IntN(len(whole)), len(whole) - 1, len(whole) + 9}[chance.IntN(3)]
-			tx.Patch(1, key, Attr{Type: String}, whole, at, bytes.Repeat([]byte{byte(i)}, 1+chance.IntN(3000)))
+			tx.Patch(1, key, KeyAttrs{Type: String}, whole, at, bytes.Repeat([]byte{byte(i)}, 1+chance.IntN(3000)))
 			if hold(); chance.IntN(4) == 0 {
 				tx.Rollback(mark)
 			}
@@ -48,13 +48,13 @@ func TestPinnedValues(t *testing.T) {
 		}
 	}
 	apply(t, s, del("k"))
-	compact(t, s, s.current)
+	compact(t, s, s.currentRev)
 	readers.Wait()
 	for _, check := range checks {
 		check()
 	}
 	apply(t, s, func(*Tx) {})
-	if n := s.values.Stats().Slots; n != 0 {
+	if n := s.valueArena.Stats().UsedSlots; n != 0 {
 		t.Errorf("%d values are left", n)
 	}
 }
@@ -94,12 +94,13 @@ func TestLongStringWithoutLock(t *testing.T) {
 	offloadAll(s)
 	cold := must3(s.View().Lookup(1, []byte("k")))
 	s.Lock()
-	s.MakeResidentLong(Loaded{Ref: cold.Ref, Mod: cold.Mod, Value: []byte(want)})
+	s.MakeResidentLong(LoadedValue{KeyHandle: cold.KeyHandle, ModRev: cold.ModRev, Value: []byte(want)})
 	s.Unlock()
-	if it := must3(s.View().Lookup(1, []byte("k"))); !cold.Cold || string(it.Value) != want || it.row != cold.row {
-		t.Errorf("cold before: %t; %d bytes of row %v are back, want %d of %v", cold.Cold, len(it.Value), it.row, len(want), cold.row)
+	if it := must3(s.View().Lookup(1, []byte("k"))); !cold.ValueOnDisk || string(it.Value) != want || it.valueRowRev != cold.valueRowRev {
+		t.Errorf("cold before: %t; %d bytes of row %v are back, want %d of %v", cold.ValueOnDisk, len(it.Value), it.valueRowRev, len(want),
+			cold.valueRowRev)
 	}
-	h, err := s.PartHasher(s.Revision(), Part{})
+	h, err := s.PartHasher(s.Revision(), KeyPartition{})
 	pauses := 0
 	for done := false; !done && err == nil; {
 		done, err = h.Step(10, func() func() { return func() { pauses++ } })

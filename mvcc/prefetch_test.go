@@ -11,14 +11,14 @@ import (
 // that follow, of another keyspace, or freed by a rollback. A map says what look-ups must find.
 func TestPrefetchChangesNoResult(t *testing.T) {
 	type pos struct {
-		ks  Keyspace
+		ks  KeyspaceID
 		key string
 	}
 	for seed := range uint64(200) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newStore(t)
-		some := func() pos { return pos{Keyspace(1 + r.IntN(2)), fmt.Sprint("key", r.IntN(4))} }
+		some := func() pos { return pos{KeyspaceID(1 + r.IntN(2)), fmt.Sprint("key", r.IntN(4))} }
 		apply(t, s, func(tx *Tx) {
-			var mark Mark
+			var mark Savepoint
 			var ahead Prefetcher
 			model, marked := map[pos]bool{}, map[pos]bool{}
 			tx.MarkIn(&mark)
@@ -30,7 +30,7 @@ func TestPrefetchChangesNoResult(t *testing.T) {
 					tx.Rollback(mark)
 					model = maps.Clone(marked)
 				case 2, 3:
-					tx.Put(p.ks, []byte(p.key), Attr{Type: String}, []byte(fmt.Sprint(p)))
+					tx.Put(p.ks, []byte(p.key), KeyAttrs{Type: String}, []byte(fmt.Sprint(p)))
 					model[p] = true
 				default:
 					if it, ok := tx.Lookup(p.ks, []byte(p.key)); ok != model[p] || ok && string(it.Value) != fmt.Sprint(p) {

@@ -61,25 +61,25 @@ const (
 
 var errRecord = errors.New("mvcc: malformed record")
 
-// record is a decoded record. Its byte strings alias what it was decoded from.
-type record struct {
-	kind, flags uint8
-	keyspace    Keyspace
-	key         []byte
-	attr        Attr
-	version     uint64
-	create      Revision
-	length      int
-	value       []byte   // if it is inline
-	row         Revision // where the value is if it is not inline
-	patches     uint32   // the cost of the patches of that row
-	database    uint32
-	dropped     Keyspace
+// diskRecord is a decoded record. Its byte strings alias what it was decoded from.
+type diskRecord struct {
+	kind, flags     uint8
+	keyspace        KeyspaceID
+	key             []byte
+	attr            KeyAttrs
+	versionNumber   uint64
+	createRev       Revision
+	valueLen        int
+	inlineValue     []byte   // if it is inline
+	valueRowRev     Revision // where the value is if it is not inline
+	patchCost       uint32   // the cost of the patches of that row
+	database        uint32
+	droppedKeyspace KeyspaceID
 
-	collection Revision // the id, for elements and for keys that have them
-	changes    uint64
-	element    Element // for element records; Major is unset if it is a hash
-	removed    int     // number of elements that a trim removed
+	collectionID Revision // the id, for elements and for keys that have them
+	changeCount  uint64
+	element      Element // for element records; Major is unset if it is a hash
+	trimmedCount int     // number of elements that a trim removed
 }
 
 func appendRowKey(dst []byte, kind byte, rev Revision) []byte {
@@ -96,7 +96,7 @@ func rowRevision(key []byte) (Revision, error) {
 }
 
 // appendPut appends the record of the cell's version, without a large value.
-func (h *heap) appendPut(dst []byte, c *cell) []byte {
+func (h *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 	var flags byte
 	mod, create := c.mod(), c.create()
 	if create == mod {
@@ -105,7 +105,7 @@ func (h *heap) appendPut(dst []byte, c *cell) []byte {
 	switch {
 	case c.flags&cellLease != 0:
 		flags |= flagLease
-	case c.lease != 0:
+	case c.deadlineOrLeaseID != 0:
 		flags |= flagDeadline
 	}
 	var row Revision
@@ -119,17 +119,17 @@ func (h *heap) appendPut(dst []byte, c *cell) []byte {
 		}
 	}
 	dst = append(dst, recordFormat, kindPut, flags)
-	dst = binary.AppendUvarint(dst, uint64(c.keyspace))
+	dst = binary.AppendUvarint(dst, uint64(c.keyspaceID))
 	dst = appendBytes(dst, h.key(c))
-	dst = append(dst, c.typ, c.hint)
+	dst = append(dst, c.keyType, c.encodingHint)
 	dst = binary.AppendUvarint(dst, c.version)
 	if flags&flagCreated == 0 {
 		dst = appendBefore(dst, mod, create)
 	}
 	if flags&flagLease != 0 {
-		dst = binary.AppendUvarint(dst, c.lease)
+		dst = binary.AppendUvarint(dst, c.deadlineOrLeaseID)
 	} else if flags&flagDeadline != 0 {
-		dst = binary.AppendVarint(dst, int64(c.lease))
+		dst = binary.AppendVarint(dst, int64(c.deadlineOrLeaseID))
 	}
 	if c.collection() {
 		return appendCollection(dst, h.collection(c.handle()).id(), mod)
@@ -155,7 +155,7 @@ func appendTombstone(dst []byte, ks uint32, key []byte, moved bool) []byte {
 	return appendBytes(binary.AppendUvarint(dst, uint64(ks)), key)
 }
 
-func appendBind(dst []byte, db uint32, ks, dropped Keyspace) []byte {
+func appendBind(dst []byte, db uint32, ks, dropped KeyspaceID) []byte {
 	var flags byte
 	if dropped != 0 {
 		flags = flagDrop
@@ -179,164 +179,164 @@ func appendBefore(dst []byte, rev, earlier Revision) []byte {
 }
 
 // decode reads the record of revision rev.
-func (r *record) decode(rev Revision, b []byte) error {
+func (r *diskRecord) decode(rev Revision, b []byte) error {
 	if len(b) < 3 || b[0] != recordFormat {
 		return unknownRecord(b)
 	}
-	*r = record{kind: b[1], flags: b[2]}
-	d := decoder{b: b[3:]}
+	*r = diskRecord{kind: b[1], flags: b[2]}
+	d := decoder{unread: b[3:]}
 	switch r.kind {
 	case kindPut:
 		r.decodePut(&d, rev)
 	case kindTombstone:
-		r.keyspace = Keyspace(d.number(1<<32 - 1))
+		r.keyspace = KeyspaceID(d.number(1<<32 - 1))
 		r.key = d.bytes()
-		d.bad = d.bad || r.flags&^flagMoved != 0
+		d.malformed = d.malformed || r.flags&^flagMoved != 0
 	case kindBind:
 		r.database = uint32(d.number(1<<32 - 1))
-		r.keyspace = Keyspace(d.number(1<<32 - 1))
+		r.keyspace = KeyspaceID(d.number(1<<32 - 1))
 		if r.flags&flagDrop != 0 {
-			r.dropped = Keyspace(d.number(1<<32 - 1))
+			r.droppedKeyspace = KeyspaceID(d.number(1<<32 - 1))
 		}
-		d.bad = d.bad || r.flags&^flagDrop != 0
+		d.malformed = d.malformed || r.flags&^flagDrop != 0
 	case kindElement, kindElementRemoved, kindStreamMeta, kindStreamMetaRemoved, kindTrim:
 		r.decodeElement(&d, rev)
 	default:
 		return unknownRecord(b)
 	}
-	if d.bad || len(d.b) != 0 {
+	if d.malformed || len(d.unread) != 0 {
 		return errRecord
 	}
 	return nil
 }
 
-func (r *record) decodePut(d *decoder, rev Revision) {
-	r.keyspace = Keyspace(d.number(1<<32 - 1))
+func (r *diskRecord) decodePut(d *decoder, rev Revision) {
+	r.keyspace = KeyspaceID(d.number(1<<32 - 1))
 	r.key = d.bytes()
-	r.attr.Type, r.attr.Hint = Type(d.byte()), d.byte()
-	r.version = d.number(1<<64 - 1)
-	r.create, r.row = rev, rev
+	r.attr.Type, r.attr.EncodingHint = Type(d.byte()), d.byte()
+	r.versionNumber = d.number(1<<64 - 1)
+	r.createRev, r.valueRowRev = rev, rev
 	if r.flags&flagCreated == 0 {
-		r.create = d.before(rev)
+		r.createRev = d.before(rev)
 	}
 	if r.flags&flagLease != 0 {
-		r.attr.Lease = d.number(1<<64 - 1)
-		d.bad = d.bad || r.attr.Lease == 0
+		r.attr.LeaseID = d.number(1<<64 - 1)
+		d.malformed = d.malformed || r.attr.LeaseID == 0
 	} else if r.flags&flagDeadline != 0 {
-		r.attr.Deadline = d.signed()
+		r.attr.DeadlineMillis = d.signed()
 	}
-	r.length = int(d.number(1<<32 - 1))
+	r.valueLen = int(d.number(1<<32 - 1))
 	switch r.flags & (flagRow | flagFarRow) {
 	case 0:
-		d.bad = d.bad || r.length > inlineMax || r.length != len(d.b)
-		r.value, d.b = d.b, nil
+		d.malformed = d.malformed || r.valueLen > inlineMax || r.valueLen != len(d.unread)
+		r.inlineValue, d.unread = d.unread, nil
 	case flagFarRow:
-		r.row = d.before(rev)
+		r.valueRowRev = d.before(rev)
 		if r.flags&flagPatched != 0 {
-			r.patches = uint32(d.number(1<<32 - 1))
+			r.patchCost = uint32(d.number(1<<32 - 1))
 		}
-		d.bad = d.bad || r.length <= inlineMax || r.flags&flagPatched != 0 && r.patches == 0
+		d.malformed = d.malformed || r.valueLen <= inlineMax || r.flags&flagPatched != 0 && r.patchCost == 0
 	case flagRow:
-		d.bad = d.bad || r.length <= inlineMax
+		d.malformed = d.malformed || r.valueLen <= inlineMax
 	default:
-		d.bad = true
+		d.malformed = true
 	}
 	if r.attr.Type.HasElements() {
 		r.decodeCollection(rev)
-		d.bad = d.bad || r.collection.IsZero()
+		d.malformed = d.malformed || r.collectionID.IsZero()
 	}
-	d.bad = d.bad || r.flags&^(flagCreated|flagDeadline|flagLease|flagRow|flagFarRow|flagPatched) != 0 ||
+	d.malformed = d.malformed || r.flags&^(flagCreated|flagDeadline|flagLease|flagRow|flagFarRow|flagPatched) != 0 ||
 		r.flags&(flagPatched|flagFarRow) == flagPatched ||
 		r.flags&(flagDeadline|flagLease) == flagDeadline|flagLease
 }
 
 // decoder takes numbers and strings off the front of b. It sets bad if something is missing.
 type decoder struct {
-	b   []byte
-	bad bool
+	unread    []byte
+	malformed bool
 }
 
 func (d *decoder) number(limit uint64) uint64 {
-	v, n := binary.Uvarint(d.b)
+	v, n := binary.Uvarint(d.unread)
 	if n <= 0 || v > limit {
-		d.bad, d.b = true, nil
+		d.malformed, d.unread = true, nil
 		return 0
 	}
-	d.b = d.b[n:]
+	d.unread = d.unread[n:]
 	return v
 }
 
 func (d *decoder) signed() int64 {
-	v, n := binary.Varint(d.b)
+	v, n := binary.Varint(d.unread)
 	if n <= 0 {
-		d.bad, d.b = true, nil
+		d.malformed, d.unread = true, nil
 		return 0
 	}
-	d.b = d.b[n:]
+	d.unread = d.unread[n:]
 	return v
 }
 
 func (d *decoder) byte() byte {
-	if len(d.b) == 0 {
-		d.bad = true
+	if len(d.unread) == 0 {
+		d.malformed = true
 		return 0
 	}
-	v := d.b[0]
-	d.b = d.b[1:]
+	v := d.unread[0]
+	d.unread = d.unread[1:]
 	return v
 }
 
 func (d *decoder) bytes() []byte {
 	n := d.number(1<<64 - 1)
-	if n > uint64(len(d.b)) {
-		d.bad, d.b = true, nil
+	if n > uint64(len(d.unread)) {
+		d.malformed, d.unread = true, nil
 		return nil
 	}
-	v := d.b[:n:n]
-	d.b = d.b[n:]
+	v := d.unread[:n:n]
+	d.unread = d.unread[n:]
 	return v
 }
 
 func (d *decoder) before(rev Revision) Revision {
 	main, sub := d.number(1<<64-1), d.number(1<<32-1)
 	if main > rev.Main {
-		d.bad = true
+		d.malformed = true
 		return Revision{}
 	}
 	earlier := Revision{rev.Main - main, uint32(sub)}
-	d.bad = d.bad || earlier.Compare(rev) >= 0
+	d.malformed = d.malformed || earlier.Compare(rev) >= 0
 	return earlier
 }
 
-// state is the m row that every batch rewrites.
-type state struct {
-	applied     uint64
-	revision    uint64
-	compacted   uint64
-	chain       uint64
-	flushSpaces uint32 // keyspaces made by flushes so far
+// storeStateRow is the m row that every batch rewrites.
+type storeStateRow struct {
+	appliedIndex       uint64
+	revision           uint64
+	compactedRev       uint64
+	chainHash          uint64
+	flushKeyspaceCount uint32 // keyspaces made by flushes so far
 }
 
 const stateFormat = 1
 
-func (s state) append(dst []byte) []byte {
+func (s storeStateRow) append(dst []byte) []byte {
 	dst = append(dst, stateFormat)
-	for _, v := range [...]uint64{s.applied, s.revision, s.compacted, uint64(s.flushSpaces)} {
+	for _, v := range [...]uint64{s.appliedIndex, s.revision, s.compactedRev, uint64(s.flushKeyspaceCount)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	return binary.BigEndian.AppendUint64(dst, s.chain)
+	return binary.BigEndian.AppendUint64(dst, s.chainHash)
 }
 
-func (s *state) decode(b []byte) error {
+func (s *storeStateRow) decode(b []byte) error {
 	if len(b) == 0 || b[0] != stateFormat {
 		return errRecord
 	}
-	d := decoder{b: b[1:]}
-	s.applied, s.revision, s.compacted = d.number(1<<64-1), d.number(1<<64-1), d.number(1<<64-1)
-	s.flushSpaces = uint32(d.number(1<<32 - 1))
-	if d.bad || len(d.b) != 8 || s.compacted > s.revision {
+	d := decoder{unread: b[1:]}
+	s.appliedIndex, s.revision, s.compactedRev = d.number(1<<64-1), d.number(1<<64-1), d.number(1<<64-1)
+	s.flushKeyspaceCount = uint32(d.number(1<<32 - 1))
+	if d.malformed || len(d.unread) != 8 || s.compactedRev > s.revision {
 		return errRecord
 	}
-	s.chain = binary.BigEndian.Uint64(d.b)
+	s.chainHash = binary.BigEndian.Uint64(d.unread)
 	return nil
 }

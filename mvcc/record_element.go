@@ -20,37 +20,37 @@ func appendCollection(dst []byte, id, mod Revision) []byte {
 
 // decodeCollection reads the collection's id from the value of a key. The id is zero if the value
 // is malformed.
-func (r *record) decodeCollection(rev Revision) {
-	if r.length == 0 {
-		r.collection = rev
+func (r *diskRecord) decodeCollection(rev Revision) {
+	if r.valueLen == 0 {
+		r.collectionID = rev
 		return
 	}
-	d := decoder{b: r.value}
+	d := decoder{unread: r.inlineValue}
 	id := Revision{d.number(1<<64 - 1), uint32(d.number(1<<32 - 1))}
-	if !d.bad && len(d.b) == 0 && id.Compare(rev) < 0 {
-		r.collection = id
+	if !d.malformed && len(d.unread) == 0 && id.Compare(rev) < 0 {
+		r.collectionID = id
 	}
-	r.length, r.value = 0, nil
+	r.valueLen, r.inlineValue = 0, nil
 }
 
 // appendElement appends the record of an element that is put at rev.
-func appendElement(dst []byte, k *collection, e *Element, meta bool, rev Revision) []byte {
+func appendElement(dst []byte, k *collectionHeader, e *Element, meta bool, rev Revision) []byte {
 	kind, flags := byte(kindElement), byte(0)
 	if meta {
 		kind = kindStreamMeta
 	}
-	if e.Deadline != 0 {
+	if e.DeadlineMillis != 0 {
 		flags = flagDeadline
 	}
 	dst = appendElementHead(append(dst, recordFormat, kind, flags), k, rev)
 	if flags != 0 {
-		dst = binary.AppendVarint(dst, e.Deadline)
+		dst = binary.AppendVarint(dst, e.DeadlineMillis)
 	}
 	return append(appendElementPosition(dst, k, e), e.Value...)
 }
 
 // appendElementRemoval appends the record of an element that is removed at rev.
-func appendElementRemoval(dst []byte, k *collection, e *Element, meta bool, rev Revision) []byte {
+func appendElementRemoval(dst []byte, k *collectionHeader, e *Element, meta bool, rev Revision) []byte {
 	kind := byte(kindElementRemoved)
 	if meta {
 		kind = kindStreamMetaRemoved
@@ -59,58 +59,58 @@ func appendElementRemoval(dst []byte, k *collection, e *Element, meta bool, rev 
 }
 
 // isElementChange reports whether the record puts or removes an element, or is a trim.
-func (r *record) isElementChange() bool {
+func (r *diskRecord) isElementChange() bool {
 	return r.putsElement() || r.kind == kindElementRemoved || r.kind == kindStreamMetaRemoved || r.kind == kindTrim
 }
 
 // putsElement reports whether the record has an element's value.
-func (r *record) putsElement() bool { return r.kind == kindElement || r.kind == kindStreamMeta }
+func (r *diskRecord) putsElement() bool { return r.kind == kindElement || r.kind == kindStreamMeta }
 
 // isStreamMeta reports whether the record changes stream metadata.
-func (r *record) isStreamMeta() bool {
+func (r *diskRecord) isStreamMeta() bool {
 	return r.kind == kindStreamMeta || r.kind == kindStreamMetaRemoved
 }
 
-func appendElementHead(dst []byte, k *collection, rev Revision) []byte {
-	dst = appendBefore(append(dst, k.typ), rev, k.id())
-	return binary.AppendUvarint(dst, k.changes)
+func appendElementHead(dst []byte, k *collectionHeader, rev Revision) []byte {
+	dst = appendBefore(append(dst, k.keyType), rev, k.id())
+	return binary.AppendUvarint(dst, k.changeCount)
 }
 
-func appendElementPosition(dst []byte, k *collection, e *Element) []byte {
-	if layout(Type(k.typ)) == ranked.Positional {
-		dst = binary.BigEndian.AppendUint64(dst, e.Major)
+func appendElementPosition(dst []byte, k *collectionHeader, e *Element) []byte {
+	if layout(Type(k.keyType)) == ranked.Positional {
+		dst = binary.BigEndian.AppendUint64(dst, e.OrderKey)
 	}
 	return appendBytes(dst, e.Name)
 }
 
-func (r *record) decodeElement(d *decoder, rev Revision) {
+func (r *diskRecord) decodeElement(d *decoder, rev Revision) {
 	r.attr.Type = Type(d.byte())
-	r.collection = d.before(rev)
-	r.changes = d.number(1<<64 - 1)
+	r.collectionID = d.before(rev)
+	r.changeCount = d.number(1<<64 - 1)
 	e := &r.element
-	e.Main, e.Sub = rev.Main, rev.Sub
+	e.RevMain, e.RevSub = rev.Main, rev.Sub
 	if r.flags&flagDeadline != 0 {
-		e.Deadline = d.signed()
+		e.DeadlineMillis = d.signed()
 	}
 	if layout(r.attr.Type) == ranked.Positional {
-		if len(d.b) < 8 {
-			d.bad, d.b = true, nil
+		if len(d.unread) < 8 {
+			d.malformed, d.unread = true, nil
 			return
 		}
-		e.Major = binary.BigEndian.Uint64(d.b)
-		d.b = d.b[8:]
+		e.OrderKey = binary.BigEndian.Uint64(d.unread)
+		d.unread = d.unread[8:]
 	}
 	e.Name = d.bytes()
 	allowed := byte(0)
 	switch {
 	case r.putsElement():
-		e.Value, d.b = d.b, nil
+		e.Value, d.unread = d.unread, nil
 		allowed = flagDeadline
 	case r.kind == kindTrim:
-		r.removed = int(d.number(1<<32 - 1))
+		r.trimmedCount = int(d.number(1<<32 - 1))
 		allowed = flagLast
-		d.bad = d.bad || r.removed == 0 || layout(r.attr.Type) != ranked.Positional
+		d.malformed = d.malformed || r.trimmedCount == 0 || layout(r.attr.Type) != ranked.Positional
 	}
-	d.bad = d.bad || !r.attr.Type.HasElements() || r.changes == 0 || r.flags&^allowed != 0 ||
+	d.malformed = d.malformed || !r.attr.Type.HasElements() || r.changeCount == 0 || r.flags&^allowed != 0 ||
 		r.attr.Type.HasScores() && r.kind == kindElement && len(e.Value) != 8 || r.isStreamMeta() && !r.attr.Type.HasMeta()
 }

@@ -76,7 +76,7 @@ func putMany(s *Store, from, n int) error {
 	s.Lock()
 	for i := range n {
 		tx := batch.Tx()
-		tx.Put(1, fmt.Appendf(nil, "key:%d", from+i), Attr{Type: String}, bytes.Repeat([]byte("v"), 400))
+		tx.Put(1, fmt.Appendf(nil, "key:%d", from+i), KeyAttrs{Type: String}, bytes.Repeat([]byte("v"), 400))
 		tx.Commit()
 	}
 	s.Unlock()

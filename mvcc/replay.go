@@ -19,23 +19,23 @@ const (
 	blockRows  = 1 << 16
 )
 
-// block has consecutive records (revision, length, value), and the chunks that they were in.
-type block struct {
-	buf    []byte
-	rows   int
-	chunks []chunk
-	err    error
+// recordBlock has consecutive records (revision, length, value), and the chunks that they were in.
+type recordBlock struct {
+	buf         []byte
+	recordCount int
+	chunks      []recordChunk
+	err         error
 }
 
 const blockHead = 8 + 4 + 4
 
-// replayer is what replay carries from one record to the next.
-type replayer struct {
-	collections collectionsByID
-	run         elementRun
-	seen        Revision // the newest record so far
-	last        uint64   // no record is above this main revision
-	loadValues  bool     // there is memory left for values
+// recordReplayer is what replay carries from one record to the next.
+type recordReplayer struct {
+	collections   collectionsByID
+	bulkInsert    bulkElementInsert
+	newestSeenRev Revision // the newest record so far
+	mainRevMax    uint64   // no record is above this main revision
+	loadValues    bool     // there is memory left for values
 }
 
 // replay reads every record. None may be above last.
@@ -45,9 +45,9 @@ func (s *Store) replay(last uint64) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
-	r, read, apply := &replayer{last: last}, &block{}, &block{}
+	r, read, apply := &recordReplayer{mainRevMax: last}, &recordBlock{}, &recordBlock{}
 	more := rows.pick()
-	for more || apply.rows > 0 {
+	for more || apply.recordCount > 0 {
 		s.run(2, func(i int) {
 			if i == 0 {
 				more = read.fill(rows, more)
@@ -67,44 +67,44 @@ func (s *Store) replay(last uint64) (err error) {
 	return nil
 }
 
-// recordRows iterates over r rows and chunks together, in the order of revisions.
-type recordRows struct {
-	all []*pebble.Iterator
-	at  *pebble.Iterator // the iterator whose row is next
+// recordRowIterator iterates over r rows and chunks together, in the order of revisions.
+type recordRowIterator struct {
+	iterators []*pebble.Iterator
+	current   *pebble.Iterator // the iterator whose row is next
 }
 
-func (s *Store) recordRows() (*recordRows, error) {
-	w := &recordRows{}
+func (s *Store) recordRows() (*recordRowIterator, error) {
+	w := &recordRowIterator{}
 	for _, kind := range []byte{'r', 'c'} {
 		it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
 		if err != nil {
 			return nil, errors.Join(err, w.close())
 		}
 		it.First()
-		w.all = append(w.all, it)
+		w.iterators = append(w.iterators, it)
 	}
 	return w, nil
 }
 
 // pick finds the next row, and reports whether there is one.
-func (w *recordRows) pick() bool {
-	w.at = nil
-	for _, it := range w.all {
-		if it.Valid() && (w.at == nil || bytes.Compare(it.Key()[1:], w.at.Key()[1:]) < 0) {
-			w.at = it
+func (w *recordRowIterator) pick() bool {
+	w.current = nil
+	for _, it := range w.iterators {
+		if it.Valid() && (w.current == nil || bytes.Compare(it.Key()[1:], w.current.Key()[1:]) < 0) {
+			w.current = it
 		}
 	}
-	return w.at != nil
+	return w.current != nil
 }
 
-func (w *recordRows) next() bool {
-	w.at.Next()
+func (w *recordRowIterator) next() bool {
+	w.current.Next()
 	return w.pick()
 }
 
 // close returns an error if not all rows could be read.
-func (w *recordRows) close() (err error) {
-	for _, it := range w.all {
+func (w *recordRowIterator) close() (err error) {
+	for _, it := range w.iterators {
 		err = errors.Join(err, it.Error(), it.Close())
 	}
 	return err
@@ -112,10 +112,10 @@ func (w *recordRows) close() (err error) {
 
 // fill reads the next rows. ok reports whether rows has a current row; fill returns the same for
 // the row after the block.
-func (b *block) fill(rows *recordRows, ok bool) bool {
-	b.buf, b.rows, b.chunks = b.buf[:0], 0, b.chunks[:0]
-	for ; ok && len(b.buf) < blockBytes && b.rows < blockRows; ok = rows.next() {
-		it := rows.at
+func (b *recordBlock) fill(rows *recordRowIterator, ok bool) bool {
+	b.buf, b.recordCount, b.chunks = b.buf[:0], 0, b.chunks[:0]
+	for ; ok && len(b.buf) < blockBytes && b.recordCount < blockRows; ok = rows.next() {
+		it := rows.current
 		rev, err := rowRevision(it.Key())
 		if err == nil && it.Key()[0] == 'c' {
 			err = b.addChunk(rev, it.Value())
@@ -130,16 +130,16 @@ func (b *block) fill(rows *recordRows, ok bool) bool {
 	return ok
 }
 
-func (b *block) add(rev Revision, record []byte) {
+func (b *recordBlock) add(rev Revision, record []byte) {
 	b.buf = binary.NativeEndian.AppendUint64(b.buf, rev.Main)
 	b.buf = binary.NativeEndian.AppendUint32(b.buf, rev.Sub)
 	b.buf = binary.NativeEndian.AppendUint32(b.buf, uint32(len(record)))
 	b.buf = append(b.buf, record...)
-	b.rows++
+	b.recordCount++
 }
 
-func (b *block) addChunk(first Revision, row []byte) error {
-	c := chunk{main: first.Main, sub: first.Sub}
+func (b *recordBlock) addChunk(first Revision, row []byte) error {
+	c := recordChunk{firstRevMain: first.Main, firstRevSub: first.Sub}
 	r := readChunk(first, row)
 	for record, ok := r.next(); ok; record, ok = r.next() {
 		c.add(&r, record)
@@ -149,31 +149,31 @@ func (b *block) addChunk(first Revision, row []byte) error {
 	return r.err()
 }
 
-func (s *Store) replayBlock(b *block, p *replayer) error {
+func (s *Store) replayBlock(b *recordBlock, p *recordReplayer) error {
 	for _, c := range b.chunks {
 		s.chunks.push(c)
 	}
-	var r record
-	p.loadValues = s.o.MaxMemory <= 0 || s.IndexMemory() < s.o.MaxMemory
+	var r diskRecord
+	p.loadValues = s.o.StartupLoadBytesMax <= 0 || s.IndexMemory() < s.o.StartupLoadBytesMax
 	for buf := b.buf; len(buf) > 0; {
 		rev := Revision{binary.NativeEndian.Uint64(buf), binary.NativeEndian.Uint32(buf[8:])}
 		n := int(binary.NativeEndian.Uint32(buf[12:]))
 		v := buf[blockHead : blockHead+n]
 		buf = buf[blockHead+n:]
-		if rev.Main > p.last || rev.Compare(p.seen) <= 0 {
-			return fmt.Errorf("record %v follows %v, and the newest revision is %d: %w", rev, p.seen, p.last, errRecord)
+		if rev.Main > p.mainRevMax || rev.Compare(p.newestSeenRev) <= 0 {
+			return fmt.Errorf("record %v follows %v, and the newest revision is %d: %w", rev, p.newestSeenRev, p.mainRevMax, errRecord)
 		}
-		p.seen = rev
+		p.newestSeenRev = rev
 		if err := r.decode(rev, v); err != nil {
 			return fmt.Errorf("record %v: %w", rev, err)
 		}
-		if p.run.accepts(&r) {
+		if p.bulkInsert.accepts(&r) {
 			if err := s.addToRun(p, &r); err != nil {
 				return fmt.Errorf("record %v: %w", rev, err)
 			}
 			continue
 		}
-		s.replayRun(&p.run)
+		s.replayRun(&p.bulkInsert)
 		switch r.kind {
 		case kindPut:
 			s.replayPut(&p.collections, &r, rev, p.loadValues)
@@ -188,77 +188,78 @@ func (s *Store) replayBlock(b *block, p *replayer) error {
 		case kindTombstone:
 			s.replayTombstone(&r, rev)
 		case kindBind:
-			if s.spaces[r.dropped] == nil {
-				r.dropped = 0 // its rows come earlier, so none are left
+			if s.keyspacesByID[r.droppedKeyspace] == nil {
+				r.droppedKeyspace = 0 // its rows come earlier, so none are left
 			}
-			s.bind(r.database, r.keyspace, r.dropped, rev)
+			s.bind(r.database, r.keyspace, r.droppedKeyspace, rev)
 		}
 	}
-	s.replayRun(&p.run) // the strings of the run alias this block
-	b.buf, b.rows = b.buf[:0], 0
+	s.replayRun(&p.bulkInsert) // the strings of the run alias this block
+	b.buf, b.recordCount = b.buf[:0], 0
 	return nil
 }
 
 // ensureCell returns the cell of a record's key. It makes one if necessary, but does not put it in
 // the tree.
-func (x *index) ensureCell(r *record) (sp *space, ref uint32, c *cell, made bool) {
-	if x.filling != nil {
+func (x *keyIndex) ensureCell(r *diskRecord) (sp *keyspaceIndex, ref uint32, c *keyCell, made bool) {
+	if x.bulkLoadKeys != nil {
 		return x.newCellFor(r)
 	}
 	sp = x.ensureSpace(r.keyspace)
-	hash := x.hash.name(r.key)
-	if ref = sp.table.find(&x.heap, hash, r.key); ref != 0 {
+	hash := x.keyHasher.name(r.key)
+	if ref = sp.hashTable.find(&x.indexMemory, hash, r.key); ref != 0 {
 		return sp, ref, x.cell(ref), false
 	}
 	ref, c = x.newCell(r.keyspace, r.key)
-	sp.table.insert(hash, ref)
+	sp.hashTable.insert(hash, ref)
 	return sp, ref, c, true
 }
 
-func (x *index) replayPut(seen *collectionsByID, r *record, rev Revision, hot bool) {
+func (x *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision, hot bool) {
 	var handle uint32
-	if !r.collection.IsZero() {
-		var k *collection
-		handle, k = x.ensureCollection(seen, r.attr.Type, r.collection)
+	if !r.collectionID.IsZero() {
+		var k *collectionHeader
+		handle, k = x.ensureCollection(seen, r.attr.Type, r.collectionID)
 		k.flags |= collBound
 	}
 	sp, ref, c, made := x.ensureCell(r)
 	if handle != 0 {
-		seen.cells[seen.at] = ref
+		seen.ownerCells[seen.lastSlotIndex] = ref
 	}
 	if made || !c.live() {
-		sp.live++
+		sp.liveKeyCount++
 	}
 	if !made {
-		same := r.flags&flagFarRow != 0 && c.large() && x.valueRow(c) == r.row || handle != 0 && c.collection() && c.handle() == handle
+		same := r.flags&flagFarRow != 0 && c.large() && x.valueRow(c) == r.valueRowRev || handle != 0 && c.collection() &&
+			c.handle() == handle
 		x.retireVersion(ref, c, rev, !same)
 		x.freeValue(c)
 	}
 	c.flags &^= cellTombstone
-	c.modMain, c.modSub = rev.Main, rev.Sub
-	c.createMain, c.createSub = r.create.Main, r.create.Sub
-	c.version = r.version
+	c.modRevMain, c.modRevSub = rev.Main, rev.Sub
+	c.createRevMain, c.createRevSub = r.createRev.Main, r.createRev.Sub
+	c.version = r.versionNumber
 	c.setAttr(r.attr)
 	if handle != 0 {
-		c.value, c.valueLen = uint64(handle), 0
+		c.valueOrHandle, c.valueLen = uint64(handle), 0
 		c.flags &^= cellCold
-	} else if r.length <= tinyMax || hot && r.length <= inlineMax {
-		x.setValue(c, r.value, rev)
+	} else if r.valueLen <= tinyMax || hot && r.valueLen <= inlineMax {
+		x.setValue(c, r.inlineValue, rev)
 	} else {
-		x.setCold(c, r.length, r.row)
-		if r.patches != 0 {
-			x.setPatches(c, r.patches)
+		x.setCold(c, r.valueLen, r.valueRowRev)
+		if r.patchCost != 0 {
+			x.setPatches(c, r.patchCost)
 		}
 	}
 }
 
-func (x *index) replayTombstone(r *record, rev Revision) {
+func (x *keyIndex) replayTombstone(r *diskRecord, rev Revision) {
 	sp, ref, c, made := x.ensureCell(r)
 	if made {
-		sp.live++ // makeTombstone subtracts it again
+		sp.liveKeyCount++ // makeTombstone subtracts it again
 	} else {
 		if !c.live() {
-			sp.live++ // the versions between the two tombstones are compacted
+			sp.liveKeyCount++ // the versions between the two tombstones are compacted
 		}
 		if r.flags&flagMoved != 0 && c.collection() {
 			x.collection(c.handle()).flags &^= collBound // unless the key that it was moved to names it

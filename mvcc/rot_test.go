@@ -39,9 +39,9 @@ func rotten(t *testing.T) (fs *vfs.MemFS, facts map[uint64]fact) {
 		for i := range rotKeys {
 			tx := b.Tx()
 			ks := tx.Keyspace(0)
-			tx.Put(ks, fmt.Append(nil, "k", uint64(i%100)+round*50), Attr{Type: String}, fmt.Append(nil, "v", round, i))
+			tx.Put(ks, fmt.Append(nil, "k", uint64(i%100)+round*50), KeyAttrs{Type: String}, fmt.Append(nil, "v", round, i))
 			if i%10 == 0 {
-				tx.Put(ks, fmt.Append(nil, "long", i), Attr{Type: String}, []byte(strings.Repeat(fmt.Sprint(round, i, " "), 300)))
+				tx.Put(ks, fmt.Append(nil, "long", i), KeyAttrs{Type: String}, []byte(strings.Repeat(fmt.Sprint(round, i, " "), 300)))
 			}
 			tx.Commit()
 		}
@@ -61,7 +61,9 @@ func rotten(t *testing.T) (fs *vfs.MemFS, facts map[uint64]fact) {
 	return fs, facts
 }
 
-func rotOptions(fs vfs.FS) Options { return Options{Dir: "store", FS: fs, Seed: 7, HeapMemory: true} }
+func rotOptions(fs vfs.FS) Options {
+	return Options{Dir: "store", FS: fs, KeyHashSeed: 7, UseGoHeap: true}
+}
 
 func wholeContent(s *Store) (uint64, error) {
 	s.RLock()

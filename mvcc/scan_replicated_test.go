@@ -15,8 +15,8 @@ func TestScanReplicated(t *testing.T) {
 	for i := range 300 {
 		names = append(names, fmt.Sprint("n", i))
 	}
-	scans := func(prepare func(tx *Tx, ks Keyspace)) (list []string) {
-		s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), Seed: 1})
+	scans := func(prepare func(tx *Tx, ks KeyspaceID)) (list []string) {
+		s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), KeyHashSeed: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,13 +36,13 @@ func TestScanReplicated(t *testing.T) {
 		}
 		return list
 	}
-	put := func(tx *Tx, ks Keyspace, name string) { tx.Put(ks, []byte(name), Attr{Type: String}, nil) }
-	want := scans(func(tx *Tx, ks Keyspace) {
+	put := func(tx *Tx, ks KeyspaceID, name string) { tx.Put(ks, []byte(name), KeyAttrs{Type: String}, nil) }
+	want := scans(func(tx *Tx, ks KeyspaceID) {
 		for _, name := range names {
 			put(tx, ks, name)
 		}
 	})
-	got := scans(func(tx *Tx, ks Keyspace) {
+	got := scans(func(tx *Tx, ks KeyspaceID) {
 		for i := range 2000 {
 			put(tx, ks, fmt.Sprint("gone", i))
 		}

@@ -16,7 +16,7 @@ func ScoreMajor(score float64) uint64 {
 	return ^bits
 }
 
-// MajorScore returns the score for a Major in Collection.Scores. It is the inverse of ScoreMajor.
+// MajorScore returns the score for a Major in Collection.ByScore. It is the inverse of ScoreMajor.
 func MajorScore(major uint64) float64 {
 	if major>>63 == 1 {
 		return math.Float64frombits(major &^ (1 << 63))

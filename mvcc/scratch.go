@@ -17,7 +17,7 @@ var (
 	// ErrNeedsRealStore means that the request has to run on the real store.
 	ErrNeedsRealStore = errors.New("the request cannot run on a fork")
 	// ErrCopyTooLarge means that the scratch store would copy far more than the request has
-	// changed, and ScratchOptions.CopyAll is not set.
+	// changed, and ScratchOptions.MayCopyAnySize is not set.
 	ErrCopyTooLarge = errors.New("the request would copy a large value for few changes")
 )
 
@@ -53,15 +53,15 @@ const (
 
 // ScratchOptions limit the work of a scratch store.
 type ScratchOptions struct {
-	SmallWeightMax  int   // a collection whose changes weigh at most this is never rewritten: see Edit.Weight
-	ExpectedChanges int   // a lower bound on the number of changes that the request will make
-	Now             int64 // log time of the request
-	CopyAll         bool  // values of any size may be copied
+	NoRewriteWeightMax int   // a collection whose changes weigh at most this is never rewritten: see Edit.Weight
+	ExpectedChanges    int   // a lower bound on the number of changes that the request will make
+	NowMillis          int64 // log time of the request
+	MayCopyAnySize     bool  // values of any size may be copied
 
-	Locked   bool   // LockedDB does not change while the request runs, or its result is rejected
-	LockedDB uint32 // or AllDatabases
+	HasLockedDB bool   // LockedDB does not change while the request runs, or its result is rejected
+	LockedDB    uint32 // or AllDatabases
 
-	LongStrings bool // all members support staged strings
+	MayStageStrings bool // all members support staged strings
 
 	// OnImport is called for each key that is imported or listed, with the real store's lock held.
 	// It may panic with ErrNeedsRealStore.
@@ -73,80 +73,80 @@ type ScratchStore struct {
 	Store *Store
 	Batch *Batch
 
-	real       *Store
+	realStore  *Store
 	o          ScratchOptions
-	base       uint64 // revisions above it belong to the scratch store
+	baseRev    uint64 // revisions above it belong to the scratch store
 	rolledBack bool   // all changes count as rolled back, although the store still has them
 
 	copiedElements int // see checkCopySize
 	copiedBytes    int64
 
-	cells    []scratchCell    // in the order in which they were made
-	imported map[Keyspace]int // how many of the cells were imported from the real store
-	seen     []SeenKey        // keys of databases that are not locked
-	known    map[scratchKey]bool
-	binds    []Write // flushes and swaps, in order
+	cells              []scratchCell      // in the order in which they were made
+	importedByKeyspace map[KeyspaceID]int // how many of the cells were imported from the real store
+	readSet            []ReadSetKey       // keys of databases that are not locked
+	knownKeys          map[scratchKey]bool
+	flushesAndSwaps    []KeyWrite // flushes and swaps, in order
 
-	// dropUnchanged has not examined the cells from index recentFrom on, which use recentBytes
-	// bytes.
-	recentFrom, recentBytes int
+	// dropUnchanged has not examined the cells from index firstUncheckedCell on, which use
+	// uncheckedCellBytes bytes.
+	firstUncheckedCell, uncheckedCellBytes int
 
-	colls      map[uint32]*scratchCollection // collections imported from the real store, by handle
-	pinned     []*Collection
-	pinnedCold []*Collection // the pinned collections that have cold values
+	importedCollections   map[uint32]*scratchCollection // collections imported from the real store, by handle
+	pinnedCollections     []*Collection
+	pinnedColdCollections []*Collection // the pinned collections that have cold values
 
-	strings []*borrowedString
+	borrowedStrings []*borrowedString
 }
 
 type scratchKey struct {
-	ks  Keyspace
-	key string
+	keyspace KeyspaceID
+	key      string
 }
 
 // scratchCell is a key that a scratch store has imported or created.
 type scratchCell struct {
-	ref      uint32
-	imported bool // the real store has the key
+	keyHandle         uint32
+	existsInRealStore bool // the real store has the key
 }
 
 // NewScratchStore returns an empty scratch store. It needs RLock. The caller must call Detach
 // before the real store is closed, and then Close.
 func (s *Store) NewScratchStore(o ScratchOptions) *ScratchStore {
 	f := &ScratchStore{
-		real: s, o: o, base: s.current + scratchRevisionOffset,
-		imported: map[Keyspace]int{}, known: map[scratchKey]bool{}, colls: map[uint32]*scratchCollection{},
+		realStore: s, o: o, baseRev: s.currentRev + scratchRevisionOffset,
+		importedByKeyspace: map[KeyspaceID]int{}, knownKeys: map[scratchKey]bool{}, importedCollections: map[uint32]*scratchCollection{},
 	}
-	own := &Store{index: newIndex(s.seed, &Options{HeapMemory: s.o.HeapMemory}), current: f.base}
-	own.batch.s, own.batch.tx.s, own.batch.tx.b = own, own, &own.batch
+	own := &Store{keyIndex: newIndex(s.keyHashSeed, &Options{UseGoHeap: s.o.UseGoHeap}), currentRev: f.baseRev}
+	own.batch.store, own.batch.tx.store, own.batch.tx.batch = own, own, &own.batch
 	own.scratch, f.Store, f.Batch = f, own, &own.batch
 	return f
 }
 
 // Detach releases the values of the real store. Only the Outcome may be used afterwards.
 func (f *ScratchStore) Detach() {
-	for _, c := range f.pinned {
+	for _, c := range f.pinnedCollections {
 		c.Release()
 	}
-	for _, s := range f.strings {
+	for _, s := range f.borrowedStrings {
 		s.Release()
 	}
-	f.pinned, f.pinnedCold = nil, nil
+	f.pinnedCollections, f.pinnedColdCollections = nil, nil
 }
 
 // Close frees the scratch store's memory.
 func (f *ScratchStore) Close() { f.Store.release() }
 
 // Bytes returns the memory of the scratch store's keys and values.
-func (f *ScratchStore) Bytes() int64 { return f.Store.DataMemory().Used }
+func (f *ScratchStore) Bytes() int64 { return f.Store.DataMemory().UsedBytes }
 
 // Source returns the database whose keys a keyspace of the scratch store shows. It returns false
 // for a keyspace that the request created by a flush.
-func (f *ScratchStore) Source(ks Keyspace) (db uint32, ok bool) {
+func (f *ScratchStore) Source(ks KeyspaceID) (db uint32, ok bool) {
 	return uint32(ks - 1), ks < firstFlushSpace
 }
 
 func (f *ScratchStore) isLocked(db uint32) bool {
-	return f.o.Locked && (f.o.LockedDB == db || f.o.LockedDB == AllDatabases)
+	return f.o.HasLockedDB && (f.o.LockedDB == db || f.o.LockedDB == AllDatabases)
 }
 
 // RequireLock panics with NeedsLockError unless a database is locked.
@@ -158,7 +158,7 @@ func (f *ScratchStore) RequireLock(db uint32) {
 
 // onMiss is called for a key without a cell. It returns the cell that a scratch store imports for
 // it, or 0.
-func (x *index) onMiss(sp *space, key []byte) uint32 {
+func (x *keyIndex) onMiss(sp *keyspaceIndex, key []byte) uint32 {
 	if x.scratch == nil {
 		return 0
 	}
@@ -167,25 +167,25 @@ func (x *index) onMiss(sp *space, key []byte) uint32 {
 
 // importKey returns the cell for a key that the scratch store does not have, or 0 if the real store
 // did not have the key either when it was first used.
-func (f *ScratchStore) importKey(sp *space, key []byte) uint32 {
+func (f *ScratchStore) importKey(sp *keyspaceIndex, key []byte) uint32 {
 	db, ok := f.Source(sp.id)
 	locked := f.isLocked(db)
-	if !ok || !locked && f.known[scratchKey{sp.id, string(key)}] {
+	if !ok || !locked && f.knownKeys[scratchKey{sp.id, string(key)}] {
 		return 0
 	}
-	if len(f.seen) == ScratchKeysMax {
+	if len(f.readSet) == ScratchKeysMax {
 		f.RequireLock(db)
 	}
 	ref, mod := f.importCell(sp, db, key)
 	if !locked {
-		f.known[scratchKey{sp.id, string(key)}] = true
-		f.seen = append(f.seen, SeenKey{db, bytes.Clone(key), mod})
+		f.knownKeys[scratchKey{sp.id, string(key)}] = true
+		f.readSet = append(f.readSet, ReadSetKey{db, bytes.Clone(key), mod})
 	}
 	return ref
 }
 
 // importCell makes the cell for a key of the real store. It returns 0 if there is no such key.
-func (f *ScratchStore) importCell(sp *space, db uint32, key []byte) (ref uint32, mod Revision) {
+func (f *ScratchStore) importCell(sp *keyspaceIndex, db uint32, key []byte) (ref uint32, mod Revision) {
 	var borrowed Collection
 	var expired bool
 	s := f.Store
@@ -195,20 +195,20 @@ func (f *ScratchStore) importCell(sp *space, db uint32, key []byte) (ref uint32,
 			return
 		}
 		f.o.OnImport(&it)
-		var c *cell
-		ref, c = s.create(sp, s.hash.name(key), key)
-		s.nextVersion(sp, c, it.Mod, it.Attr)
-		c.createMain, c.createSub, c.version, mod = it.Create.Main, it.Create.Sub, it.Version, it.Mod
-		s.Access(Ref(ref), f.real.Accessed(it.Ref))
-		f.cells[len(f.cells)-1].imported = true
-		f.imported[sp.id]++
-		f.recentBytes += int(cellHead) + len(key)
+		var c *keyCell
+		ref, c = s.create(sp, s.keyHasher.name(key), key)
+		s.nextVersion(sp, c, it.ModRev, it.KeyAttrs)
+		c.createRevMain, c.createRevSub, c.version, mod = it.CreateRev.Main, it.CreateRev.Sub, it.Version, it.ModRev
+		s.Access(KeyHandle(ref), f.realStore.Accessed(it.KeyHandle))
+		f.cells[len(f.cells)-1].existsInRealStore = true
+		f.importedByKeyspace[sp.id]++
+		f.uncheckedCellBytes += int(cellHead) + len(key)
 		switch {
-		case it.Len > scratchStringMax:
+		case it.ValueLen > scratchStringMax:
 			f.borrowString(ref, real, it)
 		case it.Type.HasValue():
-			s.setValue(c, orFallBack(real.Load(it)), it.Mod)
-			f.recentBytes += it.Len
+			s.setValue(c, orFallBack(real.Load(it)), it.ModRev)
+			f.uncheckedCellBytes += it.ValueLen
 		default:
 			borrowed, expired = orFallBack(real.Pin(it, noPause)), f.allFieldsExpired(real, it)
 		}
@@ -221,16 +221,16 @@ func (f *ScratchStore) importCell(sp *space, db uint32, key []byte) (ref uint32,
 
 // readReal calls fn with the real store's lock held.
 func (f *ScratchStore) readReal(fn func(real View)) {
-	f.real.RLock()
-	defer f.real.RUnlock()
-	fn(f.real.View())
+	f.realStore.RLock()
+	defer f.realStore.RUnlock()
+	fn(f.realStore.View())
 }
 
 // allFieldsExpired reports whether an item of the real store is a hash whose fields have all
 // expired.
 func (f *ScratchStore) allFieldsExpired(real View, it Item) bool {
 	last := real.LastDeadline(it)
-	return last != 0 && last <= f.o.Now
+	return last != 0 && last <= f.o.NowMillis
 }
 
 // noPause is the Pause of a reader that walks without the lock anyway.
@@ -247,8 +247,8 @@ func orFallBack[T any](v T, err error) T {
 // load reads the cold value of an element of a pinned collection. The element does not identify its
 // collection, but any snapshot that has the record will do, since each record is written only once.
 func (f *ScratchStore) load(e *Element) []byte {
-	for i := len(f.pinnedCold) - 1; i >= 0; i-- {
-		if value, err := f.pinnedCold[i].Load(e); err == nil {
+	for i := len(f.pinnedColdCollections) - 1; i >= 0; i-- {
+		if value, err := f.pinnedColdCollections[i].Load(e); err == nil {
 			return value
 		}
 	}
@@ -259,10 +259,10 @@ func (f *ScratchStore) load(e *Element) []byte {
 // grows with the size of the request.
 func (f *ScratchStore) finishElementChange() {
 	tx := &f.Batch.tx
-	tx.s.current++
-	tx.undo, tx.elements = tx.undo[:len(tx.undo)-1], tx.elements[:0]
-	if len(tx.saved) > scratchNameBlockBytes-rowSlack {
-		tx.saved = make([]byte, 0, scratchNameBlockBytes)
+	tx.store.currentRev++
+	tx.undoLog, tx.elementUndos = tx.undoLog[:len(tx.undoLog)-1], tx.elementUndos[:0]
+	if len(tx.savedElementBuf) > scratchNameBlockBytes-rowSlack {
+		tx.savedElementBuf = make([]byte, 0, scratchNameBlockBytes)
 	}
 }
 
@@ -274,22 +274,22 @@ func (f *ScratchStore) NextCommand() {
 	tx := &f.Batch.tx
 	for i := range tx.changes {
 		c := &tx.changes[i]
-		if c.Old.Type.HasValue() && tx.allowance != nil {
-			tx.allowance.remaining += changeCost // no old version is retained
+		if c.OldAttrs.Type.HasValue() && tx.allowance != nil {
+			tx.allowance.remainingBytes += changeCost // no old version is retained
 		}
 	}
-	for i := range tx.undo {
-		if u := &tx.undo[i]; u.freeOld && u.old.collection() {
-			f.dropCollection(u.old.handle())
+	for i := range tx.undoLog {
+		if u := &tx.undoLog[i]; u.freeOldOnCommit && u.previousCell.collection() {
+			f.dropCollection(u.previousCell.handle())
 		}
 	}
-	tx.s.current += uint64(len(tx.changes))
+	tx.store.currentRev += uint64(len(tx.changes))
 	tx.forgetUndo()
 	allowance := tx.allowance
 	tx.reset()
 	tx.allowance = allowance
-	tx.s.sweep()
-	if f.recentBytes > scratchUnchangedMax {
+	tx.store.sweep()
+	if f.uncheckedCellBytes > scratchUnchangedMax {
 		f.dropUnchanged()
 	}
 }
@@ -297,51 +297,53 @@ func (f *ScratchStore) NextCommand() {
 // dropUnchanged frees the copies of keys that the request has only read, so that it can read more
 // than fits into memory. Their database is locked, so they can be imported again.
 func (f *ScratchStore) dropUnchanged() {
-	s, stay := f.Store, f.cells[:f.recentFrom]
-	for _, one := range f.cells[f.recentFrom:] {
-		c := s.cell(one.ref)
-		sp := s.spaces[Keyspace(c.keyspace)]
+	s, stay := f.Store, f.cells[:f.firstUncheckedCell]
+	for _, one := range f.cells[f.firstUncheckedCell:] {
+		c := s.cell(one.keyHandle)
+		sp := s.keyspacesByID[KeyspaceID(c.keyspaceID)]
 		db, _ := f.Source(sp.id)
 		isBorrowed := c.cold() || c.collection() && s.collection(c.handle()).flags&collBorrowed != 0
-		if !one.imported || !f.isLocked(db) || isBorrowed || f.isChanged(one.ref) {
+		if !one.existsInRealStore || !f.isLocked(db) || isBorrowed || f.isChanged(one.keyHandle) {
 			stay = append(stay, one)
 			continue
 		}
 		if c.collection() {
 			f.dropCollection(c.handle())
 		}
-		sp.live--
-		f.imported[sp.id]--
-		s.removeCell(sp, one.ref, c)
+		sp.liveKeyCount--
+		f.importedByKeyspace[sp.id]--
+		s.removeCell(sp, one.keyHandle, c)
 	}
-	f.cells, f.recentFrom, f.recentBytes = stay, len(stay), 0
+	f.cells, f.firstUncheckedCell, f.uncheckedCellBytes = stay, len(stay), 0
 }
 
 // isChanged reports whether the request has changed a key, or one of its elements.
 func (f *ScratchStore) isChanged(ref uint32) bool {
 	c := f.Store.cell(ref)
-	return c.modMain > f.base || c.collection() && f.Store.collection(c.handle()).modMain > f.base
+	return c.modRevMain > f.baseRev || c.collection() && f.Store.collection(c.handle()).modRevMain > f.baseRev
 }
 
 // Progress returns the number of changes so far.
-func (f *ScratchStore) Progress() int { return int(f.Store.current-f.base) + len(f.Batch.tx.changes) }
+func (f *ScratchStore) Progress() int {
+	return int(f.Store.currentRev-f.baseRev) + len(f.Batch.tx.changes)
+}
 
 // LastChange returns the Progress right after the last change of a key, or 0 if the scratch store
 // has not changed it. Keys of the same name in several databases count as one.
 func (f *ScratchStore) LastChange(key []byte) (progress int) {
 	s := f.Store
-	for _, sp := range s.spaces { // the maximum does not depend on the order
-		ref := sp.table.find(&s.heap, s.hash.name(key), key)
+	for _, sp := range s.keyspacesByID { // the maximum does not depend on the order
+		ref := sp.hashTable.find(&s.indexMemory, s.keyHasher.name(key), key)
 		if ref == 0 {
 			continue
 		}
 		c := s.cell(ref)
 		rev := c.mod()
 		if c.live() {
-			rev = s.item(ref, c).Mod // includes the changes of elements
+			rev = s.item(ref, c).ModRev // includes the changes of elements
 		}
-		if rev.Main > f.base {
-			progress = max(progress, int(rev.Main-f.base)+int(rev.Sub))
+		if rev.Main > f.baseRev {
+			progress = max(progress, int(rev.Main-f.baseRev)+int(rev.Sub))
 		}
 	}
 	return progress
@@ -350,14 +352,14 @@ func (f *ScratchStore) LastChange(key []byte) (progress int) {
 // Rollback returns to a mark, which was made at an earlier Progress. That is possible if the
 // present command has only replaced or deleted whole keys since, as it does with expired ones.
 // It is also possible for Progress 0, but then no command may follow.
-func (f *ScratchStore) Rollback(m Mark, progress int) {
+func (f *ScratchStore) Rollback(m Savepoint, progress int) {
 	tx, changes := &f.Batch.tx, f.Progress()-progress
 	if changes == 0 {
 		return
 	}
-	possible := changes == len(tx.changes)-m.changes && changes == len(tx.undo)-m.undo
+	possible := changes == len(tx.changes)-m.changeCount && changes == len(tx.undoLog)-m.undoCount
 	for i := 0; possible && i < changes; i++ {
-		possible = tx.undo[m.undo+i].kind == undoVersion
+		possible = tx.undoLog[m.undoCount+i].kind == undoVersion
 	}
 	switch {
 	case possible:

@@ -14,8 +14,8 @@ const (
 	rewriteRatioList = 16
 	// rewriteAlwaysMax is how many elements may be copied and rewritten regardless of that ratio.
 	rewriteAlwaysMax = 1000
-	// copyBytesPerWeight is how many bytes may be copied per unit of ScratchOptions.SmallWeightMax,
-	// even if only a few elements change.
+	// copyBytesPerWeight is how many bytes may be copied per unit of
+	// ScratchOptions.NoRewriteWeightMax, even if only a few elements change.
 	copyBytesPerWeight = 4 << 10
 
 	// A new collection is staged if its weight exceeds stagedWeightMin, and it would bring the
@@ -31,137 +31,139 @@ const (
 	metaChangesPerWeight = 12
 )
 
-// SeenKey is a key that a scratch store has used, with its mod revision at that time; zero if it
+// ReadSetKey is a key that a scratch store has used, with its mod revision at that time; zero if it
 // was absent.
-type SeenKey struct {
-	DB  uint32
-	Key []byte
-	Mod Revision
+type ReadSetKey struct {
+	DB     uint32
+	Key    []byte
+	ModRev Revision
 }
 
-// Outcome is what a request has read and written on a scratch store. It is valid until Close.
-type Outcome struct {
-	SeenKey []SeenKey   // the keys that it has used outside of locked databases
-	Staged  []StagedKey // Writes refer to these by index
-	Weight  int         // total weight of Writes: see Edit.Weight
+// ScratchOutcome is what a request has read and written on a scratch store. It is valid until
+// Close.
+type ScratchOutcome struct {
+	ReadSet     []ReadSetKey // the keys that it has used outside of locked databases
+	StagedKeys  []StagedKey  // Writes refer to these by index
+	WriteWeight int          // total weight of Writes: see Edit.Weight
 
-	// NewKinds says that there are flushes, swaps or new attributes for a string among Writes.
-	// Members before release 0.4.0 do not know these.
-	NewKinds bool
+	// HasRelease4Writes says that there are flushes, swaps or new attributes for a string among
+	// Writes. Members before release 0.4.0 do not know these.
+	HasRelease4Writes bool
 
-	f *ScratchStore
+	scratch *ScratchStore
 }
 
 // Outcome ends the request. It may panic with ErrNeedsRealStore or ErrCopyTooLarge.
-func (f *ScratchStore) Outcome() Outcome {
-	p := outcomePass{f: f}
+func (scratch *ScratchStore) Outcome() ScratchOutcome {
+	p := outcomePass{scratch: scratch}
 	p.run()
-	return Outcome{SeenKey: f.seen, Staged: p.staged, Weight: p.weight + p.metaWeight/metaChangesPerWeight, NewKinds: p.newKinds, f: f}
+	return ScratchOutcome{ReadSet: scratch.readSet, StagedKeys: p.stagedKeys, WriteWeight: p.editWeight +
+		p.streamMetaEditWeight/metaChangesPerWeight, HasRelease4Writes: p.hasRelease4Writes, scratch: scratch}
 }
 
 // Writes calls fn with the writes that bring the real store to the state of the scratch store,
 // until fn returns false. Each write is valid only during its call. They are generated one by one,
 // since a list of them would use more memory than the scratch store.
-func (o *Outcome) Writes(fn func(*Write) bool) {
-	p := outcomePass{f: o.f, fn: fn, firstPassStaged: o.Staged}
+func (o *ScratchOutcome) Writes(fn func(*KeyWrite) bool) {
+	p := outcomePass{scratch: o.scratch, yieldWrite: fn, firstPassStaged: o.StagedKeys}
 	p.run()
 }
 
 // outcomePass iterates over the keys of a scratch store. The first pass chooses what to stage, and
 // has no fn.
 type outcomePass struct {
-	f               *ScratchStore
-	fn              func(*Write) bool
+	scratch         *ScratchStore
+	yieldWrite      func(*KeyWrite) bool
 	firstPassStaged []StagedKey // the staged keys that the first pass chose
 	stopped         bool        // fn has returned false
 
-	staged             []StagedKey
-	weight, metaWeight int
-	newKinds           bool
+	stagedKeys                       []StagedKey
+	editWeight, streamMetaEditWeight int
+	hasRelease4Writes                bool
 
-	write Write
-	edits []Edit
+	currentWrite KeyWrite
+	edits        []ElementEdit
 }
 
 // run has three stages: keys of the databases as they were at first, then flushes and swaps, then
 // keys of the databases that were flushed.
 func (p *outcomePass) run() {
-	f := p.f
+	f := p.scratch
 	if f.rolledBack {
 		return
 	}
 	p.keys(f.Source)
-	for _, w := range f.binds {
-		p.newKinds = true
+	for _, w := range f.flushesAndSwaps {
+		p.hasRelease4Writes = true
 		p.emit(w)
 	}
-	if len(f.binds) == 0 {
+	if len(f.flushesAndSwaps) == 0 {
 		return
 	}
-	flushed := map[Keyspace]uint32{}
-	for db := range f.Store.bound {
+	flushed := map[KeyspaceID]uint32{}
+	for db := range f.Store.bindingsByDB {
 		if ks := f.Store.keyspace(db, latest); ks >= firstFlushSpace {
 			flushed[ks] = db
 		}
 	}
-	p.keys(func(ks Keyspace) (uint32, bool) {
+	p.keys(func(ks KeyspaceID) (uint32, bool) {
 		db, ok := flushed[ks]
 		return db, ok
 	})
 }
 
 // keys adds the changed keys of the keyspaces for which database returns a number.
-func (p *outcomePass) keys(database func(Keyspace) (uint32, bool)) {
-	s := p.f.Store
-	for i := 0; i < len(p.f.cells) && !p.stopped; i++ {
-		one := p.f.cells[i]
-		ks := Keyspace(s.cell(one.ref).keyspace)
-		if db, ok := database(ks); ok && p.f.isChanged(one.ref) && s.spaces[ks].drop.IsZero() {
+func (p *outcomePass) keys(database func(KeyspaceID) (uint32, bool)) {
+	s := p.scratch.Store
+	for i := 0; i < len(p.scratch.cells) && !p.stopped; i++ {
+		one := p.scratch.cells[i]
+		ks := KeyspaceID(s.cell(one.keyHandle).keyspaceID)
+		if db, ok := database(ks); ok && p.scratch.isChanged(one.keyHandle) && s.keyspacesByID[ks].droppedAtRev.IsZero() {
 			p.key(db, one)
 		}
 	}
 }
 
-func (p *outcomePass) emit(w Write) {
-	p.weight += 1 + len(w.Key)/bytesPerWeight
-	if p.write = w; p.fn != nil && !p.stopped {
-		p.stopped = !p.fn(&p.write)
+func (p *outcomePass) emit(w KeyWrite) {
+	p.editWeight += 1 + len(w.Key)/bytesPerWeight
+	if p.currentWrite = w; p.yieldWrite != nil && !p.stopped {
+		p.stopped = !p.yieldWrite(&p.currentWrite)
 	}
 }
 
 // key adds the writes for one key.
 func (p *outcomePass) key(db uint32, one scratchCell) {
-	f := p.f
-	c := f.Store.cell(one.ref)
-	remove := Write{Kind: WriteDelete, DB: db, Key: f.Store.key(c)}
+	f := p.scratch
+	c := f.Store.cell(one.keyHandle)
+	remove := KeyWrite{Kind: WriteDelete, DB: db, Key: f.Store.key(c)}
 	if !c.live() {
-		if !one.imported { // it existed for a while, which breaks a WATCH
-			p.emit(Write{Kind: WriteNew, DB: db, Key: remove.Key, Attr: Attr{Type: Type(c.typ)}})
+		if !one.existsInRealStore { // it existed for a while, which breaks a WATCH
+			p.emit(KeyWrite{Kind: WriteNew, DB: db, Key: remove.Key, Attr: KeyAttrs{Type: Type(c.keyType)}})
 		}
 		p.emit(remove)
 		return
 	}
-	it := f.Store.item(one.ref, c)
-	created := it.Create.Main > f.base
-	if one.imported && created {
+	it := f.Store.item(one.keyHandle, c)
+	created := it.CreateRev.Main > f.baseRev
+	if one.existsInRealStore && created {
 		p.emit(remove)
 	}
-	w := Write{Kind: WriteNew, DB: db, Key: it.Key, Attr: it.Attr, Version: it.Version}
-	real := f.colls[it.coll]
+	w := KeyWrite{Kind: WriteNew, DB: db, Key: it.Key, Attr: it.KeyAttrs, VersionBeforeEdits: it.Version}
+	real := f.importedCollections[it.collectionHandle]
 	switch {
-	case it.Cold && !created && f.strings[it.row.Sub].cell == one.ref:
-		w.Kind, p.newKinds = WriteAttr, true
-	case it.Len > scratchStringMax:
+	case it.ValueOnDisk && !created && f.borrowedStrings[it.valueRowRev.Sub].keyCell == one.keyHandle:
+		w.Kind, p.hasRelease4Writes = WriteAttr, true
+	case it.ValueLen > scratchStringMax:
 		p.stage(&w, func() StagedKey { return f.stageString(&it) })
 	case it.Type.HasValue():
 		w.Value = it.Value
-		p.weight += it.Len / bytesPerWeight
-	case real != nil && !created && real.cell == one.ref && !real.rewritten && it.Version > uint64(len(real.edits)):
-		if w.Kind = WriteAttr; c.modMain <= f.base {
+		p.editWeight += it.ValueLen / bytesPerWeight
+	case real != nil && !created && real.keyCell == one.keyHandle && !real.needsFullRewrite && it.Version > uint64(len(real.edits)):
+		if w.Kind = WriteAttr; c.modRevMain <= f.baseRev {
 			w.Kind = WriteEdits
 		}
-		w.Edits, w.Version = real.edits, it.Version-uint64(len(real.edits))
-		p.weight, p.metaWeight = p.weight+real.weight, p.metaWeight+real.metaWeight
+		w.Edits, w.VersionBeforeEdits = real.edits, it.Version-uint64(len(real.edits))
+		p.editWeight, p.streamMetaEditWeight = p.editWeight+real.editWeight, p.streamMetaEditWeight+real.streamMetaEditWeight
 	default:
 		p.wholeCollection(&w, &it)
 	}
@@ -169,16 +171,16 @@ func (p *outcomePass) key(db uint32, one scratchCell) {
 }
 
 // wholeCollection completes the write of a new, renamed or rewritten collection.
-func (p *outcomePass) wholeCollection(w *Write, it *Item) {
-	d := p.f.stageCollection(it)
+func (p *outcomePass) wholeCollection(w *KeyWrite, it *Item) {
+	d := p.scratch.stageCollection(it)
 	n := d.Len()
-	weight := n + int(d.c.Bytes()/bytesPerWeight)
-	if n > p.f.o.SmallWeightMax || it.Version <= uint64(n) || weight > stagedWeightMin && p.weight+weight > outcomeWeightNew {
+	weight := n + int(d.collection.Bytes()/bytesPerWeight)
+	if n > p.scratch.o.NoRewriteWeightMax || it.Version <= uint64(n) || weight > stagedWeightMin && p.editWeight+weight > outcomeWeightNew {
 		p.stage(w, func() StagedKey { return d })
 		return
 	}
-	p.weight += weight
-	if p.fn == nil {
+	p.editWeight += weight
+	if p.yieldWrite == nil {
 		return
 	}
 	p.edits = p.edits[:0]
@@ -189,27 +191,27 @@ func (p *outcomePass) wholeCollection(w *Write, it *Item) {
 		}
 		p.edits = append(p.edits, edit)
 	}
-	w.Edits, w.Version = p.edits, it.Version-uint64(n)
+	w.Edits, w.VersionBeforeEdits = p.edits, it.Version-uint64(n)
 }
 
 // stage makes a write refer to the next staged key. Only the first pass calls build.
-func (p *outcomePass) stage(w *Write, build func() StagedKey) {
-	n := len(p.staged)
-	if p.fn == nil {
-		p.staged = append(p.staged, build())
+func (p *outcomePass) stage(w *KeyWrite, build func() StagedKey) {
+	n := len(p.stagedKeys)
+	if p.yieldWrite == nil {
+		p.stagedKeys = append(p.stagedKeys, build())
 	} else {
-		p.staged = p.firstPassStaged[:n+1]
+		p.stagedKeys = p.firstPassStaged[:n+1]
 	}
-	w.Kind, w.StagedIndex, w.Elements = WriteStaged, n, p.staged[n].Len()
+	w.Kind, w.StagedKeyIndex, w.StagedKeyLen = WriteStaged, n, p.stagedKeys[n].Len()
 }
 
 // StagedKey is a collection or a long string of a scratch store that the real store receives in
 // parts.
 type StagedKey struct {
-	Type    Type
-	c       Collection
-	value   []byte
-	patches int // the cost of a string's edits
+	Type        Type
+	collection  Collection
+	stringValue []byte
+	patchCost   int // the cost of a string's edits
 }
 
 // Len returns the number of elements, including stream metadata. For a string it returns the cost
@@ -217,32 +219,32 @@ type StagedKey struct {
 func (d StagedKey) Len() int {
 	switch {
 	case d.Type.HasValue():
-		return d.patches
+		return d.patchCost
 	case d.Type.HasMeta():
-		return d.c.Len() + d.c.Meta.Len()
+		return d.collection.Len() + d.collection.StreamMeta.Len()
 	case d.Type.HasScores():
-		return d.c.Scores.Len()
+		return d.collection.ByScore.Len()
 	}
-	return d.c.Len()
+	return d.collection.Len()
 }
 
 // Bytes estimates the memory of the elements.
 func (d StagedKey) Bytes() int64 {
 	switch {
 	case d.Type.HasValue():
-		return int64(len(d.value))
-	case d.Type.HasScores() && d.c.Len() == 0: // its tree by name will be about twice as large
-		return 3 * d.c.Bytes()
+		return int64(len(d.stringValue))
+	case d.Type.HasScores() && d.collection.Len() == 0: // its tree by name will be about twice as large
+		return 3 * d.collection.Bytes()
 	}
-	return d.c.Bytes()
+	return d.collection.Bytes()
 }
 
 // Cost estimates the time that applying an edit of the staged key takes, in units of one short list
 // item.
-func (d StagedKey) Cost(e *Edit) int {
+func (d StagedKey) Cost(e *ElementEdit) int {
 	const bytesPerCost, slowEditCost = 32, 4
 	cost := 1 + (len(e.Name)+len(e.Value))/bytesPerCost
-	if d.Type.HasScores() || e.Meta || e.Deadline != 0 {
+	if d.Type.HasScores() || e.IsStreamMeta || e.DeadlineMillis != 0 {
 		cost += slowEditCost - 1
 	}
 	return cost
@@ -253,40 +255,40 @@ func (d StagedKey) Cost(e *Edit) int {
 const OrderedFieldsMax = 4096
 
 // Edits yields the changes that fill an empty collection. It reuses one Edit for all of them.
-func (d StagedKey) Edits(yield func(*Edit) bool) {
+func (d StagedKey) Edits(yield func(*ElementEdit) bool) {
 	if d.Type.HasValue() {
 		d.stringEdits(yield)
 		return
 	}
-	edit, more := Edit{Kind: EditPut}, true
+	edit, more := ElementEdit{Kind: EditPut}, true
 	if d.Type.HasScores() { // in score order, since random insertion hurts the tree by name less than the tree by score
-		d.c.Scores.Ascend(0, func(e *Element) bool {
-			edit.Name, edit.Value = e.Name, binary.BigEndian.AppendUint64(edit.Value[:0], e.Major)
+		d.collection.ByScore.Ascend(0, func(e *Element) bool {
+			edit.Name, edit.Value = e.Name, binary.BigEndian.AppendUint64(edit.Value[:0], e.OrderKey)
 			return yield(&edit)
 		})
 		return
 	}
 	put := func(e *Element) bool {
-		edit.Name, edit.Value, edit.Deadline = e.Name, e.Value, e.Deadline
+		edit.Name, edit.Value, edit.DeadlineMillis = e.Name, e.Value, e.DeadlineMillis
 		if d.Type.IsPositional() {
-			edit.Major = e.Major
+			edit.OrderKey = e.OrderKey
 		}
 		more = yield(&edit)
 		return more
 	}
 	if !d.Type.KeepsWriteOrder(d.Len()) {
-		if d.c.Ascend(0, put); more && d.Type.HasMeta() {
-			edit.Meta = true
-			d.c.Meta.Ascend(0, put)
+		if d.collection.Ascend(0, put); more && d.Type.HasMeta() {
+			edit.IsStreamMeta = true
+			d.collection.StreamMeta.Ascend(0, put)
 		}
 		return
 	}
 	var list []Element
-	d.c.Ascend(0, func(e *Element) bool {
+	d.collection.Ascend(0, func(e *Element) bool {
 		list = append(list, *e)
 		return true
 	})
-	slices.SortFunc(list, func(a, b Element) int { return Revision{a.Main, a.Sub}.Compare(Revision{b.Main, b.Sub}) })
+	slices.SortFunc(list, func(a, b Element) int { return Revision{a.RevMain, a.RevSub}.Compare(Revision{b.RevMain, b.RevSub}) })
 	for i := 0; i < len(list) && more; i++ {
 		put(&list[i])
 	}

@@ -12,7 +12,7 @@ import "bytes"
 // written to the real store again.
 
 // rewriteBytesPerWeight is how many bytes of a string may be rewritten per unit of
-// ScratchOptions.SmallWeightMax, even if only a few of them change.
+// ScratchOptions.NoRewriteWeightMax, even if only a few of them change.
 const rewriteBytesPerWeight = 1 << 10
 
 // stagedEditBytesMax is the maximum length of an edit. Applying one takes about a millisecond.
@@ -21,37 +21,39 @@ const stagedEditBytesMax = 256 << 10
 // borrowedString is a long string of the real store.
 type borrowedString struct {
 	*PinnedValue
-	whole []byte // a copy, if a command has needed one
-	cell  uint32 // the cell for which it was imported
+	fullCopy []byte // a copy, if a command has needed one
+	keyCell  uint32 // the cell for which it was imported
 }
 
 // borrowString gives a cell the value of an item of the real store. The real store's lock is held,
 // and may be released temporarily.
 func (f *ScratchStore) borrowString(ref uint32, real View, it Item) {
-	c, value := f.Store.cell(ref), &borrowedString{cell: ref}
-	if it.Cold {
-		f.real.Pause().during(func() { value.whole = orFallBack(real.Load(it)) })
-		value.PinnedValue = &PinnedValue{value: value.whole}
+	c, value := f.Store.cell(ref), &borrowedString{keyCell: ref}
+	if it.ValueOnDisk {
+		f.realStore.Pause().during(func() { value.fullCopy = orFallBack(real.Load(it)) })
+		value.PinnedValue = &PinnedValue{value: value.fullCopy}
 	} else {
 		value.PinnedValue = real.PinValue(it)
 	}
-	f.Store.setCold(c, it.Len, Revision{Sub: uint32(len(f.strings))}) // the row is its index
-	f.strings = append(f.strings, value)
+	f.Store.setCold(c, it.ValueLen, Revision{Sub: uint32(len(f.borrowedStrings))}) // the row is its index
+	f.borrowedStrings = append(f.borrowedStrings, value)
 }
 
 // Pinned returns the value of a string that is cold in the scratch store, without copying it.
-func (f *ScratchStore) Pinned(it *Item) *PinnedValue { return f.strings[it.row.Sub].PinnedValue }
+func (f *ScratchStore) Pinned(it *Item) *PinnedValue {
+	return f.borrowedStrings[it.valueRowRev.Sub].PinnedValue
+}
 
 // loadString returns the value of a string that is cold in the scratch store.
 func (f *ScratchStore) loadString(it *Item) []byte {
-	s := f.strings[it.row.Sub]
-	if s.whole != nil {
-		return s.whole
+	s := f.borrowedStrings[it.valueRowRev.Sub]
+	if s.fullCopy != nil {
+		return s.fullCopy
 	}
-	f.Batch.tx.allowance.NoteAllocation(it.Len)
+	f.Batch.tx.allowance.NoteAllocation(it.ValueLen)
 	whole, gaps := s.sparse()
-	f.real.notifyGaps(whole, gaps)
-	s.whole = whole
+	f.realStore.notifyGaps(whole, gaps)
+	s.fullCopy = whole
 	return whole
 }
 
@@ -61,50 +63,50 @@ func isZero(b []byte) bool { return bytes.HasPrefix(zeros[:], b[:min(len(b), spa
 // CheckStringRewrite panics with ErrCopyTooLarge if a string of the real store is too long to be
 // written again.
 func (f *ScratchStore) CheckStringRewrite(length int) {
-	if !f.o.CopyAll && length/rewriteBytesPerWeight > f.o.SmallWeightMax {
+	if !f.o.MayCopyAnySize && length/rewriteBytesPerWeight > f.o.NoRewriteWeightMax {
 		panic(ErrCopyTooLarge)
 	}
 }
 
 // ownString gives a cold cell a copy of its value, which can then be changed in place.
-func (f *ScratchStore) ownString(c *cell, whole []byte) {
+func (f *ScratchStore) ownString(c *keyCell, whole []byte) {
 	s := f.Store
 	f.CheckStringRewrite(len(whole))
 	f.Batch.tx.allowance.NoteAllocation(len(whole))
-	f.strings[s.valueRow(c).Sub].whole = nil
+	f.borrowedStrings[s.valueRow(c).Sub].fullCopy = nil
 	s.freeValue(c)
 	s.setValue(c, whole, Revision{})
 }
 
 // stageString returns a StagedKey for a long string.
 func (f *ScratchStore) stageString(it *Item) StagedKey {
-	if !f.o.LongStrings {
+	if !f.o.MayStageStrings {
 		panic(ErrNeedsRealStore)
 	}
-	d := StagedKey{Type: it.Type, value: it.Value}
-	if it.Cold {
-		f.CheckStringRewrite(it.Len)
-		d.value = f.loadString(it)
+	d := StagedKey{Type: it.Type, stringValue: it.Value}
+	if it.ValueOnDisk {
+		f.CheckStringRewrite(it.ValueLen)
+		d.stringValue = f.loadString(it)
 	}
 	for e := range d.stringEdits {
-		d.patches += len(e.Value) + patchCost
+		d.patchCost += len(e.Value) + patchCost
 	}
 	return d
 }
 
 // stringEdits is Edits for a string.
-func (d StagedKey) stringEdits(yield func(*Edit) bool) {
-	last := len(d.value) - 1
-	more := yield(&Edit{Kind: EditPut, Major: uint64(last), Value: d.value[last:]})
+func (d StagedKey) stringEdits(yield func(*ElementEdit) bool) {
+	last := len(d.stringValue) - 1
+	more := yield(&ElementEdit{Kind: EditPut, OrderKey: uint64(last), Value: d.stringValue[last:]})
 	for from, to := 0, 0; more && from < last; from = max(to, from+sparsePage) {
-		for to = from; to < last && to-from < stagedEditBytesMax && !isZero(d.value[to:]); {
+		for to = from; to < last && to-from < stagedEditBytesMax && !isZero(d.stringValue[to:]); {
 			to = min(to+sparsePage, last)
 		}
-		more = to == from || yield(&Edit{Kind: EditPut, Major: uint64(from), Value: d.value[from:to]})
+		more = to == from || yield(&ElementEdit{Kind: EditPut, OrderKey: uint64(from), Value: d.stringValue[from:to]})
 	}
 }
 
 // MakeStagedValue creates the staged key for a type with one value.
 func (tx *Tx) MakeStagedValue(key []byte, t Type, deadline int64) {
-	tx.Put(StagingSpace, key, Attr{Type: t, Deadline: deadline}, zeros[:])
+	tx.Put(StagingSpace, key, KeyAttrs{Type: t, DeadlineMillis: deadline}, zeros[:])
 }

@@ -15,39 +15,42 @@ const (
 
 // walkedKey is a key of the real store. Its item has only the name and the attributes.
 type walkedKey struct {
-	hash uint64
-	item Item
+	keyHash uint64
+	item    Item
 }
 
 // scratchWalk visits the keys of one keyspace, ordered by name or by the hash of the name.
 type scratchWalk struct {
-	f      *ScratchStore
-	own    *space
-	db     uint32
-	byHash bool
-	fn     func(hash uint64, it Item) bool
+	scratch     *ScratchStore
+	scratchKeys *keyspaceIndex
+	db          uint32
+	inHashOrder bool
+	visit       func(resumeHash uint64, it Item) bool
 
-	batch []walkedKey // real keys that have been read but not visited yet
-	size  int         // of the next batch
-	done  bool        // the real store has no keys after the batch
+	unvisitedRealKeys []walkedKey // real keys that have been read but not visited yet
+	nextBatchSize     int         // of the next batch
+	realKeysExhausted bool        // the real store has no keys after the batch
 
 	// The position at which the next batch begins.
-	name []byte
-	hash uint64
+	resumeKey  []byte
+	resumeHash uint64
 }
 
 // walk calls fn with the live keys from a name or hash on, until fn returns false.
-func (f *ScratchStore) walk(sp *space, byHash bool, name []byte, hash uint64, fn func(hash uint64, it Item) bool) {
+func (f *ScratchStore) walk(sp *keyspaceIndex, byHash bool, name []byte, hash uint64, fn func(hash uint64, it Item) bool) {
 	db, hasSource := f.Source(sp.id)
 	if hasSource {
 		f.RequireLock(db)
 	}
-	w := scratchWalk{f: f, own: sp, db: db, byHash: byHash, fn: fn, size: walkBatchMin, done: !hasSource, name: name, hash: hash}
+	w := scratchWalk{scratch: f, scratchKeys: sp, db: db, inHashOrder: byHash, visit: fn, nextBatchSize: walkBatchMin,
+		realKeysExhausted: !hasSource, resumeKey: name, resumeHash: hash}
 	more := true
 	w.ascend(sp, func(hash uint64, ref uint32) bool {
 		c := f.Store.cell(ref)
 		key := f.Store.key(c)
-		more = w.visitReal(func(k *walkedKey) bool { return k.hash < hash || k.hash == hash && bytes.Compare(k.item.Key, key) < 0 })
+		more = w.visitReal(func(k *walkedKey) bool {
+			return k.keyHash < hash || k.keyHash == hash && bytes.Compare(k.item.Key, key) < 0
+		})
 		if more && c.live() {
 			more = fn(hash, f.Store.item(ref, c))
 		}
@@ -60,26 +63,26 @@ func (f *ScratchStore) walk(sp *space, byHash bool, name []byte, hash uint64, fn
 
 // ascend visits the cells of a keyspace, starting at the walk's position. In a walk by name all
 // hashes are 0.
-func (w *scratchWalk) ascend(sp *space, fn func(hash uint64, ref uint32) bool) {
-	if w.byHash {
-		sp.table.ascend(w.hash, fn)
+func (w *scratchWalk) ascend(sp *keyspaceIndex, fn func(hash uint64, ref uint32) bool) {
+	if w.inHashOrder {
+		sp.hashTable.ascend(w.resumeHash, fn)
 		return
 	}
-	sp.tree.ascend(w.name, func(ref uint32) bool { return fn(0, ref) })
+	sp.orderedKeys.ascend(w.resumeKey, func(ref uint32) bool { return fn(0, ref) })
 }
 
 // visitReal visits real keys as long as wanted returns true. It returns false if the walk should
 // stop.
 func (w *scratchWalk) visitReal(wanted func(*walkedKey) bool) bool {
 	for {
-		for len(w.batch) == 0 && !w.done {
-			w.f.readReal(w.readBatch)
+		for len(w.unvisitedRealKeys) == 0 && !w.realKeysExhausted {
+			w.scratch.readReal(w.readBatch)
 		}
-		if len(w.batch) == 0 || !wanted(&w.batch[0]) {
+		if len(w.unvisitedRealKeys) == 0 || !wanted(&w.unvisitedRealKeys[0]) {
 			return true
 		}
-		k := &w.batch[0]
-		if w.batch = w.batch[1:]; !w.fn(k.hash, k.item) {
+		k := &w.unvisitedRealKeys[0]
+		if w.unvisitedRealKeys = w.unvisitedRealKeys[1:]; !w.visit(k.keyHash, k.item) {
 			return false
 		}
 	}
@@ -87,33 +90,33 @@ func (w *scratchWalk) visitReal(wanted func(*walkedKey) bool) bool {
 
 func (w *scratchWalk) readBatch(real View) {
 	sp := real.space(real.Keyspace(w.db))
-	if w.done = true; sp == nil {
+	if w.realKeysExhausted = true; sp == nil {
 		return
 	}
-	own, passed, last := w.f.Store, 0, uint64(0)
-	w.batch = make([]walkedKey, 0, w.size)
+	own, passed, last := w.scratch.Store, 0, uint64(0)
+	w.unvisitedRealKeys = make([]walkedKey, 0, w.nextBatchSize)
 	w.ascend(sp, func(hash uint64, ref uint32) bool {
-		if passed >= w.size && (!w.byHash || hash != last) { // equal hashes stay together
-			w.name, w.hash, w.done = bytes.Clone(real.s.key(real.s.cell(ref))), hash, false
+		if passed >= w.nextBatchSize && (!w.inHashOrder || hash != last) { // equal hashes stay together
+			w.resumeKey, w.resumeHash, w.realKeysExhausted = bytes.Clone(real.store.key(real.store.cell(ref))), hash, false
 			return false
 		}
 		passed, last = passed+1, hash
 		it, live := real.see(ref)
-		if !live || w.own.table.find(&own.heap, own.hash.name(it.Key), it.Key) != 0 {
+		if !live || w.scratchKeys.hashTable.find(&own.indexMemory, own.keyHasher.name(it.Key), it.Key) != 0 {
 			return true
 		}
-		if w.f.o.OnImport(&it); w.f.allFieldsExpired(real, it) {
-			it.Deadline, it.Lease = w.f.o.Now, 0
+		if w.scratch.o.OnImport(&it); w.scratch.allFieldsExpired(real, it) {
+			it.DeadlineMillis, it.LeaseID = w.scratch.o.NowMillis, 0
 		}
-		w.batch = append(w.batch, walkedKey{hash, Item{Attr: it.Attr, Key: bytes.Clone(it.Key)}})
+		w.unvisitedRealKeys = append(w.unvisitedRealKeys, walkedKey{hash, Item{KeyAttrs: it.KeyAttrs, Key: bytes.Clone(it.Key)}})
 		return true
 	})
-	w.size = min(2*w.size, walkBatchMax)
+	w.nextBatchSize = min(2*w.nextBatchSize, walkBatchMax)
 }
 
 // countKeys is View.Len for a scratch store.
-func (f *ScratchStore) countKeys(sp *space) int {
-	n := sp.live - f.imported[sp.id]
+func (f *ScratchStore) countKeys(sp *keyspaceIndex) int {
+	n := sp.liveKeyCount - f.importedByKeyspace[sp.id]
 	if db, ok := f.Source(sp.id); ok {
 		f.RequireLock(db)
 		f.readReal(func(real View) { n += real.Len(real.Keyspace(db)) })

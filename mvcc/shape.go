@@ -18,25 +18,25 @@ const (
 	TypeEnd
 )
 
-// shape says how the keys of a type are stored. History, cold values, staged keys, the change feed
-// and copies to other groups depend only on the shape.
-type shape uint16
+// storageShape says how the keys of a type are stored. History, cold values, staged keys, the
+// change feed and copies to other groups depend only on the shape.
+type storageShape uint16
 
 // Each type has exactly one of oneValue, namedElements and positionalElements. A collection has one
 // secondary tree, so it has at most one of withScores, withMeta and withDeadlines.
 const (
-	oneValue           shape = 1 << iota // a byte string, which can be patched
-	namedElements                        // elements that are found by name
-	positionalElements                   // elements that are ordered by Major and then Name
-	withScores                           // the value of an element is a score, by which it is ranked too
-	withMeta                             // further elements that describe the collection
-	withDeadlines                        // elements can expire
-	withValues                           // elements have values of any length, which can be cold
-	withWriteOrder                       // clients see a small collection in the order of its writes
+	oneValue           storageShape = 1 << iota // a byte string, which can be patched
+	namedElements                               // elements that are found by name
+	positionalElements                          // elements that are ordered by Major and then Name
+	withScores                                  // the value of an element is a score, by which it is ranked too
+	withMeta                                    // further elements that describe the collection
+	withDeadlines                               // elements can expire
+	withValues                                  // elements have values of any length, which can be cold
+	withWriteOrder                              // clients see a small collection in the order of its writes
 )
 
 // shapes has an entry for every byte, so a number from a damaged record has the shape 0.
-var shapes = [256]shape{
+var shapes = [256]storageShape{
 	String: oneValue,
 	List:   positionalElements | withValues,
 	Set:    namedElements,
@@ -47,7 +47,7 @@ var shapes = [256]shape{
 	Bloom:  oneValue,
 }
 
-func (t Type) has(s shape) bool { return shapes[t]&s != 0 }
+func (t Type) has(s storageShape) bool { return shapes[t]&s != 0 }
 
 // HasValue reports whether a key of the type is one byte string.
 func (t Type) HasValue() bool { return t.has(oneValue) }
@@ -58,10 +58,10 @@ func (t Type) HasElements() bool { return t.has(namedElements | positionalElemen
 // IsPositional reports whether elements are ordered by position, and not found by name.
 func (t Type) IsPositional() bool { return t.has(positionalElements) }
 
-// HasScores reports whether elements are also ranked by score, in Collection.Scores.
+// HasScores reports whether elements are also ranked by score, in Collection.ByScore.
 func (t Type) HasScores() bool { return t.has(withScores) }
 
-// HasMeta reports whether a collection has metadata, in Collection.Meta.
+// HasMeta reports whether a collection has metadata, in Collection.StreamMeta.
 func (t Type) HasMeta() bool { return t.has(withMeta) }
 
 // HasElementDeadlines reports whether elements can expire.

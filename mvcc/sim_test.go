@@ -33,11 +33,11 @@ type sim struct {
 func newSim(t *testing.T, seed uint64) *sim {
 	m := &sim{
 		t: t, fs: vfs.NewCrashableMem(), rnd: rand.New(rand.NewPCG(seed, 1)),
-		now:   &modelState{map[uint32]Keyspace{}, map[Keyspace]map[string][]modelVersion{}, 0},
+		now:   &modelState{map[uint32]KeyspaceID{}, map[KeyspaceID]map[string][]modelVersion{}, 0},
 		mains: []uint64{0}, hashes: map[uint64]uint64{}, chains: map[uint64]uint64{},
 	}
 	m.states = []*modelState{m.now.clone()}
-	m.o = Options{Dir: "store", FS: m.fs, Seed: seed, MemTableBytes: 1 << 20, HeapMemory: seed%2 == 0}
+	m.o = Options{Dir: "store", FS: m.fs, KeyHashSeed: seed, MemTableBytes: 1 << 20, UseGoHeap: seed%2 == 0}
 	m.o.chunkRecords = [...]int{chunkRecords, 1, 2, 3, 5, 9}[m.rnd.IntN(6)]
 	m.o.chunkRecordsMin = 1 + m.rnd.IntN(4)
 	m.o.deadRecordsMin, m.o.smallChunksMax = 1+m.rnd.IntN(300), 1+m.rnd.IntN(100)
@@ -50,9 +50,9 @@ func newSim(t *testing.T, seed uint64) *sim {
 func (m *sim) open() {
 	m.t.Helper()
 	if m.rnd.IntN(2) == 0 {
-		m.o.MaxMemory = 0
+		m.o.StartupLoadBytesMax = 0
 	} else {
-		m.o.MaxMemory = 1 // everything cold
+		m.o.StartupLoadBytesMax = 1 // everything cold
 	}
 	m.o.FS = m.fs
 	s, err := Open(m.o)
@@ -106,10 +106,10 @@ func (m *sim) apply(at int) (*Batch, int) {
 		if main != m.mains[at+1] {
 			m.t.Fatalf("request %d ended at revision %d, want %d", at+1, main, m.mains[at+1])
 		}
-		if was, ok := m.chains[uint64(at+1)]; ok && was != m.s.chain {
-			m.t.Fatalf("request %d has chain hash %x, had %x", at+1, m.s.chain, was)
+		if was, ok := m.chains[uint64(at+1)]; ok && was != m.s.chainHash {
+			m.t.Fatalf("request %d has chain hash %x, had %x", at+1, m.s.chainHash, was)
 		}
-		m.chains[uint64(at+1)] = m.s.chain
+		m.chains[uint64(at+1)] = m.s.chainHash
 	}
 	return b, at
 }
@@ -118,8 +118,8 @@ func (m *sim) request(tx *Tx, seed uint64) uint64 {
 	rnd := rand.New(rand.NewPCG(seed, 7))
 	switch rnd.IntN(40) {
 	case 0:
-		if back := uint64(rnd.IntN(30)); back < m.s.current {
-			tx.Compact(m.s.current - back)
+		if back := uint64(rnd.IntN(30)); back < m.s.currentRev {
+			tx.Compact(m.s.currentRev - back)
 		}
 		main, changed := tx.Commit()
 		if changed {
@@ -133,12 +133,12 @@ func (m *sim) request(tx *Tx, seed uint64) uint64 {
 	}
 	before := m.now
 	if m.replays {
-		m.now = m.states[m.s.current].clone()
+		m.now = m.states[m.s.currentRev].clone()
 	} else {
 		m.now = m.now.clone()
 	}
 	for range 1 + rnd.IntN(3) {
-		var mark Mark
+		var mark Savepoint
 		tx.MarkIn(&mark)
 		keep := m.now.clone()
 		for range 1 + rnd.IntN(3) {
@@ -160,7 +160,7 @@ func (m *sim) request(tx *Tx, seed uint64) uint64 {
 			m.now = m.states[len(m.states)-1]
 		}
 		m.checkLens()
-		return m.s.current
+		return m.s.currentRev
 	}
 	main, changed := tx.Commit()
 	if changed != (changes > 0) {
@@ -200,7 +200,7 @@ func simValue(rnd *rand.Rand) []byte {
 }
 
 // patch changes a few bytes of a value, sometimes behind its end.
-func (m *sim) patch(tx *Tx, rnd *rand.Rand, ks Keyspace, key string, a Attr, value string) {
+func (m *sim) patch(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string, a KeyAttrs, value string) {
 	it, _ := tx.Lookup(ks, []byte(key))
 	whole, err := tx.Load(it)
 	if err != nil {
@@ -218,13 +218,13 @@ func (m *sim) patch(tx *Tx, rnd *rand.Rand, ks Keyspace, key string, a Attr, val
 	m.now.put(ks, key, a, string(next), rev)
 }
 
-func simAttr(rnd *rand.Rand) Attr {
-	a := Attr{Type: String, Hint: uint8(rnd.IntN(3))}
+func simAttr(rnd *rand.Rand) KeyAttrs {
+	a := KeyAttrs{Type: String, EncodingHint: uint8(rnd.IntN(3))}
 	switch rnd.IntN(4) {
 	case 0:
-		a.Deadline = rnd.Int64N(1 << 41)
+		a.DeadlineMillis = rnd.Int64N(1 << 41)
 	case 1:
-		a.Lease = 1 + rnd.Uint64N(5)
+		a.LeaseID = 1 + rnd.Uint64N(5)
 	}
 	return a
 }
@@ -280,7 +280,7 @@ func (m *sim) op(tx *Tx, rnd *rand.Rand) {
 	case n == 90 || n == 91:
 		tx.Flush(db)
 		if len(m.now.live(ks)) > 0 {
-			m.now.bound[db] = Keyspace(firstFlushSpace + m.now.made)
+			m.now.bound[db] = KeyspaceID(firstFlushSpace + m.now.made)
 			m.now.made++
 		}
 	case n == 92 || n == 93:
@@ -351,7 +351,7 @@ func (m *sim) age() {
 			if !ok {
 				break
 			}
-			if c, i := m.s.chunks.find(r.rev); c.dead>>i&1 == 0 {
+			if c, i := m.s.chunks.find(r.rev); c.freedRecordBits>>i&1 == 0 {
 				b.Set(appendRowKey(nil, 'r', r.rev), record, nil)
 			}
 		}
@@ -361,7 +361,7 @@ func (m *sim) age() {
 		m.t.Fatal(err)
 	}
 	m.open()
-	if got := m.s.meta[metaFormat]; len(got) != 1 || got[0] < diskFormat || got[0] > trimFormat {
+	if got := m.s.metaRows[metaFormat]; len(got) != 1 || got[0] < diskFormat || got[0] > trimFormat {
 		m.t.Fatalf("format %v after opening an old store", got)
 	}
 }
@@ -459,12 +459,12 @@ func (m *sim) compactAll() {
 	b := m.s.Begin()
 	m.s.Lock()
 	tx := b.Tx()
-	tx.Compact(m.s.current - min(m.s.current, uint64(m.rnd.IntN(40))))
+	tx.Compact(m.s.currentRev - min(m.s.currentRev, uint64(m.rnd.IntN(40))))
 	for tx.CompactStep(7) == 7 {
 	}
 	tx.Commit()
 	if n := m.s.Garbage(); n != 0 {
-		m.t.Fatalf("garbage %d after compaction to %d", n, m.s.compacted)
+		m.t.Fatalf("garbage %d after compaction to %d", n, m.s.compactedRev)
 	}
 	m.s.Unlock()
 	if err := b.Commit(m.s.Applied()); err != nil {

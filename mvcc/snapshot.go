@@ -34,7 +34,7 @@ var (
 
 // Snapshot has every row as of one moment.
 type Snapshot struct {
-	db *pebble.Snapshot
+	pebbleSnapshot *pebble.Snapshot
 }
 
 // Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps
@@ -48,7 +48,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 
 // Close releases the rows.
 func (sn *Snapshot) Close() {
-	if err := sn.db.Close(); err != nil {
+	if err := sn.pebbleSnapshot.Close(); err != nil {
 		panic(fmt.Sprintf("mvcc: close snapshot: %v", err))
 	}
 }
@@ -60,7 +60,7 @@ func (sn *Snapshot) WriteTo(w io.Writer, stop <-chan struct{}) error {
 
 // write writes the rows that keep selects, with the values that keep returns.
 func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, value []byte) ([]byte, bool)) error {
-	it, err := sn.db.NewIter(nil)
+	it, err := sn.pebbleSnapshot.NewIter(nil)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
 	if empty, err := s.empty(); err != nil || !empty {
 		return fmt.Errorf("restore %s: %w", dir, errors.Join(ErrNotStore, err))
 	}
-	in := &snapshotReader{r: r, sum: xxhash.New()}
+	in := &snapshotReader{r: r, checksum: xxhash.New()}
 	if err := in.rows(db, stop); err != nil {
 		return fmt.Errorf("restore %s: %w", dir, err)
 	}
@@ -134,11 +134,11 @@ func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
 // snapshotReader reads single bytes where it must, so that it consumes nothing after the snapshot.
 // r should be buffered.
 type snapshotReader struct {
-	r   io.Reader
-	sum hash.Hash64
-	one [1]byte
-	key []byte
-	val []byte
+	r        io.Reader
+	checksum hash.Hash64
+	byteBuf  [1]byte
+	keyBuf   []byte
+	valueBuf []byte
 }
 
 func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
@@ -159,7 +159,7 @@ func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 		if !more {
 			break
 		}
-		if err := b.Set(in.key, in.val, nil); err != nil {
+		if err := b.Set(in.keyBuf, in.valueBuf, nil); err != nil {
 			return err
 		}
 		if b.Len() >= restoreBatch {
@@ -169,7 +169,7 @@ func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 			b = db.NewBatch()
 		}
 	}
-	want := in.sum.Sum64()
+	want := in.checksum.Sum64()
 	tail, err := in.bytes(nil, 8)
 	if err != nil {
 		return err
@@ -186,23 +186,23 @@ func (in *snapshotReader) nextRow() (bool, error) {
 	if err != nil || size == 0 {
 		return false, err
 	}
-	if in.key, err = in.bytes(in.key, size); err != nil {
+	if in.keyBuf, err = in.bytes(in.keyBuf, size); err != nil {
 		return false, err
 	}
 	if size, err = in.length(snapshotRowMax); err != nil {
 		return false, err
 	}
-	in.val, err = in.bytes(in.val, size)
+	in.valueBuf, err = in.bytes(in.valueBuf, size)
 	return err == nil, err
 }
 
 // ReadByte is for binary.ReadUvarint.
 func (in *snapshotReader) ReadByte() (byte, error) {
-	if _, err := io.ReadFull(in.r, in.one[:]); err != nil {
+	if _, err := io.ReadFull(in.r, in.byteBuf[:]); err != nil {
 		return 0, err
 	}
-	in.sum.Write(in.one[:])
-	return in.one[0], nil
+	in.checksum.Write(in.byteBuf[:])
+	return in.byteBuf[0], nil
 }
 
 func (in *snapshotReader) length(limit uint64) (int, error) {
@@ -231,10 +231,12 @@ func (in *snapshotReader) bytes(buf []byte, n int) ([]byte, error) {
 		}
 		n -= piece
 	}
-	in.sum.Write(buf)
+	in.checksum.Write(buf)
 	return buf, nil
 }
 
 // LoadFrom is View.Load for a cold item that was current when the snapshot was taken. Later changes
 // and compaction do not affect it. It needs no lock.
-func (s *Store) LoadFrom(sn *Snapshot, it Item) ([]byte, error) { return s.loadFrom(sn.db, it) }
+func (s *Store) LoadFrom(sn *Snapshot, it Item) ([]byte, error) {
+	return s.loadFrom(sn.pebbleSnapshot, it)
+}

@@ -12,7 +12,7 @@ import (
 // TestTableSpans: no table of Pebble holds rows of two kinds, and tables of chunks do not overlap.
 // So none is merged with another because of the facts that each flush writes again.
 func TestTableSpans(t *testing.T) {
-	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), Seed: 7, HeapMemory: true})
+	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), KeyHashSeed: 7, UseGoHeap: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +21,7 @@ func TestTableSpans(t *testing.T) {
 		s.Lock()
 		for i := range 100 {
 			tx := b.Tx()
-			tx.Put(tx.Keyspace(0), fmt.Append(nil, "k", i), Attr{Type: String}, fmt.Append(nil, "v", round))
+			tx.Put(tx.Keyspace(0), fmt.Append(nil, "k", i), KeyAttrs{Type: String}, fmt.Append(nil, "v", round))
 			tx.Commit()
 		}
 		s.Unlock()

@@ -9,12 +9,12 @@ package mvcc
 // the same changes, since the chain hash depends on it. The transaction must not patch a string
 // afterwards.
 func (tx *Tx) Spill() {
-	if len(tx.rows) > 0 {
+	if len(tx.pendingRows) > 0 {
 		tx.write()
 	}
 	tx.forgetUndo()
-	allowance, unlisted := tx.allowance, tx.unlisted+uint32(len(tx.changes))
-	tx.saved = nil // the reply of a pop refers to it
+	allowance, unlisted := tx.allowance, tx.unlistedChangeCount+uint32(len(tx.changes))
+	tx.savedElementBuf = nil // the reply of a pop refers to it
 	tx.reset()
-	tx.allowance, tx.unlisted = allowance, unlisted
+	tx.allowance, tx.unlistedChangeCount = allowance, unlisted
 }

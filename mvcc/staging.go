@@ -11,7 +11,7 @@ import (
 // omit.
 const (
 	StagingDatabase = firstFlushSpace - 2
-	StagingSpace    = Keyspace(StagingDatabase + 1)
+	StagingSpace    = KeyspaceID(StagingDatabase + 1)
 )
 
 // DatabasesWithStaging is Databases plus the staging database, whose keys have deadlines too.
@@ -19,101 +19,101 @@ func (v View) DatabasesWithStaging() []DatabaseBinding {
 	return append(v.Databases(), DatabaseBinding{StagingDatabase, StagingSpace})
 }
 
-// EditKind says what an Edit does. The numbers are in the log.
-type EditKind uint8
+// ElementEditKind says what an Edit does. The numbers are in the log.
+type ElementEditKind uint8
 
 const (
-	EditPut       EditKind = iota + 1
-	EditRemove             // remove the element at that position
-	EditTrimFirst          // Major is the number of elements
+	EditPut       ElementEditKind = iota + 1
+	EditRemove                    // remove the element at that position
+	EditTrimFirst                 // Major is the number of elements
 	EditTrimLast
 )
 
-// Edit describes one change of a collection's elements.
-type Edit struct {
-	Kind        EditKind
-	Meta        bool
-	Major       uint64
-	Name, Value []byte
-	Deadline    int64
+// ElementEdit describes one change of a collection's elements.
+type ElementEdit struct {
+	Kind           ElementEditKind
+	IsStreamMeta   bool
+	OrderKey       uint64
+	Name, Value    []byte
+	DeadlineMillis int64
 }
 
 // bytesPerWeight is how many bytes take about as long to write as one small element.
 const bytesPerWeight = 128
 
 // Weight estimates the time that the edit takes, in small elements.
-func (e *Edit) Weight() int { return 1 + (len(e.Name)+len(e.Value))/bytesPerWeight }
+func (e *ElementEdit) Weight() int { return 1 + (len(e.Name)+len(e.Value))/bytesPerWeight }
 
 // Edit changes the collection of a live item. It returns false if the edit does not fit the
 // collection.
-func (tx *Tx) Edit(it *Item, edit *Edit) bool {
-	e := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Deadline: edit.Deadline}
+func (tx *Tx) Edit(it *Item, edit *ElementEdit) bool {
+	e := Element{OrderKey: edit.OrderKey, Name: edit.Name, Value: edit.Value, DeadlineMillis: edit.DeadlineMillis}
 	switch {
-	case !it.Type.HasElements(), edit.Meta && !it.Type.HasMeta(), e.Deadline != 0 && !it.Type.HasElementDeadlines():
+	case !it.Type.HasElements(), edit.IsStreamMeta && !it.Type.HasMeta(), e.DeadlineMillis != 0 && !it.Type.HasElementDeadlines():
 		return false
-	case edit.Kind == EditPut && edit.Meta:
+	case edit.Kind == EditPut && edit.IsStreamMeta:
 		tx.PutStreamMeta(it, e)
-	case edit.Kind == EditPut && it.Type.accepts(e.Value, e.Deadline):
-		tx.PutElement(it.Ref, e)
-	case edit.Kind == EditRemove && edit.Meta:
+	case edit.Kind == EditPut && it.Type.accepts(e.Value, e.DeadlineMillis):
+		tx.PutElement(it.KeyHandle, e)
+	case edit.Kind == EditRemove && edit.IsStreamMeta:
 		return tx.DeleteStreamMeta(it, e)
 	case edit.Kind == EditRemove:
-		return tx.DeleteElement(it.Ref, e)
-	case edit.Kind >= EditTrimFirst && it.Type.IsPositional() && 0 < e.Major && e.Major <= uint64(tx.Count(it)):
-		tx.Trim(it, edit.Kind == EditTrimLast, int(e.Major))
+		return tx.DeleteElement(it.KeyHandle, e)
+	case edit.Kind >= EditTrimFirst && it.Type.IsPositional() && 0 < e.OrderKey && e.OrderKey <= uint64(tx.Count(it)):
+		tx.Trim(it, edit.Kind == EditTrimLast, int(e.OrderKey))
 	default:
 		return false
 	}
 	return true
 }
 
-// WriteKind says what a Write does to its key before its edits. The numbers are in the log.
-type WriteKind uint8
+// KeyWriteKind says what a Write does to its key before its edits. The numbers are in the log.
+type KeyWriteKind uint8
 
 const (
-	WriteDelete WriteKind = iota + 1
-	WriteNew              // a string, or an empty collection
-	WriteAttr             // new attributes for its value
-	WriteEdits            // only the edits are applied
-	WriteStaged           // a staged key becomes its value
-	WriteFlush            // no key: the database is emptied
-	WriteSwap             // no key: the database is swapped with the one whose number is in Version
+	WriteDelete KeyWriteKind = iota + 1
+	WriteNew                 // a string, or an empty collection
+	WriteAttr                // new attributes for its value
+	WriteEdits               // only the edits are applied
+	WriteStaged              // a staged key becomes its value
+	WriteFlush               // no key: the database is emptied
+	WriteSwap                // no key: the database is swapped with the one whose number is in Version
 )
 
-// Write describes the change of one key.
-type Write struct {
-	Kind WriteKind
+// KeyWrite describes the change of one key.
+type KeyWrite struct {
+	Kind KeyWriteKind
 	DB   uint32
 	Key  []byte
-	Attr Attr
+	Attr KeyAttrs
 	// the key's version before the edits, which includes changes that the scratch store made but
 	// did not record; 0 means the next version
-	Version     uint64
-	Value       []byte
-	StagedIndex int // index of the staged key,
-	Elements    int // and its Len
-	Edits       []Edit
+	VersionBeforeEdits uint64
+	Value              []byte
+	StagedKeyIndex     int // index of the staged key,
+	StagedKeyLen       int // and its Len
+	Edits              []ElementEdit
 }
 
 // Write applies a Write, except for its edits. stagedKey is the name of its staged key. It returns
 // false if the change does not match the store's content.
-func (tx *Tx) Write(w *Write, stagedKey []byte) bool {
+func (tx *Tx) Write(w *KeyWrite, stagedKey []byte) bool {
 	ks := tx.Keyspace(w.DB)
-	tx.version = w.Version
-	defer func() { tx.version = 0 }()
+	tx.nextPutVersion = w.VersionBeforeEdits
+	defer func() { tx.nextPutVersion = 0 }()
 	switch it, _ := tx.Lookup(ks, w.Key); {
 	case w.Kind == WriteDelete:
 		return tx.Delete(ks, w.Key)
 	case w.Kind == WriteFlush:
 		tx.Flush(w.DB)
-	case w.Kind == WriteSwap && w.Version < StagingDatabase:
-		tx.Swap(w.DB, uint32(w.Version))
-	case w.Kind == WriteAttr && w.Attr.Type.HasValue() && it.Type == w.Attr.Type && it.Ref != 0:
+	case w.Kind == WriteSwap && w.VersionBeforeEdits < StagingDatabase:
+		tx.Swap(w.DB, uint32(w.VersionBeforeEdits))
+	case w.Kind == WriteAttr && w.Attr.Type.HasValue() && it.Type == w.Attr.Type && it.KeyHandle != 0:
 		tx.SetAttr(ks, w.Key, w.Attr)
 	case w.Kind == WriteNew && w.Attr.Type.HasValue():
 		tx.Put(ks, w.Key, w.Attr, w.Value)
 	case w.Kind == WriteStaged:
-		if ks == StagingSpace || !tx.HasStaged(stagedKey, w.Attr.Type, w.Elements) {
+		if ks == StagingSpace || !tx.HasStaged(stagedKey, w.Attr.Type, w.StagedKeyLen) {
 			return false
 		}
 		tx.Move(StagingSpace, stagedKey, ks, w.Key, w.Attr)
@@ -136,15 +136,15 @@ func (tx *Tx) HasStaged(key []byte, t Type, n int) bool {
 	case !ok || it.Type != t:
 		return false
 	case t.HasValue():
-		return int(it.patches) == n
+		return int(it.patchCost) == n
 	}
-	return tx.s.elementCount(tx.s.collection(it.coll)) == n
+	return tx.store.elementCount(tx.store.collection(it.collectionHandle)) == n
 }
 
 // setVersion gives a cell the version that Write asks for.
-func (tx *Tx) setVersion(c *cell) {
-	if c.version = tx.version; c.collection() {
-		c.version -= tx.s.collection(c.handle()).changes
+func (tx *Tx) setVersion(c *keyCell) {
+	if c.version = tx.nextPutVersion; c.collection() {
+		c.version -= tx.store.collection(c.handle()).changeCount
 	}
 }
 
@@ -152,33 +152,33 @@ func (tx *Tx) setVersion(c *cell) {
 // empty collection, and shows its elements after the last record of that revision, with the
 // subsequent sub revisions.
 
-// adoption is a key that received the value of a staged key.
-type adoption struct {
-	ks  Keyspace
-	key []byte
+// stagedKeyTarget is a key that received the value of a staged key.
+type stagedKeyTarget struct {
+	keyspace KeyspaceID
+	key      []byte
 }
 
 // leavesStaging reports whether the next record moves a staged key to its destination.
-func (r *record) leavesStaging() bool {
+func (r *diskRecord) leavesStaging() bool {
 	return r.kind == kindTombstone && r.flags&flagMoved != 0 && r.keyspace == StagingSpace
 }
 
 // pinAdopted pins the collection of an adoption as of the end of its revision.
-func (s *Store) pinAdopted(a adoption, at Revision) (Collection, FeedChange, error) {
+func (s *Store) pinAdopted(a stagedKeyTarget, at Revision) (Collection, FeedChange, error) {
 	s.RLock()
 	defer s.RUnlock()
 	v, err := s.At(at.Main)
 	if err != nil {
 		return Collection{}, FeedChange{}, err
 	}
-	it, ok := v.Lookup(a.ks, a.key)
+	it, ok := v.Lookup(a.keyspace, a.key)
 	if !ok || !it.Type.HasElements() {
 		return Collection{}, FeedChange{}, errRecord
 	}
-	l := FeedChange{Kind: ChangeElementPut, Database: s.databaseOf(a.ks, at), Key: a.key, Attr: Attr{Type: it.Type}}
+	l := FeedChange{Kind: ChangeElementPut, Database: s.databaseOf(a.keyspace, at), Key: a.key, Attr: KeyAttrs{Type: it.Type}}
 	c, err := v.Pin(it, s.Pause())
 	if err == nil {
-		c.pin.pause = noPause
+		c.pin.pauseReadLock = noPause
 	}
 	return c, l, err
 }
@@ -190,52 +190,53 @@ func (c *ChangeReader) emitAdopted(db pebble.Reader, after Revision, fn func(*Fe
 		err = c.emit(db, fn)
 	}
 	for ; len(c.adoptions) > 0 && err == nil; c.adoptions = c.adoptions[1:] {
-		elements, l, readErr := c.Store.pinAdopted(c.adoptions[0], c.last)
+		elements, l, readErr := c.Store.pinAdopted(c.adoptions[0], c.lastRecordRev)
 		if readErr != nil {
 			return n, readErr
 		}
 		show := func(e *Element) bool {
-			if c.last.Sub++; c.last.Compare(after) <= 0 {
+			if c.lastRecordRev.Sub++; c.lastRecordRev.Compare(after) <= 0 {
 				return true
 			}
-			l.Rev, l.Element, l.Element.Cold, n = c.last, *e, 0, n+1
+			l.Rev, l.Element, l.Element.ColdValueLen, n = c.lastRecordRev, *e, 0, n+1
 			if l.Element.Value, err = elements.Load(e); err != nil {
 				return false
 			}
-			if l.Attr.Type.HasMeta() && c.FieldNames != nil {
-				l.Names = c.FieldNames(&l.Element, elements.Meta)
+			if l.Attr.Type.HasMeta() && c.StreamFieldNames != nil {
+				l.StreamFieldNames = c.StreamFieldNames(&l.Element, elements.StreamMeta)
 			}
-			c.emitted, err = true, fn(&l)
+			c.emittedAny, err = true, fn(&l)
 			return err == nil
 		}
 		if elements.Ascend(0, show); err == nil && c.copyFilter != nil && l.Attr.Type.HasMeta() {
-			l.rec.kind = kindStreamMeta
-			elements.Meta.Ascend(0, show)
+			l.record.kind = kindStreamMeta
+			elements.StreamMeta.Ascend(0, show)
 		}
 		elements.Release()
 	}
 	return n, err
 }
 
-// adoptedCounter counts the elements that the change feed shows after the records of a revision.
-type adoptedCounter struct {
-	elements uint32
-	next     bool // the next record is an adoption
+// stagedElementCounter counts the elements that the change feed shows after the records of a
+// revision.
+type stagedElementCounter struct {
+	elementCount   uint32
+	nextIsAdoption bool // the next record is an adoption
 }
 
-func (n *adoptedCounter) add(s *Store, rev Revision, b []byte) error {
-	var r record
+func (n *stagedElementCounter) add(s *Store, rev Revision, b []byte) error {
+	var r diskRecord
 	if err := r.decode(rev, b); err != nil {
 		return err
 	}
-	if n.next && r.kind == kindPut && r.attr.Type.HasElements() {
-		c, _, err := s.pinAdopted(adoption{r.keyspace, bytes.Clone(r.key)}, rev)
+	if n.nextIsAdoption && r.kind == kindPut && r.attr.Type.HasElements() {
+		c, _, err := s.pinAdopted(stagedKeyTarget{r.keyspace, bytes.Clone(r.key)}, rev)
 		if err != nil {
 			return err
 		}
-		n.elements += uint32(c.Len())
+		n.elementCount += uint32(c.Len())
 		c.Release()
 	}
-	n.next = r.leavesStaging()
+	n.nextIsAdoption = r.leavesStaging()
 	return nil
 }

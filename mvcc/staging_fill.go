@@ -13,7 +13,7 @@ import (
 
 // FillStaged applies a prefix of the edits to a staged key, and returns the remaining edits. It
 // cannot be undone.
-func (tx *Tx) FillStaged(it *Item, edits []Edit) (rest []Edit) {
+func (tx *Tx) FillStaged(it *Item, edits []ElementEdit) (rest []ElementEdit) {
 	n := 0
 	for n < len(edits) && edits[n].isPlainPut(it.Type) {
 		n++
@@ -30,40 +30,42 @@ func (tx *Tx) FillStaged(it *Item, edits []Edit) (rest []Edit) {
 
 // unlistedElement writes the record of an edit, which is the next change of k, and returns its
 // element.
-func (tx *Tx) unlistedElement(k *collection, edit *Edit) Element {
+func (tx *Tx) unlistedElement(k *collectionHeader, edit *ElementEdit) Element {
 	rev := tx.Revision()
-	e := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Deadline: edit.Deadline, Main: rev.Main, Sub: rev.Sub}
-	k.changes++
+	e := Element{OrderKey: edit.OrderKey, Name: edit.Name, Value: edit.Value, DeadlineMillis: edit.DeadlineMillis, RevMain: rev.Main,
+		RevSub: rev.Sub}
+	k.changeCount++
 	tx.writeElement(k, &e, false, rev)
-	tx.unlisted++
+	tx.unlistedChangeCount++
 	return e
 }
 
 // putRun puts named elements all at once, as startup does.
-func (tx *Tx) putRun(it *Item, edits []Edit) {
-	run, counted := &tx.run, *tx.s.collection(it.coll)
-	run.handle, run.cell, run.noHistory = it.coll, uint32(it.Ref), true
+func (tx *Tx) putRun(it *Item, edits []ElementEdit) {
+	run, counted := &tx.bulkInsert, *tx.store.collection(it.collectionHandle)
+	run.collectionHandle, run.ownerKeyCell, run.noHistory = it.collectionHandle, uint32(it.KeyHandle), true
 	for i := range edits {
 		e := tx.unlistedElement(&counted, &edits[i])
-		e.Major = tx.s.hash.name(e.Name)
-		run.bulk.Add(&e)
-		run.changes = append(run.changes, counted.changes)
+		e.OrderKey = tx.store.keyHasher.name(e.Name)
+		run.entries.Add(&e)
+		run.changeNumbers = append(run.changeNumbers, counted.changeCount)
 	}
-	tx.s.replayRun(run)
+	tx.store.replayRun(run)
 }
 
 // pushRun appends positional elements, as long as each comes after all others. It returns how many
 // it appended.
-func (tx *Tx) pushRun(it *Item, edits []Edit) (n int) {
-	s, k := tx.s, tx.s.collection(it.coll)
-	last, some := s.forest.End(k.root, true)
+func (tx *Tx) pushRun(it *Item, edits []ElementEdit) (n int) {
+	s, k := tx.store, tx.store.collection(it.collectionHandle)
+	last, some := s.elementTrees.End(k.elementTree, true)
 	for ; n < len(edits); n++ {
-		if edit := &edits[n]; some && (edit.Major < last.Major || edit.Major == last.Major && bytes.Compare(edit.Name, last.Name) <= 0) {
+		if edit := &edits[n]; some && (edit.OrderKey < last.OrderKey || edit.OrderKey == last.OrderKey &&
+			bytes.Compare(edit.Name, last.Name) <= 0) {
 			break
 		}
 		last, some = tx.unlistedElement(k, &edits[n]), true
-		s.forest.Push(&k.root, true, &last)
-		k.modMain, k.modSub, k.history = last.Main, last.Sub, 0
+		s.elementTrees.Push(&k.elementTree, true, &last)
+		k.modRevMain, k.modRevSub, k.newestOldElement = last.RevMain, last.RevSub, 0
 		s.advanceBase(k, k.mod(), false)
 	}
 	return n
@@ -71,11 +73,11 @@ func (tx *Tx) pushRun(it *Item, edits []Edit) (n int) {
 
 // isPlainPut reports whether the edit puts an element that is valid for a collection of that type
 // and is not stream metadata.
-func (e *Edit) isPlainPut(t Type) bool {
-	return e.Kind == EditPut && !e.Meta && t.accepts(e.Value, e.Deadline)
+func (e *ElementEdit) isPlainPut(t Type) bool {
+	return e.Kind == EditPut && !e.IsStreamMeta && t.accepts(e.Value, e.DeadlineMillis)
 }
 
 // isStagedElement reports whether an old version belongs to an element of a staged key.
-func (x *index) isStagedElement(ref uint32) bool {
-	return x.oldVersion(ref).flags&oldIsElement != 0 && Keyspace(x.cell(x.oldElement(ref).cell).keyspace) == StagingSpace
+func (x *keyIndex) isStagedElement(ref uint32) bool {
+	return x.oldVersion(ref).flags&oldIsElement != 0 && KeyspaceID(x.cell(x.oldElement(ref).keyCellAtChange).keyspaceID) == StagingSpace
 }

@@ -13,17 +13,17 @@ func stagedKeyHistory(t *testing.T, seed uint64, quick bool) (shown []string) {
 	s, o := openChunked(t, 8, 3)
 	defer func() { s.Close() }()
 	typ, staged, key, pos := []Type{List, Hash, ZSet, Stream}[seed%4], []byte("draft"), []byte("key"), uint64(100)
-	edits := func(tx *Tx, ks Keyspace, key []byte, quick bool) {
+	edits := func(tx *Tx, ks KeyspaceID, key []byte, quick bool) {
 		it, _ := tx.Lookup(ks, key)
-		list := make([]Edit, rng.IntN(60))
+		list := make([]ElementEdit, rng.IntN(60))
 		for i := range list {
 			score := ScoreBytes(float64(rng.IntN(5)))
 			pos += uint64(min(rng.IntN(30), 1)) // some positions occur twice
-			list[i] = Edit{Kind: EditPut, Major: pos, Name: fmt.Append(nil, pos), Value: score[:]}
+			list[i] = ElementEdit{Kind: EditPut, OrderKey: pos, Name: fmt.Append(nil, pos), Value: score[:]}
 			if rng.IntN(40) == 0 {
-				list[i].Kind, list[i].Major, list[i].Name = EditRemove, pos-3, fmt.Append(nil, pos-3)
+				list[i].Kind, list[i].OrderKey, list[i].Name = EditRemove, pos-3, fmt.Append(nil, pos-3)
 			} else if typ == Hash {
-				list[i].Deadline = rng.Int64N(3)
+				list[i].DeadlineMillis = rng.Int64N(3)
 			}
 		}
 		if quick {
@@ -36,7 +36,7 @@ func stagedKeyHistory(t *testing.T, seed uint64, quick bool) (shown []string) {
 	disturb := func() {
 		switch rng.IntN(5) {
 		case 0:
-			if main := s.compacted + 1 + rng.Uint64N(3); main <= s.Revision() {
+			if main := s.compactedRev + 1 + rng.Uint64N(3); main <= s.Revision() {
 				compact(t, s, main)
 			}
 		case 1:
@@ -45,26 +45,26 @@ func stagedKeyHistory(t *testing.T, seed uint64, quick bool) (shown []string) {
 				t.Fatal(err)
 			}
 		}
-		for main := s.compacted; main <= s.Revision(); main++ {
+		for main := s.compactedRev; main <= s.Revision(); main++ {
 			if it, ok := must2(s.At(main)).Lookup(1, key); ok {
 				c, _ := must2(s.At(main)).HistoricalCollection(it)
-				shown = append(shown, fmt.Sprint(main, it.Mod, it.Version, c.Volatile, c.secondaryTree().Len(),
-					s.View().ChangesBefore(it, it.Mod), text(c)))
+				shown = append(shown, fmt.Sprint(main, it.ModRev, it.Version, c.ExpiringCount, c.secondaryTree().Len(),
+					s.View().ChangesBefore(it, it.ModRev), text(c)))
 			}
 		}
 		reader := ChangeReader{Store: s}
-		_, err := reader.Read(EndOf(s.compacted), 1<<20, 1<<30, func(l *FeedChange) error {
-			shown = append(shown, fmt.Sprint(l.Rev, l.Kind, l.Database, string(l.Key), l.Existed, string(l.Element.Name)))
+		_, err := reader.Read(EndOf(s.compactedRev), 1<<20, 1<<30, func(l *FeedChange) error {
+			shown = append(shown, fmt.Sprint(l.Rev, l.Kind, l.Database, string(l.Key), l.ExistedBefore, string(l.Element.Name)))
 			return nil
 		})
-		shown = append(shown, fmt.Sprint(s.chain, err))
+		shown = append(shown, fmt.Sprint(s.chainHash, err))
 	}
-	apply(t, s, func(tx *Tx) { tx.Make(StagingSpace, staged, Attr{Type: typ}) })
+	apply(t, s, func(tx *Tx) { tx.Make(StagingSpace, staged, KeyAttrs{Type: typ}) })
 	for range 6 {
 		apply(t, s, func(tx *Tx) { edits(tx, StagingSpace, staged, quick) })
 		disturb()
 	}
-	apply(t, s, func(tx *Tx) { tx.Move(StagingSpace, staged, 1, key, Attr{Type: typ}) })
+	apply(t, s, func(tx *Tx) { tx.Move(StagingSpace, staged, 1, key, KeyAttrs{Type: typ}) })
 	for range 3 {
 		disturb()
 		apply(t, s, func(tx *Tx) { edits(tx, 1, key, false) })
@@ -90,17 +90,17 @@ func TestFillStagedEqualsEdits(t *testing.T) {
 }
 
 func TestStagedKeyHasNoHistory(t *testing.T) {
-	s, list := newStore(t), make([]Edit, 1000)
+	s, list := newStore(t), make([]ElementEdit, 1000)
 	for i := range list {
-		list[i] = Edit{Kind: EditPut, Major: uint64(i), Name: fmt.Append(nil, i)}
+		list[i] = ElementEdit{Kind: EditPut, OrderKey: uint64(i), Name: fmt.Append(nil, i)}
 	}
 	for _, typ := range []Type{List, Set} {
 		apply(t, s, func(tx *Tx) {
-			it := tx.Make(StagingSpace, []byte{byte(typ)}, Attr{Type: typ})
+			it := tx.Make(StagingSpace, []byte{byte(typ)}, KeyAttrs{Type: typ})
 			tx.Edit(&it, &tx.FillStaged(&it, list)[0])
 		})
 	}
-	if n := s.History().Versions; n != 2 {
+	if n := s.History().VersionCount; n != 2 {
 		t.Errorf("%d versions are kept, want one for each part", n)
 	}
 }

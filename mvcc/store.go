@@ -21,41 +21,41 @@ import (
 // lock: while it is held, only the tree's probe and Pebble's own locks are taken, for a moment
 // each.
 type Store struct {
-	*index
+	*keyIndex
 	mu sync.RWMutex
 	db *pebble.DB
 	o  Options
 
-	// current is the main revision of the newest transaction committed in memory. published, up to
-	// which readers may query Pebble, catches up when the batch is in Pebble. Invariant: published
-	// <= current, and they are equal while no batch is open.
-	current uint64
-	chain   uint64
-	seed    uint64
+	// currentRev is the main revision of the newest transaction committed in memory. published, up
+	// to which readers may query Pebble, catches up when the batch is in Pebble. Invariant:
+	// published <= current, and they are equal while no batch is open.
+	currentRev  uint64
+	chainHash   uint64
+	keyHashSeed uint64
 
-	milestones          milestones
+	revisionHashes      revisionHashLog
 	typeChangeRecreates bool // see SetTypeChangeRecreates
 
-	published      atomic.Uint64
-	applied        atomic.Uint64
-	publishedChain atomic.Uint64 // chain as of published
-	oldest         atomic.Uint64 // compacted, for readers without the lock
-	frontier       atomic.Uint64 // main revision at which chunks begin in Pebble: tells where to look for a record first
+	publishedRev       atomic.Uint64
+	appliedIndex       atomic.Uint64
+	publishedChainHash atomic.Uint64 // chain as of published
+	oldestReadableRev  atomic.Uint64 // compacted, for readers without the lock
+	firstChunkedRev    atomic.Uint64 // main revision at which chunks begin in Pebble: tells where to look for a record first
 
-	chunkBytes    atomic.Int64 // memory of chunks, for goroutines other than the applier, which must not access them
-	memtableBytes atomic.Int64 // bytes written to memtables since ReleaseMemtables
+	chunkDirectoryBytes atomic.Int64 // memory of chunks, for goroutines other than the applier, which must not access them
+	memtableBytes       atomic.Int64 // bytes written to memtables since ReleaseMemtables
 
-	metaMu sync.Mutex
-	meta   map[string][]byte // the committed m rows
-	format byte              // of the directory; only the applier uses it
+	metaMu        sync.Mutex
+	metaRows      map[string][]byte // the committed m rows
+	formatVersion byte              // of the directory; only the applier uses it
 
-	released   releasedTrees
-	rebuilding sync.Mutex // see largeRebuildMin; locked before mu, never while mu is held
+	releasedTrees  releasedTrees
+	largeRebuildMu sync.Mutex // see largeRebuildMin; locked before mu, never while mu is held
 
-	batch   Batch
-	chunks  chunks // used only by the applier and by replay
-	offload offloadCursor
-	defrag  defragCursor
+	batch         Batch
+	chunks        chunkDirectory // used only by the applier and by replay
+	offloadCursor offloadCursor
+	defragCursor  defragCursor
 
 	blockCache blockCache
 }
@@ -70,29 +70,29 @@ func (s *Store) Close() error {
 
 // Applied returns the applied index of the last committed batch; after Open, that of the last batch
 // on disk.
-func (s *Store) Applied() uint64 { return s.applied.Load() }
+func (s *Store) Applied() uint64 { return s.appliedIndex.Load() }
 
 // Revision returns the newest main revision whose rows are in Pebble.
-func (s *Store) Revision() uint64 { return s.published.Load() }
+func (s *Store) Revision() uint64 { return s.publishedRev.Load() }
 
 // Compacted returns the oldest main revision that can be read, or 0 before the first compaction.
-func (s *Store) Compacted() uint64 { return s.oldest.Load() }
+func (s *Store) Compacted() uint64 { return s.oldestReadableRev.Load() }
 
 // ChainHash returns the hash over every record up to Revision.
-func (s *Store) ChainHash() uint64 { return s.publishedChain.Load() }
+func (s *Store) ChainHash() uint64 { return s.publishedChainHash.Load() }
 
 // Meta returns a copy of the m row of that name as last committed, or nil if there is none.
 func (s *Store) Meta(name string) []byte {
 	s.metaMu.Lock()
 	defer s.metaMu.Unlock()
-	return bytes.Clone(s.meta[name])
+	return bytes.Clone(s.metaRows[name])
 }
 
 // Metas returns the names of the m rows that begin with a prefix, as last committed, in order.
 func (s *Store) Metas(prefix string) (names []string) {
 	s.metaMu.Lock()
 	defer s.metaMu.Unlock()
-	for name := range s.meta {
+	for name := range s.metaRows {
 		if strings.HasPrefix(name, prefix) {
 			names = append(names, name)
 		}
@@ -108,8 +108,8 @@ func (s *Store) TakeMetas(prefix string) (names []string, values [][]byte) {
 	s.metaMu.Lock()
 	defer s.metaMu.Unlock()
 	for _, name := range names {
-		values = append(values, s.meta[name])
-		delete(s.meta, name)
+		values = append(values, s.metaRows[name])
+		delete(s.metaRows, name)
 	}
 	return names, values
 }
@@ -156,10 +156,10 @@ func (s *Store) Flush() error { return s.db.Flush() }
 func (s *Store) FlushAsync() (<-chan struct{}, error) { return s.db.AsyncFlush() }
 
 // readRecord reads the record of a revision. It returns errNoRow when there is none (any more).
-func (s *Store) readRecord(rev Revision) (r record, err error) { return s.readRecordOf(s.db, rev) }
+func (s *Store) readRecord(rev Revision) (r diskRecord, err error) { return s.readRecordOf(s.db, rev) }
 
 // readRecordOf is readRecord for a given Pebble snapshot, or for the database itself.
-func (s *Store) readRecordOf(db pebble.Reader, rev Revision) (r record, err error) {
+func (s *Store) readRecordOf(db pebble.Reader, rev Revision) (r diskRecord, err error) {
 	b, err := s.readRecordRow(db, rev)
 	if err != nil {
 		return r, err
@@ -191,21 +191,21 @@ func readRow(db pebble.Reader, kind byte, rev Revision) ([]byte, error) {
 func (s *Store) load(it Item) ([]byte, error) { return s.loadFrom(s.db, it) }
 
 func (s *Store) loadFrom(db pebble.Reader, it Item) ([]byte, error) {
-	if !it.Cold {
+	if !it.ValueOnDisk {
 		return it.Value, nil
 	}
 	if s.scratch != nil {
 		return s.scratch.loadString(&it), nil
 	}
-	if it.Len > inlineMax {
-		b, err := readRow(db, 'v', it.row)
-		if err == nil && it.patches != 0 {
+	if it.ValueLen > inlineMax {
+		b, err := readRow(db, 'v', it.valueRowRev)
+		if err == nil && it.patchCost != 0 {
 			b, err = s.patch(db, b, &it)
 		}
 		return b, missingAsCompacted(err)
 	}
-	r, err := s.readRecordOf(db, it.Mod)
-	return r.value, missingAsCompacted(err)
+	r, err := s.readRecordOf(db, it.ModRev)
+	return r.inlineValue, missingAsCompacted(err)
 }
 
 func missingAsCompacted(err error) error {

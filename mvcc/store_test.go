@@ -26,7 +26,7 @@ func reopen(t *testing.T, s *Store, o Options) *Store {
 }
 
 func TestLeasesAndMetaSurvive(t *testing.T) {
-	o := Options{Dir: "store", FS: vfs.NewMem(), Seed: 7}
+	o := Options{Dir: "store", FS: vfs.NewMem(), KeyHashSeed: 7}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestLeasesAndMetaSurvive(t *testing.T) {
 	for _, id := range []uint64{300, 2, 1 << 40} {
 		tx.PutLease(id, fmt.Append(nil, "lease ", id))
 	}
-	var mark Mark
+	var mark Savepoint
 	tx.MarkIn(&mark)
 	tx.PutLease(9, []byte("rolled back"))
 	tx.DeleteLease(2)
@@ -57,7 +57,7 @@ func TestLeasesAndMetaSurvive(t *testing.T) {
 		t.Fatal(err)
 	}
 	chain := s.ChainHash()
-	o.Seed = 8 // the store keeps its own
+	o.KeyHashSeed = 8 // the store keeps its own
 	s = reopen(t, s, o)
 	defer s.Close()
 	var got []string
@@ -65,8 +65,8 @@ func TestLeasesAndMetaSurvive(t *testing.T) {
 	if want := []string{"2 lease 2", "1099511627776 lease 1099511627776"}; !slices.Equal(got, want) {
 		t.Errorf("leases %q, want %q", got, want)
 	}
-	if string(s.Meta("receipts")) != "r1" || s.Applied() != 4 || s.ChainHash() != chain || s.seed != 7 {
-		t.Errorf("after reopen: receipts %q, applied %d, chain %x, seed %d", s.Meta("receipts"), s.Applied(), s.ChainHash(), s.seed)
+	if string(s.Meta("receipts")) != "r1" || s.Applied() != 4 || s.ChainHash() != chain || s.keyHashSeed != 7 {
+		t.Errorf("after reopen: receipts %q, applied %d, chain %x, seed %d", s.Meta("receipts"), s.Applied(), s.ChainHash(), s.keyHashSeed)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestMetaOfTransaction(t *testing.T) {
 		tx.PutMeta("a:1", []byte("x"))
 		tx.PutMeta("a:2", nil)
 		tx.PutMeta("b:1", []byte("z"))
-		var mark Mark
+		var mark Savepoint
 		tx.MarkIn(&mark)
 		tx.PutMeta("a:3", nil)
 		tx.DeleteMeta("a:1")
@@ -116,7 +116,7 @@ func TestMetaOfTransaction(t *testing.T) {
 // TestUncachedMetaRows: rows that their owner has in memory are stored only on disk, and returned
 // after a restart.
 func TestUncachedMetaRows(t *testing.T) {
-	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
+	o := Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -252,9 +252,9 @@ func TestOffloadAndLoad(t *testing.T) {
 	b := s.Begin()
 	s.Lock()
 	tx := b.Tx()
-	refs := map[string]Ref{}
+	refs := map[string]KeyHandle{}
 	for _, key := range []string{"counter", "small", "inline", "large", "huge"} {
-		refs[key] = tx.Put(1, []byte(key), Attr{Type: String}, []byte(value(sizes[key])))
+		refs[key] = tx.Put(1, []byte(key), KeyAttrs{Type: String}, []byte(value(sizes[key])))
 	}
 	tx.Commit()
 	if freed := s.Offload(1<<40, 100); freed != 0 {
@@ -266,25 +266,26 @@ func TestOffloadAndLoad(t *testing.T) {
 	}
 	s.Access(refs["small"], 5)
 	s.Lock()
-	before := s.values.Stats().Used
+	before := s.valueArena.Stats().UsedBytes
 	freed := s.Offload(1<<40, 6)
-	if got := before - s.values.Stats().Used; got != freed || freed < 100_000 {
+	if got := before - s.valueArena.Stats().UsedBytes; got != freed || freed < 100_000 {
 		t.Errorf("cooled %d bytes, values shrank by %d", freed, got)
 	}
 	s.Unlock()
 	for key, n := range sizes {
 		it, ok := s.View().Lookup(1, []byte(key))
-		if cold := key != "counter" && key != "small"; !ok || it.Cold != cold || it.Len != n {
-			t.Errorf("%s: found %v, cold %v, length %d", key, ok, it.Cold, it.Len)
+		if cold := key != "counter" && key != "small"; !ok || it.ValueOnDisk != cold || it.ValueLen != n {
+			t.Errorf("%s: found %v, cold %v, length %d", key, ok, it.ValueOnDisk, it.ValueLen)
 		}
 		got, err := s.View().Load(it)
 		if err != nil || string(got) != value(n) {
 			t.Errorf("%s: loaded %d bytes, %v", key, len(got), err)
 		}
-		if warmed := s.MakeResident(it.Ref, it.Mod, got); warmed != it.Cold {
+		if warmed := s.MakeResident(it.KeyHandle, it.ModRev, got); warmed != it.ValueOnDisk {
 			t.Errorf("%s: warmed %v", key, warmed)
 		}
-		if again, _ := s.View().Lookup(1, []byte(key)); again.Cold || string(again.Value) != value(n) || again.row != it.row {
+		if again, _ := s.View().Lookup(1, []byte(key)); again.ValueOnDisk || string(again.Value) != value(n) ||
+			again.valueRowRev != it.valueRowRev {
 			t.Errorf("%s: not as it was after warming", key)
 		}
 	}
@@ -300,10 +301,10 @@ func TestOffloadAndLoad(t *testing.T) {
 // A handle that outlived its key does no harm.
 func TestStaleRef(t *testing.T) {
 	s := newStore(t)
-	var refs []Ref
+	var refs []KeyHandle
 	apply(t, s, func(tx *Tx) {
 		for i := range 30_000 { // three chunks of cells
-			refs = append(refs, tx.Put(1, fmt.Append(nil, "key", i), Attr{Type: String}, nil))
+			refs = append(refs, tx.Put(1, fmt.Append(nil, "key", i), KeyAttrs{Type: String}, nil))
 		}
 	})
 	apply(t, s, func(tx *Tx) {
@@ -337,10 +338,10 @@ func TestDropSurvivesRestartBetweenSteps(t *testing.T) {
 			put(fmt.Sprint("k", i), "v")(tx)
 		}
 		tx.Flush(0)
-		tx.Put(tx.Keyspace(0), []byte("between"), Attr{Type: String}, nil)
+		tx.Put(tx.Keyspace(0), []byte("between"), KeyAttrs{Type: String}, nil)
 		tx.Flush(0)
 	})
-	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("last"), Attr{Type: String}, nil) })
+	apply(t, s, func(tx *Tx) { tx.Put(tx.Keyspace(0), []byte("last"), KeyAttrs{Type: String}, nil) })
 	apply(t, s, func(tx *Tx) { tx.Compact(1); tx.CompactStep(1000) }) // binds are due, drops are not
 	apply(t, s, func(tx *Tx) { tx.Compact(2) })
 	for restarts := 0; s.Garbage() > 0; restarts++ {
@@ -354,27 +355,27 @@ func TestDropSurvivesRestartBetweenSteps(t *testing.T) {
 	if got := rows(t, s); got != "1-42 2-0" {
 		t.Errorf("rows %s are left, want the last binding and the last key", got)
 	}
-	if len(s.spaces) != 1 || s.dropped != 0 {
-		t.Errorf("%d keyspaces and %d dropped keys are left", len(s.spaces), s.dropped)
+	if len(s.keyspacesByID) != 1 || s.droppedKeyCount != 0 {
+		t.Errorf("%d keyspaces and %d dropped keys are left", len(s.keyspacesByID), s.droppedKeyCount)
 	}
 }
 
 // elementRecords returns records of elements of each type, and of keys that have elements.
-func elementRecords(x *index) (all [][]byte) {
+func elementRecords(x *keyIndex) (all [][]byte) {
 	score := ScoreBytes(2.5)
 	for _, e := range []struct {
 		t Type
 		e Element
 	}{
-		{List, Element{Major: 1<<63 + 2, Value: []byte("item")}},
-		{List, Element{Major: 1 << 63, Name: []byte("fraction"), Value: []byte("item")}},
+		{List, Element{OrderKey: 1<<63 + 2, Value: []byte("item")}},
+		{List, Element{OrderKey: 1 << 63, Name: []byte("fraction"), Value: []byte("item")}},
 		{Set, Element{Name: []byte("member")}},
 		{ZSet, Element{Name: []byte("member"), Value: score[:]}},
 		{Hash, Element{Name: []byte("field"), Value: []byte("value")}},
-		{Hash, Element{Name: []byte("field"), Deadline: 1234567}},
-		{Stream, Element{Major: 5, Name: []byte("\x01"), Value: []byte("entry")}},
+		{Hash, Element{Name: []byte("field"), DeadlineMillis: 1234567}},
+		{Stream, Element{OrderKey: 5, Name: []byte("\x01"), Value: []byte("entry")}},
 	} {
-		k := &collection{idMain: 7, idSub: 1, typ: uint8(e.t), changes: 300}
+		k := &collectionHeader{createRevMain: 7, createRevSub: 1, keyType: uint8(e.t), changeCount: 300}
 		all = append(all, appendElement(nil, k, &e.e, false, Revision{9, 3}), appendElementRemoval(nil, k, &e.e, false, Revision{9, 3}))
 		if e.t == Stream {
 			all = append(all, appendElement(nil, k, &e.e, true, Revision{9, 3}), appendElementRemoval(nil, k, &e.e, true, Revision{9, 3}))
@@ -382,9 +383,9 @@ func elementRecords(x *index) (all [][]byte) {
 	}
 	for _, rev := range []Revision{{9, 3}, {7, 1}} { // made here, and made earlier
 		_, c := x.newCell(5, []byte("key"))
-		c.modMain, c.modSub, c.createMain, c.version = 9, 3, 7, 3
-		c.setAttr(Attr{Type: Hash})
-		c.value = uint64(x.newCollection(Hash, rev))
+		c.modRevMain, c.modRevSub, c.createRevMain, c.version = 9, 3, 7, 3
+		c.setAttr(KeyAttrs{Type: Hash})
+		c.valueOrHandle = uint64(x.newCollection(Hash, rev))
 		all = append(all, x.appendPut(nil, c))
 	}
 	return all
@@ -393,10 +394,10 @@ func elementRecords(x *index) (all [][]byte) {
 // FuzzRecord checks that no input breaks the decoder, and that an accepted put can be written
 // again.
 func FuzzRecord(f *testing.F) {
-	x := newIndex(1, &Options{HeapMemory: true})
+	x := newIndex(1, &Options{UseGoHeap: true})
 	_, c := x.newCell(5, []byte("key"))
-	c.modMain, c.createMain, c.version = 9, 7, 3
-	c.setAttr(Attr{Type: String, Deadline: 1234567})
+	c.modRevMain, c.createRevMain, c.version = 9, 7, 3
+	c.setAttr(KeyAttrs{Type: String, DeadlineMillis: 1234567})
 	x.setValue(c, []byte("value"), Revision{9, 0})
 	f.Add(uint64(9), uint32(0), x.appendPut(nil, c))
 	x.setCold(c, 1000, Revision{8, 2})
@@ -407,51 +408,53 @@ func FuzzRecord(f *testing.F) {
 		f.Add(uint64(9), uint32(3), r)
 	}
 	f.Fuzz(func(t *testing.T, main uint64, sub uint32, b []byte) {
-		var r, again record
+		var r, again diskRecord
 		rev := Revision{main, sub}
-		if r.decode(rev, b) != nil || r.length > 1<<20 {
+		if r.decode(rev, b) != nil || r.valueLen > 1<<20 {
 			return
 		}
 		var out []byte
 		switch r.kind {
 		case kindElement, kindElementRemoved, kindStreamMeta, kindStreamMetaRemoved:
-			k := &collection{idMain: r.collection.Main, idSub: r.collection.Sub, typ: uint8(r.attr.Type), changes: r.changes}
+			k := &collectionHeader{createRevMain: r.collectionID.Main, createRevSub: r.collectionID.Sub, keyType: uint8(r.attr.Type),
+				changeCount: r.changeCount}
 			if r.putsElement() {
 				out = appendElement(nil, k, &r.element, r.isStreamMeta(), rev)
 			} else {
 				out = appendElementRemoval(nil, k, &r.element, r.isStreamMeta(), rev)
 			}
 		case kindPut:
-			x := newIndex(1, &Options{HeapMemory: true})
+			x := newIndex(1, &Options{UseGoHeap: true})
 			ref, c := x.newCell(r.keyspace, r.key)
-			c.modMain, c.modSub, c.createMain, c.createSub, c.version = main, sub, r.create.Main, r.create.Sub, r.version
+			c.modRevMain, c.modRevSub, c.createRevMain, c.createRevSub, c.version = main, sub, r.createRev.Main, r.createRev.Sub,
+				r.versionNumber
 			c.setAttr(r.attr)
-			if !r.collection.IsZero() {
-				handle := x.newCollection(r.attr.Type, r.collection)
-				c.value, c.valueLen = uint64(handle), 0
-			} else if r.length <= inlineMax {
-				x.setValue(c, r.value, rev)
+			if !r.collectionID.IsZero() {
+				handle := x.newCollection(r.attr.Type, r.collectionID)
+				c.valueOrHandle, c.valueLen = uint64(handle), 0
+			} else if r.valueLen <= inlineMax {
+				x.setValue(c, r.inlineValue, rev)
 			} else {
-				x.setCold(c, r.length, r.row)
+				x.setCold(c, r.valueLen, r.valueRowRev)
 			}
 			out = x.appendPut(nil, c)
 			x.freeCell(ref)
 		case kindTombstone:
 			out = appendTombstone(nil, uint32(r.keyspace), r.key, r.flags&flagMoved != 0)
 		case kindBind:
-			out = appendBind(nil, r.database, r.keyspace, r.dropped)
+			out = appendBind(nil, r.database, r.keyspace, r.droppedKeyspace)
 		}
 		if err := again.decode(rev, out); err != nil {
 			t.Fatalf("record %x is written again as %x: %v", b, out, err)
 		}
 		r.flags, again.flags = 0, 0
-		if !bytes.Equal(r.key, again.key) || !bytes.Equal(r.value, again.value) {
+		if !bytes.Equal(r.key, again.key) || !bytes.Equal(r.inlineValue, again.inlineValue) {
 			t.Fatalf("record %x becomes %x", b, out)
 		}
 		if e, f := r.element, again.element; !bytes.Equal(e.Name, f.Name) || !bytes.Equal(e.Value, f.Value) {
 			t.Fatalf("record %x becomes %x", b, out)
 		}
-		r.key, again.key, r.value, again.value = nil, nil, nil, nil
+		r.key, again.key, r.inlineValue, again.inlineValue = nil, nil, nil, nil
 		r.element.Name, again.element.Name, r.element.Value, again.element.Value = nil, nil, nil, nil
 		if !reflect.DeepEqual(r, again) {
 			t.Fatalf("record %+v becomes %+v", r, again)
@@ -460,9 +463,9 @@ func FuzzRecord(f *testing.F) {
 }
 
 func FuzzState(f *testing.F) {
-	f.Add(state{applied: 9, revision: 300, compacted: 200, chain: 1 << 60, flushSpaces: 3}.append(nil))
+	f.Add(storeStateRow{appliedIndex: 9, revision: 300, compactedRev: 200, chainHash: 1 << 60, flushKeyspaceCount: 3}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var st, again state
+		var st, again storeStateRow
 		if st.decode(b) != nil {
 			return
 		}
@@ -482,8 +485,8 @@ func TestLargeValueSupersededInItsTransaction(t *testing.T) {
 	defer s.Close()
 	first, second := bytes.Repeat([]byte("1"), 300_000), bytes.Repeat([]byte("2"), 300_000)
 	apply(t, s, func(tx *Tx) {
-		tx.Put(1, []byte("k"), Attr{Type: String}, first)
-		tx.Put(1, []byte("k"), Attr{Type: String}, second)
+		tx.Put(1, []byte("k"), KeyAttrs{Type: String}, first)
+		tx.Put(1, []byte("k"), KeyAttrs{Type: String}, second)
 	})
 	for sub, want := range [][]byte{first, second} {
 		got, err := readRow(s.db, 'v', Revision{1, uint32(sub)})

@@ -14,73 +14,73 @@ import (
 // PutStreamMeta adds a metadata element to a stream, or supersedes the one at its position. It
 // copies e, whose strings may alias the superseded element. It ignores Main and Sub.
 func (tx *Tx) PutStreamMeta(it *Item, e Element) {
-	c, k := tx.cellOf(it, Stream), tx.s.metaOf(it.coll)
+	c, k := tx.cellOf(it, Stream), tx.store.metaOf(it.collectionHandle)
 	tx.charge(1, len(e.Name)+len(e.Value))
-	tx.b.requireFormat(streamMetaFormat)
-	var at ranked.Spot
-	had := tx.s.forest.Seek(k.secondary, e.Major, e.Name, &at)
-	u := tx.saveElementUndo(it.coll, k, &e, &at.Entry, had)
-	u.meta = true
-	tx.recordElement(it.coll, k, &e, u)
-	tx.s.forest.PutAt(&k.secondary, &at, &e)
-	tx.addElementChange(ChangeElementPut, it.Ref, c, u)
+	tx.batch.requireFormat(streamMetaFormat)
+	var at ranked.TreePosition
+	had := tx.store.elementTrees.Seek(k.secondaryTree, e.OrderKey, e.Name, &at)
+	u := tx.saveElementUndo(it.collectionHandle, k, &e, &at.Entry, had)
+	u.isStreamMeta = true
+	tx.recordElement(it.collectionHandle, k, &e, u)
+	tx.store.elementTrees.PutAt(&k.secondaryTree, &at, &e)
+	tx.addElementChange(ChangeElementPut, it.KeyHandle, c, u)
 }
 
 // DeleteStreamMeta removes a metadata element from a stream, and reports whether it existed. Only
 // the position of e matters.
 func (tx *Tx) DeleteStreamMeta(it *Item, e Element) bool {
-	c, k := tx.cellOf(it, Stream), tx.s.metaOf(it.coll)
-	var at ranked.Spot
-	if !tx.s.forest.Seek(k.secondary, e.Major, e.Name, &at) {
+	c, k := tx.cellOf(it, Stream), tx.store.metaOf(it.collectionHandle)
+	var at ranked.TreePosition
+	if !tx.store.elementTrees.Seek(k.secondaryTree, e.OrderKey, e.Name, &at) {
 		return false
 	}
 	tx.charge(1, len(e.Name)+at.Entry.Len())
-	u := tx.saveElementUndo(it.coll, k, &Element{Major: e.Major, Name: e.Name}, &at.Entry, true)
-	u.meta = true
-	tx.recordElementRemoval(it.coll, k, u)
-	tx.s.forest.DeleteAt(&k.secondary, &at)
-	tx.addElementChange(ChangeElementDelete, it.Ref, c, u)
+	u := tx.saveElementUndo(it.collectionHandle, k, &Element{OrderKey: e.OrderKey, Name: e.Name}, &at.Entry, true)
+	u.isStreamMeta = true
+	tx.recordElementRemoval(it.collectionHandle, k, u)
+	tx.store.elementTrees.DeleteAt(&k.secondaryTree, &at)
+	tx.addElementChange(ChangeElementDelete, it.KeyHandle, c, u)
 	return true
 }
 
 // rollBackStreamMeta undoes the newest change of a stream's metadata.
-func (tx *Tx) rollBackStreamMeta(k *collection, n *elementUndo) {
-	if !n.existed {
-		tx.s.forest.Delete(&k.secondary, n.major, n.name)
+func (tx *Tx) rollBackStreamMeta(k *collectionHeader, n *elementUndo) {
+	if !n.existedBefore {
+		tx.store.elementTrees.Delete(&k.secondaryTree, n.orderKey, n.elementName)
 		return
 	}
-	tx.s.forest.Put(&k.secondary, &n.old)
+	tx.store.elementTrees.Put(&k.secondaryTree, &n.previousElement)
 }
 
 // CurrentStreamMeta returns a stream's current metadata, regardless of the view. For a deleted key
 // it returns the metadata at the time of deletion.
-func (v View) CurrentStreamMeta(it Item) Tree {
-	return Tree{f: v.s.forest, root: v.s.collection(it.coll).secondary}
+func (v View) CurrentStreamMeta(it Item) ElementTree {
+	return ElementTree{forest: v.store.elementTrees, root: v.store.collection(it.collectionHandle).secondaryTree}
 }
 
 // OwnRevision returns the newest change of the key itself, ignoring its elements: when it was
 // created, renamed, or given a deadline. The item must be the current version.
 func (v View) OwnRevision(it Item) Revision {
-	if it.Ref == 0 {
+	if it.KeyHandle == 0 {
 		panic(fmt.Sprintf("mvcc: key %q of the past is asked for its own revision", it.Key))
 	}
-	return v.s.cell(uint32(it.Ref)).mod()
+	return v.store.cell(uint32(it.KeyHandle)).mod()
 }
 
 // streamMetaRemover returns a function that removes the records of the collection's secondary tree,
 // or nil if that tree has no records.
-func (b *Batch) streamMetaRemover(k *collection) func(e *Element) {
-	if !Type(k.typ).HasMeta() {
+func (b *Batch) streamMetaRemover(k *collectionHeader) func(e *Element) {
+	if !Type(k.keyType).HasMeta() {
 		return nil
 	}
-	return func(e *Element) { b.remove('r', Revision{e.Main, e.Sub}) }
+	return func(e *Element) { b.remove('r', Revision{e.RevMain, e.RevSub}) }
 }
 
 // elementCount returns how many elements of a collection have records.
-func (x *index) elementCount(k *collection) int {
-	n := x.forest.Len(k.root)
-	if Type(k.typ).HasMeta() {
-		n += x.forest.Len(k.secondary)
+func (x *keyIndex) elementCount(k *collectionHeader) int {
+	n := x.elementTrees.Len(k.elementTree)
+	if Type(k.keyType).HasMeta() {
+		n += x.elementTrees.Len(k.secondaryTree)
 	}
 	return n
 }
@@ -88,27 +88,28 @@ func (x *index) elementCount(k *collection) int {
 // EditStreamMetaNoUndo is Edit for a put or a removal of stream metadata, at half the cost. The
 // change does not appear in Changes, and neither it nor any earlier change of the transaction can
 // be undone afterwards.
-func (tx *Tx) EditStreamMetaNoUndo(it *Item, edit *Edit) {
+func (tx *Tx) EditStreamMetaNoUndo(it *Item, edit *ElementEdit) {
 	tx.cellOf(it, Stream)
-	tx.b.requireFormat(streamMetaFormat)
-	s, k, rev := tx.s, tx.s.collection(it.coll), tx.Revision()
-	e, removes := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Main: rev.Main, Sub: rev.Sub}, edit.Kind == EditRemove
-	var at ranked.Spot
+	tx.batch.requireFormat(streamMetaFormat)
+	s, k, rev := tx.store, tx.store.collection(it.collectionHandle), tx.Revision()
+	e, removes := Element{OrderKey: edit.OrderKey, Name: edit.Name, Value: edit.Value, RevMain: rev.Main, RevSub: rev.Sub},
+		edit.Kind == EditRemove
+	var at ranked.TreePosition
 	var old *Element
-	if s.forest.Seek(k.secondary, e.Major, e.Name, &at) {
+	if s.elementTrees.Seek(k.secondaryTree, e.OrderKey, e.Name, &at) {
 		old = &at.Entry
 	} else if removes {
 		return
 	}
-	k.changes++
-	s.supersedeElement(it.coll, k, old, rev, removes)
-	s.oldElement(k.history).cell = uint32(it.Ref)
-	k.modMain, k.modSub = rev.Main, rev.Sub
-	if tx.unlisted++; removes {
+	k.changeCount++
+	s.supersedeElement(it.collectionHandle, k, old, rev, removes)
+	s.oldElement(k.newestOldElement).keyCellAtChange = uint32(it.KeyHandle)
+	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
+	if tx.unlistedChangeCount++; removes {
 		tx.writeElementRemoval(k, &e, true, rev)
-		s.forest.DeleteAt(&k.secondary, &at)
+		s.elementTrees.DeleteAt(&k.secondaryTree, &at)
 	} else {
 		tx.writeElement(k, &e, true, rev)
-		s.forest.PutAt(&k.secondary, &at, &e)
+		s.elementTrees.PutAt(&k.secondaryTree, &at, &e)
 	}
 }

@@ -15,13 +15,13 @@ const diskEffort = 30
 // Strings calls fn with the strings whose keys are at least from and below to, in order. An empty
 // to is no limit. The walk stops when fn returns false, or when it has passed about effort keys,
 // deleted ones included. It returns the key at which to go on, or nil at the end.
-func (v View) Strings(ks Keyspace, from, to []byte, effort int, fn func(*Item) bool) (next []byte) {
+func (v View) Strings(ks KeyspaceID, from, to []byte, effort int, fn func(*Item) bool) (next []byte) {
 	var it Item
-	return v.eachCell(ks, from, to, &effort, func(ref uint32, c *cell) {
+	return v.eachCell(ks, from, to, &effort, func(ref uint32, c *keyCell) {
 		if !v.seesString(c) {
 			return
 		}
-		if it, _ = v.see(ref); it.Ref == 0 {
+		if it, _ = v.see(ref); it.KeyHandle == 0 {
 			effort -= diskEffort
 		}
 		if !fn(&it) {
@@ -31,8 +31,8 @@ func (v View) Strings(ks Keyspace, from, to []byte, effort int, fn func(*Item) b
 }
 
 // CountStrings is Strings for callers that only count. It reads no disk.
-func (v View) CountStrings(ks Keyspace, from, to []byte, effort int) (n int64, next []byte) {
-	next = v.eachCell(ks, from, to, &effort, func(_ uint32, c *cell) {
+func (v View) CountStrings(ks KeyspaceID, from, to []byte, effort int) (n int64, next []byte) {
+	next = v.eachCell(ks, from, to, &effort, func(_ uint32, c *keyCell) {
 		if v.seesString(c) {
 			n++
 		}
@@ -41,24 +41,24 @@ func (v View) CountStrings(ks Keyspace, from, to []byte, effort int) (n int64, n
 }
 
 // Between is Strings for the keys of all types, without a limit of effort.
-func (v View) Between(ks Keyspace, from, to []byte, fn func(*Item) bool) {
+func (v View) Between(ks KeyspaceID, from, to []byte, fn func(*Item) bool) {
 	var it Item
 	live, effort := false, math.MaxInt
-	v.eachCell(ks, from, to, &effort, func(ref uint32, _ *cell) {
+	v.eachCell(ks, from, to, &effort, func(ref uint32, _ *keyCell) {
 		if it, live = v.see(ref); live && !fn(&it) {
 			effort = 0
 		}
 	})
 }
 
-func (v View) eachCell(ks Keyspace, from, to []byte, effort *int, fn func(ref uint32, c *cell)) (next []byte) {
+func (v View) eachCell(ks KeyspaceID, from, to []byte, effort *int, fn func(ref uint32, c *keyCell)) (next []byte) {
 	sp := v.space(ks)
 	if sp == nil {
 		return nil
 	}
-	sp.tree.ascend(from, func(ref uint32) bool {
-		c := v.s.cell(ref)
-		switch key := v.s.key(c); {
+	sp.orderedKeys.ascend(from, func(ref uint32) bool {
+		c := v.store.cell(ref)
+		switch key := v.store.key(c); {
 		case len(to) > 0 && bytes.Compare(key, to) >= 0:
 			return false
 		case *effort <= 0:
@@ -72,8 +72,8 @@ func (v View) eachCell(ks Keyspace, from, to []byte, effort *int, fn func(ref ui
 	return next
 }
 
-func (v View) seesString(c *cell) bool {
-	if c.modMain <= v.main {
+func (v View) seesString(c *keyCell) bool {
+	if c.modRevMain <= v.mainRev {
 		return c.live() && !c.collection()
 	}
 	p := v.visibleOldVersion(c)
@@ -82,11 +82,11 @@ func (v View) seesString(c *cell) bool {
 
 // Put returns the version that a ChangePut has made. View.Load returns its whole value, even if the
 // change wrote only a part.
-func (l *FeedChange) Put() Item { return l.rec.keyVersion(l.Rev) }
+func (l *FeedChange) Put() Item { return l.record.keyVersion(l.Rev) }
 
 // Superseded returns the revision of the version that a change of a key superseded, or zero if the
 // key did not exist.
-func (l *FeedChange) Superseded() Revision { return l.old }
+func (l *FeedChange) Superseded() Revision { return l.supersededRev }
 
 // VersionAt returns the version of a key that was written at a revision. The error is ErrCompacted
 // if that version is gone. The caller holds no lock of the store.
@@ -95,9 +95,9 @@ func (s *Store) VersionAt(rev Revision) (Item, error) {
 	return r.keyVersion(rev), missingAsCompacted(err)
 }
 
-func (r *record) keyVersion(rev Revision) Item {
+func (r *diskRecord) keyVersion(rev Revision) Item {
 	it := r.item(rev)
-	it.Key, it.Create, it.Version = r.key, r.create, r.version
+	it.Key, it.CreateRev, it.Version = r.key, r.createRev, r.versionNumber
 	return it
 }
 

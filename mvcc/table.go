@@ -6,9 +6,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// table finds the cells of one keyspace by the hash of their key. It keeps them in hash order,
-// which is the order of SCAN. A SCAN cursor is the hash at which to continue, and stays valid
-// whatever is added, removed or split meanwhile.
+// keyHashTable finds the cells of one keyspace by the hash of their key. It keeps them in hash
+// order, which is the order of SCAN. A SCAN cursor is the hash at which to continue, and stays
+// valid whatever is added, removed or split meanwhile.
 //
 // The top rootBits of the hash select a slot of the root. Below it is an extendible directory of
 // segments. Each segment is a sorted array of 8-byte entries: the remaining tagBits of the hash,
@@ -17,22 +17,22 @@ import (
 // uniform, an entry's index in its segment can be guessed to within a cache line or two. (Open
 // addressing uses as much memory at its usual load and has no order; a sorted tree of handles has
 // order, but each comparison costs a cache miss.)
-type table struct {
-	mem  *slab.Arena
-	root [1 << rootBits]*directory
-	len  int
+type keyHashTable struct {
+	arena           *slab.Arena
+	rootDirectories [1 << rootBits]*hashDirectory
+	keyCount        int
 }
 
-type directory struct {
-	slots []segment // 1<<depth of them; a segment of lower depth fills several equal ones
-	depth uint8
+type hashDirectory struct {
+	segments  []hashSegment // 1<<depth of them; a segment of lower depth fills several equal ones
+	depthBits uint8
 }
 
-type segment struct {
-	ref   uint32
-	n     uint16
-	cap   uint16
-	depth uint8 // number of top bits of the tag that all its entries share
+type hashSegment struct {
+	entriesHandle uint32
+	entryCount    uint16
+	cap           uint16
+	depthBits     uint8 // number of top bits of the tag that all its entries share
 }
 
 const (
@@ -47,15 +47,15 @@ const (
 	pickAttempts = 256
 )
 
-func newTable(mem *slab.Arena) *table { return &table{mem: mem} }
+func newTable(mem *slab.Arena) *keyHashTable { return &keyHashTable{arena: mem} }
 
 func entry(tag, ref uint32) uint64 { return uint64(tag)<<32 | uint64(ref) }
 
-func (t *table) entries(s *segment) []uint64 {
-	return unsafe.Slice((*uint64)(t.mem.Pointer(slab.Ref(s.ref))), int(s.n))
+func (t *keyHashTable) entries(s *hashSegment) []uint64 {
+	return unsafe.Slice((*uint64)(t.arena.Pointer(slab.SlotRef(s.entriesHandle))), int(s.entryCount))
 }
 
-func (d *directory) at(tag uint32) *segment { return &d.slots[tag>>(tagBits-d.depth)] }
+func (d *hashDirectory) at(tag uint32) *hashSegment { return &d.segments[tag>>(tagBits-d.depthBits)] }
 
 // seek returns the index of the first entry whose tag is not below the given one.
 func seek(list []uint64, tag uint32, depth uint8) int {
@@ -70,18 +70,18 @@ func seek(list []uint64, tag uint32, depth uint8) int {
 }
 
 // find returns the handle of the cell with that key, or 0 if there is none.
-func (t *table) find(h *heap, hash uint64, key []byte) uint32 {
-	d := t.root[hash>>tagBits]
+func (t *keyHashTable) find(h *indexMemory, hash uint64, key []byte) uint32 {
+	d := t.rootDirectories[hash>>tagBits]
 	if d == nil {
 		return 0
 	}
 	tag := uint32(hash)
 	s := d.at(tag)
-	if s.n == 0 {
+	if s.entryCount == 0 {
 		return 0
 	}
 	list := t.entries(s)
-	for i := seek(list, tag, s.depth); i < len(list) && uint32(list[i]>>32) == tag; i++ {
+	for i := seek(list, tag, s.depthBits); i < len(list) && uint32(list[i]>>32) == tag; i++ {
 		if ref := uint32(list[i]); string(h.key(h.cell(ref))) == string(key) {
 			return ref
 		}
@@ -90,60 +90,60 @@ func (t *table) find(h *heap, hash uint64, key []byte) uint32 {
 }
 
 // eachWithHash calls fn with the handles that have exactly that hash.
-func (t *table) eachWithHash(hash uint64, fn func(ref uint32)) {
-	d, tag := t.root[hash>>tagBits], uint32(hash)
-	if d == nil || d.at(tag).n == 0 {
+func (t *keyHashTable) eachWithHash(hash uint64, fn func(ref uint32)) {
+	d, tag := t.rootDirectories[hash>>tagBits], uint32(hash)
+	if d == nil || d.at(tag).entryCount == 0 {
 		return
 	}
 	list := t.entries(d.at(tag))
-	for i := seek(list, tag, d.at(tag).depth); i < len(list) && uint32(list[i]>>32) == tag; i++ {
+	for i := seek(list, tag, d.at(tag).depthBits); i < len(list) && uint32(list[i]>>32) == tag; i++ {
 		fn(uint32(list[i]))
 	}
 }
 
 // insert adds a handle that is not in the table.
-func (t *table) insert(hash uint64, ref uint32) {
-	d := t.root[hash>>tagBits]
+func (t *keyHashTable) insert(hash uint64, ref uint32) {
+	d := t.rootDirectories[hash>>tagBits]
 	if d == nil {
-		d = &directory{slots: make([]segment, 1)}
-		t.root[hash>>tagBits] = d
+		d = &hashDirectory{segments: make([]hashSegment, 1)}
+		t.rootDirectories[hash>>tagBits] = d
 	}
 	tag := uint32(hash)
 	s := d.at(tag)
-	for s.n >= segmentMax && s.depth < depthMax {
+	for s.entryCount >= segmentMax && s.depthBits < depthMax {
 		t.split(d, tag)
 		s = d.at(tag)
 	}
 	now := *s
-	if now.n == now.cap {
+	if now.entryCount == now.cap {
 		now = t.resize(now, now.cap+growth(now.cap))
 	}
-	now.n++
+	now.entryCount++
 	list := t.entries(&now)
-	i := seek(list[:now.n-1], tag, now.depth)
+	i := seek(list[:now.entryCount-1], tag, now.depthBits)
 	copy(list[i+1:], list[i:])
 	list[i] = entry(tag, ref)
 	d.set(tag, now)
-	t.len++
+	t.keyCount++
 }
 
 // remove removes a handle, which must be in the table.
-func (t *table) remove(hash uint64, ref uint32) {
-	d, tag := t.root[hash>>tagBits], uint32(hash)
+func (t *keyHashTable) remove(hash uint64, ref uint32) {
+	d, tag := t.rootDirectories[hash>>tagBits], uint32(hash)
 	now := *d.at(tag)
 	list := t.entries(&now)
-	i := seek(list, tag, now.depth)
+	i := seek(list, tag, now.depthBits)
 	for list[i] != entry(tag, ref) {
 		i++
 	}
 	copy(list[i:], list[i+1:])
-	now.n--
-	t.len--
+	now.entryCount--
+	t.keyCount--
 	switch {
-	case now.n == 0:
-		t.mem.Free(slab.Ref(now.ref))
-		now.ref, now.cap = 0, 0
-	case now.cap > segmentStep && now.n+2*segmentStep <= now.cap:
+	case now.entryCount == 0:
+		t.arena.Free(slab.SlotRef(now.entriesHandle))
+		now.entriesHandle, now.cap = 0, 0
+	case now.cap > segmentStep && now.entryCount+2*segmentStep <= now.cap:
 		now = t.resize(now, now.cap-segmentStep)
 	}
 	d.set(tag, now)
@@ -163,83 +163,83 @@ func growth(capacity uint16) uint16 {
 
 // resize moves a segment's entries to a slot of another size. If the slab rounds both sizes to the
 // same class, that is wasted work, but correct.
-func (t *table) resize(s segment, capacity uint16) segment {
+func (t *keyHashTable) resize(s hashSegment, capacity uint16) hashSegment {
 	old := s
 	s.cap = capacity
-	s.ref = uint32(t.mem.Alloc(int(capacity) * 8))
+	s.entriesHandle = uint32(t.arena.Alloc(int(capacity) * 8))
 	if old.cap > 0 {
 		copy(t.entries(&s), t.entries(&old))
-		t.mem.Free(slab.Ref(old.ref))
+		t.arena.Free(slab.SlotRef(old.entriesHandle))
 	}
 	return s
 }
 
 // set writes a segment into all its slots of the directory.
-func (d *directory) set(tag uint32, s segment) {
-	width := 1 << (d.depth - s.depth)
-	first := int(tag>>(tagBits-d.depth)) &^ (width - 1)
+func (d *hashDirectory) set(tag uint32, s hashSegment) {
+	width := 1 << (d.depthBits - s.depthBits)
+	first := int(tag>>(tagBits-d.depthBits)) &^ (width - 1)
 	for i := range width {
-		d.slots[first+i] = s
+		d.segments[first+i] = s
 	}
 }
 
 // split cuts the segment of tag in two by its next bit.
-func (t *table) split(d *directory, tag uint32) {
+func (t *keyHashTable) split(d *hashDirectory, tag uint32) {
 	s := *d.at(tag)
-	if s.depth == d.depth {
+	if s.depthBits == d.depthBits {
 		d.double()
 	}
 	list := t.entries(&s)
-	bit := uint32(1) << (tagBits - 1 - s.depth)
+	bit := uint32(1) << (tagBits - 1 - s.depthBits)
 	middle := 0
 	for middle < len(list) && uint32(list[middle]>>32)&bit == 0 {
 		middle++
 	}
-	low, high := t.part(list[:middle], s.depth+1), t.part(list[middle:], s.depth+1)
-	t.mem.Free(slab.Ref(s.ref))
+	low, high := t.part(list[:middle], s.depthBits+1), t.part(list[middle:], s.depthBits+1)
+	t.arena.Free(slab.SlotRef(s.entriesHandle))
 	d.set(tag&^bit, low)
 	d.set(tag|bit, high)
 }
 
-func (t *table) part(list []uint64, depth uint8) segment {
-	s := segment{depth: depth, n: uint16(len(list))}
-	if s.n == 0 {
+func (t *keyHashTable) part(list []uint64, depth uint8) hashSegment {
+	s := hashSegment{depthBits: depth, entryCount: uint16(len(list))}
+	if s.entryCount == 0 {
 		return s
 	}
-	for s.cap < s.n {
+	for s.cap < s.entryCount {
 		s.cap += growth(s.cap)
 	}
-	s.ref = uint32(t.mem.Alloc(int(s.cap) * 8))
+	s.entriesHandle = uint32(t.arena.Alloc(int(s.cap) * 8))
 	copy(t.entries(&s), list)
 	return s
 }
 
-func (d *directory) double() {
-	slots := make([]segment, 2*len(d.slots))
-	for i, s := range d.slots {
+func (d *hashDirectory) double() {
+	slots := make([]hashSegment, 2*len(d.segments))
+	for i, s := range d.segments {
 		slots[2*i], slots[2*i+1] = s, s
 	}
-	d.slots, d.depth = slots, d.depth+1
+	d.segments, d.depthBits = slots, d.depthBits+1
 }
 
 // ascend calls fn with the handles whose hash is at least from, in the order of hashes, until fn
 // returns false.
-func (t *table) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
+func (t *keyHashTable) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
 	if from>>hashBits != 0 {
 		return
 	}
-	for r := int(from >> tagBits); r < len(t.root); r, from = r+1, 0 {
-		d := t.root[r]
+	for r := int(from >> tagBits); r < len(t.rootDirectories); r, from = r+1, 0 {
+		d := t.rootDirectories[r]
 		if d == nil {
 			continue
 		}
 		tag := uint32(from)
-		for i := int(tag >> (tagBits - d.depth)); i < len(d.slots); i++ {
-			s := &d.slots[i]
-			if width := 1 << (d.depth - s.depth); i&(width-1) != 0 && i != int(tag>>(tagBits-d.depth)) {
+		for i := int(tag >> (tagBits - d.depthBits)); i < len(d.segments); i++ {
+			s := &d.segments[i]
+			if width := 1 << (d.depthBits - s.depthBits); i&(width-1) != 0 && i != int(tag>>(tagBits-d.depthBits)) {
 				continue
 			}
-			if s.n == 0 {
+			if s.entryCount == 0 {
 				continue
 			}
 			list := t.entries(s)
@@ -263,54 +263,54 @@ func (t *table) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
 // until it hits an entry, so every entry is equally likely. That takes few attempts if the
 // directory is well filled. A table that has shrunk to a fraction of its size is walked from a
 // random position instead.
-func (t *table) pick(seed uint64) uint32 {
-	if t.len <= pickWalkMax {
+func (t *keyHashTable) pick(seed uint64) uint32 {
+	if t.keyCount <= pickWalkMax {
 		return t.nth(splitMix(seed))
 	}
 	var depth uint8
-	for _, d := range t.root {
+	for _, d := range t.rootDirectories {
 		if d != nil {
-			depth = max(depth, d.depth)
+			depth = max(depth, d.depthBits)
 		}
 	}
 	for range pickAttempts {
 		seed = splitMix(seed)
 		pos := seed >> (64 - hashBits)
-		d := t.root[pos>>tagBits]
+		d := t.rootDirectories[pos>>tagBits]
 		if d == nil {
 			continue
 		}
 		tag, index := uint32(pos), int(seed&(segmentMax-1))
 		s := d.at(tag)
 		// A segment of low depth covers several positions, and counts only at the first.
-		if tag<<s.depth>>(tagBits-(depth-s.depth)) == 0 && index < int(s.n) {
+		if tag<<s.depthBits>>(tagBits-(depth-s.depthBits)) == 0 && index < int(s.entryCount) {
 			return uint32(t.entries(s)[index])
 		}
 	}
 	return t.pickFrom(splitMix(seed) >> (64 - hashBits))
 }
 
-func (t *table) nth(seed uint64) uint32 {
-	if t.len == 0 {
+func (t *keyHashTable) nth(seed uint64) uint32 {
+	if t.keyCount == 0 {
 		return 0
 	}
-	k := int(seed % uint64(t.len))
-	for _, d := range t.root {
+	k := int(seed % uint64(t.keyCount))
+	for _, d := range t.rootDirectories {
 		if d == nil {
 			continue
 		}
-		for i := 0; i < len(d.slots); i += 1 << (d.depth - d.slots[i].depth) {
-			s := &d.slots[i]
-			if k < int(s.n) {
+		for i := 0; i < len(d.segments); i += 1 << (d.depthBits - d.segments[i].depthBits) {
+			s := &d.segments[i]
+			if k < int(s.entryCount) {
 				return uint32(t.entries(s)[k])
 			}
-			k -= int(s.n)
+			k -= int(s.entryCount)
 		}
 	}
 	panic("mvcc: the table holds fewer entries than it counts")
 }
 
-func (t *table) pickFrom(hash uint64) (ref uint32) {
+func (t *keyHashTable) pickFrom(hash uint64) (ref uint32) {
 	first := func(_ uint64, r uint32) bool { ref = r; return false }
 	t.ascend(hash, first)
 	if ref == 0 {
@@ -321,20 +321,20 @@ func (t *table) pickFrom(hash uint64) (ref uint32) {
 
 // drop frees the segments of one directory and returns how many entries they had, or -1 if no
 // directory is left.
-func (t *table) drop() int {
-	for i, d := range t.root {
+func (t *keyHashTable) drop() int {
+	for i, d := range t.rootDirectories {
 		if d == nil {
 			continue
 		}
 		n := 0
-		for j := 0; j < len(d.slots); j += 1 << (d.depth - d.slots[j].depth) {
-			if s := d.slots[j]; s.cap > 0 {
-				n += int(s.n)
-				t.mem.Free(slab.Ref(s.ref))
+		for j := 0; j < len(d.segments); j += 1 << (d.depthBits - d.segments[j].depthBits) {
+			if s := d.segments[j]; s.cap > 0 {
+				n += int(s.entryCount)
+				t.arena.Free(slab.SlotRef(s.entriesHandle))
 			}
 		}
-		t.root[i] = nil
-		t.len -= n
+		t.rootDirectories[i] = nil
+		t.keyCount -= n
 		return n
 	}
 	return -1

@@ -9,8 +9,8 @@ import (
 
 // TestTableAgainstMap grows and shrinks a table, and compares it with a map.
 func TestTableAgainstMap(t *testing.T) {
-	x := newIndex(3, &Options{HeapMemory: true})
-	tab := newTable(x.tables)
+	x := newIndex(3, &Options{UseGoHeap: true})
+	tab := newTable(x.hashTableArena)
 	rnd := rand.New(rand.NewPCG(9, 9))
 	refs := map[string]uint32{}
 	var keys []string
@@ -18,12 +18,12 @@ func TestTableAgainstMap(t *testing.T) {
 		if grow := step < 60_000; len(keys) == 0 || rnd.IntN(100) < 20 == !grow {
 			key := fmt.Sprint("k", step)
 			ref, _ := x.newCell(1, []byte(key))
-			tab.insert(x.hash.name([]byte(key)), ref)
+			tab.insert(x.keyHasher.name([]byte(key)), ref)
 			refs[key], keys = ref, append(keys, key)
 			continue
 		}
 		i := rnd.IntN(len(keys))
-		tab.remove(x.hash.name([]byte(keys[i])), refs[keys[i]])
+		tab.remove(x.keyHasher.name([]byte(keys[i])), refs[keys[i]])
 		x.freeCell(refs[keys[i]])
 		delete(refs, keys[i])
 		keys[i] = keys[len(keys)-1]
@@ -37,28 +37,28 @@ func TestTableAgainstMap(t *testing.T) {
 	for n := tab.drop(); n >= 0; n = tab.drop() {
 		freed += n
 	}
-	if freed != len(refs) || x.tables.Stats().Used != 0 {
-		t.Errorf("dropped %d entries of %d, %d bytes left", freed, len(refs), x.tables.Stats().Used)
+	if freed != len(refs) || x.hashTableArena.Stats().UsedBytes != 0 {
+		t.Errorf("dropped %d entries of %d, %d bytes left", freed, len(refs), x.hashTableArena.Stats().UsedBytes)
 	}
 }
 
-func checkTable(t *testing.T, x *index, tab *table, refs map[string]uint32) {
+func checkTable(t *testing.T, x *keyIndex, tab *keyHashTable, refs map[string]uint32) {
 	t.Helper()
-	if tab.len != len(refs) {
-		t.Fatalf("the table has %d entries, want %d", tab.len, len(refs))
+	if tab.keyCount != len(refs) {
+		t.Fatalf("the table has %d entries, want %d", tab.keyCount, len(refs))
 	}
 	for key, ref := range refs {
-		if got := tab.find(&x.heap, x.hash.name([]byte(key)), []byte(key)); got != ref {
+		if got := tab.find(&x.indexMemory, x.keyHasher.name([]byte(key)), []byte(key)); got != ref {
 			t.Fatalf("key %q has handle %d, want %d", key, got, ref)
 		}
 	}
-	if got := tab.find(&x.heap, x.hash.name([]byte("none")), []byte("none")); got != 0 {
+	if got := tab.find(&x.indexMemory, x.keyHasher.name([]byte("none")), []byte("none")); got != 0 {
 		t.Fatalf("an absent key has handle %d", got)
 	}
 	var hashes []uint64
 	seen := map[uint32]bool{}
 	tab.ascend(0, func(hash uint64, ref uint32) bool {
-		if want := x.hash.name(x.key(x.cell(ref))); hash != want {
+		if want := x.keyHasher.name(x.key(x.cell(ref))); hash != want {
 			t.Fatalf("handle %d is under hash %x, want %x", ref, hash, want)
 		}
 		hashes, seen[ref] = append(hashes, hash), true
@@ -80,8 +80,8 @@ func checkTable(t *testing.T, x *index, tab *table, refs map[string]uint32) {
 
 // Keys whose hashes are all the same still work, only slowly.
 func TestTableOfEqualHashes(t *testing.T) {
-	x := newIndex(3, &Options{HeapMemory: true})
-	tab := newTable(x.tables)
+	x := newIndex(3, &Options{UseGoHeap: true})
+	tab := newTable(x.hashTableArena)
 	var refs []uint32
 	for i := range 2000 {
 		ref, _ := x.newCell(1, fmt.Append(nil, i))
@@ -89,28 +89,28 @@ func TestTableOfEqualHashes(t *testing.T) {
 		refs = append(refs, ref)
 	}
 	for i, ref := range refs {
-		if got := tab.find(&x.heap, 42, fmt.Append(nil, i)); got != ref {
+		if got := tab.find(&x.indexMemory, 42, fmt.Append(nil, i)); got != ref {
 			t.Fatalf("key %d has handle %d, want %d", i, got, ref)
 		}
 	}
 	for _, ref := range refs {
 		tab.remove(42, ref)
 	}
-	if tab.len != 0 || x.tables.Stats().Used != 0 {
-		t.Fatalf("%d entries in %d bytes left", tab.len, x.tables.Stats().Used)
+	if tab.keyCount != 0 || x.hashTableArena.Stats().UsedBytes != 0 {
+		t.Fatalf("%d entries in %d bytes left", tab.keyCount, x.hashTableArena.Stats().UsedBytes)
 	}
 }
 
 // Every key is picked with about the same frequency, in small tables and large ones.
 func TestTablePickIsUniform(t *testing.T) {
 	for _, n := range []int{3, 700, 3 * pickWalkMax} {
-		x := newIndex(1, &Options{HeapMemory: true})
-		tab := newTable(x.tables)
+		x := newIndex(1, &Options{UseGoHeap: true})
+		tab := newTable(x.hashTableArena)
 		count := map[uint32]int{}
 		for i := range n {
 			key := fmt.Append(nil, "k", i)
 			ref, _ := x.newCell(1, key)
-			tab.insert(x.hash.name(key), ref)
+			tab.insert(x.keyHasher.name(key), ref)
 			count[ref] = 0
 		}
 		// Parts of 64 handles are counted together, so that chance rarely breaks the limits.
@@ -179,7 +179,7 @@ func TestScanAmongChanges(t *testing.T) {
 
 // The vectors are those of SipHash-1-3 with the key 00 01 .. 0f, cut to hashBits.
 func TestHashIsSipHash13(t *testing.T) {
-	h := hasher{k0: 0x0706050403020100, k1: 0x0f0e0d0c0b0a0908}
+	h := sipHasher{k0: 0x0706050403020100, k1: 0x0f0e0d0c0b0a0908}
 	input := make([]byte, 0, 16)
 	for i, want := range []uint64{
 		0xabac0158050fc4dc, 0xc9f49bf37d57ca93, 0x82cb9b024dc7d44d, 0x8bf80ab8e7ddf7fb,

@@ -9,50 +9,50 @@ import (
 // Tx holds one request's changes. They are applied to the index at once, each with an undo entry,
 // and written to the batch at Commit. All methods need the store's Lock.
 type Tx struct {
-	s       *Store
-	b       *Batch
-	open    bool
-	changes []Change
-	undo    []undo
-	rows    []row
-	buf     []byte // the bytes of rows, except large values
-	digest  xxhash.Digest
+	store       *Store
+	batch       *Batch
+	isOpen      bool
+	changes     []Change
+	undoLog     []undoEntry
+	pendingRows []pendingRow
+	rowBuf      []byte // the bytes of rows, except large values
+	digest      xxhash.Digest
 
-	elements  []elementUndo
-	saved     []byte // names and values of elements, for undo and changes
-	patched   []patchUndo
-	trims     []trimUndo
-	savedRows [][]byte // values of v rows that have been patched since, and large r rows: see saveRowValue and addSeparateRow
-	lookup    elementLookup
-	run       elementRun // see FillStaged
-	unlisted  uint32     // number of changes omitted from changes, since nothing needs them there
+	elementUndos        []elementUndo
+	savedElementBuf     []byte // names and values of elements, for undo and changes
+	patchUndos          []patchUndo
+	trimUndos           []trimUndo
+	savedRowValues      [][]byte // values of v rows that have been patched since, and large r rows: see saveRowValue and addSeparateRow
+	lastElementLookup   cachedElementLookup
+	bulkInsert          bulkElementInsert // see FillStaged
+	unlistedChangeCount uint32            // number of changes omitted from changes, since nothing needs them there
 
-	allowance *Allowance // of the running command; nil if there is none
-	version   uint64     // the version that the next put gives its key; 0 means the next version. See Write
+	allowance      *ByteAllowance // of the running command; nil if there is none
+	nextPutVersion uint64         // the version that the next put gives its key; 0 means the next version. See Write
 }
 
-// Mark is a position in a transaction to which Rollback can return.
-type Mark struct{ changes, undo, rows, buf, saved int }
+// Savepoint is a position in a transaction to which Rollback can return.
+type Savepoint struct{ changeCount, undoCount, rowCount, rowBufLen, savedElementBufLen int }
 
 // Revision returns the revision of the next change.
 func (tx *Tx) Revision() Revision {
-	return Revision{tx.s.current + 1, uint32(len(tx.changes)) + tx.unlisted}
+	return Revision{tx.store.currentRev + 1, uint32(len(tx.changes)) + tx.unlistedChangeCount}
 }
 
 // Keyspace returns the database's current keyspace. It makes no change, even if the database has
 // never been used.
-func (tx *Tx) Keyspace(db uint32) Keyspace { return tx.s.keyspace(db, latest) }
+func (tx *Tx) Keyspace(db uint32) KeyspaceID { return tx.store.keyspace(db, latest) }
 
 // Lookup returns the key's live version, whether its deadline has passed or not.
-func (tx *Tx) Lookup(ks Keyspace, key []byte) (it Item, ok bool) {
+func (tx *Tx) Lookup(ks KeyspaceID, key []byte) (it Item, ok bool) {
 	ok = tx.LookupInto(&it, ks, key)
 	return it, ok
 }
 
 // LookupInto is Lookup without copying the item. If there is no live version, the item stays as it
 // is.
-func (tx *Tx) LookupInto(it *Item, ks Keyspace, key []byte) bool {
-	s := tx.s
+func (tx *Tx) LookupInto(it *Item, ks KeyspaceID, key []byte) bool {
+	s := tx.store
 	sp := tx.View().space(ks)
 	if sp == nil {
 		return false
@@ -72,16 +72,16 @@ func (tx *Tx) LookupInto(it *Item, ks Keyspace, key []byte) bool {
 // ByRef returns the live version of the key with that handle. It returns false if the key is
 // deleted or gone, or if its keyspace was dropped. A handle that was kept longer than its key may
 // name another key by now, so callers have to compare the key.
-func (tx *Tx) ByRef(ref Ref) (Keyspace, Item, bool) { return tx.s.ByRef(ref) }
+func (tx *Tx) ByRef(ref KeyHandle) (KeyspaceID, Item, bool) { return tx.store.ByRef(ref) }
 
 // ByRef is Tx.ByRef for readers.
-func (s *Store) ByRef(ref Ref) (Keyspace, Item, bool) {
+func (s *Store) ByRef(ref KeyHandle) (KeyspaceID, Item, bool) {
 	c := s.validCell(ref)
 	if c == nil || !c.live() {
 		return 0, Item{}, false
 	}
-	ks := Keyspace(c.keyspace)
-	if !s.spaces[ks].drop.IsZero() {
+	ks := KeyspaceID(c.keyspaceID)
+	if !s.keyspacesByID[ks].droppedAtRev.IsZero() {
 		return 0, Item{}, false
 	}
 	return ks, s.item(uint32(ref), c), true
@@ -89,11 +89,11 @@ func (s *Store) ByRef(ref Ref) (Keyspace, Item, bool) {
 
 // Load returns the item's value, and reads it from disk if it is cold. Otherwise it is valid until
 // the key's next change.
-func (tx *Tx) Load(it Item) ([]byte, error) { return tx.s.load(it) }
+func (tx *Tx) Load(it Item) ([]byte, error) { return tx.store.load(it) }
 
 // Put gives key a value, creating it or superseding its live version, and returns its handle. It
 // copies key and value, which may alias the old value.
-func (tx *Tx) Put(ks Keyspace, key []byte, a Attr, value []byte) Ref {
+func (tx *Tx) Put(ks KeyspaceID, key []byte, a KeyAttrs, value []byte) KeyHandle {
 	if a.Type.HasElements() {
 		panic(fmt.Sprintf("mvcc: a value for key %q of type %d, which has elements", key, a.Type))
 	}
@@ -102,50 +102,50 @@ func (tx *Tx) Put(ks Keyspace, key []byte, a Attr, value []byte) Ref {
 }
 
 // put is Put without charging the allowance.
-func (tx *Tx) put(ks Keyspace, key []byte, a Attr, value []byte) Ref {
+func (tx *Tx) put(ks KeyspaceID, key []byte, a KeyAttrs, value []byte) KeyHandle {
 	ref, c, u := tx.newVersion(ks, key, a)
-	u.freeNew = true
-	tx.s.setValue(c, value, c.mod())
+	u.freeNewOnRollback = true
+	tx.store.setValue(c, value, c.mod())
 	tx.writePut(c, c.mod())
-	return Ref(ref)
+	return KeyHandle(ref)
 }
 
 // newVersion makes the next version of a key, live or not. The caller sets its value.
-func (tx *Tx) newVersion(ks Keyspace, key []byte, a Attr) (ref uint32, c *cell, u *undo) {
-	s := tx.s
+func (tx *Tx) newVersion(ks KeyspaceID, key []byte, a KeyAttrs) (ref uint32, c *keyCell, u *undoEntry) {
+	s := tx.store
 	sp, rev := tx.space(ks), tx.Revision()
 	n := tx.addChange(ChangePut, ks)
-	n.New = a
+	n.NewAttrs = a
 	if ref = s.seek(sp, key); ref == 0 {
-		ref, c = s.create(sp, s.hash.name(key), key)
-		s.lastFound = ref
+		ref, c = s.create(sp, s.keyHasher.name(key), key)
+		s.lastFoundCell = ref
 		u = tx.addUndo(undoCreate, ref)
 	} else {
 		c = s.cell(ref)
 		u = tx.addUndo(undoVersion, ref)
-		u.old, u.freeOld = *c, true
+		u.previousCell, u.freeOldOnCommit = *c, true
 		if c.live() {
-			n.Existed = true
-			c.attrInto(&n.Old)
+			n.ExistedBefore = true
+			c.attrInto(&n.OldAttrs)
 		}
 		s.retireVersion(ref, c, rev, true)
 		if c.collection() {
-			c.version += s.collection(c.handle()).changes // the generation continues
+			c.version += s.collection(c.handle()).changeCount // the generation continues
 		}
-		if n.Old.Type != a.Type && s.typeChangeRecreates {
-			c.createMain, c.createSub, c.version = rev.Main, rev.Sub, 0
+		if n.OldAttrs.Type != a.Type && s.typeChangeRecreates {
+			c.createRevMain, c.createRevSub, c.version = rev.Main, rev.Sub, 0
 		}
 	}
 	s.nextVersion(sp, c, rev, a)
-	n.Ref, n.Key = Ref(ref), s.key(c)
+	n.KeyHandle, n.Key = KeyHandle(ref), s.key(c)
 	return ref, c, u
 }
 
 // SetAttr makes a new version of a live key with the same value; a large value is not written
 // again.
-func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
+func (tx *Tx) SetAttr(ks KeyspaceID, key []byte, a KeyAttrs) Item {
 	tx.charge(1, len(key))
-	s := tx.s
+	s := tx.store
 	sp := tx.space(ks)
 	ref := s.seek(sp, key)
 	if ref == 0 || !s.cell(ref).live() {
@@ -155,12 +155,12 @@ func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
 	rev, old := tx.Revision(), c.attr()
 	cold := tx.coldSmall(ref, c)
 	u := tx.addUndo(undoVersion, ref)
-	u.old = *c
+	u.previousCell = *c
 	s.retireVersion(ref, c, rev, false)
 	s.nextVersion(sp, c, rev, a)
 	if cold != nil {
 		s.setValue(c, cold, rev) // its row is not on disk yet
-		u.freeOld, u.freeNew = true, true
+		u.freeOldOnCommit, u.freeNewOnRollback = true, true
 	}
 	tx.addKeyChange(ChangePut, ks, ref, c, old, a)
 	tx.writePut(c, rev)
@@ -169,48 +169,48 @@ func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
 
 // coldSmall reads a small value that is on disk only. It returns nil if the value is in memory or
 // large.
-func (tx *Tx) coldSmall(ref uint32, c *cell) []byte {
+func (tx *Tx) coldSmall(ref uint32, c *keyCell) []byte {
 	if !c.cold() || c.large() {
 		return nil
 	}
-	v, err := tx.s.load(tx.s.item(ref, c))
+	v, err := tx.store.load(tx.store.item(ref, c))
 	if err != nil {
-		panic(fmt.Sprintf("mvcc: read the value of key %q at %v: %v", tx.s.key(c), c.mod(), err))
+		panic(fmt.Sprintf("mvcc: read the value of key %q at %v: %v", tx.store.key(c), c.mod(), err))
 	}
 	return v
 }
 
 // Delete makes a tombstone of a live key; false if it is not live.
-func (tx *Tx) Delete(ks Keyspace, key []byte) bool {
-	if tx.s.spaces[ks] == nil {
+func (tx *Tx) Delete(ks KeyspaceID, key []byte) bool {
+	if tx.store.keyspacesByID[ks] == nil {
 		return false
 	}
 	sp := tx.space(ks)
-	ref := tx.s.seek(sp, key)
-	if ref == 0 || !tx.s.cell(ref).live() {
+	ref := tx.store.seek(sp, key)
+	if ref == 0 || !tx.store.cell(ref).live() {
 		return false
 	}
 	tx.charge(1, len(key))
-	tx.makeTombstone(sp, ref, tx.s.cell(ref), false)
+	tx.makeTombstone(sp, ref, tx.store.cell(ref), false)
 	return true
 }
 
-func (tx *Tx) makeTombstone(sp *space, ref uint32, c *cell, moved bool) {
-	s, rev := tx.s, tx.Revision()
+func (tx *Tx) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, moved bool) {
+	s, rev := tx.store, tx.Revision()
 	u := tx.addUndo(undoVersion, ref)
-	u.old, u.freeOld = *c, !moved
+	u.previousCell, u.freeOldOnCommit = *c, !moved
 	old := c.attr()
 	s.retireVersion(ref, c, rev, !moved)
 	s.makeTombstone(sp, ref, c, rev)
-	tx.addKeyChange(ChangeDelete, sp.id, ref, c, old, Attr{})
+	tx.addKeyChange(ChangeDelete, sp.id, ref, c, old, KeyAttrs{})
 	tx.writeTombstone(c, rev, moved)
 }
 
 // Move gives dest the value of key, which is live and becomes a tombstone. These are two changes,
 // the tombstone first. If dest is live, it is superseded. Large values and elements are not written
 // again. key and dest must differ.
-func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) {
-	s := tx.s
+func (tx *Tx) Move(from KeyspaceID, key []byte, to KeyspaceID, dest []byte, a KeyAttrs) {
+	s := tx.store
 	ref, c := s.find(from, key)
 	if c == nil || !c.live() || from == to && string(key) == string(dest) {
 		panic(fmt.Sprintf("mvcc: move of key %q of keyspace %d to %q of %d", key, from, dest, to))
@@ -228,15 +228,15 @@ func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) 
 		tx.Put(to, dest, a, value)
 		return
 	}
-	field, length, cold := c.value, c.valueLen, c.flags&cellCold
+	field, length, cold := c.valueOrHandle, c.valueLen, c.flags&cellCold
 	tx.charge(1, len(dest))
 	changes := uint64(0)
 	if c.collection() {
-		changes = s.collection(c.handle()).changes
+		changes = s.collection(c.handle()).changeCount
 	}
 	tx.makeTombstone(tx.space(from), ref, c, true)
 	_, c, _ = tx.newVersion(to, dest, a)
-	c.value, c.valueLen = field, length
+	c.valueOrHandle, c.valueLen = field, length
 	// an item's version adds the changes of its elements, which this generation has not seen;
 	// c.version may wrap around
 	c.version -= changes
@@ -247,24 +247,24 @@ func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) 
 // Flush binds the database to a new keyspace, if the old one has any live key. That is one change,
 // however many keys there were.
 func (tx *Tx) Flush(db uint32) {
-	s := tx.s
+	s := tx.store
 	old := tx.Keyspace(db)
 	if f := s.scratch; f != nil {
-		f.binds = append(f.binds, Write{Kind: WriteFlush, DB: db})
-	} else if sp := s.spaces[old]; sp == nil || sp.live == 0 {
+		f.flushesAndSwaps = append(f.flushesAndSwaps, KeyWrite{Kind: WriteFlush, DB: db})
+	} else if sp := s.keyspacesByID[old]; sp == nil || sp.liveKeyCount == 0 {
 		return
 	}
-	if s.flushSpaces == firstFlushSpace-1 {
+	if s.flushKeyspaceCount == firstFlushSpace-1 {
 		panic("mvcc: out of keyspace numbers")
 	}
-	fresh := Keyspace(firstFlushSpace + s.flushSpaces)
-	s.flushSpaces++
+	fresh := KeyspaceID(firstFlushSpace + s.flushKeyspaceCount)
+	s.flushKeyspaceCount++
 	tx.bind(db, fresh, old)
 }
 
 // FlushAll is Flush for every database.
 func (tx *Tx) FlushAll() {
-	if f := tx.s.scratch; f != nil {
+	if f := tx.store.scratch; f != nil {
 		f.databases()
 	}
 	for _, b := range tx.View().Databases() {
@@ -277,38 +277,38 @@ func (tx *Tx) Swap(a, b uint32) {
 	if a == b {
 		return
 	}
-	if f := tx.s.scratch; f != nil {
-		f.binds = append(f.binds, Write{Kind: WriteSwap, DB: a, Version: uint64(b)})
+	if f := tx.store.scratch; f != nil {
+		f.flushesAndSwaps = append(f.flushesAndSwaps, KeyWrite{Kind: WriteSwap, DB: a, VersionBeforeEdits: uint64(b)})
 	}
 	x, y := tx.Keyspace(a), tx.Keyspace(b)
 	tx.bind(a, y, 0)
 	tx.bind(b, x, 0)
 }
 
-func (tx *Tx) bind(db uint32, ks, dropped Keyspace) {
+func (tx *Tx) bind(db uint32, ks, dropped KeyspaceID) {
 	rev := tx.Revision()
-	tx.addUndo(undoBind, db).dropped = dropped
-	tx.s.bind(db, ks, dropped, rev)
+	tx.addUndo(undoBind, db).droppedKeyspace = dropped
+	tx.store.bind(db, ks, dropped, rev)
 	tx.addChange(ChangeBind, ks).Database = db
 	tx.writeBind(db, ks, dropped, rev)
 }
 
 // space returns the keyspace's keys for a change.
-func (tx *Tx) space(ks Keyspace) *space {
-	sp := tx.s.ensureSpace(ks)
-	if !sp.drop.IsZero() {
-		panic(fmt.Sprintf("mvcc: a change at %v in keyspace %d, which was dropped at %v", tx.Revision(), ks, sp.drop))
+func (tx *Tx) space(ks KeyspaceID) *keyspaceIndex {
+	sp := tx.store.ensureSpace(ks)
+	if !sp.droppedAtRev.IsZero() {
+		panic(fmt.Sprintf("mvcc: a change at %v in keyspace %d, which was dropped at %v", tx.Revision(), ks, sp.droppedAtRev))
 	}
 	return sp
 }
 
 // create makes a cell for a key that has none, and puts it in table and tree.
-func (x *index) create(sp *space, hash uint64, key []byte) (uint32, *cell) {
+func (x *keyIndex) create(sp *keyspaceIndex, hash uint64, key []byte) (uint32, *keyCell) {
 	ref, c := x.newCell(sp.id, key)
-	sp.table.insert(hash, ref)
-	sp.tree.insert(ref)
+	sp.hashTable.insert(hash, ref)
+	sp.orderedKeys.insert(ref)
 	if f := x.scratch; f != nil {
-		f.cells = append(f.cells, scratchCell{ref: ref})
+		f.cells = append(f.cells, scratchCell{keyHandle: ref})
 	}
 	return ref, c
 }
@@ -317,34 +317,34 @@ func (x *index) create(sp *space, hash uint64, key []byte) (uint32, *cell) {
 func (tx *Tx) Changes() []Change { return tx.changes }
 
 // View returns a view of the current state that includes the transaction's own changes.
-func (tx *Tx) View() View { return tx.s.View() }
+func (tx *Tx) View() View { return tx.store.View() }
 
 // Commit ends the transaction and passes its rows to the batch. It takes a revision only if there
 // are changes; leases and compaction are written, but do not count as changes.
 func (tx *Tx) Commit() (main uint64, changed bool) {
-	s := tx.s
-	if len(tx.rows) > 0 {
+	s := tx.store
+	if len(tx.pendingRows) > 0 {
 		tx.write()
 	}
 	tx.forgetUndo() // only now, since rows alias superseded values
 	tx.close()
-	if len(tx.changes) == 0 && tx.unlisted == 0 {
-		return s.current, false
+	if len(tx.changes) == 0 && tx.unlistedChangeCount == 0 {
+		return s.currentRev, false
 	}
-	s.current++
-	s.milestones.record(s.current, s.chain)
-	return s.current, true
+	s.currentRev++
+	s.revisionHashes.record(s.currentRev, s.chainHash)
+	return s.currentRev, true
 }
 
 // Abort undoes everything and ends the transaction.
 func (tx *Tx) Abort() {
-	tx.Rollback(Mark{})
+	tx.Rollback(Savepoint{})
 	tx.close()
 }
 
 func (tx *Tx) close() {
-	if !tx.open {
+	if !tx.isOpen {
 		panic("mvcc: the transaction has ended")
 	}
-	tx.open = false
+	tx.isOpen = false
 }

@@ -4,16 +4,16 @@ import (
 	"fmt"
 )
 
-// undo describes how to roll back one change of the index. Changes are rolled back newest first, so
-// each finds the index as it was right after that change.
-type undo struct {
-	kind    uint8
-	freeOld bool // Commit frees the value of old
-	freeNew bool // a rollback frees the cell's current value
-	ref     uint32
-	dropped Keyspace // undoBind
-	old     cell     // undoVersion: the previous cell, including the first bytes of its key, which do not change
-	element int      // undoElement: index in Tx.elements; undoPatch: in Tx.patched; undoTrim: in Tx.trims
+// undoEntry describes how to roll back one change of the index. Changes are rolled back newest
+// first, so each finds the index as it was right after that change.
+type undoEntry struct {
+	kind              uint8
+	freeOldOnCommit   bool // Commit frees the value of old
+	freeNewOnRollback bool // a rollback frees the cell's current value
+	keyHandle         uint32
+	droppedKeyspace   KeyspaceID // undoBind
+	previousCell      keyCell    // undoVersion: the previous cell, including the first bytes of its key, which do not change
+	detailIndex       int        // undoElement: index in Tx.elements; undoPatch: in Tx.patchUndos; undoTrim: in Tx.trimUndos
 }
 
 const (
@@ -32,30 +32,30 @@ const (
 const txReuseMax = 16 << 10
 
 func (tx *Tx) reset() {
-	if cap(tx.changes) > txReuseMax || cap(tx.rows) > txReuseMax || max(cap(tx.buf), cap(tx.saved)) > txReuseMax*100 {
-		tx.changes, tx.undo, tx.rows, tx.buf, tx.elements, tx.saved = nil, nil, nil, nil, nil, nil
+	if cap(tx.changes) > txReuseMax || cap(tx.pendingRows) > txReuseMax || max(cap(tx.rowBuf), cap(tx.savedElementBuf)) > txReuseMax*100 {
+		tx.changes, tx.undoLog, tx.pendingRows, tx.rowBuf, tx.elementUndos, tx.savedElementBuf = nil, nil, nil, nil, nil, nil
 	}
-	tx.elements, tx.saved, tx.lookup.handle = tx.elements[:0], tx.saved[:0], 0
-	clear(tx.patched)
-	clear(tx.savedRows)
-	tx.savedRows = tx.savedRows[:0]
-	tx.patched = tx.patched[:0]
-	tx.allowance, tx.unlisted = nil, 0
-	tx.changes, tx.undo = tx.changes[:0], tx.undo[:0]
-	tx.rows, tx.buf = tx.rows[:0], append(tx.buf[:0], make([]byte, chainHashBytes)...)
+	tx.elementUndos, tx.savedElementBuf, tx.lastElementLookup.collectionHandle = tx.elementUndos[:0], tx.savedElementBuf[:0], 0
+	clear(tx.patchUndos)
+	clear(tx.savedRowValues)
+	tx.savedRowValues = tx.savedRowValues[:0]
+	tx.patchUndos = tx.patchUndos[:0]
+	tx.allowance, tx.unlistedChangeCount = nil, 0
+	tx.changes, tx.undoLog = tx.changes[:0], tx.undoLog[:0]
+	tx.pendingRows, tx.rowBuf = tx.pendingRows[:0], append(tx.rowBuf[:0], make([]byte, chainHashBytes)...)
 }
 
 // addUndo appends an undo entry. Fields that the kind does not use keep their old content.
-func (tx *Tx) addUndo(kind uint8, ref uint32) *undo {
-	tx.undo = extend(tx.undo)
-	u := &tx.undo[len(tx.undo)-1]
-	u.kind, u.ref, u.freeOld, u.freeNew = kind, ref, false, false
+func (tx *Tx) addUndo(kind uint8, ref uint32) *undoEntry {
+	tx.undoLog = extend(tx.undoLog)
+	u := &tx.undoLog[len(tx.undoLog)-1]
+	u.kind, u.keyHandle, u.freeOldOnCommit, u.freeNewOnRollback = kind, ref, false, false
 	return u
 }
 
 // addChange appends a change to those of the request; the caller fills in the rest. It writes
 // directly into the list, since copying fields right after they were written would stall the CPU.
-func (tx *Tx) addChange(kind ChangeKind, ks Keyspace) *Change {
+func (tx *Tx) addChange(kind ChangeKind, ks KeyspaceID) *Change {
 	rev := tx.Revision()
 	tx.changes = extend(tx.changes)
 	n := &tx.changes[len(tx.changes)-1]
@@ -65,9 +65,9 @@ func (tx *Tx) addChange(kind ChangeKind, ks Keyspace) *Change {
 }
 
 // addKeyChange is addChange for a live key.
-func (tx *Tx) addKeyChange(kind ChangeKind, ks Keyspace, ref uint32, c *cell, old, now Attr) {
+func (tx *Tx) addKeyChange(kind ChangeKind, ks KeyspaceID, ref uint32, c *keyCell, old, now KeyAttrs) {
 	n := tx.addChange(kind, ks)
-	n.Ref, n.Key, n.Existed, n.Old, n.New = Ref(ref), tx.s.key(c), true, old, now
+	n.KeyHandle, n.Key, n.ExistedBefore, n.OldAttrs, n.NewAttrs = KeyHandle(ref), tx.store.key(c), true, old, now
 }
 
 // extend lengthens a list by one element, which keeps its old content. The elements are large and
@@ -94,7 +94,7 @@ func doubled[T any](list []T, n int) []T {
 // Expect announces work on n elements. A bounded attempt that is too small for them is aborted at
 // once.
 func (tx *Tx) Expect(n int) {
-	if f := tx.s.scratch; f != nil {
+	if f := tx.store.scratch; f != nil {
 		f.o.ExpectedChanges = max(f.o.ExpectedChanges, n)
 	} else if tx.allowance != nil {
 		tx.allowance.expect(n)
@@ -105,53 +105,54 @@ func (tx *Tx) Expect(n int) {
 // is known in advance.
 func (tx *Tx) Reserve(n int) {
 	tx.Expect(n)
-	tx.elements = ensureCapacity(tx.elements, tx.ReserveKeys(n))
+	tx.elementUndos = ensureCapacity(tx.elementUndos, tx.ReserveKeys(n))
 }
 
 // ReserveKeys preallocates space for n key changes, or for as many as the allowance permits, and
 // returns that number.
 func (tx *Tx) ReserveKeys(n int) int {
-	if tx.s.scratch != nil || tx.allowance != nil && tx.allowance.checkpoint != nil { // its lists stay short
+	if tx.store.scratch != nil || tx.allowance != nil && tx.allowance.onCheckpoint != nil { // its lists stay short
 		return 0
 	}
 	if tx.allowance != nil {
 		n = int(min(int64(n), tx.allowance.Remaining()/changeCost))
 	}
-	tx.changes, tx.undo, tx.rows = ensureCapacity(tx.changes, n), ensureCapacity(tx.undo, n), ensureCapacity(tx.rows, n)
+	tx.changes, tx.undoLog, tx.pendingRows = ensureCapacity(tx.changes, n), ensureCapacity(tx.undoLog, n), ensureCapacity(tx.pendingRows, n)
 	return n
 }
 
 // MarkIn stores the current position in m, for Rollback.
-func (tx *Tx) MarkIn(m *Mark) {
-	m.changes, m.undo, m.rows, m.buf, m.saved = len(tx.changes), len(tx.undo), len(tx.rows), len(tx.buf), len(tx.saved)
+func (tx *Tx) MarkIn(m *Savepoint) {
+	m.changeCount, m.undoCount, m.rowCount, m.rowBufLen, m.savedElementBufLen = len(tx.changes), len(tx.undoLog), len(tx.pendingRows),
+		len(tx.rowBuf), len(tx.savedElementBuf)
 }
 
 // Rollback undoes everything after the mark.
-func (tx *Tx) Rollback(m Mark) {
-	if m.undo > len(tx.undo) || m.changes > len(tx.changes) {
-		panic(fmt.Sprintf("mvcc: rollback to change %d of %d", m.changes, len(tx.changes)))
+func (tx *Tx) Rollback(m Savepoint) {
+	if m.undoCount > len(tx.undoLog) || m.changeCount > len(tx.changes) {
+		panic(fmt.Sprintf("mvcc: rollback to change %d of %d", m.changeCount, len(tx.changes)))
 	}
-	tx.lookup.handle = 0 // the number of changes goes back, and may reach the same value again by other changes
-	for i := len(tx.undo) - 1; i >= m.undo; i-- {
-		tx.applyUndo(&tx.undo[i])
+	tx.lastElementLookup.collectionHandle = 0 // the number of changes goes back, and may reach the same value again by other changes
+	for i := len(tx.undoLog) - 1; i >= m.undoCount; i-- {
+		tx.applyUndo(&tx.undoLog[i])
 	}
-	tx.changes, tx.undo = tx.changes[:m.changes], tx.undo[:m.undo]
-	tx.rows, tx.buf = tx.rows[:m.rows], tx.buf[:max(m.buf, chainHashBytes)]
-	tx.saved = tx.saved[:m.saved]
+	tx.changes, tx.undoLog = tx.changes[:m.changeCount], tx.undoLog[:m.undoCount]
+	tx.pendingRows, tx.rowBuf = tx.pendingRows[:m.rowCount], tx.rowBuf[:max(m.rowBufLen, chainHashBytes)]
+	tx.savedElementBuf = tx.savedElementBuf[:m.savedElementBufLen]
 }
 
-func (tx *Tx) applyUndo(u *undo) {
-	s := tx.s
+func (tx *Tx) applyUndo(u *undoEntry) {
+	s := tx.store
 	if u.kind == undoBind {
-		s.unbind(u.ref, u.dropped)
-		if u.dropped != 0 {
-			s.flushSpaces--
+		s.unbind(u.keyHandle, u.droppedKeyspace)
+		if u.droppedKeyspace != 0 {
+			s.flushKeyspaceCount--
 		}
 		return
 	}
 	switch u.kind {
 	case undoMake:
-		s.freeCollection(u.ref)
+		s.freeCollection(u.keyHandle)
 		return
 	case undoElement:
 		tx.rollBackElement(u)
@@ -163,51 +164,51 @@ func (tx *Tx) applyUndo(u *undo) {
 		tx.rollBackTrim(u)
 		return
 	}
-	c := s.cell(u.ref)
-	sp := s.spaces[Keyspace(c.keyspace)]
+	c := s.cell(u.keyHandle)
+	sp := s.keyspacesByID[KeyspaceID(c.keyspaceID)]
 	if u.kind == undoCreate {
-		if !u.freeNew {
-			c.value, c.valueLen = 0, 0 // they belong to another key
+		if !u.freeNewOnRollback {
+			c.valueOrHandle, c.valueLen = 0, 0 // they belong to another key
 		}
-		sp.live--
-		s.removeCell(sp, u.ref, c)
+		sp.liveKeyCount--
+		s.removeCell(sp, u.keyHandle, c)
 		return
 	}
-	if u.freeNew {
+	if u.freeNewOnRollback {
 		s.freeValue(c)
 	}
 	if c.live() {
-		sp.live--
+		sp.liveKeyCount--
 	}
 	if s.scratch == nil {
 		s.dropNewestOldVersion(c)
 	}
-	*c = u.old
+	*c = u.previousCell
 	if c.live() {
-		sp.live++
+		sp.liveKeyCount++
 	}
 }
 
 // dropNewestOldVersion removes the history that the newest change left. That change must have been
 // to this cell.
-func (x *index) dropNewestOldVersion(c *cell) {
+func (x *keyIndex) dropNewestOldVersion(c *keyCell) {
 	if !c.live() {
-		x.tombs.popBack()
+		x.tombstones.popBack()
 	}
 	x.oldVersions.popBack()
-	if p := x.oldVersion(c.history); p.flags&(oldIsCollection|oldOwnsRow) == oldIsCollection|oldOwnsRow {
+	if p := x.oldVersion(c.newestOldVersion); p.flags&(oldIsCollection|oldOwnsRow) == oldIsCollection|oldOwnsRow {
 		x.undoCollectionDeleted()
 	}
-	x.freeOldVersion(c.history)
+	x.freeOldVersion(c.newestOldVersion)
 }
 
 // forgetUndo frees the values that only a rollback would need.
 func (tx *Tx) forgetUndo() {
 	tx.discardTrimUndos()
-	for i := range tx.undo {
-		if u := &tx.undo[i]; u.freeOld {
-			tx.s.freeValue(&u.old)
+	for i := range tx.undoLog {
+		if u := &tx.undoLog[i]; u.freeOldOnCommit {
+			tx.store.freeValue(&u.previousCell)
 		}
 	}
-	tx.undo = tx.undo[:0]
+	tx.undoLog = tx.undoLog[:0]
 }

@@ -14,19 +14,19 @@ import (
 // If a view's revision is compacted while the view is in use, the view becomes empty. So a reader
 // that releases the lock between steps has to check Err after each step.
 type View struct {
-	s    *Store
-	main uint64 // latest means the current state
+	store   *Store
+	mainRev uint64 // latest means the current state
 }
 
 const latest = math.MaxUint64
 
 // View returns the store as it is now, including transactions that are committed but not published.
-func (s *Store) View() View { return View{s, latest} }
+func (store *Store) View() View { return View{store, latest} }
 
 // At returns the store as of the end of revision main. It returns ErrCompacted below the compacted
 // revision, and ErrFuture above Revision. It needs RLock.
 func (s *Store) At(main uint64) (View, error) {
-	if main < s.compacted {
+	if main < s.compactedRev {
 		return View{}, ErrCompacted
 	}
 	if main > s.Revision() {
@@ -37,7 +37,7 @@ func (s *Store) At(main uint64) (View, error) {
 
 // Err returns ErrCompacted if the view's revision has been compacted.
 func (v View) Err() error {
-	if v.main < v.s.compacted {
+	if v.mainRev < v.store.compactedRev {
 		return ErrCompacted
 	}
 	return nil
@@ -45,19 +45,19 @@ func (v View) Err() error {
 
 // Revision returns the main revision that the view shows. For a view of the current state, it may
 // be ahead of Store.Revision by the batch that is being committed.
-func (v View) Revision() uint64 { return min(v.main, v.s.current) }
+func (v View) Revision() uint64 { return min(v.mainRev, v.store.currentRev) }
 
 // Keyspace returns the keyspace to which the database is bound.
-func (v View) Keyspace(db uint32) Keyspace { return v.s.keyspace(db, v.main) }
+func (v View) Keyspace(db uint32) KeyspaceID { return v.store.keyspace(db, v.mainRev) }
 
 // Databases returns the databases that may have keys, by number. Some of them may have none.
 func (v View) Databases() []DatabaseBinding {
 	var out []DatabaseBinding
-	for db := range v.s.bound {
+	for db := range v.store.bindingsByDB {
 		out = append(out, DatabaseBinding{db, v.Keyspace(db)})
 	}
-	for ks := range v.s.spaces {
-		if db := uint32(ks - 1); ks < StagingSpace && len(v.s.bound[db]) == 0 {
+	for ks := range v.store.keyspacesByID {
+		if db := uint32(ks - 1); ks < StagingSpace && len(v.store.bindingsByDB[db]) == 0 {
 			out = append(out, DatabaseBinding{db, ks})
 		}
 	}
@@ -65,47 +65,47 @@ func (v View) Databases() []DatabaseBinding {
 	return out
 }
 
-// Binding says from when on a database was bound to a keyspace. From is zero for its original
-// keyspace.
-type Binding struct {
-	From     Revision
-	Keyspace Keyspace
+// KeyspaceBinding says from when on a database was bound to a keyspace. From is zero for its
+// original keyspace.
+type KeyspaceBinding struct {
+	SinceRev Revision
+	Keyspace KeyspaceID
 }
 
 // Bindings returns the database's binding at the end of main, which must not be below Compacted,
 // and all later ones up to the view.
-func (v View) Bindings(db uint32, main uint64) []Binding {
-	out := []Binding{{Keyspace: originalKeyspace(db)}}
-	for _, b := range v.s.bound[db] {
-		if b.from.Main > v.main {
+func (v View) Bindings(db uint32, main uint64) []KeyspaceBinding {
+	out := []KeyspaceBinding{{Keyspace: originalKeyspace(db)}}
+	for _, b := range v.store.bindingsByDB[db] {
+		if b.sinceRev.Main > v.mainRev {
 			break
 		}
-		if b.from.Main <= main {
+		if b.sinceRev.Main <= main {
 			out = out[:0]
 		}
-		out = append(out, Binding{b.from, b.ks})
+		out = append(out, KeyspaceBinding{b.sinceRev, b.keyspace})
 	}
 	return out
 }
 
 // space returns the keyspace's keys, or nil if there are none or if the view is compacted.
-func (v View) space(ks Keyspace) *space {
-	sp := v.s.spaces[ks]
-	if sp == nil || v.main < v.s.compacted || !sp.drop.IsZero() && sp.drop.Main < v.s.compacted {
+func (v View) space(ks KeyspaceID) *keyspaceIndex {
+	sp := v.store.keyspacesByID[ks]
+	if sp == nil || v.mainRev < v.store.compactedRev || !sp.droppedAtRev.IsZero() && sp.droppedAtRev.Main < v.store.compactedRev {
 		return nil
 	}
 	return sp
 }
 
 // Lookup returns the key's live version. The caller has to check whether its deadline has passed.
-func (v View) Lookup(ks Keyspace, key []byte) (Item, bool) {
+func (v View) Lookup(ks KeyspaceID, key []byte) (Item, bool) {
 	sp := v.space(ks)
 	if sp == nil {
 		return Item{}, false
 	}
-	ref := sp.table.find(&v.s.heap, v.s.hash.name(key), key)
+	ref := sp.hashTable.find(&v.store.indexMemory, v.store.keyHasher.name(key), key)
 	if ref == 0 {
-		if ref = v.s.onMiss(sp, key); ref == 0 {
+		if ref = v.store.onMiss(sp, key); ref == 0 {
 			return Item{}, false
 		}
 	}
@@ -114,8 +114,8 @@ func (v View) Lookup(ks Keyspace, key []byte) (Item, bool) {
 
 // see returns what the view sees of a cell.
 func (v View) see(ref uint32) (Item, bool) {
-	c := v.s.cell(ref)
-	if c.modMain <= v.main {
+	c := v.store.cell(ref)
+	if c.modRevMain <= v.mainRev {
 		if !c.live() {
 			return Item{}, false
 		}
@@ -130,19 +130,19 @@ func (v View) see(ref uint32) (Item, bool) {
 
 // visible reports whether the view sees a live version of the cell. It reads no disk.
 func (v View) visible(ref uint32) bool {
-	c := v.s.cell(ref)
-	if c.modMain <= v.main {
+	c := v.store.cell(ref)
+	if c.modRevMain <= v.mainRev {
 		return c.live()
 	}
 	return v.visibleOldVersion(c) != nil
 }
 
-func (v View) visibleOldVersion(c *cell) *oldVersion {
-	ref := v.s.oldVersionAt(c, v.main)
+func (v View) visibleOldVersion(c *keyCell) *oldVersion {
+	ref := v.store.oldVersionAt(c, v.mainRev)
 	if ref == 0 {
 		return nil
 	}
-	if p := v.s.oldVersion(ref); p.flags&oldAbsent == 0 {
+	if p := v.store.oldVersion(ref); p.flags&oldAbsent == 0 {
 		return p
 	}
 	return nil
@@ -150,18 +150,18 @@ func (v View) visibleOldVersion(c *cell) *oldVersion {
 
 // currentItem returns the item of the cell's own version. Its elements may have changed since the
 // view.
-func (v View) currentItem(ref uint32, c *cell) Item {
-	it := v.s.item(ref, c)
-	if it.coll != 0 && v.s.collection(it.coll).modMain > v.main {
-		it.Mod, it.Version = c.mod(), c.version
-		it = v.asOf(it, it.coll)
+func (v View) currentItem(ref uint32, c *keyCell) Item {
+	it := v.store.item(ref, c)
+	if it.collectionHandle != 0 && v.store.collection(it.collectionHandle).modRevMain > v.mainRev {
+		it.ModRev, it.Version = c.mod(), c.version
+		it = v.asOf(it, it.collectionHandle)
 	}
 	return it
 }
 
 // oldItem returns the item of a superseded version.
-func (v View) oldItem(c *cell, p *oldVersion) Item {
-	it := v.s.readOldItem(c, p.from())
+func (v View) oldItem(c *keyCell, p *oldVersion) Item {
+	it := v.store.readOldItem(c, p.from())
 	if p.flags&oldIsCollection != 0 {
 		it = v.asOf(it, p.handle())
 	}
@@ -170,7 +170,7 @@ func (v View) oldItem(c *cell, p *oldVersion) Item {
 
 // readOldItem reads the record of a superseded version. The record must be in Pebble as long as a
 // view can reach it.
-func (s *Store) readOldItem(c *cell, rev Revision) Item {
+func (s *Store) readOldItem(c *keyCell, rev Revision) Item {
 	r, err := s.readRecord(rev)
 	if err == nil && (r.kind != kindPut || !bytes.Equal(r.key, s.key(c))) {
 		err = errors.New("it is of another key")
@@ -179,8 +179,8 @@ func (s *Store) readOldItem(c *cell, rev Revision) Item {
 		panic(fmt.Sprintf("mvcc: record %v of key %q: %v", rev, s.key(c), err))
 	}
 	it := Item{
-		Attr: r.attr, Key: s.key(c), Create: r.create, Mod: rev, Version: r.version,
-		Len: r.length, Value: r.value, Cold: r.length > inlineMax, row: r.row, patches: r.patches,
+		KeyAttrs: r.attr, Key: s.key(c), CreateRev: r.createRev, ModRev: rev, Version: r.versionNumber,
+		ValueLen: r.valueLen, Value: r.inlineValue, ValueOnDisk: r.valueLen > inlineMax, valueRowRev: r.valueRowRev, patchCost: r.patchCost,
 	}
 	return it
 }
@@ -188,21 +188,21 @@ func (s *Store) readOldItem(c *cell, rev Revision) Item {
 // Load returns the item's value. A cold value is read from disk, which needs no lock, and belongs
 // to the caller. Otherwise it aliases the store. ErrCompacted means that the row is gone: the key
 // was changed meanwhile, and compaction passed the change. Then look the key up again.
-func (v View) Load(it Item) ([]byte, error) { return v.s.load(it) }
+func (v View) Load(it Item) ([]byte, error) { return v.store.load(it) }
 
 // Len returns the number of live keys. For a historical view it has to count them.
-func (v View) Len(ks Keyspace) int {
+func (v View) Len(ks KeyspaceID) int {
 	sp := v.space(ks)
 	switch {
 	case sp == nil:
 		return 0
-	case v.s.scratch != nil:
-		return v.s.scratch.countKeys(sp)
-	case v.main >= v.s.current:
-		return sp.live
+	case v.store.scratch != nil:
+		return v.store.scratch.countKeys(sp)
+	case v.mainRev >= v.store.currentRev:
+		return sp.liveKeyCount
 	}
 	n := 0
-	sp.tree.ascend(nil, func(ref uint32) bool {
+	sp.orderedKeys.ascend(nil, func(ref uint32) bool {
 		if v.visible(ref) {
 			n++
 		}
@@ -213,16 +213,16 @@ func (v View) Len(ks Keyspace) int {
 
 // Ascend calls fn with every live key from the given one on, in the order of keys, until fn returns
 // false. fn must not change the store.
-func (v View) Ascend(ks Keyspace, from []byte, fn func(Item) bool) {
+func (v View) Ascend(ks KeyspaceID, from []byte, fn func(Item) bool) {
 	sp := v.space(ks)
 	if sp == nil {
 		return
 	}
-	if f := v.s.scratch; f != nil {
+	if f := v.store.scratch; f != nil {
 		f.walk(sp, false, from, 0, func(_ uint64, it Item) bool { return fn(it) })
 		return
 	}
-	sp.tree.ascend(from, func(ref uint32) bool {
+	sp.orderedKeys.ascend(from, func(ref uint32) bool {
 		it, ok := v.see(ref)
 		return !ok || fn(it)
 	})
@@ -236,16 +236,16 @@ const scanDeadMax = 10
 // next cursor, or 0 at the end. The cursor is a position in the order of name hashes, so no state
 // is needed between calls. A key that exists during the whole scan is returned exactly once,
 // whatever else changes. Keys with equal hashes are returned together.
-func (v View) Scan(ks Keyspace, cursor uint64, count int, fn func(Item)) (next uint64) {
+func (v View) Scan(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
 		return 0
 	}
-	if v.s.scratch != nil {
+	if v.store.scratch != nil {
 		return v.ScanReplicated(ks, cursor, count, fn)
 	}
 	shown, seen, last := 0, 0, uint64(0)
-	sp.table.ascend(cursor, func(hash uint64, ref uint32) bool {
+	sp.hashTable.ascend(cursor, func(hash uint64, ref uint32) bool {
 		if seen > 0 && hash != last && (shown >= count || seen >= count*scanDeadMax) {
 			next = hash
 			return false
@@ -263,7 +263,7 @@ func (v View) Scan(ks Keyspace, cursor uint64, count int, fn func(Item)) (next u
 // ScanReplicated is Scan for commands that store its results: keys, order and cursor are the same
 // on every replica, however many tombstones the replica has. It skips all tombstones in its way,
 // which takes time.
-func (v View) ScanReplicated(ks Keyspace, cursor uint64, count int, fn func(Item)) (next uint64) {
+func (v View) ScanReplicated(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
 		return 0
@@ -292,12 +292,12 @@ func (v View) ScanReplicated(ks Keyspace, cursor uint64, count int, fn func(Item
 }
 
 // ascendByHash calls fn with the live keys whose hash is at least from, until fn returns false.
-func (v View) ascendByHash(sp *space, from uint64, fn func(hash uint64, it Item) bool) {
-	if f := v.s.scratch; f != nil {
+func (v View) ascendByHash(sp *keyspaceIndex, from uint64, fn func(hash uint64, it Item) bool) {
+	if f := v.store.scratch; f != nil {
 		f.walk(sp, true, nil, from, fn)
 		return
 	}
-	sp.table.ascend(from, func(hash uint64, ref uint32) bool {
+	sp.hashTable.ascend(from, func(hash uint64, ref uint32) bool {
 		it, ok := v.see(ref)
 		return !ok || fn(hash, it)
 	})
@@ -317,13 +317,13 @@ func RandomCursor(seed uint64) uint64 { return seed >> (64 - hashBits) }
 // there is none, or if it finds none among very many tombstones that are not compacted yet. The
 // choice depends on how the table grew on this replica, so it is for reads: no change may follow
 // from it.
-func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
+func (v View) Random(ks KeyspaceID, seed uint64) (it Item, ok bool) {
 	sp := v.space(ks)
-	if sp == nil || v.s.scratch != nil { // a scratch store has only some of the keys
+	if sp == nil || v.store.scratch != nil { // a scratch store has only some of the keys
 		return Item{}, false
 	}
 	for range randomAttempts {
-		ref := sp.table.pick(seed)
+		ref := sp.hashTable.pick(seed)
 		if ref == 0 {
 			return Item{}, false
 		}
@@ -332,7 +332,7 @@ func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 		}
 		seed = splitMix(seed)
 	}
-	if v.main >= v.s.current && sp.live == 0 {
+	if v.mainRev >= v.store.currentRev && sp.liveKeyCount == 0 {
 		return Item{}, false
 	}
 	steps := randomSteps
@@ -341,8 +341,8 @@ func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 		steps--
 		return !ok && steps > 0
 	}
-	if sp.table.ascend(RandomCursor(seed), live); !ok && steps > 0 {
-		sp.table.ascend(0, live)
+	if sp.hashTable.ascend(RandomCursor(seed), live); !ok && steps > 0 {
+		sp.hashTable.ascend(0, live)
 	}
 	return it, ok
 }
@@ -350,42 +350,42 @@ func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 // HadElements reports whether a version of a key, at or below the main revision from, is a
 // collection. It looks at no more than max versions. If it finds no collection among them, it
 // returns the revision at which to continue, or 0 if no version is left.
-func (v View) HadElements(ks Keyspace, key []byte, from uint64, max int) (had bool, next uint64) {
+func (v View) HadElements(ks KeyspaceID, key []byte, from uint64, max int) (had bool, next uint64) {
 	_, c := v.cellOf(ks, key)
 	if c == nil {
 		return false, 0
 	}
-	from = min(from, v.main)
-	if c.modMain <= from && c.collection() {
+	from = min(from, v.mainRev)
+	if c.modRevMain <= from && c.collection() {
 		return true, 0
 	}
-	v.s.eachOldVersion(c, EndOf(min(from, c.modMain)), func(p *oldVersion) bool {
+	v.store.eachOldVersion(c, EndOf(min(from, c.modRevMain)), func(p *oldVersion) bool {
 		had = p.flags&oldIsCollection != 0
 		max--
-		if max <= 0 && p.fromMain < from { // all versions of one revision are looked at together
-			next = p.fromMain
+		if max <= 0 && p.fromRevMain < from { // all versions of one revision are looked at together
+			next = p.fromRevMain
 		}
 		return !had && next == 0
 	})
 	return had, next
 }
 
-func (s *Store) currentVersion(ref uint32, c *cell) Version {
+func (s *Store) currentVersion(ref uint32, c *keyCell) KeyVersion {
 	if c.live() {
 		it := s.item(ref, c)
-		it.Mod, it.Version = c.mod(), c.version // of the key itself, since elements have a history of their own
-		return Version{Item: it}
+		it.ModRev, it.Version = c.mod(), c.version // of the key itself, since elements have a history of their own
+		return KeyVersion{Item: it}
 	}
-	return Version{Item{Key: s.key(c), Mod: c.mod()}, true}
+	return KeyVersion{Item{Key: s.key(c), ModRev: c.mod()}, true}
 }
 
-func (s *Store) versionOfOld(c *cell, p *oldVersion) Version {
+func (s *Store) versionOfOld(c *keyCell, p *oldVersion) KeyVersion {
 	if p.flags&oldAbsent != 0 {
-		return Version{Item{Key: s.key(c), Mod: p.from()}, true}
+		return KeyVersion{Item{Key: s.key(c), ModRev: p.from()}, true}
 	}
 	it := s.readOldItem(c, p.from())
 	if p.flags&oldIsCollection != 0 {
-		it.coll = p.handle()
+		it.collectionHandle = p.handle()
 	}
-	return Version{Item: it}
+	return KeyVersion{Item: it}
 }

@@ -2,9 +2,9 @@ package mvcc
 
 import "bytes"
 
-// Walk is a position in a walk over the keys of all databases, ordered by database and name. The
-// zero value is the beginning.
-type Walk struct {
+// KeyWalkCursor is a position in a walk over the keys of all databases, ordered by database and
+// name. The zero value is the beginning.
+type KeyWalkCursor struct {
 	DB   uint32 `json:"db"`
 	Key  []byte `json:"key"` // the next key to look at
 	Done bool   `json:"done"`
@@ -16,7 +16,7 @@ const walkStep = 1000
 // Step continues a walk over the databases below a number. It calls fn with the live keys whose
 // names are wanted. If fn returns false, the step ends, and the next one begins with the same key.
 // The caller may release the lock between steps.
-func (v View) Step(w *Walk, databases uint32, wanted func(key []byte) bool, fn func(*Item) bool) {
+func (v View) Step(w *KeyWalkCursor, databases uint32, wanted func(key []byte) bool, fn func(*Item) bool) {
 	for _, b := range v.Databases() {
 		sp := v.space(b.Keyspace)
 		if b.Database < w.DB || b.Database >= databases || sp == nil {
@@ -27,8 +27,8 @@ func (v View) Step(w *Walk, databases uint32, wanted func(key []byte) bool, fn f
 		}
 		var it Item
 		left, goOn := walkStep, true
-		sp.tree.ascend(w.Key, func(ref uint32) bool {
-			key, live := v.s.key(v.s.cell(ref)), false
+		sp.orderedKeys.ascend(w.Key, func(ref uint32) bool {
+			key, live := v.store.key(v.store.cell(ref)), false
 			if left--; left >= 0 && wanted(key) {
 				it, live = v.see(ref)
 			}

@@ -13,7 +13,7 @@ func TestLongHistory(t *testing.T) {
 	const many = 512
 	s := newStore(t)
 	var written, changed []Revision // of the string, and of elements of the hash
-	var ref Ref
+	var ref KeyHandle
 	for i := range 4 * many {
 		changes := 1 + i%3
 		if i == many {
@@ -21,11 +21,11 @@ func TestLongHistory(t *testing.T) {
 		}
 		apply(t, s, func(tx *Tx) {
 			if i == 0 {
-				ref = tx.Make(1, []byte("hash"), Attr{Type: Hash}).Ref
+				ref = tx.Make(1, []byte("hash"), KeyAttrs{Type: Hash}).KeyHandle
 			}
 			for range changes {
 				written = append(written, tx.Revision())
-				tx.Put(1, []byte("string"), Attr{Type: String}, fmt.Append(nil, i))
+				tx.Put(1, []byte("string"), KeyAttrs{Type: String}, fmt.Append(nil, i))
 				changed = append(changed, tx.Revision())
 				tx.PutElement(ref, Element{Name: fmt.Append(nil, i%7), Value: fmt.Append(nil, i)})
 			}
@@ -55,8 +55,8 @@ func checkVersions(t *testing.T, s *Store, written []Revision, from, to uint64) 
 	}
 	for _, newestFirst := range []bool{false, true} {
 		var got []Revision
-		s.View().History(1, []byte("string"), from, to, newestFirst, func(v Version) bool {
-			got = append(got, v.Mod)
+		s.View().History(1, []byte("string"), from, to, newestFirst, func(v KeyVersion) bool {
+			got = append(got, v.ModRev)
 			return true
 		})
 		if newestFirst {
@@ -82,7 +82,7 @@ func checkChanges(t *testing.T, s *Store, changed []Revision, from, to uint64) {
 	for more := true; more; { // in pages
 		n := 0
 		s.View().ElementHistory(it, behind, to, func(e *ElementEvent) bool {
-			behind = Revision{e.Main, e.Sub}
+			behind = Revision{e.RevMain, e.RevSub}
 			got = append(got, behind)
 			n++
 			return n < 100
@@ -99,9 +99,9 @@ func TestHadElements(t *testing.T) {
 	for i := range 100 {
 		apply(t, s, func(tx *Tx) {
 			if i == 10 {
-				tx.Make(1, []byte("k"), Attr{Type: Set})
+				tx.Make(1, []byte("k"), KeyAttrs{Type: Set})
 			} else {
-				tx.Put(1, []byte("k"), Attr{Type: String}, fmt.Append(nil, i))
+				tx.Put(1, []byte("k"), KeyAttrs{Type: String}, fmt.Append(nil, i))
 			}
 		})
 	}

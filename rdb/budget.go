@@ -15,26 +15,26 @@ type FileLimits struct {
 // elementBytes is the approximate memory overhead of an element.
 const elementBytes = 64
 
-// budget counts the memory of the key that is being read. The zero value has no limits.
-type budget struct {
-	limits FileLimits
-	used   uint64
+// keyMemoryBudget counts the memory of the key that is being read. The zero value has no limits.
+type keyMemoryBudget struct {
+	limits    FileLimits
+	usedBytes uint64
 }
 
 // spend counts n bytes before they are allocated.
-func (b *budget) spend(n uint64) error {
+func (b *keyMemoryBudget) spend(n uint64) error {
 	if b.limits.Key == 0 {
 		return nil
 	}
-	if n > b.limits.Key-b.used {
+	if n > b.limits.Key-b.usedBytes {
 		return fmt.Errorf("%w: it takes more than %d bytes of memory", ErrLimit, b.limits.Key)
 	}
-	b.used += n
+	b.usedBytes += n
 	return nil
 }
 
 // spendString counts a string of n bytes.
-func (b *budget) spendString(n uint64) error {
+func (b *keyMemoryBudget) spendString(n uint64) error {
 	if b.limits.String > 0 && n > b.limits.String {
 		return fmt.Errorf("%w: a string has %d bytes, and the limit is %d", ErrLimit, n, b.limits.String)
 	}

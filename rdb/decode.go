@@ -64,28 +64,28 @@ func decode(limits Limits, payload []byte, modules bool) (*Value, error) {
 
 // decodeBody reads a payload without its footer.
 func decodeBody(version int, body []byte, limits Limits, modules bool) (*Value, error) {
-	s := &source{b: body, expandBytesLeft: limits.Expanded, itemsLeft: limits.Items}
+	s := &byteSource{unread: body, expandBytesLeft: limits.Expanded, itemsLeft: limits.Items}
 	k, err := s.byte()
 	if err != nil {
 		return nil, err
 	}
 	read := readValue
-	if version == VersionMax && kind(k) > kindStream3 {
+	if version == VersionMax && encodingByte(k) > kindStream3 {
 		read = readValkey
-	} else if modules && kind(k) == kindModule2 {
+	} else if modules && encodingByte(k) == kindModule2 {
 		read = readModuleValue
 	}
-	v, err := read(s, kind(k))
+	v, err := read(s, encodingByte(k))
 	if err != nil {
 		return nil, err
 	}
-	if len(s.b) > 0 {
-		return nil, corrupt("%d bytes come after the value", len(s.b))
+	if len(s.unread) > 0 {
+		return nil, corrupt("%d bytes come after the value", len(s.unread))
 	}
 	return v, nil
 }
 
-func readValue(s *source, k kind) (v *Value, err error) {
+func readValue(s *byteSource, k encodingByte) (v *Value, err error) {
 	v = &Value{}
 	switch k {
 	case kindString:
@@ -128,7 +128,7 @@ func readValue(s *source, k kind) (v *Value, err error) {
 }
 
 // readStrings reads n strings. It preallocates in proportion to the remaining bytes, not to n.
-func readStrings(s *source, n uint64) ([][]byte, error) {
+func readStrings(s *byteSource, n uint64) ([][]byte, error) {
 	out := make([][]byte, 0, s.safeCapacity(n, 1))
 	for range n {
 		b, err := s.string()
@@ -146,7 +146,7 @@ func readStrings(s *source, n uint64) ([][]byte, error) {
 const packedItemBytes = 8
 
 // readPacked reads a string and passes it to unpack.
-func readPacked(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([][]byte, error) {
+func readPacked(s *byteSource, unpack func([]byte, *keyMemoryBudget) ([][]byte, error)) ([][]byte, error) {
 	b, err := s.string()
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func readPacked(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([][]
 	if uint64(len(b)/packedItemBytes) > s.itemsLeft {
 		return nil, ErrLimit
 	}
-	out, err := unpack(b, &s.budget)
+	out, err := unpack(b, &s.keyMemoryBudget)
 	if s.itemsLeft -= min(s.itemsLeft, uint64(len(out))); s.itemsLeft == 0 && len(out) > 0 {
 		return nil, ErrLimit
 	}
@@ -164,7 +164,7 @@ func readPacked(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([][]
 	return out, err
 }
 
-func readList(s *source, k kind) ([][]byte, error) {
+func readList(s *byteSource, k encodingByte) ([][]byte, error) {
 	if k == kindListZiplist {
 		return readPacked(s, readZiplist)
 	}
@@ -189,7 +189,7 @@ func readList(s *source, k kind) ([][]byte, error) {
 	return out, nil
 }
 
-func readNode(s *source, k kind) ([][]byte, error) {
+func readNode(s *byteSource, k encodingByte) ([][]byte, error) {
 	if k == kindQuicklist {
 		return readPacked(s, readZiplist)
 	}
@@ -209,7 +209,7 @@ func readNode(s *source, k kind) ([][]byte, error) {
 	return [][]byte{b}, err
 }
 
-func readSet(s *source, k kind) (out [][]byte, err error) {
+func readSet(s *byteSource, k encodingByte) (out [][]byte, err error) {
 	switch k {
 	case kindIntset:
 		return readPacked(s, readIntset)
@@ -253,7 +253,7 @@ func checkDistinct(n int, name func(i int) []byte) error {
 	return nil
 }
 
-func readHash(s *source, k kind) ([]Field, error) {
+func readHash(s *byteSource, k encodingByte) ([]Field, error) {
 	var all [][]byte
 	var err error
 	switch k {
@@ -292,7 +292,7 @@ func checkDistinctFields(fields []Field) error {
 // readHashTTL reads a hash whose fields have deadlines. Except in release candidates of the format,
 // the earliest deadline comes first. The deadlines in a listpack are absolute; in the other
 // encoding they are relative to the earliest one.
-func readHashTTL(s *source, k kind) (out []Field, err error) {
+func readHashTTL(s *byteSource, k encodingByte) (out []Field, err error) {
 	var earliest uint64
 	if k == kindHashTTL || k == kindHashPackTTL {
 		if earliest, err = s.fixed(); err != nil {
@@ -313,7 +313,7 @@ func readHashTTL(s *source, k kind) (out []Field, err error) {
 	return out, checkDistinctFields(out)
 }
 
-func readHashFieldsTTL(s *source, k kind, earliest uint64) ([]Field, error) {
+func readHashFieldsTTL(s *byteSource, k encodingByte, earliest uint64) ([]Field, error) {
 	n, err := s.count()
 	if err != nil {
 		return nil, err
@@ -343,7 +343,7 @@ func readHashFieldsTTL(s *source, k kind, earliest uint64) ([]Field, error) {
 	return out, nil
 }
 
-func readHashPackTTL(s *source) ([]Field, error) {
+func readHashPackTTL(s *byteSource) ([]Field, error) {
 	all, err := readPacked(s, readListpack)
 	if err != nil {
 		return nil, err
@@ -364,7 +364,7 @@ func readHashPackTTL(s *source) ([]Field, error) {
 
 // readValkey reads a type that only Valkey writes: a hash with a deadline after each field, where
 // -1 means none.
-func readValkey(s *source, k kind) (*Value, error) {
+func readValkey(s *byteSource, k encodingByte) (*Value, error) {
 	if k != kindHashValkey {
 		return nil, corrupt("no value of Valkey is of the kind %d", k)
 	}
@@ -393,7 +393,7 @@ func readValkey(s *source, k kind) (*Value, error) {
 	return &Value{Type: Hash, Hash: fields}, checkDistinctFields(fields)
 }
 
-func readZSet(s *source, k kind) (out []Member, err error) {
+func readZSet(s *byteSource, k encodingByte) (out []Member, err error) {
 	switch k {
 	case kindZSetZiplist:
 		out, err = readZSetPack(s, readZiplist)
@@ -411,7 +411,7 @@ func readZSet(s *source, k kind) (out []Member, err error) {
 	return out, checkDistinct(len(out), func(i int) []byte { return out[i].Name })
 }
 
-func readZSetPack(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([]Member, error) {
+func readZSetPack(s *byteSource, unpack func([]byte, *keyMemoryBudget) ([][]byte, error)) ([]Member, error) {
 	all, err := readPacked(s, unpack)
 	if err != nil {
 		return nil, err
@@ -430,7 +430,7 @@ func readZSetPack(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([]
 	return out, nil
 }
 
-func readZSetPlain(s *source, k kind) ([]Member, error) {
+func readZSetPlain(s *byteSource, k encodingByte) ([]Member, error) {
 	n, err := s.count()
 	if err != nil {
 		return nil, err
@@ -457,7 +457,7 @@ const (
 	scoreNegInf = 255
 )
 
-func readScore(s *source, k kind) (float64, error) {
+func readScore(s *byteSource, k encodingByte) (float64, error) {
 	if k == kindZSet2 {
 		bits, err := s.fixed()
 		score := math.Float64frombits(bits)

@@ -15,7 +15,7 @@ func parseID(b []byte) StreamID {
 	return StreamID{Millis: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[8:])}
 }
 
-func (s *source) rawID() (StreamID, error) {
+func (s *byteSource) rawID() (StreamID, error) {
 	b, err := s.take(streamIDBytes)
 	if err != nil {
 		return StreamID{}, err
@@ -24,7 +24,7 @@ func (s *source) rawID() (StreamID, error) {
 }
 
 // lengthID reads an ID as two lengths.
-func (s *source) lengthID() (id StreamID, err error) {
+func (s *byteSource) lengthID() (id StreamID, err error) {
 	if id.Millis, err = s.length(); err == nil {
 		id.Seq, err = s.length()
 	}
@@ -33,7 +33,7 @@ func (s *source) lengthID() (id StreamID, err error) {
 
 // readStream reads a stream. It checks more than Redis does: the entries must ascend up to the last
 // ID, and their number must be right. Otherwise later commands would answer wrongly.
-func readStream(s *source, k kind) (*StreamValue, error) {
+func readStream(s *byteSource, k encodingByte) (*StreamValue, error) {
 	out := &StreamValue{}
 	nodes, err := s.length()
 	if err != nil {
@@ -76,7 +76,7 @@ func readStream(s *source, k kind) (*StreamValue, error) {
 	return out, checkDistinct(len(out.Groups), func(i int) []byte { return out.Groups[i].Name })
 }
 
-func readStreamCounters(s *source, k kind, out *StreamValue) (err error) {
+func readStreamCounters(s *byteSource, k encodingByte, out *StreamValue) (err error) {
 	if k == kindStream {
 		if len(out.Entries) > 0 {
 			out.First = out.Entries[0].ID
@@ -94,16 +94,16 @@ func readStreamCounters(s *source, k kind, out *StreamValue) (err error) {
 	return err
 }
 
-// nodeReader reads the items of one node.
-type nodeReader struct {
-	packReader
-	id     StreamID
-	fields [][]byte // field names of the first entry
-	mem    *budget
+// streamNodeReader reads the items of one node.
+type streamNodeReader struct {
+	listpackReader
+	masterID     StreamID
+	masterFields [][]byte // field names of the first entry
+	memoryBudget *keyMemoryBudget
 }
 
 // int reads a number.
-func (r *nodeReader) int() (int64, error) {
+func (r *streamNodeReader) int() (int64, error) {
 	it, err := r.next()
 	if err != nil {
 		return 0, err
@@ -116,24 +116,24 @@ func (r *nodeReader) int() (int64, error) {
 }
 
 // size reads the number of fields. It refuses more than the node can hold.
-func (r *nodeReader) size() (int, error) {
+func (r *streamNodeReader) size() (int, error) {
 	v, err := r.int()
-	if err == nil && (v < 0 || v > int64(len(r.b))) {
+	if err == nil && (v < 0 || v > int64(len(r.unread))) {
 		err = corrupt("an entry of a stream has %d fields", v)
 	}
 	return int(v), err
 }
 
-func (r *nodeReader) text() ([]byte, error) {
+func (r *streamNodeReader) text() ([]byte, error) {
 	it, err := r.next()
 	if err == nil {
-		err = r.mem.spend(elementBytes)
+		err = r.memoryBudget.spend(elementBytes)
 	}
 	return it.bytes(), err
 }
 
 // readStreamNode appends the entries of a node to those of the stream, without the deleted ones.
-func readStreamNode(s *source, out *StreamValue) error {
+func readStreamNode(s *byteSource, out *StreamValue) error {
 	key, err := s.string()
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func readStreamNode(s *source, out *StreamValue) error {
 	if err != nil {
 		return err
 	}
-	r := nodeReader{packReader: pack, id: parseID(key), mem: &s.budget}
+	r := streamNodeReader{listpackReader: pack, masterID: parseID(key), memoryBudget: &s.keyMemoryBudget}
 	live, deleted, err := r.head()
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func readStreamNode(s *source, out *StreamValue) error {
 }
 
 // head reads the node's header, which precedes the entries.
-func (r *nodeReader) head() (live, deleted int64, err error) {
+func (r *streamNodeReader) head() (live, deleted int64, err error) {
 	if live, err = r.int(); err != nil {
 		return 0, 0, err
 	}
@@ -195,7 +195,7 @@ func (r *nodeReader) head() (live, deleted int64, err error) {
 		if err != nil {
 			return 0, 0, err
 		}
-		r.fields = append(r.fields, name)
+		r.masterFields = append(r.masterFields, name)
 	}
 	zero, err := r.int()
 	if err == nil && zero != 0 {
@@ -204,7 +204,7 @@ func (r *nodeReader) head() (live, deleted int64, err error) {
 	return live, deleted, err
 }
 
-func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
+func (r *streamNodeReader) entry() (e Entry, deleted bool, err error) {
 	begin := r.itemsRead
 	flags, err := r.int()
 	if err != nil {
@@ -218,9 +218,9 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 	if err != nil {
 		return Entry{}, false, err
 	}
-	e.ID = StreamID{Millis: r.id.Millis + uint64(millis), Seq: r.id.Seq + uint64(seq)}
+	e.ID = StreamID{Millis: r.masterID.Millis + uint64(millis), Seq: r.masterID.Seq + uint64(seq)}
 	same := flags&entrySameFields != 0
-	n := len(r.fields)
+	n := len(r.masterFields)
 	if !same {
 		if n, err = r.size(); err != nil {
 			return Entry{}, false, err
@@ -229,8 +229,8 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 	for i := range n {
 		var name, value []byte
 		if same {
-			name = r.fields[i]
-			err = r.mem.spend(uint64(len(name))) // shared here, but an encoder may repeat it
+			name = r.masterFields[i]
+			err = r.memoryBudget.spend(uint64(len(name))) // shared here, but an encoder may repeat it
 		} else {
 			name, err = r.text()
 		}
@@ -253,7 +253,7 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 // pendingBytesMin is the minimum size of an entry in a group's list of pending entries.
 const pendingBytesMin = streamIDBytes + 8 + 1
 
-func readGroup(s *source, k kind, stream *StreamValue) (g Group, err error) {
+func readGroup(s *byteSource, k encodingByte, stream *StreamValue) (g Group, err error) {
 	if g.Name, err = s.string(); err != nil {
 		return Group{}, err
 	}
@@ -299,7 +299,7 @@ func readGroup(s *source, k kind, stream *StreamValue) (g Group, err error) {
 }
 
 // readConsumers reads the consumers of a group, and gives each its part of the pending entries.
-func readConsumers(s *source, k kind, g *Group) error {
+func readConsumers(s *byteSource, k encodingByte, g *Group) error {
 	n, err := s.length()
 	if err != nil {
 		return err
@@ -342,7 +342,7 @@ func readConsumers(s *source, k kind, g *Group) error {
 
 // readReleased reads the pending IDs that have no consumer, and gives them to one with an empty
 // name.
-func readReleased(s *source, g *Group) error {
+func readReleased(s *byteSource, g *Group) error {
 	at := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
 	if at < 0 && slices.ContainsFunc(g.Pending, func(p Pending) bool { return p.Consumer < 0 }) {
 		at, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})
@@ -351,7 +351,7 @@ func readReleased(s *source, g *Group) error {
 }
 
 // readOwned reads the IDs that are pending for a consumer.
-func readOwned(s *source, g *Group, consumer int) error {
+func readOwned(s *byteSource, g *Group, consumer int) error {
 	n, err := s.length()
 	if err != nil {
 		return err

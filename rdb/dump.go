@@ -43,20 +43,22 @@ func AppendDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encode
 
 // Dumper reuses the compression table across payloads, because allocating it takes far longer than
 // encoding a short payload. The zero value is ready for use, by one goroutine at a time.
-type Dumper struct{ lzf lzf }
+type Dumper struct{ lzf lzfCompressor }
 
 // Append is AppendDump.
 func (d *Dumper) Append(dst []byte, v *Value) []byte {
 	e := encoder{lzf: d.lzf}
 	dst = appendDump(dst, v, &e)
-	d.lzf.table, d.lzf.base = e.lzf.table, e.lzf.base
+	d.lzf.hashTable, d.lzf.basePosition = e.lzf.hashTable, e.lzf.basePosition
 	return dst
 }
 
 // AppendPlainDump is AppendDump without compression, for a payload that is read again soon:
 // compression takes many times as long as the rest. A stream that has a StreamOnce is written as
 // Redis 8.6 does.
-func AppendPlainDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encoder{plain: true}) }
+func AppendPlainDump(dst []byte, v *Value) []byte {
+	return appendDump(dst, v, &encoder{noCompression: true})
+}
 
 func appendDump(dst []byte, v *Value, e *encoder) []byte {
 	start := len(dst)
@@ -74,25 +76,25 @@ func appendDump(dst []byte, v *Value, e *encoder) []byte {
 
 // encoder appends values to dst. Its other fields are reusable buffers.
 type encoder struct {
-	dst  []byte
-	pack packWriter
-	lzf  lzf
-	node []byte
+	dst           []byte
+	listpack      listpackWriter
+	lzf           lzfCompressor
+	streamNodeBuf []byte
 
-	plain bool // nothing is compressed
+	noCompression bool // nothing is compressed
 
-	drain func() // empties dst before it grows large; nil if dst is to hold everything at the end
+	flushDst func() // empties dst before it grows large; nil if dst is to hold everything at the end
 }
 
 // spill empties dst between the elements of a value if it is large.
 func (e *encoder) spill() {
-	if e.drain != nil && len(e.dst) >= fileBuffer {
-		e.drain()
+	if e.flushDst != nil && len(e.dst) >= fileBuffer {
+		e.flushDst()
 	}
 }
 
 // kindOf chooses the encoding.
-func kindOf(v *Value) kind {
+func kindOf(v *Value) encodingByte {
 	switch v.Type {
 	case String:
 		return kindString
@@ -123,7 +125,7 @@ func kindOf(v *Value) kind {
 	panic(fmt.Sprintf("rdb: no type has the number %d", v.Type))
 }
 
-func kindOfHash(fields []Field, form Form) kind {
+func kindOfHash(fields []Field, form Form) encodingByte {
 	small := len(fields) <= hashPackMax && form != Table
 	for _, f := range fields {
 		if f.Deadline != 0 {
@@ -162,8 +164,8 @@ func (e *encoder) value(v *Value) {
 		e.list(v.List)
 	case kindIntset:
 		all, _ := numbers(v.Set)
-		e.node = appendIntset(e.node[:0], all)
-		e.string(e.node)
+		e.streamNodeBuf = appendIntset(e.streamNodeBuf[:0], all)
+		e.string(e.streamNodeBuf)
 	case kindSet:
 		e.length(uint64(len(v.Set)))
 		for _, s := range v.Set {
@@ -171,12 +173,12 @@ func (e *encoder) value(v *Value) {
 			e.spill()
 		}
 	case kindHashListpack:
-		e.pack.reset()
+		e.listpack.reset()
 		for _, f := range v.Hash {
-			e.pack.add(f.Name)
-			e.pack.add(f.Value)
+			e.listpack.add(f.Name)
+			e.listpack.add(f.Value)
 		}
-		e.string(e.pack.finish())
+		e.string(e.listpack.finish())
 	case kindHash:
 		e.length(uint64(len(v.Hash)))
 		for _, f := range v.Hash {
@@ -239,7 +241,7 @@ func (e *encoder) string(s []byte) {
 			return
 		}
 	}
-	if !e.plain {
+	if !e.noCompression {
 		if compressed := e.lzf.compress(s); compressed != nil {
 			e.dst = append(e.dst, 0xc3)
 			e.length(uint64(len(compressed)))
@@ -257,7 +259,7 @@ func (e *encoder) string(s []byte) {
 // those of a long list are counted before they are encoded.
 func (e *encoder) list(list [][]byte) {
 	nodes := uint64(0)
-	if e.drain != nil && len(list) > listWholeMax {
+	if e.flushDst != nil && len(list) > listWholeMax {
 		for i := 0; i < len(list); nodes++ {
 			i = e.packNode(list, i)
 		}
@@ -267,13 +269,13 @@ func (e *encoder) list(list [][]byte) {
 		}
 		return
 	}
-	all := encoder{dst: e.node[:0], lzf: e.lzf, pack: e.pack, plain: e.plain}
+	all := encoder{dst: e.streamNodeBuf[:0], lzf: e.lzf, listpack: e.listpack, noCompression: e.noCompression}
 	for i := 0; i < len(list); nodes++ {
 		i = all.listNode(list, i)
 	}
-	e.node, e.lzf, e.pack = all.dst, all.lzf, all.pack
+	e.streamNodeBuf, e.lzf, e.listpack = all.dst, all.lzf, all.listpack
 	e.length(nodes)
-	e.dst = append(e.dst, e.node...)
+	e.dst = append(e.dst, e.streamNodeBuf...)
 }
 
 // listNode appends the node that starts at the element from, and returns the index of the first
@@ -286,21 +288,21 @@ func (e *encoder) listNode(list [][]byte, from int) (next int) {
 	}
 	next = e.packNode(list, from)
 	e.length(nodePacked)
-	e.string(e.pack.finish())
+	e.string(e.listpack.finish())
 	return next
 }
 
 // packNode fills pack with the elements of the node that starts at from, and returns the index of
 // the first element after the node.
 func (e *encoder) packNode(list [][]byte, from int) (next int) {
-	e.pack.reset()
+	e.listpack.reset()
 	for next = from; ; {
 		if len(list[next]) < listPlainMin {
-			e.pack.add(list[next])
+			e.listpack.add(list[next])
 		}
 		next++
 		if next == len(list) || len(list[from]) >= listPlainMin || len(list[next]) >= listPlainMin ||
-			e.pack.size()+len(list[next])+listItemHead > listNodeBytesMax {
+			e.listpack.size()+len(list[next])+listItemHead > listNodeBytesMax {
 			return next
 		}
 	}
@@ -330,17 +332,17 @@ func (e *encoder) hashTTL(fields []Field) {
 }
 
 func (e *encoder) zsetPack(members []Member) {
-	e.pack.reset()
+	e.listpack.reset()
 	var buf [32]byte
 	for _, m := range members {
-		e.pack.add(m.Name)
+		e.listpack.add(m.Name)
 		if whole := int64(m.Score); math.Abs(m.Score) <= 1<<62 && float64(whole) == m.Score {
-			e.pack.addInt(whole)
+			e.listpack.addInt(whole)
 		} else {
-			e.pack.add(appendScore(buf[:0], m.Score))
+			e.listpack.add(appendScore(buf[:0], m.Score))
 		}
 	}
-	e.string(e.pack.finish())
+	e.string(e.listpack.finish())
 }
 
 // appendScore appends a number as C's %.17g does.

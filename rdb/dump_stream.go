@@ -38,9 +38,9 @@ func (e *encoder) stream(s *StreamValue) {
 	for _, node := range nodes {
 		e.dst = append(e.dst, streamIDBytes)
 		e.id(node[0].ID)
-		e.pack.reset()
-		packEntries(&e.pack, node)
-		e.string(e.pack.finish())
+		e.listpack.reset()
+		packEntries(&e.listpack, node)
+		e.string(e.listpack.finish())
 	}
 	e.length(uint64(len(s.Entries)))
 	for _, id := range []StreamID{s.Last, s.First, s.MaxDeleted} {
@@ -93,7 +93,7 @@ func (e *encoder) group(g *Group, withActive bool) {
 // it adds an entry to it. The number of entries in the node's head takes one byte at any time.
 func splitStream(entries []Entry) [][]Entry {
 	var nodes [][]Entry
-	var pack packWriter
+	var pack listpackWriter
 	start := 0
 	for i := range entries {
 		total := 0
@@ -116,14 +116,14 @@ func splitStream(entries []Entry) [][]Entry {
 	return nodes
 }
 
-func packEntries(pack *packWriter, node []Entry) {
+func packEntries(pack *listpackWriter, node []Entry) {
 	packNodeHead(pack, len(node), &node[0])
 	for i := range node {
 		packEntry(pack, &node[0], &node[i])
 	}
 }
 
-func packNodeHead(pack *packWriter, count int, first *Entry) {
+func packNodeHead(pack *listpackWriter, count int, first *Entry) {
 	pack.addInt(int64(count))
 	pack.addInt(0)
 	pack.addInt(int64(len(first.Pairs) / 2))
@@ -133,7 +133,7 @@ func packNodeHead(pack *packWriter, count int, first *Entry) {
 	pack.addInt(0)
 }
 
-func packEntry(pack *packWriter, first, entry *Entry) {
+func packEntry(pack *listpackWriter, first, entry *Entry) {
 	same := sameFields(first.Pairs, entry.Pairs)
 	if same {
 		pack.addInt(entrySameFields)

@@ -21,21 +21,21 @@ const versionChecksum = 5
 
 // Opcodes, which appear instead of a key's type.
 const (
-	opEnterprise   kind = 107 // Redis Enterprise: a number that means nothing elsewhere
-	opEnterprise2  kind = 121 // the same
-	opVendor       kind = 243 // Redis 8.6: module metadata for the next key. Valkey 9: slots that the node is importing
-	opSlot         kind = 244 // a slot of a cluster: its number, keys, and keys with a deadline
-	opFunction     kind = 245 // a library of functions
-	opFunctionOld  kind = 246 // the same, from release candidates of 7.0
-	opModule       kind = 247 // data of a module that belong to no key
-	opIdle         kind = 248 // idle time of the next key, in seconds
-	opFreq         kind = 249 // how often the next key was used
-	opAux          kind = 250 // a name and a value
-	opSize         kind = 251 // keys of the database, and those with a deadline
-	opDeadline     kind = 252 // of the next key, in milliseconds
-	opDeadlineSecs kind = 253 // of the next key, in seconds
-	opDB           kind = 254 // the database of the next keys
-	opEnd          kind = 255 // a checksum follows
+	opEnterprise   encodingByte = 107 // Redis Enterprise: a number that means nothing elsewhere
+	opEnterprise2  encodingByte = 121 // the same
+	opVendor       encodingByte = 243 // Redis 8.6: module metadata for the next key. Valkey 9: slots that the node is importing
+	opSlot         encodingByte = 244 // a slot of a cluster: its number, keys, and keys with a deadline
+	opFunction     encodingByte = 245 // a library of functions
+	opFunctionOld  encodingByte = 246 // the same, from release candidates of 7.0
+	opModule       encodingByte = 247 // data of a module that belong to no key
+	opIdle         encodingByte = 248 // idle time of the next key, in seconds
+	opFreq         encodingByte = 249 // how often the next key was used
+	opAux          encodingByte = 250 // a name and a value
+	opSize         encodingByte = 251 // keys of the database, and those with a deadline
+	opDeadline     encodingByte = 252 // of the next key, in milliseconds
+	opDeadlineSecs encodingByte = 253 // of the next key, in seconds
+	opDB           encodingByte = 254 // the database of the next keys
+	opEnd          encodingByte = 255 // a checksum follows
 )
 
 // Key is one key of a file.
@@ -63,7 +63,7 @@ type Visitor struct {
 }
 
 // readHead reads the name and the version of a file.
-func readHead(s *source) (version int, err error) {
+func readHead(s *byteSource) (version int, err error) {
 	head, err := s.take(headBytes)
 	if err != nil {
 		return 0, err
@@ -96,22 +96,23 @@ func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
 
 // readFile is ReadFileWithin with a limit on the total size to which compressed strings may expand.
 func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) error {
-	s := &source{file: bufio.NewReaderSize(r, 64<<10), expandBytesLeft: expands, itemsLeft: math.MaxUint64, budget: budget{limits: limits}}
+	s := &byteSource{file: bufio.NewReaderSize(r, 64<<10), expandBytesLeft: expands, itemsLeft: math.MaxUint64,
+		keyMemoryBudget: keyMemoryBudget{limits: limits}}
 	defer s.advance()
 	version, err := readHead(s)
 	if err != nil {
 		return err
 	}
-	s.valkey = version == VersionMax
+	s.isValkey = version == VersionMax
 	var key Key
 	var buffers stringBuffers
 	for {
-		s.used = 0
+		s.usedBytes = 0
 		k, err := s.byte()
 		if err != nil {
 			return err
 		}
-		switch kind(k) {
+		switch encodingByte(k) {
 		case opEnd:
 			return readEnd(s, version)
 		case opDB:
@@ -124,11 +125,11 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 			}
 			key.DB = int(n)
 		case opDeadline, opDeadlineSecs:
-			if key.Deadline, err = readDeadline(s, kind(k)); err != nil {
+			if key.Deadline, err = readDeadline(s, encodingByte(k)); err != nil {
 				return err
 			}
 		case opFunction, opFunctionOld, opAux:
-			if err := readMetadata(s, kind(k), &visit); err != nil {
+			if err := readMetadata(s, encodingByte(k), &visit); err != nil {
 				return err
 			}
 		case opModule:
@@ -136,7 +137,7 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 				return err
 			}
 		case opSlot, opIdle, opFreq, opSize, opEnterprise, opEnterprise2:
-			if err := skipPart(s, kind(k)); err != nil {
+			if err := skipPart(s, encodingByte(k)); err != nil {
 				return err
 			}
 		case opVendor:
@@ -144,10 +145,10 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 				return err
 			}
 		default:
-			if kind(k) == kindString && visit.String != nil {
+			if encodingByte(k) == kindString && visit.String != nil {
 				err = buffers.read(s, &key, &visit)
 			} else {
-				err = readKey(s, kind(k), &key, &visit)
+				err = readKey(s, encodingByte(k), &key, &visit)
 			}
 			if err != nil {
 				return err
@@ -163,7 +164,7 @@ type stringBuffers struct{ name, value []byte }
 // stringBuffersMax is the size up to which the buffers are kept for the next string.
 const stringBuffersMax = 1 << 20
 
-func (r *stringBuffers) read(s *source, key *Key, visit *Visitor) (err error) {
+func (r *stringBuffers) read(s *byteSource, key *Key, visit *Visitor) (err error) {
 	if r.name, err = s.appendString(r.name[:0]); err != nil {
 		return err
 	}
@@ -177,7 +178,7 @@ func (r *stringBuffers) read(s *source, key *Key, visit *Visitor) (err error) {
 	return err
 }
 
-func readKey(s *source, k kind, key *Key, visit *Visitor) error {
+func readKey(s *byteSource, k encodingByte, key *Key, visit *Visitor) error {
 	name, err := s.string()
 	if err != nil {
 		return err
@@ -192,7 +193,7 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 		return visit.Module(key.DB, name)
 	}
 	read := readValue
-	if s.valkey && k > kindStream3 {
+	if s.isValkey && k > kindStream3 {
 		read = readValkey
 	} else if k == kindModule2 && visit.DecodeModules {
 		read = readModuleValue
@@ -214,7 +215,7 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 
 // readDeadline reads a deadline. One at or before the start of 1970 becomes 1 ms, since 0 means
 // that there is no deadline.
-func readDeadline(s *source, k kind) (int64, error) {
+func readDeadline(s *byteSource, k encodingByte) (int64, error) {
 	if k == opDeadlineSecs {
 		b, err := s.takeSmall(4)
 		if err != nil {
@@ -227,12 +228,12 @@ func readDeadline(s *source, k kind) (int64, error) {
 }
 
 // readEnd checks the checksum. Redis writes 0 when it is told not to compute one.
-func readEnd(s *source, version int) error {
+func readEnd(s *byteSource, version int) error {
 	if version < versionChecksum {
 		return nil
 	}
 	s.advance()
-	got := s.sum
+	got := s.checksum
 	want, err := s.fixed()
 	if err == nil && want != 0 && want != got {
 		err = ErrChecksum
@@ -241,7 +242,7 @@ func readEnd(s *source, version int) error {
 }
 
 // readMetadata reads a library of functions or an auxiliary field.
-func readMetadata(s *source, k kind, visit *Visitor) error {
+func readMetadata(s *byteSource, k encodingByte, visit *Visitor) error {
 	name, err := s.string()
 	if err != nil {
 		return err
@@ -279,8 +280,8 @@ func readMetadata(s *source, k kind, visit *Visitor) error {
 }
 
 // skipPart reads and drops a part.
-func skipPart(s *source, k kind) error {
-	lengths := map[kind]int{opSlot: 3, opIdle: 1, opSize: 2, opEnterprise: 1, opEnterprise2: 1}[k]
+func skipPart(s *byteSource, k encodingByte) error {
+	lengths := map[encodingByte]int{opSlot: 3, opIdle: 1, opSize: 2, opEnterprise: 1, opEnterprise2: 1}[k]
 	for range lengths {
 		if _, err := s.length(); err != nil {
 			return err
@@ -295,18 +296,18 @@ func skipPart(s *source, k kind) error {
 
 // skipVendorPart reads and drops the part opVendor. Valkey writes a name and ranges of slots. Redis
 // writes metadata items: each is four bytes that name its class, and data of a module.
-func skipVendorPart(s *source, version int) error {
+func skipVendorPart(s *byteSource, version int) error {
 	if version < versionOnce {
 		return corrupt("no value is of the kind %d", opVendor)
 	}
-	if s.valkey {
+	if s.isValkey {
 		if _, err := s.string(); err != nil {
 			return err
 		}
 	}
 	n, err := s.length()
 	for ; n > 0 && err == nil; n-- {
-		if s.valkey {
+		if s.isValkey {
 			err = s.lengths(new(uint64), new(uint64))
 		} else if _, err = s.takeSmall(4); err == nil {
 			err = skipModuleData(s)
@@ -325,7 +326,7 @@ const (
 	moduleString   = 5
 )
 
-func skipModuleData(s *source) error {
+func skipModuleData(s *byteSource) error {
 	for {
 		op, err := s.length()
 		if err != nil || op == moduleEnd {
@@ -339,7 +340,7 @@ func skipModuleData(s *source) error {
 
 // readModulePart reads an integer or a string of a module, or skips a float. A string does not
 // count toward the limit of a key, so the caller must not accumulate them.
-func readModulePart(s *source, op uint64) (n uint64, text []byte, err error) {
+func readModulePart(s *byteSource, op uint64) (n uint64, text []byte, err error) {
 	switch op {
 	case moduleSigned, moduleUnsigned:
 		n, err = s.length()
@@ -349,7 +350,7 @@ func readModulePart(s *source, op uint64) (n uint64, text []byte, err error) {
 		_, err = s.takeSmall(8)
 	case moduleString:
 		text, err = s.string()
-		s.used = 0
+		s.usedBytes = 0
 	default:
 		err = corrupt("no value of a module is of the kind %d", op)
 	}

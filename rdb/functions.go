@@ -45,7 +45,7 @@ func DecodeFunctionsWithin(limit uint64, payload []byte) (codes []string, err er
 	file := append([]byte("REDIS0010"), body...)
 	file = append(file, byte(opEnd))
 	file = binary.LittleEndian.AppendUint64(file, 0)
-	all := budget{limits: FileLimits{Key: limit}}
+	all := keyMemoryBudget{limits: FileLimits{Key: limit}}
 	err = readFile(all.limits, limit, bytes.NewReader(file), Visitor{Function: func(code []byte) error {
 		if err := all.spendString(uint64(len(code))); err != nil {
 			return err

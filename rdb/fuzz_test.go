@@ -126,7 +126,7 @@ func FuzzFile(f *testing.F) {
 func FuzzLZF(f *testing.F) {
 	f.Add([]byte(strings.Repeat("abcabd", 20)), uint16(100))
 	f.Fuzz(func(t *testing.T, b []byte, n uint16) {
-		var z lzf
+		var z lzfCompressor
 		for range 2 { // the second time with a table that was used before
 			if packed := z.compress(b); packed != nil {
 				if out, err := lzfExpand(packed, uint64(len(b))); err != nil || !bytes.Equal(out, b) || len(packed) > len(b)-lzfGain {

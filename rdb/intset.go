@@ -30,7 +30,7 @@ func appendIntset(dst []byte, numbers []int64) []byte {
 	return dst
 }
 
-func readIntset(b []byte, mem *budget) ([][]byte, error) {
+func readIntset(b []byte, mem *keyMemoryBudget) ([][]byte, error) {
 	if len(b) < intsetHead {
 		return nil, corrupt("an intset is cut short")
 	}

@@ -109,7 +109,7 @@ type cborReader struct {
 }
 
 // jsonFromCBOR returns the text of a document; false if its form is unknown.
-func jsonFromCBOR(s *source, b []byte) (text []byte, known bool, err error) {
+func jsonFromCBOR(s *byteSource, b []byte) (text []byte, known bool, err error) {
 	r := cborReader{b: b, outMax: s.expandBytesLeft}
 	known = r.value(0) && len(r.b) == 0
 	if uint64(len(r.out)) > r.outMax {

@@ -27,67 +27,67 @@ const (
 // packWidths holds the bytes of the numbers whose encodings begin with 0xF1 to 0xF4.
 var packWidths = [...]int{2, 3, 4, 8}
 
-// packWriter writes a listpack into a reusable buffer.
-type packWriter struct {
-	b     []byte
-	count int
+// listpackWriter writes a listpack into a reusable buffer.
+type listpackWriter struct {
+	buf       []byte
+	itemCount int
 }
 
-func (w *packWriter) reset() {
-	w.b = append(w.b[:0], 0, 0, 0, 0, 0, 0)
-	w.count = 0
+func (w *listpackWriter) reset() {
+	w.buf = append(w.buf[:0], 0, 0, 0, 0, 0, 0)
+	w.itemCount = 0
 }
 
 // size returns the length of the listpack if it ended here.
-func (w *packWriter) size() int { return len(w.b) + 1 }
+func (w *listpackWriter) size() int { return len(w.buf) + 1 }
 
 // add adds a string, as a number if it is the decimal form of one.
-func (w *packWriter) add(s []byte) {
+func (w *listpackWriter) add(s []byte) {
 	if v, ok := parseInt(s); ok {
 		w.addInt(v)
 		return
 	}
-	start := len(w.b)
+	start := len(w.buf)
 	switch n := len(s); {
 	case n < 1<<6:
-		w.b = append(w.b, 0x80|byte(n))
+		w.buf = append(w.buf, 0x80|byte(n))
 	case n < 1<<12:
-		w.b = append(w.b, 0xe0|byte(n>>8), byte(n))
+		w.buf = append(w.buf, 0xe0|byte(n>>8), byte(n))
 	default:
-		w.b = appendLittleEndian(append(w.b, 0xf0), int64(n), 4)
+		w.buf = appendLittleEndian(append(w.buf, 0xf0), int64(n), 4)
 	}
-	w.b = append(w.b, s...)
+	w.buf = append(w.buf, s...)
 	w.end(start)
 }
 
-func (w *packWriter) addInt(v int64) {
-	start := len(w.b)
+func (w *listpackWriter) addInt(v int64) {
+	start := len(w.buf)
 	switch {
 	case v >= 0 && v < 1<<7:
-		w.b = append(w.b, byte(v))
+		w.buf = append(w.buf, byte(v))
 	case v >= -1<<12 && v < 1<<12:
-		w.b = append(w.b, 0xc0|byte(v>>8)&0x1f, byte(v))
+		w.buf = append(w.buf, 0xc0|byte(v>>8)&0x1f, byte(v))
 	default:
 		i := 0
 		for !fits(v, packWidths[i]) {
 			i++
 		}
-		w.b = appendLittleEndian(append(w.b, 0xf1+byte(i)), v, packWidths[i])
+		w.buf = appendLittleEndian(append(w.buf, 0xf1+byte(i)), v, packWidths[i])
 	}
 	w.end(start)
 }
 
-func (w *packWriter) end(start int) {
-	w.b = appendBackLength(w.b, len(w.b)-start)
-	w.count++
+func (w *listpackWriter) end(start int) {
+	w.buf = appendBackLength(w.buf, len(w.buf)-start)
+	w.itemCount++
 }
 
 // finish returns the listpack, which is valid until the next reset.
-func (w *packWriter) finish() []byte {
-	w.b = append(w.b, packEnd)
-	binary.LittleEndian.PutUint32(w.b, uint32(len(w.b)))
-	binary.LittleEndian.PutUint16(w.b[4:], uint16(min(w.count, packCountMax)))
-	return w.b
+func (w *listpackWriter) finish() []byte {
+	w.buf = append(w.buf, packEnd)
+	binary.LittleEndian.PutUint32(w.buf, uint32(len(w.buf)))
+	binary.LittleEndian.PutUint16(w.buf[4:], uint16(min(w.itemCount, packCountMax)))
+	return w.buf
 }
 
 // backLengths[i] is the smallest length that takes i+2 bytes. Redis' limits are not powers of two.
@@ -108,14 +108,14 @@ func appendBackLength(dst []byte, n int) []byte {
 	return dst
 }
 
-// item is one item of a listpack or ziplist.
-type item struct {
+// listpackItem is one item of a listpack or ziplist.
+type listpackItem struct {
 	text   []byte
 	number int64
 	isInt  bool
 }
 
-func (it item) bytes() []byte {
+func (it listpackItem) bytes() []byte {
 	if it.isInt {
 		return strconv.AppendInt(nil, it.number, 10)
 	}
@@ -123,73 +123,73 @@ func (it item) bytes() []byte {
 }
 
 // int returns the item as a number, even if the item is stored as text.
-func (it item) int() (int64, bool) {
+func (it listpackItem) int() (int64, bool) {
 	if it.isInt {
 		return it.number, true
 	}
 	return parseInt(it.text)
 }
 
-// packReader parses a listpack.
-type packReader struct {
-	b         []byte // the items, without head and end
-	count     int    // the number of items according to the header
-	itemsRead int
+// listpackReader parses a listpack.
+type listpackReader struct {
+	unread        []byte // the items, without head and end
+	declaredCount int    // the number of items according to the header
+	itemsRead     int
 }
 
 // openPack checks the head and the end of a listpack.
-func openPack(b []byte) (packReader, error) {
+func openPack(b []byte) (listpackReader, error) {
 	if len(b) < packHead+1 {
-		return packReader{}, corrupt("a listpack is cut short")
+		return listpackReader{}, corrupt("a listpack is cut short")
 	}
 	if n := binary.LittleEndian.Uint32(b); uint64(n) != uint64(len(b)) {
-		return packReader{}, corrupt("a listpack of %d bytes says that it has %d", len(b), n)
+		return listpackReader{}, corrupt("a listpack of %d bytes says that it has %d", len(b), n)
 	}
 	if b[len(b)-1] != packEnd {
-		return packReader{}, corrupt("a listpack does not end")
+		return listpackReader{}, corrupt("a listpack does not end")
 	}
-	return packReader{b: b[packHead : len(b)-1], count: int(binary.LittleEndian.Uint16(b[4:]))}, nil
+	return listpackReader{unread: b[packHead : len(b)-1], declaredCount: int(binary.LittleEndian.Uint16(b[4:]))}, nil
 }
 
 // more reports whether there is another item.
-func (r *packReader) more() bool { return len(r.b) > 0 }
+func (r *listpackReader) more() bool { return len(r.unread) > 0 }
 
 // next takes the next item. There must be one.
-func (r *packReader) next() (item, error) {
-	if len(r.b) == 0 {
-		return item{}, corrupt("a listpack ends too early")
+func (r *listpackReader) next() (listpackItem, error) {
+	if len(r.unread) == 0 {
+		return listpackItem{}, corrupt("a listpack ends too early")
 	}
-	it, n, err := packItem(r.b)
+	it, n, err := packItem(r.unread)
 	if err != nil {
-		return item{}, err
+		return listpackItem{}, err
 	}
 	var buf [len(backLengths) + 1]byte
 	back := appendBackLength(buf[:0], n)
-	if len(r.b)-n < len(back) || string(r.b[n:n+len(back)]) != string(back) {
-		return item{}, corrupt("an item of a listpack has two lengths")
+	if len(r.unread)-n < len(back) || string(r.unread[n:n+len(back)]) != string(back) {
+		return listpackItem{}, corrupt("an item of a listpack has two lengths")
 	}
-	r.b = r.b[n+len(back):]
+	r.unread = r.unread[n+len(back):]
 	r.itemsRead++
 	return it, nil
 }
 
 // close checks the rest after the last item.
-func (r *packReader) close() error {
+func (r *listpackReader) close() error {
 	if r.more() {
 		return corrupt("a listpack goes on after its last item")
 	}
-	if r.count != packCountMax && r.count != r.itemsRead {
-		return corrupt("a listpack of %d items says that it has %d", r.itemsRead, r.count)
+	if r.declaredCount != packCountMax && r.declaredCount != r.itemsRead {
+		return corrupt("a listpack of %d items says that it has %d", r.itemsRead, r.declaredCount)
 	}
 	return nil
 }
 
 // packItem reads an item without its second length; n is how many bytes it has.
-func packItem(b []byte) (it item, n int, err error) {
+func packItem(b []byte) (it listpackItem, n int, err error) {
 	var size uint64
 	switch c := b[0]; {
 	case c < 0x80:
-		return item{number: int64(c), isInt: true}, 1, nil
+		return listpackItem{number: int64(c), isInt: true}, 1, nil
 	case c < 0xc0:
 		n, size = 1, uint64(c&0x3f)
 	case c < 0xe0:
@@ -197,7 +197,7 @@ func packItem(b []byte) (it item, n int, err error) {
 			break
 		}
 		v := int64(c&0x1f)<<8 | int64(b[1])
-		return item{number: v << 51 >> 51, isInt: true}, 2, nil
+		return listpackItem{number: v << 51 >> 51, isInt: true}, 2, nil
 	case c < 0xf0:
 		if len(b) < 2 {
 			break
@@ -213,24 +213,24 @@ func packItem(b []byte) (it item, n int, err error) {
 		if len(b) <= width {
 			break
 		}
-		return item{number: readLittleEndian(b[1 : 1+width]), isInt: true}, 1 + width, nil
+		return listpackItem{number: readLittleEndian(b[1 : 1+width]), isInt: true}, 1 + width, nil
 	default:
-		return item{}, 0, corrupt("no item of a listpack begins with %#x", c)
+		return listpackItem{}, 0, corrupt("no item of a listpack begins with %#x", c)
 	}
 	if n == 0 || uint64(len(b)-n) < size {
-		return item{}, 0, corrupt("an item of a listpack is cut short")
+		return listpackItem{}, 0, corrupt("an item of a listpack is cut short")
 	}
 	end := n + int(size)
-	return item{text: b[n:end:end]}, end, nil
+	return listpackItem{text: b[n:end:end]}, end, nil
 }
 
 // readListpack returns all items.
-func readListpack(b []byte, mem *budget) ([][]byte, error) {
+func readListpack(b []byte, mem *keyMemoryBudget) ([][]byte, error) {
 	r, err := openPack(b)
 	if err != nil {
 		return nil, err
 	}
-	out := make([][]byte, 0, min(r.count, len(r.b)/2))
+	out := make([][]byte, 0, min(r.declaredCount, len(r.unread)/2))
 	for r.more() {
 		it, err := r.next()
 		if err != nil {

@@ -20,31 +20,32 @@ const (
 	lzfGain = 4
 )
 
-// lzf compresses. Its table serves all strings and is not cleared between them. Positions in the
-// table grow by the length of each string, so those at or below base belong to earlier strings.
-type lzf struct {
-	table []uint32
-	base  uint32
-	out   []byte
+// lzfCompressor compresses. Its table serves all strings and is not cleared between them. Positions
+// in the table grow by the length of each string, so those at or below base belong to earlier
+// strings.
+type lzfCompressor struct {
+	hashTable    []uint32
+	basePosition uint32
+	out          []byte
 }
 
 // compress returns the compressed form of in, or nil if that saves fewer than lzfGain bytes. The
 // slice is valid until the next call. The result equals LibLZF's, byte for byte: compress never
 // refers to the first byte, looks for a match of three bytes only at the last position with the
 // same hash, and ends a match where LibLZF does.
-func (z *lzf) compress(in []byte) []byte {
+func (z *lzfCompressor) compress(in []byte) []byte {
 	if len(in) < lzfMin || uint64(len(in)) >= 1<<31 {
 		return nil
 	}
-	if z.table == nil {
-		z.table = make([]uint32, 1<<lzfTableBits)
+	if z.hashTable == nil {
+		z.hashTable = make([]uint32, 1<<lzfTableBits)
 	}
-	if z.base > 1<<32-1-uint32(len(in)) {
-		clear(z.table)
-		z.base = 0
+	if z.basePosition > 1<<32-1-uint32(len(in)) {
+		clear(z.hashTable)
+		z.basePosition = 0
 	}
-	base := z.base
-	z.base += uint32(len(in))
+	base := z.basePosition
+	z.basePosition += uint32(len(in))
 
 	end := len(in) - lzfGain
 	if cap(z.out) < end+lzfLiteralMax {
@@ -53,7 +54,7 @@ func (z *lzf) compress(in []byte) []byte {
 	out := z.out[:cap(z.out)]
 	at, run, pos := 1, 0, 0 // run is the length of the literal before at; its count goes to at-run-1
 	for pos < len(in)-2 {
-		slot := &z.table[lzfHash(in[pos:])]
+		slot := &z.hashTable[lzfHash(in[pos:])]
 		ref := int(*slot) - int(base)
 		*slot = base + uint32(pos)
 		if ref > 0 && ref < pos && pos-ref <= lzfOffsetMax && in[ref] == in[pos] && in[ref+1] == in[pos+1] && in[ref+2] == in[pos+2] {
@@ -72,7 +73,7 @@ func (z *lzf) compress(in []byte) []byte {
 				break
 			}
 			for p := pos - 2; p < pos; p++ {
-				z.table[lzfHash(in[p:])] = base + uint32(p)
+				z.hashTable[lzfHash(in[p:])] = base + uint32(p)
 			}
 			continue
 		}

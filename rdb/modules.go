@@ -54,7 +54,7 @@ func moduleID(name string, version uint64) (id uint64) {
 
 // moduleReader reads the parts of a module's value. After an error it returns zeros.
 type moduleReader struct {
-	s   *source
+	s   *byteSource
 	err error
 }
 
@@ -93,7 +93,7 @@ func (r *moduleReader) string() (b []byte) {
 
 // readModuleValue reads a value of kindModule2. If it is not a JSON document or a Bloom filter in a
 // known form, it is skipped, and the error is ErrModule.
-func readModuleValue(s *source, _ kind) (*Value, error) {
+func readModuleValue(s *byteSource, _ encodingByte) (*Value, error) {
 	id, err := s.length()
 	if err != nil {
 		return nil, err

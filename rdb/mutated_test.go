@@ -19,14 +19,14 @@ func payloads(seed uint64) [][]byte {
 		}
 		dump := AppendDump(nil, v)
 		out = append(out, dump[:len(dump)-footerBytes])
-		var kinds []kind
+		var kinds []encodingByte
 		switch typ.typ {
 		case List:
-			kinds = []kind{kindList, kindListZiplist, kindQuicklist, kindQuicklist2}
+			kinds = []encodingByte{kindList, kindListZiplist, kindQuicklist, kindQuicklist2}
 		case Hash:
-			kinds = []kind{kindHashZiplist, kindZipmap}
+			kinds = []encodingByte{kindHashZiplist, kindZipmap}
 		case ZSet:
-			kinds = []kind{kindZSet, kindZSetZiplist}
+			kinds = []encodingByte{kindZSet, kindZSetZiplist}
 		}
 		for _, k := range kinds {
 			out = append(out, body(v, k))

@@ -85,7 +85,7 @@ func zipmap(items ...[]byte) []byte {
 }
 
 func listpack(items ...[]byte) []byte {
-	var w packWriter
+	var w listpackWriter
 	w.reset()
 	for _, s := range items {
 		w.add(s)
@@ -94,7 +94,7 @@ func listpack(items ...[]byte) []byte {
 }
 
 // body encodes v as k.
-func body(v *Value, k kind) []byte {
+func body(v *Value, k encodingByte) []byte {
 	e := encoder{dst: []byte{byte(k)}}
 	var flat [][]byte
 	for _, f := range v.Hash {
@@ -154,12 +154,12 @@ func TestOldEncodings(t *testing.T) {
 	server := startRedis(t)
 	for _, c := range []struct {
 		typ   Type
-		kinds []kind
+		kinds []encodingByte
 	}{
-		{List, []kind{kindList, kindListZiplist, kindQuicklist, kindQuicklist2}},
-		{Set, []kind{kindSetListpack}},
-		{Hash, []kind{kindHashZiplist, kindZipmap}},
-		{ZSet, []kind{kindZSet, kindZSetZiplist}},
+		{List, []encodingByte{kindList, kindListZiplist, kindQuicklist, kindQuicklist2}},
+		{Set, []encodingByte{kindSetListpack}},
+		{Hash, []encodingByte{kindHashZiplist, kindZipmap}},
+		{ZSet, []encodingByte{kindZSet, kindZSetZiplist}},
 	} {
 		for _, k := range c.kinds {
 			for seed := range uint64(60) {
@@ -208,7 +208,7 @@ func TestNewEncodings(t *testing.T) {
 		}
 	}
 	dump := AppendDump(nil, deadlines)
-	if kind(dump[0]) != kindHashTTL || dump[len(dump)-footerBytes] != VersionFields {
+	if encodingByte(dump[0]) != kindHashTTL || dump[len(dump)-footerBytes] != VersionFields {
 		t.Errorf("a hash with deadlines is written as %s", shown(dump))
 	}
 	if got, err := Decode(dump); err != nil || !same(got, deadlines, true) {
@@ -243,7 +243,7 @@ func TestDecodeErrors(t *testing.T) {
 	if _, err := Decode(sealed(VersionMax+1, []byte("\x00\x01x"))); !errors.Is(err, ErrVersion) {
 		t.Errorf("a later version: %v", err)
 	}
-	z := func(k kind, items ...string) string {
+	z := func(k encodingByte, items ...string) string {
 		var b [][]byte
 		for _, s := range items {
 			b = append(b, []byte(s))

@@ -149,42 +149,42 @@ type Pending struct {
 	Deliveries uint64
 }
 
-// kind is the byte that names a value's encoding.
-type kind byte
+// encodingByte is the byte that names a value's encoding.
+type encodingByte byte
 
 // The kinds of all releases of Redis. A number in a comment is the version of the format that
 // introduced the kind.
 const (
-	kindString        kind = 0
-	kindList          kind = 1
-	kindSet           kind = 2
-	kindZSet          kind = 3 // with scores in text
-	kindHash          kind = 4
-	kindZSet2         kind = 5  // 8: with binary scores
-	kindModule        kind = 6  // 8
-	kindModule2       kind = 7  // 8
-	kindZipmap        kind = 9  // 2
-	kindListZiplist   kind = 10 // 2
-	kindIntset        kind = 11 // 2
-	kindZSetZiplist   kind = 12 // 2
-	kindHashZiplist   kind = 13 // 4
-	kindQuicklist     kind = 14 // 7: of ziplists
-	kindStream        kind = 15 // 9
-	kindHashListpack  kind = 16 // 10
-	kindZSetListpack  kind = 17 // 10
-	kindQuicklist2    kind = 18 // 10: of listpacks and plain nodes
-	kindStream2       kind = 19 // 10: with the first ID, the largest deleted one, and counters
-	kindSetListpack   kind = 20 // 11
-	kindStream3       kind = 21 // 11: with consumers' active times
-	kindHashTTLPreGA  kind = 22 // release candidates of 7.4: with absolute deadlines
-	kindHashPackPreGA kind = 23 // release candidates of 7.4: without the leading earliest deadline
-	kindHashTTL       kind = 24 // 12: with deadlines
-	kindHashPackTTL   kind = 25 // 12: a listpack with deadlines
-	kindStream4       kind = 26 // 13: with a StreamOnce
-	kindStream5       kind = 27 // 14: with entries that XNACK has released
-	kindArray         kind = 28 // 14: a type that is not read
+	kindString        encodingByte = 0
+	kindList          encodingByte = 1
+	kindSet           encodingByte = 2
+	kindZSet          encodingByte = 3 // with scores in text
+	kindHash          encodingByte = 4
+	kindZSet2         encodingByte = 5  // 8: with binary scores
+	kindModule        encodingByte = 6  // 8
+	kindModule2       encodingByte = 7  // 8
+	kindZipmap        encodingByte = 9  // 2
+	kindListZiplist   encodingByte = 10 // 2
+	kindIntset        encodingByte = 11 // 2
+	kindZSetZiplist   encodingByte = 12 // 2
+	kindHashZiplist   encodingByte = 13 // 4
+	kindQuicklist     encodingByte = 14 // 7: of ziplists
+	kindStream        encodingByte = 15 // 9
+	kindHashListpack  encodingByte = 16 // 10
+	kindZSetListpack  encodingByte = 17 // 10
+	kindQuicklist2    encodingByte = 18 // 10: of listpacks and plain nodes
+	kindStream2       encodingByte = 19 // 10: with the first ID, the largest deleted one, and counters
+	kindSetListpack   encodingByte = 20 // 11
+	kindStream3       encodingByte = 21 // 11: with consumers' active times
+	kindHashTTLPreGA  encodingByte = 22 // release candidates of 7.4: with absolute deadlines
+	kindHashPackPreGA encodingByte = 23 // release candidates of 7.4: without the leading earliest deadline
+	kindHashTTL       encodingByte = 24 // 12: with deadlines
+	kindHashPackTTL   encodingByte = 25 // 12: a listpack with deadlines
+	kindStream4       encodingByte = 26 // 13: with a StreamOnce
+	kindStream5       encodingByte = 27 // 14: with entries that XNACK has released
+	kindArray         encodingByte = 28 // 14: a type that is not read
 )
 
 // kindHashValkey is a hash with deadlines in a dump of Valkey, where kinds are those of Redis up to
 // kindStream3.
-const kindHashValkey kind = 22
+const kindHashValkey encodingByte = 22

@@ -6,7 +6,7 @@ import "bytes"
 const nameSearch = "ft_index0"
 
 // readModuleAux reads the part opModule, which has data of a module that belong to no key.
-func readModuleAux(s *source, visit *Visitor) error {
+func readModuleAux(s *byteSource, visit *Visitor) error {
 	id, err := s.length()
 	for range 2 { // whether it was saved before or after the keys
 		if err == nil {
@@ -26,7 +26,7 @@ func readModuleAux(s *source, visit *Visitor) error {
 // most versions, but the first string is always a name, and each definition starts like this:
 //
 //	name, flags above 1, number of fields, name of the first field
-func readIndexNames(s *source, visit func(name []byte) error) error {
+func readIndexNames(s *byteSource, visit func(name []byte) error) error {
 	var last []byte      // the last string, unless it has been reported
 	var numbers []uint64 // up to three numbers after it
 	for first := true; ; {

@@ -13,38 +13,38 @@ func corrupt(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
 }
 
-// source returns the bytes of a payload or a file in order. After an error of a file every call
+// byteSource returns the bytes of a payload or a file in order. After an error of a file every call
 // fails.
 //
 // For a file, b is the unread part of the bufio.Reader's buffer. So most parts are read in place,
 // and the checksum is computed for many of them at once. advance then moves the reader forward.
-type source struct {
-	b      []byte        // the rest of a payload, or of window
-	file   *bufio.Reader // nil for a payload
-	window []byte        // the reader's buffer as of the last fill
-	sum    uint64        // checksum of the file's bytes before window
-	err    error
+type byteSource struct {
+	unread         []byte        // the rest of a payload, or of window
+	file           *bufio.Reader // nil for a payload
+	bufferedWindow []byte        // the reader's buffer as of the last fill
+	checksum       uint64        // checksum of the file's bytes before window
+	err            error
 
-	valkey bool // the file is Valkey's, whose kinds above kindStream3 are not those of Redis
+	isValkey bool // the file is Valkey's, whose kinds above kindStream3 are not those of Redis
 
 	expandBytesLeft uint64 // bytes to which compressed strings may still expand
 	itemsLeft       uint64 // how many more elements are allowed
-	budget
+	keyMemoryBudget
 }
 
 // fileChunk is how much memory is allocated for a length in a file before its bytes have been read.
 const fileChunk = 1 << 20
 
 // advance moves the reader of a file past the bytes that were taken, and adds them to the checksum.
-func (s *source) advance() {
-	taken := s.window[:len(s.window)-len(s.b)]
-	s.sum = checksum(s.sum, taken)
+func (s *byteSource) advance() {
+	taken := s.bufferedWindow[:len(s.bufferedWindow)-len(s.unread)]
+	s.checksum = checksum(s.checksum, taken)
 	_, _ = s.file.Discard(len(taken)) // they are in its buffer
-	s.window, s.b = nil, nil
+	s.bufferedWindow, s.unread = nil, nil
 }
 
 // fill brings at least the next n bytes of a file into b. n is small.
-func (s *source) fill(n int) error {
+func (s *byteSource) fill(n int) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -52,13 +52,13 @@ func (s *source) fill(n int) error {
 	if _, err := s.file.Peek(n); err != nil {
 		return s.fail(err)
 	}
-	s.window, _ = s.file.Peek(s.file.Buffered())
-	s.b = s.window
+	s.bufferedWindow, _ = s.file.Peek(s.file.Buffered())
+	s.unread = s.bufferedWindow
 	return nil
 }
 
 // fail records a read error of the file.
-func (s *source) fail(err error) error {
+func (s *byteSource) fail(err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		err = corrupt("the file ends too early")
 	}
@@ -68,18 +68,18 @@ func (s *source) fail(err error) error {
 
 // take returns the next n bytes. Bytes of a file are a copy that belongs to the caller; those of a
 // payload are not copied.
-func (s *source) take(n uint64) ([]byte, error) {
+func (s *byteSource) take(n uint64) ([]byte, error) {
 	if err := s.spendString(n); err != nil {
 		return nil, err
 	}
-	if n > uint64(len(s.b)) {
+	if n > uint64(len(s.unread)) {
 		if s.file != nil {
 			return s.read(n)
 		}
-		return nil, corrupt("%d bytes are wanted where there are %d", n, len(s.b))
+		return nil, corrupt("%d bytes are wanted where there are %d", n, len(s.unread))
 	}
-	out := s.b[:n:n]
-	s.b = s.b[n:]
+	out := s.unread[:n:n]
+	s.unread = s.unread[n:]
 	if s.file != nil {
 		out = append(make([]byte, 0, n), out...)
 	}
@@ -87,7 +87,7 @@ func (s *source) take(n uint64) ([]byte, error) {
 }
 
 // read does what take does, for more bytes of a file than its buffer holds.
-func (s *source) read(n uint64) (out []byte, err error) {
+func (s *byteSource) read(n uint64) (out []byte, err error) {
 	if s.err != nil {
 		return nil, s.err
 	}
@@ -106,14 +106,14 @@ func (s *source) read(n uint64) (out []byte, err error) {
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	s.sum = checksum(s.sum, out)
+	s.checksum = checksum(s.checksum, out)
 	return out, nil
 }
 
 // safeCapacity returns the capacity to allocate for n announced items of at least size bytes each.
 // It is never more than the remaining bytes can hold.
-func (s *source) safeCapacity(n uint64, size int) int {
-	left := uint64(len(s.b))
+func (s *byteSource) safeCapacity(n uint64, size int) int {
+	left := uint64(len(s.unread))
 	if s.file != nil {
 		left = fileChunk / 64
 	}
@@ -121,8 +121,8 @@ func (s *source) safeCapacity(n uint64, size int) int {
 }
 
 // takeSmall returns the next n bytes, at most 8. They are valid until the next call.
-func (s *source) takeSmall(n int) ([]byte, error) {
-	if n > len(s.b) {
+func (s *byteSource) takeSmall(n int) ([]byte, error) {
+	if n > len(s.unread) {
 		if s.file == nil {
 			return s.take(uint64(n))
 		}
@@ -130,12 +130,12 @@ func (s *source) takeSmall(n int) ([]byte, error) {
 			return nil, err
 		}
 	}
-	out := s.b[:n]
-	s.b = s.b[n:]
+	out := s.unread[:n]
+	s.unread = s.unread[n:]
 	return out, nil
 }
 
-func (s *source) byte() (byte, error) {
+func (s *byteSource) byte() (byte, error) {
 	b, err := s.takeSmall(1)
 	if err != nil {
 		return 0, err
@@ -144,7 +144,7 @@ func (s *source) byte() (byte, error) {
 }
 
 // fixed reads eight bytes.
-func (s *source) fixed() (uint64, error) {
+func (s *byteSource) fixed() (uint64, error) {
 	b, err := s.takeSmall(8)
 	if err != nil {
 		return 0, err
@@ -153,7 +153,7 @@ func (s *source) fixed() (uint64, error) {
 }
 
 // lengthOrEncoding reads a length, or the six bits that name the encoding of a string.
-func (s *source) lengthOrEncoding() (n uint64, encoding byte, isLength bool, err error) {
+func (s *byteSource) lengthOrEncoding() (n uint64, encoding byte, isLength bool, err error) {
 	c, err := s.byte()
 	if err != nil {
 		return 0, 0, false, err
@@ -182,7 +182,7 @@ func (s *source) lengthOrEncoding() (n uint64, encoding byte, isLength bool, err
 	return 0, 0, false, corrupt("no length begins with %#x", c)
 }
 
-func (s *source) length() (uint64, error) {
+func (s *byteSource) length() (uint64, error) {
 	n, _, isLength, err := s.lengthOrEncoding()
 	if err == nil && !isLength {
 		err = corrupt("an encoded string is where a length should be")
@@ -191,7 +191,7 @@ func (s *source) length() (uint64, error) {
 }
 
 // count reads how many items a collection has.
-func (s *source) count() (uint64, error) {
+func (s *byteSource) count() (uint64, error) {
 	n, err := s.length()
 	if err == nil && n == 0 {
 		err = ErrEmpty
@@ -201,7 +201,7 @@ func (s *source) count() (uint64, error) {
 	return n, err
 }
 
-func (s *source) string() ([]byte, error) {
+func (s *byteSource) string() ([]byte, error) {
 	n, encoding, isLength, err := s.lengthOrEncoding()
 	switch {
 	case err != nil:
@@ -213,7 +213,7 @@ func (s *source) string() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return item{number: readLittleEndian(b), isInt: true}.bytes(), s.spend(elementBytes)
+		return listpackItem{number: readLittleEndian(b), isInt: true}.bytes(), s.spend(elementBytes)
 	case encoding == 3:
 		return s.compressed()
 	}
@@ -221,18 +221,18 @@ func (s *source) string() ([]byte, error) {
 }
 
 // appendString is like string, but appends to dst.
-func (s *source) appendString(dst []byte) ([]byte, error) {
-	if len(s.b) > 0 && s.b[0] < 0x40 && int(s.b[0]) < len(s.b) { // a short one, as most are
-		n := 1 + int(s.b[0])
-		dst = append(dst, s.b[1:n]...)
-		s.b = s.b[n:]
+func (s *byteSource) appendString(dst []byte) ([]byte, error) {
+	if len(s.unread) > 0 && s.unread[0] < 0x40 && int(s.unread[0]) < len(s.unread) { // a short one, as most are
+		n := 1 + int(s.unread[0])
+		dst = append(dst, s.unread[1:n]...)
+		s.unread = s.unread[n:]
 		return dst, nil
 	}
 	b, err := s.string()
 	return append(dst, b...), err
 }
 
-func (s *source) compressed() ([]byte, error) {
+func (s *byteSource) compressed() ([]byte, error) {
 	packed, err := s.length()
 	if err != nil {
 		return nil, err

@@ -15,11 +15,11 @@ const (
 
 // IsNewerStream reports whether a payload holds a stream in a format of Redis 8.6 or later.
 func IsNewerStream(payload []byte) bool {
-	return len(payload) > 0 && (kind(payload[0]) == kindStream4 || kind(payload[0]) == kindStream5)
+	return len(payload) > 0 && (encodingByte(payload[0]) == kindStream4 || encodingByte(payload[0]) == kindStream5)
 }
 
 // lengths reads a length into each of the numbers.
-func (s *source) lengths(into ...*uint64) (err error) {
+func (s *byteSource) lengths(into ...*uint64) (err error) {
 	for _, n := range into {
 		if *n, err = s.length(); err != nil {
 			return err
@@ -28,7 +28,7 @@ func (s *source) lengths(into ...*uint64) (err error) {
 	return nil
 }
 
-func readOnce(s *source) (*StreamOnce, error) {
+func readOnce(s *byteSource) (*StreamOnce, error) {
 	var o StreamOnce
 	var producers uint64
 	if err := s.lengths(&o.Seconds, &o.Most, &producers); err != nil {
@@ -53,7 +53,7 @@ func readOnce(s *source) (*StreamOnce, error) {
 	return &o, checkDistinct(len(o.Producers), func(i int) []byte { return o.Producers[i].Name })
 }
 
-func readProducer(s *source) (p Producer, err error) {
+func readProducer(s *byteSource) (p Producer, err error) {
 	if p.Name, err = s.string(); err != nil {
 		return p, err
 	}
@@ -79,7 +79,9 @@ func readProducer(s *source) (p Producer, err error) {
 }
 
 // writesOnce reports whether a stream is written in the format of Redis 8.6.
-func (e *encoder) writesOnce(s *StreamValue) bool { return e.plain && s != nil && s.Once != nil }
+func (e *encoder) writesOnce(s *StreamValue) bool {
+	return e.noCompression && s != nil && s.Once != nil
+}
 
 func (e *encoder) once(o *StreamOnce) {
 	e.length(o.Seconds)

@@ -16,24 +16,24 @@ const listWholeMax = 1 << 10
 
 // Writer writes a file. Its memory does not grow with the values.
 type Writer struct {
-	w       io.Writer
-	version int
-	e       encoder
-	sum     uint64
-	db      int
-	err     error // the first error of w
+	w          io.Writer
+	rdbVersion int
+	encoder    encoder
+	checksum   uint64
+	selectedDB int
+	err        error // the first error of w
 }
 
 // NewWriter begins a file. The version is Version or VersionFields. aux holds alternating names and
 // values of Redis' auxiliary fields, such as "redis-ver" and "ctime".
 func NewWriter(w io.Writer, version int, aux ...string) *Writer {
-	out := &Writer{w: w, version: version, db: -1}
-	out.e.drain = out.flush
-	out.e.dst = fmt.Appendf(nil, "%s%04d", magic, version)
+	out := &Writer{w: w, rdbVersion: version, selectedDB: -1}
+	out.encoder.flushDst = out.flush
+	out.encoder.dst = fmt.Appendf(nil, "%s%04d", magic, version)
 	for i := 0; i+1 < len(aux); i += 2 {
-		out.e.dst = append(out.e.dst, byte(opAux))
-		out.e.string([]byte(aux[i]))
-		out.e.string([]byte(aux[i+1]))
+		out.encoder.dst = append(out.encoder.dst, byte(opAux))
+		out.encoder.string([]byte(aux[i]))
+		out.encoder.string([]byte(aux[i+1]))
 	}
 	return out
 }
@@ -42,16 +42,16 @@ func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 // reader allocates memory by them.
 func (w *Writer) Database(db, keys, volatile int) {
 	w.selectDB(db)
-	w.e.dst = append(w.e.dst, byte(opSize))
-	w.e.length(uint64(keys))
-	w.e.length(uint64(volatile))
+	w.encoder.dst = append(w.encoder.dst, byte(opSize))
+	w.encoder.length(uint64(keys))
+	w.encoder.length(uint64(volatile))
 }
 
 func (w *Writer) selectDB(db int) {
-	if db != w.db {
-		w.e.dst = append(w.e.dst, byte(opDB))
-		w.e.length(uint64(db))
-		w.db = db
+	if db != w.selectedDB {
+		w.encoder.dst = append(w.encoder.dst, byte(opDB))
+		w.encoder.length(uint64(db))
+		w.selectedDB = db
 	}
 }
 
@@ -59,44 +59,44 @@ func (w *Writer) selectDB(db int) {
 // version has no encoding for the value; the file is useless then.
 func (w *Writer) Key(k Key) error {
 	kind := kindOf(k.Value)
-	if kind == kindHashTTL && w.version < VersionFields {
+	if kind == kindHashTTL && w.rdbVersion < VersionFields {
 		return fmt.Errorf("key %q has fields with deadlines: %w", k.Name, ErrVersion)
 	}
 	w.selectDB(k.DB)
 	if k.Deadline != 0 {
-		w.e.dst = append(w.e.dst, byte(opDeadline))
-		w.e.fixed(uint64(k.Deadline))
+		w.encoder.dst = append(w.encoder.dst, byte(opDeadline))
+		w.encoder.fixed(uint64(k.Deadline))
 	}
-	w.e.dst = append(w.e.dst, byte(kind))
-	w.e.string(k.Name)
-	w.e.value(k.Value)
-	w.e.spill()
+	w.encoder.dst = append(w.encoder.dst, byte(kind))
+	w.encoder.string(k.Name)
+	w.encoder.value(k.Value)
+	w.encoder.spill()
 	return w.err
 }
 
 // Function adds a library of functions. They come before all keys.
 func (w *Writer) Function(code []byte) error {
-	w.e.dst = append(w.e.dst, byte(opFunction))
-	w.e.string(code)
+	w.encoder.dst = append(w.encoder.dst, byte(opFunction))
+	w.encoder.string(code)
 	return w.err
 }
 
 // Close ends the file. It does not close the underlying writer.
 func (w *Writer) Close() error {
-	w.e.dst = append(w.e.dst, byte(opEnd))
-	sum := checksum(w.sum, w.e.dst)
-	w.e.dst = binary.LittleEndian.AppendUint64(w.e.dst, sum)
+	w.encoder.dst = append(w.encoder.dst, byte(opEnd))
+	sum := checksum(w.checksum, w.encoder.dst)
+	w.encoder.dst = binary.LittleEndian.AppendUint64(w.encoder.dst, sum)
 	w.flush()
 	return w.err
 }
 
 func (w *Writer) flush() {
-	w.sum = checksum(w.sum, w.e.dst)
+	w.checksum = checksum(w.checksum, w.encoder.dst)
 	if w.err == nil {
-		_, w.err = w.w.Write(w.e.dst)
+		_, w.err = w.w.Write(w.encoder.dst)
 	}
-	if w.e.dst = w.e.dst[:0]; cap(w.e.dst) > bufferReuseMax {
-		w.e.dst = nil
+	if w.encoder.dst = w.encoder.dst[:0]; cap(w.encoder.dst) > bufferReuseMax {
+		w.encoder.dst = nil
 	}
 }
 

@@ -179,7 +179,7 @@ func TestCheckedByRedis(t *testing.T) {
 	}
 	w := NewWriter(file, Version, "redis-ver", "7.0.15", "redis-bits", "64", "ctime", "1")
 	for _, k := range keys {
-		if k.DB != w.db {
+		if k.DB != w.selectedDB {
 			w.Database(k.DB, 60, 20)
 		}
 		if err := w.Key(k); err != nil {

@@ -28,7 +28,7 @@ const (
 // zipWidths are the bytes of the numbers whose encodings begin with 0xC0, 0xD0, 0xE0 and 0xF0.
 var zipWidths = [...]int{2, 4, 8, 3}
 
-func readZiplist(b []byte, mem *budget) ([][]byte, error) {
+func readZiplist(b []byte, mem *keyMemoryBudget) ([][]byte, error) {
 	if len(b) < zipHead+1 {
 		return nil, corrupt("a ziplist is cut short")
 	}
@@ -66,28 +66,28 @@ func readZiplist(b []byte, mem *budget) ([][]byte, error) {
 }
 
 // zipItem reads an item whose predecessor has the length before. n is the item's own length.
-func zipItem(b []byte, before int) (it item, n int, err error) {
+func zipItem(b []byte, before int) (it listpackItem, n int, err error) {
 	prev, head := uint64(b[0]), 1
 	switch {
 	case b[0] == zipEnd:
-		return item{}, 0, corrupt("a ziplist ends too early")
+		return listpackItem{}, 0, corrupt("a ziplist ends too early")
 	case b[0] == zipBig:
 		if len(b) < 5 {
-			return item{}, 0, corrupt("an item of a ziplist is cut short")
+			return listpackItem{}, 0, corrupt("an item of a ziplist is cut short")
 		}
 		prev, head = uint64(binary.LittleEndian.Uint32(b[1:])), 5
 	}
 	if prev != uint64(before) {
-		return item{}, 0, corrupt("an item of a ziplist has %d bytes, and %d for the next one", before, prev)
+		return listpackItem{}, 0, corrupt("an item of a ziplist has %d bytes, and %d for the next one", before, prev)
 	}
 	it, n, err = zipBody(b[head:])
 	return it, head + n, err
 }
 
 // zipBody reads an item without the length of the one before.
-func zipBody(b []byte) (it item, n int, err error) {
+func zipBody(b []byte) (it listpackItem, n int, err error) {
 	if len(b) == 0 {
-		return item{}, 0, corrupt("an item of a ziplist is cut short")
+		return listpackItem{}, 0, corrupt("an item of a ziplist is cut short")
 	}
 	var size uint64
 	width := 0
@@ -107,18 +107,18 @@ func zipBody(b []byte) (it item, n int, err error) {
 	case c == 0xfe:
 		width = 1
 	case c > 0xf0 && c < 0xfe:
-		return item{number: int64(c) - 0xf1, isInt: true}, 1, nil
+		return listpackItem{number: int64(c) - 0xf1, isInt: true}, 1, nil
 	default:
-		return item{}, 0, corrupt("no item of a ziplist begins with %#x", c)
+		return listpackItem{}, 0, corrupt("no item of a ziplist begins with %#x", c)
 	}
 	if width > 0 && len(b) > width {
-		return item{number: readLittleEndian(b[1 : 1+width]), isInt: true}, 1 + width, nil
+		return listpackItem{number: readLittleEndian(b[1 : 1+width]), isInt: true}, 1 + width, nil
 	}
 	if n == 0 || uint64(len(b)-n) < size {
-		return item{}, 0, corrupt("an item of a ziplist is cut short")
+		return listpackItem{}, 0, corrupt("an item of a ziplist is cut short")
 	}
 	end := n + int(size)
-	return item{text: b[n:end:end]}, end, nil
+	return listpackItem{text: b[n:end:end]}, end, nil
 }
 
 // readZipmap reads the alternating names and values of a zipmap. Its format is
@@ -127,7 +127,7 @@ func zipBody(b []byte) (it item, n int, err error) {
 //
 // where a pair is the length of its name (a byte, or 0xFE and 4 bytes), the name, the length of the
 // value, the number of unused bytes after the value (1 byte), the value, and those bytes.
-func readZipmap(b []byte, mem *budget) ([][]byte, error) {
+func readZipmap(b []byte, mem *keyMemoryBudget) ([][]byte, error) {
 	if len(b) < 2 || b[len(b)-1] != zipEnd {
 		return nil, corrupt("a zipmap does not end")
 	}

@@ -17,68 +17,68 @@ type AckTimes struct {
 	Longest time.Duration // of the last minutes, including an entry that is still unacknowledged
 }
 
-// ackWatch times one message with entries per follower at a time.
-type ackWatch struct {
-	mu      sync.Mutex
-	term    uint64 // in which this node leads; a new term starts without measurements
-	members map[uint64]*memberAcks
+// ackTimeTracker times one message with entries per follower at a time.
+type ackTimeTracker struct {
+	mu           sync.Mutex
+	term         uint64 // in which this node leads; a new term starts without measurements
+	acksByMember map[uint64]*memberAcks
 }
 
 type memberAcks struct {
-	index   uint64    // the last entry of the message that is being timed; 0 if none is
-	sentAt  time.Time // of that message
-	recent  diskWatch
-	longest diskSave
+	timedEntryIndex uint64    // the last entry of the message that is being timed; 0 if none is
+	sentAt          time.Time // of that message
+	recentAckTimes  saveTimeTracker
+	longestAck      saveTiming
 }
 
 // sent is called for each outgoing message.
-func (w *ackWatch) sent(m *raftpb.Message, now func() time.Time) {
+func (w *ackTimeTracker) sent(m *raftpb.Message, now func() time.Time) {
 	if m.Type != raftpb.Replicate || len(m.Entries) == 0 {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if m.Term != w.term || w.members == nil {
-		w.term, w.members = m.Term, map[uint64]*memberAcks{}
+	if m.Term != w.term || w.acksByMember == nil {
+		w.term, w.acksByMember = m.Term, map[uint64]*memberAcks{}
 	}
-	member := w.members[m.To]
+	member := w.acksByMember[m.To]
 	if member == nil {
 		member = &memberAcks{}
-		w.members[m.To] = member
+		w.acksByMember[m.To] = member
 	}
-	if member.index == 0 {
-		member.index, member.sentAt = m.Entries[len(m.Entries)-1].Index, now()
+	if member.timedEntryIndex == 0 {
+		member.timedEntryIndex, member.sentAt = m.Entries[len(m.Entries)-1].Index, now()
 	}
 }
 
 // acknowledged is called when a member reports that it has the log up to index.
-func (w *ackWatch) acknowledged(node, index uint64, now func() time.Time) {
+func (w *ackTimeTracker) acknowledged(node, index uint64, now func() time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	member := w.members[node]
-	if member == nil || member.index == 0 || index < member.index {
+	member := w.acksByMember[node]
+	if member == nil || member.timedEntryIndex == 0 || index < member.timedEntryIndex {
 		return
 	}
-	ack := diskSave{ended: now()}
-	ack.took, member.index = ack.ended.Sub(member.sentAt), 0
-	member.recent.record(ack)
-	if ack.took >= member.longest.took || ack.ended.Sub(member.longest.ended) > longestAckAgeMax {
-		member.longest = ack
+	ack := saveTiming{endedAt: now()}
+	ack.duration, member.timedEntryIndex = ack.endedAt.Sub(member.sentAt), 0
+	member.recentAckTimes.record(ack)
+	if ack.duration >= member.longestAck.duration || ack.endedAt.Sub(member.longestAck.endedAt) > longestAckAgeMax {
+		member.longestAck = ack
 	}
 }
 
-func (w *ackWatch) times(node, term uint64, now time.Time) (t AckTimes) {
+func (w *ackTimeTracker) times(node, term uint64, now time.Time) (t AckTimes) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	member := w.members[node]
+	member := w.acksByMember[node]
 	if member == nil || term != w.term {
 		return t
 	}
-	t.Median = member.recent.median(now)
-	if now.Sub(member.longest.ended) <= longestAckAgeMax {
-		t.Longest = member.longest.took
+	t.Median = member.recentAckTimes.median(now)
+	if now.Sub(member.longestAck.endedAt) <= longestAckAgeMax {
+		t.Longest = member.longestAck.duration
 	}
-	if member.index != 0 {
+	if member.timedEntryIndex != 0 {
 		t.Longest = max(t.Longest, now.Sub(member.sentAt))
 	}
 	return t
@@ -87,14 +87,14 @@ func (w *ackWatch) times(node, term uint64, now time.Time) (t AckTimes) {
 // AckTimes returns the times of another member. They are unknown unless this node is the leader.
 func (r *Replica) AckTimes(node uint64) AckTimes {
 	leader := r.Leader()
-	if !leader.Known || !leader.Self {
+	if !leader.Known || !leader.IsSelf {
 		return AckTimes{}
 	}
-	return r.acks.times(node, leader.Term, time.Now())
+	return r.ackTimes.times(node, leader.Term, time.Now())
 }
 
 // onProgress is called with the last log index that a member has.
 func (r *Replica) onProgress(node, index uint64) {
 	r.compactor.recordProgress(node, index)
-	r.acks.acknowledged(node, index, time.Now)
+	r.ackTimes.acknowledged(node, index, time.Now)
 }

@@ -9,7 +9,7 @@ import (
 
 func TestAckTimes(t *testing.T) {
 	const ms, node = time.Millisecond, 2
-	var w ackWatch
+	var w ackTimeTracker
 	now, index := time.Unix(1, 0), uint64(0)
 	clock := func() time.Time { return now }
 	send := func(term uint64) {

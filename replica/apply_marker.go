@@ -31,36 +31,37 @@ const (
 	warningWait = 100 * time.Millisecond
 )
 
-// Describer is implemented by machines that can describe an entry to an operator.
-type Describer interface {
+// EntryDescriber is implemented by machines that can describe an entry to an operator.
+type EntryDescriber interface {
 	Describe(entry []byte) string
 }
 
-// applyMarker maintains the file. Only the apply goroutine uses it. The zero value records nothing.
-type applyMarker struct {
-	log      *slog.Logger
-	machine  Describer
-	mapped   []byte
-	suspects [2]uint64 // the file's content at startup
-	retrying uint64    // the suspect that is being applied
+// applyCrashMarker maintains the file. Only the apply goroutine uses it. The zero value records
+// nothing.
+type applyCrashMarker struct {
+	log            *slog.Logger
+	machine        EntryDescriber
+	mappedFile     []byte
+	suspectIndexes [2]uint64 // the file's content at startup
+	retryingIndex  uint64    // the suspect that is being applied
 }
 
 // open maps the file. A node works without it, so an error is only logged.
-func (n *applyMarker) open(o *Options) {
-	machine, ok := o.Machine.(Describer)
+func (n *applyCrashMarker) open(o *Options) {
+	machine, ok := o.Machine.(EntryDescriber)
 	if !ok || o.FS != vfs.Default {
 		return
 	}
-	mapped, err := mapFile(filepath.Join(o.Dir, applyingName), applyingBytes)
+	mapped, err := mapFile(filepath.Join(o.RaftDir, applyingName), applyingBytes)
 	if err != nil {
 		o.Logger.Warn("if a log entry crashes this process, the next startup cannot identify it", "err", err)
 		return
 	}
-	*n = applyMarker{log: o.Logger, machine: machine, mapped: mapped}
-	n.suspects = [2]uint64{
+	*n = applyCrashMarker{log: o.Logger, machine: machine, mappedFile: mapped}
+	n.suspectIndexes = [2]uint64{
 		binary.LittleEndian.Uint64(mapped[applyingCurrentOffset:]), binary.LittleEndian.Uint64(mapped[applyingSuspectOffset:]),
 	}
-	n.store(applyingSuspectOffset, max(n.suspects[0], n.suspects[1]))
+	n.store(applyingSuspectOffset, max(n.suspectIndexes[0], n.suspectIndexes[1]))
 }
 
 func mapFile(path string, size int) ([]byte, error) {
@@ -80,44 +81,44 @@ func mapFile(path string, size int) ([]byte, error) {
 }
 
 // begin records the entry that the machine gets next.
-func (n *applyMarker) begin(index uint64, entry []byte) {
+func (n *applyCrashMarker) begin(index uint64, entry []byte) {
 	n.store(applyingCurrentOffset, index)
-	if index == n.suspects[0] || index == n.suspects[1] {
+	if index == n.suspectIndexes[0] || index == n.suspectIndexes[1] {
 		n.log.Warn("The process ended while it applied this entry, which is now tried again. If it ends or hangs again, see "+
 			"docs/recovery.md",
 			"entry", index, "requests", n.machine.Describe(entry))
-		n.retrying = index
+		n.retryingIndex = index
 		time.Sleep(warningWait)
 	}
 }
 
 // end records that the machine is done with the entries up to last.
-func (n *applyMarker) end(last uint64) {
+func (n *applyCrashMarker) end(last uint64) {
 	n.store(applyingCurrentOffset, 0)
-	if n.retrying != 0 {
-		n.log.Warn("The log goes on behind the entry that was tried again", "entry", n.retrying)
-		n.retrying = 0
+	if n.retryingIndex != 0 {
+		n.log.Warn("The log goes on behind the entry that was tried again", "entry", n.retryingIndex)
+		n.retryingIndex = 0
 	}
-	if newest := max(n.suspects[0], n.suspects[1]); newest != 0 && newest <= last {
-		n.suspects = [2]uint64{}
+	if newest := max(n.suspectIndexes[0], n.suspectIndexes[1]); newest != 0 && newest <= last {
+		n.suspectIndexes = [2]uint64{}
 		n.store(applyingSuspectOffset, 0)
 	}
 }
 
 // store writes an index to the file. On a full disk that may cause a memory fault, and the index is
 // lost.
-func (n *applyMarker) store(at int, index uint64) {
-	if n.mapped == nil {
+func (n *applyCrashMarker) store(at int, index uint64) {
+	if n.mappedFile == nil {
 		return
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() { _ = recover() }()
-	binary.LittleEndian.PutUint64(n.mapped[at:], index)
+	binary.LittleEndian.PutUint64(n.mappedFile[at:], index)
 }
 
-func (n *applyMarker) close() error {
-	if n.mapped == nil {
+func (n *applyCrashMarker) close() error {
+	if n.mappedFile == nil {
 		return nil
 	}
-	return unix.Munmap(n.mapped)
+	return unix.Munmap(n.mappedFile)
 }

@@ -7,12 +7,12 @@ import "github.com/redoubt-db/redoubt/replica/internal/raftlog"
 // raftlog.Log.SetBackgroundSyncer says what the caller must ensure. A nil s turns background syncs
 // off.
 func (r *Replica) SetBackgroundSyncer(s raftlog.Syncer, requestsMin int) error {
-	allowed := func() bool { return r.proposalSize.Load() >= int64(requestsMin) && r.IsSingleNode() }
+	allowed := func() bool { return r.lastProposalRequests.Load() >= int64(requestsMin) && r.IsSingleNode() }
 	return r.raftLog.SetBackgroundSyncer(s, allowed, fatalLogError)
 }
 
 // setProposalSize records how many requests are in the next proposal.
-func (r *Replica) setProposalSize(requests int) { r.proposalSize.Store(int64(requests)) }
+func (r *Replica) setProposalSize(requests int) { r.lastProposalRequests.Store(int64(requests)) }
 
 // Unsynced returns the number of the background sync in progress. It returns false if there is
 // none, or if the sync covers only entries that the machine has not started to apply. Everything
@@ -22,7 +22,7 @@ func (r *Replica) setProposalSize(requests int) { r.proposalSize.Store(int64(req
 //	batch 7 is synced, the machine applies it; batch 8 is being synced: the replies of 7 need not wait for that
 func (r *Replica) Unsynced() (sync uint64, inProgress bool) {
 	sync, first, inProgress := r.raftLog.Unsynced()
-	return sync, inProgress && r.applying.Load() >= first
+	return sync, inProgress && r.applyingIndex.Load() >= first
 }
 
 // Synced reports whether a sync that Unsynced returned has completed. It does not wait, and returns

@@ -11,8 +11,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// backlog keeps a slow member from delaying the others. A member is slow if it applies entries more
-// slowly than they are written, or is installing a snapshot.
+// applyBacklogLimiter keeps a slow member from delaying the others. A member is slow if it applies
+// entries more slowly than they are written, or is installing a snapshot.
 //
 // dragonboat keeps entries in memory until they are applied. When a member has a gigabyte of them,
 // the leader refuses all writes until it has less, and for at least ten election timeouts. So a
@@ -24,23 +24,23 @@ import (
 // The leader sends missing entries, up to a megabyte, for each heartbeat response, and there is a
 // heartbeat for each read that needs confirmation. While those entries would be dropped, only a few
 // heartbeats are answered.
-type backlog struct {
+type applyBacklogLimiter struct {
 	bytesMax uint64
 	// nil until the node is started, or if dragonboat's fields have changed, which
 	// TestSlowMemberStopsNobody detects
-	size       atomic.Pointer[byteCounter]
-	isApplying func() bool // reports whether the machine is applying something
-	recovering atomic.Bool // the member is installing a snapshot
+	inMemoryLogBytes   atomic.Pointer[byteCounter]
+	isApplying         func() bool // reports whether the machine is applying something
+	installingSnapshot atomic.Bool // the member is installing a snapshot
 
-	heartbeatGapMin time.Duration // shorter than the interval of a leader's own heartbeats
-	lastHeartbeat   atomic.Int64  // when the last heartbeat was let through
+	heartbeatGapMin    time.Duration // shorter than the interval of a leader's own heartbeats
+	lastHeartbeatNanos atomic.Int64  // when the last heartbeat was let through
 }
 
 // byteCounter is dragonboat's count of the bytes that it has in memory.
 type byteCounter interface{ Get() uint64 }
 
 // attach finds the counter in a field of dragonboat's node by reflection.
-func (b *backlog) attach(user dragonboat.INodeUser) {
+func (b *applyBacklogLimiter) attach(user dragonboat.INodeUser) {
 	v := reflect.ValueOf(user)
 	for _, name := range []string{"node", "p", "raft", "rl"} {
 		if v.Kind() == reflect.Pointer {
@@ -55,12 +55,12 @@ func (b *backlog) attach(user dragonboat.INodeUser) {
 		return
 	}
 	if size, ok := reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem().Interface().(byteCounter); ok {
-		b.size.Store(&size)
+		b.inMemoryLogBytes.Store(&size)
 	}
 }
 
 // filter removes the messages for which this member has no capacity.
-func (b *backlog) filter(messages []raftpb.Message) []raftpb.Message {
+func (b *applyBacklogLimiter) filter(messages []raftpb.Message) []raftpb.Message {
 	if !b.full() {
 		return messages
 	}
@@ -69,14 +69,14 @@ func (b *backlog) filter(messages []raftpb.Message) []raftpb.Message {
 	})
 }
 
-func (b *backlog) full() bool {
-	size := b.size.Load()
-	return size != nil && (*size).Get() >= b.bytesMax && (b.recovering.Load() || b.isApplying())
+func (b *applyBacklogLimiter) full() bool {
+	size := b.inMemoryLogBytes.Load()
+	return size != nil && (*size).Get() >= b.bytesMax && (b.installingSnapshot.Load() || b.isApplying())
 }
 
 // heartbeatDue reports whether it is time to let a heartbeat through. That is also so if the clock
 // jumped back.
-func (b *backlog) heartbeatDue(now int64) bool {
-	last := b.lastHeartbeat.Load()
-	return (now < last || now-last >= int64(b.heartbeatGapMin)) && b.lastHeartbeat.CompareAndSwap(last, now)
+func (b *applyBacklogLimiter) heartbeatDue(now int64) bool {
+	last := b.lastHeartbeatNanos.Load()
+	return (now < last || now-last >= int64(b.heartbeatGapMin)) && b.lastHeartbeatNanos.CompareAndSwap(last, now)
 }

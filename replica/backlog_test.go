@@ -23,9 +23,9 @@ func TestBacklogRefuses(t *testing.T) {
 		atWork bool
 		left   int
 	}{{99, true, 4}, {100, true, 2}, {101, true, 2}, {101, false, 4}} {
-		b := backlog{bytesMax: 100, heartbeatGapMin: time.Hour, isApplying: func() bool { return c.atWork }}
+		b := applyBacklogLimiter{bytesMax: 100, heartbeatGapMin: time.Hour, isApplying: func() bool { return c.atWork }}
 		size := byteCounter(fixedSize(c.size))
-		b.size.Store(&size)
+		b.inMemoryLogBytes.Store(&size)
 		got := b.filter([]raftpb.Message{
 			{Type: raftpb.Heartbeat}, {Type: raftpb.Replicate}, {Type: raftpb.Heartbeat}, {Type: raftpb.RequestVote},
 		})
@@ -47,7 +47,7 @@ func newTrio(t *testing.T, machines ...Machine) *trio {
 	g := &trio{}
 	for i, m := range machines {
 		o := testOptions(t, m)
-		o.Tick, o.Unapplied = 10*time.Millisecond, 2<<20
+		o.TickInterval, o.UnappliedBytesMax = 10*time.Millisecond, 2<<20
 		g.options = append(g.options, o)
 		if i == 0 {
 			g.replicas = append(g.replicas, mustOpen(t, o))
@@ -127,7 +127,7 @@ func TestSnapshotStopsNobody(t *testing.T) {
 	proposeAll(t, g.replicas[0], large(5))
 	compactAll(t, g.replicas[0])
 	o := g.options[2]
-	o.Join = 0
+	o.JoinGroupID = 0
 	third, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

@@ -2,9 +2,9 @@ package replica
 
 import "time"
 
-// Header is what the batcher knows of a batch. It is part of the entry's bytes,
+// BatchHeader is what the batcher knows of a batch. It is part of the entry's bytes,
 // which Options.Seal builds.
-type Header struct {
+type BatchHeader struct {
 	Node        uint64 // id of the proposing node
 	Incarnation uint64 // of that node, issued through the log
 	Number      uint64 // of the batch in its incarnation, from 1 without a gap
@@ -15,18 +15,18 @@ type Header struct {
 
 // Batch is the content of one log entry. The caller appends to it between Open and Done.
 type Batch[L any] struct {
-	Body     []byte // requests, encoded
-	Requests int    // how many
-	// InlineOps counts operations that run at their position in the batch but have no bytes in the
-	// log: reads and ready replies that arrived while an earlier write of their connection was in
-	// flight. If no write follows, a batch with only such operations is proposed.
-	InlineOps int
-	Local     L    // data that stays on this node, such as the owners of the replies
-	Durable   bool // a quorum must sync the entry before it is committed, even with Options.DeferSyncs
+	EncodedRequests []byte // requests, encoded
+	RequestCount    int    // how many
+	// InlineOpCount counts operations that run at their position in the batch but have no bytes in
+	// the log: reads and ready replies that arrived while an earlier write of their connection was
+	// in flight. If no write follows, a batch with only such operations is proposed.
+	InlineOpCount int
+	LocalState    L    // data that stays on this node, such as the owners of the replies
+	RequiresSync  bool // a quorum must sync the entry before it is committed, even with Options.DeferSyncs
 
-	attempts
-	header        Header
-	entry         []byte        // sealed bytes; they do not change while Raft may have them
+	proposalAttempts
+	header        BatchHeader
+	sealedEntry   []byte        // sealed bytes; they do not change while Raft may have them
 	sealed        bool          // header and entry are valid
 	openedAt      time.Duration // when its first request or inline operation was added
 	sentAt        time.Duration // when it was first proposed
@@ -36,58 +36,58 @@ type Batch[L any] struct {
 	onAttemptDone func(error) // called with the outcome of each attempt; allocated once per Batch
 }
 
-// attempts counts the proposals of the same bytes.
-type attempts struct {
-	outstanding int           // proposals whose outcome is not known yet
-	uncertain   bool          // at least one proposal finished with an unknown outcome
-	retryNow    bool          // propose at once, even if others are outstanding
-	term        uint64        // of the leader that the last proposal was meant for
-	retryAt     time.Duration // earliest time of the next proposal, unless retryNow is set
+// proposalAttempts counts the proposals of the same bytes.
+type proposalAttempts struct {
+	outstandingProposals int           // proposals whose outcome is not known yet
+	hadUnknownOutcome    bool          // at least one proposal finished with an unknown outcome
+	retryNow             bool          // propose at once, even if others are outstanding
+	leaderTerm           uint64        // of the leader that the last proposal was meant for
+	retryAt              time.Duration // earliest time of the next proposal, unless retryNow is set
 }
 
-func (a *attempts) due(now time.Duration) bool {
-	return a.retryNow || a.outstanding == 0 && now >= a.retryAt
+func (a *proposalAttempts) due(now time.Duration) bool {
+	return a.retryNow || a.outstandingProposals == 0 && now >= a.retryAt
 }
 
 // begin counts one more proposal.
-func (a *attempts) begin(term uint64) {
-	a.outstanding++
+func (a *proposalAttempts) begin(term uint64) {
+	a.outstandingProposals++
 	a.retryNow = false
-	a.term = term
+	a.leaderTerm = term
 }
 
 // end records the outcome of a proposal. The next one may be made at retryAt.
-func (a *attempts) end(err error, retryAt time.Duration) {
-	a.outstanding--
+func (a *proposalAttempts) end(err error, retryAt time.Duration) {
+	a.outstandingProposals--
 	a.retryAt = retryAt
 	if err == ErrUnknown {
-		a.uncertain = true
+		a.hadUnknownOutcome = true
 	}
 }
 
 // invalidate forgets the proposals, since the log guarantees that none of them will be applied.
-func (a *attempts) invalidate() { a.uncertain, a.retryNow, a.retryAt = false, true, 0 }
+func (a *proposalAttempts) invalidate() { a.hadUnknownOutcome, a.retryNow, a.retryAt = false, true, 0 }
 
 // abandonError returns the error for clients whose batch is abandoned.
-func (a *attempts) abandonError() error {
-	if a.uncertain || a.outstanding > 0 {
+func (a *proposalAttempts) abandonError() error {
+	if a.hadUnknownOutcome || a.outstandingProposals > 0 {
 		return ErrUnknown
 	}
 	return ErrNotApplied
 }
 
 // empty reports whether nobody waits for the batch.
-func (b *Batch[L]) empty() bool { return b.Requests == 0 && b.InlineOps == 0 }
+func (b *Batch[L]) empty() bool { return b.RequestCount == 0 && b.InlineOpCount == 0 }
 
 // reset empties a batch for its next use.
 func (b *Batch[L]) reset() {
 	var none L
-	if cap(b.Body) > bufferKeepMax {
-		b.Body, b.entry = nil, nil
+	if cap(b.EncodedRequests) > bufferKeepMax {
+		b.EncodedRequests, b.sealedEntry = nil, nil
 	}
-	b.Body, b.entry = b.Body[:0], b.entry[:0]
-	b.Requests, b.InlineOps, b.Local, b.header = 0, 0, none, Header{}
-	b.attempts = attempts{}
-	b.Durable, b.sealed, b.applying, b.decided = false, false, false, false
+	b.EncodedRequests, b.sealedEntry = b.EncodedRequests[:0], b.sealedEntry[:0]
+	b.RequestCount, b.InlineOpCount, b.LocalState, b.header = 0, 0, none, BatchHeader{}
+	b.proposalAttempts = proposalAttempts{}
+	b.RequiresSync, b.sealed, b.applying, b.decided = false, false, false, false
 	b.openedAt, b.sentAt = 0, 0
 }

@@ -38,37 +38,37 @@ var (
 	ErrReplyLost = errors.New("replica: batch applied, replies lost in a snapshot")
 )
 
-// BatcherOptions connect a Batcher to its environment. Seal, Incarnate, Now, Seed and Decided have
-// no defaults.
+// BatcherOptions connect a Batcher to its environment. Seal, EncodeIncarnation, Now, Seed and
+// OnDecided have no defaults.
 type BatcherOptions[L any] struct {
-	Window int // batches in flight; more than one makes batches smaller, and throughput lower
-	// Overlap is the number of requests that are worth a commit of their own. An open batch of that
-	// size does not wait for more requests (see Gather). It may be in flight in addition to Window
-	// others, so that the disk writes it while the machine applies the previous one. A negative
-	// value disables this.
-	Overlap     int
-	MaxBytes    int // of a body, except for a single larger request (see OpenFor)
-	MaxRequests int
+	BatchesInFlightMax int // batches in flight; more than one makes batches smaller, and throughput lower
+	// OverlapRequestsMin is the number of requests that are worth a commit of their own. An open
+	// batch of that size does not wait for more requests (see BatchDelay). It may be in flight in
+	// addition to BatchesInFlightMax others, so that the disk writes it while the machine applies
+	// the previous one. A negative value disables this.
+	OverlapRequestsMin int
+	BatchBytesMax      int // of a body, except for a single larger request (see OpenFor)
+	BatchRequestsMax   int
 
-	// Seal appends the bytes of an entry to dst: the header in the machine's
+	// EncodeEntry appends the bytes of an entry to dst: the header in the machine's
 	// encoding, then the body.
-	Seal func(dst []byte, h Header, body []byte) []byte
-	// Incarnate returns the bytes of an entry that asks the machine for a new
+	EncodeEntry func(dst []byte, h BatchHeader, body []byte) []byte
+	// EncodeIncarnation returns the bytes of an entry that asks the machine for a new
 	// incarnation of node. The machine's owner passes the answer to Incarnated.
-	Incarnate func(node, nonce uint64) []byte
-	Now       func() int64  // this node's estimate of log time, in milliseconds
-	Seed      func() uint64 // random numbers for headers
-	NewLocal  func() L      // creates the Local of a new batch; the zero value by default
-	// Decided is called once per batch when its outcome is known: nil (applied; its replies are in
-	// Local), ErrNotApplied, ErrUnknown or ErrReplyLost. It is called from the apply goroutine or
-	// one of the batcher's, must not block, and must not keep the batch.
-	Decided func(b *Batch[L], err error)
+	EncodeIncarnation func(node, nonce uint64) []byte
+	LogTimeMillis     func() int64  // this node's estimate of log time, in milliseconds
+	RandomSeed        func() uint64 // random numbers for headers
+	NewLocal          func() L      // creates the LocalState of a new batch; the zero value by default
+	// OnDecided is called once per batch when its outcome is known: nil (applied; its replies are
+	// in LocalState), ErrNotApplied, ErrUnknown or ErrReplyLost. It is called from the apply
+	// goroutine or one of the batcher's, must not block, and must not keep the batch.
+	OnDecided func(b *Batch[L], err error)
 
 	WriteTimeout time.Duration // from a batch's first request until it is abandoned
-	Gather       Gather
+	BatchDelay   BatchDelay
 
-	WaitingMax  int    // Busy reports true when this many batches are waiting
-	ApplyLagMax uint64 // Busy reports true when this many entries in this node's log are not applied
+	WaitingBatchesMax   int    // Busy reports true when this many batches are waiting
+	UnappliedEntriesMax uint64 // Busy reports true when this many entries in this node's log are not applied
 }
 
 // Batcher collects the requests of all connections into batches while earlier batches are in
@@ -93,40 +93,40 @@ type Batcher[L any] struct {
 
 	// mu is held between Open and Done. It is the innermost lock of the program: while it is held,
 	// only Now, Seed and NewLocal are called.
-	mu       sync.Mutex
-	open     *Batch[L]
-	waiting  []*Batch[L] // full batches, and those whose proposals were invalidated; in order
-	inFlight []*Batch[L] // in order of their numbers
-	free     []*Batch[L]
-	pumping  bool // a goroutine is in pump, and will check again
-	closed   bool
+	mu              sync.Mutex
+	openBatch       *Batch[L]
+	waitingBatches  []*Batch[L] // full batches, and those whose proposals were invalidated; in order
+	inFlightBatches []*Batch[L] // in order of their numbers
+	freeBatches     []*Batch[L]
+	pumpRunning     bool // a goroutine is in pump, and will check again
+	closed          bool
 
 	incarnation        uint64 // 0: not known
-	number             uint64 // of the batch sealed last
+	lastBatchNumber    uint64 // of the batch sealed last
 	incarnationRequest incarnationRequest
 	leader             Leader
 
-	gather   gatherer
-	withheld struct { // applied batches whose replies wait for a sync of the log
+	batchDelayer batchDelayer
+	awaitingSync struct { // applied batches whose replies wait for a sync of the log
 		requests       int
 		sentAt         time.Duration // when the last of them was proposed
 		backgroundSync bool          // the log was being synced in the background when they were applied
 	}
-	counts       Counts
-	busy         atomic.Bool
-	pace         atomic.Int32
-	ready        chan struct{} // closed with the first incarnation
-	drainWaiters []chan struct{}
-	stop         chan struct{}
-	ticker       sync.WaitGroup
+	stats            BatcherStats
+	busy             atomic.Bool
+	appendPace       atomic.Int32
+	firstIncarnation chan struct{} // closed with the first incarnation
+	drainWaiters     []chan struct{}
+	stop             chan struct{}
+	tickerDone       sync.WaitGroup
 }
 
 // incarnationRequest is the request for a new incarnation, until it is granted.
 type incarnationRequest struct {
-	attempts
-	pending bool
-	nonce   uint64
-	entry   []byte
+	proposalAttempts
+	pending      bool
+	nonce        uint64
+	encodedEntry []byte
 }
 
 // proposer is the part of a replica that a batcher uses. Tests lose and duplicate entries here.
@@ -146,25 +146,25 @@ type proposer interface {
 func NewBatcher[L any](r *Replica, o BatcherOptions[L]) *Batcher[L] {
 	start := time.Now()
 	b := newBatcher(r, o, func() time.Duration { return time.Since(start) + 1 })
-	b.ticker.Go(b.run)
+	b.tickerDone.Go(b.run)
 	return b
 }
 
 func newBatcher[L any](to proposer, o BatcherOptions[L], clock func() time.Duration) *Batcher[L] {
-	orElse(&o.Window, defaultWindow)
-	orElse(&o.Overlap, defaultOverlap)
-	orElse(&o.MaxBytes, defaultBatchBytes)
-	orElse(&o.MaxRequests, defaultRequests)
+	orElse(&o.BatchesInFlightMax, defaultWindow)
+	orElse(&o.OverlapRequestsMin, defaultOverlap)
+	orElse(&o.BatchBytesMax, defaultBatchBytes)
+	orElse(&o.BatchRequestsMax, defaultRequests)
 	orElse(&o.WriteTimeout, defaultWriteTimeout)
-	orElse(&o.WaitingMax, defaultWaitingMax)
-	orElse(&o.ApplyLagMax, defaultApplyLagMax)
+	orElse(&o.WaitingBatchesMax, defaultWaitingMax)
+	orElse(&o.UnappliedEntriesMax, defaultApplyLagMax)
 	if o.NewLocal == nil {
 		o.NewLocal = func() (none L) { return none }
 	}
-	b := &Batcher[L]{o: o, proposer: to, clock: clock, ready: make(chan struct{}), stop: make(chan struct{})}
-	b.gather.init(o.Gather, b.wakeUp)
+	b := &Batcher[L]{o: o, proposer: to, clock: clock, firstIncarnation: make(chan struct{}), stop: make(chan struct{})}
+	b.batchDelayer.init(o.BatchDelay, b.wakeUp)
 	b.mu.Lock()
-	b.open = b.newBatch()
+	b.openBatch = b.newBatch()
 	b.requestIncarnation()
 	b.mu.Unlock()
 	to.onLeader(b.leaderChanged)
@@ -187,19 +187,20 @@ func (b *Batcher[L]) SetWriteTimeout(d time.Duration) {
 // batch, it opens a new one.
 func (b *Batcher[L]) OpenFor(size int) *Batch[L] {
 	b.mu.Lock()
-	o := b.open
-	full := o.Requests >= b.o.MaxRequests || len(o.Body) >= b.o.MaxBytes || len(o.Body)+size > b.o.MaxBytes
+	o := b.openBatch
+	full := o.RequestCount >= b.o.BatchRequestsMax || len(o.EncodedRequests) >= b.o.BatchBytesMax ||
+		len(o.EncodedRequests)+size > b.o.BatchBytesMax
 	if full && !o.empty() {
-		b.waiting = append(b.waiting, o)
-		b.open = b.newBatch()
+		b.waitingBatches = append(b.waitingBatches, o)
+		b.openBatch = b.newBatch()
 	}
-	return b.open
+	return b.openBatch
 }
 
 // Done unlocks the batcher, and proposes batches if that is possible now.
 func (b *Batcher[L]) Done() {
-	if !b.open.empty() && b.open.openedAt == 0 {
-		b.open.openedAt = b.clock()
+	if !b.openBatch.empty() && b.openBatch.openedAt == 0 {
+		b.openBatch.openedAt = b.clock()
 	}
 	if b.closed {
 		b.abandonAll()
@@ -209,17 +210,17 @@ func (b *Batcher[L]) Done() {
 	b.mu.Unlock()
 }
 
-// InFlight returns the Local of a batch of this node that is being applied, so that the machine can
-// put the replies there. From then on only Applied decides the batch. It returns false for a batch
-// without waiting clients, such as one that was proposed before a restart. Only the apply goroutine
-// may call it, and it must call Applied before it finishes that batch.
+// InFlight returns the LocalState of a batch of this node that is being applied, so that the
+// machine can put the replies there. From then on only Applied decides the batch. It returns false
+// for a batch without waiting clients, such as one that was proposed before a restart. Only the
+// apply goroutine may call it, and it must call Applied before it finishes that batch.
 func (b *Batcher[L]) InFlight(incarnation, number uint64) (L, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, f := range b.inFlight {
+	for _, f := range b.inFlightBatches {
 		if f.header.Incarnation == incarnation && f.header.Number == number {
 			f.applying = true
-			return f.Local, true
+			return f.LocalState, true
 		}
 	}
 	var none L
@@ -229,18 +230,18 @@ func (b *Batcher[L]) InFlight(incarnation, number uint64) (L, bool) {
 // Applied proposes the next batch, and then decides the one that InFlight found.
 func (b *Batcher[L]) Applied(number uint64) {
 	b.mu.Lock()
-	i := slices.IndexFunc(b.inFlight, func(f *Batch[L]) bool { return f.applying && f.header.Number == number })
+	i := slices.IndexFunc(b.inFlightBatches, func(f *Batch[L]) bool { return f.applying && f.header.Number == number })
 	if i < 0 {
 		b.mu.Unlock()
 		return
 	}
-	f := b.inFlight[i]
-	b.inFlight = slices.Delete(b.inFlight, i, i+1)
-	b.counts.Batches++
-	b.counts.Requests += uint64(f.Requests)
-	b.withheld.requests += f.Requests
-	b.withheld.sentAt, b.withheld.backgroundSync = f.sentAt, b.proposer.hasUnsyncedApplied()
-	if !b.withheld.backgroundSync {
+	f := b.inFlightBatches[i]
+	b.inFlightBatches = slices.Delete(b.inFlightBatches, i, i+1)
+	b.stats.AppliedBatches++
+	b.stats.AppliedRequests += uint64(f.RequestCount)
+	b.awaitingSync.requests += f.RequestCount
+	b.awaitingSync.sentAt, b.awaitingSync.backgroundSync = f.sentAt, b.proposer.hasUnsyncedApplied()
+	if !b.awaitingSync.backgroundSync {
 		b.repliesReleased()
 	}
 	b.pump()
@@ -254,7 +255,7 @@ func (b *Batcher[L]) Applied(number uint64) {
 func (b *Batcher[L]) Synced() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.withheld.requests > 0 && !b.proposer.hasUnsyncedApplied() {
+	if b.awaitingSync.requests > 0 && !b.proposer.hasUnsyncedApplied() {
 		b.repliesReleased()
 	}
 	b.pump()
@@ -263,13 +264,13 @@ func (b *Batcher[L]) Synced() {
 // repliesReleased makes the gatherer expect the next requests of the clients that now have their
 // replies. The caller holds mu.
 func (b *Batcher[L]) repliesReleased() {
-	n, now := b.withheld.requests, b.clock()
-	b.withheld.requests = 0
-	b.gather.measure(now - b.withheld.sentAt)
-	b.gather.expected = 0
-	if len(b.waiting) == 0 && !b.worthCommit(n+b.open.Requests) {
-		b.gather.backgroundSync = b.withheld.backgroundSync
-		b.gather.begin(n, b.open.Requests, now)
+	n, now := b.awaitingSync.requests, b.clock()
+	b.awaitingSync.requests = 0
+	b.batchDelayer.measure(now - b.awaitingSync.sentAt)
+	b.batchDelayer.expectedRequests = 0
+	if len(b.waitingBatches) == 0 && !b.worthCommit(n+b.openBatch.RequestCount) {
+		b.batchDelayer.syncsInBackground = b.awaitingSync.backgroundSync
+		b.batchDelayer.begin(n, b.openBatch.RequestCount, now)
 	}
 }
 
@@ -288,12 +289,12 @@ func (b *Batcher[L]) Incarnated(nonce, incarnation uint64) {
 	case nonce != b.incarnationRequest.nonce || incarnation == b.incarnation:
 		return
 	}
-	first := b.incarnation == 0 && !stopped(b.ready)
-	b.incarnation, b.number = incarnation, 0
+	first := b.incarnation == 0 && !stopped(b.firstIncarnation)
+	b.incarnation, b.lastBatchNumber = incarnation, 0
 	b.incarnationRequest.pending = false
 	b.requeueInFlight()
 	if first {
-		close(b.ready)
+		close(b.firstIncarnation)
 	}
 	b.pump()
 }
@@ -308,7 +309,7 @@ func (b *Batcher[L]) Recovered(incarnation, number uint64) {
 	b.mu.Lock()
 	var decided []*Batch[L]
 	var outcomes []error
-	b.inFlight = slices.DeleteFunc(b.inFlight, func(f *Batch[L]) bool {
+	b.inFlightBatches = slices.DeleteFunc(b.inFlightBatches, func(f *Batch[L]) bool {
 		var outcome error
 		switch {
 		case f.header.Incarnation != incarnation && f.abandonError() == ErrUnknown:
@@ -333,17 +334,17 @@ func (b *Batcher[L]) Recovered(incarnation, number uint64) {
 
 // Ready is closed once the first incarnation is known: the group has a leader
 // and this node has applied what was committed before that.
-func (b *Batcher[L]) Ready() <-chan struct{} { return b.ready }
+func (b *Batcher[L]) Ready() <-chan struct{} { return b.firstIncarnation }
 
 // Backlog returns the number of requests that wait or are in flight, and their bytes. A server that
 // may not block refuses writes above some limit.
 func (b *Batcher[L]) Backlog() (requests, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, list := range [][]*Batch[L]{b.inFlight, b.waiting, {b.open}} {
+	for _, list := range [][]*Batch[L]{b.inFlightBatches, b.waitingBatches, {b.openBatch}} {
 		for _, x := range list {
-			requests += x.Requests
-			bytes += len(x.Body)
+			requests += x.RequestCount
+			bytes += len(x.EncodedRequests)
 		}
 	}
 	return requests, bytes
@@ -366,27 +367,27 @@ const (
 )
 
 // Pace returns the current pace.
-func (b *Batcher[L]) Pace() Pace { return Pace(b.pace.Load()) }
+func (b *Batcher[L]) Pace() Pace { return Pace(b.appendPace.Load()) }
 
-// Counts are a batcher's counters since it was made.
-type Counts struct {
-	Batches, Requests uint64        // applied
-	Retries           uint64        // proposals of bytes proposed before
-	Abandoned         uint64        // batches decided with ErrUnknown or ErrNotApplied
-	Incarnation       uint64        // the current one
-	Commit            time.Duration // moving average from proposal to applied
+// BatcherStats are a batcher's counters since it was made.
+type BatcherStats struct {
+	AppliedBatches, AppliedRequests uint64        // applied
+	RetriedProposals                uint64        // proposals of bytes proposed before
+	AbandonedBatches                uint64        // batches decided with ErrUnknown or ErrNotApplied
+	Incarnation                     uint64        // the current one
+	CommitLatency                   time.Duration // moving average from proposal to applied
 }
 
 // Counts returns the counts.
-func (b *Batcher[L]) Counts() Counts {
+func (b *Batcher[L]) Counts() BatcherStats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c := b.counts
-	c.Incarnation, c.Commit = b.incarnation, b.gather.commitTime
+	c := b.stats
+	c.Incarnation, c.CommitLatency = b.incarnation, b.batchDelayer.averageCommitTime
 	return c
 }
 
-// SinceProposed returns how long ago a batch was proposed, or 0 if it never was. Only Decided may
+// SinceProposed returns how long ago a batch was proposed, or 0 if it never was. Only OnDecided may
 // call it.
 func (b *Batcher[L]) SinceProposed(batch *Batch[L]) time.Duration {
 	if batch.sentAt == 0 {
@@ -421,10 +422,10 @@ func (b *Batcher[L]) Close() {
 		return
 	}
 	b.closed = true
-	b.gather.stop()
+	b.batchDelayer.stop()
 	close(b.stop)
 	b.abandonAll()
-	b.ticker.Wait()
+	b.tickerDone.Wait()
 }
 
 // abandonAll decides all batches except the one being applied. The caller holds mu, and abandonAll

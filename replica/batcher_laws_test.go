@@ -14,7 +14,8 @@ func TestBatcherLaws(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			chance := rand.New(rand.NewPCG(seed, 1))
 			x := newBench(t, BatcherOptions[*local]{
-				Window: 1 + int(seed%3), MaxBytes: 8, WriteTimeout: time.Duration(1+chance.IntN(50)) * 10 * time.Millisecond,
+				BatchesInFlightMax: 1 + int(seed%3), BatchBytesMax: 8,
+				WriteTimeout: time.Duration(1+chance.IntN(50)) * 10 * time.Millisecond,
 			})
 			x.dedupe = seed%2 == 0
 			x.treat = func() treatment { return treatment(chance.IntN(int(holdLost) + 1)) }

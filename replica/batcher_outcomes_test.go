@@ -88,7 +88,7 @@ func TestBatcherRetriesAfterLeaderChange(t *testing.T) {
 }
 
 func TestBatcherDecidesReceiptsOfASnapshot(t *testing.T) {
-	x := newBench(t, BatcherOptions[*local]{Window: 2})
+	x := newBench(t, BatcherOptions[*local]{BatchesInFlightMax: 2})
 	x.elect(1, true)
 	x.treat = func() treatment { return hold }
 	x.request(1)
@@ -102,7 +102,7 @@ func TestBatcherDecidesReceiptsOfASnapshot(t *testing.T) {
 // halfExpired returns a bench with two requests in flight. The batcher gives the first one up half
 // a second later.
 func halfExpired(t *testing.T, treat treatment) *bench {
-	x := newBench(t, BatcherOptions[*local]{Window: 2, WriteTimeout: time.Second})
+	x := newBench(t, BatcherOptions[*local]{BatchesInFlightMax: 2, WriteTimeout: time.Second})
 	x.elect(1, true)
 	x.treat = func() treatment { return treat }
 	x.request(1)
@@ -140,7 +140,7 @@ func TestBatcherFollowsItsIncarnation(t *testing.T) {
 		x.elect(1, true)
 		x.request(1)
 		x.away = away
-		x.apply(toJSON(message{Claim: 99, Header: Header{Node: 7}})) // from before a restart
+		x.apply(toJSON(message{Claim: 99, Header: BatchHeader{Node: 7}})) // from before a restart
 		if x.away = false; away {
 			x.b.Recovered(x.receipt.incarnation, x.receipt.number)
 		}

@@ -50,7 +50,7 @@ type local struct{ applied bool }
 // message is an entry of the tests.
 type message struct {
 	Claim    uint64 `json:",omitempty"` // nonce
-	Header   Header
+	Header   BatchHeader
 	Requests []int
 }
 
@@ -168,20 +168,20 @@ func newBench(t *testing.T, o BatcherOptions[*local]) *bench {
 	x := &bench{fakeLog: &fakeLog{t: t, bytes: map[[2]uint64]string{}}, now: 1, decided: map[int]error{}}
 	x.treat = func() treatment { return commit }
 	var seed uint64
-	o.Seed = func() uint64 { seed++; return seed }
-	o.Now = func() int64 { return x.now.Milliseconds() }
+	o.RandomSeed = func() uint64 { seed++; return seed }
+	o.LogTimeMillis = func() int64 { return x.now.Milliseconds() }
 	o.NewLocal = func() *local { return &local{} }
-	o.Incarnate = func(node, nonce uint64) []byte { return toJSON(message{Claim: nonce, Header: Header{Node: node}}) }
-	o.Seal = func(dst []byte, h Header, body []byte) []byte {
+	o.EncodeIncarnation = func(node, nonce uint64) []byte { return toJSON(message{Claim: nonce, Header: BatchHeader{Node: node}}) }
+	o.EncodeEntry = func(dst []byte, h BatchHeader, body []byte) []byte {
 		m := message{Header: h}
 		for _, b := range body {
 			m.Requests = append(m.Requests, int(b))
 		}
 		return append(dst, toJSON(m)...)
 	}
-	o.Decided = x.onDecided
-	if o.Gather == (Gather{}) {
-		o.Gather.Fraction = -1
+	o.OnDecided = x.onDecided
+	if o.BatchDelay == (BatchDelay{}) {
+		o.BatchDelay.CommitTimeFraction = -1
 	}
 	x.b = newBatcher(x.fakeLog, o, func() time.Duration { return x.now })
 	return x
@@ -196,10 +196,10 @@ func toJSON(m message) []byte {
 }
 
 func (x *bench) onDecided(b *Batch[*local], err error) {
-	if applied := b.Local.applied; applied != (err == nil) {
+	if applied := b.LocalState.applied; applied != (err == nil) {
 		x.t.Errorf("a batch is decided with %v, and its replies are there: %t", err, applied)
 	}
-	for _, request := range b.Body {
+	for _, request := range b.EncodedRequests {
 		if before, twice := x.decided[int(request)]; twice {
 			x.t.Errorf("request %d is decided with %v after %v", request, err, before)
 		}
@@ -211,8 +211,8 @@ func (x *bench) onDecided(b *Batch[*local], err error) {
 func (x *bench) request(n int) {
 	b := x.b.OpenFor(n)
 	for range n {
-		b.Body = append(b.Body, byte(x.next))
-		b.Requests++
+		b.EncodedRequests = append(b.EncodedRequests, byte(x.next))
+		b.RequestCount++
 		x.next++
 	}
 	x.b.Done()

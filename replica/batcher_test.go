@@ -33,14 +33,14 @@ func TestBatcherGathersWhileInFlight(t *testing.T) {
 func TestBatcherProposesOnlyInlineOps(t *testing.T) {
 	decided := 0
 	x := newBench(t, BatcherOptions[*local]{})
-	x.b.o.Decided = func(b *Batch[*local], err error) {
-		decided += b.InlineOps
+	x.b.o.OnDecided = func(b *Batch[*local], err error) {
+		decided += b.InlineOpCount
 		x.onDecided(b, err)
 	}
 	x.elect(1, true)
 	x.treat = func() treatment { return hold }
 	x.request(1)
-	x.b.Open().InlineOps++
+	x.b.Open().InlineOpCount++
 	x.b.Done()
 	x.release(0, true)
 	if len(x.pending) != 1 {
@@ -59,7 +59,7 @@ func TestBatcherProposesOnlyInlineOps(t *testing.T) {
 }
 
 func TestBatcherBoundsBatches(t *testing.T) {
-	x := newBench(t, BatcherOptions[*local]{MaxBytes: 10, MaxRequests: 4})
+	x := newBench(t, BatcherOptions[*local]{BatchBytesMax: 10, BatchRequestsMax: 4})
 	x.elect(1, true)
 	var counts []int
 	x.treat = func() treatment { return hold }
@@ -92,7 +92,7 @@ func TestLargeBatchHasLonger(t *testing.T) {
 		x := newBench(t, BatcherOptions[*local]{})
 		x.elect(1, true)
 		x.treat = func() treatment { return hold }
-		x.b.o.Seal = func(dst []byte, _ Header, _ []byte) []byte { return append(dst, make([]byte, size)...) }
+		x.b.o.EncodeEntry = func(dst []byte, _ BatchHeader, _ []byte) []byte { return append(dst, make([]byte, size)...) }
 		x.request(1)
 		if got := x.timeout.Truncate(time.Second); got != want {
 			t.Errorf("%d bytes count as lost after %v, want %v", size, got, want)

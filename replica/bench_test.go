@@ -43,25 +43,25 @@ func newPair(t testing.TB, o BatcherOptions[*waiters]) *pair {
 func (p *pair) start(t testing.TB, o BatcherOptions[*waiters]) {
 	ro := testOptions(t, p)
 	if dir := os.Getenv("REPLICA_BENCH_DIR"); dir != "" {
-		ro.Dir = dir
+		ro.RaftDir = dir
 	}
 	p.replica = mustOpen(t, ro)
 	var seed atomic.Uint64
 	seed.Store(uint64(os.Getpid()))
-	o.Seed = func() uint64 { return seed.Add(1) }
-	o.Now = func() int64 { return 0 }
+	o.RandomSeed = func() uint64 { return seed.Add(1) }
+	o.LogTimeMillis = func() int64 { return 0 }
 	o.NewLocal = func() *waiters { return &waiters{} }
-	o.Incarnate = func(node, nonce uint64) []byte {
+	o.EncodeIncarnation = func(node, nonce uint64) []byte {
 		return binary.BigEndian.AppendUint64([]byte{entryClaim}, nonce)
 	}
-	o.Seal = func(dst []byte, h Header, body []byte) []byte {
+	o.EncodeEntry = func(dst []byte, h BatchHeader, body []byte) []byte {
 		dst = append(dst, entryBatch)
 		dst = binary.BigEndian.AppendUint64(dst, h.Incarnation)
 		dst = binary.BigEndian.AppendUint64(dst, h.Number)
 		return append(dst, body...)
 	}
-	o.Decided = func(b *Batch[*waiters], err error) {
-		for _, c := range b.Local.clients {
+	o.OnDecided = func(b *Batch[*waiters], err error) {
+		for _, c := range b.LocalState.clients {
 			c <- err
 		}
 	}
@@ -113,9 +113,9 @@ func (p *pair) write(c chan error, body []byte) error {
 func (p *pair) enqueue(c chan error, body []byte) {
 	b := p.batcher.Load()
 	batch := b.OpenFor(len(body))
-	batch.Body = append(batch.Body, body...)
-	batch.Requests++
-	batch.Local.clients = append(batch.Local.clients, c)
+	batch.EncodedRequests = append(batch.EncodedRequests, body...)
+	batch.RequestCount++
+	batch.LocalState.clients = append(batch.LocalState.clients, c)
 	b.Done()
 }
 
@@ -127,7 +127,9 @@ func BenchmarkPropose(b *testing.B) {
 					continue
 				}
 				b.Run(fmt.Sprintf("clients=%d/gather=%g/window=%d", clients, fraction, window), func(b *testing.B) {
-					benchmarkWrites(b, clients, BatcherOptions[*waiters]{Window: window, Gather: Gather{Fraction: fraction}})
+					benchmarkWrites(b, clients, BatcherOptions[*waiters]{BatchesInFlightMax: window, BatchDelay: BatchDelay{
+						CommitTimeFraction: fraction,
+					}})
 				})
 			}
 		}
@@ -198,7 +200,7 @@ func BenchmarkOverTCP(b *testing.B) {
 	for _, clients := range []int{1, 50} {
 		for _, fraction := range []float64{-1, 0.25, 0.5, 1, 2} {
 			b.Run(fmt.Sprintf("clients=%d/gather=%g", clients, fraction), func(b *testing.B) {
-				benchmarkOverTCP(b, clients, BatcherOptions[*waiters]{Gather: Gather{Fraction: fraction}})
+				benchmarkOverTCP(b, clients, BatcherOptions[*waiters]{BatchDelay: BatchDelay{CommitTimeFraction: fraction}})
 			})
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 // TestBusy: the batcher is busy while too many batches wait, or too many entries are not applied.
 func TestBusy(t *testing.T) {
-	x := newBench(t, BatcherOptions[*local]{WaitingMax: 3, ApplyLagMax: 10, MaxRequests: 2, Overlap: -1})
+	x := newBench(t, BatcherOptions[*local]{WaitingBatchesMax: 3, UnappliedEntriesMax: 10, BatchRequestsMax: 2, OverlapRequestsMin: -1})
 	x.elect(1, true)
 	x.treat = func() treatment { return hold }
 	expect := func(when string, want bool) {

@@ -14,8 +14,8 @@ const (
 	peersMax             = 16                     // further members are always notified at once
 )
 
-// commitDelayer lets followers learn of a commit together with the next entries, while entries
-// follow each other closely.
+// commitNoticeDelayer lets followers learn of a commit together with the next entries, while
+// entries follow each other closely.
 //
 // A leader reports each commit in a separate message, which the followers acknowledge although it
 // has no entries. With 50 clients the next entries, which report the same commit, come a
@@ -28,38 +28,38 @@ const (
 //
 // A follower that has recently forwarded a write or a read of its own clients is notified at once.
 // The next heartbeat makes up for a lost message, as for any other.
-type commitDelayer struct {
-	now  func() time.Time
-	send func(raftpb.Message)
-	wake func(after time.Duration) // schedules one call of sendOverdue
-	stop func()                    // cancels that call
+type commitNoticeDelayer struct {
+	now        func() time.Time
+	send       func(raftpb.Message)
+	startTimer func(after time.Duration) // schedules one call of sendOverdue
+	stopTimer  func()                    // cancels that call
 
-	mu            sync.Mutex
-	peers         []followerState
-	entriesSentAt time.Time // when entries were last sent
-	dense         bool      // those entries closely followed the previous ones
-	armed         bool      // overdue will be called
+	mu                 sync.Mutex
+	followers          []followerState
+	entriesSentAt      time.Time // when entries were last sent
+	entriesAreFrequent bool      // those entries closely followed the previous ones
+	timerArmed         bool      // overdue will be called
 }
 
 // followerState is the leader's knowledge of one follower.
 type followerState struct {
-	node         uint64
-	lastRequest  time.Time
-	delayed      raftpb.Message // a message that reports only a commit
-	delayedSince time.Time      // zero if no message is delayed
+	nodeID              uint64
+	lastRequestAt       time.Time
+	delayedCommitNotice raftpb.Message // a message that reports only a commit
+	delayedSince        time.Time      // zero if no message is delayed
 }
 
-func newCommitDelayer(send func(raftpb.Message)) *commitDelayer {
-	c := &commitDelayer{now: time.Now, send: send}
+func newCommitDelayer(send func(raftpb.Message)) *commitNoticeDelayer {
+	c := &commitNoticeDelayer{now: time.Now, send: send}
 	timer := time.AfterFunc(time.Hour, c.sendOverdue)
 	timer.Stop()
-	c.wake, c.stop = func(after time.Duration) { timer.Reset(after) }, func() { timer.Stop() }
+	c.startTimer, c.stopTimer = func(after time.Duration) { timer.Reset(after) }, func() { timer.Stop() }
 	return c
 }
 
 // delay gets a message that is about to be sent. If the message may wait, delay keeps it and
 // returns true.
-func (c *commitDelayer) delay(m *raftpb.Message) bool {
+func (c *commitNoticeDelayer) delay(m *raftpb.Message) bool {
 	if m.Type != raftpb.Replicate {
 		return false
 	}
@@ -67,54 +67,54 @@ func (c *commitDelayer) delay(m *raftpb.Message) bool {
 	defer c.mu.Unlock()
 	now, f := c.now(), c.followerState(m.To)
 	if len(m.Entries) > 0 {
-		c.dense = now.Sub(c.entriesSentAt) < commitDelayMax
+		c.entriesAreFrequent = now.Sub(c.entriesSentAt) < commitDelayMax
 		c.entriesSentAt = now
 		if f != nil {
 			f.delayedSince = time.Time{}
 		}
 		return false
 	}
-	if f == nil || !c.dense || now.Sub(f.lastRequest) < activeFollowerWindow || now.Sub(c.entriesSentAt) > commitDelayMax {
+	if f == nil || !c.entriesAreFrequent || now.Sub(f.lastRequestAt) < activeFollowerWindow || now.Sub(c.entriesSentAt) > commitDelayMax {
 		return false
 	}
-	f.delayed, f.delayedSince = *m, now
-	if !c.armed {
-		c.armed = true
-		c.wake(commitDelayMax)
+	f.delayedCommitNotice, f.delayedSince = *m, now
+	if !c.timerArmed {
+		c.timerArmed = true
+		c.startTimer(commitDelayMax)
 	}
 	return true
 }
 
 // markActive records that a node has sent this one a request.
-func (c *commitDelayer) markActive(node uint64) {
+func (c *commitNoticeDelayer) markActive(node uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f := c.followerState(node); f != nil {
-		f.lastRequest = c.now()
+		f.lastRequestAt = c.now()
 	}
 }
 
 // followerState returns the state of a follower, or nil if there are too many. The caller holds mu.
-func (c *commitDelayer) followerState(node uint64) *followerState {
-	for i := range c.peers {
-		if c.peers[i].node == node {
-			return &c.peers[i]
+func (c *commitNoticeDelayer) followerState(nodeID uint64) *followerState {
+	for i := range c.followers {
+		if c.followers[i].nodeID == nodeID {
+			return &c.followers[i]
 		}
 	}
-	if len(c.peers) == peersMax {
+	if len(c.followers) == peersMax {
 		return nil
 	}
-	c.peers = append(c.peers, followerState{node: node})
-	return &c.peers[len(c.peers)-1]
+	c.followers = append(c.followers, followerState{nodeID: nodeID})
+	return &c.followers[len(c.followers)-1]
 }
 
 // sendOverdue sends the delayed messages that no entries have superseded in time.
-func (c *commitDelayer) sendOverdue() {
+func (c *commitNoticeDelayer) sendOverdue() {
 	var due []raftpb.Message
 	c.mu.Lock()
 	now, next := c.now(), time.Duration(0)
-	for i := range c.peers {
-		f := &c.peers[i]
+	for i := range c.followers {
+		f := &c.followers[i]
 		if f.delayedSince.IsZero() {
 			continue
 		}
@@ -122,11 +122,11 @@ func (c *commitDelayer) sendOverdue() {
 			next = max(next, left)
 			continue
 		}
-		due = append(due, f.delayed)
+		due = append(due, f.delayedCommitNotice)
 		f.delayedSince = time.Time{}
 	}
-	if c.armed = next > 0; c.armed {
-		c.wake(next)
+	if c.timerArmed = next > 0; c.timerArmed {
+		c.startTimer(next)
 	}
 	c.mu.Unlock()
 	for _, m := range due {

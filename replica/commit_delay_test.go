@@ -14,7 +14,7 @@ func TestCommitDelay(t *testing.T) {
 	var now time.Time
 	var sentLater []raftpb.Message
 	c := newCommitDelayer(func(m raftpb.Message) { sentLater = append(sentLater, m) })
-	c.now, c.wake = func() time.Time { return now }, func(time.Duration) {}
+	c.now, c.startTimer = func() time.Time { return now }, func(time.Duration) {}
 	at := func(d time.Duration) { now = time.Unix(1000, 0).Add(d) }
 	entries := func(to uint64) {
 		t.Helper()
@@ -75,7 +75,7 @@ func TestCommitDelay(t *testing.T) {
 // TestCommitDelayWithManyMembers checks that members beyond the limit are notified at once.
 func TestCommitDelayWithManyMembers(t *testing.T) {
 	c := newCommitDelayer(func(raftpb.Message) {})
-	c.now, c.wake = func() time.Time { return time.Unix(1000, 0) }, func(time.Duration) {}
+	c.now, c.startTimer = func() time.Time { return time.Unix(1000, 0) }, func(time.Duration) {}
 	for node := range uint64(2 * peersMax) {
 		for range 2 {
 			c.delay(&raftpb.Message{Type: raftpb.Replicate, To: node, Entries: make([]raftpb.Entry, 1)})

@@ -25,33 +25,35 @@ const (
 // is still pending, for example while another is being sent to a member.
 var errSnapshotSkipped = errors.New("replica: dragonboat passed the snapshot over")
 
-// compactor bounds the log. dragonboat counts entries, but ours range from a hundred bytes to half
-// a gigabyte, so the compactor counts bytes. When enough were applied, it flushes the machine and
-// asks dragonboat for a snapshot. For an on-disk machine that only records the index, without data.
-// Then dragonboat truncates the log before it.
-type compactor struct {
-	r        *Replica
-	wake     chan struct{}
-	requests chan chan error
-	freeDisk func() uint64 // free bytes on the disk
+// logCompactor bounds the log. dragonboat counts entries, but ours range from a hundred bytes to
+// half a gigabyte, so the compactor counts bytes. When enough were applied, it flushes the machine
+// and asks dragonboat for a snapshot. For an on-disk machine that only records the index, without
+// data. Then dragonboat truncates the log before it.
+type logCompactor struct {
+	replica         *Replica
+	wake            chan struct{}
+	compactRequests chan chan error
+	freeDiskBytes   func() uint64 // free bytes on the disk
 
-	mu                sync.Mutex
-	total             uint64 // bytes applied since startup
-	totalAtCompaction uint64 // total at the last compaction
-	wakeSent          bool   // wake was sent for the bytes since then; after a failure the next attempt waits for CompactEvery
-	marks             []mark // ascending; where in the log the last KeepBytes begin
-	retention         logRetention
+	mu                    sync.Mutex
+	appliedBytes          uint64 // bytes applied since startup
+	bytesAtLastCompaction uint64 // total at the last compaction
+	// wake was sent for the bytes since then; after a failure the next attempt waits for
+	// CompactInterval
+	wakeSent  bool
+	sizeMarks []logSizeMark // ascending; where in the log the last RetainedLogBytesMax begin
+	retention logRetention
 }
 
-type mark struct{ index, total uint64 }
+type logSizeMark struct{ logIndex, appliedBytes uint64 }
 
-func newCompactor(r *Replica) *compactor {
-	return &compactor{r: r, wake: make(chan struct{}, 1), requests: make(chan chan error), freeDisk: r.freeDisk}
+func newCompactor(r *Replica) *logCompactor {
+	return &logCompactor{replica: r, wake: make(chan struct{}, 1), compactRequests: make(chan chan error), freeDiskBytes: r.freeDisk}
 }
 
 // freeDisk returns no limit if the file system does not report one.
 func (r *Replica) freeDisk() uint64 {
-	usage, err := r.opts.FS.GetDiskUsage(r.opts.Dir)
+	usage, err := r.opts.FS.GetDiskUsage(r.opts.RaftDir)
 	if err != nil {
 		return math.MaxUint64
 	}
@@ -59,20 +61,20 @@ func (r *Replica) freeDisk() uint64 {
 }
 
 // appliedBatch is called after every batch by the goroutine that applies it.
-func (c *compactor) appliedBatch(last uint64, bytes int) {
+func (c *logCompactor) appliedBatch(last uint64, bytes int) {
 	c.mu.Lock()
-	before := c.total
-	c.total += uint64(bytes)
-	if before/markEvery != c.total/markEvery {
-		c.marks = append(c.marks, mark{last, c.total})
+	before := c.appliedBytes
+	c.appliedBytes += uint64(bytes)
+	if before/markEvery != c.appliedBytes/markEvery {
+		c.sizeMarks = append(c.sizeMarks, logSizeMark{last, c.appliedBytes})
 	}
 	c.wakeIfDue()
 	c.mu.Unlock()
 }
 
 // wakeIfDue wakes the compactor if enough was applied. The caller holds mu.
-func (c *compactor) wakeIfDue() {
-	if c.wakeSent || c.total-c.totalAtCompaction < c.r.opts.CompactBytes {
+func (c *logCompactor) wakeIfDue() {
+	if c.wakeSent || c.appliedBytes-c.bytesAtLastCompaction < c.replica.opts.CompactAfterBytes {
 		return
 	}
 	c.wakeSent = true
@@ -87,7 +89,7 @@ func (c *compactor) wakeIfDue() {
 func (r *Replica) Snapshot() error {
 	answer := make(chan error, 1)
 	select {
-	case r.compactor.requests <- answer:
+	case r.compactor.compactRequests <- answer:
 	case <-r.stop:
 		return ErrClosed
 	}
@@ -99,16 +101,16 @@ func (r *Replica) Snapshot() error {
 	}
 }
 
-func (c *compactor) run() {
-	every := time.NewTicker(c.r.opts.CompactEvery)
+func (c *logCompactor) run() {
+	every := time.NewTicker(c.replica.opts.CompactInterval)
 	defer every.Stop()
 	forcePending := false // a compaction that should have removed entries which members may need has failed
 	for {
 		var answer chan error
 		select {
-		case <-c.r.stop:
+		case <-c.replica.stop:
 			return
-		case answer = <-c.requests:
+		case answer = <-c.compactRequests:
 		case <-c.wake:
 		case <-every.C:
 			if !c.grown() {
@@ -124,23 +126,23 @@ func (c *compactor) run() {
 		if answer != nil {
 			answer <- err
 		} else if err != nil && !errors.Is(err, ErrClosed) {
-			c.r.log.Warn("the Raft log was not compacted; it grows until the next attempt", "err", err)
+			c.replica.log.Warn("the Raft log was not compacted; it grows until the next attempt", "err", err)
 		}
 	}
 }
 
-func (c *compactor) grown() bool {
+func (c *logCompactor) grown() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.total > c.totalAtCompaction
+	return c.appliedBytes > c.bytesAtLastCompaction
 }
 
-func (c *compactor) compact(all bool) error {
+func (c *logCompactor) compact(all bool) error {
 	if err := c.flush(); err != nil {
 		return err
 	}
 	total, option := c.plan(all)
-	state, err := c.r.nodeHost.RequestSnapshot(shardID, option, c.r.raftTimeout(compactTimeout))
+	state, err := c.replica.nodeHost.RequestSnapshot(shardID, option, c.replica.raftTimeout(compactTimeout))
 	if err != nil {
 		return err
 	}
@@ -148,15 +150,15 @@ func (c *compactor) compact(all bool) error {
 		return err
 	}
 	c.mu.Lock()
-	c.totalAtCompaction, c.wakeSent = total, false
+	c.bytesAtLastCompaction, c.wakeSent = total, false
 	c.wakeIfDue()
 	c.mu.Unlock()
 	return err
 }
 
 // flush makes the machine write its memory to disk. The machine can apply entries meanwhile.
-func (c *compactor) flush() error {
-	flusher, ok := c.r.opts.Machine.(Flusher)
+func (c *logCompactor) flush() error {
+	flusher, ok := c.replica.opts.Machine.(Flusher)
 	if !ok {
 		return nil
 	}
@@ -167,14 +169,14 @@ func (c *compactor) flush() error {
 	select {
 	case <-flushed:
 		return nil
-	case <-c.r.stop:
+	case <-c.replica.stop:
 		return ErrClosed
 	}
 }
 
 // plan returns the bytes applied so far, and how much of the log to remove. If all is true, that
 // includes entries that members need.
-func (c *compactor) plan(all bool) (total uint64, option dragonboat.SnapshotOption) {
+func (c *logCompactor) plan(all bool) (total uint64, option dragonboat.SnapshotOption) {
 	needed := uint64(math.MaxUint64)
 	if !all {
 		needed = c.firstNeededIndex()
@@ -182,23 +184,24 @@ func (c *compactor) plan(all bool) (total uint64, option dragonboat.SnapshotOpti
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	drop := 0
-	for drop < len(c.marks) && c.total-c.marks[drop].total >= c.r.opts.KeepBytes && c.marks[drop].index < needed {
+	for drop < len(c.sizeMarks) && c.appliedBytes-c.sizeMarks[drop].appliedBytes >= c.replica.opts.RetainedLogBytesMax &&
+		c.sizeMarks[drop].logIndex < needed {
 		drop++
 	}
 	option.OverrideCompactionOverhead = true
 	switch {
 	case drop > 0:
-		option.CompactionIndex = c.marks[drop-1].index
-		c.marks = append(c.marks[:0], c.marks[drop-1:]...)
+		option.CompactionIndex = c.sizeMarks[drop-1].logIndex
+		c.sizeMarks = append(c.sizeMarks[:0], c.sizeMarks[drop-1:]...)
 	case needed < math.MaxUint64:
 		option.CompactionOverhead = math.MaxUint64
 	default:
-		option.CompactionOverhead = restartKeepMax // less than KeepBytes in all: nothing to drop
+		option.CompactionOverhead = restartKeepMax // less than RetainedLogBytesMax in all: nothing to drop
 	}
-	return c.total, option
+	return c.appliedBytes, option
 }
 
-func (c *compactor) await(state *dragonboat.RequestState) error {
+func (c *logCompactor) await(state *dragonboat.RequestState) error {
 	timeout := time.NewTimer(compactTimeout)
 	defer timeout.Stop()
 	select {
@@ -213,7 +216,7 @@ func (c *compactor) await(state *dragonboat.RequestState) error {
 		}
 	case <-timeout.C:
 		return errors.New("replica: the snapshot took too long")
-	case <-c.r.stop:
+	case <-c.replica.stop:
 		return ErrClosed
 	}
 }

@@ -21,34 +21,35 @@ const (
 	deferringVotersMin = 3
 )
 
-// syncPolicy decides when a member with Options.DeferSyncs may acknowledge entries before it has
-// synced them. Safety does not depend on it (see lostTail), but availability does: a group stops
-// if a majority crashes while deferring. So members defer only while all voters are healthy, and
-// sync every write as soon as one is missing. Then a second crash, a moment later, loses nothing.
+// deferredSyncPolicy decides when a member with Options.DeferSyncs may acknowledge entries before
+// it has synced them. Safety does not depend on it (see lostEntriesGuard), but availability does: a
+// group stops if a majority crashes while deferring. So members defer only while all voters are
+// healthy, and sync every write as soon as one is missing. Then a second crash, a moment later,
+// loses nothing.
 //
 // The leader tells its followers in the Reject field of its heartbeats, which Raft does not use.
 // Older versions never set it, so their followers sync every write.
-type syncPolicy struct {
-	self   uint64
-	window time.Duration // see missedHeartbeatsMax
-	now    func() time.Time
+type deferredSyncPolicy struct {
+	selfID     uint64
+	silenceMax time.Duration // see missedHeartbeatsMax
+	now        func() time.Time
 
 	active atomic.Bool // set by StartDeferringSyncs
 
-	mu             sync.Mutex
-	voters         []uint64
-	lastResponse   map[uint64]time.Time // from each voter that is not recovering
-	permittedUntil time.Time
+	mu                  sync.Mutex
+	voters              []uint64
+	lastResponseByVoter map[uint64]time.Time // from each voter that is not recovering
+	mayDeferUntil       time.Time
 }
 
-func (p *syncPolicy) setVoters(voters []uint64) {
+func (p *deferredSyncPolicy) setVoters(voters []uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.voters = voters
 }
 
 // beforeSend adds the leader's permission to a heartbeat.
-func (p *syncPolicy) beforeSend(m *raftpb.Message) {
+func (p *deferredSyncPolicy) beforeSend(m *raftpb.Message) {
 	if m.Type != raftpb.Heartbeat || !p.active.Load() {
 		return
 	}
@@ -59,7 +60,7 @@ func (p *syncPolicy) beforeSend(m *raftpb.Message) {
 }
 
 // onReceive records permissions from the leader, and signs of life from its followers.
-func (p *syncPolicy) onReceive(m *raftpb.Message) {
+func (p *deferredSyncPolicy) onReceive(m *raftpb.Message) {
 	if m.Type != raftpb.Heartbeat && m.Type != raftpb.HeartbeatResp || !p.active.Load() {
 		return
 	}
@@ -68,25 +69,25 @@ func (p *syncPolicy) onReceive(m *raftpb.Message) {
 	switch {
 	case m.Type == raftpb.Heartbeat:
 		p.permit(m.Reject)
-	case m.Reject: // see lostTail.beforeSend
-		delete(p.lastResponse, m.From)
+	case m.Reject: // see lostEntriesGuard.beforeSend
+		delete(p.lastResponseByVoter, m.From)
 	case slices.Contains(p.voters, m.From):
-		p.lastResponse[m.From] = p.now()
+		p.lastResponseByVoter[m.From] = p.now()
 	}
 }
 
 // permit requires mu.
-func (p *syncPolicy) permit(permitted bool) {
-	if p.permittedUntil = (time.Time{}); permitted {
-		p.permittedUntil = p.now().Add(p.window)
+func (p *deferredSyncPolicy) permit(permitted bool) {
+	if p.mayDeferUntil = (time.Time{}); permitted {
+		p.mayDeferUntil = p.now().Add(p.silenceMax)
 	}
 }
 
 // healthyPeers returns the other voters that answer this leader. It requires mu.
-func (p *syncPolicy) healthyPeers() (peers []uint64) {
+func (p *deferredSyncPolicy) healthyPeers() (peers []uint64) {
 	now := p.now()
 	for _, node := range p.voters {
-		if node != p.self && now.Sub(p.lastResponse[node]) < p.window {
+		if node != p.selfID && now.Sub(p.lastResponseByVoter[node]) < p.silenceMax {
 			peers = append(peers, node)
 		}
 	}
@@ -94,7 +95,7 @@ func (p *syncPolicy) healthyPeers() (peers []uint64) {
 }
 
 // successor returns a healthy voter other than the given one, or 0.
-func (p *syncPolicy) successor(except uint64) uint64 {
+func (p *deferredSyncPolicy) successor(except uint64) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, node := range p.healthyPeers() {
@@ -105,10 +106,10 @@ func (p *syncPolicy) successor(except uint64) uint64 {
 	return 0
 }
 
-func (p *syncPolicy) permitted() bool {
+func (p *deferredSyncPolicy) permitted() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.now().Before(p.permittedUntil) && slices.Contains(p.voters, p.self)
+	return p.now().Before(p.mayDeferUntil) && slices.Contains(p.voters, p.selfID)
 }
 
 // StartDeferringSyncs puts Options.DeferSyncs into effect. From then on the machine must call
@@ -128,7 +129,7 @@ func (r *Replica) StartDeferringSyncs() {
 func (r *Replica) DefersSyncs() bool { return r.raftLog.DefersSyncs() }
 
 func (r *Replica) mayDeferSyncs() bool {
-	return r.syncPolicy.active.Load() && !r.lostTail.recovering() && (r.IsSingleNode() || r.syncPolicy.permitted())
+	return r.syncPolicy.active.Load() && !r.lostEntriesGuard.recovering() && (r.IsSingleNode() || r.syncPolicy.permitted())
 }
 
 func (r *Replica) syncPeriodically() {

@@ -21,28 +21,28 @@ func (r *Replica) hookSend() {
 	if err != nil {
 		return
 	}
-	r.ticker.attach(user, r.id.node, r.opts.Tick)
+	r.ticker.attach(user, r.identity.nodeID, r.opts.TickInterval)
 	send, ok := sendFunc(user)
 	if !ok {
 		return
 	}
 	viaDragonboat := *send
 	sendNow := func(m raftpb.Message) {
-		if !r.wire.Send(&m) {
+		if !r.wireTransport.Send(&m) {
 			viaDragonboat(m)
 		}
 	}
 	r.commitDelayer.send = func(m raftpb.Message) {
-		r.calls.RLock()
-		defer r.calls.RUnlock()
-		if !r.calls.closed {
+		r.raftCallGate.RLock()
+		defer r.raftCallGate.RUnlock()
+		if !r.raftCallGate.closed {
 			sendNow(m)
 		}
 	}
-	r.tracker.hook(r, user, viaDragonboat)
-	r.send = func(m raftpb.Message) {
-		r.acks.sent(&m, time.Now)
-		if r.tracker.Sending(&m) && !r.commitDelayer.delay(&m) {
+	r.readTracker.hook(r, user, viaDragonboat)
+	r.sendMessage = func(m raftpb.Message) {
+		r.ackTimes.sent(&m, time.Now)
+		if r.readTracker.Sending(&m) && !r.commitDelayer.delay(&m) {
 			sendNow(m)
 		}
 	}
@@ -50,13 +50,13 @@ func (r *Replica) hookSend() {
 	*send = func(m raftpb.Message) {
 		r.singleNode.beforeSend(r.awaitSync)
 		r.ticker.wake()
-		r.lostTail.beforeSend(&m)
+		r.lostEntriesGuard.beforeSend(&m)
 		r.syncPolicy.beforeSend(&m)
 		if m.Type == raftpb.InstallSnapshot {
 			r.compactor.retainFor(m.To)
 		}
 		if !r.saveBarrier.delay(&m) {
-			r.send(m)
+			r.sendMessage(m)
 		}
 	}
 }
@@ -64,13 +64,13 @@ func (r *Replica) hookSend() {
 // onSaved is called with the updates that the Raft log has written to disk.
 func (r *Replica) onSaved(updates []raftpb.Update) {
 	for i := range updates {
-		r.tracker.Saved(&updates[i])
+		r.readTracker.Saved(&updates[i])
 	}
-	if r.lostTail.onSaved(updates) {
+	if r.lostEntriesGuard.onSaved(updates) {
 		r.log.Info("This node has recovered from the crash of its machine")
 	}
 	for _, m := range r.saveBarrier.release(updates) {
-		r.send(m)
+		r.sendMessage(m)
 	}
 }
 
@@ -92,7 +92,7 @@ func sendFunc(user dragonboat.INodeUser) (*func(raftpb.Message), bool) {
 }
 
 // Messages counts the messages from other members.
-func (r *Replica) Messages() int64 { return r.wire.Received() }
+func (r *Replica) Messages() int64 { return r.wireTransport.Received() }
 
 // Bytes returns how many bytes this node has received from the other members, and sent to them.
-func (r *Replica) Bytes() (in, out int64) { return r.wire.Bytes() }
+func (r *Replica) Bytes() (in, out int64) { return r.wireTransport.Bytes() }

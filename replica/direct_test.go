@@ -11,7 +11,7 @@ import (
 func TestMessagesAreSentDirectly(t *testing.T) {
 	r := mustOpen(t, testOptions(t, newCounting()))
 	proposeAll(t, r, numbers(1))
-	send, ok := sendFunc(r.user)
+	send, ok := sendFunc(r.nodeUser)
 	if !ok {
 		t.Fatal("dragonboat's node has no function to send messages by")
 	}

@@ -15,34 +15,34 @@ const (
 	diskSampleAgeMax = 10 * time.Second
 )
 
-// diskWatch measures how long it takes to save entries on this node's disk.
-type diskWatch struct {
-	mu    sync.Mutex
-	saves [diskSamples]diskSave // the latest
-	next  int
+// saveTimeTracker measures how long it takes to save entries on this node's disk.
+type saveTimeTracker struct {
+	mu            sync.Mutex
+	recentSaves   [diskSamples]saveTiming // the latest
+	nextSaveIndex int
 }
 
-type diskSave struct {
-	ended time.Time
-	took  time.Duration
+type saveTiming struct {
+	endedAt  time.Time
+	duration time.Duration
 }
 
-func (w *diskWatch) record(s diskSave) {
+func (w *saveTimeTracker) record(s saveTiming) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.saves[w.next] = s
-	w.next = (w.next + 1) % len(w.saves)
+	w.recentSaves[w.nextSaveIndex] = s
+	w.nextSaveIndex = (w.nextSaveIndex + 1) % len(w.recentSaves)
 }
 
 // median returns the median duration of the saves of the last seconds, or 0 if there were too few.
 // The median ignores single slow saves.
-func (w *diskWatch) median(now time.Time) time.Duration {
+func (w *saveTimeTracker) median(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var took []time.Duration
-	for _, s := range w.saves {
-		if s.took > 0 && now.Sub(s.ended) < diskSampleAgeMax {
-			took = append(took, s.took)
+	for _, s := range w.recentSaves {
+		if s.duration > 0 && now.Sub(s.endedAt) < diskSampleAgeMax {
+			took = append(took, s.duration)
 		}
 	}
 	if len(took) < diskSamplesMin {
@@ -54,25 +54,25 @@ func (w *diskWatch) median(now time.Time) time.Duration {
 
 // DiskTime returns how long it recently took to save a batch of entries on this node's disk, or 0
 // if there were too few. Any goroutine may call it.
-func (r *Replica) DiskTime() time.Duration { return r.disk.median(time.Now()) }
+func (r *Replica) DiskTime() time.Duration { return r.diskSaveTimes.median(time.Now()) }
 
-// watchedLog reports saves of entries to a diskWatch, and all saves to a callback.
-type watchedLog struct {
+// timedLog reports saves of entries to a saveTimeTracker, and all saves to a callback.
+type timedLog struct {
 	raftio.ILogDB
-	watch *diskWatch
-	saved func([]pb.Update)
+	saveTimes *saveTimeTracker
+	onSaved   func([]pb.Update)
 }
 
 // SaveRaftState is called by dragonboat.
-func (l *watchedLog) SaveRaftState(updates []pb.Update, worker uint64) error {
+func (l *timedLog) SaveRaftState(updates []pb.Update, worker uint64) error {
 	err := l.save(updates, worker)
 	if err == nil {
-		l.saved(updates)
+		l.onSaved(updates)
 	}
 	return err
 }
 
-func (l *watchedLog) save(updates []pb.Update, worker uint64) error {
+func (l *timedLog) save(updates []pb.Update, worker uint64) error {
 	entries := false
 	for i := range updates {
 		entries = entries || len(updates[i].EntriesToSave) > 0
@@ -83,6 +83,6 @@ func (l *watchedLog) save(updates []pb.Update, worker uint64) error {
 	start := time.Now()
 	err := l.ILogDB.SaveRaftState(updates, worker)
 	ended := time.Now()
-	l.watch.record(diskSave{ended, ended.Sub(start)})
+	l.saveTimes.record(saveTiming{ended, ended.Sub(start)})
 	return err
 }

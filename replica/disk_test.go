@@ -7,12 +7,12 @@ import (
 
 func TestDiskWatch(t *testing.T) {
 	start := time.Unix(1000, 0)
-	var w diskWatch
+	var w saveTimeTracker
 	at := start
 	save := func(n int, took time.Duration) {
 		for range n {
 			at = at.Add(took)
-			w.record(diskSave{at, took})
+			w.record(saveTiming{at, took})
 		}
 	}
 	want := func(now time.Time, want time.Duration) {

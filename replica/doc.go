@@ -18,7 +18,7 @@
 //
 //	local, ok := batcher.InFlight(incarnation, number) // the machine applies it
 //	...                                                // replies go to local, if ok
-//	batcher.Applied(number)                            // now Decided is called
+//	batcher.Applied(number)                            // now OnDecided is called
 //
 //	rep.ReadIndex(func(err error) { ... }) // reads, once per event loop iteration
 //
@@ -37,10 +37,10 @@
 //
 // dragonboat has its own goroutines, from Open to Close. One steps Raft and waits for the disk. One
 // applies: it calls Machine and Batcher.Decided and, in a group of one, proposes the next batch.
-// One reports leader changes, through OnLeader.
+// One reports leader changes, through OnLeaderChange.
 //
 // Locks, outermost first: nothing outside the batcher is called with Batcher.mu held, except as its
-// comment says. Replica.calls (shared) is held around single calls into dragonboat.
+// comment says. Replica.raftCallGate (shared) is held around single calls into dragonboat.
 //
 // # On disk
 //

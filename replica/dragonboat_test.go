@@ -23,7 +23,7 @@ func TestEntrySliceIsSmall(t *testing.T) {
 // TestLoneVoterLeadsAtOnce uses an election timeout that is longer than the test.
 func TestLoneVoterLeadsAtOnce(t *testing.T) {
 	o := testOptions(t, newCounting())
-	o.Tick, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 100_000
+	o.TickInterval, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 100_000
 	for range 2 {
 		start := time.Now()
 		r := mustOpen(t, o)

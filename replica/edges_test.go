@@ -14,7 +14,7 @@ import (
 // TestOwnDiskKeepsOrder checks that all messages after one that waits for the disk wait too.
 // Otherwise a member would get them out of order.
 func TestOwnDiskKeepsOrder(t *testing.T) {
-	d := saveBarrier{saved: 5}
+	d := saveBeforeSendBarrier{savedIndex: 5}
 	for i, c := range []struct {
 		message raftpb.Message
 		waits   bool

@@ -21,11 +21,11 @@ const soleVoterAttemptsMax = 100 // attempts, one per tick, before a sole voter 
 // jumps. dragonboat has no API for it, so this uses a field of its node. If a newer dragonboat has
 // other fields, startup takes longer, and TestLoneVoterLeadsAtOnce fails.
 func (r *Replica) electSoleVoter() {
-	messages, ok := messageQueue(r.user)
+	messages, ok := messageQueue(r.nodeUser)
 	if !ok {
 		return
 	}
-	tick := time.NewTicker(r.opts.Tick)
+	tick := time.NewTicker(r.opts.TickInterval)
 	defer tick.Stop()
 	for range soleVoterAttemptsMax {
 		select {
@@ -37,7 +37,7 @@ func (r *Replica) electSoleVoter() {
 			return
 		}
 		if r.isSoleMember() {
-			messages.Add(raftpb.Message{Type: raftpb.TimeoutNow, ShardID: shardID, From: r.id.node, To: r.id.node})
+			messages.Add(raftpb.Message{Type: raftpb.TimeoutNow, ShardID: shardID, From: r.identity.nodeID, To: r.identity.nodeID})
 		}
 	}
 }
@@ -47,25 +47,25 @@ func (r *Replica) electSoleVoter() {
 // sees that while it replays them. It must have applied its whole log, since only an entry in that
 // log can add a node to a group of one.
 func (r *Replica) isSoleMember() bool {
-	applied, ok := appliedByRaft(r.user)
+	applied, ok := appliedByRaft(r.nodeUser)
 	log, err := r.nodeHost.GetLogReader(shardID)
 	if !ok || err != nil {
 		return false
 	}
 	_, last := log.GetRange()
-	return isSoleMember(r.id.node, applied, last, r.Membership())
+	return isSoleMember(r.identity.nodeID, applied, last, r.Membership())
 }
 
 func isSoleMember(node, applied, last uint64, m Membership) bool {
 	return applied == last && len(m.Learners) == 0 && slices.Equal(m.Voters, []uint64{node})
 }
 
-// inbox is dragonboat's queue of messages to a node.
-type inbox interface {
+// raftMessageQueue is dragonboat's queue of messages to a node.
+type raftMessageQueue interface {
 	Add(raftpb.Message) (added, closed bool)
 }
 
-func messageQueue(user dragonboat.INodeUser) (inbox, bool) {
+func messageQueue(user dragonboat.INodeUser) (raftMessageQueue, bool) {
 	v := reflect.ValueOf(user)
 	for _, name := range []string{"node", "mq"} {
 		if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
@@ -76,6 +76,6 @@ func messageQueue(user dragonboat.INodeUser) (inbox, bool) {
 	if !v.IsValid() || !v.CanAddr() {
 		return nil, false
 	}
-	messages, ok := reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem().Interface().(inbox)
+	messages, ok := reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem().Interface().(raftMessageQueue)
 	return messages, ok
 }

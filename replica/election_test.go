@@ -62,13 +62,13 @@ func TestOneOfThreeDoesNotLead(t *testing.T) {
 		{"from before the newest change", func(newest uint64) uint64 { return newest - 1 }},
 	} {
 		if put.index != nil {
-			setCommit(t, o.Dir, g.replicas[0].ID(), put.index)
+			setCommit(t, o.RaftDir, g.replicas[0].ID(), put.index)
 		}
 		r, err := Open(o)
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Duration(o.ElectionTicks)*o.Tick)
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Duration(o.ElectionTicks)*o.TickInterval)
 		if err := r.AwaitLeader(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the commit index %s: one of three leads: %v, %+v", put.what, err, r.Leader())
 		}

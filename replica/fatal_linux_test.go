@@ -49,7 +49,7 @@ func cast(role, dir string) *exec.Cmd {
 
 func roleOptions(m Machine, dir string) Options {
 	return Options{
-		Dir: dir, Machine: m, Address: "127.0.0.1:" + fmt.Sprint(20000+os.Getpid()%10000),
+		RaftDir: dir, Machine: m, AdvertisedAddress: "127.0.0.1:" + fmt.Sprint(20000+os.Getpid()%10000),
 		OnFatal: func(reason string) {
 			fmt.Fprintln(os.Stderr, reason)
 			os.Exit(exitFatal)

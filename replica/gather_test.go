@@ -8,14 +8,14 @@ import (
 func TestGather(t *testing.T) {
 	const us = time.Microsecond
 	woken := make(chan struct{}, 1)
-	var g gatherer
-	g.init(Gather{Fraction: 0.5, Max: 300 * us}, func() { woken <- struct{}{} })
+	var g batchDelayer
+	g.init(BatchDelay{CommitTimeFraction: 0.5, DelayMax: 300 * us}, func() { woken <- struct{}{} })
 	defer g.stop()
 	for range 100 {
 		g.measure(200 * us) // commits take 200 us
 	}
-	if g.commitTime < 190*us || g.commitTime > 200*us {
-		t.Errorf("the average commit is %v, want about 200us", g.commitTime)
+	if g.averageCommitTime < 190*us || g.averageCommitTime > 200*us {
+		t.Errorf("the average commit is %v, want about 200us", g.averageCommitTime)
 	}
 
 	g.begin(1, 0, 1000*us)
@@ -50,14 +50,14 @@ func TestGather(t *testing.T) {
 		t.Error("never held again")
 	}
 
-	g.misses, g.skip, g.backgroundSync = 0, 0, true
+	g.fruitlessWaits, g.batchesToSkip, g.syncsInBackground = 0, 0, true
 	g.begin(24, 24, 6000*us)
 	if g.enough(23, 6010*us) || !g.enough(24, 6020*us) {
 		t.Error("with the log synced beside, half are a batch, and no less")
 	}
 
-	var never gatherer
-	never.init(Gather{Fraction: -1}, func() {})
+	var never batchDelayer
+	never.init(BatchDelay{CommitTimeFraction: -1}, func() {})
 	never.begin(24, 24, 0)
 	if !never.enough(1, 0) {
 		t.Error("held though told not to")

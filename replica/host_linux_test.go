@@ -19,7 +19,7 @@ func TestOtherHost(t *testing.T) {
 	proposeAll(t, r, numbers(3))
 	mustClose(t, r)
 
-	o.Address = freeAddress(t)
+	o.AdvertisedAddress = freeAddress(t)
 	opened := make(chan *Replica, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with its name

@@ -31,33 +31,33 @@ const (
 	nodeIDBits     = 53 // a float64 holds such an id exactly, so it survives JSON and Lua
 )
 
-// identity identifies this node permanently. It is stored next to the log as text:
+// storedIdentity identifies this node permanently. It is stored next to the log as text:
 //
 //	redoubt-node 1
 //	node 4034522170823409
 //	cluster 1231432184092834
 //	state formed
-type identity struct {
-	node, cluster uint64
-	state         state
+type storedIdentity struct {
+	nodeID, groupID uint64
+	state           bootstrapState
 }
 
-// state says whether the node formed or joined its group, which dragonboat needs at every startup,
-// and whether its first startup was completed. Nothing was acknowledged before that. So the remains
-// of a first startup that crashed are removed, since dragonboat rejects some of them, such as
-// half-written flag files.
-type state string
+// bootstrapState says whether the node formed or joined its group, which dragonboat needs at every
+// startup, and whether its first startup was completed. Nothing was acknowledged before that. So
+// the remains of a first startup that crashed are removed, since dragonboat rejects some of them,
+// such as half-written flag files.
+type bootstrapState string
 
 const (
-	forming state = "forming" // a group of one
-	formed  state = "formed"
-	joining state = "joining" // a group that exists
-	joined  state = "joined"
-	removed state = "removed" // from the group, permanently
+	forming bootstrapState = "forming" // a group of one
+	formed  bootstrapState = "formed"
+	joining bootstrapState = "joining" // a group that exists
+	joined  bootstrapState = "joined"
+	removed bootstrapState = "removed" // from the group, permanently
 )
 
 // completed returns the state after the first startup.
-func (s state) completed() state {
+func (s bootstrapState) completed() bootstrapState {
 	switch s {
 	case forming:
 		return formed
@@ -67,7 +67,7 @@ func (s state) completed() state {
 	return s
 }
 
-func (s state) valid() bool {
+func (s bootstrapState) valid() bool {
 	return s == forming || s == formed || s == joining || s == joined || s == removed
 }
 
@@ -81,11 +81,11 @@ var (
 )
 
 // newIdentity returns an identity for a node that joins a cluster, or forms one if cluster is 0.
-func newIdentity(cluster uint64) identity {
+func newIdentity(cluster uint64) storedIdentity {
 	if cluster != 0 {
-		return identity{node: newID(), cluster: cluster, state: joining}
+		return storedIdentity{nodeID: newID(), groupID: cluster, state: joining}
 	}
-	return identity{node: newID(), cluster: newID(), state: forming}
+	return storedIdentity{nodeID: newID(), groupID: newID(), state: forming}
 }
 
 // newID returns a random id. A counter would be lost with the disk that holds it, and would then
@@ -96,39 +96,39 @@ func newID() uint64 {
 	return max(1, binary.LittleEndian.Uint64(b[:])>>(64-nodeIDBits))
 }
 
-func (id identity) text() []byte {
-	return fmt.Appendf(nil, "redoubt-node %d\nnode %d\ncluster %d\nstate %s\n", identityFormat, id.node, id.cluster, id.state)
+func (id storedIdentity) text() []byte {
+	return fmt.Appendf(nil, "redoubt-node %d\nnode %d\ncluster %d\nstate %s\n", identityFormat, id.nodeID, id.groupID, id.state)
 }
 
-func parseIdentity(text []byte) (id identity, err error) {
+func parseIdentity(text []byte) (id storedIdentity, err error) {
 	in := bufio.NewReader(bytes.NewReader(text))
 	var format int
 	if _, err := fmt.Fscanf(in, "redoubt-node %d\n", &format); err != nil {
-		return identity{}, ErrDamaged
+		return storedIdentity{}, ErrDamaged
 	}
 	if format > identityFormat {
-		return identity{}, ErrNewer
+		return storedIdentity{}, ErrNewer
 	}
-	if _, err := fmt.Fscanf(in, "node %d\ncluster %d\nstate %s\n", &id.node, &id.cluster, &id.state); err != nil {
-		return identity{}, ErrDamaged
+	if _, err := fmt.Fscanf(in, "node %d\ncluster %d\nstate %s\n", &id.nodeID, &id.groupID, &id.state); err != nil {
+		return storedIdentity{}, ErrDamaged
 	}
-	if id.node == 0 || id.cluster == 0 || !id.state.valid() {
-		return identity{}, ErrDamaged
+	if id.nodeID == 0 || id.groupID == 0 || !id.state.valid() {
+		return storedIdentity{}, ErrDamaged
 	}
 	return id, nil
 }
 
 // raftDir is the raft directory: dragonboat's NodeHostDir and our identity in it.
 type raftDir struct {
-	fs   vfs.FS
-	dir  string
-	lock io.Closer
+	fs      vfs.FS
+	dir     string
+	dirLock io.Closer
 }
 
 // Identity names the node that a raft directory belongs to.
 type Identity struct {
-	Node, Cluster uint64
-	Fresh         bool // the first start was not completed, or there was none
+	NodeID, GroupID uint64
+	IsFirstStartup  bool // the first start was not completed, or there was none
 }
 
 // ReadIdentity reads the identity in a raft directory that no replica has open. It returns false if
@@ -137,7 +137,7 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 	h := &raftDir{fs: vfs.Default, dir: dir}
 	text, err := h.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
-		return Identity{Fresh: true}, false, nil
+		return Identity{IsFirstStartup: true}, false, nil
 	}
 	if err != nil {
 		return Identity{}, false, err
@@ -146,7 +146,7 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 	if err != nil {
 		return Identity{}, false, fmt.Errorf("%w: %s", err, h.path(identityName))
 	}
-	return Identity{Node: id.node, Cluster: id.cluster, Fresh: id.state != id.state.completed()}, true, nil
+	return Identity{NodeID: id.nodeID, GroupID: id.groupID, IsFirstStartup: id.state != id.state.completed()}, true, nil
 }
 
 // openRaftDir makes the directory if it is missing, and locks it. Nothing in it may be read or
@@ -165,36 +165,36 @@ func openRaftDir(fs vfs.FS, dir string) (*raftDir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("replica: lock %s: %w", dir, err)
 	}
-	h.lock = lock
+	h.dirLock = lock
 	return h, nil
 }
 
-func (h *raftDir) close() error { return h.lock.Close() }
+func (h *raftDir) close() error { return h.dirLock.Close() }
 
 func (h *raftDir) path(name string) string { return h.fs.PathJoin(h.dir, name) }
 
 // load returns the identity in the directory, or a new one if the directory is empty; see
 // newIdentity. It also returns a new one if a first start, for another cluster, was never
 // completed.
-func (h *raftDir) load(cluster uint64) (identity, error) {
+func (h *raftDir) load(cluster uint64) (storedIdentity, error) {
 	text, err := h.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
 		return h.create(cluster)
 	}
 	if err != nil {
-		return identity{}, err
+		return storedIdentity{}, err
 	}
 	id, err := parseIdentity(text)
 	if err != nil {
-		return identity{}, fmt.Errorf("%w: %s", err, h.path(identityName))
+		return storedIdentity{}, fmt.Errorf("%w: %s", err, h.path(identityName))
 	}
 	if id.state == removed {
-		return identity{}, ErrRemoved
+		return storedIdentity{}, ErrRemoved
 	}
 	if id.state == id.state.completed() {
 		return id, nil
 	}
-	if err := h.clear(); err != nil || cluster == 0 || cluster == id.cluster {
+	if err := h.clear(); err != nil || cluster == 0 || cluster == id.groupID {
 		return id, err
 	}
 	id = newIdentity(cluster)
@@ -202,20 +202,20 @@ func (h *raftDir) load(cluster uint64) (identity, error) {
 }
 
 // create gives a new directory its identity.
-func (h *raftDir) create(cluster uint64) (identity, error) {
+func (h *raftDir) create(cluster uint64) (storedIdentity, error) {
 	names, err := h.otherFiles()
 	if err != nil {
-		return identity{}, err
+		return storedIdentity{}, err
 	}
 	if len(names) > 0 {
-		return identity{}, fmt.Errorf("%w: %s holds %s but no file %s; restore that file, or start with an empty directory",
+		return storedIdentity{}, fmt.Errorf("%w: %s holds %s but no file %s; restore that file, or start with an empty directory",
 			ErrDamaged, h.dir, strings.Join(names, ", "), identityName)
 	}
 	id := newIdentity(cluster)
 	return id, h.save(id)
 }
 
-func (h *raftDir) save(id identity) error { return h.write(identityName, id.text()) }
+func (h *raftDir) save(id storedIdentity) error { return h.write(identityName, id.text()) }
 
 // otherFiles lists the files in the directory that are not ours.
 func (h *raftDir) otherFiles() ([]string, error) {

@@ -24,13 +24,13 @@ type Member struct {
 
 // Info is a report on the replica, for INFO and RAFT.
 type Info struct {
-	Node, Cluster uint64
-	Leader        Leader
-	Term          uint64
-	Applied       uint64 // dragonboat does not report the commit index; it is close to LogLast
-	LogFirst      uint64 // the first and last index the log still holds
-	LogLast       uint64
-	Members       []Member // in order of their ids
+	NodeID, GroupID uint64
+	Leader          Leader
+	Term            uint64
+	AppliedIndex    uint64 // dragonboat does not report the commit index; it is close to LastLogIndex
+	FirstLogIndex   uint64 // the first and last index the log still holds
+	LastLogIndex    uint64
+	Members         []Member // in order of their ids
 }
 
 // SyncTimes is the distribution of the time taken to write and sync log records.
@@ -48,14 +48,14 @@ func (r *Replica) LeaderChanges() uint64 { return r.leaderChanges.Load() }
 
 // Info reports on the replica.
 func (r *Replica) Info() Info {
-	info := Info{Node: r.id.node, Cluster: r.id.cluster, Leader: r.Leader(), Applied: r.Applied()}
+	info := Info{NodeID: r.identity.nodeID, GroupID: r.identity.groupID, Leader: r.Leader(), AppliedIndex: r.Applied()}
 	info.Term = info.Leader.Term
 	if log, err := r.nodeHost.GetLogReader(shardID); err == nil {
-		info.LogFirst, info.LogLast = log.GetRange()
+		info.FirstLogIndex, info.LastLogIndex = log.GetRange()
 	}
 	roles := r.members()
 	for _, node := range sortedKeys(roles) {
-		address, _ := r.peers.address(node)
+		address, _ := r.peerAddresses.address(node)
 		info.Members = append(info.Members, Member{ID: node, Role: roles[node], Address: address})
 	}
 	return info
@@ -65,9 +65,9 @@ func (r *Replica) Info() Info {
 // those that are not committed, since dragonboat does not distinguish them. They are few, since no
 // node proposes more than its window.
 func (r *Replica) applyLag() uint64 {
-	r.calls.RLock()
-	defer r.calls.RUnlock()
-	if r.calls.closed {
+	r.raftCallGate.RLock()
+	defer r.raftCallGate.RUnlock()
+	if r.raftCallGate.closed {
 		return 0
 	}
 	log, err := r.nodeHost.GetLogReader(shardID)

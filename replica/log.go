@@ -17,10 +17,10 @@ const logName = "log"
 
 // logFactory creates the log in which dragonboat keeps Raft's entries.
 type logFactory struct {
-	watch    *diskWatch
-	options  raftlog.Options // without FS and Dir
-	onCreate func(*raftlog.Log) error
-	onSaved  func([]raftpb.Update)
+	saveTimes *saveTimeTracker
+	options   raftlog.Options // without FS and RaftDir
+	onCreate  func(*raftlog.Log) error
+	onSaved   func([]raftpb.Update)
 }
 
 var _ config.LogDBFactory = logFactory{}
@@ -38,12 +38,12 @@ func (f logFactory) Create(c config.NodeHostConfig, _ config.LogDBCallback, dirs
 	if err := f.onCreate(log); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
-	return &watchedLog{log, f.watch, f.onSaved}, nil
+	return &timedLog{log, f.saveTimes, f.onSaved}, nil
 }
 
 func (r *Replica) logFactory() logFactory {
-	options := raftlog.Options{DeferSyncs: r.opts.DeferSyncs, CacheID: r.opts.CacheID, SyncDelay: r.opts.SyncDelay}
-	return logFactory{watch: &r.disk, options: options, onSaved: r.onSaved, onCreate: func(l *raftlog.Log) error {
+	options := raftlog.Options{DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay}
+	return logFactory{saveTimes: &r.diskSaveTimes, options: options, onSaved: r.onSaved, onCreate: func(l *raftlog.Log) error {
 		r.raftLog = l
 		return r.openLostTail()
 	}}

@@ -66,7 +66,7 @@ func writtenLog(t *testing.T) (Options, []string) {
 // TestFlippedByte starts a node with a damaged log. The node refuses, and its advice works.
 func TestFlippedByte(t *testing.T) {
 	o, acknowledged := writtenLog(t)
-	path, content := newestSegment(t, o.Dir)
+	path, content := newestSegment(t, o.RaftDir)
 	chance := rand.New(rand.NewPCG(9, 10))
 	var refusal error
 	for range 40 {
@@ -114,18 +114,18 @@ func TestTornTailStarts(t *testing.T) {
 	o, acknowledged := writtenLog(t)
 	chance := rand.New(rand.NewPCG(11, 12))
 	for range 5 {
-		path, content := newestSegment(t, o.Dir)
+		path, content := newestSegment(t, o.RaftDir)
 		if err := os.Truncate(path, int64(len(content)-chance.IntN(min(len(content)-2000, 40<<10)))); err != nil {
 			t.Fatal(err)
 		}
-		l, err := openLog(raftlog.Options{FS: o.FS, Dir: logDir(t, o.Dir)})
+		l, err := openLog(raftlog.Options{FS: o.FS, Dir: logDir(t, o.RaftDir)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if _, content := newestSegment(t, o.Dir); len(content) < 3000 {
+		if _, content := newestSegment(t, o.RaftDir); len(content) < 3000 {
 			break
 		}
 	}
@@ -137,7 +137,7 @@ func TestTornTailStarts(t *testing.T) {
 func TestOldLogIsRefused(t *testing.T) {
 	o := testOptions(t, newCounting())
 	mustClose(t, mustOpen(t, o))
-	raw, err := os.ReadFile(filepath.Join(o.Dir, flagName))
+	raw, err := os.ReadFile(filepath.Join(o.RaftDir, flagName))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func TestOldLogIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, o.Dir, flagName, string(append(flagHash(data), data...)))
+	write(t, o.RaftDir, flagName, string(append(flagHash(data), data...)))
 	o.Machine = newCounting()
 	if r, err := Open(o); !errors.Is(err, ErrOldLog) {
 		t.Errorf("Open = %v, %v, want %v", r, err, ErrOldLog)

@@ -18,10 +18,10 @@ import (
 // a process has one logger factory, which can be set once.
 var routing struct {
 	once sync.Once
-	to   atomic.Pointer[sink]
+	to   atomic.Pointer[logSink]
 }
 
-type sink struct {
+type logSink struct {
 	log     *slog.Logger
 	onFatal func(message string)
 }
@@ -29,7 +29,7 @@ type sink struct {
 // routeLogs sends dragonboat's log to l from now on. It also restores the output of the standard
 // library's log, which one of dragonboat's imports changes.
 func routeLogs(l *slog.Logger, onFatal func(string)) {
-	routing.to.Store(&sink{log: l, onFatal: onFatal})
+	routing.to.Store(&logSink{log: l, onFatal: onFatal})
 	routing.once.Do(func() {
 		logger.SetLoggerFactory(func(pkg string) logger.ILogger { return raftLogger{pkg: pkg} })
 		log.SetOutput(stdOutput())

@@ -31,9 +31,12 @@ func TestWhichVotesCount(t *testing.T) {
 		{"the candidate does not want to resume", []voter{{5, false}, {5, true}, {5, true}}, nil, nil},
 		{"a learner may have more", []voter{{5, true}, {5, true}, {5, true}}, []uint64{4}, nil},
 	} {
-		var members []*lostTail
+		var members []*lostEntriesGuard
 		for i, v := range c.voters {
-			members = append(members, &lostTail{self: uint64(i + 1), lostTerm: v.lostTerm, resume: func() bool { return v.resumes },
+			members = append(members, &lostEntriesGuard{selfID: uint64(i + 1), lostEntriesTerm: v.lostTerm,
+				mayResumeAfterLoss: func() bool {
+					return v.resumes
+				},
 				members: func() Membership { return Membership{Voters: []uint64{1, 2, 3}, Learners: c.learners} }})
 		}
 		request := raftpb.Message{Type: raftpb.RequestVote, From: 1, Term: 7, LogTerm: 5}
@@ -43,7 +46,7 @@ func TestWhichVotesCount(t *testing.T) {
 			if !member.onVoteRequest(&request) {
 				t.Errorf("%s: the request is dropped", c.name)
 			}
-			vote := raftpb.Message{Type: raftpb.RequestVoteResp, From: member.self, Term: 7}
+			vote := raftpb.Message{Type: raftpb.RequestVoteResp, From: member.selfID, Term: 7}
 			member.beforeSend(&vote)
 			for _, m := range members[0].onVoteResponse(vote) {
 				counted = append(counted, m.From)
@@ -56,7 +59,7 @@ func TestWhichVotesCount(t *testing.T) {
 }
 
 func TestOlderCandidateGetsNoUnsafeVote(t *testing.T) {
-	voter := lostTail{lostTerm: 5}
+	voter := lostEntriesGuard{lostEntriesTerm: 5}
 	for logTerm, want := range map[uint64]bool{5: false, 6: true} {
 		if got := voter.onVoteRequest(&raftpb.Message{Type: raftpb.RequestVote, Term: 7, LogTerm: logTerm}); got != want {
 			t.Errorf("a log that ends in term %d: delivered = %v, want %v", logTerm, got, want)
@@ -66,9 +69,9 @@ func TestOlderCandidateGetsNoUnsafeVote(t *testing.T) {
 
 func TestSyncsAreDeferredOnlyWhileAllVotersAreHealthy(t *testing.T) {
 	now := time.Now()
-	newPolicy := func(self uint64) *syncPolicy {
-		p := &syncPolicy{self: self, window: time.Second, now: func() time.Time { return now }, voters: []uint64{1, 2, 3},
-			lastResponse: map[uint64]time.Time{}}
+	newPolicy := func(self uint64) *deferredSyncPolicy {
+		p := &deferredSyncPolicy{selfID: self, silenceMax: time.Second, now: func() time.Time { return now }, voters: []uint64{1, 2, 3},
+			lastResponseByVoter: map[uint64]time.Time{}}
 		p.active.Store(true)
 		return p
 	}

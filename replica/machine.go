@@ -52,22 +52,22 @@ type Flusher interface {
 // The Replica opens and closes the machine, not the adapter. So errors of Open or Close are
 // returned to the Replica's caller, whereas dragonboat would panic.
 type machineAdapter struct {
-	machine     Machine
-	openedIndex uint64
-	applied     *atomic.Uint64
+	machine      Machine
+	indexAtOpen  uint64
+	appliedIndex *atomic.Uint64
 
-	applying   *atomic.Uint64 // the last entry passed to the machine
-	recovering *atomic.Bool
-	onBatch    func(last uint64, bytes int)
-	marker     *applyMarker
-	onOpen     func()
+	applyingIndex      *atomic.Uint64 // the last entry passed to the machine
+	installingSnapshot *atomic.Bool
+	onBatch            func(last uint64, bytes int)
+	crashMarker        *applyCrashMarker
+	onOpen             func()
 }
 
 var _ statemachine.IOnDiskStateMachine = (*machineAdapter)(nil)
 
 func (d *machineAdapter) Open(<-chan struct{}) (uint64, error) {
 	d.onOpen()
-	return d.openedIndex, nil
+	return d.indexAtOpen, nil
 }
 
 func (d *machineAdapter) Update(entries []statemachine.Entry) ([]statemachine.Entry, error) {
@@ -75,10 +75,10 @@ func (d *machineAdapter) Update(entries []statemachine.Entry) ([]statemachine.En
 		return entries, nil
 	}
 	last := entries[len(entries)-1].Index
-	d.applying.Store(last)
+	d.applyingIndex.Store(last)
 	err := d.machine.Apply(func(yield func(uint64, []byte) bool) {
 		for i := range entries {
-			d.marker.begin(entries[i].Index, entries[i].Cmd)
+			d.crashMarker.begin(entries[i].Index, entries[i].Cmd)
 			if !yield(entries[i].Index, entries[i].Cmd) {
 				return
 			}
@@ -87,8 +87,8 @@ func (d *machineAdapter) Update(entries []statemachine.Entry) ([]statemachine.En
 	if err != nil {
 		return nil, fmt.Errorf("apply entries up to %d: %w", last, err)
 	}
-	d.marker.end(last)
-	d.applied.Store(last)
+	d.crashMarker.end(last)
+	d.appliedIndex.Store(last)
 	bytes := 0
 	for i := range entries {
 		bytes += len(entries[i].Cmd)
@@ -121,8 +121,8 @@ func (d *machineAdapter) SaveSnapshot(source any, w io.Writer, stop <-chan struc
 }
 
 func (d *machineAdapter) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
-	d.recovering.Store(true)
-	defer d.recovering.Store(false)
+	d.installingSnapshot.Store(true)
+	defer d.installingSnapshot.Store(false)
 	err := d.machine.Recover(r, stop)
 	if err != nil && stopped(stop) {
 		return statemachine.ErrSnapshotStopped

@@ -55,7 +55,7 @@ func (r *Replica) Membership() Membership {
 	if last := r.membership.Load(); last != nil && last.changeIndex == shard.ConfigChangeIndex && !shard.Pending {
 		return last.Membership
 	}
-	all, ok := membershipOf(r.user)
+	all, ok := membershipOf(r.nodeUser)
 	if !ok {
 		return votersOnly(shard)
 	}
@@ -168,7 +168,7 @@ func (r *Replica) Remove(ctx context.Context, node uint64) error {
 		}
 		return r.nodeHost.RequestDeleteReplica(shardID, node, m.ConfigChangeID, timeout)
 	})
-	if node == r.id.node && errors.Is(err, ErrRemoved) {
+	if node == r.identity.nodeID && errors.Is(err, ErrRemoved) {
 		return nil // it was removed before the answer arrived
 	}
 	return err
@@ -203,9 +203,9 @@ func (r *Replica) changeMembership(
 func (r *Replica) tryChange(
 	ctx context.Context, request func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error),
 ) (done bool, err error) {
-	r.calls.RLock()
-	defer r.calls.RUnlock()
-	if r.calls.closed {
+	r.raftCallGate.RLock()
+	defer r.raftCallGate.RUnlock()
+	if r.raftCallGate.closed {
 		return false, ErrClosed
 	}
 	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
@@ -236,7 +236,7 @@ func (r *Replica) tryChange(
 
 // errIfRemoved stops the retries of a removed node, which would never get an answer.
 func (r *Replica) errIfRemoved() error {
-	if stopped(r.removed) {
+	if stopped(r.removedFromGroup) {
 		return ErrRemoved
 	}
 	return nil
@@ -274,9 +274,9 @@ func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 }
 
 func (r *Replica) requestTransfer(node uint64) error {
-	r.calls.RLock()
-	defer r.calls.RUnlock()
-	if r.calls.closed {
+	r.raftCallGate.RLock()
+	defer r.raftCallGate.RUnlock()
+	if r.raftCallGate.closed {
 		return ErrClosed
 	}
 	if err := r.nodeHost.RequestLeaderTransfer(shardID, node); err != nil && !errors.Is(err, dragonboat.ErrSystemBusy) {
@@ -291,17 +291,17 @@ func (r *Replica) roleOf(node uint64) (Role, bool) {
 }
 
 // Removed is closed when this node has learned that it was removed.
-func (r *Replica) Removed() <-chan struct{} { return r.removed }
+func (r *Replica) Removed() <-chan struct{} { return r.removedFromGroup }
 
 // MarkRemoved records permanently that this node was removed; see Removed. A node that was down at
 // that time learns it from the other members' answers to RAFT HELLO.
 func (r *Replica) MarkRemoved() {
-	r.removing.Do(func() {
-		id := r.id
+	r.markRemovedOnce.Do(func() {
+		id := r.identity
 		id.state = removed
 		if err := r.dir.save(id); err != nil {
 			r.log.Error("the removal of this node could not be recorded", "err", err)
 		}
-		close(r.removed)
+		close(r.removedFromGroup)
 	})
 }

@@ -29,10 +29,10 @@ func TestMixedTransports(t *testing.T) {
 		g.exercise(&all)
 	}
 
-	g.options[1].stockTransport = false
+	g.options[1].useStockTransport = false
 	g.restart(1)
 	g.exercise(&all)
-	g.options[1].stockTransport = true // and back
+	g.options[1].useStockTransport = true // and back
 	g.restart(1)
 	g.exercise(&all)
 	for i, m := range g.machines {
@@ -50,8 +50,8 @@ func (g *group) joinAs(by int, dragonboats bool) *Replica {
 		if err := readNow(g.t, r); err != nil {
 			return err
 		}
-		if r.Info().LogFirst < 10 {
-			return fmt.Errorf("the log of the new member begins at %d: it had no snapshot", r.Info().LogFirst)
+		if r.Info().FirstLogIndex < 10 {
+			return fmt.Errorf("the log of the new member begins at %d: it had no snapshot", r.Info().FirstLogIndex)
 		}
 		return nil
 	})
@@ -101,7 +101,7 @@ func compactAll(t *testing.T, r *Replica) {
 	t.Helper()
 	applied := r.Applied()
 	r.compactor.mu.Lock()
-	r.compactor.total, r.compactor.marks = r.opts.KeepBytes, []mark{{applied - 1, 0}}
+	r.compactor.appliedBytes, r.compactor.sizeMarks = r.opts.RetainedLogBytesMax, []logSizeMark{{applied - 1, 0}}
 	r.compactor.mu.Unlock()
 	if err := r.Snapshot(); err != nil {
 		t.Fatalf("Snapshot: %v", err)

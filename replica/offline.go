@@ -41,7 +41,7 @@ func (r *Replica) Replay(ctx context.Context) (uncommitted []Entry, err error) {
 	if err := r.awaitReplayed(ctx, state.Commit); err != nil { // including changes of the membership
 		return nil, err
 	}
-	if m := r.Membership(); len(m.Voters) == 1 && m.Voters[0] == r.id.node && len(uncommitted) > 0 {
+	if m := r.Membership(); len(m.Voters) == 1 && m.Voters[0] == r.identity.nodeID && len(uncommitted) > 0 {
 		return nil, r.awaitApplied(ctx, uncommitted[len(uncommitted)-1].Index)
 	}
 	return uncommitted, nil
@@ -55,7 +55,7 @@ func (r *Replica) awaitApplied(ctx context.Context, last uint64) error {
 // awaitReplayed is awaitApplied for Raft's own entries, which the machine does not get.
 func (r *Replica) awaitReplayed(ctx context.Context, last uint64) error {
 	return r.awaitIndex(ctx, last, func() uint64 {
-		applied, ok := appliedByRaft(r.user)
+		applied, ok := appliedByRaft(r.nodeUser)
 		if !ok {
 			return last
 		}

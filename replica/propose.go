@@ -27,22 +27,22 @@ func (r *Replica) propose(data []byte, durable bool, timeout time.Duration, done
 	}
 	// dragonboat counts its timeouts in ticks of the goroutine that also waits for the disk. So
 	// only our own timeout is reliable.
-	if !r.proposals.push(proposal{state: state, deadline: time.Now().Add(timeout), done: done}) {
+	if !r.pendingProposals.push(proposal{state: state, deadline: time.Now().Add(timeout), done: done}) {
 		done(ErrUnknown)
 	}
 }
 
 func (r *Replica) submitProposal(data []byte, durable bool, timeout time.Duration) (*dragonboat.RequestState, error) {
-	r.calls.RLock()
-	defer r.calls.RUnlock()
-	if r.calls.closed {
+	r.raftCallGate.RLock()
+	defer r.raftCallGate.RUnlock()
+	if r.raftCallGate.closed {
 		return nil, ErrClosed
 	}
-	session := r.sessions[r.session.Add(1)%sessionCount]
+	session := r.proposalSessions[r.sessionCounter.Add(1)%sessionCount]
 	if durable {
 		session = r.durableSession
 	}
-	return r.user.Propose(session, data, r.raftTimeout(timeout))
+	return r.nodeUser.Propose(session, data, r.raftTimeout(timeout))
 }
 
 // dropError translates an error from passing an entry to Raft. All such errors are definite.
@@ -62,7 +62,7 @@ func (r *Replica) awaitProposals() {
 	var items []proposal
 	for {
 		clear(items)
-		items = r.proposals.take(items[:0])
+		items = r.pendingProposals.take(items[:0])
 		for _, p := range items {
 			p.done(r.awaitOutcome(p, poll.C))
 		}
@@ -70,9 +70,9 @@ func (r *Replica) awaitProposals() {
 			continue
 		}
 		select {
-		case <-r.proposals.wake:
+		case <-r.pendingProposals.wake:
 		case <-r.stop:
-			for _, p := range r.proposals.close() {
+			for _, p := range r.pendingProposals.close() {
 				p.done(r.awaitOutcome(p, poll.C))
 			}
 			return

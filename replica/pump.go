@@ -11,23 +11,24 @@ import (
 // pump proposes all batches that may be proposed now. It releases mu while it seals and proposes. A
 // goroutine that changes something in the meantime need not call pump, since this one checks again.
 func (b *Batcher[L]) pump() {
-	if b.pumping {
+	if b.pumpRunning {
 		return
 	}
-	b.pumping = true
+	b.pumpRunning = true
 	for !b.closed && b.leader.Known && b.pumpOne() {
 	}
-	b.pumping = false
-	if p := b.currentPace(); Pace(b.pace.Load()) != p {
-		b.pace.Store(int32(p))
+	b.pumpRunning = false
+	if p := b.currentPace(); Pace(b.appendPace.Load()) != p {
+		b.appendPace.Store(int32(p))
 	}
 }
 
 func (b *Batcher[L]) currentPace() Pace {
 	switch {
-	case len(b.inFlight) == 0 && b.gather.expected > 0 && !b.open.empty():
+	case len(b.inFlightBatches) == 0 && b.batchDelayer.expectedRequests > 0 && !b.openBatch.empty():
 		return Gathering
-	case len(b.inFlight) == b.o.Window && len(b.waiting) == 0 && b.windowFull() && !b.worthCommit(b.inFlight[0].Requests+b.open.Requests):
+	case len(b.inFlightBatches) == b.o.BatchesInFlightMax && len(b.waitingBatches) == 0 && b.windowFull() &&
+		!b.worthCommit(b.inFlightBatches[0].RequestCount+b.openBatch.RequestCount):
 		return InFlight
 	}
 	return Ready
@@ -43,7 +44,7 @@ func (b *Batcher[L]) pumpOne() bool {
 			return false
 		}
 		b.incarnationRequest.begin(b.leader.Term)
-		entry, done := b.incarnationRequest.entry, b.incarnationAttemptDone(b.incarnationRequest.nonce)
+		entry, done := b.incarnationRequest.encodedEntry, b.incarnationAttemptDone(b.incarnationRequest.nonce)
 		b.mu.Unlock()
 		b.proposer.propose(entry, true, attemptTimeout, done)
 		b.mu.Lock()
@@ -60,11 +61,11 @@ func (b *Batcher[L]) pumpOne() bool {
 // windowFull recognises the common case without reading the clock: the window is full of batches
 // whose proposals are pending.
 func (b *Batcher[L]) windowFull() bool {
-	if b.incarnationRequest.pending || len(b.inFlight) < b.window() {
+	if b.incarnationRequest.pending || len(b.inFlightBatches) < b.window() {
 		return false
 	}
-	for _, f := range b.inFlight {
-		if f.retryNow || f.outstanding == 0 && !f.applying {
+	for _, f := range b.inFlightBatches {
+		if f.retryNow || f.outstandingProposals == 0 && !f.applying {
 			return false
 		}
 	}
@@ -73,41 +74,41 @@ func (b *Batcher[L]) windowFull() bool {
 
 // window returns how many batches may be in flight now.
 func (b *Batcher[L]) window() int {
-	if len(b.waiting) > 0 && b.o.Overlap > 0 || b.worthCommit(b.open.Requests) {
-		return b.o.Window + 1
+	if len(b.waitingBatches) > 0 && b.o.OverlapRequestsMin > 0 || b.worthCommit(b.openBatch.RequestCount) {
+		return b.o.BatchesInFlightMax + 1
 	}
-	return b.o.Window
+	return b.o.BatchesInFlightMax
 }
 
 // worthCommit reports whether that many requests are worth a commit of their own.
 func (b *Batcher[L]) worthCommit(requests int) bool {
-	return b.o.Overlap > 0 && requests >= b.o.Overlap
+	return b.o.OverlapRequestsMin > 0 && requests >= b.o.OverlapRequestsMin
 }
 
 // next returns the batch to propose: the oldest one in flight that needs another attempt, or else a
 // new one if the window allows it.
 func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
-	for _, f := range b.inFlight {
+	for _, f := range b.inFlightBatches {
 		if !f.applying && f.due(now) {
 			return f
 		}
 	}
-	if len(b.inFlight) >= b.window() || b.proposer.syncInProgress() {
+	if len(b.inFlightBatches) >= b.window() || b.proposer.syncInProgress() {
 		return nil
 	}
 	var next *Batch[L]
 	switch {
-	case len(b.waiting) > 0:
-		next = b.waiting[0]
-		b.waiting = slices.Delete(b.waiting, 0, 1)
-	case !b.open.empty() && b.gather.enough(b.open.Requests, now):
-		next = b.open
-		b.open = b.newBatch()
+	case len(b.waitingBatches) > 0:
+		next = b.waitingBatches[0]
+		b.waitingBatches = slices.Delete(b.waitingBatches, 0, 1)
+	case !b.openBatch.empty() && b.batchDelayer.enough(b.openBatch.RequestCount, now):
+		next = b.openBatch
+		b.openBatch = b.newBatch()
 	default:
 		return nil
 	}
 	next.sentAt = now
-	b.inFlight = append(b.inFlight, next)
+	b.inFlightBatches = append(b.inFlightBatches, next)
 	return next
 }
 
@@ -116,23 +117,23 @@ func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
 func (b *Batcher[L]) send(f *Batch[L]) {
 	seal := !f.sealed
 	if !seal {
-		b.counts.Retries++
+		b.stats.RetriedProposals++
 	} else {
-		b.number++
-		f.header = Header{
-			Node: b.proposer.ID(), Incarnation: b.incarnation, Number: b.number,
-			Now: b.o.Now(), Seed: b.o.Seed(), Count: f.Requests,
+		b.lastBatchNumber++
+		f.header = BatchHeader{
+			Node: b.proposer.ID(), Incarnation: b.incarnation, Number: b.lastBatchNumber,
+			Now: b.o.LogTimeMillis(), Seed: b.o.RandomSeed(), Count: f.RequestCount,
 		}
 		f.sealed = true
 	}
 	f.begin(b.leader.Term)
 	header := f.header
-	b.proposer.setProposalSize(f.Requests)
+	b.proposer.setProposalSize(f.RequestCount)
 	b.mu.Unlock()
 	if seal {
-		f.entry = b.o.Seal(f.entry[:0], header, f.Body)
+		f.sealedEntry = b.o.EncodeEntry(f.sealedEntry[:0], header, f.EncodedRequests)
 	}
-	b.proposer.propose(f.entry, f.Durable, attemptTime(len(f.entry)), f.onAttemptDone)
+	b.proposer.propose(f.sealedEntry, f.RequiresSync, attemptTime(len(f.sealedEntry)), f.onAttemptDone)
 	b.mu.Lock()
 }
 
@@ -166,19 +167,19 @@ func (b *Batcher[L]) incarnationAttemptDone(nonce uint64) func(error) {
 // requestIncarnation starts a request for a new incarnation; nothing else is proposed until it is
 // granted.
 func (b *Batcher[L]) requestIncarnation() {
-	nonce := b.o.Seed()
+	nonce := b.o.RandomSeed()
 	for nonce == 0 || nonce == b.incarnationRequest.nonce {
-		nonce = b.o.Seed()
+		nonce = b.o.RandomSeed()
 	}
-	b.incarnationRequest = incarnationRequest{pending: true, nonce: nonce, entry: b.o.Incarnate(b.proposer.ID(), nonce)}
+	b.incarnationRequest = incarnationRequest{pending: true, nonce: nonce, encodedEntry: b.o.EncodeIncarnation(b.proposer.ID(), nonce)}
 }
 
 // requeueInFlight moves the batches in flight to the front of the waiting ones, since the log
 // guarantees that their proposals will not be applied.
 func (b *Batcher[L]) requeueInFlight() {
-	remaining := b.inFlight[:0]
+	remaining := b.inFlightBatches[:0]
 	var requeued []*Batch[L]
-	for _, f := range b.inFlight {
+	for _, f := range b.inFlightBatches {
 		if f.applying {
 			remaining = append(remaining, f)
 			continue
@@ -187,8 +188,8 @@ func (b *Batcher[L]) requeueInFlight() {
 		f.sealed = false
 		requeued = append(requeued, f)
 	}
-	b.inFlight = remaining
-	b.waiting = append(requeued, b.waiting...)
+	b.inFlightBatches = remaining
+	b.waitingBatches = append(requeued, b.waitingBatches...)
 }
 
 // leaderChanged proposes batches again that the previous leader may have lost. It takes mu.
@@ -199,11 +200,11 @@ func (b *Batcher[L]) leaderChanged(l Leader) {
 	if !l.Known {
 		return
 	}
-	for _, f := range b.inFlight {
-		f.retryNow = f.retryNow || f.term != l.Term
+	for _, f := range b.inFlightBatches {
+		f.retryNow = f.retryNow || f.leaderTerm != l.Term
 		f.retryAt = 0
 	}
-	b.incarnationRequest.retryNow = b.incarnationRequest.retryNow || b.incarnationRequest.term != l.Term
+	b.incarnationRequest.retryNow = b.incarnationRequest.retryNow || b.incarnationRequest.leaderTerm != l.Term
 	b.incarnationRequest.retryAt = 0
 	b.pump()
 }
@@ -248,15 +249,15 @@ func (b *Batcher[L]) tick() (busy bool) {
 		b.mu.Unlock()
 		return false
 	}
-	busy = lag > 0 || b.incarnationRequest.pending || len(b.inFlight)+len(b.waiting) > 0
+	busy = lag > 0 || b.incarnationRequest.pending || len(b.inFlightBatches)+len(b.waitingBatches) > 0
 	now := b.clock()
-	inFlight := len(b.inFlight)
+	inFlight := len(b.inFlightBatches)
 	abandoned := b.abandon(func(x *Batch[L]) bool { return now-x.openedAt > b.o.WriteTimeout })
-	if len(b.inFlight) < inFlight && !b.incarnationRequest.pending {
+	if len(b.inFlightBatches) < inFlight && !b.incarnationRequest.pending {
 		b.requestIncarnation() // there is a gap in the numbers now
 	}
 	b.pump()
-	b.busy.Store(len(b.waiting) >= b.o.WaitingMax || lag >= b.o.ApplyLagMax)
+	b.busy.Store(len(b.waitingBatches) >= b.o.WaitingBatchesMax || lag >= b.o.UnappliedEntriesMax)
 	b.mu.Unlock()
 	b.decideAll(abandoned)
 	return busy
@@ -279,14 +280,14 @@ func (b *Batcher[L]) abandon(shouldAbandon func(*Batch[L]) bool) []*Batch[L] {
 			return false
 		}
 		x.abandonErr = x.abandonError()
-		b.counts.Abandoned++
+		b.stats.AbandonedBatches++
 		abandoned = append(abandoned, x)
 		return true
 	}
-	b.inFlight = slices.DeleteFunc(b.inFlight, take)
-	b.waiting = slices.DeleteFunc(b.waiting, take)
-	if take(b.open) {
-		b.open = b.newBatch()
+	b.inFlightBatches = slices.DeleteFunc(b.inFlightBatches, take)
+	b.waitingBatches = slices.DeleteFunc(b.waitingBatches, take)
+	if take(b.openBatch) {
+		b.openBatch = b.newBatch()
 	}
 	return abandoned
 }
@@ -300,7 +301,7 @@ func (b *Batcher[L]) decideAll(abandoned []*Batch[L]) {
 
 // decide reports the outcome of a batch that is no longer in any list. It takes mu.
 func (b *Batcher[L]) decide(x *Batch[L], err error) {
-	b.o.Decided(x, err)
+	b.o.OnDecided(x, err)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	x.decided = true
@@ -314,28 +315,28 @@ func (b *Batcher[L]) decide(x *Batch[L], err error) {
 }
 
 func (b *Batcher[L]) empty() bool {
-	return len(b.inFlight) == 0 && len(b.waiting) == 0 && b.open.empty()
+	return len(b.inFlightBatches) == 0 && len(b.waitingBatches) == 0 && b.openBatch.empty()
 }
 
 // recycle keeps a batch for its next use when no proposal can refer to it any more.
 func (b *Batcher[L]) recycle(x *Batch[L]) {
-	if !x.decided || x.outstanding > 0 || len(b.free) >= freeMax {
+	if !x.decided || x.outstandingProposals > 0 || len(b.freeBatches) >= freeMax {
 		return
 	}
 	x.reset()
-	b.free = append(b.free, x)
+	b.freeBatches = append(b.freeBatches, x)
 }
 
 // newBatch returns an empty batch.
 func (b *Batcher[L]) newBatch() *Batch[L] {
 	var x *Batch[L]
-	if n := len(b.free); n > 0 {
-		x = b.free[n-1]
-		b.free = b.free[:n-1]
+	if n := len(b.freeBatches); n > 0 {
+		x = b.freeBatches[n-1]
+		b.freeBatches = b.freeBatches[:n-1]
 	} else {
 		x = &Batch[L]{}
 		x.onAttemptDone = func(err error) { b.attemptDone(x, err) }
 	}
-	x.Local = b.o.NewLocal()
+	x.LocalState = b.o.NewLocal()
 	return x
 }

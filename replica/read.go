@@ -29,8 +29,8 @@ func (r *Replica) ReadIndex(done func(error)) {
 	switch {
 	case r.IsSingleNode():
 		done(nil)
-	case r.hasPeers() && !r.opts.stockReads:
-		r.tracker.Read(done)
+	case r.hasPeers() && !r.opts.useStockReadIndex:
+		r.readTracker.Read(done)
 	default:
 		r.readThroughRaft(done)
 	}
@@ -40,7 +40,7 @@ func (r *Replica) ReadIndex(done func(error)) {
 func (r *Replica) readThroughRaft(done func(error)) {
 	item := pendingRead{leader: r.leader.Load(), done: done}
 	item.state, _ = r.requestReadIndex() // if it is refused, awaitReads retries
-	if !r.reads.push(item) {
+	if !r.pendingReads.push(item) {
 		done(ErrClosed)
 	}
 }
@@ -48,9 +48,9 @@ func (r *Replica) readThroughRaft(done func(error)) {
 // requestReadIndex does not use INodeUser's ReadIndex, which does not wake Raft's goroutine, so
 // that a read would wait for the next tick.
 func (r *Replica) requestReadIndex() (*dragonboat.RequestState, error) {
-	r.calls.RLock()
-	defer r.calls.RUnlock()
-	if r.calls.closed {
+	r.raftCallGate.RLock()
+	defer r.raftCallGate.RUnlock()
+	if r.raftCallGate.closed {
 		return nil, ErrClosed
 	}
 	return r.nodeHost.ReadIndex(shardID, r.raftTimeout(r.opts.ReadTimeout))
@@ -62,11 +62,11 @@ func (r *Replica) requestReadIndex() (*dragonboat.RequestState, error) {
 func (r *Replica) awaitReads() {
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
-	overdue := overdueReads{r: r}
+	overdue := overdueReads{replica: r}
 	var items []pendingRead
 	for {
 		clear(items)
-		items = r.reads.take(items[:0])
+		items = r.pendingReads.take(items[:0])
 		for i := range items {
 			err := r.awaitRead(&items[i], &overdue, poll.C)
 			if err == errRetryRead {
@@ -76,20 +76,20 @@ func (r *Replica) awaitReads() {
 			r.singleNode.onReadResult(err)
 			items[i].done(err)
 		}
-		if len(items) > 0 && len(overdue.list) == 0 {
+		if len(items) > 0 && len(overdue.reads) == 0 {
 			continue
 		}
 		var retryTick <-chan time.Time
-		if len(overdue.list) > 0 {
+		if len(overdue.reads) > 0 {
 			retryTick = poll.C
 		}
 		select {
-		case <-r.reads.wake:
+		case <-r.pendingReads.wake:
 		case <-retryTick:
 			overdue.poll()
 		case <-r.stop:
 			overdue.close()
-			for _, item := range r.reads.close() {
+			for _, item := range r.pendingReads.close() {
 				item.done(ErrClosed)
 			}
 			return

@@ -27,16 +27,16 @@ const promiseName = "promise"
 type readTracker struct {
 	*readindex.Tracker
 	pollWake, setupWake chan struct{}
-	raftApplied         atomic.Pointer[func() uint64] // set by hook
+	raftAppliedIndex    atomic.Pointer[func() uint64] // set by hook
 	send                func(raftpb.Message)          // set by hook
 
-	mu         sync.Mutex // orders the calls of Tracker.SetLeases
-	wantLeases bool
-	usedLeases bool // they were wanted at some time in this process
+	mu               sync.Mutex // orders the calls of Tracker.SetLeases
+	wantsReadLeases  bool
+	everWantedLeases bool // they were wanted at some time in this process
 
 	// Used only by setUpReads.
-	stored      time.Duration // the content of the file
-	storedUntil time.Duration // when the promise of the previous process ends
+	storedPromise      time.Duration // the content of the file
+	storedPromiseUntil time.Duration // when the promise of the previous process ends
 }
 
 // leaseClock returns the time since the machine started. Go's own monotonic clock stops while the
@@ -51,23 +51,23 @@ func leaseClock() time.Duration {
 
 // openReadTracker must be called before dragonboat starts.
 func (r *Replica) openReadTracker() error {
-	t := &r.tracker
+	t := &r.readTracker
 	text, err := r.dir.read(promiseName)
 	if err == nil {
-		if t.stored, err = time.ParseDuration(strings.TrimSpace(string(text))); err != nil {
+		if t.storedPromise, err = time.ParseDuration(strings.TrimSpace(string(text))); err != nil {
 			return fmt.Errorf("%w: %s; remove that file", ErrDamaged, r.dir.path(promiseName))
 		}
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	t.storedUntil = leaseClock() + t.stored
+	t.storedPromiseUntil = leaseClock() + t.storedPromise
 	t.pollWake, t.setupWake = make(chan struct{}, 1), make(chan struct{}, 1)
 	t.Tracker = readindex.New(readindex.Options{
-		Self: r.id.node, Shard: shardID, EarlierPromise: t.stored,
-		Heartbeat: r.opts.Tick * time.Duration(r.opts.HeartbeatTicks), Election: r.electionTimeout(),
-		Now: leaseClock, Applied: r.hasApplied, Applying: r.applying.Load, Fallback: r.readThroughRaft,
-		OnReader: r.commitDelayer.markActive,
-		NeedPoll: func() { signal(t.pollWake) }, NeedMembers: func() { signal(t.setupWake) },
+		SelfID: r.identity.nodeID, RaftShardID: shardID, InheritedPromiseMax: t.storedPromise,
+		HeartbeatInterval: r.opts.TickInterval * time.Duration(r.opts.HeartbeatTicks), ElectionTimeout: r.electionTimeout(),
+		Now: leaseClock, HasApplied: r.hasApplied, ApplyingIndex: r.applyingIndex.Load, FallbackReadIndex: r.readThroughRaft,
+		OnReader:    r.commitDelayer.markActive,
+		RequestPoll: func() { signal(t.pollWake) }, RequestMembers: func() { signal(t.setupWake) },
 		Send: func(m raftpb.Message) {
 			if r.hasPeers() {
 				t.send(m)
@@ -81,15 +81,15 @@ func (r *Replica) openReadTracker() error {
 func (t *readTracker) hook(r *Replica, user dragonboat.INodeUser, viaDragonboat func(raftpb.Message)) {
 	if machine, ok := machineOf(user).(interface{ GetLastApplied() uint64 }); ok {
 		applied := machine.GetLastApplied
-		t.raftApplied.Store(&applied)
+		t.raftAppliedIndex.Store(&applied)
 	}
 	t.send = func(m raftpb.Message) {
 		// The lock is busy only during Close, which may be waiting for the calling goroutine.
-		if r.wire.Send(&m) || !r.calls.TryRLock() {
+		if r.wireTransport.Send(&m) || !r.raftCallGate.TryRLock() {
 			return
 		}
-		defer r.calls.RUnlock()
-		if !r.calls.closed {
+		defer r.raftCallGate.RUnlock()
+		if !r.raftCallGate.closed {
 			viaDragonboat(m)
 		}
 	}
@@ -97,7 +97,7 @@ func (t *readTracker) hook(r *Replica, user dragonboat.INodeUser, viaDragonboat 
 
 // startReadTracker is called when dragonboat has read the log.
 func (r *Replica) startReadTracker() {
-	t := &r.tracker
+	t := &r.readTracker
 	if log, err := r.nodeHost.GetLogReader(shardID); err == nil {
 		_, last := log.GetRange()
 		t.Started(last)
@@ -108,30 +108,30 @@ func (r *Replica) startReadTracker() {
 }
 
 func (r *Replica) electionTimeout() time.Duration {
-	return r.opts.Tick * time.Duration(r.opts.ElectionTicks)
+	return r.opts.TickInterval * time.Duration(r.opts.ElectionTicks)
 }
 
 // hasPeers reports whether Raft has sent a message, and the tracker saw it.
 func (r *Replica) hasPeers() bool {
-	return r.singleNode.hasSent.Load() && r.singleNode.sendHooked.Load()
+	return r.singleNode.hasSentMessage.Load() && r.singleNode.sendHooked.Load()
 }
 
 // hasApplied reports whether an entry is applied. It may be one of Raft's own.
 func (r *Replica) hasApplied(index uint64) bool {
-	if r.applied.Load() >= index {
+	if r.appliedIndex.Load() >= index {
 		return true
 	}
-	applied := r.tracker.raftApplied.Load()
+	applied := r.readTracker.raftAppliedIndex.Load()
 	return applied != nil && (*applied)() >= index
 }
 
 // SetLeases turns read leases on or off for this node. With them, it promises the leader not to
 // vote for a short time, and reads without asking another member while it holds a lease.
 func (r *Replica) SetLeases(on bool) {
-	t := &r.tracker
+	t := &r.readTracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.wantLeases, t.usedLeases = on, t.usedLeases || on
+	t.wantsReadLeases, t.everWantedLeases = on, t.everWantedLeases || on
 	if !on {
 		t.SetLeases(false)
 	}
@@ -139,16 +139,16 @@ func (r *Replica) SetLeases(on bool) {
 }
 
 // HasLease reports whether this node holds a read lease.
-func (r *Replica) HasLease() bool { return r.tracker.HasLease() }
+func (r *Replica) HasLease() bool { return r.readTracker.HasLease() }
 
 // IsCurrent reports whether a read of the local machine is linearizable now, without ReadIndex.
-func (r *Replica) IsCurrent() bool { return r.IsSingleNode() || r.tracker.IsCurrent() }
+func (r *Replica) IsCurrent() bool { return r.IsSingleNode() || r.readTracker.IsCurrent() }
 
 // setUpReads does the tracker's work that may block. It reports whether some is left.
 func (r *Replica) setUpReads() bool {
-	t := &r.tracker
+	t := &r.readTracker
 	if index := t.MembersNeeded(); index != 0 {
-		if applied := t.raftApplied.Load(); applied != nil && (*applied)() >= index {
+		if applied := t.raftAppliedIndex.Load(); applied != nil && (*applied)() >= index {
 			m := r.Membership()
 			t.SetMembers(index, m.Voters, m.Learners)
 		}
@@ -159,25 +159,25 @@ func (r *Replica) setUpReads() bool {
 // storePromise updates the file, and then turns leases on if they are wanted. The stored time is
 // lowered only when the earlier promise has ended; storePromise reports whether it waits for that.
 func (r *Replica) storePromise() (waiting bool) {
-	t := &r.tracker
+	t := &r.readTracker
 	var needed time.Duration
 	t.mu.Lock()
-	if t.usedLeases {
+	if t.everWantedLeases {
 		needed = readindex.PromiseFor(r.electionTimeout())
 	}
 	t.mu.Unlock()
-	waiting = needed < t.stored && leaseClock() < t.storedUntil
-	if needed != t.stored && !waiting {
-		t.stored = min(t.stored, needed) // after an error the file may have either value
+	waiting = needed < t.storedPromise && leaseClock() < t.storedPromiseUntil
+	if needed != t.storedPromise && !waiting {
+		t.storedPromise = min(t.storedPromise, needed) // after an error the file may have either value
 		if err := r.dir.write(promiseName, []byte(needed.String()+"\n")); err != nil {
 			r.log.Warn("The length of read leases could not be stored; this node may not use them", "err", err)
 		} else {
-			t.stored = needed
+			t.storedPromise = needed
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.SetLeases(t.wantLeases && t.stored >= readindex.PromiseFor(r.electionTimeout()))
+	t.SetLeases(t.wantsReadLeases && t.storedPromise >= readindex.PromiseFor(r.electionTimeout()))
 	return waiting
 }
 

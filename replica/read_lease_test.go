@@ -17,12 +17,12 @@ func openVoters(t *testing.T, change func(*Options)) *group {
 	for i := range 3 {
 		m := newCounting()
 		o := testOptions(t, m)
-		o.Tick, o.HeartbeatTicks, o.ElectionTicks = 5*time.Millisecond, 20, 4000
+		o.TickInterval, o.HeartbeatTicks, o.ElectionTicks = 5*time.Millisecond, 20, 4000
 		if change(&o); i == 0 {
 			g.add(mustOpen(t, o), m, o)
 			continue
 		}
-		o.Join = g.replicas[0].Cluster()
+		o.JoinGroupID = g.replicas[0].Cluster()
 		r, err := Open(o)
 		if err != nil {
 			t.Fatal(err)
@@ -38,7 +38,7 @@ func TestReadsDoNotWaitForTheDisk(t *testing.T) {
 	var gates []*gate
 	g := openVoters(t, func(o *Options) {
 		gates = append(gates, &gate{reached: make(chan struct{}), opens: make(chan struct{})})
-		o.FS, o.Dir = vfs.Wrap(vfs.NewStrictMem(), gates[len(gates)-1]), "/raft"
+		o.FS, o.RaftDir = vfs.Wrap(vfs.NewStrictMem(), gates[len(gates)-1]), "/raft"
 	})
 	proposeAll(t, g.replicas[0], []string{"a"})
 	for i, r := range g.replicas {
@@ -110,7 +110,7 @@ func TestLeases(t *testing.T) {
 			}
 		}
 	}
-	if text, err := os.ReadFile(filepath.Join(g.options[2].Dir, promiseName)); string(text) != "16s\n" {
+	if text, err := os.ReadFile(filepath.Join(g.options[2].RaftDir, promiseName)); string(text) != "16s\n" {
 		t.Errorf("the stored promise is %q (%v), want 16s", text, err)
 	}
 }

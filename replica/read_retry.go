@@ -19,10 +19,10 @@ const readRetryInterval = 30 * time.Millisecond
 //	reads a and b are overdue; retry 1 is for both; c is overdue; retry 2 is for all three
 //	retry 1 is answered: a and b may proceed
 type overdueReads struct {
-	r           *Replica
-	list        []overdueRead // in the order in which they became overdue, with the retries between them
-	requestedAt time.Time     // when the last retry was sent; zero if it was refused
-	leader      *Leader       // the leader at that time
+	replica           *Replica
+	reads             []overdueRead // in the order in which they became overdue, with the retries between them
+	lastRetryAt       time.Time     // when the last retry was sent; zero if it was refused
+	leaderAtLastRetry *Leader       // the leader at that time
 }
 
 type overdueRead struct {
@@ -35,43 +35,43 @@ type overdueRead struct {
 func (l *overdueReads) add(items []pendingRead) {
 	now := time.Now()
 	for _, item := range items {
-		l.list = append(l.list, overdueRead{pendingRead: item, deadline: now.Add(l.r.opts.ReadTimeout)})
+		l.reads = append(l.reads, overdueRead{pendingRead: item, deadline: now.Add(l.replica.opts.ReadTimeout)})
 	}
 	l.request(now)
 }
 
 // request sends one retry for all reads, unless that was done recently.
 func (l *overdueReads) request(now time.Time) {
-	leader := l.r.leader.Load()
-	if leader == l.leader && now.Sub(l.requestedAt) < readRetryInterval {
+	leader := l.replica.leader.Load()
+	if leader == l.leaderAtLastRetry && now.Sub(l.lastRetryAt) < readRetryInterval {
 		return
 	}
-	state, err := l.r.requestReadIndex()
+	state, err := l.replica.requestReadIndex()
 	if err != nil {
 		return // the next poll retries
 	}
-	l.requestedAt, l.leader = now, leader
+	l.lastRetryAt, l.leaderAtLastRetry = now, leader
 	retry := pendingRead{state: state, done: func(error) {}}
-	l.list = append(l.list, overdueRead{pendingRead: retry, deadline: now.Add(l.r.opts.ReadTimeout), isRetry: true})
+	l.reads = append(l.reads, overdueRead{pendingRead: retry, deadline: now.Add(l.replica.opts.ReadTimeout), isRetry: true})
 }
 
 // poll completes the reads that have their answer, fails those that waited too long, and retries
 // the others.
 func (l *overdueReads) poll() {
-	if len(l.list) == 0 {
+	if len(l.reads) == 0 {
 		return
 	}
 	known := 0 // this many items are covered by an answered retry
-	for i := range l.list {
-		if l.collect(&l.list[i]); l.list[i].answered && l.list[i].isRetry {
+	for i := range l.reads {
+		if l.collect(&l.reads[i]); l.reads[i].answered && l.reads[i].isRetry {
 			known = i + 1
 		}
 	}
-	now, remaining, waiting := time.Now(), l.list[:0], false
-	for i, item := range l.list {
+	now, remaining, waiting := time.Now(), l.reads[:0], false
+	for i, item := range l.reads {
 		switch {
 		case item.answered || i < known:
-			l.r.singleNode.onReadResult(nil)
+			l.replica.singleNode.onReadResult(nil)
 			item.done(nil)
 		case now.After(item.deadline):
 			item.done(ErrNoQuorum) // dragonboat will still complete the state, so it is not released
@@ -80,12 +80,12 @@ func (l *overdueReads) poll() {
 			waiting = waiting || !item.isRetry
 		}
 	}
-	clear(l.list[len(remaining):])
-	if l.list = remaining; waiting {
+	clear(l.reads[len(remaining):])
+	if l.reads = remaining; waiting {
 		l.request(now)
 	} else {
-		clear(l.list)
-		l.list = l.list[:0]
+		clear(l.reads)
+		l.reads = l.reads[:0]
 	}
 }
 
@@ -99,14 +99,14 @@ func (l *overdueReads) collect(item *overdueRead) {
 		item.answered = readOutcome(item.state, result) == nil
 		item.state = nil
 		if item.isRetry && !item.answered {
-			l.requestedAt = time.Time{}
+			l.lastRetryAt = time.Time{}
 		}
 	default:
 	}
 }
 
 func (l *overdueReads) close() {
-	for _, item := range l.list {
+	for _, item := range l.reads {
 		item.done(ErrClosed)
 	}
 }

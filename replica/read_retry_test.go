@@ -12,7 +12,7 @@ import (
 // sendHookOf returns the part of a member that sends messages.
 func sendHookOf(t *testing.T, r *Replica) *func(raftpb.Message) {
 	t.Helper()
-	send, ok := sendFunc(r.user)
+	send, ok := sendFunc(r.nodeUser)
 	if !ok {
 		t.Fatal("dragonboat's node looks different; see direct.go")
 	}
@@ -37,14 +37,14 @@ func openLossyPair(t *testing.T, lose func(*raftpb.Message) bool) (leader, follo
 	t.Helper()
 	options := func(m Machine) Options {
 		o := testOptions(t, m)
-		o.Tick, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 500 // so that a busy machine causes no elections
-		o.stockReads = true
+		o.TickInterval, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 500 // so that a busy machine causes no elections
+		o.useStockReadIndex = true
 		return o
 	}
 	leader = mustOpen(t, options(newCounting()))
 	dropMessages(t, leader, lose)
 	o := options(newCounting())
-	o.Join = leader.Cluster()
+	o.JoinGroupID = leader.Cluster()
 	follower, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

@@ -13,31 +13,34 @@ import (
 // stoppedWarningInterval is the time between two log lines about a group that cannot recover.
 const stoppedWarningInterval = 10 * time.Second
 
-// Recovery is the state of a member after a crash with deferred syncs.
-type Recovery struct {
+// CrashRecoveryState is the state of a member after a crash with deferred syncs.
+type CrashRecoveryState struct {
 	// Recovering: this member may have lost entries, and has not yet caught up with a later leader.
 	Recovering bool
-	// Stopped: so many voters are recovering that the group cannot elect a leader.
-	Stopped bool
+	// GroupCannotElect: so many voters are recovering that the group cannot elect a leader.
+	GroupCannotElect bool
 }
 
 // Recovery returns this member's state.
-func (r *Replica) Recovery() Recovery {
-	return Recovery{Recovering: r.lostTail.recovering(), Stopped: !r.Leader().Known && r.lostTail.majorityIsRecovering()}
+func (r *Replica) Recovery() CrashRecoveryState {
+	return CrashRecoveryState{
+		Recovering: r.lostEntriesGuard.recovering(), GroupCannotElect: !r.Leader().Known && r.lostEntriesGuard.majorityIsRecovering(),
+	}
 }
 
 // openLostTail reads the state of the recovery from the log that was just opened.
 func (r *Replica) openLostTail() error {
-	t := &r.lostTail
-	t.self, t.lostTerm, t.resume, t.members = r.id.node, r.raftLog.LostTerm(), r.opts.ResumeAfterLoss, r.startedMembership
-	if t.lostTerm == 0 {
+	t := &r.lostEntriesGuard
+	t.selfID, t.lostEntriesTerm, t.mayResumeAfterLoss, t.members = r.identity.nodeID, r.raftLog.LostTerm(), r.opts.ResumeAfterLoss,
+		r.startedMembership
+	if t.lostEntriesTerm == 0 {
 		return nil
 	}
-	term, err := r.raftLog.LastTerm(shardID, r.id.node)
-	t.lastTerm.Store(term)
+	term, err := r.raftLog.LastTerm(shardID, r.identity.nodeID)
+	t.lastLogTerm.Store(term)
 	if r.raftLog.LostAtOpen() {
 		r.log.Warn("The machine or its disk went down while syncs were deferred, so the last acknowledged writes may be missing here. "+
-			"A member of a group gets them again from the others", "term", t.lostTerm)
+			"A member of a group gets them again from the others", "term", t.lostEntriesTerm)
 	}
 	return err
 }
@@ -46,12 +49,12 @@ func (r *Replica) openLostTail() error {
 // Until then no campaign is unanimous.
 func (r *Replica) startedMembership() Membership {
 	if !r.started.Load() {
-		return Membership{Learners: []uint64{r.id.node}}
+		return Membership{Learners: []uint64{r.identity.nodeID}}
 	}
 	return r.Membership()
 }
 
-// filterForRecovery applies the rules of lostTail and syncPolicy to incoming messages.
+// filterForRecovery applies the rules of lostEntriesGuard and syncPolicy to incoming messages.
 func (r *Replica) filterForRecovery(messages []raftpb.Message) []raftpb.Message {
 	var votes []raftpb.Message
 	n := 0
@@ -60,9 +63,9 @@ func (r *Replica) filterForRecovery(messages []raftpb.Message) []raftpb.Message 
 		r.syncPolicy.onReceive(m)
 		switch m.Type {
 		case raftpb.RequestPreVote, raftpb.RequestVote:
-			deliver = r.lostTail.onVoteRequest(m)
+			deliver = r.lostEntriesGuard.onVoteRequest(m)
 		case raftpb.RequestPreVoteResp, raftpb.RequestVoteResp:
-			votes, deliver = append(votes, r.lostTail.onVoteResponse(*m)...), false
+			votes, deliver = append(votes, r.lostEntriesGuard.onVoteResponse(*m)...), false
 			r.warnIfStopped()
 		case raftpb.NoOP:
 			deliver = !m.Reject || !r.requestRecoveryTransfer(m)
@@ -78,8 +81,8 @@ func (r *Replica) filterForRecovery(messages []raftpb.Message) []raftpb.Message 
 }
 
 func (r *Replica) warnIfStopped() {
-	now, last := time.Now().UnixNano(), r.stoppedWarning.Load()
-	if now-last < int64(stoppedWarningInterval) || !r.Recovery().Stopped || !r.stoppedWarning.CompareAndSwap(last, now) {
+	now, last := time.Now().UnixNano(), r.stoppedWarnedAtNanos.Load()
+	if now-last < int64(stoppedWarningInterval) || !r.Recovery().GroupCannotElect || !r.stoppedWarnedAtNanos.CompareAndSwap(last, now) {
 		return
 	}
 	r.log.Error("The group has stopped: a majority of its voters crashed while syncs were deferred, and acknowledged writes may be lost. "+
@@ -92,7 +95,7 @@ func (r *Replica) warnIfStopped() {
 // transfer leads to the next term at once. The result is false if Raft has to get the message.
 func (r *Replica) requestRecoveryTransfer(m *raftpb.Message) bool {
 	leader := r.Leader()
-	if !leader.Self || m.Term != leader.Term+1 || r.failedTransferTerm.Load() == leader.Term {
+	if !leader.IsSelf || m.Term != leader.Term+1 || r.failedTransferTerm.Load() == leader.Term {
 		return false
 	}
 	successor := r.syncPolicy.successor(m.From)
@@ -107,19 +110,19 @@ func (r *Replica) requestRecoveryTransfer(m *raftpb.Message) bool {
 }
 
 // recoveryTransfer asks the leader of term to transfer the leadership to successor.
-type recoveryTransfer struct{ successor, term uint64 }
+type recoveryTransfer struct{ successorID, term uint64 }
 
 func (r *Replica) transferForRecovery() {
 	for {
 		select {
 		case t := <-r.recoveryTransfers:
-			if leader := r.Leader(); !leader.Self || leader.Term != t.term {
+			if leader := r.Leader(); !leader.IsSelf || leader.Term != t.term {
 				continue
 			}
 			r.log.Info("Transferring the leadership, since a member recovers from a crash and needs a new term",
-				"to", fmt.Sprintf("%016x", t.successor))
+				"to", fmt.Sprintf("%016x", t.successorID))
 			ctx, cancel := context.WithTimeout(context.Background(), transferWait)
-			if r.Transfer(ctx, t.successor) != nil {
+			if r.Transfer(ctx, t.successorID) != nil {
 				r.failedTransferTerm.Store(t.term)
 			}
 			cancel()

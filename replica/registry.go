@@ -35,42 +35,42 @@ func nodeOf(target string) (uint64, error) {
 // Errors of looking up a member.
 var errNoAddress = errors.New("replica: the address of that node is not known")
 
-// registry maps node ids to the addresses of their Raft transports. dragonboat asks it for every
-// message stream, from many goroutines.
-type registry struct {
-	mu          sync.RWMutex
-	addresses   map[uint64]string
-	generations map[uint64]int // how often the connection to a node was renewed; see Replica.Reconnect
+// addressRegistry maps node ids to the addresses of their Raft transports. dragonboat asks it for
+// every message stream, from many goroutines.
+type addressRegistry struct {
+	mu               sync.RWMutex
+	addressesByNode  map[uint64]string
+	reconnectsByNode map[uint64]int // how often the connection to a node was renewed; see Replica.Reconnect
 }
 
-var _ raftio.INodeRegistry = (*registry)(nil)
-var _ config.NodeRegistryFactory = (*registry)(nil)
+var _ raftio.INodeRegistry = (*addressRegistry)(nil)
+var _ config.NodeRegistryFactory = (*addressRegistry)(nil)
 
-func newRegistry() *registry {
-	return &registry{addresses: make(map[uint64]string), generations: make(map[uint64]int)}
+func newRegistry() *addressRegistry {
+	return &addressRegistry{addressesByNode: make(map[uint64]string), reconnectsByNode: make(map[uint64]int)}
 }
 
 // Create makes the registry its own factory.
-func (r *registry) Create(string, uint64, config.TargetValidator) (raftio.INodeRegistry, error) {
+func (r *addressRegistry) Create(string, uint64, config.TargetValidator) (raftio.INodeRegistry, error) {
 	return r, nil
 }
 
-func (r *registry) set(node uint64, address string) {
+func (r *addressRegistry) set(node uint64, address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.addresses[node] = address
+	r.addressesByNode[node] = address
 }
 
-func (r *registry) address(node uint64) (string, bool) {
+func (r *addressRegistry) address(node uint64) (string, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	address, ok := r.addresses[node]
+	address, ok := r.addressesByNode[node]
 	return address, ok
 }
 
 // Add is called for every member in the membership. The target holds only the replica id, so there
 // is nothing to note.
-func (r *registry) Add(_, replica uint64, target string) {
+func (r *addressRegistry) Add(_, replica uint64, target string) {
 	if node, err := nodeOf(target); err != nil || node != replica {
 		panic(fmt.Sprintf("replica: the membership has target %q for node %d", target, replica))
 	}
@@ -78,30 +78,30 @@ func (r *registry) Add(_, replica uint64, target string) {
 
 // Remove keeps the address. A removed node never comes back under its id, and the last messages to
 // it may still be on their way.
-func (r *registry) Remove(_, _ uint64) {}
+func (r *addressRegistry) Remove(_, _ uint64) {}
 
 // RemoveShard is Remove for every member.
-func (r *registry) RemoveShard(uint64) {}
+func (r *addressRegistry) RemoveShard(uint64) {}
 
 // Resolve returns a member's address, and the key by which connections to it are shared.
-func (r *registry) Resolve(_, replica uint64) (string, string, error) {
+func (r *addressRegistry) Resolve(_, replica uint64) (string, string, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	address, ok := r.addresses[replica]
+	address, ok := r.addressesByNode[replica]
 	if !ok {
 		return "", "", errNoAddress
 	}
-	if link := r.generations[replica]; link > 0 {
+	if link := r.reconnectsByNode[replica]; link > 0 {
 		return address, address + "#" + strconv.Itoa(link), nil
 	}
 	return address, address, nil
 }
 
-func (r *registry) reconnect(node uint64) {
+func (r *addressRegistry) reconnect(node uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.generations[node]++
+	r.reconnectsByNode[node]++
 }
 
 // Close has nothing to close.
-func (r *registry) Close() error { return nil }
+func (r *addressRegistry) Close() error { return nil }

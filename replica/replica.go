@@ -66,33 +66,35 @@ var (
 
 // Leader is this node's knowledge of the group's leader.
 type Leader struct {
-	ID    uint64 // node id; 0 when not Known
-	Term  uint64
-	Known bool
-	Self  bool
+	ID     uint64 // node id; 0 when not Known
+	Term   uint64
+	Known  bool
+	IsSelf bool
 }
 
 // Options of a replica. Dir, MachineDir, Address and Machine have no defaults.
 type Options struct {
-	Dir        string // Raft's own directory; made if absent
-	MachineDir string // passed to Machine.Open; the replica does not touch it
-	Address    string // host:port at which other nodes reach this one's Raft transport
-	Listen     string // host:port the transport listens on; Address by default
-	TLS        *TLS   // nil: every client of the transport is trusted
-	Machine    Machine
-	Logger     *slog.Logger
-	// Join is the id of the group that a new node joins, whose members have to add it. 0 forms a
-	// group of one. A directory that is already in use keeps its group.
-	Join           uint64
+	RaftDir           string    // Raft's own directory; made if absent
+	MachineDir        string    // passed to Machine.Open; the replica does not touch it
+	AdvertisedAddress string    // host:port at which other nodes reach this one's Raft transport
+	ListenAddress     string    // host:port the transport listens on; Address by default
+	TLS               *TLSFiles // nil: every client of the transport is trusted
+	Machine           Machine
+	Logger            *slog.Logger
+	// JoinGroupID is the id of the group that a new node joins, whose members have to add it. 0
+	// forms a group of one. A directory that is already in use keeps its group.
+	JoinGroupID    uint64
 	ConnectionsMax int // limit of concurrent inbound connections, from members or anyone else; 0 is the transport's default
-	// Addresses are where the transports of other members are reached, as far as
+	// AddressesByNode are where the transports of other members are reached, as far as
 	// that is known before the machine is open; see SetAddress.
-	Addresses map[uint64]string
+	AddressesByNode map[uint64]string
 
-	// OnLeader is called for every leader change, one at a time and in order. It must not block.
-	OnLeader func(Leader)
-	// OnMembers is called for membership changes that this node has applied. It must not block.
-	OnMembers func()
+	// OnLeaderChange is called for every leader change, one at a time and in order. It must not
+	// block.
+	OnLeaderChange func(Leader)
+	// OnMembershipChange is called for membership changes that this node has applied. It must not
+	// block.
+	OnMembershipChange func()
 	// OnFatal is called with the reason just before the process panics because the log or the
 	// machine failed. A program may log the reason and exit there, so that it is the last line that
 	// the user reads.
@@ -102,10 +104,10 @@ type Options struct {
 	// StartDeferringSyncs.
 	DeferSyncs bool
 	// ResumeAfterLoss reports whether this member agrees that the group continues after a majority
-	// may have lost entries; see lostTail. By default it does not.
+	// may have lost entries; see lostEntriesGuard. By default it does not.
 	ResumeAfterLoss func() bool
-	// CacheID replaces aio.CacheID in tests.
-	CacheID func(dir string) string
+	// PageCacheID replaces aio.CacheID in tests.
+	PageCacheID func(dir string) string
 	// SyncDelay is added to every sync of the log, to simulate a slow disk.
 	SyncDelay time.Duration
 
@@ -115,40 +117,41 @@ type Options struct {
 	// HostName replaces os.Hostname in tests.
 	HostName func() (string, error)
 
-	Tick           time.Duration // Raft's unit of time
+	TickInterval   time.Duration // Raft's unit of time
 	HeartbeatTicks uint64
 	ElectionTicks  uint64
 	ReadTimeout    time.Duration
 
-	// The log is compacted when CompactBytes of commands were applied since the last compaction, or
-	// after CompactEvery if any were. KeepBytes bounds what is retained for members that lag.
-	CompactBytes uint64
-	CompactEvery time.Duration
-	KeepBytes    uint64
+	// The log is compacted when CompactAfterBytes of commands were applied since the last
+	// compaction, or after CompactInterval if any were. RetainedLogBytesMax bounds what is retained
+	// for members that lag.
+	CompactAfterBytes   uint64
+	CompactInterval     time.Duration
+	RetainedLogBytesMax uint64
 
-	Unapplied uint64 // unapplied bytes above which a member drops entries; see backlog
+	UnappliedBytesMax uint64 // unapplied bytes above which a member drops entries; see backlog
 
-	// stockTransport makes the member use dragonboat's own transport, as other members of a group
-	// may: see replica/internal/raftwire.
-	stockTransport bool
-	// stockReads makes the member's own reads use only dragonboat's ReadIndex.
-	stockReads bool
+	// useStockTransport makes the member use dragonboat's own transport, as other members of a
+	// group may: see replica/internal/raftwire.
+	useStockTransport bool
+	// useStockReadIndex makes the member's own reads use only dragonboat's ReadIndex.
+	useStockReadIndex bool
 }
 
-// TLS names the PEM files of a transport on which both sides of a connection show a certificate.
-// The node's certificate must name the host of its address, and the authority that signed all
-// certificates must be in CA.
-type TLS struct {
-	CA, Certificate, Key string
-	Names                []string // a member's certificate must have one of these names; without any, all are accepted
+// TLSFiles names the PEM files of a transport on which both sides of a connection show a
+// certificate. The node's certificate must name the host of its address, and the authority that
+// signed all certificates must be in CA.
+type TLSFiles struct {
+	CAFile, CertFile, KeyFile string
+	AllowedNames              []string // a member's certificate must have one of these names; without any, all are accepted
 }
 
 func (o *Options) setDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Listen == "" {
-		o.Listen = o.Address
+	if o.ListenAddress == "" {
+		o.ListenAddress = o.AdvertisedAddress
 	}
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -159,14 +162,14 @@ func (o *Options) setDefaults() {
 	if o.HostName == nil {
 		o.HostName = os.Hostname
 	}
-	orElse(&o.Tick, defaultTick)
+	orElse(&o.TickInterval, defaultTick)
 	orElse(&o.HeartbeatTicks, defaultHeartbeat)
 	orElse(&o.ElectionTicks, defaultElection)
 	orElse(&o.ReadTimeout, defaultReadTimeout)
-	orElse(&o.CompactBytes, defaultCompactBytes)
-	orElse(&o.CompactEvery, defaultCompactEvery)
-	orElse(&o.KeepBytes, defaultKeepBytes)
-	orElse(&o.Unapplied, defaultUnapplied)
+	orElse(&o.CompactAfterBytes, defaultCompactBytes)
+	orElse(&o.CompactInterval, defaultCompactEvery)
+	orElse(&o.RetainedLogBytesMax, defaultKeepBytes)
+	orElse(&o.UnappliedBytesMax, defaultUnapplied)
 }
 
 func orElse[T comparable](value *T, fallback T) {
@@ -179,68 +182,68 @@ func orElse[T comparable](value *T, fallback T) {
 // Replica is this node's member of the Raft group. All its methods may be called
 // by any goroutine.
 type Replica struct {
-	opts  Options
-	log   *slog.Logger
-	dir   *raftDir
-	id    identity
-	peers *registry
-	wire  *raftwire.Transport
+	opts          Options
+	log           *slog.Logger
+	dir           *raftDir
+	identity      storedIdentity
+	peerAddresses *addressRegistry
+	wireTransport *raftwire.Transport
 
-	nodeHost       *dragonboat.NodeHost
-	user           dragonboat.INodeUser
-	membership     atomic.Pointer[versionedMembership] // cached result of Membership
-	sessions       [sessionCount]*client.Session
-	session        atomic.Uint64
-	durableSession *client.Session // for entries that every member syncs before it acknowledges them
-	started        atomic.Bool     // nodeHost and user are set
+	nodeHost         *dragonboat.NodeHost
+	nodeUser         dragonboat.INodeUser
+	membership       atomic.Pointer[versionedMembership] // cached result of Membership
+	proposalSessions [sessionCount]*client.Session
+	sessionCounter   atomic.Uint64
+	durableSession   *client.Session // for entries that every member syncs before it acknowledges them
+	started          atomic.Bool     // nodeHost and user are set
 
-	applied atomic.Uint64
+	appliedIndex atomic.Uint64
 
-	applying      atomic.Uint64 // the last entry passed to the machine
+	applyingIndex atomic.Uint64 // the last entry passed to the machine
 	leader        atomic.Pointer[Leader]
 	leaderChanges atomic.Uint64 // changes of the leader
-	marker        applyMarker
-	lastLeader    uint64 // used only by the listener's goroutine
-	hooks         struct {
+	crashMarker   applyCrashMarker
+	lastLeaderID  uint64 // used only by the listener's goroutine
+	leaderHooks   struct {
 		mu     sync.Mutex
 		list   []func(Leader)
 		change chan struct{} // closed and replaced at every change
 	}
 
-	// calls is held shared around calls into dragonboat, which could otherwise find it half closed.
-	// closed says whether such calls are still allowed.
-	calls struct {
+	// raftCallGate is held shared around calls into dragonboat, which could otherwise find it half
+	// closed. closed says whether such calls are still allowed.
+	raftCallGate struct {
 		sync.RWMutex
 		closed bool
 	}
-	singleNode    singleNodeDetector
-	commitDelayer *commitDelayer
-	saveBarrier   saveBarrier
-	ticker        raftTicker
-	tracker       readTracker
-	backlog       backlog
-	send          func(raftpb.Message) // set by hookSend
-	disk          diskWatch
-	acks          ackWatch
-	raftLog       *raftlog.Log // the log that dragonboat uses
-	proposalSize  atomic.Int64 // requests in the last proposal
-	proposals     *queue[proposal]
-	reads         *queue[pendingRead]
-	compactor     *compactor
-	stop          chan struct{}
-	workers       sync.WaitGroup
-	closing       sync.Once
-	closeErr      error
+	singleNode           singleNodeDetector
+	commitDelayer        *commitNoticeDelayer
+	saveBarrier          saveBeforeSendBarrier
+	ticker               raftTicker
+	readTracker          readTracker
+	backlog              applyBacklogLimiter
+	sendMessage          func(raftpb.Message) // set by hookSend
+	diskSaveTimes        saveTimeTracker
+	ackTimes             ackTimeTracker
+	raftLog              *raftlog.Log // the log that dragonboat uses
+	lastProposalRequests atomic.Int64 // requests in the last proposal
+	pendingProposals     *queue[proposal]
+	pendingReads         *queue[pendingRead]
+	compactor            *logCompactor
+	stop                 chan struct{}
+	workers              sync.WaitGroup
+	closeOnce            sync.Once
+	closeErr             error
 
-	syncPolicy         syncPolicy
-	lostTail           lostTail
-	recoveryTransfers  chan recoveryTransfer
-	failedTransferTerm atomic.Uint64 // the last term in which such a transfer failed
-	stoppedWarning     atomic.Int64  // time of the last warning of warnIfStopped, in Unix nanoseconds
+	syncPolicy           deferredSyncPolicy
+	lostEntriesGuard     lostEntriesGuard
+	recoveryTransfers    chan recoveryTransfer
+	failedTransferTerm   atomic.Uint64 // the last term in which such a transfer failed
+	stoppedWarnedAtNanos atomic.Int64  // time of the last warning of warnIfStopped, in Unix nanoseconds
 
-	timeoutNow chan raftpb.Message // TimeoutNow messages from the leader; see retryTimeoutNow
-	removing   sync.Once
-	removed    chan struct{} // closed when this node knows that it was removed
+	timeoutNowMessages chan raftpb.Message // TimeoutNow messages from the leader; see retryTimeoutNow
+	markRemovedOnce    sync.Once
+	removedFromGroup   chan struct{} // closed when this node knows that it was removed
 }
 
 // Open starts this node's replica. In an empty directory it forms a group of one; otherwise it
@@ -248,32 +251,32 @@ type Replica struct {
 // AwaitLeader and ReadIndex wait for more.
 func Open(opts Options) (*Replica, error) {
 	opts.setDefaults()
-	for _, address := range []string{opts.Address, opts.Listen} {
+	for _, address := range []string{opts.AdvertisedAddress, opts.ListenAddress} {
 		if address != "" && !raftwire.ValidAddress(address) {
 			return nil, fmt.Errorf("%w: %q", ErrAddress, address)
 		}
 	}
 	routeLogs(opts.Logger, opts.OnFatal)
-	dir, err := openRaftDir(opts.FS, opts.Dir)
+	dir, err := openRaftDir(opts.FS, opts.RaftDir)
 	if err != nil {
 		return nil, err
 	}
 	r := &Replica{
-		opts: opts, log: opts.Logger, dir: dir, peers: newRegistry(),
-		proposals: newQueue[proposal](), reads: newQueue[pendingRead](), stop: make(chan struct{}),
-		removed: make(chan struct{}), timeoutNow: make(chan raftpb.Message, 1),
+		opts: opts, log: opts.Logger, dir: dir, peerAddresses: newRegistry(),
+		pendingProposals: newQueue[proposal](), pendingReads: newQueue[pendingRead](), stop: make(chan struct{}),
+		removedFromGroup: make(chan struct{}), timeoutNowMessages: make(chan raftpb.Message, 1),
 	}
-	r.wire = raftwire.New(r.log)
-	r.wire.Limit(r.opts.ConnectionsMax)
+	r.wireTransport = raftwire.New(r.log)
+	r.wireTransport.Limit(r.opts.ConnectionsMax)
 	if r.opts.TLS != nil {
-		r.wire.Allow(r.opts.TLS.Names)
+		r.wireTransport.Allow(r.opts.TLS.AllowedNames)
 	}
 	r.commitDelayer = newCommitDelayer(nil)
 	r.ticker.wakeup = make(chan struct{}, 1)
-	r.backlog.bytesMax, r.backlog.heartbeatGapMin = opts.Unapplied, opts.Tick*time.Duration(opts.HeartbeatTicks)/2
-	r.backlog.isApplying = func() bool { return r.applying.Load() > r.applied.Load() }
+	r.backlog.bytesMax, r.backlog.heartbeatGapMin = opts.UnappliedBytesMax, opts.TickInterval*time.Duration(opts.HeartbeatTicks)/2
+	r.backlog.isApplying = func() bool { return r.applyingIndex.Load() > r.appliedIndex.Load() }
 	r.leader.Store(&Leader{})
-	r.hooks.change = make(chan struct{})
+	r.leaderHooks.change = make(chan struct{})
 	if err := r.open(); err != nil {
 		return nil, errors.Join(err, dir.close())
 	}
@@ -281,7 +284,7 @@ func Open(opts Options) (*Replica, error) {
 }
 
 func (r *Replica) open() error {
-	id, err := r.dir.load(r.opts.Join)
+	id, err := r.dir.load(r.opts.JoinGroupID)
 	if err != nil {
 		return err
 	}
@@ -292,36 +295,36 @@ func (r *Replica) open() error {
 	if err := r.dir.adopt(host); err != nil {
 		return err
 	}
-	r.id = id
-	r.syncPolicy = syncPolicy{self: id.node, now: time.Now, lastResponse: map[uint64]time.Time{},
-		window: missedHeartbeatsMax * r.opts.Tick * time.Duration(r.opts.HeartbeatTicks)}
+	r.identity = id
+	r.syncPolicy = deferredSyncPolicy{selfID: id.nodeID, now: time.Now, lastResponseByVoter: map[uint64]time.Time{},
+		silenceMax: missedHeartbeatsMax * r.opts.TickInterval * time.Duration(r.opts.HeartbeatTicks)}
 	r.recoveryTransfers = make(chan recoveryTransfer, 1)
 	if err := r.openReadTracker(); err != nil {
 		return err
 	}
-	for node, address := range r.opts.Addresses {
-		r.peers.set(node, address)
+	for node, address := range r.opts.AddressesByNode {
+		r.peerAddresses.set(node, address)
 	}
-	r.peers.set(id.node, r.opts.Address)
+	r.peerAddresses.set(id.nodeID, r.opts.AdvertisedAddress)
 	opened, err := r.opts.Machine.Open(r.opts.MachineDir)
 	if err != nil {
 		return fmt.Errorf("replica: open the machine: %w", err)
 	}
-	r.marker.open(&r.opts)
+	r.crashMarker.open(&r.opts)
 	if err := r.start(opened); err != nil {
-		return errors.Join(err, r.marker.close(), r.opts.Machine.Close())
+		return errors.Join(err, r.crashMarker.close(), r.opts.Machine.Close())
 	}
 	return nil
 }
 
 // start starts dragonboat when the machine is open.
 func (r *Replica) start(opened uint64) error {
-	fresh := r.id.state != r.id.state.completed()
+	fresh := r.identity.state != r.identity.state.completed()
 	if opened > 0 && fresh {
 		return fmt.Errorf("%w: %s holds state up to index %d, but the Raft log in %s is new; restore both from the same backup",
-			ErrDamaged, r.opts.MachineDir, opened, r.opts.Dir)
+			ErrDamaged, r.opts.MachineDir, opened, r.opts.RaftDir)
 	}
-	r.applied.Store(opened)
+	r.appliedIndex.Store(opened)
 	r.compactor = newCompactor(r)
 	nodeHost, err := dragonboat.NewNodeHost(r.nodeHostConfig())
 	if err != nil {
@@ -330,32 +333,32 @@ func (r *Replica) start(opened uint64) error {
 	r.nodeHost = nodeHost
 	var members map[uint64]dragonboat.Target
 	if !r.joined() {
-		members = map[uint64]dragonboat.Target{r.id.node: targetOf(r.id.node)}
+		members = map[uint64]dragonboat.Target{r.identity.nodeID: targetOf(r.identity.nodeID)}
 	}
-	if !fresh && !nodeHost.HasNodeInfo(shardID, r.id.node) {
-		err = fmt.Errorf("%w: the Raft log in %s is gone; restore the data directory from a copy", ErrDamaged, r.opts.Dir)
+	if !fresh && !nodeHost.HasNodeInfo(shardID, r.identity.nodeID) {
+		err = fmt.Errorf("%w: the Raft log in %s is gone; restore the data directory from a copy", ErrDamaged, r.opts.RaftDir)
 	} else {
 		err = nodeHost.StartOnDiskReplica(members, r.joined(), r.machine(opened), r.config())
 	}
 	if err == nil {
-		r.user, err = nodeHost.GetNodeUser(shardID)
+		r.nodeUser, err = nodeHost.GetNodeUser(shardID)
 	}
 	if err == nil && r.ticker.tick == nil {
 		err = errNodeChanged
 	}
 	if err == nil {
-		r.backlog.attach(r.user)
+		r.backlog.attach(r.nodeUser)
 	}
 	if err == nil && fresh {
-		r.id.state = r.id.state.completed()
-		err = r.dir.save(r.id)
+		r.identity.state = r.identity.state.completed()
+		err = r.dir.save(r.identity)
 	}
 	if err != nil {
 		nodeHost.Close()
 		return fmt.Errorf("replica: %w", err)
 	}
-	for i := range r.sessions {
-		r.sessions[i] = nodeHost.GetNoOPSession(shardID)
+	for i := range r.proposalSessions {
+		r.proposalSessions[i] = nodeHost.GetNoOPSession(shardID)
 	}
 	r.durableSession = nodeHost.GetNoOPSession(shardID)
 	r.durableSession.ClientID = raftlog.DurableClient
@@ -371,37 +374,37 @@ func (r *Replica) start(opened uint64) error {
 }
 
 // joined reports that the node was added to a group that others had formed.
-func (r *Replica) joined() bool { return r.id.state.completed() == joined }
+func (r *Replica) joined() bool { return r.identity.state.completed() == joined }
 
 func (r *Replica) machine(opened uint64) statemachine.CreateOnDiskStateMachineFunc {
 	return func(uint64, uint64) statemachine.IOnDiskStateMachine {
-		return &machineAdapter{machine: r.opts.Machine, openedIndex: opened, applied: &r.applied, applying: &r.applying,
+		return &machineAdapter{machine: r.opts.Machine, indexAtOpen: opened, appliedIndex: &r.appliedIndex, applyingIndex: &r.applyingIndex,
 			onBatch: r.onApplied, onOpen: r.hookSend,
-			recovering: &r.backlog.recovering, marker: &r.marker}
+			installingSnapshot: &r.backlog.installingSnapshot, crashMarker: &r.crashMarker}
 	}
 }
 
 func (r *Replica) onApplied(last uint64, bytes int) {
-	r.tracker.Applied()
+	r.readTracker.Applied()
 	r.compactor.appliedBatch(last, bytes)
 }
 
 func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 	logDB := config.GetTinyMemLogDBConfig()
 	logDB.Shards = logDBShards
-	var secure TLS
+	var secure TLSFiles
 	if r.opts.TLS != nil {
 		secure = *r.opts.TLS
 	}
 	return config.NodeHostConfig{
-		MutualTLS: r.opts.TLS != nil, CAFile: secure.CA, CertFile: secure.Certificate, KeyFile: secure.Key,
-		DeploymentID:        r.id.cluster,
-		NodeHostDir:         r.opts.Dir,
-		NodeHostID:          targetOf(r.id.node),
+		MutualTLS: r.opts.TLS != nil, CAFile: secure.CAFile, CertFile: secure.CertFile, KeyFile: secure.KeyFile,
+		DeploymentID:        r.identity.groupID,
+		NodeHostDir:         r.opts.RaftDir,
+		NodeHostID:          targetOf(r.identity.nodeID),
 		RTTMillisecond:      uint64(stockTick.Milliseconds()),
-		RaftAddress:         r.opts.Address,
-		ListenAddress:       r.opts.Listen,
-		RaftEventListener:   listener{r},
+		RaftAddress:         r.opts.AdvertisedAddress,
+		ListenAddress:       r.opts.ListenAddress,
+		RaftEventListener:   raftEventListener{r},
 		SystemEventListener: systemListener{r},
 		MaxSendQueueSize:    peerQueueMax,
 		MaxReceiveQueueSize: peerQueueMax,
@@ -412,7 +415,7 @@ func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 			Engine: config.EngineConfig{
 				ExecShards: execShards, CommitShards: 4, ApplyShards: 4, SnapshotShards: 8, CloseShards: 4,
 			},
-			NodeRegistryFactory: r.peers,
+			NodeRegistryFactory: r.peerAddresses,
 			TransportFactory:    r.transport(),
 		},
 	}
@@ -420,16 +423,16 @@ func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 
 // transport returns nil for dragonboat's own.
 func (r *Replica) transport() config.TransportFactory {
-	if r.opts.stockTransport {
+	if r.opts.useStockTransport {
 		return nil
 	}
-	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.onProgress, r.filter}
+	return inspectingTransport{r.wireTransport, r.timeoutNowMessages, r.commitDelayer.markActive, r.onProgress, r.filter}
 }
 
 // filter returns those of the received messages that Raft is to see. The tracker has to be last,
 // since it must see exactly the acknowledgements that reach Raft.
 func (r *Replica) filter(messages []raftpb.Message) []raftpb.Message {
-	return r.tracker.Received(r.backlog.filter(r.filterForRecovery(messages)))
+	return r.readTracker.Received(r.backlog.filter(r.filterForRecovery(messages)))
 }
 
 // config always describes a node that joined as one that does not vote. It was added as that, and
@@ -438,10 +441,10 @@ func (r *Replica) filter(messages []raftpb.Message) []raftpb.Message {
 func (r *Replica) config() config.Config {
 	return config.Config{
 		IsNonVoting: r.joined(),
-		ShardID:     shardID, ReplicaID: r.id.node,
+		ShardID:     shardID, ReplicaID: r.identity.nodeID,
 		CheckQuorum: true, PreVote: true, OrderedConfigChange: true, WaitReady: true,
 		HeartbeatRTT: r.opts.HeartbeatTicks, ElectionRTT: r.opts.ElectionTicks,
-		SnapshotEntries: 0, CompactionOverhead: restartKeepMax, MaxInMemLogSize: 2 * r.opts.Unapplied,
+		SnapshotEntries: 0, CompactionOverhead: restartKeepMax, MaxInMemLogSize: 2 * r.opts.UnappliedBytesMax,
 		EntryCompressionType: config.NoCompression, SnapshotCompressionType: config.NoCompression,
 	}
 }
@@ -450,19 +453,19 @@ func (r *Replica) config() config.Config {
 // machine, which flushes it. Pending calls are answered with ErrUnknown or ErrClosed before Close
 // returns.
 func (r *Replica) Close() error {
-	r.closing.Do(func() {
+	r.closeOnce.Do(func() {
 		r.singleNode.beforeSend(r.awaitSync) // from now on no read is answered without Raft
 		r.SetLeases(false)
 		r.giveUpLeadership()
-		r.tracker.Close()
+		r.readTracker.Close()
 		close(r.stop)
-		r.commitDelayer.stop()
+		r.commitDelayer.stopTimer()
 		r.workers.Wait()
-		r.calls.Lock()
-		r.calls.closed = true
-		r.calls.Unlock()
+		r.raftCallGate.Lock()
+		r.raftCallGate.closed = true
+		r.raftCallGate.Unlock()
 		r.nodeHost.Close()
-		r.closeErr = errors.Join(r.opts.Machine.Close(), r.marker.close(), r.dir.close())
+		r.closeErr = errors.Join(r.opts.Machine.Close(), r.crashMarker.close(), r.dir.close())
 	})
 	return r.closeErr
 }
@@ -472,32 +475,32 @@ func (r *Replica) Close() error {
 func (r *Replica) giveUpLeadership() {
 	m := r.Membership()
 	for _, node := range m.Voters {
-		if node == r.id.node || !r.Leader().Self {
+		if node == r.identity.nodeID || !r.Leader().IsSelf {
 			continue
 		}
 		if r.nodeHost.RequestLeaderTransfer(shardID, node) != nil {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), transferWait)
-		_ = r.awaitLeader(ctx, func(l Leader) bool { return l.Known && !l.Self })
+		_ = r.awaitLeader(ctx, func(l Leader) bool { return l.Known && !l.IsSelf })
 		cancel()
 	}
 }
 
 // ID returns this node's id, which never changes.
-func (r *Replica) ID() uint64 { return r.id.node }
+func (r *Replica) ID() uint64 { return r.identity.nodeID }
 
 // Cluster returns the id of the cluster that this node belongs to.
-func (r *Replica) Cluster() uint64 { return r.id.cluster }
+func (r *Replica) Cluster() uint64 { return r.identity.groupID }
 
 // Applied returns the index of the last entry passed to the machine, or contained in its snapshot.
 // Raft's own entries (elections, membership) do not count.
-func (r *Replica) Applied() uint64 { return r.applied.Load() }
+func (r *Replica) Applied() uint64 { return r.appliedIndex.Load() }
 
 // advanceApplied records the last entry of an installed snapshot. Later ones may have been applied
 // by now.
 func (r *Replica) advanceApplied(index uint64) {
-	for old := r.applied.Load(); old < index && !r.applied.CompareAndSwap(old, index); old = r.applied.Load() {
+	for old := r.appliedIndex.Load(); old < index && !r.appliedIndex.CompareAndSwap(old, index); old = r.appliedIndex.Load() {
 	}
 }
 
@@ -511,9 +514,9 @@ func (r *Replica) AwaitLeader(ctx context.Context) error {
 
 func (r *Replica) awaitLeader(ctx context.Context, fits func(Leader) bool) error {
 	for {
-		r.hooks.mu.Lock()
-		change := r.hooks.change
-		r.hooks.mu.Unlock()
+		r.leaderHooks.mu.Lock()
+		change := r.leaderHooks.change
+		r.leaderHooks.mu.Unlock()
 		if fits(r.Leader()) {
 			return nil
 		}
@@ -530,9 +533,9 @@ func (r *Replica) awaitLeader(ctx context.Context, fits func(Leader) bool) error
 // SetAddress tells the replica the address of a node's Raft transport. Addresses of members are
 // data of the replicated machine. So it is called for all of them at start, and when one changes.
 func (r *Replica) SetAddress(node uint64, address string) {
-	if before, _ := r.peers.address(node); before != address {
-		r.peers.set(node, address)
-		r.wire.Reconnect(node)
+	if before, _ := r.peerAddresses.address(node); before != address {
+		r.peerAddresses.set(node, address)
+		r.wireTransport.Reconnect(node)
 	}
 }
 
@@ -541,51 +544,51 @@ func (r *Replica) SetAddress(node uint64, address string) {
 // followers that message is the vote that an election needs. So call this for a node that was
 // restarted or could not be reached.
 func (r *Replica) Reconnect(node uint64) {
-	r.peers.reconnect(node)
-	r.wire.Reconnect(node)
+	r.peerAddresses.reconnect(node)
+	r.wireTransport.Reconnect(node)
 }
 
 // Address returns the address of a node's Raft transport, or "" if it is not known.
 func (r *Replica) Address(node uint64) string {
-	address, _ := r.peers.address(node)
+	address, _ := r.peerAddresses.address(node)
 	return address
 }
 
 // onLeader adds a function that is called at every change of leader.
 func (r *Replica) onLeader(hook func(Leader)) {
-	r.hooks.mu.Lock()
-	defer r.hooks.mu.Unlock()
-	r.hooks.list = append(r.hooks.list, hook)
+	r.leaderHooks.mu.Lock()
+	defer r.leaderHooks.mu.Unlock()
+	r.leaderHooks.list = append(r.leaderHooks.list, hook)
 }
 
-// listener receives dragonboat's events on one goroutine.
-type listener struct{ r *Replica }
+// raftEventListener receives dragonboat's events on one goroutine.
+type raftEventListener struct{ replica *Replica }
 
-var _ raftio.IRaftEventListener = listener{}
+var _ raftio.IRaftEventListener = raftEventListener{}
 
-func (l listener) LeaderUpdated(info raftio.LeaderInfo) {
-	r := l.r
+func (l raftEventListener) LeaderUpdated(info raftio.LeaderInfo) {
+	r := l.replica
 	known := info.LeaderID != raftio.NoLeader
-	leader := Leader{ID: info.LeaderID, Term: info.Term, Known: known, Self: known && info.LeaderID == r.id.node}
+	leader := Leader{ID: info.LeaderID, Term: info.Term, Known: known, IsSelf: known && info.LeaderID == r.identity.nodeID}
 	if known {
-		r.log.Info("The group has a leader", "node", fmt.Sprintf("%016x", leader.ID), "term", leader.Term, "this", leader.Self)
+		r.log.Info("The group has a leader", "node", fmt.Sprintf("%016x", leader.ID), "term", leader.Term, "this", leader.IsSelf)
 	} else {
 		r.log.Info("The group has no leader", "term", leader.Term)
 	}
-	if known && leader.ID != r.lastLeader {
-		r.lastLeader = leader.ID
+	if known && leader.ID != r.lastLeaderID {
+		r.lastLeaderID = leader.ID
 		r.leaderChanges.Add(1)
 	}
 	r.leader.Store(&leader)
-	r.hooks.mu.Lock()
-	hooks := r.hooks.list
-	close(r.hooks.change)
-	r.hooks.change = make(chan struct{})
-	r.hooks.mu.Unlock()
+	r.leaderHooks.mu.Lock()
+	hooks := r.leaderHooks.list
+	close(r.leaderHooks.change)
+	r.leaderHooks.change = make(chan struct{})
+	r.leaderHooks.mu.Unlock()
 	for _, hook := range hooks {
 		hook(leader)
 	}
-	if r.opts.OnLeader != nil {
-		r.opts.OnLeader(leader)
+	if r.opts.OnLeaderChange != nil {
+		r.opts.OnLeaderChange(leader)
 	}
 }

@@ -29,8 +29,8 @@ func freeAddress(t testing.TB) string {
 func testOptions(t testing.TB, m Machine) Options {
 	t.Helper()
 	o := Options{
-		Dir: t.TempDir(), MachineDir: "machine", Address: freeAddress(t), Machine: m,
-		Tick: time.Millisecond, HeartbeatTicks: 5, ElectionTicks: 50,
+		RaftDir: t.TempDir(), MachineDir: "machine", AdvertisedAddress: freeAddress(t), Machine: m,
+		TickInterval: time.Millisecond, HeartbeatTicks: 5, ElectionTicks: 50,
 	}
 	if testing.Verbose() {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
@@ -101,10 +101,10 @@ func TestOneNode(t *testing.T) {
 		t.Errorf("applied %q, want %q", got, want)
 	}
 	info := r.Info()
-	if len(info.Members) != 1 || info.Members[0] != (Member{ID: r.ID(), Role: Voter, Address: r.opts.Address}) {
+	if len(info.Members) != 1 || info.Members[0] != (Member{ID: r.ID(), Role: Voter, Address: r.opts.AdvertisedAddress}) {
 		t.Errorf("members = %+v, want this node alone", info.Members)
 	}
-	if !info.Leader.Self || info.Term == 0 {
+	if !info.Leader.IsSelf || info.Term == 0 {
 		t.Errorf("Info = %+v, want a term and this node leading", info)
 	}
 	mustClose(t, r)

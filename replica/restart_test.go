@@ -53,9 +53,9 @@ func TestRestart(t *testing.T) {
 	var id uint64
 	var done []string
 	for round, host := range []string{"", "one", "two", "ONE", "node-0.example.org"} {
-		o.Address = freeAddress(t)
+		o.AdvertisedAddress = freeAddress(t)
 		if round > 0 {
-			renameHost(t, o.Dir, host)
+			renameHost(t, o.RaftDir, host)
 		}
 		r := mustOpen(t, o)
 		if round == 0 {
@@ -98,7 +98,7 @@ func TestHostNameMatters(t *testing.T) {
 	o := testOptions(t, newCounting())
 	r := mustOpen(t, o)
 	mustClose(t, r)
-	renameHost(t, o.Dir, "elsewhere")
+	renameHost(t, o.RaftDir, "elsewhere")
 	o.HostName = func() (string, error) { return "elsewhere", nil }
 	if r, err := Open(o); err == nil {
 		_ = r.Close()
@@ -138,7 +138,7 @@ func TestOpenRefuses(t *testing.T) {
 			r := mustOpen(t, o)
 			proposeAll(t, r, numbers(3))
 			mustClose(t, r)
-			c.spoil(t, o.Dir)
+			c.spoil(t, o.RaftDir)
 			r, err := Open(o)
 			if err == nil {
 				_ = r.Close()
@@ -196,7 +196,7 @@ func TestPowerLoss(t *testing.T) {
 	for round := range rounds {
 		m := &counting{disk: disk}
 		o := testOptions(t, m)
-		o.Dir, o.FS = "/raft", fs
+		o.RaftDir, o.FS = "/raft", fs
 		r := mustOpen(t, o)
 		if err := readNow(t, r); err != nil {
 			t.Fatalf("round %d: ReadIndex: %v", round, err)
@@ -246,10 +246,10 @@ func TestPowerLossInFirstStart(t *testing.T) {
 		fs := vfs.NewStrictMem()
 		m := newCounting()
 		o := testOptions(t, m)
-		o.Dir, o.FS = "/raft", fs
+		o.RaftDir, o.FS = "/raft", fs
 		r := mustOpen(t, o)
 		if !complete {
-			id := r.id
+			id := r.identity
 			id.state = forming
 			if err := r.dir.save(id); err != nil {
 				t.Fatal(err)
@@ -318,7 +318,7 @@ func TestReadsSeeWrites(t *testing.T) {
 // TestReadsWaitForALeader asks before there is one.
 func TestReadsWaitForALeader(t *testing.T) {
 	o := testOptions(t, newCounting())
-	o.Tick = 5 * time.Millisecond
+	o.TickInterval = 5 * time.Millisecond
 	r, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -336,7 +336,7 @@ func TestReadsWaitForALeader(t *testing.T) {
 
 func TestReadsGiveUp(t *testing.T) {
 	o := testOptions(t, newCounting())
-	o.Tick = 10 * time.Second // no election within the time of the read
+	o.TickInterval = 10 * time.Second // no election within the time of the read
 	o.ReadTimeout = 200 * time.Millisecond
 	r, err := Open(o)
 	if err != nil {
@@ -415,7 +415,7 @@ func TestDrain(t *testing.T) {
 func TestCompaction(t *testing.T) {
 	m := newCounting()
 	o := testOptions(t, m)
-	o.CompactBytes, o.KeepBytes = 8<<20, 3<<20
+	o.CompactAfterBytes, o.RetainedLogBytesMax = 8<<20, 3<<20
 	r := mustOpen(t, o)
 	big := strings.Repeat("x", 100<<10)
 	for range 400 {
@@ -446,9 +446,9 @@ func awaitFirst(t *testing.T, r *Replica, first uint64) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(testTimeout); time.Now().Before(end); <-tick.C {
-		if r.Info().LogFirst >= first {
+		if r.Info().FirstLogIndex >= first {
 			return
 		}
 	}
-	t.Fatalf("the log begins at %d, want %d at least", r.Info().LogFirst, first)
+	t.Fatalf("the log begins at %d, want %d at least", r.Info().FirstLogIndex, first)
 }

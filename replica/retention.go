@@ -26,29 +26,30 @@ const (
 //
 // It is guarded by the compactor's mu.
 type logRetention struct {
-	active atomic.Bool // can be read without the lock
-	byNode map[uint64]retainedRange
+	active       atomic.Bool // can be read without the lock
+	rangesByNode map[uint64]retainedRange
 }
 
 type retainedRange struct {
-	lastIndex uint64 // the last entry that the member has, or will have after the snapshot
-	total     uint64 // the compactor's total when the snapshot was sent
-	since     time.Time
+	lastIndex          uint64 // the last entry that the member has, or will have after the snapshot
+	appliedBytesAtSend uint64 // the compactor's total when the snapshot was sent
+	snapshotSentAt     time.Time
 }
 
 // firstNeededIndex returns the first index that the log has to retain. It forgets members that
 // exceeded the limits or were removed. If another node is the leader, it forgets all members, since
 // only the leader's log matters.
-func (c *compactor) firstNeededIndex() uint64 {
+func (c *logCompactor) firstNeededIndex() uint64 {
 	if !c.retention.active.Load() {
 		return math.MaxUint64
 	}
-	leader, members, limit := c.r.Leader(), c.r.Membership(), min(retentionBytesMax, c.freeDisk()/2)
+	leader, members, limit := c.replica.Leader(), c.replica.Membership(), min(retentionBytesMax, c.freeDiskBytes()/2)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.retention.firstNeeded(func(node uint64, x retainedRange) bool {
 		_, belongs := members.Role(node)
-		return belongs && (leader.Self || !leader.Known) && c.total-x.total <= limit && time.Since(x.since) <= retentionAgeMax
+		return belongs && (leader.IsSelf || !leader.Known) && c.appliedBytes-x.appliedBytesAtSend <= limit &&
+			time.Since(x.snapshotSentAt) <= retentionAgeMax
 	})
 }
 
@@ -56,41 +57,41 @@ func (c *compactor) firstNeededIndex() uint64 {
 // the others need.
 func (n *logRetention) firstNeeded(keep func(uint64, retainedRange) bool) uint64 {
 	from := uint64(math.MaxUint64)
-	for node, x := range n.byNode {
+	for node, x := range n.rangesByNode {
 		if !keep(node, x) {
-			delete(n.byNode, node)
+			delete(n.rangesByNode, node)
 			continue
 		}
 		from = min(from, x.lastIndex)
 	}
-	n.active.Store(len(n.byNode) > 0)
+	n.active.Store(len(n.rangesByNode) > 0)
 	return from
 }
 
 // retainFor records that a member is about to receive a snapshot of at least all entries applied by
 // now. An existing record is kept, since an earlier snapshot may have arrived after all.
-func (c *compactor) retainFor(node uint64) {
+func (c *logCompactor) retainFor(node uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, ok := c.retention.byNode[node]; ok {
+	if _, ok := c.retention.rangesByNode[node]; ok {
 		return
 	}
-	if c.retention.byNode == nil {
-		c.retention.byNode = map[uint64]retainedRange{}
+	if c.retention.rangesByNode == nil {
+		c.retention.rangesByNode = map[uint64]retainedRange{}
 	}
-	c.retention.byNode[node] = retainedRange{c.r.applied.Load(), c.total, time.Now()}
+	c.retention.rangesByNode[node] = retainedRange{c.replica.appliedIndex.Load(), c.appliedBytes, time.Now()}
 	c.retention.active.Store(true)
 }
 
 // recordProgress records the last entry that a member has.
-func (c *compactor) recordProgress(node, index uint64) {
+func (c *logCompactor) recordProgress(node, index uint64) {
 	if !c.retention.active.Load() {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x, ok := c.retention.byNode[node]; ok && index > x.lastIndex {
+	if x, ok := c.retention.rangesByNode[node]; ok && index > x.lastIndex {
 		x.lastIndex = index
-		c.retention.byNode[node] = x
+		c.retention.rangesByNode[node] = x
 	}
 }

@@ -28,7 +28,7 @@ func (d *slowRecovery) Recover(r io.Reader, stop <-chan struct{}) error {
 func TestOneSnapshotIsEnough(t *testing.T) {
 	const enough = 3 // snapshots, after which the test ends
 	o := testOptions(t, newCounting())
-	o.CompactBytes, o.KeepBytes = 1<<20, 1<<20
+	o.CompactAfterBytes, o.RetainedLogBytesMax = 1<<20, 1<<20
 	r := mustOpen(t, o)
 	written := 0
 	write := func() { // writes until the log was truncated several times, or would have been
@@ -78,7 +78,7 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 func openWithSilentLearner(t *testing.T) (r *Replica, learner uint64) {
 	t.Helper()
 	o := testOptions(t, newCounting())
-	o.KeepBytes, learner = 1, 7
+	o.RetainedLogBytesMax, learner = 1, 7
 	r = mustOpen(t, o)
 	r.SetAddress(learner, freeAddress(t))
 	if err := r.AddLearner(soon(t), learner); err != nil {
@@ -98,10 +98,10 @@ func TestRetentionEnds(t *testing.T) {
 		retained bool
 	}{
 		{"all is well", func() error { return nil }, true},
-		{"the disk is nearly full", func() error { c.freeDisk = func() uint64 { return 10 << 20 }; return nil }, false},
-		{"the disk has room", func() error { c.freeDisk = func() uint64 { return 20 << 20 }; return nil }, true},
+		{"the disk is nearly full", func() error { c.freeDiskBytes = func() uint64 { return 10 << 20 }; return nil }, false},
+		{"the disk has room", func() error { c.freeDiskBytes = func() uint64 { return 20 << 20 }; return nil }, true},
 		{"another one leads", func() error { r.leader.Store(&Leader{ID: learner, Known: true}); return nil }, false},
-		{"it leads again", func() error { r.leader.Store(&Leader{ID: r.ID(), Known: true, Self: true}); return nil }, true},
+		{"it leads again", func() error { r.leader.Store(&Leader{ID: r.ID(), Known: true, IsSelf: true}); return nil }, true},
 		{"it is removed", func() error { return r.Remove(soon(t), learner) }, false},
 	} {
 		c.retainFor(learner)
@@ -139,7 +139,7 @@ func TestSkippedTruncationIsRetried(t *testing.T) {
 	until(t, func() error { // dragonboat may learn late that something was applied
 		proposeAll(t, r, []string{"y"})
 		cut()
-		if first := r.Info().LogFirst; first < 3 {
+		if first := r.Info().FirstLogIndex; first < 3 {
 			return fmt.Errorf("the log begins at %d", first)
 		}
 		return nil

@@ -2,8 +2,8 @@ package replica
 
 import "github.com/lni/dragonboat/v4/raftpb"
 
-// saveBarrier keeps a leader from sending entries before they are on its own disk, if that disk is
-// what commits them.
+// saveBeforeSendBarrier keeps a leader from sending entries before they are on its own disk, if
+// that disk is what commits them.
 //
 // Raft sends entries while they are being written, since they are committed only when a majority
 // has them. If this node is the only voter, dragonboat does so too, and reports them as committed
@@ -17,28 +17,28 @@ import "github.com/lni/dragonboat/v4/raftpb"
 // next.
 //
 // All of this runs on the goroutine that steps Raft.
-type saveBarrier struct {
-	saved   uint64 // the last entry that this process saved
-	delayed []raftpb.Message
+type saveBeforeSendBarrier struct {
+	savedIndex      uint64 // the last entry that this process saved
+	delayedMessages []raftpb.Message
 }
 
 // delay gets a message that is about to be sent. If the message has to wait, delay keeps it and
 // returns true.
-func (d *saveBarrier) delay(m *raftpb.Message) bool {
-	if m.Type != raftpb.Replicate || m.Commit <= d.saved && len(d.delayed) == 0 {
+func (d *saveBeforeSendBarrier) delay(m *raftpb.Message) bool {
+	if m.Type != raftpb.Replicate || m.Commit <= d.savedIndex && len(d.delayedMessages) == 0 {
 		return false
 	}
-	d.delayed = append(d.delayed, *m)
+	d.delayedMessages = append(d.delayedMessages, *m)
 	return true
 }
 
 // release records which entries are saved, and returns the messages that waited for that.
-func (d *saveBarrier) release(updates []raftpb.Update) (free []raftpb.Message) {
+func (d *saveBeforeSendBarrier) release(updates []raftpb.Update) (free []raftpb.Message) {
 	for i := range updates {
 		if n := len(updates[i].EntriesToSave); n > 0 {
-			d.saved = updates[i].EntriesToSave[n-1].Index
+			d.savedIndex = updates[i].EntriesToSave[n-1].Index
 		}
 	}
-	free, d.delayed = d.delayed, nil
+	free, d.delayedMessages = d.delayedMessages, nil
 	return free
 }

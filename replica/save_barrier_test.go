@@ -32,9 +32,9 @@ func TestLearnerAwaitsTheOnlyVoter(t *testing.T) {
 	disk := &gate{reached: make(chan struct{}), opens: make(chan struct{})}
 	m1, m2 := newCounting(), newCounting()
 	o1, o2 := testOptions(t, m1), testOptions(t, m2)
-	o1.Dir, o1.FS = "/raft", vfs.Wrap(vfs.NewMem(), disk)
+	o1.RaftDir, o1.FS = "/raft", vfs.Wrap(vfs.NewMem(), disk)
 	voter := mustOpen(t, o1)
-	o2.Join = voter.Cluster()
+	o2.JoinGroupID = voter.Cluster()
 	learner, err := Open(o2)
 	if err != nil {
 		t.Fatal(err)

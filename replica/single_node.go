@@ -14,17 +14,17 @@ import (
 // another node ends this until the process restarts: a vote, an entry for a new member, or a
 // response. That is recorded before the message leaves, and so before another node can act on it.
 type singleNodeDetector struct {
-	sendHooked    atomic.Bool // every message passes through beforeSend
-	hasSent       atomic.Bool
-	readConfirmed atomic.Bool
-	first         sync.Once
+	sendHooked     atomic.Bool // every message passes through beforeSend
+	hasSentMessage atomic.Bool
+	readConfirmed  atomic.Bool
+	firstSendOnce  sync.Once
 }
 
 // beforeSend is called before each message to another node. The first call records that, and then
 // calls awaitSync and waits for it.
 func (a *singleNodeDetector) beforeSend(awaitSync func()) {
-	a.first.Do(func() {
-		a.hasSent.Store(true)
+	a.firstSendOnce.Do(func() {
+		a.hasSentMessage.Store(true)
 		awaitSync()
 	})
 }
@@ -40,5 +40,5 @@ func (a *singleNodeDetector) onReadResult(err error) {
 // machine is then linearizable without ReadIndex.
 func (r *Replica) IsSingleNode() bool {
 	a := &r.singleNode
-	return a.readConfirmed.Load() && a.sendHooked.Load() && !a.hasSent.Load()
+	return a.readConfirmed.Load() && a.sendHooked.Load() && !a.hasSentMessage.Load()
 }

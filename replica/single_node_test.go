@@ -36,7 +36,7 @@ func TestFirstMessageEndsSingleNode(t *testing.T) {
 	if err := readNow(t, r); err != nil {
 		t.Fatal(err)
 	}
-	(*sendHookOf(t, r))(raftpb.Message{Type: raftpb.Heartbeat, ShardID: shardID, From: r.id.node, To: r.id.node + 1})
+	(*sendHookOf(t, r))(raftpb.Message{Type: raftpb.Heartbeat, ShardID: shardID, From: r.identity.nodeID, To: r.identity.nodeID + 1})
 	if r.IsSingleNode() {
 		t.Error("reads ask nobody, though somebody else was sent a message")
 	}

@@ -20,10 +20,10 @@ import (
 // up to date in the meantime, since a leader accepts no new entries during a transfer.
 type inspectingTransport struct {
 	*raftwire.Transport
-	timeoutNow chan<- raftpb.Message
-	onRequest  func(node uint64)
-	onProgress func(node, index uint64) // called with the last log index that a member has
-	filter     func([]raftpb.Message) []raftpb.Message
+	timeoutNowMessages chan<- raftpb.Message
+	onRequest          func(node uint64)
+	onProgress         func(node, index uint64) // called with the last log index that a member has
+	filterMessages     func([]raftpb.Message) []raftpb.Message
 }
 
 var _ config.TransportFactory = inspectingTransport{}
@@ -36,7 +36,7 @@ func (f inspectingTransport) Create(c config.NodeHostConfig, deliver raftio.Mess
 			switch m := &batch.Requests[i]; m.Type {
 			case raftpb.TimeoutNow:
 				select {
-				case f.timeoutNow <- *m:
+				case f.timeoutNowMessages <- *m:
 				default: // a redelivery is already pending
 				}
 			case raftpb.Propose, raftpb.ReadIndex:
@@ -47,8 +47,8 @@ func (f inspectingTransport) Create(c config.NodeHostConfig, deliver raftio.Mess
 				}
 			}
 		}
-		batch.Requests = f.filter(batch.Requests)
-		batch.SourceAddress = "" // the replicated state names the members and their addresses, not a message; see registry.Add
+		batch.Requests = f.filterMessages(batch.Requests)
+		batch.SourceAddress = "" // the replicated state names the members and their addresses, not a message; see addressRegistry.Add
 		deliver(batch)
 	}, take)
 }
@@ -56,13 +56,13 @@ func (f inspectingTransport) Create(c config.NodeHostConfig, deliver raftio.Mess
 // retryTimeoutNow redelivers the leader's TimeoutNow to this node for as long as the leader waits
 // for it.
 func (r *Replica) retryTimeoutNow() {
-	messages, ok := messageQueue(r.user)
+	messages, ok := messageQueue(r.nodeUser)
 	if !ok {
 		return
 	}
 	for {
 		select {
-		case m := <-r.timeoutNow:
+		case m := <-r.timeoutNowMessages:
 			r.redeliver(messages, m)
 		case <-r.stop:
 			return
@@ -70,8 +70,8 @@ func (r *Replica) retryTimeoutNow() {
 	}
 }
 
-func (r *Replica) redeliver(messages inbox, m raftpb.Message) {
-	tick := time.NewTicker(r.opts.Tick)
+func (r *Replica) redeliver(messages raftMessageQueue, m raftpb.Message) {
+	tick := time.NewTicker(r.opts.TickInterval)
 	defer tick.Stop()
 	for range r.opts.ElectionTicks {
 		select {

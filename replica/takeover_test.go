@@ -17,7 +17,7 @@ import (
 func TestHandOverToOneThatApplies(t *testing.T) {
 	slow := func(m *counting) Options {
 		o := testOptions(t, m)
-		o.Tick, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 10_000
+		o.TickInterval, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 10_000
 		return o
 	}
 	first := mustOpen(t, slow(newCounting()))
@@ -30,7 +30,7 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 		}
 	}
 	o := slow(m)
-	o.Join = first.Cluster()
+	o.JoinGroupID = first.Cluster()
 	second, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 	})
 	close(proceed)
 	until(t, func() error {
-		if l := second.Leader(); !l.Self {
+		if l := second.Leader(); !l.IsSelf {
 			return errors.New("the leadership was not taken")
 		}
 		return nil
@@ -61,7 +61,9 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 // TestSourceIsNotBelieved: dragonboat would ask the registry to note the sender that a message
 // claims, and the registry panics if that is no member.
 func TestSourceIsNotBelieved(t *testing.T) {
-	to := inspectingTransport{raftwire.New(slog.New(slog.DiscardHandler)), make(chan raftpb.Message, 1), nil, nil, new(backlog).filter}
+	to := inspectingTransport{
+		raftwire.New(slog.New(slog.DiscardHandler)), make(chan raftpb.Message, 1), nil, nil, new(applyBacklogLimiter).filter,
+	}
 	arrived, address := make(chan raftpb.MessageBatch, 1), freeAddress(t)
 	to.Create(config.NodeHostConfig{ListenAddress: address}, func(b raftpb.MessageBatch) { arrived <- b }, nil)
 	if err := to.Start(); err != nil {

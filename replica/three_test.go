@@ -35,7 +35,7 @@ func (g *group) add(r *Replica, m *counting, o Options) {
 func (g *group) introduce() {
 	for _, a := range g.replicas {
 		for _, b := range g.replicas {
-			a.SetAddress(b.ID(), b.opts.Address)
+			a.SetAddress(b.ID(), b.opts.AdvertisedAddress)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func (g *group) joinWith(by int, dragonboats bool) *Replica {
 	g.t.Helper()
 	m := newCounting()
 	o := testOptions(g.t, m)
-	o.Join, o.stockTransport = g.replicas[0].Cluster(), dragonboats
+	o.JoinGroupID, o.useStockTransport = g.replicas[0].Cluster(), dragonboats
 	r, err := Open(o)
 	if err != nil {
 		g.t.Fatalf("Open: %v", err)
@@ -65,7 +65,7 @@ func (g *group) restart(i int) {
 	g.t.Helper()
 	mustClose(g.t, g.replicas[i])
 	o := g.options[i]
-	o.Join = 0
+	o.JoinGroupID = 0
 	r, err := Open(o)
 	if err != nil {
 		g.t.Fatalf("open %d again: %v", i, err)
@@ -115,7 +115,7 @@ func until(t testing.TB, holds func() error) {
 
 func TestMembershipIsReadLocally(t *testing.T) {
 	r := mustOpen(t, testOptions(t, newCounting()))
-	if m, ok := membershipOf(r.user); !ok || len(m.Addresses) != 1 {
+	if m, ok := membershipOf(r.nodeUser); !ok || len(m.Addresses) != 1 {
 		t.Errorf("dragonboat's node looks different: %v, %v", m, ok)
 	}
 }
@@ -194,7 +194,7 @@ func TestMembers(t *testing.T) {
 	}
 	mustClose(t, second)
 	o := g.options[1]
-	o.Join = 0
+	o.JoinGroupID = 0
 	if _, err := Open(o); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a removed node opens: %v", err)
 	}
@@ -221,7 +221,7 @@ func TestAwayWhilePromoted(t *testing.T) {
 		t.Fatalf("Promote: %v", err)
 	}
 	o := g.options[1]
-	o.Join = 0
+	o.JoinGroupID = 0
 	r, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

@@ -67,7 +67,7 @@ func (t *raftTicker) wake() {
 
 // runTicks ticks until Close.
 func (r *Replica) runTicks() {
-	t, ticker := &r.ticker, time.NewTicker(r.opts.Tick)
+	t, ticker := &r.ticker, time.NewTicker(r.opts.TickInterval)
 	defer ticker.Stop()
 	for count, quiet := uint64(1), 0; ; count++ {
 		select {
@@ -100,7 +100,7 @@ func (r *Replica) runTicks() {
 // then counts our ticks. It also makes sure that there are ticks.
 func (r *Replica) raftTimeout(d time.Duration) time.Duration {
 	r.ticker.wake()
-	return min(max(d/r.opts.Tick, 2), timeoutTicksMax) * stockTick
+	return min(max(d/r.opts.TickInterval, 2), timeoutTicksMax) * stockTick
 }
 
 // raftContext is raftTimeout for a call that takes its timeout from a context. The result is done

@@ -37,7 +37,7 @@ func TestTimeoutsCountOurTicks(t *testing.T) {
 	g := newGroup(t)
 	r := g.replicas[0]
 	o := testOptions(t, newCounting())
-	o.Join = r.Cluster()
+	o.JoinGroupID = r.Cluster()
 	second, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

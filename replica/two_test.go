@@ -16,7 +16,7 @@ import (
 func TestSecondNode(t *testing.T) {
 	m1, m2 := newCounting(), newCounting()
 	o1, o2 := testOptions(t, m1), testOptions(t, m2)
-	o1.CompactBytes, o1.KeepBytes = 4<<20, 1
+	o1.CompactAfterBytes, o1.RetainedLogBytesMax = 4<<20, 1
 	r1 := mustOpen(t, o1)
 	want := []string{"a", strings.Repeat("b", 2<<20), "c", strings.Repeat("d", 2<<20), "e"}
 	proposeAll(t, r1, want)
@@ -52,8 +52,8 @@ func TestSecondNode(t *testing.T) {
 	}
 	mustClose(t, r2)
 
-	o1.Address, o2.Address = freeAddress(t), freeAddress(t)
-	o2.Join = 0 // the directory knows its cluster
+	o1.AdvertisedAddress, o2.AdvertisedAddress = freeAddress(t), freeAddress(t)
+	o2.JoinGroupID = 0 // the directory knows its cluster
 	var err error
 	if r1, err = Open(o1); err != nil {
 		t.Fatalf("open the first again: %v", err)
@@ -80,7 +80,7 @@ func TestSecondNode(t *testing.T) {
 func TestSnapshotCounts(t *testing.T) {
 	m1, m2 := newCounting(), newCounting()
 	o1, o2 := testOptions(t, m1), testOptions(t, m2)
-	o1.CompactBytes, o1.KeepBytes = 4<<20, 1
+	o1.CompactAfterBytes, o1.RetainedLogBytesMax = 4<<20, 1
 	r1 := mustOpen(t, o1)
 	proposeAll(t, r1, []string{"a", strings.Repeat("b", 2<<20), "c", strings.Repeat("d", 2<<20), "e"})
 	if err := r1.Snapshot(); err != nil {
@@ -100,8 +100,8 @@ func TestSnapshotCounts(t *testing.T) {
 }
 
 func introduce(a, b *Replica) {
-	a.SetAddress(b.ID(), b.opts.Address)
-	b.SetAddress(a.ID(), a.opts.Address)
+	a.SetAddress(b.ID(), b.opts.AdvertisedAddress)
+	b.SetAddress(a.ID(), a.opts.AdvertisedAddress)
 }
 
 func addVoter(t *testing.T, r *Replica, node uint64) {
@@ -117,10 +117,10 @@ func lead(t *testing.T, r, other *Replica) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(testTimeout); time.Now().Before(end); <-tick.C {
-		if r.Leader().Self {
+		if r.Leader().IsSelf {
 			return
 		}
-		if other.Leader().Self {
+		if other.Leader().IsSelf {
 			_ = other.nodeHost.RequestLeaderTransfer(shardID, r.ID())
 		}
 	}
@@ -132,10 +132,10 @@ func lead(t *testing.T, r, other *Replica) {
 func TestLeaderChanges(t *testing.T) {
 	const clients, changes = 8, 12
 	p := &pair{counting: newCounting(), keep: true}
-	p.start(t, BatcherOptions[*waiters]{Window: 2})
+	p.start(t, BatcherOptions[*waiters]{BatchesInFlightMax: 2})
 	other := &pair{counting: newCounting(), keep: true}
 	o := testOptions(t, other)
-	o.Join = p.replica.Cluster()
+	o.JoinGroupID = p.replica.Cluster()
 	r, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -195,7 +195,7 @@ func TestLeaderChanges(t *testing.T) {
 // openJoiner opens a node that is to join r1's cluster. Each knows where the other is.
 func openJoiner(t *testing.T, r1 *Replica, o Options) *Replica {
 	t.Helper()
-	o.Join = r1.Cluster()
+	o.JoinGroupID = r1.Cluster()
 	r, err := Open(o)
 	if err != nil {
 		t.Fatalf("Open the second: %v", err)

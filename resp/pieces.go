@@ -14,10 +14,10 @@ const (
 // Pieces is like Encode, for a reply of any length. It returns at least one piece, and each has at
 // most about half a megabyte. The pieces may alias Raw values, but no other strings of v.
 func (v Value) Pieces(p Protocol) [][]byte {
-	r := Reply{p: p}
+	r := Reply{proto: p}
 	r.put(v, true)
-	pieces := make([][]byte, 0, len(r.full)+1)
-	for _, piece := range r.full {
+	pieces := make([][]byte, 0, len(r.finishedPieces)+1)
+	for _, piece := range r.finishedPieces {
 		pieces = append(pieces, piece.bytes())
 	}
 	if len(r.buf) > 0 || len(pieces) == 0 {
@@ -47,7 +47,7 @@ func (r *Reply) put(v Value, alias bool) {
 	switch v.kind {
 	case kindArray, kindSet, kindPush, kindMap, kindJoined:
 		r.nextPieceIfFull()
-		r.buf = v.appendListHead(r.buf, r.p)
+		r.buf = v.appendListHead(r.buf, r.proto)
 		for _, item := range v.list() {
 			r.put(item, alias)
 		}
@@ -58,7 +58,7 @@ func (r *Reply) put(v Value, alias bool) {
 			r.buf = AppendBulk(r.buf, b)
 		}
 	case kindRaw:
-		if !alias || v.num < aliasMin {
+		if !alias || v.numberOrLen < aliasMin {
 			r.write(v.bytes())
 			return
 		}
@@ -68,7 +68,7 @@ func (r *Reply) put(v Value, alias bool) {
 		r.finishPiece(nil)
 	default:
 		r.nextPieceIfFull()
-		r.buf = v.Append(r.buf, r.p)
+		r.buf = v.Append(r.buf, r.proto)
 	}
 }
 
@@ -93,7 +93,7 @@ func (r *Reply) nextPieceIfFull() {
 
 func (r *Reply) finishPiece(next []byte) {
 	if len(r.buf) > 0 {
-		r.full, r.fullBytes = append(r.full, Raw(r.buf)), r.Len()
+		r.finishedPieces, r.finishedBytes = append(r.finishedPieces, Raw(r.buf)), r.Len()
 	}
 	r.buf = next
 }

@@ -85,15 +85,15 @@ var ErrQuery = errors.New("resp: request exceeds client-query-buffer-limit")
 // So each byte is checked once, however many pieces the request arrives in. The argument list is
 // built when all arguments have arrived. The zero Reader is ready to use.
 type Reader struct {
-	pos      int  // offset after the last header or argument that was read
-	first    int  // offset of the first argument's header
-	argCount int  // arguments of the request
-	argsLeft int  // 0 before the count has been read
-	bulkLen  int  // length of the argument being read, if inBulk
-	inBulk   bool // an argument's "$n\r\n" has been read
-	scanned  int  // bytes after pos that are known to contain no line end
-	want     int
-	args     [][]byte
+	parsedOffset    int  // offset after the last header or argument that was read
+	firstArgOffset  int  // offset of the first argument's header
+	argCount        int  // arguments of the request
+	argsLeft        int  // 0 before the count has been read
+	bulkLen         int  // length of the argument being read, if inBulk
+	inBulk          bool // an argument's "$n\r\n" has been read
+	scannedBytes    int  // bytes after pos that are known to contain no line end
+	requestBytesMin int
+	args            [][]byte
 }
 
 // Next parses the first request in buf. It returns the arguments and the request's length n. If n
@@ -107,7 +107,7 @@ type Reader struct {
 // used.
 func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byte, n int, err error) {
 	if len(buf) == 0 {
-		r.want = 1
+		r.requestBytesMin = 1
 		return nil, 0, nil
 	}
 	if buf[0] == '*' {
@@ -115,7 +115,7 @@ func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byt
 	} else {
 		args, n, err = r.inline(buf, lim)
 	}
-	if err == nil && n == 0 && int64(r.want) > lim.query() || int64(n) > lim.query() {
+	if err == nil && n == 0 && int64(r.requestBytesMin) > lim.query() || int64(n) > lim.query() {
 		return nil, 0, ErrQuery
 	}
 	return args, n, err
@@ -124,7 +124,7 @@ func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byt
 // Want returns the minimum length of an incomplete request, counted from its first byte. There is
 // no point in calling Next with fewer bytes. The value is valid after Next has found the request
 // incomplete.
-func (r *Reader) Want() int { return r.want }
+func (r *Reader) Want() int { return r.requestBytesMin }
 
 // Room returns how many bytes the Reader has allocated for its argument list, excluding the buffer
 // that the arguments alias.
@@ -136,9 +136,9 @@ func (r *Reader) Room() int {
 func (r *Reader) Reset() { *r = Reader{} }
 
 func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byte, int, error) {
-	if r.pos == 0 && r.scanned == 0 {
+	if r.parsedOffset == 0 && r.scannedBytes == 0 {
 		if n := r.parseSmall(buf, lim); n > 0 {
-			r.pos = n
+			r.parsedOffset = n
 			args := r.args
 			return args, r.finish(), nil
 		}
@@ -152,7 +152,7 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 		if count <= 0 {
 			return nil, r.finish(), nil
 		}
-		r.argsLeft, r.argCount, r.first = count, count, r.pos
+		r.argsLeft, r.argCount, r.firstArgOffset = count, count, r.parsedOffset
 	}
 	for r.argsLeft > 0 {
 		if !r.inBulk {
@@ -160,17 +160,17 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 				return nil, 0, err
 			}
 		}
-		end := r.pos + r.bulkLen
+		end := r.parsedOffset + r.bulkLen
 		if len(buf) < end+lineEnd {
-			r.want = end + lineEnd + (r.argsLeft-1)*bulkMin
+			r.requestBytesMin = end + lineEnd + (r.argsLeft-1)*bulkMin
 			return nil, 0, nil
 		}
-		r.pos, r.inBulk = end+lineEnd, false
+		r.parsedOffset, r.inBulk = end+lineEnd, false
 		r.argsLeft--
 		r.touchArgs()
 	}
 	r.args = slices.Grow(r.args[:0], r.argCount)
-	for at := r.first; at < r.pos; {
+	for at := r.firstArgOffset; at < r.parsedOffset; {
 		n := 0
 		for at++; buf[at] != '\r'; at++ {
 			n = n*10 + int(buf[at]-'0')
@@ -264,10 +264,10 @@ func (r *Reader) count(buf []byte, lim *Limits, authenticated bool) (count int, 
 
 // length reads the line "$n".
 func (r *Reader) length(buf []byte, lim *Limits, authenticated bool) (ok bool, err error) {
-	start := r.pos
+	start := r.parsedOffset
 	line, ok, err := r.line(buf, lim, errLengthLong)
 	if !ok || err != nil {
-		r.want = max(r.want, start+r.argsLeft*bulkMin)
+		r.requestBytesMin = max(r.requestBytesMin, start+r.argsLeft*bulkMin)
 		return false, err
 	}
 	if len(line) == 0 || line[0] != '$' {
@@ -288,30 +288,30 @@ func (r *Reader) length(buf []byte, lim *Limits, authenticated bool) (ok bool, e
 // It returns errTooLong for a line that exceeds the limit. Redis looks for the end with strchr,
 // which stops at a NUL. So here too, a line with a NUL stays incomplete until it exceeds the limit.
 func (r *Reader) line(buf []byte, lim *Limits, errTooLong error) (line []byte, ok bool, err error) {
-	rest := buf[r.pos:min(len(buf), r.pos+lim.inline()+1)]
-	i := r.scanned
+	rest := buf[r.parsedOffset:min(len(buf), r.parsedOffset+lim.inline()+1)]
+	i := r.scannedBytes
 	for i < len(rest) && rest[i] != '\r' && rest[i] != 0 {
 		i++
 	}
-	r.scanned = i
+	r.scannedBytes = i
 	switch {
 	case i < len(rest) && rest[i] == '\r':
-		if r.want = r.pos + i + lineEnd; r.want > len(buf) {
+		if r.requestBytesMin = r.parsedOffset + i + lineEnd; r.requestBytesMin > len(buf) {
 			return nil, false, nil
 		}
-		r.pos, r.scanned = r.want, 0
+		r.parsedOffset, r.scannedBytes = r.requestBytesMin, 0
 		return rest[:i], true, nil
 	case len(rest) > lim.inline():
 		return nil, false, errTooLong
 	}
-	r.want = len(buf) + 1
+	r.requestBytesMin = len(buf) + 1
 	return nil, false, nil
 }
 
 // finish resets the Reader for the next request, and returns the length of the current one.
 func (r *Reader) finish() int {
-	n := r.pos
-	r.pos, r.argsLeft, r.scanned, r.want = 0, 0, 0, 0
+	n := r.parsedOffset
+	r.parsedOffset, r.argsLeft, r.scannedBytes, r.requestBytesMin = 0, 0, 0, 0
 	if cap(r.args) > argsRetainedMax {
 		r.args = nil
 	}
@@ -322,21 +322,21 @@ func (r *Reader) finish() int {
 // inline reads a command typed as a line. A NUL hides the line end, as in a header line.
 func (r *Reader) inline(buf []byte, lim *Limits) ([][]byte, int, error) {
 	rest := buf[:min(len(buf), lim.inline()+1)]
-	end := bytes.IndexByte(rest[r.scanned:], '\n')
+	end := bytes.IndexByte(rest[r.scannedBytes:], '\n')
 	if end >= 0 {
-		end += r.scanned
+		end += r.scannedBytes
 	}
 	if end < 0 || bytes.IndexByte(rest[:end], 0) >= 0 {
 		if len(buf) > lim.inline() {
 			return nil, 0, errInlineLong
 		}
 		if end < 0 {
-			r.scanned = len(rest)
+			r.scannedBytes = len(rest)
 		}
-		r.want = len(buf) + 1
+		r.requestBytesMin = len(buf) + 1
 		return nil, 0, nil
 	}
-	r.pos = end + 1
+	r.parsedOffset = end + 1
 	line := rest[:end]
 	if end > 0 && line[end-1] == '\r' {
 		line = line[:end-1]

@@ -26,10 +26,10 @@ type Reply struct {
 	// ErrTooLong instead of exceeding it.
 	Most int64
 
-	full      []Value // the pieces before buf: see pieces.go
-	fullBytes int64   // their total length
-	buf       []byte
-	p         Protocol
+	finishedPieces []Value // the pieces before buf: see pieces.go
+	finishedBytes  int64   // their total length
+	buf            []byte
+	proto          Protocol
 }
 
 // ErrTooLong reports that a reply would exceed Reply.Most.
@@ -38,18 +38,18 @@ var ErrTooLong = errors.New("resp: reply is too long")
 // Reset starts another reply. It reuses the buffer, so the Value of the previous reply is no longer
 // valid.
 func (r *Reply) Reset(p Protocol) {
-	r.full, r.fullBytes = nil, 0
-	if r.p, r.buf = p, r.buf[:0]; cap(r.buf) > replyRetainedMax {
+	r.finishedPieces, r.finishedBytes = nil, 0
+	if r.proto, r.buf = p, r.buf[:0]; cap(r.buf) > replyRetainedMax {
 		r.buf = nil
 	}
 }
 
 // Value returns the reply, which is valid until Reset.
 func (r *Reply) Value() Value {
-	if r.full == nil {
+	if r.finishedPieces == nil {
 		return Raw(r.buf)
 	}
-	return Joined(append(slices.Clip(r.full), Raw(r.buf))...)
+	return Joined(append(slices.Clip(r.finishedPieces), Raw(r.buf))...)
 }
 
 // Array begins an array of n values.
@@ -57,7 +57,7 @@ func (r *Reply) Array(n int) { r.head('*', n) }
 
 // Set begins a set of n values.
 func (r *Reply) Set(n int) {
-	if r.p == RESP3 {
+	if r.proto == RESP3 {
 		r.head('~', n)
 	} else {
 		r.head('*', n)
@@ -66,7 +66,7 @@ func (r *Reply) Set(n int) {
 
 // Map begins a map of n pairs of values.
 func (r *Reply) Map(n int) {
-	if r.p == RESP3 {
+	if r.proto == RESP3 {
 		r.head('%', n)
 	} else {
 		r.head('*', 2*n)
@@ -79,7 +79,7 @@ func (r *Reply) head(mark byte, n int) {
 
 // Bulk adds a bulk string, which it copies.
 func (r *Reply) Bulk(b []byte) {
-	if r.Most > 0 && r.fullBytes+int64(len(r.buf)+len(b)) > r.Most {
+	if r.Most > 0 && r.finishedBytes+int64(len(r.buf)+len(b)) > r.Most {
 		panic(ErrTooLong)
 	}
 	if len(r.buf)+len(b) > pieceBytes {
@@ -93,10 +93,10 @@ func (r *Reply) Bulk(b []byte) {
 func (r *Reply) Put(v Value) { r.put(v, false) }
 
 // Len returns how many bytes the reply has so far.
-func (r *Reply) Len() int64 { return r.fullBytes + int64(len(r.buf)) }
+func (r *Reply) Len() int64 { return r.finishedBytes + int64(len(r.buf)) }
 
 // Double adds a double.
-func (r *Reply) Double(f float64) { r.buf = AppendDouble(r.buf, f, r.p) }
+func (r *Reply) Double(f float64) { r.buf = AppendDouble(r.buf, f, r.proto) }
 
 // AppendBulk writes a bulk string.
 func AppendBulk(dst, b []byte) []byte {

@@ -26,10 +26,10 @@ const (
 	RESP3 Protocol = 3 // typed replies: maps, sets, doubles, booleans, pushes
 )
 
-type kind uint8
+type valueKind uint8
 
 const (
-	kindNone kind = iota // no reply at all (CLIENT REPLY OFF, a reply already written)
+	kindNone valueKind = iota // no reply at all (CLIENT REPLY OFF, a reply already written)
 	kindNull
 	kindNullArray
 	kindSimple
@@ -57,26 +57,26 @@ const (
 // to four words in registers. A Value with two slices would be written to memory and read again on
 // each return.
 type Value struct {
-	kind kind
-	num  int64          // the value of Int, Bool (0 or 1) and Double (its bits); the length of data for all other kinds
-	data unsafe.Pointer // points to Values for Array, Set, Push, Joined and Map (key, value, key, value ...), otherwise to bytes
+	kind        valueKind
+	numberOrLen int64          // the value of Int, Bool (0 or 1) and Double (its bits); the length of data for all other kinds
+	data        unsafe.Pointer // points to Values for Array, Set, Push, Joined and Map (key, value, key, value ...), otherwise to bytes
 }
 
-func ofBytes(k kind, b []byte) Value {
-	return Value{kind: k, num: int64(len(b)), data: unsafe.Pointer(unsafe.SliceData(b))}
+func ofBytes(k valueKind, b []byte) Value {
+	return Value{kind: k, numberOrLen: int64(len(b)), data: unsafe.Pointer(unsafe.SliceData(b))}
 }
 
-func ofText(k kind, s string) Value {
-	return Value{kind: k, num: int64(len(s)), data: unsafe.Pointer(unsafe.StringData(s))} // nothing writes to the bytes of a reply
+func ofText(k valueKind, s string) Value {
+	return Value{kind: k, numberOrLen: int64(len(s)), data: unsafe.Pointer(unsafe.StringData(s))} // nothing writes to the bytes of a reply
 }
 
-func ofList(k kind, list []Value) Value {
-	return Value{kind: k, num: int64(len(list)), data: unsafe.Pointer(unsafe.SliceData(list))}
+func ofList(k valueKind, list []Value) Value {
+	return Value{kind: k, numberOrLen: int64(len(list)), data: unsafe.Pointer(unsafe.SliceData(list))}
 }
 
-func (v Value) bytes() []byte { return unsafe.Slice((*byte)(v.data), v.num) }
-func (v Value) text() string  { return unsafe.String((*byte)(v.data), v.num) }
-func (v Value) list() []Value { return unsafe.Slice((*Value)(v.data), v.num) }
+func (v Value) bytes() []byte { return unsafe.Slice((*byte)(v.data), v.numberOrLen) }
+func (v Value) text() string  { return unsafe.String((*byte)(v.data), v.numberOrLen) }
+func (v Value) list() []Value { return unsafe.Slice((*Value)(v.data), v.numberOrLen) }
 
 // None is the absence of a reply.
 var None = Value{}
@@ -98,7 +98,7 @@ func Simple(s string) Value { return ofText(kindSimple, s) }
 func Error(text string) Value { return ofText(kindError, text) }
 
 // Int is an integer.
-func Int(n int64) Value { return Value{kind: kindInt, num: n} }
+func Int(n int64) Value { return Value{kind: kindInt, numberOrLen: n} }
 
 // Bulk is a bulk string that aliases b; a nil slice is the empty string, not null.
 func Bulk(b []byte) Value { return ofBytes(kindBulk, b) }
@@ -120,7 +120,7 @@ func Set(list ...Value) Value { return ofList(kindSet, list) }
 func Push(list ...Value) Value { return ofList(kindPush, list) }
 
 // Double is a double in RESP3 and a bulk string in RESP2, in the form of FormatDouble.
-func Double(f float64) Value { return Value{kind: kindDouble, num: int64(math.Float64bits(f))} }
+func Double(f float64) Value { return Value{kind: kindDouble, numberOrLen: int64(math.Float64bits(f))} }
 
 // DoubleText is Double for a number that is given by its digits, which may be more than a float64
 // holds.
@@ -130,7 +130,7 @@ func DoubleText(digits []byte) Value { return ofBytes(kindDoubleText, digits) }
 func Bool(b bool) Value {
 	v := Value{kind: kindBool}
 	if b {
-		v.num = 1
+		v.numberOrLen = 1
 	}
 	return v
 }
@@ -158,7 +158,7 @@ func (v Value) Integer() (int64, bool) {
 	if v.kind != kindInt {
 		return 0, false
 	}
-	return v.num, true
+	return v.numberOrLen, true
 }
 
 // IsNone reports whether v is the absence of a reply.
@@ -219,7 +219,7 @@ func (v Value) Append(dst []byte, p Protocol) []byte {
 	case kindError:
 		return redcon.AppendError(dst, v.text()) // it replaces CR and LF, which would end the reply early
 	case kindInt:
-		return redcon.AppendInt(dst, v.num)
+		return redcon.AppendInt(dst, v.numberOrLen)
 	case kindBulk:
 		return redcon.AppendBulk(dst, v.bytes())
 	case kindRaw:
@@ -253,7 +253,7 @@ func (v Value) appendListHead(dst []byte, p Protocol) []byte {
 	if v.kind == kindJoined {
 		return dst
 	}
-	mark, n := byte('*'), int(v.num)
+	mark, n := byte('*'), int(v.numberOrLen)
 	if p == RESP3 {
 		switch v.kind {
 		case kindMap:
@@ -270,12 +270,12 @@ func (v Value) appendListHead(dst []byte, p Protocol) []byte {
 func (v Value) appendTyped(dst []byte, p Protocol) []byte {
 	switch v.kind {
 	case kindDouble:
-		return AppendDouble(dst, math.Float64frombits(uint64(v.num)), p)
+		return AppendDouble(dst, math.Float64frombits(uint64(v.numberOrLen)), p)
 	case kindBool:
 		if p == RESP3 {
-			return append(dst, '#', "ft"[v.num], '\r', '\n')
+			return append(dst, '#', "ft"[v.numberOrLen], '\r', '\n')
 		}
-		return redcon.AppendInt(dst, v.num)
+		return redcon.AppendInt(dst, v.numberOrLen)
 	case kindBigNumber, kindDoubleText:
 		if p == RESP3 {
 			mark := byte('(')

@@ -11,18 +11,18 @@ import (
 func addBit(s *lua.State) {
 	lib := s.NewTable(0, 0)
 	s.Register(lib,
-		lua.Entry{Name: "tobit", Func: func(c *lua.Call) { returnBits(c, bitsOf(c, 1)) }},
-		lua.Entry{Name: "bnot", Func: func(c *lua.Call) { returnBits(c, ^bitsOf(c, 1)) }},
-		lua.Entry{Name: "band", Func: foldBits(func(a, b uint32) uint32 { return a & b })},
-		lua.Entry{Name: "bor", Func: foldBits(func(a, b uint32) uint32 { return a | b })},
-		lua.Entry{Name: "bxor", Func: foldBits(func(a, b uint32) uint32 { return a ^ b })},
-		lua.Entry{Name: "lshift", Func: shiftBits(func(a, n uint32) uint32 { return a << n })},
-		lua.Entry{Name: "rshift", Func: shiftBits(func(a, n uint32) uint32 { return a >> n })},
-		lua.Entry{Name: "arshift", Func: shiftBits(func(a, n uint32) uint32 { return uint32(int32(a) >> n) })},
-		lua.Entry{Name: "rol", Func: shiftBits(func(a, n uint32) uint32 { return bits.RotateLeft32(a, int(n)) })},
-		lua.Entry{Name: "ror", Func: shiftBits(func(a, n uint32) uint32 { return bits.RotateLeft32(a, -int(n)) })},
-		lua.Entry{Name: "bswap", Func: func(c *lua.Call) { returnBits(c, bits.ReverseBytes32(bitsOf(c, 1))) }},
-		lua.Entry{Name: "tohex", Func: bitToHex},
+		lua.NamedFunction{Name: "tobit", Func: func(c *lua.Call) { returnBits(c, bitsOf(c, 1)) }},
+		lua.NamedFunction{Name: "bnot", Func: func(c *lua.Call) { returnBits(c, ^bitsOf(c, 1)) }},
+		lua.NamedFunction{Name: "band", Func: foldBits(func(a, b uint32) uint32 { return a & b })},
+		lua.NamedFunction{Name: "bor", Func: foldBits(func(a, b uint32) uint32 { return a | b })},
+		lua.NamedFunction{Name: "bxor", Func: foldBits(func(a, b uint32) uint32 { return a ^ b })},
+		lua.NamedFunction{Name: "lshift", Func: shiftBits(func(a, n uint32) uint32 { return a << n })},
+		lua.NamedFunction{Name: "rshift", Func: shiftBits(func(a, n uint32) uint32 { return a >> n })},
+		lua.NamedFunction{Name: "arshift", Func: shiftBits(func(a, n uint32) uint32 { return uint32(int32(a) >> n) })},
+		lua.NamedFunction{Name: "rol", Func: shiftBits(func(a, n uint32) uint32 { return bits.RotateLeft32(a, int(n)) })},
+		lua.NamedFunction{Name: "ror", Func: shiftBits(func(a, n uint32) uint32 { return bits.RotateLeft32(a, -int(n)) })},
+		lua.NamedFunction{Name: "bswap", Func: func(c *lua.Call) { returnBits(c, bits.ReverseBytes32(bitsOf(c, 1))) }},
+		lua.NamedFunction{Name: "tohex", Func: bitToHex},
 	)
 	s.Globals().SetText("bit", lib.Value())
 }

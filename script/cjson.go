@@ -10,19 +10,20 @@ import (
 // jsonSettings are the settings of one instance of cjson, which scripts can change. The global
 // instance is reset before each run. Instances that a script makes end with the script.
 type jsonSettings struct {
-	sparseConvert        bool // an excessively sparse array becomes an object
-	sparseRatio          int  // the largest key may be this many times the number of elements; 0 is no limit
-	sparseSafe           int  // an array with no key above this one is never sparse
-	encodeDepth          int
-	decodeDepth          int
-	precision            int // number of digits in numbers
+	sparseArrayToObject  bool // an excessively sparse array becomes an object
+	sparseRatioMax       int  // the largest key may be this many times the number of elements; 0 is no limit
+	sparseSafeIndex      int  // an array with no key above this one is never sparse
+	encodeDepthMax       int
+	decodeDepthMax       int
+	numberDigits         int // number of digits in numbers
 	keepBuffer           bool
 	encodeInvalidNumbers int
 	decodeInvalidNumbers bool
 }
 
 var jsonDefaults = jsonSettings{
-	sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, precision: 14, keepBuffer: true, decodeInvalidNumbers: true,
+	sparseRatioMax: 2, sparseSafeIndex: 10, encodeDepthMax: 1000, decodeDepthMax: 1000, numberDigits: 14, keepBuffer: true,
+	decodeInvalidNumbers: true,
 }
 
 // How the encoder handles NaN and infinity, which JSON cannot represent.
@@ -44,31 +45,31 @@ func addJSON(s *lua.State) {
 func newJSON(s *lua.State, settings *jsonSettings) *lua.Table {
 	lib := s.NewTable(0, 0)
 	s.Register(lib,
-		lua.Entry{Name: "encode", Func: settings.encode},
-		lua.Entry{Name: "decode", Func: settings.decode},
-		lua.Entry{Name: "encode_sparse_array", Func: settings.setSparse},
-		lua.Entry{Name: "encode_max_depth", Func: func(c *lua.Call) {
+		lua.NamedFunction{Name: "encode", Func: settings.encode},
+		lua.NamedFunction{Name: "decode", Func: settings.decode},
+		lua.NamedFunction{Name: "encode_sparse_array", Func: settings.setSparse},
+		lua.NamedFunction{Name: "encode_max_depth", Func: func(c *lua.Call) {
 			countArguments(c, 1)
-			integerSetting(c, 1, &settings.encodeDepth, 1, math.MaxInt32)
+			integerSetting(c, 1, &settings.encodeDepthMax, 1, math.MaxInt32)
 		}},
-		lua.Entry{Name: "decode_max_depth", Func: func(c *lua.Call) {
+		lua.NamedFunction{Name: "decode_max_depth", Func: func(c *lua.Call) {
 			countArguments(c, 1)
-			integerSetting(c, 1, &settings.decodeDepth, 1, math.MaxInt32)
+			integerSetting(c, 1, &settings.decodeDepthMax, 1, math.MaxInt32)
 		}},
-		lua.Entry{Name: "encode_number_precision", Func: func(c *lua.Call) {
+		lua.NamedFunction{Name: "encode_number_precision", Func: func(c *lua.Call) {
 			countArguments(c, 1)
-			integerSetting(c, 1, &settings.precision, 1, 14)
+			integerSetting(c, 1, &settings.numberDigits, 1, 14)
 		}},
-		lua.Entry{Name: "encode_keep_buffer", Func: func(c *lua.Call) {
+		lua.NamedFunction{Name: "encode_keep_buffer", Func: func(c *lua.Call) {
 			countArguments(c, 1)
 			boolSetting(c, 1, &settings.keepBuffer)
 		}},
-		lua.Entry{Name: "encode_invalid_numbers", Func: settings.setInvalid},
-		lua.Entry{Name: "decode_invalid_numbers", Func: func(c *lua.Call) {
+		lua.NamedFunction{Name: "encode_invalid_numbers", Func: settings.setInvalid},
+		lua.NamedFunction{Name: "decode_invalid_numbers", Func: func(c *lua.Call) {
 			countArguments(c, 1)
 			boolSetting(c, 1, &settings.decodeInvalidNumbers)
 		}},
-		lua.Entry{Name: "new", Func: func(c *lua.Call) {
+		lua.NamedFunction{Name: "new", Func: func(c *lua.Call) {
 			fresh := jsonDefaults
 			c.Return(newJSON(c.State, &fresh).Value())
 		}},
@@ -122,9 +123,9 @@ func boolSetting(c *lua.Call, arg int, setting *bool) {
 
 func (s *jsonSettings) setSparse(c *lua.Call) {
 	countArguments(c, 3)
-	boolSetting(c, 1, &s.sparseConvert)
-	integerSetting(c, 2, &s.sparseRatio, 0, math.MaxInt32)
-	integerSetting(c, 3, &s.sparseSafe, 0, math.MaxInt32)
+	boolSetting(c, 1, &s.sparseArrayToObject)
+	integerSetting(c, 2, &s.sparseRatioMax, 0, math.MaxInt32)
+	integerSetting(c, 3, &s.sparseSafeIndex, 0, math.MaxInt32)
 }
 
 func (s *jsonSettings) setInvalid(c *lua.Call) {

@@ -19,55 +19,55 @@ func (s *jsonSettings) decode(c *lua.Call) {
 	c.Charge(len(text) / bytesPerStep)
 	c.ChargeStrict(len(text) / 2)
 	c.PinAll()
-	r := jsonReader{Call: c, text: text, settings: s, stackSlots: 1}
+	r := jsonReader{Call: c, text: text, settings: s, luaStackSlots: 1}
 	r.next()
 	v := r.value(0)
-	if r.next(); r.kind != tokenEnd {
+	if r.next(); r.tokenKind != tokenEnd {
 		r.fail("the end")
 	}
 	c.Return(v)
 }
 
-type tokenKind uint8
+type jsonTokenKind uint8
 
 // Tokens of one character have that character as their kind.
 const (
-	tokenEnd tokenKind = iota
+	tokenEnd jsonTokenKind = iota
 	tokenValue
 	tokenNumber
 	tokenString
-	tokenError // jsonReader.name is the reason
+	tokenError // jsonReader.tokenDescription is the reason
 )
 
 // tokenNames has the names of tokens for error texts.
-var tokenNames = map[tokenKind]string{
+var tokenNames = map[jsonTokenKind]string{
 	tokenEnd: "T_END", tokenNumber: "T_NUMBER", tokenString: "T_STRING",
 	'{': "T_OBJ_BEGIN", '}': "T_OBJ_END", '[': "T_ARR_BEGIN", ']': "T_ARR_END", ',': "T_COMMA", ':': "T_COLON",
 }
 
 type jsonReader struct {
 	*lua.Call
-	text       string
-	pos        int
-	settings   *jsonSettings
-	stackSlots int // number of values that Redis has on Lua's stack: the text, and for each level a table and the key of an object
+	text          string
+	pos           int
+	settings      *jsonSettings
+	luaStackSlots int // number of values that Redis has on Lua's stack: the text, and for each level a table and the key of an object
 
-	kind  tokenKind // of the current token
-	start int       // where the token begins
-	v     lua.Value
-	name  string // for error messages: the name of a keyword token, or the reason for tokenError
+	tokenKind        jsonTokenKind // of the current token
+	tokenStart       int           // where the token begins
+	tokenValue       lua.Value
+	tokenDescription string // for error messages: the name of a keyword token, or the reason for tokenError
 }
 
 func (r *jsonReader) fail(expected string) {
-	found := r.name
-	if name := tokenNames[r.kind]; name != "" {
+	found := r.tokenDescription
+	if name := tokenNames[r.tokenKind]; name != "" {
 		found = name
 	}
-	r.Errorf("Expected %s but found %s at character %d", expected, found, r.start+1)
+	r.Errorf("Expected %s but found %s at character %d", expected, found, r.tokenStart+1)
 }
 
 func (r *jsonReader) setError(reason string, at int) {
-	r.kind, r.name, r.start = tokenError, reason, at
+	r.tokenKind, r.tokenDescription, r.tokenStart = tokenError, reason, at
 }
 
 // next reads a token. The text ends at a zero byte.
@@ -75,21 +75,21 @@ func (r *jsonReader) next() {
 	for r.pos < len(r.text) && strings.IndexByte(" \t\n\r", r.text[r.pos]) >= 0 {
 		r.pos++
 	}
-	r.start = r.pos
+	r.tokenStart = r.pos
 	if r.pos == len(r.text) || r.text[r.pos] == 0 {
-		r.kind = tokenEnd
+		r.tokenKind = tokenEnd
 		return
 	}
 	switch c := r.text[r.pos]; {
 	case strings.IndexByte("{}[],:", c) >= 0:
-		r.kind = tokenKind(c)
+		r.tokenKind = jsonTokenKind(c)
 		r.pos++
 	case c == '"':
 		r.pos++
 		r.string()
 	case c == '-' || c-'0' < 10:
 		if !r.settings.decodeInvalidNumbers && r.invalidNumber() {
-			r.setError("invalid number", r.start)
+			r.setError("invalid number", r.tokenStart)
 			return
 		}
 		r.number()
@@ -97,7 +97,7 @@ func (r *jsonReader) next() {
 	case r.settings.decodeInvalidNumbers && r.invalidNumber():
 		r.number()
 	default:
-		r.setError("invalid token", r.start)
+		r.setError("invalid token", r.tokenStart)
 	}
 }
 
@@ -106,20 +106,20 @@ func (r *jsonReader) word(word, name string, v lua.Value) bool {
 		return false
 	}
 	r.pos += len(word)
-	r.kind, r.name, r.v = tokenValue, name, v
+	r.tokenKind, r.tokenDescription, r.tokenValue = tokenValue, name, v
 	return true
 }
 
 func (r *jsonReader) number() {
 	f, n := lua.ScanNumber(r.text[r.pos:])
 	if n == 0 {
-		r.setError("invalid number", r.start)
+		r.setError("invalid number", r.tokenStart)
 		return
 	}
 	r.Charge(n / 2)
 	r.ChargeStrict(lua.ScanSteps(r.text[r.pos:r.pos+n], f))
 	r.pos += n
-	r.kind, r.v = tokenNumber, lua.Number(f)
+	r.tokenKind, r.tokenValue = tokenNumber, lua.Number(f)
 }
 
 // invalidNumber reports whether the next number is valid in C and not in JSON.
@@ -154,11 +154,11 @@ func (r *jsonReader) string() {
 		case '"':
 			s := r.text[begin:r.pos]
 			r.pos++
-			r.kind = tokenString
+			r.tokenKind = tokenString
 			if built == nil {
-				r.v = r.NewSubstring(s)
+				r.tokenValue = r.NewSubstring(s)
 			} else {
-				r.v = r.NewBytes(append(built, s...))
+				r.tokenValue = r.NewBytes(append(built, s...))
 			}
 			return
 		case '\\':
@@ -237,18 +237,18 @@ func hexadecimal(s string) (int, bool) {
 // value reads and returns the value that begins with the current token.
 func (r *jsonReader) value(depth int) lua.Value {
 	r.Charge(stepsPerElement)
-	switch r.kind {
+	switch r.tokenKind {
 	case tokenValue, tokenNumber, tokenString:
-		return r.v
+		return r.tokenValue
 	case '{':
 		r.enterNested(depth+1, 2)
 		v := r.object(depth + 1)
-		r.stackSlots -= 2
+		r.luaStackSlots -= 2
 		return v
 	case '[':
 		r.enterNested(depth+1, 1)
 		v := r.array(depth + 1)
-		r.stackSlots--
+		r.luaStackSlots--
 		return v
 	}
 	r.fail("value")
@@ -257,23 +257,23 @@ func (r *jsonReader) value(depth int) lua.Value {
 
 // enterNested begins a nested level, which uses the given number of values on Redis' stack.
 func (r *jsonReader) enterNested(depth, values int) {
-	if depth > r.settings.decodeDepth || r.stackSlots+values+1 > luaStackMax {
+	if depth > r.settings.decodeDepthMax || r.luaStackSlots+values+1 > luaStackMax {
 		r.Errorf("Found too many nested data structures (%d) at character %d", depth, r.pos)
 	}
-	r.stackSlots += values
+	r.luaStackSlots += values
 }
 
 func (r *jsonReader) array(depth int) lua.Value {
 	t := r.NewTable(0, 0)
-	if r.next(); r.kind == ']' {
+	if r.next(); r.tokenKind == ']' {
 		return t.Value()
 	}
 	for i := 1; ; i++ {
 		t.SetInt(i, r.value(depth))
-		if r.next(); r.kind == ']' {
+		if r.next(); r.tokenKind == ']' {
 			return t.Value()
 		}
-		if r.kind != ',' {
+		if r.tokenKind != ',' {
 			r.fail("comma or array end")
 		}
 		r.next()
@@ -282,23 +282,23 @@ func (r *jsonReader) array(depth int) lua.Value {
 
 func (r *jsonReader) object(depth int) lua.Value {
 	t := r.NewTable(0, 0)
-	if r.next(); r.kind == '}' {
+	if r.next(); r.tokenKind == '}' {
 		return t.Value()
 	}
 	for {
-		if r.kind != tokenString {
+		if r.tokenKind != tokenString {
 			r.fail("object key string")
 		}
-		key := r.v
-		if r.next(); r.kind != ':' {
+		key := r.tokenValue
+		if r.next(); r.tokenKind != ':' {
 			r.fail("colon")
 		}
 		r.next()
 		t.Set(key, r.value(depth))
-		if r.next(); r.kind == '}' {
+		if r.next(); r.tokenKind == '}' {
 			return t.Value()
 		}
-		if r.kind != ',' {
+		if r.tokenKind != ',' {
 			r.fail("comma or object end")
 		}
 		r.next()

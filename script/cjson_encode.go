@@ -11,15 +11,15 @@ func (s *jsonSettings) encode(c *lua.Call) {
 		c.ArgError(1, "expected 1 argument")
 	}
 	c.ChargeStrict(workOfTable)
-	w := jsonWriter{Buffer: c.NewBuffer(), settings: s, stackSlots: 1}
+	w := jsonWriter{StringBuilder: c.NewBuffer(), settings: s, luaStackSlots: 1}
 	w.value(c.Arg(1), 0)
 	c.Return(w.Value())
 }
 
 type jsonWriter struct {
-	lua.Buffer
-	settings   *jsonSettings
-	stackSlots int // number of values that Redis has on Lua's stack: the argument, and for each level a value and the key of an object
+	lua.StringBuilder
+	settings      *jsonSettings
+	luaStackSlots int // number of values that Redis has on Lua's stack: the argument, and for each level a value and the key of an object
 }
 
 const numberLenMax = 32 // bytes of a number with 14 digits
@@ -40,7 +40,7 @@ func (w *jsonWriter) value(v lua.Value, depth int) {
 			w.Add("false")
 		}
 	case lua.KindTable:
-		if depth++; depth > w.settings.encodeDepth || w.stackSlots+3 > luaStackMax {
+		if depth++; depth > w.settings.encodeDepthMax || w.luaStackSlots+3 > luaStackMax {
 			w.Errorf("Cannot serialise, excessive nesting (%d)", depth)
 		}
 		w.ChargeStrict(workOfTable)
@@ -82,7 +82,7 @@ func (w *jsonWriter) number(f float64) {
 	}
 	w.ChargeStrict(lua.FormatSteps(f))
 	w.Reserve(numberLenMax)
-	w.Bytes = lua.FormatFloat(w.Bytes, f, w.settings.precision)
+	w.Bytes = lua.FormatFloat(w.Bytes, f, w.settings.numberDigits)
 }
 
 func (w *jsonWriter) text(s string) {
@@ -155,8 +155,8 @@ func (w *jsonWriter) arrayLen(t *lua.Table) int {
 		elements++
 	}
 	s := w.settings
-	if s.sparseRatio > 0 && largest > elements*s.sparseRatio && largest > s.sparseSafe {
-		if !s.sparseConvert {
+	if s.sparseRatioMax > 0 && largest > elements*s.sparseRatioMax && largest > s.sparseSafeIndex {
+		if !s.sparseArrayToObject {
 			w.refuse(t.Value(), "excessively sparse array")
 		}
 		return -1
@@ -165,7 +165,7 @@ func (w *jsonWriter) arrayLen(t *lua.Table) int {
 }
 
 func (w *jsonWriter) array(t *lua.Table, n, depth int) {
-	w.stackSlots++
+	w.luaStackSlots++
 	w.AddByte('[')
 	for i := 1; i <= n; i++ {
 		if i > 1 {
@@ -174,11 +174,11 @@ func (w *jsonWriter) array(t *lua.Table, n, depth int) {
 		w.value(t.GetInt(i), depth)
 	}
 	w.AddByte(']')
-	w.stackSlots--
+	w.luaStackSlots--
 }
 
 func (w *jsonWriter) object(t *lua.Table, depth int) {
-	w.stackSlots += 2
+	w.luaStackSlots += 2
 	w.AddByte('{')
 	first := true
 	for key, v, _ := t.Next(lua.Nil); !key.IsNil(); key, v, _ = t.Next(key) {
@@ -202,5 +202,5 @@ func (w *jsonWriter) object(t *lua.Table, depth int) {
 		w.value(v, depth)
 	}
 	w.AddByte('}')
-	w.stackSlots -= 2
+	w.luaStackSlots -= 2
 }

@@ -12,10 +12,12 @@ import (
 func addMsgpack(s *lua.State) {
 	lib := s.NewTable(0, 0)
 	s.Register(lib,
-		lua.Entry{Name: "pack", Func: msgpackPack},
-		lua.Entry{Name: "unpack", Func: func(c *lua.Call) { unpackMsgpack(c, 0, 0) }},
-		lua.Entry{Name: "unpack_one", Func: func(c *lua.Call) { unpackMsgpack(c, 1, int(int32(c.OptInt(2, 0)))) }},
-		lua.Entry{Name: "unpack_limit", Func: func(c *lua.Call) { unpackMsgpack(c, int(int32(c.Int(2))), int(int32(c.OptInt(3, 0)))) }},
+		lua.NamedFunction{Name: "pack", Func: msgpackPack},
+		lua.NamedFunction{Name: "unpack", Func: func(c *lua.Call) { unpackMsgpack(c, 0, 0) }},
+		lua.NamedFunction{Name: "unpack_one", Func: func(c *lua.Call) { unpackMsgpack(c, 1, int(int32(c.OptInt(2, 0)))) }},
+		lua.NamedFunction{Name: "unpack_limit", Func: func(c *lua.Call) {
+			unpackMsgpack(c, int(int32(c.Int(2))), int(int32(c.OptInt(3, 0))))
+		}},
 	)
 	lib.SetText("_NAME", lua.String("cmsgpack"))
 	lib.SetText("_VERSION", lua.String("lua-cmsgpack 0.4.0"))
@@ -31,17 +33,17 @@ func msgpackPack(c *lua.Call) {
 	if c.Len() == 0 {
 		c.ArgError(0, "MessagePack pack needs input.")
 	}
-	p := packer{c.NewBuffer()}
+	p := msgpackEncoder{c.NewBuffer()}
 	for _, v := range c.Args() {
 		p.value(v, 0)
 	}
 	c.Return(p.Value())
 }
 
-type packer struct{ lua.Buffer }
+type msgpackEncoder struct{ lua.StringBuilder }
 
 // head appends a type byte, followed by n as a big-endian number of size bytes.
-func (p *packer) head(first byte, size int, n uint64) {
+func (p *msgpackEncoder) head(first byte, size int, n uint64) {
 	p.Reserve(9)
 	p.Bytes = append(p.Bytes, first)
 	switch size {
@@ -56,7 +58,7 @@ func (p *packer) head(first byte, size int, n uint64) {
 	}
 }
 
-func (p *packer) value(v lua.Value, depth int) {
+func (p *msgpackEncoder) value(v lua.Value, depth int) {
 	p.Charge(stepsPerElement)
 	switch v.Kind() {
 	case lua.KindNumber:
@@ -82,7 +84,7 @@ func (p *packer) value(v lua.Value, depth int) {
 	}
 }
 
-func (p *packer) number(f float64) {
+func (p *msgpackEncoder) number(f float64) {
 	n := lua.ToInt(f)
 	switch {
 	case float64(n) != f || math.IsInf(f, 0):
@@ -119,7 +121,7 @@ func (p *packer) number(f float64) {
 // nanBits are the bits of the only NaN that Redis produces, the result of 0/0.
 const nanBits = 0xfff8 << 48
 
-func (p *packer) text(s string) {
+func (p *msgpackEncoder) text(s string) {
 	switch n := uint64(len(s)); {
 	case n < 32:
 		p.AddByte(0xa0 | byte(n))
@@ -135,7 +137,7 @@ func (p *packer) text(s string) {
 }
 
 // table packs an array if the keys are 1 to n, and a map otherwise.
-func (p *packer) table(t *lua.Table, depth int) {
+func (p *msgpackEncoder) table(t *lua.Table, depth int) {
 	keys, array := 0, true
 	largest := 0.0
 	for key, _, _ := t.Next(lua.Nil); !key.IsNil(); key, _, _ = t.Next(key) {
@@ -161,7 +163,7 @@ func (p *packer) table(t *lua.Table, depth int) {
 
 // length appends the length of a table. A length up to 15 is part of the type byte; a larger one
 // follows one of two other type bytes.
-func (p *packer) length(short, long byte, n int) {
+func (p *msgpackEncoder) length(short, long byte, n int) {
 	switch {
 	case n < 16:
 		p.AddByte(short | byte(n))

@@ -22,13 +22,13 @@ func unpackMsgpack(c *lua.Call, limit, offset int) {
 		limit = math.MaxInt
 	}
 	c.PinAll()
-	u := unpacker{Call: c, text: text, pos: offset}
+	u := msgpackDecoder{Call: c, input: text, pos: offset}
 	var values []lua.Value
 	for u.pos < len(text) && len(values) < limit {
 		if len(values)+2 > luaStackMax {
 			c.Errorf("stack overflow (%s)", tooManyValues)
 		}
-		u.unpacked = len(values)
+		u.valuesUnpacked = len(values)
 		values = append(values, u.value(0))
 	}
 	c.GrowStrict(len(values) * bytesOfResult)
@@ -46,30 +46,30 @@ func unpackMsgpack(c *lua.Call, limit, offset int) {
 
 const tooManyValues = "too many return values at once; use unpack_one or unpack_limit instead."
 
-type unpacker struct {
+type msgpackDecoder struct {
 	*lua.Call
-	text     string
-	pos      int
-	unpacked int // number of values unpacked before this one: they are on Redis' stack too, and reduce the possible depth
+	input          string
+	pos            int
+	valuesUnpacked int // number of values unpacked before this one: they are on Redis' stack too, and reduce the possible depth
 }
 
 // take returns the next bytes.
-func (u *unpacker) take(n int) string {
-	if n > len(u.text)-u.pos {
+func (u *msgpackDecoder) take(n int) string {
+	if n > len(u.input)-u.pos {
 		u.Errorf("Missing bytes in input.")
 	}
 	u.pos += n
-	return u.text[u.pos-n : u.pos]
+	return u.input[u.pos-n : u.pos]
 }
 
 // number reads a big-endian number of size bytes.
-func (u *unpacker) number(size int) uint64 {
+func (u *msgpackDecoder) number(size int) uint64 {
 	var buf [8]byte
 	copy(buf[8-size:], u.take(size))
 	return binary.BigEndian.Uint64(buf[:])
 }
 
-func (u *unpacker) value(depth int) lua.Value {
+func (u *msgpackDecoder) value(depth int) lua.Value {
 	u.Charge(stepsPerElement)
 	u.ChargeStrict(workOfField)
 	switch first := u.take(1)[0]; {
@@ -89,7 +89,7 @@ func (u *unpacker) value(depth int) lua.Value {
 }
 
 // long reads a value whose first byte has only its type.
-func (u *unpacker) long(first byte, depth int) lua.Value {
+func (u *msgpackDecoder) long(first byte, depth int) lua.Value {
 	switch first {
 	case 0xc0:
 		return lua.Nil
@@ -117,9 +117,9 @@ func (u *unpacker) long(first byte, depth int) lua.Value {
 }
 
 // tooDeep reports whether Redis' stack would overflow at a depth. Each level has two values there.
-func (u *unpacker) tooDeep(depth int) bool { return 1+u.unpacked+2*depth > luaStackMax }
+func (u *msgpackDecoder) tooDeep(depth int) bool { return 1+u.valuesUnpacked+2*depth > luaStackMax }
 
-func (u *unpacker) array(n, depth int) lua.Value {
+func (u *msgpackDecoder) array(n, depth int) lua.Value {
 	if u.tooDeep(depth) {
 		u.Errorf("stack overflow (in function mp_decode_to_lua_array)")
 	}
@@ -130,7 +130,7 @@ func (u *unpacker) array(n, depth int) lua.Value {
 	return t.Value()
 }
 
-func (u *unpacker) pairs(n, depth int) lua.Value {
+func (u *msgpackDecoder) pairs(n, depth int) lua.Value {
 	if u.tooDeep(depth) {
 		u.Errorf("stack overflow (%s)", tooManyValues)
 	}

@@ -41,16 +41,16 @@ func flagOf(name string) Flags {
 
 // Script is a compiled script. Any number of engines may run it at the same time.
 type Script struct {
-	Name  string // its hash, which error texts show
-	Flags Flags
-	Cost  Cost
-	chunk *lua.Chunk
+	Hash        string // its hash, which error texts show
+	Flags       Flags
+	CompileCost CompileCost
+	compiled    *lua.Chunk
 }
 
-// Error is the reply for a text that does not compile.
-type Error string
+// CompileError is the reply for a text that does not compile.
+type CompileError string
 
-func (e Error) Error() string { return string(e) }
+func (e CompileError) Error() string { return string(e) }
 
 // Compile compiles a text. hash must be its Hash.
 func Compile(hash, text string, limits Limits) (*Script, error) {
@@ -67,9 +67,9 @@ func Compile(hash, text string, limits Limits) (*Script, error) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, Error("ERR Error compiling script (new function): " + oneLine(err.Error()))
+		return nil, CompileError("ERR Error compiling script (new function): " + oneLine(err.Error()))
 	}
-	return &Script{Name: hash, Flags: flags, Cost: cost, chunk: chunk}, nil
+	return &Script{Hash: hash, Flags: flags, CompileCost: cost, compiled: chunk}, nil
 }
 
 // wordsOf splits the first line into words, which may be quoted.
@@ -89,20 +89,20 @@ func shebang(text string) (flags Flags, body string, err error) {
 	}
 	end := strings.IndexByte(text, '\n')
 	if end < 0 {
-		return 0, "", Error("ERR Invalid script shebang")
+		return 0, "", CompileError("ERR Invalid script shebang")
 	}
 	words, ok := wordsOf(text[:end])
 	switch {
 	case !ok:
-		return 0, "", Error("ERR Invalid engine in script shebang")
+		return 0, "", CompileError("ERR Invalid engine in script shebang")
 	case words[0] != "#!lua":
-		return 0, "", Error("ERR Unexpected engine in script shebang: " + words[0])
+		return 0, "", CompileError("ERR Unexpected engine in script shebang: " + words[0])
 	}
 	flags = Shebang
 	for _, w := range words[1:] {
 		list, ok := strings.CutPrefix(w, "flags=")
 		if !ok {
-			return 0, "", Error("ERR Unknown lua shebang option: " + w)
+			return 0, "", CompileError("ERR Unknown lua shebang option: " + w)
 		}
 		if list == "" {
 			continue
@@ -110,7 +110,7 @@ func shebang(text string) (flags Flags, body string, err error) {
 		for name := range strings.SplitSeq(list, ",") {
 			f := flagOf(name)
 			if f == 0 {
-				return 0, "", Error("ERR Unexpected flag in script shebang: " + name)
+				return 0, "", CompileError("ERR Unexpected flag in script shebang: " + name)
 			}
 			flags |= f
 		}

@@ -134,12 +134,12 @@ const costOfReplyMax = 64
 
 // fromReply converts the reply to the last command into a value for the script.
 func (e *Engine) fromReply(c *lua.Call) lua.Value {
-	if e.listsUsed < len(e.lists) && e.readTexts() {
-		e.listsUsed++
-		return e.lists[e.listsUsed-1].FillWithNulls(c.State, e.texts)
+	if e.replyListsUsed < len(e.replyLists) && e.readTexts() {
+		e.replyListsUsed++
+		return e.replyLists[e.replyListsUsed-1].FillWithNulls(c.State, e.replyListElements)
 	}
-	cost := len(e.reply) * costOfReplyMax
-	v, _ := replyDecoder{c, e.proto == resp.RESP2 && c.HasHeadroom(cost, cost)}.value(e.reply)
+	cost := len(e.replyBuf) * costOfReplyMax
+	v, _ := replyDecoder{c, e.proto == resp.RESP2 && c.HasHeadroom(cost, cost)}.value(e.replyBuf)
 	return v
 }
 
@@ -149,23 +149,23 @@ const shortReplyMax = 1 << 10
 // readTexts reads the reply into e.texts if it is a short list of strings, such as that of HMGET or
 // TIME. A missing string becomes nil.
 func (e *Engine) readTexts() bool {
-	if e.proto != resp.RESP2 || e.reply[0] != '*' || len(e.reply) > shortReplyMax {
+	if e.proto != resp.RESP2 || e.replyBuf[0] != '*' || len(e.replyBuf) > shortReplyMax {
 		return false
 	}
-	line, rest := head(e.reply)
-	e.texts = e.texts[:0]
+	line, rest := head(e.replyBuf)
+	e.replyListElements = e.replyListElements[:0]
 	for range length(line) {
-		if rest[0] != '$' || len(e.texts) == lua.StringListMax {
+		if rest[0] != '$' || len(e.replyListElements) == lua.StringListMax {
 			return false
 		}
 		line, rest = head(rest)
 		if n := length(line); n < 0 {
-			e.texts = append(e.texts, nil)
+			e.replyListElements = append(e.replyListElements, nil)
 		} else {
-			e.texts, rest = append(e.texts, rest[:n]), rest[n+2:]
+			e.replyListElements, rest = append(e.replyListElements, rest[:n]), rest[n+2:]
 		}
 	}
-	return len(e.texts) > 0
+	return len(e.replyListElements) > 0
 }
 
 // head returns the first line of an encoded reply without its type, and what follows the line.
@@ -180,7 +180,7 @@ func head(b []byte) (line, rest []byte) {
 // replyDecoder converts encoded replies into values.
 type replyDecoder struct {
 	*lua.Call
-	presize bool // lists may be allocated at their final size: they contain no nil, and no limit is near
+	mayPreallocate bool // lists may be allocated at their final size: they contain no nil, and no limit is near
 }
 
 // A long list is encoded, parsed again, and scanned by the garbage collector while it grows.
@@ -239,7 +239,7 @@ func (c replyDecoder) value(b []byte) (lua.Value, []byte) {
 		}
 		c.chargeList(n)
 		var t *lua.Table
-		if c.presize {
+		if c.mayPreallocate {
 			t = c.NewList(n)
 		} else {
 			t = c.NewTable(0, 0)

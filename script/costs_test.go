@@ -53,12 +53,12 @@ func TestCosts(t *testing.T) {
 		}
 		s := probe(t, line, 1024, 2)
 		cost := func(e *Engine, strict bool, log func(int, string)) string {
-			if e.state == nil {
-				e.prepare(Limits{Strict: strict})
+			if e.luaState == nil {
+				e.prepare(Limits{StrictAccounting: strict})
 			}
-			state := e.state
-			if v, err := e.Run(Run{Script: s, Commands: echo{}, Log: log,
-				Limits: Limits{Steps: 1e8, Bytes: 32 << 20, Strict: strict}}); err != nil || v.IsError() {
+			state := e.luaState
+			if v, err := e.Run(RunRequest{Script: s, Commands: echo{}, Log: log,
+				Limits: Limits{StepsMax: 1e8, BytesMax: 32 << 20, StrictAccounting: strict}}); err != nil || v.IsError() {
 				t.Errorf("%s: %s %v", line, v.Text(), err)
 			}
 			return fmt.Sprint(state.Used())
@@ -89,7 +89,9 @@ func TestTimeOfSteps(t *testing.T) {
 			continue
 		}
 		s, began := probe(t, line, 1<<16, steps), cpuTime(t)
-		_, err := NewEngine().Run(Run{Script: s, Commands: echo{}, Limits: Limits{Steps: steps, Bytes: 128 << 20, Strict: true}})
+		_, err := NewEngine().Run(RunRequest{
+			Script: s, Commands: echo{}, Limits: Limits{StepsMax: steps, BytesMax: 128 << 20, StrictAccounting: true},
+		})
 		step := (cpuTime(t) - began) / steps
 		if t.Logf("%v %s", step, line); step > *stepMax {
 			t.Errorf("a step takes more than %v; the script ended with: %v", *stepMax, err)

@@ -8,8 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// Commands runs the commands that a script calls by redis.call.
-type Commands interface {
+// CommandRunner runs the commands that a script calls by redis.call.
+type CommandRunner interface {
 	// Call runs one command. The reply and the arguments are valid until the next call.
 	Call(argv [][]byte, p resp.Protocol) resp.Value
 	// Work returns how many steps the last call took, without those for its arguments and its
@@ -23,50 +23,50 @@ type Commands interface {
 
 // Engine runs scripts, one at a time.
 type Engine struct {
-	functions  bool       // it runs functions instead of scripts
-	strict     bool       // the accounting rules that state was created for
-	redis74    bool       // the version that state was created for
-	state      *lua.State // nil until a run needs it
-	main       lua.Value  // runs a script within the limits of the run
-	env        environment
-	lastScript *Script   // the script that ran last,
-	body       lua.Value // and its function
-	codeBytes  int64     // bytes of the compiled script or library that ran last
-	registry   registry  // of an engine for functions
-	commands   Commands
-	proto      resp.Protocol // protocol of the replies that the script sees
-	killed     bool
+	runsFunctions    bool       // it runs functions instead of scripts
+	strictAccounting bool       // the accounting rules that state was created for
+	reportsRedis74   bool       // the version that state was created for
+	luaState         *lua.State // nil until a run needs it
+	limitedRunFunc   lua.Value  // runs a script within the limits of the run
+	env              runGlobals
+	lastScript       *Script          // the script that ran last,
+	lastScriptFunc   lua.Value        // and its function
+	codeBytes        int64            // bytes of the compiled script or library that ran last
+	functionRegistry functionRegistry // of an engine for functions
+	commands         CommandRunner
+	proto            resp.Protocol // protocol of the replies that the script sees
+	killed           bool
 
-	run    Run
-	result resp.Value
-	steps  int64 // of the last run
+	currentRun   RunRequest
+	result       resp.Value
+	lastRunSteps int64 // of the last run
 
 	argv        [][]byte
-	text        []byte
+	argsBuf     []byte
 	argsCharged bool // the arguments in text need no further charge
-	reply       []byte
+	replyBuf    []byte
 
-	lists     [4]lua.StringList // for replies that are short lists: most scripts read no more
-	listsUsed int               // in this run
-	texts     [][]byte          // the elements of the last such reply
+	replyLists        [4]lua.StringList // for replies that are short lists: most scripts read no more
+	replyListsUsed    int               // in this run
+	replyListElements [][]byte          // the elements of the last such reply
 }
 
-// Run holds what a script needs to run.
-type Run struct {
-	Script     *Script
-	Library    *Library // set instead of Script to run a function
-	Function   string
-	Keys, Args [][]byte
-	Commands   Commands
-	Limits     lua.Limits
-	Seed       uint32 // seed of math.random
+// RunRequest holds what a script needs to run.
+type RunRequest struct {
+	Script       *Script
+	Library      *Library // set instead of Script to run a function
+	FunctionName string
+	Keys, Args   [][]byte
+	Commands     CommandRunner
+	Limits       lua.Limits
+	RandomSeed   uint32 // seed of math.random
 	// called about every millisecond, between commands; returns false to abort the script; may be
 	// nil
-	Pause func() bool
-	Log   func(level int, text string) // for redis.log; nil discards the text
+	ShouldContinue func() bool
+	Log            func(level int, text string) // for redis.log; nil discards the text
 }
 
-// ErrKilled means that Run.Pause aborted a script. An exceeded limit is reported as
+// ErrKilled means that Run.ShouldContinue aborted a script. An exceeded limit is reported as
 // *lua.LimitError.
 var ErrKilled = errors.New("script: killed")
 
@@ -75,48 +75,48 @@ func NewEngine() *Engine { return &Engine{} }
 
 // prepare creates a state for the accounting rules and the version in l, unless the engine has one.
 func (e *Engine) prepare(l Limits) {
-	if e.state != nil && e.strict == l.Strict && e.redis74 == l.Redis74 {
+	if e.luaState != nil && e.strictAccounting == l.StrictAccounting && e.reportsRedis74 == l.ReportsRedis74 {
 		return
 	}
-	functions := e.functions
-	*e = Engine{functions: functions, strict: l.Strict, redis74: l.Redis74, state: lua.NewState()}
-	s := e.state
+	functions := e.runsFunctions
+	*e = Engine{runsFunctions: functions, strictAccounting: l.StrictAccounting, reportsRedis74: l.ReportsRedis74, luaState: lua.NewState()}
+	s := e.luaState
 	addStandard(s)
 	e.addRedis(functions)
 	e.env.prepare(s, functions)
 	s.Freeze()
-	e.main = s.NewFunction(e.enter)
+	e.limitedRunFunc = s.NewFunction(e.enter)
 	if functions {
 		e.addRegistry()
-		e.main = s.NewFunction(e.function)
+		e.limitedRunFunc = s.NewFunction(e.function)
 	}
 }
 
 // Run runs a script. The reply is what the script returned, or an error that it raised. Run returns
 // an error if the script was aborted; the caller must then roll back its changes.
-func (e *Engine) Run(r Run) (resp.Value, error) {
+func (e *Engine) Run(r RunRequest) (resp.Value, error) {
 	e.prepare(r.Limits)
-	e.run, e.commands, e.proto, e.killed, e.listsUsed = r, r.Commands, resp.RESP2, false, 0
+	e.currentRun, e.commands, e.proto, e.killed, e.replyListsUsed = r, r.Commands, resp.RESP2, false, 0
 	defer e.reset()
-	e.state.Seed(r.Seed)
-	if e.state.OnPause(nil); r.Pause != nil {
-		e.state.OnPause(e.pause)
+	e.luaState.Seed(r.RandomSeed)
+	if e.luaState.OnPause(nil); r.ShouldContinue != nil {
+		e.luaState.OnPause(e.pause)
 	}
-	if _, err := e.state.Run(e.main, r.Limits); err != nil {
+	if _, err := e.luaState.Run(e.limitedRunFunc, r.Limits); err != nil {
 		return e.handleError(err)
 	}
 	return e.result, nil
 }
 
 // Steps returns how many steps the last run took, however it ended.
-func (e *Engine) Steps() int64 { return e.steps }
+func (e *Engine) Steps() int64 { return e.lastRunSteps }
 
 // handleError returns the results of a run that failed.
 func (e *Engine) handleError(err error) (resp.Value, error) {
 	var raised *lua.Error
 	switch {
 	case errors.As(err, &raised):
-		return uncaught(raised, e.run.name()), nil
+		return uncaught(raised, e.currentRun.name()), nil
 	case e.killed:
 		return resp.None, ErrKilled
 	}
@@ -124,16 +124,16 @@ func (e *Engine) handleError(err error) (resp.Value, error) {
 }
 
 func (e *Engine) pause() bool {
-	e.killed = !e.run.Pause()
+	e.killed = !e.currentRun.ShouldContinue()
 	return !e.killed
 }
 
 // name returns the name of the script or function for error texts.
-func (r *Run) name() string {
+func (r *RunRequest) name() string {
 	if r.Library != nil {
-		return r.Function
+		return r.FunctionName
 	}
-	return r.Script.Name
+	return r.Script.Hash
 }
 
 const (
@@ -145,44 +145,45 @@ const (
 
 // reset drops everything that belongs to the caller of Run.
 func (e *Engine) reset() {
-	steps, allocated := e.state.Used()
-	if e.steps = steps; allocated+e.codeBytes > reusedStateMax {
-		*e = Engine{functions: e.functions, steps: steps}
+	steps, allocated := e.luaState.Used()
+	if e.lastRunSteps = steps; allocated+e.codeBytes > reusedStateMax {
+		*e = Engine{runsFunctions: e.runsFunctions, lastRunSteps: steps}
 		return
 	}
-	e.run, e.commands, e.result, e.registry.list = Run{}, nil, resp.None, nil
+	e.currentRun, e.commands, e.result, e.functionRegistry.functions = RunRequest{}, nil, resp.None, nil
 	clear(e.argv)
-	clear(e.texts)
-	if cap(e.text) > idleBufferMax {
-		e.text = nil
+	clear(e.replyListElements)
+	if cap(e.argsBuf) > idleBufferMax {
+		e.argsBuf = nil
 	}
-	if cap(e.reply) > idleBufferMax {
-		e.reply = nil
+	if cap(e.replyBuf) > idleBufferMax {
+		e.replyBuf = nil
 	}
 }
 
 // enter calls the script. It sets KEYS and ARGV first, and converts the reply afterwards, which
 // also counts toward the limits.
 func (e *Engine) enter(c *lua.Call) {
-	e.env.set(e.state, e.run.Keys, e.run.Args)
-	if e.run.Script != e.lastScript {
-		e.lastScript, e.body, e.codeBytes = e.run.Script, e.state.Load(e.run.Script.chunk), e.run.Script.Cost.Bytes
+	e.env.set(e.luaState, e.currentRun.Keys, e.currentRun.Args)
+	if e.currentRun.Script != e.lastScript {
+		e.lastScript, e.lastScriptFunc, e.codeBytes = e.currentRun.Script, e.luaState.Load(e.currentRun.Script.compiled),
+			e.currentRun.Script.CompileCost.Bytes
 	}
-	e.result = e.resultToReply(c, c.Invoke(e.body))
+	e.result = e.resultToReply(c, c.Invoke(e.lastScriptFunc))
 }
 
-// environment has the global variables of one run.
-type environment struct {
-	keys, argv *lua.Value // the slots of KEYS and ARGV in the table of globals
-	lists      [2]lua.StringList
+// runGlobals has the global variables of one run.
+type runGlobals struct {
+	keysSlot, argvSlot *lua.Value // the slots of KEYS and ARGV in the table of globals
+	keysAndArgvLists   [2]lua.StringList
 }
 
-func (v *environment) prepare(s *lua.State, functions bool) {
+func (v *runGlobals) prepare(s *lua.State, functions bool) {
 	globals := s.Globals()
 	if !functions {
 		globals.SetText("KEYS", lua.False)
 		globals.SetText("ARGV", lua.False)
-		v.keys, v.argv = globals.Slot(lua.String("KEYS")), globals.Slot(lua.String("ARGV"))
+		v.keysSlot, v.argvSlot = globals.Slot(lua.String("KEYS")), globals.Slot(lua.String("ARGV"))
 	}
 	rejectUnknownNames(s, globals)
 }
@@ -190,17 +191,17 @@ func (v *environment) prepare(s *lua.State, functions bool) {
 // rejectUnknownNames makes it an error to read a name that the table does not have.
 func rejectUnknownNames(s *lua.State, t *lua.Table) {
 	meta := s.NewTable(0, 0)
-	s.Register(meta, lua.Entry{Name: "__index", Func: func(c *lua.Call) {
+	s.Register(meta, lua.NamedFunction{Name: "__index", Func: func(c *lua.Call) {
 		name, _ := lua.ToText(c.Arg(2))
 		c.Errorf("Script attempted to access nonexistent global variable '%s'", name)
 	}})
 	t.SetMetatable(meta)
 }
 
-func (v *environment) set(s *lua.State, keys, args [][]byte) {
-	*v.keys, *v.argv = lua.Nil, lua.Nil // a memory count must not find those of the last run, which differs between nodes
-	*v.keys = v.lists[0].Fill(s, keys)
-	*v.argv = v.lists[1].Fill(s, args)
+func (v *runGlobals) set(s *lua.State, keys, args [][]byte) {
+	*v.keysSlot, *v.argvSlot = lua.Nil, lua.Nil // a memory count must not find those of the last run, which differs between nodes
+	*v.keysSlot = v.keysAndArgvLists[0].Fill(s, keys)
+	*v.argvSlot = v.keysAndArgvLists[1].Fill(s, args)
 }
 
 // uncaught returns the reply for an error that a script did not catch.

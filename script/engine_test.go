@@ -51,7 +51,7 @@ func TestReplies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v, err := e.Run(Run{Script: s, Keys: [][]byte{[]byte("k")}, Args: [][]byte{[]byte("a"), nil}, Commands: echo{},
+		v, err := e.Run(RunRequest{Script: s, Keys: [][]byte{[]byte("k")}, Args: [][]byte{[]byte("a"), nil}, Commands: echo{},
 			Limits: lua.DefaultLimits})
 		if err != nil {
 			t.Fatal(err)
@@ -75,7 +75,8 @@ func TestLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.Run(Run{Script: s, Commands: echo{}, Limits: lua.Limits{Steps: 1e6, Bytes: 1 << 20, Strict: true}}); err == nil {
+		if _, err := e.Run(RunRequest{Script: s, Commands: echo{}, Limits: lua.Limits{StepsMax: 1e6, BytesMax: 1 << 20,
+			StrictAccounting: true}}); err == nil {
 			t.Errorf("%s came to an end", text)
 		}
 	}
@@ -111,7 +112,7 @@ func TestSeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	draw := func(seed uint32) string {
-		v, err := NewEngine().Run(Run{Script: s, Commands: echo{}, Limits: lua.DefaultLimits, Seed: seed})
+		v, err := NewEngine().Run(RunRequest{Script: s, Commands: echo{}, Limits: lua.DefaultLimits, RandomSeed: seed})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,18 +14,18 @@ import (
 
 // Library is a compiled library.
 type Library struct {
-	Name  string
-	Cost  Cost // of compiling it
-	chunk *lua.Chunk
+	Name        string
+	CompileCost CompileCost // of compiling it
+	compiled    *lua.Chunk
 }
 
 // Function is a function as its library has registered it.
 type Function struct {
-	Name        string
-	Description string
-	Described   bool
-	Flags       Flags
-	callback    lua.Value
+	Name           string
+	Description    string
+	HasDescription bool
+	Flags          Flags
+	callback       lua.Value
 }
 
 // size returns the bytes that a node keeps for the function. Its name is kept in lower case too.
@@ -44,15 +44,15 @@ func CompileLibrary(code string, limits Limits) (*Library, error) {
 		return nil, ErrTooLarge
 	}
 	if !strings.HasPrefix(code, "#!") {
-		return nil, Error("ERR Missing library metadata")
+		return nil, CompileError("ERR Missing library metadata")
 	}
 	end := strings.IndexByte(code, '\n')
 	if end < 0 {
-		return nil, Error("ERR Invalid library metadata")
+		return nil, CompileError("ERR Invalid library metadata")
 	}
 	words, ok := wordsOf(code[:end])
 	if !ok {
-		return nil, Error("ERR Invalid library metadata")
+		return nil, CompileError("ERR Invalid library metadata")
 	}
 	engine := words[0][len("#!"):]
 	l, named := &Library{}, false
@@ -60,28 +60,29 @@ func CompileLibrary(code string, limits Limits) (*Library, error) {
 		name, ok := strings.CutPrefix(w, "name=")
 		switch {
 		case !ok:
-			return nil, Error("ERR Invalid metadata value given: " + w)
+			return nil, CompileError("ERR Invalid metadata value given: " + w)
 		case named:
-			return nil, Error("ERR Invalid metadata value, name argument was given multiple times")
+			return nil, CompileError("ERR Invalid metadata value, name argument was given multiple times")
 		}
 		l.Name, named = name, true
 	}
 	switch {
 	case !named:
-		return nil, Error("ERR Library name was not given")
+		return nil, CompileError("ERR Library name was not given")
 	case !isName(l.Name):
-		return nil, Error("ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
+		return nil,
+			CompileError("ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
 	case !strings.EqualFold(engine, "lua"):
-		return nil, Error("ERR Engine '" + engine + "' not found")
+		return nil, CompileError("ERR Engine '" + engine + "' not found")
 	}
 	chunk, err := cost.compile("@user_function", code[end:], limits)
 	if err == ErrTooLarge {
 		return nil, err
 	}
 	if err != nil {
-		return nil, Error("ERR Error compiling function: " + oneLine(err.Error()))
+		return nil, CompileError("ERR Error compiling function: " + oneLine(err.Error()))
 	}
-	l.chunk, l.Cost = chunk, cost
+	l.compiled, l.CompileCost = chunk, cost
 	return l, nil
 }
 
@@ -94,17 +95,17 @@ func isName(s string) bool {
 	return s != ""
 }
 
-// registry collects the functions that a library registers while it runs.
-type registry struct {
-	globals *lua.Table
-	list    []Function
-	loading bool
+// functionRegistry collects the functions that a library registers while it runs.
+type functionRegistry struct {
+	globals        *lua.Table
+	functions      []Function
+	libraryLoading bool
 }
 
-func (r *registry) find(name string) *Function {
-	for i := range r.list {
-		if r.list[i].Name == name {
-			return &r.list[i]
+func (r *functionRegistry) find(name string) *Function {
+	for i := range r.functions {
+		if r.functions[i].Name == name {
+			return &r.functions[i]
 		}
 	}
 	return nil
@@ -112,7 +113,7 @@ func (r *registry) find(name string) *Function {
 
 // NewFunctionEngine returns an engine for functions. Functions get their keys and arguments as
 // parameters.
-func NewFunctionEngine() *Engine { return &Engine{functions: true} }
+func NewFunctionEngine() *Engine { return &Engine{runsFunctions: true} }
 
 // Functions runs a library's code. It returns the functions that the code registers, and the bytes
 // that they take.
@@ -120,16 +121,16 @@ func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, byte
 	e.prepare(limits)
 	e.proto, e.killed = resp.RESP2, false
 	defer e.reset()
-	e.state.OnPause(nil)
-	_, err = e.state.Run(e.state.NewFunction(func(c *lua.Call) { e.register(c, l) }), limits)
+	e.luaState.OnPause(nil)
+	_, err = e.luaState.Run(e.luaState.NewFunction(func(c *lua.Call) { e.register(c, l) }), limits)
 	if raised, ok := err.(*lua.Error); ok {
-		return nil, 0, Error("ERR Error registering functions: " + oneLine(textOf(raised)))
+		return nil, 0, CompileError("ERR Error registering functions: " + oneLine(textOf(raised)))
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	if list = e.registry.list; len(list) == 0 {
-		return nil, 0, Error("ERR No functions registered")
+	if list = e.functionRegistry.functions; len(list) == 0 {
+		return nil, 0, CompileError("ERR No functions registered")
 	}
 	for i := range list {
 		list[i].callback = lua.Nil // it would keep the values of this run alive
@@ -141,15 +142,15 @@ func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, byte
 // addRegistry makes the globals that a library sees while it registers its functions: only a table
 // redis, with a few functions.
 func (e *Engine) addRegistry() {
-	s, redis := e.state, e.state.NewTable(0, 0)
+	s, redis := e.luaState, e.luaState.NewTable(0, 0)
 	full := s.Globals().GetText("redis").Table()
-	s.Register(redis, lua.Entry{Name: "register_function", Func: e.registerFunction})
+	s.Register(redis, lua.NamedFunction{Name: "register_function", Func: e.registerFunction})
 	for _, name := range []string{"log", "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING", "REDIS_VERSION_NUM", "REDIS_VERSION"} {
 		redis.SetText(name, full.GetText(name))
 	}
-	e.registry.globals = s.NewTable(0, 0)
-	e.publish(e.registry.globals, redis)
-	for _, t := range []*lua.Table{redis, e.registry.globals} {
+	e.functionRegistry.globals = s.NewTable(0, 0)
+	e.publish(e.functionRegistry.globals, redis)
+	for _, t := range []*lua.Table{redis, e.functionRegistry.globals} {
 		rejectUnknownNames(s, t)
 		s.FreezeAll(t)
 	}
@@ -157,31 +158,32 @@ func (e *Engine) addRegistry() {
 
 // register runs the library's code.
 func (e *Engine) register(c *lua.Call, l *Library) {
-	r, all := &e.registry, e.state.Globals()
-	r.list, r.loading, e.codeBytes = nil, true, l.Cost.Bytes
-	e.state.SetGlobals(r.globals)
+	r, all := &e.functionRegistry, e.luaState.Globals()
+	r.functions, r.libraryLoading, e.codeBytes = nil, true, l.CompileCost.Bytes
+	e.luaState.SetGlobals(r.globals)
 	defer func() {
-		e.state.SetGlobals(all)
-		r.loading = false
+		e.luaState.SetGlobals(all)
+		r.libraryLoading = false
 	}()
-	c.Invoke(e.state.Load(l.chunk))
+	c.Invoke(e.luaState.Load(l.compiled))
 }
 
 // function runs the library's code, and then the function that was called.
 func (e *Engine) function(c *lua.Call) {
-	e.register(c, e.run.Library)
-	f := e.registry.find(e.run.Function)
+	e.register(c, e.currentRun.Library)
+	f := e.functionRegistry.find(e.currentRun.FunctionName)
 	if f == nil {
 		raise(c, "ERR Function not found")
 	}
-	results := c.Invoke(f.callback, e.env.lists[0].Fill(e.state, e.run.Keys), e.env.lists[1].Fill(e.state, e.run.Args))
+	results := c.Invoke(f.callback, e.env.keysAndArgvLists[0].Fill(e.luaState, e.currentRun.Keys),
+		e.env.keysAndArgvLists[1].Fill(e.luaState, e.currentRun.Args))
 	e.result = e.resultToReply(c, results)
 }
 
 // registerFunction is redis.register_function. Its arguments are a name and a callback, or a table
 // of named arguments.
 func (e *Engine) registerFunction(c *lua.Call) {
-	if !e.registry.loading {
+	if !e.functionRegistry.libraryLoading {
 		raise(c, "ERR redis.register_function can only be called on FUNCTION LOAD command")
 	}
 	var f Function
@@ -200,18 +202,18 @@ func (e *Engine) registerFunction(c *lua.Call) {
 	default:
 		raise(c, "ERR wrong number of arguments to redis.register_function")
 	}
-	c.ChargeStrict(len(f.Name) + len(f.Name)/bytesOfCommandsStep*len(e.registry.list))
+	c.ChargeStrict(len(f.Name) + len(f.Name)/bytesOfCommandsStep*len(e.functionRegistry.functions))
 	switch {
 	case !isName(f.Name):
 		raise(c, "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
-	case e.registry.find(f.Name) != nil:
+	case e.functionRegistry.find(f.Name) != nil:
 		raise(c, "ERR Function already exists in the library")
-	case len(e.registry.list) == functionsMax:
+	case len(e.functionRegistry.functions) == functionsMax:
 		raise(c, "ERR too many functions in the library")
 	}
-	c.Charge(len(e.registry.list))
+	c.Charge(len(e.functionRegistry.functions))
 	c.Retain(f.callback, f.size())
-	e.registry.list = append(e.registry.list, f)
+	e.functionRegistry.functions = append(e.functionRegistry.functions, f)
 }
 
 // functionOf reads a table of named arguments.
@@ -235,7 +237,7 @@ func functionOf(c *lua.Call) (f Function) {
 			if f.Description, ok = v.Text(); !ok {
 				raise(c, "ERR description argument given to redis.register_function must be a string")
 			}
-			f.Described = true
+			f.HasDescription = true
 		case "callback":
 			if v.Kind() != lua.KindFunction {
 				raise(c, "ERR callback argument given to redis.register_function must be a function")

@@ -20,7 +20,7 @@ const (
 
 func (c caller) call(library, name string, size int, args ...lua.Value) ([]lua.Value, error) {
 	f := c.Globals().GetText(library).Table().GetText(name)
-	limits := lua.Limits{Steps: int64(fuzzSteps + stepsPerByte*size), Bytes: 1 << 30}
+	limits := lua.Limits{StepsMax: int64(fuzzSteps + stepsPerByte*size), BytesMax: 1 << 30}
 	results, err := c.Run(f, limits, args...)
 	var limit *lua.LimitError
 	if errors.As(err, &limit) {

@@ -16,36 +16,37 @@ type (
 // Steps is the resource of a LimitError for steps. The only other resource is memory.
 const Steps = lua.Steps
 
-// Cost is the cost of compiling a text or loading a library. It is computed, not measured, so it is
-// the same on all nodes.
-type Cost struct{ Steps, Bytes int64 }
+// CompileCost is the cost of compiling a text or loading a library. It is computed, not measured,
+// so it is the same on all nodes.
+type CompileCost struct{ Steps, Bytes int64 }
 
 // Add adds another cost.
-func (c *Cost) Add(o Cost) { c.Steps, c.Bytes = c.Steps+o.Steps, c.Bytes+o.Bytes }
+func (c *CompileCost) Add(o CompileCost) { c.Steps, c.Bytes = c.Steps+o.Steps, c.Bytes+o.Bytes }
 
 // Within reports whether c is within the limits. Limits below the defaults count as the defaults,
 // so that lowering them for runs does not reject stored scripts.
-func (c Cost) Within(l Limits) bool {
-	return !l.Strict || c.Steps <= max(l.Steps, lua.DefaultLimits.Steps) && c.Bytes <= max(l.Bytes, lua.DefaultLimits.Bytes)
+func (c CompileCost) Within(l Limits) bool {
+	return !l.StrictAccounting || c.Steps <= max(l.StepsMax, lua.DefaultLimits.StepsMax) &&
+		c.Bytes <= max(l.BytesMax, lua.DefaultLimits.BytesMax)
 }
 
-// ErrTooLarge is the reply for a text whose Cost is not within the limits.
-const ErrTooLarge Error = "ERR the script is too large to compile; script-memory-max and script-steps-max set the limits"
+// ErrTooLarge is the reply for a text whose CompileCost is not within the limits.
+const ErrTooLarge CompileError = "ERR the script is too large to compile; script-memory-max and script-steps-max set the limits"
 
 // bytesOfFirstLine is the memory needed per byte to split a "#!" line into words.
 const bytesOfFirstLine = 64
 
 // firstLineCost returns the cost of reading the flags or the name in a text.
-func firstLineCost(text string) Cost {
+func firstLineCost(text string) CompileCost {
 	if !strings.HasPrefix(text, "#!") {
-		return Cost{}
+		return CompileCost{}
 	}
-	return Cost{Bytes: int64(strings.IndexByte(text, '\n')+1) * bytesOfFirstLine}
+	return CompileCost{Bytes: int64(strings.IndexByte(text, '\n')+1) * bytesOfFirstLine}
 }
 
 // compile compiles a text and adds the cost to c. It stops with ErrTooLarge as soon as c exceeds
 // the limits.
-func (c *Cost) compile(source, text string, l Limits) (chunk *lua.Chunk, err error) {
+func (c *CompileCost) compile(source, text string, l Limits) (chunk *lua.Chunk, err error) {
 	defer func() {
 		if !c.Within(l) {
 			recover()
@@ -53,7 +54,7 @@ func (c *Cost) compile(source, text string, l Limits) (chunk *lua.Chunk, err err
 		}
 	}()
 	return lua.CompileMetered(source, text, func(steps, bytes int) {
-		if c.Add(Cost{int64(steps), int64(bytes)}); !c.Within(l) {
+		if c.Add(CompileCost{int64(steps), int64(bytes)}); !c.Within(l) {
 			panic(ErrTooLarge)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 func TestDecodersKeepLimits(t *testing.T) {
 	for _, c := range []struct {
 		script string
-		want   lua.Resource
+		want   lua.LimitedResource
 	}{
 		{`return #cjson.decode("[" .. ("[],"):rep(4e5) .. "1]")`, lua.Bytes},
 		{`return #cjson.decode("[[" .. ("1,"):rep(1e6) .. "1]]")`, lua.Bytes},
@@ -26,7 +26,7 @@ func TestDecodersKeepLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = s.Run(s.Load(chunk), lua.Limits{Steps: 50_000_000, Bytes: 16 << 20, Strict: true})
+		_, err = s.Run(s.Load(chunk), lua.Limits{StepsMax: 50_000_000, BytesMax: 16 << 20, StrictAccounting: true})
 		var limit *lua.LimitError
 		if !errors.As(err, &limit) || limit.Resource != c.want {
 			steps, bytes := s.Used()

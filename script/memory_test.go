@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-var smallMemory = Limits{Steps: 1e8, Bytes: 1 << 20, Strict: true}
+var smallMemory = Limits{StepsMax: 1e8, BytesMax: 1 << 20, StrictAccounting: true}
 
 // gauge has two commands: "heap" measures Go's memory in use, and any other replies with its name a
 // thousand times.
@@ -34,13 +34,13 @@ func memoryNow() (m runtime.MemStats) {
 	return m
 }
 
-func runSmall(t *testing.T, e *Engine, text string, c Commands, args ...[]byte) (resp.Value, error) {
+func runSmall(t *testing.T, e *Engine, text string, c CommandRunner, args ...[]byte) (resp.Value, error) {
 	t.Helper()
 	s, err := Compile("h", "local s, t = ('x'):rep(1e5), {} "+text, smallMemory)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return e.Run(Run{Script: s, Args: args, Commands: c, Limits: smallMemory})
+	return e.Run(RunRequest{Script: s, Args: args, Commands: c, Limits: smallMemory})
 }
 
 // TestMemoryIsChargedFirst: these scripts need more than they may have, and end before they have
@@ -133,8 +133,8 @@ func TestCostOfCode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if retained := int64(memoryNow().HeapAlloc - before); retained > s.Cost.Bytes {
-			t.Errorf("%s takes %d bytes, and counts for %d", piece, retained, s.Cost.Bytes)
+		if retained := int64(memoryNow().HeapAlloc - before); retained > s.CompileCost.Bytes {
+			t.Errorf("%s takes %d bytes, and counts for %d", piece, retained, s.CompileCost.Bytes)
 		}
 	}
 }
@@ -148,10 +148,10 @@ func TestNestedSumsCompile(t *testing.T) {
 }
 
 func TestCostWithin(t *testing.T) {
-	high := Limits{Steps: 1 << 40, Bytes: 1 << 40, Strict: true}
+	high := Limits{StepsMax: 1 << 40, BytesMax: 1 << 40, StrictAccounting: true}
 	for _, c := range []struct{ set, effective Limits }{{smallMemory, lua.DefaultLimits}, {high, high}} {
 		for more := int64(-1); more <= 1; more++ {
-			for _, cost := range []Cost{{Steps: c.effective.Steps + more}, {Bytes: c.effective.Bytes + more}} {
+			for _, cost := range []CompileCost{{Steps: c.effective.StepsMax + more}, {Bytes: c.effective.BytesMax + more}} {
 				if cost.Within(c.set) != (more <= 0) || !cost.Within(Limits{}) {
 					t.Errorf("%v within %v: %v", cost, c.set, cost.Within(c.set))
 				}
@@ -172,7 +172,7 @@ func TestRunsLeaveNothing(t *testing.T) {
 	}
 	e := NewFunctionEngine()
 	for i := range 6 {
-		if v, err := e.Run(Run{Library: l, Function: "f", Limits: smallMemory}); string(v.Text()) != "1.125" {
+		if v, err := e.Run(RunRequest{Library: l, FunctionName: "f", Limits: smallMemory}); string(v.Text()) != "1.125" {
 			t.Fatalf("run %d gives %s, %v", i, v.Text(), err)
 		}
 	}

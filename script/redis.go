@@ -12,7 +12,7 @@ import (
 // redisVersion returns the version of Redis that scripts see. A script may store it, so it follows
 // the semantics version, and never a node's directives.
 func (e *Engine) redisVersion() (text string, number int) {
-	if e.redis74 {
+	if e.reportsRedis74 {
 		return "7.4.0", 7<<16 | 4<<8
 	}
 	return "7.0.15", 7<<16 | 15
@@ -38,24 +38,24 @@ const replicateAll = 3
 
 // addRedis adds the table redis.
 func (e *Engine) addRedis(functions bool) {
-	s := e.state
+	s := e.luaState
 	lib := s.NewTable(0, 0)
 	s.Register(lib,
-		lua.Entry{Name: "call", Func: func(c *lua.Call) { e.call(c, true) }},
-		lua.Entry{Name: "pcall", Func: func(c *lua.Call) { e.call(c, false) }},
-		lua.Entry{Name: "log", Func: e.writeLog},
-		lua.Entry{Name: "setresp", Func: e.setProtocol},
-		lua.Entry{Name: "sha1hex", Func: sha1Hex},
-		lua.Entry{Name: "error_reply", Func: errorReply},
-		lua.Entry{Name: "status_reply", Func: statusReply},
-		lua.Entry{Name: "set_repl", Func: setReplication},
-		lua.Entry{Name: "acl_check_cmd", Func: e.checkCommand},
+		lua.NamedFunction{Name: "call", Func: func(c *lua.Call) { e.call(c, true) }},
+		lua.NamedFunction{Name: "pcall", Func: func(c *lua.Call) { e.call(c, false) }},
+		lua.NamedFunction{Name: "log", Func: e.writeLog},
+		lua.NamedFunction{Name: "setresp", Func: e.setProtocol},
+		lua.NamedFunction{Name: "sha1hex", Func: sha1Hex},
+		lua.NamedFunction{Name: "error_reply", Func: errorReply},
+		lua.NamedFunction{Name: "status_reply", Func: statusReply},
+		lua.NamedFunction{Name: "set_repl", Func: setReplication},
+		lua.NamedFunction{Name: "acl_check_cmd", Func: e.checkCommand},
 	)
 	if !functions {
 		s.Register(lib,
-			lua.Entry{Name: "replicate_commands", Func: func(c *lua.Call) { c.Return(lua.True) }},
-			lua.Entry{Name: "breakpoint", Func: func(c *lua.Call) { c.Return(lua.False) }},
-			lua.Entry{Name: "debug", Func: func(*lua.Call) {}},
+			lua.NamedFunction{Name: "replicate_commands", Func: func(c *lua.Call) { c.Return(lua.True) }},
+			lua.NamedFunction{Name: "breakpoint", Func: func(c *lua.Call) { c.Return(lua.False) }},
+			lua.NamedFunction{Name: "debug", Func: func(*lua.Call) {}},
 		)
 	}
 	version, versionNumber := e.redisVersion()
@@ -77,7 +77,7 @@ func (e *Engine) addRedis(functions bool) {
 // because replayed older runs must not see it.
 func (e *Engine) publish(globals, lib *lua.Table) {
 	globals.SetText("redis", lib.Value())
-	if e.strict {
+	if e.strictAccounting {
 		lib.SetText("SERVER_NAME", lua.String(serverName))
 		lib.SetText("VALKEY_VERSION", lua.String(valkeyVersion))
 		lib.SetText("VALKEY_VERSION_NUM", lua.Int(valkeyNumber))
@@ -90,9 +90,9 @@ func raise(c *lua.Call, text string) { c.Throw(field(c, "err", c.NewString(text)
 
 // addProtectedCall changes pcall: for an error that is a reply, it returns the text.
 func (e *Engine) addProtectedCall() {
-	globals := e.state.Globals()
+	globals := e.luaState.Globals()
 	pcall := globals.GetText("pcall")
-	globals.SetText("pcall", e.state.NewFunction(func(c *lua.Call) {
+	globals.SetText("pcall", e.luaState.NewFunction(func(c *lua.Call) {
 		results := c.Invoke(pcall, c.Args()...)
 		if len(results) == 2 && !results[0].Truth() {
 			if t := results[1].Table(); t != nil {
@@ -136,25 +136,25 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 		c.Return(lua.Number(float64(n)))
 		return
 	}
-	if e.strict && reply.Longer(idleBufferMax) {
+	if e.strictAccounting && reply.Longer(idleBufferMax) {
 		e.allocReplyBuffer(c, reply)
 	}
 	// copied before anything is charged, since that may pause the script and invalidate the reply
-	e.reply = reply.Append(e.reply[:0], e.proto)
-	if reply.IsError() && e.strict { // it may repeat a long argument, and is copied for the statistics
-		work += workOfErrorReply + len(e.reply)/bytesPerStep
+	e.replyBuf = reply.Append(e.replyBuf[:0], e.proto)
+	if reply.IsError() && e.strictAccounting { // it may repeat a long argument, and is copied for the statistics
+		work += workOfErrorReply + len(e.replyBuf)/bytesPerStep
 	}
 	if reply.IsError() && raises {
 		c.Charge(work)
-		raise(c, string(e.reply[1:len(e.reply)-2]))
+		raise(c, string(e.replyBuf[1:len(e.replyBuf)-2]))
 	}
-	c.Charge(work + len(e.reply)/bytesOfCommandsStep)
+	c.Charge(work + len(e.replyBuf)/bytesOfCommandsStep)
 	c.PinAll()
 	c.Return(e.fromReply(c))
-	switch n := len(e.reply); {
+	switch n := len(e.replyBuf); {
 	case n > idleBufferMax:
 		c.ChargeStrict(n / bytesPerStep) // it was copied to new memory several times
-		e.reply = nil
+		e.replyBuf = nil
 	case n > shortReplyMax:
 		c.ChargeStrict(n / bytesPerStep / 2) // only its strings took new memory
 	}
@@ -163,14 +163,14 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 // allocReplyBuffer allocates the buffer for a long reply. It aborts the script if the reply exceeds
 // its whole memory limit. It charges nothing, because the script must not pause here.
 func (e *Engine) allocReplyBuffer(c *lua.Call, reply resp.Value) {
-	if reply.Longer(e.run.Limits.Bytes) {
+	if reply.Longer(e.currentRun.Limits.BytesMax) {
 		c.AbortOutOfMemory()
 	}
 	size := int64(idleBufferMax)
 	for reply.Longer(size) {
 		size += size / 4
 	}
-	e.reply = make([]byte, 0, size)
+	e.replyBuf = make([]byte, 0, size)
 }
 
 // shortArgumentsMax is how many bytes the arguments of a command may have before their copy is
@@ -196,35 +196,35 @@ func (e *Engine) allocArgumentBuffer(c *lua.Call) {
 	c.Charge(digits)
 	c.Grow(size)
 	c.Charge(size / bytesPerStep)
-	if size > cap(e.text) {
+	if size > cap(e.argsBuf) {
 		clear(e.argv[len(e.argv):cap(e.argv)]) // they would keep earlier buffers alive
-		e.text = slices.Grow(e.text, size-len(e.text))
+		e.argsBuf = slices.Grow(e.argsBuf, size-len(e.argsBuf))
 	}
 }
 
 // arguments converts the arguments of the call into those of a command.
 func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
-	e.argv, e.text = e.argv[:0], e.text[:0]
-	e.argsCharged = !e.strict
+	e.argv, e.argsBuf = e.argv[:0], e.argsBuf[:0]
+	e.argsCharged = !e.strictAccounting
 	if c.Len() > shortArgumentsMax/numberLenMax {
 		e.allocArgumentBuffer(c)
 	}
 	for _, v := range c.Args() {
-		from := len(e.text)
+		from := len(e.argsBuf)
 		if f, is := v.Number(); is {
-			e.text = appendNumber(e.text, f)
+			e.argsBuf = appendNumber(e.argsBuf, f)
 		} else if s, is := v.Text(); is {
 			if from+len(s) > shortArgumentsMax {
 				e.allocArgumentBuffer(c)
 			}
-			e.text = append(e.text, s...)
+			e.argsBuf = append(e.argsBuf, s...)
 		} else {
 			return 0, false
 		}
 		// this part stays valid if append moves e.text, since the old array is kept
-		e.argv = append(e.argv, e.text[from:len(e.text):len(e.text)])
+		e.argv = append(e.argv, e.argsBuf[from:len(e.argsBuf):len(e.argsBuf)])
 	}
-	return len(e.text), true
+	return len(e.argsBuf), true
 }
 
 // logBytesMax is how many bytes of a text are written to the log, as in Redis.
@@ -242,7 +242,7 @@ func (e *Engine) writeLog(c *lua.Call) {
 		raise(c, "ERR Invalid debug level.")
 	}
 	c.ChargeStrict(workOfLine + c.Len()*workOfWord) // also on the nodes that do not log
-	if e.run.Log == nil {
+	if e.currentRun.Log == nil {
 		return
 	}
 	var text []byte
@@ -258,7 +258,7 @@ func (e *Engine) writeLog(c *lua.Call) {
 			break
 		}
 	}
-	e.run.Log(int(level), string(text))
+	e.currentRun.Log(int(level), string(text))
 }
 
 func (e *Engine) setProtocol(c *lua.Call) {

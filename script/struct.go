@@ -12,9 +12,9 @@ import (
 func addStruct(s *lua.State) {
 	lib := s.NewTable(0, 0)
 	s.Register(lib,
-		lua.Entry{Name: "pack", Func: structPack},
-		lua.Entry{Name: "unpack", Func: structUnpack},
-		lua.Entry{Name: "size", Func: structSize},
+		lua.NamedFunction{Name: "pack", Func: structPack},
+		lua.NamedFunction{Name: "unpack", Func: structUnpack},
+		lua.NamedFunction{Name: "size", Func: structSize},
 	)
 	s.Globals().SetText("struct", lib.Value())
 }
@@ -24,20 +24,22 @@ const (
 	alignmentMax   = 8 // the largest alignment of any type, which a ! without a number sets
 )
 
-// formatReader reads a format such as ">!4 i2 Bc0". Most fields have a letter and a size. Between
-// them, other characters change the byte order and the alignment.
-type formatReader struct {
+// structFormatReader reads a format such as ">!4 i2 Bc0". Most fields have a letter and a size.
+// Between them, other characters change the byte order and the alignment.
+type structFormatReader struct {
 	*lua.Call
-	format    string
-	bigEndian bool // the default is little endian, as for Redis on x86-64
-	align     int  // the largest alignment of a field
+	format       string
+	bigEndian    bool // the default is little endian, as for Redis on x86-64
+	alignmentMax int  // the largest alignment of a field
 }
 
-func formatOf(c *lua.Call) formatReader { return formatReader{Call: c, format: c.Text(1), align: 1} }
+func formatOf(c *lua.Call) structFormatReader {
+	return structFormatReader{Call: c, format: c.Text(1), alignmentMax: 1}
+}
 
 // next reads a letter and the size of its field. ok is false at the end of the format, or at a zero
 // byte.
-func (f *formatReader) next() (letter byte, size int, ok bool) {
+func (f *structFormatReader) next() (letter byte, size int, ok bool) {
 	if f.format == "" || f.format[0] == 0 {
 		return 0, 0, false
 	}
@@ -65,7 +67,7 @@ func (f *formatReader) next() (letter byte, size int, ok bool) {
 }
 
 // number reads the digits after a letter, or returns fallback if there are none.
-func (f *formatReader) number(fallback int) int {
+func (f *structFormatReader) number(fallback int) int {
 	if f.format == "" || f.format[0]-'0' > 9 {
 		return fallback
 	}
@@ -83,7 +85,7 @@ func (f *formatReader) number(fallback int) int {
 }
 
 // control handles a character that is not a field.
-func (f *formatReader) control(letter byte) {
+func (f *structFormatReader) control(letter byte) {
 	switch letter {
 	case ' ':
 	case '>':
@@ -91,9 +93,9 @@ func (f *formatReader) control(letter byte) {
 	case '<':
 		f.bigEndian = false
 	case '!':
-		f.align = f.number(alignmentMax)
-		if f.align <= 0 || f.align&(f.align-1) != 0 {
-			f.Errorf("alignment %d is not a power of 2", f.align)
+		f.alignmentMax = f.number(alignmentMax)
+		if f.alignmentMax <= 0 || f.alignmentMax&(f.alignmentMax-1) != 0 {
+			f.Errorf("alignment %d is not a power of 2", f.alignmentMax)
 		}
 	default:
 		f.ArgError(1, "invalid format option '"+string([]byte{letter})+"'")
@@ -101,11 +103,11 @@ func (f *formatReader) control(letter byte) {
 }
 
 // padding returns how many bytes are between a position and the next field.
-func (f *formatReader) padding(at int, letter byte, size int) int {
+func (f *structFormatReader) padding(at int, letter byte, size int) int {
 	if size == 0 || letter == 'c' {
 		return 0
 	}
-	size = min(size, f.align)
+	size = min(size, f.alignmentMax)
 	return (size - at&(size-1)) & (size - 1)
 }
 
@@ -184,14 +186,14 @@ func structPack(c *lua.Call) {
 
 // numberOf returns an argument as a number. For the first missing argument, Redis' error says "nil"
 // instead of "no value".
-func (f *formatReader) numberOf(arg int) float64 {
+func (f *structFormatReader) numberOf(arg int) float64 {
 	if arg == f.Len()+1 {
 		f.ArgError(arg, "number expected, got nil")
 	}
 	return f.Number(arg)
 }
 
-func (f *formatReader) textOf(arg int) string {
+func (f *structFormatReader) textOf(arg int) string {
 	if arg == f.Len()+1 {
 		f.ArgError(arg, "string expected, got nil")
 	}
@@ -200,7 +202,7 @@ func (f *formatReader) textOf(arg int) string {
 
 // packInteger packs the lowest 64 bits of a number. A longer field begins with zeros, even if the
 // number is negative.
-func (f *formatReader) packInteger(v float64, size int) []byte {
+func (f *structFormatReader) packInteger(v float64, size int) []byte {
 	n := uint64(lua.ToInt(v))
 	if v > 0 {
 		n = lua.ToUnsigned(v)
@@ -214,7 +216,7 @@ func (f *formatReader) packInteger(v float64, size int) []byte {
 }
 
 // order converts between big endian and the byte order of the format, in place.
-func (f *formatReader) order(bytes []byte) []byte {
+func (f *structFormatReader) order(bytes []byte) []byte {
 	if !f.bigEndian {
 		for i, j := 0, len(bytes)-1; i < j; i, j = i+1, j-1 {
 			bytes[i], bytes[j] = bytes[j], bytes[i]
@@ -289,7 +291,7 @@ func structUnpack(c *lua.Call) {
 }
 
 // previous returns the last value as a size.
-func (f *formatReader) previous(values []lua.Value) int {
+func (f *structFormatReader) previous(values []lua.Value) int {
 	if len(values) > 0 {
 		if n, ok := f.ToNumber(values[len(values)-1]); ok {
 			return int(lua.ToUnsigned(n)) // numbers above 2^63-1 become negative

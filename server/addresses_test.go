@@ -16,7 +16,7 @@ import (
 // member is a fake node that answers only RAFT HELLO, once its hello is set.
 type member struct {
 	addr  string
-	hello atomic.Pointer[members.Hello]
+	hello atomic.Pointer[members.HelloReply]
 }
 
 func startMember(t *testing.T) *member {
@@ -89,8 +89,8 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 		t.Fatalf("before the member answers it is at %s, want %s, and there is a leader: %+v",
 			n.replica.Address(id), was, n.replica.Leader())
 	}
-	other.hello.Store(&members.Hello{State: "member", RequesterRole: "voter", Cluster: own, Node: id,
-		Members: []members.Member{{Member: sm.Member{Node: id, Raft: moved, Client: other.addr}}}})
+	other.hello.Store(&members.HelloReply{State: "member", RequesterRole: "voter", GroupID: own, NodeID: id,
+		Members: []members.Member{{Member: sm.Member{NodeID: id, RaftAddress: moved, ClientAddress: other.addr}}}})
 	talk.Until(t, "the new address", func() bool { return n.replica.Address(id) == moved })
 
 	if err := n.setAddresses(id, was, was); err != nil {
@@ -111,12 +111,12 @@ func (n *testNode) setAddresses(node uint64, raft, client string) error {
 func TestMemberAtAnOldAddress(t *testing.T) {
 	n := startNode(t)
 	own := n.group.Self()
-	for _, old := range []uint64{1, own.Node + 1} { // before it in the list, and after it
-		if err := n.setAddresses(old, own.Raft, own.Client); err != nil {
+	for _, old := range []uint64{1, own.NodeID + 1} { // before it in the list, and after it
+		if err := n.setAddresses(old, own.RaftAddress, own.ClientAddress); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if node, ok := n.group.Lookup(own.Client); !ok || node != own.Node {
-		t.Errorf("at %s is %x, want %x", own.Client, node, own.Node)
+	if node, ok := n.group.Lookup(own.ClientAddress); !ok || node != own.NodeID {
+		t.Errorf("at %s is %x, want %x", own.ClientAddress, node, own.NodeID)
 	}
 }

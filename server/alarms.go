@@ -26,7 +26,7 @@ const (
 // onDiskFull makes this node refuse writes that need more space while its disk is full. It also
 // compacts the Raft log to free space.
 func (srv *Server) onDiskFull(full bool) {
-	srv.writer.Guard.NoSpace.Store(full)
+	srv.writer.GrowthGuard.DiskSpaceLow.Store(full)
 	srv.group.RequestRound() // so that the other members learn of it at once
 	if full && srv.compactingLog.CompareAndSwap(false, true) {
 		go func() { // exits when the snapshot is done, or when the replica is closed
@@ -41,8 +41,8 @@ func (srv *Server) onDiskFull(full bool) {
 // onAlarms makes this node refuse or allow writes according to the replicated alarms. The apply
 // goroutine calls it.
 func (srv *Server) onAlarms(list []sm.Alarm) {
-	srv.writer.Guard.OverQuota.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
-	srv.writer.Guard.Foreign.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.Foreign }))
+	srv.writer.GrowthGuard.OverQuota.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
+	srv.writer.GrowthGuard.ForeignAlarmRaised.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.Foreign }))
 }
 
 // checkQuota raises this node's NOSPACE when its data outgrow quota-bytes, and disarms it when
@@ -51,7 +51,7 @@ func (c *maintenance) checkQuota() {
 	srv := c.srv
 	quota := srv.conf.Bytes("quota-bytes")
 	over := quota > 0 && srv.diskUsed() > uint64(quota)
-	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, Node: srv.replica.ID()})
+	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, NodeID: srv.replica.ID()})
 	if over == raised {
 		if over {
 			c.reclaim()
@@ -61,30 +61,30 @@ func (c *maintenance) checkQuota() {
 	srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)
 }
 
-// reclaimState is the progress of deletion and compaction. While it stays the same, there is no
+// diskReclaimState is the progress of deletion and compaction. While it stays the same, there is no
 // more disk space to free.
-type reclaimState struct {
-	revision, compacted uint64
-	garbage             int
+type diskReclaimState struct {
+	revision, compactedRev uint64
+	garbageVersions        int
 }
 
 // reclaim starts to free the disk space of data that was deleted and compacted since the last run.
 // The store itself would free it only after many more writes, and NOSPACE refuses those.
 func (c *maintenance) reclaim() {
 	now := c.srv.reclaimState()
-	if now == c.lastReclaimed || c.srv.mono() < c.nextReclaimAt.Load() || c.releasing.Swap(true) {
+	if now == c.stateAtLastReclaim || c.srv.mono() < c.nextReclaimNanos.Load() || c.releasingMemoryOrDisk.Swap(true) {
 		return
 	}
-	c.lastReclaimed = now
+	c.stateAtLastReclaim = now
 	c.done.Go(func() {
-		defer c.releasing.Store(false)
+		defer c.releasingMemoryOrDisk.Store(false)
 		began := c.srv.mono()
 		if err := c.freeDisk(); err != nil {
 			// expected while a snapshot is loaded, and during shutdown
 			c.srv.log.Debug("could not reclaim the disk space of deleted data", "err", err)
 		}
 		finished := c.srv.mono()
-		c.nextReclaimAt.Store(finished + max(int64(reclaimPause), reclaimPauseFactor*(finished-began)))
+		c.nextReclaimNanos.Store(finished + max(int64(reclaimPause), reclaimPauseFactor*(finished-began)))
 	})
 }
 
@@ -99,11 +99,11 @@ func (c *maintenance) freeDisk() error {
 	return c.srv.machine.ReleaseMemory(c.stopping)
 }
 
-func (srv *Server) reclaimState() (f reclaimState) {
+func (srv *Server) reclaimState() (f diskReclaimState) {
 	defer srv.machine.RUnlock()
 	if srv.machine.RLock() {
 		store := srv.machine.Space().Store
-		f = reclaimState{store.Revision(), store.Compacted(), store.Garbage()}
+		f = diskReclaimState{store.Revision(), store.Compacted(), store.Garbage()}
 	}
 	return f
 }
@@ -121,7 +121,7 @@ func (srv *Server) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
 	switch {
 	case argv.Is(args[2], "LIST") && len(args) == 3:
 		return health.AlarmsReply(srv.groupAlarms())
-	case srv.loading.Load():
+	case srv.startingUp.Load():
 		return members.LoadingReply
 	case argv.Is(args[2], "DISARM"):
 		return srv.disarm(s, args[3:])
@@ -148,10 +148,10 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
 		disarmed := int64(0)
 		for _, a := range srv.machine.Alarms() {
-			if name != "" && a.Name != name || node != 0 && a.Node != node {
+			if name != "" && a.Name != name || node != 0 && a.NodeID != node {
 				continue
 			}
-			if err := srv.group.SetAlarm(a.Name, a.Node, false); err != nil {
+			if err := srv.group.SetAlarm(a.Name, a.NodeID, false); err != nil {
 				return commit.ErrorReply(err)
 			}
 			disarmed++

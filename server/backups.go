@@ -27,28 +27,28 @@ var (
 	errShuttingDown   = errors.New("the server is ending")
 )
 
-// backups are the backups that clients are fetching. A client fetches one chunk per command, so the
-// client sets the pace, and the replies are ordinary ones.
-type backups struct {
-	mu      sync.Mutex
-	byID    map[uint64]*backupRun
-	lastID  uint64 // id of the newest backup
-	stopped bool
-	done    sync.WaitGroup // the goroutines that write backups
+// runningBackups are the backups that clients are fetching. A client fetches one chunk per command,
+// so the client sets the pace, and the replies are ordinary ones.
+type runningBackups struct {
+	mu       sync.Mutex
+	runsByID map[uint64]*backupRun
+	lastID   uint64 // id of the newest backup
+	stopped  bool
+	done     sync.WaitGroup // the goroutines that write backups
 }
 
 // backupRun is one backup. A goroutine writes the state into a pipe, and backups.read reads from
 // it.
 type backupRun struct {
-	facts       mvcc.SnapshotInfo
-	rev         uint64
-	contentHash uint64 // hash of the keys and values at rev
+	snapshotInfo mvcc.SnapshotInfo
+	rev          uint64
+	contentHash  uint64 // hash of the keys and values at rev
 
-	mu        sync.Mutex // one reader at a time
-	out       *io.PipeReader
-	idleTimer *time.Timer
-	stop      chan struct{}
-	once      sync.Once
+	readMu     sync.Mutex // one reader at a time
+	pipeReader *io.PipeReader
+	idleTimer  *time.Timer
+	stop       chan struct{}
+	stopOnce   sync.Once
 }
 
 // startBackup pins the state, and computes the hash of its content at revision rev. If rev is 0, it
@@ -68,9 +68,9 @@ func (srv *Server) tryBackup(rev uint64) (uint64, *backupRun, error) {
 		return 0, nil, err
 	}
 	b := &backupRun{rev: rev, stop: make(chan struct{})}
-	if b.facts, err = src.Info(); err == nil {
+	if b.snapshotInfo, err = src.Info(); err == nil {
 		if b.rev == 0 {
-			b.rev = b.facts.Revision
+			b.rev = b.snapshotInfo.Revision
 		}
 		b.contentHash, err = srv.machine.ContentHash(b.rev, srv.maintenance.stopping)
 	}
@@ -86,22 +86,22 @@ func (srv *Server) tryBackup(rev uint64) (uint64, *backupRun, error) {
 
 // add registers a backup, and starts the goroutine that writes it and then closes src. If add
 // fails, the caller closes src.
-func (l *backups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, err error) {
+func (l *runningBackups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.stopped:
 		return 0, errShuttingDown
-	case len(l.byID) == backupsMax:
+	case len(l.runsByID) == backupsMax:
 		return 0, errTooManyBackups
-	case l.byID == nil:
-		l.byID = map[uint64]*backupRun{}
+	case l.runsByID == nil:
+		l.runsByID = map[uint64]*backupRun{}
 	}
 	l.lastID++
 	id = l.lastID
-	l.byID[id] = b
+	l.runsByID[id] = b
 	out, in := io.Pipe()
-	b.out, b.idleTimer = out, time.AfterFunc(backupIdleMax, func() { l.drop(id) })
+	b.pipeReader, b.idleTimer = out, time.AfterFunc(backupIdleMax, func() { l.drop(id) })
 	l.done.Go(func() {
 		err := src.WriteAt(b.rev, in, b.stop)
 		in.CloseWithError(errors.Join(err, src.Close()))
@@ -110,18 +110,18 @@ func (l *backups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, err erro
 }
 
 // read returns the next chunk of a backup. The chunk is empty at the end of the backup.
-func (l *backups) read(id uint64) ([]byte, error) {
+func (l *runningBackups) read(id uint64) ([]byte, error) {
 	l.mu.Lock()
-	b := l.byID[id]
+	b := l.runsByID[id]
 	l.mu.Unlock()
 	if b == nil {
 		return nil, errNoBackup
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.readMu.Lock()
+	defer b.readMu.Unlock()
 	b.idleTimer.Stop()
 	chunk := make([]byte, backupChunkSize)
-	n, err := io.ReadFull(b.out, chunk)
+	n, err := io.ReadFull(b.pipeReader, chunk)
 	if err == nil {
 		b.idleTimer.Reset(backupIdleMax)
 		return chunk, nil
@@ -138,10 +138,10 @@ func (l *backups) read(id uint64) ([]byte, error) {
 }
 
 // drop aborts and removes a backup, and reports whether it existed.
-func (l *backups) drop(id uint64) bool {
+func (l *runningBackups) drop(id uint64) bool {
 	l.mu.Lock()
-	b := l.byID[id]
-	delete(l.byID, id)
+	b := l.runsByID[id]
+	delete(l.runsByID, id)
 	l.mu.Unlock()
 	if b == nil {
 		return false
@@ -151,21 +151,21 @@ func (l *backups) drop(id uint64) bool {
 }
 
 func (b *backupRun) abort() {
-	b.once.Do(func() {
+	b.stopOnce.Do(func() {
 		b.idleTimer.Stop()
 		close(b.stop)
-		b.out.CloseWithError(errNoBackup)
+		b.pipeReader.CloseWithError(errNoBackup)
 	})
 }
 
 // stop aborts all backups. It returns when none of them pins a state any more.
-func (l *backups) stop() {
+func (l *runningBackups) stop() {
 	l.mu.Lock()
 	l.stopped = true
-	for _, b := range l.byID {
+	for _, b := range l.runsByID {
 		b.abort()
 	}
-	l.byID = nil
+	l.runsByID = nil
 	l.mu.Unlock()
 	l.done.Wait()
 }

@@ -12,16 +12,16 @@ import (
 // longer.
 const expiryCheckInterval = time.Minute
 
-// certificates is what watchCertificates has found.
-type certificates struct {
-	wakeup    chan struct{} // the TLS configuration has changed
-	expiries  atomic.Pointer[[]tlsconf.Expiry]
-	reloadErr atomic.Pointer[string] // why the changed files cannot be loaded; nil if they can
+// certificateStatus is what watchCertificates has found.
+type certificateStatus struct {
+	configChanged chan struct{} // the TLS configuration has changed
+	expiries      atomic.Pointer[[]tlsconf.CertValidity]
+	reloadErr     atomic.Pointer[string] // why the changed files cannot be loaded; nil if they can
 }
 
-func (c *certificates) wake() {
+func (c *certificateStatus) wake() {
 	select {
-	case c.wakeup <- struct{}{}:
+	case c.configChanged <- struct{}{}:
 	default:
 	}
 }
@@ -48,7 +48,7 @@ func (srv *Server) watchCertificates() {
 		}
 		select {
 		case <-time.After(pause):
-		case <-c.wakeup:
+		case <-c.configChanged:
 		case <-srv.group.Context().Done():
 			return
 		}
@@ -72,7 +72,7 @@ func (srv *Server) reloadCertificates(failures int) int {
 	return 0
 }
 
-func (c *certificates) list() []tlsconf.Expiry {
+func (c *certificateStatus) list() []tlsconf.CertValidity {
 	if list := c.expiries.Load(); list != nil {
 		return *list
 	}
@@ -88,7 +88,7 @@ func (srv *Server) tlsReloadReason() string {
 
 // tlsExpiryReason names the certificate that expires first, among those that need renewal.
 func (srv *Server) tlsExpiryReason() string {
-	now := srv.clock.Wall()
+	now := srv.clock.WallClock()
 	for _, e := range srv.certificates.list() {
 		if !e.NeedsRenewal(now) {
 			continue

@@ -5,16 +5,16 @@ import "github.com/redoubt-db/redoubt/clients"
 // newClients returns the service for clients, and gives it what it needs of the node.
 func (srv *Server) newClients(o Options) (*clients.Service, error) {
 	return clients.New(clients.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.pool, Stats: &srv.stats, TLS: &srv.clientTLS,
-		KeyCommands: o.Commands, NodeCommands: srv.commands(), Memory: srv.memoryLimit, SocketPerm: o.SocketPerm,
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.workerPool, Stats: &srv.stats, TLS: &srv.clientTLS,
+		KeyCommands: o.Commands, NodeCommands: srv.commands(), MemoryLimitBytes: srv.memoryLimitBytes, SocketPerm: o.SocketPerm,
 		Node: clients.Node{
-			Shards:           srv.shards,
-			Loading:          &srv.loading,
-			IsReplica:        func() bool { return srv.importer.IsReplica() },
-			Role:             srv.helloRole,
-			OtherConnections: srv.etcdConnections,
-			GroupLatency:     srv.groupLatency,
-			Export:           srv.exportFor,
+			Shards:         srv.shards,
+			Loading:        &srv.startingUp,
+			IsReplica:      func() bool { return srv.importer.IsReplica() },
+			Role:           srv.helloRole,
+			OtherConnCount: srv.etcdConnections,
+			GroupLatency:   srv.groupLatency,
+			ExportRDB:      srv.exportFor,
 		},
 	})
 }

@@ -46,7 +46,7 @@ func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 			return argv.ErrNotInteger
 		}
 	}
-	stale := s.Peer().Stale
+	stale := s.Peer().AllowsStaleReads
 	return s.RunOnPool(func() resp.Value {
 		if !stale && srv.writer.AwaitReadIndex() != nil {
 			return commit.NoQuorum
@@ -59,7 +59,8 @@ func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Map(
 			text("id"), number(id), text("cluster"), text(members.FormatID(srv.replica.Cluster())), text("node"),
 			text(members.FormatID(srv.replica.ID())),
-			text("revision"), number(b.rev), text("compacted"), number(b.facts.Compacted), text("applied"), number(b.facts.Applied),
+			text("revision"), number(b.rev), text("compacted"), number(b.snapshotInfo.CompactedRev), text("applied"),
+			number(b.snapshotInfo.AppliedIndex),
 			text("logtime"), number(uint64(srv.machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.contentHash)),
 		)
 	})

@@ -114,7 +114,7 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	if srv.machine.Slots() != nil || srv.shards.ClaimedReply() != nil {
 		assigned, nodes, size = 0, 0, 0
 		for _, shard := range srv.shards.Map() {
-			n := shard.Slots.Len()
+			n := shard.ServedSlots.Len()
 			if assigned, nodes, size = assigned+n, nodes+len(shard.Nodes), size+min(n, 1); shard.Down {
 				failed += n
 			} else if !shard.HasLeader {

@@ -67,7 +67,7 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 		pairs = append(pairs, [2]string{string(args[i]), string(args[i+1])})
 	}
 	// Every pair is checked before any enters the log, from which all members would take it.
-	changed, err := srv.conf.CheckWith(s.Peer().Local, pairs, srv.reviewConf)
+	changed, err := srv.conf.CheckWith(s.Peer().IsLocal, pairs, srv.reviewConf)
 	if err != nil {
 		return resp.Error("ERR " + err.Error())
 	}
@@ -76,13 +76,13 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 			return resp.Error("ERR " + p[0] + " can be 0 only when all members run release 0.4.0 or later")
 		}
 	}
-	if password, ok := passwordOf(srv.conf, pairs); ok && srv.users.Supported() {
+	if password, ok := passwordOf(srv.conf, pairs); ok && srv.users.GroupSupportsUsers() {
 		return srv.setPassword(s, password, sharedPairs(srv.conf, changed), pairs)
 	}
 	if shared := sharedPairs(srv.conf, changed); len(shared) > 0 {
 		return srv.setShared(s, shared, pairs)
 	}
-	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
+	if err := srv.conf.ChangeAs(s.Peer().IsLocal, pairs, srv.reviewConf); err != nil {
 		return resp.Error("ERR " + err.Error())
 	}
 	return resp.OK()
@@ -173,7 +173,7 @@ func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 		return srv.rewriteReply(srv.conf.Rewrite())
 	}
 	list := srv.users.All()
-	markSaved := func(now accounts.State) ([]keyspace.User, error) { return now.Saved(list), nil }
+	markSaved := func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }
 	return s.ChangeUsers(markSaved, func() resp.Value {
 		return srv.rewriteReply(srv.conf.RewriteUsers(userWords(list)))
 	})
@@ -227,7 +227,7 @@ func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp
 // setLocalAfterCommit sets pairs on this node after their replicated part was committed. They were
 // checked before, so this fails only if a TLS file or a process limit has changed since.
 func (srv *Server) setLocalAfterCommit(s *clients.Session, pairs [][2]string) resp.Value {
-	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
+	if err := srv.conf.ChangeAs(s.Peer().IsLocal, pairs, srv.reviewConf); err != nil {
 		return resp.Error("ERR the directives of the whole cluster are set, but not those of this node: " + err.Error())
 	}
 	return resp.OK()
@@ -243,7 +243,7 @@ func (srv *Server) applyConf(changed []string) {
 	if slices.ContainsFunc(changed, isTLS) {
 		srv.certificates.wake()
 	}
-	if slices.Contains(changed, "requirepass") && !srv.users.Supported() {
+	if slices.Contains(changed, "requirepass") && !srv.users.GroupSupportsUsers() {
 		srv.users.SetLocalPassword(view.String("requirepass"))
 	}
 	if srv.replica != nil && (slices.Contains(changed, "heartbeat-interval") || slices.Contains(changed, "election-timeout")) {
@@ -263,7 +263,7 @@ func (srv *Server) applyConf(changed []string) {
 // setPassword is CONFIG SET with requirepass. All members must agree on the password, so it enters
 // the log before this node changes its configuration.
 func (srv *Server) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
-	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
+	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
 		if len(shared) > 0 {
 			srv.submitDirectives(shared, func([]byte, bool) {})
 		}

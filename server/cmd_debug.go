@@ -18,11 +18,11 @@ import (
 // debugSubcommand is one subcommand of DEBUG. As in Redis, COMMAND and ACL do not know these
 // subcommands.
 type debugSubcommand struct {
-	name   string
-	arity  command.Arity
-	syntax string // in HELP
-	help   string
-	run    commandHandler
+	name     string
+	arity    command.Arity
+	syntax   string // in HELP
+	helpText string
+	run      commandHandler
 }
 
 // debugSubcommands returns the subcommands that the tests of Redis and of client libraries need.
@@ -87,7 +87,7 @@ func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
 func (srv *Server) debugHelp() resp.Value {
 	var lines []string
 	for _, sub := range srv.debugSubcommands() {
-		lines = append(lines, sub.syntax, "    "+sub.help)
+		lines = append(lines, sub.syntax, "    "+sub.helpText)
 	}
 	return declare.HelpText("DEBUG", lines...)
 }
@@ -110,7 +110,7 @@ func (srv *Server) debugLog(_ *clients.Session, args [][]byte) resp.Value {
 
 func (srv *Server) debugActiveExpire(_ *clients.Session, args [][]byte) resp.Value {
 	n, _ := strconv.Atoi(string(args[2]))
-	srv.maintenance.activeExpire.Store(n != 0)
+	srv.maintenance.activeExpireOn.Store(n != 0)
 	return resp.OK()
 }
 
@@ -161,7 +161,7 @@ func (srv *Server) debugObject(s *clients.Session, args [][]byte) resp.Value {
 		value := view.Peek(it) // and not Value, which would count as a use of the key
 		encoding := view.Encoding(it)
 		idle := view.IdleTime(it) / 1000
-		return resp.Simple("Value at:0x" + strconv.FormatUint(uint64(it.Ref), 16) + " refcount:1 encoding:" + encoding +
+		return resp.Simple("Value at:0x" + strconv.FormatUint(uint64(it.KeyHandle), 16) + " refcount:1 encoding:" + encoding +
 			" serializedlength:" + strconv.Itoa(len(value)+1) + " lru:" + strconv.FormatInt(srv.clock.Nanos()/int64(time.Second)-idle, 10) +
 			" lru_seconds_idle:" + strconv.FormatInt(idle, 10))
 	})
@@ -174,5 +174,5 @@ func debugProtocol(s *clients.Session, args [][]byte) resp.Value {
 
 // debugClientEviction shows how many clients of each class may be closed, and their memory.
 func (srv *Server) debugClientEviction(_ *clients.Session, _ [][]byte) resp.Value {
-	return resp.Verbatim(string(srv.clients.Count().Classes()))
+	return resp.Verbatim(string(srv.clients.Count().DescribeSizeClasses()))
 }

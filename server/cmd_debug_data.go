@@ -16,22 +16,22 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// digest is a signature of data. Equal data have equal digests, whatever their history, their
+// dataDigest is a signature of data. Equal data have equal digests, whatever their history, their
 // revisions and their order in the store. Redis computes other digests.
-type digest [sha1.Size]byte
+type dataDigest [sha1.Size]byte
 
 // add mixes a part into the digest. The order of the parts does not matter.
-func (d *digest) add(part digest) {
+func (d *dataDigest) add(part dataDigest) {
 	for i := range d {
 		d[i] ^= part[i]
 	}
 }
 
-func (d *digest) hex() string { return hex.EncodeToString(d[:]) }
+func (d *dataDigest) hex() string { return hex.EncodeToString(d[:]) }
 
 // digestOf returns the digest of a key's type and value. With withKey, it covers the database, the
 // key's name and whether it has a deadline as well.
-func digestOf(view *keyspace.View, it mvcc.Item, withKey bool) (d digest) {
+func digestOf(view *keyspace.View, it mvcc.Item, withKey bool) (d dataDigest) {
 	h := sha1.New()
 	var n [8]byte
 	part := func(b []byte) {
@@ -63,7 +63,7 @@ func digestOfElements(view *keyspace.View, it mvcc.Item) []byte {
 	if !ok || err != nil {
 		return nil
 	}
-	var all, one digest
+	var all, one dataDigest
 	h := sha1.New()
 	rank := 0
 	c.Ascend(0, func(e *mvcc.Element) bool {
@@ -97,7 +97,7 @@ func (srv *Server) debugDigest(s *clients.Session, _ [][]byte) resp.Value {
 		if !srv.machine.RLock() {
 			return commit.NoQuorum
 		}
-		var sum digest
+		var sum dataDigest
 		for _, db := range srv.machine.Space().Store.View().Databases() {
 			view := srv.machine.View(db.Database, srv.machine.LogTime(), true)
 			for cursor := uint64(0); ; {
@@ -116,7 +116,7 @@ func debugDigestValue(s *clients.Session, args [][]byte) resp.Value {
 	s.Read(func(view *keyspace.View) resp.Value {
 		list := make([]resp.Value, len(keys))
 		for i, key := range keys {
-			var d digest
+			var d dataDigest
 			if it, ok := view.Lookup(key); ok {
 				d = digestOf(view, it, false)
 			}
@@ -150,7 +150,7 @@ func (srv *Server) debugPopulate(s *clients.Session, args [][]byte) resp.Value {
 	}
 	peer := s.Peer()
 	return s.RunOnPool(func() resp.Value {
-		if err := srv.populate(peer.Name, peer.DB, int(count), prefix, int(size)); err != nil {
+		if err := srv.populate(peer.ClientName, peer.DB, int(count), prefix, int(size)); err != nil {
 			return commit.OutcomeUnknown
 		}
 		return resp.OK()

@@ -24,10 +24,10 @@ func (srv *Server) failoverCommands() []sessionCommand {
 
 // failoverOptions are the options of FAILOVER.
 type failoverOptions struct {
-	host    string // of the next leader; empty if none is named
-	port    int64
-	force   bool
-	timeout time.Duration // TIMEOUT; 0 if none is given
+	targetHost string // of the next leader; empty if none is named
+	targetPort int64
+	force      bool
+	timeout    time.Duration // TIMEOUT; 0 if none is given
 }
 
 func parseFailover(args [][]byte) (o failoverOptions, errReply resp.Value) {
@@ -42,9 +42,9 @@ func parseFailover(args [][]byte) (o failoverOptions, errReply resp.Value) {
 			}
 			o.timeout = time.Duration(min(ms, int64(time.Hour/time.Millisecond))) * time.Millisecond
 			i++
-		case argv.Is(args[i], "TO") && remaining >= 2 && o.host == "":
-			o.host = string(args[i+1])
-			o.port, ok = keyspace.ParseInt(args[i+2])
+		case argv.Is(args[i], "TO") && remaining >= 2 && o.targetHost == "":
+			o.targetHost = string(args[i+1])
+			o.targetPort, ok = keyspace.ParseInt(args[i+2])
 			i += 2
 		case argv.Is(args[i], "FORCE"):
 			o.force = true
@@ -72,12 +72,12 @@ func (srv *Server) failover(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR FAILOVER is not valid when server is a replica.")
 	case len(srv.replica.Membership().Voters) < 2:
 		return resp.Error("ERR FAILOVER requires connected replicas.")
-	case o.force && (o.timeout == 0 || o.host == ""):
+	case o.force && (o.timeout == 0 || o.targetHost == ""):
 		return resp.Error("ERR FAILOVER with force option requires both a timeout and target HOST and IP.")
-	case o.host == "":
+	case o.targetHost == "":
 		return srv.transferWithin(s, o.timeout, 0)
 	}
-	node, ok := srv.group.Lookup(net.JoinHostPort(o.host, strconv.FormatInt(o.port, 10)))
+	node, ok := srv.group.Lookup(net.JoinHostPort(o.targetHost, strconv.FormatInt(o.targetPort, 10)))
 	if !ok || node == srv.replica.ID() {
 		return resp.Error("ERR FAILOVER target HOST and PORT is not a replica.")
 	}

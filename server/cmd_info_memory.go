@@ -13,28 +13,28 @@ import (
 // memoryReport has the values for INFO memory, the MEMORY commands and the metrics, in bytes unless
 // noted.
 type memoryReport struct {
-	store         mvcc.MemoryStats
-	data          mvcc.DataMemory
-	heap          int64 // objects on Go's heap: live ones, and dead ones that are not collected yet
-	runtime       int64 // all memory that Go's runtime has from the system
-	native        int64 // memory from C's allocator that the store does not use: that of the Raft log
-	allocatorFree int64 // free memory that C's allocator keeps
-	used          int64 // the sum of store, heap and native
-	peak          int64 // the highest used of any report so far
-	rss           int64 // resident memory, as the kernel counts it
-	program       int64 // part of rss: pages of the program's file
-	machineTotal  int64 // memory of the machine
-	keys          int64 // number of keys in all databases
+	store              mvcc.MemoryStats
+	data               mvcc.DataMemory
+	goHeapBytes        int64 // objects on Go's heap: live ones, and dead ones that are not collected yet
+	goRuntimeBytes     int64 // all memory that Go's runtime has from the system
+	raftLogMallocBytes int64 // memory from C's allocator that the store does not use: that of the Raft log
+	mallocFreeBytes    int64 // free memory that C's allocator keeps
+	usedBytes          int64 // the sum of store, heap and native
+	peakBytes          int64 // the highest used of any report so far
+	rssBytes           int64 // resident memory, as the kernel counts it
+	executableRSSBytes int64 // part of rss: pages of the program's file
+	systemMemoryBytes  int64 // memory of the machine
+	keyCount           int64 // number of keys in all databases
 
-	scripts, libraries, scriptBytes int // numbers of scripts and of function libraries, and the bytes of their texts
-	functions                       int // number of functions in all libraries
+	scriptCount, libraryCount, scriptBytes int // numbers of scripts and of function libraries, and the bytes of their texts
+	functionCount                          int // number of functions in all libraries
 }
 
-// memoryPeak is the highest memory use that any report has found.
-type memoryPeak struct{ atomic.Int64 }
+// peakMemoryBytes is the highest memory use that any report has found.
+type peakMemoryBytes struct{ atomic.Int64 }
 
 // raise returns the peak after a report of n bytes.
-func (p *memoryPeak) raise(n int64) int64 {
+func (p *peakMemoryBytes) raise(n int64) int64 {
 	for {
 		old := p.Load()
 		if n <= old || p.CompareAndSwap(old, n) {
@@ -47,11 +47,11 @@ func (srv *Server) memoryReport() (r memoryReport) {
 	if srv.machine.RLock() {
 		space := srv.machine.Space()
 		r.store, r.data = space.Store.MemoryUsed(), space.Store.DataMemory()
-		r.scripts, r.libraries, r.scriptBytes = space.ScriptsInUse()
-		r.functions = srv.machine.Functions()
+		r.scriptCount, r.libraryCount, r.scriptBytes = space.ScriptsInUse()
+		r.functionCount = srv.machine.Functions()
 		view := space.Store.View()
 		for _, db := range view.Databases() {
-			r.keys += int64(view.Len(view.Keyspace(db.Database)))
+			r.keyCount += int64(view.Len(view.Keyspace(db.Database)))
 		}
 	}
 	srv.machine.RUnlock()
@@ -59,80 +59,82 @@ func (srv *Server) memoryReport() (r memoryReport) {
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
 	}
 	metrics.Read(samples)
-	r.heap = int64(samples[0].Value.Uint64())
-	r.runtime = int64(samples[1].Value.Uint64() - samples[2].Value.Uint64())
+	r.goHeapBytes = int64(samples[0].Value.Uint64())
+	r.goRuntimeBytes = int64(samples[1].Value.Uint64() - samples[2].Value.Uint64())
 	r.countNative(malloc.InUse())
-	r.used = r.store.Total - r.store.Heap + r.heap + r.native
-	r.peak = srv.peak.raise(r.used)
-	r.rss, r.program = memory.Resident()
-	r.machineTotal = memory.OfMachine()
+	r.usedBytes = r.store.TotalBytes - r.store.GoHeapBytes + r.goHeapBytes + r.raftLogMallocBytes
+	r.peakBytes = srv.peakMemory.raise(r.usedBytes)
+	r.rssBytes, r.executableRSSBytes = memory.Resident()
+	r.systemMemoryBytes = memory.OfMachine()
 	return r
 }
 
 // countNative adds the statistics of C's allocator. If c is zero, there are none, and Pebble's
 // memory lies on Go's heap.
 func (r *memoryReport) countNative(c malloc.Stats) {
-	if c.Used == 0 {
-		r.store.Heap += r.store.Engine
+	if c.UsedBytes == 0 {
+		r.store.GoHeapBytes += r.store.PebbleBytes
 		return
 	}
-	r.native, r.allocatorFree = max(0, c.Used-r.store.Engine-r.store.Reserved), c.Free
+	r.raftLogMallocBytes, r.mallocFreeBytes = max(0, c.UsedBytes-r.store.PebbleBytes-r.store.ReservedBytes), c.FreeBytes
 }
 
 // accounted returns all memory whose use is known. It may be slightly more than rss.
 func (r *memoryReport) accounted() int64 {
-	return r.store.Total - r.store.Heap + r.runtime + r.native + r.allocatorFree + r.program
+	return r.store.TotalBytes - r.store.GoHeapBytes + r.goRuntimeBytes + r.raftLogMallocBytes + r.mallocFreeBytes + r.executableRSSBytes
 }
 
 // dataset returns the memory of the live keys, with their elements and with the values that are in
 // memory.
-func (r *memoryReport) dataset() int64 { return r.store.Records + r.store.Values + r.store.Elements }
+func (r *memoryReport) dataset() int64 {
+	return r.store.KeyRecordBytes + r.store.ValueBytes + r.store.ElementBytes
+}
 
 // overhead returns the rest of used: index, history, engine and Go's heap.
-func (r *memoryReport) overhead() int64 { return r.used - r.dataset() }
+func (r *memoryReport) overhead() int64 { return r.usedBytes - r.dataset() }
 
 func infoMemory(srv *Server, w *infoWriter) {
 	r := srv.memoryReport()
-	w.size("used_memory", r.used)
-	w.size("used_memory_rss", r.rss)
-	w.size("used_memory_peak", r.peak)
-	w.field("used_memory_peak_perc", percent(r.used, r.peak))
+	w.size("used_memory", r.usedBytes)
+	w.size("used_memory_rss", r.rssBytes)
+	w.size("used_memory_peak", r.peakBytes)
+	w.field("used_memory_peak_perc", percent(r.usedBytes, r.peakBytes))
 	w.field("used_memory_overhead", r.overhead())
 	w.field("used_memory_startup", 0)
 	w.field("used_memory_dataset", r.dataset())
-	w.field("used_memory_dataset_perc", percent(r.dataset(), r.used))
-	w.field("used_memory_history", r.store.History)
-	w.field("used_memory_index", r.store.Tree+r.store.Table)
-	w.field("used_memory_slack", r.store.Slack)
-	w.field("used_memory_engine", r.store.Engine)
-	w.field("used_memory_raft_log", r.native)
-	w.field("used_memory_go_heap", r.heap)
-	w.field("used_memory_go_total", r.runtime)
-	w.field("allocator_allocated", r.used)
-	w.field("allocator_active", r.accounted()-r.program)
-	w.field("allocator_resident", r.rss)
-	w.size("total_system_memory", r.machineTotal)
+	w.field("used_memory_dataset_perc", percent(r.dataset(), r.usedBytes))
+	w.field("used_memory_history", r.store.HistoryBytes)
+	w.field("used_memory_index", r.store.OrderedIndexBytes+r.store.HashIndexBytes)
+	w.field("used_memory_slack", r.store.UnusedBytes)
+	w.field("used_memory_engine", r.store.PebbleBytes)
+	w.field("used_memory_raft_log", r.raftLogMallocBytes)
+	w.field("used_memory_go_heap", r.goHeapBytes)
+	w.field("used_memory_go_total", r.goRuntimeBytes)
+	w.field("allocator_allocated", r.usedBytes)
+	w.field("allocator_active", r.accounted()-r.executableRSSBytes)
+	w.field("allocator_resident", r.rssBytes)
+	w.size("total_system_memory", r.systemMemoryBytes)
 	w.size("used_memory_lua", 0)
 	w.size("used_memory_scripts", int64(r.scriptBytes))
-	w.field("number_of_cached_scripts", r.scripts)
-	w.field("number_of_functions", r.functions)
-	w.field("number_of_libraries", r.libraries)
+	w.field("number_of_cached_scripts", r.scriptCount)
+	w.field("number_of_functions", r.functionCount)
+	w.field("number_of_libraries", r.libraryCount)
 	w.size("maxmemory", srv.conf.Bytes("maxmemory"))
 	w.field("maxmemory_policy", srv.conf.String("maxmemory-policy"))
 	w.size("max_data_size", srv.conf.Bytes("max-data-size"))
-	w.size("data_size", r.data.Size()-r.data.History)
-	w.size("data_size_cold", r.data.Cold)
-	w.field("mem_not_counted_for_evict", r.used-r.data.Used+srv.writer.PinnedBytes(r.data))
-	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rss, r.used)))
-	w.field("mem_fragmentation_bytes", r.rss-r.used)
+	w.size("data_size", r.data.Size()-r.data.HistoryBytes)
+	w.size("data_size_cold", r.data.ColdBytes)
+	w.field("mem_not_counted_for_evict", r.usedBytes-r.data.UsedBytes+srv.writer.PinnedBytes(r.data))
+	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rssBytes, r.usedBytes)))
+	w.field("mem_fragmentation_bytes", r.rssBytes-r.usedBytes)
 	w.field("mem_clients_slaves", 0)
-	w.field("mem_clients_normal", srv.clients.Count().Bytes)
+	w.field("mem_clients_normal", srv.clients.Count().MemoryBytes)
 	w.field("mem_cluster_links", 0)
 	w.field("mem_aof_buffer", 0)
 	w.field("mem_allocator", "go")
 	w.field("active_defrag_running", boolNumber(srv.defragRunning.Load()))
 	w.field("lazyfree_pending_objects", 0)
-	w.field("lazyfreed_objects", sinceReset(srv.droppedCollections(), &srv.stats.DroppedBefore))
+	w.field("lazyfreed_objects", sinceReset(srv.droppedCollections(), &srv.stats.DeletedCollsAtReset))
 }
 
 func ratio(a, b int64) float64 {

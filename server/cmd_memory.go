@@ -24,7 +24,7 @@ func (srv *Server) memoryCommands() []sessionCommand {
 	usage := declare.WithComplexity("O(1)", declare.Node[*clients.Session]("USAGE", "key [SAMPLES count]",
 		"Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
 	usage.Keys = command.KeyAt(2)
-	usage.Keys.Access = "RO"
+	usage.Keys.AccessFlags = "RO"
 	usage.Read = memoryUsage
 	purge := slow(declare.Node("PURGE", "", "Asks the allocator to release memory.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryPurge))
 	purge.Tips = []string{"request_policy:all_shards", "response_policy:all_succeeded"}
@@ -86,39 +86,39 @@ func (srv *Server) memoryStats(_ *clients.Session, _ [][]byte) resp.Value {
 	var pairs []resp.Value
 	add := func(name string, v resp.Value) { pairs = append(pairs, resp.BulkString(name), v) }
 	number := func(name string, n int64) { add(name, resp.Int(n)) }
-	number("peak.allocated", r.peak)
-	number("total.allocated", r.used)
+	number("peak.allocated", r.peakBytes)
+	number("total.allocated", r.usedBytes)
 	number("startup.allocated", 0)
 	number("replication.backlog", 0)
 	number("clients.slaves", 0)
-	number("clients.normal", srv.clients.Count().Bytes)
+	number("clients.normal", srv.clients.Count().MemoryBytes)
 	number("cluster.links", 0)
 	number("aof.buffer", 0)
 	number("lua.caches", 0)
 	number("functions.caches", 0)
 	number("overhead.total", r.overhead())
-	number("keys.count", r.keys)
+	number("keys.count", r.keyCount)
 	each := int64(0)
-	if r.keys > 0 {
-		each = (r.dataset() + r.store.Tree + r.store.Table) / r.keys
+	if r.keyCount > 0 {
+		each = (r.dataset() + r.store.OrderedIndexBytes + r.store.HashIndexBytes) / r.keyCount
 	}
 	number("keys.bytes-per-key", each)
 	number("dataset.bytes", r.dataset())
-	number("bounded.bytes", r.data.Used)
-	number("past.bytes", r.data.History)
-	add("dataset.percentage", resp.Double(100*ratio(r.dataset(), r.used)))
-	add("peak.percentage", resp.Double(100*ratio(r.used, r.peak)))
-	number("allocator.allocated", r.used)
-	number("allocator.active", r.accounted()-r.program)
-	number("allocator.resident", r.rss)
-	add("fragmentation", resp.Double(ratio(r.rss, r.used)))
-	number("fragmentation.bytes", r.rss-r.used)
-	number("index.bytes", r.store.Tree+r.store.Table)
-	number("history.bytes", r.store.History)
-	number("engine.bytes", r.store.Engine)
-	number("slack.bytes", r.store.Slack)
-	number("raft.log.bytes", r.native)
-	number("go.heap.bytes", r.heap)
+	number("bounded.bytes", r.data.UsedBytes)
+	number("past.bytes", r.data.HistoryBytes)
+	add("dataset.percentage", resp.Double(100*ratio(r.dataset(), r.usedBytes)))
+	add("peak.percentage", resp.Double(100*ratio(r.usedBytes, r.peakBytes)))
+	number("allocator.allocated", r.usedBytes)
+	number("allocator.active", r.accounted()-r.executableRSSBytes)
+	number("allocator.resident", r.rssBytes)
+	add("fragmentation", resp.Double(ratio(r.rssBytes, r.usedBytes)))
+	number("fragmentation.bytes", r.rssBytes-r.usedBytes)
+	number("index.bytes", r.store.OrderedIndexBytes+r.store.HashIndexBytes)
+	number("history.bytes", r.store.HistoryBytes)
+	number("engine.bytes", r.store.PebbleBytes)
+	number("slack.bytes", r.store.UnusedBytes)
+	number("raft.log.bytes", r.raftLogMallocBytes)
+	number("go.heap.bytes", r.goHeapBytes)
 	return resp.Map(pairs...)
 }
 
@@ -127,22 +127,23 @@ const doctorMin = 5 << 20
 
 func (srv *Server) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
 	r := srv.memoryReport()
-	if r.used < doctorMin {
+	if r.usedBytes < doctorMin {
 		return resp.Verbatim("Hi Sam, this instance is empty or is using very little memory, my issue detector can't be used in these " +
 			"conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our " +
 			"programming as soon as I finished rebooting.\n")
 	}
 	var found []string
-	if ratio(r.peak, r.used) > 1.5 {
-		found = append(found, fmt.Sprintf("Peak memory: %s were in use once, %s are now.", humanBytes(r.peak), humanBytes(r.used)))
+	if ratio(r.peakBytes, r.usedBytes) > 1.5 {
+		found = append(found, fmt.Sprintf("Peak memory: %s were in use once, %s are now.",
+			humanBytes(r.peakBytes), humanBytes(r.usedBytes)))
 	}
-	if r.store.Slack > r.store.Total/3 && r.store.Slack > 10<<20 {
+	if r.store.UnusedBytes > r.store.TotalBytes/3 && r.store.UnusedBytes > 10<<20 {
 		found = append(found, fmt.Sprintf("Slack: %s are taken from the system and not in use; new values will fill them.",
-			humanBytes(r.store.Slack)))
+			humanBytes(r.store.UnusedBytes)))
 	}
-	if r.store.History > r.dataset() && r.store.History > 10<<20 {
+	if r.store.HistoryBytes > r.dataset() && r.store.HistoryBytes > 10<<20 {
 		found = append(found, fmt.Sprintf("History: superseded versions take %s in memory; see history-max-age, or COMPACT.",
-			humanBytes(r.store.History)))
+			humanBytes(r.store.HistoryBytes)))
 	}
 	if len(found) == 0 {
 		return resp.Verbatim("Hi Sam, I can't find any memory issue in your instance. I can only account for what occurs on this base.\n")
@@ -159,8 +160,9 @@ func (srv *Server) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value 
 	return resp.Verbatim(fmt.Sprintf("store: records %d, values %d, elements %d, history %d, tree %d, table %d, chunks %d, slack %d, "+
 		"engine %d, total %d (%d on Go's heap)\n"+
 		"raft log: %d\ngo: objects %d, total %d\nc: free %d\nprogram: %d\nnamed: %d\nresident: %d\n",
-		m.Records, m.Values, m.Elements, m.History, m.Tree, m.Table, m.Chunks, m.Slack, m.Engine, m.Total, m.Heap,
-		r.native, r.heap, r.runtime, r.allocatorFree, r.program, r.accounted(), r.rss))
+		m.KeyRecordBytes, m.ValueBytes, m.ElementBytes, m.HistoryBytes, m.OrderedIndexBytes, m.HashIndexBytes, m.ChunkDirectoryBytes,
+		m.UnusedBytes, m.PebbleBytes, m.TotalBytes, m.GoHeapBytes,
+		r.raftLogMallocBytes, r.goHeapBytes, r.goRuntimeBytes, r.mallocFreeBytes, r.executableRSSBytes, r.accounted(), r.rssBytes))
 }
 
 // releaseMemoryWhenIdle returns unneeded memory to the system when the server has been idle for
@@ -168,18 +170,18 @@ func (srv *Server) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value 
 // disk.
 func (c *maintenance) releaseMemoryWhenIdle() {
 	s := c.idleDetector.Tick(c.srv.machine.ReleasableBytes())
-	if s == (memory.Release{}) || c.releasing.Swap(true) {
+	if s == (memory.ReleasePlan{}) || c.releasingMemoryOrDisk.Swap(true) {
 		return
 	}
 	c.done.Go(func() {
-		defer c.releasing.Store(false)
+		defer c.releasingMemoryOrDisk.Store(false)
 		c.srv.releaseMemory(s, c.stopping)
 	})
 }
 
 // releaseMemory returns the memory in s to the system. It may wait for the disk. Closing stop
 // aborts it.
-func (srv *Server) releaseMemory(s memory.Release, stop <-chan struct{}) {
+func (srv *Server) releaseMemory(s memory.ReleasePlan, stop <-chan struct{}) {
 	if err := s.Run(func() error { return srv.machine.ReleaseMemory(stop) }); err != nil {
 		srv.log.Debug("could not release the memtables", "err", err) // a snapshot is being loaded, or the server is shutting down
 	}

@@ -41,41 +41,44 @@ func (srv *Server) persistenceCommands() []sessionCommand {
 	}
 }
 
-// saves describes the saves that clients have asked for. The node's own saves are not counted.
-type saves struct {
+// saveTracker describes the saves that clients have asked for. The node's own saves are not
+// counted.
+type saveTracker struct {
 	mu sync.Mutex
-	savesReport
+	saveStatus
 }
 
-type savesReport struct {
-	running         bool
-	rewriting       bool
-	started         time.Time
-	last            time.Time // when a save or a rewrite last succeeded; at first, when the process started
-	lastRevision    uint64    // the revision that this save or rewrite covers
-	ok              bool
-	duration        time.Duration // of the last save; negative if there was none
-	count           int64
-	rewriteOK       bool
-	rewriteDuration time.Duration // of the last rewrite; negative if there was none
-	rewrites        int64
+type saveStatus struct {
+	saveRunning      bool
+	rewriteRunning   bool
+	startedAt        time.Time
+	lastSuccessAt    time.Time // when a save or a rewrite last succeeded; at first, when the process started
+	lastSavedRev     uint64    // the revision that this save or rewrite covers
+	lastSaveOK       bool
+	lastSaveDuration time.Duration // of the last save; negative if there was none
+	saveCount        int64
+	lastRewriteOK    bool
+	rewriteDuration  time.Duration // of the last rewrite; negative if there was none
+	rewriteCount     int64
 }
 
 // init sets the state at startup, when the data of revision has been loaded.
-func (p *saves) init(revision uint64) {
+func (p *saveTracker) init(revision uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.savesReport = savesReport{last: time.Now(), lastRevision: revision, ok: true, rewriteOK: true, duration: -1, rewriteDuration: -1}
+	p.saveStatus = saveStatus{
+		lastSuccessAt: time.Now(), lastSavedRev: revision, lastSaveOK: true, lastRewriteOK: true, lastSaveDuration: -1, rewriteDuration: -1,
+	}
 }
 
-func (p *saves) report() savesReport {
+func (p *saveTracker) report() saveStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.savesReport
+	return p.saveStatus
 }
 
 // changes returns the number of revisions since the last save.
-func (r *savesReport) changes(srv *Server) uint64 { return srv.revision() - r.lastRevision }
+func (r *saveStatus) changes(srv *Server) uint64 { return srv.revision() - r.lastSavedRev }
 
 // revision returns the current main revision, or 0 while the node has no state.
 func (srv *Server) revision() uint64 {
@@ -86,41 +89,41 @@ func (srv *Server) revision() uint64 {
 	return srv.machine.Space().Store.Revision()
 }
 
-func (r *savesReport) currentSeconds() int64 {
-	if !r.running {
+func (r *saveStatus) currentSeconds() int64 {
+	if !r.saveRunning {
 		return -1
 	}
-	return int64(time.Since(r.started) / time.Second)
+	return int64(time.Since(r.startedAt) / time.Second)
 }
 
 // tryStart reports whether the caller may begin a save or a rewrite: only one runs at a time. If
 // so, the caller must call finish.
-func (p *saves) tryStart(rewrite bool) bool {
+func (p *saveTracker) tryStart(rewrite bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.running || p.rewriting {
+	if p.saveRunning || p.rewriteRunning {
 		return false
 	}
-	p.started = time.Now()
-	p.running, p.rewriting = !rewrite, rewrite
+	p.startedAt = time.Now()
+	p.saveRunning, p.rewriteRunning = !rewrite, rewrite
 	return true
 }
 
-func (p *saves) finish(revision uint64, err error) {
+func (p *saveTracker) finish(revision uint64, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	took := time.Since(p.started)
-	if p.rewriting {
-		p.rewriteOK, p.rewriteDuration = err == nil, took
-		p.rewrites++
+	took := time.Since(p.startedAt)
+	if p.rewriteRunning {
+		p.lastRewriteOK, p.rewriteDuration = err == nil, took
+		p.rewriteCount++
 	} else {
-		p.ok, p.duration = err == nil, took
-		p.count++
+		p.lastSaveOK, p.lastSaveDuration = err == nil, took
+		p.saveCount++
 		if err == nil {
-			p.last, p.lastRevision = time.Now(), revision
+			p.lastSuccessAt, p.lastSavedRev = time.Now(), revision
 		}
 	}
-	p.running, p.rewriting = false, false
+	p.saveRunning, p.rewriteRunning = false, false
 }
 
 // flush writes everything applied so far to the store's files, and lets the log be shortened. It
@@ -164,7 +167,7 @@ func (srv *Server) bgSave(_ *clients.Session, args [][]byte) resp.Value {
 	if !srv.saves.tryStart(false) {
 		return errSaving
 	}
-	srv.pool.Run(func() { srv.saveDump() })
+	srv.workerPool.Run(func() { srv.saveDump() })
 	return resp.Simple("Background saving started")
 }
 
@@ -172,12 +175,12 @@ func (srv *Server) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
 	if !srv.saves.tryStart(true) {
 		return resp.Error("ERR Background append only file rewriting already in progress")
 	}
-	srv.pool.Run(func() { srv.flush() })
+	srv.workerPool.Run(func() { srv.flush() })
 	return resp.Simple("Background append only file rewriting started")
 }
 
 func (srv *Server) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
-	return resp.Int(srv.saves.report().last.Unix())
+	return resp.Int(srv.saves.report().lastSuccessAt.Unix())
 }
 
 // shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no
@@ -206,8 +209,8 @@ func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR No shutdown in progress.")
 	}
 	srv.log.Warn("User requested shutdown...")
-	if srv.shutdown != nil {
-		srv.shutdown("SHUTDOWN")
+	if srv.onShutdown != nil {
+		srv.onShutdown("SHUTDOWN")
 	}
 	s.Suspend() // never finished
 	return resp.None

@@ -86,16 +86,16 @@ func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	}
 	role := "none"
 	for _, m := range info.Members {
-		if m.ID == info.Node {
+		if m.ID == info.NodeID {
 			role = members.RoleName(m.Role)
 		}
 	}
 	text := resp.BulkString
 	return resp.Map(
-		text("node"), text(members.FormatID(info.Node)), text("cluster"), text(members.FormatID(info.Cluster)), text("role"), text(role),
-		text("leader"), text(leader), text("term"), resp.Int(int64(info.Term)), text("applied"), resp.Int(int64(info.Applied)),
-		text("log-first"), resp.Int(int64(info.LogFirst)), text("log-last"), resp.Int(int64(info.LogLast)),
-		text("raft"), text(srv.group.Own.Raft), text("client"), text(srv.group.Own.Client),
+		text("node"), text(members.FormatID(info.NodeID)), text("cluster"), text(members.FormatID(info.GroupID)), text("role"), text(role),
+		text("leader"), text(leader), text("term"), resp.Int(int64(info.Term)), text("applied"), resp.Int(int64(info.AppliedIndex)),
+		text("log-first"), resp.Int(int64(info.FirstLogIndex)), text("log-last"), resp.Int(int64(info.LastLogIndex)),
+		text("raft"), text(srv.group.OwnAddresses.RaftAddress), text("client"), text(srv.group.OwnAddresses.ClientAddress),
 	)
 }
 
@@ -113,17 +113,17 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 	var list []resp.Value
 	for _, m := range srv.group.Members() {
 		applied, age, disk, silent := int64(-1), int64(-1), int64(-1), int64(0)
-		if m.Node == srv.replica.ID() {
+		if m.NodeID == srv.replica.ID() {
 			applied, age, disk = int64(srv.replica.Applied()), 0, srv.replica.DiskTime().Microseconds()
-		} else if h, ok := srv.group.RecentStatus(m.Node); ok {
-			applied, age, disk = int64(h.Applied), h.Age.Milliseconds(), h.DiskMicros
+		} else if h, ok := srv.group.RecentStatus(m.NodeID); ok {
+			applied, age, disk = int64(h.AppliedIndex), h.Age.Milliseconds(), h.DiskSaveMicros
 		} else {
-			silent = srv.group.Silence(m.Node).Milliseconds()
+			silent = srv.group.Silence(m.NodeID).Milliseconds()
 		}
 		list = append(list, resp.Map(
-			text("node"), text(members.FormatID(m.Node)), text("name"), text(m.Name), text("role"), text(members.RoleName(m.Role)),
-			text("leader"), resp.Int(int64(boolNumber(leader.Known && leader.ID == m.Node))),
-			text("raft"), text(m.Raft), text("client"), text(m.Client), text("applied"), resp.Int(applied), text("heard-ms"),
+			text("node"), text(members.FormatID(m.NodeID)), text("name"), text(m.Name), text("role"), text(members.RoleName(m.Role)),
+			text("leader"), resp.Int(int64(boolNumber(leader.Known && leader.ID == m.NodeID))),
+			text("raft"), text(m.RaftAddress), text("client"), text(m.ClientAddress), text("applied"), resp.Int(applied), text("heard-ms"),
 			resp.Int(age), text("disk-us"), resp.Int(disk),
 			text("silent-ms"), resp.Int(silent),
 		))
@@ -176,7 +176,7 @@ func (srv *Server) raftAdd(s *clients.Session, args [][]byte) resp.Value {
 	if err != nil || node == 0 {
 		return resp.Error("ERR invalid node id")
 	}
-	m := sm.Member{Node: node, Raft: string(args[3]), Client: string(args[4])}
+	m := sm.Member{NodeID: node, RaftAddress: string(args[3]), ClientAddress: string(args[4])}
 	if len(args) > 5 {
 		m.Name = string(args[5])
 	}
@@ -242,7 +242,7 @@ func (srv *Server) raftHash(s *clients.Session, args [][]byte) resp.Value {
 			return argv.ErrNotInteger
 		}
 	}
-	part := mvcc.Part{Number: numbers[1], Bits: uint8(min(numbers[2], math.MaxUint8))}
+	part := mvcc.KeyPartition{Index: numbers[1], CountLog2: uint8(min(numbers[2], math.MaxUint8))}
 	if !part.Valid() {
 		return resp.Error("ERR there is no such part")
 	}

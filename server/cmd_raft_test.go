@@ -19,7 +19,7 @@ func TestAddedAtAnothersAddress(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	add := func(m sm.Member) string {
-		return c.Run("RAFT ADD " + members.FormatID(m.Node) + " " + m.Raft + " " + m.Client)
+		return c.Run("RAFT ADD " + members.FormatID(m.NodeID) + " " + m.RaftAddress + " " + m.ClientAddress)
 	}
 	const reached = "is reached at that address"
 	for i, x := range []struct {
@@ -42,15 +42,15 @@ func TestAddedAtAnothersAddress(t *testing.T) {
 		if x.answer != nil {
 			answer = x.answer(old, added)
 		}
-		m := sm.Member{Node: old, Raft: "127.0.0.1:1", Client: startFixedReplyServer(t, answer)}
-		m.Raft = m.Client
+		m := sm.Member{NodeID: old, RaftAddress: "127.0.0.1:1", ClientAddress: startFixedReplyServer(t, answer)}
+		m.RaftAddress = m.ClientAddress
 		if got := add(m); got != "OK" {
 			t.Fatalf("%s: the old member is added with %q", x.what, got)
 		}
 		if x.sentHello {
-			c.Run(fmt.Sprintf("RAFT HELLO %d %d %s %s", n.replica.Cluster(), old, m.Raft, m.Client))
+			c.Run(fmt.Sprintf("RAFT HELLO %d %d %s %s", n.replica.Cluster(), old, m.RaftAddress, m.ClientAddress))
 		}
-		m.Node = added
+		m.NodeID = added
 		got := add(m)
 		membership := n.replica.Membership()
 		if _, stays := membership.Role(old); !strings.Contains(got, x.want) || stays != (x.want != "OK") {
@@ -64,7 +64,7 @@ func replying(text string) func(_, _ uint64) []byte {
 }
 
 func helloOf(node uint64) []byte {
-	return (&members.Hello{State: "member", Node: node}).Value().Append(nil, resp.RESP2)
+	return (&members.HelloReply{State: "member", NodeID: node}).Value().Append(nil, resp.RESP2)
 }
 
 // startFixedReplyServer returns an address that gives every client the same reply: none if answer

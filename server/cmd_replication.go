@@ -26,7 +26,7 @@ func (srv *Server) replicationCommands() []sessionCommand {
 		"Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
 		declare.Operator|command.Stale, 0, srv.replicaOf)
 	slaveOf := replicaOf
-	slaveOf.Name, slaveOf.Since = "SLAVEOF", "1.0.0"
+	slaveOf.Name, slaveOf.SinceVersion = "SLAVEOF", "1.0.0"
 	wait := declare.WithGroup("generic", declare.Node("WAIT", "numreplicas timeout",
 		"Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
 		0, acl.Connection, srv.waitReplicas))
@@ -51,7 +51,7 @@ func (srv *Server) waitReplicas(s *clients.Session, args [][]byte) resp.Value {
 	if errReply := checkWaitTimeout(args[2]); !errReply.IsNone() {
 		return errReply
 	}
-	return resp.Int(int64(srv.replicasWith(s.Peer().LastRev)))
+	return resp.Int(int64(srv.replicasWith(s.Peer().LastWriteRev)))
 }
 
 // waitAOF runs WAITAOF. By default a node reports only writes that are on its disk, so it replies
@@ -74,7 +74,7 @@ func (srv *Server) waitAOF(s *clients.Session, args [][]byte) resp.Value {
 		timeout, _ := keyspace.ParseInt(args[3])
 		return srv.awaitQuorumSync(s, timeout)
 	}
-	return resp.Array(resp.Int(1), resp.Int(int64(srv.replicasWith(s.Peer().LastRev))))
+	return resp.Array(resp.Int(1), resp.Int(int64(srv.replicasWith(s.Peer().LastWriteRev))))
 }
 
 // checkWaitTimeout returns the error for an invalid timeout in milliseconds, or None if the timeout
@@ -116,41 +116,43 @@ func (srv *Server) restOfQuorum() int {
 // replicationView describes the group as this node sees it, in Redis' terms: the leader is the
 // primary, and the other nodes are its replicas, although each of them accepts writes.
 type replicationView struct {
-	isLeader         bool
-	leaderKnown      bool
-	host             string
-	port             int
-	sinceLastContact time.Duration // since the leader last answered on its client port; negative: it never has
-	replicas         []replicaLink // empty unless this node is the leader
+	isLeader           bool
+	leaderKnown        bool
+	leaderHost         string
+	leaderPort         int
+	sinceLeaderContact time.Duration   // since the leader last answered on its client port; negative: it never has
+	replicas           []replicaStatus // empty unless this node is the leader
 }
 
-type replicaLink struct {
-	host    string
-	port    int
-	online  bool
-	applied uint64
-	lag     time.Duration
+type replicaStatus struct {
+	host            string
+	port            int
+	online          bool
+	appliedIndex    uint64
+	sinceLastAnswer time.Duration
 }
 
 // replicationView returns the state of the group, with the ports that a client can reach. secure is
 // true if the client uses TLS.
 func (srv *Server) replicationView(secure bool) (l replicationView) {
 	leader := srv.replica.Leader()
-	l.isLeader, l.leaderKnown, l.sinceLastContact = leader.Known && leader.Self, leader.Known, -1
+	l.isLeader, l.leaderKnown, l.sinceLeaderContact = leader.Known && leader.IsSelf, leader.Known, -1
 	for _, m := range srv.group.Members() {
-		if m.Node == srv.replica.ID() {
+		if m.NodeID == srv.replica.ID() {
 			continue
 		}
-		host, port := splitAddress(m.Client)
-		port = srv.clientPort(m.Node, port, secure)
-		h, known := srv.group.LastStatus(m.Node)
+		leaderHost, leaderPort := splitAddress(m.ClientAddress)
+		leaderPort = srv.clientPort(m.NodeID, leaderPort, secure)
+		h, known := srv.group.LastStatus(m.NodeID)
 		switch {
 		case l.isLeader:
-			l.replicas = append(l.replicas, replicaLink{host, port, known && h.Age < members.StatusAgeMax, h.Applied, h.Age})
-		case leader.Known && m.Node == leader.ID:
-			l.host, l.port = host, port
+			l.replicas = append(l.replicas, replicaStatus{
+				leaderHost, leaderPort, known && h.Age < members.StatusAgeMax, h.AppliedIndex, h.Age,
+			})
+		case leader.Known && m.NodeID == leader.ID:
+			l.leaderHost, l.leaderPort = leaderHost, leaderPort
 			if known {
-				l.sinceLastContact = h.Age
+				l.sinceLeaderContact = h.Age
 			}
 		}
 	}
@@ -170,19 +172,20 @@ func (srv *Server) role(s *clients.Session, _ [][]byte) resp.Value {
 	if v := srv.replicaGroupRole(); !v.IsNone() {
 		return v
 	}
-	l := srv.replicationView(s.Peer().TLS)
+	l := srv.replicationView(s.Peer().UsesTLS)
 	applied := resp.Int(int64(srv.replica.Applied()))
 	if !l.isLeader {
 		state := "connected"
 		if !l.leaderKnown {
 			state = "connect"
 		}
-		return resp.Array(resp.BulkString("slave"), resp.BulkString(l.host), resp.Int(int64(l.port)), resp.BulkString(state), applied)
+		return resp.Array(resp.BulkString("slave"), resp.BulkString(l.leaderHost), resp.Int(int64(l.leaderPort)), resp.BulkString(state),
+			applied)
 	}
 	list := make([]resp.Value, 0, len(l.replicas))
 	for _, r := range l.replicas {
 		list = append(list, resp.Array(resp.BulkString(r.host), resp.BulkString(strconv.Itoa(r.port)),
-			resp.BulkString(strconv.FormatUint(r.applied, 10))))
+			resp.BulkString(strconv.FormatUint(r.appliedIndex, 10))))
 	}
 	if len(l.replicas) == 0 {
 		applied = resp.Int(0) // nothing was replicated
@@ -193,17 +196,17 @@ func (srv *Server) role(s *clients.Session, _ [][]byte) resp.Value {
 // infoReplication writes the leader and the followers in the fields of Redis. The section Raft has
 // the state of Raft.
 func infoReplication(srv *Server, w *infoWriter) {
-	l := srv.replicationView(w.overTLS)
+	l := srv.replicationView(w.clientUsesTLS)
 	if srv.machine.IsReplica() {
 		srv.infoReplicaGroup(w)
 	} else if l.isLeader {
 		w.field("role", "master")
 	} else {
 		w.field("role", "slave")
-		w.field("master_host", l.host)
-		w.field("master_port", l.port)
+		w.field("master_host", l.leaderHost)
+		w.field("master_port", l.leaderPort)
 		w.field("master_link_status", map[bool]string{true: "up", false: "down"}[l.leaderKnown])
-		w.field("master_last_io_seconds_ago", seconds(l.sinceLastContact))
+		w.field("master_last_io_seconds_ago", seconds(l.sinceLeaderContact))
 		w.field("master_sync_in_progress", boolNumber(srv.machine.Space() == nil))
 		w.field("slave_read_repl_offset", srv.replica.Applied())
 		w.field("slave_repl_offset", srv.replica.Applied())
@@ -218,13 +221,13 @@ func infoReplication(srv *Server, w *infoWriter) {
 			state = "offline"
 		}
 		w.field(fmt.Sprintf("slave%d", i), fmt.Sprintf("ip=%s,port=%d,state=%s,offset=%d,lag=%d",
-			r.host, r.port, state, r.applied, seconds(r.lag)))
+			r.host, r.port, state, r.appliedIndex, seconds(r.sinceLastAnswer)))
 	}
 	w.field("master_failover_state", "no-failover")
 	if f := srv.machine.ReplicationSource(); f.Phase == sm.ReplicationStreaming {
 		w.field("master_replid", f.ReplicationID)
 		w.field("master_replid2", strings.Repeat("0", 40))
-		w.field("master_repl_offset", f.Offset)
+		w.field("master_repl_offset", f.ReplicationOffset)
 	} else {
 		w.field("master_replid", srv.replID())
 		w.field("master_replid2", strings.Repeat("0", 40))

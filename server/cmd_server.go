@@ -53,7 +53,7 @@ func moduleCommands() []sessionCommand {
 		) resp.Value {
 			return errNoModules
 		})
-		c.Differs = "Refused: modules cannot be loaded or unloaded."
+		c.RedisDifference = "Refused: modules cannot be loaded or unloaded."
 		return c
 	}
 	list := declare.Node("LIST", "", "List all modules loaded by the server", "4.0.0", command.Exactly(2), declare.Operator, 0, func(

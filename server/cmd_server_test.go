@@ -132,7 +132,7 @@ func TestRewriteIsNoSave(t *testing.T) {
 	c.Want("SAVE", "OK")
 	c.Want("SET a 1", "OK")
 	c.Want("BGREWRITEAOF", "Background append only file rewriting started")
-	talk.Until(t, "the log is shortened", func() bool { return n.saves.report().rewrites == 1 })
+	talk.Until(t, "the log is shortened", func() bool { return n.saves.report().rewriteCount == 1 })
 	c.Contains("INFO persistence", "rdb_changes_since_last_save:1\r\n", "rdb_saves:1\r\n")
 }
 

@@ -78,7 +78,7 @@ func commitOutsideLog(t *testing.T, dir string) {
 	b := store.Begin()
 	store.Lock()
 	tx := b.Tx()
-	tx.Put(tx.Keyspace(0), []byte("k"), mvcc.Attr{Type: mvcc.String}, []byte("wrong"))
+	tx.Put(tx.Keyspace(0), []byte("k"), mvcc.KeyAttrs{Type: mvcc.String}, []byte("wrong"))
 	tx.Commit()
 	store.Unlock()
 	if err := b.Commit(store.Applied()); err != nil {

@@ -30,7 +30,7 @@ const consoleLoginTimeout = 5 * time.Second
 // the node keeps no journal.
 func (srv *Server) captureLog() {
 	if srv.conf.Int("metrics-port") != 0 {
-		srv.log = slog.New(srv.journal.Handler(srv.log.Handler()))
+		srv.log = slog.New(srv.recentLogLines.Handler(srv.log.Handler()))
 	}
 }
 
@@ -42,17 +42,17 @@ func (c consoleNode) Name() string {
 	if !c.srv.group.Running() {
 		return "this node"
 	}
-	return c.srv.group.Own.Client
+	return c.srv.group.OwnAddresses.ClientAddress
 }
 
 // State may be called while Open runs, so it uses only the parts of the server that exist by then.
 func (c consoleNode) State(ctx context.Context) string {
 	srv := c.srv
-	if srv.loading.Load() {
+	if srv.startingUp.Load() {
 		if srv.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
 			return console.Loading
 		}
-		if srv.replica.Recovery().Stopped {
+		if srv.replica.Recovery().GroupCannotElect {
 			return console.Stopped
 		}
 		return console.Waiting
@@ -66,11 +66,11 @@ func (c consoleNode) State(ctx context.Context) string {
 // Dial connects to this server by a pipe inside the process, and logs in as the console's user.
 func (c consoleNode) Dial() (*client.Conn, error) {
 	srv := c.srv
-	if srv.loading.Load() {
-		return nil, client.Refusal(members.LoadingReply.Text())
+	if srv.startingUp.Load() {
+		return nil, client.ErrorReply(members.LoadingReply.Text())
 	}
 	conn := client.NewConn(srv.clients.Dial(consoleAddress))
-	if _, err := conn.Do(consoleLoginTimeout, "AUTH", accounts.ConsoleUser, srv.users.ConsoleKey); err != nil {
+	if _, err := conn.Do(consoleLoginTimeout, "AUTH", accounts.ConsoleUser, srv.users.ConsolePassword); err != nil {
 		conn.Close()
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (c consoleNode) DialMember(ctx context.Context, address string) (*client.Co
 }
 
 func (c consoleNode) Shards() (own string, all []string) {
-	if c.srv.loading.Load() {
+	if c.srv.startingUp.Load() {
 		return "", nil
 	}
 	return c.srv.shards.IDs()
@@ -99,7 +99,7 @@ func (c consoleNode) RevisionTime(revision uint64) int64 {
 	if !c.srv.machine.RLock() {
 		return 0
 	}
-	return c.srv.machine.Space().Origin(revision).Second
+	return c.srv.machine.Space().Origin(revision).UnixSecond
 }
 
 func (c consoleNode) RevisionAt(second int64) uint64 {
@@ -110,10 +110,10 @@ func (c consoleNode) RevisionAt(second int64) uint64 {
 	return c.srv.machine.Space().RevisionAt(second)
 }
 
-func (c consoleNode) Journal() []console.Line { return c.srv.journal.Newest() }
+func (c consoleNode) Journal() []console.LogLine { return c.srv.recentLogLines.Newest() }
 
 func (c consoleNode) SwitchUser(conn *client.Conn, user string) error {
-	_, err := conn.Do(consoleLoginTimeout, "AUTH", accounts.ConsoleAs+user, c.srv.users.ConsoleKey)
+	_, err := conn.Do(consoleLoginTimeout, "AUTH", accounts.ConsoleAs+user, c.srv.users.ConsolePassword)
 	return err
 }
 
@@ -161,7 +161,7 @@ func (c consoleNode) MayRun(user, command string, keys ...string) bool {
 }
 
 func (c consoleNode) ReportWrongPassword(from string) {
-	c.srv.stats.WrongPasswords.Record(c.srv.log, from, c.srv.mono())
+	c.srv.stats.FailedLogins.Record(c.srv.log, from, c.srv.mono())
 }
 
 func (c consoleNode) Trusts(from string) bool {

@@ -46,7 +46,7 @@ func TestConsoleAsksThisNode(t *testing.T) {
 			t.Errorf("%s %s: %.3000s\nwant %s", q[0], q[1], got, q[2])
 		}
 	}
-	talk.Until(t, "the console's connections end", func() bool { return n.clients.Count().Connected == 1 })
+	talk.Until(t, "the console's connections end", func() bool { return n.clients.Count().ConnectedClients == 1 })
 }
 
 // TestTimesOfRevisionsOutliveARestart: otherwise the console would show no times for earlier

@@ -91,16 +91,16 @@ func TestRotIsFound(t *testing.T) {
 		leads bool // the corrupted node is the leader
 		rot   func(t *testing.T, n *groupNode)
 	}{
-		{"a value", false, inMemory(func(s *mvcc.Store, ks mvcc.Keyspace) []byte {
+		{"a value", false, inMemory(func(s *mvcc.Store, ks mvcc.KeyspaceID) []byte {
 			it, _ := s.View().Lookup(ks, []byte("s7"))
 			return it.Value
 		})},
-		{"an element", false, inMemory(func(s *mvcc.Store, ks mvcc.Keyspace) []byte {
+		{"an element", false, inMemory(func(s *mvcc.Store, ks mvcc.KeyspaceID) []byte {
 			it, _ := s.View().Lookup(ks, []byte("h7"))
 			e, _ := s.View().Collection(it).Lookup([]byte("g"))
 			return e.Value
 		})},
-		{"an element of the leader's", true, inMemory(func(s *mvcc.Store, ks mvcc.Keyspace) []byte {
+		{"an element of the leader's", true, inMemory(func(s *mvcc.Store, ks mvcc.KeyspaceID) []byte {
 			it, _ := s.View().Lookup(ks, []byte("t7"))
 			e, _ := s.View().Collection(it).Lookup([]byte("b"))
 			return e.Name
@@ -127,7 +127,7 @@ func TestRotIsFound(t *testing.T) {
 }
 
 // inMemory flips a bit of the bytes that find returns.
-func inMemory(find func(s *mvcc.Store, ks mvcc.Keyspace) []byte) func(t *testing.T, n *groupNode) {
+func inMemory(find func(s *mvcc.Store, ks mvcc.KeyspaceID) []byte) func(t *testing.T, n *groupNode) {
 	return func(_ *testing.T, n *groupNode) {
 		n.machine.RLock()
 		defer n.machine.RUnlock()

@@ -15,15 +15,15 @@ const finalUploadTimeout = 400 * time.Millisecond
 
 func (srv *Server) startContinuousBackup() {
 	u := archive.NewUploader(archive.Options{
-		Machine: srv.machine, Group: srv.replica.Cluster(), Log: srv.log, Settings: srv.backupSettings,
+		Machine: srv.machine, GroupID: srv.replica.Cluster(), Log: srv.log, Settings: srv.backupSettings,
 		ReadIndex: srv.replica.ReadIndex, AwaitSync: srv.writer.AwaitSync, OpenStore: objectstore.Open,
 		IsLeader: func() bool {
 			l := srv.replica.Leader()
-			return l.Known && l.Self
+			return l.Known && l.IsSelf
 		},
 	})
 	u.Start()
-	srv.uploader.Store(u)
+	srv.backupUploader.Store(u)
 }
 
 func (srv *Server) backupSettings() archive.Settings {
@@ -31,12 +31,13 @@ func (srv *Server) backupSettings() archive.Settings {
 	duration := func(name string) time.Duration { return time.Duration(view.Int(name)) * time.Millisecond }
 	return archive.Settings{
 		URL: view.String("backup-url"), CredentialsFile: view.String("backup-credentials-file"),
-		Interval: duration("backup-interval"), BaseInterval: duration("backup-base-interval"), Retention: duration("backup-retention"),
+		UploadInterval: duration("backup-interval"), BaseInterval: duration("backup-base-interval"),
+		Retention: duration("backup-retention"),
 	}
 }
 
 func (srv *Server) beforeCompaction(compacted uint64) {
-	if u := srv.uploader.Load(); u != nil {
+	if u := srv.backupUploader.Load(); u != nil {
 		u.BeforeCompaction(compacted)
 	}
 }
@@ -44,14 +45,14 @@ func (srv *Server) beforeCompaction(compacted uint64) {
 // backupCompactionLimit returns the revision up to which history can be compacted without a gap in
 // the continuous backup.
 func (srv *Server) backupCompactionLimit(compacted uint64) (rev uint64, ok bool) {
-	if u := srv.uploader.Load(); u != nil {
+	if u := srv.backupUploader.Load(); u != nil {
 		return u.CompactionLimit(compacted)
 	}
 	return compacted, srv.conf.String("backup-url") != "" // this node may be about to continue the backup
 }
 
 func (srv *Server) backupStatus() archive.Status {
-	if u := srv.uploader.Load(); u != nil {
+	if u := srv.backupUploader.Load(); u != nil {
 		return u.Status()
 	}
 	return archive.Status{}
@@ -60,7 +61,7 @@ func (srv *Server) backupStatus() archive.Status {
 func (srv *Server) backupReason() string { return words.OneLine(srv.backupStatus().Problem) }
 
 // baseSecond returns the time of the newest base backup in Unix seconds, or 0.
-func baseSecond(s *archive.Status) int64 { return max(0, s.BaseTime.Unix()) }
+func baseSecond(s *archive.Status) int64 { return max(0, s.NewestBaseTime.Unix()) }
 
 // infoBackup adds the continuous backup to INFO persistence.
 func infoBackup(srv *Server, w *infoWriter) {
@@ -70,12 +71,12 @@ func infoBackup(srv *Server, w *infoWriter) {
 	}
 	w.field("backup_status", okOrErr(s.Problem == ""))
 	w.field("backup_uploading", boolNumber(s.Uploading))
-	w.field("backup_revision", s.Revision)
+	w.field("backup_revision", s.UploadedRevision)
 	w.field("backup_lag_ms", s.Lag.Milliseconds())
 	w.field("backup_last_base_time", baseSecond(&s))
-	w.field("backup_gaps", s.Gaps)
-	w.field("backup_failures", s.Failures)
-	w.field("backup_uploaded_bytes", s.Bytes)
+	w.field("backup_gaps", s.GapCount)
+	w.field("backup_failures", s.FailureCount)
+	w.field("backup_uploaded_bytes", s.UploadedBytes)
 }
 
 func (srv *Server) collectBackup(emit func(name, help string, kind prometheus.ValueType, v float64)) {
@@ -83,9 +84,9 @@ func (srv *Server) collectBackup(emit func(name, help string, kind prometheus.Va
 	if !s.Enabled {
 		return
 	}
-	emit("redoubt_backup_gaps_total", "Gaps in the continuous backup that this node has found.", counter, float64(s.Gaps))
-	emit("redoubt_backup_failures_total", "Operations of the continuous backup that failed.", counter, float64(s.Failures))
-	emit("redoubt_backup_uploaded_bytes_total", "Compressed bytes sent to the continuous backup.", counter, float64(s.Bytes))
+	emit("redoubt_backup_gaps_total", "Gaps in the continuous backup that this node has found.", counter, float64(s.GapCount))
+	emit("redoubt_backup_failures_total", "Operations of the continuous backup that failed.", counter, float64(s.FailureCount))
+	emit("redoubt_backup_uploaded_bytes_total", "Compressed bytes sent to the continuous backup.", counter, float64(s.UploadedBytes))
 	if s.Uploading {
 		emit("redoubt_backup_lag_seconds", "Age of the newest state in the continuous backup; only the leader has it.", gauge,
 			s.Lag.Seconds())

@@ -26,7 +26,7 @@ const (
 // consumers of the change feed. While writes are refused for lack of space, those do not count.
 func (srv *Server) compactionMax(compacted uint64) uint64 {
 	limit := uint64(math.MaxUint64)
-	if !srv.writer.Guard.Refusal().IsNone() {
+	if !srv.writer.GrowthGuard.Refusal().IsNone() {
 		return limit
 	}
 	if pinned := srv.exports.oldestPinned(); pinned != 0 {
@@ -69,17 +69,17 @@ func (c *maintenance) serveDefrags() {
 
 func (c *maintenance) defragment() error {
 	srv := c.srv
-	if err := c.poll(garbageWaitMax, func() bool { return srv.reclaimState().garbage == 0 }); err != nil {
+	if err := c.poll(garbageWaitMax, func() bool { return srv.reclaimState().garbageVersions == 0 }); err != nil {
 		return err
 	}
 	// The batch that removed the last garbage may still be open. One more step is applied after it.
-	if err := srv.group.Await(commit.CompactStep(1)...); err != nil {
+	if err := srv.group.SubmitAndWait(commit.CompactStep(1)...); err != nil {
 		return err
 	}
-	if err := c.poll(math.MaxInt64, func() bool { return !c.releasing.Swap(true) }); err != nil {
+	if err := c.poll(math.MaxInt64, func() bool { return !c.releasingMemoryOrDisk.Swap(true) }); err != nil {
 		return err
 	}
-	defer c.releasing.Store(false)
+	defer c.releasingMemoryOrDisk.Store(false)
 	if err := c.freeDisk(); err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func (srv *Server) checkEtcdData(dir string) error {
 func (srv *Server) checkDir() {
 	dir := srv.conf.String("dir")
 	if !datadir.StillLocked(dir, srv.dirLock) {
-		srv.fatal("the data directory " + dir + " is not there any more, and what is acknowledged must be on disk")
+		srv.onFatal("the data directory " + dir + " is not there any more, and what is acknowledged must be on disk")
 	}
 }
 
@@ -96,7 +96,7 @@ func (srv *Server) damageHandler(dir string) func(path string, err error) {
 			if err := datadir.MarkDamaged(dir, reason); err != nil {
 				srv.log.Error("could not record that the data is damaged, so the next startup will not know it", "err", err)
 			}
-			srv.fatal(reason + "; " + datadir.DamageAdvice(dir))
+			srv.onFatal(reason + "; " + datadir.DamageAdvice(dir))
 		})
 	}
 }
@@ -104,7 +104,7 @@ func (srv *Server) damageHandler(dir string) func(path string, err error) {
 // withOpenAdvice returns an error of opening the data directory with advice for the operator, on
 // one line.
 func withOpenAdvice(dir string, err error) error {
-	var data *fromredis.ErrData
+	var data *fromredis.ImportError
 	if errors.As(err, &data) {
 		return data
 	}

@@ -11,8 +11,8 @@
 //     maintenance.wait waits for them.
 //   - One writes each backup, until its pipe is read to the end or closed. backups.stop waits for
 //     it.
-//   - The metrics port has one for each listener and each connection, until probes.stop. The
-//     console queries other members on further ones, for a second at most.
+//   - The metrics port has one for each listener and each connection, until monitoringServer.stop.
+//     The console queries other members on further ones, for a second at most.
 //   - Nothing waits for these: reportStartup exits when Open returns, exitWhenRemoved and
 //     watchCertificates when the group stops, and that of onDiskFull when the log is compacted.
 package server

@@ -43,5 +43,5 @@ func (srv *Server) infoDurability(w *infoWriter) {
 	w.field("durability", srv.conf.String("durability"))
 	w.field("syncs_deferred", boolNumber(srv.replica.DefersSyncs()))
 	w.field("recovering_from_power_loss", boolNumber(recovery.Recovering))
-	w.field("stopped_by_power_loss", boolNumber(recovery.Stopped))
+	w.field("stopped_by_power_loss", boolNumber(recovery.GroupCannotElect))
 }

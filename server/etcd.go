@@ -13,12 +13,13 @@ import (
 func (srv *Server) openEtcd() error {
 	o := etcd.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Machine: srv.machine, Replica: srv.replica, Writer: srv.writer, Group: srv.group,
-		Users: srv.users, Memory: srv.memoryLimit, Paused: srv.clients.Paused, DatabaseLocked: srv.clients.IsDatabaseLocked,
-		CompactionMax: srv.compactionMax, FreeDisk: srv.maintenance.freeDiskNow,
-		RedisClients: func() int64 { return int64(srv.clients.Count().Connected) },
+		Users: srv.users, MemoryLimitBytes: srv.memoryLimitBytes, ClientsPaused: srv.clients.Paused,
+		DatabaseLocked:    srv.clients.IsDatabaseLocked,
+		CompactableRevMax: srv.compactionMax, AwaitDiskReclaimed: srv.maintenance.freeDiskNow,
+		RedisClientCount: func() int64 { return int64(srv.clients.Count().ConnectedClients) },
 		CountCall: func() {
-			srv.stats.Commands.Add(1)
-			srv.stats.Reads.Add(1)
+			srv.stats.TotalCommands.Add(1)
+			srv.stats.SocketReads.Add(1)
 		},
 	}
 	if srv.conf.Int("etcd-port") == 0 {

@@ -46,27 +46,27 @@ var (
 	errNoExportQuorum  = errors.New("there is no quorum")
 )
 
-// exports lists the exports under way.
-type exports struct {
+// runningExports lists the exports under way.
+type runningExports struct {
 	mu      sync.Mutex
-	active  map[*export]struct{}
+	active  map[*rdbExport]struct{}
 	stopped bool           // no export may begin any more
 	done    sync.WaitGroup // counts the active exports
 
 }
 
-// export is a copy of all data, for a client or for writeDump.
-type export struct {
-	rev  uint64        // the revision being written; 0 before and after that. Guarded by exports.mu
-	stop chan struct{} // closed by cancel
-	once sync.Once
+// rdbExport is a copy of all data, for a client or for writeDump.
+type rdbExport struct {
+	rev      uint64        // the revision being written; 0 before and after that. Guarded by exports.mu
+	stop     chan struct{} // closed by cancel
+	stopOnce sync.Once
 }
 
 // cancel makes the export stop soon. Any goroutine may call it, more than once.
-func (x *export) cancel() { x.once.Do(func() { close(x.stop) }) }
+func (x *rdbExport) cancel() { x.stopOnce.Do(func() { close(x.stop) }) }
 
 // add registers an export. The caller must call remove when the export is done.
-func (l *exports) add(x *export) error {
+func (l *runningExports) add(x *rdbExport) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -75,14 +75,14 @@ func (l *exports) add(x *export) error {
 	case len(l.active) == exportsMax:
 		return errTooManyExports
 	case l.active == nil:
-		l.active = map[*export]struct{}{}
+		l.active = map[*rdbExport]struct{}{}
 	}
 	l.active[x] = struct{}{}
 	l.done.Add(1)
 	return nil
 }
 
-func (l *exports) remove(x *export) {
+func (l *runningExports) remove(x *rdbExport) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.active, x)
@@ -90,14 +90,14 @@ func (l *exports) remove(x *export) {
 }
 
 // pin records the revision that an export is writing, or 0 once the file is written.
-func (l *exports) pin(x *export, rev uint64) {
+func (l *runningExports) pin(x *rdbExport, rev uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x.rev = rev
 }
 
 // oldestPinned returns the earliest revision that an export is writing, or 0 if there is none.
-func (l *exports) oldestPinned() (rev uint64) {
+func (l *runningExports) oldestPinned() (rev uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for x := range l.active {
@@ -109,7 +109,7 @@ func (l *exports) oldestPinned() (rev uint64) {
 }
 
 // stop cancels all exports and refuses new ones. wait returns when all are done.
-func (l *exports) stop() {
+func (l *runningExports) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopped = true
@@ -118,23 +118,23 @@ func (l *exports) stop() {
 	}
 }
 
-func (l *exports) wait() { l.done.Wait() }
+func (l *runningExports) wait() { l.done.Wait() }
 
 // exportFor writes all data to an unnamed file for a client: see clients.Node.
 func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) (io.ReadSeekCloser, resp.Value) {
-	x := &export{stop: make(chan struct{})}
+	x := &rdbExport{stop: make(chan struct{})}
 	if err := srv.exports.add(x); err != nil {
 		return nil, resp.Error("ERR " + err.Error())
 	}
 	defer context.AfterFunc(ctx, x.cancel)()
-	srv.log.Info("A client asks for a copy of all data", "client", to.ID, "addr", to.Remote)
-	srv.stats.Copies.Add(1)
+	srv.log.Info("A client asks for a copy of all data", "client", to.ClientID, "addr", to.RemoteAddr)
+	srv.stats.FullSyncs.Add(1)
 	file, err := x.create(srv, to, noKeys)
 	if err == nil {
 		return exportedFile{file, func() { srv.exports.remove(x) }}, resp.None
 	}
 	srv.exports.remove(x)
-	srv.log.Warn("no copy was made for SYNC", "client", to.ID, "err", err)
+	srv.log.Warn("no copy was made for SYNC", "client", to.ClientID, "err", err)
 	if errors.Is(err, errNoExportQuorum) {
 		return nil, commit.NoQuorum
 	}
@@ -144,25 +144,25 @@ func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) 
 // exportedFile is the file of an export, which counts as active until the file is closed.
 type exportedFile struct {
 	*os.File
-	release func()
+	endExport func()
 }
 
 func (f exportedFile) Close() error {
-	defer f.release()
+	defer f.endExport()
 	return f.File.Close()
 }
 
-func (x *export) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
-	srv.pool.OnHeavyWork(true)
-	defer srv.pool.OnHeavyWork(false)
-	if !to.Stale {
+func (x *rdbExport) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
+	srv.workerPool.OnHeavyWork(true)
+	defer srv.workerPool.OnHeavyWork(false)
+	if !to.AllowsStaleReads {
 		if err := x.awaitReadIndex(srv); err != nil {
 			return nil, err
 		}
 	}
 	defer srv.exports.pin(x, 0)
 	return retryExport(func(fields bool) (*os.File, error) {
-		return x.createOnce(srv, to.ID, keyspace.ExportOptions{FieldDeadlines: fields, NoKeys: noKeys})
+		return x.createOnce(srv, to.ClientID, keyspace.ExportOptions{WithFieldDeadlines: fields, OmitKeys: noKeys})
 	})
 }
 
@@ -183,7 +183,7 @@ func retryExport(attempt func(fields bool) (*os.File, error)) (*os.File, error) 
 }
 
 // awaitReadIndex returns when this node has applied everything that was committed before the call.
-func (x *export) awaitReadIndex(srv *Server) error {
+func (x *rdbExport) awaitReadIndex(srv *Server) error {
 	done := make(chan error, 1)
 	srv.replica.ReadIndex(func(err error) { done <- err })
 	select {
@@ -197,7 +197,7 @@ func (x *export) awaitReadIndex(srv *Server) error {
 	}
 }
 
-func (x *export) createOnce(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
+func (x *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
 	file, err := os.CreateTemp(srv.conf.String("dir"), exportPrefix)
 	if err != nil {
 		return nil, err
@@ -215,15 +215,15 @@ func (x *export) createOnce(srv *Server, client uint64, o keyspace.ExportOptions
 	if err := x.write(srv, to, o); err != nil {
 		return nil, err
 	}
-	srv.log.Info("A copy for SYNC is made", "client", client, "bytes", to.bytes, "took", time.Since(began))
+	srv.log.Info("A copy for SYNC is made", "client", client, "bytes", to.writtenBytes, "took", time.Since(began))
 	return file, nil
 }
 
 // write writes all data as of one revision to a file.
-func (x *export) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
+func (x *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	memory, _ := srv.memoryUsed()
-	now, used := time.Now().Unix(), memory.Total
-	o.Aux = func(rev uint64) []string {
+	now, used := time.Now().Unix(), memory.TotalBytes
+	o.AuxFields = func(rev uint64) []string {
 		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10),
 			"used-mem", strconv.FormatInt(used, 10),
 			"aof-base", "0", "redoubt-ver", srv.version, "redoubt-revision", strconv.FormatUint(rev, 10)}
@@ -243,18 +243,18 @@ func (x *export) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) 
 // before the disk space that the log needs is used up.
 type exportWriter struct {
 	*os.File
-	srv      *Server
-	bytes    int64
-	unsynced int // bytes written since the last sync
+	srv           *Server
+	writtenBytes  int64
+	unsyncedBytes int // bytes written since the last sync
 }
 
 func (f *exportWriter) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
-	f.bytes += int64(n)
-	if f.unsynced += n; err != nil || f.unsynced < exportSyncBytes {
+	f.writtenBytes += int64(n)
+	if f.unsyncedBytes += n; err != nil || f.unsyncedBytes < exportSyncBytes {
 		return n, err
 	}
-	f.unsynced = 0
+	f.unsyncedBytes = 0
 	free, err := diskspace.Free(f.srv.conf.String("dir"))
 	if err == nil && free < f.srv.conf.Bytes("free-space-reserve")+exportFreeBytesMin {
 		err = errExportSpace
@@ -265,13 +265,13 @@ func (f *exportWriter) Write(b []byte) (int, error) {
 // writeDump writes all data as of one revision to dbfilename in the data directory. The old file
 // stays until the new one is complete and on disk.
 func (srv *Server) writeDump() error {
-	x := &export{stop: make(chan struct{})}
+	x := &rdbExport{stop: make(chan struct{})}
 	if err := srv.exports.add(x); err != nil {
 		return err
 	}
 	defer srv.exports.remove(x)
-	srv.pool.OnHeavyWork(true)
-	defer srv.pool.OnHeavyWork(false)
+	srv.workerPool.OnHeavyWork(true)
+	defer srv.workerPool.OnHeavyWork(false)
 	began, dir := time.Now(), srv.conf.String("dir")
 	var bytes int64
 	file, err := retryExport(func(fields bool) (*os.File, error) {
@@ -280,10 +280,10 @@ func (srv *Server) writeDump() error {
 			return nil, err
 		}
 		to := &exportWriter{srv: srv, File: file}
-		if err := x.write(srv, to, keyspace.ExportOptions{FieldDeadlines: fields}); err != nil {
+		if err := x.write(srv, to, keyspace.ExportOptions{WithFieldDeadlines: fields}); err != nil {
 			return nil, errors.Join(err, file.Close(), os.Remove(file.Name()))
 		}
-		bytes = to.bytes
+		bytes = to.writtenBytes
 		return file, nil
 	})
 	if err != nil {

@@ -21,19 +21,20 @@ const removedGrace = 300 * time.Millisecond
 // newGroup returns this node's members.Group, with the server functions that it needs.
 func (srv *Server) newGroup(dir string) *members.Group {
 	return members.New(members.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Dir: dir, Run: srv.runID, Semantics: srv.newestSemantics, Memory: srv.memoryLimit,
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, DataDir: dir, RunID: srv.runID, NewestSemantics: srv.newestSemantics,
+		MemoryLimitBytes:    srv.memoryLimitBytes,
 		Submit:              func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
-		Await:               func(request ...[]byte) error { return srv.writer.Await(0, request...) },
-		Ready:               srv.logReplayed,
-		Loading:             srv.loading.Load,
-		User:                accounts.MembersUser,
-		Key:                 srv.users.MembersKey,
-		Listen:              srv.listenForMembers,
+		SubmitAndWait:       func(request ...[]byte) error { return srv.writer.Await(0, request...) },
+		IsLogReplayed:       srv.logReplayed,
+		IsStarting:          srv.startingUp.Load,
+		MemberUser:          accounts.MembersUser,
+		MemberPassword:      srv.users.MembersKey,
+		ListenForBootstrap:  srv.listenForMembers,
 		Authenticate:        srv.users.Admits,
 		LocalAlarms:         srv.localAlarms,
 		FeedCompactionLimit: srv.advertisedCompactionLimit,
-		OnRound: func() {
-			srv.writer.Guard.QuorumDiskFull.Store(!srv.group.QuorumHasDiskSpace())
+		OnHelloRound: func() {
+			srv.writer.GrowthGuard.QuorumDiskFull.Store(!srv.group.QuorumHasDiskSpace())
 			srv.notifySentinels()
 			srv.reviewUsers()
 		},
@@ -105,10 +106,10 @@ func (srv *Server) notifySentinels() {
 	}
 	address, members := "", map[string]bool{}
 	for _, m := range srv.group.Members() {
-		if m.Node == leader.ID {
-			address = m.Client
+		if m.NodeID == leader.ID {
+			address = m.ClientAddress
 		}
-		members[m.Client] = true
+		members[m.ClientAddress] = true
 	}
 	if address != "" {
 		srv.clients.Publish(srv.sentinels.Corrections(address, func(a string) bool { return members[a] }, srv.mono()))
@@ -125,14 +126,14 @@ func (srv *Server) exitWhenRemoved() {
 	}
 	srv.log.Error("This node was removed from its cluster and serves no more")
 	time.Sleep(removedGrace)
-	srv.fatal(words.OneLine(replica.ErrRemoved.Error()))
+	srv.onFatal(words.OneLine(replica.ErrRemoved.Error()))
 }
 
 // reviewUsers replicates this node's users if that was not possible at startup: see
 // accounts.Users.Review. It is called once a second.
 func (srv *Server) reviewUsers() {
-	if !srv.loading.Load() { // startup replicates the users itself
+	if !srv.startingUp.Load() { // startup replicates the users itself
 		membership := srv.replica.Membership()
-		srv.users.Review(srv.isLeader() && len(membership.Voters)+len(membership.Learners) > 1, srv.pool.Run)
+		srv.users.Review(srv.isLeader() && len(membership.Voters)+len(membership.Learners) > 1, srv.workerPool.Run)
 	}
 }

@@ -10,42 +10,43 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// alarmSource detects one kind of problem on this node. reason returns a sentence for the operator,
-// with the cause and what to do, or "" if there is no problem. It is called several times a second
-// from any goroutine, including event loops, so it must not block or take the store's lock.
-type alarmSource struct {
-	name          string // a row of health.Kinds
-	reason        func(*Server) string
-	duringStartup bool // reason may be called before Open has returned
+// alarmDetector detects one kind of problem on this node. reason returns a sentence for the
+// operator, with the cause and what to do, or "" if there is no problem. It is called several times
+// a second from any goroutine, including event loops, so it must not block or take the store's
+// lock.
+type alarmDetector struct {
+	alarmName         string // a row of health.Kinds
+	describeProblem   func(*Server) string
+	runsDuringStartup bool // reason may be called before Open has returned
 }
 
 // alarmSources lists the alarms that a node raises on its own, without an entry in the log.
-func alarmSources() []alarmSource {
-	return []alarmSource{
-		{name: health.PowerLoss, reason: (*Server).powerLossReason, duringStartup: true},
-		{name: health.Recovering, reason: (*Server).recoveringReason, duringStartup: true},
-		{name: health.FullDisk, reason: (*Server).fullDiskReason, duringStartup: true},
-		{name: health.LowDisk, reason: (*Server).lowDiskReason, duringStartup: true},
-		{name: health.NoMemory, reason: (*Server).noMemoryReason, duringStartup: true},
-		{name: health.Slots, reason: func(srv *Server) string { return srv.shards.DownReason() }},
-		{name: health.Removed, reason: func(srv *Server) string { return srv.shards.RemovedReason() }},
-		{name: health.StuckMove, reason: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
-		{name: health.ReplicaLink, reason: (*Server).replicaLinkReason},
-		{name: health.ReplicaLag, reason: (*Server).replicaLagReason},
-		{name: health.Backup, reason: (*Server).backupReason},
-		{name: health.TLSExpiry, reason: (*Server).tlsExpiryReason, duringStartup: true},
-		{name: health.TLSReload, reason: (*Server).tlsReloadReason, duringStartup: true},
+func alarmSources() []alarmDetector {
+	return []alarmDetector{
+		{alarmName: health.PowerLoss, describeProblem: (*Server).powerLossReason, runsDuringStartup: true},
+		{alarmName: health.Recovering, describeProblem: (*Server).recoveringReason, runsDuringStartup: true},
+		{alarmName: health.FullDisk, describeProblem: (*Server).fullDiskReason, runsDuringStartup: true},
+		{alarmName: health.LowDisk, describeProblem: (*Server).lowDiskReason, runsDuringStartup: true},
+		{alarmName: health.NoMemory, describeProblem: (*Server).noMemoryReason, runsDuringStartup: true},
+		{alarmName: health.Slots, describeProblem: func(srv *Server) string { return srv.shards.DownReason() }},
+		{alarmName: health.Removed, describeProblem: func(srv *Server) string { return srv.shards.RemovedReason() }},
+		{alarmName: health.StuckMove, describeProblem: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
+		{alarmName: health.ReplicaLink, describeProblem: (*Server).replicaLinkReason},
+		{alarmName: health.ReplicaLag, describeProblem: (*Server).replicaLagReason},
+		{alarmName: health.Backup, describeProblem: (*Server).backupReason},
+		{alarmName: health.TLSExpiry, describeProblem: (*Server).tlsExpiryReason, runsDuringStartup: true},
+		{alarmName: health.TLSReload, describeProblem: (*Server).tlsReloadReason, runsDuringStartup: true},
 	}
 }
 
 // localAlarms returns the alarms of alarmSources that are raised now.
 func (srv *Server) localAlarms() (list []alarm.Alarm) {
 	for _, source := range alarmSources() {
-		if !source.duringStartup && srv.loading.Load() {
+		if !source.runsDuringStartup && srv.startingUp.Load() {
 			continue
 		}
-		if reason := source.reason(srv); reason != "" {
-			list = append(list, alarm.Alarm{Name: source.name, Reason: reason})
+		if reason := source.describeProblem(srv); reason != "" {
+			list = append(list, alarm.Alarm{Name: source.alarmName, Reason: reason})
 		}
 	}
 	return list
@@ -54,27 +55,27 @@ func (srv *Server) localAlarms() (list []alarm.Alarm) {
 // groupAlarms returns the alarms of all members.
 func (srv *Server) groupAlarms() (list []health.Alarm) {
 	for _, a := range srv.group.Alarms() {
-		list = append(list, health.Alarm{Name: a.Name, Node: members.FormatID(a.Node), Member: a.Member, Reason: a.Reason})
+		list = append(list, health.Alarm{Name: a.Name, Node: members.FormatID(a.NodeID), Member: a.MemberAddress, Reason: a.Reason})
 	}
 	return list
 }
 
 func (srv *Server) powerLossReason() string {
-	if !srv.replica.Recovery().Stopped {
+	if !srv.replica.Recovery().GroupCannotElect {
 		return ""
 	}
 	return health.PowerLossAdvice
 }
 
 func (srv *Server) recoveringReason() string {
-	if r := srv.replica.Recovery(); !r.Recovering || r.Stopped {
+	if r := srv.replica.Recovery(); !r.Recovering || r.GroupCannotElect {
 		return ""
 	}
 	return "this member may have lost its last writes in a crash, and has not caught up with a leader yet"
 }
 
 func (srv *Server) fullDiskReason() string {
-	if !srv.writer.Guard.NoSpace.Load() {
+	if !srv.writer.GrowthGuard.DiskSpaceLow.Load() {
 		return ""
 	}
 	return "free disk space is below free-space-reserve: this member refuses writes that need more space, and exits when the disk " +
@@ -82,7 +83,7 @@ func (srv *Server) fullDiskReason() string {
 }
 
 func (srv *Server) lowDiskReason() string {
-	if !srv.disk.Low() || srv.writer.Guard.NoSpace.Load() {
+	if !srv.diskSpace.Low() || srv.writer.GrowthGuard.DiskSpaceLow.Load() {
 		return ""
 	}
 	return fmt.Sprintf("free disk space is below %d times free-space-reserve: writes that need more space will soon be refused; "+
@@ -90,7 +91,7 @@ func (srv *Server) lowDiskReason() string {
 }
 
 func (srv *Server) noMemoryReason() string {
-	if !srv.writer.Guard.NoMemory.Load() {
+	if !srv.writer.GrowthGuard.OverMaxMemory.Load() {
 		return ""
 	}
 	limit := "maxmemory"
@@ -107,12 +108,12 @@ const (
 )
 
 // replicaLink returns the state of the link to the replication source.
-func (srv *Server) replicaLink() health.Link {
+func (srv *Server) replicaLink() health.ReplicationLink {
 	if !srv.machine.IsReplica() {
-		return health.Link{}
+		return health.ReplicationLink{}
 	}
 	s := srv.importer.State(srv.isLeader())
-	return health.Link{Source: s.Address, State: s.Link, Lag: s.Lag}
+	return health.ReplicationLink{Source: s.Address, State: s.LinkState, Lag: s.Lag}
 }
 
 func (srv *Server) replicaLinkReason() string {
@@ -121,14 +122,15 @@ func (srv *Server) replicaLinkReason() string {
 	}
 	s := srv.importer.State(true)
 	switch {
-	case srv.importer.GaveUp(s.Run):
+	case srv.importer.GaveUp(s.LeaderRunNumber):
 		return fmt.Sprintf("replication from %s has stopped: %s; REPLICAOF retries it", s.Address, s.LastError)
-	case s.DownFor < linkDownMax:
+	case s.LinkDownFor < linkDownMax:
 		return ""
 	case s.LastError == "":
 		s.LastError = "it does not answer"
 	}
-	return fmt.Sprintf("no link to %s for %v, so the data here is out of date: %s", s.Address, s.DownFor.Round(time.Second), s.LastError)
+	return fmt.Sprintf("no link to %s for %v, so the data here is out of date: %s",
+		s.Address, s.LinkDownFor.Round(time.Second), s.LastError)
 }
 
 func (srv *Server) replicaLagReason() string {

@@ -18,23 +18,23 @@ import (
 
 func (srv *Server) groupLatency() diagnostics.GroupLatency {
 	leader := srv.replica.Leader()
-	group := diagnostics.GroupLatency{HasLeader: leader.Known, Disk: srv.replica.DiskTime()}
+	group := diagnostics.GroupLatency{HasLeader: leader.Known, DiskSaveMedian: srv.replica.DiskTime()}
 	for _, m := range srv.group.Members() {
-		if m.Node == srv.replica.ID() {
+		if m.NodeID == srv.replica.ID() {
 			continue
 		}
-		acks := srv.replica.AckTimes(m.Node)
+		acks := srv.replica.AckTimes(m.NodeID)
 		other := diagnostics.MemberLatency{
-			Name: cmp.Or(m.Client, members.FormatID(m.Node)), IsLeader: leader.Known && leader.ID == m.Node,
-			Ack: acks.Median, LongestAck: acks.Longest,
+			Name: cmp.Or(m.ClientAddress, members.FormatID(m.NodeID)), IsLeader: leader.Known && leader.ID == m.NodeID,
+			AckMedian: acks.Median, LongestAck: acks.Longest,
 		}
-		if m.Client != "" { // members without a client port cannot be asked
-			other.Silence = srv.group.Silence(m.Node)
+		if m.ClientAddress != "" { // members without a client port cannot be asked
+			other.SinceLastResponse = srv.group.Silence(m.NodeID)
 		}
-		if status, ok := srv.group.RecentStatus(m.Node); ok {
-			other.RoundTrip, other.Disk = status.RoundTrip(), time.Duration(status.DiskMicros)*time.Microsecond
+		if status, ok := srv.group.RecentStatus(m.NodeID); ok {
+			other.RoundTrip, other.DiskSaveMedian = status.RoundTrip(), time.Duration(status.DiskSaveMicros)*time.Microsecond
 		}
-		group.Others = append(group.Others, other)
+		group.OtherMembers = append(group.OtherMembers, other)
 	}
 	return group
 }
@@ -43,7 +43,7 @@ func (srv *Server) groupLatency() diagnostics.GroupLatency {
 func infoStageStats(srv *Server, w *infoWriter) {
 	wanted := srv.conf.View().List("latency-tracking-info-percentiles")
 	for stage := range diagnostics.StageCount {
-		d := srv.stats.Stages.Total(stage)
+		d := srv.stats.StageLatencies.Total(stage)
 		text := fmt.Sprintf("count=%d,usec=%.0f", d.Count(), d.Sum()*1e6)
 		for _, word := range wanted {
 			if p, err := strconv.ParseFloat(word, 64); err == nil {
@@ -57,7 +57,7 @@ func infoStageStats(srv *Server, w *infoWriter) {
 // collectStages sends a histogram for each stage but fsync, which has redoubt_fsync_seconds.
 func (srv *Server) collectStages(to chan<- prometheus.Metric) {
 	for _, h := range []struct {
-		stage      diagnostics.Stage
+		stage      diagnostics.LatencyStage
 		name, help string
 	}{
 		{diagnostics.StageWrite, "redoubt_write_seconds", "Time from parsing a client's write to sending its reply."},
@@ -66,7 +66,7 @@ func (srv *Server) collectStages(to chan<- prometheus.Metric) {
 		{diagnostics.StageApply, "redoubt_write_apply_seconds", "Time to apply a write's whole batch."},
 		{diagnostics.StageReadWait, "redoubt_read_wait_seconds", "Time from parsing a client's read until it may run."},
 	} {
-		d := srv.stats.Stages.Total(h.stage)
+		d := srv.stats.StageLatencies.Total(h.stage)
 		to <- prometheus.MustNewConstHistogram(prometheus.NewDesc(h.name, h.help, nil, nil), d.Count(), d.Sum(), d.Buckets())
 	}
 }

@@ -17,8 +17,8 @@ type Traffic struct {
 // Traffic returns the counts. Any goroutine may call it.
 func (srv *Server) Traffic() Traffic {
 	return Traffic{
-		Answered: srv.stats.Commands.Load(), Reads: srv.stats.Reads.Load(),
-		Messages: srv.replica.Messages(), Applied: int64(srv.machine.Stats().Requests),
+		Answered: srv.stats.TotalCommands.Load(), Reads: srv.stats.SocketReads.Load(),
+		Messages: srv.replica.Messages(), Applied: int64(srv.machine.Stats().ExecutedRequests),
 	}
 }
 
@@ -27,26 +27,28 @@ func (srv *Server) Traffic() Traffic {
 func (srv *Server) sampleLoad() {
 	st := &srv.stats
 	from, to := srv.replica.Bytes()
-	srv.rates.Record(diagnostics.Traffic{
-		At: srv.mono(), Commands: st.Commands.Load(), Input: st.InputBytes.Load(), Output: st.OutputBytes.Load(), FromMembers: from,
-		ToMembers: to,
+	srv.trafficRates.Record(diagnostics.Traffic{
+		AtNanos: srv.mono(), Commands: st.TotalCommands.Load(), InputBytes: st.InputBytes.Load(), OutputBytes: st.OutputBytes.Load(),
+		BytesFromMembers: from,
+		BytesToMembers:   to,
 	})
 	if srv.loadHistory.Due() {
 		counts := srv.writer.Batcher.Counts()
-		srv.loadHistory.Record(diagnostics.Load{
-			Commands: st.Commands.Load(), Batches: counts.Batches, Commit: counts.Commit, Memory: srv.memoryReport().used,
-			Disk: int64(srv.diskUsed()),
-		}, srv.clock.Wall())
+		srv.loadHistory.Record(diagnostics.LoadReading{
+			CommandCount: st.TotalCommands.Load(), BatchCount: counts.AppliedBatches, CommitLatency: counts.CommitLatency,
+			MemoryBytes: srv.memoryReport().usedBytes,
+			DiskBytes:   int64(srv.diskUsed()),
+		}, srv.clock.WallClock())
 	}
 }
 
 // resetStats implements CONFIG RESETSTAT.
 func (srv *Server) resetStats() {
 	srv.stats.Reset()
-	srv.stats.Stages.Reset(srv.clock.Up())
-	srv.stats.ExpiredBefore.Store(srv.expiredKeys())
-	srv.stats.EvictedBefore.Store(srv.evictedKeys())
-	srv.stats.DroppedBefore.Store(srv.droppedCollections())
+	srv.stats.StageLatencies.Reset(srv.clock.Up())
+	srv.stats.ExpiredKeysAtReset.Store(srv.expiredKeys())
+	srv.stats.EvictedKeysAtReset.Store(srv.evictedKeys())
+	srv.stats.DeletedCollsAtReset.Store(srv.droppedCollections())
 	srv.machine.Lookups.Reset()
 }
 
@@ -56,7 +58,7 @@ func (srv *Server) expiredKeys() uint64 {
 	if !srv.machine.RLock() {
 		return 0
 	}
-	return srv.machine.Space().Expired
+	return srv.machine.Space().ExpiredKeyCount
 }
 
 // evictedKeys returns how many keys were evicted since the process started.
@@ -65,7 +67,7 @@ func (srv *Server) evictedKeys() uint64 {
 	if !srv.machine.RLock() {
 		return 0
 	}
-	return srv.machine.Space().Evicted
+	return srv.machine.Space().EvictedKeyCount
 }
 
 // droppedCollections returns how many collections were deleted since the process started.
@@ -74,7 +76,7 @@ func (srv *Server) droppedCollections() uint64 {
 	if !srv.machine.RLock() {
 		return 0
 	}
-	return srv.machine.Space().DroppedCollections
+	return srv.machine.Space().DeletedCollections
 }
 
 // sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. Loading a

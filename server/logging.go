@@ -11,8 +11,8 @@ import (
 
 // pebbleLogger passes Pebble's messages to the server's log. Routine messages get the level debug.
 type pebbleLogger struct {
-	log   *slog.Logger
-	fatal func(reason string)
+	log     *slog.Logger
+	onFatal func(reason string)
 }
 
 func (l pebbleLogger) Infof(format string, args ...any)  { l.log.Debug(fmt.Sprintf(format, args...)) }
@@ -23,7 +23,7 @@ func (l pebbleLogger) Errorf(format string, args ...any) { l.log.Error(fmt.Sprin
 func (l pebbleLogger) Fatalf(format string, args ...any) {
 	reason, _, _ := strings.Cut(fmt.Sprintf(format, args...), "\n")
 	reason = "the store failed: " + reason + "; check the disk, and restore the data directory from a backup if it is damaged"
-	l.fatal(reason)
+	l.onFatal(reason)
 	panic(reason)
 }
 
@@ -38,27 +38,27 @@ func (srv *Server) logScriptMessage(level int, text string) {
 // store.
 const writeErrorLogInterval = time.Second
 
-// writeErrors limits how often failed writes of the store are retried and logged. Pebble itself
-// retries at once, thousands of times a second, and each error contains a page of stack trace. If
-// all were logged, a full disk would cause gigabytes of log within an hour.
-type writeErrors struct {
+// writeErrorThrottle limits how often failed writes of the store are retried and logged. Pebble
+// itself retries at once, thousands of times a second, and each error contains a page of stack
+// trace. If all were logged, a full disk would cause gigabytes of log within an hour.
+type writeErrorThrottle struct {
 	log *slog.Logger
 
-	mu       sync.Mutex
-	loggedAt time.Time // when an error was last logged
-	lastAt   time.Time // when the last error occurred
-	unlogged int       // errors since loggedAt
+	mu            sync.Mutex
+	lastLoggedAt  time.Time // when an error was last logged
+	lastErrorAt   time.Time // when the last error occurred
+	unloggedCount int       // errors since lastLoggedAt
 }
 
-func (t *writeErrors) report(err error) {
+func (t *writeErrorThrottle) report(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unlogged++
-	t.lastAt = time.Now()
-	if now := t.lastAt; now.Sub(t.loggedAt) >= writeErrorLogInterval {
+	t.unloggedCount++
+	t.lastErrorAt = time.Now()
+	if now := t.lastErrorAt; now.Sub(t.lastLoggedAt) >= writeErrorLogInterval {
 		text, _, _ := strings.Cut(err.Error(), "\n")
-		t.log.Error("the store could not write; it tries again", "err", text, "times", t.unlogged)
-		t.loggedAt, t.unlogged = now, 0
+		t.log.Error("the store could not write; it tries again", "err", text, "times", t.unloggedCount)
+		t.lastLoggedAt, t.unloggedCount = now, 0
 	}
 }
 
@@ -68,9 +68,9 @@ const retryPause = 100 * time.Millisecond
 
 // backOff blocks for retryPause if a write failed just before. Pebble's goroutines call it before
 // they write a table.
-func (t *writeErrors) backOff() {
+func (t *writeErrorThrottle) backOff() {
 	t.mu.Lock()
-	failed := time.Since(t.lastAt) < retryPause
+	failed := time.Since(t.lastErrorAt) < retryPause
 	t.mu.Unlock()
 	if failed {
 		time.Sleep(retryPause)
@@ -79,8 +79,8 @@ func (t *writeErrors) backOff() {
 
 // ongoing reports whether the store's writes still fail. Pebble retries a failed write soon, so
 // they have recovered if there was no error for writeErrorLogInterval.
-func (t *writeErrors) ongoing() bool {
+func (t *writeErrorThrottle) ongoing() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return time.Since(t.lastAt) < writeErrorLogInterval
+	return time.Since(t.lastErrorAt) < writeErrorLogInterval
 }

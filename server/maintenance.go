@@ -33,36 +33,36 @@ const (
 // maintenance runs the node's background tasks. The leader expires and evicts keys and compacts
 // history for the whole group. Each node looks after its own memory, disk space and idle clients.
 type maintenance struct {
-	srv                  *Server
-	stopping             chan struct{}
-	wakeup               chan struct{}   // requests a step now, since the last one may have left more to do
-	housekeepingRequests chan struct{}   // requests a round of housekeeping now
-	defragRequests       chan chan error // from freeDiskNow; each is a buffered channel for the result
-	done                 sync.WaitGroup
-	takeoverTerm         atomic.Uint64    // the last term in which this node was the leader and completed Group.TakeOver
-	takeoverRunning      atomic.Bool      // Group.TakeOver is running on another goroutine
-	activeExpire         atomic.Bool      // DEBUG SET-ACTIVE-EXPIRE
-	pendingProposals     atomic.Int32     // proposed requests whose outcome is not known yet
-	lastChanges          atomic.Int64     // Writer.Changes when wakeAfterPause was last called
-	revisionSamples      []revisionSample // oldest first
-	idleDetector         memory.IdleDetector
-	memoryDefrag         memoryDefrag
+	srv                   *Server
+	stopping              chan struct{}
+	wakeup                chan struct{}   // requests a step now, since the last one may have left more to do
+	housekeepingRequests  chan struct{}   // requests a round of housekeeping now
+	defragRequests        chan chan error // from freeDiskNow; each is a buffered channel for the result
+	done                  sync.WaitGroup
+	completedTakeoverTerm atomic.Uint64    // the last term in which this node was the leader and completed Group.TakeOver
+	takeoverRunning       atomic.Bool      // Group.TakeOver is running on another goroutine
+	activeExpireOn        atomic.Bool      // DEBUG SET-ACTIVE-EXPIRE
+	pendingProposals      atomic.Int32     // proposed requests whose outcome is not known yet
+	changeCountAtWake     atomic.Int64     // Writer.Changes when wakeAfterPause was last called
+	revisionSamples       []revisionSample // oldest first
+	idleDetector          memory.IdleDetector
+	memoryDefrag          memoryDefragState
 	// memory or disk space is being returned to the system. Only one of them runs at a time, since
 	// both flush the store
-	releasing atomic.Bool
+	releasingMemoryOrDisk atomic.Bool
 
-	lastReclaimed reclaimState // the state of the store when reclaim last began
-	nextReclaimAt atomic.Int64 // monotonic nanoseconds; reclaim may begin again from then on
+	stateAtLastReclaim diskReclaimState // the state of the store when reclaim last began
+	nextReclaimNanos   atomic.Int64     // monotonic nanoseconds; reclaim may begin again from then on
 }
 
 type revisionSample struct {
-	at  int64 // monotonic nanoseconds
-	rev uint64
+	atNanos int64 // monotonic nanoseconds
+	rev     uint64
 }
 
 func startMaintenance(srv *Server) *maintenance {
 	c := &maintenance{srv: srv, stopping: make(chan struct{}), wakeup: make(chan struct{}, 1), housekeepingRequests: make(chan struct{})}
-	c.activeExpire.Store(true)
+	c.activeExpireOn.Store(true)
 	c.defragRequests = make(chan chan error)
 	c.done.Go(c.serveDefrags)
 	c.done.Add(3)
@@ -107,7 +107,7 @@ func (c *maintenance) step() {
 	c.srv.group.SampleReads()
 	c.srv.pinHistory()
 	l := c.srv.replica.Leader()
-	leads := l.Known && l.Self && c.ensureTakeover(l)
+	leads := l.Known && l.IsSelf && c.ensureTakeover(l)
 	c.srv.importer.Tick(leads, c.done.Go, c.stopping)
 	if !leads {
 		c.srv.writer.CountGarbage() // the writer needs the result, on every node that takes writes
@@ -118,7 +118,7 @@ func (c *maintenance) step() {
 	}
 	// no key may change during CLIENT PAUSE; in a replica group, the source expires and evicts keys
 	keysFrozen := c.srv.clients.Paused() || c.srv.machine.IsReplica()
-	if c.activeExpire.Load() && !keysFrozen && c.expire() {
+	if c.activeExpireOn.Load() && !keysFrozen && c.expire() {
 		return
 	}
 	if !keysFrozen && !c.anyLocked() && c.evict() {
@@ -135,14 +135,14 @@ func (c *maintenance) step() {
 // ensureTakeover reports whether this leader has completed Group.TakeOver for its term. If not, it
 // starts that on another goroutine. Only step calls it.
 func (c *maintenance) ensureTakeover(l replica.Leader) bool {
-	if c.takeoverTerm.Load() == l.Term {
+	if c.completedTakeoverTerm.Load() == l.Term {
 		return true
 	}
 	if c.takeoverRunning.CompareAndSwap(false, true) {
 		c.done.Go(func() {
 			defer c.takeoverRunning.Store(false)
 			if c.srv.group.TakeOver() {
-				c.takeoverTerm.Store(l.Term)
+				c.completedTakeoverTerm.Store(l.Term)
 				c.wake()
 			}
 		})
@@ -175,7 +175,7 @@ func (c *maintenance) wake() {
 func (c *maintenance) wakeAfterPause() {
 	changed := c.srv.writer.Changes()
 	pause := compactPause
-	if changed == c.lastChanges.Swap(changed) {
+	if changed == c.changeCountAtWake.Swap(changed) {
 		pause = compactPauseIdle
 	}
 	time.AfterFunc(pause, c.wake)
@@ -252,9 +252,9 @@ func (c *maintenance) housekeeping() {
 	srv.group.SlewClock(housekeepingInterval)
 	srv.sampleLoad()
 	srv.checkDir()
-	srv.disk.Check()
+	srv.diskSpace.Check()
 	c.checkQuota()
-	srv.disk.MaintainBallast()
+	srv.diskSpace.MaintainBallast()
 	srv.group.SyncDirectives()
 	if giveWay := srv.group.CheckSlowDisk(); giveWay != nil {
 		c.done.Go(giveWay)

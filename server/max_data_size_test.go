@@ -28,7 +28,7 @@ func TestDataLargerThanMemory(t *testing.T) {
 		writeFlood(t, n.addr(), valueLen, size*5/4+round)
 		talk.Until(t, "memory within maxmemory", func() bool {
 			_, data := n.memoryUsed()
-			return data.Used <= memory
+			return data.UsedBytes <= memory
 		})
 		if got := infoNumber(t, n.do(t, "INFO memory").Text, "\ndata_size"); got < size*9/10 || got > size*102/100 {
 			t.Errorf("round %d: the data have %d bytes, want about %d", round, got, size)
@@ -126,7 +126,7 @@ func TestPipelinedReadsOfColdValues(t *testing.T) {
 	info.Want("CONFIG SET maxmemory 1", "OK") // nothing stays in memory
 	talk.Until(t, "the values are offloaded", func() bool {
 		_, data := n.memoryUsed()
-		return data.Offloadable == 0 && data.Cold > size/4
+		return data.OffloadableBytes == 0 && data.ColdBytes > size/4
 	})
 	for i, got := range run() {
 		if got != want[i] {

@@ -40,25 +40,27 @@ func (srv *Server) enforceMaxMemory() {
 	srv.machine.SetCacheBytes(srv.cacheBytes())
 	refuses := !srv.writer.Evicts() && (limit > 0 || sizeMax > 0)
 	if !offloads {
-		srv.machine.SetResidentLimit(sm.ResidentLimit{Bytes: limit})
+		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: limit})
 	}
 	if !offloads && !refuses {
-		srv.writer.Guard.NoMemory.Store(false)
+		srv.writer.GrowthGuard.OverMaxMemory.Store(false)
 		return
 	}
 	memory, data := srv.memoryUsed()
 	if offloads {
-		resident := limit - min(memory.Total-data.Used, limit/2) // the rest is the engine and fragmentation
-		srv.machine.SetResidentLimit(sm.ResidentLimit{Bytes: max(1, resident), Offload: true})
-		if target := min(data.Used-resident, offloadBytesMax); target > 0 && data.Offloadable > 0 {
+		resident := limit - min(memory.TotalBytes-data.UsedBytes, limit/2) // the rest is the engine and fragmentation
+		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: max(1, resident), OffloadsValues: true})
+		if target := min(data.UsedBytes-resident, offloadBytesMax); target > 0 && data.OffloadableBytes > 0 {
 			if freed := srv.offload(target); freed < target && freed >= offloadRepeatBytesMin && srv.maintenance != nil {
 				srv.maintenance.wake()
 			}
 			memory, data = srv.memoryUsed()
 		}
 	}
-	required := memory.Records + memory.Elements - memory.Offloadable + memory.Tree + memory.Table + baseMemory
-	srv.writer.Guard.NoMemory.Store(refuses && (limit > 0 && required > limit || sizeMax > 0 && data.Size()-data.History > sizeMax))
+	required := memory.KeyRecordBytes + memory.ElementBytes - memory.OffloadableBytes + memory.OrderedIndexBytes + memory.HashIndexBytes +
+		baseMemory
+	srv.writer.GrowthGuard.OverMaxMemory.Store(refuses && (limit > 0 && required > limit ||
+		sizeMax > 0 && data.Size()-data.HistoryBytes > sizeMax))
 }
 
 // memoryUsed returns the memory that the store takes.
@@ -130,38 +132,38 @@ const (
 	defragFutileFactor = 20
 )
 
-// memoryDefrag is the state of defragmentMemory.
-type memoryDefrag struct {
-	nextAt  int64 // monotonic nanoseconds
-	beganAt int64
-	before  int64 // the fragmentation at beganAt
+// memoryDefragState is the state of defragmentMemory.
+type memoryDefragState struct {
+	nextPassNanos        int64 // monotonic nanoseconds
+	passStartNanos       int64
+	fragmentationAtStart int64 // the fragmentation at passStartNanos
 }
 
 // defragmentMemory does a slice of mvcc.Store.Defragment if that is due. Only step calls it.
 func (c *maintenance) defragmentMemory() {
 	srv, d := c.srv, &c.memoryDefrag
 	limit, now := srv.conf.Bytes("maxmemory"), srv.mono()
-	if now < d.nextAt || limit == 0 && !srv.defragRunning.Load() {
+	if now < d.nextPassNanos || limit == 0 && !srv.defragRunning.Load() {
 		return
 	}
 	threshold := max(limit/fragmentationDivisor, fragmentationMin)
 	if !srv.defragRunning.Load() {
-		d.beganAt, d.before, d.nextAt = now, srv.fragmentation(), now+int64(defragPassPause)
-		if d.before < threshold || !srv.machine.BeginDefragment(threshold/2) {
+		d.passStartNanos, d.fragmentationAtStart, d.nextPassNanos = now, srv.fragmentation(), now+int64(defragPassPause)
+		if d.fragmentationAtStart < threshold || !srv.machine.BeginDefragment(threshold/2) {
 			return
 		}
 		srv.defragRunning.Store(true)
 	}
 	for !srv.machine.Defragment(defragStepsPerLock) {
 		if srv.mono()-now > int64(defragSliceTime) {
-			d.nextAt = srv.mono() + int64(defragSlicePause)
+			d.nextPassNanos = srv.mono() + int64(defragSlicePause)
 			return
 		}
 	}
 	srv.defragRunning.Store(false)
 	now = srv.mono()
-	if d.nextAt = now + int64(defragPassPause); d.before-srv.fragmentation() < threshold/4 {
-		d.nextAt += defragFutileFactor * (now - d.beganAt)
+	if d.nextPassNanos = now + int64(defragPassPause); d.fragmentationAtStart-srv.fragmentation() < threshold/4 {
+		d.nextPassNanos += defragFutileFactor * (now - d.passStartNanos)
 	}
 }
 

@@ -11,15 +11,15 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// collector collects the metrics for each request of /metrics. It reads counters that the server
-// keeps anyway, so metrics cost commands nothing.
-type collector struct{ srv *Server }
+// metricsCollector collects the metrics for each request of /metrics. It reads counters that the
+// server keeps anyway, so metrics cost commands nothing.
+type metricsCollector struct{ srv *Server }
 
-// metric declares one metric. value is called for each request of /metrics.
-type metric struct {
+// metricSpec declares one metric. value is called for each request of /metrics.
+type metricSpec struct {
 	name, help string
 	kind       prometheus.ValueType
-	value      func(srv *Server) float64
+	readValue  func(srv *Server) float64
 }
 
 const (
@@ -28,8 +28,8 @@ const (
 )
 
 // nodeMetrics returns the metrics without labels whose values are read one by one.
-func nodeMetrics() []metric {
-	return []metric{
+func nodeMetrics() []metricSpec {
+	return []metricSpec{
 		{"redoubt_up_seconds", "Time since the process started.", gauge, func(srv *Server) float64 { return srv.clock.Up().Seconds() }},
 		{"redoubt_ready", "1 if this node has started and knows a leader; /readyz asks a quorum as well.", gauge, func(
 			srv *Server,
@@ -37,10 +37,10 @@ func nodeMetrics() []metric {
 			return float64(boolNumber(srv.notReadyReason() == ""))
 		}},
 		{"redoubt_connections", "Client connections that are open.", gauge, func(srv *Server) float64 {
-			return float64(srv.clients.Count().Connected)
+			return float64(srv.clients.Count().ConnectedClients)
 		}},
 		{"redoubt_connections_total", "Client connections accepted.", counter, func(srv *Server) float64 {
-			return float64(srv.stats.Connections.Load())
+			return float64(srv.stats.TotalConnections.Load())
 		}},
 		{"redoubt_connections_rejected_total", "Client connections refused, as there were too many.", counter, func(srv *Server) float64 {
 			return float64(srv.stats.RejectedConnections.Load())
@@ -48,7 +48,7 @@ func nodeMetrics() []metric {
 		{"redoubt_connections_evicted_total", "Client connections closed, as all together took more memory than maxmemory-clients.",
 			counter, func(srv *Server) float64 { return float64(srv.stats.EvictedClients.Load()) }},
 		{"redoubt_clients_blocked", "Clients that wait in a blocking command.", gauge, func(srv *Server) float64 {
-			return float64(srv.clients.Count().Blocked)
+			return float64(srv.clients.Count().BlockedClients)
 		}},
 		{"redoubt_input_bytes_total", "Bytes read from clients.", counter, func(srv *Server) float64 {
 			return float64(srv.stats.InputBytes.Load())
@@ -66,52 +66,54 @@ func nodeMetrics() []metric {
 			return float64(srv.evictedKeys())
 		}},
 		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 {
-			return float64(srv.clients.Count().Channels)
+			return float64(srv.clients.Count().PubSubChannels)
 		}},
 		{"redoubt_pubsub_patterns", "Patterns with subscribers on this node.", gauge, func(srv *Server) float64 {
-			return float64(srv.clients.Count().Patterns)
+			return float64(srv.clients.Count().PubSubPatterns)
 		}},
-		{"redoubt_slowlog_length", "Entries of the slow log.", gauge, func(srv *Server) float64 { return float64(srv.stats.Slow.Len()) }},
+		{"redoubt_slowlog_length", "Entries of the slow log.", gauge, func(srv *Server) float64 {
+			return float64(srv.stats.SlowLog.Len())
+		}},
 		{"redoubt_batches_applied_total", "Batches applied, of all nodes.", counter, func(srv *Server) float64 {
-			return float64(srv.machine.Stats().Batches)
+			return float64(srv.machine.Stats().ExecutedBatches)
 		}},
 		{"redoubt_requests_applied_total", "Requests applied, of all nodes.", counter, func(srv *Server) float64 {
-			return float64(srv.machine.Stats().Requests)
+			return float64(srv.machine.Stats().ExecutedRequests)
 		}},
 		{"redoubt_log_bytes_applied_total", "Bytes of log entries applied.", counter, func(srv *Server) float64 {
-			return float64(srv.machine.Stats().Bytes)
+			return float64(srv.machine.Stats().AppliedBytes)
 		}},
 		{"redoubt_handler_panics_total", "Commands rolled back since their code broke.", counter, func(srv *Server) float64 {
-			return float64(srv.machine.Stats().Panics)
+			return float64(srv.machine.Stats().HandlerPanics)
 		}},
 		{"redoubt_log_time_lag_seconds", "How far applied log time is behind this node's estimate.", gauge, func(srv *Server) float64 {
 			return float64(srv.clock.Estimate()-srv.machine.LogTime()) / 1000
 		}},
 		{"redoubt_alarm_nospace", "1 while growing writes are refused for want of disk space.", gauge, func(srv *Server) float64 {
-			return float64(boolNumber(srv.writer.Guard.NoSpace.Load() || srv.writer.Guard.OverQuota.Load() ||
-				srv.writer.Guard.QuorumDiskFull.Load()))
+			return float64(boolNumber(srv.writer.GrowthGuard.DiskSpaceLow.Load() || srv.writer.GrowthGuard.OverQuota.Load() ||
+				srv.writer.GrowthGuard.QuorumDiskFull.Load()))
 		}},
 		{"redoubt_alarms", "Alarms that are raised, as RAFT ALARM LIST shows them.", gauge, func(srv *Server) float64 {
 			return float64(len(srv.group.Alarms()))
 		}},
 		{"redoubt_alarm_nomemory", "1 while growing writes are refused for want of memory.", gauge, func(srv *Server) float64 {
-			return float64(boolNumber(srv.writer.Guard.NoMemory.Load()))
+			return float64(boolNumber(srv.writer.GrowthGuard.OverMaxMemory.Load()))
 		}},
 	}
 }
 
 // Describe sends nothing, since the metrics depend on which commands were called. The registry then
 // checks them when they are collected.
-func (collector) Describe(chan<- *prometheus.Desc) {}
+func (metricsCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends all metrics. It is called for each request of /metrics.
-func (c collector) Collect(to chan<- prometheus.Metric) {
+func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 	srv := c.srv
 	emit := func(name, help string, kind prometheus.ValueType, v float64) {
 		to <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, nil), kind, v)
 	}
 	for _, m := range nodeMetrics() {
-		emit(m.name, m.help, m.kind, m.value(srv))
+		emit(m.name, m.help, m.kind, m.readValue(srv))
 	}
 	srv.collectHealth(to)
 	srv.collectGroup(to)
@@ -132,13 +134,13 @@ func (srv *Server) collectGroup(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(build, gauge, 1, srv.version, runtime.Version())
 	syncs := srv.replica.SyncTimes()
 	fsync := prometheus.NewDesc("redoubt_fsync_seconds", "Time to have a record of the Raft log on the disk.", nil, nil)
-	to <- prometheus.MustNewConstHistogram(fsync, syncs.Count, syncs.Sum.Seconds(), syncs.Within)
+	to <- prometheus.MustNewConstHistogram(fsync, syncs.Count, syncs.Sum.Seconds(), syncs.CumulativeBuckets)
 	trip := prometheus.NewDesc("redoubt_member_round_trip_seconds",
 		"The shortest round trip to another member of late, by its client address.", []string{"member"}, nil)
 	for _, m := range srv.group.Members() {
-		if h, ok := srv.group.RecentStatus(m.Node); ok && h.RoundTrip() > 0 {
+		if h, ok := srv.group.RecentStatus(m.NodeID); ok && h.RoundTrip() > 0 {
 			to <- prometheus.MustNewConstMetric(trip, gauge, h.RoundTrip().Seconds(),
-				strings.ToValidUTF8(cmp.Or(m.Client, members.FormatID(m.Node)), "_"))
+				strings.ToValidUTF8(cmp.Or(m.ClientAddress, members.FormatID(m.NodeID)), "_"))
 		}
 	}
 }
@@ -149,10 +151,10 @@ func (srv *Server) collectRaft(emit emitMetric) {
 	r := srv.replica.Info()
 	emit("redoubt_raft_term", "Raft's term.", gauge, float64(r.Term))
 	emit("redoubt_raft_has_leader", "1 if this node knows a leader.", gauge, float64(boolNumber(r.Leader.Known)))
-	emit("redoubt_raft_is_leader", "1 if this node leads.", gauge, float64(boolNumber(r.Leader.Known && r.Leader.Self)))
+	emit("redoubt_raft_is_leader", "1 if this node leads.", gauge, float64(boolNumber(r.Leader.Known && r.Leader.IsSelf)))
 	emit("redoubt_raft_members", "Members of the group.", gauge, float64(len(r.Members)))
-	emit("redoubt_raft_applied_index", "Index of the last entry applied.", gauge, float64(r.Applied))
-	emit("redoubt_raft_log_entries", "Entries that the log holds.", gauge, float64(r.LogLast-r.LogFirst+1))
+	emit("redoubt_raft_applied_index", "Index of the last entry applied.", gauge, float64(r.AppliedIndex))
+	emit("redoubt_raft_log_entries", "Entries that the log holds.", gauge, float64(r.LastLogIndex-r.FirstLogIndex+1))
 	emit("redoubt_leader_changes_total", "Times that this node has seen another member begin to lead.", counter,
 		float64(srv.replica.LeaderChanges()))
 	if free, err := diskspace.Free(srv.conf.String("dir")); err == nil {
@@ -161,23 +163,23 @@ func (srv *Server) collectRaft(emit emitMetric) {
 	counts := srv.writer.Batcher.Counts()
 	requests, bytes := srv.writer.Batcher.Backlog()
 	emit("redoubt_commit_seconds", "Moving average of the time from proposal to applied, an fsync and a trip to a quorum among it.", gauge,
-		counts.Commit.Seconds())
-	emit("redoubt_batches_proposed_again_total", "Proposals of batches proposed before.", counter, float64(counts.Retries))
-	emit("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.Abandoned))
+		counts.CommitLatency.Seconds())
+	emit("redoubt_batches_proposed_again_total", "Proposals of batches proposed before.", counter, float64(counts.RetriedProposals))
+	emit("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.AbandonedBatches))
 	emit("redoubt_backlog_requests", "Requests that wait for a batch or are in one under way.", gauge, float64(requests))
 	emit("redoubt_backlog_bytes", "Bytes of those.", gauge, float64(bytes))
 }
 
 func (srv *Server) collectData(emit emitMetric) {
 	memory := srv.memoryReport()
-	emit("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.used))
-	emit("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.rss))
+	emit("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.usedBytes))
+	emit("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.rssBytes))
 	emit("redoubt_memory_max_bytes", "The directive maxmemory; 0 is no limit.", gauge, float64(srv.conf.Bytes("maxmemory")))
 	emit("redoubt_data_size_bytes", "Size of the data with the values that are on disk only, data_size of INFO.", gauge,
-		float64(memory.data.Size()-memory.data.History))
-	emit("redoubt_data_cold_bytes", "Size of the values that are on disk only.", gauge, float64(memory.data.Cold))
+		float64(memory.data.Size()-memory.data.HistoryBytes))
+	emit("redoubt_data_cold_bytes", "Size of the values that are on disk only.", gauge, float64(memory.data.ColdBytes))
 	emit("redoubt_data_max_bytes", "The directive max-data-size; 0 is no limit.", gauge, float64(srv.conf.Bytes("max-data-size")))
-	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keys))
+	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keyCount))
 	defer srv.machine.RUnlock()
 	if !srv.machine.RLock() {
 		return
@@ -186,8 +188,8 @@ func (srv *Server) collectData(emit emitMetric) {
 	history := store.History()
 	emit("redoubt_revision", "The current main revision.", gauge, float64(store.Revision()))
 	emit("redoubt_revision_compacted", "The compacted revision.", gauge, float64(store.Compacted()))
-	emit("redoubt_history_versions", "Superseded versions kept.", gauge, float64(history.Versions))
-	emit("redoubt_history_bytes", "About what they take on disk.", gauge, float64(history.Bytes))
+	emit("redoubt_history_versions", "Superseded versions kept.", gauge, float64(history.VersionCount))
+	emit("redoubt_history_bytes", "About what they take on disk.", gauge, float64(history.DiskBytes))
 	emit("redoubt_disk_bytes", "Disk space that the state takes.", gauge, float64(store.DiskUsed()))
 }
 
@@ -201,17 +203,17 @@ func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 	rejected := prometheus.NewDesc("redoubt_commands_rejected_total", "Commands refused before they were run.", labels, nil)
 	latency := prometheus.NewDesc("redoubt_command_latency_seconds", "Run time, while latency-tracking is on.", labels, nil)
 	for _, st := range srv.stats.ByCommand {
-		n, failures, rejections := st.Calls.Load(), st.Failed.Load(), st.Rejected.Load()
+		n, failures, rejections := st.Calls.Load(), st.FailedCalls.Load(), st.RejectedCalls.Load()
 		if n+failures+rejections == 0 {
 			continue
 		}
 		name := strings.ToValidUTF8(st.Name, "_")
 		to <- prometheus.MustNewConstMetric(calls, counter, float64(n), name)
-		to <- prometheus.MustNewConstMetric(seconds, counter, float64(st.Nanos.Load())/1e9, name)
+		to <- prometheus.MustNewConstMetric(seconds, counter, float64(st.TotalNanos.Load())/1e9, name)
 		to <- prometheus.MustNewConstMetric(failed, counter, float64(failures), name)
 		to <- prometheus.MustNewConstMetric(rejected, counter, float64(rejections), name)
 		if d, ok := st.Latency.Read(); ok {
-			to <- prometheus.MustNewConstHistogram(latency, d.Total, float64(d.Nanos)/1e9, d.Bounds(), name)
+			to <- prometheus.MustNewConstHistogram(latency, d.RunCount, float64(d.TotalNanos)/1e9, d.Bounds(), name)
 		}
 	}
 }

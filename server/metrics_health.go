@@ -48,15 +48,16 @@ func (srv *Server) collectHealth(to chan<- prometheus.Metric) {
 		name, help string
 		value      float64
 	}{
-		{"redoubt_shards", "Shards in the cluster.", float64(s.Shards)},
+		{"redoubt_shards", "Shards in the cluster.", float64(s.ShardCount)},
 		{"redoubt_shards_down", "Other shards that are unreachable, leaderless or suspended.", float64(s.DownShards)},
-		{"redoubt_slots_served", "Slots that this shard serves.", float64(s.Served)},
-		{"redoubt_slots_lost", "Slots of this shard whose keys are lost.", float64(s.Lost)},
-		{"redoubt_slots_wanted", "Slots that were assigned to this shard and have not arrived yet.", float64(s.Wanted)},
-		{"redoubt_slots_copying", "Slots that are being copied to this shard.", float64(s.Copying)},
-		{"redoubt_move_progress_ratio", "The fraction of the assigned slots that have arrived; 1 if none is wanted.", s.MoveProgress},
-		{"redoubt_move_stalled_seconds", "On the leader, the time since a move to this shard last made progress.", s.MoveStalled.Seconds()},
+		{"redoubt_slots_served", "Slots that this shard serves.", float64(s.ServedSlots)},
+		{"redoubt_slots_lost", "Slots of this shard whose keys are lost.", float64(s.LostSlots)},
+		{"redoubt_slots_wanted", "Slots that were assigned to this shard and have not arrived yet.", float64(s.WantedSlots)},
+		{"redoubt_slots_copying", "Slots that are being copied to this shard.", float64(s.CopyingSlots)},
+		{"redoubt_move_progress_ratio", "The fraction of the assigned slots that have arrived; 1 if none is wanted.", s.MovedFraction},
+		{"redoubt_move_stalled_seconds", "On the leader, the time since a move to this shard last made progress.",
+			s.MoveStalledFor.Seconds()},
 	} {
-		labeled(m.name, m.help, m.value, "shard", members.FormatID(s.ID))
+		labeled(m.name, m.help, m.value, "shard", members.FormatID(s.ShardID))
 	}
 }

@@ -32,18 +32,18 @@ const (
 	probeIdleTimeout   = time.Minute // how long a connection may have no request
 )
 
-// probes is the HTTP server of a node: /livez, /readyz, /metrics, /debug/pprof/ and the web
-// console. It starts before the store is loaded, so that a monitor can distinguish a node that
+// monitoringServer is the HTTP server of a node: /livez, /readyz, /metrics, /debug/pprof/ and the
+// web console. It starts before the store is loaded, so that a monitor can distinguish a node that
 // hangs from one that is loading or waiting for other members.
-type probes struct {
-	http      *http.Server
-	listeners []net.Listener
-	registry  *prometheus.Registry
+type monitoringServer struct {
+	httpServer      *http.Server
+	listeners       []net.Listener
+	metricsRegistry *prometheus.Registry
 }
 
 // startProbes listens on metrics-port at the addresses of bind. It returns nil if metrics-port is
 // 0.
-func startProbes(srv *Server) (*probes, error) {
+func startProbes(srv *Server) (*monitoringServer, error) {
 	port := srv.conf.Int("metrics-port")
 	if port == 0 {
 		return nil, nil
@@ -60,7 +60,7 @@ func startProbes(srv *Server) (*probes, error) {
 		mux.HandleFunc("GET /debug/pprof/"+path, srv.debugOnly(profile))
 	}
 	mux.Handle(console.Path, srv.console)
-	p := &probes{registry: registry, http: &http.Server{
+	p := &monitoringServer{metricsRegistry: registry, httpServer: &http.Server{
 		Handler: mux, ReadHeaderTimeout: probeHeaderTimeout, WriteTimeout: probeWriteTimeout, IdleTimeout: probeIdleTimeout,
 		ErrorLog: slog.NewLogLogger(srv.log.Handler(), slog.LevelDebug),
 	}}
@@ -79,11 +79,11 @@ func startProbes(srv *Server) (*probes, error) {
 }
 
 // registerMetrics adds the metrics of the node to /metrics. The node must be open.
-func (p *probes) registerMetrics(srv *Server) error {
+func (p *monitoringServer) registerMetrics(srv *Server) error {
 	if p == nil {
 		return nil
 	}
-	return p.registry.Register(collector{srv})
+	return p.metricsRegistry.Register(metricsCollector{srv})
 }
 
 // debugOnly restricts Go's profiles to the clients that enable-debug-command allows to run DEBUG.
@@ -100,19 +100,19 @@ func (srv *Server) debugOnly(handler http.HandlerFunc) http.HandlerFunc {
 }
 
 // serve answers requests until the listener is closed.
-func (p *probes) serve(l net.Listener, log *slog.Logger) {
-	if err := p.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+func (p *monitoringServer) serve(l net.Listener, log *slog.Logger) {
+	if err := p.httpServer.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		log.Warn("the metrics port has stopped serving", "err", err)
 	}
 }
 
 // stop closes the listeners and all connections. It does not wait for requests under way, since a
 // probe can ask again.
-func (p *probes) stop() {
+func (p *monitoringServer) stop() {
 	if p == nil {
 		return
 	}
-	p.http.Close()
+	p.httpServer.Close()
 	for _, l := range p.listeners {
 		l.Close()
 	}
@@ -121,7 +121,7 @@ func (p *probes) stop() {
 // notReadyReason returns the reason why clients are not served now, or "" if they are.
 func (srv *Server) notReadyReason() string {
 	switch {
-	case srv.loading.Load():
+	case srv.startingUp.Load():
 		return "loading"
 	case !srv.replica.Leader().Known:
 		return "no leader"
@@ -141,11 +141,11 @@ const quorumWaitMin = 5 * time.Second
 // else, for quorumWaitMin.
 func (srv *Server) waitsOnlyForQuorum() bool {
 	if srv.isLoadingData() {
-		srv.quorumWaitSince.Store(0)
+		srv.quorumWaitStartNanos.Store(0)
 		return false
 	}
-	srv.quorumWaitSince.CompareAndSwap(0, srv.mono())
-	return srv.mono()-srv.quorumWaitSince.Load() >= int64(quorumWaitMin)
+	srv.quorumWaitStartNanos.CompareAndSwap(0, srv.mono())
+	return srv.mono()-srv.quorumWaitStartNanos.Load() >= int64(quorumWaitMin)
 }
 
 // serveReadyz answers 200 if a linearizable read is possible on this node, and otherwise 503 with
@@ -163,7 +163,7 @@ func (srv *Server) serveReadyz(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case why == "":
-		srv.quorumWaitSince.Store(0)
+		srv.quorumWaitStartNanos.Store(0)
 	case r.URL.Query().Get("exclude") == "quorum" && srv.waitsOnlyForQuorum():
 		why = ""
 	}

@@ -21,17 +21,17 @@ import (
 
 func (srv *Server) newImporter() *fromredis.Importer {
 	return fromredis.New(fromredis.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.clients.Table(), Memory: srv.memoryLimit,
-		Writer: srv.writer, Submit: srv.writer.SubmitFor,
-		Group: func(secure bool) (id uint64, addresses []string) {
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, CommandTable: srv.clients.Table(), MemoryLimitBytes: srv.memoryLimitBytes,
+		Writer: srv.writer, SubmitCommand: srv.writer.SubmitFor,
+		DescribeGroup: func(secure bool) (id uint64, addresses []string) {
 			for _, m := range srv.machine.Members() {
-				host, text, _ := net.SplitHostPort(m.Client)
+				host, text, _ := net.SplitHostPort(m.ClientAddress)
 				port, _ := strconv.Atoi(text)
-				addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(srv.clientPort(m.Node, port, secure))))
+				addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(srv.clientPort(m.NodeID, port, secure))))
 			}
 			return srv.replica.Cluster(), addresses
 		},
-		Propose: func(size int, appendTo func([]byte) []byte, done commit.Decided) {
+		ProposeRequest: func(size int, appendTo func([]byte) []byte, done commit.ReplyCallback) {
 			srv.writer.SubmitEncoded("", size, appendTo, done)
 		},
 	})
@@ -39,7 +39,7 @@ func (srv *Server) newImporter() *fromredis.Importer {
 
 // raftPages runs RAFT PAGES.
 func (srv *Server) raftPages(s *clients.Session, args [][]byte) resp.Value {
-	request, secure := bytes.Clone(args[2]), s.Peer().TLS
+	request, secure := bytes.Clone(args[2]), s.Peer().UsesTLS
 	return s.RunOnPool(func() resp.Value { return srv.importer.Pages(request, secure) })
 }
 
@@ -64,14 +64,15 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 	}
 	address := net.JoinHostPort(string(args[1]), strconv.FormatUint(port, 10))
 	for _, m := range srv.group.Members() {
-		if m.Client == address {
+		if m.ClientAddress == address {
 			return resp.Error("ERR " + address + " is a member of this cluster, whose nodes replicate all data through their log")
 		}
 	}
 	if srv.machine.Semantics() < uint64(keyspace.SemanticsOfReplicaGroups) {
 		return resp.Error("ERR REPLICAOF is in force when all members of the cluster are of a version that has it")
 	}
-	if source := srv.machine.ReplicationSource(); source.Active() && source.Address == address && !srv.importer.GaveUp(source.Run) {
+	if source := srv.machine.ReplicationSource(); source.Active() && source.Address == address &&
+		!srv.importer.GaveUp(source.LeaderRunNumber) {
 		return resp.Simple("OK Already connected to specified master")
 	}
 	if s.IsSentinel() && srv.machine.ReplicationSource().Phase == sm.ReplicationEnded {
@@ -80,7 +81,7 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR this group has stopped following, and no Sentinel turns it back; SENTINEL RESET makes the " +
 			"Sentinel forget it")
 	}
-	remote := s.Peer().Remote
+	remote := s.Peer().RemoteAddr
 	return s.RunOnPool(func() resp.Value {
 		if err := srv.importer.StartReplication(address); err != nil {
 			return proposalErrorReply(err)
@@ -111,12 +112,13 @@ func (srv *Server) promote(s *clients.Session) resp.Value {
 		return resp.Error("LOADING Redoubt is copying the data of " + source.Address +
 			", and has only a part of them; see master_sync_in_progress in INFO replication")
 	}
-	remote := s.Peer().Remote
+	remote := s.Peer().RemoteAddr
 	return s.RunOnPool(func() resp.Value {
 		if err := srv.importer.StopReplication(); err != nil {
 			return proposalErrorReply(err)
 		}
-		srv.log.Info("This group follows no other server any more, and takes writes", "followed", source.Address, "place", source.Offset,
+		srv.log.Info("This group follows no other server any more, and takes writes",
+			"followed", source.Address, "place", source.ReplicationOffset,
 			"client", remote)
 		if srv.isLeader() {
 			return resp.OK()
@@ -136,22 +138,23 @@ func (srv *Server) replicaGroupRole() resp.Value {
 	if f.Phase != sm.ReplicationStreaming {
 		offset = -1
 	}
-	return resp.Array(resp.BulkString("slave"), resp.BulkString(f.Host), resp.Int(int64(f.Port)), resp.BulkString(f.Link), resp.Int(offset))
+	return resp.Array(resp.BulkString("slave"), resp.BulkString(f.SourceHost), resp.Int(int64(f.SourcePort)), resp.BulkString(f.LinkState),
+		resp.Int(offset))
 }
 
 func (srv *Server) infoReplicaGroup(w *infoWriter) {
 	f := srv.importer.State(srv.isLeader())
 	w.field("role", "slave")
-	w.field("master_host", f.Host)
-	w.field("master_port", f.Port)
-	w.field("master_link_status", map[bool]string{true: "up", false: "down"}[f.Link == "connected"])
-	w.field("master_last_io_seconds_ago", seconds(f.Idle))
+	w.field("master_host", f.SourceHost)
+	w.field("master_port", f.SourcePort)
+	w.field("master_link_status", map[bool]string{true: "up", false: "down"}[f.LinkState == "connected"])
+	w.field("master_last_io_seconds_ago", seconds(f.LinkIdleTime))
 	w.field("master_sync_in_progress", boolNumber(f.Phase == sm.ReplicationCopying))
 	w.field("slave_read_repl_offset", f.StreamOffset())
 	w.field("slave_repl_offset", f.StreamOffset())
 	w.field("master_lag_msec", f.Lag.Milliseconds())
-	if f.Link == "sync" {
-		w.field("master_sync_keys", f.Offset)
+	if f.LinkState == "sync" {
+		w.field("master_sync_keys", f.ReplicationOffset)
 	}
 	if f.LastError != "" {
 		w.field("master_link_error", f.LastError)

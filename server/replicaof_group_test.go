@@ -70,7 +70,7 @@ func TestEvictionLeavesPinnedHistory(t *testing.T) {
 	}
 	write(15_000)
 	n.machine.RLock()
-	used := n.machine.Space().Store.DataMemory().Used
+	used := n.machine.Space().Store.DataMemory().UsedBytes
 	n.machine.RUnlock()
 	if fullCopy := w.askPages(start.History, start.Revision).FullCopy; !fullCopy || used > limit+limit/3 {
 		t.Errorf("after 17,000 new keys the data take %d bytes; compacted: %t", used, fullCopy)

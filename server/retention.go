@@ -41,7 +41,7 @@ func (c *maintenance) enforceRetention() {
 	if srv.conf.String("compaction") == "off" {
 		return
 	}
-	if l := srv.replica.Leader(); !l.Known || !l.Self {
+	if l := srv.replica.Leader(); !l.Known || !l.IsSelf {
 		return
 	}
 	if !srv.machine.RLock() {
@@ -77,7 +77,7 @@ func (c *maintenance) enforceRetention() {
 func (c *maintenance) revisionAtMaxAge(current uint64) (rev uint64) {
 	now := c.srv.mono()
 	if n := len(c.revisionSamples); n == 0 || c.revisionSamples[n-1].rev != current &&
-		now-c.revisionSamples[n-1].at >= int64(ageSampleInterval) {
+		now-c.revisionSamples[n-1].atNanos >= int64(ageSampleInterval) {
 		c.revisionSamples = append(c.revisionSamples, revisionSample{now, current})
 	}
 	age := c.srv.conf.Int("history-max-age")
@@ -86,7 +86,7 @@ func (c *maintenance) revisionAtMaxAge(current uint64) (rev uint64) {
 		return 0
 	}
 	limit := now - age*int64(time.Millisecond)
-	for len(c.revisionSamples) > 0 && c.revisionSamples[0].at <= limit {
+	for len(c.revisionSamples) > 0 && c.revisionSamples[0].atNanos <= limit {
 		rev = c.revisionSamples[0].rev
 		c.revisionSamples = c.revisionSamples[1:]
 	}
@@ -101,7 +101,7 @@ func (srv *Server) groupCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 		rev = math.MaxUint64
 	}
 	for _, m := range srv.machine.Members() {
-		if h, fresh := srv.group.RecentStatus(m.Node); fresh && h.FeedCompactionLimit > 0 {
+		if h, fresh := srv.group.RecentStatus(m.NodeID); fresh && h.FeedCompactionLimit > 0 {
 			rev = min(rev, max(h.FeedCompactionLimit-1, compacted)) // a copy that compaction has passed starts again
 		}
 	}
@@ -128,7 +128,7 @@ func (srv *Server) pinHistory() {
 // These may take a quarter of the available memory. Their size on disk is limited by
 // history-max-bytes.
 func (srv *Server) consumerChangesMax() int {
-	limit := srv.memoryLimit
+	limit := srv.memoryLimitBytes
 	if maxMemory := srv.conf.Bytes("maxmemory"); maxMemory > 0 && (limit == 0 || maxMemory < limit) {
 		limit = maxMemory
 	}

@@ -40,7 +40,7 @@ func (n *groupNode) openAs(t *testing.T, semantics uint64, options ...string) er
 // versionedCommands are the commands of a program in which semantics version 2 changes MEAN and
 // adds LATER. Both append the version that they act by to the key's value.
 func versionedCommands(semantics uint64) []command.Spec {
-	const second keyspace.Semantics = 2
+	const second keyspace.SemanticsVersion = 2
 	add := func(c *command.WriteCall) (resp.Value, error) {
 		by := "1"
 		if semantics >= 2 && c.Tx.Since(second) {
@@ -50,7 +50,7 @@ func versionedCommands(semantics uint64) []command.Spec {
 		if it, ok := c.Tx.Lookup(c.At(1)); ok {
 			value = append(value, c.Tx.Value(it)...)
 		}
-		c.Tx.Put(c.At(1), mvcc.Attr{Type: mvcc.String}, append(value, by...))
+		c.Tx.Put(c.At(1), mvcc.KeyAttrs{Type: mvcc.String}, append(value, by...))
 		return resp.BulkString(by), nil
 	}
 	own := []command.Spec{{Name: "MEAN", Arity: command.Exactly(2), Keys: command.KeyAt(1), Write: add}}
@@ -170,7 +170,7 @@ func TestSemanticsRiseTogether(t *testing.T) {
 		leader := leaderOf(t, nodes)
 		talk.Until(t, "the leader hears what the new program knows", func() bool {
 			h, ok := leader.group.RecentStatus(n.replica.ID())
-			return leader == n || ok && h.Semantics == 2
+			return leader == n || ok && h.NewestSemantics == 2
 		})
 		for _, at := range nodes {
 			if r := at.do(t, "MEAN m"); r.Text != "1" || at.machine.Semantics() != 1 {

@@ -83,59 +83,61 @@ type Options struct {
 
 // Server is one running node.
 type Server struct {
-	conf            *conf.Set
-	log             *slog.Logger
-	clock           *members.Clock
-	version         string
-	runID           string
-	newestSemantics uint64 // newest semantics version that this node knows
-	memoryLimit     int64  // bytes of memory that this process may use; 0 if unknown
+	conf             *conf.Set
+	log              *slog.Logger
+	clock            *members.LogClock
+	version          string
+	runID            string
+	newestSemantics  uint64 // newest semantics version that this node knows
+	memoryLimitBytes int64  // bytes of memory that this process may use; 0 if unknown
 
 	// The components, in the order in which Open creates them.
-	pool        *pool.Pool
-	writer      *commit.Writer
-	shards      *shards.Cluster
-	slotKeys    shards.KeyCounter
-	clients     *clients.Service
-	users       *accounts.Users
-	importer    *fromredis.Importer
-	dirLock     *os.File
-	group       *members.Group
-	probes      *probes // nil without metrics-port
-	machine     *sm.Machine
-	replica     *replica.Replica
-	maintenance *maintenance
-	uploader    atomic.Pointer[archive.Uploader] // nil during startup
-	etcd        atomic.Pointer[etcd.Service]     // nil without etcd-port
+	workerPool       *pool.Pool
+	writer           *commit.Writer
+	shards           *shards.Cluster
+	slotKeyCounter   shards.SlotKeyCounter
+	clients          *clients.Service
+	users            *accounts.Users
+	importer         *fromredis.Importer
+	dirLock          *os.File
+	group            *members.Group
+	monitoringServer *monitoringServer // nil without metrics-port
+	machine          *sm.Machine
+	replica          *replica.Replica
+	maintenance      *maintenance
+	backupUploader   atomic.Pointer[archive.Uploader] // nil during startup
+	etcd             atomic.Pointer[etcd.Service]     // nil without etcd-port
 
-	addresses []string        // at which clients are served
-	clientTLS tlsconf.Current // after startup it changes only under conf.Set's lock
-	sentinels sentinel.Sentinels
+	clientAddresses []string             // at which clients are served
+	clientTLS       tlsconf.ActiveConfig // after startup it changes only under conf.Set's lock
+	sentinels       sentinel.Sentinels
 
-	certificates certificates
+	certificates certificateStatus
 	console      *console.Console // without metrics-port it serves only the consoles of other shards
 
-	loading         atomic.Bool  // Open has not finished
-	openingStore    atomic.Bool  // startup is reading the store
-	quorumWaitSince atomic.Int64 // monotonic time when a probe first found that the node waits only for other members; 0 if it does not
+	startingUp   atomic.Bool // Open has not finished
+	openingStore atomic.Bool // startup is reading the store
+	// monotonic time when a probe first found that the node waits only for other members; 0 if it
+	// does not
+	quorumWaitStartNanos atomic.Int64
 
-	disk          diskspace.Disk
+	diskSpace     diskspace.Disk
 	compactingLog atomic.Bool // the Raft log is being compacted because the disk is full
-	writeErrors   writeErrors
-	saves         saves
-	backups       backups
-	exports       exports
+	writeErrors   writeErrorThrottle
+	saves         saveTracker
+	backups       runningBackups
+	exports       runningExports
 
-	stats       diagnostics.Stats
-	rates       diagnostics.Rates
-	loadHistory diagnostics.LoadHistory
-	journal     console.Journal
-	peak        memoryPeak
+	stats          diagnostics.Stats
+	trafficRates   diagnostics.TrafficRates
+	loadHistory    diagnostics.LoadHistory
+	recentLogLines console.RecentLogLines
+	peakMemory     peakMemoryBytes
 
 	defragRunning atomic.Bool // a pass of defragmentMemory is under way
 
-	shutdown       func(by string)           // Options.Shutdown
-	fatal          func(reason string)       // Options.Fatal
+	onShutdown     func(by string)           // Options.Shutdown
+	onFatal        func(reason string)       // Options.Fatal
 	clientCapacity func(clients int64) int64 // Options.ClientRoom
 	closeOnce      sync.Once
 }
@@ -146,21 +148,21 @@ func Open(o Options) (*Server, error) {
 	if o.Fatal == nil {
 		o.Fatal = func(reason string) { o.Log.Error(reason) }
 	}
-	srv := &Server{memoryLimit: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall),
-		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientCapacity: o.ClientRoom,
-		writeErrors: writeErrors{log: o.Log}}
+	srv := &Server{memoryLimitBytes: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall),
+		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), onShutdown: o.Shutdown, onFatal: o.Fatal, clientCapacity: o.ClientRoom,
+		writeErrors: writeErrorThrottle{log: o.Log}}
 	srv.captureLog()
 	srv.console = console.New(consoleNode{srv}, srv.log)
-	srv.certificates.wakeup = make(chan struct{}, 1)
-	srv.disk.Conf, srv.disk.Log, srv.disk.OnFull = srv.conf, srv.log, srv.onDiskFull
+	srv.certificates.configChanged = make(chan struct{}, 1)
+	srv.diskSpace.Conf, srv.diskSpace.Log, srv.diskSpace.OnFull = srv.conf, srv.log, srv.onDiskFull
 	srv.runID = fmt.Sprintf("%016x%016x%08x", rand.Uint64(), rand.Uint64(), rand.Uint32())
 	if o.Commands == nil {
 		o.Commands = command.Families()
 	}
-	srv.pool = pool.New(o.Heavy)
-	srv.pool.OnLongWork = o.Long
+	srv.workerPool = pool.New(o.Heavy)
+	srv.workerPool.OnLongWork = o.Long
 	srv.writer = commit.New(commit.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, ReserveLogSpace: srv.disk.Spend, Memory: srv.memoryLimit,
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, ReserveLogSpace: srv.diskSpace.Spend, MemoryLimitBytes: srv.memoryLimitBytes,
 	})
 	srv.shards = srv.newShards()
 	var err error
@@ -174,22 +176,22 @@ func Open(o Options) (*Server, error) {
 	if err := srv.openDir(dir); err != nil {
 		return nil, err
 	}
-	srv.loading.Store(true)
+	srv.startingUp.Store(true)
 	srv.group = srv.newGroup(dir)
 	started := make(chan struct{})
 	defer close(started)
 	go srv.reportStartup(started)
-	if srv.probes, err = startProbes(srv); err != nil {
+	if srv.monitoringServer, err = startProbes(srv); err != nil {
 		srv.dirLock.Close()
 		return nil, err
 	}
 	if err := srv.openMember(dir, o); err != nil {
-		srv.probes.stop()
+		srv.monitoringServer.stop()
 		srv.dirLock.Close()
 		return nil, err
 	}
 	srv.group.Start(srv.replica, srv.machine)
-	if err := errors.Join(srv.probes.registerMetrics(srv), srv.beginServing(o.Recognition)); err != nil {
+	if err := errors.Join(srv.monitoringServer.registerMetrics(srv), srv.beginServing(o.Recognition)); err != nil {
 		srv.Close()
 		return nil, err
 	}
@@ -197,17 +199,17 @@ func Open(o Options) (*Server, error) {
 }
 
 // Addresses returns the addresses at which clients are served.
-func (srv *Server) Addresses() []string { return srv.addresses }
+func (srv *Server) Addresses() []string { return srv.clientAddresses }
 
 // openMember finds out which group this node belongs to, and opens its state and its log.
 func (srv *Server) openMember(dir string, o Options) error {
 	if err := srv.group.Find(); err != nil {
 		return err
 	}
-	if len(srv.group.Origin.Contacts) > 0 {
+	if len(srv.group.JoinPlan.MemberClientAddresses) > 0 {
 		srv.users.AdoptPassword()
 	}
-	if err := srv.importer.Find(dir, o.Import, !srv.group.Origin.Fresh || srv.group.Origin.Cluster != 0); err != nil {
+	if err := srv.importer.Find(dir, o.Import, !srv.group.JoinPlan.IsFirstStartup || srv.group.JoinPlan.GroupID != 0); err != nil {
 		return err
 	}
 	srv.openingStore.Store(true)
@@ -222,12 +224,12 @@ func (srv *Server) openMember(dir string, o Options) error {
 // before any of them can proceed. Then it waits until the log is replayed and the first entry of
 // this process is applied. Last, it starts the work that needs both.
 func (srv *Server) beginServing(recognition time.Duration) error {
-	srv.disk.Check() // the first periodic check comes a second later, and clients may write before that
+	srv.diskSpace.Check() // the first periodic check comes a second later, and clients may write before that
 	err := srv.prepareEtcd()
 	if err != nil {
 		return err
 	}
-	if srv.addresses, err = srv.clients.Listen(srv.replica); err != nil {
+	if srv.clientAddresses, err = srv.clients.Listen(srv.replica); err != nil {
 		return err
 	}
 	go srv.exitWhenRemoved()
@@ -246,7 +248,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.group.StartClock(); err != nil {
 		return err
 	}
-	srv.writer.Uses.Begin(srv.clock.Estimate())
+	srv.writer.AccessTracking.Begin(srv.clock.Estimate())
 	srv.maintenance = startMaintenance(srv)
 	srv.group.CompareContent()
 	srv.group.AwaitTime()
@@ -263,7 +265,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.openEtcd(); err != nil {
 		return err
 	}
-	srv.loading.Store(false)
+	srv.startingUp.Store(false)
 	srv.group.RequestRound()
 	srv.replica.ReadIndex(func(error) {}) // a single node needs one confirmed read before it can read without Raft: see IsSingleNode
 	return nil

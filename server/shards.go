@@ -21,12 +21,12 @@ import (
 func (srv *Server) newShards() *shards.Cluster {
 	return shards.New(shards.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer,
-		Group: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.disk.Spend, ReplicateFrom: srv.setReplicationSource,
+		DescribeGroup: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.diskSpace.Spend, ReplicateFrom: srv.setReplicationSource,
 		TransferLeader: srv.makeLeader, Alarms: srv.groupAlarms, ReplicaLink: srv.replicaLink,
-		Paused:       func() bool { return srv.clients.Paused() },
-		IsNewGroup:   func() bool { return srv.group.FormedNewGroup() },
-		Key:          func() string { return srv.users.ShardsKey() },
-		ServeConsole: srv.console.ServeShard,
+		ClientsPaused:  func() bool { return srv.clients.Paused() },
+		IsNewGroup:     func() bool { return srv.group.FormedNewGroup() },
+		ShardsPassword: func() string { return srv.users.ShardsKey() },
+		ServeConsole:   srv.console.ServeShard,
 		CallRedis: func(ctx context.Context, address string, timeout time.Duration, args ...string) (client.Reply, error) {
 			return srv.importer.QuerySource(ctx, address, timeout, args...)
 		},
@@ -57,7 +57,7 @@ func (srv *Server) runOnShardWorker(s *clients.Session, work func() resp.Value) 
 
 // submitDirectives proposes replicated directives. In a cluster of several shards, they go to the
 // first shard.
-func (srv *Server) submitDirectives(pairs [][2]string, done commit.Decided) {
+func (srv *Server) submitDirectives(pairs [][2]string, done commit.ReplyCallback) {
 	request := members.ConfigRequest(pairs)
 	if srv.machine.Slots() == nil {
 		srv.writer.SubmitDurable(0, request, done)
@@ -82,7 +82,7 @@ func (srv *Server) makeLeader(node uint64) error {
 // setReplicationSource is REPLICAOF for RAFT SHARD FOLLOW. An empty address stands for NO ONE.
 func (srv *Server) setReplicationSource(address string) error {
 	switch source := srv.machine.ReplicationSource(); {
-	case address == "" && !source.Active(), source.Active() && source.Address == address && !srv.importer.GaveUp(source.Run):
+	case address == "" && !source.Active(), source.Active() && source.Address == address && !srv.importer.GaveUp(source.LeaderRunNumber):
 		return nil
 	case address != "":
 		return srv.importer.StartReplication(address)

@@ -52,7 +52,7 @@ func (srv *Server) awaitClose(done <-chan error) error {
 
 func (srv *Server) close() error {
 	srv.log.Info("Shutting down: refusing new connections, finishing requests in flight")
-	srv.probes.stop()
+	srv.monitoringServer.stop()
 	if s := srv.etcd.Load(); s != nil {
 		s.Close()
 	}
@@ -70,7 +70,7 @@ func (srv *Server) close() error {
 		}
 		srv.writer.StopBackgroundSync()
 	})
-	uploader := srv.uploader.Load()
+	uploader := srv.backupUploader.Load()
 	if uploader != nil {
 		uploader.Stop(finalUploadTimeout)
 	}

@@ -20,7 +20,7 @@ func (srv *Server) clusterCountKeysInSlot(s *clients.Session, args [][]byte) res
 		return resp.Error("ERR Invalid slot")
 	}
 	return srv.readSlot(s, int(n), resp.Int(0), func(db uint32) (resp.Value, error) {
-		count, err := srv.slotKeys.Count(srv.machine, db, int(n))
+		count, err := srv.slotKeyCounter.Count(srv.machine, db, int(n))
 		return resp.Int(count), err
 	})
 }
@@ -50,7 +50,7 @@ func (srv *Server) clusterGetKeysInSlot(s *clients.Session, args [][]byte) resp.
 func (srv *Server) readSlot(s *clients.Session, n int, empty resp.Value, scan func(db uint32) (resp.Value, error)) resp.Value {
 	peer := s.Peer()
 	return s.RunOnPool(func() resp.Value {
-		if !peer.Stale && srv.writer.AwaitReadIndex() != nil {
+		if !peer.AllowsStaleReads && srv.writer.AwaitReadIndex() != nil {
 			return commit.NoQuorum
 		}
 		if !srv.machine.Slots().Serves(n) {

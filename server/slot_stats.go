@@ -18,18 +18,18 @@ import (
 // need cluster-slot-stats-enabled.
 var slotMetrics = [...]string{"key-count", "memory-bytes", "cpu-usec", "network-bytes-in", "network-bytes-out"}
 
-// slotQuery has the arguments of CLUSTER SLOT-STATS.
-type slotQuery struct {
-	first, last int
-	metric      int // by which slots are sorted
-	order       int // 1 is ascending, -1 descending, 0 by slot
-	limit       int
+// slotStatsQuery has the arguments of CLUSTER SLOT-STATS.
+type slotStatsQuery struct {
+	firstSlot, lastSlot int
+	sortMetricIndex     int // by which slots are sorted
+	sortDirection       int // 1 is ascending, -1 descending, 0 by slot
+	limit               int
 }
 
 // slotLimitDefault is the LIMIT of ORDERBY by default.
 const slotLimitDefault = 16
 
-func (q *slotQuery) parse(args [][]byte, metrics []string) (errReply resp.Value) {
+func (q *slotStatsQuery) parse(args [][]byte, metrics []string) (errReply resp.Value) {
 	if argv.Is(args[2], "ORDERBY") {
 		return q.parseOrder(args[3:], metrics)
 	}
@@ -44,14 +44,15 @@ func (q *slotQuery) parse(args [][]byte, metrics []string) (errReply resp.Value)
 	case first > last:
 		return resp.Error(fmt.Sprintf("ERR Start slot number %d is greater than end slot number %d", first, last))
 	}
-	*q = slotQuery{first: int(first), last: int(last), limit: slot.Count}
+	*q = slotStatsQuery{firstSlot: int(first), lastSlot: int(last), limit: slot.Count}
 	return resp.None
 }
 
-func (q *slotQuery) parseOrder(args [][]byte, metrics []string) (errReply resp.Value) {
-	*q = slotQuery{last: slot.Count - 1, metric: slices.Index(metrics, strings.ToLower(string(args[0]))), order: -1,
-		limit: slotLimitDefault}
-	if q.metric < 0 {
+func (q *slotStatsQuery) parseOrder(args [][]byte, metrics []string) (errReply resp.Value) {
+	*q = slotStatsQuery{lastSlot: slot.Count - 1, sortMetricIndex: slices.Index(metrics, strings.ToLower(string(args[0]))),
+		sortDirection: -1,
+		limit:         slotLimitDefault}
+	if q.sortMetricIndex < 0 {
 		return resp.Error("ERR Unrecognized sort metric for ORDERBY.")
 	}
 	for i, limits, orders := 1, 0, 0; i < len(args); i++ {
@@ -64,7 +65,7 @@ func (q *slotQuery) parseOrder(args [][]byte, metrics []string) (errReply resp.V
 			}
 			q.limit, limits = int(n), limits+1
 		case argv.Is(args[i], "ASC"):
-			q.order, orders = 1, orders+1
+			q.sortDirection, orders = 1, orders+1
 		case argv.Is(args[i], "DESC"):
 			orders++
 		default:
@@ -84,7 +85,7 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 	if stats == nil {
 		stats, metrics = new(diagnostics.SlotStats), metrics[:1]
 	}
-	var q slotQuery
+	var q slotStatsQuery
 	if errReply := q.parse(args, metrics); !errReply.IsNone() {
 		return errReply
 	}
@@ -93,10 +94,10 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 		if err != nil {
 			return resp.Error(err.Error())
 		}
-		var rows []slotRow
-		for n := q.first; n <= q.last; n++ {
+		var rows []slotStatsRow
+		for n := q.firstSlot; n <= q.lastSlot; n++ {
 			if of := &stats.BySlot[n]; srv.machine.Slots().Serves(n) {
-				rows = append(rows, slotRow{
+				rows = append(rows, slotStatsRow{
 					n, [...]int64{sizes[n].Keys, sizes[n].Bytes, of.Nanos.Load() / 1000, of.BytesIn.Load(), of.BytesOut.Load()},
 				})
 			}
@@ -105,18 +106,20 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 	})
 }
 
-type slotRow struct {
-	slot   int
-	values [len(slotMetrics)]int64
+type slotStatsRow struct {
+	slot         int
+	metricValues [len(slotMetrics)]int64
 }
 
-func (q *slotQuery) reply(rows []slotRow, metrics []string) resp.Value {
-	slices.SortStableFunc(rows, func(a, b slotRow) int { return q.order * cmp.Compare(a.values[q.metric], b.values[q.metric]) })
+func (q *slotStatsQuery) reply(rows []slotStatsRow, metrics []string) resp.Value {
+	slices.SortStableFunc(rows, func(a, b slotStatsRow) int {
+		return q.sortDirection * cmp.Compare(a.metricValues[q.sortMetricIndex], b.metricValues[q.sortMetricIndex])
+	})
 	var list []resp.Value
 	for _, row := range rows[:min(len(rows), q.limit)] {
 		var pairs []resp.Value
 		for i, name := range metrics {
-			pairs = append(pairs, resp.BulkString(name), resp.Int(row.values[i]))
+			pairs = append(pairs, resp.BulkString(name), resp.Int(row.metricValues[i]))
 		}
 		list = append(list, resp.Array(resp.Int(int64(row.slot)), resp.Map(pairs...)))
 	}

@@ -66,18 +66,18 @@ func (srv *Server) ownShard() shards.Group {
 	leader := srv.replica.Leader()
 	var master, voters, learners, unreachable []shards.Node
 	for _, m := range srv.group.Members() { // sorted by id
-		n := shards.Node{ID: m.Node, Self: m.Node == srv.replica.ID(), IsVoter: m.Role == replica.Voter, Applied: srv.replica.Applied()}
-		n.Host, n.Port = splitAddress(m.Client)
-		n.PlainPort = srv.clientPort(m.Node, n.Port, false)
-		_, n.RaftPort = splitAddress(m.Raft)
-		leads := leader.Known && leader.ID == m.Node
+		n := shards.Node{ID: m.NodeID, Self: m.NodeID == srv.replica.ID(), IsVoter: m.Role == replica.Voter, Applied: srv.replica.Applied()}
+		n.Host, n.Port = splitAddress(m.ClientAddress)
+		n.PlainPort = srv.clientPort(m.NodeID, n.Port, false)
+		_, n.RaftPort = splitAddress(m.RaftAddress)
+		leads := leader.Known && leader.ID == m.NodeID
 		n.Hostname = srv.conf.String("cluster-announce-hostname")
 		if n.Up = n.Self || leads; !n.Self {
-			h, responded := srv.group.LastStatus(m.Node)
+			h, responded := srv.group.LastStatus(m.NodeID)
 			n.Hostname = h.Hostname
 			n.Up = n.Up || responded && h.Age < members.StatusAgeMax && h.KnowsCluster()
-			if n.Applied = h.Applied; responded {
-				n.LastResponse = srv.clock.Wall().UnixMilli() - h.Age.Milliseconds()
+			if n.Applied = h.AppliedIndex; responded {
+				n.LastResponse = srv.clock.WallClock().UnixMilli() - h.Age.Milliseconds()
 			}
 		}
 		switch {
@@ -98,7 +98,7 @@ func (srv *Server) ownShard() shards.Group {
 // clusterSlots runs CLUSTER SLOTS. It leaves out replicas that do not answer, as Redis does, since
 // clients send reads to all nodes in the reply.
 func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
-	ranges, secure := map[int]resp.Value{}, s.Peer().TLS
+	ranges, secure := map[int]resp.Value{}, s.Peer().UsesTLS
 	for _, shard := range srv.shards.Map() {
 		var nodes []resp.Value
 		for i, n := range shard.Nodes {
@@ -109,7 +109,7 @@ func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
 		if nodes == nil { // this node belongs to no group yet
 			continue
 		}
-		for first, last := range shard.Slots.Ranges() {
+		for first, last := range shard.ServedSlots.Ranges() {
 			ranges[first] = resp.Array(append([]resp.Value{resp.Int(int64(first)), resp.Int(int64(last))}, nodes...)...)
 		}
 	}
@@ -138,7 +138,7 @@ func slotsNode(n *shards.Node, preferred shards.EndpointType, secure bool) resp.
 }
 
 func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
-	text, port, secure := resp.BulkString, "port", s.Peer().TLS
+	text, port, secure := resp.BulkString, "port", s.Peer().UsesTLS
 	if srv.conf.Bool("tls-cluster") && secure {
 		port = "tls-port"
 	}
@@ -163,7 +163,7 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 			nodes = append(nodes, resp.Map(append(fields,
 				text("role"), text(role), text("replication-offset"), resp.Int(int64(n.Applied)), text("health"), text(health))...))
 		}
-		for first, last := range shard.Slots.Ranges() {
+		for first, last := range shard.ServedSlots.Ranges() {
 			slots = append(slots, resp.Int(int64(first)), resp.Int(int64(last)))
 		}
 		if nodes != nil {
@@ -179,7 +179,7 @@ func nodeLine(shard *shards.Shard, i int, secure bool) string {
 	n := &shard.Nodes[i]
 	flags, masterID, link, slots := "slave", clusterID(shard.Nodes[0].ID), "connected", ""
 	if i == 0 {
-		flags, masterID, slots = "master", "-", strings.ReplaceAll(shard.Slots.String(), ",", " ")
+		flags, masterID, slots = "master", "-", strings.ReplaceAll(shard.ServedSlots.String(), ",", " ")
 	}
 	if n.Self {
 		flags = "myself," + flags
@@ -199,7 +199,7 @@ func (srv *Server) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {
 	var text strings.Builder
 	for _, shard := range srv.shards.Map() {
 		for i := range shard.Nodes {
-			text.WriteString(nodeLine(&shard, i, s.Peer().TLS) + "\n")
+			text.WriteString(nodeLine(&shard, i, s.Peer().UsesTLS) + "\n")
 		}
 	}
 	return resp.Verbatim(text.String())
@@ -213,7 +213,7 @@ func (srv *Server) clusterReplicas(s *clients.Session, args [][]byte) resp.Value
 		case at == 0:
 			var lines []resp.Value
 			for i := 1; i < len(shard.Nodes); i++ {
-				lines = append(lines, resp.BulkString(nodeLine(&shard, i, s.Peer().TLS)))
+				lines = append(lines, resp.BulkString(nodeLine(&shard, i, s.Peer().UsesTLS)))
 			}
 			return resp.Array(lines...)
 		}

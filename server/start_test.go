@@ -50,14 +50,14 @@ func (n *testNode) wire(t *testing.T) *wireClient { return &wireClient{talk.Dial
 // untilBlocked returns when so many clients are blocked.
 func (n *testNode) untilBlocked(t *testing.T, want int) {
 	t.Helper()
-	talk.Until(t, fmt.Sprint(want, " blocked clients"), func() bool { return n.clients.Count().Blocked == want })
+	talk.Until(t, fmt.Sprint(want, " blocked clients"), func() bool { return n.clients.Count().BlockedClients == want })
 }
 
 // blockedClients returns clients that have sent the same command one after another, so that they
 // are blocked in this order.
 func (n *testNode) blockedClients(t *testing.T, count int, command ...string) (list []*wireClient) {
 	t.Helper()
-	before := n.clients.Count().Blocked
+	before := n.clients.Count().BlockedClients
 	for i := range count {
 		c := n.wire(t)
 		c.Send(command...)

@@ -312,7 +312,7 @@ func TestSlowCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	before := n.clients.Count().Bytes
+	before := n.clients.Count().MemoryBytes
 	_, in, _, size := askCopy(t, n.addr, "REPLCONF rdb-only 1", "SYNC")
 	if size < 10<<20 {
 		t.Fatalf("the file has %d bytes only", size)
@@ -322,7 +322,7 @@ func TestSlowCopy(t *testing.T) {
 	if pinned := n.exports.oldestPinned(); pinned != 0 {
 		t.Errorf("revision %d is held for it", pinned)
 	}
-	if took := n.clients.Count().Bytes - before; took > 512<<10 { // two pieces
+	if took := n.clients.Count().MemoryBytes - before; took > 512<<10 { // two pieces
 		t.Errorf("it takes %d bytes", took)
 	}
 	if read, err := io.Copy(io.Discard, in); err != nil || read != int64(size) {
@@ -354,7 +354,7 @@ func TestCopyIsCancelledOnDisconnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	fmt.Fprint(client, "REPLCONF capa eof\r\nSYNC\r\n")
-	running := func() (x *export) {
+	running := func() (x *rdbExport) {
 		n.exports.mu.Lock()
 		defer n.exports.mu.Unlock()
 		for x = range n.exports.active {
@@ -374,7 +374,7 @@ func TestCopyIsCancelledOnDisconnect(t *testing.T) {
 	})
 	unlock()
 	talk.Until(t, "none is being made", func() bool { return running() == nil })
-	if made := n.stats.Copies.Load(); made != 1 {
+	if made := n.stats.FullSyncs.Load(); made != 1 {
 		t.Errorf("%d copies were asked for", made)
 	}
 	c.Want("GET a", `"b"`)
@@ -398,7 +398,7 @@ func TestCopyPinsHistory(t *testing.T) {
 		return n.machine.Space().Store.Compacted()
 	}
 	write(10)
-	x := &export{stop: make(chan struct{})}
+	x := &rdbExport{stop: make(chan struct{})}
 	if err := n.exports.add(x); err != nil {
 		t.Fatal(err)
 	}

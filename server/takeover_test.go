@@ -136,7 +136,7 @@ func TestClocksApart(t *testing.T) {
 		t.Helper()
 		talk.Until(t, "the fast one leads", func() bool {
 			nodes[2].do(t, "RAFT TRANSFER "+fast.addr())
-			return fast.isLeader() && fast.maintenance.takeoverTerm.Load() == fast.replica.Leader().Term
+			return fast.isLeader() && fast.maintenance.completedTakeoverTerm.Load() == fast.replica.Leader().Term
 		})
 		for i, n := range nodes {
 			if got := n.do(t, "GET k").String(); got != `"v"` {
@@ -174,7 +174,7 @@ func TestEstimatesStayTogether(t *testing.T) {
 			return false
 		}
 		h, ok := follower.group.RecentStatus(leader.replica.ID())
-		return ok && h.Live
+		return ok && h.ContinuesGroupTime
 	})
 	const ahead, near = 100 * time.Millisecond, 30 * time.Millisecond
 	follower.clock.Observe((leader.clock.Nanos() + int64(ahead)) / int64(time.Millisecond))

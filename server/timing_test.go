@@ -21,7 +21,7 @@ func TestGroupSettings(t *testing.T) {
 		"CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru heartbeat-interval 60 election-timeout 700").String(); got != "OK" {
 		t.Fatal(got)
 	}
-	want := members.Timing{Heartbeat: 60 * time.Millisecond, Election: 700 * time.Millisecond}
+	want := members.RaftTiming{HeartbeatInterval: 60 * time.Millisecond, ElectionTimeout: 700 * time.Millisecond}
 	has := func(n *groupNode) bool {
 		view := n.conf.View()
 		return view.Bytes("maxmemory") == 100<<20 && view.String("maxmemory-policy") == "allkeys-lru" &&
@@ -34,8 +34,8 @@ func TestGroupSettings(t *testing.T) {
 	if !has(lag) {
 		t.Errorf("one that joins has maxmemory %s", lag.conf.String("maxmemory"))
 	}
-	if lag.group.Origin.Timing != want {
-		t.Errorf("Raft of one that joins was started with %v, want %v", lag.group.Origin.Timing, want)
+	if lag.group.JoinPlan.Timing != want {
+		t.Errorf("Raft of one that joins was started with %v, want %v", lag.group.JoinPlan.Timing, want)
 	}
 	talk.Until(t, "the file of the first", func() bool {
 		text, err := os.ReadFile(filepath.Join(nodes[0].dir, datadir.Members))
@@ -43,7 +43,7 @@ func TestGroupSettings(t *testing.T) {
 	})
 	nodes[0].Close()
 	nodes[0].open(t)
-	if nodes[0].group.Origin.Timing != want {
-		t.Errorf("Raft of one that starts again was started with %v, want %v", nodes[0].group.Origin.Timing, want)
+	if nodes[0].group.JoinPlan.Timing != want {
+		t.Errorf("Raft of one that starts again was started with %v, want %v", nodes[0].group.JoinPlan.Timing, want)
 	}
 }

@@ -32,7 +32,7 @@ func nodeWith(t *testing.T, options ...string) *members.Group {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return members.New(members.Options{Conf: set, Key: func() string { return "" }})
+	return members.New(members.Options{Conf: set, MemberPassword: func() string { return "" }})
 }
 
 // TestMembersOverTLS forms three nodes that offer nothing but TLS, and refuses a node without a
@@ -74,7 +74,7 @@ func TestMembersOverTLS(t *testing.T) {
 	}
 	for what, config := range map[string]*tls.Config{"none": {}, "another's": strange} {
 		config.InsecureSkipVerify = true
-		if err := tryHandshake(t, n.group.Own.Raft, config); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		if err := tryHandshake(t, n.group.OwnAddresses.RaftAddress, config); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the Raft transport takes a certificate of %s: %v", what, err)
 		}
 	}
@@ -82,7 +82,7 @@ func TestMembersOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := tryHandshake(t, n.group.Own.Raft, good); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := tryHandshake(t, n.group.OwnAddresses.RaftAddress, good); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the Raft transport refuses a member: %v", err)
 	}
 }
@@ -168,7 +168,7 @@ func TestAllowedNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := tryHandshake(t, n.group.Own.Raft, config); errors.Is(err, os.ErrDeadlineExceeded) != taken {
+		if err := tryHandshake(t, n.group.OwnAddresses.RaftAddress, config); errors.Is(err, os.ErrDeadlineExceeded) != taken {
 			t.Errorf("with %s allowed: %v, want a connection: %v", names, err, taken)
 		}
 		const alarm = "\"Alarm CERTIFICATE\" member=127.0.0.1 reason="

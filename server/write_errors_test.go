@@ -12,7 +12,7 @@ import (
 // TestWriteErrorsAreRateLimited: only one of many errors is logged, without its stack trace.
 func TestWriteErrorsAreRateLimited(t *testing.T) {
 	var out bytes.Buffer
-	tr := &writeErrors{log: slog.New(slog.NewTextHandler(&out, nil))}
+	tr := &writeErrorThrottle{log: slog.New(slog.NewTextHandler(&out, nil))}
 	for range 1000 {
 		tr.report(errors.New("no space left on device\n(1) attached stack trace"))
 	}
@@ -24,7 +24,7 @@ func TestWriteErrorsAreRateLimited(t *testing.T) {
 // TestWriteErrorsBackOff: a failed write is not retried at once, and the delay ends when nothing
 // has failed for a while.
 func TestWriteErrorsBackOff(t *testing.T) {
-	tr := &writeErrors{log: slog.New(slog.DiscardHandler)}
+	tr := &writeErrorThrottle{log: slog.New(slog.DiscardHandler)}
 	began := time.Now()
 	tr.backOff()
 	if took := time.Since(began); took >= retryPause {

@@ -18,26 +18,26 @@ const (
 
 // shardPlan is one shard's part in a rebalancing plan.
 type shardPlan struct {
-	slots    slot.Set // the slots that it owns or has requested
-	leaving  bool
-	incoming slot.Set
-	bytes    int64
+	slots         slot.Set // the slots that it owns or has requested
+	isLeaving     bool
+	incomingSlots slot.Set
+	weightBytes   int64
 }
 
 // plan decides which slots each shard gets. Leaving shards give up all their slots; if even is set,
 // the others give up what exceeds their share. Slots are taken from the end, and one shard is
 // filled after the other, so that ranges stay long.
-func plan(list []shardPlan, sizes []Size, even bool) {
+func plan(list []shardPlan, sizes []SlotSize, even bool) {
 	var total int64
 	var staying []*shardPlan
 	for i := range list {
 		h := &list[i]
 		for first, last := range h.slots.Ranges() {
 			for _, size := range sizes[first : last+1] {
-				h.bytes += size.Bytes + slotWeight
+				h.weightBytes += size.Bytes + slotWeight
 			}
 		}
-		if total += h.bytes; !h.leaving {
+		if total += h.weightBytes; !h.isLeaving {
 			staying = append(staying, h)
 		}
 	}
@@ -45,20 +45,20 @@ func plan(list []shardPlan, sizes []Size, even bool) {
 	var to *shardPlan
 	for i := range list {
 		from := &list[i]
-		if !from.leaving && (!even || from.bytes <= share+share/toleranceDivisor) {
+		if !from.isLeaving && (!even || from.weightBytes <= share+share/toleranceDivisor) {
 			continue
 		}
 		for n := slot.Count - 1; n >= 0; n-- {
 			weight := sizes[n].Bytes + slotWeight
-			if !from.slots.Has(n) || !from.leaving && from.bytes-weight/2 < share {
+			if !from.slots.Has(n) || !from.isLeaving && from.weightBytes-weight/2 < share {
 				continue
 			}
-			if to == nil || to.bytes+weight/2 > share {
-				to = slices.MinFunc(staying, func(a, b *shardPlan) int { return cmp.Compare(a.bytes, b.bytes) })
+			if to == nil || to.weightBytes+weight/2 > share {
+				to = slices.MinFunc(staying, func(a, b *shardPlan) int { return cmp.Compare(a.weightBytes, b.weightBytes) })
 			}
-			if from.leaving || to.bytes+weight < from.bytes {
-				to.incoming.AddRange(n, n)
-				from.bytes, to.bytes = from.bytes-weight, to.bytes+weight
+			if from.isLeaving || to.weightBytes+weight < from.weightBytes {
+				to.incomingSlots.AddRange(n, n)
+				from.weightBytes, to.weightBytes = from.weightBytes-weight, to.weightBytes+weight
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func (c *Cluster) plannedSlots(t *slot.Table) ([]shardPlan, error) {
 	var list []shardPlan
 	for i, s := range t.Shards {
 		list = append(list, shardPlan{
-			slots: spans.Of(s.ID).Without(wanted).Without(tables[i].Lost).With(tables[i].Wanted), leaving: s.Leaving,
+			slots: spans.Of(s.ID).Without(wanted).Without(tables[i].Lost).With(tables[i].Wanted), isLeaving: s.Leaving,
 		})
 	}
 	return list, nil
@@ -107,9 +107,9 @@ func (c *Cluster) plannedSlots(t *slot.Table) ([]shardPlan, error) {
 // distribute measures all slots, and sends each shard its part of the plan.
 func (c *Cluster) distribute(t *slot.Table, list []shardPlan, even bool) error {
 	var adding sync.Mutex
-	sizes := make([]Size, slot.Count)
+	sizes := make([]SlotSize, slot.Count)
 	err := forEachShard(t, func(_ int, id uint64) error {
-		a, err := c.call(id, longCallTimeout, "SIZES", request{})
+		a, err := c.call(id, longCallTimeout, "SIZES", peerRequest{})
 		adding.Lock()
 		defer adding.Unlock()
 		for n := 0; err == nil && n < min(len(a.Sizes), slot.Count); n++ {
@@ -122,8 +122,8 @@ func (c *Cluster) distribute(t *slot.Table, list []shardPlan, even bool) error {
 	}
 	plan(list, sizes, even)
 	return forEachShard(t, func(i int, id uint64) (err error) {
-		if !list[i].incoming.Empty() {
-			_, err = c.changeAt(id, slot.Change{Op: slot.RequestSlots, Slots: list[i].incoming})
+		if !list[i].incomingSlots.Empty() {
+			_, err = c.changeAt(id, slot.Change{Op: slot.RequestSlots, Slots: list[i].incomingSlots})
 		}
 		return err
 	})
@@ -132,15 +132,17 @@ func (c *Cluster) distribute(t *slot.Table, list []shardPlan, even bool) error {
 // drain moves the slots of leaving shards to the others. It removes a shard from the list once that
 // shard is empty and cannot receive more slots.
 func (c *Cluster) drain(t *slot.Table) error {
-	if t.Self != t.First() || !slices.ContainsFunc(t.Shards, func(s slot.Shard) bool { return s.Leaving }) || !c.operateMu.TryLock() {
+	if t.Self != t.First() || !slices.ContainsFunc(t.Shards, func(s slot.Shard) bool {
+		return s.Leaving
+	}) || !c.operatorCommandMu.TryLock() {
 		return nil
 	}
-	defer c.operateMu.Unlock()
+	defer c.operatorCommandMu.Unlock()
 	list, err := c.plannedSlots(t)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(list, func(h shardPlan) bool { return h.leaving && !h.slots.Empty() }) {
+	if slices.ContainsFunc(list, func(h shardPlan) bool { return h.isLeaving && !h.slots.Empty() }) {
 		return c.distribute(t, list, false)
 	}
 	for _, s := range t.Shards {

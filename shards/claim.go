@@ -22,8 +22,8 @@ const claimableFor = time.Minute
 
 // claimState is guarded by Cluster.mu.
 type claimState struct {
-	started  time.Time // when this node started
-	rejected bool      // the operator has declared that this group is meant to be standalone
+	nodeStartedAt      time.Time // when this node started
+	declaredStandalone bool      // the operator has declared that this group is meant to be standalone
 }
 
 // isWrongGroup reports whether an error comes from a node that is not a member of the requested
@@ -36,19 +36,19 @@ func isWrongGroup(err error) bool {
 func (c *Cluster) claim(t *slot.Table, id uint64, address string) {
 	if l, err := c.dial(c.ctx, address, ""); err == nil {
 		defer l.close()
-		_, _ = l.call(helloTimeout, "CLAIM", &request{Cluster: t.Cluster, From: t.Self, To: id})
+		_, _ = l.call(helloTimeout, "CLAIM", &peerRequest{Cluster: t.Cluster, From: t.Self, To: id})
 	}
 }
 
 // acceptClaim answers CLAIM, also while the node starts.
 func (c *Cluster) acceptClaim(shard uint64) error {
-	isNew := c.o.IsNewGroup() && time.Since(c.claims.started) < claimableFor
-	if c.o.Key() != "" || !isNew && (!c.ready.Load() || !c.isEmpty()) {
+	isNew := c.o.IsNewGroup() && time.Since(c.claims.nodeStartedAt) < claimableFor
+	if c.o.ShardsPassword() != "" || !isNew && (!c.logReplayed.Load() || !c.isEmpty()) {
 		return errors.New("this group is not new")
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.claims.rejected || c.machine.Slots() != nil || c.claimedReply.Load() != nil {
+	if c.claims.declaredStandalone || c.machine.Slots() != nil || c.claimedReply.Load() != nil {
 		return nil
 	}
 	reply := resp.Error("CLUSTERDOWN a cluster expects its shard " + members.FormatID(shard) +
@@ -75,6 +75,6 @@ func (c *Cluster) rejectClaims() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	had := c.claimedReply.Swap(nil) != nil
-	c.claims.rejected = c.claims.rejected || had
+	c.claims.declaredStandalone = c.claims.declaredStandalone || had
 	return had
 }

@@ -49,19 +49,19 @@ import (
 type Options struct {
 	Conf   *conf.Set
 	Log    *slog.Logger
-	Clock  *members.Clock
+	Clock  *members.LogClock
 	Writer *commit.Writer
 
-	Group          func() Group               // describes this node's group
-	IsLeader       func() bool                // whether this node is the group's leader
-	IsNewGroup     func() bool                // whether this node formed a new group at startup
-	Paused         func() bool                // whether CLIENT PAUSE is in force
-	AddLogBytes    func(bytes int)            // is called with the number of bytes that a move is about to add to the log
-	Key            func() string              // the password of keyspace.ShardsUser
-	ReplicateFrom  func(address string) error // makes the group replicate from a Redis server; "" stops replication
-	TransferLeader func(node uint64) error    // makes a member of the group its leader
-	Alarms         func() []health.Alarm      // the alarms of the group
-	ReplicaLink    func() health.Link         // the state of the link to the group's replication source
+	DescribeGroup  func() Group                  // describes this node's group
+	IsLeader       func() bool                   // whether this node is the group's leader
+	IsNewGroup     func() bool                   // whether this node formed a new group at startup
+	ClientsPaused  func() bool                   // whether CLIENT PAUSE is in force
+	AddLogBytes    func(bytes int)               // is called with the number of bytes that a move is about to add to the log
+	ShardsPassword func() string                 // the password of keyspace.ShardsUser
+	ReplicateFrom  func(address string) error    // makes the group replicate from a Redis server; "" stops replication
+	TransferLeader func(node uint64) error       // makes a member of the group its leader
+	Alarms         func() []health.Alarm         // the alarms of the group
+	ReplicaLink    func() health.ReplicationLink // the state of the link to the group's replication source
 
 	// ServeConsole runs a request of the web console of another shard.
 	ServeConsole func(ctx context.Context, request []byte) ([]byte, error)
@@ -72,42 +72,42 @@ type Options struct {
 
 // Cluster is one node's part in a cluster of shards. Any goroutine may use it after SetMachine.
 type Cluster struct {
-	o       Options
-	machine *sm.Machine
-	jobs    []*job
-	ctx     context.Context
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	o            Options
+	machine      *sm.Machine
+	periodicJobs []*periodicJob
+	ctx          context.Context
+	cancel       context.CancelFunc
+	workers      sync.WaitGroup
 
-	operateMu    sync.Mutex // serializes the commands of operators
-	commonSyncMu sync.Mutex // held while this node copies users, functions and directives
-	common       atomic.Pointer[commonState]
-	lastSync     syncState // only syncCommon uses it
+	operatorCommandMu sync.Mutex // serializes the commands of operators
+	commonSyncMu      sync.Mutex // held while this node copies users, functions and directives
+	clusterWideState  atomic.Pointer[clusterWideSnapshot]
+	lastCommonSync    commonSyncState // only syncCommon uses it
 
-	mapVersion   atomic.Uint64              // increases when this node learns that slots have new owners
-	ready        atomic.Bool                // the log has been replayed, so requests of other shards are answered
-	claimedReply atomic.Pointer[resp.Value] // see ClaimedReply; stored with mu held
+	slotMapVersion atomic.Uint64              // increases when this node learns that slots have new owners
+	logReplayed    atomic.Bool                // the log has been replayed, so requests of other shards are answered
+	claimedReply   atomic.Pointer[resp.Value] // see ClaimedReply; stored with mu held
 
-	mu        sync.Mutex // innermost; guards the fields below, and those of peers
-	peers     map[uint64]*peer
-	peerSpans slot.Spans             // the newest owners according to the tables of peers; nil if there are none
-	idleConns map[string][]*peerConn // by address
-	importers map[uint64]importer    // shards that copy slots from this node
-	tableHash hashedTable
-	handoff   pendingHandoff
-	claims    claimState
-	moves     moveTracker
-	pings     map[string]pingState // by address
+	mu                  sync.Mutex // innermost; guards the fields below, and those of peers
+	peersByShardID      map[uint64]*peerShard
+	slotOwnersFromPeers slot.Spans                // the newest owners according to the tables of peers; nil if there are none
+	idleConnsByAddress  map[string][]*peerConn    // by address
+	importersByShardID  map[uint64]importingShard // shards that copy slots from this node
+	slotTableHash       cachedTableHash
+	handoff             pendingHandoff
+	claims              claimState
+	moves               slotMoveProgress
+	pingsByAddress      map[string]pingState // by address
 }
 
-// job is work that a node repeats while its group is a shard.
-type job struct {
-	description    string // for log messages
-	leaderOnly     bool
-	whileSuspended bool // it also runs while slot.Table.Suspended is set
-	run            func(*slot.Table) error
-	wake           chan struct{}
-	lastErr        atomic.Pointer[string] // the error of the last run; nil if that succeeded
+// periodicJob is work that a node repeats while its group is a shard.
+type periodicJob struct {
+	description        string // for log messages
+	leaderOnly         bool
+	runsWhileSuspended bool // it also runs while slot.Table.Suspended is set
+	run                func(*slot.Table) error
+	wake               chan struct{}
+	lastErr            atomic.Pointer[string] // the error of the last run; nil if that succeeded
 }
 
 // jobEvery is how often a job runs if nothing wakes it, and how long it sleeps on average after an
@@ -121,21 +121,22 @@ const retryEvery = 100 * time.Millisecond
 
 // New returns a Cluster that does nothing yet.
 func New(o Options) *Cluster {
-	c := &Cluster{o: o, peers: map[uint64]*peer{}, idleConns: map[string][]*peerConn{}, importers: map[uint64]importer{},
-		pings: map[string]pingState{}}
-	c.claims.started = time.Now()
+	c := &Cluster{o: o, peersByShardID: map[uint64]*peerShard{}, idleConnsByAddress: map[string][]*peerConn{},
+		importersByShardID: map[uint64]importingShard{},
+		pingsByAddress:     map[string]pingState{}}
+	c.claims.nodeStartedAt = time.Now()
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.jobs = []*job{
+	c.periodicJobs = []*periodicJob{
 		{description: "ask the other shards", run: c.pollPeers},
 		{description: "note what other shards say", leaderOnly: true, run: c.recordPeerState},
 		{description: "fetch slots", leaderOnly: true, run: c.fetchAndRecord},
-		{description: "track the progress of a move", whileSuspended: true, run: c.trackMove},
+		{description: "track the progress of a move", runsWhileSuspended: true, run: c.trackMove},
 		{description: "learn whether given slots were taken", leaderOnly: true, run: c.resolveHandoff},
-		{description: "remove keys that have moved away", leaderOnly: true, whileSuspended: true, run: c.sweep},
+		{description: "remove keys that have moved away", leaderOnly: true, runsWhileSuspended: true, run: c.sweep},
 		{description: "copy users, functions and directives", leaderOnly: true, run: c.syncCommon},
 		{description: "empty a shard that is leaving", leaderOnly: true, run: c.drain},
 	}
-	for _, j := range c.jobs {
+	for _, j := range c.periodicJobs {
 		j.wake = make(chan struct{}, 1)
 	}
 	return c
@@ -146,7 +147,7 @@ func (c *Cluster) SetMachine(m *sm.Machine) { c.machine = m }
 
 // Start begins the jobs.
 func (c *Cluster) Start() {
-	for _, j := range c.jobs {
+	for _, j := range c.periodicJobs {
 		c.Go(func() { c.runJob(j) })
 	}
 }
@@ -157,7 +158,7 @@ func (c *Cluster) Go(work func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() == nil {
-		c.running.Go(work)
+		c.workers.Go(work)
 	}
 }
 
@@ -169,12 +170,12 @@ func (c *Cluster) Stop() {
 }
 
 // Wait returns when all goroutines have exited. The batcher must be closed first.
-func (c *Cluster) Wait() { c.running.Wait() }
+func (c *Cluster) Wait() { c.workers.Wait() }
 
 // TableChanged is called when the table has changed. It does not block.
 func (c *Cluster) TableChanged(old, t *slot.Table) {
 	if old == nil || t == nil || old.Handoff != t.Handoff || !slices.Equal(old.Spans, t.Spans) {
-		c.mapVersion.Add(1)
+		c.slotMapVersion.Add(1)
 	}
 	if old == nil || t == nil || old.Cluster != t.Cluster || old.Version != t.Version ||
 		!slices.EqualFunc(old.Shards, t.Shards, sameGroup) {
@@ -185,10 +186,10 @@ func (c *Cluster) TableChanged(old, t *slot.Table) {
 	c.wake()
 }
 
-func sameGroup(a, b slot.Shard) bool { return a.Identity == b.Identity }
+func sameGroup(a, b slot.Shard) bool { return a.GroupIdentity == b.GroupIdentity }
 
 func (c *Cluster) wake() {
-	for _, j := range c.jobs {
+	for _, j := range c.periodicJobs {
 		select {
 		case j.wake <- struct{}{}:
 		default:
@@ -196,12 +197,12 @@ func (c *Cluster) wake() {
 	}
 }
 
-func (c *Cluster) runJob(j *job) {
+func (c *Cluster) runJob(j *periodicJob) {
 	for c.ctx.Err() == nil {
 		var tick <-chan time.Time
 		var err error
 		if t := c.machine.Slots(); t != nil {
-			if (!j.leaderOnly || c.o.IsLeader()) && (j.whileSuspended || !t.Suspended) {
+			if (!j.leaderOnly || c.o.IsLeader()) && (j.runsWhileSuspended || !t.Suspended) {
 				err = j.run(t)
 			}
 			tick = time.After(jobEvery)
@@ -219,7 +220,7 @@ func (c *Cluster) runJob(j *job) {
 }
 
 // report records the error of a job for RAFT SHARD LIST, and logs the first of a series.
-func (c *Cluster) report(j *job, err error) {
+func (c *Cluster) report(j *periodicJob, err error) {
 	if err == nil || isError(err, slot.ErrOutdated) || c.ctx.Err() != nil {
 		j.lastErr.Store(nil)
 		return
@@ -244,7 +245,7 @@ func (c *Cluster) isActiveLeader() bool { return c.ctx.Err() == nil && c.o.IsLea
 var errOutcomeUnknown = errors.New(string(commit.OutcomeUnknown.Text()))
 
 // submit proposes a request, and returns its reply in RESP2 when the request is on disk. An error
-// reply is a client.Refusal.
+// reply is a client.ErrorReply.
 func (c *Cluster) submit(db uint32, args ...[]byte) ([]byte, error) {
 	replies := make(chan []byte, 1)
 	c.o.Writer.SubmitDurable(db, args, func(reply []byte, _ bool) { replies <- bytes.Clone(reply) })
@@ -254,7 +255,7 @@ func (c *Cluster) submit(db uint32, args ...[]byte) ([]byte, error) {
 	case len(reply) == 0:
 		return nil, errOutcomeUnknown
 	case reply[0] == '-':
-		return nil, client.Refusal(bytes.TrimSpace(reply[1:]))
+		return nil, client.ErrorReply(bytes.TrimSpace(reply[1:]))
 	}
 	return reply, nil
 }

@@ -23,26 +23,28 @@ import (
 // first shard. A change runs there, and the other shards copy the whole common state: immediately
 // if they can be reached, and otherwise when they see that the first shard has a different hash.
 
-// commonState is a keyspace.Common, with the parts of the state from which it was made.
-type commonState struct {
+// clusterWideSnapshot is a keyspace.ClusterWideState, with the parts of the state from which it was
+// made.
+type clusterWideSnapshot struct {
 	encoded []byte
 	hash    uint64
 
-	encodedBefore4 []byte // for a shard with members of a release before 0.4.0: see members.ValueBefore4
+	encodedPreRelease4 []byte // for a shard with members of a release before 0.4.0: see members.ValueBefore4
 
-	serial    uint64
-	libraries []keyspace.Library
-	config    [][2]string
+	usersSerial uint64
+	libraries   []keyspace.FunctionLibrary
+	directives  [][2]string
 }
 
 // ownCommon returns this node's current common state. It is encoded again only after a change.
-func (c *Cluster) ownCommon() (now commonState, err error) {
+func (c *Cluster) ownCommon() (now clusterWideSnapshot, err error) {
 	var users []keyspace.User
 	err = withReadLock(c.machine, func(s *keyspace.Space) {
 		view := s.View(0, 0, 0, false)
-		now = commonState{serial: s.UsersSerial(), libraries: view.Libraries(), config: s.Config()}
-		if old := c.common.Load(); old != nil && old.serial == now.serial && slices.Equal(old.libraries, now.libraries) &&
-			slices.Equal(old.config, now.config) {
+		now = clusterWideSnapshot{usersSerial: s.UsersSerial(), libraries: view.Libraries(), directives: s.Config()}
+		if old := c.clusterWideState.Load(); old != nil && old.usersSerial == now.usersSerial &&
+			slices.Equal(old.libraries, now.libraries) &&
+			slices.Equal(old.directives, now.directives) {
 			now = *old
 		} else {
 			users, _ = s.Users()
@@ -50,17 +52,17 @@ func (c *Cluster) ownCommon() (now commonState, err error) {
 	})
 	if err == nil && now.encoded == nil {
 		now.encode(users)
-		c.common.Store(&now)
+		c.clusterWideState.Store(&now)
 	}
 	return now, err
 }
 
-func (s *commonState) encode(users []keyspace.User) {
-	var all keyspace.Common
+func (s *clusterWideSnapshot) encode(users []keyspace.User) {
+	var all keyspace.ClusterWideState
 	pair := func(name, text string) [2][]byte { return [2][]byte{[]byte(name), []byte(text)} }
 	for _, u := range users {
 		if keyspace.IsCommonUser(u.Name) {
-			all.Users = append(all.Users, pair(u.Name, u.Line))
+			all.Users = append(all.Users, pair(u.Name, u.ACLLine))
 		}
 	}
 	for _, l := range s.libraries {
@@ -72,8 +74,8 @@ func (s *commonState) encode(users []keyspace.User) {
 			continue
 		}
 		value := defaults.Canonical(d.Name)
-		if i := slices.IndexFunc(s.config, func(p [2]string) bool { return p[0] == d.Name }); i >= 0 {
-			value = s.config[i][1]
+		if i := slices.IndexFunc(s.directives, func(p [2]string) bool { return p[0] == d.Name }); i >= 0 {
+			value = s.directives[i][1]
 		}
 		all.Directives = append(all.Directives, pair(d.Name, value))
 	}
@@ -82,7 +84,7 @@ func (s *commonState) encode(users []keyspace.User) {
 	for i, d := range all.Directives {
 		all.Directives[i][1] = []byte(members.ValueBefore4(string(d[0]), string(d[1])))
 	}
-	s.encodedBefore4 = slot.Encode(&all)
+	s.encodedPreRelease4 = slot.Encode(&all)
 }
 
 // syncCommon copies the common state from the first shard if either shard has changed it. The
@@ -93,7 +95,7 @@ func (c *Cluster) syncCommon(t *slot.Table) error {
 		return nil
 	}
 	own, err := c.ownCommon()
-	if err != nil || own.hash == first.CommonHash || c.lastSync == (syncState{
+	if err != nil || own.hash == first.CommonHash || c.lastCommonSync == (commonSyncState{
 		own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica(),
 	}) {
 		return err
@@ -102,12 +104,12 @@ func (c *Cluster) syncCommon(t *slot.Table) error {
 		return err
 	}
 	own, err = c.ownCommon()
-	c.lastSync = syncState{own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica()}
+	c.lastCommonSync = commonSyncState{own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica()}
 	return err
 }
 
-// syncState is the state of both shards after the last copy.
-type syncState struct {
+// commonSyncState is the state of both shards after the last copy.
+type commonSyncState struct {
 	ownHash, firstShardHash uint64
 	semantics               uint64
 	isReplica               bool
@@ -122,7 +124,7 @@ func (c *Cluster) copyCommon() error {
 		if t == nil || t.Self == t.First() {
 			return nil
 		}
-		a, err := c.call(t.First(), callTimeout, "COMMON", request{Linearizable: true, Semantics: c.machine.Semantics()})
+		a, err := c.call(t.First(), callTimeout, "COMMON", peerRequest{Linearizable: true, Semantics: c.machine.Semantics()})
 		if err != nil {
 			return err
 		}
@@ -143,7 +145,7 @@ func (c *Cluster) RunCommon(args [][]byte) ([]byte, error) {
 	if t == nil || t.Suspended {
 		return c.submit(0, args...)
 	}
-	a, err := c.call(t.First(), callTimeout, "RUN", request{Args: args})
+	a, err := c.call(t.First(), callTimeout, "RUN", peerRequest{Args: args})
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +172,7 @@ func (c *Cluster) runCommon(args [][]byte) ([]byte, error) {
 	c.Go(func() {
 		defer close(propagated)
 		_ = forEachShard(t, func(_ int, id uint64) error { // a shard that fails now copies later
-			_, err := c.call(id, callTimeout, "COPY", request{})
+			_, err := c.call(id, callTimeout, "COPY", peerRequest{})
 			return err
 		})
 	})
@@ -201,7 +203,7 @@ func (c *Cluster) acceptIfRepeated(args [][]byte, refusal error) ([]byte, error)
 		return nil, refusal
 	}
 	find := func(code string) int {
-		return slices.IndexFunc(own.libraries, func(l keyspace.Library) bool { return l.Code == code })
+		return slices.IndexFunc(own.libraries, func(l keyspace.FunctionLibrary) bool { return l.Code == code })
 	}
 	exists, done := strings.HasSuffix(refusal.Error(), "already exists"), false
 	switch strings.ToLower(string(args[1])) {

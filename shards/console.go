@@ -47,12 +47,12 @@ func (c *Cluster) CallConsole(ctx context.Context, shard string, data []byte) ([
 		return nil, errors.New("no member answers")
 	}
 	type outcome struct {
-		a   *response
+		a   *peerResponse
 		err error
 	}
 	done := make(chan outcome, 1)
 	c.Go(func() {
-		a, err := c.call(id, callTimeout, "CONSOLE", request{Data: data})
+		a, err := c.call(id, callTimeout, "CONSOLE", peerRequest{Data: data})
 		done <- outcome{a, err}
 	})
 	select {

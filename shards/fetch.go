@@ -80,26 +80,26 @@ func (c *Cluster) checkCanImport(semantics uint64) error {
 	if semantics > c.machine.Semantics() {
 		return errors.New("the other shard runs a newer version; the move goes on when this one does")
 	}
-	if r := c.o.Writer.Guard.Refusal(); !r.IsNone() {
+	if r := c.o.Writer.GrowthGuard.Refusal(); !r.IsNone() {
 		return fmt.Errorf("this shard refuses writes: %s", r.Text())
 	}
 	return nil
 }
 
-// copier is the in-memory state of an import on one leader.
-type copier struct {
+// slotImport is the in-memory state of an import on one leader.
+type slotImport struct {
 	*Cluster
-	handoff      *slot.Move // as the source has recorded it; nil before the handoff
-	catchUpSince time.Time  // when the initial copy ended and only changes were left
+	handoff          *slot.Move // as the source has recorded it; nil before the handoff
+	catchUpStartedAt time.Time  // when the initial copy ended and only changes were left
 }
 
 // restartError is an error after which a copy has to start from the beginning.
 type restartError struct{ error }
 
 func (c *Cluster) continueImport(number uint64) error {
-	for k := (copier{Cluster: c}); c.isActiveLeader(); {
+	for k := (slotImport{Cluster: c}); c.isActiveLeader(); {
 		t := c.machine.Slots()
-		if t == nil || t.Import == nil || t.Import.Number != number || c.o.Paused() {
+		if t == nil || t.Import == nil || t.Import.Number != number || c.o.ClientsPaused() {
 			return nil
 		}
 		err := k.step(t.Self, t.Import)
@@ -129,7 +129,7 @@ func restartIfFinal(err error) error {
 
 // step copies one page. If the page has the last change before the handoff, step commits the
 // import.
-func (k *copier) step(self uint64, in *slot.Move) error {
+func (k *slotImport) step(self uint64, in *slot.Move) error {
 	if in.Cursor == nil {
 		return restartError{errors.New("only a part of a page was applied")}
 	}
@@ -145,33 +145,33 @@ func (k *copier) step(self uint64, in *slot.Move) error {
 		}
 		k.handoff = t.Handoff
 	}
-	page, err := k.call(in.Peer, pageTimeout, "PAGE", request{Slots: in.Slots, Data: in.Cursor})
+	page, err := k.call(in.Peer, pageTimeout, "PAGE", peerRequest{Slots: in.Slots, Data: in.Cursor})
 	if err != nil {
 		return restartIfFinal(err)
 	}
 	if err := k.checkCanImport(page.Semantics); err != nil {
 		return restartError{err}
 	}
-	if !page.Next.Walk.Done || k.catchUpSince.IsZero() {
-		k.catchUpSince = time.Now()
+	if !page.Next.Walk.Done || k.catchUpStartedAt.IsZero() {
+		k.catchUpStartedAt = time.Now()
 	}
 	last := slot.Change{Op: slot.ImportPage, Cursor: slot.Encode(page.Next), CaughtUp: page.Newest ||
-		time.Since(k.catchUpSince) > catchUpMax}
+		time.Since(k.catchUpStartedAt) > catchUpMax}
 	if k.handoff != nil && page.Next.Walk.Done && page.Next.Revision >= k.handoff.Revision {
 		last = slot.Change{Op: slot.CommitImport, Time: k.handoff.Time}
 	}
-	if err := k.apply(in, page.pieces, last); err != nil || last.Op != slot.CommitImport {
+	if err := k.apply(in, page.copyPagePieces, last); err != nil || last.Op != slot.CommitImport {
 		return err
 	}
 	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Peer), "copy-ms", k.handoff.Time-in.Time,
 		"pause-ms", k.o.Clock.Estimate()-k.handoff.Time)
-	_, _ = k.call(in.Peer, helloTimeout, "LOOK", request{}) // otherwise the source asks within a second
+	_, _ = k.call(in.Peer, helloTimeout, "LOOK", peerRequest{}) // otherwise the source asks within a second
 	return nil
 }
 
 // apply proposes the pieces of a page one by one, so that clients' writes can run in between. The
 // last piece is proposed with the change last.
-func (k *copier) apply(in *slot.Move, pieces [][]byte, last slot.Change) error {
+func (k *slotImport) apply(in *slot.Move, pieces [][]byte, last slot.Change) error {
 	if len(pieces) == 0 {
 		pieces = [][]byte{nil}
 	}

@@ -24,8 +24,8 @@ import (
 // commands for its own slots: these may move before the command is applied, and then the command
 // has to be sent again.
 
-// Caller is the state of a client's connection that its commands depend on.
-type Caller struct {
+// ForwardedClientState is the state of a client's connection that its commands depend on.
+type ForwardedClientState struct {
 	Shard uint64        `json:"shard"` // the shard that the connection is meant for
 	User  []byte        `json:"user"`
 	Name  string        `json:"name"`
@@ -33,21 +33,21 @@ type Caller struct {
 	Proto resp.Protocol `json:"proto"`
 	Stale bool          `json:"stale"`
 
-	Group          slot.Identity `json:"group,omitzero"`   // the group that is expected to be that shard
-	AcceptsReports bool          `json:"reports,omitzero"` // the forwarding node understands WaitStatus
-	Ticket         uint64        `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
+	Group          slot.GroupIdentity `json:"group,omitzero"`   // the group that is expected to be that shard
+	AcceptsReports bool               `json:"reports,omitzero"` // the forwarding node understands WaitStatus
+	Ticket         uint64             `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
 }
 
 // ForwardedRequest is one request of a client.
 type ForwardedRequest struct {
-	Caller   Caller
-	Slot     int
-	Commands [][][]byte // one command, or the commands of a transaction without MULTI and EXEC
-	Exec     bool
-	Watch    bool  // the command is WATCH or WATCHREV
-	Watching bool  // the client has watched keys before
-	ReadOnly bool  // the command changes nothing, so it may run twice
-	Wait     *Wait // nil unless the command may block
+	Caller         ForwardedClientState
+	Slot           int
+	Commands       [][][]byte // one command, or the commands of a transaction without MULTI and EXEC
+	IsTransaction  bool
+	IsWatch        bool          // the command is WATCH or WATCHREV
+	HasWatchedKeys bool          // the client has watched keys before
+	ReadOnly       bool          // the command changes nothing, so it may run twice
+	BlockingWait   *BlockingWait // nil unless the command may block
 }
 
 // Forwarder holds the connections of one client to the shards. One goroutine at a time may use it,
@@ -55,31 +55,32 @@ type ForwardedRequest struct {
 type Forwarder struct {
 	Close func()
 
-	c         *Cluster
-	ctx       context.Context
-	upstreams map[uint64]*upstream
-	watched   *upstream // the connection that watches all of the client's watched keys; nil if there is none
+	cluster      *Cluster
+	ctx          context.Context
+	connsByShard map[uint64]*forwardingConn
+	watchConn    *forwardingConn // the connection that watches all of the client's watched keys; nil if there is none
 
-	sources         map[uint64]readSource // by shard
-	firstMapVersion uint64
+	readSourcesByShard map[uint64]readSource // by shard
+	initialMapVersion  uint64
 }
 
-// upstream is a connection that acts on behalf of a client.
-type upstream struct {
+// forwardingConn is a connection that acts on behalf of a client.
+type forwardingConn struct {
 	*peerConn
-	address  string
-	received atomic.Int64 // bytes read through in
-	in       *bufio.Reader
-	caller   []byte // the encoded Caller that was last sent
-	watches  bool
-	lastUsed time.Time
+	address             string
+	receivedBytes       atomic.Int64 // bytes read through in
+	in                  *bufio.Reader
+	lastSentClientState []byte // the encoded Caller that was last sent
+	hasWatchedKeys      bool
+	lastUsed            time.Time
 }
 
 // NewForwarder returns a Forwarder without connections.
 func (c *Cluster) NewForwarder() *Forwarder {
 	ctx, cancel := context.WithCancel(c.ctx)
-	return &Forwarder{Close: cancel, c: c, ctx: ctx, upstreams: map[uint64]*upstream{}, sources: map[uint64]readSource{},
-		firstMapVersion: c.mapVersion.Load()}
+	return &Forwarder{Close: cancel, cluster: c, ctx: ctx, connsByShard: map[uint64]*forwardingConn{},
+		readSourcesByShard: map[uint64]readSource{},
+		initialMapVersion:  c.slotMapVersion.Load()}
 }
 
 // Do runs a request on the shard that owns its slot, and returns the reply. It blocks.
@@ -90,7 +91,7 @@ func (f *Forwarder) Do(e *ForwardedRequest) resp.Value { return f.sendWithRetrie
 func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Value {
 	var first time.Time // time of the first refusal
 	for {
-		t := f.c.machine.Slots()
+		t := f.cluster.machine.Slots()
 		if t == nil {
 			return movingReply
 		}
@@ -99,20 +100,20 @@ func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Valu
 		}
 		id := shard
 		if id == 0 {
-			id, _ = f.c.owner(t, e.Slot)
+			id, _ = f.cluster.owner(t, e.Slot)
 		}
 		if f.awaitLeader(t, id, e) {
 			first = time.Time{}
 		}
-		if e.Wait.expired() {
+		if e.BlockingWait.expired() {
 			return resp.NullArray()
 		}
-		sent, timeout := time.Now(), f.c.o.Writer.Timeout()
+		sent, timeout := time.Now(), f.cluster.o.Writer.Timeout()
 		reply, retry := f.send(t, id, e)
 		if !retry {
 			return reply
 		}
-		waited := e.Wait != nil && (e.Wait.reported || reply.IsNone() && time.Since(sent) > timeout)
+		waited := e.BlockingWait != nil && (e.BlockingWait.statusReported || reply.IsNone() && time.Since(sent) > timeout)
 		if first.IsZero() || waited {
 			first = time.Now()
 		}
@@ -122,17 +123,17 @@ func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Valu
 			}
 			return reply
 		}
-		f.c.sleep(time.Until(e.Wait.limit(time.Now().Add(time.Since(first) / 4))))
+		f.cluster.sleep(time.Until(e.BlockingWait.limit(time.Now().Add(time.Since(first) / 4))))
 		// that shard knows where the slot has moved
-		f.c.runUntil(e.Wait.limit(first.Add(timeout)), func() { _, _ = f.c.fetchHello(id, false) })
+		f.cluster.runUntil(e.BlockingWait.limit(first.Add(timeout)), func() { _, _ = f.cluster.fetchHello(id, false) })
 	}
 }
 
 // send sends a request to one shard. If the shard replies MOVED, the result is resp.None.
 func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.Value, retry bool) {
-	e.Caller.Shard, e.Caller.Group, e.Caller.AcceptsReports = id, f.c.expectedIdentity(t, id), true
-	if e.Wait != nil {
-		e.Caller.Ticket, e.Wait.reported = e.Wait.Status.Ticket, false
+	e.Caller.Shard, e.Caller.Group, e.Caller.AcceptsReports = id, f.cluster.expectedIdentity(t, id), true
+	if e.BlockingWait != nil {
+		e.Caller.Ticket, e.BlockingWait.statusReported = e.BlockingWait.Status.Ticket, false
 	}
 	u, err := f.connect(t, id, e)
 	if err == nil {
@@ -144,18 +145,18 @@ func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.
 	}
 	commands := e.Commands
 	switch {
-	case e.Exec && e.Watching && f.watched != u:
+	case e.IsTransaction && e.HasWatchedKeys && f.watchConn != u:
 		return resp.NullArray(), false
-	case e.Exec:
+	case e.IsTransaction:
 		commands = slices.Concat([][][]byte{{[]byte("MULTI")}}, commands, [][][]byte{{[]byte("EXEC")}})
-	case e.Wait != nil:
-		commands = [][][]byte{e.Wait.nextAttempt(commands[0])}
+	case e.BlockingWait != nil:
+		commands = [][][]byte{e.BlockingWait.nextAttempt(commands[0])}
 	}
-	if u.watches && !e.Watching { // the client has ended its watch on this node, with UNWATCH or DISCARD
-		commands, u.watches = slices.Concat([][][]byte{{[]byte("UNWATCH")}}, commands), false
+	if u.hasWatchedKeys && !e.HasWatchedKeys { // the client has ended its watch on this node, with UNWATCH or DISCARD
+		commands, u.hasWatchedKeys = slices.Concat([][][]byte{{[]byte("UNWATCH")}}, commands), false
 	}
-	guard := f.c.startWatchdog(u, e)
-	replies, err := u.exchange(commands, e.Wait, guard)
+	guard := f.cluster.startWatchdog(u, e)
+	replies, err := u.exchange(commands, e.BlockingWait, guard)
 	silent := guard.stop()
 	if err != nil || silent || u.in.Buffered() > 0 { // unexpected bytes would be mistaken for the next reply
 		f.disconnect(id)
@@ -175,9 +176,9 @@ func unreachable(id uint64, err error) resp.Value {
 }
 
 // interpret converts the replies of a member to the results of send.
-func (f *Forwarder) interpret(id uint64, u *upstream, e *ForwardedRequest, replies [][]byte) (v resp.Value, retry bool) {
-	if e.Exec {
-		u.watches, f.watched = false, nil
+func (f *Forwarder) interpret(id uint64, u *forwardingConn, e *ForwardedRequest, replies [][]byte) (v resp.Value, retry bool) {
+	if e.IsTransaction {
+		u.hasWatchedKeys, f.watchConn = false, nil
 	}
 	for _, r := range replies { // in a transaction, a command may get these instead of QUEUED
 		switch {
@@ -189,18 +190,18 @@ func (f *Forwarder) interpret(id uint64, u *upstream, e *ForwardedRequest, repli
 		}
 	}
 	v = valueOf(replies[len(replies)-1])
-	if e.Watch && !v.IsError() {
-		if u.watches = true; !e.Watching {
-			f.watched = u
-		} else if f.watched != u {
-			f.watched = nil
+	if e.IsWatch && !v.IsError() {
+		if u.hasWatchedKeys = true; !e.HasWatchedKeys {
+			f.watchConn = u
+		} else if f.watchConn != u {
+			f.watchConn = nil
 		}
 	}
 	noQuorum := v.IsError() && bytes.Equal(v.Text(), commit.NoQuorum.Text())
 	if noQuorum || v.IsError() && bytes.Equal(v.Text(), commit.OutcomeUnknown.Text()) { // the member may be partitioned from the others
 		f.disconnect(id)
 	}
-	return v, noQuorum && e.Wait.waited()
+	return v, noQuorum && e.BlockingWait.waited()
 }
 
 func valueOf(reply []byte) resp.Value {
@@ -212,17 +213,17 @@ func valueOf(reply []byte) resp.Value {
 
 // connect returns a connection to a shard that acts on behalf of the caller. An idle connection is
 // tested first, so that commands are rarely lost on a dead one.
-func (f *Forwarder) connect(t *slot.Table, id uint64, e *ForwardedRequest) (u *upstream, err error) {
-	caller, end := slot.Encode(&e.Caller), e.Wait.limit(time.Now().Add(f.c.o.Writer.Timeout()))
-	if u = f.upstreams[id]; u != nil {
-		if bytes.Equal(u.caller, caller) && time.Since(u.lastUsed) < helloEvery || u.setCaller(caller) == nil {
+func (f *Forwarder) connect(t *slot.Table, id uint64, e *ForwardedRequest) (u *forwardingConn, err error) {
+	caller, end := slot.Encode(&e.Caller), e.BlockingWait.limit(time.Now().Add(f.cluster.o.Writer.Timeout()))
+	if u = f.connsByShard[id]; u != nil {
+		if bytes.Equal(u.lastSentClientState, caller) && time.Since(u.lastUsed) < helloEvery || u.setCaller(caller) == nil {
 			return u, nil
 		}
 		f.disconnect(id)
 	}
-	addresses := f.c.addresses(t, id)
+	addresses := f.cluster.addresses(t, id)
 	if id == t.Self {
-		own := f.c.o.Group()
+		own := f.cluster.o.DescribeGroup()
 		own.Nodes = slices.DeleteFunc(own.Nodes, func(n Node) bool { return !n.Self })
 		addresses = own.addresses()
 	}
@@ -232,13 +233,13 @@ func (f *Forwarder) connect(t *slot.Table, id uint64, e *ForwardedRequest) (u *u
 			break
 		}
 		var l *peerConn
-		if l, err = f.c.dial(f.ctx, address, f.c.o.Key()); err != nil {
+		if l, err = f.cluster.dial(f.ctx, address, f.cluster.o.ShardsPassword()); err != nil {
 			continue
 		}
-		u = &upstream{peerConn: l, address: address}
-		u.in = bufio.NewReader(countingReader{l.raw, &u.received})
+		u = &forwardingConn{peerConn: l, address: address}
+		u.in = bufio.NewReader(countingReader{l.netConn, &u.receivedBytes})
 		if err = u.setCaller(caller); err == nil {
-			f.upstreams[id] = u
+			f.connsByShard[id] = u
 			return u, nil
 		}
 		l.close()
@@ -247,23 +248,23 @@ func (f *Forwarder) connect(t *slot.Table, id uint64, e *ForwardedRequest) (u *u
 }
 
 func (f *Forwarder) disconnect(id uint64) {
-	if u := f.upstreams[id]; u != nil {
+	if u := f.connsByShard[id]; u != nil {
 		u.close()
-		delete(f.upstreams, id)
+		delete(f.connsByShard, id)
 	}
 }
 
-func (u *upstream) setCaller(caller []byte) error {
+func (u *forwardingConn) setCaller(caller []byte) error {
 	if _, err := u.Do(helloTimeout, "RAFT", "SHARD-CALL", "AS", string(caller)); err != nil {
 		return err
 	}
-	u.caller = caller
-	return u.raw.SetDeadline(time.Time{}) // a watchdog takes over
+	u.lastSentClientState = caller
+	return u.netConn.SetDeadline(time.Time{}) // a watchdog takes over
 }
 
 // exchange sends commands, and returns their raw replies. It records the reports of a blocking
 // command in wait.
-func (u *upstream) exchange(commands [][][]byte, wait *Wait, guard *watchdog) (replies [][]byte, err error) {
+func (u *forwardingConn) exchange(commands [][][]byte, wait *BlockingWait, guard *silenceWatchdog) (replies [][]byte, err error) {
 	var out []byte
 	for _, args := range commands {
 		out = resp.AppendHeader(out, '*', len(args))
@@ -271,7 +272,7 @@ func (u *upstream) exchange(commands [][][]byte, wait *Wait, guard *watchdog) (r
 			out = resp.Bulk(a).Append(out, resp.RESP2)
 		}
 	}
-	if _, err := u.raw.Write(out); err != nil {
+	if _, err := u.netConn.Write(out); err != nil {
 		return nil, err
 	}
 	for len(replies) < len(commands) {
@@ -279,7 +280,7 @@ func (u *upstream) exchange(commands [][][]byte, wait *Wait, guard *watchdog) (r
 		case err != nil:
 			return nil, err
 		case wait != nil && wait.takeReport(reply):
-			guard.sendsReports.Store(true)
+			guard.memberSendsStatus.Store(true)
 		default:
 			replies = append(replies, reply)
 		}

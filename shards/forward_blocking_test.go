@@ -15,7 +15,7 @@ func TestNextAttemptHasTheRemainingTimeout(t *testing.T) {
 		"XREAD COUNT 1 BLOCK 900000 STREAMS BLOCK $", "XREADGROUP GROUP BLOCK c BLOCK 5 BLOCK 900000 STREAMS a >",
 	} {
 		args := bytes.Fields([]byte(line))
-		w := Wait{Spec: table.Lookup(args[0]), Deadline: time.Now().Add(time.Minute)}
+		w := BlockingWait{Spec: table.Lookup(args[0]), Deadline: time.Now().Add(time.Minute)}
 		if first := bytes.Join(w.nextAttempt(args), []byte(" ")); string(first) != line {
 			t.Errorf("%s is first sent as %s", line, first)
 		}
@@ -27,13 +27,13 @@ func TestNextAttemptHasTheRemainingTimeout(t *testing.T) {
 
 // FuzzReport: whatever a member reports, the command that is sent again has all of its arguments.
 func FuzzReport(f *testing.F) {
-	status := WaitStatus{Ticket: 1, IDs: [][]byte{[]byte("5-1")}, Unserved: &Unserved{Revision: 2}}
+	status := WaitStatus{Ticket: 1, IDs: [][]byte{[]byte("5-1")}, Unserved: &UnservedState{Revision: 2}}
 	f.Add(status.Report().Encode(2))
 	f.Add([]byte(`+WAITING {"ticket":1,"ids":["","","","",""]}`))
 	spec := command.NewTable(command.Families()...).Lookup([]byte("XREAD"))
 	f.Fuzz(func(t *testing.T, reply []byte) {
 		args := bytes.Fields([]byte("XREAD BLOCK 5 STREAMS s $"))
-		w := Wait{Spec: spec, Deadline: time.Now()}
+		w := BlockingWait{Spec: spec, Deadline: time.Now()}
 		w.takeReport(reply)
 		if next := w.nextAttempt(args); len(next) != len(args) || string(next[0]) != "XREAD" || string(next[4]) != "s" {
 			t.Errorf("after %q the command is %q", reply, next)

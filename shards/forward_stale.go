@@ -10,25 +10,25 @@ import (
 
 // readSource is where a client's reads of one shard came from.
 type readSource struct {
-	u          *upstream
-	mapVersion uint64 // Cluster.mapVersion when the member last caught up
+	conn           *forwardingConn
+	slotMapVersion uint64 // Cluster.slotMapVersion when the member last caught up
 }
 
 // keepMonotonic returns when a member has all that the client may have seen elsewhere.
-func (f *Forwarder) keepMonotonic(t *slot.Table, id uint64, u *upstream, stale bool) error {
-	now := readSource{u, f.c.mapVersion.Load()}
-	last, used := f.sources[id]
+func (f *Forwarder) keepMonotonic(t *slot.Table, id uint64, u *forwardingConn, stale bool) error {
+	now := readSource{u, f.cluster.slotMapVersion.Load()}
+	last, used := f.readSourcesByShard[id]
 	if !used {
-		last = readSource{u, f.firstMapVersion}
-		f.sources[id] = last
+		last = readSource{u, f.initialMapVersion}
+		f.readSourcesByShard[id] = last
 	}
 	if !stale || last == now {
 		return nil
 	}
-	_, _, err := f.c.callAddress(u.address, callTimeout, "PING", &request{Cluster: t.Cluster, To: id, Linearizable: true})
+	_, _, err := f.cluster.callAddress(u.address, callTimeout, "PING", &peerRequest{Cluster: t.Cluster, To: id, Linearizable: true})
 	if err != nil && !isError(err, errBadRequest) { // release 0.3.0 returns this error after it has caught up
 		return err
 	}
-	f.sources[id] = now
+	f.readSourcesByShard[id] = now
 	return nil
 }

@@ -19,22 +19,22 @@ const (
 	silenceMin    = 3 * ReportEvery // the limit of silence if write-timeout is shorter
 )
 
-// watchdog closes a connection whose member stays silent while a reply is due.
-type watchdog struct {
-	c     *Cluster
-	u     *upstream
-	timer *time.Timer
-	state atomic.Int32
+// silenceWatchdog closes a connection whose member stays silent while a reply is due.
+type silenceWatchdog struct {
+	cluster *Cluster
+	conn    *forwardingConn
+	timer   *time.Timer
+	state   atomic.Int32
 
-	// sendsReports is set once the member has sent a WaitStatus. It then sends one regularly, so an
-	// answer to PING does not excuse silence on the connection.
-	sendsReports atomic.Bool
-	timeout      time.Time // deadline of a blocking read, after which it need not wait for a silent member; or zero
+	// memberSendsStatus is set once the member has sent a WaitStatus. It then sends one regularly,
+	// so an answer to PING does not excuse silence on the connection.
+	memberSendsStatus atomic.Bool
+	readDeadline      time.Time // deadline of a blocking read, after which it need not wait for a silent member; or zero
 
 	// Only check uses these.
-	received int64
-	answered time.Time
-	silence  time.Duration // counted in checks, since this process may have been frozen itself
+	bytesAtLastCheck int64
+	lastPingAnswerAt time.Time
+	silentFor        time.Duration // counted in checks, since this process may have been frozen itself
 }
 
 // The final states of a watchdog. The state is 0 while it runs.
@@ -43,10 +43,10 @@ const (
 	watchdogExpired
 )
 
-func (c *Cluster) startWatchdog(u *upstream, e *ForwardedRequest) *watchdog {
-	w := &watchdog{c: c, u: u, received: u.received.Load(), answered: time.Now()}
-	if e.ReadOnly && e.Wait != nil {
-		w.timeout = e.Wait.Deadline
+func (c *Cluster) startWatchdog(u *forwardingConn, e *ForwardedRequest) *silenceWatchdog {
+	w := &silenceWatchdog{cluster: c, conn: u, bytesAtLastCheck: u.receivedBytes.Load(), lastPingAnswerAt: time.Now()}
+	if e.ReadOnly && e.BlockingWait != nil {
+		w.readDeadline = e.BlockingWait.Deadline
 	}
 	w.timer = time.AfterFunc(time.Hour, w.check) // check needs the field
 	w.timer.Reset(watchdogEvery)
@@ -54,76 +54,77 @@ func (c *Cluster) startWatchdog(u *upstream, e *ForwardedRequest) *watchdog {
 }
 
 // stop reports whether the watchdog has closed the connection.
-func (w *watchdog) stop() (expired bool) {
+func (w *silenceWatchdog) stop() (expired bool) {
 	w.timer.Stop()
 	return !w.state.CompareAndSwap(0, watchdogStopped)
 }
 
-func (w *watchdog) check() {
+func (w *silenceWatchdog) check() {
 	if w.state.Load() != 0 {
 		return
 	}
-	w.silence += watchdogEvery
-	if n := w.u.received.Load(); n != w.received {
-		w.received, w.silence = n, 0
-	} else if !w.sendsReports.Load() {
-		if at := w.c.lastPing(w.u.address); at.After(w.answered) {
-			w.answered, w.silence = at, 0
+	w.silentFor += watchdogEvery
+	if n := w.conn.receivedBytes.Load(); n != w.bytesAtLastCheck {
+		w.bytesAtLastCheck, w.silentFor = n, 0
+	} else if !w.memberSendsStatus.Load() {
+		if at := w.cluster.lastPing(w.conn.address); at.After(w.lastPingAnswerAt) {
+			w.lastPingAnswerAt, w.silentFor = at, 0
 		}
 	}
-	overdue := w.sendsReports.Load() && w.silence > ReportEvery && !w.timeout.IsZero() && time.Since(w.timeout) > watchdogEvery
-	if !overdue && w.silence < max(w.c.o.Writer.Timeout(), silenceMin) {
+	overdue := w.memberSendsStatus.Load() && w.silentFor > ReportEvery && !w.readDeadline.IsZero() &&
+		time.Since(w.readDeadline) > watchdogEvery
+	if !overdue && w.silentFor < max(w.cluster.o.Writer.Timeout(), silenceMin) {
 		w.timer.Reset(watchdogEvery)
 	} else if w.state.CompareAndSwap(0, watchdogExpired) {
-		w.u.close()
+		w.conn.close()
 	}
 }
 
 // pingState is shared by all watchdogs of connections to one address.
 type pingState struct {
-	inFlight bool
-	answered time.Time
+	inFlight     bool
+	lastAnswerAt time.Time
 }
 
 // lastPing returns when the member at an address last answered PING, and pings it again. It does
 // not block.
 func (c *Cluster) lastPing(address string) time.Time {
 	c.mu.Lock()
-	last := c.pings[address]
-	due := !last.inFlight && time.Since(last.answered) > watchdogEvery/2
+	last := c.pingsByAddress[address]
+	due := !last.inFlight && time.Since(last.lastAnswerAt) > watchdogEvery/2
 	if due {
-		c.pings[address] = pingState{inFlight: true, answered: last.answered}
+		c.pingsByAddress[address] = pingState{inFlight: true, lastAnswerAt: last.lastAnswerAt}
 	}
 	c.mu.Unlock()
 	if due {
 		c.Go(func() {
-			next := pingState{answered: last.answered}
+			next := pingState{lastAnswerAt: last.lastAnswerAt}
 			if c.ping(address) {
-				next.answered = time.Now()
+				next.lastAnswerAt = time.Now()
 			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.pings[address] = next
+			c.pingsByAddress[address] = next
 		})
 	}
-	return last.answered
+	return last.lastAnswerAt
 }
 
 // ping reports whether a node of this cluster serves at an address. Release 0.3.0 answers with an
 // error.
 func (c *Cluster) ping(address string) bool {
-	_, sent, err := c.callAddress(address, helloTimeout, "PING", &request{})
+	_, sent, err := c.callAddress(address, helloTimeout, "PING", &peerRequest{})
 	return err == nil || sent && client.Refused(err) && !strings.HasPrefix(err.Error(), "LOADING")
 }
 
 // countingReader adds the number of bytes that it reads to a counter.
 type countingReader struct {
 	io.Reader
-	count *atomic.Int64
+	bytesRead *atomic.Int64
 }
 
 func (r countingReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
-	r.count.Add(int64(n))
+	r.bytesRead.Add(int64(n))
 	return n, err
 }

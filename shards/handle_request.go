@@ -20,11 +20,11 @@ var (
 
 // HandleCall runs RAFT SHARD-CALL. It blocks.
 func (c *Cluster) HandleCall(verb string, text []byte) resp.Value {
-	var q request
+	var q peerRequest
 	if json.Unmarshal(text, &q) != nil {
 		return ErrorReply(errBadRequest)
 	}
-	if verb != "CLAIM" && !c.ready.Load() {
+	if verb != "CLAIM" && !c.logReplayed.Load() {
 		return members.LoadingReply
 	}
 	a, err := c.handle(verb, &q)
@@ -32,17 +32,17 @@ func (c *Cluster) HandleCall(verb string, text []byte) resp.Value {
 		return ErrorReply(err)
 	}
 	list := []resp.Value{resp.Bulk(slot.Encode(a))}
-	for _, piece := range a.pieces {
+	for _, piece := range a.copyPagePieces {
 		list = append(list, resp.Bulk(piece))
 	}
 	return resp.Array(list...)
 }
 
-func (c *Cluster) handle(verb string, q *request) (a *response, err error) {
+func (c *Cluster) handle(verb string, q *peerRequest) (a *peerResponse, err error) {
 	if q.Linearizable && c.o.Writer.AwaitReadIndex() != nil {
 		return nil, errNoQuorum
 	}
-	a = &response{}
+	a = &peerResponse{}
 	switch t := c.machine.Slots(); {
 	case verb == "FIT": // whether this group can join the cluster, or has done so
 		if t == nil || t.Cluster != q.Cluster {
@@ -75,7 +75,7 @@ func (c *Cluster) handle(verb string, q *request) (a *response, err error) {
 }
 
 // serve handles the requests that a suspended shard must not answer.
-func (c *Cluster) serve(verb string, q *request, a *response) (err error) {
+func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error) {
 	switch verb {
 	case "LOOK": // the requesting shard's table has changed
 		_, err = c.syncTable(q.From)
@@ -86,10 +86,10 @@ func (c *Cluster) serve(verb string, q *request, a *response) (err error) {
 	case "SIZES":
 		a.Sizes, err = Measure(c.machine)
 	case "COMMON":
-		var now commonState
+		var now clusterWideSnapshot
 		now, err = c.ownCommon()
-		if a.Data, a.Serial = now.encoded, now.serial; q.Semantics < uint64(keyspace.SemanticsOfRelease4) {
-			a.Data = now.encodedBefore4
+		if a.Data, a.Serial = now.encoded, now.usersSerial; q.Semantics < uint64(keyspace.SemanticsOfRelease4) {
+			a.Data = now.encodedPreRelease4
 		}
 	case "RUN":
 		a.Data, err = c.runCommon(q.Args)

@@ -22,35 +22,35 @@ const (
 	sweepBytesMax  = 256 << 10        // total size of their names
 )
 
-// importer is a shard that copies slots from this node.
-type importer struct {
-	revision    uint64 // it needs the history from this revision on
-	lastRequest time.Time
+// importingShard is a shard that copies slots from this node.
+type importingShard struct {
+	neededFromRev uint64 // it needs the history from this revision on
+	lastRequestAt time.Time
 }
 
 // pendingHandoff is the handoff whose outcome this leader waits for.
 type pendingHandoff struct {
-	number uint64
-	since  time.Time
+	moveNumber   uint64
+	waitingSince time.Time
 }
 
-func (c *Cluster) servePage(q *request, a *response) error {
+func (c *Cluster) servePage(q *peerRequest, a *peerResponse) error {
 	var from mvcc.CopyCursor
 	if json.Unmarshal(q.Data, &from) != nil {
 		return errBadRequest
 	}
 	c.mu.Lock()
-	c.importers[q.From] = importer{from.Revision, time.Now()}
+	c.importersByShardID[q.From] = importingShard{from.Revision, time.Now()}
 	c.mu.Unlock()
 	c.o.Writer.Pin(from.Revision)
 	copyErr := errNoState
 	_ = c.machine.WithSpace(func(s *keyspace.Space) error {
 		var p mvcc.CopyPage
 		s.Store.RLock()
-		keys := mvcc.KeyFilter{Databases: s.Databases, Wanted: q.Slots.HasKey}
+		keys := mvcc.KeyFilter{DatabaseCount: s.DatabaseCount, WantsKey: q.Slots.HasKey}
 		s.Store.RUnlock()
 		p, copyErr = s.Store.Copy(from, keys)
-		a.pieces, a.Next, a.Newest, a.Semantics = p.Pieces, p.Next, p.CaughtUp, c.machine.Semantics()
+		a.copyPagePieces, a.Next, a.Newest, a.Semantics = p.EncodedPieces, p.NextCursor, p.CaughtUp, c.machine.Semantics()
 		return nil
 	})
 	c.o.Writer.AwaitSync() // the page may have changes that a single node can still lose
@@ -66,11 +66,11 @@ func (c *Cluster) RetainedRevision() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	oldest := uint64(math.MaxUint64)
-	for id, r := range c.importers {
-		if time.Since(r.lastRequest) > importerTTL {
-			delete(c.importers, id)
+	for id, r := range c.importersByShardID {
+		if time.Since(r.lastRequestAt) > importerTTL {
+			delete(c.importersByShardID, id)
 		} else {
-			oldest = min(oldest, r.revision)
+			oldest = min(oldest, r.neededFromRev)
 		}
 	}
 	return oldest
@@ -98,10 +98,10 @@ func (c *Cluster) resolveHandoff(t *slot.Table) error {
 func (c *Cluster) handoffOverdue(out *slot.Move) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.handoff.number != out.Number {
+	if c.handoff.moveNumber != out.Number {
 		c.handoff = pendingHandoff{out.Number, time.Now()}
 	}
-	return time.Since(c.handoff.since) > handoffTimeout && time.Since(c.importers[out.Peer].lastRequest) > handoffTimeout
+	return time.Since(c.handoff.waitingSince) > handoffTimeout && time.Since(c.importersByShardID[out.Peer].lastRequestAt) > handoffTimeout
 }
 
 // sweep removes the keys of stale slots. No such key can be added meanwhile, so one walk finds all.
@@ -109,8 +109,8 @@ func (c *Cluster) sweep(t *slot.Table) error {
 	if t.Stale.Empty() {
 		return nil
 	}
-	for w := (mvcc.Walk{}); !w.Done; {
-		if !c.isActiveLeader() || c.o.Paused() {
+	for w := (mvcc.KeyWalkCursor{}); !w.Done; {
+		if !c.isActiveLeader() || c.o.ClientsPaused() {
 			return nil
 		}
 		db, keys, err := c.staleKeys(&w, &t.Stale)
@@ -125,10 +125,10 @@ func (c *Cluster) sweep(t *slot.Table) error {
 }
 
 // staleKeys returns the next keys of a walk, all of one database.
-func (c *Cluster) staleKeys(w *mvcc.Walk, stale *slot.Set) (db uint32, keys [][]byte, err error) {
+func (c *Cluster) staleKeys(w *mvcc.KeyWalkCursor, stale *slot.Set) (db uint32, keys [][]byte, err error) {
 	for size, fits := 0, true; fits && !w.Done && err == nil; {
 		err = withReadLock(c.machine, func(s *keyspace.Space) {
-			s.Store.View().Step(w, s.Databases, stale.HasKey, func(it *mvcc.Item) bool {
+			s.Store.View().Step(w, s.DatabaseCount, stale.HasKey, func(it *mvcc.Item) bool {
 				if fits = len(keys) == 0 || w.DB == db && len(keys) < sweepKeysMax && size < sweepBytesMax; fits {
 					db, keys, size = w.DB, append(keys, bytes.Clone(it.Key)), size+len(it.Key)
 				}

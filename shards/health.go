@@ -17,48 +17,49 @@ const (
 	idleMoveMax    = 2 * pageTimeout // while it only waits
 )
 
-// moveTracker records the progress of the slots that are moving to this shard. It is guarded by
-// Cluster.mu.
-type moveTracker struct {
-	total  int // slots that were assigned since none were wanted
-	wanted int // those among them that have not arrived
+// slotMoveProgress records the progress of the slots that are moving to this shard. It is guarded
+// by Cluster.mu.
+type slotMoveProgress struct {
+	assignedSlots   int // slots that were assigned since none were wanted
+	slotsNotArrived int // those among them that have not arrived
 
 	// the most pages that a copy has reached since slots last arrived. A copy that starts again
 	// makes no progress until it exceeds them
-	pages      uint64
-	progressAt time.Time
-	lastErr    string // of the job fetch, since progressAt
+	pagesHighWater uint64
+	lastProgressAt time.Time
+	lastErr        string // of the job fetch, since lastProgressAt
 }
 
 // update records the state of the table. waiting says that the move has a reason to stand still.
-func (m *moveTracker) update(t *slot.Table, waiting bool, now time.Time) {
+func (m *slotMoveProgress) update(t *slot.Table, waiting bool, now time.Time) {
 	wanted, pages := t.Wanted.Len(), uint64(0)
 	if t.Import != nil {
 		pages = t.Import.Pages
 	}
 	switch {
 	case wanted == 0:
-		*m = moveTracker{}
-	case wanted != m.wanted:
-		*m = moveTracker{total: m.total + max(0, wanted-m.wanted), wanted: wanted, pages: pages, progressAt: now}
-	case pages > m.pages || waiting:
-		m.pages, m.progressAt, m.lastErr = max(pages, m.pages), now, ""
+		*m = slotMoveProgress{}
+	case wanted != m.slotsNotArrived:
+		*m = slotMoveProgress{assignedSlots: m.assignedSlots + max(0, wanted-m.slotsNotArrived), slotsNotArrived: wanted,
+			pagesHighWater: pages, lastProgressAt: now}
+	case pages > m.pagesHighWater || waiting:
+		m.pagesHighWater, m.lastProgressAt, m.lastErr = max(pages, m.pagesHighWater), now, ""
 	}
 }
 
-func (m *moveTracker) stalledFor(now time.Time) time.Duration {
-	if m.wanted == 0 {
+func (m *slotMoveProgress) stalledFor(now time.Time) time.Duration {
+	if m.slotsNotArrived == 0 {
 		return 0
 	}
-	return now.Sub(m.progressAt)
+	return now.Sub(m.lastProgressAt)
 }
 
-func (m *moveTracker) stuckReason(now time.Time) string {
+func (m *slotMoveProgress) stuckReason(now time.Time) string {
 	stalled := m.stalledFor(now)
 	if stalled < failingMoveMax || m.lastErr == "" && stalled < idleMoveMax {
 		return ""
 	}
-	reason := fmt.Sprintf("%d slots wait to move to this shard, without progress for %v", m.wanted, stalled.Round(time.Second))
+	reason := fmt.Sprintf("%d slots wait to move to this shard, without progress for %v", m.slotsNotArrived, stalled.Round(time.Second))
 	if m.lastErr != "" {
 		reason += ": " + m.lastErr
 	}
@@ -87,9 +88,9 @@ func (c *Cluster) fetchAndRecord(t *slot.Table) error {
 }
 
 // moveProgress returns a copy of the tracker, or a zero one if no slot is wanted.
-func (c *Cluster) moveProgress() moveTracker {
+func (c *Cluster) moveProgress() slotMoveProgress {
 	if t := c.machine.Slots(); t == nil || t.Wanted.Empty() {
-		return moveTracker{}
+		return slotMoveProgress{}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,14 +145,14 @@ func (c *Cluster) DownReason() string {
 
 // Stats are the numbers of a shard for its metrics.
 type Stats struct {
-	ID                 uint64
-	Shards, DownShards int // of the cluster; a shard does not count itself as down
+	ShardID                uint64
+	ShardCount, DownShards int // of the cluster; a shard does not count itself as down
 
 	// Numbers of slots.
-	Served, Wanted, Copying, Lost int
+	ServedSlots, WantedSlots, CopyingSlots, LostSlots int
 
-	MoveProgress float64       // the fraction of the assigned slots that have arrived; 1 if none is wanted
-	MoveStalled  time.Duration // on the leader: the time since the move last made progress
+	MovedFraction  float64       // the fraction of the assigned slots that have arrived; 1 if none is wanted
+	MoveStalledFor time.Duration // on the leader: the time since the move last made progress
 }
 
 // Stats returns the numbers of this shard. ok is false if the group is not a shard.
@@ -162,14 +163,14 @@ func (c *Cluster) Stats() (s Stats, ok bool) {
 	}
 	m := c.moveProgress()
 	s = Stats{
-		ID: t.Self, Shards: len(t.Shards), Served: t.Served().Len(), Wanted: t.Wanted.Len(), Lost: t.Lost.Len(),
-		MoveProgress: 1, MoveStalled: m.stalledFor(time.Now()),
+		ShardID: t.Self, ShardCount: len(t.Shards), ServedSlots: t.Served().Len(), WantedSlots: t.Wanted.Len(), LostSlots: t.Lost.Len(),
+		MovedFraction: 1, MoveStalledFor: m.stalledFor(time.Now()),
 	}
 	if t.Import != nil {
-		s.Copying = t.Import.Slots.Len()
+		s.CopyingSlots = t.Import.Slots.Len()
 	}
-	if s.Wanted > 0 {
-		s.MoveProgress = 1 - float64(s.Wanted)/float64(max(m.total, s.Wanted))
+	if s.WantedSlots > 0 {
+		s.MovedFraction = 1 - float64(s.WantedSlots)/float64(max(m.assignedSlots, s.WantedSlots))
 	}
 	for _, other := range t.Shards {
 		if other.ID != t.Self && c.isDown(other.ID) {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestMoveTracker(t *testing.T) {
-	var m moveTracker
+	var m slotMoveProgress
 	for i, step := range []struct {
 		second, wanted, pages int
 		err                   string
@@ -33,8 +33,8 @@ func TestMoveTracker(t *testing.T) {
 		if m.update(table, false, now); step.err != "" {
 			m.lastErr = step.err
 		}
-		if reason := m.stuckReason(now); m.total != step.total || (reason != "") != step.stuck {
-			t.Errorf("step %d: total %d, %q", i, m.total, reason)
+		if reason := m.stuckReason(now); m.assignedSlots != step.total || (reason != "") != step.stuck {
+			t.Errorf("step %d: total %d, %q", i, m.assignedSlots, reason)
 		}
 	}
 }

@@ -21,14 +21,14 @@ const startupCheckMax = silentMax
 
 var errReplaced = errors.New("a restored group has replaced the group that asks")
 
-// recordsIdentities reports whether this group's log keeps slot.Identity.
+// recordsIdentities reports whether this group's log keeps slot.GroupIdentity.
 func (c *Cluster) recordsIdentities() bool {
 	return c.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4)
 }
 
 // expectedIdentity returns the identity that another shard must present. A newer one may be known
 // from the shard's last Hello before this group's log has it.
-func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.Identity {
+func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.GroupIdentity {
 	want := t.IdentityOf(id)
 	if h, _ := c.lastHello(id); h.Table != nil && !h.Table.Suspended && h.identity().Generation > want.Generation {
 		return h.identity()
@@ -37,17 +37,17 @@ func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.Identity {
 }
 
 // identity needs a Hello with a table.
-func (h *Hello) identity() slot.Identity { return h.Table.OwnIdentity(h.ID) }
+func (h *ShardStatus) identity() slot.GroupIdentity { return h.Table.OwnIdentity(h.ID) }
 
 // IsIntendedGroup reports whether this node belongs to the group for which a request is meant. A
 // restored group always does: it serves no slots, and other restored shards have to reach it.
-func (c *Cluster) IsIntendedGroup(t *slot.Table, want slot.Identity) bool {
-	return want.Generation == 0 || t.Suspended || !want.Excludes(t.OwnIdentity(c.o.Group().ID))
+func (c *Cluster) IsIntendedGroup(t *slot.Table, want slot.GroupIdentity) bool {
+	return want.Generation == 0 || t.Suspended || !want.Excludes(t.OwnIdentity(c.o.DescribeGroup().ID))
 }
 
 // fromReplacedGroup reports whether a request must be refused because of its sender. A replaced
 // group may only learn of its replacement, or rejoin. Release 0.3.0 does not name its group.
-func fromReplacedGroup(t *slot.Table, verb string, q *request) bool {
+func fromReplacedGroup(t *slot.Table, verb string, q *peerRequest) bool {
 	rejoins := verb == "CHANGE" && q.Change != nil && (q.Change.Op == slot.Fence || q.Change.Op == slot.SetAddresses)
 	return verb != "HELLO" && !rejoins && q.Sender.Group != 0 && t.IdentityOf(q.From).Excludes(q.Sender)
 }
@@ -56,7 +56,7 @@ func fromReplacedGroup(t *slot.Table, verb string, q *request) bool {
 // node was down. The node must not serve clients before. If no other shard answers within
 // startupCheckMax, the node serves anyway, as one shard's outage must not stop the others.
 func (c *Cluster) CheckMembership() {
-	c.ready.Store(true) // shards that start together ask each other
+	c.logReplayed.Store(true) // shards that start together ask each other
 	started := time.Now()
 	for end := started.Add(startupCheckMax); c.ctx.Err() == nil; c.sleep(retryEvery) {
 		t := c.machine.Slots()
@@ -85,10 +85,10 @@ func (c *Cluster) CheckMembership() {
 // applyMembership records in the log what the responses received after since say about this group.
 func (c *Cluster) applyMembership(t *slot.Table, since time.Time) (answered bool, err error) {
 	for _, s := range t.Shards {
-		var h Hello
-		c.withPeer(s.ID, func(p *peer) {
-			if !p.helloAt.Before(since) {
-				h = p.hello
+		var h ShardStatus
+		c.withPeer(s.ID, func(p *peerShard) {
+			if !p.statusRequestedAt.Before(since) {
+				h = p.lastStatus
 			}
 		})
 		if h.Table == nil {
@@ -115,7 +115,7 @@ func (c *Cluster) runUntil(deadline time.Time, work func()) {
 // isReplaced reports whether another table records a later group of this shard.
 func (c *Cluster) isReplaced(t, other *slot.Table) bool {
 	recorded := other.IdentityOf(t.Self)
-	return recorded.Generation > 0 && recorded.Excludes(t.OwnIdentity(c.o.Group().ID))
+	return recorded.Generation > 0 && recorded.Excludes(t.OwnIdentity(c.o.DescribeGroup().ID))
 }
 
 // retire stops this group from serving. Like a restored group, it keeps its keys.
@@ -131,15 +131,15 @@ func (c *Cluster) retire(by *slot.Shard) error {
 // recordSender records the member addresses that the requesting shard has announced. A starting
 // node sends its request with Linearizable. This node fetches its Hello before it responds, so that
 // clients are sent there as soon as it serves.
-func (c *Cluster) recordSender(t *slot.Table, q *request) {
+func (c *Cluster) recordSender(t *slot.Table, q *peerRequest) {
 	if len(q.Addresses) == 0 || q.From == t.Self || t.Shard(q.From) == nil || c.expectedIdentity(t, q.From).Excludes(q.Sender) {
 		return
 	}
 	missed := false
-	c.withPeer(q.From, func(p *peer) {
+	c.withPeer(q.From, func(p *peerShard) {
 		// Without a recorded identity, only the last answer tells which group the shard is.
-		if h := &p.hello; h.Table == nil || h.Table.Suspended || h.ID == q.Sender.Group || q.Sender.Generation > 0 {
-			p.announced, missed = q.Addresses, p.failed
+		if h := &p.lastStatus; h.Table == nil || h.Table.Suspended || h.ID == q.Sender.Group || q.Sender.Generation > 0 {
+			p.announcedAddresses, missed = q.Addresses, p.lastPollFailed
 		}
 	})
 	if missed && q.Linearizable {
@@ -151,26 +151,28 @@ func (c *Cluster) recordSender(t *slot.Table, q *request) {
 // other shards. The caller holds mu.
 func (c *Cluster) candidateAddresses(id uint64) []string {
 	var list []string
-	for _, p := range c.peers {
-		if t := p.hello.Table; t != nil && !t.Suspended && t.Shard(id) != nil {
+	for _, p := range c.peersByShardID {
+		if t := p.lastStatus.Table; t != nil && !t.Suspended && t.Shard(id) != nil {
 			list = append(list, t.Shard(id).Addresses...)
 		}
 	}
 	slices.Sort(list)
-	return slices.Concat(c.peers[id].announced, slices.Compact(list))
+	return slices.Concat(c.peersByShardID[id].announcedAddresses, slices.Compact(list))
 }
 
 // relocate serves RAFT SHARD ADD with the new address of a shard that does not answer at its old
 // ones. It reports false if the address is not that of such a shard. It needs no third shard.
 func (c *Cluster) relocate(t *slot.Table, address string) (done bool, err error) {
 	missing := func(s slot.Shard) (is bool) {
-		c.withPeer(s.ID, func(p *peer) { is = s.ID != t.Self && (p.failed || time.Since(p.helloAt) > helloEvery+helloTimeout) })
+		c.withPeer(s.ID, func(p *peerShard) {
+			is = s.ID != t.Self && (p.lastPollFailed || time.Since(p.statusRequestedAt) > helloEvery+helloTimeout)
+		})
 		return is
 	}
 	if !slices.ContainsFunc(t.Shards, missing) { // a new group would log the key of the shards as a wrong password
 		return false, nil
 	}
-	a, _, err := c.callAddress(address, callTimeout, "HELLO", &request{Cluster: t.Cluster, Linearizable: true})
+	a, _, err := c.callAddress(address, callTimeout, "HELLO", &peerRequest{Cluster: t.Cluster, Linearizable: true})
 	if err != nil || a.Hello.Table == nil || a.Hello.Table.Self == t.Self || !t.IsActive(a.Hello.Table.Self) {
 		return false, nil
 	}
@@ -179,7 +181,7 @@ func (c *Cluster) relocate(t *slot.Table, address string) (done bool, err error)
 
 // recordLocation records the addresses of a shard of this cluster whose new address an operator has
 // given.
-func (c *Cluster) recordLocation(t *slot.Table, address string, h *Hello) error {
+func (c *Cluster) recordLocation(t *slot.Table, address string, h *ShardStatus) error {
 	id := h.Table.Self
 	now, err := c.fetchHello(id, true)
 	switch {
@@ -204,10 +206,10 @@ func (c *Cluster) identifyRejoiner(t *slot.Table, change *slot.Change) error {
 	}
 	err := errNoShard
 	for _, address := range change.Addresses {
-		var a *response
-		if a, _, err = c.callAddress(address, helloTimeout, "HELLO", &request{Cluster: t.Cluster, To: change.Shard}); err == nil {
+		var a *peerResponse
+		if a, _, err = c.callAddress(address, helloTimeout, "HELLO", &peerRequest{Cluster: t.Cluster, To: change.Shard}); err == nil {
 			if a.Hello.ID != recorded.Group {
-				change.Identity = slot.Identity{Group: a.Hello.ID, Generation: recorded.Generation + 1}
+				change.GroupIdentity = slot.GroupIdentity{Group: a.Hello.ID, Generation: recorded.Generation + 1}
 			}
 			return nil
 		}

@@ -23,7 +23,7 @@ func (c *Cluster) spreadLeaders(t *slot.Table) {
 		if chosen[i] == 0 {
 			return nil
 		}
-		if _, err := c.call(id, callTimeout, "LEAD", request{Node: groups[i].Nodes[chosen[i]].ID}); err != nil {
+		if _, err := c.call(id, callTimeout, "LEAD", peerRequest{Node: groups[i].Nodes[chosen[i]].ID}); err != nil {
 			c.o.Log.Warn("A shard keeps its leader", "shard", members.FormatID(id), "err", err)
 		}
 		return nil

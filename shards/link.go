@@ -33,15 +33,15 @@ const (
 	responseBytesMax = math.MaxInt32 // for a response from a shard of this cluster; a page may contain a string of the maximum size
 )
 
-// request has the arguments of all verbs: see Cluster.handle.
-type request struct {
+// peerRequest has the arguments of all verbs: see Cluster.handle.
+type peerRequest struct {
 	Cluster uint64 `json:"cluster"`
 	From    uint64 `json:"from"`
 	To      uint64 `json:"to"` // an address may belong to another shard by now
 
-	Sender    slot.Identity `json:"sender,omitzero"`    // the group that sends the request
-	Receiver  slot.Identity `json:"receiver,omitzero"`  // the group that it expects
-	Addresses []string      `json:"addresses,omitzero"` // HELLO: the addresses of the sender's members, unless the sender was restored
+	Sender    slot.GroupIdentity `json:"sender,omitzero"`    // the group that sends the request
+	Receiver  slot.GroupIdentity `json:"receiver,omitzero"`  // the group that it expects
+	Addresses []string           `json:"addresses,omitzero"` // HELLO: the addresses of the sender's members, unless the sender was restored
 
 	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the version in force in the sending shard; 0 before release 0.4.0
 
@@ -53,28 +53,28 @@ type request struct {
 	Args           [][]byte     `json:"args,omitzero"`
 	Node           uint64       `json:"node,omitzero"`
 
-	DB       uint32    `json:"db,omitzero"`
-	Unserved *Unserved `json:"unserved,omitzero"`
+	DB       uint32         `json:"db,omitzero"`
+	Unserved *UnservedState `json:"unserved,omitzero"`
 }
 
-// response has the results of all verbs.
-type response struct {
-	Hello  *Hello `json:"hello,omitzero"`
-	Data   []byte `json:"data,omitzero"`
-	Serial uint64 `json:"serial,omitzero"` // the serial number of the users
-	Sizes  []Size `json:"sizes,omitzero"`
+// peerResponse has the results of all verbs.
+type peerResponse struct {
+	Hello  *ShardStatus `json:"hello,omitzero"`
+	Data   []byte       `json:"data,omitzero"`
+	Serial uint64       `json:"serial,omitzero"` // the serial number of the users
+	Sizes  []SlotSize   `json:"sizes,omitzero"`
 
-	Next      mvcc.CopyCursor `json:"next,omitzero"`
-	Newest    bool            `json:"newest,omitzero"`
-	Semantics uint64          `json:"semantics,omitzero"`
-	pieces    [][]byte
+	Next           mvcc.CopyCursor `json:"next,omitzero"`
+	Newest         bool            `json:"newest,omitzero"`
+	Semantics      uint64          `json:"semantics,omitzero"`
+	copyPagePieces [][]byte
 }
 
 // peerConn is a connection to a node of another shard.
 type peerConn struct {
 	*client.Conn
-	raw   net.Conn
-	close func()
+	netConn net.Conn
+	close   func()
 }
 
 // dial connects and logs in with the key of the shards. Without a key it logs in as masteruser. The
@@ -100,17 +100,17 @@ func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, err
 	return l, nil
 }
 
-func (l *peerConn) call(within time.Duration, verb string, q *request) (*response, error) {
+func (l *peerConn) call(within time.Duration, verb string, q *peerRequest) (*peerResponse, error) {
 	r, err := l.Do(within, "RAFT", "SHARD-CALL", verb, string(slot.Encode(q)))
 	if err != nil {
 		return nil, err
 	}
-	var a response
+	var a peerResponse
 	if len(r.List) == 0 || json.Unmarshal([]byte(r.List[0].Text), &a) != nil || a.Hello == nil && returnsHello(verb) {
 		return nil, client.ErrReply
 	}
 	for _, piece := range r.List[1:] {
-		a.pieces = append(a.pieces, []byte(piece.Text))
+		a.copyPagePieces = append(a.copyPagePieces, []byte(piece.Text))
 	}
 	return &a, nil
 }
@@ -120,7 +120,7 @@ func returnsHello(verb string) bool { return verb == "HELLO" || verb == "CHANGE"
 
 // callAddress sends a request to the node at an address, over a pooled connection. sent reports
 // whether the node may have received it.
-func (c *Cluster) callAddress(address string, within time.Duration, verb string, q *request) (a *response, sent bool, err error) {
+func (c *Cluster) callAddress(address string, within time.Duration, verb string, q *peerRequest) (a *peerResponse, sent bool, err error) {
 	if l := c.takeIdleConn(address); l != nil {
 		a, err = l.call(within, verb, q)
 		c.releaseConn(address, l, err)
@@ -128,7 +128,7 @@ func (c *Cluster) callAddress(address string, within time.Duration, verb string,
 			return a, true, err
 		}
 	}
-	l, err := c.dial(c.ctx, address, c.o.Key())
+	l, err := c.dial(c.ctx, address, c.o.ShardsPassword())
 	if err != nil {
 		return nil, false, err
 	}
@@ -143,12 +143,12 @@ func (c *Cluster) releaseConn(address string, l *peerConn, err error) {
 	c.mu.Lock()
 	switch {
 	case err != nil && !client.Refused(err): // the others are probably broken too
-		closing = append(c.idleConns[address], l)
-		delete(c.idleConns, address)
-	case len(c.idleConns[address]) == idleConnsMax:
+		closing = append(c.idleConnsByAddress[address], l)
+		delete(c.idleConnsByAddress, address)
+	case len(c.idleConnsByAddress[address]) == idleConnsMax:
 		closing = []*peerConn{l}
 	default:
-		c.idleConns[address] = append(c.idleConns[address], l)
+		c.idleConnsByAddress[address] = append(c.idleConnsByAddress[address], l)
 	}
 	c.mu.Unlock()
 	for _, l := range closing {
@@ -159,15 +159,15 @@ func (c *Cluster) releaseConn(address string, l *peerConn, err error) {
 func (c *Cluster) takeIdleConn(address string) (l *peerConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if list := c.idleConns[address]; len(list) > 0 {
-		l, c.idleConns[address] = list[0], list[1:] // the oldest, so that none is closed for being idle
+	if list := c.idleConnsByAddress[address]; len(list) > 0 {
+		l, c.idleConnsByAddress[address] = list[0], list[1:] // the oldest, so that none is closed for being idle
 	}
 	return l
 }
 
 // call sends a request to a shard, which may be this one. It tries one member after the other, the
 // leader first. So all requests except RELAY may arrive twice.
-func (c *Cluster) call(id uint64, within time.Duration, verb string, q request) (*response, error) {
+func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerRequest) (*peerResponse, error) {
 	t := c.machine.Slots()
 	if t == nil {
 		return nil, slot.ErrNotShard
@@ -175,12 +175,12 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q request) 
 	if q.Cluster, q.From, q.To = t.Cluster, t.Self, id; id == t.Self {
 		return c.handle(verb, &q)
 	}
-	own := c.o.Group()
+	own := c.o.DescribeGroup()
 	if q.Sender, q.Receiver = t.OwnIdentity(own.ID), c.expectedIdentity(t, id); verb == "HELLO" && !t.Suspended {
 		q.Addresses = own.addresses()
 	}
 	lastErr := errors.New("it is not in the cluster")
-	var restored *response
+	var restored *peerResponse
 	for _, address := range c.addresses(t, id) {
 		a, sent, err := c.callAddress(address, within, verb, &q)
 		if err == nil && verb == "HELLO" {
@@ -198,7 +198,7 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q request) 
 			}
 		}
 		if err == nil || sent && (verb == "RELAY" || isFinalError(err)) {
-			c.withPeer(id, func(p *peer) { p.preferred = address })
+			c.withPeer(id, func(p *peerShard) { p.preferredAddress = address })
 			return a, err
 		}
 		c.recordFailure(id, address, err)
@@ -212,9 +212,9 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q request) 
 
 // recordFailure keeps clients away from an address at which another group answers.
 func (c *Cluster) recordFailure(id uint64, address string, err error) {
-	c.withPeer(id, func(p *peer) {
-		if p.preferred == address {
-			p.preferred = ""
+	c.withPeer(id, func(p *peerShard) {
+		if p.preferredAddress == address {
+			p.preferredAddress = ""
 		}
 		if isWrongGroup(err) && !slices.Contains(p.wrongGroupAddrs, address) {
 			p.wrongGroupAddrs = append(slices.Clip(p.wrongGroupAddrs), address)
@@ -234,9 +234,9 @@ func (c *Cluster) addresses(t *slot.Table, id uint64) (list []string) {
 	if s == nil {
 		return nil
 	}
-	c.withPeer(id, func(p *peer) {
-		known := slices.Concat([]string{p.preferred}, p.hello.addresses(), s.Addresses)
-		if p.failed || p.hello.Table != nil && p.hello.Table.Suspended {
+	c.withPeer(id, func(p *peerShard) {
+		known := slices.Concat([]string{p.preferredAddress}, p.lastStatus.addresses(), s.Addresses)
+		if p.lastPollFailed || p.lastStatus.Table != nil && p.lastStatus.Table.Suspended {
 			known = append(known, c.candidateAddresses(id)...)
 		}
 		for _, a := range known {
@@ -250,7 +250,7 @@ func (c *Cluster) addresses(t *slot.Table, id uint64) (list []string) {
 
 // changeAt proposes a change in another shard, and returns that shard's table after the change.
 func (c *Cluster) changeAt(id uint64, change slot.Change) (*slot.Table, error) {
-	a, err := c.call(id, callTimeout, "CHANGE", request{Change: &change})
+	a, err := c.call(id, callTimeout, "CHANGE", peerRequest{Change: &change})
 	if err != nil {
 		return nil, err
 	}

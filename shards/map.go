@@ -90,8 +90,8 @@ func (g *Group) addresses() (list []string) {
 	return list
 }
 
-// Hello is a node's description of its shard.
-type Hello struct {
+// ShardStatus is a node's description of its shard.
+type ShardStatus struct {
 	Group
 	Table      *slot.Table `json:"table"` // nil if the requester has it already
 	TableHash  uint64      `json:"seal"`
@@ -111,54 +111,56 @@ type Hello struct {
 	Alarms    []health.Alarm `json:"alarms,omitzero"`
 }
 
-// peer is what this node knows of another shard.
-type peer struct {
-	hello      Hello
-	helloAt    time.Time // when the request that returned hello was sent
-	polledAt   time.Time
-	knownSince time.Time // when this node started to poll it
-	polling    bool
-	failed     bool   // the last request of pollPeers got no response
-	preferred  string // the address to try first
-	outbox     outbox
+// peerShard is what this node knows of another shard.
+type peerShard struct {
+	lastStatus        ShardStatus
+	statusRequestedAt time.Time // when the request that returned hello was sent
+	lastPolledAt      time.Time
+	knownSince        time.Time // when this node started to poll it
+	pollInFlight      bool
+	lastPollFailed    bool   // the last request of pollPeers got no response
+	preferredAddress  string // the address to try first
+	pubSubOutbox      pubSubOutbox
 
-	hadLeaderAt     time.Time // when it last responded and had a leader
-	announced       []string  // the member addresses that it last announced
-	wrongGroupAddrs []string  // addresses at which other groups have responded since its last response; never modified in place
+	hadLeaderAt        time.Time // when it last responded and had a leader
+	announcedAddresses []string  // the member addresses that it last announced
+	wrongGroupAddrs    []string  // addresses at which other groups have responded since its last response; never modified in place
 }
 
-// hashedTable caches the hash of the most recently hashed table.
-type hashedTable struct {
+// cachedTableHash caches the hash of the most recently hashed table.
+type cachedTableHash struct {
 	table *slot.Table
 	hash  uint64
 }
 
 // withPeer calls f with the lock held.
-func (c *Cluster) withPeer(id uint64, f func(*peer)) {
+func (c *Cluster) withPeer(id uint64, f func(*peerShard)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.peers[id] == nil {
-		c.peers[id] = &peer{knownSince: time.Now()}
+	if c.peersByShardID[id] == nil {
+		c.peersByShardID[id] = &peerShard{knownSince: time.Now()}
 	}
-	f(c.peers[id])
+	f(c.peersByShardID[id])
 }
 
 // lastHello returns the last Hello of a shard, and whether it is recent.
-func (c *Cluster) lastHello(id uint64) (h Hello, fresh bool) {
-	c.withPeer(id, func(p *peer) { h, fresh = p.hello, time.Since(p.helloAt) < silentMax })
+func (c *Cluster) lastHello(id uint64) (h ShardStatus, fresh bool) {
+	c.withPeer(id, func(p *peerShard) { h, fresh = p.lastStatus, time.Since(p.statusRequestedAt) < silentMax })
 	return h, fresh
 }
 
 // isSilent reports whether another shard has not responded for some time.
 func (c *Cluster) isSilent(id uint64) (is bool) {
-	c.withPeer(id, func(p *peer) { is = p.failed && min(time.Since(p.helloAt), time.Since(p.knownSince)) > silentMax })
+	c.withPeer(id, func(p *peerShard) {
+		is = p.lastPollFailed && min(time.Since(p.statusRequestedAt), time.Since(p.knownSince)) > silentMax
+	})
 	return is
 }
 
 // isDown reports whether another shard has been silent or without a leader for some time.
 func (c *Cluster) isDown(id uint64) (is bool) {
-	c.withPeer(id, func(p *peer) {
-		unserved := p.failed || p.hello.Table != nil && (!p.hello.HasLeader || p.hello.Table.Suspended)
+	c.withPeer(id, func(p *peerShard) {
+		unserved := p.lastPollFailed || p.lastStatus.Table != nil && (!p.lastStatus.HasLeader || p.lastStatus.Table.Suspended)
 		is = unserved && min(time.Since(p.hadLeaderAt), time.Since(p.knownSince)) > silentMax
 	})
 	return is
@@ -170,38 +172,39 @@ func (c *Cluster) forgetPeers(old, t *slot.Table) {
 	if t != nil {
 		c.claimedReply.Store(nil)
 	}
-	maps.DeleteFunc(c.peers, func(id uint64, _ *peer) bool {
+	maps.DeleteFunc(c.peersByShardID, func(id uint64, _ *peerShard) bool {
 		return old == nil || t == nil || old.Cluster != t.Cluster || t.Shard(id) == nil
 	})
-	for id, p := range c.peers {
-		if now := t.IdentityOf(id); now != old.IdentityOf(id) && now.Group != p.hello.ID { // all of this state was about the replaced group
-			*p = peer{knownSince: time.Now(), polling: p.polling, outbox: p.outbox}
+	for id, p := range c.peersByShardID {
+		// all of this state was about the replaced group
+		if now := t.IdentityOf(id); now != old.IdentityOf(id) && now.Group != p.lastStatus.ID {
+			*p = peerShard{knownSince: time.Now(), pollInFlight: p.pollInFlight, pubSubOutbox: p.pubSubOutbox}
 		}
 	}
 	c.mergePeerSpans()
 }
 
-// mergePeerSpans recomputes peerSpans. The caller holds mu.
+// mergePeerSpans recomputes slotOwnersFromPeers. The caller holds mu.
 func (c *Cluster) mergePeerSpans() {
-	before := c.peerSpans
+	before := c.slotOwnersFromPeers
 	defer func() {
-		if !slices.Equal(before, c.peerSpans) {
-			c.mapVersion.Add(1)
+		if !slices.Equal(before, c.slotOwnersFromPeers) {
+			c.slotMapVersion.Add(1)
 		}
 	}()
-	c.peerSpans = nil
-	for _, p := range c.peers {
-		if t := p.hello.Table; t != nil && c.peerSpans == nil {
-			c.peerSpans = t.Spans
+	c.slotOwnersFromPeers = nil
+	for _, p := range c.peersByShardID {
+		if t := p.lastStatus.Table; t != nil && c.slotOwnersFromPeers == nil {
+			c.slotOwnersFromPeers = t.Spans
 		} else if t != nil {
-			c.peerSpans = c.peerSpans.Merge(t.Spans)
+			c.slotOwnersFromPeers = c.slotOwnersFromPeers.Merge(t.Spans)
 		}
 	}
 }
 
 // hello describes this shard to a node whose copy of the table has the hash knownHash.
-func (c *Cluster) hello(knownHash uint64) (*Hello, error) {
-	h := &Hello{Group: c.o.Group(), Table: c.machine.Slots(), Semantics: c.machine.Semantics(), Now: c.o.Clock.Estimate()}
+func (c *Cluster) hello(knownHash uint64) (*ShardStatus, error) {
+	h := &ShardStatus{Group: c.o.DescribeGroup(), Table: c.machine.Slots(), Semantics: c.machine.Semantics(), Now: c.o.Clock.Estimate()}
 	if h.Table != nil && h.Table.Self == h.Table.First() {
 		now, err := c.ownCommon()
 		if err != nil {
@@ -214,15 +217,16 @@ func (c *Cluster) hello(knownHash uint64) (*Hello, error) {
 	}
 	link := c.o.ReplicaLink()
 	h.ReplicaOf, h.LinkState, h.LagMillis = link.Source, link.State, link.Lag.Milliseconds()
-	h.MoveTotal, h.Alarms = c.moveProgress().total, c.o.Alarms()
-	for _, j := range c.jobs {
+	h.MoveTotal, h.Alarms = c.moveProgress().assignedSlots, c.o.Alarms()
+	for _, j := range c.periodicJobs {
 		if text := j.lastErr.Load(); text != nil {
 			h.LastError = *text
 		}
 	}
 	return h, withReadLock(c.machine, func(s *keyspace.Space) {
 		memory := s.Store.MemoryUsed()
-		h.Revision, h.Bytes = s.Store.Revision(), memory.Records+memory.Values+memory.Elements+memory.Tree+memory.Table
+		h.Revision, h.Bytes = s.Store.Revision(), memory.KeyRecordBytes+memory.ValueBytes+memory.ElementBytes+memory.OrderedIndexBytes+
+			memory.HashIndexBytes
 		h.Keys = countKeys(s)
 	})
 }
@@ -239,24 +243,24 @@ func countKeys(s *keyspace.Space) (n int64) {
 func (c *Cluster) hashTable(t *slot.Table) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tableHash.table != t {
-		c.tableHash = hashedTable{t, xxhash.Sum64(slot.Encode(t))}
+	if c.slotTableHash.table != t {
+		c.slotTableHash = cachedTableHash{t, xxhash.Sum64(slot.Encode(t))}
 	}
-	return c.tableHash.hash
+	return c.slotTableHash.hash
 }
 
 // pollPeers polls each other shard once a second. An unresponsive shard does not delay the others.
 func (c *Cluster) pollPeers(t *slot.Table) error {
 	for _, s := range t.Shards {
 		due := false
-		c.withPeer(s.ID, func(p *peer) {
-			if due = s.ID != t.Self && !p.polling && (time.Since(p.polledAt) >= helloEvery || p.helloAt.IsZero()); due {
-				p.polling, p.polledAt = true, time.Now()
+		c.withPeer(s.ID, func(p *peerShard) {
+			if due = s.ID != t.Self && !p.pollInFlight && (time.Since(p.lastPolledAt) >= helloEvery || p.statusRequestedAt.IsZero()); due {
+				p.pollInFlight, p.lastPolledAt = true, time.Now()
 			}
 		})
 		if due {
 			c.Go(func() {
-				defer c.withPeer(s.ID, func(p *peer) { p.polling = false })
+				defer c.withPeer(s.ID, func(p *peerShard) { p.pollInFlight = false })
 				for c.pollPeer(s.ID, false) != nil && c.awaitsRestart(s.ID) {
 					c.sleep(retryEvery)
 				}
@@ -271,7 +275,7 @@ func (c *Cluster) pollPeers(t *slot.Table) error {
 func (c *Cluster) pollPeer(id uint64, linearizable bool) error {
 	_, err := c.fetchHello(id, linearizable)
 	var wrongGroupAddrs []string
-	c.withPeer(id, func(p *peer) { p.failed, wrongGroupAddrs = err != nil, p.wrongGroupAddrs })
+	c.withPeer(id, func(p *peerShard) { p.lastPollFailed, wrongGroupAddrs = err != nil, p.wrongGroupAddrs })
 	for _, address := range wrongGroupAddrs {
 		if t := c.machine.Slots(); t != nil && !t.Suspended && t.Shard(id) != nil && slices.Contains(t.Shard(id).Addresses, address) {
 			c.claim(t, id, address)
@@ -288,20 +292,20 @@ func (c *Cluster) awaitsRestart(id uint64) (is bool) {
 	if t == nil || t.Suspended || t.Shard(id) == nil || !c.isActiveLeader() {
 		return false
 	}
-	c.withPeer(id, func(p *peer) {
+	c.withPeer(id, func(p *peerShard) {
 		is = slices.ContainsFunc(t.Shard(id).Addresses, func(a string) bool { return !slices.Contains(p.wrongGroupAddrs, a) })
 	})
 	return is
 }
 
 // fetchHello requests the Hello of a shard, and records it. The result always has a table.
-func (c *Cluster) fetchHello(id uint64, linearizable bool) (*Hello, error) {
+func (c *Cluster) fetchHello(id uint64, linearizable bool) (*ShardStatus, error) {
 	last, _ := c.lastHello(id)
 	asked, within := time.Now(), helloTimeout
 	if linearizable {
 		within = callTimeout
 	}
-	a, err := c.call(id, within, "HELLO", request{KnownTableHash: last.TableHash, Linearizable: linearizable})
+	a, err := c.call(id, within, "HELLO", peerRequest{KnownTableHash: last.TableHash, Linearizable: linearizable})
 	if err != nil {
 		return nil, err
 	}
@@ -309,28 +313,28 @@ func (c *Cluster) fetchHello(id uint64, linearizable bool) (*Hello, error) {
 	if h.Table = cmp.Or(h.Table, last.Table); h.Table == nil {
 		return nil, slot.ErrNotShard
 	}
-	c.withPeer(id, func(p *peer) {
-		if asked.Before(p.helloAt) {
+	c.withPeer(id, func(p *peerShard) {
+		if asked.Before(p.statusRequestedAt) {
 			return
 		}
-		old := p.hello.Table
-		if p.failed, p.wrongGroupAddrs = false, nil; h.HasLeader && !h.Table.Suspended {
+		old := p.lastStatus.Table
+		if p.lastPollFailed, p.wrongGroupAddrs = false, nil; h.HasLeader && !h.Table.Suspended {
 			p.hadLeaderAt = asked
 		}
-		if p.hello, p.helloAt = *h, asked; old == nil || !slices.Equal(old.Spans, h.Table.Spans) {
+		if p.lastStatus, p.statusRequestedAt = *h, asked; old == nil || !slices.Equal(old.Spans, h.Table.Spans) {
 			c.mergePeerSpans()
 		}
 		if list := h.addresses(); h.HasLeader || h.Table.Suspended {
-			p.preferred = ""
+			p.preferredAddress = ""
 		} else if len(list) > 0 { // that member may be partitioned from the others
-			p.preferred = list[rand.N(len(list))]
+			p.preferredAddress = list[rand.N(len(list))]
 		}
 	})
 	return h, nil
 }
 
 // syncTable fetches the newest table of a shard, and records what is new in this shard's log.
-func (c *Cluster) syncTable(id uint64) (*Hello, error) {
+func (c *Cluster) syncTable(id uint64) (*ShardStatus, error) {
 	h, err := c.fetchHello(id, true)
 	if err != nil {
 		return nil, err
@@ -361,7 +365,7 @@ func (c *Cluster) recordPeerState(t *slot.Table) (firstErr error) {
 	for _, s := range t.Shards {
 		h, fresh := c.lastHello(s.ID)
 		if s.ID == t.Self {
-			h, fresh = Hello{Group: c.o.Group(), Table: t}, true
+			h, fresh = ShardStatus{Group: c.o.DescribeGroup(), Table: t}, true
 		}
 		if fresh {
 			firstErr = cmp.Or(firstErr, c.mergeTable(h.Table), c.recordAddresses(t, &s, &h))
@@ -373,7 +377,7 @@ func (c *Cluster) recordPeerState(t *slot.Table) (firstErr error) {
 // recordAddresses fetches the Hello again before it changes addresses, since h may be from a group
 // that a restored one has replaced. It also records the group of a shard that has rejoined while
 // this shard's log stored no identities.
-func (c *Cluster) recordAddresses(t *slot.Table, s *slot.Shard, h *Hello) error {
+func (c *Cluster) recordAddresses(t *slot.Table, s *slot.Shard, h *ShardStatus) error {
 	unrecorded := func() bool { return s.ID != t.Self && s.Generation == 0 && h.ID != s.ID && c.recordsIdentities() }
 	if !h.HasLeader || h.Table.Suspended || slices.Equal(slices.Sorted(slices.Values(h.addresses())), s.Addresses) && !unrecorded() {
 		return nil
@@ -382,9 +386,10 @@ func (c *Cluster) recordAddresses(t *slot.Table, s *slot.Shard, h *Hello) error 
 	if err != nil || h.Table.Suspended || len(h.addresses()) == 0 {
 		return err
 	}
-	change := slot.Change{Op: slot.SetAddresses, Shard: s.ID, Addresses: slices.Sorted(slices.Values(h.addresses())), Identity: s.Identity}
+	change := slot.Change{Op: slot.SetAddresses, Shard: s.ID, Addresses: slices.Sorted(slices.Values(h.addresses())),
+		GroupIdentity: s.GroupIdentity}
 	if unrecorded() {
-		change.Identity = slot.Identity{Group: h.ID, Generation: 1}
+		change.GroupIdentity = slot.GroupIdentity{Group: h.ID, Generation: 1}
 	}
 	return c.change(change, nil)
 }
@@ -392,8 +397,8 @@ func (c *Cluster) recordAddresses(t *slot.Table, s *slot.Shard, h *Hello) error 
 // Shard is a shard as clients see it.
 type Shard struct {
 	Group
-	Slots slot.Set // the slots that it serves
-	Down  bool     // it has been silent or without a leader for some time
+	ServedSlots slot.Set // the slots that it serves
+	Down        bool     // it has been silent or without a leader for some time
 }
 
 // Map returns the shards, beginning with the first shard. A group that is not in a cluster appears
@@ -401,22 +406,22 @@ type Shard struct {
 func (c *Cluster) Map() (list []Shard) {
 	t := c.machine.Slots()
 	if t == nil || t.Suspended {
-		own := Shard{Group: c.o.Group()}
+		own := Shard{Group: c.o.DescribeGroup()}
 		if c.ClaimedReply() == nil {
-			own.Slots = t.Served()
+			own.ServedSlots = t.Served()
 		}
 		return []Shard{own}
 	}
 	spans := t.Spans
 	c.mu.Lock()
-	if c.peerSpans != nil {
-		spans = spans.Merge(c.peerSpans)
+	if c.slotOwnersFromPeers != nil {
+		spans = spans.Merge(c.slotOwnersFromPeers)
 	}
 	c.mu.Unlock()
 	for _, s := range t.Shards {
-		h := Hello{Table: t}
+		h := ShardStatus{Table: t}
 		if s.ID == t.Self {
-			h.Group = c.o.Group()
+			h.Group = c.o.DescribeGroup()
 		} else {
 			h = c.visibleHello(&s)
 		}
@@ -432,11 +437,11 @@ func (c *Cluster) Map() (list []Shard) {
 // visibleHello returns the last Hello of another shard as clients see it. If the shard is silent,
 // its members are shown as down. If it has not responded since this node started, the members come
 // from the table, with placeholder ids. Addresses at which other groups respond are omitted.
-func (c *Cluster) visibleHello(s *slot.Shard) Hello {
+func (c *Cluster) visibleHello(s *slot.Shard) ShardStatus {
 	h, fresh := c.lastHello(s.ID)
 	var wrongGroupAddrs []string
-	c.withPeer(s.ID, func(p *peer) {
-		if p.failed {
+	c.withPeer(s.ID, func(p *peerShard) {
+		if p.lastPollFailed {
 			wrongGroupAddrs = p.wrongGroupAddrs
 		}
 	})

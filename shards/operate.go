@@ -45,7 +45,7 @@ func (c *Cluster) Operate(args [][]byte) resp.Value {
 	case t == nil || t.Suspended || t.Self == t.First():
 		err = c.operate(args)
 	default:
-		_, err = c.call(t.First(), longCallTimeout, "OPERATE", request{Args: args})
+		_, err = c.call(t.First(), longCallTimeout, "OPERATE", peerRequest{Args: args})
 	}
 	if err != nil {
 		return ErrorReply(err)
@@ -54,8 +54,8 @@ func (c *Cluster) Operate(args [][]byte) resp.Value {
 }
 
 func (c *Cluster) operate(args [][]byte) error {
-	c.operateMu.Lock()
-	defer c.operateMu.Unlock()
+	c.operatorCommandMu.Lock()
+	defer c.operatorCommandMu.Unlock()
 	if c.o.Writer.AwaitReadIndex() != nil {
 		return errNoQuorum
 	}
@@ -81,7 +81,7 @@ func (c *Cluster) operate(args [][]byte) error {
 	case argsAre("REMOVE", ""):
 		return c.remove(t, string(args[1]))
 	case argsAre("FOLLOW", "NO", "ONE"):
-		return c.setSources(t, make([]master, len(t.Shards)))
+		return c.setSources(t, make([]redisClusterMaster, len(t.Shards)))
 	case argsAre("FOLLOW", ""):
 		return c.replicateCluster(t, string(args[1]))
 	}
@@ -105,7 +105,7 @@ func (c *Cluster) add(t *slot.Table, address string) error {
 		return atAddress(address, err)
 	}
 	defer l.close()
-	q := request{Linearizable: true}
+	q := peerRequest{Linearizable: true}
 	if t != nil {
 		q.Cluster = t.Cluster
 	}
@@ -113,7 +113,7 @@ func (c *Cluster) add(t *slot.Table, address string) error {
 	switch {
 	case err != nil:
 		return atAddress(address, err)
-	case a.Hello.ID == c.o.Group().ID:
+	case a.Hello.ID == c.o.DescribeGroup().ID:
 		return errors.New(address + " is a member of the first shard: start a new group, without --join")
 	case a.Hello.Table != nil && t != nil && t.IsActive(a.Hello.Table.Self):
 		return c.recordLocation(t, address, a.Hello)
@@ -149,13 +149,14 @@ func (c *Cluster) createCluster() error {
 			return err
 		}
 	}
-	own := c.o.Group()
+	own := c.o.DescribeGroup()
 	return c.change(slot.Change{Op: slot.CreateCluster, Shard: own.ID, Addresses: own.addresses()}, nil)
 }
 
-func (c *Cluster) admit(l *peerConn, address string, h *Hello) error {
-	c.withPeer(h.ID, func(p *peer) { p.polling = true }) // it does not know the key of the shards yet, and would log a wrong password
-	defer c.withPeer(h.ID, func(p *peer) { p.polling = false })
+func (c *Cluster) admit(l *peerConn, address string, h *ShardStatus) error {
+	// it does not know the key of the shards yet, and would log a wrong password
+	c.withPeer(h.ID, func(p *peerShard) { p.pollInFlight = true })
+	defer c.withPeer(h.ID, func(p *peerShard) { p.pollInFlight = false })
 	common, err := c.ownCommon()
 	if err == nil {
 		err = c.change(slot.Change{Op: slot.AddShard, Shard: h.ID, Addresses: h.addresses()}, nil)
@@ -164,7 +165,7 @@ func (c *Cluster) admit(l *peerConn, address string, h *Hello) error {
 		return err
 	}
 	join := slot.Change{Op: slot.JoinCluster, Shard: h.ID, Table: c.machine.Slots()}
-	if _, err := l.call(callTimeout, "JOIN", &request{Change: &join, Data: common.encoded}); err != nil {
+	if _, err := l.call(callTimeout, "JOIN", &peerRequest{Change: &join, Data: common.encoded}); err != nil {
 		return atAddress(address, fmt.Errorf("%w; repeat the command, or undo it with RAFT SHARD REMOVE and FORCE", err))
 	}
 	c.o.Log.Info("A group has joined this cluster as a shard", "shard", members.FormatID(h.ID), "address", address)
@@ -178,7 +179,7 @@ func (c *Cluster) announce() {
 	if t := c.machine.Slots(); t != nil {
 		_ = forEachShard(t, func(_ int, id uint64) (err error) {
 			if _, fresh := c.lastHello(id); fresh && id != t.Self {
-				_, err = c.call(id, helloTimeout, "LOOK", request{})
+				_, err = c.call(id, helloTimeout, "LOOK", peerRequest{})
 			}
 			return err
 		})
@@ -248,13 +249,13 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 	}
 	rows, text := make([]resp.Value, len(t.Shards)), resp.BulkString
 	_ = forEachShard(t, func(i int, id uint64) error {
-		h, err := (*Hello)(nil), errors.New("no member answers")
+		h, err := (*ShardStatus)(nil), errors.New("no member answers")
 		if t.Suspended || id == t.Self || !c.isSilent(id) {
 			h, err = c.fetchHello(id, false)
 		}
 		state, leader, copying := "silent", "", ""
 		if err != nil {
-			h = &Hello{Table: &slot.Table{Spans: t.Spans}, Keys: -1, Bytes: -1, LastError: err.Error()}
+			h = &ShardStatus{Table: &slot.Table{Spans: t.Spans}, Keys: -1, Bytes: -1, LastError: err.Error()}
 		} else {
 			state = stateOf(h, t.IsActive(id))
 		}
@@ -297,7 +298,7 @@ func epochs(spans slot.Spans, id uint64) (sum int64) {
 	return sum
 }
 
-func stateOf(h *Hello, stays bool) string {
+func stateOf(h *ShardStatus, stays bool) string {
 	switch t := h.Table; {
 	case t.Suspended:
 		return "restored"

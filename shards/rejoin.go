@@ -16,12 +16,12 @@ import (
 // restored for inspection while the original shard still runs. addresses are those of other shards
 // that were restored at new addresses too.
 func (c *Cluster) rejoin(addresses [][]byte) error {
-	t, own := c.machine.Slots(), c.o.Group()
+	t, own := c.machine.Slots(), c.o.DescribeGroup()
 	if t == nil || !t.Suspended {
 		return errors.New("this group is not a shard that was restored")
 	}
 	for _, address := range addresses {
-		a, _, err := c.callAddress(string(address), callTimeout, "HELLO", &request{Cluster: t.Cluster})
+		a, _, err := c.callAddress(string(address), callTimeout, "HELLO", &peerRequest{Cluster: t.Cluster})
 		if err == nil && a.Hello.Table != nil {
 			err = c.locate(a.Hello)
 		}
@@ -29,7 +29,7 @@ func (c *Cluster) rejoin(addresses [][]byte) error {
 			return atAddress(string(address), err)
 		}
 	}
-	identity := slot.Identity{Group: own.ID}
+	identity := slot.GroupIdentity{Group: own.ID}
 	for version := uint64(0); ; version = t.Version { // the others may know of more shards
 		if t = c.machine.Slots(); t == nil || t.Shard(t.Self) == nil {
 			return errors.New("the cluster has removed this shard: RAFT SHARD ALONE makes its keys readable")
@@ -45,7 +45,7 @@ func (c *Cluster) rejoin(addresses [][]byte) error {
 			return err
 		}
 	}
-	if err := c.changeAll(t, slot.Change{Op: slot.SetAddresses, Shard: t.Self, Addresses: own.addresses(), Identity: identity},
+	if err := c.changeAll(t, slot.Change{Op: slot.SetAddresses, Shard: t.Self, Addresses: own.addresses(), GroupIdentity: identity},
 		0); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (c *Cluster) rejoin(addresses [][]byte) error {
 	return c.change(slot.Change{Op: slot.Resume}, nil)
 }
 
-func (c *Cluster) locate(h *Hello) error {
+func (c *Cluster) locate(h *ShardStatus) error {
 	if err := c.mergeTable(h.Table); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (c *Cluster) checkOldGroupStopped(t *slot.Table, group uint64) (generation 
 // isRunningAt reports whether the node at an address is a member of a shard, in a group other than
 // exceptGroup. A node that is still starting counts as one.
 func (c *Cluster) isRunningAt(address string, t *slot.Table, id, exceptGroup uint64) bool {
-	a, _, err := c.callAddress(address, callTimeout, "HELLO", &request{Cluster: t.Cluster, To: id})
+	a, _, err := c.callAddress(address, callTimeout, "HELLO", &peerRequest{Cluster: t.Cluster, To: id})
 	if err != nil {
 		return strings.HasPrefix(err.Error(), "LOADING")
 	}

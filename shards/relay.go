@@ -11,11 +11,11 @@ const (
 	textOverhead    = 16       // bytes that are counted for each channel and message in addition to its length
 )
 
-// outbox has the alternating channels and messages that are queued for one shard.
-type outbox struct {
-	list    []string
-	bytes   int
-	sending bool
+// pubSubOutbox has the alternating channels and messages that are queued for one shard.
+type pubSubOutbox struct {
+	channelsAndMessages []string
+	queuedBytes         int
+	sending             bool
 }
 
 // Relay sends a list of alternating channels and messages to all other shards. It does not block.
@@ -29,10 +29,10 @@ func (c *Cluster) Relay(list []string) {
 	}
 	for _, s := range t.Shards {
 		begin := false
-		c.withPeer(s.ID, func(p *peer) {
-			if o := &p.outbox; s.ID != t.Self && o.bytes < outboxBytesMax {
+		c.withPeer(s.ID, func(p *peerShard) {
+			if o := &p.pubSubOutbox; s.ID != t.Self && o.queuedBytes < outboxBytesMax {
 				begin = !o.sending
-				o.list, o.bytes, o.sending = append(o.list, list...), o.bytes+size, true
+				o.channelsAndMessages, o.queuedBytes, o.sending = append(o.channelsAndMessages, list...), o.queuedBytes+size, true
 			}
 		})
 		if begin {
@@ -44,24 +44,25 @@ func (c *Cluster) Relay(list []string) {
 func (c *Cluster) sendMessages(id uint64) {
 	for {
 		var args [][]byte
-		c.withPeer(id, func(p *peer) { args = p.outbox.take() })
+		c.withPeer(id, func(p *peerShard) { args = p.pubSubOutbox.take() })
 		if args == nil {
 			return
 		}
 		c.o.Writer.AwaitSync()
-		if _, err := c.call(id, callTimeout, "RELAY", request{Args: args}); err != nil {
+		if _, err := c.call(id, callTimeout, "RELAY", peerRequest{Args: args}); err != nil {
 			c.sleep(jobEvery)
 		}
 	}
 }
 
-func (o *outbox) take() (args [][]byte) {
-	for size := 0; len(o.list) > 0 && size < relayBatchBytes; o.list = o.list[2:] {
-		n := len(o.list[0]) + len(o.list[1]) + 2*textOverhead
-		args, size, o.bytes = append(args, []byte(o.list[0]), []byte(o.list[1])), size+n, o.bytes-n
+func (o *pubSubOutbox) take() (args [][]byte) {
+	for size := 0; len(o.channelsAndMessages) > 0 && size < relayBatchBytes; o.channelsAndMessages = o.channelsAndMessages[2:] {
+		n := len(o.channelsAndMessages[0]) + len(o.channelsAndMessages[1]) + 2*textOverhead
+		args, size, o.queuedBytes = append(args, []byte(o.channelsAndMessages[0]), []byte(o.channelsAndMessages[1])), size+n,
+			o.queuedBytes-n
 	}
 	if args == nil {
-		*o = outbox{}
+		*o = pubSubOutbox{}
 	}
 	return args
 }

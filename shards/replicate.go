@@ -16,8 +16,8 @@ import (
 // assignSlotsTimeout is how long FOLLOW waits for the empty slots to reach their shards.
 const assignSlotsTimeout = 2 * time.Minute
 
-// master is a master of a Redis Cluster.
-type master struct {
+// redisClusterMaster is a master of a Redis Cluster.
+type redisClusterMaster struct {
 	address string
 	slots   slot.Set
 }
@@ -73,15 +73,15 @@ func (c *Cluster) assignSlots(id uint64, slots slot.Set) error {
 	return errors.New("the slots have not reached their shards yet: see RAFT SHARD LIST, and repeat the command")
 }
 
-func (c *Cluster) setSources(t *slot.Table, masters []master) error {
+func (c *Cluster) setSources(t *slot.Table, masters []redisClusterMaster) error {
 	return forEachShard(t, func(i int, id uint64) error {
-		_, err := c.call(id, callTimeout, "FOLLOW", request{Linearizable: true, Data: []byte(masters[i].address)})
+		_, err := c.call(id, callTimeout, "FOLLOW", peerRequest{Linearizable: true, Data: []byte(masters[i].address)})
 		return err
 	})
 }
 
 // mastersAt asks a node of a Redis Cluster for the masters, in the order of their lowest slots.
-func (c *Cluster) mastersAt(address string) ([]master, error) {
+func (c *Cluster) mastersAt(address string) ([]redisClusterMaster, error) {
 	r, err := c.o.CallRedis(c.ctx, address, callTimeout, "CLUSTER", "SLOTS")
 	if err != nil {
 		return nil, err
@@ -100,14 +100,14 @@ func (c *Cluster) mastersAt(address string) ([]master, error) {
 			}
 		}
 	}
-	var list []master
+	var list []redisClusterMaster
 	for n, owner := range &owners {
 		if owner == "" {
 			return nil, fmt.Errorf("slot %d has no master", n)
 		}
-		i := slices.IndexFunc(list, func(m master) bool { return m.address == owner })
+		i := slices.IndexFunc(list, func(m redisClusterMaster) bool { return m.address == owner })
 		if i < 0 {
-			i, list = len(list), append(list, master{address: owner})
+			i, list = len(list), append(list, redisClusterMaster{address: owner})
 		}
 		list[i].slots.AddRange(n, n)
 	}

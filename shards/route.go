@@ -21,8 +21,8 @@ var (
 func (c *Cluster) owner(t *slot.Table, n int) (id uint64, changing bool) {
 	span := t.Spans.At(n)
 	c.mu.Lock()
-	if c.peerSpans != nil {
-		if reported := c.peerSpans.At(n); reported.Epoch > span.Epoch && t.Shard(reported.Owner) != nil {
+	if c.slotOwnersFromPeers != nil {
+		if reported := c.slotOwnersFromPeers.At(n); reported.Epoch > span.Epoch && t.Shard(reported.Owner) != nil {
 			span = reported
 		}
 	}

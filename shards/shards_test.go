@@ -18,7 +18,7 @@ func TestPlan(t *testing.T) {
 		shards, leaving int
 		hot             int64 // bytes of one slot
 	}{{3, -1, 0}, {10, -1, 0}, {333, -1, 0}, {4, 1, 0}, {3, -1, 1 << 40}} {
-		sizes := make([]Size, slot.Count)
+		sizes := make([]SlotSize, slot.Count)
 		for n := range sizes {
 			sizes[n].Bytes = 5000 + rng.Int64N(2000)
 		}
@@ -27,18 +27,18 @@ func TestPlan(t *testing.T) {
 		list[0].slots = slot.Range(0, slot.Count-1)
 		for round := range 3 {
 			if round == 1 && c.leaving > 0 {
-				list[c.leaving].leaving = true
+				list[c.leaving].isLeaving = true
 			}
 			plan(list, sizes, round != 1)
 			var moved slot.Set
 			lo, hi, count := int64(math.MaxInt64), int64(0), 0
 			for _, h := range list {
-				if moved = moved.With(h.incoming); !h.leaving {
-					lo, hi = min(lo, h.bytes), max(hi, h.bytes)
+				if moved = moved.With(h.incomingSlots); !h.isLeaving {
+					lo, hi = min(lo, h.weightBytes), max(hi, h.weightBytes)
 				}
 			}
 			for i, h := range list {
-				if list[i] = (shardPlan{slots: h.slots.Without(moved).With(h.incoming), leaving: h.leaving}); !h.leaving {
+				if list[i] = (shardPlan{slots: h.slots.Without(moved).With(h.incomingSlots), isLeaving: h.isLeaving}); !h.isLeaving {
 					count += list[i].slots.Len()
 				}
 			}

@@ -11,19 +11,19 @@ import (
 
 var errNoState = errors.New("LOADING Redoubt is loading a snapshot or shutting down")
 
-// Size is what a slot holds in all databases.
-type Size struct{ Keys, Bytes int64 }
+// SlotSize is what a slot holds in all databases.
+type SlotSize struct{ Keys, Bytes int64 }
 
 // Measure returns the size of each slot that this node serves. It scans all keys, and locks the
 // store for a few of them at a time. Cold values count as if they were resident.
-func Measure(m *sm.Machine) ([]Size, error) {
-	sizes := make([]Size, slot.Count)
-	for w := (mvcc.Walk{}); !w.Done; {
+func Measure(m *sm.Machine) ([]SlotSize, error) {
+	sizes := make([]SlotSize, slot.Count)
+	for w := (mvcc.KeyWalkCursor{}); !w.Done; {
 		err := withReadLock(m, func(s *keyspace.Space) {
-			s.Store.View().Step(&w, s.Databases, s.Slots().ServesKey, func(it *mvcc.Item) bool {
+			s.Store.View().Step(&w, s.DatabaseCount, s.Slots().ServesKey, func(it *mvcc.Item) bool {
 				size := &sizes[slot.Of(it.Key)]
 				size.Keys++
-				size.Bytes += s.Store.KeySize(it.Ref)
+				size.Bytes += s.Store.KeySize(it.KeyHandle)
 				return true
 			})
 		})

@@ -26,9 +26,9 @@ func KeysInSlot(m *sm.Machine, db uint32, n int, limit int64) (keys [][]byte, er
 	return keys, err
 }
 
-// KeyCounter counts the keys of slots. Tools ask for one slot after the other, so it counts all
+// SlotKeyCounter counts the keys of slots. Tools ask for one slot after the other, so it counts all
 // slots in one scan, and reuses the result until the data changes. Any goroutine may use it.
-type KeyCounter struct{ last atomic.Pointer[keyCounts] }
+type SlotKeyCounter struct{ cachedCounts atomic.Pointer[keyCounts] }
 
 type keyCounts struct {
 	dataVersion
@@ -37,18 +37,18 @@ type keyCounts struct {
 
 // dataVersion identifies the set of keys that a scan finds.
 type dataVersion struct {
-	db       uint32
-	revision uint64
-	table    *slot.Table
+	db        uint32
+	revision  uint64
+	slotTable *slot.Table
 }
 
 // Count returns the number of keys of a slot in a database.
-func (c *KeyCounter) Count(m *sm.Machine, db uint32, n int) (int64, error) {
+func (c *SlotKeyCounter) Count(m *sm.Machine, db uint32, n int) (int64, error) {
 	var now dataVersion
 	if err := withReadLock(m, func(s *keyspace.Space) { now = dataVersion{db, s.Store.Revision(), s.Slots()} }); err != nil {
 		return 0, err
 	}
-	if last := c.last.Load(); last != nil && last.dataVersion == now {
+	if last := c.cachedCounts.Load(); last != nil && last.dataVersion == now {
 		return last.bySlot[n], nil
 	}
 	counts := &keyCounts{dataVersion: now} // if the data changes during the scan, no later call has this version
@@ -59,14 +59,14 @@ func (c *KeyCounter) Count(m *sm.Machine, db uint32, n int) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	c.last.Store(counts)
+	c.cachedCounts.Store(counts)
 	return counts.bySlot[n], nil
 }
 
 // scanDatabase calls visit with each wanted key that this node serves, until visit returns false.
 func scanDatabase(m *sm.Machine, db uint32, wanted, visit func(key []byte) bool) (err error) {
 	more := true
-	for w := (mvcc.Walk{DB: db}); !w.Done && more && err == nil; {
+	for w := (mvcc.KeyWalkCursor{DB: db}); !w.Done && more && err == nil; {
 		err = withReadLock(m, func(s *keyspace.Space) {
 			served := func(key []byte) bool { return wanted(key) && s.Slots().ServesKey(key) }
 			s.Store.View().Step(&w, db+1, served, func(it *mvcc.Item) bool {

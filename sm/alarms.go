@@ -28,12 +28,12 @@ const (
 
 // Alarm is a problem of one node that all members act on until it is disarmed.
 type Alarm struct {
-	Name string
-	Node uint64
+	Name   string
+	NodeID uint64
 }
 
 func (a Alarm) compare(b Alarm) int {
-	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
+	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.NodeID, b.NodeID))
 }
 
 // Alarms returns the alarms that are raised, in the order of name and node. Any goroutine may call
@@ -45,16 +45,16 @@ func (m *Machine) Alarms() []Alarm {
 	return nil
 }
 
-// setAlarms replaces the Machine's alarms, and calls Options.OnAlarms.
+// setAlarms replaces the Machine's alarms, and calls Options.OnAlarmsChanged.
 func (m *Machine) setAlarms(list []Alarm) {
 	m.alarms.Store(&list)
-	if m.o.OnAlarms != nil {
-		m.o.OnAlarms(list)
+	if m.o.OnAlarmsChanged != nil {
+		m.o.OnAlarmsChanged(list)
 	}
 }
 
 // alarm executes AlarmCommand. The reply is 1 if it has changed something, and otherwise 0.
-func (x *execution) alarm() resp.Value {
+func (x *batchExecutor) alarm() resp.Value {
 	args := x.args[1:]
 	if len(args) != 3 {
 		return command.WrongArity(AlarmCommand)
@@ -64,7 +64,7 @@ func (x *execution) alarm() resp.Value {
 		return resp.Error("ERR invalid node id")
 	}
 	a := Alarm{string(args[0]), node}
-	list := slices.Clone(x.m.Alarms())
+	list := slices.Clone(x.machine.Alarms())
 	at, raised := slices.BinarySearchFunc(list, a, Alarm.compare)
 	switch on := string(args[2]) == "1"; {
 	case on == raised:
@@ -76,15 +76,15 @@ func (x *execution) alarm() resp.Value {
 	default:
 		list = slices.Insert(list, at, a)
 	}
-	x.m.batch.SetMeta(alarmsName, appendAlarms(nil, list))
-	x.m.setAlarms(list)
+	x.machine.batch.SetMeta(alarmsName, appendAlarms(nil, list))
+	x.machine.setAlarms(list)
 	return resp.Int(1)
 }
 
 func appendAlarms(dst []byte, list []Alarm) []byte {
 	dst = binary.AppendUvarint(append(dst, alarmsFormat), uint64(len(list)))
 	for _, a := range list {
-		dst = binary.AppendUvarint(dst, a.Node)
+		dst = binary.AppendUvarint(dst, a.NodeID)
 		dst = append(binary.AppendUvarint(dst, uint64(len(a.Name))), a.Name...)
 	}
 	return dst
@@ -104,7 +104,7 @@ func decodeAlarms(row []byte) ([]Alarm, error) {
 		node := d.uvarint()
 		list = append(list, Alarm{string(d.bytes()), node})
 	}
-	if d.bad || d.remaining() > 0 {
+	if d.malformed || d.remaining() > 0 {
 		return nil, fmt.Errorf("sm: damaged row of alarms: % x", row)
 	}
 	return list, nil

@@ -12,7 +12,7 @@ import (
 func TestAlarms(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	var notified []Alarm
-	r.m.o.OnAlarms = func(list []Alarm) { notified = list }
+	r.m.o.OnAlarmsChanged = func(list []Alarm) { notified = list }
 	for _, step := range []struct{ request, reply, want string }{
 		{" ALARM NOSPACE 7 1", ":1", "NOSPACE 7"},
 		{" ALARM NOSPACE 7 1", ":0", "NOSPACE 7"},
@@ -28,7 +28,7 @@ func TestAlarms(t *testing.T) {
 		}
 		var list []string
 		for _, a := range r.m.Alarms() {
-			list = append(list, fmt.Sprintf("%s %d", a.Name, a.Node))
+			list = append(list, fmt.Sprintf("%s %d", a.Name, a.NodeID))
 		}
 		if got := strings.Join(list, ", "); got != step.want {
 			t.Errorf("after %s: %s, want %s", step.request, got, step.want)

@@ -12,30 +12,30 @@ import (
 // entry, and means that this replica cannot do what the others do: it must stop, and every later
 // Apply returns the same error.
 func (m *Machine) Apply(entries iter.Seq2[uint64, []byte]) error {
-	if m.opened.Load() == nil {
+	if m.currentStore.Load() == nil {
 		return errClosed
 	}
-	if m.failed == nil {
-		m.failed = m.apply(entries)
+	if m.fatalErr == nil {
+		m.fatalErr = m.apply(entries)
 	}
-	return m.failed
+	return m.fatalErr
 }
 
 func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 	bytes := 0
 	for index, data := range entries {
-		if index <= m.index {
-			return fmt.Errorf("sm: entry %d comes after entry %d", index, m.index)
+		if index <= m.lastExecutedIndex {
+			return fmt.Errorf("sm: entry %d comes after entry %d", index, m.lastExecutedIndex)
 		}
 		if m.batch == nil {
-			m.batch = m.opened.Load().store.Begin()
+			m.batch = m.currentStore.Load().store.Begin()
 		}
 		if err := m.applyGuarded(index, data); err != nil {
 			return err
 		}
-		m.index = index
-		m.counts.entries.Add(1)
-		m.counts.bytes.Add(uint64(len(data)))
+		m.lastExecutedIndex = index
+		m.counts.appliedEntries.Add(1)
+		m.counts.appliedBytes.Add(uint64(len(data)))
 		if bytes += len(data); max(bytes, m.batch.Bytes()) >= commitBytesMax {
 			if err := m.commit(); err != nil {
 				return err
@@ -49,33 +49,33 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 	return m.commit()
 }
 
-// commit writes the executed entries to Pebble, and then calls Options.OnApplied, so that clients
-// get their replies.
+// commit writes the executed entries to Pebble, and then calls Options.OnBatchApplied, so that
+// clients get their replies.
 func (m *Machine) commit() error {
 	b := m.batch
 	m.announceCompaction()
 	m.saveSource()
 	m.saveSlots(b)
 	m.batch = nil
-	m.opened.Load().space.SaveOrigins(b)
-	m.x.row = m.state.append(m.x.row[:0])
-	b.SetMeta(stateName, m.x.row)
-	if err := b.Commit(m.index); err != nil {
+	m.currentStore.Load().space.SaveOrigins(b)
+	m.executor.stateRowBuf = m.state.append(m.executor.stateRowBuf[:0])
+	b.SetMeta(stateName, m.executor.stateRowBuf)
+	if err := b.Commit(m.lastExecutedIndex); err != nil {
 		return err
 	}
 	m.publishSlots()
-	if list, lost := m.opened.Load().space.TakeMessages(); len(list) > 0 && m.o.OnMessages != nil {
-		m.o.OnMessages(list, lost)
+	if list, lost := m.currentStore.Load().space.TakeMessages(); len(list) > 0 && m.o.OnPubSubMessages != nil {
+		m.o.OnPubSubMessages(list, lost)
 	}
-	if m.o.OnApplied != nil {
-		for _, d := range m.uncommitted {
-			m.o.OnApplied(d.node, d.incarnation, d.number)
+	if m.o.OnBatchApplied != nil {
+		for _, d := range m.uncommittedBatches {
+			m.o.OnBatchApplied(d.proposerID, d.incarnation, d.batchNumber)
 		}
 	}
 	if m.o.OnAllApplied != nil {
 		m.o.OnAllApplied()
 	}
-	m.uncommitted = m.uncommitted[:0]
+	m.uncommittedBatches = m.uncommittedBatches[:0]
 	return nil
 }
 
@@ -85,7 +85,7 @@ func (m *Machine) applyGuarded(index uint64, data []byte) (err error) {
 	defer func() {
 		reason := recover()
 		if disk, ok := reason.(*keyspace.DiskError); ok {
-			m.x.unlock()
+			m.executor.unlock()
 			err = fmt.Errorf("entry %d: %w", index, disk.Err)
 		} else if reason != nil {
 			panic(fmt.Sprintf("sm: entry %d: %v; it has %s", index, reason, m.Describe(data)))
@@ -98,7 +98,7 @@ func (m *Machine) applyGuarded(index uint64, data []byte) (err error) {
 }
 
 func (m *Machine) applyEntry(data []byte) error {
-	d := &m.x.d
+	d := &m.executor.decoder
 	*d = decoder{b: data}
 	kind, err := d.preamble(m.KnownSemantics())
 	if err != nil {
@@ -111,35 +111,35 @@ func (m *Machine) applyEntry(data []byte) error {
 	if err != nil {
 		return err
 	}
-	switch m.state.receipts[h.Node].check(h.Incarnation, h.Number) {
+	switch m.state.lastBatchByNode[h.Node].check(h.Incarnation, h.Number) {
 	case batchDuplicate:
-		m.counts.duplicates.Add(1)
-		m.uncommitted = append(m.uncommitted, batchID{h.Node, h.Incarnation, h.Number})
+		m.counts.duplicateBatches.Add(1)
+		m.uncommittedBatches = append(m.uncommittedBatches, batchID{h.Node, h.Incarnation, h.Number})
 		return nil
 	case batchOutOfOrder, batchStale:
-		m.counts.refused.Add(1)
+		m.counts.refusedBatches.Add(1)
 		return nil
 	}
-	var local *Local
-	if m.o.Local != nil {
-		local = m.o.Local(h.Node, h.Incarnation, h.Number)
+	var local *LocalBatch
+	if m.o.FindLocalBatch != nil {
+		local = m.o.FindLocalBatch(h.Node, h.Incarnation, h.Number)
 	}
-	if err := m.x.run(h, local); err != nil {
+	if err := m.executor.run(h, local); err != nil {
 		return err
 	}
-	m.state.set(h.Node, Receipt{h.Incarnation, h.Number})
-	m.uncommitted = append(m.uncommitted, batchID{h.Node, h.Incarnation, h.Number})
-	m.counts.batches.Add(1)
-	m.counts.requests.Add(uint64(h.Count))
+	m.state.set(h.Node, LastAppliedBatch{h.Incarnation, h.Number})
+	m.uncommittedBatches = append(m.uncommittedBatches, batchID{h.Node, h.Incarnation, h.Number})
+	m.counts.executedBatches.Add(1)
+	m.counts.executedRequests.Add(uint64(h.Count))
 	return nil
 }
 
 func (m *Machine) incarnate(d *decoder) error {
 	node, nonce := d.uvarint(), d.uint64()
-	if d.bad || d.remaining() > 0 {
+	if d.malformed || d.remaining() > 0 {
 		return errDamaged
 	}
-	r := Receipt{Incarnation: m.state.receipts[node].Incarnation + 1}
+	r := LastAppliedBatch{Incarnation: m.state.lastBatchByNode[node].Incarnation + 1}
 	m.state.set(node, r)
 	if m.o.OnIncarnation != nil {
 		m.o.OnIncarnation(node, nonce, r.Incarnation)
@@ -151,6 +151,6 @@ func (m *Machine) incarnate(d *decoder) error {
 // never backward. The caller holds the store's lock.
 func (m *Machine) advanceLogTime(now, stepMax int64) {
 	s := &m.state
-	s.logTime = max(s.logTime, min(now, s.logTime+stepMax))
-	m.logTime.Store(s.logTime)
+	s.logTimeMillis = max(s.logTimeMillis, min(now, s.logTimeMillis+stepMax))
+	m.logTimeMillis.Store(s.logTimeMillis)
 }

@@ -22,11 +22,11 @@ func BenchmarkApply(b *testing.B) {
 
 func benchmarkApply(b *testing.B, size int) {
 	const keys = 1_000_000
-	var local Local
+	var local LocalBatch
 	m := New(Options{
-		Table: command.NewTable(command.Families()...),
-		Store: mvcc.Options{Seed: 1},
-		Local: func(uint64, uint64, uint64) *Local { return &local },
+		CommandTable:   command.NewTable(command.Families()...),
+		StoreOptions:   mvcc.Options{KeyHashSeed: 1},
+		FindLocalBatch: func(uint64, uint64, uint64) *LocalBatch { return &local },
 	})
 	if _, err := m.Open(b.TempDir()); err != nil {
 		b.Fatal(err)
@@ -56,7 +56,7 @@ func benchmarkApply(b *testing.B, size int) {
 			local.Ops = append(local.Ops, LocalOp{Kind: OpRequest, Proto: resp.RESP2})
 		}
 		index, number = index+1, number+1
-		sealed = SealBatch(sealed[:0], Header{Node: testNode, Incarnation: 1, Number: number, Now: int64(number), Count: size}, body)
+		sealed = SealBatch(sealed[:0], BatchHeader{Node: testNode, Incarnation: 1, Number: number, Now: int64(number), Count: size}, body)
 		if err := m.Apply(sequence(entry{index, sealed})); err != nil {
 			b.Fatal(err)
 		}
@@ -72,6 +72,6 @@ func benchmarkApply(b *testing.B, size int) {
 	}
 	b.StopTimer()
 	if ops := slices.IndexFunc(local.Ops, func(op LocalOp) bool { return op.Rev == 0 }); ops >= 0 {
-		b.Fatalf("request %d took no revision: %q", ops, local.Out)
+		b.Fatalf("request %d took no revision: %q", ops, local.EncodedReplies)
 	}
 }

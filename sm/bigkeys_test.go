@@ -14,14 +14,14 @@ import (
 // elements, and for the steps in which compaction frees them.
 func BenchmarkBigKeys(b *testing.B) {
 	r, _ := longReader(b, 1_000_000)
-	index := r.m.index
+	index := r.m.lastExecutedIndex
 	apply := func(line string) time.Duration {
 		args := strings.Fields(line)
 		if line[0] == ' ' {
 			args[0] = " " + args[0]
 		}
 		index++
-		h := Header{Node: testNode, Incarnation: 1, Number: r.m.Receipt(testNode).Number + 1, Now: int64(index), Count: 1}
+		h := BatchHeader{Node: testNode, Incarnation: 1, Number: r.m.Receipt(testNode).BatchNumber + 1, Now: int64(index), Count: 1}
 		e := []entry{{index, SealBatch(nil, h, AppendCommand(nil, 0, op{args: args}.bytes()))}}
 		began := time.Now()
 		r.apply(e)

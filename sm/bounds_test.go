@@ -16,7 +16,7 @@ const tooMuch = "-ERR the request would write more than max-result-size allows; 
 // newTypedRig is a rig with the real commands, at a semantics version.
 func newTypedRig(t *testing.T, version uint64) *rig {
 	r := newRig(t, vfs.NewMem())
-	r.o.Table = command.NewTable(command.Families()...)
+	r.o.CommandTable = command.NewTable(command.Families()...)
 	r.reopen()
 	r.do(fmt.Sprint(" SEMANTICS ", version))
 	return r

@@ -20,7 +20,7 @@ import (
 
 // AppendChain makes the command, MULTI block or bounded attempt that is appended next the first
 // request of a chain, or adds it to the current chain. The ops after the first one, including
-// inline reads, must set LocalOp.Chained. The state has to be at keyspace.SemanticsOfRelease4.
+// inline reads, must set LocalOp.InWriteChain. The state has to be at keyspace.SemanticsOfRelease4.
 func AppendChain(dst []byte, first bool) []byte {
 	if first {
 		return append(dst, requestChainFirst)
@@ -29,29 +29,29 @@ func AppendChain(dst []byte, first bool) []byte {
 }
 
 // chained runs or skips a request of a chain.
-func (x *execution) chained(tx *keyspace.Tx, op *LocalOp, first bool) error {
+func (x *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error {
 	if !tx.Since(keyspace.SemanticsOfRelease4) {
 		return fmt.Errorf("%w: a chain before its semantics version", errDamaged)
 	}
 	if first || !x.skippingChain {
 		x.rolledBack = false
-		err := x.dispatch(tx, op, x.d.byte())
+		err := x.dispatch(tx, op, x.decoder.byte())
 		x.skippingChain = x.rolledBack
 		return err
 	}
-	from := x.d.offset
-	if x.skipRequest(); x.d.bad {
+	from := x.decoder.offset
+	if x.skipRequest(); x.decoder.malformed {
 		return errDamaged
 	}
 	if op != nil {
-		op.Large = &Large{RolledBack: true, Skipped: true, Request: bytes.Clone(x.d.b[from:x.d.offset])}
+		op.LargeState = &LargeOpState{RolledBack: true, Skipped: true, RequestCopy: bytes.Clone(x.decoder.b[from:x.decoder.offset])}
 	}
 	return nil
 }
 
 // skipRequest skips a command, a MULTI block, or a bounded attempt of either.
-func (x *execution) skipRequest() {
-	d := &x.d
+func (x *batchExecutor) skipRequest() {
+	d := &x.decoder
 	kind := d.byte()
 	if kind == requestAttempt {
 		d.number()

@@ -17,8 +17,8 @@ import (
 type Checkpoint struct {
 	*SnapshotSource
 	mvcc.SnapshotInfo
-	LogTime int64       // milliseconds since 1970
-	Slots   *slot.Table // nil for a standalone group
+	LogTimeMillis int64       // milliseconds since 1970
+	SlotTable     *slot.Table // nil for a standalone group
 }
 
 // Checkpoint pins the state like Prepare. The result must be closed.
@@ -35,10 +35,10 @@ func (m *Machine) Checkpoint() (*Checkpoint, error) {
 }
 
 func (c *Checkpoint) describe() (err error) {
-	if c.SnapshotInfo, err = c.sn.Info(); err != nil {
+	if c.SnapshotInfo, err = c.snapshot.Info(); err != nil {
 		return err
 	}
-	row, err := c.sn.Meta(stateName)
+	row, err := c.snapshot.Meta(stateName)
 	if err != nil {
 		return err
 	}
@@ -46,23 +46,23 @@ func (c *Checkpoint) describe() (err error) {
 	if err != nil {
 		return err
 	}
-	c.LogTime = state.logTime
-	if row, err = c.sn.Meta(slotsName); err == nil {
-		c.Slots, err = decodeSlots(row)
+	c.LogTimeMillis = state.logTimeMillis
+	if row, err = c.snapshot.Meta(slotsName); err == nil {
+		c.SlotTable, err = decodeSlots(row)
 	}
 	return err
 }
 
 // WriteBase writes the whole state, for RestoreWithIncrements.
-func (c *Checkpoint) WriteBase(w io.Writer) error { return c.sn.WriteAt(c.Revision, w, nil) }
+func (c *Checkpoint) WriteBase(w io.Writer) error { return c.snapshot.WriteAt(c.Revision, w, nil) }
 
 // WriteIncrement writes the changes since an earlier checkpoint: see mvcc.Snapshot.WriteIncrement.
 func (c *Checkpoint) WriteIncrement(w io.Writer, from uint64, before mvcc.RowDigests) (mvcc.RowDigests, error) {
-	return c.sn.WriteIncrement(w, from, before)
+	return c.snapshot.WriteIncrement(w, from, before)
 }
 
-// SecondEnd is the last revision that was made up to the end of a second of log time.
-type SecondEnd struct {
+// LastRevisionOfSecond is the last revision that was made up to the end of a second of log time.
+type LastRevisionOfSecond struct {
 	Second   int64  `json:"second"`
 	Revision uint64 `json:"revision"`
 }
@@ -70,15 +70,15 @@ type SecondEnd struct {
 // SecondEnds returns when the revisions after from were made, in ascending order. Revisions whose
 // origin is not known count as made at the checkpoint's time, so never earlier than they were. It
 // takes the store's read lock once for each second.
-func (c *Checkpoint) SecondEnds(from uint64) (list []SecondEnd) {
-	space, last := c.opened.space, c.LogTime/1000
+func (c *Checkpoint) SecondEnds(from uint64) (list []LastRevisionOfSecond) {
+	space, last := c.pinnedStore.space, c.LogTimeMillis/1000
 	for from < c.Revision {
 		space.Store.RLock()
-		end := SecondEnd{Second: space.Origin(from + 1).Second}
+		end := LastRevisionOfSecond{Second: space.Origin(from + 1).UnixSecond}
 		end.Revision = min(space.RevisionAt(end.Second), c.Revision)
 		space.Store.RUnlock()
 		if end.Second == 0 || end.Revision <= from {
-			end = SecondEnd{last, c.Revision}
+			end = LastRevisionOfSecond{last, c.Revision}
 		}
 		list, from = append(list, end), end.Revision
 	}
@@ -87,21 +87,21 @@ func (c *Checkpoint) SecondEnds(from uint64) (list []SecondEnd) {
 
 // SecondOf returns the second of log time in which a revision was made, or 0 if it is not known.
 func (c *Checkpoint) SecondOf(revision uint64) int64 {
-	c.opened.store.RLock()
-	defer c.opened.store.RUnlock()
-	return c.opened.space.Origin(revision).Second
+	c.pinnedStore.store.RLock()
+	defer c.pinnedStore.store.RUnlock()
+	return c.pinnedStore.space.Origin(revision).UnixSecond
 }
 
 // announceCompaction calls Options.BeforeCompaction if the open batch has compacted.
 func (m *Machine) announceCompaction() {
-	if compacted := m.opened.Load().store.Compacted(); compacted != m.committedCompaction {
-		if m.committedCompaction = compacted; m.o.BeforeCompaction != nil {
+	if compacted := m.currentStore.Load().store.Compacted(); compacted != m.committedCompactedRev {
+		if m.committedCompactedRev = compacted; m.o.BeforeCompaction != nil {
 			m.o.BeforeCompaction(compacted)
 		}
 	}
 }
 
-// ApplyIncrement applies what Checkpoint.WriteIncrement wrote: see mvcc.Restorer.Apply.
+// ApplyIncrement applies what Checkpoint.WriteIncrement wrote: see mvcc.IncrementRestorer.Apply.
 type ApplyIncrement func(r io.Reader, upTo uint64) error
 
 // RestoreWithIncrements is Restore for a base that increments follow. It calls increments once,

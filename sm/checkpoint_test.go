@@ -46,7 +46,7 @@ func (b *memoryBackup) newest() uint64 { return b.revisions[len(b.revisions)-1] 
 
 // restore compacts after every roundBytes of changes.
 func (b *memoryBackup) restore(upTo uint64, roundBytes int64) *replicaRig {
-	r := &replicaRig{t: b.t, fs: vfs.NewCrashableMem(), locals: map[uint64]*Local{}}
+	r := &replicaRig{t: b.t, fs: vfs.NewCrashableMem(), locals: map[uint64]*LocalBatch{}}
 	o := mvcc.Options{FS: r.fs, RestoreRoundBytes: roundBytes}
 	err := RestoreWithIncrements("data", o, bytes.NewReader(b.base), 0, func(apply ApplyIncrement) error {
 		for i, increment := range b.increments {

@@ -15,10 +15,11 @@ import (
 
 // The encoding of entries must never change.
 func TestEntryBytes(t *testing.T) {
-	guards := []Guard{{DB: 1, Key: []byte("k"), Rev: mvcc.Revision{Main: 300, Sub: 2}, ViewRevision: 301}, {Key: []byte("x"), Exact: true}}
+	guards := []WatchGuard{{DB: 1, Key: []byte("k"), ModRev: mvcc.Revision{Main: 300, Sub: 2}, ViewRevision: 301},
+		{Key: []byte("x"), RequiresExactRev: true}}
 	body := AppendCommand(nil, 300, [][]byte{[]byte("SET"), {}, []byte("v")})
-	body = AppendMulti(body, guards, []Op{{DB: 2, Args: [][]byte{[]byte("GET")}}, {Raw: []byte("+OK")}})
-	entry := SealBatch([]byte("<"), Header{Node: 7, Incarnation: 200, Number: 3, Now: -1, Seed: 0x0102, Count: 2}, body)
+	body = AppendMulti(body, guards, []MultiCommand{{DB: 2, Args: [][]byte{[]byte("GET")}}, {ReadyReply: []byte("+OK")}})
+	entry := SealBatch([]byte("<"), BatchHeader{Node: 7, Incarnation: 200, Number: 3, Now: -1, Seed: 0x0102, Count: 2}, body)
 	const want = "3c" + "010101" + "07" + "c801" + "03" + "01" + "0201000000000000" + "02" +
 		"01" + "ac02" + "03" + "03534554" + "00" + "0176" +
 		"02" + "02" + "00" + "01" + "016b" + "ac02" + "02" + "ad02" + "01" + "00" + "0178" + "00" + "00" + "00" +
@@ -32,7 +33,7 @@ func TestEntryBytes(t *testing.T) {
 }
 
 func TestDecodeWhatWasEncoded(t *testing.T) {
-	h := Header{Node: 1 << 63, Incarnation: 5, Number: 1 << 40, Now: -5, Seed: 1 << 63, Count: 1}
+	h := BatchHeader{Node: 1 << 63, Incarnation: 5, Number: 1 << 40, Now: -5, Seed: 1 << 63, Count: 1}
 	args := [][]byte{[]byte("SET"), bytes.Repeat([]byte("k"), 200), {}}
 	d := decoder{b: SealBatch(nil, h, AppendCommand(nil, databaseMax, args))}
 	kind, err := d.preamble(NewestSemantics)
@@ -46,12 +47,13 @@ func TestDecodeWhatWasEncoded(t *testing.T) {
 		t.Errorf("kind %d", kind)
 	}
 	db, got := d.command(nil)
-	if d.bad || d.remaining() != 0 || db != databaseMax || !reflect.DeepEqual(got, args) {
+	if d.malformed || d.remaining() != 0 || db != databaseMax || !reflect.DeepEqual(got, args) {
 		t.Errorf("database %d, arguments %q, %d left", db, got, d.remaining())
 	}
-	g := Guard{DB: 5, Key: []byte("k"), Rev: mvcc.Revision{Main: 1 << 50, Sub: 1<<32 - 1}, ViewRevision: 1 << 51, Exact: true}
+	g := WatchGuard{DB: 5, Key: []byte("k"), ModRev: mvcc.Revision{Main: 1 << 50, Sub: 1<<32 - 1}, ViewRevision: 1 << 51,
+		RequiresExactRev: true}
 	d = decoder{b: appendGuard(nil, &g)}
-	if got := d.guard(); d.bad || d.remaining() != 0 || !reflect.DeepEqual(got, g) {
+	if got := d.guard(); d.malformed || d.remaining() != 0 || !reflect.DeepEqual(got, g) {
 		t.Errorf("guard %+v, want %+v", got, g)
 	}
 }
@@ -68,12 +70,12 @@ func TestRequestSize(t *testing.T) {
 
 func TestState(t *testing.T) {
 	s, err := decodeState(nil)
-	if err != nil || s.logTime != 0 {
+	if err != nil || s.logTimeMillis != 0 {
 		t.Fatal(s, err)
 	}
-	s.logTime = 1 << 41
+	s.logTimeMillis = 1 << 41
 	for _, node := range []uint64{9, 1 << 60, 3} {
-		s.set(node, Receipt{node + 1, node + 2})
+		s.set(node, LastAppliedBatch{node + 1, node + 2})
 	}
 	row := s.append(nil)
 	got, err := decodeState(row)
@@ -88,7 +90,7 @@ func TestState(t *testing.T) {
 }
 
 func TestLocalKeepsWhatItCopied(t *testing.T) {
-	var l Local
+	var l LocalBatch
 	var all [][][]byte
 	for i := range 100 {
 		all = append(all, l.CopyArgs([][]byte{fmt.Append(nil, "key", i), {}, fmt.Append(nil, "value", i)}))
@@ -108,9 +110,11 @@ func TestLocalKeepsWhatItCopied(t *testing.T) {
 // FuzzEntry applies arbitrary bytes. That may fail, but must not panic or allocate out of
 // proportion.
 func FuzzEntry(f *testing.F) {
-	h := Header{Node: testNode, Incarnation: 1, Number: 1, Now: 5000, Count: 2}
+	h := BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Now: 5000, Count: 2}
 	body := AppendCommand(nil, 0, words("INCR n"))
-	f.Add(SealBatch(nil, h, AppendMulti(body, []Guard{{Key: []byte("n")}}, []Op{{Args: words("APPEND n 12")}, {Raw: []byte("x")}})))
+	f.Add(SealBatch(nil, h, AppendMulti(body, []WatchGuard{{Key: []byte("n")}}, []MultiCommand{
+		{Args: words("APPEND n 12")}, {ReadyReply: []byte("x")},
+	})))
 	f.Add(SealBatch(nil, h, AppendCommand(body, 1, words(" CLOCK 5"))))
 	f.Add(SealBatch(nil, h, AppendCommand(body, 1, words("SET n 1 PX 1000 GET"))))
 	f.Add(SealBatch(nil, h, AppendCommand(body, 0, words("BITFIELD n SET u8 #2 200 OVERFLOW SAT INCRBY i5 1 100"))))
@@ -119,20 +123,20 @@ func FuzzEntry(f *testing.F) {
 		words("DEL n"))))
 	f.Add(AppendIncarnate(nil, 3, 4))
 	r := newRig(f, vfs.NewMem())
-	r.m.o.Table = command.NewTable(command.Families()...)
+	r.m.o.CommandTable = command.NewTable(command.Families()...)
 	r.apply(SealBatch(nil, r.header(1), AppendCommand(nil, 0, words(fmt.Sprint(SemanticsCommand, " ", NewestSemantics)))))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		m := r.m
-		m.state.set(testNode, Receipt{Incarnation: 1})
-		m.failed, m.uncommitted = nil, nil // an open batch stays open
+		m.state.set(testNode, LastAppliedBatch{Incarnation: 1})
+		m.fatalErr, m.uncommittedBatches = nil, nil // an open batch stays open
 		if err := r.try(data); err != nil && !strings.Contains(err.Error(), fmt.Sprint("entry ", r.index)) {
 			t.Errorf("entry %d: the error is %v", r.index, err)
 		}
 		if r.panics > 0 {
 			t.Error("a handler panicked")
 		}
-		if cap(m.x.args) > 2*max(len(data), argsKeepMax) {
-			t.Errorf("an entry of %d bytes made room for %d arguments", len(data), cap(m.x.args))
+		if cap(m.executor.args) > 2*max(len(data), argsKeepMax) {
+			t.Errorf("an entry of %d bytes made room for %d arguments", len(data), cap(m.executor.args))
 		}
 	})
 }
@@ -145,12 +149,12 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		d := decoder{b: data}
 		db, args := d.command(nil)
-		if d.bad {
+		if d.malformed {
 			return
 		}
 		again := decoder{b: appendCommand(nil, db, args)}
 		db2, args2 := again.command(nil)
-		if again.bad || again.remaining() != 0 || db != db2 || !reflect.DeepEqual(args, args2) {
+		if again.malformed || again.remaining() != 0 || db != db2 || !reflect.DeepEqual(args, args2) {
 			t.Errorf("%x read as %d %q, then as %d %q", data, db, args, db2, args2)
 		}
 	})
@@ -158,7 +162,7 @@ func FuzzRequest(f *testing.F) {
 
 func FuzzState(f *testing.F) {
 	s, _ := decodeState(nil)
-	s.set(3, Receipt{1, 2})
+	s.set(3, LastAppliedBatch{1, 2})
 	f.Add(s.append(nil))
 	f.Fuzz(func(t *testing.T, row []byte) {
 		s, err := decodeState(row)

@@ -39,7 +39,7 @@ var benchBatches = []int{50, 800}
 type bench struct {
 	b             *testing.B
 	m             *Machine
-	local         Local
+	local         LocalBatch
 	index, number uint64
 	body, sealed  []byte
 	count         int
@@ -50,9 +50,9 @@ type bench struct {
 func newBench(b *testing.B) *bench {
 	w := &bench{b: b, index: 1}
 	w.m = New(Options{
-		Table: command.NewTable(command.Families()...),
-		Store: mvcc.Options{Seed: 1},
-		Local: func(uint64, uint64, uint64) *Local { return &w.local },
+		CommandTable:   command.NewTable(command.Families()...),
+		StoreOptions:   mvcc.Options{KeyHashSeed: 1},
+		FindLocalBatch: func(uint64, uint64, uint64) *LocalBatch { return &w.local },
 	})
 	if _, err := w.m.Open(b.TempDir()); err != nil {
 		b.Fatal(err)
@@ -75,14 +75,14 @@ func (w *bench) flush() {
 		return
 	}
 	w.index, w.number = w.index+1, w.number+1
-	w.sealed = SealBatch(w.sealed[:0], Header{
+	w.sealed = SealBatch(w.sealed[:0], BatchHeader{
 		Node: testNode, Incarnation: 1, Number: w.number, Now: int64(w.number), Seed: w.number, Count: w.count,
 	}, w.body)
 	if err := w.m.Apply(sequence(entry{w.index, w.sealed})); err != nil {
 		w.b.Fatal(err)
 	}
-	if i := slices.Index(w.local.Out, '-'); i == 0 {
-		w.b.Fatalf("%q", w.local.Out[:min(len(w.local.Out), 200)])
+	if i := slices.Index(w.local.EncodedReplies, '-'); i == 0 {
+		w.b.Fatalf("%q", w.local.EncodedReplies[:min(len(w.local.EncodedReplies), 200)])
 	}
 	w.body, w.count = w.body[:0], 0
 	w.local.Reset()
@@ -271,7 +271,7 @@ func BenchmarkReads(b *testing.B) {
 			for _, s := range c.read {
 				args = append(args, []byte(s))
 			}
-			spec := w.m.o.Table.Lookup(args[0])
+			spec := w.m.o.CommandTable.Lookup(args[0])
 			var call command.ReadCall
 			var out []byte
 			space := w.m.Space()

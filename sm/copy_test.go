@@ -29,15 +29,15 @@ func startCopy(target, source *shardRig) *replicaGroup {
 // takePage copies the next page.
 func (r *replicaGroup) takePage() mvcc.CopyPage {
 	r.t.Helper()
-	p, err := r.source.m.Space().Store.Copy(r.at, mvcc.KeyFilter{Databases: 16})
-	var ops []Op
-	for _, piece := range p.Pieces {
-		ops, r.bytes = append(ops, Op{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}}), r.bytes+len(piece)
+	p, err := r.source.m.Space().Store.Copy(r.at, mvcc.KeyFilter{DatabaseCount: 16})
+	var ops []MultiCommand
+	for _, piece := range p.EncodedPieces {
+		ops, r.bytes = append(ops, MultiCommand{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}}), r.bytes+len(piece)
 	}
 	if got := r.runEncoded(r.source.now, AppendFromSource(nil, 1, r.requests, r.requests+1, 0, ops)); err != nil || got != "+OK" {
 		r.t.Fatalf("page %d: %v, %s", r.requests, err, got)
 	}
-	r.at, r.requests = p.Next, r.requests+1
+	r.at, r.requests = p.NextCursor, r.requests+1
 	return p
 }
 
@@ -55,13 +55,13 @@ func (r *shardRig) breaksWatch(key, line string) bool {
 	view := r.m.View(0, r.now, true)
 	guard := view.Guard([]byte(key))
 	r.say(strings.Fields(line)...)
-	return r.runEncoded(r.now, AppendMulti(nil, []Guard{guard}, nil)) == "*-1"
+	return r.runEncoded(r.now, AppendMulti(nil, []WatchGuard{guard}, nil)) == "*-1"
 }
 
 // TestWatchOfCopiedStream: the head of a trimmed stream has a revision, which is far ahead in the
 // source. That must not hide changes, even if an older release has made the copy.
 func TestWatchOfCopiedStream(t *testing.T) {
-	for _, copiedAt := range []keyspace.Semantics{keyspace.SemanticsOfLongPops, keyspace.SemanticsOfRelease4} {
+	for _, copiedAt := range []keyspace.SemanticsVersion{keyspace.SemanticsOfLongPops, keyspace.SemanticsOfRelease4} {
 		source, target := newShardRig(t), &shardRig{replicaRig: newReplica(t), log: []entry{{1, AppendIncarnate(nil, testNode, 1)}}}
 		target.apply(target.log)
 		target.say(SemanticsCommand, fmt.Sprint(uint64(copiedAt)))

@@ -27,9 +27,9 @@ func tooLongFor(view *keyspace.View, hurried bool) error {
 
 // readOrPin runs the read in x.read for op. If that takes too long, it returns pinned keys for a
 // later run instead of a reply.
-func (x *execution) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.PinnedKeys) {
-	x.view.Quick = op.DeferLongReads && spec.Flags&command.LongRead == 0
-	x.view.DeferCold = x.view.Quick && !x.m.onScratch && namesItsKeys(spec)
+func (x *batchExecutor) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.PinnedKeys) {
+	x.view.DeferLongScans = op.DeferLongReads && spec.Flags&command.LongRead == 0
+	x.view.DeferDiskReads = x.view.DeferLongScans && !x.machine.runsOnScratchStore && namesItsKeys(spec)
 	v := x.runReadFor(op, spec)
 	if x.view.Need()&keyspace.NeedLong == 0 {
 		return v, nil
@@ -43,11 +43,11 @@ func (x *execution) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *key
 
 // pinKeys pins the keys of the read in x.read for a later run. It returns nil if that is not
 // possible.
-func (x *execution) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
+func (x *batchExecutor) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
 	if !namesItsKeys(spec) {
 		return nil
 	}
-	args := x.read.From(0)
+	args := x.readCall.From(0)
 	return x.view.PinKeys(args, spec.Keys.Positions(nil, args))
 }
 
@@ -58,10 +58,10 @@ func namesItsKeys(spec *command.Spec) bool {
 }
 
 // queuedRead runs a read of a MULTI block, or defers it and leaves a gap in the reply.
-func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
+func (x *batchExecutor) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 	var v resp.Value
 	var pinned *keyspace.PinnedKeys
-	if op.DeferLongReads && spec.Flags&(command.Fast|command.LongRead) == 0 && x.read.Budget.Spent() > blockReadSteps {
+	if op.DeferLongReads && spec.Flags&(command.Fast|command.LongRead) == 0 && x.readCall.StepBudget.Spent() > blockReadSteps {
 		pinned = x.pinKeys(spec)
 	}
 	if pinned == nil {
@@ -75,33 +75,33 @@ func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 
 // deferRead makes a deferred read build the reply to the current command. That read has the limits
 // of a standalone read.
-func (x *execution) deferRead(op *LocalOp, spec *command.Spec, args [][]byte, pinned *keyspace.PinnedKeys) {
-	x.deferredRead = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(args), Deferred: &DeferredRead{
-		Pinned: pinned,
+func (x *batchExecutor) deferRead(op *LocalOp, spec *command.Spec, args [][]byte, pinned *keyspace.PinnedKeys) {
+	x.deferredRead = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(args), DeferredRead: &DeferredRead{
+		PinnedKeys: pinned,
 	}}
 }
 
 // DeferString implements command.ReplyDeferrer.
-func (x *execution) DeferString(key []byte, length int) bool {
-	if length <= quickReplyMax || x.op == nil || !x.op.DeferLongReads {
+func (x *batchExecutor) DeferString(key []byte, length int) bool {
+	if length <= quickReplyMax || x.currentOp == nil || !x.currentOp.DeferLongReads {
 		return false
 	}
-	args, view := [][]byte{[]byte("GET"), key}, x.write.Tx.View()
-	view.Reuse(x.write.Tx.Loaded())
+	args, view := [][]byte{[]byte("GET"), key}, x.writeCall.Tx.View()
+	view.Reuse(x.writeCall.Tx.Loaded())
 	if pinned := view.PinKeys(args, []int{1}); pinned != nil {
 		pinned.LookupsCounted = true
-		x.deferRead(x.op, x.m.o.Table.Lookup(args[0]), args, pinned)
+		x.deferRead(x.currentOp, x.machine.o.CommandTable.Lookup(args[0]), args, pinned)
 	}
 	return x.deferredRead != nil
 }
 
 // Unpin releases the keys of the op's deferred reads. Call it if they will never run.
 func (op *LocalOp) Unpin() {
-	if op.Deferred != nil {
-		op.Deferred.Pinned.Drop()
+	if op.DeferredRead != nil {
+		op.DeferredRead.PinnedKeys.Drop()
 	}
 	if op.LongReply != nil {
-		for _, read := range op.LongReply.Reads {
+		for _, read := range op.LongReply.DeferredReadsByPiece {
 			read.Unpin()
 		}
 	}

@@ -17,29 +17,29 @@ const describedMax = 32
 //
 //	SET "a" and 2 more from client "web"; EVAL from client "report"; through node "10.0.0.1:6379"
 func (m *Machine) Describe(entry []byte) string {
-	s := entrySummary{table: m.o.Table, d: decoder{b: entry}}
-	h, ok := m.batchHeader(&s.d)
+	s := logEntrySummary{commandTable: m.o.CommandTable, decoder: decoder{b: entry}}
+	h, ok := m.batchHeader(&s.decoder)
 	if !ok {
 		return "no commands that this version can read"
 	}
-	for i := 0; i < h.Count && !s.d.bad; i++ {
+	for i := 0; i < h.Count && !s.decoder.malformed; i++ {
 		s.request()
 	}
 	var b strings.Builder
 	for _, c := range s.commands {
-		if b.WriteString(c.name); c.key != nil {
-			fmt.Fprintf(&b, " %.64q", c.key)
+		if b.WriteString(c.commandName); c.firstKey != nil {
+			fmt.Fprintf(&b, " %.64q", c.firstKey)
 		}
-		if c.more > 0 {
-			fmt.Fprintf(&b, " and %d more", c.more)
+		if c.repeatCount > 0 {
+			fmt.Fprintf(&b, " and %d more", c.repeatCount)
 		}
-		if c.client != "" {
-			fmt.Fprintf(&b, " from client %q", c.client)
+		if c.clientName != "" {
+			fmt.Fprintf(&b, " from client %q", c.clientName)
 		}
 		b.WriteString("; ")
 	}
-	if s.others > 0 {
-		fmt.Fprintf(&b, "%d other commands; ", s.others)
+	if s.omittedCommands > 0 {
+		fmt.Fprintf(&b, "%d other commands; ", s.omittedCommands)
 	}
 	return b.String() + fmt.Sprintf("through node %q", cmp.Or(m.nameOf(h.Node), fmt.Sprintf("%016x", h.Node)))
 }
@@ -56,75 +56,75 @@ func (m *Machine) EmptyEntry(entry []byte) []byte {
 	return SealBatch(nil, h, nil)
 }
 
-func (m *Machine) batchHeader(d *decoder) (Header, bool) {
+func (m *Machine) batchHeader(d *decoder) (BatchHeader, bool) {
 	if kind, err := d.preamble(m.KnownSemantics()); err != nil || kind != entryBatch {
-		return Header{}, false
+		return BatchHeader{}, false
 	}
 	h, err := d.header()
 	return h, err == nil
 }
 
-// entrySummary gathers the commands of an entry.
-type entrySummary struct {
-	table    *command.Table
-	d        decoder
-	client   string
-	commands []commandSummary
-	others   int // the number of commands that did not fit into commands
+// logEntrySummary gathers the commands of an entry.
+type logEntrySummary struct {
+	commandTable    *command.Table
+	decoder         decoder
+	clientName      string
+	commands        []commandSummary
+	omittedCommands int // the number of commands that did not fit into commands
 }
 
 type commandSummary struct {
-	name, client string
-	key          []byte // the key of the first such command
-	more         int
+	commandName, clientName string
+	firstKey                []byte // the key of the first such command
+	repeatCount             int
 }
 
-func (s *entrySummary) request() {
-	kind, client := s.d.kind()
+func (s *logEntrySummary) request() {
+	kind, client := s.decoder.kind()
 	if client != nil {
-		s.client = string(client)
+		s.clientName = string(client)
 	}
 	if kind == requestChainFirst || kind == requestChainNext || kind == requestRemoval {
-		kind = s.d.byte()
+		kind = s.decoder.byte()
 	}
 	if kind == requestAttempt {
-		s.d.number()
-		s.d.number()
-		kind = s.d.byte()
+		s.decoder.number()
+		s.decoder.number()
+		kind = s.decoder.byte()
 	}
 	ops := 0
 	switch kind {
 	case requestCommand:
 		s.command()
 	case requestMulti:
-		for range s.d.count(guardSizeMin) {
-			s.d.guard()
+		for range s.decoder.count(guardSizeMin) {
+			s.decoder.guard()
 		}
 		s.add("MULTI", nil)
-		ops = s.d.count(opSizeMin)
+		ops = s.decoder.count(opSizeMin)
 	case requestFromSource:
-		_, _, _, _, ops = s.d.sourceRequestHead()
+		_, _, _, _, ops = s.decoder.sourceRequestHead()
 	case requestLockKeys, requestPart, requestResult, requestAbortJob, requestLockDatabase, requestChunk, requestLongResult:
-		s.add("a step of a large request", s.d.skipJobRequest(kind))
+		s.add("a step of a large request", s.decoder.skipJobRequest(kind))
 	default:
-		s.d.fail()
+		s.decoder.fail()
 	}
 	for range ops {
-		if s.d.byte() == opCommand {
+		if s.decoder.byte() == opCommand {
 			s.command()
 		}
 	}
 }
 
-func (s *entrySummary) command() {
-	_, args := s.d.command(nil)
-	if s.d.bad {
+func (s *logEntrySummary) command() {
+	_, args := s.decoder.command(nil)
+	if s.decoder.malformed {
 		return
 	}
 	if name := string(args[0]); (name == command.RunAs || name == command.LeaseAs) && len(args) > 2 {
 		args = args[2:]
 	}
-	spec := s.table.Lookup(args[0])
+	spec := s.commandTable.Lookup(args[0])
 	if spec == nil {
 		s.add(fmt.Sprintf("%.32q", args[0]), nil)
 		return
@@ -138,13 +138,15 @@ func (s *entrySummary) command() {
 	s.add(strings.TrimSpace(spec.Name), key)
 }
 
-func (s *entrySummary) add(name string, key []byte) {
-	switch i := slices.IndexFunc(s.commands, func(c commandSummary) bool { return c.name == name && c.client == s.client }); {
+func (s *logEntrySummary) add(name string, key []byte) {
+	switch i := slices.IndexFunc(s.commands, func(c commandSummary) bool {
+		return c.commandName == name && c.clientName == s.clientName
+	}); {
 	case i >= 0:
-		s.commands[i].more++
+		s.commands[i].repeatCount++
 	case len(s.commands) < describedMax:
-		s.commands = append(s.commands, commandSummary{name: name, client: s.client, key: key})
+		s.commands = append(s.commands, commandSummary{commandName: name, clientName: s.clientName, firstKey: key})
 	default:
-		s.others++
+		s.omittedCommands++
 	}
 }

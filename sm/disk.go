@@ -45,22 +45,22 @@ var ErrNewer = mvcc.ErrNewerFormat
 // openStore is a store and the data read from it when it was opened. It is closed when neither the
 // Machine nor a snapshot uses it any more.
 type openStore struct {
-	number    int
-	store     *mvcc.Store
-	space     *keyspace.Space
-	members   []Member
-	alarms    []Alarm
-	source    ReplicationSource
-	semantics uint64
-	refs      atomic.Int32
-	replaced  bool   // a snapshot has replaced the store, so the last release removes its files
-	remove    func() // removes the files
+	dirNumber          int
+	store              *mvcc.Store
+	space              *keyspace.Space
+	members            []Member
+	alarms             []Alarm
+	replicationSource  ReplicationSource
+	semantics          uint64
+	refCount           atomic.Int32
+	replacedBySnapshot bool   // a snapshot has replaced the store, so the last release removes its files
+	removeFiles        func() // removes the files
 }
 
 // Open opens the Machine in dir, which it creates if necessary. It returns the index of the last
 // entry that is durable there. Later entries have to be applied again.
 func (m *Machine) Open(dir string) (applied uint64, err error) {
-	if m.opened.Load() != nil {
+	if m.currentStore.Load() != nil {
 		return 0, fmt.Errorf("sm: %s is open", m.dir)
 	}
 	m.dir = dir
@@ -74,7 +74,7 @@ func (m *Machine) Open(dir string) (applied uint64, err error) {
 	if err := m.removeUnusedStores(number); err != nil {
 		return 0, err
 	}
-	fill := m.o.Fill
+	fill := m.o.LoadInitialKeys
 	if number != 0 {
 		fill = nil
 	}
@@ -114,9 +114,9 @@ func (m *Machine) makeDir(dir string) error {
 // without it has no state.
 func (m *Machine) initCurrent(h *openStore) error {
 	if applied := h.store.Applied(); applied != 0 {
-		return fmt.Errorf("%w: %s has %d entries and no %s names it", ErrDamaged, m.path(h.number), applied, currentName)
+		return fmt.Errorf("%w: %s has %d entries and no %s names it", ErrDamaged, m.path(h.dirNumber), applied, currentName)
 	}
-	return m.setCurrent(h.number)
+	return m.setCurrent(h.dirNumber)
 }
 
 // readCurrent returns the number in CURRENT, or 0 if there is no such file.
@@ -209,8 +209,8 @@ func (m *Machine) syncDir(dir string) error {
 }
 
 func (m *Machine) fs() vfs.FS {
-	if m.o.Store.FS != nil {
-		return m.o.Store.FS
+	if m.o.StoreOptions.FS != nil {
+		return m.o.StoreOptions.FS
 	}
 	return vfs.Default
 }
@@ -219,7 +219,7 @@ func (m *Machine) path(number int) string { return m.fs().PathJoin(m.dir, storeN
 
 // loadStore opens a store, calls fill if that is not nil, and reads the Machine's meta rows.
 func (m *Machine) loadStore(number int, fill func(*mvcc.Store) error) (*openStore, error) {
-	o := m.o.Store
+	o := m.o.StoreOptions
 	o.Dir, o.FS = m.path(number), m.fs()
 	store, err := mvcc.Open(o)
 	if err != nil {
@@ -255,13 +255,14 @@ func (m *Machine) loadStore(number int, fill func(*mvcc.Store) error) (*openStor
 		return nil, errors.Join(err, store.Close())
 	}
 	m.state = s
-	h := &openStore{number: number, store: store, space: keyspace.Open(store), members: members, alarms: alarms, source: source,
-		semantics: version}
-	h.space.SetSemantics(keyspace.Semantics(version))
+	h := &openStore{dirNumber: number, store: store, space: keyspace.Open(store), members: members, alarms: alarms,
+		replicationSource: source,
+		semantics:         version}
+	h.space.SetSemantics(keyspace.SemanticsVersion(version))
 	h.space.SetSlots(slots)
-	h.space.Access = m.o.Uses
-	h.refs.Store(1)
-	h.remove = func() {
+	h.space.AccessTracking = m.o.AccessTracking
+	h.refCount.Store(1)
+	h.removeFiles = func() {
 		_ = o.FS.RemoveAll(o.Dir) // the next Open removes what is left, and reports errors
 	}
 	return h, nil
@@ -269,13 +270,13 @@ func (m *Machine) loadStore(number int, fill func(*mvcc.Store) error) (*openStor
 
 // install makes h the Machine's state.
 func (m *Machine) install(h *openStore) {
-	m.index, m.committedCompaction = h.store.Applied(), h.store.Compacted()
-	m.logTime.Store(m.state.logTime)
+	m.lastExecutedIndex, m.committedCompactedRev = h.store.Applied(), h.store.Compacted()
+	m.logTimeMillis.Store(m.state.logTimeMillis)
 	m.semantics.Store(h.semantics)
-	m.batch, m.uncommitted, m.failed = nil, m.uncommitted[:0], nil
-	m.setSource(h.source)
+	m.batch, m.uncommittedBatches, m.fatalErr = nil, m.uncommittedBatches[:0], nil
+	m.setSource(h.replicationSource)
 	m.mu.Lock()
-	m.opened.Store(h)
+	m.currentStore.Store(h)
 	m.mu.Unlock()
 	m.setMembers(h.members)
 	m.setAlarms(h.alarms)
@@ -289,7 +290,7 @@ func (m *Machine) detach() *openStore {
 	defer m.closing.Store(false)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	h := m.opened.Swap(nil)
+	h := m.currentStore.Swap(nil)
 	if h != nil {
 		h.space.DropPinned()
 	}
@@ -297,19 +298,19 @@ func (m *Machine) detach() *openStore {
 }
 
 func (h *openStore) release() error {
-	if h.refs.Add(-1) > 0 {
+	if h.refCount.Add(-1) > 0 {
 		return nil
 	}
 	err := h.store.Close()
-	if h.replaced {
-		h.remove()
+	if h.replacedBySnapshot {
+		h.removeFiles()
 	}
 	return err
 }
 
 // Sync returns when everything applied is durable.
 func (m *Machine) Sync() error {
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h == nil {
 		return errClosed
 	}
@@ -332,6 +333,6 @@ func (m *Machine) Close() error {
 	if h == nil {
 		return nil
 	}
-	m.batch, m.uncommitted = nil, m.uncommitted[:0]
+	m.batch, m.uncommittedBatches = nil, m.uncommittedBatches[:0]
 	return h.release()
 }

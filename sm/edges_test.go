@@ -15,7 +15,7 @@ import (
 
 // TestNoIncarnation checks that a batch of a node without an incarnation is refused.
 func TestNoIncarnation(t *testing.T) {
-	if got := (Receipt{}).check(0, 1); got != batchStale {
+	if got := (LastAppliedBatch{}).check(0, 1); got != batchStale {
 		t.Errorf("the first batch without an incarnation is judged %d, want %d", got, batchStale)
 	}
 }
@@ -45,14 +45,15 @@ func TestClockBeyondTheLastYear(t *testing.T) {
 // group that its state comes from.
 func TestNewGroupForgetsTheOld(t *testing.T) {
 	meta := map[string][]byte{
-		stateName:   (&machineState{logTime: 7, receipts: map[uint64]Receipt{3: {1, 1}}, nodes: []uint64{3}}).append(nil),
-		membersName: appendMembers(nil, []Member{{Node: 3}}), alarmsName: appendAlarms(nil, []Alarm{{"NOSPACE", 3}}), "other": {1},
+		stateName: (&machineState{logTimeMillis: 7, lastBatchByNode: map[uint64]LastAppliedBatch{3: {1, 1}},
+			sortedNodeIDs: []uint64{3}}).append(nil),
+		membersName: appendMembers(nil, []Member{{NodeID: 3}}), alarmsName: appendAlarms(nil, []Alarm{{"NOSPACE", 3}}), "other": {1},
 	}
 	if err := clearGroupState(meta); err != nil {
 		t.Fatal(err)
 	}
 	s, err := decodeState(meta[stateName])
-	if len(meta) != 2 || meta["other"] == nil || err != nil || s.logTime != 7 || len(s.receipts) != 0 {
+	if len(meta) != 2 || meta["other"] == nil || err != nil || s.logTimeMillis != 7 || len(s.lastBatchByNode) != 0 {
 		t.Errorf("what stays is %q, with the state %+v, %v", meta, s, err)
 	}
 }
@@ -83,7 +84,7 @@ func TestRestoreReadsToTheEnd(t *testing.T) {
 func TestEveryGuardCounts(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.steps("PUT a 1/PUT b 1")
-	guards := []Guard{r.watch("a"), r.watch("b")}
+	guards := []WatchGuard{r.watch("a"), r.watch("b")}
 	r.expect(r.multi(guards, "SHOW nothing"), "*1|$-1|")
 	r.steps("PUT a 2")
 	r.expect(r.multi(guards, "SHOW nothing"), "*-1|")

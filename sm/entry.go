@@ -29,8 +29,8 @@ const (
 // errDamaged is returned for an entry that neither SealBatch nor AppendIncarnate has made.
 var errDamaged = errors.New("sm: damaged entry")
 
-// Header describes a batch. It precedes the requests.
-type Header struct {
+// BatchHeader describes a batch. It precedes the requests.
+type BatchHeader struct {
 	Node        uint64 // id of the proposing node
 	Incarnation uint64 // that node's incarnation, issued by an incarnate entry
 	Number      uint64 // sequence number of the batch in its incarnation, from 1 without gaps
@@ -41,13 +41,13 @@ type Header struct {
 
 // SealBatch appends the entry of a batch whose body is h.Count requests, made by AppendCommand and
 // AppendMulti for the first semantics version.
-func SealBatch(dst []byte, h Header, body []byte) []byte {
+func SealBatch(dst []byte, h BatchHeader, body []byte) []byte {
 	return SealBatchFor(semanticsMin, dst, h, body)
 }
 
 // SealBatchFor is SealBatch for another semantics version. It should be the version of the state,
 // so that members with an older program that knows it can apply the entry.
-func SealBatchFor(version uint64, dst []byte, h Header, body []byte) []byte {
+func SealBatchFor(version uint64, dst []byte, h BatchHeader, body []byte) []byte {
 	dst = append(binary.AppendUvarint(append(dst, entryFormat), version), entryBatch)
 	dst = binary.AppendUvarint(dst, h.Node)
 	dst = binary.AppendUvarint(dst, h.Incarnation)
@@ -70,15 +70,15 @@ func AppendIncarnate(dst []byte, node, nonce uint64) []byte {
 // version above known are refused.
 func (d *decoder) preamble(known uint64) (kind byte, err error) {
 	format := d.byte()
-	if !d.bad && format != entryFormat {
+	if !d.malformed && format != entryFormat {
 		return 0, fmt.Errorf("sm: entry of format %d, where %d is known: %w", format, entryFormat, ErrNewer)
 	}
 	version := d.uvarint()
-	if !d.bad && (version < semanticsMin || version > known) {
+	if !d.malformed && (version < semanticsMin || version > known) {
 		return 0, unknownSemantics(version, known)
 	}
 	number := d.uvarint()
-	if d.bad {
+	if d.malformed {
 		return 0, errDamaged
 	}
 	if number != entryBatch && number != entryIncarnate {
@@ -87,13 +87,13 @@ func (d *decoder) preamble(known uint64) (kind byte, err error) {
 	return byte(number), nil
 }
 
-func (d *decoder) header() (h Header, err error) {
+func (d *decoder) header() (h BatchHeader, err error) {
 	h.Node, h.Incarnation, h.Number = d.uvarint(), d.uvarint(), d.uvarint()
 	h.Now = d.varint()
 	h.Seed = d.uint64()
 	h.Count = d.count(requestSizeMin)
-	if d.bad {
-		return Header{}, errDamaged
+	if d.malformed {
+		return BatchHeader{}, errDamaged
 	}
 	return h, nil
 }
@@ -101,15 +101,15 @@ func (d *decoder) header() (h Header, err error) {
 // decoder reads numbers and byte strings. If one is missing, it sets bad and returns zeros from
 // then on.
 type decoder struct {
-	b      []byte
-	offset int
-	bad    bool
+	b         []byte
+	offset    int
+	malformed bool
 }
 
 func (d *decoder) remaining() int { return len(d.b) - d.offset }
 
 func (d *decoder) fail() {
-	d.bad, d.offset = true, len(d.b)
+	d.malformed, d.offset = true, len(d.b)
 }
 
 func (d *decoder) byte() byte {

@@ -15,79 +15,79 @@ const ClockCommand = " CLOCK"
 
 // machineCommands are the internal commands on the machine's own state; those on keys are in
 // package command. An error stops the node.
-var machineCommands = map[string]func(*execution, *keyspace.Tx) (resp.Value, error){
-	ClockCommand:     func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.clock(), nil },
-	AlarmCommand:     func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.alarm(), nil },
-	MemberCommand:    func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.member(), nil },
-	SemanticsCommand: func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.raiseSemantics() },
-	FollowCommand:    func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.changeSource(tx), nil },
-	TakeCommand:      func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.take(tx), nil },
-	SlotsCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.changeSlots(tx), nil },
-	SweepCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.sweep(tx), nil },
-	RelayedCommand:   func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.relayed(tx), nil },
+var machineCommands = map[string]func(*batchExecutor, *keyspace.Tx) (resp.Value, error){
+	ClockCommand:     func(x *batchExecutor, _ *keyspace.Tx) (resp.Value, error) { return x.clock(), nil },
+	AlarmCommand:     func(x *batchExecutor, _ *keyspace.Tx) (resp.Value, error) { return x.alarm(), nil },
+	MemberCommand:    func(x *batchExecutor, _ *keyspace.Tx) (resp.Value, error) { return x.member(), nil },
+	SemanticsCommand: func(x *batchExecutor, _ *keyspace.Tx) (resp.Value, error) { return x.raiseSemantics() },
+	FollowCommand:    func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.changeSource(tx), nil },
+	TakeCommand:      func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.take(tx), nil },
+	SlotsCommand:     func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.changeSlots(tx), nil },
+	SweepCommand:     func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.sweep(tx), nil },
+	RelayedCommand:   func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.relayed(tx), nil },
 }
 
 // wallMax is the end of the year 9999: deadlines computed from a later log time might overflow.
 const wallMax = 253402300799999
 
-// execution runs the requests of one batch. A Machine has one, so that its buffers are reused.
-type execution struct {
-	m      *Machine
-	space  *keyspace.Space
-	d      decoder
-	h      Header
-	local  *Local // nil if this node builds no replies
-	nextOp int    // index into local.Ops
+// batchExecutor runs the requests of one batch. A Machine has one, so that its buffers are reused.
+type batchExecutor struct {
+	machine     *Machine
+	space       *keyspace.Space
+	decoder     decoder
+	header      BatchHeader
+	local       *LocalBatch // nil if this node builds no replies
+	nextOpIndex int         // index into local.Ops
 
-	lapStart int64 // see lap
+	lapStartNanos int64 // see lap
 
-	handlerErr     error // the error that the handler of the last command returned
-	writeLimitErr  error // the first limit that a write of the current request has exceeded; the same on all members
-	readLimitErr   error // the same for its reads, which only this node knows
-	rolledBack     bool  // the current request is a bounded attempt that was rolled back
-	skippingChain  bool  // a request of the current chain was rolled back, so the later ones are skipped
-	locked         bool  // the store's lock is held
-	opsUnderLock   int   // ops since the lock was taken
-	bytesAtLock    int   // value of bytesProduced when the lock was taken
-	hasSubscribers bool  // this node may have subscribers for messages and notifications
-	wrote          bool  // the current MULTI block may have changed something
-	replyBytes     int   // bytes of replies to the current MULTI block so far
-	fromSource     bool  // the current request is of kind requestFromSource
-	stringBytes    int64 // bytes of the strings that the reads of the current MULTI block return: see exceedsAttemptReplies
-	kind           byte  // kind of the current request
-	multiCommand   bool  // the current request may have several commands; commands that cannot be rolled back are not allowed in it
+	handlerErr            error // the error that the handler of the last command returned
+	writeLimitErr         error // the first limit that a write of the current request has exceeded; the same on all members
+	readLimitErr          error // the same for its reads, which only this node knows
+	rolledBack            bool  // the current request is a bounded attempt that was rolled back
+	skippingChain         bool  // a request of the current chain was rolled back, so the later ones are skipped
+	holdsStoreLock        bool  // the store's lock is held
+	opsUnderLock          int   // ops since the lock was taken
+	bytesAtLock           int   // value of bytesProduced when the lock was taken
+	hasSubscribers        bool  // this node may have subscribers for messages and notifications
+	multiMayHaveWritten   bool  // the current MULTI block may have changed something
+	multiReplyBytes       int   // bytes of replies to the current MULTI block so far
+	fromReplicationSource bool  // the current request is of kind requestFromSource
+	multiReadStringBytes  int64 // bytes of the strings that the reads of the current MULTI block return: see exceedsAttemptReplies
+	requestKind           byte  // kind of the current request
+	isMultiCommand        bool  // the current request may have several commands; commands that cannot be rolled back are not allowed in it
 
-	args         [][]byte
-	lastName     []byte        // name of the command that was looked up last
-	lastSpec     *command.Spec // declaration of that command
-	prefetcher   prefetcher
-	read         command.ReadCall
-	write        command.WriteCall
-	view         keyspace.View
-	row          []byte
-	op           *LocalOp // op of the write that is running
-	deferredRead *LocalOp // the read that builds the reply to the last command later, or nil
-	edits        []mvcc.Edit
+	args            [][]byte
+	lastCommandName []byte        // name of the command that was looked up last
+	lastCommandSpec *command.Spec // declaration of that command
+	prefetcher      prefetcher
+	readCall        command.ReadCall
+	writeCall       command.WriteCall
+	view            keyspace.View
+	stateRowBuf     []byte
+	currentOp       *LocalOp // op of the write that is running
+	deferredRead    *LocalOp // the read that builds the reply to the last command later, or nil
+	edits           []mvcc.ElementEdit
 
-	client    []byte // name of the current request's client; nil if it is not known
-	node      string // name of the node that proposed the batch
-	originBuf []byte // buffer for the names that origin builds
+	clientName   []byte // name of the current request's client; nil if it is not known
+	proposerName string // name of the node that proposed the batch
+	originBuf    []byte // buffer for the names that origin builds
 
-	loaded []mvcc.Loaded // values that the entry has read from the disk
+	loadedFromDisk []mvcc.LoadedValue // values that the entry has read from the disk
 
-	deferCachedReads bool         // the request is a bounded attempt, or runs on a scratch store: see cached.go
-	cachedReads      []cachedRead // collected while deferCachedReads is set
+	deferCachedReads bool               // the request is a bounded attempt, or runs on a scratch store: see cached.go
+	cachedReads      []clientCachedRead // collected while deferCachedReads is set
 }
 
 // run executes the batch whose header was just read. It periodically releases the store's lock for
 // readers.
-func (x *execution) run(h Header, local *Local) error {
-	x.space = x.m.opened.Load().space
-	x.h, x.local, x.nextOp = h, local, 0
-	x.client, x.node, x.skippingChain = nil, x.m.nameOf(h.Node), false
+func (x *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
+	x.space = x.machine.currentStore.Load().space
+	x.header, x.local, x.nextOpIndex = h, local, 0
+	x.clientName, x.proposerName, x.skippingChain = nil, x.machine.nameOf(h.Node), false
 	x.lock()
-	x.m.advanceLogTime(h.Now, clockStepMax)
-	x.hasSubscribers = x.m.o.HasSubscribers != nil && x.m.o.HasSubscribers()
+	x.machine.advanceLogTime(h.Now, clockStepMax)
+	x.hasSubscribers = x.machine.o.HasSubscribers != nil && x.machine.o.HasSubscribers()
 	x.space.SetHasSubscribers(x.hasSubscribers)
 	x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
 	x.startStopwatch()
@@ -105,13 +105,13 @@ func (x *execution) run(h Header, local *Local) error {
 	}
 	x.makeResident()
 	x.unlock()
-	if x.d.remaining() > 0 {
-		return fmt.Errorf("%w: %d bytes behind its %d requests", errDamaged, x.d.remaining(), h.Count)
+	if x.decoder.remaining() > 0 {
+		return fmt.Errorf("%w: %d bytes behind its %d requests", errDamaged, x.decoder.remaining(), h.Count)
 	}
-	if local != nil && x.nextOp < len(local.Ops) {
+	if local != nil && x.nextOpIndex < len(local.Ops) {
 		panic(fmt.Sprintf("sm: batch %d has %d requests, fewer than the replies waited for", h.Number, h.Count))
 	}
-	x.local, x.space, x.d.b, x.client = nil, nil, nil, nil
+	x.local, x.space, x.decoder.b, x.clientName = nil, nil, nil, nil
 	if cap(x.args) > argsKeepMax {
 		x.args = nil
 	}
@@ -121,7 +121,7 @@ func (x *execution) run(h Header, local *Local) error {
 
 // yieldLock is called before each op. After many ops, or long ones, it briefly releases the store's
 // lock for readers.
-func (x *execution) yieldLock() {
+func (x *batchExecutor) yieldLock() {
 	if x.opsUnderLock >= lockRequestsMax || x.bytesProduced()-x.bytesAtLock > lockBytesMax {
 		x.unlock()
 		x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
@@ -132,79 +132,81 @@ func (x *execution) yieldLock() {
 }
 
 // bytesProduced returns how many bytes the batch has written, including its replies.
-func (x *execution) bytesProduced() int {
-	n := x.m.batch.Bytes()
+func (x *batchExecutor) bytesProduced() int {
+	n := x.machine.batch.Bytes()
 	if x.local != nil {
-		n += len(x.local.Out)
+		n += len(x.local.EncodedReplies)
 	}
 	return n
 }
 
-func (x *execution) lock() {
+func (x *batchExecutor) lock() {
 	x.space.Store.Lock()
-	x.locked = true
+	x.holdsStoreLock = true
 }
 
-func (x *execution) unlock() {
-	if x.locked {
-		x.locked = false
+func (x *batchExecutor) unlock() {
+	if x.holdsStoreLock {
+		x.holdsStoreLock = false
 		x.space.Store.Unlock()
 	}
 }
 
 // runInlineOps builds the replies of the ops that have no request in the entry, up to the next op
 // that has one.
-func (x *execution) runInlineOps() {
+func (x *batchExecutor) runInlineOps() {
 	l := x.local
 	if l == nil {
 		return
 	}
-	for ; x.nextOp < len(l.Ops) && l.Ops[x.nextOp].Kind != OpRequest; x.nextOp++ {
-		if op := &l.Ops[x.nextOp]; x.skippingChain && op.Chained {
-			op.Large, op.ReplyEnd = &Large{RolledBack: true, Skipped: true}, len(l.Out)
+	for ; x.nextOpIndex < len(l.Ops) && l.Ops[x.nextOpIndex].Kind != OpRequest; x.nextOpIndex++ {
+		if op := &l.Ops[x.nextOpIndex]; x.skippingChain && op.InWriteChain {
+			op.LargeState, op.ReplyEndOffset = &LargeOpState{RolledBack: true, Skipped: true}, len(l.EncodedReplies)
 			continue
 		}
 		x.yieldLock()
-		if op := &l.Ops[x.nextOp]; op.Cache != nil {
-			x.m.o.OnCachedRead(op, nil, commandKeys(op.Spec, op.Args))
+		if op := &l.Ops[x.nextOpIndex]; op.ClientCache != nil {
+			x.machine.o.OnCachedRead(op, nil, commandKeys(op.Spec, op.Args))
 		}
-		switch op := &l.Ops[x.nextOp]; {
+		switch op := &l.Ops[x.nextOpIndex]; {
 		case op.Kind == OpReply:
 			for _, reply := range op.ReadyReplies {
-				l.Out = append(l.Out, reply...)
+				l.EncodedReplies = append(l.EncodedReplies, reply...)
 			}
-		case len(l.Out) > inlineReplyBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
-			op.Deferred = &DeferredRead{Position: Position{x.space.Store.View().Revision(), x.space.TimeIn(op.DB, x.m.state.logTime)}}
+		case len(l.EncodedReplies) > inlineReplyBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
+			op.DeferredRead = &DeferredRead{
+				Position: ReadPosition{x.space.Store.View().Revision(), x.space.TimeIn(op.DB, x.machine.state.logTimeMillis)},
+			}
 		default:
-			l.Out = x.runInlineRead(op).Append(l.Out, op.Proto)
+			l.EncodedReplies = x.runInlineRead(op).Append(l.EncodedReplies, op.Proto)
 		}
-		l.Ops[x.nextOp].ReplyEnd, l.Ops[x.nextOp].Nanos = len(l.Out), x.lap()
+		l.Ops[x.nextOpIndex].ReplyEndOffset, l.Ops[x.nextOpIndex].RunNanos = len(l.EncodedReplies), x.lap()
 	}
 }
 
 // runInlineRead runs a read at its position between the requests.
-func (x *execution) runInlineRead(op *LocalOp) resp.Value {
-	now := x.m.state.logTime
+func (x *batchExecutor) runInlineRead(op *LocalOp) resp.Value {
+	now := x.machine.state.logTimeMillis
 	x.view = x.space.View(op.DB, now, now, true)
-	x.view.Seed, x.view.NoTouch = op.Seed, op.Discreet
+	x.view.RandomSeed, x.view.NoTouch = op.RandomSeed, op.NoTouch
 	x.view.NotifyMisses(x.hasSubscribers, true)
-	x.read.Reset(op.Args, &x.view, op.Proto)
+	x.readCall.Reset(op.Args, &x.view, op.Proto)
 	v, pinned := x.readOrPin(op.Spec, op)
 	if pinned != nil {
-		op.Deferred = &DeferredRead{Pinned: pinned}
+		op.DeferredRead = &DeferredRead{PinnedKeys: pinned}
 	}
 	return v
 }
 
-func (x *execution) runRead(spec *command.Spec) resp.Value {
-	if !x.multiCommand {
-		x.read.Budget.Reset(x.space.RequestSteps())
+func (x *batchExecutor) runRead(spec *command.Spec) resp.Value {
+	if !x.isMultiCommand {
+		x.readCall.StepBudget.Reset(x.space.RequestSteps())
 	}
-	x.view.Reuse(x.loaded)
-	v, err := x.m.runRead(&x.read, spec, x.replyLimit())
-	x.loaded = x.view.Loaded()
+	x.view.Reuse(x.loadedFromDisk)
+	v, err := x.machine.runRead(&x.readCall, spec, x.replyLimit())
+	x.loadedFromDisk = x.view.Loaded()
 	if err != nil && x.view.Need()&keyspace.NeedLong == 0 {
-		if x.m.abortScratchRun(err); x.readLimitErr == nil && (command.IsLimit(err) || err == errReplyTooLong) {
+		if x.machine.abortScratchRun(err); x.readLimitErr == nil && (command.IsLimit(err) || err == errReplyTooLong) {
 			x.readLimitErr = err
 		}
 	}
@@ -212,10 +214,10 @@ func (x *execution) runRead(spec *command.Spec) resp.Value {
 }
 
 // replyLimit returns how many bytes the reply to the current command may take; 0 means no limit.
-func (x *execution) replyLimit() int64 {
-	limit := x.m.replyMax()
-	if limit > 0 && x.multiCommand {
-		limit = max(limit-int64(x.replyBytes), 1)
+func (x *batchExecutor) replyLimit() int64 {
+	limit := x.machine.replyMax()
+	if limit > 0 && x.isMultiCommand {
+		limit = max(limit-int64(x.multiReplyBytes), 1)
 	}
 	return limit
 }
@@ -225,10 +227,10 @@ const shortReplyMax = 1 << 10
 
 // limitReply returns the reply to a write, or an error if it is too long for this node. In apply
 // the write still takes effect, as on the other members.
-func (x *execution) limitReply(v resp.Value) resp.Value {
-	limit, batchMax := x.replyLimit(), x.m.o.BatchReplyBytesMax
-	if limit > 0 && v.Longer(limit) || batchMax > 0 && int64(len(x.local.Out)) > batchMax {
-		x.m.abortScratchRun(errReplyTooLong)
+func (x *batchExecutor) limitReply(v resp.Value) resp.Value {
+	limit, batchMax := x.replyLimit(), x.machine.o.BatchReplyBytesMax
+	if limit > 0 && v.Longer(limit) || batchMax > 0 && int64(len(x.local.EncodedReplies)) > batchMax {
+		x.machine.abortScratchRun(errReplyTooLong)
 		return command.ErrorReply(errReplyTooLong)
 	}
 	return v
@@ -236,18 +238,18 @@ func (x *execution) limitReply(v resp.Value) resp.Value {
 
 // request executes the next request as one transaction. It encodes the reply, which may alias the
 // store's memory, before the next request can change that.
-func (x *execution) request(i int) error {
+func (x *batchExecutor) request(i int) error {
 	var op *LocalOp
 	if l := x.local; l != nil {
-		if x.nextOp == len(l.Ops) {
-			panic(fmt.Sprintf("sm: batch %d has %d requests, more than the replies waited for", x.h.Number, x.h.Count))
+		if x.nextOpIndex == len(l.Ops) {
+			panic(fmt.Sprintf("sm: batch %d has %d requests, more than the replies waited for", x.header.Number, x.header.Count))
 		}
-		op = &l.Ops[x.nextOp]
-		x.nextOp++
+		op = &l.Ops[x.nextOpIndex]
+		x.nextOpIndex++
 	}
-	tx := x.space.Begin(x.m.batch, x.m.state.logTime, x.h.Seed+uint64(i)*seedStep)
-	tx.SetTTLBase(min(x.h.Now, wallMax))
-	if x.m.source.Active() {
+	tx := x.space.Begin(x.machine.batch, x.machine.state.logTimeMillis, x.header.Seed+uint64(i)*seedStep)
+	tx.SetTTLBase(min(x.header.Now, wallMax))
+	if x.machine.replicationSource.Active() {
 		tx.SetReadOnly()
 	}
 	slots := x.space.Slots()
@@ -261,17 +263,17 @@ func (x *execution) request(i int) error {
 	}
 	changes := tx.Changes()
 	rev, changed := tx.Commit()
-	if users := x.space.TakeUserChanges(); users != nil && x.m.o.OnUsers != nil {
-		x.m.o.OnUsers(users, false)
+	if users := x.space.TakeUserChanges(); users != nil && x.machine.o.OnUsersChanged != nil {
+		x.machine.o.OnUsersChanged(users, false)
 	}
-	x.loaded = append(x.loaded, tx.Loaded()...)
+	x.loadedFromDisk = append(x.loadedFromDisk, tx.Loaded()...)
 	if changed && tx.Since(keyspace.SemanticsOfOrigins) {
-		x.space.RecordOrigin(rev, x.m.state.logTime, x.origin(), x.node)
+		x.space.RecordOrigin(rev, x.machine.state.logTimeMillis, x.origin(), x.proposerName)
 	}
 	x.announce(changes, op)
 	if op != nil {
-		op.ReplyEnd = len(x.local.Out)
-		x.m.Lookups.Add(tx.Lookups())
+		op.ReplyEndOffset = len(x.local.EncodedReplies)
+		x.machine.Lookups.Add(tx.Lookups())
 		if changed {
 			op.Rev = rev
 		}
@@ -281,15 +283,16 @@ func (x *execution) request(i int) error {
 }
 
 // announce passes on changes that are final. It overwrites the list.
-func (x *execution) announce(changes []mvcc.Change, op *LocalOp) {
+func (x *batchExecutor) announce(changes []mvcc.Change, op *LocalOp) {
 	if t := x.space.Slots(); t != nil {
 		x.afterShardRequest(t, changes, op)
 	}
-	if len(changes) > 0 && (x.kind == requestResult || x.kind == requestLongResult || changes[0].Keyspace == mvcc.StagingSpace) {
-		changes = x.m.withoutStagedKeys(changes)
+	if len(changes) > 0 && (x.requestKind == requestResult || x.requestKind == requestLongResult ||
+		changes[0].Keyspace == mvcc.StagingSpace) {
+		changes = x.machine.withoutStagedKeys(changes)
 	}
-	if len(changes) > 0 && x.m.o.OnCommit != nil {
-		x.m.o.OnCommit(changes, op)
+	if len(changes) > 0 && x.machine.o.OnCommit != nil {
+		x.machine.o.OnCommit(changes, op)
 	}
 }
 
@@ -297,13 +300,13 @@ func (x *execution) announce(changes []mvcc.Change, op *LocalOp) {
 // that keyspace uses.
 const seedStep = 0xd1342543de82ef95
 
-func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
-	kind, client := x.d.kind()
+func (x *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
+	kind, client := x.decoder.kind()
 	if client != nil {
-		x.client = client
+		x.clientName = client
 	}
-	x.replyBytes, x.writeLimitErr, x.readLimitErr = 0, nil, nil
-	defer func() { x.multiCommand = false }()
+	x.multiReplyBytes, x.writeLimitErr, x.readLimitErr = 0, nil, nil
+	defer func() { x.isMultiCommand = false }()
 	if kind == requestChainFirst || kind == requestChainNext {
 		return x.chained(tx, op, kind == requestChainFirst)
 	}
@@ -311,10 +314,10 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 }
 
 // dispatch runs the request whose kind was just read.
-func (x *execution) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
-	x.kind, x.multiCommand = kind, kind != requestCommand
+func (x *batchExecutor) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
+	x.requestKind, x.isMultiCommand = kind, kind != requestCommand
 	switch {
-	case x.d.bad:
+	case x.decoder.malformed:
 		return errDamaged
 	case kind == requestCommand:
 		return x.singleCommand(tx, op)
@@ -331,10 +334,10 @@ func (x *execution) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
 	return fmt.Errorf("sm: request of kind %d, which is unknown: %w", kind, ErrNewer)
 }
 
-func (x *execution) singleCommand(tx *keyspace.Tx, op *LocalOp) error {
+func (x *batchExecutor) singleCommand(tx *keyspace.Tx, op *LocalOp) error {
 	var db uint32
-	db, x.args = x.d.command(x.args[:0])
-	if x.d.bad {
+	db, x.args = x.decoder.command(x.args[:0])
+	if x.decoder.malformed {
 		return errDamaged
 	}
 	if db != tx.Database() {
@@ -346,25 +349,25 @@ func (x *execution) singleCommand(tx *keyspace.Tx, op *LocalOp) error {
 	}
 	switch {
 	case x.deferredRead != nil:
-		x.flushReplyPiece(op, len(x.local.Out))
-	case x.m.onScratch && v.Longer(pieceBytes): // otherwise apply would have to copy it
+		x.flushReplyPiece(op, len(x.local.EncodedReplies))
+	case x.machine.runsOnScratchStore && v.Longer(pieceBytes): // otherwise apply would have to copy it
 		op.LongReply = &LongReply{Pieces: v.Pieces(op.Proto)}
 	default:
-		x.local.Out = v.Append(x.local.Out, op.Proto)
+		x.local.EncodedReplies = v.Append(x.local.EncodedReplies, op.Proto)
 	}
 	x.notifyBlocked(op, mustBlock(x.handlerErr, op.IsRetry))
 	return nil
 }
 
-func (x *execution) notifyBlocked(op *LocalOp, blocked bool) {
-	if op.Blocked = blocked; blocked && x.m.o.OnBlocked != nil {
-		x.m.o.OnBlocked(op)
+func (x *batchExecutor) notifyBlocked(op *LocalOp, blocked bool) {
+	if op.Blocked = blocked; blocked && x.machine.o.OnBlocked != nil {
+		x.machine.o.OnBlocked(op)
 	}
 }
 
 // command runs x.args in tx. It returns an error if the entry cannot be applied; errors of the
 // command itself are replies.
-func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
+func (x *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	x.handlerErr = nil
 	if name := x.args[0]; len(name) > 0 && name[0] == ' ' {
 		if run := machineCommands[string(name)]; run != nil {
@@ -375,7 +378,7 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if x.multiCommand && spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal {
+	if x.isMultiCommand && spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal {
 		return resp.None, fmt.Errorf("sm: command %q in a MULTI block, where it cannot be applied", spec.Name)
 	}
 	if !spec.Arity.Allows(len(x.args)) {
@@ -389,34 +392,35 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 			return refusal, nil
 		}
 	}
-	if x.m.onScratch {
+	if x.machine.runsOnScratchStore {
 		spec.BeginOnScratch(tx.Scratch())
 	}
 	proto := resp.RESP2
-	x.write.CountSubscribers, x.write.DiscardReply = nil, op == nil
+	x.writeCall.CountSubscribers, x.writeCall.DiscardReply = nil, op == nil
 	if op != nil {
 		proto = op.Proto
-		x.write.CountSubscribers = x.m.o.CountSubscribers
+		x.writeCall.CountSubscribers = x.machine.o.CountSubscribers
 	}
 	if spec.Write != nil {
-		x.wrote = true
-		x.write.Reset(x.args, tx, proto)
+		x.multiMayHaveWritten = true
+		x.writeCall.Reset(x.args, tx, proto)
 		var v resp.Value
-		if x.write.Cached = nil; op != nil && op.Cache != nil {
-			x.write.Cached = &command.CachedReads{}
+		if x.writeCall.CachedReads = nil; op != nil && op.ClientCache != nil {
+			x.writeCall.CachedReads = &command.CachedReads{}
 		}
-		x.op, x.write.Deferrer = op, x
-		if v, x.handlerErr = x.m.runWrite(&x.write, spec); x.deferredRead != nil && v.IsError() {
+		x.currentOp, x.writeCall.ReplyDeferrer = op, x
+		if v, x.handlerErr = x.machine.runWrite(&x.writeCall, spec); x.deferredRead != nil && v.IsError() {
 			x.deferredRead.Unpin()
 			x.deferredRead = nil
 		}
-		if x.op = nil; x.handlerErr != nil && x.writeLimitErr == nil && command.IsLimit(x.handlerErr) && !x.write.IsReadInWrite(spec) {
+		if x.currentOp = nil; x.handlerErr != nil && x.writeLimitErr == nil && command.IsLimit(x.handlerErr) &&
+			!x.writeCall.IsReadInWrite(spec) {
 			x.writeLimitErr = x.handlerErr
 		}
-		if x.write.Denials != nil {
-			x.m.notifyDenials(op, &x.write.Caller)
+		if x.writeCall.Denials != nil {
+			x.machine.notifyDenials(op, &x.writeCall.Caller)
 		}
-		if x.write.Cached != nil {
+		if x.writeCall.CachedReads != nil {
 			x.noteCachedReadsOfWrite(tx, op, spec)
 		}
 		if op != nil && v.Longer(shortReplyMax) {
@@ -427,26 +431,26 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	if x.exceedsAttemptReplies(tx, spec) || op == nil {
 		return resp.None, nil // no client waits for this read
 	}
-	if op.Cache != nil {
+	if op.ClientCache != nil {
 		x.noteCachedRead(tx, op, spec, tx.Progress())
 	}
 	x.view = tx.View()
 	x.view.NotifyMisses(x.hasSubscribers, true)
-	x.read.Reset(x.args, &x.view, proto)
+	x.readCall.Reset(x.args, &x.view, proto)
 	return x.queuedRead(spec, op), nil
 }
 
 // lookup finds the declaration of a command. Servers propose only commands that they know, so an
 // unknown one was proposed by a newer version. Consecutive commands often have the same name, so
 // the last result is cached.
-func (x *execution) lookup(args [][]byte) (*command.Spec, error) {
-	if x.lastSpec == nil || string(args[0]) != string(x.lastName) {
-		if x.lastSpec = x.m.o.Table.Lookup(args[0]); x.lastSpec != nil {
-			x.lastName = append(x.lastName[:0], args[0]...)
+func (x *batchExecutor) lookup(args [][]byte) (*command.Spec, error) {
+	if x.lastCommandSpec == nil || string(args[0]) != string(x.lastCommandName) {
+		if x.lastCommandSpec = x.machine.o.CommandTable.Lookup(args[0]); x.lastCommandSpec != nil {
+			x.lastCommandName = append(x.lastCommandName[:0], args[0]...)
 		}
 	}
-	spec := x.lastSpec
-	if spec != nil && len(spec.Sub) > 0 && len(args) > 1 {
+	spec := x.lastCommandSpec
+	if spec != nil && len(spec.Subcommands) > 0 && len(args) > 1 {
 		spec = spec.Lookup(args[1])
 	}
 	if spec == nil || spec.IsSession() {
@@ -456,18 +460,18 @@ func (x *execution) lookup(args [][]byte) (*command.Spec, error) {
 }
 
 // clock executes ClockCommand.
-func (x *execution) clock() resp.Value {
-	x.write.Reset(x.args, nil, resp.RESP2)
-	if x.write.Len() != 2 {
+func (x *batchExecutor) clock() resp.Value {
+	x.writeCall.Reset(x.args, nil, resp.RESP2)
+	if x.writeCall.Len() != 2 {
 		return command.WrongArity(ClockCommand)
 	}
-	wall, err := x.write.Int(1)
+	wall, err := x.writeCall.Int(1)
 	if err != nil {
 		return command.ErrorReply(err)
 	}
 	if wall > wallMax {
 		return resp.Error("ERR no wall clock shows that")
 	}
-	x.m.advanceLogTime(wall, max(0, wall-x.m.state.logTime))
+	x.machine.advanceLogTime(wall, max(0, wall-x.machine.state.logTimeMillis))
 	return resp.OK()
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Export writes all keys as of the newest revision to w, as an RDB file: see keyspace.Export. It
+// Export writes all keys as of the newest revision to w, as an RDB file: see keyspace.RDBExport. It
 // calls started with the revision before that revision can be compacted. It locks the store for a
 // few hundred keys or elements at a time. It returns mvcc.ErrCompacted if compaction passes the
 // revision meanwhile, and mvcc.ErrStopped once stop is closed.
 func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev uint64), stop <-chan struct{}) error {
-	e := exportWalk{m: m}
+	e := runningExport{machine: m}
 	err := e.begin(w, o, started)
 	for err == nil {
 		var done bool
@@ -20,7 +20,7 @@ func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev
 			break
 		}
 		if done {
-			return e.x.Close()
+			return e.export.Close()
 		}
 		select {
 		case <-stop:
@@ -31,42 +31,42 @@ func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev
 	return err
 }
 
-// exportWalk is an Export in progress.
-type exportWalk struct {
-	m      *Machine
-	opened *openStore
-	x      *keyspace.Export
+// runningExport is an Export in progress.
+type runningExport struct {
+	machine      *Machine
+	storeAtStart *openStore
+	export       *keyspace.RDBExport
 }
 
-func (e *exportWalk) begin(w io.Writer, o keyspace.ExportOptions, started func(rev uint64)) (err error) {
-	e.m.mu.RLock()
-	defer e.m.mu.RUnlock()
-	if e.opened = e.m.opened.Load(); e.opened == nil {
+func (e *runningExport) begin(w io.Writer, o keyspace.ExportOptions, started func(rev uint64)) (err error) {
+	e.machine.mu.RLock()
+	defer e.machine.mu.RUnlock()
+	if e.storeAtStart = e.machine.currentStore.Load(); e.storeAtStart == nil {
 		return errClosed
 	}
-	e.opened.store.RLock()
-	defer e.opened.store.RUnlock()
-	if e.x, err = e.opened.space.Export(w, o); err == nil {
-		started(e.x.Revision())
+	e.storeAtStart.store.RLock()
+	defer e.storeAtStart.store.RUnlock()
+	if e.export, err = e.storeAtStart.space.Export(w, o); err == nil {
+		started(e.export.Revision())
 	}
 	return err
 }
 
 // step keeps the store open, and locks it only while it reads memory.
-func (e *exportWalk) step() (done bool, err error) {
-	e.m.mu.RLock()
-	defer e.m.mu.RUnlock()
-	if e.m.opened.Load() != e.opened {
+func (e *runningExport) step() (done bool, err error) {
+	e.machine.mu.RLock()
+	defer e.machine.mu.RUnlock()
+	if e.machine.currentStore.Load() != e.storeAtStart {
 		return false, errClosed
 	}
 	if done, err = e.readStep(); err == nil {
-		err = e.x.Write()
+		err = e.export.Write()
 	}
 	return done, err
 }
 
-func (e *exportWalk) readStep() (bool, error) {
-	e.opened.store.RLock()
-	defer e.opened.store.RUnlock()
-	return e.x.Step()
+func (e *runningExport) readStep() (bool, error) {
+	e.storeAtStart.store.RLock()
+	defer e.storeAtStart.store.RUnlock()
+	return e.export.Step()
 }

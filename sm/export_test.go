@@ -32,7 +32,7 @@ func TestLawExport(t *testing.T) {
 			t.Fatalf("exported\n%s, want\n%s", got, want)
 		}
 		file.Reset()
-		x, rest, err := exportWalk{m: r.m}, log[before:], error(nil)
+		x, rest, err := runningExport{machine: r.m}, log[before:], error(nil)
 		if err := x.begin(&file, everything, func(uint64) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -40,13 +40,13 @@ func TestLawExport(t *testing.T) {
 			rest = r.some(rng, rest)
 			if done, err = x.readStep(); err == nil {
 				rest = r.some(rng, rest)
-				err = x.x.Write()
+				err = x.export.Write()
 			}
 		}
 		if errors.Is(err, mvcc.ErrCompacted) {
 			return
 		}
-		if err := errors.Join(err, x.x.Close()); err != nil {
+		if err := errors.Join(err, x.export.Close()); err != nil {
 			t.Fatal(err)
 		}
 		passed++
@@ -61,7 +61,7 @@ func TestLawExport(t *testing.T) {
 
 func noAux(uint64) []string { return nil }
 
-var everything = keyspace.ExportOptions{FieldDeadlines: true, Aux: noAux}
+var everything = keyspace.ExportOptions{WithFieldDeadlines: true, AuxFields: noAux}
 
 // some applies a few of the entries and returns the others.
 func (r *replicaRig) some(rng *rand.Rand, entries []entry) []entry {
@@ -130,14 +130,14 @@ func TestExportGivesUp(t *testing.T) {
 	if err := r.m.Export(io.Discard, everything, func(uint64) {}, stopped); !errors.Is(err, mvcc.ErrStopped) {
 		t.Errorf("stopped: %v, want %v", err, mvcc.ErrStopped)
 	}
-	if err := r.m.Export(io.Discard, keyspace.ExportOptions{Aux: noAux}, func(
+	if err := r.m.Export(io.Discard, keyspace.ExportOptions{AuxFields: noAux}, func(
 		uint64,
 	) {
 	}, nil); !errors.Is(err, keyspace.ErrFieldDeadlines) {
 		t.Errorf("of fields with deadlines: %v, want %v", err, keyspace.ErrFieldDeadlines)
 	}
 	var file bytes.Buffer
-	if err := r.m.Export(&file, keyspace.ExportOptions{NoKeys: true, Aux: noAux}, func(uint64) {}, nil); err != nil ||
+	if err := r.m.Export(&file, keyspace.ExportOptions{OmitKeys: true, AuxFields: noAux}, func(uint64) {}, nil); err != nil ||
 		keysOf(t, &file) != "" {
 		t.Errorf("without keys: %v", err)
 	}

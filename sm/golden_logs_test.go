@@ -69,7 +69,7 @@ func newGoldenLog(t *testing.T, name string, version uint64) *goldenLog {
 
 func (l *goldenLog) add(request []byte) {
 	n := uint64(len(l.entries))
-	h := Header{Node: testNode, Incarnation: 1, Number: n, Now: l.now, Seed: n * seedStep, Count: 1}
+	h := BatchHeader{Node: testNode, Incarnation: 1, Number: n, Now: l.now, Seed: n * seedStep, Count: 1}
 	l.entries = append(l.entries, entry{n + 1, SealBatch(nil, h, request)})
 }
 
@@ -95,7 +95,7 @@ func (l *goldenLog) direct(line []string) {
 		l.direct([]string{command.Tick})
 	case line[0] == "@followed":
 		if l.version >= uint64(keyspace.SemanticsOfReplicaGroups) && l.proposed(line[4:]) {
-			ops := []Op{{Args: op{args: line[4:]}.bytes()}}
+			ops := []MultiCommand{{Args: op{args: line[4:]}.bytes()}}
 			l.add(AppendFromSource(nil, l.number(line[1]), l.number(line[2]), l.number(line[3]), 0, ops))
 		}
 	case l.proposed(line):
@@ -104,10 +104,10 @@ func (l *goldenLog) direct(line []string) {
 }
 
 func (l *goldenLog) multi(lines [][]string) {
-	var ops []Op
+	var ops []MultiCommand
 	for _, line := range lines {
 		if l.proposed(line) {
-			ops = append(ops, Op{Args: op{args: line}.bytes()})
+			ops = append(ops, MultiCommand{Args: op{args: line}.bytes()})
 		}
 	}
 	l.add(AppendMulti(nil, nil, ops))

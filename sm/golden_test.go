@@ -108,7 +108,7 @@ func TestGoldenHasEveryWrite(t *testing.T) {
 	}
 	for _, spec := range table.List() {
 		missing[spec.Name] = missing[spec.Name] || spec.Write != nil
-		for _, sub := range spec.Sub {
+		for _, sub := range spec.Subcommands {
 			missing[spec.Name+" "+sub.Name] = sub.Write != nil
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-func (r *rig) watch(key string) Guard {
+func (r *rig) watch(key string) WatchGuard {
 	r.m.RLock()
 	defer r.m.RUnlock()
 	view := r.m.View(0, 0, true)
@@ -70,13 +70,13 @@ func TestGuards(t *testing.T) {
 			if c.holds {
 				want = "*1|$-1|"
 			}
-			r.expect(r.multi([]Guard{g}, "SHOW nothing"), want)
+			r.expect(r.multi([]WatchGuard{g}, "SHOW nothing"), want)
 			if r.m.Space().Store.ChainHash() != before {
 				t.Error("judging the guard wrote something")
 			}
 			r.m.Close()
 			r.open()
-			r.expect(r.multi([]Guard{g}, "SHOW nothing"), want)
+			r.expect(r.multi([]WatchGuard{g}, "SHOW nothing"), want)
 		})
 	}
 }
@@ -100,7 +100,7 @@ func TestGuardsOfHashes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t, vfs.NewMem())
-			r.o.Table = command.NewTable(append(command.Families(), own)...)
+			r.o.CommandTable = command.NewTable(append(command.Families(), own)...)
 			r.reopen()
 			r.do(fmt.Sprint(SemanticsCommand, " ", NewestSemantics))
 			r.steps(c.before)
@@ -110,7 +110,7 @@ func TestGuardsOfHashes(t *testing.T) {
 			if c.holds {
 				want = "*1|$-1|"
 			}
-			r.expect(r.multi([]Guard{g}, "GET nothing"), want)
+			r.expect(r.multi([]WatchGuard{g}, "GET nothing"), want)
 		})
 	}
 }
@@ -137,15 +137,15 @@ func TestGuardInTheSameApply(t *testing.T) {
 	g.ViewRevision = 2 // as of WIPE, which is yet to come: a view of a batch being applied
 	var b batch
 	b.command("WIPE").command("PUT x 1").command("WIPE")
-	b.add(AppendMulti(b.body, []Guard{g}, []Op{{Args: words("SHOW k")}}), LocalOp{})
+	b.add(AppendMulti(b.body, []WatchGuard{g}, []MultiCommand{{Args: words("SHOW k")}}), LocalOp{})
 	r.expect(r.run(&b)[3], "*1|$-1|")
 }
 
 func TestExactGuards(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.steps("PUT a 1/PUT b 1 500/PUT c 1/DROP c")
-	exact := func(key string, main uint64) []Guard {
-		return []Guard{{Key: []byte(key), Rev: mvcc.Revision{Main: main, Sub: 9}, Exact: true}}
+	exact := func(key string, main uint64) []WatchGuard {
+		return []WatchGuard{{Key: []byte(key), ModRev: mvcc.Revision{Main: main, Sub: 9}, RequiresExactRev: true}}
 	}
 	r.expect(r.multi(exact("a", 1), "SHOW a"), "*1|$1|1|")
 	r.expect(r.multi(exact("a", 0), "SHOW a"), "*-1|")

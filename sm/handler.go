@@ -21,7 +21,7 @@ import (
 // err is the handler's error. For some errors the command blocks instead: see mustBlock.
 func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Value, err error) {
 	tx := c.Tx
-	var mark keyspace.Mark
+	var mark keyspace.Savepoint
 	tx.MarkIn(&mark)
 	// Internal commands that can be rolled back run the scripts of clients.
 	bounded := spec.Flags&command.Internal == 0 || spec.Flags&command.AllowInMulti != 0 && tx.Since(keyspace.SemanticsOfWork)
@@ -39,7 +39,7 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 		case reason == error(mvcc.ErrAllowance):
 			err = keyspace.ErrTooMuch
 		case reason == error(resp.ErrTooLong): // a reply to a script
-			err = command.ScriptMemoryError(tx.RunLimits().Bytes)
+			err = command.ScriptMemoryError(tx.RunLimits().BytesMax)
 		default:
 			m.reportPanic(spec, reason)
 			err = errInternal
@@ -47,7 +47,7 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 		v = command.ErrorReply(err)
 		m.rollBack(tx, &mark, err)
 	}()
-	if bounded && !m.x.fromSource { // the replication source has already done the work
+	if bounded && !m.executor.fromReplicationSource { // the replication source has already done the work
 		tx.BeginCommand()
 	}
 	v, err = spec.Write(c)
@@ -63,7 +63,7 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 
 // rollBack rolls back a command that has failed. On a scratch store, a limit or SCRIPT KILL aborts
 // the whole request.
-func (m *Machine) rollBack(tx *keyspace.Tx, mark *keyspace.Mark, reason error) {
+func (m *Machine) rollBack(tx *keyspace.Tx, mark *keyspace.Savepoint, reason error) {
 	m.abortScratchRun(reason)
 	tx.Rollback(*mark)
 }
@@ -71,7 +71,7 @@ func (m *Machine) rollBack(tx *keyspace.Tx, mark *keyspace.Mark, reason error) {
 // abortScratchRun panics with keyspace.AbortError if the error of a command aborts a request on a
 // scratch store.
 func (m *Machine) abortScratchRun(reason error) {
-	if m.onScratch && (command.IsLimit(reason) || command.IsKilled(reason) || reason == errReplyTooLong) {
+	if m.runsOnScratchStore && (command.IsLimit(reason) || command.IsKilled(reason) || reason == errReplyTooLong) {
 		panic(keyspace.AbortError{Err: reason})
 	}
 }
@@ -85,17 +85,17 @@ func mustBlock(err error, isRetry bool) bool {
 // RunRead runs a read handler. If the handler returns an error or panics, or the disk cannot be
 // read, the reply is an error. Any goroutine that holds the lock of the call's view may call it.
 func (m *Machine) RunRead(c *command.ReadCall, spec *command.Spec) (v resp.Value) {
-	c.View.ResetBudget(&c.Budget)
+	c.View.ResetBudget(&c.StepBudget)
 	v, _ = m.runRead(c, spec, m.replyMax())
 	return v
 }
 
 // replyMax returns how many bytes a reply may take on this node; 0 means no limit.
 func (m *Machine) replyMax() int64 {
-	if m.o.ReplyMax == nil {
+	if m.o.ReplyBytesMax == nil {
 		return 0
 	}
-	return m.o.ReplyMax()
+	return m.o.ReplyBytesMax()
 }
 
 // Errors that replace a command's reply.
@@ -107,7 +107,7 @@ var (
 // runRead is RunRead for a reply of at most limit bytes; 0 means no limit. It stops as soon as the
 // reply is longer. If the reply is an error reply, err is that error.
 func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) (v resp.Value, err error) {
-	if m.copying.Load() && spec.Flags&command.Loading == 0 {
+	if m.fullSyncInProgress.Load() && spec.Flags&command.Loading == 0 {
 		return copyingReply, nil
 	}
 	hurried := c.View.DefersLongReads() && (limit == 0 || limit > quickReplyMax)
@@ -115,7 +115,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 		limit = quickReplyMax
 	}
 	c.LimitReply(limit)
-	c.View.SetBudget(&c.Budget)
+	c.View.SetBudget(&c.StepBudget)
 	defer func() {
 		c.View.SetBudget(nil)
 		if reason := recover(); reason != nil {
@@ -123,7 +123,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 			case reason == error(keyspace.ErrTooSlow):
 				err = keyspace.ErrTooSlow
 			case reason == error(mvcc.ErrAllowance) || reason == error(resp.ErrTooLong):
-				c.Budget.ChargeOutput(limit)
+				c.StepBudget.ChargeOutput(limit)
 				err = tooLongFor(c.View, hurried)
 			case isDisk:
 				err = disk.Err
@@ -135,7 +135,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 		}
 	}()
 	c.Scripting = m.scripting
-	c.Budget.BeginCommand()
+	c.StepBudget.BeginCommand()
 	if t := c.View.Slots(); t != nil && !c.View.HasPinnedKeys() { // the shard owned pinned keys when they were pinned
 		v, err = m.readInShard(t, c, spec)
 	} else {
@@ -153,7 +153,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 
 // reportPanic reports a panic of a handler. It panics again if the handler was not the cause.
 func (m *Machine) reportPanic(spec *command.Spec, reason any) {
-	if m.onScratch {
+	if m.runsOnScratchStore {
 		panic(reason)
 	}
 	if disk, ok := reason.(*keyspace.DiskError); ok {
@@ -162,7 +162,7 @@ func (m *Machine) reportPanic(spec *command.Spec, reason any) {
 	if IsInvariantPanic(reason) {
 		panic(reason)
 	}
-	m.counts.panics.Add(1)
+	m.counts.handlerPanics.Add(1)
 	if m.o.OnPanic != nil {
 		m.o.OnPanic(spec.Name, reason, debug.Stack())
 	}

@@ -63,7 +63,7 @@ func AppendAttempt(dst []byte, changes, steps int) []byte {
 
 // AppendLockKeys appends a request which says that a job is still running, and which keys it locks
 // in addition to earlier ones: see Options.OnKeyLocks.
-func AppendLockKeys(dst []byte, job uint64, keys []mvcc.SeenKey) []byte {
+func AppendLockKeys(dst []byte, job uint64, keys []mvcc.ReadSetKey) []byte {
 	return appendSeen(appendJob(dst, requestLockKeys, job), keys)
 }
 
@@ -105,30 +105,32 @@ func (d *decoder) number() int {
 	return int(n)
 }
 
-func appendSeen(dst []byte, keys []mvcc.SeenKey) []byte {
+func appendSeen(dst []byte, keys []mvcc.ReadSetKey) []byte {
 	dst = appendNumbers(dst, uint64(len(keys)))
 	for _, k := range keys {
-		dst = appendNumbers(appendLengthPrefixed(appendNumbers(dst, uint64(k.DB)), k.Key), k.Mod.Main, uint64(k.Mod.Sub))
+		dst = appendNumbers(appendLengthPrefixed(appendNumbers(dst, uint64(k.DB)), k.Key), k.ModRev.Main, uint64(k.ModRev.Sub))
 	}
 	return dst
 }
 
-func (d *decoder) seen() (keys []mvcc.SeenKey) {
-	for n := d.count(1); n > 0 && !d.bad; n-- {
-		keys = append(keys, mvcc.SeenKey{DB: d.database(), Key: d.bytes(), Mod: mvcc.Revision{Main: d.uvarint(), Sub: uint32(d.uvarint())}})
+func (d *decoder) seen() (keys []mvcc.ReadSetKey) {
+	for n := d.count(1); n > 0 && !d.malformed; n-- {
+		keys = append(keys, mvcc.ReadSetKey{DB: d.database(), Key: d.bytes(), ModRev: mvcc.Revision{
+			Main: d.uvarint(), Sub: uint32(d.uvarint()),
+		}})
 	}
 	return keys
 }
 
 // appendEdit appends an edit. prevMajor is the Major of the previous edit in the list, or 0.
-func appendEdit(dst []byte, e *mvcc.Edit, prevMajor uint64) []byte {
+func appendEdit(dst []byte, e *mvcc.ElementEdit, prevMajor uint64) []byte {
 	at, head := len(dst), byte(e.Kind)
 	dst = append(dst, 0)
-	if e.Meta {
+	if e.IsStreamMeta {
 		head |= editMeta
 	}
-	if e.Major != prevMajor {
-		head, dst = head|editMajor, binary.AppendVarint(dst, int64(e.Major-prevMajor))
+	if e.OrderKey != prevMajor {
+		head, dst = head|editMajor, binary.AppendVarint(dst, int64(e.OrderKey-prevMajor))
 	}
 	if len(e.Name) > 0 {
 		head, dst = head|editName, appendLengthPrefixed(dst, e.Name)
@@ -136,20 +138,20 @@ func appendEdit(dst []byte, e *mvcc.Edit, prevMajor uint64) []byte {
 	if len(e.Value) > 0 {
 		head, dst = head|editValue, appendLengthPrefixed(dst, e.Value)
 	}
-	if e.Deadline != 0 {
-		head, dst = head|editDeadline, binary.AppendVarint(dst, e.Deadline)
+	if e.DeadlineMillis != 0 {
+		head, dst = head|editDeadline, binary.AppendVarint(dst, e.DeadlineMillis)
 	}
 	dst[at] = head
 	return dst
 }
 
-func (d *decoder) edits(dst []mvcc.Edit) []mvcc.Edit {
+func (d *decoder) edits(dst []mvcc.ElementEdit) []mvcc.ElementEdit {
 	major := uint64(0)
 	for head := d.byte(); head != 0; head = d.byte() {
 		if head&editMajor != 0 {
 			major += uint64(d.varint())
 		}
-		e := mvcc.Edit{Kind: mvcc.EditKind(head & editKind), Meta: head&editMeta != 0, Major: major}
+		e := mvcc.ElementEdit{Kind: mvcc.ElementEditKind(head & editKind), IsStreamMeta: head&editMeta != 0, OrderKey: major}
 		if head&editName != 0 {
 			e.Name = d.bytes()
 		}
@@ -157,7 +159,7 @@ func (d *decoder) edits(dst []mvcc.Edit) []mvcc.Edit {
 			e.Value = d.bytes()
 		}
 		if head&editDeadline != 0 {
-			e.Deadline = d.varint()
+			e.DeadlineMillis = d.varint()
 		}
 		if e.Kind < mvcc.EditPut || e.Kind > mvcc.EditTrimLast {
 			d.fail()
@@ -170,30 +172,30 @@ func (d *decoder) edits(dst []mvcc.Edit) []mvcc.Edit {
 	return dst
 }
 
-func appendResult(dst []byte, r *keyspace.Result) []byte {
-	dst = appendSeen(appendNumbers(dst, r.EnvironmentHash, uint64(r.Now), uint64(r.Micros), r.StartRevision), r.ReadSet)
+func appendResult(dst []byte, r *keyspace.ScratchResult) []byte {
+	dst = appendSeen(appendNumbers(dst, r.EnvironmentHash, uint64(r.LogTimeMillis), uint64(r.ScriptTimeMicros), r.StartRevision), r.ReadSet)
 	dst = appendNumbers(dst, uint64(len(r.Writes)))
 	for i := range r.Writes {
 		dst = appendWrite(dst, &r.Writes[i])
 	}
-	return appendScriptsAndMessages(dst, &r.Effects)
+	return appendScriptsAndMessages(dst, &r.ScratchEffects)
 }
 
 // appendLongHead appends what a long result has before the fields of a result.
-func appendLongHead(dst []byte, r *keyspace.Result) []byte {
-	if dst = append(dst, 0); r.Locked {
+func appendLongHead(dst []byte, r *keyspace.ScratchResult) []byte {
+	if dst = append(dst, 0); r.UsedLockedDB {
 		dst[len(dst)-1] = 1
 	}
 	dst = appendNumbers(dst, uint64(len(r.StagedKeys)))
 	for _, d := range r.StagedKeys {
 		dst = appendNumbers(append(dst, byte(d.Type)), uint64(d.Len))
 	}
-	return appendNumbers(dst, uint64(r.Chunks))
+	return appendNumbers(dst, uint64(r.EffectChunkCount))
 }
 
-func appendScriptsAndMessages(dst []byte, r *keyspace.Effects) []byte {
-	dst = appendNumbers(dst, uint64(len(r.Scripts)))
-	for _, s := range r.Scripts {
+func appendScriptsAndMessages(dst []byte, r *keyspace.ScratchEffects) []byte {
+	dst = appendNumbers(dst, uint64(len(r.StoredScripts)))
+	for _, s := range r.StoredScripts {
 		dst = appendLengthPrefixed(appendLengthPrefixed(dst, s[0]), s[1])
 	}
 	dst = appendNumbers(dst, uint64(len(r.Messages)))
@@ -206,54 +208,58 @@ func appendScriptsAndMessages(dst []byte, r *keyspace.Effects) []byte {
 }
 
 // result reads a result or a long result, after its guards.
-func (d *decoder) result(long bool) (r keyspace.Result) {
+func (d *decoder) result(long bool) (r keyspace.ScratchResult) {
 	if long {
-		r.Locked = d.byte() != 0
-		for n := d.count(1); n > 0 && !d.bad; n-- {
-			r.StagedKeys = append(r.StagedKeys, keyspace.StagedShape{Type: mvcc.Type(d.byte()), Len: d.number()})
+		r.UsedLockedDB = d.byte() != 0
+		for n := d.count(1); n > 0 && !d.malformed; n-- {
+			r.StagedKeys = append(r.StagedKeys, keyspace.StagedKeyInfo{Type: mvcc.Type(d.byte()), Len: d.number()})
 		}
-		r.Chunks = d.number()
+		r.EffectChunkCount = d.number()
 	}
-	r.EnvironmentHash, r.Now, r.Micros, r.StartRevision, r.ReadSet = d.uvarint(), int64(d.uvarint()), int64(d.uvarint()), d.uvarint(),
+	r.EnvironmentHash, r.LogTimeMillis, r.ScriptTimeMicros, r.StartRevision, r.ReadSet = d.uvarint(), int64(d.uvarint()),
+		int64(d.uvarint()), d.uvarint(),
 		d.seen()
-	r.Effects = d.effects()
+	r.ScratchEffects = d.effects()
 	return r
 }
 
-func (d *decoder) effects() (r keyspace.Effects) {
-	for n := d.count(1); n > 0 && !d.bad; n-- {
+func (d *decoder) effects() (r keyspace.ScratchEffects) {
+	for n := d.count(1); n > 0 && !d.malformed; n-- {
 		r.Writes = append(r.Writes, d.write())
 	}
-	for n := d.count(1); n > 0 && !d.bad; n-- {
-		r.Scripts = append(r.Scripts, [2]string{string(d.bytes()), string(d.bytes())})
+	for n := d.count(1); n > 0 && !d.malformed; n-- {
+		r.StoredScripts = append(r.StoredScripts, [2]string{string(d.bytes()), string(d.bytes())})
 	}
-	for n := d.count(1); n > 0 && !d.bad; n-- {
-		r.Messages = append(r.Messages, keyspace.Message{Channel: d.bytes(), Payload: d.bytes(), Sharded: d.byte() != 0})
+	for n := d.count(1); n > 0 && !d.malformed; n-- {
+		r.Messages = append(r.Messages, keyspace.PubSubMessage{Channel: d.bytes(), Payload: d.bytes(), Sharded: d.byte() != 0})
 	}
 	return r
 }
 
-func appendWrite(dst []byte, w *mvcc.Write) []byte {
+func appendWrite(dst []byte, w *mvcc.KeyWrite) []byte {
 	dst = appendWriteHead(dst, w)
 	prevMajor := uint64(0)
 	for i := range w.Edits {
-		dst, prevMajor = appendEdit(dst, &w.Edits[i], prevMajor), w.Edits[i].Major
+		dst, prevMajor = appendEdit(dst, &w.Edits[i], prevMajor), w.Edits[i].OrderKey
 	}
 	return append(dst, 0)
 }
 
 // appendWriteHead appends a write up to its edits.
-func appendWriteHead(dst []byte, w *mvcc.Write) []byte {
+func appendWriteHead(dst []byte, w *mvcc.KeyWrite) []byte {
 	dst = appendLengthPrefixed(appendNumbers(append(dst, byte(w.Kind)), uint64(w.DB)), w.Key)
-	dst = appendNumbers(append(dst, byte(w.Attr.Type), w.Attr.Hint), uint64(w.Attr.Deadline), w.Attr.Lease, w.Version)
-	return appendNumbers(appendLengthPrefixed(dst, w.Value), uint64(w.StagedIndex), uint64(w.Elements))
+	dst = appendNumbers(append(dst, byte(w.Attr.Type), w.Attr.EncodingHint), uint64(w.Attr.DeadlineMillis), w.Attr.LeaseID,
+		w.VersionBeforeEdits)
+	return appendNumbers(appendLengthPrefixed(dst, w.Value), uint64(w.StagedKeyIndex), uint64(w.StagedKeyLen))
 }
 
-func (d *decoder) write() mvcc.Write {
-	w := mvcc.Write{
-		Kind: mvcc.WriteKind(d.byte()), DB: d.database(), Key: d.bytes(),
-		Attr:    mvcc.Attr{Type: mvcc.Type(d.byte()), Hint: d.byte(), Deadline: int64(d.uvarint()), Lease: d.uvarint()},
-		Version: d.uvarint(), Value: d.bytes(), StagedIndex: d.number(), Elements: d.number(), Edits: d.edits(nil),
+func (d *decoder) write() mvcc.KeyWrite {
+	w := mvcc.KeyWrite{
+		Kind: mvcc.KeyWriteKind(d.byte()), DB: d.database(), Key: d.bytes(),
+		Attr: mvcc.KeyAttrs{
+			Type: mvcc.Type(d.byte()), EncodingHint: d.byte(), DeadlineMillis: int64(d.uvarint()), LeaseID: d.uvarint(),
+		},
+		VersionBeforeEdits: d.uvarint(), Value: d.bytes(), StagedKeyIndex: d.number(), StagedKeyLen: d.number(), Edits: d.edits(nil),
 	}
 	if w.Kind < mvcc.WriteDelete || w.Kind > mvcc.WriteSwap {
 		d.fail()

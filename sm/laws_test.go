@@ -26,7 +26,7 @@ type replicaRig struct {
 	t           testing.TB
 	fs          *vfs.MemFS
 	m           *Machine
-	locals      map[uint64]*Local // by batch number
+	locals      map[uint64]*LocalBatch // by batch number
 	asked       int
 	offloadRand *rand.Rand // decides which values are cold; if nil, values stay in memory
 	program
@@ -48,7 +48,7 @@ func newOffloadingReplica(t testing.TB, rng *rand.Rand) *replicaRig {
 }
 
 func newReplicaOf(t testing.TB, p program) *replicaRig {
-	r := &replicaRig{t: t, fs: vfs.NewCrashableMem(), locals: map[uint64]*Local{}, program: p}
+	r := &replicaRig{t: t, fs: vfs.NewCrashableMem(), locals: map[uint64]*LocalBatch{}, program: p}
 	r.open()
 	t.Cleanup(func() { r.m.Close() })
 	return r
@@ -59,11 +59,11 @@ func (r *replicaRig) open() (applied uint64) {
 	var table *command.Table
 	table = command.NewTable(append(command.Families(), failAfter(func() *command.Table { return table }), r.commands)...)
 	r.m = New(Options{
-		Table:     table,
-		Semantics: r.knows,
-		Store: mvcc.Options{FS: r.fs, Seed: 1, HeapMemory: true, MemTableBytes: 256 << 10, CacheBytes: 1 << 20,
-			MaxMemory: r.startupMemory()},
-		Local: func(_, _, number uint64) *Local { return r.locals[number] },
+		CommandTable:    table,
+		NewestSemantics: r.knows,
+		StoreOptions: mvcc.Options{FS: r.fs, KeyHashSeed: 1, UseGoHeap: true, MemTableBytes: 256 << 10, BlockCacheBytes: 1 << 20,
+			StartupLoadBytesMax: r.startupMemory()},
+		FindLocalBatch: func(_, _, number uint64) *LocalBatch { return r.locals[number] },
 		OnPanic: func(name string, reason any, stack []byte) {
 			r.t.Errorf("%s panicked: %v\n%s", name, reason, stack)
 		},
@@ -135,9 +135,9 @@ func (q request) append(dst []byte) []byte {
 	if !q.multi {
 		return AppendCommand(dst, q.ops[0].db, q.ops[0].bytes())
 	}
-	ops := make([]Op, len(q.ops))
+	ops := make([]MultiCommand, len(q.ops))
 	for i, o := range q.ops {
-		ops[i] = Op{DB: o.db, Args: o.bytes()}
+		ops[i] = MultiCommand{DB: o.db, Args: o.bytes()}
 	}
 	return AppendMulti(dst, nil, ops)
 }
@@ -160,7 +160,7 @@ func batches(log []request, size func() int) (entries []entry) {
 		for ; to < len(log) && to < from+limit && log[to].now == log[from].now; to++ {
 			body = log[to].append(body)
 		}
-		h := Header{
+		h := BatchHeader{
 			Node: testNode, Incarnation: 1, Number: uint64(len(entries)), Now: log[from].now,
 			Seed: uint64(from) * seedStep, Count: to - from,
 		}
@@ -210,7 +210,7 @@ func (r *replicaRig) checkViews(w *world) {
 				if err != nil {
 					r.t.Fatal(err)
 				}
-				if got := (modelValue{string(value), it.Deadline}); got != want[string(it.Key)] {
+				if got := (modelValue{string(value), it.DeadlineMillis}); got != want[string(it.Key)] {
 					r.t.Fatalf("at %d database %d has %s = %.40v, want %.40v", rev, db, it.Key, got, want[string(it.Key)])
 				}
 				return true
@@ -232,7 +232,7 @@ func TestLawModel(t *testing.T) {
 				continue
 			}
 			q := log[i-1]
-			local := &Local{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP2}}}
+			local := &LocalBatch{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP2}}}
 			r.locals[uint64(i)] = local
 			r.apply([]entry{e})
 			answers, rev := w.run(q)
@@ -320,7 +320,7 @@ func TestLawSnapshot(t *testing.T) {
 		if err := to.m.Recover(strings.NewReader(stream.String()), nil); err != nil {
 			t.Fatal(err)
 		}
-		if got := to.m.Receipt(testNode).Number; got != uint64(max(at-1, 0)) {
+		if got := to.m.Receipt(testNode).BatchNumber; got != uint64(max(at-1, 0)) {
 			t.Errorf("batch %d is the last of a snapshot of %d entries", got, at)
 		}
 		if rng.IntN(2) == 0 {
@@ -384,8 +384,8 @@ func anyLog(rng *rand.Rand, log []request, n int) []request {
 		if !s.IsSession() {
 			specs, names = append(specs, s), append(names, []string{s.Name})
 		}
-		for i := range s.Sub {
-			if sub := &s.Sub[i]; !sub.IsSession() {
+		for i := range s.Subcommands {
+			if sub := &s.Subcommands[i]; !sub.IsSession() {
 				specs, names = append(specs, sub), append(names, []string{s.Name, sub.Name})
 			}
 		}

@@ -12,8 +12,8 @@ const (
 	localBytesKeepMax = 1 << 20  // bytes of replies, and of the arena
 )
 
-// OwnedReplyMin is the length from which the receiver of a reply may retain its part of Local.Out,
-// since Reset does not reuse a buffer of that size.
+// OwnedReplyMin is the length from which the receiver of a reply may retain its part of
+// Local.EncodedReplies, since Reset does not reuse a buffer of that size.
 const OwnedReplyMin = 2 * localBytesKeepMax
 
 // OpKind is the kind of an op of a Local.
@@ -25,119 +25,121 @@ const (
 	OpReply                     // a ready reply, which keeps its position among the others
 )
 
-// Local is the data that a node keeps for a batch that it has proposed: the clients that wait for
-// the replies, and inline reads. The replies are complete when Options.OnApplied is called for the
-// batch. The server owns and pools it; the Machine uses it only between Options.Local and
-// Options.OnApplied.
-type Local struct {
-	Ops []LocalOp
-	Out []byte // the encoded replies, in the order of Ops
+// LocalBatch is the data that a node keeps for a batch that it has proposed: the clients that wait
+// for the replies, and inline reads. The replies are complete when Options.OnBatchApplied is called
+// for the batch. The server owns and pools it; the Machine uses it only between
+// Options.FindLocalBatch and Options.OnBatchApplied.
+type LocalBatch struct {
+	Ops            []LocalOp
+	EncodedReplies []byte // the encoded replies, in the order of Ops
 
 	Times BatchTimes // only the server uses it
 
-	arena  []byte
-	argv   [][]byte
-	client string // name of the client whose requests are appended next: see SwitchClient
+	argsArena         []byte
+	argv              [][]byte
+	currentClientName string // name of the client whose requests are appended next: see SwitchClient
 }
 
 // BatchTimes are the stages of a batch, in monotonic nanoseconds. A stage that the batch never
 // reached has the time at which it was decided.
-type BatchTimes struct{ Proposed, ApplyStarted, Decided int64 }
+type BatchTimes struct{ ProposedNanos, ApplyStartedNanos, DecidedNanos int64 }
 
 // LocalOp is an operation that a client waits for. It gets one reply. A batch has thousands of
 // them, and they pass through the caches of two CPUs. So an op is kept small, and the fields that a
 // plain write needs come first.
 type LocalOp struct {
-	Owner any // the receiver of the reply, such as a session. Only the server uses it
-	Spec  *command.Spec
-	Proto resp.Protocol
-	Kind  OpKind
+	ReplyReceiver any // the receiver of the reply, such as a session. Only the server uses it
+	Spec          *command.Spec
+	Proto         resp.Protocol
+	Kind          OpKind
 
-	IsRetry        bool // OpRequest: a blocked command is being retried
-	DeferLongReads bool // the owner runs long reads itself, or calls Unpin
-	OwnsArgs       bool // Args stay valid without CopyArgs. Only the server uses it
-	Discreet       bool // OpRead: see keyspace.View
-	Chained        bool // the op is in the chain of an earlier op of this batch: see AppendChain
-	IsAttempt      bool // OpRequest: it is a bounded attempt, which may be rolled back. Only the server uses it
-	InSlowLog      bool // Options.OnSlowCommand has logged it. Only the server uses it
-	Blocked        bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
+	IsRetry          bool // OpRequest: a blocked command is being retried
+	DeferLongReads   bool // the owner runs long reads itself, or calls Unpin
+	OwnsArgs         bool // Args stay valid without CopyArgs. Only the server uses it
+	NoTouch          bool // OpRead: see keyspace.View
+	InWriteChain     bool // the op is in the chain of an earlier op of this batch: see AppendChain
+	IsBoundedAttempt bool // OpRequest: it is a bounded attempt, which may be rolled back. Only the server uses it
+	InSlowLog        bool // Options.OnSlowCommand has logged it. Only the server uses it
+	Blocked          bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 
-	ReplyEnd  int           // set by the Machine: where this op's reply ends in Out
-	Rev       uint64        // set by the Machine: the main revision of the request, 0 for none
-	StagedAt  int64         // monotonic nanoseconds. Only the server uses it
-	Nanos     int64         // set by the Machine: how long the op ran, without QueuedNanos
-	Deferred  *DeferredRead // set by the Machine: this OpRead was deferred, because it or the replies of the batch are long
-	LongReply *LongReply    // set by the Machine: the beginning of a long reply to a request; Out has its end. If nil, Out has all of it
-	Large     *Large        // OpRequest: nil unless the request is large
+	ReplyEndOffset int           // set by the Machine: where this op's reply ends in EncodedReplies
+	Rev            uint64        // set by the Machine: the main revision of the request, 0 for none
+	StagedAtNanos  int64         // monotonic nanoseconds. Only the server uses it
+	RunNanos       int64         // set by the Machine: how long the op ran, without MultiCommandNanos
+	DeferredRead   *DeferredRead // set by the Machine: this OpRead was deferred, because it or the replies of the batch are long
+	// set by the Machine: the beginning of a long reply to a request; EncodedReplies has its end.
+	// If nil, EncodedReplies has all of it
+	LongReply  *LongReply
+	LargeState *LargeOpState // OpRequest: nil unless the request is large
 
-	Cache           any   // the client's cache for client-side caching, or nil: see Options.OnCachedRead
-	NotifiedChanges int32 // how many changes of the request the caches have already been notified of. Only the server uses it
+	ClientCache        any   // the client's cache for client-side caching, or nil: see Options.OnCachedRead
+	InvalidatedChanges int32 // how many changes of the request the caches have already been notified of. Only the server uses it
 
 	// OpRead runs Spec.Read on the state at its position, with the store's lock held, so it must be
 	// short. Args must come from CopyArgs.
-	DB   uint32
-	Seed uint64 // seeds the view's random numbers
-	Args [][]byte
+	DB         uint32
+	RandomSeed uint64 // seeds the view's random numbers
+	Args       [][]byte
 
 	// encoded replies that the server has built: that of an OpReply if a client waits for it, or
 	// those for the slots of a MULTI block, in order
 	ReadyReplies [][]byte
 
-	QueuedNanos []int64 // set by the Machine: how long each command of a MULTI block ran
+	MultiCommandNanos []int64 // set by the Machine: how long each command of a MULTI block ran
 }
 
 // DeferredRead says on which state the server runs a deferred read. Exactly one of the two fields
 // is set.
 type DeferredRead struct {
-	Position Position
-	Pinned   *keyspace.PinnedKeys
+	Position   ReadPosition
+	PinnedKeys *keyspace.PinnedKeys
 }
 
 // LongReply is the beginning of a reply, in order. The server may keep the pieces.
 type LongReply struct {
-	Pieces [][]byte
-	Reads  map[int]*LocalOp // deferred reads, by the index of the piece after which their reply belongs
+	Pieces               [][]byte
+	DeferredReadsByPiece map[int]*LocalOp // deferred reads, by the index of the piece after which their reply belongs
 }
 
-// Position is the position of a read in the log: after a main revision, at a log time in
+// ReadPosition is the position of a read in the log: after a main revision, at a log time in
 // milliseconds. See Machine.AtPosition.
-type Position struct {
-	Rev uint64
-	Now int64
+type ReadPosition struct {
+	Rev           uint64
+	LogTimeMillis int64
 }
 
 // Reset makes l ready for the next batch. Slices that Copy and CopyArgs returned are not valid any
 // more.
-func (l *Local) Reset() {
+func (l *LocalBatch) Reset() {
 	clear(l.Ops)
 	clear(l.argv)
 	l.Ops, l.argv = l.Ops[:0], l.argv[:0]
-	l.Out, l.arena = l.Out[:0], l.arena[:0]
-	l.client, l.Times = "", BatchTimes{}
+	l.EncodedReplies, l.argsArena = l.EncodedReplies[:0], l.argsArena[:0]
+	l.currentClientName, l.Times = "", BatchTimes{}
 	if cap(l.Ops) > localOpsKeepMax {
 		l.Ops = nil
 	}
 	if cap(l.argv) > localOpsKeepMax {
 		l.argv = nil
 	}
-	if cap(l.Out) > localBytesKeepMax {
-		l.Out = nil
+	if cap(l.EncodedReplies) > localBytesKeepMax {
+		l.EncodedReplies = nil
 	}
-	if cap(l.arena) > localBytesKeepMax {
-		l.arena = nil
+	if cap(l.argsArena) > localBytesKeepMax {
+		l.argsArena = nil
 	}
 }
 
 // Copy copies b into l, where it stays until Reset.
-func (l *Local) Copy(b []byte) []byte {
+func (l *LocalBatch) Copy(b []byte) []byte {
 	// If bytes grows, earlier copies stay valid in the old array.
-	from := len(l.arena)
-	l.arena = append(l.arena, b...)
-	return l.arena[from:len(l.arena):len(l.arena)]
+	from := len(l.argsArena)
+	l.argsArena = append(l.argsArena, b...)
+	return l.argsArena[from:len(l.argsArena):len(l.argsArena)]
 }
 
 // CopyArgs copies the arguments of a command into l, where they stay until Reset.
-func (l *Local) CopyArgs(args [][]byte) [][]byte {
+func (l *LocalBatch) CopyArgs(args [][]byte) [][]byte {
 	from := len(l.argv)
 	for _, a := range args {
 		l.argv = append(l.argv, l.Copy(a))

@@ -39,7 +39,7 @@ func TestResultNeedsItsLock(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.crash(rand.New(rand.NewPCG(1, 1)))
-		_, undone := r.propose(f.Result, &Large{Run: f})
+		_, undone := r.propose(f.ResultRequest, &LargeOpState{ScratchRun: f})
 		if counted := r.do("GET count") == "$1\r\n2\r\n"; undone != c.undone || counted == undone || r.m.Space().AnyLocked(r.now) {
 			t.Errorf("%+v: undone %v, counted %v", c, undone, counted)
 		}
@@ -140,7 +140,7 @@ func TestScratchMemoryStaysLow(t *testing.T) {
 		"for i=1,60 do redis.call('SUNIONSTORE','tmp','s') end",
 	} {
 		peak := int64(0)
-		r.checks = func(u keyspace.Usage) error { peak = max(peak, u.Bytes); return nil }
+		r.checks = func(u keyspace.ResourceUsage) error { peak = max(peak, u.ScratchBytes); return nil }
 		if r.runInBackground(scriptOf(script), false); peak == 0 || peak > 30<<20 || r.refusal != nil {
 			t.Errorf("%s: %d MB on its fork, error %v", script, peak>>20, r.refusal)
 		}
@@ -153,7 +153,7 @@ func TestScratchMemoryStaysLow(t *testing.T) {
 // The Monitor can abort a script, a long command and a long MULTI block, and they leave no effect.
 func TestMonitorAbortsScratchRun(t *testing.T) {
 	r, stop := newScratchRig(newReplica(t), "RPUSH l"+numbered(5000, "%d")), errors.New("stop")
-	r.checks = func(keyspace.Usage) error { return stop }
+	r.checks = func(keyspace.ResourceUsage) error { return stop }
 	before := r.m.Space().Store.Revision()
 	for _, request := range [][]byte{
 		scriptOf("redis.call('SET','k',1) while true do pcall(function() while true do end end) end"),

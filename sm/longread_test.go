@@ -27,7 +27,7 @@ func longReader(t testing.TB, elements int) (r *replicaRig, before uint64) {
 	r.apply([]entry{{index, AppendIncarnate(nil, testNode, 1)}})
 	add := func(args ...string) {
 		index, number = index+1, number+1
-		h := Header{Node: testNode, Incarnation: 1, Number: number, Now: 1, Count: 1}
+		h := BatchHeader{Node: testNode, Incarnation: 1, Number: number, Now: 1, Count: 1}
 		r.apply([]entry{{index, SealBatch(nil, h, AppendCommand(nil, 0, op{args: args}.bytes()))}})
 	}
 	for from := 0; from < elements; from += 1000 {
@@ -92,7 +92,7 @@ func TestCompactionDuringRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		view.MayPause = true
+		view.MayReleaseLock = true
 		ended.Go(func() { // in the first pause
 			store.Lock()
 			b := store.Begin()
@@ -110,7 +110,7 @@ func TestCompactionDuringRead(t *testing.T) {
 		}
 		var call command.ReadCall
 		call.Reset(op{args: strings.Fields(line)}.bytes(), &view, resp.RESP2)
-		spec, err := r.m.x.lookup(call.From(0))
+		spec, err := r.m.executor.lookup(call.From(0))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,11 +170,11 @@ func (r *replicaRig) longRead(b testing.TB, mode string, before uint64, args []s
 			b.Fatal(err)
 		}
 	}
-	view.MayPause = mode != "whole"
+	view.MayReleaseLock = mode != "whole"
 	defer view.Release()
 	var call command.ReadCall
 	call.Reset(op{args: args}.bytes(), &view, resp.RESP2)
-	spec, err := r.m.x.lookup(call.From(0))
+	spec, err := r.m.executor.lookup(call.From(0))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -6,21 +6,21 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Lookups counts the keys that reads found and did not find on this node, for INFO. Reads run only
-// on the node whose clients wait for them.
-type Lookups struct{ hits, misses atomic.Uint64 }
+// LookupCounters counts the keys that reads found and did not find on this node, for INFO. Reads
+// run only on the node whose clients wait for them.
+type LookupCounters struct{ hits, misses atomic.Uint64 }
 
 // Load returns the counts.
-func (l *Lookups) Load() (hits, misses uint64) { return l.hits.Load(), l.misses.Load() }
+func (l *LookupCounters) Load() (hits, misses uint64) { return l.hits.Load(), l.misses.Load() }
 
 // Reset sets both to 0.
-func (l *Lookups) Reset() {
+func (l *LookupCounters) Reset() {
 	l.hits.Store(0)
 	l.misses.Store(0)
 }
 
 // Add adds n.
-func (l *Lookups) Add(n keyspace.Lookups) {
+func (l *LookupCounters) Add(n keyspace.LookupCounts) {
 	if n.Hits > 0 {
 		l.hits.Add(n.Hits)
 	}

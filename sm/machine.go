@@ -49,28 +49,29 @@ const (
 
 // Options of a Machine. Table has no default.
 type Options struct {
-	Table *command.Table
-	Store mvcc.Options // the Machine sets Dir
-	Uses  *keyspace.AccessTracking
+	CommandTable   *command.Table
+	StoreOptions   mvcc.Options // the Machine sets Dir
+	AccessTracking *keyspace.AccessTracking
 
-	Semantics uint64 // the newest version known; by default this program's
+	NewestSemantics uint64 // the newest version known; by default this program's
 
-	// Fill adds the initial keys to a state that Open creates. The Raft log has no entries for
-	// them, so new members need a snapshot. It may be nil.
-	Fill func(store *mvcc.Store) error
+	// LoadInitialKeys adds the initial keys to a state that Open creates. The RaftAddress log has
+	// no entries for them, so new members need a snapshot. It may be nil.
+	LoadInitialKeys func(store *mvcc.Store) error
 
 	// The functions below are called by Apply, on the goroutine that applies, unless they say
-	// otherwise. They must not block. They may be nil, but OnCachedRead only if no op has a Cache.
+	// otherwise. They must not block. They may be nil, but OnCachedRead only if no op has a
+	// ClientCache.
 
-	// Local returns the destination for the replies to a batch that is about to be executed. If it
-	// returns nil, no replies are built: another node has proposed the batch, or its clients do not
-	// wait any more.
-	Local func(node, incarnation, number uint64) *Local
-	// OnApplied is called for every batch of any member when it is committed to Pebble, and again
-	// if the log has it twice.
-	OnApplied func(node, incarnation, number uint64)
-	// Mono returns monotonic nanoseconds, with which ops are timed: see timing.go.
-	Mono func() int64
+	// FindLocalBatch returns the destination for the replies to a batch that is about to be
+	// executed. If it returns nil, no replies are built: another node has proposed the batch, or
+	// its clients do not wait any more.
+	FindLocalBatch func(node, incarnation, number uint64) *LocalBatch
+	// OnBatchApplied is called for every batch of any member when it is committed to Pebble, and
+	// again if the log has it twice.
+	OnBatchApplied func(node, incarnation, number uint64)
+	// MonotonicNanos returns monotonic nanoseconds, with which ops are timed: see timing.go.
+	MonotonicNanos func() int64
 	// OnSlowCommand is called after a request of a single command that took SlowCommandNanos or
 	// more, if a client of this node waits for it. It must copy the arguments that it keeps.
 	OnSlowCommand func(op *LocalOp, args [][]byte)
@@ -78,7 +79,7 @@ type Options struct {
 	// store's lock. Prepare still pins the previous state, which has the history that is about to
 	// go.
 	BeforeCompaction func(compacted uint64)
-	// OnAllApplied is called after the last call of OnApplied for a commit.
+	// OnAllApplied is called after the last call of OnBatchApplied for a commit.
 	OnAllApplied func()
 	// OnIncarnation is called for every incarnation that the log issues.
 	OnIncarnation func(node, nonce, incarnation uint64)
@@ -86,17 +87,17 @@ type Options struct {
 	// they reach Pebble. It must copy what it keeps. op is nil if no client of this node waits for
 	// the request.
 	OnCommit func(changes []mvcc.Change, op *LocalOp)
-	// OnCachedRead is called with the keys that an op with a Cache reads, at its position in the
-	// log and with the store's lock held. before has the changes that the op's own request made
+	// OnCachedRead is called with the keys that an op with a ClientCache reads, at its position in
+	// the log and with the store's lock held. before has the changes that the op's own request made
 	// before the read.
 	OnCachedRead func(op *LocalOp, before []mvcc.Change, keys [][]byte)
-	// Rights returns the rights with which the reads of an op run; nil allows everything.
-	Rights func(op *LocalOp) *acl.Rights
+	// RightsOfOp returns the rights with which the reads of an op run; nil allows everything.
+	RightsOfOp func(op *LocalOp) *acl.Rights
 	// OnStagedChanges gets the number of changes of staged keys, which OnCommit omits.
 	OnStagedChanges func(changes int)
 	// OnKeyLocks is called when a job of any node locks more keys, renews its locks, or releases
 	// them. It must copy what it keeps.
-	OnKeyLocks func(job uint64, keys []mvcc.SeenKey, locked bool)
+	OnKeyLocks func(job uint64, keys []mvcc.ReadSetKey, locked bool)
 	// OnDatabaseLock is called when a job of any node starts to use a whole database, or
 	// mvcc.AllDatabases. OnKeyLocks reports the release.
 	OnDatabaseLock func(job uint64, db uint32)
@@ -107,42 +108,43 @@ type Options struct {
 	// HasSubscribers reports whether this node may have subscribers for messages and notifications.
 	// Otherwise none are gathered, for example while the log is replayed.
 	HasSubscribers func() bool
-	// OnMessages gets the messages and notifications of committed requests, in order, before
-	// OnApplied is called for their batches. lost is how many were dropped because there were too
-	// many. It may keep the messages.
-	OnMessages func(list []keyspace.Message, lost int)
+	// OnPubSubMessages gets the messages and notifications of committed requests, in order, before
+	// OnBatchApplied is called for their batches. lost is how many were dropped because there were
+	// too many. It may keep the messages.
+	OnPubSubMessages func(list []keyspace.PubSubMessage, lost int)
 	// CountSubscribers counts the subscribers on this node for PUBLISH, with the store's lock held.
 	CountSubscribers func(channel []byte, sharded bool) int64
 	// ScriptLog gets what scripts log, from level 0 for debug to 3 for a warning, if a client of
 	// this node waits for the script.
 	ScriptLog func(level int, text string)
-	// OnMembers gets the addresses of the members at Open, after Recover and at each change.
-	OnMembers func([]Member)
-	// OnAlarms gets the alarms that are raised at Open, after Recover and at each change.
-	OnAlarms func([]Alarm)
-	// OnUsers gets all users at Open and after Recover, and later those that have changed. It is
-	// called with the store's lock held, before the client that changed them has its reply.
-	OnUsers func(changed []keyspace.User, all bool)
-	// OnDenied gets the commands that a script called and its user may not run, if a client of this
-	// node waits for the script.
-	OnDenied func(op *LocalOp, denials []command.Denial)
-	// ReplyMax returns how many bytes the reply to a command, or to a whole MULTI block, may take
-	// on this node. 0, or a nil function, means no limit. Any goroutine may call it.
-	ReplyMax func() int64
+	// OnMembersChanged gets the addresses of the members at Open, after Recover and at each change.
+	OnMembersChanged func([]Member)
+	// OnAlarmsChanged gets the alarms that are raised at Open, after Recover and at each change.
+	OnAlarmsChanged func([]Alarm)
+	// OnUsersChanged gets all users at Open and after Recover, and later those that have changed.
+	// It is called with the store's lock held, before the client that changed them has its reply.
+	OnUsersChanged func(changed []keyspace.User, all bool)
+	// OnACLDenied gets the commands that a script called and its user may not run, if a client of
+	// this node waits for the script.
+	OnACLDenied func(op *LocalOp, denials []command.ACLDenial)
+	// ReplyBytesMax returns how many bytes the reply to a command, or to a whole MULTI block, may
+	// take on this node. 0, or a nil function, means no limit. Any goroutine may call it.
+	ReplyBytesMax func() int64
 	// BatchReplyBytesMax is how many bytes of replies a batch may have before further long replies
 	// to its writes become errors; 0 means no limit.
 	BatchReplyBytesMax int64
 
-	// OnSlots is called when Machine.Slots has changed, before OnApplied is called for the batch.
-	OnSlots func(old, t *slot.Table)
+	// OnSlotsChanged is called when Machine.Slots has changed, before OnBatchApplied is called for
+	// the batch.
+	OnSlotsChanged func(old, t *slot.Table)
 
-	// Redirect returns the error reply for a slot that the table does not serve. Any goroutine may
-	// call it, with the store's lock held.
-	Redirect func(t *slot.Table, n int) resp.Value
+	// RedirectReply returns the error reply for a slot that the table does not serve. Any goroutine
+	// may call it, with the store's lock held.
+	RedirectReply func(t *slot.Table, n int) resp.Value
 
-	// Relay gets the alternating channels and messages that clients of this node have published in
-	// a shard. It is called with the store's lock held.
-	Relay func(list []string)
+	// RelayPubSub gets the alternating channels and messages that clients of this node have
+	// published in a shard. It is called with the store's lock held.
+	RelayPubSub func(list []string)
 
 	// OnPanic is called when a handler panicked, on any goroutine. The client gets an error, and
 	// the state is as if the command had not run.
@@ -158,43 +160,43 @@ type Machine struct {
 
 	// opened is nil while there is no state. It changes only with mu held, so it stays open for a
 	// goroutine that holds mu for reading. Lock order: mu, then the store's lock.
-	mu     sync.RWMutex
-	opened atomic.Pointer[openStore]
+	mu           sync.RWMutex
+	currentStore atomic.Pointer[openStore]
 
-	loading sync.Mutex  // held while a snapshot replaces the state; taken before mu
-	closing atomic.Bool // the state is about to be closed, so runs on scratch stores have to abort
+	snapshotLoadMu sync.Mutex  // held while a snapshot replaces the state; taken before mu
+	closing        atomic.Bool // the state is about to be closed, so runs on scratch stores have to abort
 
-	dir     string
-	logTime atomic.Int64
-	members atomic.Pointer[[]Member]
-	alarms  atomic.Pointer[[]Alarm]
-	slots   atomic.Pointer[slot.Table]
+	dir           string
+	logTimeMillis atomic.Int64
+	members       atomic.Pointer[[]Member]
+	alarms        atomic.Pointer[[]Alarm]
+	slotTable     atomic.Pointer[slot.Table]
 
-	publishedSource atomic.Pointer[ReplicationSource]
-	sourceRequests  atomic.Uint64
-	copying         atomic.Bool // only a part of the source's data is here; changes under the store's lock
-	scripting       *command.Scripting
-	semantics       atomic.Uint64
-	residentLimit   atomic.Pointer[ResidentLimit]
-	offloadStalled  atomic.Bool // offloading freed nothing, and pauses until the next SetResidentLimit
-	counts          counts
-	Lookups         Lookups // safe for any goroutine
+	publishedSource    atomic.Pointer[ReplicationSource]
+	sourceRequestCount atomic.Uint64
+	fullSyncInProgress atomic.Bool // only a part of the source's data is here; changes under the store's lock
+	scripting          *command.Scripting
+	semantics          atomic.Uint64
+	residentLimit      atomic.Pointer[ResidentLimit]
+	offloadStalled     atomic.Bool // offloading freed nothing, and pauses until the next SetResidentLimit
+	counts             applyCounters
+	Lookups            LookupCounters // safe for any goroutine
 
 	// Only the goroutine that applies uses the fields below.
-	state               machineState
-	index               uint64 // index of the last entry executed
-	batch               *mvcc.Batch
-	failed              error // the error that has stopped the Machine
-	uncommitted         []batchID
-	committedCompaction uint64 // the compacted revision as of the last commit
-	source              ReplicationSource
-	sourceChanged       bool // source has changed since the last commit
-	x                   execution
+	state                 machineState
+	lastExecutedIndex     uint64 // index of the last entry executed
+	batch                 *mvcc.Batch
+	fatalErr              error // the error that has stopped the Machine
+	uncommittedBatches    []batchID
+	committedCompactedRev uint64 // the compacted revision as of the last commit
+	replicationSource     ReplicationSource
+	sourceChanged         bool // source has changed since the last commit
+	executor              batchExecutor
 
-	onScratch bool // the Machine runs one request on a scratch store, and has no state: see scratch.go
+	runsOnScratchStore bool // the Machine runs one request on a scratch store, and has no state: see scratch.go
 }
 
-type batchID struct{ node, incarnation, number uint64 }
+type batchID struct{ proposerID, incarnation, batchNumber uint64 }
 
 // errClosed is returned by the methods of a Machine that is not open.
 var errClosed = errors.New("sm: the machine is not open")
@@ -202,10 +204,10 @@ var errClosed = errors.New("sm: the machine is not open")
 // New returns a Machine. Call Open before using it.
 func New(o Options) *Machine {
 	m := &Machine{o: o}
-	m.x.m = m
-	m.scripting = command.NewScripting(o.Table)
+	m.executor.machine = m
+	m.scripting = command.NewScripting(o.CommandTable)
 	m.scripting.Log = o.ScriptLog
-	m.x.write.Scripting, m.x.write.ReadBudget = m.scripting, &m.x.read.Budget
+	m.executor.writeCall.Scripting, m.executor.writeCall.ReadBudget = m.scripting, &m.executor.readCall.StepBudget
 	return m
 }
 
@@ -214,7 +216,7 @@ func New(o Options) *Machine {
 // any case.
 func (m *Machine) RLock() bool {
 	m.mu.RLock()
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h != nil {
 		h.store.RLock()
 	}
@@ -224,8 +226,8 @@ func (m *Machine) RLock() bool {
 // AwaitRLock is RLock for callers that need a state: it waits while a snapshot is loaded. It
 // returns false if the Machine is not open, or could not load the snapshot.
 func (m *Machine) AwaitRLock() bool {
-	m.loading.Lock()
-	defer m.loading.Unlock()
+	m.snapshotLoadMu.Lock()
+	defer m.snapshotLoadMu.Unlock()
 	return m.RLock()
 }
 
@@ -235,7 +237,7 @@ func (m *Machine) TryRLock() bool {
 	if !m.mu.TryRLock() {
 		return false
 	}
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h == nil || !h.store.TryRLock() {
 		m.mu.RUnlock()
 		return false
@@ -245,7 +247,7 @@ func (m *Machine) TryRLock() bool {
 
 // RUnlock releases what RLock has locked.
 func (m *Machine) RUnlock() {
-	if h := m.opened.Load(); h != nil {
+	if h := m.currentStore.Load(); h != nil {
 		h.store.RUnlock()
 	}
 	m.mu.RUnlock()
@@ -255,26 +257,26 @@ func (m *Machine) RUnlock() {
 // until RUnlock. estimate is this node's estimate of log time in milliseconds, and mayLoad allows
 // reads of the disk. It needs RLock.
 func (m *Machine) View(db uint32, estimate int64, mayLoad bool) keyspace.View {
-	return m.opened.Load().space.View(db, m.logTime.Load(), estimate, mayLoad)
+	return m.currentStore.Load().space.View(db, m.logTimeMillis.Load(), estimate, mayLoad)
 }
 
 // At returns the state of a database at the end of a revision; see keyspace.Space.At. It needs
 // RLock.
 func (m *Machine) At(db uint32, rev uint64) (keyspace.View, error) {
-	return m.opened.Load().space.At(db, rev)
+	return m.currentStore.Load().space.At(db, rev)
 }
 
 // AtPosition returns the state of a database at a position in the log, for a deferred read. If
 // compaction has passed the position, it returns a later state. The client cannot notice that,
 // since it has no reply yet, unless it has changed the same keys after its read. It needs RLock.
-func (m *Machine) AtPosition(db uint32, at Position) (keyspace.View, error) {
-	return m.opened.Load().space.FixedView(db, at.Rev, at.Now)
+func (m *Machine) AtPosition(db uint32, at ReadPosition) (keyspace.View, error) {
+	return m.currentStore.Load().space.FixedView(db, at.Rev, at.LogTimeMillis)
 }
 
 // Space returns the keys, or nil if there is no state. It may be closed at any time, except between
 // RLock and RUnlock.
 func (m *Machine) Space() *keyspace.Space {
-	if h := m.opened.Load(); h != nil {
+	if h := m.currentStore.Load(); h != nil {
 		return h.space
 	}
 	return nil
@@ -285,7 +287,7 @@ func (m *Machine) Space() *keyspace.Space {
 func (m *Machine) WithSpace(work func(*keyspace.Space) error) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h == nil {
 		return errClosed
 	}
@@ -293,30 +295,31 @@ func (m *Machine) WithSpace(work func(*keyspace.Space) error) error {
 }
 
 // LogTime returns the log time of the last batch applied, in milliseconds since the Unix epoch.
-func (m *Machine) LogTime() int64 { return m.logTime.Load() }
+func (m *Machine) LogTime() int64 { return m.logTimeMillis.Load() }
 
 // Receipt returns which batches of a node are part of the state. After Recover these include the
 // ones that came with the snapshot. Only the goroutine that applies may call it.
-func (m *Machine) Receipt(node uint64) Receipt { return m.state.receipts[node] }
+func (m *Machine) Receipt(node uint64) LastAppliedBatch { return m.state.lastBatchByNode[node] }
 
 // Stats are counts since the Machine was made.
 type Stats struct {
-	Entries    uint64 // entries applied, of any kind
-	Bytes      uint64 // bytes in these entries
-	Batches    uint64 // batches executed
-	Requests   uint64 // requests in these batches
-	Duplicates uint64 // batches that had been applied before
-	Refused    uint64 // batches that were out of order or of an old incarnation; see batchDecision
-	Panics     uint64 // commands rolled back because their handler panicked
+	AppliedEntries   uint64 // entries applied, of any kind
+	AppliedBytes     uint64 // bytes in these entries
+	ExecutedBatches  uint64 // batches executed
+	ExecutedRequests uint64 // requests in these batches
+	DuplicateBatches uint64 // batches that had been applied before
+	RefusedBatches   uint64 // batches that were out of order or of an old incarnation; see batchDecision
+	HandlerPanics    uint64 // commands rolled back because their handler panicked
 }
 
-type counts struct{ entries, bytes, batches, requests, duplicates, refused, panics atomic.Uint64 }
+type applyCounters struct{ appliedEntries, appliedBytes, executedBatches, executedRequests, duplicateBatches, refusedBatches, handlerPanics atomic.Uint64 }
 
 // Stats returns the counts.
 func (m *Machine) Stats() Stats {
 	c := &m.counts
 	return Stats{
-		Entries: c.entries.Load(), Bytes: c.bytes.Load(), Batches: c.batches.Load(), Requests: c.requests.Load(),
-		Duplicates: c.duplicates.Load(), Refused: c.refused.Load(), Panics: c.panics.Load(),
+		AppliedEntries: c.appliedEntries.Load(), AppliedBytes: c.appliedBytes.Load(), ExecutedBatches: c.executedBatches.Load(),
+		ExecutedRequests: c.executedRequests.Load(),
+		DuplicateBatches: c.duplicateBatches.Load(), RefusedBatches: c.refusedBatches.Load(), HandlerPanics: c.handlerPanics.Load(),
 	}
 }

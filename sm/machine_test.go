@@ -38,8 +38,8 @@ func TestCommands(t *testing.T) {
 			t.Errorf("%s = %q at revision %d, want %q at %d", step.line, got, r.revision(), step.want, step.rev)
 		}
 	}
-	if r.panics != 2 || r.m.Stats().Panics != 2 {
-		t.Errorf("%d panics told, %d counted, want 2", r.panics, r.m.Stats().Panics)
+	if r.panics != 2 || r.m.Stats().HandlerPanics != 2 {
+		t.Errorf("%d panics told, %d counted, want 2", r.panics, r.m.Stats().HandlerPanics)
 	}
 	if r.changes != 3 {
 		t.Errorf("OnCommit was told of %d changes, want 3", r.changes)
@@ -82,12 +82,12 @@ func TestDeferredReads(t *testing.T) {
 	var got []string
 	for i := range b.local.Ops {
 		op := &b.local.Ops[i]
-		if op.Deferred == nil {
+		if op.DeferredRead == nil {
 			got = append(got, "now")
 			continue
 		}
 		r.m.RLock()
-		view, err := r.m.AtPosition(op.DB, op.Deferred.Position)
+		view, err := r.m.AtPosition(op.DB, op.DeferredRead.Position)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestMulti(t *testing.T) {
 	if r.revision() != 1 {
 		t.Errorf("a MULTI that changes nothing went to revision %d", r.revision())
 	}
-	broken := []Guard{{Key: []byte("a"), Exact: true}}
+	broken := []WatchGuard{{Key: []byte("a"), RequiresExactRev: true}}
 	r.expect(r.multi(broken, "COUNT a", "-+PONG\r\n"), "*-1|")
 	r.expect(r.do("SHOW a"), "$1|2|")
 }
@@ -129,7 +129,9 @@ func TestMulti(t *testing.T) {
 func TestMultiSelectsDatabases(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	b := &batch{}
-	b.add(AppendMulti(nil, nil, []Op{{DB: 3, Args: words("PUT a 3")}, {DB: 0, Args: words("SHOW a")}, {DB: 3, Args: words("SHOW a")}}),
+	b.add(AppendMulti(nil, nil, []MultiCommand{
+		{DB: 3, Args: words("PUT a 3")}, {DB: 0, Args: words("SHOW a")}, {DB: 3, Args: words("SHOW a")},
+	}),
 		LocalOp{})
 	r.expect(r.run(b)[0], "*3|+OK|$-1|$1|3|")
 }
@@ -141,9 +143,10 @@ func TestReplicasWithoutReplies(t *testing.T) {
 		var b batch
 		b.command("COUNT a").command("SHOW a").command("BREAK a x").command(fmt.Sprint("PUT k", i, " v 100")).command("FAIL b").command(
 			"BREAKREAD")
-		b.add(AppendMulti(b.body, nil, []Op{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {Raw: []byte("+OK\r\n")}}), LocalOp{
-			ReadyReplies: [][]byte{[]byte("+OK\r\n")},
-		})
+		b.add(AppendMulti(b.body, nil, []MultiCommand{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {ReadyReply: []byte("+OK\r\n")}}),
+			LocalOp{
+				ReadyReplies: [][]byte{[]byte("+OK\r\n")},
+			})
 		one.now, two.now = one.now+60, two.now+60
 		h := two.header(b.count)
 		h.Seed = uint64(i)
@@ -190,7 +193,7 @@ func TestConcurrentReaders(t *testing.T) {
 	r.do("PUT a 1")
 	r.do("PUT b 1")
 	stop, done := make(chan struct{}), make(chan int)
-	m, show := r.m, r.o.Table.Lookup([]byte("SHOW"))
+	m, show := r.m, r.o.CommandTable.Lookup([]byte("SHOW"))
 	for range 2 {
 		go func() {
 			var call command.ReadCall
@@ -238,7 +241,7 @@ func TestReceipts(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	send := func(incarnation, number uint64) string {
 		r.applied = nil
-		r.apply(SealBatch(nil, Header{Node: testNode, Incarnation: incarnation, Number: number, Now: r.now, Count: 1},
+		r.apply(SealBatch(nil, BatchHeader{Node: testNode, Incarnation: incarnation, Number: number, Now: r.now, Count: 1},
 			AppendCommand(nil, 0, words("COUNT n"))))
 		return fmt.Sprint(r.revision(), r.applied)
 	}
@@ -254,7 +257,7 @@ func TestReceipts(t *testing.T) {
 	r.expect(send(1, 4), "3 []")
 	r.expect(send(2, 1), "4 [{2 1}]")
 	r.expect(fmt.Sprint(r.m.Receipt(testNode)), "{2 1}")
-	if s := r.m.Stats(); s.Duplicates != 3 || s.Refused != 3 || s.Batches != 4 {
+	if s := r.m.Stats(); s.DuplicateBatches != 3 || s.RefusedBatches != 3 || s.ExecutedBatches != 4 {
 		t.Errorf("stats %+v", s)
 	}
 	if err := r.m.Close(); err != nil {
@@ -300,7 +303,7 @@ func TestLogTime(t *testing.T) {
 }
 
 func TestDamagedEntryIsNamed(t *testing.T) {
-	good := SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendCommand(nil, 0, words("COUNT n")))
+	good := SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendCommand(nil, 0, words("COUNT n")))
 	with := func(at int, b byte) []byte {
 		e := append([]byte(nil), good...)
 		e[at] = b
@@ -313,18 +316,19 @@ func TestDamagedEntryIsNamed(t *testing.T) {
 		"kind":       with(2, 3),
 		"short":      good[:len(good)-1],
 		"long":       append(append([]byte(nil), good...), 0),
-		"huge count": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1 << 40}, nil),
-		"unknown": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1},
+		"huge count": SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1 << 40}, nil),
+		"unknown": SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1},
 			AppendCommand(nil, 0, words("NOSUCH n"))),
-		"kind of op": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestMulti, 0, 1, 9}),
-		"kind of guard": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{
+		"kind of op": SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestMulti, 0, 1, 9}),
+		"kind of guard": SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{
 			requestMulti, 1, 9, 0, 0, 0, 0, 0, 0,
 		}),
-		"no argument": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestCommand, 0, 0}),
-		"tick in a MULTI": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendMulti(nil, nil, []Op{
-			{Args: words(" TICK")},
-		})),
-		"many arguments": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{
+		"no argument": SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestCommand, 0, 0}),
+		"tick in a MULTI": SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1},
+			AppendMulti(nil, nil, []MultiCommand{
+				{Args: words(" TICK")},
+			})),
+		"many arguments": SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{
 			requestCommand, 0, 0xff, 0xff, 0xff, 0xff, 0x0f,
 		}),
 		"incarnate": {entryFormat, byte(semanticsMin), entryIncarnate, 1, 2, 3},
@@ -448,8 +452,8 @@ func TestRecoverIsAwaited(t *testing.T) {
 	snap := r.snapshot()
 	var once sync.Once
 	open := make(chan bool, 1)
-	r.o.Store.Run = func(n int, job func(i int)) {
-		if r.m.opened.Load() == nil && r.m.index > 0 { // within Recover
+	r.o.StoreOptions.RunParallel = func(n int, job func(i int)) {
+		if r.m.currentStore.Load() == nil && r.m.lastExecutedIndex > 0 { // within Recover
 			once.Do(func() {
 				go func() {
 					defer r.m.RUnlock()

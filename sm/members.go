@@ -29,10 +29,10 @@ const (
 
 // Member has the addresses of a node of the group.
 type Member struct {
-	Node   uint64
-	Raft   string // host:port for other members
-	Client string // host:port for clients
-	Name   string // display name; may be empty
+	NodeID        uint64
+	RaftAddress   string // host:port for other members
+	ClientAddress string // host:port for clients
+	Name          string // display name; may be empty
 }
 
 // Members returns the members in the log, in the order of their ids. Any goroutine may call it, and
@@ -47,13 +47,13 @@ func (m *Machine) Members() []Member {
 // setMembers replaces the Machine's members, and calls Options.OnMembers.
 func (m *Machine) setMembers(list []Member) {
 	m.members.Store(&list)
-	if m.o.OnMembers != nil {
-		m.o.OnMembers(list)
+	if m.o.OnMembersChanged != nil {
+		m.o.OnMembersChanged(list)
 	}
 }
 
 // member executes MemberCommand.
-func (x *execution) member() resp.Value {
+func (x *batchExecutor) member() resp.Value {
 	args := x.args[1:]
 	if len(args) != 1 && len(args) != 4 {
 		return command.WrongArity(MemberCommand)
@@ -62,8 +62,8 @@ func (x *execution) member() resp.Value {
 	if err != nil || node == 0 {
 		return resp.Error("ERR invalid node id")
 	}
-	list := slices.Clone(x.m.Members())
-	at, known := slices.BinarySearchFunc(list, node, func(m Member, node uint64) int { return cmp.Compare(m.Node, node) })
+	list := slices.Clone(x.machine.Members())
+	at, known := slices.BinarySearchFunc(list, node, func(m Member, node uint64) int { return cmp.Compare(m.NodeID, node) })
 	switch {
 	case len(args) == 1 && known:
 		list = slices.Delete(list, at, at+1)
@@ -77,8 +77,8 @@ func (x *execution) member() resp.Value {
 	default:
 		list = slices.Insert(list, at, Member{node, string(args[1]), string(args[2]), string(args[3])})
 	}
-	x.m.batch.SetMeta(membersName, appendMembers(nil, list))
-	x.m.setMembers(list)
+	x.machine.batch.SetMeta(membersName, appendMembers(nil, list))
+	x.machine.setMembers(list)
 	return resp.OK()
 }
 
@@ -86,8 +86,8 @@ func appendMembers(dst []byte, list []Member) []byte {
 	dst = append(dst, membersFormat)
 	dst = binary.AppendUvarint(dst, uint64(len(list)))
 	for _, m := range list {
-		dst = binary.AppendUvarint(dst, m.Node)
-		for _, s := range []string{m.Raft, m.Client, m.Name} {
+		dst = binary.AppendUvarint(dst, m.NodeID)
+		for _, s := range []string{m.RaftAddress, m.ClientAddress, m.Name} {
 			dst = binary.AppendUvarint(dst, uint64(len(s)))
 			dst = append(dst, s...)
 		}
@@ -106,13 +106,13 @@ func decodeMembers(row []byte) ([]Member, error) {
 	}
 	var list []Member
 	for n := d.count(memberSizeMin); n > 0; n-- {
-		m := Member{Node: d.uvarint()}
-		for _, s := range []*string{&m.Raft, &m.Client, &m.Name} {
+		m := Member{NodeID: d.uvarint()}
+		for _, s := range []*string{&m.RaftAddress, &m.ClientAddress, &m.Name} {
 			*s = string(d.bytes())
 		}
 		list = append(list, m)
 	}
-	if d.bad || d.remaining() > 0 {
+	if d.malformed || d.remaining() > 0 {
 		return nil, fmt.Errorf("sm: damaged row of members: % x", row)
 	}
 	return list, nil
@@ -123,7 +123,7 @@ func decodeMembers(row []byte) ([]Member, error) {
 func (m *Machine) Seed() (seed uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h == nil {
 		return 0, false
 	}

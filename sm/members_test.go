@@ -13,7 +13,7 @@ import (
 func TestMembersTravel(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	notified := 0
-	r.m.o.OnMembers = func([]Member) { notified++ }
+	r.m.o.OnMembersChanged = func([]Member) { notified++ }
 	r.expect(r.do(" MEMBER 9 10.0.0.1:17001 10.0.0.1:7001 "), "-ERR wrong number of arguments for ' member' command|")
 	r.expect(r.do(" MEMBER 9 10.0.0.1:17001 10.0.0.1:7001 a"), "+OK|")
 	r.expect(r.do(" MEMBER 7 10.0.0.2:17001 10.0.0.2:7001 b"), "+OK|")

@@ -22,7 +22,7 @@ type publisherRig struct {
 func newPublisherRig(t *testing.T, listening bool) *publisherRig {
 	s := &publisherRig{rig: newRig(t, vfs.NewMem()), listening: listening}
 	s.m.Close()
-	s.o.Table = command.NewTable(testCommands(), command.Publishing(), []command.Spec{
+	s.o.CommandTable = command.NewTable(testCommands(), command.Publishing(), []command.Spec{
 		{Name: "SPEAKFAIL", Arity: command.Exactly(1), Write: func(c *command.WriteCall) (resp.Value, error) {
 			c.Tx.Publish([]byte("never"), nil, false)
 			return resp.None, command.Error("ERR as asked")
@@ -34,13 +34,13 @@ func newPublisherRig(t *testing.T, listening bool) *publisherRig {
 	})
 	s.o.HasSubscribers = func() bool { return s.listening }
 	s.o.CountSubscribers = func(channel []byte, sharded bool) int64 { return int64(len(channel)) }
-	s.o.OnMessages = func(list []keyspace.Message, _ int) {
+	s.o.OnPubSubMessages = func(list []keyspace.PubSubMessage, _ int) {
 		for _, m := range list {
 			s.received = append(s.received, string(m.Channel)+"="+string(m.Payload))
 		}
 	}
-	applied := s.o.OnApplied
-	s.o.OnApplied = func(node, incarnation, number uint64) {
+	applied := s.o.OnBatchApplied
+	s.o.OnBatchApplied = func(node, incarnation, number uint64) {
 		s.received = append(s.received, "applied")
 		applied(node, incarnation, number)
 	}
@@ -55,7 +55,7 @@ func (s *publisherRig) script() (out string) {
 	out = strings.Join(s.run(b), " ")
 	s.received = append(s.received, "next")
 	out += " " + s.multi(nil, "PUBLISH three 3", "SPEAKFAIL", "COUNT a", "PUBLISH four 4")
-	return out + " " + s.multi([]Guard{{Key: []byte("a"), Exact: true}}, "PUBLISH never x")
+	return out + " " + s.multi([]WatchGuard{{Key: []byte("a"), RequiresExactRev: true}}, "PUBLISH never x")
 }
 
 // TestMessages checks that messages arrive in order, before their batch is reported, and without

@@ -20,7 +20,7 @@ func newRigWithReader(t *testing.T) (r *rig, seen *[]int64) {
 	var readCount atomic.Int64
 	seen = new([]int64)
 	r = newRig(t, vfs.NewMem())
-	r.o.Table = command.NewTable(append(testCommands(), command.Spec{Name: "TURNS", Arity: command.Exactly(1), Read: func(
+	r.o.CommandTable = command.NewTable(append(testCommands(), command.Spec{Name: "TURNS", Arity: command.Exactly(1), Read: func(
 		*command.ReadCall,
 	) (resp.Value, error) {
 		*seen = append(*seen, readCount.Load())
@@ -53,19 +53,19 @@ func TestLongTransaction(t *testing.T) {
 
 	during := func(first string) int64 {
 		*seen = nil
-		ops := []Op{{Args: words(first)}, {Args: words("TURNS")}}
+		ops := []MultiCommand{{Args: words(first)}, {Args: words("TURNS")}}
 		for range reads {
-			ops = append(ops, Op{Args: words("SHOW big")})
+			ops = append(ops, MultiCommand{Args: words("SHOW big")})
 		}
 		var b batch
-		b.add(AppendMulti(nil, nil, append(ops, Op{Args: words("TURNS")})), LocalOp{})
+		b.add(AppendMulti(nil, nil, append(ops, MultiCommand{Args: words("TURNS")})), LocalOp{})
 		r.run(&b)
-		got := string(bytes.Join(b.local.Ops[0].LongReply.Pieces, nil)) + string(b.local.Out)
+		got := string(bytes.Join(b.local.Ops[0].LongReply.Pieces, nil)) + string(b.local.EncodedReplies)
 		if want := "*23\r\n+OK\r\n+OK\r\n" + strings.Repeat("$1048576\r\n"+big+"\r\n", reads) + "+OK\r\n"; got != want {
 			t.Fatalf("%s: a reply of %d bytes, %.40q, want %d", first, len(got), got, len(want))
 		}
-		if len(b.local.Out) > pieceBytes {
-			t.Errorf("%s: %d bytes are in one piece", first, len(b.local.Out))
+		if len(b.local.EncodedReplies) > pieceBytes {
+			t.Errorf("%s: %d bytes are in one piece", first, len(b.local.EncodedReplies))
 		}
 		return (*seen)[len(*seen)-1] - (*seen)[0]
 	}

@@ -20,10 +20,10 @@ func keep() []command.Spec {
 		if c.Is(2, "3") {
 			proto = resp.RESP3
 		}
-		nested := command.Nested{Table: c.Scripting.Table, Tx: c.Tx}
+		nested := command.ScriptCalls{Table: c.Scripting.CommandTable, Tx: c.Tx}
 		reply := nested.Call(c.From(3), proto).Append(nil, proto)
 		reply = fmt.Appendf(reply, "%d steps", nested.Work())
-		c.Tx.Put(c.At(1), mvcc.Attr{Type: mvcc.String}, reply)
+		c.Tx.Put(c.At(1), mvcc.KeyAttrs{Type: mvcc.String}, reply)
 		return resp.OK(), nil
 	}}}
 }
@@ -37,8 +37,8 @@ func scriptableCommands() (specs []*command.Spec, names [][]string) {
 	}
 	for _, s := range command.NewTable(command.Families()...).List() {
 		add(s, s.Name)
-		for i := range s.Sub {
-			add(&s.Sub[i], s.Name, s.Sub[i].Name)
+		for i := range s.Subcommands {
+			add(&s.Subcommands[i], s.Name, s.Subcommands[i].Name)
 		}
 	}
 	return specs, names
@@ -72,7 +72,7 @@ func TestLawReplies(t *testing.T) {
 		entries := batches(log, one)
 		for i, e := range entries {
 			if i > 0 {
-				plain.locals[uint64(i)] = &Local{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP2}}}
+				plain.locals[uint64(i)] = &LocalBatch{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP2}}}
 			}
 			plain.apply([]entry{e})
 		}
@@ -85,7 +85,7 @@ func TestLawReplies(t *testing.T) {
 			n := 1 + rng.IntN(min(len(entries)-at, 10))
 			crashed.apply(entries[at : at+n])
 			at += n
-			if fromSnapshot.m.index == 0 && at > handed {
+			if fromSnapshot.m.lastExecutedIndex == 0 && at > handed {
 				crashed.handTo(fromSnapshot)
 				fromSnapshot.apply(entries[at:])
 			}

@@ -15,10 +15,10 @@ func TestNestedWork(t *testing.T) {
 	const some, many, bytes = 100, 10_000, 1 << 20
 	r := scripted(t)
 	steps := 0
-	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{{Name: "COUNTED", Arity: command.AtLeast(2), Write: func(
+	r.o.CommandTable = command.NewTable(append(command.Families(), []command.Spec{{Name: "COUNTED", Arity: command.AtLeast(2), Write: func(
 		c *command.WriteCall,
 	) (resp.Value, error) {
-		n := command.Nested{Table: c.Scripting.Table, Tx: c.Tx}
+		n := command.ScriptCalls{Table: c.Scripting.CommandTable, Tx: c.Tx}
 		reply := n.Call(c.From(1), resp.RESP2)
 		steps = n.Work()
 		return reply, nil

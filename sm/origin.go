@@ -37,16 +37,16 @@ func AppendClient(dst []byte, name string) []byte {
 
 // SwitchClient appends a client's name to the body of l's batch, unless it is already the last name
 // there.
-func (l *Local) SwitchClient(body []byte, client string) []byte {
-	if l.client == client {
+func (l *LocalBatch) SwitchClient(body []byte, client string) []byte {
+	if l.currentClientName == client {
 		return body
 	}
-	l.client = client
+	l.currentClientName = client
 	return AppendClient(body, client)
 }
 
 // SetClient records that the body of l's batch already has a client's name.
-func (l *Local) SetClient(client string) { l.client = client }
+func (l *LocalBatch) SetClient(client string) { l.currentClientName = client }
 
 // kind reads the kind of the next request, and the client name that precedes it; nil if there is
 // none.
@@ -60,19 +60,19 @@ func (d *decoder) kind() (kind byte, client []byte) {
 // nameOf returns the display name of a node: its name, or else its client address.
 func (m *Machine) nameOf(node uint64) string {
 	list := m.Members()
-	at, known := slices.BinarySearchFunc(list, node, func(m Member, node uint64) int { return cmp.Compare(m.Node, node) })
+	at, known := slices.BinarySearchFunc(list, node, func(m Member, node uint64) int { return cmp.Compare(m.NodeID, node) })
 	if !known {
 		return ""
 	}
-	return cmp.Or(list[at].Name, list[at].Client)
+	return cmp.Or(list[at].Name, list[at].ClientAddress)
 }
 
 // origin returns the name to which the changes of the current request are attributed.
-func (x *execution) origin() []byte {
+func (x *batchExecutor) origin() []byte {
 	switch {
-	case x.kind == requestFromSource:
-		x.originBuf = append(append(x.originBuf[:0], originReplication...), x.m.source.Address...)
-	case x.kind == requestCommand && x.args[0][0] == ' ':
+	case x.requestKind == requestFromSource:
+		x.originBuf = append(append(x.originBuf[:0], originReplication...), x.machine.replicationSource.Address...)
+	case x.requestKind == requestCommand && x.args[0][0] == ' ':
 		switch string(x.args[0]) {
 		case command.ExpireKeys, command.ExpireFields, command.RevokeDue:
 			x.originBuf = append(x.originBuf[:0], originExpiry...)
@@ -81,12 +81,12 @@ func (x *execution) origin() []byte {
 		case SlotsCommand, SweepCommand:
 			x.originBuf = append(x.originBuf[:0], keyspace.OriginMove...)
 		case FollowCommand:
-			x.originBuf = append(append(x.originBuf[:0], originReplication...), x.m.source.Address...)
+			x.originBuf = append(append(x.originBuf[:0], originReplication...), x.machine.replicationSource.Address...)
 		default: // a script of a client
-			return x.client
+			return x.clientName
 		}
 	default:
-		return x.client
+		return x.clientName
 	}
 	return x.originBuf
 }

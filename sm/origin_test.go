@@ -35,15 +35,16 @@ func TestOrigins(t *testing.T) {
 	r.now = 6000
 	b := (&batch{}).by("bot", "PUT a 4")
 	b.body = b.local.SwitchClient(b.body, "web")
-	b.add(AppendMulti(b.body, nil, []Op{{Args: words("PUT a 5")}, {Args: words("PUT b 5")}}), LocalOp{})
+	b.add(AppendMulti(b.body, nil, []MultiCommand{{Args: words("PUT a 5")}, {Args: words("PUT b 5")}}), LocalOp{})
 	r.run(b)
 
 	check := func(when string) {
 		t.Helper()
 		for i, want := range []keyspace.Origin{{}, {},
-			{Client: "web", Node: "ams-1", Second: 5}, {Client: "web", Node: "ams-1", Second: 5},
-			{Client: "bot", Node: "ams-1", Second: 5}, {Client: "web", Node: "ams-1", Second: 5},
-			{Node: "ams-1", Second: 5}, {Client: "bot", Node: "ams-1", Second: 6}, {Client: "web", Node: "ams-1", Second: 6}, {},
+			{ClientName: "web", NodeName: "ams-1", UnixSecond: 5}, {ClientName: "web", NodeName: "ams-1", UnixSecond: 5},
+			{ClientName: "bot", NodeName: "ams-1", UnixSecond: 5}, {ClientName: "web", NodeName: "ams-1", UnixSecond: 5},
+			{NodeName: "ams-1", UnixSecond: 5}, {ClientName: "bot", NodeName: "ams-1", UnixSecond: 6},
+			{ClientName: "web", NodeName: "ams-1", UnixSecond: 6}, {},
 		} {
 			if got := r.origin(uint64(i)); got != want {
 				t.Errorf("%s, revision %d is by %+v, want %+v", when, i, got, want)
@@ -84,7 +85,7 @@ func BenchmarkOrigins(b *testing.B) {
 			var body []byte
 			for n := 0; b.Loop(); n++ {
 				body = body[:0]
-				var l Local
+				var l LocalBatch
 				for i := range 50 {
 					if clients > 0 {
 						body = l.SwitchClient(body, workers[i%clients])

@@ -15,12 +15,12 @@ const (
 	coldStep       = 1 << 12
 )
 
-// PartHash returns the hash of one part of the keys as of a revision: see mvcc.PartHasher. It is
-// the same on every node, whatever was compacted. It locks the store for a few hundred keys or
+// PartHash returns the hash of one part of the keys as of a revision: see mvcc.PartitionHasher. It
+// is the same on every node, whatever was compacted. It locks the store for a few hundred keys or
 // elements at a time. It returns mvcc.ErrCompacted if compaction passes the revision meanwhile, and
 // mvcc.ErrStopped once stop is closed.
-func (m *Machine) PartHash(rev uint64, part mvcc.Part, stop <-chan struct{}) (uint64, error) {
-	w := partWalk{m: m, rev: rev, part: part}
+func (m *Machine) PartHash(rev uint64, part mvcc.KeyPartition, stop <-chan struct{}) (uint64, error) {
+	w := partitionHashWalk{machine: m, rev: rev, partition: part}
 	for {
 		switch done, err := w.step(); {
 		case err != nil:
@@ -36,44 +36,44 @@ func (m *Machine) PartHash(rev uint64, part mvcc.Part, stop <-chan struct{}) (ui
 	}
 }
 
-// partWalk is a PartHash in progress.
-type partWalk struct {
-	m       *Machine
-	rev     uint64
-	part    mvcc.Part
-	opened  *openStore
-	hasher  *mvcc.PartHasher
-	scanned bool // all keys were visited
-	loading bool // cold values are being read
+// partitionHashWalk is a PartHash in progress.
+type partitionHashWalk struct {
+	machine           *Machine
+	rev               uint64
+	partition         mvcc.KeyPartition
+	storeAtStart      *openStore
+	hasher            *mvcc.PartitionHasher
+	allKeysVisited    bool // all keys were visited
+	loadingColdValues bool // cold values are being read
 }
 
 // step keeps the store open, and locks it only while it reads memory.
-func (w *partWalk) step() (done bool, err error) {
-	w.m.mu.RLock()
-	defer w.m.mu.RUnlock()
-	h := w.m.opened.Load()
-	if h == nil || w.opened != nil && h != w.opened {
+func (w *partitionHashWalk) step() (done bool, err error) {
+	w.machine.mu.RLock()
+	defer w.machine.mu.RUnlock()
+	h := w.machine.currentStore.Load()
+	if h == nil || w.storeAtStart != nil && h != w.storeAtStart {
 		return false, errClosed
 	}
-	w.opened = h
-	if w.loading {
+	w.storeAtStart = h
+	if w.loadingColdValues {
 		err = w.hasher.Load(coldStep)
 	} else {
-		w.scanned, err = w.scanStep(h.store)
+		w.allKeysVisited, err = w.scanStep(h.store)
 	}
 	if err != nil {
 		return false, err
 	}
 	waiting := w.hasher.PendingLoads()
-	w.loading = waiting >= coldPendingMax || waiting > 0 && (w.loading || w.scanned)
-	return w.scanned && waiting == 0, nil
+	w.loadingColdValues = waiting >= coldPendingMax || waiting > 0 && (w.loadingColdValues || w.allKeysVisited)
+	return w.allKeysVisited && waiting == 0, nil
 }
 
-func (w *partWalk) scanStep(store *mvcc.Store) (done bool, err error) {
+func (w *partitionHashWalk) scanStep(store *mvcc.Store) (done bool, err error) {
 	store.RLock()
 	defer store.RUnlock()
 	if w.hasher == nil {
-		if w.hasher, err = store.PartHasher(w.rev, w.part); err != nil {
+		if w.hasher, err = store.PartHasher(w.rev, w.partition); err != nil {
 			return false, err
 		}
 	}

@@ -45,7 +45,7 @@ func TestLawParts(t *testing.T) {
 func parts(t *testing.T, r *replicaRig, rev uint64, bits uint8) (list []uint64) {
 	t.Helper()
 	for number := range uint64(1) << bits {
-		sum, err := r.m.PartHash(rev, mvcc.Part{Number: number, Bits: bits}, nil)
+		sum, err := r.m.PartHash(rev, mvcc.KeyPartition{Index: number, CountLog2: bits}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,13 +58,13 @@ func TestPartHashGivesUp(t *testing.T) {
 	r := newReplica(t)
 	stopped := make(chan struct{})
 	close(stopped)
-	if _, err := r.m.PartHash(1, mvcc.Part{}, nil); !errors.Is(err, mvcc.ErrFuture) {
+	if _, err := r.m.PartHash(1, mvcc.KeyPartition{}, nil); !errors.Is(err, mvcc.ErrFuture) {
 		t.Errorf("of a revision to come: %v, want %v", err, mvcc.ErrFuture)
 	}
 	if err := r.m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.m.PartHash(0, mvcc.Part{}, stopped); !errors.Is(err, errClosed) {
+	if _, err := r.m.PartHash(0, mvcc.KeyPartition{}, stopped); !errors.Is(err, errClosed) {
 		t.Errorf("of a machine that is closed: %v, want %v", err, errClosed)
 	}
 }
@@ -125,8 +125,8 @@ func TestContentReadsWithoutTheLock(t *testing.T) {
 			looks.Store(false)
 		}
 	}}
-	r.m = New(Options{Table: command.NewTable(command.Families()...), Store: mvcc.Options{
-		FS: disk, HeapMemory: true, CacheBytes: 1, MaxMemory: 1,
+	r.m = New(Options{CommandTable: command.NewTable(command.Families()...), StoreOptions: mvcc.Options{
+		FS: disk, UseGoHeap: true, BlockCacheBytes: 1, StartupLoadBytesMax: 1,
 	}})
 	if _, err := r.m.Open("data"); err != nil {
 		t.Fatal(err)

@@ -2,7 +2,7 @@ package sm
 
 import "github.com/redoubt-db/redoubt/mvcc"
 
-// prefetcher holds the buffers of execution.prefetch.
+// prefetcher holds the buffers of batchExecutor.prefetch.
 type prefetcher struct {
 	mvcc.Prefetcher
 	keys [mvcc.PrefetchMax][]byte
@@ -32,15 +32,15 @@ func (d *decoder) skipToCommand() bool {
 // prefetch loads the first keys of the next requests into the CPU cache, as many as mvcc takes at
 // once. It stops at a MULTI block and at a different database. It ignores damaged bytes, since
 // request will detect them.
-func (x *execution) prefetch(left int) {
-	p, d := &x.prefetcher, x.d
+func (x *batchExecutor) prefetch(left int) {
+	p, d := &x.prefetcher, x.decoder
 	n, database := 0, uint32(0)
 	for range min(left, len(p.keys)) {
-		if d.bad || !d.skipToCommand() {
+		if d.malformed || !d.skipToCommand() {
 			break
 		}
 		db, key := d.firstKey()
-		if d.bad || key == nil || n > 0 && db != database {
+		if d.malformed || key == nil || n > 0 && db != database {
 			break
 		}
 		if n == 0 || string(key) != string(p.keys[n-1]) {

@@ -15,19 +15,19 @@ import (
 // and their receipts are removed. Keys, revisions, leases, directives and log time stay.
 
 // Info describes the pinned state.
-func (s *SnapshotSource) Info() (mvcc.SnapshotInfo, error) { return s.sn.Info() }
+func (s *SnapshotSource) Info() (mvcc.SnapshotInfo, error) { return s.snapshot.Info() }
 
 // WriteAt is WriteTo as of an earlier revision: see mvcc.Snapshot.WriteAt.
 func (s *SnapshotSource) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) error {
 	if facts, err := s.Info(); err != nil || s.isShard && main < facts.Revision {
 		return cmp.Or(err, errors.New("a shard is backed up at its newest revision only, since it may have had other slots before"))
 	}
-	return s.sn.WriteAt(main, w, stop)
+	return s.snapshot.WriteAt(main, w, stop)
 }
 
 // ContentHash is PartHash of all keys. It takes as long as reading all of them.
 func (m *Machine) ContentHash(rev uint64, stop <-chan struct{}) (uint64, error) {
-	return m.PartHash(rev, mvcc.Part{}, stop)
+	return m.PartHash(rev, mvcc.KeyPartition{}, stop)
 }
 
 // Restore creates a state from what SnapshotSource.WriteTo or WriteAt wrote, as the base of a new
@@ -40,7 +40,7 @@ func Restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan s
 
 // restore is Restore with a function that may change the store before it is reset for the new log.
 func restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan struct{}, update func(mvcc.Options) error) error {
-	m := New(Options{Store: o})
+	m := New(Options{StoreOptions: o})
 	m.dir = dir
 	if err := m.makeDir(dir); err != nil {
 		return fmt.Errorf("make the data directory: %w", err)
@@ -67,7 +67,7 @@ func restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan s
 // Rebase makes the state in dir the base of a new log. No Machine may have it open. Of o, Rebase
 // uses only the file system and mvcc.Options.OnError. For bump see mvcc.ResetForNewLog.
 func Rebase(dir string, o mvcc.Options, bump uint64) error {
-	m := New(Options{Store: o})
+	m := New(Options{StoreOptions: o})
 	m.dir = dir
 	number, err := m.readCurrent()
 	if err != nil {
@@ -81,7 +81,7 @@ func Rebase(dir string, o mvcc.Options, bump uint64) error {
 
 // storeOptions returns the options of a store that is built at a path.
 func (m *Machine) storeOptions(path string) mvcc.Options {
-	return mvcc.Options{Dir: path, FS: m.fs(), OnError: m.o.Store.OnError}
+	return mvcc.Options{Dir: path, FS: m.fs(), OnError: m.o.StoreOptions.OnError}
 }
 
 // clearGroupState removes everything about the old group from the Machine's meta rows.
@@ -90,7 +90,7 @@ func clearGroupState(meta map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	meta[stateName] = (&machineState{logTime: s.logTime}).append(nil)
+	meta[stateName] = (&machineState{logTimeMillis: s.logTimeMillis}).append(nil)
 	delete(meta, membersName)
 	delete(meta, alarmsName)
 	return errors.Join(clearSource(meta), suspendSlots(meta))

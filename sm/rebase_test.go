@@ -38,9 +38,9 @@ func TestLawRestore(t *testing.T) {
 			t.Errorf("content at %d, which was passed over by %d: %v", rev, bump, err)
 		}
 		if s := to.m.Space().Store; s.Revision() != rev+bump || s.Applied() != 0 || len(to.m.Members()) != 0 ||
-			len(to.m.state.receipts) != 0 {
+			len(to.m.state.lastBatchByNode) != 0 {
 			t.Errorf("restored: revision %d, applied %d, members %v, receipts %v",
-				s.Revision(), s.Applied(), to.m.Members(), to.m.state.receipts)
+				s.Revision(), s.Applied(), to.m.Members(), to.m.state.lastBatchByNode)
 		}
 		more := batches(anyLog(rng, randomLog(rng, 50), 100), one)
 		again := restored(t, from, rev, bump)
@@ -66,7 +66,7 @@ func (r *replicaRig) continueLog(log []request) {
 	index := r.m.Space().Store.Applied()
 	r.apply([]entry{{index + 1, AppendIncarnate(nil, testNode, 2)}})
 	for i, q := range log {
-		h := Header{Node: testNode, Incarnation: 2, Number: uint64(i + 1), Now: q.now, Count: 1}
+		h := BatchHeader{Node: testNode, Incarnation: 2, Number: uint64(i + 1), Now: q.now, Count: 1}
 		r.apply([]entry{{index + 2 + uint64(i), SealBatch(nil, h, q.append(nil))}})
 	}
 }
@@ -90,7 +90,7 @@ func restored(t *testing.T, from *replicaRig, rev, bump uint64) *replicaRig {
 	if err := errors.Join(src.WriteAt(rev, &stream, nil), src.Close()); err != nil {
 		t.Fatal(err)
 	}
-	to := &replicaRig{t: t, fs: vfs.NewCrashableMem(), locals: map[uint64]*Local{}}
+	to := &replicaRig{t: t, fs: vfs.NewCrashableMem(), locals: map[uint64]*LocalBatch{}}
 	if err := Restore("data", mvcc.Options{FS: to.fs}, strings.NewReader(stream.String()), bump, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestWriteAtLimits(t *testing.T) {
 			t.Errorf("at %d: %v, want %v", rev, err, want)
 		}
 	}
-	if facts, err := src.Info(); err != nil || facts.Revision != 2 || facts.Compacted != 2 {
+	if facts, err := src.Info(); err != nil || facts.Revision != 2 || facts.CompactedRev != 2 {
 		t.Errorf("facts %+v, %v", facts, err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 func TestScriptsSeeRedis74FromItsVersion(t *testing.T) {
 	const refused = "-ERR This Redis command is not allowed from script|"
 	r := newRig(t, vfs.NewMem())
-	r.o.Table = command.NewTable(command.Families()...)
+	r.o.CommandTable = command.NewTable(command.Families()...)
 	r.reopen()
 	r.do(fmt.Sprint(" SEMANTICS ", keyspace.SemanticsOfRelease4-1))
 	r.do("SADD set a b c d e f g h")

@@ -9,7 +9,7 @@ import (
 
 // ReleasableBytes returns roughly how many bytes ReleaseMemory would return to the system.
 func (m *Machine) ReleasableBytes() int64 {
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h == nil {
 		return 0
 	}
@@ -71,9 +71,9 @@ func (m *Machine) withLockedStore(work func(*mvcc.Store)) {
 // replaces it.
 func (m *Machine) withStore(work func(*mvcc.Store) error) error {
 	m.mu.RLock()
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h != nil {
-		h.refs.Add(1)
+		h.refCount.Add(1)
 	}
 	m.mu.RUnlock()
 	if h == nil {

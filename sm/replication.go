@@ -41,12 +41,12 @@ const (
 
 // ReplicationSource is the server from which a group replicates, and the progress of that.
 type ReplicationSource struct {
-	Phase         ReplicationPhase
-	Address       string // host:port
-	Run           uint64 // increases whenever a leader takes over
-	ReplicationID string // ReplicationStreaming: the source's name for the history that its stream belongs to
-	Offset        uint64 // ReplicationStreaming: the offset in that stream; ReplicationCopying: requests applied
-	DB            uint32 // ReplicationStreaming: the database that the stream has selected
+	Phase             ReplicationPhase
+	Address           string // host:port
+	LeaderRunNumber   uint64 // increases whenever a leader takes over
+	ReplicationID     string // ReplicationStreaming: the source's name for the history that its stream belongs to
+	ReplicationOffset uint64 // ReplicationStreaming: the offset in that stream; ReplicationCopying: requests applied
+	SelectedDB        uint32 // ReplicationStreaming: the database that the stream has selected
 }
 
 // Active reports whether the group is a replica, and therefore refuses writes of its own clients.
@@ -70,11 +70,11 @@ func (m *Machine) IsReplica() bool {
 
 // SourceRequests returns how many requests from a source this process has applied. Any goroutine
 // may call it.
-func (m *Machine) SourceRequests() uint64 { return m.sourceRequests.Load() }
+func (m *Machine) SourceRequests() uint64 { return m.sourceRequestCount.Load() }
 
 // AppendFromSource appends a request from the source: ops take the state from one offset of run to
 // the next. db is the selected database after them.
-func AppendFromSource(dst []byte, run, from, to uint64, db uint32, ops []Op) []byte {
+func AppendFromSource(dst []byte, run, from, to uint64, db uint32, ops []MultiCommand) []byte {
 	dst = append(dst, requestFromSource)
 	for _, n := range []uint64{run, from, to, uint64(db), uint64(len(ops))} {
 		dst = binary.AppendUvarint(dst, n)
@@ -93,28 +93,28 @@ var (
 )
 
 // applyFromSource runs a request from the source: all of its commands or, if one fails, none.
-func (x *execution) applyFromSource(tx *keyspace.Tx, op *LocalOp) error {
-	run, from, to, db, ops := x.d.sourceRequestHead()
-	if x.d.bad {
+func (x *batchExecutor) applyFromSource(tx *keyspace.Tx, op *LocalOp) error {
+	run, from, to, db, ops := x.decoder.sourceRequestHead()
+	if x.decoder.malformed {
 		return errDamaged
 	}
-	f := &x.m.source
+	f := &x.machine.replicationSource
 	reply := resp.OK()
-	if run != f.Run || from != f.Offset || f.Phase != ReplicationCopying && f.Phase != ReplicationStreaming {
+	if run != f.LeaderRunNumber || from != f.ReplicationOffset || f.Phase != ReplicationCopying && f.Phase != ReplicationStreaming {
 		reply = OvertakenReply
 	}
-	var mark keyspace.Mark
+	var mark keyspace.Savepoint
 	tx.MarkFromSource()
 	tx.MarkIn(&mark)
-	x.fromSource = true
-	defer func() { x.fromSource = false }()
+	x.fromReplicationSource = true
+	defer func() { x.fromReplicationSource = false }()
 	for range ops {
-		if kind := x.d.byte(); kind != opCommand && !x.d.bad {
+		if kind := x.decoder.byte(); kind != opCommand && !x.decoder.malformed {
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
 		var in uint32
-		in, x.args = x.d.command(x.args[:0])
-		if x.d.bad {
+		in, x.args = x.decoder.command(x.args[:0])
+		if x.decoder.malformed {
 			return errDamaged
 		}
 		if reply.IsError() {
@@ -131,18 +131,18 @@ func (x *execution) applyFromSource(tx *keyspace.Tx, op *LocalOp) error {
 		}
 	}
 	if !reply.IsError() {
-		f.Offset, f.DB = to, db
-		x.m.sourceChanged = true
-		x.m.sourceRequests.Add(1)
+		f.ReplicationOffset, f.SelectedDB = to, db
+		x.machine.sourceChanged = true
+		x.machine.sourceRequestCount.Add(1)
 	}
 	if op != nil {
-		x.local.Out = reply.Append(x.local.Out, op.Proto)
+		x.local.EncodedReplies = reply.Append(x.local.EncodedReplies, op.Proto)
 	}
 	return nil
 }
 
 // sourceErrorReply returns the reply to a request whose current command has failed with v.
-func (x *execution) sourceErrorReply(v resp.Value) resp.Value {
+func (x *batchExecutor) sourceErrorReply(v resp.Value) resp.Value {
 	if string(x.args[0]) == TakeCommand {
 		return v
 	}
@@ -155,11 +155,11 @@ func (d *decoder) sourceRequestHead() (run, from, to uint64, db uint32, ops int)
 
 // replicaRefusal returns the reply to a command that may not run while the group is a replica, or
 // resp.None.
-func (x *execution) replicaRefusal(spec *command.Spec) resp.Value {
+func (x *batchExecutor) replicaRefusal(spec *command.Spec) resp.Value {
 	// it does not change the current data
 	keepsData := spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal || spec.Flags&command.AllowOnReplica != 0
-	switch f := &x.m.source; {
-	case !f.Active() || x.fromSource || keepsData:
+	switch f := &x.machine.replicationSource; {
+	case !f.Active() || x.fromReplicationSource || keepsData:
 		return resp.None
 	case f.Phase == ReplicationCopying && spec.Flags&command.Loading == 0:
 		return copyingReply
@@ -186,24 +186,24 @@ var hasDataReply = resp.Error("ERR this group has data of its own, which those o
 	"FLUSHALL and FUNCTION FLUSH first, or start a new group")
 
 // changeSource executes FollowCommand.
-func (x *execution) changeSource(tx *keyspace.Tx) resp.Value {
-	c, f := &x.write, &x.m.source
+func (x *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
+	c, f := &x.writeCall, &x.machine.replicationSource
 	c.Reset(x.args, tx, resp.RESP2)
 	args := c.Len() - 2
 	if args < 0 || !tx.Since(keyspace.SemanticsOfReplicaGroups) {
 		return command.WrongArity(FollowCommand)
 	}
-	x.m.sourceChanged = true
+	x.machine.sourceChanged = true
 	switch {
 	case c.Is(1, "BEGIN") && args == 1:
 		if !f.Active() {
 			if !tx.HasNoData() {
 				return hasDataReply
 			}
-			*f = ReplicationSource{Phase: ReplicationAwaiting, Run: f.Run}
+			*f = ReplicationSource{Phase: ReplicationAwaiting, LeaderRunNumber: f.LeaderRunNumber}
 		}
 		f.Address = string(c.At(2))
-		f.Run++
+		f.LeaderRunNumber++
 		return resp.OK()
 	case !f.Active():
 		return OvertakenReply
@@ -212,30 +212,31 @@ func (x *execution) changeSource(tx *keyspace.Tx) resp.Value {
 			tx.DeleteAllData()
 		}
 		f.Phase = ReplicationEnded
-		f.Run++
-		x.m.copying.Store(false)
+		f.LeaderRunNumber++
+		x.machine.fullSyncInProgress.Store(false)
 		return resp.OK()
 	case c.Is(1, "RUN") && args == 0:
-		f.Run++
-		return resp.Int(int64(f.Run))
+		f.LeaderRunNumber++
+		return resp.Int(int64(f.LeaderRunNumber))
 	}
-	if args == 0 || string(c.At(2)) != strconv.FormatUint(f.Run, 10) {
+	if args == 0 || string(c.At(2)) != strconv.FormatUint(f.LeaderRunNumber, 10) {
 		return OvertakenReply
 	}
 	switch {
 	case c.Is(1, "COPY") && args == 1:
 		tx.DeleteAllData()
-		f.Phase, f.Offset, f.DB, f.ReplicationID = ReplicationCopying, 0, 0, ""
-		x.m.copying.Store(true)
+		f.Phase, f.ReplicationOffset, f.SelectedDB, f.ReplicationID = ReplicationCopying, 0, 0, ""
+		x.machine.fullSyncInProgress.Store(true)
 	case c.Is(1, "COPIED") && args == 5:
 		requests, err := c.Unsigned(3)
 		offset, err2 := c.Unsigned(5)
 		db, err3 := c.Unsigned(6)
-		if err != nil || err2 != nil || err3 != nil || db > databaseMax || f.Phase != ReplicationCopying || requests != f.Offset {
+		if err != nil || err2 != nil || err3 != nil || db > databaseMax || f.Phase != ReplicationCopying ||
+			requests != f.ReplicationOffset {
 			return OvertakenReply
 		}
-		f.Phase, f.Offset, f.DB, f.ReplicationID = ReplicationStreaming, offset, uint32(db), string(c.At(4))
-		x.m.copying.Store(false)
+		f.Phase, f.ReplicationOffset, f.SelectedDB, f.ReplicationID = ReplicationStreaming, offset, uint32(db), string(c.At(4))
+		x.machine.fullSyncInProgress.Store(false)
 	case c.Is(1, "HISTORY") && args == 2 && f.Phase == ReplicationStreaming:
 		f.ReplicationID = string(c.At(3))
 	default:
@@ -253,17 +254,17 @@ func (x *execution) changeSource(tx *keyspace.Tx) resp.Value {
 const TakeCommand = " TAKE"
 
 // take executes TakeCommand.
-func (x *execution) take(tx *keyspace.Tx) resp.Value {
+func (x *batchExecutor) take(tx *keyspace.Tx) resp.Value {
 	var err error
 	switch args := x.args[1:]; {
-	case !x.fromSource || !tx.Since(keyspace.SemanticsOfCopies):
+	case !x.fromReplicationSource || !tx.Since(keyspace.SemanticsOfCopies):
 		return command.WrongArity(TakeCommand)
 	case len(args) == 2 && string(args[0]) == "ROWS":
 		err = tx.ApplyCopiedChanges(args[1], nil)
 	case len(args)%2 == 1 && string(args[0]) == "LIBRARIES":
 		tx.FlushLibraries()
 		for i := 1; i < len(args) && err == nil; i += 2 {
-			err = tx.PutLibrary(keyspace.Library{Name: string(args[i]), Code: string(args[i+1])})
+			err = tx.PutLibrary(keyspace.FunctionLibrary{Name: string(args[i]), Code: string(args[i+1])})
 		}
 	case len(args)%2 == 1 && string(args[0]) == "INDEXES" && tx.Since(keyspace.SemanticsOfRelease4):
 		tx.DropAllIndexes()
@@ -279,11 +280,11 @@ func (x *execution) take(tx *keyspace.Tx) resp.Value {
 	return resp.OK()
 }
 
-// ReplicateFromFile prepares a freshly filled state (see Options.Fill) to accept requests from a
-// source, starting at offset 0 of run 1. The requests are the commands of a file. As on a server
-// that loads its own file, no key expires before " FOLLOW" END.
+// ReplicateFromFile prepares a freshly filled state (see Options.LoadInitialKeys) to accept
+// requests from a source, starting at offset 0 of run 1. The requests are the commands of a file.
+// As on a server that loads its own file, no key expires before " FOLLOW" END.
 func ReplicateFromFile(store *mvcc.Store, path string) error {
-	b, f := store.Begin(), ReplicationSource{Phase: ReplicationStreaming, Address: path, Run: 1}
+	b, f := store.Begin(), ReplicationSource{Phase: ReplicationStreaming, Address: path, LeaderRunNumber: 1}
 	b.SetMeta(sourceName, f.append(nil))
 	return b.Commit(0)
 }
@@ -300,7 +301,7 @@ const (
 func (m *Machine) saveSource() {
 	if m.sourceChanged {
 		m.sourceChanged = false
-		f := m.source
+		f := m.replicationSource
 		m.batch.SetMeta(sourceName, f.append(nil))
 		m.publishedSource.Store(&f)
 	}
@@ -308,14 +309,14 @@ func (m *Machine) saveSource() {
 
 // setSource replaces the Machine's replication source.
 func (m *Machine) setSource(f ReplicationSource) {
-	m.source, m.sourceChanged = f, false
+	m.replicationSource, m.sourceChanged = f, false
 	m.publishedSource.Store(&f)
-	m.copying.Store(f.Phase == ReplicationCopying)
+	m.fullSyncInProgress.Store(f.Phase == ReplicationCopying)
 }
 
 func (f *ReplicationSource) append(dst []byte) []byte {
 	dst = append(dst, sourceFormat, byte(f.Phase))
-	for _, n := range []uint64{f.Run, f.Offset, uint64(f.DB)} {
+	for _, n := range []uint64{f.LeaderRunNumber, f.ReplicationOffset, uint64(f.SelectedDB)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	for _, s := range []string{f.Address, f.ReplicationID} {
@@ -334,9 +335,9 @@ func decodeSource(row []byte) (f ReplicationSource, err error) {
 		return f, fmt.Errorf("sm: a followed server of format %d, where %d is known: %w", format, sourceFormat, ErrNewer)
 	}
 	f.Phase = ReplicationPhase(d.byte())
-	f.Run, f.Offset, f.DB = d.uvarint(), d.uvarint(), d.database()
+	f.LeaderRunNumber, f.ReplicationOffset, f.SelectedDB = d.uvarint(), d.uvarint(), d.database()
 	f.Address, f.ReplicationID = string(d.bytes()), string(d.bytes())
-	if d.bad || d.remaining() > 0 || f.Phase >= phaseEnd {
+	if d.malformed || d.remaining() > 0 || f.Phase >= phaseEnd {
 		return f, fmt.Errorf("sm: damaged row of the followed server: % x", row)
 	}
 	return f, nil

@@ -14,7 +14,7 @@ import (
 // newReplicaGroupRig is a machine with the commands of clients, at the newest semantics.
 func newReplicaGroupRig(t *testing.T) *rig {
 	r := newRig(t, vfs.NewMem())
-	r.o.Table = command.NewTable(command.Families()...)
+	r.o.CommandTable = command.NewTable(command.Families()...)
 	r.reopen()
 	r.do(fmt.Sprintf(" SEMANTICS %d", keyspace.SemanticsNewest))
 	return r
@@ -26,9 +26,9 @@ func (r *rig) step(line string) string {
 	if _, err := fmt.Sscanf(line, "%d %d %d", &run, &from, &to); err != nil {
 		return r.do(line)
 	}
-	var ops []Op
+	var ops []MultiCommand
 	for _, c := range strings.Split(line, " | ")[1:] {
-		ops = append(ops, Op{DB: 1, Args: words(c)})
+		ops = append(ops, MultiCommand{DB: 1, Args: words(c)})
 	}
 	b := &batch{}
 	b.add(AppendFromSource(nil, run, from, to, 1, ops), LocalOp{})
@@ -79,7 +79,9 @@ func TestReplication(t *testing.T) {
 			t.Errorf("%s = %s, want %s", step.line, got, step.reply)
 		}
 	}
-	want := ReplicationSource{Phase: ReplicationEnded, Address: "other:1", Run: 5, ReplicationID: "def", Offset: 180, DB: 1}
+	want := ReplicationSource{
+		Phase: ReplicationEnded, Address: "other:1", LeaderRunNumber: 5, ReplicationID: "def", ReplicationOffset: 180, SelectedDB: 1,
+	}
 	r.reopen()
 	if got := r.m.ReplicationSource(); got != want {
 		t.Errorf("%+v, want %+v", got, want)

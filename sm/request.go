@@ -37,15 +37,15 @@ const (
 	databaseMax = 1<<31 - 2
 )
 
-// Guard is a condition of a MULTI block: see keyspace.Guard.
-type Guard = keyspace.Guard
+// WatchGuard is a condition of a MULTI block: see keyspace.WatchGuard.
+type WatchGuard = keyspace.WatchGuard
 
-// Op is one command of a MULTI block. If Raw is not nil, the server has already built the reply.
-// Then the entry has only a slot for it, and LocalOp.ReadyReplies has the reply.
-type Op struct {
-	DB   uint32
-	Args [][]byte
-	Raw  []byte
+// MultiCommand is one command of a MULTI block. If ReadyReply is not nil, the server has already
+// built the reply. Then the entry has only a slot for it, and LocalOp.ReadyReplies has the reply.
+type MultiCommand struct {
+	DB         uint32
+	Args       [][]byte
+	ReadyReply []byte
 }
 
 // AppendCommand appends a request that is one command.
@@ -65,7 +65,7 @@ func appendCommand(dst []byte, db uint32, args [][]byte) []byte {
 
 // AppendMulti appends a request that is a whole MULTI block: if every guard holds, its ops in
 // order.
-func AppendMulti(dst []byte, guards []Guard, ops []Op) []byte {
+func AppendMulti(dst []byte, guards []WatchGuard, ops []MultiCommand) []byte {
 	dst = append(dst, requestMulti)
 	dst = binary.AppendUvarint(dst, uint64(len(guards)))
 	for i := range guards {
@@ -73,7 +73,7 @@ func AppendMulti(dst []byte, guards []Guard, ops []Op) []byte {
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(ops)))
 	for i := range ops {
-		if ops[i].Raw != nil {
+		if ops[i].ReadyReply != nil {
 			dst = append(dst, opSlot)
 			continue
 		}
@@ -82,17 +82,17 @@ func AppendMulti(dst []byte, guards []Guard, ops []Op) []byte {
 	return dst
 }
 
-func appendGuard(dst []byte, g *Guard) []byte {
+func appendGuard(dst []byte, g *WatchGuard) []byte {
 	var flags byte
-	if g.Exact {
+	if g.RequiresExactRev {
 		flags |= guardExact
 	}
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, uint64(g.DB))
 	dst = binary.AppendUvarint(dst, uint64(len(g.Key)))
 	dst = append(dst, g.Key...)
-	dst = binary.AppendUvarint(dst, g.Rev.Main)
-	dst = binary.AppendUvarint(dst, uint64(g.Rev.Sub))
+	dst = binary.AppendUvarint(dst, g.ModRev.Main)
+	dst = binary.AppendUvarint(dst, uint64(g.ModRev.Sub))
 	return binary.AppendUvarint(dst, g.ViewRevision)
 }
 
@@ -118,7 +118,7 @@ func (d *decoder) command(dst [][]byte) (db uint32, args [][]byte) {
 	if n > cap(dst)-len(dst) { // append would copy a long list again and again
 		dst = append(make([][]byte, 0, len(dst)+n), dst...)
 	}
-	for ; n > 0 && !d.bad; n-- {
+	for ; n > 0 && !d.malformed; n-- {
 		dst = append(dst, d.bytes())
 	}
 	return db, dst
@@ -130,7 +130,7 @@ func (d *decoder) command(dst [][]byte) (db uint32, args [][]byte) {
 func (d *decoder) firstKey() (db uint32, key []byte) {
 	db = d.database()
 	n, at := d.count(1), 1
-	for i := 0; i < n && !d.bad; i++ {
+	for i := 0; i < n && !d.malformed; i++ {
 		switch b := d.bytes(); {
 		case i == 0 && namesScript(b):
 			at = 3
@@ -153,18 +153,18 @@ func namesScript(name []byte) bool {
 	return first == 'e' && second == 'v' || first == 'f' && second == 'c'
 }
 
-func (d *decoder) guard() (g Guard) {
+func (d *decoder) guard() (g WatchGuard) {
 	flags := d.byte()
 	if flags&^guardExact != 0 {
 		d.fail()
 	}
-	g.Exact = flags&guardExact != 0
+	g.RequiresExactRev = flags&guardExact != 0
 	g.DB, g.Key = d.database(), d.bytes()
-	g.Rev.Main = d.uvarint()
+	g.ModRev.Main = d.uvarint()
 	sub := d.uvarint()
 	if sub > 1<<32-1 {
 		d.fail()
 	}
-	g.Rev.Sub, g.ViewRevision = uint32(sub), d.uvarint()
+	g.ModRev.Sub, g.ViewRevision = uint32(sub), d.uvarint()
 	return g
 }

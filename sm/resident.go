@@ -14,10 +14,10 @@ const (
 	offloadStepsMax   = 4000     // keys visited after one entry or read: well under a millisecond
 )
 
-// ResidentLimit limits the memory of the data, which is mvcc.DataMemory.Used.
+// ResidentLimit limits the memory of the data, which is mvcc.DataMemory.UsedBytes.
 type ResidentLimit struct {
-	Bytes   int64 // 0 means no limit
-	Offload bool  // values leave memory to meet the limit; otherwise it only stops values from being loaded
+	BytesMax       int64 // 0 means no limit
+	OffloadsValues bool  // values leave memory to meet the limit; otherwise it only stops values from being loaded
 }
 
 // SetResidentLimit sets the limit. Any goroutine may call it.
@@ -28,7 +28,7 @@ func (m *Machine) SetResidentLimit(limit ResidentLimit) {
 
 // MakeResident keeps values in memory that a read has loaded from disk. It takes the store's lock,
 // so the caller must hold neither that nor RLock.
-func (m *Machine) MakeResident(loaded []mvcc.Loaded) {
+func (m *Machine) MakeResident(loaded []mvcc.LoadedValue) {
 	if len(loaded) > 0 {
 		m.withLockedStore(func(store *mvcc.Store) { m.makeResident(store, loaded, true) })
 	}
@@ -36,7 +36,7 @@ func (m *Machine) MakeResident(loaded []mvcc.Loaded) {
 
 // makeResident adds the loaded values to memory, and then offloads others if that exceeds the
 // limit.
-func (m *Machine) makeResident(store *mvcc.Store, loaded []mvcc.Loaded, mayPause bool) {
+func (m *Machine) makeResident(store *mvcc.Store, loaded []mvcc.LoadedValue, mayPause bool) {
 	limit := m.residentLimit.Load()
 	if limit == nil {
 		limit = &ResidentLimit{}
@@ -47,35 +47,36 @@ func (m *Machine) makeResident(store *mvcc.Store, loaded []mvcc.Loaded, mayPause
 		case mayPause && len(l.Value) >= mvcc.LongString:
 			store.MakeResidentLong(l)
 		default:
-			store.MakeResident(l.Ref, l.Mod, l.Value)
+			store.MakeResident(l.KeyHandle, l.ModRev, l.Value)
 		}
 	}
-	if !limit.Offload || m.offloadStalled.Load() {
+	if !limit.OffloadsValues || m.offloadStalled.Load() {
 		return
 	}
-	if data := store.DataMemory(); data.Used > limit.Bytes && data.Offloadable > 0 {
-		m.offloadStalled.Store(store.Offload(data.Used-limit.Bytes+offloadAheadBytes, offloadStepsMax) == 0)
+	if data := store.DataMemory(); data.UsedBytes > limit.BytesMax && data.OffloadableBytes > 0 {
+		m.offloadStalled.Store(store.Offload(data.UsedBytes-limit.BytesMax+offloadAheadBytes, offloadStepsMax) == 0)
 	}
 }
 
 // admits reports whether a value of that length may become resident.
 func (l *ResidentLimit) admits(store *mvcc.Store, length int64) bool {
-	if l.Bytes == 0 {
+	if l.BytesMax == 0 {
 		return true
 	}
 	data := store.DataMemory()
-	if data.Used+length <= l.Bytes {
+	if data.UsedBytes+length <= l.BytesMax {
 		return true
 	}
 	// Offloading must keep up, so loads stop while memory is far above the limit.
-	share := l.Bytes / displaceDivisor
-	return l.Offload && data.Used+length <= l.Bytes+share && data.Used-data.Offloadable+length <= l.Bytes && length <= share
+	share := l.BytesMax / displaceDivisor
+	return l.OffloadsValues && data.UsedBytes+length <= l.BytesMax+share && data.UsedBytes-data.OffloadableBytes+length <= l.BytesMax &&
+		length <= share
 }
 
 // makeResident is Machine.MakeResident at the end of an entry, for the values that it has loaded.
 // The caller holds the store's lock.
-func (x *execution) makeResident() {
-	x.m.makeResident(x.space.Store, x.loaded, false)
-	clear(x.loaded)
-	x.loaded = x.loaded[:0]
+func (x *batchExecutor) makeResident() {
+	x.machine.makeResident(x.space.Store, x.loadedFromDisk, false)
+	clear(x.loadedFromDisk)
+	x.loadedFromDisk = x.loadedFromDisk[:0]
 }

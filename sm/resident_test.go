@@ -28,7 +28,7 @@ func TestReadsMakeValuesResident(t *testing.T) {
 			view := r.m.View(0, r.now, true)
 			var call command.ReadCall
 			call.Reset([][]byte{[]byte("SHOW"), []byte("big")}, &view, resp.RESP2)
-			r.m.RunRead(&call, r.o.Table.Lookup([]byte("SHOW")))
+			r.m.RunRead(&call, r.o.CommandTable.Lookup([]byte("SHOW")))
 			r.m.RUnlock()
 			r.m.MakeResident(view.Loaded())
 		},
@@ -40,10 +40,10 @@ func TestReadsMakeValuesResident(t *testing.T) {
 			below int64
 			cold  bool
 		}{{1, true}, {0, false}} {
-			r.m.SetResidentLimit(ResidentLimit{Bytes: c.below})
+			r.m.SetResidentLimit(ResidentLimit{BytesMax: c.below})
 			read(r)
-			if it, ok := r.m.Space().Store.View().Lookup(mvcc.Keyspace(1), []byte("big")); !ok || it.Cold != c.cold {
-				t.Errorf("%s, with %d bytes for values: there %v, cold %v, want %v", name, c.below, ok, it.Cold, c.cold)
+			if it, ok := r.m.Space().Store.View().Lookup(mvcc.KeyspaceID(1), []byte("big")); !ok || it.ValueOnDisk != c.cold {
+				t.Errorf("%s, with %d bytes for values: there %v, cold %v, want %v", name, c.below, ok, it.ValueOnDisk, c.cold)
 			}
 		}
 	}
@@ -54,11 +54,11 @@ func TestReadsMakeValuesResident(t *testing.T) {
 func TestReadsDisplaceUnusedValues(t *testing.T) {
 	const keys, hot, size, limit = 300, 40, 10_000, 1 << 20
 	r := newRig(t, vfs.NewMem())
-	r.m.SetResidentLimit(ResidentLimit{Bytes: limit, Offload: true})
+	r.m.SetResidentLimit(ResidentLimit{BytesMax: limit, OffloadsValues: true})
 	store := r.m.Space().Store
 	run := func(line string) {
 		r.do(line)
-		if used := store.DataMemory().Used; used > limit {
+		if used := store.DataMemory().UsedBytes; used > limit {
 			t.Fatalf("%d bytes are used after %.20s, want at most %d", used, line, limit)
 		}
 	}
@@ -67,7 +67,7 @@ func TestReadsDisplaceUnusedValues(t *testing.T) {
 	}
 	cold := func() (n int) {
 		for i := range hot {
-			if it, _ := store.View().Lookup(1, fmt.Append(nil, "k", i)); it.Cold {
+			if it, _ := store.View().Lookup(1, fmt.Append(nil, "k", i)); it.ValueOnDisk {
 				n++
 			}
 		}
@@ -97,8 +97,8 @@ func TestInlineReadOfColdValueIsDeferred(t *testing.T) {
 	b.local.Ops[1].DeferLongReads = true
 	b.command("PUT big new")
 	r.run(&b)
-	deferred := b.local.Ops[1].Deferred
-	if deferred == nil || deferred.Pinned == nil {
+	deferred := b.local.Ops[1].DeferredRead
+	if deferred == nil || deferred.PinnedKeys == nil {
 		t.Fatal("apply has read the disk")
 	}
 	r.do(fmt.Sprint("FORGET ", r.revision()))
@@ -112,7 +112,7 @@ func TestInlineReadOfColdValueIsDeferred(t *testing.T) {
 	}
 	r.m.RLock()
 	defer r.m.RUnlock()
-	view, _ := r.m.Space().Resume(deferred.Pinned)
+	view, _ := r.m.Space().Resume(deferred.PinnedKeys)
 	defer view.Release()
 	if got, _, err := view.String([]byte("big")); string(got) != value || err != nil {
 		t.Errorf("the deferred read got %.20q, %v", got, err)

@@ -18,7 +18,7 @@ import (
 // testCommands are the commands for tests of the machine itself, so that these do not depend on the
 // real command families.
 func testCommands() []command.Spec {
-	str := mvcc.Attr{Type: mvcc.String}
+	str := mvcc.KeyAttrs{Type: mvcc.String}
 	return []command.Spec{
 		{Name: "PUT", Arity: command.Between(3, 4), Write: func(c *command.WriteCall) (resp.Value, error) {
 			a := str
@@ -27,7 +27,7 @@ func testCommands() []command.Spec {
 				if err != nil {
 					return resp.None, err
 				}
-				a.Deadline = c.Tx.Now() + ttl
+				a.DeadlineMillis = c.Tx.Now() + ttl
 			}
 			c.Tx.Put(c.At(1), a, c.At(2))
 			return resp.OK(), nil
@@ -111,24 +111,26 @@ type rig struct {
 	m       *Machine
 	o       Options
 	index   uint64
-	receipt Receipt
+	receipt LastAppliedBatch
 	now     int64
-	locals  map[Receipt]*Local
-	applied []Receipt
+	locals  map[LastAppliedBatch]*LocalBatch
+	applied []LastAppliedBatch
 	panics  int
 	changes int
 }
 
 func newRig(t testing.TB, fs vfs.FS) *rig {
-	r := &rig{t: t, now: 1000, locals: map[Receipt]*Local{}}
+	r := &rig{t: t, now: 1000, locals: map[LastAppliedBatch]*LocalBatch{}}
 	r.o = Options{
-		Table: command.NewTable(testCommands()),
-		Store: mvcc.Options{FS: fs, HeapMemory: true, MemTableBytes: 1 << 20, CacheBytes: 1 << 20},
-		Local: func(node, incarnation, number uint64) *Local { return r.locals[Receipt{incarnation, number}] },
-		OnApplied: func(node, incarnation, number uint64) {
-			r.applied = append(r.applied, Receipt{incarnation, number})
+		CommandTable: command.NewTable(testCommands()),
+		StoreOptions: mvcc.Options{FS: fs, UseGoHeap: true, MemTableBytes: 1 << 20, BlockCacheBytes: 1 << 20},
+		FindLocalBatch: func(node, incarnation, number uint64) *LocalBatch {
+			return r.locals[LastAppliedBatch{incarnation, number}]
 		},
-		OnIncarnation: func(node, nonce, incarnation uint64) { r.receipt = Receipt{Incarnation: incarnation} },
+		OnBatchApplied: func(node, incarnation, number uint64) {
+			r.applied = append(r.applied, LastAppliedBatch{incarnation, number})
+		},
+		OnIncarnation: func(node, nonce, incarnation uint64) { r.receipt = LastAppliedBatch{Incarnation: incarnation} },
 		OnCommit:      func(c []mvcc.Change, _ *LocalOp) { r.changes += len(c) },
 		OnPanic:       func(string, any, []byte) { r.panics++ },
 	}
@@ -186,16 +188,17 @@ func sequence(entries ...entry) iter.Seq2[uint64, []byte] {
 	}
 }
 
-func (r *rig) header(count int) Header {
-	r.receipt.Number++
-	return Header{Node: testNode, Incarnation: r.receipt.Incarnation, Number: r.receipt.Number, Now: r.now, Seed: r.index, Count: count}
+func (r *rig) header(count int) BatchHeader {
+	r.receipt.BatchNumber++
+	return BatchHeader{Node: testNode, Incarnation: r.receipt.Incarnation, Number: r.receipt.BatchNumber, Now: r.now, Seed: r.index,
+		Count: count}
 }
 
 // batch is several requests and their inline ops.
 type batch struct {
 	body  []byte
 	count int
-	local Local
+	local LocalBatch
 }
 
 func words(line string) (args [][]byte) {
@@ -223,7 +226,7 @@ func (b *batch) command(line string) *batch {
 // addInlineRead adds an inline read after the requests so far.
 func (r *rig) addInlineRead(b *batch, line string) {
 	args := b.local.CopyArgs(words(line))
-	b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpRead, Proto: resp.RESP3, Spec: r.o.Table.Lookup(args[0]), Args: args})
+	b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpRead, Proto: resp.RESP3, Spec: r.o.CommandTable.Lookup(args[0]), Args: args})
 }
 
 // run applies the batch and returns its replies.
@@ -235,11 +238,11 @@ func (r *rig) run(b *batch) []string {
 	return replies(&b.local)
 }
 
-func replies(l *Local) (out []string) {
+func replies(l *LocalBatch) (out []string) {
 	at := 0
 	for i := range l.Ops {
-		out = append(out, strings.ReplaceAll(string(l.Out[at:l.Ops[i].ReplyEnd]), "\r\n", "|"))
-		at = l.Ops[i].ReplyEnd
+		out = append(out, strings.ReplaceAll(string(l.EncodedReplies[at:l.Ops[i].ReplyEndOffset]), "\r\n", "|"))
+		at = l.Ops[i].ReplyEndOffset
 	}
 	return out
 }
@@ -251,17 +254,17 @@ func (r *rig) do(line string) string {
 }
 
 // multi runs a MULTI block. A word that begins with a dash is a slot with that word as its reply.
-func (r *rig) multi(guards []Guard, lines ...string) string {
+func (r *rig) multi(guards []WatchGuard, lines ...string) string {
 	r.t.Helper()
-	var ops []Op
+	var ops []MultiCommand
 	var slots [][]byte
 	for _, line := range lines {
 		if raw, ok := strings.CutPrefix(line, "-"); ok {
 			slots = append(slots, []byte(raw))
-			ops = append(ops, Op{Raw: []byte(raw)})
+			ops = append(ops, MultiCommand{ReadyReply: []byte(raw)})
 			continue
 		}
-		ops = append(ops, Op{Args: words(line)})
+		ops = append(ops, MultiCommand{Args: words(line)})
 	}
 	b := &batch{}
 	b.add(AppendMulti(nil, guards, ops), LocalOp{ReadyReplies: slots})

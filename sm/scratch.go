@@ -10,22 +10,22 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Job is a command or a MULTI block that runs in the background.
-type Job struct {
+// BackgroundJob is a command or a MULTI block that runs in the background.
+type BackgroundJob struct {
 	ID              uint64 // random
-	Request         []byte
+	EncodedRequest  []byte
 	DB              uint32   // DB and Args may be given instead of Request, which Plan then builds
 	Args            [][]byte // Plan and RunOnScratch overwrite the list
 	Op              LocalOp  // as if the request went to the log
 	SmallChangesMax int      // the number of changes up to which a request is not large
 
-	Command   *command.Spec // set by Plan: the job's command; nil for a MULTI block
-	guards    []Guard
-	arguments int // the number of arguments of all commands
+	Command     *command.Spec // set by Plan: the job's command; nil for a MULTI block
+	watchGuards []WatchGuard
+	argCount    int // the number of arguments of all commands
 }
 
 // ErrorReply returns the reply to a job that had no effect because of an error.
-func (j *Job) ErrorReply(err error) []byte {
+func (j *BackgroundJob) ErrorReply(err error) []byte {
 	v := command.ErrorReply(err)
 	if j.Command == nil {
 		v = command.ExecAbort(v)
@@ -35,17 +35,17 @@ func (j *Job) ErrorReply(err error) []byte {
 
 // Plan returns the keys that a job's commands name, but at most one more than mvcc.ScratchKeysMax.
 // It returns false if the job cannot run on a scratch store. It must be called before RunOnScratch.
-func (m *Machine) Plan(j *Job) (keys []mvcc.SeenKey, ok bool) {
-	if j.Request == nil {
-		j.Request = AppendCommand(make([]byte, 0, RequestSize(j.Args)), j.DB, j.Args)
+func (m *Machine) Plan(j *BackgroundJob) (keys []mvcc.ReadSetKey, ok bool) {
+	if j.EncodedRequest == nil {
+		j.EncodedRequest = AppendCommand(make([]byte, 0, RequestSize(j.Args)), j.DB, j.Args)
 	}
-	x := execution{m: m, d: decoder{b: j.Request}, args: j.Args}
-	multi, ops := x.d.byte() == requestMulti, 1
+	x := batchExecutor{machine: m, decoder: decoder{b: j.EncodedRequest}, args: j.Args}
+	multi, ops := x.decoder.byte() == requestMulti, 1
 	if multi {
-		for range x.d.count(guardSizeMin) {
-			j.guards = append(j.guards, x.d.guard())
+		for range x.decoder.count(guardSizeMin) {
+			j.watchGuards = append(j.watchGuards, x.decoder.guard())
 		}
-		ops = x.d.count(opSizeMin)
+		ops = x.decoder.count(opSizeMin)
 	}
 	type name struct {
 		db  uint32
@@ -53,16 +53,16 @@ func (m *Machine) Plan(j *Job) (keys []mvcc.SeenKey, ok bool) {
 	}
 	named := map[name]bool{}
 	for range ops {
-		if multi && x.d.byte() == opSlot {
+		if multi && x.decoder.byte() == opSlot {
 			continue
 		}
 		var db uint32
-		db, x.args = x.d.command(x.args[:0])
+		db, x.args = x.decoder.command(x.args[:0])
 		spec, err := x.lookup(x.args)
 		if err != nil || !spec.Arity.Allows(len(x.args)) || !spec.RunsInBackground() {
 			return nil, false
 		}
-		if j.arguments += len(x.args); !multi {
+		if j.argCount += len(x.args); !multi {
 			j.Command = spec
 		}
 		for _, at := range spec.Keys.Positions(nil, x.args) {
@@ -70,7 +70,7 @@ func (m *Machine) Plan(j *Job) (keys []mvcc.SeenKey, ok bool) {
 				break
 			}
 			if n := (name{db, string(x.args[at])}); !named[n] {
-				named[n], keys = true, append(keys, mvcc.SeenKey{DB: db, Key: x.args[at]})
+				named[n], keys = true, append(keys, mvcc.ReadSetKey{DB: db, Key: x.args[at]})
 			}
 		}
 	}
@@ -79,57 +79,57 @@ func (m *Machine) Plan(j *Job) (keys []mvcc.SeenKey, ok bool) {
 }
 
 // ScratchRun is a job that has run on a scratch store. It has no effect until its Parts and its
-// Result are applied.
+// ResultRequest are applied.
 type ScratchRun struct {
-	Result []byte // the request that ends the job; set when all Parts were yielded
+	ResultRequest []byte // the request that ends the job; set when all Parts were yielded
 
-	job     *Job
-	scratch *keyspace.ScratchSpace
-	result  keyspace.Result
-	outcome mvcc.Outcome
-	inline  bool // the Result has all effects, and there are no chunks
-	isLong  bool // the Result is of kind requestLongResult
-	reply   []byte
-	long    *LongReply
-	reads   scratchReads
-	blocked bool             // the command has found nothing, and its client waits
-	effects []func(*LocalOp) // side effects on this node, which run when the result is applied
+	job                 *BackgroundJob
+	scratch             *keyspace.ScratchSpace
+	result              keyspace.ScratchResult
+	outcome             mvcc.ScratchOutcome
+	resultHasAllEffects bool // the ResultRequest has all effects, and there are no chunks
+	isLongResult        bool // the ResultRequest is of kind requestLongResult
+	reply               []byte
+	longReply           *LongReply
+	cachedReads         scratchCachedReads
+	blocked             bool             // the command has found nothing, and its client waits
+	localSideEffects    []func(*LocalOp) // side effects on this node, which run when the result is applied
 }
 
-// RunOptions says how a job runs on a scratch store.
-type RunOptions struct {
-	Estimate    int64 // this node's estimate of log time
-	Seed        uint64
-	Locked      bool  // the job has locked a database: see AppendLockDatabase
-	CopyAll     bool  // see mvcc.ScratchOptions
-	ScriptBytes int64 // see keyspace.ScratchOptions
-	Monitor     keyspace.Monitor
+// ScratchRunOptions says how a job runs on a scratch store.
+type ScratchRunOptions struct {
+	LogTimeMillis  int64 // this node's estimate of log time
+	RandomSeed     uint64
+	HasLockedDB    bool  // the job has locked a database: see AppendLockDatabase
+	MayCopyAnySize bool  // see mvcc.ScratchOptions
+	ScriptBytesMax int64 // see keyspace.ScratchOptions
+	Monitor        keyspace.ResourceMonitor
 }
 
 // ErrStateReplaced aborts a run because a snapshot replaces the state that it reads.
 var ErrStateReplaced = errors.New("sm: the state is replaced")
 
-// closeMonitor is a Monitor that also aborts the run when the state is closed.
-type closeMonitor struct {
-	keyspace.Monitor
-	m *Machine
+// abortOnCloseMonitor is a Monitor that also aborts the run when the state is closed.
+type abortOnCloseMonitor struct {
+	keyspace.ResourceMonitor
+	machine *Machine
 }
 
-func (l closeMonitor) Check(u keyspace.Usage) error {
-	if l.m.closing.Load() {
+func (l abortOnCloseMonitor) Check(u keyspace.ResourceUsage) error {
+	if l.machine.closing.Load() {
 		return ErrStateReplaced
 	}
-	return l.Monitor.Check(u)
+	return l.ResourceMonitor.Check(u)
 }
 
 // RunOnScratch runs a job on the caller's goroutine, concurrently with Apply. The caller must Close
 // the run, unless there is an error. The errors are:
 //
 //	mvcc.ErrNeedsRealStore                             the job has to run in apply
-//	mvcc.ErrCopyTooLarge, mvcc.NeedsLockError  it has to run again with other RunOptions
+//	mvcc.ErrCopyTooLarge, mvcc.NeedsLockError  it has to run again with other ScratchRunOptions
 //	keyspace.ErrLockBroken, ErrStateReplaced   it has to start again
-//	any other                                  it was refused: see Job.ErrorReply
-func (m *Machine) RunOnScratch(j *Job, a RunOptions) (*ScratchRun, error) {
+//	any other                                  it was refused: see BackgroundJob.ErrorReply
+func (m *Machine) RunOnScratch(j *BackgroundJob, a ScratchRunOptions) (*ScratchRun, error) {
 	if m.IsReplica() {
 		return nil, mvcc.ErrNeedsRealStore
 	}
@@ -138,9 +138,9 @@ func (m *Machine) RunOnScratch(j *Job, a RunOptions) (*ScratchRun, error) {
 		shared.Store.RLock()
 		now := m.LogTime()
 		f.scratch, err = shared.NewScratch(keyspace.ScratchOptions{
-			ScratchOptions: mvcc.ScratchOptions{SmallWeightMax: j.SmallChangesMax, ExpectedChanges: max(j.SmallChangesMax, j.arguments),
-				CopyAll: a.CopyAll, Locked: a.Locked},
-			Job: j.ID, Seed: a.Seed, ScriptBytes: a.ScriptBytes, Monitor: closeMonitor{a.Monitor, m},
+			ScratchOptions: mvcc.ScratchOptions{NoRewriteWeightMax: j.SmallChangesMax, ExpectedChanges: max(j.SmallChangesMax, j.argCount),
+				MayCopyAnySize: a.MayCopyAnySize, HasLockedDB: a.HasLockedDB},
+			JobID: j.ID, RandomSeed: a.RandomSeed, ScriptBytesMax: a.ScriptBytesMax, Monitor: abortOnCloseMonitor{a.Monitor, m},
 		}, now)
 		shared.Store.RUnlock()
 		if err != nil {
@@ -149,8 +149,8 @@ func (m *Machine) RunOnScratch(j *Job, a RunOptions) (*ScratchRun, error) {
 		defer f.scratch.Detach()
 		// The job's own entries have set log time, unless log time is still catching up. A later
 		// time would make a time to live of 0 expire in the future.
-		if a.Estimate > now+clockStepMax {
-			f.scratch.Tx.SetTTLBase(min(a.Estimate, wallMax))
+		if a.LogTimeMillis > now+clockStepMax {
+			f.scratch.Tx.SetTTLBase(min(a.LogTimeMillis, wallMax))
 		}
 		return f.run(m)
 	})
@@ -166,18 +166,19 @@ func (m *Machine) RunOnScratch(j *Job, a RunOptions) (*ScratchRun, error) {
 
 // run runs the request as apply does, with a Machine that records its callbacks for later.
 func (f *ScratchRun) run(parent *Machine) (err error) {
-	m := &Machine{scripting: parent.scripting, onScratch: true, o: Options{
-		Table: parent.o.Table, Redirect: parent.o.Redirect, ReplyMax: parent.o.ReplyMax, CountSubscribers: parent.o.CountSubscribers,
-		Rights: parent.o.Rights,
+	m := &Machine{scripting: parent.scripting, runsOnScratchStore: true, o: Options{
+		CommandTable: parent.o.CommandTable, RedirectReply: parent.o.RedirectReply, ReplyBytesMax: parent.o.ReplyBytesMax,
+		CountSubscribers: parent.o.CountSubscribers,
+		RightsOfOp:       parent.o.RightsOfOp,
 	}}
-	m.o.OnDenied = func(_ *LocalOp, denials []command.Denial) {
-		f.effects = append(f.effects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })
+	m.o.OnACLDenied = func(_ *LocalOp, denials []command.ACLDenial) {
+		f.localSideEffects = append(f.localSideEffects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })
 	}
-	x, op := &m.x, f.job.Op
+	x, op := &m.executor, f.job.Op
 	op.DeferLongReads, x.deferCachedReads = false, true
-	x.m, x.space, x.d, x.local, x.hasSubscribers = m, f.scratch.Space, decoder{b: f.job.Request}, &Local{}, true
-	x.args, x.write.Scripting, x.write.ReadBudget = f.job.Args, m.scripting, &x.read.Budget
-	f.scratch.MonitorBudget(&x.read.Budget)
+	x.machine, x.space, x.decoder, x.local, x.hasSubscribers = m, f.scratch.Space, decoder{b: f.job.EncodedRequest}, &LocalBatch{}, true
+	x.args, x.writeCall.Scripting, x.writeCall.ReadBudget = f.job.Args, m.scripting, &x.readCall.StepBudget
+	f.scratch.MonitorBudget(&x.readCall.StepBudget)
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = parent.scratchPanicError(reason)
@@ -186,13 +187,15 @@ func (f *ScratchRun) run(parent *Machine) (err error) {
 	if err := x.transact(f.scratch.Tx, &op); err != nil {
 		return mvcc.ErrNeedsRealStore
 	}
-	f.reply, f.long, f.blocked = x.local.Out, op.LongReply, op.Blocked
+	f.reply, f.longReply, f.blocked = x.local.EncodedReplies, op.LongReply, op.Blocked
 	m.Lookups.Add(f.scratch.Tx.Lookups())
 	hits, misses := m.Lookups.Load()
-	f.effects = append(f.effects, func(*LocalOp) { parent.Lookups.Add(keyspace.Lookups{Hits: hits, Misses: misses}) })
-	f.reads = splitScratchReads(f.scratch, x.cachedReads)
-	if list := f.scratch.Space.TakeRelayed(); len(list) > 0 && parent.o.Relay != nil {
-		f.effects = append(f.effects, func(*LocalOp) { parent.o.Relay(list) })
+	f.localSideEffects = append(f.localSideEffects, func(*LocalOp) {
+		parent.Lookups.Add(keyspace.LookupCounts{Hits: hits, Misses: misses})
+	})
+	f.cachedReads = splitScratchReads(f.scratch, x.cachedReads)
+	if list := f.scratch.Space.TakeRelayed(); len(list) > 0 && parent.o.RelayPubSub != nil {
+		f.localSideEffects = append(f.localSideEffects, func(*LocalOp) { parent.o.RelayPubSub(list) })
 	}
 	f.result, f.outcome = f.scratch.Result()
 	f.scratch.Check()
@@ -218,15 +221,15 @@ func (m *Machine) scratchPanicError(reason any) error {
 }
 
 // Seen returns the keys that the job has used outside of a locked database.
-func (f *ScratchRun) Seen() []mvcc.SeenKey { return f.result.ReadSet }
+func (f *ScratchRun) Seen() []mvcc.ReadSetKey { return f.result.ReadSet }
 
 // Bytes estimates the memory of the staged keys and chunks.
 func (f *ScratchRun) Bytes() (n int64) {
-	if !f.inline {
+	if !f.resultHasAllEffects {
 		n = f.scratch.Bytes()
 	}
 	staged := int64(0)
-	for _, d := range f.outcome.Staged {
+	for _, d := range f.outcome.StagedKeys {
 		staged += d.Bytes()
 	}
 	return max(n, staged)
@@ -242,6 +245,6 @@ func (m *Machine) UpToDate(f *ScratchRun) bool {
 func (f *ScratchRun) Close() {
 	if f.scratch != nil {
 		f.scratch.Close()
-		f.scratch, f.outcome, f.result.Effects = nil, mvcc.Outcome{}, keyspace.Effects{}
+		f.scratch, f.outcome, f.result.ScratchEffects = nil, mvcc.ScratchOutcome{}, keyspace.ScratchEffects{}
 	}
 }

@@ -42,9 +42,9 @@ func TestLargeCollectionsOnScratch(t *testing.T) {
 		t.Run(fmt.Sprintf("%.25s", block), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(1, uint64(len(block))))
 			want, got := newScratchRig(newReplica(t), fill...), newScratchRig(newOffloadingReplica(t, rng), fill...)
-			var ops []Op
+			var ops []MultiCommand
 			for line := range strings.SplitSeq(block, "; ") {
-				ops = append(ops, Op{Args: words(line)})
+				ops = append(ops, MultiCommand{Args: words(line)})
 			}
 			request := AppendMulti(nil, nil, ops)
 			if len(ops) == 1 {
@@ -76,11 +76,13 @@ func TestLargeCollectionsOnScratch(t *testing.T) {
 
 // A long pop is one change only from its semantics version on, and has the same reply.
 func TestLongPopIsOneChange(t *testing.T) {
-	for version, want := range map[keyspace.Semantics]int{keyspace.SemanticsOfLongPops - 1: 10_000, keyspace.SemanticsOfLongPops: 1} {
+	for version, want := range map[keyspace.SemanticsVersion]int{
+		keyspace.SemanticsOfLongPops - 1: 10_000, keyspace.SemanticsOfLongPops: 1,
+	} {
 		r := &scratchRig{replicaRig: newReplica(t), now: 1000, log: batches(nil, one)}
 		r.apply(r.log)
 		r.do(fmt.Sprint(" SEMANTICS ", version), "RPUSH l"+counting(" #", 10_000, 29_999))
-		before := r.m.Space().Store.History().Versions
+		before := r.m.Space().Store.History().VersionCount
 		if got := r.do("LPOP l 10000"); got != "*10000\r\n"+counting("$5\r\n#\r\n", 10_000, 19_999) {
 			t.Errorf("version %d: LPOP = %.50q", version, got)
 		}
@@ -102,11 +104,11 @@ func TestAttemptEndsAtLongPop(t *testing.T) {
 }
 
 // fullReply returns the reply to a request that has no deferred reads.
-func fullReply(l *Local) string {
+func fullReply(l *LocalBatch) string {
 	if long := l.Ops[0].LongReply; long != nil {
-		return string(bytes.Join(long.Pieces, nil)) + string(l.Out)
+		return string(bytes.Join(long.Pieces, nil)) + string(l.EncodedReplies)
 	}
-	return string(l.Out)
+	return string(l.EncodedReplies)
 }
 
 // A long reply to a pop is encoded at once, and is what its values would give.

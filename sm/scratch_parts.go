@@ -25,7 +25,7 @@ const (
 // needs a form that not all members know.
 func (f *ScratchRun) chooseForm() error {
 	size := 0
-	for _, s := range f.result.Scripts {
+	for _, s := range f.result.StoredScripts {
 		size += len(s[1])
 	}
 	for _, m := range f.result.Messages {
@@ -36,8 +36,8 @@ func (f *ScratchRun) chooseForm() error {
 	if isRelease4 {
 		weightMax = min(weightMax, f.job.SmallChangesMax)
 	}
-	f.inline = f.outcome.Weight <= weightMax && size <= inlineBytesMax
-	if f.isLong = !f.inline || f.result.Locked || f.outcome.NewKinds; f.isLong && !isRelease4 {
+	f.resultHasAllEffects = f.outcome.WriteWeight <= weightMax && size <= inlineBytesMax
+	if f.isLongResult = !f.resultHasAllEffects || f.result.UsedLockedDB || f.outcome.HasRelease4Writes; f.isLongResult && !isRelease4 {
 		return mvcc.ErrNeedsRealStore
 	}
 	return nil
@@ -51,8 +51,8 @@ func (f *ScratchRun) Parts(cost int) iter.Seq[[]byte] {
 			return
 		}
 		r := f.result
-		if f.inline {
-			f.outcome.Writes(func(w *mvcc.Write) bool {
+		if f.resultHasAllEffects {
+			f.outcome.Writes(func(w *mvcc.KeyWrite) bool {
 				own := *w
 				own.Edits = slices.Clone(w.Edits)
 				r.Writes = append(r.Writes, own)
@@ -61,20 +61,20 @@ func (f *ScratchRun) Parts(cost int) iter.Seq[[]byte] {
 		} else if !f.chunkParts(&r, yield) {
 			return
 		}
-		f.Result = f.appendResult(nil, &r)
+		f.ResultRequest = f.appendResult(nil, &r)
 	}
 }
 
-func (f *ScratchRun) appendResult(dst []byte, r *keyspace.Result) []byte {
+func (f *ScratchRun) appendResult(dst []byte, r *keyspace.ScratchResult) []byte {
 	kind := byte(requestResult)
-	if f.isLong {
+	if f.isLongResult {
 		kind = requestLongResult
 	}
-	dst = appendNumbers(appendJob(dst, kind, f.job.ID), uint64(len(f.job.guards)))
-	for i := range f.job.guards {
-		dst = appendGuard(dst, &f.job.guards[i])
+	dst = appendNumbers(appendJob(dst, kind, f.job.ID), uint64(len(f.job.watchGuards)))
+	for i := range f.job.watchGuards {
+		dst = appendGuard(dst, &f.job.watchGuards[i])
 	}
-	if f.isLong {
+	if f.isLongResult {
 		dst = appendLongHead(dst, r)
 	}
 	return appendResult(dst, r)
@@ -90,7 +90,7 @@ func (f *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 		body, count, costLeft = body[:0], 0, cost
 		return yield(request)
 	}
-	for n, d := range f.outcome.Staged {
+	for n, d := range f.outcome.StagedKeys {
 		begin := func() { body, count, prevMajor = append(appendNumbers(body, uint64(n)), byte(d.Type)), count+1, 0 }
 		begin()
 		for e := range d.Edits {
@@ -100,7 +100,7 @@ func (f *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 				}
 				begin()
 			}
-			body, prevMajor, costLeft = appendEdit(body, e, prevMajor), e.Major, costLeft-d.Cost(e)
+			body, prevMajor, costLeft = appendEdit(body, e, prevMajor), e.OrderKey, costLeft-d.Cost(e)
 		}
 		body = append(body, 0)
 	}
@@ -108,73 +108,76 @@ func (f *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 }
 
 // chunkParts moves the effects of r into chunks. It returns false if yield has.
-func (f *ScratchRun) chunkParts(r *keyspace.Result, yield func([]byte) bool) bool {
-	for _, d := range f.outcome.Staged {
-		r.StagedKeys = append(r.StagedKeys, keyspace.StagedShape{Type: d.Type, Len: d.Len()})
+func (f *ScratchRun) chunkParts(r *keyspace.ScratchResult, yield func([]byte) bool) bool {
+	for _, d := range f.outcome.StagedKeys {
+		r.StagedKeys = append(r.StagedKeys, keyspace.StagedKeyInfo{Type: d.Type, Len: d.Len()})
 	}
-	c := chunker{job: f.job.ID, firstChunk: len(r.StagedKeys), size: min(chunkBytes, f.job.SmallChangesMax*chunkBytesPerChange),
-		yield: yield}
+	c := effectsChunker{jobID: f.job.ID, firstChunkStagedIndex: len(r.StagedKeys),
+		chunkBytes: min(chunkBytes, f.job.SmallChangesMax*chunkBytesPerChange),
+		yield:      yield}
 	f.outcome.Writes(c.addWrite)
-	c.rest.Scripts = r.Scripts
+	c.otherEffects.StoredScripts = r.StoredScripts
 	for _, m := range r.Messages {
-		if c.restBytes >= c.size {
+		if c.otherEffectsBytes >= c.chunkBytes {
 			c.send()
 		}
-		c.rest.Messages, c.restBytes = append(c.rest.Messages, m), c.restBytes+len(m.Channel)+len(m.Payload)+1
+		c.otherEffects.Messages, c.otherEffectsBytes = append(c.otherEffects.Messages, m), c.otherEffectsBytes+len(m.Channel)+
+			len(m.Payload)+1
 	}
 	c.send()
-	r.Effects, r.Chunks = keyspace.Effects{}, c.sent
+	r.ScratchEffects, r.EffectChunkCount = keyspace.ScratchEffects{}, c.chunksSent
 	return !c.stopped
 }
 
 // chunkBytesPerChange makes chunks shorter if large-request-changes is very low, as in tests.
 const chunkBytesPerChange = 32
 
-// chunker splits effects into chunks.
-type chunker struct {
-	job        uint64
-	firstChunk int // number of the staged key that holds the first chunk
-	size       int
-	yield      func([]byte) bool
+// effectsChunker splits effects into chunks.
+type effectsChunker struct {
+	jobID                 uint64
+	firstChunkStagedIndex int // number of the staged key that holds the first chunk
+	chunkBytes            int
+	yield                 func([]byte) bool
 
-	sent    int
-	stopped bool // yield has returned false
+	chunksSent int
+	stopped    bool // yield has returned false
 
 	// The next chunk.
-	writes    []byte
-	count     uint64 // number of writes
-	rest      keyspace.Effects
-	restBytes int
+	encodedWrites     []byte
+	writeCount        uint64 // number of writes
+	otherEffects      keyspace.ScratchEffects
+	otherEffectsBytes int
 
-	body, request []byte
+	bodyBuf, requestBuf []byte
 }
 
 // addWrite adds a write. If its edits do not fit, they continue in the next chunk.
-func (c *chunker) addWrite(w *mvcc.Write) bool {
-	if len(c.writes) >= c.size {
+func (c *effectsChunker) addWrite(w *mvcc.KeyWrite) bool {
+	if len(c.encodedWrites) >= c.chunkBytes {
 		c.send()
 	}
-	c.writes, c.count = appendWriteHead(c.writes, w), c.count+1
+	c.encodedWrites, c.writeCount = appendWriteHead(c.encodedWrites, w), c.writeCount+1
 	prevMajor := uint64(0)
 	for i := 0; i < len(w.Edits) && !c.stopped; i++ {
-		if i > 0 && len(c.writes) >= c.size {
-			c.writes = append(c.writes, 0)
+		if i > 0 && len(c.encodedWrites) >= c.chunkBytes {
+			c.encodedWrites = append(c.encodedWrites, 0)
 			c.send()
-			more := mvcc.Write{Kind: mvcc.WriteEdits, DB: w.DB, Key: w.Key, Attr: w.Attr}
-			c.writes, c.count, prevMajor = appendWriteHead(c.writes, &more), 1, 0
+			more := mvcc.KeyWrite{Kind: mvcc.WriteEdits, DB: w.DB, Key: w.Key, Attr: w.Attr}
+			c.encodedWrites, c.writeCount, prevMajor = appendWriteHead(c.encodedWrites, &more), 1, 0
 		}
-		c.writes, prevMajor = appendEdit(c.writes, &w.Edits[i], prevMajor), w.Edits[i].Major
+		c.encodedWrites, prevMajor = appendEdit(c.encodedWrites, &w.Edits[i], prevMajor), w.Edits[i].OrderKey
 	}
-	c.writes = append(c.writes, 0)
+	c.encodedWrites = append(c.encodedWrites, 0)
 	return !c.stopped
 }
 
-func (c *chunker) send() {
+func (c *effectsChunker) send() {
 	if !c.stopped {
-		c.body = appendScriptsAndMessages(append(appendNumbers(c.body[:0], c.count), c.writes...), &c.rest)
-		c.request = appendLengthPrefixed(appendNumbers(appendJob(c.request[:0], requestChunk, c.job), uint64(c.firstChunk+c.sent)), c.body)
-		c.sent++
-		c.stopped = !c.yield(c.request)
+		c.bodyBuf = appendScriptsAndMessages(append(appendNumbers(c.bodyBuf[:0], c.writeCount), c.encodedWrites...), &c.otherEffects)
+		c.requestBuf = appendLengthPrefixed(appendNumbers(appendJob(c.requestBuf[:0], requestChunk, c.jobID),
+			uint64(c.firstChunkStagedIndex+c.chunksSent)), c.bodyBuf)
+		c.chunksSent++
+		c.stopped = !c.yield(c.requestBuf)
 	}
-	c.writes, c.count, c.rest, c.restBytes = c.writes[:0], 0, keyspace.Effects{}, 0
+	c.encodedWrites, c.writeCount, c.otherEffects, c.otherEffectsBytes = c.encodedWrites[:0], 0, keyspace.ScratchEffects{}, 0
 }

@@ -38,9 +38,9 @@ func TestLongStringsOnScratch(t *testing.T) {
 		}
 	}
 	for line, copies := range map[string]bool{"SETBIT out 9 0": true, "RENAME a moved": true, "EXPIRE b 100": false} {
-		j := &Job{Request: AppendCommand(nil, 0, words(line)), SmallChangesMax: 3}
+		j := &BackgroundJob{EncodedRequest: AppendCommand(nil, 0, words(line)), SmallChangesMax: 3}
 		got.m.Plan(j)
-		f, err := got.m.RunOnScratch(j, RunOptions{Monitor: got})
+		f, err := got.m.RunOnScratch(j, ScratchRunOptions{Monitor: got})
 		if (err == mvcc.ErrCopyTooLarge) != copies {
 			t.Errorf("%s on a fork that may not copy: %v", line, err)
 		}
@@ -54,10 +54,10 @@ func TestLongStringsOnScratch(t *testing.T) {
 // again and again.
 func TestRepeatedGetExCopiesNothing(t *testing.T) {
 	r := newScratchRig(newReplica(t), "SET k "+strings.Repeat("x", 1<<20))
-	r.m.o.ReplyMax = func() int64 { return 2 << 20 }
+	r.m.o.ReplyBytesMax = func() int64 { return 2 << 20 }
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	r.propose(AppendMulti(nil, nil, slices.Repeat([]Op{{Args: words("GETEX k")}}, 2000)), nil)
+	r.propose(AppendMulti(nil, nil, slices.Repeat([]MultiCommand{{Args: words("GETEX k")}}, 2000)), nil)
 	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 1<<30 {
 		t.Errorf("%d MB were allocated", (after.TotalAlloc-before.TotalAlloc)>>20)
 	}

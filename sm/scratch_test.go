@@ -24,17 +24,17 @@ type scratchRig struct {
 	runs, stagedKeys int
 	smallChangesMax  int // used for scratch stores if it is above three
 
-	job     *Job // the last one
+	job     *BackgroundJob // the last one
 	chunks  int
 	locks   int
-	refusal error                      // error of the last job, if it produced no run
-	checks  func(keyspace.Usage) error // the rig's Monitor; may be nil
+	refusal error                              // error of the last job, if it produced no run
+	checks  func(keyspace.ResourceUsage) error // the rig's Monitor; may be nil
 }
 
 func newScratchRig(r *replicaRig, lines ...string) *scratchRig {
 	f := &scratchRig{replicaRig: r, now: 1000, log: batches(nil, one)}
 	r.m.o.HasSubscribers = func() bool { return true }
-	r.m.o.OnMessages = func(list []keyspace.Message, _ int) {
+	r.m.o.OnPubSubMessages = func(list []keyspace.PubSubMessage, _ int) {
 		for _, m := range list {
 			f.messages += fmt.Sprintf("%s %s\n", m.Channel, m.Payload)
 		}
@@ -52,17 +52,17 @@ func (r *scratchRig) do(lines ...string) (reply string) {
 	return reply
 }
 
-func (r *scratchRig) propose(request []byte, large *Large) (reply string, undone bool) {
-	n, local := uint64(len(r.log)), &Local{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP3, Large: large}}}
+func (r *scratchRig) propose(request []byte, large *LargeOpState) (reply string, undone bool) {
+	n, local := uint64(len(r.log)), &LocalBatch{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP3, LargeState: large}}}
 	r.locals[n] = local
 	r.log = append(r.log, entry{
-		n + 1, SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: n, Now: r.now, Seed: r.seed, Count: 1}, request),
+		n + 1, SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: n, Now: r.now, Seed: r.seed, Count: 1}, request),
 	})
 	r.apply(r.log[n:])
-	return fullReply(local), local.Ops[0].Large != nil && local.Ops[0].Large.RolledBack
+	return fullReply(local), local.Ops[0].LargeState != nil && local.Ops[0].LargeState.RolledBack
 }
 
-func (r *scratchRig) Check(u keyspace.Usage) error {
+func (r *scratchRig) Check(u keyspace.ResourceUsage) error {
 	if r.checks == nil {
 		return nil
 	}
@@ -74,23 +74,24 @@ func (r *scratchRig) FreeMemory() int64 { return 1 << 30 }
 // prepare runs a request on a scratch store, with the lock and the copies that it needs, and writes
 // its parts. It returns nil after an error, which is in r.refusal.
 func (r *scratchRig) prepare(request []byte) *ScratchRun {
-	j := &Job{ID: uint64(len(r.log)), Request: request, Op: LocalOp{Proto: resp.RESP3}, SmallChangesMax: max(3, r.smallChangesMax)}
+	j := &BackgroundJob{ID: uint64(len(r.log)), EncodedRequest: request, Op: LocalOp{Proto: resp.RESP3},
+		SmallChangesMax: max(3, r.smallChangesMax)}
 	keys, ok := r.m.Plan(j)
 	if r.job, r.refusal = j, mvcc.ErrNeedsRealStore; !ok {
 		return nil
 	}
 	r.propose(AppendLockKeys(nil, j.ID, keys), nil)
-	attempt := RunOptions{Estimate: r.now + 2, Seed: r.seed, Monitor: r} // the clock has gone on since the last entry
+	attempt := ScratchRunOptions{LogTimeMillis: r.now + 2, RandomSeed: r.seed, Monitor: r} // the clock has gone on since the last entry
 	var f *ScratchRun
 	for {
 		var needs mvcc.NeedsLockError
 		if f, r.refusal = r.m.RunOnScratch(j, attempt); errors.As(r.refusal, &needs) {
-			if attempt.Locked {
+			if attempt.HasLockedDB {
 				needs.DB = mvcc.AllDatabases
 			}
 			r.propose(AppendLockDatabase(nil, j.ID, needs.DB), nil)
-			attempt.Locked, r.locks = true, r.locks+1
-		} else if attempt.CopyAll = r.refusal == mvcc.ErrCopyTooLarge; !attempt.CopyAll {
+			attempt.HasLockedDB, r.locks = true, r.locks+1
+		} else if attempt.MayCopyAnySize = r.refusal == mvcc.ErrCopyTooLarge; !attempt.MayCopyAnySize {
 			break
 		}
 	}
@@ -98,7 +99,7 @@ func (r *scratchRig) prepare(request []byte) *ScratchRun {
 		r.propose(AppendAbortJob(nil, j.ID), nil)
 		return nil
 	}
-	r.runs, r.stagedKeys = r.runs+1, r.stagedKeys+len(f.outcome.Staged)
+	r.runs, r.stagedKeys = r.runs+1, r.stagedKeys+len(f.outcome.StagedKeys)
 	for part := range f.Parts(50) {
 		if r.propose(part, nil); part[0] == requestChunk {
 			r.chunks++
@@ -116,11 +117,11 @@ func (r *scratchRig) runInBackground(request []byte, attemptFirst bool) string {
 	}
 	f := r.prepare(request)
 	if f != nil {
-		request = f.Result
+		request = f.ResultRequest
 	} else if r.refusal != mvcc.ErrNeedsRealStore {
 		return string(r.job.ErrorReply(r.refusal))
 	}
-	reply, undone := r.propose(request, &Large{Run: f})
+	reply, undone := r.propose(request, &LargeOpState{ScratchRun: f})
 	if undone {
 		r.t.Fatal("a result was refused, though nothing has changed")
 	}
@@ -133,7 +134,7 @@ func (r *scratchRig) versions(before uint64) (text string) {
 	view := r.m.Space().Store.View()
 	for _, db := range view.Databases() {
 		view.Ascend(db.Keyspace, nil, func(it mvcc.Item) bool {
-			text += fmt.Sprintln(db.Database, string(it.Key), it.Attr, it.Version, it.Mod.Main > before, it.Create.Main > before)
+			text += fmt.Sprintln(db.Database, string(it.Key), it.KeyAttrs, it.Version, it.ModRev.Main > before, it.CreateRev.Main > before)
 			return true
 		})
 	}
@@ -260,7 +261,7 @@ func TestResultNeedsWhatItRead(t *testing.T) {
 		f := r.prepare(AppendCommand(nil, 0, words("COPY h out")))
 		r.now += c.later
 		r.do(c.between)
-		_, undone := r.propose(f.Result, &Large{Run: f})
+		_, undone := r.propose(f.ResultRequest, &LargeOpState{ScratchRun: f})
 		if copied := r.do("HLEN out") == ":4\r\n"; undone != c.undone || copied == undone || r.stagedKeysLeft() > 0 {
 			t.Errorf("%+v: undone %v, copied %v, %d drafts left", c, undone, copied, r.stagedKeysLeft())
 		}
@@ -269,9 +270,10 @@ func TestResultNeedsWhatItRead(t *testing.T) {
 
 func TestResultObeysWatch(t *testing.T) {
 	r := newScratchRig(newReplica(t), "SADD s 1 2 3 4")
-	f := r.prepare(AppendMulti(nil, []Guard{{Key: []byte("w"), Exact: true}}, []Op{{Args: words("COPY s out")}}))
+	f := r.prepare(AppendMulti(nil, []WatchGuard{{Key: []byte("w"), RequiresExactRev: true}}, []MultiCommand{{Args: words("COPY s out")}}))
 	r.do("SET w 1")
-	if reply, undone := r.propose(f.Result, &Large{Run: f}); undone || reply != "_\r\n" || r.do("EXISTS out") != ":0\r\n" ||
+	if reply, undone := r.propose(f.ResultRequest, &LargeOpState{ScratchRun: f}); undone || reply != "_\r\n" ||
+		r.do("EXISTS out") != ":0\r\n" ||
 		r.stagedKeysLeft() > 0 {
 		t.Errorf("EXEC = %q, undone %v, %d drafts left", reply, undone, r.stagedKeysLeft())
 	}
@@ -293,10 +295,10 @@ func TestStagedKeyOfLostJobExpires(t *testing.T) {
 	for _, due := range r.m.Space().Due(101_000, 10) {
 		r.propose(AppendCommand(nil, due.DB, append(words(" EXPIRE"), due.Keys...)), nil)
 	}
-	if r.stagedKeysLeft() > 0 || r.m.Space().Expired > 0 {
-		t.Errorf("%d drafts are left, and %d keys count as expired", r.stagedKeysLeft(), r.m.Space().Expired)
+	if r.stagedKeysLeft() > 0 || r.m.Space().ExpiredKeyCount > 0 {
+		t.Errorf("%d drafts are left, and %d keys count as expired", r.stagedKeysLeft(), r.m.Space().ExpiredKeyCount)
 	}
-	if _, undone := r.propose(f.Result, &Large{Run: f}); !undone {
+	if _, undone := r.propose(f.ResultRequest, &LargeOpState{ScratchRun: f}); !undone {
 		t.Error("a result without its draft was accepted")
 	}
 }
@@ -314,21 +316,22 @@ func TestScratchKeysMax(t *testing.T) {
 
 // Whatever decodes as a result is encoded to the same result again.
 func FuzzResult(f *testing.F) {
-	encode := func(r *keyspace.Result) []byte { return appendResult(appendLongHead(nil, r), r) }
-	f.Add(encode(&keyspace.Result{
-		ReadSet: []mvcc.SeenKey{{Key: []byte("k")}}, Locked: true, StagedKeys: []keyspace.StagedShape{{Type: mvcc.List, Len: 3}}, Chunks: 2,
-		Effects: keyspace.Effects{
-			Scripts: [][2]string{{"a", "b"}}, Messages: []keyspace.Message{{Sharded: true}},
-			Writes: []mvcc.Write{{Kind: mvcc.WriteNew, Edits: []mvcc.Edit{
-				{Kind: mvcc.EditPut, Major: 1 << 63, Name: []byte("n"), Deadline: 5},
+	encode := func(r *keyspace.ScratchResult) []byte { return appendResult(appendLongHead(nil, r), r) }
+	f.Add(encode(&keyspace.ScratchResult{
+		ReadSet: []mvcc.ReadSetKey{{Key: []byte("k")}}, UsedLockedDB: true,
+		StagedKeys: []keyspace.StagedKeyInfo{{Type: mvcc.List, Len: 3}}, EffectChunkCount: 2,
+		ScratchEffects: keyspace.ScratchEffects{
+			StoredScripts: [][2]string{{"a", "b"}}, Messages: []keyspace.PubSubMessage{{Sharded: true}},
+			Writes: []mvcc.KeyWrite{{Kind: mvcc.WriteNew, Edits: []mvcc.ElementEdit{
+				{Kind: mvcc.EditPut, OrderKey: 1 << 63, Name: []byte("n"), DeadlineMillis: 5},
 			}}},
 		},
 	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := decoder{b: b}
-		if r := d.result(true); !d.bad {
+		if r := d.result(true); !d.malformed {
 			again := decoder{b: encode(&r)}
-			if got := again.result(true); again.bad || fmt.Sprint(got) != fmt.Sprint(r) {
+			if got := again.result(true); again.malformed || fmt.Sprint(got) != fmt.Sprint(r) {
 				t.Errorf("%v, want %v", got, r)
 			}
 		}
@@ -353,8 +356,8 @@ func TestChangesSkipStagedKeys(t *testing.T) {
 	r.do("DEL m")
 	var reader keyspace.ChangeReader
 	got := ""
-	_, err := reader.Read(r.m.Space(), mvcc.EndOf(1), 1, 1, func(c *keyspace.Change) error {
-		got += c.Op + " " + string(c.Key) + ","
+	_, err := reader.Read(r.m.Space(), mvcc.EndOf(1), 1, 1, func(c *keyspace.FeedEntry) error {
+		got += c.OpName + " " + string(c.Key) + ","
 		return nil
 	})
 	if err != nil || got != "create m,"+strings.Repeat("put m,", 200) {
@@ -376,7 +379,7 @@ func TestMoveIncludesStagedKeys(t *testing.T) {
 	sizes := func(r *shardRig) [2]int {
 		view := r.m.Space().Store.View()
 		it, _ := view.Lookup(view.Keyspace(0), []byte("{t}y"))
-		return [2]int{view.Collection(it).Len(), view.Collection(it).Meta.Len()}
+		return [2]int{view.Collection(it).Len(), view.Collection(it).StreamMeta.Len()}
 	}
 	if sizes(target) != sizes(source) {
 		t.Errorf("entries and side: %v, want %v", sizes(target), sizes(source))

@@ -16,7 +16,7 @@ import (
 // scripted is a rig with the real commands.
 func scripted(t *testing.T) *rig {
 	r := newRig(t, vfs.NewMem())
-	r.o.Table = command.NewTable(command.Families()...)
+	r.o.CommandTable = command.NewTable(command.Families()...)
 	r.reopen()
 	r.do(fmt.Sprint(" SEMANTICS ", keyspace.SemanticsNewest))
 	return r
@@ -31,7 +31,8 @@ func (r *rig) says(line, want string) {
 		argv = append(argv, []byte(a))
 	}
 	b := &batch{}
-	if spec := r.o.Table.Lookup(argv[0]); spec.Lookup([]byte("LIST")) != nil && string(argv[1]) != "LOAD" && string(argv[1]) != "DELETE" {
+	if spec := r.o.CommandTable.Lookup(argv[0]); spec.Lookup([]byte("LIST")) != nil && string(argv[1]) != "LOAD" &&
+		string(argv[1]) != "DELETE" {
 		b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpRead, Proto: resp.RESP2, Spec: spec.Lookup(argv[1]), Args: argv})
 		b.command("DEL nothing")
 	} else {

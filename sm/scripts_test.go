@@ -48,7 +48,7 @@ func libraryOf(name, code string) string {
 // has compiled their scripts.
 func TestScriptCostsFromTheirVersion(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
-	r.o.Table = command.NewTable(command.Families()...)
+	r.o.CommandTable = command.NewTable(command.Families()...)
 	r.reopen()
 	r.do(" CONFIG script-steps-max 1000000 script-memory-max 1048576 max-result-size 8000000")
 	cases := []struct{ line, before, after string }{
@@ -121,8 +121,8 @@ func TestFailedRestoreKeepsLibraries(t *testing.T) {
 // answers nobody.
 func TestRandomOfScripts(t *testing.T) {
 	withReplies, withoutReplies := scripted(t), scripted(t)
-	local, waits := withoutReplies.o.Local, false
-	withoutReplies.o.Local = func(node, incarnation, number uint64) *Local {
+	local, waits := withoutReplies.o.FindLocalBatch, false
+	withoutReplies.o.FindLocalBatch = func(node, incarnation, number uint64) *LocalBatch {
 		if !waits {
 			return nil
 		}
@@ -211,13 +211,13 @@ func TestScriptWithTooFewKeys(t *testing.T) {
 // the script.
 func TestScriptLeavesNothingHalfDone(t *testing.T) {
 	r := scripted(t)
-	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{
+	r.o.CommandTable = command.NewTable(append(command.Families(), []command.Spec{
 		{Name: "HALF", Arity: command.Exactly(2), Write: func(c *command.WriteCall) (resp.Value, error) {
 			c.Tx.Delete(c.At(1))
 			return resp.None, command.Error("ERR half")
 		}},
 		{Name: "THENDB", Arity: command.Exactly(3), Write: func(c *command.WriteCall) (resp.Value, error) {
-			_, err := c.Scripting.Table.Lookup([]byte("EVAL")).Write(c)
+			_, err := c.Scripting.CommandTable.Lookup([]byte("EVAL")).Write(c)
 			return resp.Int(int64(c.Tx.Database())), err
 		}},
 	})...)
@@ -230,10 +230,10 @@ func TestScriptLeavesNothingHalfDone(t *testing.T) {
 // that name last.
 func TestLibraryOfTheState(t *testing.T) {
 	r := scripted(t)
-	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{{Name: "UNDONE", Arity: command.Exactly(4), Write: func(
+	r.o.CommandTable = command.NewTable(append(command.Families(), []command.Spec{{Name: "UNDONE", Arity: command.Exactly(4), Write: func(
 		c *command.WriteCall,
 	) (resp.Value, error) {
-		_, err := c.Scripting.Table.Lookup([]byte("FUNCTION")).Lookup(c.At(1)).Write(c)
+		_, err := c.Scripting.CommandTable.Lookup([]byte("FUNCTION")).Lookup(c.At(1)).Write(c)
 		return resp.None, command.Error(fmt.Sprint("ERR undone after ", err))
 	}}})...)
 	r.forgetsCompiled()

@@ -46,14 +46,14 @@ const NewestSemantics = uint64(keyspace.SemanticsNewest)
 
 // KnownSemantics returns the newest version that this Machine knows.
 func (m *Machine) KnownSemantics() uint64 {
-	if m.o.Semantics != 0 {
-		return m.o.Semantics
+	if m.o.NewestSemantics != 0 {
+		return m.o.NewestSemantics
 	}
 	return NewestSemantics
 }
 
 // machineCommandSemantics has the version that introduced each of machineCommands; 0 is the first.
-var machineCommandSemantics = map[string]keyspace.Semantics{
+var machineCommandSemantics = map[string]keyspace.SemanticsVersion{
 	ClockCommand:     0,
 	AlarmCommand:     0,
 	MemberCommand:    0,
@@ -69,11 +69,11 @@ var machineCommandSemantics = map[string]keyspace.Semantics{
 // does not know, so no other command may be proposed, not even one that apply would refuse. Any
 // goroutine may call it.
 func (m *Machine) InForce(args [][]byte) bool {
-	return uint64(requiredSemantics(m.o.Table, args)) <= m.Semantics()
+	return uint64(requiredSemantics(m.o.CommandTable, args)) <= m.Semantics()
 }
 
 // requiredSemantics returns the version that introduced a command.
-func requiredSemantics(table *command.Table, args [][]byte) keyspace.Semantics {
+func requiredSemantics(table *command.Table, args [][]byte) keyspace.SemanticsVersion {
 	spec := table.Lookup(args[0])
 	if spec == nil {
 		return machineCommandSemantics[string(args[0])]
@@ -88,7 +88,7 @@ func requiredSemantics(table *command.Table, args [][]byte) keyspace.Semantics {
 
 // raiseSemantics executes SemanticsCommand. An unknown version stops the node: the version was
 // raised although this node is a member.
-func (x *execution) raiseSemantics() (resp.Value, error) {
+func (x *batchExecutor) raiseSemantics() (resp.Value, error) {
 	if len(x.args) != 2 {
 		return command.WrongArity(SemanticsCommand), nil
 	}
@@ -96,15 +96,15 @@ func (x *execution) raiseSemantics() (resp.Value, error) {
 	if err != nil || version < semanticsMin {
 		return resp.Error("ERR invalid semantics version"), nil
 	}
-	if version > x.m.KnownSemantics() {
-		return resp.None, unknownSemantics(version, x.m.KnownSemantics())
+	if version > x.machine.KnownSemantics() {
+		return resp.None, unknownSemantics(version, x.machine.KnownSemantics())
 	}
-	if version > x.m.Semantics() {
-		x.m.batch.SetMeta(semanticsName, binary.AppendUvarint([]byte{semanticsFormat}, version))
-		x.m.semantics.Store(version)
-		x.space.SetSemantics(keyspace.Semantics(version))
+	if version > x.machine.Semantics() {
+		x.machine.batch.SetMeta(semanticsName, binary.AppendUvarint([]byte{semanticsFormat}, version))
+		x.machine.semantics.Store(version)
+		x.space.SetSemantics(keyspace.SemanticsVersion(version))
 	}
-	return resp.Int(int64(x.m.Semantics())), nil
+	return resp.Int(int64(x.machine.Semantics())), nil
 }
 
 func unknownSemantics(version, known uint64) error {
@@ -122,7 +122,7 @@ func (m *Machine) decodeSemantics(row []byte) (uint64, error) {
 	}
 	version := d.uvarint()
 	switch {
-	case d.bad || d.remaining() > 0 || version < semanticsMin:
+	case d.malformed || d.remaining() > 0 || version < semanticsMin:
 		return 0, fmt.Errorf("sm: damaged row of the semantics version: % x", row)
 	case version > m.KnownSemantics():
 		return 0, unknownSemantics(version, m.KnownSemantics())

@@ -19,7 +19,7 @@ import (
 func TestSemantics(t *testing.T) {
 	fs := vfs.NewMem()
 	r := newRig(t, fs)
-	r.m.o.Semantics, r.o.Semantics = 3, 3
+	r.m.o.NewestSemantics, r.o.NewestSemantics = 3, 3
 	for _, step := range []struct {
 		request, reply string
 		want           uint64
@@ -45,7 +45,7 @@ func TestSemantics(t *testing.T) {
 	if err := r.m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	older := New(Options{Table: r.o.Table, Store: r.o.Store, Semantics: 1})
+	older := New(Options{CommandTable: r.o.CommandTable, StoreOptions: r.o.StoreOptions, NewestSemantics: 1})
 	if _, err := older.Open("data"); err == nil || !strings.Contains(err.Error(), "a newer version is needed") {
 		t.Errorf("a program that knows 1 opens the state: %v", err)
 	}
@@ -62,7 +62,7 @@ func TestUnknownSemantics(t *testing.T) {
 		},
 	} {
 		r := newRig(t, vfs.NewMem())
-		r.m.o.Semantics = 2
+		r.m.o.NewestSemantics = 2
 		if err := r.try(entry(r)); err == nil || !strings.Contains(err.Error(), "semantics version 3, where 2 is known") {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -70,7 +70,7 @@ func TestUnknownSemantics(t *testing.T) {
 }
 
 func TestDecodeSemantics(t *testing.T) {
-	m := New(Options{Semantics: 2})
+	m := New(Options{NewestSemantics: 2})
 	for _, row := range []string{"", "\x02\x01", "\x01", "\x01\x00", "\x01\x01x", "\x01\x03"} {
 		if _, err := m.decodeSemantics([]byte(row)); err == nil {
 			t.Errorf("%q was taken for a row of the semantics version", row)
@@ -81,10 +81,10 @@ func TestDecodeSemantics(t *testing.T) {
 // changing returns a program in which MEAN behaves differently in each version from the second up
 // to the one that it knows. SEEN reports that behavior at its position.
 func changing(knows uint64) program {
-	word := func(since func(keyspace.Semantics) bool) string {
+	word := func(since func(keyspace.SemanticsVersion) bool) string {
 		word := "first"
 		for v := uint64(2); v <= knows; v++ {
-			if since(keyspace.Semantics(v)) {
+			if since(keyspace.SemanticsVersion(v)) {
 				word = "since " + strconv.FormatUint(v, 10)
 			}
 		}
@@ -92,7 +92,7 @@ func changing(knows uint64) program {
 	}
 	return program{knows, []command.Spec{
 		{Name: "MEAN", Arity: command.Exactly(2), Write: func(c *command.WriteCall) (resp.Value, error) {
-			c.Tx.Put(c.At(1), mvcc.Attr{Type: mvcc.String}, []byte(word(c.Tx.Since)))
+			c.Tx.Put(c.At(1), mvcc.KeyAttrs{Type: mvcc.String}, []byte(word(c.Tx.Since)))
 			return resp.BulkString(word(c.Tx.Since)), nil
 		}},
 		{Name: "SEEN", Arity: command.Exactly(2), Read: func(c *command.ReadCall) (resp.Value, error) {
@@ -106,9 +106,9 @@ func changing(knows uint64) program {
 func TestSemanticsAtLogPosition(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	p := changing(2)
-	r.o.Table, r.o.Semantics = command.NewTable(testCommands(), p.commands), p.knows
+	r.o.CommandTable, r.o.NewestSemantics = command.NewTable(testCommands(), p.commands), p.knows
 	r.reopen()
-	seen := LocalOp{Kind: OpRead, Proto: resp.RESP2, Spec: r.o.Table.Lookup([]byte("SEEN")), Args: words("SEEN k")}
+	seen := LocalOp{Kind: OpRead, Proto: resp.RESP2, Spec: r.o.CommandTable.Lookup([]byte("SEEN")), Args: words("SEEN k")}
 	b := (&batch{}).command("MEAN k")
 	b.local.Ops = append(b.local.Ops, seen)
 	b.command(" SEMANTICS 2")

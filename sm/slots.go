@@ -17,7 +17,7 @@ import (
 const (
 	// SlotsCommand changes the table: " SLOTS change data", with a appendReadyReply.Change. The
 	// data of ImportPage and CommitImport are a piece of an mvcc.CopyPage, and those of JoinCluster
-	// and SyncCommon are a keyspace.Common.
+	// and SyncCommon are a keyspace.ClusterWideState.
 	SlotsCommand = " SLOTS"
 	// SweepCommand deletes keys of stale slots: " SWEEP key [key ...]".
 	SweepCommand = " SWEEP"
@@ -38,7 +38,7 @@ const sourceRevisionMax = 1 << 62
 
 // Slots returns the shard's table as of the last commit, or nil if the group is standalone. Any
 // goroutine may call it.
-func (m *Machine) Slots() *slot.Table { return m.slots.Load() }
+func (m *Machine) Slots() *slot.Table { return m.slotTable.Load() }
 
 // CheckShardEligible returns why a group cannot become a shard, or nil. Only the first shard may
 // have data. It needs the store's read lock.
@@ -66,15 +66,15 @@ func CheckShardEligible(s *keyspace.Space, first, isReplica bool) error {
 }
 
 // changeSlots executes SlotsCommand.
-func (x *execution) changeSlots(tx *keyspace.Tx) resp.Value {
+func (x *batchExecutor) changeSlots(tx *keyspace.Tx) resp.Value {
 	var c slot.Change
-	if len(x.args) != 3 || x.multiCommand || json.Unmarshal(x.args[1], &c) != nil || c.Time > wallMax || c.Revision > sourceRevisionMax {
+	if len(x.args) != 3 || x.isMultiCommand || json.Unmarshal(x.args[1], &c) != nil || c.Time > wallMax || c.Revision > sourceRevisionMax {
 		return command.WrongArity(SlotsCommand)
 	}
 	if !tx.Since(keyspace.SemanticsOfRelease4) { // older members ignore these fields
-		c.Identity, c.Table = slot.Identity{}, c.Table.WithoutIdentities()
+		c.GroupIdentity, c.Table = slot.GroupIdentity{}, c.Table.WithoutIdentities()
 	}
-	at := slot.ApplyContext{Revision: x.space.Store.View().Revision(), Time: tx.Now(), Random: tx.Rand()}
+	at := slot.ApplyContext{Revision: x.space.Store.View().Revision(), LogTimeMillis: tx.Now(), Random: tx.Rand()}
 	mark, old := tx.Mark(), tx.Slots()
 	next, err := old.Apply(&c, at)
 	noted := err == nil && old != nil && next != nil && c.Op != slot.ImportPage && tx.Since(keyspace.SemanticsOfCopies) &&
@@ -95,8 +95,8 @@ func (x *execution) changeSlots(tx *keyspace.Tx) resp.Value {
 }
 
 // applySlotEffects applies the effects of a table change on the rest of the state.
-func (x *execution) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *slot.Table, data []byte) error {
-	isReplica := x.m.source.Active()
+func (x *batchExecutor) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *slot.Table, data []byte) error {
+	isReplica := x.machine.replicationSource.Active()
 	switch c.Op {
 	case slot.CreateCluster:
 		return CheckShardEligible(x.space, true, isReplica)
@@ -115,14 +115,14 @@ func (x *execution) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *slot
 			tx.SkipRevisions(next.Import.Revision)
 		}
 	case slot.ImportPage, slot.CommitImport:
-		x.m.advanceLogTime(c.Time, wallMax) // otherwise a key that has expired in the source could reappear
+		x.machine.advanceLogTime(c.Time, wallMax) // otherwise a key that has expired in the source could reappear
 		return tx.ApplyCopiedChanges(data, &tx.Slots().Import.Slots)
 	}
 	return nil
 }
 
 func applyCommon(tx *keyspace.Tx, data []byte) error {
-	var c keyspace.Common
+	var c keyspace.ClusterWideState
 	if json.Unmarshal(data, &c) != nil {
 		return errors.New("the users, functions and directives are damaged")
 	}
@@ -130,7 +130,7 @@ func applyCommon(tx *keyspace.Tx, data []byte) error {
 }
 
 // sweep executes SweepCommand.
-func (x *execution) sweep(tx *keyspace.Tx) resp.Value {
+func (x *batchExecutor) sweep(tx *keyspace.Tx) resp.Value {
 	for _, key := range x.args[1:] {
 		tx.Sweep(key)
 	}
@@ -138,7 +138,7 @@ func (x *execution) sweep(tx *keyspace.Tx) resp.Value {
 }
 
 // relayed executes RelayedCommand.
-func (x *execution) relayed(tx *keyspace.Tx) resp.Value {
+func (x *batchExecutor) relayed(tx *keyspace.Tx) resp.Value {
 	for i := 2; i < len(x.args); i += 2 {
 		tx.Publish(x.args[i-1], x.args[i], false)
 	}
@@ -147,9 +147,9 @@ func (x *execution) relayed(tx *keyspace.Tx) resp.Value {
 
 // afterShardRequest runs after each request of a shard. A flush also removes imported keys, so it
 // aborts the import.
-func (x *execution) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
-	if list := x.space.TakeRelayed(); len(list) > 0 && op != nil && x.m.o.Relay != nil {
-		x.m.o.Relay(list)
+func (x *batchExecutor) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
+	if list := x.space.TakeRelayed(); len(list) > 0 && op != nil && x.machine.o.RelayPubSub != nil {
+		x.machine.o.RelayPubSub(list)
 	}
 	for i := 0; t.Import != nil && i < len(changes); i++ {
 		if changes[i].Kind == mvcc.ChangeBind {
@@ -161,7 +161,7 @@ func (x *execution) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *
 
 // saveSlots puts the table into the batch, if it has changed since the last commit.
 func (m *Machine) saveSlots(b *mvcc.Batch) {
-	switch t := m.opened.Load().space.Slots(); t {
+	switch t := m.currentStore.Load().space.Slots(); t {
 	case m.Slots():
 	case nil:
 		b.DropMeta(slotsName)
@@ -173,9 +173,9 @@ func (m *Machine) saveSlots(b *mvcc.Batch) {
 // publishSlots makes the table visible to other goroutines. The store has already published the
 // revisions up to it.
 func (m *Machine) publishSlots() {
-	if old, t := m.Slots(), m.opened.Load().space.Slots(); old != t {
-		if m.slots.Store(t); m.o.OnSlots != nil {
-			m.o.OnSlots(old, t)
+	if old, t := m.Slots(), m.currentStore.Load().space.Slots(); old != t {
+		if m.slotTable.Store(t); m.o.OnSlotsChanged != nil {
+			m.o.OnSlotsChanged(old, t)
 		}
 	}
 }

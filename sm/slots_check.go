@@ -14,7 +14,7 @@ import (
 // second check prevents two shards from serving one slot.
 
 // slotRefusal returns the reply to a command that this shard may not apply, or resp.None.
-func (x *execution) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
+func (x *batchExecutor) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
 	if spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal { // expiry and eviction name keys of any slots
 		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool {
 			return !t.ServesKey(x.args[i])
@@ -24,7 +24,7 @@ func (x *execution) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) re
 		return resp.None
 	}
 	n, err := spec.SlotInShard(t, x.args, slot.None)
-	return x.m.slotReply(t, n, err)
+	return x.machine.slotReply(t, n, err)
 }
 
 // slotReply returns the error reply to a request whose slot is n, or resp.None if it may run.
@@ -34,16 +34,16 @@ func (m *Machine) slotReply(t *slot.Table, n int, err error) resp.Value {
 		return command.ErrorReply(err)
 	case n == slot.None || t.Serves(n):
 		return resp.None
-	case m.o.Redirect == nil:
+	case m.o.RedirectReply == nil:
 		return command.ErrorReply(command.ErrMoving)
 	}
-	return m.o.Redirect(t, n)
+	return m.o.RedirectReply(t, n)
 }
 
 // refusesMulti checks a MULTI block before any of it runs. If this shard may not apply it,
 // refusesMulti skips it and builds the reply. It leaves a damaged block to multi.
-func (x *execution) refusesMulti(t *slot.Table, op *LocalOp) bool {
-	d, n := x.d, slot.None
+func (x *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
+	d, n := x.decoder, slot.None
 	var slotErr error
 	for range d.count(guardSizeMin) {
 		of := slot.Of(d.guard().Key)
@@ -57,19 +57,19 @@ func (x *execution) refusesMulti(t *slot.Table, op *LocalOp) bool {
 		if kind == opSlot {
 			continue
 		}
-		if _, x.args = d.command(x.args[:0]); d.bad || kind != opCommand {
+		if _, x.args = d.command(x.args[:0]); d.malformed || kind != opCommand {
 			return false
 		}
 		if spec, err := x.lookup(x.args); slotErr == nil && err == nil && spec.Arity.Allows(len(x.args)) {
 			n, slotErr = spec.SlotInShard(t, x.args, n)
 		}
 	}
-	refusal := x.m.slotReply(t, n, slotErr)
-	if d.bad || refusal.IsNone() {
+	refusal := x.machine.slotReply(t, n, slotErr)
+	if d.malformed || refusal.IsNone() {
 		return false
 	}
-	if x.d = d; op != nil {
-		x.local.Out = refusal.Append(x.local.Out, op.Proto)
+	if x.decoder = d; op != nil {
+		x.local.EncodedReplies = refusal.Append(x.local.EncodedReplies, op.Proto)
 	}
 	return true
 }

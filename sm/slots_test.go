@@ -45,12 +45,12 @@ func twoShards(t testing.TB) (source, target *shardRig) {
 func (r *shardRig) run(q request) string { return r.runEncoded(q.now, q.append(nil)) }
 
 func (r *shardRig) runEncoded(now int64, body []byte) string {
-	number, local := uint64(len(r.log)), &Local{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP2}}}
-	r.now, r.locals = max(r.now, now), map[uint64]*Local{number: local}
-	h := Header{Node: testNode, Incarnation: 1, Number: number, Now: r.now, Seed: number * seedStep, Count: 1}
+	number, local := uint64(len(r.log)), &LocalBatch{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP2}}}
+	r.now, r.locals = max(r.now, now), map[uint64]*LocalBatch{number: local}
+	h := BatchHeader{Node: testNode, Incarnation: 1, Number: number, Now: r.now, Seed: number * seedStep, Count: 1}
 	r.log = append(r.log, entry{number + 1, SealBatch(nil, h, body)})
 	r.apply(r.log[number:])
-	return strings.Join(strings.Fields(string(local.Out)), " ")
+	return strings.Join(strings.Fields(string(local.EncodedReplies)), " ")
 }
 
 func (r *shardRig) say(args ...string) string { return r.run(request{ops: []op{{args: args}}}) }
@@ -84,18 +84,18 @@ func (r *shardRig) beginImport(source *shardRig) mvcc.CopyCursor {
 
 // page copies one page, and reports whether it was the newest.
 func (r *shardRig) page(source *shardRig, at *mvcc.CopyCursor) bool {
-	p, err := source.m.Space().Store.Copy(*at, mvcc.KeyFilter{Databases: 16, Wanted: r.m.Slots().Import.Slots.HasKey})
+	p, err := source.m.Space().Store.Copy(*at, mvcc.KeyFilter{DatabaseCount: 16, WantsKey: r.m.Slots().Import.Slots.HasKey})
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	for _, piece := range p.Pieces {
+	for _, piece := range p.EncodedPieces {
 		r.change(r.next(slot.ImportPage), string(piece))
 	}
-	*at = p.Next
+	*at = p.NextCursor
 	return p.CaughtUp
 }
 
-func (r *shardRig) next(op slot.Op) slot.Change {
+func (r *shardRig) next(op slot.ChangeOp) slot.Change {
 	in := r.m.Slots().Import
 	return slot.Change{Op: op, Shard: 2, Number: in.Number, Count: in.Pages, Slots: in.Slots, Epoch: in.Epoch, Revision: in.Revision}
 }
@@ -162,16 +162,16 @@ func TestReplicateGroupUnderWrites(t *testing.T) {
 				source.say("FLUSHDB")
 			}
 			for more := true; more; requests++ {
-				p, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16})
-				var ops []Op
-				for _, piece := range p.Pieces {
-					ops = append(ops, Op{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}})
+				p, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{DatabaseCount: 16})
+				var ops []MultiCommand
+				for _, piece := range p.EncodedPieces {
+					ops = append(ops, MultiCommand{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}})
 				}
 				if got := target.runEncoded(source.now, AppendFromSource(nil, 1, requests, requests+1, 0, ops)); err != nil ||
 					got != "+OK" {
 					t.Fatalf("seed %d, page %d: %v, %s", seed, pages, err, got)
 				}
-				at, more = p.Next, pages == 29 && !p.CaughtUp
+				at, more = p.NextCursor, pages == 29 && !p.CaughtUp
 			}
 		}
 		target.say(FollowCommand, "COPIED", "1", fmt.Sprint(requests), "history", "1", "0")
@@ -277,7 +277,7 @@ func TestFlushEndsCopy(t *testing.T) {
 		t.Error("the target takes slots whose keys it has flushed")
 	}
 	source.want("FLUSHALL", "+OK")
-	if _, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16, Wanted: take.Slots.HasKey}); !errors.Is(err,
+	if _, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{DatabaseCount: 16, WantsKey: take.Slots.HasKey}); !errors.Is(err,
 		mvcc.ErrRecopy) {
 		t.Errorf("a page behind a flush: %v", err)
 	}
@@ -288,8 +288,8 @@ func FuzzRows(f *testing.F) {
 	source, target := twoShards(f)
 	at := target.beginImport(source)
 	source.want("SET {t}a 1; ZADD {t}z 1 a; RPUSH {t}l a b; LPOP {t}l; XADD {t}x 1 a b; XDEL {t}x 1; RENAME {t}l {t}m", "*7")
-	p, _ := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16, Wanted: target.m.Slots().Import.Slots.HasKey})
-	f.Add(p.Pieces[0])
+	p, _ := source.m.Space().Store.Copy(at, mvcc.KeyFilter{DatabaseCount: 16, WantsKey: target.m.Slots().Import.Slots.HasKey})
+	f.Add(p.EncodedPieces[0])
 	f.Fuzz(func(t *testing.T, piece []byte) {
 		target.t = t
 		target.say(SlotsCommand, string(slot.Encode(target.next(slot.ImportPage))), string(piece))

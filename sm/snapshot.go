@@ -10,9 +10,9 @@ import (
 
 // SnapshotSource is a state pinned by Prepare.
 type SnapshotSource struct {
-	opened  *openStore
-	sn      *mvcc.Snapshot
-	isShard bool
+	pinnedStore *openStore
+	snapshot    *mvcc.Snapshot
+	isShard     bool
 }
 
 // Prepare pins the state as of the last Apply, or of one of the commits of an Apply in progress. It
@@ -20,7 +20,7 @@ type SnapshotSource struct {
 func (m *Machine) Prepare() (*SnapshotSource, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	h := m.opened.Load()
+	h := m.currentStore.Load()
 	if h == nil {
 		return nil, errClosed
 	}
@@ -28,38 +28,38 @@ func (m *Machine) Prepare() (*SnapshotSource, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.refs.Add(1)
+	h.refCount.Add(1)
 	return &SnapshotSource{h, sn, m.Slots() != nil}, nil
 }
 
 // WriteTo writes the state. It may run concurrently with Apply and Recover. It returns an error
 // once stop is closed.
 func (s *SnapshotSource) WriteTo(w io.Writer, stop <-chan struct{}) error {
-	return s.sn.WriteTo(w, stop)
+	return s.snapshot.WriteTo(w, stop)
 }
 
 // Close releases the state.
 func (s *SnapshotSource) Close() error {
-	s.sn.Close()
-	return s.opened.release()
+	s.snapshot.Close()
+	return s.pinnedStore.release()
 }
 
 // Recover durably replaces the state with one that SnapshotSource.WriteTo wrote. Readers see the
 // old state until the whole stream is on disk, and no state while the new one is opened. After an
 // error the Machine has the old state, or is closed if the stream was already on disk.
 func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
-	old := m.opened.Load()
+	old := m.currentStore.Load()
 	if old == nil {
 		return errClosed
 	}
-	next := old.number + 1
+	next := old.dirNumber + 1
 	if err := m.receive(next, r, stop); err != nil {
 		return fmt.Errorf("recover from a snapshot: %w", err)
 	}
-	m.loading.Lock()
-	defer m.loading.Unlock()
+	m.snapshotLoadMu.Lock()
+	defer m.snapshotLoadMu.Unlock()
 	m.detach()
-	old.replaced = true
+	old.replacedBySnapshot = true
 	if err := old.release(); err != nil {
 		return fmt.Errorf("close the store that a snapshot replaced: %w", err)
 	}

@@ -257,15 +257,15 @@ func (r *replicaRig) checkHistories() {
 	store := r.m.Space().Store
 	changes := map[mvcc.Revision][]elementChange{}
 	for p := range r.keyLocations() {
-		store.View().History(p.ks, []byte(p.key), 0, store.Revision(), false, func(v mvcc.Version) bool {
-			if v.Tombstone || !v.Type.HasElements() || changes[store.View().CollectionID(v.Item)] != nil {
+		store.View().History(p.ks, []byte(p.key), 0, store.Revision(), false, func(v mvcc.KeyVersion) bool {
+			if v.IsTombstone || !v.Type.HasElements() || changes[store.View().CollectionID(v.Item)] != nil {
 				return true
 			}
 			list := []elementChange{}
 			store.View().ElementHistory(v.Item, mvcc.Revision{}, store.Revision(), func(e *mvcc.ElementEvent) bool {
-				at := mvcc.Element{Major: e.Major, Name: bytes.Clone(e.Name)}
+				at := mvcc.Element{OrderKey: e.OrderKey, Name: bytes.Clone(e.Name)}
 				list = append(list, elementChange{
-					elementPosition(v.Type, &e.Element), elementText(&e.Element), e.Main, e.Removed, e.Last, at,
+					elementPosition(v.Type, &e.Element), elementText(&e.Element), e.RevMain, e.RemovedCount, e.TrimmedTail, at,
 				})
 				return true
 			})
@@ -289,24 +289,24 @@ type elementChange struct {
 
 // trims reports whether this change is a trim that removed the element of another change.
 func (c *elementChange) trims(o *elementChange) bool {
-	order := cmp.Or(cmp.Compare(o.at.Major, c.at.Major), bytes.Compare(o.at.Name, c.at.Name))
+	order := cmp.Or(cmp.Compare(o.at.OrderKey, c.at.OrderKey), bytes.Compare(o.at.Name, c.at.Name))
 	return order == 0 || (order > 0) == c.last
 }
 
 func elementPosition(t mvcc.Type, e *mvcc.Element) string {
 	if t == mvcc.List || t == mvcc.Stream {
-		return fmt.Sprintf("%d %q", e.Major, e.Name)
+		return fmt.Sprintf("%d %q", e.OrderKey, e.Name)
 	}
 	return fmt.Sprintf("%q", e.Name)
 }
 
 func elementText(e *mvcc.Element) string {
-	return fmt.Sprintf("%q !%d @%d-%d", e.Value, e.Deadline, e.Main, e.Sub)
+	return fmt.Sprintf("%q !%d @%d-%d", e.Value, e.DeadlineMillis, e.RevMain, e.RevSub)
 }
 
 // keyLocation is where a key is.
 type keyLocation struct {
-	ks  mvcc.Keyspace
+	ks  mvcc.KeyspaceID
 	key string
 }
 

@@ -219,12 +219,12 @@ func (r *replicaRig) ask(rev uint64, db uint32, args ...string) string {
 			r.t.Fatal(err)
 		}
 	}
-	view.MayPause = r.asked%2 == 0
+	view.MayReleaseLock = r.asked%2 == 0
 	r.asked++
 	defer view.Release()
 	var call command.ReadCall
 	call.Reset(op{args: args}.bytes(), &view, resp.RESP3)
-	spec, err := r.m.x.lookup(call.From(0))
+	spec, err := r.m.executor.lookup(call.From(0))
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -7,31 +7,31 @@ import (
 
 // notifyUsers calls Options.Users with all users of a state that was opened.
 func (m *Machine) notifyUsers(h *openStore) {
-	if m.o.OnUsers == nil {
+	if m.o.OnUsersChanged == nil {
 		return
 	}
 	h.store.RLock()
 	defer h.store.RUnlock()
 	list, _ := h.space.Users()
-	m.o.OnUsers(list, true)
+	m.o.OnUsersChanged(list, true)
 }
 
-// notifyDenials calls Options.OnDenied, if a client of this node waits for the command.
+// notifyDenials calls Options.OnACLDenied, if a client of this node waits for the command.
 func (m *Machine) notifyDenials(op *LocalOp, by *command.Caller) {
-	if op != nil && m.o.OnDenied != nil {
-		m.o.OnDenied(op, by.Denials)
+	if op != nil && m.o.OnACLDenied != nil {
+		m.o.OnACLDenied(op, by.Denials)
 	}
 	by.Denials = nil
 }
 
 // runReadFor runs a read with the rights of the client that waits for it.
-func (x *execution) runReadFor(op *LocalOp, spec *command.Spec) resp.Value {
-	if x.m.o.Rights != nil {
-		x.read.Rights = x.m.o.Rights(op)
+func (x *batchExecutor) runReadFor(op *LocalOp, spec *command.Spec) resp.Value {
+	if x.machine.o.RightsOfOp != nil {
+		x.readCall.Rights = x.machine.o.RightsOfOp(op)
 	}
 	v := x.runRead(spec)
-	if x.read.Denials != nil {
-		x.m.notifyDenials(op, &x.read.Caller)
+	if x.readCall.Denials != nil {
+		x.machine.notifyDenials(op, &x.readCall.Caller)
 	}
 	return v
 }

@@ -17,8 +17,8 @@ func TestUsersTravel(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	notified := ""
 	hear := func(changed []keyspace.User, all bool) { notified += fmt.Sprint(changed, all, " ") }
-	r.m.o.OnUsers, r.o.OnUsers = hear, hear
-	r.o.Table = command.NewTable(command.Families()...)
+	r.m.o.OnUsersChanged, r.o.OnUsersChanged = hear, hear
+	r.o.CommandTable = command.NewTable(command.Families()...)
 	r.reopen()
 	change := func(args ...string) string {
 		b := &batch{}

@@ -12,9 +12,9 @@ import (
 )
 
 func blockOf(lines ...string) []byte {
-	var ops []Op
+	var ops []MultiCommand
 	for _, line := range lines {
-		ops = append(ops, Op{Args: words(line)})
+		ops = append(ops, MultiCommand{Args: words(line)})
 	}
 	return AppendMulti(nil, nil, ops)
 }
@@ -78,13 +78,13 @@ func TestLongReadsOfBlockAreDeferred(t *testing.T) {
 	b.add(blockOf(slices.Repeat([]string{"SINTERCARD 1 s"}, 100)...), LocalOp{DeferLongReads: true})
 	r.run(b)
 	long := b.local.Ops[0].LongReply
-	if long == nil || len(long.Reads) < 50 || len(long.Reads) == 100 {
+	if long == nil || len(long.DeferredReadsByPiece) < 50 || len(long.DeferredReadsByPiece) == 100 {
 		t.Fatalf("want most of 100 reads deferred, and not the first: %+v", long)
 	}
 	r.m.RLock()
 	defer r.m.RUnlock()
-	for _, read := range long.Reads {
-		view, _ := r.m.Space().Resume(read.Deferred.Pinned)
+	for _, read := range long.DeferredReadsByPiece {
+		view, _ := r.m.Space().Resume(read.DeferredRead.PinnedKeys)
 		var call command.ReadCall
 		call.Reset(read.Args, &view, resp.RESP2)
 		if n, _ := r.m.RunRead(&call, read.Spec).Integer(); n != 4000 {
@@ -102,11 +102,11 @@ func TestLimitRollsBackBlock(t *testing.T) {
 		{"max-result-size 10000", "COPY s d", "COPY s e"},
 		{"request-steps-max 4000", "SETRANGE d 9999 x", "GETDEL d"},
 	} {
-		var ops []Op
+		var ops []MultiCommand
 		for _, line := range slices.Concat([]string{"SET a 1", "INCR s"}, c[1:], []string{"GET k", "SET b 1"}) {
 			args := words(line)
 			args[1] = []byte(strings.ReplaceAll(string(args[1]), "/", " "))
-			ops = append(ops, Op{Args: args})
+			ops = append(ops, MultiCommand{Args: args})
 		}
 		request := AppendMulti(nil, nil, ops)
 		for way, run := range map[string]func(r *scratchRig) string{
@@ -141,9 +141,9 @@ func TestLongElementsKeepTheChain(t *testing.T) {
 func TestRestoredFunctionsAreCounted(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	payload := rdb.AppendFunctions(nil, []string{"#!none", strings.Repeat("x", 20_000)})
-	restore := Op{Args: [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), payload}}
+	restore := MultiCommand{Args: [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), payload}}
 	b := &batch{}
-	b.add(AppendMulti(nil, nil, []Op{restore, restore}), LocalOp{})
+	b.add(AppendMulti(nil, nil, []MultiCommand{restore, restore}), LocalOp{})
 	if got := r.run(b)[0]; got != aborted(tooSlow) {
 		t.Errorf("got %s, want the block refused", got)
 	}

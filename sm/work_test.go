@@ -141,7 +141,7 @@ func TestCombinationsStay(t *testing.T) {
 // made all of its changes.
 func TestHistoryWithinOneRevision(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
-	r.o.ReplyMax = func() int64 { return 1 << 30 }
+	r.o.ReplyBytesMax = func() int64 { return 1 << 30 }
 	r.reopen()
 	r.do("RPUSH l" + numbered(2000, "i%d"))
 	r.multi(nil, slices.Repeat([]string{"LPOP again", "RPUSH again i1999"}, 500)...)
@@ -182,9 +182,9 @@ func TestStepsWithoutReply(t *testing.T) {
 		"XREADGROUP GROUP g a STREAMS x >", "XCLAIM x g b 0 1 2 2", "XAUTOCLAIM x g a 0 -", "XREADGROUP GROUP g a STREAMS x 0",
 		"XREADGROUP GROUP g b CLAIM 0 STREAMS x >", "HGETDEL h FIELDS 1 f", "LPOP l 3", "BITCOUNT long",
 	}, slices.Repeat([]string{"INCRBYFLOAT n 1"}, 100)...)
-	var ops []Op
+	var ops []MultiCommand
 	for _, line := range lines {
-		ops = append(ops, Op{Args: words(line)})
+		ops = append(ops, MultiCommand{Args: words(line)})
 	}
 	for _, version := range []uint64{release3, NewestSemantics} {
 		passes := func(steps int, withReply bool) bool {
@@ -219,7 +219,7 @@ func TestPatternsCountSteps(t *testing.T) {
 // made.
 func TestRepliesToWrites(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
-	r.o.ReplyMax, r.o.BatchReplyBytesMax = func() int64 { return 3000 }, 1000
+	r.o.ReplyBytesMax, r.o.BatchReplyBytesMax = func() int64 { return 3000 }, 1000
 	r.reopen()
 	value := strings.Repeat("x", 2000)
 	r.do("SET k " + value)
@@ -248,12 +248,12 @@ func TestReadsWithoutTheLockHaveMoreSteps(t *testing.T) {
 	// The walk keeps the lock for its first thousand members.
 	for sources, refused := range map[int]bool{600: false, 1400: true} {
 		view, args := r.m.View(0, 0, true), words(fmt.Sprint("ZINTERCARD ", sources, strings.Repeat(" z", sources)))
-		view.MayPause = true
+		view.MayReleaseLock = true
 		var call command.ReadCall
 		call.Reset(args, &view, resp.RESP2)
-		got := r.m.RunRead(&call, r.m.o.Table.Lookup(args[0]))
-		if view.Release(); got.IsError() != refused || call.Budget.Spent() < 100_000_000 {
-			t.Errorf("%d sources: %q after %d steps", sources, got.Text(), call.Budget.Spent())
+		got := r.m.RunRead(&call, r.m.o.CommandTable.Lookup(args[0]))
+		if view.Release(); got.IsError() != refused || call.StepBudget.Spent() < 100_000_000 {
+			t.Errorf("%d sources: %q after %d steps", sources, got.Text(), call.StepBudget.Spent())
 		}
 	}
 }

@@ -24,11 +24,11 @@ var (
 
 // Parse reads a transaction from the words of a command. It skips the first, which is the command's
 // name.
-func Parse(words [][]byte, d Dialect) (*Txn, error) {
-	p := parser{words: words, at: 1, dialect: d}
+func Parse(words [][]byte, d ClientProtocol) (*Txn, error) {
+	p := parser{words: words, wordIndex: 1, dialect: d}
 	t := p.txn(1)
-	t.hasRanges = p.spans > 0
-	if p.at < len(words) {
+	t.hasRanges = p.rangeCount > 0
+	if p.wordIndex < len(words) {
 		p.fail(ErrSyntax)
 	}
 	return t, p.err
@@ -36,11 +36,11 @@ func Parse(words [][]byte, d Dialect) (*Txn, error) {
 
 // parser consumes words from left to right. After an error no words are left.
 type parser struct {
-	words   [][]byte
-	at      int
-	spans   int
-	dialect Dialect
-	err     error
+	words      [][]byte
+	wordIndex  int
+	rangeCount int
+	dialect    ClientProtocol
+	err        error
 }
 
 func (p *parser) txn(depth int) *Txn {
@@ -52,30 +52,30 @@ func (p *parser) txn(depth int) *Txn {
 		t.compares = append(t.compares, p.compare(one))
 	}
 	if p.accept("THEN") {
-		t.then = p.steps(depth)
+		t.successSteps = p.steps(depth)
 	}
 	if p.accept("ELSE") {
-		t.otherwise = p.steps(depth)
+		t.failureSteps = p.steps(depth)
 	}
 	return t
 }
 
 func (p *parser) compare(one bool) Compare {
-	c := Compare{at: p.at}
+	c := Compare{spanWordIndex: p.wordIndex}
 	c.Span = p.span(one)
 	c.Field = oneOf(p, Mod, Create, Version, Value, Lease)
 	c.Relation = oneOf(p, Equal, Unequal, Less, Greater)
 	if c.Field == Value {
-		c.Value = p.word()
+		c.ValueOperand = p.word()
 	} else {
-		c.Number = p.number()
+		c.NumberOperand = p.number()
 	}
 	return c
 }
 
 func (p *parser) steps(depth int) (list []step) {
 	for {
-		s := step{at: p.at + 1}
+		s := step{spanWordIndex: p.wordIndex + 1}
 		switch {
 		case p.accept("SET"):
 			s.kind, s.span, s.value = set, p.span(true), p.word()
@@ -90,10 +90,10 @@ func (p *parser) steps(depth int) (list []step) {
 		case p.accept("DELRANGE"):
 			s.kind, s.span = del, p.span(false)
 		case p.accept("TXN"):
-			s.kind, s.txn = nested, p.txn(depth+1)
+			s.kind, s.nestedTxn = nested, p.txn(depth+1)
 			oneOf(p, "END")
 		case p.dialect == EtcdDialect && p.accept("KEPT"):
-			s.kind, s.number = checkRevision, p.positive()
+			s.kind, s.limitLeaseOrRev = checkRevision, p.positive()
 		default:
 			return list
 		}
@@ -106,15 +106,15 @@ func (p *parser) options(s *step) {
 	for {
 		switch {
 		case s.kind == get && p.accept("LIMIT"), s.kind == set && !s.keepTTL && p.accept("LEASE"):
-			s.number = p.positive()
+			s.limitLeaseOrRev = p.positive()
 		case s.kind == get && p.accept("NOVALUES"):
 			s.noValues = true
-		case s.kind == set && s.number == 0 && p.accept("KEEPTTL"):
+		case s.kind == set && s.limitLeaseOrRev == 0 && p.accept("KEEPTTL"):
 			s.keepTTL = true
 		case s.kind == set && p.accept("KEEPVALUE"):
 			s.keepValue = true
 		case (s.kind == set || s.kind == del) && p.accept("PREV"):
-			s.prev = true
+			s.returnsPrevious = true
 		default:
 			return
 		}
@@ -123,9 +123,9 @@ func (p *parser) options(s *step) {
 
 func (p *parser) span(one bool) keyspace.KeySpan {
 	if one {
-		return keyspace.KeySpan{From: p.word(), One: true}
+		return keyspace.KeySpan{From: p.word(), SingleKey: true}
 	}
-	if p.spans++; p.spans > spansMax {
+	if p.rangeCount++; p.rangeCount > spansMax {
 		p.fail(ErrSpans)
 	}
 	return keyspace.KeySpan{From: p.word(), To: p.word()}
@@ -133,10 +133,10 @@ func (p *parser) span(one bool) keyspace.KeySpan {
 
 // accept consumes the next word if it is the keyword, in any case.
 func (p *parser) accept(keyword string) bool {
-	if p.at >= len(p.words) || len(p.words[p.at]) != len(keyword) {
+	if p.wordIndex >= len(p.words) || len(p.words[p.wordIndex]) != len(keyword) {
 		return false
 	}
-	for i, c := range p.words[p.at] {
+	for i, c := range p.words[p.wordIndex] {
 		if 'a' <= c && c <= 'z' {
 			c -= 'a' - 'A'
 		}
@@ -144,7 +144,7 @@ func (p *parser) accept(keyword string) bool {
 			return false
 		}
 	}
-	p.at++
+	p.wordIndex++
 	return true
 }
 
@@ -159,12 +159,12 @@ func oneOf[W ~string](p *parser, keywords ...W) W {
 }
 
 func (p *parser) word() []byte {
-	if p.at >= len(p.words) {
+	if p.wordIndex >= len(p.words) {
 		p.fail(ErrSyntax)
 		return nil
 	}
-	p.at++
-	return p.words[p.at-1]
+	p.wordIndex++
+	return p.words[p.wordIndex-1]
 }
 
 func (p *parser) number() int64 {
@@ -184,7 +184,7 @@ func (p *parser) positive() int64 {
 }
 
 func (p *parser) fail(err error) {
-	if p.at = len(p.words); p.err == nil {
+	if p.wordIndex = len(p.words); p.err == nil {
 		p.err = err
 	}
 }
@@ -193,24 +193,24 @@ func (p *parser) fail(err error) {
 // either branch.
 func (t *Txn) Uses(dst []acl.Use) []acl.Use {
 	add := func(at int, s keyspace.KeySpan, need acl.Access) {
-		if !s.One {
+		if !s.SingleKey {
 			need |= acl.Span
 		}
 		dst = append(dst, acl.Use{At: at, For: need})
 	}
 	for _, c := range t.compares {
-		add(c.at, c.Span, acl.ReadKey)
+		add(c.spanWordIndex, c.Span, acl.ReadKey)
 	}
-	for _, s := range slices.Concat(t.then, t.otherwise) {
+	for _, s := range slices.Concat(t.successSteps, t.failureSteps) {
 		switch {
 		case s.kind == nested:
-			dst = s.txn.Uses(dst)
+			dst = s.nestedTxn.Uses(dst)
 		case s.kind == get, s.kind == count:
-			add(s.at, s.span, acl.ReadKey)
-		case s.prev:
-			add(s.at, s.span, acl.ReadKey|acl.WriteKey)
+			add(s.spanWordIndex, s.span, acl.ReadKey)
+		case s.returnsPrevious:
+			add(s.spanWordIndex, s.span, acl.ReadKey|acl.WriteKey)
 		case s.kind != checkRevision:
-			add(s.at, s.span, acl.WriteKey)
+			add(s.spanWordIndex, s.span, acl.WriteKey)
 		}
 	}
 	return dst
@@ -218,12 +218,12 @@ func (t *Txn) Uses(dst []acl.Use) []acl.Use {
 
 // Leases appends the leases that the steps of any branch attach keys to.
 func (t *Txn) Leases(dst []uint64) []uint64 {
-	for _, s := range slices.Concat(t.then, t.otherwise) {
+	for _, s := range slices.Concat(t.successSteps, t.failureSteps) {
 		switch {
 		case s.kind == nested:
-			dst = s.txn.Leases(dst)
-		case s.kind == set && s.number != 0:
-			dst = append(dst, uint64(s.number))
+			dst = s.nestedTxn.Leases(dst)
+		case s.kind == set && s.limitLeaseOrRev != 0:
+			dst = append(dst, uint64(s.limitLeaseOrRev))
 		}
 	}
 	return dst

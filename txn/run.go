@@ -19,11 +19,11 @@ import (
 //	COUNT, DEL, DELRANGE            the number of keys
 //	SET, KEPT                       OK
 //	TXN                             a reply like this one
-func (t *Txn) Run(tx *keyspace.Tx, d Dialect, wantsReply bool) (resp.Value, error) {
+func (t *Txn) Run(tx *keyspace.Tx, d ClientProtocol, wantsReply bool) (resp.Value, error) {
 	if t.hasRanges && tx.Slots() != nil {
 		return resp.None, keyspace.ErrSpanInShard
 	}
-	r := runner{tx, d, wantsReply}
+	r := txnRunner{tx, d, wantsReply}
 	if err := r.decide(t); err != nil {
 		return resp.None, err
 	}
@@ -34,53 +34,53 @@ func (t *Txn) Run(tx *keyspace.Tx, d Dialect, wantsReply bool) (resp.Value, erro
 // lease.
 func Entry(it *mvcc.Item, key []byte, value resp.Value) resp.Value {
 	return resp.Array(resp.Bulk(key), value,
-		resp.Int(int64(it.Create.Main)), resp.Int(int64(it.Mod.Main)), resp.Int(int64(it.Version)), resp.Int(int64(it.Lease)))
+		resp.Int(int64(it.CreateRev.Main)), resp.Int(int64(it.ModRev.Main)), resp.Int(int64(it.Version)), resp.Int(int64(it.LeaseID)))
 }
 
-type runner struct {
+type txnRunner struct {
 	tx         *keyspace.Tx
-	dialect    Dialect
+	dialect    ClientProtocol
 	wantsReply bool
 }
 
 func (t *Txn) branch() []step {
-	if t.succeeded {
-		return t.then
+	if t.comparesSucceeded {
+		return t.successSteps
 	}
-	return t.otherwise
+	return t.failureSteps
 }
 
 // decide chooses the branch of a transaction, and of the transactions in that branch.
-func (r runner) decide(t *Txn) error {
-	t.succeeded = true
-	for i := 0; i < len(t.compares) && t.succeeded; i++ {
+func (r txnRunner) decide(t *Txn) error {
+	t.comparesSucceeded = true
+	for i := 0; i < len(t.compares) && t.comparesSucceeded; i++ {
 		c := &t.compares[i]
 		if err := r.checkType(c.Span); err != nil {
 			return err
 		}
-		t.succeeded = c.HoldsForNone()
+		t.comparesSucceeded = c.HoldsForNone()
 		r.tx.Strings(c.Span, func(it *mvcc.Item) bool {
 			if c.Field == Value {
-				r.tx.ChargeCopy(it.Len) // it may come from the disk
+				r.tx.ChargeCopy(it.ValueLen) // it may come from the disk
 				it.Value = r.tx.Value(*it)
 			}
-			t.succeeded = c.Holds(it)
-			return t.succeeded
+			t.comparesSucceeded = c.Holds(it)
+			return t.comparesSucceeded
 		})
 	}
 	for _, s := range t.branch() {
 		if s.kind != nested {
 			continue
 		}
-		if err := r.decide(s.txn); err != nil {
+		if err := r.decide(s.nestedTxn); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r runner) checkType(s keyspace.KeySpan) error {
-	if r.dialect == RedisDialect && s.One {
+func (r txnRunner) checkType(s keyspace.KeySpan) error {
+	if r.dialect == RedisDialect && s.SingleKey {
 		if it, ok := r.tx.Lookup(s.From); ok && it.Type != mvcc.String {
 			return keyspace.ErrWrongType
 		}
@@ -88,7 +88,7 @@ func (r runner) checkType(s keyspace.KeySpan) error {
 	return nil
 }
 
-func (r runner) run(t *Txn) (resp.Value, error) {
+func (r txnRunner) run(t *Txn) (resp.Value, error) {
 	var replies []resp.Value
 	for i := range t.branch() {
 		v, err := r.step(&t.branch()[i])
@@ -103,25 +103,25 @@ func (r runner) run(t *Txn) (resp.Value, error) {
 		return resp.OK(), nil
 	}
 	succeeded := resp.Int(0)
-	if t.succeeded {
+	if t.comparesSucceeded {
 		succeeded = resp.Int(1)
 	}
 	return resp.Array(succeeded, resp.Array(replies...), resp.Int(int64(r.tx.LatestRevision()))), nil
 }
 
-func (r runner) step(s *step) (v resp.Value, err error) {
-	if s.kind != set || s.prev || s.keepValue {
+func (r txnRunner) step(s *step) (v resp.Value, err error) {
+	if s.kind != set || s.returnsPrevious || s.keepValue {
 		if err := r.checkType(s.span); err != nil {
 			return resp.None, err
 		}
 	}
 	var before resp.Value
-	if s.prev {
+	if s.returnsPrevious {
 		before = r.entries(s.span, 0, false)
 	}
 	switch s.kind {
 	case get:
-		v = r.entries(s.span, s.number, s.noValues)
+		v = r.entries(s.span, s.limitLeaseOrRev, s.noValues)
 	case count:
 		n := int64(0)
 		r.tx.Strings(s.span, func(*mvcc.Item) bool { n++; return true })
@@ -131,11 +131,11 @@ func (r runner) step(s *step) (v resp.Value, err error) {
 	case del:
 		v = resp.Int(r.delete(s.span))
 	case nested:
-		v, err = r.run(s.txn)
+		v, err = r.run(s.nestedTxn)
 	case checkRevision:
-		v, err = resp.OK(), r.tx.CheckEtcdRevision(uint64(s.number))
+		v, err = resp.OK(), r.tx.CheckEtcdRevision(uint64(s.limitLeaseOrRev))
 	}
-	if s.prev {
+	if s.returnsPrevious {
 		v = before
 	}
 	return v, err
@@ -144,12 +144,12 @@ func (r runner) step(s *step) (v resp.Value, err error) {
 // entries returns copies of the first strings of a span, because later steps may change them. A
 // limit of 0 means no limit. Every member counts their size, so that all refuse a reply that is too
 // large.
-func (r runner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Value {
+func (r txnRunner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Value {
 	var list []resp.Value
 	r.tx.Strings(s, func(it *mvcc.Item) bool {
 		size := len(it.Key)
 		if !noValues {
-			size += it.Len
+			size += it.ValueLen
 		}
 		if r.tx.ChargeEntry(size); r.wantsReply {
 			value := resp.Null()
@@ -164,7 +164,7 @@ func (r runner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Val
 	return resp.Array(list...)
 }
 
-func (r runner) set(s *step) error {
+func (r txnRunner) set(s *step) error {
 	key, value := s.span.From, s.value
 	if s.keepValue || s.keepTTL && r.dialect == EtcdDialect {
 		it, ok := r.tx.Lookup(key)
@@ -175,7 +175,7 @@ func (r runner) set(s *step) error {
 			value = bytes.Clone(r.tx.Value(it))
 		}
 	}
-	o := keyspace.SetOptions{Lease: uint64(s.number), KeepTTL: s.keepTTL}
+	o := keyspace.SetOptions{LeaseID: uint64(s.limitLeaseOrRev), KeepTTL: s.keepTTL}
 	if _, err := r.tx.SetString(key, value, o); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (r runner) set(s *step) error {
 	return nil
 }
 
-func (r runner) delete(s keyspace.KeySpan) int64 {
+func (r txnRunner) delete(s keyspace.KeySpan) int64 {
 	var keys [][]byte
 	r.tx.Strings(s, func(it *mvcc.Item) bool {
 		r.tx.ChargeEntry(len(it.Key))

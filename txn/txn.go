@@ -17,20 +17,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Dialect identifies the kind of client that has sent a transaction.
-type Dialect uint8
+// ClientProtocol identifies the kind of client that has sent a transaction.
+type ClientProtocol uint8
 
 const (
-	RedisDialect Dialect = iota + 1 // naming a key of another type is an error, except in SET
-	EtcdDialect                     // a key of another type counts as absent, and the step KEPT is available
+	RedisDialect ClientProtocol = iota + 1 // naming a key of another type is an error, except in SET
+	EtcdDialect                            // a key of another type counts as absent, and the step KEPT is available
 )
 
 // Txn is a parsed transaction. Its byte strings alias the words. It can run once.
 type Txn struct {
-	compares        []Compare
-	then, otherwise []step
-	hasRanges       bool // it names a range somewhere; set only for the outermost
-	succeeded       bool // the outcome of the compares
+	compares                   []Compare
+	successSteps, failureSteps []step
+	hasRanges                  bool // it names a range somewhere; set only for the outermost
+	comparesSucceeded          bool // the outcome of the compares
 }
 
 type stepKind uint8
@@ -45,48 +45,48 @@ const (
 )
 
 type step struct {
-	kind   stepKind
-	span   keyspace.KeySpan
-	at     int // index of the span's first word
-	value  []byte
-	number int64 // get: the limit, or 0; set: the lease, or 0; kept: the revision
-	txn    *Txn
+	kind            stepKind
+	span            keyspace.KeySpan
+	spanWordIndex   int // index of the span's first word
+	value           []byte
+	limitLeaseOrRev int64 // get: the limit, or 0; set: the lease, or 0; kept: the revision
+	nestedTxn       *Txn
 
-	noValues, prev, keepValue, keepTTL bool
+	noValues, returnsPrevious, keepValue, keepTTL bool
 }
 
-// Field is the property of a key that is compared.
-type Field string
+// CompareField is the property of a key that is compared.
+type CompareField string
 
 // The fields.
 const (
-	Value   Field = "VALUE"
-	Version Field = "VERSION"
-	Create  Field = "CREATE"
-	Mod     Field = "MOD"
-	Lease   Field = "LEASE"
+	Value   CompareField = "VALUE"
+	Version CompareField = "VERSION"
+	Create  CompareField = "CREATE"
+	Mod     CompareField = "MOD"
+	Lease   CompareField = "LEASE"
 )
 
-// Relation is how a field must relate to the operand.
-type Relation string
+// CompareOperator is how a field must relate to the operand.
+type CompareOperator string
 
 // The relations.
 const (
-	Equal   Relation = "="
-	Unequal Relation = "!="
-	Less    Relation = "<"
-	Greater Relation = ">"
+	Equal   CompareOperator = "="
+	Unequal CompareOperator = "!="
+	Less    CompareOperator = "<"
+	Greater CompareOperator = ">"
 )
 
 // Compare is a condition on each string of a span.
 type Compare struct {
-	Span     keyspace.KeySpan
-	Field    Field
-	Relation Relation
-	Value    []byte // the operand for the field Value
-	Number   int64  // the operand for the others
+	Span          keyspace.KeySpan
+	Field         CompareField
+	Relation      CompareOperator
+	ValueOperand  []byte // the operand for the field Value
+	NumberOperand int64  // the operand for the others
 
-	at int // as in step
+	spanWordIndex int // as in step
 }
 
 // Holds reports whether a string meets the condition. For the field Value, the item must have its
@@ -95,15 +95,15 @@ func (c *Compare) Holds(it *mvcc.Item) bool {
 	var order int
 	switch c.Field {
 	case Value:
-		order = bytes.Compare(it.Value, c.Value)
+		order = bytes.Compare(it.Value, c.ValueOperand)
 	case Version:
-		order = cmp.Compare(int64(it.Version), c.Number)
+		order = cmp.Compare(int64(it.Version), c.NumberOperand)
 	case Create:
-		order = cmp.Compare(int64(it.Create.Main), c.Number)
+		order = cmp.Compare(int64(it.CreateRev.Main), c.NumberOperand)
 	case Mod:
-		order = cmp.Compare(int64(it.Mod.Main), c.Number)
+		order = cmp.Compare(int64(it.ModRev.Main), c.NumberOperand)
 	case Lease:
-		order = cmp.Compare(int64(it.Lease), c.Number)
+		order = cmp.Compare(int64(it.LeaseID), c.NumberOperand)
 	}
 	switch c.Relation {
 	case Equal:

@@ -15,7 +15,7 @@ import (
 const (
 	blockChangesMax = 1000
 	blockBytesMax   = 256 << 10
-	textMax         = math.MaxUint32 / 2 // bytes of a block's Text: the offsets in Change have 32 bits
+	textMax         = math.MaxUint32 / 2 // bytes of a block's EncodedFields: the offsets in Change have 32 bits
 )
 
 // EndOf returns the position after the last change of a main revision.
@@ -23,17 +23,17 @@ func EndOf(main uint64) mvcc.Revision { return mvcc.Revision{Main: main, Sub: ma
 
 // read reads the next changes after a revision from the store. At the end of the feed it returns a
 // block without changes.
-func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, error) {
-	b := &Block{After: after, HasOldValues: r.WithOld}
+func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*ChangeBlock, error) {
+	b := &ChangeBlock{StartsAfterRev: after, HasOldValues: r.WithOldValues}
 	r.AppendScore = resp.FormatDouble
 	textLimit := int64(textMax)
-	if limit := l.ReplyMax(); limit > 0 {
+	if limit := l.ReplyBytesMax(); limit > 0 {
 		textLimit = min(textLimit, limit)
 	}
 	err := l.WithSpace(func(space *keyspace.Space) (err error) {
-		b.To, err = r.Read(space, after, blockChangesMax, blockBytesMax, func(c *keyspace.Change) error {
+		b.LastMainRev, err = r.Read(space, after, blockChangesMax, blockBytesMax, func(c *keyspace.FeedEntry) error {
 			addChange(b, c)
-			if int64(len(b.Text)) > textLimit {
+			if int64(len(b.EncodedFields)) > textLimit {
 				return command.ReplyTooLong
 			}
 			return nil
@@ -44,27 +44,27 @@ func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, erro
 }
 
 // addChange adds a change to a block. It encodes the fields as they are sent to clients.
-func addChange(b *Block, c *keyspace.Change) {
-	w := Change{Rev: c.Rev, Database: c.Database, OtherDatabase: c.SwappedWith, Swap: c.IsSwap(), WholeDatabase: c.Key == nil,
-		AllDatabases: c.AffectsAllDatabases(), Head: uint32(len(b.Text)), HeadFields: 2}
-	b.Text = appendField(b.Text, "op", []byte(c.Op))
-	b.Text = appendField(b.Text, "db", strconv.AppendUint(nil, uint64(c.Database), 10))
+func addChange(b *ChangeBlock, c *keyspace.FeedEntry) {
+	w := Change{Rev: c.Rev, Database: c.Database, OtherDatabase: c.SwappedWithDB, IsDBSwap: c.IsSwap(), WholeDatabase: c.Key == nil,
+		AllDatabases: c.AffectsAllDatabases(), HeadOffset: uint32(len(b.EncodedFields)), HeadFieldCount: 2}
+	b.EncodedFields = appendField(b.EncodedFields, "op", []byte(c.OpName))
+	b.EncodedFields = appendField(b.EncodedFields, "db", strconv.AppendUint(nil, uint64(c.Database), 10))
 	if !w.WholeDatabase {
-		w.HeadFields++
-		b.Text = appendField(b.Text, "key", c.Key)
-		w.KeyEnd = uint32(len(b.Text) - len("\r\n"))
-		w.KeyAt = w.KeyEnd - uint32(len(c.Key))
+		w.HeadFieldCount++
+		b.EncodedFields = appendField(b.EncodedFields, "key", c.Key)
+		w.KeyEndOffset = uint32(len(b.EncodedFields) - len("\r\n"))
+		w.KeyOffset = w.KeyEndOffset - uint32(len(c.Key))
 	}
-	w.Body, w.BodyFields = uint32(len(b.Text)), uint32(len(c.Fields))
+	w.BodyOffset, w.BodyFieldCount = uint32(len(b.EncodedFields)), uint32(len(c.Fields))
 	for _, f := range c.Fields {
-		b.Text = appendField(b.Text, f.Name, f.Value)
+		b.EncodedFields = appendField(b.EncodedFields, f.Name, f.Value)
 	}
-	if w.Old = uint32(len(b.Text)); c.Old != nil {
-		w.OldFields = 1
-		b.Text = appendField(b.Text, "old", c.Old)
+	if w.OldValueOffset = uint32(len(b.EncodedFields)); c.OldValue != nil {
+		w.OldValueFieldCount = 1
+		b.EncodedFields = appendField(b.EncodedFields, "old", c.OldValue)
 	}
-	w.End = uint32(len(b.Text))
-	b.List = append(b.List, w)
+	w.EndOffset = uint32(len(b.EncodedFields))
+	b.Changes = append(b.Changes, w)
 }
 
 func appendField(dst []byte, name string, value []byte) []byte {
@@ -73,21 +73,21 @@ func appendField(dst []byte, name string, value []byte) []byte {
 
 // appendChange appends a change as a stream entry: the id, and the fields that the options of the
 // name select.
-func appendChange(dst []byte, n *Name, b *Block, c *Change) []byte {
-	fields, end := c.HeadFields+c.BodyFields, c.Old
-	if n.Keys {
-		fields, end = c.HeadFields, c.Body
+func appendChange(dst []byte, n *FeedKey, b *ChangeBlock, c *Change) []byte {
+	fields, end := c.HeadFieldCount+c.BodyFieldCount, c.OldValueOffset
+	if n.KeysOnly {
+		fields, end = c.HeadFieldCount, c.BodyOffset
 		if c.WholeDatabase {
-			fields, end = c.HeadFields+c.BodyFields, c.Old // the body names the other database of a swap, or slots
+			fields, end = c.HeadFieldCount+c.BodyFieldCount, c.OldValueOffset // the body names the other database of a swap, or slots
 		}
 	}
-	if n.Prev {
-		fields += c.OldFields
+	if n.WithOldValues {
+		fields += c.OldValueFieldCount
 	}
 	dst = appendEntryHead(dst, c.Rev, int(fields))
-	dst = append(dst, b.Text[c.Head:end]...)
-	if n.Prev {
-		dst = append(dst, b.Text[c.Old:c.End]...)
+	dst = append(dst, b.EncodedFields[c.HeadOffset:end]...)
+	if n.WithOldValues {
+		dst = append(dst, b.EncodedFields[c.OldValueOffset:c.EndOffset]...)
 	}
 	return dst
 }

@@ -12,26 +12,26 @@ const (
 	budgetFreeNames    = 100 // each further name takes a step for each change
 )
 
-// readBudget is what one read of the change feed has used, for all its names.
-type readBudget struct {
-	steps int64 // beyond those that the keys have added
-	bytes int   // size of the entries that were found
+// feedReadUsage is what one read of the change feed has used, for all its names.
+type feedReadUsage struct {
+	extraSteps int64 // beyond those that the keys have added
+	entryBytes int   // size of the entries that were found
 }
 
 // matches reports whether a key matches a pattern. The result is meaningless if the budget is
 // exhausted afterwards.
-func (e *readBudget) matches(pattern, key []byte) bool {
+func (e *feedReadUsage) matches(pattern, key []byte) bool {
 	if e.exhausted() {
 		return false
 	}
-	matches, left := glob.MatchWithin(pattern, key, budgetSteps-e.steps+budgetStepsPerKey+budgetStepsPerByte*int64(len(key)))
-	e.steps = max(budgetSteps-left, 0)
+	matches, left := glob.MatchWithin(pattern, key, budgetSteps-e.extraSteps+budgetStepsPerKey+budgetStepsPerByte*int64(len(key)))
+	e.extraSteps = max(budgetSteps-left, 0)
 	return matches
 }
 
 // chargeNames charges for comparing a number of names with a number of changes.
-func (e *readBudget) chargeNames(names, changes int) {
-	e.steps += int64(max(names-budgetFreeNames, 0)) * int64(changes)
+func (e *feedReadUsage) chargeNames(names, changes int) {
+	e.extraSteps += int64(max(names-budgetFreeNames, 0)) * int64(changes)
 }
 
-func (e *readBudget) exhausted() bool { return e.steps > budgetSteps }
+func (e *feedReadUsage) exhausted() bool { return e.extraSteps > budgetSteps }

@@ -12,7 +12,7 @@ import (
 // reply that lacks changes.
 func TestReadsAreBounded(t *testing.T) {
 	b := block(0, 1, "0:"+strings.Repeat("x", 100_000)+"y")
-	b.List[0].Old = b.List[0].KeyEnd
+	b.Changes[0].OldValueOffset = b.Changes[0].KeyEndOffset
 	for _, test := range []struct {
 		pattern string
 		names   int
@@ -24,14 +24,16 @@ func TestReadsAreBounded(t *testing.T) {
 		{"*" + strings.Repeat("?", 50_000) + "y", 1, "-ERR the request takes more steps"},
 	} {
 		var got []byte
-		l := NewFeed(Options{Mono: func() int64 { return 0 }, ReplyMax: func() int64 { return 1 << 20 }, SendReplies: func(a []Response) {
+		l := NewFeed(Options{MonotonicNanos: func() int64 { return 0 }, ReplyBytesMax: func() int64 {
+			return 1 << 20
+		}, SendReplies: func(a []Response) {
 			got = a[0].Reply
 		}})
 		q := NewRequest(quietClient{}, 10, resp.RESP2)
 		for i, text := range slices.Repeat([]string{"__changes__:" + test.pattern}, test.names) {
 			name, _ := Parse([]byte(text))
 			q.Add(name, []byte(text))
-			q.names[i].readUpTo = EndOf(0)
+			q.feedKeyReads[i].readUpToRev = EndOf(0)
 		}
 		l.Wait(q)
 		if l.serve(b); !strings.HasPrefix(string(got), test.want) {

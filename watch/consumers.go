@@ -7,16 +7,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// bookmark is the position of a client in the feed. The client's next call continues there,
+// consumerPosition is the position of a client in the feed. The client's next call continues there,
 // although the client can only pass the id of the last change that it received.
-type bookmark struct {
-	lastActive int64 // monotonic time of the client's last request or reply
-	names      []bookmarkOfName
+type consumerPosition struct {
+	lastActiveNanos  int64 // monotonic time of the client's last request or reply
+	feedKeyPositions []feedKeyPosition
 }
 
-type bookmarkOfName struct {
-	name             string
-	lastID, readUpTo mvcc.Revision // as in nameRead
+type feedKeyPosition struct {
+	feedKey                     string
+	lastReceivedID, readUpToRev mvcc.Revision // as in feedKeyRead
 }
 
 // sameNamesMax is how many positions of one name register considers. A client that repeats a name
@@ -29,30 +29,30 @@ const sameNamesMax = 16
 func (l *Feed) register(q *Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := l.consumers[q.client.ID()]
+	p := l.positionsByClientID[q.client.ID()]
 	if p == nil {
-		p = &bookmark{}
-		l.consumers[q.client.ID()] = p
-		l.consumerCount.Store(int32(len(l.consumers)))
+		p = &consumerPosition{}
+		l.positionsByClientID[q.client.ID()] = p
+		l.consumerCount.Store(int32(len(l.positionsByClientID)))
 	}
-	if !l.started {
-		l.started = true
+	if !l.readerStarted {
+		l.readerStarted = true
 		l.done.Go(l.run)
 	}
-	before := map[string][]bookmarkOfName{}
-	for _, at := range p.names {
-		if list := before[at.name]; len(list) < sameNamesMax {
-			before[at.name] = append(list, at)
+	before := map[string][]feedKeyPosition{}
+	for _, at := range p.feedKeyPositions {
+		if list := before[at.feedKey]; len(list) < sameNamesMax {
+			before[at.feedKey] = append(list, at)
 		}
 	}
-	for i := range q.names {
-		v := &q.names[i]
-		if v.Prev {
+	for i := range q.feedKeyReads {
+		v := &q.feedKeyReads[i]
+		if v.WithOldValues {
 			l.wantOldValues.Store(true)
 		}
-		for _, at := range before[string(v.text)] {
-			if at.lastID == v.lastID && at.readUpTo.Compare(v.readUpTo) > 0 {
-				v.readUpTo = at.readUpTo
+		for _, at := range before[string(v.rawFeedKey)] {
+			if at.lastReceivedID == v.lastReceivedID && at.readUpToRev.Compare(v.readUpToRev) > 0 {
+				v.readUpToRev = at.readUpToRev
 			}
 		}
 	}
@@ -66,16 +66,16 @@ func (l *Feed) register(q *Request) {
 func (l *Feed) Resumes(q *Request, ids [][]byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := l.consumers[q.client.ID()]
-	if p == nil || len(p.names) != len(q.names) {
+	p := l.positionsByClientID[q.client.ID()]
+	if p == nil || len(p.feedKeyPositions) != len(q.feedKeyReads) {
 		return false
 	}
-	for i, at := range p.names {
+	for i, at := range p.feedKeyPositions {
 		id, _ := command.ParseChangeID(ids[i], math.MaxUint64) // "$" never equals a recorded id
-		if at.name != string(q.names[i].text) || at.lastID != id {
+		if at.feedKey != string(q.feedKeyReads[i].rawFeedKey) || at.lastReceivedID != id {
 			return false
 		}
-		q.names[i].lastID, q.names[i].readUpTo = at.lastID, at.readUpTo
+		q.feedKeyReads[i].lastReceivedID, q.feedKeyReads[i].readUpToRev = at.lastReceivedID, at.readUpToRev
 	}
 	return true
 }
@@ -90,20 +90,20 @@ func (l *Feed) savePosition(q *Request) {
 
 // savePositionLocked records the position of a consumer. The caller holds mu.
 func (l *Feed) savePositionLocked(q *Request) {
-	p := l.consumers[q.client.ID()]
+	p := l.positionsByClientID[q.client.ID()]
 	if p == nil {
 		return
 	}
-	p.lastActive = l.Mono()
-	if len(p.names) != len(q.names) {
-		p.names = make([]bookmarkOfName, len(q.names))
+	p.lastActiveNanos = l.MonotonicNanos()
+	if len(p.feedKeyPositions) != len(q.feedKeyReads) {
+		p.feedKeyPositions = make([]feedKeyPosition, len(q.feedKeyReads))
 	}
-	for i := range q.names {
-		v, at := &q.names[i], &p.names[i]
-		if at.name != string(v.text) {
-			at.name = string(v.text)
+	for i := range q.feedKeyReads {
+		v, at := &q.feedKeyReads[i], &p.feedKeyPositions[i]
+		if at.feedKey != string(v.rawFeedKey) {
+			at.feedKey = string(v.rawFeedKey)
 		}
-		at.lastID, at.readUpTo = v.lastID, v.readUpTo
+		at.lastReceivedID, at.readUpToRev = v.lastReceivedID, v.readUpToRev
 	}
 }
 
@@ -118,23 +118,23 @@ func (l *Feed) PruneConsumers(clients func() map[uint64]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	here, waits, olds := clients(), map[uint64]bool{}, false
-	for _, list := range l.waiting {
+	for _, list := range l.waitingRequestsByKey {
 		for _, q := range list {
 			waits[q.client.ID()] = true
 		}
 	}
-	for id, p := range l.consumers {
-		if !here[id] || !waits[id] && l.Mono()-p.lastActive > int64(consumerIdleMax) {
-			delete(l.consumers, id)
+	for id, p := range l.positionsByClientID {
+		if !here[id] || !waits[id] && l.MonotonicNanos()-p.lastActiveNanos > int64(consumerIdleMax) {
+			delete(l.positionsByClientID, id)
 			continue
 		}
-		for _, v := range p.names {
-			n, _ := Parse([]byte(v.name))
-			olds = olds || n.Prev
+		for _, v := range p.feedKeyPositions {
+			n, _ := Parse([]byte(v.feedKey))
+			olds = olds || n.WithOldValues
 		}
 	}
 	l.wantOldValues.Store(olds)
-	if l.consumerCount.Store(int32(len(l.consumers))); len(l.consumers) == 0 {
+	if l.consumerCount.Store(int32(len(l.positionsByClientID))); len(l.positionsByClientID) == 0 {
 		l.wake()
 	}
 }
@@ -149,9 +149,9 @@ func (l *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	rev = math.MaxUint64
-	for _, p := range l.consumers {
-		for _, v := range p.names {
-			if main := knownMain(v.readUpTo); main >= compacted {
+	for _, p := range l.positionsByClientID {
+		for _, v := range p.feedKeyPositions {
+			if main := knownMain(v.readUpToRev); main >= compacted {
 				rev = min(rev, main)
 			}
 		}

@@ -44,11 +44,11 @@ var errClosed = errors.New("watch: the node is ending")
 type Options struct {
 	// WithSpace runs a function that reads the state, concurrently with apply. It returns an error
 	// if there is no state, for example while a snapshot is loaded.
-	WithSpace func(func(*keyspace.Space) error) error
-	ReplyMax  func() int64 // largest size of a reply in bytes; 0 means no limit
-	Mono      func() int64 // monotonic nanoseconds
-	Changes   func() int64 // number of changes applied since the node started
-	Run       func(func()) // runs a function soon, on another goroutine
+	WithSpace          func(func(*keyspace.Space) error) error
+	ReplyBytesMax      func() int64 // largest size of a reply in bytes; 0 means no limit
+	MonotonicNanos     func() int64 // monotonic nanoseconds
+	AppliedChangeCount func() int64 // number of changes applied since the node started
+	RunInBackground    func(func()) // runs a function soon, on another goroutine
 	// SendReplies sends replies to waiting clients. It is called with the log's lock held, and must
 	// not block.
 	SendReplies func([]Response)
@@ -56,8 +56,8 @@ type Options struct {
 
 // Response is the reply to a Request.
 type Response struct {
-	To    *Request
-	Reply []byte
+	Request *Request
+	Reply   []byte
 }
 
 // Feed serves the change feed to the clients of this node. Any goroutine may use it.
@@ -67,30 +67,31 @@ type Feed struct {
 	wakeup        chan struct{} // wakes the reader: the feed has new changes, or the consumers changed
 	stop          chan struct{}
 	done          sync.WaitGroup
-	ring          Ring
+	recentChanges ChangeRing
 	wantOldValues atomic.Bool // a consumer wants previous values
-	pace          pace
+	replyPacer    replyPacer
 
-	mu        sync.Mutex // of this package's locks, only the ring's may be taken while mu is held
-	started   bool
-	consumers map[uint64]*bookmark  // by client id
-	waiting   map[string][]*Request // by Request.key, because equal requests get the same reply
+	mu                   sync.Mutex // of this package's locks, only the ring's may be taken while mu is held
+	readerStarted        bool
+	positionsByClientID  map[uint64]*consumerPosition // by client id
+	waitingRequestsByKey map[string][]*Request        // by Request.dedupKey, because equal requests get the same reply
 }
 
 // NewFeed returns a feed. Its reader starts with the first consumer, and Close stops it.
 func NewFeed(o Options) *Feed {
 	return &Feed{
-		Options: o, ring: Ring{Capacity: ringBytes}, wakeup: make(chan struct{}, 1), stop: make(chan struct{}), pace: pace{
-			halfReturned: make(chan struct{}, 1),
+		Options: o, recentChanges: ChangeRing{CapacityBytes: ringBytes}, wakeup: make(chan struct{}, 1), stop: make(chan struct{}),
+		replyPacer: replyPacer{
+			halfOfClientsReturned: make(chan struct{}, 1),
 		},
-		consumers: map[uint64]*bookmark{}, waiting: map[string][]*Request{},
+		positionsByClientID: map[uint64]*consumerPosition{}, waitingRequestsByKey: map[string][]*Request{},
 	}
 }
 
 // Close stops the reader, and returns when it has exited.
 func (l *Feed) Close() {
 	l.mu.Lock()
-	l.started = true // so that register does not start a reader any more
+	l.readerStarted = true // so that register does not start a reader any more
 	l.mu.Unlock()
 	close(l.stop)
 	l.done.Wait()
@@ -131,7 +132,7 @@ func (l *Feed) run() {
 			return
 		}
 		if l.consumerCount.Load() == 0 {
-			l.ring.Reset(0)
+			l.recentChanges.Reset(0)
 			active = false
 			continue
 		}
@@ -141,7 +142,7 @@ func (l *Feed) run() {
 		}
 		for more := true; more; {
 			var answered int
-			began := l.Mono()
+			began := l.MonotonicNanos()
 			if answered, more = l.advance(&r); more && !l.throttle(began, answered) {
 				return
 			}
@@ -153,53 +154,53 @@ func (l *Feed) run() {
 // changes that clients wait for, so all waiting clients read the feed themselves.
 func (l *Feed) resetRing() {
 	now, _ := l.Revisions()
-	l.ring.Reset(now)
+	l.recentChanges.Reset(now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, list := range l.waiting {
+	for _, list := range l.waitingRequestsByKey {
 		for _, q := range list {
 			l.scheduleLook(q)
 		}
 	}
-	clear(l.waiting)
+	clear(l.waitingRequestsByKey)
 }
 
 // advance reads the next changes and answers the clients that wait for them. It returns the number
 // of clients answered, and whether there may be more changes.
 func (l *Feed) advance(r *keyspace.ChangeReader) (answered int, more bool) {
-	r.WithOld = l.wantOldValues.Load()
-	end := l.ring.End()
+	r.WithOldValues = l.wantOldValues.Load()
+	end := l.recentChanges.End()
 	b, err := l.read(r, EndOf(end))
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted), errors.Is(err, mvcc.ErrFuture), errors.Is(err, command.ReplyTooLong):
 		l.resetRing() // a snapshot was loaded, or a revision is too large for a reply: waiting clients must find out by reading themselves
 		return 0, false
-	case err != nil || b.To == end: // no new changes, no state at the moment, or a disk error, which is reported elsewhere
+	case err != nil || b.LastMainRev == end: // no new changes, no state at the moment, or a disk error, which is reported elsewhere
 		return 0, false
 	}
-	l.ring.Add(b)
+	l.recentChanges.Add(b)
 	return l.serve(b), true
 }
 
 // serve answers the clients that wait for changes in a block, and returns the number of clients
 // answered. Clients with equal requests share one reply, which is built without holding the lock.
-func (l *Feed) serve(b *Block) (answered int) {
+func (l *Feed) serve(b *ChangeBlock) (answered int) {
 	l.mu.Lock()
-	samples := make([]*Request, 0, len(l.waiting))
-	for _, list := range l.waiting {
-		samples = append(samples, list[0].copyAt(b.After))
+	samples := make([]*Request, 0, len(l.waitingRequestsByKey))
+	for _, list := range l.waitingRequestsByKey {
+		samples = append(samples, list[0].copyAt(b.StartsAfterRev))
 	}
 	l.mu.Unlock()
 	found := make(map[string]*Request, len(samples))
 	replies := make(map[string][]byte, len(samples))
 	for _, q := range samples {
-		found[q.key], replies[q.key] = q, l.collect(q, b)
+		found[q.dedupKey], replies[q.dedupKey] = q, l.collect(q, b)
 	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var answers []Response
-	for key, list := range l.waiting {
+	for key, list := range l.waitingRequestsByKey {
 		stay := list[:0]
 		for _, q := range list {
 			reply := replies[key]
@@ -207,12 +208,12 @@ func (l *Feed) serve(b *Block) (answered int) {
 			case q.lacksOldValues(b):
 				l.scheduleLook(q)
 				continue
-			case q.isAt(b.After) && found[key] != nil:
+			case q.isAt(b.StartsAfterRev) && found[key] != nil:
 				q.copyPosition(found[key])
 			default: // the client began to wait after the block was read, or knows a part of the block
 				reply = l.collect(q, b)
 			}
-			if !q.refused {
+			if !q.replyIsError {
 				l.savePositionLocked(q)
 			}
 			if reply == nil {
@@ -223,11 +224,11 @@ func (l *Feed) serve(b *Block) (answered int) {
 			answers = append(answers, Response{q, reply})
 		}
 		clear(list[len(stay):])
-		if l.waiting[key] = stay; len(stay) == 0 {
-			delete(l.waiting, key)
+		if l.waitingRequestsByKey[key] = stay; len(stay) == 0 {
+			delete(l.waitingRequestsByKey, key)
 		}
 	}
-	l.pace.answered(len(answers))
+	l.replyPacer.answered(len(answers))
 	l.SendReplies(answers)
 	return len(answers)
 }
@@ -237,20 +238,20 @@ func (l *Feed) serve(b *Block) (answered int) {
 func (l *Feed) Wait(q *Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.pace.clientReturned()
-	if q.key == "" {
-		q.key = string(q.keyBytes)
+	l.replyPacer.clientReturned()
+	if q.dedupKey == "" {
+		q.dedupKey = string(q.dedupKeyBytes)
 	}
-	end := EndOf(l.ring.End())
-	for i := range q.names {
-		if q.names[i].readUpTo.Compare(end) < 0 {
+	end := EndOf(l.recentChanges.End())
+	for i := range q.feedKeyReads {
+		if q.feedKeyReads[i].readUpToRev.Compare(end) < 0 {
 			l.scheduleLook(q)
 			return
 		}
 	}
-	q.looking = false
+	q.readInProgress = false
 	l.savePositionLocked(q)
-	l.waiting[q.key] = append(l.waiting[q.key], q)
+	l.waitingRequestsByKey[q.dedupKey] = append(l.waitingRequestsByKey[q.dedupKey], q)
 	l.wake() // the reader may be idle, and then has to call resetRing
 }
 
@@ -258,7 +259,7 @@ func (l *Feed) Wait(q *Request) {
 func (l *Feed) LookDone(q *Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	q.looking = false
+	q.readInProgress = false
 }
 
 // CancelWait ends the wait of a client. It returns false and does nothing if Client.Look is running
@@ -266,12 +267,12 @@ func (l *Feed) LookDone(q *Request) {
 func (l *Feed) CancelWait(q *Request) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if q.answered || q.looking {
+	if q.answered || q.readInProgress {
 		return false
 	}
-	list := slices.DeleteFunc(l.waiting[q.key], func(o *Request) bool { return o == q })
-	if l.waiting[q.key] = list; len(list) == 0 {
-		delete(l.waiting, q.key)
+	list := slices.DeleteFunc(l.waitingRequestsByKey[q.dedupKey], func(o *Request) bool { return o == q })
+	if l.waitingRequestsByKey[q.dedupKey] = list; len(list) == 0 {
+		delete(l.waitingRequestsByKey, q.dedupKey)
 	}
 	return true
 }
@@ -280,7 +281,7 @@ func (l *Feed) CancelWait(q *Request) bool {
 func (l *Feed) Waiting() (all []*Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, list := range l.waiting {
+	for _, list := range l.waitingRequestsByKey {
 		all = append(all, list...)
 	}
 	return all

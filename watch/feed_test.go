@@ -15,12 +15,14 @@ func (quietClient) Look(func() error) {}
 // +prev began to wait. That client has to read the store itself.
 func TestBlockWithoutPreviousValues(t *testing.T) {
 	looks := 0
-	l := NewFeed(Options{Mono: func() int64 { return 0 }, Run: func(func()) { looks++ }, SendReplies: func([]Response) {}})
+	l := NewFeed(Options{MonotonicNanos: func() int64 { return 0 }, RunInBackground: func(func()) {
+		looks++
+	}, SendReplies: func([]Response) {}})
 	text := []byte("__changes+prev__")
 	name, _ := Parse(text)
 	q := NewRequest(quietClient{}, 10, resp.RESP2)
 	q.Add(name, text)
-	q.names[0].readUpTo = EndOf(0)
+	q.feedKeyReads[0].readUpToRev = EndOf(0)
 	l.Wait(q)
 	if answered := l.serve(block(0, 1)); answered != 0 || looks != 1 {
 		t.Errorf("%d clients were answered and %d read for themselves, want 0 and 1", answered, looks)

@@ -7,7 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// Name is the parsed form of the special key that a client passes instead of a stream's key, to
+// FeedKey is the parsed form of the special key that a client passes instead of a stream's key, to
 // read the change feed:
 //
 //	__changes__                          all changes
@@ -15,11 +15,11 @@ import (
 //	__changes+keys__@0__                 changes of database 0, without values
 //	__changes__@0__:user:*               changes of database 0 to keys that match a pattern
 //	__changes__:user:*                   changes of any database to keys that match a pattern
-type Name struct {
-	Prev     bool
-	Keys     bool
-	Progress bool
-	Filter
+type FeedKey struct {
+	WithOldValues bool
+	KeysOnly      bool
+	WithProgress  bool
+	ChangeFilter
 }
 
 const (
@@ -34,9 +34,9 @@ func IsName(key []byte) bool {
 	return ok && (bytes.HasPrefix(rest, []byte(nameEnd)) || bytes.HasPrefix(rest, []byte("+")))
 }
 
-// Parse parses a key as a Name. ok is false if the key is not valid. The Name refers to the memory
-// of key, which must not change afterwards.
-func Parse(key []byte) (n Name, ok bool) {
+// Parse parses a key as a FeedKey. ok is false if the key is not valid. The FeedKey refers to the
+// memory of key, which must not change afterwards.
+func Parse(key []byte) (n FeedKey, ok bool) {
 	rest, ok := bytes.CutPrefix(key, []byte(namePrefix))
 	options, rest, terminated := bytes.Cut(rest, []byte(nameEnd))
 	if !ok || !terminated || len(options) > 0 && options[0] != '+' {
@@ -46,11 +46,11 @@ func Parse(key []byte) (n Name, ok bool) {
 		for _, option := range bytes.Split(options[1:], []byte("+")) {
 			switch string(option) {
 			case "prev":
-				n.Prev = true
+				n.WithOldValues = true
 			case "keys":
-				n.Keys = true
+				n.KeysOnly = true
 			case "progress":
-				n.Progress = true
+				n.WithProgress = true
 			default:
 				return n, false
 			}
@@ -70,42 +70,42 @@ func Parse(key []byte) (n Name, ok bool) {
 		if rest[0] != ':' {
 			return n, false
 		}
-		n.pattern = rest[1:]
-		n.prefix, n.exact = glob.LiteralPrefix(n.pattern)
+		n.keyPattern = rest[1:]
+		n.literalPrefix, n.patternIsLiteral = glob.LiteralPrefix(n.keyPattern)
 	}
 	return n, true
 }
 
-// Filter selects changes by database and key.
-type Filter struct {
-	anyDatabase bool
-	database    uint32
-	anyKey      bool
-	pattern     []byte
-	prefix      []byte // the literal beginning of the pattern, which is compared first
-	exact       bool   // the prefix is the whole pattern
+// ChangeFilter selects changes by database and key.
+type ChangeFilter struct {
+	anyDatabase      bool
+	database         uint32
+	anyKey           bool
+	keyPattern       []byte
+	literalPrefix    []byte // the literal beginning of the pattern, which is compared first
+	patternIsLiteral bool   // the prefix is the whole pattern
 }
 
 // Pattern returns the pattern that keys have to match, or "*" if the filter selects all keys.
-func (f *Filter) Pattern() []byte {
+func (f *ChangeFilter) Pattern() []byte {
 	if f.anyKey {
 		return []byte("*")
 	}
-	return f.pattern
+	return f.keyPattern
 }
 
 // selects reports whether the filter selects a change of the block. A change of a whole database
 // matches every pattern, because the database may have had keys that match.
-func (f *Filter) selects(b *Block, c *Change, e *readBudget) bool {
-	if !f.anyDatabase && !c.AllDatabases && c.Database != f.database && !(c.Swap && c.OtherDatabase == f.database) {
+func (f *ChangeFilter) selects(b *ChangeBlock, c *Change, e *feedReadUsage) bool {
+	if !f.anyDatabase && !c.AllDatabases && c.Database != f.database && !(c.IsDBSwap && c.OtherDatabase == f.database) {
 		return false
 	}
 	if f.anyKey || c.WholeDatabase {
 		return true
 	}
-	key := b.Text[c.KeyAt:c.KeyEnd]
-	if f.exact {
-		return string(key) == string(f.prefix)
+	key := b.EncodedFields[c.KeyOffset:c.KeyEndOffset]
+	if f.patternIsLiteral {
+		return string(key) == string(f.literalPrefix)
 	}
-	return bytes.HasPrefix(key, f.prefix) && e.matches(f.pattern, key)
+	return bytes.HasPrefix(key, f.literalPrefix) && e.matches(f.keyPattern, key)
 }

@@ -18,63 +18,63 @@ import (
 // Meanwhile the consumers lag behind. They still get all changes in order, and catch up when the
 // load falls. Compaction waits for them.
 const (
-	pauseFactor   = 8                      // pace.pauseAfter multiplies the time that replies took by this
+	pauseFactor   = 8                      // replyPacer.pauseAfter multiplies the time that replies took by this
 	busyRate      = 5000                   // changes per second at which the pause has its full length; with fewer it is shorter
 	quietRate     = busyRate / 10          // changes per second below which the reader pauses only for pauseMin and the time per client
 	returnWaitMax = 250 * time.Millisecond // longest wait for half of the clients to return: slower clients are doing something else
 )
 
-// pace limits how often consumers are answered.
-type pace struct {
-	changeRate   atomic.Int64  // changes per second, at most busyRate; 0 if below quietRate
-	halfReturned chan struct{} // signals that half of the clients that were answered have returned
+// replyPacer limits how often consumers are answered.
+type replyPacer struct {
+	changesPerSecond      atomic.Int64  // changes per second, at most busyRate; 0 if below quietRate
+	halfOfClientsReturned chan struct{} // signals that half of the clients that were answered have returned
 
 	// Only the reader's goroutine uses these fields.
-	rateUpdatedAt int64 // monotonic time of the last update of changeRate
-	changes       int64 // number of changes applied by then
+	rateUpdatedAtNanos  int64 // monotonic time of the last update of changesPerSecond
+	changeCountAtUpdate int64 // number of changes applied by then
 
 	// Feed.mu protects these fields.
-	outstanding int   // clients that were answered together and have not returned; 0 once half of them have
-	half        int   // value of outstanding at which half of the clients have returned
-	nextReadAt  int64 // monotonic time at which the next client may read the feed itself
+	clientsNotReturned    int   // clients that were answered together and have not returned; 0 once half of them have
+	halfReturnedThreshold int   // value of outstanding at which half of the clients have returned
+	nextReadAtNanos       int64 // monotonic time at which the next client may read the feed itself
 }
 
 // updateRate updates the rate of changes. changes is the number of changes applied until now.
-func (p *pace) updateRate(now, changes int64) {
-	if passed := now - p.rateUpdatedAt; passed > int64(time.Millisecond) {
-		rate := int64(float64(changes-p.changes) / time.Duration(passed).Seconds())
+func (p *replyPacer) updateRate(now, changes int64) {
+	if passed := now - p.rateUpdatedAtNanos; passed > int64(time.Millisecond) {
+		rate := int64(float64(changes-p.changeCountAtUpdate) / time.Duration(passed).Seconds())
 		if rate < quietRate {
 			rate = 0
 		}
-		p.changeRate.Store(min(rate, busyRate))
-		p.rateUpdatedAt, p.changes = now, changes
+		p.changesPerSecond.Store(min(rate, busyRate))
+		p.rateUpdatedAtNanos, p.changeCountAtUpdate = now, changes
 	}
 }
 
 // pauseAfter returns how long to pause after answers that took the given time, so that other
 // clients can work.
-func (p *pace) pauseAfter(took time.Duration) time.Duration {
-	return took * pauseFactor * time.Duration(p.changeRate.Load()) / busyRate
+func (p *replyPacer) pauseAfter(took time.Duration) time.Duration {
+	return took * pauseFactor * time.Duration(p.changesPerSecond.Load()) / busyRate
 }
 
 // answered records that n clients were answered together. The caller holds Feed.mu.
-func (p *pace) answered(n int) {
-	p.outstanding, p.half = n, n/2
+func (p *replyPacer) answered(n int) {
+	p.clientsNotReturned, p.halfReturnedThreshold = n, n/2
 	select {
-	case <-p.halfReturned:
+	case <-p.halfOfClientsReturned:
 	default:
 	}
 }
 
 // clientReturned records that a client has sent its next request. The caller holds Feed.mu.
-func (p *pace) clientReturned() {
-	if p.outstanding == 0 {
+func (p *replyPacer) clientReturned() {
+	if p.clientsNotReturned == 0 {
 		return
 	}
-	if p.outstanding--; p.outstanding <= p.half {
-		p.outstanding = 0
+	if p.clientsNotReturned--; p.clientsNotReturned <= p.halfReturnedThreshold {
+		p.clientsNotReturned = 0
 		select {
-		case p.halfReturned <- struct{}{}:
+		case p.halfOfClientsReturned <- struct{}{}:
 		default:
 		}
 	}
@@ -84,19 +84,19 @@ func (p *pace) clientReturned() {
 // which the read began, and answered the number of clients that it answered. throttle returns false
 // if the feed was closed.
 func (l *Feed) throttle(began int64, answered int) bool {
-	p := &l.pace
-	p.updateRate(l.Mono(), l.Changes())
+	p := &l.replyPacer
+	p.updateRate(l.MonotonicNanos(), l.AppliedChangeCount())
 	pause := time.Duration(1+answered) * pauseMin
-	if p.changeRate.Load() > 0 {
+	if p.changesPerSecond.Load() > 0 {
 		if answered > 0 {
 			select {
-			case <-p.halfReturned:
+			case <-p.halfOfClientsReturned:
 			case <-time.After(returnWaitMax):
 			case <-l.stop:
 				return false
 			}
 		}
-		pause = max(pause, p.pauseAfter(2*time.Duration(l.Mono()-began)))
+		pause = max(pause, p.pauseAfter(2*time.Duration(l.MonotonicNanos()-began)))
 	}
 	select {
 	case <-time.After(pause):
@@ -109,23 +109,24 @@ func (l *Feed) throttle(began int64, answered int) bool {
 // scheduleLook schedules a read of the feed for a single client. While writers are busy, such reads
 // are delayed to limit their load. The client must not stay in l.waiting. The caller holds mu.
 func (l *Feed) scheduleLook(q *Request) {
-	q.looking = true
+	q.readInProgress = true
 	look := func() {
 		if l.isClosed() {
 			return
 		}
-		began := l.Mono()
+		began := l.MonotonicNanos()
 		q.client.Look(func() error { return l.readAll(q) })
-		took := l.Mono() - began
+		took := l.MonotonicNanos() - began
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.pace.nextReadAt = max(l.pace.nextReadAt, began) + int64(l.pace.pauseAfter(2*time.Duration(took)))
+		l.replyPacer.nextReadAtNanos = max(l.replyPacer.nextReadAtNanos, began) + int64(l.replyPacer.pauseAfter(2*time.Duration(took)))
 	}
-	if wait := min(l.pace.nextReadAt-l.Mono(), int64(lookDelayMax)); wait > 0 && l.pace.changeRate.Load() > 0 {
-		time.AfterFunc(time.Duration(wait), func() { l.Run(look) })
+	if wait := min(l.replyPacer.nextReadAtNanos-l.MonotonicNanos(), int64(lookDelayMax)); wait > 0 &&
+		l.replyPacer.changesPerSecond.Load() > 0 {
+		time.AfterFunc(time.Duration(wait), func() { l.RunInBackground(look) })
 		return
 	}
-	l.Run(look)
+	l.RunInBackground(look)
 }
 
 // lookDelayMax is the longest delay of a read that scheduleLook schedules.

@@ -10,34 +10,34 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Entries holds the encoded entries of a range, in the order of the reply.
-type Entries struct {
-	text []byte
-	ends []int    // end of each entry in text
-	main []uint64 // main revision of each entry
+// EncodedEntries holds the encoded entries of a range, in the order of the reply.
+type EncodedEntries struct {
+	encoded         []byte
+	entryEndOffsets []int    // end of each entry in text
+	entryMainRevs   []uint64 // main revision of each entry
 }
 
-func (f *Entries) add(main uint64, entry []byte) {
-	f.text = append(f.text, entry...)
-	f.main, f.ends = append(f.main, main), append(f.ends, len(f.text))
+func (f *EncodedEntries) add(main uint64, entry []byte) {
+	f.encoded = append(f.encoded, entry...)
+	f.entryMainRevs, f.entryEndOffsets = append(f.entryMainRevs, main), append(f.entryEndOffsets, len(f.encoded))
 }
 
-func (f *Entries) entry(i int) []byte {
+func (f *EncodedEntries) entry(i int) []byte {
 	from := 0
 	if i > 0 {
-		from = f.ends[i-1]
+		from = f.entryEndOffsets[i-1]
 	}
-	return f.text[from:f.ends[i]]
+	return f.encoded[from:f.entryEndOffsets[i]]
 }
 
 // Value returns the entries as an array.
-func (f *Entries) Value() resp.Value {
-	return resp.Raw(append(resp.AppendHeader(nil, '*', len(f.ends)), f.text...))
+func (f *EncodedEntries) Value() resp.Value {
+	return resp.Raw(append(resp.AppendHeader(nil, '*', len(f.entryEndOffsets)), f.encoded...))
 }
 
 // First returns the first entry, or null if there are no entries.
-func (f *Entries) First() resp.Value {
-	if len(f.ends) == 0 {
+func (f *EncodedEntries) First() resp.Value {
+	if len(f.entryEndOffsets) == 0 {
 		return resp.Null()
 	}
 	return resp.Raw(f.entry(0))
@@ -45,15 +45,15 @@ func (f *Entries) First() resp.Value {
 
 // full reports whether the range ends before an entry of the revision main. It ends after count
 // entries, but never within a revision.
-func (f *Entries) full(count int, main uint64) bool {
-	n := len(f.ends)
-	return n >= count && f.main[n-1] != main
+func (f *EncodedEntries) full(count int, main uint64) bool {
+	n := len(f.entryEndOffsets)
+	return n >= count && f.entryMainRevs[n-1] != main
 }
 
 // Between returns the entries of the changes from asked.From to asked.To, both included. If reverse
 // is set, the newest entry comes first.
-func (l *Feed) Between(name Name, asked command.XRangeArgs, reverse bool) (*Entries, error) {
-	v := &nameRead{Name: name}
+func (l *Feed) Between(name FeedKey, asked command.XRangeArgs, reverse bool) (*EncodedEntries, error) {
+	v := &feedKeyRead{FeedKey: name}
 	now, compacted := l.Revisions()
 	if asked.To.Main > now {
 		asked.To = EndOf(now)
@@ -63,40 +63,40 @@ func (l *Feed) Between(name Name, asked command.XRangeArgs, reverse bool) (*Entr
 	}
 	switch {
 	case asked.From.Compare(asked.To) > 0:
-		return &Entries{}, nil
+		return &EncodedEntries{}, nil
 	case reverse:
-		return l.backward(v, asked, &readBudget{})
+		return l.backward(v, asked, &feedReadUsage{})
 	}
-	return l.forward(v, asked, &readBudget{})
+	return l.forward(v, asked, &feedReadUsage{})
 }
 
-func (l *Feed) forward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*Entries, error) {
+func (l *Feed) forward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsage) (*EncodedEntries, error) {
 	var reader keyspace.ChangeReader
-	found := &Entries{}
-	if v.readUpTo = asked.From; asked.From.Sub > 0 {
-		v.readUpTo.Sub--
+	found := &EncodedEntries{}
+	if v.readUpToRev = asked.From; asked.From.Sub > 0 {
+		v.readUpToRev.Sub--
 	} else {
-		v.readUpTo = EndOf(max(asked.From.Main, 1) - 1)
+		v.readUpToRev = EndOf(max(asked.From.Main, 1) - 1)
 	}
-	for v.readUpTo.Compare(asked.To) < 0 {
+	for v.readUpToRev.Compare(asked.To) < 0 {
 		b, err := l.find(&reader, v)
 		if err != nil || b == nil {
 			return found, err
 		}
-		list := b.ChangesAfter(v.readUpTo)
+		list := b.ChangesAfter(v.readUpToRev)
 		for i := range list {
 			c := &list[i]
 			if c.Rev.Compare(asked.To) > 0 || found.full(asked.Count, c.Rev.Main) {
 				return found, nil
 			}
 			if v.selects(b, c, e) {
-				found.add(c.Rev.Main, appendChange(nil, &v.Name, b, c))
+				found.add(c.Rev.Main, appendChange(nil, &v.FeedKey, b, c))
 			}
 			if e.exhausted() {
 				return nil, keyspace.ErrTooSlow
 			}
 		}
-		if v.readUpTo = EndOf(b.To); l.tooLong(len(found.text)) {
+		if v.readUpToRev = EndOf(b.LastMainRev); l.tooLong(len(found.encoded)) {
 			return nil, command.ReplyTooLong
 		}
 		if l.isClosed() {
@@ -114,8 +114,8 @@ const (
 
 // backward returns the entries of a range, the newest first. The feed can only be read forward, so
 // backward reads it in windows, beginning with the newest.
-func (l *Feed) backward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*Entries, error) {
-	found := &Entries{}
+func (l *Feed) backward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsage) (*EncodedEntries, error) {
+	found := &EncodedEntries{}
 	part := command.XRangeArgs{To: asked.To, Count: math.MaxInt}
 	for window := uint64(max(reverseWindowMin, min(asked.Count, reverseWindowMax))); ; window = min(2*window, reverseWindowMax) {
 		part.From = mvcc.Revision{Main: part.To.Main - min(part.To.Main, window-1)}
@@ -126,7 +126,7 @@ func (l *Feed) backward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*
 		if err != nil {
 			return nil, err
 		}
-		for i, main := range slices.Backward(list.main) {
+		for i, main := range slices.Backward(list.entryMainRevs) {
 			if found.full(asked.Count, main) {
 				return found, nil
 			}
@@ -135,7 +135,7 @@ func (l *Feed) backward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*
 		switch {
 		case part.From == asked.From:
 			return found, nil
-		case l.tooLong(len(found.text)):
+		case l.tooLong(len(found.encoded)):
 			return nil, command.ReplyTooLong
 		}
 		err = l.WithSpace(func(space *keyspace.Space) error { // a shard skips millions of revisions when it imports slots
@@ -151,7 +151,7 @@ func (l *Feed) backward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*
 
 // tooLong reports whether n bytes exceed the largest size of a reply.
 func (l *Feed) tooLong(n int) bool {
-	limit := l.ReplyMax()
+	limit := l.ReplyBytesMax()
 	return limit > 0 && int64(n) > limit
 }
 

@@ -16,16 +16,16 @@ import (
 // client's position. Before that, the position belongs to the goroutine that reads the feed for the
 // client.
 type Request struct {
-	client   Client
-	proto    resp.Protocol
-	count    int
-	names    []nameRead
-	keyBytes []byte // equal for requests that get the same reply
-	key      string // keyBytes as a map key; set by Wait
+	client        Client
+	proto         resp.Protocol
+	entriesMax    int
+	feedKeyReads  []feedKeyRead
+	dedupKeyBytes []byte // equal for requests that get the same reply
+	dedupKey      string // dedupKeyBytes as a map key; set by Wait
 
-	looking  bool // Client.Look is running or scheduled
-	answered bool // the reply is on its way
-	refused  bool // the reply is an error, so the position means nothing
+	readInProgress bool // Client.Look is running or scheduled
+	answered       bool // the reply is on its way
+	replyIsError   bool // the reply is an error, so the position means nothing
 }
 
 // Client is the client that sends a Request.
@@ -36,28 +36,30 @@ type Client interface {
 	Look(find func() error)
 }
 
-// nameRead is one name of an XREAD call, and how far the feed was read for it.
-type nameRead struct {
-	Name
-	text     []byte        // as the client wrote it
-	lastID   mvcc.Revision // the id that the client passed, or the last id that it was sent
-	readUpTo mvcc.Revision // position up to which the feed was read
-	out      []byte        // encoded entries that were found and not yet sent
-	n        int           // number of entries in out
-	last     mvcc.Revision // id of the last entry in out
+// feedKeyRead is one name of an XREAD call, and how far the feed was read for it.
+type feedKeyRead struct {
+	FeedKey
+	rawFeedKey     []byte        // as the client wrote it
+	lastReceivedID mvcc.Revision // the id that the client passed, or the last id that it was sent
+	readUpToRev    mvcc.Revision // position up to which the feed was read
+	unsentEntries  []byte        // encoded entries that were found and not yet sent
+	unsentCount    int           // number of entries in out
+	lastUnsentID   mvcc.Revision // id of the last entry in out
 }
 
 // NewRequest returns a request without names. After count changes, a reply ends with the current
 // revision.
 func NewRequest(client Client, count int, proto resp.Protocol) *Request {
-	return &Request{client: client, proto: proto, count: count, keyBytes: []byte(strconv.Itoa(count) + " " + strconv.Itoa(int(proto)))}
+	return &Request{
+		client: client, proto: proto, entriesMax: count, dedupKeyBytes: []byte(strconv.Itoa(count) + " " + strconv.Itoa(int(proto))),
+	}
 }
 
 // Add adds a name to the request. text is the name as the client wrote it. The request keeps both
 // without copying them.
-func (q *Request) Add(name Name, text []byte) {
-	q.names = append(q.names, nameRead{Name: name, text: text})
-	q.keyBytes = append(append(strconv.AppendInt(append(q.keyBytes, ' '), int64(len(text)), 10), ' '), text...)
+func (q *Request) Add(name FeedKey, text []byte) {
+	q.feedKeyReads = append(q.feedKeyReads, feedKeyRead{FeedKey: name, rawFeedKey: text})
+	q.dedupKeyBytes = append(append(strconv.AppendInt(append(q.dedupKeyBytes, ' '), int64(len(text)), 10), ' '), text...)
 }
 
 // Client returns the client that sent the request.
@@ -68,7 +70,7 @@ func (q *Request) Client() Client { return q.client }
 // allows ids of revisions that this node has yet to apply.
 func (l *Feed) First(q *Request, ids [][]byte, stale bool) error {
 	now, _ := l.Revisions()
-	for i := range q.names {
+	for i := range q.feedKeyReads {
 		id, err := command.ParseChangeID(ids[i], now)
 		if err != nil {
 			return err
@@ -76,7 +78,7 @@ func (l *Feed) First(q *Request, ids [][]byte, stale bool) error {
 		if id.Main > now && !stale {
 			return mvcc.ErrFuture
 		}
-		q.names[i].lastID, q.names[i].readUpTo = id, id
+		q.feedKeyReads[i].lastReceivedID, q.feedKeyReads[i].readUpToRev = id, id
 	}
 	l.register(q)
 	return l.readAll(q)
@@ -86,10 +88,10 @@ func (l *Feed) First(q *Request, ids [][]byte, stale bool) error {
 // reached the end. The names share each block, so the feed is read once however many they are.
 func (l *Feed) readAll(q *Request) error {
 	var r keyspace.ChangeReader
-	var e readBudget
-	open := make([]*nameRead, len(q.names))
+	var e feedReadUsage
+	open := make([]*feedKeyRead, len(q.feedKeyReads))
 	for i := range open {
-		open[i] = &q.names[i]
+		open[i] = &q.feedKeyReads[i]
 	}
 	for len(open) > 0 {
 		b, err := l.find(&r, combinedRead(open))
@@ -99,9 +101,9 @@ func (l *Feed) readAll(q *Request) error {
 		if err != nil || b == nil {
 			return err
 		}
-		e.chargeNames(len(open), len(b.List))
-		open = slices.DeleteFunc(open, func(v *nameRead) bool {
-			return l.budgetError(&e) == nil && v.readUpTo.Compare(EndOf(b.To)) < 0 && v.collect(b, q.count, &e)
+		e.chargeNames(len(open), len(b.Changes))
+		open = slices.DeleteFunc(open, func(v *feedKeyRead) bool {
+			return l.budgetError(&e) == nil && v.readUpToRev.Compare(EndOf(b.LastMainRev)) < 0 && v.collect(b, q.entriesMax, &e)
 		})
 		if err := l.budgetError(&e); err != nil {
 			return err
@@ -115,23 +117,23 @@ func (l *Feed) readAll(q *Request) error {
 
 // combinedRead returns the earliest position of some names, with options that cover what any of
 // them needs.
-func combinedRead(names []*nameRead) *nameRead {
-	all := &nameRead{Name: Name{Keys: true}, readUpTo: names[0].readUpTo}
+func combinedRead(names []*feedKeyRead) *feedKeyRead {
+	all := &feedKeyRead{FeedKey: FeedKey{KeysOnly: true}, readUpToRev: names[0].readUpToRev}
 	for _, v := range names {
-		all.Prev, all.Keys = all.Prev || v.Prev, all.Keys && v.Keys
-		if v.readUpTo.Compare(all.readUpTo) < 0 {
-			all.readUpTo = v.readUpTo
+		all.WithOldValues, all.KeysOnly = all.WithOldValues || v.WithOldValues, all.KeysOnly && v.KeysOnly
+		if v.readUpToRev.Compare(all.readUpToRev) < 0 {
+			all.readUpToRev = v.readUpToRev
 		}
 	}
 	return all
 }
 
 // budgetError returns the error for a read that has exceeded its budget, or nil.
-func (l *Feed) budgetError(e *readBudget) error {
+func (l *Feed) budgetError(e *feedReadUsage) error {
 	switch {
 	case e.exhausted():
 		return keyspace.ErrTooSlow
-	case e.bytes > 0 && l.tooLong(e.bytes):
+	case e.entryBytes > 0 && l.tooLong(e.entryBytes):
 		return command.ReplyTooLong
 	}
 	return nil
@@ -139,13 +141,13 @@ func (l *Feed) budgetError(e *readBudget) error {
 
 // find returns the next changes after the position of v, from the ring if it has them and otherwise
 // from the store. It returns nil at the end of the feed.
-func (l *Feed) find(r *keyspace.ChangeReader, v *nameRead) (*Block, error) {
-	if b := l.ring.Find(v.readUpTo, v.Prev); b != nil {
+func (l *Feed) find(r *keyspace.ChangeReader, v *feedKeyRead) (*ChangeBlock, error) {
+	if b := l.recentChanges.Find(v.readUpToRev, v.WithOldValues); b != nil {
 		return b, nil
 	}
-	r.WithOld, r.KeysOnly = v.Prev, v.Name.Keys
-	b, err := l.read(r, v.readUpTo)
-	if err != nil || EndOf(b.To) == v.readUpTo {
+	r.WithOldValues, r.KeysOnly = v.WithOldValues, v.FeedKey.KeysOnly
+	b, err := l.read(r, v.readUpToRev)
+	if err != nil || EndOf(b.LastMainRev) == v.readUpToRev {
 		return nil, err
 	}
 	return b, nil
@@ -153,23 +155,23 @@ func (l *Feed) find(r *keyspace.ChangeReader, v *nameRead) (*Block, error) {
 
 // collect adds the changes of a block that the name selects, and reports whether there are enough
 // for a reply. It stops only at the end of a revision.
-func (v *nameRead) collect(b *Block, count int, e *readBudget) (enough bool) {
-	list := b.ChangesAfter(v.readUpTo)
+func (v *feedKeyRead) collect(b *ChangeBlock, count int, e *feedReadUsage) (enough bool) {
+	list := b.ChangesAfter(v.readUpToRev)
 	for i := range list {
 		c := &list[i]
-		if i > 0 && c.Rev.Main != list[i-1].Rev.Main && (v.n >= count || len(v.out) >= replyBytesMax) {
-			v.readUpTo = EndOf(list[i-1].Rev.Main)
+		if i > 0 && c.Rev.Main != list[i-1].Rev.Main && (v.unsentCount >= count || len(v.unsentEntries) >= replyBytesMax) {
+			v.readUpToRev = EndOf(list[i-1].Rev.Main)
 			return true
 		}
 		if v.selects(b, c, e) {
-			before := len(v.out)
-			v.out = appendChange(v.out, &v.Name, b, c)
-			e.bytes += len(v.out) - before
-			v.n, v.last = v.n+1, c.Rev
+			before := len(v.unsentEntries)
+			v.unsentEntries = appendChange(v.unsentEntries, &v.FeedKey, b, c)
+			e.entryBytes += len(v.unsentEntries) - before
+			v.unsentCount, v.lastUnsentID = v.unsentCount+1, c.Rev
 		}
 	}
-	v.readUpTo = EndOf(b.To)
-	return v.n >= count || len(v.out) >= replyBytesMax
+	v.readUpToRev = EndOf(b.LastMainRev)
+	return v.unsentCount >= count || len(v.unsentEntries) >= replyBytesMax
 }
 
 // Reply returns the encoded reply with the changes that First or Client.Look has found, or nil if
@@ -188,8 +190,8 @@ func (l *Feed) Reply(q *Request, final bool) []byte {
 // expects the client to continue after them.
 func (q *Request) reply(final bool) []byte {
 	n := 0
-	for i := range q.names {
-		if q.names[i].hasEntries(final) {
+	for i := range q.feedKeyReads {
+		if q.feedKeyReads[i].hasEntries(final) {
 			n++
 		}
 	}
@@ -202,51 +204,51 @@ func (q *Request) reply(final bool) []byte {
 	} else {
 		out = resp.AppendHeader(out, '*', n)
 	}
-	for i := range q.names {
-		v := &q.names[i]
+	for i := range q.feedKeyReads {
+		v := &q.feedKeyReads[i]
 		if !v.hasEntries(final) {
 			continue
 		}
 		if q.proto != resp.RESP3 {
 			out = resp.AppendHeader(out, '*', 2)
 		}
-		out = resp.AppendBulk(out, v.text)
-		if v.Progress && v.readUpTo.Sub == math.MaxUint32 {
-			v.n, v.last = v.n+1, v.readUpTo
-			v.out = appendProgress(v.out, v.readUpTo)
+		out = resp.AppendBulk(out, v.rawFeedKey)
+		if v.WithProgress && v.readUpToRev.Sub == math.MaxUint32 {
+			v.unsentCount, v.lastUnsentID = v.unsentCount+1, v.readUpToRev
+			v.unsentEntries = appendProgress(v.unsentEntries, v.readUpToRev)
 		}
-		out = append(resp.AppendHeader(out, '*', v.n), v.out...)
-		v.lastID, v.out, v.n = v.last, nil, 0
+		out = append(resp.AppendHeader(out, '*', v.unsentCount), v.unsentEntries...)
+		v.lastReceivedID, v.unsentEntries, v.unsentCount = v.lastUnsentID, nil, 0
 	}
 	return out
 }
 
 // hasEntries reports whether a reply has entries for the name.
-func (v *nameRead) hasEntries(final bool) bool {
-	return v.n > 0 || final && v.Progress && v.readUpTo != v.lastID && v.readUpTo.Sub == math.MaxUint32
+func (v *feedKeyRead) hasEntries(final bool) bool {
+	return v.unsentCount > 0 || final && v.WithProgress && v.readUpToRev != v.lastReceivedID && v.readUpToRev.Sub == math.MaxUint32
 }
 
 // copyAt returns a copy of the request for a client that has read the feed up to the position
 // known.
 func (q *Request) copyAt(known mvcc.Revision) *Request {
 	c := *q
-	c.names = make([]nameRead, len(q.names))
-	for i := range q.names {
-		c.names[i] = nameRead{Name: q.names[i].Name, text: q.names[i].text, readUpTo: known}
+	c.feedKeyReads = make([]feedKeyRead, len(q.feedKeyReads))
+	for i := range q.feedKeyReads {
+		c.feedKeyReads[i] = feedKeyRead{FeedKey: q.feedKeyReads[i].FeedKey, rawFeedKey: q.feedKeyReads[i].rawFeedKey, readUpToRev: known}
 	}
 	return &c
 }
 
 // collect adds the changes of a block that the names of a waiting request select. It returns the
 // reply, or nil if there is nothing to send.
-func (l *Feed) collect(q *Request, b *Block) (reply []byte) {
-	var e readBudget
-	for i := range q.names {
-		if v := &q.names[i]; v.readUpTo.Compare(EndOf(b.To)) < 0 {
-			v.collect(b, q.count, &e)
+func (l *Feed) collect(q *Request, b *ChangeBlock) (reply []byte) {
+	var e feedReadUsage
+	for i := range q.feedKeyReads {
+		if v := &q.feedKeyReads[i]; v.readUpToRev.Compare(EndOf(b.LastMainRev)) < 0 {
+			v.collect(b, q.entriesMax, &e)
 		}
 		if err := l.budgetError(&e); err != nil {
-			q.refused = true
+			q.replyIsError = true
 			return command.ErrorReply(err).Append(nil, q.proto)
 		}
 	}
@@ -255,8 +257,8 @@ func (l *Feed) collect(q *Request, b *Block) (reply []byte) {
 
 // isAt reports whether the feed was read exactly up to rev for all names of the request.
 func (q *Request) isAt(rev mvcc.Revision) bool {
-	for i := range q.names {
-		if q.names[i].readUpTo != rev {
+	for i := range q.feedKeyReads {
+		if q.feedKeyReads[i].readUpToRev != rev {
 			return false
 		}
 	}
@@ -264,9 +266,9 @@ func (q *Request) isAt(rev mvcc.Revision) bool {
 }
 
 // lacksOldValues reports whether the request wants previous values and the block has none.
-func (q *Request) lacksOldValues(b *Block) bool {
-	for i := range q.names {
-		if q.names[i].Prev && !b.HasOldValues {
+func (q *Request) lacksOldValues(b *ChangeBlock) bool {
+	for i := range q.feedKeyReads {
+		if q.feedKeyReads[i].WithOldValues && !b.HasOldValues {
 			return true
 		}
 	}
@@ -275,11 +277,11 @@ func (q *Request) lacksOldValues(b *Block) bool {
 
 // copyPosition sets the position of the request to that of o, which got the same reply.
 func (q *Request) copyPosition(o *Request) {
-	q.refused = o.refused
-	for i := range q.names {
-		v, from := &q.names[i], &o.names[i]
-		if v.readUpTo = from.readUpTo; from.lastID != (mvcc.Revision{}) {
-			v.lastID = from.lastID
+	q.replyIsError = o.replyIsError
+	for i := range q.feedKeyReads {
+		v, from := &q.feedKeyReads[i], &o.feedKeyReads[i]
+		if v.readUpToRev = from.readUpToRev; from.lastReceivedID != (mvcc.Revision{}) {
+			v.lastReceivedID = from.lastReceivedID
 		}
 	}
 }

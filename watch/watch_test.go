@@ -13,18 +13,19 @@ import (
 
 // block returns a block of these changes: "db:key" changes a key, "db" a whole database, and
 // "db/db" exchanges two databases.
-func block(after, to uint64, changes ...string) *Block {
-	b := &Block{After: mvcc.Revision{Main: after, Sub: math.MaxUint32}, To: to}
+func block(after, to uint64, changes ...string) *ChangeBlock {
+	b := &ChangeBlock{StartsAfterRev: mvcc.Revision{Main: after, Sub: math.MaxUint32}, LastMainRev: to}
 	for i, text := range changes {
 		db, key, keyed := strings.Cut(text, ":")
 		db, with, swap := strings.Cut(db, "/")
-		c := Change{Rev: mvcc.Revision{Main: after + 1, Sub: uint32(i)}, Swap: swap, WholeDatabase: !keyed, KeyAt: uint32(len(b.Text))}
+		c := Change{Rev: mvcc.Revision{Main: after + 1, Sub: uint32(i)}, IsDBSwap: swap, WholeDatabase: !keyed,
+			KeyOffset: uint32(len(b.EncodedFields))}
 		n, _ := strconv.Atoi(db)
 		m, _ := strconv.Atoi(with)
 		c.Database, c.OtherDatabase = uint32(n), uint32(m)
-		b.Text = append(b.Text, key...)
-		c.KeyEnd = uint32(len(b.Text))
-		b.List = append(b.List, c)
+		b.EncodedFields = append(b.EncodedFields, key...)
+		c.KeyEndOffset = uint32(len(b.EncodedFields))
+		b.Changes = append(b.Changes, c)
 	}
 	return b
 }
@@ -53,12 +54,12 @@ func TestNames(t *testing.T) {
 	} {
 		n, ok := Parse([]byte(test.name))
 		var options []string
-		for option, on := range map[string]bool{"no": !ok, "prev": n.Prev, "keys": n.Keys} {
+		for option, on := range map[string]bool{"no": !ok, "prev": n.WithOldValues, "keys": n.KeysOnly} {
 			if on {
 				options = append(options, option)
 			}
 		}
-		if n.Progress {
+		if n.WithProgress {
 			options = append(options, "progress")
 		}
 		if got := strings.Join(options, " "); got != test.options {
@@ -72,7 +73,7 @@ func TestNames(t *testing.T) {
 		}
 		var wants []string
 		for i, text := range []string{"0:user:7", "1:user:7", "0:us", "0:", "2", "0/3"} {
-			if n.selects(b, &b.List[i], &readBudget{}) {
+			if n.selects(b, &b.Changes[i], &feedReadUsage{}) {
 				wants = append(wants, text)
 			}
 		}
@@ -86,8 +87,8 @@ func TestNames(t *testing.T) {
 // right block, and must find the newest ones.
 func TestRing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	r := Ring{Capacity: 5000}
-	var all []*Block
+	r := ChangeRing{CapacityBytes: 5000}
+	var all []*ChangeBlock
 	end := uint64(0)
 	for range 2000 {
 		switch rnd.IntN(50) {
@@ -97,10 +98,10 @@ func TestRing(t *testing.T) {
 		default:
 			b := block(end, end+1+rnd.Uint64N(3), "0:"+strings.Repeat("k", rnd.IntN(1000)))
 			if b.HasOldValues = rnd.IntN(2) == 0; rnd.IntN(100) == 0 {
-				b.Text = make([]byte, 6000)
+				b.EncodedFields = make([]byte, 6000)
 			}
 			r.Add(b)
-			all, end = append(all, b), b.To
+			all, end = append(all, b), b.LastMainRev
 		}
 		if r.End() != end {
 			t.Fatalf("the ring ends at %d, want %d", r.End(), end)
@@ -108,9 +109,11 @@ func TestRing(t *testing.T) {
 		size := 0
 		for i := len(all) - 1; i >= 0; i-- {
 			size += all[i].Size()
-			for _, after := range []mvcc.Revision{all[i].After, {Main: all[i].After.Main + 1, Sub: 3}, {Main: all[i].To, Sub: 0}} {
+			for _, after := range []mvcc.Revision{
+				all[i].StartsAfterRev, {Main: all[i].StartsAfterRev.Main + 1, Sub: 3}, {Main: all[i].LastMainRev, Sub: 0},
+			} {
 				want := all[i]
-				if size > r.Capacity {
+				if size > r.CapacityBytes {
 					want = nil
 				}
 				if got := r.Find(after, false); got != want {
@@ -120,7 +123,7 @@ func TestRing(t *testing.T) {
 					t.Fatalf("behind %v the ring has %v with old values", after, show(got))
 				}
 			}
-			if size > r.Capacity {
+			if size > r.CapacityBytes {
 				break
 			}
 		}
@@ -130,9 +133,9 @@ func TestRing(t *testing.T) {
 	}
 }
 
-func show(b *Block) string {
+func show(b *ChangeBlock) string {
 	if b == nil {
 		return "nothing"
 	}
-	return fmt.Sprintf("(%v, %d]", b.After, b.To)
+	return fmt.Sprintf("(%v, %d]", b.StartsAfterRev, b.LastMainRev)
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// catalog says what can be restored from the objects of one group.
+// restoreCatalog says what can be restored from the objects of one group.
 //
 // Every increment begins where another object ends, so the objects form a graph. It branches if two
 // leaders upload at the same time, or if an upload succeeds although it has reported an error. All
@@ -14,24 +14,24 @@ import (
 //
 //	base 10 ── 15 ── 20                 the old leader, which has not noticed yet
 //	            └─── 22 ── 27 ── 32     the new leader
-type catalog struct {
-	objects []object // by their ends, oldest first
-	routes  map[Point]route
-	ranges  []Range // by their beginnings
+type restoreCatalog struct {
+	objects          []backupObject // by their ends, oldest first
+	routesByPoint    map[Point]restoreRoute
+	restorableRanges []RestorableRange // by their beginnings
 }
 
-// route says how a point is restored.
-type route struct {
-	last     *object // a base, or an increment from a point that has a route
-	base     Point   // at the beginning of the route
-	rangeIdx int
+// restoreRoute says how a point is restored.
+type restoreRoute struct {
+	lastObject *backupObject // a base, or an increment from a point that has a route
+	basePoint  Point         // at the beginning of the route
+	rangeIndex int
 }
 
-// Range is a period without gaps. Each revision and each second in it can be restored.
-type Range struct {
-	First, Last       Point
-	Bases, Increments int
-	Bytes             int64
+// RestorableRange is a period without gaps. Each revision and each second in it can be restored.
+type RestorableRange struct {
+	First, Last               Point
+	BaseCount, IncrementCount int
+	Bytes                     int64
 }
 
 // Gap is a period that cannot be restored, since a base or an increment is missing.
@@ -53,58 +53,58 @@ func (g Gap) String() string {
 }
 
 // sortObjects puts increments before a base that ends at the same point.
-func sortObjects(list []object) {
-	rank := func(o *object) int {
+func sortObjects(list []backupObject) {
+	rank := func(o *backupObject) int {
 		if o.isBase {
 			return 1
 		}
 		return 0
 	}
-	slices.SortFunc(list, func(a, b object) int {
+	slices.SortFunc(list, func(a, b backupObject) int {
 		return cmp.Or(a.to.compare(b.to), cmp.Compare(rank(&a), rank(&b)), a.from.compare(b.from))
 	})
 }
 
-func newCatalog(objects []object) *catalog {
+func newCatalog(objects []backupObject) *restoreCatalog {
 	sortObjects(objects)
-	c := &catalog{objects: objects, routes: make(map[Point]route, len(objects))}
+	c := &restoreCatalog{objects: objects, routesByPoint: make(map[Point]restoreRoute, len(objects))}
 	for i := range objects {
 		o := &objects[i]
-		known, isKnown := c.routes[o.to]
-		r, continues := c.routes[o.from]
+		known, isKnown := c.routesByPoint[o.to]
+		r, continues := c.routesByPoint[o.from]
 		switch {
 		case o.isBase && isKnown:
-			r = route{base: o.to, rangeIdx: known.rangeIdx}
+			r = restoreRoute{basePoint: o.to, rangeIndex: known.rangeIndex}
 		case o.isBase:
-			r = route{base: o.to, rangeIdx: len(c.ranges)}
-			c.ranges = append(c.ranges, Range{First: o.to})
+			r = restoreRoute{basePoint: o.to, rangeIndex: len(c.restorableRanges)}
+			c.restorableRanges = append(c.restorableRanges, RestorableRange{First: o.to})
 		case !continues:
 			continue
 		}
-		if r.last = o; o.isBase || !isKnown {
-			c.routes[o.to] = r
+		if r.lastObject = o; o.isBase || !isKnown {
+			c.routesByPoint[o.to] = r
 		}
-		c.ranges[r.rangeIdx].add(o)
+		c.restorableRanges[r.rangeIndex].add(o)
 	}
 	return c
 }
 
-func (r *Range) add(o *object) {
-	r.Last, r.Bytes = o.to, r.Bytes+o.size
+func (r *RestorableRange) add(o *backupObject) {
+	r.Last, r.Bytes = o.to, r.Bytes+o.sizeBytes
 	if o.isBase {
-		r.Bases++
+		r.BaseCount++
 	} else {
-		r.Increments++
+		r.IncrementCount++
 	}
 }
 
 // gaps returns the periods between the oldest and the newest object that no range covers.
-func (c *catalog) gaps() (list []Gap) {
+func (c *restoreCatalog) gaps() (list []Gap) {
 	if len(c.objects) == 0 {
 		return nil
 	}
 	var covered Point
-	for _, r := range c.ranges {
+	for _, r := range c.restorableRanges {
 		if r.First.compare(covered) > 0 && r.First != c.objects[0].to {
 			list = append(list, Gap{covered, r.First})
 		}
@@ -119,8 +119,8 @@ func (c *catalog) gaps() (list []Gap) {
 }
 
 // path returns the base and the increments that lead to a point which has a route.
-func (c *catalog) path(to Point) (list []*object) {
-	for o := c.routes[to].last; ; o = c.routes[o.from].last {
+func (c *restoreCatalog) path(to Point) (list []*backupObject) {
+	for o := c.routesByPoint[to].lastObject; ; o = c.routesByPoint[o.from].lastObject {
 		if list = append(list, o); o.isBase {
 			slices.Reverse(list)
 			return list
@@ -130,7 +130,7 @@ func (c *catalog) path(to Point) (list []*object) {
 
 // expired returns the objects that no restore to a time from cutoff on needs, oldest first. The
 // newest point that can be restored always stays, however old it is.
-func (c *catalog) expired(cutoff int64) (list []*object) {
+func (c *restoreCatalog) expired(cutoff int64) (list []*backupObject) {
 	var oldestNeeded Point
 	found := false
 	for _, o := range slices.Backward(c.objects) {
@@ -143,8 +143,8 @@ func (c *catalog) expired(cutoff int64) (list []*object) {
 			points = append(points, o.from)
 		}
 		for _, p := range points {
-			if r, ok := c.routes[p]; ok && (!found || r.base.compare(oldestNeeded) < 0) {
-				oldestNeeded, found = r.base, true
+			if r, ok := c.routesByPoint[p]; ok && (!found || r.basePoint.compare(oldestNeeded) < 0) {
+				oldestNeeded, found = r.basePoint, true
 			}
 		}
 	}

@@ -20,19 +20,19 @@ import (
 func at(n int) Point { return Point{int64(n)*1000 + 500, uint64(n), uint64(n)} }
 
 // objectsOf reads "10" as a base, and "10-15" as an increment.
-func objectsOf(text string) (list []object) {
+func objectsOf(text string) (list []backupObject) {
 	for word := range strings.FieldsSeq(text) {
 		var from, to int
 		if n, _ := fmt.Sscanf(word, "%d-%d", &from, &to); n == 1 {
-			list = append(list, object{isBase: true, to: at(from)})
+			list = append(list, backupObject{isBase: true, to: at(from)})
 		} else {
-			list = append(list, object{from: at(from), to: at(to)})
+			list = append(list, backupObject{from: at(from), to: at(to)})
 		}
 	}
 	return list
 }
 
-func textOf(list []*object) string {
+func textOf(list []*backupObject) string {
 	var words []string
 	for _, o := range list {
 		words = append(words, strings.TrimPrefix(fmt.Sprintf("%d-%d", o.from.Revision, o.to.Revision), "0-"))
@@ -41,31 +41,31 @@ func textOf(list []*object) string {
 }
 
 func TestPlan(t *testing.T) {
-	second := func(n int64) Target { return Target{Time: time.Unix(n, 0)} }
+	second := func(n int64) RestoreTarget { return RestoreTarget{Time: time.Unix(n, 0)} }
 	for _, c := range []struct {
 		objects string
-		target  Target
+		target  RestoreTarget
 		want    string // empty if it is refused
 		gaps    int
 	}{
-		{"10 10-15 15-20", Target{}, "10 10-15 15-20", 0},
-		{"10 10-15 15 15-20", Target{}, "15 15-20", 0},
-		{"10 10-15 15-20 15-22 20 22-27", Target{}, "10 10-15 15-22 22-27", 0}, // two leaders
-		{"10 10-15 15-20", Target{Revision: 10}, "10", 0},
-		{"10 10-15 15-20", Target{Revision: 15}, "10 10-15", 0},
-		{"10 10-15 15-20", Target{Revision: 16}, "10 10-15 15-20", 0},
-		{"10 10-15 15-20", Target{Revision: 9}, "", 0},
-		{"10 10-15 15-20", Target{Revision: 21}, "", 0},
+		{"10 10-15 15-20", RestoreTarget{}, "10 10-15 15-20", 0},
+		{"10 10-15 15 15-20", RestoreTarget{}, "15 15-20", 0},
+		{"10 10-15 15-20 15-22 20 22-27", RestoreTarget{}, "10 10-15 15-22 22-27", 0}, // two leaders
+		{"10 10-15 15-20", RestoreTarget{Revision: 10}, "10", 0},
+		{"10 10-15 15-20", RestoreTarget{Revision: 15}, "10 10-15", 0},
+		{"10 10-15 15-20", RestoreTarget{Revision: 16}, "10 10-15 15-20", 0},
+		{"10 10-15 15-20", RestoreTarget{Revision: 9}, "", 0},
+		{"10 10-15 15-20", RestoreTarget{Revision: 21}, "", 0},
 		{"10 10-15 15-20", second(9), "", 0},
 		{"10 10-15 15-20", second(10), "10 10-15", 0},
 		{"10 10-15 15-20", second(15), "10 10-15 15-20", 0},
-		{"10 10-15 15-20", second(20), "", 0}, // the second is not over
-		{"10 10-15 20-25", Target{}, "", 1},   // not silently an older state
-		{"10 10-15 20-25", Target{Revision: 15}, "10 10-15", 1},
+		{"10 10-15 15-20", second(20), "", 0},      // the second is not over
+		{"10 10-15 20-25", RestoreTarget{}, "", 1}, // not silently an older state
+		{"10 10-15 20-25", RestoreTarget{Revision: 15}, "10 10-15", 1},
 		{"10 10-15 20-25 25 25-30", second(22), "", 1},
-		{"10 10-15 20-25 25 25-30", Target{}, "25 25-30", 1},
-		{"10-15 15-20", Target{}, "", 1},
-		{"10-15 15-20 20", Target{Revision: 17}, "", 1},
+		{"10 10-15 20-25 25 25-30", RestoreTarget{}, "25 25-30", 1},
+		{"10-15 15-20", RestoreTarget{}, "", 1},
+		{"10-15 15-20 20", RestoreTarget{Revision: 17}, "", 1},
 	} {
 		catalog := newCatalog(objectsOf(c.objects))
 		plan, err := catalog.plan(c.target)
@@ -76,23 +76,23 @@ func TestPlan(t *testing.T) {
 }
 
 func TestCut(t *testing.T) {
-	h := header{From: at(10), To: at(15), Seconds: []sm.SecondEnd{{Second: 11, Revision: 12}, {Second: 14, Revision: 15}}}
+	h := objectHeader{From: at(10), To: at(15), Seconds: []sm.LastRevisionOfSecond{{Second: 11, Revision: 12}, {Second: 14, Revision: 15}}}
 	for second, want := range map[int64]uint64{10: 10, 11: 12, 13: 12, 14: 15} {
-		if got, _, err := (Target{Time: time.Unix(second, 0)}).cut(&h); got != want || err != nil {
+		if got, _, err := (RestoreTarget{Time: time.Unix(second, 0)}).cut(&h); got != want || err != nil {
 			t.Errorf("second %d is revision %d, %v; want %d", second, got, err, want)
 		}
 	}
-	if got, p, err := (Target{Revision: 13}).cut(&h); got != 13 || p.second() != 14 || err != nil {
+	if got, p, err := (RestoreTarget{Revision: 13}).cut(&h); got != 13 || p.second() != 14 || err != nil {
 		t.Errorf("revision 13 is %d at %v, %v", got, p, err)
 	}
 	h.SlotsChanged = true
-	if got, p, err := (Target{Time: time.Unix(13, 0)}).cut(&h); got != 10 || p != h.From || err != nil {
+	if got, p, err := (RestoreTarget{Time: time.Unix(13, 0)}).cut(&h); got != 10 || p != h.From || err != nil {
 		t.Errorf("during a move, second 13 is %d at %v, %v", got, p, err)
 	}
-	if _, _, err := (Target{Revision: 13}).cut(&h); err == nil {
+	if _, _, err := (RestoreTarget{Revision: 13}).cut(&h); err == nil {
 		t.Error("a revision during a move is accepted")
 	}
-	if got, _, err := (Target{Revision: 15}).cut(&h); got != mvcc.WholeIncrement || err != nil {
+	if got, _, err := (RestoreTarget{Revision: 15}).cut(&h); got != mvcc.WholeIncrement || err != nil {
 		t.Errorf("the end of an increment with a move is %d, %v", got, err)
 	}
 }
@@ -124,20 +124,20 @@ func TestRetentionPreservesThePeriod(t *testing.T) {
 		objects, ends := objectsOf("1"), []int{1}
 		for n := 2; n < 60; n += 1 + rng.IntN(4) {
 			if rng.IntN(12) > 0 {
-				objects = append(objects, object{from: at(ends[max(0, len(ends)-1-rng.IntN(4)/2)]), to: at(n)})
+				objects = append(objects, backupObject{from: at(ends[max(0, len(ends)-1-rng.IntN(4)/2)]), to: at(n)})
 			}
 			if ends = append(ends, n); rng.IntN(4) == 0 {
-				objects = append(objects, object{isBase: true, to: at(n)})
+				objects = append(objects, backupObject{isBase: true, to: at(n)})
 			}
 		}
 		before, cutoff := newCatalog(objects), rng.Int64N(70)
 		expired := before.expired(cutoff * 1000)
-		after := newCatalog(slices.DeleteFunc(slices.Clone(objects), func(o object) bool {
-			return slices.ContainsFunc(expired, func(e *object) bool { return *e == o })
+		after := newCatalog(slices.DeleteFunc(slices.Clone(objects), func(o backupObject) bool {
+			return slices.ContainsFunc(expired, func(e *backupObject) bool { return *e == o })
 		}))
-		targets := []Target{{}}
+		targets := []RestoreTarget{{}}
 		for second := max(1, cutoff); second < 60; second++ {
-			targets = append(targets, Target{Time: time.Unix(second, 0)})
+			targets = append(targets, RestoreTarget{Time: time.Unix(second, 0)})
 		}
 		for _, target := range targets {
 			was, _ := before.plan(target)
@@ -148,10 +148,10 @@ func TestRetentionPreservesThePeriod(t *testing.T) {
 	}
 }
 
-func sampleObject(t testing.TB) (object, []byte) {
-	o := object{from: at(10), to: at(15)}
+func sampleObject(t testing.TB) (backupObject, []byte) {
+	o := backupObject{from: at(10), to: at(15)}
 	var out bytes.Buffer
-	err := writeObject(&out, &header{Group: 7, From: o.from, To: o.to}, compress.Fast, func(w io.Writer) error {
+	err := writeObject(&out, &objectHeader{Group: 7, From: o.from, To: o.to}, compress.Fast, func(w io.Writer) error {
 		_, err := io.WriteString(w, "the rows")
 		return err
 	})
@@ -161,7 +161,7 @@ func sampleObject(t testing.TB) (object, []byte) {
 	return o, out.Bytes()
 }
 
-func bodyOf(content []byte, group uint64, o object) (string, error) {
+func bodyOf(content []byte, group uint64, o backupObject) (string, error) {
 	_, body, err := readObject(bytes.NewReader(content), group, &o)
 	if err != nil {
 		return "", err
@@ -187,7 +187,7 @@ func TestEveryDamageIsFound(t *testing.T) {
 	if _, err := bodyOf(intact, 8, o); err == nil {
 		t.Error("an object of another group is accepted")
 	}
-	if _, err := bodyOf(intact, 7, object{from: at(10), to: at(16)}); err == nil {
+	if _, err := bodyOf(intact, 7, backupObject{from: at(10), to: at(16)}); err == nil {
 		t.Error("a renamed object is accepted")
 	}
 }

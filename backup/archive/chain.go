@@ -26,41 +26,41 @@ const unknownBase = -1
 
 var errStalled = errors.New("the store has made no progress for " + stallTimeout.String())
 
-// chain is the state of one leadership with one store. Only the Uploader's goroutine uses it.
-type chain struct {
-	u     *Uploader
-	group groupStore
+// uploadChain is the state of one leadership with one store. Only the Uploader's goroutine uses it.
+type uploadChain struct {
+	uploader *Uploader
+	group    groupStore
 
-	tip     *header         // of the point at which the next increment begins; nil if there is none
-	digests mvcc.RowDigests // at the tip; nil if they are not known
-	epoch   int             // increases when the chain starts over
+	tipHeader    *objectHeader   // of the point at which the next increment begins; nil if there is none
+	tipDigests   mvcc.RowDigests // at the tip; nil if they are not known
+	restartCount int             // increases when the chain starts over
 
-	baseTime  int64 // log time of the base that the tip is restored from; 0 if it has none
-	auditAt   time.Time
-	jobAt     time.Time // no job starts before
-	jobPause  time.Duration
-	job       chan jobResult // nil unless a base or an audit is running
-	cancelJob context.CancelFunc
+	baseTimeMillis   int64 // log time of the base that the tip is restored from; 0 if it has none
+	nextAuditAt      time.Time
+	nextJobAt        time.Time // no job starts before
+	jobPause         time.Duration
+	runningJobResult chan jobResult // nil unless a base or an audit is running
+	cancelJob        context.CancelFunc
 }
 
 type jobResult struct {
-	epoch    int
-	isAudit  bool
-	baseTime int64 // as in chain
-	err      error
+	chainRestartCount int
+	isAudit           bool
+	baseTimeMillis    int64 // as in chain
+	err               error
 }
 
 // resumeChain continues after the newest object, whichever member has uploaded it.
-func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*chain, error) {
+func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*uploadChain, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, stallTimeout, errStalled)
 	defer cancel()
-	c := &chain{u: u, group: g}
+	c := &uploadChain{uploader: u, group: g}
 	newest, err := g.newest(ctx, u.o.Machine.LogTime()-recentPeriod.Milliseconds())
 	if newest == nil && err == nil {
 		newest, err = g.newest(ctx, 0)
 	}
 	if newest == nil || err != nil {
-		c.auditAt = time.Now().Add(auditInterval) // there is nothing to audit before the first base
+		c.nextAuditAt = time.Now().Add(auditInterval) // there is nothing to audit before the first base
 		return c, err
 	}
 	tip, err := g.header(ctx, newest)
@@ -78,12 +78,12 @@ func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*chain, error)
 		return nil, err
 	}
 	defer now.Close()
-	if tip.To.Index > now.Applied || tip.To.Revision > now.Revision || tip.To.Time > now.LogTime ||
-		tip.To.Revision >= now.Compacted && now.SecondOf(tip.To.Revision) != tip.RevisionSecond {
+	if tip.To.Index > now.AppliedIndex || tip.To.Revision > now.Revision || tip.To.Time > now.LogTimeMillis ||
+		tip.To.Revision >= now.CompactedRev && now.SecondOf(tip.To.Revision) != tip.RevisionSecond {
 		c.startOver(fmt.Sprintf("the backup ends at %s, which is not in this group's history", tip.To))
 		return c, nil
 	}
-	c.tip, c.baseTime = &tip, unknownBase
+	c.tipHeader, c.baseTimeMillis = &tip, unknownBase
 	return c, nil
 }
 
@@ -99,7 +99,7 @@ func (u *Uploader) awaitReadIndex(ctx context.Context) error {
 }
 
 // newest returns the newest object from a time on, or nil.
-func (g groupStore) newest(ctx context.Context, since int64) (newest *object, err error) {
+func (g groupStore) newest(ctx context.Context, since int64) (newest *backupObject, err error) {
 	for _, folder := range []string{changesFolder, baseFolder} {
 		list, err := g.list(ctx, folder, since)
 		if err != nil {
@@ -113,37 +113,37 @@ func (g groupStore) newest(ctx context.Context, since int64) (newest *object, er
 }
 
 // startOver reports a gap, and makes the next checkpoint the beginning of a new range.
-func (c *chain) startOver(reason string) {
-	c.tip, c.digests, c.baseTime = nil, nil, 0
-	c.epoch++
-	c.auditAt = time.Now().Add(auditInterval)
-	c.u.reportGap(reason)
+func (c *uploadChain) startOver(reason string) {
+	c.tipHeader, c.tipDigests, c.baseTimeMillis = nil, nil, 0
+	c.restartCount++
+	c.nextAuditAt = time.Now().Add(auditInterval)
+	c.uploader.reportGap(reason)
 }
 
 // upload stores the changes up to a checkpoint, and releases it.
-func (c *chain) upload(ctx context.Context, cp *checkpoint, s Settings) error {
-	c.u.o.AwaitSync() // a single node applies before it syncs, and the backup must have nothing that the node can lose
+func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) error {
+	c.uploader.o.AwaitSync() // a single node applies before it syncs, and the backup must have nothing that the node can lose
 	h := cp.header
-	h.Group = c.group.id
-	if c.tip != nil && cp.Compacted > c.tip.To.Revision {
-		c.startOver(fmt.Sprintf("the changes after %s were compacted before they could be uploaded", c.tip.To))
+	h.Group = c.group.groupID
+	if c.tipHeader != nil && cp.CompactedRev > c.tipHeader.To.Revision {
+		c.startOver(fmt.Sprintf("the changes after %s were compacted before they could be uploaded", c.tipHeader.To))
 	}
-	if c.tip != nil && c.tip.To != h.To {
-		h.From, h.SlotsChanged = c.tip.To, h.SlotsHash != c.tip.SlotsHash
+	if c.tipHeader != nil && c.tipHeader.To != h.To {
+		h.From, h.SlotsChanged = c.tipHeader.To, h.SlotsHash != c.tipHeader.SlotsHash
 		var digests mvcc.RowDigests
-		err := c.put(ctx, &object{from: h.From, to: h.To}, &h, compress.Fast, func(w io.Writer) (err error) {
-			digests, err = cp.WriteIncrement(w, h.From.Revision, c.digests)
+		err := c.put(ctx, &backupObject{from: h.From, to: h.To}, &h, compress.Fast, func(w io.Writer) (err error) {
+			digests, err = cp.WriteIncrement(w, h.From.Revision, c.tipDigests)
 			return err
 		})
 		if err != nil {
 			cp.release()
-			c.auditAt = time.Time{} // the store may come back empty
+			c.nextAuditAt = time.Time{} // the store may come back empty
 			return err
 		}
-		c.digests = digests
+		c.tipDigests = digests
 	}
-	c.tip = &h
-	c.u.reportUpload(cp)
+	c.tipHeader = &h
+	c.uploader.reportUpload(cp)
 	if !c.startJob(ctx, cp, s) {
 		cp.release()
 	}
@@ -152,80 +152,81 @@ func (c *chain) upload(ctx context.Context, cp *checkpoint, s Settings) error {
 
 // startJob starts an audit or a base, if one is due. It reports whether the job has taken cp, which
 // is the checkpoint of the tip.
-func (c *chain) startJob(ctx context.Context, cp *checkpoint, s Settings) (taken bool) {
-	now, tip := time.Now(), *c.tip
-	auditDue := !now.Before(c.auditAt)
-	baseDue := c.baseTime == 0 || tip.To.Time-c.baseTime >= s.BaseInterval.Milliseconds()
-	if c.job != nil || now.Before(c.jobAt) || !auditDue && !baseDue {
+func (c *uploadChain) startJob(ctx context.Context, cp *checkpoint, s Settings) (taken bool) {
+	now, tip := time.Now(), *c.tipHeader
+	auditDue := !now.Before(c.nextAuditAt)
+	baseDue := c.baseTimeMillis == 0 || tip.To.Time-c.baseTimeMillis >= s.BaseInterval.Milliseconds()
+	if c.runningJobResult != nil || now.Before(c.nextJobAt) || !auditDue && !baseDue {
 		return false
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	result, results := jobResult{epoch: c.epoch, isAudit: auditDue, baseTime: unknownBase}, make(chan jobResult, 1)
-	c.job, c.cancelJob = results, cancel
+	result, results := jobResult{chainRestartCount: c.restartCount, isAudit: auditDue, baseTimeMillis: unknownBase}, make(chan jobResult, 1)
+	c.runningJobResult, c.cancelJob = results, cancel
 	go func() {
 		defer cancel()
 		if auditDue {
-			result.baseTime, result.err = c.group.audit(ctx, tip.To, s.Retention)
+			result.baseTimeMillis, result.err = c.group.audit(ctx, tip.To, s.Retention)
 		} else if result.err = c.putBase(ctx, cp, tip); result.err == nil {
-			result.baseTime = tip.To.Time
+			result.baseTimeMillis = tip.To.Time
 		}
 		results <- result
-		c.u.wake()
+		c.uploader.wake()
 	}()
 	return !auditDue
 }
 
 // putBase runs on the goroutine of a job.
-func (c *chain) putBase(ctx context.Context, cp *checkpoint, h header) error {
+func (c *uploadChain) putBase(ctx context.Context, cp *checkpoint, h objectHeader) error {
 	defer cp.release()
 	h.From, h.Seconds, h.SlotsChanged = Point{}, nil, false
-	base := object{isBase: true, to: h.To}
+	base := backupObject{isBase: true, to: h.To}
 	if err := c.put(ctx, &base, &h, compress.Small, cp.WriteBase); err != nil {
 		return fmt.Errorf("cannot upload a base backup: %w", err)
 	}
-	c.u.o.Log.Info("Uploaded a base backup", "object", c.group.path(base.name()), "took", time.Since(cp.takenAt).Round(time.Millisecond))
+	c.uploader.o.Log.Info("Uploaded a base backup",
+		"object", c.group.path(base.name()), "took", time.Since(cp.takenAt).Round(time.Millisecond))
 	return nil
 }
 
 // collectJob handles the result of the job, if that has finished.
-func (c *chain) collectJob(s Settings) {
-	if len(c.job) == 0 {
+func (c *uploadChain) collectJob(s Settings) {
+	if len(c.runningJobResult) == 0 {
 		return
 	}
-	r, now := <-c.job, time.Now()
-	c.job = nil
-	if r.epoch == c.epoch && r.baseTime != unknownBase {
-		if r.baseTime == 0 && c.baseTime != 0 {
-			c.u.reportGap("the store lacks a base or an increment that the newest changes depend on")
+	r, now := <-c.runningJobResult, time.Now()
+	c.runningJobResult = nil
+	if r.chainRestartCount == c.restartCount && r.baseTimeMillis != unknownBase {
+		if r.baseTimeMillis == 0 && c.baseTimeMillis != 0 {
+			c.uploader.reportGap("the store lacks a base or an increment that the newest changes depend on")
 		}
-		c.baseTime, c.auditAt = r.baseTime, now // retention follows each base
+		c.baseTimeMillis, c.nextAuditAt = r.baseTimeMillis, now // retention follows each base
 		if r.isAudit {
-			c.auditAt = now.Add(auditInterval)
+			c.nextAuditAt = now.Add(auditInterval)
 		}
-		c.u.reportBase(r.baseTime)
+		c.uploader.reportBase(r.baseTimeMillis)
 	}
-	if c.u.reportJob(r.err); r.err == nil {
+	if c.uploader.reportJob(r.err); r.err == nil {
 		c.jobPause = 0
 		return
 	}
-	c.jobPause = min(max(2*c.jobPause, s.Interval), retryPauseMax)
-	if r.isAudit && r.baseTime != unknownBase {
-		c.auditAt = now.Add(c.jobPause) // only deleting has failed, which must not delay a base
+	c.jobPause = min(max(2*c.jobPause, s.UploadInterval), retryPauseMax)
+	if r.isAudit && r.baseTimeMillis != unknownBase {
+		c.nextAuditAt = now.Add(c.jobPause) // only deleting has failed, which must not delay a base
 		return
 	}
-	c.jobAt = now.Add(c.jobPause)
+	c.nextJobAt = now.Add(c.jobPause)
 }
 
 // close cancels the job, and waits for it.
-func (c *chain) close() {
-	if c.job != nil {
+func (c *uploadChain) close() {
+	if c.runningJobResult != nil {
 		c.cancelJob()
-		<-c.job
+		<-c.runningJobResult
 	}
 }
 
-// audit finds the base from which the tip is restored, and deletes expired objects. baseTime is as
-// in jobResult.
+// audit finds the base from which the tip is restored, and deletes expired objects. baseTimeMillis
+// is as in jobResult.
 func (g groupStore) audit(ctx context.Context, tip Point, retention time.Duration) (baseTime int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
@@ -233,7 +234,7 @@ func (g groupStore) audit(ctx context.Context, tip Point, retention time.Duratio
 	if err != nil {
 		return unknownBase, fmt.Errorf("cannot list the backup: %w", err)
 	}
-	baseTime = c.routes[tip].base.Time
+	baseTime = c.routesByPoint[tip].basePoint.Time
 	if retention == 0 {
 		return baseTime, nil
 	}
@@ -251,7 +252,7 @@ func (g groupStore) audit(ctx context.Context, tip Point, retention time.Duratio
 
 // put uploads an object while body writes it. It returns when body has, even if the store hangs.
 // Any goroutine may call it.
-func (c *chain) put(ctx context.Context, o *object, h *header, level compress.Level, body func(io.Writer) error) error {
+func (c *uploadChain) put(ctx context.Context, o *backupObject, h *objectHeader, level compress.Level, body func(io.Writer) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
@@ -262,7 +263,7 @@ func (c *chain) put(ctx context.Context, o *object, h *header, level compress.Le
 	go func() {
 		err := c.group.store.Put(ctx, c.group.path(o.name()), countingReader{r, func(n int) {
 			stall.Reset(stallTimeout)
-			c.u.uploadedBytes.Add(int64(n))
+			c.uploader.uploadedBytes.Add(int64(n))
 		}})
 		r.CloseWithError(err)
 		stored <- err

@@ -19,7 +19,7 @@ const checkpointsMax = 64
 // checkpoint is a pinned state that waits for its upload.
 type checkpoint struct {
 	*sm.Checkpoint
-	header  header // without the fields that depend on the previous object
+	header  objectHeader // without the fields that depend on the previous object
 	takenAt time.Time
 }
 
@@ -33,19 +33,20 @@ func (c *checkpoint) release() {
 // the limits of history. The seconds before these commands are the ones that a user wants back. So
 // apply adds a checkpoint before it compacts changes that no checkpoint has.
 type checkpointQueue struct {
-	// protected is the revision after which compaction needs a checkpoint. It is math.MaxUint64
-	// while this node does not upload, or cannot: a failing store must not fill the node's disk.
-	protected atomic.Uint64
+	// protectedAfterRev is the revision after which compaction needs a checkpoint. It is
+	// math.MaxUint64 while this node does not upload, or cannot: a failing store must not fill the
+	// node's disk.
+	protectedAfterRev atomic.Uint64
 
-	mu   sync.Mutex // apply may wait for it, so no I/O happens while it is held
-	list []*checkpoint
+	mu          sync.Mutex // apply may wait for it, so no I/O happens while it is held
+	checkpoints []*checkpoint
 }
 
 // add takes a checkpoint. Unless the queue is active, uploaded is the revision of the last upload.
 func (q *checkpointQueue) add(m *sm.Machine, uploaded uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if protected := q.protected.Load(); protected != math.MaxUint64 {
+	if protected := q.protectedAfterRev.Load(); protected != math.MaxUint64 {
 		uploaded = protected
 	}
 	return q.addLocked(m, uploaded)
@@ -53,17 +54,17 @@ func (q *checkpointQueue) add(m *sm.Machine, uploaded uint64) error {
 
 // addBeforeCompaction takes a checkpoint if one is needed, and reports whether it was.
 func (q *checkpointQueue) addBeforeCompaction(m *sm.Machine, compacted uint64) bool {
-	if compacted <= q.protected.Load() {
+	if compacted <= q.protectedAfterRev.Load() {
 		return false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	protected := q.protected.Load()
+	protected := q.protectedAfterRev.Load()
 	return compacted > protected && q.addLocked(m, protected) == nil // otherwise the next upload reports a gap
 }
 
 func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
-	if len(q.list) == checkpointsMax {
+	if len(q.checkpoints) == checkpointsMax {
 		return nil
 	}
 	takenAt := time.Now()
@@ -71,15 +72,15 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 	if err != nil {
 		return err
 	}
-	h := header{To: pointOf(c), RevisionSecond: c.SecondOf(c.Revision)}
-	if previous >= c.Compacted {
+	h := objectHeader{To: pointOf(c), RevisionSecond: c.SecondOf(c.Revision)}
+	if previous >= c.CompactedRev {
 		h.Seconds = c.SecondEnds(previous)
 	}
-	if t := c.Slots; t != nil {
+	if t := c.SlotTable; t != nil {
 		h.Shard, h.Slots, h.SlotsHash = t.Self, t.Owned().String(), xxhash.Sum64(slot.Encode(t))
 	}
-	q.list = append(q.list, &checkpoint{c, h, takenAt})
-	q.protected.Store(c.Revision)
+	q.checkpoints = append(q.checkpoints, &checkpoint{c, h, takenAt})
+	q.protectedAfterRev.Store(c.Revision)
 	return nil
 }
 
@@ -87,8 +88,8 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 func (q *checkpointQueue) pop() (c *checkpoint) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.list) > 0 {
-		c, q.list[0], q.list = q.list[0], nil, q.list[1:]
+	if len(q.checkpoints) > 0 {
+		c, q.checkpoints[0], q.checkpoints = q.checkpoints[0], nil, q.checkpoints[1:]
 	}
 	return c
 }
@@ -96,9 +97,9 @@ func (q *checkpointQueue) pop() (c *checkpoint) {
 // deactivate releases all checkpoints. Apply adds none until the next call of add.
 func (q *checkpointQueue) deactivate() {
 	q.mu.Lock()
-	list := q.list
-	q.list = nil
-	q.protected.Store(math.MaxUint64)
+	list := q.checkpoints
+	q.checkpoints = nil
+	q.protectedAfterRev.Store(math.MaxUint64)
 	q.mu.Unlock()
 	for _, c := range list {
 		c.release()

@@ -58,7 +58,7 @@ type Point struct {
 	Revision uint64 `json:"revision"`
 }
 
-func pointOf(c *sm.Checkpoint) Point { return Point{c.LogTime, c.Applied, c.Revision} }
+func pointOf(c *sm.Checkpoint) Point { return Point{c.LogTimeMillis, c.AppliedIndex, c.Revision} }
 
 func (p Point) compare(o Point) int {
 	return cmp.Or(cmp.Compare(p.Time, o.Time), cmp.Compare(p.Index, o.Index), cmp.Compare(p.Revision, o.Revision))
@@ -87,15 +87,15 @@ func parsePoint(name string) (p Point, ok bool) {
 	return p, p.name() == name // false after any error
 }
 
-// object is a base or an increment.
-type object struct {
-	isBase   bool
-	from, to Point // a base has only to
-	size     int64
+// backupObject is a base or an increment.
+type backupObject struct {
+	isBase    bool
+	from, to  Point // a base has only to
+	sizeBytes int64
 }
 
 // name returns the object's name within its group's folder.
-func (o *object) name() string {
+func (o *backupObject) name() string {
 	if o.isBase {
 		return baseFolder + o.to.name()
 	}
@@ -103,8 +103,8 @@ func (o *object) name() string {
 }
 
 // parseObject reports false for files that are not ours.
-func parseObject(folder string, e objectstore.Entry) (o object, ok bool) {
-	o = object{isBase: folder == baseFolder, size: e.Size}
+func parseObject(folder string, e objectstore.Entry) (o backupObject, ok bool) {
+	o = backupObject{isBase: folder == baseFolder, sizeBytes: e.SizeBytes}
 	if o.isBase {
 		o.to, ok = parsePoint(e.Name)
 		return o, ok
@@ -116,13 +116,13 @@ func parseObject(folder string, e objectstore.Entry) (o object, ok bool) {
 	return o, ok && o.from.compare(o.to) < 0
 }
 
-// header describes an object. It repeats the name, so that a renamed object is noticed.
-type header struct {
+// objectHeader describes an object. It repeats the name, so that a renamed object is noticed.
+type objectHeader struct {
 	Group uint64 `json:"group"`
 	From  Point  `json:"from,omitzero"`
 	To    Point  `json:"to"`
 
-	Seconds []sm.SecondEnd `json:"seconds,omitzero"` // of an increment's revisions
+	Seconds []sm.LastRevisionOfSecond `json:"seconds,omitzero"` // of an increment's revisions
 	// RevisionSecond is when To.Revision was made. If a group has another time for it, the group
 	// has lost that revision and made it again, for example after its disks were rolled back.
 	RevisionSecond int64 `json:"revision-second"`
@@ -133,7 +133,7 @@ type header struct {
 	SlotsChanged bool   `json:"slots-changed,omitzero"` // the table differs from that at From
 }
 
-func writeObject(w io.Writer, h *header, level compress.Level, body func(io.Writer) error) error {
+func writeObject(w io.Writer, h *objectHeader, level compress.Level, body func(io.Writer) error) error {
 	if _, err := io.WriteString(w, objectMagic); err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ var errDamaged = errors.New("the object is damaged")
 
 // readObject reads the header of an object, and returns the rest. Both are verified only when body
 // has returned io.EOF.
-func readObject(r io.Reader, group uint64, o *object) (h header, body io.Reader, err error) {
+func readObject(r io.Reader, group uint64, o *backupObject) (h objectHeader, body io.Reader, err error) {
 	magic := make([]byte, len(objectMagic))
 	if _, err := io.ReadFull(r, magic); err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
 		return h, nil, err
@@ -190,14 +190,14 @@ func readObject(r io.Reader, group uint64, o *object) (h header, body io.Reader,
 
 // groupStore is the folder of one group.
 type groupStore struct {
-	store objectstore.Store
-	id    uint64
+	store   objectstore.Store
+	groupID uint64
 }
 
-func (g groupStore) path(name string) string { return fmt.Sprintf("%016x/%s", g.id, name) }
+func (g groupStore) path(name string) string { return fmt.Sprintf("%016x/%s", g.groupID, name) }
 
 // list returns the objects of a folder from a time on, oldest first.
-func (g groupStore) list(ctx context.Context, folder string, since int64) (list []object, err error) {
+func (g groupStore) list(ctx context.Context, folder string, since int64) (list []backupObject, err error) {
 	after := ""
 	if since > 0 {
 		after = timeName(since)
@@ -214,7 +214,7 @@ func (g groupStore) list(ctx context.Context, folder string, since int64) (list 
 
 // catalog lists all objects. Bases come first: the increment that ends at a base is stored before
 // the base, so a base that is added meanwhile does not look like the end of a gap.
-func (g groupStore) catalog(ctx context.Context) (*catalog, error) {
+func (g groupStore) catalog(ctx context.Context) (*restoreCatalog, error) {
 	bases, err := g.list(ctx, baseFolder, 0)
 	if err != nil {
 		return nil, err
@@ -227,12 +227,12 @@ func (g groupStore) catalog(ctx context.Context) (*catalog, error) {
 }
 
 // header downloads only the beginning of an object.
-func (g groupStore) header(ctx context.Context, o *object) (header, error) {
+func (g groupStore) header(ctx context.Context, o *backupObject) (objectHeader, error) {
 	r, err := g.store.Get(ctx, g.path(o.name()))
 	if err != nil {
-		return header{}, err
+		return objectHeader{}, err
 	}
 	defer r.Close()
-	h, _, err := readObject(r, g.id, o)
+	h, _, err := readObject(r, g.groupID, o)
 	return h, err
 }

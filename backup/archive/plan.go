@@ -10,20 +10,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Target is the state to restore. The zero value is the newest one.
-type Target struct {
+// RestoreTarget is the state to restore. The zero value is the newest one.
+type RestoreTarget struct {
 	Revision uint64    // if it is not 0
 	Time     time.Time // if it is not zero: the end of this second
 }
 
 // plan returns the objects that a restore reads, in order. The target may lie within the last one.
-func (c *catalog) plan(t Target) ([]*object, error) {
+func (c *restoreCatalog) plan(t RestoreTarget) ([]*backupObject, error) {
 	if len(c.objects) == 0 {
 		return nil, errors.New("the group has no backup")
 	}
 	if t.Revision == 0 && t.Time.IsZero() {
 		newest := c.objects[len(c.objects)-1].to
-		if _, ok := c.routes[newest]; !ok {
+		if _, ok := c.routesByPoint[newest]; !ok {
 			return nil, fmt.Errorf("the newest state, %s, cannot be restored%s", newest, c.describe())
 		}
 		return c.path(newest), nil
@@ -32,7 +32,7 @@ func (c *catalog) plan(t Target) ([]*object, error) {
 		if o.isBase && t.Revision != 0 && o.to.Revision == t.Revision {
 			return c.path(o.to), nil
 		}
-		if _, ok := c.routes[o.from]; ok && !o.isBase && t.liesIn(&o) {
+		if _, ok := c.routesByPoint[o.from]; ok && !o.isBase && t.liesIn(&o) {
 			return append(c.path(o.from), &c.objects[i]), nil
 		}
 	}
@@ -44,7 +44,7 @@ func (c *catalog) plan(t Target) ([]*object, error) {
 
 // liesIn reports whether an increment has the target. It has a second only if it ends in a later
 // one: otherwise more changes of that second may follow.
-func (t Target) liesIn(o *object) bool {
+func (t RestoreTarget) liesIn(o *backupObject) bool {
 	if t.Revision != 0 {
 		return o.from.Revision < t.Revision && t.Revision <= o.to.Revision
 	}
@@ -53,7 +53,7 @@ func (t Target) liesIn(o *object) bool {
 
 // cut returns up to which revision the last increment of a plan is applied, and the resulting
 // state.
-func (t Target) cut(h *header) (upTo uint64, reached Point, err error) {
+func (t RestoreTarget) cut(h *objectHeader) (upTo uint64, reached Point, err error) {
 	if t.Time.IsZero() && (t.Revision == 0 || t.Revision == h.To.Revision) {
 		return mvcc.WholeIncrement, h.To, nil
 	}
@@ -84,9 +84,9 @@ func (t Target) cut(h *header) (upTo uint64, reached Point, err error) {
 }
 
 // describe returns the ranges and the gaps, as the end of an error message.
-func (c *catalog) describe() string {
+func (c *restoreCatalog) describe() string {
 	var text strings.Builder
-	for _, r := range c.ranges {
+	for _, r := range c.restorableRanges {
 		fmt.Fprintf(&text, "\n  the backup covers %s to %s", r.First, r.Last)
 	}
 	for _, g := range c.gaps() {

@@ -25,17 +25,17 @@ const (
 
 // Reader reads the backups in a store. It never changes them.
 type Reader struct {
-	Store    objectstore.Store
-	Progress func(step string, done, total int64) // done and total are bytes
+	Store      objectstore.Store
+	OnProgress func(step string, done, total int64) // done and total are bytes
 }
 
 // Summary describes the backup of one group.
 type Summary struct {
-	Group  uint64
-	Shard  uint64 // 0 for a standalone group, or if the newest object is damaged
-	Slots  string // that the shard owns at the end
-	Ranges []Range
-	Gaps   []Gap
+	GroupID uint64
+	ShardID uint64 // 0 for a standalone group, or if the newest object is damaged
+	Slots   string // that the shard owns at the end
+	Ranges  []RestorableRange
+	Gaps    []Gap
 }
 
 // Groups returns the ids of the groups that have a folder.
@@ -43,7 +43,7 @@ func (r Reader) Groups(ctx context.Context) (ids []uint64, err error) {
 	entries, err := r.Store.List(ctx, "", "")
 	for _, e := range entries {
 		id, _ := strconv.ParseUint(strings.TrimSuffix(e.Name, "/"), 16, 64)
-		if (groupStore{id: id}).path("") == e.Name {
+		if (groupStore{groupID: id}).path("") == e.Name {
 			ids = append(ids, id)
 		}
 	}
@@ -63,12 +63,12 @@ func (r Reader) Summarize(ctx context.Context, group uint64) (Summary, error) {
 	return summarize(ctx, g, c), nil
 }
 
-func summarize(ctx context.Context, g groupStore, c *catalog) Summary {
-	s := Summary{Group: g.id, Ranges: c.ranges, Gaps: c.gaps()}
+func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
+	s := Summary{GroupID: g.groupID, Ranges: c.restorableRanges, Gaps: c.gaps()}
 	if n := len(c.objects); n == 0 {
 		s.Gaps = []Gap{{}}
 	} else if h, err := g.header(ctx, &c.objects[n-1]); err == nil { // Verify reports errors
-		s.Shard, s.Slots = h.Shard, h.Slots
+		s.ShardID, s.Slots = h.Shard, h.Slots
 	}
 	return s
 }
@@ -81,13 +81,13 @@ func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []
 	if err != nil {
 		return s, nil, err
 	}
-	all := make([]*object, len(c.objects))
+	all := make([]*backupObject, len(c.objects))
 	for i := range all {
 		all[i] = &c.objects[i]
 	}
-	var intact []object
+	var intact []backupObject
 	for d := range r.download(ctx, g, all, "verifying") {
-		err := d.read(func(_ *header, body io.Reader) error {
+		err := d.read(func(_ *objectHeader, body io.Reader) error {
 			_, err := io.Copy(io.Discard, body)
 			return err
 		})
@@ -100,16 +100,16 @@ func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []
 	return summarize(ctx, g, newCatalog(intact)), damaged, nil
 }
 
-// Restore is a restore that has been planned.
-type Restore struct {
+// RestorePlan is a restore that has been planned.
+type RestorePlan struct {
 	reader  Reader
 	group   groupStore
-	target  Target
-	objects []*object
+	target  RestoreTarget
+	objects []*backupObject
 }
 
 // Plan returns an error if the backup of a group does not cover the target.
-func (r Reader) Plan(ctx context.Context, group uint64, t Target) (*Restore, error) {
+func (r Reader) Plan(ctx context.Context, group uint64, t RestoreTarget) (*RestorePlan, error) {
 	g := groupStore{r.Store, group}
 	c, err := g.catalog(ctx)
 	if err != nil {
@@ -119,11 +119,11 @@ func (r Reader) Plan(ctx context.Context, group uint64, t Target) (*Restore, err
 	if err != nil {
 		return nil, err
 	}
-	return &Restore{r, g, t, objects}, nil
+	return &RestorePlan{r, g, t, objects}, nil
 }
 
 // Run creates a state in dir, as sm.Restore does, and returns its time and revision.
-func (p *Restore) Run(ctx context.Context, dir string, o mvcc.Options, bump uint64) (reached Point, err error) {
+func (p *RestorePlan) Run(ctx context.Context, dir string, o mvcc.Options, bump uint64) (reached Point, err error) {
 	next, stop := iter.Pull(p.reader.download(ctx, p.group, p.objects, "restoring"))
 	defer stop()
 	base, _ := next()
@@ -131,7 +131,7 @@ func (p *Restore) Run(ctx context.Context, dir string, o mvcc.Options, bump uint
 	var incrementErr error
 	increments := func(apply sm.ApplyIncrement) error {
 		for d, more := next(); more && incrementErr == nil; d, more = next() {
-			incrementErr = d.read(func(h *header, body io.Reader) (err error) {
+			incrementErr = d.read(func(h *objectHeader, body io.Reader) (err error) {
 				upTo := uint64(mvcc.WholeIncrement)
 				if d.object == p.objects[len(p.objects)-1] {
 					if upTo, reached, err = p.target.cut(h); err != nil {
@@ -143,7 +143,9 @@ func (p *Restore) Run(ctx context.Context, dir string, o mvcc.Options, bump uint
 		}
 		return incrementErr
 	}
-	err = base.read(func(_ *header, body io.Reader) error { return sm.RestoreWithIncrements(dir, o, body, bump, increments) })
+	err = base.read(func(_ *objectHeader, body io.Reader) error {
+		return sm.RestoreWithIncrements(dir, o, body, bump, increments)
+	})
 	if incrementErr != nil {
 		return reached, incrementErr // it is not about the base
 	}
@@ -152,20 +154,20 @@ func (p *Restore) Run(ctx context.Context, dir string, o mvcc.Options, bump uint
 
 // download is an object that is about to be read.
 type download struct {
-	group    groupStore
-	object   *object
-	open     func() (io.ReadCloser, error)
-	progress func(bytes int)
+	group       groupStore
+	object      *backupObject
+	open        func() (io.ReadCloser, error)
+	onBytesRead func(bytes int)
 }
 
 // read calls fn with the object's content. An error names the object.
-func (d *download) read(fn func(h *header, body io.Reader) error) error {
+func (d *download) read(fn func(h *objectHeader, body io.Reader) error) error {
 	r, err := d.open()
 	if err == nil {
 		defer r.Close()
-		var h header
+		var h objectHeader
 		var body io.Reader
-		if h, body, err = readObject(countingReader{r, d.progress}, d.group.id, d.object); err == nil {
+		if h, body, err = readObject(countingReader{r, d.onBytesRead}, d.group.groupID, d.object); err == nil {
 			err = fn(&h, body)
 		}
 	}
@@ -176,22 +178,22 @@ func (d *download) read(fn func(h *header, body io.Reader) error) error {
 }
 
 // download yields objects in order, and fetches small ones ahead.
-func (r Reader) download(ctx context.Context, g groupStore, objects []*object, step string) iter.Seq[*download] {
+func (r Reader) download(ctx context.Context, g groupStore, objects []*backupObject, step string) iter.Seq[*download] {
 	return func(yield func(*download) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var done, total int64
 		for _, o := range objects {
-			total += o.size
+			total += o.sizeBytes
 		}
-		progress := func(n int) {
+		onBytesRead := func(n int) {
 			done += int64(n)
-			r.Progress(step, done, total)
+			r.OnProgress(step, done, total)
 		}
 		var queue []*download
 		for len(objects)+len(queue) > 0 {
 			for ; len(objects) > 0 && len(queue) < prefetchObjects; objects = objects[1:] {
-				queue = append(queue, &download{g, objects[0], g.opener(ctx, objects[0]), progress})
+				queue = append(queue, &download{g, objects[0], g.opener(ctx, objects[0]), onBytesRead})
 			}
 			if !yield(queue[0]) {
 				return
@@ -202,9 +204,9 @@ func (r Reader) download(ctx context.Context, g groupStore, objects []*object, s
 }
 
 // opener returns a function that opens an object. It starts to download a small one at once.
-func (g groupStore) opener(ctx context.Context, o *object) func() (io.ReadCloser, error) {
+func (g groupStore) opener(ctx context.Context, o *backupObject) func() (io.ReadCloser, error) {
 	open := func() (io.ReadCloser, error) { return g.get(ctx, o) }
-	if o.size > prefetchBytesMax {
+	if o.sizeBytes > prefetchBytesMax {
 		return open
 	}
 	var content bytes.Buffer
@@ -221,7 +223,7 @@ func (g groupStore) opener(ctx context.Context, o *object) func() (io.ReadCloser
 }
 
 // get opens an object. A read fails if the store sends nothing for stallTimeout.
-func (g groupStore) get(ctx context.Context, o *object) (io.ReadCloser, error) {
+func (g groupStore) get(ctx context.Context, o *backupObject) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
 	defer timer.Stop()
@@ -230,33 +232,33 @@ func (g groupStore) get(ctx context.Context, o *object) (io.ReadCloser, error) {
 		cancel(nil)
 		return nil, err
 	}
-	return &stallReader{r, timer, cancel}, nil
+	return &stallTimeoutReader{r, timer, cancel}, nil
 }
 
-type stallReader struct {
-	r      io.ReadCloser
-	timer  *time.Timer
-	cancel context.CancelCauseFunc
+type stallTimeoutReader struct {
+	r          io.ReadCloser
+	stallTimer *time.Timer
+	cancel     context.CancelCauseFunc
 }
 
-func (s *stallReader) Read(p []byte) (int, error) {
-	s.timer.Reset(stallTimeout)
-	defer s.timer.Stop()
+func (s *stallTimeoutReader) Read(p []byte) (int, error) {
+	s.stallTimer.Reset(stallTimeout)
+	defer s.stallTimer.Stop()
 	return s.r.Read(p)
 }
 
-func (s *stallReader) Close() error {
+func (s *stallTimeoutReader) Close() error {
 	defer s.cancel(nil)
 	return s.r.Close()
 }
 
 type countingReader struct {
-	r     io.Reader
-	count func(bytes int)
+	r           io.Reader
+	onBytesRead func(bytes int)
 }
 
 func (c countingReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
-	c.count(n)
+	c.onBytesRead(n)
 	return n, err
 }

@@ -17,24 +17,24 @@ type Status struct {
 	Problem   string // why the backup is failing, slow or incomplete; empty if it is not
 
 	// These are set only while the node uploads.
-	Revision uint64        // the newest one that was uploaded
-	Lag      time.Duration // since that revision was the newest, or since this node became the leader
-	BaseTime time.Time     // of the newest base; zero if there is none, or it is not known yet
+	UploadedRevision uint64        // the newest one that was uploaded
+	Lag              time.Duration // since that revision was the newest, or since this node became the leader
+	NewestBaseTime   time.Time     // of the newest base; zero if there is none, or it is not known yet
 
 	// These count since the node started.
-	Gaps, Failures, Bytes int64
+	GapCount, FailureCount, UploadedBytes int64
 }
 
-// progress is guarded by Uploader.mu.
-type progress struct {
-	leading   bool
-	revision  uint64
-	currentAt time.Time // when the last upload was the current state
-	baseTime  int64
+// uploadProgress is guarded by Uploader.mu.
+type uploadProgress struct {
+	isLeader         bool
+	uploadedRevision uint64
+	upToDateAt       time.Time // when the last upload was the current state
+	baseTimeMillis   int64
 
-	attemptErr, jobErr error  // of the last upload or observation, and of the last base or audit
-	gap                string // reason for the last gap, until a base ends it
-	gaps, failures     int64
+	attemptErr, jobErr     error  // of the last upload or observation, and of the last base or audit
+	lastGapReason          string // reason for the last gap, until a base ends it
+	gapCount, failureCount int64
 }
 
 // Status returns the current status. Any goroutine may call it.
@@ -43,25 +43,26 @@ func (u *Uploader) Status() Status {
 	u.mu.Lock()
 	p := u.progress
 	u.mu.Unlock()
-	s := Status{Enabled: settings.URL != "", Gaps: p.gaps, Failures: p.failures, Bytes: u.uploadedBytes.Load()}
+	s := Status{Enabled: settings.URL != "", GapCount: p.gapCount, FailureCount: p.failureCount, UploadedBytes: u.uploadedBytes.Load()}
 	if !s.Enabled {
 		return s
 	}
-	if s.Uploading = p.leading; p.leading {
-		s.Revision, s.Lag = p.revision, time.Since(p.currentAt)
+	if s.Uploading = p.isLeader; p.isLeader {
+		s.UploadedRevision, s.Lag = p.uploadedRevision, time.Since(p.upToDateAt)
 	}
-	if p.baseTime != 0 {
-		s.BaseTime = time.UnixMilli(p.baseTime)
+	if p.baseTimeMillis != 0 {
+		s.NewestBaseTime = time.UnixMilli(p.baseTimeMillis)
 	}
 	switch {
 	case p.attemptErr != nil:
 		s.Problem = p.attemptErr.Error()
 	case p.jobErr != nil:
 		s.Problem = p.jobErr.Error()
-	case p.gap != "":
-		s.Problem = "the backup has a gap, which ends with the next base backup: " + p.gap
-	case s.Lag > settings.Interval+overdueAfter:
-		s.Problem = fmt.Sprintf("the store is slow: changes have waited for their upload for more than %s", settings.Interval+overdueAfter)
+	case p.lastGapReason != "":
+		s.Problem = "the backup has a gap, which ends with the next base backup: " + p.lastGapReason
+	case s.Lag > settings.UploadInterval+overdueAfter:
+		s.Problem = fmt.Sprintf("the store is slow: changes have waited for their upload for more than %s",
+			settings.UploadInterval+overdueAfter)
 	}
 	return s
 }
@@ -74,39 +75,39 @@ func (u *Uploader) CompactionLimit(compacted uint64) (revision uint64, ok bool) 
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.progress.revision == 0 { // a new leader does not know yet where the backup ends
+	if u.progress.uploadedRevision == 0 { // a new leader does not know yet where the backup ends
 		return compacted, true
 	}
-	return u.progress.revision, u.progress.revision >= compacted
+	return u.progress.uploadedRevision, u.progress.uploadedRevision >= compacted
 }
 
-func (u *Uploader) update(change func(*progress)) {
+func (u *Uploader) update(change func(*uploadProgress)) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	change(&u.progress)
 }
 
 func (u *Uploader) reportRole(leading bool) {
-	u.update(func(p *progress) {
-		*p = progress{leading: leading, currentAt: time.Now(), gaps: p.gaps, failures: p.failures}
+	u.update(func(p *uploadProgress) {
+		*p = uploadProgress{isLeader: leading, upToDateAt: time.Now(), gapCount: p.gapCount, failureCount: p.failureCount}
 	})
 }
 
 func (u *Uploader) reportUpload(c *checkpoint) {
-	u.update(func(p *progress) { p.revision, p.currentAt = c.Revision, c.takenAt })
+	u.update(func(p *uploadProgress) { p.uploadedRevision, p.upToDateAt = c.Revision, c.takenAt })
 }
 
 func (u *Uploader) reportBase(baseTime int64) {
-	u.update(func(p *progress) {
-		if p.baseTime = baseTime; baseTime != 0 {
-			p.gap = ""
+	u.update(func(p *uploadProgress) {
+		if p.baseTimeMillis = baseTime; baseTime != 0 {
+			p.lastGapReason = ""
 		}
 	})
 }
 
 func (u *Uploader) reportGap(reason string) {
 	u.o.Log.Error("The continuous backup has a gap. A new base backup follows", "reason", reason)
-	u.update(func(p *progress) { p.gap, p.baseTime, p.gaps = reason, 0, p.gaps+1 })
+	u.update(func(p *uploadProgress) { p.lastGapReason, p.baseTimeMillis, p.gapCount = reason, 0, p.gapCount+1 })
 }
 
 func (u *Uploader) reportAttempt(err error) { u.reportOutcome(&u.progress.attemptErr, err) }
@@ -118,9 +119,9 @@ func (u *Uploader) reportOutcome(field *error, err error) {
 		return // the node is shutting down
 	}
 	var previous error
-	u.update(func(p *progress) {
+	u.update(func(p *uploadProgress) {
 		if previous, *field = *field, err; err != nil {
-			p.failures++
+			p.failureCount++
 		}
 	})
 	if err != nil && previous == nil {

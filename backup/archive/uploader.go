@@ -23,7 +23,7 @@ const (
 type Settings struct {
 	URL             string // empty if there is no continuous backup
 	CredentialsFile string
-	Interval        time.Duration
+	UploadInterval  time.Duration
 	BaseInterval    time.Duration
 	Retention       time.Duration // 0 deletes nothing
 }
@@ -31,7 +31,7 @@ type Settings struct {
 // Options are what an Uploader needs of its node. Any goroutine may call the functions.
 type Options struct {
 	Machine   *sm.Machine
-	Group     uint64
+	GroupID   uint64
 	Log       *slog.Logger
 	Settings  func() Settings
 	IsLeader  func() bool
@@ -43,30 +43,30 @@ type Options struct {
 // Uploader runs continuous backup while its node is the leader. On other nodes it checks that the
 // leader does. It keeps no state of its own: the store says where to continue.
 type Uploader struct {
-	o      Options
-	cancel context.CancelFunc
-	wakeup chan struct{}
-	finish chan struct{} // closed by Stop
-	done   chan struct{}
+	o             Options
+	cancel        context.CancelFunc
+	wakeup        chan struct{}
+	stopRequested chan struct{} // closed by Stop
+	done          chan struct{}
 
 	queue         checkpointQueue
 	uploadedBytes atomic.Int64
 
 	// Only the Uploader's goroutine uses these fields.
-	settings Settings   // for which store was opened
-	store    groupStore // its store is nil until it is opened
-	leading  bool
-	chain    *chain // nil until the leader has found the newest object
-	dueAt    time.Time
-	misses   int // consecutive times that a follower found no recent object
+	settings          Settings   // for which store was opened
+	store             groupStore // its store is nil until it is opened
+	isLeader          bool
+	chain             *uploadChain // nil until the leader has found the newest object
+	nextAttemptAt     time.Time
+	staleBackupChecks int // consecutive times that a follower found no recent object
 
 	mu       sync.Mutex
-	progress progress
+	progress uploadProgress
 }
 
 // NewUploader returns an Uploader that does nothing until Start.
 func NewUploader(o Options) *Uploader {
-	u := &Uploader{o: o, wakeup: make(chan struct{}, 1), finish: make(chan struct{}), done: make(chan struct{})}
+	u := &Uploader{o: o, wakeup: make(chan struct{}, 1), stopRequested: make(chan struct{}), done: make(chan struct{})}
 	u.queue.deactivate()
 	return u
 }
@@ -80,7 +80,7 @@ func (u *Uploader) Start() {
 
 // Stop uploads the last changes, if that takes less than grace. Wait must follow.
 func (u *Uploader) Stop(grace time.Duration) {
-	close(u.finish)
+	close(u.stopRequested)
 	select {
 	case <-u.done:
 	case <-time.After(grace):
@@ -112,14 +112,14 @@ func (u *Uploader) run(ctx context.Context) {
 		u.step(ctx)
 		pause := pollInterval
 		if u.settings.URL != "" {
-			pause = min(pause, time.Until(u.dueAt))
+			pause = min(pause, time.Until(u.nextAttemptAt))
 		}
 		select {
 		case <-time.After(pause):
 		case <-u.wakeup:
-		case <-u.finish:
+		case <-u.stopRequested:
 			if u.chain != nil && ctx.Err() == nil {
-				u.chain.jobAt = time.Now().Add(retryPauseMax)
+				u.chain.nextJobAt = time.Now().Add(retryPauseMax)
 				u.reportAttempt(u.upload(ctx, true))
 			}
 			return
@@ -130,26 +130,26 @@ func (u *Uploader) run(ctx context.Context) {
 func (u *Uploader) step(ctx context.Context) {
 	s, now := u.o.Settings(), time.Now()
 	leads := s.URL != "" && u.o.IsLeader()
-	if s.URL != u.settings.URL || s.CredentialsFile != u.settings.CredentialsFile || leads != u.leading {
+	if s.URL != u.settings.URL || s.CredentialsFile != u.settings.CredentialsFile || leads != u.isLeader {
 		u.resign()
-		u.store, u.leading, u.dueAt, u.misses = groupStore{}, leads, now, 0
+		u.store, u.isLeader, u.nextAttemptAt, u.staleBackupChecks = groupStore{}, leads, now, 0
 		u.reportRole(leads)
 	}
-	if s.Interval < u.settings.Interval {
-		u.dueAt = now
+	if s.UploadInterval < u.settings.UploadInterval {
+		u.nextAttemptAt = now
 	}
 	if u.settings = s; s.URL == "" {
 		return
 	}
-	due := !now.Before(u.dueAt)
+	due := !now.Before(u.nextAttemptAt)
 	switch {
 	case leads && due:
-		u.dueAt = now.Add(s.Interval)
+		u.nextAttemptAt = now.Add(s.UploadInterval)
 		u.reportAttempt(u.upload(ctx, true))
-	case leads && u.queue.protected.Load() != math.MaxUint64: // apply may have added checkpoints
+	case leads && u.queue.protectedAfterRev.Load() != math.MaxUint64: // apply may have added checkpoints
 		u.reportAttempt(u.upload(ctx, false))
 	case !leads && due:
-		u.dueAt = now.Add(observeInterval)
+		u.nextAttemptAt = now.Add(observeInterval)
 		u.reportAttempt(u.observe(ctx))
 	}
 }
@@ -169,7 +169,7 @@ func (u *Uploader) openStore() error {
 	}
 	store, err := u.o.OpenStore(u.settings.URL, u.settings.CredentialsFile)
 	if err == nil {
-		u.store = groupStore{store, u.o.Group}
+		u.store = groupStore{store, u.o.GroupID}
 	}
 	return err
 }
@@ -193,8 +193,8 @@ func (u *Uploader) upload(ctx context.Context, current bool) (err error) {
 	}
 	if u.chain.collectJob(u.settings); current {
 		uploaded := uint64(math.MaxUint64)
-		if u.chain.tip != nil {
-			uploaded = u.chain.tip.To.Revision
+		if u.chain.tipHeader != nil {
+			uploaded = u.chain.tipHeader.To.Revision
 		}
 		if err := u.queue.add(u.o.Machine, uploaded); err != nil {
 			return err
@@ -221,14 +221,14 @@ func (u *Uploader) observe(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, stallTimeout, errStalled)
 	defer cancel()
-	newest, err := u.store.newest(ctx, u.o.Machine.LogTime()-(u.settings.Interval+observeInterval).Milliseconds())
+	newest, err := u.store.newest(ctx, u.o.Machine.LogTime()-(u.settings.UploadInterval+observeInterval).Milliseconds())
 	if err != nil {
 		return fmt.Errorf("cannot read the backup: %w", err)
 	}
-	if u.misses++; newest != nil {
-		u.misses = 0
+	if u.staleBackupChecks++; newest != nil {
+		u.staleBackupChecks = 0
 	}
-	if u.misses < 2 { // the leader may have started just now
+	if u.staleBackupChecks < 2 { // the leader may have started just now
 		return nil
 	}
 	return errors.New("no recent changes are in the backup: the leader cannot upload, or has another backup-url, or the folder " +

@@ -40,18 +40,19 @@ type Options struct {
 	Conf     *conf.Set
 	Log      *slog.Logger
 	Commands *acl.Commands
-	// Supported reports whether all members support users, so that the group can have them.
-	Supported func() bool
-	// Read calls f with the state, which does not change during the call. It returns false if no
-	// state is open.
-	Read func(f func(*keyspace.Space)) bool
+	// GroupSupportsUsers reports whether all members support users, so that the group can have
+	// them.
+	GroupSupportsUsers func() bool
+	// ReadState calls f with the state, which does not change during the call. It returns false if
+	// no state is open.
+	ReadState func(f func(*keyspace.Space)) bool
 	// Propose sends a request through the log. It returns the reply, which is one line.
 	Propose func(request [][]byte) (string, error)
-	// Changed is called when sessions may have to be closed: those of the named users, and those
-	// that have not authenticated. It must not block.
-	Changed func(names []string)
-	// AwaitClosed returns when the sessions affected by Changed are closed.
-	AwaitClosed func()
+	// OnUsersChanged is called when sessions may have to be closed: those of the named users, and
+	// those that have not authenticated. It must not block.
+	OnUsersChanged func(names []string)
+	// AwaitSessionsClosed returns when the sessions affected by OnUsersChanged are closed.
+	AwaitSessionsClosed func()
 }
 
 // Users are the accounts of a node. Any goroutine may read them; changes come from one goroutine at
@@ -59,29 +60,30 @@ type Options struct {
 type Users struct {
 	Options
 	Unauthenticated *Account // the account of a session that still has to log in
-	Shards          *Account // the account of the nodes of other shards
-	ConsoleKey      string   // password of the web console, which has a session of its own on this node
+	ShardsAccount   *Account // the account of the nodes of other shards
+	ConsolePassword string   // password of the web console, which has a session of its own on this node
 
-	members, console *Account
-	defaultAccount   atomic.Pointer[Account]      // the default user's account
-	startup          atomic.Pointer[startupUsers] // the configured users, until the group has seen them
-	reviewing        atomic.Bool                  // Review is running
-	shared           atomic.Bool                  // the accounts are the group's, not the configuration's
+	membersAccount, consoleAccount *Account
+	defaultAccount                 atomic.Pointer[Account]      // the default user's account
+	configuredUsers                atomic.Pointer[startupUsers] // the configured users, until the group has seen them
+	reviewRunning                  atomic.Bool                  // Review is running
+	usesGroupUsers                 atomic.Bool                  // the accounts are the group's, not the configuration's
 
-	mu            sync.RWMutex // held for a few instructions
-	byName        map[string]*Account
-	internalLines map[string]string // the server's own lines, stored in the state next to the users
+	mu               sync.RWMutex // held for a few instructions
+	accountsByName   map[string]*Account
+	internalACLLines map[string]string // the server's own lines, stored in the state next to the users
 }
 
 // New returns the users of a new group: only the default user, without restrictions.
 func New(o Options) *Users {
 	u := &Users{
-		Options: o, Unauthenticated: &Account{}, ConsoleKey: randomKey(), Shards: newInternal(o.Commands, "(shards)", "+raft|shard-call"),
-		members: newMembers(o.Commands), console: &Account{Name: "(console)"}, byName: map[string]*Account{},
-		internalLines: map[string]string{},
+		Options: o, Unauthenticated: &Account{}, ConsolePassword: randomKey(), ShardsAccount: newInternal(o.Commands, "(shards)",
+			"+raft|shard-call"),
+		membersAccount: newMembers(o.Commands), consoleAccount: &Account{Name: "(console)"}, accountsByName: map[string]*Account{},
+		internalACLLines: map[string]string{},
 	}
 	u.Unauthenticated.rights.Store(&acl.Rights{})
-	u.console.user.Store(&acl.User{Name: u.console.Name})
+	u.consoleAccount.user.Store(&acl.User{Name: u.consoleAccount.Name})
 	u.put(acl.NewDefault())
 	return u
 }
@@ -90,10 +92,10 @@ func New(o Options) *Users {
 func (u *Users) put(user *acl.User) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	a := u.byName[user.Name]
+	a := u.accountsByName[user.Name]
 	if a == nil {
 		a = &Account{Name: user.Name}
-		u.byName[user.Name] = a
+		u.accountsByName[user.Name] = a
 	}
 	a.rights.Store(u.Commands.Rights(user))
 	a.user.Store(user)
@@ -106,10 +108,10 @@ func (u *Users) put(user *acl.User) {
 func (u *Users) remove(name string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if a := u.byName[name]; a != nil {
+	if a := u.accountsByName[name]; a != nil {
 		a.rights.Store(&acl.Rights{})
 		a.user.Store(nil)
-		delete(u.byName, name)
+		delete(u.accountsByName, name)
 	}
 }
 
@@ -117,15 +119,15 @@ func (u *Users) remove(name string) {
 func (u *Users) Find(name string) *Account {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	return u.byName[name]
+	return u.accountsByName[name]
 }
 
 // All returns the users in order of their names.
 func (u *Users) All() (list []*acl.User) {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	for _, name := range slices.Sorted(maps.Keys(u.byName)) {
-		list = append(list, u.byName[name].User())
+	for _, name := range slices.Sorted(maps.Keys(u.accountsByName)) {
+		list = append(list, u.accountsByName[name].User())
 	}
 	return list
 }
@@ -140,7 +142,7 @@ func (u *Users) Default() *acl.User { return u.DefaultAccount().User() }
 func (u *Users) NeedsNoPassword() bool { return u.Default().Open() }
 
 // Shared reports whether the users are the group's, and not those of this node's configuration.
-func (u *Users) Shared() bool { return u.shared.Load() }
+func (u *Users) Shared() bool { return u.usesGroupUsers.Load() }
 
 // Admits reports whether the arguments of AUTH match a user. Without arguments it reports whether
 // clients need no password.
@@ -159,18 +161,18 @@ func (u *Users) Admits(args [][]byte) bool {
 func (u *Users) internalLine(name string) string {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	return u.internalLines[name]
+	return u.internalACLLines[name]
 }
 
 // Update applies changes from the state. Apply calls it with the store's lock held for the users
 // that a request changed, and with all users when a state was opened. So a change takes effect here
 // before the client that requested it gets its reply.
 func (u *Users) Update(changed []keyspace.User, all bool) {
-	if all && len(changed) == 0 && !u.shared.Load() {
+	if all && len(changed) == 0 && !u.usesGroupUsers.Load() {
 		return // a state without users: those of the configuration stay
 	}
 	wasOpen := u.NeedsNoPassword()
-	if u.shared.Store(true); all {
+	if u.usesGroupUsers.Store(true); all {
 		changed = u.withRemovals(changed)
 	}
 	var concerned []string
@@ -178,17 +180,17 @@ func (u *Users) Update(changed []keyspace.User, all bool) {
 		switch {
 		case strings.HasPrefix(c.Name, " "):
 			u.mu.Lock()
-			u.internalLines[c.Name] = c.Line
+			u.internalACLLines[c.Name] = c.ACLLine
 			u.mu.Unlock()
-		case c.Line == "" && c.Name == acl.Default:
-			if u.startup.Load() == nil { // otherwise the configured default user applies until the group has it
+		case c.ACLLine == "" && c.Name == acl.Default:
+			if u.configuredUsers.Load() == nil { // otherwise the configured default user applies until the group has it
 				u.put(acl.NewDefault())
 			}
-		case c.Line == "":
+		case c.ACLLine == "":
 			u.remove(c.Name)
 			concerned = append(concerned, c.Name)
 		default:
-			user, err := acl.ParseUser(c.Line)
+			user, err := acl.ParseUser(c.ACLLine)
 			if err != nil {
 				u.Log.Warn("A user's rules are from a newer version; the user has no permissions on this node", "user", c.Name, "err", err)
 				user = &acl.User{Name: c.Name}
@@ -199,7 +201,7 @@ func (u *Users) Update(changed []keyspace.User, all bool) {
 		}
 	}
 	if len(concerned) > 0 || u.NeedsNoPassword() != wasOpen {
-		u.Changed(concerned)
+		u.OnUsersChanged(concerned)
 	}
 }
 
@@ -211,7 +213,7 @@ func (u *Users) withRemovals(list []keyspace.User) []keyspace.User {
 	}
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	for _, name := range slices.Sorted(maps.Keys(u.byName)) {
+	for _, name := range slices.Sorted(maps.Keys(u.accountsByName)) {
 		if !found[name] {
 			list = append(list, keyspace.User{Name: name})
 		}

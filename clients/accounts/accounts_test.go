@@ -14,7 +14,7 @@ import (
 // reviewed whenever they may have to be closed.
 func TestUpdate(t *testing.T) {
 	reviews := [][]string{}
-	u := New(Options{Conf: conf.Default(), Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil), Changed: func(
+	u := New(Options{Conf: conf.Default(), Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil), OnUsersChanged: func(
 		names []string,
 	) {
 		reviews = append(reviews, names)
@@ -34,7 +34,7 @@ func TestUpdate(t *testing.T) {
 		{MembersUser, "key", []string{"default", "other"}, nil},
 	} {
 		reviews = nil
-		u.Update([]keyspace.User{{Name: step.name, Line: step.line}}, false)
+		u.Update([]keyspace.User{{Name: step.name, ACLLine: step.line}}, false)
 		var users []string
 		for _, user := range u.All() {
 			users = append(users, user.Name)
@@ -55,7 +55,7 @@ func TestUpdate(t *testing.T) {
 		u.InternalLogin(MembersUser, nil) != nil || u.InternalLogin("app", []byte("key")) != nil {
 		t.Error("the key of members does not decide who logs in as a member")
 	}
-	u.Update([]keyspace.User{{Name: "b", Line: "b on"}}, true)
+	u.Update([]keyspace.User{{Name: "b", ACLLine: "b on"}}, true)
 	if u.Find("other") != nil || u.Find("b") == nil {
 		t.Error("a state that was opened leaves users that it does not have")
 	}

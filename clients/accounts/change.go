@@ -21,15 +21,15 @@ var (
 	errNoState   = errors.New("the state of this node is not open")
 )
 
-// State is the group's users as this node has applied them. A change starts from it, and may use it
-// only while the change is being built.
-type State struct {
+// AppliedUsers is the group's users as this node has applied them. A change starts from it, and may
+// use it only while the change is being built.
+type AppliedUsers struct {
 	Rules acl.Rules
 	space *keyspace.Space
 }
 
 // User returns the user of a name, or nil. The server's own lines are not users.
-func (s State) User(name string) *acl.User {
+func (s AppliedUsers) User(name string) *acl.User {
 	if strings.HasPrefix(name, " ") {
 		return nil
 	}
@@ -43,11 +43,11 @@ func (s State) User(name string) *acl.User {
 }
 
 // Line returns a user as the state keeps it.
-func Line(u *acl.User) keyspace.User { return keyspace.User{Name: u.Name, Line: u.String()} }
+func Line(u *acl.User) keyspace.User { return keyspace.User{Name: u.Name, ACLLine: u.String()} }
 
 // Replace returns the changes that make the group's users equal to a list. The server's own lines
 // stay.
-func (s State) Replace(list []*acl.User) (changes []keyspace.User) {
+func (s AppliedUsers) Replace(list []*acl.User) (changes []keyspace.User) {
 	next := map[string]bool{}
 	for _, u := range list {
 		if next[u.Name] = true; s.space.UserLine(u.Name) != u.String() {
@@ -65,13 +65,13 @@ func (s State) Replace(list []*acl.User) (changes []keyspace.User) {
 
 // Change puts a change of users into the log. It returns when the change is in effect on this node,
 // for all of its sessions. build may be called several times.
-func (u *Users) Change(build func(now State) ([]keyspace.User, error)) error {
+func (u *Users) Change(build func(now AppliedUsers) ([]keyspace.User, error)) error {
 	for range changeAttemptsMax {
 		var changes []keyspace.User
 		var serial uint64
 		err := errNoState
-		u.Read(func(space *keyspace.Space) {
-			changes, err = build(State{u.Rules(), space})
+		u.ReadState(func(space *keyspace.Space) {
+			changes, err = build(AppliedUsers{u.Rules(), space})
 			if err == nil && !space.UsersHaveDatabases() && slices.ContainsFunc(changes, limitsDatabases) {
 				err = errDatabases
 			}
@@ -82,14 +82,14 @@ func (u *Users) Change(build func(now State) ([]keyspace.User, error)) error {
 		}
 		request := [][]byte{[]byte(command.ChangeUsers), strconv.AppendUint(nil, serial, 10)}
 		for _, c := range changes {
-			request = append(request, []byte(c.Name), []byte(c.Line))
+			request = append(request, []byte(c.Name), []byte(c.ACLLine))
 		}
 		reply, err := u.Propose(request)
 		if err != nil {
 			return err
 		}
 		if reply != ":0" {
-			u.AwaitClosed()
+			u.AwaitSessionsClosed()
 			return nil
 		}
 	}
@@ -97,7 +97,7 @@ func (u *Users) Change(build func(now State) ([]keyspace.User, error)) error {
 }
 
 func limitsDatabases(line keyspace.User) bool {
-	u, err := acl.ParseUser(line.Line)
+	u, err := acl.ParseUser(line.ACLLine)
 	return err == nil && u.LimitsDatabases()
 }
 

@@ -49,14 +49,14 @@ func (u *Users) InternalLogin(user string, key []byte) *Account {
 	want, a := "", (*Account)(nil)
 	switch user {
 	case MembersUser:
-		want, a = u.MembersKey(), u.members
+		want, a = u.MembersKey(), u.membersAccount
 	case keyspace.ShardsUser:
-		want, a = u.ShardsKey(), u.Shards
+		want, a = u.ShardsKey(), u.ShardsAccount
 	case ConsoleUser:
-		want, a = u.ConsoleKey, u.console
+		want, a = u.ConsolePassword, u.consoleAccount
 	default:
 		if name, ok := strings.CutPrefix(user, ConsoleAs); ok {
-			want, a = u.ConsoleKey, u.Find(name)
+			want, a = u.ConsolePassword, u.Find(name)
 		}
 	}
 	if want == "" || subtle.ConstantTimeCompare(key, []byte(want)) != 1 {
@@ -77,19 +77,19 @@ func (u *Users) ShardsKey() string { return u.internalLine(keyspace.ShardsUser) 
 // there is none. The work blocks, so Review starts it with run.
 func (u *Users) Review(makesKey bool, run func(func())) {
 	makesKey = makesKey && u.MembersKey() == ""
-	if !u.Supported() || u.startup.Load() == nil && !makesKey || !u.reviewing.CompareAndSwap(false, true) {
+	if !u.GroupSupportsUsers() || u.configuredUsers.Load() == nil && !makesKey || !u.reviewRunning.CompareAndSwap(false, true) {
 		return
 	}
 	run(func() {
-		defer u.reviewing.Store(false)
+		defer u.reviewRunning.Store(false)
 		err := u.ImportIntoGroup()
 		if err == nil && makesKey {
 			key := randomKey()
-			err = u.Change(func(now State) ([]keyspace.User, error) {
+			err = u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
 				if now.space.UserLine(MembersUser) != "" {
 					return nil, nil
 				}
-				return []keyspace.User{{Name: MembersUser, Line: key}}, nil
+				return []keyspace.User{{Name: MembersUser, ACLLine: key}}, nil
 			})
 		}
 		if err != nil {

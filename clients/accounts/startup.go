@@ -73,7 +73,7 @@ func (u *Users) LoadConfigured() error {
 		u.put(user)
 	}
 	if list != nil {
-		u.startup.Store(&startupUsers{users: list})
+		u.configuredUsers.Store(&startupUsers{users: list})
 	} else if password != "" {
 		return u.SetLocalPassword(password)
 	}
@@ -90,9 +90,9 @@ func (u *Users) setLocalPassword(password string, keepExisting bool) error {
 		return err
 	}
 	u.put(defaultUser)
-	u.Changed(nil)
-	if u.startup.Store(nil); password != "" {
-		u.startup.Store(&startupUsers{password: password, keepExisting: keepExisting})
+	u.OnUsersChanged(nil)
+	if u.configuredUsers.Store(nil); password != "" {
+		u.configuredUsers.Store(&startupUsers{password: password, keepExisting: keepExisting})
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (u *Users) setLocalPassword(password string, keepExisting bool) error {
 // password in masterauth, which is in the node's own configuration, so its operator knows it.
 func (u *Users) AdoptPassword() {
 	password := u.Conf.String("masterauth")
-	if u.startup.Load() != nil || password == "" {
+	if u.configuredUsers.Load() != nil || password == "" {
 		return
 	}
 	if user := u.Conf.String("masteruser"); user != "" && user != acl.Default {
@@ -194,12 +194,12 @@ func (u *Users) ReadFile() ([]*acl.User, error) {
 // ImportIntoGroup proposes this node's configured users to the group, if all members support users
 // by now and the group has not seen them yet.
 func (u *Users) ImportIntoGroup() error {
-	g := u.startup.Load()
-	if g == nil || !u.Supported() {
+	g := u.configuredUsers.Load()
+	if g == nil || !u.GroupSupportsUsers() {
 		return nil
 	}
 	changed, superseded := false, false
-	err := u.Change(func(now State) ([]keyspace.User, error) {
+	err := u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
 		changes, err := now.changesBy(g)
 		if slices.Contains(strings.Fields(now.space.UserLine(seenLine)), g.hash()) {
 			superseded = err == nil && !g.keepExisting && now.differsFrom(changes)
@@ -225,8 +225,8 @@ func (u *Users) ImportIntoGroup() error {
 		u.Log.Warn("The password or the users in this node's configuration are not in force: the group has had them before, and they " +
 			"were changed since. To go back to them, use CONFIG SET requirepass, ACL SETUSER or ACL LOAD")
 	}
-	u.startup.CompareAndSwap(g, nil)
-	u.Read(func(space *keyspace.Space) { // until now, configured users stood in for some of the group's
+	u.configuredUsers.CompareAndSwap(g, nil)
+	u.ReadState(func(space *keyspace.Space) { // until now, configured users stood in for some of the group's
 		list, _ := space.Users()
 		u.Update(list, true)
 	})
@@ -234,18 +234,18 @@ func (u *Users) ImportIntoGroup() error {
 }
 
 // differsFrom reports whether changes would do more than drop redundant rules.
-func (s State) differsFrom(changes []keyspace.User) bool {
+func (s AppliedUsers) differsFrom(changes []keyspace.User) bool {
 	return slices.ContainsFunc(changes, func(change keyspace.User) bool {
 		current := s.User(change.Name)
-		if current == nil || change.Line == "" {
+		if current == nil || change.ACLLine == "" {
 			return true
 		}
 		reduced, err := s.Rules.Set(s.Rules.NewUser(current.Name), current.Words()[1:])
-		return err != nil || Line(reduced).Line != change.Line
+		return err != nil || Line(reduced).ACLLine != change.ACLLine
 	})
 }
 
-func (s State) changesBy(g *startupUsers) ([]keyspace.User, error) {
+func (s AppliedUsers) changesBy(g *startupUsers) ([]keyspace.User, error) {
 	if g.users != nil {
 		return s.Replace(g.users), nil
 	}
@@ -262,7 +262,7 @@ func (s State) changesBy(g *startupUsers) ([]keyspace.User, error) {
 
 // Seen returns the change that records that the group has seen the users in list, which were just
 // read from a file. It returns nil if that is already the newest record.
-func (s State) Seen(list []*acl.User) []keyspace.User {
+func (s AppliedUsers) Seen(list []*acl.User) []keyspace.User {
 	hash := hashOf(list)
 	if strings.HasSuffix(s.space.UserLine(seenLine), hash) {
 		return nil
@@ -273,7 +273,7 @@ func (s State) Seen(list []*acl.User) []keyspace.User {
 // Saved is Seen for users that were just written to a file. It notes them as the next start will
 // read them: without the redundant rules that ACL SETUSER keeps. Reading must keep dropping those,
 // or an upgrade would change the hash of an unchanged file, which would then undo later changes.
-func (s State) Saved(list []*acl.User) []keyspace.User {
+func (s AppliedUsers) Saved(list []*acl.User) []keyspace.User {
 	read := slices.Clone(list)
 	for i, u := range list {
 		if reduced, err := s.Rules.Set(s.Rules.NewUser(u.Name), u.Words()[1:]); err == nil {
@@ -284,15 +284,15 @@ func (s State) Saved(list []*acl.User) []keyspace.User {
 }
 
 // recordSeen adds a hash to seenLine, as the newest.
-func (s State) recordSeen(hash string) keyspace.User {
+func (s AppliedUsers) recordSeen(hash string) keyspace.User {
 	old := strings.Fields(s.space.UserLine(seenLine))
 	list := append(slices.DeleteFunc(old, func(other string) bool { return other == hash }), hash)
-	return keyspace.User{Name: seenLine, Line: strings.Join(list[max(0, len(list)-seenMax):], " ")}
+	return keyspace.User{Name: seenLine, ACLLine: strings.Join(list[max(0, len(list)-seenMax):], " ")}
 }
 
 // WithPassword returns the change by CONFIG SET requirepass, which gives the default user of the
 // whole group another password.
-func (s State) WithPassword(password string) ([]keyspace.User, error) {
+func (s AppliedUsers) WithPassword(password string) ([]keyspace.User, error) {
 	u, err := s.Rules.Set(s.User(acl.Default), passwordRules(password))
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ type Command[S any] struct {
 	// Run answers the command. It runs on the session's loop and must not block. It returns
 	// resp.None if it has arranged for a later answer.
 	Run         func(s S, args [][]byte) resp.Value
-	Subcommands []Command[S] // of a container; Spec.Sub is derived
+	Subcommands []Command[S] // of a container; Spec.Subcommands is derived
 }
 
 // Flags that many commands for operators share.
@@ -29,8 +29,9 @@ const (
 // Spec returns the Spec of a session command. Its complexity is O(1) unless WithComplexity changes
 // it.
 func Spec(name, syntax, summary, since, group string, arity command.Arity, flags command.Flags, c acl.Category) command.Spec {
-	return command.Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: group, Complexity: "O(1)", Arity: arity,
-		Flags: flags, ACL: c}
+	return command.Spec{Name: name, Syntax: syntax, Summary: summary, SinceVersion: since, DocGroup: group, Complexity: "O(1)",
+		Arity: arity,
+		Flags: flags, ACLCategories: c}
 }
 
 // Node returns the declaration of a command about the node.
@@ -46,13 +47,13 @@ func Node[S any](name, syntax, summary, since string, arity command.Arity, flags
 
 // WithGroup moves a declaration to another group of the documentation.
 func WithGroup[S any](group string, c Command[S]) Command[S] {
-	c.Group = group
+	c.DocGroup = group
 	return c
 }
 
 // Added marks a command or subcommand that came with a semantics version: see
 // command.Spec.ScriptSemanticsMin.
-func Added[S any](version keyspace.Semantics, c Command[S]) Command[S] {
+func Added[S any](version keyspace.SemanticsVersion, c Command[S]) Command[S] {
 	c.ScriptSemanticsMin = version
 	return c
 }

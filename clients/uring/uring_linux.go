@@ -21,37 +21,37 @@ const (
 	offEntries       = 0x10000000 // IORING_OFF_SQES
 )
 
-// entry is struct io_uring_sqe.
-type entry struct {
-	op      uint8
-	_       [3]uint8
-	fd      int32
-	_       uint64
-	buffer  uint64
-	length  uint32
-	message uint32 // flags of send(2) or recv(2)
-	user    uint64
-	_       [3]uint64
+// submissionEntry is struct io_uring_sqe.
+type submissionEntry struct {
+	opcode     uint8
+	_          [3]uint8
+	fd         int32
+	_          uint64
+	bufferAddr uint64
+	length     uint32
+	msgFlags   uint32 // flags of send(2) or recv(2)
+	userData   uint64
+	_          [3]uint64
 }
 
-// completion is struct io_uring_cqe.
-type completion struct {
-	user   uint64
-	result int32
-	_      uint32
+// completionEntry is struct io_uring_cqe.
+type completionEntry struct {
+	userData uint64
+	result   int32
+	_        uint32
 }
 
-// params is struct io_uring_params.
-type params struct {
+// setupParams is struct io_uring_params.
+type setupParams struct {
 	submitEntries, completeEntries, flags uint32
 	_                                     [2]uint32
 	features                              uint32
 	_                                     [4]uint32
-	submit                                struct {
+	submitOffsets                         struct {
 		head, tail, mask, entries, flags, dropped, array uint32
 		_                                                [3]uint32
 	}
-	complete struct {
+	completeOffsets struct {
 		head, tail, mask, entries, overflow, first uint32
 		_                                          [4]uint32
 	}
@@ -59,27 +59,27 @@ type params struct {
 
 // Ring may be used by one goroutine at a time, on any thread.
 type Ring struct {
-	fd             int
-	shared, memory []byte // the ring indexes and completions, and the entries, all shared with the kernel
+	fd                    int
+	ringMmap, entriesMmap []byte // the ring indexes and completions, and the entries, all shared with the kernel
 
 	submitTail, completeHead, completeTail *uint32
-	entries                                []entry
-	completions                            []completion
+	submissions                            []submissionEntry
+	completions                            []completionEntry
 
-	tail    uint32 // tail of the queued operations
-	queued  int
-	buffers []*byte // buffers of queued operations, so that Go knows that they are in use
-	results []int32
+	queuedTail   uint32 // tail of the queued operations
+	queuedCount  int
+	buffersInUse []*byte // buffers of queued operations, so that Go knows that they are in use
+	results      []int32
 }
 
 // New returns a ring for capacity operations, which must be a power of two.
 func New(capacity int) (*Ring, error) {
-	var p params
+	var p setupParams
 	fd, _, errno := syscall.Syscall(unix.SYS_IO_URING_SETUP, uintptr(capacity), uintptr(unsafe.Pointer(&p)), 0)
 	if errno != 0 {
 		return nil, fmt.Errorf("%w: io_uring_setup: %w", ErrUnsupported, errno)
 	}
-	r := &Ring{fd: int(fd), buffers: make([]*byte, capacity), results: make([]int32, capacity)}
+	r := &Ring{fd: int(fd), buffersInUse: make([]*byte, capacity), results: make([]int32, capacity)}
 	if p.features&requiredFeatures != requiredFeatures || int(p.submitEntries) != capacity {
 		r.Close()
 		return nil, fmt.Errorf("%w: the kernel's has features %#x, %#x are wanted", ErrUnsupported, p.features, requiredFeatures)
@@ -92,21 +92,21 @@ func New(capacity int) (*Ring, error) {
 }
 
 // mapMemory maps the memory that the kernel and the ring share.
-func (r *Ring) mapMemory(p *params) (err error) {
-	size := max(p.submit.array+4*p.submitEntries, p.complete.first+p.completeEntries*uint32(unsafe.Sizeof(completion{})))
-	if r.shared, err = unix.Mmap(r.fd, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE); err != nil {
+func (r *Ring) mapMemory(p *setupParams) (err error) {
+	size := max(p.submitOffsets.array+4*p.submitEntries, p.completeOffsets.first+p.completeEntries*uint32(unsafe.Sizeof(completionEntry{})))
+	if r.ringMmap, err = unix.Mmap(r.fd, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE); err != nil {
 		return fmt.Errorf("%w: mmap: %w", ErrUnsupported, err)
 	}
-	size = p.submitEntries * uint32(unsafe.Sizeof(entry{}))
-	if r.memory, err = unix.Mmap(r.fd, offEntries, int(size), unix.PROT_READ|unix.PROT_WRITE,
+	size = p.submitEntries * uint32(unsafe.Sizeof(submissionEntry{}))
+	if r.entriesMmap, err = unix.Mmap(r.fd, offEntries, int(size), unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_SHARED|unix.MAP_POPULATE); err != nil {
 		return fmt.Errorf("%w: mmap: %w", ErrUnsupported, err)
 	}
-	word := func(offset uint32) *uint32 { return (*uint32)(unsafe.Pointer(&r.shared[offset])) }
-	r.submitTail, r.completeHead, r.completeTail = word(p.submit.tail), word(p.complete.head), word(p.complete.tail)
-	r.entries = unsafe.Slice((*entry)(unsafe.Pointer(&r.memory[0])), p.submitEntries)
-	r.completions = unsafe.Slice((*completion)(unsafe.Pointer(&r.shared[p.complete.first])), p.completeEntries)
-	order := unsafe.Slice(word(p.submit.array), p.submitEntries)
+	word := func(offset uint32) *uint32 { return (*uint32)(unsafe.Pointer(&r.ringMmap[offset])) }
+	r.submitTail, r.completeHead, r.completeTail = word(p.submitOffsets.tail), word(p.completeOffsets.head), word(p.completeOffsets.tail)
+	r.submissions = unsafe.Slice((*submissionEntry)(unsafe.Pointer(&r.entriesMmap[0])), p.submitEntries)
+	r.completions = unsafe.Slice((*completionEntry)(unsafe.Pointer(&r.ringMmap[p.completeOffsets.first])), p.completeEntries)
+	order := unsafe.Slice(word(p.submitOffsets.array), p.submitEntries)
 	for i := range order { // entries are always used in array order
 		order[i] = uint32(i)
 	}
@@ -114,7 +114,7 @@ func (r *Ring) mapMemory(p *params) (err error) {
 }
 
 // Capacity returns how many operations may be queued.
-func (r *Ring) Capacity() int { return len(r.entries) }
+func (r *Ring) Capacity() int { return len(r.submissions) }
 
 // Send queues a send(2) of b, which must not be empty and must not change until Do returns.
 func (r *Ring) Send(fd int, b []byte) { r.queue(opSend, fd, b, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) }
@@ -124,24 +124,24 @@ func (r *Ring) Send(fd int, b []byte) { r.queue(opSend, fd, b, unix.MSG_DONTWAIT
 func (r *Ring) Receive(fd int, b []byte) { r.queue(opRecv, fd, b, unix.MSG_DONTWAIT) }
 
 func (r *Ring) queue(op uint8, fd int, b []byte, message uint32) {
-	if r.queued == len(r.entries) {
-		panic(fmt.Sprintf("uring: more than %d operations", r.queued))
+	if r.queuedCount == len(r.submissions) {
+		panic(fmt.Sprintf("uring: more than %d operations", r.queuedCount))
 	}
-	r.buffers[r.queued] = &b[0]
-	r.entries[r.tail&uint32(len(r.entries)-1)] = entry{
-		op: op, fd: int32(fd), buffer: uint64(uintptr(unsafe.Pointer(&b[0]))), length: uint32(len(b)), message: message,
-		user: uint64(r.queued),
+	r.buffersInUse[r.queuedCount] = &b[0]
+	r.submissions[r.queuedTail&uint32(len(r.submissions)-1)] = submissionEntry{
+		opcode: op, fd: int32(fd), bufferAddr: uint64(uintptr(unsafe.Pointer(&b[0]))), length: uint32(len(b)), msgFlags: message,
+		userData: uint64(r.queuedCount),
 	}
-	r.tail++
-	r.queued++
+	r.queuedTail++
+	r.queuedCount++
 }
 
 // Do performs the queued operations in order. For each it returns the number of bytes sent or
 // received, or a negative error number. The slice is valid until the next Do.
 func (r *Ring) Do() []int32 {
-	results := r.results[:r.queued]
-	atomic.StoreUint32(r.submitTail, r.tail)
-	for submit, open := r.queued, r.queued; open > 0; {
+	results := r.results[:r.queuedCount]
+	atomic.StoreUint32(r.submitTail, r.queuedTail)
+	for submit, open := r.queuedCount, r.queuedCount; open > 0; {
 		// Go's scheduler is not notified, because each operation is as short as a plain system
 		// call, and none blocks.
 		n, _, errno := syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(submit), uintptr(open), getEvents, 0, 0)
@@ -153,7 +153,7 @@ func (r *Ring) Do() []int32 {
 		}
 		open -= r.collect(results)
 	}
-	r.queued = 0
+	r.queuedCount = 0
 	return results
 }
 
@@ -162,7 +162,7 @@ func (r *Ring) collect(results []int32) int {
 	head, tail := *r.completeHead, atomic.LoadUint32(r.completeTail)
 	for at := head; at != tail; at++ {
 		c := &r.completions[at&uint32(len(r.completions)-1)]
-		results[c.user] = c.result
+		results[c.userData] = c.result
 	}
 	atomic.StoreUint32(r.completeHead, tail)
 	return int(tail - head)
@@ -170,7 +170,7 @@ func (r *Ring) collect(results []int32) int {
 
 // Close frees the ring.
 func (r *Ring) Close() {
-	for _, b := range [][]byte{r.shared, r.memory} {
+	for _, b := range [][]byte{r.ringMmap, r.entriesMmap} {
 		if b != nil {
 			_ = unix.Munmap(b)
 		}

@@ -91,7 +91,7 @@ func forEachGroup(from backup.Continuous, fn func(ctx context.Context, r archive
 	if err != nil {
 		return fmt.Errorf("the address of the backup: %w", err)
 	}
-	ctx, reader, groups := context.Background(), archive.Reader{Store: store, Progress: newBackupTool().Progress}, []uint64{from.Group}
+	ctx, reader, groups := context.Background(), archive.Reader{Store: store, OnProgress: newBackupTool().Progress}, []uint64{from.Group}
 	if from.Group == 0 {
 		groups, err = reader.Groups(ctx)
 	}
@@ -136,13 +136,13 @@ func checkContinuous(from backup.Continuous) error {
 }
 
 func printSummary(s *archive.Summary) {
-	fmt.Printf("group %016x", s.Group)
-	if s.Shard != 0 {
-		fmt.Printf(", shard %016x with slots %q", s.Shard, s.Slots)
+	fmt.Printf("group %016x", s.GroupID)
+	if s.ShardID != 0 {
+		fmt.Printf(", shard %016x with slots %q", s.ShardID, s.Slots)
 	}
 	fmt.Println()
 	for _, r := range s.Ranges {
-		fmt.Printf("  %s to %s: bases %d, increments %d, %.1f MB\n", r.First, r.Last, r.Bases, r.Increments, float64(r.Bytes)/1e6)
+		fmt.Printf("  %s to %s: bases %d, increments %d, %.1f MB\n", r.First, r.Last, r.BaseCount, r.IncrementCount, float64(r.Bytes)/1e6)
 	}
 	for _, g := range s.Gaps {
 		fmt.Printf("  GAP: %s\n", g)

@@ -35,13 +35,13 @@ func dialEtcd(text string, login backup.Remote) (*snapshot.Remote, error) {
 // importEtcd creates a data directory from a snapshot file of etcd, or from a running etcd.
 func importEtcd(from, dir, passwordFile string, login backup.Remote) error {
 	tool := newBackupTool()
-	im := &snapshot.Import{Passwords: map[string]string{}, Progress: tool.Progress}
+	im := &snapshot.Import{PasswordsByUser: map[string]string{}, OnProgress: tool.Progress}
 	if passwordFile != "" {
 		text, err := os.ReadFile(passwordFile)
 		if err != nil {
 			return err
 		}
-		if im.Passwords, err = snapshot.ParsePasswords(string(text)); err != nil {
+		if im.PasswordsByUser, err = snapshot.ParsePasswords(string(text)); err != nil {
 			return fmt.Errorf("%s: %w", passwordFile, err)
 		}
 	}
@@ -54,7 +54,7 @@ func importEtcd(from, dir, passwordFile string, login backup.Remote) error {
 		}
 		defer remote.Close()
 		if login.User != "" {
-			im.Passwords[login.User] = login.Password
+			im.PasswordsByUser[login.User] = login.Password
 		}
 		fill = func(store *mvcc.Store) error {
 			file := filepath.Join(dir, "etcd-snapshot.tmp")
@@ -69,7 +69,7 @@ func importEtcd(from, dir, passwordFile string, login backup.Remote) error {
 		return fmt.Errorf("%s: %w", from, err)
 	}
 	fmt.Printf("Imported revision %d of etcd into %s: %d changes of keys, compacted to revision %d; %d leases; %d users\n",
-		im.Revision, dir, im.Changes, im.Compacted, im.Leases, im.Users)
+		im.Revision, dir, im.ChangeCount, im.CompactedRev, im.LeaseCount, im.UserCount)
 	for _, warning := range im.Warnings {
 		fmt.Println("Warning:", warning)
 	}
@@ -116,7 +116,7 @@ func runExport(args []string) error {
 		return fmt.Errorf("export: %w", err)
 	}
 	fmt.Printf("Exported revision %d to %s: %d keys and %d leases, but no users; etcd continues at revision %d\n",
-		report.Revision, *out, report.Changes, report.Leases, report.Compacted)
+		report.Revision, *out, report.ChangeCount, report.LeaseCount, report.CompactedRev)
 	warnOfNewerWrites(remote, report.Revision)
 	return nil
 }

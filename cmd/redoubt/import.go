@@ -30,7 +30,7 @@ func runImport(args []string) error {
 	passwords := flags.String("passwords", "", "`file` with the passwords of etcd's users, as lines user:password")
 	dir := flags.String("dir", "", "data `directory` to be made; it must hold no data yet")
 	to := remoteFlagsAs(flags, "to", "", "client `address` of a running node; keys of the same names are replaced")
-	renames := redisdir.Renames{}
+	renames := redisdir.CommandRenames{}
 	flags.Func("rename-command", "a command that the old server had renamed, as `USUAL=RENAMED`; may be repeated", func(pair string) error {
 		usual, renamed, ok := strings.Cut(pair, "=")
 		if !ok {
@@ -73,12 +73,12 @@ func runImport(args []string) error {
 }
 
 // importToNode sends the data to a running node as a client does.
-func importToNode(remote backup.Remote, file string, renames redisdir.Renames) error {
+func importToNode(remote backup.Remote, file string, renames redisdir.CommandRenames) error {
 	source, err := redisdir.At(file)
 	if err != nil {
 		return err
 	}
-	source.Renames = renames
+	source.CommandRenames = renames
 	pipe, err := dialShards(remote)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func importToNode(remote backup.Remote, file string, renames redisdir.Renames) e
 	report, err := source.Read(time.Now().UnixMilli(), func(r redisdir.Report) {
 		if time.Since(lastReport) >= importReportInterval {
 			lastReport = time.Now()
-			fmt.Fprintf(os.Stderr, "%d MB read, %d keys, %d commands\n", r.Bytes>>20, r.Keys, r.Commands)
+			fmt.Fprintf(os.Stderr, "%d MB read, %d keys, %d commands\n", r.BytesRead>>20, r.KeyCount, r.CommandCount)
 		}
 	}, func(c redisdir.Command) error {
 		if c.DB != db {
@@ -103,8 +103,9 @@ func importToNode(remote backup.Remote, file string, renames redisdir.Renames) e
 		return err
 	}
 	fmt.Printf("Imported %d keys, %d commands and %d functions in %s; %d keys had expired\n",
-		report.Keys-report.Expired-report.SkippedModuleKeys, report.Commands, report.Functions, time.Since(began).Round(time.Millisecond),
-		report.Expired)
+		report.KeyCount-report.ExpiredKeys-report.SkippedModuleKeys, report.CommandCount, report.FunctionCount,
+		time.Since(began).Round(time.Millisecond),
+		report.ExpiredKeys)
 	if report.SkippedModuleKeys > 0 {
 		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
 	}
@@ -120,7 +121,7 @@ func importToNode(remote backup.Remote, file string, renames redisdir.Renames) e
 // importIntoDir starts a temporary node that imports the file, as a node does that finds such a
 // file at its first startup. If the import is interrupted, the next startup in dir begins with no
 // data.
-func importIntoDir(dir, file string, renames redisdir.Renames) error {
+func importIntoDir(dir, file string, renames redisdir.CommandRenames) error {
 	if datadir.HasData(dir) {
 		return fmt.Errorf("%s holds data already; start its server and use --to", dir)
 	}

@@ -129,7 +129,7 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay,
 		Wall:      wallClock(os.Getenv(testClockVariable)),
 		SyncDelay: testSyncDelay(),
-		OwnFiles:  int(files.Reserved), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}
+		OwnFiles:  int(files.ReservedFDs), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}
 	o.Fatal = func(reason string) {
 		var last bytes.Buffer
 		slog.New(slog.NewTextHandler(&last, nil)).Error("Redoubt cannot go on: " + reason)
@@ -154,7 +154,7 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	if srv == nil || err != nil {
 		return err
 	}
-	tuner.Start(func() procs.Counts { return procs.Counts(srv.Traffic()) })
+	tuner.Start(func() procs.LoadCounters { return procs.LoadCounters(srv.Traffic()) })
 	defer tuner.Stop()
 	memory.BoundHeap()
 	debug.FreeOSMemory() // frees the garbage of startup now; the collector would wait until the heap has doubled
@@ -225,10 +225,10 @@ func openLog(set *conf.Set, publicPerm os.FileMode) (logger *slog.Logger, logQue
 }
 
 // logLevel is the directive loglevel, which CONFIG SET may change.
-type logLevel struct{ set *conf.Set }
+type logLevel struct{ conf *conf.Set }
 
 func (l logLevel) Level() slog.Level {
-	switch l.set.String("loglevel") {
+	switch l.conf.String("loglevel") {
 	case "debug", "verbose":
 		return slog.LevelDebug
 	case "warning":
@@ -268,12 +268,12 @@ func logNotices(logger *slog.Logger, notices []conf.Notice) {
 func budgetDescriptors(set *conf.Set, logger *slog.Logger) (descriptors.Budget, error) {
 	requested := set.Int("maxclients")
 	files, err := descriptors.Allocate(requested)
-	if err != nil || files.Clients == requested {
+	if err != nil || files.ClientFDs == requested {
 		return files, err
 	}
 	logger.Warn("maxclients is reduced, as the limit of open files is too low for it: raise that (ulimit -n, LimitNOFILE= of systemd)",
-		"maxclients", files.Clients, "asked", requested, "open files", files.Clients+files.Reserved, "own", files.Reserved)
-	return files, set.Change([][2]string{{"maxclients", strconv.FormatInt(files.Clients, 10)}})
+		"maxclients", files.ClientFDs, "asked", requested, "open files", files.ClientFDs+files.ReservedFDs, "own", files.ReservedFDs)
+	return files, set.Change([][2]string{{"maxclients", strconv.FormatInt(files.ClientFDs, 10)}})
 }
 
 const usage = `Usage: redoubt [/path/to/redis.conf] [options] [-]

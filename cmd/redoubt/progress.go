@@ -9,13 +9,13 @@ import (
 
 const progressInterval = 2 * time.Second
 
-// progress is the latest progress report of a tool.
-type progress struct {
+// toolProgress is the latest progress report of a tool.
+type toolProgress struct {
 	mu   sync.Mutex
 	text string
 }
 
-func (p *progress) update(step string, done, total int64) {
+func (p *toolProgress) update(step string, done, total int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -30,7 +30,7 @@ func (p *progress) update(step string, done, total int64) {
 
 // report writes the progress every two seconds until the process exits. A tool that finishes sooner
 // prints nothing.
-func (p *progress) report(out io.Writer) {
+func (p *toolProgress) report(out io.Writer) {
 	began := time.Now()
 	for range time.Tick(progressInterval) {
 		p.mu.Lock()

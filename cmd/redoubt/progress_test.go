@@ -3,7 +3,7 @@ package main
 import "testing"
 
 func TestProgress(t *testing.T) {
-	var p progress
+	var p toolProgress
 	for _, c := range []struct {
 		done, total int64
 		want        string

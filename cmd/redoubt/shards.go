@@ -87,10 +87,10 @@ func backupAll(from backup.Remote, folder string) (err error) {
 
 // shardPipes has a client.Pipe to each shard, or a single one if the group is not a shard.
 type shardPipes struct {
-	conns []*client.Conn
-	pipes []*client.Pipe
-	slots []slot.Set
-	table *command.Table
+	conns        []*client.Conn
+	pipes        []*client.Pipe
+	slotsByShard []slot.Set
+	commandTable *command.Table
 }
 
 func dialShards(to backup.Remote) (*shardPipes, error) {
@@ -101,13 +101,13 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 	if len(list) == 0 {
 		list = []shardRow{{"leader": to.Address}}
 	}
-	p := &shardPipes{table: command.NewTable(command.Families()...), slots: make([]slot.Set, len(list))}
+	p := &shardPipes{commandTable: command.NewTable(command.Families()...), slotsByShard: make([]slot.Set, len(list))}
 	for i, s := range list {
 		to.Address = s["leader"]
 		c, err := client.Dial(to, dialTimeout)
 		if err == nil {
 			p.conns, p.pipes = append(p.conns, c), append(p.pipes, c.Pipe())
-			err = p.slots[i].UnmarshalText([]byte(s["slots"]))
+			err = p.slotsByShard[i].UnmarshalText([]byte(s["slots"]))
 		}
 		if err != nil {
 			p.Close()
@@ -120,11 +120,11 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 // Send sends a command to the shard of its keys. A command without keys goes to all shards, except
 // FUNCTION, which the first shard distributes.
 func (p *shardPipes) Send(name string, args [][]byte) error {
-	n, spec := slot.None, p.table.Lookup(args[0])
+	n, spec := slot.None, p.commandTable.Lookup(args[0])
 	if len(p.pipes) == 1 || spec != nil && spec.Name == "FUNCTION" {
 		return p.pipes[0].Send(name, args)
 	}
-	if spec != nil && len(spec.Sub) > 0 && len(args) > 1 {
+	if spec != nil && len(spec.Subcommands) > 0 && len(args) > 1 {
 		spec = spec.Lookup(args[1])
 	}
 	var err error
@@ -134,7 +134,7 @@ func (p *shardPipes) Send(name string, args [][]byte) error {
 		}
 	}
 	if n != slot.None { // if no shard owns the slot, the first one returns the error
-		return p.pipes[max(0, slices.IndexFunc(p.slots, func(s slot.Set) bool { return s.Has(n) }))].Send(name, args)
+		return p.pipes[max(0, slices.IndexFunc(p.slotsByShard, func(s slot.Set) bool { return s.Has(n) }))].Send(name, args)
 	}
 	for _, pipe := range p.pipes {
 		err = cmp.Or(err, pipe.Send(name, args))

@@ -13,14 +13,14 @@ import (
 	"github.com/redoubt-db/redoubt/backup"
 )
 
-// tool is a subcommand other than the server.
-type tool struct {
+// subcommand is a subcommand other than the server.
+type subcommand struct {
 	name string
 	run  func(args []string) error
 }
 
-func tools() []tool {
-	return []tool{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover},
+func tools() []subcommand {
+	return []subcommand{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover},
 		{"import", runImport}, {"export", runExport}, {"add-shards", runAddShards}}
 }
 
@@ -73,7 +73,7 @@ func parseLeadingFlags(flags *flag.FlagSet, args []string) error {
 // newBackupTool returns a backup.Tool that reports to standard error.
 func newBackupTool() backup.Tool {
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	p := &progress{}
+	p := &toolProgress{}
 	go p.report(os.Stderr)
 	return backup.Tool{Log: logger, Progress: p.update, Fatal: func(reason string) {
 		fmt.Fprintln(os.Stderr, reason)

@@ -18,21 +18,21 @@ const (
 	renewalNoticeMax = 14 * 24 * time.Hour
 )
 
-// Expiry is the validity of the certificate that a directive names.
-type Expiry struct {
+// CertValidity is the validity of the certificate that a directive names.
+type CertValidity struct {
 	Directive, Path     string
 	NotBefore, NotAfter time.Time
 }
 
 // NeedsRenewal reports whether the certificate has expired, or will do so soon.
-func (e *Expiry) NeedsRenewal(now time.Time) bool {
+func (e *CertValidity) NeedsRenewal(now time.Time) bool {
 	return e.NotAfter.Sub(now) < min(renewalNoticeMax, e.NotAfter.Sub(e.NotBefore)/renewalDivisor)
 }
 
 // Expiries returns the validity of the certificates in use, the first to expire first. For a chain,
 // that is the validity of its first certificate to expire. For CAs it is that of the last one,
 // since a bundle may contain old CAs that no longer matter.
-func (c *Current) Expiries(view *conf.View) (list []Expiry) {
+func (c *ActiveConfig) Expiries(view *conf.View) (list []CertValidity) {
 	connects := view.Bool("tls-cluster") || view.Bool("tls-replication")
 	active := c.active.Load()
 	if !connects && active == nil {
@@ -46,7 +46,7 @@ func (c *Current) Expiries(view *conf.View) (list []Expiry) {
 		if last {
 			slices.Reverse(certs)
 		}
-		list = append(list, Expiry{directive, view.String(directive), certs[0].NotBefore, certs[0].NotAfter})
+		list = append(list, CertValidity{directive, view.String(directive), certs[0].NotBefore, certs[0].NotAfter})
 	}
 	if active != nil { // which may be older than the file
 		add("tls-cert-file", parseCertificates(active.config.Certificates[0].Certificate), false)
@@ -58,7 +58,7 @@ func (c *Current) Expiries(view *conf.View) (list []Expiry) {
 	}
 	add("tls-ca-cert-file", readCertificates(view.String("tls-ca-cert-file")), true)
 	add("tls-ca-cert-dir", readCertificates(filesIn(view.String("tls-ca-cert-dir"))...), true)
-	slices.SortStableFunc(list, func(a, b Expiry) int { return a.NotAfter.Compare(b.NotAfter) })
+	slices.SortStableFunc(list, func(a, b CertValidity) int { return a.NotAfter.Compare(b.NotAfter) })
 	return list
 }
 

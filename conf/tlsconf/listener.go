@@ -12,24 +12,24 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 )
 
-// Current holds the TLS configuration for new client connections. Each configuration has its own
-// session ticket keys. So a client cannot resume a session from an earlier configuration if its
+// ActiveConfig holds the TLS configuration for new client connections. Each configuration has its
+// own session ticket keys. So a client cannot resume a session from an earlier configuration if its
 // certificate is no longer accepted.
-type Current struct {
-	active   atomic.Pointer[loaded]
-	prepared *loaded
+type ActiveConfig struct {
+	active   atomic.Pointer[loadedConfig]
+	prepared *loadedConfig
 }
 
-// loaded is a TLS configuration with what it was built from.
-type loaded struct {
-	config      *tls.Config
-	view        *conf.View
-	fingerprint [sha256.Size]byte
+// loadedConfig is a TLS configuration with what it was built from.
+type loadedConfig struct {
+	config    *tls.Config
+	confView  *conf.View
+	filesHash [sha256.Size]byte
 }
 
 // load takes the fingerprint first, so that a file which changes in between is loaded again.
-func load(view *conf.View) (l *loaded, err error) {
-	l = &loaded{view: view, fingerprint: fingerprint(view)}
+func load(view *conf.View) (l *loadedConfig, err error) {
+	l = &loadedConfig{confView: view, filesHash: fingerprint(view)}
 	if l.config, err = Clients(view); err != nil {
 		return nil, err
 	}
@@ -61,36 +61,36 @@ func filesIn(dir string) (paths []string) {
 
 // Prepare builds a configuration from the directives and the files that they name. Use puts it in
 // force. Only one goroutine at a time may call Prepare and Use.
-func (c *Current) Prepare(view *conf.View) (err error) {
+func (c *ActiveConfig) Prepare(view *conf.View) (err error) {
 	c.prepared, err = load(view)
 	return err
 }
 
 // Use puts the configuration that Prepare has built in force for new connections.
-func (c *Current) Use() { c.active.Store(c.prepared) }
+func (c *ActiveConfig) Use() { c.active.Store(c.prepared) }
 
 // Reload builds the configuration in force again if the content of its files has changed, and
 // reports whether it did. After an error the configuration stays as it is. Reload may run
 // concurrently with Prepare and Use.
-func (c *Current) Reload() (bool, error) {
+func (c *ActiveConfig) Reload() (bool, error) {
 	old := c.active.Load()
-	if old == nil || fingerprint(old.view) == old.fingerprint {
+	if old == nil || fingerprint(old.confView) == old.filesHash {
 		return false, nil
 	}
-	next, err := load(old.view)
+	next, err := load(old.confView)
 	return err == nil && c.active.CompareAndSwap(old, next), err
 }
 
 // Config returns the configuration that is in force. The caller must not change it.
-func (c *Current) Config() *tls.Config { return c.active.Load().config }
+func (c *ActiveConfig) Config() *tls.Config { return c.active.Load().config }
 
 // Listener returns a TLS listener on top of plain. Each connection keeps the configuration that was
 // in force when it was accepted.
-func (c *Current) Listener(plain net.Listener) net.Listener { return &listener{plain, c} }
+func (c *ActiveConfig) Listener(plain net.Listener) net.Listener { return &listener{plain, c} }
 
 type listener struct {
 	net.Listener
-	current *Current
+	tlsConfig *ActiveConfig
 }
 
 // Accept returns the next connection without waiting for its TLS handshake.
@@ -99,5 +99,5 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tls.Server(c, l.current.Config()), nil
+	return tls.Server(c, l.tlsConfig.Config()), nil
 }

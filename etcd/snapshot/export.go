@@ -47,7 +47,7 @@ func (r *Remote) Export(path string, progress func(step string, done, total int6
 	if err != nil {
 		return report, err
 	}
-	x := &exporter{db: db, progress: progress, ttls: map[int64]int64{}}
+	x := &exporter{db: db, onProgress: progress, ttlSecondsByLease: map[int64]int64{}}
 	err = r.session(func(ctx context.Context, alive func()) error {
 		if err := x.copyKeys(ctx, pb.NewKVClient(r.conn), alive); err != nil {
 			return err
@@ -71,10 +71,10 @@ func (r *Remote) Export(path string, progress func(step string, done, total int6
 
 type exporter struct {
 	Report
-	db       *bbolt.DB
-	progress func(step string, done, total int64)
-	ttls     map[int64]int64 // seconds, by lease
-	bytes    int64           // of the keys and values so far
+	db                *bbolt.DB
+	onProgress        func(step string, done, total int64)
+	ttlSecondsByLease map[int64]int64 // seconds, by lease
+	exportedBytes     int64           // of the keys and values so far
 }
 
 func (x *exporter) copyKeys(ctx context.Context, client pb.KVClient, alive func()) error {
@@ -84,7 +84,7 @@ func (x *exporter) copyKeys(ctx context.Context, client pb.KVClient, alive func(
 		if part, err = stream.Recv(); err == nil {
 			x.Revision = max(x.Revision, uint64(part.RangeResponse.GetHeader().GetRevision()))
 			err = x.db.Update(func(tx *bbolt.Tx) error { return x.putKeys(tx, part.RangeResponse.GetKvs()) })
-			x.progress("writing the snapshot", x.bytes, 0)
+			x.onProgress("writing the snapshot", x.exportedBytes, 0)
 		}
 	}
 	if err == io.EOF {
@@ -103,13 +103,13 @@ func (x *exporter) putKeys(tx *bbolt.Tx, list []*mvccpb.KeyValue) error {
 	for _, kv := range list {
 		value, err := proto.Marshal(kv)
 		if err == nil {
-			err = b.Put(appendRevision(nil, uint64(kv.ModRevision), uint64(x.Changes)), value)
+			err = b.Put(appendRevision(nil, uint64(kv.ModRevision), uint64(x.ChangeCount)), value)
 		}
 		if err != nil {
 			return err
 		}
-		if x.Changes, x.bytes = x.Changes+1, x.bytes+int64(len(value)); kv.Lease != 0 {
-			x.ttls[kv.Lease] = revokedLeaseTTL
+		if x.ChangeCount, x.exportedBytes = x.ChangeCount+1, x.exportedBytes+int64(len(value)); kv.Lease != 0 {
+			x.ttlSecondsByLease[kv.Lease] = revokedLeaseTTL
 		}
 	}
 	return nil
@@ -125,7 +125,7 @@ func (x *exporter) readLeases(ctx context.Context, client pb.LeaseClient, alive 
 		if err != nil {
 			return err
 		}
-		x.ttls[lease.ID] = max(reply.GrantedTTL, revokedLeaseTTL)
+		x.ttlSecondsByLease[lease.ID] = max(reply.GrantedTTL, revokedLeaseTTL)
 		alive()
 	}
 	return nil
@@ -138,14 +138,14 @@ func (x *exporter) finish(tx *bbolt.Tx) (err error) {
 			return err
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(x.ttls)) {
+	for _, id := range slices.Sorted(maps.Keys(x.ttlSecondsByLease)) {
 		key := binary.BigEndian.AppendUint64(nil, uint64(id))
-		if err := tx.Bucket([]byte(leaseBucket)).Put(key, appendLease(nil, id, x.ttls[id])); err != nil {
+		if err := tx.Bucket([]byte(leaseBucket)).Put(key, appendLease(nil, id, x.ttlSecondsByLease[id])); err != nil {
 			return err
 		}
 	}
-	x.Leases, x.Compacted = len(x.ttls), x.Revision+1
-	meta, compacted := tx.Bucket([]byte(metaBucket)), appendRevision(nil, x.Compacted, 0)
+	x.LeaseCount, x.CompactedRev = len(x.ttlSecondsByLease), x.Revision+1
+	meta, compacted := tx.Bucket([]byte(metaBucket)), appendRevision(nil, x.CompactedRev, 0)
 	return errors.Join(meta.Put([]byte(scheduledCompaction), compacted), meta.Put([]byte(finishedCompaction), compacted))
 }
 

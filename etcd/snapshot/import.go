@@ -19,24 +19,24 @@ import (
 
 const (
 	database     = 0       // receives the keys
-	progressKeys = 1 << 12 // changes between two calls of Import.Progress
+	progressKeys = 1 << 12 // changes between two calls of Import.OnProgress
 )
 
 // Import reads a snapshot into a new store: the history with its revisions, the leases and the
 // users.
 type Import struct {
-	Passwords map[string]string                    // by user; etcd's hashes cannot be converted, only checked
-	Progress  func(step string, done, total int64) // may be nil
+	PasswordsByUser map[string]string                    // by user; etcd's hashes cannot be converted, only checked
+	OnProgress      func(step string, done, total int64) // may be nil
 
 	Report
 }
 
 // Report says what a snapshot contains.
 type Report struct {
-	Revision, Compacted uint64
-	Changes             int64 // versions and deletions of keys
-	Leases, Users       int
-	Warnings            []string // what could not be carried over
+	Revision, CompactedRev uint64
+	ChangeCount            int64 // versions and deletions of keys
+	LeaseCount, UserCount  int
+	Warnings               []string // what could not be carried over
 }
 
 func (r *Report) warn(format string, args ...any) {
@@ -49,18 +49,18 @@ func (im *Import) Fill(store *mvcc.Store, path string) error {
 	if err := verifyChecksum(path); err != nil {
 		return err
 	}
-	return store.FillHistory(func(f *mvcc.HistoryFiller) (newest, compacted uint64, err error) {
+	return store.FillHistory(func(f *mvcc.HistoryLoader) (newest, compacted uint64, err error) {
 		err = view(path, func(tx *bbolt.Tx) error { return im.read(tx, f) })
 		if errors.Is(err, mvcc.ErrHistory) {
 			err = fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
-		return im.Revision, im.Compacted, err
+		return im.Revision, im.CompactedRev, err
 	})
 }
 
 func (im *Import) progress(step string) {
-	if im.Progress != nil {
-		im.Progress(step, 0, 0)
+	if im.OnProgress != nil {
+		im.OnProgress(step, 0, 0)
 	}
 }
 
@@ -89,7 +89,7 @@ func forEach(tx *bbolt.Tx, bucket string, visit func(k, v []byte) error) error {
 	return nil
 }
 
-func (im *Import) read(tx *bbolt.Tx, f *mvcc.HistoryFiller) error {
+func (im *Import) read(tx *bbolt.Tx, f *mvcc.HistoryLoader) error {
 	meta := tx.Bucket([]byte(metaBucket))
 	if meta == nil || tx.Bucket([]byte(keyBucket)) == nil {
 		return fmt.Errorf("%w: it is the database of another program", ErrDamaged)
@@ -100,10 +100,10 @@ func (im *Import) read(tx *bbolt.Tx, f *mvcc.HistoryFiller) error {
 			if err != nil {
 				return err
 			}
-			im.Compacted = max(im.Compacted, main)
+			im.CompactedRev = max(im.CompactedRev, main)
 		}
 	}
-	im.Revision = max(im.Compacted, 1) // an empty etcd is at revision 1
+	im.Revision = max(im.CompactedRev, 1) // an empty etcd is at revision 1
 	users, err := im.readUsers(tx)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (im *Import) read(tx *bbolt.Tx, f *mvcc.HistoryFiller) error {
 	return im.readKeys(tx, f, leases)
 }
 
-func (im *Import) readLeases(tx *bbolt.Tx, f *mvcc.HistoryFiller) (ids map[int64]bool, err error) {
+func (im *Import) readLeases(tx *bbolt.Tx, f *mvcc.HistoryLoader) (ids map[int64]bool, err error) {
 	ids = map[int64]bool{}
 	err = forEach(tx, leaseBucket, func(_, v []byte) error {
 		id, ttl, err := parseLease(v)
@@ -129,11 +129,11 @@ func (im *Import) readLeases(tx *bbolt.Tx, f *mvcc.HistoryFiller) (ids map[int64
 		ids[id] = true
 		return keyspace.FillLease(f, uint64(id), 1000*min(max(ttl, 1), keyspace.LeaseTTLMax/1000))
 	})
-	im.Leases = len(ids)
+	im.LeaseCount = len(ids)
 	return ids, err
 }
 
-func (im *Import) readKeys(tx *bbolt.Tx, f *mvcc.HistoryFiller, leases map[int64]bool) error {
+func (im *Import) readKeys(tx *bbolt.Tx, f *mvcc.HistoryLoader, leases map[int64]bool) error {
 	createSubs := map[string]uint32{} // etcd stores only the main revision of a creation; 0 is left out
 	orphans := map[string]int64{}     // keys whose newest version so far names a lease that does not exist
 	var kv mvccpb.KeyValue
@@ -148,7 +148,7 @@ func (im *Import) readKeys(tx *bbolt.Tx, f *mvcc.HistoryFiller, leases map[int64
 		if im.Revision = max(im.Revision, main); len(kv.Key) == 0 { // etcdutl's --bump-revision writes such a placeholder
 			return nil
 		}
-		if im.Changes++; im.Changes%progressKeys == 0 {
+		if im.ChangeCount++; im.ChangeCount%progressKeys == 0 {
 			im.progress(fmt.Sprintf("reading revision %d", main))
 		}
 		rev := mvcc.Revision{Main: main, Sub: uint32(sub)}
@@ -164,9 +164,9 @@ func (im *Import) readKeys(tx *bbolt.Tx, f *mvcc.HistoryFiller, leases map[int64
 		case kv.Version == 1 && sub > 0:
 			createSubs[string(kv.Key)] = rev.Sub
 		}
-		it := mvcc.Item{Key: kv.Key, Value: kv.Value, Version: uint64(kv.Version), Mod: rev,
-			Create: mvcc.Revision{Main: uint64(kv.CreateRevision), Sub: createSubs[string(kv.Key)]}}
-		if it.Lease = uint64(kv.Lease); kv.Lease != 0 && !leases[kv.Lease] {
+		it := mvcc.Item{Key: kv.Key, Value: kv.Value, Version: uint64(kv.Version), ModRev: rev,
+			CreateRev: mvcc.Revision{Main: uint64(kv.CreateRevision), Sub: createSubs[string(kv.Key)]}}
+		if it.LeaseID = uint64(kv.Lease); kv.Lease != 0 && !leases[kv.Lease] {
 			orphans[string(kv.Key)] = kv.Lease
 		}
 		return f.Put(database, &it)
@@ -179,7 +179,7 @@ func (im *Import) readKeys(tx *bbolt.Tx, f *mvcc.HistoryFiller, leases map[int64
 
 // adoptOrphans recreates the leases that live keys name and that the snapshot lacks. In etcd such
 // keys never expire, so the leases get the longest TTL.
-func (im *Import) adoptOrphans(f *mvcc.HistoryFiller, orphans map[string]int64) error {
+func (im *Import) adoptOrphans(f *mvcc.HistoryLoader, orphans map[string]int64) error {
 	for _, key := range slices.Sorted(maps.Keys(orphans)) {
 		id := orphans[key]
 		if id < 0 {

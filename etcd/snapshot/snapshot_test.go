@@ -31,7 +31,7 @@ func FuzzPermissions(f *testing.F) {
 	f.Add("a\xff", "b", 0, "a\xff", "b", 1, "a\xff\xff")
 	f.Add("a", "c", 2, "b\\", "", 0, "b\\")
 	f.Fuzz(func(t *testing.T, key1, end1 string, type1 int, key2, end2 string, type2 int, key string) {
-		var grants []grant
+		var grants []keyPermission
 		var want, got acl.Access
 		for _, p := range []*authpb.Permission{
 			{Key: []byte(key1), RangeEnd: []byte(end1), PermType: authpb.Permission_Type(type1)},

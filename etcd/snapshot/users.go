@@ -55,7 +55,7 @@ func (im *Import) readUsers(tx *bbolt.Tx) (users []keyspace.User, err error) {
 	}
 	auth := tx.Bucket([]byte(authBucket))
 	enabled := auth != nil && bytes.Equal(auth.Get([]byte(authEnabled)), []byte{1})
-	defaultUser, hasAdmin, unknown := acl.NewDefault(), false, maps.Clone(im.Passwords)
+	defaultUser, hasAdmin, unknown := acl.NewDefault(), false, maps.Clone(im.PasswordsByUser)
 	if enabled {
 		defaultUser = &acl.User{Name: acl.Default, Selectors: []acl.Selector{{Commands: []string{"-@all"}}}}
 	}
@@ -73,7 +73,7 @@ func (im *Import) readUsers(tx *bbolt.Tx) (users []keyspace.User, err error) {
 			return err
 		}
 		hasAdmin = hasAdmin || slices.Contains(from.Roles, root) && len(user.Passwords) > 0
-		users = append(users, keyspace.User{Name: user.Name, Line: user.String()})
+		users = append(users, keyspace.User{Name: user.Name, ACLLine: user.String()})
 		return nil
 	})
 	switch {
@@ -86,15 +86,15 @@ func (im *Import) readUsers(tx *bbolt.Tx) (users []keyspace.User, err error) {
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		im.warn("a password was given for %q, which is not a user of etcd", name)
 	}
-	if im.Users = len(users); len(users) == 0 {
+	if im.UserCount = len(users); len(users) == 0 {
 		return nil, nil
 	}
-	return append(users, keyspace.User{Name: acl.Default, Line: defaultUser.String()}), nil
+	return append(users, keyspace.User{Name: acl.Default, ACLLine: defaultUser.String()}), nil
 }
 
 func (im *Import) convertUser(name string, from *authpb.User, roles map[string][]*authpb.Permission) (*acl.User, error) {
 	user := &acl.User{Name: name, On: true}
-	switch password, given := im.Passwords[name]; {
+	switch password, given := im.PasswordsByUser[name]; {
 	case !given && from.Options.GetNoPassword():
 		im.warn("user %q logged in with a certificate, which names no user here; give it a password with ACL SETUSER", name)
 	case !given:
@@ -109,7 +109,7 @@ func (im *Import) convertUser(name string, from *authpb.User, roles map[string][
 		user.Selectors = acl.NewDefault().Selectors
 		return user, nil
 	}
-	var grants []grant
+	var grants []keyPermission
 	for _, role := range from.Roles {
 		for _, p := range roles[role] {
 			g, ok := grantOf(p)
@@ -127,14 +127,14 @@ func (im *Import) convertUser(name string, from *authpb.User, roles map[string][
 	return user, nil
 }
 
-// grant is a permission on one key or on a prefix.
-type grant struct {
+// keyPermission is a permission on one key or on a prefix.
+type keyPermission struct {
 	key      string
 	isPrefix bool
 	access   acl.Access
 }
 
-func grantOf(p *authpb.Permission) (g grant, ok bool) {
+func grantOf(p *authpb.Permission) (g keyPermission, ok bool) {
 	g.key = string(p.Key)
 	g.access = map[authpb.Permission_Type]acl.Access{
 		authpb.Permission_READ: acl.ReadKey, authpb.Permission_WRITE: acl.WriteKey, authpb.Permission_READWRITE: acl.ReadKey | acl.WriteKey,
@@ -161,13 +161,13 @@ func prefixEnd(prefix []byte) string {
 	return "\x00"
 }
 
-func (g grant) covers(other grant) bool {
+func (g keyPermission) covers(other keyPermission) bool {
 	return g.isPrefix && strings.HasPrefix(other.key, g.key) || g.key == other.key && !other.isPrefix
 }
 
 // patternsOf merges grants. A write that returns the previous value needs a single pattern that
 // allows both, so each pattern also gets the access of those that cover it.
-func patternsOf(grants []grant) (patterns []acl.KeyPattern) {
+func patternsOf(grants []keyPermission) (patterns []acl.KeyPattern) {
 	escape := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
 	for _, g := range grants {
 		var own, inherited acl.Access

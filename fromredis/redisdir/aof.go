@@ -38,12 +38,12 @@ var ErrFormat = errors.New("this is no command of an append-only file")
 // readAOF reads commands up to the end of the file. A truncated command at the end of the last part
 // was being written when redis-server exited. The same applies to a transaction without its EXEC.
 // Both are dropped.
-func (r *reader) readAOF(p part, in *bufio.Reader, at func() int64) error {
-	r.db = 0
+func (r *sourceReader) readAOF(p sourceFile, in *bufio.Reader, at func() int64) error {
+	r.selectedDB = 0
 	for {
 		begins := at()
 		args, err := ReadCommand(in)
-		if err == nil && r.bufferedBytes > bufferedBytesMax {
+		if err == nil && r.multiBytes > bufferedBytesMax {
 			if err = r.findExec(p, begins); err == nil {
 				if err := r.flushTransaction(); err != nil {
 					return fmt.Errorf("%s, at byte %d: %w", p.path, begins, err)
@@ -54,18 +54,18 @@ func (r *reader) readAOF(p part, in *bufio.Reader, at func() int64) error {
 		case errors.Is(err, io.EOF) && !r.inMulti:
 			return nil
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			if !p.last {
+			if !p.mayBeTruncated {
 				return fmt.Errorf("%s ends at byte %d in the middle of a command, and it is not the last part", p.path, begins)
 			}
 			r.report.TruncatedAt = fmt.Sprintf("%s, at byte %d", p.path, begins)
-			r.inMulti, r.buffered, r.bufferedBytes = false, nil, 0
+			r.inMulti, r.multiCommands, r.multiBytes = false, nil, 0
 			return nil
 		case err != nil:
 			return fmt.Errorf("%s, at byte %d: %w; redis-check-aof --fix cuts the file there", p.path, begins, err)
 		case args == nil:
 			continue
 		}
-		r.report.Commands++
+		r.report.CommandCount++
 		if err := r.command(args); err != nil {
 			return fmt.Errorf("%s, at byte %d: %w", p.path, begins, err)
 		}
@@ -74,7 +74,7 @@ func (r *reader) readAOF(p part, in *bufio.Reader, at func() int64) error {
 
 // findExec reads ahead from an offset inside a transaction, and returns nil if the transaction has
 // an EXEC. Its commands then need not be buffered.
-func (r *reader) findExec(p part, from int64) error {
+func (r *sourceReader) findExec(p sourceFile, from int64) error {
 	f, err := os.Open(p.path)
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (r *reader) findExec(p part, from int64) error {
 	in := bufio.NewReaderSize(io.NewSectionReader(f, from, math.MaxInt64-from), allocStepBytes)
 	for {
 		args, err := ReadCommand(in)
-		if err != nil || args != nil && r.renames.Undo(args) == "EXEC" {
+		if err != nil || args != nil && r.commandRenames.Undo(args) == "EXEC" {
 			return err
 		}
 	}
@@ -91,11 +91,11 @@ func (r *reader) findExec(p part, from int64) error {
 
 // flushTransaction emits the buffered commands of a transaction that is known to be complete. Its
 // remaining commands are emitted as they are read.
-func (r *reader) flushTransaction() error {
-	buffered := r.buffered
-	r.inMulti, r.buffered, r.bufferedBytes = false, nil, 0
+func (r *sourceReader) flushTransaction() error {
+	buffered := r.multiCommands
+	r.inMulti, r.multiCommands, r.multiBytes = false, nil, 0
 	for _, c := range buffered {
-		if err := r.emit(c); err != nil {
+		if err := r.emitCommand(c); err != nil {
 			return err
 		}
 	}
@@ -103,15 +103,15 @@ func (r *reader) flushTransaction() error {
 }
 
 // command keeps track of SELECT and MULTI, and passes on all other commands.
-func (r *reader) command(args [][]byte) error {
-	name := r.renames.Undo(args)
+func (r *sourceReader) command(args [][]byte) error {
+	name := r.commandRenames.Undo(args)
 	switch name {
 	case "SELECT":
 		if len(args) != 2 {
 			return ErrFormat
 		}
 		n, err := strconv.Atoi(string(args[1]))
-		r.db = n
+		r.selectedDB = n
 		return err
 	case "MULTI":
 		r.inMulti = true
@@ -122,13 +122,13 @@ func (r *reader) command(args [][]byte) error {
 	if args = Translate(name, args); args == nil {
 		return nil
 	}
-	c := Command{r.db, args}
+	c := Command{r.selectedDB, args}
 	if r.inMulti {
-		r.buffered = append(r.buffered, c)
-		r.bufferedBytes += Size(args)
+		r.multiCommands = append(r.multiCommands, c)
+		r.multiBytes += Size(args)
 		return nil
 	}
-	return r.emit(c)
+	return r.emitCommand(c)
 }
 
 // ReadCommand reads one command. It returns nil for an annotation, such as a timestamp, and io.EOF

@@ -12,9 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
-// Names say where redis-server keeps its data, as its directives do.
-type Names struct {
-	Dump       string // dbfilename
+// FileNames say where redis-server keeps its data, as its directives do.
+type FileNames struct {
+	RDBFile    string // dbfilename
 	AppendOnly bool   // appendonly: the append-only file is read, if there is one
 	AppendFile string // appendfilename
 	AppendDir  string // appenddirname
@@ -22,21 +22,21 @@ type Names struct {
 
 // Source is the data to read.
 type Source struct {
-	Path    string  // for messages: the file, or the directory of the append-only file
-	Renames Renames // of the server that wrote it
-	parts   []part
+	Path           string         // for messages: the file, or the directory of the append-only file
+	CommandRenames CommandRenames // of the server that wrote it
+	files          []sourceFile
 
 	// What ReadKeys has read:
-	report    Report
-	functions []Command
+	report           Report
+	functionCommands []Command
 }
 
-// part is one file of a source.
-type part struct {
-	path   string
-	offset int64 // where reading continues, after an RDB preamble that was already read
-	last   bool  // a truncated final command is not corruption: redis-server was still writing it
-	isAOF  bool  // commands may follow its RDB preamble. After any other RDB file, redis-server ignores trailing data
+// sourceFile is one file of a source.
+type sourceFile struct {
+	path           string
+	resumeOffset   int64 // where reading continues, after an RDB preamble that was already read
+	mayBeTruncated bool  // a truncated final command is not corruption: redis-server was still writing it
+	isAOF          bool  // commands may follow its RDB preamble. After any other RDB file, redis-server ignores trailing data
 }
 
 // manifestSuffix follows appendfilename in the name of the file that lists the parts.
@@ -44,10 +44,10 @@ const manifestSuffix = ".manifest"
 
 // Find looks for the data of redis-server in a directory. source is nil if there is none. ignored
 // lists data files that a redis-server with these directives would not read either.
-func Find(dir string, names Names) (source *Source, ignored []string, err error) {
+func Find(dir string, names FileNames) (source *Source, ignored []string, err error) {
 	folder := filepath.Join(dir, names.AppendDir)
 	manifest := filepath.Join(folder, names.AppendFile+manifestSuffix)
-	single, dump := filepath.Join(dir, names.AppendFile), filepath.Join(dir, names.Dump)
+	single, dump := filepath.Join(dir, names.AppendFile), filepath.Join(dir, names.RDBFile)
 	type candidate struct {
 		path string
 		open func() (*Source, error)
@@ -55,7 +55,7 @@ func Find(dir string, names Names) (source *Source, ignored []string, err error)
 	appendOnly := []candidate{
 		{manifest, func() (*Source, error) { return readManifest(folder, manifest) }},
 		{single, func() (*Source, error) {
-			return &Source{Path: single, parts: []part{{path: single, last: true, isAOF: true}}}, nil
+			return &Source{Path: single, files: []sourceFile{{path: single, mayBeTruncated: true, isAOF: true}}}, nil
 		}},
 	}
 	all := append(appendOnly, candidate{dump, func() (*Source, error) { return SingleFile(dump), nil }})
@@ -81,7 +81,7 @@ func Find(dir string, names Names) (source *Source, ignored []string, err error)
 // SingleFile returns the source for one file: an RDB file, or an append-only file, which may have
 // an RDB preamble.
 func SingleFile(path string) *Source {
-	return &Source{Path: path, parts: []part{{path: path, last: true}}}
+	return &Source{Path: path, files: []sourceFile{{path: path, mayBeTruncated: true}}}
 }
 
 // At returns the source at a path: a single file, or the directory in which Redis 7 and later keeps
@@ -137,12 +137,12 @@ func readManifest(folder, manifest string) (*Source, error) {
 			return nil, fmt.Errorf("%s, line %d: %q does not name a part of the append-only file", manifest, line, l)
 		}
 		if kind != "h" {
-			s.parts = append(s.parts, part{path: filepath.Join(folder, name), isAOF: kind == "i"})
+			s.files = append(s.files, sourceFile{path: filepath.Join(folder, name), isAOF: kind == "i"})
 		}
 	}
-	if len(s.parts) == 0 {
+	if len(s.files) == 0 {
 		return nil, fmt.Errorf("%s names no part of the append-only file", manifest)
 	}
-	s.parts[len(s.parts)-1].last = true
+	s.files[len(s.files)-1].mayBeTruncated = true
 	return s, nil
 }

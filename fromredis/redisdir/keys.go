@@ -27,30 +27,30 @@ const (
 )
 
 // bufferKey collects keys, and emits them when the batch is full.
-func (r *reader) bufferKey(k rdb.Key) error {
-	r.keys = append(r.keys, k)
-	r.bytes += len(k.Name) + len(k.Value.String) + sizeOf(k.Value)
-	if len(r.keys) < sortedKeys && r.bytes < sortedBytes {
+func (r *sourceReader) bufferKey(k rdb.Key) error {
+	r.bufferedKeys = append(r.bufferedKeys, k)
+	r.bufferedKeyBytes += len(k.Name) + len(k.Value.String) + sizeOf(k.Value)
+	if len(r.bufferedKeys) < sortedKeys && r.bufferedKeyBytes < sortedBytes {
 		return nil
 	}
 	return r.flushSorted()
 }
 
 // flushSorted emits the collected keys in name order.
-func (r *reader) flushSorted() error {
-	slices.SortFunc(r.keys, func(a, b rdb.Key) int { return cmp.Or(cmp.Compare(a.DB, b.DB), bytes.Compare(a.Name, b.Name)) })
-	for _, k := range r.keys {
+func (r *sourceReader) flushSorted() error {
+	slices.SortFunc(r.bufferedKeys, func(a, b rdb.Key) int { return cmp.Or(cmp.Compare(a.DB, b.DB), bytes.Compare(a.Name, b.Name)) })
+	for _, k := range r.bufferedKeys {
 		if err := r.emitKey(k); err != nil {
 			return err
 		}
 	}
-	clear(r.keys)
-	r.keys, r.bytes = r.keys[:0], 0
+	clear(r.bufferedKeys)
+	r.bufferedKeys, r.bufferedKeyBytes = r.bufferedKeys[:0], 0
 	return nil
 }
 
 // emitKey emits the commands that create a key.
-func (r *reader) emitKey(k rdb.Key) error {
+func (r *sourceReader) emitKey(k rdb.Key) error {
 	v := k.Value
 	switch v.Type {
 	case rdb.String:
@@ -58,7 +58,7 @@ func (r *reader) emitKey(k rdb.Key) error {
 		if k.Deadline != 0 {
 			args = append(args, []byte("PXAT"), decimal(k.Deadline))
 		}
-		return r.emit(Command{k.DB, args})
+		return r.emitCommand(Command{k.DB, args})
 	case rdb.JSON, rdb.Bloom:
 		return r.emitRestore(k)
 	case rdb.Stream:
@@ -75,15 +75,15 @@ func (r *reader) emitKey(k rdb.Key) error {
 
 // emitRestore creates a key with RESTORE. This preserves its encoding, and data that no other
 // command sets, such as the consumer groups of a stream.
-func (r *reader) emitRestore(k rdb.Key) error {
-	return r.emit(Command{k.DB, [][]byte{
+func (r *sourceReader) emitRestore(k rdb.Key) error {
+	return r.emitCommand(Command{k.DB, [][]byte{
 		[]byte("RESTORE"), k.Name, decimal(k.Deadline), rdb.AppendPlainDump(nil, k.Value), []byte("REPLACE"), []byte("ABSTTL"),
 	}})
 }
 
 // emitStreamEntries creates a large stream: RESTORE sets everything but the entries, which are then
 // added one by one.
-func (r *reader) emitStreamEntries(k rdb.Key) error {
+func (r *sourceReader) emitStreamEntries(k rdb.Key) error {
 	s, bare := k.Value.Stream, *k.Value.Stream
 	bare.Entries, bare.First, bare.Last, bare.Added = nil, rdb.StreamID{}, rdb.StreamID{}, 0
 	if err := r.emitRestore(rdb.Key{DB: k.DB, Name: k.Name, Value: &rdb.Value{Type: rdb.Stream, Stream: &bare}}); err != nil {
@@ -91,49 +91,49 @@ func (r *reader) emitStreamEntries(k rdb.Key) error {
 	}
 	text := func(id rdb.StreamID) []byte { return fmt.Appendf(nil, "%d-%d", id.Millis, id.Seq) }
 	for _, e := range s.Entries {
-		if err := r.emit(Command{k.DB, append([][]byte{[]byte("XADD"), k.Name, text(e.ID)}, e.Pairs...)}); err != nil {
+		if err := r.emitCommand(Command{k.DB, append([][]byte{[]byte("XADD"), k.Name, text(e.ID)}, e.Pairs...)}); err != nil {
 			return err
 		}
 	}
 	added := decimal(max(int64(s.Added), int64(len(s.Entries))))
-	if err := r.emit(Command{k.DB, [][]byte{[]byte("XSETID"), k.Name, text(s.Last), []byte("ENTRIESADDED"), added}}); err != nil {
+	if err := r.emitCommand(Command{k.DB, [][]byte{[]byte("XSETID"), k.Name, text(s.Last), []byte("ENTRIESADDED"), added}}); err != nil {
 		return err
 	}
 	return r.emitDeadline(k)
 }
 
 // emitInPieces creates a large collection with several commands.
-func (r *reader) emitInPieces(k rdb.Key) error {
+func (r *sourceReader) emitInPieces(k rdb.Key) error {
 	v := k.Value
-	p := piece{r: r, k: k}
-	err := r.emit(Command{k.DB, [][]byte{[]byte("DEL"), k.Name}}) // otherwise the pieces would be added to an existing key
+	p := commandBuilder{reader: r, key: k}
+	err := r.emitCommand(Command{k.DB, [][]byte{[]byte("DEL"), k.Name}}) // otherwise the pieces would be added to an existing key
 	if err != nil {
 		return err
 	}
 	switch v.Type {
 	case rdb.List:
-		p.command = "RPUSH"
+		p.commandName = "RPUSH"
 		for _, item := range v.List {
 			if err = p.add(item); err != nil {
 				return err
 			}
 		}
 	case rdb.Set:
-		p.command = "SADD"
+		p.commandName = "SADD"
 		for _, member := range v.Set {
 			if err = p.add(member); err != nil {
 				return err
 			}
 		}
 	case rdb.Hash:
-		p.command = "HSET"
+		p.commandName = "HSET"
 		for _, f := range v.Hash {
 			if err = p.add(f.Name, f.Value); err != nil {
 				return err
 			}
 		}
 	case rdb.ZSet:
-		p.command = "ZADD"
+		p.commandName = "ZADD"
 		for _, m := range v.ZSet {
 			if err = p.add(strconv.AppendFloat(nil, m.Score, 'g', 17, 64), m.Name); err != nil {
 				return err
@@ -147,7 +147,7 @@ func (r *reader) emitInPieces(k rdb.Key) error {
 		if f.Deadline == 0 {
 			continue
 		}
-		if err := r.emit(Command{k.DB, [][]byte{[]byte("HPEXPIREAT"), k.Name, decimal(f.Deadline), []byte("FIELDS"), []byte("1"),
+		if err := r.emitCommand(Command{k.DB, [][]byte{[]byte("HPEXPIREAT"), k.Name, decimal(f.Deadline), []byte("FIELDS"), []byte("1"),
 			f.Name}}); err != nil {
 			return err
 		}
@@ -155,43 +155,43 @@ func (r *reader) emitInPieces(k rdb.Key) error {
 	return r.emitDeadline(k)
 }
 
-func (r *reader) emitDeadline(k rdb.Key) error {
+func (r *sourceReader) emitDeadline(k rdb.Key) error {
 	if k.Deadline == 0 {
 		return nil
 	}
-	return r.emit(Command{k.DB, [][]byte{[]byte("PEXPIREAT"), k.Name, decimal(k.Deadline)}})
+	return r.emitCommand(Command{k.DB, [][]byte{[]byte("PEXPIREAT"), k.Name, decimal(k.Deadline)}})
 }
 
-// piece gathers the elements of one command.
-type piece struct {
-	r       *reader
-	k       rdb.Key
-	command string
-	args    [][]byte
-	bytes   int
+// commandBuilder gathers the elements of one command.
+type commandBuilder struct {
+	reader      *sourceReader
+	key         rdb.Key
+	commandName string
+	args        [][]byte
+	argsBytes   int
 }
 
-func (p *piece) add(element ...[]byte) error {
+func (p *commandBuilder) add(element ...[]byte) error {
 	if len(p.args) == 0 {
-		p.args = append(p.args, []byte(p.command), p.k.Name)
+		p.args = append(p.args, []byte(p.commandName), p.key.Name)
 	}
 	p.args = append(p.args, element...)
 	for _, e := range element {
-		p.bytes += len(e) + 8
+		p.argsBytes += len(e) + 8
 	}
-	if p.bytes < pieceBytes {
+	if p.argsBytes < pieceBytes {
 		return nil
 	}
 	return p.flush()
 }
 
-func (p *piece) flush() error {
+func (p *commandBuilder) flush() error {
 	if len(p.args) == 0 {
 		return nil
 	}
-	c := Command{p.k.DB, p.args}
-	p.args, p.bytes = nil, 0
-	return p.r.emit(c)
+	c := Command{p.key.DB, p.args}
+	p.args, p.argsBytes = nil, 0
+	return p.reader.emitCommand(c)
 }
 
 // sizeOf returns the approximate size of a collection in bytes.

@@ -55,9 +55,9 @@ func TestReadKeys(t *testing.T) {
 		}
 		s := SingleFile(path)
 		var keys, rest []string
-		_, err := s.ReadKeys(1500, nil, Keys{
-			Key: func(k rdb.Key) error { keys = append(keys, fmt.Sprint(string(k.Name), " ", k.Deadline)); return nil },
-			String: func(_ int, name []byte, deadline int64, _ []byte) error {
+		_, err := s.ReadKeys(1500, nil, KeyReceiver{
+			OnKey: func(k rdb.Key) error { keys = append(keys, fmt.Sprint(string(k.Name), " ", k.Deadline)); return nil },
+			OnString: func(_ int, name []byte, deadline int64, _ []byte) error {
 				keys = append(keys, fmt.Sprint(string(name), " ", deadline))
 				return nil
 			},
@@ -72,8 +72,8 @@ func TestReadKeys(t *testing.T) {
 		if err != nil || s.HasAOF() != c.logged || !slices.Equal(keys, c.keys) || !slices.Equal(rest, c.rest) {
 			t.Errorf("%s: %q and %q, logged %t, %v; want %q and %q, %t", c.name, keys, rest, s.HasAOF(), err, c.keys, c.rest, c.logged)
 		}
-		if want := int64(len(c.keys)); c.name == "preamble" && report.Keys != want {
-			t.Errorf("%s: %d keys are reported, want %d", c.name, report.Keys, want)
+		if want := int64(len(c.keys)); c.name == "preamble" && report.KeyCount != want {
+			t.Errorf("%s: %d keys are reported, want %d", c.name, report.KeyCount, want)
 		}
 	}
 }

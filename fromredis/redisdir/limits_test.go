@@ -65,15 +65,15 @@ func TestLongTransaction(t *testing.T) {
 	const sets = 3 * bufferedBytesMax >> 16
 	open := redistest.Commands("MULTI") + strings.Repeat(redistest.Commands("SET k "+strings.Repeat("v", 1<<16)), sets)
 	for text, want := range map[string]int{open: 0, open + redistest.Commands("EXEC", "MULTI", "DEL k"): sets} {
-		var r reader
+		var r sourceReader
 		got := 0
-		r.emit = func(Command) error {
-			if got++; got == 1 && r.report.Bytes > 2*bufferedBytesMax {
-				t.Errorf("%d bytes were kept before the first command", r.report.Bytes)
+		r.emitCommand = func(Command) error {
+			if got++; got == 1 && r.report.BytesRead > 2*bufferedBytesMax {
+				t.Errorf("%d bytes were kept before the first command", r.report.BytesRead)
 			}
 			return nil
 		}
-		err := r.readPart(part{path: filepath.Join(files(t, map[string]string{"f": text}), "f"), last: true})
+		err := r.readPart(sourceFile{path: filepath.Join(files(t, map[string]string{"f": text}), "f"), mayBeTruncated: true})
 		if err != nil || got != want || r.report.TruncatedAt == "" {
 			t.Errorf("%d commands, cut off at %q, %v; want %d and a cut", got, r.report.TruncatedAt, err, want)
 		}
@@ -87,7 +87,7 @@ func TestLargeStream(t *testing.T) {
 		{ID: rdb.StreamID{Seq: 1}, Pairs: pairs}, {ID: rdb.StreamID{Seq: 2}, Pairs: pairs},
 	}}
 	var got []string
-	r := reader{emit: func(c Command) error {
+	r := sourceReader{emitCommand: func(c Command) error {
 		got = append(got, string(c.Args[0])+" "+string(c.Args[2]))
 		return nil
 	}}

@@ -21,15 +21,15 @@ type Command struct {
 
 // Report says what was read.
 type Report struct {
-	Keys              int64 // of RDB files
-	Commands          int64 // of append-only files
-	Functions         int64
-	Expired           int64    // keys whose deadline had passed
+	KeyCount          int64 // of RDB files
+	CommandCount      int64 // of append-only files
+	FunctionCount     int64
+	ExpiredKeys       int64    // keys whose deadline had passed
 	ModuleKeyNames    []string // some names of keys whose values belong to modules, which cannot be read
 	SkippedModuleKeys int64    // how many such keys there are
 	IndexNames        []string // of search indexes, whose definitions cannot be read; at most indexNamesMax
 	TruncatedAt       string   // where the last command was truncated; "" if none was
-	Bytes             int64
+	BytesRead         int64
 	hasAOF            bool // commands may follow the RDB file
 	SelectedDB        int  // in a full sync: the database that is selected in the stream after it
 }
@@ -40,34 +40,34 @@ const indexNamesMax = 1000
 // modulesMax is how many names of keys a Report holds.
 const modulesMax = 10
 
-// reader reads one source.
-type reader struct {
-	now           int64
-	emit          func(Command) error
-	direct        *Keys // receives the keys of RDB files; if nil, emit receives commands that create them
-	progress      func(Report)
-	report        Report
-	keys          []rdb.Key // read from an RDB file but not emitted yet: see bufferKey
-	bytes         int       // their approximate size
-	inMulti       bool      // inside a transaction of an append-only file
-	buffered      []Command
-	bufferedBytes int64 // their Size
-	db            int
-	renames       Renames
-	limits        rdb.FileLimits
+// sourceReader reads one source.
+type sourceReader struct {
+	nowMillis        int64
+	emitCommand      func(Command) error
+	keyReceiver      *KeyReceiver // receives the keys of RDB files; if nil, emit receives commands that create them
+	onProgress       func(Report)
+	report           Report
+	bufferedKeys     []rdb.Key // read from an RDB file but not emitted yet: see bufferKey
+	bufferedKeyBytes int       // their approximate size
+	inMulti          bool      // inside a transaction of an append-only file
+	multiCommands    []Command
+	multiBytes       int64 // their Size
+	selectedDB       int
+	commandRenames   CommandRenames
+	limits           rdb.FileLimits
 }
 
 // Read reads the whole source and passes it to emit, command by command. now is the time in Unix
 // milliseconds; keys that have expired by then are skipped. progress is called from time to time.
 // An error names the file and the offset.
 func (s *Source) Read(now int64, progress func(Report), emit func(Command) error) (Report, error) {
-	r := reader{now: now, emit: emit, progress: progress, report: s.report, renames: s.Renames}
-	for _, c := range s.functions {
+	r := sourceReader{nowMillis: now, emitCommand: emit, onProgress: progress, report: s.report, commandRenames: s.CommandRenames}
+	for _, c := range s.functionCommands {
 		if err := emit(c); err != nil {
 			return r.report, err
 		}
 	}
-	for _, p := range s.parts {
+	for _, p := range s.files {
 		if err := r.readPart(p); err != nil {
 			return r.report, err
 		}
@@ -75,11 +75,11 @@ func (s *Source) Read(now int64, progress func(Report), emit func(Command) error
 	return r.report, nil
 }
 
-// Keys receives the keys of an RDB file. The name and value of a string are valid until String
-// returns.
-type Keys struct {
-	Key    func(k rdb.Key) error
-	String func(db int, name []byte, deadline int64, value []byte) error
+// KeyReceiver receives the keys of an RDB file. The name and value of a string are valid until
+// OnString returns.
+type KeyReceiver struct {
+	OnKey    func(k rdb.Key) error
+	OnString func(db int, name []byte, deadline int64, value []byte) error
 }
 
 // ReadKeys reads the RDB file at the start of the source, if there is one, and passes on its keys
@@ -88,17 +88,17 @@ type Keys struct {
 //
 // If commands follow the RDB file, even expired keys are passed on, because a later command may
 // have extended their TTL.
-func (s *Source) ReadKeys(now int64, progress func(Report), keys Keys) (Report, error) {
-	r := reader{now: now, progress: progress, direct: &keys}
-	if r.report.hasAOF = len(s.parts) > 1; r.report.hasAOF {
-		r.now = 0
+func (s *Source) ReadKeys(now int64, progress func(Report), keys KeyReceiver) (Report, error) {
+	r := sourceReader{nowMillis: now, onProgress: progress, keyReceiver: &keys}
+	if r.report.hasAOF = len(s.files) > 1; r.report.hasAOF {
+		r.nowMillis = 0
 	}
-	r.emit = func(c Command) error {
-		s.functions = append(s.functions, c)
+	r.emitCommand = func(c Command) error {
+		s.functionCommands = append(s.functionCommands, c)
 		return nil
 	}
-	end, err := r.readPreamble(s.parts[0])
-	s.parts[0].offset, s.report = end, r.report
+	end, err := r.readPreamble(s.files[0])
+	s.files[0].resumeOffset, s.report = end, r.report
 	return r.report, err
 }
 
@@ -107,7 +107,7 @@ func (s *Source) HasAOF() bool { return s.report.hasAOF }
 
 // readPreamble reads the RDB file at the start of a part, and returns its end offset, or 0 if there
 // is none.
-func (r *reader) readPreamble(p part) (end int64, err error) {
+func (r *sourceReader) readPreamble(p sourceFile) (end int64, err error) {
 	f, in, at, err := r.open(p)
 	if err != nil {
 		return 0, err
@@ -134,9 +134,9 @@ func isAOF(head []byte) bool { return head[0] == '*' || head[0] == '#' }
 // progressReader counts the bytes that were read from a file, and reports progress.
 type progressReader struct {
 	io.Reader
-	r    *reader
-	n    int64
-	next int64
+	source            *sourceReader
+	bytesRead         int64
+	nextReportAtBytes int64
 }
 
 // progressBytes are read between two calls of progress.
@@ -144,30 +144,30 @@ const progressBytes = 16 << 20
 
 func (c *progressReader) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
-	c.n += int64(n)
-	c.r.report.Bytes += int64(n)
-	if c.n >= c.next && c.r.progress != nil {
-		c.next = c.n + progressBytes
-		c.r.progress(c.r.report)
+	c.bytesRead += int64(n)
+	c.source.report.BytesRead += int64(n)
+	if c.bytesRead >= c.nextReportAtBytes && c.source.onProgress != nil {
+		c.nextReportAtBytes = c.bytesRead + progressBytes
+		c.source.onProgress(c.source.report)
 	}
 	return n, err
 }
 
 // open opens a part at the offset where reading continues. at returns the current offset in the
 // file.
-func (r *reader) open(p part) (f *os.File, in *bufio.Reader, at func() int64, err error) {
+func (r *sourceReader) open(p sourceFile) (f *os.File, in *bufio.Reader, at func() int64, err error) {
 	if f, err = os.Open(p.path); err != nil {
 		return nil, nil, nil, err
 	}
-	if _, err := f.Seek(p.offset, io.SeekStart); err != nil {
+	if _, err := f.Seek(p.resumeOffset, io.SeekStart); err != nil {
 		return nil, nil, nil, errors.Join(err, f.Close())
 	}
-	file := &progressReader{Reader: f, r: r, n: p.offset, next: p.offset + progressBytes}
+	file := &progressReader{Reader: f, source: r, bytesRead: p.resumeOffset, nextReportAtBytes: p.resumeOffset + progressBytes}
 	in = bufio.NewReaderSize(file, 1<<20)
-	return f, in, func() int64 { return file.n - int64(in.Buffered()) }, nil
+	return f, in, func() int64 { return file.bytesRead - int64(in.Buffered()) }, nil
 }
 
-func (r *reader) readPart(p part) error {
+func (r *sourceReader) readPart(p sourceFile) error {
 	f, in, at, err := r.open(p)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (r *reader) readPart(p part) error {
 	if err != nil {
 		return err
 	}
-	if p.offset == 0 && !isAOF(head) {
+	if p.resumeOffset == 0 && !isAOF(head) {
 		if err := r.readRDB(in); err != nil {
 			return fmt.Errorf("%s, at byte %d: %w", p.path, at(), err)
 		}
@@ -200,7 +200,7 @@ func (r *reader) readPart(p part) error {
 // A string may have limit bytes, and a key with its elements keySizeFactor times as many. Anything
 // larger is ErrLarge.
 func ReadDump(in *bufio.Reader, limit int64, progress func(Report), emit func(Command) error) (Report, error) {
-	r := reader{emit: emit, progress: progress}
+	r := sourceReader{emitCommand: emit, onProgress: progress}
 	r.limits = rdb.FileLimits{String: uint64(limit), Key: keySizeFactor * uint64(min(limit, math.MaxInt64/keySizeFactor))}
 	err := r.readRDB(in)
 	if errors.Is(err, rdb.ErrLimit) {
@@ -224,29 +224,29 @@ func Unreadable(err error) bool {
 const progressKeys = 1 << 16
 
 // readRDB reads an RDB file.
-func (r *reader) readRDB(in *bufio.Reader) error {
+func (r *sourceReader) readRDB(in *bufio.Reader) error {
 	visit := rdb.Visitor{
 		DecodeModules: true,
 		Key: func(k rdb.Key) error {
 			if !r.countKey(k.Deadline) {
 				return nil
 			}
-			if r.direct != nil {
-				return r.direct.Key(k)
+			if r.keyReceiver != nil {
+				return r.keyReceiver.OnKey(k)
 			}
 			return r.bufferKey(k)
 		},
 		Function: func(code []byte) error {
-			r.report.Functions++
-			return r.emit(Command{0, loadFunction(code)})
+			r.report.FunctionCount++
+			return r.emitCommand(Command{0, loadFunction(code)})
 		},
 		Aux: func(name, value []byte) error {
 			switch string(name) {
 			case "repl-stream-db":
 				r.report.SelectedDB, _ = strconv.Atoi(string(value))
 			case "aof-base", "aof-preamble":
-				if r.direct != nil && string(value) == "1" {
-					r.report.hasAOF, r.now = true, 0
+				if r.keyReceiver != nil && string(value) == "1" {
+					r.report.hasAOF, r.nowMillis = true, 0
 				}
 			}
 			return nil
@@ -265,12 +265,12 @@ func (r *reader) readRDB(in *bufio.Reader) error {
 			return nil
 		},
 	}
-	if r.direct != nil {
+	if r.keyReceiver != nil {
 		visit.String = func(db int, name []byte, deadline int64, value []byte) error {
 			if !r.countKey(deadline) {
 				return nil
 			}
-			return r.direct.String(db, name, deadline, value)
+			return r.keyReceiver.OnString(db, name, deadline, value)
 		}
 	}
 	if err := rdb.ReadFileWithin(r.limits, in, visit); err != nil {
@@ -280,12 +280,12 @@ func (r *reader) readRDB(in *bufio.Reader) error {
 }
 
 // countKey counts a key, and reports whether it has not expired yet.
-func (r *reader) countKey(deadline int64) bool {
-	if r.report.Keys++; r.report.Keys%progressKeys == 0 && r.progress != nil {
-		r.progress(r.report)
+func (r *sourceReader) countKey(deadline int64) bool {
+	if r.report.KeyCount++; r.report.KeyCount%progressKeys == 0 && r.onProgress != nil {
+		r.onProgress(r.report)
 	}
-	if deadline != 0 && deadline <= r.now {
-		r.report.Expired++
+	if deadline != 0 && deadline <= r.nowMillis {
+		r.report.ExpiredKeys++
 		return false
 	}
 	return true

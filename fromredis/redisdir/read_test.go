@@ -85,8 +85,8 @@ func TestFind(t *testing.T) {
 			[]string{"0 SET a 1", "3 DEL a"}, 0},
 		"an empty file": {map[string]string{"a": "", "dump.rdb": ""}, true, nil, 0},
 	} {
-		s, ignored, err := Find(files(t, c.files), Names{
-			Dump: "dump.rdb", AppendOnly: c.appendOnly, AppendFile: "a", AppendDir: "appendonlydir",
+		s, ignored, err := Find(files(t, c.files), FileNames{
+			RDBFile: "dump.rdb", AppendOnly: c.appendOnly, AppendFile: "a", AppendDir: "appendonlydir",
 		})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -109,7 +109,7 @@ func TestBadManifest(t *testing.T) {
 		"file ../a type b\n", "file a type x\n", "file a type bi\n", "file \"a type b\n", "seq 1 type b\n", "\n", "file a type h\n",
 	} {
 		dir := files(t, map[string]string{"appendonlydir/a.manifest": text})
-		if s, _, err := Find(dir, Names{AppendOnly: true, AppendFile: "a", AppendDir: "appendonlydir", Dump: "d"}); err == nil {
+		if s, _, err := Find(dir, FileNames{AppendOnly: true, AppendFile: "a", AppendDir: "appendonlydir", RDBFile: "d"}); err == nil {
 			t.Errorf("%q gives %v", text, s)
 		}
 	}
@@ -237,7 +237,9 @@ func FuzzLog(f *testing.F) {
 func TestParts(t *testing.T) {
 	for tail, want := range map[string]string{"": "[3 DEL a 0 DEL b] <nil>", "*2\r\n": "not the last part"} {
 		dir := files(t, map[string]string{"1": redistest.Commands("SELECT 3", "DEL a") + tail, "2": redistest.Commands("DEL b")})
-		lines, _, err := read(&Source{parts: []part{{path: filepath.Join(dir, "1")}, {path: filepath.Join(dir, "2"), last: true}}}, 0)
+		lines, _, err := read(&Source{
+			files: []sourceFile{{path: filepath.Join(dir, "1")}, {path: filepath.Join(dir, "2"), mayBeTruncated: true}},
+		}, 0)
 		if got := fmt.Sprint(lines, err); !strings.Contains(got, want) {
 			t.Errorf("%s, want %s", got, want)
 		}
@@ -247,7 +249,7 @@ func TestParts(t *testing.T) {
 // TestCommandsLoseNothing: a string keeps its deadline, and a score all its digits.
 func TestCommandsLoseNothing(t *testing.T) {
 	var got []string
-	r := reader{emit: func(c Command) error {
+	r := sourceReader{emitCommand: func(c Command) error {
 		got = append(got, string(bytes.Join(c.Args, []byte(" "))))
 		return nil
 	}}

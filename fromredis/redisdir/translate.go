@@ -21,13 +21,13 @@ import (
 // TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they
 // stay as they are, and the receiver refuses them.
 
-// Renames maps the upper-case names that rename-command gave to commands to their original names. A
-// server logs a command under the name that the client used.
-type Renames map[string]string
+// CommandRenames maps the upper-case names that rename-command gave to commands to their original
+// names. A server logs a command under the name that the client used.
+type CommandRenames map[string]string
 
 // Add records a rename-command directive. A command without a new name is disabled, and never
 // logged.
-func (r Renames) Add(usual, renamed string) {
+func (r CommandRenames) Add(usual, renamed string) {
 	if renamed != "" {
 		r[strings.ToUpper(renamed)] = strings.ToUpper(usual)
 	}
@@ -37,7 +37,7 @@ func (r Renames) Add(usual, renamed string) {
 const nameMax = 1024
 
 // Undo restores a command's original name, and returns that name in upper case.
-func (r Renames) Undo(args [][]byte) string {
+func (r CommandRenames) Undo(args [][]byte) string {
 	name := strings.ToUpper(string(args[0][:min(len(args[0]), nameMax)]))
 	if usual, ok := r[name]; ok {
 		name, args[0] = usual, []byte(usual)
@@ -46,7 +46,7 @@ func (r Renames) Undo(args [][]byte) string {
 }
 
 // Translate returns a logged command as a client would send it, or nil if it changes no data. name
-// is the result of Renames.Undo. It may change args.
+// is the result of CommandRenames.Undo. It may change args.
 func Translate(name string, args [][]byte) [][]byte {
 	switch name {
 	case "PFCOUNT", "PING", "REPLCONF":

@@ -40,13 +40,13 @@ type Remote struct {
 
 // Conn is a connection to a node. It is not safe for concurrent use.
 type Conn struct {
-	net       net.Conn
-	in        *bufio.Reader
-	name      string // prefix for errors; "" for none
-	replyMax  int    // bytes per reply; 0 selects the default
-	remaining int    // bytes that the current reply may still use
+	netConn        net.Conn
+	in             *bufio.Reader
+	errorPrefix    string // prefix for errors; "" for none
+	replyBytesMax  int    // bytes per reply; 0 selects the default
+	replyBytesLeft int    // bytes that the current reply may still use
 
-	stringMax int // bytes per string; 0 selects textMax
+	stringBytesMax int // bytes per string; 0 selects textMax
 }
 
 // Reply is a reply of a node. Text is set for all replies except arrays and null.
@@ -80,7 +80,7 @@ func Dial(to Remote, timeout time.Duration) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{net: conn, in: bufio.NewReaderSize(conn, 1<<20), name: conn.RemoteAddr().String()}
+	c := &Conn{netConn: conn, in: bufio.NewReaderSize(conn, 1<<20), errorPrefix: conn.RemoteAddr().String()}
 	if to.Password != "" {
 		args := []string{"AUTH", to.Password}
 		if to.User != "" {
@@ -94,52 +94,52 @@ func Dial(to Remote, timeout time.Duration) (*Conn, error) {
 }
 
 // Close closes the connection.
-func (c *Conn) Close() error { return c.net.Close() }
+func (c *Conn) Close() error { return c.netConn.Close() }
 
 // NewConn wraps an existing connection. Its errors do not name the node.
-func NewConn(conn net.Conn) *Conn { return &Conn{net: conn, in: bufio.NewReaderSize(conn, 32<<10)} }
+func NewConn(conn net.Conn) *Conn { return &Conn{netConn: conn, in: bufio.NewReaderSize(conn, 32<<10)} }
 
 // SetReplyLimit sets the maximum size of a reply, and of a single string in it.
-func (c *Conn) SetReplyLimit(bytes int) { c.replyMax, c.stringMax = bytes, bytes }
+func (c *Conn) SetReplyLimit(bytes int) { c.replyBytesMax, c.stringBytesMax = bytes, bytes }
 
-// Refusal is an error reply.
-type Refusal string
+// ErrorReply is an error reply.
+type ErrorReply string
 
-func (r Refusal) Error() string { return string(r) }
+func (r ErrorReply) Error() string { return string(r) }
 
 // Refused reports whether err is an error reply. Any other error leaves the connection unusable.
 func Refused(err error) bool {
-	var r Refusal
+	var r ErrorReply
 	return errors.As(err, &r)
 }
 
 // Do sends a command and returns its reply. An error reply is returned as an error with the same
 // text, prefixed with the node's address.
 func (c *Conn) Do(timeout time.Duration, args ...string) (Reply, error) {
-	if err := c.net.SetDeadline(time.Now().Add(timeout)); err != nil {
+	if err := c.netConn.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return Reply{}, err
 	}
 	b := resp.AppendHeader(nil, '*', len(args))
 	for _, a := range args {
 		b = resp.BulkString(a).Append(b, resp.RESP2)
 	}
-	if _, err := c.net.Write(b); err != nil {
+	if _, err := c.netConn.Write(b); err != nil {
 		return Reply{}, err
 	}
 	r, err := c.Receive()
-	if err != nil && c.name != "" {
-		err = fmt.Errorf("%s: %w", c.name, err)
+	if err != nil && c.errorPrefix != "" {
+		err = fmt.Errorf("%s: %w", c.errorPrefix, err)
 	}
 	return r, err
 }
 
 // Receive returns the next reply to commands that were written to the connection by other means
-// than Do. An error reply is returned as a Refusal.
+// than Do. An error reply is returned as a ErrorReply.
 func (c *Conn) Receive() (Reply, error) {
-	c.remaining = cmp.Or(c.replyMax, replyMax)
+	c.replyBytesLeft = cmp.Or(c.replyBytesMax, replyMax)
 	r, err := c.read(0)
 	if err == nil && r.Failed {
-		return Reply{}, Refusal(r.Text)
+		return Reply{}, ErrorReply(r.Text)
 	}
 	return r, err
 }
@@ -165,10 +165,10 @@ func (c *Conn) read(depth int) (Reply, error) {
 		return Reply{}, ErrReply
 	case n < 0:
 		return Reply{Null: true}, nil
-	case line[0] == '$' && n <= min(cmp.Or(c.stringMax, textMax), c.remaining):
-		c.remaining -= n
+	case line[0] == '$' && n <= min(cmp.Or(c.stringBytesMax, textMax), c.replyBytesLeft):
+		c.replyBytesLeft -= n
 		return c.readText(n)
-	case line[0] == '$' && c.stringMax > 0:
+	case line[0] == '$' && c.stringBytesMax > 0:
 		return Reply{}, ErrLong
 	case line[0] != '*' || n > listMax:
 		return Reply{}, ErrReply
@@ -187,9 +187,9 @@ func (c *Conn) read(depth int) (Reply, error) {
 // readLine reads the first line of a value, and counts the value toward the reply limit.
 func (c *Conn) readLine() (string, error) {
 	var line strings.Builder
-	for c.remaining -= elementBytes; ; {
+	for c.replyBytesLeft -= elementBytes; ; {
 		piece, err := c.in.ReadSlice('\n')
-		if c.remaining -= len(piece); c.remaining < 0 || line.Len()+len(piece) > lineMax {
+		if c.replyBytesLeft -= len(piece); c.replyBytesLeft < 0 || line.Len()+len(piece) > lineMax {
 			return "", ErrReply
 		}
 		line.Write(piece)

@@ -30,7 +30,7 @@ func TestReceive(t *testing.T) {
 		{"$3\r\na\r\n\r\n", "{a\r\n [] false false}", nil},
 		{"$" + fmt.Sprint(len(long)) + "\r\n" + long + "\r\n", "{" + long + " [] false false}", nil},
 		{"*2\r\n-ERR x\r\n*1\r\n+y\r\n", "{ [{ERR x [] false true} { [{y [] false false}] false false}] false false}", nil},
-		{"-ERR x\r\n", "{ [] false false}", Refusal("ERR x")},
+		{"-ERR x\r\n", "{ [] false false}", ErrorReply("ERR x")},
 		{"", "{ [] false false}", io.EOF},
 		{"$3\r\na", "{ [] false false}", io.EOF},
 		{"$999999999999\r\n", "{ [] false false}", ErrReply},

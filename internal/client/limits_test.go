@@ -20,7 +20,7 @@ func TestRepliesAreBounded(t *testing.T) {
 		"many strings":       {"*9\r\n" + strings.Repeat("$500\r\n"+strings.Repeat("x", 500)+"\r\n", 2), 1000, ErrReply},
 		"many arrays":        {"*999\r\n" + strings.Repeat("*0\r\n", 99), 1000, ErrReply},
 	} {
-		conn := Conn{in: bufio.NewReader(strings.NewReader(c.text)), replyMax: c.replyMax}
+		conn := Conn{in: bufio.NewReader(strings.NewReader(c.text)), replyBytesMax: c.replyMax}
 		if _, err := conn.Receive(); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}

@@ -9,16 +9,17 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Target is a database of another server, to which keys are moved.
-type Target struct {
+// MigrationTarget is a database of another server, to which keys are moved.
+type MigrationTarget struct {
 	Address        string
 	User, Password string // without User, the default user; without either, no AUTH is sent
 	DB             int64
-	Timeout        time.Duration // for each read or write, not for the whole transfer
+	IOTimeout      time.Duration // for each read or write, not for the whole transfer
 }
 
-// Mover restores keys at a Target. Its caller receives the replies, one for each key.
-type Mover struct {
+// KeyMigrator restores keys at a MigrationTarget. Its caller receives the replies, one for each
+// key.
+type KeyMigrator struct {
 	*Conn
 	out *bufio.Writer
 }
@@ -29,14 +30,14 @@ const (
 )
 
 // Move connects to a target.
-func Move(to Target) (*Mover, error) {
-	conn, err := net.DialTimeout("tcp", to.Address, to.Timeout)
+func Move(to MigrationTarget) (*KeyMigrator, error) {
+	conn, err := net.DialTimeout("tcp", to.Address, to.IOTimeout)
 	if err != nil {
 		return nil, err
 	}
-	timed := &deadlineConn{conn, to.Timeout}
-	m := &Mover{NewConn(timed), bufio.NewWriterSize(timed, pieceBytes)}
-	m.replyMax = statusMax
+	timed := &deadlineConn{conn, to.IOTimeout}
+	m := &KeyMigrator{NewConn(timed), bufio.NewWriterSize(timed, pieceBytes)}
+	m.replyBytesMax = statusMax
 	first := [][]string{{"SELECT", strconv.FormatInt(to.DB, 10)}}
 	switch {
 	case to.User != "":
@@ -45,7 +46,7 @@ func Move(to Target) (*Mover, error) {
 		first = append([][]string{{"AUTH", to.Password}}, first...)
 	}
 	for _, args := range first {
-		if _, err := m.Do(to.Timeout, args...); err != nil {
+		if _, err := m.Do(to.IOTimeout, args...); err != nil {
 			m.Close()
 			return nil, err
 		}
@@ -55,7 +56,7 @@ func Move(to Target) (*Mover, error) {
 
 // Restore sends a key with its DUMP payload. ttl is in milliseconds; 0 means no expiry. Part of the
 // command may stay buffered until Flush.
-func (m *Mover) Restore(key, payload []byte, ttl int64, replace bool) error {
+func (m *KeyMigrator) Restore(key, payload []byte, ttl int64, replace bool) error {
 	args := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, ttl, 10), payload}
 	if replace {
 		args = append(args, []byte("REPLACE"))
@@ -76,7 +77,7 @@ func (m *Mover) Restore(key, payload []byte, ttl int64, replace bool) error {
 }
 
 // Flush sends what Restore has buffered.
-func (m *Mover) Flush() error { return m.out.Flush() }
+func (m *KeyMigrator) Flush() error { return m.out.Flush() }
 
 // deadlineConn applies a timeout to each read and to each piece of a write, not to the whole
 // transfer.

@@ -17,15 +17,15 @@ const (
 
 // Pipe sends commands without waiting for each reply. It is not safe for concurrent use.
 type Pipe struct {
-	c   *Conn
-	out *bufio.Writer
-	buf []byte
+	conn *Conn
+	out  *bufio.Writer
+	buf  []byte
 
-	mu       sync.Mutex
-	answered sync.Cond
-	waiting  []pendingCommand
-	bytes    int
-	err      error // of the first command that failed, or of the connection
+	mu              sync.Mutex
+	replyArrived    sync.Cond
+	unanswered      []pendingCommand
+	unansweredBytes int
+	err             error // of the first command that failed, or of the connection
 }
 
 type pendingCommand struct {
@@ -34,9 +34,9 @@ type pendingCommand struct {
 }
 
 // Pipe begins a Pipe. From now on the connection must not be used for anything else.
-func (c *Conn) Pipe() *Pipe {
-	p := &Pipe{c: c, out: bufio.NewWriterSize(c.net, 256<<10)}
-	p.answered.L = &p.mu
+func (conn *Conn) Pipe() *Pipe {
+	p := &Pipe{conn: conn, out: bufio.NewWriterSize(conn.netConn, 256<<10)}
+	p.replyArrived.L = &p.mu
 	go p.read()
 	return p
 }
@@ -52,8 +52,8 @@ func (p *Pipe) Send(name string, args [][]byte) error {
 		return err
 	}
 	p.mu.Lock()
-	p.waiting = append(p.waiting, pendingCommand{name, len(p.buf)})
-	p.bytes += len(p.buf)
+	p.unanswered = append(p.unanswered, pendingCommand{name, len(p.buf)})
+	p.unansweredBytes += len(p.buf)
 	p.mu.Unlock()
 	_, err := p.out.Write(p.buf)
 	return err
@@ -62,7 +62,7 @@ func (p *Pipe) Send(name string, args [][]byte) error {
 // awaitCapacity waits until a command of this size may be sent.
 func (p *Pipe) awaitCapacity(size int) error {
 	p.mu.Lock()
-	full := p.err == nil && p.bytes > 0 && p.bytes+size > pipeBytesMax
+	full := p.err == nil && p.unansweredBytes > 0 && p.unansweredBytes+size > pipeBytesMax
 	p.mu.Unlock()
 	if full {
 		if err := p.out.Flush(); err != nil {
@@ -71,8 +71,8 @@ func (p *Pipe) awaitCapacity(size int) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.err == nil && p.bytes > 0 && p.bytes+size > pipeBytesMax {
-		p.answered.Wait()
+	for p.err == nil && p.unansweredBytes > 0 && p.unansweredBytes+size > pipeBytesMax {
+		p.replyArrived.Wait()
 	}
 	return p.err
 }
@@ -84,8 +84,8 @@ func (p *Pipe) Wait() error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.err == nil && len(p.waiting) > 0 {
-		p.answered.Wait()
+	for p.err == nil && len(p.unanswered) > 0 {
+		p.replyArrived.Wait()
 	}
 	return p.err
 }
@@ -93,12 +93,12 @@ func (p *Pipe) Wait() error {
 // read consumes replies until the connection is closed or a command fails.
 func (p *Pipe) read() {
 	for {
-		err := p.c.net.SetReadDeadline(time.Now().Add(pipeIdleTimeout))
+		err := p.conn.netConn.SetReadDeadline(time.Now().Add(pipeIdleTimeout))
 		if err == nil {
-			_, err = p.c.Receive()
+			_, err = p.conn.Receive()
 		}
 		p.mu.Lock()
-		if len(p.waiting) == 0 {
+		if len(p.unanswered) == 0 {
 			if err == nil {
 				err = ErrReply // an unsolicited reply
 			}
@@ -110,13 +110,13 @@ func (p *Pipe) read() {
 			p.err = errors.Join(p.err, err)
 		} else {
 			if err != nil {
-				p.err = fmt.Errorf("%s: %w", p.waiting[0].name, err)
+				p.err = fmt.Errorf("%s: %w", p.unanswered[0].name, err)
 			}
-			p.bytes -= p.waiting[0].bytes
-			p.waiting = p.waiting[1:]
+			p.unansweredBytes -= p.unanswered[0].bytes
+			p.unanswered = p.unanswered[1:]
 		}
 		failed := p.err != nil
-		p.answered.Broadcast()
+		p.replyArrived.Broadcast()
 		p.mu.Unlock()
 		if failed {
 			return

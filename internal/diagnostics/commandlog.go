@@ -25,26 +25,26 @@ type CommandLog struct {
 	threshold  atomic.Int64 // a negative threshold turns the log off
 	entriesMax atomic.Int64 // maximum number of entries
 
-	mu      sync.Mutex
-	entries []LoggedCommand // a ring once it is full: the newest entry is just before index first
-	first   int             // index of the oldest entry
-	nextID  int64           // ID of the next entry
+	mu          sync.Mutex
+	entries     []LoggedCommand // a ring once it is full: the newest entry is just before index first
+	oldestIndex int             // index of the oldest entry
+	nextID      int64           // ID of the next entry
 }
 
 // LoggedCommand is an entry of a CommandLog.
 type LoggedCommand struct {
-	ID          int64 // set by Record
-	At          time.Time
-	Cost        int64 // as it is shown: microseconds or bytes
-	Args        [][]byte
-	OmittedArgs int    // number of arguments after Args that the caller has dropped
-	Client      string // address of the client
-	Name        string // connection name, as set with CLIENT SETNAME
+	ID              int64 // set by Record
+	At              time.Time
+	MicrosOrBytes   int64 // as it is shown: microseconds or bytes
+	Args            [][]byte
+	OmittedArgCount int    // number of arguments after Args that the caller has dropped
+	ClientAddr      string // address of the client
+	ClientName      string // connection name, as set with CLIENT SETNAME
 
 	// For LATENCY DOCTOR:
-	Command string // such as "xinfo|stream"; empty for a session command
-	DB      uint32
-	Key     []byte // the first key; nil if there is none, or if it is longer than loggedKeyMax
+	CommandName string // such as "xinfo|stream"; empty for a session command
+	DB          uint32
+	FirstKey    []byte // the first key; nil if there is none, or if it is longer than loggedKeyMax
 }
 
 const loggedKeyMax = 1024
@@ -75,11 +75,11 @@ const slowWritesBelow = int64(time.Millisecond)
 
 // Record adds a command. It copies the arguments, so the caller may reuse them.
 func (l *CommandLog) Record(c LoggedCommand) {
-	c.Args = trimmed(c.Args, len(c.Args)+c.OmittedArgs)
-	if len(c.Key) > loggedKeyMax {
-		c.Key = nil
+	c.Args = trimmed(c.Args, len(c.Args)+c.OmittedArgCount)
+	if len(c.FirstKey) > loggedKeyMax {
+		c.FirstKey = nil
 	}
-	c.Key = bytes.Clone(c.Key)
+	c.FirstKey = bytes.Clone(c.FirstKey)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.ID = l.nextID
@@ -91,22 +91,22 @@ func (l *CommandLog) Record(c LoggedCommand) {
 	case len(l.entries) < limit:
 		l.entries = append(l.entries, c)
 	default:
-		l.entries[l.first] = c
-		l.first = (l.first + 1) % limit
+		l.entries[l.oldestIndex] = c
+		l.oldestIndex = (l.oldestIndex + 1) % limit
 	}
 }
 
 // fit drops the oldest entries beyond limit. Unless the ring has exactly limit entries, fit also
 // moves the oldest entry to index 0, so that Record can append.
 func (l *CommandLog) fit(limit int) {
-	if len(l.entries) == limit || len(l.entries) < limit && l.first == 0 {
+	if len(l.entries) == limit || len(l.entries) < limit && l.oldestIndex == 0 {
 		return
 	}
-	ordered := append(append([]LoggedCommand(nil), l.entries[l.first:]...), l.entries[:l.first]...)
+	ordered := append(append([]LoggedCommand(nil), l.entries[l.oldestIndex:]...), l.entries[:l.oldestIndex]...)
 	if len(ordered) > limit {
 		ordered = ordered[len(ordered)-limit:]
 	}
-	l.entries, l.first = ordered, 0
+	l.entries, l.oldestIndex = ordered, 0
 }
 
 // Newest returns up to count entries, the newest first.
@@ -116,7 +116,7 @@ func (l *CommandLog) Newest(count int) []LoggedCommand {
 	count = max(0, min(count, len(l.entries)))
 	list := make([]LoggedCommand, count)
 	for i := range list {
-		list[i] = l.entries[(l.first+len(l.entries)-1-i)%len(l.entries)]
+		list[i] = l.entries[(l.oldestIndex+len(l.entries)-1-i)%len(l.entries)]
 	}
 	return list
 }
@@ -132,7 +132,7 @@ func (l *CommandLog) Len() int {
 func (l *CommandLog) Reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.entries, l.first = nil, 0
+	l.entries, l.oldestIndex = nil, 0
 }
 
 // trimmed returns a copy of the first of n arguments, shortened to the limits of the slow log.

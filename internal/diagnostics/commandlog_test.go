@@ -8,7 +8,7 @@ func TestCommandLogRing(t *testing.T) {
 	var model []int64
 	for step, limit := range []int64{3, 3, 3, 3, 5, 5, 5, 5, 5, 2, 2, 2, 0, 0, 1, 1, 4, 4, 4, 4, 4, 4} {
 		l.Configure(-1, limit)
-		l.Record(LoggedCommand{Cost: int64(step)})
+		l.Record(LoggedCommand{MicrosOrBytes: int64(step)})
 		model = append(model, int64(step))
 		model = model[max(0, len(model)-int(limit)):]
 		got := l.Newest(100)
@@ -16,8 +16,8 @@ func TestCommandLogRing(t *testing.T) {
 			t.Fatalf("step %d: %d entries, want %d", step, len(got), len(model))
 		}
 		for i := range got {
-			if want := model[len(model)-1-i]; got[i].Cost != want || got[i].ID != want {
-				t.Fatalf("step %d: entry %d is %d, want %d", step, i, got[i].Cost, want)
+			if want := model[len(model)-1-i]; got[i].MicrosOrBytes != want || got[i].ID != want {
+				t.Fatalf("step %d: entry %d is %d, want %d", step, i, got[i].MicrosOrBytes, want)
 			}
 		}
 	}

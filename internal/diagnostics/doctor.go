@@ -14,31 +14,31 @@ const (
 	largeKey    = 1 << 20                // bytes
 )
 
-// Symptoms are the measurements from which LATENCY DOCTOR draws its conclusions.
-type Symptoms struct {
-	Stages   [StageCount]Durations
-	Period   time.Duration // that Stages and Commands cover
-	Group    GroupLatency
-	Commands []SlowCommand // the slowest first
+// LatencyMeasurements are the measurements from which LATENCY DOCTOR draws its conclusions.
+type LatencyMeasurements struct {
+	StageDurations [StageCount]DurationDistribution
+	Period         time.Duration // that Stages and Commands cover
+	Group          GroupLatency
+	SlowCommands   []SlowCommand // the slowest first
 }
 
 // GroupLatency describes the node's group.
 type GroupLatency struct {
-	HasLeader bool
-	Disk      time.Duration   // this node's current median; 0 if unknown
-	Others    []MemberLatency // the other members
+	HasLeader      bool
+	DiskSaveMedian time.Duration   // this node's current median; 0 if unknown
+	OtherMembers   []MemberLatency // the other members
 }
 
 // MemberLatency describes another member. A duration of 0 is unknown.
 type MemberLatency struct {
-	Name      string
-	IsLeader  bool
-	Silence   time.Duration // since its last response
-	RoundTrip time.Duration
-	Disk      time.Duration // its current median for saving entries
+	Name              string
+	IsLeader          bool
+	SinceLastResponse time.Duration // since its last response
+	RoundTrip         time.Duration
+	DiskSaveMedian    time.Duration // its current median for saving entries
 
 	// Only the leader knows how long the member takes to acknowledge entries.
-	Ack        time.Duration // the current median
+	AckMedian  time.Duration // the current median
 	LongestAck time.Duration // of the last minutes, including an entry that is still unacknowledged
 }
 
@@ -52,7 +52,7 @@ type SlowCommand struct {
 }
 
 // Report returns the findings, followed by the measurements.
-func (s *Symptoms) Report() string {
+func (s *LatencyMeasurements) Report() string {
 	var b strings.Builder
 	findings := s.findings()
 	if len(findings) == 0 {
@@ -63,20 +63,20 @@ func (s *Symptoms) Report() string {
 	}
 	const row = "%-18s %10v %10s %10s %10s\n"
 	fmt.Fprintf(&b, "\n"+row, "Last "+s.Period.Round(time.Second).String(), "count", "median", "p99", "max")
-	for stage, d := range s.Stages {
-		fmt.Fprintf(&b, row, Stage(stage), d.Count(), millis(d.Percentile(50)), millis(d.Percentile(99)), millis(d.Percentile(100)))
+	for stage, d := range s.StageDurations {
+		fmt.Fprintf(&b, row, LatencyStage(stage), d.Count(), millis(d.Percentile(50)), millis(d.Percentile(99)), millis(d.Percentile(100)))
 	}
-	if len(s.Group.Others) > 0 {
+	if len(s.Group.OtherMembers) > 0 {
 		const row = "%-29s %10s %10s %10s\n"
 		fmt.Fprintf(&b, "\n"+row, "Other members", "round trip", "fsync", "ack")
-		for _, m := range s.Group.Others {
-			fmt.Fprintf(&b, row, m.title(), millis(m.RoundTrip), millis(m.Disk), millis(m.Ack))
+		for _, m := range s.Group.OtherMembers {
+			fmt.Fprintf(&b, row, m.title(), millis(m.RoundTrip), millis(m.DiskSaveMedian), millis(m.AckMedian))
 		}
 	}
 	return b.String()
 }
 
-func (s *Symptoms) findings() (list []string) {
+func (s *LatencyMeasurements) findings() (list []string) {
 	add := func(finding string) {
 		if finding != "" {
 			list = append(list, finding)
@@ -86,11 +86,11 @@ func (s *Symptoms) findings() (list []string) {
 		add("No leader: writes and linearizable reads wait until a quorum has elected one. See RAFT MEMBERS.")
 	}
 	add(s.diskFinding())
-	for _, m := range s.Group.Others {
+	for _, m := range s.Group.OtherMembers {
 		add(m.finding())
 	}
 	explained := len(list) > 0
-	for _, c := range s.Commands {
+	for _, c := range s.SlowCommands {
 		add(c.finding())
 	}
 	if !explained {
@@ -99,9 +99,9 @@ func (s *Symptoms) findings() (list []string) {
 	return list
 }
 
-func (s *Symptoms) diskFinding() string {
-	fsync := s.Stages[StageFsync]
-	switch typical := max(s.Group.Disk, fsync.Percentile(50)); {
+func (s *LatencyMeasurements) diskFinding() string {
+	fsync := s.StageDurations[StageFsync]
+	switch typical := max(s.Group.DiskSaveMedian, fsync.Percentile(50)); {
 	case typical >= slowTypical:
 		return fmt.Sprintf("Slow disk on this node: an fsync takes %s. Use a faster disk, or one that nothing else writes to.",
 			millis(typical))
@@ -120,20 +120,20 @@ func (m *MemberLatency) title() string {
 }
 
 func (m *MemberLatency) finding() string {
-	inTransit := m.Ack - 2*m.Disk // an entry may wait for the fsync in progress, and then for its own
+	inTransit := m.AckMedian - 2*m.DiskSaveMedian // an entry may wait for the fsync in progress, and then for its own
 	switch {
-	case m.Silence >= silent:
+	case m.SinceLastResponse >= silent:
 		return fmt.Sprintf("Unreachable member %s: no response for %v. See RAFT ALARM LIST.",
-			m.title(), m.Silence.Round(time.Second))
-	case m.Disk >= max(slowTypical, m.RoundTrip, inTransit):
-		return fmt.Sprintf("Slow disk on member %s: an fsync takes %s.", m.title(), millis(m.Disk))
+			m.title(), m.SinceLastResponse.Round(time.Second))
+	case m.DiskSaveMedian >= max(slowTypical, m.RoundTrip, inTransit):
+		return fmt.Sprintf("Slow disk on member %s: an fsync takes %s.", m.title(), millis(m.DiskSaveMedian))
 	case m.RoundTrip >= slowTypical:
 		return fmt.Sprintf("Slow link to member %s: a round trip takes %s.", m.title(), millis(m.RoundTrip))
-	case m.Disk > 0 && inTransit >= slowTypical:
+	case m.DiskSaveMedian > 0 && inTransit >= slowTypical:
 		return fmt.Sprintf("Slow link to member %s, or it is short of CPU: it acknowledges entries after %s, of which its disk takes %s.",
-			m.title(), millis(m.Ack), millis(m.Disk))
+			m.title(), millis(m.AckMedian), millis(m.DiskSaveMedian))
 	case inTransit >= slowTypical:
-		return fmt.Sprintf("Slow member %s: it acknowledges entries after %s. Run LATENCY DOCTOR there.", m.title(), millis(m.Ack))
+		return fmt.Sprintf("Slow member %s: it acknowledges entries after %s. Run LATENCY DOCTOR there.", m.title(), millis(m.AckMedian))
 	case m.LongestAck >= stall:
 		return fmt.Sprintf("Member %s stalled: it did not acknowledge an entry for %s. Run LATENCY DOCTOR there.",
 			m.title(), millis(m.LongestAck))
@@ -154,9 +154,9 @@ func (c *SlowCommand) finding() string {
 }
 
 // unexplainedWait reports the most specific stage that was slow.
-func (s *Symptoms) unexplainedWait() string {
+func (s *LatencyMeasurements) unexplainedWait() string {
 	causes := []struct {
-		stage  Stage
+		stage  LatencyStage
 		advice string
 	}{
 		{StageApply, "Apply is slow. Look for slow commands in SLOWLOG on every member, or a shortage of CPU."},
@@ -167,7 +167,7 @@ func (s *Symptoms) unexplainedWait() string {
 		{StageWrite, "The event loop was busy, or the process was short of CPU."},
 	}
 	for _, c := range causes {
-		d := s.Stages[c.stage]
+		d := s.StageDurations[c.stage]
 		if d.Percentile(100) >= stall || d.Percentile(50) >= 2*slowTypical {
 			return fmt.Sprintf("The stage %s took up to %s. %s", c.stage, millis(d.Percentile(100)), c.advice)
 		}

@@ -16,10 +16,10 @@ const (
 // It is the Misra-Gries summary: when it is full, the median credit is subtracted from all keys,
 // and those without credit are evicted. So a sum is exact for a key that was never evicted, and
 // otherwise too low by at most 2/heaviestKeysMax of the total. It is not safe for concurrent use.
-type HeavyHitters struct{ keys map[string]*Weight }
+type HeavyHitters struct{ weightsByKey map[string]*KeyWeight }
 
-// Weight is the sum of one key.
-type Weight struct {
+// KeyWeight is the sum of one key.
+type KeyWeight struct {
 	Key    string
 	Sum    int64
 	credit int64
@@ -28,38 +28,38 @@ type Weight struct {
 // Add adds to the sum of a key.
 func (h *HeavyHitters) Add(key []byte, n int64) {
 	key = key[:min(len(key), heaviestKeyBytes)]
-	w := h.keys[string(key)]
+	w := h.weightsByKey[string(key)]
 	if w == nil {
 		h.evictIfFull()
-		w = &Weight{Key: string(key)}
-		h.keys[w.Key] = w
+		w = &KeyWeight{Key: string(key)}
+		h.weightsByKey[w.Key] = w
 	}
 	w.Sum += n
 	w.credit += n
 }
 
 func (h *HeavyHitters) evictIfFull() {
-	if h.keys == nil {
-		h.keys = map[string]*Weight{}
+	if h.weightsByKey == nil {
+		h.weightsByKey = map[string]*KeyWeight{}
 	}
-	if len(h.keys) < heaviestKeysMax {
+	if len(h.weightsByKey) < heaviestKeysMax {
 		return
 	}
-	credits := make([]int64, 0, len(h.keys))
-	for _, w := range h.keys {
+	credits := make([]int64, 0, len(h.weightsByKey))
+	for _, w := range h.weightsByKey {
 		credits = append(credits, w.credit)
 	}
 	slices.Sort(credits)
-	for key, w := range h.keys {
+	for key, w := range h.weightsByKey {
 		if w.credit -= credits[len(credits)/2]; w.credit <= 0 {
-			delete(h.keys, key)
+			delete(h.weightsByKey, key)
 		}
 	}
 }
 
 // Top returns up to count keys, the heaviest first.
-func (h *HeavyHitters) Top(count int) []*Weight {
-	list := slices.SortedFunc(maps.Values(h.keys), func(a, b *Weight) int {
+func (h *HeavyHitters) Top(count int) []*KeyWeight {
+	list := slices.SortedFunc(maps.Values(h.weightsByKey), func(a, b *KeyWeight) int {
 		return cmp.Or(cmp.Compare(b.Sum, a.Sum), cmp.Compare(a.Key, b.Key))
 	})
 	return list[:min(count, len(list))]

@@ -22,8 +22,8 @@ func TestHeaviest(t *testing.T) {
 		all += n
 	}
 	top := h.Top(5)
-	if len(top) != 5 || len(h.keys) > heaviestKeysMax {
-		t.Fatalf("%d keys of %d", len(top), len(h.keys))
+	if len(top) != 5 || len(h.weightsByKey) > heaviestKeysMax {
+		t.Fatalf("%d keys of %d", len(top), len(h.weightsByKey))
 	}
 	for _, w := range top {
 		if lacks := exact[w.Key] - w.Sum; !strings.HasPrefix(w.Key, "hot") || lacks < 0 || lacks > 2*all/heaviestKeysMax {

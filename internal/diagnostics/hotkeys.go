@@ -10,38 +10,38 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Metric is a measure of what commands cost.
-type Metric uint8
+// CostMetric is a measure of what commands cost.
+type CostMetric uint8
 
 // The metrics.
 const (
-	Time Metric = iota // nanoseconds that commands ran
-	Net                // bytes of requests and replies
+	Time CostMetric = iota // nanoseconds that commands ran
+	Net                    // bytes of requests and replies
 	Metrics
 )
 
-// HotOptions are the options of HOTKEYS START.
-type HotOptions struct {
-	By     [Metrics]bool
-	Count  int   // keys to show
-	Sample int64 // one in this many commands is attributed to its keys
-	Slots  []int // sorted; nil: all
+// HotKeysOptions are the options of HOTKEYS START.
+type HotKeysOptions struct {
+	TrackedMetrics [Metrics]bool
+	TopKeyCount    int   // keys to show
+	SampleOneIn    int64 // one in this many commands is attributed to its keys
+	Slots          []int // sorted; nil: all
 }
 
 // HotKeys is one tracking session that finds the most expensive keys.
 type HotKeys struct {
-	HotOptions
+	HotKeysOptions
 
-	mu                     sync.Mutex
-	began, stopped         cpuReading // stopped is zero while tracking is active
-	all, selected, sampled [Metrics]int64
-	keys                   [Metrics]HeavyHitters
+	mu                                        sync.Mutex
+	cpuAtStart, cpuAtStop                     cpuReading // stopped is zero while tracking is active
+	totalCost, selectedSlotsCost, sampledCost [Metrics]int64
+	topKeysByMetric                           [Metrics]HeavyHitters
 }
 
 // cpuReading is a reading of the clock and of this process's CPU time.
 type cpuReading struct {
-	at           time.Time
-	user, system time.Duration
+	at                   time.Time
+	userTime, systemTime time.Duration
 }
 
 func readCPU() cpuReading {
@@ -51,31 +51,33 @@ func readCPU() cpuReading {
 }
 
 // StartHotKeys starts tracking.
-func StartHotKeys(o HotOptions) *HotKeys { return &HotKeys{HotOptions: o, began: readCPU()} }
+func StartHotKeys(o HotKeysOptions) *HotKeys {
+	return &HotKeys{HotKeysOptions: o, cpuAtStart: readCPU()}
+}
 
 // Stop stops tracking.
 func (h *HotKeys) Stop() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.stopped = readCPU()
+	h.cpuAtStop = readCPU()
 }
 
 // Add records the cost of a command and divides it among its keys. at has the positions of the keys
 // in args, and slot is the slot of the first key.
-func (h *HotKeys) Add(m Metric, cost int64, slot int, args [][]byte, at []int) {
+func (h *HotKeys) Add(m CostMetric, cost int64, slot int, args [][]byte, at []int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.all[m] += cost
+	h.totalCost[m] += cost
 	if _, selected := slices.BinarySearch(h.Slots, slot); h.Slots != nil && !selected {
 		return
 	}
-	h.selected[m] += cost
-	if rand.Int64N(h.Sample) != 0 {
+	h.selectedSlotsCost[m] += cost
+	if rand.Int64N(h.SampleOneIn) != 0 {
 		return
 	}
-	h.sampled[m] += cost
-	for i := 0; h.By[m] && i < len(at); i++ {
-		h.keys[m].Add(args[at[i]], cost/int64(len(at)))
+	h.sampledCost[m] += cost
+	for i := 0; h.TrackedMetrics[m] && i < len(at); i++ {
+		h.topKeysByMetric[m].Add(args[at[i]], cost/int64(len(at)))
 	}
 }
 
@@ -89,34 +91,34 @@ func (h *HotKeys) Value(slots int) resp.Value {
 			pairs = append(pairs, resp.BulkString(name), v)
 		}
 	}
-	end, active := h.stopped, int64(0)
+	end, active := h.cpuAtStop, int64(0)
 	if end.at.IsZero() {
 		end, active = readCPU(), 1
 	}
 	const micro = int64(time.Microsecond)
 	some := h.Slots != nil
 	show(true, "tracking-active", resp.Int(active))
-	show(true, "sample-ratio", resp.Int(h.Sample))
+	show(true, "sample-ratio", resp.Int(h.SampleOneIn))
 	show(true, "selected-slots", h.ranges(slots))
-	show(some && h.Sample > 1, "sampled-commands-selected-slots-us", resp.Int(h.sampled[Time]/micro))
-	show(some, "all-commands-selected-slots-us", resp.Int(h.selected[Time]/micro))
-	show(true, "all-commands-all-slots-us", resp.Int(h.all[Time]/micro))
-	show(some && h.Sample > 1, "net-bytes-sampled-commands-selected-slots", resp.Int(h.sampled[Net]))
-	show(some, "net-bytes-all-commands-selected-slots", resp.Int(h.selected[Net]))
-	show(true, "net-bytes-all-commands-all-slots", resp.Int(h.all[Net]))
-	show(true, "collection-start-time-unix-ms", resp.Int(h.began.at.UnixMilli()))
-	show(true, "collection-duration-ms", resp.Int(end.at.Sub(h.began.at).Milliseconds()))
-	show(h.By[Time], "total-cpu-time-user-ms", resp.Int((end.user - h.began.user).Milliseconds()))
-	show(h.By[Time], "total-cpu-time-sys-ms", resp.Int((end.system - h.began.system).Milliseconds()))
-	show(h.By[Net], "total-net-bytes", resp.Int(h.sampled[Net]))
-	show(h.By[Time], "by-cpu-time-us", h.top(Time, micro))
-	show(h.By[Net], "by-net-bytes", h.top(Net, 1))
+	show(some && h.SampleOneIn > 1, "sampled-commands-selected-slots-us", resp.Int(h.sampledCost[Time]/micro))
+	show(some, "all-commands-selected-slots-us", resp.Int(h.selectedSlotsCost[Time]/micro))
+	show(true, "all-commands-all-slots-us", resp.Int(h.totalCost[Time]/micro))
+	show(some && h.SampleOneIn > 1, "net-bytes-sampled-commands-selected-slots", resp.Int(h.sampledCost[Net]))
+	show(some, "net-bytes-all-commands-selected-slots", resp.Int(h.selectedSlotsCost[Net]))
+	show(true, "net-bytes-all-commands-all-slots", resp.Int(h.totalCost[Net]))
+	show(true, "collection-start-time-unix-ms", resp.Int(h.cpuAtStart.at.UnixMilli()))
+	show(true, "collection-duration-ms", resp.Int(end.at.Sub(h.cpuAtStart.at).Milliseconds()))
+	show(h.TrackedMetrics[Time], "total-cpu-time-user-ms", resp.Int((end.userTime - h.cpuAtStart.userTime).Milliseconds()))
+	show(h.TrackedMetrics[Time], "total-cpu-time-sys-ms", resp.Int((end.systemTime - h.cpuAtStart.systemTime).Milliseconds()))
+	show(h.TrackedMetrics[Net], "total-net-bytes", resp.Int(h.sampledCost[Net]))
+	show(h.TrackedMetrics[Time], "by-cpu-time-us", h.top(Time, micro))
+	show(h.TrackedMetrics[Net], "by-net-bytes", h.top(Net, 1))
 	return resp.Array(resp.Map(pairs...))
 }
 
-func (h *HotKeys) top(m Metric, unit int64) resp.Value {
+func (h *HotKeys) top(m CostMetric, unit int64) resp.Value {
 	var list []resp.Value
-	for _, w := range h.keys[m].Top(h.Count) {
+	for _, w := range h.topKeysByMetric[m].Top(h.TopKeyCount) {
 		list = append(list, resp.BulkString(w.Key), resp.Int(w.Sum/unit))
 	}
 	return resp.Array(list...)

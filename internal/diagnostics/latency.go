@@ -13,52 +13,52 @@ import (
 // latencySamplesMax is how many samples of each event are kept, as in Redis.
 const latencySamplesMax = 160
 
-// Latency keeps samples of events that took longer than a threshold.
-type Latency struct {
-	threshold atomic.Int64 // nanoseconds; 0 turns the monitoring off
+// LatencyMonitor keeps samples of events that took longer than a threshold.
+type LatencyMonitor struct {
+	thresholdNanos atomic.Int64 // nanoseconds; 0 turns the monitoring off
 
-	mu     sync.Mutex
-	events map[string]*LatencyEvent
+	mu           sync.Mutex
+	eventsByName map[string]*LatencyEvent
 }
 
 // LatencyEvent holds the samples of one kind of event.
 type LatencyEvent struct {
-	Samples []LatencySample // the oldest first; never empty
-	Max     int64           // milliseconds; also covers samples that are no longer kept
+	Samples   []LatencySample // the oldest first; never empty
+	MaxMillis int64           // milliseconds; also covers samples that are no longer kept
 }
 
 // LatencySample is the highest latency within one second.
 type LatencySample struct {
-	At     int64 // Unix seconds
-	Millis int64
+	UnixSeconds int64 // Unix seconds
+	Millis      int64
 }
 
 // Configure sets how long an event must take to be recorded. 0 turns the monitoring off.
-func (l *Latency) Configure(threshold time.Duration) { l.threshold.Store(int64(threshold)) }
+func (l *LatencyMonitor) Configure(threshold time.Duration) { l.thresholdNanos.Store(int64(threshold)) }
 
 // On reports whether the monitoring is on.
-func (l *Latency) On() bool { return l.threshold.Load() > 0 }
+func (l *LatencyMonitor) On() bool { return l.thresholdNanos.Load() > 0 }
 
 // Wants reports whether an event that took this many nanoseconds is to be recorded.
-func (l *Latency) Wants(nanos int64) bool {
-	t := l.threshold.Load()
+func (l *LatencyMonitor) Wants(nanos int64) bool {
+	t := l.thresholdNanos.Load()
 	return t > 0 && nanos >= t
 }
 
 // Record adds a sample of an event. Of several samples within one second it keeps the highest.
-func (l *Latency) Record(event string, sample LatencySample) {
+func (l *LatencyMonitor) Record(event string, sample LatencySample) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.events == nil {
-		l.events = map[string]*LatencyEvent{}
+	if l.eventsByName == nil {
+		l.eventsByName = map[string]*LatencyEvent{}
 	}
-	ev := l.events[event]
+	ev := l.eventsByName[event]
 	if ev == nil {
 		ev = &LatencyEvent{}
-		l.events[event] = ev
+		l.eventsByName[event] = ev
 	}
-	ev.Max = max(ev.Max, sample.Millis)
-	if n := len(ev.Samples); n > 0 && ev.Samples[n-1].At == sample.At {
+	ev.MaxMillis = max(ev.MaxMillis, sample.Millis)
+	if n := len(ev.Samples); n > 0 && ev.Samples[n-1].UnixSeconds == sample.UnixSeconds {
 		ev.Samples[n-1].Millis = max(ev.Samples[n-1].Millis, sample.Millis)
 		return
 	}
@@ -69,36 +69,36 @@ func (l *Latency) Record(event string, sample LatencySample) {
 }
 
 // Event returns a copy of the named event. ok is false if the event has no samples.
-func (l *Latency) Event(name string) (ev LatencyEvent, ok bool) {
+func (l *LatencyMonitor) Event(name string) (ev LatencyEvent, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	found := l.events[name]
+	found := l.eventsByName[name]
 	if found == nil {
 		return ev, false
 	}
-	return LatencyEvent{slices.Clone(found.Samples), found.Max}, true
+	return LatencyEvent{slices.Clone(found.Samples), found.MaxMillis}, true
 }
 
 // Events returns the sorted names of the events that have samples.
-func (l *Latency) Events() []string {
+func (l *LatencyMonitor) Events() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Sorted(maps.Keys(l.events))
+	return slices.Sorted(maps.Keys(l.eventsByName))
 }
 
 // Reset deletes the named events, or all events if names is nil. It returns how many events it
 // deleted.
-func (l *Latency) Reset(names []string) (n int) {
+func (l *LatencyMonitor) Reset(names []string) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if names == nil {
-		n = len(l.events)
-		clear(l.events)
+		n = len(l.eventsByName)
+		clear(l.eventsByName)
 		return n
 	}
 	for _, name := range names {
-		if l.events[name] != nil {
-			delete(l.events, name)
+		if l.eventsByName[name] != nil {
+			delete(l.eventsByName, name)
 			n++
 		}
 	}
@@ -113,7 +113,7 @@ func (ev *LatencyEvent) Graph(name string) string {
 		low, high = min(low, sample.Millis), max(high, sample.Millis)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s - high %d ms, low %d ms (all time high %d ms)\n%s\n", name, high, low, ev.Max, strings.Repeat("-", 80))
+	fmt.Fprintf(&b, "%s - high %d ms, low %d ms (all time high %d ms)\n%s\n", name, high, low, ev.MaxMillis, strings.Repeat("-", 80))
 	const rows = 4
 	for row := rows; row > 0; row-- {
 		for _, sample := range ev.Samples[max(0, len(ev.Samples)-80):] {
@@ -129,7 +129,7 @@ func (ev *LatencyEvent) Graph(name string) string {
 }
 
 // Report returns the part of LATENCY DOCTOR that lists the events.
-func (l *Latency) Report() string {
+func (l *LatencyMonitor) Report() string {
 	if !l.On() {
 		return "Latency monitoring is disabled in this instance. You may use \"CONFIG SET latency-monitor-threshold <milliseconds>.\" " +
 			"in order to enable it.\n"
@@ -149,7 +149,7 @@ func (l *Latency) Report() string {
 			sum += sample.Millis
 		}
 		fmt.Fprintf(&b, "%d. %s: %d latency spikes (average %dms). Worst all time event %dms.\n",
-			i+1, name, len(ev.Samples), sum/int64(len(ev.Samples)), ev.Max)
+			i+1, name, len(ev.Samples), sum/int64(len(ev.Samples)), ev.MaxMillis)
 	}
 	return b.String()
 }

@@ -19,35 +19,35 @@ const (
 // LoadHistory is a short history of a node's load, for charts. Prometheus keeps more data for
 // longer, but LoadHistory works without it.
 type LoadHistory struct {
-	mu         sync.Mutex
-	fine, long sampleRing
+	mu                           sync.Mutex
+	fineSamples, longTermSamples sampleRing
 
 	// Only the goroutine that calls Due and Record uses the fields below.
-	ticks int
-	last  Load
+	ticks       int
+	lastReading LoadReading
 }
 
-// Load is a reading of a node's counters and gauges.
-type Load struct {
-	Commands int64         // commands counted so far
-	Batches  uint64        // batches of writes counted so far
-	Commit   time.Duration // average time from the proposal of a write until it is applied
-	Memory   int64         // bytes in use
-	Disk     int64         // bytes in use
+// LoadReading is a reading of a node's counters and gauges.
+type LoadReading struct {
+	CommandCount  int64         // commands counted so far
+	BatchCount    uint64        // batches of writes counted so far
+	CommitLatency time.Duration // average time from the proposal of a write until it is applied
+	MemoryBytes   int64         // bytes in use
+	DiskBytes     int64         // bytes in use
 }
 
 // loadSample describes the load during one interval. A negative number means that the value is
 // unknown.
 type loadSample struct {
-	commands    int64 // per second
-	writeMicros int64 // Load.Commit in microseconds
-	memory      int64 // bytes
-	disk        int64 // bytes
+	commandsPerSecond int64 // per second
+	commitMicros      int64 // LoadReading.CommitLatency in microseconds
+	memoryBytes       int64 // bytes
+	diskBytes         int64 // bytes
 }
 
 type sampleRing struct {
-	list []loadSample // oldest first
-	at   time.Time    // when the newest sample was added
+	samples  []loadSample // oldest first
+	newestAt time.Time    // when the newest sample was added
 }
 
 // Due reports whether the caller must call Record now. The caller calls Due once a second.
@@ -57,33 +57,34 @@ func (f *LoadHistory) Due() bool {
 }
 
 // Record adds a sample for the interval since the last call.
-func (f *LoadHistory) Record(l Load, at time.Time) {
-	now := loadSample{commands: (l.Commands - f.last.Commands) / loadSampleEvery, writeMicros: -1, memory: l.Memory, disk: l.Disk}
-	if l.Commands < f.last.Commands {
-		now.commands = -1 // the counters were reset
+func (f *LoadHistory) Record(l LoadReading, at time.Time) {
+	now := loadSample{commandsPerSecond: (l.CommandCount - f.lastReading.CommandCount) / loadSampleEvery, commitMicros: -1,
+		memoryBytes: l.MemoryBytes, diskBytes: l.DiskBytes}
+	if l.CommandCount < f.lastReading.CommandCount {
+		now.commandsPerSecond = -1 // the counters were reset
 	}
-	if l.Batches > f.last.Batches {
-		now.writeMicros = l.Commit.Microseconds()
+	if l.BatchCount > f.lastReading.BatchCount {
+		now.commitMicros = l.CommitLatency.Microseconds()
 	}
-	f.last = l
+	f.lastReading = l
 	f.add(now, at)
 }
 
 func (f *LoadHistory) add(now loadSample, at time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.fine.add(now, at, fineRingSize)
-	if n := len(f.fine.list); f.ticks/loadSampleEvery%samplesPerMean == 0 && n >= samplesPerMean {
-		f.long.add(meanOf(f.fine.list[n-samplesPerMean:]), at, longRingSize)
+	f.fineSamples.add(now, at, fineRingSize)
+	if n := len(f.fineSamples.samples); f.ticks/loadSampleEvery%samplesPerMean == 0 && n >= samplesPerMean {
+		f.longTermSamples.add(meanOf(f.fineSamples.samples[n-samplesPerMean:]), at, longRingSize)
 	}
 }
 
 func (r *sampleRing) add(now loadSample, at time.Time, limit int) {
-	if len(r.list) == limit {
-		copy(r.list, r.list[1:])
-		r.list = r.list[:limit-1]
+	if len(r.samples) == limit {
+		copy(r.samples, r.samples[1:])
+		r.samples = r.samples[:limit-1]
 	}
-	r.list, r.at = append(r.list, now), at
+	r.samples, r.newestAt = append(r.samples, now), at
 }
 
 // meanOf returns the averages of the samples in list. It leaves out unknown values.
@@ -101,10 +102,10 @@ func meanOf(list []loadSample) loadSample {
 		return sum / n
 	}
 	return loadSample{
-		commands:    mean(func(f *loadSample) int64 { return f.commands }),
-		writeMicros: mean(func(f *loadSample) int64 { return f.writeMicros }),
-		memory:      mean(func(f *loadSample) int64 { return f.memory }),
-		disk:        mean(func(f *loadSample) int64 { return f.disk }),
+		commandsPerSecond: mean(func(f *loadSample) int64 { return f.commandsPerSecond }),
+		commitMicros:      mean(func(f *loadSample) int64 { return f.commitMicros }),
+		memoryBytes:       mean(func(f *loadSample) int64 { return f.memoryBytes }),
+		diskBytes:         mean(func(f *loadSample) int64 { return f.diskBytes }),
 	}
 }
 
@@ -113,11 +114,11 @@ func meanOf(list []loadSample) loadSample {
 func (f *LoadHistory) Value(span time.Duration) resp.Value {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	ring, step := &f.fine, loadSampleEvery*time.Second
+	ring, step := &f.fineSamples, loadSampleEvery*time.Second
 	if span > fineRingSize*step {
-		ring, step = &f.long, samplesPerMean*step
+		ring, step = &f.longTermSamples, samplesPerMean*step
 	}
-	list := ring.list[max(0, len(ring.list)-int(span/step)):]
+	list := ring.samples[max(0, len(ring.samples)-int(span/step)):]
 	column := func(of func(*loadSample) int64) resp.Value {
 		values := make([]resp.Value, len(list))
 		for i := range list {
@@ -127,14 +128,14 @@ func (f *LoadHistory) Value(span time.Duration) resp.Value {
 	}
 	at := int64(0)
 	if len(list) > 0 {
-		at = ring.at.UnixMilli()
+		at = ring.newestAt.UnixMilli()
 	}
 	return resp.Map(
 		resp.BulkString("now"), resp.Int(at),
 		resp.BulkString("step"), resp.Int(step.Milliseconds()),
-		resp.BulkString("commands"), column(func(f *loadSample) int64 { return f.commands }),
-		resp.BulkString("write-us"), column(func(f *loadSample) int64 { return f.writeMicros }),
-		resp.BulkString("memory"), column(func(f *loadSample) int64 { return f.memory }),
-		resp.BulkString("disk"), column(func(f *loadSample) int64 { return f.disk }),
+		resp.BulkString("commands"), column(func(f *loadSample) int64 { return f.commandsPerSecond }),
+		resp.BulkString("write-us"), column(func(f *loadSample) int64 { return f.commitMicros }),
+		resp.BulkString("memory"), column(func(f *loadSample) int64 { return f.memoryBytes }),
+		resp.BulkString("disk"), column(func(f *loadSample) int64 { return f.diskBytes }),
 	)
 }

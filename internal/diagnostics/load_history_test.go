@@ -16,13 +16,15 @@ func TestLoadHistory(t *testing.T) {
 		if i%2 == 0 {
 			write = -1
 		}
-		f.add(loadSample{commands: int64(i), writeMicros: write, memory: 7}, at)
+		f.add(loadSample{commandsPerSecond: int64(i), commitMicros: write, memoryBytes: 7}, at)
 	}
-	if n, last := len(f.fine.list), f.fine.list[fineRingSize-1]; n != fineRingSize || last.commands != 2*fineRingSize-1 {
+	if n, last := len(f.fineSamples.samples), f.fineSamples.samples[fineRingSize-1]; n != fineRingSize ||
+		last.commandsPerSecond != 2*fineRingSize-1 {
 		t.Errorf("%d fine figures, the last %+v", n, last)
 	}
-	if n, last := len(f.long.list), f.long.list[len(f.long.list)-1]; n != 2*fineRingSize/samplesPerMean || last != (loadSample{
-		commands: 356, writeMicros: 357, memory: 7,
+	if n, last := len(f.longTermSamples.samples),
+		f.longTermSamples.samples[len(f.longTermSamples.samples)-1]; n != 2*fineRingSize/samplesPerMean || last != (loadSample{
+		commandsPerSecond: 356, commitMicros: 357, memoryBytes: 7,
 	}) {
 		t.Errorf("%d long figures, the last %+v", n, last)
 	}

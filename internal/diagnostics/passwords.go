@@ -12,36 +12,36 @@ const (
 	wrongPasswordHosts = 1000        // maximum number of hosts that are remembered at a time
 )
 
-// WrongPasswords logs which hosts fail to log in, without a line for each attempt.
-type WrongPasswords struct {
-	mu    sync.Mutex
-	hosts map[string]attempts
+// FailedLoginLog logs which hosts fail to log in, without a line for each attempt.
+type FailedLoginLog struct {
+	mu             sync.Mutex
+	failuresByHost map[string]failedLogins
 }
 
-// attempts describes the failed logins from one host.
-type attempts struct {
-	lastLogged int64 // when the last log line about the host was written, in monotonic nanoseconds
-	unlogged   int   // how many attempts failed after that line
+// failedLogins describes the failed logins from one host.
+type failedLogins struct {
+	lastLoggedNanos int64 // when the last log line about the host was written, in monotonic nanoseconds
+	unloggedCount   int   // how many attempts failed after that line
 }
 
 // Record logs a failed login. If the same host was logged within the last minute, Record only
 // counts the attempt, and the next line includes it. now is in monotonic nanoseconds.
-func (w *WrongPasswords) Record(log *slog.Logger, from string, now int64) {
+func (w *FailedLoginLog) Record(log *slog.Logger, from string, now int64) {
 	host, _, err := net.SplitHostPort(from)
 	if err != nil {
 		host = from
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	a, known := w.hosts[host]
-	a.unlogged++
-	if known && now-a.lastLogged < int64(wrongPasswordEvery) {
-		w.hosts[host] = a
+	a, known := w.failuresByHost[host]
+	a.unloggedCount++
+	if known && now-a.lastLoggedNanos < int64(wrongPasswordEvery) {
+		w.failuresByHost[host] = a
 		return
 	}
-	if w.hosts == nil || len(w.hosts) >= wrongPasswordHosts {
-		w.hosts = map[string]attempts{}
+	if w.failuresByHost == nil || len(w.failuresByHost) >= wrongPasswordHosts {
+		w.failuresByHost = map[string]failedLogins{}
 	}
-	w.hosts[host] = attempts{lastLogged: now}
-	log.Warn("A client gave a wrong user name or password", "from", from, "attempts", a.unlogged)
+	w.failuresByHost[host] = failedLogins{lastLoggedNanos: now}
+	log.Warn("A client gave a wrong user name or password", "from", from, "attempts", a.unloggedCount)
 }

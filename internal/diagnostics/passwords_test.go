@@ -12,7 +12,7 @@ import (
 // attempts.
 func TestWrongPasswords(t *testing.T) {
 	var said bytes.Buffer
-	var w WrongPasswords
+	var w FailedLoginLog
 	log, at := slog.New(slog.NewTextHandler(&said, nil)), int64(0)
 	try := func(from string, want string) {
 		t.Helper()
@@ -32,7 +32,7 @@ func TestWrongPasswords(t *testing.T) {
 	for i := range 3 * wrongPasswordHosts {
 		w.Record(log, fmt.Sprintf("host%d:1", i), at)
 	}
-	if n := len(w.hosts); n > wrongPasswordHosts {
+	if n := len(w.failuresByHost); n > wrongPasswordHosts {
 		t.Errorf("%d hosts are kept, want at most %d", n, wrongPasswordHosts)
 	}
 }

@@ -9,8 +9,8 @@ import (
 // SlotStats count the commands of this node's clients by hash slot, while
 // cluster-slot-stats-enabled is set.
 type SlotStats struct {
-	Cross  atomic.Int64 // commands and transactions with keys of several slots
-	BySlot [slot.Count]struct{ Nanos, BytesIn, BytesOut atomic.Int64 }
+	CrossSlotCommands atomic.Int64 // commands and transactions with keys of several slots
+	BySlot            [slot.Count]struct{ Nanos, BytesIn, BytesOut atomic.Int64 }
 }
 
 // CountSlots enables or disables counting by slot.

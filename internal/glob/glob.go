@@ -30,24 +30,24 @@ func Match(pattern, s []byte) bool { return match(pattern, s, false, nil) }
 // with a panic. A step is one attempt to match a byte of the pattern. The number of steps decides
 // whether a request in the log succeeds, so it must never change.
 func MatchCounted(pattern, s []byte, count func(steps int)) bool {
-	t := stepCounter{count: count}
+	t := stepCounter{chargeSteps: count}
 	matches := match(pattern, s, false, &t)
-	count(t.steps)
+	count(t.pendingSteps)
 	return matches
 }
 
 // MatchBounded is Match for callers that cannot return an error, such as the delivery of a message.
 // It returns false once it has taken far more steps than pattern and s have bytes.
 func MatchBounded(pattern, s []byte) bool {
-	return match(pattern, s, false, &stepCounter{left: boundedSteps + boundedStepsPerByte*int64(len(pattern)+len(s))})
+	return match(pattern, s, false, &stepCounter{stepsLeft: boundedSteps + boundedStepsPerByte*int64(len(pattern)+len(s))})
 }
 
 // MatchWithin is Match with a budget of steps, and returns how many are left. If that is negative,
 // matches is meaningless.
 func MatchWithin(pattern, s []byte, steps int64) (matches bool, left int64) {
-	t := stepCounter{left: steps}
+	t := stepCounter{stepsLeft: steps}
 	matches = match(pattern, s, false, &t)
-	return matches, t.left
+	return matches, t.stepsLeft
 }
 
 const (
@@ -60,20 +60,20 @@ const (
 
 // stepCounter accumulates steps. A nil stepCounter counts nothing.
 type stepCounter struct {
-	steps int
-	count func(int) // if nil, the steps are taken from left
-	left  int64
+	pendingSteps int
+	chargeSteps  func(int) // if nil, the steps are taken from left
+	stepsLeft    int64
 }
 
 func (t *stepCounter) add(steps int) {
 	if t == nil {
 		return
 	}
-	if t.count == nil {
-		t.left -= int64(steps)
-	} else if t.steps += steps; t.steps > countEvery {
-		t.count(t.steps)
-		t.steps = 0
+	if t.chargeSteps == nil {
+		t.stepsLeft -= int64(steps)
+	} else if t.pendingSteps += steps; t.pendingSteps > countEvery {
+		t.chargeSteps(t.pendingSteps)
+		t.pendingSteps = 0
 	}
 }
 
@@ -145,7 +145,7 @@ func match(pattern, s []byte, fold bool, t *stepCounter) bool {
 				continue
 			}
 		}
-		if star < 0 || t != nil && t.left < 0 {
+		if star < 0 || t != nil && t.stepsLeft < 0 {
 			return false
 		}
 		mark++

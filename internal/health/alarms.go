@@ -53,16 +53,16 @@ const (
 	Outage            // some keys are not served, or a replica group gets no updates
 )
 
-// Kind describes the alarms of one name.
-type Kind struct {
-	Name     string
-	Severity Severity
-	Problem  string // a clause for the summary; {member} stands for the affected member
+// AlarmKind describes the alarms of one name.
+type AlarmKind struct {
+	Name        string
+	Severity    Severity
+	ProblemText string // a clause for the summary; {member} stands for the affected member
 }
 
 // Kinds returns all kinds of alarms, the most urgent first.
-func Kinds() []Kind {
-	return []Kind{
+func Kinds() []AlarmKind {
+	return []AlarmKind{
 		{PowerLoss, Outage, "the group has stopped, because a majority of its voters may have lost writes in a crash"},
 		{Removed, Outage, "this shard was removed from its cluster and serves no slots"},
 		{Slots, Outage, "some slots of the cluster are not served"},
@@ -87,17 +87,17 @@ func Kinds() []Kind {
 
 // KindOf returns the kind of an alarm. An unknown name, which comes from a later version, is a
 // warning.
-func KindOf(name string) Kind {
+func KindOf(name string) AlarmKind {
 	if kinds, i := Kinds(), rank(name); i < len(kinds) {
 		return kinds[i]
 	}
-	return Kind{name, Warning, "{member} has raised the alarm " + name}
+	return AlarmKind{name, Warning, "{member} has raised the alarm " + name}
 }
 
 // rank returns the index of an alarm in Kinds, or the number of kinds if it is unknown.
 func rank(name string) int {
 	kinds := Kinds()
-	if i := slices.IndexFunc(kinds, func(k Kind) bool { return k.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(kinds, func(k AlarmKind) bool { return k.Name == name }); i >= 0 {
 		return i
 	}
 	return len(kinds)
@@ -163,5 +163,5 @@ func Merge(own []Alarm, shards []Shard, names map[string]string) (merged []Alarm
 }
 
 func (a *Alarm) problem() string {
-	return strings.ReplaceAll(KindOf(a.Name).Problem, "{member}", a.Member)
+	return strings.ReplaceAll(KindOf(a.Name).ProblemText, "{member}", a.Member)
 }

@@ -7,19 +7,19 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-// Link is the state of a group's link to its replication source.
-type Link struct {
+// ReplicationLink is the state of a group's link to its replication source.
+type ReplicationLink struct {
 	Source string        // host:port; "" if the group has no source
 	State  string        // connect, sync or connected, as in ROLE; "" if unknown
 	Lag    time.Duration // negative if unknown
 }
 
 // ParseLink reads a Link from the fields of INFO replication. The leader's are the most accurate.
-func ParseLink(info map[string]string) Link {
+func ParseLink(info map[string]string) ReplicationLink {
 	if info["slave_read_only"] != "1" {
-		return Link{}
+		return ReplicationLink{}
 	}
-	l := Link{Source: info["master_host"] + ":" + info["master_port"], State: "connect", Lag: parseLag(info["master_lag_msec"])}
+	l := ReplicationLink{Source: info["master_host"] + ":" + info["master_port"], State: "connect", Lag: parseLag(info["master_lag_msec"])}
 	if info["master_link_status"] == "up" {
 		l.State = "connected"
 	} else if info["master_sync_keys"] != "" {
@@ -36,7 +36,7 @@ func parseLag(ms string) time.Duration {
 }
 
 // String describes the link, as in "10.0.0.9:6379, connected, lag 1.2s".
-func (l Link) String() string {
+func (l ReplicationLink) String() string {
 	text := l.Source
 	if state := map[string]string{"connect": "down", "sync": "copying all data", "connected": "connected"}[l.State]; state != "" {
 		text += ", " + state
@@ -51,10 +51,10 @@ func (l Link) String() string {
 type Shard struct {
 	ID, State, Leader, Slots string
 	Keys, Bytes              int64 // -1 if the shard does not answer
-	Link                     Link
+	Link                     ReplicationLink
 	Alarms                   []Alarm
 
-	wanted, copying, progress, lost, lastError string
+	wantedSlots, copyingSlots, moveProgress, lostSlots, lastError string
 }
 
 // ParseShards parses a reply of RAFT SHARD LIST.
@@ -63,8 +63,10 @@ func ParseShards(r client.Reply) (list []Shard) {
 		f := row.Pairs()
 		s := Shard{
 			ID: f["shard"], State: f["state"], Leader: f["leader"], Slots: f["slots"],
-			Keys: client.Number(f["keys"]), Bytes: client.Number(f["bytes"]), Link: Link{f["follows"], f["link"], parseLag(f["lag-ms"])},
-			wanted: f["wanted"], copying: f["copying"], progress: f["progress"], lost: f["lost"], lastError: f["fault"],
+			Keys: client.Number(f["keys"]), Bytes: client.Number(f["bytes"]), Link: ReplicationLink{
+				f["follows"], f["link"], parseLag(f["lag-ms"]),
+			},
+			wantedSlots: f["wanted"], copyingSlots: f["copying"], moveProgress: f["progress"], lostSlots: f["lost"], lastError: f["fault"],
 		}
 		for i := 0; i+1 < len(row.List); i += 2 {
 			if row.List[i].Text == "alarms" {
@@ -85,8 +87,8 @@ func (s *Shard) Problem() string {
 		return "this shard was restored or replaced: see RAFT SHARD REJOIN"
 	case s.Leader == "":
 		return "this shard has no leader"
-	case s.lost != "":
-		return "the keys of slots " + s.lost + " are lost"
+	case s.lostSlots != "":
+		return "the keys of slots " + s.lostSlots + " are lost"
 	}
 	return ""
 }
@@ -98,10 +100,10 @@ func (s *Shard) Notes() (list []string) {
 			list = append(list, fmt.Sprintf(format, value))
 		}
 	}
-	note("%s have arrived", s.progress)
-	note("waiting for slots %s", s.wanted)
-	note("copying slots %s", s.copying)
-	note("lost slots %s", s.lost)
+	note("%s have arrived", s.moveProgress)
+	note("waiting for slots %s", s.wantedSlots)
+	note("copying slots %s", s.copyingSlots)
+	note("lost slots %s", s.lostSlots)
 	if s.Link.Source != "" {
 		note("replica of %s", s.Link.String())
 	}

@@ -15,21 +15,21 @@ type Group struct {
 
 // Summary describes the health of a group.
 type Summary struct {
-	Severity Severity
-	Title    string // what clients can do, and the most urgent problem; a sentence without its period
-	Quorum   string // a clause on how many voters answer
-	Cause    *Alarm // the alarm that Title describes; nil if there is none
+	Severity     Severity
+	Title        string // what clients can do, and the most urgent problem; a sentence without its period
+	QuorumText   string // a clause on how many voters answer
+	CausingAlarm *Alarm // the alarm that Title describes; nil if there is none
 }
 
 // Summarize returns the summary of a group.
 func Summarize(g Group) Summary {
 	needed := g.Voters/2 + 1
 	s := Summary{Severity: OK, Title: "Reads and writes work"}
-	s.Quorum = fmt.Sprintf("%d of %d voters answer, %d are needed", g.ReachableVoters, g.Voters, needed)
+	s.QuorumText = fmt.Sprintf("%d of %d voters answer, %d are needed", g.ReachableVoters, g.Voters, needed)
 	if g.Voters == 1 && g.ReachableVoters == 1 {
-		s.Quorum = "the only voter answers, and the group stops without it"
+		s.QuorumText = "the only voter answers, and the group stops without it"
 	} else if g.ReachableVoters == needed {
-		s.Quorum += ", so losing one more would stop the group"
+		s.QuorumText += ", so losing one more would stop the group"
 	}
 	if g.IsReplica {
 		s.Title = "This replica group serves reads only"
@@ -41,12 +41,12 @@ func Summarize(g Group) Summary {
 	case !g.HasLeader && !explained:
 		s.Severity, s.Title = Outage, "The group has no leader now, so reads and writes wait"
 	case len(g.Alarms) > 0:
-		s.Cause = &g.Alarms[0]
-		kind, problem := KindOf(s.Cause.Name), s.Cause.problem()
+		s.CausingAlarm = &g.Alarms[0]
+		kind, problem := KindOf(s.CausingAlarm.Name), s.CausingAlarm.problem()
 		switch s.Severity = kind.Severity; {
 		case kind.Severity == Warning:
 			s.Title += ", but " + problem
-		case strings.HasPrefix(kind.Problem, "{member}"): // a name keeps its spelling
+		case strings.HasPrefix(kind.ProblemText, "{member}"): // a name keeps its spelling
 			s.Title = problem
 		default:
 			s.Title = Capitalize(problem)

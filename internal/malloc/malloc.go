@@ -4,6 +4,6 @@ package malloc
 
 // Stats counts the bytes that the C allocator has obtained from the system.
 type Stats struct {
-	Used int64 // currently allocated
-	Free int64 // retained for future allocations
+	UsedBytes int64 // currently allocated
+	FreeBytes int64 // retained for future allocations
 }

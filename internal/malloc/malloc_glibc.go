@@ -52,5 +52,5 @@ func Trim() { C.trim() }
 func InUse() Stats {
 	var used, free C.int64_t
 	C.stats(&used, &free)
-	return Stats{Used: int64(used), Free: int64(free)}
+	return Stats{UsedBytes: int64(used), FreeBytes: int64(free)}
 }

@@ -8,7 +8,7 @@ func TestTrim(t *testing.T) {
 	before := InUse()
 	Trim()
 	after := InUse()
-	if after.Used < 0 || after.Free < 0 || after.Used > before.Used+1<<20 {
+	if after.UsedBytes < 0 || after.FreeBytes < 0 || after.UsedBytes > before.UsedBytes+1<<20 {
 		t.Errorf("%+v, trimmed %+v", before, after)
 	}
 }

@@ -34,69 +34,69 @@ const (
 	releaseDivisor = 4
 )
 
-// goHeap holds the runtime's metrics of its heap, in bytes except for cycles.
-type goHeap struct {
-	allocated uint64 // in total since the start of the process
-	objects   uint64 // live objects, and dead objects that are not collected yet
-	live      uint64 // objects that the last collection found alive
-	free      uint64 // unused memory that is not returned to the system
-	cycles    uint64 // number of collections since the start of the process
+// goHeapStats holds the runtime's metrics of its heap, in bytes except for cycles.
+type goHeapStats struct {
+	totalAllocatedBytes uint64 // in total since the start of the process
+	objectBytes         uint64 // live objects, and dead objects that are not collected yet
+	liveBytes           uint64 // objects that the last collection found alive
+	freeBytes           uint64 // unused memory that is not returned to the system
+	gcCycles            uint64 // number of collections since the start of the process
 }
 
-func readGoHeap() goHeap {
+func readGoHeap() goHeapStats {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}
 	metrics.Read(samples)
-	return goHeap{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Uint64(),
+	return goHeapStats{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Uint64(),
 		samples[4].Value.Uint64()}
 }
 
 // garbage returns roughly how many bytes a collection would free.
-func (h goHeap) garbage() uint64 { return h.objects - min(h.objects, h.live) }
+func (h goHeapStats) garbage() uint64 { return h.objectBytes - min(h.objectBytes, h.liveBytes) }
 
 // releasable returns roughly how many bytes could be returned to the system after a collection.
-func (h goHeap) releasable() uint64 { return h.free + h.garbage() }
+func (h goHeapStats) releasable() uint64 { return h.freeBytes + h.garbage() }
 
-// Release says which kinds of memory Run frees. The zero value means none.
-type Release struct {
-	Garbage   bool // dead objects on Go's heap. They are collected, but their pages stay with the process
-	Heap      bool // dead objects and free pages of Go's heap. The pages are returned to the system
-	Memtables bool // memtables of the storage engine
+// ReleasePlan says which kinds of memory Run frees. The zero value means none.
+type ReleasePlan struct {
+	CollectGarbage  bool // dead objects on Go's heap. They are collected, but their pages stay with the process
+	ReturnHeapPages bool // dead objects and free pages of Go's heap. The pages are returned to the system
+	FreeMemtables   bool // memtables of the storage engine
 }
 
 // IdleDetector counts the seconds in which Go allocated little. One goroutine calls Tick once a
 // second. The zero value is ready for use.
 type IdleDetector struct {
-	allocated   uint64 // goHeap.allocated at the last Tick
-	idleSeconds int    // since the last busy second; tick lowers it when memory is returned
-	busyBytes   uint64 // bytes allocated in the last unbroken run of busy seconds
-	cycles      uint64 // goHeap.cycles at the end of that run
+	allocatedAtLastTick uint64 // goHeapStats.totalAllocatedBytes at the last Tick
+	idleSeconds         int    // since the last busy second; tick lowers it when memory is returned
+	busyAllocatedBytes  uint64 // bytes allocated in the last unbroken run of busy seconds
+	gcCyclesAfterBusy   uint64 // goHeapStats.gcCycles at the end of that run
 }
 
 // Tick returns which memory to free now. Most calls return the zero value. engine is roughly how
 // many bytes were written to memtables since their memory was last returned to the system.
-func (c *IdleDetector) Tick(engine int64) Release { return c.tick(readGoHeap(), engine) }
+func (c *IdleDetector) Tick(engine int64) ReleasePlan { return c.tick(readGoHeap(), engine) }
 
-func (c *IdleDetector) tick(h goHeap, engine int64) (s Release) {
-	allocated := h.allocated - c.allocated
-	c.allocated = h.allocated
+func (c *IdleDetector) tick(h goHeapStats, engine int64) (s ReleasePlan) {
+	allocated := h.totalAllocatedBytes - c.allocatedAtLastTick
+	c.allocatedAtLastTick = h.totalAllocatedBytes
 	if c.idleSeconds++; allocated > idleAllocMax {
 		if c.idleSeconds > 1 {
-			c.busyBytes = 0
+			c.busyAllocatedBytes = 0
 		}
-		c.idleSeconds, c.cycles = 0, h.cycles
-		c.busyBytes += allocated
+		c.idleSeconds, c.gcCyclesAfterBusy = 0, h.gcCycles
+		c.busyAllocatedBytes += allocated
 	}
-	threshold := max(releaseBytesMin, h.live/releaseDivisor)
+	threshold := max(releaseBytesMin, h.liveBytes/releaseDivisor)
 	if c.idleSeconds < releaseAfterSeconds {
 		// Some objects that the last collection found alive, such as the arguments of a command,
 		// may be dead by now, so h.garbage may be too low. A collection is therefore also
 		// worthwhile if none has run since the busy seconds, and those allocated enough.
-		stale := h.cycles == c.cycles && c.busyBytes >= threshold
-		return Release{Garbage: c.idleSeconds == collectAfterSeconds && (h.garbage() >= threshold || stale)}
+		stale := h.gcCycles == c.gcCyclesAfterBusy && c.busyAllocatedBytes >= threshold
+		return ReleasePlan{CollectGarbage: c.idleSeconds == collectAfterSeconds && (h.garbage() >= threshold || stale)}
 	}
-	s = Release{Heap: h.releasable() >= threshold, Memtables: engine >= releaseBytesMin}
-	if s.Heap || s.Memtables {
+	s = ReleasePlan{ReturnHeapPages: h.releasable() >= threshold, FreeMemtables: engine >= releaseBytesMin}
+	if s.ReturnHeapPages || s.FreeMemtables {
 		c.idleSeconds = releaseAfterSeconds - collectAfterSeconds // memory that this frees is returned after another collectAfterSeconds
 	}
 	return s
@@ -104,23 +104,23 @@ func (c *IdleDetector) tick(h goHeap, engine int64) (s Release) {
 
 // ReleaseAll selects all memory that is worth freeing, whether the process is idle or not. engine
 // is the same as for Tick.
-func ReleaseAll(engine int64) Release {
-	return Release{Heap: true, Memtables: engine >= releaseBytesMin}
+func ReleaseAll(engine int64) ReleasePlan {
+	return ReleasePlan{ReturnHeapPages: true, FreeMemtables: engine >= releaseBytesMin}
 }
 
 // Run frees the memory that s selects. If s.Garbage is set, it only runs a collection. Otherwise it
 // returns memory to the system. It calls flush, which empties the memtables, before it frees the Go
 // heap, because flush leaves garbage there. If flush fails, Run still frees the rest, and returns
 // the error of flush.
-func (s Release) Run(flush func() error) (err error) {
-	if s.Garbage {
+func (s ReleasePlan) Run(flush func() error) (err error) {
+	if s.CollectGarbage {
 		runtime.GC()
 		return nil
 	}
-	if s.Memtables {
+	if s.FreeMemtables {
 		err = flush()
 	}
-	if s.Heap {
+	if s.ReturnHeapPages {
 		debug.FreeOSMemory()
 	}
 	malloc.Trim()

@@ -31,9 +31,9 @@ const (
 	abortTimeout       = 5 * time.Second
 )
 
-// bucket stores objects in S3. It loads the credentials for each operation, so that they can be
+// s3Store stores objects in S3. It loads the credentials for each operation, so that they can be
 // rotated without a restart.
-type bucket struct {
+type s3Store struct {
 	location.Location
 	credentialsFile string
 
@@ -42,12 +42,12 @@ type bucket struct {
 	client      *minio.Core // for these credentials
 }
 
-func newBucket(l location.Location, credentialsFile string) *bucket {
-	return &bucket{Location: l, credentialsFile: credentialsFile}
+func newBucket(l location.Location, credentialsFile string) *s3Store {
+	return &s3Store{Location: l, credentialsFile: credentialsFile}
 }
 
 // do runs an operation, and removes the credentials from its error.
-func (b *bucket) do(operation func(*minio.Core) error) error {
+func (b *s3Store) do(operation func(*minio.Core) error) error {
 	c, err := loadCredentials(b.credentialsFile)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (b *bucket) do(operation func(*minio.Core) error) error {
 	return nil
 }
 
-func (b *bucket) clientFor(c staticCredentials) (*minio.Core, error) {
+func (b *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.client != nil && b.credentials == c {
@@ -78,7 +78,7 @@ func (b *bucket) clientFor(c staticCredentials) (*minio.Core, error) {
 	return client, err
 }
 
-func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
+func (b *s3Store) Put(ctx context.Context, name string, r io.Reader) error {
 	return b.do(func(client *minio.Core) error {
 		var part bytes.Buffer
 		if _, err := io.CopyN(&part, r, partBytesMin); err == nil {
@@ -94,7 +94,7 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
 }
 
 // putInParts uploads an object that consists of part and the rest of r.
-func (b *bucket) putInParts(ctx context.Context, client *minio.Core, key string, part *bytes.Buffer, r io.Reader) (err error) {
+func (b *s3Store) putInParts(ctx context.Context, client *minio.Core, key string, part *bytes.Buffer, r io.Reader) (err error) {
 	id, err := client.NewMultipartUpload(ctx, b.Bucket, key, minio.PutObjectOptions{})
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func checksums(data []byte) (md5Base64, sha256Hex string) {
 	return base64.StdEncoding.EncodeToString(md5Sum[:]), hex.EncodeToString(shaSum[:])
 }
 
-func (b *bucket) Get(ctx context.Context, name string) (body io.ReadCloser, err error) {
+func (b *s3Store) Get(ctx context.Context, name string) (body io.ReadCloser, err error) {
 	err = b.do(func(client *minio.Core) (err error) {
 		body, _, _, err = client.GetObject(ctx, b.Bucket, b.Prefix+name, minio.GetObjectOptions{})
 		return err
@@ -139,7 +139,7 @@ func (b *bucket) Get(ctx context.Context, name string) (body io.ReadCloser, err 
 	return body, err
 }
 
-func (b *bucket) List(ctx context.Context, folder, after string) (list []Entry, err error) {
+func (b *s3Store) List(ctx context.Context, folder, after string) (list []Entry, err error) {
 	o := minio.ListObjectsOptions{Prefix: b.Prefix + folder}
 	if after != "" {
 		o.StartAfter = o.Prefix + after
@@ -159,14 +159,14 @@ func (b *bucket) List(ctx context.Context, folder, after string) (list []Entry, 
 	return list, err
 }
 
-func (b *bucket) Delete(ctx context.Context, name string) error {
+func (b *s3Store) Delete(ctx context.Context, name string) error {
 	return b.do(func(client *minio.Core) error {
 		return client.RemoveObject(ctx, b.Bucket, b.Prefix+name, minio.RemoveObjectOptions{})
 	})
 }
 
 // DeleteUnfinished handles one page of uploads. The next call gets the others.
-func (b *bucket) DeleteUnfinished(ctx context.Context, folder string, before time.Time) error {
+func (b *s3Store) DeleteUnfinished(ctx context.Context, folder string, before time.Time) error {
 	return b.do(func(client *minio.Core) error {
 		page, err := client.ListMultipartUploads(ctx, b.Bucket, b.Prefix+folder, "", "", "", 1000)
 		for _, u := range page.Uploads {

@@ -17,13 +17,15 @@ import (
 // unfinishedPrefix begins the name of a file that is being written.
 const unfinishedPrefix = ".unfinished-"
 
-// folder stores objects as files. It never creates its root: if a volume is not mounted, backups
-// must fail, and not fill the disk below the mount point.
-type folder struct{ root string }
+// folderStore stores objects as files. It never creates its root: if a volume is not mounted,
+// backups must fail, and not fill the disk below the mount point.
+type folderStore struct{ rootDir string }
 
-func (f folder) path(name string) string { return filepath.Join(f.root, filepath.FromSlash(name)) }
+func (f folderStore) path(name string) string {
+	return filepath.Join(f.rootDir, filepath.FromSlash(name))
+}
 
-func (f folder) Put(ctx context.Context, name string, r io.Reader) error {
+func (f folderStore) Put(ctx context.Context, name string, r io.Reader) error {
 	if err := f.makeFolder(path.Dir(name)); err != nil {
 		return err
 	}
@@ -46,7 +48,7 @@ func (f folder) Put(ctx context.Context, name string, r io.Reader) error {
 }
 
 // makeFolder creates a folder below the root, durably.
-func (f folder) makeFolder(name string) error {
+func (f folderStore) makeFolder(name string) error {
 	_, err := os.Stat(f.path(name))
 	if name == "." || !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -60,11 +62,11 @@ func (f folder) makeFolder(name string) error {
 	return datadir.Sync(f.path(path.Dir(name)))
 }
 
-func (f folder) Get(_ context.Context, name string) (io.ReadCloser, error) {
+func (f folderStore) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(f.path(name))
 }
 
-func (f folder) List(_ context.Context, dir, after string) (list []Entry, err error) {
+func (f folderStore) List(_ context.Context, dir, after string) (list []Entry, err error) {
 	err = f.eachFile(dir, func(name string) bool { return name > after && !strings.HasPrefix(name, ".") }, func(info fs.FileInfo) error {
 		e := Entry{info.Name(), info.Size()}
 		if info.IsDir() {
@@ -76,14 +78,14 @@ func (f folder) List(_ context.Context, dir, after string) (list []Entry, err er
 	return list, err
 }
 
-func (f folder) Delete(_ context.Context, name string) error {
+func (f folderStore) Delete(_ context.Context, name string) error {
 	if err := os.Remove(f.path(name)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-func (f folder) DeleteUnfinished(ctx context.Context, dir string, before time.Time) error {
+func (f folderStore) DeleteUnfinished(ctx context.Context, dir string, before time.Time) error {
 	return f.eachFile(dir, func(name string) bool { return strings.HasPrefix(name, unfinishedPrefix) }, func(info fs.FileInfo) error {
 		if !info.ModTime().Before(before) {
 			return nil
@@ -93,10 +95,10 @@ func (f folder) DeleteUnfinished(ctx context.Context, dir string, before time.Ti
 }
 
 // eachFile calls fn for the selected entries of a folder, in the order of their names.
-func (f folder) eachFile(dir string, selects func(name string) bool, fn func(fs.FileInfo) error) error {
+func (f folderStore) eachFile(dir string, selects func(name string) bool, fn func(fs.FileInfo) error) error {
 	entries, err := os.ReadDir(f.path(dir))
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err = os.Stat(f.root)
+		_, err = os.Stat(f.rootDir)
 	}
 	if err != nil {
 		return err

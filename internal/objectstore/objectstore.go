@@ -29,8 +29,8 @@ type Store interface {
 
 // Entry is an object or a folder.
 type Entry struct {
-	Name string // within its folder; that of a folder ends with a slash
-	Size int64
+	Name      string // within its folder; that of a folder ends with a slash
+	SizeBytes int64
 }
 
 // Open returns the store at an address: see package location. It does no I/O. A bucket uses the
@@ -41,7 +41,7 @@ func Open(address, credentialsFile string) (Store, error) {
 		return nil, err
 	}
 	if l.Folder != "" {
-		return folder{l.Folder}, nil
+		return folderStore{l.Folder}, nil
 	}
 	return newBucket(l, credentialsFile), nil
 }

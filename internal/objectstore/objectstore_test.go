@@ -43,7 +43,7 @@ func checkObjects(t *testing.T, s Store) {
 	ctx, data := t.Context(), make([]byte, 2*partBytesMin+1)
 	rand.NewChaCha8([32]byte{}).Read(data)
 	sizes := []int{0, 5}
-	if _, hasParts := s.(*bucket); hasParts {
+	if _, hasParts := s.(*s3Store); hasParts {
 		sizes = append(sizes, partBytesMin-1, partBytesMin, partBytesMin+1, len(data))
 	}
 	for _, size := range sizes {
@@ -70,7 +70,7 @@ func checkObjects(t *testing.T, s Store) {
 
 func checkListing(t *testing.T, s Store) {
 	ctx, count := t.Context(), 3
-	if _, hasPages := s.(*bucket); hasPages {
+	if _, hasPages := s.(*s3Store); hasPages {
 		count = 1003
 	}
 	for i := range count {
@@ -85,18 +85,18 @@ func checkListing(t *testing.T, s Store) {
 }
 
 func TestFolderIsNotCreated(t *testing.T) {
-	s := folder{filepath.Join(t.TempDir(), "not-mounted")}
+	s := folderStore{filepath.Join(t.TempDir(), "not-mounted")}
 	if _, err := s.List(t.Context(), "a/", ""); err == nil || s.Put(t.Context(), "a/b/c", strings.NewReader("")) == nil {
 		t.Error("a missing folder is used")
 	}
 }
 
 func TestFolderDeletesOnlyOldUnfinishedFiles(t *testing.T) {
-	s := folder{t.TempDir()}
+	s := folderStore{t.TempDir()}
 	must(t, errors.Join(os.WriteFile(s.path(unfinishedPrefix+"1"), nil, 0o600), os.WriteFile(s.path("object"), nil, 0o600)))
 	for i, before := range []time.Time{time.Now().Add(-time.Hour), time.Now().Add(time.Hour)} {
 		must(t, s.DeleteUnfinished(t.Context(), "", before))
-		if files, _ := os.ReadDir(s.root); len(files) != 2-i {
+		if files, _ := os.ReadDir(s.rootDir); len(files) != 2-i {
 			t.Errorf("before %v: %v remain", before, files)
 		}
 	}

@@ -16,9 +16,9 @@ const longWorkThreshold = 10 * time.Millisecond
 // Pool runs work that is too slow for an event loop. If all slots are taken, the task's goroutine
 // waits for one, so the loop does not.
 type Pool struct {
-	slots       chan struct{}
-	OnHeavyWork func(begins bool) // called at the start and the end of work that may occupy a CPU for long
-	OnLongWork  func(begins bool) // also called when work reaches longWorkThreshold, and at its end; may be nil
+	workerSemaphore chan struct{}
+	OnHeavyWork     func(begins bool) // called at the start and the end of work that may occupy a CPU for long
+	OnLongWork      func(begins bool) // also called when work reaches longWorkThreshold, and at its end; may be nil
 }
 
 // New returns an empty pool. heavy may be nil.
@@ -26,17 +26,17 @@ func New(heavy func(begins bool)) *Pool {
 	if heavy == nil {
 		heavy = func(bool) {}
 	}
-	return &Pool{slots: make(chan struct{}, poolSize), OnHeavyWork: heavy}
+	return &Pool{workerSemaphore: make(chan struct{}, poolSize), OnHeavyWork: heavy}
 }
 
 // Run returns at once, and runs fn on a goroutine of its own when a slot is free.
 func (p *Pool) Run(fn func()) {
 	go func() {
-		p.slots <- struct{}{}
+		p.workerSemaphore <- struct{}{}
 		p.OnHeavyWork(true)
 		defer func() {
 			p.OnHeavyWork(false)
-			<-p.slots
+			<-p.workerSemaphore
 		}()
 		if p.OnLongWork != nil {
 			defer p.watchDuration()()
@@ -81,9 +81,9 @@ func (p *Pool) watchDuration() (end func()) {
 // function that was passed to Run may call it.
 func (p *Pool) WaitWithoutSlot(wait func()) {
 	p.OnHeavyWork(false)
-	<-p.slots
+	<-p.workerSemaphore
 	wait()
-	p.slots <- struct{}{}
+	p.workerSemaphore <- struct{}{}
 	p.OnHeavyWork(true)
 }
 

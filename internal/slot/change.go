@@ -18,41 +18,41 @@ import (
 // the slots have a newer epoch there, or the target can never commit this import, and the source
 // applies AbortHandoff. Any of these changes may be lost, delayed or repeated.
 
-// Op is the kind of a change. The strings are stored in Raft logs, so they never change.
-type Op string
+// ChangeOp is the kind of a change. The strings are stored in Raft logs, so they never change.
+type ChangeOp string
 
 // The kinds of changes, each with the fields of Change that it uses.
 const (
-	CreateCluster Op = "found" // Shard, Addresses: a standalone group becomes the first shard of a new cluster
-	JoinCluster   Op = "join"  // Shard, Table: an empty group becomes a shard of that cluster
-	Detach        Op = "alone" // the shard becomes a standalone group
+	CreateCluster ChangeOp = "found" // Shard, Addresses: a standalone group becomes the first shard of a new cluster
+	JoinCluster   ChangeOp = "join"  // Shard, Table: an empty group becomes a shard of that cluster
+	Detach        ChangeOp = "alone" // the shard becomes a standalone group
 
-	AddShard     Op = "list"   // Shard, Addresses: the first shard adds a shard
-	MarkLeaving  Op = "leave"  // Shard: the first shard marks it as leaving
-	RemoveShard  Op = "unlist" // Shard, Count: the first shard removes one that has no slots
-	ForceRemove  Op = "forget" // Shard: the first shard removes one that is lost, and serves its slots without their keys
-	SetAddresses Op = "locate" // Shard, Addresses: its members have changed. With Identity: its group has changed too
-	MergeTable   Op = "learn"  // Table: the table of another shard
-	SyncCommon   Op = "common" // Count, Number: users, functions and directives were copied from the first shard
+	AddShard     ChangeOp = "list"   // Shard, Addresses: the first shard adds a shard
+	MarkLeaving  ChangeOp = "leave"  // Shard: the first shard marks it as leaving
+	RemoveShard  ChangeOp = "unlist" // Shard, Count: the first shard removes one that has no slots
+	ForceRemove  ChangeOp = "forget" // Shard: the first shard removes one that is lost, and serves its slots without their keys
+	SetAddresses ChangeOp = "locate" // Shard, Addresses: its members have changed. With GroupIdentity: its group has changed too
+	MergeTable   ChangeOp = "learn"  // Table: the table of another shard
+	SyncCommon   ChangeOp = "common" // Count, Number: users, functions and directives were copied from the first shard
 
-	RequestSlots Op = "want"  // Slots: the shard starts to import them
-	StopMoves    Op = "stop"  // the shard requests no more slots, and aborts its import
-	BeginImport  Op = "come"  // Shard, Slots, Epoch, Cursor, and the source's Revision
-	ImportPage   Op = "rows"  // Number, Count, Cursor, CaughtUp
-	HandOff      Op = "give"  // Shard, Number, Slots, Epoch, and the Revision at which the target began
-	CommitImport Op = "take"  // Number, Count, and the source's Time at HandOff
-	AbortImport  Op = "drop"  // Number: the target aborts this import, unless it has committed it
-	AbortHandoff Op = "keep"  // Number: the source serves the slots again
-	SweepDone    Op = "swept" // Slots, Count: their old keys are removed
+	RequestSlots ChangeOp = "want"  // Slots: the shard starts to import them
+	StopMoves    ChangeOp = "stop"  // the shard requests no more slots, and aborts its import
+	BeginImport  ChangeOp = "come"  // Shard, Slots, Epoch, Cursor, and the source's Revision
+	ImportPage   ChangeOp = "rows"  // Number, Count, Cursor, CaughtUp
+	HandOff      ChangeOp = "give"  // Shard, Number, Slots, Epoch, and the Revision at which the target began
+	CommitImport ChangeOp = "take"  // Number, Count, and the source's Time at HandOff
+	AbortImport  ChangeOp = "drop"  // Number: the target aborts this import, unless it has committed it
+	AbortHandoff ChangeOp = "keep"  // Number: the source serves the slots again
+	SweepDone    ChangeOp = "swept" // Slots, Count: their old keys are removed
 
-	Suspend Op = "doubt" // the state has become the base of a new log, or another group has replaced this one
-	Fence   Op = "fence" // Shard: any import from it is aborted, since it was restored or is lost
-	Resume  Op = "trust" // all other shards have applied Fence, and their tables have been merged
+	Suspend ChangeOp = "doubt" // the state has become the base of a new log, or another group has replaced this one
+	Fence   ChangeOp = "fence" // Shard: any import from it is aborted, since it was restored or is lost
+	Resume  ChangeOp = "trust" // all other shards have applied Fence, and their tables have been merged
 )
 
 // Change is a request to change a table.
 type Change struct {
-	Op        Op       `json:"op"`
+	Op        ChangeOp `json:"op"`
 	Shard     uint64   `json:"shard,omitzero"`
 	Addresses []string `json:"addresses,omitzero"`
 	Table     *Table   `json:"table,omitzero"`
@@ -66,14 +66,14 @@ type Change struct {
 	Time     int64  `json:"time,omitzero"`
 	Cursor   []byte `json:"place,omitzero"`
 	CaughtUp bool   `json:"closing,omitzero"`
-	Identity
+	GroupIdentity
 }
 
 // ApplyContext describes the position in a shard's log at which a change is applied.
 type ApplyContext struct {
-	Revision uint64
-	Time     int64
-	Random   uint64
+	Revision      uint64
+	LogTimeMillis int64
+	Random        uint64
 }
 
 const (
@@ -183,7 +183,7 @@ func (t *Table) checkCanDetach() error {
 	switch {
 	case !t.Suspended && len(t.Shards) > 1 && (t.IsActive(t.Self) || !t.IsDrained()):
 		return errors.New("the cluster has other shards: RAFT SHARD REMOVE takes a shard out of it")
-	case t.foreign != nil:
+	case t.foreignSlots != nil:
 		return errStale
 	}
 	return nil
@@ -206,7 +206,7 @@ func (t *Table) changeList(c *Change, at ApplyContext) error {
 		return ErrOutdated
 	case c.Op == MarkLeaving:
 		s.Leaving = true
-	case t.foreign != nil && !slots.Intersect(*t.foreign).Empty():
+	case t.foreignSlots != nil && !slots.Intersect(*t.foreignSlots).Empty():
 		return errStale
 	default:
 		t.Spans = t.Spans.assign(slots, Span{Owner: t.Self, Epoch: t.Spans.Epoch(slots) + forceRemoveEpochs, Since: at.Revision})
@@ -227,10 +227,10 @@ func (t *Table) move(c *Change, at ApplyContext) error {
 		if !c.Slots.Intersect(t.Lost).Intersect(t.Stale).Empty() {
 			return errStale
 		}
-		t.Wanted, t.Lost = t.Wanted.With(c.Slots.Without(t.served.With(t.Lost))), t.Lost.Without(c.Slots)
+		t.Wanted, t.Lost = t.Wanted.With(c.Slots.Without(t.servedSlots.With(t.Lost))), t.Lost.Without(c.Slots)
 	case c.Op == BeginImport && t.Import == nil && c.Shard != t.Self && c.Epoch == t.Spans.Epoch(c.Slots) &&
 		c.Slots.Without(t.Fetchable(c.Shard)).Empty():
-		t.Import = &Move{Number: at.Random, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time,
+		t.Import = &Move{Number: at.Random, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.LogTimeMillis,
 			Cursor: c.Cursor}
 		if at.Revision < c.Revision+revisionLead {
 			t.Import.Revision = c.Revision + 2*revisionLead
@@ -242,9 +242,9 @@ func (t *Table) move(c *Change, at ApplyContext) error {
 	case c.Op == HandOff && isHandoff:
 	case c.Op == HandOff && t.Handoff != nil:
 		return ErrHandoffInProgress
-	case c.Op == HandOff && t.Shard(c.Shard) != nil && c.Slots.Without(t.served).Empty() && c.Epoch == t.Spans.Epoch(c.Slots) &&
+	case c.Op == HandOff && t.Shard(c.Shard) != nil && c.Slots.Without(t.servedSlots).Empty() && c.Epoch == t.Spans.Epoch(c.Slots) &&
 		at.Revision < c.Revision:
-		t.Handoff = &Move{Number: c.Number, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time}
+		t.Handoff = &Move{Number: c.Number, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.LogTimeMillis}
 	case c.Op == CommitImport && isImport && c.Count == t.Import.Pages:
 		t.Spans = t.Spans.assign(t.Import.Slots, Span{Owner: t.Self, Epoch: t.Import.Epoch + 1, Since: at.Revision})
 		t.Wanted, t.Import = t.Wanted.Without(t.Import.Slots), nil
@@ -283,7 +283,7 @@ func (t *Table) merge(other *Table) {
 		list := slices.Clone(other.Shards)
 		for i := range list {
 			if known := t.Shard(list[i].ID); known != nil {
-				list[i].Addresses, list[i].Identity = known.Addresses, known.Identity
+				list[i].Addresses, list[i].GroupIdentity = known.Addresses, known.GroupIdentity
 			}
 		}
 		t.Shards, t.Version = list, other.Version

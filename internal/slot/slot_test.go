@@ -93,7 +93,7 @@ type world struct {
 	tables    []*Table
 	values    [3][modelSlots]int
 	proposals []proposal
-	done      map[Op]int
+	done      map[ChangeOp]int
 }
 
 // propose does what the jobs of a shard's leader may do.
@@ -149,7 +149,7 @@ func (w *world) deliver(l proposal) {
 // every write, and no slot may stay without an owner.
 func TestMoves(t *testing.T) {
 	const steps, unservedMax = 20_000, 2000
-	w := &world{rng: rand.New(rand.NewPCG(3, 4)), tables: cluster(t, 3), done: map[Op]int{}, proposals: make([]proposal, 1, steps)}
+	w := &world{rng: rand.New(rand.NewPCG(3, 4)), tables: cluster(t, 3), done: map[ChangeOp]int{}, proposals: make([]proposal, 1, steps)}
 	var written, served [modelSlots]int
 	for step := range steps {
 		w.propose(w.rng.IntN(3))
@@ -179,7 +179,7 @@ func TestMoves(t *testing.T) {
 // FuzzChange: no change makes a table that cannot be read again.
 func FuzzChange(f *testing.F) {
 	tables := cluster(f, 2)
-	for _, op := range []Op{JoinCluster, MergeTable, RequestSlots, HandOff, ForceRemove, SetAddresses} {
+	for _, op := range []ChangeOp{JoinCluster, MergeTable, RequestSlots, HandOff, ForceRemove, SetAddresses} {
 		f.Add(Encode(Change{Op: op, Shard: 2, Table: tables[1], Slots: Range(1, 9), Epoch: 1, Revision: 1}))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -37,8 +37,8 @@ type Table struct {
 	CommonSyncs      uint64 `json:"commons"`     // counts SyncCommon, so that a delayed one has no effect
 	FirstUsersSerial uint64 `json:"first-users"` // the serial that the copied users had in the first shard
 
-	served  Set
-	foreign *Set
+	servedSlots  Set
+	foreignSlots *Set
 }
 
 // Shard is a group in the list of shards.
@@ -46,7 +46,7 @@ type Shard struct {
 	ID        uint64   `json:"id"`
 	Addresses []string `json:"addresses"`        // the client addresses of its members. Each shard keeps them up to date itself
 	Leaving   bool     `json:"leaving,omitzero"` // it accepts no slots, and is removed when it has none
-	Identity
+	GroupIdentity
 }
 
 // Move is one attempt to move slots.
@@ -82,34 +82,34 @@ func (t *Table) UnmarshalJSON(text []byte) error {
 
 // derive computes the fields that follow from the others.
 func (t *Table) derive() {
-	t.served, t.foreign = t.Owned(), nil
+	t.servedSlots, t.foreignSlots = t.Owned(), nil
 	if t.Handoff != nil {
-		t.served = t.served.Without(t.Handoff.Slots)
+		t.servedSlots = t.servedSlots.Without(t.Handoff.Slots)
 	}
 	if t.Suspended {
-		t.served = Set{}
+		t.servedSlots = Set{}
 	}
 	foreign := t.Stale
 	if t.Import != nil {
 		foreign = foreign.With(t.Import.Slots)
 	}
 	if !foreign.Empty() {
-		t.foreign = &foreign
+		t.foreignSlots = &foreign
 	}
 }
 
 // Serves reports whether requests for a slot are served here. A nil table serves all.
-func (t *Table) Serves(n int) bool { return t == nil || t.served.Has(n) }
+func (t *Table) Serves(n int) bool { return t == nil || t.servedSlots.Has(n) }
 
 // ServesKey is Serves for the slot of a key.
-func (t *Table) ServesKey(key []byte) bool { return t == nil || t.served.HasKey(key) }
+func (t *Table) ServesKey(key []byte) bool { return t == nil || t.servedSlots.HasKey(key) }
 
 // Served returns the slots that are served here.
 func (t *Table) Served() Set {
 	if t == nil {
 		return Range(0, Count-1)
 	}
-	return t.served
+	return t.servedSlots
 }
 
 // Owned returns the slots whose keys belong to this shard: those that it serves, is handing off, or
@@ -122,7 +122,7 @@ func (t *Table) Foreign() *Set {
 	if t == nil {
 		return nil
 	}
-	return t.foreign
+	return t.foreignSlots
 }
 
 // First returns the shard that created the cluster.

@@ -6,42 +6,43 @@ import (
 	"github.com/redoubt-db/redoubt/internal/exact"
 )
 
-// Area is the region that GEOSEARCH searches: a circle, or a box whose sides go north and east.
-type Area struct {
+// SearchArea is the region that GEOSEARCH searches: a circle, or a box whose sides go north and
+// east.
+type SearchArea struct {
 	center        Point
-	unit          Unit
-	box           bool
+	unit          LengthUnit
+	isBox         bool
 	radius        float64 // of a circle, in units
 	width, height float64 // of a box, in units
 }
 
 // Circle returns a circular area around a point.
-func Circle(center Point, radius float64, unit Unit) Area {
-	return Area{center: center, unit: unit, radius: radius}
+func Circle(center Point, radius float64, unit LengthUnit) SearchArea {
+	return SearchArea{center: center, unit: unit, radius: radius}
 }
 
 // Box returns a rectangular area centered on a point.
-func Box(center Point, width, height float64, unit Unit) Area {
-	return Area{center: center, unit: unit, box: true, width: width, height: height}
+func Box(center Point, width, height float64, unit LengthUnit) SearchArea {
+	return SearchArea{center: center, unit: unit, isBox: true, width: width, height: height}
 }
 
 // Unit returns the unit in which the lengths of the area are given, and in which distances are
 // reported.
-func (a *Area) Unit() Unit { return a.unit }
+func (a *SearchArea) Unit() LengthUnit { return a.unit }
 
 // Contains reports whether a point is in the area, and if so estimates its distance from the
 // center. Only the estimate differs between machines.
-func (a *Area) Contains(p Point) (Estimate, bool) {
-	if !a.box {
+func (a *SearchArea) Contains(p Point) (ApproxMeters, bool) {
+	if !a.isBox {
 		limit, rough := a.radius*float64(a.unit), roughDistance(a.center, p)
 		if rough > limit*(1+roughErrorMax)+roughErrorMax {
 			return 0, false
 		}
-		if rough < estimateMax && Estimate(rough).Below(Estimate(limit)) {
-			return Estimate(rough), true
+		if rough < estimateMax && ApproxMeters(rough).Below(ApproxMeters(limit)) {
+			return ApproxMeters(rough), true
 		}
 		distance := a.Distance(p)
-		return Estimate(distance), distance <= limit
+		return ApproxMeters(distance), distance <= limit
 	}
 	if latitudeDistance(p, a.center) > a.height*float64(a.unit)/2 {
 		return 0, false
@@ -52,17 +53,17 @@ func (a *Area) Contains(p Point) (Estimate, bool) {
 		return 0, false
 	}
 	if rough := roughDistance(a.center, p); rough < estimateMax {
-		return Estimate(rough), true
+		return ApproxMeters(rough), true
 	}
-	return Estimate(a.Distance(p)), true
+	return ApproxMeters(a.Distance(p)), true
 }
 
 // Distance returns how far a point is from the center, in meters.
-func (a *Area) Distance(p Point) float64 { return Distance(a.center, p) }
+func (a *SearchArea) Distance(p Point) float64 { return Distance(a.center, p) }
 
 // DisplayDistance returns a number of units that AppendDistance formats exactly like the true
 // distance of p. e is the estimate from Contains.
-func (a *Area) DisplayDistance(p Point, e Estimate) float64 {
+func (a *SearchArea) DisplayDistance(p Point, e ApproxMeters) float64 {
 	units := a.unit.Of(float64(e))
 	if rounded(units*(1-estimateError)) == rounded(units*(1+estimateError)) && e < estimateMax {
 		return units
@@ -72,9 +73,9 @@ func (a *Area) DisplayDistance(p Point, e Estimate) float64 {
 
 // bounds returns the corners of the area as Redis estimates them. The longitudes are those at the
 // side nearer to the pole, where degrees are shorter.
-func (a *Area) bounds() (lo, hi Point) {
+func (a *SearchArea) bounds() (lo, hi Point) {
 	height, width := float64(a.unit)*a.radius, float64(a.unit)*a.radius
-	if a.box {
+	if a.isBox {
 		height, width = float64(a.unit)*(a.height/2), float64(a.unit)*(a.width/2)
 	}
 	north := degrees(height / earthRadius)
@@ -88,8 +89,8 @@ func (a *Area) bounds() (lo, hi Point) {
 }
 
 // reach returns the distance from the center to the farthest point, in meters.
-func (a *Area) reach() float64 {
-	if !a.box {
+func (a *SearchArea) reach() float64 {
+	if !a.isBox {
 		return a.radius * float64(a.unit)
 	}
 	return math.Sqrt(float64(a.width/2*(a.width/2))+float64(a.height/2*(a.height/2))) * float64(a.unit)
@@ -115,14 +116,14 @@ func steps(reach, latitude float64) int {
 	return max(min(n, stepsMax), 1)
 }
 
-// Range is the scores from Min on up to but not including Max.
-type Range struct{ Min, Max float64 }
+// ScoreRange is the scores from Min on up to but not including Max.
+type ScoreRange struct{ Min, Max float64 }
 
 // Ranges returns the score ranges that contain the points of the area, in the order in which Redis
 // searches them: the center's cell, then those of the eight neighbors into which the area reaches.
 // The ranges also hold points outside the area, which Contains filters out. In an area as wide as
 // the earth a range may occur twice, and Redis then finds its points twice.
-func (a *Area) Ranges() []Range {
+func (a *SearchArea) Ranges() []ScoreRange {
 	lo, hi := a.bounds()
 	n := steps(a.reach(), a.center.Latitude)
 	middle := world().cell(a.center, n)
@@ -134,8 +135,8 @@ func (a *Area) Ranges() []Range {
 	if n < 2 { // the whole map
 		from, to = lo, hi
 	}
-	var ranges []Range
-	last := cell{}
+	var ranges []ScoreRange
+	last := geohashCell{}
 	for i, d := range [...][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}} {
 		east, north := d[0], d[1]
 		if north < 0 && from.Latitude < lo.Latitude || north > 0 && to.Latitude > hi.Latitude ||
@@ -155,7 +156,7 @@ func (a *Area) Ranges() []Range {
 }
 
 // covers reports whether the cell and its neighbours reach as far as the bounds.
-func (c cell) covers(lo, hi Point) bool {
+func (c geohashCell) covers(lo, hi Point) bool {
 	m := world()
 	_, north := m.corners(c.neighbor(0, 1))
 	south, _ := m.corners(c.neighbor(0, -1))

@@ -1,13 +1,13 @@
 package geo
 
-// plane is a map of the earth. Its fields are its extent on both sides of 0.
-type plane struct{ longitude, latitude float64 }
+// mapExtent is a map of the earth. Its fields are its extent on both sides of 0.
+type mapExtent struct{ longitudeMax, latitudeMax float64 }
 
 // world returns the map of scores.
-func world() plane { return plane{LongitudeMax, LatitudeMax} }
+func world() mapExtent { return mapExtent{LongitudeMax, LatitudeMax} }
 
-// cell is one of the 4^steps cells of a map. Each step halves both axes and adds two bits, that of
-// the longitude first. With two steps, and the southwest at the bottom left, the cells are
+// geohashCell is one of the 4^steps cells of a map. Each step halves both axes and adds two bits,
+// that of the longitude first. With two steps, and the southwest at the bottom left, the cells are
 //
 //	0101 0111 1101 1111
 //	0100 0110 1100 1110
@@ -15,9 +15,9 @@ func world() plane { return plane{LongitudeMax, LatitudeMax} }
 //	0000 0010 1000 1010
 //
 // The zero value is not a valid cell.
-type cell struct {
-	bits  uint64
-	steps int
+type geohashCell struct {
+	hashBits       uint64
+	precisionSteps int
 }
 
 // The bits of latitudes and of longitudes.
@@ -27,26 +27,26 @@ const (
 )
 
 // cell returns the cell that contains a point.
-func (m plane) cell(p Point, steps int) cell {
-	size := float64(uint64(1) << steps)
-	north := float64((p.Latitude+m.latitude)/(2*m.latitude)) * size
-	east := float64((p.Longitude+m.longitude)/(2*m.longitude)) * size
-	return cell{bits: spread(uint32(north)) | spread(uint32(east))<<1, steps: steps}
+func (m mapExtent) cell(p Point, precisionSteps int) geohashCell {
+	size := float64(uint64(1) << precisionSteps)
+	north := float64((p.Latitude+m.latitudeMax)/(2*m.latitudeMax)) * size
+	east := float64((p.Longitude+m.longitudeMax)/(2*m.longitudeMax)) * size
+	return geohashCell{hashBits: spread(uint32(north)) | spread(uint32(east))<<1, precisionSteps: precisionSteps}
 }
 
 // corners returns the southwest and northeast corners of a cell.
-func (m plane) corners(c cell) (lo, hi Point) {
-	size := float64(uint64(1) << c.steps)
-	north, east := gather(c.bits), gather(c.bits>>1)
+func (m mapExtent) corners(c geohashCell) (lo, hi Point) {
+	size := float64(uint64(1) << c.precisionSteps)
+	north, east := gather(c.hashBits), gather(c.hashBits>>1)
 	at := func(n uint32, reach float64) float64 { return -reach + float64(float64(n)/size*(2*reach)) }
-	return Point{at(east, m.longitude), at(north, m.latitude)}, Point{at(east+1, m.longitude), at(north+1, m.latitude)}
+	return Point{at(east, m.longitudeMax), at(north, m.latitudeMax)}, Point{at(east+1, m.longitudeMax), at(north+1, m.latitudeMax)}
 }
 
 // neighbor returns an adjacent cell; east and north are -1, 0 or 1 each. It wraps around at the
 // edges of the map.
-func (c cell) neighbor(east, north int) cell {
-	used := ^uint64(0) >> (64 - 2*c.steps)
-	e, n := c.bits&eastBits, c.bits&northBits
+func (c geohashCell) neighbor(east, north int) geohashCell {
+	used := ^uint64(0) >> (64 - 2*c.precisionSteps)
+	e, n := c.hashBits&eastBits, c.hashBits&northBits
 	// The bits between those of one axis are filled with ones to carry, and with zeros to borrow.
 	switch east {
 	case 1:
@@ -60,14 +60,14 @@ func (c cell) neighbor(east, north int) cell {
 	case -1:
 		n = ((n | eastBits&used) - (eastBits&used + 1)) & northBits & used
 	}
-	c.bits = e | n
+	c.hashBits = e | n
 	return c
 }
 
 // scores returns the range of scores of the points in a cell.
-func (c cell) scores() Range {
-	shift := 2 * (stepsMax - c.steps)
-	return Range{Min: float64(c.bits << shift), Max: float64((c.bits + 1) << shift)}
+func (c geohashCell) scores() ScoreRange {
+	shift := 2 * (stepsMax - c.precisionSteps)
+	return ScoreRange{Min: float64(c.hashBits << shift), Max: float64((c.hashBits + 1) << shift)}
 }
 
 // spread moves the bits of x to the even bit positions.

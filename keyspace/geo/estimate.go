@@ -2,9 +2,9 @@ package geo
 
 import "math"
 
-// Estimate is a distance in meters whose last digits differ between machines. It takes a tenth of
-// the time of Distance, which a search needs only where these digits matter.
-type Estimate float64
+// ApproxMeters is a distance in meters whose last digits differ between machines. It takes a tenth
+// of the time of Distance, which a search needs only where these digits matter.
+type ApproxMeters float64
 
 const (
 	// estimateError bounds the relative error of an estimate. TestEstimates allows a hundredth of
@@ -21,7 +21,7 @@ const (
 )
 
 // Below reports whether the distance is certainly less than the other one.
-func (e Estimate) Below(other Estimate) bool { return e < other*(1-2*estimateError) }
+func (e ApproxMeters) Below(other ApproxMeters) bool { return e < other*(1-2*estimateError) }
 
 // roughDistance is Distance in the machine's own arithmetic.
 func roughDistance(a, b Point) float64 {

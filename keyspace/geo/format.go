@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// Unit is a unit of length, in meters.
-type Unit float64
+// LengthUnit is a unit of length, in meters.
+type LengthUnit float64
 
 // The supported units.
 const (
-	Meters     Unit = 1
-	Kilometers Unit = 1000
-	Feet       Unit = 0.3048
-	Miles      Unit = 1609.34
+	Meters     LengthUnit = 1
+	Kilometers LengthUnit = 1000
+	Feet       LengthUnit = 0.3048
+	Miles      LengthUnit = 1609.34
 )
 
 // ParseUnit reads the name of a unit, in any case.
-func ParseUnit(name []byte) (Unit, bool) {
+func ParseUnit(name []byte) (LengthUnit, bool) {
 	switch strings.ToLower(string(name)) {
 	case "m":
 		return Meters, true
@@ -34,7 +34,7 @@ func ParseUnit(name []byte) (Unit, bool) {
 }
 
 // Of converts a length in meters to this unit.
-func (u Unit) Of(meters float64) float64 { return meters / float64(u) }
+func (u LengthUnit) Of(meters float64) float64 { return meters / float64(u) }
 
 // partsOfUnit gives distances four decimals.
 const partsOfUnit = 10_000

@@ -32,11 +32,11 @@ func (p Point) Valid() bool {
 // Score returns the score of a valid point: that of the cell it lies in, 0.6 m wide at the equator
 // and 0.3 m high. On the highest longitude or latitude it has two bits more than elsewhere, as in
 // Redis.
-func (p Point) Score() uint64 { return world().cell(p, stepsMax).bits }
+func (p Point) Score() uint64 { return world().cell(p, stepsMax).hashBits }
 
 // At returns the center of the cell with that score. It accepts any score.
 func At(score float64) Point {
-	lo, hi := world().corners(cell{bits: unsigned(score), steps: stepsMax})
+	lo, hi := world().corners(geohashCell{hashBits: unsigned(score), precisionSteps: stepsMax})
 	return Point{
 		Longitude: clamp((lo.Longitude+hi.Longitude)/2, LongitudeMax),
 		Latitude:  clamp((lo.Latitude+hi.Latitude)/2, LatitudeMax),
@@ -65,7 +65,7 @@ func unsigned(x float64) uint64 {
 // always 0, because there are not enough bits.
 func (p Point) Geohash() string {
 	const alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
-	bits := plane{180, 90}.cell(p, stepsMax).bits
+	bits := mapExtent{180, 90}.cell(p, stepsMax).hashBits
 	text := [geohashLen]byte{geohashLen - 1: '0'}
 	for i := range geohashLen - 1 {
 		text[i] = alphabet[bits>>(2*stepsMax-5*(i+1))&31]

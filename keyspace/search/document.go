@@ -7,7 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace/geo"
 )
 
-// Costs, in the steps of keyspace.Work.
+// Costs, in the steps of keyspace.StepCount.
 const (
 	bytesPerStep     = 16
 	stepsPerDistance = 100     // between two points on the earth

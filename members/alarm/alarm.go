@@ -11,17 +11,17 @@ import (
 
 // Alarm is a lasting problem that an operator should know about.
 type Alarm struct {
-	Name   string // in capitals, such as LOST
-	Node   uint64 // the member that has the problem; 0 if it is unknown
-	Member string // where clients reach that member
-	Reason string // a sentence for people; it may change while the alarm lasts
+	Name          string // in capitals, such as LOST
+	NodeID        uint64 // the member that has the problem; 0 if it is unknown
+	MemberAddress string // where clients reach that member
+	Reason        string // a sentence for people; it may change while the alarm lasts
 }
 
 // compare orders alarms. It returns 0 for the same alarm, even if the reasons differ.
 func (a Alarm) compare(b Alarm) int {
-	c := cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
-	if c == 0 && a.Node == 0 {
-		return cmp.Compare(a.Member, b.Member)
+	c := cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.NodeID, b.NodeID))
+	if c == 0 && a.NodeID == 0 {
+		return cmp.Compare(a.MemberAddress, b.MemberAddress)
 	}
 	return c
 }
@@ -32,8 +32,8 @@ func Sort(list []Alarm) []Alarm {
 	return slices.CompactFunc(list, func(a, b Alarm) bool { return a.compare(b) == 0 })
 }
 
-// Board holds the alarms that were logged as raised. Any goroutine may use it.
-type Board struct {
+// RaisedAlarms holds the alarms that were logged as raised. Any goroutine may use it.
+type RaisedAlarms struct {
 	Log *slog.Logger
 
 	mu     sync.Mutex
@@ -42,17 +42,17 @@ type Board struct {
 
 // Update takes all alarms that are raised now, in the order of Sort. It logs the new ones and those
 // that were cleared.
-func (b *Board) Update(now []Alarm) {
+func (b *RaisedAlarms) Update(now []Alarm) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, a := range now {
 		if _, known := slices.BinarySearchFunc(b.raised, a, Alarm.compare); !known {
-			b.Log.Warn("Alarm "+a.Name, "member", a.Member, "reason", a.Reason)
+			b.Log.Warn("Alarm "+a.Name, "member", a.MemberAddress, "reason", a.Reason)
 		}
 	}
 	for _, a := range b.raised {
 		if _, lasts := slices.BinarySearchFunc(now, a, Alarm.compare); !lasts {
-			b.Log.Info("The alarm "+a.Name+" has ended", "member", a.Member)
+			b.Log.Info("The alarm "+a.Name+" has ended", "member", a.MemberAddress)
 		}
 	}
 	b.raised = now

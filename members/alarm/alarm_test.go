@@ -9,17 +9,17 @@ import (
 // TestBoard updates the alarms repeatedly, and checks the log.
 func TestBoard(t *testing.T) {
 	var said strings.Builder
-	b := &Board{Log: slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	b := &RaisedAlarms{Log: slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
 			return slog.Attr{}
 		}
 		return a
 	}}))}
-	lost := Alarm{Name: "LOST", Node: 3, Member: "c:1", Reason: "silence"}
+	lost := Alarm{Name: "LOST", NodeID: 3, MemberAddress: "c:1", Reason: "silence"}
 	later := lost
 	later.Reason = "a longer silence"
-	stranger := Alarm{Name: "CERTIFICATE", Member: "10.0.0.9", Reason: "expired"}
-	other := Alarm{Name: "CERTIFICATE", Member: "10.0.0.8", Reason: "expired"}
+	stranger := Alarm{Name: "CERTIFICATE", MemberAddress: "10.0.0.9", Reason: "expired"}
+	other := Alarm{Name: "CERTIFICATE", MemberAddress: "10.0.0.8", Reason: "expired"}
 	const lostBegins, lostEnds = "level=WARN msg=\"Alarm LOST\" member=c:1 reason=silence\n",
 		"level=INFO msg=\"The alarm LOST has ended\" member=c:1\n"
 	for i, step := range []struct {

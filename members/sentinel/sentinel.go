@@ -32,62 +32,63 @@ const (
 	helloAgeMax = 9 * time.Second // three times members.StatusAgeMax
 )
 
-// hello is one such message.
-type hello struct {
-	ip, port, run string
-	name, master  string // the master's address
-	epoch         uint64 // the newer of the two epochs
-	at            int64  // monotonic nanoseconds
+// helloMessage is one such message.
+type helloMessage struct {
+	ip, port, runID           string
+	masterName, masterAddress string // the master's address
+	epoch                     uint64 // the newer of the two epochs
+	receivedAtNanos           int64  // monotonic nanoseconds
 }
 
-func parse(payload string) (h hello, ok bool) {
+func parse(payload string) (h helloMessage, ok bool) {
 	f := strings.Split(payload, ",")
 	if len(f) != fields {
 		return h, false
 	}
 	epoch, err := strconv.ParseUint(f[3], 10, 63)
 	config, err2 := strconv.ParseUint(f[7], 10, 63)
-	return hello{ip: f[0], port: f[1], run: f[2], name: f[4], master: net.JoinHostPort(f[5], f[6]), epoch: max(epoch, config)},
+	return helloMessage{ip: f[0], port: f[1], runID: f[2], masterName: f[4], masterAddress: net.JoinHostPort(f[5], f[6]),
+			epoch: max(epoch, config)},
 		err == nil && err2 == nil
 }
 
 // Sentinels remembers the last message of each Sentinel. The zero value is ready; any goroutine may
 // use it.
 type Sentinels struct {
-	mu    sync.Mutex
-	known map[string]hello // by run id and name of the master
+	mu                  sync.Mutex
+	lastHelloBySentinel map[string]helloMessage // by run id and name of the master
 }
 
 // Observe takes the messages of any channel, with the time of a monotonic clock in nanoseconds.
-func (s *Sentinels) Observe(list []keyspace.Message, now int64) {
+func (s *Sentinels) Observe(list []keyspace.PubSubMessage, now int64) {
 	for i := range list {
 		if string(list[i].Channel) != channel {
 			continue
 		}
 		if h, ok := parse(string(list[i].Payload)); ok {
 			s.mu.Lock()
-			if s.known == nil || len(s.known) >= knownMax {
-				s.known = map[string]hello{}
+			if s.lastHelloBySentinel == nil || len(s.lastHelloBySentinel) >= knownMax {
+				s.lastHelloBySentinel = map[string]helloMessage{}
 			}
-			h.at = now
-			s.known[h.run+" "+h.name] = h
+			h.receivedAtNanos = now
+			s.lastHelloBySentinel[h.runID+" "+h.masterName] = h
 			s.mu.Unlock()
 		}
 	}
 }
 
 // Corrections returns the messages that redirect Sentinels from other members to the leader.
-func (s *Sentinels) Corrections(leader string, isMember func(address string) bool, now int64) (list []keyspace.Message) {
+func (s *Sentinels) Corrections(leader string, isMember func(address string) bool, now int64) (list []keyspace.PubSubMessage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	byMaster, wrong, epochs := map[string][]hello{}, map[string]bool{}, map[string]uint64{}
-	for _, h := range s.known {
-		if now-h.at > int64(helloAgeMax) {
+	byMaster, wrong, epochs := map[string][]helloMessage{}, map[string]bool{}, map[string]uint64{}
+	for _, h := range s.lastHelloBySentinel {
+		if now-h.receivedAtNanos > int64(helloAgeMax) {
 			continue
 		}
-		byMaster[h.name] = append(byMaster[h.name], h)
-		epochs[h.name] = max(epochs[h.name], h.epoch+1)
-		wrong[h.name] = wrong[h.name] || h.master != leader && isMember(h.master)
+		byMaster[h.masterName] = append(byMaster[h.masterName], h)
+		epochs[h.masterName] = max(epochs[h.masterName], h.epoch+1)
+		wrong[h.masterName] = wrong[h.masterName] || h.masterAddress != leader && isMember(h.masterAddress)
 	}
 	ip, port, _ := net.SplitHostPort(leader)
 	for name, hellos := range byMaster {
@@ -95,11 +96,11 @@ func (s *Sentinels) Corrections(leader string, isMember func(address string) boo
 			continue
 		}
 		if len(hellos) == 1 {
-			hellos[0].run = strings.Repeat("0", len(hellos[0].run))
+			hellos[0].runID = strings.Repeat("0", len(hellos[0].runID))
 		}
 		for _, h := range hellos {
-			text := fmt.Sprintf("%s,%s,%s,%d,%s,%s,%s,%d", h.ip, h.port, h.run, epochs[name], name, ip, port, epochs[name])
-			list = append(list, keyspace.Message{Channel: []byte(channel), Payload: []byte(text)})
+			text := fmt.Sprintf("%s,%s,%s,%d,%s,%s,%s,%d", h.ip, h.port, h.runID, epochs[name], name, ip, port, epochs[name])
+			list = append(list, keyspace.PubSubMessage{Channel: []byte(channel), Payload: []byte(text)})
 		}
 	}
 	return list

@@ -30,7 +30,7 @@ func TestAnswers(t *testing.T) {
 	} {
 		var s Sentinels
 		for _, text := range c.said {
-			s.Observe([]keyspace.Message{{Channel: []byte("other"), Payload: []byte(s1)},
+			s.Observe([]keyspace.PubSubMessage{{Channel: []byte("other"), Payload: []byte(s1)},
 				{Channel: []byte(channel), Payload: []byte(text)}}, int64(time.Hour-c.age))
 		}
 		got := map[string]bool{}

@@ -20,44 +20,44 @@ const (
 
 // iocb is struct iocb.
 type iocb struct {
-	_         uint64    // data
-	how       [2]uint32 // a key, which is zero, and flags as in pwritev2(2); see flags for their order
-	opcode    uint16
-	_         int16
-	file      uint32
-	buffer    uint64
-	length    uint64
-	offset    int64
-	_         uint64
-	flags     uint32
-	eventFile uint32
+	_             uint64    // data
+	keyAndRWFlags [2]uint32 // a key, which is zero, and flags as in pwritev2(2); see flags for their order
+	opcode        uint16
+	_             int16
+	fd            uint32
+	bufferAddr    uint64
+	length        uint64
+	offset        int64
+	_             uint64
+	flags         uint32
+	eventFD       uint32
 }
 
 // ioEvent is struct io_event.
 type ioEvent struct {
-	data, object   uint64
-	result, second int64
+	userData, iocbAddr      uint64
+	result, secondaryResult int64
 }
 
 // Syncer syncs one file at a time. Calls of its methods must not overlap, except Event.
 type Syncer struct {
-	context    uintptr
-	eventFD    int
-	request    iocb
-	list       [1]*iocb
-	completion ioEvent
-	written    []byte // the kernel reads from it until the write completes
+	aioContext       uintptr
+	eventFD          int
+	request          iocb
+	submitList       [1]*iocb
+	completion       ioEvent
+	inFlightWriteBuf []byte // the kernel reads from it until the write completes
 }
 
 // New returns a Syncer, or an error if the kernel has no asynchronous IO.
 func New() (*Syncer, error) {
 	s := &Syncer{}
-	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, queueDepth, uintptr(unsafe.Pointer(&s.context)), 0); errno != 0 {
+	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, queueDepth, uintptr(unsafe.Pointer(&s.aioContext)), 0); errno != 0 {
 		return nil, fmt.Errorf("%w: io_setup: %w", ErrUnsupported, errno)
 	}
 	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
 	if err != nil {
-		unix.Syscall(unix.SYS_IO_DESTROY, s.context, 0, 0)
+		unix.Syscall(unix.SYS_IO_DESTROY, s.aioContext, 0, 0)
 		return nil, fmt.Errorf("eventfd: %w", err)
 	}
 	s.eventFD = fd
@@ -80,8 +80,8 @@ func (s *Syncer) Begin(file any) error {
 // end. A short write is an error at the end. Otherwise it is like Begin.
 func (s *Syncer) BeginWrite(file any, b []byte, offset int64) error {
 	c := iocb{
-		opcode: cmdWrite, how: flags(writeDataSync), offset: offset,
-		buffer: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(b)))), length: uint64(len(b)),
+		opcode: cmdWrite, keyAndRWFlags: flags(writeDataSync), offset: offset,
+		bufferAddr: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(b)))), length: uint64(len(b)),
 	}
 	return s.submit(file, c, b)
 }
@@ -91,13 +91,13 @@ func (s *Syncer) submit(file any, c iocb, b []byte) error {
 	if !ok {
 		return fmt.Errorf("%w: not of a %T", ErrUnsupported, file)
 	}
-	c.file, c.flags, c.eventFile = uint32(f.Fd()), flagEvent, uint32(s.eventFD)
-	s.request, s.written = c, b
-	s.list[0] = &s.request
+	c.fd, c.flags, c.eventFD = uint32(f.Fd()), flagEvent, uint32(s.eventFD)
+	s.request, s.inFlightWriteBuf = c, b
+	s.submitList[0] = &s.request
 	for {
 		// RawSyscall keeps Go from handing the processor to another thread: io_submit takes tens of
 		// microseconds and does not block.
-		n, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, s.context, 1, uintptr(unsafe.Pointer(&s.list)))
+		n, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, s.aioContext, 1, uintptr(unsafe.Pointer(&s.submitList)))
 		switch {
 		case errno == 0 && n == 1:
 			return nil
@@ -107,7 +107,8 @@ func (s *Syncer) submit(file any, c iocb, b []byte) error {
 	}
 }
 
-// flags returns the value of iocb.how. On little-endian machines the flags come after the key.
+// flags returns the value of iocb.keyAndRWFlags. On little-endian machines the flags come after the
+// key.
 func flags(f uint32) [2]uint32 {
 	if binary.NativeEndian.Uint16([]byte{1, 0}) == 1 {
 		return [2]uint32{0, f}
@@ -136,21 +137,21 @@ func (s *Syncer) result() error {
 	switch n := s.completion.result; {
 	case n < 0:
 		return fmt.Errorf("write and sync: %w", unix.Errno(-n))
-	case n != int64(len(s.written)):
-		return fmt.Errorf("%d of %d bytes written: %w", n, len(s.written), io.ErrShortWrite)
+	case n != int64(len(s.inFlightWriteBuf)):
+		return fmt.Errorf("%d of %d bytes written: %w", n, len(s.inFlightWriteBuf), io.ErrShortWrite)
 	}
 	return nil
 }
 
 func (s *Syncer) getEvents(wait bool) (uintptr, unix.Errno) {
 	if wait {
-		n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, s.context, 1, 1, uintptr(unsafe.Pointer(&s.completion)), 0, 0)
+		n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, s.aioContext, 1, 1, uintptr(unsafe.Pointer(&s.completion)), 0, 0)
 		return n, errno
 	}
-	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, s.context, 0, 1, uintptr(unsafe.Pointer(&s.completion)), 0, 0)
+	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, s.aioContext, 0, 1, uintptr(unsafe.Pointer(&s.completion)), 0, 0)
 	return n, errno
 }
 
 // Close waits for the operation in progress and frees everything except the eventfd. An event loop
 // may still watch that, and its number must not be reused for another file.
-func (s *Syncer) Close() { unix.Syscall(unix.SYS_IO_DESTROY, s.context, 0, 0) }
+func (s *Syncer) Close() { unix.Syscall(unix.SYS_IO_DESTROY, s.aioContext, 0, 0) }

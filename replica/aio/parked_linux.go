@@ -13,12 +13,12 @@ import (
 // which costs members of a group an eighth of their CPU time. A single small write is still faster
 // on a blocking thread.
 type Parked struct {
-	syncer *Syncer
-	event  *os.File // the syncer's descriptor, for Go's poller
-	raw    syscall.RawConn
-	ended  bool
-	err    error
-	poll   func(uintptr) bool // allocated once
+	syncer       *Syncer
+	eventFile    *os.File // the syncer's descriptor, for Go's poller
+	rawConn      syscall.RawConn
+	completed    bool
+	err          error
+	pollCallback func(uintptr) bool // allocated once
 }
 
 // NewParked returns an error where New does.
@@ -27,14 +27,14 @@ func NewParked() (*Parked, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Parked{syncer: s, event: os.NewFile(uintptr(s.Event()), "eventfd")}
-	if p.raw, err = p.event.SyscallConn(); err != nil {
+	p := &Parked{syncer: s, eventFile: os.NewFile(uintptr(s.Event()), "eventfd")}
+	if p.rawConn, err = p.eventFile.SyscallConn(); err != nil {
 		p.Close()
 		return nil, fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
-	p.poll = func(uintptr) bool {
-		p.ended, p.err = p.syncer.Ended(false)
-		return p.ended // if not, the poller waits for the next event
+	p.pollCallback = func(uintptr) bool {
+		p.completed, p.err = p.syncer.Ended(false)
+		return p.completed // if not, the poller waits for the next event
 	}
 	return p, nil
 }
@@ -45,8 +45,8 @@ func (p *Parked) WriteSync(file any, b []byte, offset int64) error {
 	if err := p.syncer.BeginWrite(file, b, offset); err != nil {
 		return err
 	}
-	p.ended = false
-	if err := p.raw.Read(p.poll); err == nil || p.ended {
+	p.completed = false
+	if err := p.rawConn.Read(p.pollCallback); err == nil || p.completed {
 		return p.err
 	}
 	_, err := p.syncer.Ended(true) // Go's poller refused the descriptor
@@ -56,5 +56,5 @@ func (p *Parked) WriteSync(file any, b []byte, offset int64) error {
 // Close waits for the write under way and frees everything.
 func (p *Parked) Close() {
 	p.syncer.Close()
-	_ = p.event.Close()
+	_ = p.eventFile.Close()
 }

@@ -32,7 +32,7 @@ func modulo(a, b float64) float64 {
 // power returns a to the power of b. The result is the same on every CPU, unlike that of math.Pow.
 func power(a, b float64) float64 { return exact.Pow(a, b) }
 
-func arithmeticEvent(op token) event {
+func arithmeticEvent(op token) metamethod {
 	switch op {
 	case '+':
 		return eventAdd
@@ -51,7 +51,7 @@ func arithmeticEvent(op token) event {
 // arithmeticSlow applies an operator to values that are not both numbers. It converts numeric
 // strings, or calls a metamethod.
 func (c *Call) arithmeticSlow(site int32, op token, a, b Value) Value {
-	c.site = site
+	c.siteIndex = site
 	c.setCurrent()
 	x, ok1 := c.ToNumber(a)
 	y, ok2 := c.ToNumber(b)
@@ -64,24 +64,24 @@ func (c *Call) arithmeticSlow(site int32, op token, a, b Value) Value {
 		f = c.metatable(b).event(e)
 	}
 	if f.IsNil() {
-		loc := &c.fn.proto.sites[site]
+		loc := &c.fn.proto.codeSites[site]
 		if !ok1 {
-			c.failOperand("perform arithmetic on", loc.what, a)
+			c.failOperand("perform arithmetic on", loc.firstOperand, a)
 		}
-		c.failOperand("perform arithmetic on", loc.other, b)
+		c.failOperand("perform arithmetic on", loc.secondOperand, b)
 	}
 	return c.invoke1(f, a, b)
 }
 
 // setNumber does not write the pointer if the value is a number already, which is faster.
 func (v *Value) setNumber(f float64) {
-	if v.p != &numberHeader {
-		v.p = &numberHeader
+	if v.object != &numberHeader {
+		v.object = &numberHeader
 	}
-	v.n = math.Float64bits(f)
+	v.bits = math.Float64bits(f)
 }
 
-func (b *builder) arithmetic(e *binary) eval {
+func (b *functionCompiler) arithmetic(e *binary) eval {
 	op := e.op
 	left, leftPlain := localRegister(e.left)
 	right, rightPlain := localRegister(e.right)
@@ -105,11 +105,11 @@ func (b *builder) arithmetic(e *binary) eval {
 	}
 	l, r := b.pair(e.left, e.right)
 	slow := func(c *Call, x, y Value) Value { return c.arithmeticSlow(site, op, x, y) }
-	if keep := l.reg; l.value != nil && l.spill && op == '+' {
+	if keep := l.register; l.value != nil && l.spillToRegister && op == '+' {
 		l := l.value
 		return func(c *Call) Value {
 			x := l(c)
-			c.regs[keep] = x
+			c.registers[keep] = x
 			y := r(c)
 			if x.isNumber() && y.isNumber() {
 				return Number(x.float() + y.float())
@@ -132,24 +132,24 @@ func arithmeticLocalConst(op token, r uint8, k Value, site int32) eval {
 	switch op {
 	case '+':
 		return func(c *Call) Value {
-			if v := c.regs[r]; v.isNumber() {
+			if v := c.registers[r]; v.isNumber() {
 				return Number(v.float() + n)
 			}
-			return c.arithmeticSlow(site, op, c.regs[r], k)
+			return c.arithmeticSlow(site, op, c.registers[r], k)
 		}
 	case '-':
 		return func(c *Call) Value {
-			if v := c.regs[r]; v.isNumber() {
+			if v := c.registers[r]; v.isNumber() {
 				return Number(v.float() - n)
 			}
-			return c.arithmeticSlow(site, op, c.regs[r], k)
+			return c.arithmeticSlow(site, op, c.registers[r], k)
 		}
 	}
 	return func(c *Call) Value {
-		if v := c.regs[r]; v.isNumber() {
+		if v := c.registers[r]; v.isNumber() {
 			return Number(arithmetic(op, v.float(), n))
 		}
-		return c.arithmeticSlow(site, op, c.regs[r], k)
+		return c.arithmeticSlow(site, op, c.registers[r], k)
 	}
 }
 
@@ -158,41 +158,41 @@ func arithmeticLocals(op token, l, r uint8, site int32) eval {
 	switch op {
 	case '+':
 		return func(c *Call) Value {
-			if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
+			if x, y := c.registers[l], c.registers[r]; x.isNumber() && y.isNumber() {
 				return Number(x.float() + y.float())
 			}
-			return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
+			return c.arithmeticSlow(site, op, c.registers[l], c.registers[r])
 		}
 	case '-':
 		return func(c *Call) Value {
-			if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
+			if x, y := c.registers[l], c.registers[r]; x.isNumber() && y.isNumber() {
 				return Number(x.float() - y.float())
 			}
-			return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
+			return c.arithmeticSlow(site, op, c.registers[l], c.registers[r])
 		}
 	case '*':
 		return func(c *Call) Value {
-			if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
+			if x, y := c.registers[l], c.registers[r]; x.isNumber() && y.isNumber() {
 				return Number(x.float() * y.float())
 			}
-			return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
+			return c.arithmeticSlow(site, op, c.registers[l], c.registers[r])
 		}
 	}
 	return func(c *Call) Value {
-		if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
+		if x, y := c.registers[l], c.registers[r]; x.isNumber() && y.isNumber() {
 			return Number(arithmetic(op, x.float(), y.float()))
 		}
-		return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
+		return c.arithmeticSlow(site, op, c.registers[l], c.registers[r])
 	}
 }
 
-func (b *builder) unary(e *unary) eval {
+func (b *functionCompiler) unary(e *unary) eval {
 	of := b.expression(e.of)
 	switch e.op {
 	case tokenNot:
 		return func(c *Call) Value { return Bool(!of(c).Truth()) }
 	case '-':
-		site := b.site(e.line, operandOf(e.of), operand{})
+		site := b.site(e.line, operandOf(e.of), operandName{})
 		return func(c *Call) Value {
 			v := of(c)
 			if v.isNumber() {
@@ -201,8 +201,8 @@ func (b *builder) unary(e *unary) eval {
 			return c.negate(site, v)
 		}
 	}
-	site := b.site(e.line, operandOf(e.of), operand{})
-	b.weight += weightOfLength
+	site := b.site(e.line, operandOf(e.of), operandName{})
+	b.codeWeight += weightOfLength
 	return func(c *Call) Value {
 		v := of(c)
 		switch v.Kind() {
@@ -211,25 +211,25 @@ func (b *builder) unary(e *unary) eval {
 		case KindString:
 			return Int(len(v.str().text))
 		}
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
 		f := c.metatable(v).event(eventLen)
 		if f.IsNil() {
-			c.failOperand("get length of", c.fn.proto.sites[site].what, v)
+			c.failOperand("get length of", c.fn.proto.codeSites[site].firstOperand, v)
 		}
 		return c.invoke1(f, v)
 	}
 }
 
 func (c *Call) negate(site int32, v Value) Value {
-	c.site = site
+	c.siteIndex = site
 	c.setCurrent()
 	if f, ok := c.ToNumber(v); ok {
 		return Number(-f)
 	}
 	f := c.metatable(v).event(eventUnm)
 	if f.IsNil() {
-		c.failOperand("perform arithmetic on", c.fn.proto.sites[site].what, v)
+		c.failOperand("perform arithmetic on", c.fn.proto.codeSites[site].firstOperand, v)
 	}
 	return c.invoke1(f, v, v)
 }

@@ -11,13 +11,19 @@ func (s *State) AddBase() {
 	s.globals.SetText("_G", s.globals.Value())
 	s.globals.SetText("_VERSION", String("Lua 5.1"))
 	s.Register(s.globals,
-		Entry{"assert", baseAssert}, Entry{"collectgarbage", baseCollect}, Entry{"error", baseError}, Entry{"gcinfo", baseInfo},
-		Entry{"getmetatable", baseGetMetatable}, Entry{"loadstring", baseLoadString}, Entry{"load", baseLoad}, Entry{"next", baseNext},
-		Entry{"pcall", basePcall}, Entry{"rawequal", baseRawEqual}, Entry{"rawget", baseRawGet}, Entry{"rawset", baseRawSet},
-		Entry{"select", baseSelect}, Entry{"setmetatable", baseSetMetatable}, Entry{"tonumber", baseToNumber}, Entry{
+		NamedFunction{"assert", baseAssert}, NamedFunction{"collectgarbage", baseCollect}, NamedFunction{"error", baseError}, NamedFunction{
+			"gcinfo", baseInfo,
+		},
+		NamedFunction{"getmetatable", baseGetMetatable}, NamedFunction{"loadstring", baseLoadString}, NamedFunction{"load", baseLoad},
+		NamedFunction{"next", baseNext},
+		NamedFunction{"pcall", basePcall}, NamedFunction{"rawequal", baseRawEqual}, NamedFunction{"rawget", baseRawGet}, NamedFunction{
+			"rawset", baseRawSet,
+		},
+		NamedFunction{"select", baseSelect}, NamedFunction{"setmetatable", baseSetMetatable}, NamedFunction{"tonumber", baseToNumber},
+		NamedFunction{
 			"tostring", baseToString,
 		},
-		Entry{"type", baseType}, Entry{"unpack", baseUnpack}, Entry{"xpcall", baseXpcall})
+		NamedFunction{"type", baseType}, NamedFunction{"unpack", baseUnpack}, NamedFunction{"xpcall", baseXpcall})
 	s.globals.GetText("next").fn().iterator = iteratesKeys
 	next, step := s.globals.GetText("next"), s.NewFunction(ipairsIterator)
 	step.fn().iterator = iteratesArray
@@ -25,8 +31,9 @@ func (s *State) AddBase() {
 	s.globals.SetText("pairs", s.NewFunction(func(c *Call) { c.Return(next, c.Table(1).Value(), Nil) }))
 	coroutines := s.NewTable(0, 0)
 	s.Register(coroutines,
-		Entry{"create", coCreate}, Entry{"resume", coResume}, Entry{"running", coRunning}, Entry{"status", coStatus}, Entry{"wrap", coWrap},
-		Entry{"yield", coYield})
+		NamedFunction{"create", coCreate}, NamedFunction{"resume", coResume}, NamedFunction{"running", coRunning},
+		NamedFunction{"status", coStatus}, NamedFunction{"wrap", coWrap},
+		NamedFunction{"yield", coYield})
 	s.globals.SetText("coroutine", coroutines.Value())
 }
 
@@ -50,10 +57,10 @@ func baseError(c *Call) {
 // callerLocation returns the error prefix for the call that is level frames up the stack. It is
 // empty for a function that was replaced by a tail call.
 func (c *Call) callerLocation(level int) string {
-	c.ChargeStrict(min(level, c.depth))
+	c.ChargeStrict(min(level, c.callDepth))
 	at := c
 	for ; level > 0; level-- {
-		skip := int(at.tailCalls)
+		skip := int(at.tailCallCount)
 		if at.isLibrary() {
 			skip = 0
 		}
@@ -150,7 +157,7 @@ func baseSetMetatable(c *Call) {
 	if len(c.args) < 2 || !meta.IsNil() && !meta.isTable() {
 		c.ArgError(2, "nil or table expected")
 	}
-	if !t.meta.event(eventMetatable).IsNil() {
+	if !t.metatable.event(eventMetatable).IsNil() {
 		c.Errorf("cannot change a protected metatable")
 	}
 	if t.readOnly {
@@ -184,9 +191,9 @@ func baseUnpack(c *Call) {
 		c.Errorf("too many results to unpack")
 	}
 	c.Charge(n)
-	c.out = slices.Grow(c.out[:0], n)
+	c.resultBuf = slices.Grow(c.resultBuf[:0], n)
 	for i := from; i <= to; i++ {
-		c.out = append(c.out, t.GetInt(i))
+		c.resultBuf = append(c.resultBuf, t.GetInt(i))
 	}
 	c.returnOut()
 }
@@ -199,7 +206,7 @@ func baseCollect(c *Call) {
 	case "collect", "stop", "restart":
 		c.Return(Int(0))
 	case "count":
-		bytes := c.allocatedBefore + c.initialBudget - c.allocBudget
+		bytes := c.bytesAllocatedBefore + c.initialAllocBudget - c.bytesUntilRecount
 		c.Return(Number(float64(bytes) / 1024))
 	case "step":
 		c.Return(True)
@@ -211,6 +218,6 @@ func baseCollect(c *Call) {
 }
 
 func baseInfo(c *Call) {
-	bytes := c.allocatedBefore + c.initialBudget - c.allocBudget
+	bytes := c.bytesAllocatedBefore + c.initialAllocBudget - c.bytesUntilRecount
 	c.Return(Int(int(bytes / 1024)))
 }

@@ -8,16 +8,16 @@ import (
 // Protect calls f, and returns any error that a script or a library function raised in it. Exceeded
 // limits and Go panics propagate. It is for libraries that have their own pcall, such as Redis'.
 func (c *Call) Protect(f Value, args ...Value) (results []Value, err *Error) {
-	s, levels := c.State, c.levels
+	s, levels := c.State, c.nativeCallDepth
 	s.Charge(stepsProtected)
 	defer func() {
-		e, ok := s.raised.(*Error)
+		e, ok := s.raisedErr.(*Error)
 		if !ok {
 			return // no error, an exceeded limit, or a Go panic
 		}
 		recover()
-		unwound := max(s.top.height-c.height, 0)
-		s.raised, s.levels, s.top = nil, levels, c
+		unwound := max(s.runningCall.goStackHeight-c.goStackHeight, 0)
+		s.raisedErr, s.nativeCallDepth, s.runningCall = nil, levels, c
 		err = e
 		s.ChargeStrict(unwound * workOfUnwind)
 	}()
@@ -32,7 +32,7 @@ func basePcall(c *Call) {
 		c.Return(False, err.Value)
 		return
 	}
-	c.out = append(append(c.out[:0], True), results...)
+	c.resultBuf = append(append(c.resultBuf[:0], True), results...)
 	c.returnOut()
 }
 
@@ -40,7 +40,7 @@ func baseXpcall(c *Call) {
 	handler := c.Any(2)
 	results, err := c.Protect(c.args[0])
 	if err == nil {
-		c.out = append(append(c.out[:0], True), results...)
+		c.resultBuf = append(append(c.resultBuf[:0], True), results...)
 		c.returnOut()
 		return
 	}
@@ -95,7 +95,7 @@ const (
 )
 
 func (c *Call) load(source, text string) {
-	if c.limits.Strict {
+	if c.limits.StrictAccounting {
 		c.loadMetered(source, text)
 		return
 	}
@@ -107,7 +107,7 @@ func (c *Call) load(source, text string) {
 		return
 	}
 	f := c.Load(chunk)
-	f.fn().size = len(text) * bytesPerSourceByte
+	f.fn().accountedBytes = len(text) * bytesPerSourceByte
 	c.Return(f)
 }
 
@@ -115,10 +115,10 @@ func (c *Call) load(source, text string) {
 func (c *Call) loadMetered(source, text string) {
 	c.PinAll()
 	code := &loadedCode{}
-	u := unit{source: source, loaded: code, meter: func(steps, bytes int) {
+	u := compilationUnit{sourceName: source, loaded: code, meter: func(steps, bytes int) {
 		c.Charge(steps)
 		c.Grow(bytes)
-		code.bytes += bytes
+		code.memoryBytes += bytes
 	}}
 	chunk, err := u.compile(text)
 	if err != nil {

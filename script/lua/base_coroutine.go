@@ -1,6 +1,6 @@
 package lua
 
-func (c *Call) coroutine() *thread {
+func (c *Call) coroutine() *coroutine {
 	v := c.Arg(1)
 	if v.Kind() != KindThread {
 		c.ArgError(1, "coroutine expected")
@@ -8,7 +8,7 @@ func (c *Call) coroutine() *thread {
 	return v.thread()
 }
 
-func (c *Call) newCoroutine() *thread {
+func (c *Call) newCoroutine() *coroutine {
 	f := c.Arg(1)
 	if !f.isClosure() || f.fn().proto == nil {
 		c.ArgError(1, "Lua function expected")
@@ -24,17 +24,17 @@ func coResume(c *Call) {
 		c.Return(False, err.Value)
 		return
 	}
-	c.out = append(append(c.out[:0], True), values...)
+	c.resultBuf = append(append(c.resultBuf[:0], True), values...)
 	c.returnOut()
 }
 
 // enterThread resumes a thread, or returns an error if it cannot be resumed.
-func (c *Call) enterThread(t *thread, args []Value) ([]Value, *Error) {
+func (c *Call) enterThread(t *coroutine, args []Value) ([]Value, *Error) {
 	c.Charge(stepsResume)
 	if t.status != suspended {
 		return nil, &Error{Value: c.NewString("cannot resume " + t.status.String() + " coroutine")}
 	}
-	if c.levels >= levelsMax {
+	if c.nativeCallDepth >= levelsMax {
 		return nil, &Error{Value: c.NewString("C stack overflow")}
 	}
 	return c.resume(t, args)
@@ -57,8 +57,8 @@ func coWrap(c *Call) {
 }
 
 func coYield(c *Call) {
-	t := c.thread
-	if t.resumer == nil || c.levels > t.levels {
+	t := c.runningThread
+	if t.resumer == nil || c.nativeCallDepth > t.nativeDepthAtResume {
 		c.fail("attempt to yield across metamethod/C-call boundary")
 	}
 	c.Return(c.suspend(c.args)...)
@@ -67,8 +67,8 @@ func coYield(c *Call) {
 func coStatus(c *Call) { c.Return(c.NewString(c.coroutine().status.String())) }
 
 func coRunning(c *Call) {
-	if c.thread.resumer != nil {
-		c.Return(c.thread.value())
+	if c.runningThread.resumer != nil {
+		c.Return(c.runningThread.value())
 		return
 	}
 	c.Return(Nil)

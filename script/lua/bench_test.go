@@ -26,7 +26,7 @@ func BenchmarkScripts(b *testing.B) {
 	keys.Append(String("key"))
 	args.Append(String("token"))
 	redis, store := s.NewTable(0, 0), s.NewTable(0, 0)
-	s.Register(redis, Entry{"call", func(c *Call) {
+	s.Register(redis, NamedFunction{"call", func(c *Call) {
 		switch command, key := c.Text(1), c.Arg(2); command {
 		case "GET":
 			c.Return(store.Get(key))

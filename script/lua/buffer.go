@@ -2,12 +2,12 @@ package lua
 
 import "strings"
 
-// Buffer builds a string piece by piece. It charges for memory before it allocates it.
-type Buffer struct {
+// StringBuilder builds a string piece by piece. It charges for memory before it allocates it.
+type StringBuilder struct {
 	*Call
-	Bytes      []byte // after Reserve, callers may append to it
-	charged    int
-	extraBytes int // other memory that the function holds
+	Bytes        []byte // after Reserve, callers may append to it
+	chargedBytes int
+	extraBytes   int // other memory that the function holds
 }
 
 // bufferBytesPerStep is less than bytesPerStep, since the smaller buffers before the last one had
@@ -19,21 +19,21 @@ const (
 	bufferSpare = 32 // a string may have this much unused capacity, plus half of its length
 )
 
-// NewBuffer returns an empty Buffer.
-func (c *Call) NewBuffer() Buffer { return Buffer{Call: c} }
+// NewBuffer returns an empty StringBuilder.
+func (c *Call) NewBuffer() StringBuilder { return StringBuilder{Call: c} }
 
 // Reserve makes sure that n more bytes fit.
-func (b *Buffer) Reserve(n int) {
-	if need := len(b.Bytes) + n; need > b.charged {
-		if b.charged > 0 {
-			need = max(need, 2*b.charged, bufferMin)
+func (b *StringBuilder) Reserve(n int) {
+	if need := len(b.Bytes) + n; need > b.chargedBytes {
+		if b.chargedBytes > 0 {
+			need = max(need, 2*b.chargedBytes, bufferMin)
 		}
-		b.Pin(b.extraBytes + b.charged)
-		b.Grow(need - b.charged)
-		b.Charge((need - b.charged) / bufferBytesPerStep)
-		b.chargeAlloc(3 * b.charged) // the buffer doubles, and the earlier one is copied
-		b.charged = need
-		if b.limits.Strict {
+		b.Pin(b.extraBytes + b.chargedBytes)
+		b.Grow(need - b.chargedBytes)
+		b.Charge((need - b.chargedBytes) / bufferBytesPerStep)
+		b.chargeAlloc(3 * b.chargedBytes) // the buffer doubles, and the earlier one is copied
+		b.chargedBytes = need
+		if b.limits.StrictAccounting {
 			b.Pin(b.extraBytes + need)
 		}
 		b.Bytes = append(make([]byte, 0, need), b.Bytes...)
@@ -41,19 +41,19 @@ func (b *Buffer) Reserve(n int) {
 }
 
 // Add adds a text.
-func (b *Buffer) Add(s string) {
+func (b *StringBuilder) Add(s string) {
 	b.Reserve(len(s))
 	b.Bytes = append(b.Bytes, s...)
 }
 
 // AddByte adds a byte.
-func (b *Buffer) AddByte(c byte) {
+func (b *StringBuilder) AddByte(c byte) {
 	b.Reserve(1)
 	b.Bytes = append(b.Bytes, c)
 }
 
 // Value returns the string. The buffer must not be used afterwards.
-func (b *Buffer) Value() Value {
+func (b *StringBuilder) Value() Value {
 	b.Charge(stepsNewString)
 	b.Grow(bytesString)
 	return newString(compactString(b.Bytes))

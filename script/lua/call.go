@@ -91,33 +91,33 @@ func (c *Call) Want(i int, kind Kind) Value {
 // Return sets what the function returns. A second call replaces the first.
 func (c *Call) Return(values ...Value) {
 	if c.resultCount = len(values); c.resultCount == 1 {
-		c.first[0] = values[0]
+		c.firstResult[0] = values[0]
 		return
 	}
 	c.returnSeveral(values)
 }
 
 func (c *Call) returnSeveral(values []Value) {
-	c.out = append(c.out[:0], values...)
+	c.resultBuf = append(c.resultBuf[:0], values...)
 	c.returnOut()
 }
 
 // Push adds to what the function returns, for results that come one by one.
 func (c *Call) Push(v Value) {
 	if c.resultCount <= 1 {
-		c.out = append(c.out[:0], c.first[:c.resultCount]...)
+		c.resultBuf = append(c.resultBuf[:0], c.firstResult[:c.resultCount]...)
 	}
-	c.out = append(c.out, v)
-	c.setResults(c.out)
+	c.resultBuf = append(c.resultBuf, v)
+	c.setResults(c.resultBuf)
 }
 
 // ArgError raises "bad argument #i to 'name' (text)", with the name by which the script called the
 // function. It does not return.
 func (c *Call) ArgError(i int, text string) {
 	name := "?"
-	if o := c.prev.callee(); o.scope != "" {
+	if o := c.prev.callee(); o.variableKind != "" {
 		name = o.name
-		if o.scope == scopeMethod {
+		if o.variableKind == scopeMethod {
 			if i--; i == 0 {
 				c.Errorf("calling '%s' on bad self (%s)", name, text)
 			}
@@ -154,22 +154,22 @@ func (s *State) Invoke(f Value, args ...Value) []Value { return s.invoke(f, args
 
 // invoke calls back from Go, and returns the call that holds the results.
 func (s *State) invoke(f Value, args ...Value) *Call {
-	c := s.top
-	if s.limits.Strict {
-		s.steps -= workOfInvoke // the call checks whether any are left
+	c := s.runningCall
+	if s.limits.StrictAccounting {
+		s.stepsUntilPause -= workOfInvoke // the call checks whether any are left
 	}
-	if s.levels++; s.levels >= levelsMax {
-		s.levels--
+	if s.nativeCallDepth++; s.nativeCallDepth >= levelsMax {
+		s.nativeCallDepth--
 		c.fail("C stack overflow")
 	}
 	free := 0
 	if c.fn != nil && c.fn.proto != nil {
-		free = int(c.fn.proto.sites[c.site].live)
+		free = int(c.fn.proto.codeSites[c.siteIndex].liveRegisters)
 	}
 	n := c.callAny(f, args, free)
-	s.levels--
-	s.top = c
+	s.nativeCallDepth--
+	s.runningCall = c
 	return n
 }
 
-func (s *State) invoke1(f Value, args ...Value) Value { return s.invoke(f, args...).first[0] }
+func (s *State) invoke1(f Value, args ...Value) Value { return s.invoke(f, args...).firstResult[0] }

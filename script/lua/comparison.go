@@ -1,7 +1,7 @@
 package lua
 
 // condition compiles an expression that is only tested for truth.
-func (b *builder) condition(e expression) test {
+func (b *functionCompiler) condition(e expression) test {
 	defer b.nested()()
 	switch e := e.(type) {
 	case *constant:
@@ -26,14 +26,14 @@ func (b *builder) condition(e expression) test {
 		}
 	}
 	if r, ok := localRegister(e); ok {
-		return func(c *Call) bool { return c.regs[r].Truth() }
+		return func(c *Call) bool { return c.registers[r].Truth() }
 	}
 	v := b.expression(e)
 	return func(c *Call) bool { return v(c).Truth() }
 }
 
-func (b *builder) comparison(e *binary) test {
-	site := b.site(e.line, operand{}, operand{})
+func (b *functionCompiler) comparison(e *binary) test {
+	site := b.site(e.line, operandName{}, operandName{})
 	r, leftPlain := localRegister(e.left)
 	k, rightFixed := b.constantOf(e.right)
 	if leftPlain && rightFixed {
@@ -63,25 +63,25 @@ func comparisonLocalConst(op token, r uint8, k Value, site int32) test {
 	}
 	switch op {
 	case tokenEq:
-		return func(c *Call) bool { return c.equal(site, c.regs[r], k) }
+		return func(c *Call) bool { return c.equal(site, c.registers[r], k) }
 	case tokenNe:
-		return func(c *Call) bool { return !c.equal(site, c.regs[r], k) }
+		return func(c *Call) bool { return !c.equal(site, c.registers[r], k) }
 	case '<':
 		if k.isNumber() {
 			return func(c *Call) bool {
-				if v := c.regs[r]; v.isNumber() {
+				if v := c.registers[r]; v.isNumber() {
 					return v.float() < n
 				}
-				return c.less(site, c.regs[r], k)
+				return c.less(site, c.registers[r], k)
 			}
 		}
-		return func(c *Call) bool { return c.less(site, c.regs[r], k) }
+		return func(c *Call) bool { return c.less(site, c.registers[r], k) }
 	case '>':
-		return func(c *Call) bool { return c.less(site, k, c.regs[r]) }
+		return func(c *Call) bool { return c.less(site, k, c.registers[r]) }
 	case tokenLe:
-		return func(c *Call) bool { return c.lessOrEqual(site, c.regs[r], k) }
+		return func(c *Call) bool { return c.lessOrEqual(site, c.registers[r], k) }
 	}
-	return func(c *Call) bool { return c.lessOrEqual(site, k, c.regs[r]) }
+	return func(c *Call) bool { return c.lessOrEqual(site, k, c.registers[r]) }
 }
 
 func (c *Call) equal(site int32, a, b Value) bool {
@@ -91,10 +91,10 @@ func (c *Call) equal(site int32, a, b Value) bool {
 	if RawEqual(a, b) {
 		return true
 	}
-	if !a.isTable() || !b.isTable() || a.table().meta == nil || b.table().meta == nil {
+	if !a.isTable() || !b.isTable() || a.table().metatable == nil || b.table().metatable == nil {
 		return false
 	}
-	c.site = site
+	c.siteIndex = site
 	c.setCurrent()
 	return c.Equal(a, b)
 }
@@ -103,7 +103,7 @@ func (c *Call) less(site int32, a, b Value) bool {
 	if a.isNumber() && b.isNumber() {
 		return a.float() < b.float()
 	}
-	c.site = site
+	c.siteIndex = site
 	c.setCurrent()
 	return c.Less(a, b)
 }
@@ -112,7 +112,7 @@ func (c *Call) lessOrEqual(site int32, a, b Value) bool {
 	if a.isNumber() && b.isNumber() {
 		return a.float() <= b.float()
 	}
-	c.site = site
+	c.siteIndex = site
 	c.setCurrent()
 	return c.State.lessOrEqual(a, b)
 }
@@ -125,7 +125,7 @@ const (
 )
 
 // equalTexts charges for long strings of equal length: only those have to be read.
-func (s *State) equalTexts(a, b *str) bool {
+func (s *State) equalTexts(a, b *stringObject) bool {
 	if n := len(a.text); a != b && n == len(b.text) && n > freeCompareBytes {
 		s.Charge(n / compareBytesPerStep)
 	}
@@ -187,7 +187,7 @@ func (s *State) lessOrEqual(a, b Value) bool {
 }
 
 // sharedMetamethod returns the metamethod if both values have the same one.
-func (s *State) sharedMetamethod(a, b Value, e event) Value {
+func (s *State) sharedMetamethod(a, b Value, e metamethod) Value {
 	f := s.metatable(a).event(e)
 	s.ChargeStrict(2 * workOfProbe)
 	if text, ok := f.Text(); ok {

@@ -20,32 +20,34 @@ const (
 	flowNext     controlFlow = iota // continue with the next statement
 	flowBreak                       // leave the loop
 	flowReturn                      // the results are in the Call
-	flowTailCall                    // call Call.first with Call.results instead of this function
+	flowTailCall                    // call Call.firstResult with Call.results instead of this function
 )
 
-// builder compiles one function.
-type builder struct {
-	unit    *unit
-	proto   *proto
-	freeReg int // the first register that is not in use
-	nodes   int // compiled so far
-	weight  int // of the code so far: see weightPerStep
-	depth   int // nesting depth of the node that is being compiled
-	zero    Value
+// functionCompiler compiles one function.
+type functionCompiler struct {
+	unit              *compilationUnit
+	proto             *functionProto
+	firstFreeRegister int // the first register that is not in use
+	nodesCompiled     int // compiled so far
+	codeWeight        int // of the code so far: see weightPerStep
+	nestingDepth      int // nesting depth of the node that is being compiled
+	zero              Value
 }
 
-func compile(u *unit, f *body) *proto {
+func compile(u *compilationUnit, f *body) *functionProto {
 	if f.compiled != nil {
 		return f.compiled
 	}
-	b := &builder{unit: u, proto: &proto{source: u.source, loaded: u.loaded, params: len(f.params), variadic: f.variadic, arg: -1}}
+	b := &functionCompiler{unit: u, proto: &functionProto{
+		sourceName: u.sourceName, loaded: u.loaded, paramCount: len(f.params), variadic: f.variadic, argTableRegister: -1,
+	}}
 	p := b.proto
-	p.sites = append(p.sites, site{line: int32(f.line)})
+	p.codeSites = append(p.codeSites, codeSite{line: int32(f.line)})
 	for _, u := range f.upvalues {
-		if u.local != nil {
-			p.captures = append(p.captures, upvalueSource{true, u.local.reg})
+		if u.outerLocal != nil {
+			p.upvalueSources = append(p.upvalueSources, upvalueSource{true, u.outerLocal.register})
 		} else {
-			p.captures = append(p.captures, upvalueSource{false, u.index})
+			p.upvalueSources = append(p.upvalueSources, upvalueSource{false, u.outerUpvalueIndex})
 		}
 	}
 	for _, l := range f.params {
@@ -53,77 +55,78 @@ func compile(u *unit, f *body) *proto {
 	}
 	if f.arg != nil {
 		b.bind(f.arg)
-		p.arg, p.argUsed = f.arg.reg, !f.dots
+		p.argTableRegister, p.needsArgTable = f.arg.register, !f.dots
 	}
 	for r, l := range append(f.params[:len(f.params):len(f.params)], f.arg) {
 		if l != nil && l.captured {
-			p.boxed = append(p.boxed, uint8(r))
+			p.capturedParamRegs = append(p.capturedParamRegs, uint8(r))
 		}
 	}
-	p.sites[0].live = int32(b.freeReg)
-	p.run = b.block(f.block)
-	p.price = price{stepsCall + int64(b.nodes/nodesPerStep), stepsCall + int64((b.weight+p.params)/weightPerStep)}
+	p.codeSites[0].liveRegisters = int32(b.firstFreeRegister)
+	p.runBody = b.block(f.block)
+	p.callCost = stepCost{stepsCall + int64(b.nodesCompiled/nodesPerStep), stepsCall + int64((b.codeWeight+p.paramCount)/weightPerStep)}
 	f.compiled = p
 	return p
 }
 
 // bind gives a local the next register.
-func (b *builder) bind(l *local) {
-	l.reg = b.allocRegs(1)
+func (b *functionCompiler) bind(l *localVariable) {
+	l.register = b.allocRegs(1)
 	if l.captured {
-		b.weight += weightOfCell
+		b.codeWeight += weightOfCell
 	}
 }
 
 // allocRegs returns the first of n new registers.
-func (b *builder) allocRegs(n int) int {
-	at := b.freeReg
-	b.freeReg += n
-	if b.freeReg > registersMax {
+func (b *functionCompiler) allocRegs(n int) int {
+	at := b.firstFreeRegister
+	b.firstFreeRegister += n
+	if b.firstFreeRegister > registersMax {
 		panic(&SyntaxError{
-			fmt.Sprintf("%s:%d: function or expression too complex", shownSource(b.unit.source), b.proto.sites[len(b.proto.sites)-1].line),
+			fmt.Sprintf("%s:%d: function or expression too complex",
+				shownSource(b.unit.sourceName), b.proto.codeSites[len(b.proto.codeSites)-1].line),
 		})
 	}
 	return at
 }
 
 // site records a position in the source and returns its index. Code that may fail there first
-// stores the index in Call.site.
-func (b *builder) site(line int, what, other operand) int32 {
-	b.proto.sites = append(b.proto.sites, site{int32(line), int32(b.freeReg), what, other})
-	return int32(len(b.proto.sites) - 1)
+// stores the index in Call.siteIndex.
+func (b *functionCompiler) site(line int, what, other operandName) int32 {
+	b.proto.codeSites = append(b.proto.codeSites, codeSite{int32(line), int32(b.firstFreeRegister), what, other})
+	return int32(len(b.proto.codeSites) - 1)
 }
 
 // operandOf returns the name that error messages use for a value.
-func operandOf(e expression) operand {
+func operandOf(e expression) operandName {
 	switch e := e.(type) {
 	case *localRef:
-		return operand{"local", e.local.name}
+		return operandName{"local", e.local.name}
 	case *upvalue:
-		return operand{"upvalue", e.name}
+		return operandName{"upvalue", e.name}
 	case *global:
-		return operand{"global", e.name.text}
+		return operandName{"global", e.name.text}
 	case *index:
 		if k, ok := e.key.(*constant); ok && k.value.isString() {
-			return operand{"field", k.value.str().text}
+			return operandName{"field", k.value.str().text}
 		}
-		return operand{"field", "?"}
+		return operandName{"field", "?"}
 	case *single:
 		return operandOf(e.of)
 	}
-	return operand{}
+	return operandName{}
 }
 
 // nested counts how deeply the Go functions of the compiled code call each other.
-func (b *builder) nested() func() {
-	b.nodes++
-	b.weight++
+func (b *functionCompiler) nested() func() {
+	b.nodesCompiled++
+	b.codeWeight++
 	b.unit.descend()
-	b.depth++
-	b.proto.height = max(b.proto.height, b.depth)
+	b.nestingDepth++
+	b.proto.goStackHeight = max(b.proto.goStackHeight, b.nestingDepth)
 	return func() {
-		b.depth--
-		b.unit.depth--
+		b.nestingDepth--
+		b.unit.recursionDepth--
 	}
 }
 
@@ -143,7 +146,7 @@ func isPure(e expression) bool {
 func localRegister(e expression) (r uint8, ok bool) {
 	switch e := e.(type) {
 	case *localRef:
-		return uint8(e.local.reg), !e.local.captured
+		return uint8(e.local.register), !e.local.captured
 	case *single:
 		return localRegister(e.of)
 	}
@@ -152,7 +155,7 @@ func localRegister(e expression) (r uint8, ok bool) {
 
 // constantOf returns the value of a constant. In Lua 5.1, 0 and -0 share one constant within a
 // function: the first of them.
-func (b *builder) constantOf(e expression) (v Value, ok bool) {
+func (b *functionCompiler) constantOf(e expression) (v Value, ok bool) {
 	c, ok := e.(*constant)
 	if !ok {
 		return Nil, false

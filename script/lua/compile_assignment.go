@@ -1,36 +1,36 @@
 package lua
 
-// store assigns a value that is held in a register.
-type store func(c *Call, v Value)
+// assignFunc assigns a value that is held in a register.
+type assignFunc func(c *Call, v Value)
 
-func (b *builder) assignment(s *assignment) exec {
+func (b *functionCompiler) assignment(s *assignment) exec {
 	if len(s.targets) == 1 && len(s.values) == 1 {
 		return b.assignOne(s.targets[0], s.values[0], s.line)
 	}
 	// The order is: the tables and keys of the targets, then the values, then the assignments from
 	// last to first.
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	var prepare []exec
 	for _, t := range s.targets {
 		if x, ok := t.(*index); ok {
-			prepare = append(prepare, b.into(b.freeReg, x.object))
+			prepare = append(prepare, b.into(b.firstFreeRegister, x.object))
 			b.allocRegs(1)
-			prepare = append(prepare, b.into(b.freeReg, x.key))
+			prepare = append(prepare, b.into(b.firstFreeRegister, x.key))
 			b.allocRegs(1)
 		}
 	}
-	at := b.freeReg
+	at := b.firstFreeRegister
 	values := b.list(s.values, len(s.targets))
 	b.allocRegs(len(s.targets))
-	b.weight += len(s.targets)
-	stores, r := make([]store, len(s.targets)), uint8(free)
+	b.codeWeight += len(s.targets)
+	stores, r := make([]assignFunc, len(s.targets)), uint8(free)
 	for i, t := range s.targets {
 		if x, ok := t.(*index); ok {
 			object, key := r, r+1
 			r += 2
-			site := b.site(s.line, operandOf(x.object), operand{})
-			stores[i] = func(c *Call, v Value) { c.set(site, c.regs[object], c.regs[key], v) }
+			site := b.site(s.line, operandOf(x.object), operandName{})
+			stores[i] = func(c *Call, v Value) { c.set(site, c.registers[object], c.registers[key], v) }
 		} else {
 			stores[i] = b.store(t, s.line)
 		}
@@ -41,31 +41,31 @@ func (b *builder) assignment(s *assignment) exec {
 		}
 		values(c)
 		for i := len(stores) - 1; i >= 0; i-- {
-			stores[i](c, c.regs[uint8(at+i)])
+			stores[i](c, c.registers[uint8(at+i)])
 		}
 		return flowNext
 	}
 }
 
 // store compiles the assignment to a variable.
-func (b *builder) store(target expression, line int) store {
+func (b *functionCompiler) store(target expression, line int) assignFunc {
 	switch t := target.(type) {
 	case *localRef:
-		r := uint8(t.local.reg)
+		r := uint8(t.local.register)
 		if t.local.captured {
-			return func(c *Call, v Value) { c.regs[r].cell().v = v }
+			return func(c *Call, v Value) { c.registers[r].cell().value = v }
 		}
-		return func(c *Call, v Value) { c.regs[r] = v }
+		return func(c *Call, v Value) { c.registers[r] = v }
 	case *upvalue:
 		i := t.index
-		return func(c *Call, v Value) { c.fn.upvalues[i].v = v }
+		return func(c *Call, v Value) { c.fn.upvalues[i].value = v }
 	}
 	key := target.(*global).name.value()
-	site := b.site(line, operand{}, operand{})
+	site := b.site(line, operandName{}, operandName{})
 	return func(c *Call, v Value) { c.set(site, c.globals.value(), key, v) }
 }
 
-func (b *builder) assignOne(target, value expression, line int) exec {
+func (b *functionCompiler) assignOne(target, value expression, line int) exec {
 	if r, ok := localRegister(target); ok {
 		if run := b.increment(r, value); run != nil {
 			return run
@@ -81,7 +81,7 @@ func (b *builder) assignOne(target, value expression, line int) exec {
 
 // increment compiles x = x + y, where y is an uncaptured local or a number. Most loops have such a
 // statement.
-func (b *builder) increment(r uint8, value expression) exec {
+func (b *functionCompiler) increment(r uint8, value expression) exec {
 	e, ok := value.(*binary)
 	if !ok || e.op != '+' {
 		return nil
@@ -89,27 +89,27 @@ func (b *builder) increment(r uint8, value expression) exec {
 	if l, ok := localRegister(e.left); !ok || l != r {
 		return nil
 	}
-	weight := b.weight
+	weight := b.codeWeight
 	slow := b.expression(value)
-	b.weight = weight
+	b.codeWeight = weight
 	if k, ok := b.constantOf(e.right); ok && k.isNumber() {
 		n := k.float()
 		return func(c *Call) controlFlow {
-			if x := &c.regs[r]; x.isNumber() {
+			if x := &c.registers[r]; x.isNumber() {
 				x.setNumber(x.float() + n)
 				return flowNext
 			}
-			c.regs[r] = slow(c)
+			c.registers[r] = slow(c)
 			return flowNext
 		}
 	}
 	if o, ok := localRegister(e.right); ok {
 		return func(c *Call) controlFlow {
-			if x, y := &c.regs[r], &c.regs[o]; x.isNumber() && y.isNumber() {
+			if x, y := &c.registers[r], &c.registers[o]; x.isNumber() && y.isNumber() {
 				x.setNumber(x.float() + y.float())
 				return flowNext
 			}
-			c.regs[r] = slow(c)
+			c.registers[r] = slow(c)
 			return flowNext
 		}
 	}
@@ -117,22 +117,22 @@ func (b *builder) increment(r uint8, value expression) exec {
 }
 
 // assignField compiles object[key] = value.
-func (b *builder) assignField(x *index, value expression, line int) exec {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) assignField(x *index, value expression, line int) exec {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	object, objectPlain := localRegister(x.object)
 	if k, ok := b.constantOf(x.key); ok && k.isString() {
 		if objectPlain {
 			v := b.expression(value)
-			site := b.site(line, operandOf(x.object), operand{})
+			site := b.site(line, operandOf(x.object), operandName{})
 			return func(c *Call) controlFlow {
 				v := v(c)
-				c.setText(site, c.regs[object], k, v)
+				c.setText(site, c.registers[object], k, v)
 				return flowNext
 			}
 		}
 		o, v := b.pair(x.object, value)
-		site := b.site(line, operandOf(x.object), operand{})
+		site := b.site(line, operandOf(x.object), operandName{})
 		return func(c *Call) controlFlow {
 			o, v := evalPair(c, o, v)
 			c.setText(site, o, k, v)
@@ -142,26 +142,26 @@ func (b *builder) assignField(x *index, value expression, line int) exec {
 	key, keyPlain := localRegister(x.key)
 	if objectPlain && keyPlain {
 		v := b.expression(value)
-		site := b.site(line, operandOf(x.object), operand{})
+		site := b.site(line, operandOf(x.object), operandName{})
 		return func(c *Call) controlFlow {
 			v := v(c)
-			c.set(site, c.regs[object], c.regs[key], v)
+			c.set(site, c.registers[object], c.registers[key], v)
 			return flowNext
 		}
 	}
-	at := b.freeReg
+	at := b.firstFreeRegister
 	first := b.into(at, x.object)
 	b.allocRegs(1)
 	second := b.into(at+1, x.key)
 	b.allocRegs(1)
 	v := b.expression(value)
-	site := b.site(line, operandOf(x.object), operand{})
+	site := b.site(line, operandOf(x.object), operandName{})
 	r := uint8(at)
 	return func(c *Call) controlFlow {
 		first(c)
 		second(c)
 		v := v(c)
-		c.set(site, c.regs[r], c.regs[r+1], v)
+		c.set(site, c.registers[r], c.registers[r+1], v)
 		return flowNext
 	}
 }
@@ -170,8 +170,8 @@ func (b *builder) assignField(x *index, value expression, line int) exec {
 func (c *Call) setText(site int32, object, key, v Value) {
 	if object.isTable() {
 		if t := object.table(); !t.readOnly {
-			if p := t.lookup(key.str()); p != nil && (p.p != nil || t.meta == nil) {
-				t.absentEvents = 0
+			if p := t.lookup(key.str()); p != nil && (p.object != nil || t.metatable == nil) {
+				t.absentMetamethods = 0
 				*p = v
 				return
 			}
@@ -184,8 +184,8 @@ func (c *Call) setText(site int32, object, key, v Value) {
 func (c *Call) set(site int32, object, key, v Value) {
 	if object.isTable() && key.isNumber() {
 		t, f := object.table(), key.float()
-		if i := int(f); float64(i) == f && uint(i-1) < uint(len(t.array)) && !t.readOnly {
-			if p := &t.array[i-1]; p.p != nil || t.meta == nil {
+		if i := int(f); float64(i) == f && uint(i-1) < uint(len(t.arrayPart)) && !t.readOnly {
+			if p := &t.arrayPart[i-1]; p.object != nil || t.metatable == nil {
 				*p = v
 				return
 			}
@@ -195,10 +195,10 @@ func (c *Call) set(site int32, object, key, v Value) {
 }
 
 func (c *Call) setSlowly(site int32, object, key, v Value) {
-	c.site = site
+	c.siteIndex = site
 	c.setCurrent()
 	if !object.isTable() && c.metatable(object).event(eventNewIndex).IsNil() {
-		c.failOperand("index", c.fn.proto.sites[site].what, object)
+		c.failOperand("index", c.fn.proto.codeSites[site].firstOperand, object)
 	}
 	c.SetIndex(object, key, v)
 }
@@ -206,7 +206,7 @@ func (c *Call) setSlowly(site int32, object, key, v Value) {
 // index is object[key], with the name of the object in the error.
 func (c *Call) index(object, key Value) Value {
 	if !object.isTable() && c.metatable(object).event(eventIndex).IsNil() {
-		c.failOperand("index", c.fn.proto.sites[c.site].what, object)
+		c.failOperand("index", c.fn.proto.codeSites[c.siteIndex].firstOperand, object)
 	}
 	return c.Index(object, key)
 }

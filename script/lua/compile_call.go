@@ -2,92 +2,92 @@ package lua
 
 const scopeMethod = "method"
 
-// caller is a compiled call. It returns the Call that holds the results.
-type caller func(c *Call) *Call
+// compiledCall is a compiled call. It returns the Call that holds the results.
+type compiledCall func(c *Call) *Call
 
 // call compiles a call. The function goes into a register, and its arguments into the next ones,
 // where the registers of the called function begin.
-func (b *builder) call(e *call) caller {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) call(e *call) compiledCall {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	prepare, n, site := b.arguments(e)
 	at, first := uint8(free), free+1
-	if prepare.more != nil {
+	if prepare.multiValueLastArg != nil {
 		return func(c *Call) *Call {
 			prepare.run(c)
-			args, free := c.collect(site, first, n, prepare.more)
-			c.site = site
+			args, free := c.collect(site, first, n, prepare.multiValueLastArg)
+			c.siteIndex = site
 			c.setCurrent()
-			return c.callAny(c.regs[at], args, free)
+			return c.callAny(c.registers[at], args, free)
 		}
 	}
 	switch {
 	case e.method == nil && n == 0:
-		f := prepare.function
+		f := prepare.evalFunction
 		return func(c *Call) *Call {
-			c.regs[at] = f(c)
-			c.site = site
+			c.registers[at] = f(c)
+			c.siteIndex = site
 			return c.call(at, 0)
 		}
 	case e.method == nil && n == 1:
-		f, a := prepare.function, prepare.args[0]
+		f, a := prepare.evalFunction, prepare.args[0]
 		return func(c *Call) *Call {
-			c.regs[at] = f(c)
-			c.regs[at+1] = a(c)
-			c.site = site
+			c.registers[at] = f(c)
+			c.registers[at+1] = a(c)
+			c.siteIndex = site
 			return c.call(at, 1)
 		}
 	}
 	return func(c *Call) *Call {
 		prepare.run(c)
-		c.site = site
+		c.siteIndex = site
 		return c.call(at, n)
 	}
 }
 
 // callSetup puts a function and its arguments into registers.
 type callSetup struct {
-	at       int
-	function eval
-	self     func(c *Call) // for methods, instead of function: sets two registers
-	args     []eval
-	first    int       // the register of args[0]
-	more     evalMulti // the last argument, if it may have several values
+	functionRegister  int
+	evalFunction      eval
+	setMethodAndSelf  func(c *Call) // for methods, instead of function: sets two registers
+	args              []eval
+	firstArgRegister  int       // the register of args[0]
+	multiValueLastArg evalMulti // the last argument, if it may have several values
 }
 
 func (p *callSetup) run(c *Call) {
-	if p.self != nil {
-		p.self(c)
+	if p.setMethodAndSelf != nil {
+		p.setMethodAndSelf(c)
 	} else {
-		c.regs[uint8(p.at)] = p.function(c)
+		c.registers[uint8(p.functionRegister)] = p.evalFunction(c)
 	}
 	for i, a := range p.args {
-		c.regs[uint8(p.first+i)] = a(c)
+		c.registers[uint8(p.firstArgRegister+i)] = a(c)
 	}
 }
 
 // arguments compiles the function and the arguments of a call. It leaves their registers allocated,
 // and returns the number of arguments that are in registers.
-func (b *builder) arguments(e *call) (p *callSetup, n int, site int32) {
+func (b *functionCompiler) arguments(e *call) (p *callSetup, n int, site int32) {
 	what := operandOf(e.function)
 	if e.method != nil {
-		what = operand{scopeMethod, e.method.text}
+		what = operandName{scopeMethod, e.method.text}
 	}
-	at := b.freeReg
-	p = &callSetup{at: at, first: at + 1}
+	at := b.firstFreeRegister
+	p = &callSetup{functionRegister: at, firstArgRegister: at + 1}
 	if e.method != nil {
-		p.self = b.method(e, at)
+		p.setMethodAndSelf = b.method(e, at)
 		b.allocRegs(2)
-		p.first++
+		p.firstArgRegister++
 		n = 1
 	} else {
-		p.function = b.expression(e.function)
+		p.evalFunction = b.expression(e.function)
 		b.allocRegs(1)
 	}
-	site = b.site(e.line, what, operand{})
+	site = b.site(e.line, what, operandName{})
 	for i, a := range e.args {
 		if i == len(e.args)-1 && isMultiValue(a) {
-			p.more = b.multiValue(a)
+			p.multiValueLastArg = b.multiValue(a)
 			break
 		}
 		p.args = append(p.args, b.expression(a))
@@ -98,21 +98,21 @@ func (b *builder) arguments(e *call) (p *callSetup, n int, site int32) {
 }
 
 // method finds object:name, and puts the function and the object into registers.
-func (b *builder) method(e *call, at int) func(c *Call) {
+func (b *functionCompiler) method(e *call, at int) func(c *Call) {
 	object, key := b.expression(e.function), e.method
-	site := b.site(e.line, operandOf(e.function), operand{})
+	site := b.site(e.line, operandOf(e.function), operandName{})
 	return func(c *Call) {
 		o := object(c)
 		var f Value
 		if o.isTable() {
 			f = o.table().getString(key)
 		}
-		if f.p == nil {
-			c.site = site
+		if f.object == nil {
+			c.siteIndex = site
 			c.setCurrent()
 			f = c.index(o, key.value())
 		}
-		c.regs[uint8(at)], c.regs[uint8(at+1)] = f, o
+		c.registers[uint8(at)], c.registers[uint8(at+1)] = f, o
 	}
 }
 
@@ -123,12 +123,12 @@ func (c *Call) collect(site int32, from, n int, more evalMulti) (values []Value,
 	n += from
 	if end := n + len(further); end <= windowSize {
 		c.ChargeStrict(len(further) / valuesPerStep)
-		copy(c.regs[n:], further)
-		return c.regs[from:end], end
+		copy(c.registers[n:], further)
+		return c.registers[from:end], end
 	}
-	values = append(append(c.argBuffer[:0], c.regs[from:n]...), further...)
+	values = append(append(c.argBuffer[:0], c.registers[from:n]...), further...)
 	c.argBuffer = values
-	c.site = site
+	c.siteIndex = site
 	c.setCurrent()
 	c.Charge(len(values))
 	c.Grow(len(values) * bytesSlot)
@@ -136,30 +136,30 @@ func (c *Call) collect(site int32, from, n int, more evalMulti) (values []Value,
 }
 
 // function compiles the creation of a closure.
-func (b *builder) function(e *body) eval {
+func (b *functionCompiler) function(e *body) eval {
 	p := compile(b.unit, e)
-	site := b.site(e.endLine, operand{}, operand{})
-	size := bytesClosure + bytesUpvalue*len(p.captures)
-	b.weight += weightPerStep * len(p.captures)
+	site := b.site(e.endLine, operandName{}, operandName{})
+	size := bytesClosure + bytesUpvalue*len(p.upvalueSources)
+	b.codeWeight += weightPerStep * len(p.upvalueSources)
 	return func(c *Call) Value {
 		s := c.State
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
 		s.Charge(stepsClosure)
 		s.Grow(size)
-		s.GrowStrict(bytesCell * len(p.captures))
-		s.serial++
-		f := &function{header: header{kind: KindFunction}, serial: s.serial, proto: p}
-		if len(p.captures) > 0 {
-			f.upvalues = make([]*cell, len(p.captures))
-			for i, u := range p.captures {
-				if u.register {
-					f.upvalues[i] = c.regs[uint8(u.index)].cell()
+		s.GrowStrict(bytesCell * len(p.upvalueSources))
+		s.lastObjectID++
+		f := &function{objectHeader: objectHeader{kind: KindFunction}, objectID: s.lastObjectID, proto: p}
+		if len(p.upvalueSources) > 0 {
+			f.upvalues = make([]*upvalueCell, len(p.upvalueSources))
+			for i, u := range p.upvalueSources {
+				if u.inRegister {
+					f.upvalues[i] = c.registers[uint8(u.index)].cell()
 				} else {
 					f.upvalues[i] = c.fn.upvalues[u.index]
 				}
 			}
 		}
-		return Value{p: &f.header}
+		return Value{object: &f.objectHeader}
 	}
 }

@@ -1,8 +1,8 @@
 package lua
 
-// A Meter receives the steps and bytes that the compiler is about to use. It aborts the compiler by
-// panicking.
-type Meter func(steps, bytes int)
+// A CompileMeter receives the steps and bytes that the compiler is about to use. It aborts the
+// compiler by panicking.
+type CompileMeter func(steps, bytes int)
 
 // What compiling costs. The bytes are those of the syntax tree and of the compiled code together.
 const (
@@ -18,35 +18,35 @@ const (
 	copiesOfText   = 2 // the text, and the strings in it
 )
 
-// unit is one text that is compiled.
-type unit struct {
-	source         string
-	meter          Meter
-	loaded         *loadedCode // nil if many states may share the code
-	depth, deepest int         // of the compiler's recursion
+// compilationUnit is one text that is compiled.
+type compilationUnit struct {
+	sourceName                       string
+	meter                            CompileMeter
+	loaded                           *loadedCode // nil if many states may share the code
+	recursionDepth, deepestRecursion int         // of the compiler's recursion
 }
 
 // loadedCode represents code that a script has compiled. All functions of that code refer to it, so
 // its memory counts as long as one of them is reachable.
 type loadedCode struct {
-	header
-	bytes int
+	objectHeader
+	memoryBytes int
 }
 
 // descend records that the compiler enters a node.
-func (u *unit) descend() {
-	if u.depth++; u.depth > max(u.deepest, freeLevels) {
-		u.deepest = u.depth
+func (u *compilationUnit) descend() {
+	if u.recursionDepth++; u.recursionDepth > max(u.deepestRecursion, freeLevels) {
+		u.deepestRecursion = u.recursionDepth
 		u.meter(stepsOfLevel, bytesOfLevel)
 	}
 }
 
 // searchSteps returns the worst-case cost of resolving a name in a function and its enclosing
 // functions.
-func (s *scope) searchSteps(name string) int {
+func (s *functionScope) searchSteps(name string) int {
 	names := 0
 	for ; s != nil; s = s.outer {
-		names += 1 + len(s.active) + len(s.body.upvalues)
+		names += 1 + len(s.activeLocals) + len(s.body.upvalues)
 	}
 	return names * (1 + len(name)/compareBytesPerStep)
 }

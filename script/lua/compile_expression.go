@@ -1,21 +1,21 @@
 package lua
 
 // expression compiles an expression for a single value.
-func (b *builder) expression(e expression) eval {
+func (b *functionCompiler) expression(e expression) eval {
 	defer b.nested()()
 	switch e := e.(type) {
 	case *constant:
 		v, _ := b.constantOf(e)
 		return func(*Call) Value { return v }
 	case *localRef:
-		r := uint8(e.local.reg)
+		r := uint8(e.local.register)
 		if e.local.captured {
-			return func(c *Call) Value { return c.regs[r].cell().v }
+			return func(c *Call) Value { return c.registers[r].cell().value }
 		}
-		return func(c *Call) Value { return c.regs[r] }
+		return func(c *Call) Value { return c.registers[r] }
 	case *upvalue:
 		i := e.index
-		return func(c *Call) Value { return c.fn.upvalues[i].v }
+		return func(c *Call) Value { return c.fn.upvalues[i].value }
 	case *global:
 		return b.global(e)
 	case *single:
@@ -31,7 +31,7 @@ func (b *builder) expression(e expression) eval {
 		return b.index(e)
 	case *call:
 		run := b.call(e)
-		return func(c *Call) Value { return run(c).first[0] }
+		return func(c *Call) Value { return run(c).firstResult[0] }
 	case *concatChain:
 		return b.chain(e)
 	case *table:
@@ -68,7 +68,7 @@ func (b *builder) expression(e expression) eval {
 }
 
 // multiValue compiles an expression with any number of values.
-func (b *builder) multiValue(e expression) evalMulti {
+func (b *functionCompiler) multiValue(e expression) evalMulti {
 	if c, ok := e.(*call); ok {
 		defer b.nested()()
 		run := b.call(c)
@@ -78,42 +78,42 @@ func (b *builder) multiValue(e expression) evalMulti {
 }
 
 // into compiles an expression whose value goes into a register.
-func (b *builder) into(r int, e expression) exec {
+func (b *functionCompiler) into(r int, e expression) exec {
 	to := uint8(r)
-	b.weight++
+	b.codeWeight++
 	if k, ok := b.constantOf(e); ok {
-		return func(c *Call) controlFlow { c.regs[to] = k; return flowNext }
+		return func(c *Call) controlFlow { c.registers[to] = k; return flowNext }
 	}
 	if from, ok := localRegister(e); ok {
-		return func(c *Call) controlFlow { c.regs[to] = c.regs[from]; return flowNext }
+		return func(c *Call) controlFlow { c.registers[to] = c.registers[from]; return flowNext }
 	}
 	v := b.expression(e)
-	return func(c *Call) controlFlow { c.regs[to] = v(c); return flowNext }
+	return func(c *Call) controlFlow { c.registers[to] = v(c); return flowNext }
 }
 
-func (b *builder) global(e *global) eval {
+func (b *functionCompiler) global(e *global) eval {
 	key := e.name
-	b.weight += weightOfLookup
-	site := b.site(e.line, operand{}, operand{})
+	b.codeWeight += weightOfLookup
+	site := b.site(e.line, operandName{}, operandName{})
 	return func(c *Call) Value {
 		t := c.globals
-		if v := t.getString(key); v.p != nil || t.meta == nil {
+		if v := t.getString(key); v.object != nil || t.metatable == nil {
 			return v
 		}
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
 		return c.Index(t.value(), key.value())
 	}
 }
 
-func (b *builder) index(e *index) eval {
-	b.weight += weightOfLookup
-	site := b.site(e.line, operandOf(e.object), operand{})
+func (b *functionCompiler) index(e *index) eval {
+	b.codeWeight += weightOfLookup
+	site := b.site(e.line, operandOf(e.object), operandName{})
 	if k, ok := b.constantOf(e.key); ok && k.isString() {
 		return b.field(e, k.str(), site)
 	}
 	slow := func(c *Call, object, key Value) Value {
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
 		return c.index(object, key)
 	}
@@ -121,10 +121,10 @@ func (b *builder) index(e *index) eval {
 	k, ok2 := localRegister(e.key)
 	if ok1 && ok2 {
 		return func(c *Call) Value {
-			object, key := c.regs[o], c.regs[k]
+			object, key := c.registers[o], c.registers[k]
 			if object.isTable() {
 				t := object.table()
-				if v := t.Get(key); v.p != nil || t.meta == nil {
+				if v := t.Get(key); v.object != nil || t.metatable == nil {
 					return v
 				}
 			}
@@ -136,7 +136,7 @@ func (b *builder) index(e *index) eval {
 		object, key := evalPair(c, object, key)
 		if object.isTable() {
 			t := object.table()
-			if v := t.Get(key); v.p != nil || t.meta == nil {
+			if v := t.Get(key); v.object != nil || t.metatable == nil {
 				return v
 			}
 		}
@@ -145,18 +145,18 @@ func (b *builder) index(e *index) eval {
 }
 
 // field is object.name.
-func (b *builder) field(e *index, key *str, site int32) eval {
+func (b *functionCompiler) field(e *index, key *stringObject, site int32) eval {
 	slow := func(c *Call, object Value) Value {
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
 		return c.index(object, key.value())
 	}
 	if r, ok := localRegister(e.object); ok {
 		return func(c *Call) Value {
-			object := c.regs[r]
+			object := c.registers[r]
 			if object.isTable() {
 				t := object.table()
-				if v := t.getString(key); v.p != nil || t.meta == nil {
+				if v := t.getString(key); v.object != nil || t.metatable == nil {
 					return v
 				}
 			}
@@ -168,7 +168,7 @@ func (b *builder) field(e *index, key *str, site int32) eval {
 		object := object(c)
 		if object.isTable() {
 			t := object.table()
-			if v := t.getString(key); v.p != nil || t.meta == nil {
+			if v := t.getString(key); v.object != nil || t.metatable == nil {
 				return v
 			}
 		}
@@ -178,32 +178,32 @@ func (b *builder) field(e *index, key *str, site int32) eval {
 
 // leftOperand is a compiled operand whose value must survive the evaluation of the right operand.
 type leftOperand struct {
-	value eval // nil for a local, which is read when the operation is done
-	spill bool // store the value in reg in the meantime, where the memory count finds it
-	reg   uint8
+	value           eval // nil for a local, which is read when the operation is done
+	spillToRegister bool // store the value in reg in the meantime, where the memory count finds it
+	register        uint8
 }
 
 // pair compiles two operands of one operation. As in Lua, a local is read last: in a + f() it has
 // the value that f gave it.
-func (b *builder) pair(left, right expression) (leftOperand, eval) {
+func (b *functionCompiler) pair(left, right expression) (leftOperand, eval) {
 	if l, ok := left.(*localRef); ok {
 		if !l.local.captured {
-			return leftOperand{reg: uint8(l.local.reg)}, b.expression(right)
+			return leftOperand{register: uint8(l.local.register)}, b.expression(right)
 		}
-		at := b.freeReg
+		at := b.firstFreeRegister
 		r := b.expression(right)
-		b.freeReg = at
-		return leftOperand{reg: uint8(l.local.reg), value: nil, spill: true}, r
+		b.firstFreeRegister = at
+		return leftOperand{register: uint8(l.local.register), value: nil, spillToRegister: true}, r
 	}
 	h := leftOperand{value: b.expression(left)}
 	if isPure(right) {
 		return h, b.expression(right)
 	}
-	h.spill = true
+	h.spillToRegister = true
 	at := b.allocRegs(1)
-	h.reg = uint8(at)
+	h.register = uint8(at)
 	r := b.expression(right)
-	b.freeReg = at
+	b.firstFreeRegister = at
 	return h, r
 }
 
@@ -211,14 +211,14 @@ func (b *builder) pair(left, right expression) (leftOperand, eval) {
 func evalPair(c *Call, left leftOperand, right eval) (Value, Value) {
 	if left.value == nil {
 		r := right(c)
-		if left.spill {
-			return c.regs[left.reg].cell().v, r
+		if left.spillToRegister {
+			return c.registers[left.register].cell().value, r
 		}
-		return c.regs[left.reg], r
+		return c.registers[left.register], r
 	}
 	l := left.value(c)
-	if left.spill {
-		c.regs[left.reg] = l
+	if left.spillToRegister {
+		c.registers[left.register] = l
 	}
 	return l, right(c)
 }

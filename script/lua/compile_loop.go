@@ -3,7 +3,7 @@ package lua
 // chargeIteration charges for one iteration of a loop.
 func (c *Call) chargeIteration(steps int64) {
 	s := c.State
-	if s.steps -= steps; s.steps < 0 {
+	if s.stepsUntilPause -= steps; s.stepsUntilPause < 0 {
 		s.stepsExhausted()
 	}
 }
@@ -11,19 +11,19 @@ func (c *Call) chargeIteration(steps int64) {
 // priceSince returns the cost of one iteration of a loop. nodes and weight are the builder's values
 // from before the body. The builder's weight is reset to that value, because each iteration pays
 // for itself.
-func (b *builder) priceSince(nodes, weight int) price {
-	p := price{stepsLoop + int64((b.nodes-nodes)/nodesPerStep), stepsLoop + int64((b.weight-weight)/weightPerStep)}
-	b.weight = weight
+func (b *functionCompiler) priceSince(nodes, weight int) stepCost {
+	p := stepCost{stepsLoop + int64((b.nodesCompiled-nodes)/nodesPerStep), stepsLoop + int64((b.codeWeight-weight)/weightPerStep)}
+	b.codeWeight = weight
 	return p
 }
 
-func (b *builder) whileLoop(s *whileLoop) exec {
-	nodes, weight := b.nodes, b.weight
+func (b *functionCompiler) whileLoop(s *whileLoop) exec {
+	nodes, weight := b.nodesCompiled, b.codeWeight
 	test := b.condition(s.condition)
-	tested := b.weight
+	tested := b.codeWeight
 	body := b.block(s.block)
 	iteration := b.priceSince(nodes, weight)
-	b.weight = tested // the last test belongs to no iteration
+	b.codeWeight = tested // the last test belongs to no iteration
 	return func(c *Call) controlFlow {
 		steps := c.stepsOf(iteration)
 		for test(c) {
@@ -39,10 +39,10 @@ func (b *builder) whileLoop(s *whileLoop) exec {
 	}
 }
 
-func (b *builder) repeatLoop(s *repeatLoop) exec {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
-	nodes, weight := b.nodes, b.weight
+func (b *functionCompiler) repeatLoop(s *repeatLoop) exec {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
+	nodes, weight := b.nodesCompiled, b.codeWeight
 	body := b.statements(s.block)
 	until := b.condition(s.until)
 	iteration := b.priceSince(nodes, weight)
@@ -64,34 +64,34 @@ func (b *builder) repeatLoop(s *repeatLoop) exec {
 	}
 }
 
-func (b *builder) numericLoop(s *numericLoop) exec {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) numericLoop(s *numericLoop) exec {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	step := s.step
 	if step == nil {
 		step = &constant{Int(1)}
 	}
-	site := b.site(s.line, operand{}, operand{})
+	site := b.site(s.line, operandName{}, operandName{})
 	prepare := b.list([]expression{s.start, s.stop, step}, 3)
-	weight := b.weight
+	weight := b.codeWeight
 	b.bind(s.local)
-	r, captured := uint8(s.local.reg), s.local.captured
-	nodes := b.nodes
+	r, captured := uint8(s.local.register), s.local.captured
+	nodes := b.nodesCompiled
 	body := b.block(s.block)
 	iteration := b.priceSince(nodes, weight)
 	return func(c *Call) controlFlow {
 		steps := c.stepsOf(iteration)
 		prepare(c)
-		c.site = site
-		i := c.loopNumber(c.regs[r], "initial value")
-		stop := c.loopNumber(c.regs[r+1], "limit")
-		step := c.loopNumber(c.regs[r+2], "step")
+		c.siteIndex = site
+		i := c.loopNumber(c.registers[r], "initial value")
+		stop := c.loopNumber(c.registers[r+1], "limit")
+		step := c.loopNumber(c.registers[r+2], "step")
 		for ; step > 0 && i <= stop || step <= 0 && stop <= i; i += step {
 			c.chargeIteration(steps)
 			if captured {
-				c.regs[r] = newCell(Number(i))
+				c.registers[r] = newCell(Number(i))
 			} else {
-				c.regs[r].setNumber(i)
+				c.registers[r].setNumber(i)
 			}
 			if s := body(c); s != flowNext {
 				if s == flowBreak {
@@ -115,24 +115,24 @@ func (c *Call) loopNumber(v Value, what string) float64 {
 
 // genericLoop keeps the iterator, its state and the last key in three registers, as Lua does. The
 // locals follow.
-func (b *builder) genericLoop(s *genericLoop) exec {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) genericLoop(s *genericLoop) exec {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	prepare := b.list(s.values, 3)
 	at := uint8(b.allocRegs(3))
 	n := len(s.locals)
-	first := b.freeReg
-	site := b.site(s.line, operand{}, operand{"local", "(for generator)"})
-	weight := b.weight
-	b.weight += n / nilsPerWeight
+	first := b.firstFreeRegister
+	site := b.site(s.line, operandName{}, operandName{"local", "(for generator)"})
+	weight := b.codeWeight
+	b.codeWeight += n / nilsPerWeight
 	for _, l := range s.locals {
 		b.bind(l)
 	}
-	b.freeReg = max(b.freeReg, first+3) // the registers for calling the iterator
+	b.firstFreeRegister = max(b.firstFreeRegister, first+3) // the registers for calling the iterator
 	b.allocRegs(0)
 	box := boxed(func(*Call) controlFlow { return flowNext }, s.locals)
-	b.freeReg = first + n
-	nodes := b.nodes
+	b.firstFreeRegister = first + n
+	nodes := b.nodesCompiled
 	body := b.block(s.block)
 	iteration := b.priceSince(nodes, weight)
 	return func(c *Call) controlFlow {
@@ -141,20 +141,20 @@ func (b *builder) genericLoop(s *genericLoop) exec {
 		position := 0
 		for {
 			c.chargeIteration(steps)
-			c.site = site
+			c.siteIndex = site
 			if !c.iterateInline(at, first, n, &position) {
-				copy(c.regs[first:first+3], c.regs[at:at+3])
-				c.levels++ // coroutines cannot yield in an iterator
+				copy(c.registers[first:first+3], c.registers[at:at+3])
+				c.nativeCallDepth++ // coroutines cannot yield in an iterator
 				results := c.call(uint8(first), 2).values()
-				c.levels--
-				got := copy(c.regs[first:first+n], results)
-				clear(c.regs[first+got : first+n])
+				c.nativeCallDepth--
+				got := copy(c.registers[first:first+n], results)
+				clear(c.registers[first+got : first+n])
 			}
-			key := c.regs[uint8(first)]
+			key := c.registers[uint8(first)]
 			if key.IsNil() {
 				return flowNext
 			}
-			c.regs[at+2] = key
+			c.registers[at+2] = key
 			box(c)
 			if s := body(c); s != flowNext {
 				if s == flowBreak {
@@ -169,14 +169,14 @@ func (b *builder) genericLoop(s *genericLoop) exec {
 // iterateInline does the work of next or of the iterator of ipairs without a call. It returns false
 // if the iterator is another function.
 func (c *Call) iterateInline(at uint8, first, n int, position *int) bool {
-	f := c.regs[at]
-	if !f.isClosure() || f.fn().iterator == 0 || !c.regs[at+1].isTable() {
+	f := c.registers[at]
+	if !f.isClosure() || f.fn().iterator == 0 || !c.registers[at+1].isTable() {
 		return false
 	}
-	if c.steps -= stepsCall; c.steps < 0 {
+	if c.stepsUntilPause -= stepsCall; c.stepsUntilPause < 0 {
 		c.stepsExhausted()
 	}
-	t, last := c.regs[at+1].table(), c.regs[at+2]
+	t, last := c.registers[at+1].table(), c.registers[at+2]
 	var key, value Value
 	if f.fn().iterator == iteratesKeys {
 		if !t.isAt(*position, last) {
@@ -196,10 +196,10 @@ func (c *Call) iterateInline(at uint8, first, n int, position *int) bool {
 			key = Int(i)
 		}
 	}
-	c.regs[uint8(first)] = key
+	c.registers[uint8(first)] = key
 	if n > 1 {
-		c.regs[uint8(first+1)] = value
-		clear(c.regs[first+2 : first+n])
+		c.registers[uint8(first+1)] = value
+		clear(c.registers[first+2 : first+n])
 	}
 	return true
 }
@@ -210,7 +210,7 @@ func (s *State) nextEntry(t *Table, from int) (key, value Value, after int) {
 	key, value, after = t.entryFrom(from)
 	skipped := after - from
 	if key.IsNil() {
-		skipped = len(t.array) + len(t.nodes) - from
+		skipped = len(t.arrayPart) + len(t.hashNodes) - from
 	}
 	s.Charge(skipped / bytesPerStep)
 	return key, value, after
@@ -221,9 +221,9 @@ func (t *Table) isAt(position int, key Value) bool {
 	if position == 0 {
 		return key.IsNil()
 	}
-	i := position - 1 - len(t.array)
+	i := position - 1 - len(t.arrayPart)
 	if i < 0 {
 		return key.isNumber() && key.float() == float64(position)
 	}
-	return i < len(t.nodes) && t.nodes[i].key == key
+	return i < len(t.hashNodes) && t.hashNodes[i].key == key
 }

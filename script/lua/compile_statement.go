@@ -1,13 +1,13 @@
 package lua
 
 // block compiles statements. Their locals end with the block.
-func (b *builder) block(e *block) exec {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) block(e *block) exec {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	return b.statements(e)
 }
 
-func (b *builder) statements(e *block) exec {
+func (b *functionCompiler) statements(e *block) exec {
 	all := make([]exec, 0, len(e.statements))
 	for _, s := range e.statements {
 		all = append(all, b.statement(s))
@@ -36,24 +36,24 @@ func (b *builder) statements(e *block) exec {
 	}
 }
 
-func (b *builder) statement(s statement) exec {
+func (b *functionCompiler) statement(s statement) exec {
 	defer b.nested()()
 	switch s := s.(type) {
 	case *declaration:
 		return b.declaration(s)
 	case *functionDeclaration:
 		if !s.local.captured {
-			run := b.into(b.freeReg, s.body)
+			run := b.into(b.firstFreeRegister, s.body)
 			b.bind(s.local)
 			return run
 		}
 		b.bind(s.local) // the variable exists before the function, which may call itself
-		r := uint8(s.local.reg)
+		r := uint8(s.local.register)
 		f := b.expression(s.body)
 		return func(c *Call) controlFlow {
-			c.regs[r] = newCell(Nil)
+			c.registers[r] = newCell(Nil)
 			v := f(c)
-			c.regs[r].cell().v = v
+			c.registers[r].cell().value = v
 			return flowNext
 		}
 	case *assignment:
@@ -81,8 +81,8 @@ func (b *builder) statement(s statement) exec {
 	panic("lua: a statement that the compiler does not know")
 }
 
-func (b *builder) declaration(s *declaration) exec {
-	at := b.freeReg
+func (b *functionCompiler) declaration(s *declaration) exec {
+	at := b.firstFreeRegister
 	var run exec
 	if len(s.locals) == 1 && len(s.values) == 1 {
 		run = b.into(at, s.values[0])
@@ -97,11 +97,11 @@ func (b *builder) declaration(s *declaration) exec {
 }
 
 // boxed adds a step after run that moves captured locals into cells.
-func boxed(run exec, locals []*local) exec {
+func boxed(run exec, locals []*localVariable) exec {
 	var cells []uint8
 	for _, l := range locals {
 		if l.captured {
-			cells = append(cells, uint8(l.reg))
+			cells = append(cells, uint8(l.register))
 		}
 	}
 	if cells == nil {
@@ -110,7 +110,7 @@ func boxed(run exec, locals []*local) exec {
 	return func(c *Call) controlFlow {
 		run(c)
 		for _, r := range cells {
-			c.regs[r] = newCell(c.regs[r])
+			c.registers[r] = newCell(c.registers[r])
 		}
 		return flowNext
 	}
@@ -118,29 +118,29 @@ func boxed(run exec, locals []*local) exec {
 
 // list puts the values of expressions into the next n registers. It drops extra values, and fills
 // missing ones with nil.
-func (b *builder) list(values []expression, n int) exec {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) list(values []expression, n int) exec {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	end := free + n
-	b.weight += n / nilsPerWeight
+	b.codeWeight += n / nilsPerWeight
 	var steps []exec
 	for i, e := range values {
-		at := b.freeReg
+		at := b.firstFreeRegister
 		if i == len(values)-1 && i < n-1 && isMultiValue(e) {
 			all := b.multiValue(e)
 			steps = append(steps, func(c *Call) controlFlow {
-				got := copy(c.regs[at:end], all(c))
-				clear(c.regs[at+got : end])
+				got := copy(c.registers[at:end], all(c))
+				clear(c.registers[at+got : end])
 				return flowNext
 			})
-			b.freeReg = end
+			b.firstFreeRegister = end
 			break
 		}
 		steps = append(steps, b.into(at, e))
 		b.allocRegs(1)
 	}
-	if from := b.freeReg; from < end {
-		steps = append(steps, func(c *Call) controlFlow { clear(c.regs[from:end]); return flowNext })
+	if from := b.firstFreeRegister; from < end {
+		steps = append(steps, func(c *Call) controlFlow { clear(c.registers[from:end]); return flowNext })
 	}
 	if len(steps) == 1 {
 		return steps[0]
@@ -153,19 +153,19 @@ func (b *builder) list(values []expression, n int) exec {
 	}
 }
 
-func (b *builder) ifStatement(s *ifStatement) exec {
+func (b *functionCompiler) ifStatement(s *ifStatement) exec {
 	tests := make([]test, len(s.conditions))
 	blocks := make([]exec, len(s.blocks))
 	for i, e := range s.conditions {
 		tests[i] = b.condition(e)
 	}
-	before, heaviest := b.weight, b.weight
+	before, heaviest := b.codeWeight, b.codeWeight
 	for i, e := range s.blocks {
-		b.weight = before
+		b.codeWeight = before
 		blocks[i] = b.block(e)
-		heaviest = max(heaviest, b.weight)
+		heaviest = max(heaviest, b.codeWeight)
 	}
-	b.weight = heaviest
+	b.codeWeight = heaviest
 	if len(tests) == 1 {
 		test, then := tests[0], blocks[0]
 		if len(blocks) == 1 {
@@ -197,11 +197,11 @@ func (b *builder) ifStatement(s *ifStatement) exec {
 	}
 }
 
-func (b *builder) returnStatement(s *returnStatement) exec {
+func (b *functionCompiler) returnStatement(s *returnStatement) exec {
 	switch {
 	case len(s.values) == 0:
 		return func(c *Call) controlFlow {
-			c.resultCount, c.first[0] = 0, Nil
+			c.resultCount, c.firstResult[0] = 0, Nil
 			return flowReturn
 		}
 	case len(s.values) > 1:
@@ -215,28 +215,28 @@ func (b *builder) returnStatement(s *returnStatement) exec {
 	}
 	v := b.expression(s.values[0])
 	return func(c *Call) controlFlow {
-		c.first[0] = v(c)
+		c.firstResult[0] = v(c)
 		c.resultCount = 1
 		return flowReturn
 	}
 }
 
-func (b *builder) returnSeveral(s *returnStatement) exec {
-	at, n := b.freeReg, len(s.values)
+func (b *functionCompiler) returnSeveral(s *returnStatement) exec {
+	at, n := b.firstFreeRegister, len(s.values)
 	last := s.values[n-1]
 	if !isMultiValue(last) {
 		run := b.list(s.values, n)
 		return func(c *Call) controlFlow {
 			run(c)
-			c.setResults(c.regs[at : at+n])
+			c.setResults(c.registers[at : at+n])
 			return flowReturn
 		}
 	}
 	run := b.list(s.values[:n-1], n-1)
 	b.allocRegs(n - 1)
 	more := b.multiValue(last)
-	site := b.site(s.line, operand{}, operand{})
-	b.freeReg = at
+	site := b.site(s.line, operandName{}, operandName{})
+	b.firstFreeRegister = at
 	return func(c *Call) controlFlow {
 		run(c)
 		all, _ := c.collect(site, at, n-1, more)

@@ -8,18 +8,18 @@ const fieldsPerFlush = 50
 
 // table compiles a constructor. As in Lua, the new table is presized for the items in the source,
 // which affects the order of pairs.
-func (b *builder) table(e *table) eval {
-	site := b.site(e.line, operand{}, operand{})
+func (b *functionCompiler) table(e *table) eval {
+	site := b.site(e.line, operandName{}, operandName{})
 	if len(e.items) == 0 {
 		return func(c *Call) Value {
-			c.site = site
+			c.siteIndex = site
 			c.setCurrent()
 			return c.NewTable(0, 0).value()
 		}
 	}
 	at := b.allocRegs(1)
-	defer func() { b.freeReg = at }()
-	filling := b.site(e.line, operand{}, operand{}) // the table is in its register
+	defer func() { b.firstFreeRegister = at }()
+	filling := b.site(e.line, operandName{}, operandName{}) // the table is in its register
 	elements, keys := 0, 0
 	var more evalMulti
 	fill := make([]func(c *Call, t *Table), 0, len(e.items))
@@ -33,24 +33,24 @@ func (b *builder) table(e *table) eval {
 		default:
 			value, n := b.expression(it.value), elements
 			elements++
-			fill = append(fill, func(c *Call, t *Table) { v := value(c); t.array[n] = v })
+			fill = append(fill, func(c *Call, t *Table) { v := value(c); t.arrayPart[n] = v })
 		}
 	}
 	total := elements
-	b.weight += weightPerStep * len(e.items)
+	b.codeWeight += weightPerStep * len(e.items)
 	elements, keys = rounded(elements), rounded(keys)
 	return func(c *Call) Value {
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
 		t := c.NewTable(elements, keys)
-		c.regs[uint8(at)] = t.value()
-		c.site = filling
+		c.registers[uint8(at)] = t.value()
+		c.siteIndex = filling
 		for _, f := range fill {
 			f(c, t)
 		}
 		if more != nil {
 			values := more(c)
-			c.site = filling
+			c.siteIndex = filling
 			t.extend(c, total, values)
 		}
 		return t.value()
@@ -61,18 +61,18 @@ func (b *builder) table(e *table) eval {
 func (t *Table) extend(c *Call, elements int, values []Value) {
 	c.setCurrent()
 	c.Charge(len(values))
-	if n := elements + len(values); n > len(t.array) {
+	if n := elements + len(values); n > len(t.arrayPart) {
 		c.sweepDisabled = true
-		t.resize(n, len(t.nodes))
+		t.resize(n, len(t.hashNodes))
 		c.sweepDisabled = false
 	}
-	copy(t.array[elements:], values)
+	copy(t.arrayPart[elements:], values)
 }
 
 // keyed compiles [key] = value. elements is the number of list elements before it in the
 // constructor, of which the first stored are already in the table. The others are stored later, and
 // overwrite the value if they have the same key.
-func (b *builder) keyed(it item, stored, elements int) func(c *Call, t *Table) {
+func (b *functionCompiler) keyed(it item, stored, elements int) func(c *Call, t *Table) {
 	if k, ok := b.constantOf(it.key); ok && k.isString() {
 		value := b.expression(it.value)
 		return func(c *Call, t *Table) {
@@ -81,11 +81,11 @@ func (b *builder) keyed(it item, stored, elements int) func(c *Call, t *Table) {
 			*t.slot(k) = v
 		}
 	}
-	site := b.site(0, operand{}, operand{})
+	site := b.site(0, operandName{}, operandName{})
 	left, right := b.pair(it.key, it.value)
 	return func(c *Call, t *Table) {
 		key, v := evalPair(c, left, right)
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
 		c.checkKey(key)
 		if i := arrayIndex(key); i > stored && i <= elements {
@@ -107,26 +107,26 @@ func rounded(n int) int {
 }
 
 // chain compiles a .. b .. c.
-func (b *builder) chain(e *concatChain) eval {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) chain(e *concatChain) eval {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	parts := make([]exec, len(e.parts))
 	for i, part := range e.parts {
 		parts[i] = b.into(free+i, part)
 		b.allocRegs(1)
 	}
-	var names []operand
+	var names []operandName
 	for _, part := range e.parts {
 		names = append(names, operandOf(part))
 	}
-	site := b.site(e.line, operand{}, operand{})
+	site := b.site(e.line, operandName{}, operandName{})
 	n := len(parts)
 	return func(c *Call) Value {
 		for _, p := range parts {
 			p(c)
 		}
-		c.site = site
+		c.siteIndex = site
 		c.setCurrent()
-		return c.concat(c.regs[free:free+n], names)
+		return c.concat(c.registers[free:free+n], names)
 	}
 }

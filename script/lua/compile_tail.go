@@ -2,21 +2,21 @@ package lua
 
 // tailCall compiles return f(). The called function replaces the one that returns, so such calls
 // use no stack and can repeat forever.
-func (b *builder) tailCall(e *call) exec {
-	free := b.freeReg
-	defer func() { b.freeReg = free }()
+func (b *functionCompiler) tailCall(e *call) exec {
+	free := b.firstFreeRegister
+	defer func() { b.firstFreeRegister = free }()
 	p, n, site := b.arguments(e)
 	at, first := uint8(free), free+1
 	return func(c *Call) controlFlow {
 		p.run(c)
-		args, after := c.regs[first:first+n], first+n
-		if p.more != nil {
-			args, after = c.collect(site, first, n, p.more)
+		args, after := c.registers[first:first+n], first+n
+		if p.multiValueLastArg != nil {
+			args, after = c.collect(site, first, n, p.multiValueLastArg)
 		}
-		c.site = site
-		f := c.regs[at]
+		c.siteIndex = site
+		f := c.registers[at]
 		if f.isClosure() && f.fn().proto != nil {
-			c.first[0], c.results = f, args
+			c.firstResult[0], c.results = f, args
 			return flowTailCall
 		}
 		c.setCurrent()

@@ -7,7 +7,7 @@ import (
 
 // concat joins values from the right. It joins neighbouring strings and numbers in one step. It may
 // change the slice.
-func (c *Call) concat(values []Value, names []operand) Value {
+func (c *Call) concat(values []Value, names []operandName) Value {
 	for len(values) > 1 {
 		last := len(values) - 1
 		a, b := values[last-1], values[last]
@@ -29,7 +29,7 @@ func (c *Call) concat(values []Value, names []operand) Value {
 			if isText(a) {
 				wrong = last
 			}
-			var o operand
+			var o operandName
 			if wrong < len(names) && len(values) == len(names) || wrong < last {
 				o = names[wrong]
 			}

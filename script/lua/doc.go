@@ -29,7 +29,7 @@
 //	}
 //
 //	lib := state.NewTable(0, 0)
-//	state.Register(lib, lua.Entry{"rep", repeat}, lua.Entry{"len", length})
+//	state.Register(lib, lua.NamedFunction{"rep", repeat}, lua.NamedFunction{"len", length})
 //	state.Globals().SetText("string", lib.Value())
 //
 // Further rules for libraries:
@@ -38,8 +38,8 @@
 //     Table.Set charge for what they create; call Charge for loops over positions, elements and
 //     bytes. An exceeded limit aborts the script with a panic that pcall does not catch, so hold
 //     nothing that needs a defer.
-//   - c.ChargeStrict and c.GrowStrict do the same, but only with Limits.Strict. c.ToNumber and
-//     c.ToText charge for the conversion.
+//   - c.ChargeStrict and c.GrowStrict do the same, but only with Limits.StrictAccounting.
+//     c.ToNumber and c.ToText charge for the conversion.
 //   - c.Invoke(f, args...) calls back into the script. Errors of f propagate.
 //   - c.Index, c.SetIndex, c.Less and c.ToString honor metamethods; Table.Get, Table.Set and
 //     RawEqual do not. Check Table.ReadOnly before Table.Set.

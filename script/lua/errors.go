@@ -20,17 +20,17 @@ func (e *Error) Error() string {
 	return "(error object is a " + e.Value.Kind().String() + " value)"
 }
 
-// raise unwinds the running code, up to a pcall or the end of the run. It sets State.raised, which
-// marks the panic as the engine's own. Other panics are bugs and propagate.
+// raise unwinds the running code, up to a pcall or the end of the run. It sets State.raisedErr,
+// which marks the panic as the engine's own. Other panics are bugs and propagate.
 func (s *State) raise(err error) {
-	s.raised = err
+	s.raisedErr = err
 	panic(err)
 }
 
 // Throw raises a value as error does. It does not return.
 func (s *State) Throw(v Value) {
 	s.ChargeStrict(workOfError)
-	c := s.top
+	c := s.runningCall
 	if c.isLibrary() && c.prev != nil {
 		c = c.prev
 	}
@@ -40,19 +40,19 @@ func (s *State) Throw(v Value) {
 
 // fail raises an engine error. If a script's function is running, the text is prefixed with its
 // position.
-func (s *State) fail(text string) { s.Throw(s.NewString(s.top.location() + text)) }
+func (s *State) fail(text string) { s.Throw(s.NewString(s.runningCall.location() + text)) }
 
 // failOperand raises an error about a value, with the name that the value has in the source.
-func (c *Call) failOperand(act string, o operand, v Value) {
+func (c *Call) failOperand(act string, o operandName, v Value) {
 	c.fail("attempt to " + act + " " + o.describe(v.Kind()))
 }
 
 func (c *Call) failCall(f Value) {
 	c.setCurrent()
 	if c.isLibrary() {
-		c.failOperand("call", operand{}, f)
+		c.failOperand("call", operandName{}, f)
 	}
-	c.failOperand("call", c.fn.proto.sites[c.site].what, f)
+	c.failOperand("call", c.fn.proto.codeSites[c.siteIndex].firstOperand, f)
 }
 
 func (c *Call) isLibrary() bool { return c.fn == nil || c.fn.proto == nil }
@@ -63,7 +63,7 @@ func (c *Call) where() (source string, line int) {
 		return "=[C]", -1
 	}
 	p := c.fn.proto
-	return p.source, int(p.sites[c.site].line)
+	return p.sourceName, int(p.codeSites[c.siteIndex].line)
 }
 
 // location returns the position as a prefix for error messages: "user_script:1: ", or "" for a
@@ -77,15 +77,15 @@ func (c *Call) location() string {
 }
 
 // callee returns the name of the function that this call is calling.
-func (c *Call) callee() operand {
+func (c *Call) callee() operandName {
 	if c.isLibrary() {
-		return operand{}
+		return operandName{}
 	}
-	s := &c.fn.proto.sites[c.site]
-	if s.other.scope != "" {
-		return s.other
+	s := &c.fn.proto.codeSites[c.siteIndex]
+	if s.secondOperand.variableKind != "" {
+		return s.secondOperand
 	}
-	return s.what
+	return s.firstOperand
 }
 
 // sourceShownMax is the length limit of a source's name in error messages, including the

@@ -11,7 +11,7 @@ func Example() {
 	state := lua.NewState()
 	state.AddBase()
 	state.Globals().SetText("answer", lua.Int(42))
-	state.Register(state.Globals(), lua.Entry{Name: "double", Func: func(c *lua.Call) {
+	state.Register(state.Globals(), lua.NamedFunction{Name: "double", Func: func(c *lua.Call) {
 		c.Return(lua.Number(2 * c.Number(1)))
 	}})
 	state.Freeze()

@@ -9,9 +9,9 @@ import (
 // formatSpec has the options between the % and the letter of a conversion, as in C's printf:
 // %-+08.3f.
 type formatSpec struct {
-	left, plus, blank, alternative, zero bool
-	width                                int
-	precision                            int // -1 for none
+	leftAlign, plusSign, spaceSign, alternateForm, zeroPad bool
+	width                                                  int
+	precision                                              int // -1 for none
 }
 
 // FormatFloat adds a number as C's printf does for %.<precision>g, which is how Lua shows numbers
@@ -29,7 +29,7 @@ func FormatFloat(dst []byte, f float64, precision int) []byte {
 func (l formatSpec) pad(dst []byte, prefix string, digits []byte, zeros bool) []byte {
 	fill := max(l.width-len(prefix)-len(digits), 0)
 	switch {
-	case l.left:
+	case l.leftAlign:
 		dst = append(append(dst, prefix...), digits...)
 		return append(dst, bytes.Repeat([]byte{' '}, fill)...)
 	case zeros:
@@ -53,9 +53,9 @@ func (l formatSpec) sign(negative bool) string {
 	switch {
 	case negative:
 		return "-"
-	case l.plus:
+	case l.plusSign:
 		return "+"
-	case l.blank:
+	case l.spaceSign:
 		return " "
 	}
 	return ""
@@ -71,7 +71,7 @@ func (l formatSpec) integer(dst []byte, size uint64, negative bool, verb byte) [
 		base = 8
 	case 'x', 'X':
 		base = 16
-		if l.alternative && size != 0 {
+		if l.alternateForm && size != 0 {
 			prefix = "0" + string(verb)
 		}
 	}
@@ -86,10 +86,10 @@ func (l formatSpec) integer(dst []byte, size uint64, negative bool, verb byte) [
 	if missing := l.precision - len(digits); missing > 0 {
 		digits = append(bytes.Repeat([]byte{'0'}, missing), digits...)
 	}
-	if verb == 'o' && l.alternative && (len(digits) == 0 || digits[0] != '0') {
+	if verb == 'o' && l.alternateForm && (len(digits) == 0 || digits[0] != '0') {
 		digits = append([]byte{'0'}, digits...)
 	}
-	return l.pad(dst, prefix, digits, l.zero && l.precision < 0)
+	return l.pad(dst, prefix, digits, l.zeroPad && l.precision < 0)
 }
 
 // float appends a number for %e, %f and %g, or in capitals for E and G.
@@ -111,7 +111,7 @@ func (l formatSpec) float(dst []byte, f float64, verb byte) []byte {
 	if verb != small {
 		digits = bytes.ToUpper(digits)
 	}
-	return l.pad(dst, l.sign(negative), digits, l.zero && finite)
+	return l.pad(dst, l.sign(negative), digits, l.zeroPad && finite)
 }
 
 // digits appends a finite number without its sign.
@@ -122,13 +122,13 @@ func (l formatSpec) digits(dst []byte, f float64, verb byte) []byte {
 	}
 	if verb != 'g' {
 		dst = strconv.AppendFloat(dst, f, verb, precision, 64)
-		if l.alternative && precision == 0 {
+		if l.alternateForm && precision == 0 {
 			dst = withPoint(dst)
 		}
 		return dst
 	}
 	precision = max(precision, 1)
-	if !l.alternative {
+	if !l.alternateForm {
 		return strconv.AppendFloat(dst, f, 'g', precision, 64)
 	}
 	// A # keeps the zeros at the end.

@@ -22,27 +22,27 @@ const (
 // caller.
 type Call struct {
 	*State
-	regs        *[windowSize]Value
-	slotsLeft   int // number of values from regs to the end of this stack segment; at least windowSize
-	fn          *function
-	site        int32 // the position that a script's function has reached: see builder.site
-	tailCalls   int32 // how many functions this one has replaced by tail calls
-	height      int
-	resultCount int      // number of results
-	first       [1]Value // the first result, or nil
-	results     []Value  // all results, if there are several
-	out         []Value  // buffer for the results of a library function
-	args        []Value  // arguments of a library function; varargs (...) of a script's function
-	argBuffer   []Value  // for arguments whose number is not known at compile time
-	segment     []Value  // a stack segment that begins with this call, because the previous one was full
-	prev, next  *Call
-	depth       int
-	pinnedBytes int // set by Pin; if negative, everything allocated since the total was -1-pinnedBytes
+	registers      *[windowSize]Value
+	stackSlotsLeft int // number of values from regs to the end of this stack segment; at least windowSize
+	fn             *function
+	siteIndex      int32 // the position that a script's function has reached: see functionCompiler.site
+	tailCallCount  int32 // how many functions this one has replaced by tail calls
+	goStackHeight  int
+	resultCount    int      // number of results
+	firstResult    [1]Value // the first result, or nil
+	results        []Value  // all results, if there are several
+	resultBuf      []Value  // buffer for the results of a library function
+	args           []Value  // arguments of a library function; varargs (...) of a script's function
+	argBuffer      []Value  // for arguments whose number is not known at compile time
+	stackSegment   []Value  // a stack segment that begins with this call, because the previous one was full
+	prev, next     *Call
+	callDepth      int
+	pinnedBytes    int // set by Pin; if negative, everything allocated since the total was -1-pinnedBytes
 }
 
 func newThreadRoot(s *State, size int) *Call {
-	c := &Call{State: s, segment: make([]Value, size), slotsLeft: size}
-	c.regs = (*[windowSize]Value)(c.segment)
+	c := &Call{State: s, stackSegment: make([]Value, size), stackSlotsLeft: size}
+	c.registers = (*[windowSize]Value)(c.stackSegment)
 	return c
 }
 
@@ -52,41 +52,41 @@ func (c *Call) enter(at int) *Call {
 	if n == nil {
 		n = c.newFrame()
 	}
-	n.slotsLeft = c.slotsLeft - at
-	if n.slotsLeft < windowSize {
-		n.newSegment(c.regs[at:])
+	n.stackSlotsLeft = c.stackSlotsLeft - at
+	if n.stackSlotsLeft < windowSize {
+		n.newSegment(c.registers[at:])
 		return n
 	}
-	// This is safe, because slotsLeft says that at least windowSize values follow.
-	n.regs = (*[windowSize]Value)(unsafe.Add(unsafe.Pointer(c.regs), uintptr(at)*unsafe.Sizeof(Value{})))
+	// This is safe, because stackSlotsLeft says that at least windowSize values follow.
+	n.registers = (*[windowSize]Value)(unsafe.Add(unsafe.Pointer(c.registers), uintptr(at)*unsafe.Sizeof(Value{})))
 	return n
 }
 
 func (c *Call) newFrame() *Call {
-	if c.depth >= depthMax {
+	if c.callDepth >= depthMax {
 		c.setCurrent()
 		c.fail("stack overflow")
 	}
-	c.next = &Call{State: c.State, prev: c, depth: c.depth + 1}
+	c.next = &Call{State: c.State, prev: c, callDepth: c.callDepth + 1}
 	return c.next
 }
 
 // newSegment gives a call a new stack segment, which begins with the registers that the caller has
 // prepared.
 func (c *Call) newSegment(prepared []Value) {
-	if c.limits.Strict {
+	if c.limits.StrictAccounting {
 		c.nextSegment(prepared)
 		return
 	}
-	if c.segment == nil {
-		c.segment = c.allocSegment()
+	if c.stackSegment == nil {
+		c.stackSegment = c.allocSegment()
 	}
-	copy(c.segment, prepared)
-	c.regs, c.slotsLeft = (*[windowSize]Value)(c.segment), len(c.segment)
+	copy(c.stackSegment, prepared)
+	c.registers, c.stackSlotsLeft = (*[windowSize]Value)(c.stackSegment), len(c.stackSegment)
 }
 
 func (c *Call) allocSegment() []Value {
-	if c.thread == c.main {
+	if c.runningThread == c.mainThread {
 		return make([]Value, segmentSize)
 	}
 	c.prev.growStack(coroutineSegmentSize * bytesSlot)
@@ -102,9 +102,9 @@ func (c *Call) growGoStack(height int) {
 		c.setCurrent()
 		c.fail("stack overflow")
 	}
-	paid := s.paidHeight
-	s.paidHeight = min(height+height/2, heightMax)
-	c.growStack((s.paidHeight - paid) * bytesHeight)
+	paid := s.chargedStackHeight
+	s.chargedStackHeight = min(height+height/2, heightMax)
+	c.growStack((s.chargedStackHeight - paid) * bytesHeight)
 }
 
 func (c *Call) growStack(bytes int) {
@@ -113,16 +113,16 @@ func (c *Call) growStack(bytes int) {
 	c.sweepDisabled = true
 	c.Grow(bytes)
 	c.sweepDisabled = false
-	c.thread.stackBytes += bytes
+	c.runningThread.stackBytes += bytes
 }
 
 // setCurrent makes this call the running one, for errors and for the memory count.
-func (c *Call) setCurrent() { c.State.top = c }
+func (c *Call) setCurrent() { c.State.runningCall = c }
 
 // values returns the results.
 func (c *Call) values() []Value {
 	if c.resultCount <= 1 {
-		return c.first[:c.resultCount]
+		return c.firstResult[:c.resultCount]
 	}
 	return c.results
 }
@@ -132,48 +132,48 @@ func (c *Call) setResults(values []Value) {
 	c.resultCount = len(values)
 	switch len(values) {
 	case 0:
-		c.first[0] = Nil
+		c.firstResult[0] = Nil
 	case 1:
-		c.first[0] = values[0]
+		c.firstResult[0] = values[0]
 	default:
-		c.first[0], c.results = values[0], values
+		c.firstResult[0], c.results = values[0], values
 	}
 }
 
 // call calls the value in a register with the values of the next n registers as arguments. It
 // returns the Call with the results, which are valid until the next call.
 func (c *Call) call(register uint8, n int) *Call {
-	f, at := c.regs[register], int(register)
-	if f.p == nil || f.p.kind != KindFunction {
+	f, at := c.registers[register], int(register)
+	if f.object == nil || f.object.kind != KindFunction {
 		c.setCurrent()
-		return c.callAny(f, c.regs[at+1:at+1+n], at+1+n)
+		return c.callAny(f, c.registers[at+1:at+1+n], at+1+n)
 	}
 	fn := f.fn()
 	if fn.proto == nil {
-		return c.callLibrary(fn, c.regs[at+1:at+1+n], at+1+n)
+		return c.callLibrary(fn, c.registers[at+1:at+1+n], at+1+n)
 	}
 	p := fn.proto
 	if p.variadic {
-		return c.callScript(fn, c.regs[at+1:at+1+n], at+1+n)
+		return c.callScript(fn, c.registers[at+1:at+1+n], at+1+n)
 	}
 	m := c.enter(at + 1)
-	for ; n < p.params; n++ {
-		m.regs[n] = Nil
+	for ; n < p.paramCount; n++ {
+		m.registers[n] = Nil
 	}
-	return m.runScript(fn, c.height)
+	return m.runScript(fn, c.goStackHeight)
 }
 
 // callLibrary calls a library's function. Its own registers begin at free.
 func (c *Call) callLibrary(fn *function, args []Value, free int) *Call {
 	s := c.State
-	if s.steps -= s.stepsOf(price{stepsCall, stepsCall + workOfLibrary}); s.steps < 0 {
+	if s.stepsUntilPause -= s.stepsOf(stepCost{stepsCall, stepsCall + workOfLibrary}); s.stepsUntilPause < 0 {
 		s.stepsExhausted()
 	}
 	n := c.enter(free)
-	n.fn, n.args, n.resultCount, n.first[0], n.pinnedBytes = fn, args, 0, Nil, 0
-	n.height = c.height
-	s.top = n
-	fn.native(n)
+	n.fn, n.args, n.resultCount, n.firstResult[0], n.pinnedBytes = fn, args, 0, Nil, 0
+	n.goStackHeight = c.goStackHeight
+	s.runningCall = n
+	fn.goFunc(n)
 	return n
 }
 
@@ -181,10 +181,10 @@ func (c *Call) callLibrary(fn *function, args []Value, free int) *Call {
 func (c *Call) callScript(fn *function, args []Value, free int) *Call {
 	p := fn.proto
 	n := c.enter(free)
-	have := copy(n.regs[:p.params], args)
-	clear(n.regs[have:p.params])
+	have := copy(n.registers[:p.paramCount], args)
+	clear(n.registers[have:p.paramCount])
 	n.args = args[have:]
-	return n.runScript(fn, c.height)
+	return n.runScript(fn, c.goStackHeight)
 }
 
 // callAny calls any value: a function, or one with __call.
@@ -207,43 +207,45 @@ func (c *Call) callAny(f Value, args []Value, free int) *Call {
 // runScript runs a script's function whose parameters are in its registers.
 func (c *Call) runScript(fn *function, below int) *Call {
 	s, p := c.State, fn.proto
-	if s.steps -= s.stepsOf(p.price); s.steps < 0 {
+	if s.stepsUntilPause -= s.stepsOf(p.callCost); s.stepsUntilPause < 0 {
 		s.stepsExhausted()
 	}
-	if c.height = below + p.height; c.height > s.paidHeight {
-		c.prev.growGoStack(c.height)
+	if c.goStackHeight = below + p.goStackHeight; c.goStackHeight > s.chargedStackHeight {
+		c.prev.growGoStack(c.goStackHeight)
 	}
-	c.fn, c.tailCalls = fn, 0
+	c.fn, c.tailCallCount = fn, 0
 	if p.needsPrologue() {
 		c.prologue(p)
 	}
-	switch p.run(c) {
+	switch p.runBody(c) {
 	case flowNext:
-		c.resultCount, c.first[0] = 0, Nil
+		c.resultCount, c.firstResult[0] = 0, Nil
 	case flowTailCall:
 		c.runTailCalls(below)
 	}
 	return c
 }
 
-func (p *proto) needsPrologue() bool { return p.boxed != nil || p.arg >= 0 }
+func (p *functionProto) needsPrologue() bool {
+	return p.capturedParamRegs != nil || p.argTableRegister >= 0
+}
 
 // prologue moves captured parameters into cells, and makes the table arg.
-func (c *Call) prologue(p *proto) {
-	if p.arg >= 0 {
-		c.regs[p.arg] = Nil
-		if p.argUsed {
-			c.site = 0
+func (c *Call) prologue(p *functionProto) {
+	if p.argTableRegister >= 0 {
+		c.registers[p.argTableRegister] = Nil
+		if p.needsArgTable {
+			c.siteIndex = 0
 			c.setCurrent()
 			c.ChargeStrict(len(c.args))
 			t := c.NewTable(len(c.args), 1)
-			copy(t.array, c.args)
+			copy(t.arrayPart, c.args)
 			t.SetText("n", Int(len(c.args)))
-			c.regs[p.arg] = t.Value()
+			c.registers[p.argTableRegister] = t.Value()
 		}
 	}
-	for _, r := range p.boxed {
-		c.regs[r] = newCell(c.regs[r])
+	for _, r := range p.capturedParamRegs {
+		c.registers[r] = newCell(c.registers[r])
 	}
 }
 
@@ -251,28 +253,28 @@ func (c *Call) prologue(p *proto) {
 // repeats that for further tail calls, which may continue forever.
 func (c *Call) runTailCalls(below int) {
 	for again := true; again; {
-		fn, args := c.first[0].fn(), c.results
+		fn, args := c.firstResult[0].fn(), c.results
 		s, p := c.State, fn.proto
-		if s.steps -= s.stepsOf(p.price); s.steps < 0 {
+		if s.stepsUntilPause -= s.stepsOf(p.callCost); s.stepsUntilPause < 0 {
 			s.stepsExhausted()
 		}
-		if c.height = below + p.height; c.height > s.paidHeight {
-			c.growGoStack(c.height)
+		if c.goStackHeight = below + p.goStackHeight; c.goStackHeight > s.chargedStackHeight {
+			c.growGoStack(c.goStackHeight)
 		}
 		if p.variadic { // the arguments may be in registers that the function will use
 			c.ChargeStrict(workOfInvoke + 2*len(args))
-			c.args = append([]Value(nil), args[min(len(args), p.params):]...)
+			c.args = append([]Value(nil), args[min(len(args), p.paramCount):]...)
 		}
-		have := copy(c.regs[:p.params], args)
-		clear(c.regs[have:p.params])
+		have := copy(c.registers[:p.paramCount], args)
+		clear(c.registers[have:p.paramCount])
 		c.fn = fn
-		c.tailCalls++
+		c.tailCallCount++
 		if p.needsPrologue() {
 			c.prologue(p)
 		}
-		switch p.run(c) {
+		switch p.runBody(c) {
 		case flowNext:
-			c.resultCount, c.first[0] = 0, Nil
+			c.resultCount, c.firstResult[0] = 0, Nil
 			again = false
 		case flowReturn:
 			again = false

@@ -2,14 +2,14 @@ package lua
 
 // function is the object for a library function or a script's function.
 type function struct {
-	header
-	iterator iteratorKind // set for next and the iterator of ipairs, which loops run without a call
-	serial   uint32
-	size     int // its accounted memory, if a script has compiled it
-	native   Function
-	refs     []Value // values that native refers to
-	proto    *proto
-	upvalues []*cell
+	objectHeader
+	iterator         iteratorKind // set for next and the iterator of ipairs, which loops run without a call
+	objectID         uint32
+	accountedBytes   int // its accounted memory, if a script has compiled it
+	goFunc           Function
+	referencedValues []Value // values that native refers to
+	proto            *functionProto
+	upvalues         []*upvalueCell
 }
 
 // iteratorKind identifies an iterator that loops run inline.
@@ -20,61 +20,65 @@ const (
 	iteratesArray                         // what ipairs returns
 )
 
-// cell holds a local variable that a function captured. The register of the variable points to it.
-type cell struct {
-	header
-	v Value
+// upvalueCell holds a local variable that a function captured. The register of the variable points
+// to it.
+type upvalueCell struct {
+	objectHeader
+	value Value
 }
 
-func newCell(v Value) Value { return Value{p: &(&cell{header{kind: kindCell}, v}).header} }
+func newCell(v Value) Value {
+	return Value{object: &(&upvalueCell{objectHeader{kind: kindCell}, v}).objectHeader}
+}
 
-// proto is a compiled function. Nothing changes it, so many states may run it at the same time.
-type proto struct {
-	source   string // as passed to Compile
-	params   int
-	variadic bool
-	arg      int             // register of the table arg, or -1
-	argUsed  bool            // the table arg has to be made
-	boxed    []uint8         // registers of captured parameters
-	captures []upvalueSource // the upvalues
-	sites    []site
-	loaded   *loadedCode // the text that it is part of, if a script has compiled that
-	price    price       // what a call costs, which depends on the size of the function
-	height   int         // how deeply its Go functions call each other
-	run      exec
+// functionProto is a compiled function. Nothing changes it, so many states may run it at the same
+// time.
+type functionProto struct {
+	sourceName        string // as passed to Compile
+	paramCount        int
+	variadic          bool
+	argTableRegister  int             // register of the table arg, or -1
+	needsArgTable     bool            // the table arg has to be made
+	capturedParamRegs []uint8         // registers of captured parameters
+	upvalueSources    []upvalueSource // the upvalues
+	codeSites         []codeSite
+	loaded            *loadedCode // the text that it is part of, if a script has compiled that
+	callCost          stepCost    // what a call costs, which depends on the size of the function
+	goStackHeight     int         // how deeply its Go functions call each other
+	runBody           exec
 }
 
 // upvalueSource says where a new function finds an upvalue: in a register of the function that
 // creates it, or among that function's upvalues.
 type upvalueSource struct {
-	register bool
-	index    int
+	inRegister bool
+	index      int
 }
 
-// site is a position in a function where code may fail, call or allocate.
-type site struct {
-	line  int32
-	live  int32   // registers in use there
-	what  operand // the function that is called, or the first operand
-	other operand // the second operand
+// codeSite is a position in a function where code may fail, call or allocate.
+type codeSite struct {
+	line          int32
+	liveRegisters int32       // registers in use there
+	firstOperand  operandName // the function that is called, or the first operand
+	secondOperand operandName // the second operand
 }
 
-// operand is a value's name for error texts.
-type operand struct {
-	scope string // local, global, upvalue, field or method; none if the value has no name
-	name  string
+// operandName is a value's name for error texts.
+type operandName struct {
+	variableKind string // local, global, upvalue, field or method; none if the value has no name
+	name         string
 }
 
 // describe returns the text for a value of a kind.
-func (o operand) describe(k Kind) string {
-	if o.scope == "" {
+func (o operandName) describe(k Kind) string {
+	if o.variableKind == "" {
 		return "a " + k.String() + " value"
 	}
-	return o.scope + " '" + o.name + "' (a " + k.String() + " value)"
+	return o.variableKind + " '" + o.name + "' (a " + k.String() + " value)"
 }
 
 // Chunk is a compiled text.
-type Chunk struct{ main *proto }
+type Chunk struct{ mainFunction *functionProto }
 
 // Compile compiles a text. Error texts show the source as in Lua: "@user_script" becomes
 // "user_script:1: ...". The error is a *SyntaxError.
@@ -84,12 +88,12 @@ func Compile(source, text string) (*Chunk, error) {
 
 // CompileMetered is Compile for a text that may be too large. The meter receives the same values on
 // every machine, and its panic propagates.
-func CompileMetered(source, text string, m Meter) (*Chunk, error) {
-	return (&unit{source: source, meter: m}).compile(text)
+func CompileMetered(source, text string, m CompileMeter) (*Chunk, error) {
+	return (&compilationUnit{sourceName: source, meter: m}).compile(text)
 }
 
-func (u *unit) compile(text string) (chunk *Chunk, err error) {
-	u.meter(stepsOfChunk+len(text), bytesOfChunk+len(u.source)+copiesOfText*len(text))
+func (u *compilationUnit) compile(text string) (chunk *Chunk, err error) {
+	u.meter(stepsOfChunk+len(text), bytesOfChunk+len(u.sourceName)+copiesOfText*len(text))
 	defer func() {
 		switch e := recover().(type) {
 		case nil:
@@ -106,7 +110,7 @@ func (u *unit) compile(text string) (chunk *Chunk, err error) {
 // arguments as varargs. Scripts cannot detect whether a chunk was loaded before, so a program may
 // load chunks on demand.
 func (s *State) Load(c *Chunk) Value {
-	return Value{p: &(&function{header: header{kind: KindFunction}, proto: c.main}).header}
+	return Value{object: &(&function{objectHeader: objectHeader{kind: KindFunction}, proto: c.mainFunction}).objectHeader}
 }
 
 // NewFunction creates a value from a library function. refs must list all values that f refers to,
@@ -114,6 +118,7 @@ func (s *State) Load(c *Chunk) Value {
 func (s *State) NewFunction(f Function, refs ...Value) Value {
 	s.Charge(stepsClosure)
 	s.Grow(bytesClosure + bytesSlot*len(refs))
-	s.serial++
-	return Value{p: &(&function{header: header{kind: KindFunction}, serial: s.serial, native: f, refs: refs}).header}
+	s.lastObjectID++
+	return Value{object: &(&function{objectHeader: objectHeader{kind: KindFunction}, objectID: s.lastObjectID, goFunc: f,
+		referencedValues: refs}).objectHeader}
 }

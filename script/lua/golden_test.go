@@ -47,7 +47,7 @@ func TestGolden(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		results, err := s.Run(s.Load(chunk), lua.Limits{Steps: 1_000_000, Bytes: 1_000_000})
+		results, err := s.Run(s.Load(chunk), lua.Limits{StepsMax: 1_000_000, BytesMax: 1_000_000})
 		all := make([]string, len(results))
 		for i, v := range results {
 			all[i] = plainText(v)

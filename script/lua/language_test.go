@@ -31,7 +31,7 @@ func TestEarlierRunsAreInvisible(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		limits := lua.Limits{Steps: 300_000, Bytes: 5_000 + int64(seed)*100, Strict: true}
+		limits := lua.Limits{StepsMax: 300_000, BytesMax: 5_000 + int64(seed)*100, StrictAccounting: true}
 		run := func(s *lua.State) string {
 			results, err := s.Run(s.Load(chunk), limits)
 			steps, bytes := s.Used()
@@ -79,7 +79,7 @@ func FuzzCompile(f *testing.F) {
 		}
 		var raised *lua.Error
 		var limit *lua.LimitError
-		_, err = s.Run(s.Load(chunk), lua.Limits{Steps: 200_000, Bytes: 100_000, Strict: true})
+		_, err = s.Run(s.Load(chunk), lua.Limits{StepsMax: 200_000, BytesMax: 100_000, StrictAccounting: true})
 		if err != nil && !errors.As(err, &raised) && !errors.As(err, &limit) {
 			t.Fatalf("%T", err)
 		}

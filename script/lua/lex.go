@@ -12,19 +12,19 @@ func (e *SyntaxError) Error() string { return e.Text }
 
 // lexer splits a text into tokens.
 type lexer struct {
-	*unit
-	chunk    string // name of the source in error texts
-	text     string
-	pos      int // the next byte
-	line     int // of the token
-	lastLine int // the line of the previous token
+	*compilationUnit
+	chunkName     string // name of the source in error texts
+	sourceText    string
+	pos           int // the next byte
+	line          int // of the token
+	prevTokenLine int // the line of the previous token
 
-	kind   token
-	name   string  // of tokenName and tokenString
-	number float64 // of tokenNumber
-	start  int     // where the token begins in text
+	tokenKind   token
+	tokenText   string  // of tokenName and tokenString
+	tokenNumber float64 // of tokenNumber
+	tokenStart  int     // where the token begins in text
 
-	ahead *lexer // the state after the next token, if peek has read that
+	lookahead *lexer // the state after the next token, if peek has read that
 }
 
 // fail ends the compilation with an error at the token that was read last.
@@ -34,21 +34,21 @@ func (l *lexer) failNear(text, near string) {
 	if near != "" {
 		text += " near '" + near + "'"
 	}
-	panic(&SyntaxError{fmt.Sprintf("%s:%d: %s", l.chunk, l.line, text)})
+	panic(&SyntaxError{fmt.Sprintf("%s:%d: %s", l.chunkName, l.line, text)})
 }
 
 // shown returns the token as error texts show it.
 func (l *lexer) shown() string {
-	switch l.kind {
+	switch l.tokenKind {
 	case tokenString:
-		if quote := l.text[l.start : l.start+1]; quote != "[" {
-			return cString(quote + l.name + quote)
+		if quote := l.sourceText[l.tokenStart : l.tokenStart+1]; quote != "[" {
+			return cString(quote + l.tokenText + quote)
 		}
-		return cString(l.text[l.start:l.pos])
+		return cString(l.sourceText[l.tokenStart:l.pos])
 	case tokenName, tokenNumber:
-		return cString(l.text[l.start:l.pos])
+		return cString(l.sourceText[l.tokenStart:l.pos])
 	}
-	return l.kind.String()
+	return l.tokenKind.String()
 }
 
 func (t token) String() string {
@@ -69,11 +69,11 @@ func cString(s string) string {
 
 // next reads a token.
 func (l *lexer) next() {
-	l.lastLine = l.line
-	if a := l.ahead; a != nil {
-		last := l.lastLine
+	l.prevTokenLine = l.line
+	if a := l.lookahead; a != nil {
+		last := l.prevTokenLine
 		*l = *a
-		l.lastLine, l.ahead = last, nil
+		l.prevTokenLine, l.lookahead = last, nil
 		return
 	}
 	l.scan()
@@ -83,22 +83,22 @@ func (l *lexer) next() {
 func (l *lexer) peek() token {
 	a := *l
 	a.scan()
-	l.ahead = &a
-	return a.kind
+	l.lookahead = &a
+	return a.tokenKind
 }
 
 func (l *lexer) peekByte(ahead int) byte {
-	if l.pos+ahead < len(l.text) {
-		return l.text[l.pos+ahead]
+	if l.pos+ahead < len(l.sourceText) {
+		return l.sourceText[l.pos+ahead]
 	}
 	return 0
 }
 
 func (l *lexer) scan() {
 	l.meter(stepsOfToken, bytesOfToken)
-	for l.pos < len(l.text) {
-		l.start = l.pos
-		c := l.text[l.pos]
+	for l.pos < len(l.sourceText) {
+		l.tokenStart = l.pos
+		c := l.sourceText[l.pos]
 		switch c {
 		case '\n', '\r':
 			l.newline()
@@ -113,7 +113,7 @@ func (l *lexer) scan() {
 			}
 		case '[':
 			if n := l.bracket(); n >= 0 {
-				l.kind, l.name = tokenString, l.long(n, "string")
+				l.tokenKind, l.tokenText = tokenString, l.long(n, "string")
 				return
 			} else if n < -1 {
 				l.failLexical("invalid long string delimiter")
@@ -132,18 +132,18 @@ func (l *lexer) scan() {
 			return
 		}
 		if isLetter(c) {
-			for l.pos < len(l.text) && (isLetter(l.text[l.pos]) || isDigit(l.text[l.pos])) {
+			for l.pos < len(l.sourceText) && (isLetter(l.sourceText[l.pos]) || isDigit(l.sourceText[l.pos])) {
 				l.pos++
 			}
-			l.name = l.text[l.start:l.pos]
-			l.kind = word(l.name)
+			l.tokenText = l.sourceText[l.tokenStart:l.pos]
+			l.tokenKind = word(l.tokenText)
 			return
 		}
 		l.operator(c)
 		return
 	}
-	l.start = l.pos
-	l.kind = tokenEnd
+	l.tokenStart = l.pos
+	l.tokenKind = tokenEnd
 }
 
 func isDigit(c byte) bool  { return c-'0' < 10 }
@@ -151,9 +151,9 @@ func isLetter(c byte) bool { return c|0x20-'a' < 26 || c == '_' }
 
 // newline skips a line ending, which may have two bytes.
 func (l *lexer) newline() {
-	c := l.text[l.pos]
+	c := l.sourceText[l.pos]
 	l.pos++
-	if d := l.peekByte(0); l.pos < len(l.text) && d != c && (d == '\n' || d == '\r') {
+	if d := l.peekByte(0); l.pos < len(l.sourceText) && d != c && (d == '\n' || d == '\r') {
 		l.pos++
 	}
 	l.line++
@@ -161,11 +161,11 @@ func (l *lexer) newline() {
 
 func (l *lexer) operator(c byte) {
 	l.pos++
-	l.kind = token(c)
+	l.tokenKind = token(c)
 	second := func(want byte, t token) {
-		if l.pos < len(l.text) && l.text[l.pos] == want {
+		if l.pos < len(l.sourceText) && l.sourceText[l.pos] == want {
 			l.pos++
-			l.kind = t
+			l.tokenKind = t
 		}
 	}
 	switch c {
@@ -179,7 +179,7 @@ func (l *lexer) operator(c byte) {
 		second('=', tokenNe)
 	case '.':
 		second('.', tokenConcat)
-		if l.kind == tokenConcat {
+		if l.tokenKind == tokenConcat {
 			second('.', tokenDots)
 		}
 	}
@@ -193,7 +193,7 @@ func (l *lexer) comment() {
 			return
 		}
 	}
-	for l.pos < len(l.text) && l.text[l.pos] != '\n' && l.text[l.pos] != '\r' {
+	for l.pos < len(l.sourceText) && l.sourceText[l.pos] != '\n' && l.sourceText[l.pos] != '\r' {
 		l.pos++
 	}
 }

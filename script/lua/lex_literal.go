@@ -3,7 +3,7 @@ package lua
 import "strings"
 
 // failLexical fails with the text of the token up to here.
-func (l *lexer) failLexical(text string) { l.failNear(text, cString(l.text[l.start:l.pos])) }
+func (l *lexer) failLexical(text string) { l.failNear(text, cString(l.sourceText[l.tokenStart:l.pos])) }
 
 // bracket returns the number of = in the long bracket at l.pos. It returns -1 for a plain [, and
 // less if it is neither.
@@ -30,11 +30,11 @@ func (l *lexer) long(level int, what string) string {
 	end := "]" + strings.Repeat("=", level) + "]"
 	var b []byte // the text before from, if it has line ends other than \n
 	from := l.pos
-	for l.pos < len(l.text) {
-		switch c := l.text[l.pos]; c {
+	for l.pos < len(l.sourceText) {
+		switch c := l.sourceText[l.pos]; c {
 		case ']':
-			if strings.HasPrefix(l.text[l.pos:], end) {
-				s := l.text[from:l.pos]
+			if strings.HasPrefix(l.sourceText[l.pos:], end) {
+				s := l.sourceText[from:l.pos]
 				l.pos += len(end)
 				if b != nil {
 					return string(append(b, s...))
@@ -46,7 +46,7 @@ func (l *lexer) long(level int, what string) string {
 			at := l.pos
 			l.newline()
 			if c != '\n' || l.pos != at+1 {
-				b = append(append(b, l.text[from:at]...), '\n')
+				b = append(append(b, l.sourceText[from:at]...), '\n')
 				from = l.pos
 			}
 		default:
@@ -63,21 +63,21 @@ func (l *lexer) quoted(quote byte) {
 	var b []byte
 	from := l.pos
 	for {
-		if l.pos >= len(l.text) {
+		if l.pos >= len(l.sourceText) {
 			l.failNear("unfinished string", tokenEnd.String())
 		}
-		switch c := l.text[l.pos]; c {
+		switch c := l.sourceText[l.pos]; c {
 		case quote:
-			l.kind, l.name = tokenString, l.text[from:l.pos]
+			l.tokenKind, l.tokenText = tokenString, l.sourceText[from:l.pos]
 			if b != nil {
-				l.name = string(append(b, l.name...))
+				l.tokenText = string(append(b, l.tokenText...))
 			}
 			l.pos++
 			return
 		case '\n', '\r':
-			l.failNear("unfinished string", cString(string(quote)+string(b)+l.text[from:l.pos]))
+			l.failNear("unfinished string", cString(string(quote)+string(b)+l.sourceText[from:l.pos]))
 		case '\\':
-			b = append(b, l.text[from:l.pos]...)
+			b = append(b, l.sourceText[from:l.pos]...)
 			l.pos++
 			b = l.escape(b)
 			from = l.pos
@@ -89,10 +89,10 @@ func (l *lexer) quoted(quote byte) {
 
 // escape reads what follows a backslash.
 func (l *lexer) escape(b []byte) []byte {
-	if l.pos >= len(l.text) {
+	if l.pos >= len(l.sourceText) {
 		return b // quoted finds that the string is unfinished
 	}
-	c := l.text[l.pos]
+	c := l.sourceText[l.pos]
 	if c == '\n' || c == '\r' {
 		l.newline()
 		return append(b, '\n')
@@ -106,11 +106,11 @@ func (l *lexer) escape(b []byte) []byte {
 	}
 	n := 0
 	for i := 0; i < 3 && isDigit(l.peekByte(0)); i++ {
-		n = n*10 + int(l.text[l.pos]-'0')
+		n = n*10 + int(l.sourceText[l.pos]-'0')
 		l.pos++
 	}
 	if n > 255 {
-		l.failNear("escape sequence too large", cString(l.text[l.start:l.start+1]+string(b)))
+		l.failNear("escape sequence too large", cString(l.sourceText[l.tokenStart:l.tokenStart+1]+string(b)))
 	}
 	return append(b, byte(n))
 }
@@ -130,10 +130,10 @@ func (l *lexer) numeral() {
 	for isDigit(l.peekByte(0)) || isLetter(l.peekByte(0)) {
 		l.pos++
 	}
-	f, ok := ParseNumber(l.text[l.start:l.pos])
-	l.meter(ScanSteps(l.text[l.start:l.pos], f), 0)
+	f, ok := ParseNumber(l.sourceText[l.tokenStart:l.pos])
+	l.meter(ScanSteps(l.sourceText[l.tokenStart:l.pos], f), 0)
 	if !ok {
 		l.failLexical("malformed number")
 	}
-	l.kind, l.number = tokenNumber, f
+	l.tokenKind, l.tokenNumber = tokenNumber, f
 }

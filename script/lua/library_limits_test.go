@@ -10,7 +10,7 @@ import (
 func TestLibrariesKeepLimits(t *testing.T) {
 	for _, c := range []struct {
 		script string
-		want   Resource
+		want   LimitedResource
 	}{
 		{`return string.rep("x", 2^31 - 1)`, Bytes},
 		{`return string.rep(("x"):rep(1e6), 2^31 - 1)`, Bytes},
@@ -37,7 +37,7 @@ func TestLibrariesKeepLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 		const steps = 30_000_000
-		_, err = s.Run(s.Load(chunk), Limits{Steps: steps, Bytes: 16 << 20, Strict: true})
+		_, err = s.Run(s.Load(chunk), Limits{StepsMax: steps, BytesMax: 16 << 20, StrictAccounting: true})
 		var limit *LimitError
 		if !errors.As(err, &limit) || limit.Resource != c.want {
 			t.Errorf("%s ends with %v", c.script, err)

@@ -38,31 +38,32 @@ const (
 
 // Limits are what one run may use.
 type Limits struct {
-	Steps int64 // about 5 ns each
-	Bytes int64 // of all values in use at the same time
+	StepsMax int64 // about 5 ns each
+	BytesMax int64 // of all values in use at the same time
 
-	// Strict counts all work and memory: see strict.go. Omit it only to replay a run that was made
-	// without it.
-	Strict bool
+	// StrictAccounting counts all work and memory: see strict.go. Omit it only to replay a run that
+	// was made without it.
+	StrictAccounting bool
 
-	// Redis74 makes scripts see Redis version 7.4 instead of 7.0. The interpreter does not use it.
-	Redis74 bool
+	// ReportsRedis74 makes scripts see Redis version 7.4 instead of 7.0. The interpreter does not
+	// use it.
+	ReportsRedis74 bool
 }
 
 // DefaultLimits are about a second and 128 MB.
-var DefaultLimits = Limits{Steps: 200_000_000, Bytes: 128 << 20, Strict: true}
+var DefaultLimits = Limits{StepsMax: 200_000_000, BytesMax: 128 << 20, StrictAccounting: true}
 
-// Resource is what a script can run out of.
-type Resource uint8
+// LimitedResource is what a script can run out of.
+type LimitedResource uint8
 
 const (
-	Steps Resource = iota + 1
+	Steps LimitedResource = iota + 1
 	Bytes
 )
 
 // LimitError aborts a run that exceeded a limit. No pcall catches it.
 type LimitError struct {
-	Resource Resource
+	Resource LimitedResource
 	Limit    int64
 }
 
@@ -76,8 +77,8 @@ func (e *LimitError) Error() string {
 // Charge counts steps, and aborts the script when none are left. Library functions charge for their
 // loops, about one step per 5 ns of work.
 func (s *State) Charge(steps int) {
-	s.steps -= int64(steps)
-	if s.steps < 0 {
+	s.stepsUntilPause -= int64(steps)
+	if s.stepsUntilPause < 0 {
 		s.stepsExhausted()
 	}
 }
@@ -86,7 +87,7 @@ func (s *State) Charge(steps int) {
 // allocate anything whose size a script can choose. NewString, NewTable and Table.Set call it
 // themselves.
 func (s *State) Grow(bytes int) {
-	if s.allocBudget -= int64(bytes); s.allocBudget < 0 {
+	if s.bytesUntilRecount -= int64(bytes); s.bytesUntilRecount < 0 {
 		s.countMemory(int64(bytes))
 	}
 }
@@ -98,34 +99,34 @@ const pauseEvery = 200_000
 // OnPause sets a function that later runs call about every millisecond. The function may
 // temporarily release what the script occupies, and aborts the script by returning false. It must
 // not touch the state. Nil removes the function.
-func (s *State) OnPause(f func() bool) { s.pause = f }
+func (s *State) OnPause(f func() bool) { s.onPause = f }
 
-// refillSteps moves the steps up to the next pause from reserveSteps to steps.
+// refillSteps moves the steps up to the next pause from stepsAfterPause to steps.
 func (s *State) refillSteps() {
-	s.steps = s.reserveSteps
-	if s.pause != nil {
-		s.steps = min(s.reserveSteps, pauseEvery)
+	s.stepsUntilPause = s.stepsAfterPause
+	if s.onPause != nil {
+		s.stepsUntilPause = min(s.stepsAfterPause, pauseEvery)
 	}
-	s.reserveSteps -= s.steps
+	s.stepsAfterPause -= s.stepsUntilPause
 }
 
-// stepsExhausted is called when State.steps is negative. The script continues if reserveSteps has
-// more.
+// stepsExhausted is called when State.stepsUntilPause is negative. The script continues if
+// stepsAfterPause has more.
 func (s *State) stepsExhausted() {
-	if s.reserveSteps += s.steps; s.reserveSteps >= 0 {
-		if s.refillSteps(); s.pause() {
+	if s.stepsAfterPause += s.stepsUntilPause; s.stepsAfterPause >= 0 {
+		if s.refillSteps(); s.onPause() {
 			return
 		}
 	}
-	s.steps, s.reserveSteps = -1, 0
+	s.stepsUntilPause, s.stepsAfterPause = -1, 0
 	s.abort(Steps)
 }
 
 // abort aborts the script with a LimitError.
-func (s *State) abort(r Resource) {
-	limit := s.limits.Steps
+func (s *State) abort(r LimitedResource) {
+	limit := s.limits.StepsMax
 	if r == Bytes {
-		limit = s.limits.Bytes
+		limit = s.limits.BytesMax
 	}
 	s.raise(&LimitError{r, limit})
 }

@@ -27,10 +27,10 @@ func load(t testing.TB, s *State, text string) Value {
 // TestLimits: scripts that run or allocate without end are ended, and no pcall prevents that.
 func TestLimits(t *testing.T) {
 	s := newTestState()
-	limits := Limits{Steps: 6_000_000, Bytes: 1 << 20, Strict: true}
+	limits := Limits{StepsMax: 6_000_000, BytesMax: 1 << 20, StrictAccounting: true}
 	for _, c := range []struct {
 		text string
-		want Resource
+		want LimitedResource
 	}{
 		{"while true do end", Steps},
 		{"repeat until false", Steps},
@@ -57,8 +57,8 @@ func TestLimits(t *testing.T) {
 		if !errors.As(err, &limit) || limit.Resource != c.want {
 			t.Errorf("%s: %v", c.text, err)
 		}
-		if len(s.threads) > 0 {
-			t.Errorf("%s: %d threads are left", c.text, len(s.threads))
+		if len(s.liveCoroutines) > 0 {
+			t.Errorf("%s: %d threads are left", c.text, len(s.liveCoroutines))
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestStepsAreExact(t *testing.T) {
 	}
 	steps, _ := s.Used()
 	for _, more := range []int64{-1, 0, 1} {
-		_, err := s.Run(f, Limits{Steps: steps + more, Bytes: DefaultLimits.Bytes, Strict: true})
+		_, err := s.Run(f, Limits{StepsMax: steps + more, BytesMax: DefaultLimits.BytesMax, StrictAccounting: true})
 		if (err != nil) != (more < 0) {
 			t.Errorf("%d steps of %d: %v", steps+more, steps, err)
 		}
@@ -85,7 +85,7 @@ func TestStepsAreExact(t *testing.T) {
 func TestGoPanicsPropagate(t *testing.T) {
 	s := NewState()
 	s.AddBase()
-	s.Register(s.Globals(), Entry{"fault", func(*Call) { panic("a fault") }})
+	s.Register(s.Globals(), NamedFunction{"fault", func(*Call) { panic("a fault") }})
 	for _, text := range []string{"fault()", "pcall(fault)", "coroutine.wrap(function() pcall(fault) end)()",
 		"setmetatable({}, {__index = fault}).x = nil local t = setmetatable({}, {__index = fault}) return t.x"} {
 		func() {
@@ -155,7 +155,7 @@ func TestOnPause(t *testing.T) {
 	f := load(t, s, "local n = 0 for i = 1, ... do n = n + 1 end return n")
 	run := func(pause func() bool) (steps int64, err error) {
 		s.OnPause(pause)
-		_, err = s.Run(f, Limits{Steps: 3_000_000, Bytes: 1 << 20, Strict: true}, Int(1_000_000))
+		_, err = s.Run(f, Limits{StepsMax: 3_000_000, BytesMax: 1 << 20, StrictAccounting: true}, Int(1_000_000))
 		steps, _ = s.Used()
 		return steps, err
 	}
@@ -171,7 +171,8 @@ func TestOnPause(t *testing.T) {
 		t.Errorf("%d steps, %v; want that it is ended", steps, err)
 	}
 	s.OnPause(func() bool { return true })
-	if _, err := s.Run(load(t, s, "while true do end"), Limits{Steps: 3_000_000, Bytes: 1 << 20, Strict: true}); err == nil {
+	if _, err := s.Run(load(t, s, "while true do end"), Limits{StepsMax: 3_000_000, BytesMax: 1 << 20, StrictAccounting: true}); err ==
+		nil {
 		t.Error("an endless loop with pauses came to its end")
 	}
 }

@@ -9,8 +9,8 @@ import (
 // AddMath adds the table math.
 func (s *State) AddMath() {
 	rng := new(rand48)
-	s.OnRun(func() { rng.seed(s.seed) })
-	functions := []Entry{
+	s.OnRun(func() { rng.seed(s.randomSeed) })
+	functions := []NamedFunction{
 		{"abs", unaryMath(math.Abs)},
 		{"acos", slowUnaryMath(exact.Acos)},
 		{"asin", slowUnaryMath(exact.Asin)},
@@ -126,7 +126,7 @@ func mathMin(c *Call) {
 
 // Seed sets the seed of math.random for later runs, until a script sets its own. Runs with equal
 // seeds get equal numbers.
-func (s *State) Seed(n uint32) { s.seed = n }
+func (s *State) Seed(n uint32) { s.randomSeed = n }
 
 // rand48 generates the numbers of math.random, which are those of POSIX' lrand48, as in Redis.
 type rand48 uint64

@@ -8,87 +8,88 @@ const (
 	sharedEpoch    = 255      // marks constants: they are not counted, and must not be written to
 )
 
-// countMemory is called when a request for some bytes exhausts allocBudget. It adds up the memory
-// of all reachable values, and aborts the script if that exceeds the limit. Otherwise it sets
-// allocBudget in proportion to the size that it found, so that counting costs a fixed share of the
-// running time.
+// countMemory is called when a request for some bytes exhausts bytesUntilRecount. It adds up the
+// memory of all reachable values, and aborts the script if that exceeds the limit. Otherwise it
+// sets bytesUntilRecount in proportion to the size that it found, so that counting costs a fixed
+// share of the running time.
 func (s *State) countMemory(request int64) {
-	if s.mark++; s.mark == 0 {
-		s.epoch = s.epoch%(sharedEpoch-1) + 1
+	if s.memoryCountMark++; s.memoryCountMark == 0 {
+		s.memoryCountEpoch = s.memoryCountEpoch%(sharedEpoch-1) + 1
 	}
-	w := memoryCounter{state: s, allocated: s.totalAllocated() - request, bytes: s.retainedBytes}
-	w.values(s.retained)
+	w := memoryCounter{state: s, allocatedBytes: s.totalAllocated() - request, reachableBytes: s.retainedBytes}
+	w.values(s.retainedValues)
 	w.value(s.globals.value())
-	if s.stringMeta != nil {
-		w.value(s.stringMeta.value())
+	if s.stringMetatable != nil {
+		w.value(s.stringMetatable.value())
 	}
-	for c, t := s.top, s.thread; ; c, t = t.resumer.top, t.resumer {
+	for c, t := s.runningCall, s.runningThread; ; c, t = t.resumer.suspendedCall, t.resumer {
 		w.calls(c)
 		if t.resumer == nil {
 			break
 		}
 	}
-	for _, t := range s.threads {
+	for _, t := range s.liveCoroutines {
 		w.value(t.value())
 	}
 	w.run()
-	s.Charge(w.visited * stepsPerVisit)
-	s.ChargeStrict(w.visited * workPerVisit)
-	if w.bytes+request > s.limits.Bytes {
+	s.Charge(w.visitedCount * stepsPerVisit)
+	s.ChargeStrict(w.visitedCount * workPerVisit)
+	if w.reachableBytes+request > s.limits.BytesMax {
 		s.abort(Bytes)
 	}
-	s.allocatedBefore += s.initialBudget - s.allocBudget
-	s.initialBudget = max(min(allocBudgetMin, s.limits.Bytes), w.bytes+request)
+	s.bytesAllocatedBefore += s.initialAllocBudget - s.bytesUntilRecount
+	s.initialAllocBudget = max(min(allocBudgetMin, s.limits.BytesMax), w.reachableBytes+request)
 	switch {
-	case !s.limits.Strict:
+	case !s.limits.StrictAccounting:
 	case s.sweepDisabled:
-		s.initialBudget = 0 // the next request counts again, and sweeps
+		s.initialAllocBudget = 0 // the next request counts again, and sweeps
 	default:
 		s.sweep()
-		s.initialBudget = min(s.initialBudget, max(s.limits.Bytes-w.bytes-request, s.limits.Bytes/excessShare))
+		s.initialAllocBudget = min(s.initialAllocBudget, max(s.limits.BytesMax-w.reachableBytes-request, s.limits.BytesMax/excessShare))
 	}
-	s.allocBudget = s.initialBudget
+	s.bytesUntilRecount = s.initialAllocBudget
 }
 
 // memoryCounter visits all reachable values, and marks each with the number of the count. That
 // number repeats only after 16 million counts, so earlier marks need not be cleared.
 type memoryCounter struct {
-	state     *State
-	allocated int64   // bytes that the run had allocated before this count
-	todo      []Value // tables, functions and threads whose content is still to be visited
-	bytes     int64
-	visited   int
+	state          *State
+	allocatedBytes int64   // bytes that the run had allocated before this count
+	unvisited      []Value // tables, functions and threads whose content is still to be visited
+	reachableBytes int64
+	visitedCount   int
 }
 
 func (w *memoryCounter) value(v Value) {
-	w.visited++
-	if v.p == nil || v.p.epoch == sharedEpoch || v.p.mark == w.state.mark && v.p.epoch == w.state.epoch {
+	w.visitedCount++
+	if v.object == nil || v.object.memoryCountEpoch == sharedEpoch || v.object.memoryCountMark == w.state.memoryCountMark &&
+		v.object.memoryCountEpoch == w.state.memoryCountEpoch {
 		return
 	}
-	switch v.p.kind {
+	switch v.object.kind {
 	case KindString:
-		w.bytes += bytesString + int64(len(v.str().text))
+		w.reachableBytes += bytesString + int64(len(v.str().text))
 	case KindTable, KindFunction, KindThread:
-		w.todo = append(w.todo, v)
+		w.unvisited = append(w.unvisited, v)
 	default:
 		return
 	}
-	v.p.epoch, v.p.mark = w.state.epoch, w.state.mark
+	v.object.memoryCountEpoch, v.object.memoryCountMark = w.state.memoryCountEpoch, w.state.memoryCountMark
 }
 
 // addOnce counts the bytes of an object that is not a value, unless this count has already visited
 // it.
-func (w *memoryCounter) addOnce(h *header, bytes int) {
-	if s := w.state; s.limits.Strict && (h.mark != s.mark || h.epoch != s.epoch) {
-		h.epoch, h.mark = s.epoch, s.mark
-		w.bytes += int64(bytes)
+func (w *memoryCounter) addOnce(h *objectHeader, bytes int) {
+	if s := w.state; s.limits.StrictAccounting && (h.memoryCountMark != s.memoryCountMark || h.memoryCountEpoch != s.memoryCountEpoch) {
+		h.memoryCountEpoch, h.memoryCountMark = s.memoryCountEpoch, s.memoryCountMark
+		w.reachableBytes += int64(bytes)
 	}
 }
 
 // slots counts the memory of a list, without that of its values.
 func (w *memoryCounter) slots(list []Value) {
-	if w.state.limits.Strict {
-		w.bytes += bytesSlot * int64(len(list))
+	if w.state.limits.StrictAccounting {
+		w.reachableBytes += bytesSlot * int64(len(list))
 	}
 }
 
@@ -99,40 +100,41 @@ func (w *memoryCounter) values(all []Value) {
 }
 
 func (w *memoryCounter) run() {
-	for len(w.todo) > 0 {
-		v := w.todo[len(w.todo)-1]
-		w.todo = w.todo[:len(w.todo)-1]
-		switch v.p.kind {
+	for len(w.unvisited) > 0 {
+		v := w.unvisited[len(w.unvisited)-1]
+		w.unvisited = w.unvisited[:len(w.unvisited)-1]
+		switch v.object.kind {
 		case KindTable:
 			t := v.table()
-			w.bytes += bytesTable + bytesSlot*int64(len(t.array)) + bytesNode*int64(len(t.nodes))
-			w.values(t.array)
-			for i := range t.nodes {
-				w.value(t.nodes[i].key)
-				w.value(t.nodes[i].value)
+			w.reachableBytes += bytesTable + bytesSlot*int64(len(t.arrayPart)) + bytesNode*int64(len(t.hashNodes))
+			w.values(t.arrayPart)
+			for i := range t.hashNodes {
+				w.value(t.hashNodes[i].key)
+				w.value(t.hashNodes[i].value)
 			}
-			if t.meta != nil {
-				w.value(t.meta.value())
+			if t.metatable != nil {
+				w.value(t.metatable.value())
 			}
 		case KindFunction:
 			f := v.fn()
-			w.bytes += bytesClosure + bytesUpvalue*int64(len(f.upvalues)) + bytesSlot*int64(len(f.refs)) + int64(f.size)
-			w.values(f.refs)
+			w.reachableBytes += bytesClosure + bytesUpvalue*int64(len(f.upvalues)) + bytesSlot*int64(len(f.referencedValues)) +
+				int64(f.accountedBytes)
+			w.values(f.referencedValues)
 			if f.proto != nil && f.proto.loaded != nil {
-				w.addOnce(&f.proto.loaded.header, f.proto.loaded.bytes)
+				w.addOnce(&f.proto.loaded.objectHeader, f.proto.loaded.memoryBytes)
 			}
 			for _, u := range f.upvalues {
-				w.value(u.v)
-				w.addOnce(&u.header, bytesCell)
+				w.value(u.value)
+				w.addOnce(&u.objectHeader, bytesCell)
 			}
 		case KindThread:
 			t := v.thread()
-			w.bytes += bytesThread + int64(t.stackBytes)
-			w.value(t.body)
-			w.values(t.transfer)
-			w.slots(t.transfer)
-			if t.status == suspended && t.top != nil { // the others are among the callers, which countMemory visits
-				w.calls(t.top)
+			w.reachableBytes += bytesThread + int64(t.stackBytes)
+			w.value(t.bodyFunc)
+			w.values(t.transferredValues)
+			w.slots(t.transferredValues)
+			if t.status == suspended && t.suspendedCall != nil { // the others are among the callers, which countMemory visits
+				w.calls(t.suspendedCall)
 			}
 		}
 	}
@@ -140,12 +142,12 @@ func (w *memoryCounter) run() {
 
 // calls visits the registers and arguments of a call and of its callers.
 func (w *memoryCounter) calls(c *Call) {
-	strict := w.state.limits.Strict
+	strict := w.state.limits.StrictAccounting
 	for top := c; c != nil; c = c.prev {
 		if c.fn == nil {
 			continue
 		}
-		w.value(Value{p: &c.fn.header})
+		w.value(Value{object: &c.fn.objectHeader})
 		if c.isLibrary() {
 			w.values(c.args)
 			if strict {
@@ -153,27 +155,27 @@ func (w *memoryCounter) calls(c *Call) {
 				w.values(c.values())
 			}
 			if c.pinnedBytes >= 0 {
-				w.bytes += int64(c.pinnedBytes)
+				w.reachableBytes += int64(c.pinnedBytes)
 			} else {
-				w.bytes += w.allocated - int64(-1-c.pinnedBytes)
+				w.reachableBytes += w.allocatedBytes - int64(-1-c.pinnedBytes)
 			}
 			continue
 		}
 		p := c.fn.proto
-		live := int(p.sites[c.site].live)
+		live := int(p.codeSites[c.siteIndex].liveRegisters)
 		if strict && c != top {
 			live = c.ownRegisters()
 		}
-		for _, v := range c.regs[:live] {
-			if v.p != nil && v.p.kind == kindCell {
-				w.addOnce(v.p, bytesCell)
-				v = v.cell().v
+		for _, v := range c.registers[:live] {
+			if v.object != nil && v.object.kind == kindCell {
+				w.addOnce(v.object, bytesCell)
+				v = v.cell().value
 			}
 			w.value(v)
 		}
 		if p.variadic {
 			w.values(c.args)
-			w.bytes += bytesSlot * int64(len(c.args))
+			w.reachableBytes += bytesSlot * int64(len(c.args))
 		}
 	}
 }
@@ -189,4 +191,6 @@ func (c *Call) Pin(bytes int) { c.pinnedBytes = bytes }
 func (c *Call) PinAll() { c.pinnedBytes = -1 - int(c.totalAllocated()) }
 
 // totalAllocated returns how many bytes the run has made.
-func (s *State) totalAllocated() int64 { return s.allocatedBefore + s.initialBudget - s.allocBudget }
+func (s *State) totalAllocated() int64 {
+	return s.bytesAllocatedBefore + s.initialAllocBudget - s.bytesUntilRecount
+}

@@ -2,11 +2,11 @@ package lua
 
 import "fmt"
 
-// event is a metamethod.
-type event uint8
+// metamethod is a metamethod.
+type metamethod uint8
 
 const (
-	eventIndex event = iota
+	eventIndex metamethod = iota
 	eventNewIndex
 	eventEq
 	eventLen
@@ -27,7 +27,7 @@ const (
 )
 
 // eventNames are the keys in metatables.
-var eventNames = func() (names [events]*str) {
+var eventNames = func() (names [events]*stringObject) {
 	for i, name := range [events]string{"index", "newindex", "eq", "len", "call", "lt", "le", "concat", "unm", "add", "sub", "mul", "div",
 		"mod", "pow", "tostring", "metatable"} {
 		names[i] = String("__" + name).str()
@@ -36,18 +36,18 @@ var eventNames = func() (names [events]*str) {
 }()
 
 const (
-	cachedEvents = eventCall + 1 // events whose absence a metatable caches in Table.absentEvents
+	cachedEvents = eventCall + 1 // events whose absence a metatable caches in Table.absentMetamethods
 	metaDepthMax = 100           // how many tables __index and __newindex may lead through
 )
 
 // event returns a metamethod of a metatable, which may be nil.
-func (t *Table) event(e event) Value {
-	if t == nil || t.absentEvents&(1<<e) != 0 && e < cachedEvents {
+func (t *Table) event(e metamethod) Value {
+	if t == nil || t.absentMetamethods&(1<<e) != 0 && e < cachedEvents {
 		return Nil
 	}
 	v := t.getString(eventNames[e])
 	if v.IsNil() && e < cachedEvents {
-		t.absentEvents |= 1 << e
+		t.absentMetamethods |= 1 << e
 	}
 	return v
 }
@@ -56,9 +56,9 @@ func (t *Table) event(e event) Value {
 func (s *State) metatable(v Value) *Table {
 	switch v.Kind() {
 	case KindTable:
-		return v.table().meta
+		return v.table().metatable
 	case KindString:
-		return s.stringMeta
+		return s.stringMetatable
 	}
 	return nil
 }
@@ -70,10 +70,10 @@ func (s *State) Index(v, key Value) Value {
 		var handler Value
 		if v.isTable() {
 			t := v.table()
-			if found := t.Get(key); !found.IsNil() || t.meta == nil {
+			if found := t.Get(key); !found.IsNil() || t.metatable == nil {
 				return found
 			}
-			if handler = t.meta.event(eventIndex); handler.IsNil() {
+			if handler = t.metatable.event(eventIndex); handler.IsNil() {
 				return Nil
 			}
 		} else if handler = s.metatable(v).event(eventIndex); handler.IsNil() {
@@ -100,11 +100,11 @@ func (s *State) SetIndex(v, key, value Value) {
 			}
 			s.checkKey(key)
 			slot := t.slot(key) // as in Lua, the key exists from now on, whatever the metamethod does
-			if !slot.IsNil() || t.meta == nil {
+			if !slot.IsNil() || t.metatable == nil {
 				*slot = value
 				return
 			}
-			if handler = t.meta.event(eventNewIndex); handler.IsNil() {
+			if handler = t.metatable.event(eventNewIndex); handler.IsNil() {
 				*slot = value
 				return
 			}
@@ -146,7 +146,7 @@ func (s *State) ToString(v Value) Value {
 	case KindNil:
 		return s.NewString("nil")
 	case KindBoolean:
-		return s.NewString(fmt.Sprint(v.n != 0))
+		return s.NewString(fmt.Sprint(v.bits != 0))
 	}
 	s.ChargeStrict(3 * workOfFloat)
 	return s.NewString(s.address(v))
@@ -159,16 +159,16 @@ func (s *State) address(v Value) string {
 	var serial uint32
 	switch v.Kind() {
 	case KindTable:
-		serial = v.table().serial
+		serial = v.table().objectID
 	case KindFunction:
-		serial = v.fn().serial
+		serial = v.fn().objectID
 	case KindThread:
-		serial = v.thread().serial
+		serial = v.thread().objectID
 	case KindUserdata:
-		if v.n == 0 {
+		if v.bits == 0 {
 			return "userdata: (nil)"
 		}
-		return fmt.Sprintf("userdata: %#x", v.n)
+		return fmt.Sprintf("userdata: %#x", v.bits)
 	}
 	return fmt.Sprintf("%s: %#x", v.Kind(), base+uint64(serial)*size)
 }

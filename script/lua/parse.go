@@ -8,16 +8,17 @@ import (
 // parser makes the syntax tree.
 type parser struct {
 	lexer
-	scope     *scope
-	constants map[string]Value // equal strings share one object, which makes comparing them fast
-	depth     int
+	scope           *functionScope
+	internedStrings map[string]Value // equal strings share one object, which makes comparing them fast
+	nestingDepth    int
 }
 
 // parse reads a whole text. It panics with a *SyntaxError if the text is wrong.
-func parse(u *unit, text string) *body {
+func parse(u *compilationUnit, text string) *body {
 	main := &body{variadic: true}
-	p := &parser{lexer: lexer{unit: u, chunk: shownSource(u.source), text: text, line: 1, lastLine: 1}, constants: map[string]Value{}}
-	p.scope = &scope{body: main}
+	p := &parser{lexer: lexer{compilationUnit: u, chunkName: shownSource(u.sourceName), sourceText: text, line: 1, prevTokenLine: 1},
+		internedStrings: map[string]Value{}}
+	p.scope = &functionScope{body: main}
 	if len(text) > 0 && text[0] == '#' { // a shebang line
 		for p.pos < len(text) && text[p.pos] != '\n' {
 			p.pos++
@@ -25,7 +26,7 @@ func parse(u *unit, text string) *body {
 	}
 	p.next()
 	main.block = p.block()
-	if p.kind != tokenEnd {
+	if p.tokenKind != tokenEnd {
 		p.expected(tokenEnd)
 	}
 	main.endLine = p.line
@@ -33,30 +34,30 @@ func parse(u *unit, text string) *body {
 }
 
 func (p *parser) constant(s string) Value {
-	v, ok := p.constants[s]
+	v, ok := p.internedStrings[s]
 	if !ok {
 		v = String(s)
 		if p.loaded != nil { // the string may outlive the code, and must count then
-			v.p.epoch, v.str().text = 0, strings.Clone(s)
+			v.object.memoryCountEpoch, v.str().text = 0, strings.Clone(s)
 		}
-		p.constants[s] = v
+		p.internedStrings[s] = v
 	}
 	return v
 }
 
 func (p *parser) enter() {
-	if p.depth++; p.depth > nestingMax {
+	if p.nestingDepth++; p.nestingDepth > nestingMax {
 		p.failNear("chunk has too many syntax levels", "")
 	}
 }
 
-func (p *parser) leave() { p.depth-- }
+func (p *parser) leave() { p.nestingDepth-- }
 
 func (p *parser) expected(t token) { p.fail("'" + t.String() + "' expected") }
 
 // accept skips the current token if it is t.
 func (p *parser) accept(t token) bool {
-	if p.kind != t {
+	if p.tokenKind != t {
 		return false
 	}
 	p.next()
@@ -81,17 +82,17 @@ func (p *parser) close(t, opened token, line int) {
 }
 
 func (p *parser) identifier() string {
-	if p.kind != tokenName {
+	if p.tokenKind != tokenName {
 		p.expected(tokenName)
 	}
-	name := p.name
+	name := p.tokenText
 	p.next()
 	return name
 }
 
 // ends reports whether a block ends here.
 func (p *parser) ends() bool {
-	switch p.kind {
+	switch p.tokenKind {
 	case tokenElse, tokenElseif, tokenEndWord, tokenEnd, tokenUntil:
 		return true
 	}
@@ -100,9 +101,9 @@ func (p *parser) ends() bool {
 
 // block reads statements with a scope of their own.
 func (p *parser) block() *block {
-	active := len(p.scope.active)
+	active := len(p.scope.activeLocals)
 	b := p.statements()
-	p.scope.active = p.scope.active[:active]
+	p.scope.activeLocals = p.scope.activeLocals[:active]
 	return b
 }
 
@@ -123,7 +124,7 @@ func (p *parser) statements() *block {
 
 func (p *parser) statement() (s statement, last bool) {
 	line := p.line
-	switch p.kind {
+	switch p.tokenKind {
 	case tokenIf:
 		return p.ifStatement(line), false
 	case tokenWhile:
@@ -147,7 +148,7 @@ func (p *parser) statement() (s statement, last bool) {
 	case tokenLocal:
 		p.next()
 		if p.accept(tokenFunction) {
-			l := &local{name: p.identifier()}
+			l := &localVariable{name: p.identifier()}
 			p.declare(l)
 			return &functionDeclaration{l, p.function(l.name, false, p.line)}, false
 		}
@@ -155,13 +156,13 @@ func (p *parser) statement() (s statement, last bool) {
 	case tokenReturn:
 		p.next()
 		r := &returnStatement{line: line}
-		if !p.ends() && p.kind != ';' {
+		if !p.ends() && p.tokenKind != ';' {
 			r.values = p.expressions()
 		}
 		return r, true
 	case tokenBreak:
 		p.next()
-		if p.scope.loops == 0 {
+		if p.scope.loopDepth == 0 {
 			p.fail("no loop to break")
 		}
 		return &breakStatement{}, true
@@ -176,7 +177,7 @@ func (p *parser) ifStatement(line int) statement {
 		s.conditions = append(s.conditions, p.expression())
 		p.expect(tokenThen)
 		s.blocks = append(s.blocks, p.block())
-		more = p.kind == tokenElseif
+		more = p.tokenKind == tokenElseif
 	}
 	if p.accept(tokenElse) {
 		s.blocks = append(s.blocks, p.block())
@@ -186,37 +187,37 @@ func (p *parser) ifStatement(line int) statement {
 }
 
 // loop reads the body of a loop. The locals are visible in it.
-func (p *parser) loop(locals ...*local) *block {
-	active := len(p.scope.active)
-	p.scope.loops++
+func (p *parser) loop(locals ...*localVariable) *block {
+	active := len(p.scope.activeLocals)
+	p.scope.loopDepth++
 	for _, l := range locals {
 		p.declare(l)
 	}
 	b := p.block()
-	p.scope.loops--
-	p.scope.active = p.scope.active[:active]
+	p.scope.loopDepth--
+	p.scope.activeLocals = p.scope.activeLocals[:active]
 	return b
 }
 
 func (p *parser) repeatLoop(line int) statement {
 	p.next()
-	active := len(p.scope.active)
-	p.scope.loops++
+	active := len(p.scope.activeLocals)
+	p.scope.loopDepth++
 	r := &repeatLoop{block: p.statements()}
 	p.close(tokenUntil, tokenRepeat, line)
 	r.until = p.expression()
-	p.scope.loops--
-	p.scope.active = p.scope.active[:active]
+	p.scope.loopDepth--
+	p.scope.activeLocals = p.scope.activeLocals[:active]
 	return r
 }
 
 func (p *parser) forLoop(line int) statement {
 	p.next()
 	first := p.identifier()
-	switch p.kind {
+	switch p.tokenKind {
 	case '=':
 		p.next()
-		f := &numericLoop{local: &local{name: first}, line: line}
+		f := &numericLoop{local: &localVariable{name: first}, line: line}
 		f.start = p.expression()
 		p.expect(',')
 		f.stop = p.expression()
@@ -228,9 +229,9 @@ func (p *parser) forLoop(line int) statement {
 		p.close(tokenEndWord, tokenFor, line)
 		return f
 	case ',', tokenIn:
-		f := &genericLoop{locals: []*local{{name: first}}, line: line}
+		f := &genericLoop{locals: []*localVariable{{name: first}}, line: line}
 		for p.accept(',') {
-			f.locals = append(f.locals, &local{name: p.identifier()})
+			f.locals = append(f.locals, &localVariable{name: p.identifier()})
 		}
 		p.expect(tokenIn)
 		f.line = p.line
@@ -247,7 +248,7 @@ func (p *parser) forLoop(line int) statement {
 func (p *parser) localStatement() statement {
 	d := &declaration{}
 	for {
-		d.locals = append(d.locals, &local{name: p.identifier()})
+		d.locals = append(d.locals, &localVariable{name: p.identifier()})
 		if !p.accept(',') {
 			break
 		}
@@ -255,7 +256,7 @@ func (p *parser) localStatement() statement {
 	if p.accept('=') {
 		d.values = p.expressions()
 	}
-	d.line = p.lastLine
+	d.line = p.prevTokenLine
 	for _, l := range d.locals {
 		p.declare(l)
 	}
@@ -268,12 +269,12 @@ func (p *parser) functionStatement(line int) statement {
 	name := p.identifier()
 	target := p.resolve(name)
 	method := false
-	for !method && (p.kind == '.' || p.kind == ':') {
-		method = p.kind == ':'
+	for !method && (p.tokenKind == '.' || p.tokenKind == ':') {
+		method = p.tokenKind == ':'
 		p.next()
 		key := p.identifier()
 		name = key
-		target = &index{target, &constant{p.constant(key)}, p.lastLine}
+		target = &index{target, &constant{p.constant(key)}, p.prevTokenLine}
 	}
 	f := p.function(name, method, line)
 	return &assignment{[]expression{target}, []expression{f}, line}
@@ -292,8 +293,8 @@ func (p *parser) expressionStatement() statement {
 			p.fail("syntax error")
 		}
 		a.targets = append(a.targets, e)
-		if len(a.targets) > nestingMax-p.depth {
-			p.limit(nestingMax-p.depth, "variables in assignment")
+		if len(a.targets) > nestingMax-p.nestingDepth {
+			p.limit(nestingMax-p.nestingDepth, "variables in assignment")
 		}
 		if !p.accept(',') {
 			break
@@ -302,6 +303,6 @@ func (p *parser) expressionStatement() statement {
 	}
 	p.expect('=')
 	a.values = p.expressions()
-	a.line = p.lastLine
+	a.line = p.prevTokenLine
 	return a
 }

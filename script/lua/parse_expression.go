@@ -39,7 +39,7 @@ func (p *parser) operation(above int) expression {
 	p.enter()
 	defer p.leave()
 	var left expression
-	switch op := p.kind; op {
+	switch op := p.tokenKind; op {
 	case '-', '#', tokenNot:
 		p.next()
 		left = p.unary(op, p.operation(unaryPriority))
@@ -48,7 +48,7 @@ func (p *parser) operation(above int) expression {
 	}
 	for links := 0; ; links++ {
 		p.checkChainLength(links)
-		op := p.kind
+		op := p.tokenKind
 		binds, right := priorities(op)
 		if binds <= above {
 			return left
@@ -76,7 +76,7 @@ func (p *parser) unary(op token, of expression) expression {
 			return &constant{Bool(!c.value.Truth())}
 		}
 	}
-	return &unary{op, of, p.lastLine}
+	return &unary{op, of, p.prevTokenLine}
 }
 
 func (p *parser) join(op token, left, right expression) expression {
@@ -85,7 +85,7 @@ func (p *parser) join(op token, left, right expression) expression {
 			c.parts = append([]expression{left}, c.parts...)
 			return c
 		}
-		return &concatChain{[]expression{left, right}, p.lastLine}
+		return &concatChain{[]expression{left, right}, p.prevTokenLine}
 	}
 	a, ok1 := left.(*constant)
 	if ok1 && (op == tokenAnd && a.value.Truth() || op == tokenOr && !a.value.Truth()) {
@@ -98,7 +98,7 @@ func (p *parser) join(op token, left, right expression) expression {
 			return &constant{Number(f)}
 		}
 	}
-	return &binary{op, left, right, p.lastLine}
+	return &binary{op, left, right, p.prevTokenLine}
 }
 
 func isArithmetic(op token) bool {
@@ -112,11 +112,11 @@ func isArithmetic(op token) bool {
 // simple reads an expression without operators.
 func (p *parser) simple() expression {
 	var e expression
-	switch p.kind {
+	switch p.tokenKind {
 	case tokenNumber:
-		e = &constant{Number(p.number)}
+		e = &constant{Number(p.tokenNumber)}
 	case tokenString:
-		e = &constant{p.constant(p.name)}
+		e = &constant{p.constant(p.tokenText)}
 	case tokenNil:
 		e = &constant{Nil}
 	case tokenTrue:
@@ -143,7 +143,7 @@ func (p *parser) simple() expression {
 }
 
 func (p *parser) primary() expression {
-	switch p.kind {
+	switch p.tokenKind {
 	case '(':
 		line := p.line
 		p.next()
@@ -151,7 +151,7 @@ func (p *parser) primary() expression {
 		p.close(')', '(', line)
 		return singleValue(e)
 	case tokenName:
-		e := p.resolve(p.name)
+		e := p.resolve(p.tokenText)
 		p.next()
 		return e
 	}
@@ -173,16 +173,16 @@ func (p *parser) suffixed() expression {
 	e := p.primary()
 	for links := 0; ; links++ {
 		p.checkChainLength(links)
-		switch p.kind {
+		switch p.tokenKind {
 		case '.':
 			p.next()
 			key := p.identifier()
-			e = &index{e, &constant{p.constant(key)}, p.lastLine}
+			e = &index{e, &constant{p.constant(key)}, p.prevTokenLine}
 		case '[':
 			p.next()
 			key := p.expression()
 			p.expect(']')
-			e = &index{e, key, p.lastLine}
+			e = &index{e, key, p.prevTokenLine}
 		case ':':
 			p.next()
 			name := p.constant(p.identifier()).str()
@@ -195,21 +195,21 @@ func (p *parser) suffixed() expression {
 	}
 }
 
-func (p *parser) arguments(function expression, method *str) expression {
+func (p *parser) arguments(function expression, method *stringObject) expression {
 	c := &call{function: function, method: method, line: p.line}
-	switch p.kind {
+	switch p.tokenKind {
 	case tokenString:
-		c.args = []expression{&constant{p.constant(p.name)}}
+		c.args = []expression{&constant{p.constant(p.tokenText)}}
 		p.next()
 	case '{':
 		c.args = []expression{p.table()}
 	case '(':
-		if p.line != p.lastLine {
+		if p.line != p.prevTokenLine {
 			p.fail("ambiguous syntax (function call x new statement)")
 		}
 		line := p.line
 		p.next()
-		if p.kind != ')' {
+		if p.tokenKind != ')' {
 			c.args = p.expressions()
 		}
 		p.close(')', '(', line)
@@ -223,16 +223,16 @@ func (p *parser) table() expression {
 	line := p.line
 	t := &table{line: line}
 	p.expect('{')
-	for p.kind != '}' {
+	for p.tokenKind != '}' {
 		var i item
 		switch {
-		case p.kind == '[':
+		case p.tokenKind == '[':
 			p.next()
 			i.key = p.expression()
 			p.expect(']')
 			p.expect('=')
-		case p.kind == tokenName && p.peek() == '=':
-			i.key = &constant{p.constant(p.name)}
+		case p.tokenKind == tokenName && p.peek() == '=':
+			i.key = &constant{p.constant(p.tokenText)}
 			p.next()
 			p.next()
 		}
@@ -249,25 +249,25 @@ func (p *parser) table() expression {
 // function reads a function from its parameters on.
 func (p *parser) function(name string, method bool, line int) *body {
 	b := &body{name: name, line: line}
-	p.scope = &scope{outer: p.scope, body: b}
+	p.scope = &functionScope{outer: p.scope, body: b}
 	if method {
-		b.params = append(b.params, &local{name: "self"})
+		b.params = append(b.params, &localVariable{name: "self"})
 	}
 	p.expect('(')
-	for p.kind != ')' {
+	for p.tokenKind != ')' {
 		if p.accept(tokenDots) {
 			b.variadic = true
-			b.arg = &local{name: "arg"}
+			b.arg = &localVariable{name: "arg"}
 			break
 		}
-		if p.kind != tokenName {
+		if p.tokenKind != tokenName {
 			p.fail("<name> or '...' expected")
 		}
-		b.params = append(b.params, &local{name: p.identifier()})
+		b.params = append(b.params, &localVariable{name: p.identifier()})
 		if !p.accept(',') {
 			break
 		}
-		if p.kind == ')' {
+		if p.tokenKind == ')' {
 			p.fail("<name> or '...' expected")
 		}
 	}

@@ -2,32 +2,32 @@ package lua
 
 import "strings"
 
-// A pattern is compiled into items, one for each thing it matches, and then tried at successive
-// positions:
+// A compiledPattern is compiled into items, one for each thing it matches, and then tried at
+// successive positions:
 //
 //	(%a+)=[%d.]*$   is   open 0, %a at least once, close 0, '=', [%d.] any number of times, end of the text
 //
 // A syntax error in a pattern becomes an item too, because Lua reports it only when a match gets
 // that far: "x%" finds nothing in "abc", and is an error in "x".
-type pattern struct {
+type compiledPattern struct {
 	items    []patternItem
 	captures []captureKind
 }
 
-type itemKind uint8
+type patternItemKind uint8
 
 const (
-	itemByte      itemKind = iota // one byte
-	itemAny                       // any byte
-	itemSet                       // a byte of a set
-	itemOpen                      // the beginning of a capture
-	itemClose                     // its end
-	itemPosition                  // a capture of the position
-	itemBackref                   // the content of a capture again
-	itemBalanced                  // %bxy
-	itemFrontier                  // %f[set]
-	itemEnd                       // $ at the end of the pattern
-	itemMalformed                 // an error
+	itemByte      patternItemKind = iota // one byte
+	itemAny                              // any byte
+	itemSet                              // a byte of a set
+	itemOpen                             // the beginning of a capture
+	itemClose                            // its end
+	itemPosition                         // a capture of the position
+	itemBackref                          // the content of a capture again
+	itemBalanced                         // %bxy
+	itemFrontier                         // %f[set]
+	itemEnd                              // $ at the end of the pattern
+	itemMalformed                        // an error
 )
 
 type repetition uint8
@@ -41,11 +41,11 @@ const (
 )
 
 type patternItem struct {
-	kind    itemKind
-	repeat  repetition
-	a, b    byte // the byte, the number of the capture, or the two bytes of %b
-	set     *byteSet
-	errText string // the error text
+	kind                        patternItemKind
+	repeat                      repetition
+	firstOperand, secondOperand byte // the byte, the number of the capture, or the two bytes of %b
+	charSet                     *byteSet
+	errText                     string // the error text
 }
 
 type captureKind uint8
@@ -149,41 +149,41 @@ const (
 
 // patternBytes returns the accounted memory of a pattern.
 func (s *State) patternBytes(text string) int {
-	if !s.limits.Strict || len(text) <= cachedPatternLenMax {
+	if !s.limits.StrictAccounting || len(text) <= cachedPatternLenMax {
 		return 0
 	}
 	return len(text) * bytesOfItem
 }
 
 // pattern compiles a pattern, or returns it from the cache.
-func (s *State) pattern(text string) *pattern {
+func (s *State) pattern(text string) *compiledPattern {
 	s.Charge(len(text) / scanBytesPerStep)
 	s.ChargeStrict(workOfPattern + len(text)*workOfItem)
 	if bytes := s.patternBytes(text); bytes > 0 {
 		s.Grow(bytes)
 		s.Charge(len(text) * workOfLongItem)
 	}
-	if p := s.patterns[text]; p != nil {
+	if p := s.patternCache[text]; p != nil {
 		return p
 	}
 	p := compilePattern(text)
 	if len(text) > cachedPatternLenMax {
 		return p
 	}
-	if s.patterns == nil || len(s.patterns) == patternCacheSize {
-		s.patterns = map[string]*pattern{}
+	if s.patternCache == nil || len(s.patternCache) == patternCacheSize {
+		s.patternCache = map[string]*compiledPattern{}
 	}
-	s.patterns[strings.Clone(text)] = p
+	s.patternCache[strings.Clone(text)] = p
 	return p
 }
 
 // compilePattern never fails: see itemMalformed. The pattern ends at a zero byte. The caller
 // handles a ^ at its beginning.
-func compilePattern(text string) *pattern {
+func compilePattern(text string) *compiledPattern {
 	if i := strings.IndexByte(text, 0); i >= 0 {
 		text = text[:i]
 	}
-	p := &pattern{items: make([]patternItem, 0, min(len(text), cachedPatternLenMax))}
+	p := &compiledPattern{items: make([]patternItem, 0, min(len(text), cachedPatternLenMax))}
 	repeated := 0
 	for at := 0; at < len(text); {
 		var it patternItem
@@ -210,7 +210,7 @@ func compilePattern(text string) *pattern {
 func malformed(text string) patternItem { return patternItem{kind: itemMalformed, errText: text} }
 
 // item reads the item at a position, and returns the position after it.
-func (p *pattern) item(text string, at int) (patternItem, int) {
+func (p *compiledPattern) item(text string, at int) (patternItem, int) {
 	c := text[at]
 	at++
 	switch c {
@@ -224,12 +224,12 @@ func (p *pattern) item(text string, at int) (patternItem, int) {
 			return malformed("too many captures"), at
 		}
 		p.captures = append(p.captures, unfinished)
-		return patternItem{kind: kind, a: byte(len(p.captures) - 1)}, at
+		return patternItem{kind: kind, firstOperand: byte(len(p.captures) - 1)}, at
 	case ')':
 		for i := len(p.captures) - 1; i >= 0; i-- {
 			if p.captures[i] == captureUnfinished {
 				p.captures[i] = captureText
-				return patternItem{kind: itemClose, a: byte(i)}, at
+				return patternItem{kind: itemClose, firstOperand: byte(i)}, at
 			}
 		}
 		return malformed("invalid pattern capture"), at
@@ -244,11 +244,11 @@ func (p *pattern) item(text string, at int) (patternItem, int) {
 	case '%':
 		return p.escaped(text, at)
 	}
-	return patternItem{kind: itemByte, a: c}, at
+	return patternItem{kind: itemByte, firstOperand: c}, at
 }
 
 // escaped reads what follows a %.
-func (p *pattern) escaped(text string, at int) (patternItem, int) {
+func (p *compiledPattern) escaped(text string, at int) (patternItem, int) {
 	if at == len(text) {
 		return malformed("malformed pattern (ends with '%')"), at
 	}
@@ -259,7 +259,7 @@ func (p *pattern) escaped(text string, at int) (patternItem, int) {
 		if at+2 > len(text) {
 			return malformed("unbalanced pattern"), at
 		}
-		return patternItem{kind: itemBalanced, a: text[at], b: text[at+1]}, at + 2
+		return patternItem{kind: itemBalanced, firstOperand: text[at], secondOperand: text[at+1]}, at + 2
 	case c == 'f':
 		if at == len(text) || text[at] != '[' {
 			return malformed("missing '[' after '%f' in pattern"), at
@@ -274,13 +274,13 @@ func (p *pattern) escaped(text string, at int) (patternItem, int) {
 		if i < 0 || i >= len(p.captures) || p.captures[i] == captureUnfinished {
 			return malformed("invalid capture index"), at
 		}
-		return patternItem{kind: itemBackref, a: byte(i)}, at
+		return patternItem{kind: itemBackref, firstOperand: byte(i)}, at
 	case isClass(c):
 		set := new(byteSet)
 		set.addClass(c)
-		return patternItem{kind: itemSet, set: set}, at
+		return patternItem{kind: itemSet, charSet: set}, at
 	}
-	return patternItem{kind: itemByte, a: c}, at
+	return patternItem{kind: itemByte, firstOperand: c}, at
 }
 
 // setItem reads a set, starting after its opening bracket. A ] at the beginning belongs to the set,
@@ -318,5 +318,5 @@ func setItem(text string, at int) (patternItem, int) {
 			set[i] = ^set[i]
 		}
 	}
-	return patternItem{kind: itemSet, set: set}, end + 1
+	return patternItem{kind: itemSet, charSet: set}, end + 1
 }

@@ -1,21 +1,21 @@
 package lua
 
-// matcher applies a pattern to a text. It charges a step for each item that it tries at a position.
-// So a pattern that backtracks without end stops at the same point on every machine.
-type matcher struct {
+// patternMatcher applies a pattern to a text. It charges a step for each item that it tries at a
+// position. So a pattern that backtracks without end stops at the same point on every machine.
+type patternMatcher struct {
 	*Call
-	*pattern
-	text   string
-	starts [capturesMax]int
-	ends   [capturesMax]int
+	*compiledPattern
+	subject       string
+	captureStarts [capturesMax]int
+	captureEnds   [capturesMax]int
 }
 
 // matchAt matches at one position and returns the end of the match, or -1.
-func (m *matcher) matchAt(at int) int { return m.match(at, 0) }
+func (m *patternMatcher) matchAt(at int) int { return m.match(at, 0) }
 
 // match matches the items from next on. Only repeated items recurse. Captures need not be undone,
 // since another attempt sets them again before it reads them.
-func (m *matcher) match(at, next int) int {
+func (m *patternMatcher) match(at, next int) int {
 	for ; next < len(m.items); next++ {
 		m.Charge(1)
 		it := &m.items[next]
@@ -29,16 +29,16 @@ func (m *matcher) match(at, next int) int {
 			}
 			at++
 		case itemOpen, itemPosition:
-			m.starts[it.a] = at
+			m.captureStarts[it.firstOperand] = at
 		case itemClose:
-			m.ends[it.a] = at
+			m.captureEnds[it.firstOperand] = at
 		case itemBackref:
-			if m.captures[it.a] == capturePosition { // Lua has no captures of positions here
+			if m.captures[it.firstOperand] == capturePosition { // Lua has no captures of positions here
 				return -1
 			}
-			again := m.text[m.starts[it.a]:m.ends[it.a]]
+			again := m.subject[m.captureStarts[it.firstOperand]:m.captureEnds[it.firstOperand]]
 			m.Charge(len(again) / bytesPerStep)
-			if len(m.text)-at < len(again) || m.text[at:at+len(again)] != again {
+			if len(m.subject)-at < len(again) || m.subject[at:at+len(again)] != again {
 				return -1
 			}
 			at += len(again)
@@ -47,11 +47,11 @@ func (m *matcher) match(at, next int) int {
 				return -1
 			}
 		case itemFrontier:
-			if it.set.has(m.byteAt(at-1)) || !it.set.has(m.byteAt(at)) {
+			if it.charSet.has(m.byteAt(at-1)) || !it.charSet.has(m.byteAt(at)) {
 				return -1
 			}
 		case itemEnd:
-			if at != len(m.text) {
+			if at != len(m.subject) {
 				return -1
 			}
 		case itemMalformed:
@@ -61,7 +61,7 @@ func (m *matcher) match(at, next int) int {
 	return at
 }
 
-func (m *matcher) repeated(at, next int) int {
+func (m *patternMatcher) repeated(at, next int) int {
 	it := &m.items[next]
 	switch it.repeat {
 	case optional:
@@ -105,68 +105,68 @@ func (m *matcher) repeated(at, next int) int {
 const scanBytesPerStep = 4
 
 // fits reports whether an item matches the byte at a position.
-func (m *matcher) fits(it *patternItem, at int) bool {
-	if at >= len(m.text) {
+func (m *patternMatcher) fits(it *patternItem, at int) bool {
+	if at >= len(m.subject) {
 		return false
 	}
 	switch it.kind {
 	case itemByte:
-		return m.text[at] == it.a
+		return m.subject[at] == it.firstOperand
 	case itemAny:
 		return true
 	}
-	return it.set.has(m.text[at])
+	return it.charSet.has(m.subject[at])
 }
 
 // byteAt returns the byte at a position, or 0 outside of the text.
-func (m *matcher) byteAt(at int) byte {
-	if at < 0 || at >= len(m.text) {
+func (m *patternMatcher) byteAt(at int) byte {
+	if at < 0 || at >= len(m.subject) {
 		return 0
 	}
-	return m.text[at]
+	return m.subject[at]
 }
 
 // balanced returns the end of a text that begins with one byte and ends with the other, and has
 // equally many of both.
-func (m *matcher) balanced(it *patternItem, at int) int {
-	if at == len(m.text) || m.text[at] != it.a {
+func (m *patternMatcher) balanced(it *patternItem, at int) int {
+	if at == len(m.subject) || m.subject[at] != it.firstOperand {
 		return -1
 	}
 	open := 1
-	for i := at + 1; i < len(m.text); i++ {
-		switch m.text[i] {
-		case it.b:
+	for i := at + 1; i < len(m.subject); i++ {
+		switch m.subject[i] {
+		case it.secondOperand:
 			if open--; open == 0 {
 				m.Charge((i - at) / scanBytesPerStep)
 				return i + 1
 			}
-		case it.a:
+		case it.firstOperand:
 			open++
 		}
 	}
-	m.Charge((len(m.text) - at) / scanBytesPerStep)
+	m.Charge((len(m.subject) - at) / scanBytesPerStep)
 	return -1
 }
 
 // capture returns a capture of the match from start to end. In a pattern without captures, the
 // whole match counts as one.
-func (m *matcher) capture(i, start, end int) Value {
+func (m *patternMatcher) capture(i, start, end int) Value {
 	switch {
 	case i == 0 && len(m.captures) == 0:
-		return m.NewSubstring(m.text[start:end])
+		return m.NewSubstring(m.subject[start:end])
 	case i >= len(m.captures):
 		m.Errorf("invalid capture index")
 	case m.captures[i] == captureUnfinished:
 		m.Errorf("unfinished capture")
 	case m.captures[i] == capturePosition:
-		return Int(m.starts[i] + 1)
+		return Int(m.captureStarts[i] + 1)
 	}
-	return m.NewSubstring(m.text[m.starts[i]:m.ends[i]])
+	return m.NewSubstring(m.subject[m.captureStarts[i]:m.captureEnds[i]])
 }
 
 // pushCaptures returns all captures to the script. If there are none and whole is true, it returns
 // the match.
-func (m *matcher) pushCaptures(start, end int, whole bool) {
+func (m *patternMatcher) pushCaptures(start, end int, whole bool) {
 	n := len(m.captures)
 	if n == 0 && whole {
 		n = 1

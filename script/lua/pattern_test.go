@@ -18,7 +18,7 @@ func slowMatch(items []patternItem, text string) (longest int, ok bool) {
 	fits := func(n int) bool {
 		for i := range n {
 			c := text[i]
-			if it.kind == itemByte && c != it.a || it.kind == itemSet && !it.set.has(c) {
+			if it.kind == itemByte && c != it.firstOperand || it.kind == itemSet && !it.charSet.has(c) {
 				return false
 			}
 		}
@@ -64,7 +64,7 @@ func FuzzPattern(f *testing.F) {
 		s := NewState()
 		s.AddString()
 		find := s.Globals().GetText("string").Table().GetText("find")
-		results, err := s.Run(find, Limits{Steps: 1_000_000, Bytes: 1 << 24}, String(text), String("^"+pattern))
+		results, err := s.Run(find, Limits{StepsMax: 1_000_000, BytesMax: 1 << 24}, String(text), String("^"+pattern))
 		if err != nil {
 			var limit *LimitError
 			if errors.As(err, &limit) && limit.Resource == Bytes {

@@ -13,65 +13,70 @@ const (
 // results are valid until the next run.
 func (s *State) Run(f Value, limits Limits, args ...Value) (results []Value, err error) {
 	s.begin(limits)
-	for _, reset := range s.resets {
+	for _, reset := range s.resetFuncs {
 		reset()
 	}
 	defer func() {
 		s.end()
-		if s.raised == nil {
+		if s.raisedErr == nil {
 			return // the run has ended, or the panic is not the engine's
 		}
 		recover()
-		results, err, s.raised = nil, s.raised, nil
+		results, err, s.raisedErr = nil, s.raisedErr, nil
 	}()
 	return s.invoke(f, args...).values(), nil
 }
 
 func (s *State) begin(limits Limits) {
-	s.limits, s.reserveSteps = limits, limits.Steps
+	s.limits, s.stepsAfterPause = limits, limits.StepsMax
 	s.refillSteps()
-	s.initialBudget = min(allocBudgetMin, limits.Bytes)
-	s.allocBudget, s.allocatedBefore, s.sweepDisabled = s.initialBudget, 0, false
-	s.serial, s.segmentsUsed = firstSerial, 0
-	s.thread, s.top, s.levels = s.main, s.root, 0
-	s.main.status = running
+	s.initialAllocBudget = min(allocBudgetMin, limits.BytesMax)
+	s.bytesUntilRecount, s.bytesAllocatedBefore, s.sweepDisabled = s.initialAllocBudget, 0, false
+	s.lastObjectID, s.stackSegmentsUsed = firstSerial, 0
+	s.runningThread, s.runningCall, s.nativeCallDepth = s.mainThread, s.rootCall, 0
+	s.mainThread.status = running
 }
 
 // end cleans up after a run: it stops its threads and, if it allocated much, clears the stack.
 func (s *State) end() {
 	s.endThreads()
-	s.used.steps, s.used.bytes = s.limits.Steps-max(s.steps+s.reserveSteps, 0), s.allocatedBefore+s.initialBudget-s.allocBudget
+	s.lastRunUsage.stepsUntilPause, s.lastRunUsage.bytes = s.limits.StepsMax-max(s.stepsUntilPause+s.stepsAfterPause, 0),
+		s.bytesAllocatedBefore+s.initialAllocBudget-s.bytesUntilRecount
 	s.disableLimits()
-	if len(s.retained) > 0 {
-		clear(s.retained)
-		s.retained, s.retainedBytes = s.retained[:0], 0
+	if len(s.retainedValues) > 0 {
+		clear(s.retainedValues)
+		s.retainedValues, s.retainedBytes = s.retainedValues[:0], 0
 	}
-	if s.used.bytes < staleStackBytesMax && len(s.main.segments) <= 1 {
+	if s.lastRunUsage.bytes < staleStackBytesMax && len(s.mainThread.stackSegments) <= 1 {
 		return
 	}
-	results := s.root.next // the results may be on the stack
+	results := s.rootCall.next // the results may be on the stack
 	if results == nil {
 		return
 	}
 	saved := append([]Value(nil), results.values()...)
-	clear(s.root.segment)
-	s.root.next, s.main.top, s.main.segments = nil, nil, nil
-	n := &Call{State: s, prev: s.root, depth: 1}
+	clear(s.rootCall.stackSegment)
+	s.rootCall.next, s.mainThread.suspendedCall, s.mainThread.stackSegments = nil, nil, nil
+	n := &Call{State: s, prev: s.rootCall, callDepth: 1}
 	n.setResults(saved)
-	s.root.next = n
+	s.rootCall.next = n
 }
 
 // disableLimits turns all limits off until the next run, so that the program can create tables and
 // strings for it, such as its arguments.
 func (s *State) disableLimits() {
-	s.thread, s.top, s.levels, s.paidHeight, s.serial = s.main, s.root, 0, heightMax, idleSerial
-	s.steps, s.reserveSteps, s.initialBudget, s.allocBudget, s.allocatedBefore = math.MaxInt64, 0, math.MaxInt64, math.MaxInt64, 0
+	s.runningThread, s.runningCall, s.nativeCallDepth, s.chargedStackHeight, s.lastObjectID = s.mainThread, s.rootCall, 0, heightMax,
+		idleSerial
+	s.stepsUntilPause, s.stepsAfterPause, s.initialAllocBudget, s.bytesUntilRecount, s.bytesAllocatedBefore = math.MaxInt64, 0,
+		math.MaxInt64, math.MaxInt64, 0
 }
 
 // OnRun sets a function that runs before each run. Libraries use it to reset their settings, since
 // a run must not affect the next one.
-func (s *State) OnRun(f func()) { s.resets = append(s.resets, f) }
+func (s *State) OnRun(f func()) { s.resetFuncs = append(s.resetFuncs, f) }
 
 // Used returns the steps that the last run took, and the bytes that it allocated, whether they are
 // still in use or not.
-func (s *State) Used() (steps, bytes int64) { return s.used.steps, s.used.bytes }
+func (s *State) Used() (steps, bytes int64) {
+	return s.lastRunUsage.stepsUntilPause, s.lastRunUsage.bytes
+}

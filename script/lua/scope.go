@@ -10,19 +10,19 @@ const (
 	linksMax    = 2000 // operators or calls in a row, as in a + b + c; Lua itself has no such limit
 )
 
-// scope is a function that is being parsed.
-type scope struct {
-	outer  *scope
-	body   *body
-	active []*local // in order of declaration
-	loops  int      // loops around the current position
+// functionScope is a function that is being parsed.
+type functionScope struct {
+	outer        *functionScope
+	body         *body
+	activeLocals []*localVariable // in order of declaration
+	loopDepth    int              // loops around the current position
 }
 
-func (p *parser) declare(l *local) {
-	if len(p.scope.active) >= localsMax {
+func (p *parser) declare(l *localVariable) {
+	if len(p.scope.activeLocals) >= localsMax {
 		p.limit(localsMax, "local variables")
 	}
-	p.scope.active = append(p.scope.active, l)
+	p.scope.activeLocals = append(p.scope.activeLocals, l)
 }
 
 func (p *parser) limit(max int, what string) {
@@ -44,10 +44,10 @@ func (p *parser) resolve(name string) expression {
 	return &global{p.constant(name).str(), p.line}
 }
 
-func (s *scope) find(name string) *local {
-	for i := len(s.active) - 1; i >= 0; i-- {
-		if s.active[i].name == name {
-			return s.active[i]
+func (s *functionScope) find(name string) *localVariable {
+	for i := len(s.activeLocals) - 1; i >= 0; i-- {
+		if s.activeLocals[i].name == name {
+			return s.activeLocals[i]
 		}
 	}
 	return nil
@@ -55,7 +55,7 @@ func (s *scope) find(name string) *local {
 
 // capture returns the number of the upvalue through which a function sees a variable of the
 // functions around it, or -1.
-func (p *parser) capture(s *scope, name string) int {
+func (p *parser) capture(s *functionScope, name string) int {
 	if s.outer == nil {
 		return -1
 	}
@@ -64,10 +64,10 @@ func (p *parser) capture(s *scope, name string) int {
 			return i
 		}
 	}
-	c := capture{name: name, local: s.outer.find(name)}
-	if c.local != nil {
-		c.local.captured = true
-	} else if c.index = p.capture(s.outer, name); c.index < 0 {
+	c := capturedVariable{name: name, outerLocal: s.outer.find(name)}
+	if c.outerLocal != nil {
+		c.outerLocal.captured = true
+	} else if c.outerUpvalueIndex = p.capture(s.outer, name); c.outerUpvalueIndex < 0 {
 		return -1
 	}
 	if len(s.body.upvalues) >= upvaluesMax {

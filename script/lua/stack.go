@@ -10,37 +10,37 @@ import (
 // there. Under the strict rules, each count is therefore followed by a sweep of the stacks.
 
 // restOfSegment returns the call's registers and all that follow in their stack segment.
-func (c *Call) restOfSegment() []Value { return unsafe.Slice(&c.regs[0], c.slotsLeft) }
+func (c *Call) restOfSegment() []Value { return unsafe.Slice(&c.registers[0], c.stackSlotsLeft) }
 
 // segmentsInUse returns how many of a thread's additional stack segments are in use when c is its
 // last call.
-func (t *thread) segmentsInUse(c *Call) int {
-	last := &c.restOfSegment()[c.slotsLeft-1]
-	return 1 + slices.IndexFunc(t.segments, func(part []Value) bool { return &part[len(part)-1] == last })
+func (t *coroutine) segmentsInUse(c *Call) int {
+	last := &c.restOfSegment()[c.stackSlotsLeft-1]
+	return 1 + slices.IndexFunc(t.stackSegments, func(part []Value) bool { return &part[len(part)-1] == last })
 }
 
 // nextSegment is newSegment under the strict rules. The segments belong to the thread, so there are
 // only as many as the deepest call needs.
 func (c *Call) nextSegment(prepared []Value) {
-	t := c.thread
+	t := c.runningThread
 	i := t.segmentsInUse(c.prev)
 	c.Charge(workOfSegmentSwitch + i/gapsPerStep)
-	if t == c.main && i >= c.segmentsUsed {
-		c.segmentsUsed = i + 1
+	if t == c.mainThread && i >= c.stackSegmentsUsed {
+		c.stackSegmentsUsed = i + 1
 		c.Charge(workOfNewSegment)
 	}
-	if i == len(t.segments) {
-		t.segments = append(t.segments, c.allocSegment())
+	if i == len(t.stackSegments) {
+		t.stackSegments = append(t.stackSegments, c.allocSegment())
 	}
-	part := t.segments[i]
+	part := t.stackSegments[i]
 	copy(part, prepared)
 	clear(c.prev.restOfSegment()[windowSize-len(prepared):])
-	c.regs, c.slotsLeft = (*[windowSize]Value)(part), len(part)
+	c.registers, c.stackSlotsLeft = (*[windowSize]Value)(part), len(part)
 }
 
 // ownRegisters returns how many of a call's registers precede those of its callee.
 func (c *Call) ownRegisters() int {
-	if n := c.slotsLeft - c.next.slotsLeft; n >= 0 {
+	if n := c.stackSlotsLeft - c.next.stackSlotsLeft; n >= 0 {
 		return n
 	}
 	return windowSize // nextSegment has cleared the others
@@ -48,25 +48,25 @@ func (c *Call) ownRegisters() int {
 
 // sweep clears the values that finished calls have left in all threads.
 func (s *State) sweep() {
-	s.thread.top = s.top
-	s.sweepThread(s.main)
-	for _, t := range s.threads {
+	s.runningThread.suspendedCall = s.runningCall
+	s.sweepThread(s.mainThread)
+	for _, t := range s.liveCoroutines {
 		s.sweepThread(t)
 	}
 }
 
-func (s *State) sweepThread(t *thread) {
-	top, live := t.top, int32(0)
+func (s *State) sweepThread(t *coroutine) {
+	top, live := t.suspendedCall, int32(0)
 	if !top.isLibrary() {
-		live = top.fn.proto.sites[top.site].live
+		live = top.fn.proto.codeSites[top.siteIndex].liveRegisters
 	}
 	clear(top.restOfSegment()[live:])
 	top.next = nil
 	used := t.segmentsInUse(top)
-	if t != s.main {
-		t.stackBytes -= (len(t.segments) - used) * coroutineSegmentSize * bytesSlot
+	if t != s.mainThread {
+		t.stackBytes -= (len(t.stackSegments) - used) * coroutineSegmentSize * bytesSlot
 	}
-	t.segments = slices.Delete(t.segments, used, len(t.segments))
+	t.stackSegments = slices.Delete(t.stackSegments, used, len(t.stackSegments))
 	for c := top; c != nil; c = c.prev {
 		c.sweepBuffers()
 	}
@@ -77,14 +77,14 @@ func (s *State) sweepThread(t *thread) {
 func (c *Call) sweepBuffers() {
 	clear(c.argBuffer[len(c.argBuffer):cap(c.argBuffer)])
 	args, results := c.args, c.results
-	c.args, c.results, c.out, c.argBuffer = nil, nil, nil, nil
+	c.args, c.results, c.resultBuf, c.argBuffer = nil, nil, nil, nil
 	if c.isLibrary() || c.fn.proto.variadic {
 		c.args = append(c.args, args...)
 	}
 	if !c.isLibrary() {
-		c.first[0] = Nil
+		c.firstResult[0] = Nil
 	} else if c.resultCount > 1 {
-		c.out = slices.Clone(results)
-		c.results = c.out
+		c.resultBuf = slices.Clone(results)
+		c.results = c.resultBuf
 	}
 }

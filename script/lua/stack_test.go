@@ -14,7 +14,7 @@ func TestSweepsAreInvisible(t *testing.T) {
 	s.AddString()
 	s.AddTable()
 	var first int64 // bytes before the count
-	s.OnRun(func() { s.allocBudget, s.initialBudget = first, first })
+	s.OnRun(func() { s.bytesUntilRecount, s.initialAllocBudget = first, first })
 	for _, text := range []string{
 		"local function f() return {}, 'a' .. 1, {2} end return {0, f()}, {x = {}, [{1} and 2] = f(), f()}",
 		"local function f(a, ...) return a, arg end local function g(...) return f(...) end return g({1}, {2}, 'a' .. 3)",
@@ -43,7 +43,7 @@ func TestSweepsAreInvisible(t *testing.T) {
 
 func TestSearchAsIndex(t *testing.T) {
 	s, r := NewState(), rand.New(rand.NewPCG(1, 1))
-	s.limits.Strict = true
+	s.limits.StrictAccounting = true
 	word := func(pieces int) (text string) {
 		for range pieces {
 			text += strings.Repeat("a", 30+r.IntN(3)) + "b"
@@ -52,7 +52,7 @@ func TestSearchAsIndex(t *testing.T) {
 	}
 	for range 2000 {
 		text, part := word(r.IntN(9)), word(r.IntN(4))
-		if got, want := s.root.search(text, part), strings.Index(text, part); got != want {
+		if got, want := s.rootCall.search(text, part), strings.Index(text, part); got != want {
 			t.Fatalf("%q is at %d of %q, want %d", part, got, text, want)
 		}
 	}

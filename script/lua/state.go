@@ -4,52 +4,52 @@ package lua
 // the current run uses. One goroutine at a time may use it. It can run any number of scripts, one
 // after the other.
 type State struct {
-	globals    *Table
-	stringMeta *Table // the metatable of strings
-	resets     []func()
+	globals         *Table
+	stringMetatable *Table // the metatable of strings
+	resetFuncs      []func()
 
 	kindNames [KindThread + 1]Value // what type returns for each kind
 
-	limits          Limits
-	steps           int64                        // steps left before the next pause
-	reserveSteps    int64                        // steps left after it
-	pause           func() bool                  // see OnPause
-	allocBudget     int64                        // bytes that may be allocated before the next memory count
-	allocatedBefore int64                        // bytes allocated before allocBudget was last set
-	initialBudget   int64                        // value of allocBudget at that time
-	used            struct{ steps, bytes int64 } // by the last run
-	serial          uint32                       // number of the last object that was created
+	limits               Limits
+	stepsUntilPause      int64                                  // steps left before the next pause
+	stepsAfterPause      int64                                  // steps left after it
+	onPause              func() bool                            // see OnPause
+	bytesUntilRecount    int64                                  // bytes that may be allocated before the next memory count
+	bytesAllocatedBefore int64                                  // bytes allocated before bytesUntilRecount was last set
+	initialAllocBudget   int64                                  // value of bytesUntilRecount at that time
+	lastRunUsage         struct{ stepsUntilPause, bytes int64 } // by the last run
+	lastObjectID         uint32                                 // number of the last object that was created
 
-	retained      []Value // see Retain
-	retainedBytes int64
-	sweepDisabled bool // values are in transit in registers that do not count as live
+	retainedValues []Value // see Retain
+	retainedBytes  int64
+	sweepDisabled  bool // values are in transit in registers that do not count as live
 
-	root         *Call // of the main thread
-	top          *Call // the running call; scripts' functions set it before they may fail or allocate
-	paidHeight   int   // height up to which calls need not call growGoStack
-	segmentsUsed int   // additional segments of the main stack that this run has used
-	levels       int   // nested calls that went through library functions
-	epoch        uint8 // together with mark, the number of the last memory count
-	mark         uint16
+	rootCall           *Call // of the main thread
+	runningCall        *Call // the running call; scripts' functions set it before they may fail or allocate
+	chargedStackHeight int   // height up to which calls need not call growGoStack
+	stackSegmentsUsed  int   // additional segments of the main stack that this run has used
+	nativeCallDepth    int   // nested calls that went through library functions
+	memoryCountEpoch   uint8 // together with mark, the number of the last memory count
+	memoryCountMark    uint16
 
-	main     *thread
-	thread   *thread             // the running one
-	threads  []*thread           // coroutines that have begun and not ended
-	patterns map[string]*pattern // compiled ones; see State.pattern
-	seed     uint32              // of math.random
+	mainThread     *coroutine
+	runningThread  *coroutine                  // the running one
+	liveCoroutines []*coroutine                // coroutines that have begun and not ended
+	patternCache   map[string]*compiledPattern // compiled ones; see State.pattern
+	randomSeed     uint32                      // of math.random
 
-	raised          error // the value of the current panic, if it is the engine's
+	raisedErr       error // the value of the current panic, if it is the engine's
 	stoppingThreads bool
 }
 
 // NewState returns a state without any function.
 func NewState() *State {
 	s := &State{}
-	s.root = newThreadRoot(s, firstSegmentSize)
-	s.top = s.root
-	s.main = &thread{}
+	s.rootCall = newThreadRoot(s, firstSegmentSize)
+	s.runningCall = s.rootCall
+	s.mainThread = &coroutine{}
 	s.disableLimits()
-	s.serial = 0
+	s.lastObjectID = 0
 	s.globals = s.NewTable(0, 0)
 	for k := range s.kindNames {
 		s.kindNames[k] = String(Kind(k).String())
@@ -62,7 +62,7 @@ func (s *State) Globals() *Table { return s.globals }
 
 // SetTextMetatable sets the metatable that all strings share, through which s:len() finds
 // string.len.
-func (s *State) SetTextMetatable(t *Table) { s.stringMeta = t }
+func (s *State) SetTextMetatable(t *Table) { s.stringMetatable = t }
 
 // SetGlobals replaces the table of global variables. Existing functions see the new one too.
 func (s *State) SetGlobals(t *Table) { s.globals = t }
@@ -79,13 +79,13 @@ func (s *State) FreezeAll(t *Table) {
 			return
 		}
 		t.readOnly = true
-		freeze(t.meta)
+		freeze(t.metatable)
 		for key, v, _ := t.Next(Nil); !key.IsNil(); key, v, _ = t.Next(key) {
 			freeze(v.Table())
 		}
 	}
 	freeze(t)
-	freeze(s.stringMeta)
+	freeze(s.stringMetatable)
 	s.disableLimits()
 }
 
@@ -112,22 +112,22 @@ func (s *State) NewCopy(b []byte) Value {
 func (s *State) NewTable(elements, keys int) *Table {
 	s.Charge(stepsNewTable)
 	s.Grow(bytesTable)
-	s.serial++
-	t := &Table{header: header{kind: KindTable}, serial: s.serial, owner: s}
+	s.lastObjectID++
+	t := &Table{objectHeader: objectHeader{kind: KindTable}, objectID: s.lastObjectID, chargedState: s}
 	if elements > 0 || keys > 0 {
 		t.resize(elements, keys)
 	}
 	return t
 }
 
-// Entry is a library function with its name.
-type Entry struct {
+// NamedFunction is a library function with its name.
+type NamedFunction struct {
 	Name string
 	Func Function
 }
 
 // Register puts functions into a table. Their order affects the order of pairs.
-func (s *State) Register(into *Table, entries ...Entry) {
+func (s *State) Register(into *Table, entries ...NamedFunction) {
 	for _, e := range entries {
 		into.SetText(e.Name, s.NewFunction(e.Func))
 	}

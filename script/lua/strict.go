@@ -55,29 +55,29 @@ const (
 	nilsPerWeight  = 4  // registers that are cleared
 )
 
-// price is the cost of a call or a loop iteration, under the basic and the strict rules.
-type price struct{ basic, strict int64 }
+// stepCost is the cost of a call or a loop iteration, under the basic and the strict rules.
+type stepCost struct{ basicSteps, strictSteps int64 }
 
-func (s *State) stepsOf(p price) int64 {
-	if s.limits.Strict {
-		return p.strict
+func (s *State) stepsOf(p stepCost) int64 {
+	if s.limits.StrictAccounting {
+		return p.strictSteps
 	}
-	return p.basic
+	return p.basicSteps
 }
 
 // Strict reports whether the run uses the strict rules.
-func (s *State) Strict() bool { return s.limits.Strict }
+func (s *State) Strict() bool { return s.limits.StrictAccounting }
 
 // ChargeStrict is Charge under the strict rules, and does nothing otherwise.
 func (s *State) ChargeStrict(steps int) {
-	if s.limits.Strict {
+	if s.limits.StrictAccounting {
 		s.Charge(steps)
 	}
 }
 
 // GrowStrict is Grow under the strict rules, and does nothing otherwise.
 func (s *State) GrowStrict(bytes int) {
-	if s.limits.Strict {
+	if s.limits.StrictAccounting {
 		s.Grow(bytes)
 	}
 }
@@ -107,9 +107,9 @@ func (s *State) chargeHop(before int) {
 // Retain counts a value, and a number of bytes, as in use until the run ends. It is for what the
 // program stores outside of the state.
 func (s *State) Retain(v Value, bytes int) {
-	if s.limits.Strict {
+	if s.limits.StrictAccounting {
 		s.Grow(bytes)
-		s.retained, s.retainedBytes = append(s.retained, v), s.retainedBytes+int64(bytes)
+		s.retainedValues, s.retainedBytes = append(s.retainedValues, v), s.retainedBytes+int64(bytes)
 	}
 }
 
@@ -118,8 +118,8 @@ func (s *State) AbortOutOfMemory() { s.abort(Bytes) }
 
 // returnOut sets the results to the values in c.out, and charges for that buffer.
 func (c *Call) returnOut() {
-	c.setResults(c.out)
-	if n := len(c.out); n > freeResults {
+	c.setResults(c.resultBuf)
+	if n := len(c.resultBuf); n > freeResults {
 		c.ChargeStrict(n * workOfResult)
 		c.GrowStrict(n * bytesSlot)
 	}

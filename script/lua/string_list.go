@@ -9,9 +9,9 @@ import "math/bits"
 // The zero StringList is ready for use. Each StringList creates one table per run, which is valid
 // until the run ends.
 type StringList struct {
-	table Table
-	array [StringListMax]Value
-	strs  [StringListMax]str
+	table         Table
+	array         [StringListMax]Value
+	stringObjects [StringListMax]stringObject
 }
 
 // Longer lists are allocated like any other table, because their memory would be unused between
@@ -44,17 +44,18 @@ func (l *StringList) fill(s *State, texts [][]byte, nulls bool) Value {
 	}
 	s.Charge(steps)
 	s.Grow(bytes)
-	s.serial++
+	s.lastObjectID++
 	clear(l.array[:slots])
-	l.table = Table{header: header{kind: KindTable}, serial: s.serial, owner: s, array: l.array[:slots:slots]}
+	l.table = Table{objectHeader: objectHeader{kind: KindTable}, objectID: s.lastObjectID, chargedState: s,
+		arrayPart: l.array[:slots:slots]}
 	block := joined(texts, size)
 	for i, t := range texts {
 		if t == nil && nulls {
 			l.array[i] = False
 			continue
 		}
-		l.strs[i] = str{header: header{kind: KindString}, text: block[:len(t)]}
-		l.array[i], block = l.strs[i].value(), block[len(t):]
+		l.stringObjects[i] = stringObject{objectHeader: objectHeader{kind: KindString}, text: block[:len(t)]}
+		l.array[i], block = l.stringObjects[i].value(), block[len(t):]
 	}
 	return l.table.value()
 }
@@ -72,7 +73,7 @@ func growthAfterAppends(n int) (slots, growths int) {
 // HasHeadroom reports whether a run can use the given steps and bytes without reaching a limit, a
 // pause or a memory count. If so, the order in which they are charged cannot be observed.
 func (s *State) HasHeadroom(steps, bytes int) bool {
-	return s.steps >= int64(steps) && s.allocBudget >= int64(bytes)
+	return s.stepsUntilPause >= int64(steps) && s.bytesUntilRecount >= int64(bytes)
 }
 
 // NewList creates a table for n elements, none of which is nil. It costs as much as appending the
@@ -82,8 +83,8 @@ func (s *State) NewList(n int) *Table {
 	slots, growths := growthAfterAppends(n)
 	s.Charge(stepsNewTable + growths*stepsNewKey)
 	s.Grow(bytesTable + slots*bytesSlot)
-	s.serial++
-	return &Table{header: header{kind: KindTable}, serial: s.serial, owner: s, array: make([]Value, slots)}
+	s.lastObjectID++
+	return &Table{objectHeader: objectHeader{kind: KindTable}, objectID: s.lastObjectID, chargedState: s, arrayPart: make([]Value, slots)}
 }
 
 // listByAppending makes the table by appending one string after the other.

@@ -38,7 +38,7 @@ return table.concat(seen, ' ', 1, #seen) .. #list`
 	}
 	for n := range 3 * StringListMax {
 		for _, long := range []int{0, 1, textBytesMax/10 + 1} {
-			for _, limits := range []Limits{DefaultLimits, {Steps: 200, Bytes: 1 << 20}, {Steps: 1e6, Bytes: 300}} {
+			for _, limits := range []Limits{DefaultLimits, {StepsMax: 200, BytesMax: 1 << 20}, {StepsMax: 1e6, BytesMax: 300}} {
 				list := make([][]byte, n)
 				for i := range list {
 					list[i] = []byte(strings.Repeat("x", i%3*long) + fmt.Sprint(i))
@@ -78,7 +78,7 @@ func TestNewList(t *testing.T) {
 					list.SetInt(i+1, Int(i))
 				}
 				list.Append(True)
-				c.Return(String(fmt.Sprint(len(list.array), len(list.nodes), list.serial)))
+				c.Return(String(fmt.Sprint(len(list.arrayPart), len(list.hashNodes), list.objectID)))
 			})
 			results, err := s.Run(main, DefaultLimits)
 			if err != nil {

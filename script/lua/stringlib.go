@@ -4,7 +4,7 @@ import "math"
 
 // AddString adds the table string, and makes its functions the methods of strings.
 func (s *State) AddString() {
-	functions := []Entry{
+	functions := []NamedFunction{
 		{"byte", stringByte},
 		{"char", stringChar},
 		{"dump", stringDump},

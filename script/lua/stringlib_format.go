@@ -49,15 +49,15 @@ func (c *Call) parseFormatSpec(format string) (l formatSpec, verb string, rest s
 	for ; at < len(format) && strings.IndexByte("-+ #0", format[at]) >= 0; at++ {
 		switch format[at] {
 		case '-':
-			l.left = true
+			l.leftAlign = true
 		case '+':
-			l.plus = true
+			l.plusSign = true
 		case ' ':
-			l.blank = true
+			l.spaceSign = true
 		case '#':
-			l.alternative = true
+			l.alternateForm = true
 		case '0':
-			l.zero = true
+			l.zeroPad = true
 		}
 	}
 	if at > formatFlagsMax {
@@ -84,7 +84,7 @@ func (c *Call) parseFormatSpec(format string) (l formatSpec, verb string, rest s
 	return l, format[at : at+1], format[at+1:]
 }
 
-func (c *Call) convert(b *Buffer, l formatSpec, verb string, arg int) {
+func (c *Call) convert(b *StringBuilder, l formatSpec, verb string, arg int) {
 	switch verb {
 	case "c", "d", "i", "o", "u", "x", "X", "e", "E", "f", "g", "G":
 		f := c.Number(arg)
@@ -134,7 +134,7 @@ func (c *Call) convert(b *Buffer, l formatSpec, verb string, arg int) {
 // steps returns the cost of formatting a float with this spec.
 func (l formatSpec) steps(f float64, verb byte) int {
 	const quickMax = 17 // the highest precision that needs no arbitrary-precision arithmetic
-	if verb == 'f' || l.precision > quickMax || l.alternative {
+	if verb == 'f' || l.precision > quickMax || l.alternateForm {
 		digits := max(l.precision, 0)
 		return exactSteps(f, digits) + digits // which are copied several times
 	}
@@ -151,7 +151,7 @@ func (l formatSpec) lenMax(f float64) int {
 }
 
 // quote adds a text between quotes.
-func (c *Call) quote(b *Buffer, s string) {
+func (c *Call) quote(b *StringBuilder, s string) {
 	c.Charge(len(s) / scanBytesPerStep)
 	c.ChargeStrict(len(s))
 	b.AddByte('"')

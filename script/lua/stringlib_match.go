@@ -28,7 +28,7 @@ func (c *Call) find(withPositions bool) {
 		}
 	}
 	pattern, anchored := strings.CutPrefix(pattern, "^")
-	m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
+	m := patternMatcher{Call: c, compiledPattern: c.pattern(pattern), subject: text}
 	for at := from; at <= len(text); at++ {
 		c.ChargeStrict(workOfPosition)
 		if end := m.matchAt(at); end >= 0 {
@@ -50,7 +50,7 @@ func (c *Call) find(withPositions bool) {
 // search does the comparisons itself, and charges for them.
 func (c *Call) search(text, part string) int {
 	const head = 32
-	if !c.limits.Strict || len(part) <= head {
+	if !c.limits.StrictAccounting || len(part) <= head {
 		return strings.Index(text, part)
 	}
 	for at := 0; at+len(part) <= len(text); at++ {
@@ -75,7 +75,7 @@ func stringGmatch(c *Call) {
 	text, pattern := c.Text(1), c.Text(2)
 	next := 0
 	c.Return(c.NewFunction(func(c *Call) {
-		m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
+		m := patternMatcher{Call: c, compiledPattern: c.pattern(pattern), subject: text}
 		for at := next; at <= len(text); at++ {
 			c.ChargeStrict(workOfPosition)
 			if end := m.matchAt(at); end >= 0 {
@@ -99,7 +99,7 @@ func stringGsub(c *Call) {
 	}
 	limit := c.optInt32(4, len(text)+1)
 	pattern, anchored := strings.CutPrefix(pattern, "^")
-	m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
+	m := patternMatcher{Call: c, compiledPattern: c.pattern(pattern), subject: text}
 	b := c.NewBuffer()
 	b.extraBytes = c.patternBytes(pattern)
 	c.Pin(b.extraBytes)
@@ -128,7 +128,7 @@ func stringGsub(c *Call) {
 }
 
 // replace appends the replacement of a match.
-func (m *matcher) replace(b *Buffer, with Value, start, end int) {
+func (m *patternMatcher) replace(b *StringBuilder, with Value, start, end int) {
 	var v Value
 	switch with.Kind() {
 	case KindTable:
@@ -143,7 +143,7 @@ func (m *matcher) replace(b *Buffer, with Value, start, end int) {
 		return
 	}
 	if !v.Truth() {
-		b.Add(m.text[start:end])
+		b.Add(m.subject[start:end])
 		return
 	}
 	text, ok := m.ToText(v)
@@ -155,7 +155,7 @@ func (m *matcher) replace(b *Buffer, with Value, start, end int) {
 
 // fill appends a text. In it, %1 stands for a capture, %0 for the whole match, and % before any
 // other byte for that byte.
-func (m *matcher) fill(b *Buffer, text string, start, end int) {
+func (m *patternMatcher) fill(b *StringBuilder, text string, start, end int) {
 	for {
 		i := strings.IndexByte(text, '%')
 		if i < 0 {
@@ -170,7 +170,7 @@ func (m *matcher) fill(b *Buffer, text string, start, end int) {
 		}
 		switch c := text[i+1]; {
 		case c == '0':
-			b.Add(m.text[start:end])
+			b.Add(m.subject[start:end])
 		case c > '0' && c <= '9':
 			capture, _ := m.ToText(m.capture(int(c-'1'), start, end))
 			b.Add(capture)

@@ -19,20 +19,20 @@ import (
 //   - Removing a key sets its value to nil and leaves the node, so a script may remove keys while
 //     it iterates.
 type Table struct {
-	header
-	readOnly     bool
-	absentEvents uint8  // metamethods that this table, used as a metatable, is known not to have
-	serial       uint32 // the table's hash as a key; an address would differ between machines
-	free         int32  // all nodes from here on are in use
-	owner        *State // the state that is charged when the table grows; nil for none
-	meta         *Table
-	array        []Value
-	nodes        []node // none, or a power of two
+	objectHeader
+	readOnly          bool
+	absentMetamethods uint8  // metamethods that this table, used as a metatable, is known not to have
+	objectID          uint32 // the table's hash as a key; an address would differ between machines
+	freeNodeCursor    int32  // all nodes from here on are in use
+	chargedState      *State // the state that is charged when the table grows; nil for none
+	metatable         *Table
+	arrayPart         []Value
+	hashNodes         []hashNode // none, or a power of two
 }
 
-type node struct {
-	key, value Value
-	next       int32 // distance to the next node of the chain; 0 at its end
+type hashNode struct {
+	key, value     Value
+	nextNodeOffset int32 // distance to the next node of the chain; 0 at its end
 }
 
 const (
@@ -42,16 +42,16 @@ const (
 	hashBytesPerStep = 4 // bytes of a string that are hashed in one step
 )
 
-func (t *Table) value() Value { return Value{p: &t.header} }
+func (t *Table) value() Value { return Value{object: &t.objectHeader} }
 
 // Value is the table as a value.
 func (t *Table) Value() Value { return t.value() }
 
 // Metatable is the table's metatable, or nil.
-func (t *Table) Metatable() *Table { return t.meta }
+func (t *Table) Metatable() *Table { return t.metatable }
 
 // SetMetatable sets the metatable; nil removes it.
-func (t *Table) SetMetatable(meta *Table) { t.meta = meta }
+func (t *Table) SetMetatable(meta *Table) { t.metatable = meta }
 
 // ReadOnly reports whether the table is read-only for scripts.
 func (t *Table) ReadOnly() bool { return t.readOnly }
@@ -78,10 +78,10 @@ func (t *Table) Get(key Value) Value {
 
 // GetInt returns the value of an integer key.
 func (t *Table) GetInt(i int) Value {
-	if uint(i-1) < uint(len(t.array)) {
-		return t.array[i-1]
+	if uint(i-1) < uint(len(t.arrayPart)) {
+		return t.arrayPart[i-1]
 	}
-	if len(t.nodes) == 0 {
+	if len(t.hashNodes) == 0 {
 		return Nil
 	}
 	if n := t.find(Int(i)); n != nil {
@@ -92,15 +92,15 @@ func (t *Table) GetInt(i int) Value {
 
 // GetText returns the value of a string key.
 func (t *Table) GetText(key string) Value {
-	if len(t.nodes) == 0 {
+	if len(t.hashNodes) == 0 {
 		return Nil
 	}
 	h := hashText(key)
-	for n := &t.nodes[h&uint32(len(t.nodes)-1)]; ; n = n.after(t) {
+	for n := &t.hashNodes[h&uint32(len(t.hashNodes)-1)]; ; n = n.after(t) {
 		if n.key.isString() && n.key.str().text == key {
 			return n.value
 		}
-		if n.next == 0 {
+		if n.nextNodeOffset == 0 {
 			return Nil
 		}
 		t.chargeStrict(1)
@@ -108,10 +108,10 @@ func (t *Table) GetText(key string) Value {
 }
 
 func (t *Table) getNumber(f float64) Value {
-	if i := int(f); float64(i) == f && uint(i-1) < uint(len(t.array)) {
-		return t.array[i-1]
+	if i := int(f); float64(i) == f && uint(i-1) < uint(len(t.arrayPart)) {
+		return t.arrayPart[i-1]
 	}
-	if len(t.nodes) == 0 {
+	if len(t.hashNodes) == 0 {
 		return Nil
 	}
 	if n := t.find(Number(f)); n != nil {
@@ -120,7 +120,7 @@ func (t *Table) getNumber(f float64) Value {
 	return Nil
 }
 
-func (t *Table) getString(key *str) Value {
+func (t *Table) getString(key *stringObject) Value {
 	if p := t.lookup(key); p != nil {
 		return *p
 	}
@@ -128,8 +128,8 @@ func (t *Table) getString(key *str) Value {
 }
 
 // lookup returns the slot of a string key, or nil.
-func (t *Table) lookup(key *str) *Value {
-	if len(t.nodes) == 0 {
+func (t *Table) lookup(key *stringObject) *Value {
+	if len(t.hashNodes) == 0 {
 		return nil
 	}
 	if key.hash == 0 {
@@ -138,46 +138,46 @@ func (t *Table) lookup(key *str) *Value {
 	if len(key.text) > freeCompareBytes {
 		t.chargeKeyCompares(key)
 	}
-	i := key.sum() & uint32(len(t.nodes)-1)
+	i := key.sum() & uint32(len(t.hashNodes)-1)
 	for visited := 0; ; visited++ {
-		n := &t.nodes[i]
-		if n.key.p == &key.header || n.key.isString() && n.key.str().equal(key) {
+		n := &t.hashNodes[i]
+		if n.key.object == &key.objectHeader || n.key.isString() && n.key.str().equal(key) {
 			t.chargeChain(visited)
 			return &n.value
 		}
-		if n.next == 0 {
+		if n.nextNodeOffset == 0 {
 			t.chargeChain(visited)
 			return nil
 		}
-		i += uint32(n.next)
+		i += uint32(n.nextNodeOffset)
 	}
 }
 
 // charge charges the state that owns the table.
 func (t *Table) charge(steps int) {
-	if t.owner != nil {
-		t.owner.Charge(steps)
+	if t.chargedState != nil {
+		t.chargedState.Charge(steps)
 	}
 }
 
 // chargeStrict is charge under the strict rules.
 func (t *Table) chargeStrict(steps int) {
-	if t.owner != nil {
-		t.owner.ChargeStrict(steps)
+	if t.chargedState != nil {
+		t.chargedState.ChargeStrict(steps)
 	}
 }
 
 // chargeKeyCompares charges for the keys that a lookup of a long string has to read: other strings
 // with the same length and hash.
-func (t *Table) chargeKeyCompares(key *str) {
-	for n := t.mainPosition(key.value()); n.key.p != &key.header; n = n.after(t) {
+func (t *Table) chargeKeyCompares(key *stringObject) {
+	for n := t.mainPosition(key.value()); n.key.object != &key.objectHeader; n = n.after(t) {
 		steps := 1
 		if n.key.isString() {
 			if o := n.key.str(); len(o.text) == len(key.text) && (o.hash == key.hash || o.hash == 0 || key.hash == 0) {
 				steps += len(key.text)/compareBytesPerStep + max(len(key.text)-bytesCached, 0)/uncachedCompareBytesPerStep
 			}
 		}
-		if t.chargeStrict(steps); n.next == 0 {
+		if t.chargeStrict(steps); n.nextNodeOffset == 0 {
 			return
 		}
 	}
@@ -197,8 +197,8 @@ func (t *Table) Set(key, value Value) { *t.slot(key) = value }
 
 // SetInt sets the value of an integer key.
 func (t *Table) SetInt(i int, value Value) {
-	if uint(i-1) < uint(len(t.array)) {
-		t.array[i-1] = value
+	if uint(i-1) < uint(len(t.arrayPart)) {
+		t.arrayPart[i-1] = value
 		return
 	}
 	*t.slot(Int(i)) = value
@@ -217,11 +217,11 @@ func (t *Table) Slot(key Value) *Value { return t.slot(key) }
 // slot returns a pointer to the value of a key, and adds the key if it is new. The pointer is valid
 // until the next new key.
 func (t *Table) slot(key Value) *Value {
-	t.absentEvents = 0
+	t.absentMetamethods = 0
 	if key.isNumber() {
 		f := key.float()
-		if i := int(f); float64(i) == f && uint(i-1) < uint(len(t.array)) {
-			return &t.array[i-1]
+		if i := int(f); float64(i) == f && uint(i-1) < uint(len(t.arrayPart)) {
+			return &t.arrayPart[i-1]
 		}
 	}
 	if n := t.find(key); n != nil {
@@ -231,8 +231,8 @@ func (t *Table) slot(key Value) *Value {
 }
 
 // find returns the node of a key, or nil.
-func (t *Table) find(key Value) *node {
-	if len(t.nodes) == 0 {
+func (t *Table) find(key Value) *hashNode {
+	if len(t.hashNodes) == 0 {
 		return nil
 	}
 	if key.isString() && key.str().hash == 0 {
@@ -248,7 +248,7 @@ func (t *Table) find(key Value) *node {
 			t.chargeChain(visited)
 			return n
 		}
-		if n.next == 0 {
+		if n.nextNodeOffset == 0 {
 			t.chargeChain(visited)
 			return nil
 		}
@@ -256,43 +256,43 @@ func (t *Table) find(key Value) *node {
 	}
 }
 
-func (n *node) after(t *Table) *node { return &t.nodes[t.indexOf(n)+int(n.next)] }
+func (n *hashNode) after(t *Table) *hashNode { return &t.hashNodes[t.indexOf(n)+int(n.nextNodeOffset)] }
 
 // mainPosition returns the node where a key belongs. Strings and booleans use the low bits of their
 // hashes. The other kinds use the remainder of a division by an odd number, since the low bits of
 // their hashes are often equal.
-func (t *Table) mainPosition(key Value) *node {
-	size := uint32(len(t.nodes))
+func (t *Table) mainPosition(key Value) *hashNode {
+	size := uint32(len(t.hashNodes))
 	var h uint32
 	switch key.Kind() {
 	case KindString:
-		return &t.nodes[key.str().sum()&(size-1)]
+		return &t.hashNodes[key.str().sum()&(size-1)]
 	case KindBoolean:
-		return &t.nodes[uint32(key.n)&(size-1)]
+		return &t.hashNodes[uint32(key.bits)&(size-1)]
 	case KindNumber:
 		if key.float() == 0 { // -0 is the same key
-			return &t.nodes[0]
+			return &t.hashNodes[0]
 		}
-		h = uint32(key.n) + uint32(key.n>>32)
+		h = uint32(key.bits) + uint32(key.bits>>32)
 	case KindTable:
-		h = key.table().serial
+		h = key.table().objectID
 	case KindFunction:
-		h = key.fn().serial
+		h = key.fn().objectID
 	case KindThread:
-		h = key.thread().serial
+		h = key.thread().objectID
 	default:
-		h = uint32(key.n)
+		h = uint32(key.bits)
 	}
-	return &t.nodes[h%((size-1)|1)]
+	return &t.hashNodes[h%((size-1)|1)]
 }
 
 // insert adds a key that the table does not have.
 func (t *Table) insert(key Value) *Value {
 	t.charge(stepsNewKey)
-	if key.isNumber() && key.n == 1<<63 {
-		key.n = 0 // -0
+	if key.isNumber() && key.bits == 1<<63 {
+		key.bits = 0 // -0
 	}
-	if len(t.nodes) == 0 {
+	if len(t.hashNodes) == 0 {
 		return t.grow(key)
 	}
 	mainNode := t.mainPosition(key)
@@ -315,28 +315,28 @@ func (t *Table) insert(key Value) *Value {
 			before = before.after(t)
 			t.charge(1)
 		}
-		before.next = int32(t.indexOf(free) - t.indexOf(before))
+		before.nextNodeOffset = int32(t.indexOf(free) - t.indexOf(before))
 		*free = *mainNode
-		if mainNode.next != 0 {
-			free.next += int32(t.indexOf(mainNode) - t.indexOf(free))
+		if mainNode.nextNodeOffset != 0 {
+			free.nextNodeOffset += int32(t.indexOf(mainNode) - t.indexOf(free))
 		}
-		*mainNode = node{key: key}
+		*mainNode = hashNode{key: key}
 		return &mainNode.value
 	}
 	at := int32(t.indexOf(free) - t.indexOf(mainNode))
-	*free = node{key: key}
-	if mainNode.next != 0 {
-		free.next = mainNode.next - at
+	*free = hashNode{key: key}
+	if mainNode.nextNodeOffset != 0 {
+		free.nextNodeOffset = mainNode.nextNodeOffset - at
 	}
-	mainNode.next = at
+	mainNode.nextNodeOffset = at
 	return &free.value
 }
 
 // freeNode returns an unused node, searching from the last one down.
-func (t *Table) freeNode() *node {
-	for t.free > 0 {
-		t.free--
-		if n := &t.nodes[t.free]; n.key.IsNil() {
+func (t *Table) freeNode() *hashNode {
+	for t.freeNodeCursor > 0 {
+		t.freeNodeCursor--
+		if n := &t.hashNodes[t.freeNodeCursor]; n.key.IsNil() {
 			return n
 		}
 	}
@@ -355,15 +355,15 @@ func (t *Table) grow(key Value) *Value {
 		}
 	}
 	count(key)
-	for i := range t.array {
-		if !t.array[i].IsNil() {
+	for i := range t.arrayPart {
+		if !t.arrayPart[i].IsNil() {
 			counts[bits.Len(uint(i))]++
 			integers++
 			all++
 		}
 	}
-	for i := range t.nodes {
-		if n := &t.nodes[i]; !n.value.IsNil() {
+	for i := range t.hashNodes {
+		if n := &t.hashNodes[i]; !n.value.IsNil() {
 			count(n.key)
 			all++
 		}
@@ -375,8 +375,8 @@ func (t *Table) grow(key Value) *Value {
 			size, inArray = 1<<i, below
 		}
 	}
-	if size <= len(t.array) { // otherwise the new elements have paid for the count
-		t.chargeStrict(len(t.array) / valuesPerStep)
+	if size <= len(t.arrayPart) { // otherwise the new elements have paid for the count
+		t.chargeStrict(len(t.arrayPart) / valuesPerStep)
 	}
 	t.resize(size, all-inArray)
 	return t.slot(key)
@@ -402,18 +402,18 @@ func (t *Table) resize(slots, keys int) {
 	if keys > 0 {
 		nodes = 1 << bits.Len(uint(keys-1))
 	}
-	if t.owner != nil {
-		t.owner.Grow(max(slots-len(t.array), 0)*bytesSlot + nodes*bytesNode)
-		t.owner.chargeAlloc(tableAllocFactor * (max(slots-len(t.array), 0)*bytesSlot + nodes*bytesNode))
+	if t.chargedState != nil {
+		t.chargedState.Grow(max(slots-len(t.arrayPart), 0)*bytesSlot + nodes*bytesNode)
+		t.chargedState.chargeAlloc(tableAllocFactor * (max(slots-len(t.arrayPart), 0)*bytesSlot + nodes*bytesNode))
 	}
-	oldArray, oldNodes := t.array, t.nodes
+	oldArray, oldNodes := t.arrayPart, t.hashNodes
 	if slots != len(oldArray) {
-		t.array = make([]Value, slots)
-		copy(t.array, oldArray)
+		t.arrayPart = make([]Value, slots)
+		copy(t.arrayPart, oldArray)
 	}
-	t.nodes, t.free = nil, int32(nodes)
+	t.hashNodes, t.freeNodeCursor = nil, int32(nodes)
 	if nodes > 0 {
-		t.nodes = make([]node, nodes)
+		t.hashNodes = make([]hashNode, nodes)
 	}
 	for i := slots; i < len(oldArray); i++ {
 		if !oldArray[i].IsNil() {

@@ -6,19 +6,19 @@ import (
 	"unsafe"
 )
 
-func (t *Table) indexOf(n *node) int {
-	return int((uintptr(unsafe.Pointer(n)) - uintptr(unsafe.Pointer(unsafe.SliceData(t.nodes)))) / unsafe.Sizeof(node{}))
+func (t *Table) indexOf(n *hashNode) int {
+	return int((uintptr(unsafe.Pointer(n)) - uintptr(unsafe.Pointer(unsafe.SliceData(t.hashNodes)))) / unsafe.Sizeof(hashNode{}))
 }
 
 // Len returns the length of the table, as # does: a key n that has a value while n+1 has none, or
 // 0.
 func (t *Table) Len() int {
-	n := len(t.array)
-	if n > 0 && t.array[n-1].IsNil() {
+	n := len(t.arrayPart)
+	if n > 0 && t.arrayPart[n-1].IsNil() {
 		t.chargeStrict(bits.Len(uint(n)))
 		low := 0 // 0 or a key with a value, while n has none
 		for n-low > 1 {
-			if m := (low + n) / 2; t.array[m-1].IsNil() {
+			if m := (low + n) / 2; t.arrayPart[m-1].IsNil() {
 				n = m
 			} else {
 				low = m
@@ -26,7 +26,7 @@ func (t *Table) Len() int {
 		}
 		return low
 	}
-	if len(t.nodes) == 0 {
+	if len(t.hashNodes) == 0 {
 		return n
 	}
 	low, high := n, n+1
@@ -67,11 +67,11 @@ func (t *Table) position(key Value) (int, bool) {
 	if key.IsNil() {
 		return 0, true
 	}
-	if i := arrayIndex(key); i > 0 && i <= len(t.array) {
+	if i := arrayIndex(key); i > 0 && i <= len(t.arrayPart) {
 		return i, true
 	}
 	if n := t.find(key); n != nil {
-		return len(t.array) + t.indexOf(n) + 1, true
+		return len(t.arrayPart) + t.indexOf(n) + 1, true
 	}
 	return 0, false
 }
@@ -82,7 +82,7 @@ func (t *Table) entryFrom(at int) (key, value Value, after int) {
 	key, value, after = t.seek(at)
 	end := after
 	if key.IsNil() {
-		end = len(t.array) + len(t.nodes)
+		end = len(t.arrayPart) + len(t.hashNodes)
 	}
 	if end-at >= gapsPerStep {
 		t.chargeStrict((end - at) / gapsPerStep)
@@ -91,14 +91,14 @@ func (t *Table) entryFrom(at int) (key, value Value, after int) {
 }
 
 func (t *Table) seek(at int) (key, value Value, after int) {
-	for ; at < len(t.array); at++ {
-		if v := t.array[at]; !v.IsNil() {
+	for ; at < len(t.arrayPart); at++ {
+		if v := t.arrayPart[at]; !v.IsNil() {
 			return Int(at + 1), v, at + 1
 		}
 	}
-	for i := at - len(t.array); i < len(t.nodes); i++ {
-		if n := &t.nodes[i]; !n.value.IsNil() {
-			return n.key, n.value, len(t.array) + i + 1
+	for i := at - len(t.arrayPart); i < len(t.hashNodes); i++ {
+		if n := &t.hashNodes[i]; !n.value.IsNil() {
+			return n.key, n.value, len(t.arrayPart) + i + 1
 		}
 	}
 	return Nil, Nil, 0

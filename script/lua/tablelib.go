@@ -2,7 +2,7 @@ package lua
 
 // AddTable adds the table of functions on tables.
 func (s *State) AddTable() {
-	functions := []Entry{
+	functions := []NamedFunction{
 		{"concat", tableConcat},
 		{"foreach", tableForeach},
 		{"foreachi", tableForeachi},

@@ -1,13 +1,13 @@
 package lua
 
-// sorter sorts the elements of a table in place. It is the quicksort of Lua 5.1, with exactly the
-// same comparisons. A script's function can observe these, and may change the table meanwhile or
-// contradict itself.
-type sorter struct {
+// tableSorter sorts the elements of a table in place. It is the quicksort of Lua 5.1, with exactly
+// the same comparisons. A script's function can observe these, and may change the table meanwhile
+// or contradict itself.
+type tableSorter struct {
 	*Call
-	t    *Table
-	less Value    // the script's function, or nil for <
-	pair [2]Value // buffer for its arguments
+	table       *Table
+	compareFunc Value    // the script's function, or nil for <
+	compareArgs [2]Value // buffer for its arguments
 }
 
 func tableSort(c *Call) {
@@ -16,7 +16,7 @@ func tableSort(c *Call) {
 	if !c.Arg(2).IsNil() {
 		c.Want(2, KindFunction)
 	}
-	s := sorter{Call: c, t: t, less: c.Arg(2)}
+	s := tableSorter{Call: c, table: t, compareFunc: c.Arg(2)}
 	if n > 1 {
 		c.checkWritable(t)
 	}
@@ -24,16 +24,16 @@ func tableSort(c *Call) {
 	c.Return()
 }
 
-func (s *sorter) before(a, b Value) bool {
+func (s *tableSorter) before(a, b Value) bool {
 	s.Charge(1)
 	s.ChargeStrict(2)
-	if s.less.IsNil() {
+	if s.compareFunc.IsNil() {
 		return s.Less(a, b)
 	}
 	s.Charge(invokeSteps)
-	s.pair = [2]Value{a, b}
-	s.setResults(s.pair[:]) // for the memory count: the function may remove them from the table
-	return s.invoke1(s.less, s.pair[:]...).Truth()
+	s.compareArgs = [2]Value{a, b}
+	s.setResults(s.compareArgs[:]) // for the memory count: the function may remove them from the table
+	return s.invoke1(s.compareFunc, s.compareArgs[:]...).Truth()
 }
 
 // invokeSteps is charged for each call of the script's function, in addition to what the call
@@ -41,25 +41,25 @@ func (s *sorter) before(a, b Value) bool {
 const invokeSteps = 8
 
 // order swaps the elements at two positions if they are in the wrong order.
-func (s *sorter) order(i, j int) (swapped bool) {
-	a, b := s.t.GetInt(i), s.t.GetInt(j)
+func (s *tableSorter) order(i, j int) (swapped bool) {
+	a, b := s.table.GetInt(i), s.table.GetInt(j)
 	if !s.before(b, a) {
 		return false
 	}
-	s.t.SetInt(i, b)
-	s.t.SetInt(j, a)
+	s.table.SetInt(i, b)
+	s.table.SetInt(j, a)
 	return true
 }
 
-func (s *sorter) swap(i, j int) {
-	a, b := s.t.GetInt(i), s.t.GetInt(j)
-	s.t.SetInt(i, b)
-	s.t.SetInt(j, a)
+func (s *tableSorter) swap(i, j int) {
+	a, b := s.table.GetInt(i), s.table.GetInt(j)
+	s.table.SetInt(i, b)
+	s.table.SetInt(j, a)
 }
 
 // sort sorts the elements from low to high. It recurses into the smaller part, which limits the
 // depth.
-func (s *sorter) sort(low, high int) {
+func (s *tableSorter) sort(low, high int) {
 	for low < high {
 		s.order(low, high)
 		if high-low == 1 {
@@ -85,17 +85,17 @@ func (s *sorter) sort(low, high int) {
 
 // partition moves the elements that are less than the middle one before it, and the others after
 // it. It returns the new position of the middle one.
-func (s *sorter) partition(low, high, middle int) int {
-	pivot := s.t.GetInt(middle)
+func (s *tableSorter) partition(low, high, middle int) int {
+	pivot := s.table.GetInt(middle)
 	s.swap(middle, high-1)
 	i, j := low, high-1
 	for {
-		for i++; s.before(s.t.GetInt(i), pivot); i++ {
+		for i++; s.before(s.table.GetInt(i), pivot); i++ {
 			if i > high {
 				s.Errorf("invalid order function for sorting")
 			}
 		}
-		for j--; s.before(pivot, s.t.GetInt(j)); j-- {
+		for j--; s.before(pivot, s.table.GetInt(j)); j-- {
 			if j < low {
 				s.Errorf("invalid order function for sorting")
 			}

@@ -2,116 +2,118 @@ package lua
 
 import "iter"
 
-// thread is the object for a coroutine. It runs on its own goroutine. iter.Pull runs only one of
+// coroutine is the object for a coroutine. It runs on its own goroutine. iter.Pull runs only one of
 // them at a time: the goroutine that resumes a thread waits for it.
-type thread struct {
-	header
-	serial     uint32
-	status     status
-	body       Value
-	top        *Call   // the call that was running when the thread was left
-	levels     int     // value of State.levels when the thread was resumed
-	paidHeight int     // value of State.paidHeight while the thread is not running
-	stackBytes int     // bytes of its stack beyond bytesThread
-	transfer   []Value // arguments of resume or yield that are being handed over
-	resumer    *thread
-	segments   [][]Value // of its stack, after the first one; under the strict rules
-	next       func() (struct{}, bool)
-	stop       func()
-	yield      func(struct{}) bool
+type coroutine struct {
+	objectHeader
+	objectID            uint32
+	status              coroutineStatus
+	bodyFunc            Value
+	suspendedCall       *Call   // the call that was running when the thread was left
+	nativeDepthAtResume int     // value of State.nativeCallDepth when the thread was resumed
+	chargedStackHeight  int     // value of State.chargedStackHeight while the thread is not running
+	stackBytes          int     // bytes of its stack beyond bytesThread
+	transferredValues   []Value // arguments of resume or yield that are being handed over
+	resumer             *coroutine
+	stackSegments       [][]Value // of its stack, after the first one; under the strict rules
+	resumeGoroutine     func() (struct{}, bool)
+	stopGoroutine       func()
+	yield               func(struct{}) bool
 }
 
-func (t *thread) value() Value { return Value{p: &t.header} }
+func (t *coroutine) value() Value { return Value{object: &t.objectHeader} }
 
-type status uint8
+type coroutineStatus uint8
 
 const (
-	suspended status = iota
+	suspended coroutineStatus = iota
 	running
 	normal // waits for a thread that it has resumed
 	dead
 )
 
-func (t status) String() string { return [...]string{"suspended", "running", "normal", "dead"}[t] }
+func (t coroutineStatus) String() string {
+	return [...]string{"suspended", "running", "normal", "dead"}[t]
+}
 
-// threadStopped is the panic that stops a thread which will never be resumed.
-type threadStopped struct{}
+// coroutineStopPanic is the panic that stops a thread which will never be resumed.
+type coroutineStopPanic struct{}
 
 const (
 	threadStack      = 2 * windowSize
 	threadPaidHeight = 50 // nested Go calls that bytesThread pays for
 )
 
-func (s *State) newThread(body Value) *thread {
+func (s *State) newThread(body Value) *coroutine {
 	s.Charge(stepsThread)
 	s.Grow(bytesThread)
-	s.serial++
-	return &thread{header: header{kind: KindThread}, serial: s.serial, body: body}
+	s.lastObjectID++
+	return &coroutine{objectHeader: objectHeader{kind: KindThread}, objectID: s.lastObjectID, bodyFunc: body}
 }
 
 // resume runs a suspended thread until it yields or ends, and returns the values that it hands
 // over. It returns an error that the thread did not catch.
-func (s *State) resume(t *thread, args []Value) ([]Value, *Error) {
+func (s *State) resume(t *coroutine, args []Value) ([]Value, *Error) {
 	s.ChargeStrict(workOfSwitch + 2*len(args))
-	if t.next == nil {
-		s.ChargeStrict(workOfThread + len(s.threads)/gapsPerStep) // removeThread searches the list
+	if t.resumeGoroutine == nil {
+		s.ChargeStrict(workOfThread + len(s.liveCoroutines)/gapsPerStep) // removeThread searches the list
 	}
-	from := s.thread
-	from.top, from.status, from.paidHeight = s.top, normal, s.paidHeight
-	t.transfer = append([]Value(nil), args...)
+	from := s.runningThread
+	from.suspendedCall, from.status, from.chargedStackHeight = s.runningCall, normal, s.chargedStackHeight
+	t.transferredValues = append([]Value(nil), args...)
 	t.resumer, t.status = from, running
-	levels := s.levels
-	if t.next == nil {
-		t.top, t.paidHeight = newThreadRoot(s, threadStack), threadPaidHeight
-		t.next, t.stop = iter.Pull(t.run)
-		s.threads = append(s.threads, t)
+	levels := s.nativeCallDepth
+	if t.resumeGoroutine == nil {
+		t.suspendedCall, t.chargedStackHeight = newThreadRoot(s, threadStack), threadPaidHeight
+		t.resumeGoroutine, t.stopGoroutine = iter.Pull(t.run)
+		s.liveCoroutines = append(s.liveCoroutines, t)
 	}
-	t.levels = s.levels
-	s.thread, s.top, s.paidHeight = t, t.top, t.paidHeight
-	t.next()
-	t.top, t.resumer, t.paidHeight = s.top, nil, s.paidHeight
-	s.paidHeight = from.paidHeight
-	s.thread, s.top, s.levels = from, from.top, levels
+	t.nativeDepthAtResume = s.nativeCallDepth
+	s.runningThread, s.runningCall, s.chargedStackHeight = t, t.suspendedCall, t.chargedStackHeight
+	t.resumeGoroutine()
+	t.suspendedCall, t.resumer, t.chargedStackHeight = s.runningCall, nil, s.chargedStackHeight
+	s.chargedStackHeight = from.chargedStackHeight
+	s.runningThread, s.runningCall, s.nativeCallDepth = from, from.suspendedCall, levels
 	from.status = running
-	height := t.top.height
+	height := t.suspendedCall.goStackHeight
 	if t.status == dead {
-		t.top, t.segments = nil, nil
+		t.suspendedCall, t.stackSegments = nil, nil
 	}
-	if s.raised == nil {
-		return t.transfer, nil
+	if s.raisedErr == nil {
+		return t.transferredValues, nil
 	}
-	err, ok := s.raised.(*Error)
+	err, ok := s.raisedErr.(*Error)
 	if !ok {
-		panic(s.raised) // an exceeded limit aborts the whole script, not only the thread
+		panic(s.raisedErr) // an exceeded limit aborts the whole script, not only the thread
 	}
-	s.raised = nil
+	s.raisedErr = nil
 	s.ChargeStrict(height * workOfUnwind)
 	return nil, err
 }
 
-// run is the thread's goroutine. An uncaught error stays in State.raised for the thread that
+// run is the thread's goroutine. An uncaught error stays in State.raisedErr for the thread that
 // resumed this one.
-func (t *thread) run(yield func(struct{}) bool) {
-	s := t.top.State
+func (t *coroutine) run(yield func(struct{}) bool) {
+	s := t.suspendedCall.State
 	defer func() {
 		t.status = dead
 		s.removeThread(t)
-		if s.raised != nil || s.stoppingThreads {
+		if s.raisedErr != nil || s.stoppingThreads {
 			recover()
 		}
 	}()
 	t.yield = yield
-	args := t.transfer
-	t.transfer = append([]Value(nil), t.top.callAny(t.body, args, 0).values()...)
+	args := t.transferredValues
+	t.transferredValues = append([]Value(nil), t.suspendedCall.callAny(t.bodyFunc, args, 0).values()...)
 }
 
-func (s *State) removeThread(t *thread) {
-	for i, o := range s.threads {
+func (s *State) removeThread(t *coroutine) {
+	for i, o := range s.liveCoroutines {
 		if o == t {
-			last := len(s.threads) - 1
-			s.threads[i] = s.threads[last]
-			s.threads[last] = nil
-			s.threads = s.threads[:last]
+			last := len(s.liveCoroutines) - 1
+			s.liveCoroutines[i] = s.liveCoroutines[last]
+			s.liveCoroutines[last] = nil
+			s.liveCoroutines = s.liveCoroutines[:last]
 			return
 		}
 	}
@@ -119,24 +121,24 @@ func (s *State) removeThread(t *thread) {
 
 // suspend leaves the running thread, and returns the arguments of the next resume.
 func (s *State) suspend(values []Value) []Value {
-	t := s.thread
-	t.transfer = append([]Value(nil), values...)
+	t := s.runningThread
+	t.transferredValues = append([]Value(nil), values...)
 	t.status = suspended
 	if !t.yield(struct{}{}) {
-		panic(threadStopped{})
+		panic(coroutineStopPanic{})
 	}
-	return t.transfer
+	return t.transferredValues
 }
 
 // endThreads stops the threads that did not run to their end.
 func (s *State) endThreads() {
-	if len(s.threads) == 0 {
+	if len(s.liveCoroutines) == 0 {
 		return
 	}
-	raised := s.raised
-	s.raised, s.stoppingThreads = nil, true
-	for len(s.threads) > 0 {
-		s.threads[len(s.threads)-1].stop()
+	raised := s.raisedErr
+	s.raisedErr, s.stoppingThreads = nil, true
+	for len(s.liveCoroutines) > 0 {
+		s.liveCoroutines[len(s.liveCoroutines)-1].stopGoroutine()
 	}
-	s.raised, s.stoppingThreads = raised, false
+	s.raisedErr, s.stoppingThreads = raised, false
 }

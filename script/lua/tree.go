@@ -3,11 +3,11 @@ package lua
 // This is the syntax tree. The parser has already resolved the names of locals, and knows which of
 // them are captured. So the compiler can treat each function separately.
 
-// local is a local variable.
-type local struct {
+// localVariable is a local variable.
+type localVariable struct {
 	name     string
 	captured bool // a function inside uses it, so it is kept in a cell
-	reg      int  // set by the compiler
+	register int  // set by the compiler
 }
 
 // expression is a node that has a value.
@@ -15,13 +15,13 @@ type expression interface{}
 
 type (
 	constant struct{ value Value }
-	localRef struct{ local *local }
+	localRef struct{ local *localVariable }
 	upvalue  struct {
 		index int
 		name  string
 	}
 	global struct {
-		name *str
+		name *stringObject
 		line int
 	}
 	index struct {
@@ -30,7 +30,7 @@ type (
 	}
 	call struct {
 		function expression
-		method   *str // of object:method(), where function is the object
+		method   *stringObject // of object:method(), where function is the object
 		args     []expression
 		line     int
 	}
@@ -61,22 +61,22 @@ type (
 	body struct {
 		name     string
 		line     int
-		params   []*local
+		params   []*localVariable
 		variadic bool
-		dots     bool   // the function uses ...
-		arg      *local // the table arg, which exists only in functions that do not use ...
-		upvalues []capture
+		dots     bool           // the function uses ...
+		arg      *localVariable // the table arg, which exists only in functions that do not use ...
+		upvalues []capturedVariable
 		block    *block
 		endLine  int
-		compiled *proto // set by the compiler, which may visit an expression twice
+		compiled *functionProto // set by the compiler, which may visit an expression twice
 	}
 )
 
-// capture says where a new function finds a captured variable.
-type capture struct {
-	name  string
-	local *local // a local of the function around it, or, if nil,
-	index int    // the number of an upvalue of that function
+// capturedVariable says where a new function finds a captured variable.
+type capturedVariable struct {
+	name              string
+	outerLocal        *localVariable // a local of the function around it, or, if nil,
+	outerUpvalueIndex int            // the number of an upvalue of that function
 }
 
 // statement is a node without a value.
@@ -85,12 +85,12 @@ type statement interface{}
 type (
 	block       struct{ statements []statement }
 	declaration struct {
-		locals []*local
+		locals []*localVariable
 		values []expression
 		line   int
 	}
 	functionDeclaration struct { // local function
-		local *local
+		local *localVariable
 		body  *body
 	}
 	assignment struct {
@@ -113,13 +113,13 @@ type (
 		until expression // may use the locals of the block
 	}
 	numericLoop struct {
-		local             *local
+		local             *localVariable
 		start, stop, step expression // step may be nil
 		block             *block
 		line              int
 	}
 	genericLoop struct {
-		locals []*local
+		locals []*localVariable
 		values []expression
 		block  *block
 		line   int

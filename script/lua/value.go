@@ -25,25 +25,25 @@ func (k Kind) String() string {
 	return [...]string{"nil", "boolean", "number", "string", "table", "function", "userdata", "thread"}[k]
 }
 
-// header is the beginning of every object that a value points to.
-type header struct {
-	kind  Kind
-	epoch uint8 // sharedEpoch, or together with mark the number of the last memory count that visited the object
-	mark  uint16
+// objectHeader is the beginning of every object that a value points to.
+type objectHeader struct {
+	kind             Kind
+	memoryCountEpoch uint8 // sharedEpoch, or together with mark the number of the last memory count that visited the object
+	memoryCountMark  uint16
 }
 
 // Value is a Lua value: a pointer that determines the kind, and 64 bits. All numbers point to one
 // shared header, and so do all booleans, so they are never allocated. The zero Value is nil.
 type Value struct {
-	p *header
-	n uint64
+	object *objectHeader
+	bits   uint64
 }
 
 // The headers of the kinds that need no object of their own.
 var (
-	booleanHeader  = header{kind: KindBoolean}
-	numberHeader   = header{kind: KindNumber}
-	userdataHeader = header{kind: KindUserdata}
+	booleanHeader  = objectHeader{kind: KindBoolean}
+	numberHeader   = objectHeader{kind: KindNumber}
+	userdataHeader = objectHeader{kind: KindUserdata}
 )
 
 // Nil, True and False are the values of these names.
@@ -73,21 +73,21 @@ func Userdata(n uint64) Value { return Value{&userdataHeader, n} }
 
 // Kind returns the kind of the value.
 func (v Value) Kind() Kind {
-	if v.p == nil {
+	if v.object == nil {
 		return KindNil
 	}
-	return v.p.kind
+	return v.object.kind
 }
 
 // IsNil reports whether the value is nil.
-func (v Value) IsNil() bool { return v.p == nil }
+func (v Value) IsNil() bool { return v.object == nil }
 
 // Truth reports whether the value counts as true in a condition. Only nil and false do not.
-func (v Value) Truth() bool { return v.p != nil && (v.p != &booleanHeader || v.n != 0) }
+func (v Value) Truth() bool { return v.object != nil && (v.object != &booleanHeader || v.bits != 0) }
 
 // Number returns the number if the value is one. It does not convert strings: see ToNumber.
 func (v Value) Number() (f float64, ok bool) {
-	return math.Float64frombits(v.n), v.p == &numberHeader
+	return math.Float64frombits(v.bits), v.object == &numberHeader
 }
 
 // Text returns the string if the value is one. It does not convert numbers: see ToText.
@@ -107,21 +107,21 @@ func (v Value) Table() *Table {
 }
 
 // These methods do not check the kind.
-func (v Value) str() *str       { return (*str)(unsafe.Pointer(v.p)) }
-func (v Value) table() *Table   { return (*Table)(unsafe.Pointer(v.p)) }
-func (v Value) float() float64  { return math.Float64frombits(v.n) }
-func (v Value) isNumber() bool  { return v.p == &numberHeader }
-func (v Value) isString() bool  { return v.p != nil && v.p.kind == KindString }
-func (v Value) cell() *cell     { return (*cell)(unsafe.Pointer(v.p)) }
-func (v Value) thread() *thread { return (*thread)(unsafe.Pointer(v.p)) }
-func (v Value) fn() *function   { return (*function)(unsafe.Pointer(v.p)) }
-func (v Value) isTable() bool   { return v.p != nil && v.p.kind == KindTable }
-func (v Value) isClosure() bool { return v.p != nil && v.p.kind == KindFunction }
+func (v Value) str() *stringObject { return (*stringObject)(unsafe.Pointer(v.object)) }
+func (v Value) table() *Table      { return (*Table)(unsafe.Pointer(v.object)) }
+func (v Value) float() float64     { return math.Float64frombits(v.bits) }
+func (v Value) isNumber() bool     { return v.object == &numberHeader }
+func (v Value) isString() bool     { return v.object != nil && v.object.kind == KindString }
+func (v Value) cell() *upvalueCell { return (*upvalueCell)(unsafe.Pointer(v.object)) }
+func (v Value) thread() *coroutine { return (*coroutine)(unsafe.Pointer(v.object)) }
+func (v Value) fn() *function      { return (*function)(unsafe.Pointer(v.object)) }
+func (v Value) isTable() bool      { return v.object != nil && v.object.kind == KindTable }
+func (v Value) isClosure() bool    { return v.object != nil && v.object.kind == KindFunction }
 
 // RawEqual compares as rawequal does, without metamethods.
 func RawEqual(a, b Value) bool {
-	if a.p == b.p {
-		return a.n == b.n && !a.isNumber() || a.isNumber() && a.float() == b.float()
+	if a.object == b.object {
+		return a.bits == b.bits && !a.isNumber() || a.isNumber() && a.float() == b.float()
 	}
 	return a.isString() && b.isString() && a.str().equal(b.str())
 }

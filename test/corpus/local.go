@@ -36,7 +36,7 @@ type Local struct {
 
 // NewLocal returns an empty store with all commands.
 func NewLocal() (*Local, error) {
-	store, err := mvcc.Open(mvcc.Options{Dir: "corpus", FS: vfs.NewMem(), HeapMemory: true})
+	store, err := mvcc.Open(mvcc.Options{Dir: "corpus", FS: vfs.NewMem(), UseGoHeap: true})
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (l *Local) Do(args []string) (string, error) {
 func (l *Local) Exec(argv [][]byte) ([]byte, error) {
 	spec, name := l.table.Lookup(argv[0]), string(argv[0])
 	container := spec
-	if spec != nil && len(spec.Sub) > 0 && len(argv) > 1 {
+	if spec != nil && len(spec.Subcommands) > 0 && len(argv) > 1 {
 		spec, name = spec.Lookup(argv[1]), name+"|"+string(argv[1])
 	}
 	var reply resp.Value
@@ -111,7 +111,7 @@ func (l *Local) Exec(argv [][]byte) ([]byte, error) {
 
 func (l *Local) selectDB(db string) resp.Value {
 	n, err := strconv.ParseUint(db, 10, 32)
-	if err != nil || uint32(n) >= l.space.Databases {
+	if err != nil || uint32(n) >= l.space.DatabaseCount {
 		return resp.Error("ERR DB index is out of range")
 	}
 	l.db = uint32(n)

@@ -37,7 +37,7 @@ type node struct {
 	*sm.Machine
 	moment  *moment
 	replica *replica.Replica
-	batcher *replica.Batcher[*sm.Local]
+	batcher *replica.Batcher[*sm.LocalBatch]
 	ready   chan struct{} // closed when replica and batcher are set
 	journal *journal
 	start   time.Time
@@ -110,25 +110,25 @@ func (j *journal) note(index uint64, data []byte) {
 }
 
 func storeOptions(fs pebblevfs.FS) mvcc.Options {
-	return mvcc.Options{FS: fs, MemTableBytes: 256 << 10, CacheBytes: 1 << 20, HeapMemory: true, Seed: 1}
+	return mvcc.Options{FS: fs, MemTableBytes: 256 << 10, BlockCacheBytes: 1 << 20, UseGoHeap: true, KeyHashSeed: 1}
 }
 
 func open(t *testing.T, m *moment, j *journal) *node {
 	t.Helper()
 	n := &node{moment: m, ready: make(chan struct{}), journal: j, start: time.Now(), unsent: make(chan func(), 1000)}
 	store := storeOptions(m.store())
-	store.WaitForLog = n.flushes
+	store.AwaitLogDurable = n.flushes
 	n.Machine = sm.New(sm.Options{
-		Table: command.NewTable(command.Families()...),
-		Store: store,
-		Local: func(id, incarnation, number uint64) *sm.Local {
+		CommandTable: command.NewTable(command.Families()...),
+		StoreOptions: store,
+		FindLocalBatch: func(id, incarnation, number uint64) *sm.LocalBatch {
 			if b := n.ownBatcher(id); b != nil {
 				local, _ := b.InFlight(incarnation, number)
 				return local
 			}
 			return nil
 		},
-		OnApplied: func(id, _, number uint64) {
+		OnBatchApplied: func(id, _, number uint64) {
 			if b := n.ownBatcher(id); b != nil {
 				b.Applied(number)
 			}
@@ -146,20 +146,22 @@ func open(t *testing.T, m *moment, j *journal) *node {
 	address := l.Addr().String()
 	l.Close()
 	rep, err := replica.Open(replica.Options{
-		Dir: "/raft", MachineDir: "/data", Address: address, FS: m.raft(), Machine: n,
-		Tick: time.Millisecond, HeartbeatTicks: 5, ElectionTicks: 50, CompactBytes: 1 << 20, KeepBytes: 256 << 10,
+		RaftDir: "/raft", MachineDir: "/data", AdvertisedAddress: address, FS: m.raft(), Machine: n,
+		TickInterval: time.Millisecond, HeartbeatTicks: 5, ElectionTicks: 50, CompactAfterBytes: 1 << 20, RetainedLogBytesMax: 256 << 10,
 	})
 	if err != nil {
 		t.Fatalf("the node does not start after the power loss: %v", err)
 	}
 	n.replica = rep
-	n.batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.Local]{
-		Seal:      func(dst []byte, h replica.Header, body []byte) []byte { return sm.SealBatch(dst, sm.Header(h), body) },
-		Incarnate: func(id, nonce uint64) []byte { return sm.AppendIncarnate(nil, id, nonce) },
-		Now:       func() int64 { return 1_000_000 + time.Since(n.start).Milliseconds() },
-		Seed:      rand.Uint64,
-		NewLocal:  func() *sm.Local { return &sm.Local{} },
-		Decided:   n.onDecided,
+	n.batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.LocalBatch]{
+		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
+			return sm.SealBatch(dst, sm.BatchHeader(h), body)
+		},
+		EncodeIncarnation: func(id, nonce uint64) []byte { return sm.AppendIncarnate(nil, id, nonce) },
+		LogTimeMillis:     func() int64 { return 1_000_000 + time.Since(n.start).Milliseconds() },
+		RandomSeed:        rand.Uint64,
+		NewLocal:          func() *sm.LocalBatch { return &sm.LocalBatch{} },
+		OnDecided:         n.onDecided,
 	})
 	n.senders.Go(n.send)
 	close(n.ready)
@@ -176,7 +178,7 @@ func open(t *testing.T, m *moment, j *journal) *node {
 }
 
 // ownBatcher returns the batcher if the batch is this node's and there is one yet.
-func (n *node) ownBatcher(id uint64) *replica.Batcher[*sm.Local] {
+func (n *node) ownBatcher(id uint64) *replica.Batcher[*sm.LocalBatch] {
 	select {
 	case <-n.ready:
 		if id == n.replica.ID() {
@@ -222,9 +224,9 @@ func (n *node) do(args ...string) (string, error) {
 	}
 	w := &waiter{make(chan string, 1)}
 	batch := n.batcher.OpenFor(sm.RequestSize(b))
-	batch.Body = sm.AppendCommand(batch.Body, 0, b)
-	batch.Requests++
-	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Owner: w, Proto: resp.RESP2})
+	batch.EncodedRequests = sm.AppendCommand(batch.EncodedRequests, 0, b)
+	batch.RequestCount++
+	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, ReplyReceiver: w, Proto: resp.RESP2})
 	n.batcher.Done()
 	reply := <-w.reply
 	if reply == "" {
@@ -235,15 +237,15 @@ func (n *node) do(args ...string) (string, error) {
 
 type waiter struct{ reply chan string }
 
-func (n *node) onDecided(b *replica.Batch[*sm.Local], err error) {
+func (n *node) onDecided(b *replica.Batch[*sm.LocalBatch], err error) {
 	from := 0
-	for _, op := range b.Local.Ops {
+	for _, op := range b.LocalState.Ops {
 		reply := ""
 		if err == nil {
-			reply = string(b.Local.Out[from:op.ReplyEnd])
-			from = op.ReplyEnd
+			reply = string(b.LocalState.EncodedReplies[from:op.ReplyEndOffset])
+			from = op.ReplyEndOffset
 		}
-		w := op.Owner.(*waiter)
+		w := op.ReplyReceiver.(*waiter)
 		if err != nil { // perhaps long after the node has ended
 			w.reply <- reply
 			continue

@@ -326,7 +326,7 @@ func (tr *harness) get(n *node, key string) string {
 // compare applies the whole log to a machine without interruption, and compares the content of
 // both.
 func (tr *harness) compare(n *node) {
-	twin := sm.New(sm.Options{Table: command.NewTable(command.Families()...), Store: storeOptions(pebblevfs.NewMem())})
+	twin := sm.New(sm.Options{CommandTable: command.NewTable(command.Families()...), StoreOptions: storeOptions(pebblevfs.NewMem())})
 	if _, err := twin.Open("/twin"); err != nil {
 		tr.Fatal(err)
 	}

@@ -40,20 +40,20 @@ const (
 
 // Writer compresses on the goroutine that calls it.
 type Writer struct {
-	out     io.Writer
-	sum     *xxhash.Digest
-	encoder io.WriteCloser
+	out      io.Writer
+	checksum *xxhash.Digest
+	encoder  io.WriteCloser
 }
 
 // NewWriter returns a Writer. The stream is complete after Close.
 func NewWriter(out io.Writer, level Level) (*Writer, error) {
-	w := &Writer{out: out, sum: xxhash.New()}
+	w := &Writer{out: out, checksum: xxhash.New()}
 	if level == Fast {
-		w.encoder = s2.NewWriter(io.MultiWriter(out, w.sum), s2.WriterConcurrency(1), s2.WriterBlockSize(s2BlockBytes))
+		w.encoder = s2.NewWriter(io.MultiWriter(out, w.checksum), s2.WriterConcurrency(1), s2.WriterBlockSize(s2BlockBytes))
 		return w, nil
 	}
 	var err error
-	w.encoder, err = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithEncoderConcurrency(1),
+	w.encoder, err = zstd.NewWriter(io.MultiWriter(out, w.checksum), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(windowBytes), zstd.WithEncoderCRC(false))
 	return w, err
 }
@@ -65,7 +65,7 @@ func (w *Writer) Close() error {
 	if err := w.encoder.Close(); err != nil {
 		return err
 	}
-	_, err := w.out.Write(binary.BigEndian.AppendUint64(nil, w.sum.Sum64()))
+	_, err := w.out.Write(binary.BigEndian.AppendUint64(nil, w.checksum.Sum64()))
 	return err
 }
 
@@ -78,7 +78,7 @@ type Reader struct {
 
 // NewReader returns a Reader for a stream that extends to the end of in.
 func NewReader(in io.Reader) (*Reader, error) {
-	r := &Reader{frame: frameReader{in: bufio.NewReaderSize(in, 64<<10), sum: xxhash.New()}}
+	r := &Reader{frame: frameReader{in: bufio.NewReaderSize(in, 64<<10), checksum: xxhash.New()}}
 	first, err := r.frame.in.Peek(1)
 	if err != nil && err != io.EOF {
 		return nil, err
@@ -104,9 +104,9 @@ func (r *Reader) Read(p []byte) (int, error) {
 
 // frameReader returns a stream without its checksum. It returns io.EOF only if that is right.
 type frameReader struct {
-	in  *bufio.Reader
-	sum *xxhash.Digest
-	err error // repeated by all further calls
+	in       *bufio.Reader
+	checksum *xxhash.Digest
+	err      error // repeated by all further calls
 }
 
 func (f *frameReader) Read(p []byte) (int, error) {
@@ -119,9 +119,9 @@ func (f *frameReader) Read(p []byte) (int, error) {
 		f.err = err
 	case len(ahead) > sumBytes || len(p) == 0:
 		n := copy(p, ahead[:max(0, len(ahead)-sumBytes)])
-		f.sum.Write(p[:n])
+		f.checksum.Write(p[:n])
 		return f.in.Discard(n)
-	case len(ahead) == sumBytes && binary.BigEndian.Uint64(ahead) == f.sum.Sum64():
+	case len(ahead) == sumBytes && binary.BigEndian.Uint64(ahead) == f.checksum.Sum64():
 		f.err = io.EOF
 	default:
 		f.err = fmt.Errorf("%w: the checksum is wrong", ErrDamaged)

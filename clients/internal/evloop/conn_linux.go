@@ -13,26 +13,26 @@ const keepMax = 64 << 10
 
 // Conn is one connection. Its Owner must be set before the loop polls again.
 type Conn struct {
-	Owner Owner
+	Owner ConnOwner
 
-	loop        *Loop
-	fd          int
-	serial      int32  // distinguishes the connection from earlier ones with the same descriptor
-	events      uint32 // events that the loop watches for
-	out         []byte // from sent on: written, and not yet accepted by the socket
-	sent        int
-	overflow    pieces.Queue // sent after out; if it has any bytes, out is not empty
-	batched     bool         // some output waits for Loop.Flush
-	readClosed  bool         // nothing more is read
-	writeFailed bool         // nothing more can be written
-	closed      bool
+	loop           *Loop
+	fd             int
+	fdGeneration   int32  // distinguishes the connection from earlier ones with the same descriptor
+	epollEventMask uint32 // events that the loop watches for
+	outputBuf      []byte // from sent on: written, and not yet accepted by the socket
+	sentOffset     int
+	outputOverflow pieces.Queue // sent after out; if it has any bytes, out is not empty
+	awaitsFlush    bool         // some output waits for Loop.Flush
+	readClosed     bool         // nothing more is read
+	writeFailed    bool         // nothing more can be written
+	closed         bool
 }
 
 // Fd returns the descriptor, for options and names. Only the loop closes it.
 func (c *Conn) Fd() int { return c.fd }
 
 // Buffered returns how many written bytes the socket has not accepted yet.
-func (c *Conn) Buffered() int { return len(c.out) - c.sent + c.overflow.Len() }
+func (c *Conn) Buffered() int { return len(c.outputBuf) - c.sentOffset + c.outputOverflow.Len() }
 
 // Write accepts all of b. The loop sends it with the next Flush or earlier. What the socket does
 // not accept is buffered and sent later. After a socket error, written bytes are dropped, and Ended
@@ -41,39 +41,39 @@ func (c *Conn) Write(b []byte) {
 	if c.closed || c.writeFailed || len(b) == 0 {
 		return
 	}
-	if c.overflow.Len() > 0 {
-		c.overflow.Write(b)
+	if c.outputOverflow.Len() > 0 {
+		c.outputOverflow.Write(b)
 		return
 	}
-	if len(c.out) == 0 && c.loop.batchSend(c, b) || c.writeFailed || c.closed {
+	if len(c.outputBuf) == 0 && c.loop.batchSend(c, b) || c.writeFailed || c.closed {
 		return
 	}
-	if len(c.out) == 0 {
+	if len(c.outputBuf) == 0 {
 		n, ok := c.writeOnce(b)
 		if !ok || n == len(b) {
 			return
 		}
 		b = b[n:]
 	}
-	c.out = append(c.out, b...)
-	c.watch(c.events | unix.EPOLLOUT)
+	c.outputBuf = append(c.outputBuf, b...)
+	c.watch(c.epollEventMask | unix.EPOLLOUT)
 }
 
 // Give is Write for a piece of a long reply, which then belongs to the connection. The loop sends
 // one piece at a time, between other events.
 func (c *Conn) Give(piece []byte) {
-	if c.batched {
+	if c.awaitsFlush {
 		c.loop.Flush()
 	}
 	if c.closed || c.writeFailed {
 		return
 	}
-	if len(c.out) == 0 {
-		c.out = piece
+	if len(c.outputBuf) == 0 {
+		c.outputBuf = piece
 	} else {
-		c.overflow.Give(piece)
+		c.outputOverflow.Give(piece)
 	}
-	c.watch(c.events | unix.EPOLLOUT)
+	c.watch(c.epollEventMask | unix.EPOLLOUT)
 }
 
 // Flush sends everything written, on this connection and others.
@@ -97,26 +97,28 @@ func (c *Conn) writeOnce(b []byte) (int, bool) {
 }
 
 // fail drops everything written from now on. The loop learns of the error by an event.
-func (c *Conn) fail() { c.writeFailed, c.out, c.sent, c.overflow = true, nil, 0, pieces.Queue{} }
+func (c *Conn) fail() {
+	c.writeFailed, c.outputBuf, c.sentOffset, c.outputOverflow = true, nil, 0, pieces.Queue{}
+}
 
 // send continues with the bytes that the socket has not accepted.
 func (c *Conn) send() {
 	if c.Buffered() > 0 {
-		n, ok := c.writeOnce(c.out[c.sent:])
-		if c.sent += n; !ok || n == 0 {
+		n, ok := c.writeOnce(c.outputBuf[c.sentOffset:])
+		if c.sentOffset += n; !ok || n == 0 {
 			return
 		}
 	}
-	if c.sent == len(c.out) && c.overflow.Len() > 0 {
-		c.out, c.sent = c.overflow.Take(c.overflow.Len()), 0
+	if c.sentOffset == len(c.outputBuf) && c.outputOverflow.Len() > 0 {
+		c.outputBuf, c.sentOffset = c.outputOverflow.Take(c.outputOverflow.Len()), 0
 	} else if c.Buffered() == 0 {
-		if c.out, c.sent = c.out[:0], 0; cap(c.out) > keepMax {
-			c.out = nil
+		if c.outputBuf, c.sentOffset = c.outputBuf[:0], 0; cap(c.outputBuf) > keepMax {
+			c.outputBuf = nil
 		}
-		c.watch(c.events &^ unix.EPOLLOUT)
-	} else if c.sent > len(c.out)/2 { // each byte is moved once at most
-		c.out = c.out[:copy(c.out, c.out[c.sent:])]
-		c.sent = 0
+		c.watch(c.epollEventMask &^ unix.EPOLLOUT)
+	} else if c.sentOffset > len(c.outputBuf)/2 { // each byte is moved once at most
+		c.outputBuf = c.outputBuf[:copy(c.outputBuf, c.outputBuf[c.sentOffset:])]
+		c.sentOffset = 0
 	}
 	c.Owner.Drained()
 }
@@ -146,7 +148,7 @@ func (c *Conn) handleRead(buf []byte, n int, err syscall.Errno) {
 func (c *Conn) CloseRead() {
 	if !c.readClosed {
 		c.readClosed = true
-		c.watch(c.events &^ unix.EPOLLIN)
+		c.watch(c.epollEventMask &^ unix.EPOLLIN)
 	}
 }
 
@@ -157,36 +159,36 @@ func (c *Conn) PauseReading(on bool) {
 	switch {
 	case c.readClosed:
 	case on:
-		c.watch(c.events &^ unix.EPOLLIN)
+		c.watch(c.epollEventMask &^ unix.EPOLLIN)
 	default:
-		c.watch(c.events | unix.EPOLLIN)
+		c.watch(c.epollEventMask | unix.EPOLLIN)
 	}
 }
 
 func (c *Conn) watch(events uint32) {
-	if c.closed || events == c.events {
+	if c.closed || events == c.epollEventMask {
 		return
 	}
-	c.events = events
+	c.epollEventMask = events
 	// This fails only if the kernel is out of memory. The client then stalls.
-	_ = c.loop.watch(unix.EPOLL_CTL_MOD, c.fd, c.serial, events)
+	_ = c.loop.watch(unix.EPOLL_CTL_MOD, c.fd, c.fdGeneration, events)
 }
 
 // Close tries to send the rest and closes the socket. The owner gets no more calls.
 func (c *Conn) Close() {
-	if c.batched {
+	if c.awaitsFlush {
 		c.loop.Flush()
 	}
 	if c.closed {
 		return
 	}
 	if c.Buffered() > 0 {
-		c.writeOnce(c.out[c.sent:])
+		c.writeOnce(c.outputBuf[c.sentOffset:])
 	}
 	c.closed = true
-	c.out, c.sent, c.overflow = nil, 0, pieces.Queue{}
-	if c.loop.conns[c.fd] == c {
-		c.loop.conns[c.fd] = nil
+	c.outputBuf, c.sentOffset, c.outputOverflow = nil, 0, pieces.Queue{}
+	if c.loop.connsByFD[c.fd] == c {
+		c.loop.connsByFD[c.fd] = nil
 	}
 	unix.Close(c.fd)
 }

@@ -15,8 +15,8 @@ const (
 	readMax   = 64 << 10 // bytes read from one connection before the others are served
 )
 
-// Owner is notified of a connection's events, on the loop's goroutine.
-type Owner interface {
+// ConnOwner is notified of a connection's events, on the loop's goroutine.
+type ConnOwner interface {
 	// Received is called with bytes that were read. They belong to the loop again when it returns.
 	Received(b []byte)
 	// Drained is called when the socket has accepted some of the buffered bytes.
@@ -28,33 +28,33 @@ type Owner interface {
 
 // Loop is one goroutine's connections.
 type Loop struct {
-	epoll    int
-	wakeFD   int           // an eventfd that wakes the loop from sleep
-	spareFD  int           // a descriptor that rejectOne can release
-	waitMode atomic.Int32  // a WaitMode, or awake
-	signal   chan struct{} // wakes a loop that waits in WaitForWake
-	stopping atomic.Bool
+	epollFD    int
+	wakeFD     int           // an eventfd that wakes the loop from sleep
+	spareFD    int           // a descriptor that rejectOne can release
+	waitMode   atomic.Int32  // a WaitMode, or awake
+	wakeSignal chan struct{} // wakes a loop that waits in WaitForWake
+	stopping   atomic.Bool
 
 	// The fields below belong to the loop's goroutine.
-	conns   []*Conn // by descriptor; nil where there is none
-	serial  int32
-	parking parking
-	timer   *time.Timer // for WaitForWake
+	connsByFD        []*Conn // by descriptor; nil where there is none
+	lastFDGeneration int32
+	parking          netpollSleeper
+	waitTimer        *time.Timer // for WaitForWake
 	batchIO
-	handlers map[int32]func() // functions for other descriptors that are watched
-	buf      []byte
-	events   [eventsMax]unix.EpollEvent
+	handlersByFD map[int32]func() // functions for other descriptors that are watched
+	buf          []byte
+	events       [eventsMax]unix.EpollEvent
 }
 
 // New makes a loop without connections.
 func New() (*Loop, error) {
-	l := &Loop{buf: make([]byte, readMax), handlers: map[int32]func(){}, signal: make(chan struct{}, 1)}
+	l := &Loop{buf: make([]byte, readMax), handlersByFD: map[int32]func(){}, wakeSignal: make(chan struct{}, 1)}
 	var err error
-	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+	if l.epollFD, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, fmt.Errorf("epoll_create1: %w", err)
 	}
 	if l.wakeFD, err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err != nil {
-		unix.Close(l.epoll)
+		unix.Close(l.epollFD)
 		return nil, fmt.Errorf("eventfd: %w", err)
 	}
 	if l.spareFD, err = unix.Dup(l.wakeFD); err == nil {
@@ -62,7 +62,7 @@ func New() (*Loop, error) {
 	}
 	if err != nil {
 		unix.Close(l.wakeFD)
-		unix.Close(l.epoll)
+		unix.Close(l.epollFD)
 		return nil, err
 	}
 	l.ring = newRing(batchConnsMax)
@@ -122,7 +122,7 @@ func (l *Loop) Wake() {
 		l.parking.wake()
 	case WaitForWake:
 		select {
-		case l.signal <- struct{}{}:
+		case l.wakeSignal <- struct{}{}:
 		default: // already signalled
 		}
 	}
@@ -135,7 +135,7 @@ func (l *Loop) Stop() {
 }
 
 func (l *Loop) close() {
-	for _, c := range l.conns {
+	for _, c := range l.connsByFD {
 		if c != nil {
 			c.Close()
 		}
@@ -144,7 +144,7 @@ func (l *Loop) close() {
 	if l.ring != nil {
 		l.ring.Close()
 	}
-	unix.Close(l.epoll)
+	unix.Close(l.epollFD)
 	unix.Close(l.spareFD)
 	// wakeFD stays open. Another goroutine may be about to write to it, so its number must not be
 	// reused for another file.
@@ -152,7 +152,7 @@ func (l *Loop) close() {
 
 // poll fetches events, and waits for some if wait is -1.
 func (l *Loop) poll(wait int) int {
-	n, err := epollWait(l.epoll, l.events[:], wait)
+	n, err := epollWait(l.epollFD, l.events[:], wait)
 	if err != nil && !errors.Is(err, unix.EINTR) {
 		panic(fmt.Sprintf("epoll_wait: %v", err)) // only with an invalid descriptor
 	}
@@ -162,7 +162,7 @@ func (l *Loop) poll(wait int) int {
 // Listen calls fn with each connection that arrives at the listening socket fd, as a non-blocking
 // descriptor. fd must not block, and its owner closes it. Call Listen before Run.
 func (l *Loop) Listen(fd int, fn func(fd int)) error {
-	l.handlers[int32(fd)] = func() { l.acceptAll(fd, fn) }
+	l.handlersByFD[int32(fd)] = func() { l.acceptAll(fd, fn) }
 	return l.watch(unix.EPOLL_CTL_ADD, fd, 0, unix.EPOLLIN)
 }
 
@@ -170,28 +170,28 @@ func (l *Loop) Listen(fd int, fn func(fd int)) error {
 // call. fd is an eventfd that belongs to the caller and need not be read. Call WatchEventFD before
 // Run.
 func (l *Loop) WatchEventFD(fd int, fn func()) error {
-	l.handlers[int32(fd)] = fn
+	l.handlersByFD[int32(fd)] = fn
 	return l.watch(unix.EPOLL_CTL_ADD, fd, 0, unix.EPOLLIN|unix.EPOLLET)
 }
 
 // Add serves fd, which must not block. From now on it belongs to the loop.
 func (l *Loop) Add(fd int) (*Conn, error) {
-	l.serial++
-	c := &Conn{loop: l, fd: fd, serial: l.serial, events: unix.EPOLLIN}
-	if err := l.watch(unix.EPOLL_CTL_ADD, fd, c.serial, c.events); err != nil {
+	l.lastFDGeneration++
+	c := &Conn{loop: l, fd: fd, fdGeneration: l.lastFDGeneration, epollEventMask: unix.EPOLLIN}
+	if err := l.watch(unix.EPOLL_CTL_ADD, fd, c.fdGeneration, c.epollEventMask); err != nil {
 		unix.Close(fd)
 		return nil, err
 	}
-	for fd >= len(l.conns) {
-		l.conns = append(l.conns, nil)
+	for fd >= len(l.connsByFD) {
+		l.connsByFD = append(l.connsByFD, nil)
 	}
-	l.conns[fd] = c
+	l.connsByFD[fd] = c
 	return c, nil
 }
 
 func (l *Loop) watch(op, fd int, serial int32, events uint32) error {
 	e := unix.EpollEvent{Events: events, Fd: int32(fd), Pad: serial}
-	if err := unix.EpollCtl(l.epoll, op, fd, &e); err != nil {
+	if err := unix.EpollCtl(l.epollFD, op, fd, &e); err != nil {
 		return fmt.Errorf("epoll_ctl: %w", err)
 	}
 	return nil
@@ -200,8 +200,8 @@ func (l *Loop) watch(op, fd int, serial int32, events uint32) error {
 // connOf returns the connection of an event. It is nil for events of a connection that was closed
 // meanwhile, whose descriptor another one may have by now.
 func (l *Loop) connOf(e *unix.EpollEvent) *Conn {
-	if fd := int(e.Fd); fd < len(l.conns) && l.conns[fd] != nil && l.conns[fd].serial == e.Pad {
-		return l.conns[fd]
+	if fd := int(e.Fd); fd < len(l.connsByFD) && l.connsByFD[fd] != nil && l.connsByFD[fd].fdGeneration == e.Pad {
+		return l.connsByFD[fd]
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (l *Loop) handleEvent(e *unix.EpollEvent) {
 	}
 	c := l.connOf(e)
 	if c == nil {
-		if fn := l.handlers[e.Fd]; fn != nil {
+		if fn := l.handlersByFD[e.Fd]; fn != nil {
 			fn()
 		}
 		return

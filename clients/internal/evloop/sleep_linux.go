@@ -63,38 +63,38 @@ func (l *Loop) sleep(t Handler) int {
 
 // awaitWake returns after Wake, or after wakeWaitMax.
 func (l *Loop) awaitWake() {
-	if l.timer == nil {
-		l.timer = time.NewTimer(wakeWaitMax)
+	if l.waitTimer == nil {
+		l.waitTimer = time.NewTimer(wakeWaitMax)
 	} else {
-		l.timer.Reset(wakeWaitMax)
+		l.waitTimer.Reset(wakeWaitMax)
 	}
 	select {
-	case <-l.signal:
-	case <-l.timer.C:
+	case <-l.wakeSignal:
+	case <-l.waitTimer.C:
 	}
 }
 
-// parking lets a loop sleep like a goroutine that waits for a socket: Go's own poller watches the
-// loop's epoll descriptor, so no thread waits in a system call. Go's sysmon would check such a
-// thread every 20 us, and would hand its processor to another thread.
+// netpollSleeper lets a loop sleep like a goroutine that waits for a socket: Go's own poller
+// watches the loop's epoll descriptor, so no thread waits in a system call. Go's sysmon would check
+// such a thread every 20 us, and would hand its processor to another thread.
 //
 // Other goroutines that work on a request find a thread and a processor at once. The price is a few
 // microseconds until the loop sees an event, which only a single client notices.
-type parking struct {
-	file        *os.File // a duplicate of the loop's epoll descriptor; nil until it is needed
-	raw         syscall.RawConn
-	poll        func(uintptr) bool
-	n           int  // events that poll found
-	unsupported bool // Go's poller refused it
+type netpollSleeper struct {
+	epollFile    *os.File // a duplicate of the loop's epoll descriptor; nil until it is needed
+	rawConn      syscall.RawConn
+	pollCallback func(uintptr) bool
+	eventCount   int  // events that poll found
+	unsupported  bool // Go's poller refused it
 }
 
 // init reports whether the loop can sleep this way.
-func (p *parking) init(l *Loop) bool {
-	if p.file != nil || p.unsupported {
+func (p *netpollSleeper) init(l *Loop) bool {
+	if p.epollFile != nil || p.unsupported {
 		return !p.unsupported
 	}
 	p.unsupported = true
-	fd, err := unix.FcntlInt(uintptr(l.epoll), unix.F_DUPFD_CLOEXEC, 0)
+	fd, err := unix.FcntlInt(uintptr(l.epollFD), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
@@ -108,33 +108,33 @@ func (p *parking) init(l *Loop) bool {
 		file.Close()
 		return false
 	}
-	p.file, p.raw, p.unsupported = file, raw, false
-	p.poll = func(uintptr) bool {
-		p.n = l.poll(0)
-		return p.n > 0 // if there is none, the poller waits for the next event
+	p.epollFile, p.rawConn, p.unsupported = file, raw, false
+	p.pollCallback = func(uintptr) bool {
+		p.eventCount = l.poll(0)
+		return p.eventCount > 0 // if there is none, the poller waits for the next event
 	}
 	return true
 }
 
 // wait returns the number of events. It is 0 after wake, or if the poller refuses the descriptor.
-func (p *parking) wait() int {
-	p.n = 0
-	switch err := p.raw.Read(p.poll); {
+func (p *netpollSleeper) wait() int {
+	p.eventCount = 0
+	switch err := p.rawConn.Read(p.pollCallback); {
 	case err == nil:
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		_ = p.file.SetReadDeadline(time.Time{}) // cannot fail: the file has had a deadline
+		_ = p.epollFile.SetReadDeadline(time.Time{}) // cannot fail: the file has had a deadline
 	default:
 		p.unsupported = true
 	}
-	return p.n
+	return p.eventCount
 }
 
 // wake ends wait, or the next call of it if none is under way. A deadline in the past does that
 // without a system call.
-func (p *parking) wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
+func (p *netpollSleeper) wake() { _ = p.epollFile.SetReadDeadline(time.Unix(1, 0)) }
 
-func (p *parking) close() {
-	if p.file != nil {
-		p.file.Close()
+func (p *netpollSleeper) close() {
+	if p.epollFile != nil {
+		p.epollFile.Close()
 	}
 }

@@ -22,10 +22,10 @@ func read(fd int, b []byte) (int, syscall.Errno) { return plain(unix.Read(fd, b)
 
 func write(fd int, b []byte) (int, syscall.Errno) { return plain(unix.Write(fd, b)) }
 
-func plain(n int, err error) (int, syscall.Errno) {
+func plain(eventCount int, err error) (int, syscall.Errno) {
 	var errno syscall.Errno
 	errors.As(err, &errno)
-	return n, errno
+	return eventCount, errno
 }
 
 func ring(fd int) { _, _ = unix.Write(fd, binary.NativeEndian.AppendUint64(nil, 1)) }
@@ -34,6 +34,6 @@ func drainEventFD(fd int) { _, _ = unix.Read(fd, make([]byte, 8)) }
 
 func shortSleep(d time.Duration) { time.Sleep(d) }
 
-func epollWait(epoll int, events []unix.EpollEvent, wait int) (int, error) {
-	return unix.EpollWait(epoll, events, wait)
+func epollWait(epollFD int, events []unix.EpollEvent, wait int) (int, error) {
+	return unix.EpollWait(epollFD, events, wait)
 }

@@ -10,36 +10,36 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Caches tracks which keys the clients of a node keep in their own caches, for CLIENT TRACKING. The
-// owner of a cache has type O. Reads add keys with Remember. When a write is applied, Changed looks
-// up the clients to notify. The zero value is ready for use once Post is set, and any goroutine may
-// use it.
-type Caches[O comparable] struct {
-	// Post delivers notices to the owners of the caches. It must not block.
-	Post  func([]Notice[O])
-	count atomic.Int64 // number of caches. While it is 0, a write only has to read this field
+// ClientCaches tracks which keys the clients of a node keep in their own caches, for CLIENT
+// TRACKING. The owner of a cache has type O. Reads add keys with Remember. When a write is applied,
+// Changed looks up the clients to notify. The zero value is ready for use once SendInvalidations is
+// set, and any goroutine may use it.
+type ClientCaches[O comparable] struct {
+	// SendInvalidations delivers notices to the owners of the caches. It must not block.
+	SendInvalidations func([]Invalidation[O])
+	cacheCount        atomic.Int64 // number of caches. While it is 0, a write only has to read this field
 
-	mu       sync.Mutex // innermost: no other lock is taken while it is held
-	byID     map[Client]*Cache[O]
-	ids      map[O]Client
-	lastID   Client // number of the newest cache
-	keysMax  int    // maximum number of remembered keys; 0 means no limit
-	keys     Keys
-	prefixes Prefixes
-	notices  []Notice[O] // for writes that are applied, but not yet committed to the engine
+	mu                   sync.Mutex // innermost: no other lock is taken while it is held
+	cachesByID           map[CacheID]*ClientCache[O]
+	idsByOwner           map[O]CacheID
+	lastID               CacheID // number of the newest cache
+	trackedKeysMax       int     // maximum number of remembered keys; 0 means no limit
+	trackedKeys          TrackedKeys
+	trackedPrefixes      TrackedPrefixes
+	pendingInvalidations []Invalidation[O] // for writes that are applied, but not yet committed to the engine
 }
 
-// Cache describes the cache of one client. It exists from Join to Leave.
-type Cache[O comparable] struct {
+// ClientCache describes the cache of one client. It exists from Join to Leave.
+type ClientCache[O comparable] struct {
 	Owner O
-	id    Client
+	id    CacheID
 
-	// Only the owner's goroutine changes these fields, and it holds Caches.mu while it does so. It
-	// reads them without the lock.
-	broadcast bool // the client is notified of all keys with its prefixes, whether it has read them or not
-	noLoop    bool // the client is not notified of its own writes
-	prefixes  *btree.BTreeG[string]
-	bytes     int // memory of the prefixes
+	// Only the owner's goroutine changes these fields, and it holds ClientCaches.mu while it does
+	// so. It reads them without the lock.
+	broadcast        bool // the client is notified of all keys with its prefixes, whether it has read them or not
+	ignoresOwnWrites bool // the client is not notified of its own writes
+	prefixes         *btree.BTreeG[string]
+	prefixBytes      int // memory of the prefixes
 }
 
 const (
@@ -47,9 +47,9 @@ const (
 	prefixesDegree = 16
 )
 
-// Notice tells one client that keys have changed.
-type Notice[O comparable] struct {
-	To   *Cache[O]
+// Invalidation tells one client that keys have changed.
+type Invalidation[O comparable] struct {
+	To   *ClientCache[O]
 	Keys []string // nil means all keys
 }
 
@@ -62,48 +62,48 @@ const dropsPerRead = 16
 const shrinkStep = 1000
 
 // Any reports whether there is at least one cache.
-func (c *Caches[O]) Any() bool { return c.count.Load() > 0 }
+func (c *ClientCaches[O]) Any() bool { return c.cacheCount.Load() > 0 }
 
 // Len returns the number of caches.
-func (c *Caches[O]) Len() int64 { return c.count.Load() }
+func (c *ClientCaches[O]) Len() int64 { return c.cacheCount.Load() }
 
 // Join adds a cache for owner.
-func (c *Caches[O]) Join(owner O) *Cache[O] {
+func (c *ClientCaches[O]) Join(owner O) *ClientCache[O] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byID == nil {
-		c.byID, c.ids = map[Client]*Cache[O]{}, map[O]Client{}
+	if c.cachesByID == nil {
+		c.cachesByID, c.idsByOwner = map[CacheID]*ClientCache[O]{}, map[O]CacheID{}
 	}
 	c.lastID++
-	cache := &Cache[O]{Owner: owner, id: c.lastID, prefixes: btree.NewOrderedG[string](prefixesDegree)}
-	c.byID[cache.id], c.ids[owner] = cache, cache.id
-	c.keys.Join(cache.id)
-	c.count.Add(1)
+	cache := &ClientCache[O]{Owner: owner, id: c.lastID, prefixes: btree.NewOrderedG[string](prefixesDegree)}
+	c.cachesByID[cache.id], c.idsByOwner[owner] = cache, cache.id
+	c.trackedKeys.Join(cache.id)
+	c.cacheCount.Add(1)
 	return cache
 }
 
 // Set changes the options of a cache and adds prefixes to it.
-func (c *Caches[O]) Set(cache *Cache[O], broadcast, noLoop bool, prefixes []string) {
+func (c *ClientCaches[O]) Set(cache *ClientCache[O], broadcast, noLoop bool, prefixes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	cache.broadcast, cache.noLoop = broadcast, noLoop
+	cache.broadcast, cache.ignoresOwnWrites = broadcast, noLoop
 	for _, prefix := range prefixes {
 		if _, found := cache.prefixes.ReplaceOrInsert(prefix); !found {
-			cache.bytes += prefixBytes + len(prefix)
-			c.prefixes.Add(cache.id, prefix)
+			cache.prefixBytes += prefixBytes + len(prefix)
+			c.trackedPrefixes.Add(cache.id, prefix)
 		}
 	}
 }
 
 // Broadcast reports whether the client is notified of all keys with its prefixes. Only the owner's
-// goroutine may call the methods of a Cache.
-func (cache *Cache[O]) Broadcast() bool { return cache.broadcast }
+// goroutine may call the methods of a ClientCache.
+func (cache *ClientCache[O]) Broadcast() bool { return cache.broadcast }
 
 // NoLoop reports whether the client is not notified of its own writes.
-func (cache *Cache[O]) NoLoop() bool { return cache.noLoop }
+func (cache *ClientCache[O]) NoLoop() bool { return cache.ignoresOwnWrites }
 
 // Prefixes returns the client's prefixes, sorted.
-func (cache *Cache[O]) Prefixes() (list []string) {
+func (cache *ClientCache[O]) Prefixes() (list []string) {
 	cache.prefixes.Ascend(func(prefix string) bool {
 		list = append(list, prefix)
 		return true
@@ -112,12 +112,14 @@ func (cache *Cache[O]) Prefixes() (list []string) {
 }
 
 // Size returns how many prefixes the client has, and their memory.
-func (cache *Cache[O]) Size() (prefixes, bytes int) { return cache.prefixes.Len(), cache.bytes }
+func (cache *ClientCache[O]) Size() (prefixes, bytes int) {
+	return cache.prefixes.Len(), cache.prefixBytes
+}
 
 // Overlap returns a prefix of the client that overlaps with a new one. The client's prefixes do not
 // overlap with each other, except for the empty one. So only that one and the two neighbours in
 // sorted order can.
-func (cache *Cache[O]) Overlap(prefix string) (other string, found bool) {
+func (cache *ClientCache[O]) Overlap(prefix string) (other string, found bool) {
 	var near []string
 	one := func(p string) bool {
 		near = append(near, p)
@@ -130,26 +132,26 @@ func (cache *Cache[O]) Overlap(prefix string) (other string, found bool) {
 }
 
 // Leave removes a cache.
-func (c *Caches[O]) Leave(cache *Cache[O]) {
+func (c *ClientCaches[O]) Leave(cache *ClientCache[O]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, prefix := range cache.Prefixes() {
-		c.prefixes.Remove(cache.id, prefix)
+		c.trackedPrefixes.Remove(cache.id, prefix)
 	}
-	c.keys.Leave(cache.id)
-	delete(c.byID, cache.id)
-	delete(c.ids, cache.Owner)
-	c.count.Add(-1)
+	c.trackedKeys.Leave(cache.id)
+	delete(c.cachesByID, cache.id)
+	delete(c.idsByOwner, cache.Owner)
+	c.cacheCount.Add(-1)
 }
 
 // Remember records that a client keeps the keys at the indexes at of a command's arguments. No
 // write may be applied between the read of the keys and this call. So the caller holds the store's
 // lock for both, or calls Remember before the read.
-func (c *Caches[O]) Remember(cache *Cache[O], args [][]byte, at []int) {
+func (c *ClientCaches[O]) Remember(cache *ClientCache[O], args [][]byte, at []int) {
 	c.mu.Lock()
 	for _, i := range at {
 		if i < len(args) {
-			c.keys.Add(cache.id, args[i])
+			c.trackedKeys.Add(cache.id, args[i])
 		}
 	}
 	dropped := c.drop(dropsPerRead)
@@ -158,10 +160,10 @@ func (c *Caches[O]) Remember(cache *Cache[O], args [][]byte, at []int) {
 }
 
 // RememberKeys is Remember for a list of keys.
-func (c *Caches[O]) RememberKeys(cache *Cache[O], keys [][]byte) {
+func (c *ClientCaches[O]) RememberKeys(cache *ClientCache[O], keys [][]byte) {
 	c.mu.Lock()
 	for _, key := range keys {
-		c.keys.Add(cache.id, key)
+		c.trackedKeys.Add(cache.id, key)
 	}
 	dropped := c.drop(dropsPerRead)
 	c.mu.Unlock()
@@ -170,11 +172,11 @@ func (c *Caches[O]) RememberKeys(cache *Cache[O], keys [][]byte) {
 
 // Untracked returns those keys at the indexes at of args that are not yet remembered for the
 // client.
-func (c *Caches[O]) Untracked(cache *Cache[O], args [][]byte, at []int) (keys [][]byte) {
+func (c *ClientCaches[O]) Untracked(cache *ClientCache[O], args [][]byte, at []int) (keys [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, i := range at {
-		if !c.keys.Has(cache.id, args[i]) {
+		if !c.trackedKeys.Has(cache.id, args[i]) {
 			keys = append(keys, args[i])
 		}
 	}
@@ -182,27 +184,27 @@ func (c *Caches[O]) Untracked(cache *Cache[O], args [][]byte, at []int) (keys []
 }
 
 // Forget undoes Remember for the given keys.
-func (c *Caches[O]) Forget(cache *Cache[O], keys [][]byte) {
+func (c *ClientCaches[O]) Forget(cache *ClientCache[O], keys [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, key := range keys {
-		c.keys.Remove(cache.id, key)
+		c.trackedKeys.Remove(cache.id, key)
 	}
 }
 
 // Limit sets the maximum number of remembered keys; 0 means no limit. Limit itself drops no keys:
 // Shrink does.
-func (c *Caches[O]) Limit(limit int64) {
+func (c *ClientCaches[O]) Limit(limit int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.keysMax = int(limit)
+	c.trackedKeysMax = int(limit)
 }
 
 // Shrink drops some of the keys beyond the limit, and reports whether there are still too many.
-func (c *Caches[O]) Shrink() (more bool) {
+func (c *ClientCaches[O]) Shrink() (more bool) {
 	c.mu.Lock()
 	dropped := c.drop(shrinkStep)
-	more = c.keysMax > 0 && c.keys.Len() > c.keysMax
+	more = c.trackedKeysMax > 0 && c.trackedKeys.Len() > c.trackedKeysMax
 	c.mu.Unlock()
 	c.post(dropped)
 	return more
@@ -210,12 +212,12 @@ func (c *Caches[O]) Shrink() (more bool) {
 
 // drop forgets at most limit of the keys beyond the maximum. It returns notices for the clients
 // that cache these keys, since they will not be notified when the keys change.
-func (c *Caches[O]) drop(limit int) (list []Notice[O]) {
-	for ; limit > 0 && c.keysMax > 0 && c.keys.Len() > c.keysMax; limit-- {
-		key, by := c.keys.Drop()
+func (c *ClientCaches[O]) drop(limit int) (list []Invalidation[O]) {
+	for ; limit > 0 && c.trackedKeysMax > 0 && c.trackedKeys.Len() > c.trackedKeysMax; limit-- {
+		key, by := c.trackedKeys.Drop()
 		for _, id := range by {
-			if to := c.byID[id]; to != nil {
-				list = append(list, Notice[O]{to, []string{key}})
+			if to := c.cachesByID[id]; to != nil {
+				list = append(list, Invalidation[O]{to, []string{key}})
 			}
 		}
 	}
@@ -225,7 +227,7 @@ func (c *Caches[O]) drop(limit int) (list []Notice[O]) {
 // Changed prepares notices for the changes of one applied request. SendNotices sends them. The
 // caller holds the store's lock. by is the session that made the changes, whether it has a cache or
 // not. It is the zero value if no session on this node made them. now is log time.
-func (c *Caches[O]) Changed(changes []mvcc.Change, by O, now int64) {
+func (c *ClientCaches[O]) Changed(changes []mvcc.Change, by O, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var last []byte
@@ -237,7 +239,7 @@ func (c *Caches[O]) Changed(changes []mvcc.Change, by O, now int64) {
 		case last != nil && bytes.Equal(last, change.Key): // another element of the same key
 		default:
 			last = change.Key
-			if deadline := change.Old.Deadline; change.Kind == mvcc.ChangeDelete && deadline != 0 && deadline <= now {
+			if deadline := change.OldAttrs.DeadlineMillis; change.Kind == mvcc.ChangeDelete && deadline != 0 && deadline <= now {
 				c.changedKey(change.Key, nobody) // the key expired: no client has deleted it
 			} else {
 				c.changedKey(change.Key, by)
@@ -246,31 +248,31 @@ func (c *Caches[O]) Changed(changes []mvcc.Change, by O, now int64) {
 	}
 }
 
-func (c *Caches[O]) changedKey(key []byte, by O) {
-	for _, id := range c.keys.Take(key) {
-		if to := c.byID[id]; to.Owner != by || !to.noLoop {
-			c.notices = append(c.notices, Notice[O]{to, []string{string(key)}})
+func (c *ClientCaches[O]) changedKey(key []byte, by O) {
+	for _, id := range c.trackedKeys.Take(key) {
+		if to := c.cachesByID[id]; to.Owner != by || !to.ignoresOwnWrites {
+			c.pendingInvalidations = append(c.pendingInvalidations, Invalidation[O]{to, []string{string(key)}})
 		}
 	}
-	if c.prefixes.Len() > 0 {
-		c.prefixes.Change(key, c.ids[by])
+	if c.trackedPrefixes.Len() > 0 {
+		c.trackedPrefixes.Change(key, c.idsByOwner[by])
 	}
 }
 
 // forgetAll forgets all keys, and prepares a notice for each client that its whole cache is
 // invalid. The caller holds c.mu.
-func (c *Caches[O]) forgetAll() {
-	c.keys.Clear()
-	c.prefixes.Take(func([]Client, []Changed) {})
-	c.notices = c.notices[:0]
-	for _, to := range c.byID {
-		c.notices = append(c.notices, Notice[O]{to, nil})
+func (c *ClientCaches[O]) forgetAll() {
+	c.trackedKeys.Clear()
+	c.trackedPrefixes.Take(func([]CacheID, []ChangedKey) {})
+	c.pendingInvalidations = c.pendingInvalidations[:0]
+	for _, to := range c.cachesByID {
+		c.pendingInvalidations = append(c.pendingInvalidations, Invalidation[O]{to, nil})
 	}
 }
 
 // InvalidateAll notifies all clients that their whole caches are invalid. The caller calls it when
 // the state of the node was replaced, or when the node may lack writes of other nodes.
-func (c *Caches[O]) InvalidateAll() {
+func (c *ClientCaches[O]) InvalidateAll() {
 	if !c.Any() {
 		return
 	}
@@ -282,23 +284,23 @@ func (c *Caches[O]) InvalidateAll() {
 
 // SendNotices sends the notices for the writes that were applied since the last call. The caller
 // calls it as soon as these writes are committed to the engine.
-func (c *Caches[O]) SendNotices() {
+func (c *ClientCaches[O]) SendNotices() {
 	if !c.Any() {
 		return
 	}
 	c.mu.Lock()
-	list := c.notices
-	c.notices = nil
-	c.prefixes.Take(func(clients []Client, keys []Changed) {
+	list := c.pendingInvalidations
+	c.pendingInvalidations = nil
+	c.trackedPrefixes.Take(func(clients []CacheID, keys []ChangedKey) {
 		names := make([]string, len(keys))
 		for i := range keys {
 			names[i] = keys[i].Key
 		}
 		for _, id := range clients {
-			if to := c.byID[id]; !to.noLoop {
-				list = append(list, Notice[O]{to, names})
+			if to := c.cachesByID[id]; !to.ignoresOwnWrites {
+				list = append(list, Invalidation[O]{to, names})
 			} else if cache := changedByOthers(keys, id); len(cache) > 0 {
-				list = append(list, Notice[O]{to, cache})
+				list = append(list, Invalidation[O]{to, cache})
 			}
 		}
 	})
@@ -306,15 +308,15 @@ func (c *Caches[O]) SendNotices() {
 	c.post(list)
 }
 
-func (c *Caches[O]) post(list []Notice[O]) {
+func (c *ClientCaches[O]) post(list []Invalidation[O]) {
 	if len(list) > 0 {
-		c.Post(list)
+		c.SendInvalidations(list)
 	}
 }
 
-func changedByOthers(keys []Changed, id Client) (names []string) {
+func changedByOthers(keys []ChangedKey, id CacheID) (names []string) {
 	for i := range keys {
-		if keys[i].By != id {
+		if keys[i].ChangedBy != id {
 			names = append(names, keys[i].Key)
 		}
 	}
@@ -323,8 +325,8 @@ func changedByOthers(keys []Changed, id Client) (names []string) {
 
 // Count returns the number of remembered keys, the number of pairs of a key and a client that keeps
 // it, and the number of prefixes.
-func (c *Caches[O]) Count() (keys, items, prefixes int) {
+func (c *ClientCaches[O]) Count() (keys, items, prefixes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.keys.Len(), c.keys.Items(), c.prefixes.Len()
+	return c.trackedKeys.Len(), c.trackedKeys.Items(), c.trackedPrefixes.Len()
 }

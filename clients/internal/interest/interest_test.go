@@ -10,9 +10,9 @@ import (
 )
 
 // slow is the model for Keys: for each client, the keys that it caches.
-type slow map[Client]map[string]bool
+type slow map[CacheID]map[string]bool
 
-func (s slow) take(key string) (by []Client) {
+func (s slow) take(key string) (by []CacheID) {
 	for c, keys := range s {
 		if keys[key] {
 			by = append(by, c)
@@ -27,10 +27,10 @@ func (s slow) take(key string) (by []Client) {
 func TestKeysLikeModel(t *testing.T) {
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(1, seed))
-		var keys Keys
+		var keys TrackedKeys
 		model := slow{}
-		next := Client(0)
-		someone := func() Client { return Client(rng.Uint64N(uint64(next) + 2)) } // perhaps one that has left, or is yet to come
+		next := CacheID(0)
+		someone := func() CacheID { return CacheID(rng.Uint64N(uint64(next) + 2)) } // perhaps one that has left, or is yet to come
 		for step := range 3000 {
 			key := fmt.Sprint("k", rng.IntN(60))
 			switch n := rng.IntN(100); {
@@ -77,29 +77,29 @@ func TestKeysLikeModel(t *testing.T) {
 
 // checkKeys checks the structure's invariants. It may still have clients that have left, but no key
 // that was never read.
-func checkKeys(t *testing.T, k *Keys, model slow) {
+func checkKeys(t *testing.T, k *TrackedKeys, model slow) {
 	t.Helper()
 	items := 0
-	for i, h := range k.list {
+	for i, h := range k.entries {
 		items += len(h.clients)
-		if k.index[h.key] != i || !slices.IsSorted(h.clients) {
-			t.Fatalf("%s is at %d with %v, and its place is %d", h.key, i, h.clients, k.index[h.key])
+		if k.indexByKey[h.key] != i || !slices.IsSorted(h.clients) {
+			t.Fatalf("%s is at %d with %v, and its place is %d", h.key, i, h.clients, k.indexByKey[h.key])
 		}
 	}
 	cached := 0
 	for _, keys := range model {
 		cached += len(keys)
 	}
-	if len(k.index) != len(k.list) || items != k.Items() || cached > items {
-		t.Fatalf("%d keys at %d places; %d items, counted %d; clients keep %d", len(k.list), len(k.index), items, k.Items(), cached)
+	if len(k.indexByKey) != len(k.entries) || items != k.Items() || cached > items {
+		t.Fatalf("%d keys at %d places; %d items, counted %d; clients keep %d", len(k.entries), len(k.indexByKey), items, k.Items(), cached)
 	}
 }
 
 // TestKeysForgetClients: a client that has left soon uses no memory, even if its keys never change.
 func TestKeysForgetClients(t *testing.T) {
-	var keys Keys
+	var keys TrackedKeys
 	keys.Join(1)
-	for c := Client(2); c < 200; c++ {
+	for c := CacheID(2); c < 200; c++ {
 		keys.Join(c)
 		for i := range 50 {
 			keys.Add(c, fmt.Append(nil, i))
@@ -118,16 +118,16 @@ func TestKeysForgetClients(t *testing.T) {
 // TestPrefixesLikeModel compares the notifications with the results of HasPrefix.
 func TestPrefixesLikeModel(t *testing.T) {
 	type listening struct {
-		c      Client
+		c      CacheID
 		prefix string
 	}
 	prefixes := strings.Split(",a,ab,abc,b,ba,cc", ",")
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(2, seed))
-		var p Prefixes
+		var p TrackedPrefixes
 		model := map[listening]bool{}
 		for range 100 {
-			l := listening{Client(1 + rng.IntN(4)), prefixes[rng.IntN(len(prefixes))]}
+			l := listening{CacheID(1 + rng.IntN(4)), prefixes[rng.IntN(len(prefixes))]}
 			if rng.IntN(3) == 0 {
 				p.Remove(l.c, l.prefix)
 				delete(model, l)
@@ -136,18 +136,18 @@ func TestPrefixesLikeModel(t *testing.T) {
 				model[l] = true
 			}
 			want := map[string]int{}
-			changers := map[string]map[Client]bool{}
+			changers := map[string]map[CacheID]bool{}
 			for range rng.IntN(6) {
 				key := strings.Repeat(string(rune('a'+rng.IntN(3))), 1+rng.IntN(2)) + string(rune('a'+rng.IntN(3)))
-				by := Client(rng.IntN(3))
+				by := CacheID(rng.IntN(3))
 				p.Change([]byte(key), by)
 				if changers[key] == nil {
-					changers[key] = map[Client]bool{}
+					changers[key] = map[CacheID]bool{}
 				}
 				changers[key][by] = true
 			}
 			for key, by := range changers {
-				only := Client(0)
+				only := CacheID(0)
 				for c := range by {
 					if only = c; len(by) > 1 {
 						only = 0
@@ -160,10 +160,10 @@ func TestPrefixesLikeModel(t *testing.T) {
 				}
 			}
 			got := map[string]int{}
-			p.Take(func(clients []Client, keys []Changed) {
+			p.Take(func(clients []CacheID, keys []ChangedKey) {
 				for _, c := range clients {
 					for _, k := range keys {
-						got[fmt.Sprint(c, k.Key, k.By)]++
+						got[fmt.Sprint(c, k.Key, k.ChangedBy)]++
 					}
 				}
 			})
@@ -195,7 +195,7 @@ func TestOverlapsAgainstAllPairs(t *testing.T) {
 		for i := range list {
 			list[i] = strconv.FormatInt(rng.Int64N(81)+81, 3)[1:][:rng.IntN(5)]
 		}
-		var all Caches[int]
+		var all ClientCaches[int]
 		own, marked := all.Join(1), Overlapping(list)
 		for i, prefix := range list {
 			if _, want := Overlap(prefix, slices.Concat(list[:i], list[i+1:])); marked[prefix] != want {

@@ -5,115 +5,115 @@ package interest
 
 import "slices"
 
-// Client is the number of a client's cache. Numbers are never reused: a client that empties its
+// CacheID is the number of a client's cache. Numbers are never reused: a client that empties its
 // cache and begins a new one gets a new number.
-type Client uint64
+type CacheID uint64
 
 // sweepStep is how many keys each Add checks for clients that have left.
 const sweepStep = 2
 
-// Keys maps keys to the clients that have read them and keep them. A key is removed when it
+// TrackedKeys maps keys to the clients that have read them and keep them. A key is removed when it
 // changes, since its clients then drop it from their caches. An example with clients 1 and 2:
 //
 //	1 reads a and b, 2 reads b     a: 1, b: 1 2
 //	b changes                      a: 1          1 and 2 must be notified
 //	1 leaves                       a: 1          a is removed when it changes, or when the sweep reaches it
 //	2 leaves                                     no client is left, so all keys are removed at once
-type Keys struct {
-	active map[Client]struct{} // clients that have joined and not left
-	index  map[string]int      // index of each key in list
-	list   []trackedKey
-	items  int // number of pairs of a key and a client that keeps it
-	cursor int // index in list of the next key for the sweep or for Drop
-	// sweepRemaining is how many keys the sweep still has to check. The sweep restarts when a
+type TrackedKeys struct {
+	activeCaches   map[CacheID]struct{} // clients that have joined and not left
+	indexByKey     map[string]int       // index of each key in list
+	entries        []trackedKey
+	keyClientPairs int // number of pairs of a key and a client that keeps it
+	sweepIndex     int // index in list of the next key for the sweep or for Drop
+	// sweepKeysLeft is how many keys the sweep still has to check. The sweep restarts when a
 	// client leaves. Since keys move within list, a sweep may miss some. A later sweep finds them.
-	sweepRemaining int
+	sweepKeysLeft int
 }
 
 type trackedKey struct {
 	key     string
-	clients []Client // sorted
+	clients []CacheID // sorted
 }
 
 // Join lets a client add keys.
-func (k *Keys) Join(c Client) {
-	if k.active == nil {
-		k.active, k.index = map[Client]struct{}{}, map[string]int{}
+func (k *TrackedKeys) Join(c CacheID) {
+	if k.activeCaches == nil {
+		k.activeCaches, k.indexByKey = map[CacheID]struct{}{}, map[string]int{}
 	}
-	k.active[c] = struct{}{}
+	k.activeCaches[c] = struct{}{}
 }
 
 // Leave removes a client. The sweep removes it from the keys later.
-func (k *Keys) Leave(c Client) {
-	delete(k.active, c)
-	k.sweepRemaining = len(k.list)
-	if len(k.active) == 0 {
+func (k *TrackedKeys) Leave(c CacheID) {
+	delete(k.activeCaches, c)
+	k.sweepKeysLeft = len(k.entries)
+	if len(k.activeCaches) == 0 {
 		k.Clear()
 	}
 }
 
 // Clear removes all keys.
-func (k *Keys) Clear() {
-	k.index, k.list = map[string]int{}, nil
-	k.items, k.cursor, k.sweepRemaining = 0, 0, 0
+func (k *TrackedKeys) Clear() {
+	k.indexByKey, k.entries = map[string]int{}, nil
+	k.keyClientPairs, k.sweepIndex, k.sweepKeysLeft = 0, 0, 0
 }
 
 // Len returns the number of keys.
-func (k *Keys) Len() int { return len(k.list) }
+func (k *TrackedKeys) Len() int { return len(k.entries) }
 
 // Items returns the number of pairs of a key and a client that keeps it.
-func (k *Keys) Items() int { return k.items }
+func (k *TrackedKeys) Items() int { return k.keyClientPairs }
 
 // Add records that a client keeps a key. It does nothing if the client has not joined or has left.
-func (k *Keys) Add(c Client, key []byte) {
-	if _, active := k.active[c]; !active {
+func (k *TrackedKeys) Add(c CacheID, key []byte) {
+	if _, active := k.activeCaches[c]; !active {
 		return
 	}
 	k.sweep(sweepStep)
-	i, known := k.index[string(key)]
+	i, known := k.indexByKey[string(key)]
 	if !known {
 		name := string(key)
-		i = len(k.list)
-		k.index[name] = i
-		k.list = append(k.list, trackedKey{key: name})
+		i = len(k.entries)
+		k.indexByKey[name] = i
+		k.entries = append(k.entries, trackedKey{key: name})
 	}
-	at, found := slices.BinarySearch(k.list[i].clients, c)
+	at, found := slices.BinarySearch(k.entries[i].clients, c)
 	if !found {
-		k.list[i].clients = slices.Insert(k.list[i].clients, at, c)
-		k.items++
+		k.entries[i].clients = slices.Insert(k.entries[i].clients, at, c)
+		k.keyClientPairs++
 	}
 }
 
 // Has reports whether a client keeps a key.
-func (k *Keys) Has(c Client, key []byte) bool {
-	i, known := k.index[string(key)]
+func (k *TrackedKeys) Has(c CacheID, key []byte) bool {
+	i, known := k.indexByKey[string(key)]
 	if !known {
 		return false
 	}
-	_, found := slices.BinarySearch(k.list[i].clients, c)
+	_, found := slices.BinarySearch(k.entries[i].clients, c)
 	return found
 }
 
 // Remove undoes Add.
-func (k *Keys) Remove(c Client, key []byte) {
-	i, known := k.index[string(key)]
+func (k *TrackedKeys) Remove(c CacheID, key []byte) {
+	i, known := k.indexByKey[string(key)]
 	if !known {
 		return
 	}
-	at, found := slices.BinarySearch(k.list[i].clients, c)
+	at, found := slices.BinarySearch(k.entries[i].clients, c)
 	switch {
 	case !found:
-	case len(k.list[i].clients) == 1:
+	case len(k.entries[i].clients) == 1:
 		k.remove(i)
 	default:
-		k.list[i].clients = slices.Delete(k.list[i].clients, at, at+1)
-		k.items--
+		k.entries[i].clients = slices.Delete(k.entries[i].clients, at, at+1)
+		k.keyClientPairs--
 	}
 }
 
 // Take removes a key and returns the clients that keep it.
-func (k *Keys) Take(key []byte) []Client {
-	i, known := k.index[string(key)]
+func (k *TrackedKeys) Take(key []byte) []CacheID {
+	i, known := k.indexByKey[string(key)]
 	if !known {
 		return nil
 	}
@@ -122,56 +122,56 @@ func (k *Keys) Take(key []byte) []Client {
 
 // Drop removes an arbitrary key, and returns it with the clients that keep it. There must be at
 // least one key.
-func (k *Keys) Drop() (key string, by []Client) {
+func (k *TrackedKeys) Drop() (key string, by []CacheID) {
 	k.wrapCursor()
-	key = k.list[k.cursor].key
-	return key, k.take(k.cursor)
+	key = k.entries[k.sweepIndex].key
+	return key, k.take(k.sweepIndex)
 }
 
-func (k *Keys) take(i int) []Client {
-	by := k.list[i].clients
+func (k *TrackedKeys) take(i int) []CacheID {
+	by := k.entries[i].clients
 	k.remove(i)
 	return slices.DeleteFunc(by, k.hasLeft)
 }
 
-func (k *Keys) hasLeft(c Client) bool {
-	_, active := k.active[c]
+func (k *TrackedKeys) hasLeft(c CacheID) bool {
+	_, active := k.activeCaches[c]
 	return !active
 }
 
 // remove removes the key at index i of list, and moves the last key to that index.
-func (k *Keys) remove(i int) {
-	k.items -= len(k.list[i].clients)
-	delete(k.index, k.list[i].key)
-	last := len(k.list) - 1
+func (k *TrackedKeys) remove(i int) {
+	k.keyClientPairs -= len(k.entries[i].clients)
+	delete(k.indexByKey, k.entries[i].key)
+	last := len(k.entries) - 1
 	if i != last {
-		k.list[i] = k.list[last]
-		k.index[k.list[i].key] = i
+		k.entries[i] = k.entries[last]
+		k.indexByKey[k.entries[i].key] = i
 	}
-	k.list[last] = trackedKey{}
-	k.list = k.list[:last]
+	k.entries[last] = trackedKey{}
+	k.entries = k.entries[:last]
 }
 
 // wrapCursor moves the cursor to the first key if it is beyond the last key.
-func (k *Keys) wrapCursor() {
-	if k.cursor >= len(k.list) {
-		k.cursor = 0
+func (k *TrackedKeys) wrapCursor() {
+	if k.sweepIndex >= len(k.entries) {
+		k.sweepIndex = 0
 	}
 }
 
 // sweep continues the sweep: it removes the clients that have left from the next few keys.
-func (k *Keys) sweep(keys int) {
-	for ; keys > 0 && k.sweepRemaining > 0 && len(k.list) > 0; keys-- {
-		k.sweepRemaining--
+func (k *TrackedKeys) sweep(keys int) {
+	for ; keys > 0 && k.sweepKeysLeft > 0 && len(k.entries) > 0; keys-- {
+		k.sweepKeysLeft--
 		k.wrapCursor()
-		h := &k.list[k.cursor]
+		h := &k.entries[k.sweepIndex]
 		before := len(h.clients)
 		h.clients = slices.DeleteFunc(h.clients, k.hasLeft)
-		k.items -= before - len(h.clients)
+		k.keyClientPairs -= before - len(h.clients)
 		if len(h.clients) == 0 {
-			k.remove(k.cursor)
+			k.remove(k.sweepIndex)
 			continue
 		}
-		k.cursor++
+		k.sweepIndex++
 	}
 }

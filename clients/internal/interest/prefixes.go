@@ -5,44 +5,44 @@ import (
 	"strings"
 )
 
-// Prefixes holds the key prefixes that clients subscribe to. A client is notified of each changed
-// key with its prefixes, whether it has read the key or not. The changed keys of a prefix are
-// collected until the next call of Take. An example with clients 1 and 2:
+// TrackedPrefixes holds the key prefixes that clients subscribe to. A client is notified of each
+// changed key with its prefixes, whether it has read the key or not. The changed keys of a prefix
+// are collected until the next call of Take. An example with clients 1 and 2:
 //
 //	1 and 2 subscribe to user:, 2 also to job:
 //	user:7, job:1 and user:7 change        user: [user:7] for 1 and 2, job: [job:1] for 2
-type Prefixes struct {
-	groups        map[string]*group
-	lengths       []int       // the different lengths of the prefixes, sorted. Change looks up the first bytes of a key for each length
-	countByLength map[int]int // how many prefixes have each length
-	changed       []*group    // groups with changed keys
+type TrackedPrefixes struct {
+	groupsByPrefix map[string]*prefixGroup
+	prefixLengths  []int          // the different lengths of the prefixes, sorted. Change looks up the first bytes of a key for each length
+	countByLength  map[int]int    // how many prefixes have each length
+	changedGroups  []*prefixGroup // groups with changed keys
 }
 
-type group struct {
-	prefix  string
-	clients []Client       // sorted
-	keys    []Changed      // changed since the last call of Take
-	index   map[string]int // index of each key in keys
+type prefixGroup struct {
+	prefix      string
+	clients     []CacheID      // sorted
+	changedKeys []ChangedKey   // changed since the last call of Take
+	indexByKey  map[string]int // index of each key in keys
 }
 
-// Changed is a key that has changed.
-type Changed struct {
-	Key string
-	By  Client // the client that changed the key; 0 if that client has no cache, or if several clients changed the key
+// ChangedKey is a key that has changed.
+type ChangedKey struct {
+	Key       string
+	ChangedBy CacheID // the client that changed the key; 0 if that client has no cache, or if several clients changed the key
 }
 
 // Len returns the number of prefixes.
-func (p *Prefixes) Len() int { return len(p.groups) }
+func (p *TrackedPrefixes) Len() int { return len(p.groupsByPrefix) }
 
 // Add subscribes a client to a prefix.
-func (p *Prefixes) Add(c Client, prefix string) {
-	g := p.groups[prefix]
+func (p *TrackedPrefixes) Add(c CacheID, prefix string) {
+	g := p.groupsByPrefix[prefix]
 	if g == nil {
-		if p.groups == nil {
-			p.groups, p.countByLength = map[string]*group{}, map[int]int{}
+		if p.groupsByPrefix == nil {
+			p.groupsByPrefix, p.countByLength = map[string]*prefixGroup{}, map[int]int{}
 		}
-		g = &group{prefix: prefix}
-		p.groups[prefix] = g
+		g = &prefixGroup{prefix: prefix}
+		p.groupsByPrefix[prefix] = g
 		p.count(len(prefix), 1)
 	}
 	if at, found := slices.BinarySearch(g.clients, c); !found {
@@ -51,8 +51,8 @@ func (p *Prefixes) Add(c Client, prefix string) {
 }
 
 // Remove undoes Add.
-func (p *Prefixes) Remove(c Client, prefix string) {
-	g := p.groups[prefix]
+func (p *TrackedPrefixes) Remove(c CacheID, prefix string) {
+	g := p.groupsByPrefix[prefix]
 	if g == nil {
 		return
 	}
@@ -60,65 +60,65 @@ func (p *Prefixes) Remove(c Client, prefix string) {
 		g.clients = slices.Delete(g.clients, at, at+1)
 	}
 	if len(g.clients) == 0 {
-		delete(p.groups, prefix)
+		delete(p.groupsByPrefix, prefix)
 		p.count(len(prefix), -1)
 	}
 }
 
 // count notes that there is one prefix more or less of a length.
-func (p *Prefixes) count(length, more int) {
+func (p *TrackedPrefixes) count(length, more int) {
 	p.countByLength[length] += more
-	switch at, found := slices.BinarySearch(p.lengths, length); {
+	switch at, found := slices.BinarySearch(p.prefixLengths, length); {
 	case !found:
-		p.lengths = slices.Insert(p.lengths, at, length)
+		p.prefixLengths = slices.Insert(p.prefixLengths, at, length)
 	case p.countByLength[length] == 0:
-		p.lengths = slices.Delete(p.lengths, at, at+1)
+		p.prefixLengths = slices.Delete(p.prefixLengths, at, at+1)
 		delete(p.countByLength, length)
 	}
 }
 
 // Change records that a key has changed. by is the client that changed it, or 0 if that client has
 // no cache.
-func (p *Prefixes) Change(key []byte, by Client) {
-	for _, n := range p.lengths {
+func (p *TrackedPrefixes) Change(key []byte, by CacheID) {
+	for _, n := range p.prefixLengths {
 		if n > len(key) {
 			return
 		}
-		if g := p.groups[string(key[:n])]; g != nil {
-			if len(g.keys) == 0 {
-				p.changed = append(p.changed, g)
+		if g := p.groupsByPrefix[string(key[:n])]; g != nil {
+			if len(g.changedKeys) == 0 {
+				p.changedGroups = append(p.changedGroups, g)
 			}
 			g.change(key, by)
 		}
 	}
 }
 
-func (g *group) change(key []byte, by Client) {
-	if i, known := g.index[string(key)]; known {
-		if g.keys[i].By != by {
-			g.keys[i].By = 0
+func (g *prefixGroup) change(key []byte, by CacheID) {
+	if i, known := g.indexByKey[string(key)]; known {
+		if g.changedKeys[i].ChangedBy != by {
+			g.changedKeys[i].ChangedBy = 0
 		}
 		return
 	}
-	if g.index == nil {
-		g.index = map[string]int{}
+	if g.indexByKey == nil {
+		g.indexByKey = map[string]int{}
 	}
 	name := string(key)
-	g.index[name] = len(g.keys)
-	g.keys = append(g.keys, Changed{name, by})
+	g.indexByKey[name] = len(g.changedKeys)
+	g.changedKeys = append(g.changedKeys, ChangedKey{name, by})
 }
 
 // Take calls f for each prefix with keys that changed since the last call of Take. f gets the
 // clients that subscribe to the prefix, and the changed keys in the order of their first change. f
 // may keep the slice keys, but not the slice clients.
-func (p *Prefixes) Take(f func(clients []Client, keys []Changed)) {
-	for _, g := range p.changed {
+func (p *TrackedPrefixes) Take(f func(clients []CacheID, keys []ChangedKey)) {
+	for _, g := range p.changedGroups {
 		if len(g.clients) > 0 {
-			f(g.clients, g.keys)
+			f(g.clients, g.changedKeys)
 		}
-		g.keys, g.index = nil, nil
+		g.changedKeys, g.indexByKey = nil, nil
 	}
-	p.changed = p.changed[:0]
+	p.changedGroups = p.changedGroups[:0]
 }
 
 // Overlap returns the first string in others that is a prefix of the string prefix, or that begins

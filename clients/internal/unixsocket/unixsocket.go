@@ -29,8 +29,8 @@ var ErrNoSocket = errors.New("it is there and is no socket")
 // Listener removes its path when it is closed, unless the path names another socket by then.
 type Listener struct {
 	*net.UnixListener
-	path string
-	info os.FileInfo
+	path           string
+	socketFileInfo os.FileInfo
 }
 
 // Listen creates a socket with these permissions, whatever the umask is; 0 leaves those that the
@@ -54,7 +54,7 @@ func Listen(path string, perm os.FileMode) (*Listener, error) {
 		err = os.Chmod(path, perm) // nobody can connect before listen
 	}
 	if err == nil {
-		l.info, err = os.Lstat(path)
+		l.socketFileInfo, err = os.Lstat(path)
 	}
 	if err == nil {
 		err = os.NewSyscallError("listen", unix.Listen(fd, backlog))
@@ -111,7 +111,7 @@ func bind(path string) (int, error) {
 
 // Close closes the listener. Accepted connections stay open.
 func (l *Listener) Close() error {
-	if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.info) {
+	if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.socketFileInfo) {
 		os.Remove(l.path)
 	}
 	return l.UnixListener.Close()

@@ -26,34 +26,34 @@ var statuses = map[codes.Code]int{
 	codes.Unavailable: http.StatusServiceUnavailable,
 }
 
-// exchange presents an HTTP request and its response as a gRPC stream. The body contains one or
-// more requests, and each reply of a stream is one line.
-type exchange struct {
-	ctx        context.Context
-	w          http.ResponseWriter
-	r          *http.Request
-	requestMax int64 // bytes of one request
-	streaming  bool
-	duplex     bool // the client may send while it receives
-	replied    bool
+// httpGRPCStream presents an HTTP request and its response as a gRPC stream. The body contains one
+// or more requests, and each reply of a stream is one line.
+type httpGRPCStream struct {
+	ctx             context.Context
+	w               http.ResponseWriter
+	r               *http.Request
+	requestBytesMax int64 // bytes of one request
+	streaming       bool
+	isFullDuplex    bool // the client may send while it receives
+	replied         bool
 
-	readMu      sync.Mutex // held by RecvMsg, which a stream calls on a goroutine of its own
-	body        io.LimitedReader
-	requests    *json.Decoder // nil when the handler has returned, since the body must not be read then
-	receivedAny bool
+	readMu         sync.Mutex // held by RecvMsg, which a stream calls on a goroutine of its own
+	body           io.LimitedReader
+	requestDecoder *json.Decoder // nil when the handler has returned, since the body must not be read then
+	receivedAny    bool
 }
 
-func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, limit int) *exchange {
-	x := &exchange{ctx: ctx, w: w, r: r, requestMax: int64(limit), body: io.LimitedReader{R: r.Body}}
-	x.requests = json.NewDecoder(&x.body)
+func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, limit int) *httpGRPCStream {
+	x := &httpGRPCStream{ctx: ctx, w: w, r: r, requestBytesMax: int64(limit), body: io.LimitedReader{R: r.Body}}
+	x.requestDecoder = json.NewDecoder(&x.body)
 	return x
 }
 
 // beginStream reads a body of known length at once, so that the connection can be reused. Any other
 // body is read while replies are sent.
-func (x *exchange) beginStream() error {
-	x.streaming, x.duplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.requestMax
-	if x.duplex {
+func (x *httpGRPCStream) beginStream() error {
+	x.streaming, x.isFullDuplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.requestBytesMax
+	if x.isFullDuplex {
 		if x.r.ProtoMajor == 1 { // in HTTP/2 other requests share the connection
 			x.w.Header().Set("Connection", "close")
 		}
@@ -65,31 +65,31 @@ func (x *exchange) beginStream() error {
 }
 
 // endStream interrupts a RecvMsg that is still waiting for the client.
-func (x *exchange) endStream() {
-	if x.duplex {
+func (x *httpGRPCStream) endStream() {
+	if x.isFullDuplex {
 		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now()) // it fails only if the connection is closed
 	}
 	x.readMu.Lock()
 	defer x.readMu.Unlock()
-	x.requests = nil
+	x.requestDecoder = nil
 }
 
-func (x *exchange) Context() context.Context   { return x.ctx }
-func (*exchange) SetHeader(metadata.MD) error  { return nil }
-func (*exchange) SendHeader(metadata.MD) error { return nil }
-func (*exchange) SetTrailer(metadata.MD)       {}
+func (x *httpGRPCStream) Context() context.Context   { return x.ctx }
+func (*httpGRPCStream) SetHeader(metadata.MD) error  { return nil }
+func (*httpGRPCStream) SendHeader(metadata.MD) error { return nil }
+func (*httpGRPCStream) SetTrailer(metadata.MD)       {}
 
 // RecvMsg reads the next request. An empty body is one request without fields.
-func (x *exchange) RecvMsg(request any) error {
+func (x *httpGRPCStream) RecvMsg(request any) error {
 	x.readMu.Lock()
 	defer x.readMu.Unlock()
-	if x.requests == nil {
+	if x.requestDecoder == nil {
 		return io.EOF
 	}
 	var text json.RawMessage
 	first := !x.receivedAny
-	x.receivedAny, x.body.N = true, x.requestMax
-	err := x.requests.Decode(&text)
+	x.receivedAny, x.body.N = true, x.requestBytesMax
+	err := x.requestDecoder.Decode(&text)
 	switch {
 	case err == nil:
 		err = decode(text, request.(proto.Message))
@@ -106,7 +106,7 @@ func (x *exchange) RecvMsg(request any) error {
 	return nil
 }
 
-func (x *exchange) SendMsg(reply any) error {
+func (x *httpGRPCStream) SendMsg(reply any) error {
 	text, err := encode(reply)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (x *exchange) SendMsg(reply any) error {
 }
 
 // sendLine sends a line of a stream as one chunk, because some clients parse chunk by chunk.
-func (x *exchange) sendLine(code int, body any) error {
+func (x *httpGRPCStream) sendLine(code int, body any) error {
 	if !x.replied {
 		x.replied = true
 		writeJSON(x.w, code, body)
@@ -126,7 +126,7 @@ func (x *exchange) sendLine(code int, body any) error {
 }
 
 // fail sends an error, with the fields of both older and newer releases of etcd.
-func (x *exchange) fail(err error) {
+func (x *httpGRPCStream) fail(err error) {
 	s := status.Convert(err)
 	code := cmp.Or(statuses[s.Code()], http.StatusInternalServerError)
 	if !x.streaming {

@@ -21,11 +21,11 @@ import (
 
 // Options holds what a Gateway needs in addition to the services.
 type Options struct {
-	Call       grpc.UnaryServerInterceptor
-	Stream     grpc.StreamServerInterceptor
-	Health     func(ctx context.Context, serializable bool, excludedAlarms []string) error
-	Version    string
-	RequestMax int // bytes of one request as JSON
+	UnaryInterceptor  grpc.UnaryServerInterceptor
+	StreamInterceptor grpc.StreamServerInterceptor
+	CheckHealth       func(ctx context.Context, serializable bool, excludedAlarms []string) error
+	Version           string
+	RequestBytesMax   int // bytes of one request as JSON
 }
 
 // Gateway is an HTTP handler with which gRPC services are registered.
@@ -42,7 +42,7 @@ func New(o Options) *Gateway {
 	})
 	g.mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
-		if err := o.Health(r.Context(), query.Get("serializable") == "true", query["exclude"]); err != nil {
+		if err := o.CheckHealth(r.Context(), query.Get("serializable") == "true", query["exclude"]); err != nil {
 			writeJSON(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": status.Convert(err).Message()})
 			return
 		}
@@ -50,7 +50,7 @@ func New(o Options) *Gateway {
 	})
 	g.mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	g.mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if err := o.Health(r.Context(), false, []string{"NOSPACE"}); err != nil {
+		if err := o.CheckHealth(r.Context(), false, []string{"NOSPACE"}); err != nil {
 			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
 			return
 		}
@@ -62,8 +62,8 @@ func New(o Options) *Gateway {
 // RegisterService serves each call of a service at the paths that its definition names.
 func (g *Gateway) RegisterService(desc *grpc.ServiceDesc, service any) {
 	for _, m := range desc.Methods {
-		g.route(desc, m.MethodName, func(x *exchange) error {
-			reply, err := m.Handler(service, x.ctx, x.RecvMsg, g.o.Call)
+		g.route(desc, m.MethodName, func(x *httpGRPCStream) error {
+			reply, err := m.Handler(service, x.ctx, x.RecvMsg, g.o.UnaryInterceptor)
 			if err != nil {
 				return err
 			}
@@ -76,21 +76,21 @@ func (g *Gateway) RegisterService(desc *grpc.ServiceDesc, service any) {
 	}
 	for _, m := range desc.Streams {
 		info := &grpc.StreamServerInfo{FullMethod: "/" + desc.ServiceName + "/" + m.StreamName}
-		g.route(desc, m.StreamName, func(x *exchange) error {
+		g.route(desc, m.StreamName, func(x *httpGRPCStream) error {
 			if err := x.beginStream(); err != nil {
 				return err
 			}
 			defer x.endStream()
-			return g.o.Stream(service, x, info, m.Handler)
+			return g.o.StreamInterceptor(service, x, info, m.Handler)
 		})
 	}
 }
 
-func (g *Gateway) route(desc *grpc.ServiceDesc, method string, serve func(*exchange) error) {
+func (g *Gateway) route(desc *grpc.ServiceDesc, method string, serve func(*httpGRPCStream) error) {
 	handle := func(w http.ResponseWriter, r *http.Request) {
 		md := metadata.Pairs(rpctypes.TokenFieldNameGRPC, r.Header.Get("Authorization"), rpctypes.MetadataRequireLeaderKey,
 			r.Header.Get("Grpc-Metadata-Hasleader"))
-		x := newExchange(metadata.NewIncomingContext(r.Context(), md), w, r, g.o.RequestMax)
+		x := newExchange(metadata.NewIncomingContext(r.Context(), md), w, r, g.o.RequestBytesMax)
 		if err := serve(x); err != nil {
 			x.fail(err)
 		}
@@ -101,13 +101,13 @@ func (g *Gateway) route(desc *grpc.ServiceDesc, method string, serve func(*excha
 	}
 }
 
-// Folder is the Metadata of a service whose definition is not in the global registry. Its calls are
-// served at /v3/FOLDER/METHOD, with the method in lower case.
-type Folder string
+// URLPathSegment is the Metadata of a service whose definition is not in the global registry. Its
+// calls are served at /v3/FOLDER/METHOD, with the method in lower case.
+type URLPathSegment string
 
 // pathsOf returns the paths of a call, without the leading /v3/.
 func pathsOf(desc *grpc.ServiceDesc, method string) (paths []string) {
-	if folder, ok := desc.Metadata.(Folder); ok {
+	if folder, ok := desc.Metadata.(URLPathSegment); ok {
 		return []string{string(folder) + "/" + strings.ToLower(method)}
 	}
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(desc.ServiceName + "." + method))

@@ -24,60 +24,60 @@ const reusedKeysMax = 64
 
 // keyChange is the net effect of a revision on a watched key.
 type keyChange struct {
-	key     []byte
-	watches []*watch
-	before  mvcc.Revision // revision of the superseded version; zero if there was none
-	after   mvcc.Item     // the resulting version; its Type is not String if the key is no longer a string
-	order   int           // position of the key's last change in the revision
+	key             []byte
+	watches         []*watch
+	previousRev     mvcc.Revision // revision of the superseded version; zero if there was none
+	newVersion      mvcc.Item     // the resulting version; its Type is not String if the key is no longer a string
+	orderInRevision int           // position of the key's last change in the revision
 }
 
 // revisionChanges collects the changes of one revision.
 type revisionChanges struct {
-	list    []keyChange
-	byKey   map[string]int // indexes into list
-	changes int
+	keyChanges  []keyChange
+	indexByKey  map[string]int // indexes into list
+	changeCount int
 }
 
 // add records a put or a deletion, if the key is watched.
-func (c *revisionChanges) add(l *mvcc.FeedChange, watches *index) {
-	at, known := c.byKey[string(l.Key)]
+func (c *revisionChanges) add(l *mvcc.FeedChange, watches *watchIndex) {
+	at, known := c.indexByKey[string(l.Key)]
 	if !known {
 		found := watches.find(nil, l.Key, l.Rev.Main)
 		if len(found) == 0 {
 			return
 		}
-		if c.byKey == nil {
-			c.byKey = map[string]int{}
+		if c.indexByKey == nil {
+			c.indexByKey = map[string]int{}
 		}
-		at = len(c.list)
-		c.byKey[string(l.Key)] = at
-		c.list = append(c.list, keyChange{key: bytes.Clone(l.Key), watches: found, before: l.Superseded()})
+		at = len(c.keyChanges)
+		c.indexByKey[string(l.Key)] = at
+		c.keyChanges = append(c.keyChanges, keyChange{key: bytes.Clone(l.Key), watches: found, previousRev: l.Superseded()})
 	}
-	k := &c.list[at]
-	c.changes++
-	k.after, k.order = mvcc.Item{}, c.changes
+	k := &c.keyChanges[at]
+	c.changeCount++
+	k.newVersion, k.orderInRevision = mvcc.Item{}, c.changeCount
 	if l.Kind == mvcc.ChangePut && l.Attr.Type == mvcc.String {
-		k.after = l.Put()
-		k.after.Key, k.after.Value = k.key, bytes.Clone(k.after.Value)
+		k.newVersion = l.Put()
+		k.newVersion.Key, k.newVersion.Value = k.key, bytes.Clone(k.newVersion.Value)
 	}
 }
 
 func (c *revisionChanges) reset() {
-	if len(c.list) > reusedKeysMax {
+	if len(c.keyChanges) > reusedKeysMax {
 		*c = revisionChanges{}
 		return
 	}
-	clear(c.list)
-	clear(c.byKey)
-	c.list, c.changes = c.list[:0], 0
+	clear(c.keyChanges)
+	clear(c.indexByKey)
+	c.keyChanges, c.changeCount = c.keyChanges[:0], 0
 }
 
 // finish delivers the events of the collected revision to the watches.
-func (r *reader) finish(store *mvcc.Store, rev uint64) error {
-	defer r.revision.reset()
-	slices.SortFunc(r.revision.list, func(a, b keyChange) int { return a.order - b.order })
-	for i := range r.revision.list {
-		if err := r.emit(store, &r.revision.list[i], rev); err != nil {
+func (r *eventReader) finish(store *mvcc.Store, rev uint64) error {
+	defer r.currentRevChanges.reset()
+	slices.SortFunc(r.currentRevChanges.keyChanges, func(a, b keyChange) int { return a.orderInRevision - b.orderInRevision })
+	for i := range r.currentRevChanges.keyChanges {
+		if err := r.emit(store, &r.currentRevChanges.keyChanges[i], rev); err != nil {
 			return err
 		}
 	}
@@ -87,19 +87,19 @@ func (r *reader) finish(store *mvcc.Store, rev uint64) error {
 // emit produces a PUT if the key is a string after the revision, and a DELETE if it was a string
 // only before. A watch that filters out PUTs also gets a DELETE for a key that the revision
 // recreated.
-func (r *reader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err error) {
-	isString := k.after.Type == mvcc.String
-	replaced := !isString || k.after.Create.Main == rev
+func (r *eventReader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err error) {
+	isString := k.newVersion.Type == mvcc.String
+	replaced := !isString || k.newVersion.CreateRev.Main == rev
 	wantsPrev := slices.ContainsFunc(k.watches, func(w *watch) bool { return w.prevKV })
 	var old mvcc.Item
-	if k.before != (mvcc.Revision{}) && (wantsPrev || replaced) {
-		if old, err = store.VersionAt(k.before); err != nil {
+	if k.previousRev != (mvcc.Revision{}) && (wantsPrev || replaced) {
+		if old, err = store.VersionAt(k.previousRev); err != nil {
 			return err
 		}
 	}
 	var put, prev *mvccpb.KeyValue
 	if isString {
-		put, err = load(store, k.after)
+		put, err = load(store, k.newVersion)
 	}
 	if err == nil && wantsPrev && old.Type == mvcc.String {
 		prev, err = load(store, old)
@@ -111,7 +111,7 @@ func (r *reader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err error) {
 }
 
 // distribute gives each watch of a key its one event. put and prev may be nil.
-func (r *reader) distribute(k *keyChange, rev uint64, put, prev *mvccpb.KeyValue, deleted bool) {
+func (r *eventReader) distribute(k *keyChange, rev uint64, put, prev *mvccpb.KeyValue, deleted bool) {
 	var puts, deletions [2]*mvccpb.Event // without and with prev
 	if put != nil {
 		puts = r.eventPair(mvccpb.Event_PUT, put, prev)
@@ -119,10 +119,10 @@ func (r *reader) distribute(k *keyChange, rev uint64, put, prev *mvccpb.KeyValue
 	if deleted {
 		deletions = r.eventPair(mvccpb.Event_DELETE, &mvccpb.KeyValue{Key: k.key, ModRevision: int64(rev)}, prev)
 	}
-	r.sent += len(k.watches)
+	r.eventCount += len(k.watches)
 	for _, w := range k.watches {
 		form := 0
-		if w.prevKV && rev > w.floor {
+		if w.prevKV && rev > w.compactedRev {
 			form = 1
 		}
 		if put != nil && !w.noPut {
@@ -133,13 +133,13 @@ func (r *reader) distribute(k *keyChange, rev uint64, put, prev *mvccpb.KeyValue
 	}
 }
 
-func (r *reader) eventPair(kind mvccpb.Event_EventType, kv, prev *mvccpb.KeyValue) [2]*mvccpb.Event {
+func (r *eventReader) eventPair(kind mvccpb.Event_EventType, kv, prev *mvccpb.KeyValue) [2]*mvccpb.Event {
 	plain := &mvccpb.Event{Type: kind, Kv: kv}
 	full := plain
 	if prev != nil {
 		full = &mvccpb.Event{Type: kind, Kv: kv, PrevKv: prev}
 	}
-	r.bytes += sizeOf(full)
+	r.bytesRead += sizeOf(full)
 	return [2]*mvccpb.Event{plain, full}
 }
 
@@ -149,13 +149,13 @@ func (r *reader) eventPair(kind mvccpb.Event_EventType, kv, prev *mvccpb.KeyValu
 //
 // The earlier versions are gone. So the events have no prev_kv, and a key that was deleted or
 // changed its type gets a DELETE even if it was not a string before.
-func (r *reader) readCompacted(store *mvcc.Store, watches *index, rev uint64) error {
+func (r *eventReader) readCompacted(store *mvcc.Store, watches *watchIndex, rev uint64) error {
 	keys, rebound, err := store.KeysChangedAt(rev, r.o.Database)
 	if err != nil {
 		return err
 	}
 	if rebound {
-		r.result.resumeAt = rev + 1
+		r.result.resumeRev = rev + 1
 		return nil
 	}
 	seen := map[string]bool{}
@@ -173,14 +173,14 @@ func (r *reader) readCompacted(store *mvcc.Store, watches *index, rev uint64) er
 		if err != nil {
 			return err
 		}
-		r.distribute(&k, rev, put, nil, !live || it.Type != mvcc.String && it.Create.Main == rev)
+		r.distribute(&k, rev, put, nil, !live || it.Type != mvcc.String && it.CreateRev.Main == rev)
 	}
-	r.result.to = rev
+	r.result.readUpToRev = rev
 	return nil
 }
 
 // lookup returns a key as of a revision. The item stays valid without the store's lock.
-func (r *reader) lookup(store *mvcc.Store, key []byte, rev uint64) (it mvcc.Item, live bool, err error) {
+func (r *eventReader) lookup(store *mvcc.Store, key []byte, rev uint64) (it mvcc.Item, live bool, err error) {
 	store.RLock()
 	defer store.RUnlock()
 	v, err := store.At(rev)

@@ -33,46 +33,46 @@ const (
 
 // Options holds the parts of the node that a Feed uses.
 type Options struct {
-	Machine       *sm.Machine
-	Database      uint32
-	Header        func(rev uint64) *pb.ResponseHeader
-	Durable       func() error // returns when everything that was read is on disk
-	ProgressEvery time.Duration
-	FragmentBytes int // maximum message size for watches that accept fragments
+	Machine          *sm.Machine
+	Database         uint32
+	MakeHeader       func(rev uint64) *pb.ResponseHeader
+	AwaitDurable     func() error // returns when everything that was read is on disk
+	ProgressInterval time.Duration
+	FragmentBytesMax int // maximum message size for watches that accept fragments
 }
 
 // Feed manages the watches of a node.
 type Feed struct {
-	o     Options
-	count atomic.Int64 // of watches
-	wake  chan struct{}
+	o          Options
+	watchCount atomic.Int64 // of watches
+	wake       chan struct{}
 
 	// mu is held while the store is read. Lock order: mu, then stream.mu or the locks of the store.
-	mu       sync.Mutex
-	synced   index
-	reader   reader
-	revision atomic.Uint64 // events up to here are queued for the synced watches; written under mu
+	mu            sync.Mutex
+	syncedWatches watchIndex
+	reader        eventReader
+	queuedUpToRev atomic.Uint64 // events up to here are queued for the synced watches; written under mu
 
-	lagging sync.Map // *stream to lag, for the streams with an unsynced watch
+	lagByStream sync.Map // *stream to lag, for the streams with an unsynced watch
 }
 
-// lag records the revision up to which a stream has read, and when it got there.
-type lag struct {
-	rev   uint64
-	since time.Time
+// streamLag records the revision up to which a stream has read, and when it got there.
+type streamLag struct {
+	readUpToRev uint64
+	reachedAt   time.Time
 }
 
 // NewFeed returns a Feed without watches.
 func NewFeed(o Options) *Feed {
-	return &Feed{o: o, wake: make(chan struct{}, 1), reader: reader{o: &o}}
+	return &Feed{o: o, wake: make(chan struct{}, 1), reader: eventReader{o: &o}}
 }
 
 // Count returns the number of watches.
-func (f *Feed) Count() int64 { return f.count.Load() }
+func (f *Feed) Count() int64 { return f.watchCount.Load() }
 
 // Wake is called when there may be new revisions. It does not block.
 func (f *Feed) Wake() {
-	if f.count.Load() > 0 {
+	if f.watchCount.Load() > 0 {
 		signal(f.wake)
 	}
 }
@@ -114,45 +114,45 @@ func (f *Feed) newest() (rev uint64) {
 // holds mu.
 func (f *Feed) step() (more bool) {
 	newest := f.newest()
-	if newest <= f.revision.Load() {
+	if newest <= f.queuedUpToRev.Load() {
 		return false
 	}
-	if f.synced.len == 0 {
-		f.revision.Store(newest)
+	if f.syncedWatches.watchCount == 0 {
+		f.queuedUpToRev.Store(newest)
 		return false
 	}
-	part := f.reader.read(f.revision.Load(), &f.synced)
+	part := f.reader.read(f.queuedUpToRev.Load(), &f.syncedWatches)
 	for _, d := range part.deliveries {
 		if !d.watch.stream.offer(d) {
 			f.markUnsynced(d.watch)
 		}
 	}
-	f.revision.Store(part.to)
-	if part.err != nil || part.resumeAt != 0 { // each stream handles this for its own watches
-		for _, w := range f.synced.all() {
+	f.queuedUpToRev.Store(part.readUpToRev)
+	if part.err != nil || part.resumeRev != 0 { // each stream handles this for its own watches
+		for _, w := range f.syncedWatches.all() {
 			f.markUnsynced(w)
 		}
 	}
-	return part.to < newest
+	return part.readUpToRev < newest
 }
 
 // markUnsynced hands a watch back to its stream. The caller holds mu.
 func (f *Feed) markUnsynced(w *watch) {
-	f.synced.remove(w)
-	w.next = max(w.next, f.revision.Load()+1)
-	f.lagging.LoadOrStore(w.stream, lag{w.next - 1, time.Now()})
+	f.syncedWatches.remove(w)
+	w.nextRev = max(w.nextRev, f.queuedUpToRev.Load()+1)
+	f.lagByStream.LoadOrStore(w.stream, streamLag{w.nextRev - 1, time.Now()})
 	w.stream.returnWatch(w)
 }
 
 // trySync adds a watch to the synced set if it has caught up. The caller holds mu.
 func (f *Feed) trySync(w *watch) bool {
-	if f.synced.len == 0 {
+	if f.syncedWatches.watchCount == 0 {
 		f.step()
 	}
-	if w.next <= f.revision.Load() {
+	if w.nextRev <= f.queuedUpToRev.Load() {
 		return false
 	}
-	f.synced.add(w)
+	f.syncedWatches.add(w)
 	signal(f.wake)
 	return true
 }
@@ -161,12 +161,12 @@ func (f *Feed) trySync(w *watch) bool {
 // ok is false if they impose no limit. It does not block.
 func (f *Feed) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
 	rev = math.MaxUint64
-	if at := f.revision.Load(); f.count.Load() > 0 && at >= compacted {
+	if at := f.queuedUpToRev.Load(); f.watchCount.Load() > 0 && at >= compacted {
 		rev = at
 	}
-	for _, value := range f.lagging.Range {
-		if l := value.(lag); l.rev >= compacted && time.Since(l.since) < stallTimeout {
-			rev = min(rev, l.rev)
+	for _, value := range f.lagByStream.Range {
+		if l := value.(streamLag); l.readUpToRev >= compacted && time.Since(l.reachedAt) < stallTimeout {
+			rev = min(rev, l.readUpToRev)
 		}
 	}
 	return rev, rev != math.MaxUint64

@@ -6,19 +6,20 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// index finds the watches on a key. It stores each watch under the longest common prefix of its
-// range. So a key costs one lookup per distinct prefix length, regardless of the number of watches:
+// watchIndex finds the watches on a key. It stores each watch under the longest common prefix of
+// its range. So a key costs one lookup per distinct prefix length, regardless of the number of
+// watches:
 //
 //	/pods/ up to /pods0    under "/pods/"
 //	/a up to /c            under "/"
-type index struct {
-	len      int
-	byPrefix map[string]map[*watch]struct{}
-	lengths  map[int]int // how many ranges have a prefix of each length
+type watchIndex struct {
+	watchCount       int
+	watchesByPrefix  map[string]map[*watch]struct{}
+	countByPrefixLen map[int]int // how many ranges have a prefix of each length
 }
 
 func prefixOf(s keyspace.KeySpan) []byte {
-	if s.One {
+	if s.SingleKey {
 		return s.From
 	}
 	n := 0
@@ -31,54 +32,54 @@ func prefixOf(s keyspace.KeySpan) []byte {
 	return s.From[:n]
 }
 
-func (x *index) add(w *watch) {
-	if x.byPrefix == nil {
-		x.byPrefix, x.lengths = map[string]map[*watch]struct{}{}, map[int]int{}
+func (x *watchIndex) add(w *watch) {
+	if x.watchesByPrefix == nil {
+		x.watchesByPrefix, x.countByPrefixLen = map[string]map[*watch]struct{}{}, map[int]int{}
 	}
-	prefix := string(prefixOf(w.span))
-	if x.byPrefix[prefix] == nil {
-		x.byPrefix[prefix] = map[*watch]struct{}{}
+	prefix := string(prefixOf(w.keySpan))
+	if x.watchesByPrefix[prefix] == nil {
+		x.watchesByPrefix[prefix] = map[*watch]struct{}{}
 	}
-	x.byPrefix[prefix][w] = struct{}{}
-	if x.len++; !w.span.One {
-		x.lengths[len(prefix)]++
+	x.watchesByPrefix[prefix][w] = struct{}{}
+	if x.watchCount++; !w.keySpan.SingleKey {
+		x.countByPrefixLen[len(prefix)]++
 	}
 }
 
-func (x *index) has(w *watch) bool {
-	_, ok := x.byPrefix[string(prefixOf(w.span))][w]
+func (x *watchIndex) has(w *watch) bool {
+	_, ok := x.watchesByPrefix[string(prefixOf(w.keySpan))][w]
 	return ok
 }
 
 // remove does nothing if the watch is not in the index.
-func (x *index) remove(w *watch) {
+func (x *watchIndex) remove(w *watch) {
 	if !x.has(w) {
 		return
 	}
-	prefix := string(prefixOf(w.span))
-	set := x.byPrefix[prefix]
+	prefix := string(prefixOf(w.keySpan))
+	set := x.watchesByPrefix[prefix]
 	if delete(set, w); len(set) == 0 {
-		delete(x.byPrefix, prefix)
+		delete(x.watchesByPrefix, prefix)
 	}
-	if x.len--; w.span.One {
+	if x.watchCount--; w.keySpan.SingleKey {
 		return
 	}
-	if x.lengths[len(prefix)]--; x.lengths[len(prefix)] == 0 {
-		delete(x.lengths, len(prefix))
+	if x.countByPrefixLen[len(prefix)]--; x.countByPrefixLen[len(prefix)] == 0 {
+		delete(x.countByPrefixLen, len(prefix))
 	}
 }
 
 // find appends the watches that want the changes of a key at a revision, in no order.
-func (x *index) find(dst []*watch, key []byte, rev uint64) []*watch {
+func (x *watchIndex) find(dst []*watch, key []byte, rev uint64) []*watch {
 	look := func(prefix []byte) {
-		for w := range x.byPrefix[string(prefix)] {
-			if w.next <= rev && w.span.Has(key) {
+		for w := range x.watchesByPrefix[string(prefix)] {
+			if w.nextRev <= rev && w.keySpan.Has(key) {
 				dst = append(dst, w)
 			}
 		}
 	}
 	look(key)
-	for n := range x.lengths {
+	for n := range x.countByPrefixLen {
 		if n < len(key) {
 			look(key[:n])
 		}
@@ -86,8 +87,8 @@ func (x *index) find(dst []*watch, key []byte, rev uint64) []*watch {
 	return dst
 }
 
-func (x *index) all() (list []*watch) {
-	for _, set := range x.byPrefix {
+func (x *watchIndex) all() (list []*watch) {
+	for _, set := range x.watchesByPrefix {
 		for w := range set {
 			list = append(list, w)
 		}

@@ -17,10 +17,10 @@ func TestIndexFindsWhatAListFinds(t *testing.T) {
 		}
 		return b
 	}
-	var x index
+	var x watchIndex
 	var list []*watch
 	for id := range int64(5000) {
-		w := &watch{id: id, span: keyspace.KeySpan{From: key(), To: key(), One: rng.IntN(3) == 0}}
+		w := &watch{id: id, keySpan: keyspace.KeySpan{From: key(), To: key(), SingleKey: rng.IntN(3) == 0}}
 		if x.add(w); len(list) == 30 {
 			x.remove(list[0])
 			x.remove(list[0])
@@ -28,10 +28,10 @@ func TestIndexFindsWhatAListFinds(t *testing.T) {
 		}
 		list = append(list, w)
 		k := key()
-		got, want := x.find(nil, k, 1), slices.DeleteFunc(slices.Clone(list), func(w *watch) bool { return !w.span.Has(k) })
+		got, want := x.find(nil, k, 1), slices.DeleteFunc(slices.Clone(list), func(w *watch) bool { return !w.keySpan.Has(k) })
 		slices.SortFunc(got, func(a, b *watch) int { return cmp.Compare(a.id, b.id) })
-		if !slices.Equal(got, want) || x.len != len(list) {
-			t.Fatalf("%d of %d watches on %q, want %d of %d", len(got), x.len, k, len(want), len(list))
+		if !slices.Equal(got, want) || x.watchCount != len(list) {
+			t.Fatalf("%d of %d watches on %q, want %d of %d", len(got), x.watchCount, k, len(want), len(list))
 		}
 	}
 }

@@ -34,69 +34,71 @@ var (
 // KeyValue converts a string key to etcd's form. It copies the key and omits the value.
 func KeyValue(it *mvcc.Item) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
-		Key: bytes.Clone(it.Key), CreateRevision: int64(it.Create.Main), ModRevision: int64(it.Mod.Main), Version: int64(it.Version),
-		Lease: int64(it.Lease),
+		Key: bytes.Clone(it.Key), CreateRevision: int64(it.CreateRev.Main), ModRevision: int64(it.ModRev.Main), Version: int64(it.Version),
+		Lease: int64(it.LeaseID),
 	}
 }
 
-// delivery is the events of one watch up to a revision. Watches share events, so these must not be
-// changed.
-type delivery struct {
-	watch  *watch
-	events []*mvccpb.Event
-	bytes  int
-	to     uint64
+// eventDelivery is the events of one watch up to a revision. Watches share events, so these must
+// not be changed.
+type eventDelivery struct {
+	watch      *watch
+	events     []*mvccpb.Event
+	eventBytes int
+	upToRev    uint64
 }
 
 // readResult is the result of one read.
 type readResult struct {
-	deliveries []delivery
-	to         uint64 // the last revision that was read completely
-	resumeAt   uint64 // if not 0, the next events are unavailable, and a new watch can start at this revision
-	err        error
+	deliveries  []eventDelivery
+	readUpToRev uint64 // the last revision that was read completely
+	resumeRev   uint64 // if not 0, the next events are unavailable, and a new watch can start at this revision
+	err         error
 }
 
-// reader is not safe for concurrent use.
-type reader struct {
-	o        *Options
-	changes  mvcc.ChangeReader
-	revision revisionChanges // the changes of the revision after result.to
+// eventReader is not safe for concurrent use.
+type eventReader struct {
+	o                 *Options
+	changes           mvcc.ChangeReader
+	currentRevChanges revisionChanges // the changes of the revision after result.to
 
-	result        readResult
-	deliveryIndex map[*watch]int // into result.deliveries
-	bytes, sent   int
+	result                readResult
+	deliveryIndexByWatch  map[*watch]int // into result.deliveries
+	bytesRead, eventCount int
 }
 
 // read returns the events of some revisions that follow after.
-func (r *reader) read(after uint64, watches *index) readResult {
-	r.result, r.deliveryIndex, r.bytes, r.sent = readResult{to: after, err: errNoState}, map[*watch]int{}, 0, 0
+func (r *eventReader) read(after uint64, watches *watchIndex) readResult {
+	r.result, r.deliveryIndexByWatch, r.bytesRead, r.eventCount = readResult{readUpToRev: after, err: errNoState}, map[*watch]int{}, 0, 0
 	_ = r.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
 		r.result.err = r.readStore(space.Store, watches)
 		return nil
 	})
 	p := r.result
-	r.result, r.deliveryIndex, r.changes.Store = readResult{}, nil, nil
-	if err := r.o.Durable(); err != nil {
-		return readResult{to: after, err: err}
+	r.result, r.deliveryIndexByWatch, r.changes.Store = readResult{}, nil, nil
+	if err := r.o.AwaitDurable(); err != nil {
+		return readResult{readUpToRev: after, err: err}
 	}
 	for i := range p.deliveries {
 		d := &p.deliveries[i]
-		d.to, d.events = p.to, slices.DeleteFunc(d.events, func(e *mvccpb.Event) bool { return uint64(e.Kv.ModRevision) > p.to })
+		d.upToRev, d.events = p.readUpToRev, slices.DeleteFunc(d.events, func(e *mvccpb.Event) bool {
+			return uint64(e.Kv.ModRevision) > p.readUpToRev
+		})
 	}
-	p.deliveries = slices.DeleteFunc(p.deliveries, func(d delivery) bool { return len(d.events) == 0 })
+	p.deliveries = slices.DeleteFunc(p.deliveries, func(d eventDelivery) bool { return len(d.events) == 0 })
 	return p
 }
 
-func (r *reader) readStore(store *mvcc.Store, watches *index) (err error) {
-	if next := r.result.to + 1; next == store.Compacted() {
+func (r *eventReader) readStore(store *mvcc.Store, watches *watchIndex) (err error) {
+	if next := r.result.readUpToRev + 1; next == store.Compacted() {
 		err = r.readCompacted(store, watches, next)
 	} else {
 		err = r.readChanges(store, watches)
 	}
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
-		if next, compacted := r.result.to+1, store.Compacted(); compacted != next { // otherwise the next read continues there
-			r.result.resumeAt = max(compacted, next+1)
+		if next, compacted := r.result.readUpToRev+1, store.Compacted(); compacted != next { // otherwise the next read continues there
+			r.result.resumeRev = max(compacted, next+1)
 		}
 	case !errors.Is(err, errStop) && !errors.Is(err, mvcc.ErrFuture):
 		return err
@@ -104,47 +106,47 @@ func (r *reader) readStore(store *mvcc.Store, watches *index) (err error) {
 	return nil
 }
 
-func (r *reader) readChanges(store *mvcc.Store, watches *index) error {
-	defer r.revision.reset()
+func (r *eventReader) readChanges(store *mvcc.Store, watches *watchIndex) error {
+	defer r.currentRevChanges.reset()
 	r.changes.Store, r.changes.KeysOnly = store, true
 	db := r.o.Database
-	to, err := r.changes.Read(mvcc.Revision{Main: r.result.to, Sub: math.MaxUint32}, readChangesMax, readBytesMax, func(
+	to, err := r.changes.Read(mvcc.Revision{Main: r.result.readUpToRev, Sub: math.MaxUint32}, readChangesMax, readBytesMax, func(
 		l *mvcc.FeedChange,
 	) error {
-		if before := l.Rev.Main - 1; before > r.result.to {
-			if err := r.finish(store, r.result.to+1); err != nil {
+		if before := l.Rev.Main - 1; before > r.result.readUpToRev {
+			if err := r.finish(store, r.result.readUpToRev+1); err != nil {
 				return err
 			}
-			if r.result.to = before; r.bytes >= readBytesMax || r.sent >= readEventsMax {
+			if r.result.readUpToRev = before; r.bytesRead >= readBytesMax || r.eventCount >= readEventsMax {
 				return errStop
 			}
 		}
 		switch {
-		case l.Kind == mvcc.ChangeBind && (l.Database == db || !l.Dropped && l.FromDatabase == db):
-			r.result.resumeAt = l.Rev.Main + 1 // FLUSHDB and SWAPDB name no keys
+		case l.Kind == mvcc.ChangeBind && (l.Database == db || !l.DatabaseFlushed && l.FromDatabase == db):
+			r.result.resumeRev = l.Rev.Main + 1 // FLUSHDB and SWAPDB name no keys
 			return errStop
 		case l.Database == db && (l.Kind == mvcc.ChangePut || l.Kind == mvcc.ChangeDelete):
-			r.revision.add(l, watches)
+			r.currentRevChanges.add(l, watches)
 		}
 		return nil
 	})
 	if err == nil {
-		err = r.finish(store, r.result.to+1)
+		err = r.finish(store, r.result.readUpToRev+1)
 	}
 	if err == nil {
-		r.result.to = to
+		r.result.readUpToRev = to
 	}
 	return err
 }
 
-func (r *reader) addEvent(w *watch, e *mvccpb.Event) {
-	at, ok := r.deliveryIndex[w]
+func (r *eventReader) addEvent(w *watch, e *mvccpb.Event) {
+	at, ok := r.deliveryIndexByWatch[w]
 	if !ok {
 		at = len(r.result.deliveries)
-		r.deliveryIndex[w], r.result.deliveries = at, append(r.result.deliveries, delivery{watch: w})
+		r.deliveryIndexByWatch[w], r.result.deliveries = at, append(r.result.deliveries, eventDelivery{watch: w})
 	}
 	d := &r.result.deliveries[at]
-	d.events, d.bytes = append(d.events, e), d.bytes+sizeOf(e)
+	d.events, d.eventBytes = append(d.events, e), d.eventBytes+sizeOf(e)
 }
 
 func sizeOf(e *mvccpb.Event) int {

@@ -14,57 +14,57 @@ import (
 const nearRevisions = readChangesMax
 
 // offer queues a delivery from the Feed. It returns false if the queue is full.
-func (s *stream) offer(d delivery) bool {
+func (s *watchStream) offer(d eventDelivery) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queuedBytes >= queueBytesMax {
 		return false
 	}
-	s.queue, s.queuedBytes = append(s.queue, d), s.queuedBytes+d.bytes
+	s.pendingDeliveries, s.queuedBytes = append(s.pendingDeliveries, d), s.queuedBytes+d.eventBytes
 	signal(s.wake)
 	return true
 }
 
-func (s *stream) returnWatch(w *watch) {
+func (s *watchStream) returnWatch(w *watch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.returned = append(s.returned, w)
+	s.newlyUnsynced = append(s.newlyUnsynced, w)
 	signal(s.wake)
 }
 
 // drainQueue returns what the Feed has queued. The caller must send it before it reads for the
 // unsynced watches.
-func (s *stream) drainQueue() []delivery {
+func (s *watchStream) drainQueue() []eventDelivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, w := range s.returned {
+	for _, w := range s.newlyUnsynced {
 		if !w.canceled {
-			s.unsynced.add(w)
+			s.unsyncedWatches.add(w)
 		}
 	}
-	queue := s.queue
-	s.queue, s.queuedBytes, s.returned = nil, 0, nil
+	queue := s.pendingDeliveries
+	s.pendingDeliveries, s.queuedBytes, s.newlyUnsynced = nil, 0, nil
 	return queue
 }
 
 // sendPending sends what is due. If more work remains, it wakes the stream again instead of
 // looping, so that requests are handled in between.
-func (s *stream) sendPending() error {
+func (s *watchStream) sendPending() error {
 	if err := s.send(s.drainQueue()); err != nil {
 		return err
 	}
-	if s.unsynced.len > 0 {
+	if s.unsyncedWatches.watchCount > 0 {
 		signal(s.wake)
 		return s.catchUp()
 	}
-	if s.progressTarget != 0 {
+	if s.progressTargetRev != 0 {
 		return s.answerProgress()
 	}
 	return nil
 }
 
 // catchUp does one read for the unsynced watches, and syncs those that have caught up.
-func (s *stream) catchUp() error {
+func (s *watchStream) catchUp() error {
 	p, lost := s.readUnsynced()
 	if err := s.send(p.deliveries); err != nil {
 		return err
@@ -73,7 +73,8 @@ func (s *stream) catchUp() error {
 		if w.canceled {
 			continue
 		}
-		if err := s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(p.resumeAt - 1), CompactRevision: int64(p.resumeAt)}); err != nil {
+		if err := s.cancel(w, &pb.WatchResponse{Header: s.feed.o.MakeHeader(p.resumeRev - 1), CompactRevision: int64(p.resumeRev)}); err !=
+			nil {
 			return err
 		}
 	}
@@ -82,8 +83,8 @@ func (s *stream) catchUp() error {
 
 // readUnsynced does one read for the unsynced watches. It also returns the watches that cannot
 // continue.
-func (s *stream) readUnsynced() (p readResult, lost []*watch) {
-	f := s.f
+func (s *watchStream) readUnsynced() (p readResult, lost []*watch) {
+	f := s.feed
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	after, lagging := s.syncCaughtUp()
@@ -91,15 +92,15 @@ func (s *stream) readUnsynced() (p readResult, lost []*watch) {
 		return p, nil
 	}
 	func() {
-		if after+nearRevisions < f.revision.Load() {
+		if after+nearRevisions < f.queuedUpToRev.Load() {
 			f.mu.Unlock()
 			defer f.mu.Lock()
 		}
-		p = s.reader.read(after, &s.unsynced)
+		p = s.reader.read(after, &s.unsyncedWatches)
 	}()
-	for _, w := range s.unsynced.all() {
-		if w.next = max(w.next, p.to+1); w.next < p.resumeAt {
-			s.unsynced.remove(w)
+	for _, w := range s.unsyncedWatches.all() {
+		if w.nextRev = max(w.nextRev, p.readUpToRev+1); w.nextRev < p.resumeRev {
+			s.unsyncedWatches.remove(w)
 			lost = append(lost, w)
 		}
 	}
@@ -109,25 +110,25 @@ func (s *stream) readUnsynced() (p readResult, lost []*watch) {
 
 // syncCaughtUp hands all watches that have caught up to the Feed. It returns the revision after
 // which the others continue. The caller holds Feed.mu.
-func (s *stream) syncCaughtUp() (after uint64, lagging bool) {
+func (s *watchStream) syncCaughtUp() (after uint64, lagging bool) {
 	after = math.MaxUint64
-	for _, w := range s.unsynced.all() {
-		if s.f.trySync(w) {
-			s.unsynced.remove(w)
+	for _, w := range s.unsyncedWatches.all() {
+		if s.feed.trySync(w) {
+			s.unsyncedWatches.remove(w)
 		} else {
-			after = min(after, w.next-1)
+			after = min(after, w.nextRev-1)
 		}
 	}
-	if lagging = s.unsynced.len > 0; lagging {
-		s.f.lagging.Store(s, lag{after, time.Now()})
+	if lagging = s.unsyncedWatches.watchCount > 0; lagging {
+		s.feed.lagByStream.Store(s, streamLag{after, time.Now()})
 	} else {
-		s.f.lagging.Delete(s)
-		s.reader = reader{o: s.reader.o} // frees its buffers
+		s.feed.lagByStream.Delete(s)
+		s.reader = eventReader{o: s.reader.o} // frees its buffers
 	}
 	return after, lagging
 }
 
-func (s *stream) send(list []delivery) error {
+func (s *watchStream) send(list []eventDelivery) error {
 	for _, d := range list {
 		if err := s.deliver(d); err != nil {
 			return err
@@ -136,24 +137,25 @@ func (s *stream) send(list []delivery) error {
 	return nil
 }
 
-func (s *stream) deliver(d delivery) error {
-	w, header := d.watch, s.f.o.Header(d.to)
+func (s *watchStream) deliver(d eventDelivery) error {
+	w, header := d.watch, s.feed.o.MakeHeader(d.upToRev)
 	if w.canceled {
 		return nil
 	}
-	if err := w.allowed(); err != nil {
+	if err := w.checkAccess(); err != nil {
 		return s.cancel(w, &pb.WatchResponse{Header: header, CancelReason: err.Error()})
 	}
 	w.hadEvent = true
 	for rest := d.events; len(rest) > 0; {
 		n := len(rest)
-		if w.fragments {
+		if w.allowsFragments {
 			size := sizeOf(rest[0])
-			for n = 1; n < len(rest) && size+sizeOf(rest[n]) <= s.f.o.FragmentBytes; n++ {
+			for n = 1; n < len(rest) && size+sizeOf(rest[n]) <= s.feed.o.FragmentBytesMax; n++ {
 				size += sizeOf(rest[n])
 			}
 		}
-		if err := s.client.Send(&pb.WatchResponse{Header: header, WatchId: w.id, Events: rest[:n], Fragment: n < len(rest)}); err != nil {
+		if err := s.grpcStream.Send(&pb.WatchResponse{Header: header, WatchId: w.id, Events: rest[:n], Fragment: n < len(rest)}); err !=
+			nil {
 			return err
 		}
 		rest = rest[n:]
@@ -164,18 +166,18 @@ func (s *stream) deliver(d delivery) error {
 // flush sends everything that is queued, and cancels watches that are no longer permitted. It
 // returns a revision, and the watches that have now received exactly the events up to it. A client
 // that receives such a revision resumes after it when it reconnects.
-func (s *stream) flush() (rev uint64, current []*watch, err error) {
-	s.f.mu.Lock()
-	s.f.step()
-	rev = s.f.revision.Load()
+func (s *watchStream) flush() (rev uint64, current []*watch, err error) {
+	s.feed.mu.Lock()
+	s.feed.step()
+	rev = s.feed.queuedUpToRev.Load()
 	queue := s.drainQueue()
-	for _, w := range s.watches {
-		if s.f.synced.has(w) && w.next <= rev+1 {
+	for _, w := range s.watchesByID {
+		if s.feed.syncedWatches.has(w) && w.nextRev <= rev+1 {
 			current = append(current, w)
 		}
 	}
-	s.f.mu.Unlock()
-	if err := s.f.o.Durable(); err != nil {
+	s.feed.mu.Unlock()
+	if err := s.feed.o.AwaitDurable(); err != nil {
 		return 0, nil, err
 	}
 	if err := s.send(queue); err != nil {
@@ -186,29 +188,29 @@ func (s *stream) flush() (rev uint64, current []*watch, err error) {
 
 // answerProgress sends one revision that is valid for all watches. If a watch starts in the future
 // there is no such revision, and the request is dropped, as in etcd.
-func (s *stream) answerProgress() error {
-	all := len(s.watches)
+func (s *watchStream) answerProgress() error {
+	all := len(s.watchesByID)
 	rev, current, err := s.flush()
-	switch newest := s.f.newest(); {
+	switch newest := s.feed.newest(); {
 	case err != nil:
 		return err
 	case newest == 0:
 		return errNoState
-	case rev < s.progressTarget || s.unsynced.len > 0 || len(current) < all && rev < newest:
+	case rev < s.progressTargetRev || s.unsyncedWatches.watchCount > 0 || len(current) < all && rev < newest:
 		signal(s.wake)
 		return nil
 	}
-	if s.progressTarget = 0; len(current) < all {
+	if s.progressTargetRev = 0; len(current) < all {
 		return nil
 	}
-	return s.client.Send(&pb.WatchResponse{Header: s.f.o.Header(rev), WatchId: noWatch})
+	return s.grpcStream.Send(&pb.WatchResponse{Header: s.feed.o.MakeHeader(rev), WatchId: noWatch})
 }
 
 // cancelForbidden cancels the watches whose keys the user may no longer read.
-func (s *stream) cancelForbidden(rev uint64, list []*watch) error {
+func (s *watchStream) cancelForbidden(rev uint64, list []*watch) error {
 	for _, w := range list {
-		if refusal := w.allowed(); refusal != nil && !w.canceled {
-			if err := s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(rev), CancelReason: refusal.Error()}); err != nil {
+		if refusal := w.checkAccess(); refusal != nil && !w.canceled {
+			if err := s.cancel(w, &pb.WatchResponse{Header: s.feed.o.MakeHeader(rev), CancelReason: refusal.Error()}); err != nil {
 				return err
 			}
 		}
@@ -218,11 +220,11 @@ func (s *stream) cancelForbidden(rev uint64, list []*watch) error {
 
 // notifyProgress sends the revision to the watches that requested progress notifications and have
 // had no event since the last call.
-func (s *stream) notifyProgress() error {
+func (s *watchStream) notifyProgress() error {
 	rev, current, err := s.flush()
 	for _, w := range current {
 		if err == nil && w.progressNotify && !w.hadEvent && !w.canceled {
-			err = s.client.Send(&pb.WatchResponse{Header: s.f.o.Header(rev), WatchId: w.id})
+			err = s.grpcStream.Send(&pb.WatchResponse{Header: s.feed.o.MakeHeader(rev), WatchId: w.id})
 		}
 		w.hadEvent = false
 	}

@@ -30,54 +30,55 @@ const (
 type Authorizer func(key, end []byte) (span keyspace.KeySpan, allowed func() error)
 
 type watch struct {
-	id      int64
-	stream  *stream
-	span    keyspace.KeySpan
-	allowed func() error
-	floor   uint64 // at its creation. Versions before that revision count as compacted, also for prev_kv
+	id           int64
+	stream       *watchStream
+	keySpan      keyspace.KeySpan
+	checkAccess  func() error
+	compactedRev uint64 // at its creation. Versions before that revision count as compacted, also for prev_kv
 
-	prevKV, noPut, noDelete, fragments, progressNotify bool
+	prevKV, noPut, noDelete, allowsFragments, progressNotify bool
 
-	// next is the first revision whose events have not been delivered. While the watch is synced,
-	// the Feed owns the field, and it is only a lower bound.
-	next uint64
+	// nextRev is the first revision whose events have not been delivered. While the watch is
+	// synced, the Feed owns the field, and it is only a lower bound.
+	nextRev uint64
 
 	// Only the stream uses these.
 	canceled bool
 	hadEvent bool // since the last progress notification was due
 }
 
-// stream holds the watches of one call. One goroutine sends for all of them, so a progress
+// watchStream holds the watches of one call. One goroutine sends for all of them, so a progress
 // notification cannot overtake an event.
-type stream struct {
-	f         *Feed
-	client    pb.Watch_WatchServer
-	authorize Authorizer
-	wake      chan struct{}
+type watchStream struct {
+	feed       *Feed
+	grpcStream pb.Watch_WatchServer
+	authorize  Authorizer
+	wake       chan struct{}
 
-	watches        map[int64]*watch
-	nextID         int64
-	unsynced       index
-	reader         reader
-	progressTarget uint64 // the client waits for all watches to reach this revision; 0 if it is not waiting
+	watchesByID       map[int64]*watch
+	nextWatchID       int64
+	unsyncedWatches   watchIndex
+	reader            eventReader
+	progressTargetRev uint64 // the client waits for all watches to reach this revision; 0 if it is not waiting
 
-	mu          sync.Mutex // guards the fields below, which the Feed writes
-	queue       []delivery
-	queuedBytes int
-	returned    []*watch // watches that became unsynced after their deliveries in queue
+	mu                sync.Mutex // guards the fields below, which the Feed writes
+	pendingDeliveries []eventDelivery
+	queuedBytes       int
+	newlyUnsynced     []*watch // watches that became unsynced after their deliveries in queue
 }
 
 // Serve runs a stream until its context is canceled.
 func (f *Feed) Serve(client pb.Watch_WatchServer, authorize Authorizer) (err error) {
-	s := &stream{f: f, client: client, authorize: authorize, wake: make(chan struct{}, 1), watches: map[int64]*watch{}, reader: reader{
-		o: &f.o,
-	}}
+	s := &watchStream{feed: f, grpcStream: client, authorize: authorize, wake: make(chan struct{}, 1), watchesByID: map[int64]*watch{},
+		reader: eventReader{
+			o: &f.o,
+		}}
 	defer s.close()
 	ctx, fail := context.WithCancelCause(client.Context())
 	defer fail(nil)
 	requests := make(chan *pb.WatchRequest)
 	go receive(ctx, client, requests, fail)
-	tick := time.NewTicker(f.o.ProgressEvery)
+	tick := time.NewTicker(f.o.ProgressInterval)
 	defer tick.Stop()
 	for err == nil {
 		select {
@@ -112,14 +113,14 @@ func receive(ctx context.Context, client pb.Watch_WatchServer, requests chan<- *
 	}
 }
 
-func (s *stream) close() {
-	for _, w := range s.watches {
+func (s *watchStream) close() {
+	for _, w := range s.watchesByID {
 		s.remove(w)
 	}
-	s.f.lagging.Delete(s)
+	s.feed.lagByStream.Delete(s)
 }
 
-func (s *stream) handle(q *pb.WatchRequest) error {
+func (s *watchStream) handle(q *pb.WatchRequest) error {
 	newest, floor, err := s.revisions()
 	if err != nil {
 		return err
@@ -128,13 +129,13 @@ func (s *stream) handle(q *pb.WatchRequest) error {
 	case *pb.WatchRequest_CreateRequest:
 		return s.create(q.CreateRequest, newest, floor)
 	case *pb.WatchRequest_CancelRequest:
-		if w := s.watches[q.CancelRequest.WatchId]; w != nil {
-			return s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(newest)})
+		if w := s.watchesByID[q.CancelRequest.WatchId]; w != nil {
+			return s.cancel(w, &pb.WatchResponse{Header: s.feed.o.MakeHeader(newest)})
 		}
 	case *pb.WatchRequest_ProgressRequest:
 		// repeated requests must not keep moving the target out of reach
-		if s.progressTarget == 0 || s.progressTarget <= s.f.revision.Load() {
-			s.progressTarget = newest
+		if s.progressTargetRev == 0 || s.progressTargetRev <= s.feed.queuedUpToRev.Load() {
+			s.progressTargetRev = newest
 		}
 		return s.sendPending()
 	}
@@ -142,8 +143,8 @@ func (s *stream) handle(q *pb.WatchRequest) error {
 }
 
 // revisions returns the newest revision, and the one up to which etcd clients have compacted.
-func (s *stream) revisions() (newest, floor uint64, err error) {
-	m := s.f.o.Machine
+func (s *watchStream) revisions() (newest, floor uint64, err error) {
+	m := s.feed.o.Machine
 	open := m.AwaitRLock()
 	if open {
 		newest, floor = m.Space().Store.Revision(), m.Space().EtcdFloor()
@@ -152,72 +153,72 @@ func (s *stream) revisions() (newest, floor uint64, err error) {
 	if !open {
 		return 0, 0, errNoState
 	}
-	return newest, floor, s.f.o.Durable()
+	return newest, floor, s.feed.o.AwaitDurable()
 }
 
-func (s *stream) create(q *pb.WatchCreateRequest, newest, floor uint64) error {
+func (s *watchStream) create(q *pb.WatchCreateRequest, newest, floor uint64) error {
 	w := &watch{
-		id: q.WatchId, stream: s, floor: floor, next: uint64(q.StartRevision), prevKV: q.PrevKv, fragments: q.Fragment,
+		id: q.WatchId, stream: s, compactedRev: floor, nextRev: uint64(q.StartRevision), prevKV: q.PrevKv, allowsFragments: q.Fragment,
 		progressNotify: q.ProgressNotify,
 		noPut:          slices.Contains(q.Filters, pb.WatchCreateRequest_NOPUT),
 		noDelete:       slices.Contains(q.Filters, pb.WatchCreateRequest_NODELETE),
 	}
-	w.span, w.allowed = s.authorize(q.Key, q.RangeEnd)
-	header := s.f.o.Header(newest)
+	w.keySpan, w.checkAccess = s.authorize(q.Key, q.RangeEnd)
+	header := s.feed.o.MakeHeader(newest)
 	if reason := s.rejectReason(q, w); reason != "" {
-		return s.client.Send(&pb.WatchResponse{Header: header, WatchId: noWatch, Created: true, Canceled: true, CancelReason: reason})
+		return s.grpcStream.Send(&pb.WatchResponse{Header: header, WatchId: noWatch, Created: true, Canceled: true, CancelReason: reason})
 	}
 	if w.id == 0 {
-		for s.watches[s.nextID] != nil {
-			s.nextID++
+		for s.watchesByID[s.nextWatchID] != nil {
+			s.nextWatchID++
 		}
-		w.id = s.nextID
-		s.nextID++
+		w.id = s.nextWatchID
+		s.nextWatchID++
 	}
-	if w.next == 0 {
-		w.next = newest + 1
+	if w.nextRev == 0 {
+		w.nextRev = newest + 1
 	}
-	s.watches[w.id] = w
-	s.f.count.Add(1)
-	if err := s.client.Send(&pb.WatchResponse{Header: header, WatchId: w.id, Created: true}); err != nil {
+	s.watchesByID[w.id] = w
+	s.feed.watchCount.Add(1)
+	if err := s.grpcStream.Send(&pb.WatchResponse{Header: header, WatchId: w.id, Created: true}); err != nil {
 		return err
 	}
-	if q.StartRevision > 0 && w.next < floor {
+	if q.StartRevision > 0 && w.nextRev < floor {
 		return s.cancel(w, &pb.WatchResponse{Header: header, CompactRevision: int64(floor)})
 	}
-	s.unsynced.add(w)
+	s.unsyncedWatches.add(w)
 	return s.sendPending()
 }
 
-func (s *stream) rejectReason(q *pb.WatchCreateRequest, w *watch) string {
-	switch err := w.allowed(); {
+func (s *watchStream) rejectReason(q *pb.WatchCreateRequest, w *watch) string {
+	switch err := w.checkAccess(); {
 	case err != nil:
 		return err.Error()
 	case q.StartRevision < 0:
 		return rpctypes.ErrCompacted.Error()
-	case !w.span.Has(w.span.From):
+	case !w.keySpan.Has(w.keySpan.From):
 		return emptyRange
-	case w.id != 0 && s.watches[w.id] != nil:
+	case w.id != 0 && s.watchesByID[w.id] != nil:
 		return duplicateID
-	case s.f.count.Load() >= watchesMax:
+	case s.feed.watchCount.Load() >= watchesMax:
 		return tooMany
 	}
 	return ""
 }
 
 // cancel removes a watch, and sends a reply with the reason.
-func (s *stream) cancel(w *watch, reply *pb.WatchResponse) error {
+func (s *watchStream) cancel(w *watch, reply *pb.WatchResponse) error {
 	s.remove(w)
 	reply.WatchId, reply.Canceled = w.id, true
-	return s.client.Send(reply)
+	return s.grpcStream.Send(reply)
 }
 
-func (s *stream) remove(w *watch) {
-	s.f.mu.Lock()
-	s.f.synced.remove(w)
-	s.f.mu.Unlock()
-	s.unsynced.remove(w)
-	delete(s.watches, w.id)
+func (s *watchStream) remove(w *watch) {
+	s.feed.mu.Lock()
+	s.feed.syncedWatches.remove(w)
+	s.feed.mu.Unlock()
+	s.unsyncedWatches.remove(w)
+	delete(s.watchesByID, w.id)
 	w.canceled = true
-	s.f.count.Add(-1)
+	s.feed.watchCount.Add(-1)
 }

@@ -40,10 +40,10 @@ type Source struct {
 	Address         string // host:port
 	User, Password  string
 	TLS             *tls.Config   // nil: plain
-	Port            int           // the replica's client port, for the source's INFO
-	Timeout         time.Duration // idle time after which the link counts as dead
+	AnnouncedPort   int           // the replica's client port, for the source's INFO
+	IdleTimeout     time.Duration // idle time after which the link counts as dead
 	CommandBytesMax int64         // memory limit for a command, a transaction or a string; more is redisdir.ErrLarge
-	Renames         redisdir.Renames
+	CommandRenames  redisdir.CommandRenames
 }
 
 // Position is a position in the replication stream of a server.
@@ -74,9 +74,9 @@ func Dial(ctx context.Context, from Source) (*Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Link{conn: conn, timeout: from.Timeout}
+	l := &Link{conn: conn, timeout: from.IdleTimeout}
 	l.Stream = NewStream(deadlineReader{l}, 0, 0)
-	l.commandBytesMax, l.renames = from.CommandBytesMax, from.Renames
+	l.commandBytesMax, l.commandRenames = from.CommandBytesMax, from.CommandRenames
 	context.AfterFunc(ctx, l.Close)
 	if err := l.handshake(from); err != nil {
 		l.Close()
@@ -128,7 +128,7 @@ func (l *Link) handshake(from Source) error {
 			return err
 		}
 	}
-	if answer, err := l.roundTrip("REPLCONF", "listening-port", strconv.Itoa(from.Port)); err != nil {
+	if answer, err := l.roundTrip("REPLCONF", "listening-port", strconv.Itoa(from.AnnouncedPort)); err != nil {
 		if strings.Contains(answer, "nodes of Redoubt") { // every version refuses Redis replicas with this text
 			return ErrRedoubt
 		}
@@ -233,7 +233,7 @@ func (l *Link) ReadFullSync(at Position, progress func(redisdir.Report), emit fu
 	}
 	begins := l.bytesConsumed()
 	report, err := redisdir.ReadDump(l.in, l.commandBytesMax, progress, emit)
-	if redisdir.Unreadable(err) && !l.from.failed {
+	if redisdir.Unreadable(err) && !l.byteCounter.failed {
 		err = fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	if err != nil {

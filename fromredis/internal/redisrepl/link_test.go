@@ -64,7 +64,7 @@ func TestIntroduction(t *testing.T) {
 	}()
 	l := &Link{conn: here, Stream: NewStream(strings.NewReader("-NOAUTH\r\n+OK\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option\r\n"), 0,
 		0)}
-	err := l.handshake(Source{User: "u", Password: "p", Port: 7})
+	err := l.handshake(Source{User: "u", Password: "p", AnnouncedPort: 7})
 	l.Close()
 	want := redistest.Commands("PING", "AUTH u p", "REPLCONF listening-port 7", "REPLCONF capa eof capa psync2", "REPLCONF version 9.0.0")
 	if got := string(<-said); err != nil || got != want {

@@ -13,8 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
-func (s Step) String() string {
-	text := fmt.Sprintf("%d", s.DB)
+func (s StreamStep) String() string {
+	text := fmt.Sprintf("%d", s.SelectedDB)
 	if s.WantsAck {
 		text += "?"
 	}
@@ -34,10 +34,10 @@ func steps(t *testing.T, text string) (list []string, err error) {
 		if err != nil {
 			return list, err
 		}
-		if step.From != at || step.To <= at || step.To > begin+uint64(len(text)) {
-			t.Fatalf("%q: a step from %d to %d follows place %d", text, step.From, step.To, at)
+		if step.StartOffset != at || step.EndOffset <= at || step.EndOffset > begin+uint64(len(text)) {
+			t.Fatalf("%q: a step from %d to %d follows place %d", text, step.StartOffset, step.EndOffset, at)
 		}
-		at, list = step.To, append(list, step.String())
+		at, list = step.EndOffset, append(list, step.String())
 	}
 }
 

@@ -19,23 +19,23 @@ const (
 // Histogram records the durations of one command's runs. The zero value is ready for use and small,
 // because the first run allocates the buckets. It is safe for concurrent use.
 type Histogram struct {
-	buckets atomic.Pointer[counts]
+	buckets atomic.Pointer[bucketCounts]
 }
 
-type counts struct {
-	runs  [buckets]atomic.Uint64
-	nanos atomic.Int64 // of all runs together
+type bucketCounts struct {
+	runsByBucket [buckets]atomic.Uint64
+	totalNanos   atomic.Int64 // of all runs together
 }
 
 // Record adds n runs of the given duration each.
 func (h *Histogram) Record(nanos, n int64) {
 	b := h.buckets.Load()
 	if b == nil {
-		h.buckets.CompareAndSwap(nil, new(counts))
+		h.buckets.CompareAndSwap(nil, new(bucketCounts))
 		b = h.buckets.Load()
 	}
-	b.runs[bucketOf(nanos)].Add(uint64(n))
-	b.nanos.Add(nanos * n)
+	b.runsByBucket[bucketOf(nanos)].Add(uint64(n))
+	b.totalNanos.Add(nanos * n)
 }
 
 // Reset forgets all runs.
@@ -63,9 +63,9 @@ func bucketEnd(i int) int64 {
 
 // Distribution is a histogram at one moment.
 type Distribution struct {
-	Total uint64 // runs
-	Nanos int64  // of all runs together
-	runs  []uint64
+	RunCount     uint64 // runs
+	TotalNanos   int64  // of all runs together
+	runsByBucket []uint64
 }
 
 // Read returns the distribution. ok is false if nothing was recorded.
@@ -74,19 +74,19 @@ func (h *Histogram) Read() (d Distribution, ok bool) {
 	if b == nil {
 		return d, false
 	}
-	d.runs, d.Nanos = make([]uint64, buckets), b.nanos.Load()
-	for i := range b.runs {
-		d.runs[i] = b.runs[i].Load()
-		d.Total += d.runs[i]
+	d.runsByBucket, d.TotalNanos = make([]uint64, buckets), b.totalNanos.Load()
+	for i := range b.runsByBucket {
+		d.runsByBucket[i] = b.runsByBucket[i].Load()
+		d.RunCount += d.runsByBucket[i]
 	}
-	return d, d.Total > 0
+	return d, d.RunCount > 0
 }
 
 // Percentile returns a time, in nanoseconds, that p percent of the runs did not exceed.
 func (d *Distribution) Percentile(p float64) int64 {
-	wanted := max(1, uint64(p/100*float64(d.Total)+0.5))
+	wanted := max(1, uint64(p/100*float64(d.RunCount)+0.5))
 	seen := uint64(0)
-	for i, n := range d.runs {
+	for i, n := range d.runsByBucket {
 		if seen += n; seen >= wanted {
 			return bucketEnd(i)
 		}
@@ -99,9 +99,9 @@ func (d *Distribution) Percentile(p float64) int64 {
 // has any runs, and the last one for the bound that has all.
 func (d *Distribution) Cumulative(fn func(micros int64, runs uint64)) {
 	seen, i := uint64(0), 0
-	for bound := int64(1024); seen < d.Total; bound *= 2 {
-		for i < len(d.runs) && bucketEnd(i) < bound {
-			seen += d.runs[i]
+	for bound := int64(1024); seen < d.RunCount; bound *= 2 {
+		for i < len(d.runsByBucket) && bucketEnd(i) < bound {
+			seen += d.runsByBucket[i]
 			i++
 		}
 		if seen > 0 {
@@ -117,8 +117,8 @@ func (d *Distribution) Bounds() map[float64]uint64 {
 	within := map[float64]uint64{}
 	seen, i := uint64(0), 0
 	for bound := int64(1024); bound <= 1<<valueBits; bound *= 2 {
-		for i < len(d.runs) && bucketEnd(i) < bound {
-			seen += d.runs[i]
+		for i < len(d.runsByBucket) && bucketEnd(i) < bound {
+			seen += d.runsByBucket[i]
 			i++
 		}
 		within[float64(bound)/1e9] = seen
@@ -128,20 +128,20 @@ func (d *Distribution) Bounds() map[float64]uint64 {
 
 // Since returns the runs that were added after an earlier reading of the same histogram.
 func (d *Distribution) Since(earlier *Distribution) Distribution {
-	added := Distribution{Nanos: d.Nanos - earlier.Nanos, runs: slices.Clone(d.runs)}
-	for i := range added.runs {
-		if earlier.runs != nil {
-			added.runs[i] -= earlier.runs[i]
+	added := Distribution{TotalNanos: d.TotalNanos - earlier.TotalNanos, runsByBucket: slices.Clone(d.runsByBucket)}
+	for i := range added.runsByBucket {
+		if earlier.runsByBucket != nil {
+			added.runsByBucket[i] -= earlier.runsByBucket[i]
 		}
-		added.Total += added.runs[i]
+		added.RunCount += added.runsByBucket[i]
 	}
 	return added
 }
 
 // CountBelow returns the number of runs below a bound, which must be a power of two.
 func (d *Distribution) CountBelow(bound int64) (n uint64) {
-	for i := 0; i < len(d.runs) && bucketEnd(i) < bound; i++ {
-		n += d.runs[i]
+	for i := 0; i < len(d.runsByBucket) && bucketEnd(i) < bound; i++ {
+		n += d.runsByBucket[i]
 	}
 	return n
 }

@@ -52,44 +52,45 @@ const (
 
 // Origin says where a revision comes from. A text that is not known is empty.
 type Origin struct {
-	Client string
-	Node   string
-	Second int64 // since the Unix epoch
+	ClientName string
+	NodeName   string
+	UnixSecond int64 // since the Unix epoch
 }
 
 // Log has the origins of all revisions, oldest first. One goroutine calls Record and Save. Reads
 // must not run concurrently with Record.
 type Log struct {
-	groups []group
-	bytes  int
-	last   uint64 // the newest revision
+	groups     []originGroup
+	totalBytes int
+	newestRev  uint64 // the newest revision
 
 	// These fields describe the last group, which is open.
-	current    Origin // of the newest revision
-	repeats    uint64 // revisions of the same origin that are not in the group's bytes yet
-	names      map[string]int
-	savedBytes int // bytes of the group that are stored
+	newestOrigin     Origin // of the newest revision
+	unencodedRepeats uint64 // revisions of the same origin that are not in the group's bytes yet
+	codesByName      map[string]int
+	savedBytes       int // bytes of the group that are stored
 
-	unsaved     []row // of groups that were closed since the last Save
+	unsavedRows []storedRow // of groups that were closed since the last Save
 	droppedRows []string
 	buf         []byte // a buffer
 }
 
-type group struct {
-	first uint64 // its first revision
-	b     []byte
+type originGroup struct {
+	firstRev uint64 // its first revision
+	encoded  []byte
 }
 
-type row struct {
+type storedRow struct {
 	name  string
 	value []byte
 }
 
 // Record adds the next revision. compacted is the oldest one that can be read.
 func (l *Log) Record(revision uint64, second int64, client []byte, node string, compacted uint64) {
-	if second == l.current.Second && revision == l.last+1 && string(client) == l.current.Client && node == l.current.Node {
-		l.last = revision
-		l.repeats++
+	if second == l.newestOrigin.UnixSecond && revision == l.newestRev+1 && string(client) == l.newestOrigin.ClientName &&
+		node == l.newestOrigin.NodeName {
+		l.newestRev = revision
+		l.unencodedRepeats++
 		return
 	}
 	l.record(revision, Origin{Truncate(string(client)), Truncate(node), second}, compacted)
@@ -108,32 +109,33 @@ func Truncate(text string) string {
 }
 
 func (l *Log) record(revision uint64, o Origin, compacted uint64) {
-	if l.names == nil || revision != l.last+1 || o.Second < l.current.Second || len(l.openGroup().b) > groupBytes-changeMax {
-		l.beginGroup(revision, o.Second, compacted)
+	if l.codesByName == nil || revision != l.newestRev+1 || o.UnixSecond < l.newestOrigin.UnixSecond ||
+		len(l.openGroup().encoded) > groupBytes-changeMax {
+		l.beginGroup(revision, o.UnixSecond, compacted)
 	}
 	g := l.openGroup()
-	before := len(g.b)
-	if l.repeats > 0 {
-		g.b = binary.AppendUvarint(append(g.b, codeRepeat), l.repeats)
+	before := len(g.encoded)
+	if l.unencodedRepeats > 0 {
+		g.encoded = binary.AppendUvarint(append(g.encoded, codeRepeat), l.unencodedRepeats)
 	}
-	if o.Second > l.current.Second {
-		g.b = binary.AppendUvarint(append(g.b, codeLater), uint64(o.Second-l.current.Second))
+	if o.UnixSecond > l.newestOrigin.UnixSecond {
+		g.encoded = binary.AppendUvarint(append(g.encoded, codeLater), uint64(o.UnixSecond-l.newestOrigin.UnixSecond))
 	}
-	l.buf = appendText(appendText(l.buf[:0], o.Client), o.Node)
-	switch code, known := l.names[string(l.buf)]; {
+	l.buf = appendText(appendText(l.buf[:0], o.ClientName), o.NodeName)
+	switch code, known := l.codesByName[string(l.buf)]; {
 	case !known:
-		l.names[string(l.buf)] = len(l.names)
-		g.b = append(append(g.b, codeNew), l.buf...)
+		l.codesByName[string(l.buf)] = len(l.codesByName)
+		g.encoded = append(append(g.encoded, codeNew), l.buf...)
 	case code < codeFar:
-		g.b = append(g.b, byte(code))
+		g.encoded = append(g.encoded, byte(code))
 	default:
-		g.b = binary.AppendUvarint(append(g.b, codeFar), uint64(code))
+		g.encoded = binary.AppendUvarint(append(g.encoded, codeFar), uint64(code))
 	}
-	l.bytes += len(g.b) - before
-	l.last, l.current, l.repeats = revision, o, 0
+	l.totalBytes += len(g.encoded) - before
+	l.newestRev, l.newestOrigin, l.unencodedRepeats = revision, o, 0
 }
 
-func (l *Log) openGroup() *group { return &l.groups[len(l.groups)-1] }
+func (l *Log) openGroup() *originGroup { return &l.groups[len(l.groups)-1] }
 
 func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
@@ -142,36 +144,36 @@ func appendText(b []byte, text string) []byte {
 // beginGroup closes the open group, and drops old ones. Every member does this at the same
 // revision, so their bytes stay the same.
 func (l *Log) beginGroup(revision uint64, second int64, compacted uint64) {
-	l.unsaved = l.rows(l.unsaved)
+	l.unsavedRows = l.rows(l.unsavedRows)
 	old := 0
-	for ; old+1 < len(l.groups) && l.bytes > retainedBytes && l.groups[old+1].first <= compacted; old++ {
-		l.bytes -= len(l.groups[old].b)
+	for ; old+1 < len(l.groups) && l.totalBytes > retainedBytes && l.groups[old+1].firstRev <= compacted; old++ {
+		l.totalBytes -= len(l.groups[old].encoded)
 		l.drop(&l.groups[old])
 	}
 	l.groups = slices.Delete(l.groups, 0, old)
 	b := append(make([]byte, 0, groupBytes), groupFormat)
 	b = binary.AppendVarint(binary.AppendUvarint(b, revision), second)
-	l.groups = append(l.groups, group{revision, b})
-	l.bytes += len(b)
-	l.current, l.repeats, l.names, l.savedBytes = Origin{Second: second}, 0, map[string]int{}, 0
+	l.groups = append(l.groups, originGroup{revision, b})
+	l.totalBytes += len(b)
+	l.newestOrigin, l.unencodedRepeats, l.codesByName, l.savedBytes = Origin{UnixSecond: second}, 0, map[string]int{}, 0
 }
 
-func (l *Log) drop(g *group) {
-	for at := 0; at < len(g.b); at += rowBytes {
-		l.droppedRows = append(l.droppedRows, rowName(g.first, at))
+func (l *Log) drop(g *originGroup) {
+	for at := 0; at < len(g.encoded); at += rowBytes {
+		l.droppedRows = append(l.droppedRows, rowName(g.firstRev, at))
 	}
 }
 
 // rows appends the rows of the open group that have to be stored.
-func (l *Log) rows(list []row) []row {
-	if l.names == nil {
+func (l *Log) rows(list []storedRow) []storedRow {
+	if l.codesByName == nil {
 		return list
 	}
 	g := l.openGroup()
-	for l.savedBytes < len(g.b) {
+	for l.savedBytes < len(g.encoded) {
 		at := l.savedBytes - l.savedBytes%rowBytes
-		l.savedBytes = min(at+rowBytes, len(g.b))
-		list = append(list, row{rowName(g.first, at), g.b[at:l.savedBytes]})
+		l.savedBytes = min(at+rowBytes, len(g.encoded))
+		list = append(list, storedRow{rowName(g.firstRev, at), g.encoded[at:l.savedBytes]})
 	}
 	return list
 }
@@ -179,18 +181,18 @@ func (l *Log) rows(list []row) []row {
 // Save reports what has changed since the last call: first the rows to delete, then the rows to
 // store. A value is valid until the next Record.
 func (l *Log) Save(drop func(name string), store func(name string, value []byte)) {
-	if l.names == nil || len(l.unsaved) == 0 && len(l.droppedRows) == 0 && l.savedBytes == len(l.openGroup().b) {
+	if l.codesByName == nil || len(l.unsavedRows) == 0 && len(l.droppedRows) == 0 && l.savedBytes == len(l.openGroup().encoded) {
 		return
 	}
 	for _, name := range l.droppedRows {
 		drop(name)
 	}
-	l.unsaved = l.rows(l.unsaved)
-	for _, r := range l.unsaved {
+	l.unsavedRows = l.rows(l.unsavedRows)
+	for _, r := range l.unsavedRows {
 		store(r.name, r.value)
 	}
-	clear(l.unsaved)
-	l.droppedRows, l.unsaved = l.droppedRows[:0], l.unsaved[:0]
+	clear(l.unsavedRows)
+	l.droppedRows, l.unsavedRows = l.droppedRows[:0], l.unsavedRows[:0]
 }
 
 // Prefix is what the names of rows begin with. The revision of the group follows, and the number of
@@ -206,26 +208,26 @@ func rowName(first uint64, at int) string {
 // revision last. The rows of a backup as of an earlier revision may go further. Those revisions
 // will be made again, so their origins are left out. Origins in damaged rows are lost.
 func Load(names []string, values [][]byte, last uint64) *Log {
-	l := &Log{last: last}
+	l := &Log{newestRev: last}
 	for i, name := range names {
 		if len(name) != len(Prefix)+9 {
 			continue
 		}
 		first, number := binary.BigEndian.Uint64([]byte(name[len(Prefix):])), int(name[len(name)-1])
 		if number == 0 {
-			l.groups = append(l.groups, group{first: first, b: make([]byte, 0, groupBytes)})
+			l.groups = append(l.groups, originGroup{firstRev: first, encoded: make([]byte, 0, groupBytes)})
 		}
-		if len(l.groups) == 0 || l.openGroup().first != first {
+		if len(l.groups) == 0 || l.openGroup().firstRev != first {
 			continue
 		}
-		if g := l.openGroup(); len(g.b) == number*rowBytes && len(values[i]) <= rowBytes {
-			g.b = append(g.b, values[i]...)
+		if g := l.openGroup(); len(g.encoded) == number*rowBytes && len(values[i]) <= rowBytes {
+			g.encoded = append(g.encoded, values[i]...)
 		} else {
-			g.b = nil // a row is missing, so nothing is known
+			g.encoded = nil // a row is missing, so nothing is known
 		}
 	}
 	for i := range l.groups {
-		l.bytes += len(l.groups[i].b)
+		l.totalBytes += len(l.groups[i].encoded)
 	}
 	l.reopenLastGroup()
 	return l
@@ -240,20 +242,20 @@ func (l *Log) reopenLastGroup() {
 		if !ok {
 			return // the origins of its revisions are lost, and the next revision starts a new group
 		}
-		if end := spans[len(spans)-1]; end.first <= l.last {
-			l.names = map[string]int{}
+		if end := spans[len(spans)-1]; end.firstRev <= l.newestRev {
+			l.codesByName = map[string]int{}
 			for i, o := range names {
-				l.names[string(appendText(appendText(nil, o.Client), o.Node))] = i
+				l.codesByName[string(appendText(appendText(nil, o.ClientName), o.NodeName))] = i
 			}
-			l.current = names[end.name]
-			l.current.Second = end.second
-			l.repeats, l.savedBytes = l.last-end.first, len(g.b)
+			l.newestOrigin = names[end.nameIndex]
+			l.newestOrigin.UnixSecond = end.unixSecond
+			l.unencodedRepeats, l.savedBytes = l.newestRev-end.firstRev, len(g.encoded)
 			return
 		}
 		l.groups = l.groups[:len(l.groups)-1]
-		l.bytes -= len(g.b)
+		l.totalBytes -= len(g.encoded)
 		l.drop(&g)
-		if g.first <= l.last {
+		if g.firstRev <= l.newestRev {
 			l.refill(spans, names)
 			return
 		}
@@ -261,19 +263,19 @@ func (l *Log) reopenLastGroup() {
 }
 
 // refill records the origins of a decoded group again, up to the last revision.
-func (l *Log) refill(spans []span, names []Origin) {
-	last := l.last
+func (l *Log) refill(spans []originSpan, names []Origin) {
+	last := l.newestRev
 	for i, s := range spans {
-		if s.first > last {
+		if s.firstRev > last {
 			return
 		}
-		o := names[s.name]
-		o.Second = s.second
-		l.record(s.first, o, 0)
-		l.last = last
+		o := names[s.nameIndex]
+		o.UnixSecond = s.unixSecond
+		l.record(s.firstRev, o, 0)
+		l.newestRev = last
 		if i+1 < len(spans) {
-			l.last = min(last, spans[i+1].first-1)
+			l.newestRev = min(last, spans[i+1].firstRev-1)
 		}
-		l.repeats = l.last - s.first
+		l.unencodedRepeats = l.newestRev - s.firstRev
 	}
 }

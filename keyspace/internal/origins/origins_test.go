@@ -34,16 +34,16 @@ func TestAgreesWithASlice(t *testing.T) {
 		clients := 1 + r.IntN(400)
 		made := []Origin{{}} // by revision
 		l, stored, compacted := &Log{}, disk{}, uint64(0)
-		now := Origin{Second: 1e9}
+		now := Origin{UnixSecond: 1e9}
 		for range 25 {
 			for range 1 + r.IntN(10_000) {
 				if r.IntN(4) > 0 {
-					now.Client, now.Node = fmt.Sprint("client-", r.IntN(clients)), fmt.Sprint("ams-", r.IntN(3))
+					now.ClientName, now.NodeName = fmt.Sprint("client-", r.IntN(clients)), fmt.Sprint("ams-", r.IntN(3))
 				}
 				if r.IntN(1000) == 0 {
-					now.Second += r.Int64N(100)
+					now.UnixSecond += r.Int64N(100)
 				}
-				l.Record(uint64(len(made)), now.Second, []byte(now.Client), now.Node, compacted)
+				l.Record(uint64(len(made)), now.UnixSecond, []byte(now.ClientName), now.NodeName, compacted)
 				made = append(made, now)
 				if r.IntN(100) == 0 {
 					stored.save(l)
@@ -60,7 +60,7 @@ func TestAgreesWithASlice(t *testing.T) {
 				gone := len(made)
 				made = append(made, make([]Origin, 1+r.IntN(100))...)
 				for i := gone; i < len(made); i++ {
-					made[i].Second = -1 // there is no such revision
+					made[i].UnixSecond = -1 // there is no such revision
 				}
 				compacted = uint64(len(made) - 1)
 			case 3:
@@ -73,24 +73,24 @@ func TestAgreesWithASlice(t *testing.T) {
 					rev = max(1, len(made)-1-r.IntN(50))
 				}
 				got, want := read.At(uint64(rev)), made[rev]
-				if want.Second >= 0 && got != want && (got != Origin{} || uint64(rev) >= compacted) {
+				if want.UnixSecond >= 0 && got != want && (got != Origin{} || uint64(rev) >= compacted) {
 					t.Fatalf("seed %d: revision %d of %d, compacted %d: %+v, want %+v", seed, rev, len(made)-1, compacted, got, want)
 				}
 			}
 		}
-		for second := int64(1e9) - 1; second < now.Second+2; second += 1 + r.Int64N(200) {
+		for second := int64(1e9) - 1; second < now.UnixSecond+2; second += 1 + r.Int64N(200) {
 			want := 0
 			for rev, o := range made {
-				if o.Second > 0 && o.Second <= second {
+				if o.UnixSecond > 0 && o.UnixSecond <= second {
 					want = rev
 				}
 			}
-			if got := l.Until(second); got != uint64(want) && made[got].Second >= 0 && (got > 0 || uint64(want) >= compacted) {
+			if got := l.Until(second); got != uint64(want) && made[got].UnixSecond >= 0 && (got > 0 || uint64(want) >= compacted) {
 				t.Fatalf("seed %d: until second %d revision %d was made, want %d", seed, second, got, want)
 			}
 		}
-		if l.bytes > retainedBytes+2*len(made) {
-			t.Errorf("seed %d: %d revisions take %d bytes", seed, len(made), l.bytes)
+		if l.totalBytes > retainedBytes+2*len(made) {
+			t.Errorf("seed %d: %d revisions take %d bytes", seed, len(made), l.totalBytes)
 		}
 	}
 }
@@ -108,9 +108,9 @@ func TestOldGroupsAreDropped(t *testing.T) {
 	}
 	stored.save(l)
 	read := l.Read()
-	if got := read.At(revisions / 2); got.Client == "" || l.bytes > revisions*6/10 || read.At(1) != (Origin{}) {
+	if got := read.At(revisions / 2); got.ClientName == "" || l.totalBytes > revisions*6/10 || read.At(1) != (Origin{}) {
 		t.Errorf("%d bytes are left; the oldest revision that can be read is by %q, the first by %q",
-			l.bytes, got.Client, read.At(1).Client)
+			l.totalBytes, got.ClientName, read.At(1).ClientName)
 	}
 	for rev := uint64(revisions + 1); rev < revisions+10_000; rev++ {
 		l.Record(rev, 1e9, []byte{'a' + byte(rev%20)}, "", revisions)
@@ -120,8 +120,8 @@ func TestOldGroupsAreDropped(t *testing.T) {
 	for _, value := range stored {
 		size += len(value)
 	}
-	if l.bytes < retainedBytes-groupBytes || l.bytes > retainedBytes+groupBytes || size != l.bytes {
-		t.Errorf("%d bytes are left, and %d in rows, want about %d", l.bytes, size, retainedBytes)
+	if l.totalBytes < retainedBytes-groupBytes || l.totalBytes > retainedBytes+groupBytes || size != l.totalBytes {
+		t.Errorf("%d bytes are left, and %d in rows, want about %d", l.totalBytes, size, retainedBytes)
 	}
 }
 
@@ -180,8 +180,8 @@ func TestDamagedRowsAreNotKnown(t *testing.T) {
 	l = stored.load(20_000)
 	l.Record(20_001, 1e9, []byte("new"), "n", 0)
 	read := l.Read()
-	if read.At(5000) != (Origin{}) || read.At(20_000) != (Origin{}) || read.At(20_001).Client != "new" ||
-		read.At(l.groups[1].first).Client == "" || whole < 3 {
+	if read.At(5000) != (Origin{}) || read.At(20_000) != (Origin{}) || read.At(20_001).ClientName != "new" ||
+		read.At(l.groups[1].firstRev).ClientName == "" || whole < 3 {
 		t.Errorf("of %d groups: 5000 is by %+v, 20000 by %+v, 20001 by %+v", whole, read.At(5000), read.At(20_000), read.At(20_001))
 	}
 }
@@ -217,7 +217,7 @@ func BenchmarkNote(b *testing.B) {
 			for i := range b.N {
 				l.Record(uint64(i+1), 1e9, names[i%clients], "ams-1", 0)
 			}
-			b.ReportMetric(float64(l.bytes)/float64(b.N), "B/rev")
+			b.ReportMetric(float64(l.totalBytes)/float64(b.N), "B/rev")
 		})
 	}
 }

@@ -14,14 +14,14 @@ func nth(e *Entry, i int) {
 	x := uint64(i) * 0x9E3779B97F4A7C15
 	x ^= x >> 29
 	x *= 0xBF58476D1CE4E5B9
-	e.Major = (x ^ x>>32) & (1<<40 - 1)
+	e.OrderKey = (x ^ x>>32) & (1<<40 - 1)
 	e.Name = append(e.Name[:0], "name00"...)
 	e.Name = binary.BigEndian.AppendUint32(e.Name, uint32(i))
-	e.Main = uint64(i)
+	e.RevMain = uint64(i)
 }
 
 // fill returns a tree of a million; perEntry is its memory as the arenas and the heap have it.
-func fill(b *testing.B, l Layout) (w *world, r *Root) {
+func fill(b *testing.B, l EntryLayout) (w *world, r *Root) {
 	w = newWorld(false)
 	b.Cleanup(func() { w.finish() })
 	w.add(Make(l), nil)
@@ -32,7 +32,7 @@ func fill(b *testing.B, l Layout) (w *world, r *Root) {
 	}
 	for i := range million {
 		if l == Positional {
-			e.Major, e.Main = 1<<63+uint64(i), uint64(i)
+			e.OrderKey, e.RevMain = 1<<63+uint64(i), uint64(i)
 		} else {
 			nth(&e, i)
 		}
@@ -57,14 +57,14 @@ func BenchmarkFill(b *testing.B) {
 				b.StartTimer()
 				for i := range million {
 					if l == Positional {
-						e.Major, e.Main = 1<<63+uint64(i), uint64(i)
+						e.OrderKey, e.RevMain = 1<<63+uint64(i), uint64(i)
 					} else {
 						nth(&e, i)
 					}
 					w.f.Put(r, &e)
 				}
 				b.StopTimer()
-				b.ReportMetric(float64(w.f.leaves.Stats().Mapped+w.f.Heap())/million, "B/entry")
+				b.ReportMetric(float64(w.f.leafArena.Stats().MappedBytes+w.f.Heap())/million, "B/entry")
 				b.ReportMetric(float64(w.f.Bytes(*r))/million, "used/entry")
 				w.finish()
 				b.StartTimer()
@@ -75,14 +75,14 @@ func BenchmarkFill(b *testing.B) {
 }
 
 func BenchmarkFind(b *testing.B) {
-	for name, l := range map[string]Layout{"hashed": Hashed, "scored": Scored} {
+	for name, l := range map[string]EntryLayout{"hashed": Hashed, "scored": Scored} {
 		b.Run(name, func(b *testing.B) {
 			w, r := fill(b, l)
 			var e Entry
 			b.ReportAllocs()
 			for b.Loop() {
 				nth(&e, rand.IntN(million))
-				if _, ok := w.f.Find(*r, e.Major, e.Name); !ok {
+				if _, ok := w.f.Find(*r, e.OrderKey, e.Name); !ok {
 					b.Fatal("not found")
 				}
 			}
@@ -106,13 +106,13 @@ func BenchmarkDeletePut(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		nth(&e, rand.IntN(million))
-		w.f.Delete(r, e.Major, e.Name)
+		w.f.Delete(r, e.OrderKey, e.Name)
 		w.f.Put(r, &e)
 	}
 }
 
 func BenchmarkAtRank(b *testing.B) {
-	for name, l := range map[string]Layout{"scored": Scored, "placed": Positional} {
+	for name, l := range map[string]EntryLayout{"scored": Scored, "placed": Positional} {
 		b.Run(name, func(b *testing.B) {
 			w, r := fill(b, l)
 			var e Entry
@@ -126,11 +126,11 @@ func BenchmarkAtRank(b *testing.B) {
 				for b.Loop() {
 					i := rand.IntN(million)
 					if l == Positional {
-						e.Major = 1<<63 + uint64(i)
+						e.OrderKey = 1<<63 + uint64(i)
 					} else {
 						nth(&e, i)
 					}
-					w.f.Rank(*r, e.Major, e.Name)
+					w.f.Rank(*r, e.OrderKey, e.Name)
 				}
 			})
 		})
@@ -140,14 +140,14 @@ func BenchmarkAtRank(b *testing.B) {
 // BenchmarkQueue appends and takes from the front.
 func BenchmarkQueue(b *testing.B) {
 	w, r := fill(b, Positional)
-	e := Entry{Major: 1<<63 + million, Value: []byte("0123456789")}
+	e := Entry{OrderKey: 1<<63 + million, Value: []byte("0123456789")}
 	b.ReportAllocs()
 	for b.Loop() {
-		e.Major++
-		e.Main++
+		e.OrderKey++
+		e.RevMain++
 		w.f.Put(r, &e)
 		first, _ := w.f.At(*r, 0)
-		w.f.Delete(r, first.Major, first.Name)
+		w.f.Delete(r, first.OrderKey, first.Name)
 	}
 }
 
@@ -181,7 +181,7 @@ func BenchmarkTen(b *testing.B) {
 		for b.Loop() {
 			i++
 			nth(&e, i%10)
-			w.f.Find(r, e.Major, e.Name)
+			w.f.Find(r, e.OrderKey, e.Name)
 		}
 		b.ReportMetric(float64(w.f.Bytes(r))/10, "B/entry")
 	})

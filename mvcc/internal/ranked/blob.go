@@ -23,46 +23,46 @@ func ValueBytes(n int) int64 {
 
 func blobSize(n int) int64 { return int64(slab.Size(blobHead + n)) }
 
-func (f *Forest) blobRefs(ref slab.Ref) *uint32 { return (*uint32)(f.blobs.Pointer(ref)) }
+func (f *Forest) blobRefs(ref slab.SlotRef) *uint32 { return (*uint32)(f.blobArena.Pointer(ref)) }
 
 // blob returns the n bytes of a blob.
-func (f *Forest) blob(ref slab.Ref, n int) []byte {
-	return unsafe.Slice((*byte)(unsafe.Add(f.blobs.Shared(ref), blobHead)), n)
+func (f *Forest) blob(ref slab.SlotRef, n int) []byte {
+	return unsafe.Slice((*byte)(unsafe.Add(f.blobArena.Shared(ref), blobHead)), n)
 }
 
 // addBlob copies a string into a new one.
-func (f *Forest) addBlob(s []byte, isName bool) slab.Ref {
-	ref := f.blobs.Alloc(blobHead + len(s))
+func (f *Forest) addBlob(s []byte, isName bool) slab.SlotRef {
+	ref := f.blobArena.Alloc(blobHead + len(s))
 	*f.blobRefs(ref) = 1
 	if isName {
 		*f.blobRefs(ref) |= blobIsName
-		f.nameBytes += blobSize(len(s))
+		f.nameBlobBytes += blobSize(len(s))
 	}
 	copy(f.blob(ref, len(s)), s)
-	f.grown += blobSize(len(s))
+	f.grownBytes += blobSize(len(s))
 	return ref
 }
 
 // shareBlob counts one more leaf that refers to a blob of n bytes.
-func (f *Forest) shareBlob(ref slab.Ref, n int) {
+func (f *Forest) shareBlob(ref slab.SlotRef, n int) {
 	*f.blobRefs(ref)++
-	f.grown += blobSize(n)
+	f.grownBytes += blobSize(n)
 }
 
 // dropBlob removes one reference to a blob, and frees the blob with the last one.
-func (f *Forest) dropBlob(ref slab.Ref, n int) {
-	f.grown -= blobSize(n)
+func (f *Forest) dropBlob(ref slab.SlotRef, n int) {
+	f.grownBytes -= blobSize(n)
 	refs := f.blobRefs(ref)
 	if *refs--; *refs&^blobIsName == 0 {
 		if *refs == blobIsName {
-			f.nameBytes -= blobSize(n)
+			f.nameBlobBytes -= blobSize(n)
 		}
-		f.blobs.Free(ref)
+		f.blobArena.Free(ref)
 	}
 }
 
 // eachBlob calls fn for all blobs of a leaf.
-func (b leaf) eachBlob(l Layout, fn func(ref slab.Ref, n int)) {
+func (b leaf) eachBlob(l EntryLayout, fn func(ref slab.SlotRef, n int)) {
 	if !b.blobs() {
 		return
 	}
@@ -70,7 +70,7 @@ func (b leaf) eachBlob(l Layout, fn func(ref slab.Ref, n int)) {
 }
 
 // blobsUntil calls fn for the blobs of the entries before end.
-func (b leaf) blobsUntil(l Layout, end int, fn func(ref slab.Ref, n int)) {
+func (b leaf) blobsUntil(l EntryLayout, end int, fn func(ref slab.SlotRef, n int)) {
 	for off := l.head(); off < end; {
 		out := b.blobsOf(l, off)
 		if out.name != 0 {
@@ -84,7 +84,7 @@ func (b leaf) blobsUntil(l Layout, end int, fn func(ref slab.Ref, n int)) {
 }
 
 // eachBlobOf calls fn for the blobs of the entry at off. at is the offset of the blob's reference.
-func (b leaf) eachBlobOf(l Layout, off int, fn func(at int, ref slab.Ref, n int, isName bool)) {
+func (b leaf) eachBlobOf(l EntryLayout, off int, fn func(at int, ref slab.SlotRef, n int, isName bool)) {
 	out := b.blobsOf(l, off)
 	at, _ := span(b, off)
 	_, at = b.majorAt(l, at, 0)
@@ -100,8 +100,8 @@ func (b leaf) eachBlobOf(l Layout, off int, fn func(at int, ref slab.Ref, n int,
 	}
 }
 
-func (f *Forest) blobBytes(b leaf, l Layout) (n int64) {
-	b.eachBlob(l, func(_ slab.Ref, size int) { n += blobSize(size) })
+func (f *Forest) blobBytes(b leaf, l EntryLayout) (n int64) {
+	b.eachBlob(l, func(_ slab.SlotRef, size int) { n += blobSize(size) })
 	return n
 }
 

@@ -8,18 +8,18 @@ import (
 	"slices"
 )
 
-// Bulk gathers entries for one tree, in any order. The zero value is empty and ready.
-type Bulk struct {
-	list   []Entry
-	keys   []bulkKey
-	spare  []bulkKey
-	leaves []uint32
+// BulkInsert gathers entries for one tree, in any order. The zero value is empty and ready.
+type BulkInsert struct {
+	entries       []Entry
+	sortKeys      []bulkKey
+	spareSortKeys []bulkKey
+	leafHandles   []uint32
 }
 
 // bulkKey is the position of one entry, or of several entries with the same position.
 type bulkKey struct {
-	major     uint64
-	at, first uint32 // indexes in the list: of the last of these entries, which stays, and of the first
+	orderKey                        uint64
+	lastEntryIndex, firstEntryIndex uint32 // indexes in the list: of the last of these entries, which stays, and of the first
 }
 
 const (
@@ -29,46 +29,47 @@ const (
 )
 
 // Add appends an entry. Its strings must not change until PutAll returns.
-func (b *Bulk) Add(e *Entry) { b.list = append(b.list, *e) }
+func (b *BulkInsert) Add(e *Entry) { b.entries = append(b.entries, *e) }
 
 // Len returns the number of entries.
-func (b *Bulk) Len() int { return len(b.list) }
+func (b *BulkInsert) Len() int { return len(b.entries) }
 
 // Entry returns the i-th one added.
-func (b *Bulk) Entry(i int) *Entry { return &b.list[i] }
+func (b *BulkInsert) Entry(i int) *Entry { return &b.entries[i] }
 
 // Reset takes all entries out.
-func (b *Bulk) Reset() {
-	if cap(b.list) > bulkMax {
-		*b = Bulk{}
+func (b *BulkInsert) Reset() {
+	if cap(b.entries) > bulkMax {
+		*b = BulkInsert{}
 	}
-	b.list, b.keys = b.list[:0], b.keys[:0]
+	b.entries, b.sortKeys = b.entries[:0], b.sortKeys[:0]
 }
 
 // sort orders the keys. Entries with the same position stay in the order in which they were added.
-func (b *Bulk) sort() {
-	b.keys = slices.Grow(b.keys[:0], len(b.list))
-	for i := range b.list {
-		b.keys = append(b.keys, bulkKey{b.list[i].Major, uint32(i), uint32(i)})
+func (b *BulkInsert) sort() {
+	b.sortKeys = slices.Grow(b.sortKeys[:0], len(b.entries))
+	for i := range b.entries {
+		b.sortKeys = append(b.sortKeys, bulkKey{b.entries[i].OrderKey, uint32(i), uint32(i)})
 	}
-	if len(b.keys) < radixMin {
-		slices.SortFunc(b.keys, func(x, y bulkKey) int {
-			if x.major != y.major {
-				return cmp.Compare(x.major, y.major)
+	if len(b.sortKeys) < radixMin {
+		slices.SortFunc(b.sortKeys, func(x, y bulkKey) int {
+			if x.orderKey != y.orderKey {
+				return cmp.Compare(x.orderKey, y.orderKey)
 			}
-			return cmp.Or(bytes.Compare(b.list[x.at].Name, b.list[y.at].Name), cmp.Compare(x.at, y.at))
+			return cmp.Or(bytes.Compare(b.entries[x.lastEntryIndex].Name, b.entries[y.lastEntryIndex].Name),
+				cmp.Compare(x.lastEntryIndex, y.lastEntryIndex))
 		})
 		return
 	}
 	b.radix()
-	for i := 0; i < len(b.keys); {
+	for i := 0; i < len(b.sortKeys); {
 		end := i + 1
-		for end < len(b.keys) && b.keys[end].major == b.keys[i].major {
+		for end < len(b.sortKeys) && b.sortKeys[end].orderKey == b.sortKeys[i].orderKey {
 			end++
 		}
 		if end > i+1 {
-			slices.SortStableFunc(b.keys[i:end], func(x, y bulkKey) int {
-				return bytes.Compare(b.list[x.at].Name, b.list[y.at].Name)
+			slices.SortStableFunc(b.sortKeys[i:end], func(x, y bulkKey) int {
+				return bytes.Compare(b.entries[x.lastEntryIndex].Name, b.entries[y.lastEntryIndex].Name)
 			})
 		}
 		i = end
@@ -76,80 +77,80 @@ func (b *Bulk) sort() {
 }
 
 // radix sorts by major, byte by byte from the last. It skips bytes that are equal in all majors.
-func (b *Bulk) radix() {
+func (b *BulkInsert) radix() {
 	differ := uint64(0)
-	for i := range b.keys {
-		differ |= b.keys[i].major ^ b.keys[0].major
+	for i := range b.sortKeys {
+		differ |= b.sortKeys[i].orderKey ^ b.sortKeys[0].orderKey
 	}
-	b.spare = slices.Grow(b.spare[:0], len(b.keys))[:len(b.keys)]
+	b.spareSortKeys = slices.Grow(b.spareSortKeys[:0], len(b.sortKeys))[:len(b.sortKeys)]
 	for shift := 0; shift < 64; shift += radixBits {
 		if byte(differ>>shift) == 0 {
 			continue
 		}
 		var at [1 << radixBits]uint32
-		for i := range b.keys {
-			at[byte(b.keys[i].major>>shift)]++
+		for i := range b.sortKeys {
+			at[byte(b.sortKeys[i].orderKey>>shift)]++
 		}
 		sum := uint32(0)
 		for i, n := range at {
 			at[i], sum = sum, sum+n
 		}
-		for _, p := range b.keys {
-			d := byte(p.major >> shift)
-			b.spare[at[d]] = p
+		for _, p := range b.sortKeys {
+			d := byte(p.orderKey >> shift)
+			b.spareSortKeys[at[d]] = p
 			at[d]++
 		}
-		b.keys, b.spare = b.spare, b.keys
+		b.sortKeys, b.spareSortKeys = b.spareSortKeys, b.sortKeys
 	}
 }
 
 // deduplicate keeps one entry for each position, and reports the entries that it replaces.
-func (b *Bulk) deduplicate(onReplace func(i, by int, old *Entry)) {
+func (b *BulkInsert) deduplicate(onReplace func(i, by int, old *Entry)) {
 	n := 0
-	for _, p := range b.keys {
+	for _, p := range b.sortKeys {
 		if n > 0 {
-			last := &b.keys[n-1]
-			if last.major == p.major && bytes.Equal(b.list[last.at].Name, b.list[p.at].Name) {
+			last := &b.sortKeys[n-1]
+			if last.orderKey == p.orderKey && bytes.Equal(b.entries[last.lastEntryIndex].Name, b.entries[p.lastEntryIndex].Name) {
 				if onReplace != nil {
-					onReplace(int(p.at), int(last.at), &b.list[last.at])
+					onReplace(int(p.lastEntryIndex), int(last.lastEntryIndex), &b.entries[last.lastEntryIndex])
 				}
-				last.at = p.at
+				last.lastEntryIndex = p.lastEntryIndex
 				continue
 			}
 		}
-		b.keys[n] = p
+		b.sortKeys[n] = p
 		n++
 	}
-	b.keys = b.keys[:n]
+	b.sortKeys = b.sortKeys[:n]
 }
 
 // PutAll calls Put for all entries in the order in which they were added. Its cost is per leaf, not
 // per entry, so startup uses it to fill trees. Unless onReplace is nil, it is called for each entry
 // that replaces another, with the indexes of both and the replaced entry. The second index is -1 if
 // that entry was already in the tree.
-func (f *Forest) PutAll(r *Root, b *Bulk, onReplace func(i, by int, old *Entry)) {
+func (f *Forest) PutAll(r *Root, b *BulkInsert, onReplace func(i, by int, old *Entry)) {
 	b.sort()
 	b.deduplicate(onReplace)
-	if !r.hasNodes && len(b.keys) > 0 {
+	if !r.hasInnerNodes && len(b.sortKeys) > 0 {
 		f.putAllBare(r, b, onReplace)
 		return
 	}
-	for at, fetched := 0, 0; at < len(b.keys); {
-		n := f.putSome(r, b, b.keys[at:], onReplace)
+	for at, fetched := 0, 0; at < len(b.sortKeys); {
+		n := f.putSome(r, b, b.sortKeys[at:], onReplace)
 		if at += n; n == 1 && at >= fetched {
-			fetched = at + f.prefetch(*r, b, b.keys[at:])
+			fetched = at + f.prefetch(*r, b, b.sortKeys[at:])
 		}
 	}
 }
 
 // prefetch brings the leaves of the first few positions into the CPU's cache, so that the cache
 // misses overlap. It returns how many.
-func (f *Forest) prefetch(r Root, b *Bulk, positions []bulkKey) int {
+func (f *Forest) prefetch(r Root, b *BulkInsert, positions []bulkKey) int {
 	var refs [16]uint32
 	var leaves [len(refs)]leaf
 	n := min(len(positions), len(refs))
 	for i, p := range positions[:n] {
-		refs[i] = f.reach(f.root(r), r.layout, p.major, b.list[p.at].Name)
+		refs[i] = f.reach(f.root(r), r.layout, p.orderKey, b.entries[p.lastEntryIndex].Name)
 	}
 	for i, ref := range refs[:n] {
 		leaves[i] = f.leaf(ref)
@@ -161,13 +162,13 @@ func (f *Forest) prefetch(r Root, b *Bulk, positions []bulkKey) int {
 }
 
 // putAllBare puts all into a tree without nodes.
-func (f *Forest) putAllBare(r *Root, b *Bulk, onReplace func(i, by int, old *Entry)) {
-	l, ref := r.layout, r.at
+func (f *Forest) putAllBare(r *Root, b *BulkInsert, onReplace func(i, by int, old *Entry)) {
+	l, ref := r.layout, r.leafOrTreeIndex
 	if ref != 0 {
 		ref = f.ownLeaf(ref, l)
 	}
-	leaves := f.mergeAll(ref, l, b, b.keys, onReplace)
-	r.at = leaves[0]
+	leaves := f.mergeAll(ref, l, b, b.sortKeys, onReplace)
+	r.leafOrTreeIndex = leaves[0]
 	if len(leaves) == 1 {
 		return
 	}
@@ -176,28 +177,28 @@ func (f *Forest) putAllBare(r *Root, b *Bulk, onReplace func(i, by int, old *Ent
 		if i < 2 {
 			n.insert(i, f.leafChild(ref, l))
 		}
-		size += f.Bytes(Root{at: ref, layout: l})
+		size += f.Bytes(Root{leafOrTreeIndex: ref, layout: l})
 	}
-	r.at, r.hasNodes = f.allocRow(row{n, size}), true
+	r.leafOrTreeIndex, r.hasInnerNodes = f.allocRow(treeRecord{n, size}), true
 	f.attachAll(r, leaves[1:])
 }
 
 // putSome puts the leading entries that belong to one leaf, and returns how many there were.
-func (f *Forest) putSome(r *Root, b *Bulk, positions []bulkKey, onReplace func(i, by int, old *Entry)) int {
-	f.grown = 0
+func (f *Forest) putSome(r *Root, b *BulkInsert, positions []bulkKey, onReplace func(i, by int, old *Entry)) int {
+	f.grownBytes = 0
 	l, top := r.layout, f.root(*r)
-	if int(top.total)+len(positions) > math.MaxUint32 {
-		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.total))
+	if int(top.totalEntries)+len(positions) > math.MaxUint32 {
+		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.totalEntries))
 	}
-	var p path
-	p.find(f, top, l, positions[0].major, b.list[positions[0].at].Name)
+	var p treePath
+	p.find(f, top, l, positions[0].orderKey, b.entries[positions[0].lastEntryIndex].Name)
 	n := len(positions)
 	if next := p; next.next() {
 		n = f.before(&next, l, b, positions)
 	}
-	if e := &b.list[positions[0].at]; n == 1 { // one new entry needs no merge
-		at := Spot{path: p, leaf: p.leaf()}
-		if at.spot = f.seek(f.leaf(at.leaf), l, e.Major, e.Name); !at.spot.found {
+	if e := &b.entries[positions[0].lastEntryIndex]; n == 1 { // one new entry needs no merge
+		at := TreePosition{path: p, leafHandle: p.leaf()}
+		if at.inLeaf = f.seek(f.leaf(at.leafHandle), l, e.OrderKey, e.Name); !at.inLeaf.found {
 			f.PutAt(r, &at, e)
 			return 1
 		}
@@ -205,9 +206,9 @@ func (f *Forest) putSome(r *Root, b *Bulk, positions []bulkKey, onReplace func(i
 	top = p.own(f)
 	leaves := f.mergeAll(f.ownLeaf(p.leaf(), l), l, b, positions[:n], onReplace)
 	d := p.depth - 1
-	p.nodes[d].set(p.slots[d], f.leafChild(leaves[0], l))
+	p.nodes[d].set(p.childIndexes[d], f.leafChild(leaves[0], l))
 	for d--; d >= 0; d-- {
-		p.nodes[d].set(p.slots[d], nodeChild(p.nodes[d+1]))
+		p.nodes[d].set(p.childIndexes[d], nodeChild(p.nodes[d+1]))
 	}
 	f.setRoot(*r, top)
 	f.attachAll(r, leaves)
@@ -216,12 +217,13 @@ func (f *Forest) putSome(r *Root, b *Bulk, positions []bulkKey, onReplace func(i
 
 // before counts the positions that precede the leaf at the end of a path. At least the first one
 // does.
-func (f *Forest) before(next *path, l Layout, b *Bulk, positions []bulkKey) int {
-	major := next.nodes[next.depth-1].major[next.slots[next.depth-1]]
+func (f *Forest) before(next *treePath, l EntryLayout, b *BulkInsert, positions []bulkKey) int {
+	major := next.nodes[next.depth-1].firstOrderKeys[next.childIndexes[next.depth-1]]
 	n := 1
 	for ; n < len(positions); n++ {
 		p := &positions[n]
-		if p.major > major || p.major == major && f.compare(f.leaf(next.leaf()), l, l.head(), major, b.list[p.at].Name) <= 0 {
+		if p.orderKey > major || p.orderKey == major &&
+			f.compare(f.leaf(next.leaf()), l, l.head(), major, b.entries[p.lastEntryIndex].Name) <= 0 {
 			break
 		}
 	}
@@ -233,25 +235,25 @@ func (f *Forest) before(next *path, l Layout, b *Bulk, positions []bulkKey) int 
 func (f *Forest) attachAll(r *Root, leaves []uint32) {
 	l := r.layout
 	for i := 1; i < len(leaves); i++ {
-		f.grown = 0
+		f.grownBytes = 0
 		before := f.leaf(leaves[i-1])
-		_, at := before.majorAt(l, firstBody(before, l), before.base(l).major)
-		var p path
+		_, at := before.majorAt(l, firstBody(before, l), before.base(l).orderKey)
+		var p treePath
 		p.find(f, f.root(*r), l, before.first(l), f.name(before, l, at))
 		p.own(f)
 		f.setRoot(*r, f.attach(&p, f.leafChild(leaves[i], l)))
 	}
 }
 
-func firstBody(b leaf, l Layout) int {
+func firstBody(b leaf, l EntryLayout) int {
 	body, _ := span(b, l.head())
 	return body
 }
 
 // mergeAll merges entries into an unshared leaf, or into nothing if ref is 0, and returns the
 // resulting leaves. The slice is valid until the next call.
-func (f *Forest) mergeAll(ref uint32, l Layout, b *Bulk, positions []bulkKey, onReplace func(i, by int, old *Entry)) []uint32 {
-	from := baseOf(l, &b.list[positions[0].at])
+func (f *Forest) mergeAll(ref uint32, l EntryLayout, b *BulkInsert, positions []bulkKey, onReplace func(i, by int, old *Entry)) []uint32 {
+	from := baseOf(l, &b.entries[positions[0].lastEntryIndex])
 	var into leaf
 	at, used, flags := 0, 0, byte(0)
 	if ref != 0 {
@@ -259,13 +261,13 @@ func (f *Forest) mergeAll(ref uint32, l Layout, b *Bulk, positions []bulkKey, on
 		into.prefetch()
 		at, used, from, flags = l.head(), into.used(), into.base(l), into.flags()
 	}
-	all, copied := f.scratch[:0], at // the part of the leaf before copied is in all, or was replaced
+	all, copied := f.splitMergeBuf[:0], at // the part of the leaf before copied is in all, or was replaced
 	for i := range positions {
 		p := &positions[i]
-		e := &b.list[p.at]
+		e := &b.entries[p.lastEntryIndex]
 		var end int
 		var oldBlobs entryBlobs
-		at, end = f.seekFrom(into, l, at, used, p.major, e.Name)
+		at, end = f.seekFrom(into, l, at, used, p.orderKey, e.Name)
 		all = append(all, into[copied:at]...)
 		if end > at {
 			oldBlobs = f.replaced(into, l, at, p, onReplace)
@@ -279,21 +281,21 @@ func (f *Forest) mergeAll(ref uint32, l Layout, b *Bulk, positions []bulkKey, on
 		at, copied = end, end
 	}
 	all = append(all, into[copied:used]...)
-	f.scratch = all
+	f.splitMergeBuf = all
 	if ref != 0 {
-		f.grown -= int64(len(into))
+		f.grownBytes -= int64(len(into))
 		f.free(ref, into)
 	}
-	b.leaves = f.packLeaves(b.leaves[:0], l, from, all, flags)
-	return b.leaves
+	b.leafHandles = f.packLeaves(b.leafHandles[:0], l, from, all, flags)
+	return b.leafHandles
 }
 
 // replaced reports an entry of a leaf that is replaced, and returns its blobs.
-func (f *Forest) replaced(b leaf, l Layout, at int, p *bulkKey, onReplace func(i, by int, old *Entry)) (gone entryBlobs) {
+func (f *Forest) replaced(b leaf, l EntryLayout, at int, p *bulkKey, onReplace func(i, by int, old *Entry)) (gone entryBlobs) {
 	if onReplace != nil {
 		var old Entry
 		f.unpack(b, l, at, &old)
-		onReplace(int(p.first), -1, &old)
+		onReplace(int(p.firstEntryIndex), -1, &old)
 	}
 	if b.blobs() {
 		gone = b.blobsOf(l, at)
@@ -303,7 +305,7 @@ func (f *Forest) replaced(b leaf, l Layout, at int, p *bulkKey, onReplace func(i
 
 // seekFrom looks for a position, starting with the entry at off. The entry found begins at at and
 // ends at end. If there is no such entry, end equals at, the offset where it would begin.
-func (f *Forest) seekFrom(b leaf, l Layout, off, used int, major uint64, name []byte) (at, end int) {
+func (f *Forest) seekFrom(b leaf, l EntryLayout, off, used int, major uint64, name []byte) (at, end int) {
 	from := uint64(0)
 	if l == Positional && used > 0 {
 		from = b.baseMajor()
@@ -328,7 +330,7 @@ func (f *Forest) seekFrom(b leaf, l Layout, off, used int, major uint64, name []
 }
 
 // packLeaves packs entries into leaves of about the same size, and appends these to dst.
-func (f *Forest) packLeaves(dst []uint32, l Layout, from base, all []byte, flags byte) []uint32 {
+func (f *Forest) packLeaves(dst []uint32, l EntryLayout, from leafDeltaBase, all []byte, flags byte) []uint32 {
 	capacity := leafMax - l.head()
 	parts := (len(all) + capacity - 1) / capacity
 	target := (len(all) + parts - 1) / parts

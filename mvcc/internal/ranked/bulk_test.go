@@ -11,12 +11,12 @@ import (
 // with those that single Puts make.
 func (w *world) putAll(i int, list []Entry) string {
 	m, r := w.models[i], w.roots[i]
-	var b Bulk
+	var b BulkInsert
 	want := make([]string, len(list))
 	for j := range list {
 		e := &list[j]
 		b.Add(e)
-		if at, ok := m.seek(e.Major, e.Name); ok {
+		if at, ok := m.seek(e.OrderKey, e.Name); ok {
 			want[j] = show(&m.list[at])
 		}
 		m.put(*e)
@@ -35,7 +35,7 @@ func (w *world) putAll(i int, list []Entry) string {
 			}
 			replaced[by] = true
 			if m.layout == Scored {
-				shown.Main, shown.Sub, shown.Deadline = 0, 0, 0
+				shown.RevMain, shown.RevSub, shown.DeadlineMillis = 0, 0, 0
 			}
 		}
 		got[i] = show(&shown)
@@ -95,7 +95,7 @@ func TestPutAllFromNothing(t *testing.T) {
 		for _, n := range []int{1, 2, 30, 200, 3000, 100_000} {
 			w := newWorld(false)
 			w.add(Make(l), &model{layout: l})
-			var b Bulk
+			var b BulkInsert
 			e := Entry{Value: bytes.Repeat([]byte("v"), 10)}
 			for i := range n {
 				e.Name = nil
@@ -111,7 +111,7 @@ func TestPutAllFromNothing(t *testing.T) {
 			}
 			for i := range n {
 				if nth(&e, i); i%97 == 0 {
-					if got, ok := w.f.Find(*w.roots[0], e.Major, e.Name); !ok || got.Main != e.Main && l != Scored {
+					if got, ok := w.f.Find(*w.roots[0], e.OrderKey, e.Name); !ok || got.RevMain != e.RevMain && l != Scored {
 						t.Fatalf("%s, %d entries: Find of entry %d = %s %t", name, n, i, show(&got), ok)
 					}
 				}

@@ -9,9 +9,9 @@ import (
 // checker counts the references to leaves, nodes and blobs.
 type checker struct {
 	w     *world
-	nodes map[*node]int
+	nodes map[*innerNode]int
 	leafs map[uint32]int
-	blobs map[slab.Ref]int
+	blobs map[slab.SlotRef]int
 
 	last  Entry // of the tree, so far
 	any   bool
@@ -26,22 +26,22 @@ func (w *world) check() (wrong string) {
 			wrong = string(err)
 		}
 	}()
-	c := &checker{w, map[*node]int{}, map[uint32]int{}, map[slab.Ref]int{}, Entry{}, false, 0, [2]uint32{}}
+	c := &checker{w, map[*innerNode]int{}, map[uint32]int{}, map[slab.SlotRef]int{}, Entry{}, false, 0, [2]uint32{}}
 	for _, r := range w.roots {
-		c.any, c.bytes, c.ends = false, 0, [2]uint32{r.at, r.at}
-		if r.hasNodes {
+		c.any, c.bytes, c.ends = false, 0, [2]uint32{r.leafOrTreeIndex, r.leafOrTreeIndex}
+		if r.hasInnerNodes {
 			top := w.f.root(*r)
 			c.ends = [2]uint32{w.f.edge(*r, false), w.f.edge(*r, true)}
-			c.that(top.n > 1 || top.children == nil, "a top with %d kids", top.n)
+			c.that(top.childCount > 1 || top.children == nil, "a top with %d kids", top.childCount)
 			c.node(top, r.layout, true)
-		} else if r.at != 0 {
-			c.leaf(r.at, r.layout)
+		} else if r.leafOrTreeIndex != 0 {
+			c.leaf(r.leafOrTreeIndex, r.layout)
 		}
 		c.that(c.bytes == w.f.Bytes(*r), "Bytes = %d, want %d", w.f.Bytes(*r), c.bytes)
 	}
 	size := int64(0)
 	for n, refs := range c.nodes {
-		c.that(int(n.refs) == refs, "a node has %d references, says %d", refs, n.refs)
+		c.that(int(n.refCount) == refs, "a node has %d references, says %d", refs, n.refCount)
 		size += nodeSize(n.children == nil)
 	}
 	warm := int64(0)
@@ -51,7 +51,7 @@ func (w *world) check() (wrong string) {
 		}
 	}
 	c.that(warm == w.f.OffloadableBytes(), "leaves with values to drop take %d bytes, Warm says %d", warm, w.f.OffloadableBytes())
-	c.that(size == w.f.nodes, "nodes take %d bytes, the forest says %d", size, w.f.nodes)
+	c.that(size == w.f.nodeBytes, "nodes take %d bytes, the forest says %d", size, w.f.nodeBytes)
 	for ref, refs := range c.leafs {
 		got := *w.f.leaf(ref).refs()
 		c.that(int(got) == refs, "a leaf has %d references, says %d", refs, got)
@@ -60,8 +60,8 @@ func (w *world) check() (wrong string) {
 		got := *w.f.blobRefs(ref) &^ blobIsName
 		c.that(int(got) == refs, "a blob has %d references, says %d", refs, got)
 	}
-	c.that(int(w.f.leaves.Stats().Slots) == len(c.leafs), "%d leaves, and %d slots", len(c.leafs), w.f.leaves.Stats().Slots)
-	c.that(int(w.f.blobs.Stats().Slots) == len(c.blobs), "%d blobs, and %d slots", len(c.blobs), w.f.blobs.Stats().Slots)
+	c.that(int(w.f.leafArena.Stats().UsedSlots) == len(c.leafs), "%d leaves, and %d slots", len(c.leafs), w.f.leafArena.Stats().UsedSlots)
+	c.that(int(w.f.blobArena.Stats().UsedSlots) == len(c.blobs), "%d blobs, and %d slots", len(c.blobs), w.f.blobArena.Stats().UsedSlots)
 	return ""
 }
 
@@ -73,12 +73,12 @@ func (c *checker) that(ok bool, format string, args ...any) {
 	}
 }
 
-func (c *checker) node(n *node, l Layout, top bool) (count uint32, first uint64) {
+func (c *checker) node(n *innerNode, l EntryLayout, top bool) (count uint32, first uint64) {
 	c.nodes[n]++
 	fresh := c.nodes[n] == 1
 	c.bytes += nodeSize(n.children == nil)
-	c.that(n.n >= 1 && n.n <= fan, "a node of %d kids", n.n)
-	for i := range n.n {
+	c.that(n.childCount >= 1 && n.childCount <= fan, "a node of %d kids", n.childCount)
+	for i := range n.childCount {
 		var below uint32
 		var major uint64
 		if n.children != nil {
@@ -88,24 +88,24 @@ func (c *checker) node(n *node, l Layout, top bool) (count uint32, first uint64)
 				c.nodes[n.children[i]] = was // counted through the other reference to n
 			}
 		} else {
-			was := c.leafs[n.leaf[i]]
-			below, major = c.leaf(n.leaf[i], l)
+			was := c.leafs[n.leafHandles[i]]
+			below, major = c.leaf(n.leafHandles[i], l)
 			if !fresh {
-				c.leafs[n.leaf[i]] = was
+				c.leafs[n.leafHandles[i]] = was
 			}
 		}
-		c.that(below == n.count[i], "%d entries below kid %d, its node says %d", below, i, n.count[i])
-		c.that(major == n.major[i], "kid %d begins with %#x, its node says %#x", i, major, n.major[i])
+		c.that(below == n.entriesPerChild[i], "%d entries below kid %d, its node says %d", below, i, n.entriesPerChild[i])
+		c.that(major == n.firstOrderKeys[i], "kid %d begins with %#x, its node says %#x", i, major, n.firstOrderKeys[i])
 		count += below
 	}
-	for _, major := range n.major[n.n:] {
+	for _, major := range n.firstOrderKeys[n.childCount:] {
 		c.that(major == noMajor, "a kid that is not there begins with %#x", major)
 	}
-	c.that(count == n.total, "%d entries below a node that says %d", count, n.total)
-	return count, n.major[0]
+	c.that(count == n.totalEntries, "%d entries below a node that says %d", count, n.totalEntries)
+	return count, n.firstOrderKeys[0]
 }
 
-func (c *checker) leaf(ref uint32, l Layout) (uint32, uint64) {
+func (c *checker) leaf(ref uint32, l EntryLayout) (uint32, uint64) {
 	c.leafs[ref]++
 	fresh := c.leafs[ref] == 1
 	b := c.w.f.leaf(ref)
@@ -126,7 +126,7 @@ func (c *checker) leaf(ref uint32, l Layout) (uint32, uint64) {
 		c.that((out.value != 0) == (len(e.Value) > inlineMax), "a value of %d bytes lies in the wrong place", len(e.Value))
 		flags := out.flags(&e)
 		c.that(b.flags()|flags == b.flags(), "a leaf has flags %b, and an entry with %b", b.flags(), flags)
-		for blob, size := range map[slab.Ref]int{out.name: len(e.Name), out.value: len(e.Value)} {
+		for blob, size := range map[slab.SlotRef]int{out.name: len(e.Name), out.value: len(e.Value)} {
 			if blob != 0 {
 				c.bytes += blobSize(size)
 			}

@@ -11,16 +11,16 @@ const ColdMin = 64
 const offloadLeafSteps = 8
 
 // Offload drops values of at least ColdMin bytes from entries that were written up to a main
-// revision. Entry.Cold keeps their length, and the caller knows where to find them. It begins at a
-// rank and visits steps leaves, or fewer if it drops values. It returns the rank at which to
-// continue, which is 0 at the end, and the steps left. It skips leaves that a clone shares, and
-// trees of layout Scored, which have no revisions.
+// revision. Entry.ColdValueLen keeps their length, and the caller knows where to find them. It
+// begins at a rank and visits steps leaves, or fewer if it drops values. It returns the rank at
+// which to continue, which is 0 at the end, and the steps left. It skips leaves that a clone
+// shares, and trees of layout Scored, which have no revisions.
 func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int) {
-	var p path
+	var p treePath
 	for r.layout != Scored && steps > 0 && rank < f.Len(*r) {
-		ref := r.at
+		ref := r.leafOrTreeIndex
 		p.depth = 0
-		if r.hasNodes {
+		if r.hasInnerNodes {
 			rank -= p.rank(f.root(*r), rank)
 			ref = p.leaf()
 		}
@@ -35,12 +35,12 @@ func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int
 		}
 		steps -= offloadLeafSteps
 		rank += f.leaf(ref).count()
-		f.grown = 0
+		f.grownBytes = 0
 		offloaded := f.offloadLeaf(ref, r.layout, until)
-		if r.hasNodes {
+		if r.hasInnerNodes {
 			f.rebalance(r, &p, offloaded)
 		} else {
-			r.at = offloaded
+			r.leafOrTreeIndex = offloaded
 		}
 	}
 	if r.layout == Scored || rank >= f.Len(*r) {
@@ -50,9 +50,9 @@ func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int
 }
 
 // shared reports whether a clone shares a node of the path.
-func (p *path) shared() bool {
+func (p *treePath) shared() bool {
 	for _, n := range p.nodes[:p.depth] {
-		if n.refs > 1 {
+		if n.refCount > 1 {
 			return true
 		}
 	}
@@ -61,73 +61,73 @@ func (p *path) shared() bool {
 
 // offloadLeaf is Offload for a leaf that no clone shares. It returns the leaf's reference, which
 // may have changed.
-func (f *Forest) offloadLeaf(ref uint32, l Layout, until uint64) uint32 {
+func (f *Forest) offloadLeaf(ref uint32, l EntryLayout, until uint64) uint32 {
 	b := f.leaf(ref)
 	from := b.base(l)
-	all, flags, some := f.scratch[:0], byte(0), false
+	all, flags, some := f.splitMergeBuf[:0], byte(0), false
 	for off, used := l.head(), b.used(); off < used; {
 		v := b.valueAt(l, off)
-		hot := v.n >= ColdMin // a cold value takes a few bytes
-		if !hot || from.main+v.main > until {
+		hot := v.valueLen >= ColdMin // a cold value takes a few bytes
+		if !hot || from.mainRev+v.revDelta > until {
 			if hot {
 				flags |= hasOffloadable
 			}
 			flags |= b.flags() & hasBlobs
-			all = append(all, b[off:v.end]...)
-			off = v.end
+			all = append(all, b[off:v.endOffset]...)
+			off = v.endOffset
 			continue
 		}
-		f.offloaded += ValueBytes(v.n)
-		if v.out {
-			f.dropBlob(b.ref(v.at), v.n)
+		f.offloadedBytes += ValueBytes(v.valueLen)
+		if v.valueIsBlob {
+			f.dropBlob(b.ref(v.valueOffset), v.valueLen)
 		}
-		if v.nameOut {
+		if v.nameIsBlob {
 			flags |= hasBlobs
 		}
-		e := append(f.entry[:0], 0, 0)
-		e = append(e, b[v.body:v.at]...)
-		e[2+v.tag-v.body] |= valueOut // the flag is in the first byte of the tag
-		e = binary.AppendUvarint(e, uint64(v.n))
-		f.entry = e
+		e := append(f.packedEntryBuf[:0], 0, 0)
+		e = append(e, b[v.bodyOffset:v.valueOffset]...)
+		e[2+v.tagOffset-v.bodyOffset] |= valueOut // the flag is in the first byte of the tag
+		e = binary.AppendUvarint(e, uint64(v.valueLen))
+		f.packedEntryBuf = e
 		all = append(all, seal(e)...)
-		off, some = v.end, true
+		off, some = v.endOffset, true
 	}
-	f.scratch = all
+	f.splitMergeBuf = all
 	if !some {
 		return ref
 	}
-	f.grown -= int64(len(b))
+	f.grownBytes -= int64(len(b))
 	offloaded := f.build(l, from, all, flags)
 	f.free(ref, b)
 	return offloaded
 }
 
-// valueSpot says where the value of an entry lies, and the numbers needed to find it.
-type valueSpot struct {
-	body, tag, at, end int
-	n                  int    // length of the value, or of the length that stands for a cold value
-	out, nameOut       bool   // whether the value and the name are blobs
-	main               uint64 // distance of the revision from the leaf's base
+// valueLocation says where the value of an entry lies, and the numbers needed to find it.
+type valueLocation struct {
+	bodyOffset, tagOffset, valueOffset, endOffset int
+	valueLen                                      int    // length of the value, or of the length that stands for a cold value
+	valueIsBlob, nameIsBlob                       bool   // whether the value and the name are blobs
+	revDelta                                      uint64 // distance of the revision from the leaf's base
 }
 
 // valueAt finds the value of the entry at off, in a layout with revisions.
-func (b leaf) valueAt(l Layout, off int) (v valueSpot) {
-	v.body, v.end = span(b, off)
-	_, v.tag = b.majorAt(l, v.body, 0)
-	tag, p := uvarint(b, v.tag)
+func (b leaf) valueAt(l EntryLayout, off int) (v valueLocation) {
+	v.bodyOffset, v.endOffset = span(b, off)
+	_, v.tagOffset = b.majorAt(l, v.bodyOffset, 0)
+	tag, p := uvarint(b, v.tagOffset)
 	main, _ := uvarint(b, p)
-	v.main = unzig(main)
-	_, v.at = b.nameAt(l, v.tag)
+	v.revDelta = unzig(main)
+	_, v.valueOffset = b.nameAt(l, v.tagOffset)
 	if n := int(tag >> flagBits); n > inlineMax {
-		v.nameOut = true
-		v.at += refBytes
+		v.nameIsBlob = true
+		v.valueOffset += refBytes
 	} else {
-		v.at += n
+		v.valueOffset += n
 	}
-	v.n = v.end - v.at
-	if tag&valueOut != 0 && v.n >= refBytes {
-		n, _ := uvarint(b, v.at+refBytes)
-		v.n, v.out = int(n), true
+	v.valueLen = v.endOffset - v.valueOffset
+	if tag&valueOut != 0 && v.valueLen >= refBytes {
+		n, _ := uvarint(b, v.valueOffset+refBytes)
+		v.valueLen, v.valueIsBlob = int(n), true
 	}
 	return v
 }

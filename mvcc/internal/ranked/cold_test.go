@@ -7,13 +7,13 @@ import (
 
 // TestOffload drops values that are long and old enough, in steps. A clone keeps its values.
 func TestOffload(t *testing.T) {
-	for name, l := range map[string]Layout{"hashed": Hashed, "placed": Positional} {
+	for name, l := range map[string]EntryLayout{"hashed": Hashed, "placed": Positional} {
 		w := newWorld(false)
 		w.add(Make(l), &model{layout: l})
 		const n = 5000
 		sizes := [...]int{0, 10, ColdMin - 1, ColdMin, 200, inlineMax, inlineMax + 1, 3000}
 		for i := range uint64(n) {
-			w.put(0, &Entry{Major: 1<<39 + i, Main: i, Sub: uint32(i % 3), Deadline: int64(i % 2),
+			w.put(0, &Entry{OrderKey: 1<<39 + i, RevMain: i, RevSub: uint32(i % 3), DeadlineMillis: int64(i % 2),
 				Value: bytes.Repeat([]byte{byte(i)}, sizes[i%8])})
 		}
 		clone, r := w.f.Clone(*w.roots[0]), w.roots[0]
@@ -31,8 +31,8 @@ func TestOffload(t *testing.T) {
 			t.Errorf("%s: %d bytes before, %d after %d turns", name, before, after, calls)
 		}
 		w.f.Ascend(*r, 0, func(e *Entry) bool {
-			if cold := e.Len() >= ColdMin && e.Main <= n/2; cold != (e.Cold > 0) || e.Len() != sizes[e.Main%8] {
-				t.Fatalf("%s: %s is cold by %d bytes", name, show(e), e.Cold)
+			if cold := e.Len() >= ColdMin && e.RevMain <= n/2; cold != (e.ColdValueLen > 0) || e.Len() != sizes[e.RevMain%8] {
+				t.Fatalf("%s: %s is cold by %d bytes", name, show(e), e.ColdValueLen)
 			}
 			return true
 		})
@@ -50,7 +50,7 @@ func TestOffload(t *testing.T) {
 func TestOffloadScored(t *testing.T) {
 	w := newWorld(false)
 	w.add(Make(Scored), &model{layout: Scored})
-	w.put(0, &Entry{Major: 1, Name: []byte("n"), Value: make([]byte, ColdMin)})
+	w.put(0, &Entry{OrderKey: 1, Name: []byte("n"), Value: make([]byte, ColdMin)})
 	if next, left := w.f.Offload(w.roots[0], 0, 5, 1); next != 0 || left != 5 {
 		t.Errorf("Chill = %d, %d", next, left)
 	}

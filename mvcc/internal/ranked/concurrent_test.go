@@ -15,7 +15,8 @@ func TestConcurrentReadersAndClones(t *testing.T) {
 		w.add(Make(Hashed), &model{layout: Hashed})
 	}
 	put := func(i, major, round int) {
-		e := Entry{Major: uint64(major), Name: fmt.Appendf(nil, "name%d", major), Value: make([]byte, major*round%400), Main: uint64(round)}
+		e := Entry{OrderKey: uint64(major), Name: fmt.Appendf(nil, "name%d", major), Value: make([]byte, major*round%400),
+			RevMain: uint64(round)}
 		if wrong := w.put(i, &e); wrong != "" {
 			t.Fatal(wrong)
 		}

@@ -9,31 +9,31 @@ import (
 // CopyFrom returns a new tree with the entries of a tree in any forest. It copies whole leaves,
 // which is some fifty times as quick as Put.
 func (f *Forest) CopyFrom(from *Forest, r Root) Root {
-	f.grown = 0
+	f.grownBytes = 0
 	switch {
-	case r.hasNodes:
+	case r.hasInnerNodes:
 		top := f.copyNode(from, from.root(r), r.layout)
-		r.at = f.allocRow(row{top, f.grown})
-	case r.at != 0:
-		r.at = f.copyLeaf(from, r.at, r.layout)
+		r.leafOrTreeIndex = f.allocRow(treeRecord{top, f.grownBytes})
+	case r.leafOrTreeIndex != 0:
+		r.leafOrTreeIndex = f.copyLeaf(from, r.leafOrTreeIndex, r.layout)
 	}
 	return r
 }
 
-func (f *Forest) copyNode(from *Forest, n *node, l Layout) *node {
+func (f *Forest) copyNode(from *Forest, n *innerNode, l EntryLayout) *innerNode {
 	c := f.newNode(n.children == nil)
-	c.n, c.total, c.count, c.major = n.n, n.total, n.count, n.major
-	for i := range n.n {
+	c.childCount, c.totalEntries, c.entriesPerChild, c.firstOrderKeys = n.childCount, n.totalEntries, n.entriesPerChild, n.firstOrderKeys
+	for i := range n.childCount {
 		if n.children != nil {
 			c.children[i] = f.copyNode(from, n.children[i], l)
 		} else {
-			c.leaf[i] = f.copyLeaf(from, n.leaf[i], l)
+			c.leafHandles[i] = f.copyLeaf(from, n.leafHandles[i], l)
 		}
 	}
 	return c
 }
 
-func (f *Forest) copyLeaf(from *Forest, ref uint32, l Layout) uint32 {
+func (f *Forest) copyLeaf(from *Forest, ref uint32, l EntryLayout) uint32 {
 	const afterRefs = 4 // the other forest's writer may be counting them
 	b := from.leaf(ref)
 	to, mine := f.slot(b.used())
@@ -47,8 +47,8 @@ func (f *Forest) copyLeaf(from *Forest, ref uint32, l Layout) uint32 {
 }
 
 // copyBlobs gives the entry at off blobs of its own.
-func (f *Forest) copyBlobs(from *Forest, b leaf, l Layout, off int) {
-	b.eachBlobOf(l, off, func(at int, ref slab.Ref, n int, isName bool) {
+func (f *Forest) copyBlobs(from *Forest, b leaf, l EntryLayout, off int) {
+	b.eachBlobOf(l, off, func(at int, ref slab.SlotRef, n int, isName bool) {
 		binary.LittleEndian.PutUint64(b[at:], uint64(f.addBlob(from.blob(ref, n), isName)))
 	})
 }

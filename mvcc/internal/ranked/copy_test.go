@@ -13,11 +13,11 @@ func TestCopyFrom(t *testing.T) {
 	text := func() []byte {
 		return bytes.Repeat([]byte{byte(rng.Uint32())}, []int{0, 5, 70, inlineMax + 1}[rng.IntN(4)])
 	}
-	for _, l := range []Layout{Hashed, Scored, Positional} {
+	for _, l := range []EntryLayout{Hashed, Scored, Positional} {
 		for _, n := range []int{0, 1, 30, 3000} {
 			from, to, m, r := newWorld(false), newWorld(false), &model{layout: l}, Make(l)
 			for range n {
-				e := Entry{Major: rng.Uint64N(1 << 20), Name: text(), Value: text(), Main: rng.Uint64N(100)}
+				e := Entry{OrderKey: rng.Uint64N(1 << 20), Name: text(), Value: text(), RevMain: rng.Uint64N(100)}
 				m.put(e)
 				from.f.Put(&r, &e)
 			}

@@ -14,13 +14,13 @@ func (f *Forest) Defragment(r *Root, rank, steps int) (next, left int) {
 	if rank >= f.Len(*r) {
 		return 0, steps
 	}
-	if !r.hasNodes {
-		return 0, max(0, steps-f.defragmentLeaf(&r.at, r.layout))
+	if !r.hasInnerNodes {
+		return 0, max(0, steps-f.defragmentLeaf(&r.leafOrTreeIndex, r.layout))
 	}
-	var p path
+	var p treePath
 	rank -= p.rank(f.root(*r), rank)
 	for {
-		ref := &p.nodes[p.depth-1].leaf[p.slots[p.depth-1]]
+		ref := &p.nodes[p.depth-1].leafHandles[p.childIndexes[p.depth-1]]
 		rank += f.leaf(*ref).count()
 		if p.shared() {
 			steps--
@@ -39,23 +39,23 @@ func (f *Forest) Defragment(r *Root, rank, steps int) (next, left int) {
 const MovedBytesPerStep = 256
 
 // defragmentLeaf updates ref if it moves the leaf, and returns the steps used.
-func (f *Forest) defragmentLeaf(ref *uint32, l Layout) (steps int) {
+func (f *Forest) defragmentLeaf(ref *uint32, l EntryLayout) (steps int) {
 	b, moved := f.leaf(*ref), 0
 	if b.shared() {
 		return 1
 	}
 	for off := l.head(); b.blobs() && off < b.used(); _, off = span(b, off) {
-		b.eachBlobOf(l, off, func(at int, blob slab.Ref, n int, _ bool) {
-			if f.blobs.Evacuating(blob) && *f.blobRefs(blob)&^blobIsName == 1 {
-				binary.LittleEndian.PutUint64(b[at:], uint64(f.blobs.Move(blob)))
-				f.blobs.Free(blob)
+		b.eachBlobOf(l, off, func(at int, blob slab.SlotRef, n int, _ bool) {
+			if f.blobArena.Evacuating(blob) && *f.blobRefs(blob)&^blobIsName == 1 {
+				binary.LittleEndian.PutUint64(b[at:], uint64(f.blobArena.Move(blob)))
+				f.blobArena.Free(blob)
 				moved += n
 			}
 		})
 	}
-	if old := slab.Ref(*ref); f.leaves.Evacuating(old) {
-		*ref, moved = uint32(f.leaves.Move(old)), moved+len(b)
-		f.leaves.Free(old)
+	if old := slab.SlotRef(*ref); f.leafArena.Evacuating(old) {
+		*ref, moved = uint32(f.leafArena.Move(old)), moved+len(b)
+		f.leafArena.Free(old)
 	}
 	return 1 + moved/MovedBytesPerStep
 }

@@ -4,12 +4,12 @@ import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
 // Delete removes the entry at a position, and reports whether there was one.
 func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
-	var at Spot
+	var at TreePosition
 	at.findLeaf(f, *r, major, name)
-	if at.leaf == 0 {
+	if at.leafHandle == 0 {
 		return false
 	}
-	if at.spot = f.seek(f.leaf(at.leaf), r.layout, major, name); !at.spot.found {
+	if at.inLeaf = f.seek(f.leaf(at.leafHandle), r.layout, major, name); !at.inLeaf.found {
 		return false
 	}
 	f.DeleteAt(r, &at)
@@ -18,18 +18,18 @@ func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
 
 // removeEntry removes an entry from an unshared leaf. It returns the leaf, or 0 if that was its
 // last entry.
-func (f *Forest) removeEntry(ref uint32, l Layout, s spot) uint32 {
+func (f *Forest) removeEntry(ref uint32, l EntryLayout, s leafPosition) uint32 {
 	b := f.leaf(ref)
 	if b.count() == 1 {
 		f.dropLeaf(ref, l)
 		return 0
 	}
 	if b.blobs() {
-		f.dropBlobs(b.blobsOf(l, s.off))
+		f.dropBlobs(b.blobsOf(l, s.entryOffset))
 	}
-	_, end := span(b, s.off)
+	_, end := span(b, s.entryOffset)
 	b.setCount(b.count() - 1)
-	return f.splice(ref, s.off, end-s.off, s.prev, nil)
+	return f.splice(ref, s.entryOffset, end-s.entryOffset, s.prevEntryOffset, nil)
 }
 
 func (f *Forest) dropBlobs(out entryBlobs) {
@@ -47,9 +47,9 @@ func (f *Forest) dropBlobs(out entryBlobs) {
 func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 	taken := 0
 	var e Entry
-	for taken < n && r.at != 0 {
-		ref := r.at
-		if r.hasNodes {
+	for taken < n && r.leafOrTreeIndex != 0 {
+		ref := r.leafOrTreeIndex
+		if r.hasInnerNodes {
 			ref = f.root(*r).leftmost(0)
 		}
 		k := min(f.leaf(ref).count(), n-taken)
@@ -68,12 +68,12 @@ func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 
 // takeLeaf removes k entries from the first leaf.
 func (f *Forest) takeLeaf(r *Root, k int) {
-	f.grown = 0
-	if !r.hasNodes {
-		r.at = f.removePrefix(r.at, r.layout, k)
+	f.grownBytes = 0
+	if !r.hasInnerNodes {
+		r.leafOrTreeIndex = f.removePrefix(r.leafOrTreeIndex, r.layout, k)
 		return
 	}
-	var p path
+	var p treePath
 	p.rank(f.root(*r), 0)
 	p.own(f)
 	f.rebalance(r, &p, f.removePrefix(p.leaf(), r.layout, k))
@@ -81,7 +81,7 @@ func (f *Forest) takeLeaf(r *Root, k int) {
 
 // removePrefix removes the first k entries of a leaf, and returns the leaf, or 0 if it is empty
 // then.
-func (f *Forest) removePrefix(ref uint32, l Layout, k int) uint32 {
+func (f *Forest) removePrefix(ref uint32, l EntryLayout, k int) uint32 {
 	if f.leaf(ref).count() == k {
 		f.dropLeaf(ref, l)
 		return 0
@@ -98,27 +98,27 @@ func (f *Forest) removePrefix(ref uint32, l Layout, k int) uint32 {
 
 // rebalance puts a changed leaf back at the end of its path; 0 means that the leaf is gone. Then it
 // repairs the nodes above: empty ones are removed, and small ones are merged with a neighbour.
-func (f *Forest) rebalance(r *Root, p *path, ref uint32) {
+func (f *Forest) rebalance(r *Root, p *treePath, ref uint32) {
 	d := p.depth - 1
-	n, slot := p.nodes[d], p.slots[d]
+	n, slot := p.nodes[d], p.childIndexes[d]
 	if ref == 0 {
 		n.remove(slot)
 	} else {
 		n.set(slot, f.leafChild(ref, r.layout))
-		if f.leaf(ref).used() < leafMin && n.n > 1 {
+		if f.leaf(ref).used() < leafMin && n.childCount > 1 {
 			f.joinLeaf(n, slot, r.layout)
 		}
 	}
 	for d--; d >= 0; d-- {
 		below := p.nodes[d+1]
-		n, slot = p.nodes[d], p.slots[d]
-		if below.n == 0 {
+		n, slot = p.nodes[d], p.childIndexes[d]
+		if below.childCount == 0 {
 			f.freeNode(below)
 			n.remove(slot)
 			continue
 		}
 		n.set(slot, nodeChild(below))
-		if below.n < fanMin && n.n > 1 {
+		if below.childCount < fanMin && n.childCount > 1 {
 			f.joinNode(n, slot)
 		}
 	}
@@ -126,26 +126,26 @@ func (f *Forest) rebalance(r *Root, p *path, ref uint32) {
 }
 
 // joinLeaf merges a leaf with the smaller of its neighbours, if both fit one.
-func (f *Forest) joinLeaf(n *node, slot int, l Layout) {
-	if slot+1 == int(n.n) || slot > 0 && f.leaf(n.leaf[slot-1]).used() < f.leaf(n.leaf[slot+1]).used() {
+func (f *Forest) joinLeaf(n *innerNode, slot int, l EntryLayout) {
+	if slot+1 == int(n.childCount) || slot > 0 && f.leaf(n.leafHandles[slot-1]).used() < f.leaf(n.leafHandles[slot+1]).used() {
 		slot--
 	}
-	if f.leaf(n.leaf[slot]).used()+f.leaf(n.leaf[slot+1]).used()-l.head() > mergeMax {
+	if f.leaf(n.leafHandles[slot]).used()+f.leaf(n.leafHandles[slot+1]).used()-l.head() > mergeMax {
 		return
 	}
-	n.leaf[slot], n.leaf[slot+1] = f.ownLeaf(n.leaf[slot], l), f.ownLeaf(n.leaf[slot+1], l)
-	if merged := f.merge(n.leaf[slot], n.leaf[slot+1], l); merged != 0 {
+	n.leafHandles[slot], n.leafHandles[slot+1] = f.ownLeaf(n.leafHandles[slot], l), f.ownLeaf(n.leafHandles[slot+1], l)
+	if merged := f.merge(n.leafHandles[slot], n.leafHandles[slot+1], l); merged != 0 {
 		n.remove(slot + 1)
 		n.set(slot, f.leafChild(merged, l))
 	}
 }
 
 // joinNode is joinLeaf for a child that is a node.
-func (f *Forest) joinNode(n *node, slot int) {
-	if slot+1 == int(n.n) || slot > 0 && n.children[slot-1].n < n.children[slot+1].n {
+func (f *Forest) joinNode(n *innerNode, slot int) {
+	if slot+1 == int(n.childCount) || slot > 0 && n.children[slot-1].childCount < n.children[slot+1].childCount {
 		slot--
 	}
-	if n.children[slot].n+n.children[slot+1].n > fanMerge {
+	if n.children[slot].childCount+n.children[slot+1].childCount > fanMerge {
 		return
 	}
 	left, right := f.own(n.children[slot]), f.own(n.children[slot+1])
@@ -157,25 +157,25 @@ func (f *Forest) joinNode(n *node, slot int) {
 
 // simplify lowers the top of a tree: a single node or leaf takes the place of the node above it. A
 // leaf that is nearly full keeps its node, since the next entry would need it again.
-func (f *Forest) simplify(r *Root, top *node) {
-	for top.children != nil && top.n == 1 {
+func (f *Forest) simplify(r *Root, top *innerNode) {
+	for top.children != nil && top.childCount == 1 {
 		f.freeNode(top)
 		top = f.own(top.children[0])
 	}
-	if top.n > 1 || top.n == 1 && (top.children != nil || f.leaf(top.leaf[0]).used() > mergeMax) {
+	if top.childCount > 1 || top.childCount == 1 && (top.children != nil || f.leaf(top.leafHandles[0]).used() > mergeMax) {
 		f.setRoot(*r, top)
 		return
 	}
-	f.freeRow(r.at)
+	f.freeRow(r.leafOrTreeIndex)
 	f.freeNode(top)
-	r.at, r.hasNodes = 0, false
-	if top.n == 1 {
-		r.at = f.shrinkToFit(top.leaf[0])
+	r.leafOrTreeIndex, r.hasInnerNodes = 0, false
+	if top.childCount == 1 {
+		r.leafOrTreeIndex = f.shrinkToFit(top.leafHandles[0])
 	}
 }
 
 // ownLeaf returns a leaf that may be changed: the given one, or a copy if others refer to it.
-func (f *Forest) ownLeaf(ref uint32, l Layout) uint32 {
+func (f *Forest) ownLeaf(ref uint32, l EntryLayout) uint32 {
 	b := f.leaf(ref)
 	if !b.shared() {
 		return ref
@@ -190,11 +190,11 @@ func (f *Forest) ownLeaf(ref uint32, l Layout) uint32 {
 }
 
 // dropLeaf removes one reference. With the last one it frees the leaf and its blobs.
-func (f *Forest) dropLeaf(ref uint32, l Layout) {
+func (f *Forest) dropLeaf(ref uint32, l EntryLayout) {
 	b := f.leaf(ref)
-	f.grown -= int64(len(b))
+	f.grownBytes -= int64(len(b))
 	if !b.drop() {
-		b.eachBlob(l, func(_ slab.Ref, n int) { f.grown -= blobSize(n) })
+		b.eachBlob(l, func(_ slab.SlotRef, n int) { f.grownBytes -= blobSize(n) })
 		return
 	}
 	b.eachBlob(l, f.dropBlob)

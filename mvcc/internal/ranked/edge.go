@@ -28,26 +28,26 @@ func (f *Forest) End(r Root, last bool) (e Entry, ok bool) {
 
 // edge returns the first leaf of a tree, or the last; 0 when it is empty.
 func (f *Forest) edge(r Root, last bool) uint32 {
-	if !r.hasNodes {
-		return r.at
+	if !r.hasInnerNodes {
+		return r.leafOrTreeIndex
 	}
 	n := f.root(r)
 	for n.children != nil {
 		n = n.children[n.end(last)]
 	}
-	return n.leaf[n.end(last)]
+	return n.leafHandles[n.end(last)]
 }
 
 // end returns the index of the first child, or the last.
-func (n *node) end(last bool) int {
+func (n *innerNode) end(last bool) int {
 	if last {
-		return int(n.n) - 1
+		return int(n.childCount) - 1
 	}
 	return 0
 }
 
 // edge descends to the first or the last leaf, and makes the nodes on the way writable.
-func (p *path) edge(f *Forest, n *node, last bool) {
+func (p *treePath) edge(f *Forest, n *innerNode, last bool) {
 	for n = f.own(n); ; {
 		slot := n.end(last)
 		p.push(n, slot)
@@ -62,58 +62,58 @@ func (p *path) edge(f *Forest, n *node, last bool) {
 
 // Push is Put for an entry that goes before all others, or after them if last is true.
 func (f *Forest) Push(r *Root, last bool, e *Entry) {
-	if !r.hasNodes {
+	if !r.hasInnerNodes {
 		f.pushBare(r, last, e)
 		return
 	}
-	f.grown = 0
+	f.grownBytes = 0
 	top := f.root(*r)
-	if top.total == math.MaxUint32 {
-		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.total))
+	if top.totalEntries == math.MaxUint32 {
+		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.totalEntries))
 	}
-	var p path
+	var p treePath
 	p.edge(f, top, last)
 	left, right := f.pushLeaf(f.ownLeaf(p.leaf(), r.layout), r.layout, last, e, leafMax)
 	top = p.nodes[0]
 	if right == 0 {
-		p.nodes[p.depth-1].leaf[p.slots[p.depth-1]] = left
+		p.nodes[p.depth-1].leafHandles[p.childIndexes[p.depth-1]] = left
 		p.addCount(1)
 		if !last {
-			p.setFirstMajor(e.Major)
+			p.setFirstMajor(e.OrderKey)
 		}
 	} else {
-		p.nodes[p.depth-1].set(p.slots[p.depth-1], f.leafChild(left, r.layout))
+		p.nodes[p.depth-1].set(p.childIndexes[p.depth-1], f.leafChild(left, r.layout))
 		top = f.attach(&p, f.leafChild(right, r.layout))
 	}
 	f.setRoot(*r, top)
 }
 
 // addCount changes the number of entries below each node of the path.
-func (p *path) addCount(more int) {
+func (p *treePath) addCount(more int) {
 	for d := range p.depth {
 		n := p.nodes[d]
-		n.total += uint32(more)
-		n.count[p.slots[d]] += uint32(more)
+		n.totalEntries += uint32(more)
+		n.entriesPerChild[p.childIndexes[d]] += uint32(more)
 	}
 }
 
 // setFirstMajor stores the major of the tree's first entry in the nodes of the path that leads to
 // it.
-func (p *path) setFirstMajor(major uint64) {
+func (p *treePath) setFirstMajor(major uint64) {
 	for d := range p.depth {
-		p.nodes[d].major[0] = major
+		p.nodes[d].firstOrderKeys[0] = major
 	}
 }
 
 // pushBare is Push into a tree without nodes.
 func (f *Forest) pushBare(r *Root, last bool, e *Entry) {
 	l := r.layout
-	if r.at == 0 {
-		f.putBare(r, &Spot{}, e)
+	if r.leafOrTreeIndex == 0 {
+		f.putBare(r, &TreePosition{}, e)
 		return
 	}
-	left, right := f.pushLeaf(f.ownLeaf(r.at, l), l, last, e, 0)
-	r.at = left
+	left, right := f.pushLeaf(f.ownLeaf(r.leafOrTreeIndex, l), l, last, e, 0)
+	r.leafOrTreeIndex = left
 	if right != 0 {
 		f.makeRootNode(r, left, right)
 	}
@@ -123,7 +123,7 @@ func (f *Forest) pushBare(r *Root, last bool, e *Entry) {
 // leaf, and left and right are the two leaves in order. A leaf that moves gets a slot of at least
 // capacity bytes: the leaf at the end of a large tree will fill up, and should not move for each
 // entry.
-func (f *Forest) pushLeaf(ref uint32, l Layout, last bool, e *Entry, capacity int) (left, right uint32) {
+func (f *Forest) pushLeaf(ref uint32, l EntryLayout, last bool, e *Entry, capacity int) (left, right uint32) {
 	b := f.leaf(ref)
 	out := f.addBlobs(e, entryBlobs{})
 	entry := f.pack(l, b.base(l), e, out)
@@ -160,7 +160,7 @@ func (f *Forest) resize(ref uint32, size int) uint32 {
 	to, other := f.slot(size)
 	copy(other, b[:b.used()])
 	f.storeSize(other)
-	f.grown -= int64(len(b))
+	f.grownBytes -= int64(len(b))
 	f.free(ref, b)
 	return to
 }
@@ -177,17 +177,17 @@ func (f *Forest) shrinkToFit(ref uint32) uint32 {
 // Pop removes the first entry, or the last; the tree must not be empty.
 func (f *Forest) Pop(r *Root, last bool) {
 	l := r.layout
-	if !r.hasNodes {
-		ref := f.ownLeaf(r.at, l)
-		r.at = f.removeEntry(ref, l, f.leaf(ref).endSpot(l, last))
+	if !r.hasInnerNodes {
+		ref := f.ownLeaf(r.leafOrTreeIndex, l)
+		r.leafOrTreeIndex = f.removeEntry(ref, l, f.leaf(ref).endSpot(l, last))
 		return
 	}
-	f.grown = 0
-	var p path
+	f.grownBytes = 0
+	var p treePath
 	p.edge(f, f.root(*r), last)
 	ref := f.ownLeaf(p.leaf(), l)
 	bottom := p.nodes[p.depth-1]
-	if f.leaf(ref).count() == 1 || p.depth == 1 && bottom.n <= 2 {
+	if f.leaf(ref).count() == 1 || p.depth == 1 && bottom.childCount <= 2 {
 		f.rebalance(r, &p, f.popLeaf(ref, l, last))
 		if ref = f.edge(*r, last); ref != 0 {
 			f.leaf(ref).prefetch() // the next pops will read this leaf
@@ -196,7 +196,7 @@ func (f *Forest) Pop(r *Root, last bool) {
 	}
 	// A nearly empty leaf is not merged with its neighbour, since the next pops will empty it.
 	f.popLeaf(ref, l, last)
-	bottom.leaf[p.slots[p.depth-1]] = ref
+	bottom.leafHandles[p.childIndexes[p.depth-1]] = ref
 	p.addCount(-1)
 	if !last {
 		p.setFirstMajor(f.leaf(ref).first(l))
@@ -205,35 +205,35 @@ func (f *Forest) Pop(r *Root, last bool) {
 }
 
 // endSpot finds the first entry, or the last.
-func (b leaf) endSpot(l Layout, last bool) spot {
-	s := spot{off: l.head()}
+func (b leaf) endSpot(l EntryLayout, last bool) leafPosition {
+	s := leafPosition{entryOffset: l.head()}
 	if n := b.count(); last && n > 1 {
-		s.prev = b.skip(s.off, n-2)
-		_, s.off = span(b, s.prev)
+		s.prevEntryOffset = b.skip(s.entryOffset, n-2)
+		_, s.entryOffset = span(b, s.prevEntryOffset)
 	}
 	return s
 }
 
 // popLeaf is removeEntry for the first or last entry. The leaf keeps its slot, since the next entry
 // may go there.
-func (f *Forest) popLeaf(ref uint32, l Layout, last bool) uint32 {
+func (f *Forest) popLeaf(ref uint32, l EntryLayout, last bool) uint32 {
 	b := f.leaf(ref)
 	s := b.endSpot(l, last)
 	if b.count() == 1 {
 		return f.removeEntry(ref, l, s)
 	}
 	if b.blobs() {
-		f.dropBlobs(b.blobsOf(l, s.off))
+		f.dropBlobs(b.blobsOf(l, s.entryOffset))
 	}
 	used := b.used()
-	_, end := span(b, s.off)
+	_, end := span(b, s.entryOffset)
 	if last {
-		b.setLast(s.prev)
+		b.setLast(s.prevEntryOffset)
 	} else {
-		copy(b[s.off:], b[end:used])
-		b.setLast(b.last() - (end - s.off))
+		copy(b[s.entryOffset:], b[end:used])
+		b.setLast(b.last() - (end - s.entryOffset))
 	}
-	b.setUsed(used - (end - s.off))
+	b.setUsed(used - (end - s.entryOffset))
 	b.setCount(b.count() - 1)
 	return ref
 }

@@ -34,19 +34,19 @@ const (
 	hashBits = 40 // of a major in layout Hashed
 )
 
-// base holds the numbers to which the entries of a leaf are relative.
-type base struct{ main, major uint64 }
+// leafDeltaBase holds the numbers to which the entries of a leaf are relative.
+type leafDeltaBase struct{ mainRev, orderKey uint64 }
 
 // entryBlobs names the blobs of an entry; 0 stands for a string in the leaf.
 type entryBlobs struct {
-	name, value       slab.Ref
+	name, value       slab.SlotRef
 	nameLen, valueLen int
 }
 
 // pack returns an entry as it is stored in a leaf. The result is valid until the next call.
-func (f *Forest) pack(l Layout, from base, e *Entry, out entryBlobs) []byte {
-	b := append(f.entry[:0], 0, 0)
-	switch m := e.Major; l {
+func (f *Forest) pack(l EntryLayout, from leafDeltaBase, e *Entry, out entryBlobs) []byte {
+	b := append(f.packedEntryBuf[:0], 0, 0)
+	switch m := e.OrderKey; l {
 	case Hashed:
 		if m>>hashBits != 0 {
 			panic(fmt.Sprintf("ranked: major %#x has more than %d bits", m, hashBits))
@@ -55,12 +55,12 @@ func (f *Forest) pack(l Layout, from base, e *Entry, out entryBlobs) []byte {
 	case Scored:
 		b = binary.LittleEndian.AppendUint64(b, m)
 	case Positional:
-		b = binary.AppendVarint(b, int64(m-from.major))
+		b = binary.AppendVarint(b, int64(m-from.orderKey))
 	default:
 		panic(fmt.Sprintf("ranked: a tree of no layout, %d", l))
 	}
 	tag := uint64(len(e.Name)) << flagBits
-	if out.value != 0 || e.Cold != 0 {
+	if out.value != 0 || e.ColdValueLen != 0 {
 		tag |= valueOut
 	}
 	if l == Scored {
@@ -77,29 +77,29 @@ func (f *Forest) pack(l Layout, from base, e *Entry, out entryBlobs) []byte {
 	case out.value != 0:
 		b = binary.LittleEndian.AppendUint64(b, uint64(out.value))
 		b = binary.AppendUvarint(b, uint64(len(e.Value)))
-	case e.Cold != 0:
-		b = binary.AppendUvarint(b, uint64(e.Cold))
+	case e.ColdValueLen != 0:
+		b = binary.AppendUvarint(b, uint64(e.ColdValueLen))
 	default:
 		b = append(b, e.Value...)
 	}
-	f.entry = b
+	f.packedEntryBuf = b
 	return seal(b)
 }
 
-func packRevision(b []byte, tag uint64, from base, e *Entry) []byte {
-	if e.Sub != 0 {
+func packRevision(b []byte, tag uint64, from leafDeltaBase, e *Entry) []byte {
+	if e.RevSub != 0 {
 		tag |= hasSub
 	}
-	if e.Deadline != 0 {
+	if e.DeadlineMillis != 0 {
 		tag |= hasDeadline
 	}
 	b = binary.AppendUvarint(b, tag)
-	b = binary.AppendVarint(b, int64(e.Main-from.main))
-	if e.Sub != 0 {
-		b = binary.AppendUvarint(b, uint64(e.Sub))
+	b = binary.AppendVarint(b, int64(e.RevMain-from.mainRev))
+	if e.RevSub != 0 {
+		b = binary.AppendUvarint(b, uint64(e.RevSub))
 	}
-	if e.Deadline != 0 {
-		b = binary.AppendVarint(b, e.Deadline)
+	if e.DeadlineMillis != 0 {
+		b = binary.AppendVarint(b, e.DeadlineMillis)
 	}
 	return b
 }
@@ -148,7 +148,7 @@ func uvarintLong(b []byte, p int) (x uint64, end int) {
 func unzig(x uint64) uint64 { return x>>1 ^ -(x & 1) }
 
 // majorAt returns the major of the entry whose body is at p, and the offset of its tag.
-func (b leaf) majorAt(l Layout, p int, from uint64) (uint64, int) {
+func (b leaf) majorAt(l EntryLayout, p int, from uint64) (uint64, int) {
 	switch l {
 	case Hashed: // of the eight bytes that begin with the length's last byte, the middle five matter
 		return binary.LittleEndian.Uint64(b[p-1:]) >> 8 & (1<<hashBits - 1), p + 5
@@ -160,7 +160,7 @@ func (b leaf) majorAt(l Layout, p int, from uint64) (uint64, int) {
 }
 
 // nameAt returns an entry's tag and the offset of its name. p is the offset of the tag.
-func (b leaf) nameAt(l Layout, p int) (tag uint64, name int) {
+func (b leaf) nameAt(l EntryLayout, p int) (tag uint64, name int) {
 	tag, p = uvarint(b, p)
 	if l != Scored {
 		_, p = uvarint(b, p)
@@ -175,7 +175,7 @@ func (b leaf) nameAt(l Layout, p int) (tag uint64, name int) {
 }
 
 // name returns the name of the entry whose tag is at p.
-func (f *Forest) name(b leaf, l Layout, p int) []byte {
+func (f *Forest) name(b leaf, l EntryLayout, p int) []byte {
 	tag, p := b.nameAt(l, p)
 	n := int(tag >> flagBits)
 	if n > inlineMax {
@@ -184,30 +184,30 @@ func (f *Forest) name(b leaf, l Layout, p int) []byte {
 	return b[p : p+n : p+n]
 }
 
-func (b leaf) ref(p int) slab.Ref { return slab.Ref(binary.LittleEndian.Uint64(b[p:])) }
+func (b leaf) ref(p int) slab.SlotRef { return slab.SlotRef(binary.LittleEndian.Uint64(b[p:])) }
 
 // unpack unpacks the entry at off into e, which must be zero or of the same layout, and returns
 // where it ends.
-func (f *Forest) unpack(b leaf, l Layout, off int, e *Entry) int {
+func (f *Forest) unpack(b leaf, l EntryLayout, off int, e *Entry) int {
 	p, end := span(b, off)
 	var from uint64
 	if l == Positional {
 		from = b.baseMajor()
 	}
-	e.Major, p = b.majorAt(l, p, from)
+	e.OrderKey, p = b.majorAt(l, p, from)
 	tag, p := uvarint(b, p)
 	if l != Scored {
 		var x uint64
 		x, p = uvarint(b, p)
-		e.Main = b.baseMain() + unzig(x)
-		e.Sub, e.Deadline = 0, 0
+		e.RevMain = b.baseMain() + unzig(x)
+		e.RevSub, e.DeadlineMillis = 0, 0
 		if tag&hasSub != 0 {
 			x, p = uvarint(b, p)
-			e.Sub = uint32(x)
+			e.RevSub = uint32(x)
 		}
 		if tag&hasDeadline != 0 {
 			x, p = uvarint(b, p)
-			e.Deadline = int64(unzig(x))
+			e.DeadlineMillis = int64(unzig(x))
 		}
 	}
 	n := int(tag >> flagBits)
@@ -218,13 +218,13 @@ func (f *Forest) unpack(b leaf, l Layout, off int, e *Entry) int {
 		e.Name = b[p : p+n : p+n]
 		p += n
 	}
-	e.Cold = 0
+	e.ColdValueLen = 0
 	switch {
 	case tag&valueOut == 0:
 		e.Value = b[p:end:end]
 	case end-p < refBytes:
 		n, _ := uvarint(b, p)
-		e.Value, e.Cold = nil, int(n)
+		e.Value, e.ColdValueLen = nil, int(n)
 	default:
 		n, _ := uvarint(b, p+refBytes)
 		e.Value = f.blob(b.ref(p), int(n))
@@ -233,7 +233,7 @@ func (f *Forest) unpack(b leaf, l Layout, off int, e *Entry) int {
 }
 
 // blobsOf finds the blobs of the entry at off.
-func (b leaf) blobsOf(l Layout, off int) (out entryBlobs) {
+func (b leaf) blobsOf(l EntryLayout, off int) (out entryBlobs) {
 	p, end := span(b, off)
 	_, p = b.majorAt(l, p, 0)
 	tag, p := b.nameAt(l, p)
@@ -252,26 +252,26 @@ func (b leaf) blobsOf(l Layout, off int) (out entryBlobs) {
 }
 
 // rebase appends the entries of a leaf to dst, as they are packed in a leaf with another base.
-func (f *Forest) rebase(dst []byte, b leaf, l Layout, to base) []byte {
+func (f *Forest) rebase(dst []byte, b leaf, l EntryLayout, to leafDeltaBase) []byte {
 	from := b.base(l)
 	if from == to {
 		return append(dst, b[l.head():b.used()]...)
 	}
 	for off, used := l.head(), b.used(); off < used; {
 		body, end := span(b, off)
-		major, p := b.majorAt(l, body, from.major)
+		major, p := b.majorAt(l, body, from.orderKey)
 		tag, p := uvarint(b, p)
 		main, p := uvarint(b, p)
-		e := append(f.entry[:0], 0, 0)
+		e := append(f.packedEntryBuf[:0], 0, 0)
 		if l == Hashed {
 			e = append(e, b[body:body+hashBits/8]...)
 		} else {
-			e = binary.AppendVarint(e, int64(major-to.major))
+			e = binary.AppendVarint(e, int64(major-to.orderKey))
 		}
 		e = binary.AppendUvarint(e, tag)
-		e = binary.AppendVarint(e, int64(from.main+unzig(main)-to.main))
+		e = binary.AppendVarint(e, int64(from.mainRev+unzig(main)-to.mainRev))
 		e = append(e, b[p:end]...)
-		f.entry = e
+		f.packedEntryBuf = e
 		dst = append(dst, seal(e)...)
 		off = end
 	}

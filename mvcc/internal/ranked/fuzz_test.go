@@ -16,7 +16,7 @@ func FuzzOperations(f *testing.F) {
 		if len(ops) == 0 || len(ops) > 4096 {
 			return
 		}
-		l := Layout(ops[0]%3) + 1
+		l := EntryLayout(ops[0]%3) + 1
 		w := &world{f: forest}
 		w.add(Make(l), &model{layout: l})
 		for i := 1; i+3 < len(ops); i += 4 {
@@ -41,7 +41,7 @@ func FuzzOperations(f *testing.F) {
 }
 
 func (w *world) fuzz(what, which, major, size byte) string {
-	e := Entry{Major: uint64(major), Main: uint64(size) << (which % 60), Deadline: int64(int8(which)), Sub: uint32(which)}
+	e := Entry{OrderKey: uint64(major), RevMain: uint64(size) << (which % 60), DeadlineMillis: int64(int8(which)), RevSub: uint32(which)}
 	e.Name = bytes.Repeat([]byte{'n'}, int(which)*2)
 	e.Value = bytes.Repeat([]byte{size}, int(size)*2)
 	m := w.models[0]
@@ -54,7 +54,7 @@ func (w *world) fuzz(what, which, major, size byte) string {
 		}
 		fallthrough
 	case 4:
-		if w.f.Delete(w.roots[0], e.Major, e.Name) != m.delete(e.Major, e.Name) {
+		if w.f.Delete(w.roots[0], e.OrderKey, e.Name) != m.delete(e.OrderKey, e.Name) {
 			return "Delete is wrong of " + show(&e)
 		}
 	case 5:
@@ -67,7 +67,7 @@ func (w *world) fuzz(what, which, major, size byte) string {
 		}
 	case 7:
 		i := int(size) % len(w.roots)
-		return w.models[i].looks(w.f, *w.roots[i], e.Major, e.Name, int(which)-1)
+		return w.models[i].looks(w.f, *w.roots[i], e.OrderKey, e.Name, int(which)-1)
 	case 9:
 		w.f.Offload(w.roots[0], int(which), int(major), uint64(size)<<(which%60))
 	case 10:

@@ -16,8 +16,8 @@ import (
 //	6  bytes in use, including the header
 //	8  offset of the last entry, so that appending need not search for it
 //	10 size of the slot, a multiple of 8, and flags
-//	12 base of Main   (not Scored)
-//	20 base of Major  (Positional only)
+//	12 base of RevMain   (not Scored)
+//	20 base of OrderKey  (Positional only)
 type leaf []byte
 
 const (
@@ -35,7 +35,7 @@ const (
 )
 
 // head is where the entries begin.
-func (l Layout) head() int {
+func (l EntryLayout) head() int {
 	switch l {
 	case Hashed:
 		return headCommon + 8
@@ -62,7 +62,7 @@ func (f *Forest) storeSize(b leaf) {
 	flags := b.flags()
 	binary.LittleEndian.PutUint16(b[10:], uint16(len(b))|uint16(flags))
 	if flags&hasOffloadable != 0 {
-		f.offloadable += int64(len(b))
+		f.offloadableBytes += int64(len(b))
 	}
 }
 
@@ -76,7 +76,7 @@ func (f *Forest) mark(b leaf, flags byte) {
 
 func (f *Forest) addFlags(b leaf, flags byte) {
 	if flags&hasOffloadable != 0 {
-		f.offloadable += int64(len(b))
+		f.offloadableBytes += int64(len(b))
 	}
 	b[10] |= flags
 }
@@ -84,40 +84,40 @@ func (f *Forest) addFlags(b leaf, flags byte) {
 // free gives the slot of a leaf back.
 func (f *Forest) free(ref uint32, b leaf) {
 	if b.offloadable() {
-		f.offloadable -= int64(len(b))
+		f.offloadableBytes -= int64(len(b))
 	}
-	f.leaves.Free(slab.Ref(ref))
+	f.leafArena.Free(slab.SlotRef(ref))
 }
 
 func (b leaf) baseMain() uint64  { return binary.LittleEndian.Uint64(b[12:]) }
 func (b leaf) baseMajor() uint64 { return binary.LittleEndian.Uint64(b[20:]) }
 
-func (b leaf) base(l Layout) (from base) {
+func (b leaf) base(l EntryLayout) (from leafDeltaBase) {
 	if l != Scored {
-		from.main = b.baseMain()
+		from.mainRev = b.baseMain()
 	}
 	if l == Positional {
-		from.major = b.baseMajor()
+		from.orderKey = b.baseMajor()
 	}
 	return from
 }
 
 // leaf returns the slot of a reference, in its full size.
 func (f *Forest) leaf(ref uint32) leaf {
-	p := f.leaves.Shared(slab.Ref(ref))
+	p := f.leafArena.Shared(slab.SlotRef(ref))
 	return unsafe.Slice((*byte)(p), int(*(*uint16)(unsafe.Add(p, 10))&^7))
 }
 
 // slot allocates a leaf without writing to it. The caller calls sized next.
 func (f *Forest) slot(size int) (uint32, leaf) {
 	size = slab.Size(size)
-	ref := f.leaves.Alloc(size)
-	f.grown += int64(size)
-	return uint32(ref), f.leaves.Bytes(ref, size)
+	ref := f.leafArena.Alloc(size)
+	f.grownBytes += int64(size)
+	return uint32(ref), f.leafArena.Bytes(ref, size)
 }
 
 // build packs entries into a new leaf.
-func (f *Forest) build(l Layout, from base, entries []byte, flags byte) uint32 {
+func (f *Forest) build(l EntryLayout, from leafDeltaBase, entries []byte, flags byte) uint32 {
 	head := l.head()
 	ref, b := f.slot(head + len(entries))
 	atomic.StoreUint32(b.refs(), 1)
@@ -125,10 +125,10 @@ func (f *Forest) build(l Layout, from base, entries []byte, flags byte) uint32 {
 	f.storeSize(b)
 	b.setUsed(head + len(entries))
 	if l != Scored {
-		binary.LittleEndian.PutUint64(b[12:], from.main)
+		binary.LittleEndian.PutUint64(b[12:], from.mainRev)
 	}
 	if l == Positional {
-		binary.LittleEndian.PutUint64(b[20:], from.major)
+		binary.LittleEndian.PutUint64(b[20:], from.orderKey)
 	}
 	copy(b[head:], entries)
 	n, last := 0, 0
@@ -141,16 +141,16 @@ func (f *Forest) build(l Layout, from base, entries []byte, flags byte) uint32 {
 	return ref
 }
 
-// spot is a position in a leaf.
-type spot struct {
-	off   int // offset of the entry there, or of the next one
-	prev  int // offset of the previous entry, if any
-	rank  int // number of entries before it
-	found bool
+// leafPosition is a position in a leaf.
+type leafPosition struct {
+	entryOffset     int // offset of the entry there, or of the next one
+	prevEntryOffset int // offset of the previous entry, if any
+	rank            int // number of entries before it
+	found           bool
 }
 
 // seek looks for a position.
-func (f *Forest) seek(b leaf, l Layout, major uint64, name []byte) (s spot) {
+func (f *Forest) seek(b leaf, l EntryLayout, major uint64, name []byte) (s leafPosition) {
 	used := b.used()
 	b = b[:used:len(b)]
 	b.prefetch()
@@ -158,8 +158,8 @@ func (f *Forest) seek(b leaf, l Layout, major uint64, name []byte) (s spot) {
 	if l == Positional {
 		from = b.baseMajor()
 	}
-	for s.off = l.head(); s.off < used; s.rank++ {
-		p, end := span(b, s.off)
+	for s.entryOffset = l.head(); s.entryOffset < used; s.rank++ {
+		p, end := span(b, s.entryOffset)
 		m, p := b.majorAt(l, p, from)
 		if m >= major {
 			if m > major {
@@ -170,27 +170,28 @@ func (f *Forest) seek(b leaf, l Layout, major uint64, name []byte) (s spot) {
 				return s
 			}
 		}
-		s.prev, s.off = s.off, end
+		s.prevEntryOffset, s.entryOffset = s.entryOffset, end
 	}
 	return s
 }
 
 // seekLast is seek for a position that is probably at the end.
-func (f *Forest) seekLast(b leaf, l Layout, major uint64, name []byte) spot {
+func (f *Forest) seekLast(b leaf, l EntryLayout, major uint64, name []byte) leafPosition {
 	off := b.last()
 	switch c := f.compare(b, l, off, major, name); {
 	case c < 0:
-		return spot{off: b.used(), prev: off, rank: b.count()}
+		return leafPosition{entryOffset: b.used(), prevEntryOffset: off, rank: b.count()}
 	case c == 0:
-		return spot{off: off, rank: b.count() - 1, found: true} // prev is needed only for deletions, which do not use this function
+		// prev is needed only for deletions, which do not use this function
+		return leafPosition{entryOffset: off, rank: b.count() - 1, found: true}
 	}
 	return f.seek(b, l, major, name)
 }
 
 // compare compares the entry at off with a position.
-func (f *Forest) compare(b leaf, l Layout, off int, major uint64, name []byte) int {
+func (f *Forest) compare(b leaf, l EntryLayout, off int, major uint64, name []byte) int {
 	p, _ := span(b, off)
-	m, p := b.majorAt(l, p, b.base(l).major)
+	m, p := b.majorAt(l, p, b.base(l).orderKey)
 	if m != major {
 		if m < major {
 			return -1
@@ -201,9 +202,9 @@ func (f *Forest) compare(b leaf, l Layout, off int, major uint64, name []byte) i
 }
 
 // first returns the major of the first entry.
-func (b leaf) first(l Layout) uint64 {
+func (b leaf) first(l EntryLayout) uint64 {
 	p, _ := span(b, l.head())
-	m, _ := b.majorAt(l, p, b.base(l).major)
+	m, _ := b.majorAt(l, p, b.base(l).orderKey)
 	return m
 }
 
@@ -235,7 +236,7 @@ func (f *Forest) splice(ref uint32, off, removed, prev int, entry []byte) uint32
 		copy(wide, b[:off])
 		copy(wide[off+len(entry):], b[off+removed:used])
 		f.storeSize(wide)
-		f.grown -= int64(len(b))
+		f.grownBytes -= int64(len(b))
 		f.free(ref, b)
 		ref, b = to, wide
 	} else if len(entry) != removed {
@@ -249,12 +250,12 @@ func (f *Forest) splice(ref uint32, off, removed, prev int, entry []byte) uint32
 
 // halve is splice for a leaf that becomes too full. It splits the leaf where the larger half is
 // smallest. A half is hardly ever larger than leafMax, since an entry takes at most half of that.
-func (f *Forest) halve(ref uint32, l Layout, off, removed int, entry []byte, flags byte) (left, right uint32) {
+func (f *Forest) halve(ref uint32, l EntryLayout, off, removed int, entry []byte, flags byte) (left, right uint32) {
 	b := f.leaf(ref)
-	all := append(f.scratch[:0], b[l.head():off]...)
+	all := append(f.splitMergeBuf[:0], b[l.head():off]...)
 	all = append(all, entry...)
 	all = append(all, b[off+removed:b.used()]...)
-	f.scratch = all
+	f.splitMergeBuf = all
 	at := 0
 	for {
 		_, end := span(all, at)
@@ -264,7 +265,7 @@ func (f *Forest) halve(ref uint32, l Layout, off, removed int, entry []byte, fla
 		at = end
 	}
 	from := b.base(l)
-	f.grown -= int64(len(b))
+	f.grownBytes -= int64(len(b))
 	flags |= b.flags()
 	left, right = f.build(l, from, all[:at], flags), f.build(l, from, all[at:], flags)
 	f.free(ref, b)
@@ -272,19 +273,19 @@ func (f *Forest) halve(ref uint32, l Layout, off, removed int, entry []byte, fla
 }
 
 // merge combines two unshared neighbours into one leaf. It returns 0 if that would be too full.
-func (f *Forest) merge(left, right uint32, l Layout) uint32 {
+func (f *Forest) merge(left, right uint32, l EntryLayout) uint32 {
 	a, b := f.leaf(left), f.leaf(right)
 	if a.used()+b.used()-l.head() > mergeMax {
 		return 0
 	}
 	from := a.base(l)
-	all := append(f.scratch[:0], a[l.head():a.used()]...)
+	all := append(f.splitMergeBuf[:0], a[l.head():a.used()]...)
 	all = f.rebase(all, b, l, from)
-	f.scratch = all
+	f.splitMergeBuf = all
 	if l.head()+len(all) > leafMax {
 		return 0
 	}
-	f.grown -= int64(len(a) + len(b))
+	f.grownBytes -= int64(len(a) + len(b))
 	merged := f.build(l, from, all, a.flags()|b.flags())
 	f.free(left, a)
 	f.free(right, b)

@@ -12,22 +12,22 @@ import (
 
 // model is a tree as a sorted slice.
 type model struct {
-	layout Layout
+	layout EntryLayout
 	list   []Entry
 }
 
 func (m *model) seek(major uint64, name []byte) (int, bool) {
 	return sort.Find(len(m.list), func(i int) int {
-		return cmp.Or(cmp.Compare(major, m.list[i].Major), bytes.Compare(name, m.list[i].Name))
+		return cmp.Or(cmp.Compare(major, m.list[i].OrderKey), bytes.Compare(name, m.list[i].Name))
 	})
 }
 
 func (m *model) put(e Entry) bool {
 	e.Name, e.Value = append([]byte{}, e.Name...), append([]byte{}, e.Value...)
 	if m.layout == Scored {
-		e.Main, e.Sub, e.Deadline = 0, 0, 0
+		e.RevMain, e.RevSub, e.DeadlineMillis = 0, 0, 0
 	}
-	i, ok := m.seek(e.Major, e.Name)
+	i, ok := m.seek(e.OrderKey, e.Name)
 	if ok {
 		m.list[i] = e
 	} else {
@@ -48,18 +48,18 @@ func (m *model) clone() *model { return &model{m.layout, slices.Clone(m.list)} }
 
 // same compares an entry with its model. If either value is cold, it compares the lengths.
 func same(a, b *Entry) bool {
-	if a.Cold != 0 || b.Cold != 0 {
+	if a.ColdValueLen != 0 || b.ColdValueLen != 0 {
 		x, y := *a, *b
-		x.Value, y.Value, x.Cold, y.Cold = nil, nil, 0, 0
+		x.Value, y.Value, x.ColdValueLen, y.ColdValueLen = nil, nil, 0, 0
 		return a.Len() == b.Len() && a.Len() >= ColdMin && same(&x, &y)
 	}
-	return a.Major == b.Major && a.Main == b.Main && a.Sub == b.Sub && a.Deadline == b.Deadline &&
+	return a.OrderKey == b.OrderKey && a.RevMain == b.RevMain && a.RevSub == b.RevSub && a.DeadlineMillis == b.DeadlineMillis &&
 		bytes.Equal(a.Name, b.Name) && bytes.Equal(a.Value, b.Value)
 }
 
 func show(e *Entry) string {
 	return fmt.Sprintf("{%#x %.20q value of %d bytes, revision %d.%d, deadline %d}",
-		e.Major, e.Name, e.Len(), e.Main, e.Sub, e.Deadline)
+		e.OrderKey, e.Name, e.Len(), e.RevMain, e.RevSub, e.DeadlineMillis)
 }
 
 // differs describes a difference between a tree and its model, or returns "".
@@ -121,7 +121,7 @@ type world struct {
 }
 
 func newWorld(heap bool) *world {
-	return &world{f: New(slab.New(slab.Options{Narrow: true, Heap: heap}), slab.New(slab.Options{Heap: heap}))}
+	return &world{f: New(slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: heap}), slab.New(slab.Options{UseGoHeap: heap}))}
 }
 
 func (w *world) add(r Root, m *model) {
@@ -133,7 +133,7 @@ func (w *world) release(i int) {
 		w.f.Release(w.roots[i])
 	} else {
 		w.f.Discard(w.roots[i])
-		for len(w.f.garbage) > 0 {
+		for len(w.f.garbageNodes) > 0 {
 			w.f.Sweep(1 + i%3)
 		}
 	}
@@ -142,8 +142,8 @@ func (w *world) release(i int) {
 
 // finish ends a world with its arenas.
 func (w *world) finish() string {
-	defer w.f.leaves.Release()
-	defer w.f.blobs.Release()
+	defer w.f.leafArena.Release()
+	defer w.f.blobArena.Release()
 	return w.end()
 }
 
@@ -152,8 +152,9 @@ func (w *world) end() string {
 	for len(w.roots) > 0 {
 		w.release(len(w.roots) - 1)
 	}
-	if a, b := w.f.leaves.Stats(), w.f.blobs.Stats(); a.Slots+b.Slots+a.Used+b.Used+w.f.nodes != 0 {
-		return fmt.Sprintf("released all, and still there are %d leaves, %d blobs and %d bytes of nodes", a.Slots, b.Slots, w.f.nodes)
+	if a, b := w.f.leafArena.Stats(), w.f.blobArena.Stats(); a.UsedSlots+b.UsedSlots+a.UsedBytes+b.UsedBytes+w.f.nodeBytes != 0 {
+		return fmt.Sprintf("released all, and still there are %d leaves, %d blobs and %d bytes of nodes",
+			a.UsedSlots, b.UsedSlots, w.f.nodeBytes)
 	}
 	return ""
 }

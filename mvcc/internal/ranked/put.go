@@ -1,36 +1,36 @@
 package ranked
 
-// edges tell whether a leaf is the first and the last of its tree.
-type edges struct{ first, last bool }
+// leafEdges tell whether a leaf is the first and the last of its tree.
+type leafEdges struct{ isFirstLeaf, isLastLeaf bool }
 
 // Put adds an entry or replaces the one at its position, and reports whether it added one. The
 // strings of e may alias the entry that it replaces.
 func (f *Forest) Put(r *Root, e *Entry) bool {
-	var at Spot
-	at.findLeaf(f, *r, e.Major, e.Name)
-	if at.leaf != 0 {
-		b := f.leaf(at.leaf)
-		if at.edges().last {
-			at.spot = f.seekLast(b, r.layout, e.Major, e.Name)
+	var at TreePosition
+	at.findLeaf(f, *r, e.OrderKey, e.Name)
+	if at.leafHandle != 0 {
+		b := f.leaf(at.leafHandle)
+		if at.edges().isLastLeaf {
+			at.inLeaf = f.seekLast(b, r.layout, e.OrderKey, e.Name)
 		} else {
-			at.spot = f.seek(b, r.layout, e.Major, e.Name)
+			at.inLeaf = f.seek(b, r.layout, e.OrderKey, e.Name)
 		}
 	}
 	f.PutAt(r, &at, e)
-	return !at.spot.found
+	return !at.inLeaf.found
 }
 
 // putBare is PutAt of a tree without nodes.
-func (f *Forest) putBare(r *Root, at *Spot, e *Entry) {
+func (f *Forest) putBare(r *Root, at *TreePosition, e *Entry) {
 	l := r.layout
-	if r.at == 0 {
+	if r.leafOrTreeIndex == 0 {
 		from := baseOf(l, e)
 		out := f.addBlobs(e, entryBlobs{})
-		r.at = f.build(l, from, f.pack(l, from, e, out), out.flags(e))
+		r.leafOrTreeIndex = f.build(l, from, f.pack(l, from, e, out), out.flags(e))
 		return
 	}
-	left, right := f.putLeaf(f.ownLeaf(r.at, l), l, e, at)
-	r.at = left
+	left, right := f.putLeaf(f.ownLeaf(r.leafOrTreeIndex, l), l, e, at)
+	r.leafOrTreeIndex = left
 	if right != 0 {
 		f.makeRootNode(r, left, right)
 	}
@@ -42,8 +42,8 @@ func (f *Forest) makeRootNode(r *Root, left, right uint32) {
 	n := f.newNode(true)
 	n.insert(0, f.leafChild(left, l))
 	n.insert(1, f.leafChild(right, l))
-	bytes := f.Bytes(Root{at: left, layout: l}) + f.Bytes(Root{at: right, layout: l}) + nodeSize(true)
-	r.at, r.hasNodes = f.allocRow(row{n, bytes}), true
+	bytes := f.Bytes(Root{leafOrTreeIndex: left, layout: l}) + f.Bytes(Root{leafOrTreeIndex: right, layout: l}) + nodeSize(true)
+	r.leafOrTreeIndex, r.hasInnerNodes = f.allocRow(treeRecord{n, bytes}), true
 }
 
 // flags returns the flags that a leaf needs for an entry with these blobs.
@@ -58,27 +58,27 @@ func (o *entryBlobs) flags(e *Entry) (flags byte) {
 }
 
 // baseOf returns the base of a leaf that begins with an entry.
-func baseOf(l Layout, e *Entry) (from base) {
+func baseOf(l EntryLayout, e *Entry) (from leafDeltaBase) {
 	if l != Scored {
-		from.main = e.Main
+		from.mainRev = e.RevMain
 	}
 	if l == Positional {
-		from.major = e.Major
+		from.orderKey = e.OrderKey
 	}
 	return from
 }
 
 // putLeaf is PutAt in an unshared leaf. If the leaf becomes too full it is split, and right is the
 // second half.
-func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right uint32) {
-	b, s := f.leaf(ref), at.spot
+func (f *Forest) putLeaf(ref uint32, l EntryLayout, e *Entry, at *TreePosition) (left, right uint32) {
+	b, s := f.leaf(ref), at.inLeaf
 	var old entryBlobs
 	removed := 0
 	if s.found {
-		_, end := span(b, s.off)
-		removed = end - s.off
+		_, end := span(b, s.entryOffset)
+		removed = end - s.entryOffset
 		if b.blobs() {
-			old = b.blobsOf(l, s.off)
+			old = b.blobsOf(l, s.entryOffset)
 		}
 	}
 	out := f.addBlobs(e, old)
@@ -87,20 +87,20 @@ func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right 
 	used := b.used()
 	switch {
 	case used-removed+len(entry) <= leafMax:
-		left = f.splice(ref, s.off, removed, s.prev, entry)
+		left = f.splice(ref, s.entryOffset, removed, s.prevEntryOffset, entry)
 		b = f.leaf(left)
 		f.mark(b, out.flags(e))
 		if !s.found {
 			b.setCount(b.count() + 1)
 		}
-	case !s.found && s.off == used && at.edges().last: // a tree that grows at its end leaves full leaves behind
+	case !s.found && s.entryOffset == used && at.edges().isLastLeaf: // a tree that grows at its end leaves full leaves behind
 		from = baseOf(l, e)
 		left, right = f.shrinkToFit(ref), f.build(l, from, f.pack(l, from, e, out), out.flags(e))
-	case !s.found && s.rank == 0 && at.edges().first:
+	case !s.found && s.rank == 0 && at.edges().isFirstLeaf:
 		from = baseOf(l, e)
 		left, right = f.build(l, from, f.pack(l, from, e, out), out.flags(e)), f.shrinkToFit(ref)
 	default:
-		left, right = f.halve(ref, l, s.off, removed, entry, out.flags(e))
+		left, right = f.halve(ref, l, s.entryOffset, removed, entry, out.flags(e))
 	}
 	if old.value != 0 && old.value != out.value {
 		f.dropBlob(old.value, old.valueLen)
@@ -110,21 +110,21 @@ func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right 
 
 // attach adds a child after the one that the path leads to, and updates the nodes of the path. It
 // returns the topmost node, which is a new one if all were full.
-func (f *Forest) attach(p *path, k child) *node {
+func (f *Forest) attach(p *treePath, k childInfo) *innerNode {
 	more := true
 	for d := p.depth - 1; d >= 0; d-- {
 		n := p.nodes[d]
-		edge := edges{p.first(d), p.last(d)} // before a child is added
+		edge := leafEdges{p.first(d), p.last(d)} // before a child is added
 		if d < p.depth-1 {
-			n.set(p.slots[d], nodeChild(p.nodes[d+1]))
+			n.set(p.childIndexes[d], nodeChild(p.nodes[d+1]))
 		}
 		switch {
 		case !more:
-		case n.n < fan:
-			n.insert(p.slots[d]+1, k)
+		case n.childCount < fan:
+			n.insert(p.childIndexes[d]+1, k)
 			more = false
 		default:
-			k = nodeChild(f.split(n, p.slots[d]+1, k, edge))
+			k = nodeChild(f.split(n, p.childIndexes[d]+1, k, edge))
 		}
 	}
 	if !more {
@@ -139,11 +139,11 @@ func (f *Forest) attach(p *path, k child) *node {
 // split adds a child to a full node, and returns the second of the two resulting nodes. They are
 // halves, except at the edges of the tree, where the inner node stays nearly full. The outer one
 // gets two children, so it survives an entry that is repeatedly added and removed there.
-func (f *Forest) split(n *node, at int, k child, edge edges) *node {
+func (f *Forest) split(n *innerNode, at int, k childInfo, edge leafEdges) *innerNode {
 	splitAt := fan / 2
-	if edge.last && at == fan {
+	if edge.isLastLeaf && at == fan {
 		splitAt = fan - 1
-	} else if edge.first && at == 1 {
+	} else if edge.isFirstLeaf && at == 1 {
 		splitAt = 1
 	}
 	right := f.newNode(n.children == nil)

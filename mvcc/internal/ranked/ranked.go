@@ -19,86 +19,86 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// Entry is one element. Its position in the order is Major, then Name as bytes. Returned byte
+// Entry is one element. Its position in the order is OrderKey, then Name as bytes. Returned byte
 // strings alias the tree and are valid until its next change; those passed in are copied.
 type Entry struct {
-	Major    uint64
-	Name     []byte
-	Value    []byte
-	Main     uint64 // the revision that wrote it
-	Sub      uint32
-	Deadline int64 // 0 is none
-	Cold     int   // length of a value that was dropped from memory, in which case Value is nil: see Offload. 0 if Value is in memory
+	OrderKey       uint64
+	Name           []byte
+	Value          []byte
+	RevMain        uint64 // the revision that wrote it
+	RevSub         uint32
+	DeadlineMillis int64 // 0 is none
+	ColdValueLen   int   // length of a value that was dropped from memory, in which case Value is nil: see Offload. 0 if Value is in memory
 }
 
 // Len returns the length of the value, whether it is in memory or not.
-func (e *Entry) Len() int { return len(e.Value) + e.Cold }
+func (e *Entry) Len() int { return len(e.Value) + e.ColdValueLen }
 
-// Layout says how the entries of a tree are packed.
-type Layout uint8
+// EntryLayout says how the entries of a tree are packed.
+type EntryLayout uint8
 
 const (
-	Hashed     Layout = iota + 1 // Major is a hash of at most 40 bits
-	Scored                       // Major is any 64 bits; Main, Sub and Deadline are not stored
-	Positional                   // Major is close to that of its neighbours, like a position in a list
+	Hashed     EntryLayout = iota + 1 // Major is a hash of at most 40 bits
+	Scored                            // Major is any 64 bits; RevMain, RevSub and DeadlineMillis are not stored
+	Positional                        // Major is close to that of its neighbours, like a position in a list
 )
 
 // Root is the top of a tree. It holds no pointer, so that it may lie in a slab itself. It must not
 // be copied except by Clone.
 type Root struct {
-	at       uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
-	layout   Layout
-	hasNodes bool // at is a row
+	leafOrTreeIndex uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
+	layout          EntryLayout
+	hasInnerNodes   bool // at is a row
 }
 
 // Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone
 // counts as a read. A clone may be read at any time until it is released.
 type Forest struct {
-	leaves *slab.Arena
-	blobs  *slab.Arena
+	leafArena *slab.Arena
+	blobArena *slab.Arena
 
-	rows   atomic.Pointer[[]row] // trees of more than one leaf; row 0 is never used
-	rowsMu sync.Mutex            // held to allocate or free a row
-	spare  []uint32              // free rows
+	trees           atomic.Pointer[[]treeRecord] // trees of more than one leaf; row 0 is never used
+	treesMu         sync.Mutex                   // held to allocate or free a row
+	freeTreeIndexes []uint32                     // free rows
 
-	nodes       int64 // bytes of all nodes
-	offloadable int64 // bytes of leaves that have values for Offload to drop
-	offloaded   int64 // see OffloadedBytes
-	nameBytes   int64 // bytes of the blobs that hold names
-	garbage     []garbageNode
+	nodeBytes        int64 // bytes of all nodes
+	offloadableBytes int64 // bytes of leaves that have values for Offload to drop
+	offloadedBytes   int64 // see OffloadedBytes
+	nameBlobBytes    int64 // bytes of the blobs that hold names
+	garbageNodes     []garbageNode
 
 	// The fields below belong to the write under way.
-	grown   int64  // bytes that the tree gained; those that clones share count in full
-	entry   []byte // the entry being put, packed
-	scratch []byte // the entries of leaves being split or merged
+	grownBytes     int64  // bytes that the tree gained; those that clones share count in full
+	packedEntryBuf []byte // the entry being put, packed
+	splitMergeBuf  []byte // the entries of leaves being split or merged
 }
 
 // New returns an empty forest. Its leaves lie in a narrow arena, and its large names and values in
 // another.
 func New(leaves, blobs *slab.Arena) *Forest {
-	f := &Forest{leaves: leaves, blobs: blobs}
-	f.rows.Store(&[]row{{}})
+	f := &Forest{leafArena: leaves, blobArena: blobs}
+	f.trees.Store(&[]treeRecord{{}})
 	return f
 }
 
 // Make returns an empty tree, which takes no memory.
-func Make(l Layout) Root { return Root{layout: l} }
+func Make(l EntryLayout) Root { return Root{layout: l} }
 
 // Len returns the number of entries.
 func (f *Forest) Len(r Root) int {
 	switch {
-	case r.hasNodes:
-		return int(f.root(r).total)
-	case r.at == 0:
+	case r.hasInnerNodes:
+		return int(f.root(r).totalEntries)
+	case r.leafOrTreeIndex == 0:
 		return 0
 	}
-	return f.leaf(r.at).count()
+	return f.leaf(r.leafOrTreeIndex).count()
 }
 
 // Find returns the entry at a position.
 func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
-	ref := r.at
-	if r.hasNodes {
+	ref := r.leafOrTreeIndex
+	if r.hasInnerNodes {
 		ref = f.reach(f.root(r), r.layout, major, name)
 	} else if ref == 0 {
 		return e, false
@@ -106,7 +106,7 @@ func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
 	b := f.leaf(ref)
 	s := f.seek(b, r.layout, major, name)
 	if s.found {
-		f.unpack(b, r.layout, s.off, &e)
+		f.unpack(b, r.layout, s.entryOffset, &e)
 	}
 	return e, s.found
 }
@@ -114,10 +114,10 @@ func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
 // Touch reads the memory that Find of a small tree needs first, so that Find does not wait for it.
 // The result means nothing. The caller must use it, or the compiler may drop the reads.
 func (f *Forest) Touch(r Root) uint64 {
-	if r.hasNodes || r.at == 0 {
+	if r.hasInnerNodes || r.leafOrTreeIndex == 0 {
 		return 0
 	}
-	return uint64(atomic.LoadUint32((*uint32)(f.leaves.Pointer(slab.Ref(r.at)))))
+	return uint64(atomic.LoadUint32((*uint32)(f.leafArena.Pointer(slab.SlotRef(r.leafOrTreeIndex)))))
 }
 
 // At returns the entry of a rank, 0 being the first.
@@ -125,8 +125,8 @@ func (f *Forest) At(r Root, rank int) (e Entry, ok bool) {
 	if rank < 0 || rank >= f.Len(r) {
 		return e, false
 	}
-	ref := r.at
-	if r.hasNodes {
+	ref := r.leafOrTreeIndex
+	if r.hasInnerNodes {
 		ref, rank = f.reachRank(f.root(r), rank)
 	}
 	b := f.leaf(ref)
@@ -138,19 +138,19 @@ func (f *Forest) At(r Root, rank int) (e Entry, ok bool) {
 // Rank returns the number of entries before a position, and whether there is an entry at that
 // position.
 func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
-	if r.at == 0 {
+	if r.leafOrTreeIndex == 0 {
 		return 0, false
 	}
-	ref, before := r.at, 0
-	if r.hasNodes {
+	ref, before := r.leafOrTreeIndex, 0
+	if r.hasInnerNodes {
 		n := f.root(r)
 		for {
 			slot := f.slotOf(n, r.layout, major, name)
-			for _, c := range n.count[:slot] {
+			for _, c := range n.entriesPerChild[:slot] {
 				before += int(c)
 			}
 			if n.children == nil {
-				ref = n.leaf[slot]
+				ref = n.leafHandles[slot]
 				break
 			}
 			n = n.children[slot]
@@ -163,25 +163,25 @@ func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
 // Bytes returns the memory of a tree, including parts that clones share.
 func (f *Forest) Bytes(r Root) int64 {
 	switch {
-	case r.hasNodes:
-		return (*f.rows.Load())[r.at].bytes
-	case r.at == 0:
+	case r.hasInnerNodes:
+		return (*f.trees.Load())[r.leafOrTreeIndex].treeBytes
+	case r.leafOrTreeIndex == 0:
 		return 0
 	}
-	b := f.leaf(r.at)
+	b := f.leaf(r.leafOrTreeIndex)
 	return int64(len(b)) + f.blobBytes(b, r.layout)
 }
 
 // Heap returns the memory that the forest takes outside of its arenas: nodes, and the table of
 // trees.
-func (f *Forest) Heap() int64 { return f.nodes + int64(len(*f.rows.Load()))*rowSize }
+func (f *Forest) Heap() int64 { return f.nodeBytes + int64(len(*f.trees.Load()))*rowSize }
 
 // OffloadableBytes returns the memory of the leaves in which Offload may find values to drop,
 // excluding blobs.
-func (f *Forest) OffloadableBytes() int64 { return f.offloadable }
+func (f *Forest) OffloadableBytes() int64 { return f.offloadableBytes }
 
 // OffloadedBytes returns the sum of ValueBytes over all values that Offload has ever dropped.
-func (f *Forest) OffloadedBytes() int64 { return f.offloaded }
+func (f *Forest) OffloadedBytes() int64 { return f.offloadedBytes }
 
 // NameBytes returns the memory of the blobs that hold names. Offload cannot drop these.
-func (f *Forest) NameBytes() int64 { return f.nameBytes }
+func (f *Forest) NameBytes() int64 { return f.nameBlobBytes }

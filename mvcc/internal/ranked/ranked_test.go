@@ -12,14 +12,14 @@ import (
 )
 
 func comparePositions(a, b *Entry) int {
-	return cmp.Or(cmp.Compare(a.Major, b.Major), bytes.Compare(a.Name, b.Name))
+	return cmp.Or(cmp.Compare(a.OrderKey, b.OrderKey), bytes.Compare(a.Name, b.Name))
 }
 
 func TestRootIsSmall(t *testing.T) {
 	if n := unsafe.Sizeof(Root{}); n > 8 {
 		t.Errorf("a root takes %d bytes, want at most 8", n)
 	}
-	if n := unsafe.Sizeof(node{}); n > 1024 {
+	if n := unsafe.Sizeof(innerNode{}); n > 1024 {
 		t.Errorf("a node takes %d bytes, want at most 1024", n)
 	}
 }
@@ -31,7 +31,7 @@ type flavour struct {
 	clones        int
 }
 
-var layouts = map[string]Layout{"hashed": Hashed, "scored": Scored, "placed": Positional}
+var layouts = map[string]EntryLayout{"hashed": Hashed, "scored": Scored, "placed": Positional}
 
 var flavours = map[string]flavour{
 	"small":        {majors: 5000, names: 3, clones: 3},
@@ -42,10 +42,10 @@ var flavours = map[string]flavour{
 }
 
 func (v flavour) entry(rnd *rand.Rand) Entry {
-	e := Entry{Major: 1<<39 + rnd.Uint64N(v.majors), Main: rnd.Uint64N(1 << (1 + rnd.UintN(40)))}
+	e := Entry{OrderKey: 1<<39 + rnd.Uint64N(v.majors), RevMain: rnd.Uint64N(1 << (1 + rnd.UintN(40)))}
 	e.Name = fmt.Appendf(nil, "n%d", rnd.Uint64N(v.names))
-	if v.long > 0 && int(e.Major)%v.long == 0 {
-		e.Name = append(e.Name, strings.Repeat("x", int(e.Major%400))...)
+	if v.long > 0 && int(e.OrderKey)%v.long == 0 {
+		e.Name = append(e.Name, strings.Repeat("x", int(e.OrderKey%400))...)
 	}
 	e.Value = make([]byte, rnd.IntN(24))
 	if v.long > 0 && rnd.IntN(v.long) == 0 {
@@ -55,10 +55,10 @@ func (v flavour) entry(rnd *rand.Rand) Entry {
 		e.Value[0], e.Value[len(e.Value)-1] = byte(rnd.Uint32()), byte(rnd.Uint32())
 	}
 	if rnd.IntN(3) == 0 {
-		e.Sub = rnd.Uint32() >> rnd.IntN(32)
+		e.RevSub = rnd.Uint32() >> rnd.IntN(32)
 	}
 	if rnd.IntN(5) == 0 {
-		e.Deadline = rnd.Int64() - rnd.Int64()
+		e.DeadlineMillis = rnd.Int64() - rnd.Int64()
 	}
 	return e
 }
@@ -100,10 +100,10 @@ func TestRandomOperations(t *testing.T) {
 // or changes the other tree.
 func (w *world) byPosition(i, between int, e *Entry, rank int) string {
 	r, m := w.roots[i], w.models[i]
-	var at Spot
-	ok := w.f.Seek(*r, e.Major, e.Name, &at)
-	j, had := m.seek(e.Major, e.Name)
-	byRank := e.Main%2 == 0
+	var at TreePosition
+	ok := w.f.Seek(*r, e.OrderKey, e.Name, &at)
+	j, had := m.seek(e.OrderKey, e.Name)
+	byRank := e.RevMain%2 == 0
 	if byRank {
 		ok = w.f.SeekRank(*r, rank, &at)
 		j, had = rank, rank >= 0 && rank < len(m.list)
@@ -116,16 +116,16 @@ func (w *world) byPosition(i, between int, e *Entry, rank int) string {
 		w.add(w.f.Clone(*r), m.clone())
 		defer w.release(len(w.roots) - 1)
 	case 2:
-		other := Entry{Major: e.Major + 1, Name: []byte("other")}
+		other := Entry{OrderKey: e.OrderKey + 1, Name: []byte("other")}
 		w.put(1-i, &other)
 	}
 	switch {
-	case !byRank && (!had || e.Main%3 == 0):
+	case !byRank && (!had || e.RevMain%3 == 0):
 		w.f.PutAt(r, &at, e)
 		m.put(*e)
 	case had:
 		w.f.DeleteAt(r, &at)
-		m.delete(m.list[j].Major, m.list[j].Name)
+		m.delete(m.list[j].OrderKey, m.list[j].Name)
 	}
 	return m.differs(w.f, *r)
 }
@@ -146,7 +146,7 @@ func (w *world) step(rnd *rand.Rand, v flavour, shrink bool) string {
 		if len(m.list) > 0 && rnd.IntN(4) > 0 {
 			e = m.list[rnd.IntN(len(m.list))]
 		}
-		if got, want := w.f.Delete(r, e.Major, e.Name), m.delete(e.Major, e.Name); got != want {
+		if got, want := w.f.Delete(r, e.OrderKey, e.Name), m.delete(e.OrderKey, e.Name); got != want {
 			return fmt.Sprintf("Delete(%s) = %t", show(&e), got)
 		}
 	case what < 901:
@@ -156,7 +156,7 @@ func (w *world) step(rnd *rand.Rand, v flavour, shrink bool) string {
 	case what < 950:
 		if len(m.list) > 0 { // strings that alias the entry they replace
 			e, _ = w.f.At(*r, rnd.IntN(len(m.list)))
-			e.Deadline++
+			e.DeadlineMillis++
 			if len(e.Value) > 0 && rnd.IntN(2) == 0 {
 				e.Value = e.Value[1:]
 			}
@@ -181,7 +181,7 @@ func (w *world) step(rnd *rand.Rand, v flavour, shrink bool) string {
 	default:
 		i = rnd.IntN(len(w.roots))
 		m = w.models[i]
-		return m.looks(w.f, *w.roots[i], e.Major, e.Name, rnd.IntN(len(m.list)+2)-1)
+		return m.looks(w.f, *w.roots[i], e.OrderKey, e.Name, rnd.IntN(len(m.list)+2)-1)
 	}
 	return ""
 }
@@ -212,20 +212,20 @@ func (w *world) queue(i, n int, last, pop bool, e Entry) string {
 		case pop && !ok:
 			return ""
 		case pop:
-			m.delete(got.Major, got.Name)
+			m.delete(got.OrderKey, got.Name)
 			w.f.Pop(r, last)
 		case !ok:
 			w.put(i, &e)
-		case last && got.Major < 1<<40-1:
-			e.Major = got.Major + 1
+		case last && got.OrderKey < 1<<40-1:
+			e.OrderKey = got.OrderKey + 1
 			m.put(e)
 			w.f.Push(r, true, &e)
-		case !last && got.Major > 0:
-			e.Major = got.Major - 1
+		case !last && got.OrderKey > 0:
+			e.OrderKey = got.OrderKey - 1
 			m.put(e)
 			w.f.Push(r, false, &e)
 		}
-		e.Main++
+		e.RevMain++
 	}
 	return ""
 }
@@ -270,15 +270,15 @@ func TestEndsLeaveFullLeaves(t *testing.T) {
 		w := newWorld(false)
 		w.add(Make(Positional), &model{layout: Positional})
 		const n = 100_000
-		e := Entry{Major: 1 << 63, Value: []byte("0123456789")}
+		e := Entry{OrderKey: 1 << 63, Value: []byte("0123456789")}
 		for range n {
-			e.Major, e.Main = e.Major+step, e.Main+1
+			e.OrderKey, e.RevMain = e.OrderKey+step, e.RevMain+1
 			w.f.Put(w.roots[0], &e)
 		}
 		if per := w.f.Bytes(*w.roots[0]) / n; per > 20 {
 			t.Errorf("%s: %d bytes for each entry, want at most 20", name, per)
 		}
-		if e, _ := w.f.At(*w.roots[0], 0); step == 1 && e.Main != 1 || step != 1 && e.Main != n {
+		if e, _ := w.f.At(*w.roots[0], 0); step == 1 && e.RevMain != 1 || step != 1 && e.RevMain != n {
 			t.Errorf("%s: the first is %s", name, show(&e))
 		}
 		if wrong := w.check(); wrong != "" {
@@ -295,12 +295,12 @@ func TestEndsLeaveFullLeaves(t *testing.T) {
 func TestEdgeSplitsOnce(t *testing.T) {
 	for name, step := range map[string]uint64{"append": 1, "prepend": ^uint64(0)} {
 		f, r := newWorld(true).f, Make(Positional)
-		e := Entry{Major: 1 << 63, Value: make([]byte, 200)}
+		e := Entry{OrderKey: 1 << 63, Value: make([]byte, 200)}
 		for n := range 20_000 {
-			e.Major += step
+			e.OrderKey += step
 			f.Put(&r, &e)
-			nodes := f.nodes
-			if f.Delete(&r, e.Major, nil); f.nodes != nodes && n > fan {
+			nodes := f.nodeBytes
+			if f.Delete(&r, e.OrderKey, nil); f.nodeBytes != nodes && n > fan {
 				t.Fatalf("%s: entry %d takes a node with it", name, n)
 			}
 			f.Put(&r, &e)
@@ -311,13 +311,13 @@ func TestEdgeSplitsOnce(t *testing.T) {
 func TestQueueStaysSmall(t *testing.T) {
 	w := newWorld(false)
 	w.add(Make(Positional), &model{layout: Positional})
-	e := Entry{Major: 1 << 63, Value: []byte("0123456789")}
+	e := Entry{OrderKey: 1 << 63, Value: []byte("0123456789")}
 	for range 100_000 {
-		e.Major, e.Main = e.Major+1, e.Main+1
+		e.OrderKey, e.RevMain = e.OrderKey+1, e.RevMain+1
 		w.f.Put(w.roots[0], &e)
 		if w.f.Len(*w.roots[0]) > 1000 {
 			first, _ := w.f.At(*w.roots[0], 0)
-			w.f.Delete(w.roots[0], first.Major, first.Name)
+			w.f.Delete(w.roots[0], first.OrderKey, first.Name)
 		}
 	}
 	if n := w.f.Bytes(*w.roots[0]); n > 22_000 {
@@ -339,11 +339,11 @@ func TestEndsAreAsIfPut(t *testing.T) {
 			w.add(Make(Positional), &model{layout: Positional})
 			rnd := rand.New(rand.NewPCG(3, 4))
 			const n = 12_000
-			e := Entry{Major: 1 << 63}
+			e := Entry{OrderKey: 1 << 63}
 			for i := range n {
-				e.Main, e.Value = uint64(i), make([]byte, rnd.IntN(90))
-				if e.Major--; pushLast {
-					e.Major += 2
+				e.RevMain, e.Value = uint64(i), make([]byte, rnd.IntN(90))
+				if e.OrderKey--; pushLast {
+					e.OrderKey += 2
 				}
 				w.models[0].list = append(w.models[0].list, e)
 				w.f.Push(w.roots[0], pushLast, &e)
@@ -373,14 +373,14 @@ func TestReleaseCostsTheDifference(t *testing.T) {
 	w := newWorld(false)
 	w.add(Make(Scored), &model{layout: Scored})
 	for i := range uint64(200_000) {
-		w.f.Put(w.roots[0], &Entry{Major: i * 7, Name: []byte("member")})
+		w.f.Put(w.roots[0], &Entry{OrderKey: i * 7, Name: []byte("member")})
 	}
-	before := w.f.leaves.Stats().Slots
+	before := w.f.leafArena.Stats().UsedSlots
 	clone := w.f.Clone(*w.roots[0])
 	for i := range uint64(10) {
-		w.f.Put(w.roots[0], &Entry{Major: i * 100_000, Name: []byte("other")})
+		w.f.Put(w.roots[0], &Entry{OrderKey: i * 100_000, Name: []byte("other")})
 	}
-	if more := w.f.leaves.Stats().Slots - before; more > 20 {
+	if more := w.f.leafArena.Stats().UsedSlots - before; more > 20 {
 		t.Errorf("ten writes copied %d leaves", more)
 	}
 	allocs := testing.AllocsPerRun(1, func() { w.f.Release(&clone) })
@@ -401,11 +401,11 @@ func TestShrunkTreeIsSmall(t *testing.T) {
 		w.add(Make(l), &model{layout: l})
 		e := Entry{Name: []byte("n"), Value: []byte("0123456789")}
 		for i := range uint64(n) {
-			e.Major, e.Main = i, i
+			e.OrderKey, e.RevMain = i, i
 			w.f.Put(w.roots[0], &e)
-			w.models[0].list = append(w.models[0].list, Entry{Major: i, Name: e.Name, Value: e.Value, Main: i})
+			w.models[0].list = append(w.models[0].list, Entry{OrderKey: i, Name: e.Name, Value: e.Value, RevMain: i})
 			if l == Scored {
-				w.models[0].list[i].Main = 0
+				w.models[0].list[i].RevMain = 0
 			}
 		}
 		full := w.f.Bytes(*w.roots[0])
@@ -437,7 +437,7 @@ func TestTakeFirstOfMany(t *testing.T) {
 		w.add(Make(Hashed), &model{layout: Hashed})
 		e := Entry{Name: []byte("name"), Value: []byte("0123456789")}
 		for i := range uint64(n) {
-			e.Major = i
+			e.OrderKey = i
 			w.f.Put(w.roots[0], &e)
 		}
 		if pinned {
@@ -447,7 +447,7 @@ func TestTakeFirstOfMany(t *testing.T) {
 			if got := w.f.TakeFirst(w.roots[0], step, nil); got != min(step, n-at) {
 				t.Fatalf("TakeFirst of %d = %d", n-at, got)
 			}
-			if e, ok := w.f.At(*w.roots[0], 0); ok && e.Major != uint64(at+step) {
+			if e, ok := w.f.At(*w.roots[0], 0); ok && e.OrderKey != uint64(at+step) {
 				t.Fatalf("the first of the rest is %s, want %d", show(&e), at+step)
 			}
 			if wrong := w.check(); wrong != "" {
@@ -455,7 +455,7 @@ func TestTakeFirstOfMany(t *testing.T) {
 			}
 		}
 		if pinned {
-			if e, _ := w.f.At(*w.roots[1], n-1); w.f.Len(*w.roots[1]) != n || e.Major != n-1 {
+			if e, _ := w.f.At(*w.roots[1], n-1); w.f.Len(*w.roots[1]) != n || e.OrderKey != n-1 {
 				t.Errorf("the clone has %d entries and ends with %s", w.f.Len(*w.roots[1]), show(&e))
 			}
 		}

@@ -14,34 +14,34 @@ func (f *Forest) Split(r *Root, n int) (front Root) {
 		front, *r = *r, front
 		return front
 	}
-	f.grown = 0
-	if !r.hasNodes {
-		front.at, r.at = f.splitLeaf(r.at, r.layout, n)
+	f.grownBytes = 0
+	if !r.hasInnerNodes {
+		front.leafOrTreeIndex, r.leafOrTreeIndex = f.splitLeaf(r.leafOrTreeIndex, r.layout, n)
 		return front
 	}
 	top := f.own(f.root(*r))
 	back := f.splitNode(top, r.layout, n)
-	of := &(*f.rows.Load())[r.at]
-	whole := of.bytes + f.grown
-	small := min(top.total, back.total)
+	of := &(*f.trees.Load())[r.leafOrTreeIndex]
+	whole := of.treeBytes + f.grownBytes
+	small := min(top.totalEntries, back.totalEntries)
 	var bytes int64
-	if top.total == small {
+	if top.totalEntries == small {
 		bytes = f.subtreeBytes(top, r.layout)
 	} else {
 		bytes = whole - f.subtreeBytes(back, r.layout)
 	}
-	of.top, of.bytes = back, whole-bytes
-	front.at, front.hasNodes = f.allocRow(row{top, bytes}), true
-	f.grown = 0
+	of.rootNode, of.treeBytes = back, whole-bytes
+	front.leafOrTreeIndex, front.hasInnerNodes = f.allocRow(treeRecord{top, bytes}), true
+	f.grownBytes = 0
 	f.simplify(&front, top)
-	f.grown = 0
+	f.grownBytes = 0
 	f.simplify(r, back)
 	return front
 }
 
 // splitNode leaves the first k entries below an unshared node, at least one but not all, and
 // returns a node with the others.
-func (f *Forest) splitNode(n *node, l Layout, k int) (back *node) {
+func (f *Forest) splitNode(n *innerNode, l EntryLayout, k int) (back *innerNode) {
 	slot, rest := n.slotAt(k)
 	back = f.newNode(n.children == nil)
 	back.move(n, slot)
@@ -49,29 +49,29 @@ func (f *Forest) splitNode(n *node, l Layout, k int) (back *node) {
 		return back
 	}
 	if n.children == nil {
-		first, second := f.splitLeaf(back.leaf[0], l, rest)
+		first, second := f.splitLeaf(back.leafHandles[0], l, rest)
 		back.set(0, f.leafChild(second, l))
-		n.insert(int(n.n), f.leafChild(first, l))
+		n.insert(int(n.childCount), f.leafChild(first, l))
 		return back
 	}
 	first := f.own(back.children[0])
 	second := f.splitNode(first, l, rest)
 	back.set(0, nodeChild(second))
-	n.insert(int(n.n), nodeChild(first))
+	n.insert(int(n.childCount), nodeChild(first))
 	return back
 }
 
 // splitLeaf makes two leaves of one: the first k entries, at least one but not all, and the others.
-func (f *Forest) splitLeaf(ref uint32, l Layout, k int) (first, second uint32) {
+func (f *Forest) splitLeaf(ref uint32, l EntryLayout, k int) (first, second uint32) {
 	b := f.leaf(ref)
 	atomic.AddUint32(b.refs(), 1)
-	f.grown += int64(len(b)) + f.blobBytes(b, l)
+	f.grownBytes += int64(len(b)) + f.blobBytes(b, l)
 	second = f.removePrefix(ref, l, k)
 	return f.keepPrefix(ref, l, k), second
 }
 
 // keepPrefix keeps the first k entries of a leaf, at least one but not all.
-func (f *Forest) keepPrefix(ref uint32, l Layout, k int) uint32 {
+func (f *Forest) keepPrefix(ref uint32, l EntryLayout, k int) uint32 {
 	ref = f.ownLeaf(ref, l)
 	b := f.leaf(ref)
 	last := b.skip(l.head(), k-1)
@@ -88,13 +88,13 @@ func (f *Forest) keepPrefix(ref uint32, l Layout, k int) uint32 {
 }
 
 // subtreeBytes returns the memory of a node and everything below it.
-func (f *Forest) subtreeBytes(n *node, l Layout) int64 {
+func (f *Forest) subtreeBytes(n *innerNode, l EntryLayout) int64 {
 	bytes := nodeSize(n.children == nil)
-	for i := range n.n {
+	for i := range n.childCount {
 		if n.children != nil {
 			bytes += f.subtreeBytes(n.children[i], l)
 		} else {
-			b := f.leaf(n.leaf[i])
+			b := f.leaf(n.leafHandles[i])
 			bytes += int64(len(b)) + f.blobBytes(b, l)
 		}
 	}

@@ -13,9 +13,9 @@ func TestSplitOfLargeTree(t *testing.T) {
 		for _, cloned := range []bool{false, true} {
 			w := newWorld(false)
 			w.add(Make(Positional), &model{layout: Positional})
-			e := Entry{Major: 1 << 63, Value: make([]byte, 20)}
+			e := Entry{OrderKey: 1 << 63, Value: make([]byte, 20)}
 			for i := range n {
-				e.Major, e.Main = e.Major+1, e.Main+1
+				e.OrderKey, e.RevMain = e.OrderKey+1, e.RevMain+1
 				e.Value = e.Value[:i%20]
 				w.models[0].list = append(w.models[0].list, e)
 				w.f.Push(w.roots[0], true, &e)
@@ -39,9 +39,9 @@ func BenchmarkSplit(b *testing.B) {
 	for _, keep := range []int{1000, n / 2} {
 		b.Run(fmt.Sprint("keep", keep), func(b *testing.B) {
 			f := newWorld(false).f
-			whole, e := Make(Positional), Entry{Major: 1 << 63, Value: []byte("0123456789")}
+			whole, e := Make(Positional), Entry{OrderKey: 1 << 63, Value: []byte("0123456789")}
 			for range n {
-				e.Major, e.Main = e.Major+1, e.Main+1
+				e.OrderKey, e.RevMain = e.OrderKey+1, e.RevMain+1
 				f.Push(&whole, true, &e)
 			}
 			for b.Loop() {

@@ -8,18 +8,18 @@ func (f *Forest) Ascend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
-	if !r.hasNodes {
-		f.ascendLeaf(r.at, r.layout, rank, &e, fn)
+	if !r.hasInnerNodes {
+		f.ascendLeaf(r.leafOrTreeIndex, r.layout, rank, &e, fn)
 		return
 	}
-	var p path
+	var p treePath
 	rank = p.rank(f.root(r), rank)
 	for f.ascendLeaf(p.leaf(), r.layout, rank, &e, fn) && p.next() {
 		rank = 0
 	}
 }
 
-func (f *Forest) ascendLeaf(ref uint32, l Layout, rank int, e *Entry, fn func(e *Entry) bool) bool {
+func (f *Forest) ascendLeaf(ref uint32, l EntryLayout, rank int, e *Entry, fn func(e *Entry) bool) bool {
 	b := f.leaf(ref)
 	b.prefetch()
 	for off, used := b.skip(l.head(), rank), b.used(); off < used; {
@@ -38,11 +38,11 @@ func (f *Forest) Descend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
-	if !r.hasNodes {
-		f.descendLeaf(r.at, r.layout, rank, &e, fn)
+	if !r.hasInnerNodes {
+		f.descendLeaf(r.leafOrTreeIndex, r.layout, rank, &e, fn)
 		return
 	}
-	var p path
+	var p treePath
 	rank = p.rank(f.root(r), rank)
 	for f.descendLeaf(p.leaf(), r.layout, rank, &e, fn) && p.prev() {
 		rank = f.leaf(p.leaf()).count() - 1
@@ -52,7 +52,7 @@ func (f *Forest) Descend(r Root, rank int, fn func(e *Entry) bool) {
 // entriesMax is more entries than a leaf can have: none is shorter than four bytes.
 const entriesMax = leafMax / 2
 
-func (f *Forest) descendLeaf(ref uint32, l Layout, rank int, e *Entry, fn func(e *Entry) bool) bool {
+func (f *Forest) descendLeaf(ref uint32, l EntryLayout, rank int, e *Entry, fn func(e *Entry) bool) bool {
 	var at [entriesMax]uint16 // an entry knows where it ends, but not where the previous one begins
 	b := f.leaf(ref)
 	b.prefetch()

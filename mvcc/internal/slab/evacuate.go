@@ -29,12 +29,12 @@ func (a *Arena) BeginEvacuation() (gain int64) {
 	for class := range classes {
 		ids = ids[:0]
 		var free int64 // touched and unused bytes in the chunks that stay
-		for id := a.available[class]; id != 0; id = a.chunks[id].next {
-			if k := &a.chunks[id]; k.used > 0 {
+		for id := a.nonFullChunkByClass[class]; id != 0; id = a.chunks[id].nextChunkID {
+			if k := &a.chunks[id]; k.usedSlots > 0 {
 				ids, free = append(ids, id), free+k.mapped()-k.usedBytes()
 			}
 		}
-		slices.SortFunc(ids, func(x, y uint32) int { return cmp.Compare(a.chunks[x].used, a.chunks[y].used) })
+		slices.SortFunc(ids, func(x, y uint32) int { return cmp.Compare(a.chunks[x].usedSlots, a.chunks[y].usedSlots) })
 		for _, id := range ids {
 			k := &a.chunks[id]
 			overflow := max(0, k.mapped()-free) // bytes of its slots that fit into no other chunk
@@ -43,21 +43,21 @@ func (a *Arena) BeginEvacuation() (gain int64) {
 			}
 			a.unlink(id)
 			k.evacuating = true
-			a.evacuating = append(a.evacuating, id)
+			a.evacuatingChunkIDs = append(a.evacuatingChunkIDs, id)
 			gain, growth, free = gain+k.mapped()-overflow, growth+overflow, max(0, free-k.mapped())
 		}
 	}
 	return gain
 }
 
-func (k *chunk) usedBytes() int64 { return int64(k.used) * int64(k.size) }
+func (k *chunk) usedBytes() int64 { return int64(k.usedSlots) * int64(k.slotBytes) }
 
 // Evacuating reports whether a slot should be moved.
-func (a *Arena) Evacuating(r Ref) bool { return a.chunks[r>>chunkBits].evacuating }
+func (a *Arena) Evacuating(r SlotRef) bool { return a.chunks[r>>chunkBits].evacuating }
 
 // Move copies a slot for which Evacuating is true, and returns the copy. The caller frees the
 // original.
-func (a *Arena) Move(r Ref) Ref {
+func (a *Arena) Move(r SlotRef) SlotRef {
 	size := a.Capacity(r)
 	to := a.Alloc(size)
 	copy(a.Bytes(to, size), a.Bytes(r, size))
@@ -66,11 +66,11 @@ func (a *Arena) Move(r Ref) Ref {
 
 // EndEvacuation allows allocations again from the chunks that have not become empty.
 func (a *Arena) EndEvacuation() {
-	for _, id := range a.evacuating {
+	for _, id := range a.evacuatingChunkIDs {
 		if k := &a.chunks[id]; k.evacuating { // otherwise it was freed
 			k.evacuating = false
 			a.link(id)
 		}
 	}
-	a.evacuating = nil
+	a.evacuatingChunkIDs = nil
 }

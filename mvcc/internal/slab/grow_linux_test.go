@@ -7,7 +7,7 @@ func TestGrowInPlace(t *testing.T) {
 	a := New(Options{})
 	defer a.Release()
 	r, fixed := a.AllocGrowing(first, limit), a.Alloc(first)
-	if a.growing == 0 {
+	if a.growableSlotCount == 0 {
 		t.Skip("addresses are limited here")
 	}
 	at := a.Pointer(r)
@@ -16,13 +16,14 @@ func TestGrowInPlace(t *testing.T) {
 		a.Grow(r, n)
 		a.Grow(fixed, n)
 		b := a.Bytes(r, a.Capacity(r))
-		if len(b) != min(n, limit) || a.Pointer(r) != at || b[first-1] != 7 || b[len(b)-1] != 0 || a.Stats().Used != int64(len(b)+first) {
+		if len(b) != min(n, limit) || a.Pointer(r) != at || b[first-1] != 7 || b[len(b)-1] != 0 ||
+			a.Stats().UsedBytes != int64(len(b)+first) {
 			t.Fatalf("grown to %d: %d bytes, %+v", n, len(b), a.Stats())
 		}
 		b[len(b)-1] = 1
 	}
 	a.Free(r)
-	if a.Free(fixed); a.Stats() != (Stats{}) || a.growing != 0 {
-		t.Errorf("%+v and %d growing slots are left", a.Stats(), a.growing)
+	if a.Free(fixed); a.Stats() != (Stats{}) || a.growableSlotCount != 0 {
+		t.Errorf("%+v and %d growing slots are left", a.Stats(), a.growableSlotCount)
 	}
 }

@@ -2,11 +2,11 @@ package slab
 
 import "unsafe"
 
-// pool is memory that is given out in pieces of one size.
-type pool struct {
-	regions [][]byte         // as mapped
-	fresh   []byte           // the unused part of the newest region
-	vacant  []unsafe.Pointer // addresses of pieces that were given back; their memory is gone
+// fixedSizePool is memory that is given out in pieces of one size.
+type fixedSizePool struct {
+	mappedRegions  [][]byte         // as mapped
+	unusedTail     []byte           // the unused part of the newest region
+	releasedPieces []unsafe.Pointer // addresses of pieces that were given back; their memory is gone
 }
 
 // A huge page holds two chunks. Releasing the memory of one would permanently break the page into
@@ -14,29 +14,29 @@ type pool struct {
 // huge page costs a fortieth of that for the same memory. So a freed chunk keeps its memory while
 // its neighbour is in use, and is the first to be reused.
 type unpairedChunks struct {
-	chunks []unsafe.Pointer
-	at     map[unsafe.Pointer]int // index in chunks
+	chunks         []unsafe.Pointer
+	indexByAddress map[unsafe.Pointer]int // index in chunks
 }
 
 func (l *unpairedChunks) add(mem unsafe.Pointer) {
-	if l.at == nil {
-		l.at = map[unsafe.Pointer]int{}
+	if l.indexByAddress == nil {
+		l.indexByAddress = map[unsafe.Pointer]int{}
 	}
-	l.at[mem] = len(l.chunks)
+	l.indexByAddress[mem] = len(l.chunks)
 	l.chunks = append(l.chunks, mem)
 }
 
 // take removes a chunk; false if it is not there.
 func (l *unpairedChunks) take(mem unsafe.Pointer) bool {
-	i, ok := l.at[mem]
+	i, ok := l.indexByAddress[mem]
 	if !ok {
 		return false
 	}
 	last := len(l.chunks) - 1
 	moved := l.chunks[last]
-	l.chunks[i], l.at[moved] = moved, i
+	l.chunks[i], l.indexByAddress[moved] = moved, i
 	l.chunks = l.chunks[:last]
-	delete(l.at, mem)
+	delete(l.indexByAddress, mem)
 	return true
 }
 
@@ -52,14 +52,14 @@ func pairOf(mem unsafe.Pointer) (pair, other unsafe.Pointer) {
 // allocChunk returns the memory for one more chunk, or nil if the system has none.
 func (a *Arena) allocChunk(huge bool) unsafe.Pointer {
 	if !huge {
-		return a.small.alloc(chunkSize, regionSmall, false)
+		return a.smallPagePool.alloc(chunkSize, regionSmall, false)
 	}
 	if n := len(a.unpaired.chunks); n > 0 {
 		mem := a.unpaired.chunks[n-1]
 		a.unpaired.take(mem)
 		return mem
 	}
-	pair := a.huge.alloc(hugePage, regionHuge, true)
+	pair := a.hugePagePool.alloc(hugePage, regionHuge, true)
 	if pair != nil {
 		a.unpaired.add(unsafe.Add(pair, chunkSize))
 	}
@@ -69,12 +69,12 @@ func (a *Arena) allocChunk(huge bool) unsafe.Pointer {
 // putBack returns the memory of a chunk to the pool.
 func (a *Arena) putBack(mem unsafe.Pointer, huge bool) {
 	if !huge {
-		a.small.putBack(mem, chunkSize)
+		a.smallPagePool.putBack(mem, chunkSize)
 		return
 	}
 	pair, other := pairOf(mem)
 	if a.unpaired.take(other) {
-		a.huge.putBack(pair, hugePage)
+		a.hugePagePool.putBack(pair, hugePage)
 	} else {
 		a.unpaired.add(mem)
 	}
@@ -82,29 +82,29 @@ func (a *Arena) putBack(mem unsafe.Pointer, huge bool) {
 
 // alloc returns one more piece. All pieces of a pool have the same size. With huge pages, each
 // piece is aligned to a page.
-func (p *pool) alloc(size, region int, huge bool) unsafe.Pointer {
-	if n := len(p.vacant); n > 0 {
-		mem := p.vacant[n-1]
-		p.vacant = p.vacant[:n-1]
+func (p *fixedSizePool) alloc(size, region int, huge bool) unsafe.Pointer {
+	if n := len(p.releasedPieces); n > 0 {
+		mem := p.releasedPieces[n-1]
+		p.releasedPieces = p.releasedPieces[:n-1]
 		return mem
 	}
-	if len(p.fresh) < size {
+	if len(p.unusedTail) < size {
 		mem, err := mapMemory(region, huge)
 		if err != nil {
 			return nil
 		}
-		p.regions = append(p.regions, mem)
-		p.fresh = mem[:len(mem):len(mem)]
+		p.mappedRegions = append(p.mappedRegions, mem)
+		p.unusedTail = mem[:len(mem):len(mem)]
 		if skew := int(uintptr(unsafe.Pointer(unsafe.SliceData(mem))) % hugePage); huge && skew != 0 {
-			p.fresh = p.fresh[hugePage-skew:]
+			p.unusedTail = p.unusedTail[hugePage-skew:]
 		}
 	}
-	mem := unsafe.Pointer(unsafe.SliceData(p.fresh))
-	p.fresh = p.fresh[size:]
+	mem := unsafe.Pointer(unsafe.SliceData(p.unusedTail))
+	p.unusedTail = p.unusedTail[size:]
 	return mem
 }
 
-func (p *pool) putBack(mem unsafe.Pointer, size int) {
+func (p *fixedSizePool) putBack(mem unsafe.Pointer, size int) {
 	vacate(unsafe.Slice((*byte)(mem), size))
-	p.vacant = append(p.vacant, mem)
+	p.releasedPieces = append(p.releasedPieces, mem)
 }

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	granule   = 8                    // bytes; every slot starts on one, so a Ref counts granules
+	granule   = 8                    // bytes; every slot starts on one, so a SlotRef counts granules
 	chunkBits = 17                   // a chunk is 1<<17 granules
 	chunkSize = granule << chunkBits // 1 MiB
 	fineMax   = 512                  // classes up to here are multiples of a granule
@@ -53,66 +53,66 @@ const (
 	narrowChunks = 1 << (32 - chunkBits) // the chunks that 32-bit references reach: 32 GiB
 )
 
-// Ref names a slot; 0 names none. In a narrow arena it fits 32 bits.
-type Ref uint64
+// SlotRef names a slot; 0 names none. In a narrow arena it fits 32 bits.
+type SlotRef uint64
 
 // Options of an arena.
 type Options struct {
-	Narrow    bool // every Ref fits 32 bits, and the arena holds at most 32 GiB
-	Heap      bool // take chunks from Go's heap, as systems without mmap do: for tests and the race detector
-	Temporary bool // Heap, in small chunks: for an arena that has one reader and is then left to the collector
+	Uses32BitRefs bool // every SlotRef fits 32 bits, and the arena holds at most 32 GiB
+	UseGoHeap     bool // take chunks from Go's heap, as systems without mmap do: for tests and the race detector
+	Temporary     bool // Heap, in small chunks: for an arena that has one reader and is then left to the collector
 
-	// SmallChunks is how many chunks of each class use small pages, if that is more than one. A
+	// SmallPageChunks is how many chunks of each class use small pages, if that is more than one. A
 	// chunk in huge pages takes all its memory at once, which adds up in an arena with many
 	// classes.
-	SmallChunks uint32
+	SmallPageChunks uint32
 
-	// Background starts work that need not be waited for. Free uses it to unmap a very large slot,
-	// which takes a millisecond for every few megabytes. If it is nil, Free does that itself.
-	Background func(work func())
+	// RunInBackground starts work that need not be waited for. Free uses it to unmap a very large
+	// slot, which takes a millisecond for every few megabytes. If it is nil, Free does that itself.
+	RunInBackground func(work func())
 }
 
 // Stats are bytes of an arena.
 type Stats struct {
-	Used   int64 // in slots handed out
-	Mapped int64 // taken from the system, as far as ever touched
-	Slots  int64 // slots handed out: a count, not bytes
+	UsedBytes   int64 // in slots handed out
+	MappedBytes int64 // taken from the system, as far as ever touched
+	UsedSlots   int64 // slots handed out: a count, not bytes
 }
 
 type chunk struct {
-	mem        unsafe.Pointer // nil when the chunk's number is free
-	heap       []byte         // keeps heap memory alive; nil when mapped
-	size       int            // bytes of a slot; of the whole when large
-	capacity   int            // bytes of all slots; for a large slot, the size to which it may grow, or 0
-	class      uint16
-	huge       bool   // its memory is in huge pages
-	evacuating bool   // it is in no list, and is freed with its last slot: see evacuate.go
-	used       uint32 // slots handed out
-	bump       uint32 // slots ever handed out; those above were never touched
-	free       uint32 // first free slot below bump, as granule offset + 1; 0 is none
-	prev       uint32 // neighbours in the class' list of chunks with free slots
-	next       uint32
+	baseAddress   unsafe.Pointer // nil when the chunk's number is free
+	goHeapBacking []byte         // keeps heap memory alive; nil when mapped
+	slotBytes     int            // bytes of a slot; of the whole when large
+	capacityBytes int            // bytes of all slots; for a large slot, the size to which it may grow, or 0
+	sizeClass     uint16
+	usesHugePages bool   // its memory is in huge pages
+	evacuating    bool   // it is in no list, and is freed with its last slot: see evacuate.go
+	usedSlots     uint32 // slots handed out
+	touchedSlots  uint32 // slots ever handed out; those above were never touched
+	freeListHead  uint32 // first free slot below bump, as granule offset + 1; 0 is none
+	prevChunkID   uint32 // neighbours in the class' list of chunks with free slots
+	nextChunkID   uint32
 }
 
 // Arena is a set of chunks.
 type Arena struct {
-	o         Options
-	chunks    []chunk                 // number 0 is never used
-	published atomic.Pointer[[]chunk] // chunks in its whole capacity, for Shared, which may run while chunks grows
-	spare     []uint32                // ids of freed chunks
-	available [classes]uint32
-	empty     [classes]uint32 // the one empty chunk that is kept; it is also in the available list
-	idle      int64           // bytes of the empty chunks that are kept; at most idleMax
-	hand      int             // the class whose empty chunk was given up last
+	o                   Options
+	chunks              []chunk                 // number 0 is never used
+	publishedChunks     atomic.Pointer[[]chunk] // chunks in its whole capacity, for Shared, which may run while chunks grows
+	freeChunkIDs        []uint32                // ids of freed chunks
+	nonFullChunkByClass [classes]uint32
+	emptyChunkByClass   [classes]uint32 // the one empty chunk that is kept; it is also in the available list
+	emptyChunkBytes     int64           // bytes of the empty chunks that are kept; at most idleMax
+	lastReleasedClass   int             // the class whose empty chunk was given up last
 
-	chunkCount [classes]uint32 // number of chunks of each class
-	small      pool            // of chunks in small pages
-	huge       pool            // of pairs of chunks in huge ones
-	unpaired   unpairedChunks
-	stats      Stats
+	chunkCountByClass [classes]uint32 // number of chunks of each class
+	smallPagePool     fixedSizePool   // of chunks in small pages
+	hugePagePool      fixedSizePool   // of pairs of chunks in huge ones
+	unpaired          unpairedChunks
+	stats             Stats
 
-	growing    int      // large slots that can grow
-	evacuating []uint32 // the chunks that BeginEvacuation chose
+	growableSlotCount  int      // large slots that can grow
+	evacuatingChunkIDs []uint32 // the chunks that BeginEvacuation chose
 }
 
 // New returns an empty arena; it takes nothing from the system before the first Alloc.
@@ -125,71 +125,73 @@ func New(o Options) *Arena {
 func (a *Arena) setChunks(chunks []chunk) {
 	all := chunks[:cap(chunks)]
 	a.chunks = chunks
-	a.published.Store(&all)
+	a.publishedChunks.Store(&all)
 }
 
 // Alloc returns a slot of at least n bytes, n > 0. Its content is undefined.
-func (a *Arena) Alloc(n int) Ref {
+func (a *Arena) Alloc(n int) SlotRef {
 	if n > classMax {
 		return a.allocLarge(n)
 	}
 	c := classOf(n)
-	id := a.available[c]
+	id := a.nonFullChunkByClass[c]
 	if id == 0 {
 		id = a.newChunk(c)
 	}
 	k := &a.chunks[id]
-	if k.used == 0 && a.empty[c] == id {
-		a.empty[c] = 0
-		a.idle -= k.mapped()
+	if k.usedSlots == 0 && a.emptyChunkByClass[c] == id {
+		a.emptyChunkByClass[c] = 0
+		a.emptyChunkBytes -= k.mapped()
 	}
-	k.used++
-	a.stats.Used += int64(k.size)
-	a.stats.Slots++
-	if k.free != 0 {
-		at := k.free - 1
-		k.free = *(*uint32)(unsafe.Add(k.mem, uintptr(at)*granule))
-		if k.free == 0 && k.full() {
+	k.usedSlots++
+	a.stats.UsedBytes += int64(k.slotBytes)
+	a.stats.UsedSlots++
+	if k.freeListHead != 0 {
+		at := k.freeListHead - 1
+		k.freeListHead = *(*uint32)(unsafe.Add(k.baseAddress, uintptr(at)*granule))
+		if k.freeListHead == 0 && k.full() {
 			a.unlink(id)
 		}
-		return Ref(id)<<chunkBits | Ref(at)
+		return SlotRef(id)<<chunkBits | SlotRef(at)
 	}
-	at := k.bump * uint32(k.size/granule)
-	k.bump++
-	a.stats.Mapped += int64(k.size)
+	at := k.touchedSlots * uint32(k.slotBytes/granule)
+	k.touchedSlots++
+	a.stats.MappedBytes += int64(k.slotBytes)
 	if k.full() {
 		a.unlink(id)
 	}
-	return Ref(id)<<chunkBits | Ref(at)
+	return SlotRef(id)<<chunkBits | SlotRef(at)
 }
 
-func (k *chunk) full() bool { return k.free == 0 && int(k.bump+1)*k.size > k.capacity }
+func (k *chunk) full() bool {
+	return k.freeListHead == 0 && int(k.touchedSlots+1)*k.slotBytes > k.capacityBytes
+}
 
 // mapped returns how much of a chunk was ever touched, in bytes.
-func (k *chunk) mapped() int64 { return int64(k.bump) * int64(k.size) }
+func (k *chunk) mapped() int64 { return int64(k.touchedSlots) * int64(k.slotBytes) }
 
 // Free gives a slot back. Its first bytes are overwritten.
-func (a *Arena) Free(r Ref) {
+func (a *Arena) Free(r SlotRef) {
 	id := uint32(r >> chunkBits)
 	k := &a.chunks[id]
-	if k.mem == nil || k.used == 0 {
+	if k.baseAddress == nil || k.usedSlots == 0 {
 		panic(fmt.Sprintf("slab: free of slot %#x, which is not in use", uint64(r)))
 	}
-	a.stats.Used -= int64(k.size)
-	a.stats.Slots--
-	if k.class == large {
-		a.stats.Mapped -= int64(k.size)
+	a.stats.UsedBytes -= int64(k.slotBytes)
+	a.stats.UsedSlots--
+	if k.sizeClass == large {
+		a.stats.MappedBytes -= int64(k.slotBytes)
 		a.drop(id)
 		return
 	}
 	wasFull := k.full()
 	at := uint32(r & (1<<chunkBits - 1))
-	*(*uint32)(unsafe.Add(k.mem, uintptr(at)*granule)) = k.free
-	k.free = at + 1
-	k.used--
+	*(*uint32)(unsafe.Add(k.baseAddress, uintptr(at)*granule)) = k.freeListHead
+	k.freeListHead = at + 1
+	k.usedSlots--
 	if k.evacuating {
-		if k.used == 0 {
-			a.stats.Mapped -= k.mapped()
+		if k.usedSlots == 0 {
+			a.stats.MappedBytes -= k.mapped()
 			a.drop(id)
 		}
 		return
@@ -197,19 +199,19 @@ func (a *Arena) Free(r Ref) {
 	if wasFull {
 		a.link(id)
 	}
-	if k.used > 0 {
+	if k.usedSlots > 0 {
 		return
 	}
-	if a.empty[k.class] != 0 {
+	if a.emptyChunkByClass[k.sizeClass] != 0 {
 		a.releaseChunk(id)
 		return
 	}
-	a.empty[k.class] = id
-	for a.idle += k.mapped(); a.idle > idleMax; {
-		if a.hand = (a.hand + 1) % classes; a.empty[a.hand] != 0 {
-			a.idle -= a.chunks[a.empty[a.hand]].mapped()
-			a.releaseChunk(a.empty[a.hand])
-			a.empty[a.hand] = 0
+	a.emptyChunkByClass[k.sizeClass] = id
+	for a.emptyChunkBytes += k.mapped(); a.emptyChunkBytes > idleMax; {
+		if a.lastReleasedClass = (a.lastReleasedClass + 1) % classes; a.emptyChunkByClass[a.lastReleasedClass] != 0 {
+			a.emptyChunkBytes -= a.chunks[a.emptyChunkByClass[a.lastReleasedClass]].mapped()
+			a.releaseChunk(a.emptyChunkByClass[a.lastReleasedClass])
+			a.emptyChunkByClass[a.lastReleasedClass] = 0
 		}
 	}
 }
@@ -217,28 +219,28 @@ func (a *Arena) Free(r Ref) {
 // releaseChunk releases a chunk without slots in use.
 func (a *Arena) releaseChunk(id uint32) {
 	a.unlink(id)
-	a.stats.Mapped -= a.chunks[id].mapped()
+	a.stats.MappedBytes -= a.chunks[id].mapped()
 	a.drop(id)
 }
 
 // Pointer returns the address of a slot. It is valid until the slot is freed.
-func (a *Arena) Pointer(r Ref) unsafe.Pointer {
-	return unsafe.Add(a.chunks[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
+func (a *Arena) Pointer(r SlotRef) unsafe.Pointer {
+	return unsafe.Add(a.chunks[r>>chunkBits].baseAddress, uintptr(r&(1<<chunkBits-1))*granule)
 }
 
 // Shared is Pointer for a goroutine that may run concurrently with Alloc and Free of other slots.
 // It takes one more load.
-func (a *Arena) Shared(r Ref) unsafe.Pointer {
-	return unsafe.Add((*a.published.Load())[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
+func (a *Arena) Shared(r SlotRef) unsafe.Pointer {
+	return unsafe.Add((*a.publishedChunks.Load())[r>>chunkBits].baseAddress, uintptr(r&(1<<chunkBits-1))*granule)
 }
 
 // Bytes returns the first n bytes of a slot, which must be that large.
-func (a *Arena) Bytes(r Ref, n int) []byte {
+func (a *Arena) Bytes(r SlotRef, n int) []byte {
 	return unsafe.Slice((*byte)(a.Pointer(r)), n)
 }
 
 // Capacity returns the size of a slot in bytes.
-func (a *Arena) Capacity(r Ref) int { return a.chunks[r>>chunkBits].size }
+func (a *Arena) Capacity(r SlotRef) int { return a.chunks[r>>chunkBits].slotBytes }
 
 // Zeroed reports whether a slot of n bytes is all zeros when Alloc returns it.
 func Zeroed(n int) bool { return n > classMax }
@@ -253,35 +255,35 @@ func Size(n int) int {
 
 // Valid reports whether r is the start of a slot, in use or free, in readable memory. A reference
 // that outlived its slot can then be read without harm, though the bytes mean nothing.
-func (a *Arena) Valid(r Ref) bool {
+func (a *Arena) Valid(r SlotRef) bool {
 	id := r >> chunkBits
 	if id == 0 || uint64(id) >= uint64(len(a.chunks)) {
 		return false
 	}
 	k := &a.chunks[id]
 	at := uint32(r&(1<<chunkBits-1)) * granule // many processors divide 32 bits three times as fast as 64
-	if k.mem == nil {
+	if k.baseAddress == nil {
 		return false
 	}
-	if k.class == large {
+	if k.sizeClass == large {
 		return at == 0
 	}
-	return at%uint32(k.size) == 0 && at/uint32(k.size) < k.bump
+	return at%uint32(k.slotBytes) == 0 && at/uint32(k.slotBytes) < k.touchedSlots
 }
 
 // Next returns the first slot after r in the order of references, whether in use or free. From 0 it
 // returns the first slot, and at the end it returns 0. The caller recognises free slots by their
 // content: Free preserves all but the first four bytes.
-func (a *Arena) Next(r Ref) Ref {
+func (a *Arena) Next(r SlotRef) SlotRef {
 	id, slot := uint32(r>>chunkBits), 0
-	if id != 0 && int(id) < len(a.chunks) && a.chunks[id].mem != nil && a.chunks[id].class != large {
-		slot = int(r&(1<<chunkBits-1))*granule/a.chunks[id].size + 1
+	if id != 0 && int(id) < len(a.chunks) && a.chunks[id].baseAddress != nil && a.chunks[id].sizeClass != large {
+		slot = int(r&(1<<chunkBits-1))*granule/a.chunks[id].slotBytes + 1
 	} else {
 		id++
 	}
 	for ; int(id) < len(a.chunks); id, slot = id+1, 0 {
-		if k := &a.chunks[id]; k.mem != nil && slot < int(k.bump) {
-			return Ref(id)<<chunkBits | Ref(slot*k.size/granule)
+		if k := &a.chunks[id]; k.baseAddress != nil && slot < int(k.touchedSlots) {
+			return SlotRef(id)<<chunkBits | SlotRef(slot*k.slotBytes/granule)
 		}
 	}
 	return 0
@@ -293,54 +295,56 @@ func (a *Arena) Stats() Stats { return a.stats }
 // Release gives every chunk back. All slots are gone then.
 func (a *Arena) Release() {
 	for id := range a.chunks {
-		if k := &a.chunks[id]; k.class == large && k.heap == nil {
-			unmapLarge(k.mapping(), k.size)
+		if k := &a.chunks[id]; k.sizeClass == large && k.goHeapBacking == nil {
+			unmapLarge(k.mapping(), k.slotBytes)
 		}
 	}
-	for _, region := range append(a.small.regions, a.huge.regions...) {
+	for _, region := range append(a.smallPagePool.mappedRegions, a.hugePagePool.mappedRegions...) {
 		unmapMemory(region)
 	}
 	*a = Arena{o: a.o}
 	a.setChunks(make([]chunk, 1, 4))
 }
 
-func (a *Arena) allocLarge(n int) Ref {
+func (a *Arena) allocLarge(n int) SlotRef {
 	size := Size(n)
 	id := a.allocChunkID()
 	k := &a.chunks[id]
-	k.size, k.class, k.used, k.bump = size, large, 1, 1
+	k.slotBytes, k.sizeClass, k.usedSlots, k.touchedSlots = size, large, 1, 1
 	a.mapChunk(k, size)
-	a.stats.Used += int64(size)
-	a.stats.Mapped += int64(size)
-	a.stats.Slots++
-	return Ref(id) << chunkBits
+	a.stats.UsedBytes += int64(size)
+	a.stats.MappedBytes += int64(size)
+	a.stats.UsedSlots++
+	return SlotRef(id) << chunkBits
 }
 
 func (a *Arena) newChunk(class int) uint32 {
 	id := a.allocChunkID()
 	k := &a.chunks[id]
-	k.size, k.class, k.capacity = sizeOf(class), uint16(class), chunkSize
-	k.huge = a.usesHugePages(class)
-	a.chunkCount[class]++
+	k.slotBytes, k.sizeClass, k.capacityBytes = sizeOf(class), uint16(class), chunkSize
+	k.usesHugePages = a.usesHugePages(class)
+	a.chunkCountByClass[class]++
 	if a.o.Temporary {
-		doubled := min((a.chunkCount[class]-1)/temporaryDouble, chunkBits)
-		k.capacity = max(min(temporaryChunk<<doubled, chunkSize), k.size)
+		doubled := min((a.chunkCountByClass[class]-1)/temporaryDouble, chunkBits)
+		k.capacityBytes = max(min(temporaryChunk<<doubled, chunkSize), k.slotBytes)
 	}
-	a.mapChunk(k, k.capacity)
+	a.mapChunk(k, k.capacityBytes)
 	a.link(id)
 	return id
 }
 
 // usesHugePages reports whether the next chunk of a class would be in huge pages.
-func (a *Arena) usesHugePages(class int) bool { return a.chunkCount[class] >= max(1, a.o.SmallChunks) }
+func (a *Arena) usesHugePages(class int) bool {
+	return a.chunkCountByClass[class] >= max(1, a.o.SmallPageChunks)
+}
 
 func (a *Arena) allocChunkID() uint32 {
-	if n := len(a.spare); n > 0 {
-		id := a.spare[n-1]
-		a.spare = a.spare[:n-1]
+	if n := len(a.freeChunkIDs); n > 0 {
+		id := a.freeChunkIDs[n-1]
+		a.freeChunkIDs = a.freeChunkIDs[:n-1]
 		return id
 	}
-	if a.o.Narrow && len(a.chunks) == narrowChunks {
+	if a.o.Uses32BitRefs && len(a.chunks) == narrowChunks {
 		panic(fmt.Sprintf("slab: %d chunks of %d bytes are in use, and 32 bits name no more", narrowChunks-1, chunkSize))
 	}
 	a.setChunks(append(a.chunks, chunk{}))
@@ -350,41 +354,41 @@ func (a *Arena) allocChunkID() uint32 {
 func (a *Arena) drop(id uint32) {
 	k := &a.chunks[id]
 	a.unmapChunk(k)
-	if k.class != large {
-		a.chunkCount[k.class]--
-	} else if k.capacity > 0 {
-		a.growing--
+	if k.sizeClass != large {
+		a.chunkCountByClass[k.sizeClass]--
+	} else if k.capacityBytes > 0 {
+		a.growableSlotCount--
 	}
 	a.chunks[id] = chunk{}
-	a.spare = append(a.spare, id)
+	a.freeChunkIDs = append(a.freeChunkIDs, id)
 }
 
 func (a *Arena) mapChunk(k *chunk, size int) {
-	if !a.o.Heap && !a.o.Temporary {
-		if k.class != large {
-			k.mem = a.allocChunk(k.huge)
+	if !a.o.UseGoHeap && !a.o.Temporary {
+		if k.sizeClass != large {
+			k.baseAddress = a.allocChunk(k.usesHugePages)
 		} else if mem, err := mapMemory(size, false); err == nil {
-			k.mem = unsafe.Pointer(unsafe.SliceData(mem))
+			k.baseAddress = unsafe.Pointer(unsafe.SliceData(mem))
 		}
-		if k.mem != nil {
+		if k.baseAddress != nil {
 			return
 		}
 	}
 	words := make([]uint64, (size+7)/8) // aligned as records need it
-	k.mem = unsafe.Pointer(unsafe.SliceData(words))
-	k.heap = unsafe.Slice((*byte)(k.mem), size)
+	k.baseAddress = unsafe.Pointer(unsafe.SliceData(words))
+	k.goHeapBacking = unsafe.Slice((*byte)(k.baseAddress), size)
 }
 
 func (a *Arena) unmapChunk(k *chunk) {
 	switch {
-	case k.heap != nil:
-	case k.class != large:
-		a.putBack(k.mem, k.huge)
-	case k.size > unmapPiece && a.o.Background != nil:
-		mapping, size := k.mapping(), k.size
-		a.o.Background(func() { unmapLarge(mapping, size) })
+	case k.goHeapBacking != nil:
+	case k.sizeClass != large:
+		a.putBack(k.baseAddress, k.usesHugePages)
+	case k.slotBytes > unmapPiece && a.o.RunInBackground != nil:
+		mapping, size := k.mapping(), k.slotBytes
+		a.o.RunInBackground(func() { unmapLarge(mapping, size) })
 	default:
-		unmapLarge(k.mapping(), k.size)
+		unmapLarge(k.mapping(), k.slotBytes)
 	}
 }
 
@@ -403,24 +407,24 @@ func unmapLarge(mapping []byte, size int) {
 // link puts a chunk at the head of its class' list of chunks with free slots.
 func (a *Arena) link(id uint32) {
 	k := &a.chunks[id]
-	k.prev, k.next = 0, a.available[k.class]
-	if k.next != 0 {
-		a.chunks[k.next].prev = id
+	k.prevChunkID, k.nextChunkID = 0, a.nonFullChunkByClass[k.sizeClass]
+	if k.nextChunkID != 0 {
+		a.chunks[k.nextChunkID].prevChunkID = id
 	}
-	a.available[k.class] = id
+	a.nonFullChunkByClass[k.sizeClass] = id
 }
 
 func (a *Arena) unlink(id uint32) {
 	k := &a.chunks[id]
-	if k.prev != 0 {
-		a.chunks[k.prev].next = k.next
+	if k.prevChunkID != 0 {
+		a.chunks[k.prevChunkID].nextChunkID = k.nextChunkID
 	} else {
-		a.available[k.class] = k.next
+		a.nonFullChunkByClass[k.sizeClass] = k.nextChunkID
 	}
-	if k.next != 0 {
-		a.chunks[k.next].prev = k.prev
+	if k.nextChunkID != 0 {
+		a.chunks[k.nextChunkID].prevChunkID = k.prevChunkID
 	}
-	k.prev, k.next = 0, 0
+	k.prevChunkID, k.nextChunkID = 0, 0
 }
 
 // classOf returns the smallest class of at least n bytes: 8, 16 ... 512, 576, 640 ... 1024, 1152

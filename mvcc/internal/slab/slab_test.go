@@ -25,7 +25,7 @@ func TestClassesCoverSizes(t *testing.T) {
 type model struct {
 	t    testing.TB
 	a    *Arena
-	refs []Ref
+	refs []SlotRef
 	lens []int
 	mark []uint64
 }
@@ -59,7 +59,7 @@ func (m *model) free(i int) {
 }
 
 func TestArenaAgainstStamps(t *testing.T) {
-	for _, o := range []Options{{}, {Heap: true}, {Narrow: true}} {
+	for _, o := range []Options{{}, {UseGoHeap: true}, {Uses32BitRefs: true}} {
 		rnd := rand.New(rand.NewPCG(1, 2))
 		m := &model{t: t, a: New(o)}
 		for step := range 60_000 {
@@ -81,13 +81,13 @@ func TestArenaAgainstStamps(t *testing.T) {
 			m.check(i)
 			used += int64(Size(m.lens[i]))
 		}
-		if s := m.a.Stats(); s.Used != used || s.Slots != int64(len(m.refs)) || s.Mapped < s.Used {
+		if s := m.a.Stats(); s.UsedBytes != used || s.UsedSlots != int64(len(m.refs)) || s.MappedBytes < s.UsedBytes {
 			t.Fatalf("stats %+v, want %d bytes used in %d slots", s, used, len(m.refs))
 		}
 		for len(m.refs) > 0 {
 			m.free(len(m.refs) - 1)
 		}
-		if s := m.a.Stats(); s.Used != 0 || s.Mapped > idleMax {
+		if s := m.a.Stats(); s.UsedBytes != 0 || s.MappedBytes > idleMax {
 			t.Fatalf("empty arena still holds %+v", s)
 		}
 		m.a.Release()
@@ -99,20 +99,20 @@ func TestArenaAgainstStamps(t *testing.T) {
 func TestEmptyChunks(t *testing.T) {
 	a := New(Options{})
 	defer a.Release()
-	var refs []Ref
+	var refs []SlotRef
 	for class := range classes {
 		for range 2 * chunkSize / sizeOf(class) {
 			refs = append(refs, a.Alloc(sizeOf(class)))
 		}
 	}
-	if s := a.Stats(); s.Mapped < classes*chunkSize {
+	if s := a.Stats(); s.MappedBytes < classes*chunkSize {
 		t.Fatalf("%+v, want a chunk for each of %d classes", s, classes)
 	}
 	for _, r := range refs {
 		a.Free(r)
 	}
-	if s := a.Stats(); s.Mapped > idleMax || s.Mapped != a.idle {
-		t.Errorf("%d bytes stay, want at most %d; %d are noted", s.Mapped, idleMax, a.idle)
+	if s := a.Stats(); s.MappedBytes > idleMax || s.MappedBytes != a.emptyChunkBytes {
+		t.Errorf("%d bytes stay, want at most %d; %d are noted", s.MappedBytes, idleMax, a.emptyChunkBytes)
 	}
 	grow := func() {
 		r := a.Alloc(1)
@@ -124,9 +124,9 @@ func TestEmptyChunks(t *testing.T) {
 		a.Free(r)
 	}
 	grow()
-	chunks := len(a.spare)
-	if grow(); len(a.spare) != chunks {
-		t.Errorf("%d chunks without memory, and %d when a record grew again", chunks, len(a.spare))
+	chunks := len(a.freeChunkIDs)
+	if grow(); len(a.freeChunkIDs) != chunks {
+		t.Errorf("%d chunks without memory, and %d when a record grew again", chunks, len(a.freeChunkIDs))
 	}
 }
 
@@ -136,7 +136,7 @@ func TestHalfOfHugePage(t *testing.T) {
 	a := New(Options{})
 	defer a.Release()
 	const slots = chunkSize / classMax
-	var chunks [5][]Ref // the first lies in small pages, and of the others two and two in a huge one
+	var chunks [5][]SlotRef // the first lies in small pages, and of the others two and two in a huge one
 	fill := func(i int) {
 		for range slots {
 			chunks[i] = append(chunks[i], a.Alloc(classMax))
@@ -150,9 +150,9 @@ func TestHalfOfHugePage(t *testing.T) {
 	}
 	state := func(lone, vacant int, when string) {
 		t.Helper()
-		if len(a.unpaired.chunks) != lone || len(a.huge.vacant) != vacant {
+		if len(a.unpaired.chunks) != lone || len(a.hugePagePool.releasedPieces) != vacant {
 			t.Errorf("%s: %d chunks alone and %d pairs without memory, want %d and %d",
-				when, len(a.unpaired.chunks), len(a.huge.vacant), lone, vacant)
+				when, len(a.unpaired.chunks), len(a.hugePagePool.releasedPieces), lone, vacant)
 		}
 	}
 	for i := range chunks {
@@ -183,7 +183,7 @@ func TestHalfOfHugePage(t *testing.T) {
 
 func TestNextVisitsEverySlot(t *testing.T) {
 	a := New(Options{})
-	want := map[Ref]bool{}
+	want := map[SlotRef]bool{}
 	for i := range 50_000 {
 		want[a.Alloc(16+i%3*64)] = true
 	}
@@ -222,7 +222,7 @@ func FuzzArena(f *testing.F) {
 func BenchmarkAllocFree(b *testing.B) {
 	a := New(Options{})
 	defer a.Release()
-	var refs [64]Ref
+	var refs [64]SlotRef
 	for i := range b.N {
 		if r := &refs[i%64]; *r != 0 {
 			a.Free(*r)
@@ -234,7 +234,7 @@ func BenchmarkAllocFree(b *testing.B) {
 
 // A brief arena holds as much as any other: its chunks are small only as long as there are few.
 func TestLargeBriefArena(t *testing.T) {
-	a := New(Options{Narrow: true, Temporary: true})
+	a := New(Options{Uses32BitRefs: true, Temporary: true})
 	const slot, slots = 4 << 10, narrowChunks + 100
 	for i := range slots {
 		r := a.Alloc(slot)
@@ -253,24 +253,24 @@ func TestLargeBriefArena(t *testing.T) {
 	if i != slots || len(a.chunks) > slots/100 {
 		t.Errorf("%d slots in %d chunks, want %d in less than a hundredth as many", i, len(a.chunks), slots)
 	}
-	if small := New(Options{Temporary: true}); small.Alloc(16) != 0 && small.chunks[1].capacity != temporaryChunk {
-		t.Errorf("the first chunk has %d bytes, want %d", small.chunks[1].capacity, temporaryChunk)
+	if small := New(Options{Temporary: true}); small.Alloc(16) != 0 && small.chunks[1].capacityBytes != temporaryChunk {
+		t.Errorf("the first chunk has %d bytes, want %d", small.chunks[1].capacityBytes, temporaryChunk)
 	}
 }
 
 // Free leaves the unmapping of a very large slot to the background, and only that.
 func TestLargeSlotsAreUnmappedInTheBackground(t *testing.T) {
 	var started []func()
-	a := New(Options{Background: func(work func()) { started = append(started, work) }})
+	a := New(Options{RunInBackground: func(work func()) { started = append(started, work) }})
 	defer a.Release()
 	for size, want := range map[int]int{unmapPiece: 0, 3*unmapPiece + 1: 1} {
 		r := a.Alloc(size)
-		if a.chunks[r>>chunkBits].heap != nil {
+		if a.chunks[r>>chunkBits].goHeapBacking != nil {
 			t.Skip("this system maps no memory")
 		}
 		a.Bytes(r, size)[size-1] = 1
-		if a.Free(r); len(started) != want || a.Stats().Mapped != 0 {
-			t.Errorf("%d bytes: %d calls of Background, want %d; %d bytes are mapped", size, len(started), want, a.Stats().Mapped)
+		if a.Free(r); len(started) != want || a.Stats().MappedBytes != 0 {
+			t.Errorf("%d bytes: %d calls of Background, want %d; %d bytes are mapped", size, len(started), want, a.Stats().MappedBytes)
 		}
 		for _, work := range started {
 			work()

@@ -13,8 +13,8 @@ func TestSnapshotAgain(t *testing.T) {
 	again := update(1, 1, 10)
 	again.Snapshot = snapshotOf(9, 1)
 	mustSave(t, l, again)
-	if g := l.group(1, 2); g.first != 10 || g.last != 12 {
-		t.Errorf("the log has the entries from %d to %d, want 10 to 12", g.first, g.last)
+	if g := l.group(1, 2); g.firstIndex != 10 || g.lastIndex != 12 {
+		t.Errorf("the log has the entries from %d to %d, want 10 to 12", g.firstIndex, g.lastIndex)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)

@@ -14,9 +14,9 @@ import (
 func (l *Log) apply(s *segment, offset int64, body []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.end = offset + recordSize(int64(len(body)))
-	l.seq++
-	var g *group
+	s.endOffset = offset + recordSize(int64(len(body)))
+	l.lastRecordSeq++
+	var g *replicaLog
 	at := offset + recordHeaderLen
 	for len(body) > 0 {
 		it, n, ok := nextItem(body)
@@ -28,9 +28,9 @@ func (l *Log) apply(s *segment, offset int64, body []byte) error {
 			if !decodeWords(it.payload, &id.ShardID, &id.ReplicaID) {
 				return errItem
 			}
-			if g = l.groups[id]; g == nil {
-				g = &group{id: id, first: 1}
-				l.groups[id] = g
+			if g = l.logsByReplica[id]; g == nil {
+				g = &replicaLog{id: id, firstIndex: 1}
+				l.logsByReplica[id] = g
 			}
 		} else if g == nil {
 			return errItem
@@ -44,7 +44,7 @@ func (l *Log) apply(s *segment, offset int64, body []byte) error {
 
 var errItem = errors.New("raftlog: an item of a record has no meaning")
 
-func (l *Log) applyItem(g *group, s *segment, at uint32, it item) error {
+func (l *Log) applyItem(g *replicaLog, s *segment, at uint32, it recordItem) error {
 	switch it.kind {
 	case kindState:
 		var st pb.State
@@ -63,22 +63,22 @@ func (l *Log) applyItem(g *group, s *segment, at uint32, it item) error {
 		if err := b.Unmarshal(it.payload); err != nil {
 			return err
 		}
-		g.bootstrap = slices.Clone(it.payload)
+		g.encodedBootstrap = slices.Clone(it.payload)
 	case kindSnapshot:
 		var ss pb.Snapshot
 		if err := ss.Unmarshal(it.payload); err != nil {
 			return err
 		}
-		g.snapshot, g.snapIndex = slices.Clone(it.payload), ss.Index
+		g.encodedSnapshot, g.snapshotIndex = slices.Clone(it.payload), ss.Index
 	case kindRange:
 		var first, last uint64
 		if !decodeWords(it.payload, &first, &last) || first == 0 || first > last+1 {
 			return errItem
 		}
 		g.setRange(first, last)
-		g.trimmed = false
+		g.hasUnsavedTrim = false
 	case kindGone:
-		delete(l.groups, g.id)
+		delete(l.logsByReplica, g.id)
 	default:
 		return fmt.Errorf("%w: an item of kind %d", ErrNewer, it.kind)
 	}

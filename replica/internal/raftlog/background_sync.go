@@ -30,16 +30,16 @@ type Syncer interface {
 // There is at most one such record, the last of the log: the next one is written after its sync. So
 // a crash leaves the same kind of log as without background syncs.
 type backgroundSync struct {
-	begun, done atomic.Uint64 // numbers of syncs; one is in progress while they differ
-	first       atomic.Uint64 // index of the first entry of the record being synced
+	syncsBegun, syncsDone atomic.Uint64 // numbers of syncs; one is in progress while they differ
+	firstUnsyncedIndex    atomic.Uint64 // index of the first entry of the record being synced
 
-	mu      sync.Mutex // held while a sync begins, and to check or wait for its completion
-	syncer  Syncer     // nil if background syncs are off
-	allowed func() bool
-	onError func(error)
-	err     error     // of a sync; after it nothing is written
-	start   time.Time // of the sync in progress
-	syncs   *syncHistogram
+	mu            sync.Mutex // held while a sync begins, and to check or wait for its completion
+	syncer        Syncer     // nil if background syncs are off
+	isAllowed     func() bool
+	onError       func(error)
+	err           error     // of a sync; after it nothing is written
+	syncStartedAt time.Time // of the sync in progress
+	syncTimes     *syncHistogram
 }
 
 // SetBackgroundSyncer makes s sync entries while the machine applies them, as long as allowed
@@ -47,27 +47,27 @@ type backgroundSync struct {
 // can be saved any more. With a nil s, entries are synced before SaveRaftState returns. That is the
 // initial state, and the state once a call with nil has returned.
 func (l *Log) SetBackgroundSyncer(s Syncer, allowed func() bool, onError func(error)) error {
-	b := &l.background
+	b := &l.backgroundSync
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	err := b.finish(true)
-	b.syncer, b.allowed, b.onError = s, allowed, onError
+	b.syncer, b.isAllowed, b.onError = s, allowed, onError
 	return err
 }
 
 // Unsynced returns the number of the sync in progress, and the first entry that it covers. It
 // returns false if there is none.
 func (l *Log) Unsynced() (sync, first uint64, inProgress bool) {
-	b := &l.background
-	sync = b.begun.Load()
-	return sync, b.first.Load(), b.done.Load() < sync
+	b := &l.backgroundSync
+	sync = b.syncsBegun.Load()
+	return sync, b.firstUnsyncedIndex.Load(), b.syncsDone.Load() < sync
 }
 
 // Synced reports whether a sync that Unsynced returned has completed. It does not wait. While
 // another goroutine waits for that sync, it returns false.
 func (l *Log) Synced(sync uint64) bool {
-	b := &l.background
-	if b.done.Load() >= sync {
+	b := &l.backgroundSync
+	if b.syncsDone.Load() >= sync {
 		return true
 	}
 	if !b.mu.TryLock() {
@@ -75,15 +75,15 @@ func (l *Log) Synced(sync uint64) bool {
 	}
 	defer b.mu.Unlock()
 	_ = b.finish(false)
-	return b.done.Load() >= sync
+	return b.syncsDone.Load() >= sync
 }
 
 // ReapSync records the completion of a sync, if one has completed. Call it when the Syncer signals.
 // It waits only for other calls of this kind.
 func (l *Log) ReapSync() {
-	l.background.mu.Lock()
-	defer l.background.mu.Unlock()
-	_ = l.background.finish(false)
+	l.backgroundSync.mu.Lock()
+	defer l.backgroundSync.mu.Unlock()
+	_ = l.backgroundSync.finish(false)
 }
 
 // AwaitSync returns when everything saved is on the disk.
@@ -91,11 +91,11 @@ func (l *Log) AwaitSync() error {
 	if l.deferSyncs {
 		return l.syncWritten()
 	}
-	return l.background.awaitSync()
+	return l.backgroundSync.awaitSync()
 }
 
 func (b *backgroundSync) awaitSync() error {
-	if b.done.Load() == b.begun.Load() {
+	if b.syncsDone.Load() == b.syncsBegun.Load() {
 		return nil
 	}
 	b.mu.Lock()
@@ -105,8 +105,8 @@ func (b *backgroundSync) awaitSync() error {
 
 // finish records the completion of a sync. The caller holds mu.
 func (b *backgroundSync) finish(wait bool) error {
-	begun := b.begun.Load()
-	if b.err != nil || b.done.Load() == begun {
+	begun := b.syncsBegun.Load()
+	if b.err != nil || b.syncsDone.Load() == begun {
 		return b.err
 	}
 	ended, err := b.syncer.Ended(wait)
@@ -115,8 +115,8 @@ func (b *backgroundSync) finish(wait bool) error {
 		b.err = fmt.Errorf("sync: %w", err)
 		b.onError(b.err)
 	case ended:
-		b.done.Store(begun)
-		b.syncs.observe(time.Since(b.start))
+		b.syncsDone.Store(begun)
+		b.syncTimes.observe(time.Since(b.syncStartedAt))
 	}
 	return b.err
 }
@@ -126,11 +126,11 @@ func (b *backgroundSync) finish(wait bool) error {
 func (b *backgroundSync) write(s *segment, rec []byte, first uint64) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.syncer == nil || !b.allowed() {
+	if b.syncer == nil || !b.isAllowed() {
 		return false, nil
 	}
-	s.blocks.fill(rec)
-	if b.syncer.BeginWrite(s.out, s.blocks.aligned(), s.blocks.at) != nil {
+	s.directIOBuf.fill(rec)
+	if b.syncer.BeginWrite(s.writeFile, s.directIOBuf.aligned(), s.directIOBuf.fileOffset) != nil {
 		return true, s.writeFilled()
 	}
 	return true, b.markStarted(first)
@@ -140,8 +140,8 @@ func (b *backgroundSync) write(s *segment, rec []byte, first uint64) (bool, erro
 func (b *backgroundSync) sync(s *segment, first uint64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.syncer == nil || !b.allowed() || b.syncer.Begin(s.out) != nil {
-		return s.sync()
+	if b.syncer == nil || !b.isAllowed() || b.syncer.Begin(s.writeFile) != nil {
+		return s.syncFile()
 	}
 	return b.markStarted(first)
 }
@@ -150,10 +150,10 @@ func (b *backgroundSync) sync(s *segment, first uint64) error {
 // about to send to another node first makes allowed false, and then waits for the sync that it
 // sees. The caller holds mu.
 func (b *backgroundSync) markStarted(first uint64) error {
-	b.first.Store(first) // a reader may pair this index with the previous sync, which has ended
-	b.start = time.Now()
-	b.begun.Add(1)
-	if b.allowed() {
+	b.firstUnsyncedIndex.Store(first) // a reader may pair this index with the previous sync, which has ended
+	b.syncStartedAt = time.Now()
+	b.syncsBegun.Add(1)
+	if b.isAllowed() {
 		return nil
 	}
 	return b.finish(true)

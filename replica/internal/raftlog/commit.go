@@ -10,16 +10,16 @@ import (
 
 // beginRecord begins a record.
 func (l *Log) beginRecord() error {
-	l.out.reset()
-	return l.failed
+	l.recordBuilder.reset()
+	return l.writeErr
 }
 
 // fail records that the log cannot be written any more.
 func (l *Log) fail(err error) error {
-	if l.failed == nil {
-		l.failed = fmt.Errorf("raftlog: write %s: %w", l.dir, err)
+	if l.writeErr == nil {
+		l.writeErr = fmt.Errorf("raftlog: write %s: %w", l.dir, err)
 	}
-	return l.failed
+	return l.writeErr
 }
 
 // commit writes the record if it is not empty, syncs it, and then applies it to memory.
@@ -28,14 +28,15 @@ func (l *Log) commit() error { return l.commitTo(0, false) }
 // commitTo is commit. If firstIndex is not zero, the record holds the entries from that index on
 // and may be synced in the background. mayDefer is the result of mayDeferSync.
 func (l *Log) commitTo(firstIndex uint64, mayDefer bool) error {
-	if l.out.empty() {
+	if l.recordBuilder.empty() {
 		return nil
 	}
-	if err := l.background.awaitSync(); err != nil {
+	if err := l.backgroundSync.awaitSync(); err != nil {
 		return l.fail(err)
 	}
-	size := recordSize(int64(len(l.out.body())))
-	if s := l.active(); s.end > s.initialEnd && (s.end+size > l.segmentBytes || s.end+size > s.zeroed && l.spare.exists()) {
+	size := recordSize(int64(len(l.recordBuilder.body())))
+	if s := l.active(); s.endOffset > s.initialEndOffset && (s.endOffset+size > l.segmentBytes || s.endOffset+size > s.zeroedUpToOffset &&
+		l.spareSegment.exists()) {
 		if err := l.rotate(); err != nil {
 			return l.fail(err)
 		}
@@ -48,7 +49,7 @@ func (l *Log) commitTo(firstIndex uint64, mayDefer bool) error {
 		err = l.put(s, firstIndex)
 	}
 	if err == nil {
-		err = l.apply(s, s.end, l.out.body())
+		err = l.apply(s, s.endOffset, l.recordBuilder.body())
 	}
 	if err != nil {
 		return l.fail(err)
@@ -56,23 +57,23 @@ func (l *Log) commitTo(firstIndex uint64, mayDefer bool) error {
 	if !l.deferSyncs {
 		l.prepareNext(s, int(size))
 	}
-	l.out.reset()
+	l.recordBuilder.reset()
 	return nil
 }
 
 // put writes the staged record and syncs it or, if firstIndex is not zero, may only start the sync.
 func (l *Log) put(s *segment, firstIndex uint64) error {
-	rec, err := l.out.seal(s.salt, l.seq+1, s.end, syncState{})
+	rec, err := l.recordBuilder.seal(s.salt, l.lastRecordSeq+1, s.endOffset, syncState{})
 	if err == nil {
-		err = s.preallocate(int64(len(rec)), l.segmentBytes, l.zeros)
+		err = s.preallocate(int64(len(rec)), l.segmentBytes, l.zeroBuf)
 	}
 	if err != nil {
 		return err
 	}
-	startTime, before := time.Now(), l.background.begun.Load()
+	startTime, before := time.Now(), l.backgroundSync.syncsBegun.Load()
 	err = l.putNow(s, rec, firstIndex)
-	if err == nil && l.background.begun.Load() == before { // otherwise backgroundSync.finish records the time
-		l.syncs.observe(time.Since(startTime))
+	if err == nil && l.backgroundSync.syncsBegun.Load() == before { // otherwise backgroundSync.finish records the time
+		l.syncTimes.observe(time.Since(startTime))
 	}
 	return err
 }
@@ -80,27 +81,27 @@ func (l *Log) put(s *segment, firstIndex uint64) error {
 func (l *Log) putNow(s *segment, rec []byte, firstIndex uint64) error {
 	if s.fitsOneRequest(len(rec)) {
 		if firstIndex > 0 {
-			if started, err := l.background.write(s, rec, firstIndex); started || err != nil {
+			if started, err := l.backgroundSync.write(s, rec, firstIndex); started || err != nil {
 				return err
 			}
 		}
-		if l.writer != nil && len(rec) >= writerBytesMin {
+		if l.directWriter != nil && len(rec) >= writerBytesMin {
 			return l.writeParked(s, rec)
 		}
 	}
-	if err := s.write(rec, s.end); err != nil {
+	if err := s.write(rec, s.endOffset); err != nil {
 		return err
 	}
 	if firstIndex > 0 && l.syncDelay == 0 {
-		return l.background.sync(s, firstIndex)
+		return l.backgroundSync.sync(s, firstIndex)
 	}
-	return s.sync()
+	return s.syncFile()
 }
 
 // writeParked writes and syncs a record while the goroutine is parked.
 func (l *Log) writeParked(s *segment, rec []byte) error {
-	s.blocks.fill(rec)
-	err := l.writer.WriteSync(s.out, s.blocks.aligned(), s.blocks.at)
+	s.directIOBuf.fill(rec)
+	err := l.directWriter.WriteSync(s.writeFile, s.directIOBuf.aligned(), s.directIOBuf.fileOffset)
 	if errors.Is(err, aio.ErrUnsupported) {
 		return s.writeFilled()
 	}

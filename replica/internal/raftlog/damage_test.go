@@ -65,9 +65,9 @@ func recordsOf(t *testing.T, content []byte) []int64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &scanner{in: bytes.NewReader(content), size: int64(len(content)), salt: h.salt}
+	s := &segmentScanner{in: bytes.NewReader(content), fileSize: int64(len(content)), salt: h.salt}
 	starts := []int64{segmentHeaderLen}
-	for seq := h.previous.seq + 1; ; seq++ {
+	for seq := h.previous.lastRecordSeq + 1; ; seq++ {
 		rec, v, err := s.check(starts[len(starts)-1], seq)
 		if err != nil {
 			t.Fatal(err)
@@ -180,9 +180,10 @@ func TestTornTail(t *testing.T) {
 			if err != nil {
 				t.Fatalf("seed %d: record from %d to %d, %s: %v", seed, from, to, what, err)
 			}
-			for id, g := range whole.groups {
-				h := l.groups[id]
-				if h == nil || g.first != h.first || g.last != h.last || g.saved != h.saved || g.snapIndex != h.snapIndex {
+			for id, g := range whole.logsByReplica {
+				h := l.logsByReplica[id]
+				if h == nil || g.firstIndex != h.firstIndex || g.lastIndex != h.lastIndex || g.savedHardState != h.savedHardState ||
+					g.snapshotIndex != h.snapshotIndex {
 					t.Fatalf("seed %d: record from %d to %d, %s: %+v, want %+v", seed, from, to, what, h, g)
 				}
 			}
@@ -303,7 +304,7 @@ func TestReadOfSpoiltEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	data := d.segments()[newest(d)].data
-	data[l.active().end-40] ^= 1
+	data[l.active().endOffset-40] ^= 1
 	if _, _, err := l.IterateEntries(nil, 0, 1, 1, 1, 2, 0); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a spoilt entry was read: %v", err)
 	}

@@ -20,35 +20,35 @@ const DurableClient = 0x64757261626c6521
 // synced yet. They survive the death of the process, but not a crash of the machine.
 //
 // The next startup has to know whether such records may be missing. So syncs are deferred only
-// after a synced record with the flag syncState.deferring, and every record has that flag until the
-// log syncs each save again. If the last record that survived has it, others may have followed.
+// after a synced record with the flag syncState.defersSyncs, and every record has that flag until
+// the log syncs each save again. If the last record that survived has it, others may have followed.
 //
 //	7 (synced)   8 deferring (synced)   9 deferring   10 deferring   11 (synced, with 9 and 10)
 type deferredSync struct {
-	// Guarded by Log.writing.
-	allowed   func() bool // nil: never
+	// Guarded by Log.writeMu.
+	mayDefer  func() bool // nil: never
 	deferring bool        // the flag of the last record
 
-	atRisk atomic.Bool // see Log.DefersSyncs
+	entriesAtRisk atomic.Bool // see Log.DefersSyncs
 
-	// syncing is held during a sync. The kernel reports a write error to one caller only, so a
+	// syncMu is held during a sync. The kernel reports a write error to one caller only, so a
 	// concurrent sync could succeed although data was lost.
-	syncing sync.Mutex
+	syncMu sync.Mutex
 
-	mu              sync.Mutex
-	segment         *segment  // has the unsynced records
-	written, synced uint64    // record numbers; equal if everything is on disk
-	oldest          time.Time // no unsynced record was written before this time
-	err             error     // of a sync; every later one fails too
+	mu                                sync.Mutex
+	unsyncedSegment                   *segment  // has the unsynced records
+	writtenRecordSeq, syncedRecordSeq uint64    // record numbers; equal if everything is on disk
+	oldestUnsyncedAt                  time.Time // no unsynced record was written before this time
+	err                               error     // of a sync; every later one fails too
 }
 
 // AllowDeferredSyncs lets saves of entries return before their sync, whenever allowed reports true.
 // The caller must then call SyncDeferred more often than UnsyncedMax. The log must have been opened
 // with Options.DeferSyncs.
 func (l *Log) AllowDeferredSyncs(allowed func() bool) {
-	l.writing.Lock()
-	defer l.writing.Unlock()
-	l.deferred.allowed = allowed
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	l.deferredSync.mayDefer = allowed
 }
 
 // SyncDeferred syncs all records, without blocking saves. If deferring is no longer allowed, it
@@ -57,40 +57,40 @@ func (l *Log) SyncDeferred() error {
 	if err := l.syncWritten(); err != nil {
 		return err
 	}
-	l.writing.Lock()
-	defer l.writing.Unlock()
-	if l.failed != nil || !l.deferred.deferring || l.deferred.isAllowed() {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	if l.writeErr != nil || !l.deferredSync.deferring || l.deferredSync.isAllowed() {
 		return nil
 	}
-	l.out.reset()
+	l.recordBuilder.reset()
 	l.stageEndOfDeferring()
 	return l.commit()
 }
 
 // DefersSyncs reports whether a crash of the machine at this moment would leave a log that may have
 // lost entries.
-func (l *Log) DefersSyncs() bool { return l.deferred.atRisk.Load() }
+func (l *Log) DefersSyncs() bool { return l.deferredSync.entriesAtRisk.Load() }
 
 // stageEndOfDeferring makes sure that there is a record to write, although nothing has changed.
 func (l *Log) stageEndOfDeferring() {
-	if groups := l.sortedGroups(); l.deferred.deferring && len(groups) > 0 {
-		l.out.replica(groups[0].id)
+	if groups := l.sortedGroups(); l.deferredSync.deferring && len(groups) > 0 {
+		l.recordBuilder.replica(groups[0].id)
 	}
 }
 
-func (d *deferredSync) isAllowed() bool { return d.allowed != nil && d.allowed() }
+func (d *deferredSync) isAllowed() bool { return d.mayDefer != nil && d.mayDefer() }
 
 // next returns the sync state for the record with the given number, and whether that record may
 // stay unsynced if its content permits.
 func (d *deferredSync) next(seq uint64) (state syncState, mayDefer bool) {
-	state.deferring = d.isAllowed()
+	state.defersSyncs = d.isAllowed()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	overdue := false
-	if d.written > d.synced {
-		state.unsynced, overdue = uint32(seq-1-d.synced), time.Since(d.oldest) >= UnsyncedMax
+	if d.writtenRecordSeq > d.syncedRecordSeq {
+		state.unsyncedRecords, overdue = uint32(seq-1-d.syncedRecordSeq), time.Since(d.oldestUnsyncedAt) >= UnsyncedMax
 	}
-	return state, state.deferring && d.deferring && !overdue && d.err == nil
+	return state, state.defersSyncs && d.deferring && !overdue && d.err == nil
 }
 
 // mayDeferSync reports whether the content of a save permits to defer its sync.
@@ -100,7 +100,7 @@ func (l *Log) mayDeferSync(updates []pb.Update) bool {
 	}
 	u := &updates[0]
 	g := l.group(u.ShardID, u.ReplicaID)
-	if !g.onlyEntries(u) || len(g.configChanges) > 0 {
+	if !g.onlyEntries(u) || len(g.configChangeIndexes) > 0 {
 		return false
 	}
 	for i := range u.EntriesToSave {
@@ -114,23 +114,23 @@ func (l *Log) mayDeferSync(updates []pb.Update) bool {
 // putDeferring appends the staged record through the kernel's cache. No zeros are written ahead,
 // since saves rarely wait for the file system's journal.
 func (l *Log) putDeferring(s *segment, contentPermits bool) error {
-	d, seq := &l.deferred, l.seq+1
+	d, seq := &l.deferredSync, l.lastRecordSeq+1
 	state, mayDefer := d.next(seq)
-	rec, err := l.out.seal(s.salt, seq, s.end, state)
+	rec, err := l.recordBuilder.seal(s.salt, seq, s.endOffset, state)
 	if err == nil {
-		err = s.write(rec, s.end)
+		err = s.write(rec, s.endOffset)
 	}
 	if err != nil {
 		return err
 	}
-	if d.deferring = state.deferring; d.deferring {
-		d.atRisk.Store(true)
+	if d.deferring = state.defersSyncs; d.deferring {
+		d.entriesAtRisk.Store(true)
 	}
 	d.mu.Lock()
-	if d.written == d.synced {
-		d.synced, d.oldest = seq-1, time.Now()
+	if d.writtenRecordSeq == d.syncedRecordSeq {
+		d.syncedRecordSeq, d.oldestUnsyncedAt = seq-1, time.Now()
 	}
-	d.segment, d.written = s, seq
+	d.unsyncedSegment, d.writtenRecordSeq = s, seq
 	d.mu.Unlock()
 	if mayDefer && contentPermits {
 		return nil
@@ -138,7 +138,7 @@ func (l *Log) putDeferring(s *segment, contentPermits bool) error {
 	if err := l.syncWritten(); err != nil {
 		return err
 	}
-	d.atRisk.Store(d.deferring)
+	d.entriesAtRisk.Store(d.deferring)
 	return nil
 }
 
@@ -147,25 +147,25 @@ func (l *Log) syncWritten() error {
 	if !l.deferSyncs {
 		return nil
 	}
-	d := &l.deferred
-	d.syncing.Lock()
-	defer d.syncing.Unlock()
+	d := &l.deferredSync
+	d.syncMu.Lock()
+	defer d.syncMu.Unlock()
 	d.mu.Lock()
-	s, written, synced, err := d.segment, d.written, d.synced, d.err
+	s, written, synced, err := d.unsyncedSegment, d.writtenRecordSeq, d.syncedRecordSeq, d.err
 	d.mu.Unlock()
 	if err != nil || written == synced {
 		return err
 	}
 	start := time.Now()
-	if err = s.sync(); err != nil {
+	if err = s.syncFile(); err != nil {
 		err = fmt.Errorf("sync: %w", err)
 		l.invalidateMarker() // the kernel may now drop the records from its cache
 	}
-	l.syncs.observe(time.Since(start))
+	l.syncTimes.observe(time.Since(start))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.err = err; err == nil {
-		d.synced, d.oldest = written, start
+		d.syncedRecordSeq, d.oldestUnsyncedAt = written, start
 	}
 	return err
 }

@@ -20,7 +20,7 @@ type deferringLog struct {
 func openDeferring(t *testing.T, d *disk, cache string) *deferringLog {
 	t.Helper()
 	o := d.options()
-	o.DeferSyncs, o.CacheID = true, func(string) string { return cache }
+	o.DeferSyncs, o.PageCacheID = true, func(string) string { return cache }
 	log, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -28,14 +28,14 @@ func openDeferring(t *testing.T, d *disk, cache string) *deferringLog {
 	l := &deferringLog{Log: log, allowed: true}
 	l.AllowDeferredSyncs(func() bool { return l.allowed })
 	if groups := l.sortedGroups(); len(groups) > 0 {
-		l.last = groups[0].last
+		l.last = groups[0].lastIndex
 	}
 	return l
 }
 
 // append saves one entry of the given size.
 func (l *deferringLog) append(term uint64, size int, client uint64) error {
-	l.deferred.oldest = time.Now().Add(time.Hour) // a slow test must not make a sync overdue
+	l.deferredSync.oldestUnsyncedAt = time.Now().Add(time.Hour) // a slow test must not make a sync overdue
 	e := pb.Entry{Index: l.last + 1, Term: term, ClientID: client, Cmd: make([]byte, size)}
 	for i := range e.Cmd {
 		e.Cmd[i] = byte(l.last%255) + 1
@@ -74,7 +74,8 @@ func TestWhichSavesAreDeferred(t *testing.T) {
 		{"nothing to sync", l.SyncDeferred, 0},
 		{"entries before a flush of the store", func() error { return errors.Join(l.append(4, 10, 1), l.AwaitSync()) }, 1},
 		{"entries while the periodic sync is overdue", func() error {
-			l.deferred.written, l.deferred.synced, l.deferred.oldest = l.seq, l.seq-1, time.Now().Add(-UnsyncedMax)
+			l.deferredSync.writtenRecordSeq, l.deferredSync.syncedRecordSeq, l.deferredSync.oldestUnsyncedAt = l.lastRecordSeq,
+				l.lastRecordSeq-1, time.Now().Add(-UnsyncedMax)
 			return l.SaveRaftState([]pb.Update{update(4, 0, 0, pb.Entry{Index: 7, Term: 4})}, 0)
 		}, 1},
 		{"a membership change", func() error { return l.SaveRaftState([]pb.Update{update(4, 0, 0, change)}, 0) }, 1},
@@ -144,7 +145,7 @@ func TestDeferredPowerLoss(t *testing.T) {
 			if rng.IntN(3) == 0 { // the power fails during the startup
 				cutPower(d, 1+rng.IntN(12), rng, &d)
 				o := d.options()
-				o.DeferSyncs, o.CacheID = true, func(string) string { return string(rune('a' + boot)) }
+				o.DeferSyncs, o.PageCacheID = true, func(string) string { return string(rune('a' + boot)) }
 				if _, err := Open(o); err != nil {
 					boot++
 				}
@@ -205,7 +206,7 @@ func TestGapBeforeSyncedRecordIsDamage(t *testing.T) {
 		d := newDisk()
 		l := openDeferring(t, d, "a")
 		l.mustAppend(t, 2)
-		gap := l.active().end
+		gap := l.active().endOffset
 		l.mustAppend(t, 3)
 		if synced {
 			if err := l.AwaitSync(); err != nil {

@@ -48,11 +48,11 @@ type node struct {
 
 // options are those of a log on a disk. Its segments are small.
 func (d *disk) options() Options {
-	o := Options{FS: d, Dir: "/log", SegmentBytes: 40_000, Direct: d.setDirect, Run: func(work func()) {
+	o := Options{FS: d, Dir: "/log", SegmentBytes: 40_000, SetDirectIO: d.setDirect, RunInBackground: func(work func()) {
 		work()
-	}, Pause: func(time.Duration) {}}
+	}, Sleep: func(time.Duration) {}}
 	if d.writer != nil {
-		o.Writer = d.writer
+		o.DirectWriter = d.writer
 	}
 	return o
 }

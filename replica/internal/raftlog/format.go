@@ -27,32 +27,32 @@ const bodyMax = 1 << 31
 // magic begins a segment.
 const magic = "RDBTRAFT"
 
-// kind says what an item is.
-type kind uint8
+// itemKind says what an item is.
+type itemKind uint8
 
 const (
-	kindReplica   kind = 1 // the shard and replica of the following items
-	kindState     kind = 2 // term, vote and commit index
-	kindEntry     kind = 3
-	kindBootstrap kind = 4 // raftpb.Bootstrap
-	kindSnapshot  kind = 5 // raftpb.Snapshot, of metadata
-	kindRange     kind = 6 // first and last index of the log; entries outside are gone, and an empty range means that none is left
-	kindGone      kind = 7 // nothing of the replica is kept
+	kindReplica   itemKind = 1 // the shard and replica of the following items
+	kindState     itemKind = 2 // term, vote and commit index
+	kindEntry     itemKind = 3
+	kindBootstrap itemKind = 4 // raftpb.Bootstrap
+	kindSnapshot  itemKind = 5 // raftpb.Snapshot, of metadata
+	kindRange     itemKind = 6 // first and last index of the log; entries outside are gone, and an empty range means that none is left
+	kindGone      itemKind = 7 // nothing of the replica is kept
 )
 
-// link says how a segment continues the one before it.
-type link struct {
-	salt uint64 // of the segment before
-	end  int64  // end of its last valid record
-	seq  uint64 // number of that record
+// prevSegmentLink says how a segment continues the one before it.
+type prevSegmentLink struct {
+	salt          uint64 // of the segment before
+	endOffset     int64  // end of its last valid record
+	lastRecordSeq uint64 // number of that record
 }
 
 // segmentHeader begins a segment.
 type segmentHeader struct {
-	number     uint64
-	salt       uint64 // repeated in every record, so that bytes of another segment are never read as records of this one
-	previous   link
-	initialEnd int64 // end of the records written when it was created; 0 in segments of development versions
+	segmentNumber    uint64
+	salt             uint64 // repeated in every record, so that bytes of another segment are never read as records of this one
+	previous         prevSegmentLink
+	initialEndOffset int64 // end of the records written when it was created; 0 in segments of development versions
 }
 
 // encode returns the header as it is in the file:
@@ -62,7 +62,9 @@ func (h segmentHeader) encode() []byte {
 	b := make([]byte, segmentHeaderLen)
 	copy(b, magic)
 	binary.LittleEndian.PutUint32(b[8:], format)
-	for i, v := range []uint64{h.number, h.salt, h.previous.salt, uint64(h.previous.end), h.previous.seq, uint64(h.initialEnd)} {
+	for i, v := range []uint64{
+		h.segmentNumber, h.salt, h.previous.salt, uint64(h.previous.endOffset), h.previous.lastRecordSeq, uint64(h.initialEndOffset),
+	} {
 		binary.LittleEndian.PutUint64(b[16+8*i:], v)
 	}
 	binary.LittleEndian.PutUint32(b[12:], headerSum(b))
@@ -81,9 +83,11 @@ func decodeSegmentHeader(b []byte) (h segmentHeader, err error) {
 	if f := binary.LittleEndian.Uint32(b[8:]); f != format {
 		return h, fmt.Errorf("%w: format %d", ErrNewer, f)
 	}
-	h.number, h.salt = binary.LittleEndian.Uint64(b[16:]), binary.LittleEndian.Uint64(b[24:])
-	h.previous = link{binary.LittleEndian.Uint64(b[32:]), int64(binary.LittleEndian.Uint64(b[40:])), binary.LittleEndian.Uint64(b[48:])}
-	h.initialEnd = int64(binary.LittleEndian.Uint64(b[56:]))
+	h.segmentNumber, h.salt = binary.LittleEndian.Uint64(b[16:]), binary.LittleEndian.Uint64(b[24:])
+	h.previous = prevSegmentLink{
+		binary.LittleEndian.Uint64(b[32:]), int64(binary.LittleEndian.Uint64(b[40:])), binary.LittleEndian.Uint64(b[48:]),
+	}
+	h.initialEndOffset = int64(binary.LittleEndian.Uint64(b[56:]))
 	return h, nil
 }
 
@@ -91,26 +95,26 @@ func decodeSegmentHeader(b []byte) (h segmentHeader, err error) {
 //
 //	salt of the segment (8) seq (8) length of the body (4) zero sectors (4) sync state (4) crc (4)
 type recordHeader struct {
-	salt, seq uint64
-	body      uint32 // length of the items
-	zeros     uint32 // whole sectors of the record that are zero on purpose
-	state     syncState
-	sum       uint32
+	salt, seq       uint64
+	bodyLen         uint32 // length of the items
+	zeroSectorCount uint32 // whole sectors of the record that are zero on purpose
+	state           syncState
+	checksum        uint32
 }
 
 // syncState is zero unless the log defers syncs; see deferredSync.
 type syncState struct {
-	unsynced  uint32 // so many records before this one may not have been on disk when it was written
-	deferring bool   // later records may have been reported as saved without a sync
+	unsyncedRecords uint32 // so many records before this one may not have been on disk when it was written
+	defersSyncs     bool   // later records may have been reported as saved without a sync
 }
 
 const deferringBit = 1 << 31
 
 func (s syncState) encode() uint32 {
-	if s.deferring {
-		return s.unsynced | deferringBit
+	if s.defersSyncs {
+		return s.unsyncedRecords | deferringBit
 	}
-	return s.unsynced
+	return s.unsyncedRecords
 }
 
 func decodeSyncState(word uint32) syncState {
@@ -118,13 +122,15 @@ func decodeSyncState(word uint32) syncState {
 }
 
 // lastSynced returns the number of the last record that was on disk when this one was written.
-func (h recordHeader) lastSynced() uint64 { return h.seq - min(h.seq, 1+uint64(h.state.unsynced)) }
+func (h recordHeader) lastSynced() uint64 {
+	return h.seq - min(h.seq, 1+uint64(h.state.unsyncedRecords))
+}
 
 func (h recordHeader) encode(b []byte) {
 	binary.LittleEndian.PutUint64(b, h.salt)
 	binary.LittleEndian.PutUint64(b[8:], h.seq)
-	binary.LittleEndian.PutUint32(b[16:], h.body)
-	binary.LittleEndian.PutUint32(b[20:], h.zeros)
+	binary.LittleEndian.PutUint32(b[16:], h.bodyLen)
+	binary.LittleEndian.PutUint32(b[20:], h.zeroSectorCount)
 	binary.LittleEndian.PutUint32(b[24:], h.state.encode())
 	binary.LittleEndian.PutUint32(b[28:], notZero(checksum(b[:28])))
 }
@@ -133,10 +139,11 @@ func (h recordHeader) encode(b []byte) {
 func decodeRecordHeader(b []byte, salt uint64) (h recordHeader, ok bool) {
 	h = recordHeader{
 		salt: binary.LittleEndian.Uint64(b), seq: binary.LittleEndian.Uint64(b[8:]),
-		body: binary.LittleEndian.Uint32(b[16:]), zeros: binary.LittleEndian.Uint32(b[20:]), sum: binary.LittleEndian.Uint32(b[28:]),
-		state: decodeSyncState(binary.LittleEndian.Uint32(b[24:])),
+		bodyLen: binary.LittleEndian.Uint32(b[16:]), zeroSectorCount: binary.LittleEndian.Uint32(b[20:]),
+		checksum: binary.LittleEndian.Uint32(b[28:]),
+		state:    decodeSyncState(binary.LittleEndian.Uint32(b[24:])),
 	}
-	return h, h.salt == salt && h.body <= bodyMax && h.sum == notZero(checksum(b[:28]))
+	return h, h.salt == salt && h.bodyLen <= bodyMax && h.checksum == notZero(checksum(b[:28]))
 }
 
 // recordSize returns the bytes that a record with a body of that length takes in the file.
@@ -144,18 +151,18 @@ func recordSize(body int64) int64 {
 	return (recordHeaderLen + body + recordTrailerLen + recordAlign - 1) &^ (recordAlign - 1)
 }
 
-// item is a part of a record:
+// recordItem is a part of a record:
 //
 //	length of the payload (4) kind (1) zero (3) crc of the bytes before and of the payload (4) payload
-type item struct {
-	kind    kind
-	payload []byte
-	sum     uint32
-	valid   bool // the checksum is right
+type recordItem struct {
+	kind       itemKind
+	payload    []byte
+	checksum   uint32
+	checksumOK bool // the checksum is right
 }
 
 // nextItem returns the first item of b, or false if there is none.
-func nextItem(b []byte) (it item, length int, ok bool) {
+func nextItem(b []byte) (it recordItem, length int, ok bool) {
 	if len(b) < itemHeaderLen {
 		return it, 0, false
 	}
@@ -164,8 +171,8 @@ func nextItem(b []byte) (it item, length int, ok bool) {
 		return it, 0, false
 	}
 	length = itemHeaderLen + int(n)
-	it = item{kind: kind(b[4]), payload: b[itemHeaderLen:length], sum: binary.LittleEndian.Uint32(b[8:])}
-	it.valid = b[5] == 0 && b[6] == 0 && b[7] == 0 && it.sum == itemSum(b[:length])
+	it = recordItem{kind: itemKind(b[4]), payload: b[itemHeaderLen:length], checksum: binary.LittleEndian.Uint32(b[8:])}
+	it.checksumOK = b[5] == 0 && b[6] == 0 && b[7] == 0 && it.checksum == itemSum(b[:length])
 	return it, length, true
 }
 
@@ -180,7 +187,7 @@ func bodySum(header, body []byte, check bool) (sum uint32, ok bool) {
 	sum = checksum(header[recordHeaderLen-4 : recordHeaderLen])
 	for len(body) > 0 {
 		it, n, ok := nextItem(body)
-		if !ok || check && !it.valid {
+		if !ok || check && !it.checksumOK {
 			return 0, false
 		}
 		sum = crc32.Update(sum, castagnoli, body[8:itemHeaderLen])

@@ -25,13 +25,13 @@ func FuzzOpen(f *testing.F) {
 		}
 		return []pb.Update{u}
 	}
-	name, empty := newest(d), l.active().end
+	name, empty := newest(d), l.active().endOffset
 	half := empty
 	for _, step := range []func() error{
 		func() error { return l.SaveBootstrapInfo(1, 2, pb.Bootstrap{Type: pb.OnDiskStateMachine}) },
 		func() error { return l.SaveRaftState(update(pb.State{Term: 1, Vote: 2}, 1, 3), 1) },
 		func() error { return l.SaveRaftState(update(pb.State{Term: 1, Vote: 2, Commit: 2}, 4, 4), 1) },
-		func() error { half = l.active().end; return nil },
+		func() error { half = l.active().endOffset; return nil },
 		func() error {
 			return l.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshotOf(2, 1)}})
 		},
@@ -44,7 +44,7 @@ func FuzzOpen(f *testing.F) {
 		}
 	}
 	content := d.segments()[name].data
-	for _, end := range []int64{0, 10, empty, half, half - 1, l.active().end - 8, l.active().end} {
+	for _, end := range []int64{0, 10, empty, half, half - 1, l.active().endOffset - 8, l.active().endOffset} {
 		f.Add(content[:end], false)
 		f.Add(content[:end], true)
 	}
@@ -76,12 +76,12 @@ func sealSegment(b []byte) {
 	binary.LittleEndian.PutUint32(b[12:], headerSum(b))
 	for b = b[segmentHeaderLen:]; len(b) >= recordHeaderLen; {
 		h, _ := decodeRecordHeader(b, 0)
-		size := recordSize(int64(h.body))
+		size := recordSize(int64(h.bodyLen))
 		if size > int64(len(b)) {
 			return
 		}
 		h.encode(b)
-		body := b[recordHeaderLen : recordHeaderLen+int64(h.body)]
+		body := b[recordHeaderLen : recordHeaderLen+int64(h.bodyLen)]
 		sealItems(body)
 		if sum, ok := bodySum(b, body, true); ok {
 			binary.LittleEndian.PutUint32(b[size-recordTrailerLen:], sum)
@@ -124,13 +124,13 @@ func FuzzItems(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := l.begin(link{salt: l.active().salt, end: l.active().end, seq: l.seq}, l.head(),
-			&builder{buf: append(make([]byte, recordHeaderLen), body...)}); err != nil {
+		if err := l.begin(prevSegmentLink{salt: l.active().salt, endOffset: l.active().endOffset, lastRecordSeq: l.lastRecordSeq}, l.head(),
+			&recordBuilder{buf: append(make([]byte, recordHeaderLen), body...)}); err != nil {
 			return
 		}
-		for id, g := range l.groups {
-			_, _, _ = l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, g.first, g.first+10, 1000)
-			_, _ = l.ReadRaftState(id.ShardID, id.ReplicaID, g.snapIndex)
+		for id, g := range l.logsByReplica {
+			_, _, _ = l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, g.firstIndex, g.firstIndex+10, 1000)
+			_, _ = l.ReadRaftState(id.ShardID, id.ReplicaID, g.snapshotIndex)
 		}
 		if l, err = Open(Options{FS: d, Dir: "/log"}); err == nil {
 			_ = l.Close()

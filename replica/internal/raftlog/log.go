@@ -35,73 +35,73 @@ type Options struct {
 	Dir          string // made if absent
 	SegmentBytes int64
 
-	// Direct makes writes to a file bypass the kernel's cache, or use it again. The default is
+	// SetDirectIO makes writes to a file bypass the kernel's cache, or use it again. The default is
 	// aio.Direct. If it fails, files are written through the cache.
-	Direct func(file any, on bool) error
+	SetDirectIO func(file any, on bool) error
 
-	// Writer writes records of a kilobyte or more to files that bypass the cache. The log closes
-	// it. The default is aio.Parked, or none if Direct is set; records are then written by calls
-	// that wait.
-	Writer Writer
+	// DirectWriter writes records of a kilobyte or more to files that bypass the cache. The log
+	// closes it. The default is aio.Parked, or none if SetDirectIO is set; records are then written
+	// by calls that wait.
+	DirectWriter DirectWriter
 
-	// Run makes the next segment's file while records are saved. The default starts a goroutine,
-	// which sleeps now and then.
-	Run   func(work func())
-	Pause func(time.Duration)
+	// RunInBackground makes the next segment's file while records are saved. The default starts a
+	// goroutine, which sleeps now and then.
+	RunInBackground func(work func())
+	Sleep           func(time.Duration)
 
 	// DeferSyncs prepares the log for AllowDeferredSyncs.
 	DeferSyncs bool
-	// CacheID identifies the kernel's cache for a directory. The default is aio.CacheID.
-	CacheID func(dir string) string
+	// PageCacheID identifies the kernel's cache for a directory. The default is aio.CacheID.
+	PageCacheID func(dir string) string
 
 	// SyncDelay is added to the sync of every record, to simulate a slow disk.
 	SyncDelay time.Duration
 }
 
-// Writer writes blocks to a vfs.File. It returns when they, and everything written before, are on
-// the disk; see aio.Parked. There is one call at a time. If the error is aio.ErrUnsupported,
+// DirectWriter writes blocks to a vfs.File. It returns when they, and everything written before,
+// are on the disk; see aio.Parked. There is one call at a time. If the error is aio.ErrUnsupported,
 // nothing was written.
-type Writer interface {
+type DirectWriter interface {
 	WriteSync(file any, blocks []byte, offset int64) error
 	Close()
 }
 
-// writerBytesMin is the size from which a record goes to the Writer. Shorter records come from
-// single clients, and blocking calls are faster for them.
+// writerBytesMin is the size from which a record goes to the DirectWriter. Shorter records come
+// from single clients, and blocking calls are faster for them.
 const writerBytesMin = 1 << 10
 
 // Log is a Raft log. Any goroutine may call its methods; those that write exclude each other. After
 // one write has failed, all fail: the content of the disk is then unknown, and only a restart can
 // determine it.
 type Log struct {
-	fs           vfs.FS
-	dir          string
-	segmentBytes int64
-	direct       func(file any, on bool) error
-	writer       Writer // guarded by writing
-	deferSyncs   bool
-	syncDelay    time.Duration
-	lostTerm     uint64
-	lostAtOpen   bool
+	fs                vfs.FS
+	dir               string
+	segmentBytes      int64
+	setDirectIO       func(file any, on bool) error
+	directWriter      DirectWriter // guarded by writing
+	deferSyncs        bool
+	syncDelay         time.Duration
+	lostEntriesTerm   uint64
+	lostEntriesAtOpen bool
 
 	// Locks are taken in the order writing, files, mu.
-	writing sync.Mutex   // held while a record is made, written and synced
-	files   sync.RWMutex // shared by readers of files; held to remove some
+	writeMu sync.Mutex   // held while a record is made, written and synced
+	filesMu sync.RWMutex // shared by readers of files; held to remove some
 	mu      sync.RWMutex // guards the fields below when they change; a goroutine that holds writing may read them
 
-	groups     map[raftio.NodeInfo]*group
-	segments   []*segment // ascending; the last one is written
-	seq        uint64     // of the last record
-	failed     error      // guarded by writing
-	out        builder    // guarded by writing, as zeros are
-	zeros      []byte
-	background backgroundSync
-	deferred   deferredSync
-	syncs      syncHistogram
-	spare      spare
-	run        func(work func())
-	pause      func(time.Duration)
-	plans      sync.Pool // of *plan
+	logsByReplica   map[raftio.NodeInfo]*replicaLog
+	segments        []*segment    // ascending; the last one is written
+	lastRecordSeq   uint64        // of the last record
+	writeErr        error         // guarded by writing
+	recordBuilder   recordBuilder // guarded by writing, as zeros are
+	zeroBuf         []byte
+	backgroundSync  backgroundSync
+	deferredSync    deferredSync
+	syncTimes       syncHistogram
+	spareSegment    spareSegment
+	runInBackground func(work func())
+	sleep           func(time.Duration)
+	readPlanPool    sync.Pool // of *plan
 }
 
 var _ raftio.ILogDB = (*Log)(nil)
@@ -117,25 +117,25 @@ func (l *Log) BinaryFormat() uint32 { return format }
 func (l *Log) active() *segment { return l.segments[len(l.segments)-1] }
 
 // group returns the part of the log that belongs to a replica. The caller holds writing.
-func (l *Log) group(shard, replica uint64) *group {
+func (l *Log) group(shard, replica uint64) *replicaLog {
 	id := raftio.GetNodeInfo(shard, replica)
-	if g := l.groups[id]; g != nil {
+	if g := l.logsByReplica[id]; g != nil {
 		return g
 	}
-	g := &group{id: id, first: 1}
+	g := &replicaLog{id: id, firstIndex: 1}
 	l.mu.Lock()
-	l.groups[id] = g
+	l.logsByReplica[id] = g
 	l.mu.Unlock()
 	return g
 }
 
 // sortedGroups returns all groups in the order of their ids.
-func (l *Log) sortedGroups() []*group {
-	all := make([]*group, 0, len(l.groups))
-	for _, g := range l.groups {
+func (l *Log) sortedGroups() []*replicaLog {
+	all := make([]*replicaLog, 0, len(l.logsByReplica))
+	for _, g := range l.logsByReplica {
 		all = append(all, g)
 	}
-	slices.SortFunc(all, func(a, b *group) int {
+	slices.SortFunc(all, func(a, b *replicaLog) int {
 		return cmp.Or(cmp.Compare(a.id.ShardID, b.id.ShardID), cmp.Compare(a.id.ReplicaID, b.id.ReplicaID))
 	})
 	return all
@@ -143,12 +143,12 @@ func (l *Log) sortedGroups() []*group {
 
 // Close writes the states that wait for a record, and closes the files.
 func (l *Log) Close() error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
-	if errors.Is(l.failed, errClosed) {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	if errors.Is(l.writeErr, errClosed) {
 		return nil
 	}
-	err := l.background.awaitSync()
+	err := l.backgroundSync.awaitSync()
 	if err == nil {
 		err = l.beginRecord()
 	}
@@ -156,20 +156,20 @@ func (l *Log) Close() error {
 		for _, g := range l.sortedGroups() {
 			l.stageDeferred(g)
 		}
-		l.deferred.allowed = nil
+		l.deferredSync.mayDefer = nil
 		l.stageEndOfDeferring()
 		err = l.commit()
 	}
 	err = errors.Join(err, l.syncWritten()) // after a failure, no sync may still use the file
-	l.failed = errClosed
-	l.files.Lock()
-	defer l.files.Unlock()
+	l.writeErr = errClosed
+	l.filesMu.Lock()
+	defer l.filesMu.Unlock()
 	errs := []error{err, l.closeSpare(err == nil)}
 	for _, s := range l.segments {
 		errs = append(errs, s.close())
 	}
-	if l.writer != nil {
-		l.writer.Close()
+	if l.directWriter != nil {
+		l.directWriter.Close()
 	}
 	return errors.Join(errs...)
 }

@@ -19,25 +19,25 @@ const (
 	markerBytesMax = 4 << 10
 )
 
-// marker is the content of that file.
-type marker struct {
-	lostTerm uint64 // see Log.LostTerm
-	cache    string // Options.CacheID of the last process that deferred syncs
+// deferredSyncMarker is the content of that file.
+type deferredSyncMarker struct {
+	lostEntriesTerm uint64 // see Log.LostTerm
+	pageCacheID     string // Options.PageCacheID of the last process that deferred syncs
 }
 
 // LostTerm returns the last term in which this log may have lost entries that it had reported as
 // saved, or 0 if it never did. The saved term is higher.
-func (l *Log) LostTerm() uint64 { return l.lostTerm }
+func (l *Log) LostTerm() uint64 { return l.lostEntriesTerm }
 
 // LostAtOpen reports whether it was this call of Open that found out.
-func (l *Log) LostAtOpen() bool { return l.lostAtOpen }
+func (l *Log) LostAtOpen() bool { return l.lostEntriesAtOpen }
 
 // LastTerm returns the term of a replica's last entry, or of its snapshot if it has no entries.
 func (l *Log) LastTerm(shard, replica uint64) (uint64, error) {
 	l.mu.RLock()
 	last := uint64(0)
-	if g := l.groups[raftio.GetNodeInfo(shard, replica)]; g != nil {
-		last = g.last
+	if g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]; g != nil {
+		last = g.lastIndex
 	}
 	l.mu.RUnlock()
 	entries, _, err := l.IterateEntries(nil, 0, shard, replica, last, last+1, math.MaxUint64)
@@ -56,16 +56,16 @@ func (l *Log) LastTerm(shard, replica uint64) (uint64, error) {
 //
 // Unsynced records are safe as long as the kernel's cache that holds them exists, and the kernel
 // has not failed to write them.
-func (l *Log) detectLostTail(r *recovery, term uint64, cache string) error {
+func (l *Log) detectLostTail(r *logRecovery, term uint64, cache string) error {
 	old, valid, err := l.readMarker()
 	if err != nil {
 		return err
 	}
-	l.lostTerm = old.lostTerm
-	if !valid || r.deferring && (cache == "" || cache != old.cache || l.syncFile(r.last.path) != nil) {
-		l.lostTerm, l.lostAtOpen = max(l.lostTerm, term), true
+	l.lostEntriesTerm = old.lostEntriesTerm
+	if !valid || r.wasDeferringSyncs && (cache == "" || cache != old.pageCacheID || l.syncFile(r.newestSegment.path) != nil) {
+		l.lostEntriesTerm, l.lostEntriesAtOpen = max(l.lostEntriesTerm, term), true
 	}
-	if next := (marker{l.lostTerm, cache}); l.lostAtOpen || l.deferSyncs && next != old {
+	if next := (deferredSyncMarker{l.lostEntriesTerm, cache}); l.lostEntriesAtOpen || l.deferSyncs && next != old {
 		return l.writeMarker(next)
 	}
 	return nil
@@ -74,18 +74,18 @@ func (l *Log) detectLostTail(r *recovery, term uint64, cache string) error {
 // leaveLostTerm raises the saved term above the lost one. The leader of that term believes that
 // this log has the lost entries, and would never send them again.
 func (l *Log) leaveLostTerm() error {
-	l.out.reset()
+	l.recordBuilder.reset()
 	for _, g := range l.sortedGroups() {
-		if state := g.newest(); !pb.IsEmptyState(state) && l.lostTerm > 0 && state.Term <= l.lostTerm {
-			l.out.replica(g.id)
-			l.out.state(pb.State{Term: l.lostTerm + 1, Commit: state.Commit})
+		if state := g.newest(); !pb.IsEmptyState(state) && l.lostEntriesTerm > 0 && state.Term <= l.lostEntriesTerm {
+			l.recordBuilder.replica(g.id)
+			l.recordBuilder.state(pb.State{Term: l.lostEntriesTerm + 1, Commit: state.Commit})
 		}
 	}
 	return l.commit()
 }
 
 // readMarker returns the zero marker if there is none. valid is false if the file is damaged.
-func (l *Log) readMarker() (m marker, valid bool, err error) {
+func (l *Log) readMarker() (m deferredSyncMarker, valid bool, err error) {
 	f, err := l.fs.Open(l.fs.PathJoin(l.dir, markerName))
 	if errors.Is(err, os.ErrNotExist) {
 		return m, true, nil
@@ -106,16 +106,18 @@ func (l *Log) readMarker() (m marker, valid bool, err error) {
 	return m, valid, nil
 }
 
-func (m marker) encode() string { return fmt.Sprintf(markerFormat, m.lostTerm, m.cache) }
+func (m deferredSyncMarker) encode() string {
+	return fmt.Sprintf(markerFormat, m.lostEntriesTerm, m.pageCacheID)
+}
 
-func parseMarker(text string) (m marker, valid bool) {
-	if _, err := fmt.Sscanf(text, markerFormat, &m.lostTerm, &m.cache); err != nil || m.lostTerm == math.MaxUint64 {
-		return marker{}, false
+func parseMarker(text string) (m deferredSyncMarker, valid bool) {
+	if _, err := fmt.Sscanf(text, markerFormat, &m.lostEntriesTerm, &m.pageCacheID); err != nil || m.lostEntriesTerm == math.MaxUint64 {
+		return deferredSyncMarker{}, false
 	}
 	return m, true
 }
 
-func (l *Log) writeMarker(m marker) error {
+func (l *Log) writeMarker(m deferredSyncMarker) error {
 	path := l.fs.PathJoin(l.dir, markerName)
 	f, err := l.fs.Create(path + newSuffix)
 	if err != nil {

@@ -353,17 +353,17 @@ func (r *random) read(t *testing.T, l *Log, m model) {
 // adopt copies the commit index, and the first indexes, from a log that may have lost them.
 func (m model) adopt(l *Log) {
 	for id, g := range m {
-		stored := l.groups[id]
+		stored := l.logsByReplica[id]
 		if stored == nil {
 			continue
 		}
-		if !pb.IsEmptyState(stored.saved) {
-			g.state.Commit, g.durable = stored.saved.Commit, stored.saved.Commit
+		if !pb.IsEmptyState(stored.savedHardState) {
+			g.state.Commit, g.durable = stored.savedHardState.Commit, stored.savedHardState.Commit
 		}
-		if stored.first < g.first {
-			back, _, err := l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, stored.first, g.first, math.MaxUint64)
-			if err == nil && uint64(len(back)) == g.first-stored.first {
-				g.first, g.entries = stored.first, append(back, g.entries...)
+		if stored.firstIndex < g.first {
+			back, _, err := l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, stored.firstIndex, g.first, math.MaxUint64)
+			if err == nil && uint64(len(back)) == g.first-stored.firstIndex {
+				g.first, g.entries = stored.firstIndex, append(back, g.entries...)
 			}
 		}
 	}

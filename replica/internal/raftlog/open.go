@@ -14,48 +14,50 @@ import (
 const zeroBuffer = 256 << 10 // nobody writes to it, so it takes no memory
 
 // Open reads the log in a directory and begins a new segment in it. When it returns, everything
-// that it read is on the disk: see recovery.tail.
+// that it read is on the disk: see logRecovery.maybeUnsyncedRecords.
 func Open(o Options) (*Log, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if o.Direct == nil {
-		o.Direct = aio.Direct
+	if o.SetDirectIO == nil {
+		o.SetDirectIO = aio.Direct
 		if err := o.setDefaultWriter(); err != nil {
 			return nil, err
 		}
 	}
-	if o.Run == nil {
-		o.Run, o.Pause = func(work func()) { go work() }, time.Sleep
+	if o.RunInBackground == nil {
+		o.RunInBackground, o.Sleep = func(work func()) { go work() }, time.Sleep
 	}
-	if o.CacheID == nil {
-		o.CacheID = aio.CacheID
+	if o.PageCacheID == nil {
+		o.PageCacheID = aio.CacheID
 	}
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = defaultSegmentBytes
 	}
-	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, direct: o.Direct, writer: o.Writer, run: o.Run, pause: o.Pause,
-		groups: map[raftio.NodeInfo]*group{}, zeros: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs, syncDelay: o.SyncDelay}
-	l.background.syncs = &l.syncs
-	l.plans.New = func() any { return new(readPlan) }
-	if err := l.open(o.CacheID); err != nil {
-		if l.writer != nil {
-			l.writer.Close()
+	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, setDirectIO: o.SetDirectIO, directWriter: o.DirectWriter,
+		runInBackground: o.RunInBackground, sleep: o.Sleep,
+		logsByReplica: map[raftio.NodeInfo]*replicaLog{}, zeroBuf: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs,
+		syncDelay: o.SyncDelay}
+	l.backgroundSync.syncTimes = &l.syncTimes
+	l.readPlanPool.New = func() any { return new(readPlan) }
+	if err := l.open(o.PageCacheID); err != nil {
+		if l.directWriter != nil {
+			l.directWriter.Close()
 		}
 		return nil, err
 	}
 	return l, nil
 }
 
-// setDefaultWriter sets the default Writer, if this system has one.
+// setDefaultWriter sets the default DirectWriter, if this system has one.
 func (o *Options) setDefaultWriter() error {
-	if o.Writer != nil {
+	if o.DirectWriter != nil {
 		return nil
 	}
 	w, err := aio.NewParked()
 	switch {
 	case err == nil:
-		o.Writer = w
+		o.DirectWriter = w
 	case !errors.Is(err, aio.ErrUnsupported):
 		return err
 	}
@@ -77,16 +79,16 @@ func (l *Log) open(cacheID func(dir string) string) error {
 	if err != nil {
 		return err
 	}
-	if err := l.sweep(r.unfinished); err != nil {
+	if err := l.sweep(r.unfinishedFiles); err != nil {
 		return err
 	}
 	if err := l.detectLostTail(r, term, cacheID(l.dir)); err != nil {
 		return fmt.Errorf("raftlog: %s: %w", l.dir, err)
 	}
-	if err := l.begin(r.previous, append([]*builder{l.head()}, r.tail...)...); err != nil {
+	if err := l.begin(r.linkToNewest, append([]*recordBuilder{l.head()}, r.maybeUnsyncedRecords...)...); err != nil {
 		return fmt.Errorf("raftlog: write %s: %w", l.dir, err)
 	}
-	if err := errors.Join(l.sweep(r.leftover), l.leaveLostTerm()); err != nil {
+	if err := errors.Join(l.sweep(r.leftoverFiles), l.leaveLostTerm()); err != nil {
 		return errors.Join(err, l.active().close())
 	}
 	return nil

@@ -16,8 +16,8 @@ func (l *Log) ListNodeInfo() ([]raftio.NodeInfo, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	var all []raftio.NodeInfo
-	for id, g := range l.groups {
-		if g.bootstrap != nil {
+	for id, g := range l.logsByReplica {
+		if g.encodedBootstrap != nil {
 			all = append(all, id)
 		}
 	}
@@ -31,22 +31,22 @@ func (l *Log) ListNodeInfo() ([]raftio.NodeInfo, error) {
 func (l *Log) GetBootstrapInfo(shard, replica uint64) (b pb.Bootstrap, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	g := l.groups[raftio.GetNodeInfo(shard, replica)]
-	if g == nil || g.bootstrap == nil {
+	g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]
+	if g == nil || g.encodedBootstrap == nil {
 		return b, raftio.ErrNoBootstrapInfo
 	}
-	return b, b.Unmarshal(g.bootstrap)
+	return b, b.Unmarshal(g.encodedBootstrap)
 }
 
 // GetSnapshot returns the newest snapshot, an empty one if there is none.
 func (l *Log) GetSnapshot(shard, replica uint64) (ss pb.Snapshot, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	g := l.groups[raftio.GetNodeInfo(shard, replica)]
-	if g == nil || g.snapshot == nil {
+	g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]
+	if g == nil || g.encodedSnapshot == nil {
 		return ss, nil
 	}
-	return ss, ss.Unmarshal(g.snapshot)
+	return ss, ss.Unmarshal(g.encodedSnapshot)
 }
 
 // ReadRaftState returns the state, and the range of the entries from the newest snapshot's index
@@ -54,21 +54,21 @@ func (l *Log) GetSnapshot(shard, replica uint64) (ss pb.Snapshot, err error) {
 func (l *Log) ReadRaftState(shard, replica, snapshot uint64) (raftio.RaftState, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	g := l.groups[raftio.GetNodeInfo(shard, replica)]
+	g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]
 	if g == nil || pb.IsEmptyState(g.newest()) {
 		return raftio.RaftState{}, raftio.ErrNoSavedLog
 	}
 	rs := raftio.RaftState{State: g.newest(), FirstIndex: snapshot}
-	if g.last == 0 || g.last == snapshot {
+	if g.lastIndex == 0 || g.lastIndex == snapshot {
 		return rs, nil
 	}
-	rs.FirstIndex = max(snapshot, g.first)
-	if g.last < snapshot || rs.FirstIndex > snapshot+1 {
+	rs.FirstIndex = max(snapshot, g.firstIndex)
+	if g.lastIndex < snapshot || rs.FirstIndex > snapshot+1 {
 		return raftio.RaftState{}, fmt.Errorf("%w: there is a snapshot of index %d, and entries from %d to %d; "+
-			"restore the data directory from a copy", ErrDamaged, snapshot, g.first, g.last)
+			"restore the data directory from a copy", ErrDamaged, snapshot, g.firstIndex, g.lastIndex)
 	}
-	if g.first <= g.last {
-		rs.EntryCount = g.last - rs.FirstIndex + 1
+	if g.firstIndex <= g.lastIndex {
+		rs.EntryCount = g.lastIndex - rs.FirstIndex + 1
 	}
 	return rs, nil
 }
@@ -88,11 +88,11 @@ const (
 
 // readPlan holds the offsets of some entries in one segment, and the bytes read.
 type readPlan struct {
-	seg     *segment
-	offsets []uint32
-	end     int64 // of the segment's records
-	buf     []byte
-	at      int64 // offset of buf
+	segment          *segment
+	entryOffsets     []uint32
+	recordsEndOffset int64 // of the segment's records
+	buf              []byte
+	bufFileOffset    int64 // offset of buf
 }
 
 // IterateEntries appends the entries in [low, high) to ents, and adds their sizes to size. It stops
@@ -106,15 +106,15 @@ func (l *Log) IterateEntries(
 	if maxSize < math.MaxUint64 {
 		limit = min(maxSize, entriesMax)
 	}
-	if err := l.background.awaitSync(); err != nil { // an entry that is being written may not be in the file yet
+	if err := l.backgroundSync.awaitSync(); err != nil { // an entry that is being written may not be in the file yet
 		return nil, 0, err
 	}
-	l.files.RLock()
-	defer l.files.RUnlock()
-	p := l.plans.Get().(*readPlan)
+	l.filesMu.RLock()
+	defer l.filesMu.RUnlock()
+	p := l.readPlanPool.Get().(*readPlan)
 	defer l.putBack(p)
 	for id := raftio.GetNodeInfo(shard, replica); low < high && l.locate(p, id, low, high); {
-		for _, offset := range p.offsets {
+		for _, offset := range p.entryOffsets {
 			payload, err := l.item(p, int64(offset), int64(min(limit-min(size, limit), readMax)))
 			if err != nil {
 				return nil, 0, err
@@ -137,22 +137,22 @@ func (l *Log) IterateEntries(
 func (l *Log) locate(p *readPlan, id raftio.NodeInfo, low, high uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	g := l.groups[id]
-	if g == nil || low < g.first || low > g.last {
+	g := l.logsByReplica[id]
+	if g == nil || low < g.firstIndex || low > g.lastIndex {
 		return false
 	}
-	i, found := slices.BinarySearchFunc(g.spans, low, func(s span, low uint64) int { return cmp.Compare(s.first, low) })
+	i, found := slices.BinarySearchFunc(g.entrySpans, low, func(s entrySpan, low uint64) int { return cmp.Compare(s.firstIndex, low) })
 	if !found {
 		i--
 	}
 	if i < 0 {
 		return false
 	}
-	s := g.spans[i]
-	from := low - s.first
-	to := min(high-s.first, uint64(len(s.offsets)), from+planMax)
-	p.seg, p.end, p.offsets = s.seg, s.seg.end, append(p.offsets[:0], s.offsets[from:to]...)
-	p.buf, p.at = p.buf[:0], 0
+	s := g.entrySpans[i]
+	from := low - s.firstIndex
+	to := min(high-s.firstIndex, uint64(len(s.entryOffsets)), from+planMax)
+	p.segment, p.recordsEndOffset, p.entryOffsets = s.segment, s.segment.endOffset, append(p.entryOffsets[:0], s.entryOffsets[from:to]...)
+	p.buf, p.bufFileOffset = p.buf[:0], 0
 	return true
 }
 
@@ -161,8 +161,8 @@ func (l *Log) putBack(p *readPlan) {
 	if cap(p.buf) > 2*readMax {
 		p.buf = nil
 	}
-	p.seg = nil
-	l.plans.Put(p)
+	p.segment = nil
+	l.readPlanPool.Put(p)
 }
 
 // item returns the payload of the entry at an offset, which is valid until the next call. It reads
@@ -170,30 +170,30 @@ func (l *Log) putBack(p *readPlan) {
 func (l *Log) item(p *readPlan, offset, want int64) ([]byte, error) {
 	want = max(want, readMin)
 	for range 3 { // the first read may not reach the entry, and the second not its end
-		if skip := offset - p.at; skip >= 0 && skip+itemHeaderLen <= int64(len(p.buf)) {
+		if skip := offset - p.bufFileOffset; skip >= 0 && skip+itemHeaderLen <= int64(len(p.buf)) {
 			b := p.buf[skip:]
 			if it, _, whole := nextItem(b); whole {
-				if !it.valid || it.kind != kindEntry {
+				if !it.checksumOK || it.kind != kindEntry {
 					break
 				}
 				return it.payload, nil
 			}
 			want = max(want, itemHeaderLen+int64(binary.LittleEndian.Uint32(b)))
 		}
-		n := min(want, p.end-offset)
-		p.buf, p.at = slices.Grow(p.buf[:0], int(n))[:n], offset
-		f, err := p.seg.reader(l.fs)
+		n := min(want, p.recordsEndOffset-offset)
+		p.buf, p.bufFileOffset = slices.Grow(p.buf[:0], int(n))[:n], offset
+		f, err := p.segment.reader(l.fs)
 		if err == nil {
 			err = readFull(f, p.buf, offset)
 		}
 		if err != nil {
 			p.buf = p.buf[:0]
-			return nil, fmt.Errorf("raftlog: read %s: %w", p.seg.path, err)
+			return nil, fmt.Errorf("raftlog: read %s: %w", p.segment.path, err)
 		}
 	}
 	return nil, p.damagedAt(offset)
 }
 
 func (p *readPlan) damagedAt(offset int64) error {
-	return fmt.Errorf("%w: %s holds other bytes at offset %d than were written", ErrDamaged, p.seg.path, offset)
+	return fmt.Errorf("%w: %s holds other bytes at offset %d than were written", ErrDamaged, p.segment.path, offset)
 }

@@ -11,32 +11,32 @@ import (
 // keepBuffer is the largest buffer that is kept for the next record.
 const keepBuffer = 1 << 20
 
-// builder makes a record.
-type builder struct {
-	buf []byte // space for the header, then the items
-	at  int    // where the open item begins
+// recordBuilder makes a record.
+type recordBuilder struct {
+	buf            []byte // space for the header, then the items
+	openItemOffset int    // where the open item begins
 }
 
-func newBuilder() *builder {
-	b := new(builder)
+func newBuilder() *recordBuilder {
+	b := new(recordBuilder)
 	b.reset()
 	return b
 }
 
-func (b *builder) reset() {
+func (b *recordBuilder) reset() {
 	if cap(b.buf) > keepBuffer || cap(b.buf) == 0 {
 		b.buf = make([]byte, 0, 4<<10)
 	}
 	b.buf = b.buf[:recordHeaderLen]
 }
 
-func (b *builder) empty() bool { return len(b.buf) <= recordHeaderLen }
+func (b *recordBuilder) empty() bool { return len(b.buf) <= recordHeaderLen }
 
 // body is the items.
-func (b *builder) body() []byte { return b.buf[recordHeaderLen:] }
+func (b *recordBuilder) body() []byte { return b.buf[recordHeaderLen:] }
 
 // grow ensures capacity for n more bytes.
-func (b *builder) grow(n int) {
+func (b *recordBuilder) grow(n int) {
 	if need := len(b.buf) + n; need > cap(b.buf) {
 		grown := make([]byte, len(b.buf), need+need/4)
 		copy(grown, b.buf)
@@ -46,18 +46,18 @@ func (b *builder) grow(n int) {
 
 // begin opens an item and end closes it. The bytes appended to buf between the calls are its
 // payload.
-func (b *builder) begin(k kind) {
-	b.at = len(b.buf)
+func (b *recordBuilder) begin(k itemKind) {
+	b.openItemOffset = len(b.buf)
 	b.buf = append(b.buf, 0, 0, 0, 0, byte(k), 0, 0, 0, 0, 0, 0, 0)
 }
 
-func (b *builder) end() {
-	it := b.buf[b.at:]
+func (b *recordBuilder) end() {
+	it := b.buf[b.openItemOffset:]
 	binary.LittleEndian.PutUint32(it, uint32(len(it)-itemHeaderLen))
 	binary.LittleEndian.PutUint32(it[8:], itemSum(it))
 }
 
-func (b *builder) words(k kind, words ...uint64) {
+func (b *recordBuilder) words(k itemKind, words ...uint64) {
 	b.begin(k)
 	for _, w := range words {
 		b.buf = binary.LittleEndian.AppendUint64(b.buf, w)
@@ -65,18 +65,18 @@ func (b *builder) words(k kind, words ...uint64) {
 	b.end()
 }
 
-func (b *builder) bytes(k kind, payload []byte) {
+func (b *recordBuilder) bytes(k itemKind, payload []byte) {
 	b.begin(k)
 	b.buf = append(b.buf, payload...)
 	b.end()
 }
 
-func (b *builder) replica(id raftio.NodeInfo) { b.words(kindReplica, id.ShardID, id.ReplicaID) }
-func (b *builder) state(s pb.State)           { b.words(kindState, s.Term, s.Vote, s.Commit) }
+func (b *recordBuilder) replica(id raftio.NodeInfo) { b.words(kindReplica, id.ShardID, id.ReplicaID) }
+func (b *recordBuilder) state(s pb.State)           { b.words(kindState, s.Term, s.Vote, s.Commit) }
 
 // entry appends an entry: type, term, index, key, client, series and the answered one as varints,
 // then the command.
-func (b *builder) entry(e *pb.Entry) {
+func (b *recordBuilder) entry(e *pb.Entry) {
 	b.begin(kindEntry)
 	for _, v := range [...]uint64{uint64(uint32(e.Type)), e.Term, e.Index, e.Key, e.ClientID, e.SeriesID, e.RespondedTo} {
 		b.buf = binary.AppendUvarint(b.buf, v)
@@ -86,7 +86,7 @@ func (b *builder) entry(e *pb.Entry) {
 }
 
 // seal makes a record of the items, for an offset of its segment.
-func (b *builder) seal(salt, seq uint64, offset int64, state syncState) ([]byte, error) {
+func (b *recordBuilder) seal(salt, seq uint64, offset int64, state syncState) ([]byte, error) {
 	body := len(b.buf) - recordHeaderLen
 	if body > bodyMax {
 		return nil, fmt.Errorf("raftlog: a record of %d bytes, at most %d are allowed", body, bodyMax)
@@ -95,12 +95,12 @@ func (b *builder) seal(salt, seq uint64, offset int64, state syncState) ([]byte,
 	b.grow(size - len(b.buf))
 	rec := b.buf[:size]
 	clear(rec[recordHeaderLen+body:])
-	h := recordHeader{salt: salt, seq: seq, body: uint32(body), state: state}
+	h := recordHeader{salt: salt, seq: seq, bodyLen: uint32(body), state: state}
 	h.encode(rec)
 	// Checksums have a fixed length and are never zero, so they do not change the number of zero
 	// sectors.
 	binary.LittleEndian.PutUint32(rec[size-recordTrailerLen:], 1)
-	h.zeros = zeroSectors(rec, offset)
+	h.zeroSectorCount = zeroSectors(rec, offset)
 	h.encode(rec)
 	sum, ok := bodySum(rec, rec[recordHeaderLen:recordHeaderLen+body], false)
 	if !ok {

@@ -10,64 +10,65 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
-// recovery reads a log.
-type recovery struct {
-	l       *Log
-	numbers []uint64 // of the segments, without a gap
+// logRecovery reads a log.
+type logRecovery struct {
+	log            *Log
+	segmentNumbers []uint64 // of the segments, without a gap
 
-	unfinished []string // segments that were never renamed
-	leftover   []string // segments whose removal was interrupted
+	unfinishedFiles []string // segments that were never renamed
+	leftoverFiles   []string // segments whose removal was interrupted
 
-	headers  []segmentHeader
-	last     *segment // the newest
-	previous link     // how the next segment continues it
+	headers       []segmentHeader
+	newestSegment *segment        // the newest
+	linkToNewest  prevSegmentLink // how the next segment continues it
 
-	// tail has the last records, which no later record proves to be synced: one at most, unless
-	// syncs were deferred. They may not be on the disk: the process may have died between the write
-	// and the sync, or because the sync failed. So their segment is said to end before them, and
-	// they are written again into the next segment, before anything relies on them.
-	tail      []*builder
-	deferring bool // the flag of the last record
+	// maybeUnsyncedRecords has the last records, which no later record proves to be synced: one at
+	// most, unless syncs were deferred. They may not be on the disk: the process may have died
+	// between the write and the sync, or because the sync failed. So their segment is said to end
+	// before them, and they are written again into the next segment, before anything relies on
+	// them.
+	maybeUnsyncedRecords []*recordBuilder
+	wasDeferringSyncs    bool // the flag of the last record
 }
 
 // list finds the segments. They are removed oldest first, but after a power loss any of the
 // removals may be undone. So segments before a gap are leftovers. If they are not, entries will be
 // missing.
-func (l *Log) list() (*recovery, error) {
+func (l *Log) list() (*logRecovery, error) {
 	names, err := l.fs.List(l.dir)
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{l: l}
+	r := &logRecovery{log: l}
 	for _, name := range names {
 		if number, ok := segmentNumber(name); ok {
-			r.numbers = append(r.numbers, number)
+			r.segmentNumbers = append(r.segmentNumbers, number)
 		} else if _, unfinished := segmentNumber(strings.TrimSuffix(name, newSuffix)); unfinished || name == spareName {
-			r.unfinished = append(r.unfinished, name)
+			r.unfinishedFiles = append(r.unfinishedFiles, name)
 		}
 	}
-	slices.Sort(r.numbers)
-	for i := len(r.numbers) - 1; i > 0; i-- {
-		if r.numbers[i-1] == r.numbers[i]-1 {
+	slices.Sort(r.segmentNumbers)
+	for i := len(r.segmentNumbers) - 1; i > 0; i-- {
+		if r.segmentNumbers[i-1] == r.segmentNumbers[i]-1 {
 			continue
 		}
-		for _, number := range r.numbers[:i] {
-			r.leftover = append(r.leftover, segmentName(number))
+		for _, number := range r.segmentNumbers[:i] {
+			r.leftoverFiles = append(r.leftoverFiles, segmentName(number))
 		}
-		r.numbers = r.numbers[i:]
+		r.segmentNumbers = r.segmentNumbers[i:]
 		break
 	}
 	return r, nil
 }
 
 // replay reads all segments.
-func (r *recovery) replay() error {
-	for i := range r.numbers {
+func (r *logRecovery) replay() error {
+	for i := range r.segmentNumbers {
 		if err := r.open(i, r.header); err != nil {
 			return err
 		}
 	}
-	for i := range r.numbers {
+	for i := range r.segmentNumbers {
 		if err := r.open(i, r.segment); err != nil {
 			return err
 		}
@@ -76,16 +77,16 @@ func (r *recovery) replay() error {
 }
 
 // open calls f with the file of a segment.
-func (r *recovery) open(i int, read func(i int, s *segment, in *scanner) error) error {
-	s := &segment{number: r.numbers[i], path: r.l.fs.PathJoin(r.l.dir, segmentName(r.numbers[i]))}
-	f, err := r.l.fs.Open(s.path)
+func (r *logRecovery) open(i int, read func(i int, s *segment, in *segmentScanner) error) error {
+	s := &segment{number: r.segmentNumbers[i], path: r.log.fs.PathJoin(r.log.dir, segmentName(r.segmentNumbers[i]))}
+	f, err := r.log.fs.Open(s.path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err == nil {
-		err = read(i, s, &scanner{in: f, size: info.Size()})
+		err = read(i, s, &segmentScanner{in: f, fileSize: info.Size()})
 	}
 	if err == nil || errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewer) {
 		return err
@@ -93,8 +94,8 @@ func (r *recovery) open(i int, read func(i int, s *segment, in *scanner) error) 
 	return fmt.Errorf("raftlog: read %s: %w", s.path, err)
 }
 
-func (r *recovery) header(i int, s *segment, in *scanner) error {
-	if in.size < segmentHeaderLen {
+func (r *logRecovery) header(i int, s *segment, in *segmentScanner) error {
+	if in.fileSize < segmentHeaderLen {
 		return r.damaged(i, 0)
 	}
 	var b [segmentHeaderLen]byte
@@ -107,7 +108,7 @@ func (r *recovery) header(i int, s *segment, in *scanner) error {
 		return r.damaged(i, 0)
 	case err != nil:
 		return fmt.Errorf("%w: %s", err, s.path)
-	case h.number != s.number || i > 0 && h.previous.salt != r.headers[i-1].salt || i > 0 && h.previous.end < segmentHeaderLen:
+	case h.segmentNumber != s.number || i > 0 && h.previous.salt != r.headers[i-1].salt || i > 0 && h.previous.endOffset < segmentHeaderLen:
 		return fmt.Errorf("%w: %s does not continue the segment before it; restore the data directory from a copy", ErrDamaged, s.path)
 	}
 	r.headers = append(r.headers, h)
@@ -116,17 +117,17 @@ func (r *recovery) header(i int, s *segment, in *scanner) error {
 
 // segment reads the records of a segment. One before the last is read up to the end that the next
 // one names.
-func (r *recovery) segment(i int, s *segment, in *scanner) error {
+func (r *logRecovery) segment(i int, s *segment, in *segmentScanner) error {
 	h := r.headers[i]
 	s.salt, in.salt = h.salt, h.salt
 	if i == 0 {
-		r.l.seq = h.previous.seq
+		r.log.lastRecordSeq = h.previous.lastRecordSeq
 	}
-	r.l.segments = append(r.l.segments, s)
+	r.log.segments = append(r.log.segments, s)
 	if i < len(r.headers)-1 {
 		next := r.headers[i+1].previous
-		offset, err := r.records(i, s, in, next.end)
-		if err == nil && (offset != next.end || r.l.seq != next.seq) {
+		offset, err := r.records(i, s, in, next.endOffset)
+		if err == nil && (offset != next.endOffset || r.log.lastRecordSeq != next.lastRecordSeq) {
 			err = r.damaged(i, offset)
 		}
 		return err
@@ -135,10 +136,10 @@ func (r *recovery) segment(i int, s *segment, in *scanner) error {
 }
 
 // records applies the records up to an offset.
-func (r *recovery) records(i int, s *segment, in *scanner, end int64) (int64, error) {
+func (r *logRecovery) records(i int, s *segment, in *segmentScanner, end int64) (int64, error) {
 	offset := int64(segmentHeaderLen)
 	for offset < end {
-		rec, v, err := in.check(offset, r.l.seq+1)
+		rec, v, err := in.check(offset, r.log.lastRecordSeq+1)
 		if err != nil {
 			return offset, err
 		}
@@ -154,31 +155,31 @@ func (r *recovery) records(i int, s *segment, in *scanner, end int64) (int64, er
 }
 
 // newest reads the newest segment, which may end anywhere after its head.
-func (r *recovery) newest(i int, s *segment, in *scanner) error {
-	r.last = s
+func (r *logRecovery) newest(i int, s *segment, in *segmentScanner) error {
+	r.newestSegment = s
 	offset := int64(segmentHeaderLen)
-	initialEnd := max(r.headers[i].initialEnd, segmentHeaderLen+1) // the head at least
+	initialEnd := max(r.headers[i].initialEndOffset, segmentHeaderLen+1) // the head at least
 	for {
-		rec, v, err := in.next(offset, r.l.seq+1+uint64(len(r.tail)))
+		rec, v, err := in.next(offset, r.log.lastRecordSeq+1+uint64(len(r.maybeUnsyncedRecords)))
 		switch {
 		case err != nil:
 			return err
 		case v == damaged || v == torn && offset == segmentHeaderLen:
 			return r.damaged(i, offset)
 		case v == torn:
-			r.previous = link{salt: s.salt, end: s.end, seq: r.l.seq}
+			r.linkToNewest = prevSegmentLink{salt: s.salt, endOffset: s.endOffset, lastRecordSeq: r.log.lastRecordSeq}
 			return nil
 		}
 		if err := r.applyTail(rec.header.lastSynced()); err != nil {
 			return err
 		}
-		r.deferring = rec.header.state.deferring
+		r.wasDeferringSyncs = rec.header.state.defersSyncs
 		if offset < initialEnd {
 			err = r.apply(i, s, rec)
 		} else {
-			b := &builder{buf: make([]byte, recordHeaderLen, recordSize(int64(len(rec.body))))}
+			b := &recordBuilder{buf: make([]byte, recordHeaderLen, recordSize(int64(len(rec.body))))}
 			b.buf = append(b.buf, rec.body...)
-			r.tail = append(r.tail, b)
+			r.maybeUnsyncedRecords = append(r.maybeUnsyncedRecords, b)
 		}
 		if err != nil {
 			return err
@@ -188,17 +189,18 @@ func (r *recovery) newest(i int, s *segment, in *scanner) error {
 }
 
 // applyTail applies the records of the tail up to the one with the given number.
-func (r *recovery) applyTail(seq uint64) error {
-	for ; len(r.tail) > 0 && r.l.seq < seq; r.tail = r.tail[1:] {
-		if err := r.apply(len(r.numbers)-1, r.last, record{offset: r.last.end, body: r.tail[0].body()}); err != nil {
+func (r *logRecovery) applyTail(seq uint64) error {
+	for ; len(r.maybeUnsyncedRecords) > 0 && r.log.lastRecordSeq < seq; r.maybeUnsyncedRecords = r.maybeUnsyncedRecords[1:] {
+		if err := r.apply(len(r.segmentNumbers)-1, r.newestSegment,
+			record{offset: r.newestSegment.endOffset, body: r.maybeUnsyncedRecords[0].body()}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *recovery) apply(i int, s *segment, rec record) error {
-	err := r.l.apply(s, rec.offset, rec.body)
+func (r *logRecovery) apply(i int, s *segment, rec record) error {
+	err := r.log.apply(s, rec.offset, rec.body)
 	if err == nil || errors.Is(err, ErrNewer) {
 		return err
 	}
@@ -208,23 +210,24 @@ func (r *recovery) apply(i int, s *segment, rec record) error {
 // checkComplete fails if live entries are in no segment. It applies the tail to a copy of all
 // groups, since the tail counts but must be written again before it is applied. It returns the
 // highest term.
-func (r *recovery) checkComplete() (term uint64, err error) {
-	scratch := &recovery{l: &Log{fs: r.l.fs, dir: r.l.dir, groups: map[raftio.NodeInfo]*group{}}, numbers: r.numbers, last: r.last,
-		tail: r.tail}
-	for id, g := range r.l.groups {
-		scratch.l.groups[id] = g.clone()
+func (r *logRecovery) checkComplete() (term uint64, err error) {
+	scratch := &logRecovery{log: &Log{fs: r.log.fs, dir: r.log.dir, logsByReplica: map[raftio.NodeInfo]*replicaLog{}},
+		segmentNumbers: r.segmentNumbers, newestSegment: r.newestSegment,
+		maybeUnsyncedRecords: r.maybeUnsyncedRecords}
+	for id, g := range r.log.logsByReplica {
+		scratch.log.logsByReplica[id] = g.clone()
 	}
-	if r.last != nil {
-		end := r.last.end
-		defer func() { r.last.end = end }()
+	if r.newestSegment != nil {
+		end := r.newestSegment.endOffset
+		defer func() { r.newestSegment.endOffset = end }()
 	}
 	if err := scratch.applyTail(math.MaxUint64); err != nil {
 		return 0, err
 	}
-	for _, g := range scratch.l.sortedGroups() {
+	for _, g := range scratch.log.sortedGroups() {
 		if g.hasMissing() {
 			return 0, fmt.Errorf("%w: %s does not hold the entries from %d to %d any more; restore the data directory from a copy",
-				ErrDamaged, r.l.dir, g.first, min(g.missing, g.last))
+				ErrDamaged, r.log.dir, g.firstIndex, min(g.droppedUpToIndex, g.lastIndex))
 		}
 		term = max(term, g.newest().Term)
 	}
@@ -233,10 +236,10 @@ func (r *recovery) checkComplete() (term uint64, err error) {
 
 // damaged describes wrong bytes at an offset of a segment, where a record should begin, and says
 // what the operator can do.
-func (r *recovery) damaged(i int, offset int64) error {
+func (r *logRecovery) damaged(i int, offset int64) error {
 	var paths []string
-	for _, number := range r.numbers[i:] {
-		paths = append(paths, r.l.fs.PathJoin(r.l.dir, segmentName(number)))
+	for _, number := range r.segmentNumbers[i:] {
+		paths = append(paths, r.log.fs.PathJoin(r.log.dir, segmentName(number)))
 	}
 	broken := fmt.Errorf("%w: %s holds other bytes than were written at offset %d", ErrDamaged, paths[0], offset)
 	var remedy string

@@ -16,39 +16,39 @@ func (l *Log) rotate() error {
 		return err
 	}
 	s := l.active()
-	out := s.out
-	s.out, s.blocks = nil, nil
+	out := s.writeFile
+	s.writeFile, s.directIOBuf = nil, nil
 	if err := out.Close(); err != nil {
 		return err
 	}
-	return l.begin(link{salt: s.salt, end: s.end, seq: l.seq}, l.head())
+	return l.begin(prevSegmentLink{salt: s.salt, endOffset: s.endOffset, lastRecordSeq: l.lastRecordSeq}, l.head())
 }
 
 // begin makes the next segment and writes to it from now on. The segment begins with the head, and
 // with the records at the end of the log that startup has to write again.
-func (l *Log) begin(previous link, records ...*builder) error {
-	h := segmentHeader{number: 1, salt: newSalt(), previous: previous}
+func (l *Log) begin(previous prevSegmentLink, records ...*recordBuilder) error {
+	h := segmentHeader{segmentNumber: 1, salt: newSalt(), previous: previous}
 	if len(l.segments) > 0 {
-		h.number = l.active().number + 1
+		h.segmentNumber = l.active().number + 1
 	}
-	content, seq, end := [][]byte{nil}, previous.seq, int64(segmentHeaderLen)
+	content, seq, end := [][]byte{nil}, previous.lastRecordSeq, int64(segmentHeaderLen)
 	for _, b := range records {
 		seq++
-		rec, err := b.seal(h.salt, seq, end, syncState{deferring: l.deferred.deferring})
+		rec, err := b.seal(h.salt, seq, end, syncState{defersSyncs: l.deferredSync.deferring})
 		if err != nil {
 			return err
 		}
 		content, end = append(content, rec), end+int64(len(rec))
 	}
-	h.initialEnd = end
+	h.initialEndOffset = end
 	content[0] = h.encode()
-	s, err := l.create(h.number, h.salt, content)
+	s, err := l.create(h.segmentNumber, h.salt, content)
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	l.segments = append(l.segments, s)
-	l.seq = previous.seq
+	l.lastRecordSeq = previous.lastRecordSeq
 	l.mu.Unlock()
 	offset := int64(segmentHeaderLen)
 	for i, b := range records {
@@ -62,20 +62,20 @@ func (l *Log) begin(previous link, records ...*builder) error {
 
 // head returns the first items of a segment: everything known except entries, so that earlier
 // segments can be removed.
-func (l *Log) head() *builder {
+func (l *Log) head() *recordBuilder {
 	b := newBuilder()
 	for _, g := range l.sortedGroups() {
 		b.replica(g.id)
-		if g.bootstrap != nil {
-			b.bytes(kindBootstrap, g.bootstrap)
+		if g.encodedBootstrap != nil {
+			b.bytes(kindBootstrap, g.encodedBootstrap)
 		}
 		if s := g.newest(); !pb.IsEmptyState(s) {
 			b.state(s)
 		}
-		if g.snapshot != nil {
-			b.bytes(kindSnapshot, g.snapshot)
+		if g.encodedSnapshot != nil {
+			b.bytes(kindSnapshot, g.encodedSnapshot)
 		}
-		b.words(kindRange, g.first, g.last)
+		b.words(kindRange, g.firstIndex, g.lastIndex)
 	}
 	return b
 }
@@ -85,7 +85,7 @@ func (l *Log) head() *builder {
 func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 	s := &segment{number: number, salt: salt, path: l.fs.PathJoin(l.dir, segmentName(number))}
 	from := l.fs.PathJoin(l.dir, spareName)
-	f, zeroed := l.spare.take()
+	f, zeroed := l.spareSegment.take()
 	if f == nil {
 		var err error
 		from = s.path + newSuffix
@@ -93,9 +93,9 @@ func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 			return nil, err
 		}
 	}
-	s.out, s.sync = f, vfs.NewSyncingFile(f, vfs.SyncingFileOptions{}).Sync // vfs' Close would sync once more
-	if sync := s.sync; l.syncDelay > 0 {
-		s.sync = func() error {
+	s.writeFile, s.syncFile = f, vfs.NewSyncingFile(f, vfs.SyncingFileOptions{}).Sync // vfs' Close would sync once more
+	if sync := s.syncFile; l.syncDelay > 0 {
+		s.syncFile = func() error {
 			time.Sleep(l.syncDelay)
 			return sync()
 		}
@@ -111,26 +111,26 @@ func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 		err = l.syncDir(l.dir)
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.out.Close())
+		return nil, errors.Join(err, s.writeFile.Close())
 	}
-	s.initialEnd, s.zeroed = s.end, max(s.end, zeroed)
+	s.initialEndOffset, s.zeroedUpToOffset = s.endOffset, max(s.endOffset, zeroed)
 	return s, nil
 }
 
 // writeFirst writes the first records of a segment, with direct I/O if possible.
 func (l *Log) writeFirst(s *segment, content [][]byte) error {
 	all := slices.Concat(content...)
-	if !l.deferSyncs && l.syncDelay == 0 && l.direct(s.out, true) == nil {
-		s.blocks = new(blocks)
+	if !l.deferSyncs && l.syncDelay == 0 && l.setDirectIO(s.writeFile, true) == nil {
+		s.directIOBuf = new(directIOBuffer)
 	}
 	err := s.write(all, 0)
-	if s.blocks != nil && errors.Is(err, syscall.EINVAL) {
-		s.blocks = nil
-		if err = l.direct(s.out, false); err == nil {
+	if s.directIOBuf != nil && errors.Is(err, syscall.EINVAL) {
+		s.directIOBuf = nil
+		if err = l.setDirectIO(s.writeFile, false); err == nil {
 			err = s.write(all, 0)
 		}
 	}
-	s.end = int64(len(all))
+	s.endOffset = int64(len(all))
 	return err
 }
 
@@ -141,8 +141,8 @@ func (l *Log) drop() error {
 	if n == 0 {
 		return nil
 	}
-	l.files.Lock()
-	defer l.files.Unlock()
+	l.filesMu.Lock()
+	defer l.filesMu.Unlock()
 	l.mu.Lock()
 	gone := slices.Clone(l.segments[:n])
 	l.segments = slices.Delete(l.segments, 0, n)
@@ -158,7 +158,7 @@ func (l *Log) drop() error {
 // droppable counts the leading segments that hold no live entry.
 func (l *Log) droppable() int {
 	needed := l.active().number
-	for _, g := range l.groups {
+	for _, g := range l.logsByReplica {
 		if s := g.oldest(); s != nil {
 			needed = min(needed, s.number)
 		}

@@ -9,8 +9,8 @@ import (
 
 // SaveRaftState saves everything that must be on disk before the next message, in one record.
 func (l *Log) SaveRaftState(updates []pb.Update, _ uint64) error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
@@ -33,29 +33,29 @@ func (l *Log) stage(u *pb.Update) error {
 	if g.canDefer(u) {
 		if !pb.IsEmptyState(u.State) {
 			l.mu.Lock()
-			g.deferred = u.State
+			g.unsavedHardState = u.State
 			l.mu.Unlock()
 		}
 		return nil
 	}
 	state := u.State
 	if pb.IsEmptyState(state) {
-		state = g.deferred // dragonboat has been told that it is saved
+		state = g.unsavedHardState // dragonboat has been told that it is saved
 	}
-	l.out.replica(g.id)
-	if !pb.IsEmptyState(state) && !pb.IsStateEqual(state, g.saved) {
-		l.out.state(state)
+	l.recordBuilder.replica(g.id)
+	if !pb.IsEmptyState(state) && !pb.IsStateEqual(state, g.savedHardState) {
+		l.recordBuilder.state(state)
 	}
-	if g.trimmed {
-		l.out.words(kindRange, g.first, g.last)
+	if g.hasUnsavedTrim {
+		l.recordBuilder.words(kindRange, g.firstIndex, g.lastIndex)
 	}
-	first, last := g.first, g.last
-	if !pb.IsEmptySnapshot(u.Snapshot) && u.Snapshot.Index > g.snapIndex {
+	first, last := g.firstIndex, g.lastIndex
+	if !pb.IsEmptySnapshot(u.Snapshot) && u.Snapshot.Index > g.snapshotIndex {
 		if err := l.stageSnapshot(&u.Snapshot); err != nil {
 			return err
 		}
 		first, last = u.Snapshot.Index+1, u.Snapshot.Index
-		l.out.words(kindRange, first, last)
+		l.recordBuilder.words(kindRange, first, last)
 	}
 	return l.stageEntries(u.EntriesToSave, first, last)
 }
@@ -67,13 +67,13 @@ func (l *Log) stageEntries(entries []pb.Entry, first, last uint64) error {
 	for i := range entries {
 		size += entries[i].SizeUpperLimit() + itemHeaderLen
 	}
-	l.out.grow(size)
+	l.recordBuilder.grow(size)
 	for i := range entries {
 		e := &entries[i]
 		if e.Index < first || e.Index > last+1 || i > 0 && e.Index != last+1 {
 			return fmt.Errorf("raftlog: entry %d is saved in a log from %d to %d", e.Index, first, last)
 		}
-		l.out.entry(e)
+		l.recordBuilder.entry(e)
 		last = e.Index
 	}
 	return nil
@@ -82,23 +82,23 @@ func (l *Log) stageEntries(entries []pb.Entry, first, last uint64) error {
 func (l *Log) stageSnapshot(ss *pb.Snapshot) error {
 	data, err := ss.Marshal()
 	if err == nil {
-		l.out.bytes(kindSnapshot, data)
+		l.recordBuilder.bytes(kindSnapshot, data)
 	}
 	return err
 }
 
 // stageDeferred adds the parts of a replica that wait for a record.
-func (l *Log) stageDeferred(g *group) {
-	deferred := !pb.IsEmptyState(g.deferred) && !pb.IsStateEqual(g.deferred, g.saved)
-	if !deferred && !g.trimmed {
+func (l *Log) stageDeferred(g *replicaLog) {
+	deferred := !pb.IsEmptyState(g.unsavedHardState) && !pb.IsStateEqual(g.unsavedHardState, g.savedHardState)
+	if !deferred && !g.hasUnsavedTrim {
 		return
 	}
-	l.out.replica(g.id)
+	l.recordBuilder.replica(g.id)
 	if deferred {
-		l.out.state(g.deferred)
+		l.recordBuilder.state(g.unsavedHardState)
 	}
-	if g.trimmed {
-		l.out.words(kindRange, g.first, g.last)
+	if g.hasUnsavedTrim {
+		l.recordBuilder.words(kindRange, g.firstIndex, g.lastIndex)
 	}
 }
 
@@ -108,13 +108,13 @@ func (l *Log) SaveBootstrapInfo(shard, replica uint64, bootstrap pb.Bootstrap) e
 	if err != nil {
 		return err
 	}
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
-	l.out.replica(raftio.GetNodeInfo(shard, replica))
-	l.out.bytes(kindBootstrap, data)
+	l.recordBuilder.replica(raftio.GetNodeInfo(shard, replica))
+	l.recordBuilder.bytes(kindBootstrap, data)
 	return l.commit()
 }
 
@@ -122,25 +122,25 @@ func (l *Log) SaveBootstrapInfo(shard, replica uint64, bootstrap pb.Bootstrap) e
 // above the commit index, so the commit index goes into the same record. It is at least the
 // snapshot's index, since applied entries are committed, although dragonboat may report that later.
 func (l *Log) SaveSnapshots(updates []pb.Update) error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	for i := range updates {
 		u := &updates[i]
 		g := l.group(u.ShardID, u.ReplicaID)
-		if pb.IsEmptySnapshot(u.Snapshot) || u.Snapshot.Index <= g.snapIndex {
+		if pb.IsEmptySnapshot(u.Snapshot) || u.Snapshot.Index <= g.snapshotIndex {
 			continue
 		}
 		if s := g.newest(); !pb.IsEmptyState(s) && s.Commit < u.Snapshot.Index {
 			s.Commit = u.Snapshot.Index
 			l.mu.Lock()
-			g.deferred = s
+			g.unsavedHardState = s
 			l.mu.Unlock()
 		}
 		l.stageDeferred(g)
-		l.out.replica(g.id)
+		l.recordBuilder.replica(g.id)
 		if err := l.stageSnapshot(&u.Snapshot); err != nil {
 			return l.fail(err)
 		}
@@ -152,19 +152,19 @@ func (l *Log) SaveSnapshots(updates []pb.Update) error {
 // entries. If there are none, the next record says where the log begins. If that record is lost,
 // the entries come back, which is harmless.
 func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
-	g := l.groups[raftio.GetNodeInfo(shard, replica)]
+	g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]
 	if g == nil {
 		return nil
 	}
-	if first := min(index, g.last) + 1; first > g.first {
+	if first := min(index, g.lastIndex) + 1; first > g.firstIndex {
 		l.mu.Lock()
-		g.setRange(first, g.last)
-		g.trimmed = true
+		g.setRange(first, g.lastIndex)
+		g.hasUnsavedTrim = true
 		l.mu.Unlock()
 	}
 	return l.reclaim()
@@ -197,17 +197,17 @@ func (l *Log) CompactEntriesTo(uint64, uint64, uint64) (<-chan struct{}, error) 
 
 // RemoveNodeData forgets a replica.
 func (l *Log) RemoveNodeData(shard, replica uint64) error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	id := raftio.GetNodeInfo(shard, replica)
-	if l.groups[id] == nil {
+	if l.logsByReplica[id] == nil {
 		return nil
 	}
-	l.out.replica(id)
-	l.out.words(kindGone)
+	l.recordBuilder.replica(id)
+	l.recordBuilder.words(kindGone)
 	if err := l.commit(); err != nil {
 		return err
 	}
@@ -220,21 +220,21 @@ func (l *Log) ImportSnapshot(ss pb.Snapshot, replica uint64) error {
 	if err != nil {
 		return err
 	}
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	id := raftio.GetNodeInfo(ss.ShardID, replica)
-	l.out.replica(id)
-	l.out.words(kindGone)
-	l.out.replica(id)
-	l.out.bytes(kindBootstrap, bootstrap)
-	l.out.state(pb.State{Term: ss.Term, Commit: ss.Index})
+	l.recordBuilder.replica(id)
+	l.recordBuilder.words(kindGone)
+	l.recordBuilder.replica(id)
+	l.recordBuilder.bytes(kindBootstrap, bootstrap)
+	l.recordBuilder.state(pb.State{Term: ss.Term, Commit: ss.Index})
 	if err := l.stageSnapshot(&ss); err != nil {
 		return l.fail(err)
 	}
-	l.out.words(kindRange, ss.Index+1, ss.Index)
+	l.recordBuilder.words(kindRange, ss.Index+1, ss.Index)
 	if err := l.commit(); err != nil {
 		return err
 	}

@@ -213,7 +213,8 @@ func TestNoGarbage(t *testing.T) {
 		if err := l.SaveRaftState(u, 1); err != nil {
 			t.Fatal(err)
 		}
-		l.groups[raftio.GetNodeInfo(1, 2)].spans[0].offsets = slices.Grow(l.groups[raftio.GetNodeInfo(1, 2)].spans[0].offsets, 1)
+		l.logsByReplica[raftio.GetNodeInfo(1, 2)].entrySpans[0].entryOffsets = slices.Grow(
+			l.logsByReplica[raftio.GetNodeInfo(1, 2)].entrySpans[0].entryOffsets, 1)
 	}
 	for range 600 {
 		save()
@@ -238,8 +239,8 @@ func TestReadDuringWrites(t *testing.T) {
 				default:
 				}
 				l.mu.RLock()
-				g := l.groups[raftio.GetNodeInfo(1, 2)]
-				first, last := g.first, g.last
+				g := l.logsByReplica[raftio.GetNodeInfo(1, 2)]
+				first, last := g.firstIndex, g.lastIndex
 				l.mu.RUnlock()
 				all, _, err := l.IterateEntries(nil, 0, 1, 2, first, last+1, math.MaxUint64)
 				if err != nil {
@@ -270,7 +271,8 @@ func TestReadDuringWrites(t *testing.T) {
 // TestFormat compares the bytes of a log with the example of the package comment. The format is for
 // ever.
 func TestFormat(t *testing.T) {
-	got := segmentHeader{number: 2, salt: 0x1122334455667788, previous: link{salt: 0x99, end: 4096, seq: 40}}.encode()
+	got := segmentHeader{segmentNumber: 2, salt: 0x1122334455667788, previous: prevSegmentLink{salt: 0x99, endOffset: 4096,
+		lastRecordSeq: 40}}.encode()
 	want := "5244425452414654" + "01000000" + "3a14cbd3" + "0200000000000000" + "8877665544332211" +
 		"9900000000000000" + "0010000000000000" + "2800000000000000" + "0000000000000000"
 	checkHex(t, "header of a segment", got, want)

@@ -7,31 +7,31 @@ import (
 	"io"
 )
 
-// scanner reads the records of one segment.
-type scanner struct {
-	in   io.ReaderAt
-	size int64
-	salt uint64
-	buf  []byte // the bytes of the file from at on
-	at   int64
+// segmentScanner reads the records of one segment.
+type segmentScanner struct {
+	in            io.ReaderAt
+	fileSize      int64
+	salt          uint64
+	buf           []byte // the bytes of the file from at on
+	bufFileOffset int64
 }
 
 const scanBytes = 1 << 20 // read at a time, unless a record is longer
 
 // bytes returns n bytes at an offset, all within the file. The slice is the scanner's.
-func (s *scanner) bytes(offset, n int64) ([]byte, error) {
-	if offset < s.at || offset+n > s.at+int64(len(s.buf)) {
-		want := min(max(n, scanBytes), s.size-offset)
+func (s *segmentScanner) bytes(offset, n int64) ([]byte, error) {
+	if offset < s.bufFileOffset || offset+n > s.bufFileOffset+int64(len(s.buf)) {
+		want := min(max(n, scanBytes), s.fileSize-offset)
 		if int64(cap(s.buf)) < want {
 			s.buf = make([]byte, want)
 		}
-		s.buf, s.at = s.buf[:want], offset
+		s.buf, s.bufFileOffset = s.buf[:want], offset
 		if err := readFull(s.in, s.buf, offset); err != nil {
 			s.buf = s.buf[:0]
 			return nil, err
 		}
 	}
-	return s.buf[offset-s.at : offset-s.at+n], nil
+	return s.buf[offset-s.bufFileOffset : offset-s.bufFileOffset+n], nil
 }
 
 // readFull reads all of b, or fails. vfs' file in memory may read less without an error.
@@ -69,7 +69,7 @@ type record struct {
 func (r record) end() int64 { return r.offset + recordSize(int64(len(r.body))) }
 
 // next returns the record at an offset, which must have the expected number.
-func (s *scanner) next(offset int64, seq uint64) (r record, v recordStatus, err error) {
+func (s *segmentScanner) next(offset int64, seq uint64) (r record, v recordStatus, err error) {
 	r, v, err = s.check(offset, seq)
 	if v == torn && err == nil {
 		later, err := s.hasLaterRecord(offset+recordAlign, seq)
@@ -87,8 +87,8 @@ func (s *scanner) next(offset int64, seq uint64) (r record, v recordStatus, err 
 // many sectors are zero on purpose. If a checksum is wrong and no more sectors than that are zero,
 // the record is damaged. Damage that looks like a lost sector, that is, a whole sector of zeros, is
 // not detected.
-func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err error) {
-	if s.size-offset < recordHeaderLen {
+func (s *segmentScanner) check(offset int64, seq uint64) (r record, v recordStatus, err error) {
+	if s.fileSize-offset < recordHeaderLen {
 		return r, torn, nil
 	}
 	b, err := s.bytes(offset, recordHeaderLen)
@@ -97,25 +97,25 @@ func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err
 	}
 	h, ok := decodeRecordHeader(b, s.salt)
 	switch {
-	case !ok && h.sum == 0:
+	case !ok && h.checksum == 0:
 		return r, torn, nil
 	case !ok || h.seq != seq:
 		return r, damaged, nil
 	}
-	size := recordSize(int64(h.body))
-	if s.size-offset < size {
+	size := recordSize(int64(h.bodyLen))
+	if s.fileSize-offset < size {
 		return r, torn, nil
 	}
 	if b, err = s.bytes(offset, size); err != nil {
 		return r, 0, err
 	}
-	r = record{offset: offset, header: h, body: b[recordHeaderLen : recordHeaderLen+h.body]}
+	r = record{offset: offset, header: h, body: b[recordHeaderLen : recordHeaderLen+h.bodyLen]}
 	trailer := binary.LittleEndian.Uint32(b[size-recordTrailerLen:])
 	sum, ok := bodySum(b, r.body, true)
 	switch {
-	case ok && sum == trailer && zero(b[recordHeaderLen+int64(h.body):size-recordTrailerLen]):
+	case ok && sum == trailer && zero(b[recordHeaderLen+int64(h.bodyLen):size-recordTrailerLen]):
 		return r, whole, nil
-	case trailer == 0 || zeroSectors(b, offset) > h.zeros:
+	case trailer == 0 || zeroSectors(b, offset) > h.zeroSectorCount:
 		return r, torn, nil
 	}
 	return r, damaged, nil
@@ -123,11 +123,11 @@ func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err
 
 // hasLaterRecord reports whether a record at or after an offset was written when the one with the
 // given number had been synced.
-func (s *scanner) hasLaterRecord(offset int64, seq uint64) (bool, error) {
+func (s *segmentScanner) hasLaterRecord(offset int64, seq uint64) (bool, error) {
 	var salt [8]byte
 	binary.LittleEndian.PutUint64(salt[:], s.salt)
-	for s.size-offset >= recordHeaderLen {
-		n := min(scanBytes, s.size-offset)
+	for s.fileSize-offset >= recordHeaderLen {
+		n := min(scanBytes, s.fileSize-offset)
 		b, err := s.bytes(offset, n)
 		if err != nil {
 			return false, err

@@ -28,19 +28,19 @@ const (
 
 // segment is one file of the log.
 type segment struct {
-	number, salt uint64
-	path         string
-	initialEnd   int64 // end of the records that it was created with
-	spareStarted bool  // a spare for the next segment was made, or is being made
-	end          int64 // of the last record; guarded by Log.mu once the log is open
+	number, salt     uint64
+	path             string
+	initialEndOffset int64 // end of the records that it was created with
+	spareStarted     bool  // a spare for the next segment was made, or is being made
+	endOffset        int64 // of the last record; guarded by Log.mu once the log is open
 
-	out    vfs.File     // of the newest segment, which is written
-	sync   func() error // fdatasync, where the system has it
-	blocks *blocks      // nil if it is written through the kernel's cache
-	zeroed int64        // the file has been filled with zeros up to here
+	writeFile        vfs.File        // of the newest segment, which is written
+	syncFile         func() error    // fdatasync, where the system has it
+	directIOBuf      *directIOBuffer // nil if it is written through the kernel's cache
+	zeroedUpToOffset int64           // the file has been filled with zeros up to here
 
-	reading sync.Mutex
-	in      vfs.File // opened by the first read
+	readMu   sync.Mutex
+	readFile vfs.File // opened by the first read
 }
 
 func segmentName(number uint64) string { return fmt.Sprintf("%010d%s", number, segmentSuffix) }
@@ -61,78 +61,78 @@ func newSalt() uint64 {
 
 // write writes the next bytes.
 func (s *segment) write(b []byte, offset int64) error {
-	if s.blocks != nil {
-		return s.blocks.write(s.out, b)
+	if s.directIOBuf != nil {
+		return s.directIOBuf.write(s.writeFile, b)
 	}
-	_, err := s.out.WriteAt(b, offset)
+	_, err := s.writeFile.WriteAt(b, offset)
 	return err
 }
 
 // fitsOneRequest reports whether a record can be written and synced by one request to the kernel.
 // It cannot if the file has to grow, since submitting the request would wait for that.
 func (s *segment) fitsOneRequest(length int) bool {
-	return s.blocks != nil && s.end+int64(length) <= s.zeroed && length < zeroSkip && s.blocks.fits(length)
+	return s.directIOBuf != nil && s.endOffset+int64(length) <= s.zeroedUpToOffset && length < zeroSkip && s.directIOBuf.fits(length)
 }
 
 // writeFilled writes and syncs the filled blocks with blocking calls.
 func (s *segment) writeFilled() error {
-	if _, err := s.out.WriteAt(s.blocks.aligned(), s.blocks.at); err != nil {
+	if _, err := s.writeFile.WriteAt(s.directIOBuf.aligned(), s.directIOBuf.fileOffset); err != nil {
 		return err
 	}
-	return s.sync()
+	return s.syncFile()
 }
 
 // preallocate writes zeros for a record of that length, and some more, if the file has none left.
 func (s *segment) preallocate(length, limit int64, zeros []byte) error {
-	end := s.end + length
-	if end <= s.zeroed {
+	end := s.endOffset + length
+	if end <= s.zeroedUpToOffset {
 		return nil
 	}
-	at := max(s.zeroed, s.end)
+	at := max(s.zeroedUpToOffset, s.endOffset)
 	if length >= zeroSkip {
-		s.zeroed = end
+		s.zeroedUpToOffset = end
 		return nil
 	}
 	until := max(end, min(end+min(max(end, zeroStepMin), zeroStepMax), limit))
-	if s.blocks != nil { // its last block is there, filled with zeros
+	if s.directIOBuf != nil { // its last block is there, filled with zeros
 		at, until = roundUpToBlock(at), roundUpToBlock(until)
 	}
 	for at < until {
 		n := min(int64(len(zeros)), until-at)
-		if _, err := s.out.WriteAt(zeros[:n], at); err != nil {
+		if _, err := s.writeFile.WriteAt(zeros[:n], at); err != nil {
 			return err
 		}
 		at += n
 	}
-	s.zeroed = until
+	s.zeroedUpToOffset = until
 	return nil
 }
 
 // reader returns the file for reading.
 func (s *segment) reader(fs vfs.FS) (vfs.File, error) {
-	s.reading.Lock()
-	defer s.reading.Unlock()
-	if s.in == nil {
+	s.readMu.Lock()
+	defer s.readMu.Unlock()
+	if s.readFile == nil {
 		f, err := fs.Open(s.path)
 		if err != nil {
 			return nil, err
 		}
-		s.in = f
+		s.readFile = f
 	}
-	return s.in, nil
+	return s.readFile, nil
 }
 
 // close closes the files that are open.
 func (s *segment) close() error {
-	s.reading.Lock()
-	defer s.reading.Unlock()
+	s.readMu.Lock()
+	defer s.readMu.Unlock()
 	var errs []error
-	if s.out != nil {
-		errs = append(errs, s.out.Close())
+	if s.writeFile != nil {
+		errs = append(errs, s.writeFile.Close())
 	}
-	if s.in != nil {
-		errs = append(errs, s.in.Close())
+	if s.readFile != nil {
+		errs = append(errs, s.readFile.Close())
 	}
-	s.out, s.in = nil, nil
+	s.writeFile, s.readFile = nil, nil
 	return errors.Join(errs...)
 }

@@ -18,51 +18,51 @@ const (
 	spareStartDivisor = 8                     // a spare is begun when this part of the segment is full: an eighth
 )
 
-// spare is the file of the next segment. It is filled with zeros while the current segment is
-// written, if that one holds small records.
+// spareSegment is the file of the next segment. It is filled with zeros while the current segment
+// is written, if that one holds small records.
 //
 // Writing the zeros a MiB at a time in the current file would make a save wait for 7 ms in a group
 // of three: for the zeros, and then for the file system's journal, which records the new blocks.
 // All members would wait at the same moment, since their logs are alike.
-type spare struct {
-	work    sync.WaitGroup
+type spareSegment struct {
+	workers sync.WaitGroup
 	closing atomic.Bool
 
-	mu     sync.Mutex
-	making bool
-	file   vfs.File // nil if there is none, or not yet
-	size   int64
+	mu           sync.Mutex
+	beingCreated bool
+	file         vfs.File // nil if there is none, or not yet
+	fileSize     int64
 }
 
 // prepareNext starts to make a spare if it is time. The caller holds writing.
 func (l *Log) prepareNext(s *segment, record int) {
-	if s.spareStarted || s.end < l.segmentBytes/spareStartDivisor || record >= zeroSkip {
+	if s.spareStarted || s.endOffset < l.segmentBytes/spareStartDivisor || record >= zeroSkip {
 		return
 	}
 	s.spareStarted = true
-	if !l.spare.begin() {
+	if !l.spareSegment.begin() {
 		return
 	}
-	l.spare.work.Add(1)
-	direct := s.blocks != nil // the next segment will be written in the same way
-	l.run(func() {
-		defer l.spare.work.Done()
+	l.spareSegment.workers.Add(1)
+	direct := s.directIOBuf != nil // the next segment will be written in the same way
+	l.runInBackground(func() {
+		defer l.spareSegment.workers.Done()
 		l.makeSpare(direct)
 	})
 }
 
 // begin reports whether a spare is to be made: there is none, and none is being made.
-func (s *spare) begin() bool {
+func (s *spareSegment) begin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.making || s.file != nil {
+	if s.beingCreated || s.file != nil {
 		return false
 	}
-	s.making = true
+	s.beingCreated = true
 	return true
 }
 
-func (s *spare) exists() bool {
+func (s *spareSegment) exists() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.file != nil
@@ -75,9 +75,9 @@ func (l *Log) makeSpare(direct bool) {
 	if f == nil {
 		size = 0 // otherwise the next segment would take its own file for the spare
 	}
-	l.spare.mu.Lock()
-	defer l.spare.mu.Unlock()
-	l.spare.making, l.spare.file, l.spare.size = false, f, size
+	l.spareSegment.mu.Lock()
+	defer l.spareSegment.mu.Unlock()
+	l.spareSegment.beingCreated, l.spareSegment.file, l.spareSegment.fileSize = false, f, size
 }
 
 // newSpare returns nil if no spare can be made.
@@ -101,40 +101,40 @@ var errClosing = errors.New("raftlog: the log is being closed")
 
 func (l *Log) fillSpare(f vfs.File, size int64, direct bool) error {
 	if direct {
-		if err := l.direct(f, true); err != nil {
+		if err := l.setDirectIO(f, true); err != nil {
 			return err
 		}
 	}
 	for at := int64(0); at < size; {
-		if l.spare.closing.Load() {
+		if l.spareSegment.closing.Load() {
 			return errClosing
 		}
 		start := time.Now()
-		n, err := f.WriteAt(l.zeros[:min(sparePiece, size-at)], at)
+		n, err := f.WriteAt(l.zeroBuf[:min(sparePiece, size-at)], at)
 		if err != nil {
 			return err
 		}
 		at += int64(n)
-		l.pause(min(sparePause*time.Since(start), spareWait))
+		l.sleep(min(sparePause*time.Since(start), spareWait))
 	}
 	return f.Sync()
 }
 
 // take returns the spare and its size, or nil.
-func (s *spare) take() (vfs.File, int64) {
+func (s *spareSegment) take() (vfs.File, int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f, size := s.file, s.size
-	s.file, s.size = nil, 0
+	f, size := s.file, s.fileSize
+	s.file, s.fileSize = nil, 0
 	return f, size
 }
 
 // closeSpare removes the spare, or leaves that to the next start. It returns when none is being
 // made.
 func (l *Log) closeSpare(remove bool) error {
-	l.spare.closing.Store(true)
-	l.spare.work.Wait()
-	f, _ := l.spare.take()
+	l.spareSegment.closing.Store(true)
+	l.spareSegment.workers.Wait()
+	f, _ := l.spareSegment.take()
 	if f == nil {
 		return nil
 	}

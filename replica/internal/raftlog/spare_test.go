@@ -37,7 +37,7 @@ func TestSpareLeavesNothing(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		d := newDisk()
 		l := openOn(t, d)
-		for i := uint64(1); !l.spare.exists(); i++ {
+		for i := uint64(1); !l.spareSegment.exists(); i++ {
 			mustSave(t, l, update(1, 1, 0, pb.Entry{Index: i, Term: 1, Cmd: make([]byte, 200)}))
 		}
 		if crash {
@@ -56,7 +56,7 @@ func TestSpareFails(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
 	making := false
-	l.run = func(work func()) {
+	l.runInBackground = func(work func()) {
 		making = true
 		work()
 		making = false
@@ -71,12 +71,12 @@ func TestSpareFails(t *testing.T) {
 	}
 	for i := uint64(1); i <= 1000; i++ {
 		mustSave(t, l, update(1, 1, 0, pb.Entry{Index: i, Term: 1, Cmd: make([]byte, 200)}))
-		if s := l.active(); s.zeroed > int64(len(d.names[s.path].data)) {
-			t.Fatalf("segment %d has %d bytes, and is taken for one of %d", s.number, len(d.names[s.path].data), s.zeroed)
+		if s := l.active(); s.zeroedUpToOffset > int64(len(d.names[s.path].data)) {
+			t.Fatalf("segment %d has %d bytes, and is taken for one of %d", s.number, len(d.names[s.path].data), s.zeroedUpToOffset)
 		}
 	}
-	if failed == 0 || l.spare.exists() {
-		t.Errorf("%d operations failed, and there is a spare: %v", failed, l.spare.exists())
+	if failed == 0 || l.spareSegment.exists() {
+		t.Errorf("%d operations failed, and there is a spare: %v", failed, l.spareSegment.exists())
 	}
 	if got, _, err := openOn(t, d).IterateEntries(nil, 0, 1, 2, 1, 1001, 1<<20); err != nil || len(got) != 1000 {
 		t.Errorf("%d entries, %v", len(got), err)
@@ -88,7 +88,7 @@ func TestSpareFails(t *testing.T) {
 func TestSlowSpare(t *testing.T) {
 	l := openOn(t, newDisk())
 	var making []func()
-	l.run = func(work func()) { making = append(making, work) }
+	l.runInBackground = func(work func()) { making = append(making, work) }
 	index := uint64(0)
 	fill := func(segments uint64) {
 		t.Helper()
@@ -103,8 +103,8 @@ func TestSlowSpare(t *testing.T) {
 	}
 	making[0]()
 	fill(1)
-	if s := l.active(); s.zeroed < l.segmentBytes || l.spare.exists() {
-		t.Errorf("the next segment has room for %d bytes, and there is a spare: %v", s.zeroed, l.spare.exists())
+	if s := l.active(); s.zeroedUpToOffset < l.segmentBytes || l.spareSegment.exists() {
+		t.Errorf("the next segment has room for %d bytes, and there is a spare: %v", s.zeroedUpToOffset, l.spareSegment.exists())
 	}
 	fill(1)
 	if len(making) != 2 {

@@ -25,13 +25,14 @@ func TestSyncTimes(t *testing.T) {
 		t.Error("a save is not counted")
 	}
 	for _, took := range []time.Duration{0, syncBucketMin, syncBucketMin + 1, time.Hour} {
-		l.syncs.observe(took)
+		l.syncTimes.observe(took)
 	}
 	got := l.SyncTimes()
-	if got.Count != saved+4 || got.Sum < time.Hour || len(got.Within) != syncBuckets {
+	if got.Count != saved+4 || got.Sum < time.Hour || len(got.CumulativeBuckets) != syncBuckets {
 		t.Errorf("%+v, want %d syncs", got, saved+4)
 	}
-	if first, second := got.Within[syncBucketMin.Seconds()], got.Within[2*syncBucketMin.Seconds()]; first < 2 || second < 3 ||
+	if first, second := got.CumulativeBuckets[syncBucketMin.Seconds()], got.CumulativeBuckets[2*syncBucketMin.Seconds()]; first < 2 ||
+		second < 3 ||
 		second < first {
 		t.Errorf("%d within the first bound and %d within the second, want 2 and 3 at least", first, second)
 	}

@@ -31,8 +31,8 @@ func (w *diskWriter) WriteSync(f any, b []byte, at int64) error {
 
 func (w *diskWriter) Close() { w.closed++ }
 
-// TestWriter: long records go to the Writer. Short ones, and those that it refuses, are written by
-// calls that wait. If it fails, the log accepts nothing more.
+// TestWriter: long records go to the DirectWriter. Short ones, and those that it refuses, are
+// written by calls that wait. If it fails, the log accepts nothing more.
 func TestWriter(t *testing.T) {
 	d, w := newDisk(), new(diskWriter)
 	d.writer = w

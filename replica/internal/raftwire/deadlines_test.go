@@ -85,7 +85,7 @@ func TestSlowReceiver(t *testing.T) {
 						<-time.After(c.every)
 					}
 				}()
-				m := &messageConn{outgoing: outgoing{conn: here, sent: new(atomic.Int64), stopWatching: func() bool {
+				m := &messageConn{frameWriter: frameWriter{conn: here, sentBytes: new(atomic.Int64), stopWatchingCtx: func() bool {
 					return true
 				}}, directConns: &directConns{}}
 				start := time.Now()
@@ -106,7 +106,7 @@ func TestSlowReceiver(t *testing.T) {
 func TestDeadlinesAreRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
-		m := &messageConn{outgoing: outgoing{conn: here, sent: new(atomic.Int64), stopWatching: func() bool {
+		m := &messageConn{frameWriter: frameWriter{conn: here, sentBytes: new(atomic.Int64), stopWatchingCtx: func() bool {
 			return true
 		}}, directConns: &directConns{}}
 		go func() {

@@ -21,31 +21,31 @@ const (
 // the peer; see Transport.Send. dragonboat does the rest: it connects, notices failures, waits for
 // slow peers, and sends large messages.
 type directConns struct {
-	mu sync.Mutex
-	to map[uint64]*messageConn // by replica; those that dragonboat used last
+	mu             sync.Mutex
+	connsByReplica map[uint64]*messageConn // by replica; those that dragonboat used last
 }
 
 func (d *directConns) get(replica uint64) *messageConn {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.to[replica]
+	return d.connsByReplica[replica]
 }
 
 func (d *directConns) set(replica uint64, m *messageConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.to == nil {
-		d.to = map[uint64]*messageConn{}
+	if d.connsByReplica == nil {
+		d.connsByReplica = map[uint64]*messageConn{}
 	}
-	d.to[replica] = m
+	d.connsByReplica[replica] = m
 }
 
 // forget removes m, or whatever is there if m is nil.
 func (d *directConns) forget(replica uint64, m *messageConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if m == nil || d.to[replica] == m {
-		delete(d.to, replica)
+	if m == nil || d.connsByReplica[replica] == m {
+		delete(d.connsByReplica, replica)
 	}
 }
 
@@ -56,67 +56,67 @@ func (t *Transport) Send(m *pb.Message) bool {
 	if m.Type == pb.InstallSnapshot { // dragonboat makes a stream of chunks of it
 		return false
 	}
-	c := t.direct.get(m.To)
+	c := t.directConns.get(m.To)
 	return c != nil && c.trySend(m)
 }
 
 // Reconnect sends messages to a node through dragonboat again, which may make a new connection.
-func (t *Transport) Reconnect(replica uint64) { t.direct.forget(replica, nil) }
+func (t *Transport) Reconnect(replica uint64) { t.directConns.forget(replica, nil) }
 
 // messageConn is a connection on which dragonboat and Transport.Send write messages.
 type messageConn struct {
-	outgoing
-	directConns *directConns
-	nonblocking nonblockingWriter
-	peer        uint64          // 0 until dragonboat has used the connection
-	template    pb.MessageBatch // the fields that all batches share
+	frameWriter
+	directConns   *directConns
+	nonblocking   nonblockingWriter
+	peerID        uint64          // 0 until dragonboat has used the connection
+	batchTemplate pb.MessageBatch // the fields that all batches share
 
-	mu        sync.Mutex // guards the fields below, and those above while busy is false
-	busy      bool       // dragonboat's goroutine is writing
-	unwritten []byte     // the unwritten rest of the last message; it must be written next
-	lastUsed  time.Time  // when dragonboat last used the connection
-	detour    detour
-	broken    bool
+	mu                sync.Mutex // guards the fields below, and those above while busy is false
+	dragonboatWriting bool       // dragonboat's goroutine is writing
+	unwritten         []byte     // the unwritten rest of the last message; it must be written next
+	lastUsed          time.Time  // when dragonboat last used the connection
+	detour            orderedFallback
+	broken            bool
 }
 
 var _ raftio.IConnection = (*messageConn)(nil)
 
-// detour keeps messages in order: while one goes through dragonboat, later ones must follow it
-// there.
-type detour struct {
-	last  messageMark
-	since time.Time // zero: none
+// orderedFallback keeps messages in order: while one goes through dragonboat, later ones must
+// follow it there.
+type orderedFallback struct {
+	lastMessage messageFingerprint
+	since       time.Time // zero: none
 }
 
-// messageMark identifies a message among its neighbours.
-type messageMark struct {
-	kind                                 pb.MessageType
-	term, index, commit, hint, more, len uint64
+// messageFingerprint identifies a message among its neighbours.
+type messageFingerprint struct {
+	kind                                                    pb.MessageType
+	term, logIndex, commitIndex, hint, hintHigh, entryCount uint64
 }
 
-func markOf(m *pb.Message) messageMark {
-	return messageMark{m.Type, m.Term, m.LogIndex, m.Commit, m.Hint, m.HintHigh, uint64(len(m.Entries))}
+func markOf(m *pb.Message) messageFingerprint {
+	return messageFingerprint{m.Type, m.Term, m.LogIndex, m.Commit, m.Hint, m.HintHigh, uint64(len(m.Entries))}
 }
 
 // SendMessageBatch returns when the kernel has the batch.
 func (m *messageConn) SendMessageBatch(batch pb.MessageBatch) error {
 	m.mu.Lock()
-	m.busy = true
+	m.dragonboatWriting = true
 	m.mu.Unlock()
 	err := m.sendBatch(&batch)
 	m.mu.Lock()
-	m.busy = false
+	m.dragonboatWriting = false
 	m.lastUsed = time.Now()
-	if n := len(batch.Requests); n > 0 && m.detour.last == markOf(&batch.Requests[n-1]) {
-		m.detour = detour{}
+	if n := len(batch.Requests); n > 0 && m.detour.lastMessage == markOf(&batch.Requests[n-1]) {
+		m.detour = orderedFallback{}
 	}
 	m.mu.Unlock()
 	if err != nil {
-		m.directConns.forget(m.peer, m)
-	} else if m.peer == 0 && len(batch.Requests) > 0 && m.nonblocking.possible() {
-		m.peer, m.template = batch.Requests[0].To, batch
-		m.template.Requests = make([]pb.Message, 1)
-		m.directConns.set(m.peer, m)
+		m.directConns.forget(m.peerID, m)
+	} else if m.peerID == 0 && len(batch.Requests) > 0 && m.nonblocking.possible() {
+		m.peerID, m.batchTemplate = batch.Requests[0].To, batch
+		m.batchTemplate.Requests = make([]pb.Message, 1)
+		m.directConns.set(m.peerID, m)
 	}
 	return err
 }
@@ -130,8 +130,8 @@ func (m *messageConn) sendBatch(batch *pb.MessageBatch) error {
 	err := m.send(methodMessages, batch, batch.SizeUpperLimit())
 	if err == nil {
 		// With a deadline in the past Send could not write.
-		m.deadline = time.Time{}
-		err = m.conn.SetWriteDeadline(m.deadline)
+		m.writeDeadline = time.Time{}
+		err = m.conn.SetWriteDeadline(m.writeDeadline)
 	}
 	return err
 }
@@ -139,7 +139,7 @@ func (m *messageConn) sendBatch(batch *pb.MessageBatch) error {
 // Close closes the connection. TLS writes then, so Close first shuts out a sender that has found
 // the connection already.
 func (m *messageConn) Close() {
-	m.directConns.forget(m.peer, m)
+	m.directConns.forget(m.peerID, m)
 	m.mu.Lock()
 	m.broken = true
 	m.mu.Unlock()
@@ -152,14 +152,15 @@ func (m *messageConn) trySend(msg *pb.Message) bool {
 	defer m.mu.Unlock()
 	at := time.Now()
 	queued := !m.detour.since.IsZero() && at.Sub(m.detour.since) < detourMax
-	if queued || m.busy || m.broken || len(m.unwritten) > 0 || at.Sub(m.lastUsed) > keepAliveDetourInterval || !fitsDirect(msg) {
-		m.detour = detour{markOf(msg), at}
+	if queued || m.dragonboatWriting || m.broken || len(m.unwritten) > 0 || at.Sub(m.lastUsed) > keepAliveDetourInterval ||
+		!fitsDirect(msg) {
+		m.detour = orderedFallback{markOf(msg), at}
 		return false
 	}
-	m.detour = detour{}
-	m.template.Requests[0] = *msg
-	frame, err := m.frame(methodMessages, &m.template, m.template.SizeUpperLimit())
-	m.template.Requests[0].Entries = nil
+	m.detour = orderedFallback{}
+	m.batchTemplate.Requests[0] = *msg
+	frame, err := m.frame(methodMessages, &m.batchTemplate, m.batchTemplate.SizeUpperLimit())
+	m.batchTemplate.Requests[0].Entries = nil
 	if err == nil {
 		frame, err = m.encrypt(frame)
 	}

@@ -96,8 +96,8 @@ func TestCloseDuringSend(t *testing.T) {
 	sender.Go(func() { c.trySend(new(numbered(1, 10))) })
 	c.Close()
 	sender.Wait()
-	before := a.out.Load()
-	if c.trySend(new(numbered(2, 10))) || a.out.Load() != before {
+	before := a.sentBytes.Load()
+	if c.trySend(new(numbered(2, 10))) || a.sentBytes.Load() != before {
 		t.Error("a closed connection has taken a message")
 	}
 }
@@ -163,7 +163,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 			a, b := open(t, of()), open(t, of())
 			hold := make(chan struct{})
 			b.mu.Lock()
-			b.deliver = func(batch pb.MessageBatch) {
+			b.onMessages = func(batch pb.MessageBatch) {
 				<-hold
 				b.messages <- batch
 			}
@@ -212,7 +212,7 @@ func TestBrokenConnections(t *testing.T) {
 	if err := c.SendMessageBatch(batched(numbered(2, 1))); err == nil {
 		t.Error("dragonboat did not find out")
 	}
-	if a.direct.get(2) != nil {
+	if a.directConns.get(2) != nil {
 		t.Error("a broken connection is kept in mind")
 	}
 }
@@ -233,7 +233,7 @@ func TestReconnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	old.Close()
-	if a.direct.get(2) != fresh {
+	if a.directConns.get(2) != fresh {
 		t.Error("the old connection came back")
 	}
 	if m := numbered(3, 1); !a.Send(&m) {

@@ -37,21 +37,21 @@ var (
 	errEndOfStream = errors.New("raftwire: the sender has sent all it had")
 )
 
-// header is what precedes a payload.
-type header struct {
-	method uint16
-	size   uint64
-	crc    uint32 // of the payload
+// frameHeader is what precedes a payload.
+type frameHeader struct {
+	method       uint16
+	payloadBytes uint64
+	payloadCRC   uint32 // of the payload
 }
 
 // put encodes h into the beginning of a frame.
-func (h header) put(frame []byte) {
+func (h frameHeader) put(frame []byte) {
 	binary.BigEndian.PutUint16(frame, magic)
 	b := frame[magicSize:headerSize]
 	binary.BigEndian.PutUint16(b, h.method)
-	binary.BigEndian.PutUint64(b[2:], h.size)
+	binary.BigEndian.PutUint64(b[2:], h.payloadBytes)
 	binary.BigEndian.PutUint32(b[10:], 0) // the checksum field is zero while the checksum is computed
-	binary.BigEndian.PutUint32(b[14:], h.crc)
+	binary.BigEndian.PutUint32(b[14:], h.payloadCRC)
 	binary.BigEndian.PutUint32(b[10:], crc32.ChecksumIEEE(b))
 }
 
@@ -67,25 +67,26 @@ func parseMagic(b []byte) error {
 }
 
 // parseHeader is the inverse of put. It checks the limits, and does not change frame.
-func parseHeader(frame []byte) (header, error) {
+func parseHeader(frame []byte) (frameHeader, error) {
 	var b [headerSize - magicSize]byte
 	copy(b[:], frame[magicSize:])
 	crc := binary.BigEndian.Uint32(b[10:])
 	binary.BigEndian.PutUint32(b[10:], 0)
 	if crc32.ChecksumIEEE(b[:]) != crc {
-		return header{}, errHeader
+		return frameHeader{}, errHeader
 	}
-	h := header{method: binary.BigEndian.Uint16(b[:]), size: binary.BigEndian.Uint64(b[2:]), crc: binary.BigEndian.Uint32(b[14:])}
+	h := frameHeader{method: binary.BigEndian.Uint16(b[:]), payloadBytes: binary.BigEndian.Uint64(b[2:]),
+		payloadCRC: binary.BigEndian.Uint32(b[14:])}
 	limit := uint64(messagesMax)
 	switch h.method {
 	case methodMessages:
 	case methodChunk:
 		limit = chunkMax
 	default:
-		return header{}, errMethod
+		return frameHeader{}, errMethod
 	}
-	if h.size == 0 || h.size > limit {
-		return header{}, errSize
+	if h.payloadBytes == 0 || h.payloadBytes > limit {
+		return frameHeader{}, errSize
 	}
 	return h, nil
 }

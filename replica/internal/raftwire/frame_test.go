@@ -80,8 +80,8 @@ func TestFramesAreTakenApart(t *testing.T) {
 		if _, _, err := f.read(); err != io.EOF {
 			t.Errorf("%s: at the end: %v", name, err)
 		}
-		if cap(f.large) > largeKeep {
-			t.Errorf("%s: a buffer of %d is kept", name, cap(f.large))
+		if cap(f.largeFrameBuf) > largeKeep {
+			t.Errorf("%s: a buffer of %d is kept", name, cap(f.largeFrameBuf))
 		}
 	}
 }
@@ -141,8 +141,8 @@ func TestWhatIsNoFrame(t *testing.T) {
 		if _, _, err := f.read(); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
-		if cap(f.large) > largeFirst {
-			t.Errorf("%s: %d bytes were made room for", c.name, cap(f.large))
+		if cap(f.largeFrameBuf) > largeFirst {
+			t.Errorf("%s: %d bytes were made room for", c.name, cap(f.largeFrameBuf))
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestTornFrames(t *testing.T) {
 func TestHeaders(t *testing.T) {
 	payload := []byte("payload")
 	frame := append(make([]byte, headerSize), payload...)
-	header{method: methodChunk, size: uint64(len(payload)), crc: crc32.ChecksumIEEE(payload)}.put(frame)
+	frameHeader{method: methodChunk, payloadBytes: uint64(len(payload)), payloadCRC: crc32.ChecksumIEEE(payload)}.put(frame)
 	if want := frameOf(methodChunk, payload); !bytes.Equal(frame, want) {
 		t.Errorf("frame = % x, want % x", frame, want)
 	}
@@ -186,8 +186,8 @@ func FuzzFrames(f *testing.F) {
 		in, rest := framesOf(t, &pieces{wire, 1}), wire
 		for {
 			method, payload, err := in.read()
-			if cap(in.large) > max(2*len(wire), largeFirst) {
-				t.Fatalf("%d bytes were made room for, of %d", cap(in.large), len(wire))
+			if cap(in.largeFrameBuf) > max(2*len(wire), largeFirst) {
+				t.Fatalf("%d bytes were made room for, of %d", cap(in.largeFrameBuf), len(wire))
 			}
 			if err != nil {
 				return

@@ -10,7 +10,7 @@ import (
 // TestHeartbeatResponsesAreFiltered: of the answers to the heartbeats of a long pause only one is
 // delivered. Answers that confirm reads, and other messages, are all delivered.
 func TestHeartbeatResponsesAreFiltered(t *testing.T) {
-	var a responseFilter
+	var a heartbeatResponseFilter
 	start := time.Now()
 	for i, want := range []int{4, 3, 4} { // the second batch arrives at once, the third when the next heartbeat may have been answered
 		batch := pb.MessageBatch{

@@ -17,8 +17,8 @@ const (
 // heartbeatFilter drops redundant heartbeats of a leader on one connection. A member that was
 // paused finds tens of thousands afterwards, one for each read that others wanted confirmed. For
 // each response the leader would resend the missing entries, and responses that confirm a read
-// cannot be dropped (see responseFilter). So only the last of consecutive heartbeats is delivered.
-// It has the newest commit index, and confirming its read confirms all earlier reads.
+// cannot be dropped (see heartbeatResponseFilter). So only the last of consecutive heartbeats is
+// delivered. It has the newest commit index, and confirming its read confirms all earlier reads.
 //
 //	beat 5, beat 6, beat 7, entries, beat 8      is delivered as      beat 7, entries, beat 8
 //
@@ -26,21 +26,21 @@ const (
 // the last one confirmed, which those members do not know, so they have to retry. On a busy machine
 // some heartbeats are always consecutive, and the retries would never end.
 type heartbeatFilter struct {
-	deferred    []pb.Message // the last heartbeat, while more data has arrived after it; at most one
-	lastMessage time.Time    // time of the last message; zero before the first
-	filterUntil time.Time    // heartbeats are filtered until then
+	deferredHeartbeat []pb.Message // the last heartbeat, while more data has arrived after it; at most one
+	lastMessageAt     time.Time    // time of the last message; zero before the first
+	filterUntil       time.Time    // heartbeats are filtered until then
 }
 
 // filter removes heartbeats that are followed by another. If more has arrived, it keeps the last of
 // the batch back for the next one.
 func (h *heartbeatFilter) filter(batch *pb.MessageBatch, now time.Time, more func() bool) {
-	if !h.lastMessage.IsZero() && now.Sub(h.lastMessage) > pauseMin {
+	if !h.lastMessageAt.IsZero() && now.Sub(h.lastMessageAt) > pauseMin {
 		h.filterUntil = now.Add(drainWindow)
 	}
-	h.lastMessage = now
-	if len(h.deferred) > 0 {
-		batch.Requests = append(h.deferred, batch.Requests...)
-		h.deferred = nil
+	h.lastMessageAt = now
+	if len(h.deferredHeartbeat) > 0 {
+		batch.Requests = append(h.deferredHeartbeat, batch.Requests...)
+		h.deferredHeartbeat = nil
 	}
 	if now.After(h.filterUntil) {
 		return
@@ -56,7 +56,7 @@ func (h *heartbeatFilter) filter(batch *pb.MessageBatch, now time.Time, more fun
 		list = remaining
 	}
 	if last := len(list) - 1; last >= 0 && list[last].Type == pb.Heartbeat && more() {
-		h.deferred, list = slices.Clone(list[last:]), list[:last]
+		h.deferredHeartbeat, list = slices.Clone(list[last:]), list[:last]
 	}
 	batch.Requests = list
 }

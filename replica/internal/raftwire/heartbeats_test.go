@@ -65,7 +65,7 @@ func TestHeartbeatsOfAPause(t *testing.T) {
 func TestHeartbeatsOfABusyLeader(t *testing.T) {
 	var h heartbeatFilter
 	now, delivered := time.Unix(1000, 0), 0
-	h.lastMessage = now.Add(-2 * pauseMin)
+	h.lastMessageAt = now.Add(-2 * pauseMin)
 	beat := func(after time.Duration) int {
 		now = now.Add(after)
 		batch := batched(pb.Message{Type: pb.Heartbeat, To: 2, From: 1, Term: 3, Hint: 1}, pb.Message{

@@ -10,12 +10,12 @@ import (
 
 // Allow restricts connections to certificates with one of these names, which may be IP addresses.
 // Without names every certificate of the authority is accepted. It must be called before Start.
-func (t *Transport) Allow(names []string) { t.names = names }
+func (t *Transport) Allow(names []string) { t.allowedCertNames = names }
 
 // accepting returns the TLS settings for accepted connections.
 func (t *Transport) accepting(c *tls.Config) *tls.Config {
-	if c = fullRecords(c); c != nil && len(t.names) > 0 {
-		c.VerifyConnection = func(state tls.ConnectionState) error { return hasName(state.PeerCertificates[0], t.names) }
+	if c = fullRecords(c); c != nil && len(t.allowedCertNames) > 0 {
+		c.VerifyConnection = func(state tls.ConnectionState) error { return hasName(state.PeerCertificates[0], t.allowedCertNames) }
 	}
 	return c
 }

@@ -9,12 +9,12 @@ import (
 
 // nonblockingWriter writes as much to a connection as fits in the kernel's buffer.
 type nonblockingWriter struct {
-	conn net.Conn
-	raw  syscall.RawConn
-	out  []byte
-	n    int
-	err  error
-	call func(fd uintptr) bool // allocated once
+	conn          net.Conn
+	rawConn       syscall.RawConn
+	toWrite       []byte
+	bytesWritten  int
+	err           error
+	writeCallback func(fd uintptr) bool // allocated once
 }
 
 // init finds the TCP connection below an encrypted one.
@@ -23,14 +23,14 @@ func (w *nonblockingWriter) init(conn net.Conn) {
 		return
 	}
 	if s, ok := conn.(*tlsConn); ok {
-		w.conn = s.below.Conn
+		w.conn = s.underlying.Conn
 	}
 	if c, ok := w.conn.(syscall.Conn); ok {
-		w.raw, _ = c.SyscallConn()
+		w.rawConn, _ = c.SyscallConn()
 	}
-	w.call = func(fd uintptr) bool {
+	w.writeCallback = func(fd uintptr) bool {
 		for {
-			if w.n, w.err = writeNow(fd, w.out); w.err != syscall.EINTR {
+			if w.bytesWritten, w.err = writeNow(fd, w.toWrite); w.err != syscall.EINTR {
 				return true
 			}
 		}
@@ -38,17 +38,17 @@ func (w *nonblockingWriter) init(conn net.Conn) {
 }
 
 // possible reports whether the connection can be written to in this way.
-func (w *nonblockingWriter) possible() bool { return w.raw != nil }
+func (w *nonblockingWriter) possible() bool { return w.rawConn != nil }
 
 // write returns the number of bytes written, which may be 0.
 func (w *nonblockingWriter) write(b []byte) (int, error) {
-	w.out = b
-	if err := w.raw.Write(w.call); err != nil {
+	w.toWrite = b
+	if err := w.rawConn.Write(w.writeCallback); err != nil {
 		return 0, err
 	}
-	w.out = nil
+	w.toWrite = nil
 	if w.err == syscall.EAGAIN {
 		return 0, nil
 	}
-	return max(w.n, 0), w.err
+	return max(w.bytesWritten, 0), w.err
 }

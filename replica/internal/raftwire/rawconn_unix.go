@@ -12,11 +12,11 @@ import (
 // deadlines. Only one goroutine reads.
 type rawReadConn struct {
 	*net.TCPConn
-	raw  syscall.RawConn
-	in   []byte
-	n    int
-	err  error
-	call func(fd uintptr) bool // allocated once
+	rawConn      syscall.RawConn
+	readBuf      []byte
+	bytesRead    int
+	err          error
+	readCallback func(fd uintptr) bool // allocated once
 }
 
 // withRawReads wraps a TCP connection in a rawReadConn, and returns other connections unchanged.
@@ -29,10 +29,10 @@ func withRawReads(conn net.Conn) net.Conn {
 	if err != nil {
 		return conn
 	}
-	q := &rawReadConn{TCPConn: c, raw: raw}
-	q.call = func(fd uintptr) bool {
+	q := &rawReadConn{TCPConn: c, rawConn: raw}
+	q.readCallback = func(fd uintptr) bool {
 		for {
-			q.n, q.err = readNow(fd, q.in)
+			q.bytesRead, q.err = readNow(fd, q.readBuf)
 			if q.err != syscall.EINTR {
 				return q.err != syscall.EAGAIN // if there is nothing to read, the poller waits and calls again
 			}
@@ -45,16 +45,16 @@ func (q *rawReadConn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
-	q.in = b
-	err := q.raw.Read(q.call)
-	q.in = nil
+	q.readBuf = b
+	err := q.rawConn.Read(q.readCallback)
+	q.readBuf = nil
 	switch {
 	case err != nil:
 		return 0, err
 	case q.err != nil:
 		return 0, &net.OpError{Op: "read", Net: "tcp", Source: q.LocalAddr(), Addr: q.RemoteAddr(), Err: q.err}
-	case q.n == 0:
+	case q.bytesRead == 0:
 		return 0, io.EOF
 	}
-	return q.n, nil
+	return q.bytesRead, nil
 }

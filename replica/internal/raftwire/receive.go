@@ -40,15 +40,15 @@ var (
 // how much time has really passed.
 type deadlineReader struct {
 	net.Conn
-	limit time.Duration
-	since time.Time // when the time was first read since limit was set; zero if it was not
-	every time.Duration
+	timeout          time.Duration
+	timeoutStartedAt time.Time // when the time was first read since limit was set; zero if it was not
+	checkInterval    time.Duration
 }
 
 // expect starts to wait for bytes that may take up to limit. It notices a delay up to two checks
 // later.
 func (p *deadlineReader) expect(limit time.Duration) {
-	p.limit, p.since = limit, time.Time{}
+	p.timeout, p.timeoutStartedAt = limit, time.Time{}
 }
 
 func (p *deadlineReader) Read(b []byte) (int, error) {
@@ -65,43 +65,43 @@ func (p *deadlineReader) Read(b []byte) (int, error) {
 
 // checkDeadline checks the time when a deadline has passed.
 func (p *deadlineReader) checkDeadline(now time.Time) error {
-	if p.since.IsZero() {
-		p.since = now
+	if p.timeoutStartedAt.IsZero() {
+		p.timeoutStartedAt = now
 	}
-	if now.Sub(p.since) >= p.limit {
+	if now.Sub(p.timeoutStartedAt) >= p.timeout {
 		return errSlow
 	}
-	return p.SetReadDeadline(now.Add(p.every))
+	return p.SetReadDeadline(now.Add(p.checkInterval))
 }
 
 // frameReader splits a stream into frames.
 type frameReader struct {
-	conn      *deadlineReader
-	buf       *bufio.Reader
-	encrypted bool
-	below     *tlsRecordReader // under TLS
-	large     []byte
-	consumed  int // bytes in buf of the last returned frame
+	conn           *deadlineReader
+	buf            *bufio.Reader
+	encrypted      bool
+	tlsRecords     *tlsRecordReader // under TLS
+	largeFrameBuf  []byte
+	lastFrameBytes int // bytes in buf of the last returned frame
 }
 
 func newFrameReader(conn net.Conn, encrypted bool) (*frameReader, error) {
-	p := &deadlineReader{Conn: conn, every: deadlineCheckInterval}
+	p := &deadlineReader{Conn: conn, checkInterval: deadlineCheckInterval}
 	p.expect(frameMax) // a client that connects is expected to send at once
 	f := &frameReader{conn: p, buf: bufio.NewReaderSize(p, readBuffer), encrypted: encrypted}
 	if s, ok := conn.(*tls.Conn); ok {
-		f.below, _ = s.NetConn().(*tlsRecordReader)
+		f.tlsRecords, _ = s.NetConn().(*tlsRecordReader)
 	}
-	return f, conn.SetReadDeadline(time.Now().Add(p.every))
+	return f, conn.SetReadDeadline(time.Now().Add(p.checkInterval))
 }
 
 // read returns the next frame. Its payload is valid until the next call. It returns io.EOF if the
 // stream ended between two frames, and errEndOfStream if the sender announced the end.
 func (f *frameReader) read() (uint16, []byte, error) {
-	if f.consumed > 0 {
-		if _, err := f.buf.Discard(f.consumed); err != nil {
+	if f.lastFrameBytes > 0 {
+		if _, err := f.buf.Discard(f.lastFrameBytes); err != nil {
 			return 0, nil, err
 		}
-		f.consumed = 0
+		f.lastFrameBytes = 0
 	}
 	start, err := f.buf.Peek(magicSize)
 	switch {
@@ -128,7 +128,7 @@ func (f *frameReader) read() (uint16, []byte, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	if !f.encrypted && crc32.ChecksumIEEE(payload) != h.crc {
+	if !f.encrypted && crc32.ChecksumIEEE(payload) != h.payloadCRC {
 		return 0, nil, errPayload
 	}
 	f.conn.expect(idleMax)
@@ -136,11 +136,11 @@ func (f *frameReader) read() (uint16, []byte, error) {
 }
 
 // payload reads the payload after a header.
-func (f *frameReader) payload(h header) ([]byte, error) {
-	f.conn.expect(frameMax + time.Duration(h.size/frameBytes)*time.Second)
-	if whole := headerSize + int(h.size); whole <= f.buf.Size() {
+func (f *frameReader) payload(h frameHeader) ([]byte, error) {
+	f.conn.expect(frameMax + time.Duration(h.payloadBytes/frameBytes)*time.Second)
+	if whole := headerSize + int(h.payloadBytes); whole <= f.buf.Size() {
 		frame, err := f.buf.Peek(whole)
-		f.consumed = whole
+		f.lastFrameBytes = whole
 		if err != nil {
 			return nil, unexpectedEOF(err)
 		}
@@ -149,31 +149,31 @@ func (f *frameReader) payload(h header) ([]byte, error) {
 	if _, err := f.buf.Discard(headerSize); err != nil {
 		return nil, err
 	}
-	return f.readLarge(int(h.size))
+	return f.readLarge(int(h.payloadBytes))
 }
 
 // more reports whether the whole next frame has arrived, so that read would not wait. The last
 // payload stays good.
 func (f *frameReader) more() bool {
-	rest := f.buf.Buffered() - f.consumed
-	if rest == 0 && f.below != nil {
-		return f.below.more()
+	rest := f.buf.Buffered() - f.lastFrameBytes
+	if rest == 0 && f.tlsRecords != nil {
+		return f.tlsRecords.more()
 	}
 	if rest < headerSize {
 		return false
 	}
-	b, err := f.buf.Peek(f.consumed + headerSize)
-	if err != nil || parseMagic(b[f.consumed:]) != nil {
+	b, err := f.buf.Peek(f.lastFrameBytes + headerSize)
+	if err != nil || parseMagic(b[f.lastFrameBytes:]) != nil {
 		return false
 	}
-	h, err := parseHeader(b[f.consumed:])
-	return err == nil && uint64(rest-headerSize) >= h.size
+	h, err := parseHeader(b[f.lastFrameBytes:])
+	return err == nil && uint64(rest-headerSize) >= h.payloadBytes
 }
 
 // readLarge reads a payload that does not fit the buffer. It allocates at most twice the bytes that
 // have arrived.
 func (f *frameReader) readLarge(size int) ([]byte, error) {
-	b := f.large[:0]
+	b := f.largeFrameBuf[:0]
 	for len(b) < size {
 		capacity := min(size, max(2*len(b), largeFirst, cap(b)))
 		if cap(b) < capacity {
@@ -185,8 +185,8 @@ func (f *frameReader) readLarge(size int) ([]byte, error) {
 			return nil, unexpectedEOF(err)
 		}
 	}
-	if f.large = nil; cap(b) <= largeKeep {
-		f.large = b
+	if f.largeFrameBuf = nil; cap(b) <= largeKeep {
+		f.largeFrameBuf = b
 	}
 	return b, nil
 }

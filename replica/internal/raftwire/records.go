@@ -17,8 +17,8 @@ const (
 // record has arrived, it begins where buf does. TLS itself does not say whether more has arrived.
 type tlsRecordReader struct {
 	net.Conn
-	buf  *bufio.Reader
-	rest int // bytes of the present record that are not passed on yet
+	buf             *bufio.Reader
+	recordBytesLeft int // bytes of the present record that are not passed on yet
 }
 
 func newTLSRecordReader(conn net.Conn) *tlsRecordReader {
@@ -26,21 +26,21 @@ func newTLSRecordReader(conn net.Conn) *tlsRecordReader {
 }
 
 func (r *tlsRecordReader) Read(b []byte) (int, error) {
-	if r.rest == 0 {
+	if r.recordBytesLeft == 0 {
 		head, err := r.buf.Peek(recordHeader)
 		if err != nil {
 			return 0, err
 		}
-		r.rest = recordSize(head)
+		r.recordBytesLeft = recordSize(head)
 	}
-	n, err := r.buf.Read(b[:min(len(b), r.rest)])
-	r.rest -= n
+	n, err := r.buf.Read(b[:min(len(b), r.recordBytesLeft)])
+	r.recordBytesLeft -= n
 	return n, err
 }
 
 // more reports whether another frame that fits into one record has arrived.
 func (r *tlsRecordReader) more() bool {
-	if r.rest > 0 || r.buf.Buffered() < recordHeader {
+	if r.recordBytesLeft > 0 || r.buf.Buffered() < recordHeader {
 		return false
 	}
 	head, err := r.buf.Peek(recordHeader)

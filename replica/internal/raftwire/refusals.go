@@ -18,16 +18,16 @@ const (
 	refusalTTL         = 5 * time.Minute // after the last attempt; a member tries again every few seconds
 )
 
-// Refusal is a host with which a TLS handshake at Raft's port failed: one side did not accept the
-// other's certificate, or there was none.
-type Refusal struct {
-	Host   string
-	Reason string
-	Age    time.Duration // since the last attempt
-	at     time.Time
+// TLSRefusal is a host with which a TLS handshake at Raft's port failed: one side did not accept
+// the other's certificate, or there was none.
+type TLSRefusal struct {
+	Host          string
+	Reason        string
+	Age           time.Duration // since the last attempt
+	lastAttemptAt time.Time
 }
 
-// refusedError is the reason of a Refusal.
+// refusedError is the reason of a TLSRefusal.
 type refusedError struct{ error }
 
 // handshakeError distinguishes a refused certificate from a broken connection, and from one that
@@ -41,15 +41,15 @@ func handshakeError(err error) error {
 	return refusedError{whole}
 }
 
-// refusals keeps the log from naming a host at each of its attempts, and lists the hosts whose
+// tlsRefusalLog keeps the log from naming a host at each of its attempts, and lists the hosts whose
 // certificates were refused. The zero value is ready; any goroutine may use it.
-type refusals struct {
-	mu       sync.Mutex
-	loggedAt map[string]time.Time // by host and error
-	refused  map[string]Refusal   // by host
+type tlsRefusalLog struct {
+	mu             sync.Mutex
+	loggedAt       map[string]time.Time  // by host and error
+	refusalsByHost map[string]TLSRefusal // by host
 }
 
-func (r *refusals) isNew(from string, err error, now time.Time) bool {
+func (r *tlsRefusalLog) isNew(from string, err error, now time.Time) bool {
 	about := hostOf(from) + " " + err.Error()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -64,38 +64,38 @@ func (r *refusals) isNew(from string, err error, now time.Time) bool {
 }
 
 // refuse records a refusal.
-func (r *refusals) refuse(from string, err error, now time.Time) {
+func (r *tlsRefusalLog) refuse(from string, err error, now time.Time) {
 	host := hostOf(from)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, known := r.refused[host]; !known && len(r.refused) >= refusalsMax {
+	if _, known := r.refusalsByHost[host]; !known && len(r.refusalsByHost) >= refusalsMax {
 		return // the first ones say enough
 	}
-	if r.refused == nil {
-		r.refused = map[string]Refusal{}
+	if r.refusalsByHost == nil {
+		r.refusalsByHost = map[string]TLSRefusal{}
 	}
-	r.refused[host] = Refusal{Host: host, Reason: err.Error(), at: now}
+	r.refusalsByHost[host] = TLSRefusal{Host: host, Reason: err.Error(), lastAttemptAt: now}
 }
 
 // accept clears the refusal of a host whose certificate is valid now.
-func (r *refusals) accept(from string) {
+func (r *tlsRefusalLog) accept(from string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.refused, hostOf(from))
+	delete(r.refusalsByHost, hostOf(from))
 }
 
-func (r *refusals) list(now time.Time) (list []Refusal) {
+func (r *tlsRefusalLog) list(now time.Time) (list []TLSRefusal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for host, one := range r.refused {
-		if now.Sub(one.at) > refusalTTL {
-			delete(r.refused, host)
+	for host, one := range r.refusalsByHost {
+		if now.Sub(one.lastAttemptAt) > refusalTTL {
+			delete(r.refusalsByHost, host)
 			continue
 		}
-		one.Age = now.Sub(one.at)
+		one.Age = now.Sub(one.lastAttemptAt)
 		list = append(list, one)
 	}
-	slices.SortFunc(list, func(a, b Refusal) int { return cmp.Compare(a.Host, b.Host) })
+	slices.SortFunc(list, func(a, b TLSRefusal) int { return cmp.Compare(a.Host, b.Host) })
 	return list
 }
 
@@ -106,4 +106,4 @@ func hostOf(address string) string {
 
 // Refusals lists the hosts whose certificates were refused lately, in order. The owner of the
 // transport logs them.
-func (t *Transport) Refusals() []Refusal { return t.refused.list(t.clock()) }
+func (t *Transport) Refusals() []TLSRefusal { return t.tlsRefusals.list(t.clock()) }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRefusals(t *testing.T) {
-	var r refusals
+	var r tlsRefusalLog
 	bad, worse := errors.New("bad certificate"), errors.New("no certificate")
 	now := time.Unix(0, 0)
 	for i, c := range []struct {
@@ -40,7 +40,7 @@ func TestRefusals(t *testing.T) {
 // TestRefusalsEnd: a host is listed once, until its certificate is accepted or it has not tried for
 // long.
 func TestRefusalsEnd(t *testing.T) {
-	var r refusals
+	var r tlsRefusalLog
 	now := time.Unix(0, 0)
 	hosts := func() (list []string) {
 		for _, one := range r.list(now) {

@@ -28,7 +28,7 @@ func (g *coalescingConn) Write(b []byte) (int, error) {
 // tlsConn is an encrypted connection to another node. Only one goroutine writes.
 type tlsConn struct {
 	*tls.Conn
-	below *coalescingConn
+	underlying *coalescingConn
 }
 
 func (s *tlsConn) Write(b []byte) (int, error) {
@@ -36,7 +36,7 @@ func (s *tlsConn) Write(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if _, err := s.below.Conn.Write(sealed); err != nil {
+	if _, err := s.underlying.Conn.Write(sealed); err != nil {
 		return 0, err
 	}
 	return len(b), nil
@@ -44,13 +44,13 @@ func (s *tlsConn) Write(b []byte) (int, error) {
 
 // seal returns b in encrypted form. It is good until the next call.
 func (s *tlsConn) seal(b []byte) ([]byte, error) {
-	if cap(s.below.buf) > bufferKeep {
-		s.below.buf = nil
+	if cap(s.underlying.buf) > bufferKeep {
+		s.underlying.buf = nil
 	}
-	s.below.buf, s.below.buffering = s.below.buf[:0], true
+	s.underlying.buf, s.underlying.buffering = s.underlying.buf[:0], true
 	_, err := s.Conn.Write(b)
-	s.below.buffering = false
-	return s.below.buf, err
+	s.underlying.buffering = false
+	return s.underlying.buf, err
 }
 
 // clientHandshake encrypts conn by performing the client's side of a handshake.

@@ -21,19 +21,19 @@ const (
 	endMarkerAckTimeout   = time.Minute // for the answer, while the other side writes gigabytes to its disk
 )
 
-// outgoing writes frames to another node. It is used by one goroutine.
-type outgoing struct {
-	conn         net.Conn
-	sent         *atomic.Int64 // counts the bytes of frames
-	encrypted    bool
-	stopWatching func() bool // stops watching the context that conn was made with
-	buf          []byte
-	deadline     time.Time // of conn's writes
+// frameWriter writes frames to another node. It is used by one goroutine.
+type frameWriter struct {
+	conn            net.Conn
+	sentBytes       *atomic.Int64 // counts the bytes of frames
+	encrypted       bool
+	stopWatchingCtx func() bool // stops watching the context that conn was made with
+	buf             []byte
+	writeDeadline   time.Time // of conn's writes
 }
 
 // snapshotConn sends a snapshot for dragonboat.
 type snapshotConn struct {
-	outgoing
+	frameWriter
 	ended bool
 }
 
@@ -69,13 +69,13 @@ func (c *snapshotConn) finish() {
 	_, _ = io.ReadFull(c.conn, answer[:]) // the connection ends in any case
 }
 
-func (o *outgoing) close() {
-	o.stopWatching()
+func (o *frameWriter) close() {
+	o.stopWatchingCtx()
 	_ = o.conn.Close()
 }
 
 // send writes m and its header at once.
-func (o *outgoing) send(method uint16, m pb.Marshaler, size int) error {
+func (o *frameWriter) send(method uint16, m pb.Marshaler, size int) error {
 	frame, err := o.frame(method, m, size)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (o *outgoing) send(method uint16, m pb.Marshaler, size int) error {
 
 // frame encodes m, which takes at most size bytes, after its header. The result is valid until the
 // next call.
-func (o *outgoing) frame(method uint16, m pb.Marshaler, size int) ([]byte, error) {
+func (o *frameWriter) frame(method uint16, m pb.Marshaler, size int) ([]byte, error) {
 	if cap(o.buf) < headerSize+size {
 		o.buf = make([]byte, headerSize+size)
 	}
@@ -95,12 +95,12 @@ func (o *outgoing) frame(method uint16, m pb.Marshaler, size int) ([]byte, error
 		return nil, err
 	}
 	frame = frame[:headerSize+n]
-	h := header{method: method, size: uint64(n)}
+	h := frameHeader{method: method, payloadBytes: uint64(n)}
 	if !o.encrypted {
-		h.crc = crc32.ChecksumIEEE(frame[headerSize:])
+		h.payloadCRC = crc32.ChecksumIEEE(frame[headerSize:])
 	}
 	h.put(frame)
-	o.sent.Add(int64(len(frame)))
+	o.sentBytes.Add(int64(len(frame)))
 	if cap(o.buf) > bufferKeep {
 		o.buf = nil
 	}
@@ -108,11 +108,11 @@ func (o *outgoing) frame(method uint16, m pb.Marshaler, size int) ([]byte, error
 }
 
 // write moves the deadline only when it has come near, since setting it costs as much as a write.
-func (o *outgoing) write(frame []byte) error {
+func (o *frameWriter) write(frame []byte) error {
 	for len(frame) > 0 {
-		if now := time.Now(); o.deadline.Sub(now) < writeMax-writeRenew {
-			o.deadline = now.Add(writeMax)
-			if err := o.conn.SetWriteDeadline(o.deadline); err != nil {
+		if now := time.Now(); o.writeDeadline.Sub(now) < writeMax-writeRenew {
+			o.writeDeadline = now.Add(writeMax)
+			if err := o.conn.SetWriteDeadline(o.writeDeadline); err != nil {
 				return err
 			}
 		}

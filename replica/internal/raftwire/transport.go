@@ -28,7 +28,7 @@ var errFull = errors.New("raftwire: there are too many connections")
 
 // New returns a node's transport. It is its own factory: dragonboat calls Create, then Start.
 func New(log *slog.Logger) *Transport {
-	t := &Transport{log: log, limit: acceptMax, clock: time.Now, conns: map[net.Conn]struct{}{}}
+	t := &Transport{log: log, acceptedConnsMax: acceptMax, clock: time.Now, acceptedConns: map[net.Conn]struct{}{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -37,13 +37,13 @@ func New(log *slog.Logger) *Transport {
 // 0 changes nothing.
 func (t *Transport) Limit(connections int) {
 	if connections > 0 {
-		t.limit = min(t.limit, connections)
+		t.acceptedConnsMax = min(t.acceptedConnsMax, connections)
 	}
 }
 
 // Create is called once.
 func (t *Transport) Create(c config.NodeHostConfig, deliver raftio.MessageHandler, take raftio.ChunkHandler) raftio.ITransport {
-	t.config, t.deliver, t.onChunk = c, deliver, take
+	t.config, t.onMessages, t.onSnapshotChunk = c, deliver, take
 	return t
 }
 
@@ -53,28 +53,28 @@ func (t *Transport) Validate(address string) bool { return ValidAddress(address)
 // Transport is the transport of one node. Any goroutine may call its methods, except Start and
 // Close.
 type Transport struct {
-	log     *slog.Logger
-	config  config.NodeHostConfig
-	deliver raftio.MessageHandler
-	onChunk raftio.ChunkHandler
-	limit   int      // of accepted connections
-	names   []string // see Allow
-	clock   func() time.Time
+	log              *slog.Logger
+	config           config.NodeHostConfig
+	onMessages       raftio.MessageHandler
+	onSnapshotChunk  raftio.ChunkHandler
+	acceptedConnsMax int      // of accepted connections
+	allowedCertNames []string // see Allow
+	clock            func() time.Time
 
 	ctx       context.Context // ends with Close
 	cancel    context.CancelFunc
 	tls       atomic.Pointer[tls.Config] // for accepted connections; nil: not encrypted
 	listeners []net.Listener
-	work      sync.WaitGroup
+	workers   sync.WaitGroup
 
-	mu     sync.Mutex
-	conns  map[net.Conn]struct{} // accepted
-	closed bool
+	mu            sync.Mutex
+	acceptedConns map[net.Conn]struct{} // accepted
+	closed        bool
 
-	refused  refusals
-	direct   directConns
-	received atomic.Int64
-	in, out  atomic.Int64 // bytes of frames
+	tlsRefusals              tlsRefusalLog
+	directConns              directConns
+	receivedMessages         atomic.Int64
+	receivedBytes, sentBytes atomic.Int64 // bytes of frames
 }
 
 var (
@@ -104,7 +104,7 @@ func (t *Transport) Start() error {
 		t.listeners = append(t.listeners, l)
 	}
 	for _, l := range t.listeners {
-		t.work.Go(func() { t.accept(l) })
+		t.workers.Go(func() { t.accept(l) })
 	}
 	return nil
 }
@@ -125,11 +125,11 @@ func (t *Transport) Close() error {
 	for _, l := range t.listeners {
 		_ = l.Close()
 	}
-	for c := range t.conns {
+	for c := range t.acceptedConns {
 		_ = c.Close()
 	}
 	t.mu.Unlock()
-	t.work.Wait()
+	t.workers.Wait()
 	return nil
 }
 
@@ -164,11 +164,11 @@ func (t *Transport) add(conn net.Conn) error {
 	switch {
 	case t.closed:
 		return conn.Close()
-	case len(t.conns) >= t.limit:
+	case len(t.acceptedConns) >= t.acceptedConnsMax:
 		return errFull
 	}
-	t.conns[conn] = struct{}{}
-	t.work.Go(func() {
+	t.acceptedConns[conn] = struct{}{}
+	t.workers.Go(func() {
 		defer t.remove(conn)
 		from := conn.RemoteAddr().String()
 		err := t.serve(conn)
@@ -176,8 +176,8 @@ func (t *Transport) add(conn net.Conn) error {
 		switch {
 		case err == nil || t.ctx.Err() != nil:
 		case errors.As(err, &refused):
-			t.refused.refuse(from, err, t.clock())
-		case isNoteworthy(err) && t.refused.isNew(from, err, t.clock()):
+			t.tlsRefusals.refuse(from, err, t.clock())
+		case isNoteworthy(err) && t.tlsRefusals.isNew(from, err, t.clock()):
 			t.log.Warn("A connection to Raft's port was closed", "from", from, "err", err)
 		default:
 			t.log.Debug("A connection to Raft's port ended", "from", from, "err", err)
@@ -190,7 +190,7 @@ func (t *Transport) remove(conn net.Conn) {
 	_ = conn.Close()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.conns, conn)
+	delete(t.acceptedConns, conn)
 }
 
 // isNoteworthy distinguishes errors that the operator should know about from those that a dying
@@ -215,13 +215,13 @@ func (t *Transport) serve(conn net.Conn) error {
 		if conn, err = serverHandshake(t.ctx, conn, secure); err != nil {
 			return handshakeError(err)
 		}
-		t.refused.accept(conn.RemoteAddr().String())
+		t.tlsRefusals.accept(conn.RemoteAddr().String())
 	}
 	in, err := newFrameReader(conn, secure != nil)
 	if err != nil {
 		return err
 	}
-	filters := pauseFilter{more: in.more}
+	filters := heartbeatBacklogFilter{hasNextFrame: in.more}
 	for {
 		method, payload, err := in.read()
 		switch {
@@ -239,32 +239,32 @@ func (t *Transport) serve(conn net.Conn) error {
 }
 
 // Bytes returns how many bytes of messages and snapshots were received and sent.
-func (t *Transport) Bytes() (in, out int64) { return t.in.Load(), t.out.Load() }
+func (t *Transport) Bytes() (in, out int64) { return t.receivedBytes.Load(), t.sentBytes.Load() }
 
 // Received returns the number of messages received.
-func (t *Transport) Received() int64 { return t.received.Load() }
+func (t *Transport) Received() int64 { return t.receivedMessages.Load() }
 
-// pauseFilter drops the redundant heartbeats that a paused member reads when it resumes, and the
-// redundant responses that it sends, on one connection.
-type pauseFilter struct {
-	responses  responseFilter
-	heartbeats heartbeatFilter
-	more       func() bool // reports whether the next frame has arrived
+// heartbeatBacklogFilter drops the redundant heartbeats that a paused member reads when it resumes,
+// and the redundant responses that it sends, on one connection.
+type heartbeatBacklogFilter struct {
+	responses    heartbeatResponseFilter
+	heartbeats   heartbeatFilter
+	hasNextFrame func() bool // reports whether the next frame has arrived
 }
 
 // receive delivers one payload, and reports whether to read the next.
-func (t *Transport) receive(method uint16, payload []byte, filters *pauseFilter) (more bool, err error) {
-	t.in.Add(int64(headerSize + len(payload)))
+func (t *Transport) receive(method uint16, payload []byte, filters *heartbeatBacklogFilter) (more bool, err error) {
+	t.receivedBytes.Add(int64(headerSize + len(payload)))
 	if method == methodMessages {
 		batch, err := decodeMessages(payload)
 		if err != nil {
 			return false, err
 		}
-		t.received.Add(int64(len(batch.Requests)))
+		t.receivedMessages.Add(int64(len(batch.Requests)))
 		now := t.clock()
 		filters.responses.filter(&batch, now)
-		if filters.heartbeats.filter(&batch, now, filters.more); len(batch.Requests) > 0 {
-			t.deliver(batch)
+		if filters.heartbeats.filter(&batch, now, filters.hasNextFrame); len(batch.Requests) > 0 {
+			t.onMessages(batch)
 		}
 		return true, nil
 	}
@@ -272,7 +272,7 @@ func (t *Transport) receive(method uint16, payload []byte, filters *pauseFilter)
 	if err := decode(&chunk, payload); err != nil {
 		return false, err
 	}
-	return t.onChunk(chunk), nil // dragonboat logs the reason
+	return t.onSnapshotChunk(chunk), nil // dragonboat logs the reason
 }
 
 // GetConnection connects to a node for messages. The connection ends with ctx, or when it is
@@ -282,7 +282,7 @@ func (t *Transport) GetConnection(ctx context.Context, target string) (raftio.IC
 	if err != nil {
 		return nil, err
 	}
-	m := &messageConn{outgoing: o, directConns: &t.direct}
+	m := &messageConn{frameWriter: o, directConns: &t.directConns}
 	m.nonblocking.init(o.conn)
 	return m, nil
 }
@@ -293,27 +293,29 @@ func (t *Transport) GetSnapshotConnection(ctx context.Context, target string) (r
 	if err != nil {
 		return nil, err
 	}
-	return &snapshotConn{outgoing: o}, nil
+	return &snapshotConn{frameWriter: o}, nil
 }
 
-func (t *Transport) connect(ctx context.Context, target string) (outgoing, error) {
+func (t *Transport) connect(ctx context.Context, target string) (frameWriter, error) {
 	config, err := t.clientTLS(target)
 	if err != nil {
-		return outgoing{}, err
+		return frameWriter{}, err
 	}
 	dialer := net.Dialer{Timeout: dialMax, KeepAlive: keepAlive}
 	conn, err := dialer.DialContext(ctx, "tcp", target)
 	if err != nil {
-		return outgoing{}, err
+		return frameWriter{}, err
 	}
 	if err := tune(conn); err != nil {
-		return outgoing{}, errors.Join(err, conn.Close())
+		return frameWriter{}, errors.Join(err, conn.Close())
 	}
-	o := outgoing{conn: conn, sent: &t.out, encrypted: config != nil, stopWatching: context.AfterFunc(ctx, func() { _ = conn.Close() })}
+	o := frameWriter{conn: conn, sentBytes: &t.sentBytes, encrypted: config != nil, stopWatchingCtx: context.AfterFunc(ctx, func() {
+		_ = conn.Close()
+	})}
 	if config != nil {
 		if o.conn, err = clientHandshake(ctx, conn, config); err != nil {
 			o.close()
-			return outgoing{}, fmt.Errorf("raftwire: handshake with %s: %w", target, err)
+			return frameWriter{}, fmt.Errorf("raftwire: handshake with %s: %w", target, err)
 		}
 	}
 	return o, nil

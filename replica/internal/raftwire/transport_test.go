@@ -334,7 +334,7 @@ func TestLastChunkEndsWithItsContext(t *testing.T) {
 func TestTooManyConnections(t *testing.T) {
 	b := open(t, plain())
 	b.mu.Lock()
-	b.limit = 2
+	b.acceptedConnsMax = 2
 	b.mu.Unlock()
 	a := open(t, plain())
 	for range 2 {

@@ -17,21 +17,21 @@ import (
 //
 // An expired lease needs no timer, since each heartbeat brings responses.
 func (t *Tracker) limitResponses(list []pb.Message) []pb.Message {
-	l := &t.led
+	l := &t.lastLeadership
 	if l.term != t.term || l.term == 0 {
 		return list
 	}
 	isAck := func(m *pb.Message) bool {
-		return m.Type == pb.ReplicateResp && !m.Reject && m.Term == l.term && m.To == t.o.Self
+		return m.Type == pb.ReplicateResp && !m.Reject && m.Term == l.term && m.To == t.o.SelfID
 	}
 	for i := range list {
 		if m := &list[i]; isAck(m) {
 			p := l.peer(m.From)
-			p.match = max(p.match, m.LogIndex)
+			p.matchIndex = max(p.matchIndex, m.LogIndex)
 		}
 	}
 	limit := uint64(math.MaxUint64)
-	if l.round != 0 {
+	if l.newestRoundAt != 0 {
 		now := t.o.Now()
 		t.measureLag(now)
 		limit = l.commitLimit(now)
@@ -39,15 +39,15 @@ func (t *Tracker) limitResponses(list []pb.Message) []pb.Message {
 	for i := range list {
 		if m := &list[i]; isAck(m) {
 			p := l.peer(m.From)
-			m.LogIndex = min(m.LogIndex, max(limit, p.passed))
-			p.passed = max(p.passed, m.LogIndex)
+			m.LogIndex = min(m.LogIndex, max(limit, p.raftMatchIndex))
+			p.raftMatchIndex = max(p.raftMatchIndex, m.LogIndex)
 		}
 	}
 	for _, p := range l.peers {
-		if index := min(p.match, limit); index > p.passed {
-			p.passed = index
+		if index := min(p.matchIndex, limit); index > p.raftMatchIndex {
+			p.raftMatchIndex = index
 			list = append(list, pb.Message{
-				Type: pb.ReplicateResp, ShardID: t.o.Shard, From: p.id, To: t.o.Self, Term: l.term, LogIndex: index,
+				Type: pb.ReplicateResp, ShardID: t.o.RaftShardID, From: p.id, To: t.o.SelfID, Term: l.term, LogIndex: index,
 			})
 		}
 	}
@@ -56,14 +56,14 @@ func (t *Tracker) limitResponses(list []pb.Message) []pb.Message {
 
 // commitLimit returns the last entry that may be committed. A membership change waits until no
 // follower has a lease, since the promises behind that lease come from a quorum of the old voters.
-func (l *leadership) commitLimit(now time.Duration) uint64 {
+func (l *leaderTermState) commitLimit(now time.Duration) uint64 {
 	limit := uint64(math.MaxUint64)
 	for _, p := range l.peers {
-		if p.holdsUntil <= now {
+		if p.mayHoldLeaseUntil <= now {
 			continue
 		}
-		if limit = min(limit, p.match); l.voters == nil {
-			limit = min(limit, l.changeIndex-1)
+		if limit = min(limit, p.matchIndex); l.voters == nil {
+			limit = min(limit, l.membershipIndex-1)
 		}
 	}
 	return limit
@@ -72,19 +72,19 @@ func (l *leadership) commitLimit(now time.Duration) uint64 {
 // measureLag records how much later than a quorum each member acknowledges entries. That is how
 // long it would delay writes as a holder.
 func (t *Tracker) measureLag(now time.Duration) {
-	l := &t.led
-	match := quorumValue(t, math.MaxUint64, func(p *peer) uint64 { return p.match })
-	advanced := match > l.quorumMatch && match != math.MaxUint64
+	l := &t.lastLeadership
+	match := quorumValue(t, math.MaxUint64, func(p *peerLeaseState) uint64 { return p.matchIndex })
+	advanced := match > l.quorumMatchIndex && match != math.MaxUint64
 	if advanced {
-		l.quorumMatch = match
+		l.quorumMatchIndex = match
 	}
 	for _, p := range l.peers {
-		if advanced && p.awaitIndex == 0 {
-			p.awaitIndex, p.awaitSince = match, now
+		if advanced && p.missingIndex == 0 {
+			p.missingIndex, p.missingSince = match, now
 		}
-		if p.awaitIndex != 0 && p.match >= p.awaitIndex {
-			p.awaitIndex = 0
-			t.recordLag(p, now-p.awaitSince)
+		if p.missingIndex != 0 && p.matchIndex >= p.missingIndex {
+			p.missingIndex = 0
+			t.recordLag(p, now-p.missingSince)
 		}
 	}
 }

@@ -8,40 +8,40 @@ import (
 
 // This file has the leader's side of leases.
 
-// grantor is the state of the leases of one term.
-type grantor struct {
-	round         time.Duration // the newest; 0 if there was none
-	ownRound      time.Duration // the newest round that asked for promises, including the leader's own
-	voidRound     time.Duration // promises up to this round do not count
-	quorumRound   time.Duration // the newest round in which a quorum promised
-	quorumAt      time.Duration // when that became known
-	leaseUntil    time.Duration // the end of the leader's own lease
-	pausedUntil   time.Duration // the end of a transfer of the leadership
-	releaseWanted bool          // the promises are to be released when no follower has a lease
-	quorumMatch   uint64        // the last entry that a quorum has
-	peers         []*peer
+// leaseGrantor is the state of the leases of one term.
+type leaseGrantor struct {
+	newestRoundAt       time.Duration // the newest; 0 if there was none
+	promiseRoundAt      time.Duration // the newest round that asked for promises, including the leader's own
+	voidedUpToRound     time.Duration // promises up to this round do not count
+	quorumRoundAt       time.Duration // the newest round in which a quorum promised
+	quorumKnownAt       time.Duration // when that became known
+	ownLeaseUntil       time.Duration // the end of the leader's own lease
+	transferEndsAt      time.Duration // the end of a transfer of the leadership
+	wantsPromiseRelease bool          // the promises are to be released when no follower has a lease
+	quorumMatchIndex    uint64        // the last entry that a quorum has
+	peers               []*peerLeaseState
 }
 
-// peer is the leader's knowledge of one other member.
-type peer struct {
-	id            uint64
-	match, passed uint64 // the last entry that it has, and the last one that Raft knows it to have
+// peerLeaseState is the leader's knowledge of one other member.
+type peerLeaseState struct {
+	id                         uint64
+	matchIndex, raftMatchIndex uint64 // the last entry that it has, and the last one that Raft knows it to have
 
 	// From its newest acknowledgement.
-	ackedRound    time.Duration
-	promisedRound time.Duration
-	wants         bool
-	process       uint64
-	stamp         time.Duration
+	ackedRound     time.Duration
+	promisedRound  time.Duration
+	wantsLease     bool
+	processID      uint64
+	peerClockAtAck time.Duration
 
-	grantRound time.Duration // the newest round with a grant
-	grantIndex uint64
-	holdsUntil time.Duration // until then it may hold a lease; 0 if it is known to hold none
+	lastGrantRound    time.Duration // the newest round with a grant
+	grantLogIndex     uint64
+	mayHoldLeaseUntil time.Duration // until then it may hold a lease; 0 if it is known to hold none
 
 	// Moving averages of how much later than a quorum it acknowledges entries, and renewals.
-	lag, linkLag time.Duration
-	awaitIndex   uint64 // an entry that a quorum has and it lacks; 0 if there is none
-	awaitSince   time.Duration
+	lagAfterQuorum, linkLag time.Duration
+	missingIndex            uint64 // an entry that a quorum has and it lacks; 0 if there is none
+	missingSince            time.Duration
 }
 
 // The clock of one member may run a quarter slower than that of another. shorten and lengthen
@@ -49,23 +49,23 @@ type peer struct {
 func shorten(d time.Duration) time.Duration  { return d * 3 / 4 }
 func lengthen(d time.Duration) time.Duration { return d*4/3 + 1 }
 
-func (g *grantor) peer(id uint64) *peer {
+func (g *leaseGrantor) peer(id uint64) *peerLeaseState {
 	for _, p := range g.peers {
 		if p.id == id {
 			return p
 		}
 	}
-	g.peers = append(g.peers, &peer{id: id})
+	g.peers = append(g.peers, &peerLeaseState{id: id})
 	return g.peers[len(g.peers)-1]
 }
 
 // hasHolders reports whether any follower may hold a lease.
-func (g *grantor) hasHolders(now time.Duration) (found bool) {
+func (g *leaseGrantor) hasHolders(now time.Duration) (found bool) {
 	for _, p := range g.peers {
-		if p.holdsUntil <= now {
-			p.holdsUntil = 0
+		if p.mayHoldLeaseUntil <= now {
+			p.mayHoldLeaseUntil = 0
 		}
-		found = found || p.holdsUntil != 0
+		found = found || p.mayHoldLeaseUntil != 0
 	}
 	return found
 }
@@ -74,27 +74,27 @@ func (g *grantor) hasHolders(now time.Duration) (found bool) {
 // heartbeats: if those stop because the leader's disk hangs, the promises run out before the
 // election.
 func (t *Tracker) renewIfDue() {
-	l := &t.led
-	if !t.leasesOn.Load() && l.round == 0 {
+	l := &t.lastLeadership
+	if !t.leasesOn.Load() && l.newestRoundAt == 0 {
 		return
 	}
 	now := t.o.Now()
-	if now-l.round < t.o.Heartbeat/2 {
+	if now-l.newestRoundAt < t.o.HeartbeatInterval/2 {
 		return
 	}
-	if !t.leasesOn.Load() || !t.isLeader() || now < l.pausedUntil {
+	if !t.leasesOn.Load() || !t.isLeader() || now < l.transferEndsAt {
 		t.revoke(now)
 		return
 	}
-	promise := PromiseFor(t.o.Election)
-	l.round, l.ownRound, l.releaseWanted = now, now, false
+	promise := PromiseFor(t.o.ElectionTimeout)
+	l.newestRoundAt, l.promiseRoundAt, l.wantsPromiseRelease = now, now, false
 	t.promise(now, now+promise)
 	t.countPromises(now)
 	for _, id := range l.members {
-		if id == t.o.Self {
+		if id == t.o.SelfID {
 			continue
 		}
-		m := message{kind: kindRenew, term: l.term, round: now, promise: promise}
+		m := message{kind: kindRenew, term: l.term, roundSentAt: now, noVoteDuration: promise}
 		if p := l.peer(id); t.mayHold(p, now) {
 			t.grant(p, &m)
 		}
@@ -105,44 +105,46 @@ func (t *Tracker) renewIfDue() {
 // mayHold reports whether a follower gets a lease. Every write waits for every holder, so a member
 // that is slow or far away gets none. A sole voter commits entries without a response that could be
 // delayed, so its learners get none either.
-func (t *Tracker) mayHold(p *peer, now time.Duration) bool {
-	l, lagMax := &t.led, t.o.Heartbeat/5
-	if p.holdsUntil <= now {
+func (t *Tracker) mayHold(p *peerLeaseState, now time.Duration) bool {
+	l, lagMax := &t.lastLeadership, t.o.HeartbeatInterval/5
+	if p.mayHoldLeaseUntil <= now {
 		lagMax /= 2 // so that a member near the limit does not gain and lose its lease all the time
 	}
-	keepsUp := max(p.lag, p.linkLag) <= lagMax && p.match >= l.changeIndex && (p.awaitIndex == 0 || now-p.awaitSince < t.o.Heartbeat)
-	return keepsUp && p.wants && now-p.ackedRound < 3*t.o.Heartbeat && len(l.voters) > 1 && now < l.leaseUntil
+	keepsUp := max(p.lagAfterQuorum, p.linkLag) <= lagMax && p.matchIndex >= l.membershipIndex &&
+		(p.missingIndex == 0 || now-p.missingSince < t.o.HeartbeatInterval)
+	return keepsUp && p.wantsLease && now-p.ackedRound < 3*t.o.HeartbeatInterval && len(l.voters) > 1 && now < l.ownLeaseUntil
 }
 
 // grant adds a lease to a renewal. It lasts for the rest of the leader's lease, but the holder
 // counts that from its last acknowledgement, which is certainly earlier than now.
-func (t *Tracker) grant(p *peer, m *message) {
-	now := m.round
-	if p.holdsUntil <= now {
-		p.grantIndex = t.last // entries up to here may be committed without this member
+func (t *Tracker) grant(p *peerLeaseState, m *message) {
+	now := m.roundSentAt
+	if p.mayHoldLeaseUntil <= now {
+		p.grantLogIndex = t.lastLogIndex // entries up to here may be committed without this member
 	}
-	m.process, m.stamp, m.lease, m.index = p.process, p.stamp, t.led.leaseUntil-now, p.grantIndex
-	p.grantRound, p.holdsUntil = now, max(p.holdsUntil, now+lengthen(m.lease))
+	m.processID, m.holderClockAtAck, m.leaseDuration, m.indexToApply = p.processID, p.peerClockAtAck, t.lastLeadership.ownLeaseUntil-now,
+		p.grantLogIndex
+	p.lastGrantRound, p.mayHoldLeaseUntil = now, max(p.mayHoldLeaseUntil, now+lengthen(m.leaseDuration))
 }
 
 // revoke sends a round without grants to the followers that may hold a lease.
 func (t *Tracker) revoke(now time.Duration) {
-	l := &t.led
+	l := &t.lastLeadership
 	if !l.hasHolders(now) {
 		return
 	}
-	l.round = max(now, l.round+1)
+	l.newestRoundAt = max(now, l.newestRoundAt+1)
 	for _, p := range l.peers {
-		if p.holdsUntil != 0 {
-			t.post(p.id, message{kind: kindRenew, term: l.term, round: l.round})
+		if p.mayHoldLeaseUntil != 0 {
+			t.post(p.id, message{kind: kindRenew, term: l.term, roundSentAt: l.newestRoundAt})
 		}
 	}
 }
 
 // suspendLeases ends the leader's lease, and revokes those of the followers.
 func (t *Tracker) suspendLeases() {
-	if l := &t.led; l.round != 0 {
-		l.leaseUntil, l.voidRound = 0, l.round
+	if l := &t.lastLeadership; l.newestRoundAt != 0 {
+		l.ownLeaseUntil, l.voidedUpToRound = 0, l.newestRoundAt
 		t.revoke(t.o.Now())
 	}
 }
@@ -150,72 +152,72 @@ func (t *Tracker) suspendLeases() {
 // beginTransfer is called before the leader tells a successor to start an election. The voters are
 // released from their promises as soon as all leases have ended.
 func (t *Tracker) beginTransfer() {
-	l, now := &t.led, t.o.Now()
-	l.pausedUntil = now + t.o.Election
-	if l.round != 0 {
+	l, now := &t.lastLeadership, t.o.Now()
+	l.transferEndsAt = now + t.o.ElectionTimeout
+	if l.newestRoundAt != 0 {
 		t.suspendLeases()
-		l.releaseWanted = true
+		l.wantsPromiseRelease = true
 		t.releaseIfWanted(now)
 	}
 }
 
 func (t *Tracker) releaseIfWanted(now time.Duration) {
-	l := &t.led
-	if !l.releaseWanted || l.hasHolders(now) {
+	l := &t.lastLeadership
+	if !l.wantsPromiseRelease || l.hasHolders(now) {
 		return
 	}
-	l.releaseWanted = false
+	l.wantsPromiseRelease = false
 	for _, id := range l.members {
-		if id != t.o.Self {
-			t.post(id, message{kind: kindRelease, term: l.term, round: l.voidRound})
+		if id != t.o.SelfID {
+			t.post(id, message{kind: kindRelease, term: l.term, roundSentAt: l.voidedUpToRound})
 		}
 	}
-	t.onRelease(l.term, l.voidRound)
+	t.onRelease(l.term, l.voidedUpToRound)
 }
 
 func (t *Tracker) onAck(from uint64, m *message) {
-	l := &t.led
-	if m.term != l.term || m.round > l.round || !slices.Contains(l.members, from) {
+	l := &t.lastLeadership
+	if m.term != l.term || m.roundSentAt > l.newestRoundAt || !slices.Contains(l.members, from) {
 		return
 	}
 	now, p := t.o.Now(), l.peer(from)
-	if m.flags&flagHolds == 0 && m.round >= p.grantRound {
-		p.holdsUntil = 0
+	if m.flags&flagHolds == 0 && m.roundSentAt >= p.lastGrantRound {
+		p.mayHoldLeaseUntil = 0
 		t.releaseIfWanted(now)
 	}
-	if m.round < p.ackedRound {
+	if m.roundSentAt < p.ackedRound {
 		return
 	}
-	p.ackedRound, p.wants, p.process, p.stamp = m.round, m.flags&flagWants != 0, m.process, m.stamp
+	p.ackedRound, p.wantsLease, p.processID, p.peerClockAtAck = m.roundSentAt, m.flags&flagWants != 0, m.processID, m.holderClockAtAck
 	if m.flags&flagPromised == 0 {
 		return
 	}
-	p.promisedRound = m.round
-	if t.countPromises(now); m.round < l.quorumRound {
-		t.recordLinkLag(p, t.o.Heartbeat)
-	} else if m.round == l.quorumRound {
-		t.recordLinkLag(p, now-l.quorumAt)
+	p.promisedRound = m.roundSentAt
+	if t.countPromises(now); m.roundSentAt < l.quorumRoundAt {
+		t.recordLinkLag(p, t.o.HeartbeatInterval)
+	} else if m.roundSentAt == l.quorumRoundAt {
+		t.recordLinkLag(p, now-l.quorumKnownAt)
 	}
 }
 
 // countPromises extends the leader's lease if a quorum has promised in a newer round.
 func (t *Tracker) countPromises(now time.Duration) {
-	l := &t.led
+	l := &t.lastLeadership
 	if !t.isLeader() {
 		return
 	}
-	round := quorumValue(t, l.ownRound, func(p *peer) time.Duration { return p.promisedRound })
-	if round > max(l.voidRound, l.quorumRound) {
-		l.quorumRound, l.quorumAt, l.leaseUntil = round, now, round+shorten(PromiseFor(t.o.Election))
+	round := quorumValue(t, l.promiseRoundAt, func(p *peerLeaseState) time.Duration { return p.promisedRound })
+	if round > max(l.voidedUpToRound, l.quorumRoundAt) {
+		l.quorumRoundAt, l.quorumKnownAt, l.ownLeaseUntil = round, now, round+shorten(PromiseFor(t.o.ElectionTimeout))
 	}
 }
 
 // quorumValue returns the highest value that a quorum of the voters has reached.
-func quorumValue[T cmp.Ordered](t *Tracker, own T, of func(*peer) T) (value T) {
-	l := &t.led
+func quorumValue[T cmp.Ordered](t *Tracker, own T, of func(*peerLeaseState) T) (value T) {
+	l := &t.lastLeadership
 	values := make([]T, 0, 8)
 	for _, id := range l.voters {
-		if id == t.o.Self {
+		if id == t.o.SelfID {
 			values = append(values, own)
 		} else {
 			values = append(values, of(l.peer(id)))
@@ -229,15 +231,15 @@ func quorumValue[T cmp.Ordered](t *Tracker, own T, of func(*peer) T) (value T) {
 }
 
 // recordLag adds a sample to a member's average. A single delay does not cost the lease.
-func (t *Tracker) recordLag(p *peer, lag time.Duration) {
-	p.lag += (min(lag, t.o.Heartbeat) - p.lag) / 8
+func (t *Tracker) recordLag(p *peerLeaseState, lag time.Duration) {
+	p.lagAfterQuorum += (min(lag, t.o.HeartbeatInterval) - p.lagAfterQuorum) / 8
 }
 
 // recordLinkLag is recordLag for a renewal. It keeps a distant member from getting a lease between
 // rare writes. The average falls faster than it rises, since a member that is only busy with reads
 // should keep its lease. The lag of entries fades too, or it would last until the next write.
-func (t *Tracker) recordLinkLag(p *peer, lag time.Duration) {
-	if change := min(lag, t.o.Heartbeat) - p.linkLag; change < 0 {
+func (t *Tracker) recordLinkLag(p *peerLeaseState, lag time.Duration) {
+	if change := min(lag, t.o.HeartbeatInterval) - p.linkLag; change < 0 {
 		p.linkLag += change / 2
 	} else {
 		p.linkLag += change / 16

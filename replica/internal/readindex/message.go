@@ -7,25 +7,25 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// kind is the type of a message. The numbers are part of the protocol between members.
-type kind uint64
+// messageKind is the type of a message. The numbers are part of the protocol between members.
+type messageKind uint64
 
 const (
-	kindRequest kind = 1 // reader to leader and voters: process, seq
-	kindAnswer  kind = 2 // the reply: process, seq, term; from the leader also index and voters
-	kindRenew   kind = 3 // leader to all: term, round, promise; with a grant also process, stamp, lease and index
-	kindAck     kind = 4 // the reply: term, round, process, stamp, flags
-	kindRelease kind = 5 // leader to all: term, round
+	kindRequest messageKind = 1 // reader to leader and voters: process, seq
+	kindAnswer  messageKind = 2 // the reply: process, seq, term; from the leader also index and voters
+	kindRenew   messageKind = 3 // leader to all: term, round, promise; with a grant also process, stamp, lease and index
+	kindAck     messageKind = 4 // the reply: term, round, process, stamp, flags
+	kindRelease messageKind = 5 // leader to all: term, round
 )
 
-// flags are the facts that a kindAck reports.
-type flags uint64
+// ackFlags are the facts that a kindAck reports.
+type ackFlags uint64
 
 const (
-	flagPromised flags = 1 << iota // the sender made the promise that the round asked for
-	flagWants                      // the sender wants a lease
-	flagHolds                      // the sender holds a lease
-	flagLeader                     // in a kindRequest: the sender takes the receiver for the leader
+	flagPromised ackFlags = 1 << iota // the sender made the promise that the round asked for
+	flagWants                         // the sender wants a lease
+	flagHolds                         // the sender holds a lease
+	flagLeader                        // in a kindRequest: the sender takes the receiver for the leader
 )
 
 // votersMax bounds the list in a message. A larger group uses dragonboat's ReadIndex.
@@ -34,25 +34,25 @@ const votersMax = 64
 // message is a message of this package. It travels as the only entry of a Ping without a term,
 // which dragonboat ignores. So a member of an older version simply does not answer.
 type message struct {
-	kind    kind
-	flags   flags
-	term    uint64
-	process uint64        // random id of the reader's or the holder's process
-	seq     uint64        // number of a read in that process
-	index   uint64        // what the reader or holder has to apply
-	round   time.Duration // the leader's clock when it sent the renewal; it also identifies the round
-	promise time.Duration // how long the receiver is asked not to vote; 0 if it is not asked
-	stamp   time.Duration // the holder's clock when it sent an acknowledgement
-	lease   time.Duration // how long after stamp the receiver may read locally; 0 revokes its lease
-	voters  []uint64
+	kind             messageKind
+	flags            ackFlags
+	term             uint64
+	processID        uint64        // random id of the reader's or the holder's process
+	readSeq          uint64        // number of a read in that process
+	indexToApply     uint64        // what the reader or holder has to apply
+	roundSentAt      time.Duration // the leader's clock when it sent the renewal; it also identifies the round
+	noVoteDuration   time.Duration // how long the receiver is asked not to vote; 0 if it is not asked
+	holderClockAtAck time.Duration // the holder's clock when it sent an acknowledgement
+	leaseDuration    time.Duration // how long after stamp the receiver may read locally; 0 revokes its lease
+	voters           []uint64
 }
 
 // encode returns the fields as varints, in their order.
 func (m *message) encode() []byte {
 	b := make([]byte, 0, 64)
 	for _, n := range [...]uint64{
-		uint64(m.kind), uint64(m.flags), m.term, m.process, m.seq, m.index,
-		uint64(m.round), uint64(m.promise), uint64(m.stamp), uint64(m.lease), uint64(len(m.voters)),
+		uint64(m.kind), uint64(m.flags), m.term, m.processID, m.readSeq, m.indexToApply,
+		uint64(m.roundSentAt), uint64(m.noVoteDuration), uint64(m.holderClockAtAck), uint64(m.leaseDuration), uint64(len(m.voters)),
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
@@ -74,8 +74,9 @@ func decode(b []byte) (m message, ok bool) {
 		b = b[size:]
 		return n
 	}
-	m.kind, m.flags, m.term, m.process, m.seq, m.index = kind(next()), flags(next()), next(), next(), next(), next()
-	m.round, m.promise, m.stamp, m.lease = time.Duration(next()), time.Duration(next()), time.Duration(next()), time.Duration(next())
+	m.kind, m.flags, m.term, m.processID, m.readSeq, m.indexToApply = messageKind(next()), ackFlags(next()), next(), next(), next(), next()
+	m.roundSentAt, m.noVoteDuration, m.holderClockAtAck, m.leaseDuration = time.Duration(next()), time.Duration(next()),
+		time.Duration(next()), time.Duration(next())
 	count := next()
 	if count > votersMax {
 		return message{}, false
@@ -89,6 +90,6 @@ func decode(b []byte) (m message, ok bool) {
 // post queues a message, which unlock sends.
 func (t *Tracker) post(to uint64, m message) {
 	t.outbox = append(t.outbox, pb.Message{
-		Type: pb.Ping, ShardID: t.o.Shard, From: t.o.Self, To: to, Entries: []pb.Entry{{Cmd: m.encode()}},
+		Type: pb.Ping, ShardID: t.o.RaftShardID, From: t.o.SelfID, To: to, Entries: []pb.Entry{{Cmd: m.encode()}},
 	})
 }

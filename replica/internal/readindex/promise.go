@@ -8,26 +8,26 @@ import (
 
 // This file has a member's side of leases: the promise that it makes, and the lease that it holds.
 
-// voter is this member's promise not to vote, for others or for itself.
-type voter struct {
-	term  uint64 // of the leader that has the promise
-	round time.Duration
-	until time.Duration
+// noVotePromise is this member's promise not to vote, for others or for itself.
+type noVotePromise struct {
+	leaderTerm uint64 // of the leader that has the promise
+	round      time.Duration
+	expiresAt  time.Duration
 	// inheritedUntil is the end of the promise that an earlier process may have made. Its round is
 	// not known, so it cannot be released.
 	inheritedUntil time.Duration
-	deferred       []pb.Message // votes and requests for votes that wait for the end of the promise
+	deferredVotes  []pb.Message // votes and requests for votes that wait for the end of the promise
 }
 
-// holder is this member's lease as a follower.
-type holder struct {
+// followerLease is this member's lease as a follower.
+type followerLease struct {
 	// The newest renewal. Older ones are ignored, since they could bring back a revoked lease.
-	leader uint64
-	term   uint64
-	round  time.Duration
+	leaderID     uint64
+	term         uint64
+	renewalRound time.Duration
 
-	until time.Duration // 0 if there is no lease
-	index uint64        // the end of the leader's log when the lease began
+	expiresAt       time.Duration // 0 if there is no lease
+	leaderLastIndex uint64        // the end of the leader's log when the lease began
 }
 
 // PromiseFor returns the length of a promise. It ends before an election could begin, so leases do
@@ -35,7 +35,7 @@ type holder struct {
 func PromiseFor(election time.Duration) time.Duration { return election * 4 / 5 }
 
 // SetLeases turns leases on or off. Before it turns them on, the caller must have stored the result
-// of PromiseFor durably, for the next process's Options.EarlierPromise.
+// of PromiseFor durably, for the next process's Options.InheritedPromiseMax.
 func (t *Tracker) SetLeases(on bool) {
 	t.mu.Lock()
 	defer t.unlock()
@@ -43,9 +43,9 @@ func (t *Tracker) SetLeases(on bool) {
 		return
 	}
 	t.suspendLeases()
-	if h := &t.holder; h.until != 0 { // so that writes do not wait for the lease to expire
-		h.until = 0
-		t.post(h.leader, message{kind: kindAck, term: h.term, round: h.round})
+	if h := &t.followerLease; h.expiresAt != 0 { // so that writes do not wait for the lease to expire
+		h.expiresAt = 0
+		t.post(h.leaderID, message{kind: kindAck, term: h.term, roundSentAt: h.renewalRound})
 	}
 }
 
@@ -66,7 +66,7 @@ func (t *Tracker) IsCurrent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	index, leased := t.leaseIndex(t.o.Now())
-	return leased && t.o.Applied(index)
+	return leased && t.o.HasApplied(index)
 }
 
 // leaseIndex returns the index that a read has to wait for, if this member holds a lease.
@@ -75,29 +75,29 @@ func (t *Tracker) leaseIndex(now time.Duration) (index uint64, leased bool) {
 	case !t.leasesOn.Load():
 		return 0, false
 	case t.isLeader():
-		return t.led.announced, now < t.led.leaseUntil
+		return t.lastLeadership.announcedCommitIndex, now < t.lastLeadership.ownLeaseUntil
 	}
-	return max(t.holder.index, t.last), now < t.holder.until
+	return max(t.followerLease.leaderLastIndex, t.lastLogIndex), now < t.followerLease.expiresAt
 }
 
 // onRenew makes the promise that the leader asks for, and takes or gives up a lease. A member in a
 // later term does neither, but still acknowledges, which tells the old leader that it has no lease.
 func (t *Tracker) onRenew(from uint64, m *message) {
-	h := &t.holder
-	if m.term < h.term || m.term == h.term && m.round <= h.round {
+	h := &t.followerLease
+	if m.term < h.term || m.term == h.term && m.roundSentAt <= h.renewalRound {
 		return
 	}
 	now := t.o.Now()
-	*h = holder{leader: from, term: m.term, round: m.round}
-	ack := message{kind: kindAck, term: m.term, round: m.round, process: t.process, stamp: now}
-	if t.leasesOn.Load() && m.term == t.term && t.hasLast {
+	*h = followerLease{leaderID: from, term: m.term, renewalRound: m.roundSentAt}
+	ack := message{kind: kindAck, term: m.term, roundSentAt: m.roundSentAt, processID: t.processID, holderClockAtAck: now}
+	if t.leasesOn.Load() && m.term == t.term && t.knowsLastIndex {
 		ack.flags |= flagWants
-		if m.promise > 0 && m.promise <= PromiseFor(t.o.Election) {
-			t.promise(m.round, now+m.promise)
+		if m.noVoteDuration > 0 && m.noVoteDuration <= PromiseFor(t.o.ElectionTimeout) {
+			t.promise(m.roundSentAt, now+m.noVoteDuration)
 			ack.flags |= flagPromised
 		}
-		if m.lease > 0 && m.process == t.process {
-			h.until, h.index = m.stamp+m.lease, m.index
+		if m.leaseDuration > 0 && m.processID == t.processID {
+			h.expiresAt, h.leaderLastIndex = m.holderClockAtAck+m.leaseDuration, m.indexToApply
 			ack.flags |= flagHolds
 		}
 	}
@@ -107,14 +107,14 @@ func (t *Tracker) onRenew(from uint64, m *message) {
 // promise replaces the promise. If the old one was for an earlier term, its leases have ended, or
 // the current leader could not have been elected.
 func (t *Tracker) promise(round, until time.Duration) {
-	v := &t.voter
-	v.term, v.round, v.until = t.term, round, max(v.until, until)
+	v := &t.noVotePromise
+	v.leaderTerm, v.round, v.expiresAt = t.term, round, max(v.expiresAt, until)
 }
 
 // onRelease ends a promise that was made in the given round or earlier.
 func (t *Tracker) onRelease(term uint64, round time.Duration) {
-	if v := &t.voter; v.term == term && v.round <= round {
-		v.until = 0
+	if v := &t.noVotePromise; v.leaderTerm == term && v.round <= round {
+		v.expiresAt = 0
 		t.sendVotesIfFree(t.o.Now())
 	}
 }
@@ -123,24 +123,26 @@ func (t *Tracker) onRelease(term uint64, round time.Duration) {
 // the message's term, so the promise is not renewed. The message is not dropped, because during a
 // transfer of the leadership the release is about to arrive.
 func (t *Tracker) deferVote(m *pb.Message) bool {
-	if !t.voter.isBound(t.o.Now()) {
+	if !t.noVotePromise.isBound(t.o.Now()) {
 		return false
 	}
-	t.voter.deferred = append(t.voter.deferred, *m)
+	t.noVotePromise.deferredVotes = append(t.noVotePromise.deferredVotes, *m)
 	t.startPolling()
 	return true
 }
 
 func (t *Tracker) sendVotesIfFree(now time.Duration) {
-	v := &t.voter
-	if len(v.deferred) == 0 {
+	v := &t.noVotePromise
+	if len(v.deferredVotes) == 0 {
 		return
 	}
 	if !v.isBound(now) {
-		t.outbox, v.deferred = append(t.outbox, v.deferred...), nil
-	} else if v.term == t.term && now < v.until {
-		v.deferred = nil // the election is over, since this term has a leader
+		t.outbox, v.deferredVotes = append(t.outbox, v.deferredVotes...), nil
+	} else if v.leaderTerm == t.term && now < v.expiresAt {
+		v.deferredVotes = nil // the election is over, since this term has a leader
 	}
 }
 
-func (v *voter) isBound(now time.Duration) bool { return now < max(v.until, v.inheritedUntil) }
+func (v *noVotePromise) isBound(now time.Duration) bool {
+	return now < max(v.expiresAt, v.inheritedUntil)
+}

@@ -10,78 +10,79 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// Options connect a Tracker to its member. None of the functions may block. Send and Fallback are
-// called without the Tracker's lock, and the others with it.
+// Options connect a Tracker to its member. None of the functions may block. Send and
+// FallbackReadIndex are called without the Tracker's lock, and the others with it.
 type Options struct {
-	Self, Shard         uint64
-	Heartbeat, Election time.Duration
-	// EarlierPromise is the longest promise that an earlier process of this member may have made.
-	EarlierPromise time.Duration
+	SelfID, RaftShardID                uint64
+	HeartbeatInterval, ElectionTimeout time.Duration
+	// InheritedPromiseMax is the longest promise that an earlier process of this member may have
+	// made.
+	InheritedPromiseMax time.Duration
 
-	Now      func() time.Duration    // a monotonic clock that counts suspension; always positive
-	Applied  func(index uint64) bool // reports whether this member has applied an entry
-	Applying func() uint64           // returns the last entry that was passed to the state machine
-	Send     func(pb.Message)
-	Fallback func(done func(error)) // starts dragonboat's ReadIndex
+	Now               func() time.Duration    // a monotonic clock that counts suspension; always positive
+	HasApplied        func(index uint64) bool // reports whether this member has applied an entry
+	ApplyingIndex     func() uint64           // returns the last entry that was passed to the state machine
+	Send              func(pb.Message)
+	FallbackReadIndex func(done func(error)) // starts dragonboat's ReadIndex
 
 	// OnReader is called with a member that holds a lease or asks this one for its commit index.
 	OnReader func(member uint64)
-	// NeedPoll asks for calls of Poll, and NeedMembers for a call of SetMembers.
-	NeedPoll, NeedMembers func()
+	// RequestPoll asks for calls of Poll, and RequestMembers for a call of SetMembers.
+	RequestPoll, RequestMembers func()
 }
 
 // Tracker is one member's state. Any goroutine may call its methods, except as they say.
 type Tracker struct {
-	o       Options
-	process uint64
+	o         Options
+	processID uint64
 
-	leasesOn atomic.Bool // changes under mu
-	awaiting atomic.Bool // some read may be waiting for apply; changes under mu
+	leasesOn        atomic.Bool // changes under mu
+	readsAwaitApply atomic.Bool // some read may be waiting for apply; changes under mu
 
-	mu      sync.Mutex
-	term    uint64 // Invariant: no vote of a higher term has left this member. 0 until it is known
-	leader  uint64 // of term; 0 if it is not known
-	last    uint64 // the last index of the log. Invariant: no higher one was acknowledged in term
-	hasLast bool
-	polling bool
-	closed  bool
-	led     leadership // the last term in which this member was the leader
-	reader  reader
-	voter   voter
-	holder  holder
+	mu             sync.Mutex
+	term           uint64 // Invariant: no vote of a higher term has left this member. 0 until it is known
+	leaderID       uint64 // of term; 0 if it is not known
+	lastLogIndex   uint64 // the last index of the log. Invariant: no higher one was acknowledged in term
+	knowsLastIndex bool
+	polling        bool
+	closed         bool
+	lastLeadership leaderTermState // the last term in which this member was the leader
+	ownReads       ownReads
+	noVotePromise  noVotePromise
+	followerLease  followerLease
 
 	// What unlock has to do.
-	outbox    []pb.Message
-	ready     []func(error)
-	fallbacks []func(error)
+	outbox            []pb.Message
+	readyCallbacks    []func(error)
+	fallbackCallbacks []func(error)
 }
 
-// leadership is what the leader of one term knows.
-type leadership struct {
+// leaderTermState is what the leader of one term knows.
+type leaderTermState struct {
 	term uint64
-	// changeIndex is the index of the term's first entry, or of a later membership change. It is 0
-	// until the first entry was seen.
-	changeIndex uint64
-	voters      []uint64 // nil until changeIndex is applied
-	members     []uint64 // voters and learners, as last known
-	announced   uint64   // the highest commit index that was sent to any member
-	grantor
+	// membershipIndex is the index of the term's first entry, or of a later membership change. It
+	// is 0 until the first entry was seen.
+	membershipIndex      uint64
+	voters               []uint64 // nil until membershipIndex is applied
+	members              []uint64 // voters and learners, as last known
+	announcedCommitIndex uint64   // the highest commit index that was sent to any member
+	leaseGrantor
 }
 
 // New returns the Tracker of a member that is about to start.
 func New(o Options) *Tracker {
-	t := &Tracker{o: o, process: rand.Uint64()}
-	t.reader.answers = map[uint64]answer{}
-	if o.EarlierPromise > 0 {
-		t.voter.inheritedUntil = o.Now() + o.EarlierPromise
+	t := &Tracker{o: o, processID: rand.Uint64()}
+	t.ownReads.answersByMember = map[uint64]termAnswer{}
+	if o.InheritedPromiseMax > 0 {
+		t.noVotePromise.inheritedUntil = o.Now() + o.InheritedPromiseMax
 	}
 	return t
 }
 
 // unlock releases mu, and then does what was queued under it.
 func (t *Tracker) unlock() {
-	outbox, ready, fallbacks := t.outbox, t.ready, t.fallbacks
-	t.outbox, t.ready, t.fallbacks = nil, nil, nil
+	outbox, ready, fallbacks := t.outbox, t.readyCallbacks, t.fallbackCallbacks
+	t.outbox, t.readyCallbacks, t.fallbackCallbacks = nil, nil, nil
 	t.mu.Unlock()
 	for i := range outbox {
 		t.o.Send(outbox[i])
@@ -90,7 +91,7 @@ func (t *Tracker) unlock() {
 		done(nil)
 	}
 	for _, done := range fallbacks {
-		t.o.Fallback(done)
+		t.o.FallbackReadIndex(done)
 	}
 }
 
@@ -98,8 +99,8 @@ func (t *Tracker) unlock() {
 func (t *Tracker) Started(last uint64) {
 	t.mu.Lock()
 	defer t.unlock()
-	if !t.hasLast {
-		t.last, t.hasLast = last, true
+	if !t.knowsLastIndex {
+		t.lastLogIndex, t.knowsLastIndex = last, true
 	}
 }
 
@@ -113,10 +114,10 @@ func (t *Tracker) Saved(u *pb.Update) {
 		t.observeLeader(l.Term, l.LeaderID)
 	}
 	if !pb.IsEmptySnapshot(u.Snapshot) {
-		t.last, t.hasLast = u.Snapshot.Index, true
+		t.lastLogIndex, t.knowsLastIndex = u.Snapshot.Index, true
 	}
 	if n := len(u.EntriesToSave); n > 0 {
-		t.last, t.hasLast = u.EntriesToSave[n-1].Index, true
+		t.lastLogIndex, t.knowsLastIndex = u.EntriesToSave[n-1].Index, true
 		t.observeEntries(u.EntriesToSave)
 	}
 }
@@ -128,9 +129,9 @@ func (t *Tracker) Sending(m *pb.Message) bool {
 	defer t.unlock()
 	switch m.Type {
 	case pb.Replicate, pb.Heartbeat:
-		t.observeLeader(m.Term, t.o.Self)
+		t.observeLeader(m.Term, t.o.SelfID)
 		t.observeEntries(m.Entries)
-		t.led.announced = max(t.led.announced, m.Commit)
+		t.lastLeadership.announcedCommitIndex = max(t.lastLeadership.announcedCommitIndex, m.Commit)
 		if m.Type == pb.Heartbeat {
 			t.renewIfDue()
 		}
@@ -150,7 +151,7 @@ func (t *Tracker) Received(list []pb.Message) []pb.Message {
 	t.mu.Lock()
 	defer t.unlock()
 	list = slices.DeleteFunc(list, func(m pb.Message) bool {
-		if m.Type == pb.Ping && m.To == t.o.Self && len(m.Entries) == 1 && !t.closed {
+		if m.Type == pb.Ping && m.To == t.o.SelfID && len(m.Entries) == 1 && !t.closed {
 			if own, ok := decode(m.Entries[0].Cmd); ok {
 				t.handle(m.From, &own)
 			}
@@ -176,14 +177,14 @@ func (t *Tracker) handle(from uint64, m *message) {
 	case kindAck:
 		t.onAck(from, m)
 	case kindRelease:
-		t.onRelease(m.term, m.round)
+		t.onRelease(m.term, m.roundSentAt)
 	}
 }
 
 func (t *Tracker) observeTerm(term uint64) {
 	if term > t.term {
-		t.term, t.leader = term, 0
-		t.holder.until = 0
+		t.term, t.leaderID = term, 0
+		t.followerLease.expiresAt = 0
 	}
 }
 
@@ -191,47 +192,51 @@ func (t *Tracker) observeLeader(term, leader uint64) {
 	if t.observeTerm(term); term != t.term {
 		return
 	}
-	t.leader = leader
-	if leader == t.o.Self && t.led.term != term {
-		t.led = leadership{term: term}
+	t.leaderID = leader
+	if leader == t.o.SelfID && t.lastLeadership.term != term {
+		t.lastLeadership = leaderTermState{term: term}
 	}
 }
 
 // observeEntries looks for the first entry of this member's term, and for membership changes.
 // Until such an entry is applied, the leader does not know all committed writes, or the voters.
 func (t *Tracker) observeEntries(entries []pb.Entry) {
-	l := &t.led
+	l := &t.lastLeadership
 	for i := range entries {
 		e := &entries[i]
-		if e.Term == l.term && e.Index > l.changeIndex && (l.changeIndex == 0 || e.Type == pb.ConfigChangeEntry) {
-			l.changeIndex, l.voters = e.Index, nil
+		if e.Term == l.term && e.Index > l.membershipIndex && (l.membershipIndex == 0 || e.Type == pb.ConfigChangeEntry) {
+			l.membershipIndex, l.voters = e.Index, nil
 			t.suspendLeases()
-			t.o.NeedMembers()
+			t.o.RequestMembers()
 		}
 	}
 }
 
 // isLeader reports whether this member is the leader of its term and knows the voters.
-func (t *Tracker) isLeader() bool { return t.led.term == t.term && t.led.voters != nil }
+func (t *Tracker) isLeader() bool {
+	return t.lastLeadership.term == t.term && t.lastLeadership.voters != nil
+}
 
 // MembersNeeded returns the index that has to be applied before SetMembers is called, or 0 if there
 // is no need for that call.
 func (t *Tracker) MembersNeeded() uint64 {
 	t.mu.Lock()
 	defer t.unlock()
-	if t.led.term != t.term || t.led.voters != nil {
+	if t.lastLeadership.term != t.term || t.lastLeadership.voters != nil {
 		return 0
 	}
-	return t.led.changeIndex
+	return t.lastLeadership.membershipIndex
 }
 
 // SetMembers reports the membership, which was read after the entry at index was applied.
 func (t *Tracker) SetMembers(index uint64, voters, learners []uint64) {
 	t.mu.Lock()
 	defer t.unlock()
-	if l := &t.led; l.changeIndex == index {
+	if l := &t.lastLeadership; l.membershipIndex == index {
 		l.voters, l.members = append([]uint64{}, voters...), slices.Concat(voters, learners)
-		l.peers = slices.DeleteFunc(l.peers, func(p *peer) bool { return !slices.Contains(l.members, p.id) && p.holdsUntil == 0 })
+		l.peers = slices.DeleteFunc(l.peers, func(p *peerLeaseState) bool {
+			return !slices.Contains(l.members, p.id) && p.mayHoldLeaseUntil == 0
+		})
 	}
 }
 
@@ -243,27 +248,27 @@ func (t *Tracker) Poll() bool {
 	t.finishReads()
 	t.retryOverdue(now)
 	t.sendVotesIfFree(now)
-	t.polling = len(t.reader.pending) > 0 || len(t.voter.deferred) > 0
+	t.polling = len(t.ownReads.pendingReads) > 0 || len(t.noVotePromise.deferredVotes) > 0
 	return t.polling
 }
 
 func (t *Tracker) startPolling() {
 	if !t.polling {
 		t.polling = true
-		t.o.NeedPoll()
+		t.o.RequestPoll()
 	}
 }
 
-// Close passes all waiting reads to Options.Fallback, as it does with all later ones.
+// Close passes all waiting reads to Options.FallbackReadIndex, as it does with all later ones.
 func (t *Tracker) Close() {
 	t.mu.Lock()
 	defer t.unlock()
 	t.closed = true
 	t.leasesOn.Store(false)
-	for i := range t.reader.pending {
-		t.fallBack(&t.reader.pending[i])
+	for i := range t.ownReads.pendingReads {
+		t.fallBack(&t.ownReads.pendingReads[i])
 	}
-	t.reader.pending = nil
+	t.ownReads.pendingReads = nil
 }
 
 // quorum returns the size of a majority.

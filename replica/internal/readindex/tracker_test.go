@@ -59,13 +59,13 @@ func newSimGroup(t *testing.T, leases bool, voters []uint64, learners ...uint64)
 func (g *simGroup) start(id uint64, earlierPromise time.Duration) *simMember {
 	m := &simMember{applied: 1}
 	m.Tracker = New(Options{
-		Self: id, Heartbeat: heartbeat, Election: election, EarlierPromise: earlierPromise,
-		Now:      func() time.Duration { return g.now },
-		Applied:  func(index uint64) bool { return m.applied >= index },
-		Applying: func() uint64 { return m.applying },
-		Send:     func(msg pb.Message) { g.inFlight = append(g.inFlight, msg) },
-		Fallback: func(func(error)) { m.fallbacks++ },
-		OnReader: func(uint64) {}, NeedPoll: func() {}, NeedMembers: func() {},
+		SelfID: id, HeartbeatInterval: heartbeat, ElectionTimeout: election, InheritedPromiseMax: earlierPromise,
+		Now:               func() time.Duration { return g.now },
+		HasApplied:        func(index uint64) bool { return m.applied >= index },
+		ApplyingIndex:     func() uint64 { return m.applying },
+		Send:              func(msg pb.Message) { g.inFlight = append(g.inFlight, msg) },
+		FallbackReadIndex: func(func(error)) { m.fallbacks++ },
+		OnReader:          func(uint64) {}, RequestPoll: func() {}, RequestMembers: func() {},
 	})
 	g.members[id] = m
 	return m
@@ -339,9 +339,10 @@ func TestMembersWithoutTheOption(t *testing.T) {
 }
 
 func FuzzMessage(f *testing.F) {
-	f.Add((&message{kind: kindAnswer, flags: flagLeader, term: 1, seq: 3, index: 4, voters: []uint64{1, 2, 3}}).encode())
-	f.Add((&message{kind: kindRenew, term: 1, round: 2 * time.Hour, promise: 1, stamp: 2, lease: 3}).encode())
-	f.Add((&message{kind: kindAck, flags: flagPromised, term: 1, round: time.Hour}).encode())
+	f.Add((&message{kind: kindAnswer, flags: flagLeader, term: 1, readSeq: 3, indexToApply: 4, voters: []uint64{1, 2, 3}}).encode())
+	f.Add((&message{kind: kindRenew, term: 1, roundSentAt: 2 * time.Hour, noVoteDuration: 1, holderClockAtAck: 2,
+		leaseDuration: 3}).encode())
+	f.Add((&message{kind: kindAck, flags: flagPromised, term: 1, roundSentAt: time.Hour}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, ok := decode(b); ok {
 			if again, ok := decode(m.encode()); !ok || !reflect.DeepEqual(again, m) {

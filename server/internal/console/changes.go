@@ -15,17 +15,17 @@ const (
 	lookupsMax      = 60  // reads of old versions, to find previous values
 )
 
-// Write is one revision in a key's history.
-type Write struct {
-	Revision  string   `json:"rev"`
-	At        int64    `json:"at"`               // seconds since 1970; 0 if not known
-	Client    Text     `json:"client,omitempty"` // the client that made the write; empty if not known
-	Node      Text     `json:"node,omitempty"`   // to which the client was connected
-	Changes   []Change `json:"changes"`
-	More      int      `json:"more,omitempty"`      // changes that are left out
-	Truncated bool     `json:"truncated,omitempty"` // there are further changes, which were not read
+// KeyRevision is one revision in a key's history.
+type KeyRevision struct {
+	Revision  string           `json:"rev"`
+	At        int64            `json:"at"`               // seconds since 1970; 0 if not known
+	Client    BinarySafeString `json:"client,omitempty"` // the client that made the write; empty if not known
+	Node      BinarySafeString `json:"node,omitempty"`   // to which the client was connected
+	Changes   []Change         `json:"changes"`
+	More      int              `json:"more,omitempty"`      // changes that are left out
+	Truncated bool             `json:"truncated,omitempty"` // there are further changes, which were not read
 
-	main uint64
+	mainRev uint64
 }
 
 // Change is what a write did to the key or to one of its elements.
@@ -38,8 +38,8 @@ type Change struct {
 	After           *Excerpt `json:"after,omitempty"`
 	BeforeCompacted bool     `json:"compacted,omitempty"` // the previous value is compacted
 
-	name        string // of the element
-	needsLookup bool   // Before is not known yet
+	elementName   string // of the element
+	needsOldValue bool   // Before is not known yet
 }
 
 // historyReader replays the rows of HISTORY for a key, oldest first, to find the previous value of
@@ -48,17 +48,17 @@ type Change struct {
 //	create hash, put a 1, put b 1 | put a 2 | remove b
 //	created, a hash of 2 fields   | a 1 -> 2 | b 1 -> removed
 type historyReader struct {
-	keyType   string // type of the key; "" while it is not known
-	complete  bool   // values has the whole content of the key
-	compacted uint64
-	values    map[string]*Excerpt // by element, "" for the value of a string; nil if the element does not exist
-	list      []Write             // oldest first
+	keyType         string // type of the key; "" while it is not known
+	knowsAllValues  bool   // values has the whole content of the key
+	compactedRev    uint64
+	valuesByElement map[string]*Excerpt // by element, "" for the value of a string; nil if the element does not exist
+	revisions       []KeyRevision       // oldest first
 }
 
 // readHistory reads rows of HISTORY, newest first. now is the type that the key has after the
 // newest row. Among rows up to the compacted revision, those of some elements may be missing.
 func readHistory(rows []client.Reply, now string, compacted uint64) *historyReader {
-	h := &historyReader{values: map[string]*Excerpt{}, compacted: compacted}
+	h := &historyReader{valuesByElement: map[string]*Excerpt{}, compactedRev: compacted}
 	for i, r := range slices.Backward(rows) {
 		if len(r.List) < 3 {
 			continue
@@ -68,25 +68,25 @@ func readHistory(rows []client.Reply, now string, compacted uint64) *historyRead
 			h.keyType = now
 		}
 		rev, _, _ := strings.Cut(r.List[0].Text, "-")
-		if n := len(h.list); n == 0 || h.list[n-1].Revision != rev {
+		if n := len(h.revisions); n == 0 || h.revisions[n-1].Revision != rev {
 			main, _ := strconv.ParseUint(rev, 10, 64)
-			w := Write{Revision: rev, main: main}
+			w := KeyRevision{Revision: rev, mainRev: main}
 			w.readOrigin(r.List)
-			h.list = append(h.list, w)
+			h.revisions = append(h.revisions, w)
 		}
-		h.add(&h.list[len(h.list)-1], kind, payload)
+		h.add(&h.revisions[len(h.revisions)-1], kind, payload)
 	}
 	return h
 }
 
 // readOrigin reads client, node and second from a row.
-func (w *Write) readOrigin(row []client.Reply) {
+func (w *KeyRevision) readOrigin(row []client.Reply) {
 	if len(row) < 7 {
 		return
 	}
-	w.Client, w.At = Text(row[4].Text), client.Number(row[6].Text)
+	w.Client, w.At = BinarySafeString(row[4].Text), client.Number(row[6].Text)
 	if !strings.HasPrefix(row[4].Text, serverClientPrefix) {
-		w.Node = Text(row[5].Text)
+		w.Node = BinarySafeString(row[5].Text)
 	}
 }
 
@@ -94,22 +94,22 @@ func (w *Write) readOrigin(row []client.Reply) {
 // All members make them, whichever member proposes them.
 const serverClientPrefix = "server: "
 
-func (h *historyReader) add(w *Write, kind string, payload client.Reply) {
+func (h *historyReader) add(w *KeyRevision, kind string, payload client.Reply) {
 	c := Change{Kind: kind}
 	switch kind {
 	case "create":
-		h.keyType, h.complete, h.values = payload.Text, w.main > h.compacted, map[string]*Excerpt{}
+		h.keyType, h.knowsAllValues, h.valuesByElement = payload.Text, w.mainRev > h.compactedRev, map[string]*Excerpt{}
 	case "del":
-		c.Before, c.needsLookup = h.before("")
-		h.keyType, h.complete, h.values = "", true, map[string]*Excerpt{}
+		c.Before, c.needsOldValue = h.before("")
+		h.keyType, h.knowsAllValues, h.valuesByElement = "", true, map[string]*Excerpt{}
 	case "set":
 		if h.keyType != "" && h.keyType != "string" && payload.Text == h.keyType {
 			c.Kind = "touch"
 			break
 		}
-		c.Before, c.needsLookup = h.before("")
+		c.Before, c.needsOldValue = h.before("")
 		c.After = excerpt(payload.Text, changeBytesMax)
-		h.keyType, h.complete, h.values = "string", true, map[string]*Excerpt{"": c.After}
+		h.keyType, h.knowsAllValues, h.valuesByElement = "string", true, map[string]*Excerpt{"": c.After}
 	case "put":
 		h.put(&c, payload)
 		if n := len(w.Changes); n > 0 && w.Changes[0].Kind == "create" && w.Changes[n-1].Kind == "create" {
@@ -120,11 +120,11 @@ func (h *historyReader) add(w *Write, kind string, payload client.Reply) {
 		if payload.Null {
 			break // an item of a list
 		}
-		c.name, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
-		if c.Before, c.needsLookup = h.before(c.name); h.keyType == "set" {
-			c.Before, c.needsLookup = nil, false // a set member has no value
+		c.elementName, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
+		if c.Before, c.needsOldValue = h.before(c.elementName); h.keyType == "set" {
+			c.Before, c.needsOldValue = nil, false // a set member has no value
 		}
-		h.values[c.name] = nil
+		h.valuesByElement[c.elementName] = nil
 	}
 	c.Type = h.keyType
 	w.Changes = append(w.Changes, c)
@@ -138,8 +138,8 @@ func (h *historyReader) put(c *Change, payload client.Reply) {
 			c.After = excerpt(payload.Text, changeBytesMax)
 			return
 		}
-		c.name, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
-		h.values[c.name] = &Excerpt{}
+		c.elementName, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
+		h.valuesByElement[c.elementName] = &Excerpt{}
 		return
 	}
 	value := payload.List[1]
@@ -150,23 +150,23 @@ func (h *historyReader) put(c *Change, payload client.Reply) {
 		}
 		text += part.Text
 	}
-	c.name, c.Element = payload.List[0].Text, excerpt(payload.List[0].Text, changeBytesMax)
-	c.Before, c.needsLookup = h.before(c.name)
+	c.elementName, c.Element = payload.List[0].Text, excerpt(payload.List[0].Text, changeBytesMax)
+	c.Before, c.needsOldValue = h.before(c.elementName)
 	c.After = excerpt(text, changeBytesMax)
-	h.values[c.name] = c.After
+	h.valuesByElement[c.elementName] = c.After
 }
 
-// before returns the previous value of an element. needsLookup is true if it must be read from an
+// before returns the previous value of an element. needsOldValue is true if it must be read from an
 // old version.
 func (h *historyReader) before(name string) (was *Excerpt, needsLookup bool) {
-	was, known := h.values[name]
-	return was, !known && !h.complete
+	was, known := h.valuesByElement[name]
+	return was, !known && !h.knowsAllValues
 }
 
 // writes returns the writes newest first. If older rows follow, the oldest write may lack some of
 // its changes. Then it is left to the next page.
-func (h *historyReader) writes(more bool) []Write {
-	list := h.list
+func (h *historyReader) writes(more bool) []KeyRevision {
+	list := h.revisions
 	if more && len(list) > 1 {
 		list = list[1:]
 	} else if more && len(list) == 1 {
@@ -183,20 +183,20 @@ func (h *historyReader) writes(more bool) []Write {
 
 // lookUpPrevious reads from old versions the previous values that this page of history does not
 // contain.
-func (a *querier) lookUpPrevious(key string, list []Write, compacted uint64) {
+func (a *commandSender) lookUpPrevious(key string, list []KeyRevision, compacted uint64) {
 	lookups := 0
 	for i := range list {
 		for j := range list[i].Changes {
 			c := &list[i].Changes[j]
-			if !c.needsLookup {
+			if !c.needsOldValue {
 				continue
 			}
-			if lookups++; list[i].main <= max(compacted, 1) || lookups > lookupsMax {
-				c.BeforeCompacted = list[i].main > 1
+			if lookups++; list[i].mainRev <= max(compacted, 1) || lookups > lookupsMax {
+				c.BeforeCompacted = list[i].mainRev > 1
 				continue
 			}
 			var err error
-			if c.Before, err = a.valueAt(key, list[i].main-1, c.name); err != nil {
+			if c.Before, err = a.valueAt(key, list[i].mainRev-1, c.elementName); err != nil {
 				c.BeforeCompacted = true
 			}
 		}
@@ -205,7 +205,7 @@ func (a *querier) lookUpPrevious(key string, list []Write, compacted uint64) {
 
 // valueAt returns the value of an element at a revision, or that of a string if element is "". It
 // returns nil if there was none.
-func (a *querier) valueAt(key string, at uint64, element string) (*Excerpt, error) {
+func (a *commandSender) valueAt(key string, at uint64, element string) (*Excerpt, error) {
 	t, err := a.doAt(at, "TYPE", key)
 	if err != nil {
 		return nil, err

@@ -56,7 +56,7 @@ type Node interface {
 	RevisionTime(revision uint64) int64
 	// RevisionAt returns the last revision made up to a second, 0 if it is not known.
 	RevisionAt(second int64) uint64
-	Journal() []Line // newest first
+	Journal() []LogLine // newest first
 
 	// PasswordFingerprint returns a text that changes whenever the user's passwords do; "" if the
 	// user needs none.
@@ -84,15 +84,15 @@ const (
 
 // Console serves the page and its JSON API.
 type Console struct {
-	node      Node
-	log       *slog.Logger
-	files     http.Handler
-	sessions  sessions
-	semaphore chan struct{} // holds a value for each request in progress
-	waiting   atomic.Int64
+	node             Node
+	log              *slog.Logger
+	staticFiles      http.Handler
+	sessions         browserSessions
+	requestSemaphore chan struct{} // holds a value for each request in progress
+	waitingRequests  atomic.Int64
 
-	groupMu    sync.Mutex // held while the members are queried, so that all browsers share one result
-	groupCache map[time.Duration]*Group
+	groupMu         sync.Mutex // held while the members are queried, so that all browsers share one result
+	groupPageBySpan map[time.Duration]*GroupPage
 }
 
 //go:embed page
@@ -104,8 +104,8 @@ func New(node Node, log *slog.Logger) *Console {
 	if err != nil {
 		panic(err) // the folder is part of the program
 	}
-	return &Console{node: node, log: log, files: http.StripPrefix(Path, http.FileServerFS(files)),
-		semaphore: make(chan struct{}, concurrentMax), groupCache: map[time.Duration]*Group{}}
+	return &Console{node: node, log: log, staticFiles: http.StripPrefix(Path, http.FileServerFS(files)),
+		requestSemaphore: make(chan struct{}, concurrentMax), groupPageBySpan: map[time.Duration]*GroupPage{}}
 }
 
 // contentSecurityPolicy forbids everything that the page does not need. Names and values are
@@ -126,7 +126,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		c.files.ServeHTTP(w, r)
+		c.staticFiles.ServeHTTP(w, r)
 	case http.MethodPost:
 		c.serveAPI(w, r)
 	default:
@@ -170,13 +170,13 @@ func (f httpError) Error() string { return f.text }
 
 var errBadRequest = httpError{http.StatusBadRequest, "The request is invalid. Reload the page."}
 
-// envelope wraps each response.
-type envelope struct {
-	Node  string `json:"node"`
-	User  Text   `json:"user,omitempty"`
-	At    int64  `json:"at"` // milliseconds since 1970
-	Error string `json:"error,omitempty"`
-	Data  any    `json:"data,omitempty"`
+// responseEnvelope wraps each response.
+type responseEnvelope struct {
+	Node  string           `json:"node"`
+	User  BinarySafeString `json:"user,omitempty"`
+	At    int64            `json:"at"` // milliseconds since 1970
+	Error string           `json:"error,omitempty"`
+	Data  any              `json:"data,omitempty"`
 
 	Source string   `json:"source,omitempty"` // the node that the data comes from
 	Shard  string   `json:"shard,omitempty"`  // its shard
@@ -220,7 +220,7 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	result, shard := v.route(ctx, name, body)
-	e := envelope{User: Text(v.user), Error: result.Error, Source: result.Node, Shard: shard}
+	e := responseEnvelope{User: BinarySafeString(v.user), Error: result.Error, Source: result.Node, Shard: shard}
 	if _, e.Shards = c.node.Shards(); result.Data != nil {
 		e.Data = result.Data
 	}
@@ -228,10 +228,10 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) reply(w http.ResponseWriter, status int, data any, text string) {
-	c.send(w, status, envelope{Error: text, Data: data})
+	c.send(w, status, responseEnvelope{Error: text, Data: data})
 }
 
-func (c *Console) send(w http.ResponseWriter, status int, e envelope) {
+func (c *Console) send(w http.ResponseWriter, status int, e responseEnvelope) {
 	e.Node, e.At = c.node.Name(), time.Now().UnixMilli()
 	b, err := json.Marshal(e)
 	if err == nil && len(b) > responseBytesMax {
@@ -250,33 +250,33 @@ func (c *Console) send(w http.ResponseWriter, status int, e envelope) {
 
 // acquire waits until the session has no other request in progress, and the node has fewer than
 // concurrentMax.
-func (c *Console) acquire(ctx context.Context, s *session) bool {
-	defer c.waiting.Add(-1)
-	if c.waiting.Add(1) > waitingMax {
+func (c *Console) acquire(ctx context.Context, s *browserSession) bool {
+	defer c.waitingRequests.Add(-1)
+	if c.waitingRequests.Add(1) > waitingMax {
 		return false
 	}
 	select {
-	case s.semaphore <- struct{}{}:
+	case s.requestSemaphore <- struct{}{}:
 	case <-ctx.Done():
 		return false
 	}
 	select {
-	case c.semaphore <- struct{}{}:
+	case c.requestSemaphore <- struct{}{}:
 		return true
 	case <-ctx.Done():
-		<-s.semaphore
+		<-s.requestSemaphore
 		return false
 	}
 }
 
-func (c *Console) release(s *session) {
-	<-c.semaphore
-	<-s.semaphore
+func (c *Console) release(s *browserSession) {
+	<-c.requestSemaphore
+	<-s.requestSemaphore
 }
 
 // errorText returns the text of an error, without this node's address as a prefix.
 func errorText(err error) string {
-	var refused client.Refusal
+	var refused client.ErrorReply
 	if errors.As(err, &refused) {
 		return string(refused)
 	}

@@ -77,7 +77,7 @@ func TestLogin(t *testing.T) {
 		}).StatusCode
 	}
 	login := func(password string) *http.Response {
-		c.sessions.attempts = nil // as a second later
+		c.sessions.lastFailedLoginByHost = nil // as a second later
 		return request(c, "POST", Path+"login", `{"password":"`+password+`"}`, nil)
 	}
 	if got := keys(); got != 401 {
@@ -123,7 +123,7 @@ func TestLogin(t *testing.T) {
 }
 
 func TestSessionsEnd(t *testing.T) {
-	var l sessions
+	var l browserSessions
 	now := time.Unix(1e9, 0)
 	password := func(string) string { return "p" }
 	l.open("a", "u", "p", now)
@@ -153,7 +153,7 @@ func TestSessionsEnd(t *testing.T) {
 
 func TestConcurrencyLimits(t *testing.T) {
 	c := newConsole(t, &fakeNode{})
-	one := &session{semaphore: make(chan struct{}, 1)}
+	one := &browserSession{requestSemaphore: make(chan struct{}, 1)}
 	ctx, cancel := context.WithCancel(t.Context())
 	if !c.acquire(ctx, one) {
 		t.Fatal("the first question has no turn")
@@ -164,9 +164,9 @@ func TestConcurrencyLimits(t *testing.T) {
 	}
 	c.release(one)
 	for range concurrentMax {
-		c.acquire(t.Context(), &session{semaphore: make(chan struct{}, 1)})
+		c.acquire(t.Context(), &browserSession{requestSemaphore: make(chan struct{}, 1)})
 	}
-	if c.acquire(ctx, one) || len(one.semaphore) != 0 {
+	if c.acquire(ctx, one) || len(one.requestSemaphore) != 0 {
 		t.Error("the node has too many questions at work, or the session kept its turn")
 	}
 }
@@ -201,8 +201,8 @@ func TestWritesAreNotSent(t *testing.T) {
 
 func TestText(t *testing.T) {
 	for _, s := range []string{"", "plain", "<b>\u202e</b>", "\xff\x00", "\u2028", `{"b64":"eA=="}`, strings.Repeat("\x00", 100)} {
-		b, err := json.Marshal(Text(s))
-		var back Text
+		b, err := json.Marshal(BinarySafeString(s))
+		var back BinarySafeString
 		if err == nil {
 			err = json.Unmarshal(b, &back)
 		}

@@ -10,20 +10,20 @@ import (
 
 const downloadChunkSize = 4 << 20
 
-// chunkRequest asks for the bytes of a string from an offset on.
-type chunkRequest struct {
-	DB     int    `json:"db"`
-	Key    Text   `json:"key"`
-	At     string `json:"at"` // a revision; "" is now
-	Offset int64  `json:"offset"`
+// stringChunkRequest asks for the bytes of a string from an offset on.
+type stringChunkRequest struct {
+	DB     int              `json:"db"`
+	Key    BinarySafeString `json:"key"`
+	At     string           `json:"at"` // a revision; "" is now
+	Offset int64            `json:"offset"`
 }
 
-type chunk struct {
+type stringChunk struct {
 	Size  int64  `json:"size"` // of the whole string
 	Bytes []byte `json:"bytes"`
 }
 
-func (c userConsole) chunk(ctx context.Context, q chunkRequest) (any, error) {
+func (c userConsole) chunk(ctx context.Context, q stringChunkRequest) (any, error) {
 	at, err := parseRevision(q.At)
 	if err != nil {
 		return nil, err
@@ -39,13 +39,13 @@ func (c userConsole) chunk(ctx context.Context, q chunkRequest) (any, error) {
 	}
 	first := min(max(q.Offset, 0), size)
 	r, err := a.doAt(at, "GETRANGE", string(q.Key), strconv.FormatInt(first, 10), strconv.FormatInt(first+downloadChunkSize-1, 10))
-	return chunk{size, []byte(r.Text)}, err
+	return stringChunk{size, []byte(r.Text)}, err
 }
 
-// download sends a string as a file. The browser submits a form, whose field q is a chunkRequest in
-// JSON.
+// download sends a string as a file. The browser submits a form, whose field q is a
+// stringChunkRequest in JSON.
 func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body []byte) {
-	var q chunkRequest
+	var q stringChunkRequest
 	form, err := url.ParseQuery(string(body))
 	if err == nil {
 		err = json.Unmarshal([]byte(form.Get("q")), &q)
@@ -54,7 +54,7 @@ func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body [
 		http.Error(w, errBadRequest.text, http.StatusBadRequest)
 		return
 	}
-	fetch := func(offset int64) (part chunk, err error) {
+	fetch := func(offset int64) (part stringChunk, err error) {
 		q.Offset = offset
 		request, _ := json.Marshal(q) // cannot fail
 		r, _ := c.route(ctx, "chunk", request)

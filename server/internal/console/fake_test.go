@@ -34,7 +34,7 @@ func (n *fakeNode) DialMember(context.Context, string) (*client.Conn, error) {
 }
 func (n *fakeNode) RevisionTime(revision uint64) int64    { return 1000 + int64(revision) }
 func (n *fakeNode) RevisionAt(second int64) uint64        { return 7 }
-func (n *fakeNode) Journal() []Line                       { return nil }
+func (n *fakeNode) Journal() []LogLine                    { return nil }
 func (n *fakeNode) PasswordFingerprint(string) string     { return n.password }
 func (n *fakeNode) CheckPassword(_, password string) bool { return password == n.password }
 func (n *fakeNode) SwitchUser(*client.Conn, string) error { return nil }

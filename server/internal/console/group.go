@@ -21,29 +21,29 @@ const (
 	memberTimeout = time.Second // for all replies of another member
 )
 
-// Group is the content of the first screen.
-type Group struct {
-	Summary   Summary        `json:"summary"`
+// GroupPage is the content of the first screen.
+type GroupPage struct {
+	Summary   HealthSummary  `json:"summary"`
 	Term      string         `json:"term"`
 	Revision  string         `json:"revision"`
-	Shards    []Shard        `json:"shards,omitempty"`
-	Members   []Member       `json:"members"`
+	Shards    []ShardRow     `json:"shards,omitempty"`
+	Members   []MemberRow    `json:"members"`
 	Alarms    []health.Alarm `json:"alarms"`
-	Log       []Line         `json:"log"`
+	Log       []LogLine      `json:"log"`
 	Span      int64          `json:"span"` // of the charts, in seconds
 	MaxMemory int64          `json:"maxmemory"`
 	Quota     int64          `json:"quota"`
 	NoLog     string         `json:"nolog,omitempty"`    // why the user does not get the log
 	NoCharts  string         `json:"nocharts,omitempty"` // why the user does not get the charts
 
-	queriedAt time.Time
-	link      health.Link // to the replication source; its Source is "" if there is none
-	hasQuorum bool        // this node can answer a linearizable read
+	queriedAt       time.Time
+	replicationLink health.ReplicationLink // to the replication source; its Source is "" if there is none
+	hasQuorum       bool                   // this node can answer a linearizable read
 }
 
-// Member is a row of the table, and its lines in the charts. Texts are empty where nothing is
+// MemberRow is a row of the table, and its lines in the charts. Texts are empty where nothing is
 // known.
-type Member struct {
+type MemberRow struct {
 	Name        string `json:"name"`
 	Responding  bool   `json:"responding"`
 	Severity    string `json:"severity"` // ok, warn or bad
@@ -62,12 +62,12 @@ type Member struct {
 
 	LoadHistory *LoadHistory `json:"load,omitempty"`
 
-	id             string
-	self           bool
-	reachable      bool
-	unreachableFor time.Duration
-	revision       uint64
-	link           health.Link
+	nodeID          string
+	isSelf          bool
+	reachable       bool
+	unreachableFor  time.Duration
+	revision        uint64
+	replicationLink health.ReplicationLink
 }
 
 // LoadHistory has the samples that a node recorded at equal intervals, oldest first. A negative
@@ -98,13 +98,13 @@ func (c userConsole) group(ctx context.Context, q groupRequest) (any, error) {
 }
 
 // readGroup queries all members, unless a recent result is cached.
-func (c *Console) readGroup(ctx context.Context, span time.Duration) (*Group, error) {
+func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage, error) {
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
-	if g := c.groupCache[span]; g != nil && time.Since(g.queriedAt) < groupCacheTTL {
+	if g := c.groupPageBySpan[span]; g != nil && time.Since(g.queriedAt) < groupCacheTTL {
 		return g, nil
 	}
-	g := &Group{queriedAt: time.Now(), Span: int64(span / time.Second), Log: c.node.Journal()}
+	g := &GroupPage{queriedAt: time.Now(), Span: int64(span / time.Second), Log: c.node.Journal()}
 	state := c.node.State(ctx)
 	if state == Loading || state == Waiting || state == Stopped {
 		g.Summary = startupSummary(printable(c.node.Name()), state)
@@ -119,8 +119,8 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*Group, er
 		g.Shards = append(g.Shards, shardRow(&shards[i]))
 	}
 	for _, m := range g.Members {
-		if names[m.id] = m.Name; m.link.Source != "" && (g.link.Source == "" || m.Role == "leader") {
-			g.link = m.link
+		if names[m.nodeID] = m.Name; m.replicationLink.Source != "" && (g.replicationLink.Source == "" || m.Role == "leader") {
+			g.replicationLink = m.replicationLink
 		}
 	}
 	g.Alarms = health.Merge(g.Alarms, shards, names)
@@ -129,11 +129,11 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*Group, er
 	for i := range g.Members {
 		g.Members[i].setSeverity(g)
 	}
-	c.groupCache[span] = g
+	c.groupPageBySpan[span] = g
 	return g, nil
 }
 
-func (c *Console) queryGroup(ctx context.Context, g *Group, span time.Duration) error {
+func (c *Console) queryGroup(ctx context.Context, g *GroupPage, span time.Duration) error {
 	a, err := c.connect(ctx, 0, true)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (c *Console) queryGroup(ctx context.Context, g *Group, span time.Duration) 
 	for _, r := range members.List {
 		g.Members = append(g.Members, newMember(r.Pairs(), own["node"]))
 	}
-	slices.SortFunc(g.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(g.Members, func(a, b MemberRow) int { return strings.Compare(a.Name, b.Name) })
 	alarms, err := a.do("RAFT", "ALARM", "LIST")
 	if err != nil {
 		return err
@@ -164,9 +164,9 @@ func (c *Console) queryGroup(ctx context.Context, g *Group, span time.Duration) 
 	return err
 }
 
-func newMember(f map[string]string, own string) Member {
-	m := Member{Name: printable(cmp.Or(f["name"], f["client"], f["node"])), Role: f["role"], Address: f["client"],
-		id: f["node"], self: f["node"] == own, reachable: f["heard-ms"] != "-1",
+func newMember(f map[string]string, own string) MemberRow {
+	m := MemberRow{Name: printable(cmp.Or(f["name"], f["client"], f["node"])), Role: f["role"], Address: f["client"],
+		nodeID: f["node"], isSelf: f["node"] == own, reachable: f["heard-ms"] != "-1",
 		unreachableFor: time.Duration(client.Number(f["silent-ms"])) * time.Millisecond}
 	if f["leader"] == "1" {
 		m.Role = "leader"
@@ -178,7 +178,7 @@ func newMember(f map[string]string, own string) Member {
 }
 
 // queryMembers asks each reachable member for its state.
-func (c *Console) queryMembers(ctx context.Context, own *querier, g *Group, span time.Duration) {
+func (c *Console) queryMembers(ctx context.Context, own *commandSender, g *GroupPage, span time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -199,9 +199,9 @@ func (c *Console) queryMembers(ctx context.Context, own *querier, g *Group, span
 	wg.Wait()
 }
 
-func (c *Console) queryMember(ctx context.Context, own *querier, m *Member, g *Group, span time.Duration) error {
+func (c *Console) queryMember(ctx context.Context, own *commandSender, m *MemberRow, g *GroupPage, span time.Duration) error {
 	a := own
-	if !m.self {
+	if !m.isSelf {
 		other, err := c.connectMember(ctx, m.Address)
 		if err != nil {
 			return err
@@ -222,7 +222,7 @@ func (c *Console) queryMember(ctx context.Context, own *querier, m *Member, g *G
 		m.Free = formatSize(client.Number(free))
 	}
 	m.revision, _ = strconv.ParseUint(f["revision_current"], 10, 64)
-	if m.link = health.ParseLink(f); m.self {
+	if m.replicationLink = health.ParseLink(f); m.isSelf {
 		g.Revision, g.MaxMemory = f["revision_current"], client.Number(f["maxmemory"])
 	}
 	samples, err := a.do("RAFT", "FIGURES", strconv.FormatInt(int64(span/time.Second), 10))
@@ -261,7 +261,7 @@ func parseLoadHistory(r client.Reply) *LoadHistory {
 
 // computeLag sets the lag of each member: the age of the first revision that it lacks. The number
 // of revisions would say little, since even a healthy member lacks hundreds between two reports.
-func (c *Console) computeLag(g *Group) {
+func (c *Console) computeLag(g *GroupPage) {
 	var newest uint64
 	for _, m := range g.Members {
 		newest = max(newest, m.revision)

@@ -10,33 +10,33 @@ import (
 )
 
 func TestSummary(t *testing.T) {
-	member := func(name, role string, responded bool) Member {
-		return Member{Name: name, Role: role, Address: name + ":6379", reachable: responded, unreachableFor: 621 * time.Second,
-			self: name == "a"}
+	member := func(name, role string, responded bool) MemberRow {
+		return MemberRow{Name: name, Role: role, Address: name + ":6379", reachable: responded, unreachableFor: 621 * time.Second,
+			isSelf: name == "a"}
 	}
 	a, b, c := member("a", "leader", true), member("b", "voter", true), member("c", "voter", true)
 	lostB, lostC, learner := member("b", "voter", false), member("c", "voter", false), member("l", "learner", false)
 	for name, test := range map[string]struct {
-		members     []Member
+		members     []MemberRow
 		alarm       string
 		without     bool // a quorum, as the node found out
 		state, says string
 	}{
-		"all":      {[]Member{a, b, c}, "", false, "ok", "Reads and writes work. 3 of 3 voters answer, 2 are needed."},
-		"one node": {[]Member{a}, "", false, "ok", "Reads and writes work. The only voter answers"},
-		"one lost": {[]Member{a, lostB, c}, "LOST", false, "warn", "Reads and writes work, but b is unreachable. " +
+		"all":      {[]MemberRow{a, b, c}, "", false, "ok", "Reads and writes work. 3 of 3 voters answer, 2 are needed."},
+		"one node": {[]MemberRow{a}, "", false, "ok", "Reads and writes work. The only voter answers"},
+		"one lost": {[]MemberRow{a, lostB, c}, "LOST", false, "warn", "Reads and writes work, but b is unreachable. " +
 			"b has been unreachable since 00:00:00, for 10 min 21 s. 2 of 3 voters answer, 2 are needed, so losing one more"},
-		"a lost learner": {[]Member{a, b, c, learner}, "", false, "warn", "Reads and writes work. l has been unreachable"},
-		"two lost": {[]Member{a, lostB, lostC}, "LOST", true, "bad",
+		"a lost learner": {[]MemberRow{a, b, c, learner}, "", false, "warn", "Reads and writes work. l has been unreachable"},
+		"two lost": {[]MemberRow{a, lostB, lostC}, "LOST", true, "bad",
 			"The group has lost its quorum, so only READONLY reads work. 1 of 3 voters answer, 2 are needed. The Keys screen"},
-		"no leader": {[]Member{a, b, c}, "", true, "bad", "The group has no leader now"},
-		"a full disk": {[]Member{a, b, lostC}, "FULLDISK", false, "bad",
+		"no leader": {[]MemberRow{a, b, c}, "", true, "bad", "The group has no leader now"},
+		"a full disk": {[]MemberRow{a, b, lostC}, "FULLDISK", false, "bad",
 			"b refuses writes that need more space, because its disk is full. FULLDISK, raised by b: why."},
-		"above the quota": {[]Member{a, b, c}, "NOSPACE", false, "bad", "Writes that need more space are refused"},
-		"a slow link": {[]Member{a, b, c}, "SLOWLINK", false, "warn",
+		"above the quota": {[]MemberRow{a, b, c}, "NOSPACE", false, "bad", "Writes that need more space are refused"},
+		"a slow link": {[]MemberRow{a, b, c}, "SLOWLINK", false, "warn",
 			"Reads and writes work, but the network link to b is slow. SLOWLINK, raised by b: why."},
 	} {
-		g := &Group{Members: test.members, queriedAt: time.Unix(621, 0), hasQuorum: !test.without}
+		g := &GroupPage{Members: test.members, queriedAt: time.Unix(621, 0), hasQuorum: !test.without}
 		if test.alarm != "" {
 			g.Alarms = []health.Alarm{{Name: test.alarm, Member: "b", Reason: "why"}}
 		}
@@ -52,8 +52,8 @@ func TestSeverities(t *testing.T) {
 		"": "ok ok ok", "NOSPACE:a": "bad bad bad", "FULLDISK:a": "bad ok ok", "FULLDISK:a FULLDISK:b": "bad bad bad",
 		"NOMEMORY:b LOWDISK:c": "ok bad warn", "CORRUPT:c": "ok ok bad", "NOSPACE:of-another-shard": "ok ok ok",
 	} {
-		g := &Group{hasQuorum: true, Members: []Member{
-			{id: "a", Responding: true}, {id: "b", Responding: true}, {id: "c", Responding: true},
+		g := &GroupPage{hasQuorum: true, Members: []MemberRow{
+			{nodeID: "a", Responding: true}, {nodeID: "b", Responding: true}, {nodeID: "c", Responding: true},
 		}}
 		for a := range strings.FieldsSeq(alarms) {
 			name, member, _ := strings.Cut(a, ":")
@@ -81,7 +81,7 @@ func TestReplicaGroupIsNotGreen(t *testing.T) {
 }
 
 func TestJournal(t *testing.T) {
-	var j Journal
+	var j RecentLogLines
 	log := slog.New(j.Handler(slog.NewTextHandler(new(strings.Builder), nil)))
 	for range 3 {
 		log.With("component", "raft").Warn("no connection", "to", "b")
@@ -123,9 +123,10 @@ func TestFormat(t *testing.T) {
 
 func TestSlow(t *testing.T) {
 	entry := func(client string, at, us int64, name string) SlowCommand {
-		return SlowCommand{Client: client, At: at, us: us, Took: formatLatency(time.Duration(us) * time.Microsecond), name: name}
+		return SlowCommand{Client: client, At: at, durationMicros: us, Took: formatLatency(time.Duration(us) * time.Microsecond),
+			commandName: name}
 	}
-	s := &Slow{}
+	s := &SlowCommandsPage{}
 	s.rank([]SlowCommand{entry("a", 100, 9e3, "GET"), entry("b", 90, 12e3, "SORT"), entry("b", 95, 515e3, "LRANGE"),
 		entry("b", 96, 20e3, "SORT"), entry("a", 10, 1e6, "OLD")}, 50)
 	if s.Title != "547 ms of 556 ms in slow commands came from b" ||
@@ -137,7 +138,7 @@ func TestSlow(t *testing.T) {
 	if !strings.HasSuffix(s.Title, "came from once") {
 		t.Error(s.Title)
 	}
-	usage := map[string]*Usage{}
+	usage := map[string]*CommandUsage{}
 	addUsage(usage, "cmdstat_get:calls=3,usec=300,usec_per_call=100.00,rejected_calls=1,failed_calls=1\r\n"+
 		"latency_percentiles_usec_get:p50=4.0,p99=2500.5\r\ncmdstat_raft|hello:calls=9,usec=900\r\n")
 	addUsage(usage,

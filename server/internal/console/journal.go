@@ -15,8 +15,8 @@ const (
 	lineMax    = 2000
 )
 
-// Line is a line of the node's log, with the number of its occurrences.
-type Line struct {
+// LogLine is a line of the node's log, with the number of its occurrences.
+type LogLine struct {
 	Level string `json:"level"`
 	Text  string `json:"text"`
 	Attrs string `json:"attrs"`
@@ -25,15 +25,15 @@ type Line struct {
 	Last  int64  `json:"last"`
 }
 
-// Journal stores the newest lines of a log. A repeated line is stored once; otherwise the messages
-// about a lost member would push out all others within minutes.
-type Journal struct {
+// RecentLogLines stores the newest lines of a log. A repeated line is stored once; otherwise the
+// messages about a lost member would push out all others within minutes.
+type RecentLogLines struct {
 	mu    sync.Mutex
-	lines []Line // oldest first, by Last
+	lines []LogLine // oldest first, by Last
 }
 
 // Newest returns the lines, newest first.
-func (j *Journal) Newest() []Line {
+func (j *RecentLogLines) Newest() []LogLine {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	list := slices.Clone(j.lines)
@@ -41,10 +41,10 @@ func (j *Journal) Newest() []Line {
 	return list
 }
 
-func (j *Journal) add(l Line) {
+func (j *RecentLogLines) add(l LogLine) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	at := slices.IndexFunc(j.lines, func(old Line) bool { return old.Text == l.Text && old.Attrs == l.Attrs && old.Level == l.Level })
+	at := slices.IndexFunc(j.lines, func(old LogLine) bool { return old.Text == l.Text && old.Attrs == l.Attrs && old.Level == l.Level })
 	switch {
 	case at >= 0:
 		l.First, l.Count = j.lines[at].First, j.lines[at].Count+1
@@ -56,44 +56,44 @@ func (j *Journal) add(l Line) {
 }
 
 // Handler returns a handler that adds records to the journal and passes them on to next.
-func (j *Journal) Handler(next slog.Handler) slog.Handler {
-	return &journalHandler{journal: j, Handler: next}
+func (j *RecentLogLines) Handler(next slog.Handler) slog.Handler {
+	return &recentLogHandler{journal: j, Handler: next}
 }
 
-type journalHandler struct {
+type recentLogHandler struct {
 	slog.Handler
-	journal *Journal
-	attrs   string // of WithAttrs
-	group   string
+	journal        *RecentLogLines
+	formattedAttrs string // of WithAttrs
+	attrGroup      string
 }
 
-func (h *journalHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h *recentLogHandler) Handle(ctx context.Context, r slog.Record) error {
 	var b strings.Builder
-	b.WriteString(h.attrs)
+	b.WriteString(h.formattedAttrs)
 	r.Attrs(func(a slog.Attr) bool {
-		writeAttr(&b, h.group, a)
+		writeAttr(&b, h.attrGroup, a)
 		return b.Len() < lineMax
 	})
 	at := r.Time.UnixMilli()
 	if r.Time.IsZero() {
 		at = time.Now().UnixMilli()
 	}
-	h.journal.add(Line{Level: r.Level.String(), Text: truncate(r.Message), Attrs: truncate(strings.TrimSpace(b.String())), Count: 1,
+	h.journal.add(LogLine{Level: r.Level.String(), Text: truncate(r.Message), Attrs: truncate(strings.TrimSpace(b.String())), Count: 1,
 		First: at, Last: at})
 	return h.Handler.Handle(ctx, r)
 }
 
-func (h *journalHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (h *recentLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	var b strings.Builder
-	b.WriteString(h.attrs)
+	b.WriteString(h.formattedAttrs)
 	for _, a := range attrs {
-		writeAttr(&b, h.group, a)
+		writeAttr(&b, h.attrGroup, a)
 	}
-	return &journalHandler{h.Handler.WithAttrs(attrs), h.journal, b.String(), h.group}
+	return &recentLogHandler{h.Handler.WithAttrs(attrs), h.journal, b.String(), h.attrGroup}
 }
 
-func (h *journalHandler) WithGroup(name string) slog.Handler {
-	return &journalHandler{h.Handler.WithGroup(name), h.journal, h.attrs, h.group + name + "."}
+func (h *recentLogHandler) WithGroup(name string) slog.Handler {
+	return &recentLogHandler{h.Handler.WithGroup(name), h.journal, h.formattedAttrs, h.attrGroup + name + "."}
 }
 
 func writeAttr(b *strings.Builder, group string, a slog.Attr) {

@@ -9,24 +9,24 @@ import (
 )
 
 type keyRequest struct {
-	DB     int    `json:"db"`
-	Key    Text   `json:"key"`
-	Before string `json:"before"` // a revision: requests the page of history before it
+	DB     int              `json:"db"`
+	Key    BinarySafeString `json:"key"`
+	Before string           `json:"before"` // a revision: requests the page of history before it
 }
 
-// Key is what the page shows of a key.
-type Key struct {
-	Type      string  `json:"type"` // "none" if it does not exist
-	Size      int64   `json:"size"` // bytes or elements
-	TTL       int64   `json:"ttl"`  // milliseconds; negative if there is none
-	Writes    []Write `json:"writes"`
-	Next      string  `json:"next,omitempty"` // set if there are older writes, before this revision
-	Compacted string  `json:"compacted"`      // nothing older can be read
-	Since     int64   `json:"since"`          // when that was, in seconds since 1970; 0 if not known
-	Retention string  `json:"retention"`      // how long history is retained; "" without a limit
-	Large     bool    `json:"large,omitempty"`
-	Stale     bool    `json:"stale,omitempty"`     // there is no quorum
-	NoHistory string  `json:"nohistory,omitempty"` // why the user gets no history
+// KeyPage is what the page shows of a key.
+type KeyPage struct {
+	Type      string        `json:"type"` // "none" if it does not exist
+	Size      int64         `json:"size"` // bytes or elements
+	TTL       int64         `json:"ttl"`  // milliseconds; negative if there is none
+	Writes    []KeyRevision `json:"writes"`
+	Next      string        `json:"next,omitempty"` // set if there are older writes, before this revision
+	Compacted string        `json:"compacted"`      // nothing older can be read
+	Since     int64         `json:"since"`          // when that was, in seconds since 1970; 0 if not known
+	Retention string        `json:"retention"`      // how long history is retained; "" without a limit
+	Large     bool          `json:"large,omitempty"`
+	Stale     bool          `json:"stale,omitempty"`     // there is no quorum
+	NoHistory string        `json:"nohistory,omitempty"` // why the user gets no history
 }
 
 func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
@@ -40,11 +40,11 @@ func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
 	}
 	defer a.close()
 	name := string(q.Key)
-	k := &Key{TTL: -1, Retention: a.retention, Stale: a.stale}
+	k := &KeyPage{TTL: -1, Retention: a.historyRetention, Stale: a.readsAreStale}
 	if err := a.describe(k, name); err != nil {
 		return nil, err
 	}
-	k.Compacted, k.Since = strconv.FormatUint(a.compacted, 10), c.node.RevisionTime(max(a.compacted, 1))
+	k.Compacted, k.Since = strconv.FormatUint(a.compactedRev, 10), c.node.RevisionTime(max(a.compactedRev, 1))
 	if k.NoHistory = c.missingPermissions("history", "at"); k.NoHistory != "" {
 		return k, nil
 	}
@@ -52,19 +52,19 @@ func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := readHistory(rows, k.Type, a.compacted)
+	h := readHistory(rows, k.Type, a.compactedRev)
 	k.Writes = h.writes(more)
 	if n := len(k.Writes); more && n > 0 {
 		k.Next = k.Writes[n-1].Revision
 	}
 	if !k.Large {
-		a.lookUpPrevious(name, k.Writes, a.compacted)
+		a.lookUpPrevious(name, k.Writes, a.compactedRev)
 	}
 	return k, nil
 }
 
 // describe fills in the key's current type, size and time to live.
-func (a *querier) describe(k *Key, name string) error {
+func (a *commandSender) describe(k *KeyPage, name string) error {
 	t, err := a.do("TYPE", name)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (a *querier) describe(k *Key, name string) error {
 const typeJSON, typeBloom = "ReJSON-RL", "MBbloom--"
 
 // size is in bytes for a string or a document, else in elements.
-func (a *querier) size(at uint64, kind, name string) (int64, error) {
+func (a *commandSender) size(at uint64, kind, name string) (int64, error) {
 	command := map[string]string{
 		"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN",
 		typeJSON: "JSON.DEBUG MEMORY", typeBloom: "BF.CARD",
@@ -105,7 +105,7 @@ const (
 // history returns the newest changes before a revision, or the newest of all for 0. It first
 // fetches two, to see how large they are: fifty versions of a 10 MB value would take half a
 // gigabyte.
-func (a *querier) history(name string, before uint64) (rows []client.Reply, more bool, err error) {
+func (a *commandSender) history(name string, before uint64) (rows []client.Reply, more bool, err error) {
 	fetch := func(count int) (bool, error) {
 		args := []string{"HISTORY", name, "REV", "WHO", "COUNT", strconv.Itoa(count)}
 		if before > 1 {

@@ -23,24 +23,24 @@ const (
 
 // keysRequest asks for key names. An empty Find matches all.
 type keysRequest struct {
-	DB     int    `json:"db"`
-	Find   Text   `json:"find"`
-	At     string `json:"at"`     // a revision, or "" for now
-	Ago    int64  `json:"ago"`    // seconds, instead of At
-	Cursor string `json:"cursor"` // where to continue
+	DB     int              `json:"db"`
+	Find   BinarySafeString `json:"find"`
+	At     string           `json:"at"`     // a revision, or "" for now
+	Ago    int64            `json:"ago"`    // seconds, instead of At
+	Cursor string           `json:"cursor"` // where to continue
 }
 
-// Keys is the list on the second screen.
-type Keys struct {
-	At      string    `json:"at"`
-	Exact   *KeyLine  `json:"exact,omitempty"`
-	Lines   []KeyLine `json:"lines"`
-	More    int       `json:"more"`             // lines that are left out
-	Scanned int       `json:"scanned"`          // keys that were scanned
-	Total   int64     `json:"total"`            // -1 if the user may not count keys
-	Stale   bool      `json:"stale,omitempty"`  // there is no quorum
-	NoList  string    `json:"nolist,omitempty"` // why the user gets no list
-	Cursor  string    `json:"cursor,omitempty"` // set if there are more keys to scan
+// KeyListPage is the list on the second screen.
+type KeyListPage struct {
+	At      string       `json:"at"`
+	Exact   *KeyListRow  `json:"exact,omitempty"`
+	Lines   []KeyListRow `json:"lines"`
+	More    int          `json:"more"`             // lines that are left out
+	Scanned int          `json:"scanned"`          // keys that were scanned
+	Total   int64        `json:"total"`            // -1 if the user may not count keys
+	Stale   bool         `json:"stale,omitempty"`  // there is no quorum
+	NoList  string       `json:"nolist,omitempty"` // why the user gets no list
+	Cursor  string       `json:"cursor,omitempty"` // set if there are more keys to scan
 
 	Missing []string `json:"missing,omitempty"` // a sentence for each shard that could not be searched
 }
@@ -48,14 +48,14 @@ type Keys struct {
 // cursorDone is the cursor of a shard whose keys have all been scanned.
 const cursorDone = "done"
 
-func (k *Keys) truncate() {
+func (k *KeyListPage) truncate() {
 	if n := len(k.Lines) - listedMax; n > 0 {
 		k.Lines, k.More = k.Lines[:listedMax], k.More+n
 	}
 }
 
-// KeyLine is a key, or all keys with a common prefix.
-type KeyLine struct {
+// KeyListRow is a key, or all keys with a common prefix.
+type KeyListRow struct {
 	Name  *Excerpt `json:"name"`
 	Type  string   `json:"type,omitempty"`
 	Count int      `json:"count,omitempty"` // of keys that begin with Name
@@ -88,7 +88,7 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 		return nil, err
 	}
 	defer a.close()
-	answer := &Keys{Total: a.total, Stale: a.stale, NoList: c.missingPermissions("scan", "type")}
+	answer := &KeyListPage{Total: a.keyCount, Stale: a.readsAreStale, NoList: c.missingPermissions("scan", "type")}
 	if at > 0 {
 		answer.At = strconv.FormatUint(at, 10)
 	}
@@ -133,7 +133,7 @@ func isElsewhere(err error) bool {
 
 // findExact finds the key with exactly that name. With deleted, it also finds a key that exists
 // only in history.
-func (a *querier) findExact(at uint64, name string, deleted bool) (*KeyLine, error) {
+func (a *commandSender) findExact(at uint64, name string, deleted bool) (*KeyListRow, error) {
 	t, err := a.doAt(at, "TYPE", name)
 	if isElsewhere(err) {
 		return nil, nil
@@ -141,7 +141,7 @@ func (a *querier) findExact(at uint64, name string, deleted bool) (*KeyLine, err
 		return nil, err
 	}
 	if t.Text != "none" {
-		return &KeyLine{Name: excerpt(name, nameMax), Type: t.Text}, nil
+		return &KeyListRow{Name: excerpt(name, nameMax), Type: t.Text}, nil
 	}
 	if !deleted {
 		return nil, nil
@@ -150,11 +150,11 @@ func (a *querier) findExact(at uint64, name string, deleted bool) (*KeyLine, err
 	if err != nil || len(last.List) == 0 {
 		return nil, err
 	}
-	return &KeyLine{Name: excerpt(name, nameMax), Type: "deleted"}, nil
+	return &KeyListRow{Name: excerpt(name, nameMax), Type: "deleted"}, nil
 }
 
 // scan returns the matching names, and records its progress in answer.
-func (a *querier) scan(at uint64, match, cursor string, answer *Keys) (names []string, err error) {
+func (a *commandSender) scan(at uint64, match, cursor string, answer *KeyListPage) (names []string, err error) {
 	if cursor == "" {
 		cursor = "0"
 	}
@@ -201,7 +201,7 @@ func literalPrefix(find string) string {
 
 // groupByPrefix sorts names, and collapses many names with the same prefix into one line. The
 // prefix ends at the first colon after beginning.
-func groupByPrefix(names []string, beginning string) []KeyLine {
+func groupByPrefix(names []string, beginning string) []KeyListRow {
 	slices.Sort(names)
 	names = slices.Compact(names) // SCAN may return a key twice
 	prefix := func(name string) string {
@@ -214,7 +214,7 @@ func groupByPrefix(names []string, beginning string) []KeyLine {
 		}
 		return name[:len(beginning)+colon+1]
 	}
-	var lines []KeyLine
+	var lines []KeyListRow
 	for i := 0; i < len(names); {
 		p, end := prefix(names[i]), i+1
 		if p != "" {
@@ -223,12 +223,12 @@ func groupByPrefix(names []string, beginning string) []KeyLine {
 			}
 		}
 		if end-i >= prefixKeysMin && len(p) <= nameMax {
-			lines = append(lines, KeyLine{Name: excerpt(p, nameMax), Count: end - i})
+			lines = append(lines, KeyListRow{Name: excerpt(p, nameMax), Count: end - i})
 			i = end
 			continue
 		}
 		for ; i < end; i++ {
-			lines = append(lines, KeyLine{Name: excerpt(names[i], nameMax)})
+			lines = append(lines, KeyListRow{Name: excerpt(names[i], nameMax)})
 		}
 	}
 	return lines

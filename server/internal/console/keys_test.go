@@ -64,7 +64,7 @@ func rows(lines string) (list []client.Reply) {
 
 // formatWrites formats changes as the page does: "5 a 1>2", with "?" for a value that needs a
 // lookup.
-func formatWrites(list []Write) string {
+func formatWrites(list []KeyRevision) string {
 	var out []string
 	for _, w := range list {
 		line := w.Revision
@@ -76,7 +76,7 @@ func formatWrites(list []Write) string {
 			if c.Element != nil {
 				line += " " + string(c.Element.Text)
 			}
-			if c.needsLookup {
+			if c.needsOldValue {
 				line += " ?"
 			} else if c.Before != nil {
 				line += " " + string(c.Before.Text)
@@ -142,7 +142,7 @@ func TestKeyReadsOldVersions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := got.(*Key)
+	k := got.(*KeyPage)
 	if s := formatWrites(k.Writes); k.Retention != "10 min" || k.Size != 2 || len(k.Writes) != 2 {
 		t.Errorf("%+v, %s", k, s)
 	}
@@ -156,11 +156,13 @@ func TestKeyReadsOldVersions(t *testing.T) {
 }
 
 func TestMergeKeys(t *testing.T) {
-	line := func(name string, count int) KeyLine { return KeyLine{Name: &Excerpt{Text: Text(name)}, Count: count} }
-	all := mergeKeys([]string{"1", "2", "3", "4"}, []Keys{
-		{Lines: []KeyLine{line("a", 0), line("u:", 20)}, Total: 21},
-		{Lines: []KeyLine{line("u:", 0), line("u:7", 0), line("z", 0)}, Total: 3, Cursor: "9"},
-		{Lines: []KeyLine{line("u:", 30)}, Total: 30, Cursor: "5"},
+	line := func(name string, count int) KeyListRow {
+		return KeyListRow{Name: &Excerpt{Text: BinarySafeString(name)}, Count: count}
+	}
+	all := mergeKeys([]string{"1", "2", "3", "4"}, []KeyListPage{
+		{Lines: []KeyListRow{line("a", 0), line("u:", 20)}, Total: 21},
+		{Lines: []KeyListRow{line("u:", 0), line("u:7", 0), line("z", 0)}, Total: 3, Cursor: "9"},
+		{Lines: []KeyListRow{line("u:", 30)}, Total: 30, Cursor: "5"},
 		{},
 	}, []error{nil, nil, nil, errBadRequest})
 	got := fmt.Sprint(all.Total, " ", all.Cursor, " ", len(all.Missing))

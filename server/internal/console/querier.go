@@ -34,8 +34,8 @@ func isAllowed(args []string) bool {
 	return false
 }
 
-// querier sends the commands for one API request over one connection.
-type querier struct {
+// commandSender sends the commands for one API request over one connection.
+type commandSender struct {
 	conn *client.Conn
 	ctx  context.Context
 	err  error // the connection's error; no command is sent after it
@@ -43,12 +43,12 @@ type querier struct {
 
 // connect opens a connection to this node. If stale is set, reads need no quorum, and return what
 // this node has.
-func (c *Console) connect(ctx context.Context, db int, stale bool) (*querier, error) {
+func (c *Console) connect(ctx context.Context, db int, stale bool) (*commandSender, error) {
 	conn, err := c.node.Dial()
 	if err != nil {
 		return nil, err
 	}
-	a := &querier{conn: conn, ctx: ctx}
+	a := &commandSender{conn: conn, ctx: ctx}
 	setup := [][]string{{"CLIENT", "SETNAME", "console"}, {"CLIENT", "NO-TOUCH", "ON"}, {"SELECT", strconv.Itoa(db)}}
 	if stale {
 		setup = append(setup, []string{"READONLY"})
@@ -63,12 +63,12 @@ func (c *Console) connect(ctx context.Context, db int, stale bool) (*querier, er
 }
 
 // connectMember opens a connection to another member.
-func (c *Console) connectMember(ctx context.Context, address string) (*querier, error) {
+func (c *Console) connectMember(ctx context.Context, address string) (*commandSender, error) {
 	conn, err := c.node.DialMember(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	a := &querier{conn: conn, ctx: ctx}
+	a := &commandSender{conn: conn, ctx: ctx}
 	if _, err := a.do("CLIENT", "SETNAME", "console"); err != nil && !client.Refused(err) { // members of older versions refuse it
 		a.close()
 		return nil, err
@@ -76,9 +76,9 @@ func (c *Console) connectMember(ctx context.Context, address string) (*querier, 
 	return a, nil
 }
 
-func (a *querier) close() { a.conn.Close() }
+func (a *commandSender) close() { a.conn.Close() }
 
-func (a *querier) do(args ...string) (client.Reply, error) {
+func (a *commandSender) do(args ...string) (client.Reply, error) {
 	if !isAllowed(args) {
 		return client.Reply{}, fmt.Errorf("the console may not send %s", args[0])
 	}
@@ -100,7 +100,7 @@ func (a *querier) do(args ...string) (client.Reply, error) {
 }
 
 // doAt runs a command as of a revision; 0 is the current one.
-func (a *querier) doAt(revision uint64, args ...string) (client.Reply, error) {
+func (a *commandSender) doAt(revision uint64, args ...string) (client.Reply, error) {
 	if revision == 0 {
 		return a.do(args...)
 	}
@@ -108,7 +108,7 @@ func (a *querier) doAt(revision uint64, args ...string) (client.Reply, error) {
 }
 
 // number is doAt for a command that returns an integer.
-func (a *querier) number(revision uint64, args ...string) (int64, error) {
+func (a *commandSender) number(revision uint64, args ...string) (int64, error) {
 	r, err := a.doAt(revision, args...)
 	if err != nil {
 		return 0, err

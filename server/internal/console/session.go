@@ -22,19 +22,19 @@ const (
 
 const defaultUser = "default"
 
-// session is one browser that has logged in, or one address where no password is set.
-type session struct {
-	semaphore         chan struct{} // holds a value while a request is in progress
-	user              string
-	passwordHash      [sha256.Size]byte
-	createdAt, usedAt time.Time
+// browserSession is one browser that has logged in, or one address where no password is set.
+type browserSession struct {
+	requestSemaphore      chan struct{} // holds a value while a request is in progress
+	user                  string
+	passwordHash          [sha256.Size]byte
+	createdAt, lastUsedAt time.Time
 }
 
-// sessions are identified by a random cookie, or by the client's host if no password is set.
-type sessions struct {
-	mu       sync.Mutex
-	byID     map[string]*session
-	attempts map[string]time.Time // the last wrong password, by host
+// browserSessions are identified by a random cookie, or by the client's host if no password is set.
+type browserSessions struct {
+	mu                    sync.Mutex
+	byID                  map[string]*browserSession
+	lastFailedLoginByHost map[string]time.Time // the last wrong password, by host
 }
 
 // blockedByProtectedMode reports whether protected mode refuses a request. As on the client port,
@@ -45,7 +45,7 @@ func (c *Console) blockedByProtectedMode(r *http.Request) bool {
 
 // session finds the session of a request. A browser that has not logged in is the default user, if
 // that needs no password.
-func (c *Console) session(r *http.Request) (*session, bool) {
+func (c *Console) session(r *http.Request) (*browserSession, bool) {
 	now := time.Now()
 	if cookie, err := r.Cookie(cookieName(r)); err == nil {
 		if s, ok := c.sessions.find(cookie.Value, c.node.PasswordFingerprint, now); ok {
@@ -59,24 +59,25 @@ func (c *Console) session(r *http.Request) (*session, bool) {
 }
 
 // open returns the session with this ID, and creates it if necessary.
-func (l *sessions) open(id, user, password string, now time.Time) *session {
+func (l *browserSessions) open(id, user, password string, now time.Time) *browserSession {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.byID[id]
 	if s == nil {
 		if l.byID == nil {
-			l.byID = map[string]*session{}
+			l.byID = map[string]*browserSession{}
 		}
 		l.prune(now)
-		s = &session{semaphore: make(chan struct{}, 1), user: user, passwordHash: sha256.Sum256([]byte(password)), createdAt: now}
+		s = &browserSession{requestSemaphore: make(chan struct{}, 1), user: user, passwordHash: sha256.Sum256([]byte(password)),
+			createdAt: now}
 		l.byID[id] = s
 	}
-	s.usedAt = now
+	s.lastUsedAt = now
 	return s
 }
 
 // find returns a session that is still valid. A change of its user's passwords invalidates it.
-func (l *sessions) find(id string, password func(user string) string, now time.Time) (*session, bool) {
+func (l *browserSessions) find(id string, password func(user string) string, now time.Time) (*browserSession, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.byID[id]
@@ -84,21 +85,21 @@ func (l *sessions) find(id string, password func(user string) string, now time.T
 		delete(l.byID, id)
 		return nil, false
 	}
-	s.usedAt = now
+	s.lastUsedAt = now
 	return s, true
 }
 
-func (s *session) expired(now time.Time) bool {
-	return now.Sub(s.usedAt) > idleMax || now.Sub(s.createdAt) > sessionAgeMax
+func (s *browserSession) expired(now time.Time) bool {
+	return now.Sub(s.lastUsedAt) > idleMax || now.Sub(s.createdAt) > sessionAgeMax
 }
 
 // prune removes expired sessions, and the least recently used one if the table is full.
-func (l *sessions) prune(now time.Time) {
+func (l *browserSessions) prune(now time.Time) {
 	oldest := ""
 	for id, s := range l.byID {
 		if s.expired(now) {
 			delete(l.byID, id)
-		} else if oldest == "" || s.usedAt.Before(l.byID[oldest].usedAt) {
+		} else if oldest == "" || s.lastUsedAt.Before(l.byID[oldest].lastUsedAt) {
 			oldest = id
 		}
 	}
@@ -109,26 +110,26 @@ func (l *sessions) prune(now time.Time) {
 
 // allowAttempt allows one wrong password a second for each host. An attempt counts as wrong until
 // forgive is called.
-func (l *sessions) allowAttempt(host string, now time.Time) bool {
+func (l *browserSessions) allowAttempt(host string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.attempts[host]) < loginInterval {
+	if now.Sub(l.lastFailedLoginByHost[host]) < loginInterval {
 		return false
 	}
-	if l.attempts == nil || len(l.attempts) >= hostsMax {
-		l.attempts = map[string]time.Time{}
+	if l.lastFailedLoginByHost == nil || len(l.lastFailedLoginByHost) >= hostsMax {
+		l.lastFailedLoginByHost = map[string]time.Time{}
 	}
-	l.attempts[host] = now
+	l.lastFailedLoginByHost[host] = now
 	return true
 }
 
 const protectedModeMessage = "This node has no password, so protected mode refuses other machines. Set requirepass, or " +
 	"open the page on the node's own machine or through a tunnel."
 
-func (l *sessions) clearAttempt(host string) {
+func (l *browserSessions) clearAttempt(host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.attempts, host)
+	delete(l.lastFailedLoginByHost, host)
 }
 
 // login checks a user and a password, and sets a cookie.

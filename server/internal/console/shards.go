@@ -21,21 +21,21 @@ import (
 // shardRequest is an API request that one console passes to another. Nodes of different versions
 // exchange it, and its response.
 type shardRequest struct {
-	User Text   `json:"user"`
-	Name string `json:"name"`
-	Body []byte `json:"body"`
+	User BinarySafeString `json:"user"`
+	Name string           `json:"name"`
+	Body []byte           `json:"body"`
 }
 
-// result is the outcome of an API request in one shard.
-type result struct {
+// shardResponse is the outcome of an API request in one shard.
+type shardResponse struct {
 	Node   string          `json:"node"` // the name of the node that ran it
 	Status int             `json:"status"`
 	Error  string          `json:"error,omitempty"`
 	Data   json.RawMessage `json:"data,omitempty"`
 }
 
-func failure(node string, err error) result {
-	r := result{Node: node, Status: http.StatusOK, Error: errorText(err)} // the page shows the error instead of the data
+func failure(node string, err error) shardResponse {
+	r := shardResponse{Node: node, Status: http.StatusOK, Error: errorText(err)} // the page shows the error instead of the data
 	var httpErr httpError
 	if errors.As(err, &httpErr) {
 		r.Status = httpErr.status
@@ -43,16 +43,16 @@ func failure(node string, err error) result {
 	return r
 }
 
-func success(node string, data any) result {
+func success(node string, data any) shardResponse {
 	encoded, err := json.Marshal(data)
 	if err != nil {
 		return failure(node, err)
 	}
-	return result{Node: node, Status: http.StatusOK, Data: encoded}
+	return shardResponse{Node: node, Status: http.StatusOK, Data: encoded}
 }
 
 // decode returns the error of a result, or decodes its data.
-func (r *result) decode(data any) error {
+func (r *shardResponse) decode(data any) error {
 	if r.Error != "" {
 		return httpError{r.Status, r.Error}
 	}
@@ -71,7 +71,7 @@ func (c *Console) ServeShard(ctx context.Context, request []byte) ([]byte, error
 	return json.Marshal(userConsole{c, string(q.User)}.runLocally(ctx, q.Name, q.Body))
 }
 
-func (c userConsole) runLocally(ctx context.Context, name string, body []byte) result {
+func (c userConsole) runLocally(ctx context.Context, name string, body []byte) shardResponse {
 	handler := apiHandlers()[name]
 	if handler == nil {
 		return failure(c.node.Name(), httpError{http.StatusNotFound, "unknown request"})
@@ -84,11 +84,11 @@ func (c userConsole) runLocally(ctx context.Context, name string, body []byte) r
 }
 
 // runIn runs a request in a shard. "" stands for the group of this node.
-func (c userConsole) runIn(ctx context.Context, shard, name string, body []byte) (r result) {
+func (c userConsole) runIn(ctx context.Context, shard, name string, body []byte) (r shardResponse) {
 	if own, _ := c.node.Shards(); shard == "" || shard == own {
 		return c.runLocally(ctx, name, body)
 	}
-	request, _ := json.Marshal(shardRequest{Text(c.user), name, body}) // cannot fail
+	request, _ := json.Marshal(shardRequest{BinarySafeString(c.user), name, body}) // cannot fail
 	response, err := c.node.CallShard(ctx, shard, request)
 	if err == nil {
 		err = json.Unmarshal(response, &r)
@@ -104,10 +104,10 @@ func (c userConsole) runIn(ctx context.Context, shard, name string, body []byte)
 
 // route runs a request in the shard of its key, in the shard that it names, or in all shards if it
 // is a search.
-func (c userConsole) route(ctx context.Context, name string, body []byte) (r result, shard string) {
+func (c userConsole) route(ctx context.Context, name string, body []byte) (r shardResponse, shard string) {
 	var q struct {
-		Shard string `json:"shard"`
-		Key   *Text  `json:"key"`
+		Shard string            `json:"shard"`
+		Key   *BinarySafeString `json:"key"`
 	}
 	own, all := c.node.Shards()
 	switch {
@@ -123,7 +123,7 @@ func (c userConsole) route(ctx context.Context, name string, body []byte) (r res
 
 // searchShards runs a search in all shards concurrently. Its cursor lists those of the shards that
 // have more keys to scan, as "shard:cursor,shard:cursor".
-func (c userConsole) searchShards(ctx context.Context, shards []string, body []byte) result {
+func (c userConsole) searchShards(ctx context.Context, shards []string, body []byte) shardResponse {
 	var q keysRequest
 	if json.Unmarshal(body, &q) != nil {
 		return failure(c.node.Name(), errBadRequest)
@@ -133,7 +133,7 @@ func (c userConsole) searchShards(ctx context.Context, shards []string, body []b
 		shard, cursor, _ := strings.Cut(part, ":")
 		cursors[shard] = cursor
 	}
-	parts, errs := make([]Keys, len(shards)), make([]error, len(shards))
+	parts, errs := make([]KeyListPage, len(shards)), make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, shard := range shards {
 		wg.Go(func() {
@@ -154,9 +154,9 @@ func (c userConsole) searchShards(ctx context.Context, shards []string, body []b
 }
 
 // mergeKeys combines the search results of all shards.
-func mergeKeys(shards []string, parts []Keys, errs []error) *Keys {
-	all := &Keys{}
-	var lines []KeyLine
+func mergeKeys(shards []string, parts []KeyListPage, errs []error) *KeyListPage {
+	all := &KeyListPage{}
+	var lines []KeyListRow
 	var cursors []string
 	for i, k := range parts {
 		if errs[i] != nil {
@@ -173,7 +173,7 @@ func mergeKeys(shards []string, parts []Keys, errs []error) *Keys {
 		}
 	}
 	all.Cursor = strings.Join(cursors, ",")
-	slices.SortFunc(lines, func(a, b KeyLine) int { return cmp.Or(cmp.Compare(a.Name.Text, b.Name.Text), b.Count-a.Count) })
+	slices.SortFunc(lines, func(a, b KeyListRow) int { return cmp.Or(cmp.Compare(a.Name.Text, b.Name.Text), b.Count-a.Count) })
 	for _, l := range lines { // the line of a prefix absorbs the keys that other shards have listed one by one
 		if last := len(all.Lines) - 1; last >= 0 && all.Lines[last].Count > 0 &&
 			strings.HasPrefix(string(l.Name.Text), string(all.Lines[last].Name.Text)) {
@@ -186,8 +186,8 @@ func mergeKeys(shards []string, parts []Keys, errs []error) *Keys {
 	return all
 }
 
-// Shard is a row of the table of shards.
-type Shard struct {
+// ShardRow is a row of the table of shards.
+type ShardRow struct {
 	ID       string   `json:"id"`
 	State    string   `json:"state"`
 	Severity string   `json:"severity"` // ok, warn or bad
@@ -212,7 +212,7 @@ func (c *Console) queryShards(ctx context.Context) []health.Shard {
 	return health.ParseShards(list)
 }
 
-func shardRow(s *health.Shard) Shard {
+func shardRow(s *health.Shard) ShardRow {
 	severity := health.OK
 	for _, a := range s.Alarms {
 		if a.Name != health.Slots { // which may be about another shard
@@ -222,7 +222,7 @@ func shardRow(s *health.Shard) Shard {
 	if s.Problem() != "" {
 		severity = health.Outage
 	}
-	row := Shard{s.ID, s.State, severityClass(severity), s.Leader, strings.ReplaceAll(s.Slots, ",", ", "), s.Keys, s.Bytes, nil}
+	row := ShardRow{s.ID, s.State, severityClass(severity), s.Leader, strings.ReplaceAll(s.Slots, ",", ", "), s.Keys, s.Bytes, nil}
 	for _, note := range s.Notes() {
 		row.Notes = append(row.Notes, printable(note))
 	}

@@ -25,21 +25,21 @@ const (
 	slowChartSpan = spanShort
 )
 
-// Slow is the content of the third screen.
-type Slow struct {
-	Title     string        `json:"title"`
-	Text      string        `json:"text"`
-	Threshold string        `json:"threshold"` // the duration from which a command counts as slow; "" if the slow log is disabled
-	Total     int           `json:"total"`     // entries of the logs
-	Recent    int           `json:"recent"`    // entries of the chart
-	Entries   []SlowCommand `json:"entries"`   // the newest
-	Dots      []SlowDot     `json:"dots"`
-	Clients   []SlowClient  `json:"clients"`           // by the total time of their slow commands, descending
-	NoUsage   string        `json:"nousage,omitempty"` // why the user gets no Usage
-	Usage     []Usage       `json:"usage"`
-	Missing   []string      `json:"missing"` // members that gave no answer
-	Lost      []Member      `json:"unreachable"`
-	Span      int64         `json:"span"` // of the chart, in seconds
+// SlowCommandsPage is the content of the third screen.
+type SlowCommandsPage struct {
+	Title     string           `json:"title"`
+	Text      string           `json:"text"`
+	Threshold string           `json:"threshold"` // the duration from which a command counts as slow; "" if the slow log is disabled
+	Total     int              `json:"total"`     // entries of the logs
+	Recent    int              `json:"recent"`    // entries of the chart
+	Entries   []SlowCommand    `json:"entries"`   // the newest
+	Dots      []SlowChartPoint `json:"dots"`
+	Clients   []SlowClient     `json:"clients"`           // by the total time of their slow commands, descending
+	NoUsage   string           `json:"nousage,omitempty"` // why the user gets no Usage
+	Usage     []CommandUsage   `json:"usage"`
+	Missing   []string         `json:"missing"` // members that gave no answer
+	Lost      []MemberRow      `json:"unreachable"`
+	Span      int64            `json:"span"` // of the chart, in seconds
 }
 
 // SlowCommand is an entry of a slow log.
@@ -51,13 +51,13 @@ type SlowCommand struct {
 	Client string     `json:"client"`
 	Node   string     `json:"node"`
 
-	name string // of the command
-	us   int64
-	id   int64
+	commandName    string // of the command
+	durationMicros int64
+	slowLogID      int64
 }
 
-// SlowDot is a slow command in the chart.
-type SlowDot struct {
+// SlowChartPoint is a slow command in the chart.
+type SlowChartPoint struct {
 	At     int64  `json:"at"`
 	Us     int64  `json:"us"`
 	Client string `json:"client"`
@@ -69,11 +69,11 @@ type SlowClient struct {
 	Count int    `json:"count"`
 	Took  string `json:"took"`
 
-	us int64
+	totalMicros int64
 }
 
-// Usage is what a command took since each node was started, or since CONFIG RESETSTAT.
-type Usage struct {
+// CommandUsage is what a command took since each node was started, or since CONFIG RESETSTAT.
+type CommandUsage struct {
 	Command string  `json:"command"`
 	Share   float64 `json:"share"` // of the time of all commands
 	Calls   string  `json:"calls"`
@@ -81,8 +81,8 @@ type Usage struct {
 	P99     string  `json:"p99"`
 	Failed  string  `json:"failed"`
 
-	calls, failed, us int64
-	median, p99       float64
+	callCount, failedCount, totalMicros int64
+	median, p99                         float64
 }
 
 // memberCommand is the command that members send each other.
@@ -90,7 +90,7 @@ const memberCommand = "raft"
 
 func (c userConsole) slow(ctx context.Context, _ struct{}) (any, error) {
 	if why := c.missingPermissions("slowlog|get"); why != "" {
-		return &Slow{Title: "Slow commands are not shown.", Text: why}, nil
+		return &SlowCommandsPage{Title: "Slow commands are not shown.", Text: why}, nil
 	}
 	g, err := c.readGroup(ctx, spanShort)
 	if err != nil {
@@ -104,7 +104,7 @@ func (c userConsole) slow(ctx context.Context, _ struct{}) (any, error) {
 		return nil, err
 	}
 	defer own.close()
-	s := &Slow{Span: int64(slowChartSpan / time.Second)}
+	s := &SlowCommandsPage{Span: int64(slowChartSpan / time.Second)}
 	limit, err := own.do("CONFIG", "GET", "slowlog-log-slower-than")
 	if err != nil {
 		return nil, err
@@ -121,16 +121,18 @@ func (c userConsole) slow(ctx context.Context, _ struct{}) (any, error) {
 }
 
 // querySlowlogs queries all reachable members concurrently.
-func (c *Console) querySlowlogs(ctx context.Context, own *querier, g *Group, s *Slow) (logs []SlowCommand, usage map[string]*Usage) {
+func (c *Console) querySlowlogs(
+	ctx context.Context, own *commandSender, g *GroupPage, s *SlowCommandsPage,
+) (logs []SlowCommand, usage map[string]*CommandUsage) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	usage = map[string]*Usage{}
+	usage = map[string]*CommandUsage{}
 	for _, m := range g.Members {
 		if !m.reachable {
 			mu.Lock()
-			s.Lost, s.Missing = append(s.Lost, Member{Name: m.Name, LastContact: m.LastContact}), append(s.Missing, m.Name)
+			s.Lost, s.Missing = append(s.Lost, MemberRow{Name: m.Name, LastContact: m.LastContact}), append(s.Missing, m.Name)
 			mu.Unlock()
 			continue
 		}
@@ -151,9 +153,9 @@ func (c *Console) querySlowlogs(ctx context.Context, own *querier, g *Group, s *
 	return logs, usage
 }
 
-func (c *Console) querySlowlog(ctx context.Context, own *querier, m *Member) (log []SlowCommand, info string, err error) {
+func (c *Console) querySlowlog(ctx context.Context, own *commandSender, m *MemberRow) (log []SlowCommand, info string, err error) {
 	a := own
-	if !m.self {
+	if !m.isSelf {
 		other, err := c.connectMember(ctx, m.Address)
 		if err != nil {
 			return nil, "", err
@@ -181,34 +183,35 @@ func readSlow(r client.Reply) (e SlowCommand, ok bool) {
 		return e, false
 	}
 	args := r.List[3].List
-	e = SlowCommand{id: client.Number(r.List[0].Text), At: client.Number(r.List[1].Text), us: client.Number(r.List[2].Text),
-		name: printable(strings.ToUpper(args[0].Text))}
-	e.Took = formatLatency(time.Duration(e.us) * time.Microsecond)
+	e = SlowCommand{slowLogID: client.Number(r.List[0].Text), At: client.Number(r.List[1].Text),
+		durationMicros: client.Number(r.List[2].Text),
+		commandName:    printable(strings.ToUpper(args[0].Text))}
+	e.Took = formatLatency(time.Duration(e.durationMicros) * time.Microsecond)
 	e.Client = printable(cmp.Or(r.List[5].Text, hostOf(r.List[4].Text)))
 	for _, a := range args[:min(len(args), argsShown)] {
 		e.Args = append(e.Args, excerpt(a.Text, argMax))
 	}
-	e.Args[0].Text = Text(strings.ToUpper(string(e.Args[0].Text)))
+	e.Args[0].Text = BinarySafeString(strings.ToUpper(string(e.Args[0].Text)))
 	e.More = len(args) - len(e.Args)
 	return e, !strings.EqualFold(args[0].Text, memberCommand)
 }
 
 // rank sorts the entries, newest first, and writes the title, which names the client whose recent
 // entries took the most time.
-func (s *Slow) rank(logs []SlowCommand, since int64) {
+func (s *SlowCommandsPage) rank(logs []SlowCommand, since int64) {
 	slices.SortFunc(logs, func(a, b SlowCommand) int {
-		return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.Node, b.Node), cmp.Compare(b.id, a.id))
+		return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.Node, b.Node), cmp.Compare(b.slowLogID, a.slowLogID))
 	})
 	s.Total = len(logs)
 	s.Entries = logs[:min(len(logs), slowShown)]
 	recent, total := 0, int64(0)
 	for recent < len(logs) && logs[recent].At >= since {
-		total += logs[recent].us
+		total += logs[recent].durationMicros
 		recent++
 	}
 	s.Recent = recent
 	for _, e := range logs[:min(recent, dotsMax)] {
-		s.Dots = append(s.Dots, SlowDot{e.At, e.us, e.Client})
+		s.Dots = append(s.Dots, SlowChartPoint{e.At, e.durationMicros, e.Client})
 	}
 	s.Clients = sumByName(logs[:recent], func(e SlowCommand) string { return e.Client })
 	if recent == 0 {
@@ -220,11 +223,11 @@ func (s *Slow) rank(logs []SlowCommand, since int64) {
 	}
 	first := s.Clients[0]
 	clientEntries := slices.DeleteFunc(slices.Clone(logs[:recent]), func(e SlowCommand) bool { return e.Client != first.Name })
-	longest := slices.MaxFunc(clientEntries, func(a, b SlowCommand) int { return cmp.Compare(a.us, b.us) })
+	longest := slices.MaxFunc(clientEntries, func(a, b SlowCommand) int { return cmp.Compare(a.durationMicros, b.durationMicros) })
 	s.Title = fmt.Sprintf("%s of %s in slow commands came from %s", first.Took, formatLatency(time.Duration(total)*time.Microsecond),
 		first.Name)
 	var parts []string
-	for _, command := range sumByName(clientEntries, func(e SlowCommand) string { return e.name }) {
+	for _, command := range sumByName(clientEntries, func(e SlowCommand) string { return e.commandName }) {
 		parts = append(parts, fmt.Sprintf("`%s` %s in %d %s",
 			command.Name, command.Took, command.Count, pluralize(command.Count, "call", "calls")))
 	}
@@ -238,11 +241,13 @@ func sumByName(entries []SlowCommand, name func(SlowCommand) string) []SlowClien
 	sums := map[string]SlowClient{}
 	for _, e := range entries {
 		sum := sums[name(e)]
-		us := sum.us + e.us
-		sums[name(e)] = SlowClient{Name: name(e), Count: sum.Count + 1, Took: formatLatency(time.Duration(us) * time.Microsecond), us: us}
+		us := sum.totalMicros + e.durationMicros
+		sums[name(e)] = SlowClient{
+			Name: name(e), Count: sum.Count + 1, Took: formatLatency(time.Duration(us) * time.Microsecond), totalMicros: us,
+		}
 	}
 	return slices.SortedFunc(maps.Values(sums), func(a, b SlowClient) int {
-		return cmp.Or(cmp.Compare(b.us, a.us), strings.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.totalMicros, a.totalMicros), strings.Compare(a.Name, b.Name))
 	})
 }
 
@@ -250,7 +255,7 @@ func sumByName(entries []SlowCommand, name func(SlowCommand) string) []SlowClien
 //
 //	cmdstat_get:calls=3,usec=12,usec_per_call=4.00,rejected_calls=0,failed_calls=0
 //	latency_percentiles_usec_get:p50=4.015,p99=6.015,p99.9=6.015
-func addUsage(all map[string]*Usage, info string) {
+func addUsage(all map[string]*CommandUsage, info string) {
 	for name, value := range client.InfoFields(info) {
 		command, counts := strings.CutPrefix(name, "cmdstat_")
 		if !counts {
@@ -264,7 +269,7 @@ func addUsage(all map[string]*Usage, info string) {
 		}
 		u := all[command]
 		if u == nil {
-			u = &Usage{Command: strings.ToUpper(strings.ReplaceAll(command, "|", " "))}
+			u = &CommandUsage{Command: strings.ToUpper(strings.ReplaceAll(command, "|", " "))}
 			all[command] = u
 		}
 		fields := map[string]string{}
@@ -273,9 +278,9 @@ func addUsage(all map[string]*Usage, info string) {
 			fields[key] = v
 		}
 		if counts {
-			u.calls += client.Number(fields["calls"])
-			u.us += client.Number(fields["usec"])
-			u.failed += client.Number(fields["failed_calls"]) + client.Number(fields["rejected_calls"])
+			u.callCount += client.Number(fields["calls"])
+			u.totalMicros += client.Number(fields["usec"])
+			u.failedCount += client.Number(fields["failed_calls"]) + client.Number(fields["rejected_calls"])
 			continue
 		}
 		u.median = max(u.median, parseFloat(fields["p50"]))
@@ -290,18 +295,18 @@ func parseFloat(text string) float64 {
 }
 
 // fillUsage fills in the table of time, with the commands that took the most first.
-func (s *Slow) fillUsage(usage map[string]*Usage) {
+func (s *SlowCommandsPage) fillUsage(usage map[string]*CommandUsage) {
 	var total int64
 	for _, name := range slices.Sorted(maps.Keys(usage)) {
-		total += usage[name].us
+		total += usage[name].totalMicros
 		s.Usage = append(s.Usage, *usage[name])
 	}
-	slices.SortStableFunc(s.Usage, func(a, b Usage) int { return cmp.Compare(b.us, a.us) })
+	slices.SortStableFunc(s.Usage, func(a, b CommandUsage) int { return cmp.Compare(b.totalMicros, a.totalMicros) })
 	s.Usage = s.Usage[:min(len(s.Usage), usageShown)]
 	for i := range s.Usage {
 		u := &s.Usage[i]
-		u.Share = float64(u.us) / float64(max(total, 1))
-		u.Calls, u.Failed = groupDigits(strconv.FormatInt(u.calls, 10)), groupDigits(strconv.FormatInt(u.failed, 10))
+		u.Share = float64(u.totalMicros) / float64(max(total, 1))
+		u.Calls, u.Failed = groupDigits(strconv.FormatInt(u.callCount, 10)), groupDigits(strconv.FormatInt(u.failedCount, 10))
 		u.Median, u.P99 = milliseconds(u.median), milliseconds(u.p99)
 	}
 }

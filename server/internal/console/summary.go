@@ -9,33 +9,34 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 )
 
-// Summary says in a sentence whether the group works. Code in its texts is enclosed in backticks.
-type Summary struct {
-	State string `json:"state"` // ok, warn, bad, wait or note
-	Title string `json:"title"`
-	Text  string `json:"text"`
-	Help  []Help `json:"help"`
+// HealthSummary says in a sentence whether the group works. Code in its texts is enclosed in
+// backticks.
+type HealthSummary struct {
+	State string   `json:"state"` // ok, warn, bad, wait or note
+	Title string   `json:"title"`
+	Text  string   `json:"text"`
+	Help  []Advice `json:"help"`
 }
 
-// Help is what to do in one case.
-type Help struct {
+// Advice is what to do in one case.
+type Advice struct {
 	Case string `json:"case"`
 	Do   string `json:"do"`
 }
 
 // startupSummary returns the summary for a node that does not serve clients yet.
-func startupSummary(node, state string) Summary {
+func startupSummary(node, state string) HealthSummary {
 	if state == Stopped {
 		common := health.Summarize(health.Group{Alarms: []health.Alarm{{Name: health.PowerLoss}}})
-		return Summary{State: "bad", Title: sentence(common.Title), Text: sentence(health.Capitalize(health.PowerLossAdvice))}
+		return HealthSummary{State: "bad", Title: sentence(common.Title), Text: sentence(health.Capitalize(health.PowerLossAdvice))}
 	}
 	if state == Waiting {
-		return Summary{
+		return HealthSummary{
 			State: "wait", Title: node + " is waiting for the other members.",
 			Text: "It serves clients once a majority of the voters runs.",
 		}
 	}
-	return Summary{State: "wait", Title: node + " is loading its data.", Text: "That takes about a second per million keys."}
+	return HealthSummary{State: "wait", Title: node + " is loading its data.", Text: "That takes about a second per million keys."}
 }
 
 // severityClass returns the state by which the page shows a severity.
@@ -50,9 +51,9 @@ func severityClass(s health.Severity) string {
 }
 
 // summarize returns the summary of package health, with details and advice.
-func summarize(g *Group) Summary {
-	h := health.Group{HasLeader: g.hasQuorum, IsReplica: g.link.Source != "", Alarms: g.Alarms}
-	var unreachable, unreachableVoters []Member
+func summarize(g *GroupPage) HealthSummary {
+	h := health.Group{HasLeader: g.hasQuorum, IsReplica: g.replicationLink.Source != "", Alarms: g.Alarms}
+	var unreachable, unreachableVoters []MemberRow
 	for _, m := range g.Members {
 		if !m.reachable {
 			unreachable = append(unreachable, m)
@@ -67,12 +68,13 @@ func summarize(g *Group) Summary {
 		}
 	}
 	common := health.Summarize(h)
-	s := Summary{State: severityClass(common.Severity), Title: sentence(common.Title), Text: sentence(health.Capitalize(common.Quorum))}
-	switch cause := common.Cause; {
+	s := HealthSummary{State: severityClass(common.Severity), Title: sentence(common.Title),
+		Text: sentence(health.Capitalize(common.QuorumText))}
+	switch cause := common.CausingAlarm; {
 	case common.Severity == health.Outage && cause == nil:
 		s.Text += " The Keys screen shows the last known data."
 		if h.ReachableVoters <= h.Voters/2 {
-			s.Help = []Help{
+			s.Help = []Advice{
 				{"If they can run again", "Start " + strings.Join(names(unreachableVoters), " or ") + "."},
 				{"If they are lost permanently", "Run `redoubt recover` on the node with the newest data."},
 			}
@@ -85,16 +87,16 @@ func summarize(g *Group) Summary {
 		s.State = "note"
 	}
 	if h.IsReplica {
-		s.Text += " Replica of " + sentence(g.link.String())
+		s.Text += " Replica of " + sentence(g.replicationLink.String())
 	}
 	return s
 }
 
 // setSeverity sets a member's severity, and its worst problem as its state. A member that responds
 // may still refuse its clients.
-func (m *Member) setSeverity(g *Group) {
-	overQuota := slices.ContainsFunc(g.Members, func(other Member) bool { return g.hasAlarm(&other, health.NoSpace) })
-	own := slices.IndexFunc(g.Alarms, func(a health.Alarm) bool { return a.Node == m.id && a.Name != health.Slots })
+func (m *MemberRow) setSeverity(g *GroupPage) {
+	overQuota := slices.ContainsFunc(g.Members, func(other MemberRow) bool { return g.hasAlarm(&other, health.NoSpace) })
+	own := slices.IndexFunc(g.Alarms, func(a health.Alarm) bool { return a.Node == m.nodeID && a.Name != health.Slots })
 	switch {
 	case !m.Responding:
 		m.Severity = "warn"
@@ -107,20 +109,20 @@ func (m *Member) setSeverity(g *Group) {
 	case own >= 0:
 		name := g.Alarms[own].Name
 		m.Severity, m.State = severityClass(health.KindOf(name).Severity), "alarm "+printable(name)
-	case g.link.Source != "":
+	case g.replicationLink.Source != "":
 		m.Severity, m.State = "ok", "read-only"
 	default:
 		m.Severity = "ok"
 	}
 }
 
-func (g *Group) hasAlarm(m *Member, name string) bool {
-	return slices.ContainsFunc(g.Alarms, func(a health.Alarm) bool { return a.Name == name && a.Node == m.id })
+func (g *GroupPage) hasAlarm(m *MemberRow, name string) bool {
+	return slices.ContainsFunc(g.Alarms, func(a health.Alarm) bool { return a.Name == name && a.Node == m.nodeID })
 }
 
 // quorumLacksSpace reports whether the voters with free disk space are too few for a quorum. All
 // members then refuse writes that need more space.
-func (g *Group) quorumLacksSpace() bool {
+func (g *GroupPage) quorumLacksSpace() bool {
 	voters, full := 0, 0
 	for _, m := range g.Members {
 		if m.Role == "learner" {
@@ -135,7 +137,7 @@ func (g *Group) quorumLacksSpace() bool {
 }
 
 // addLostMembers says since when members are unreachable, and what to do.
-func (s *Summary) addLostMembers(g *Group, unreachable []Member) {
+func (s *HealthSummary) addLostMembers(g *GroupPage, unreachable []MemberRow) {
 	first := unreachable[0]
 	since := g.queriedAt.Add(-first.unreachableFor).UTC().Format(time.TimeOnly)
 	text := fmt.Sprintf("%s has been unreachable since %s, for %s. ", first.Name, since, formatDuration(first.unreachableFor))
@@ -149,14 +151,14 @@ func (s *Summary) addLostMembers(g *Group, unreachable []Member) {
 			break
 		}
 	}
-	s.State, s.Text, s.Help = "warn", text+s.Text, []Help{
+	s.State, s.Text, s.Help = "warn", text+s.Text, []Advice{
 		{"If it can run again", "Start it as before. It catches up automatically."},
 		{"If its disk is lost", "Start it with an empty directory and `--join" + join + "`."},
 		{"If it is lost permanently", "Run `RAFT REMOVE " + first.Name + "`, then start a new node with `--join`."},
 	}
 }
 
-func names(members []Member) (list []string) {
+func names(members []MemberRow) (list []string) {
 	for _, m := range members {
 		list = append(list, m.Name)
 	}

@@ -6,16 +6,16 @@ import (
 	"unicode/utf8"
 )
 
-// Text is bytes that clients wrote. In JSON it is a string if it is UTF-8, else an object with its
-// base64.
-type Text string
+// BinarySafeString is bytes that clients wrote. In JSON it is a string if it is UTF-8, else an
+// object with its base64.
+type BinarySafeString string
 
 type binaryText struct {
 	Base64 string `json:"b64"`
 }
 
 // MarshalJSON loses no byte.
-func (t Text) MarshalJSON() ([]byte, error) {
+func (t BinarySafeString) MarshalJSON() ([]byte, error) {
 	if utf8.ValidString(string(t)) {
 		return json.Marshal(string(t))
 	}
@@ -23,7 +23,7 @@ func (t Text) MarshalJSON() ([]byte, error) {
 }
 
 // UnmarshalJSON takes both forms.
-func (t *Text) UnmarshalJSON(b []byte) error {
+func (t *BinarySafeString) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
 		return json.Unmarshal(b, (*string)(t))
 	}
@@ -32,22 +32,22 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	raw, err := base64.StdEncoding.DecodeString(n.Base64)
-	*t = Text(raw)
+	*t = BinarySafeString(raw)
 	return err
 }
 
 // Excerpt is the beginning of a text that may be long.
 type Excerpt struct {
-	Text Text  `json:"t"`
-	Size int64 `json:"size,omitempty"` // of the whole, if that is longer
+	Text BinarySafeString `json:"t"`
+	Size int64            `json:"size,omitempty"` // of the whole, if that is longer
 }
 
 // excerpt truncates a text to limit bytes. It never splits a UTF-8 character.
 func excerpt(s string, limit int) *Excerpt {
 	if len(s) <= limit {
-		return &Excerpt{Text: Text(s)}
+		return &Excerpt{Text: BinarySafeString(s)}
 	}
-	return &Excerpt{Text: Text(s[:runeEnd(s, limit)]), Size: int64(len(s))}
+	return &Excerpt{Text: BinarySafeString(s[:runeEnd(s, limit)]), Size: int64(len(s))}
 }
 
 // runeEnd returns the last offset up to limit that does not split a character.

@@ -35,20 +35,20 @@ func (c userConsole) missingPermissions(commands ...string) string {
 	return "The user " + printable(c.user) + " lacks `+" + strings.Join(missing, " +") + "`."
 }
 
-// database is a connection with a user's permissions, and the facts about history that the page
+// userDBConn is a connection with a user's permissions, and the facts about history that the page
 // needs.
-type database struct {
-	*querier
-	stale     bool   // there is no quorum: reads return what this node last knew
-	total     int64  // keys; -1 if the user may not count them
-	compacted uint64 // the oldest revision that can be read
-	retention string // how long history is retained; "" if there is no time limit
+type userDBConn struct {
+	*commandSender
+	readsAreStale    bool   // there is no quorum: reads return what this node last knew
+	keyCount         int64  // keys; -1 if the user may not count them
+	compactedRev     uint64 // the oldest revision that can be read
+	historyRetention string // how long history is retained; "" if there is no time limit
 }
 
 // open connects for a request about keys.
-func (c userConsole) open(ctx context.Context, db int) (d *database, err error) {
-	d = &database{stale: c.node.State(ctx) != ""}
-	if d.querier, err = c.connect(ctx, db, d.stale); err != nil {
+func (c userConsole) open(ctx context.Context, db int) (d *userDBConn, err error) {
+	d = &userDBConn{readsAreStale: c.node.State(ctx) != ""}
+	if d.commandSender, err = c.connect(ctx, db, d.readsAreStale); err != nil {
 		return nil, err
 	}
 	if err = d.readState(); err == nil {
@@ -62,15 +62,15 @@ func (c userConsole) open(ctx context.Context, db int) (d *database, err error) 
 		return nil, err
 	}
 	if !c.may("dbsize") {
-		d.total = -1
+		d.keyCount = -1
 	}
 	return d, nil
 }
 
 // readState fills in total, compacted and retention. Its first read is linearizable. After that
 // this node has everything that was acknowledged before, so the following reads need no quorum.
-func (d *database) readState() (err error) {
-	if d.total, err = d.number(0, "DBSIZE"); err != nil {
+func (d *userDBConn) readState() (err error) {
+	if d.keyCount, err = d.number(0, "DBSIZE"); err != nil {
 		return err
 	}
 	if _, err = d.do("READONLY"); err != nil {
@@ -78,19 +78,19 @@ func (d *database) readState() (err error) {
 	}
 	r, _ := d.do("CONFIG", "GET", "history-max-age") // CONFIG may be renamed; a broken connection fails the next command
 	if age := time.Duration(client.Number(r.Pairs()["history-max-age"])) * time.Millisecond; age > 0 {
-		d.retention = formatRoughDuration(age)
+		d.historyRetention = formatRoughDuration(age)
 	}
 	info, err := d.do("INFO", "revisions")
-	d.compacted = uint64(client.Number(client.InfoFields(info.Text)["revision_compacted"]))
+	d.compactedRev = uint64(client.Number(client.InfoFields(info.Text)["revision_compacted"]))
 	return err
 }
 
-// filterByPermissions returns the parts of a Group that the user may see. The original is shared,
-// and is not modified.
-func (c userConsole) filterByPermissions(all *Group) *Group {
+// filterByPermissions returns the parts of a GroupPage that the user may see. The original is
+// shared, and is not modified.
+func (c userConsole) filterByPermissions(all *GroupPage) *GroupPage {
 	g := *all
 	if why := c.missingPermissions("info", "raft|info", "raft|members", "raft|alarm"); why != "" && g.Members != nil {
-		g = Group{Log: g.Log, Summary: Summary{
+		g = GroupPage{Log: g.Log, Summary: HealthSummary{
 			State: "note", Title: "This node serves clients.", Text: "Members and alarms are not shown. " + why,
 		}}
 		if !all.hasQuorum { // /readyz reveals this to everybody anyway

@@ -21,25 +21,25 @@ const (
 )
 
 type valueRequest struct {
-	DB   int    `json:"db"`
-	Key  Text   `json:"key"`
-	At   string `json:"at"`   // the revision of a write: its value, and the one before it; "" is now
-	From string `json:"from"` // a position in the value: an offset, or a scan cursor
+	DB   int              `json:"db"`
+	Key  BinarySafeString `json:"key"`
+	At   string           `json:"at"`   // the revision of a write: its value, and the one before it; "" is now
+	From string           `json:"from"` // a position in the value: an offset, or a scan cursor
 }
 
-// Value is the value of a key after a write, and before it.
-type Value struct {
+// ValuePage is the value of a key after a write, and before it.
+type ValuePage struct {
 	// set if the write is compacted: After is as of this revision, the oldest that can be read
-	Oldest          string `json:"oldest,omitempty"`
-	Stale           bool   `json:"stale,omitempty"` // there is no quorum
-	After           *View  `json:"after"`
-	Before          *View  `json:"before,omitempty"`
-	BeforeCompacted bool   `json:"compacted,omitempty"` // the previous value is compacted
-	Large           bool   `json:"large,omitempty"`     // too large to show an old version
+	Oldest          string        `json:"oldest,omitempty"`
+	Stale           bool          `json:"stale,omitempty"` // there is no quorum
+	After           *ValueExcerpt `json:"after"`
+	Before          *ValueExcerpt `json:"before,omitempty"`
+	BeforeCompacted bool          `json:"compacted,omitempty"` // the previous value is compacted
+	Large           bool          `json:"large,omitempty"`     // too large to show an old version
 }
 
-// View is a part of a value.
-type View struct {
+// ValueExcerpt is a part of a value.
+type ValueExcerpt struct {
 	Type  string       `json:"type"`
 	Size  int64        `json:"size"`            // of all of it, in bytes or elements
 	Text  *Excerpt     `json:"text,omitempty"`  // of a string
@@ -59,16 +59,16 @@ func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
 	}
 	defer a.close()
 	key := string(q.Key)
-	now := &Key{}
+	now := &KeyPage{}
 	if err := a.describe(now, key); err != nil {
 		return nil, err
 	}
 	if at > 0 && now.Large {
-		return &Value{Large: true}, nil
+		return &ValuePage{Large: true}, nil
 	}
-	v := &Value{Stale: a.stale}
-	if at > 0 && at < a.compacted {
-		at, v.Oldest = a.compacted, strconv.FormatUint(a.compacted, 10)
+	v := &ValuePage{Stale: a.readsAreStale}
+	if at > 0 && at < a.compactedRev {
+		at, v.Oldest = a.compactedRev, strconv.FormatUint(a.compactedRev, 10)
 	}
 	if v.After, err = a.view(at, key, q.From); err != nil || at <= 1 {
 		return v, err
@@ -80,12 +80,12 @@ func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
 }
 
 // view reads a part of a value as of a revision; 0 is now.
-func (a *querier) view(at uint64, key, from string) (v *View, err error) {
+func (a *commandSender) view(at uint64, key, from string) (v *ValueExcerpt, err error) {
 	t, err := a.doAt(at, "TYPE", key)
 	if err != nil {
 		return nil, err
 	}
-	v = &View{Type: t.Text}
+	v = &ValueExcerpt{Type: t.Text}
 	if v.Type == "none" {
 		return v, nil
 	}
@@ -112,7 +112,7 @@ func (a *querier) view(at uint64, key, from string) (v *View, err error) {
 	return v, nil
 }
 
-func (a *querier) readString(at uint64, key string, v *View) error {
+func (a *commandSender) readString(at uint64, key string, v *ValueExcerpt) error {
 	read := func(n int64) (string, error) {
 		r, err := a.doAt(at, "GETRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+n-1, 10))
 		return r.Text, err
@@ -129,13 +129,13 @@ func (a *querier) readString(at uint64, key string, v *View) error {
 		text = text[:runeEnd(text, len(text)-1)]
 		v.Next = strconv.FormatInt(v.From+int64(len(text)), 10)
 	}
-	v.Text = &Excerpt{Text: Text(text)}
+	v.Text = &Excerpt{Text: BinarySafeString(text)}
 	return nil
 }
 
 // readDocument reads a JSON document. No command returns a range of its text, so a very large one
 // is not shown.
-func (a *querier) readDocument(at uint64, key string, v *View) error {
+func (a *commandSender) readDocument(at uint64, key string, v *ValueExcerpt) error {
 	if v.Size > pageBytesMax {
 		return nil
 	}
@@ -146,12 +146,12 @@ func (a *querier) readDocument(at uint64, key string, v *View) error {
 		text = text[:runeEnd(text, textMax)]
 		v.Next = strconv.FormatInt(v.From+int64(len(text)), 10)
 	}
-	v.Text = &Excerpt{Text: Text(text)}
+	v.Text = &Excerpt{Text: BinarySafeString(text)}
 	return err
 }
 
 // pageSize returns how many elements to ask for at a time: fewer if they are large.
-func (a *querier) pageSize(key string, size int64) int64 {
+func (a *commandSender) pageSize(key string, size int64) int64 {
 	bytes, err := a.number(0, "MEMORY", "USAGE", key)
 	if err != nil {
 		return elementsMax // the key does not exist any more; a broken connection fails the next command
@@ -159,7 +159,7 @@ func (a *querier) pageSize(key string, size int64) int64 {
 	return max(1, min(elementsMax, pageBytesMax/(bytes/max(size, 1)+1)))
 }
 
-func (a *querier) readByScan(at uint64, key string, v *View, cursor string) error {
+func (a *commandSender) readByScan(at uint64, key string, v *ValueExcerpt, cursor string) error {
 	if cursor == "" {
 		cursor = "0"
 	}
@@ -178,7 +178,7 @@ func (a *querier) readByScan(at uint64, key string, v *View, cursor string) erro
 	return nil
 }
 
-func (a *querier) readByRange(at uint64, key string, v *View) error {
+func (a *commandSender) readByRange(at uint64, key string, v *ValueExcerpt) error {
 	count := a.pageSize(key, v.Size)
 	v.From = max(0, min(v.From, v.Size-1))
 	args := []string{"LRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+count-1, 10)}
@@ -198,7 +198,7 @@ func (a *querier) readByRange(at uint64, key string, v *View) error {
 	return nil
 }
 
-func (a *querier) readStream(at uint64, key string, v *View, from string) error {
+func (a *commandSender) readStream(at uint64, key string, v *ValueExcerpt, from string) error {
 	start := "-"
 	if from != "" {
 		start = "(" + from
@@ -225,7 +225,7 @@ func (a *querier) readStream(at uint64, key string, v *View, from string) error 
 	return nil
 }
 
-func (v *View) addItems(list []client.Reply, width int) {
+func (v *ValueExcerpt) addItems(list []client.Reply, width int) {
 	for ; len(list) >= width; list = list[width:] {
 		row := make([]*Excerpt, width)
 		for i := range row {

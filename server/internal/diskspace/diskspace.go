@@ -53,18 +53,18 @@ type Disk struct {
 	Log  *slog.Logger
 	// OnFull is called when the free space falls below the reserve, and when it rises above it
 	// again.
-	OnFull func(full bool)
+	OnFull func(isFull bool)
 
 	bytesUntilCheck atomic.Int64 // bytes that may be proposed before the next check
-	free            atomic.Int64 // bytes that were free at the last check
+	freeBytes       atomic.Int64 // bytes that were free at the last check
 
-	mu   sync.Mutex // serializes checks
-	full bool
-	low  atomic.Bool
+	mu     sync.Mutex // serializes checks
+	isFull bool
+	isLow  atomic.Bool
 
 	// These belong to the goroutine that calls MaintainBallast.
-	mustWriteBallast bool // the file system cannot preallocate
-	ballastChecked   bool // the ballast that existed at startup has been examined
+	cannotPreallocate bool // the file system cannot preallocate
+	ballastChecked    bool // the ballast that existed at startup has been examined
 }
 
 // Spend accounts for bytes that are about to be proposed. Any goroutine may call it.
@@ -84,24 +84,24 @@ func (d *Disk) Check() {
 		d.bytesUntilCheck.Store(checkBytesMin)
 		return
 	}
-	d.free.Store(free)
+	d.freeBytes.Store(free)
 	d.bytesUntilCheck.Store(max(checkBytesMin, (free-reserve)/writeAmplification))
 	warn := LowFactor * reserve
-	if d.low.Load() {
+	if d.isLow.Load() {
 		warn += reserve / lowHysteresisDivisor
 	}
-	d.low.Store(free < warn)
-	if full := free < reserve; full != d.full {
-		d.full = full
+	d.isLow.Store(free < warn)
+	if full := free < reserve; full != d.isFull {
+		d.isFull = full
 		d.OnFull(full)
 	}
 }
 
 // Low reports whether the disk will soon be full.
-func (d *Disk) Low() bool { return d.low.Load() }
+func (d *Disk) Low() bool { return d.isLow.Load() }
 
 // LastFree returns the free bytes at the last check. It does not wait for the disk.
-func (d *Disk) LastFree() int64 { return d.free.Load() }
+func (d *Disk) LastFree() int64 { return d.freeBytes.Load() }
 
 // Free returns how many bytes an unprivileged process may still write to the file system of dir.
 func Free(dir string) (int64, error) {
@@ -146,7 +146,7 @@ func (d *Disk) MaintainBallast() {
 		return
 	}
 	if err == nil && !d.ballastChecked && !takesSpace(info) {
-		d.mustWriteBallast = true // the file is sparse
+		d.cannotPreallocate = true // the file is sparse
 		os.Remove(path)
 		err = fs.ErrNotExist
 	}
@@ -158,14 +158,14 @@ func (d *Disk) MaintainBallast() {
 	switch {
 	case err == nil && existing == size:
 		return
-	case err == nil && (existing > size || !d.mustWriteBallast):
+	case err == nil && (existing > size || !d.cannotPreallocate):
 		os.Remove(path) // of another size, or incomplete
 		existing = 0
 	}
 	if free, err := Free(dir); size == 0 || err != nil || free < reserve+2*size-existing {
 		return
 	}
-	if !d.mustWriteBallast {
+	if !d.cannotPreallocate {
 		err = reserveBallast(path, size)
 		if info, statErr := os.Stat(path); err == nil && statErr == nil && takesSpace(info) {
 			return
@@ -175,7 +175,7 @@ func (d *Disk) MaintainBallast() {
 			d.Log.Warn("the ballast was not made", "err", err)
 			return
 		}
-		d.mustWriteBallast = true
+		d.cannotPreallocate = true
 	}
 	if err := growBallast(path, min(size-existing, ballastChunkSize)); err != nil {
 		os.Remove(path)

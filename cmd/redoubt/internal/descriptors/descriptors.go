@@ -19,8 +19,8 @@ const (
 
 // Budget divides the file descriptors between clients and the server itself.
 type Budget struct {
-	Clients  int64 // concurrent client connections
-	Reserved int64 // for everything else
+	ClientFDs   int64 // concurrent client connections
+	ReservedFDs int64 // for everything else
 }
 
 // Allocate raises the limit of open files, if necessary and permitted, and divides it. The result
@@ -41,17 +41,17 @@ func divide(limit, clients int64) (Budget, error) {
 			"of systemd)", limit, reservedMin)
 	}
 	clients = min(clients, limit-reserved)
-	return Budget{Clients: clients, Reserved: min(reservedMax, limit-clients)}, nil
+	return Budget{ClientFDs: clients, ReservedFDs: min(reservedMax, limit-clients)}, nil
 }
 
 // ClientCapacity returns how many of the requested clients fit in addition to the reserved
 // descriptors. It raises the limit if that helps.
 func (b Budget) ClientCapacity(clients int64) int64 {
-	limit, err := raiseLimit(clients + b.Reserved)
+	limit, err := raiseLimit(clients + b.ReservedFDs)
 	if err != nil {
 		return clients // the limit is unknown
 	}
-	return max(1, min(clients, limit-b.Reserved))
+	return max(1, min(clients, limit-b.ReservedFDs))
 }
 
 // raiseLimit raises the limit of open files to want, or as far as this process may. It returns the

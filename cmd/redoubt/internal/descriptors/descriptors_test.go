@@ -8,13 +8,13 @@ func TestDivide(t *testing.T) {
 		limit, clients int64
 		want           Budget
 	}{
-		{limit: 1 << 20, clients: 10000, want: Budget{Clients: 10000, Reserved: reservedMax}},
-		{limit: 10000 + reservedMax, clients: 10000, want: Budget{Clients: 10000, Reserved: reservedMax}},
-		{limit: 10000 + reservedMax - 1, clients: 10000, want: Budget{Clients: 9999, Reserved: reservedMax}},
-		{limit: 4096, clients: 10000, want: Budget{Clients: 3072, Reserved: 1024}},
-		{limit: 4096, clients: 3000, want: Budget{Clients: 3000, Reserved: 1096}},
-		{limit: 512, clients: 10000, want: Budget{Clients: 320, Reserved: reservedMin}},
-		{limit: reservedMin + 1, clients: 10000, want: Budget{Clients: 1, Reserved: reservedMin}},
+		{limit: 1 << 20, clients: 10000, want: Budget{ClientFDs: 10000, ReservedFDs: reservedMax}},
+		{limit: 10000 + reservedMax, clients: 10000, want: Budget{ClientFDs: 10000, ReservedFDs: reservedMax}},
+		{limit: 10000 + reservedMax - 1, clients: 10000, want: Budget{ClientFDs: 9999, ReservedFDs: reservedMax}},
+		{limit: 4096, clients: 10000, want: Budget{ClientFDs: 3072, ReservedFDs: 1024}},
+		{limit: 4096, clients: 3000, want: Budget{ClientFDs: 3000, ReservedFDs: 1096}},
+		{limit: 512, clients: 10000, want: Budget{ClientFDs: 320, ReservedFDs: reservedMin}},
+		{limit: reservedMin + 1, clients: 10000, want: Budget{ClientFDs: 1, ReservedFDs: reservedMin}},
 	} {
 		if got, err := divide(c.limit, c.clients); err != nil || got != c.want {
 			t.Errorf("divide(%d, %d) = %+v, %v, want %+v", c.limit, c.clients, got, err, c.want)

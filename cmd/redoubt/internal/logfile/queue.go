@@ -16,11 +16,11 @@ const queueMax = 256 << 10
 //	lines 1, 2: being written (the pipe is full)   3 to 900: pending   901 to 950: dropped
 //	when the pipe is read again: lines 1 to 900, "50 lines were dropped", line 951
 type Queue struct {
-	out           io.Writer
-	droppedNotice func(lines int) []byte
+	out                 io.Writer
+	formatDroppedNotice func(lines int) []byte
 
 	mu           sync.Mutex
-	pending      []byte
+	pendingLines []byte
 	droppedLines int  // since pending was last taken
 	writing      bool // the goroutine has lines to write
 	closed       bool // no further lines are accepted: see CloseWith
@@ -31,7 +31,7 @@ type Queue struct {
 // NewQueue starts a queue that runs until the process exits. dropped formats the line that reports
 // how many lines were dropped.
 func NewQueue(to io.Writer, dropped func(lines int) []byte) *Queue {
-	q := &Queue{out: to, droppedNotice: dropped, wake: make(chan struct{}, 1)}
+	q := &Queue{out: to, formatDroppedNotice: dropped, wake: make(chan struct{}, 1)}
 	go q.run()
 	return q
 }
@@ -43,7 +43,7 @@ func (q *Queue) Write(b []byte) (int, error) {
 	if q.closed {
 		return len(b), nil
 	}
-	if q.droppedLines > 0 || len(q.pending) > 0 && len(q.pending)+len(b) > queueMax {
+	if q.droppedLines > 0 || len(q.pendingLines) > 0 && len(q.pendingLines)+len(b) > queueMax {
 		q.droppedLines++ // later lines are dropped too, so that the notice appears at the right position
 		return len(b), nil
 	}
@@ -52,7 +52,7 @@ func (q *Queue) Write(b []byte) (int, error) {
 }
 
 func (q *Queue) add(b []byte) {
-	q.pending = append(q.pending, b...)
+	q.pendingLines = append(q.pendingLines, b...)
 	if !q.writing {
 		q.writing = true
 		q.wake <- struct{}{}
@@ -97,7 +97,7 @@ func (q *Queue) run() {
 			}
 			_, _ = q.out.Write(lines) // an error of the log cannot be reported anywhere
 			if lost > 0 {
-				_, _ = q.out.Write(q.droppedNotice(lost))
+				_, _ = q.out.Write(q.formatDroppedNotice(lost))
 			}
 		}
 	}
@@ -108,8 +108,8 @@ func (q *Queue) run() {
 func (q *Queue) take(empty []byte) (lines []byte, lost int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	lines, lost = q.pending, q.droppedLines
-	q.pending, q.droppedLines = empty[:0], 0
+	lines, lost = q.pendingLines, q.droppedLines
+	q.pendingLines, q.droppedLines = empty[:0], 0
 	if len(lines) == 0 {
 		q.writing = false
 		for _, done := range q.drainWaiters {

@@ -30,12 +30,12 @@ const (
 	cpuTimePerReadMax = 75 * time.Microsecond
 )
 
-// load is what happened in a window.
-type load struct {
+// windowLoad is what happened in a window.
+type windowLoad struct {
 	replies          int64         // requests that were answered
-	reads            int64         // socket reads
-	messages         int64         // from other members of the group
-	applied          int64         // requests in applied log entries
+	socketReads      int64         // socket reads
+	memberMessages   int64         // from other members of the group
+	appliedRequests  int64         // requests in applied log entries
 	cpuTime          time.Duration // on all processors together
 	hadHeavyWork     bool          // some work needed all processors
 	fitsOneProcessor bool          // one processor would have been enough for this window
@@ -43,15 +43,15 @@ type load struct {
 
 // throughput returns the number of replies, or the weighted number of messages on a node that only
 // replicates.
-func (l load) throughput() int64 {
+func (l windowLoad) throughput() int64 {
 	if l.onlyReplicates() {
-		return repliesPerMessage * l.messages
+		return repliesPerMessage * l.memberMessages
 	}
 	return l.replies
 }
 
 // onlyReplicates reports whether nearly all work comes from other members.
-func (l load) onlyReplicates() bool { return l.replies < repliesMin }
+func (l windowLoad) onlyReplicates() bool { return l.replies < repliesMin }
 
 // expectsOne predicts, without an experiment, whether one processor is enough. The event loop's
 // thread reads each socket and sends the replies. Waking other threads for the rest costs a few
@@ -60,37 +60,37 @@ func (l load) onlyReplicates() bool { return l.replies < repliesMin }
 //
 // CPU time per read with 50 clients and pipelines of 16: SET 34 us, HSET 40, ZADD 53, MSET 190.
 // With pipelines of 64: LPUSH 100.
-func (l load) expectsOne() (one bool) {
+func (l windowLoad) expectsOne() (one bool) {
 	if l.onlyReplicates() {
-		return l.applied < requestsPerMessageMax*l.messages
+		return l.appliedRequests < requestsPerMessageMax*l.memberMessages
 	}
-	return l.cpuTime < cpuTimePerReadMax*time.Duration(l.reads)
+	return l.cpuTime < cpuTimePerReadMax*time.Duration(l.socketReads)
 }
 
-// decider chooses between one processor and all of them, from the kind of load and from
-// experiments. Experiments are noisy, so they must show a clear difference. It uses only counts, so
-// tests need no clock.
-type decider struct {
-	expectedOne      bool // the prediction when the choice was made
-	useOne           bool // the current choice
-	experimenting    bool
-	experimentWindow int                        // windows of the current experiment so far
-	samples          [2][samplesPerChoice]int64 // throughput of the counted windows: [0] with all processors, [1] with one
-	sampleCount      [2]int
-	interval         int // windows between experiments
-	untilExperiment  int // windows until the next experiment
-	mismatches       int
-	idleWindows      int // consecutive windows without a request
+// processorCountDecider chooses between one processor and all of them, from the kind of load and
+// from experiments. Experiments are noisy, so they must show a clear difference. It uses only
+// counts, so tests need no clock.
+type processorCountDecider struct {
+	predictedOneProcessor  bool // the prediction when the choice was made
+	useOneProcessor        bool // the current choice
+	experimenting          bool
+	windowsInExperiment    int                        // windows of the current experiment so far
+	throughputSamples      [2][samplesPerChoice]int64 // throughput of the counted windows: [0] with all processors, [1] with one
+	sampleCount            [2]int
+	experimentGapWindows   int // windows between experiments
+	windowsUntilExperiment int // windows until the next experiment
+	mismatchedWindows      int
+	idleWindows            int // consecutive windows without a request
 }
 
 // isIdle reports whether the node has no requests. Then only timers run, which wake a thread a
 // hundred times a second for a few microseconds. With more processors, each of them would wake a
 // second thread that looks for work.
-func (d *decider) isIdle() bool { return d.idleWindows >= idleWindowsMin }
+func (d *processorCountDecider) isIdle() bool { return d.idleWindows >= idleWindowsMin }
 
 // observe takes the load of the window that has just ended, and returns whether the next window
 // gets one processor.
-func (d *decider) observe(l load) (one bool) {
+func (d *processorCountDecider) observe(l windowLoad) (one bool) {
 	switch {
 	case l.hadHeavyWork: // such a window is not representative
 		return d.next()
@@ -99,66 +99,67 @@ func (d *decider) observe(l load) (one bool) {
 		if l.replies > 0 || l.cpuTime > idleCPUTimeMax {
 			idle = 0
 		}
-		*d = decider{idleWindows: idle}
+		*d = processorCountDecider{idleWindows: idle}
 		return d.isIdle()
-	case d.interval == 0:
+	case d.experimentGapWindows == 0:
 		d.reset(l.expectsOne())
-	case d.expectedOne != l.expectsOne():
-		if d.mismatches++; d.mismatches >= mismatchesMax {
+	case d.predictedOneProcessor != l.expectsOne():
+		if d.mismatchedWindows++; d.mismatchedWindows >= mismatchesMax {
 			d.reset(l.expectsOne())
 		}
 	case d.experimenting:
-		d.mismatches = 0
+		d.mismatchedWindows = 0
 		d.recordSample(l.throughput())
 	default:
-		d.mismatches = 0
-		d.untilExperiment--
+		d.mismatchedWindows = 0
+		d.windowsUntilExperiment--
 		// if one processor has time to spare, more of them will hardly do better
-		if d.untilExperiment <= 0 && !(d.useOne && l.fitsOneProcessor) || d.untilExperiment <= -intervalMax {
-			d.experimenting, d.experimentWindow, d.sampleCount = true, 0, [2]int{}
+		if d.windowsUntilExperiment <= 0 && !(d.useOneProcessor && l.fitsOneProcessor) || d.windowsUntilExperiment <= -intervalMax {
+			d.experimenting, d.windowsInExperiment, d.sampleCount = true, 0, [2]int{}
 		}
 	}
 	return d.next()
 }
 
-func (d *decider) reset(expectedOne bool) {
-	*d = decider{expectedOne: expectedOne, useOne: expectedOne, interval: intervalMin, untilExperiment: intervalMin}
+func (d *processorCountDecider) reset(expectedOne bool) {
+	*d = processorCountDecider{predictedOneProcessor: expectedOne, useOneProcessor: expectedOne, experimentGapWindows: intervalMin,
+		windowsUntilExperiment: intervalMin}
 }
 
 // next returns whether the next window gets one processor. An experiment has the phases A B B A,
 // where A is the current choice, so that a steadily rising or falling load favours neither.
-func (d *decider) next() bool {
+func (d *processorCountDecider) next() bool {
 	if !d.experimenting {
-		return d.useOne
+		return d.useOneProcessor
 	}
-	phase := d.experimentWindow / phaseWindows
-	return d.useOne != (phase == 1 || phase == 2)
+	phase := d.windowsInExperiment / phaseWindows
+	return d.useOneProcessor != (phase == 1 || phase == 2)
 }
 
-func (d *decider) recordSample(throughput int64) {
-	if d.experimentWindow%phaseWindows > 0 {
+func (d *processorCountDecider) recordSample(throughput int64) {
+	if d.windowsInExperiment%phaseWindows > 0 {
 		choice := 0
 		if d.next() {
 			choice = 1
 		}
-		d.samples[choice][d.sampleCount[choice]] = throughput
+		d.throughputSamples[choice][d.sampleCount[choice]] = throughput
 		d.sampleCount[choice]++
 	}
-	if d.experimentWindow++; d.experimentWindow < experimentWindows {
+	if d.windowsInExperiment++; d.windowsInExperiment < experimentWindows {
 		return
 	}
 	d.experimenting = false
-	choice := d.prefersOne(median(d.samples[0]), median(d.samples[1]))
-	if choice != d.useOne {
-		d.interval = intervalMin
+	choice := d.prefersOne(median(d.throughputSamples[0]), median(d.throughputSamples[1]))
+	if choice != d.useOneProcessor {
+		d.experimentGapWindows = intervalMin
 	} else {
-		d.interval = min(2*d.interval, intervalMax)
+		d.experimentGapWindows = min(2*d.experimentGapWindows, intervalMax)
 	}
-	d.useOne, d.untilExperiment = choice, d.interval
+	d.useOneProcessor, d.windowsUntilExperiment = choice, d.experimentGapWindows
 }
 
-func (d *decider) prefersOne(all, one float64) bool {
-	if d.expectedOne {
+func (d *processorCountDecider) prefersOne(all, one float64) bool {
+	if d.predictedOneProcessor {
 		return all <= gainMin*one
 	}
 	return one > gainMin*all

@@ -43,8 +43,8 @@ func TestLimitChanges(t *testing.T) {
 	var limit, processors atomic.Int64
 	limit.Store(1)
 	tuner := newTuner(func(n int) { processors.Store(int64(n)) }, 4)
-	tuner.allowed, tuner.limitInterval = func() int { return int(limit.Load()) }, time.Millisecond
-	tuner.Start(func() Counts { return Counts{} })
+	tuner.allowedProcessors, tuner.limitCheckInterval = func() int { return int(limit.Load()) }, time.Millisecond
+	tuner.Start(func() LoadCounters { return LoadCounters{} })
 	defer tuner.Stop()
 	for _, n := range []int64{1, 3, 1, 2} {
 		limit.Store(n)

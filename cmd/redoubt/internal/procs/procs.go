@@ -30,17 +30,17 @@ type Tuner struct {
 	stop          chan struct{}
 	done          chan struct{}
 
-	allowed           func() int    // returns how many processors the system allows; nil if that never changes
-	machineProcessors int           // regardless of the quota
-	limitInterval     time.Duration // between two calls of allowed
+	allowedProcessors  func() int    // returns how many processors the system allows; nil if that never changes
+	machineProcessors  int           // regardless of the quota
+	limitCheckInterval time.Duration // between two calls of allowed
 
-	mu         sync.Mutex // held while GOMAXPROCS stops the world
-	available  int
-	useOne     bool // the decider's choice
-	heavyTasks int  // running tasks that need all processors
-	longTasks  int  // those among them that were announced by Long
-	wasHeavy   bool // a heavy task ran in this window, which is therefore not representative
-	current    int  // the current GOMAXPROCS
+	mu                  sync.Mutex // held while GOMAXPROCS stops the world
+	availableProcessors int
+	useOneProcessor     bool // the decider's choice
+	heavyTasks          int  // running tasks that need all processors
+	longTasks           int  // those among them that were announced by Long
+	heavyTaskInWindow   bool // a heavy task ran in this window, which is therefore not representative
+	currentProcessors   int  // the current GOMAXPROCS
 }
 
 // New sets GOMAXPROCS to all processors that the system allows; that holds until Start. By itself,
@@ -49,17 +49,18 @@ func New() *Tuner {
 	all := allowedProcessors()
 	runtime.GOMAXPROCS(all)
 	t := newTuner(func(n int) { runtime.GOMAXPROCS(n) }, all)
-	t.allowed, t.limitInterval = allowedProcessors, limitCheckInterval
+	t.allowedProcessors, t.limitCheckInterval = allowedProcessors, limitCheckInterval
 	return t
 }
 
 func newTuner(set func(int), all int) *Tuner {
-	return &Tuner{setProcessors: set, machineProcessors: runtime.NumCPU(), available: all, current: all, stop: make(chan struct{}),
+	return &Tuner{setProcessors: set, machineProcessors: runtime.NumCPU(), availableProcessors: all, currentProcessors: all,
+		stop: make(chan struct{}),
 		done: make(chan struct{})}
 }
 
-// Counts are the program's counters since startup.
-type Counts struct {
+// LoadCounters are the program's counters since startup.
+type LoadCounters struct {
 	Answered int64 // requests that were answered
 	Reads    int64 // socket reads
 	Messages int64 // from other members of its group
@@ -67,7 +68,7 @@ type Counts struct {
 }
 
 // Start adjusts the scheduler to the load that counts reports, until Stop.
-func (t *Tuner) Start(counts func() Counts) {
+func (t *Tuner) Start(counts func() LoadCounters) {
 	if t != nil {
 		go t.run(counts)
 	}
@@ -83,7 +84,7 @@ func (t *Tuner) Heavy(begins bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.wasHeavy = true
+	t.heavyTaskInWindow = true
 	if begins {
 		t.heavyTasks++
 	} else {
@@ -119,9 +120,9 @@ func (t *Tuner) Stop() {
 	<-t.done
 }
 
-func (t *Tuner) run(counts func() Counts) {
+func (t *Tuner) run(counts func() LoadCounters) {
 	defer close(t.done)
-	var d decider
+	var d processorCountDecider
 	timer := time.NewTimer(windowTime)
 	before, began, cpuBefore := counts(), time.Now(), processCPUTime()
 	limitChecked := began
@@ -137,19 +138,19 @@ func (t *Tuner) run(counts func() Counts) {
 		// whole window.
 		scale := float64(windowTime) / float64(max(now.Sub(began), 1))
 		since := func(after, before int64) int64 { return int64(float64(after-before) * scale) }
-		l := load{
+		l := windowLoad{
 			replies:          since(after.Answered, before.Answered),
-			reads:            since(after.Reads, before.Reads),
-			messages:         since(after.Messages, before.Messages),
-			applied:          since(after.Applied, before.Applied),
+			socketReads:      since(after.Reads, before.Reads),
+			memberMessages:   since(after.Messages, before.Messages),
+			appliedRequests:  since(after.Applied, before.Applied),
 			cpuTime:          time.Duration(since(int64(cpuAfter), int64(cpuBefore))),
 			hadHeavyWork:     t.hadHeavy(),
 			fitsOneProcessor: float64(cpuAfter-cpuBefore) < oneProcessorUsageMax*float64(now.Sub(began)),
 		}
 		before, began, cpuBefore = after, now, cpuAfter
-		if t.allowed != nil && now.Sub(limitChecked) >= t.limitInterval {
+		if t.allowedProcessors != nil && now.Sub(limitChecked) >= t.limitCheckInterval {
 			limitChecked = now
-			t.setAvailable(t.allowed())
+			t.setAvailable(t.allowedProcessors())
 		}
 		t.setChoice(d.observe(l))
 		if d.isIdle() {
@@ -165,8 +166,8 @@ func (t *Tuner) run(counts func() Counts) {
 func (t *Tuner) hadHeavy() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	had := t.wasHeavy || t.heavyTasks > 0
-	t.wasHeavy = false
+	had := t.heavyTaskInWindow || t.heavyTasks > 0
+	t.heavyTaskInWindow = false
 	return had
 }
 
@@ -174,28 +175,28 @@ func (t *Tuner) hadHeavy() bool {
 func (t *Tuner) setAvailable(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.available = n
+	t.availableProcessors = n
 	t.adjust()
 }
 
 func (t *Tuner) setChoice(one bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.useOne = one
+	t.useOneProcessor = one
 	t.adjust()
 }
 
 // adjust sets GOMAXPROCS from the current state. The caller holds mu.
 func (t *Tuner) adjust() {
-	n := t.available
+	n := t.availableProcessors
 	switch {
 	case t.longTasks > 0 && n >= t.machineProcessors: // under a quota, more threads would be throttled for the rest of its period
 		n = max(n, longWorkProcessorsMin)
-	case t.useOne && t.heavyTasks == 0:
+	case t.useOneProcessor && t.heavyTasks == 0:
 		n = 1
 	}
-	if n != t.current {
-		t.current = n
+	if n != t.currentProcessors {
+		t.currentProcessors = n
 		t.setProcessors(n)
 	}
 }

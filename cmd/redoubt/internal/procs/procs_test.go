@@ -11,17 +11,17 @@ import (
 // socket read.
 type machine struct{ all, one, together float64 }
 
-func (m machine) window(one bool, noise float64, r *rand.Rand) load {
+func (m machine) window(one bool, noise float64, r *rand.Rand) windowLoad {
 	n := m.all
 	if one {
 		n = m.one
 	}
 	n *= 1 + noise*(2*r.Float64()-1)
-	return load{replies: int64(n), reads: int64(n / m.together), cpuTime: windowTime}
+	return windowLoad{replies: int64(n), socketReads: int64(n / m.together), cpuTime: windowTime}
 }
 
 // drive runs n windows and returns the requests done as a share of what was possible.
-func drive(d *decider, m machine, n int, noise float64, r *rand.Rand) (share float64) {
+func drive(d *processorCountDecider, m machine, n int, noise float64, r *rand.Rand) (share float64) {
 	one, done := d.next(), 0.0
 	for range n {
 		l := m.window(one, noise, r)
@@ -47,10 +47,10 @@ func TestDecider(t *testing.T) {
 		{"next to nothing to do", machine{50, 70, alone}, false},
 	} {
 		r := rand.New(rand.NewPCG(1, 2))
-		var d decider
+		var d processorCountDecider
 		drive(&d, test.m, intervalMin+experimentWindows+2, 0.05, r)
-		if d.useOne != test.one {
-			t.Errorf("%s: after the first trial one = %v", test.name, d.useOne)
+		if d.useOneProcessor != test.one {
+			t.Errorf("%s: after the first trial one = %v", test.name, d.useOneProcessor)
 		}
 		if share := drive(&d, test.m, 5000, 0.2, r); test.m.all > repliesMin && share < 0.96 {
 			t.Errorf("%s: %.1f %% of what can be done", test.name, 100*share)
@@ -61,14 +61,14 @@ func TestDecider(t *testing.T) {
 // TestAnotherKindOfLoad: the decider adapts to a new kind of load at once, without an experiment.
 func TestAnotherKindOfLoad(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
-	var d decider
+	var d processorCountDecider
 	for round := range 10 {
 		drive(&d, machine{1000, 1250, 1}, 300, 0.1, r)
-		if !d.useOne {
+		if !d.useOneProcessor {
 			t.Fatalf("round %d: all for requests that come alone", round)
 		}
 		drive(&d, machine{8000, 6000, 64}, mismatchesMax, 0.1, r)
-		if d.useOne {
+		if d.useOneProcessor {
 			t.Fatalf("round %d: one for pipelines", round)
 		}
 		drive(&d, machine{8000, 6000, 64}, 300, 0.1, r)
@@ -81,19 +81,21 @@ func TestAnotherKindOfLoad(t *testing.T) {
 func TestMemberThatOnlyReplicates(t *testing.T) {
 	for _, test := range []struct {
 		name string
-		l    load
+		l    windowLoad
 		one  bool
 	}{
-		{"requests that come alone, for the leader's clients", load{messages: 60, applied: 1200}, true},
-		{"reads, of which a follower sees only that it is asked", load{messages: 80}, true},
-		{"large batches", load{messages: 60, applied: 6000}, false},
-		{"heartbeats", load{messages: 2}, false},
-		{"a client that looks now and then", load{replies: 3, reads: 3, messages: 60, applied: 1200}, true},
-		{"clients of its own, each read of which brings much to do", load{replies: 3000, reads: 200, messages: 60, applied: 3000,
-			cpuTime: 200 * 2 * cpuTimePerReadMax}, false},
-		{"and with less", load{replies: 3000, reads: 200, messages: 60, applied: 3000, cpuTime: 200 * cpuTimePerReadMax / 2}, true},
+		{"requests that come alone, for the leader's clients", windowLoad{memberMessages: 60, appliedRequests: 1200}, true},
+		{"reads, of which a follower sees only that it is asked", windowLoad{memberMessages: 80}, true},
+		{"large batches", windowLoad{memberMessages: 60, appliedRequests: 6000}, false},
+		{"heartbeats", windowLoad{memberMessages: 2}, false},
+		{"a client that looks now and then", windowLoad{replies: 3, socketReads: 3, memberMessages: 60, appliedRequests: 1200}, true},
+		{"clients of its own, each read of which brings much to do", windowLoad{replies: 3000, socketReads: 200, memberMessages: 60,
+			appliedRequests: 3000,
+			cpuTime:         200 * 2 * cpuTimePerReadMax}, false},
+		{"and with less", windowLoad{replies: 3000, socketReads: 200, memberMessages: 60, appliedRequests: 3000,
+			cpuTime: 200 * cpuTimePerReadMax / 2}, true},
 	} {
-		var d decider
+		var d processorCountDecider
 		for range idleWindowsMin - 1 {
 			if one := d.observe(test.l); one != test.one {
 				t.Fatalf("%s: one = %v", test.name, one)
@@ -104,14 +106,14 @@ func TestMemberThatOnlyReplicates(t *testing.T) {
 
 // TestIdleNode: a node without requests has one processor after a second, until the first request.
 func TestIdleNode(t *testing.T) {
-	var d decider
+	var d processorCountDecider
 	for round := range 3 {
 		for i := range 2 * idleWindowsMin {
-			if one, want := d.observe(load{messages: 2}), i >= idleWindowsMin-1; one != want || d.isIdle() != want {
+			if one, want := d.observe(windowLoad{memberMessages: 2}), i >= idleWindowsMin-1; one != want || d.isIdle() != want {
 				t.Fatalf("round %d, quiet window %d: one = %v, rests = %v", round, i+1, one, d.isIdle())
 			}
 		}
-		work := []load{{replies: 1, reads: 1}, {messages: 2, cpuTime: windowTime}}[round%2]
+		work := []windowLoad{{replies: 1, socketReads: 1}, {memberMessages: 2, cpuTime: windowTime}}[round%2]
 		if d.observe(work) || d.isIdle() {
 			t.Fatalf("round %d: the node rests with %+v", round, work)
 		}
@@ -119,15 +121,16 @@ func TestIdleNode(t *testing.T) {
 }
 
 func TestHeavyWindowsAreIgnored(t *testing.T) {
-	var d decider
-	light := load{replies: 1000, reads: 900}
+	var d processorCountDecider
+	light := windowLoad{replies: 1000, socketReads: 900}
 	for _, before := range []int{0, 5, intervalMin + phaseWindows + 2} { // at the start, between experiments, and during one
 		for range before {
 			d.observe(light)
 		}
 		was := d
 		for i := range 200 {
-			if one := d.observe(load{replies: int64(1000 + 100*(i%7)), reads: 900, hadHeavyWork: true}); one != was.next() || d != was {
+			if one := d.observe(windowLoad{replies: int64(1000 + 100*(i%7)), socketReads: 900, hadHeavyWork: true}); one != was.next() ||
+				d != was {
 				t.Fatalf("after %d windows: one = %v, %+v, of %+v", before, one, d, was)
 			}
 		}
@@ -140,10 +143,10 @@ func TestNothingToGain(t *testing.T) {
 		spare    bool
 		minCount int
 	}{{false, intervalMin}, {true, intervalMin + intervalMax}} {
-		var d decider
+		var d processorCountDecider
 		n := 0
 		for ; !d.experimenting && n < 10*intervalMax; n++ {
-			d.observe(load{replies: 1000, reads: 900, fitsOneProcessor: test.spare})
+			d.observe(windowLoad{replies: 1000, socketReads: 900, fitsOneProcessor: test.spare})
 		}
 		if n < test.minCount || n > test.minCount+2 {
 			t.Errorf("spare = %v: the first trial after %d windows, want %d", test.spare, n, test.minCount)
@@ -175,9 +178,9 @@ func TestTuner(t *testing.T) {
 	var answered, processors atomic.Int64
 	processors.Store(4)
 	tuner := newTuner(func(n int) { processors.Store(int64(n)) }, 4)
-	tuner.Start(func() Counts {
+	tuner.Start(func() LoadCounters {
 		n := answered.Add(100_000)
-		return Counts{Answered: n, Reads: n}
+		return LoadCounters{Answered: n, Reads: n}
 	})
 	await := func(want int64) {
 		t.Helper()

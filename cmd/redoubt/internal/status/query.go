@@ -21,33 +21,33 @@ const shardListTimeout = 30 * time.Second
 
 // Group is the state of a group, as its members describe it.
 type Group struct {
-	Source   string // address of the node that listed the members
-	Members  []Member
-	Alarms   []health.Alarm // of the group and of all shards
-	Shards   []health.Shard // none if the group is not a shard
-	Term     string
-	Revision string
+	QueriedAddress string // address of the node that listed the members
+	Members        []Member
+	Alarms         []health.Alarm // of the group and of all shards
+	Shards         []health.Shard // none if the group is not a shard
+	Term           string
+	Revision       string
 }
 
-// Member is one node of a group. The fields up to Applied come from the node that was queried
+// Member is one node of a group. The fields up to AppliedIndex come from the node that was queried
 // first. The others come from the member itself, and are empty if it did not reply.
 type Member struct {
-	ID        string
-	Name      string // the ID, if it has no name
-	Role      string // voter or learner
-	IsLeader  bool
-	Address   string
-	Reachable bool  // the node that was queried first has had contact with it recently
-	Applied   int64 // applied index
+	ID           string
+	Name         string // the ID, if it has no name
+	Role         string // voter or learner
+	IsLeader     bool
+	Address      string
+	Reachable    bool  // the node that was queried first has had contact with it recently
+	AppliedIndex int64 // applied index
 
-	Err      error // why it did not answer this program
-	Version  string
-	Uptime   time.Duration
-	SyncTime time.Duration // how long its disk takes to sync the log
-	Clients  int64
-	Memory   int64 // bytes
-	Disk     int64 // bytes
-	Link     health.Link
+	Err             error // why it did not answer this program
+	Version         string
+	Uptime          time.Duration
+	LogSyncTime     time.Duration // how long its disk takes to sync the log
+	ClientCount     int64
+	MemoryBytes     int64 // bytes
+	DiskBytes       int64 // bytes
+	ReplicationLink health.ReplicationLink
 }
 
 // ErrJoining is returned if the node that was asked belongs to no group yet.
@@ -65,7 +65,7 @@ func Query(from client.Remote) (*Group, error) {
 		return nil, err
 	}
 	defer c.Close()
-	g := &Group{Source: from.Address}
+	g := &Group{QueriedAddress: from.Address}
 	if err := g.query(c); err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func Query(from client.Remote) (*Group, error) {
 // query fills in what one node knows about its group.
 func (g *Group) query(c *client.Conn) error {
 	info, err := c.Do(replyTimeout, "RAFT", "INFO")
-	if refusal := client.Refusal(""); errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") {
+	if refusal := client.ErrorReply(""); errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") {
 		return ErrJoining
 	}
 	if err != nil {
@@ -104,8 +104,8 @@ func (g *Group) query(c *client.Conn) error {
 	for _, r := range members.List {
 		f := r.Pairs()
 		m := Member{ID: f["node"], Name: cmp.Or(f["name"], f["node"]), Role: f["role"], IsLeader: f["leader"] == "1", Address: f["client"],
-			Reachable: f["heard-ms"] != "-1",
-			Applied:   client.Number(f["applied"]), SyncTime: time.Duration(client.Number(f["disk-us"])) * time.Microsecond}
+			Reachable:    f["heard-ms"] != "-1",
+			AppliedIndex: client.Number(f["applied"]), LogSyncTime: time.Duration(client.Number(f["disk-us"])) * time.Microsecond}
 		g.Members = append(g.Members, m)
 	}
 	if len(g.Members) == 0 {
@@ -154,10 +154,11 @@ func (m *Member) query(to client.Remote) error {
 		return err
 	}
 	f := client.InfoFields(r.Text)
-	m.Link = health.ParseLink(f)
+	m.ReplicationLink = health.ParseLink(f)
 	m.Version = f["redoubt_version"]
 	m.Uptime = time.Duration(client.Number(f["uptime_in_seconds"])) * time.Second
-	m.Clients, m.Memory, m.Disk = client.Number(f["connected_clients"]), client.Number(f["used_memory"]), client.Number(f["disk_bytes"])
-	m.Applied = max(m.Applied, client.Number(f["applied_index"]))
+	m.ClientCount, m.MemoryBytes, m.DiskBytes = client.Number(f["connected_clients"]), client.Number(f["used_memory"]),
+		client.Number(f["disk_bytes"])
+	m.AppliedIndex = max(m.AppliedIndex, client.Number(f["applied_index"]))
 	return nil
 }

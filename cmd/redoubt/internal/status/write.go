@@ -29,10 +29,10 @@ func (g *Group) Summary() health.Summary {
 }
 
 // link returns the link to the replication source as the leader sees it, or else another member.
-func (g *Group) link() (link health.Link) {
+func (g *Group) link() (link health.ReplicationLink) {
 	for _, m := range g.Members {
-		if m.Link.Source != "" && (link.Source == "" || m.IsLeader) {
-			link = m.Link
+		if m.ReplicationLink.Source != "" && (link.Source == "" || m.IsLeader) {
+			link = m.ReplicationLink
 		}
 	}
 	return link
@@ -41,10 +41,10 @@ func (g *Group) link() (link health.Link) {
 // Write writes the summary, the alarms, and tables of the members and the shards.
 func (g *Group) Write(w io.Writer) error {
 	summary := g.Summary()
-	if summary.Cause == nil {
-		fmt.Fprintf(w, "%s: %s.\n", summary.Title, summary.Quorum)
+	if summary.CausingAlarm == nil {
+		fmt.Fprintf(w, "%s: %s.\n", summary.Title, summary.QuorumText)
 	} else {
-		fmt.Fprintf(w, "%s. %s.\n", printable(summary.Title), health.Capitalize(summary.Quorum))
+		fmt.Fprintf(w, "%s. %s.\n", printable(summary.Title), health.Capitalize(summary.QuorumText))
 	}
 	if link := g.link(); link.Source != "" {
 		fmt.Fprintf(w, "Replica of %s.\n", printable(link.String()))
@@ -55,10 +55,10 @@ func (g *Group) Write(w io.Writer) error {
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")
 	}
-	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n", printable(g.Revision), printable(g.Term), printable(g.Source))
+	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n", printable(g.Revision), printable(g.Term), printable(g.QueriedAddress))
 	var newest int64
 	for _, m := range g.Members {
-		newest = max(newest, m.Applied)
+		newest = max(newest, m.AppliedIndex)
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tROLE\tADDRESS\tVERSION\tUP\tBEHIND\tDISK SYNC\tCLIENTS\tMEMORY\tDATA\tSTATE")
@@ -69,12 +69,12 @@ func (g *Group) Write(w io.Writer) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t", printable(m.Name), printable(role), printable(m.Address))
 		if m.Err != nil {
-			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.Applied), m.failure())
+			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.AppliedIndex), m.failure())
 			continue
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\tanswers\n",
-			printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.Applied), formatSyncTime(m.SyncTime),
-			m.Clients, formatSize(m.Memory), formatSize(m.Disk))
+			printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.AppliedIndex), formatSyncTime(m.LogSyncTime),
+			m.ClientCount, formatSize(m.MemoryBytes), formatSize(m.DiskBytes))
 	}
 	if err := table.Flush(); err != nil || len(g.Shards) == 0 {
 		return err

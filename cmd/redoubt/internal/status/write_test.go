@@ -10,8 +10,9 @@ import (
 )
 
 func member(name string, responded bool, err error) Member {
-	return Member{Name: name, Role: "voter", Address: "10.0.0.1:6379", Reachable: responded, Err: err, Applied: 90,
-		Version: "0.1.0", Uptime: 19 * time.Minute, SyncTime: 412 * time.Microsecond, Clients: 13, Memory: 92 << 20, Disk: 13 << 20}
+	return Member{Name: name, Role: "voter", Address: "10.0.0.1:6379", Reachable: responded, Err: err, AppliedIndex: 90,
+		Version: "0.1.0", Uptime: 19 * time.Minute, LogSyncTime: 412 * time.Microsecond, ClientCount: 13, MemoryBytes: 92 << 20,
+		DiskBytes: 13 << 20}
 }
 
 func TestSummary(t *testing.T) {
@@ -38,7 +39,7 @@ func TestSummary(t *testing.T) {
 		"a learner does not count": {[]Member{leads, member("b", true, nil), member("c", true, nil), learner}, "3 of 3 voters", true},
 	} {
 		s := (&Group{Members: c.members}).Summary()
-		says, works := s.Title+": "+s.Quorum, s.Severity != health.Outage
+		says, works := s.Title+": "+s.QuorumText, s.Severity != health.Outage
 		if !strings.Contains(says, c.says) || works != c.works {
 			t.Errorf("%s: %q, %t; want %q, %t", name, says, works, c.says, c.works)
 		}
@@ -47,8 +48,8 @@ func TestSummary(t *testing.T) {
 
 func TestWrite(t *testing.T) {
 	leads := member("ams-1", true, nil)
-	leads.IsLeader, leads.Applied = true, 100
-	g := &Group{Source: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []health.Alarm{
+	leads.IsLeader, leads.AppliedIndex = true, 100
+	g := &Group{QueriedAddress: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []health.Alarm{
 		{Name: "FULLDISK", Member: "a2", Reason: "why"},
 	},
 		Members: []Member{leads, member("red\x1b[31m", true, nil), member("ams-3", false, errors.New("connection refused"))}}

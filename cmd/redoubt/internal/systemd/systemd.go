@@ -17,7 +17,7 @@ const (
 )
 
 // Manager sends notifications to the service manager. A nil Manager sends none.
-type Manager struct{ address *net.UnixAddr }
+type Manager struct{ notifySocket *net.UnixAddr }
 
 // New takes the value of NOTIFY_SOCKET. It returns nil if that is empty.
 func New(socket string) *Manager {
@@ -67,7 +67,7 @@ func (m *Manager) notify(fields ...string) {
 	if m == nil {
 		return
 	}
-	conn, err := net.DialUnix("unixgram", nil, m.address)
+	conn, err := net.DialUnix("unixgram", nil, m.notifySocket)
 	if err != nil {
 		return
 	}
