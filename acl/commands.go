@@ -22,7 +22,7 @@ type Commands struct {
 
 // commandEntry is a command with its full name. Its subcommands follow it in the table.
 //
-//	0 get   1 config (subs: 3)   2 config|get   3 config|set   4 config|rewrite   5 ping
+//	0 get   1 config (subcommandCount: 3)   2 config|get   3 config|set   4 config|rewrite   5 ping
 type commandEntry struct {
 	name            string
 	categories      Category

@@ -13,7 +13,7 @@ import (
 type Rights struct {
 	selectors          []compiledSelector
 	dbLimitedSelectors []dbLimitedSelector // nil unless the user is limited to some databases: see databases.go
-	commands           *Commands           // set with limited
+	commands           *Commands           // set with dbLimitedSelectors
 }
 
 // compiledSelector is a selector in the form that Rights uses.
@@ -29,8 +29,8 @@ type compiledSelector struct {
 // patternMatcher is a pattern whose literal prefix is compared first. Most patterns are a name or a
 // prefix, and most do not match, which a comparison of the first eight bytes detects.
 type patternMatcher struct {
-	prefixFirst8     uint64 // the first eight bytes of prefix
-	prefixFirst8Mask uint64 // the bits of head that prefix fills
+	prefixFirst8     uint64 // the first eight bytes of literalPrefix
+	prefixFirst8Mask uint64 // the bits of prefixFirst8 that literalPrefix fills
 	access           Access
 	suffix           suffixKind
 	literalPrefix    string // the common prefix of all names that match

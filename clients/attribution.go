@@ -49,7 +49,7 @@ func (l *loop) attribute(s *Session) {
 	st.lastClientName, st.clientRanges = name, append(st.clientRanges, clientOpRange{len(st.ops), name})
 }
 
-// clientOpRange names the client that sent the staged ops from index first on.
+// clientOpRange names the client that sent the staged ops from firstOpIndex on.
 type clientOpRange struct {
 	firstOpIndex int
 	clientName   string

@@ -82,7 +82,7 @@ type waitEntry struct {
 	prev, next *waitEntry
 }
 
-// waiterRetry is an attempt to serve the client b from the queue id. It has not been staged yet.
+// waiterRetry is an attempt to serve a waiter from the queue queueID. It has not been staged yet.
 type waiterRetry struct {
 	waiter  *waiter
 	queueID waitQueueKey

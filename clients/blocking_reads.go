@@ -24,7 +24,7 @@ import (
 //	apply                                                    XADD s 6-0, wake -- post --^
 
 // blockedReadState is the state of a waiting client's read of its keys. Only the client's loop uses
-// it, except that the read itself sets ran and empty, possibly on the pool.
+// it, except that the read itself sets handlerRan and foundNothing, possibly on the pool.
 type blockedReadState struct {
 	inFlight     bool // the read has been queued and has not finished
 	mustRepeat   bool // the keys changed meanwhile, so another read must follow

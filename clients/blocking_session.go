@@ -37,10 +37,10 @@ type waiter struct {
 	elementsMin       int          // the fewest elements that the command takes
 	elementsMax       int          // the most elements that the command takes
 	mayBeLarge        bool         // it runs as a bounded attempt: see large.go
-	seqOnOtherNode    uint64       // the seq that it had on another node, or 0
+	seqOnOtherNode    uint64       // the arrivalSeq that it had on another node, or 0
 	deadline          time.Time    // when the command times out; zero if it never does
 
-	// waiters.mu guards the fields of this group.
+	// blockedClients.mu guards the fields of this group.
 	inWaitQueues        bool         // the client is in the queues of its keys
 	retryInFlight       bool         // a retry is in flight: in a batch, or about to be staged
 	retryMayFindNothing bool         // the retry in flight may find nothing

@@ -54,7 +54,7 @@ func clientClass(bytes int64) int {
 type clientMemory struct {
 	mu                sync.Mutex // no other lock is taken while it is held
 	limitBytes        int64      // 0 is no limit
-	usesFallbackLimit bool       // limit is the fallback, not maxmemory-clients
+	usesFallbackLimit bool       // limitBytes is the fallback, not maxmemory-clients
 	totalBytes        int64
 	overLimit         bool // above the limit, and no client is left that may be closed
 	sizeClasses       [clientClasses]clientSizeClass
@@ -69,7 +69,7 @@ type clientSizeClass struct {
 }
 
 // sessionMemoryUse is clientMemory's record of one session. clientMemory.mu guards all fields
-// except reported.
+// except lastMeasuredBytes.
 type sessionMemoryUse struct {
 	lastMeasuredBytes int64 // the last measurement; only the session's loop uses it
 	countedBytes      int64

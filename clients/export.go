@@ -32,7 +32,7 @@ type rdbTransfer struct {
 	cancel        context.CancelFunc
 	outputDrained chan struct{} // signalled when the client has read nearly all of the last piece
 
-	awaitsDrain bool // the goroutine waits for drained. Only the session's loop uses this field
+	awaitsDrain bool // the goroutine waits for outputDrained. Only the session's loop uses this field
 }
 
 // run sends the file, on the export's own goroutine. While the file is being written, the client

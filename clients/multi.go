@@ -22,7 +22,7 @@ type multiState struct {
 	queuedBytes       int
 	argCount          int
 	dataGrowthBytes   int64 // bytes that its commands may add to the data
-	readsState        bool  // a session command among ops may read data, so EXEC waits for earlier writes
+	readsState        bool  // commands includes a session command that may read data, so EXEC waits for earlier writes
 	hasRefusedCommand bool  // a command was refused, so EXEC aborts
 }
 

@@ -97,12 +97,12 @@ type goroutineConn struct {
 	unixSocketPath string // of a unix socket
 
 	mu             sync.Mutex
-	hasOutput      *sync.Cond   // signalled when buf has bytes to send, and by Close
+	hasOutput      *sync.Cond   // signalled when unsentOutput has bytes to send, and by Close
 	mayRead        *sync.Cond   // signalled when awaitResume may have to return
 	unsentOutput   []byte       // written, and not yet taken by writeLoop
-	outputOverflow pieces.Queue // sent after buf
-	spareBuf       []byte       // an empty buffer that replaces buf when writeLoop takes it; only writeLoop uses it
-	bytesBeingSent int          // bytes that writeLoop has taken from buf and not sent yet
+	outputOverflow pieces.Queue // sent after unsentOutput
+	spareBuf       []byte       // an empty buffer that replaces unsentOutput when writeLoop takes it; only writeLoop uses it
+	bytesBeingSent int          // bytes that writeLoop has taken from unsentOutput and not sent yet
 	readPaused     bool         // the reader waits, so that the client has to wait too
 	writeFailed    bool         // a write has failed, so nothing more can be sent
 	closed         bool

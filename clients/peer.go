@@ -34,7 +34,7 @@ func (s *Session) Peer() Peer {
 type clientInfo struct {
 	id                 uint64
 	remoteAddr         string
-	remoteHost         string // host part of remote, as it is recorded with changes
+	remoteHost         string // host part of remoteAddr, as it is recorded with changes
 	localAddr          string
 	kind               transportKind
 	fd                 int

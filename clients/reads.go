@@ -33,15 +33,15 @@ type readOp struct {
 	discardReply       bool
 	noTouch            bool         // CLIENT NO-TOUCH: access times are not updated
 	clientCache        *clientCache // tracks the keys; nil if the client does not cache the reply
-	isHistorical       bool         // AT: runs as of revision rev, and never on the loop
+	isHistorical       bool         // AT: runs as of historicalRev, and never on the loop
 	historicalRev      uint64
 	logPosition        sm.ReadPosition      // log position of a read that apply deferred, which never runs on the loop; otherwise zero
-	pinnedKeys         *keyspace.PinnedKeys // instead of position: the keys as they were at that position
+	pinnedKeys         *keyspace.PinnedKeys // instead of logPosition: the keys as they were at that position
 	countedInStats     bool                 // already in the statistics, with its transaction
-	readyReply         []byte               // if ready: the reply
+	readyReply         []byte               // if replyIsReady: the reply
 	earlierPiecesBytes int                  // bytes of a long reply that precede its last piece
 	replyIsReady       bool                 // nothing to read: the op only keeps a finished reply in order
-	ownsReply          bool                 // raw is a piece of a transaction's reply, and need not be copied
+	ownsReply          bool                 // readyReply is a piece of a transaction's reply, and need not be copied
 	// onReply is called with the reply on the session's loop, and must copy the parts that it
 	// keeps. If it returns true, the client does not get the reply.
 	onReply func(resp.Value) (taken bool)

@@ -53,11 +53,11 @@ type Session struct {
 
 	inputBuf       []byte // received input; unparsed from unparsedOffset on
 	unparsedOffset int
-	argsAliasInput bool // the current command's arguments point into in
-	inputRetained  bool // the current command has taken ownership of in: see retainArgs
+	argsAliasInput bool // the current command's arguments point into inputBuf
+	inputRetained  bool // the current command has taken ownership of inputBuf: see retainArgs
 	reader         resp.Reader
 	replyBuf       []byte       // replies to be written when the event ends
-	longReplies    pieces.Queue // replies that precede out; if there are any, out is not empty
+	longReplies    pieces.Queue // replies that precede replyBuf; if there are any, replyBuf is not empty
 	bytesWritten   int64        // bytes of replies written so far
 	needsFlush     bool         // is in loop.sessionsToFlush
 	readPaused     bool         // the socket is not being read, so the client has to wait
@@ -103,7 +103,7 @@ type Session struct {
 	mutedOwner      mutedReplyOwner
 	lastWriteRev    uint64 // main revision of the last write, for WAIT
 
-	watchedKeyBytes int // size of the keys in watched
+	watchedKeyBytes int // size of the keys in watchedKeys
 	memoryUse       sessionMemoryUse
 	sharding        sessionShardState
 }

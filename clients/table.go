@@ -130,7 +130,7 @@ func bySpec(entries map[string]*commandEntry) map[*command.Spec]*commandEntry {
 	return m
 }
 
-// numberCommands sets the id of each entry to the number by which package acl knows the command.
+// numberCommands sets the aclID of each entry to the number by which package acl knows the command.
 func numberCommands(c *acl.Commands, entries map[string]*commandEntry) {
 	var number func(e *commandEntry)
 	number = func(e *commandEntry) {
@@ -241,5 +241,5 @@ func unknownSubcommand(name string, sub []byte) resp.Value {
 func (svc *Service) sortedEntries() []*commandEntry {
 	list := slices.Collect(maps.Values(svc.commandsBySpec))
 	slices.SortFunc(list, func(a, b *commandEntry) int { return strings.Compare(a.name, b.name) })
-	return slices.Compact(list) // bySpec has two keys for a command that can run as a write or as a read
+	return slices.Compact(list) // commandsBySpec has two keys for a command that can run as a write or as a read
 }

@@ -33,13 +33,13 @@ type clientCaches struct {
 }
 
 // clientCache describes a client's cache, from CLIENT TRACKING ON to OFF. Only the client's loop
-// uses the fields below Cache.
+// uses the fields below ClientCache.
 type clientCache struct {
 	*interest.ClientCache[*Session]
 	optInOutMode       trackingOptMode
 	nextCachingChoice  cachingChoice
 	redirectClientID   uint64 // id of the client that gets the messages instead; 0: this client gets them
-	redirectClientGone bool   // the client named by redirect is gone, and this client has been notified
+	redirectClientGone bool   // the client named by redirectClientID is gone, and this client has been notified
 }
 
 // remember notes the keys of a command whose reply the client caches. No write may be applied

@@ -19,7 +19,7 @@ import (
 type applyNotifications struct {
 	mu              sync.Mutex                  // taken before loop.mu, so that nothing overtakes what was collected
 	applyInProgress bool                        // replies that were made already may not have been delivered yet
-	pendingByLoop   map[*loop]*loopNotification // not empty only while applying is set
+	pendingByLoop   map[*loop]*loopNotification // not empty only while applyInProgress is set
 }
 
 // loopNotification is one event for a loop.

@@ -19,9 +19,11 @@ const stageBytesMax = 512 << 10
 // stagedWrites collects the writes of one loop iteration for the open batch. So the batcher's lock
 // is taken once per iteration, and a pipeline stays in one batch.
 type stagedWrites struct {
-	encodedRequests   []byte
-	ops               []sm.LocalOp
-	requestEndOffsets []int                     // end offset of each op's request in body; equal to the previous one if it has no request
+	encodedRequests []byte
+	ops             []sm.LocalOp
+	// end offset of each op's request in encodedRequests; equal to the previous one if it has no
+	// request
+	requestEndOffsets []int
 	lastClientName    string                    // client of the last request: see attribute
 	clientRanges      []clientOpRange           // in order
 	argsArena         sm.LocalBatch             // arena for arguments
@@ -30,8 +32,9 @@ type stagedWrites struct {
 	memoryReservation *commit.MemoryReservation // how much the iteration's writes may add to the data; nil without a limit
 }
 
-// stageOp adds an op for the last request in the stage's body, and returns it for the caller to
-// complete. The pointer is valid until the next call. An op is large, so it is written in place.
+// stageOp adds an op for the last request in the stage's encodedRequests, and returns it for the
+// caller to complete. The pointer is valid until the next call. An op is large, so it is written in
+// place.
 func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.LocalOp {
 	st := &l.stagedWrites
 	if !st.needsSubmit {

@@ -17,8 +17,8 @@ type Caller struct {
 	CachedReads *CachedReads // nil unless the client caches the reply
 }
 
-// CachedReads records the positions of a script's first and last read among its writes. First and
-// Last are results of keyspace.Tx.Progress.
+// CachedReads records the positions of a script's first and last read among its writes.
+// FirstReadPos and LastReadPos are results of keyspace.Tx.Progress.
 type CachedReads struct {
 	HasReads                  bool
 	FirstReadPos, LastReadPos int

@@ -27,7 +27,7 @@ type functionLibrary struct {
 	sourceCode string
 	functions  []script.Function
 	loadCost   script.CompileCost // of compiling and running it
-	loadErr    error              // why it failed to load; if set, only code and cost are valid
+	loadErr    error              // why it failed to load; if set, only sourceCode and loadCost are valid
 }
 
 // load compiles the code of a library, and runs it to see which functions it registers.

@@ -36,8 +36,8 @@ const (
 type geoQuery struct {
 	commandKind geoCommandKind
 	readOnly    bool            // STORE is not allowed
-	view        *keyspace.View  // the view that z belongs to
-	sortedSet   mvcc.Collection // the sorted set to search; valid if exists is true
+	view        *keyspace.View  // the view that sortedSet belongs to
+	sortedSet   mvcc.Collection // the sorted set to search; valid if keyExists is true
 	keyExists   bool
 	center      geo.Point
 	unit        geo.LengthUnit
@@ -54,7 +54,7 @@ type geoQuery struct {
 
 	sortDirection  int   // 1 is ascending, -1 descending, 0 unsorted
 	resultsMax     int64 // 0 is all
-	stopAtCount    bool  // stop at count matches, instead of finding the nearest
+	stopAtCount    bool  // stop at resultsMax matches, instead of finding the nearest
 	storeKey       []byte
 	storeDistances bool // store distances as scores instead of positions
 }

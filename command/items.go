@@ -10,7 +10,7 @@ import (
 // the reply. Elsewhere it stores the values, which alias the store. The zero value stores them.
 type listReply struct {
 	values  []resp.Value
-	encoded *resp.Reply // if not nil, used instead of list
+	encoded *resp.Reply // if not nil, used instead of values
 	proto   resp.Protocol
 	count   int
 }

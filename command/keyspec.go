@@ -17,7 +17,7 @@ type KeySpec struct {
 	KeywordSearchFrom int
 	LastKeyOffset     int // the last key of a range, relative to its start, or to the end of the arguments if negative
 	KeyStep           int // the distance between two keys; 0 means 1
-	// for a range with Last -1: the keys are the first 1/KeyShareDivisor of the remaining
+	// for a range with LastKeyOffset -1: the keys are the first 1/KeyShareDivisor of the remaining
 	// arguments; 0 means all of them
 	KeyShareDivisor int
 	HasKeyCount     bool // the argument at which the search begins is the number of keys, which follow it

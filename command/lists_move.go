@@ -18,7 +18,7 @@ import (
 type listMoveOptions struct {
 	from, to     keyspace.ListEnd
 	count        int
-	allOrNothing bool // move n items or none
+	allOrNothing bool // move count items or none
 	keepsOrder   bool
 }
 

@@ -42,7 +42,7 @@ type scriptRunner struct {
 	kind         engineKind
 	killed       atomic.Bool
 	timeLimit    *ScriptTimeLimit // nil unless the script is read-only and limited by real time
-	timeLimitErr error            // the error that timed.CheckTime returned
+	timeLimitErr error            // the error that timeLimit.CheckTime returned
 	log          scriptLog
 	addLog       func(level int, text string) // log.add as a method value, allocated once for all runs
 

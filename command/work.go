@@ -18,7 +18,7 @@ type WriteSize struct {
 	popRange func(argv [][]byte) (lo, hi int) // see Spec.PopRange
 }
 
-// WriteSizeKind is the kind of a Work.
+// WriteSizeKind is the kind of a WriteSize.
 type WriteSizeKind uint8
 
 const (
@@ -80,10 +80,11 @@ const (
 	FollowsPaths                            // it follows JSON paths, which can match a value many times
 )
 
-// optionalCount is Work.PopCountMax of a command with the syntax "key [count]".
+// optionalCount is WriteSize.PopCountMax of a command with the syntax "key [count]".
 func optionalCount(argv [][]byte) int64 { return countAt(argv, 2) }
 
-// autoClaimCount is Work.PopCountMax of XAUTOCLAIM, where COUNT n may come before or after JUSTID.
+// autoClaimCount is WriteSize.PopCountMax of XAUTOCLAIM, where COUNT n may come before or after
+// JUSTID.
 func autoClaimCount(argv [][]byte) int64 {
 	if args(argv).Is(6, "JUSTID") {
 		return countAt(argv, 8)

@@ -101,7 +101,7 @@ const (
 
 // zRangeSpec is a range of a sorted set, and the format of its reply.
 type zRangeSpec struct {
-	kind                zRangeKind // says which limits apply: start and stop, score, or lex
+	kind                zRangeKind // says which limits apply: startRank and stopRank, scoreRange, or lexRange
 	reverse             bool
 	withScores          bool // include the scores in the reply
 	offset, count       int64

@@ -70,7 +70,7 @@ type memoryAdmission struct {
 // MemoryReservation accounts for the memory of one loop iteration's writes, from when they are
 // staged until their outcome is known.
 type MemoryReservation struct {
-	reservedBytes int64                     // bytes that the writes may add, minus those of victims
+	reservedBytes int64                     // bytes that the writes may add, minus those of evictedKeys
 	evictedKeys   []keyspace.EvictionVictim // keys evicted before the writes
 	onRelease     func()                    // called after the reservation is released; may be nil
 }
@@ -222,7 +222,7 @@ func (r *memoryAdmission) release(c *MemoryReservation) {
 // EvictionRequests collects the requests that free memory before the writes of one loop iteration.
 type EvictionRequests struct {
 	encodedRequests []byte
-	requestCount    int // requests in body
+	requestCount    int // requests in encodedRequests
 }
 
 func (f *EvictionRequests) add(db uint32, args [][]byte) {

@@ -71,7 +71,7 @@ type Writer struct {
 	Batcher        *replica.Batcher[*sm.LocalBatch]
 
 	// DeliverReplies receives each decided batch, to answer the ops that were added between Open
-	// and Done. errReply is None if the batch was applied. Deliver must not block, and must
+	// and Done. errReply is None if the batch was applied. DeliverReplies must not block, and must
 	// eventually pass local to Recycle. It is set before Start.
 	DeliverReplies func(local *sm.LocalBatch, errReply resp.Value)
 
@@ -214,7 +214,7 @@ func (w *Writer) Recovered() {
 func (w *Writer) ApplyTime() int64 { return w.applyNanosPerOp.Load() }
 
 // onDecided is called when the outcome of a batch is known. It answers the requests of Submit and
-// releases reservations. Deliver does the rest.
+// releases reservations. DeliverReplies does the rest.
 func (w *Writer) onDecided(b *Batch, err error) {
 	local, start := b.LocalState, 0
 	b.LocalState = nil

@@ -162,7 +162,7 @@ func (r *configRewriter) text() string {
 	return b.String()
 }
 
-// fileLine is a line that sets a value. needed is true if the file must contain it.
+// fileLine is a line that sets a value. mustBeWritten is true if the file must contain it.
 type fileLine struct {
 	text          string
 	mustBeWritten bool

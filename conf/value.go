@@ -14,7 +14,7 @@ const (
 	portMax       = 65535
 )
 
-// directiveValue is a checked value. Text is canonical: what CONFIG GET shows, and equal for equal
+// directiveValue is a checked value. canonicalText is what CONFIG GET shows, and is equal for equal
 // values.
 type directiveValue struct {
 	canonicalText string
@@ -299,7 +299,8 @@ const (
 	eventsOrder = eventsAll + "nKEm"
 )
 
-// parseKeyEvents formats the classes as Redis does, which omits n if A is set. num keeps it.
+// parseKeyEvents formats the classes as Redis does, which omits n if A is set. The number field
+// keeps it.
 func parseKeyEvents(s string) (directiveValue, error) {
 	var bits int64
 	for i := 0; i < len(s); i++ {

@@ -25,7 +25,7 @@ type readBatcher struct {
 	mu          sync.Mutex
 	inFlight    bool
 	nextRequest *readIndexRequest // not sent yet; nil if no read is waiting for it
-	targetReads int               // next is delayed until it has this many reads or the timer fires
+	targetReads int               // nextRequest is delayed until it has this many reads or the timer fires
 	delayTimer  *time.Timer
 }
 

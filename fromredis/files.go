@@ -45,8 +45,8 @@ func (n *Importer) Importing() bool { return n.fileImport.pending.Load() }
 
 // Find decides whether the node imports files of a redis-server. If so, it marks dir as incomplete
 // until the import completes. given is the path of the files; if it is empty, Find looks for them
-// in dir. hasDataReply says that the node already has data or belongs to a group, in which case
-// nothing is imported.
+// in dir. hasData says that the node already has data or belongs to a group, in which case nothing
+// is imported.
 func (n *Importer) Find(dir, given string, hasData bool) error {
 	view := n.Conf.View()
 	primary := view.List("replicaof")

@@ -136,7 +136,7 @@ func (n *Importer) renames() redisdir.CommandRenames {
 // inFlightLimiter limits the total size of the requests that were proposed and are not decided yet.
 type inFlightLimiter struct {
 	mu             sync.Mutex
-	requestDecided sync.Cond // signaled when bytes decreases or err is set
+	requestDecided sync.Cond // signaled when inFlightBytes decreases or err is set
 	inFlightBytes  int
 	err            error // the first error of a request
 }

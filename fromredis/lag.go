@@ -25,7 +25,7 @@ const (
 	lagSamplesMax      = 256         // beyond this, every second sample is dropped
 )
 
-// offsetSample says that the source had reached at most offset at the monotonic time at.
+// offsetSample says that the source had reached at most sourceOffset at the monotonic time atNanos.
 type offsetSample struct {
 	atNanos      int64
 	sourceOffset uint64
@@ -39,7 +39,7 @@ type lagTracker struct {
 	sourceHidesOffset bool           // the source refuses to report its offset
 }
 
-// reset forgets all samples, and assumes that the group was up to date at syncedAtNanos.
+// reset forgets all samples, and assumes that the group was up to date at syncedAt.
 func (t *lagTracker) reset(syncedAt int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -186,9 +186,10 @@ func (l *sourceLink) stream() error {
 	}
 }
 
-// propose proposes ops as one request that advances the group from l.offset to the offset to. It
-// does not wait until the request is applied. The returned error may belong to an earlier request.
-// wantsAck says that the source wants an acknowledgement as soon as the request is applied.
+// propose proposes ops as one request that advances the group from l.proposedOffset to the offset
+// to. It does not wait until the request is applied. The returned error may belong to an earlier
+// request. wantsAck says that the source wants an acknowledgement as soon as the request is
+// applied.
 func (l *sourceLink) propose(to uint64, db uint32, ops []sm.MultiCommand, wantsAck bool) error {
 	size := requestOverhead
 	for _, op := range ops {

@@ -276,7 +276,7 @@ type ReplicationStatus struct {
 	Lag          time.Duration // on the leader: see lag.go. On other nodes, or if the source reports no offset, it is LinkIdleTime
 }
 
-// State returns the current State.
+// State returns the current ReplicationStatus.
 func (n *Importer) State(isLeader bool) ReplicationStatus {
 	f := ReplicationStatus{ReplicationSource: n.machine.ReplicationSource(), LinkState: "connect"}
 	host, port, err := net.SplitHostPort(f.Address)

@@ -48,7 +48,7 @@ func ParseMemberMemoryDirective(name string) (node uint64, ok bool) {
 type requestLimits struct {
 	stringBytesMax       int   // maximum length of a string
 	resultBytesMax       int64 // memory allowance of one request
-	requestStepsMax      int64 // see Budget
+	requestStepsMax      int64 // see StepBudget
 	multiStepsMax        int64 // replaces requestStepsMax for a MULTI block
 	smallestMemberMemory int64 // memory of the smallest member
 
@@ -146,7 +146,7 @@ func (tx *Tx) chargeMemory(n int) {
 // element on its way to disk.
 const longElementMin = 1 << 10
 
-// Deferred steps for large writes: see Budget.deferSteps.
+// Deferred steps for large writes: see StepBudget.deferSteps.
 const (
 	stepsPerStoredByte    = 2   // for a long element, which is copied several times on its way to disk
 	stepsPerStoredElement = 800 // for an element of a key that is built as a whole; more than that key adds to the budget

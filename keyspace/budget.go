@@ -39,7 +39,7 @@ const (
 var ErrTooSlow = errors.New("keyspace: request takes more steps than it may")
 
 // StepBudget limits the steps of one request. The budget for its writes is the same on every
-// member. Its reads run on one member only, so they have a separate budget. A nil Budget has no
+// member. Its reads run on one member only, so they have a separate budget. A nil StepBudget has no
 // limit.
 type StepBudget struct {
 	spentSteps, stepLimit int64
@@ -51,16 +51,16 @@ type StepBudget struct {
 	defersSteps     bool
 	attemptStepsMax int64 // see Tx.BeginAttempt; 0 outside a bounded attempt, whose limit collections do not raise
 
-	pendingGrants  []stepGrant            // added to limit lazily, because few requests come near it
-	grantedSources map[mvcc.Revision]bool // sources whose grants are included in limit
+	pendingGrants  []stepGrant            // added to stepLimit lazily, because few requests come near it
+	grantedSources map[mvcc.Revision]bool // sources whose grants are included in stepLimit
 
 	commandsStarted int             // commands started, including those called by scripts
 	coldValueCache  *coldValueCache // nil until the request caches a cold value
 
 	// readStepCeiling is a second, higher limit for reads. Steps taken without the store's lock
-	// count only toward it, and not toward limit.
+	// count only toward it, and not toward stepLimit.
 	readStepCeiling  int64
-	stepsWithoutLock int64 // steps taken during finished pauses, minus the value of spent when the current pause began
+	stepsWithoutLock int64 // steps taken during finished pauses, minus the value of spentSteps when the current pause began
 	pauseDepth       int   // pauses that have begun and not ended
 
 	scratch         *ScratchSpace // its Monitor is checked every monitorIntervalSteps; nil in apply and for reads
@@ -75,8 +75,8 @@ type stepGrant struct {
 
 // Reset starts a request with a limit of that many steps.
 func (b *StepBudget) Reset(steps int64) {
-	b.spentSteps, b.stepLimit, b.stepsBeforeCall, b.commandDeferredSteps, b.earlierDeferredSteps, b.attemptStepsMax, b.commandsStarted, b.pendingGrants = 0, steps, 0,
-		0, 0, 0, 0, b.pendingGrants[:0]
+	b.spentSteps, b.stepLimit, b.stepsBeforeCall, b.attemptStepsMax = 0, steps, 0, 0
+	b.commandDeferredSteps, b.earlierDeferredSteps, b.commandsStarted, b.pendingGrants = 0, 0, 0, b.pendingGrants[:0]
 	b.readStepCeiling, b.stepsWithoutLock = 0, 0
 	if b.grantedSources != nil || b.coldValueCache != nil {
 		b.grantedSources, b.coldValueCache = nil, nil

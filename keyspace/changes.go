@@ -74,7 +74,7 @@ func (c *FeedEntry) addIntField(name string, n int64) {
 
 // ChangeReader reads the change feed. It is not safe for concurrent use.
 type ChangeReader struct {
-	WithOldValues bool                                   // fill in Change.Old
+	WithOldValues bool                                   // fill in FeedEntry.OldValue
 	KeysOnly      bool                                   // read operations and keys only, without values
 	AppendScore   func(dst []byte, score float64) []byte // formats scores as text
 
@@ -105,7 +105,7 @@ func shapeNames(e *mvcc.Element, meta mvcc.ElementTree) []byte {
 	return bytes.Clone(names.Value)
 }
 
-// translate fills r.change from a change of the store.
+// translate fills r.currentEntry from a change of the store.
 func (r *ChangeReader) translate(l *mvcc.FeedChange) {
 	c := &r.currentEntry
 	*c = FeedEntry{Rev: l.Rev, Database: l.Database, Key: l.Key, Fields: c.Fields[:0]}

@@ -29,8 +29,7 @@ var ErrFieldDeadlines = errors.New("keyspace: fields with deadlines in an export
 //	Step, under the lock          copies small values, notes the names of large ones
 //	Write, between locks          encodes and writes, reads cold values from disk
 //
-// Condition the revision is compacted before the export ends, the export fails with
-// mvcc.ErrCompacted.
+// If the revision is compacted before the export ends, the export fails with mvcc.ErrCompacted.
 type RDBExport struct {
 	space           *Space
 	rev             uint64
@@ -43,7 +42,7 @@ type RDBExport struct {
 
 	smallValues     []exportedValue
 	largeKeys       [][]byte // keys
-	smallValueBytes int      // memory used by small
+	smallValueBytes int      // memory used by smallValues
 }
 
 // exportedValue is a key with one value, which is in memory or on disk.

@@ -8,7 +8,8 @@ import (
 )
 
 // streamFiller writes a stream from its first entry to its last, with the same result as
-// Stream.restore. It remembers what it has written, where Stream.restore reads that from the store.
+// StreamWriter.restore. It remembers what it has written, where StreamWriter.restore reads that
+// from the store.
 type streamFiller struct {
 	storeFiller         *mvcc.BulkLoader
 	fieldNameLists      [][]byte // shape number 1 is at index 0
@@ -62,7 +63,7 @@ func (s *streamFiller) addEntry(e *rdb.Entry) error {
 	return s.storeFiller.Add(&mvcc.Element{OrderKey: e.ID.Millis, Name: s.nameBuf, Value: s.buf})
 }
 
-// shapeFor is Stream.shapeFor.
+// shapeFor is StreamWriter.shapeFor.
 func (s *streamFiller) shapeFor(pairs [][]byte) (int, error) {
 	if s.lastFieldListID > 0 && sameNames(s.fieldNameLists[s.lastFieldListID-1], pairs) {
 		return s.lastFieldListID, nil

@@ -24,7 +24,7 @@ type GeoSearch struct {
 	Area          *geo.SearchArea
 	SortDirection int   // 1: the nearest first; -1: the farthest first; 0: as Redis finds them
 	ResultsMax    int64 // maximum number of results; 0 means all
-	StopAtCount   bool  // stop as soon as Count members are found
+	StopAtCount   bool  // stop as soon as ResultsMax members are found
 }
 
 // candidatesSlack is how many candidates a search with a count collects beyond twice that count
@@ -35,7 +35,7 @@ const candidatesSlack = 256
 // The names alias the collection.
 func (s *GeoSearch) Candidates(c mvcc.Collection) (list []GeoMatch, found int) {
 	full := func() bool { return s.StopAtCount && int64(found) >= s.ResultsMax }
-	var last *geo.ApproxMeters // distance of the last of the best Count members so far
+	var last *geo.ApproxMeters // distance of the last of the best ResultsMax members so far
 	for _, r := range s.Area.Ranges() {
 		from, to := scoresOf(r).Ranks(c)
 		left := to - from
@@ -61,7 +61,7 @@ func (s *GeoSearch) Candidates(c mvcc.Collection) (list []GeoMatch, found int) {
 	return list, found
 }
 
-// Best sorts candidates by their exact distances, and returns the first Count of them.
+// Best sorts candidates by their exact distances, and returns the first ResultsMax of them.
 func (s *GeoSearch) Best(list []GeoMatch) []GeoMatch {
 	if s.SortDirection != 0 {
 		s.sort(list)

@@ -8,7 +8,7 @@ import (
 
 // HistoryRange says which versions of a key to show.
 type HistoryRange struct {
-	FromRev, ToRev uint64 // main revisions, both included; From 0 means the oldest retained one, To 0 the newest
+	FromRev, ToRev uint64 // main revisions, both included; FromRev 0 means the oldest retained one, ToRev 0 the newest
 	NewestFirst    bool
 	VersionsMax    int // 0 means all
 }

@@ -15,8 +15,8 @@ import (
 //	SET k 2         3-0 set 2
 //	SWAPDB 0 1      4-0 set 9        the value of k in the former database 1; del if there is none
 
-// bindingSpan is the range of revisions during which a database was bound to one keyspace. end is
-// zero for the current binding.
+// bindingSpan is the range of revisions during which a database was bound to one keyspace. endRev
+// is zero for the current binding.
 type bindingSpan struct {
 	keyspace         mvcc.KeyspaceID
 	startRev, endRev mvcc.Revision

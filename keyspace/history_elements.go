@@ -92,13 +92,13 @@ type collectionNameSpan struct {
 	endRev                    mvcc.Revision // the first version without it; zero if there is none yet
 }
 
-// enough reports whether n changes satisfy Count.
+// enough reports whether n changes satisfy VersionsMax.
 func (r *HistoryRange) enough(n int) bool { return r.VersionsMax > 0 && n >= r.VersionsMax }
 
 // allChanges returns the versions of a key and the changes of its elements, in no order. One may be
-// the version that the key had before r.From. The first r.Count changes in the order of r are
-// complete; others may be missing or belong to another name. It pauses after each page, so it looks
-// collections up again by the version that has them.
+// the version that the key had before r.FromRev. The first r.VersionsMax changes in the order of r
+// are complete; others may be missing or belong to another name. It pauses after each page, so it
+// looks collections up again by the version that has them.
 func (v *View) allChanges(key []byte, r HistoryRange) (list []ElementChange, err error) {
 	var spans []collectionNameSpan
 	note := func(row mvcc.KeyVersion, value []byte) {
@@ -106,7 +106,8 @@ func (v *View) allChanges(key []byte, r HistoryRange) (list []ElementChange, err
 		spans = v.extendNameSpans(spans, &row)
 	}
 	own := HistoryRange{FromRev: r.FromRev, ToRev: r.ToRev, VersionsMax: math.MaxInt}
-	// Two more than r.Count are read: one is before r.From, and the last may have no end yet.
+	// Two more than r.VersionsMax are read: one is before r.FromRev, and the last may have no end
+	// yet.
 	for last, more := v.lastUnneeded(key, &r), true; more && (r.NewestFirst || !r.enough(len(list)-2)); v.pause() {
 		if v.storeView.Err() != nil {
 			return nil, mvcc.ErrCompacted // the view's revision was compacted during a pause

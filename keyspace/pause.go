@@ -11,10 +11,10 @@ import (
 //
 //   - It pins the collections and strings of its keys, which is quick, and reads them without the
 //     lock.
-//   - Condition it visits many keys, it works in steps and releases the lock between them. Its data
-//     must not change in the meantime, so the view is fixed at the newest published revision, which
-//     has every acknowledged write. Deadlines are part of the versions. Keys that were attached to
-//     a shared lease count as existing.
+//   - If it visits many keys, it works in steps and releases the lock between them. Its data must
+//     not change in the meantime, so the view is fixed at the newest published revision, which has
+//     every acknowledged write. Deadlines are part of the versions. Keys that were attached to a
+//     shared lease count as existing.
 
 // pauseEvery is how many keys a long read visits between pauses, which takes well under a
 // millisecond.

@@ -13,7 +13,7 @@ import (
 
 // ScratchSpace runs one large request in the background, on private copies of its keys: see
 // mvcc.ScratchStore. Its time is frozen, as in any request. Its steps and changes count only toward
-// limits that the operator has set. Otherwise it is bounded by a Monitor.
+// limits that the operator has set. Otherwise it is bounded by a ResourceMonitor.
 type ScratchSpace struct {
 	*mvcc.ScratchStore
 	Space *Space
@@ -49,7 +49,7 @@ type ResourceMonitor interface {
 // ResourceUsage is what a background request has consumed, and what it is about to consume.
 type ResourceUsage struct {
 	ScratchBytes    int64 // size of the keys and values in the scratch store
-	ScratchBytesMax int64 // limit for Bytes, derived from the smallest member's memory
+	ScratchBytesMax int64 // limit for ScratchBytes, derived from the smallest member's memory
 	UpcomingBytes   int64
 	UpcomingSteps   int64
 }

@@ -50,8 +50,8 @@ const (
 	// can send an entry again without adding it twice; and XREADGROUP can claim idle entries.
 	SemanticsOfNewerStreams
 
-	// SemanticsOfWork limits the steps of a request: see Budget. The writes of a script are bounded
-	// regardless of what runs it. The permissions for LEASE REVOKE are checked in apply.
+	// SemanticsOfWork limits the steps of a request: see StepBudget. The writes of a script are
+	// bounded regardless of what runs it. The permissions for LEASE REVOKE are checked in apply.
 	SemanticsOfWork
 
 	// SemanticsOfScriptCosts counts all work and memory of scripts, limits the cost of compiling

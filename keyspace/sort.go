@@ -43,7 +43,7 @@ const sortResultBytes = 2 * sliceBytes
 type sortItem struct {
 	element       []byte
 	alphaSortKey  []byte  // with Alpha; nil if there is no such key
-	score         float64 // with Alpha, the first bytes of by, which decide most comparisons without reading by
+	score         float64 // with Alpha, the first bytes of alphaSortKey, which decide most comparisons without reading alphaSortKey
 	originalIndex int     // before the sort; equal elements keep their order
 }
 

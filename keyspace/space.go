@@ -47,14 +47,14 @@ type Space struct {
 	orphanedLeaseKeys orphanedKeys
 	fieldDeadlines    fieldDeadlineIndex
 	reusedTx          Tx         // reused: one request is applied at a time
-	txBudget          StepBudget // of tx
+	txBudget          StepBudget // of reusedTx
 	entryBuf          []byte     // reused buffer for encoding a stream entry
 
 	semantics       SemanticsVersion  // in force, the same on every replica; changes only under the store's lock
 	groupDirectives map[string]string // directives of the whole group
-	listpackLimits  listpackLimits    // parsed from config
-	requestLimits   requestLimits     // parsed from config
-	etcd            etcdSettings      // parsed from config
+	listpackLimits  listpackLimits    // parsed from groupDirectives
+	requestLimits   requestLimits     // parsed from groupDirectives
+	etcd            etcdSettings      // parsed from groupDirectives
 	scriptStore     scriptStore       // scripts and libraries of functions
 	indexes         Indexes           // of search
 	users           userStore
@@ -67,7 +67,7 @@ type Space struct {
 	pendingMessages pubSubQueue
 
 	slotTable       *slot.Table // nil if the group is not a shard; changes only under the store's lock
-	foreignSlots    *slot.Set   // slots.Foreign()
+	foreignSlots    *slot.Set   // slotTable.Foreign()
 	messagesToRelay []string    // see Tx.Relay
 	relayBytes      int
 	wasShard        atomic.Bool // the group is a shard, or has been one

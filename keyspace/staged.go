@@ -21,11 +21,11 @@ type ScratchResult struct {
 	EnvironmentHash  uint64 // see Space.environmentHash
 	LogTimeMillis    int64  // the log time of the scratch store
 	ScriptTimeMicros int64  // the last time that was given to a script, or 0 if no script asked for it
-	StartRevision    uint64 // set if Micros is: the revision at the start; a key changed after it may contain a later time
+	StartRevision    uint64 // set if ScriptTimeMicros is: the revision at the start; a key changed after it may contain a later time
 	ReadSet          []mvcc.ReadSetKey
 
 	// These are in the log from SemanticsOfRelease4 on.
-	UsedLockedDB     bool            // the result also depends on the database that its job has kept locked since Now
+	UsedLockedDB     bool            // the result also depends on the database that its job has kept locked since LogTimeMillis
 	StagedKeys       []StagedKeyInfo // set if there are chunks, so that ValidateResult can check the staged keys beforehand
 	EffectChunkCount int             // number of staged strings after StagedKeys that hold further ScratchEffects
 

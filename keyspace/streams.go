@@ -95,7 +95,7 @@ func readSeq(b []byte) (seq uint64) {
 	return seq
 }
 
-// position returns an element with the Major and Name of the entry.
+// position returns an element with the OrderKey and Name of the entry.
 func (id StreamID) position() mvcc.Element {
 	if id.Seq == 0 {
 		return mvcc.Element{OrderKey: id.Millis}

@@ -173,11 +173,11 @@ func countPendingRun(value []byte) (consumer []byte, ids int) {
 type PendingEntryEditor struct {
 	stream        *StreamWriter
 	runNamePrefix []byte
-	hasRun        bool           // there is a current run; otherwise list is empty
+	hasRun        bool           // there is a current run; otherwise runEntries is empty
 	runIsStored   bool           // the current run exists in the store
-	runName       []byte         // stored name of the run, including prefix
-	storedValue   []byte         // the consumer names in list alias it
-	runStartID    StreamID       // the ID in name, or the first ID if the run is not stored
+	runName       []byte         // stored name of the run, including runNamePrefix
+	storedValue   []byte         // the consumer names in runEntries alias it
+	runStartID    StreamID       // the ID in runName, or the first ID if the run is not stored
 	runEntries    []PendingEntry // entries of the current run
 	runModified   bool
 	nextRunKnown  bool     // isLastRun and nextRunID are valid

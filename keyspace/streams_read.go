@@ -14,7 +14,7 @@ type StreamReader struct {
 	tx         *Tx   // loads cold values in a request
 	view       *View // loads cold values in a view
 
-	cachedFieldListID int // the shape whose names are in shapeNames
+	cachedFieldListID int // the shape whose names are in cachedFieldNames
 	cachedFieldNames  [][]byte
 }
 

@@ -81,9 +81,9 @@ func (c *StreamReader) pendingUpTo(last StreamID) (ids []StreamID) {
 	return slices.Compact(ids)
 }
 
-// trimRefs deletes those of the n oldest entries that t.Refs allows, and with DeleteRefs their
-// pending IDs too. It returns how many entries it deleted. With MAXLEN, a later entry is deleted
-// for each one that has to stay.
+// trimRefs deletes those of the n oldest entries that t.PendingRefPolicy allows, and with
+// DeleteRefs their pending IDs too. It returns how many entries it deleted. With MAXLEN, a later
+// entry is deleted for each one that has to stay.
 func (s *StreamWriter) trimRefs(t *StreamTrimOptions, n int) int {
 	c, refs := s.Content(), t.PendingRefPolicy
 	if refs == OnlyAcked {

@@ -22,7 +22,7 @@ const (
 type StringReader struct {
 	view        *View
 	value       []byte
-	pinnedValue *mvcc.PinnedValue // used instead of plain if not nil
+	pinnedValue *mvcc.PinnedValue // used instead of value if not nil
 }
 
 // Text is String for a command that may read much of it.

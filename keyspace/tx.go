@@ -12,7 +12,7 @@ type Tx struct {
 	storeTx             *mvcc.Tx
 	batch               *mvcc.Batch
 	nowMillis           int64
-	expiredUpToMillis   int64 // deadlines up to this time have passed; usually now, but see MarkFromSource and Space.TimeIn
+	expiredUpToMillis   int64 // deadlines up to this time have passed; usually nowMillis, but see MarkFromSource and Space.TimeIn
 	ttlBaseMillis       int64 // the time from which TTLs count; see SetTTLBase
 	rng                 rng
 	viewSeedRNG         rng // generates the seeds of views, which affect only replies

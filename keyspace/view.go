@@ -27,9 +27,11 @@ type View struct {
 
 	space              *Space
 	storeView          mvcc.View
-	appliedTimeMillis  int64    // applied log time
-	estimatedNowMillis int64    // this node's estimate of log time, at least now
-	unlockedDBTimes    [2]int64 // now and estimate in a database that is not locked; zero if there was no lock when the view was made
+	appliedTimeMillis  int64 // applied log time
+	estimatedNowMillis int64 // this node's estimate of log time, at least appliedTimeMillis
+	// appliedTimeMillis and estimatedNowMillis in a database that is not locked; zero if there was
+	// no lock when the view was made
+	unlockedDBTimes    [2]int64
 	db                 uint32
 	keyspace           mvcc.KeyspaceID
 	historical         bool // the view is at an old revision, where deadlines are ignored and only tombstones delete keys
@@ -67,8 +69,9 @@ const (
 	NeedLong
 )
 
-// View returns the current state of database db. now is applied log time and estimate is this
-// node's estimate of it, both in milliseconds. mayLoad allows disk reads.
+// View returns the current state of database db. appliedTimeMillis is applied log time and
+// estimatedNowMillis is this node's estimate of it, both in milliseconds. mayReadDisk allows disk
+// reads.
 func (s *Space) View(db uint32, appliedTimeMillis, estimatedNowMillis int64, mayReadDisk bool) (v View) {
 	storeView := s.Store.View()
 	v = View{space: s, storeView: storeView, appliedTimeMillis: appliedTimeMillis,

@@ -95,7 +95,7 @@ type job struct {
 
 	// The following fields configure the next attempt. Each failed attempt widens them.
 	keysToLock      []mvcc.ReadSetKey // the keys to lock
-	locksDB         bool              // lock db instead of keys
+	locksDB         bool              // lock dbToLock instead of keysToLock
 	dbToLock        uint32            // may be mvcc.AllDatabases
 	mayCopyAnySize  bool
 	runsExclusively bool

@@ -12,7 +12,7 @@ import (
 )
 
 // Addresses are the addresses at which other members reach a node, and the one on which its
-// RaftAddress transport listens.
+// Raft transport listens.
 type Addresses struct {
 	RaftAddress, RaftListenAddress string
 	TLS                            *replica.TLSFiles
@@ -21,7 +21,7 @@ type Addresses struct {
 
 // ownAddresses reads this node's addresses from the configuration. Raft listens on loopback unless
 // raft-bind is set, and cluster-announce-* override the advertised addresses. A node that serves
-// clients only on a Unix socket gets a free port for RaftAddress.
+// clients only on a Unix socket gets a free port for Raft.
 func ownAddresses(view *conf.View) (a Addresses, err error) {
 	port := view.RaftPort()
 	if a.TLS, err = raftTLS(view); err != nil {
@@ -66,7 +66,7 @@ func freePort(host string) (int64, error) {
 }
 
 // clientHost returns the host of the client port. If clients are served on all addresses it is
-// RaftAddress's host, since other members connect to the client port too.
+// Raft's host, since other members connect to the client port too.
 func clientHost(view *conf.View, raftHost string) string {
 	host := ListenHost(strings.TrimPrefix(view.List("bind")[0], "-"))
 	if ip := net.ParseIP(host); view.String("cluster-announce-ip") != "" || ip != nil && ip.IsUnspecified() {

@@ -27,8 +27,8 @@ const (
 // all alarms. Such an alarm is cleared when its cause goes away. These are about other members:
 const (
 	lost        = health.Lost        // a member does not answer
-	certificate = health.Certificate // this node and a member, or an unknown host at RaftAddress's port, reject each other's certificates
-	slowLink    = health.SlowLink    // the round trip to a member is too long for RaftAddress's timing
+	certificate = health.Certificate // this node and a member, or an unknown host at Raft's port, reject each other's certificates
+	slowLink    = health.SlowLink    // the round trip to a member is too long for Raft's timing
 )
 
 // lostAfter is how long a member may be silent. A restart takes less, unless there is much to load.
@@ -118,7 +118,7 @@ func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 // certificate was refused.
 const certificateRetryInterval = 10 * time.Second
 
-// unknownHostAlarms returns alarms about hosts whose certificates RaftAddress's port refused. It
+// unknownHostAlarms returns alarms about hosts whose certificates Raft's port refused. It
 // skips hosts where a member that does not answer may be, since that member has an alarm of its
 // own.
 func (g *Group) unknownHostAlarms(members []Member) (list []alarm.Alarm) {
@@ -142,7 +142,7 @@ func (g *Group) mayBeAt(m *Member, host string) bool {
 }
 
 // hasValidCertificateAgain reports whether a refused host belongs to a member that has a valid
-// certificate now. The member need not have retried RaftAddress's port, since a follower only talks
+// certificate now. The member need not have retried Raft's port, since a follower only talks
 // to the leader.
 func (g *Group) hasValidCertificateAgain(m *Member, r replica.TLSRefusal) bool {
 	at, _, _ := net.SplitHostPort(m.RaftAddress)

@@ -10,7 +10,7 @@ import (
 )
 
 // bootstrapListener serves the client port while a node waits for the other nodes of its
-// initial-cluster. The node has no data and no RaftAddress yet, so it only answers other nodes.
+// initial-cluster. The node has no data and no Raft yet, so it only answers other nodes.
 type bootstrapListener struct {
 	authenticate  func(auth [][]byte) bool
 	handleCommand func(args [][]byte) resp.Value // answers the commands of authenticated connections

@@ -178,7 +178,7 @@ func (g *Group) SyncDirectives() {
 	}
 }
 
-// adoptGroupSettings adopts the group's memory limits and RaftAddress timing, whatever this node
+// adoptGroupSettings adopts the group's memory limits and Raft timing, whatever this node
 // was given. The same file or template may start the first member and one that joins years later,
 // after an operator has changed these values. It does the same for the directives that releases
 // before 0.4.0 accepted but did not log.

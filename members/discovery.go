@@ -34,9 +34,9 @@ func (g *Group) recordHello(i helloRequest) {
 	}
 }
 
-// mayBeDisconnected reports whether RaftAddress's connection to a member may be dead. That is the
-// case if the member is a new process, was silent for a while, or says hello for the first time. In
-// the last case this node may have sent messages to an earlier process. An election between two
+// mayBeDisconnected reports whether Raft's connection to a member may be dead. That is the case if
+// the member is a new process, was silent for a while, or says hello for the first time. In the
+// last case this node may have sent messages to an earlier process. An election between two
 // followers needs that connection, and a vote that is lost on it costs half a second or more.
 func (m *receivedHello) mayBeDisconnected(i helloRequest, now int64) bool {
 	return m.nodeID == 0 || m.runID != i.runID || now-m.receivedAtNanos > int64(StatusAgeMax)
@@ -106,7 +106,7 @@ func (g *Group) fallbackAddresses() []string {
 	return list
 }
 
-// SetAddresses gives RaftAddress the addresses of the members in a list. An address that a member
+// SetAddresses gives Raft the addresses of the members in a list. An address that a member
 // recently reported for itself takes precedence over the list. SetAddresses does nothing before
 // Start, which calls it.
 func (g *Group) SetAddresses(list []sm.Member) {

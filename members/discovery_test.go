@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestMayBeDisconnected checks when RaftAddress reconnects to a member that says hello.
+// TestMayBeDisconnected checks when Raft reconnects to a member that says hello.
 func TestMayBeDisconnected(t *testing.T) {
 	const now = int64(10 * time.Second)
 	last := receivedHello{helloRequest{nodeID: 2, runID: "a"}, now - int64(time.Second)}

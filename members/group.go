@@ -85,12 +85,12 @@ type Options struct {
 	NewestSemantics  uint64 // the newest semantics version that this program knows
 	MemoryLimitBytes int64  // bytes that this process may take; 0 if unknown
 
-	// Submit proposes a request. It calls done with the reply, unless done is nil. Await returns
-	// when the request is applied.
+	// Submit proposes a request. It calls done with the reply, unless done is nil. SubmitAndWait
+	// returns when the request is applied.
 	Submit        func(request [][]byte, done func(reply []byte, failed bool))
 	SubmitAndWait func(request ...[]byte) error
-	// IsLogReplayed reports whether the log is replayed, so that requests can be proposed. Loading
-	// reports whether startup is still in progress.
+	// IsLogReplayed reports whether the log is replayed, so that requests can be proposed.
+	// IsStarting reports whether startup is still in progress.
 	IsLogReplayed, IsStarting func() bool
 	// MemberUser and MemberPassword are the name and password with which members authenticate at
 	// each other's client ports. The password is "" while they have none.

@@ -34,7 +34,7 @@ const (
 )
 
 // HelloReply is the answer to RAFT HELLO. It also serves nodes that cannot learn anything through
-// RaftAddress, because they are about to join or have a new address.
+// Raft, because they are about to join or have a new address.
 type HelloReply struct {
 	State              string
 	Loading            bool   // startup is still in progress
@@ -47,7 +47,7 @@ type HelloReply struct {
 	Revision           uint64
 	LeaderID           uint64              // 0: not known
 	LogTimeMillis      int64               // of log time
-	ContinuesGroupTime bool                // Estimate continues from the log time of a running group
+	ContinuesGroupTime bool                // LogTimeMillis continues from the log time of a running group
 	WallClockMillis    int64               // the node's wall clock, in milliseconds
 	NewestSemantics    uint64              // the newest version that the node knows
 	GroupSemantics     uint64              // the group's version, as far as the node has applied the log
@@ -72,7 +72,7 @@ type HelloReply struct {
 // starting may have been given shared directives that are not in its log yet.
 func (h *HelloReply) KnowsCluster() bool { return h.State == stateMember && !h.Loading }
 
-// Member is a member of the group: its role by RaftAddress, and its addresses by the log.
+// Member is a member of the group: its role by Raft, and its addresses by the log.
 type Member struct {
 	sm.Member
 	Role replica.Role

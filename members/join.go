@@ -29,7 +29,7 @@ type JoinPlan struct {
 	ScanSeed              uint64            // the seed of SCAN's order, for a store that is not created yet
 	RaftAddressesByNode   map[uint64]string // Raft addresses by node
 	MemberClientAddresses []string          // client addresses of members
-	Timing                RaftTiming        // for RaftAddress
+	Timing                RaftTiming        // for Raft
 	WantsToVote           bool              // this node wants to vote when it has caught up
 }
 

@@ -23,7 +23,7 @@ import (
 
 const testTimeout = 30 * time.Second
 
-// node is a member without clients: a state, RaftAddress, and a port that answers other members.
+// node is a member without clients: a state, Raft, and a port that answers other members.
 type node struct {
 	*Group
 	batcher *replica.Batcher[*sm.LocalBatch]

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/members/alarm"
 )
 
-// Tick is RaftAddress's unit of time.
+// Tick is Raft's unit of time.
 const Tick = 10 * time.Millisecond
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // RaftTiming is how long the members of a group wait for each other: the directives
 // heartbeat-interval and election-timeout. They belong to the group and are stored in its log, but
-// RaftAddress needs them before it can read the log. So startup takes them from the configuration,
+// Raft needs them before it can read the log. So startup takes them from the configuration,
 // or else from the file MEMBERS.
 type RaftTiming struct{ HeartbeatInterval, ElectionTimeout time.Duration }
 

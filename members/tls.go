@@ -13,8 +13,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 )
 
-// With tls-cluster, members use TLS between themselves: on RaftAddress's port, and for their
-// requests to the client port. Both sides present a certificate signed by tls-ca-cert-file.
+// With tls-cluster, members use TLS between themselves: on Raft's port, and for their requests to
+// the client port. Both sides present a certificate signed by tls-ca-cert-file.
 
 // ClientPort returns the client port to which other members connect: tls-port if tls-cluster is
 // set.
@@ -34,7 +34,7 @@ func (g *Group) PlainPort() int {
 	return 0
 }
 
-// raftTLS names the files of the RaftAddress transport. It returns nil without tls-cluster.
+// raftTLS names the files of the Raft transport. It returns nil without tls-cluster.
 func raftTLS(view *conf.View) (*replica.TLSFiles, error) {
 	if !view.Bool("tls-cluster") {
 		return nil, nil

@@ -2,8 +2,8 @@ package mvcc
 
 import "errors"
 
-// A transaction panics with ErrAllowance if a change would exceed its Allowance. No part of that
-// change has been made at that point, so Rollback to any mark works.
+// A transaction panics with ErrAllowance if a change would exceed its ByteAllowance. No part of
+// that change has been made at that point, so Rollback to any mark works.
 var ErrAllowance = errors.New("mvcc: request makes more than it may")
 
 // changeCost is charged for each change, in addition to the lengths of its name and value. It
@@ -15,10 +15,10 @@ const changeCost = 1024
 // changes, which are the same on every replica, rather than the memory in use.
 type ByteAllowance struct {
 	remainingBytes int64
-	withheldBytes  int64 // the amount by which LimitAttempt lowered remaining
+	withheldBytes  int64 // the amount by which LimitAttempt lowered remainingBytes
 
 	onCheckpoint         func(bytes int) // see SetCheckpoint; may be nil
-	bytesSinceCheckpoint int             // bytes since the last call of checkpoint
+	bytesSinceCheckpoint int             // bytes since the last call of onCheckpoint
 }
 
 // checkpointBytes is the distance between two checkpoints: about a thousand changes. It determines
@@ -63,7 +63,7 @@ func (a *ByteAllowance) expect(changes int) {
 }
 
 // Require panics as Charge does if the given number of changes would exceed the allowance. A nil
-// Allowance is unlimited.
+// ByteAllowance is unlimited.
 func (a *ByteAllowance) Require(changes int) {
 	if a != nil && int64(changes)*changeCost > a.remainingBytes {
 		a.remainingBytes = -1
@@ -74,7 +74,7 @@ func (a *ByteAllowance) Require(changes int) {
 // Remaining returns how many bytes are left, ignoring the limit of a bounded attempt.
 func (a *ByteAllowance) Remaining() int64 { return max(a.remainingBytes+a.withheldBytes, 0) }
 
-// Charge deducts n bytes, or panics with ErrAllowance if too few remain. A nil Allowance is
+// Charge deducts n bytes, or panics with ErrAllowance if too few remain. A nil ByteAllowance is
 // unlimited.
 func (a *ByteAllowance) Charge(n int) {
 	if a == nil {

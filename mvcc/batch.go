@@ -16,7 +16,7 @@ import (
 type Batch struct {
 	store         *Store
 	pebbleBatch   *pebble.Batch // nil between Commit and Begin
-	overflowBatch *pebble.Batch // rows that do not fit into db; nil if there are none
+	overflowBatch *pebble.Batch // rows that do not fit into pebbleBatch; nil if there are none
 	overflowErr   error         // from committing overflow rows
 
 	overflowBytes int // bytes of overflow rows committed so far

@@ -76,13 +76,13 @@ type indexMemory struct {
 
 	pinnedValues *pinnedValueRegistry
 	coldBytes    coldValueSizes
-	longKeyBytes int64 // of the keys that are stored in values
+	longKeyBytes int64 // of the keys that are stored in valueArena
 
 	compactedRev  uint64 // no view is below this revision; raised before anything is freed
 	lastFoundCell uint32 // the cell that seek found last; 0 if there is none or it was freed
 
 	// expectedCells holds the cells that seek will probably look for next, in order; 0 stands for a
-	// key without a cell. It is a slice of prefetched. Invariant: none of these cells has been
+	// key without a cell. It is a slice of prefetchedCells. Invariant: none of these cells has been
 	// freed.
 	expectedCells   []uint32
 	prefetchedCells [PrefetchMax]uint32

@@ -77,12 +77,12 @@ type ChangeReader struct {
 	copyFilter *KeyFilter // set by Store.Copy, which also needs stream metadata
 
 	unresolvedChanges []FeedChange // changes read from disk whose keys are not resolved yet
-	recordBuf         []byte       // the records of pending
+	recordBuf         []byte       // the records of unresolvedChanges
 	keyBuf            []byte
 	previousRecord    diskRecord // the previous record, if it has the same main revision as the next one
 
 	lastRecordRev Revision          // revision of the last record
-	adoptions     []stagedKeyTarget // in the main revision of last: see staging.go
+	adoptions     []stagedKeyTarget // in the main revision of lastRecordRev: see staging.go
 	emittedAny    bool              // the current Read has passed a change to its callback
 
 	cachedKeyspace KeyspaceID // the keyspace that databaseOf looked up last,
@@ -252,8 +252,8 @@ func (w *recordRowIterator) each(fn func(rev Revision, record []byte) error) err
 	return nil
 }
 
-// add decodes a record and appends its change to c.pending, unless the change is hidden from
-// readers. The previous record of the same revision identifies what was renamed or swapped.
+// add decodes a record and appends its change to c.unresolvedChanges, unless the change is hidden
+// from readers. The previous record of the same revision identifies what was renamed or swapped.
 func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error) {
 	from := len(c.recordBuf)
 	c.recordBuf = append(c.recordBuf, b...) // append may move the bytes, but earlier records stay valid in the old array

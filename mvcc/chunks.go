@@ -194,7 +194,7 @@ func (b *Batch) removeChunk(c *recordChunk) {
 }
 
 // removeDead marks the records that the batch has freed, and removes dead chunks. Afterwards
-// b.deletions contains only rows.
+// b.rowsToDelete contains only rows.
 func (b *Batch) removeDead() {
 	q := &b.store.chunks
 	b.recordCount += len(b.rowsToDelete)

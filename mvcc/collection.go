@@ -40,7 +40,7 @@ type collectionHeader struct {
 	compactedRevSub      uint32
 	newestOldElement     uint32 // the newest old version of an element; 0 if none is retained
 	changeCount          uint64 // number of changes of elements so far; it is part of the key's version
-	compactedChangeCount uint64 // the value of changes at the newest change whose old version has been freed
+	compactedChangeCount uint64 // the value of changeCount at the newest change whose old version has been freed
 	elementTree          ranked.Root
 	secondaryTree        ranked.Root // a zset's members by score; a stream's metadata; otherwise the elements with a deadline, by deadline
 	expiringElementCount uint32      // elements with a deadline
@@ -313,8 +313,8 @@ func (b *Batch) elementRemover(handle uint32) func(e *Element) {
 	}
 }
 
-// deletedCollection is a collection whose key was deleted at rev. Its elements are history until
-// compaction passes rev.
+// deletedCollection is a collection whose key was deleted at deletedAtRev. Its elements are history
+// until compaction passes deletedAtRev.
 type deletedCollection struct {
 	deletedAtRev       Revision
 	cumulativeElements uint64 // running total over all collections ever deleted, including this one

@@ -17,7 +17,7 @@ import (
 type ContentHasher struct {
 	view         View
 	remainingDBs []DatabaseBinding
-	resumeKey    []byte // the key at which to continue in databases[0]
+	resumeKey    []byte // the key at which to continue in remainingDBs[0]
 	buf          []byte
 	hashSum      uint64
 }
@@ -114,7 +114,7 @@ func (h *ContentHasher) tree(c *Collection, t ElementTree, positional bool) (sum
 		}
 		major := e.OrderKey
 		if !positional {
-			major = 0 // Major is a hash that depends on this store's seed
+			major = 0 // OrderKey is a hash that depends on this store's seed
 		}
 		b := h.buf[:0]
 		for _, n := range [...]uint64{major, e.RevMain, uint64(e.RevSub), uint64(e.DeadlineMillis), uint64(len(e.Name))} {

@@ -18,7 +18,7 @@ import (
 const PartBitsMax = 24
 
 // KeyPartition is one of 1<<CountLog2 equal parts of all keys, by the hashes of their names. It has
-// the same keys on every replica. Number counts from 0.
+// the same keys on every replica. Index counts from 0.
 type KeyPartition struct {
 	Index     uint64
 	CountLog2 uint8 // at most PartBitsMax
@@ -28,10 +28,10 @@ type KeyPartition struct {
 func (p KeyPartition) Valid() bool { return p.CountLog2 <= PartBitsMax && p.Index>>p.CountLog2 == 0 }
 
 // PartitionHasher computes the content hash of one part of a view. The sum over all parts of a view
-// is the hash that Hasher computes.
+// is the hash that ContentHasher computes.
 type PartitionHasher struct {
 	hasher                      ContentHasher
-	resumeNameHash, endNameHash uint64 // name hashes: where to continue in h.databases[0], and where the part ends
+	resumeNameHash, endNameHash uint64 // name hashes: where to continue in hasher.remainingDBs[0], and where the part ends
 	startNameHash               uint64
 
 	// Items that Step found but has not added yet.

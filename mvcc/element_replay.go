@@ -106,7 +106,7 @@ type replacedElement struct {
 	sizeBytes            int      // bytes of name and value
 	replacedIndexPlusOne int      // the number of the element of the run that this one replaces, plus one; 0 if none
 	replacedLaterInRun   bool     // another element of the run replaces this one
-	wasInSecondaryTree   bool     // before the run, the secondary tree had this element, at major
+	wasInSecondaryTree   bool     // before the run, the secondary tree had this element, at secondaryOrderKey
 	secondaryOrderKey    uint64
 	hadDeadline          bool // before the run, this element had a deadline
 }

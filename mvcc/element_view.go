@@ -77,7 +77,7 @@ func (c Collection) Bytes() int64 {
 	return int64(slab.Size(collectionSize)) + c.forest.Bytes(c.root) + second.forest.Bytes(second.root)
 }
 
-// secondaryTree returns whichever of ByScore, Meta and ByDeadline the collection has.
+// secondaryTree returns whichever of ByScore, StreamMeta and ByDeadline the collection has.
 func (c Collection) secondaryTree() ElementTree {
 	switch {
 	case c.StreamMeta.forest != nil:

@@ -26,7 +26,7 @@ func (tx *Tx) Make(ks KeyspaceID, key []byte, a KeyAttrs) Item {
 type elementUndo struct {
 	orderKey        uint64 // its position
 	elementName     []byte
-	previousElement Element  // the previous element, if existed is true
+	previousElement Element  // the previous element, if existedBefore is true
 	isStreamMeta    bool     // it is stream metadata
 	existedBefore   bool     // it existed before the change
 	existsAfter     bool     // it exists after the change
@@ -42,8 +42,8 @@ func (u *elementUndo) previous() *Element {
 }
 
 // PutElement adds an element to the collection of a live key, or supersedes the one at its
-// position. It reports whether it added one. It ignores e.Main and e.Sub, and e.Major if that is a
-// hash. It copies e, whose strings may alias the superseded element.
+// position. It reports whether it added one. It ignores e.Main and e.Sub, and e.OrderKey if that is
+// a hash. It copies e, whose strings may alias the superseded element.
 func (tx *Tx) PutElement(ref KeyHandle, e Element) (added bool) {
 	if e.ColdValueLen != 0 {
 		panic(fmt.Sprintf("mvcc: element %q at %v without its value, which is on disk", e.Name, tx.Revision()))

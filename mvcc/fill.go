@@ -66,7 +66,8 @@ func (s *Store) Fill(produce func(f *BulkLoader) error) error {
 	return s.reindex(&storeStateRow{revision: s.currentRev, compactedRev: s.currentRev})
 }
 
-// run runs produce, and builds the index on another goroutine meanwhile if Options.Run can do that.
+// run runs produce, and builds the index on another goroutine meanwhile if Options.RunParallel can
+// do that.
 func (f *BulkLoader) run(produce func(f *BulkLoader) error) (err error) {
 	if f.store.o.RunParallel == nil {
 		return errors.Join(produce(f), f.flushPage())

@@ -45,8 +45,8 @@ func (s *Store) FillHistory(produce func(f *HistoryLoader) (newest, compacted ui
 	return s.reindex(&storeStateRow{revision: newest, compactedRev: compacted})
 }
 
-// Put writes a version of a string key. Of it, Put uses Key, Value, Create, ModRev, Version and
-// LeaseID. Mod must be above the revisions of all earlier calls of Put and Delete.
+// Put writes a version of a string key. Of it, Put uses Key, Value, CreateRev, ModRev, Version and
+// LeaseID. ModRev must be above the revisions of all earlier calls of Put and Delete.
 func (f *HistoryLoader) Put(db uint32, it *Item) error {
 	if it.CreateRev.Main == 0 || it.CreateRev.Compare(it.ModRev) > 0 || it.Version == 0 {
 		return fmt.Errorf("%w: version %d at %v of a key that was created at %v", ErrHistory, it.Version, it.ModRev, it.CreateRev)

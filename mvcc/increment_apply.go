@@ -14,7 +14,7 @@ import (
 )
 
 // Increments have every version of every key, and opening a store needs memory for each old
-// version. A day of changes would not fit. So a IncrementRestorer opens the store from time to
+// version. A day of changes would not fit. So an IncrementRestorer opens the store from time to
 // time, and frees what the original store had compacted by then. The restored store therefore has
 // the history of the original one, plus at most one round of uncompacted changes.
 const (
@@ -35,7 +35,7 @@ type IncrementRestorer struct {
 	compactAfterBytes    int64
 }
 
-// NewRestorer returns a IncrementRestorer for the store in o.Dir. It has to be closed.
+// NewRestorer returns an IncrementRestorer for the store in o.Dir. It has to be closed.
 func NewRestorer(o Options) *IncrementRestorer {
 	return &IncrementRestorer{o: Options{
 		Dir: o.Dir, FS: o.FS, OnError: o.OnError, StartupLoadBytesMax: 1, RestoreRoundBytes: o.RestoreRoundBytes,
@@ -46,10 +46,10 @@ func NewRestorer(o Options) *IncrementRestorer {
 // Apply applies the increment that begins at the store's revision, and reads in to its end. After
 // an error the directory has to be deleted.
 //
-// Unless stopAtRev is WholeIncrement, later records are omitted, and no further increment may
-// follow. Rows without revisions cannot be cut like that. Leases are then added and not removed, so
-// that keys keep theirs. The caller's m rows stay as they were before the increment, except for
-// those that takesNewerMetaRow selects.
+// Unless upTo is WholeIncrement, later records are omitted, and no further increment may follow.
+// Rows without revisions cannot be cut like that. Leases are then added and not removed, so that
+// keys keep theirs. The caller's m rows stay as they were before the increment, except for those
+// that takesNewer selects.
 func (r *IncrementRestorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string) bool) (err error) {
 	if r.bytesSinceCompaction >= r.compactAfterBytes {
 		if err := r.freeHistory(); err != nil {

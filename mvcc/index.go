@@ -35,12 +35,12 @@ type keyIndex struct {
 	historyDiskBytes     int64  // estimated size on disk of the rows of old versions
 	deletedElements      uint64 // elements of all collections ever deleted,
 	deletedElementsFreed uint64 // and of those that compaction has passed
-	unreachableElements  int    // elements of the collections in unreachable; one that is in a second tree too counts twice
+	unreachableElements  int    // elements of the collections in unreachableColls; one that is in a second tree too counts twice
 
 	// Estimated bytes of memory that only history retains:
 	deletedCollBytes      int64 // all collections ever deleted,
 	deletedCollBytesFreed int64 // and those that compaction has passed;
-	unreachableBytes      int64 // collections in unreachable;
+	unreachableBytes      int64 // collections in unreachableColls;
 	droppedKeyspaceBytes  int64 // values and collections of dropped keyspaces
 }
 

@@ -43,7 +43,7 @@ type KeyAttrs struct {
 	Type           Type
 	EncodingHint   uint8  // keyspace's own note about the value (its OBJECT ENCODING), which mvcc only stores
 	DeadlineMillis int64  // when the key expires, in milliseconds of log time; 0 means never
-	LeaseID        uint64 // the shared lease the key is attached to; 0 is none. Deadline is then 0
+	LeaseID        uint64 // the shared lease the key is attached to; 0 is none. DeadlineMillis is then 0
 }
 
 // KeyHandle is a handle on a live key in this process' memory. It stays the same while the key
@@ -59,9 +59,9 @@ type Item struct {
 	Key         []byte
 	CreateRev   Revision // first version of this generation
 	ModRev      Revision // this version
-	Version     uint64   // 1 at Create, plus one for each change of this generation
+	Version     uint64   // 1 at CreateRev, plus one for each change of this generation
 	ValueLen    int      // length of the value in bytes; 0 for a collection, whose elements View.Collection returns
-	Value       []byte   // nil when Cold
+	Value       []byte   // nil when ValueOnDisk
 	ValueOnDisk bool     // the value is on disk only: Load reads it
 
 	valueRowRev Revision // the row that holds the value
@@ -92,8 +92,8 @@ type Change struct {
 	ExistedBefore      bool   // the key was live before; OldAttrs is then its attributes
 	OldAttrs, NewAttrs KeyAttrs
 
-	// For changes of an element: its position, as in Element. Name aliases the transaction and is
-	// valid until the next one.
+	// For changes of an element: its position, as in Element. ElementName aliases the transaction
+	// and is valid until the next one.
 	ElementOrderKey uint64
 	ElementName     []byte
 	IsStreamMeta    bool // the element is stream metadata: see stream_meta.go

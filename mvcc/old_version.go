@@ -6,26 +6,26 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// An oldVersion is one superseded version of a key. Views R with from.Main <= R < to.Main see item.
-// A key's old versions form a list, newest first, without gaps: next.to == from. If a key was
-// deleted and recreated, the time in between is an old version as well (oldAbsent).
+// An oldVersion is one superseded version of a key. Views R with fromRevMain <= R < toRevMain see
+// item. A key's old versions form a list, newest first, without gaps: olderVersion.to == from. If a
+// key was deleted and recreated, the time in between is an old version as well (oldAbsent).
 //
 //	put@1 put@2 put@5 del@7 put@9   is the cell @9 with the old versions [7,9)† [5,7) [2,5) [1,2)
 //	compact(5) leaves               the cell @9 with the old versions [7,9)† [5,7)
 //
 // The old versions of all keys are freed in the order of to, without updating any list. So a
 // pointer may lead to a freed version. It is followed only if its target must still exist: the
-// target's to is above the view, and the view is not below the compacted revision. So next is
-// followed from a version whose from is above the view, and jump is followed if skipToRevMain is
-// above the view.
+// target's to is above the view, and the view is not below the compacted revision. So olderVersion
+// is followed from a version whose from is above the view, and skipLink is followed if
+// skipToRevMain is above the view.
 //
-// jump makes the search logarithmic. The list is Myers' skew-binary list, in which a version of
+// skipLink makes the search logarithmic. The list is Myers' skew-binary list, in which a version of
 // rank k jumps over the 2^(k+1)-1 versions of its tree. (With updates at each removal, or with an
 // array of revisions per key as in etcd, every compaction of a counter with a million versions
 // would take a million steps.)
 type oldVersion struct {
 	fromRevMain, toRevMain uint64
-	skipToRevMain          uint64 // to.Main of jump
+	skipToRevMain          uint64 // toRevMain of skipLink
 	fromRevSub, toRevSub   uint32
 	olderVersion, skipLink uint32
 	ownerKeyCell           uint32 // the cell

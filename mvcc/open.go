@@ -305,7 +305,7 @@ func (s *Store) dropUnfinished(last uint64) error {
 	return errors.Join(b.Commit(pebble.NoSync), b.Close())
 }
 
-// run runs jobs, concurrently if Options.Run does so.
+// run runs jobs, concurrently if Options.RunParallel does so.
 func (s *Store) run(n int, job func(i int)) {
 	if s.o.RunParallel != nil {
 		s.o.RunParallel(n, job)

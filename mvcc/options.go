@@ -15,7 +15,7 @@ type Options struct {
 	OpenFilesMax    int           // about how many files Pebble keeps open; 0 is its own default
 	Logger          pebble.Logger // Pebble's own log; nil drops it
 
-	// RestoreRoundBytes is how much history a IncrementRestorer adds between two compactions. By
+	// RestoreRoundBytes is how much history an IncrementRestorer adds between two compactions. By
 	// default it depends on the size of the data.
 	RestoreRoundBytes int64
 
@@ -96,7 +96,7 @@ type MemoryStats struct {
 	KeyRecordBytes      int64 // key records with the names, and the heads of collections
 	ValueBytes          int64 // values in memory, and the long strings of elements; Offload can drop the values
 	ElementBytes        int64 // elements of collections
-	OffloadableBytes    int64 // part of Elements: leaves with values that Offload can drop
+	OffloadableBytes    int64 // part of ElementBytes: leaves with values that Offload can drop
 	HistoryBytes        int64 // superseded versions, and the queues of garbage
 	OrderedIndexBytes   int64 // ordered index
 	HashIndexBytes      int64 // hash index
@@ -105,7 +105,7 @@ type MemoryStats struct {
 	PebbleBytes         int64 // Pebble's block cache, and its memtables as far as they were written to
 	ReservedBytes       int64 // the rest of the memtables: reserved addresses without memory, not in TotalBytes
 	TotalBytes          int64
-	// part of TotalBytes that lies on Go's heap: all or part of Tree, HashIndexBytes, Elements,
-	// History and ChunkDirectoryBytes
+	// part of TotalBytes that lies on Go's heap: all or part of OrderedIndexBytes, HashIndexBytes,
+	// ElementBytes, HistoryBytes and ChunkDirectoryBytes
 	GoHeapBytes int64
 }

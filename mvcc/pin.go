@@ -117,7 +117,7 @@ func (p ReadLockPause) during(work func()) {
 	work()
 }
 
-// Pause returns a Pause for one reader that holds RLock.
+// Pause returns a ReadLockPause for one reader that holds RLock.
 func (s *Store) Pause() ReadLockPause {
 	depth := 0
 	resume := func() {
@@ -281,7 +281,7 @@ func (r *collectionRebuild) tooLarge() bool {
 	return f.Bytes(r.result.elementTree)+f.Bytes(r.result.secondaryTree) > cmp.Or(r.store.o.RebuildBytesMax, rebuildBytesDefault)
 }
 
-// addOldVersions adds the elements that were live at r.main and no longer are, starting at the
+// addOldVersions adds the elements that were live at r.targetRev and no longer are, starting at the
 // newest old version.
 func (r *collectionRebuild) addOldVersions(ref uint32) error {
 	s, n := r.store, 0

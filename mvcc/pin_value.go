@@ -29,7 +29,7 @@ type PinnedValue struct {
 	slot     slab.SlotRef
 	value    []byte
 
-	mu            sync.Mutex     // held while a page of value is read or saved; locked after pinnedValues.mu
+	mu            sync.Mutex     // held while a page of value is read or saved; locked after pinnedValueRegistry.mu
 	originalPages map[int][]byte // pages that have changed, by number
 }
 

@@ -250,7 +250,8 @@ func (r *diskRecord) decodePut(d *decoder, rev Revision) {
 		r.flags&(flagDeadline|flagLease) == flagDeadline|flagLease
 }
 
-// decoder takes numbers and strings off the front of b. It sets bad if something is missing.
+// decoder takes numbers and strings off the front of unread. It sets malformed if something is
+// missing.
 type decoder struct {
 	unread    []byte
 	malformed bool

@@ -34,7 +34,7 @@ const (
 	// ScratchKeysMax is how many keys of unlocked databases a scratch store may use. The log entry
 	// that completes its request lists them all.
 	ScratchKeysMax = 1000
-	// scratchStringMax is the length of the longest string in a Write. For longer ones see
+	// scratchStringMax is the length of the longest string in a KeyWrite. For longer ones see
 	// scratch_strings.go.
 	scratchStringMax = 512 << 10
 	// scratchRevisionOffset is added to the revisions of a scratch store, so that they differ from
@@ -53,7 +53,7 @@ const (
 
 // ScratchOptions limit the work of a scratch store.
 type ScratchOptions struct {
-	NoRewriteWeightMax int   // a collection whose changes weigh at most this is never rewritten: see Edit.Weight
+	NoRewriteWeightMax int   // a collection whose changes weigh at most this is never rewritten: see ElementEdit.Weight
 	ExpectedChanges    int   // a lower bound on the number of changes that the request will make
 	NowMillis          int64 // log time of the request
 	MayCopyAnySize     bool  // values of any size may be copied
@@ -233,7 +233,7 @@ func (f *ScratchStore) allFieldsExpired(real View, it Item) bool {
 	return last != 0 && last <= f.o.NowMillis
 }
 
-// noPause is the Pause of a reader that walks without the lock anyway.
+// noPause is the ReadLockPause of a reader that walks without the lock anyway.
 func noPause() (resume func()) { return func() {} }
 
 // orFallBack panics with ErrNeedsRealStore on a disk error, so that the real store handles it.

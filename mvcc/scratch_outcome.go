@@ -44,7 +44,7 @@ type ReadSetKey struct {
 type ScratchOutcome struct {
 	ReadSet     []ReadSetKey // the keys that it has used outside of locked databases
 	StagedKeys  []StagedKey  // Writes refer to these by index
-	WriteWeight int          // total weight of Writes: see Edit.Weight
+	WriteWeight int          // total weight of Writes: see ElementEdit.Weight
 
 	// HasRelease4Writes says that there are flushes, swaps or new attributes for a string among
 	// Writes. Members before release 0.4.0 do not know these.
@@ -70,12 +70,12 @@ func (o *ScratchOutcome) Writes(fn func(*KeyWrite) bool) {
 }
 
 // outcomePass iterates over the keys of a scratch store. The first pass chooses what to stage, and
-// has no fn.
+// has no yieldWrite.
 type outcomePass struct {
 	scratch         *ScratchStore
 	yieldWrite      func(*KeyWrite) bool
 	firstPassStaged []StagedKey // the staged keys that the first pass chose
-	stopped         bool        // fn has returned false
+	stopped         bool        // yieldWrite has returned false
 
 	stagedKeys                       []StagedKey
 	editWeight, streamMetaEditWeight int
@@ -254,7 +254,8 @@ func (d StagedKey) Cost(e *ElementEdit) int {
 // Small hashes are shown in that order.
 const OrderedFieldsMax = 4096
 
-// Edits yields the changes that fill an empty collection. It reuses one Edit for all of them.
+// Edits yields the changes that fill an empty collection. It reuses one ElementEdit for all of
+// them.
 func (d StagedKey) Edits(yield func(*ElementEdit) bool) {
 	if d.Type.HasValue() {
 		d.stringEdits(yield)

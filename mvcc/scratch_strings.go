@@ -4,8 +4,8 @@ import "bytes"
 
 // A long string that a scratch store creates becomes a staged key. That needs no new kind of row:
 // the staged key starts as a short string of zeros, and each of its edits is a patch, with the
-// offset as Major. The first edit writes the last byte, so the string never moves. Pages of zeros
-// are omitted.
+// offset as OrderKey. The first edit writes the last byte, so the string never moves. Pages of
+// zeros are omitted.
 //
 // A long string that a scratch store imports is only pinned, and appears cold in the scratch store.
 // To change it in place or to rename it, the scratch store has to copy it, and the whole string is

@@ -180,7 +180,7 @@ func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 	return b.Commit(pebble.NoSync)
 }
 
-// nextRow reads a row into in.key and in.val. It returns false at the end of the rows.
+// nextRow reads a row into in.keyBuf and in.valueBuf. It returns false at the end of the rows.
 func (in *snapshotReader) nextRow() (bool, error) {
 	size, err := in.length(snapshotKeyMax)
 	if err != nil || size == 0 {

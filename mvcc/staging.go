@@ -19,7 +19,7 @@ func (v View) DatabasesWithStaging() []DatabaseBinding {
 	return append(v.Databases(), DatabaseBinding{StagingDatabase, StagingSpace})
 }
 
-// ElementEditKind says what an Edit does. The numbers are in the log.
+// ElementEditKind says what an ElementEdit does. The numbers are in the log.
 type ElementEditKind uint8
 
 const (
@@ -67,7 +67,7 @@ func (tx *Tx) Edit(it *Item, edit *ElementEdit) bool {
 	return true
 }
 
-// KeyWriteKind says what a Write does to its key before its edits. The numbers are in the log.
+// KeyWriteKind says what a KeyWrite does to its key before its edits. The numbers are in the log.
 type KeyWriteKind uint8
 
 const (
@@ -77,7 +77,7 @@ const (
 	WriteEdits               // only the edits are applied
 	WriteStaged              // a staged key becomes its value
 	WriteFlush               // no key: the database is emptied
-	WriteSwap                // no key: the database is swapped with the one whose number is in Version
+	WriteSwap                // no key: the database is swapped with the one whose number is in VersionBeforeEdits
 )
 
 // KeyWrite describes the change of one key.
@@ -95,8 +95,8 @@ type KeyWrite struct {
 	Edits              []ElementEdit
 }
 
-// Write applies a Write, except for its edits. stagedKey is the name of its staged key. It returns
-// false if the change does not match the store's content.
+// Write applies a KeyWrite, except for its edits. stagedKey is the name of its staged key. It
+// returns false if the change does not match the store's content.
 func (tx *Tx) Write(w *KeyWrite, stagedKey []byte) bool {
 	ks := tx.Keyspace(w.DB)
 	tx.nextPutVersion = w.VersionBeforeEdits

@@ -26,9 +26,9 @@ type Store struct {
 	db *pebble.DB
 	o  Options
 
-	// currentRev is the main revision of the newest transaction committed in memory. published, up
-	// to which readers may query Pebble, catches up when the batch is in Pebble. Invariant:
-	// published <= current, and they are equal while no batch is open.
+	// currentRev is the main revision of the newest transaction committed in memory. publishedRev,
+	// up to which readers may query Pebble, catches up when the batch is in Pebble. Invariant:
+	// publishedRev <= currentRev, and they are equal while no batch is open.
 	currentRev  uint64
 	chainHash   uint64
 	keyHashSeed uint64
@@ -38,11 +38,11 @@ type Store struct {
 
 	publishedRev       atomic.Uint64
 	appliedIndex       atomic.Uint64
-	publishedChainHash atomic.Uint64 // chain as of published
+	publishedChainHash atomic.Uint64 // chainHash as of publishedRev
 	oldestReadableRev  atomic.Uint64 // compacted, for readers without the lock
 	firstChunkedRev    atomic.Uint64 // main revision at which chunks begin in Pebble: tells where to look for a record first
 
-	chunkDirectoryBytes atomic.Int64 // memory of chunks, for goroutines other than the applier, which must not access them
+	chunkDirectoryBytes atomic.Int64 // memory of chunkDirectory, for goroutines other than the applier, which must not access it
 	memtableBytes       atomic.Int64 // bytes written to memtables since ReleaseMemtables
 
 	metaMu        sync.Mutex

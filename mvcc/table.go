@@ -24,7 +24,7 @@ type keyHashTable struct {
 }
 
 type hashDirectory struct {
-	segments  []hashSegment // 1<<depth of them; a segment of lower depth fills several equal ones
+	segments  []hashSegment // 1<<depthBits of them; a segment of lower depth fills several equal ones
 	depthBits uint8
 }
 

@@ -15,7 +15,7 @@ type Tx struct {
 	changes     []Change
 	undoLog     []undoEntry
 	pendingRows []pendingRow
-	rowBuf      []byte // the bytes of rows, except large values
+	rowBuf      []byte // the bytes of pendingRows, except large values
 	digest      xxhash.Digest
 
 	elementUndos        []elementUndo

@@ -8,7 +8,7 @@ import (
 // first, so each finds the index as it was right after that change.
 type undoEntry struct {
 	kind              uint8
-	freeOldOnCommit   bool // Commit frees the value of old
+	freeOldOnCommit   bool // Commit frees the value of previousCell
 	freeNewOnRollback bool // a rollback frees the cell's current value
 	keyHandle         uint32
 	droppedKeyspace   KeyspaceID // undoBind

@@ -65,7 +65,7 @@ func (v View) Databases() []DatabaseBinding {
 	return out
 }
 
-// KeyspaceBinding says from when on a database was bound to a keyspace. From is zero for its
+// KeyspaceBinding says from when on a database was bound to a keyspace. SinceRev is zero for its
 // original keyspace.
 type KeyspaceBinding struct {
 	SinceRev Revision

@@ -8,8 +8,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// pendingRow is a row that a transaction will write. Its bytes are tx.buf[from:to], or those of a
-// large value's slot.
+// pendingRow is a row that a transaction will write. Its bytes are tx.rowBuf[bufStart:bufEnd], or
+// those of a large value's slot.
 type pendingRow struct {
 	kind          byte // as in the row's key; rowDropLease for the deletion of a lease
 	rev           Revision
@@ -19,7 +19,7 @@ type pendingRow struct {
 	leaseOrSavedRowID uint64
 	bufStart, bufEnd  int
 	valueSlot         uint64 // v: the slot of the value, which Commit frees last
-	valueOrNameLen    int    // v: of the value; m: of the name, which precedes the value in buf
+	valueOrNameLen    int    // v: of the value; m: of the name, which precedes the value in rowBuf
 }
 
 // Kinds of rows that represent deletions.
@@ -99,7 +99,7 @@ func (tx *Tx) writeBind(db uint32, ks, dropped KeyspaceID, rev Revision) {
 	tx.addRow(rev, from)
 }
 
-// PutLease writes the l row of a shared lease; it copies row.
+// PutLease writes the l row of a shared lease; it copies b.
 func (tx *Tx) PutLease(id uint64, b []byte) {
 	from := len(tx.rowBuf)
 	tx.rowBuf = append(tx.rowBuf, b...)

@@ -292,8 +292,8 @@ func (e *encoder) listNode(list [][]byte, from int) (next int) {
 	return next
 }
 
-// packNode fills pack with the elements of the node that starts at from, and returns the index of
-// the first element after the node.
+// packNode fills listpack with the elements of the node that starts at from, and returns the index
+// of the first element after the node.
 func (e *encoder) packNode(list [][]byte, from int) (next int) {
 	e.listpack.reset()
 	for next = from; ; {

@@ -21,8 +21,8 @@ const (
 )
 
 // lzfCompressor compresses. Its table serves all strings and is not cleared between them. Positions
-// in the table grow by the length of each string, so those at or below base belong to earlier
-// strings.
+// in the table grow by the length of each string, so those at or below basePosition belong to
+// earlier strings.
 type lzfCompressor struct {
 	hashTable    []uint32
 	basePosition uint32

@@ -16,13 +16,14 @@ func corrupt(format string, args ...any) error {
 // byteSource returns the bytes of a payload or a file in order. After an error of a file every call
 // fails.
 //
-// For a file, b is the unread part of the bufio.Reader's buffer. So most parts are read in place,
-// and the checksum is computed for many of them at once. advance then moves the reader forward.
+// For a file, unread is the remaining part of the bufio.Reader's buffer. So most parts are read in
+// place, and the checksum is computed for many of them at once. advance then moves the reader
+// forward.
 type byteSource struct {
-	unread         []byte        // the rest of a payload, or of window
+	unread         []byte        // the rest of a payload, or of bufferedWindow
 	file           *bufio.Reader // nil for a payload
 	bufferedWindow []byte        // the reader's buffer as of the last fill
-	checksum       uint64        // checksum of the file's bytes before window
+	checksum       uint64        // checksum of the file's bytes before bufferedWindow
 	err            error
 
 	isValkey bool // the file is Valkey's, whose kinds above kindStream3 are not those of Redis
@@ -43,7 +44,7 @@ func (s *byteSource) advance() {
 	s.bufferedWindow, s.unread = nil, nil
 }
 
-// fill brings at least the next n bytes of a file into b. n is small.
+// fill brings at least the next n bytes of a file into unread. n is small.
 func (s *byteSource) fill(n int) error {
 	if s.err != nil {
 		return s.err

@@ -27,7 +27,7 @@ type Batch[L any] struct {
 	proposalAttempts
 	header        BatchHeader
 	sealedEntry   []byte        // sealed bytes; they do not change while Raft may have them
-	sealed        bool          // header and entry are valid
+	sealed        bool          // header and sealedEntry are valid
 	openedAt      time.Duration // when its first request or inline operation was added
 	sentAt        time.Duration // when it was first proposed
 	applying      bool          // being applied: from now on only Applied decides it

@@ -38,8 +38,8 @@ var (
 	ErrReplyLost = errors.New("replica: batch applied, replies lost in a snapshot")
 )
 
-// BatcherOptions connect a Batcher to its environment. Seal, EncodeIncarnation, Now, Seed and
-// OnDecided have no defaults.
+// BatcherOptions connect a Batcher to its environment. EncodeEntry, EncodeIncarnation,
+// LogTimeMillis, RandomSeed and OnDecided have no defaults.
 type BatcherOptions[L any] struct {
 	BatchesInFlightMax int // batches in flight; more than one makes batches smaller, and throughput lower
 	// OverlapRequestsMin is the number of requests that are worth a commit of their own. An open

@@ -37,7 +37,7 @@ type logCompactor struct {
 
 	mu                    sync.Mutex
 	appliedBytes          uint64 // bytes applied since startup
-	bytesAtLastCompaction uint64 // total at the last compaction
+	bytesAtLastCompaction uint64 // appliedBytes at the last compaction
 	// wake was sent for the bytes since then; after a failure the next attempt waits for
 	// CompactInterval
 	wakeSent  bool

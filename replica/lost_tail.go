@@ -36,7 +36,7 @@ const (
 type lostEntriesGuard struct {
 	selfID             uint64
 	lostEntriesTerm    uint64        // 0: this member never lost entries
-	lastLogTerm        atomic.Uint64 // of the last entry on disk; maintained only if lostTerm is set
+	lastLogTerm        atomic.Uint64 // of the last entry on disk; maintained only if lostEntriesTerm is set
 	mayResumeAfterLoss func() bool
 	members            func() Membership
 

@@ -113,7 +113,7 @@ func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
 }
 
 // send proposes a batch that is in flight, and seals it first if necessary. Only one goroutine at a
-// time runs it. So batches reach Raft in order, and entry needs no lock.
+// time runs it. So batches reach Raft in order, and sealedEntry needs no lock.
 func (b *Batcher[L]) send(f *Batch[L]) {
 	seal := !f.sealed
 	if !seal {

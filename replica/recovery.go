@@ -109,7 +109,7 @@ func (r *Replica) requestRecoveryTransfer(m *raftpb.Message) bool {
 	return true
 }
 
-// recoveryTransfer asks the leader of term to transfer the leadership to successor.
+// recoveryTransfer asks the leader of term to transfer the leadership to successorID.
 type recoveryTransfer struct{ successorID, term uint64 }
 
 func (r *Replica) transferForRecovery() {

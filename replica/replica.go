@@ -72,12 +72,12 @@ type Leader struct {
 	IsSelf bool
 }
 
-// Options of a replica. Dir, MachineDir, Address and Machine have no defaults.
+// Options of a replica. RaftDir, MachineDir, AdvertisedAddress and Machine have no defaults.
 type Options struct {
 	RaftDir           string    // Raft's own directory; made if absent
 	MachineDir        string    // passed to Machine.Open; the replica does not touch it
 	AdvertisedAddress string    // host:port at which other nodes reach this one's Raft transport
-	ListenAddress     string    // host:port the transport listens on; Address by default
+	ListenAddress     string    // host:port the transport listens on; AdvertisedAddress by default
 	TLS               *TLSFiles // nil: every client of the transport is trusted
 	Machine           Machine
 	Logger            *slog.Logger
@@ -140,7 +140,7 @@ type Options struct {
 
 // TLSFiles names the PEM files of a transport on which both sides of a connection show a
 // certificate. The node's certificate must name the host of its address, and the authority that
-// signed all certificates must be in CA.
+// signed all certificates must be in CAFile.
 type TLSFiles struct {
 	CAFile, CertFile, KeyFile string
 	AllowedNames              []string // a member's certificate must have one of these names; without any, all are accepted
@@ -195,7 +195,7 @@ type Replica struct {
 	proposalSessions [sessionCount]*client.Session
 	sessionCounter   atomic.Uint64
 	durableSession   *client.Session // for entries that every member syncs before it acknowledges them
-	started          atomic.Bool     // nodeHost and user are set
+	started          atomic.Bool     // nodeHost and nodeUser are set
 
 	appliedIndex atomic.Uint64
 

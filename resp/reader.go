@@ -80,7 +80,7 @@ var ErrQuery = errors.New("resp: request exceeds client-query-buffer-limit")
 // Reader parses requests. There is one per connection. Between calls it remembers its progress in
 // an incomplete request, as offsets rather than slices, since the bytes may move when more arrive:
 //
-//	"*2\r\n$3\r\nGET\r\n$100\r\nab"  gives  pos 19 (after "$100\r\n"), argsLeft 1, bulkLen 100
+//	"*2\r\n$3\r\nGET\r\n$100\r\nab"  gives  parsedOffset 19 (after "$100\r\n"), argsLeft 1, bulkLen 100
 //
 // So each byte is checked once, however many pieces the request arrives in. The argument list is
 // built when all arguments have arrived. The zero Reader is ready to use.
@@ -91,7 +91,7 @@ type Reader struct {
 	argsLeft        int  // 0 before the count has been read
 	bulkLen         int  // length of the argument being read, if inBulk
 	inBulk          bool // an argument's "$n\r\n" has been read
-	scannedBytes    int  // bytes after pos that are known to contain no line end
+	scannedBytes    int  // bytes after parsedOffset that are known to contain no line end
 	requestBytesMin int
 	args            [][]byte
 }
@@ -284,9 +284,10 @@ func (r *Reader) length(buf []byte, lim *Limits, authenticated bool) (ok bool, e
 	return true, nil
 }
 
-// line returns the header line at pos without its line end; ok is false if the line is incomplete.
-// It returns errTooLong for a line that exceeds the limit. Redis looks for the end with strchr,
-// which stops at a NUL. So here too, a line with a NUL stays incomplete until it exceeds the limit.
+// line returns the header line at parsedOffset without its line end; ok is false if the line is
+// incomplete. It returns errTooLong for a line that exceeds the limit. Redis looks for the end with
+// strchr, which stops at a NUL. So here too, a line with a NUL stays incomplete until it exceeds
+// the limit.
 func (r *Reader) line(buf []byte, lim *Limits, errTooLong error) (line []byte, ok bool, err error) {
 	rest := buf[r.parsedOffset:min(len(buf), r.parsedOffset+lim.inline()+1)]
 	i := r.scannedBytes

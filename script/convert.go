@@ -146,8 +146,8 @@ func (e *Engine) fromReply(c *lua.Call) lua.Value {
 // shortReplyMax is the length of the longest reply for which the engine reuses its own memory.
 const shortReplyMax = 1 << 10
 
-// readTexts reads the reply into e.texts if it is a short list of strings, such as that of HMGET or
-// TIME. A missing string becomes nil.
+// readTexts reads the reply into e.replyListElements if it is a short list of strings, such as that
+// of HMGET or TIME. A missing string becomes nil.
 func (e *Engine) readTexts() bool {
 	if e.proto != resp.RESP2 || e.replyBuf[0] != '*' || len(e.replyBuf) > shortReplyMax {
 		return false

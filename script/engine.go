@@ -24,8 +24,8 @@ type CommandRunner interface {
 // Engine runs scripts, one at a time.
 type Engine struct {
 	runsFunctions    bool       // it runs functions instead of scripts
-	strictAccounting bool       // the accounting rules that state was created for
-	reportsRedis74   bool       // the version that state was created for
+	strictAccounting bool       // the accounting rules that luaState was created for
+	reportsRedis74   bool       // the version that luaState was created for
 	luaState         *lua.State // nil until a run needs it
 	limitedRunFunc   lua.Value  // runs a script within the limits of the run
 	env              runGlobals
@@ -43,7 +43,7 @@ type Engine struct {
 
 	argv        [][]byte
 	argsBuf     []byte
-	argsCharged bool // the arguments in text need no further charge
+	argsCharged bool // the arguments in argsBuf need no further charge
 	replyBuf    []byte
 
 	replyLists        [4]lua.StringList // for replies that are short lists: most scripts read no more
@@ -66,7 +66,7 @@ type RunRequest struct {
 	Log            func(level int, text string) // for redis.log; nil discards the text
 }
 
-// ErrKilled means that Run.ShouldContinue aborted a script. An exceeded limit is reported as
+// ErrKilled means that RunRequest.ShouldContinue aborted a script. An exceeded limit is reported as
 // *lua.LimitError.
 var ErrKilled = errors.New("script: killed")
 

@@ -221,7 +221,7 @@ func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
 		} else {
 			return 0, false
 		}
-		// this part stays valid if append moves e.text, since the old array is kept
+		// this part stays valid if append moves e.argsBuf, since the old array is kept
 		e.argv = append(e.argv, e.argsBuf[from:len(e.argsBuf):len(e.argsBuf)])
 	}
 	return len(e.argsBuf), true

@@ -19,10 +19,10 @@ type memoryReport struct {
 	goRuntimeBytes     int64 // all memory that Go's runtime has from the system
 	raftLogMallocBytes int64 // memory from C's allocator that the store does not use: that of the Raft log
 	mallocFreeBytes    int64 // free memory that C's allocator keeps
-	usedBytes          int64 // the sum of store, heap and native
-	peakBytes          int64 // the highest used of any report so far
+	usedBytes          int64 // the sum of store, goHeapBytes and raftLogMallocBytes
+	peakBytes          int64 // the highest usedBytes of any report so far
 	rssBytes           int64 // resident memory, as the kernel counts it
-	executableRSSBytes int64 // part of rss: pages of the program's file
+	executableRSSBytes int64 // part of rssBytes: pages of the program's file
 	systemMemoryBytes  int64 // memory of the machine
 	keyCount           int64 // number of keys in all databases
 
@@ -90,7 +90,7 @@ func (r *memoryReport) dataset() int64 {
 	return r.store.KeyRecordBytes + r.store.ValueBytes + r.store.ElementBytes
 }
 
-// overhead returns the rest of used: index, history, engine and Go's heap.
+// overhead returns the rest of usedBytes: index, history, engine and Go's heap.
 func (r *memoryReport) overhead() int64 { return r.usedBytes - r.dataset() }
 
 func infoMemory(srv *Server, w *infoWriter) {

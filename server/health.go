@@ -10,14 +10,14 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// alarmDetector detects one kind of problem on this node. reason returns a sentence for the
-// operator, with the cause and what to do, or "" if there is no problem. It is called several times
-// a second from any goroutine, including event loops, so it must not block or take the store's
-// lock.
+// alarmDetector detects one kind of problem on this node. describeProblem returns a sentence for
+// the operator, with the cause and what to do, or "" if there is no problem. It is called several
+// times a second from any goroutine, including event loops, so it must not block or take the
+// store's lock.
 type alarmDetector struct {
 	alarmName         string // a row of health.Kinds
 	describeProblem   func(*Server) string
-	runsDuringStartup bool // reason may be called before Open has returned
+	runsDuringStartup bool // describeProblem may be called before Open has returned
 }
 
 // alarmSources lists the alarms that a node raises on its own, without an entry in the log.

@@ -15,7 +15,7 @@ import (
 // server keeps anyway, so metrics cost commands nothing.
 type metricsCollector struct{ srv *Server }
 
-// metricSpec declares one metric. value is called for each request of /metrics.
+// metricSpec declares one metric. readValue is called for each request of /metrics.
 type metricSpec struct {
 	name, help string
 	kind       prometheus.ValueType

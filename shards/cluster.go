@@ -88,7 +88,7 @@ type Cluster struct {
 	logReplayed    atomic.Bool                // the log has been replayed, so requests of other shards are answered
 	claimedReply   atomic.Pointer[resp.Value] // see ClaimedReply; stored with mu held
 
-	mu                  sync.Mutex // innermost; guards the fields below, and those of peers
+	mu                  sync.Mutex // innermost; guards the fields below, and those of peersByShardID
 	peersByShardID      map[uint64]*peerShard
 	slotOwnersFromPeers slot.Spans                // the newest owners according to the tables of peers; nil if there are none
 	idleConnsByAddress  map[string][]*peerConn    // by address

@@ -70,7 +70,7 @@ type forwardingConn struct {
 	address             string
 	receivedBytes       atomic.Int64 // bytes read through in
 	in                  *bufio.Reader
-	lastSentClientState []byte // the encoded Caller that was last sent
+	lastSentClientState []byte // the encoded ForwardedClientState that was last sent
 	hasWatchedKeys      bool
 	lastUsed            time.Time
 }

@@ -27,7 +27,7 @@ func (c *Cluster) recordsIdentities() bool {
 }
 
 // expectedIdentity returns the identity that another shard must present. A newer one may be known
-// from the shard's last Hello before this group's log has it.
+// from the shard's last ShardStatus before this group's log has it.
 func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.GroupIdentity {
 	want := t.IdentityOf(id)
 	if h, _ := c.lastHello(id); h.Table != nil && !h.Table.Suspended && h.identity().Generation > want.Generation {
@@ -36,7 +36,7 @@ func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.GroupIdentity 
 	return want
 }
 
-// identity needs a Hello with a table.
+// identity needs a ShardStatus with a table.
 func (h *ShardStatus) identity() slot.GroupIdentity { return h.Table.OwnIdentity(h.ID) }
 
 // IsIntendedGroup reports whether this node belongs to the group for which a request is meant. A
@@ -129,8 +129,8 @@ func (c *Cluster) retire(by *slot.Shard) error {
 }
 
 // recordSender records the member addresses that the requesting shard has announced. A starting
-// node sends its request with Linearizable. This node fetches its Hello before it responds, so that
-// clients are sent there as soon as it serves.
+// node sends its request with Linearizable. This node fetches its ShardStatus before it responds,
+// so that clients are sent there as soon as it serves.
 func (c *Cluster) recordSender(t *slot.Table, q *peerRequest) {
 	if len(q.Addresses) == 0 || q.From == t.Self || t.Shard(q.From) == nil || c.expectedIdentity(t, q.From).Excludes(q.Sender) {
 		return

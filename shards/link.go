@@ -45,7 +45,7 @@ type peerRequest struct {
 
 	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the version in force in the sending shard; 0 before release 0.4.0
 
-	KnownTableHash uint64       `json:"have,omitzero"` // Hello.TableHash of the table that the sender has
+	KnownTableHash uint64       `json:"have,omitzero"` // ShardStatus.TableHash of the table that the sender has
 	Linearizable   bool         `json:"sure,omitzero"` // the response must reflect everything that was committed before
 	Change         *slot.Change `json:"change,omitzero"`
 	Data           []byte       `json:"data,omitzero"`
@@ -115,7 +115,7 @@ func (l *peerConn) call(within time.Duration, verb string, q *peerRequest) (*pee
 	return &a, nil
 }
 
-// returnsHello reports whether the response to a verb has a Hello.
+// returnsHello reports whether the response to a verb has a ShardStatus.
 func returnsHello(verb string) bool { return verb == "HELLO" || verb == "CHANGE" || verb == "FIT" }
 
 // callAddress sends a request to the node at an address, over a pooled connection. sent reports

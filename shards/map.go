@@ -114,7 +114,7 @@ type ShardStatus struct {
 // peerShard is what this node knows of another shard.
 type peerShard struct {
 	lastStatus        ShardStatus
-	statusRequestedAt time.Time // when the request that returned hello was sent
+	statusRequestedAt time.Time // when the request that returned lastStatus was sent
 	lastPolledAt      time.Time
 	knownSince        time.Time // when this node started to poll it
 	pollInFlight      bool
@@ -143,7 +143,7 @@ func (c *Cluster) withPeer(id uint64, f func(*peerShard)) {
 	f(c.peersByShardID[id])
 }
 
-// lastHello returns the last Hello of a shard, and whether it is recent.
+// lastHello returns the last ShardStatus of a shard, and whether it is recent.
 func (c *Cluster) lastHello(id uint64) (h ShardStatus, fresh bool) {
 	c.withPeer(id, func(p *peerShard) { h, fresh = p.lastStatus, time.Since(p.statusRequestedAt) < silentMax })
 	return h, fresh
@@ -270,8 +270,8 @@ func (c *Cluster) pollPeers(t *slot.Table) error {
 	return nil
 }
 
-// pollPeer fetches the Hello of another shard. If that fails, it claims the addresses at which
-// other groups respond.
+// pollPeer fetches the ShardStatus of another shard. If that fails, it claims the addresses at
+// which other groups respond.
 func (c *Cluster) pollPeer(id uint64, linearizable bool) error {
 	_, err := c.fetchHello(id, linearizable)
 	var wrongGroupAddrs []string
@@ -298,7 +298,7 @@ func (c *Cluster) awaitsRestart(id uint64) (is bool) {
 	return is
 }
 
-// fetchHello requests the Hello of a shard, and records it. The result always has a table.
+// fetchHello requests the ShardStatus of a shard, and records it. The result always has a table.
 func (c *Cluster) fetchHello(id uint64, linearizable bool) (*ShardStatus, error) {
 	last, _ := c.lastHello(id)
 	asked, within := time.Now(), helloTimeout
@@ -374,9 +374,9 @@ func (c *Cluster) recordPeerState(t *slot.Table) (firstErr error) {
 	return firstErr
 }
 
-// recordAddresses fetches the Hello again before it changes addresses, since h may be from a group
-// that a restored one has replaced. It also records the group of a shard that has rejoined while
-// this shard's log stored no identities.
+// recordAddresses fetches the ShardStatus again before it changes addresses, since h may be from a
+// group that a restored one has replaced. It also records the group of a shard that has rejoined
+// while this shard's log stored no identities.
 func (c *Cluster) recordAddresses(t *slot.Table, s *slot.Shard, h *ShardStatus) error {
 	unrecorded := func() bool { return s.ID != t.Self && s.Generation == 0 && h.ID != s.ID && c.recordsIdentities() }
 	if !h.HasLeader || h.Table.Suspended || slices.Equal(slices.Sorted(slices.Values(h.addresses())), s.Addresses) && !unrecorded() {
@@ -434,9 +434,10 @@ func (c *Cluster) Map() (list []Shard) {
 	return list
 }
 
-// visibleHello returns the last Hello of another shard as clients see it. If the shard is silent,
-// its members are shown as down. If it has not responded since this node started, the members come
-// from the table, with placeholder ids. Addresses at which other groups respond are omitted.
+// visibleHello returns the last ShardStatus of another shard as clients see it. If the shard is
+// silent, its members are shown as down. If it has not responded since this node started, the
+// members come from the table, with placeholder ids. Addresses at which other groups respond are
+// omitted.
 func (c *Cluster) visibleHello(s *slot.Shard) ShardStatus {
 	h, fresh := c.lastHello(s.ID)
 	var wrongGroupAddrs []string

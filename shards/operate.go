@@ -242,7 +242,7 @@ func (c *Cluster) remove(t *slot.Table, name string) error {
 	return err
 }
 
-// list runs RAFT SHARD LIST. It fetches a fresh Hello from all shards except the silent ones.
+// list runs RAFT SHARD LIST. It fetches a fresh ShardStatus from all shards except the silent ones.
 func (c *Cluster) list(t *slot.Table) resp.Value {
 	if t == nil {
 		return resp.Array()

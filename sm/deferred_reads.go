@@ -41,7 +41,7 @@ func (x *batchExecutor) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, 
 	return x.runReadFor(op, spec), nil
 }
 
-// pinKeys pins the keys of the read in x.read for a later run. It returns nil if that is not
+// pinKeys pins the keys of the read in x.readCall for a later run. It returns nil if that is not
 // possible.
 func (x *batchExecutor) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
 	if !namesItsKeys(spec) {

@@ -98,8 +98,8 @@ func (d *decoder) header() (h BatchHeader, err error) {
 	return h, nil
 }
 
-// decoder reads numbers and byte strings. If one is missing, it sets bad and returns zeros from
-// then on.
+// decoder reads numbers and byte strings. If one is missing, it sets malformed and returns zeros
+// from then on.
 type decoder struct {
 	b         []byte
 	offset    int

@@ -31,7 +31,7 @@ func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev
 	return err
 }
 
-// runningExport is an Export in progress.
+// runningExport is an RDBExport in progress.
 type runningExport struct {
 	machine      *Machine
 	storeAtStart *openStore

@@ -56,7 +56,7 @@ const (
 )
 
 // AppendAttempt makes the command or MULTI block that is appended next a bounded attempt: see
-// keyspace.Tx.BeginAttempt and Large.
+// keyspace.Tx.BeginAttempt and LargeOpState.
 func AppendAttempt(dst []byte, changes, steps int) []byte {
 	return appendNumbers(append(dst, requestAttempt), uint64(changes), uint64(steps))
 }
@@ -122,7 +122,7 @@ func (d *decoder) seen() (keys []mvcc.ReadSetKey) {
 	return keys
 }
 
-// appendEdit appends an edit. prevMajor is the Major of the previous edit in the list, or 0.
+// appendEdit appends an edit. prevMajor is the OrderKey of the previous edit in the list, or 0.
 func appendEdit(dst []byte, e *mvcc.ElementEdit, prevMajor uint64) []byte {
 	at, head := len(dst), byte(e.Kind)
 	dst = append(dst, 0)

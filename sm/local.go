@@ -6,17 +6,17 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Limits of the memory that an idle Local keeps.
+// Limits of the memory that an idle LocalBatch keeps.
 const (
 	localOpsKeepMax   = 16 << 10 // ops, and arguments
 	localBytesKeepMax = 1 << 20  // bytes of replies, and of the arena
 )
 
 // OwnedReplyMin is the length from which the receiver of a reply may retain its part of
-// Local.EncodedReplies, since Reset does not reuse a buffer of that size.
+// LocalBatch.EncodedReplies, since Reset does not reuse a buffer of that size.
 const OwnedReplyMin = 2 * localBytesKeepMax
 
-// OpKind is the kind of an op of a Local.
+// OpKind is the kind of an op of a LocalBatch.
 type OpKind uint8
 
 const (

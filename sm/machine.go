@@ -47,7 +47,7 @@ const (
 	argsKeepMax = 4 << 10
 )
 
-// Options of a Machine. Table has no default.
+// Options of a Machine. CommandTable has no default.
 type Options struct {
 	CommandTable   *command.Table
 	StoreOptions   mvcc.Options // the Machine sets Dir
@@ -55,7 +55,7 @@ type Options struct {
 
 	NewestSemantics uint64 // the newest version known; by default this program's
 
-	// LoadInitialKeys adds the initial keys to a state that Open creates. The RaftAddress log has
+	// LoadInitialKeys adds the initial keys to a state that Open creates. The Raft log has
 	// no entries for them, so new members need a snapshot. It may be nil.
 	LoadInitialKeys func(store *mvcc.Store) error
 
@@ -158,8 +158,8 @@ type Options struct {
 type Machine struct {
 	o Options
 
-	// opened is nil while there is no state. It changes only with mu held, so it stays open for a
-	// goroutine that holds mu for reading. Lock order: mu, then the store's lock.
+	// currentStore is nil while there is no state. It changes only with mu held, so it stays open
+	// for a goroutine that holds mu for reading. Lock order: mu, then the store's lock.
 	mu           sync.RWMutex
 	currentStore atomic.Pointer[openStore]
 
@@ -190,7 +190,7 @@ type Machine struct {
 	uncommittedBatches    []batchID
 	committedCompactedRev uint64 // the compacted revision as of the last commit
 	replicationSource     ReplicationSource
-	sourceChanged         bool // source has changed since the last commit
+	sourceChanged         bool // replicationSource has changed since the last commit
 	executor              batchExecutor
 
 	runsOnScratchStore bool // the Machine runs one request on a scratch store, and has no state: see scratch.go
@@ -312,7 +312,10 @@ type Stats struct {
 	HandlerPanics    uint64 // commands rolled back because their handler panicked
 }
 
-type applyCounters struct{ appliedEntries, appliedBytes, executedBatches, executedRequests, duplicateBatches, refusedBatches, handlerPanics atomic.Uint64 }
+type applyCounters struct {
+	appliedEntries, appliedBytes, executedBatches, executedRequests atomic.Uint64
+	duplicateBatches, refusedBatches, handlerPanics                 atomic.Uint64
+}
 
 // Stats returns the counts.
 func (m *Machine) Stats() Stats {

@@ -44,7 +44,7 @@ func (m *Machine) Members() []Member {
 	return nil
 }
 
-// setMembers replaces the Machine's members, and calls Options.OnMembers.
+// setMembers replaces the Machine's members, and calls Options.OnMembersChanged.
 func (m *Machine) setMembers(list []Member) {
 	m.members.Store(&list)
 	if m.o.OnMembersChanged != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// LastAppliedBatch records which batches of a node were applied: all up to Number of this
+// LastAppliedBatch records which batches of a node were applied: all up to BatchNumber of this
 // incarnation. No batch of an older incarnation can be applied any more.
 //
 //	batches 7 and 8 are proposed, 7 is lost, 8 is committed  (inc 3, 6): 8 is refused
@@ -53,7 +53,7 @@ const (
 type machineState struct {
 	logTimeMillis   int64
 	lastBatchByNode map[uint64]LastAppliedBatch
-	sortedNodeIDs   []uint64 // keys of receipts, ascending
+	sortedNodeIDs   []uint64 // keys of lastBatchByNode, ascending
 }
 
 func (s *machineState) set(node uint64, r LastAppliedBatch) {

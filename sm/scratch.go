@@ -14,7 +14,7 @@ import (
 type BackgroundJob struct {
 	ID              uint64 // random
 	EncodedRequest  []byte
-	DB              uint32   // DB and Args may be given instead of Request, which Plan then builds
+	DB              uint32   // DB and Args may be given instead of EncodedRequest, which Plan then builds
 	Args            [][]byte // Plan and RunOnScratch overwrite the list
 	Op              LocalOp  // as if the request went to the log
 	SmallChangesMax int      // the number of changes up to which a request is not large
@@ -109,7 +109,7 @@ type ScratchRunOptions struct {
 // ErrStateReplaced aborts a run because a snapshot replaces the state that it reads.
 var ErrStateReplaced = errors.New("sm: the state is replaced")
 
-// abortOnCloseMonitor is a Monitor that also aborts the run when the state is closed.
+// abortOnCloseMonitor is a ResourceMonitor that also aborts the run when the state is closed.
 type abortOnCloseMonitor struct {
 	keyspace.ResourceMonitor
 	machine *Machine

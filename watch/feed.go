@@ -63,7 +63,7 @@ type Response struct {
 // Feed serves the change feed to the clients of this node. Any goroutine may use it.
 type Feed struct {
 	Options
-	consumerCount atomic.Int32  // number of entries in consumers; if it is 0, NotifyApplied costs apply only this load
+	consumerCount atomic.Int32  // number of entries in positionsByClientID; if it is 0, NotifyApplied costs apply only this load
 	wakeup        chan struct{} // wakes the reader: the feed has new changes, or the consumers changed
 	stop          chan struct{}
 	done          sync.WaitGroup

@@ -35,7 +35,7 @@ type replyPacer struct {
 
 	// Feed.mu protects these fields.
 	clientsNotReturned    int   // clients that were answered together and have not returned; 0 once half of them have
-	halfReturnedThreshold int   // value of outstanding at which half of the clients have returned
+	halfReturnedThreshold int   // value of clientsNotReturned at which half of the clients have returned
 	nextReadAtNanos       int64 // monotonic time at which the next client may read the feed itself
 }
 

@@ -13,7 +13,7 @@ import (
 // EncodedEntries holds the encoded entries of a range, in the order of the reply.
 type EncodedEntries struct {
 	encoded         []byte
-	entryEndOffsets []int    // end of each entry in text
+	entryEndOffsets []int    // end of each entry in encoded
 	entryMainRevs   []uint64 // main revision of each entry
 }
 

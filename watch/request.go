@@ -43,8 +43,8 @@ type feedKeyRead struct {
 	lastReceivedID mvcc.Revision // the id that the client passed, or the last id that it was sent
 	readUpToRev    mvcc.Revision // position up to which the feed was read
 	unsentEntries  []byte        // encoded entries that were found and not yet sent
-	unsentCount    int           // number of entries in out
-	lastUnsentID   mvcc.Revision // id of the last entry in out
+	unsentCount    int           // number of entries in unsentEntries
+	lastUnsentID   mvcc.Revision // id of the last entry in unsentEntries
 }
 
 // NewRequest returns a request without names. After count changes, a reply ends with the current

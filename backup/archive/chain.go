@@ -225,8 +225,8 @@ func (c *uploadChain) close() {
 	}
 }
 
-// audit finds the base from which the tip is restored, and deletes expired objects. baseTimeMillis
-// is as in jobResult.
+// audit finds the base from which the tip is restored, and deletes expired objects. baseTime is
+// like jobResult.baseTimeMillis.
 func (g groupStore) audit(ctx context.Context, tip Point, retention time.Duration) (baseTime int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()

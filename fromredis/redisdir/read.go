@@ -44,7 +44,7 @@ const modulesMax = 10
 type sourceReader struct {
 	nowMillis        int64
 	emitCommand      func(Command) error
-	keyReceiver      *KeyReceiver // receives the keys of RDB files; if nil, emit receives commands that create them
+	keyReceiver      *KeyReceiver // receives the keys of RDB files; if nil, emitCommand receives commands that create them
 	onProgress       func(Report)
 	report           Report
 	bufferedKeys     []rdb.Key // read from an RDB file but not emitted yet: see bufferKey

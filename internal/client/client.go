@@ -134,7 +134,7 @@ func (c *Conn) Do(timeout time.Duration, args ...string) (Reply, error) {
 }
 
 // Receive returns the next reply to commands that were written to the connection by other means
-// than Do. An error reply is returned as a ErrorReply.
+// than Do. An error reply is returned as an ErrorReply.
 func (c *Conn) Receive() (Reply, error) {
 	c.replyBytesLeft = cmp.Or(c.replyBytesMax, replyMax)
 	r, err := c.read(0)

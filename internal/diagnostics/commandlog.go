@@ -26,7 +26,7 @@ type CommandLog struct {
 	entriesMax atomic.Int64 // maximum number of entries
 
 	mu          sync.Mutex
-	entries     []LoggedCommand // a ring once it is full: the newest entry is just before index first
+	entries     []LoggedCommand // a ring once it is full: the newest entry is just before oldestIndex
 	oldestIndex int             // index of the oldest entry
 	nextID      int64           // ID of the next entry
 }

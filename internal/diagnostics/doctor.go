@@ -17,7 +17,7 @@ const (
 // LatencyMeasurements are the measurements from which LATENCY DOCTOR draws its conclusions.
 type LatencyMeasurements struct {
 	StageDurations [StageCount]DurationDistribution
-	Period         time.Duration // that Stages and Commands cover
+	Period         time.Duration // that StageDurations and SlowCommands cover
 	Group          GroupLatency
 	SlowCommands   []SlowCommand // the slowest first
 }

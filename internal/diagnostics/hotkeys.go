@@ -33,7 +33,7 @@ type HotKeys struct {
 	HotKeysOptions
 
 	mu                                        sync.Mutex
-	cpuAtStart, cpuAtStop                     cpuReading // stopped is zero while tracking is active
+	cpuAtStart, cpuAtStop                     cpuReading // cpuAtStop is zero while tracking is active
 	totalCost, selectedSlotsCost, sampledCost [Metrics]int64
 	topKeysByMetric                           [Metrics]HeavyHitters
 }

@@ -35,7 +35,8 @@ func (s LatencyStage) String() string {
 	return [...]string{"write", "write-queue", "write-replication", "write-apply", "fsync", "read-wait"}[s]
 }
 
-// Stages remembers the totals once per snapshotInterval, so that it can subtract them later.
+// StageHistograms remembers the totals once per snapshotInterval, so that it can subtract them
+// later.
 const (
 	snapshotInterval = time.Minute
 	snapshotsMax     = 5

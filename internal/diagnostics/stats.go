@@ -27,14 +27,14 @@ type Stats struct {
 	ExpiredKeysAtReset  atomic.Uint64 // the state machine's count of expired keys at the last CONFIG RESETSTAT
 	EvictedKeysAtReset  atomic.Uint64 // the same for evicted keys
 	DeletedCollsAtReset atomic.Uint64 // and for deleted collections
-	SocketReadsAtReset  atomic.Int64  // Reads at that time; SocketReads itself is never reset
+	SocketReadsAtReset  atomic.Int64  // SocketReads at that time; SocketReads itself is never reset
 
 	ByCommand      []*CommandStats // sorted by name; fixed before clients are served
 	SlowLog        CommandLog
 	StageLatencies StageHistograms // has its own Reset
 	FailedLogins   FailedLoginLog
 
-	mu                sync.Mutex       // guards errors
+	mu                sync.Mutex       // guards errorCountsByCode
 	errorCountsByCode map[string]int64 // by error code, such as ERR in errorstat_ERR
 }
 

@@ -61,7 +61,7 @@ const (
 // stepCounter accumulates steps. A nil stepCounter counts nothing.
 type stepCounter struct {
 	pendingSteps int
-	chargeSteps  func(int) // if nil, the steps are taken from left
+	chargeSteps  func(int) // if nil, the steps are taken from stepsLeft
 	stepsLeft    int64
 }
 

@@ -14,7 +14,8 @@ type ReplicationLink struct {
 	Lag    time.Duration // negative if unknown
 }
 
-// ParseLink reads a Link from the fields of INFO replication. The leader's are the most accurate.
+// ParseLink reads a ReplicationLink from the fields of INFO replication. The leader's are the most
+// accurate.
 func ParseLink(info map[string]string) ReplicationLink {
 	if info["slave_read_only"] != "1" {
 		return ReplicationLink{}

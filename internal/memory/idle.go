@@ -34,7 +34,7 @@ const (
 	releaseDivisor = 4
 )
 
-// goHeapStats holds the runtime's metrics of its heap, in bytes except for cycles.
+// goHeapStats holds the runtime's metrics of its heap, in bytes except for gcCycles.
 type goHeapStats struct {
 	totalAllocatedBytes uint64 // in total since the start of the process
 	objectBytes         uint64 // live objects, and dead objects that are not collected yet
@@ -108,10 +108,10 @@ func ReleaseAll(engine int64) ReleasePlan {
 	return ReleasePlan{ReturnHeapPages: true, FreeMemtables: engine >= releaseBytesMin}
 }
 
-// Run frees the memory that s selects. If s.Garbage is set, it only runs a collection. Otherwise it
-// returns memory to the system. It calls flush, which empties the memtables, before it frees the Go
-// heap, because flush leaves garbage there. If flush fails, Run still frees the rest, and returns
-// the error of flush.
+// Run frees the memory that s selects. If s.CollectGarbage is set, it only runs a collection.
+// Otherwise it returns memory to the system. It calls flush, which empties the memtables, before it
+// frees the Go heap, because flush leaves garbage there. If flush fails, Run still frees the rest,
+// and returns the error of flush.
 func (s ReleasePlan) Run(flush func() error) (err error) {
 	if s.CollectGarbage {
 		runtime.GC()

@@ -49,7 +49,7 @@ func (b *functionCompiler) call(e *call) compiledCall {
 type callSetup struct {
 	functionRegister  int
 	evalFunction      eval
-	setMethodAndSelf  func(c *Call) // for methods, instead of function: sets two registers
+	setMethodAndSelf  func(c *Call) // for methods, instead of evalFunction: sets two registers
 	args              []eval
 	firstArgRegister  int       // the register of args[0]
 	multiValueLastArg evalMulti // the last argument, if it may have several values

@@ -179,7 +179,7 @@ func (b *functionCompiler) field(e *index, key *stringObject, site int32) eval {
 // leftOperand is a compiled operand whose value must survive the evaluation of the right operand.
 type leftOperand struct {
 	value           eval // nil for a local, which is read when the operation is done
-	spillToRegister bool // store the value in reg in the meantime, where the memory count finds it
+	spillToRegister bool // store the value in register in the meantime, where the memory count finds it
 	register        uint8
 }
 

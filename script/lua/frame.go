@@ -23,7 +23,7 @@ const (
 type Call struct {
 	*State
 	registers      *[windowSize]Value
-	stackSlotsLeft int // number of values from regs to the end of this stack segment; at least windowSize
+	stackSlotsLeft int // number of values from registers to the end of this stack segment; at least windowSize
 	fn             *function
 	siteIndex      int32 // the position that a script's function has reached: see functionCompiler.site
 	tailCallCount  int32 // how many functions this one has replaced by tail calls

@@ -7,7 +7,7 @@ type function struct {
 	objectID         uint32
 	accountedBytes   int // its accounted memory, if a script has compiled it
 	goFunc           Function
-	referencedValues []Value // values that native refers to
+	referencedValues []Value // values that goFunc refers to
 	proto            *functionProto
 	upvalues         []*upvalueCell
 }

@@ -22,7 +22,7 @@ type lexer struct {
 	tokenKind   token
 	tokenText   string  // of tokenName and tokenString
 	tokenNumber float64 // of tokenNumber
-	tokenStart  int     // where the token begins in text
+	tokenStart  int     // where the token begins in sourceText
 
 	lookahead *lexer // the state after the next token, if peek has read that
 }

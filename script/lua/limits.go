@@ -101,7 +101,7 @@ const pauseEvery = 200_000
 // not touch the state. Nil removes the function.
 func (s *State) OnPause(f func() bool) { s.onPause = f }
 
-// refillSteps moves the steps up to the next pause from stepsAfterPause to steps.
+// refillSteps moves the steps up to the next pause from stepsAfterPause to stepsUntilPause.
 func (s *State) refillSteps() {
 	s.stepsUntilPause = s.stepsAfterPause
 	if s.onPause != nil {

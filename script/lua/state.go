@@ -29,7 +29,7 @@ type State struct {
 	chargedStackHeight int   // height up to which calls need not call growGoStack
 	stackSegmentsUsed  int   // additional segments of the main stack that this run has used
 	nativeCallDepth    int   // nested calls that went through library functions
-	memoryCountEpoch   uint8 // together with mark, the number of the last memory count
+	memoryCountEpoch   uint8 // together with memoryCountMark, the number of the last memory count
 	memoryCountMark    uint16
 
 	mainThread     *coroutine

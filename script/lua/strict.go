@@ -116,7 +116,7 @@ func (s *State) Retain(v Value, bytes int) {
 // AbortOutOfMemory aborts the script as if it had exceeded its memory limit. It does not return.
 func (s *State) AbortOutOfMemory() { s.abort(Bytes) }
 
-// returnOut sets the results to the values in c.out, and charges for that buffer.
+// returnOut sets the results to the values in c.resultBuf, and charges for that buffer.
 func (c *Call) returnOut() {
 	c.setResults(c.resultBuf)
 	if n := len(c.resultBuf); n > freeResults {

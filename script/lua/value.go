@@ -28,7 +28,7 @@ func (k Kind) String() string {
 // objectHeader is the beginning of every object that a value points to.
 type objectHeader struct {
 	kind             Kind
-	memoryCountEpoch uint8 // sharedEpoch, or together with mark the number of the last memory count that visited the object
+	memoryCountEpoch uint8 // sharedEpoch, or together with memoryCountMark the number of the last memory count that visited the object
 	memoryCountMark  uint16
 }
 

@@ -19,9 +19,9 @@ type Conn struct {
 	fd             int
 	fdGeneration   int32  // distinguishes the connection from earlier ones with the same descriptor
 	epollEventMask uint32 // events that the loop watches for
-	outputBuf      []byte // from sent on: written, and not yet accepted by the socket
+	outputBuf      []byte // from sentOffset on: written, and not yet accepted by the socket
 	sentOffset     int
-	outputOverflow pieces.Queue // sent after out; if it has any bytes, out is not empty
+	outputOverflow pieces.Queue // sent after outputBuf; if it has any bytes, outputBuf is not empty
 	awaitsFlush    bool         // some output waits for Loop.Flush
 	readClosed     bool         // nothing more is read
 	writeFailed    bool         // nothing more can be written

@@ -84,7 +84,7 @@ type netpollSleeper struct {
 	epollFile    *os.File // a duplicate of the loop's epoll descriptor; nil until it is needed
 	rawConn      syscall.RawConn
 	pollCallback func(uintptr) bool
-	eventCount   int  // events that poll found
+	eventCount   int  // events that pollCallback found
 	unsupported  bool // Go's poller refused it
 }
 

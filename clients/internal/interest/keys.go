@@ -1,6 +1,6 @@
 // Package interest tracks which keys the clients keep in their own caches, and notifies the clients
-// when a key changes. Keys and Prefixes identify clients by numbers. Caches maps the numbers to the
-// owners of the caches. The package does not deal with connections.
+// when a key changes. TrackedKeys and TrackedPrefixes identify clients by numbers. ClientCaches
+// maps the numbers to the owners of the caches. The package does not deal with connections.
 package interest
 
 import "slices"
@@ -21,12 +21,12 @@ const sweepStep = 2
 //	2 leaves                                     no client is left, so all keys are removed at once
 type TrackedKeys struct {
 	activeCaches   map[CacheID]struct{} // clients that have joined and not left
-	indexByKey     map[string]int       // index of each key in list
+	indexByKey     map[string]int       // index of each key in entries
 	entries        []trackedKey
 	keyClientPairs int // number of pairs of a key and a client that keeps it
-	sweepIndex     int // index in list of the next key for the sweep or for Drop
-	// sweepKeysLeft is how many keys the sweep still has to check. The sweep restarts when a
-	// client leaves. Since keys move within list, a sweep may miss some. A later sweep finds them.
+	sweepIndex     int // index in entries of the next key for the sweep or for Drop
+	// sweepKeysLeft is how many keys the sweep still has to check. The sweep restarts when a client
+	// leaves. Since keys move within entries, a sweep may miss some. A later sweep finds them.
 	sweepKeysLeft int
 }
 
@@ -139,7 +139,7 @@ func (k *TrackedKeys) hasLeft(c CacheID) bool {
 	return !active
 }
 
-// remove removes the key at index i of list, and moves the last key to that index.
+// remove removes the key at index i of entries, and moves the last key to that index.
 func (k *TrackedKeys) remove(i int) {
 	k.keyClientPairs -= len(k.entries[i].clients)
 	delete(k.indexByKey, k.entries[i].key)

@@ -22,7 +22,7 @@ type prefixGroup struct {
 	prefix      string
 	clients     []CacheID      // sorted
 	changedKeys []ChangedKey   // changed since the last call of Take
-	indexByKey  map[string]int // index of each key in keys
+	indexByKey  map[string]int // index of each key in changedKeys
 }
 
 // ChangedKey is a key that has changed.

@@ -34,7 +34,7 @@ type keyChange struct {
 // revisionChanges collects the changes of one revision.
 type revisionChanges struct {
 	keyChanges  []keyChange
-	indexByKey  map[string]int // indexes into list
+	indexByKey  map[string]int // indexes into keyChanges
 	changeCount int
 }
 

@@ -64,7 +64,7 @@ type watchStream struct {
 	mu                sync.Mutex // guards the fields below, which the Feed writes
 	pendingDeliveries []eventDelivery
 	queuedBytes       int
-	newlyUnsynced     []*watch // watches that became unsynced after their deliveries in queue
+	newlyUnsynced     []*watch // watches that became unsynced after their deliveries in pendingDeliveries
 }
 
 // Serve runs a stream until its context is canceled.

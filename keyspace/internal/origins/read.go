@@ -115,7 +115,7 @@ func (g *originGroup) decode(spans []originSpan, names []Origin) ([]originSpan, 
 	return spans, names, d.unread != nil && whole
 }
 
-// decoder reads numbers and texts. After one that is missing or damaged, b is nil.
+// decoder reads numbers and texts. After one that is missing or damaged, unread is nil.
 type decoder struct{ unread []byte }
 
 func (d *decoder) byte() byte {

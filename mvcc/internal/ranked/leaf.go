@@ -182,7 +182,7 @@ func (f *Forest) seekLast(b leaf, l EntryLayout, major uint64, name []byte) leaf
 	case c < 0:
 		return leafPosition{entryOffset: b.used(), prevEntryOffset: off, rank: b.count()}
 	case c == 0:
-		// prev is needed only for deletions, which do not use this function
+		// prevEntryOffset is needed only for deletions, which do not use this function
 		return leafPosition{entryOffset: off, rank: b.count() - 1, found: true}
 	}
 	return f.seek(b, l, major, name)

@@ -21,7 +21,7 @@ type innerNode struct {
 	children        *[fan]*innerNode
 	refCount        int32  // from nodes and from roots, atomic
 	childCount      int32  // number of children
-	totalEntries    uint32 // entries below: the sum of count
+	totalEntries    uint32 // entries below: the sum of entriesPerChild
 	leafHandles     [fan]uint32
 	entriesPerChild [fan]uint32 // entries below each child
 	firstOrderKeys  [fan]uint64 // of the first entry below each child; noMajor where there is none, which upTo relies on

@@ -48,7 +48,7 @@ const (
 type Root struct {
 	leafOrTreeIndex uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
 	layout          EntryLayout
-	hasInnerNodes   bool // at is a row
+	hasInnerNodes   bool // leafOrTreeIndex is a row
 }
 
 // Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone

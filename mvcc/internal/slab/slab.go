@@ -60,7 +60,7 @@ type SlotRef uint64
 type Options struct {
 	Uses32BitRefs bool // every SlotRef fits 32 bits, and the arena holds at most 32 GiB
 	UseGoHeap     bool // take chunks from Go's heap, as systems without mmap do: for tests and the race detector
-	Temporary     bool // Heap, in small chunks: for an arena that has one reader and is then left to the collector
+	Temporary     bool // UseGoHeap, in small chunks: for an arena that has one reader and is then left to the collector
 
 	// SmallPageChunks is how many chunks of each class use small pages, if that is more than one. A
 	// chunk in huge pages takes all its memory at once, which adds up in an arena with many
@@ -89,7 +89,7 @@ type chunk struct {
 	evacuating    bool   // it is in no list, and is freed with its last slot: see evacuate.go
 	usedSlots     uint32 // slots handed out
 	touchedSlots  uint32 // slots ever handed out; those above were never touched
-	freeListHead  uint32 // first free slot below bump, as granule offset + 1; 0 is none
+	freeListHead  uint32 // first free slot below touchedSlots, as granule offset + 1; 0 is none
 	prevChunkID   uint32 // neighbours in the class' list of chunks with free slots
 	nextChunkID   uint32
 }
@@ -101,7 +101,7 @@ type Arena struct {
 	publishedChunks     atomic.Pointer[[]chunk] // chunks in its whole capacity, for Shared, which may run while chunks grows
 	freeChunkIDs        []uint32                // ids of freed chunks
 	nonFullChunkByClass [classes]uint32
-	emptyChunkByClass   [classes]uint32 // the one empty chunk that is kept; it is also in the available list
+	emptyChunkByClass   [classes]uint32 // the one empty chunk that is kept; it is also in the nonFullChunkByClass list
 	emptyChunkBytes     int64           // bytes of the empty chunks that are kept; at most idleMax
 	lastReleasedClass   int             // the class whose empty chunk was given up last
 

@@ -146,8 +146,8 @@ func (b *backgroundSync) sync(s *segment, first uint64) error {
 	return b.markStarted(first)
 }
 
-// markStarted records that a sync is in progress. Then it checks allowed again: a goroutine that is
-// about to send to another node first makes allowed false, and then waits for the sync that it
+// markStarted records that a sync is in progress. Then it checks isAllowed again: a goroutine that
+// is about to send to another node first makes isAllowed false, and then waits for the sync that it
 // sees. The caller holds mu.
 func (b *backgroundSync) markStarted(first uint64) error {
 	b.firstUnsyncedIndex.Store(first) // a reader may pair this index with the previous sync, which has ended

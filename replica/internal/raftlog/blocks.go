@@ -17,7 +17,7 @@ const (
 //
 //	block 3 holds 100 bytes of record 7, and zeros; with record 8, of 5,000 bytes, blocks 3 and 4 are written: 100 bytes, 5,000, and zeros
 type directIOBuffer struct {
-	buf        []byte // the file's bytes from at on
+	buf        []byte // the file's bytes from fileOffset on
 	fileOffset int64  // a multiple of aio.Block
 	usedBytes  int    // bytes of buf that belong to records or the header
 }

@@ -19,17 +19,18 @@ type replicaLog struct {
 	savedHardState   pb.State // what is on disk
 	unsavedHardState pb.State // a newer state that waits for the next record; empty if there is none
 
-	// The live entries are those from first to last; none if last is below first.
+	// The live entries are those from firstIndex to lastIndex; none if lastIndex is below
+	// firstIndex.
 	firstIndex, lastIndex uint64
 	entrySpans            []entrySpan // where they are stored, ascending and without a gap
 	droppedUpToIndex      uint64      // entries up to here lie in segments that were dropped
-	hasUnsavedTrim        bool        // first moved, and no record says so yet
+	hasUnsavedTrim        bool        // firstIndex moved, and no record says so yet
 
-	configChangeIndexes []uint64 // indexes of changes of the membership above saved.Commit, ascending
+	configChangeIndexes []uint64 // indexes of changes of the membership above savedHardState.Commit, ascending
 }
 
-// entrySpan is a run of entries in one segment: offsets[i] is the offset of the entry with index
-// first+i.
+// entrySpan is a run of entries in one segment: entryOffsets[i] is the offset of the entry with
+// index firstIndex+i.
 type entrySpan struct {
 	segment      *segment
 	firstIndex   uint64

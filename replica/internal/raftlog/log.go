@@ -78,22 +78,22 @@ type Log struct {
 	dir               string
 	segmentBytes      int64
 	setDirectIO       func(file any, on bool) error
-	directWriter      DirectWriter // guarded by writing
+	directWriter      DirectWriter // guarded by writeMu
 	deferSyncs        bool
 	syncDelay         time.Duration
 	lostEntriesTerm   uint64
 	lostEntriesAtOpen bool
 
-	// Locks are taken in the order writing, files, mu.
+	// Locks are taken in the order writeMu, filesMu, mu.
 	writeMu sync.Mutex   // held while a record is made, written and synced
 	filesMu sync.RWMutex // shared by readers of files; held to remove some
-	mu      sync.RWMutex // guards the fields below when they change; a goroutine that holds writing may read them
+	mu      sync.RWMutex // guards the fields below when they change; a goroutine that holds writeMu may read them
 
 	logsByReplica   map[raftio.NodeInfo]*replicaLog
 	segments        []*segment    // ascending; the last one is written
 	lastRecordSeq   uint64        // of the last record
-	writeErr        error         // guarded by writing
-	recordBuilder   recordBuilder // guarded by writing, as zeros are
+	writeErr        error         // guarded by writeMu
+	recordBuilder   recordBuilder // guarded by writeMu, as zeroBuf is
 	zeroBuf         []byte
 	backgroundSync  backgroundSync
 	deferredSync    deferredSync

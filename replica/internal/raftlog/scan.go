@@ -12,7 +12,7 @@ type segmentScanner struct {
 	in            io.ReaderAt
 	fileSize      int64
 	salt          uint64
-	buf           []byte // the bytes of the file from at on
+	buf           []byte // the bytes of the file from bufFileOffset on
 	bufFileOffset int64
 }
 

@@ -34,7 +34,7 @@ type spareSegment struct {
 	fileSize     int64
 }
 
-// prepareNext starts to make a spare if it is time. The caller holds writing.
+// prepareNext starts to make a spare if it is time. The caller holds writeMu.
 func (l *Log) prepareNext(s *segment, record int) {
 	if s.spareStarted || s.endOffset < l.segmentBytes/spareStartDivisor || record >= zeroSkip {
 		return

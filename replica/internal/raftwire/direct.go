@@ -71,7 +71,7 @@ type messageConn struct {
 	peerID        uint64          // 0 until dragonboat has used the connection
 	batchTemplate pb.MessageBatch // the fields that all batches share
 
-	mu                sync.Mutex // guards the fields below, and those above while busy is false
+	mu                sync.Mutex // guards the fields below, and those above while dragonboatWriting is false
 	dragonboatWriting bool       // dragonboat's goroutine is writing
 	unwritten         []byte     // the unwritten rest of the last message; it must be written next
 	lastUsed          time.Time  // when dragonboat last used the connection

@@ -41,7 +41,7 @@ var (
 type deadlineReader struct {
 	net.Conn
 	timeout          time.Duration
-	timeoutStartedAt time.Time // when the time was first read since limit was set; zero if it was not
+	timeoutStartedAt time.Time // when the time was first read since timeout was set; zero if it was not
 	checkInterval    time.Duration
 }
 

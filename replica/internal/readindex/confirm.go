@@ -22,15 +22,16 @@ type ownReads struct {
 	answersByMember      map[uint64]termAnswer // the newest of each member, including this one
 	leaderAnswer         message               // the newest answer of a leader
 	lastAttemptConfirmed bool                  // the last attempt was confirmed in time
-	nextProbeAt          time.Duration         // the earliest time of the next attempt, unless works is set
+	nextProbeAt          time.Duration         // the earliest time of the next attempt, unless lastAttemptConfirmed is set
 }
 
-// termAnswer is a member's term at some moment after the read seq, and all earlier ones, had begun.
+// termAnswer is a member's term at some moment after the read readSeq, and all earlier ones, had
+// begun.
 type termAnswer struct{ readSeq, term uint64 }
 
 // pendingRead is a call of Read that has not finished.
 type pendingRead struct {
-	seq              uint64 // 0 once index is known
+	seq              uint64 // 0 once readIndex is known
 	readIndex        uint64
 	startedAt        time.Duration
 	done             func(error)

@@ -43,7 +43,7 @@ type message struct {
 	roundSentAt      time.Duration // the leader's clock when it sent the renewal; it also identifies the round
 	noVoteDuration   time.Duration // how long the receiver is asked not to vote; 0 if it is not asked
 	holderClockAtAck time.Duration // the holder's clock when it sent an acknowledgement
-	leaseDuration    time.Duration // how long after stamp the receiver may read locally; 0 revokes its lease
+	leaseDuration    time.Duration // how long after holderClockAtAck the receiver may read locally; 0 revokes its lease
 	voters           []uint64
 }
 

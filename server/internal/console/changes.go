@@ -49,7 +49,7 @@ type Change struct {
 //	created, a hash of 2 fields   | a 1 -> 2 | b 1 -> removed
 type historyReader struct {
 	keyType         string // type of the key; "" while it is not known
-	knowsAllValues  bool   // values has the whole content of the key
+	knowsAllValues  bool   // valuesByElement has the whole content of the key
 	compactedRev    uint64
 	valuesByElement map[string]*Excerpt // by element, "" for the value of a string; nil if the element does not exist
 	revisions       []KeyRevision       // oldest first

@@ -67,8 +67,9 @@ func (c userConsole) open(ctx context.Context, db int) (d *userDBConn, err error
 	return d, nil
 }
 
-// readState fills in total, compacted and retention. Its first read is linearizable. After that
-// this node has everything that was acknowledged before, so the following reads need no quorum.
+// readState fills in keyCount, compactedRev and historyRetention. Its first read is linearizable.
+// After that this node has everything that was acknowledged before, so the following reads need no
+// quorum.
 func (d *userDBConn) readState() (err error) {
 	if d.keyCount, err = d.number(0, "DBSIZE"); err != nil {
 		return err

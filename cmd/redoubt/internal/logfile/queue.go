@@ -21,7 +21,7 @@ type Queue struct {
 
 	mu           sync.Mutex
 	pendingLines []byte
-	droppedLines int  // since pending was last taken
+	droppedLines int  // since pendingLines was last taken
 	writing      bool // the goroutine has lines to write
 	closed       bool // no further lines are accepted: see CloseWith
 	drainWaiters []chan struct{}

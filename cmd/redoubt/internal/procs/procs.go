@@ -32,7 +32,7 @@ type Tuner struct {
 
 	allowedProcessors  func() int    // returns how many processors the system allows; nil if that never changes
 	machineProcessors  int           // regardless of the quota
-	limitCheckInterval time.Duration // between two calls of allowed
+	limitCheckInterval time.Duration // between two calls of allowedProcessors
 
 	mu                  sync.Mutex // held while GOMAXPROCS stops the world
 	availableProcessors int
