@@ -22,13 +22,13 @@ func read(fd int, b []byte) (int, syscall.Errno) { return plain(unix.Read(fd, b)
 
 func write(fd int, b []byte) (int, syscall.Errno) { return plain(unix.Write(fd, b)) }
 
-func plain(eventCount int, err error) (int, syscall.Errno) {
+func plain(n int, err error) (int, syscall.Errno) {
 	var errno syscall.Errno
 	errors.As(err, &errno)
-	return eventCount, errno
+	return n, errno
 }
 
-func ring(fd int) { _, _ = unix.Write(fd, binary.NativeEndian.AppendUint64(nil, 1)) }
+func signalEventFD(fd int) { _, _ = unix.Write(fd, binary.NativeEndian.AppendUint64(nil, 1)) }
 
 func drainEventFD(fd int) { _, _ = unix.Read(fd, make([]byte, 8)) }
 

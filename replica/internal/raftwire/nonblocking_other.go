@@ -4,19 +4,19 @@ package raftwire
 
 import "net"
 
-// now does not write on this system; dragonboat does.
-type now struct{ conn net.Conn }
+// nonblockingWriter does not write on this system; dragonboat does.
+type nonblockingWriter struct{ conn net.Conn }
 
-func (w *now) init(conn net.Conn) {
+func (w *nonblockingWriter) init(conn net.Conn) {
 	if w.conn = conn; conn != nil {
 		if s, ok := conn.(*tlsConn); ok {
-			w.conn = s.below.Conn
+			w.conn = s.underlying.Conn
 		}
 	}
 }
 
-func (w *now) possible() bool { return false }
+func (w *nonblockingWriter) possible() bool { return false }
 
-func (w *now) write([]byte) (int, error) { return 0, nil }
+func (w *nonblockingWriter) write([]byte) (int, error) { return 0, nil }
 
 func withRawReads(conn net.Conn) net.Conn { return conn }

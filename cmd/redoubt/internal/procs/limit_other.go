@@ -4,4 +4,4 @@ package procs
 
 import "runtime"
 
-func allowed() int { return runtime.NumCPU() }
+func allowedProcessors() int { return runtime.NumCPU() }
