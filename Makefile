@@ -129,7 +129,7 @@ extremes:
 # What job queues, limiters and caches send, at ten times the usual size, on a node with a gigabyte and on redis-server.
 .PHONY: workloads
 workloads:
-	go test ./test/workloads -count=1 -timeout 1h -v -args -largest $(ARGS)
+	go test ./test/workloads -count=1 -timeout 1h -v -args -all $(ARGS)
 
 # Random commands here and on redis-server, with the same replies. ARGS="-seed 7 -families lists,sets"
 # AGAINST names the program: a redis-server of 7.0, 7.4, 8.6 or 8.8, or a valkey-server of 9.1. Its version chooses the commands and the known differences.

@@ -140,7 +140,10 @@ func TestWritesAwaitTheDisk(t *testing.T) {
 		others[i] = n.wire(t)
 		others[i].Send("INCR", "n")
 	}
-	talk.Until(t, "twenty writes to wait", func() bool { requests, _ := n.writer.Batcher.Backlog(); return requests == len(others) })
+	talk.Until(t, "twenty writes to wait", func() bool {
+		requests, _ := n.writer.Batcher.Backlog()
+		return requests >= len(others) // the server's maintenance may have added one
+	})
 	if n.revision() != revision {
 		t.Error("something was applied beside a sync that came before it")
 	}

@@ -83,7 +83,7 @@ func markdownRow(b *strings.Builder, s *Spec, container string) {
 	name := container + s.Name
 	if len(s.Subcommands) == 0 || s.Read != nil || s.Write != nil {
 		cells := []string{
-			"`" + strings.TrimSpace(name+" "+s.Syntax) + "`", s.SinceVersion, strings.Join(s.flagNames(), " "), s.Summary,
+			"`" + strings.TrimSpace(name+" "+s.Syntax) + "`", s.SinceVersion, strings.Join(s.flagNames(), " "), shortSummary(s.Summary),
 			s.RedisDifference,
 		}
 		for _, cell := range cells {
@@ -94,4 +94,13 @@ func markdownRow(b *strings.Builder, s *Spec, container string) {
 	for i := range s.Subcommands {
 		markdownRow(b, &s.Subcommands[i], name+" ")
 	}
+}
+
+// shortSummary cuts a summary that is too long for a table cell after its first sentence.
+func shortSummary(summary string) string {
+	const cellMax = 200
+	if first, _, found := strings.Cut(summary, ". "); found && len(summary) > cellMax {
+		return first + "."
+	}
+	return summary
 }

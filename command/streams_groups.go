@@ -85,8 +85,10 @@ func streamGroups() []Spec {
 			Arity: AtLeast(7), Keys: streamKeys(4), Flags: Blocking | Movable | BlockOption,
 			Write: xReadGroup, WriteSize: PopsRange(readGroupRange), ReplyIfNoOp: xReadGroupNoOp},
 		{Name: "XACK",
-			Syntax:     "key group id [id ...]",
-			Summary:    "Acknowledge messages, which removes them from the pending entries of a consumer group.",
+			Syntax: "key group id [id ...]",
+			Summary: "Marks a pending message as correctly processed, effectively removing it from the pending entries list of the " +
+				"consumer group. Return value of the command is the number of messages successfully acknowledged, that is, the IDs we " +
+				"were actually able to resolve in the PEL.",
 			Complexity: "O(1) for each message ID processed.",
 			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: Fast,
 			Write: xAck, WriteSize: PerElement(1)},

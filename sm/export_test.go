@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -88,7 +89,7 @@ func (r *replicaRig) dumps(t *testing.T) string {
 			if !ok {
 				t.Fatalf("no dump of key %q", key)
 			}
-			v, err := rdb.Decode(payload)
+			v, err := rdb.DecodeWithModules(rdb.Limits{Version: rdb.VersionMax, Expanded: math.MaxUint64, Items: math.MaxUint64}, payload)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +109,7 @@ func exportLine(db int, key []byte, deadline int64, v *rdb.Value) string {
 func keysOf(t *testing.T, file io.Reader) string {
 	t.Helper()
 	var lines []string
-	err := rdb.ReadFile(file, rdb.Visitor{Key: func(k rdb.Key) error {
+	err := rdb.ReadFile(file, rdb.Visitor{DecodeModules: true, Key: func(k rdb.Key) error {
 		lines = append(lines, exportLine(k.DB, k.Name, k.Deadline, k.Value))
 		return nil
 	}})

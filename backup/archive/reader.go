@@ -48,7 +48,7 @@ func (r Reader) Groups(ctx context.Context) (ids []uint64, err error) {
 		}
 	}
 	if err == nil && len(ids) == 0 {
-		err = errors.New("there is no continuous backup at this location")
+		err = errors.New("there is no continuous backup at this location, which is a directory or a bucket")
 	}
 	return ids, err
 }

@@ -163,7 +163,7 @@ func TestBackupOfDirectory(t *testing.T) {
 	wantFilled(n)
 	n.stop()
 	cmd := run(t, "backup", "--dir", n.dir)
-	if !strings.HasPrefix(cmd, "redoubt-backup 1\n") {
+	if !strings.HasPrefix(cmd, "redoubt-backup 2\n") {
 		t.Errorf("standard output begins with %.40q", cmd)
 	}
 	refused(t, "no data", "backup", "--dir", t.TempDir())

@@ -62,6 +62,9 @@ func (k copiedKey) String() string {
 	return strings.Join(lines, "\n")
 }
 
+// bloomFilter stands for the content of any filter, since no command returns it as the feed does.
+const bloomFilter = "a Bloom filter"
+
 // read is what a node has under a key.
 func read(ask func(args ...string) wire.Reply, key string) string {
 	var list []string
@@ -69,6 +72,10 @@ func read(ask func(args ...string) wire.Reply, key string) string {
 	switch kind := ask("TYPE", key).Text; kind {
 	case "string":
 		return ask("GET", key).Text
+	case "ReJSON-RL":
+		return ask("JSON.GET", key).Text
+	case "MBbloom--":
+		return bloomFilter
 	case "hash":
 		list = texts(ask("HGETALL", key))
 	case "zset":
@@ -149,7 +156,9 @@ func (o *copied) apply(op, key string, fields map[string]string, rest []string) 
 	k := o.keys[key]
 	switch op {
 	case "set":
-		o.keys[key] = copiedKey{text: fields["value"]}
+		if o.keys[key] = (copiedKey{text: fields["value"]}); strings.Contains(key, ":bloom:") {
+			o.keys[key] = copiedKey{text: bloomFilter}
+		}
 	case "create":
 		if o.keys[key] = (copiedKey{kind: fields["type"], elements: map[string]string{}}); fields["from"] != "" {
 			o.keys[key] = o.moved

@@ -27,7 +27,7 @@ var laterDifferences = []difference{
 	}},
 	{of: later, row: "the wording of errors and of HELP", why: "the errors of reworded may differ, and so may all help",
 		covers: isReworded},
-	{of: later, row: "arguments that later versions refuse", why: "an error there may be a result here, or the command is not sent",
+	{of: later, row: "numbers that later versions refuse", why: "an error there may be a result here, or the command is not sent",
 		covers: func(args []string, want, got wire.Reply) bool {
 			return want.Text == "ERR invalid cursor" && has(args, "", "-1") || strings.HasPrefix(want.Text, "ERR unknown type name") ||
 				named(args, "BITCOUNT", "BITPOS") && strings.HasPrefix(want.Text, "ERR ") && (got.Err() != nil || got.Int <= 0)
@@ -39,14 +39,14 @@ var laterDifferences = []difference{
 	{of: later, row: "the key flags of SINTERSTORE", why: "they are not compared", covers: func(args []string, _, _ wire.Reply) bool {
 		return named(args, "COMMAND") && has(args, "GETKEYSANDFLAGS") && has(args, "SINTERSTORE")
 	}},
-	{of: later, row: "a cursor behind a space", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
+	{of: later, row: "a cursor after a space", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
 		return got.Text == "ERR invalid cursor" && has(args, " 1")
 	}},
 	{of: later, row: "a negative offset of LIMIT", why: "it is not sent", avoids: func(args []string) bool {
 		return hasScores(args) && strings.Contains(strings.ToUpper(strings.Join(args, " ")), " LIMIT -")
 	}},
 	{of: later, row: "a client that waits for several keys, when one request fills more of them", why: "clients wait for one key"},
-	{of: later, row: "PUBLISH to a channel that the same client hears", why: "the order of reply and message is not compared",
+	{of: later, row: "PUBLISH to a channel that the same client subscribes to", why: "the order of reply and message is not compared",
 		covers: func(args []string, want, got wire.Reply) bool {
 			return named(args, "PUBLISH", "SPUBLISH") && want.Kind == '$' &&
 				slices.Equal(sorted(strings.Split(want.Text, "\n")), sorted(strings.Split(got.Text, "\n")))

@@ -76,7 +76,7 @@ func TestSignalAfterShutdown(t *testing.T) {
 	_, _, srv := startWithFullStoreDisk(t)
 	began := time.Now()
 	send(raw(t, srv.Addr), bulk("SHUTDOWN"))
-	until(t, "the end begins", func() bool { return strings.Contains(srv.Tail(), "Ending: ") })
+	until(t, "the shutdown begins", func() bool { return strings.Contains(srv.Tail(), "Shutting down: ") })
 	syscall.Kill(srv.Pid, syscall.SIGTERM)
 	select {
 	case <-srv.Done():

@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	server  = flag.String("server", "redoubt", "the command line of another build, with {port} and {dir}")
-	largest = flag.Bool("largest", false, "also the workloads that keep redis-server busy for seconds")
+	server = flag.String("server", "redoubt", "the command line of another build, with {port} and {dir}")
+	all    = flag.Bool("all", false, "all workloads, which takes minutes, instead of the short form")
 )
 
 const (
@@ -32,7 +32,7 @@ type command = []string
 // workload is a request that an application may send.
 type workload struct {
 	name    string
-	largest bool
+	short   bool             // part of the short form
 	data    func() []command // may be nil
 	request func() []command // sent as one pipeline
 }
@@ -47,7 +47,7 @@ func TestWorkloads(t *testing.T) {
 	}
 	t.Setenv("GOMEMLIMIT", strconv.Itoa(memory))
 	for _, w := range slices.Concat(jobQueues(), limiters(), caches(), analytics()) {
-		if w.largest && !*largest {
+		if !w.short && !*all {
 			continue
 		}
 		t.Run(w.name, func(t *testing.T) {

@@ -39,15 +39,15 @@ func jobQueues() []workload {
 		for i = 1, #ids, 7000 do redis.call('ZREM', KEYS[1], unpack(ids, i, math.min(i + 6999, #ids))) end
 		return #ids`
 	return []workload{
-		{name: "BullMQ flow with 10,000 children", request: func() []command { return multi(addJobs(10_000)) }},
+		{name: "BullMQ flow with 10,000 children", short: true, request: func() []command { return multi(addJobs(10_000)) }},
 		{name: "BullMQ cleans 90,000 finished jobs", data: finished, request: func() []command {
 			return eval(cleanJobs, "1 completed 89999")
 		}},
-		{name: "a pipeline of scripts of which one is long", data: finished, request: func() []command {
+		{name: "a pipeline of scripts of which one is long", short: true, data: finished, request: func() []command {
 			return slices.Concat(eval(cleanJobs, "1 completed 9"), eval(cleanJobs, "1 completed 50000"), addJobs(100),
 				each(1, "ZCARD completed"))
 		}},
-		{name: "Sidekiq pushes 20,000 jobs of 2 kB", request: func() []command {
+		{name: "Sidekiq pushes 20,000 jobs of 2 kB", short: true, request: func() []command {
 			return multi(each(1, "SADD queues default"), each(20_000, "LPUSH queue:default #"+text(2000)))
 		}},
 		{name: "RQ enqueues 20,000 jobs", request: func() []command {
@@ -88,10 +88,10 @@ func jobQueues() []workload {
 func limiters() []workload {
 	window := func() []command { return batches("ZADD window", 300_000, "# request#") }
 	return []workload{
-		{name: "a sliding window loses 299,990 entries", data: window, request: func() []command {
+		{name: "a sliding window loses 299,990 entries", short: true, data: window, request: func() []command {
 			return each(1, "ZREMRANGEBYSCORE window 0 299989")
 		}},
-		{name: "a sliding window is trimmed in MULTI", data: window, request: func() []command {
+		{name: "a sliding window is trimmed in MULTI", short: true, data: window, request: func() []command {
 			return multi(each(1, "ZREMRANGEBYSCORE window 0 49999;ZADD window 300000 now;ZCARD window;EXPIRE window 600"))
 		}},
 		{name: "a sliding window is trimmed in a pipeline that has filled it", request: func() []command {
@@ -108,7 +108,7 @@ func limiters() []workload {
 						redis.call('HSET', 'bucket:' .. i, 'tokens', math.min(10, b[1] + (ARGV[1] - b[2]) * 2), 'at', ARGV[1])
 					end`, "0 102")
 			}},
-		{name: "ten million increments", largest: true, request: func() []command {
+		{name: "ten million increments", request: func() []command {
 			return eval("for i = 1, 10000000 do redis.call('INCR', KEYS[1]) end", "1 n")
 		}},
 	}
@@ -122,10 +122,10 @@ func caches() []workload {
 	}
 	const deleteByPattern = "local k = redis.call('KEYS', ARGV[1]) for i = 1, #k do redis.call('DEL', k[i]) end return #k"
 	return []workload{
-		{name: "KEYS and DEL of 400,000 keys", data: entries(400_000), request: func() []command {
+		{name: "KEYS and DEL of 400,000 keys", short: true, data: entries(400_000), request: func() []command {
 			return eval(deleteByPattern, "0 cache:*")
 		}},
-		{name: "KEYS and DEL of 1,000,000 keys", largest: true, data: entries(1_000_000),
+		{name: "KEYS and DEL of 1,000,000 keys", data: entries(1_000_000),
 			request: func() []command { return eval(deleteByPattern, "0 cache:*") }},
 		{name: "SCAN and UNLINK of 200,000 keys", data: entries(200_000), request: func() []command {
 			return eval(`
@@ -148,17 +148,19 @@ func caches() []workload {
 			return one("DEL", 300_000, "cache:user:#")
 		}},
 		{name: "MSET of 300,000 keys", request: func() []command { return one("MSET", 300_000, "cache:# v#") }},
-		{name: "a cache is flushed and warmed in MULTI", data: entries(10_000), request: func() []command {
+		{name: "a cache is flushed and warmed in MULTI", short: true, data: entries(10_000), request: func() []command {
 			return multi(each(1, "FLUSHDB"), each(50_000, "SETEX page:# 600 #"+text(1000)))
 		}},
-		{name: "a script fills a quarter of the memory", largest: true, request: func() []command {
+		{name: "a script fills a quarter of the memory", request: func() []command {
 			return eval("for i = 1, 1800000 do redis.call('SET', 'key:' .. i, ARGV[1]) end", "0 "+text(50))
 		}},
-		{name: "a set of 300,000 members replaces another", data: func() []command { return batches("SADD ids", 100_000, "old#") },
+		{name: "a set of 300,000 members replaces another", short: true, data: func() []command {
+			return batches("SADD ids", 100_000, "old#")
+		},
 			request: func() []command {
 				return multi(one("SADD ids:new", 300_000, "id#"), each(1, "RENAME ids:new ids;EXPIRE ids 600"))
 			}},
-		{name: "a JSON document of 12 MB is updated", data: func() []command {
+		{name: "a JSON document of 12 MB is updated", short: true, data: func() []command {
 			return eval(`
 				local rows = {}
 				for i = 1, 100000 do rows[i] = '[' .. i .. ',"' .. ARGV[1] .. '"]' end
@@ -193,11 +195,11 @@ func analytics() []workload {
 		return {rows[1][1], rows[#rows][1]}`
 	scores := func() []command { return batches("HSET scores", 200_000, "user# #") }
 	return []workload{
-		{name: "200 searches of places and a write", data: positions, request: func() []command {
+		{name: "200 searches of places and a write", short: true, data: positions, request: func() []command {
 			return multi(each(200, "GEOSEARCH drivers FROMLONLAT 13.15 52.15 BYRADIUS 3 km ASC COUNT 10 WITHDIST"),
 				each(1, "INCR searches"))
 		}},
-		{name: "visitors of 365 weeks", data: func() []command {
+		{name: "visitors of 365 weeks", short: true, data: func() []command {
 			return eval("for d = 0, 371 do for i = 1, 3000, 500 do local v = {} for j = 1, 500 do v[j] = d * 1000 + i + j end "+
 				"redis.call('PFADD', 'day:' .. d, unpack(v)) end end", "0")
 		}, request: func() []command {
@@ -214,7 +216,7 @@ func analytics() []workload {
 			return each(100, "SETBIT day:# 8000000 1;SETBIT day:# 1# 1")
 		},
 			request: func() []command { return multi(each(100, "BITOP OR seen seen day:#;BITCOUNT seen")) }},
-		{name: "a union of 300,000 scores", data: func() []command {
+		{name: "a union of 300,000 scores", short: true, data: func() []command {
 			return slices.Concat(batches("ZADD a", 300_000, "# user#"), batches("ZADD b", 100_000, "1 user#"))
 		}, request: func() []command { return each(1, "ZUNIONSTORE total 2 a b") }},
 		{name: "200,000 rows are sorted with a comparator", data: scores, request: func() []command { return eval(rank, "1 scores") }},
