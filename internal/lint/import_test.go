@@ -22,6 +22,7 @@ var mayImport = map[string]string{
 	"internal/client":      "resp",
 	"internal/datadir":     "",
 	"internal/diagnostics": "internal/slot resp",
+	"internal/dot":         "",
 	"internal/exact":       "",
 	"internal/glob":        "",
 	"internal/health":      "internal/client resp",
@@ -44,7 +45,7 @@ var mayImport = map[string]string{
 
 	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact keyspace/jsondoc",
 	"keyspace/jsondoc":          "internal/exact",
-	"keyspace/search":           "keyspace/geo keyspace/jsondoc internal/exact",
+	"keyspace/search":           "keyspace/geo keyspace/jsondoc internal/dot internal/exact",
 	"keyspace/geo":              "internal/exact",
 	"keyspace/internal/origins": "",
 

@@ -1,0 +1,5 @@
+//go:build !amd64
+
+package dot
+
+func product(query []int16, vector []int8) int32 { return productGo(query, vector) }
