@@ -31,7 +31,8 @@ type bench struct {
 	syncDelay time.Duration
 	idleTime  time.Duration
 
-	stops []func() // stop the running servers
+	proxyRoundTrip time.Duration // set by calibrateDelay
+	stops          []func()      // stop the running servers
 }
 
 type part struct {
@@ -64,7 +65,7 @@ func main() {
 	flag.StringVar(&b.dir, "dir", os.TempDir(), "folder on the disk to use")
 	flag.StringVar(&b.policy, "policy", "allkeys-lru", "maxmemory-policy of both servers")
 	flag.IntVar(&b.requests, "n", 200_000, "requests that are measured")
-	flag.IntVar(&b.pages, "pages", 12, "pages per member and configuration")
+	flag.IntVar(&b.pages, "pages", 30, "pages per member and configuration")
 	flag.DurationVar(&b.roundTrip, "round-trip", time.Millisecond, "page: delay added to a round trip between members")
 	flag.DurationVar(&b.syncDelay, "fsync", 2*time.Millisecond, "page: delay added to each fsync of the Raft log")
 	flag.DurationVar(&b.idleTime, "idle", 10*time.Second, "idle: how long to measure")

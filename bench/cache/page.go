@@ -86,6 +86,9 @@ func (b *bench) page() error {
 	if err != nil {
 		return err
 	}
+	if err := b.calibrateDelay(srv); err != nil {
+		return err
+	}
 	w := newWorkload()
 	redis, err := b.runPages(w, srv)
 	if err != nil {

@@ -113,7 +113,7 @@ func checkLeases(rig *cluster.Rig) error {
 func (b *bench) formDelayed(rig *cluster.Rig) error {
 	proxies, err := rig.FormDelayed(3, func(n *cluster.Node) { n.Prefix = "env REDOUBT_TEST_SYNC_DELAY=" + b.syncDelay.String() })
 	for _, p := range proxies {
-		p.SetRoundTrip(b.roundTrip)
+		p.SetRoundTrip(b.proxyRoundTrip)
 		b.stops = append(b.stops, p.Close)
 	}
 	return err

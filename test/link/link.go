@@ -10,8 +10,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -68,6 +66,12 @@ func (p *Proxy) forward(dst, src net.Conn) {
 		due   time.Time
 		bytes []byte
 	}
+	defer dst.Close()
+	timer, err := newPreciseTimer()
+	if err != nil {
+		return
+	}
+	defer timer.close()
 	queue := make(chan packet, inFlightMax)
 	go func() {
 		defer close(queue)
@@ -79,19 +83,12 @@ func (p *Proxy) forward(dst, src net.Conn) {
 			queue <- packet{time.Now().Add(time.Duration(p.delay.Load())), slices.Clone(buf[:n])}
 		}
 	}()
-	defer dst.Close()
 	for next := range queue {
-		sleepUntil(next.due)
-		if _, err := dst.Write(next.bytes); err != nil {
+		if err = timer.sleepUntil(next.due); err == nil {
+			_, err = dst.Write(next.bytes)
+		}
+		if err != nil {
 			src.Close()
 		}
-	}
-}
-
-// sleepUntil sleeps in the kernel, because Go's timers round short waits up to a millisecond.
-func sleepUntil(due time.Time) {
-	for wait := time.Until(due); wait > 0; wait = time.Until(due) {
-		timeout := unix.NsecToTimeval(int64(wait))
-		_, _ = unix.Select(0, nil, nil, nil, &timeout) // an interrupted sleep is repeated
 	}
 }
