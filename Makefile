@@ -47,7 +47,7 @@ chaos:
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)" \
 		-options "$(OPTIONS)"
 
-# The larger model of read leases, with the counterexample for each rule. It takes half a minute.
+# The larger models of read leases, with the counterexample for each rule. It takes half a minute.
 .PHONY: read-model
 read-model:
 	go test ./replica/internal/readindex -run Model -count=1 -v -args -full-model

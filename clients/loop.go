@@ -51,6 +51,7 @@ type loop struct {
 	unsentWriteReplies   []answeredWrites      // oldest first
 	syncChecked          bool                  // hasSynced has already asked the kernel during this flush
 	pollsThisIteration   int                   // polls of the sockets since the last iteration ended
+	unaffectedPass       uint64                // counts the calls of runUnaffectedReads
 	eagerWaitsLeft       int                   // remaining waits that last only until the next event
 	lastAnsweredID       uint64                // ID of the session that was answered last
 	servesSingleClient   bool                  // no other session was in the last two flushes
@@ -108,8 +109,8 @@ func (l *loop) Begin() { l.enter() }
 // End also runs the functions posted meanwhile, so that all replies are sent together.
 func (l *loop) End() {
 	l.drain()
-	if l.collectedReads != nil && l.svc.replica.IsCurrent() {
-		l.runReadsNow()
+	if l.collectedReads != nil {
+		l.runLeasedReads()
 	}
 	l.leave()
 	if l.pollsThisIteration++; l.pollsThisIteration >= pollsMax {

@@ -160,11 +160,9 @@ func (l *loop) mayStartReads() bool {
 		l.svc.mono()-l.lastReadIndexNanos > int64(readIndexWaitMax)
 }
 
-// startReads requests one ReadIndex for all collected reads, or runs them at once if none is
-// needed.
+// startReads runs the collected reads that need no ReadIndex, and requests one for the others.
 func (l *loop) startReads() {
-	if l.svc.replica.IsCurrent() {
-		l.runReadsNow()
+	if l.runLeasedReads() {
 		return
 	}
 	t := l.collectedReads

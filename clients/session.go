@@ -79,8 +79,9 @@ type Session struct {
 	noTouch          bool
 	outOfMemory      bool // the current command may not add data: see waitsForAdmission
 
-	pendingWrites        int // ops in batches, including inline reads and replies
-	pendingReads         int // reads that wait for their view
+	pendingWrites        int    // ops in batches, including inline reads and replies
+	pendingReads         int    // reads that wait for their view
+	waitsInPass          uint64 // the last loop.unaffectedPass in which one of them had to wait
 	parsingPaused        bool
 	awaitsDeferredReply  bool            // a command's reply is deferred until finish is called
 	deferredCmd          deferredCommand // that command

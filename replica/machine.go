@@ -47,6 +47,15 @@ type Flusher interface {
 	FlushAsync() (<-chan struct{}, error)
 }
 
+// Footprinter is implemented by machines that can tell which keys an entry may change before they
+// apply it: see Replica.IsCurrentFor.
+type Footprinter interface {
+	// Footprint calls touch with each such key, and returns a time beyond which the entry does not
+	// advance log time. If known is false, the entry may change anything. It runs concurrently with
+	// the other methods, and must not block.
+	Footprint(entry []byte, touch func(key []byte)) (logTimeMillis int64, known bool)
+}
+
 // machineAdapter is the machine as dragonboat sees it.
 //
 // The Replica opens and closes the machine, not the adapter. So errors of Open or Close are

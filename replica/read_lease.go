@@ -66,6 +66,7 @@ func (r *Replica) openReadTracker() error {
 		SelfID: r.identity.nodeID, RaftShardID: shardID, InheritedPromiseMax: t.storedPromise,
 		HeartbeatInterval: r.opts.TickInterval * time.Duration(r.opts.HeartbeatTicks), ElectionTimeout: r.electionTimeout(),
 		Now: leaseClock, HasApplied: r.hasApplied, ApplyingIndex: r.applyingIndex.Load, FallbackReadIndex: r.readThroughRaft,
+		Footprint:   r.footprint,
 		OnReader:    r.commitDelayer.markActive,
 		RequestPoll: func() { signal(t.pollWake) }, RequestMembers: func() { signal(t.setupWake) },
 		Send: func(m raftpb.Message) {
@@ -143,6 +144,23 @@ func (r *Replica) HasLease() bool { return r.readTracker.HasLease() }
 
 // IsCurrent reports whether a read of the local machine is linearizable now, without ReadIndex.
 func (r *Replica) IsCurrent() bool { return r.IsSingleNode() || r.readTracker.IsCurrent() }
+
+// IsCurrentFor reports whether this node is a follower whose lease shows that it has applied every
+// write of these keys that any client saw before the call. The entries that it has not applied do
+// not advance log time beyond logTimeMillis.
+func (r *Replica) IsCurrentFor(keys [][]byte) (logTimeMillis int64, current bool) {
+	return r.readTracker.IsCurrentFor(keys)
+}
+
+// footprint asks the machine about an entry. Raft's own entries count as changing any key.
+func (r *Replica) footprint(e *raftpb.Entry, touch func(key []byte)) (logTimeMillis int64, known bool) {
+	m, ok := r.opts.Machine.(Footprinter)
+	data, err := payload(e)
+	if !ok || err != nil || data == nil {
+		return 0, false
+	}
+	return m.Footprint(data, touch)
+}
 
 // setUpReads does the tracker's work that may block. It reports whether some is left.
 func (r *Replica) setUpReads() bool {

@@ -92,6 +92,8 @@ type machineAdapter struct {
 	srv *Server
 }
 
+var _ replica.Footprinter = machineAdapter{}
+
 // Apply applies committed entries.
 func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
 	defer a.srv.notifyEtcd()

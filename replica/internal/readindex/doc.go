@@ -25,13 +25,13 @@
 //	voter        promises ------------- no votes, 400 ms ------------|
 //	election     could begin after 500 ms at the earliest -------------------|
 //
-// # Followers' leases (grant.go, barrier.go)
+// # Followers' leases (grant.go, barrier.go, filter.go)
 //
 // The leader shares the rest of its lease with followers that keep up. It commits no entry before
 // each holder has it, so a holder's log contains every committed write. The holder reads locally
-// when it has applied its log.
+// when it has applied its log, or at least those entries that may change the keys of the read.
 //
 // Leases are safe if no member's clock runs a quarter slower than another's. The tests
-// TestConfirmationModel and TestLeaseModel enumerate the states of both protocols, and show that
-// each rule is necessary. The package starts no goroutine.
+// TestConfirmationModel, TestLeaseModel and TestFilterModel enumerate the states of the protocols,
+// and show that each rule is necessary. The package starts no goroutine.
 package readindex

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-var fullModel = flag.Bool("full-model", false, "also check the lease model with three rounds, and with several kinds of events together")
+var fullModel = flag.Bool("full-model", false, "also check larger models: more rounds and entries, and several kinds of events together")
 
 // leaseRule is a rule of leases.
 type leaseRule int8

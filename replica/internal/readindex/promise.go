@@ -51,6 +51,9 @@ func (t *Tracker) SetLeases(on bool) {
 
 // HasLease reports whether this member holds a lease, as the leader or as a follower.
 func (t *Tracker) HasLease() bool {
+	if !t.leasesOn.Load() {
+		return false
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, leased := t.leaseIndex(t.o.Now())

@@ -1,6 +1,7 @@
 package readindex
 
 import (
+	"hash/maphash"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -25,6 +26,9 @@ type Options struct {
 	Send              func(pb.Message)
 	FallbackReadIndex func(done func(error)) // starts dragonboat's ReadIndex
 
+	// Footprint calls touch with each key that an entry may change, and returns a time beyond which
+	// the entry does not advance log time. If known is false, the entry may change any key.
+	Footprint func(e *pb.Entry, touch func(key []byte)) (logTimeMillis int64, known bool)
 	// OnReader is called with a member that holds a lease or asks this one for its commit index.
 	OnReader func(member uint64)
 	// RequestPoll asks for calls of Poll, and RequestMembers for a call of SetMembers.
@@ -50,6 +54,7 @@ type Tracker struct {
 	ownReads       ownReads
 	noVotePromise  noVotePromise
 	followerLease  followerLease
+	filter         keyFilter
 
 	// What unlock has to do.
 	outbox            []pb.Message
@@ -72,6 +77,7 @@ type leaderTermState struct {
 // New returns the Tracker of a member that is about to start.
 func New(o Options) *Tracker {
 	t := &Tracker{o: o, processID: rand.Uint64()}
+	t.filter.seed = maphash.MakeSeed()
 	t.ownReads.answersByMember = map[uint64]termAnswer{}
 	if o.InheritedPromiseMax > 0 {
 		t.noVotePromise.inheritedUntil = o.Now() + o.InheritedPromiseMax
@@ -101,6 +107,7 @@ func (t *Tracker) Started(last uint64) {
 	defer t.unlock()
 	if !t.knowsLastIndex {
 		t.lastLogIndex, t.knowsLastIndex = last, true
+		t.filter.touchAll(last)
 	}
 }
 
@@ -115,8 +122,10 @@ func (t *Tracker) Saved(u *pb.Update) {
 	}
 	if !pb.IsEmptySnapshot(u.Snapshot) {
 		t.lastLogIndex, t.knowsLastIndex = u.Snapshot.Index, true
+		t.filter.touchAll(u.Snapshot.Index)
 	}
 	if n := len(u.EntriesToSave); n > 0 {
+		t.addToFilter(u.EntriesToSave)
 		t.lastLogIndex, t.knowsLastIndex = u.EntriesToSave[n-1].Index, true
 		t.observeEntries(u.EntriesToSave)
 	}

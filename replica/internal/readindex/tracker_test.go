@@ -65,6 +65,7 @@ func (g *simGroup) start(id uint64, earlierPromise time.Duration) *simMember {
 		ApplyingIndex:     func() uint64 { return m.applying },
 		Send:              func(msg pb.Message) { g.inFlight = append(g.inFlight, msg) },
 		FallbackReadIndex: func(func(error)) { m.fallbacks++ },
+		Footprint:         simFootprint,
 		OnReader:          func(uint64) {}, RequestPoll: func() {}, RequestMembers: func() {},
 	})
 	g.members[id] = m

@@ -1,0 +1,148 @@
+package sm
+
+import (
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// This file tells, without applying an entry, which reads it cannot affect. A follower with a read
+// lease answers those while the entry waits for its commit. An entry can change what a read of a
+// key sees in three ways:
+//
+//	it writes the key, or anything that is not a plain key   see Footprint
+//	it advances log time past a deadline of the key          see IsStableUntil
+//	it breaks a database lock, which has stopped that time   likewise
+//
+// The answers are conservative: whatever is not listed here counts as affecting every read.
+
+// footprintArgsMax is how many arguments Footprint examines. It runs on the goroutine that steps
+// Raft, and an entry with more keys would affect most batches of reads anyway.
+const footprintArgsMax = 4096
+
+// Footprint calls touch with each key that an entry may change, in any database. It returns a time
+// beyond which the entry does not advance log time. If known is false, the entry may change
+// anything. Any goroutine may call it.
+func (m *Machine) Footprint(entry []byte, touch func(key []byte)) (logTimeMillis int64, known bool) {
+	s := footprintScanner{decoder: decoder{b: entry}, table: m.o.CommandTable, touch: touch, argsLeft: footprintArgsMax}
+	if kind, err := s.preamble(m.KnownSemantics()); err != nil || kind != entryBatch {
+		return 0, false
+	}
+	h, err := s.header()
+	known = err == nil
+	for i := 0; i < h.Count && known; i++ {
+		known = s.scanRequest()
+	}
+	return h.Now, known && !s.malformed && s.remaining() == 0
+}
+
+// footprintScanner reads the requests of an entry. Its methods report whether the keys are known.
+type footprintScanner struct {
+	decoder
+	table    *command.Table
+	touch    func(key []byte)
+	argsLeft int
+}
+
+func (s *footprintScanner) scanRequest() bool {
+	kind, _ := s.kind()
+	if kind == requestChainFirst || kind == requestChainNext {
+		kind = s.byte()
+	}
+	if kind == requestAttempt {
+		s.number()
+		s.number()
+		kind = s.byte()
+	}
+	return kind == requestCommand && s.scanCommand() || kind == requestMulti && s.scanMulti()
+}
+
+func (s *footprintScanner) scanMulti() bool {
+	guards := s.count(guardSizeMin)
+	if !s.spend(guards) {
+		return false
+	}
+	for range guards {
+		s.guard()
+	}
+	for range s.count(opSizeMin) {
+		if kind := s.byte(); !(kind == opSlot && s.spend(1) || kind == opCommand && s.scanCommand()) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *footprintScanner) scanCommand() bool {
+	s.database()
+	n := s.count(1)
+	if n == 0 || !s.spend(n) {
+		return false
+	}
+	spec := s.table.Lookup(s.bytes())
+	if spec == nil || !usesOnlyNamedKeys(spec) {
+		return false
+	}
+	for i := 1; i < n; i++ {
+		if arg := s.bytes(); isKey(&spec.Keys, i, n) {
+			s.touch(arg)
+		}
+	}
+	return true
+}
+
+func (s *footprintScanner) spend(args int) bool {
+	s.argsLeft -= args
+	return s.argsLeft >= 0
+}
+
+// isKey reports whether argument i of n is a key, for fixed positions.
+func isKey(k *command.KeyPositions, i, n int) bool {
+	return k.First > 0 && i >= k.First && (i <= k.Last || k.Last < 0 && i <= n+k.Last) && (i-k.First)%k.Step == 0
+}
+
+// usesOnlyNamedKeys reports whether a command reads and changes nothing but the keys at fixed
+// positions of its arguments.
+func usesOnlyNamedKeys(spec *command.Spec) bool {
+	if k := &spec.Keys; spec.IsSession() || spec.KeyPatterns != nil || k.FindPositions != nil || k.NumKeysArgIndex != 0 {
+		return false
+	}
+	switch spec.DocGroup {
+	case "string", "bitmap", "hyperloglog", "hash", "list", "set", "sorted-set", "generic":
+		return spec.Keys.First > 0
+	}
+	return spec.Name == command.EvictKeys || spec.Name == command.ExpireKeys || spec.Name == command.Tick
+}
+
+// KeysRead appends the keys of a read to dst. If known is false, its reply may depend on more than
+// these keys.
+func KeysRead(dst [][]byte, spec *command.Spec, args [][]byte) (keys [][]byte, known bool) {
+	if spec.Write != nil || !usesOnlyNamedKeys(spec) {
+		return dst, false
+	}
+	for i, arg := range args {
+		if isKey(&spec.Keys, i, len(args)) {
+			dst = append(dst, arg)
+		}
+	}
+	return dst, true
+}
+
+// IsStableUntil reports whether keys stay as they are while entries are applied that have a known
+// Footprint without these keys, and a time of at most logTimeMillis. It needs RLock.
+func (m *Machine) IsStableUntil(db uint32, keys [][]byte, logTimeMillis int64) bool {
+	view := m.View(db, logTimeMillis, false)
+	if t := view.Slots(); t != nil && t.Import != nil || m.Space().AnyLocked(view.Now()) {
+		return false // a write of any key may end the import or the lock
+	}
+	for _, key := range keys {
+		it, ok := view.FindUncounted(key)
+		if !ok {
+			continue
+		}
+		fieldDeadline := m.Space().Store.FirstDeadline(it.KeyHandle)
+		if it.LeaseID != 0 || fieldDeadline != 0 && fieldDeadline <= logTimeMillis { // a write of another key may renew a shared lease
+			return false
+		}
+	}
+	return view.Need()&keyspace.NeedTick == 0
+}
