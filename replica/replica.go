@@ -580,6 +580,7 @@ func (l raftEventListener) LeaderUpdated(info raftio.LeaderInfo) {
 		r.leaderChanges.Add(1)
 	}
 	r.leader.Store(&leader)
+	r.ticker.wake()
 	r.leaderHooks.mu.Lock()
 	hooks := r.leaderHooks.list
 	close(r.leaderHooks.change)

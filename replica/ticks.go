@@ -14,8 +14,8 @@ import (
 
 const (
 	// stockTick is the interval of dragonboat's own ticker, which cannot be turned off. Its tick
-	// sets the clock of dragonboat's timeouts back until our next one. A request in that moment
-	// times out early, and is retried.
+	// sets the clock of dragonboat's timeouts back until our next one. A request in between, such
+	// as the first one after a long sleep, may time out early, and is retried.
 	stockTick       = 24 * time.Hour
 	timeoutTicksMax = 100_000 // so many of stockTick fit in a time.Duration
 	quietTicksMax   = 3       // ticks without a request after which a single node stops ticking
@@ -25,7 +25,8 @@ var errNodeChanged = errors.New("this version of dragonboat has other fields tha
 
 // raftTicker drives Raft's clock in place of dragonboat's ticker, so that it can stop. A single
 // node has no heartbeats to send and no election to wait for, and a hundred ticks a second would be
-// most of what it costs while idle. It ticks only while there are requests.
+// most of what it costs while idle. It ticks only while there are requests, or while it is not the
+// leader.
 type raftTicker struct {
 	tick     func(count uint64) // set by attach
 	busy     atomic.Bool        // there was a request since the last tick
@@ -79,7 +80,7 @@ func (r *Replica) runTicks() {
 		if quiet++; t.busy.Swap(false) {
 			quiet = 0
 		}
-		if quiet < quietTicksMax || !r.IsSingleNode() {
+		if quiet < quietTicksMax || !r.IsSingleNode() || !r.Leader().IsSelf {
 			continue
 		}
 		if m := r.Membership(); len(m.Voters)+len(m.Learners) > 1 { // a new member has not been contacted yet

@@ -4,32 +4,54 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/lni/dragonboat/v4/raftpb"
 )
+
+func awaitSleep(t *testing.T, r *Replica) {
+	t.Helper()
+	until(t, func() error {
+		if !r.ticker.sleeping.Load() {
+			return errors.New("an idle node still ticks")
+		}
+		return nil
+	})
+}
 
 // TestIdleNodeStopsTicking checks that a single node stops its ticks, and needs nothing but a
 // request to write again, or to send heartbeats to a new member.
 func TestIdleNodeStopsTicking(t *testing.T) {
 	g := newGroup(t)
 	r := g.replicas[0]
-	awaitSleep := func() {
-		t.Helper()
-		until(t, func() error {
-			if !r.ticker.sleeping.Load() {
-				return errors.New("an idle node still ticks")
-			}
-			return nil
-		})
-	}
 	if err := readNow(t, r); err != nil {
 		t.Fatal(err)
 	}
-	awaitSleep()
+	awaitSleep(t, r)
 	proposeAll(t, r, []string{"a"})
-	awaitSleep()
+	awaitSleep(t, r)
 	awaitLog(t, g.join(0), g.machines[1], []string{"a"})
 	if r.ticker.sleeping.Load() {
 		t.Error("a leader with a learner does not tick")
 	}
+}
+
+// TestIdleNodeIsElectedAgain checks that a single node ticks while it is not the leader. No request
+// would wake it, since batches wait for a leader.
+func TestIdleNodeIsElectedAgain(t *testing.T) {
+	r := newGroup(t).replicas[0]
+	if err := readNow(t, r); err != nil {
+		t.Fatal(err)
+	}
+	awaitSleep(t, r)
+	term := r.Leader().Term + 1
+	messages, _ := messageQueue(r.nodeUser)
+	messages.Add(raftpb.Message{Type: raftpb.NoOP, ShardID: shardID, From: r.ID() + 1, To: r.ID(), Term: term}) // it gets no response
+	until(t, func() error {
+		if l := r.Leader(); !l.IsSelf || l.Term <= term {
+			return errors.New("the node has stepped down, and starts no election")
+		}
+		return nil
+	})
 }
 
 // TestTimeoutsCountOurTicks checks that dragonboat gives up a request that is never answered.
