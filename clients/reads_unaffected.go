@@ -31,7 +31,7 @@ func (l *loop) runUnaffectedReads() (all bool) {
 			request.batch.ops[i].session.waitsInPass = l.unaffectedPass
 		}
 	}
-	t, kept := l.collectedReads, 0
+	t, waiting := l.collectedReads, 0
 	var passed *readBatch
 	for i := range t.ops {
 		op := &t.ops[i]
@@ -41,20 +41,20 @@ func (l *loop) runUnaffectedReads() (all bool) {
 			continue
 		}
 		op.session.waitsInPass = l.unaffectedPass
-		t.ops[kept] = *op
-		kept++
+		t.ops[waiting] = *op
+		waiting++
 	}
 	if passed == nil {
 		return false
 	}
-	clear(t.ops[kept:])
-	if t.ops, passed.openedAtNanos = t.ops[:kept], t.openedAtNanos; kept == 0 {
+	clear(t.ops[waiting:])
+	if t.ops, passed.openedAtNanos = t.ops[:waiting], t.openedAtNanos; waiting == 0 {
 		t.reset()
 		l.collectedReads, l.freeReadBatches = nil, append(l.freeReadBatches, t)
 	}
 	l.eagerWaitsLeft = eagerWaitsMax
 	l.runReadBatch(passed, nil)
-	return kept == 0
+	return waiting == 0
 }
 
 // isUnaffected reports whether a read is linearizable on the local state, now and later. A client

@@ -77,16 +77,16 @@ func TestEntriesStayInTheirFootprint(t *testing.T) {
 	log := append(requestsOf([]string{"SET k0 v"}), newGoldenGrammar(t, rng).log(1500)...)
 	log[0].ops[0].args = []string{SemanticsCommand, fmt.Sprint(keyspace.SemanticsNewest)}
 	r, checked, unstable := newReplica(t), 0, 0
-	type place struct {
+	type dbKey struct {
 		db  uint32
 		key string
 	}
 	for _, e := range batches(log, func() int { return 1 + rng.IntN(3) }) {
-		touched, before := map[string]bool{}, map[place]string{}
+		touched, before := map[string]bool{}, map[dbKey]string{}
 		millis, known := r.m.Footprint(e.data, func(key []byte) { touched[string(key)] = true })
 		r.m.RLock()
 		for i := range worldDatabases * 5 * typedKeys {
-			at := place{uint32(i % worldDatabases), fmt.Sprintf("%c%d", "hlszk"[i/worldDatabases%5], i/worldDatabases/5)}
+			at := dbKey{uint32(i % worldDatabases), fmt.Sprintf("%c%d", "hlszk"[i/worldDatabases%5], i/worldDatabases/5)}
 			switch key := []byte(at.key); {
 			case !known || touched[at.key]:
 			case r.m.IsStableUntil(at.db, [][]byte{key}, millis):

@@ -133,8 +133,9 @@ var mayImport = map[string]string{
 // blackBoxes use the server only through its command line and its protocol. Code in these folders
 // may import the listed packages.
 var blackBoxes = map[string][]string{
-	"test":  {"test/corpus", "test/certs", "test/link", "test/process", "test/wire"},
-	"bench": {"bench/load", "test/cluster", "test/process", "test/wire", "clients/uring"}, // batches the many system calls of its clients
+	"test": {"test/corpus", "test/certs", "test/link", "test/process", "test/wire"},
+	// clients/uring batches the many system calls of a benchmark's clients.
+	"bench": {"bench/load", "test/cluster", "test/link", "test/process", "test/wire", "clients/uring"},
 }
 
 // allowed returns what a folder may import.
