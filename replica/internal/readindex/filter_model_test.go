@@ -35,13 +35,13 @@ type entryKind int8
 const (
 	setA entryKind = iota + 1
 	setB
-	setBPastDeadline // its time is past the deadline of a
+	setBOverdue // its time is past the deadline of a
 	flushAll
 	lockDatabase // stops time until the next write
 )
 
 var entryKinds = [...]string{
-	setA: "SET a", setB: "SET b", setBPastDeadline: "SET b after the deadline of a", flushAll: "FLUSHALL", lockDatabase: "a lock",
+	setA: "SET a", setB: "SET b", setBOverdue: "SET b after the deadline of a", flushAll: "FLUSHALL", lockDatabase: "a lock",
 }
 
 const filterEntriesMax = 3
@@ -57,25 +57,25 @@ type filterState struct {
 	holds                 bool
 	anyKeyIndex           int8
 	indexByKey            [2]int8
-	pastDeadline          bool
+	overdue               bool
 	restarted, newTerm    bool
 }
 
 // after returns the values of a and b after n entries, as the indexes of their writes.
 func (s *filterState) after(n int8) (values [2]int8, locked bool) {
 	values = [2]int8{-1, -1}
-	pastDeadline := false
+	overdue := false
 	for i := int8(1); i <= n; i++ {
 		switch locked = s.log[i] == lockDatabase; s.log[i] {
 		case setA:
 			values[0] = i
-		case setB, setBPastDeadline:
-			values[1], pastDeadline = i, pastDeadline || s.log[i] == setBPastDeadline
+		case setB, setBOverdue:
+			values[1], overdue = i, overdue || s.log[i] == setBOverdue
 		case flushAll:
 			values = [2]int8{}
 		}
 		// The lock stops time just before the deadline, which log time then passes.
-		if pastDeadline = pastDeadline || locked; pastDeadline && !locked {
+		if overdue = overdue || locked; overdue && !locked {
 			values[0] = 0
 		}
 	}
@@ -86,7 +86,7 @@ func (s *filterState) save(without filterRule) {
 	index := s.match + 1
 	kind := s.log[index]
 	if s.holds && (s.applied >= s.saved || without == ruleKeepTimeUntilApplied) {
-		s.pastDeadline = false
+		s.overdue = false
 	}
 	switch {
 	case !s.holds && without == ruleUnexaminedTouchesAll, s.holds && kind >= flushAll && without == ruleUnknownTouchesAll:
@@ -94,7 +94,7 @@ func (s *filterState) save(without filterRule) {
 		s.anyKeyIndex = max(s.anyKeyIndex, index)
 	default:
 		key := min(kind, setB) - setA
-		s.indexByKey[key], s.pastDeadline = max(s.indexByKey[key], index), s.pastDeadline || kind == setBPastDeadline
+		s.indexByKey[key], s.overdue = max(s.indexByKey[key], index), s.overdue || kind == setBOverdue
 	}
 	s.saved, s.match = index, index
 }
@@ -109,7 +109,7 @@ func (s *filterState) readIsStale(without filterRule, keys ...int) bool {
 		if without != ruleWaitForKey && (i == 0 || without != ruleWaitForAllKeys) {
 			index = max(index, s.indexByKey[key])
 		}
-		if key == 0 && local[0] != 0 && s.pastDeadline && without != ruleCheckDeadline {
+		if key == 0 && local[0] != 0 && s.overdue && without != ruleCheckDeadline {
 			return false
 		}
 		differs = differs || local[key] != committed[key]
@@ -139,7 +139,7 @@ func filterModel(without filterRule, entries int8) model[filterState] {
 			do("commit", state.commit < state.last && (!state.waits || state.match > state.commit), func() { s.commit++ })
 			do("the holder applies", state.applied < min(state.commit, state.match), func() { s.applied++ })
 			do("the holder restarts", !state.restarted, func() {
-				s.restarted, s.holds, s.pastDeadline, s.anyKeyIndex, s.indexByKey = true, false, false, s.saved, [2]int8{}
+				s.restarted, s.holds, s.overdue, s.anyKeyIndex, s.indexByKey = true, false, false, s.saved, [2]int8{}
 				if without == ruleOldLogTouchesAll {
 					s.anyKeyIndex = 0
 				}
