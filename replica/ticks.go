@@ -14,11 +14,12 @@ import (
 
 const (
 	// stockTick is the interval of dragonboat's own ticker, which cannot be turned off. Its tick
-	// sets the clock of dragonboat's timeouts back until our next one. A request in between, such
-	// as the first one after a long sleep, may time out early, and is retried.
+	// sets the clock of dragonboat's timeouts back until our next one. A request in between
+	// may time out early, so a sleeping node still ticks once in sleepTicksMax.
 	stockTick       = 24 * time.Hour
 	timeoutTicksMax = 100_000 // so many of stockTick fit in a time.Duration
-	quietTicksMax   = 3       // ticks without a request after which a single node stops ticking
+	sleepTicksMax   = 100
+	quietTicksMax   = 3 // ticks without a request after which a single node stops ticking
 )
 
 var errNodeChanged = errors.New("this version of dragonboat has other fields than replica/ticks.go expects")
@@ -29,6 +30,7 @@ var errNodeChanged = errors.New("this version of dragonboat has other fields tha
 // leader.
 type raftTicker struct {
 	tick     func(count uint64) // set by attach
+	count    atomic.Uint64      // ticks so far
 	busy     atomic.Bool        // there was a request since the last tick
 	sleeping atomic.Bool
 	wakeup   chan struct{}
@@ -70,13 +72,13 @@ func (t *raftTicker) wake() {
 func (r *Replica) runTicks() {
 	t, ticker := &r.ticker, time.NewTicker(r.opts.TickInterval)
 	defer ticker.Stop()
-	for count, quiet := uint64(1), 0; ; count++ {
+	for quiet := 0; ; {
 		select {
 		case <-ticker.C:
 		case <-r.stop:
 			return
 		}
-		t.tick(count)
+		t.tick(t.count.Add(1))
 		if quiet++; t.busy.Swap(false) {
 			quiet = 0
 		}
@@ -89,6 +91,7 @@ func (r *Replica) runTicks() {
 		if t.sleeping.Store(true); !t.busy.Load() {
 			select {
 			case <-t.wakeup:
+			case <-time.After(sleepTicksMax * r.opts.TickInterval):
 			case <-r.stop:
 				return
 			}

@@ -29,6 +29,13 @@ func TestIdleNodeStopsTicking(t *testing.T) {
 	awaitSleep(t, r)
 	proposeAll(t, r, []string{"a"})
 	awaitSleep(t, r)
+	count := r.ticker.count.Load()
+	until(t, func() error {
+		if r.ticker.count.Load() == count {
+			return errors.New("no tick corrects the clock of a sleeping node")
+		}
+		return nil
+	})
 	awaitLog(t, g.join(0), g.machines[1], []string{"a"})
 	if r.ticker.sleeping.Load() {
 		t.Error("a leader with a learner does not tick")

@@ -31,6 +31,8 @@ type bench struct {
 	syncDelay time.Duration
 	idleTime  time.Duration
 
+	onlyConfig string // page: the name of one configuration; empty for all
+
 	proxyRoundTrip time.Duration // set by calibrateDelay
 	stops          []func()      // stop the running servers
 }
@@ -68,6 +70,7 @@ func main() {
 	flag.IntVar(&b.pages, "pages", 30, "pages per member and configuration")
 	flag.DurationVar(&b.roundTrip, "round-trip", time.Millisecond, "page: delay added to a round trip between members")
 	flag.DurationVar(&b.syncDelay, "fsync", 2*time.Millisecond, "page: delay added to each fsync of the Raft log")
+	flag.StringVar(&b.onlyConfig, "config", "", "page: only this configuration, such as leases or both")
 	flag.DurationVar(&b.idleTime, "idle", 10*time.Second, "idle: how long to measure")
 	flag.Parse()
 	b.args, b.maxmemory = strings.Fields(*args), *megabytes*mb

@@ -101,6 +101,9 @@ func (b *bench) page() error {
 		{"durability replicated", "--durability replicated"},
 		{"both", "--read-consistency lease --durability replicated"},
 	} {
+		if b.onlyConfig != "" && b.onlyConfig != config[0] {
+			continue
+		}
 		if err := reportUnsupported("- "+config[0], b.pageInGroup(w, config[0], strings.Fields(config[1]))); err != nil {
 			return err
 		}
