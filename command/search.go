@@ -7,7 +7,6 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/search"
-	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -132,13 +131,6 @@ func findIndex(all keyspace.Indexes, name string, unknown Error) (*search.Index,
 	return x, searchError(err)
 }
 
-func documentType(x *search.Index) mvcc.Type {
-	if x.OnJSON {
-		return mvcc.JSON
-	}
-	return mvcc.Hash
-}
-
 // checkIndex returns an error unless the user may run the named command on all keys of an index.
 func (c *Caller) checkIndex(s *Scripting, name []byte, x *search.Index, need acl.Access) error {
 	if c.Rights == nil {
@@ -227,7 +219,7 @@ func ftDropIndex(c *WriteCall) (resp.Value, error) {
 		defer c.Tx.Select(c.Tx.Database())
 		c.Tx.Select(0)
 		for _, prefix := range x.DisjointPrefixes() {
-			c.Tx.DeleteDocuments(documentType(x), []byte(prefix))
+			c.Tx.DeleteDocuments(keyspace.DocumentType(x), []byte(prefix))
 		}
 	}
 	return resp.OK(), nil

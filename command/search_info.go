@@ -16,6 +16,10 @@ func (p *infoPairs) add(name string, v resp.Value) { *p = append(*p, resp.Simple
 func (p *infoPairs) addText(name, text string)     { p.add(name, resp.BulkString(text)) }
 func (p *infoPairs) addCount(name string, n int)   { p.add(name, resp.Int(int64(n))) }
 
+func (p *infoPairs) addMegabytes(name string, bytes int64) {
+	p.add(name, resp.Double(float64(bytes)/(1<<20)))
+}
+
 // addZeros adds the same zero for each of several names.
 func (p *infoPairs) addZeros(zero resp.Value, names string) {
 	for name := range strings.FieldsSeq(names) {
@@ -50,22 +54,28 @@ func indexInfo(x *search.Index, census search.Census, p resp.Protocol) resp.Valu
 	info.add("attributes", resp.Array(attributes...))
 	info.addCount("num_docs", census.Documents)
 	info.addCount("max_doc_id", census.Documents)
-	info.addZeros(resp.Int(0), "num_terms num_records")
-	info.addZeros(resp.Double(0), "inverted_sz_mb vector_index_sz_mb")
-	info.addZeros(resp.Int(0), "total_inverted_index_blocks")
-	info.addZeros(resp.Double(0), "offset_vectors_sz_mb doc_table_size_mb sortable_values_size_mb key_table_size_mb "+
-		"records_per_doc_avg bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg")
+	info.addCount("num_terms", 0)
+	info.addCount("num_records", census.Size.Postings)
+	info.addMegabytes("inverted_sz_mb", census.Size.Terms)
+	info.addMegabytes("vector_index_sz_mb", census.Size.Vectors)
+	info.addCount("total_inverted_index_blocks", 0)
+	info.addZeros(resp.Double(0), "offset_vectors_sz_mb doc_table_size_mb")
+	info.addMegabytes("sortable_values_size_mb", census.Size.Sorting)
+	info.addMegabytes("key_table_size_mb", census.Size.Keys)
+	info.addZeros(resp.Double(0), "records_per_doc_avg bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg")
 	info.addCount("hash_indexing_failures", census.Failures)
-	info.addCount("indexing", 0)
+	info.addCount("indexing", 0) // in Redis, results are incomplete until this is 0; ours never are
 	info.add("percent_indexed", resp.Double(1))
 	info.add("gc_stats", resp.Map(gc...))
 	info.add("cursor_stats", resp.Map(cursors...))
 	if x.Stopwords != nil {
 		info.add("stopwords_list", resp.Array(bulkStrings(x.Stopwords)...))
 	}
-	info.addZeros(resp.Double(0), "total_index_memory_sz_mb total_indexing_time")
+	info.addMegabytes("total_index_memory_sz_mb", census.Size.Total)
+	info.add("total_indexing_time", resp.Double(0))
 	info.addZeros(resp.Int(0), "number_of_uses cleaning")
 	info.add("Index Errors", resp.Map(failures...))
+	info.addText("index_state", string(census.State))
 	return resp.Map(info...)
 }
 

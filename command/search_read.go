@@ -20,7 +20,7 @@ func (c *ReadCall) readIndex(unknown Error, answer func(*search.Index, search.So
 	if err != nil {
 		return resp.None, err
 	}
-	c.View.ReadDocuments(documentType(x), func(documents *keyspace.Documents) {
+	c.View.ReadDocuments(keyspace.DocumentType(x), func(documents *keyspace.Documents) {
 		if v, err = answer(x, documents); err == nil {
 			reply := c.startReply()
 			reply.Put(v)

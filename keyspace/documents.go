@@ -2,7 +2,11 @@ package keyspace
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -18,22 +22,31 @@ const (
 	documentAttempts = 4
 )
 
-// Documents reads the keys of one type for a search. It implements search.Source.
+// Documents reads the keys of one type for a search. It implements search.IndexedSource.
 type Documents struct {
 	v      *View
 	typ    mvcc.Type
 	relock func() // not nil while the lock is released
 
+	// As of the start of the search.
+	revision     uint64
+	indexed      indexedState
+	foreignSlots *slot.Set
+
+	seesForeign bool // keys of other shards are documents too
+
 	// The current batch.
-	buf    []byte
-	values [][]byte
-	batch  []batchDocument
-	weight int // see batchBytesMax
+	buf      []byte
+	values   [][]byte
+	batch    []batchDocument
+	weight   int   // see batchBytesMax
+	deadline int64 // of the document that is being visited
 }
 
 type batchDocument struct {
-	key []byte
-	end int // of its values
+	key      []byte
+	end      int   // of its values
+	deadline int64 // of the key or its first field; 0 means none
 }
 
 // ReadDocuments calls read with the keys of database 0 that are hashes, or JSON documents. If the
@@ -53,7 +66,7 @@ func (v *View) ReadDocuments(t mvcc.Type, read func(*Documents)) {
 			continue
 		}
 		p, ok := v.withFixedRevision()
-		if ok && (&Documents{v: &p, typ: t}).runUnlocked(read) {
+		if ok && newDocuments(&p, t).runUnlocked(read) {
 			v.unmetNeed |= p.unmetNeed
 			return
 		}
@@ -65,8 +78,26 @@ func (v *View) ReadDocuments(t mvcc.Type, read func(*Documents)) {
 	}
 	locked := *v
 	locked.MayReleaseLock = false
-	read(&Documents{v: &locked, typ: t})
+	read(newDocuments(&locked, t))
 	v.unmetNeed |= locked.unmetNeed
+}
+
+// DocumentType returns the type of the keys that an index covers.
+func DocumentType(x *search.Index) mvcc.Type {
+	if x.OnJSON {
+		return mvcc.JSON
+	}
+	return mvcc.Hash
+}
+
+// newDocuments needs the lock.
+func newDocuments(v *View, t mvcc.Type) *Documents {
+	d := &Documents{v: v, typ: t, revision: v.Revision(), foreignSlots: v.space.foreignSlots}
+	hidesOrphans := !v.historical && !v.fixedRevision && len(v.space.orphanedLeaseKeys[v.keyspace]) > 0
+	if !v.resultsMayBeStored && !hidesOrphans { // results that may be stored must cost the same on every member
+		d.indexed = v.space.indexer.state()
+	}
+	return d
 }
 
 // runUnlocked returns false if the view's revision was compacted before read had finished.
@@ -102,6 +133,7 @@ func (d *Documents) readBatch(fill func(), visit func(key []byte, values [][]byt
 	}()
 	start := 0
 	for _, doc := range d.batch {
+		d.deadline = doc.deadline
 		visit(doc.key, d.values[start:doc.end])
 		start = doc.end
 	}
@@ -115,32 +147,42 @@ func (d *Documents) checkRevision() {
 
 // Walk visits the documents whose keys start with a prefix, in order.
 func (d *Documents) Walk(prefix string, names []string, visit func(key []byte, values [][]byte)) {
-	v, wanted := d.v, []byte(prefix)
+	wanted := []byte(prefix)
 	for from := wanted; from != nil; {
-		d.readBatch(func() {
-			start, passed, changed := from, 0, []byte(nil)
-			from = nil
-			v.storeView.Ascend(v.keyspace, start, func(it mvcc.Item) bool {
-				if v.stepMeter.chargeBudgeted(stepsPerKeyVisit); !bytes.HasPrefix(it.Key, wanted) {
-					return false
-				}
-				if it.Type == d.typ && v.live(&it) {
-					if d.hasChanged(&it) {
-						changed = bytes.Clone(it.Key)
-					} else {
-						d.add(it, names, false)
-					}
-				}
-				if passed++; changed != nil || passed == documentsPerBatch || d.weight >= batchBytesMax {
-					from = append(bytes.Clone(it.Key), 0) // the first possible key after this one
-				}
-				return from == nil
-			})
-			if changed != nil {
-				d.addKey(changed, names)
-			}
-		}, visit)
+		from = d.walkBatch(wanted, from, names, visit)
 	}
+}
+
+// walkBatch visits the next documents with a prefix. It returns where to continue, or nil.
+func (d *Documents) walkBatch(prefix, from []byte, names []string, visit func(key []byte, values [][]byte)) (next []byte) {
+	v := d.v
+	d.readBatch(func() {
+		passed, changed := 0, []byte(nil)
+		v.storeView.Ascend(v.keyspace, from, func(it mvcc.Item) bool {
+			if v.stepMeter.chargeBudgeted(stepsPerKeyVisit); !bytes.HasPrefix(it.Key, prefix) {
+				return false
+			}
+			if d.isDocument(&it) {
+				if d.hasChanged(&it) {
+					changed = append([]byte{}, it.Key...)
+				} else {
+					d.add(it, names, false)
+				}
+			}
+			if passed++; changed != nil || passed == documentsPerBatch || d.weight >= batchBytesMax {
+				next = append(bytes.Clone(it.Key), 0) // the first possible key after this one
+			}
+			return next == nil
+		})
+		if changed != nil {
+			d.addKey(changed, names, false)
+		}
+	}, visit)
+	return next
+}
+
+func (d *Documents) isDocument(it *mvcc.Item) bool {
+	return it.Type == d.typ && (d.seesForeign || d.v.live(it))
 }
 
 // hasChanged reports whether a hash has to be rebuilt from disk. That is done with pauses,
@@ -151,18 +193,30 @@ func (d *Documents) hasChanged(it *mvcc.Item) bool {
 
 // Load visits the documents at keys that Walk has visited.
 func (d *Documents) Load(keys [][]byte, names []string, visit func(key []byte, values [][]byte)) {
+	d.load(keys, names, false, visit)
+}
+
+// Probe is Load for any keys. It skips those that Walk would not visit.
+func (d *Documents) Probe(keys [][]byte, names []string, visit func(key []byte, values [][]byte)) {
+	d.load(keys, names, true, visit)
+}
+
+func (d *Documents) load(keys [][]byte, names []string, probes bool, visit func(key []byte, values [][]byte)) {
 	for len(keys) > 0 {
 		d.readBatch(func() {
-			for ; len(keys) > 0 && len(d.batch) < documentsPerBatch && d.weight < batchBytesMax; keys = keys[1:] {
-				d.addKey(keys[0], names)
+			for passed := 0; len(keys) > 0 && passed < documentsPerBatch && d.weight < batchBytesMax; keys, passed = keys[1:], passed+1 {
+				d.addKey(keys[0], names, probes)
 			}
 		}, visit)
 	}
 }
 
-func (d *Documents) addKey(key []byte, names []string) {
+func (d *Documents) addKey(key []byte, names []string, probes bool) {
 	d.v.stepMeter.chargeLookups(1)
 	it, ok := d.v.storeView.Lookup(d.v.keyspace, key)
+	if probes && (!ok || !d.isDocument(&it)) {
+		return
+	}
 	if !ok {
 		panic("keyspace: a document has disappeared from a view")
 	}
@@ -176,7 +230,7 @@ func (d *Documents) addKey(key []byte, names []string) {
 
 // add copies a document into the batch. If pin is true, it may pause.
 func (d *Documents) add(it mvcc.Item, names []string, pin bool) {
-	key := d.copy(it.Key)
+	key, deadline := d.copy(it.Key), it.DeadlineMillis
 	if it.Type != mvcc.Hash {
 		d.values = append(d.values, d.loadValue(it))
 	} else {
@@ -187,9 +241,13 @@ func (d *Documents) add(it mvcc.Item, names []string, pin bool) {
 		if pin {
 			defer c.Release()
 		}
+		if c.ExpiringCount > 0 {
+			first, _ := c.ByDeadline.At(0)
+			deadline = min(cmp.Or(deadline, math.MaxInt64), int64(first.OrderKey))
+		}
 		d.addFields(&HashReader{c, d.v}, names)
 	}
-	d.batch = append(d.batch, batchDocument{key, len(d.values)})
+	d.batch = append(d.batch, batchDocument{key, len(d.values), deadline})
 }
 
 func (d *Documents) openHash(it mvcc.Item, pin bool) (mvcc.Collection, error) {

@@ -57,6 +57,7 @@ type Space struct {
 	etcd            etcdSettings      // parsed from groupDirectives
 	scriptStore     scriptStore       // scripts and libraries of functions
 	indexes         Indexes           // of search
+	indexer         indexer
 	users           userStore
 
 	scriptLimits         ScriptLimits
@@ -129,6 +130,9 @@ func (s *Space) Volatile() int {
 // track updates a key's deadline and its attachment to a lease after a change.
 func (s *Space) track(c *mvcc.Change) {
 	s.refreshFieldDeadlines(c)
+	if c.Keyspace == s.indexer.keyspace {
+		s.indexer.noteChange(c)
+	}
 	if c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete {
 		return
 	}

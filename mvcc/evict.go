@@ -13,6 +13,8 @@ type DataMemory struct {
 	OffloadableBytes int64 // estimates how much of UsedBytes Offload could free
 	ColdBytes        int64 // additional memory that the cold values would take if they were resident
 
+	SearchBytes int64 // the part of UsedBytes that search indexes take for live documents
+
 	// HistoryBytes estimates how much of Size compaction could free: superseded versions, deleted
 	// keys and dropped keyspaces.
 	HistoryBytes int64
@@ -33,7 +35,8 @@ func (s *Store) DataMemory() DataMemory {
 	m := DataMemory{HistoryBytes: history + x.historyValueBytes(), ColdBytes: x.coldBytes.totalBytes}
 	m.OffloadableBytes = x.valueArena.Stats().UsedBytes - x.longKeyBytes - x.elementTrees.NameBytes() - x.coldBytes.largeStringCount*
 		largePrefix + x.elementTrees.OffloadableBytes()
-	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + cells.UsedSlots*treeBytes + history
+	m.SearchBytes = s.liveSearchBytes.Load()
+	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + cells.UsedSlots*treeBytes + history + m.SearchBytes
 	if cells.UsedSlots == 0 {
 		return m
 	}
@@ -46,6 +49,13 @@ func (s *Store) DataMemory() DataMemory {
 	m.HistoryBytes += (cells.UsedSlots - live) * ((cells.UsedBytes+tables.UsedBytes)/cells.UsedSlots + treeBytes)
 	m.HistoryBytes = min(m.HistoryBytes, m.Size())
 	return m
+}
+
+// SetSearchBytes reports the memory of this node's search indexes, which lies on Go's heap. Only
+// the live part counts as data, so that evicting a document frees its share at once.
+func (s *Store) SetSearchBytes(total, live int64) {
+	s.searchBytes.Store(total)
+	s.liveSearchBytes.Store(live)
 }
 
 // KeyMemory returns the memory that a key uses now: its cell, its entries in the tree and the

@@ -73,8 +73,9 @@ func (s *Store) MemoryUsed() MemoryStats {
 		HistoryBytes: history.UsedBytes + queues, HashIndexBytes: tables.UsedBytes + directories,
 		OrderedIndexBytes:   cells.UsedSlots * treeBytes,
 		ChunkDirectoryBytes: s.chunkDirectoryBytes.Load(), OffloadableBytes: s.elementTrees.OffloadableBytes(),
+		SearchBytes: s.searchBytes.Load(),
 	}
-	m.GoHeapBytes = nodes + queues + directories + m.OrderedIndexBytes + m.ChunkDirectoryBytes
+	m.GoHeapBytes = nodes + queues + directories + m.OrderedIndexBytes + m.ChunkDirectoryBytes + m.SearchBytes
 	for _, a := range []slab.Stats{cells, values, history, tables, colls, leaves} {
 		m.UnusedBytes += a.MappedBytes - a.UsedBytes
 	}
@@ -83,7 +84,7 @@ func (s *Store) MemoryUsed() MemoryStats {
 	m.ReservedBytes = memtables - min(memtables, s.MemtableBytesWritten())
 	m.PebbleBytes = memtables - m.ReservedBytes + e.BlockCache.Size
 	m.TotalBytes = m.KeyRecordBytes + m.ValueBytes + m.ElementBytes + m.HistoryBytes + m.OrderedIndexBytes + m.HashIndexBytes +
-		m.ChunkDirectoryBytes + m.UnusedBytes + m.PebbleBytes
+		m.ChunkDirectoryBytes + m.UnusedBytes + m.PebbleBytes + m.SearchBytes
 	return m
 }
 

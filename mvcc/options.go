@@ -101,11 +101,12 @@ type MemoryStats struct {
 	OrderedIndexBytes   int64 // ordered index
 	HashIndexBytes      int64 // hash index
 	ChunkDirectoryBytes int64 // where records are on disk
+	SearchBytes         int64 // search indexes: see SetSearchBytes
 	UnusedBytes         int64 // allocated from the system and not in use
 	PebbleBytes         int64 // Pebble's block cache, and its memtables as far as they were written to
 	ReservedBytes       int64 // the rest of the memtables: reserved addresses without memory, not in TotalBytes
 	TotalBytes          int64
 	// part of TotalBytes that lies on Go's heap: all or part of OrderedIndexBytes, HashIndexBytes,
-	// ElementBytes, HistoryBytes and ChunkDirectoryBytes
+	// ElementBytes, HistoryBytes, ChunkDirectoryBytes and SearchBytes
 	GoHeapBytes int64
 }

@@ -45,6 +45,8 @@ type Store struct {
 	chunkDirectoryBytes atomic.Int64 // memory of chunkDirectory, for goroutines other than the applier, which must not access it
 	memtableBytes       atomic.Int64 // bytes written to memtables since ReleaseMemtables
 
+	searchBytes, liveSearchBytes atomic.Int64 // see SetSearchBytes
+
 	metaMu        sync.Mutex
 	metaRows      map[string][]byte // the committed m rows
 	formatVersion byte              // of the directory; only the applier uses it

@@ -105,6 +105,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("used_memory_dataset_perc", percent(r.dataset(), r.usedBytes))
 	w.field("used_memory_history", r.store.HistoryBytes)
 	w.field("used_memory_index", r.store.OrderedIndexBytes+r.store.HashIndexBytes)
+	w.field("used_memory_search", r.store.SearchBytes)
 	w.field("used_memory_slack", r.store.UnusedBytes)
 	w.field("used_memory_engine", r.store.PebbleBytes)
 	w.field("used_memory_raft_log", r.raftLogMallocBytes)

@@ -41,6 +41,7 @@ type maintenance struct {
 	done                  sync.WaitGroup
 	completedTakeoverTerm atomic.Uint64    // the last term in which this node was the leader and completed Group.TakeOver
 	takeoverRunning       atomic.Bool      // Group.TakeOver is running on another goroutine
+	indexingRunning       atomic.Bool      // updateIndexes is running
 	activeExpireOn        atomic.Bool      // DEBUG SET-ACTIVE-EXPIRE
 	pendingProposals      atomic.Int32     // proposed requests whose outcome is not known yet
 	changeCountAtWake     atomic.Int64     // Writer.Changes when wakeAfterPause was last called
@@ -106,6 +107,7 @@ func (c *maintenance) step() {
 	c.defragmentMemory()
 	c.srv.group.SampleReads()
 	c.srv.pinHistory()
+	c.startIndexing()
 	l := c.srv.replica.Leader()
 	leads := l.Known && l.IsSelf && c.ensureTakeover(l)
 	c.srv.importer.Tick(leads, c.done.Go, c.stopping)

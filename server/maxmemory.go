@@ -58,7 +58,7 @@ func (srv *Server) enforceMaxMemory() {
 		}
 	}
 	required := memory.KeyRecordBytes + memory.ElementBytes - memory.OffloadableBytes + memory.OrderedIndexBytes + memory.HashIndexBytes +
-		baseMemory
+		data.SearchBytes + baseMemory
 	srv.writer.GrowthGuard.OverMaxMemory.Store(refuses && (limit > 0 && required > limit ||
 		sizeMax > 0 && data.Size()-data.HistoryBytes > sizeMax))
 }

@@ -26,7 +26,7 @@ type document struct {
 
 	number int // counts the documents of the walk, from 1
 	key    []byte
-	stored [][]byte // see Source; for a hash, the values of index.storedNames
+	stored [][]byte // see Source; for a hash, the values of index.StoredNames
 	fields []fieldValue
 	buf    []byte // words and tags in lower case
 }
@@ -53,8 +53,8 @@ func newDocument(x *Index, source Source) *document {
 	}
 }
 
-// storedNames returns the fields of a hash that a walk needs: the schema's, and the score field.
-func (x *Index) storedNames() []string {
+// StoredNames returns the fields of a hash that a search needs: the schema's, and the score field.
+func (x *Index) StoredNames() []string {
 	names := make([]string, len(x.Fields), len(x.Fields)+1)
 	for i := range x.Fields {
 		names[i] = x.Fields[i].Identifier
@@ -67,18 +67,27 @@ func (x *Index) storedNames() []string {
 
 // walk calls visit for each key with a prefix of the index, while d is that document.
 func (d *document) walk(visit func()) {
-	names := d.index.storedNames()
+	names := d.index.StoredNames()
 	for _, prefix := range d.index.DisjointPrefixes() {
-		d.source.Walk(prefix, names, func(key []byte, values [][]byte) {
-			d.number++
-			d.key, d.stored, d.buf = key, values, d.buf[:0]
-			for i := range d.fields {
-				d.fields[i].decoded = false
-			}
-			d.spend(len(d.fields))
-			visit()
-		})
+		d.source.Walk(prefix, names, d.visiting(visit))
 	}
+}
+
+// visiting returns a callback for a Source that calls visit while d is each document.
+func (d *document) visiting(visit func()) func(key []byte, values [][]byte) {
+	return func(key []byte, values [][]byte) {
+		d.moveTo(key, values)
+		visit()
+	}
+}
+
+func (d *document) moveTo(key []byte, values [][]byte) {
+	d.number++
+	d.key, d.stored, d.buf = key, values, d.buf[:0]
+	for i := range d.fields {
+		d.fields[i].decoded = false
+	}
+	d.spend(len(d.fields))
 }
 
 func (d *document) spend(steps int) {
@@ -168,6 +177,9 @@ func (d *document) terms(i int) [][]byte {
 	}
 	return v.terms
 }
+
+// wordCount returns the number of words of a Text, after document.terms.
+func (v *fieldValue) wordCount() int { return len(v.terms) - max(len(v.texts)-1, 0) }
 
 // lower returns a copy of a text in lower case, which is valid until the next document.
 func (d *document) lower(text []byte) []byte {

@@ -72,13 +72,17 @@ func (w *word) find(d *document, field int, terms [][]byte) int {
 // frequency returns the number of matches, each multiplied by the weight of its field.
 func (w *word) frequency(d *document) (sum float64) {
 	for _, i := range w.fields {
-		terms := d.terms(i)
+		terms, count := d.terms(i), 0
 		for at := w.find(d, i, terms); at >= 0; at = w.find(d, i, terms) {
-			sum, terms = sum+d.index.Fields[i].Weight, terms[at+1:]
+			count, terms = count+1, terms[at+1:]
 		}
+		sum += d.index.Fields[i].weigh(count)
 	}
 	return sum
 }
+
+// weigh multiplies a number of words by the field's weight.
+func (f *Field) weigh(words int) float64 { return float64(float64(words) * f.Weight) }
 
 // proximity matches words that are close to each other in one text. A phrase has them in order and
 // without slop.
@@ -159,7 +163,16 @@ type numberRange struct {
 func (r numberRange) matches(d *document) bool {
 	numbers := d.field(r.field).numbers
 	d.spend(len(numbers))
-	return slices.ContainsFunc(numbers, func(n float64) bool { return r.lo <= n && n <= r.hi })
+	return r.hasAny(numbers)
+}
+
+func (r numberRange) hasAny(numbers []float64) bool {
+	for _, n := range numbers {
+		if r.lo <= n && n <= r.hi {
+			return true
+		}
+	}
+	return false
 }
 
 // circle matches the points within a distance of its center.
@@ -171,8 +184,12 @@ type circle struct {
 
 func (c circle) matches(d *document) bool {
 	v := d.field(c.field)
-	d.spend(len(v.points) * stepsPerDistance)
-	return !v.invalid && slices.ContainsFunc(v.points, func(p geo.Point) bool { return geo.Distance(c.center, p) <= c.meters })
+	return !v.invalid && c.hasAny(d, v.points)
+}
+
+func (c circle) hasAny(d *document, points []geo.Point) bool {
+	d.spend(1 + len(points)*stepsPerDistance)
+	return slices.ContainsFunc(points, func(p geo.Point) bool { return geo.Distance(c.center, p) <= c.meters })
 }
 
 // vectorRange matches the vectors within a distance of the query's.

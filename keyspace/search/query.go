@@ -30,6 +30,7 @@ type query struct {
 	words     []*word // all words, for scoring
 	nearest   *queryVector
 	neighbors int     // how many of the nearest vectors match
+	fullScan  bool    // see queryOptions
 	yields    []yield // the first one is the distance from nearest, if that is set
 }
 
@@ -69,7 +70,7 @@ func parseQuery(x *Index, text string, o *queryOptions) (q *query, err error) {
 		return nil, errorf("The query is longer than %d bytes", queryBytesMax)
 	}
 	defer recoverError(&err)
-	p := &queryParser{queryOptions: o, index: x, text: text}
+	p := &queryParser{queryOptions: o, index: x, text: text, q: query{fullScan: o.fullScan}}
 	if !o.noStopwords {
 		p.stopwords = x.stopwordSet()
 	}

@@ -11,6 +11,7 @@ type queryOptions struct {
 	params      map[string]string
 	verbatim    bool // words are not stemmed
 	noStopwords bool
+	fullScan    bool // the search walks, even if there is an Inverted
 	slop        int
 	inOrder     bool
 	inFields    []string    // if not empty, words are searched only in these
@@ -40,6 +41,8 @@ func (o *queryOptions) parse(a *arguments, option string) bool {
 		o.verbatim = true
 	case "NOSTOPWORDS":
 		o.noStopwords = true
+	case "FULLSCAN":
+		o.fullScan = true
 	case "SLOP":
 		if o.slop = a.integer(option, -1, anySlop); o.slop < 0 {
 			o.slop = anySlop

@@ -38,14 +38,21 @@ type collector struct {
 	ranks     bool // scores are needed, and depend on the words
 	sortField int  // the field that gives hit.sortKey, or noField
 
-	order func(a, b *hit) int // does not depend on scores
-	limit int                 // only the first hits in that order are needed
-	hits  []*hit
-	worst *hit // if not nil, limit hits are known that come no later than this one
-	total int
+	needsDocuments bool // each hit has to be read, even if there is an Inverted
+
+	order           func(a, b *hit) int // does not depend on scores
+	limit           int                 // only the first hits in that order are needed
+	limitWithScores int                 // replaces limit once scores are final
+	hits            []*hit
+	candidate       hit  // reused for each document
+	worst           *hit // if not nil, limit hits are known that come no later than this one
+	total           int
 
 	// Statistics for BM25.
 	documents, lengths float64
+	wordTotals         []int     // for each field, the words of all documents
+	isCounted          bool      // the statistics are complete
+	idf                []float64 // for each word; set by score
 	withWord           []float64 // for each word, the documents that have it
 	frequencies        []float64 // of each word in the current document
 }
@@ -53,7 +60,8 @@ type collector struct {
 func newCollector(x *Index, q *query, source Source, ranks bool) *collector {
 	return &collector{
 		document: newDocument(x, source), query: q, ranks: ranks, sortField: noField, limit: math.MaxInt32,
-		order: func(a, b *hit) int { return bytes.Compare(a.key, b.key) },
+		limitWithScores: math.MaxInt32,
+		order:           func(a, b *hit) int { return bytes.Compare(a.key, b.key) },
 	}
 }
 
@@ -62,23 +70,30 @@ func byDistance(a, b *hit) int {
 	return cmp.Or(cmp.Compare(a.distances[0].Number, b.distances[0].Number), bytes.Compare(a.key, b.key))
 }
 
-// collect walks the documents, and leaves the hits in order and with their scores.
+// collect finds the documents, and leaves the hits in order and with their scores.
 func (c *collector) collect() {
 	if c.query.nearest != nil {
 		c.order, c.limit = byDistance, c.query.neighbors
 	}
 	c.withWord, c.frequencies = make([]float64, len(c.query.words)), make([]float64, len(c.query.words))
-	c.walk(c.visit)
+	c.wordTotals = make([]int, len(c.index.Fields))
+	if c.query.fullScan {
+		c.walk(c.visit)
+	} else if rest, ok := c.start(c.visit); ok {
+		c.collectIndexed(rest)
+	}
 	if c.truncate(); c.query.nearest != nil {
 		c.total = len(c.hits)
 	}
 	if c.ranks {
+		c.finishStatistics()
 		c.score()
 	}
 }
 
 func (c *collector) visit() {
-	h := hit{key: c.key}
+	h := &c.candidate
+	*h = hit{key: c.key, distances: h.distances[:0]}
 	if c.ranks && c.invalidField() == nil {
 		h.length = c.countWords()
 	}
@@ -100,13 +115,18 @@ func (c *collector) visit() {
 	if h.score = c.baseScore(); c.sortField != noField {
 		h.sortKey = c.sortKey(c.sortField)
 	}
-	if c.worst == nil || c.order(&h, c.worst) < 0 {
-		c.add(h)
+	c.offer(h)
+}
+
+// offer adds a copy of a hit, unless enough better ones are known.
+func (c *collector) offer(h *hit) {
+	if c.worst == nil || c.order(h, c.worst) < 0 {
+		c.add(*h)
 	}
 }
 
 func (c *collector) add(h hit) {
-	if h.key = bytes.Clone(h.key); c.ranks {
+	if h.key, h.distances = bytes.Clone(h.key), slices.Clone(h.distances); c.ranks {
 		eachScoringWord(c.query.root, c.document, 1, func(w *word, weight float64) {
 			h.occurrences = append(h.occurrences, occurrence{w.number, c.frequencies[w.number], weight})
 		})
@@ -138,28 +158,46 @@ func (d *document) sortKey(i int) Value {
 		return numberValue(float64(v.points[0].Score()))
 	case len(v.texts) == 0:
 		return Value{}
-	case f.Sortable && !f.Unnormalized && !f.CaseSensitive:
-		return textValue(string(appendLower(nil, v.texts[0])))
 	default:
-		return textValue(string(v.texts[0]))
+		return textValue(string(f.appendSortText(nil, v.texts[0])))
 	}
+}
+
+func (f *Field) appendSortText(dst, text []byte) []byte {
+	if f.Sortable && !f.Unnormalized && !f.CaseSensitive {
+		return appendLower(dst, text)
+	}
+	return append(dst, text...)
 }
 
 // countWords adds the current document to the statistics, and returns its weighted number of words.
 func (c *collector) countWords() (length float64) {
 	for i := range c.index.Fields {
-		if f := &c.index.Fields[i]; f.Type == Text && !f.NoIndex {
-			separators := max(len(c.field(i).texts)-1, 0)
-			length += float64(float64(len(c.terms(i))-separators) * f.Weight)
+		if f := &c.index.Fields[i]; f.hasWords() {
+			c.terms(i)
+			words := c.field(i).wordCount()
+			if length += f.weigh(words); !c.isCounted {
+				c.wordTotals[i] += words
+			}
 		}
 	}
 	for i, w := range c.query.words {
-		if c.frequencies[i] = w.frequency(c.document); c.frequencies[i] > 0 {
+		if c.frequencies[i] = w.frequency(c.document); c.frequencies[i] > 0 && !c.isCounted {
 			c.withWord[i]++
 		}
 	}
-	c.documents, c.lengths = c.documents+1, c.lengths+length
+	if !c.isCounted {
+		c.documents++
+	}
 	return length
+}
+
+// finishStatistics sets lengths. It is computed from integers, so that it does not depend on the
+// order in which documents were counted.
+func (c *collector) finishStatistics() {
+	for i, words := range c.wordTotals {
+		c.lengths += c.index.Fields[i].weigh(words)
+	}
 }
 
 // eachScoringWord calls fn with the words of those parts of a condition that d matches, and with
@@ -193,21 +231,27 @@ func eachScoringWord(c condition, d *document, weight float64, fn func(w *word, 
 
 // score multiplies the score of each hit by Okapi BM25, with the parameters of Redis' BM25STD.
 func (c *collector) score() {
-	const k1, b = 1.2, 0.75
-	idf := make([]float64, len(c.withWord))
+	c.idf = make([]float64, len(c.withWord))
 	for i, n := range c.withWord {
-		idf[i] = exact.Log(1 + (c.documents-n+0.5)/(n+0.5))
+		c.idf[i] = exact.Log(1 + (c.documents-n+0.5)/(n+0.5))
 	}
 	for _, h := range c.hits {
 		sum := 0.0
 		for _, o := range h.occurrences {
-			if o.frequency > 0 { // a field may have the weight 0
-				saturation := float64(k1 * (1 - b + b*h.length*c.documents/c.lengths))
-				sum += o.weight * idf[o.word] * o.frequency * (k1 + 1) / (o.frequency + saturation)
-			}
+			sum += c.wordScore(o, h.length)
 		}
 		h.score, h.occurrences = h.score*sum, nil
 	}
+}
+
+// wordScore returns what one word adds to the score of a document with that length.
+func (c *collector) wordScore(o occurrence, length float64) float64 {
+	const k1, b = 1.2, 0.75
+	if o.frequency == 0 { // a field may have the weight 0
+		return 0
+	}
+	saturation := float64(k1 * (1 - b + b*length*c.documents/c.lengths))
+	return o.weight * c.idf[o.word] * o.frequency * (k1 + 1) / (o.frequency + saturation)
 }
 
 // Result is one document of a reply.
@@ -223,8 +267,8 @@ type Result struct {
 func (r *Request) Run(source Source) (total int, results []Result) {
 	c := newCollector(r.index, r.query, source, r.ranks)
 	order := r.order(c)
-	if c.order = order; !r.ranks || !r.ordersByScore() {
-		c.limit = r.offset + r.count
+	if c.order, c.limitWithScores = order, r.offset+r.count; !r.ranks || !r.ordersByScore() {
+		c.limit = c.limitWithScores
 	}
 	c.collect()
 	slices.SortFunc(c.hits, order)
@@ -251,7 +295,12 @@ func (r *Request) order(c *collector) func(a, b *hit) int {
 		c.sortField = r.index.field(r.sortBy)
 		compare = func(a, b *hit) int { return compareForSort(a.sortKey, b.sortKey, r.descending) }
 	}
-	return func(a, b *hit) int { return cmp.Or(compare(a, b), bytes.Compare(a.key, b.key)) }
+	return func(a, b *hit) int {
+		if order := compare(a, b); order != 0 {
+			return order
+		}
+		return bytes.Compare(a.key, b.key)
+	}
 }
 
 // loadContent sets the properties of the results. Without RETURN they are, as in Redis, the
@@ -292,18 +341,40 @@ type Census struct {
 	Failures  int    // keys that are left out because a value does not fit the type of its field
 	LastKey   string // of those
 	LastError string
+
+	State State // of this node's Inverted
+	Size  Size
 }
 
-// Count walks the documents of the index.
+func (c *Census) addFailure(key []byte, f *Field) {
+	if c.Failures++; string(key) >= c.LastKey {
+		c.LastKey, c.LastError = string(key), "Invalid "+string(f.Type)+" value in field "+f.Name
+	}
+}
+
+// Count counts the documents of the index.
 func (x *Index) Count(source Source) (c Census) {
 	d := newDocument(x, source)
-	d.walk(func() {
+	rest, _ := d.start(func() {
 		if f := d.invalidField(); f != nil {
-			c.Failures, c.LastKey, c.LastError = c.Failures+1, string(d.key), "Invalid "+string(f.Type)+" value in field "+f.Name
+			c.addFailure(d.key, f)
 		} else {
 			c.Documents++
 		}
 	})
+	for i := range rest.parts {
+		p := &rest.parts[i]
+		c.Documents += p.matchable().count()
+		for _, f := range p.failures {
+			if p.live.has(int(f.doc)) {
+				c.addFailure(p.keys.at(int(f.doc)), &x.Fields[f.field])
+			}
+		}
+	}
+	c.State = Building
+	if source, ok := source.(IndexedSource); ok {
+		c.State, c.Size = source.Status(x)
+	}
 	return c
 }
 
@@ -317,13 +388,24 @@ func (x *Index) TagValues(source Source, name string) ([]string, error) {
 		return nil, Error("Not a tag field")
 	}
 	d, set := newDocument(x, source), map[string]bool{}
-	d.walk(func() {
+	add := func(tag []byte) {
+		source.Reserve(hitBytes + len(tag))
+		set[string(tag)] = true
+	}
+	rest, _ := d.start(func() {
 		for _, tag := range d.terms(i) {
 			if !set[string(tag)] && d.invalidField() == nil {
-				source.Reserve(hitBytes + len(tag))
-				set[string(tag)] = true
+				add(tag)
 			}
 		}
 	})
+	for _, p := range rest.parts {
+		f, isLive := &p.fields[i], func(o posting) bool { return p.live.has(int(o.doc)) }
+		for term := range f.terms.len() {
+			if d.spend(stepsPerTermLookup); !set[string(f.terms.at(term))] && slices.ContainsFunc(f.postings.at(term), isLive) {
+				add(f.terms.at(term))
+			}
+		}
+	}
 	return slices.Sorted(maps.Keys(set)), nil
 }

@@ -228,7 +228,8 @@ planet ; ADDSCORES SORTBY 2 @__score DESC APPLY floor(@__score*100) AS __score â
 `, func(request string) string { return aggregateText(x, books(), request) })
 }
 
-// FuzzRequest checks that no query or option causes a panic other than that of a limit.
+// FuzzRequest checks that no query or option causes a panic other than that of a limit, and that
+// an Inverted gives the same answers.
 func FuzzRequest(f *testing.F) {
 	for _, seed := range []string{
 		`@title|body:(a* | -"b c") ~%d% ; SLOP 1 DIALECT 1`, `(@genre:{a\ b|*c*} @year:[(1 +inf])=>[KNN 2 @v $v AS d]=>{$EF_RUNTIME:1}`,
@@ -238,16 +239,15 @@ func FuzzRequest(f *testing.F) {
 		f.Add(seed)
 	}
 	bookIndex, userIndex := newIndex(f, bookSchema), newIndex(f, userSchema)
-	f.Fuzz(func(_ *testing.T, request string) {
+	indexedBooks, indexedUsers := newIndexedMemory(bookIndex, books()), newIndexedMemory(userIndex, users())
+	f.Fuzz(func(t *testing.T, request string) {
 		defer func() {
 			if reason := recover(); reason != nil && reason != (overLimit{}) {
 				panic(reason)
 			}
 		}()
-		searchText(bookIndex, books(), request)
-		searchText(userIndex, users(), request)
-		aggregateText(bookIndex, books(), request)
-		aggregateText(userIndex, users(), request)
+		indexedBooks.compare(t, requestArguments(request))
+		indexedUsers.compare(t, requestArguments(request))
 	})
 }
 
@@ -262,9 +262,9 @@ func FuzzDefinition(f *testing.F) {
 			return
 		}
 		if x := newIndex(t, definition); x.OnJSON {
-			searchText(x, users(), "ann")
+			newIndexedMemory(x, users()).compare(t, requestArguments("ann"))
 		} else {
-			searchText(x, books(), "emma")
+			newIndexedMemory(x, books()).compare(t, requestArguments("emma"))
 		}
 	})
 }

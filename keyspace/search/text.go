@@ -174,7 +174,12 @@ func (d *document) matchWord(p *pattern, f *Field, word []byte) bool {
 	if p.stem == "" || len(word) == 0 || word[0] != p.stem[0] { // stemming never changes the first letter
 		return false
 	}
-	return string(word) == p.stem || !f.NoStem && stemMin <= len(word) && len(word) <= stemMax && d.stems.stem(word) == p.stem
+	return string(word) == p.stem || f.stems(word) && d.stems.stem(word) == p.stem
+}
+
+// stems reports whether a word of a text field is stemmed.
+func (f *Field) stems(word []byte) bool {
+	return !f.NoStem && stemMin <= len(word) && len(word) <= stemMax
 }
 
 // matchWildcard compares a word with a pattern in which * stands for any characters and ? for one.

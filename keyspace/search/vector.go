@@ -53,6 +53,15 @@ func (o *VectorOptions) decode(dst []float64, blob []byte) {
 	}
 }
 
+// decodeStored decodes one of fieldValue.vectors.
+func (o *VectorOptions) decodeStored(dst []float64, stored []byte, isJSON bool) {
+	if isJSON {
+		o.decodeJSON(dst, stored)
+	} else {
+		o.decode(dst, stored)
+	}
+}
+
 // halfFloat converts a binary16 of IEEE 754. Its bits are moved to those of a float32, and the
 // product corrects the exponent's bias, also for subnormal numbers.
 func halfFloat(h uint16) float64 {
@@ -71,6 +80,7 @@ type queryVector struct {
 	components []float64
 	norm       float64 // squared
 	buf        []float64
+	rounded    *roundedQuery // nil until it is needed
 
 	lastDocument int // the document.number for which lastDistance is valid
 	lastDistance float64
@@ -96,10 +106,8 @@ func (q *queryVector) distanceTo(d *document) (distance float64, ok bool) {
 		for _, v := range vectors {
 			if d.spend(len(q.buf) / 2); d.index.OnJSON {
 				d.spend(len(q.buf) * stepsPerFloat)
-				q.options.decodeJSON(q.buf, v)
-			} else {
-				q.options.decode(q.buf, v)
 			}
+			q.options.decodeStored(q.buf, v, d.index.OnJSON)
 			q.lastDistance = min(q.lastDistance, q.distance(q.buf))
 		}
 	}

@@ -1,0 +1,280 @@
+package keyspace
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/redoubt-db/redoubt/keyspace/search"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// Each node builds the data structures of the search indexes for itself, in the background. Apply
+// only logs the names of the documents that change. UpdateIndexes reads those documents as they are
+// by then, and removes their names from the log. A search uses an index for all keys except those
+// in the log, which it reads at its own revision: see indexer_search.go.
+//
+// The change feed has the same names, but it ends at the compacted revision. Under eviction that is
+// only moments ago, so an index that followed the feed would keep starting again.
+
+// Limits of indexing.
+const (
+	changeLogBytesMax = 32 << 20 // beyond this, all indexes are built again
+	changesPerUpdate  = 4096     // names that one call of UpdateIndexes takes from the log
+	batchesPerUpdate  = 16       // of documents that it reads for new indexes
+)
+
+// indexer is the node's state of all search indexes. Apply uses it under the store's exclusive
+// lock. All others need the store's read lock and mu.
+type indexer struct {
+	mu sync.Mutex
+	indexedState
+	lastLogged  []byte  // the last name in changeLog, unless an update may have read that key since
+	definitions Indexes // for which byDefinition was made
+	hasWork     bool    // an index is not built yet
+	bytesMax    int64
+}
+
+// indexedState is a value that stays valid without any lock.
+type indexedState struct {
+	keyspace     mvcc.KeyspaceID // that is indexed; 0 for none, and then the other fields are not valid
+	changeLog    []byte          // names, each after its length as a uvarint
+	byDefinition map[string]localIndex
+}
+
+// localIndex is this node's state of one index.
+type localIndex struct {
+	*search.Index
+	inverted search.Inverted
+	state    search.State
+	prefixes []string // disjoint and in order
+
+	// revision is at least that of each change that has been applied to inverted and is no longer
+	// in the log.
+	revision uint64
+
+	// While it is built: the prefixes that remain, and the next key. Earlier keys are indexed.
+	unscanned []string
+	next      []byte
+
+	// If it is too large: the limit and the number of keys at that time.
+	exceededBytes int64
+	keysThen      int
+}
+
+func (ix *indexer) state() indexedState {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	return ix.indexedState
+}
+
+// noteChange logs a change in the indexed keyspace. A change that is rolled back stays in the log,
+// which does no harm.
+func (ix *indexer) noteChange(c *mvcc.Change) {
+	isDocument := func(t mvcc.Type) bool { return t == mvcc.Hash || t == mvcc.JSON }
+	switch {
+	case !isDocument(c.NewAttrs.Type) && !isDocument(c.OldAttrs.Type):
+	case ix.lastLogged != nil && bytes.Equal(ix.lastLogged, c.Key):
+	case len(ix.changeLog)+len(c.Key) > changeLogBytesMax:
+		ix.indexedState, ix.lastLogged = indexedState{}, nil
+	default:
+		ix.changeLog = append(binary.AppendUvarint(ix.changeLog, uint64(len(c.Key))), c.Key...)
+		ix.lastLogged = ix.changeLog[len(ix.changeLog)-len(c.Key):]
+	}
+}
+
+// loggedKeys returns up to n names from the start of a log, and how many bytes they take.
+func loggedKeys(log []byte, n int) (keys [][]byte, size int) {
+	for size < len(log) && len(keys) < n {
+		length, start := binary.Uvarint(log[size:])
+		start += size
+		size = start + int(length)
+		keys = append(keys, log[start:size:size])
+	}
+	return keys, size
+}
+
+func sortedSet(keys [][]byte) [][]byte {
+	slices.SortFunc(keys, bytes.Compare)
+	return slices.CompactFunc(keys, bytes.Equal)
+}
+
+// covered returns those of some sorted keys that have a prefix of the index.
+func (x *localIndex) covered(sorted [][]byte) (keys [][]byte) {
+	for _, prefix := range x.prefixes {
+		wanted := []byte(prefix)
+		at, _ := slices.BinarySearchFunc(sorted, wanted, bytes.Compare)
+		for ; at < len(sorted) && bytes.HasPrefix(sorted[at], wanted); at++ {
+			keys = append(keys, sorted[at])
+		}
+	}
+	return keys
+}
+
+// IndexesNeedUpdate reports whether UpdateIndexes has anything to do. It needs the store's read
+// lock.
+func (s *Space) IndexesNeedUpdate(bytesMax int64) bool {
+	ix := &s.indexer
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	switch {
+	case !slices.Equal(ix.definitions, s.indexes):
+		return true
+	case len(s.indexes) == 0:
+		return ix.keyspace != 0
+	}
+	return ix.hasWork || len(ix.changeLog) > 0 || ix.keyspace != s.Store.View().Keyspace(0) || ix.bytesMax != bytesMax
+}
+
+// UpdateIndexes does a bounded amount of indexing, and reports whether more was due already. An
+// index that would take the total above bytesMax is not kept. The caller holds the store's read
+// lock, which is released most of the time, and calls must not overlap. If stop returns true, the
+// work is abandoned.
+func (s *Space) UpdateIndexes(bytesMax int64, stop func() bool) (more bool) {
+	v := s.View(0, 0, 0, true)
+	v.MayReleaseLock, v.historical = true, true // it follows the current state, but ignores deadlines
+	defer v.Release()
+	u := indexUpdate{documents: Documents{v: &v, seesForeign: true}, revision: v.Revision(), bytesMax: bytesMax, stop: stop,
+		keyCount: v.storeView.Len(v.keyspace), batchesLeft: batchesPerUpdate}
+	definitions := s.indexes
+	before, definitionsChanged := s.indexer.beginUpdate(v.keyspace, definitions)
+	if !v.awaitPublished() { // searches read the change feed up to u.revision
+		return false
+	}
+	changed, size := loggedKeys(before.changeLog, changesPerUpdate)
+	u.documents.runUnlocked(func(*Documents) {
+		if u.indexes = maps.Clone(before.byDefinition); definitionsChanged {
+			u.indexes = localIndexesOf(definitions, before.byDefinition)
+		}
+		u.run(sortedSet(changed))
+	})
+	if stop() {
+		return false
+	}
+	s.indexer.finishUpdate(&u, size, definitions)
+	s.Store.SetSearchBytes(u.bytes())
+	return u.isBuilding() || size < len(before.changeLog)
+}
+
+// beginUpdate starts again if database 0 has another keyspace, or if the log has overflowed.
+func (ix *indexer) beginUpdate(ks mvcc.KeyspaceID, definitions Indexes) (before indexedState, definitionsChanged bool) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if ix.lastLogged = nil; ix.keyspace != ks {
+		ix.indexedState, ix.hasWork = indexedState{keyspace: ks}, true
+	}
+	return ix.indexedState, ix.byDefinition == nil || !slices.Equal(ix.definitions, definitions)
+}
+
+// finishUpdate publishes the indexes, and removes the bytes that they account for from the log.
+func (ix *indexer) finishUpdate(u *indexUpdate, size int, definitions Indexes) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.definitions, ix.bytesMax, ix.hasWork = definitions, u.bytesMax, u.isBuilding()
+	if len(definitions) == 0 || ix.keyspace == 0 {
+		ix.indexedState, ix.lastLogged, u.indexes = indexedState{}, nil, nil
+		return
+	}
+	if ix.byDefinition, ix.changeLog = u.indexes, ix.changeLog[size:]; len(ix.changeLog) == 0 {
+		ix.changeLog = nil
+	}
+}
+
+// localIndexesOf returns the state for each definition. Equal definitions share one.
+func localIndexesOf(rows Indexes, old map[string]localIndex) map[string]localIndex {
+	indexes := map[string]localIndex{}
+	for _, name := range rows.Names() {
+		definition, _ := rows.Definition(name)
+		if x, ok := old[definition]; ok {
+			indexes[definition] = x
+		} else if x, err := search.Decode(name, definition); err == nil { // searches report the error
+			indexes[definition] = newLocalIndex(x)
+		}
+	}
+	return indexes
+}
+
+func newLocalIndex(x *search.Index) localIndex {
+	prefixes := x.DisjointPrefixes()
+	return localIndex{Index: x, state: search.Building, prefixes: prefixes, unscanned: prefixes, next: []byte(prefixes[0])}
+}
+
+// indexUpdate is one call of UpdateIndexes.
+type indexUpdate struct {
+	documents   Documents
+	indexes     map[string]localIndex
+	revision    uint64 // all later changes stay in the log
+	keyCount    int
+	bytesMax    int64
+	batchesLeft int
+	stop        func() bool
+}
+
+func (u *indexUpdate) run(changed [][]byte) {
+	total, _ := u.bytes()
+	for _, definition := range slices.Sorted(maps.Keys(u.indexes)) {
+		x := u.indexes[definition]
+		if x.state == search.TooLarge {
+			if u.bytesMax <= x.exceededBytes && u.keyCount >= x.keysThen/2 {
+				continue
+			}
+			x = newLocalIndex(x.Index)
+		}
+		before, _ := x.inverted.Bytes()
+		u.update(&x, x.covered(changed))
+		after, _ := x.inverted.Bytes()
+		if total += after - before; total > u.bytesMax && after > 0 {
+			x, total = localIndex{Index: x.Index, state: search.TooLarge, exceededBytes: u.bytesMax, keysThen: u.keyCount}, total-after
+		}
+		u.indexes[definition] = x
+	}
+}
+
+// update reads the changed documents of an index, and the next ones if it is being built.
+func (u *indexUpdate) update(x *localIndex, changed [][]byte) {
+	scans := x.state == search.Building && u.batchesLeft > 0
+	if x.state == search.Building {
+		changed = slices.DeleteFunc(changed, func(key []byte) bool { return bytes.Compare(key, x.next) >= 0 })
+	}
+	if len(changed) == 0 && !scans || u.stop() {
+		return
+	}
+	d, names, builder := &u.documents, x.StoredNames(), search.NewBuilder(x.Index)
+	d.typ = DocumentType(x.Index)
+	add := func(key []byte, values [][]byte) { builder.Add(key, values, d.deadline) }
+	for keys := range slices.Chunk(changed, documentsPerBatch) {
+		if !u.stop() {
+			d.Probe(keys, names, add)
+		}
+	}
+	for ; x.state == search.Building && u.batchesLeft > 0; u.batchesLeft-- {
+		if x.next = d.walkBatch([]byte(x.unscanned[0]), x.next, names, add); x.next != nil {
+			continue
+		}
+		if x.unscanned = x.unscanned[1:]; len(x.unscanned) == 0 {
+			x.state = search.Ready
+		} else {
+			x.next = []byte(x.unscanned[0])
+		}
+	}
+	x.inverted, x.revision = x.inverted.Update(changed, builder), u.revision
+}
+
+func (u *indexUpdate) isBuilding() bool {
+	for _, x := range u.indexes {
+		if x.state == search.Building {
+			return true
+		}
+	}
+	return false
+}
+
+func (u *indexUpdate) bytes() (total, live int64) {
+	for _, x := range u.indexes {
+		t, l := x.inverted.Bytes()
+		total, live = total+t, live+l
+	}
+	return total, live
+}

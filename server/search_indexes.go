@@ -1,0 +1,62 @@
+package server
+
+import (
+	"fmt"
+	"runtime/debug"
+	"time"
+)
+
+// This file runs the updates of the node's search indexes. The goroutine exists only while there is
+// work. Searches are correct however far it lags behind.
+
+const (
+	// indexingPauseMin is the time between two updates once the indexes have caught up. Changes
+	// accumulate meanwhile, so a document that keeps changing is not indexed each time.
+	indexingPauseMin   = 10 * time.Millisecond
+	indexingRetryPause = time.Minute // after a failure, such as an error of the disk
+
+	indexesMemoryDivisor = 2 // indexes take at most 1/indexesMemoryDivisor of the process's memory
+)
+
+func (srv *Server) indexBytesMax() int64 {
+	return min(zeroAsUnlimited(srv.conf.Bytes("maxmemory")), zeroAsUnlimited(srv.memoryLimitBytes)/indexesMemoryDivisor)
+}
+
+// startIndexing starts updateIndexes if there is work and it is not running.
+func (c *maintenance) startIndexing() {
+	if !c.indexingRunning.Load() && c.srv.machine.IndexesNeedUpdate(c.srv.indexBytesMax()) {
+		c.indexingRunning.Store(true)
+		c.done.Go(c.updateIndexes)
+	}
+}
+
+func (c *maintenance) updateIndexes() {
+	defer c.indexingRunning.Store(false)
+	for {
+		select {
+		case <-time.After(c.updateIndexesOnce()):
+		case <-c.stopping:
+			return
+		}
+		if !c.srv.machine.IndexesNeedUpdate(c.srv.indexBytesMax()) {
+			return
+		}
+	}
+}
+
+// updateIndexesOnce returns how long to wait before the next update. Unless there is a backlog,
+// indexing takes at most half of the time.
+func (c *maintenance) updateIndexesOnce() (pause time.Duration) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			c.srv.log.Error("Updating the search indexes failed; searches stay correct, but may be slow", "reason", fmt.Sprint(reason),
+				"stack", string(debug.Stack()))
+			pause = indexingRetryPause
+		}
+	}()
+	began := c.srv.mono()
+	if c.srv.machine.UpdateIndexes(c.srv.indexBytesMax(), c.stopping) {
+		return 0
+	}
+	return max(indexingPauseMin, time.Duration(c.srv.mono()-began))
+}
