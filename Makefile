@@ -1,6 +1,6 @@
 # The commands of this project, each one line that can be typed as well.
 
-.PHONY: build package package-cluster test race ci lint crash chaos etcd kubernetes bench-etcd failover goredis smoke compat differential extremes bench bench-memory bench-elements bench-compaction bench-cluster bigkeys docs
+.PHONY: build package package-cluster test race ci lint crash chaos etcd kubernetes bench-etcd failover goredis smoke compat differential extremes bench bench-memory bench-elements bench-vectorsets bench-compaction bench-cluster bigkeys docs
 
 # As in the packages; only the race detector needs cgo.
 export CGO_ENABLED = 0
@@ -155,6 +155,10 @@ bench-elements:
 .PHONY: bench-cache
 bench-cache:
 	go run ./bench/cache $(ARGS)
+
+# Vector sets compared with those of Redis 8. ARGS="-against /path/to/redis-server -members 50000"
+bench-vectorsets:
+	go run ./bench/vectorsets $(ARGS)
 
 bench-compaction:
 	go run ./bench/compaction $(ARGS)

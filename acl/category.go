@@ -41,13 +41,14 @@ const (
 	JSON
 	Bloom
 	Search
+	VectorSet
 )
 
 // categoryNames are in the order of the bits, which is the order of Redis' ACL CAT.
 var categoryNames = [...]string{
 	"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo",
 	"stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
-	"json", "bloom", "search",
+	"json", "bloom", "search", "vectorset",
 }
 
 // Names lists the categories in c, in Redis' order.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+	"github.com/redoubt-db/redoubt/keyspace/vectorset"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/txn"
@@ -93,6 +94,8 @@ var errorTexts = []struct {
 	{keyspace.ErrBloomData, "ERR received bad data"},
 	{keyspace.ErrBloomOffset, "ERR invalid offset - no link found"},
 	{keyspace.ErrBloomChunk, "ERR invalid chunk - Too big for current filter"},
+	{vectorset.ErrFilterTooLong, "ERR the FILTER expression is longer than 1 MB"},
+	{vectorset.ErrFilterTooDeep, "ERR the FILTER expression is nested more than 1000 levels deep"},
 	{jsondoc.ErrNotUTF8, "Couldn't parse as UTF-8 string"},
 	{jsondoc.ErrDepth, "ERR recursion limit exceeded: arrays and objects may be nested 128 levels deep"},
 	{jsondoc.ErrTooLong, "ERR the document would be larger than proto-max-bulk-len"},

@@ -16,6 +16,7 @@ func Families() [][]Spec {
 		Geos(),
 		JSONs(),
 		Blooms(),
+		VectorSets(),
 		Generics(),
 		Sorts(),
 		Dumps(),

@@ -110,6 +110,14 @@ func (l *listReply) set() resp.Value {
 	return l.withHeader('*')
 }
 
+// pairs returns a map of the values, in which names and values alternate. The protocol is RESP3.
+func (l *listReply) pairs() resp.Value {
+	if l.encoded == nil {
+		return resp.Map(l.values...)
+	}
+	return resp.Joined(resp.Raw(resp.AppendHeader(nil, '%', l.count/2)), l.encoded.Value())
+}
+
 func (l *listReply) withHeader(mark byte) resp.Value {
 	return resp.Joined(resp.Raw(resp.AppendHeader(nil, mark, l.count)), l.encoded.Value())
 }

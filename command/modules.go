@@ -19,6 +19,7 @@ func Modules() []Module {
 		{"ReJSON", 20809, acl.JSON},
 		{"bf", 20809, acl.Bloom},
 		{"search", 21020, acl.Search},
+		{"vectorset", 1, acl.VectorSet},
 	}
 }
 

@@ -3,6 +3,7 @@ package command
 import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/keyspace/vectorset"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -141,12 +142,20 @@ func elementValue(h *keyspace.ElementChange) resp.Value {
 		return entryValue(&h.StreamEntry)
 	case value == keyspace.ValueScore:
 		return resp.Array(resp.Bulk(h.Element.Name), resp.Double(mvcc.Score(h.Element.Value)))
+	case value == keyspace.ValueVector:
+		return vectorElementValue(&h.Element)
 	case value == keyspace.ValueNone:
 		return resp.Bulk(h.Element.Name)
 	case id == keyspace.IDPosition:
 		return resp.Bulk(h.Element.Value)
 	}
 	return resp.Array(resp.Bulk(h.Element.Name), resp.Bulk(h.Element.Value))
+}
+
+// vectorElementValue returns a member of a vector set, its vector as for FP32, and its attributes.
+func vectorElementValue(e *mvcc.Element) resp.Value {
+	vector, attributes := keyspace.DecodeVector(e)
+	return resp.Array(resp.Bulk(e.Name), resp.Bulk(vectorset.AppendFloats(nil, vector...)), attributesValue(attributes))
 }
 
 func (a args) historyRange(i int) (r keyspace.HistoryRange, who bool, err error) {

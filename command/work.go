@@ -72,12 +72,13 @@ func (w *WriteSize) MayBeLargeWithFewArgs() bool {
 type SlowReadReason uint8
 
 const (
-	Superlinear   SlowReadReason = iota + 1 // its time grows faster than its keys, as for LCS
-	CombinesKeys                            // it reads any number of collections, as SUNION does
-	Samples                                 // argument 2 is a count, and if that is negative, elements may repeat
-	ScansElements                           // it matches elements against a pattern
-	ScansKeys                               // it matches as many keys against a pattern as an argument says
-	FollowsPaths                            // it follows JSON paths, which can match a value many times
+	Superlinear     SlowReadReason = iota + 1 // its time grows faster than its keys, as for LCS
+	CombinesKeys                              // it reads any number of collections, as SUNION does
+	Samples                                   // argument 2 is a count, and if that is negative, elements may repeat
+	ScansElements                             // it matches elements against a pattern
+	ScansKeys                                 // it matches as many keys against a pattern as an argument says
+	FollowsPaths                              // it follows JSON paths, which can match a value many times
+	ComparesVectors                           // it compares a vector with all members of a set, and may run a filter on each
 )
 
 // optionalCount is WriteSize.PopCountMax of a command with the syntax "key [count]".

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"strconv"
 
+	"github.com/redoubt-db/redoubt/keyspace/vectorset"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -148,6 +149,9 @@ func (r *ChangeReader) translate(l *mvcc.FeedChange) {
 	switch value := types[l.Attr.Type].elementValueKind; {
 	case value == ValueScore && c.OldValue != nil:
 		c.OldValue = r.AppendScore(nil, mvcc.Score(c.OldValue))
+	case value == ValueVector && c.OldValue != nil && (c.OpName == opPut || c.OpName == opRemove):
+		vector, _ := DecodeVector(&mvcc.Element{OrderKey: l.Element.OrderKey, Value: c.OldValue})
+		c.OldValue = vectorset.AppendFloats(nil, vector...)
 	case value == ValueEntry, value == ValueNone:
 		c.OldValue = nil // an entry never changes, and a member has no value
 	}
@@ -194,6 +198,10 @@ func (r *ChangeReader) translateElement(l *mvcc.FeedChange) {
 		c.addField("value", e.Value)
 	case ValueScore:
 		c.addField("score", r.AppendScore(nil, mvcc.Score(e.Value)))
+	case ValueVector:
+		if !r.KeysOnly {
+			c.addVector(e)
+		}
 	case ValueEntry:
 		for pairs := entryPairs(e.Value, l.StreamFieldNames); len(pairs) > 1; pairs = pairs[2:] {
 			c.addField("."+string(pairs[0]), pairs[1])
@@ -201,6 +209,14 @@ func (r *ChangeReader) translateElement(l *mvcc.FeedChange) {
 	}
 	if e.DeadlineMillis != 0 {
 		c.addIntField("expires", e.DeadlineMillis)
+	}
+}
+
+// addVector adds the vector of a member in the form of FP32, and its attributes if it has any.
+func (c *FeedEntry) addVector(e *mvcc.Element) {
+	vector, attributes := DecodeVector(e)
+	if c.addField("vector", vectorset.AppendFloats(nil, vector...)); len(attributes) > 0 {
+		c.addField("attributes", attributes)
 	}
 }
 

@@ -39,6 +39,7 @@ type RDBExport struct {
 	dbHeaderWritten bool // the header of that database was written
 	scanCursor      uint64
 	foreignSlots    *slot.Set // slots whose keys belonged to other shards at rev; may be nil
+	onOmitted       func(key []byte)
 
 	smallValues     []exportedValue
 	largeKeys       [][]byte // keys
@@ -61,6 +62,11 @@ type ExportOptions struct {
 	WithFieldDeadlines bool
 	OmitKeys           bool
 	AuxFields          func(rev uint64) []string // auxiliary fields: names and values alternate
+
+	// OnOmitted receives the name of each vector set, if it is not nil. These keys are left out,
+	// because Redis cannot search a set without its graph. It runs under the store's read lock, and
+	// must not keep the name.
+	OnOmitted func(key []byte)
 }
 
 // Export begins an export of the newest revision to w. It needs the store's read lock. For a key on
@@ -75,7 +81,8 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 	if o.WithFieldDeadlines {
 		version = rdb.VersionFields
 	}
-	x := &RDBExport{space: s, foreignSlots: s.foreignSlots, rev: rev, out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
+	x := &RDBExport{space: s, foreignSlots: s.foreignSlots, onOmitted: o.OnOmitted, rev: rev,
+		out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
 	for _, l := range s.scriptStore.libraries {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
 			return nil, err
@@ -134,6 +141,12 @@ func (x *RDBExport) beginDatabase() (err error) {
 
 func (x *RDBExport) collect(it mvcc.Item) {
 	if x.foreignSlots != nil && x.foreignSlots.HasKey(it.Key) {
+		return
+	}
+	if it.Type == mvcc.VectorSet {
+		if x.onOmitted != nil {
+			x.onOmitted(it.Key)
+		}
 		return
 	}
 	if !it.Type.HasValue() || !it.ValueOnDisk && len(it.Value) > exportBytesMax || x.smallValueBytes > exportStepBytes {

@@ -78,6 +78,9 @@ func (f *RDBLoader) Key(k rdb.Key) error {
 		s := streamFiller{storeFiller: f.storeFiller}
 		return s.fill(v.Stream)
 	}
+	if v.Type == rdb.VectorSet {
+		return f.addVectors(v.VectorSet)
+	}
 	return f.addElements(v)
 }
 

@@ -43,10 +43,11 @@ const (
 type ElementValueKind uint8
 
 const (
-	ValueNone  ElementValueKind = iota + 1 // it has none
-	ValueBytes                             // as it is stored
-	ValueScore                             // as a number
-	ValueEntry                             // as the fields and values of a stream entry
+	ValueNone   ElementValueKind = iota + 1 // it has none
+	ValueBytes                              // as it is stored
+	ValueScore                              // as a number
+	ValueEntry                              // as the fields and values of a stream entry
+	ValueVector                             // as a vector and attributes: see DecodeVector
 )
 
 var types = [mvcc.TypeEnd]keyTypeInfo{
@@ -87,6 +88,10 @@ var types = [mvcc.TypeEnd]keyTypeInfo{
 	mvcc.Bloom: {
 		name: "MBbloom--", semanticsMin: SemanticsOfRelease4, rdbType: rdb.Bloom, compactEncoding: "raw", largeEncoding: "raw",
 		dumpValue: dumpBloom, restoreValue: restoreBloom,
+	},
+	mvcc.VectorSet: {
+		name: "vectorset", semanticsMin: SemanticsOfRelease4, rdbType: rdb.VectorSet, compactEncoding: "raw", largeEncoding: "raw",
+		elementIDKind: IDMember, elementValueKind: ValueVector, dumpElements: dumpVectorSet, restoreElements: restoreVectorSet,
 	},
 }
 

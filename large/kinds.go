@@ -102,6 +102,12 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 		if len(paths) > combinedKeysMax || slices.ContainsFunc(paths, mayMatchRepeatedly) {
 			return true
 		}
+	case command.ComparesVectors:
+		for i := 3; i < len(args); i++ {
+			if len(args[i]) > patternBytesMax && bytes.EqualFold(args[i-1], []byte("FILTER")) {
+				return true
+			}
+		}
 	case command.Samples:
 		n, _ := keyspace.ParseInt(args[min(2, len(args)-1)])
 		return len(args) > 2 && n < -int64(changesMax)

@@ -17,6 +17,9 @@ import (
 //	Stream  Major is the milliseconds of the id, Name its sequence number; Value is the entry. A
 //	        stream's metadata consists of elements too, in a separate tree: see stream_meta.go
 //
+// A VectorSet is ordered like a List, but all its elements have the same Major, and Name is the
+// member.
+//
 // Main and Sub are the revision that wrote it. Byte strings alias the store. They are valid until
 // the next change of the collection, and only while the lock (or the Tx) is held.
 type Element = ranked.Entry

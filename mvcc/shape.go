@@ -13,6 +13,7 @@ const (
 	Stream
 	JSON
 	Bloom
+	VectorSet
 
 	// TypeEnd is one more than the number of the last type.
 	TypeEnd
@@ -45,6 +46,8 @@ var shapes = [256]storageShape{
 	Stream: positionalElements | withValues | withMeta,
 	JSON:   oneValue,
 	Bloom:  oneValue,
+
+	VectorSet: positionalElements | withValues,
 }
 
 func (t Type) has(s storageShape) bool { return shapes[t]&s != 0 }

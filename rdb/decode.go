@@ -41,8 +41,8 @@ func DecodeWithin(limits Limits, payload []byte) (*Value, error) {
 	return decode(limits, payload, false)
 }
 
-// DecodeWithModules is like DecodeWithin, but also returns JSON documents and Bloom filters. Values
-// of other modules are ErrModule.
+// DecodeWithModules is like DecodeWithin, but also returns JSON documents, Bloom filters and vector
+// sets. Values of other modules are ErrModule.
 func DecodeWithModules(limits Limits, payload []byte) (*Value, error) {
 	return decode(limits, payload, true)
 }

@@ -119,7 +119,7 @@ func kindOf(v *Value) encodingByte {
 		return kindZSetListpack
 	case Stream:
 		return kindStream2
-	case JSON, Bloom:
+	case JSON, Bloom, VectorSet:
 		return kindModule2
 	}
 	panic(fmt.Sprintf("rdb: no type has the number %d", v.Type))

@@ -58,7 +58,7 @@ type Visitor struct {
 	Module   func(db int, name []byte) error // a key whose value belongs to a module, and is skipped
 	Index    func(name []byte) error         // a search index, whose definition is skipped
 
-	// DecodeModules passes JSON documents and Bloom filters to Key instead of Module.
+	// DecodeModules passes JSON documents, Bloom filters and vector sets to Key instead of Module.
 	DecodeModules bool
 }
 

@@ -91,8 +91,8 @@ func (r *moduleReader) string() (b []byte) {
 	return b
 }
 
-// readModuleValue reads a value of kindModule2. If it is not a JSON document or a Bloom filter in a
-// known form, it is skipped, and the error is ErrModule.
+// readModuleValue reads a value of kindModule2. If it is not a JSON document, a Bloom filter or a
+// vector set in a known form, it is skipped, and the error is ErrModule.
 func readModuleValue(s *byteSource, _ encodingByte) (*Value, error) {
 	id, err := s.length()
 	if err != nil {
@@ -111,6 +111,9 @@ func readModuleValue(s *byteSource, _ encodingByte) (*Value, error) {
 	case moduleID(nameBloom, bloomVersion):
 		v = &Value{Type: Bloom, Bloom: r.bloom()}
 		known = v.Bloom.Options&bloomHash64 != 0
+	case moduleID(nameVectorSet, vectorSetVersion), moduleID(nameBareVectorSet, vectorSetVersion):
+		v = &Value{Type: VectorSet, VectorSet: r.vectorSet(id == moduleID(nameVectorSet, vectorSetVersion))}
+		known = v.VectorSet != nil
 	default:
 		known = false
 	}
@@ -166,7 +169,7 @@ func (e *encoder) moduleString(b []byte) {
 	e.spill()
 }
 
-// moduleValue writes a JSON document or a Bloom filter.
+// moduleValue writes a JSON document, a Bloom filter or a vector set.
 func (e *encoder) moduleValue(v *Value) {
 	switch v.Type {
 	case JSON:
@@ -188,6 +191,8 @@ func (e *encoder) moduleValue(v *Value) {
 			e.moduleString(l.Bits)
 			e.moduleNumbers(l.Items)
 		}
+	case VectorSet:
+		e.vectorSet(v.VectorSet)
 	default:
 		panic(fmt.Sprintf("rdb: type %d belongs to no module", v.Type))
 	}

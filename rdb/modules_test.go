@@ -19,6 +19,7 @@ func moduleValues() []*Value {
 			{Capacity: 2, Items: 2, ErrorRate: 0.005, BitsPerItem: 11, Hashes: 8, Bits: []byte("12345678")},
 			{Capacity: 4, Items: 1, ErrorRate: 0.0025, BitsPerItem: 12.5, Hashes: 9, Log2: 6, Bits: []byte("abcdefgh")},
 		}}},
+		{Type: VectorSet, VectorSet: redisVectorSetValue()},
 	}
 }
 

@@ -43,8 +43,9 @@ const (
 	Hash
 	ZSet
 	Stream
-	JSON  // only from DecodeWithModules, or with Visitor.DecodeModules
-	Bloom // likewise
+	JSON      // only from DecodeWithModules, or with Visitor.DecodeModules
+	Bloom     // likewise
+	VectorSet // likewise; it is written in a form that Redis refuses
 )
 
 // Value is the value of one key. Byte strings of a decoded Value may alias each other's memory and
@@ -60,6 +61,8 @@ type Value struct {
 	Stream *StreamValue
 	Form   Form
 	Bloom  *BloomValue
+
+	VectorSet *VectorSetValue
 }
 
 // Form is how a server stored a collection, if the dump says so; 0 if not.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -219,6 +220,9 @@ func (x *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOpti
 	return file, nil
 }
 
+// omittedNamesMax is how many of the keys that an export leaves out are named in the log.
+const omittedNamesMax = 100
+
 // write writes all data as of one revision to a file.
 func (x *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	memory, _ := srv.memoryUsed()
@@ -232,8 +236,18 @@ func (x *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 		srv.exports.pin(x, rev)
 		srv.writer.Pin(rev)
 	}
+	omitted, names := 0, []string(nil)
+	o.OnOmitted = func(key []byte) {
+		if omitted++; omitted <= omittedNamesMax {
+			names = append(names, fmt.Sprintf("%.100q", key))
+		}
+	}
 	if err := srv.machine.Export(to, o, started, x.stop); err != nil {
 		return err
+	}
+	if omitted > 0 {
+		srv.log.Warn("Vector sets are left out of the RDB file, because Redis cannot search them without a graph",
+			"keys", omitted, "among them", strings.Join(names, " "))
 	}
 	srv.writer.AwaitSync()
 	return nil

@@ -14,7 +14,7 @@ import (
 // Random commands of all types, as lines of a small grammar. A word of one capital letter stands
 // for
 //
-//	J B      a JSON document, a Bloom filter     W  a JSON string
+//	J B      a JSON document, a Bloom filter     W  a JSON string       U  a vector set
 //	H L S Z  a key that mostly holds that type   K  any key       D  a database    P  what DUMP once made
 //	F M      a field or member, one of a few     V  a value       C  a score       T  milliseconds from now
 //	N        0..4                                I  -4..4         E  an end of a list
@@ -25,6 +25,8 @@ var typedFamilies = map[string]string{
 	"modules": `JSON.SET J $ {"a":[1,2],"n":1,"s":""}|JSON.MERGE J $ {"a":[3],"n":10,"o":{"n":1}}|JSON.ARRAPPEND J $.a (N)*|` +
 		"JSON.NUMINCRBY J $..n I|JSON.ARRPOP J $.a I|JSON.ARRTRIM J $.a I I|JSON.DEL J $.o|JSON.MSET J $.n N J $.m N|JSON.SET J $.s W|" +
 		"BF.ADD B M|BF.MADD B (M)*|BF.RESERVE B 0.01 90000|BF.INSERT B CAPACITY 2 EXPANSION 50 ITEMS (M)*",
+	"vectors": "VADD U VALUES 3 I I I M|VADD U VALUES 3 I I I M SETATTR V|VADD U REDUCE 2 VALUES 3 I I I M NOQUANT|" +
+		"VREM U M|VSETATTR U M V|VLOADCHUNK U P",
 	"strings": "SET K V|SET K V PX T|APPEND K V|INCR K|GETDEL K|GETEX K PX T|SETRANGE K N V|SET K V KEEPTTL GET|MSET (K V)*|" +
 		"SETBIT K N 1|PFADD K (M)*|PFMERGE K K K",
 	"keys": "DEL K|DEL (K)*|UNLINK K|RENAME K K|RENAME K K|RENAMENX K K|COPY K K|COPY K K REPLACE|COPY K K DB D REPLACE|MOVE K D|" +
@@ -49,6 +51,7 @@ var typedProbes = map[string][]string{
 	"string":    {"GET", "STRLEN"},
 	"ReJSON-RL": {"JSON.GET", "JSON.GET $..n", "JSON.ARRLEN $.a"},
 	"MBbloom--": {"BF.INFO", "BF.MEXISTS m1 m2 m3"},
+	"vectorset": {"VINFO", "VRANGE - +", "VEMB m1", "VSIM VALUES 3 1 2 3 WITHSCORES WITHATTRIBS", "VSIM ELE m2 FILTER 1"},
 	"hash":      {"HGETALL", "HLEN", "HKEYS"},
 	"list":      {"LRANGE 0 -1", "LLEN", "LINDEX -1", "LPOS 3", "SORT_RO ALPHA BY s* GET h*->m1 GET # GET k*"},
 	"set":       {"SMEMBERS", "SCARD", "SISMEMBER m3", "SORT_RO ALPHA DESC"},
@@ -69,9 +72,9 @@ type grammar struct {
 // newGrammar makes commands of all types.
 func newGrammar(t *testing.T, rng *rand.Rand) *grammar {
 	g := newGoldenGrammar(t, rng)
-	g.keyLetters += "JB"
-	g.lines = append(g.lines, strings.Split(typedFamilies["modules"], "|"))
-	g.addPayloads(t, `JSON.SET j $ {"a":[],"n":1}`, "BF.ADD f m1")
+	g.keyLetters += "JBU"
+	g.lines = append(g.lines, strings.Split(typedFamilies["modules"], "|"), strings.Split(typedFamilies["vectors"], "|"))
+	g.addPayloads(t, `JSON.SET j $ {"a":[],"n":1}`, "BF.ADD f m1", "VADD u VALUES 3 1 2 3 m1 SETATTR {}")
 	return g
 }
 
@@ -171,7 +174,7 @@ func (g *grammar) words(args []string, text string) []string {
 func (g *grammar) word(letter byte) string {
 	n := g.rng.IntN
 	switch letter {
-	case 'K', 'H', 'L', 'S', 'Z', 'J', 'B':
+	case 'K', 'H', 'L', 'S', 'Z', 'J', 'B', 'U':
 		if letter == 'K' || n(30) == 0 {
 			letter = g.keyLetters[n(len(g.keyLetters))]
 		}
@@ -238,8 +241,8 @@ func (r *replicaRig) ask(rev uint64, db uint32, args ...string) string {
 func (r *replicaRig) probe(rev uint64) string {
 	var out strings.Builder
 	for db := range uint32(worldDatabases) {
-		for i := range 7 * typedKeys {
-			key := fmt.Sprintf("%c%d", "hlszkjb"[i/typedKeys], i%typedKeys)
+		for i := range 8 * typedKeys {
+			key := fmt.Sprintf("%c%d", "hlszkjbu"[i/typedKeys], i%typedKeys)
 			kind := strings.TrimSpace(r.ask(rev, db, "TYPE", key)[1:])
 			for _, line := range append(typedProbes[""], typedProbes[kind]...) {
 				words := strings.Fields(line)

@@ -132,6 +132,10 @@ func (r *sourceReader) emitInPieces(k rdb.Key) error {
 				return err
 			}
 		}
+	case rdb.VectorSet:
+		if err = r.emitVectors(k); err != nil {
+			return err
+		}
 	case rdb.ZSet:
 		p.commandName = "ZADD"
 		for _, m := range v.ZSet {
@@ -153,6 +157,23 @@ func (r *sourceReader) emitInPieces(k rdb.Key) error {
 		}
 	}
 	return r.emitDeadline(k)
+}
+
+// emitVectors adds the members of a vector set, as dumps of about pieceBytes each.
+func (r *sourceReader) emitVectors(k rdb.Key) error {
+	piece := *k.Value.VectorSet
+	for rest := piece.Members; len(rest) > 0; rest = rest[len(piece.Members):] {
+		n := 0
+		for size := 0; n < len(rest) && size < pieceBytes; n++ {
+			size += sizeOfVector(&rest[n])
+		}
+		piece.Members = rest[:n]
+		dump := rdb.AppendPlainDump(nil, &rdb.Value{Type: rdb.VectorSet, VectorSet: &piece})
+		if err := r.emitCommand(Command{k.DB, [][]byte{[]byte("VLOADCHUNK"), k.Name, dump}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *sourceReader) emitDeadline(k rdb.Key) error {
@@ -213,10 +234,19 @@ func sizeOf(v *rdb.Value) (n int) {
 			n += len(v.Bloom.Layers[i].Bits)
 		}
 	}
+	if v.VectorSet != nil {
+		for i := range v.VectorSet.Members {
+			n += sizeOfVector(&v.VectorSet.Members[i])
+		}
+	}
 	if v.Stream != nil {
 		n += sizeOfStream(v.Stream)
 	}
 	return n
+}
+
+func sizeOfVector(m *rdb.VectorMember) int {
+	return len(m.Name) + len(m.Components) + len(m.Attributes) + 32
 }
 
 func sizeOfStream(s *rdb.StreamValue) (n int) {

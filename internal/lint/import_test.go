@@ -43,7 +43,8 @@ var mayImport = map[string]string{
 	"mvcc/internal/slab":   "",
 	"mvcc/internal/ranked": "mvcc/internal/slab",
 
-	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact keyspace/jsondoc",
+	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact keyspace/jsondoc keyspace/vectorset",
+	"keyspace/vectorset":        "internal/dot internal/exact",
 	"keyspace/jsondoc":          "internal/exact",
 	"keyspace/search":           "keyspace/geo keyspace/jsondoc internal/dot internal/exact",
 	"keyspace/geo":              "internal/exact",
@@ -52,9 +53,11 @@ var mayImport = map[string]string{
 	"script":     "resp resp/words",
 	"script/lua": "internal/exact",
 
-	"txn":     "keyspace mvcc acl resp",
-	"command": "txn internal/slot keyspace keyspace/geo keyspace/jsondoc keyspace/search script script/lua acl resp mvcc internal/glob",
-	"sm":      "internal/slot command keyspace mvcc lease acl resp",
+	"txn": "keyspace mvcc acl resp",
+	"command": "txn internal/slot keyspace keyspace/geo keyspace/jsondoc keyspace/search keyspace/vectorset script script/lua " +
+		"acl resp mvcc " +
+		"internal/glob",
+	"sm": "internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.
 	"replica":                    "",

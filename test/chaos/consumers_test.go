@@ -76,6 +76,8 @@ func read(ask func(args ...string) wire.Reply, key string) string {
 		return ask("JSON.GET", key).Text
 	case "MBbloom--":
 		return bloomFilter
+	case "vectorset":
+		list = readVectors(ask, key)
 	case "hash":
 		list = texts(ask("HGETALL", key))
 	case "zset":

@@ -38,6 +38,8 @@ func step(state string, args []string) (reply, next string) {
 		return stepHash(pairs(state), args)
 	case "ZADD", "ZINCRBY", "ZREM", "ZSCORE", "ZRANGE", "ZPOPMIN":
 		return stepSorted(pairs(state), args)
+	case "VADD", "VREM", "VSIM", "VCARD":
+		return stepVectors(state, args)
 	case "JSON.SET", "JSON.MERGE", "JSON.DEL", "JSON.GET":
 		return stepDocument(state, args)
 	case "BF.ADD", "BF.EXISTS", "BF.CARD":

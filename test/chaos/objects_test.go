@@ -20,15 +20,15 @@ const (
 	checkMax    = 30 * time.Second // for one key
 )
 
-// Objects are strings, hashes, sets, sorted sets, lists, JSON documents and Bloom filters that all
-// clients write and read. porcupine checks that each key is linearizable with the semantics of
-// Redis.
+// Objects are strings, hashes, sets, sorted sets, lists, JSON documents, Bloom filters and vector
+// sets that all clients write and read. porcupine checks that each key is linearizable with the
+// semantics of Redis.
 func objects() workload {
 	return workload{name: "objects", clientsPerNode: 4, run: handle, check: checkObjects}
 }
 
 func handle(tr *harness, h *history, c *client) {
-	kinds := []string{"string", "hash", "set", "zset", "list", "json", "bloom"}
+	kinds := []string{"string", "hash", "set", "zset", "list", "json", "bloom", "vectorset"}
 	for n := c.id; tr.running(); n++ {
 		kind := kinds[n%len(kinds)]
 		key := tr.key(kind, int(tr.now()/objectEpoch), c.rng.IntN(objectKeys))
@@ -58,6 +58,8 @@ func (c *client) request(kind, key, value string) []string {
 			"JSON.GET")
 	case "bloom": // with so few items, it has no false positives
 		return pick("BF.ADD "+some, "BF.EXISTS "+some, "BF.CARD")
+	case "vectorset": // see stepVectors
+		return pick("VADD VALUES 2 1 "+small+" "+some, "VADD VALUES 2 1 "+small+" "+some, "VREM "+some, "VSIM VALUES 2 1 0", "VCARD")
 	case "zset":
 		return pick("ZADD "+small+" "+some, "ZINCRBY "+small+" "+some, "ZREM "+some, "ZSCORE "+some, "ZRANGE 0 -1 WITHSCORES", "ZPOPMIN")
 	}
@@ -101,7 +103,7 @@ func objectModel() porcupine.Model {
 
 func reads(name string) bool {
 	return slices.Contains([]string{"GET", "HGET", "HGETALL", "SISMEMBER", "SMEMBERS", "SCARD", "ZSCORE", "ZRANGE", "LRANGE", "LLEN",
-		"JSON.GET", "BF.EXISTS", "BF.CARD"}, name)
+		"JSON.GET", "BF.EXISTS", "BF.CARD", "VSIM", "VCARD"}, name)
 }
 
 func checkObjects(ops []op) (wrong []string) {

@@ -71,6 +71,7 @@ func (n *node) fillMore() {
 			redis.call('xadd', 'stream', i, 'f', i)
 			redis.call('sadd', 'small' .. i, 'm' .. i)
 			redis.call('geoadd', 'geo', 13 + i / 1e4, 38, 'm' .. i)
+			redis.call('vadd', 'vectors', 'values', 2, i, 100, 'm' .. i, 'setattr', '{"n":' .. i .. '}')
 		end
 		for i = 1, 20 do
 			local long = ARGV[1] .. i
@@ -79,6 +80,7 @@ func (n *node) fillMore() {
 			redis.call('zadd', 'widezset', 0, long)
 			redis.call('hset', 'widehash', 'm' .. i, long, long, i)
 			redis.call('xadd', 'widestream', i, 'f', long)
+			redis.call('vadd', 'widevectors', 'fp32', ('abcd'):rep(65536), 'm' .. i, 'setattr', '{"s":"' .. long .. '"}')
 		end
 		for i = 1, 1000 do redis.call('pfadd', 'sparse', i) redis.call('pfadd', 'dense', i, -i, i .. 'a') end
 		for _, key in ipairs{'stream', 'widestream'} do

@@ -160,6 +160,7 @@ var keysOf = map[string]string{
 	"string": "string bitmap text new", "bitmap": "string bitmap text new", "hyperloglog": "dense sparse new", "geo": "geo",
 	"list": "list list widelist", "set": "set set wideset", "sorted-set": "zset zset widezset", "hash": "hash widehash",
 	"stream": "stream stream widestream", "json": "json json deepjson new", "bf": "bloom new",
+	"vectorset": "vectors vectors widevectors new",
 }
 
 // wordsOf has values for arguments that a random word would hardly ever fit.
@@ -189,6 +190,8 @@ func (w *writer) word(s *syntax) string {
 		return w.pick(keysOf[group])
 	case s.kind == "key", s.name == "arg":
 		return w.pick("string bitmap list set zset hash stream widelist wideset widehash new")
+	case group == "vectorset" && vectorWords[s.name] != nil && w.r.IntN(10) > 0:
+		return oneOf(w.r, vectorWords[s.name]...)
 	case group == "json" && s.name == "path":
 		return oneOf(w.r, "$", ".a", "$.a", "$.a[*]", "$..*", "$..s", "$"+strings.Repeat("..*", 9), "$"+strings.Repeat("[0,0]", 60),
 			"$..[?(@ == $..s)]", `$..[?(@ =~ "(x*){999}y")]`)

@@ -142,7 +142,7 @@ func (h *historyReader) put(c *Change, payload client.Reply) {
 		h.valuesByElement[c.elementName] = &Excerpt{}
 		return
 	}
-	value := payload.List[1]
+	value := payload.List[len(payload.List)-1] // of a vector set, the attributes
 	text := value.Text
 	for i, part := range value.List {
 		if i > 0 {
@@ -221,6 +221,8 @@ func (a *commandSender) valueAt(key string, at uint64, element string) (*Excerpt
 		args = []string{"JSON.GET", key}
 	case "hash":
 		args = []string{"HGET", key, element}
+	case typeVectorSet:
+		args = []string{"VGETATTR", key, element}
 	case "zset":
 		args = []string{"ZSCORE", key, element}
 	default:

@@ -81,14 +81,14 @@ func (a *commandSender) describe(k *KeyPage, name string) error {
 	return err
 }
 
-// The replies of TYPE for a JSON document and a Bloom filter.
-const typeJSON, typeBloom = "ReJSON-RL", "MBbloom--"
+// The replies of TYPE for a JSON document, a Bloom filter and a vector set.
+const typeJSON, typeBloom, typeVectorSet = "ReJSON-RL", "MBbloom--", "vectorset"
 
 // size is in bytes for a string or a document, else in elements.
 func (a *commandSender) size(at uint64, kind, name string) (int64, error) {
 	command := map[string]string{
 		"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN",
-		typeJSON: "JSON.DEBUG MEMORY", typeBloom: "BF.CARD",
+		typeJSON: "JSON.DEBUG MEMORY", typeBloom: "BF.CARD", typeVectorSet: "VCARD",
 	}[kind]
 	if command == "" {
 		return 0, nil

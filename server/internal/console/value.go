@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"encoding/hex"
 	"strconv"
 	"strings"
 
@@ -102,6 +103,8 @@ func (a *commandSender) view(at uint64, key, from string) (v *ValueExcerpt, err 
 		r, err := a.doAt(at, "BF.INFO", key)
 		v.addItems(r.List, 2)
 		return v, err
+	case typeVectorSet:
+		return v, a.readVectorSet(at, key, v, from)
 	case "hash", "set":
 		return v, a.readByScan(at, key, v, from)
 	case "list", "zset":
@@ -223,6 +226,25 @@ func (a *commandSender) readStream(at uint64, key string, v *ValueExcerpt, from 
 		v.Next = r.List[elementsMax-1].List[0].Text
 	}
 	return nil
+}
+
+// readVectorSet reads members with their attributes. from is the lowest name of the page, in
+// hexadecimal.
+func (a *commandSender) readVectorSet(at uint64, key string, v *ValueExcerpt, from string) error {
+	start, count := "-", a.pageSize(key, v.Size)
+	if name, _ := hex.DecodeString(from); len(name) > 0 {
+		start = "[" + string(name)
+	}
+	r, err := a.doAt(at, "VRANGE", key, start, "+", strconv.FormatInt(count+1, 10))
+	if v.From = 0; int64(len(r.List)) > count {
+		r.List, v.Next = r.List[:count], hex.EncodeToString([]byte(r.List[count].Text))
+	}
+	for i := 0; i < len(r.List) && err == nil; i++ {
+		var attributes client.Reply
+		attributes, err = a.doAt(at, "VGETATTR", key, r.List[i].Text)
+		v.addItems([]client.Reply{r.List[i], attributes}, 2)
+	}
+	return err
 }
 
 func (v *ValueExcerpt) addItems(list []client.Reply, width int) {

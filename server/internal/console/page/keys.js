@@ -205,7 +205,7 @@ function steps(p, writes, picked) {
 	return picked < 0 ? {} : { older: to(writes[picked + 1]), newer: to(writes[picked - 1]) };
 }
 
-const reads = { 'ReJSON-RL': k => `JSON.GET ${k}`, 'MBbloom--': k => `BF.INFO ${k}`, string: k => `GET ${k}`, hash: k => `HGETALL ${k}`, list: k => `LRANGE ${k} 0 99`, set: k => `SSCAN ${k} 0 COUNT 100`, zset: k => `ZRANGE ${k} 0 99 WITHSCORES`, stream: k => `XRANGE ${k} - + COUNT 100` };
+const reads = { 'ReJSON-RL': k => `JSON.GET ${k}`, 'MBbloom--': k => `BF.INFO ${k}`, vectorset: k => `VRANGE ${k} - + 100`, string: k => `GET ${k}`, hash: k => `HGETALL ${k}`, list: k => `LRANGE ${k} 0 99`, set: k => `SSCAN ${k} 0 COUNT 100`, zset: k => `ZRANGE ${k} 0 99 WITHSCORES`, stream: k => `XRANGE ${k} - + COUNT 100` };
 
 // quoted quotes a name for redis-cli.
 function quoted(name) {

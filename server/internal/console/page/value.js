@@ -90,9 +90,9 @@ export function layOut(text) {
 // elements lists the old and the new elements in one table, and marks what differs.
 function elements(before, after, at, present, compacted) {
 	const old = before?.items ?? [], now = after?.items ?? [], type = after?.type ?? before?.type;
-	const isList = type === 'list', wide = ['hash', 'zset', 'stream', 'MBbloom--'].includes(type);
+	const isList = type === 'list', wide = ['hash', 'zset', 'stream', 'MBbloom--', 'vectorset'].includes(type);
 	const both = !present && !compacted && before;
-	const head = { hash: 'Field', zset: 'Member', set: 'Member', stream: 'ID', list: 'Item', 'MBbloom--': 'Property' }[type];
+	const head = { hash: 'Field', zset: 'Member', set: 'Member', vectorset: 'Member', stream: 'ID', list: 'Item', 'MBbloom--': 'Property' }[type];
 	const name = (row, view, i) => isList ? grouped((view?.from ?? 0) + i) : row[0];
 	const rows = new Map();
 	const add = (list, view, column) => list.forEach((row, i) => {
