@@ -130,39 +130,49 @@ func (b *bench) pageInGroup(w *workload, name string, args []string) error {
 	return nil
 }
 
-// reads compares the GETs per CPU second of a single node with those of a whole group.
-func (b *bench) reads() error {
-	rate := func(servers ...*process.Server) (string, error) {
-		defer b.stopServers()
-		w, n := newWorkload(), b.requests/4*len(servers)
-		if err := w.fill(servers[0], 0, pageKeys, fixedSize(pageValueBytes)); err != nil {
+// readRate returns the GETs per CPU second of all servers. Each list of targets is read in turn.
+func (b *bench) readRate(servers []*process.Server, targets ...[]*process.Server) (string, error) {
+	w := newWorkload()
+	if err := w.fill(servers[0], 0, pageKeys, fixedSize(pageValueBytes)); err != nil {
+		return "", err
+	}
+	start := usageOf(servers...)
+	for _, list := range targets {
+		if err := w.readUniformly(list, pageKeys, b.requests/4*len(list)); err != nil {
 			return "", err
 		}
-		start := usageOf(servers...)
-		err := w.readUniformly(servers, pageKeys, n)
-		return fmt.Sprintf("%.0f", float64(n)/usageOf(servers...).since(start).cpu.Seconds()), err
 	}
+	return fmt.Sprintf("%.0f", float64(w.gets.Load())/usageOf(servers...).since(start).cpu.Seconds()), nil
+}
+
+// reads compares the GETs per CPU second of a single node with those of a whole group. Members that
+// are read at the same time compete for this machine's CPUs, so they are also read in turn.
+func (b *bench) reads() error {
 	var single [2]string
 	for i, start := range []startFunc{b.startRedoubt, b.startRedis} {
 		srv, err := start()
-		if err == nil {
-			single[i], err = rate(srv)
+		if one := []*process.Server{srv}; err == nil {
+			single[i], err = b.readRate(one, one, one, one)
 		}
-		if err != nil {
+		if b.stopServers(); err != nil {
 			return err
 		}
 	}
 	printRow("GETs per CPU second, one node", single[0], single[1])
-	for _, mode := range []string{"linearizable", "lease"} {
+	for _, mode := range []string{"lease", "linearizable"} {
 		group, err := b.startGroup(false, "--read-consistency", mode)
 		if err != nil {
 			return err
 		}
-		text, err := rate(group...)
+		inTurn, err := b.readRate(group, group[:1], group[1:2], group[2:])
 		if err != nil {
 			return err
 		}
-		printRow("GETs per CPU second, three nodes, read-consistency "+mode, text, "")
+		together, err := b.readRate(group, group)
+		if err != nil {
+			return err
+		}
+		printRow("- three nodes, read-consistency "+mode+": in turn, together", inTurn+", "+together, "")
 	}
 	return nil
 }
