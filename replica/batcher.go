@@ -137,6 +137,7 @@ type proposer interface {
 	applyLag() uint64
 	syncInProgress() bool         // a background sync is in progress, so a proposal would have to wait
 	hasUnsyncedApplied() bool     // the sync in progress covers, or may cover, applied entries, so replies are withheld
+	commitsWithoutSync() bool     // a commit waits for other members, but for no disk
 	setProposalSize(requests int) // reports how many requests are in the next proposal
 	propose(data []byte, durable bool, timeout time.Duration, done func(error))
 }

@@ -17,7 +17,7 @@ func TestBatcherLaws(t *testing.T) {
 				BatchesInFlightMax: 1 + int(seed%3), BatchBytesMax: 8,
 				WriteTimeout: time.Duration(1+chance.IntN(50)) * 10 * time.Millisecond,
 			})
-			x.dedupe = seed%2 == 0
+			x.dedupe, x.defers = seed%2 == 0, seed%5 < 2
 			x.treat = func() treatment { return treatment(chance.IntN(int(holdLost) + 1)) }
 			term := uint64(1)
 			x.elect(term, true)

@@ -24,6 +24,7 @@ type fakeLog struct {
 	t       *testing.T
 	lag     uint64
 	syncing bool // the disk syncs applied entries
+	defers  bool // the members defer their syncs
 	away    bool // this node does not see what is applied: it will receive a snapshot
 
 	timeout time.Duration // of the last proposal
@@ -59,6 +60,7 @@ func (l *fakeLog) Leader() Leader             { return l.leader }
 func (l *fakeLog) applyLag() uint64           { return l.lag }
 func (l *fakeLog) hasUnsyncedApplied() bool   { return l.syncing }
 func (l *fakeLog) syncInProgress() bool       { return l.syncing }
+func (l *fakeLog) commitsWithoutSync() bool   { return l.defers }
 func (l *fakeLog) setProposalSize(int)        {}
 func (l *fakeLog) onLeader(hook func(Leader)) { l.hook = hook }
 func (l *fakeLog) elect(term uint64, known bool) {

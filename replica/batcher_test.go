@@ -114,3 +114,21 @@ func TestBatcherClose(t *testing.T) {
 	x.release(0, true)
 	x.check()
 }
+
+func TestFewRequestsOverlapWhileSyncsAreDeferred(t *testing.T) {
+	for _, c := range []struct {
+		defers            bool
+		first, wantFlying int
+	}{{false, 1, 1}, {true, 1, 2}, {true, gatherRequestsMin, 1}} {
+		x := newBench(t, BatcherOptions[*local]{})
+		x.defers, x.treat = c.defers, func() treatment { return commit }
+		x.elect(1, true)
+		x.treat = func() treatment { return hold }
+		x.request(c.first)
+		x.request(1)
+		x.request(1)
+		if len(x.pending) != c.wantFlying {
+			t.Errorf("%+v: %d batches are in flight", c, len(x.pending))
+		}
+	}
+}

@@ -128,6 +128,8 @@ func (r *Replica) StartDeferringSyncs() {
 // DefersSyncs reports whether this member currently acknowledges entries before it has synced them.
 func (r *Replica) DefersSyncs() bool { return r.raftLog.DefersSyncs() }
 
+func (r *Replica) commitsWithoutSync() bool { return r.DefersSyncs() && !r.IsSingleNode() }
+
 func (r *Replica) mayDeferSyncs() bool {
 	return r.syncPolicy.active.Load() && !r.lostEntriesGuard.recovering() && (r.IsSingleNode() || r.syncPolicy.permitted())
 }

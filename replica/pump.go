@@ -74,10 +74,17 @@ func (b *Batcher[L]) windowFull() bool {
 
 // window returns how many batches may be in flight now.
 func (b *Batcher[L]) window() int {
-	if len(b.waitingBatches) > 0 && b.o.OverlapRequestsMin > 0 || b.worthCommit(b.openBatch.RequestCount) {
+	if len(b.waitingBatches) > 0 && b.o.OverlapRequestsMin > 0 || b.worthCommit(b.openBatch.RequestCount) || b.isLightlyLoaded() {
 		return b.o.BatchesInFlightMax + 1
 	}
 	return b.o.BatchesInFlightMax
+}
+
+// isLightlyLoaded reports whether a few requests would wait for the round trip of a few others,
+// although a second batch costs no fsync.
+func (b *Batcher[L]) isLightlyLoaded() bool {
+	return len(b.inFlightBatches) > 0 && len(b.waitingBatches) == 0 && b.batchDelayer.expectedRequests == 0 &&
+		b.inFlightBatches[0].RequestCount+b.openBatch.RequestCount < gatherRequestsMin && b.proposer.commitsWithoutSync()
 }
 
 // worthCommit reports whether that many requests are worth a commit of their own.
