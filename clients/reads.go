@@ -315,7 +315,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 	default:
 		svc.pubSub.clientCaches.remember(op.clientCache, spec, op.args) // before the read, which may release the lock for a while
 	}
-	call.Rights = op.session.rights()
+	call.Rights, call.Cursors = op.session.rights(), &svc.searchCursors
 	v = svc.machine.RunRead(call, spec)
 	if call.Denials != nil {
 		op.session.noteDenials(&call.Caller)
@@ -340,7 +340,7 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 	}
 	if !op.discardReply {
 		if v.IsError() {
-			s.svc.stats.ErrorReply(v.Text())
+			s.svc.countError(op.spec(), v.Text())
 			if s.closeOnOverflow(v.Text()) {
 				return
 			}
@@ -361,6 +361,14 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 		s.recordReply(size)
 	}
 	s.loop.markDirty(s)
+}
+
+// spec returns the command of the read, or nil if it has none.
+func (op *readOp) spec() *command.Spec {
+	if op.cmd == nil {
+		return nil
+	}
+	return op.cmd.Spec
 }
 
 func (s *Session) protoOf(op *readOp) resp.Protocol {

@@ -124,7 +124,7 @@ func (svc *Service) answerOnPool(op *readOp) [][]byte {
 		reply = svc.readOnPool(op, op.session.protoOf(op), nil)
 	}
 	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.discardReply {
-		svc.stats.ErrorReply(first[1:])
+		svc.countError(op.spec(), first[1:])
 	}
 	return reply
 }

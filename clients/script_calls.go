@@ -55,7 +55,7 @@ func (w scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 }
 
 // Failed implements command.ScriptObserver.
-func (w scriptObserver) Failed(text []byte) { w.svc.stats.ErrorReply(text) }
+func (w scriptObserver) Failed(text []byte) { w.svc.countError(nil, text) }
 
 var _ command.ScriptObserver = scriptObserver{}
 

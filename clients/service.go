@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"os"
 	"sync/atomic"
@@ -113,6 +114,7 @@ type Service struct {
 	largeWriteRunner   *large.Runner
 	keyLocks           large.KeyLocks
 	scriptLimiter      scriptLimiter
+	searchCursors      command.Cursors
 	leaderSeenAtNanos  int64 // monotonic nanoseconds; when this node last knew a leader. Only Maintain uses it
 }
 
@@ -123,6 +125,7 @@ func New(o Options) (*Service, error) {
 		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, tls: o.TLS,
 		node: o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
+	svc.searchCursors.Now, svc.searchCursors.Random = func() time.Duration { return time.Duration(svc.mono()) }, rand.Uint64
 	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
 	svc.users = svc.newUsers()
 	numberCommands(svc.users.Commands, svc.commandsByName)
@@ -182,6 +185,7 @@ func (svc *Service) Maintain() {
 	svc.failLeaderlessReads()
 	svc.checkUnread()
 	svc.closeIdle()
+	svc.searchCursors.Expire()
 	svc.stats.StageLatencies.Advance(svc.clock.Up())
 }
 

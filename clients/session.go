@@ -295,7 +295,7 @@ func (s *Session) reply(v resp.Value) {
 		return
 	}
 	if v.IsError() {
-		s.svc.stats.ErrorReply(v.Text())
+		s.svc.countError(nil, v.Text())
 	}
 	switch {
 	case s.pendingWrites > 0:

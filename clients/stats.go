@@ -1,10 +1,12 @@
 package clients
 
 import (
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -114,4 +116,18 @@ func (svc *Service) Count() ClientStats {
 		LargestBuffers:            svc.clients.largestBuffers, TrackingTableSizes: svc.pubSub.clientCaches.Count,
 		DescribeSizeClasses: svc.clientMemory.debugText,
 	}
+}
+
+// countError counts an error reply by its code; spec may be nil. A text without a code counts as
+// ERR. Scripts invent their own codes, so for them any first word is one, as in Redis.
+func (svc *Service) countError(spec *command.Spec, text []byte) {
+	code := resp.ErrorCode(string(text))
+	if code == "" || code == "EOF" { // "EOF while parsing" is about a JSON text
+		code = "ERR"
+	}
+	if spec != nil && spec.ScriptSource != 0 {
+		code, _, _ = strings.Cut(string(text), " ")
+		code = strings.TrimRight(code, "\r\n")
+	}
+	svc.stats.ErrorReply(code)
 }

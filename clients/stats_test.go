@@ -124,6 +124,21 @@ func TestErrorsAreCountedOnce(t *testing.T) {
 	c.Contains("INFO errorstats", "errorstat_ERR:count=1\r")
 }
 
+// TestErrorsWithoutCode: the errors of search and JSON start with any word, such as a name that the
+// client chose.
+func TestErrorsWithoutCode(t *testing.T) {
+	c := startNode(t).dial(t)
+	c.Want("FT.CREATE i SCHEMA a TEXT", "OK")
+	for _, line := range []string{
+		"FT.SEARCH mine *", "FT.SEARCH MINE *", "FT.SEARCH i (", "FT.SEARCH i * PAYLOAD x", "FT.SEARCH i * LIMIT 0 2000000",
+		"FT.ALTER i a b c", "FT.CREATE i SCHEMA a TEXT", "FT.CONFIG SET a b", "JSON.SET k $ {", "JSON.GET k $[", "BF.INSERT f x y",
+	} {
+		c.Contains(line, "(error)")
+	}
+	c.Contains(`EVAL "return {err='mine 1'}" 0`, "(error) mine 1")
+	c.Contains("INFO errorstats", "Errorstats\r\nerrorstat_ERR:count=11\r\nerrorstat_mine:count=1\r\n")
+}
+
 func TestRedactKeepsOrdinaryArguments(t *testing.T) {
 	args := [][]byte{[]byte("CONFIG"), []byte("SET"), []byte("timeout"), []byte("1"), []byte("REQUIREPASS"), []byte("x")}
 	got := redact(conf.Default(), &commandEntry{name: "config|set"}, args)

@@ -19,7 +19,7 @@ const (
 	errAliasUnknown     Error = "Alias does not exist"
 	errAliasOfAlias     Error = "Unknown index name (or name is an alias itself)"
 	errAliasIsIndex     Error = "Alias conflicts with an existing index name"
-	errAlterAction      Error = "ALTER must be followed by SCHEMA ADD"
+	errAlterAction      Error = "ERR ALTER must be followed by SCHEMA ADD"
 	errIndexName        Error = "ERR the name of an index or alias has at most 1024 bytes"
 	errIndexesFull      Error = "ERR there are 10000 indexes and aliases, or their definitions take 16 MB together"
 	errIndexPermissions Error = "NOPERM this user has no permissions to access all keys with the prefixes of the index"
@@ -79,8 +79,27 @@ func Searches() []Spec {
 			Syntax:          "index query [step ...]",
 			Summary:         "Load, compute, filter, group and sort the properties of the documents that match a query.",
 			Complexity:      walks,
-			RedisDifference: "WITHCURSOR returns all rows at once, with the cursor 0.",
+			RedisDifference: "All pages of a cursor show one revision. In a transaction, the first page has all rows.",
 			Arity:           AtLeast(3), Flags: LongRead, Read: ftAggregate}),
+		declare(Spec{Name: "FT.CURSOR",
+			Syntax:     "<READ | DEL> index cursor [COUNT count]",
+			Summary:    "Return the next rows of an aggregation, or discard them.",
+			Complexity: "O(N) where N is the number of rows returned.",
+			Arity:      Between(4, 6), Flags: LongRead | NoHistory, Read: ftCursor}),
+		declare(Spec{Name: "FT.EXPLAIN",
+			Syntax:          "index query [PARAMS count name value [name value ...]] [DIALECT n]",
+			Summary:         "Return the conditions of a query as a tree.",
+			RedisDifference: "The text differs in details.",
+			Arity:           AtLeast(3), Flags: LongRead | NoHistory, Read: ftExplain}),
+		declare(Spec{Name: "FT.EXPLAINCLI",
+			Syntax:  "index query [PARAMS count name value [name value ...]] [DIALECT n]",
+			Summary: "Return the lines of FT.EXPLAIN as a list.",
+			Arity:   AtLeast(3), Flags: LongRead | NoHistory, Read: ftExplainCLI}),
+		declare(Spec{Name: "FT.ALIASLIST",
+			Syntax:     "index",
+			Summary:    "Return the aliases of an index.",
+			Complexity: "O(N) where N is the number of indexes and aliases.",
+			Arity:      Exactly(2), Flags: NoHistory, Read: ftAliasList}),
 		declare(Spec{Name: "FT.TAGVALS",
 			Syntax:     "index field",
 			Summary:    "Return the distinct tags of a field.",
@@ -108,6 +127,8 @@ func Searches() []Spec {
 func searchError(err error) error {
 	var reply search.Error
 	switch {
+	case errors.As(err, &reply) && resp.ErrorCode(string(reply)) != "": // such as "LIMIT exceeds maximum"
+		return Error("ERR " + reply)
 	case errors.As(err, &reply):
 		return Error(reply)
 	case errors.Is(err, keyspace.ErrIndexName):
@@ -194,7 +215,7 @@ func ftAlter(c *WriteCall) (resp.Value, error) {
 	case err != nil:
 		return resp.None, err
 	case c.Is(2, "SKIPINITIALSCAN"):
-		return resp.None, Error("SKIPINITIALSCAN is not supported")
+		return resp.None, Error("ERR SKIPINITIALSCAN is not supported")
 	case !c.Is(2, "SCHEMA") || !c.Is(3, "ADD"):
 		return resp.None, errAlterAction
 	}

@@ -3,7 +3,6 @@ package command
 import (
 	"strconv"
 
-	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/search"
@@ -13,18 +12,13 @@ import (
 // readIndex replies with what answer makes of the index in argument 1. answer may run without the
 // store's lock, and more than once: see keyspace.View.ReadDocuments.
 func (c *ReadCall) readIndex(unknown Error, answer func(*search.Index, search.Source) (resp.Value, error)) (v resp.Value, err error) {
-	x, err := findIndex(c.View.Indexes(), string(c.At(1)), unknown)
-	if err == nil {
-		err = c.checkIndex(c.Scripting, c.At(0), x, acl.ReadKey)
-	}
+	x, err := c.definition(unknown)
 	if err != nil {
 		return resp.None, err
 	}
 	c.View.ReadDocuments(keyspace.DocumentType(x), func(documents *keyspace.Documents) {
 		if v, err = answer(x, documents); err == nil {
-			reply := c.startReply()
-			reply.Put(v)
-			v = reply.Value()
+			v = c.encoded(v)
 		}
 	})
 	return v, searchError(err)
@@ -106,27 +100,6 @@ func propertyValue(v search.Value) resp.Value {
 		return resp.Array(list...)
 	}
 	return resp.BulkString(v.String())
-}
-
-func ftAggregate(c *ReadCall) (resp.Value, error) {
-	return c.readIndex(c.noSuchIndex(), func(x *search.Index, source search.Source) (resp.Value, error) {
-		g, err := search.ParseAggregation(x, c.From(2))
-		if err != nil {
-			return resp.None, err
-		}
-		rows, err := g.Run(source)
-		list := make([]resp.Value, len(rows))
-		for i, row := range rows {
-			if list[i] = propertiesReply(row); c.Proto == resp.RESP3 {
-				list[i] = resp.Map(resp.Simple("extra_attributes"), list[i], resp.Simple("values"), resp.Array())
-			}
-		}
-		reply := resultsReply(len(rows), list, c.Proto)
-		if g.WithCursor {
-			reply = resp.Array(reply, resp.Int(0))
-		}
-		return reply, err
-	})
 }
 
 func ftTagVals(c *ReadCall) (resp.Value, error) {

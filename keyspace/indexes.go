@@ -69,6 +69,16 @@ func (list Indexes) Names() (names []string) {
 	return names
 }
 
+// Aliases returns the aliases of an index in order.
+func (list Indexes) Aliases(index string) (names []string) {
+	for _, r := range list {
+		if name, ok := strings.CutPrefix(r.Name, aliasPrefix); ok && r.Value == index {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // PutIndex adds or replaces the definition of an index.
 func (tx *Tx) PutIndex(name, definition string) error {
 	return tx.PutIndexRow(IndexRow{indexPrefix + name, definition})

@@ -13,6 +13,7 @@ package resp
 import (
 	"math"
 	"strconv"
+	"strings"
 	"unsafe"
 
 	"github.com/tidwall/redcon"
@@ -149,6 +150,18 @@ func Joined(parts ...Value) Value { return ofList(kindJoined, parts) }
 
 // IsError reports whether v is an error reply.
 func (v Value) IsError() bool { return v.kind == kindError }
+
+// ErrorCode returns the first word of an error's text if that is a code, such as WRONGTYPE, or else
+// "". The errors of Redis' modules often have none.
+func ErrorCode(text string) string {
+	if end := strings.IndexAny(text, " \r\n"); end >= 0 {
+		text = text[:end]
+	}
+	if strings.Trim(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_") != "" {
+		return ""
+	}
+	return text
+}
 
 // IsNull reports whether v is a null or a null array.
 func (v Value) IsNull() bool { return v.kind == kindNull || v.kind == kindNullArray }

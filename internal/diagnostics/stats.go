@@ -42,19 +42,16 @@ type Stats struct {
 // invent codes.
 const errorKindsMax = 128
 
-// ErrorReply counts an error reply by its code, which is the first word of text. text has no
-// leading dash.
-func (st *Stats) ErrorReply(text []byte) {
+// ErrorReply counts an error reply by its code.
+func (st *Stats) ErrorReply(code string) {
 	st.ErrorReplies.Add(1)
-	code, _, _ := strings.Cut(string(text), " ")
-	code = strings.TrimRight(code, "\r\n")
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.errorCountsByCode == nil {
 		st.errorCountsByCode = map[string]int64{}
 	}
 	if _, known := st.errorCountsByCode[code]; known || len(st.errorCountsByCode) < errorKindsMax {
-		st.errorCountsByCode[code]++
+		st.errorCountsByCode[strings.Clone(code)]++
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 
 // Aggregation is a parsed FT.AGGREGATE: a query, and a pipeline of steps that transform its rows.
 type Aggregation struct {
-	// WithCursor says that the client expects a cursor. The first reply has all rows.
-	WithCursor bool
+	WithCursor bool // the client reads the rows in pages
+	Paging     Paging
 
 	queryOptions
 	index     *Index
@@ -91,9 +91,7 @@ func (g *Aggregation) parseOption(a *arguments) (add func()) {
 	case "ADDSCORES":
 		g.addScores = true
 	case "WITHCURSOR":
-		for g.WithCursor = true; a.accept("COUNT") || a.accept("MAXIDLE"); {
-			a.integer(option, 0, math.MaxInt)
-		}
+		g.WithCursor, g.Paging = true, parsePaging(a)
 	case "LOAD":
 		return g.parseLoad(a)
 	case "APPLY":

@@ -12,7 +12,10 @@
 //	document.go   from stored values to tags, words, numbers, points and vectors
 //	match.go      whether a document matches
 //	search.go     the walk, scores and order
-//	aggregate.go  FT.AGGREGATE, with expression.go and reduce.go
+//	scorers.go    TFIDF and the other scorers besides BM25
+//	highlight.go  HIGHLIGHT and SUMMARIZE
+//	explain.go    FT.EXPLAIN
+//	aggregate.go  FT.AGGREGATE, with expression.go, dates.go, reduce.go and cursors.go
 //
 // Definitions are parsed in apply, and stored as their arguments. So ParseIndex and Index.Alter may
 // only change with a semantics version, and must always accept what they once accepted. Everything

@@ -251,7 +251,7 @@ func function(name string, arity int) func(args []Value) Value {
 	case name == "geodistance" && 2 <= arity && arity <= 4:
 		return geoDistance
 	}
-	return nil
+	return dateFunction(name, arity)
 }
 
 func numberFunction(name string) func(float64) float64 {

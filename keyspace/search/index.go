@@ -213,7 +213,7 @@ func parseVectorOptions(a *arguments) (v VectorOptions) {
 			if v.Metric = l.keyword(option); v.Metric != "COSINE" && v.Metric != "L2" && v.Metric != "IP" {
 				l.fail(errorf("Bad arguments for vector similarity %s index `DISTANCE_METRIC`: Unknown argument", v.Algorithm))
 			}
-		case "COMPRESSION":
+		case "COMPRESSION", "RERANK":
 			v.Tuning = append(v.Tuning, [2]string{option, l.text(option)})
 		case "INITIAL_CAP", "BLOCK_SIZE", "M", "EF_CONSTRUCTION", "EF_RUNTIME", "EPSILON", "GRAPH_MAX_DEGREE", "CONSTRUCTION_WINDOW_SIZE",
 			"SEARCH_WINDOW_SIZE", "TRAINING_THRESHOLD", "REDUCE":

@@ -195,7 +195,8 @@ func (g generator) query(depth int) string {
 }
 
 func (g generator) request() [][]byte {
-	query, options := g.query(g.IntN(4)), g.pick("|WITHSCORES|WITHSCORES|VERBATIM|ADDSCORES LOAD 1 __key|INKEYS 3 k1 k2 k70")
+	query, options := g.query(g.IntN(4)), g.pick("|WITHSCORES|WITHSCORES|WITHSCORES SCORER TFIDF|SCORER DISMAX|WITHSCORES SCORER "+
+		"BM25STD.TANH|VERBATIM|ADDSCORES LOAD 1 __key|INKEYS 3 k1 k2 k70")
 	switch g.IntN(6) {
 	case 0, 1:
 		query = fmt.Sprintf("(%s)=>[KNN %d @v $v AS d]", query, g.IntN(8))

@@ -28,6 +28,7 @@ import (
 type query struct {
 	root      condition
 	words     []*word // all words, for scoring
+	scorer    scorer
 	nearest   *queryVector
 	neighbors int     // how many of the nearest vectors match
 	fullScan  bool    // see queryOptions

@@ -71,6 +71,8 @@ func (p *queryParser) fieldCondition() condition {
 	switch {
 	case len(named) == 1 && p.accept("{"):
 		return p.tags(named[0])
+	case len(named) == 1 && p.acceptTagGroup():
+		return p.tagGroup(named[0])
 	case len(named) == 1 && p.accept("["):
 		return p.brackets(named[0])
 	case p.accept("''"):
@@ -243,6 +245,26 @@ func (p *queryParser) tags(field int) condition {
 		return constant(false)
 	}
 	return t
+}
+
+// acceptTagGroup consumes "(" if a list of tags follows it.
+func (p *queryParser) acceptTagGroup() bool {
+	start := p.pos
+	if p.accept("(") && p.peek() == '{' {
+		return true
+	}
+	p.pos = start
+	return false
+}
+
+// tagGroup parses the rest of "({a}|{b})", which LangChain sends for "{a|b}".
+func (p *queryParser) tagGroup(field int) condition {
+	c := p.union(func() condition {
+		p.expect("{")
+		return p.tags(field)
+	})
+	p.expect(")")
+	return c
 }
 
 // tag parses one tag. Only | and } need a backslash, and * at either end.

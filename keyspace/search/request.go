@@ -17,10 +17,11 @@ type queryOptions struct {
 	inFields    []string    // if not empty, words are searched only in these
 	filters     []condition // further conditions
 	scorer      string
+	tanhFactor  int
 }
 
 func defaultQueryOptions() queryOptions {
-	return queryOptions{dialect: 1, slop: anySlop, scorer: "BM25STD"}
+	return queryOptions{dialect: 1, slop: anySlop, scorer: "BM25STD", tanhFactor: tanhFactorDefault}
 }
 
 // parse parses the arguments of an option. It returns false if the option is not a shared one.
@@ -55,6 +56,8 @@ func (o *queryOptions) parse(a *arguments, option string) bool {
 		parseLanguage(a)
 	case "SCORER":
 		o.scorer = a.keyword(option)
+	case "BM25STD_TANH_FACTOR":
+		o.tanhFactor = a.integer(option, 1, tanhFactorMax)
 	case "TIMEOUT": // Redis would return partial results; ours are complete, or an error
 		a.integer(option, 0, math.MaxInt)
 	case "WITHCOUNT", "WITHOUTCOUNT": // the count is always exact
@@ -67,15 +70,13 @@ func (o *queryOptions) parse(a *arguments, option string) bool {
 }
 
 // chooseRanking reports whether the scores of a query's results have to be computed from its words.
-// A scorer that we lack is refused only then, because redis-py names TFIDF in every FT.AGGREGATE.
+// If so, it sets the scorer of the query.
 func (o *queryOptions) chooseRanking(q *query, usesScores bool) (ranks bool, err error) {
-	switch {
-	case !usesScores || o.scorer == "DOCSCORE" || !hasWords(q.root):
+	if !usesScores || o.scorer == "DOCSCORE" || !hasWords(q.root) {
 		return false, nil
-	case o.scorer != "BM25STD":
-		return false, unsupported("SCORER " + o.scorer)
 	}
-	return true, nil
+	q.scorer, err = o.namedScorer()
+	return err == nil, err
 }
 
 func (o *queryOptions) allowsField(name string) bool {
@@ -105,6 +106,7 @@ type Request struct {
 	descending    bool
 	offset, count int
 	ranks         bool // see chooseRanking
+	markup        markup
 }
 
 // ParseRequest parses the arguments of FT.SEARCH that follow the index: the query and its options.
@@ -147,6 +149,10 @@ func (r *Request) parseOption(a *arguments) {
 		r.descending = !a.accept("ASC") && a.accept("DESC")
 	case "LIMIT":
 		r.offset, r.count = parseLimit(a)
+	case "HIGHLIGHT":
+		r.markup.parseHighlight(a)
+	case "SUMMARIZE":
+		r.markup.parseSummarize(a)
 	case "INKEYS":
 		keys := keySet{}
 		a.counted(option, func(l *arguments) { keys[l.text(option)] = true })

@@ -60,8 +60,8 @@ type collector struct {
 func newCollector(x *Index, q *query, source Source, ranks bool) *collector {
 	return &collector{
 		document: newDocument(x, source), query: q, ranks: ranks, sortField: noField, limit: math.MaxInt32,
-		limitWithScores: math.MaxInt32,
-		order:           func(a, b *hit) int { return bytes.Compare(a.key, b.key) },
+		limitWithScores: math.MaxInt32, needsDocuments: q.scorer != scorer{},
+		order: func(a, b *hit) int { return bytes.Compare(a.key, b.key) },
 	}
 }
 
@@ -130,6 +130,7 @@ func (c *collector) add(h hit) {
 		eachScoringWord(c.query.root, c.document, 1, func(w *word, weight float64) {
 			h.occurrences = append(h.occurrences, occurrence{w.number, c.frequencies[w.number], weight})
 		})
+		c.query.scorer.weigh(&h, c.query, c.document)
 	}
 	if c.worst == nil { // afterwards the memory no longer grows
 		c.source.Reserve(hitBytes + len(h.key) + len(h.sortKey.Text) + 64*len(h.distances) + 24*len(h.occurrences))
@@ -229,7 +230,7 @@ func eachScoringWord(c condition, d *document, weight float64, fn func(w *word, 
 	}
 }
 
-// score multiplies the score of each hit by Okapi BM25, with the parameters of Redis' BM25STD.
+// score completes the score of each hit. The default is Okapi BM25, with the parameters of Redis.
 func (c *collector) score() {
 	c.idf = make([]float64, len(c.withWord))
 	for i, n := range c.withWord {
@@ -240,7 +241,7 @@ func (c *collector) score() {
 		for _, o := range h.occurrences {
 			sum += c.wordScore(o, h.length)
 		}
-		h.score, h.occurrences = h.score*sum, nil
+		h.score, h.occurrences = c.query.scorer.finish(h, sum, c.documents, c.withWord), nil
 	}
 }
 
@@ -325,6 +326,7 @@ func (r *Request) loadContent(source Source, hits []*hit, results []Result) {
 		results[i].Properties = slices.DeleteFunc(list, func(p Property) bool { return p.Kind == NullValue })
 		i++
 	})
+	r.applyMarkup(source, results)
 }
 
 func keysOf(hits []*hit) [][]byte {

@@ -129,8 +129,8 @@ func TestRequestErrors(t *testing.T) {
 		"@year:[1 2 3]": "Syntax error", "@year:[a b]": "expected a number", "@title:{a}": "expected a TAG", `"open`: "Syntax error",
 		"$none": "No such parameter", "*=>[KNN 1 @v $word]": "blob size (4)", "*=>[KNN 1 @year $v]": "VECTOR", "=>[KNN 1 @v $v]": "Syntax",
 		"ismissing(@title)": "INDEXMISSING", "@at:[200 0 1 m]": "lat/lon", "emma=>{$color:1}": "Invalid attribute",
-		"* ; SORTBY extra": "not loaded nor in schema", "* ; HIGHLIGHT": "HIGHLIGHT is not supported", "* ; RETURN 3 a": "Bad arguments",
-		"* ; SCORER TFIDF": "3: b1", "emma ; SCORER DISMAX": "SCORER DISMAX is not supported", "* ; LIMIT 0 1000001": "exceeds maximum",
+		"* ; SORTBY extra": "not loaded nor in schema", "* ; PAYLOAD a": "PAYLOAD is not supported", "* ; RETURN 3 a": "Bad arguments",
+		"* ; SCORER TFIDF": "3: b1", "emma ; SCORER HAMMING": "SCORER HAMMING is not supported", "* ; LIMIT 0 1000001": "exceeds maximum",
 		"* ; X":                                                "Unknown argument",
 		strings.Repeat("-", depthMax-1) + "emma":               "2: b2 b3",
 		strings.Repeat("-", depthMax) + "emma":                 "nested more than",
@@ -224,13 +224,15 @@ planet ; ADDSCORES SORTBY 2 @__score DESC APPLY floor(@__score*100) AS __score �
 * ; APPLY @extra AS e                                        → Property `+"`extra`"+` not loaded nor in pipeline
 * ; GROUPBY 1 @year SORTBY 1 @title                          → Property `+"`title`"+` not loaded nor in pipeline
 * ; APPLY @title*2 AS e                                      → Could not convert value `+"`Emma`"+` to a number
-* ; APPLY timefmt(@year) AS e                                → The function timefmt with these arguments is not supported
+* ; APPLY unknown(@year) AS e                                → The function unknown with these arguments is not supported
 `, func(request string) string { return aggregateText(x, books(), request) })
 }
 
 // FuzzRequest checks that no query or option causes a panic other than that of a limit, and that
 // an Inverted gives the same answers.
 func FuzzRequest(f *testing.F) {
+	f.Add("run* | spice ; HIGHLIGHT TAGS a b SUMMARIZE FRAGS 2 LEN 3 SCORER TFIDF")
+	f.Add(`@genre:({novel}|{b}) ; APPLY parsetime(timefmt(day(@year),"%F·%j"),"%F") AS d WITHCURSOR COUNT 1`)
 	for _, seed := range []string{
 		`@title|body:(a* | -"b c") ~%d% ; SLOP 1 DIALECT 1`, `(@genre:{a\ b|*c*} @year:[(1 +inf])=>[KNN 2 @v $v AS d]=>{$EF_RUNTIME:1}`,
 		`@w:[VECTOR_RANGE 9 $v]=>{$yield_distance_as:d} ismissing(@age) ; RETURN 3 $..* AS x SORTBY d`, `w'a?\*' @at:[1 2 3 km] @year!=3`,
