@@ -12,19 +12,26 @@ if ! cmp -s "$here/package.json" "$cache/js/installed.json"; then
 	cp "$here/package.json" "$cache/js"
 	(cd "$cache/js" && npm install --no-audit --no-fund --ignore-scripts --no-package-lock && cp package.json installed.json)
 fi
-cp "$here"/*.test.js "$cache/js"
+rm -f "$cache"/js/*.js
+cp "$here"/*.js "$cache/js"
 [ -x "$cache/py/bin/python" ] || micromamba create -q -y -p "$cache/py" -c conda-forge redisvl=0.16.0 redis-py=7.1.0
 
-dir=$(mktemp -d)
-"$program" --port "$port" --bind 127.0.0.1 --dir "$dir" >"$dir.log" 2>&1 &
-node=$!
-trap 'kill $node; wait $node; rm -rf "$dir" "$dir.log"' EXIT
-until grep -qi 'ready to accept' "$dir.log"; do
-	kill -0 $node 2>/dev/null || { cat "$dir.log"; exit 1; }
-	sleep 0.1
-done
+dir=$(mktemp -d) nodes=()
+trap 'kill "${nodes[@]}"; wait; rm -rf "$dir"' EXIT
 
-export REDIS_URL=redis://127.0.0.1:$port
+# start PORT [DIRECTIVE...]
+start() {
+	"$program" --bind 127.0.0.1 --dir "$dir/$1" --port "$@" >"$dir/$1.log" 2>&1 &
+	nodes+=($!)
+	until grep -qi 'ready to accept' "$dir/$1.log"; do
+		kill -0 $! 2>/dev/null || { cat "$dir/$1.log"; exit 1; }
+		sleep 0.1
+	done
+}
+start "$port"
+start $((port + 1)) --cluster-enabled yes
+
+export REDIS_URL=redis://127.0.0.1:$port CLUSTER_URL=redis://127.0.0.1:$((port + 1))
 status=0
 (cd "$cache/js" && node --test --test-concurrency=1 --test-reporter=spec ./*.test.js) || status=1
 "$cache/py/bin/python" -B "$here/redisvl_test.py" || status=1
