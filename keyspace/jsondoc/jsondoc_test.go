@@ -272,3 +272,19 @@ func TestIntegerArithmetic(t *testing.T) {
 		}
 	}
 }
+
+func TestPlainLength(t *testing.T) {
+	for pair := range 1 << 16 {
+		for _, at := range []int{0, 7, 15} {
+			b := []byte("abcdefghijklmnopq")
+			b[at], b[at+1] = byte(pair), byte(pair>>8)
+			want := 0
+			for want < len(b) && !needsEscape(b[want]) {
+				want++
+			}
+			if got := plainLength(b); got != want {
+				t.Fatalf("plainLength(%q) = %d, want %d", b, got, want)
+			}
+		}
+	}
+}

@@ -33,7 +33,7 @@ func Parse(w *Work, text []byte) ([]byte, error) {
 	if !utf8.Valid(text) {
 		return nil, ErrNotUTF8
 	}
-	p := parser{w: w, text: text, out: make([]byte, 0, len(text)), members: make([]child, 0, pairwiseMax)}
+	p := parser{w: w, text: text, out: make([]byte, 0, len(text))}
 	if bytes.HasPrefix(text, []byte("\xef\xbb\xbf")) {
 		p.fail("unexpected byte order mark")
 	} else if p.value(0) && p.skipSpace() {
@@ -102,6 +102,9 @@ func (p *parser) value(depth int) bool {
 		return p.fail("recursion limit exceeded")
 	case c == '[':
 		return p.container(depth+1, ']', "EOF while parsing a list", "expected `,` or `]`")
+	}
+	if p.members == nil {
+		p.members = make([]child, 0, pairwiseMax)
 	}
 	from, first := len(p.out), len(p.members)
 	ok := p.container(depth+1, '}', "EOF while parsing an object", "expected `,` or `}`") && p.dropDuplicates(from, p.members[first:])
@@ -218,11 +221,8 @@ func (p *parser) hasDuplicates(members []child) bool {
 
 func (p *parser) string() bool {
 	for p.copyByte(); ; {
-		from, at := p.at, p.at
-		for at < len(p.text) && !needsEscape(p.text[at]) {
-			at++
-		}
-		p.out, p.at = append(p.out, p.text[from:at]...), at
+		at := p.at + plainLength(p.text[p.at:])
+		p.out, p.at = append(p.out, p.text[p.at:at]...), at
 		switch {
 		case at == len(p.text):
 			return p.fail("EOF while parsing a string")

@@ -2,12 +2,30 @@ package jsondoc
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math/bits"
 	"unicode/utf8"
 )
 
 const hexDigits = "0123456789abcdef"
 
 func needsEscape(c byte) bool { return c < ' ' || c == '"' || c == '\\' }
+
+// plainLength returns the number of bytes before the first one that needs an escape. It tests eight
+// bytes at once: subtracting n from each sets the high bit of the first that is less than n.
+func plainLength(b []byte) (n int) {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(b); n += 8 {
+		x := binary.LittleEndian.Uint64(b[n:])
+		if found := ((x - ' '*ones) | ((x ^ '"'*ones) - ones) | ((x ^ '\\'*ones) - ones)) &^ x & highBits; found != 0 {
+			return n + bits.TrailingZeros64(found)/8
+		}
+	}
+	for n < len(b) && !needsEscape(b[n]) {
+		n++
+	}
+	return n
+}
 
 // appendRune appends a character as it is written in a canonical string.
 func appendRune(dst []byte, r rune) []byte {
