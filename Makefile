@@ -160,6 +160,17 @@ bench-cache:
 bench-vectorsets:
 	go run ./bench/vectorsets $(ARGS)
 
+# JSON and Bloom filters, next to strings and to Kvrocks, which it installs with micromamba. Then the waits of another client during
+# commands on large values. ARGS="-tests JSON -pipeline 16"
+.PHONY: bench-types
+KVROCKS ?= $(HOME)/.cache/redoubt-tests/kvrocks-2.14.0
+$(KVROCKS)/bin/kvrocks:
+	micromamba create -y -p $(KVROCKS) -c conda-forge kvrocks=2.14.0
+
+bench-types: $(KVROCKS)/bin/kvrocks
+	go run ./bench/types -kvrocks $< $(ARGS)
+	$(MAKE) bigkeys ARGS="-commands @types -redis=false -bars worst -worst 100ms -tries 3"
+
 bench-compaction:
 	go run ./bench/compaction $(ARGS)
 

@@ -35,16 +35,33 @@ var fixtures = map[string]fixture{
 	"bits":   {"APPEND", 1, 1000, func(int) []string { return []string{strings.Repeat("01234567", 16_000)} }},
 	"ones":   {"APPEND", 1, 1000, func(int) []string { return []string{strings.Repeat("\xff", 128_000)} }},
 	"text":   {"APPEND", 1, 1000, func(i int) []string { return []string{member(i)} }},
+	"doc":    {"JSON.SET", 1, 1, nil},
+	"bloom":  {"BF.MADD", perFill, 10, func(i int) []string { return []string{"old" + strconv.Itoa(i)} }},
 	"keys":   {"MSET", perFill, 1, func(i int) []string { return []string{"k" + strconv.Itoa(i), member(i)} }},
+}
+
+// document returns a JSON document with about 40 bytes for each element.
+func document() string {
+	text := []byte(`{"items":[`)
+	for i := range *elements {
+		text = fmt.Appendf(text, `{"id":%d,"name":"m%d","on":true},`, i, i)
+	}
+	return string(text[:len(text)-1]) + `],"visits":1,"title":"a"}`
 }
 
 // fillKey gives a key the elements of a fixture.
 func (h *host) fillKey(key, name string) {
 	f, head := fixtures[name], []string{fixtures[name].add, key}
-	if name == "keys" {
+	switch name {
+	case "keys":
 		head = head[:1]
 		h.do("SELECT", "1")
 		defer h.do("SELECT", "0")
+	case "doc":
+		h.do(f.add, key, "$", document())
+		return
+	case "bloom":
+		h.do("BF.RESERVE", key, "0.01", strconv.Itoa(50**elements))
 	}
 	for i, n := 0, *elements/f.share; i < n; {
 		sent := 0
@@ -120,6 +137,8 @@ func (s *subject) expand(word string) (args []string) {
 		word = strconv.Itoa(*elements / 2)
 	case word == "LONG":
 		word = strings.Repeat("12345678", *elements)
+	case word == "DOC":
+		word = document()
 	case word == "REV":
 		word = strconv.FormatInt(s.do("REVISION").Int, 10)
 		s.do("LPOP", "copy")
