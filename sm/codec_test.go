@@ -129,6 +129,7 @@ func FuzzEntry(f *testing.F) {
 		m := r.m
 		m.state.set(testNode, LastAppliedBatch{Incarnation: 1})
 		m.fatalErr, m.uncommittedBatches = nil, nil // an open batch stays open
+		m.Footprint(data, func([]byte) {})
 		if err := r.try(data); err != nil && !strings.Contains(err.Error(), fmt.Sprint("entry ", r.index)) {
 			t.Errorf("entry %d: the error is %v", r.index, err)
 		}
