@@ -164,7 +164,7 @@ func (b *bench) reads() error {
 		if err != nil {
 			return err
 		}
-		inTurn, err := b.readRate(group, group[:1], group[1:2], group[2:])
+		separately, err := b.readRate(group, group[:1], group[1:2], group[2:])
 		if err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (b *bench) reads() error {
 		if err != nil {
 			return err
 		}
-		printRow("- three nodes, read-consistency "+mode+": in turn, together", inTurn+", "+together, "")
+		printRow("- three nodes, read-consistency "+mode+": in turn, together", separately+", "+together, "")
 	}
 	return nil
 }
