@@ -93,8 +93,11 @@ func DocumentType(x *search.Index) mvcc.Type {
 // newDocuments needs the lock.
 func newDocuments(v *View, t mvcc.Type) *Documents {
 	d := &Documents{v: v, typ: t, revision: v.Revision(), foreignSlots: v.space.foreignSlots}
-	hidesOrphans := !v.historical && !v.fixedRevision && len(v.space.orphanedLeaseKeys[v.keyspace]) > 0
-	if !v.resultsMayBeStored && !hidesOrphans { // results that may be stored must cost the same on every member
+	switch f := v.space.scratch; {
+	case v.resultsMayBeStored: // such a search walks, since it must take the same steps on every member
+	case f != nil:
+		d.indexed = f.indexedState(v.keyspace)
+	case v.historical || v.fixedRevision || len(v.space.orphanedLeaseKeys[v.keyspace]) == 0: // other views hide those keys
 		d.indexed = v.space.indexer.state()
 	}
 	return d
@@ -163,7 +166,7 @@ func (d *Documents) walkBatch(prefix, from []byte, names []string, visit func(ke
 				return false
 			}
 			if d.isDocument(&it) {
-				if d.hasChanged(&it) {
+				if d.hasChanged(&it) || v.space.scratch != nil { // a scratch store lists keys without their values
 					changed = append([]byte{}, it.Key...)
 				} else {
 					d.add(it, names, false)
@@ -216,6 +219,9 @@ func (d *Documents) addKey(key []byte, names []string, probes bool) {
 	it, ok := d.v.storeView.Lookup(d.v.keyspace, key)
 	if probes && (!ok || !d.isDocument(&it)) {
 		return
+	}
+	if f := d.v.space.scratch; f != nil && (!ok || it.Type != d.typ) {
+		panic(AbortError{ErrLockBroken})
 	}
 	if !ok {
 		panic("keyspace: a document has disappeared from a view")

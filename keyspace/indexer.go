@@ -80,9 +80,13 @@ func (ix *indexer) noteChange(c *mvcc.Change) {
 	case len(ix.changeLog)+len(c.Key) > changeLogBytesMax:
 		ix.indexedState, ix.lastLogged = indexedState{}, nil
 	default:
-		ix.changeLog = append(binary.AppendUvarint(ix.changeLog, uint64(len(c.Key))), c.Key...)
+		ix.changeLog = appendLoggedKey(ix.changeLog, c.Key)
 		ix.lastLogged = ix.changeLog[len(ix.changeLog)-len(c.Key):]
 	}
+}
+
+func appendLoggedKey(log, key []byte) []byte {
+	return append(binary.AppendUvarint(log, uint64(len(key))), key...)
 }
 
 // loggedKeys returns up to n names from the start of a log, and how many bytes they take.

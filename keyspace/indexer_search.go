@@ -23,6 +23,41 @@ const changesPerSearchMin = 2000
 
 var errWalkInstead = errors.New("keyspace: the index is of no use at this revision")
 
+// indexedState returns the real store's state for a keyspace of the scratch store. The keys that
+// the request has used count as changed.
+func (f *ScratchSpace) indexedState(ks mvcc.KeyspaceID) indexedState {
+	if db, ok := f.Source(ks); !ok || db != 0 {
+		return indexedState{}
+	}
+	f.RequireLock(0)
+	real := f.realSpace
+	real.Store.RLock()
+	state := real.indexer.state()
+	usable := state.keyspace == real.Store.View().Keyspace(0) && len(real.orphanedLeaseKeys[state.keyspace]) == 0
+	real.Store.RUnlock()
+	if !usable {
+		return indexedState{}
+	}
+	state.keyspace, state.changeLog = ks, slices.Clip(state.changeLog)
+	for _, key := range f.OwnKeys(ks) {
+		state.changeLog = appendLoggedKey(state.changeLog, key)
+	}
+	return state
+}
+
+// IndexesBuilding returns how many indexes this node has yet to build. It needs the store's read
+// lock.
+func (s *Space) IndexesBuilding() (n int) {
+	state := s.indexer.state()
+	for _, name := range s.indexes.Names() {
+		definition, _ := s.indexes.Definition(name)
+		if x, ok := state.byDefinition[definition]; !ok || x.state == search.Building || state.keyspace != s.Store.View().Keyspace(0) {
+			n++
+		}
+	}
+	return n
+}
+
 func (d *Documents) localIndex(x *search.Index) localIndex {
 	if local, ok := d.indexed.byDefinition[x.Encode()]; ok && d.indexed.keyspace == d.v.keyspace {
 		return local

@@ -114,6 +114,18 @@ func (w *scratchWalk) readBatch(real View) {
 	w.nextBatchSize = min(2*w.nextBatchSize, walkBatchMax)
 }
 
+// OwnKeys returns the names that the scratch store has used in a keyspace, including deleted keys.
+// They alias the store.
+func (f *ScratchStore) OwnKeys(ks KeyspaceID) (keys [][]byte) {
+	if sp := f.Store.View().space(ks); sp != nil {
+		sp.orderedKeys.ascend(nil, func(ref uint32) bool {
+			keys = append(keys, f.Store.key(f.Store.cell(ref)))
+			return true
+		})
+	}
+	return keys
+}
+
 // countKeys is View.Len for a scratch store.
 func (f *ScratchStore) countKeys(sp *keyspaceIndex) int {
 	n := sp.liveKeyCount - f.importedByKeyspace[sp.id]

@@ -27,6 +27,7 @@ type memoryReport struct {
 	keyCount           int64 // number of keys in all databases
 
 	scriptCount, libraryCount, scriptBytes int // numbers of scripts and of function libraries, and the bytes of their texts
+	indexesBuilding                        int
 	functionCount                          int // number of functions in all libraries
 }
 
@@ -48,7 +49,7 @@ func (srv *Server) memoryReport() (r memoryReport) {
 		space := srv.machine.Space()
 		r.store, r.data = space.Store.MemoryUsed(), space.Store.DataMemory()
 		r.scriptCount, r.libraryCount, r.scriptBytes = space.ScriptsInUse()
-		r.functionCount = srv.machine.Functions()
+		r.functionCount, r.indexesBuilding = srv.machine.Functions(), space.IndexesBuilding()
 		view := space.Store.View()
 		for _, db := range view.Databases() {
 			r.keyCount += int64(view.Len(view.Keyspace(db.Database)))
@@ -133,6 +134,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("mem_cluster_links", 0)
 	w.field("mem_aof_buffer", 0)
 	w.field("mem_allocator", "go")
+	w.field("search_indexes_building", r.indexesBuilding)
 	w.field("active_defrag_running", boolNumber(srv.defragRunning.Load()))
 	w.field("lazyfree_pending_objects", 0)
 	w.field("lazyfreed_objects", sinceReset(srv.droppedCollections(), &srv.stats.DeletedCollsAtReset))

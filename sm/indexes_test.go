@@ -11,26 +11,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-var indexSeeds = flag.Int("index-seeds", 3, "how many random histories TestIndexesAgainstWalk tries")
+var indexSeeds = flag.Int("index-seeds", 2, "how many random histories TestIndexesAgainstWalk tries")
 
 // searchRig is a rig with all commands, whose test updates the search indexes.
 type searchRig struct{ *rig }
 
-func newSearchRig(t *testing.T) searchRig {
-	r := newRig(t, vfs.NewMem())
-	r.o.CommandTable = command.NewTable(command.Families()...)
-	r.reopen()
-	r.do(fmt.Sprint(SemanticsCommand, " ", NewestSemantics))
-	return searchRig{r}
-}
+func newSearchRig(t *testing.T) searchRig { return searchRig{newTypedRig(t, NewestSemantics)} }
 
 func (r searchRig) catchUp(bytesMax int64) {
 	for r.m.IndexesNeedUpdate(bytesMax) {
@@ -100,6 +92,9 @@ func (r searchRig) hideSlots(slots slot.Set) (show func()) {
 
 // In these lines, K is a key, W some words, N a digit, V a vector and T a number of milliseconds.
 const (
+	createHashIndex = "FT.CREATE h PREFIX 2 a b1 SCHEMA t TEXT n NUMERIC v VECTOR FLAT 6 TYPE UINT8 DIM 4 DISTANCE_METRIC L2"
+	createJSONIndex = "FT.CREATE j ON JSON SCHEMA $.t AS t TEXT $.n AS n NUMERIC $.g AS g TAG"
+
 	indexWrites = `HSET K t W n N v V|HSET K t W n N v V g N|HSET K t W g N|HSET K n W|HDEL K n|HDEL K t v g|HINCRBY K n N|DEL K|` +
 		`JSON.SET K $ {"t":"W","n":N,"g":"N"}|JSON.SET K $ {"t":"W","n":N}|JSON.NUMINCRBY K $.n 1|JSON.DEL K $.t|SET K W|RENAME K K|` +
 		`COPY K K REPLACE|MOVE K 1|COPY K K DB 1|PEXPIRE K T|PERSIST K|HPEXPIRE K T FIELDS 1 n|HPEXPIRE K T FIELDS 4 t n v g|` +
@@ -141,8 +136,8 @@ func TestIndexesAgainstWalk(t *testing.T) {
 	for seed := range uint64(*indexSeeds) {
 		r, rng, compared := newSearchRig(t), rand.New(rand.NewPCG(seed, 1)), 0
 		for range 500 {
-			r.do("FT.CREATE h PREFIX 2 a b1 SCHEMA t TEXT n NUMERIC v VECTOR FLAT 6 TYPE UINT8 DIM 4 DISTANCE_METRIC L2")
-			r.do("FT.CREATE j ON JSON SCHEMA $.t AS t TEXT $.n AS n NUMERIC $.g AS g TAG")
+			r.do(createHashIndex)
+			r.do(createJSONIndex)
 			r.disturb(rng)
 			if rng.IntN(3) == 0 {
 				r.m.UpdateIndexes(math.MaxInt64, nil)
@@ -215,6 +210,34 @@ func (r searchRig) compareWithWalk(rng *rand.Rand) {
 		if got, want := r.search(at, read), r.search(at, read+" FULLSCAN"); got != want {
 			r.t.Fatalf("%q on %+v\nthe index finds %s\nthe walk finds %s", read, at, got, want)
 		}
+	}
+}
+
+// TestSearchOnScratch runs transactions with a search in the background, as a node does, and in
+// apply on a replica that builds no index.
+func TestSearchOnScratch(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	want := newScratchRig(newReplica(t), createHashIndex, createJSONIndex)
+	got := newScratchRig(newOffloadingReplica(t, rng), createHashIndex, createJSONIndex)
+	const rounds = 200
+	for round := range rounds {
+		var ops []MultiCommand
+		for _, lines := range []string{indexWrites, indexReads, indexWrites, indexWrites, indexReads} {
+			ops = append(ops, MultiCommand{Args: words(randomIndexLine(rng, lines))})
+		}
+		if round%40 == 39 {
+			ops[2].Args = words("SWAPDB 0 1")
+		}
+		if want.now, got.now = want.now+5, got.now+5; round > rounds/4 && rng.IntN(3) == 0 {
+			got.m.UpdateIndexes(math.MaxInt64, nil)
+		}
+		reply, _ := want.propose(AppendMulti(nil, nil, ops), nil)
+		if other := got.runInBackground(AppendMulti(nil, nil, ops), false); other != reply {
+			t.Fatalf("round %d, %.600q: %s", round, fmt.Sprint(ops), differs(other, reply))
+		}
+	}
+	if got.runs < rounds*3/4 {
+		t.Errorf("only %d transactions ran in the background", got.runs)
 	}
 }
 

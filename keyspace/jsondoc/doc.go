@@ -178,6 +178,11 @@ func endOfValue(doc []byte, i int) int {
 		}
 		return i
 	}
+	if doc[i] == '[' && (doc[i+1] == '-' || '0' <= doc[i+1] && doc[i+1] <= '9') { // probably numbers only, such as a vector
+		if items := doc[i+1:][:bytes.IndexByte(doc[i+1:], ']')]; bytes.IndexByte(items, '"') < 0 && bytes.IndexByte(items, '[') < 0 {
+			return i + len(items) + len("[]")
+		}
+	}
 	for depth := 0; ; i++ {
 		switch doc[i] {
 		case '"':

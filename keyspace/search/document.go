@@ -17,12 +17,13 @@ const (
 // document is the document that a walk is visiting. Its fields are decoded when they are first
 // needed, and its buffers are reused for the next document.
 type document struct {
-	index     *Index
-	source    Source
-	stopwords map[string]bool
-	stems     stemmer
-	json      *jsonSelector
-	steps     int // not charged yet
+	index          *Index
+	source         Source
+	stopwords      map[string]bool
+	stopwordShapes wordShapes
+	stems          stemmer
+	json           *jsonSelector
+	steps          int // not charged yet
 
 	number int // counts the documents of the walk, from 1
 	key    []byte
@@ -47,10 +48,14 @@ type fieldValue struct {
 }
 
 func newDocument(x *Index, source Source) *document {
-	return &document{
+	d := &document{
 		index: x, source: source, stopwords: x.stopwordSet(), stems: stemmer{}, json: newJSONSelector(source),
 		fields: make([]fieldValue, len(x.Fields)),
 	}
+	for word := range d.stopwords {
+		d.stopwordShapes.add([]byte(word))
+	}
+	return d
 }
 
 // StoredNames returns the fields of a hash that a search needs: the schema's, and the score field.
@@ -210,8 +215,12 @@ func (d *document) addWords(v *fieldValue, f *Field, text []byte) {
 	if len(text) == 0 && f.IndexEmpty {
 		v.terms = append(v.terms, []byte{})
 	}
+	hasEscapes := bytes.IndexByte(text, '\\') >= 0
 	for word, rest := nextWord(text); len(word) > 0; word, rest = nextWord(rest) {
-		if word = unescape(word); !d.stopwords[string(word)] {
+		if hasEscapes {
+			word = unescape(word)
+		}
+		if !d.stopwordShapes.mayHave(word) || !d.stopwords[string(word)] {
 			v.terms = append(v.terms, word)
 		}
 	}

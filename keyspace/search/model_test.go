@@ -7,8 +7,11 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 )
 
 // modelDocument has the fields of a document in the form in which a model can test them.
@@ -118,6 +121,18 @@ func TestPatternsAgainstModels(t *testing.T) {
 		model := regexp.MustCompile("^" + strings.NewReplacer("*", ".*", "?", ".").Replace(pattern) + "$")
 		if got := matchWildcard([]byte(pattern), []byte(string(a))); got != model.MatchString(string(a)) {
 			t.Fatalf("%s matches %s: %t", pattern, string(a), got)
+		}
+	}
+}
+
+func TestParseFloat32(t *testing.T) {
+	r := rand.New(rand.NewPCG(5, 6))
+	for range 30_000 {
+		f := float32(r.NormFloat64() * math.Pow(10, -float64(r.IntN(7))))
+		between := (float64(f) + float64(math.Nextafter32(f, 1))) / 2 // where rounding changes
+		text := strconv.FormatFloat([]float64{float64(f), between}[r.IntN(2)], "gfe"[r.IntN(3)], r.IntN(22)-1, 64)
+		if got, want := parseFloat32([]byte(text)), float32(jsondoc.Float([]byte(text))); math.Float32bits(got) != math.Float32bits(want) {
+			t.Fatalf("%s is %v, want %v", text, got, want)
 		}
 	}
 }

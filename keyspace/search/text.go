@@ -29,6 +29,27 @@ func (x *Index) stopwordSet() map[string]bool {
 	return set
 }
 
+// wordShapes is a filter that spares most words a lookup in a map. It has a bit for each length,
+// for each combination of a first and a last letter.
+type wordShapes [256]uint8
+
+func shapeOf(word []byte) (at, bit uint8) {
+	return word[0]*17 + word[len(word)-1], 1 << (len(word) % 8)
+}
+
+func (s *wordShapes) add(word []byte) {
+	if len(word) > 0 {
+		at, bit := shapeOf(word)
+		s[at] |= bit
+	}
+}
+
+// mayHave needs a word that is not empty.
+func (s *wordShapes) mayHave(word []byte) bool {
+	at, bit := shapeOf(word)
+	return s[at]&bit != 0
+}
+
 // isWordByte reports whether a byte is part of a word without being escaped.
 func isWordByte(c byte) bool {
 	return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '_' || c >= utf8.RuneSelf

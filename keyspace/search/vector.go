@@ -27,8 +27,8 @@ func (o *VectorOptions) blobBytes() int { return o.Dimensions * componentBytes(o
 func (o *VectorOptions) decode(dst []float64, blob []byte) {
 	switch o.Type {
 	case "FLOAT32":
-		for i := range dst {
-			dst[i] = float64(math.Float32frombits(binary.LittleEndian.Uint32(blob[4*i:])))
+		for i := 0; i < len(dst) && len(blob) >= 4; i, blob = i+1, blob[4:] { // this form needs no checks of bounds
+			dst[i] = float64(math.Float32frombits(binary.LittleEndian.Uint32(blob)))
 		}
 	case "FLOAT64":
 		for i := range dst {
