@@ -112,6 +112,7 @@ func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
 	switch {
 	case queued || e.Flags&command.Immediate != 0:
 		return false
+	case e.declaresNoWrites: // see storeAndRead
 	case e.Write != nil || e.name == "exec" && (s.multi == nil || !s.multi.readsState):
 		return s.pendingReads > 0
 	case e.isBlockingRead:
@@ -128,6 +129,8 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 	switch {
 	case e.isBlockingRead:
 		s.blockRead(e, args)
+	case e.declaresNoWrites && s.svc.machine.InForce([][]byte{[]byte(command.StoreScript)}):
+		s.storeAndRead(e, args)
 	case e.Write != nil && e.Flags&command.Blocking != 0 && e.Blocks(args):
 		s.block(e, args)
 	case e.Write != nil:
@@ -166,7 +169,7 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.allowsStaleReads && e.Read != nil && e.Write == nil) {
 		return members.LoadingReply
 	}
-	if r := svc.node.Shards.ClaimedReply(); r != nil && !e.Keys.None() {
+	if r := svc.node.Shards.ClaimedReply(); r != nil && (!e.Keys.None() || e.usesIndexes()) {
 		return *r
 	}
 	if r := svc.refuseOnReplica(e); !r.IsNone() {

@@ -72,19 +72,23 @@ func (s *Session) preventsForwarding(q queuedCommand) bool {
 // sendForwarded forwards a request, and makes the session wait for the reply.
 func (s *Session) sendForwarded(t *slot.Table, e *commandEntry, request *shards.ForwardedRequest) {
 	h, forAll := &s.sharding, shards.ForAll[e.name]
-	if h.forwarder == nil {
-		h.forwarder = s.svc.node.Shards.NewForwarder()
-	}
+	f := s.forwarder()
 	if h.forwardedMayBlock = request.BlockingWait != nil; s.inputClosed {
 		h.onHalfClose()
 	}
-	f := h.forwarder
 	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {
 		if forAll != nil {
 			return forAll(f, t, request)
 		}
 		return f.Do(request)
 	})
+}
+
+func (s *Session) forwarder() *shards.Forwarder {
+	if s.sharding.forwarder == nil {
+		s.sharding.forwarder = s.svc.node.Shards.NewForwarder()
+	}
+	return s.sharding.forwarder
 }
 
 // newForwardedRequest describes a command for the forwarder. For EXEC it ends the transaction. For
@@ -147,6 +151,7 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	s.setDB(c.DB)
 	s.sharding.servesForwarded, s.proto, s.allowsStaleReads = true, c.Proto, c.Stale
 	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
+	s.sharding.searchStatistics = c.SearchStatistics
 	s.info.proto.Store(int32(c.Proto))
 	if s.info.name.Store(nil); c.Name != "" {
 		s.info.name.Store(&c.Name)

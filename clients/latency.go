@@ -88,7 +88,7 @@ func (svc *Service) onSlowCommand(op *sm.LocalOp, args [][]byte) {
 // args.
 func asSent(args [][]byte) [][]byte {
 	switch string(args[0]) {
-	case command.RunAs, command.LeaseAs:
+	case command.RunAs, command.LeaseAs, command.CheckAs:
 		args = args[2:]
 	case command.RevokeAs:
 		return [][]byte{[]byte("LEASE"), []byte("REVOKE"), args[2]}

@@ -3,6 +3,7 @@ package clients
 import (
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
@@ -60,8 +61,8 @@ func (w scriptObserver) Failed(text []byte) { w.svc.countError(nil, text) }
 var _ command.ScriptObserver = scriptObserver{}
 
 // scriptForm returns the form of e, a command that runs scripts, for these args. A script that is
-// declared to write nothing runs as a read. But if its text is not stored yet, the command has to
-// go through the log, which stores the text.
+// declared to write nothing runs as a read. But if its text is not stored yet, the text has to go
+// through the log.
 func (svc *Service) scriptForm(e *commandEntry, args [][]byte) *commandEntry {
 	switch quiet, stored := svc.machine.IsReadOnlyScript(e.Spec, args); {
 	case !quiet:
@@ -70,4 +71,20 @@ func (svc *Service) scriptForm(e *commandEntry, args [][]byte) *commandEntry {
 		return e.readForm
 	}
 	return e.noWritesForm
+}
+
+// storeAndRead runs the EVAL of a no-writes script whose text is new. It stores the text, and then
+// runs the script as a read. The session must have nothing pending. If the text could not be
+// stored, a later EVALSHA gets NOSCRIPT.
+func (s *Session) storeAndRead(e *commandEntry, args [][]byte) {
+	var op readOp
+	s.initReadOp(&op, s.svc.commandsBySpec[e.Spec].readForm, argv.Clone(args))
+	s.pendingReads++
+	s.parsingPaused = true
+	s.svc.writer.Submit(0, [][]byte{[]byte(command.StoreScript), op.args[1]}, func([]byte, bool) {
+		s.loop.post(func() {
+			s.pendingReads--
+			s.readLongNoCopy(op)
+		})
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
 )
@@ -29,6 +30,8 @@ type sessionShardState struct {
 	wantsWaitStatus       bool   // with servesForwarded: the forwarding node expects the status of blocking commands
 	waitQueueTicket       uint64 // with servesForwarded: the next blocking command's queue position elsewhere, or 0
 	withheldQueuedReplies int    // number of QUEUED replies that are withheld: see multi_slots.go
+
+	searchStatistics *search.Statistics // with servesForwarded: for the next search; may be nil
 }
 
 // slotRoutingResult is what routeBySlot has done with a command.
@@ -49,6 +52,9 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 	}
 	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && (s.multi == nil || s.multi.hasRefusedCommand) {
 		return routeLocal
+	}
+	if e.usesIndexes() {
+		return s.routeSearch(t, e, args)
 	}
 	n, err := s.slotOf(e, args)
 	if err == nil && (n == slot.None || e.Keys.FindPositions != nil) { // these may reach beyond their keys

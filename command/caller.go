@@ -100,6 +100,9 @@ func (j *aclCheckedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
 		if err := j.checkLeases(spec, argv); err != nil {
 			return ErrorReply(err)
 		}
+		if spec.isSearch() {
+			return j.callSearch(argv, p)
+		}
 	}
 	return j.ScriptCalls.Call(argv, p)
 }

@@ -185,6 +185,8 @@ func (n *ScriptCalls) find(argv [][]byte) (*Spec, error) {
 		return spec, errNestedArity
 	case spec.Flags&NoScript != 0 || spec.IsSession():
 		return spec, errNestedRefused
+	case n.Tx != nil && spec.isSearch():
+		return spec, errSearchInLog
 	case n.allowsBlocking():
 	case spec.Flags&NoScriptIn70 != 0:
 		return spec, errNestedRefused

@@ -184,7 +184,7 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 	}
 	e := s.acquire(kind)
 	prepare(e)
-	e.functionName = r.FunctionName
+	e.functionName, e.readCall.Scripting = r.FunctionName, s
 	r.Commands, r.Limits = caller.commands(&e.ScriptCalls), script.Limits(limits)
 	bounded := e.applyRequestLimits(&r)
 	var budget *keyspace.StepBudget

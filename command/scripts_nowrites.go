@@ -8,8 +8,8 @@ import (
 )
 
 // A script can declare the flag no-writes in its first line, and a function when it is registered.
-// Spec.RunNoWrites answers such a call on any node, without a log entry. The exception is EVAL with
-// a new text, which has to be stored for EVALSHA.
+// Spec.RunNoWrites answers such a call on any node, without a log entry. Only a new text of EVAL
+// goes through the log, to be stored for EVALSHA: see StoreScript.
 
 // MayDeclareNoWrites is a very cheap test of whether DeclaresNoWrites has to be called for an EVAL,
 // EVALSHA or FCALL.

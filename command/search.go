@@ -29,14 +29,16 @@ const (
 func Searches() []Spec {
 	const walks = "O(N) where N is the size of all documents of the index."
 	declare := func(s Spec) Spec {
-		s.DocGroup, s.SemanticsMin, s.Flags = "search", keyspace.SemanticsOfRelease4, s.Flags|NoScript|SingleShardOnly
+		if s.DocGroup, s.SemanticsMin = "search", keyspace.SemanticsOfRelease4; s.SearchesAllShards() {
+			s.Flags |= SingleShardOnly // unlike its two forms for a cluster
+		}
 		if s.SinceVersion, s.ACLCategories = "8.0.0", s.ACLCategories|acl.Search; s.Complexity == "" {
 			s.Complexity = "O(1)"
 		}
 		return s
 	}
 	write := func(s Spec) Spec {
-		s.Flags, s.WriteSize = s.Flags|RealStoreOnly|ChecksRights, Bounded()
+		s.Flags, s.WriteSize, s.Write = s.Flags|NoScript|RealStoreOnly|ChecksRights, Bounded(), changesDefinitions(s.Write)
 		return declare(s)
 	}
 	return []Spec{
@@ -85,7 +87,7 @@ func Searches() []Spec {
 			Syntax:     "<READ | DEL> index cursor [COUNT count]",
 			Summary:    "Return the next rows of an aggregation, or discard them.",
 			Complexity: "O(N) where N is the number of rows returned.",
-			Arity:      Between(4, 6), Flags: LongRead | NoHistory, Read: ftCursor}),
+			Arity:      Between(4, 6), Flags: LongRead | NoHistory | NoScript, Read: ftCursor}),
 		declare(Spec{Name: "FT.EXPLAIN",
 			Syntax:          "index query [PARAMS count name value [name value ...]] [DIALECT n]",
 			Summary:         "Return the conditions of a query as a tree.",
@@ -237,13 +239,17 @@ func ftDropIndex(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	if c.Tx.DropIndex(x.Name); deletes {
-		defer c.Tx.Select(c.Tx.Database())
-		c.Tx.Select(0)
-		for _, prefix := range x.DisjointPrefixes() {
-			c.Tx.DeleteDocuments(keyspace.DocumentType(x), []byte(prefix))
-		}
+		c.deleteDocuments(x)
 	}
 	return resp.OK(), nil
+}
+
+func (c *WriteCall) deleteDocuments(x *search.Index) {
+	defer c.Tx.Select(c.Tx.Database())
+	c.Tx.Select(0)
+	for _, prefix := range x.DisjointPrefixes() {
+		c.Tx.DeleteDocuments(keyspace.DocumentType(x), []byte(prefix))
+	}
 }
 
 func ftAliasAdd(c *WriteCall) (resp.Value, error) {

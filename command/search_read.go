@@ -35,16 +35,20 @@ func ftSearch(c *ReadCall) (resp.Value, error) {
 			return resp.None, err
 		}
 		total, results := r.Run(source)
-		var list []resp.Value
-		for _, result := range results {
-			if fields := resultFields(r, &result, c.Proto); c.Proto == resp.RESP3 {
-				list = append(list, resp.Map(fields...))
-			} else {
-				list = append(list, fields...)
-			}
-		}
-		return resultsReply(total, list, c.Proto), nil
+		return searchReply(r, total, results, c.Proto), nil
 	})
+}
+
+func searchReply(r *search.Request, total int, results []search.Result, p resp.Protocol) resp.Value {
+	var list []resp.Value
+	for _, result := range results {
+		if fields := resultFields(r, &result, p); p == resp.RESP3 {
+			list = append(list, resp.Map(fields...))
+		} else {
+			list = append(list, fields...)
+		}
+	}
+	return resultsReply(total, list, p)
 }
 
 // resultFields returns the parts of one result. In RESP3 each follows its name.

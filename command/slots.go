@@ -40,6 +40,8 @@ const (
 // would access data outside their slot.
 func (s *Spec) SlotInShard(t *slot.Table, argv [][]byte, previous int) (int, error) {
 	switch {
+	case s.Flags&SingleShardOnly != 0 && s.SearchesAllShards():
+		return slot.None, ErrSearchInShards
 	case s.Flags&SingleShardOnly != 0:
 		return slot.None, errSingleShardOnly
 	case t.Handoff != nil && s.Flags&Flushes != 0:

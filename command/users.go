@@ -53,7 +53,7 @@ func userCommands() []Spec {
 			Syntax:     "user command [arg ...]",
 			Summary:    "Run a command that checks the permissions of a user.",
 			Complexity: "That of the command.",
-			Arity:      AtLeast(4), Flags: Internal | AllowInMulti | RealStoreOnly | SingleShardOnly,
+			Arity:      AtLeast(4), Flags: Internal | AllowInMulti | RealStoreOnly,
 			Write: checkAs},
 	}
 }

@@ -42,6 +42,9 @@ func (v *View) Indexes() Indexes { return v.space.indexes }
 // Indexes is View.Indexes.
 func (tx *Tx) Indexes() Indexes { return tx.space.indexes }
 
+// HadIndexes reports whether there has been an index since the state was opened. It needs no lock.
+func (s *Space) HadIndexes() bool { return s.hadIndexes.Load() }
+
 func (list Indexes) find(row string) (at int, ok bool) {
 	return slices.BinarySearchFunc(list, row, func(r IndexRow, name string) int { return cmp.Compare(r.Name, name) })
 }
@@ -124,8 +127,12 @@ func (tx *Tx) DropAlias(name string) {
 	tx.dropIndexRows(func(r IndexRow) bool { return r.Name == aliasPrefix+name })
 }
 
-// DropAllIndexes removes all indexes and aliases.
-func (tx *Tx) DropAllIndexes() { tx.dropIndexRows(func(IndexRow) bool { return true }) }
+// DropAllIndexes removes all indexes and aliases, unless they are a copy of the first shard's.
+func (tx *Tx) DropAllIndexes() {
+	if tx.OwnsIndexes() {
+		tx.dropIndexRows(func(IndexRow) bool { return true })
+	}
+}
 
 func (tx *Tx) dropIndexRows(drop func(IndexRow) bool) {
 	old := tx.space.indexes
@@ -147,12 +154,14 @@ func (tx *Tx) setIndexes(list Indexes) {
 		panic(mvcc.ErrNeedsRealStore)
 	}
 	tx.stepMeter.chargeWalk(len(old))
+	s.hadIndexes.Store(true)
 	s.indexes, tx.undoFuncs = list, append(tx.undoFuncs, func() { s.indexes = old })
 }
 
 func (s *Space) loadIndexes() {
 	for _, row := range s.Store.Metas(searchRow) {
 		s.indexes = append(s.indexes, IndexRow{row[len(searchRow):], string(s.Store.Meta(row))})
+		s.hadIndexes.Store(true)
 	}
 }
 
@@ -166,7 +175,7 @@ func (tx *Tx) DeleteDocuments(t mvcc.Type, prefix []byte) {
 	tx.storeTx.View().Ascend(tx.keyspace, prefix, func(it mvcc.Item) bool {
 		tx.stepMeter.chargeWalk(1)
 		inRange := hasPrefix(it.Key, prefix)
-		if inRange && it.Type == t {
+		if inRange && it.Type == t && tx.Slots().ServesKey(it.Key) {
 			keys = append(keys, names.copy(it.Key))
 		}
 		return inRange

@@ -34,7 +34,7 @@ func (tx *Tx) HasNoData() bool {
 			return false
 		}
 	}
-	return len(tx.Libraries()) == 0 && len(tx.Indexes()) == 0
+	return len(tx.Libraries()) == 0 && (len(tx.Indexes()) == 0 || !tx.OwnsIndexes())
 }
 
 // DeleteAllData deletes everything that is replaced when the group becomes a replica group.

@@ -144,6 +144,7 @@ type ClusterWideState struct {
 	Users      [][2][]byte `json:"users"`
 	Libraries  [][2][]byte `json:"libraries"`
 	Directives [][2][]byte `json:"directives"`
+	Indexes    [][2][]byte `json:"indexes,omitzero"` // see IndexRow
 }
 
 // ShardsUser names the internal user record that holds the key with which shards authenticate to
@@ -154,8 +155,8 @@ const ShardsUser = " shards"
 // records belong to one group.
 func IsCommonUser(name string) bool { return name == ShardsUser || !strings.HasPrefix(name, " ") }
 
-// ApplyCommon makes the users, libraries and directives equal to those of the first shard. After an
-// error the caller has to roll back.
+// ApplyCommon makes the users, libraries, indexes and directives equal to those of the first shard.
+// After an error the caller has to roll back.
 func (tx *Tx) ApplyCommon(c *ClusterWideState) error {
 	for _, d := range c.Directives {
 		tx.Configure(string(d[0]), string(d[1]))
@@ -167,6 +168,9 @@ func (tx *Tx) ApplyCommon(c *ClusterWideState) error {
 				return err
 			}
 		}
+	}
+	if tx.Since(SemanticsOfRelease4) {
+		tx.ReplaceIndexes(indexesOf(c.Indexes))
 	}
 	var changes []User
 	stays := map[string]bool{}

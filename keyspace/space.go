@@ -71,6 +71,7 @@ type Space struct {
 	foreignSlots    *slot.Set   // slotTable.Foreign()
 	messagesToRelay []string    // see Tx.Relay
 	relayBytes      int
+	hadIndexes      atomic.Bool // see HadIndexes
 	wasShard        atomic.Bool // the group is a shard, or has been one
 
 	originLog *origins.Log // of revisions

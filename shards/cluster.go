@@ -11,6 +11,7 @@
 //	identity.go, claim.go        which group is a shard; new groups at a shard's address
 //	fetch.go, handoff.go         the target and the source of a move
 //	common.go, relay.go          users, functions, directives and messages, which all shards share
+//	search.go                    searches in all shards, and the definitions of indexes
 //	operate.go                   RAFT SHARD, with balance.go, leaders.go, replicate.go and rejoin.go
 //	forward.go                   commands of clients that are not cluster-aware, with forward_*.go
 //

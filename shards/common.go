@@ -19,9 +19,10 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Users, functions and cluster-wide directives, together called the common state, belong to the
-// first shard. A change runs there, and the other shards copy the whole common state: immediately
-// if they can be reached, and otherwise when they see that the first shard has a different hash.
+// Users, functions, search indexes and cluster-wide directives, together called the common state,
+// belong to the first shard. A change runs there, and the other shards copy the whole common state:
+// immediately if they can be reached, and otherwise when they see that the first shard has a
+// different hash.
 
 // clusterWideSnapshot is a keyspace.ClusterWideState, with the parts of the state from which it was
 // made.
@@ -34,6 +35,7 @@ type clusterWideSnapshot struct {
 	usersSerial uint64
 	libraries   []keyspace.FunctionLibrary
 	directives  [][2]string
+	indexes     keyspace.Indexes
 }
 
 // ownCommon returns this node's current common state. It is encoded again only after a change.
@@ -41,9 +43,11 @@ func (c *Cluster) ownCommon() (now clusterWideSnapshot, err error) {
 	var users []keyspace.User
 	err = withReadLock(c.machine, func(s *keyspace.Space) {
 		view := s.View(0, 0, 0, false)
-		now = clusterWideSnapshot{usersSerial: s.UsersSerial(), libraries: view.Libraries(), directives: s.Config()}
+		now = clusterWideSnapshot{
+			usersSerial: s.UsersSerial(), libraries: view.Libraries(), directives: s.Config(), indexes: view.Indexes(),
+		}
 		if old := c.clusterWideState.Load(); old != nil && old.usersSerial == now.usersSerial &&
-			slices.Equal(old.libraries, now.libraries) &&
+			slices.Equal(old.libraries, now.libraries) && slices.Equal(old.indexes, now.indexes) &&
 			slices.Equal(old.directives, now.directives) {
 			now = *old
 		} else {
@@ -68,6 +72,9 @@ func (s *clusterWideSnapshot) encode(users []keyspace.User) {
 	for _, l := range s.libraries {
 		all.Libraries = append(all.Libraries, pair(l.Name, l.Code))
 	}
+	for _, r := range s.indexes {
+		all.Indexes = append(all.Indexes, pair(r.Name, r.Value))
+	}
 	defaults := conf.Default().View()
 	for _, d := range conf.Directives() {
 		if !members.IsShared(&d) {
@@ -84,6 +91,7 @@ func (s *clusterWideSnapshot) encode(users []keyspace.User) {
 	for i, d := range all.Directives {
 		all.Directives[i][1] = []byte(members.ValueBefore4(string(d[0]), string(d[1])))
 	}
+	all.Indexes = nil
 	s.encodedPreRelease4 = slot.Encode(&all)
 }
 
@@ -168,6 +176,12 @@ func (c *Cluster) runCommon(args [][]byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.propagateCommon(t)
+	return reply, nil
+}
+
+// propagateCommon makes all shards copy the common state, and waits a moment for them.
+func (c *Cluster) propagateCommon(t *slot.Table) {
 	propagated := make(chan struct{})
 	c.Go(func() {
 		defer close(propagated)
@@ -181,7 +195,6 @@ func (c *Cluster) runCommon(args [][]byte) ([]byte, error) {
 	case <-time.After(helloTimeout):
 	case <-c.ctx.Done():
 	}
-	return reply, nil
 }
 
 func isCommon(args [][]byte) bool {

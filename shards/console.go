@@ -44,7 +44,7 @@ func (c *Cluster) CallConsole(ctx context.Context, shard string, data []byte) ([
 		return nil, err
 	}
 	if c.isSilent(id) {
-		return nil, errors.New("no member answers")
+		return nil, errSilent
 	}
 	type outcome struct {
 		a   *peerResponse

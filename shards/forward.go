@@ -14,6 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
@@ -36,6 +37,8 @@ type ForwardedClientState struct {
 	Group          slot.GroupIdentity `json:"group,omitzero"`   // the group that is expected to be that shard
 	AcceptsReports bool               `json:"reports,omitzero"` // the forwarding node understands WaitStatus
 	Ticket         uint64             `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
+
+	SearchStatistics *search.Statistics `json:"statistics,omitzero"` // for the second round of a ranked search
 }
 
 // ForwardedRequest is one request of a client.

@@ -249,7 +249,7 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 	}
 	rows, text := make([]resp.Value, len(t.Shards)), resp.BulkString
 	_ = forEachShard(t, func(i int, id uint64) error {
-		h, err := (*ShardStatus)(nil), errors.New("no member answers")
+		h, err := (*ShardStatus)(nil), errSilent
 		if t.Suspended || id == t.Self || !c.isSilent(id) {
 			h, err = c.fetchHello(id, false)
 		}

@@ -16,7 +16,10 @@ func (m *Machine) Functions() int {
 // IsReadOnlyScript reports whether the script or function of a call of EVAL, EVALSHA or FCALL is
 // declared to write nothing, and whether the state has it already. Any goroutine may call it.
 func (m *Machine) IsReadOnlyScript(spec *command.Spec, argv [][]byte) (readOnly, stored bool) {
-	if !m.scripting.MayDeclareNoWrites(spec, argv) {
+	// A stored script that this node has not compiled yet would run in the log, where it cannot
+	// search.
+	mayBeMissed := spec.ScriptSource != command.ScriptText && m.hadIndexes()
+	if !mayBeMissed && !m.scripting.MayDeclareNoWrites(spec, argv) {
 		return false, false
 	}
 	defer m.RUnlock()
@@ -25,6 +28,11 @@ func (m *Machine) IsReadOnlyScript(spec *command.Spec, argv [][]byte) (readOnly,
 	}
 	view := m.View(0, 0, false)
 	return m.scripting.DeclaresNoWrites(spec, argv, &view)
+}
+
+func (m *Machine) hadIndexes() bool {
+	current := m.currentStore.Load()
+	return current != nil && current.space.HadIndexes()
 }
 
 // Scripting returns the script engine of this node.

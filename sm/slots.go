@@ -57,9 +57,7 @@ func CheckShardEligible(s *keyspace.Space, first, isReplica bool) error {
 		return errors.New("the group serves etcd's clients, which need all keys in one group: restart its members without etcd-port")
 	case s.Leases.Len() > 0:
 		return errors.New("the group has leases, which a cluster of several shards does not support")
-	case len(view.Indexes()) > 0:
-		return errors.New("the group has search indexes, which a cluster of several shards does not support")
-	case !first && (hasKeys || len(view.Libraries()) > 0):
+	case !first && (hasKeys || len(view.Libraries()) > 0 || len(view.Indexes()) > 0):
 		return errors.New("the group has data: remove them with FLUSHALL and FUNCTION FLUSH, or start a new group")
 	}
 	return nil

@@ -69,7 +69,7 @@ var mayImport = map[string]string{
 	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
-	"shards": "internal/health internal/slot commit members sm command keyspace mvcc conf resp resp/words internal/client",
+	"shards": "internal/health internal/slot commit members sm command keyspace keyspace/search mvcc conf resp resp/words internal/client",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory internal/objectstore",
 	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
 
@@ -86,7 +86,7 @@ var mayImport = map[string]string{
 
 	// The connections, which know nothing of package server.
 	"clients": `shards internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		internal/client internal/diagnostics internal/glob internal/pool`,
+		keyspace/search internal/client internal/diagnostics internal/glob internal/pool`,
 
 	"clients/accounts":            "command keyspace acl conf",
 	"clients/argv":                "resp",

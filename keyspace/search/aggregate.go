@@ -337,7 +337,10 @@ func (v Value) appendKey(dst []byte) []byte {
 // keys, or of their distances for KNN.
 func (g *Aggregation) Run(source Source) (result [][]Property, err error) {
 	defer recoverError(&err)
-	rows := g.documentRows(source)
+	return g.runSteps(g.documentRows(newCollector(g.index, g.query, source, g.ranks)), source)
+}
+
+func (g *Aggregation) runSteps(rows []row, source Source) (result [][]Property, err error) {
 	for _, s := range g.steps {
 		rows = s(rows, source)
 	}
@@ -353,12 +356,11 @@ func (g *Aggregation) Run(source Source) (result [][]Property, err error) {
 	return result, nil
 }
 
-func (g *Aggregation) documentRows(source Source) []row {
-	c := newCollector(g.index, g.query, source, g.ranks)
+func (g *Aggregation) documentRows(c *collector) []row {
 	c.collect()
 	rows := make([]row, 0, len(c.hits))
 	l := g.loader
-	l.source, l.asArrays = source, g.dialect >= 3
+	l.source, l.asArrays = c.source, g.dialect >= 3
 	l.load(keysOf(c.hits), func(loaded []Property) {
 		h := c.hits[len(rows)]
 		var r row

@@ -16,6 +16,7 @@
 //	highlight.go  HIGHLIGHT and SUMMARIZE
 //	explain.go    FT.EXPLAIN
 //	aggregate.go  FT.AGGREGATE, with expression.go, dates.go, reduce.go and cursors.go
+//	parts.go      the results of several shards, with parts_encoding.go
 //
 // Definitions are parsed in apply, and stored as their arguments. So ParseIndex and Index.Alter may
 // only change with a semantics version, and must always accept what they once accepted. Everything

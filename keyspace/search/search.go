@@ -55,6 +55,8 @@ type collector struct {
 	idf                []float64 // for each word; set by score
 	withWord           []float64 // for each word, the documents that have it
 	frequencies        []float64 // of each word in the current document
+
+	allShards *Statistics // nil unless the source is a shard
 }
 
 func newCollector(x *Index, q *query, source Source, ranks bool) *collector {
@@ -196,6 +198,7 @@ func (c *collector) countWords() (length float64) {
 // finishStatistics sets lengths. It is computed from integers, so that it does not depend on the
 // order in which documents were counted.
 func (c *collector) finishStatistics() {
+	c.adoptStatistics()
 	for i, words := range c.wordTotals {
 		c.lengths += c.index.Fields[i].weigh(words)
 	}

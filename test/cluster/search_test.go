@@ -33,7 +33,7 @@ func TestSearch(t *testing.T) {
 		"EXEC", "<OK <dune emma persuasion> OK>",
 		"SELECT 1", "OK", "FT.CREATE j SCHEMA a TAG", "Cannot create index on db != 0", "FLUSHDB", "OK",
 		"FT.SEARCH i dune NOCONTENT", "<1 b:4>", "SELECT 0", "OK",
-		"EVAL return^redis.call('FT.SEARCH','i','*') 0", "ERR This Redis command is not allowed from script.*",
+		"EVAL return^redis.call('FT.SEARCH','i','*') 0", "ERR search commands are allowed only in read-only scripts.*",
 		"HPEXPIRE b:1 1 FIELDS 1 year", "<1>", "PEXPIRE b:4 1", "1")
 	r.untilSays(follower, "<1 b:1 <title Persuasion>>", "FT.SEARCH", "i", "*")
 

@@ -1,0 +1,62 @@
+package clients
+
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// This file has the sessions' part in searches over shards: see shards/search.go. A node forwards
+// these commands for cluster clients too, because they name no key.
+
+// usesIndexes reports whether a command needs the definitions or the documents of other shards. A
+// cursor has its rows on the node that opened it.
+func (e *commandEntry) usesIndexes() bool {
+	return e.ACLCategories&acl.Search != 0 && e.name != "ft.config" && e.name != "ft.cursor"
+}
+
+// routeSearch is routeBySlot for the commands on indexes.
+func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slotRoutingResult {
+	switch {
+	case s.multi != nil:
+		return s.rejectOrDeny(e, args, command.ErrorReply(command.ErrSearchInShards))
+	case s.sharding.servesForwarded && !e.SearchesAllShards():
+		return routeLocal
+	case s.pendingWrites+s.pendingReads > 0:
+		return routeParked
+	}
+	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
+		return s.reject(e, refusal)
+	}
+	if s.sharding.servesForwarded {
+		s.route(e.withSpec(e.ShardForm(s.sharding.searchStatistics)), args)
+		return routeAnswered
+	}
+	f, request := s.forwarder(), s.newForwardedRequest(slot.None, e, args)
+	s.sharding.forwardedMayBlock = false
+	// The shards count the command, as they do other forwarded ones.
+	merge := readOp{session: s, args: argv.Clone(args), proto: s.proto, countedInStats: true}
+	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {
+		if !e.SearchesAllShards() {
+			return f.UseDefinitions(t, request)
+		}
+		parts, refusal := f.Search(request)
+		if !refusal.IsNone() {
+			return refusal
+		}
+		merge.cmd = e.withSpec(e.MergeForm(parts))
+		return resp.Raw(bytes.Join(s.svc.readOnPool(&merge, merge.proto, nil), nil))
+	})
+	return routeAnswered
+}
+
+// withSpec returns a form of the command with another declaration.
+func (e *commandEntry) withSpec(spec *command.Spec) *commandEntry {
+	form := *e
+	form.Spec = spec
+	return &form
+}

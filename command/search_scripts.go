@@ -1,0 +1,50 @@
+package command
+
+import (
+	"errors"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// A script may search only if it runs on one node. In the log, the results and the cost of a search
+// would have to be the same on all members, whatever their versions and their local indexes.
+
+const errSearchInLog Error = "ERR search commands are allowed only in read-only scripts: use EVAL_RO, EVALSHA_RO or FCALL_RO"
+
+// StoreScript has the argument "script". It stores a text as EVAL does, without running it. So a
+// no-writes script runs on one node, also the first time.
+const StoreScript = " STORE-SCRIPT"
+
+func storeScriptCommand() Spec {
+	return Spec{Name: StoreScript, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
+		Syntax:     "script",
+		Summary:    "Store the text of a script for EVALSHA.",
+		Complexity: "O(N) with N being the length of the script.",
+		Arity:      Exactly(2), Flags: Internal | RealStoreOnly,
+		Write: storeScript}
+}
+
+func storeScript(c *WriteCall) (resp.Value, error) {
+	var h scriptHash
+	if err := c.Tx.StoreScript(string(h.compute(c.At(1))), string(c.At(1)), false); !errors.Is(err, keyspace.ErrScriptsFull) {
+		return resp.OK(), err
+	}
+	return resp.OK(), nil
+}
+
+func (s *Spec) isSearch() bool { return s.ACLCategories&acl.Search != 0 }
+
+// callSearch runs a search for a restricted user. Only its handler knows which keys it needs.
+func (j *aclCheckedCommands) callSearch(argv [][]byte, p resp.Protocol) resp.Value {
+	j.readCall.Caller = Caller{Rights: j.caller.Rights}
+	defer func() { j.readCall.Caller = Caller{} }()
+	v := j.ScriptCalls.Call(argv, p)
+	for _, denial := range j.readCall.Denials {
+		if denial.FromScript = true; len(j.caller.Denials) < denialsMax {
+			j.caller.Denials = append(j.caller.Denials, denial)
+		}
+	}
+	return v
+}
