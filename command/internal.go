@@ -53,7 +53,7 @@ func Internals() []Spec {
 			Complexity: "O(N) with N being max.",
 			Arity:      Exactly(2), Flags: Internal | RealStoreOnly,
 			Write: compactStep},
-		storeScriptCommand(),
+		storeScriptCommand(), importIndexChangeCommand(),
 	}
 }
 

@@ -227,9 +227,22 @@ func newCommandProposer(n *Importer) *commandProposer {
 // send proposes a command, and does not wait until it is applied. The returned error may belong to
 // an earlier command.
 func (i *commandProposer) send(c redisdir.Command) error {
+	if redisdir.ChangesOnlyIndexes(c.Args) {
+		ops := i.importer.importIndexChange(c.Args)
+		for _, op := range ops {
+			if err := i.propose(redisdir.Command{Args: op.Args}); err != nil {
+				return err
+			}
+		}
+		return i.importer.reportSkippedIndexes(&i.inFlightLimiter, ops)
+	}
 	if _, err := i.importer.checkCommand(c); err != nil {
 		return err
 	}
+	return i.propose(c)
+}
+
+func (i *commandProposer) propose(c redisdir.Command) error {
 	size := sm.RequestSize(c.Args)
 	if err := i.acquire(size); err != nil {
 		return err

@@ -104,7 +104,7 @@ func (l *sourceLink) synchronize(ctx context.Context, at *sm.ReplicationSource, 
 	go l.acknowledge(ctx)
 	switch {
 	case needsFullSync:
-		return l.fullSync(at.Address, next)
+		return l.fullSync(ctx, at.Address, next)
 	case next.ReplID != from.ReplID:
 		l.importer.Log.Info("The replication source has a new replication ID", "server", at.Address)
 		err = l.control("HISTORY", next.ReplID)
@@ -121,7 +121,7 @@ func (l *sourceLink) control(verb string, args ...string) error {
 }
 
 // fullSync replaces all data of the group with the data of the source.
-func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
+func (l *sourceLink) fullSync(ctx context.Context, source string, at redisrepl.Position) error {
 	n := l.importer
 	n.lag.dropSamples()
 	if err := l.control("COPY"); err != nil {
@@ -141,6 +141,9 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 		}
 		return l.propose(l.proposedOffset+1, 0, []sm.MultiCommand{{DB: uint32(c.DB), Args: c.Args}}, false)
 	})
+	if err == nil {
+		err = l.copyIndexes(ctx, source, report.IndexNames)
+	}
 	if err = errors.Join(err, l.wait()); err != nil {
 		return fmt.Errorf("the copy is not whole: %w", err)
 	}
@@ -152,7 +155,6 @@ func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
 	l.proposedOffset = at.Offset
 	l.inFullSync.Store(false)
 	l.requestAck()
-	n.warnOfIndexes(report.IndexNames)
 	if report.SkippedModuleKeys > 0 {
 		n.Log.Warn("Skipped values of module types that are not supported",
 			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
@@ -171,6 +173,10 @@ func (l *sourceLink) stream() error {
 		}
 		ops := make([]sm.MultiCommand, 0, len(step.Commands))
 		for _, c := range step.Commands {
+			if redisdir.ChangesOnlyIndexes(c.Args) {
+				ops = append(ops, l.importer.importIndexChange(c.Args)...)
+				continue
+			}
 			spec, err := l.importer.checkCommand(c)
 			if spec != nil && spec.Read != nil && spec.Write == nil { // it writes nothing here
 				continue
@@ -181,6 +187,9 @@ func (l *sourceLink) stream() error {
 			ops = append(ops, sm.MultiCommand{DB: uint32(c.DB), Args: c.Args})
 		}
 		if err := l.propose(step.EndOffset, step.SelectedDB, ops, step.WantsAck); err != nil {
+			return err
+		}
+		if err := l.importer.reportSkippedIndexes(&l.inFlightLimiter, ops); err != nil {
 			return err
 		}
 	}

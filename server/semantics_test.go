@@ -248,7 +248,10 @@ func TestNewerInternalCommandsAreNotProposed(t *testing.T) {
 			t.Errorf("%s: %v", line, r)
 		}
 	}
-	for _, name := range []string{sm.SweepCommand, sm.RelayedCommand, sm.TakeCommand, command.EtcdBegin, command.RevokeAs, "XIDMPRECORD"} {
+	for _, name := range []string{
+		sm.SweepCommand, sm.RelayedCommand, sm.TakeCommand, command.EtcdBegin, command.RevokeAs, command.StoreScript,
+		command.ImportIndexChange, "XIDMPRECORD",
+	} {
 		if err := n.writer.Await(0, []byte(name)); err == nil || !strings.Contains(err.Error(), "in force when all members") {
 			t.Errorf("the node proposes %q: %v", name, err)
 		}

@@ -85,12 +85,19 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 	}
 	defer pipe.Close()
 	db, lastReport, began := 0, time.Now(), time.Now()
+	var skippedIndexes []string
 	report, err := source.Read(time.Now().UnixMilli(), func(r redisdir.Report) {
 		if time.Since(lastReport) >= importReportInterval {
 			lastReport = time.Now()
 			fmt.Fprintf(os.Stderr, "%d MB read, %d keys, %d commands\n", r.BytesRead>>20, r.KeyCount, r.CommandCount)
 		}
 	}, func(c redisdir.Command) error {
+		if redisdir.ChangesOnlyIndexes(c.Args) { // a client could not tell which of them may fail
+			if string(c.Args[0]) == "FT.CREATE" {
+				skippedIndexes = append(skippedIndexes, string(c.Args[1]))
+			}
+			return nil
+		}
 		if c.DB != db {
 			db = c.DB
 			if err := pipe.Send("SELECT", [][]byte{[]byte("SELECT"), fmt.Append(nil, db)}); err != nil {
@@ -109,8 +116,8 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 	if report.SkippedModuleKeys > 0 {
 		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
 	}
-	if len(report.IndexNames) > 0 {
-		fmt.Printf("These search indexes were skipped; create them again with FT.CREATE: %q\n", report.IndexNames)
+	if names := slices.Compact(slices.Sorted(slices.Values(append(skippedIndexes, report.IndexNames...)))); len(names) > 0 {
+		fmt.Printf("These search indexes were skipped; create them again with FT.CREATE: %q\n", names)
 	}
 	if report.TruncatedAt != "" {
 		fmt.Printf("The file ends in the middle of a command: %s\n", report.TruncatedAt)

@@ -17,6 +17,7 @@ import (
 //	XADD, XTRIM with = and LIMIT        without LIMIT: the server has replaced ~ by the exact result, and left LIMIT standing
 //	XADD with IDMP and the id *         dropped: it was a duplicate, since an entry that is added is logged with its id
 //	FUNCTION LOAD engine name ... code  the form of the candidates of Redis 7.0: engine and name move into the code
+//	FT.*                                see translate_search.go
 //
 // TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they
 // stay as they are, and the receiver refuses them.
@@ -63,6 +64,9 @@ func Translate(name string, args [][]byte) [][]byte {
 		if len(args) >= 5 && argEquals(args, 1, "LOAD") && argEquals(args, 2, "LUA") {
 			return loadFunction(fmt.Appendf(nil, "#!lua name=%s\n%s", args[3], args[len(args)-1]))
 		}
+	}
+	if strings.HasPrefix(name, "FT.") || strings.HasPrefix(name, "_FT.") {
+		return translateSearch(name, args)
 	}
 	return args
 }
