@@ -1,9 +1,22 @@
 #!/usr/bin/env bash
 # What continuous backup costs: bash bench/backup.sh ./redoubt. It needs redis-benchmark, redis-cli, curl and GNU time.
-# It overwrites a million keys of 64 bytes CHANGES times, as fast as it can, and then restores them. The writes must take 20 seconds.
+# First it compares the throughput of a node with a backup and one without; PARTS=throughput or PARTS=restore runs only one part.
+# Then it overwrites a million keys of 64 bytes CHANGES times, as fast as it can, and then restores them. The writes must take 20 seconds.
 set -euo pipefail
 program=$1 port=${PORT:-7390} changes=${CHANGES:-10800000} work=$(mktemp -d)
 mkdir "$work/backup"
+trap 'rm -rf "$work"' EXIT
+
+# The two nodes take turns of a second. The interval is short, so that an upload falls into the turn whose writes it has.
+if [ "${PARTS:-}" != restore ]; then
+	plain="$program --port {port} --dir {dir}"
+	for pipeline in 1 16; do
+		go run ./bench/pairs -a "$plain" -b "$plain --backup-url $(mktemp -d -p "$work") --backup-interval 200ms" \
+			-test SET -pipeline $pipeline -seconds 1 -rounds "${ROUNDS:-30}"
+	done
+	[ "${PARTS:-}" != throughput ] || exit 0
+fi
+
 "$program" --port "$port" --metrics-port $((port + 1)) --dir "$work/data" --enable-protected-configs yes --enable-debug-command yes \
 	> "$work/log" 2>&1 &
 node=$!

@@ -15,13 +15,20 @@ import (
 
 // Increments have every version of every key, and opening a store needs memory for each old
 // version. A day of changes would not fit. So an IncrementRestorer opens the store from time to
-// time, and frees what the original store had compacted by then. The restored store therefore has
-// the history of the original one, plus at most one round of uncompacted changes.
+// time, and frees the old versions. It keeps only the history that the original store had at the
+// end. Once it has reached the beginning of that history, no further round would free anything.
+//
+//	final compacted revision 70:   base@10 ... round@15 ... round@45 ... round@72 ... end@100
 const (
-	roundCostMin     = 64 << 20 // bytes of history between two compactions; half of the index if that is more
-	oldVersionCost   = 64       // bytes of memory for an old version
-	valueCostDivisor = 16       // large values take no memory, but their disk space is freed in the same rounds
-	freedPerBatch    = 64 << 10
+	roundCostMin      = 64 << 20 // bytes of history between two compactions; half of the index if that is more
+	shortRoundDivisor = 4        // for the first round, which has the base's history too, and for the last one
+	oldVersionCost    = 64       // bytes of memory for an old version
+	valueCostDivisor  = 16       // large values take no memory, but their disk space is freed in the same rounds
+	freedPerBatch     = 64 << 10
+
+	// incrementBatchBytes fits into a memtable. Pebble would keep a larger batch in memory as a
+	// memtable of its own, with a sorted index.
+	incrementBatchBytes = 1 << 20
 )
 
 // WholeIncrement is the revision with which IncrementRestorer.Apply omits nothing.
@@ -33,14 +40,19 @@ type IncrementRestorer struct {
 	db                   *pebble.DB // nil between a compaction and the next increment
 	bytesSinceCompaction int64      // of the changes since the last compaction
 	compactAfterBytes    int64
+	finalCompactedRev    uint64
+	revision             uint64 // after the last increment; 0 before the first
+	roundsDone           bool   // all further changes are history that stays
 }
 
 // NewRestorer returns an IncrementRestorer for the store in o.Dir. It has to be closed.
-func NewRestorer(o Options) *IncrementRestorer {
+// finalCompactedRev is the compacted revision at the end of the last increment that will be
+// applied.
+func NewRestorer(o Options, finalCompactedRev uint64) *IncrementRestorer {
 	return &IncrementRestorer{o: Options{
 		Dir: o.Dir, FS: o.FS, OnError: o.OnError, StartupLoadBytesMax: 1, RestoreRoundBytes: o.RestoreRoundBytes,
 	},
-		compactAfterBytes: cmp.Or(o.RestoreRoundBytes, roundCostMin)}
+		compactAfterBytes: cmp.Or(o.RestoreRoundBytes, roundCostMin/shortRoundDivisor), finalCompactedRev: finalCompactedRev}
 }
 
 // Apply applies the increment that begins at the store's revision, and reads in to its end. After
@@ -51,10 +63,8 @@ func NewRestorer(o Options) *IncrementRestorer {
 // keys keep theirs. The caller's m rows stay as they were before the increment, except for those
 // that takesNewer selects.
 func (r *IncrementRestorer) Apply(in io.Reader, upTo uint64, takesNewer func(name string) bool) (err error) {
-	if r.bytesSinceCompaction >= r.compactAfterBytes {
-		if err := r.freeHistory(); err != nil {
-			return fmt.Errorf("compact the restored store: %w", err)
-		}
+	if err := r.endRoundIfDue(); err != nil {
+		return fmt.Errorf("compact the restored store: %w", err)
 	}
 	if r.db == nil {
 		if r.db, err = openEngine(r.o); err != nil {
@@ -78,7 +88,7 @@ func (r *IncrementRestorer) Apply(in io.Reader, upTo uint64, takesNewer func(nam
 		if err := a.applyRow(rows.keyBuf, rows.valueBuf); err != nil {
 			return fmt.Errorf("%w: row %.40x: %w", ErrSnapshot, rows.keyBuf, err)
 		}
-		if a.batch.Len() >= restoreBatch {
+		if a.batch.Len() >= incrementBatchBytes {
 			if err := a.batch.Commit(pebble.NoSync); err != nil {
 				return err
 			}
@@ -102,6 +112,20 @@ func (r *IncrementRestorer) Close() error {
 	db := r.db
 	r.db = nil
 	return errors.Join(db.Flush(), db.Close())
+}
+
+func (r *IncrementRestorer) endRoundIfDue() error {
+	if r.roundsDone {
+		return nil
+	}
+	limit := r.compactAfterBytes
+	if r.roundsDone = r.revision >= r.finalCompactedRev; r.roundsDone {
+		limit /= shortRoundDivisor
+	}
+	if r.bytesSinceCompaction <= limit {
+		return nil
+	}
+	return r.freeHistory()
 }
 
 // freeHistory removes the versions below the store's compacted revision.
@@ -235,7 +259,8 @@ func (a *incrementApplier) applyMeta(key, value []byte) error {
 			return errRecord
 		}
 		st.revision, a.sawStateRow = min(st.revision, a.stopAtRev), true
-		value = st.append(nil)
+		st.compactedRev = max(st.compactedRev, min(a.finalCompactedRev, st.revision))
+		a.revision, value = st.revision, st.append(nil)
 	case a.stopAtRev != WholeIncrement && !strings.HasPrefix(name, "\x00") && !a.takesNewerMetaRow(name):
 		return nil
 	}

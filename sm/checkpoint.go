@@ -105,11 +105,14 @@ func (m *Machine) announceCompaction() {
 type ApplyIncrement func(r io.Reader, upTo uint64) error
 
 // RestoreWithIncrements is Restore for a base that increments follow. It calls increments once,
-// after it has read the base.
-func RestoreWithIncrements(dir string, o mvcc.Options, base io.Reader, bump uint64, increments func(ApplyIncrement) error) error {
+// after it has read the base. compacted is the compacted revision of the last increment's
+// checkpoint.
+func RestoreWithIncrements(dir string, o mvcc.Options, base io.Reader, bump, compacted uint64, increments func(
+	ApplyIncrement,
+) error) error {
 	return restore(dir, o, base, bump, nil, func(store mvcc.Options) error {
 		store.RestoreRoundBytes = o.RestoreRoundBytes
-		restorer := mvcc.NewRestorer(store)
+		restorer := mvcc.NewRestorer(store, compacted)
 		err := increments(func(r io.Reader, upTo uint64) error { return restorer.Apply(r, upTo, describesRevisions) })
 		return errors.Join(err, restorer.Close())
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +21,7 @@ type memoryBackup struct {
 	base       []byte
 	increments [][]byte
 	revisions  []uint64 // of the base, and after each increment
+	compacted  []uint64 // the compacted revisions at those points
 	digests    mvcc.RowDigests
 }
 
@@ -39,7 +41,7 @@ func (b *memoryBackup) add(from *replicaRig) {
 	if err := errors.Join(err, c.Close()); err != nil {
 		b.t.Fatal(err)
 	}
-	b.revisions = append(b.revisions, c.Revision)
+	b.revisions, b.compacted = append(b.revisions, c.Revision), append(b.compacted, c.CompactedRev)
 }
 
 func (b *memoryBackup) newest() uint64 { return b.revisions[len(b.revisions)-1] }
@@ -48,7 +50,8 @@ func (b *memoryBackup) newest() uint64 { return b.revisions[len(b.revisions)-1] 
 func (b *memoryBackup) restore(upTo uint64, roundBytes int64) *replicaRig {
 	r := &replicaRig{t: b.t, fs: vfs.NewCrashableMem(), locals: map[uint64]*LocalBatch{}}
 	o := mvcc.Options{FS: r.fs, RestoreRoundBytes: roundBytes}
-	err := RestoreWithIncrements("data", o, bytes.NewReader(b.base), 0, func(apply ApplyIncrement) error {
+	last, _ := slices.BinarySearch(b.revisions, min(upTo, b.newest()))
+	err := RestoreWithIncrements("data", o, bytes.NewReader(b.base), 0, b.compacted[last], func(apply ApplyIncrement) error {
 		for i, increment := range b.increments {
 			if upTo <= b.revisions[i+1] {
 				return apply(bytes.NewReader(increment), upTo)
@@ -159,7 +162,7 @@ func FuzzIncrement(f *testing.F) {
 	b.add(r.replicaRig)
 	f.Add(b.increments[0], uint64(3))
 	f.Fuzz(func(t *testing.T, increment []byte, upTo uint64) {
-		_ = RestoreWithIncrements("data", mvcc.Options{FS: vfs.NewMem()}, bytes.NewReader(b.base), 0, func(apply ApplyIncrement) error {
+		_ = RestoreWithIncrements("data", mvcc.Options{FS: vfs.NewMem()}, bytes.NewReader(b.base), 0, 0, func(apply ApplyIncrement) error {
 			return apply(bytes.NewReader(increment), upTo)
 		})
 	})

@@ -72,7 +72,7 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 	if err != nil {
 		return err
 	}
-	h := objectHeader{To: pointOf(c), RevisionSecond: c.SecondOf(c.Revision)}
+	h := objectHeader{To: pointOf(c), CompactedRev: c.CompactedRev, RevisionSecond: c.SecondOf(c.Revision)}
 	if previous >= c.CompactedRev {
 		h.Seconds = c.SecondEnds(previous)
 	}

@@ -122,6 +122,8 @@ type objectHeader struct {
 	From  Point  `json:"from,omitzero"`
 	To    Point  `json:"to"`
 
+	CompactedRev uint64 `json:"compacted"` // at To
+
 	Seconds []sm.LastRevisionOfSecond `json:"seconds,omitzero"` // of an increment's revisions
 	// RevisionSecond is when To.Revision was made. If a group has another time for it, the group
 	// has lost that revision and made it again, for example after its disks were rolled back.

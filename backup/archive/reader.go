@@ -124,6 +124,11 @@ func (r Reader) Plan(ctx context.Context, group uint64, t RestoreTarget) (*Resto
 
 // Run creates a state in dir, as sm.Restore does, and returns its time and revision.
 func (p *RestorePlan) Run(ctx context.Context, dir string, o mvcc.Options, bump uint64) (reached Point, err error) {
+	last := p.objects[len(p.objects)-1]
+	final, err := p.group.header(ctx, last)
+	if err != nil {
+		return reached, fmt.Errorf("%s: %w", p.group.path(last.name()), err)
+	}
 	next, stop := iter.Pull(p.reader.download(ctx, p.group, p.objects, "restoring"))
 	defer stop()
 	base, _ := next()
@@ -133,7 +138,7 @@ func (p *RestorePlan) Run(ctx context.Context, dir string, o mvcc.Options, bump 
 		for d, more := next(); more && incrementErr == nil; d, more = next() {
 			incrementErr = d.read(func(h *objectHeader, body io.Reader) (err error) {
 				upTo := uint64(mvcc.WholeIncrement)
-				if d.object == p.objects[len(p.objects)-1] {
+				if d.object == last {
 					if upTo, reached, err = p.target.cut(h); err != nil {
 						return err
 					}
@@ -144,7 +149,7 @@ func (p *RestorePlan) Run(ctx context.Context, dir string, o mvcc.Options, bump 
 		return incrementErr
 	}
 	err = base.read(func(_ *objectHeader, body io.Reader) error {
-		return sm.RestoreWithIncrements(dir, o, body, bump, increments)
+		return sm.RestoreWithIncrements(dir, o, body, bump, final.CompactedRev, increments)
 	})
 	if incrementErr != nil {
 		return reached, incrementErr // it is not about the base

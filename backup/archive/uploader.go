@@ -231,6 +231,6 @@ func (u *Uploader) observe(ctx context.Context) error {
 	if u.staleBackupChecks < 2 { // the leader may have started just now
 		return nil
 	}
-	return errors.New("no recent changes are in the backup: the leader cannot upload, or has another backup-url, or the folder " +
-		"is not shared")
+	return errors.New("no recent changes are in the backup: the leader cannot upload, has another backup-url or a version " +
+		"before 0.4.0, or the folder is not shared")
 }

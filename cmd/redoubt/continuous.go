@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"time"
 
@@ -71,10 +72,15 @@ func parseSecond(text string) (time.Time, error) {
 	return time.Time{}, errors.New("it must be Unix seconds, or have a time zone, as in 2027-01-08T17:03:11Z or 2027-01-08T18:03:11+01:00")
 }
 
+// restoreGCPercent keeps the garbage small, because a restore has to fit on the machine of the
+// node. Its heap consists of a few large buffers without pointers, so a collection costs little.
+const restoreGCPercent = 20
+
 func restoreContinuous(from backup.Continuous, dir string, bump uint64) error {
 	if from.Revision != 0 && !from.Time.IsZero() {
 		return errors.New("give either --to-time or --to-revision")
 	}
+	debug.SetGCPercent(restoreGCPercent)
 	h, err := newBackupTool().RestoreContinuous(from, dir, bump)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
