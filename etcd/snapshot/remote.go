@@ -68,6 +68,9 @@ func (r *Remote) session(work func(ctx context.Context, alive func()) error) err
 		if ctx.Err() != nil {
 			return fmt.Errorf("the server has sent nothing for %s", stallTimeout)
 		}
+		if rpctypes.Error(err) == rpctypes.ErrUserEmpty {
+			return errors.New("the server requires a login: give --user, and --pass or REDISCLI_AUTH")
+		}
 		return errors.New(s.Message())
 	}
 	return err

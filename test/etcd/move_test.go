@@ -237,6 +237,7 @@ func TestImportedUsers(t *testing.T) {
 		CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	wantRefused(t, dir, "give --user", "import", "--from", "http://"+source, "--dir", dir)
 	wantRefused(t, dir, "give --passwords", "import", "--from", file, "--dir", dir)
 	must(0, os.WriteFile(passwords, []byte("app:secret of app\r\n"), 0o600))
 	out := mustRun(t, args...)
