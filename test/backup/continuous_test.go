@@ -20,7 +20,7 @@ import (
 var (
 	bucket   = flag.String("bucket", "", "s3:// URL for TestRestoresAfterFailovers instead of a folder; `make s3` starts a server for it")
 	kills    = flag.Int("kills", 1, "how many leaders TestRestoresAfterFailovers kills")
-	shards   = flag.Bool("shards", false, "run TestShardsToTheSameSecond")
+	shards   = flag.Bool("shards", false, "run the tests with shards")
 	restores = flag.Int("restores", 2, "how many random revisions it restores")
 )
 
@@ -135,6 +135,42 @@ func TestSecondBeforeFlushAll(t *testing.T) {
 	}
 }
 
+// TestDefinitionsAreRestored covers what is not a key: some of it is in the base, and some in the
+// increments.
+func TestDefinitionsAreRestored(t *testing.T) {
+	t.Parallel()
+	n := start(t, "", "--backup-interval", "50ms", "--enable-protected-configs", "yes")
+	define := func(name string) (script string) {
+		n.ask("FT.CREATE "+name+" SCHEMA color TAG", "ACL SETUSER "+name+" on >secret +get ~"+name+":*", "HSET "+name+":1 color red")
+		n.do("FUNCTION", "LOAD", fmt.Sprintf("#!lua name=%s\nredis.register_function('%[1]s', function() return '%[1]s' end)", name))
+		return n.do("SCRIPT", "LOAD", "return '"+name+"'").Text
+	}
+	scripts := map[string]string{"kept": define("kept"), "dropped": define("dropped")}
+	folder := t.TempDir()
+	n.ask("CONFIG SET backup-url " + folder)
+	base := n.awaitBackup()
+	scripts["added"] = define("added")
+	n.ask("FT.DROPINDEX dropped", "ACL DELUSER dropped", "FUNCTION DELETE dropped", "SET last 1")
+	n.awaitBackup()
+	n.Kill()
+
+	check := func(r *node, keys int, absent string, present ...string) {
+		for _, name := range present {
+			r.eventually("FT.SEARCH "+name+" @color:{red} LIMIT 0 0", fmt.Sprintf("[(integer) %d]", keys))
+			r.want("FCALL "+name+" 0", strconv.Quote(name))
+			r.want("EVALSHA "+scripts[name]+" 0", strconv.Quote(name))
+			r.ask("AUTH "+name+" secret", "GET "+name+":2")
+		}
+		for _, command := range []string{"FT.INFO " + absent, "FCALL " + absent + " 0", "AUTH " + absent + " secret"} {
+			if reply, err := r.try(command); err == nil {
+				t.Errorf("%s = %s, want an error", command, reply)
+			}
+		}
+	}
+	check(restoreFrom(t, folder, "--to-revision", base), 2, "added", "kept", "dropped")
+	check(restoreFrom(t, folder), 3, "dropped", "kept", "added")
+}
+
 func TestFolderThatIsGone(t *testing.T) {
 	t.Parallel()
 	n, folder := startWithBackup(t)
@@ -221,7 +257,7 @@ var mixedWrites = []string{
 	"XREADGROUP GROUP g c STREAMS x# >", "SETRANGE long# #000 v#", "SETBIT long# #000# 1", "PFADD p# a# b#", "RENAME h# h#",
 	"COPY l# l# REPLACE",
 	"MOVE z# 1", `JSON.SET j# $ {"a":[#]}`, "JSON.ARRAPPEND j# $.a #", "BF.ADD b# m#",
-	"SUNIONSTORE e# e# e#", "GEOADD g# 1# 2# m#",
+	"SUNIONSTORE e# e# e#", "GEOADD g# 1# 2# m#", "HEXPIRE h# 10000# FIELDS 1 g#",
 }
 
 // writeMixed sends a pipeline. Error replies, such as those for missing keys, do not matter.
@@ -315,49 +351,5 @@ func TestRestoresAfterFailovers(t *testing.T) {
 			t.Errorf("revision %s is restored as %s with\n%.2000v\nwant\n%.2000v", revision, current, got, want)
 		}
 		r.Kill()
-	}
-}
-
-// TestShardsToTheSameSecond restores a cluster whose slots have moved since its base backups.
-func TestShardsToTheSameSecond(t *testing.T) {
-	if !*shards {
-		t.Skip("it takes long; `make s3` runs it")
-	}
-	folder := t.TempDir()
-	args := []string{"--backup-url", folder, "--backup-interval", "50ms"}
-	one, two := start(t, "", args...), start(t, "", args...)
-	one.ask("SET a 1", "SET b 2", "RPUSH {b}list x y") // a has the slot 15495, and b has 3300
-	one.awaitBackup()
-	two.awaitBackup()
-	one.ask("RAFT SHARD ADD "+two.Addr, "RAFT SHARD MOVE 0-8191 "+two.Addr)
-	must(t, process.Until(startMax, func() error {
-		if list := one.ask("RAFT SHARD LIST"); strings.Count(list, `"ok"`) != 2 {
-			return errors.New(list)
-		}
-		return nil
-	}))
-	one.ask("INCR a", "INCR b")
-	one.nextSecond()
-	second := one.nextSecond()
-	one.ask("FLUSHALL")
-	for _, n := range []*node{one, two} {
-		n.awaitBackup()
-		n.Kill()
-	}
-	if out := run(t, "check", folder); !strings.Contains(out, `with slots "0-8191"`) || !strings.Contains(out, `with slots "8192-16383"`) {
-		t.Errorf("check shows %s", out)
-	}
-	var restored []*node
-	for group := range strings.FieldsSeq(names(t, folder)) {
-		restored = append(restored, restoreFrom(t, folder, "--group", group, "--to-time", second))
-	}
-	for i, n := range restored {
-		n.eventually("RAFT SHARD REJOIN "+restored[1-i].Addr, "OK")
-	}
-	for _, n := range restored {
-		n.eventually("GET a", `"2"`)
-		n.eventually("GET b", `"3"`)
-		n.want("LLEN {b}list", "(integer) 2")
-		n.want("DBSIZE", "(integer) 3")
 	}
 }

@@ -91,6 +91,18 @@ func (n *node) send(commands ...string) (last wire.Reply, err error) {
 	return last, nil
 }
 
+// do sends one command, whose arguments may contain spaces.
+func (n *node) do(args ...string) wire.Reply {
+	n.t.Helper()
+	c, err := wire.Dial(n.Addr, askMax)
+	must(n.t, err)
+	defer c.Close()
+	c.Deadline(time.Now().Add(askMax))
+	r, err := c.Do(args...)
+	must(n.t, errors.Join(err, r.Err()))
+	return r
+}
+
 // field returns a value in a reply of names and values.
 func (n *node) field(command, name string) string {
 	n.t.Helper()
