@@ -46,6 +46,15 @@ groups:
           description: "`RAFT ALARM LIST` on any member gives the reason, and the table of alarms says what to do."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/alarms.md
 
+      - alert: RedoubtBackupGap
+        # The alarm BACKUP ends with the next base backup, which may take less than a minute.
+        expr: increase(redoubt_backup_gaps_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The continuous backup of {{ $labels.instance }} has a gap"
+          description: "The time within the gap cannot be restored. `redoubt restore --list` shows it, and this node's log has the reason."
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/backups.md#when-the-backup-fails
+
       - alert: RedoubtDiskFillsUp
         expr: predict_linear(redoubt_disk_free_bytes[6h], 24 * 3600) < 0
         for: 1h
@@ -71,8 +80,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A write through {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          description: "Compare redoubt_fsync_seconds and redoubt_member_round_trip_seconds of all members to see whether a disk or the network is slow. If neither is, the node has too little CPU time."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/monitoring.md#probes-and-metrics
+          description: "Run `LATENCY DOCTOR` on this node and on the leader. It names the slow disk, link, member or key."
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/latency.md
 
       - alert: RedoubtRestarts
         expr: changes(process_start_time_seconds{job=~".*redoubt.*"}[15m]) > 2

@@ -8,6 +8,7 @@ tests:
       - {series: 'up{job="redoubt", instance="a"}', values: 1x120}
       - {series: 'redoubt_ready{job="redoubt", instance="a"}', values: 1x120}
       - {series: 'redoubt_batches_given_up_total{job="redoubt", instance="a"}', values: 3x120}
+      - {series: 'redoubt_backup_gaps_total{job="redoubt", instance="a"}', values: 0x10 1x110}
       - {series: 'redoubt_commit_seconds{job="redoubt", instance="a"}', values: 2x120}
       - {series: 'redoubt_disk_free_bytes{job="redoubt", instance="a"}', values: 1000000000-1000x120}
       - {series: 'redoubt_fsync_seconds_bucket{job="redoubt", instance="a", le="0.001"}', values: 0+60x120}
@@ -19,6 +20,7 @@ tests:
       - {eval_time: 110m, alertname: RedoubtMemberLost}
       - {eval_time: 110m, alertname: RedoubtAlarm}
       - {eval_time: 110m, alertname: RedoubtCriticalAlarm}
+      - {eval_time: 110m, alertname: RedoubtBackupGap}
       - {eval_time: 110m, alertname: RedoubtDiskFillsUp}
       - {eval_time: 110m, alertname: RedoubtSlowDisk}
       - {eval_time: 110m, alertname: RedoubtSlowWrites}
@@ -44,6 +46,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'redoubt_batches_given_up_total{job="redoubt", instance="a"}', values: 0+1x120}
+      - {series: 'redoubt_backup_gaps_total{job="redoubt", instance="a"}', values: 0x100 1x20}
       - {series: 'redoubt_commit_seconds{job="redoubt", instance="a"}', values: 1+0.01x120}
       - {series: 'redoubt_disk_free_bytes{job="redoubt", instance="a"}', values: 1000000000-1000000x120}
       - {series: 'redoubt_fsync_seconds_bucket{job="redoubt", instance="a", le="0.1"}', values: 0+50x120}
@@ -62,6 +65,7 @@ tests:
           - {labels: '{alertname="RedoubtMemberLost", member="c:6379"}', value: 1}
           - {labels: '{alertname="RedoubtAlarm", member="b:6379"}', value: 1}
           - {labels: '{alertname="RedoubtCriticalAlarm", member="a:6379"}', value: 1}
+          - {labels: '{alertname="RedoubtBackupGap"}', value: 1}
           - {labels: '{alertname="RedoubtDiskFillsUp"}', value: 1}
           - {labels: '{alertname="RedoubtSlowDisk"}', value: 1}
           - {labels: '{alertname="RedoubtSlowWrites"}', value: 1}

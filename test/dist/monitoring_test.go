@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
 	"gopkg.in/yaml.v3"
 )
@@ -106,35 +108,53 @@ func TestCheckOfExpressions(t *testing.T) {
 	}
 }
 
-// realLabels returns the labels of a group of two that has run commands and raised an alarm.
+// realLabels returns the labels of a shard of two members that has run commands and raised an
+// alarm, and those of a replica group with TLS and a continuous backup.
 func realLabels(t *testing.T) labels {
 	t.Helper()
 	program, err := process.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	nodes := newLocalNodes(t, 2)
-	for i, p := range nodes {
-		p.args = []string{"--port", strconv.Itoa(p.port), "--metrics-port", strconv.Itoa(p.metrics), "--ballast-size", "0"}
-		if i > 0 {
-			p.args = append(p.args, "--join", fmt.Sprintf("127.0.0.1:%d", nodes[0].port))
-		}
-		p.start(t, program)
-		await(t, "a write", func() error { _, err := p.do("", "SET", "k", "v"); return err })
-	}
-	if _, err := nodes[0].do("", "CONFIG", "SET", "maxmemory", "1"); err != nil {
+	tlsPort, err := process.FreePort()
+	if err != nil {
 		t.Fatal(err)
 	}
-	var found labels
-	await(t, "an alarm and a round trip in /metrics", func() error {
-		r, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/metrics", nodes[0].metrics))
+	nodes, id := newLocalNodes(t, 4), certs.NewAuthority(t).Issue(t, "127.0.0.1")
+	first, member, shard, replica := nodes[0], nodes[1], nodes[2], nodes[3]
+	member.args = []string{"--join", fmt.Sprintf("127.0.0.1:%d", first.port)}
+	replica.args = []string{"--backup-url", t.TempDir(), "--tls-port", strconv.Itoa(tlsPort), "--tls-auth-clients", "no",
+		"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile}
+	for _, p := range nodes {
+		p.args = append(p.args, "--port", strconv.Itoa(p.port), "--metrics-port", strconv.Itoa(p.metrics), "--ballast-size", "0")
+		p.start(t, program)
+	}
+	send := func(p *localNode, args ...string) {
+		await(t, args[0], func() error { _, err := p.do("", args...); return err })
+	}
+	send(member, "SET", "k", "v")
+	send(first, "SET", "k", "v")
+	send(replica, "REPLICAOF", "127.0.0.1", strconv.Itoa(first.port))
+	found := replica.awaitMetrics(t, "redoubt_replica_lag_seconds", "redoubt_backup_lag_seconds")
+	replica.server.Kill()
+	send(first, "RAFT", "SHARD", "ADD", fmt.Sprintf("127.0.0.1:%d", shard.port))
+	send(first, "CONFIG", "SET", "maxmemory", "1")
+	maps.Copy(found, first.awaitMetrics(t, "redoubt_alarm_raised", "redoubt_member_round_trip_seconds", "redoubt_shards"))
+	return found
+}
+
+// awaitMetrics returns the labels of the node as soon as it has the named metrics.
+func (p *localNode) awaitMetrics(t *testing.T, names ...string) (found labels) {
+	t.Helper()
+	await(t, "/metrics", func() error {
+		r, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/metrics", p.metrics))
 		if err != nil {
 			return err
 		}
 		defer r.Body.Close()
 		text, err := io.ReadAll(r.Body)
 		found = readLabels(string(text))
-		for _, name := range []string{"redoubt_alarm_raised", "redoubt_member_round_trip_seconds"} {
+		for _, name := range names {
 			if found[name] == nil {
 				return fmt.Errorf("no %s (%v)", name, err)
 			}
