@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -116,7 +117,9 @@ func TestAllMembersLoseTheirTails(t *testing.T) {
 	for _, p := range tails {
 		r.loseTail(p)
 	}
-	r.launchAll()
+	r.must(r.Nodes[0].Launch()) // alone, it cannot know that the others have lost writes too
+	r.untilStatus(r.Nodes[0], "ALARM RECOVERING", "may have lost its last writes")
+	r.must(errors.Join(r.Nodes[1].Launch(), r.Nodes[2].Launch()))
 	for _, n := range r.Nodes {
 		r.untilContains(n, "stopped_by_power_loss:1", "INFO", "persistence")
 		r.refused(n, "LOADING", "GET", "k")
@@ -129,4 +132,5 @@ func TestAllMembersLoseTheirTails(t *testing.T) {
 		r.expect(n, "OK", "CONFIG", "SET", "resume-after-power-loss", "yes")
 	}
 	r.expectEverywhere(`"on one disk"`, "GET", "k")
+	r.untilStatus(r.Nodes[0], "No alarm is raised")
 }

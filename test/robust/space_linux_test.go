@@ -3,6 +3,7 @@ package robust
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -140,6 +141,10 @@ func TestReserve(t *testing.T) {
 	if left := free(t, dir); left < 20<<20 {
 		t.Errorf("%d MB of the reserve of 80 are left", left>>20)
 	}
+	until(t, "redoubt status names the full disk", func() bool {
+		out, _ := exec.Command(binary, "status", "--from", srv.Addr).CombinedOutput()
+		return strings.Contains(string(out), "because its disk is full")
+	})
 	c := dial(t, srv.Addr)
 	checkFilled(t, c, acked)
 	c.want("(integer) 1", "DEL", "k:0:1")
