@@ -45,7 +45,7 @@ SEED ?= 0
 chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)" \
-		-options "$(OPTIONS)"
+		-backup=$(or $(BACKUP),$(if $(SHARDS)$(REPLICA),false,true)) -options "$(OPTIONS)"
 
 # The larger models of read leases, with the counterexample for each rule. It takes half a minute.
 .PHONY: read-model
@@ -99,10 +99,16 @@ KILLS ?= 30
 failover:
 	go test ./test/cluster -count=1 -timeout 1h -v -run TestFailover -args -kills $(KILLS) -pause 2s
 
-# Continuous backup to a real S3 server, with killed leaders and 20 restores. It needs micromamba and curl.
+# Continuous backup to a real S3 server: TLS, a full and a slow bucket, killed leaders, 20 restores, moving slots.
+# It needs micromamba, openssl and curl.
 .PHONY: s3
 s3:
 	bash test/backup/s3.sh
+
+# The alarms that take half a minute.
+.PHONY: alarms
+alarms:
+	go test ./test/cluster -count=1 -v -run TestFrozenSource -args -slow-alarms
 
 goredis:
 	cd test/goredis && go test -count=1 ./...
@@ -170,6 +176,11 @@ $(KVROCKS)/bin/kvrocks:
 bench-types: $(KVROCKS)/bin/kvrocks
 	go run ./bench/types -kvrocks $< $(ARGS)
 	$(MAKE) bigkeys ARGS="-commands @types -redis=false -bars worst -worst 100ms -tries 3"
+
+# What continuous backup costs: throughput, lag, and the memory of a restore. PARTS=throughput or restore; CHANGES=3600000
+.PHONY: bench-backup
+bench-backup: build
+	bash bench/backup.sh ./redoubt
 
 bench-compaction:
 	go run ./bench/compaction $(ARGS)

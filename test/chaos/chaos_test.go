@@ -211,6 +211,10 @@ func (tr *harness) finishRound(histories []*history) {
 	for _, g := range tr.shards {
 		if err := g.rig.SameState(); err != nil {
 			tr.Error(err)
+		} else if *withBackup {
+			if err := g.compareBackup(tr.backupFolder()); err != nil {
+				tr.Error("continuous backup:", err)
+			}
 		}
 	}
 }
@@ -266,7 +270,7 @@ func (tr *harness) form() {
 	if *few != "" {
 		options = append(options, "--large-request-changes", *few)
 	}
-	options = append(options, strings.Fields(*extraOptions)...)
+	options = slices.Concat(options, tr.backupOptions(), strings.Fields(*extraOptions))
 	rig, err := cluster.NewRig(tr.dir, *program, append(options, sourceOptions()...)...)
 	if err != nil {
 		tr.Fatal(err)

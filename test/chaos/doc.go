@@ -8,14 +8,16 @@
 //	make chaos SHARDS=true        two groups, between which the keys move all the time; a third of the clients are forwarded
 //	make chaos REPLICA=true       a full cache, and a replica group of it with readers
 //	make chaos OPTIONS=...        with more arguments for the nodes, such as "--durability replicated"
+//	make chaos BACKUP=false       without a continuous backup; that is the default with SHARDS and REPLICA
 //	go test ./test/chaos          the short form, and histories with known violations for the checks
 //
 // Clients on every node count, compare and set, read stale data, move money between accounts, push
 // and pop, let keys expire, hold leases, take tokens in a script, and write strings, hashes, sets,
 // sorted sets and lists. Others use CLIENT TRACKING. Clients of etcd's API watch a key and take a
 // lock. After each round the faults stop, and the replies are checked: for linearizability by
-// porcupine, or by a rule of their own. The nodes' states must have the same hash. If something is
-// wrong, histories, logs and disks are kept, and the run says where.
+// porcupine, or by a rule of their own. The nodes' states must have the same hash, and with make
+// chaos so must a restore of the continuous backup. If something is wrong, histories, logs and
+// disks are kept, and the run says where.
 //
 // Networks are kernel namespaces. Slow links are network devices whose other end is this process.
 // Disks are images on loop devices, and lose power through an ioctl of ext4. All that needs root

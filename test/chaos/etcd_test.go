@@ -2,9 +2,14 @@ package chaos
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -214,7 +219,7 @@ func wholeNumber(text string) int64 {
 
 // etcdLocks has clients take a lock as etcd's libraries do: each puts a key on a lease, and the
 // oldest key holds it. A holder writes a few times, on the condition that its key is still there.
-// Some never unlock.
+// Some never unlock, and every second client asks the Lock service instead.
 func etcdLocks() workload {
 	return workload{name: "etcd locks", clientsPerNode: 1, check: checkEtcdLocks, run: func(tr *harness, h *history, c *client) {
 		e := &etcdClient{client: c, tr: tr, h: h}
@@ -252,6 +257,9 @@ func (e *etcdClient) hold(lease int64) {
 	var lock op
 	for ; lock.reply.Int == 0; e.tr.wait(queuePause) {
 		lock = e.call(etcdLock, nil, func(ctx context.Context) (int64, error) {
+			if e.id%2 == 0 {
+				return e.lockByService(ctx, prefix, lease)
+			}
 			r, err := txn(ctx, 0, []*pb.RequestOp{enter, oldest}, []*pb.RequestOp{oldest})
 			for _, reply := range r.GetResponses() {
 				if list := reply.GetResponseRange().GetKvs(); len(list) > 0 && list[0].Lease == lease {
@@ -273,6 +281,30 @@ func (e *etcdClient) hold(lease int64) {
 			return r.Header.Revision, nil
 		})
 	}
+}
+
+// lockByService waits for the lock with the Lock service, over the JSON gateway. It returns the
+// create revision of the key that it got, or 0 if that key is gone already.
+func (e *etcdClient) lockByService(ctx context.Context, name string, lease int64) (int64, error) {
+	body := fmt.Sprintf(`{"name": %q, "lease": "%d"}`, base64.StdEncoding.EncodeToString([]byte(name)), lease)
+	request, err := http.NewRequestWithContext(ctx, "POST", "http://"+e.dial().Target()+"/v3/lock/lock", strings.NewReader(body))
+	if err != nil {
+		return 0, err
+	}
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return 0, err
+	}
+	defer response.Body.Close()
+	var lock struct{ Key []byte }
+	if err := json.NewDecoder(response.Body).Decode(&lock); err != nil || lock.Key == nil {
+		return 0, errors.Join(errors.New(response.Status), err)
+	}
+	r, err := pb.NewKVClient(e.dial()).Range(ctx, &pb.RangeRequest{Key: lock.Key})
+	if len(r.GetKvs()) == 0 {
+		return 0, err
+	}
+	return r.Kvs[0].CreateRevision, nil
 }
 
 // checkEtcdLocks: once a client was told that it has the lock, no earlier holder can write any
