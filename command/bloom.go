@@ -224,13 +224,15 @@ func bfMExists(c *ReadCall) (resp.Value, error) {
 	if c.View.DeferLongRead(len(items) * max(len(f.Layers), 1)) {
 		return resp.Null(), nil
 	}
-	list := make([]resp.Value, len(items))
-	c.View.UnlockedFor(len(items)*len(f.Layers), func() {
+	var reply resp.Value
+	c.View.UnlockedFor(len(items)*max(len(f.Layers), 1), func() {
+		list := make([]resp.Value, len(items))
 		for i, item := range items {
 			list[i] = bloomAnswer(c.Proto, ok && f.Has(item))
 		}
+		reply = c.encodeIfLong(resp.Array(list...))
 	})
-	return resp.Array(list...), nil
+	return reply, nil
 }
 
 func bfCard(c *ReadCall) (resp.Value, error) {

@@ -87,6 +87,18 @@ func (c *ReadCall) startReply() *resp.Reply {
 	return &c.reply
 }
 
+// shortReplyMax is the length up to which a reply is encoded in well under a millisecond.
+const shortReplyMax = 64 << 10
+
+// encodeIfLong encodes a long reply at once, which would otherwise be done under the store's lock.
+// Call it inside View.Unlocked.
+func (c *ReadCall) encodeIfLong(v resp.Value) resp.Value {
+	if c.inScript || !c.View.MayReleaseLock || !v.Longer(shortReplyMax) {
+		return v
+	}
+	return c.encoded(v)
+}
+
 // listBufMax is the largest capacity that listBuf keeps after a script has finished.
 const listBufMax = 64
 

@@ -46,6 +46,7 @@ func jsonGet(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), jsonError(err)
 	}
+	var reply resp.Value
 	c.View.Unlocked(func() {
 		switch len(paths) {
 		case 0:
@@ -58,8 +59,9 @@ func jsonGet(c *ReadCall) (resp.Value, error) {
 		if err == nil {
 			text, err = format.Apply(w, text)
 		}
+		reply = c.encodeIfLong(resp.Bulk(text))
 	})
-	return resp.Bulk(text), err
+	return reply, err
 }
 
 // selectJSON returns the matches of a path as a JSON array, or the first one if legacy is set. name
@@ -151,7 +153,11 @@ func jsonMGet(c *ReadCall) (resp.Value, error) {
 	if c.View.Need() != 0 {
 		return resp.Null(), nil
 	}
-	return resp.Array(list...), nil
+	reply := resp.Array(list...)
+	if reply.Longer(shortReplyMax) {
+		c.View.Unlocked(func() { reply = c.encodeIfLong(reply) })
+	}
+	return reply, nil
 }
 
 // jsonQuery is a read with the syntax "key [path]" that describes each match.
@@ -179,7 +185,11 @@ func (q jsonQuery) run(c *ReadCall, w *jsondoc.Work) (reply resp.Value, err erro
 	} else if !ok {
 		return q.noKey(path)
 	}
-	c.View.Unlocked(func() { reply, err = q.answer(w, doc, path) })
+	c.View.Unlocked(func() {
+		if reply, err = q.answer(w, doc, path); err == nil {
+			reply = c.encodeIfLong(reply)
+		}
+	})
 	if err == nil {
 		err = w.Err()
 	}

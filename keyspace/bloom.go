@@ -133,7 +133,11 @@ type BloomWriter struct {
 	tx     *Tx
 	key    []byte
 	it     mvcc.Item // zero if the key does not exist
-	stored int       // number of layers in the store
+	stored int       // number of layers in value
+
+	// A copy of the value, which is changed in place. It is nil until so many bytes have changed
+	// that the whole value has to be written. Bytes of later layers are in changed.
+	copied []byte
 }
 
 // Bloom returns the filter at key, which may be absent, or ErrWrongType.
@@ -204,12 +208,16 @@ func (f *BloomWriter) Add(item []byte) (bool, error) {
 	f.work.charge(int(l.Hashes) * 2 * stepsPerBloomBit)
 	before := len(f.changed)
 	for at, mask := range l.bitsOf(h) {
-		if b := f.byteAt(at); b&mask == 0 {
+		if at < len(f.copied) {
+			f.copied[at] |= mask
+		} else if b := f.byteAt(at); b&mask == 0 {
 			f.changed[at] = b | mask
 		}
 	}
 	f.tx.storeTx.Allowance().Charge((len(f.changed) - before) * changedByteCost)
-	l.Items++
+	if l.Items++; len(f.changed)*bytesPerBloomPatch > f.size() {
+		f.copyValue()
+	}
 	return true, nil
 }
 
@@ -220,12 +228,16 @@ const bytesPerBloomPatch = 1 << 10
 // otherwise a patch for each changed byte. The writer must not be used afterwards.
 func (f *BloomWriter) Save() {
 	newLayers := f.Layers[f.stored:]
-	if len(f.changed) == 0 && len(newLayers) == 0 {
+	if len(f.changed) == 0 && len(newLayers) == 0 && f.copied == nil {
 		return
 	}
-	if f.size() < spliceMin+(len(f.changed)+len(newLayers))*bytesPerBloomPatch {
-		f.saveWhole()
+	if f.size() == len(f.copied) || f.size() < spliceMin+(len(f.changed)+len(newLayers))*bytesPerBloomPatch {
+		f.copyValue()
+		f.put(f.copied)
 		return
+	}
+	if f.copied != nil { // a long layer was added to it, which is nearly empty
+		f.put(f.copied)
 	}
 	tx := f.tx
 	if f.it.ValueLen < spliceMin { // only a long value can be patched
@@ -248,18 +260,26 @@ func (f *BloomWriter) Save() {
 	}
 }
 
-func (f *BloomWriter) saveWhole() {
-	f.work.chargeRead(f.size())
-	f.tx.storeTx.Allowance().Charge(f.size())
-	value := f.tx.copyForEdit(f.it, f.size())
-	f.appendHeader(value[:0])
+// copyValue makes copied the whole value, with all changes so far.
+func (f *BloomWriter) copyValue() {
+	if size := f.size(); size > len(f.copied) {
+		f.work.chargeRead(size)
+		f.tx.storeTx.Allowance().Charge(size - len(f.copied))
+		if f.copied == nil {
+			f.copied = f.tx.copyForEdit(f.it, size)
+		} else {
+			f.copied = append(f.copied, make([]byte, size-len(f.copied))...)
+		}
+	}
+	f.appendHeader(f.copied[:0])
 	for i := range f.Layers {
-		f.Layers[i].appendHeader(value[:f.Layers[i].at-layerHeaderBytes])
+		f.Layers[i].appendHeader(f.copied[:f.Layers[i].at-layerHeaderBytes])
 	}
 	for at, b := range f.changed {
-		value[at] = b
+		f.copied[at] = b
 	}
-	f.put(value)
+	clear(f.changed)
+	f.value, f.stored = StringReader{value: f.copied}, len(f.Layers)
 }
 
 func (f *BloomWriter) put(value []byte) {

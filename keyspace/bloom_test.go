@@ -22,10 +22,16 @@ func TestBloomPatchesEqualWholeWrites(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			if len(f.changed)*bytesPerBloomPatch > f.size() {
+				t.Errorf("%d changed bytes of %d are in a map, which is slow", len(f.changed), f.size())
+			}
 			f.Save()
 		})
 	}
-	for _, o := range []BloomOptions{{Capacity: 50_000, ErrorRate: 0.01}, {Capacity: 100, ErrorRate: 0.01, Expansion: 200}} {
+	for _, o := range []BloomOptions{
+		{Capacity: 50_000, ErrorRate: 0.01}, {Capacity: 100, ErrorRate: 0.01, Expansion: 200},
+		{Capacity: items - 10, ErrorRate: 0.0001, Expansion: 200}, // a short layer is copied, and a long one is patched
+	} {
 		add("whole", o, 0, items)
 		for i := 0; i < items; i += 2 {
 			add("patched", o, i, i+2)
@@ -33,7 +39,7 @@ func TestBloomPatchesEqualWholeWrites(t *testing.T) {
 		r.apply(1000, func(tx *Tx) {
 			whole, _ := tx.Lookup([]byte("whole"))
 			patched, _ := tx.Lookup([]byte("patched"))
-			if !bytes.Equal(tx.Value(whole), tx.Value(patched)) || patched.Version < 2*items {
+			if !bytes.Equal(tx.Value(whole), tx.Value(patched)) || patched.Version < 2*items && o.ErrorRate == 0.01 {
 				t.Errorf("%+v: the values differ, or %d versions are too few for patches", o, patched.Version)
 			}
 			f, _ := tx.Bloom([]byte("patched"))
