@@ -182,6 +182,12 @@ bench-types: $(KVROCKS)/bin/kvrocks
 bench-backup: build
 	bash bench/backup.sh ./redoubt
 
+# Search, next to Kvrocks, and to Debian's redis-redisearch if that is installed. ARGS="-parts vectors -redis8 /path/to/redis-server"
+REDISEARCH ?= $(wildcard /usr/lib/redis/modules/redisearch.so)
+.PHONY: bench-search
+bench-search: $(KVROCKS)/bin/kvrocks
+	go run ./bench/search -kvrocks $< -redisearch "$(REDISEARCH)" $(ARGS)
+
 bench-compaction:
 	go run ./bench/compaction $(ARGS)
 

@@ -27,7 +27,7 @@ const (
 
 // Searches are the commands on search indexes.
 func Searches() []Spec {
-	const walks = "O(N) where N is the size of all documents of the index."
+	const walks = "O(N) where N is the number of documents of the index, or their size while it is being built."
 	declare := func(s Spec) Spec {
 		if s.DocGroup, s.SemanticsMin = "search", keyspace.SemanticsOfRelease4; s.SearchesAllShards() {
 			s.Flags |= SingleShardOnly // unlike its two forms for a cluster
@@ -72,10 +72,10 @@ func Searches() []Spec {
 			Arity:   Exactly(2), Write: ftAliasDel}),
 		declare(Spec{Name: "FT.SEARCH",
 			Syntax: "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [RETURN count property [property ...]] [SORTBY field [ASC | DESC]] " +
-				"[LIMIT offset count] [PARAMS count name value [name value ...]] [DIALECT n]",
+				"[LIMIT offset count] [PARAMS count name value [name value ...]] [DIALECT n] [FULLSCAN]",
 			Summary:         "Return the documents that match a query.",
 			Complexity:      walks,
-			RedisDifference: "It reads all documents, so it is exact and works with AT. See [search](search.md).",
+			RedisDifference: "It is exact, sees every acknowledged write, and works with AT. See [search](search.md).",
 			Arity:           AtLeast(3), Flags: LongRead, Read: ftSearch}),
 		declare(Spec{Name: "FT.AGGREGATE",
 			Syntax:          "index query [step ...]",
@@ -111,7 +111,7 @@ func Searches() []Spec {
 			Syntax:          "index",
 			Summary:         "Return the definition of an index and the number of its documents.",
 			Complexity:      walks,
-			RedisDifference: "The sizes and counters of index structures are 0, because there are none.",
+			RedisDifference: "Sizes and index_state are those of this node. Counters of Redis' own structures are 0.",
 			Arity:           Exactly(2), Flags: LongRead, Read: ftInfo}),
 		declare(Spec{Name: "FT._LIST",
 			Summary:    "Return the names of all indexes.",

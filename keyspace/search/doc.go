@@ -1,10 +1,10 @@
-// Package search implements Redis' query engine without an index: schemas, the query language,
-// ranking, vector distances and aggregation. It knows neither storage nor RESP, and starts no
+// Package search implements Redis' query engine: schemas, the query language, ranking, vector
+// distances, aggregation and the inverted index. It knows neither storage nor RESP, and starts no
 // goroutines.
 //
-// A search walks all documents with the prefixes of its index, and tests each one against the
-// query. So it is exact, it needs no memory between searches, and it works at any revision. Its
-// time grows with the number of documents.
+// A search is defined as a walk: it tests each document with the prefixes of its index against the
+// query. If the Source has an Inverted, the search reads far fewer documents, and gets exactly the
+// same results: see docs/design/search.md.
 //
 //	index.go      FT.CREATE and FT.ALTER
 //	request.go    the options of FT.SEARCH
@@ -12,6 +12,8 @@
 //	document.go   from stored values to tags, words, numbers, points and vectors
 //	match.go      whether a document matches
 //	search.go     the walk, scores and order
+//	inverted.go   the index, made of segment.go by segment_build.go; quantize.go has its vectors
+//	match_segment.go, search_indexed.go   match.go and search.go for segments
 //	scorers.go    TFIDF and the other scorers besides BM25
 //	highlight.go  HIGHLIGHT and SUMMARIZE
 //	explain.go    FT.EXPLAIN

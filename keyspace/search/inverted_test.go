@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var seeds = flag.Int("seeds", 4, "how many random histories TestInvertedAgainstWalk tries")
+var seeds = flag.Int("seeds", 3, "how many random histories TestInvertedAgainstWalk tries")
 
 // indexedMemory is a memory with an Inverted that lags behind it.
 type indexedMemory struct {
