@@ -17,9 +17,10 @@ type keySortItem struct {
 }
 
 const (
-	buckets      = 1 << 16 // by the top 16 bits of the prefix
-	sortJobs     = 16
-	sortItemSize = unsafe.Sizeof(keySortItem{})
+	buckets       = 1 << 16 // by the top 16 bits of the prefix
+	bucketSortMin = 1 << 10 // fewer keys are not worth the buckets; each flush in the history leaves a keyspace
+	sortJobs      = 16
+	sortItemSize  = unsafe.Sizeof(keySortItem{})
 )
 
 // buildTrees fills the trees of all keyspaces. It sorts the handles first and appends them in
@@ -53,6 +54,12 @@ func scratchItems(a *slab.Arena, n int) []keySortItem {
 
 // sortKeys sorts handles of one keyspace by key: first into buckets, then within each bucket.
 func (s *Store) sortKeys(list []keySortItem, scratch *slab.Arena) []keySortItem {
+	if len(list) < bucketSortMin {
+		slices.SortFunc(list, func(a, b keySortItem) int {
+			return bytes.Compare(s.key(s.cell(a.keyHandle)), s.key(s.cell(b.keyHandle)))
+		})
+		return list
+	}
 	skip := s.commonPrefix(list)
 	ends := make([]int, buckets+1)
 	for i := range list {
