@@ -45,9 +45,9 @@ func TestConsoleCoversAllShards(t *testing.T) {
 	} {
 		c.Want(command, "OK")
 	}
-	c.Run(fmt.Sprintf("SETRANGE {user}large %d end", 5<<20))
+	c.Run(fmt.Sprintf("SETRANGE {user}large %d end", 1<<20))
 	ask := browserOf(t, fmt.Sprintf("http://127.0.0.1:%d/console/", port))
-	if got := ask("download", `q={"key":"{user}large"}`); got != "200 "+strings.Repeat("\x00", 5<<20)+"end" {
+	if got := ask("download", `q={"key":"{user}large"}`); got != "200 "+strings.Repeat("\x00", 1<<20)+"end" {
 		t.Errorf("the download has %d bytes: %.100q", len(got), got)
 	}
 	inSecond := `{"shard":"` + second.shards.OwnerOf([]byte("user")) + `"}`

@@ -216,7 +216,7 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 	}
 	defer c.release(session)
 	if name == "download" {
-		v.download(ctx, w, body)
+		v.download(r.Context(), w, body)
 		return
 	}
 	result, shard := v.route(ctx, name, body)

@@ -6,9 +6,15 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 )
 
-const downloadChunkSize = 4 << 20
+// A download may take any time, as long as each chunk is read within requestTimeout and the browser
+// takes it within chunkWriteTimeout.
+const (
+	downloadChunkSize = 1 << 20
+	chunkWriteTimeout = 30 * time.Second
+)
 
 // stringChunkRequest asks for the bytes of a string from an offset on.
 type stringChunkRequest struct {
@@ -57,7 +63,11 @@ func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body [
 	fetch := func(offset int64) (part stringChunk, err error) {
 		q.Offset = offset
 		request, _ := json.Marshal(q) // cannot fail
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
 		r, _ := c.route(ctx, "chunk", request)
+		// Fails only if the connection has no deadlines.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(chunkWriteTimeout))
 		err = r.decode(&part)
 		return part, err
 	}
