@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // readingForms are the read-only forms of commands that may write, with their replies on the keys
@@ -48,7 +50,7 @@ func TestReadingForms(t *testing.T) {
 	c := n.dial(t)
 	formKeys(c)
 	then := c.Run("REVISION")[len("(integer) "):]
-	applied, revision := n.position()
+	_, revision := n.position()
 	for _, f := range readingForms {
 		before := c.Field("stats", "keyspace_hits")
 		c.Want(f.line, f.want)
@@ -60,8 +62,16 @@ func TestReadingForms(t *testing.T) {
 			t.Errorf("after %s: %s", f.line, got)
 		}
 	}
-	if a, r := n.position(); a != applied || r != revision {
-		t.Errorf("index %d and revision %d after reads, were %d and %d", a, r, applied, revision)
+	for _, f := range readingForms {
+		talk.Until(t, f.line+" without a log entry", func() bool { // the node proposes a few entries of its own
+			before, _ := n.position()
+			c.Want(f.line, f.want)
+			after, _ := n.position()
+			return after == before
+		})
+	}
+	if _, r := n.position(); r != revision {
+		t.Errorf("revision %d after reads, was %d", r, revision)
 	}
 	for _, f := range storingForms {
 		c.Want(f.line, f.want)
