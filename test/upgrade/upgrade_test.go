@@ -102,7 +102,15 @@ func newGroup(t *testing.T) *group {
 	}
 	g.old, err = g.from.Program()
 	g.check(err)
-	dir := t.TempDir()
+	dir, err := os.MkdirTemp("", "redoubt-upgrade-")
+	g.check(err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the members' directories are kept in %s", dir)
+		} else if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
 	if g.new == "" {
 		g.new, err = process.Build(dir)
 		g.check(err)
@@ -230,6 +238,7 @@ func (g *group) catchUpBySnapshot(n *cluster.Node, program string, leader *clust
 func (g *group) restartAll() {
 	g.t.Helper()
 	g.keepData(g.Nodes[0])
+	g.compare("before all were killed")
 	g.Close()
 	g.Binary = g.new
 	for _, n := range g.Nodes {
