@@ -81,8 +81,7 @@ type workload struct {
 func workloads() []workload {
 	// followers records where the round begins
 	return []workload{followers(), counters(), freshReads(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(),
-		etcdWatches(),
-		etcdLocks()}
+		searches(), etcdWatches(), etcdLocks()}
 }
 
 func (tr *harness) now() time.Duration { return time.Since(tr.began) }

@@ -62,8 +62,19 @@ func (k copiedKey) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// bloomFilter stands for the content of any filter, since no command returns it as the feed does.
-const bloomFilter = "a Bloom filter"
+// readBloom returns a filter as the feed shows it: its options, and then the header and the bits of
+// each layer. BF.SCANDUMP returns the same parts, with all headers first.
+func readBloom(ask func(args ...string) wire.Reply, key string) string {
+	const countsBytes, optionsBytes, layerHeaderBytes = 12, 8, 53
+	chunk := ask("BF.SCANDUMP", key, "0")
+	headers := chunk.Elems[1].Text[countsBytes:]
+	value, headers := headers[:optionsBytes], headers[optionsBytes:]
+	for ; headers != ""; headers = headers[layerHeaderBytes:] { // the layers are small enough for one chunk each
+		chunk = ask("BF.SCANDUMP", key, strconv.FormatInt(chunk.Elems[0].Int, 10))
+		value += headers[:layerHeaderBytes] + chunk.Elems[1].Text
+	}
+	return value
+}
 
 // read is what a node has under a key.
 func read(ask func(args ...string) wire.Reply, key string) string {
@@ -75,7 +86,7 @@ func read(ask func(args ...string) wire.Reply, key string) string {
 	case "ReJSON-RL":
 		return ask("JSON.GET", key).Text
 	case "MBbloom--":
-		return bloomFilter
+		return readBloom(ask, key)
 	case "vectorset":
 		list = readVectors(ask, key)
 	case "hash":
@@ -109,6 +120,8 @@ func texts(r wire.Reply) (list []string) {
 func (f *copies) open(tr *harness, h *history, c *client) {
 	now := tr.retryUntilAnswered(h, c, "REVISION", []string{"REVISION"}).reply
 	f.start, f.list, f.wrong = strconv.FormatInt(now.Int, 10), nil, nil
+	// It is large enough to be changed by patches.
+	tr.retryUntilAnswered(h, c, "BF.RESERVE", []string{"BF.RESERVE", tr.key("large-bloom"), "0.01", "20000"})
 }
 
 func (f *copies) follow(tr *harness, h *history, c *client) {
@@ -128,7 +141,9 @@ func (f *copies) follow(tr *harness, h *history, c *client) {
 			c.node = tr.rig.Nodes[c.rng.IntN(voters)]
 			tr.wait(queuePause)
 		default:
-			own.take(r)
+			if own.take(r); c.rng.IntN(10) == 0 {
+				c.do([]string{"BF.ADD", tr.key("large-bloom"), strconv.Itoa(c.rng.Int())})
+			}
 		}
 	}
 }
@@ -158,9 +173,14 @@ func (o *copied) apply(op, key string, fields map[string]string, rest []string) 
 	k := o.keys[key]
 	switch op {
 	case "set":
-		if o.keys[key] = (copiedKey{text: fields["value"]}); strings.Contains(key, ":bloom:") {
-			o.keys[key] = copiedKey{text: bloomFilter}
-		}
+		o.keys[key] = copiedKey{text: fields["value"]}
+	case "patch":
+		offset, _ := strconv.Atoi(fields["offset"])
+		length, _ := strconv.Atoi(fields["length"])
+		value := make([]byte, length)
+		copy(value, k.text)
+		copy(value[offset:], fields["value"])
+		o.keys[key] = copiedKey{text: string(value)}
 	case "create":
 		if o.keys[key] = (copiedKey{kind: fields["type"], elements: map[string]string{}}); fields["from"] != "" {
 			o.keys[key] = o.moved
@@ -216,7 +236,7 @@ func (f *copies) differences(tr *harness, ask func(args ...string) wire.Reply) (
 		}
 		for _, key := range slices.Sorted(maps.Keys(all)) {
 			if got := o.keys[key].String(); got != there[key] {
-				wrong = append(wrong, fmt.Sprintf("copy %d has for %s\n%.300s\nwhere there is\n%.300s", i, key, got, there[key]))
+				wrong = append(wrong, fmt.Sprintf("copy %d has for %s\n%.300q\nwhere there is\n%.300q", i, key, got, there[key]))
 			}
 		}
 	}

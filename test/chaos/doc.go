@@ -13,11 +13,11 @@
 //
 // Clients on every node count, compare and set, read stale data, move money between accounts, push
 // and pop, let keys expire, hold leases, take tokens in a script, and write strings, hashes, sets,
-// sorted sets and lists. Others use CLIENT TRACKING. Clients of etcd's API watch a key and take a
-// lock. After each round the faults stop, and the replies are checked: for linearizability by
-// porcupine, or by a rule of their own. The nodes' states must have the same hash, and with make
-// chaos so must a restore of the continuous backup. If something is wrong, histories, logs and
-// disks are kept, and the run says where.
+// sorted sets and lists. Others use CLIENT TRACKING, or search documents that change. Clients of
+// etcd's API watch a key and take a lock. After each round the faults stop, and the replies are
+// checked: for linearizability by porcupine, or by a rule of their own. The nodes' states must have
+// the same hash, and with make chaos so must a restore of the continuous backup. If something is
+// wrong, histories, logs and disks are kept, and the run says where.
 //
 // Networks are kernel namespaces. Slow links are network devices whose other end is this process.
 // Disks are images on loop devices, and lose power through an ioctl of ext4. All that needs root

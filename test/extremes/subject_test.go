@@ -55,6 +55,7 @@ func newSubject(t *testing.T) *subject {
 	n := start(t)
 	n.fill()
 	n.fillMore()
+	n.fillIndexes()
 	docs, err := n.c.Do("COMMAND", "DOCS")
 	if err := errors.Join(err, n.s.Stop(startIn)); err != nil {
 		t.Fatal(err)

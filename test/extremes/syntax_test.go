@@ -84,6 +84,9 @@ func oneOf[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 func (w *writer) pick(words string) string { return oneOf(w.r, strings.Fields(words)...) }
 
 func randomCommand(r *rand.Rand, s *syntax) []string {
+	if s.group == "search" && r.IntN(8) > 0 {
+		return randomSearch(r, s.name)
+	}
 	w := writer{r: r, command: s, repeats: oneOf(r, 1, 1, 2, 1000, 60_000, 60_000), args: strings.Split(s.name, "|")}
 	w.once(s)
 	return w.args
@@ -160,7 +163,7 @@ var keysOf = map[string]string{
 	"string": "string bitmap text new", "bitmap": "string bitmap text new", "hyperloglog": "dense sparse new", "geo": "geo",
 	"list": "list list widelist", "set": "set set wideset", "sorted-set": "zset zset widezset", "hash": "hash widehash",
 	"stream": "stream stream widestream", "json": "json json deepjson new", "bf": "bloom new",
-	"vectorset": "vectors vectors widevectors new",
+	"vectorset": "vectors vectors widevectors new", "search": "doc1",
 }
 
 // wordsOf has values for arguments that a random word would hardly ever fit.

@@ -49,6 +49,7 @@ func TestUpgrade(t *testing.T) {
 
 	g.stage("one new member, and an old leader")
 	g.lead(a)
+	g.checkSearchRefused(c)
 	g.sendEverything(c)
 	g.sendChanged(c)
 	g.sendCosts(c)
@@ -70,6 +71,7 @@ func TestUpgrade(t *testing.T) {
 		g.catchUpBySnapshot(b, g.new, a)
 		g.killUnderWrites(a, g.old, b)
 	}
+	g.checkSearchRefused(b)
 	if used, _ := g.semantics(c); used != g.from.Semantics {
 		t.Fatalf("semantics version %d is in force while a member knows only %d", used, g.from.Semantics)
 	}
@@ -84,6 +86,7 @@ func TestUpgrade(t *testing.T) {
 		}
 		return nil
 	}))
+	g.checkSearch()
 	g.sendEverything(a)
 
 	g.stage("all members are killed, and apply their logs again")
