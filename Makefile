@@ -45,7 +45,7 @@ SEED ?= 0
 chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)" \
-		-backup=$(or $(BACKUP),$(if $(SHARDS)$(REPLICA),false,true)) -options "$(OPTIONS)"
+		-backup=$(or $(BACKUP),true) -options "$(OPTIONS)"
 
 # The larger models of read leases, with the counterexample for each rule. It takes half a minute.
 .PHONY: read-model

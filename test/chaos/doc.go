@@ -8,7 +8,7 @@
 //	make chaos SHARDS=true        two groups, between which the keys move all the time; a third of the clients are forwarded
 //	make chaos REPLICA=true       a full cache, and a replica group of it with readers
 //	make chaos OPTIONS=...        with more arguments for the nodes, such as "--durability replicated"
-//	make chaos BACKUP=false       without a continuous backup; that is the default with SHARDS and REPLICA
+//	make chaos BACKUP=false       without a continuous backup, which holds back compaction
 //	go test ./test/chaos          the short form, and histories with known violations for the checks
 //
 // Clients on every node count, compare and set, read stale data, move money between accounts, push
