@@ -60,12 +60,17 @@ func (w *word) matches(d *document) bool {
 
 // find returns the position of the first match among some terms of a field, or -1.
 func (w *word) find(d *document, field int, terms [][]byte) int {
-	d.spend(1)
+	isWhole := w.kind == whole && len(w.text) > 0
 	for i, term := range terms {
+		if isWhole && (len(term) == 0 || term[0] != w.text[0] && (w.stem == "" || term[0] != w.stem[0])) {
+			continue // matchWord would take longer to say so
+		}
 		if term != nil && d.matchWord(&w.pattern, &d.index.Fields[field], term) {
+			d.spend(1 + i)
 			return i
 		}
 	}
+	d.spend(1 + len(terms))
 	return -1
 }
 
