@@ -258,6 +258,7 @@ func (r *sourceReader) readRDB(in *bufio.Reader) error {
 			return nil
 		},
 		Module: func(db int, name []byte) error {
+			r.report.KeyCount++
 			r.report.SkippedModuleKeys++
 			if len(r.report.ModuleKeyNames) < modulesMax {
 				r.report.ModuleKeyNames = append(r.report.ModuleKeyNames, string(name[:min(len(name), nameMax)]))
