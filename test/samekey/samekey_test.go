@@ -139,8 +139,10 @@ func observe(t *testing.T, w scenario, s script) (seen []observation) {
 	seen = append(seen, observation{what: "used_memory_rss", bytes: rss, slack: rssSlack})
 	for _, read := range s.reads {
 		if r := watcher.send(read); read.commands[0][0] == "MEMORY" {
-			// leaves of trees are half full at least
-			seen = append(seen, observation{what: read.String(), bytes: r.Int, slack: 512 + r.Int/2})
+			// Leaves are split at different moments, and a collection of about one leaf may have an
+			// inner node on one side only.
+			const innerNodeBytes = 1024
+			seen = append(seen, observation{what: read.String(), bytes: r.Int, slack: innerNodeBytes + r.Int/2})
 		} else {
 			seen = append(seen, observation{what: read.String(), text: r.String()})
 		}
