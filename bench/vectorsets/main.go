@@ -31,6 +31,7 @@ const (
 type bench struct {
 	members, dim int
 	quantization string
+	effort       string
 }
 
 func main() {
@@ -40,6 +41,7 @@ func main() {
 	flag.IntVar(&b.members, "members", 50_000, "members of the set")
 	flag.IntVar(&b.dim, "dim", 384, "dimensions")
 	flag.StringVar(&b.quantization, "quantization", "Q8", "Q8, NOQUANT or BIN")
+	flag.StringVar(&b.effort, "effort", "200", "EF of VADD; a low one lets Redis build a large set quickly, in the same memory")
 	flag.Parse()
 	if err := b.run(*binary, *against); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -109,7 +111,7 @@ func (b *bench) fill(conn *wire.Conn, rng *rand.Rand) error {
 	for from := 0; from < b.members; from += pipelineLen {
 		n := min(pipelineLen, b.members-from)
 		for i := from; i < from+n; i++ {
-			conn.Append("VADD", "vectors", "FP32", b.vector(rng), "item:"+strconv.Itoa(i), b.quantization,
+			conn.Append("VADD", "vectors", "FP32", b.vector(rng), "item:"+strconv.Itoa(i), b.quantization, "EF", b.effort,
 				"SETATTR", fmt.Sprintf(`{"genre":"drama","year":%d}`, 1925+rng.IntN(100)))
 		}
 		if err := conn.Flush(); err != nil {
