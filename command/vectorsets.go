@@ -214,6 +214,10 @@ func vSetAttr(c *WriteCall) (resp.Value, error) {
 	return resp.Bool(err == nil && s.SetAttributes(c.At(2), c.At(3))), err
 }
 
+// vectorChunkMax is how many members VLOADCHUNK takes. Adding to a large set cannot run in the
+// background without copying it, and this many keep apply busy for about 10 ms.
+const vectorChunkMax = 2000
+
 // vLoadChunk lets an import copy a large set in several requests. VADD would quantize the vectors
 // again, and cannot take one that is already projected.
 func vLoadChunk(c *WriteCall) (resp.Value, error) {
@@ -221,9 +225,11 @@ func vLoadChunk(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	format, ok := dump.VectorFormat()
-	if !ok {
+	format, members := dump.VectorSet()
+	if members == 0 {
 		return resp.None, errDumpFormat
+	} else if members > vectorChunkMax {
+		return resp.None, Error("ERR a chunk may have at most 2000 members: use RESTORE for a whole set")
 	}
 	s, err := c.vectorSetOf(format)
 	if err != nil {

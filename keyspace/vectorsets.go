@@ -88,12 +88,12 @@ func (s *VectorSetWriter) Remove(name []byte) bool {
 	return s.remove(mvcc.Element{OrderKey: s.Format.Pack(), Name: name})
 }
 
-// VectorFormat returns the format of a dump, or false if it is not a vector set.
-func (d DecodedDump) VectorFormat() (vectorset.Format, bool) {
+// VectorSet returns the format of a dump and its number of members, which is 0 for any other type.
+func (d DecodedDump) VectorSet() (f vectorset.Format, members int) {
 	if d.keyType != mvcc.VectorSet {
-		return vectorset.Format{}, false
+		return f, 0
 	}
-	return formatOfDump(d.rdbValue.VectorSet), true
+	return formatOfDump(d.rdbValue.VectorSet), len(d.rdbValue.VectorSet.Members)
 }
 
 // AddDump adds or replaces the members of a dump in the set's format, and returns how many are new.

@@ -95,13 +95,15 @@ func TestPipelinedReadsOfColdValues(t *testing.T) {
 		"SET short " + long[:100], "SET s " + long + " PXAT 9999999999999", "SET patched " + long + long, "APPEND patched tail",
 		"PFADD p " + strings.Join(strings.Split("abcdefghijklmnopqrstuvwxyz", ""), " "), "HSET h f " + long + " g " + long[:80],
 		"RPUSH l " + long + " " + long[:80], "XADD x 1-1 f " + long, "SET other 1",
+		"VADD v FP32 " + long + " a SETATTR '{\"n\":1}'", "VADD v FP32 " + long[1:] + "0 b",
 	} {
 		c.callLine(line)
 	}
 	reads := strings.Split("GET s,GET short,GET patched,MGET s none short h s,GETRANGE s 3 30,GETBIT s 10,BITCOUNT s,BITPOS s 1,"+
 		"BITFIELD_RO s GET u8 8,LCS s short LEN,DUMP s,PFCOUNT p,PFCOUNT p none,HGET h f,HMGET h f none g,HGETALL h,HVALS h,HSCAN h 0,"+
 		"HSTRLEN h f,DUMP h,LINDEX l 0,LRANGE l 0 -1,LPOS l "+long+",DUMP l,XRANGE x - +,XREVRANGE x + -,XREAD STREAMS x 0,"+
-		"XINFO STREAM x,SORT_RO l ALPHA,SORT_RO l BY nosort GET s", ",")
+		"XINFO STREAM x,SORT_RO l ALPHA,SORT_RO l BY nosort GET s,VEMB v a,VGETATTR v a,VINFO v,DUMP v,VLINKS v a,"+
+		"VSIM v ELE b WITHSCORES WITHATTRIBS,VSIM v FP32 "+long+" FILTER .n", ",")
 	const renewal = "PEXPIRE other 9999999" // a write that is not refused when memory is full
 	run := func() (replies []string) {
 		for _, read := range reads {

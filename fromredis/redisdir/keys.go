@@ -159,12 +159,15 @@ func (r *sourceReader) emitInPieces(k rdb.Key) error {
 	return r.emitDeadline(k)
 }
 
+// pieceVectorsMax is the most members that VLOADCHUNK takes.
+const pieceVectorsMax = 2000
+
 // emitVectors adds the members of a vector set, as dumps of about pieceBytes each.
 func (r *sourceReader) emitVectors(k rdb.Key) error {
 	piece := *k.Value.VectorSet
 	for rest := piece.Members; len(rest) > 0; rest = rest[len(piece.Members):] {
 		n := 0
-		for size := 0; n < len(rest) && size < pieceBytes; n++ {
+		for size := 0; n < min(len(rest), pieceVectorsMax) && size < pieceBytes; n++ {
 			size += sizeOfVector(&rest[n])
 		}
 		piece.Members = rest[:n]

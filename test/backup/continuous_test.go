@@ -258,6 +258,7 @@ var mixedWrites = []string{
 	"COPY l# l# REPLACE",
 	"MOVE z# 1", `JSON.SET j# $ {"a":[#]}`, "JSON.ARRAPPEND j# $.a #", "BF.ADD b# m#",
 	"SUNIONSTORE e# e# e#", "GEOADD g# 1# 2# m#", "HEXPIRE h# 10000# FIELDS 1 g#",
+	"VADD u# VALUES 2 # 1 m# SETATTR #", "VREM u# m#",
 }
 
 // writeMixed sends a pipeline. Error replies, such as those for missing keys, do not matter.
