@@ -305,7 +305,7 @@ func (x *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
 	if client != nil {
 		x.clientName = client
 	}
-	x.multiReplyBytes, x.writeLimitErr, x.readLimitErr = 0, nil, nil
+	x.multiReplyBytes, x.multiReadStringBytes, x.writeLimitErr, x.readLimitErr = 0, 0, nil, nil
 	defer func() { x.isMultiCommand = false }()
 	if kind == requestChainFirst || kind == requestChainNext {
 		return x.chained(tx, op, kind == requestChainFirst)

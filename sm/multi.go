@@ -37,7 +37,7 @@ func (x *batchExecutor) multi(tx *keyspace.Tx, op *LocalOp) error {
 		}
 	}
 	slot := 0
-	x.multiMayHaveWritten, x.multiReadStringBytes = false, 0
+	x.multiMayHaveWritten = false
 	atomicLimits := tx.Since(keyspace.SemanticsOfRelease4) // in earlier versions, a limit was also just the reply to its op
 	tx.BeginMulti()
 	x.readCall.StepBudget.Reset(x.space.MultiSteps())
