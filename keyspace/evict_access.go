@@ -249,10 +249,32 @@ func (v *View) AccessSettings() AccessSettings {
 // MemoryUsage estimates the memory that the item takes now. For an old version, it estimates what
 // its name and value would take.
 func (v *View) MemoryUsage(it mvcc.Item) int64 {
-	if it.KeyHandle == 0 {
+	switch {
+	case it.KeyHandle == 0:
 		return int64(len(it.Key) + it.ValueLen)
+	case v.resultsMayBeStored && v.Since(SemanticsOfRelease4):
+		return v.replicatedMemoryUsage(it)
 	}
 	return v.space.Store.KeyMemory(it.KeyHandle)
+}
+
+// replicatedMemoryUsage estimates a key's memory from its content alone. The real figure depends on
+// this member's allocator and on which values are cold, so a script must not be able to store it.
+// Like Redis, it extrapolates from the first elements of a collection. Scripts may store the
+// result, so a change needs a new semantics version.
+func (v *View) replicatedMemoryUsage(it mvcc.Item) int64 {
+	const keyOverhead, elementOverhead, samplesMax = 64, 16, 5
+	size := int64(keyOverhead + len(it.Key) + it.ValueLen)
+	if !it.Type.HasElements() {
+		return size
+	}
+	elements := v.storeView.Collection(it)
+	var samples, sampledBytes int64
+	elements.Ascend(0, func(e *mvcc.Element) bool {
+		samples, sampledBytes = samples+1, sampledBytes+int64(elementOverhead+len(e.Name)+e.Len())
+		return samples < samplesMax
+	})
+	return size + sampledBytes*int64(elements.Len())/max(samples, 1)
 }
 
 // KeySize returns the memory that a key takes with all its values resident, or 0 if there is none.

@@ -52,7 +52,7 @@ func (srv *Server) memoryCommands() []sessionCommand {
 }
 
 // memoryUsage implements MEMORY USAGE. It counts only what is in memory now, so a value that is
-// only on disk counts as 0.
+// only on disk counts as 0. Scripts that may write get an estimate that is equal on all members.
 func memoryUsage(c *command.ReadCall) (resp.Value, error) {
 	for i := 3; i < c.Len(); i += 2 {
 		if !c.Is(i, "SAMPLES") || i+1 >= c.Len() {

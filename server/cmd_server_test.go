@@ -170,6 +170,32 @@ func TestDigestOfElements(t *testing.T) {
 	}
 }
 
+// TestMemoryUsageInScripts: a script may store the reply, so it must not depend on the node's other
+// keys or on which values are cold.
+func TestMemoryUsageInScripts(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.dial(t)
+	long := strings.Repeat("x", 5000)
+	c.Want("SET string "+long, "OK")
+	c.Want("HSET hash a "+long+" b "+long, "(integer) 2")
+	c.Want("RPUSH list a b c d e f g h", "(integer) 8")
+	check := func() {
+		t.Helper()
+		for key, want := range map[string]string{"string": "5070", "hash": "10102", "list": "204"} {
+			c.Want(`EVAL "return redis.call('MEMORY', 'USAGE', KEYS[1])" 1 `+key, "(integer) "+want)
+		}
+	}
+	check()
+	c.Want(`EVAL "for i = 1, 500 do redis.call('SET', i, i) end" 0`, "(nil)")
+	c.Want("CONFIG SET maxmemory 1", "OK")
+	talk.Until(t, "the values are offloaded", func() bool {
+		_, data := n.memoryUsed()
+		return data.OffloadableBytes == 0 && data.ColdBytes > 0
+	})
+	check()
+}
+
 func TestMemory(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("SET a 12345", "OK")
