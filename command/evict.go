@@ -13,7 +13,7 @@ func evictions() []Spec {
 			Syntax:     "key revision [key revision ...]",
 			Summary:    "End keys chosen to make room.",
 			Complexity: "O(N) with N being the number of keys.",
-			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2), Flags: Internal | Fast | RealStoreOnly,
+			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2), Flags: Internal | Fast | RealStoreOnly, UsesOnlyNamedKeys: true,
 			Write: evictKeys},
 	}
 }

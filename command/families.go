@@ -3,25 +3,25 @@ package command
 // Families returns all commands on keys, grouped by family.
 func Families() [][]Spec {
 	return [][]Spec{
-		Strings(),
-		NewerStrings(),
-		Bitmaps(),
-		HyperLogLogs(),
-		Lists(),
-		Hashes(),
-		FieldTTLs(),
-		Sets(),
-		ZSets(),
+		withPlainKeys(Strings()),
+		withPlainKeys(NewerStrings()),
+		withPlainKeys(Bitmaps()),
+		withPlainKeys(HyperLogLogs()),
+		withPlainKeys(Lists()),
+		withPlainKeys(Hashes()),
+		withPlainKeys(FieldTTLs()),
+		withPlainKeys(Sets()),
+		withPlainKeys(ZSets()),
 		Streams(),
 		Geos(),
 		JSONs(),
 		Blooms(),
 		VectorSets(),
-		Generics(),
+		withPlainKeys(Generics()),
 		Sorts(),
-		Dumps(),
+		withPlainKeys(Dumps()),
 		Scans(),
-		Expires(),
+		withPlainKeys(Expires()),
 		Leases(),
 		Revisions(),
 		Searches(),
@@ -35,4 +35,15 @@ func Families() [][]Spec {
 		userCommands(),
 		fieldExpiryCommands(),
 	}
+}
+
+// withPlainKeys sets UsesOnlyNamedKeys for the commands of a family whose keys are at fixed
+// positions.
+func withPlainKeys(family []Spec) []Spec {
+	for i := range family {
+		s := &family[i]
+		s.UsesOnlyNamedKeys = s.Keys.First > 0 && s.Keys.FindPositions == nil && s.Keys.NumKeysArgIndex == 0 && s.KeyPatterns == nil &&
+			!s.IsSession()
+	}
+	return family
 }

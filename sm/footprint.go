@@ -79,7 +79,7 @@ func (s *footprintScanner) scanCommand() bool {
 		return false
 	}
 	spec := s.table.Lookup(s.bytes())
-	if spec == nil || !usesOnlyNamedKeys(spec) {
+	if spec == nil || !spec.UsesOnlyNamedKeys {
 		return false
 	}
 	for i := 1; i < n; i++ {
@@ -100,23 +100,10 @@ func isKey(k *command.KeyPositions, i, n int) bool {
 	return k.First > 0 && i >= k.First && (i <= k.Last || k.Last < 0 && i <= n+k.Last) && (i-k.First)%k.Step == 0
 }
 
-// usesOnlyNamedKeys reports whether a command reads and changes nothing but the keys at fixed
-// positions of its arguments.
-func usesOnlyNamedKeys(spec *command.Spec) bool {
-	if k := &spec.Keys; spec.IsSession() || spec.KeyPatterns != nil || k.FindPositions != nil || k.NumKeysArgIndex != 0 {
-		return false
-	}
-	switch spec.DocGroup {
-	case "string", "bitmap", "hyperloglog", "hash", "list", "set", "sorted-set", "generic":
-		return spec.Keys.First > 0
-	}
-	return spec.Name == command.EvictKeys || spec.Name == command.ExpireKeys || spec.Name == command.Tick
-}
-
 // KeysRead appends the keys of a read to dst. If known is false, its reply may depend on more than
 // these keys.
 func KeysRead(dst [][]byte, spec *command.Spec, args [][]byte) (keys [][]byte, known bool) {
-	if spec.Write != nil || !usesOnlyNamedKeys(spec) {
+	if spec.Write != nil || !spec.UsesOnlyNamedKeys {
 		return dst, false
 	}
 	for i, arg := range args {

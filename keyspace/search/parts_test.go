@@ -50,7 +50,7 @@ func gather(t *testing.T, shards []Source, part func(Source, *Statistics) Part) 
 	return parts
 }
 
-// parser returns a function that parses a request anew, because a parsed one may run only once.
+// parser returns a function that parses a request again, because a parsed one may run only once.
 func parser[R any](t testing.TB, parse func(*Index, [][]byte) (R, error), x *Index, text string) func() R {
 	return func() R {
 		request, err := parse(x, requestArguments(text))
