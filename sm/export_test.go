@@ -71,7 +71,7 @@ func (r *replicaRig) some(rng *rand.Rand, entries []entry) []entry {
 	return entries[n:]
 }
 
-// dumps returns all current keys with their DUMP payloads.
+// dumps returns the current keys with their DUMP payloads, except vector sets, which exports omit.
 func (r *replicaRig) dumps(t *testing.T) string {
 	t.Helper()
 	var lines []string
@@ -85,6 +85,9 @@ func (r *replicaRig) dumps(t *testing.T) string {
 		}
 		for _, key := range view.Keys([]byte("*")) {
 			it, _ := view.Find(key)
+			if it.Type == mvcc.VectorSet {
+				continue
+			}
 			payload, ok := view.Dump(key)
 			if !ok {
 				t.Fatalf("no dump of key %q", key)
