@@ -33,17 +33,25 @@ func TestFullDisks(t *testing.T) {
 			t.Fatal(got)
 		}
 	}
-	reserve(full, free/4*3) // so that the LOWDISK threshold is 1.5 times the free space
-	for _, n := range nodes {
-		talk.Until(t, "an early alarm", func() bool { return strings.Contains(alarms(n), "LOWDISK") })
+	// Members poll each other, so an alarm that ends at once may never reach all logs.
+	var raised []string
+	awaitAlarm := func(name string, of *groupNode) {
+		t.Helper()
+		line := "Alarm " + name + "\" member=" + of.addr()
+		raised = append(raised, line)
+		for i, n := range nodes {
+			talk.Until(t, line, func() bool { return strings.Contains(alarms(n), name) && strings.Contains(logs[i].String(), line) })
+		}
 	}
+	reserve(full, free/4*3) // so that the LOWDISK threshold is 1.5 times the free space
+	awaitAlarm("LOWDISK", full)
 	if got := full.do(t, "SET k 1").String(); got != "OK" {
 		t.Errorf("before the reserve is touched SET = %s", got)
 	}
 	reserve(full, 2*free)
-	for i, n := range nodes {
-		talk.Until(t, "an alarm", func() bool { return strings.Contains(alarms(n), "FULLDISK") && !strings.Contains(alarms(n), "LOWDISK") })
-		talk.Until(t, "the log", func() bool { return strings.Contains(logs[i].String(), "Alarm FULLDISK") })
+	awaitAlarm("FULLDISK", full)
+	for _, n := range nodes {
+		talk.Until(t, "the end of the early alarm", func() bool { return !strings.Contains(alarms(n), "LOWDISK") })
 	}
 	if got := full.do(t, "SET k 1").String(); !strings.Contains(got, "NOSPACE") {
 		t.Errorf("with a full disk SET = %s", got)
@@ -52,6 +60,7 @@ func TestFullDisks(t *testing.T) {
 		t.Errorf("another member has room, and SET = %s", got)
 	}
 	reserve(nodes[1], 2*free)
+	awaitAlarm("FULLDISK", nodes[1])
 	talk.Until(t, "a refusal by all", func() bool {
 		return strings.Contains(nodes[0].do(t, "SET k 1").String(), "NOSPACE the members whose disks have room are no quorum")
 	})
@@ -63,8 +72,7 @@ func TestFullDisks(t *testing.T) {
 	talk.Until(t, "room", func() bool { return nodes[0].do(t, "SET k 1").String() == "OK" })
 	talk.Until(t, "an end", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
 	for i := range logs {
-		for _, once := range []string{"Alarm LOWDISK\" member=" + full.addr(), "Alarm FULLDISK\" member=" + full.addr(),
-			"Alarm FULLDISK\" member=" + nodes[1].addr()} {
+		for _, once := range raised {
 			if got := strings.Count(logs[i].String(), once); got != 1 {
 				t.Errorf("the log of node %d has %q %d times:\n%s", i, once, got, logs[i].String())
 			}
