@@ -60,3 +60,15 @@ func headings(text string) (names []string) {
 	}
 	return names
 }
+
+func TestPagesHaveNoConflictMarkers(t *testing.T) {
+	marker := regexp.MustCompile(`(?m)^(<{7}|>{7}) .*`)
+	walk(t, func(name string) {
+		if !strings.HasSuffix(name, ".md") {
+			return
+		}
+		if line := marker.FindString(page(t, name)); line != "" {
+			t.Errorf("%s has an unresolved merge conflict: %s", name, line)
+		}
+	})
+}
