@@ -295,16 +295,24 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.KeyspaceID, dest []byte) {
 	if it.Type.HasMeta() {
 		tx.copyStreamMeta(it, &made)
 	}
-	list := make([]mvcc.Element, 0, min(n, copyBatchSize))
+	batchSize, inWriteOrder := min(n, copyBatchSize), it.Type.KeepsWriteOrder(n) && tx.Since(SemanticsOfRelease4)
+	if inWriteOrder {
+		batchSize = n
+	}
+	list := make([]mvcc.Element, 0, batchSize)
 	var strings byteArena
 	for at := 0; at < n; at += len(list) {
 		list, strings.currentBlock = list[:0], strings.currentBlock[:0]
 		tx.storeTx.Collection(it).Ascend(at, func(e *mvcc.Element) bool {
 			list = append(list, mvcc.Element{
 				OrderKey: e.OrderKey, Name: strings.copy(e.Name), Value: strings.copy(tx.ElementValue(e)), DeadlineMillis: e.DeadlineMillis,
+				RevMain: e.RevMain, RevSub: e.RevSub,
 			})
-			return len(list) < copyBatchSize
+			return len(list) < batchSize
 		})
+		if inWriteOrder {
+			mvcc.SortByRevision(list)
+		}
 		for _, e := range list {
 			tx.countElement(len(e.Name) + len(e.Value))
 			tx.storeTx.PutElement(made.KeyHandle, e)

@@ -1,9 +1,7 @@
 package keyspace
 
 import (
-	"cmp"
 	"math"
-	"slices"
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -186,9 +184,7 @@ func (f *HashReader) All(fn func(*mvcc.Element)) {
 	}
 	list := make([]mvcc.Element, 0, f.collection.Len())
 	f.all(func(e *mvcc.Element) { list = append(list, *e) })
-	slices.SortFunc(list, func(a, b mvcc.Element) int {
-		return cmp.Or(cmp.Compare(a.RevMain, b.RevMain), cmp.Compare(a.RevSub, b.RevSub))
-	})
+	mvcc.SortByRevision(list)
 	for i := range list {
 		fn(&list[i])
 	}

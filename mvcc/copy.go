@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"math"
-	"slices"
 )
 
 // A copy of some keys is read in pages: first the keys as of a revision, then the changes since. A
@@ -220,7 +219,7 @@ func orderedFields(c Collection, t Type, main uint64) (fields []Element, ok bool
 		}
 		return size <= orderedBytesMax
 	})
-	slices.SortFunc(fields, func(a, b Element) int { return Revision{a.RevMain, a.RevSub}.Compare(Revision{b.RevMain, b.RevSub}) })
+	SortByRevision(fields)
 	return fields, size <= orderedBytesMax
 }
 

@@ -254,6 +254,11 @@ func (d StagedKey) Cost(e *ElementEdit) int {
 // Small hashes are shown in that order.
 const OrderedFieldsMax = 4096
 
+// SortByRevision sorts elements by their last writes, oldest first.
+func SortByRevision(list []Element) {
+	slices.SortFunc(list, func(a, b Element) int { return Revision{a.RevMain, a.RevSub}.Compare(Revision{b.RevMain, b.RevSub}) })
+}
+
 // Edits yields the changes that fill an empty collection. It reuses one ElementEdit for all of
 // them.
 func (d StagedKey) Edits(yield func(*ElementEdit) bool) {
@@ -289,7 +294,7 @@ func (d StagedKey) Edits(yield func(*ElementEdit) bool) {
 		list = append(list, *e)
 		return true
 	})
-	slices.SortFunc(list, func(a, b Element) int { return Revision{a.RevMain, a.RevSub}.Compare(Revision{b.RevMain, b.RevSub}) })
+	SortByRevision(list)
 	for i := 0; i < len(list) && more; i++ {
 		put(&list[i])
 	}
