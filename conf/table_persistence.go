@@ -16,8 +16,8 @@ const (
 func persistenceDirectives() []Directive {
 	return []Directive{
 		{Name: "save", Kind: SavePoints, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyRDB},
-		{Name: "dbfilename", Kind: String, Default: "dump.rdb", Scope: Node, Mutable: true, Protected: true, Meaning: AcceptedWithNotice,
-			Why:      whyRDB,
+		{Name: "dbfilename", Kind: String, Default: "dump.rdb", Scope: Node, Mutable: true, Protected: true, Meaning: Active,
+			Summary:  "File in `dir` that SAVE and BGSAVE write, and that the first start imports.",
 			validate: baseName("dbfilename can't be a path, just a filename", "")},
 		{Name: "rdbcompression", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyRDB},
 		{Name: "rdbchecksum", Kind: Bool, Default: "yes", Scope: Node, Meaning: AcceptedWithNotice, Why: whyRDB},
