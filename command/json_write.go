@@ -195,7 +195,7 @@ func jsonDel(c *WriteCall) (resp.Value, error) {
 			e.Remove(m)
 		}
 	}
-	removed, err := t.Save(e, "json.del")
+	removed, err := t.SaveOrDelete(e, "json.del")
 	return resp.Int(int64(removed)), err
 }
 

@@ -90,12 +90,25 @@ func (d *Document) Edit(w *jsondoc.Work) jsondoc.Editor {
 // Save stores the changes of an editor, raises the event, and returns the number of changes that
 // had an effect. Without changes it does nothing.
 func (d *Document) Save(e *jsondoc.Editor, event string) (changes int, err error) {
+	return d.save(e, event, false)
+}
+
+// SaveOrDelete is like Save, but deletes the key if the changes leave an empty array or object.
+func (d *Document) SaveOrDelete(e *jsondoc.Editor, event string) (changes int, err error) {
+	return d.save(e, event, true)
+}
+
+func (d *Document) save(e *jsondoc.Editor, event string, deleteIfEmpty bool) (changes int, err error) {
 	if !e.Changed() {
 		return 0, e.Work.Err()
 	}
 	text, changes, err := e.Result(d.tx.stringMax())
 	if err != nil {
 		return 0, err
+	}
+	if deleteIfEmpty && (string(text) == "{}" || string(text) == "[]") {
+		d.Delete(event)
+		return changes, nil
 	}
 	if len(text) == len(e.Doc) && d.tx.shouldSplice(&d.it) {
 		if from, to := changedRange(e.Doc, text); to-from < len(text)/4 {

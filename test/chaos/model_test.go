@@ -260,6 +260,8 @@ func stepDocument(doc string, args []string) (reply, next string) {
 	i := find(args[2][len("$.")])
 	if i < 0 {
 		return number(0), doc
+	} else if len(members) == 1 {
+		return number(1), ""
 	}
 	return number(1), "{" + strings.Join(slices.Delete(members, i, i+1), ",") + "}"
 }
