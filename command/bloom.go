@@ -121,7 +121,7 @@ func (a args) bloomReserveOptions() (o keyspace.BloomOptions, err error) {
 }
 
 // addToBloom adds items to the filter in argument 1, and returns a reply for each. It stops after
-// an item that does not fit. If o is nil, the filter must exist.
+// an item that does not fit into a full filter. If o is nil, the filter must exist.
 func (c *WriteCall) addToBloom(o *keyspace.BloomOptions, items [][]byte) ([]resp.Value, error) {
 	f, err := c.Tx.Bloom(c.At(1))
 	switch {
@@ -138,9 +138,8 @@ func (c *WriteCall) addToBloom(o *keyspace.BloomOptions, items [][]byte) ([]resp
 	for _, item := range items {
 		added, err := f.Add(item)
 		if errors.Is(err, keyspace.ErrBloomSize) {
-			err = Error("ERR problem inserting into filter: it would be larger than proto-max-bulk-len")
-		}
-		if err != nil {
+			return nil, Error("ERR problem inserting into filter: it would be larger than proto-max-bulk-len")
+		} else if err != nil {
 			list = append(list, ErrorReply(err))
 			break
 		}

@@ -163,3 +163,26 @@ func (n *testNode) checkEvictionOfValue(t *testing.T, c *talk.Client, v valueTyp
 	c.Want("CONFIG SET maxmemory-policy allkeys-lru", "OK")
 	talk.Until(t, "the key is evicted", func() bool { return c.Run("DBSIZE") == "(integer) 0" })
 }
+
+// Redis sends its replicas a BF.ADD even if it has refused the item.
+func TestReplicationPassesFullBloomFilter(t *testing.T) {
+	t.Parallel()
+	p, c, _ := startReplicaOf(t)
+	r := p.expect("PSYNC ? -1")
+	r.sendFullCopy(dump(t, "k", "1"))
+	r.send(aof("BF.RESERVE full 0.001 1 NONSCALING", "BF.ADD full a", "BF.ADD full refused", "INCR k"))
+	talk.Until(t, "the replica has the last write", func() bool { return c.Run("GET k") == `"2"` })
+	c.Want("BF.MEXISTS full a refused", "1) (integer) 1\n2) (integer) 0")
+}
+
+func TestBloomFilterAtItsSizeLimit(t *testing.T) {
+	t.Parallel()
+	c := startNode(t, "--proto-max-bulk-len", "1mb").dial(t)
+	c.Want("BF.RESERVE k 0.000001 100 EXPANSION 32768", "OK")
+	var items strings.Builder
+	for i := range 101 {
+		fmt.Fprint(&items, " ", i)
+	}
+	c.Want("BF.MADD k"+items.String(), "(error) ERR problem inserting into filter: it would be larger than proto-max-bulk-len")
+	c.Want("BF.CARD k", "(integer) 0")
+}

@@ -17,6 +17,7 @@ import (
 //	XADD, XTRIM with = and LIMIT        without LIMIT: the server has replaced ~ by the exact result, and left LIMIT standing
 //	XADD with IDMP and the id *         dropped: it was a duplicate, since an entry that is added is logged with its id
 //	FUNCTION LOAD engine name ... code  the form of the candidates of Redis 7.0: engine and name move into the code
+//	BF.ADD                              BF.MADD: it is also logged if the filter is full, and BF.MADD then does not fail as a whole
 //	FT.*                                see translate_search.go
 //
 // TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they
@@ -58,6 +59,8 @@ func Translate(name string, args [][]byte) [][]byte {
 		}
 	case "RESTORE-ASKING":
 		args[0] = []byte("RESTORE")
+	case "BF.ADD":
+		args[0] = []byte("BF.MADD")
 	case "XADD", "XTRIM":
 		return translateStream(args)
 	case "FUNCTION":
