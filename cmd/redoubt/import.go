@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -85,7 +86,7 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 	}
 	defer pipe.Close()
 	db, lastReport, began := 0, time.Now(), time.Now()
-	var skippedIndexes []string
+	indexExists := map[string]bool{} // after the commands so far
 	report, err := source.Read(time.Now().UnixMilli(), func(r redisdir.Report) {
 		if time.Since(lastReport) >= importReportInterval {
 			lastReport = time.Now()
@@ -93,8 +94,8 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 		}
 	}, func(c redisdir.Command) error {
 		if redisdir.ChangesOnlyIndexes(c.Args) { // a client could not tell which of them may fail
-			if string(c.Args[0]) == "FT.CREATE" {
-				skippedIndexes = append(skippedIndexes, string(c.Args[1]))
+			if name := string(c.Args[0]); name == "FT.CREATE" || name == "FT.DROPINDEX" {
+				indexExists[string(c.Args[1])] = name == "FT.CREATE"
 			}
 			return nil
 		}
@@ -116,13 +117,24 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 	if report.SkippedModuleKeys > 0 {
 		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
 	}
-	if names := slices.Compact(slices.Sorted(slices.Values(append(skippedIndexes, report.IndexNames...)))); len(names) > 0 {
+	if names := remainingIndexes(report.IndexNames, indexExists); len(names) > 0 {
 		fmt.Printf("These search indexes were skipped; create them again with FT.CREATE: %q\n", names)
 	}
 	if report.TruncatedAt != "" {
 		fmt.Printf("The file ends in the middle of a command: %s\n", report.TruncatedAt)
 	}
 	return nil
+}
+
+// remainingIndexes returns the sorted names of the search indexes at the end of a file. inSnapshot
+// has those of its RDB part, and exists says which ones its commands have created or dropped.
+func remainingIndexes(inSnapshot []string, exists map[string]bool) []string {
+	names := slices.AppendSeq(slices.Clone(inSnapshot), maps.Keys(exists))
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		remains, changed := exists[name]
+		return changed && !remains
+	})
 }
 
 // importIntoDir starts a temporary node that imports the file, as a node does that finds such a

@@ -48,3 +48,35 @@ func TestImportByHand(t *testing.T) {
 		t.Errorf("there are %s", r)
 	}
 }
+
+// TestImportModuleCommands sends a running node what the modules of Redis 8 log.
+func TestImportModuleCommands(t *testing.T) {
+	program, err := process.Build(t.TempDir())
+	must(t, err)
+	srv, err := process.Serve(program+" --port {port} --dir {dir} --ballast-size 0", t.TempDir(), waitMax)
+	must(t, err)
+	defer srv.Kill()
+	var log []byte
+	for _, line := range []string{
+		"FT._CREATEIFNX books SCHEMA title TEXT", "FT._ALIASADDIFNX alias books", "HSET book title Emma",
+		"FT.CREATE dropped SCHEMA n NUMERIC", "_FT._DROPINDEXIFX dropped _FORCEKEEPDOCS",
+		"BF.RESERVE full 0.001 1 NONSCALING", "BF.ADD full a", "BF.ADD full refused",
+		"JSON.SET doc $ [1]", "JSON.DEL doc $[0]", "RPUSH doc 1", "VADD vectors VALUES 2 1 0 a CAS",
+	} {
+		log = wire.AppendCommand(log, strings.Fields(line)...)
+	}
+	file := filepath.Join(t.TempDir(), "old.aof")
+	must(t, os.WriteFile(file, log, 0o600))
+	out, err := exec.Command(program, "import", "--from", file, "--to", srv.Addr).CombinedOutput()
+	if want := `create them again with FT.CREATE: ["books"]`; err != nil || !strings.Contains(string(out), want) {
+		t.Fatalf("%v, want %q:\n%s", err, want, out)
+	}
+	c, err := wire.Dial(srv.Addr, waitMax)
+	must(t, err)
+	defer c.Close()
+	for _, line := range []string{"HLEN book", "BF.CARD full", "LLEN doc", "VCARD vectors"} {
+		if r, err := c.Do(strings.Fields(line)...); err != nil || r.Int != 1 {
+			t.Errorf("%s = %s, %v; want 1", line, r, err)
+		}
+	}
+}
