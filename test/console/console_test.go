@@ -84,6 +84,7 @@ func TestConsole(t *testing.T) {
 	t.Run("without a quorum", func(t *testing.T) { b.t = t; withoutQuorum(t, b, command) })
 	t.Run("a group with users", func(t *testing.T) { b.t = t; withUsers(t, b, command) })
 	t.Run("shards", func(t *testing.T) { b.t = t; withShards(t, b, command) })
+	t.Run("module types", func(t *testing.T) { b.t = t; withModuleTypes(t, b, command) })
 	b.t = t
 }
 
