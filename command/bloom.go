@@ -19,10 +19,10 @@ func Blooms() []Spec {
 		{Name: "BF.ADD", Syntax: "key item", Summary: "Add an item to a Bloom filter",
 			Complexity: perItem, Arity: Exactly(3), Flags: DenyOOM, Write: bfAdd, WriteSize: Bounded()},
 		{Name: "BF.MADD", Syntax: "key item [item ...]", Summary: "Add items to a Bloom filter",
-			Complexity: perItem, Arity: AtLeast(3), Flags: DenyOOM, Write: bfMAdd, WriteSize: DataDependent()},
+			Complexity: perItem, Arity: AtLeast(3), Flags: DenyOOM, Write: bfMAdd, WriteSize: AtLeastPerElement(1)},
 		{Name: "BF.INSERT", Summary: "Add items to a Bloom filter, which is created with the given options if necessary",
 			Syntax:     "key [CAPACITY capacity] [ERROR error] [EXPANSION expansion] [NOCREATE] [NONSCALING] ITEMS item [item ...]",
-			Complexity: perItem, Arity: AtLeast(4), Flags: DenyOOM, Write: bfInsert, WriteSize: DataDependent()},
+			Complexity: perItem, Arity: AtLeast(4), Flags: DenyOOM, Write: bfInsert, WriteSize: AtLeastPerElement(1)},
 		{Name: "BF.EXISTS", Syntax: "key item", Summary: "Check whether an item may be in a Bloom filter",
 			Complexity: perItem, Arity: Exactly(3), Flags: Fast | ReadsStrings, Read: bfExists},
 		{Name: "BF.MEXISTS", Syntax: "key item [item ...]", Summary: "Check whether items may be in a Bloom filter",
@@ -122,7 +122,7 @@ func (a args) bloomReserveOptions() (o keyspace.BloomOptions, err error) {
 
 // addToBloom adds items to the filter in argument 1, and returns a reply for each. It stops after
 // an item that does not fit into a full filter. If o is nil, the filter must exist.
-func (c *WriteCall) addToBloom(o *keyspace.BloomOptions, items [][]byte) ([]resp.Value, error) {
+func (c *WriteCall) addToBloom(o *keyspace.BloomOptions, items [][]byte) (list listReply, err error) {
 	f, err := c.Tx.Bloom(c.At(1))
 	switch {
 	case err != nil:
@@ -132,18 +132,18 @@ func (c *WriteCall) addToBloom(o *keyspace.BloomOptions, items [][]byte) ([]resp
 		err = f.Create(*o)
 	}
 	if err != nil {
-		return nil, err
+		return list, err
 	}
-	list := make([]resp.Value, 0, len(items))
+	list = c.newListReply(len(items))
 	for _, item := range items {
 		added, err := f.Add(item)
 		if errors.Is(err, keyspace.ErrBloomSize) {
-			return nil, Error("ERR problem inserting into filter: it would be larger than proto-max-bulk-len")
+			return list, Error("ERR problem inserting into filter: it would be larger than proto-max-bulk-len")
 		} else if err != nil {
-			list = append(list, ErrorReply(err))
+			list.add(ErrorReply(err))
 			break
 		}
-		list = append(list, bloomAnswer(c.Proto, added))
+		list.add(bloomAnswer(c.Proto, added))
 	}
 	f.Save()
 	return list, nil
@@ -165,12 +165,12 @@ func bfAdd(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return list[0], nil
+	return list.values[0], nil
 }
 
 func bfMAdd(c *WriteCall) (resp.Value, error) {
 	list, err := c.addToBloom(new(defaultBloomOptions()), c.From(2))
-	return resp.Array(list...), err
+	return list.array(), err
 }
 
 func bfInsert(c *WriteCall) (resp.Value, error) {
@@ -209,7 +209,7 @@ func bfInsert(c *WriteCall) (resp.Value, error) {
 		options = nil
 	}
 	list, err := c.addToBloom(options, c.From(i+1))
-	return resp.Array(list...), err
+	return list.array(), err
 }
 
 func bfExists(c *ReadCall) (resp.Value, error) {

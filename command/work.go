@@ -9,7 +9,7 @@ import "math"
 // with one of the functions below; the zero value is undecided.
 type WriteSize struct {
 	Kind            WriteSizeKind
-	ArgCountOrIndex int // for WorkPerElement the arguments of one element; for WorkString and WorkDump the index of the value
+	ArgCountOrIndex int // for WorkString and WorkDump the index of the value; otherwise the arguments of one element, or 0
 
 	// PopCountMax returns how many elements a command of the kind WorkPops takes at most. It may be
 	// called with invalid arguments, but the arity has been checked.
@@ -60,6 +60,12 @@ func RestoresDump(i int) WriteSize { return WriteSize{Kind: WorkDump, ArgCountOr
 // DataDependent declares a write whose arguments do not show its size, such as SUNIONSTORE, LREM or
 // EVAL. Apply starts it with a small budget, and hands it to the background if that runs out.
 func DataDependent() WriteSize { return WriteSize{Kind: WorkDataDependent} }
+
+// AtLeastPerElement is DataDependent for a write that also does the work of a change for every n
+// arguments, such as BF.MADD. With very many of them it goes to the background without an attempt.
+func AtLeastPerElement(n int) WriteSize {
+	return WriteSize{Kind: WorkDataDependent, ArgCountOrIndex: n}
+}
 
 // MayBeLargeWithFewArgs reports whether even a short request may be large.
 func (w *WriteSize) MayBeLargeWithFewArgs() bool {

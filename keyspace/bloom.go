@@ -268,7 +268,7 @@ func (f *BloomWriter) copyValue() {
 		if f.copied == nil {
 			f.copied = f.tx.copyForEdit(f.it, size)
 		} else {
-			f.copied = append(f.copied, make([]byte, size-len(f.copied))...)
+			f.copied = extendedCopy(f.copied, size)
 		}
 	}
 	f.appendHeader(f.copied[:0])

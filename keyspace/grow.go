@@ -22,3 +22,19 @@ func appendYielding[T any](list []T, item T) []T {
 	}
 	return append(list, item)
 }
+
+// copyStepBytes is how much of a long value is copied at once.
+const copyStepBytes = 1 << 20
+
+// extendedCopy returns a copy of b that is extended with zeros to n bytes. Like appendYielding, it
+// yields while it copies.
+func extendedCopy(b []byte, n int) []byte {
+	c := make([]byte, n)
+	for at := 0; at < len(b); at += copyStepBytes {
+		if at > 0 {
+			runtime.Gosched()
+		}
+		copy(c[at:], b[at:min(at+copyStepBytes, len(b))])
+	}
+	return c
+}

@@ -305,15 +305,18 @@ func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 // long, padded with zeros, and valid until the next call.
 func (tx *Tx) copyForEdit(it mvcc.Item, n int) []byte {
 	n = max(n, it.ValueLen)
+	var old []byte
+	if it.ValueLen > 0 {
+		old = tx.Value(it)
+	}
+	if n > valueBufMax {
+		return extendedCopy(old, n)
+	}
 	b := slices.Grow(tx.space.valueBuf[:0], n)[:n]
 	if cap(b) <= valueBufMax {
 		tx.space.valueBuf = b
 	}
-	done := 0
-	if it.ValueLen > 0 {
-		done = copy(b, tx.Value(it))
-	}
-	clear(b[done:])
+	clear(b[copy(b, old):])
 	return b
 }
 

@@ -49,6 +49,9 @@ func RouteOf(w *command.WriteSize, args [][]byte, changesMax int) RequestRoute {
 			return BoundedAttempt
 		}
 	case command.WorkDataDependent:
+		if w.ArgCountOrIndex > 0 && (len(args)-2)/w.ArgCountOrIndex > changesMax {
+			return Background
+		}
 		return BoundedAttempt
 	}
 	return 0
