@@ -150,3 +150,23 @@ func TestConsoleShowsModuleTypes(t *testing.T) {
 		}
 	}
 }
+
+func TestVectorSetWithOtherFeatures(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	v := valueType{
+		name: "vectorset", category: "vectorset", create: `EVAL "redis.call('DEL', 'k') redis.call('VADD', 'k', 'VALUES', 1, 1, 'a') ` +
+			`return {ok = 'OK'}" 0`,
+		write: "VADD k VALUES 1 1 b", read: "VCARD k", before: "(integer) 1", after: "(integer) 2",
+	}
+	for name, check := range map[string]func(*testing.T, *talk.Client, valueType){
+		"TTL": checkTTLOfValue, "scripts": checkScriptsOnValue, "WATCH": n.checkWatchOfValue, "tracking": n.checkTrackingOfValue,
+		"ACL": checkACLOfValue, "DUMP": checkDumpOfValue,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := talk.Dial(t, n.addr)
+			c.Want(v.create, "OK")
+			check(t, c, v)
+		})
+	}
+}
