@@ -17,7 +17,7 @@ var (
 	first    = flag.Int("first", 0, "number of the first round")
 	rounds   = flag.Int("rounds", 20, "how many requests are sent")
 	duration = flag.Duration("duration", 0, "send requests for this long, in place of -rounds")
-	only     = flag.String("only", "", "send only requests whose description matches this regular expression")
+	only     = flag.String("only", "", "send only requests whose description matches this regular expression, and skip the other tests")
 	findings = flag.Int("findings", 20, "stop after so many")
 	tries    = flag.Int("tries", 1,
 		"how often a request has to delay a read too long, on new nodes, to be a finding; for a machine whose speed varies")
@@ -27,11 +27,24 @@ var (
 // because random commands delete and damage them.
 const roundsPerNode = 20
 
+const (
+	reportEvery = time.Minute // a long run must not look like a hang
+	skippedMax  = 5000        // rounds in which -only has to match once
+)
+
 // request is what one round sends.
 type request struct {
 	what              string
 	commands          [][]string
 	nonReadingClients int // number of clients that send the commands and read nothing; 0 means one client that reads
+}
+
+// TestMain lets -only select TestExtremes. With -long, the other tests take more than a minute.
+func TestMain(m *testing.M) {
+	if flag.Parse(); *only != "" {
+		flag.Set("test.run", "TestExtremes")
+	}
+	m.Run()
 }
 
 // TestExtremes: whatever a client sends, the node lives within its memory and keeps answering
@@ -41,10 +54,21 @@ func TestExtremes(t *testing.T) {
 	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)
 	sent, found, doubted := 0, 0, 0
 	var history []request // of the current node
+	if *duration > 0 {
+		t.Logf("sending requests for %s", *duration)
+	}
+	reportAt, skipped := time.Now().Add(reportEvery), 0
 	for round := *first; found < *findings && (sent < *rounds && *duration == 0 || time.Now().Before(end)); round++ {
 		q := randomRequest(rand.New(rand.NewPCG(*seed, uint64(round))), s.table)
 		if !wanted.MatchString(q.what) {
+			if skipped++; skipped == skippedMax && sent == 0 {
+				t.Fatalf("none of %d requests matches %q", skipped, *only)
+			}
 			continue
+		}
+		if time.Now().After(reportAt) {
+			t.Logf("round %d: %d requests, %d findings", round, sent, found)
+			reportAt = time.Now().Add(reportEvery)
 		}
 		if sent%roundsPerNode == 0 || s.exhausted() {
 			s.renew(round)
