@@ -158,3 +158,57 @@ func TestImportTakesLoggedIndexes(t *testing.T) {
 	c.ExpectPlain("new")
 	checkIndexChanges(t, c, log)
 }
+
+// TestShardsFollowIndexes: the definitions of the master of slot 0 cover the documents of all
+// masters, while the shards follow and afterwards.
+func TestShardsFollowIndexes(t *testing.T) {
+	t.Parallel()
+	first, second, old := startNode(t), startNode(t), []*primary{newPrimary(t), newPrimary(t)}
+	c, w := second.dial(t), first.wire(t)
+	first.dial(t).Want("RAFT SHARD ADD "+second.addr, "OK")
+	address := func(i int) string { return strings.Replace(old[i].Addr().String(), ":", " ", 1) }
+	w.Send("RAFT", "SHARD", "FOLLOW", old[0].Addr().String())
+	old[0].answer(map[string]string{"CLUSTER SLOTS": "<0 8191 <" + address(0) + ">> <8192 16383 <" + address(1) + ">>"})
+	w.Want("+ OK")
+	var links [2]*replicaConn
+	for i := range links {
+		links[i] = old[i].expect("PSYNC ? -1")
+		links[i].sendFullCopy("REDIS0012\xff" + string(make([]byte, 8)))
+	}
+	var offsets [2]int
+	send := func(i int, lines ...string) {
+		text := aof(append(lines, "REPLCONF GETACK *")...)
+		links[i].send(text)
+		offsets[i] += len(text)
+		links[i].awaitAck(offsets[i])
+	}
+	both := func(lines ...string) {
+		send(1, lines...)
+		send(0, lines...)
+	}
+	finds := func(query, want string) {
+		t.Helper()
+		w.Send("FT.SEARCH", "a", query, "NOCONTENT")
+		w.Expect(want)
+	}
+	send(0, "HSET b title Emma year 1815")
+	send(1, "HSET a title Emma year 1996")
+	both("_FT._CREATEIFNX i SCHEMA title TEXT", "_FT._ALIASADDIFNX a i")
+	finds("emma", "* 2 a b")
+	both("_FT._ALTERIFNX i SCHEMA ADD year NUMERIC")
+	finds("@year>1900", "* 1 a")
+	for _, line := range []string{"FT.DROPINDEX i DD", "FT.CREATE j SCHEMA t TEXT"} {
+		if got := c.Run(line); !strings.Contains(got, "READONLY") {
+			t.Errorf("%s = %s", line, got)
+		}
+	}
+	send(1, "FLUSHALL", "HSET d title Emma")
+	finds("emma", "* 2 b d")
+	both("_FT._DROPINDEXIFX i _FORCEKEEPDOCS")
+	finds("emma", "- a: no such index")
+	both("_FT._CREATEIFNX a SCHEMA title TAG")
+
+	c.Want("RAFT SHARD FOLLOW NO ONE", "OK")
+	c.Want("HSET a title Emma", "(integer) 1")
+	finds("@title:{emma}", "* 3 a b d")
+}

@@ -104,3 +104,47 @@ func TestSearchWithColdAndEvictedKeys(t *testing.T) {
 			"FT.AGGREGATE "+index+" @n:[0^+inf] GROUPBY 0 REDUCE TOLIST 1 __key AS keys", `<1 <keys `+regexp.QuoteMeta(flat(keys))+`>>`)
 	}
 }
+
+// TestSearchInReplicaGroup: definitions and documents arrive by a full sync and afterwards, also
+// those that change while the replica group is down.
+func TestSearchInReplicaGroup(t *testing.T) {
+	t.Parallel()
+	r, source, d := searchNode(t)
+	copied := newRig(t).add()
+	r.must(copied.Start())
+	d.says("FT.ALIASADD a i", "OK", `JSON.SET j:1 $ {"n":1}`, "OK", "FT.CREATE j ON JSON SCHEMA $.n AS n NUMERIC", "OK")
+	r.expect(copied, "OK", "REPLICAOF", source.Host, fmt.Sprint(source.Port))
+	step := 0
+	compare := func() {
+		t.Helper()
+		step++
+		d.says(fmt.Sprint("SET step s", step), "OK")
+		r.untilSays(copied, fmt.Sprint("s", step), "GET", "step")
+		r.untilSays(copied, "search_indexes_building:0", "INFO", "memory")
+		for _, request := range []string{"FT._LIST", "FT.ALIASLIST i", "FT.SEARCH a emma|dune WITHSCORES", "FT.SEARCH i @genre:{novel}",
+			"FT.SEARCH j @n>=2", "FT.SEARCH a *", "FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @year", "DBSIZE"} {
+			want, _ := source.Do(strings.Fields(request)...)
+			r.dialogue(copied).says(request, regexp.QuoteMeta(flat(want)))
+		}
+	}
+	compare()
+	d.says("HSET b:2 genre novel year 1965", "2", "FT.ALTER a SCHEMA ADD genre TAG", "OK", "RENAME b:1 b:3", "OK",
+		"JSON.NUMINCRBY j:1 $.n 1", `\[2\]`)
+	compare()
+	r.dialogue(copied).says("FT.SEARCH a @genre:{novel} NOCONTENT", "<1 b:2>", "FT.ALIASDEL a", "READONLY.*",
+		"FT.DROPINDEX i DD", "READONLY.*")
+
+	copied.Kill()
+	d.says("FT.ALIASUPDATE a j", "OK", "HDEL b:2 genre", "1", "HSET b:4 title Dune genre novel", "2")
+	r.must(copied.Start())
+	compare()
+	d.says("FT.DROPINDEX j DD", "OK", "HSET c:1 title Emma", "1", "MOVE c:1 1", "1", "SWAPDB 0 1", "OK")
+	compare()
+	d.says("SWAPDB 0 1", "OK")
+	compare()
+	d.says("FLUSHALL", "OK", "FT.CREATE i SCHEMA genre TAG", "OK", "HSET c:2 genre novel", "1")
+	compare()
+
+	r.expect(copied, "OK", "REPLICAOF", "NO", "ONE")
+	r.dialogue(copied).says("HSET c:3 genre novel", "1", "FT.SEARCH i @genre:{novel} NOCONTENT", "<2 c:2 c:3>", "FT.DROPINDEX i", "OK")
+}
