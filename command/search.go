@@ -38,7 +38,9 @@ func Searches() []Spec {
 		return s
 	}
 	write := func(s Spec) Spec {
-		s.Flags, s.WriteSize, s.Write = s.Flags|NoScript|RealStoreOnly|ChecksRights, Bounded(), changesDefinitions(s.Write)
+		if s.Flags, s.Write = s.Flags|NoScript|RealStoreOnly|ChecksRights, changesDefinitions(s.Write); s.WriteSize.Kind == 0 {
+			s.WriteSize = Bounded()
+		}
 		return declare(s)
 	}
 	return []Spec{
@@ -57,7 +59,7 @@ func Searches() []Spec {
 			Summary:         "Remove an index, and with DD its documents.",
 			Complexity:      "O(1), with DD O(N) where N is the number of documents.",
 			RedisDifference: "DD also deletes the documents that have an invalid field.",
-			Arity:           Between(2, 3), ACLCategories: acl.Dangerous, Write: ftDropIndex}),
+			Arity:           Between(2, 3), Flags: OnlyRemoves, ACLCategories: acl.Dangerous, Write: ftDropIndex, WriteSize: DataDependent()}),
 		write(Spec{Name: "FT.ALIASADD",
 			Syntax:  "alias index",
 			Summary: "Give an index another name.",

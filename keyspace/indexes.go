@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"slices"
@@ -166,23 +167,31 @@ func (s *Space) loadIndexes() {
 }
 
 // DeleteDocuments deletes the keys of a type that start with a prefix, and publishes an event for
-// each.
+// each. It takes them in batches, so its memory does not grow with their number.
 func (tx *Tx) DeleteDocuments(t mvcc.Type, prefix []byte) {
-	var names byteArena
-	var keys [][]byte
 	view := tx.View()
 	view.grantKeyScan()
-	tx.storeTx.View().Ascend(tx.keyspace, prefix, func(it mvcc.Item) bool {
-		tx.stepMeter.chargeWalk(1)
-		inRange := hasPrefix(it.Key, prefix)
-		if inRange && it.Type == t && tx.Slots().ServesKey(it.Key) {
-			keys = append(keys, names.copy(it.Key))
-		}
-		return inRange
-	})
-	for _, key := range keys {
-		if tx.Delete(key) {
-			tx.Notify(ClassGeneric, "del", key)
+	var names []byte // of one batch: see appendLoggedKey
+	for from := prefix; from != nil; {
+		start, passed := from, 0
+		from, names = nil, names[:0]
+		tx.storeTx.View().Ascend(tx.keyspace, start, func(it mvcc.Item) bool {
+			if tx.stepMeter.chargeWalk(1); !hasPrefix(it.Key, prefix) {
+				return false
+			}
+			if it.Type == t && tx.Slots().ServesKey(it.Key) {
+				names = appendLoggedKey(names, it.Key)
+			}
+			if passed++; passed == documentsPerBatch {
+				from = append(bytes.Clone(it.Key), 0) // the first possible key after this one
+			}
+			return from == nil
+		})
+		keys, _ := loggedKeys(names, documentsPerBatch)
+		for _, key := range keys {
+			if tx.Delete(key) {
+				tx.Notify(ClassGeneric, "del", key)
+			}
 		}
 	}
 }

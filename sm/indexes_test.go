@@ -298,3 +298,36 @@ func TestIndexMemory(t *testing.T) {
 		t.Errorf("without an index, %d bytes are used, or there is work", used())
 	}
 }
+
+// TestDropIndexIsRemoval: DD deletes more documents than a request may change, in one revision,
+// also for a restricted user.
+func TestDropIndexIsRemoval(t *testing.T) {
+	const documents = 5000
+	for _, prefix := range [][][]byte{nil, {[]byte(command.CheckAs), []byte("u")}} {
+		r := newSearchRig(t)
+		r.writes(command.ChangeUsers, "0", "u", "u on nopass ~d* +@all")
+		r.do("FT.CREATE i PREFIX 1 d SCHEMA n NUMERIC")
+		fill := (&batch{}).command("SET d2500s string").command("HSET e n 1")
+		for i := range documents {
+			fill.command(fmt.Sprintf("HSET d%d n 1", i))
+		}
+		r.run(fill)
+		r.do(" CONFIG " + keyspace.MemberMemoryDirective(1) + " 1000000")
+		job := BackgroundJob{Args: append(prefix, words("FT.DROPINDEX i DD")...)}
+		if _, inBackground := r.m.Plan(&job); inBackground || job.Command == nil || job.Command.Flags&command.OnlyRemoves == 0 {
+			t.Fatalf("%q: the job is not planned as a removal in apply", prefix)
+		}
+		apply := func(request []byte) string {
+			b := &batch{}
+			b.add(append(request, job.EncodedRequest...), LocalOp{})
+			return r.run(b)[0]
+		}
+		if reply := apply(nil); !strings.Contains(reply, "max-result-size") {
+			t.Fatalf("%q: the reply is %q without being a removal", prefix, reply)
+		}
+		before := r.revision()
+		if got := fmt.Sprint(apply(AppendRemoval(nil)), r.revision()-before, r.do("DBSIZE"), r.do("FT._LIST")); got != "+OK|1:2|*0|" {
+			t.Errorf("%q: the reply, the new revisions, the keys and the indexes are %q", prefix, got)
+		}
+	}
+}

@@ -59,11 +59,16 @@ func (m *Machine) Plan(j *BackgroundJob) (keys []mvcc.ReadSetKey, ok bool) {
 		var db uint32
 		db, x.args = x.decoder.command(x.args[:0])
 		spec, err := x.lookup(x.args)
-		if err != nil || !spec.Arity.Allows(len(x.args)) || !spec.RunsInBackground() {
+		if err != nil || !spec.Arity.Allows(len(x.args)) {
 			return nil, false
 		}
 		if j.argCount += len(x.args); !multi {
-			j.Command = spec
+			if j.Command = spec; spec.Name == command.CheckAs {
+				j.Command = m.o.CommandTable.Lookup(x.args[2])
+			}
+		}
+		if !spec.RunsInBackground() {
+			return nil, false
 		}
 		for _, at := range spec.Keys.Positions(nil, x.args) {
 			if len(keys) > mvcc.ScratchKeysMax {

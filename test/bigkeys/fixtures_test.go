@@ -37,6 +37,7 @@ var fixtures = map[string]fixture{
 	"text":   {"APPEND", 1, 1000, func(i int) []string { return []string{member(i)} }},
 	"doc":    {"JSON.SET", 1, 1, nil},
 	"bloom":  {"BF.MADD", perFill, 10, func(i int) []string { return []string{"old" + strconv.Itoa(i)} }},
+	"index":  {"HSET", 1, 10, func(i int) []string { return []string{"text", "the " + member(i) + " words", "n", strconv.Itoa(i)} }},
 	"keys":   {"MSET", perFill, 1, func(i int) []string { return []string{"k" + strconv.Itoa(i), member(i)} }},
 }
 
@@ -60,6 +61,8 @@ func (h *host) fillKey(key, name string) {
 	case "doc":
 		h.do(f.add, key, "$", document())
 		return
+	case "index":
+		h.do("FT.CREATE", key, "PREFIX", "1", key+":", "SCHEMA", "text", "TEXT", "n", "NUMERIC")
 	case "bloom":
 		h.do("BF.RESERVE", key, "0.01", strconv.Itoa(50**elements))
 	}
@@ -67,6 +70,9 @@ func (h *host) fillKey(key, name string) {
 		sent := 0
 		for end := min(n, i+max(1, perFill*pipeline/f.share)); i < end; sent++ {
 			args := slices.Clone(head)
+			if name == "index" {
+				args[1] += ":" + strconv.Itoa(i)
+			}
 			for last := min(end, i+f.per); i < last; i++ {
 				args = append(args, f.element(i)...)
 			}
