@@ -2,6 +2,7 @@ package search
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
 	"slices"
 	"strconv"
@@ -231,7 +232,11 @@ func sortRows(rows []row, columns []sortColumn, source Source) []row {
 	source.Charge(len(rows) * len(columns) * stepsPerSortedRow)
 	slices.SortStableFunc(rows, func(a, b row) int {
 		for _, c := range columns {
-			if order := compareForSort(a.get(c.name), b.get(c.name), c.descending); order != 0 {
+			x, y := a.get(c.name), b.get(c.name)
+			if steps := min(x.size(), y.size()) / bytesPerStep; steps > stepsPerSortedRow {
+				source.Charge(steps)
+			}
+			if order := compareForSort(x, y, c.descending); order != 0 {
 				return order
 			}
 		}
@@ -269,13 +274,15 @@ func (g *Aggregation) parseGroupBy(a *arguments) (add func()) {
 // groupRows returns one row for each combination of values, in the order of first appearance.
 func groupRows(rows []row, names []string, reducers []reducer, source Source) (result []row) {
 	var members [][]row
+	var key []byte
 	position := map[string]int{}
 	for _, r := range rows {
-		source.Charge((1 + len(names) + len(reducers)) * (stepsPerSortedRow + len(r)))
+		source.Charge((1 + len(names)) * (stepsPerSortedRow + len(r)))
 		eachCombination(r, names, nil, func(group row) {
-			var key []byte
+			key = key[:0]
 			for _, p := range group {
-				key = p.appendKey(key)
+				source.Charge(p.size() / bytesPerStep)
+				key = p.appendKey(reserve(source, key, len(p.Text)))
 			}
 			source.Reserve(32)
 			i, ok := position[string(key)]
@@ -289,6 +296,7 @@ func groupRows(rows []row, names []string, reducers []reducer, source Source) (r
 	}
 	for i := range result {
 		for _, r := range reducers {
+			source.Charge(r.steps(members[i]))
 			v := r.reduce(members[i])
 			source.Reserve(v.size())
 			result[i] = result[i].set(r.name, v)
@@ -324,7 +332,7 @@ func (v Value) appendKey(dst []byte) []byte {
 	case NumberValue:
 		dst = strconv.AppendFloat(dst, v.Number+0, 'g', -1, 64) // the sum turns -0 into 0
 	case TextValue:
-		dst = strconv.AppendQuote(dst, v.Text)
+		dst = append(binary.AppendUvarint(dst, uint64(len(v.Text))), v.Text...)
 	case ListValue:
 		for _, item := range v.List {
 			dst = item.appendKey(dst)

@@ -3,6 +3,7 @@ package search
 import (
 	"bytes"
 	"strings"
+	"unsafe"
 
 	"github.com/redoubt-db/redoubt/keyspace/geo"
 )
@@ -176,11 +177,26 @@ func (d *document) terms(i int) [][]byte {
 			continue
 		}
 		if n > 0 {
-			v.terms = append(v.terms, nil)
+			d.addTerm(v, nil)
 		}
 		d.addWords(v, f, d.lower(text))
 	}
 	return v.terms
+}
+
+func (d *document) addTerm(v *fieldValue, term []byte) {
+	v.terms = append(reserve(d.source, v.terms, 1), term)
+}
+
+// reserve is slices.Grow for the buffers of a search, whose growth counts as its memory.
+func reserve[T any](source Source, s []T, n int) []T {
+	if n <= cap(s)-len(s) {
+		return s
+	}
+	const capacityMin = 32
+	capacity := max(len(s)+n, cap(s)+cap(s)/2, capacityMin)
+	source.Reserve((capacity - cap(s)) * int(unsafe.Sizeof(*new(T))))
+	return append(make([]T, 0, capacity), s...)
 }
 
 // wordCount returns the number of words of a Text, after document.terms.
@@ -189,7 +205,7 @@ func (v *fieldValue) wordCount() int { return len(v.terms) - max(len(v.texts)-1,
 // lower returns a copy of a text in lower case, which is valid until the next document.
 func (d *document) lower(text []byte) []byte {
 	start := len(d.buf)
-	d.buf = appendLower(d.buf, text)
+	d.buf = appendLower(reserve(d.source, d.buf, len(text)), text)
 	return d.buf[start:]
 }
 
@@ -203,7 +219,7 @@ func (d *document) addTags(v *fieldValue, f *Field, text []byte) {
 			tag = d.lower(tag)
 		}
 		if len(tag) > 0 || f.IndexEmpty {
-			v.terms = append(v.terms, tag)
+			d.addTerm(v, tag)
 		}
 	}
 }
@@ -213,7 +229,7 @@ func trimSpace(b []byte) []byte { return bytes.Trim(b, " \t\r\n") }
 // addWords adds the words of a text, which it overwrites.
 func (d *document) addWords(v *fieldValue, f *Field, text []byte) {
 	if len(text) == 0 && f.IndexEmpty {
-		v.terms = append(v.terms, []byte{})
+		d.addTerm(v, []byte{})
 	}
 	hasEscapes := bytes.IndexByte(text, '\\') >= 0
 	for word, rest := nextWord(text); len(word) > 0; word, rest = nextWord(rest) {
@@ -221,7 +237,7 @@ func (d *document) addWords(v *fieldValue, f *Field, text []byte) {
 			word = unescape(word)
 		}
 		if !d.stopwordShapes.mayHave(word) || !d.stopwords[string(word)] {
-			v.terms = append(v.terms, word)
+			d.addTerm(v, word)
 		}
 	}
 }

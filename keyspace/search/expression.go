@@ -302,13 +302,22 @@ func split(args []Value) Value {
 	for i, arg := range args[1:] {
 		options[i] = arg.String()
 	}
-	list := Value{Kind: ListValue}
-	for part := range strings.FieldsFuncSeq(args[0].String(), func(r rune) bool { return strings.ContainsRune(options[0], r) }) {
-		if part = strings.Trim(part, options[1]); part != "" && len(list.List) < partsMax {
+	list, isStripped := Value{Kind: ListValue}, oneOfRunes(options[1])
+	for part := range strings.FieldsFuncSeq(args[0].String(), oneOfRunes(options[0])) {
+		if part = strings.TrimFunc(part, isStripped); part != "" && len(list.List) < partsMax {
 			list.List = append(list.List, textValue(part))
 		}
 	}
 	return list
+}
+
+// oneOfRunes returns a test for the characters of a text, which may be long.
+func oneOfRunes(text string) func(rune) bool {
+	set := map[rune]bool{}
+	for _, r := range text {
+		set[r] = true
+	}
+	return func(r rune) bool { return set[r] }
 }
 
 // format replaces each %s by the next argument, and %% by a percent sign.

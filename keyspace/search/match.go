@@ -93,15 +93,23 @@ func (f *Field) weigh(words int) float64 { return float64(float64(words) * f.Wei
 // without slop.
 type proximity struct {
 	words   []*word
-	slop    int // how many other words may be between them in total
+	fields  []int // in which all of them are searched
+	slop    int   // how many other words may be between them in total
 	inOrder bool
 }
 
+func (p *proximity) add(w *word) {
+	if len(p.words) == 0 {
+		p.fields = w.fields
+	} else if !slices.Equal(w.fields, p.words[len(p.words)-1].fields) {
+		p.fields = slices.DeleteFunc(slices.Clone(p.fields), func(i int) bool { return !slices.Contains(w.fields, i) })
+	}
+	p.words = append(p.words, w)
+}
+
 func (p *proximity) matches(d *document) bool {
-	for _, i := range p.words[0].fields {
-		if slices.ContainsFunc(p.words, func(w *word) bool { return !slices.Contains(w.fields, i) }) {
-			continue
-		}
+	d.spend(len(p.fields))
+	for _, i := range p.fields {
 		for terms := d.terms(i); len(terms) > 0; {
 			end := slices.IndexFunc(terms, func(term []byte) bool { return term == nil })
 			if end < 0 {

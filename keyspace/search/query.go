@@ -257,12 +257,12 @@ const anySlop = math.MaxInt32
 func withProximity(c condition, slop int, inOrder bool) condition {
 	switch c := c.(type) {
 	case *proximity:
-		return &proximity{c.words, slop, inOrder}
+		return &proximity{c.words, c.fields, slop, inOrder}
 	case allOf:
 		near, others := &proximity{slop: slop, inOrder: inOrder}, allOf{}
 		for _, operand := range c {
 			if w, ok := operand.(*word); ok {
-				near.words = append(near.words, w)
+				near.add(w)
 			} else {
 				others = append(others, operand)
 			}
@@ -402,7 +402,7 @@ func (p *queryParser) phrase(fields []int, text []byte) condition {
 	phrase := &proximity{inOrder: true}
 	for w, rest := nextWord(appendLower(nil, text)); len(w) > 0; w, rest = nextWord(rest) {
 		if w = unescape(w); !p.stopwords[string(w)] {
-			phrase.words = append(phrase.words, p.newWord(fields, pattern{kind: whole, text: w}))
+			phrase.add(p.newWord(fields, pattern{kind: whole, text: w}))
 		}
 	}
 	if len(phrase.words) == 0 {

@@ -13,6 +13,17 @@ type reducer struct {
 	reduce func(group []row) Value
 }
 
+// steps returns the cost of reducing a group.
+func (r reducer) steps(group []row) (steps int) {
+	for _, member := range group {
+		steps += stepsPerSortedRow + len(member)
+		for _, input := range r.inputs {
+			steps += member.get(input).size() / bytesPerStep
+		}
+	}
+	return steps
+}
+
 // parseReducer parses "function count arguments [AS name]".
 func parseReducer(a *arguments) (r reducer) {
 	function := a.keyword("REDUCE")

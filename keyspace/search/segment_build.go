@@ -268,9 +268,9 @@ func (d *dictionary) store(f *segmentField) {
 
 // Limits of indexing.
 const (
-	// A document that takes more than this is opaque. It is as much as about 30 MB of text.
+	// A document that takes more than this is opaque: about 30 MB, or two million words.
 	documentStepsMax = 32 << 20
-	documentBytesMax = 256 << 20
+	documentBytesMax = 80 << 20
 
 	// builtStepsMax ends a new segment. It keeps the builder's memory small, and offsets within 32
 	// bits.
