@@ -93,6 +93,9 @@ func propertiesReply(properties []search.Property) resp.Value {
 }
 
 func propertyValue(v search.Value) resp.Value {
+	if v.Array != "" {
+		return resp.BulkString(v.Array)
+	}
 	switch v.Kind {
 	case search.NullValue:
 		return resp.Null()

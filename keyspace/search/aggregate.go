@@ -57,7 +57,8 @@ const (
 // ParseAggregation parses the arguments of FT.AGGREGATE that follow the index.
 func ParseAggregation(x *Index, args [][]byte) (g *Aggregation, err error) {
 	defer recoverError(&err)
-	g = &Aggregation{queryOptions: defaultQueryOptions(), index: x, loader: loader{index: x}, available: map[string]bool{}}
+	g = &Aggregation{queryOptions: defaultQueryOptions(), index: x, available: map[string]bool{}}
+	g.loader = loader{index: x, aggregates: true}
 	a := &arguments{rest: args}
 	text := a.text("FT.AGGREGATE")
 	var resolve []func() // steps name the query's distances, and the query needs PARAMS, which may come last
@@ -357,7 +358,7 @@ func (g *Aggregation) runSteps(rows []row, source Source) (result [][]Property, 
 	}
 	for _, r := range rows {
 		if !g.grouped { // a missing field of a document is left out, but a group may be that of null
-			r = slices.DeleteFunc(r, func(p Property) bool { return p.Kind == NullValue })
+			r = slices.DeleteFunc(r, func(p Property) bool { return p.Kind == NullValue && p.Array == "" })
 		}
 		result = append(result, r)
 	}

@@ -12,7 +12,7 @@ import (
 //	part   format, slots, index, definition, 0, results
 //	       format, slots, index, definition, 1, documents, list of words, list of documents
 //	hits   total, list of: key, score, sort key, one value for each distance, list of: name, value
-//	value  kind, then nothing, a number and its text, a text, or a list of values
+//	value  array, kind, then nothing, a number and its text, a text, or a list of values
 const partFormat = 1
 
 const errPart Error = "ERR the reply of a shard is damaged, or of a newer format"
@@ -89,6 +89,7 @@ func (e *partEncoder) text(s string) {
 }
 
 func (e *partEncoder) value(v Value) {
+	e.text(v.Array)
 	switch e.integer(int(v.Kind)); v.Kind {
 	case NumberValue:
 		e.number(v.Number)
@@ -162,6 +163,7 @@ func (d *partDecoder) text() string {
 
 func (d *partDecoder) value(depth int) (v Value) {
 	d.reserve(v.size())
+	array := d.text()
 	switch kind := d.integer(); {
 	case kind == int(NullValue):
 	case kind == int(NumberValue):
@@ -176,6 +178,7 @@ func (d *partDecoder) value(depth int) (v Value) {
 	default:
 		panic(errPart)
 	}
+	v.Array = array
 	return v
 }
 

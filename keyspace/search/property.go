@@ -16,6 +16,10 @@ type Value struct {
 	Text   string
 	Number float64
 	List   []Value
+
+	// Array replaces the value in a reply, unless it is empty. From dialect 3 on, an aggregation
+	// computes with the first value of a JSON path, and returns a JSON array of all.
+	Array string
 }
 
 // ValueKind says which field of a Value is valid.
@@ -51,8 +55,8 @@ func (v Value) number() (float64, bool) {
 
 // size returns about how many bytes of memory the value takes.
 func (v Value) size() int {
-	const overhead = 64
-	n := overhead + len(v.Text)
+	const overhead = 72
+	n := overhead + len(v.Text) + len(v.Array)
 	for _, item := range v.List {
 		n += item.size()
 	}
@@ -137,6 +141,7 @@ type loader struct {
 	projections []projection
 	all         bool // the whole document follows the projections
 	asArrays    bool // from dialect 3 on, a JSON path gives an array of all its values
+	aggregates  bool // see Value.Array
 }
 
 // load calls add with the properties of each document. Projections come first, and are null for a
@@ -179,7 +184,11 @@ func (l *loader) append(list []Property, name string, v Value) []Property {
 func (l *loader) value(i int, values [][]byte) Value {
 	p := &l.projections[i]
 	if l.index.OnJSON {
-		return l.json.property(p.path, values[0], l.asArrays)
+		v := l.json.property(p.path, values[0], l.asArrays && !l.aggregates)
+		if l.asArrays && l.aggregates {
+			v.Array = l.json.property(p.path, values[0], true).Text
+		}
+		return v
 	}
 	if l.all {
 		l.source.Charge(len(values))

@@ -204,6 +204,17 @@ ann ; RETURN 2 tags $.none DIALECT 3           → 1: u1(tags=["a,b","c"])
 	}
 }
 
+// TestAggregateJSONArrays: in dialect 3 a reply has all values of a path, and steps use the first.
+func TestAggregateJSONArrays(t *testing.T) {
+	x := newIndex(t, "ON JSON SCHEMA $.n[*] AS n NUMERIC $.g AS g TAG")
+	documents := map[string][]string{"a": {`{"n":[10,1],"g":"x"}`}, "b": {`{"n":[9],"g":"x"}`}}
+	checkLines(t, `
+* ; SORTBY 1 @n DIALECT 3                          → (n=[9])(n=[10,1])
+* ; GROUPBY 1 @g REDUCE SUM 1 @n AS s DIALECT 3    → (g=["x"] s=19)
+* ; FILTER @n>9&&@g=="x" APPLY @n*2 AS d DIALECT 3 → (n=[10,1] g=["x"] d=20)
+`, func(request string) string { return aggregateText(x, documents, request) })
+}
+
 func TestAggregate(t *testing.T) {
 	x := newIndex(t, bookSchema)
 	checkLines(t, `

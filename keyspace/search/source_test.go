@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -138,7 +139,7 @@ func rowText(properties []Property) string {
 	for _, p := range properties {
 		var items []string
 		for _, v := range p.items() {
-			items = append(items, v.String())
+			items = append(items, cmp.Or(v.Array, v.String()))
 		}
 		parts = append(parts, p.Name+"="+strings.Join(items, "+"))
 	}
