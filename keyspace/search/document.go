@@ -31,6 +31,9 @@ type document struct {
 	stored [][]byte // see Source; for a hash, the values of index.StoredNames
 	fields []fieldValue
 	buf    []byte // words and tags in lower case
+
+	freeSets  []docSet   // see segmentMatcher.emptySet
+	positions [][]uint32 // see segmentMatcher.removeClose: for each word, sorted document<<16 | position
 }
 
 // fieldValue is one field of a document. A field of a JSON document may have several values.

@@ -190,7 +190,8 @@ func (g generator) query(depth int) string {
 		return strings.NewReplacer("A", a, "B", b, "/", "|").Replace(g.pick("(A B)|(A / B)|(A / B)|(-A)|(A ~B)|((A)=>{$weight:0.7} / B)"))
 	}
 	return strings.NewReplacer("W", g.word(), "X", g.word(), "/", "|").Replace(g.pick(`*|W|W|W|W|@t:W|@t/u:(W X)|"W"|"W X"|ru*|*ox|*ie*|` +
-		`w'?o*'|%W%|(W X)=>{$slop:1}|@t:""|@g:{a}|@g:{b/c}|@g:{a*}|@g:{""}|@n:[2 5]|@n:[(0 +inf]|@n!=3|@p:[1 1 120 km]|ismissing(@n)|` +
+		`w'?o*'|%W%|(W X)=>{$slop:1}|(W ru* X)=>{$slop:2;$inorder:true}|(@t:W X)=>{$slop:0}|"W X W"|` +
+		`@t:""|@g:{a}|@g:{b/c}|@g:{a*}|@g:{""}|@n:[2 5]|@n:[(0 +inf]|@n!=3|@p:[1 1 120 km]|ismissing(@n)|` +
 		`ismissing(@t)|@v:[VECTOR_RANGE $r $v]`))
 }
 
@@ -267,8 +268,8 @@ func TestInvertedSparesReads(t *testing.T) {
 		return blob(v...)
 	}
 	for i := range count {
-		key := fmt.Sprint("k", i)
-		m.documents[key], m.changed[key] = []string{"t", "fox", "g", fmt.Sprint(i % 7), "n", key[1:], "v", vector()}, true
+		key, text := fmt.Sprint("k", i), []string{"fox red", "red fox"}[i%2]
+		m.documents[key], m.changed[key] = []string{"t", text, "g", fmt.Sprint(i % 7), "n", key[1:], "v", vector()}, true
 		if (i+1)%(fullSegment-1) == 0 || i == count-1 {
 			m.update()
 		}
@@ -281,6 +282,7 @@ func TestInvertedSparesReads(t *testing.T) {
 		"fox ; LIMIT 0 1":                           fmt.Sprint(count, " k0 0"),
 		"@g:{3} @n:[0 20] ; SORTBY n DESC":          "3 k17 0",
 		fmt.Sprint("* ; INKEYS 1 k", last):          fmt.Sprint("1 k", last, " 0"),
+		`"red fox" ; LIMIT 0 1`:                     fmt.Sprint(count/2, " k1 0"),
 		"*=>[KNN 1 @v $w] ; PARAMS 2 w " + "VECTOR": "1 k500 1",
 	} {
 		args := requestArguments(request + " NOCONTENT")
@@ -299,12 +301,13 @@ func TestInvertedSparesReads(t *testing.T) {
 	}
 }
 
-// TestUnusualDocuments has a word count that needs two postings, and a document that is too
+// TestUnusualDocuments has more words than a posting can number, and a document that is too
 // expensive to index.
 func TestUnusualDocuments(t *testing.T) {
 	x := newIndex(t, "SCHEMA t TEXT g TAG")
 	m := newIndexedMemory(x, map[string][]string{
-		"a": {"t", strings.Repeat("fox ", math.MaxUint16+2)}, "b": {"t", "fox box"}, "": {"t", "box"},
+		"a": {"t", strings.Repeat("fox ", math.MaxUint16+2) + "red"}, "b": {"t", "fox box"}, "": {"t", "box"},
+		"d": {"t", strings.Repeat("box ", math.MaxUint16-2) + "fox red"},
 		"c": {"t", "fox", "g", strings.Repeat(" ", documentStepsMax) + "x"},
 	})
 	for range mergeFactor {
@@ -314,6 +317,11 @@ func TestUnusualDocuments(t *testing.T) {
 	m.compare(t, requestArguments("fox | box ; WITHSCORES NOCONTENT"))
 	if m.reads != 1 {
 		t.Errorf("%d documents were read, want only the opaque one", m.reads)
+	}
+	for _, n := range []int{1, positionedWordsMax - 1, positionedWordsMax} {
+		for _, query := range []string{`"%sred"`, `-"%sred"`, `"red %s"`} {
+			m.compare(t, requestArguments(fmt.Sprintf(query, strings.Repeat("fox ", n))+" ; WITHSCORES NOCONTENT"))
+		}
 	}
 	m.compareSummaries(t)
 }

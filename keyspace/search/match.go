@@ -1,6 +1,7 @@
 package search
 
 import (
+	"math"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/keyspace/geo"
@@ -9,6 +10,23 @@ import (
 // condition is a node of a parsed query.
 type condition interface {
 	matches(d *document) bool
+}
+
+// anyLeaf reports whether a test holds for one of the conditions in c that have no operands.
+func anyLeaf(c condition, test func(condition) bool) bool {
+	switch c := c.(type) {
+	case allOf:
+		return slices.ContainsFunc(c, func(c condition) bool { return anyLeaf(c, test) })
+	case anyOf:
+		return anyLeaf(allOf(c), test)
+	case negation:
+		return anyLeaf(c.of, test)
+	case optional:
+		return anyLeaf(c.of, test)
+	case weighted:
+		return anyLeaf(c.condition, test)
+	}
+	return test(c)
 }
 
 // constant matches all documents or none.
@@ -124,25 +142,35 @@ func (p *proximity) matches(d *document) bool {
 	return false
 }
 
-// matchesText tries the earliest position of each word, and then drops the first of those.
 func (p *proximity) matchesText(d *document, field int, terms [][]byte) bool {
-	for {
-		first, last := len(terms), -1
-		for _, w := range p.words {
-			from := 0
+	return p.isClose(func(word, from int) int {
+		if at := p.words[word].find(d, field, terms[from:]); at >= 0 {
+			return from + at
+		}
+		return -1
+	})
+}
+
+// isClose tries the earliest position of each word, and skips ahead if they are too far apart. find
+// returns the first position of a word that is not before from, or -1.
+func (p *proximity) isClose(find func(word, from int) int) bool {
+	for start := 0; ; {
+		first, last := math.MaxInt, start-1
+		for word := range p.words {
+			from := start
 			if p.inOrder {
 				from = last + 1
 			}
-			at := w.find(d, field, terms[from:])
+			at := find(word, from)
 			if at < 0 {
 				return false
 			}
-			first, last = min(first, from+at), max(last, from+at)
+			first, last = min(first, at), max(last, at)
 		}
 		if last-first+1-len(p.words) <= p.slop {
 			return true
 		}
-		terms = terms[first+1:]
+		start = last + 1 - len(p.words) - p.slop // no match ends before last
 	}
 }
 

@@ -9,26 +9,22 @@ import (
 
 // This file is match.go for all documents of a segment at once.
 
-// isDecidable reports whether segments alone show which documents match. They have neither the
-// positions of words nor exact vectors.
+// positionedWordsMax is the length of the longest proximity that a segment decides. It needs a list
+// of positions for each word.
+const positionedWordsMax = 32
+
+// isDecidable reports whether segments alone show which documents match, apart from the
+// unpositioned ones. They have no exact vectors.
 func isDecidable(c condition) bool {
-	switch c := c.(type) {
-	case allOf:
-		return !slices.ContainsFunc(c, func(c condition) bool { return !isDecidable(c) })
-	case anyOf:
-		return isDecidable(allOf(c))
-	case negation:
-		return isDecidable(c.of)
-	case optional:
-		return isDecidable(c.of)
-	case weighted:
-		return isDecidable(c.condition)
-	case *proximity:
-		return len(c.words) == 1
-	case constant, *word, *tags, numberRange, circle, missing, keySet:
+	return !anyLeaf(c, func(c condition) bool {
+		switch c := c.(type) {
+		case *proximity:
+			return len(c.words) > positionedWordsMax
+		case constant, *word, *tags, numberRange, circle, missing, keySet:
+			return false
+		}
 		return true
-	}
-	return false
+	})
 }
 
 // segmentMatcher evaluates conditions on one segment.
@@ -37,10 +33,35 @@ type segmentMatcher struct {
 	d *document // it counts the steps and compares words, but is not at any document
 }
 
+// emptySet returns a temporary set. Those that are freed are used again, since allocating them
+// would take a third of the time of a search for rare words.
+func (m segmentMatcher) emptySet() (set docSet) {
+	if last := len(m.d.freeSets) - 1; last >= 0 {
+		set, m.d.freeSets = m.d.freeSets[last], m.d.freeSets[:last]
+	}
+	return zeroed(set, len(m.valid))
+}
+
+func (m segmentMatcher) copyOf(set docSet) docSet { return append(m.emptySet()[:0], set...) }
+func (m segmentMatcher) free(temporary docSet)    { m.d.freeSets = append(m.d.freeSets, temporary) }
+
+// keep and remove are docSet.keep and docSet.subtract, and free their second operand.
+func (m segmentMatcher) keep(set, temporary docSet) {
+	set.keep(temporary)
+	m.free(temporary)
+}
+
+func (m segmentMatcher) remove(set, temporary docSet) {
+	set.subtract(temporary)
+	m.free(temporary)
+}
+
 // filter removes the documents that do not match from a set, and returns the set. Those for which
 // the segment cannot tell stay if inDoubt is true.
 func (m segmentMatcher) filter(c condition, set docSet, inDoubt bool) docSet {
-	m.d.spend(1 + len(set))
+	if m.d.spend(1 + len(set)); set.isEmpty() {
+		return set
+	}
 	switch c := c.(type) {
 	case constant:
 		if !c {
@@ -51,32 +72,28 @@ func (m segmentMatcher) filter(c condition, set docSet, inDoubt bool) docSet {
 			m.filter(operand, set, inDoubt)
 		}
 	case anyOf:
-		rest := slices.Clone(set)
+		rest, tried := m.copyOf(set), m.emptySet()
 		for _, operand := range c {
-			rest.subtract(m.filter(operand, slices.Clone(rest), inDoubt))
+			copy(tried, rest)
+			rest.subtract(m.filter(operand, tried, inDoubt))
 		}
-		set.subtract(rest)
+		m.free(tried)
+		m.remove(set, rest)
 	case negation:
-		set.subtract(m.filter(c.of, slices.Clone(set), !inDoubt))
+		m.remove(set, m.filter(c.of, m.copyOf(set), !inDoubt))
 	case optional:
 	case weighted:
 		m.filter(c.condition, set, inDoubt)
 	case *word:
-		set.keep(m.withWord(c))
+		m.keep(set, m.withWord(c))
 	case *proximity:
-		if !inDoubt && len(c.words) > 1 {
-			clear(set)
-			break
-		}
-		for _, w := range c.words {
-			m.filter(w, set, inDoubt)
-		}
+		m.filterProximity(c, set, inDoubt)
 	case *tags:
-		set.keep(m.withTags(c))
+		m.keep(set, m.withTags(c))
 	case missing:
 		set.subtract(m.fields[c].present)
 	case keySet:
-		set.keep(m.withKeys(c))
+		m.keep(set, m.withKeys(c))
 	case numberRange:
 		m.filterNumbers(c, set)
 	case circle:
@@ -91,8 +108,64 @@ func (m segmentMatcher) filter(c condition, set docSet, inDoubt bool) docSet {
 	return set
 }
 
+func (m segmentMatcher) filterProximity(p *proximity, set docSet, inDoubt bool) {
+	for _, w := range p.words {
+		m.filter(w, set, inDoubt)
+	}
+	switch {
+	case len(p.words) == 1 || set.isEmpty():
+	case len(p.words) <= positionedWordsMax:
+		if !inDoubt {
+			set.subtract(m.unpositioned)
+		}
+		apart := m.copyOf(set).subtract(m.unpositioned)
+		for _, field := range p.fields {
+			m.removeClose(p, field, apart)
+		}
+		m.remove(set, apart)
+	case !inDoubt:
+		clear(set)
+	}
+}
+
+// removeClose removes the documents in which one field matches a proximity.
+func (m segmentMatcher) removeClose(p *proximity, field int, set docSet) {
+	const stepsPerPosition = 5
+	d := m.d
+	for n, w := range p.words {
+		if n == len(d.positions) {
+			d.positions = append(d.positions, nil)
+		}
+		list := d.positions[n][:0]
+		m.eachPostings(field, &w.pattern, func(postings []posting) {
+			for _, o := range postings {
+				if set.has(int(o.doc)) {
+					list = append(reserve(d.source, list, 1), uint32(o.doc)<<16|uint32(o.position))
+				}
+			}
+		})
+		d.spend(len(list) * stepsPerPosition)
+		if d.positions[n] = list; len(list) == 0 {
+			return
+		}
+		slices.Sort(list) // a word may have several forms
+	}
+	for doc := range set.all() {
+		if p.isClose(func(word, from int) int {
+			d.spend(stepsPerPosition)
+			list := d.positions[word]
+			if i, _ := slices.BinarySearch(list, uint32(doc<<16+from)); i < len(list) && int(list[i]>>16) == doc {
+				return int(uint16(list[i]))
+			}
+			return -1
+		}) {
+			set.remove(doc)
+		}
+	}
+}
+
 func (m segmentMatcher) withWord(w *word) docSet {
-	set := newDocSet(m.len())
+	set := m.emptySet()
 	for _, i := range w.fields {
 		m.eachPostings(i, &w.pattern, set.addPostings)
 	}
@@ -106,7 +179,7 @@ func (s docSet) addPostings(list []posting) {
 }
 
 func (m segmentMatcher) withTags(t *tags) docSet {
-	set := newDocSet(m.len())
+	set := m.emptySet()
 	for tag := range t.exact {
 		m.eachPostings(t.field, &pattern{kind: whole, text: []byte(tag)}, set.addPostings)
 	}
@@ -173,7 +246,7 @@ func (m segmentMatcher) formsOfWord(field int, p *pattern) (terms []int) {
 }
 
 func (m segmentMatcher) withKeys(keys keySet) docSet {
-	set := newDocSet(m.len())
+	set := m.emptySet()
 	for key := range keys {
 		m.d.spend(4 + len(key)/bytesPerStep)
 		if doc, ok := m.find([]byte(key), xxh3.HashString(key)); ok {

@@ -26,6 +26,8 @@ import (
 
 // query is a parsed query.
 type query struct {
+	usesPositions bool // root has a proximity of several words
+
 	root      condition
 	words     []*word // all words, for scoring
 	scorer    scorer
@@ -90,6 +92,10 @@ func parseQuery(x *Index, text string, o *queryOptions) (q *query, err error) {
 	if len(o.filters) > 0 {
 		p.q.root = append(allOf{p.q.root}, o.filters...)
 	}
+	p.q.usesPositions = anyLeaf(p.q.root, func(c condition) bool {
+		near, ok := c.(*proximity)
+		return ok && len(near.words) > 1
+	})
 	return &p.q, nil
 }
 

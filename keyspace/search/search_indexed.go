@@ -3,7 +3,6 @@ package search
 import (
 	"math"
 	"math/bits"
-	"slices"
 )
 
 // This file collects the hits among the documents of an Inverted. If it has all that a hit needs,
@@ -15,22 +14,34 @@ func (c *collector) collectIndexed(v Inverted) {
 		c.addStatistics(v)
 	}
 	c.isCounted = true
-	decidable := isDecidable(c.query.root)
-	switch {
-	case c.query.nearest != nil && c.limit == 0:
-	case c.query.nearest != nil && decidable:
-		c.load(c.nearestCandidates(v))
-	case !decidable || c.limit > 0 && c.hitsNeedDocuments():
+	if c.query.nearest != nil && c.limit == 0 {
+		return
+	}
+	if !isDecidable(c.query.root) || c.query.nearest == nil && c.limit > 0 && c.hitsNeedDocuments() {
 		for i := range v.parts {
-			var keys [][]byte
-			for doc := range c.candidates(&v.parts[i]).all() {
-				keys = append(keys, v.parts[i].keys.at(doc))
-			}
-			c.load(keys)
+			c.loadMatches(&v.parts[i], v.parts[i].matchable())
 		}
-	default:
+		return
+	}
+	if c.query.usesPositions {
+		for i := range v.parts {
+			c.loadMatches(&v.parts[i], v.parts[i].matchable().keep(v.parts[i].unpositioned))
+		}
+	}
+	if c.query.nearest != nil {
+		c.load(c.nearestCandidates(v))
+	} else {
 		c.addIndexedHits(v)
 	}
+}
+
+// loadMatches visits those of some documents that may match.
+func (c *collector) loadMatches(p *part, set docSet) {
+	var keys [][]byte
+	for doc := range (segmentMatcher{p.segment, c.document}).filter(c.query.root, set, true).all() {
+		keys = append(keys, p.keys.at(doc))
+	}
+	c.load(keys)
 }
 
 func (c *collector) hitsNeedDocuments() bool {
@@ -42,8 +53,14 @@ func (c *collector) hitsNeedDocuments() bool {
 	return c.needsDocuments || len(c.query.yields) > 0
 }
 
-func (c *collector) candidates(p *part) docSet {
-	return segmentMatcher{p.segment, c.document}.filter(c.query.root, p.matchable(), true)
+// decidedMatches returns the documents that match a decidable query, except those that
+// collectIndexed has read for their positions.
+func (c *collector) decidedMatches(p *part) docSet {
+	set := p.matchable()
+	if c.query.usesPositions {
+		set.subtract(p.unpositioned)
+	}
+	return segmentMatcher{p.segment, c.document}.filter(c.query.root, set, true)
 }
 
 func (c *collector) load(keys [][]byte) {
@@ -54,13 +71,14 @@ func (c *collector) load(keys [][]byte) {
 func (c *collector) addStatistics(v Inverted) {
 	for i := range v.parts {
 		p := &v.parts[i]
-		matchable, m := p.matchable(), segmentMatcher{p.segment, c.document}
+		m := segmentMatcher{p.segment, c.document}
+		matchable := m.copyOf(p.live).keep(p.valid)
 		c.documents += float64(matchable.count())
 		for field, n := range p.wordTotals {
 			c.wordTotals[field] += n
 		}
 		for n, w := range c.query.words {
-			set := newDocSet(p.len())
+			set := m.emptySet()
 			c.spend(len(set))
 			for _, field := range w.fields {
 				if c.index.Fields[field].Weight > 0 {
@@ -68,7 +86,9 @@ func (c *collector) addStatistics(v Inverted) {
 				}
 			}
 			c.withWord[n] += float64(set.keep(matchable).count())
+			m.free(set)
 		}
+		m.free(matchable)
 	}
 }
 
@@ -77,7 +97,7 @@ func (c *collector) nearestCandidates(v Inverted) [][]byte {
 	q, nearest := c.query.nearest.round(), neighbors{k: c.limit, threshold: math.Inf(1)}
 	for i := range v.parts {
 		p := &v.parts[i]
-		set, f, before := c.candidates(p), &p.fields[c.query.nearest.field], len(nearest.candidates)
+		set, f, before := c.decidedMatches(p), &p.fields[c.query.nearest.field], len(nearest.candidates)
 		segmentMatcher{p.segment, c.document}.spendOnVectors(c.query.nearest, set)
 		for doc := range set.all() {
 			if lo, hi, ok := q.bounds(f, doc); ok && lo <= nearest.threshold {
@@ -102,7 +122,7 @@ func (c *collector) addIndexedHits(v Inverted) {
 	var sums scoreSums
 	for i := range v.parts {
 		p := &v.parts[i]
-		set := c.candidates(p)
+		set := c.decidedMatches(p)
 		n := set.count()
 		if c.total += n; n == 0 || c.limit == 0 {
 			continue
@@ -162,10 +182,10 @@ type scoreSums struct {
 func zeroed[T any](s []T, n int) []T { return append(s[:0], make([]T, n)...) }
 
 func (s *scoreSums) compute(c *collector, seg *segment, hits docSet) {
-	s.segmentMatcher, s.c, s.hits, s.before = segmentMatcher{seg, c.document}, c, hits, s.before[:0]
+	s.segmentMatcher, s.c, s.hits, s.before = segmentMatcher{seg, c.document}, c, hits, zeroed(s.before, len(hits))
 	n := 0
-	for _, word := range hits {
-		s.before, n = append(s.before, n), n+bits.OnesCount64(word)
+	for i, word := range hits {
+		s.before[i], n = n, n+bits.OnesCount64(word)
 	}
 	s.sums, s.lengths, s.frequencies, s.counts = zeroed(s.sums, n), zeroed(s.lengths, n), zeroed(s.frequencies, n), zeroed(s.counts, n)
 	for i := range s.fields {
@@ -186,6 +206,9 @@ func (s *scoreSums) rank(doc int) int {
 
 // add is eachScoringWord for a set of hits that match a condition.
 func (s *scoreSums) add(c condition, set docSet, weight float64) {
+	if set.isEmpty() {
+		return
+	}
 	var alternatives []condition
 	switch c := c.(type) {
 	case *word:
@@ -207,7 +230,9 @@ func (s *scoreSums) add(c condition, set docSet, weight float64) {
 	}
 	for _, operand := range alternatives {
 		if hasWords(operand) {
-			s.add(operand, s.filter(operand, slices.Clone(set), true), weight)
+			matches := s.filter(operand, s.copyOf(set), true)
+			s.add(operand, matches, weight)
+			s.free(matches)
 		}
 	}
 }
@@ -219,7 +244,7 @@ func (s *scoreSums) addWord(w *word, set docSet, weight float64) {
 		s.eachPostings(field, &w.pattern, func(list []posting) {
 			for _, p := range list {
 				if set.has(int(p.doc)) {
-					s.counts[s.rank(int(p.doc))] += int(p.count)
+					s.counts[s.rank(int(p.doc))]++
 					found = true
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"math/bits"
+	"slices"
 	"sort"
 	"unsafe"
 
@@ -22,6 +23,9 @@ type segment struct {
 	valid    docSet    // the documents that are neither failures nor opaque
 	failures []failure // in the order of their documents
 	opaque   []uint16  // documents that were too expensive to index; each search reads them
+
+	// The documents with a Text that has several values, or more words than a posting can number.
+	unpositioned docSet
 
 	deadlines     []int64 // when the key or its first field expires, or never; nil if all are never
 	firstDeadline int64
@@ -54,8 +58,9 @@ type segmentField struct {
 	byStem   []uint64 // sorted; for each word that is stemmed, stemHash<<32 | term
 }
 
-// posting says how often a term is in a document. A count that does not fit takes several postings.
-type posting struct{ doc, count uint16 }
+// posting is one occurrence of a term. Its position counts the words of the field, and is not valid
+// for a document in segment.unpositioned. The postings of a term are sorted.
+type posting struct{ doc, position uint16 }
 
 func (s *segment) len() int { return s.keys.len() }
 
@@ -153,6 +158,10 @@ func (s *docSet) extend(doc int, value bool) {
 	if value {
 		s.add(doc)
 	}
+}
+
+func (s docSet) isEmpty() bool {
+	return !slices.ContainsFunc(s, func(word uint64) bool { return word != 0 })
 }
 
 func (s docSet) count() (n int) {

@@ -24,10 +24,9 @@ type dictionary struct {
 }
 
 type dictionaryTerm struct {
-	text      string
-	stemHash  uint32 // 0 if it is not stemmed
-	postings  uint32 // how many entries it has
-	lastEntry uint32
+	text     string
+	stemHash uint32 // 0 if it is not stemmed
+	postings uint32 // how many entries it has
 }
 
 type dictionaryEntry struct {
@@ -45,6 +44,7 @@ func (b *segmentBuilder) addKey(key []byte, deadline int64, valid bool) (doc int
 	doc = b.len()
 	b.keys.add(key...)
 	b.valid.extend(doc, valid)
+	b.unpositioned.extend(doc, false)
 	b.deadlines, b.firstDeadline = append(b.deadlines, deadline), min(b.firstDeadline, deadline)
 	return doc
 }
@@ -54,11 +54,13 @@ func (b *segmentBuilder) addValid(d *document, deadline int64, score float64) {
 	doc := b.addKey(d.key, deadline, true)
 	b.scores = append(b.scores, score)
 	for i := range b.fields {
-		v := d.field(i)
-		b.addField(i, doc, v)
-		for _, term := range v.terms {
-			if f := &b.index.Fields[i]; term != nil || f.Type == Tag {
-				b.dictionaries[i].count(term, doc, f, d.stems)
+		f, v := &b.index.Fields[i], d.field(i)
+		if b.addField(i, doc, v); f.hasWords() && (len(v.texts) > 1 || len(v.terms) > math.MaxUint16) {
+			b.unpositioned.add(doc)
+		}
+		for position, term := range v.terms {
+			if term != nil || f.Type == Tag {
+				b.dictionaries[i].add(term, posting{uint16(doc), uint16(position)}, f, d.stems)
 			}
 		}
 	}
@@ -108,8 +110,8 @@ func (f *Field) hasSortTexts() bool { return f.Sortable && (f.Type == Text || f.
 func (f *Field) hasWords() bool     { return f.Type == Text && !f.NoIndex }
 func (f *Field) hasVectors() bool   { return f.Type == Vector && !f.NoIndex }
 
-// count adds one occurrence of a term in the newest document.
-func (d *dictionary) count(text []byte, doc int, f *Field, stems stemmer) {
+// add adds one occurrence of a term in the newest document.
+func (d *dictionary) add(text []byte, p posting, f *Field, stems stemmer) {
 	term, ok := d.numbers[string(text)]
 	if !ok {
 		var hash uint32
@@ -117,11 +119,8 @@ func (d *dictionary) count(text []byte, doc int, f *Field, stems stemmer) {
 			hash = stemHash(stems.stem(text))
 		}
 		term = d.addTerm(text, hash)
-	} else if last := &d.entries[d.terms[term].lastEntry]; int(last.doc) == doc && last.count < math.MaxUint16 {
-		last.count++
-		return
 	}
-	d.addPosting(term, posting{uint16(doc), 1})
+	d.addPosting(term, p)
 }
 
 func (d *dictionary) addTerm(text []byte, stemHash uint32) (term uint32) {
@@ -135,8 +134,7 @@ func (d *dictionary) addTerm(text []byte, stemHash uint32) (term uint32) {
 }
 
 func (d *dictionary) addPosting(term uint32, p posting) {
-	t := &d.terms[term]
-	t.postings, t.lastEntry = t.postings+1, uint32(len(d.entries))
+	d.terms[term].postings++
 	d.entries = append(d.entries, dictionaryEntry{term, p})
 }
 
@@ -149,6 +147,9 @@ func (b *segmentBuilder) addPart(p *part) {
 			deadline = p.deadlines[old]
 		}
 		doc := b.addKey(p.keys.at(old), deadline, p.valid.has(old))
+		if p.unpositioned.has(old) {
+			b.unpositioned.add(doc)
+		}
 		if numbers[old] = uint16(doc); p.scores != nil {
 			b.scores = append(b.scores, p.scores[old])
 		}
@@ -208,7 +209,7 @@ func (d *dictionary) addLive(from *segmentField, live docSet, numbers []uint16) 
 			if !exists {
 				term, exists = d.addTerm(from.terms.at(old), stemHashes[old]), true
 			}
-			d.addPosting(term, posting{numbers[p.doc], p.count})
+			d.addPosting(term, posting{numbers[p.doc], p.position})
 		}
 	}
 }
@@ -223,7 +224,7 @@ func (b *segmentBuilder) finish() part {
 		s.scores = nil
 	}
 	s.bytes = int64(unsafe.Sizeof(s)) + s.keys.trim() + trim(&s.keyTable) + 2*trim(&s.valid) + trim(&s.failures) + trim(&s.opaque) +
-		trim(&s.deadlines) + trim(&s.scores) + trim(&s.fields)
+		trim(&s.unpositioned) + trim(&s.deadlines) + trim(&s.scores) + trim(&s.fields)
 	p := part{segment: &s, live: newDocSet(s.len()), liveCount: s.len(), wordTotals: make([]int, len(s.fields))}
 	for i := range s.fields {
 		f := &s.fields[i]
