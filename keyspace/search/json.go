@@ -3,6 +3,8 @@ package search
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
@@ -141,55 +143,87 @@ func (v *fieldValue) addVector(f *Field, array []byte) {
 	}
 }
 
-// hasOnlyNumbers makes one pass for each other kind of value, which is ten times as fast as
-// bytes.ContainsAny.
+// hasOnlyNumbers looks for the first bytes of all other values. Apart from the quote they have the
+// bit 0x40, which in a number only a rare e has.
 func hasOnlyNumbers(items []byte) bool {
-	return !slices.ContainsFunc([]byte(`"[{tfn`), func(first byte) bool { return bytes.IndexByte(items, first) >= 0 })
+	firstBytes := `"`
+	if anyBits(items)&0x40 != 0 {
+		firstBytes = `"[{tfn`
+	}
+	return !slices.ContainsFunc([]byte(firstBytes), func(first byte) bool { return bytes.IndexByte(items, first) >= 0 })
+}
+
+// anyBits returns the bits that are set in any byte of a text.
+func anyBits(text []byte) byte {
+	var all uint64
+	for order := binary.LittleEndian; len(text) >= 32; text = text[32:] {
+		all |= order.Uint64(text) | order.Uint64(text[8:]) | order.Uint64(text[16:]) | order.Uint64(text[24:])
+	}
+	for _, c := range text {
+		all |= uint64(c)
+	}
+	all |= all >> 32
+	all |= all >> 16
+	return byte(all | all>>8)
 }
 
 // decodeJSON stores the components of an array that addVector has accepted in dst.
 func (o *VectorOptions) decodeJSON(dst []float64, array []byte) {
 	items, rounds := array[1:len(array)-1], o.Type != "FLOAT64"
 	for i := range dst {
-		item := items
-		if end := bytes.IndexByte(items, ','); end >= 0 {
-			item, items = items[:end], items[end+1:]
-		}
 		if rounds {
-			dst[i] = float64(parseFloat32(item))
-		} else {
-			dst[i] = jsondoc.Float(item)
+			if f, size := parseFraction(items); size > 0 {
+				dst[i], items = float64(f), items[size:]
+				continue
+			}
+		}
+		var item []byte
+		item, items, _ = bytes.Cut(items, []byte(","))
+		if dst[i] = jsondoc.Float(item); rounds {
+			dst[i] = float64(float32(dst[i]))
 		}
 	}
 }
 
-// parseFloat32 returns float32(jsondoc.Float(number)). Most components are fractions, for which a
-// float64 with an error in its last bits is enough to know the result.
-func parseFloat32(number []byte) float32 {
-	const (
-		digitsMax = 16    // that are read after the point
-		slack     = 4e-15 // absolute; it covers the remaining digits, and the rounding of two operations
-	)
-	digits, sign := number, 1.0
-	if number[0] == '-' {
-		digits, sign = number[1:], -1
+// parseFraction is a shortcut for the usual component, such as "-0.0123,". It returns the first
+// number of a list as float32(jsondoc.Float(number)), and its size with the comma, or else 0. A
+// float64 with an error in its last bits is nearly always enough to know the result.
+func parseFraction(items []byte) (f float32, size int) {
+	const slack = 4e-15 // absolute; it covers the digits after the 16th, and the rounding of two operations
+	if len(items) < len("-0.")+3*8+len(",") {
+		return 0, 0
 	}
-	if len(digits) > 2 && digits[0] == '0' && digits[1] == '.' && bytes.IndexByte(digits, 'e') < 0 {
-		text := [digitsMax]byte([]byte("0000000000000000"))
-		copy(text[:], digits[2:])
-		near := float64(eightDigits(text[:8])*1e8+eightDigits(text[8:])) * 1e-16
-		if lo, hi := float32(near-slack), float32(near+slack); lo == hi {
-			return float32(sign) * lo
+	sign := 0
+	if items[0] == '-' {
+		sign = 1
+	}
+	text := (*[2 + 3*8 + 1]byte)(items[sign:])
+	if text[0] != '0' || text[1] != '.' {
+		return 0, 0
+	}
+	value, digits := leadingDigits(text[2:])
+	if value *= 1e8; digits == 8 {
+		low, more := leadingDigits(text[2+8:])
+		if value, digits = value+low, digits+more; more == 8 {
+			_, more = leadingDigits(text[2+16:])
+			digits += more
 		}
 	}
-	return float32(jsondoc.Float(number))
+	near := float64(float64(value) * 1e-16)
+	lo, hi := float32(near-slack), float32(near+slack)
+	if lo != hi || text[2+digits] != ',' {
+		return 0, 0
+	}
+	return math.Float32frombits(math.Float32bits(lo) | uint32(sign)<<31), sign + 2 + digits + 1
 }
 
-// eightDigits converts decimal digits by combining neighbors: into pairs, quadruples, and one
-// number.
-func eightDigits(text []byte) int64 {
-	n := binary.LittleEndian.Uint64(text) & 0x0f0f0f0f0f0f0f0f
+// leadingDigits counts the digits before a comma or an exponent, up to eight, and returns their
+// value when padded with zeros. It combines neighbors: into pairs, quadruples, and one number.
+func leadingDigits(text []byte) (value int64, count int) {
+	n := binary.LittleEndian.Uint64(text)
+	width := uint(bits.TrailingZeros64(^n&0x1010101010101010)) &^ 7 // a comma and an e lack this bit
+	n &= (1<<width - 1) & 0x0f0f0f0f0f0f0f0f
 	n = (n*10 + n>>8) & 0x00ff00ff00ff00ff
 	n = (n*100 + n>>16) & 0x0000ffff0000ffff
-	return int64(uint32(n*10000 + n>>32))
+	return int64(uint32(n*10000 + n>>32)), int(width / 8)
 }

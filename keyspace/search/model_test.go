@@ -125,14 +125,29 @@ func TestPatternsAgainstModels(t *testing.T) {
 	}
 }
 
-func TestParseFloat32(t *testing.T) {
-	r := rand.New(rand.NewPCG(5, 6))
-	for range 30_000 {
-		f := float32(r.NormFloat64() * math.Pow(10, -float64(r.IntN(7))))
-		between := (float64(f) + float64(math.Nextafter32(f, 1))) / 2 // where rounding changes
-		text := strconv.FormatFloat([]float64{float64(f), between}[r.IntN(2)], "gfe"[r.IntN(3)], r.IntN(22)-1, 64)
-		if got, want := parseFloat32([]byte(text)), float32(jsondoc.Float([]byte(text))); math.Float32bits(got) != math.Float32bits(want) {
-			t.Fatalf("%s is %v, want %v", text, got, want)
+func TestDecodeJSONVector(t *testing.T) {
+	r, o := rand.New(rand.NewPCG(5, 6)), VectorOptions{Type: "FLOAT32"}
+	for range 5000 {
+		texts := []string{"-0.0", "0.0", "0", "1.5"}[r.IntN(4):][:1]
+		for range 8 {
+			f := float32(r.NormFloat64() * math.Pow(10, -float64(r.IntN(7))))
+			between := (float64(f) + float64(math.Nextafter32(f, 1))) / 2 // where rounding changes
+			text := strconv.FormatFloat([]float64{float64(f), between}[r.IntN(2)], "gfe"[r.IntN(3)], r.IntN(28)-1, 64)
+			if r.IntN(20) == 0 && !strings.Contains(text, "e") {
+				text += "e2"
+			}
+			texts = append(texts, text)
+		}
+		got, items := make([]float64, len(texts)), strings.Join(texts, ",")
+		o.decodeJSON(got, []byte("["+items+"]"))
+		for i, text := range texts {
+			if want := float64(float32(jsondoc.Float([]byte(text)))); math.Float64bits(got[i]) != math.Float64bits(want) {
+				t.Fatalf("%s is %v, want %v", text, got[i], want)
+			}
+		}
+		texts[r.IntN(len(texts))] = []string{`"1"`, "[]", "{}", "true", "false", "null"}[r.IntN(6)]
+		if other := strings.Join(texts, ","); !hasOnlyNumbers([]byte(items)) || hasOnlyNumbers([]byte(other)) {
+			t.Fatalf("hasOnlyNumbers is wrong for %s or %s", items, other)
 		}
 	}
 }
@@ -155,5 +170,15 @@ func TestVectorTypes(t *testing.T) {
 	}
 	if got := halfFloat(1); got != 0x1p-24 || !math.IsInf(halfFloat(0xfc00), -1) {
 		t.Errorf("the smallest FLOAT16 is %v, and minus infinity %v", got, halfFloat(0xfc00))
+	}
+}
+
+func TestAppendLower(t *testing.T) {
+	for c := range rune(0x200) {
+		for _, text := range []string{strings.Repeat(string(c), 17), "Zebra @[`{" + string(c) + " AND MORE"} {
+			if got, want := string(appendLower(nil, []byte(text))), strings.ToLower(text); got != want {
+				t.Fatalf("%q becomes %q, want %q", text, got, want)
+			}
+		}
 	}
 }

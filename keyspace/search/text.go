@@ -2,6 +2,7 @@ package search
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 	"strings"
 	"unicode"
@@ -51,9 +52,14 @@ func (s *wordShapes) mayHave(word []byte) bool {
 }
 
 // isWordByte reports whether a byte is part of a word without being escaped.
-func isWordByte(c byte) bool {
-	return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '_' || c >= utf8.RuneSelf
-}
+func isWordByte(c byte) bool { return wordBytes[c] }
+
+var wordBytes = func() (table [256]bool) {
+	for c := range table {
+		table[c] = 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '_' || c >= utf8.RuneSelf
+	}
+	return table
+}()
 
 // nextWord returns the first word of a text, and the rest. A backslash makes the next byte part of
 // the word, and is still in it. The word is empty at the end of the text.
@@ -64,11 +70,13 @@ func nextWord(text []byte) (word, rest []byte) {
 	}
 	end := start
 	for ; end < len(text); end++ {
-		if text[end] == '\\' && end+1 < len(text) {
-			end++
-		} else if !isWordByte(text[end]) {
+		if isWordByte(text[end]) {
+			continue
+		}
+		if text[end] != '\\' || end+1 == len(text) {
 			break
 		}
+		end++
 	}
 	return text[start:end], text[end:]
 }
@@ -90,6 +98,12 @@ func unescape(b []byte) []byte {
 
 // appendLower appends text in lower case. Bytes that are not valid UTF-8 stay as they are.
 func appendLower(dst, text []byte) []byte {
+	const ones = 0x0101010101010101
+	for ; len(text) >= 8 && binary.LittleEndian.Uint64(text)&(0x80*ones) == 0; text = text[8:] { // eight bytes of ASCII
+		n := binary.LittleEndian.Uint64(text)
+		isUpper := (n + (0x80-'A')*ones) &^ (n + (0x7f-'Z')*ones) & (0x80 * ones)
+		dst = binary.LittleEndian.AppendUint64(dst, n|isUpper>>2)
+	}
 	for i := 0; i < len(text); i++ {
 		c := text[i]
 		if 'A' <= c && c <= 'Z' {
