@@ -2,12 +2,14 @@ package archive
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup/internal/compress"
@@ -189,6 +191,20 @@ func TestEveryDamageIsFound(t *testing.T) {
 	}
 	if _, err := bodyOf(intact, 7, backupObject{from: at(10), to: at(16)}); err == nil {
 		t.Error("a renamed object is accepted")
+	}
+}
+
+// A download that breaks off is repeated. If it counted as damage, the backup would get a gap.
+func TestBrokenConnectionIsNoDamage(t *testing.T) {
+	o, intact := sampleObject(t)
+	for i := range intact {
+		_, body, err := readObject(io.MultiReader(bytes.NewReader(intact[:i]), iotest.ErrReader(io.ErrUnexpectedEOF)), 7, &o)
+		if err == nil {
+			_, err = io.ReadAll(body)
+		}
+		if err == nil || errors.Is(err, errDamaged) || errors.Is(err, compress.ErrDamaged) {
+			t.Errorf("after %d bytes: %v", i, err)
+		}
 	}
 }
 

@@ -238,12 +238,10 @@ func (g groupStore) audit(ctx context.Context, tip Point, retention time.Duratio
 	if retention == 0 {
 		return baseTime, nil
 	}
-	for _, o := range c.expired(tip.Time - retention.Milliseconds()) {
-		if err := g.store.Delete(ctx, g.path(o.name())); err != nil {
-			return baseTime, fmt.Errorf("cannot delete an expired object: %w", err)
-		}
+	if err := g.deleteExpired(ctx, c.expired(tip.Time-retention.Milliseconds())); err != nil {
+		return baseTime, err
 	}
-	for _, folder := range []string{baseFolder, changesFolder} {
+	for _, folder := range []string{baseFolder, changesFolder, markerFolder} {
 		// This only saves space, and a bucket's policy may forbid it.
 		_ = g.store.DeleteUnfinished(ctx, g.path(folder), time.Now().Add(-unfinishedTTL))
 	}

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,11 +78,22 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 		h.Seconds = c.SecondEnds(previous)
 	}
 	if t := c.SlotTable; t != nil {
-		h.Shard, h.Slots, h.SlotsHash = t.Self, t.Owned().String(), xxhash.Sum64(slot.Encode(t))
+		h.Shard, h.Slots, h.SlotsHash = t.Self, t.Owned().String(), slotsHash(t)
 	}
 	q.checkpoints = append(q.checkpoints, &checkpoint{c, h, takenAt})
 	q.protectedAfterRev.Store(c.Revision)
 	return nil
+}
+
+// slotsHash hashes the parts of a slot table that have to match the keys. The others change with
+// every user, function and search index, and when a member moves.
+func slotsHash(t *slot.Table) uint64 {
+	layout := *t
+	layout.CommonSyncs, layout.FirstUsersSerial, layout.Shards = 0, 0, slices.Clone(t.Shards)
+	for i := range layout.Shards {
+		layout.Shards[i].Addresses = nil
+	}
+	return xxhash.Sum64(slot.Encode(&layout))
 }
 
 // pop returns the oldest checkpoint, or nil. The caller has to release it.

@@ -131,8 +131,8 @@ type objectHeader struct {
 
 	Shard        uint64 `json:"shard,omitzero"`
 	Slots        string `json:"slots,omitzero"`
-	SlotsHash    uint64 `json:"slots-hash,omitzero"`    // of the whole table
-	SlotsChanged bool   `json:"slots-changed,omitzero"` // the table differs from that at From
+	SlotsHash    uint64 `json:"slots-hash,omitzero"`    // see slotsHash
+	SlotsChanged bool   `json:"slots-changed,omitzero"` // the hash differs from that at From
 }
 
 func writeObject(w io.Writer, h *objectHeader, level compress.Level, body func(io.Writer) error) error {
@@ -158,11 +158,12 @@ var errDamaged = errors.New("the object is damaged")
 // readObject reads the header of an object, and returns the rest. Both are verified only when body
 // has returned io.EOF.
 func readObject(r io.Reader, group uint64, o *backupObject) (h objectHeader, body io.Reader, err error) {
-	magic := make([]byte, len(objectMagic))
-	if _, err := io.ReadFull(r, magic); err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+	// Unlike io.ReadFull, this tells a short object from a broken connection.
+	magic, err := io.ReadAll(io.LimitReader(r, int64(len(objectMagic))))
+	if err != nil {
 		return h, nil, err
 	}
-	if version := len(magic) - 2; string(magic[:version]) == objectMagic[:version] && magic[version] > objectMagic[version] {
+	if v := len(objectMagic) - 2; len(magic) > v && string(magic[:v]) == objectMagic[:v] && magic[v] > objectMagic[v] {
 		return h, nil, sm.ErrNewer
 	}
 	if string(magic) != objectMagic {

@@ -56,11 +56,11 @@ func (r Reader) Groups(ctx context.Context) (ids []uint64, err error) {
 // Summarize says what can be restored, according to the names of the objects.
 func (r Reader) Summarize(ctx context.Context, group uint64) (Summary, error) {
 	g := groupStore{r.Store, group}
-	c, err := g.catalog(ctx)
+	objects, err := g.retained(ctx)
 	if err != nil {
 		return Summary{}, err
 	}
-	return summarize(ctx, g, c), nil
+	return summarize(ctx, g, newCatalog(objects)), nil
 }
 
 func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
@@ -77,24 +77,33 @@ func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
 // be read, and what the others can restore.
 func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []error, err error) {
 	g := groupStore{r.Store, group}
-	c, err := g.catalog(ctx)
+	objects, err := g.retained(ctx)
 	if err != nil {
 		return s, nil, err
 	}
-	all := make([]*backupObject, len(c.objects))
+	all := make([]*backupObject, len(objects))
 	for i := range all {
-		all[i] = &c.objects[i]
+		all[i] = &objects[i]
 	}
-	var intact []backupObject
+	var results []error // of each object
 	for d := range r.download(ctx, g, all, "verifying") {
-		err := d.read(func(_ *objectHeader, body io.Reader) error {
+		results = append(results, d.read(func(_ *objectHeader, body io.Reader) error {
 			_, err := io.Copy(io.Discard, body)
 			return err
-		})
-		if err != nil {
-			damaged = append(damaged, err)
-		} else {
-			intact = append(intact, *d.object)
+		}))
+	}
+	marker, err := g.expiredUpTo(ctx) // retention may have deleted objects meanwhile
+	if err != nil {
+		return s, nil, err
+	}
+	var intact []backupObject
+	for i, o := range objects {
+		switch {
+		case o.hasExpired(marker):
+		case results[i] != nil:
+			damaged = append(damaged, results[i])
+		default:
+			intact = append(intact, o)
 		}
 	}
 	return summarize(ctx, g, newCatalog(intact)), damaged, nil

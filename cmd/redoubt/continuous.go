@@ -65,7 +65,13 @@ func parseSecond(text string) (time.Time, error) {
 		return time.Unix(int64(n), 0), nil
 	}
 	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00", "2006-01-02 15:04:05 -0700"} {
-		if t, err := time.Parse(layout, text); err == nil && t.Unix() > 0 {
+		t, err := time.Parse(layout, text)
+		switch {
+		case err != nil || t.Unix() <= 0:
+		case t.Nanosecond() != 0: // the end of that second would include later changes
+			return time.Time{}, fmt.Errorf("it must be a whole second; the last one that ends before this time is %s",
+				t.Add(-time.Second).Format(time.RFC3339))
+		default:
 			return t, nil
 		}
 	}

@@ -45,6 +45,9 @@ func importEtcd(from, dir, passwordFile string, login backup.Remote) error {
 			return fmt.Errorf("%s: %w", passwordFile, err)
 		}
 	}
+	if login.User != "" {
+		im.PasswordsByUser[login.User] = login.Password
+	}
 	fill := func(store *mvcc.Store) error { return im.Fill(store, from) }
 	var remote *snapshot.Remote
 	if isURL(from) {
@@ -53,9 +56,6 @@ func importEtcd(from, dir, passwordFile string, login backup.Remote) error {
 			return err
 		}
 		defer remote.Close()
-		if login.User != "" {
-			im.PasswordsByUser[login.User] = login.Password
-		}
 		fill = func(store *mvcc.Store) error {
 			file := filepath.Join(dir, "etcd-snapshot.tmp")
 			defer os.Remove(file)
@@ -117,6 +117,7 @@ func runExport(args []string) error {
 	}
 	fmt.Printf("Exported revision %d to %s: %d keys and %d leases, but no users; etcd continues at revision %d\n",
 		report.Revision, *out, report.ChangeCount, report.LeaseCount, report.CompactedRev)
+	fmt.Println("Keys with a TTL from a Redis command, such as EXPIRE, have no lease in the snapshot, and will not expire in etcd")
 	warnOfNewerWrites(remote, report.Revision)
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/objectstore/location"
 )
 
-// Store is a folder or a bucket. Any goroutine may use it.
+// Store is a folder or a bucket. Any goroutine may use it. Calls return when their context ends.
 type Store interface {
 	// Put stores all of r. The object appears only when it is complete and durable. It may appear
 	// even though Put returns an error.
@@ -41,7 +41,7 @@ func Open(address, credentialsFile string) (Store, error) {
 		return nil, err
 	}
 	if l.Folder != "" {
-		return folderStore{l.Folder}, nil
+		return newCancelableStore(folderStore{l.Folder}), nil
 	}
 	return newBucket(l, credentialsFile), nil
 }

@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -99,6 +101,32 @@ func TestFolderDeletesOnlyOldUnfinishedFiles(t *testing.T) {
 		if files, _ := os.ReadDir(s.rootDir); len(files) != 2-i {
 			t.Errorf("before %v: %v remain", before, files)
 		}
+	}
+}
+
+// A FIFO blocks like a file on a network file system whose server is gone.
+func TestFolderThatHangs(t *testing.T) {
+	dir := t.TempDir()
+	must(t, syscall.Mkfifo(filepath.Join(dir, "object"), 0o600))
+	s, err := Open(dir, "")
+	must(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	if _, err := s.Get(ctx, "object"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("an open that hangs: %v", err)
+	}
+
+	writer, err := os.OpenFile(filepath.Join(dir, "object"), os.O_RDWR, 0)
+	must(t, err)
+	defer writer.Close()
+	ctx, cancel = context.WithCancel(t.Context())
+	defer cancel()
+	r, err := s.Get(ctx, "object")
+	must(t, err)
+	defer r.Close()
+	cancel()
+	if _, err := io.ReadAll(r); !errors.Is(err, context.Canceled) {
+		t.Errorf("a read that hangs: %v", err)
 	}
 }
 

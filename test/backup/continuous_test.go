@@ -116,6 +116,7 @@ func TestSecondBeforeFlushAll(t *testing.T) {
 	before.want("EXISTS locked", "(integer) 0")
 	refused(t, "the backup covers", "restore", "--from", folder, "--dir", t.TempDir(), "--to-time", "2001-09-09T01:46:40Z")
 	refused(t, "time zone", "restore", "--from", folder, "--dir", t.TempDir(), "--to-time", "2027-01-08T17:03:11")
+	refused(t, "is 2027-01-08T17:03:11Z", "restore", "--from", folder, "--dir", t.TempDir(), "--to-time", "2027-01-08T17:03:12.5Z")
 
 	// The node continues its backup after a restart, and a restored group gets a folder of its own.
 	n = start(t, n.dir, "--backup-url", folder, "--backup-interval", "50ms")
@@ -185,6 +186,9 @@ func TestFolderThatIsGone(t *testing.T) {
 		for _, command := range commands {
 			n.ask(strings.ReplaceAll(command, "$", n.field("REVISION INFO", "current")))
 		}
+		if len(commands) > 0 { // an upload that began before them must fail first
+			n.awaitBackupInfo("gaps", func(v string) bool { return v == "1" })
+		}
 		must(t, os.Rename(folder+".away", folder))
 	}
 	n.ask("SET a 1")
@@ -194,7 +198,6 @@ func TestFolderThatIsGone(t *testing.T) {
 	run(t, "check", folder)
 
 	outage("COMPACT $")
-	n.awaitBackupInfo("gaps", func(v string) bool { return v == "1" })
 	n.ask("INCR writes")
 	n.awaitBackup()
 	refused(t, "GAP: changes are missing between", "check", folder)
@@ -221,7 +224,7 @@ func TestRetention(t *testing.T) {
 	must(t, process.Until(startMax, func() error {
 		n.ask("INCR writes")
 		if old, _ := filepath.Glob(folder + "/*/*/*-r" + first + "*"); slices.ContainsFunc(old, func(name string) bool {
-			return strings.HasSuffix(name, "-r"+first)
+			return strings.HasSuffix(name, "-r"+first) && !strings.Contains(name, "/expired/")
 		}) {
 			return fmt.Errorf("%v have not expired", old)
 		}
@@ -327,8 +330,20 @@ func TestRestoresAfterFailovers(t *testing.T) {
 		must(t, err)
 		return l, &node{l.Srv, t, l.Dir}
 	}
-	_, n := leader()
-	first := number(n.awaitBackup())
+	// Only the leader reports the state of the backup, and it may change at any time.
+	awaitBackup := func() (n *node, revision int) {
+		_, n = leader()
+		revision = number(n.field("REVISION INFO", "current"))
+		must(t, process.Until(startMax, func() error {
+			_, n = leader()
+			if number(n.backupInfo("revision")) < revision || number(n.backupInfo("last_base_time")) == 0 || n.backupInfo("status") != "ok" {
+				return fmt.Errorf("revision %d is not in the backup\n%s", revision, n.Tail())
+			}
+			return nil
+		}))
+		return n, revision
+	}
+	_, first := awaitBackup()
 	for round := 0; ; round++ {
 		l, n := leader()
 		for range 20 {
@@ -341,8 +356,7 @@ func TestRestoresAfterFailovers(t *testing.T) {
 		leader()
 		must(t, l.Start())
 	}
-	_, n = leader()
-	last := number(n.awaitBackup())
+	n, last := awaitBackup()
 	t.Log(run(t, "check", url))
 	for range *restores {
 		revision := strconv.Itoa(first + 1 + rng.IntN(last-first))

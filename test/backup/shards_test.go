@@ -54,6 +54,26 @@ func TestShardsToTheSameSecond(t *testing.T) {
 	}
 }
 
+// A change of the users reaches the slot table of the second shard, but moves no slot.
+func TestShardToARevisionNextToNewUsers(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	one, two := start(t, ""), start(t, "", "--backup-url", folder, "--backup-interval", "50ms")
+	one.ask("RAFT SHARD ADD "+two.Addr, "RAFT SHARD MOVE 3300 "+two.Addr) // the slot of b
+	must(t, process.Until(startMax, one.checkShardsRest))
+	two.ask("SET b 1")
+	two.awaitBackup()
+	two.ask("CONFIG SET backup-interval 1h", "INCR b", "INCR b")
+	revision := two.field("REVISION INFO", "current")
+	one.ask("ACL SETUSER new on")
+	two.eventually("ACL DRYRUN new PING", `"This user has no permissions to run the 'ping' command"`)
+	two.ask("INCR b", "CONFIG SET backup-interval 50ms")
+	two.awaitBackup()
+	if out := run(t, "restore", "--from", folder, "--dir", t.TempDir(), "--to-revision", revision); word(out, "Restored revision") != revision {
+		t.Errorf("restore of revision %s: %s", revision, out)
+	}
+}
+
 // checkShardsRest returns an error unless there are two shards, and no slots move.
 func (n *node) checkShardsRest() error {
 	if list := n.ask("RAFT SHARD LIST"); strings.Count(list, `"ok"`) != 2 {
