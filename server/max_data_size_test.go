@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -145,8 +146,15 @@ func TestMembersShareReads(t *testing.T) {
 	for range 10 {
 		nodes[1].do(t, "GET hot")
 	}
+	want, readAt := int64(15), time.Now()
 	for _, n := range nodes {
-		talk.Until(t, "the reads are counted", func() bool { return n.do(t, "OBJECT FREQ hot").Int == 15 })
+		talk.Until(t, "the reads are counted", func() bool {
+			if time.Since(readAt) > 3*time.Second { // a sample may be lost; the next one has the whole count
+				nodes[1].do(t, "GET hot")
+				want, readAt = want+1, time.Now()
+			}
+			return n.do(t, "OBJECT FREQ hot").Int == want
+		})
 		if got := n.do(t, "OBJECT FREQ unread").Int; got != 5 {
 			t.Errorf("a key that nobody has read has the counter %d", got)
 		}

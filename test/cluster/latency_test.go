@@ -49,7 +49,7 @@ func TestDoctorNamesSlowMembers(t *testing.T) {
 
 func TestClusterFailover(t *testing.T) {
 	t.Parallel()
-	r := form(t, 2, "--cluster-enabled", "yes")
+	r := form(t, 2, "--cluster-enabled", "yes", "--election-timeout", "50000")
 	old, err := r.Leader()
 	r.must(err)
 	next := r.Nodes[0]

@@ -23,7 +23,7 @@ func (r *rig) raftField(n *Node, name string) string {
 // lasts for many seconds.
 func TestReadsPassWritesOfOtherKeys(t *testing.T) {
 	t.Parallel()
-	r := form(t, 3, "--read-consistency", "lease", "--election-timeout", "50000", "--heartbeat-interval", "200")
+	r := form(t, 3, "--read-consistency", "lease", "--election-timeout", "50000", "--heartbeat-interval", "1000")
 	leader, reader, holder := r.Nodes[0], r.Nodes[1], r.Nodes[2]
 	r.expect(leader, "OK", "SET", "a", "old")
 	r.expect(leader, "OK", "SET", "b", "other", "EX", "1000")

@@ -102,7 +102,7 @@ func TestSearchInShards(t *testing.T) {
 	three.Kill()
 	d.says("FT.DROPINDEX all", "OK", "FT.CREATE all PREFIX 1 {b} SCHEMA m NUMERIC", "OK", "CONFIG SET write-timeout 300", "OK",
 		"FT.SEARCH all *", "CLUSTERDOWN shard .* does not answer.*",
-		"FT.DROPINDEX all DD", "CLUSTERDOWN .*the index was kept.*", "CONFIG SET write-timeout 10000", "OK")
+		"CONFIG SET write-timeout 10000", "OK", "FT.DROPINDEX all DD", "CLUSTERDOWN .*the index was kept.*")
 	r.must(three.Start())
 	r.untilSays(two, "1", "HSET", "{b}1", "m", "7")
 	d.says("FT.SEARCH all @m:[7^7] DIALECT 2", `<1 \{b\}1 <m 7>>`, "FLUSHALL", "OK", "FT.SEARCH all *",

@@ -69,7 +69,7 @@ func TestReplacedShardComesBack(t *testing.T) {
 	r.must(three.Start())
 	one.Resume()
 	r.untilContains(three, "CLUSTERDOWN", "GET", "b")
-	r.dialogue(one).says("GET b", "MOVED 3300 "+two.Addr())
+	r.untilContains(one, "MOVED 3300 "+two.Addr(), "GET", "b") // a poll that the pause interrupted may have failed
 }
 
 func TestRemovedShardComesBack(t *testing.T) {

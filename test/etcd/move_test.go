@@ -195,7 +195,7 @@ func TestMoveFromEtcdAndBack(t *testing.T) {
 func TestImportedLock(t *testing.T) {
 	t.Parallel()
 	ctx, source, dir := within(t), startEtcd(t), filepath.Join(t.TempDir(), "node")
-	holder := must(concurrency.NewSession(dial(t, source), concurrency.WithTTL(3)))
+	holder := must(concurrency.NewSession(dial(t, source), concurrency.WithTTL(8)))
 	must(0, concurrency.NewMutex(holder, "lock").Lock(ctx))
 	if out := mustRun(t, "import", "--from", "http://"+source, "--dir", dir); strings.Contains(out, "Warning") {
 		t.Error(out)

@@ -17,7 +17,7 @@ func TestBackupsDuringUpgrade(t *testing.T) {
 	if *previous == "" {
 		t.Skip("it builds a release from the history of the repository: `make upgrade` runs it")
 	}
-	g := newGroup(t)
+	g := newGroup(t, "--election-timeout", "5000") // the test chooses the leaders
 	old, upgraded, folder := g.Nodes[0], g.Nodes[2], t.TempDir()
 	g.lead(old)
 	g.keepData(old)

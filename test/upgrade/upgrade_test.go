@@ -95,7 +95,7 @@ func TestUpgrade(t *testing.T) {
 	g.compareContent()
 }
 
-func newGroup(t *testing.T) *group {
+func newGroup(t *testing.T, args ...string) *group {
 	g := &group{t: t, new: *program}
 	var err error
 	g.from, err = release.Named(*previous)
@@ -118,7 +118,7 @@ func newGroup(t *testing.T) *group {
 		g.new, err = process.Build(dir)
 		g.check(err)
 	}
-	g.Rig, err = cluster.NewRig(dir, g.old, "--ballast-size", "0")
+	g.Rig, err = cluster.NewRig(dir, g.old, append([]string{"--ballast-size", "0"}, args...)...)
 	g.check(err)
 	t.Cleanup(func() {
 		for _, n := range g.Running() {
