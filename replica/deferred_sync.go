@@ -19,6 +19,10 @@ const (
 
 	// With two voters, one that has lost entries would leave no quorum.
 	deferringVotersMin = 3
+
+	// newTermAfter is how long a voter may be missing before the leader ends a term in which syncs
+	// were deferred. A restart takes less.
+	newTermAfter = 5 * time.Second
 )
 
 // deferredSyncPolicy decides when a member with Options.DeferSyncs may acknowledge entries before
@@ -40,6 +44,8 @@ type deferredSyncPolicy struct {
 	voters              []uint64
 	lastResponseByVoter map[uint64]time.Time // from each voter that is not recovering
 	mayDeferUntil       time.Time
+	permittedTerm       uint64    // in which this member, as the leader, has last permitted deferring
+	permittedAt         time.Time // when it did so
 }
 
 func (p *deferredSyncPolicy) setVoters(voters []uint64) {
@@ -56,7 +62,24 @@ func (p *deferredSyncPolicy) beforeSend(m *raftpb.Message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m.Reject = len(p.voters) >= deferringVotersMin && len(p.healthyPeers()) == len(p.voters)-1
-	p.permit(m.Reject)
+	if p.permit(m.Reject); m.Reject {
+		p.permittedTerm, p.permittedAt = m.Term, p.now()
+	}
+}
+
+// termToEnd returns a term of this leader that should end, and a successor, or zeros. It returns
+// each term once. The missing voter may have lost entries of that term, and when it returns, its
+// vote will count only for a log that ends in a later one.
+func (p *deferredSyncPolicy) termToEnd() (t recoveryTransfer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.permittedTerm == 0 || p.now().Sub(p.permittedAt) < newTermAfter {
+		return t
+	}
+	if peers := p.healthyPeers(); len(peers) > 0 && len(peers) < len(p.voters)-1 {
+		t, p.permittedTerm = recoveryTransfer{peers[0], p.permittedTerm}, 0
+	}
+	return t
 }
 
 // onReceive records permissions from the leader, and signs of life from its followers.
@@ -149,6 +172,9 @@ func (r *Replica) syncPeriodically() {
 		}
 		if !r.IsSingleNode() {
 			r.syncPolicy.setVoters(r.Membership().Voters)
+		}
+		if t := r.syncPolicy.termToEnd(); t.term != 0 {
+			r.queueTransfer(t)
 		}
 	}
 }

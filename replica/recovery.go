@@ -102,11 +102,15 @@ func (r *Replica) requestRecoveryTransfer(m *raftpb.Message) bool {
 	if successor == 0 {
 		return false
 	}
+	r.queueTransfer(recoveryTransfer{successor, leader.Term})
+	return true
+}
+
+func (r *Replica) queueTransfer(t recoveryTransfer) {
 	select {
-	case r.recoveryTransfers <- recoveryTransfer{successor, leader.Term}:
+	case r.recoveryTransfers <- t:
 	default:
 	}
-	return true
 }
 
 // recoveryTransfer asks the leader of term to transfer the leadership to successorID.
@@ -119,7 +123,7 @@ func (r *Replica) transferForRecovery() {
 			if leader := r.Leader(); !leader.IsSelf || leader.Term != t.term {
 				continue
 			}
-			r.log.Info("Transferring the leadership, since a member recovers from a crash and needs a new term",
+			r.log.Info("Transferring the leadership, since a member that may have crashed needs a new term",
 				"to", fmt.Sprintf("%016x", t.successorID))
 			ctx, cancel := context.WithTimeout(context.Background(), transferWait)
 			if r.Transfer(ctx, t.successorID) != nil {

@@ -94,6 +94,26 @@ func TestOneMemberLosesItsTail(t *testing.T) {
 	r.expect(r.Nodes[0], "[(integer) 1 (integer) 1]", "WAITAOF", "1", "1", "0")
 }
 
+// TestCrashedMemberHelpsLater: a member that has been down for a while since its crash can help to
+// replace a leader that is lost afterwards.
+func TestCrashedMemberHelpsLater(t *testing.T) {
+	r := newReplicatedGroup(t)
+	r.must(until(startMax, func() error { _, err := r.Nodes[0].Do("RAFT", "TRANSFER", r.Nodes[0].Addr()); return err }))
+	crashed := r.Nodes[2]
+	p := r.deferringPosition(crashed)
+	r.expect(crashed, "OK", "SET", "k", "acknowledged")
+	term := r.raftField(crashed, "term")
+	crashed.Kill()
+	r.loseTail(p)
+	talk.Until(t, "a new term", func() bool { return r.raftField(r.Nodes[0], "term") != term })
+	r.expect(r.Nodes[0], "(integer) 13", "APPEND", "k", "!")
+	leader, err := r.Leader()
+	r.must(err)
+	leader.Kill()
+	r.must(crashed.Start())
+	r.expect(crashed, `"acknowledged!"`, "GET", "k")
+}
+
 // TestAllMembersLoseTheirTails: killed processes lose nothing. After a crash of all machines the
 // group stops, and resumes on request with the most complete log.
 func TestAllMembersLoseTheirTails(t *testing.T) {
