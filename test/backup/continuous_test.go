@@ -336,7 +336,8 @@ func TestRestoresAfterFailovers(t *testing.T) {
 		revision = number(n.field("REVISION INFO", "current"))
 		must(t, process.Until(startMax, func() error {
 			_, n = leader()
-			if number(n.backupInfo("revision")) < revision || number(n.backupInfo("last_base_time")) == 0 || n.backupInfo("status") != "ok" {
+			if number(n.backupInfo("revision")) < revision || number(n.backupInfo("last_base_time")) == 0 ||
+				n.backupInfo("status") != "ok" {
 				return fmt.Errorf("revision %d is not in the backup\n%s", revision, n.Tail())
 			}
 			return nil

@@ -69,7 +69,8 @@ func TestShardToARevisionNextToNewUsers(t *testing.T) {
 	two.eventually("ACL DRYRUN new PING", `"This user has no permissions to run the 'ping' command"`)
 	two.ask("INCR b", "CONFIG SET backup-interval 50ms")
 	two.awaitBackup()
-	if out := run(t, "restore", "--from", folder, "--dir", t.TempDir(), "--to-revision", revision); word(out, "Restored revision") != revision {
+	out := run(t, "restore", "--from", folder, "--dir", t.TempDir(), "--to-revision", revision)
+	if word(out, "Restored revision") != revision {
 		t.Errorf("restore of revision %s: %s", revision, out)
 	}
 }

@@ -133,6 +133,12 @@ func TestShardsHaveInCommon(t *testing.T) {
 		ready, _ := two.Do("AUTH", "secret")
 		return strings.HasPrefix(reply.Text, "WRONGPASS") && ready.Text == "OK"
 	})
+	loading := r.dialogue(two) // AUTH works before the node is ready
+	loading.says("AUTH secret", "OK")
+	talk.Until(t, "it is ready", func() bool {
+		reply, _ := loading.Do("GET", "b")
+		return reply.Text == "2"
+	})
 	one.Kill()
 	r.dialogue(two).says("AUTH secret", "OK", "INCR b", "3", "FCALL f 1 b", "ERR Function not found", "ACL SETUSER bob",
 		"ERR CLUSTERDOWN.*")

@@ -239,6 +239,7 @@ func TestImportedUsers(t *testing.T) {
 	}
 	wantRefused(t, dir, "give --user", "import", "--from", "http://"+source, "--dir", dir)
 	wantRefused(t, dir, "give --passwords", "import", "--from", file, "--dir", dir)
+	mustRun(t, "import", "--from", file, "--dir", filepath.Join(t.TempDir(), "node"), "--user", "root", "--pass", "secret of root")
 	must(0, os.WriteFile(passwords, []byte("app:secret of app\r\n"), 0o600))
 	out := mustRun(t, args...)
 	for _, want := range []string{
