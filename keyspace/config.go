@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"github.com/redoubt-db/redoubt/mvcc"
 )
 
 // configRow is the metadata row that holds the group's directives.
@@ -67,6 +69,13 @@ func (s *Space) loadConfig() {
 	for _, p := range s.Config() {
 		s.applyConfig(p[0], p[1])
 	}
+}
+
+// StoredDirective returns the value of a directive of the group, or "". It works before the store
+// has its index. A damaged row is left for Open to report.
+func StoredDirective(store *mvcc.Store, name string) string {
+	config, _ := decodeConfig(store.Meta(configRow))
+	return config[name]
 }
 
 var errConfigRow = errors.New("keyspace: damaged row of directives")

@@ -114,6 +114,10 @@ type keyAccessInfo struct {
 	lfuCounter       uint8
 }
 
+// accessAheadMax is by how many seconds an access may seem to lie in the future. Reads use the
+// node's estimate of the time, and writes the earlier time of their proposal.
+const accessAheadMax = 3600
+
 // accessInfoOf returns what the node has recorded for a key. now is the current time.
 func (s *Space) accessInfoOf(ref mvcc.KeyHandle, now int64) keyAccessInfo {
 	word := s.Store.Accessed(ref)
@@ -125,6 +129,9 @@ func (s *Space) accessInfoOf(ref mvcc.KeyHandle, now int64) keyAccessInfo {
 		return u
 	}
 	ago := (uint32(now/1000) - word>>lfuCounterBits) & (1<<accessClockBits - 1)
+	if ago > 1<<accessClockBits-accessAheadMax {
+		ago = 0
+	}
 	return keyAccessInfo{lastAccessMillis: now - int64(ago)*1000, lfuCounter: uint8(word)}
 }
 

@@ -188,6 +188,11 @@ func TestAccessesAreRecorded(t *testing.T) {
 	if got, want := uses("plain:3"), "1000 ms, 9"; got != want {
 		t.Errorf("after a write it has %s, want %s", got, want)
 	}
+	// A write has the time of its proposal, which a read may have passed by the time it is applied.
+	earlier := r.space.View(0, day, day+18_999, true)
+	if it, _ := earlier.Lookup([]byte("plain:3")); earlier.IdleTime(it) != 0 {
+		t.Errorf("a key that is used in the next second has been idle for %d ms", earlier.IdleTime(it))
+	}
 	r.apply(day+19_000, func(tx *Tx) {
 		tx.Put([]byte("restored"), text(0), nil)
 		tx.SetIdle([]byte("restored"), 100)

@@ -224,6 +224,7 @@ func (tx *Tx) Rollback(m Savepoint) {
 	tx.undoFuncs = tx.undoFuncs[:m.undoCount]
 	tx.space.lastScriptTimeMicros = m.scriptTimeMicros
 	tx.space.pendingMessages.rollback(m.messageCount)
+	tx.loadedFromDisk = LoadedBefore(tx.loadedFromDisk, tx.storeTx.Revision().Main)
 	if f := tx.space.scratch; f != nil {
 		f.Rollback(m.storeSavepoint, m.scratchChangeCount)
 		return

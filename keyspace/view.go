@@ -1,6 +1,8 @@
 package keyspace
 
 import (
+	"slices"
+
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -301,6 +303,12 @@ func (l *loadedValues) add(it *mvcc.Item, value []byte) {
 	if l.accepts(it) {
 		*l = append(*l, mvcc.LoadedValue{KeyHandle: it.KeyHandle, ModRev: it.ModRev, Value: value})
 	}
+}
+
+// LoadedBefore returns the values that were written before a revision. A rollback frees the handles
+// and revisions of the others for different keys. It reuses the slice.
+func LoadedBefore(values []mvcc.LoadedValue, openRev uint64) []mvcc.LoadedValue {
+	return slices.DeleteFunc(values, func(l mvcc.LoadedValue) bool { return l.ModRev.Main >= openRev })
 }
 
 func (l loadedValues) bytes() (n int64) {

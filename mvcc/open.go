@@ -179,6 +179,9 @@ func (s *Store) rebuild(errs <-chan error) error {
 	if err := errors.Join(s.raiseFormat(), s.dropUnfinished(st.revision)); err != nil {
 		return err
 	}
+	if s.o.StartupLoadLimit != nil {
+		s.o.StartupLoadBytesMax = s.o.StartupLoadLimit(s)
+	}
 	return s.reindex(&st)
 }
 

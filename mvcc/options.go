@@ -52,6 +52,9 @@ type Options struct {
 	// StartupLoadBytesMax limits the values that startup loads into memory; 0 means no limit.
 	StartupLoadBytesMax int64
 
+	// StartupLoadLimit replaces StartupLoadBytesMax if it is not nil. It may call only Store.Meta.
+	StartupLoadLimit func(*Store) int64
+
 	// RebuildBytesMax limits the memory of one rebuilt historical collection: see View.Pin.
 	// 0 means rebuildBytesDefault.
 	RebuildBytesMax int64

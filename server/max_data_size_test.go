@@ -2,10 +2,15 @@ package server
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -59,6 +64,37 @@ func TestEvictionAfterRestart(t *testing.T) {
 			t.Errorf("round %d: %d keys of %d bytes are kept in %d bytes", round, keys, valueLen, memory)
 		}
 		n.Close()
+	}
+}
+
+// A limit from CONFIG SET is in the data, not in the configuration. Startup has to find it there.
+func TestStartupKeepsTheLimitOfTheGroup(t *testing.T) {
+	t.Parallel()
+	const memory, valueLen = 4 << 20, 1000
+	n := newGroupNode(t)
+	n.open(t)
+	n.do(t, fmt.Sprint("CONFIG SET maxmemory ", memory))
+	for i := range 100 {
+		var fields strings.Builder
+		for j := range 5 * memory / 100 / valueLen {
+			fmt.Fprint(&fields, " ", j, " ", strings.Repeat("v", valueLen))
+		}
+		if reply := n.do(t, fmt.Sprint("HSET h", i, fields.String())); reply.Int == 0 {
+			t.Fatal(reply)
+		}
+	}
+	n.Close()
+	// A state machine without maintenance, which would offload an excess at once.
+	srv := &Server{conf: conf.Default()}
+	srv.machine = sm.New(sm.Options{CommandTable: command.NewTable(command.Families()...), StoreOptions: mvcc.Options{
+		StartupLoadLimit: srv.limitStartup,
+	}})
+	if _, err := srv.machine.Open(filepath.Join(n.dir, "data")); err != nil {
+		t.Fatal(err)
+	}
+	defer srv.machine.Close()
+	if _, data := srv.memoryUsed(); data.UsedBytes > 3*memory || data.Size() < 4*memory { // startup checks after each 4 MB
+		t.Errorf("startup has loaded %d of %d bytes under a maxmemory of %d", data.UsedBytes, data.Size(), memory)
 	}
 }
 

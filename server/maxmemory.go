@@ -2,9 +2,11 @@ package server
 
 import (
 	"math/rand/v2"
+	"strconv"
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -36,6 +38,8 @@ func (srv *Server) offloads() bool {
 // History does not count for that: retention keeps it small, and no write should be refused because
 // of old versions.
 func (srv *Server) enforceMaxMemory() {
+	srv.maxMemoryMu.Lock()
+	defer srv.maxMemoryMu.Unlock()
 	limit, sizeMax, offloads := srv.conf.Bytes("maxmemory"), srv.conf.Bytes("max-data-size"), srv.offloads()
 	srv.machine.SetCacheBytes(srv.cacheBytes())
 	refuses := !srv.writer.Evicts() && (limit > 0 || sizeMax > 0)
@@ -61,6 +65,20 @@ func (srv *Server) enforceMaxMemory() {
 		data.SearchBytes + baseMemory
 	srv.writer.GrowthGuard.OverMaxMemory.Store(refuses && (limit > 0 && required > limit ||
 		sizeMax > 0 && data.Size()-data.HistoryBytes > sizeMax))
+}
+
+// limitStartup is mvcc.Options.StartupLoadLimit, also for the store of a snapshot. The node adopts
+// the group's maxmemory only after it has applied its log, so until then that is taken from the
+// store.
+func (srv *Server) limitStartup(store *mvcc.Store) int64 {
+	if own := srv.conf.Bytes("maxmemory"); own > 0 {
+		return own
+	}
+	stored, _ := strconv.ParseInt(keyspace.StoredDirective(store, "maxmemory"), 10, 64)
+	if stored > 0 {
+		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: stored, OffloadsValues: true})
+	}
+	return stored
 }
 
 // memoryUsed returns the memory that the store takes.

@@ -135,6 +135,7 @@ type Server struct {
 	peakMemory     peakMemoryBytes
 
 	defragRunning atomic.Bool // a pass of defragmentMemory is under way
+	maxMemoryMu   sync.Mutex  // so that enforceMaxMemory with old limits cannot finish after a call with new ones
 
 	onShutdown     func(by string)           // Options.Shutdown
 	onFatal        func(reason string)       // Options.Fatal

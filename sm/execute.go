@@ -252,7 +252,7 @@ func (x *batchExecutor) request(i int) error {
 	if x.machine.replicationSource.Active() {
 		tx.SetReadOnly()
 	}
-	slots := x.space.Slots()
+	slots, loadedEarlier := x.space.Slots(), len(x.loadedFromDisk)
 	err := x.transact(tx, op)
 	if err != nil {
 		tx.Abort()
@@ -265,6 +265,9 @@ func (x *batchExecutor) request(i int) error {
 	rev, changed := tx.Commit()
 	if users := x.space.TakeUserChanges(); users != nil && x.machine.o.OnUsersChanged != nil {
 		x.machine.o.OnUsersChanged(users, false)
+	}
+	if len(x.loadedFromDisk) > loadedEarlier { // by the reads of a transaction, which may have been rolled back
+		x.loadedFromDisk = keyspace.LoadedBefore(x.loadedFromDisk, x.space.Store.Revision()+1)
 	}
 	x.loadedFromDisk = append(x.loadedFromDisk, tx.Loaded()...)
 	if changed && tx.Since(keyspace.SemanticsOfOrigins) {

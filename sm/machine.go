@@ -178,7 +178,8 @@ type Machine struct {
 	scripting          *command.Scripting
 	semantics          atomic.Uint64
 	residentLimit      atomic.Pointer[ResidentLimit]
-	offloadStalled     atomic.Bool // offloading freed nothing, and pauses until the next SetResidentLimit
+	offloadStalled     atomic.Bool // offloading freed nothing, and follows only growth until the next SetResidentLimit
+	usedAfterOffload   int64       // mvcc.DataMemory.UsedBytes after the last offloadExcess; guarded by the store's lock
 	counts             applyCounters
 	Lookups            LookupCounters // safe for any goroutine
 

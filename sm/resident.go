@@ -11,7 +11,13 @@ const (
 	displaceDivisor = 4
 
 	offloadAheadBytes = 64 << 10 // freed beyond the excess, so that not every entry has to offload
-	offloadStepsMax   = 4000     // keys visited after one entry or read: well under a millisecond
+	offloadStepsMin   = 4000     // keys that may be visited after any entry or read: well under a millisecond
+
+	// While data grows, one more key may be visited for every offloadBytesPerStep new bytes. So
+	// passing a long run of cold keys lets memory exceed the limit by only that much for each of
+	// them, at any rate of writes.
+	offloadBytesPerStep = 4
+	offloadStepsMax     = 1 << 20
 )
 
 // ResidentLimit limits the memory of the data, which is mvcc.DataMemory.UsedBytes.
@@ -50,12 +56,25 @@ func (m *Machine) makeResident(store *mvcc.Store, loaded []mvcc.LoadedValue, may
 			store.MakeResident(l.KeyHandle, l.ModRev, l.Value)
 		}
 	}
-	if !limit.OffloadsValues || m.offloadStalled.Load() {
+	if limit.OffloadsValues {
+		m.offloadExcess(store, limit.BytesMax)
+	}
+}
+
+// offloadExcess offloads values if the data exceeds the limit. It needs the store's lock.
+func (m *Machine) offloadExcess(store *mvcc.Store, limit int64) {
+	data := store.DataMemory()
+	steps := min(max(data.UsedBytes-m.usedAfterOffload, 0)/offloadBytesPerStep, offloadStepsMax)
+	m.usedAfterOffload = data.UsedBytes
+	if data.UsedBytes <= limit || data.OffloadableBytes == 0 {
 		return
 	}
-	if data := store.DataMemory(); data.UsedBytes > limit.BytesMax && data.OffloadableBytes > 0 {
-		m.offloadStalled.Store(store.Offload(data.UsedBytes-limit.BytesMax+offloadAheadBytes, offloadStepsMax) == 0)
+	if !m.offloadStalled.Load() {
+		steps = max(steps, offloadStepsMin)
 	}
+	freed := store.Offload(data.UsedBytes-limit+offloadAheadBytes, int(steps))
+	m.usedAfterOffload -= freed
+	m.offloadStalled.Store(freed == 0)
 }
 
 // admits reports whether a value of that length may become resident.

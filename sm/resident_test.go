@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -116,5 +117,57 @@ func TestInlineReadOfColdValueIsDeferred(t *testing.T) {
 	defer view.Release()
 	if got, _, err := view.String([]byte("big")); string(got) != value || err != nil {
 		t.Errorf("the deferred read got %.20q, %v", got, err)
+	}
+}
+
+// The hand of the CLOCK algorithm has to cross all cold keys before it comes back to the new ones.
+func TestLimitHoldsAmongManyColdKeys(t *testing.T) {
+	const coldKeys, size, capacity = 40_000, 10_000, 2 << 20
+	r := newRig(t, vfs.NewMem())
+	store := r.m.Space().Store
+	var b batch
+	for i := range coldKeys {
+		b.command(fmt.Sprint("PUT cold", i, " 1"))
+	}
+	r.run(&b)
+	limit := store.DataMemory().UsedBytes + capacity
+	r.m.SetResidentLimit(ResidentLimit{BytesMax: limit, OffloadsValues: true})
+	for i := range 4 * capacity / size {
+		r.do(fmt.Sprint("PUT new", i, " ", strings.Repeat("x", size)))
+		if excess := store.DataMemory().UsedBytes - limit; excess > 2*coldKeys*offloadBytesPerStep {
+			t.Fatalf("after %d values the limit is exceeded by %d bytes", i+1, excess)
+		}
+	}
+}
+
+// A rolled-back rename leaves its key's handle and revision to the next one. The value that was
+// loaded under them belongs to another key.
+func TestRollbackForgetsLoadedValues(t *testing.T) {
+	a, b := strings.Repeat("a", 5000), strings.Repeat("b", 5000)
+	rename := func(tx *keyspace.Tx, from, to string) {
+		if _, err := tx.Rename([]byte(from), []byte(to), false); err != nil {
+			t.Error(err)
+		}
+	}
+	r := newRig(t, vfs.NewMem())
+	r.o.CommandTable = command.NewTable(append(testCommands(),
+		command.Spec{Name: "REGRET", Arity: command.Exactly(1), Write: func(c *command.WriteCall) (resp.Value, error) {
+			before := c.Tx.Mark()
+			rename(c.Tx, "a", "x")
+			it, _ := c.Tx.Lookup([]byte("x"))
+			c.Tx.Value(it)
+			c.Tx.Rollback(before)
+			return resp.OK(), nil
+		}},
+		command.Spec{Name: "MOVE", Arity: command.Exactly(3), Write: func(c *command.WriteCall) (resp.Value, error) {
+			rename(c.Tx, string(c.At(1)), string(c.At(2)))
+			return resp.OK(), nil
+		}}))
+	r.do("PUT a " + a)
+	r.do("PUT b " + b)
+	r.reopen()
+	r.run((&batch{}).command("REGRET").command("MOVE b y"))
+	if got := r.do("SHOW y"); !strings.Contains(got, b) {
+		t.Errorf("y = %.20s, want the value of b", got)
 	}
 }
