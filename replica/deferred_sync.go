@@ -23,6 +23,7 @@ const (
 	// newTermAfter is how long a voter may be missing before the leader ends a term in which syncs
 	// were deferred. A restart takes less.
 	newTermAfter = 5 * time.Second
+	newTermRetry = time.Minute // a transfer that fails delays writes
 )
 
 // deferredSyncPolicy decides when a member with Options.DeferSyncs may acknowledge entries before
@@ -45,7 +46,8 @@ type deferredSyncPolicy struct {
 	lastResponseByVoter map[uint64]time.Time // from each voter that is not recovering
 	mayDeferUntil       time.Time
 	permittedTerm       uint64    // in which this member, as the leader, has last permitted deferring
-	permittedAt         time.Time // when it did so
+	endTermAt           time.Time // when that term should end, unless there is another permission
+	endAttempts         int       // chooses another successor each time
 }
 
 func (p *deferredSyncPolicy) setVoters(voters []uint64) {
@@ -63,21 +65,22 @@ func (p *deferredSyncPolicy) beforeSend(m *raftpb.Message) {
 	defer p.mu.Unlock()
 	m.Reject = len(p.voters) >= deferringVotersMin && len(p.healthyPeers()) == len(p.voters)-1
 	if p.permit(m.Reject); m.Reject {
-		p.permittedTerm, p.permittedAt = m.Term, p.now()
+		p.permittedTerm, p.endTermAt = m.Term, p.now().Add(newTermAfter)
 	}
 }
 
-// termToEnd returns a term of this leader that should end, and a successor, or zeros. It returns
-// each term once. The missing voter may have lost entries of that term, and when it returns, its
-// vote will count only for a log that ends in a later one.
+// termToEnd returns a term of this leader that should end, and a successor, or zeros. A missing
+// voter may have lost entries of that term, and when it returns, its vote will count only for a log
+// that ends in a later one.
 func (p *deferredSyncPolicy) termToEnd() (t recoveryTransfer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.permittedTerm == 0 || p.now().Sub(p.permittedAt) < newTermAfter {
+	if p.permittedTerm == 0 || p.now().Before(p.endTermAt) {
 		return t
 	}
 	if peers := p.healthyPeers(); len(peers) > 0 && len(peers) < len(p.voters)-1 {
-		t, p.permittedTerm = recoveryTransfer{peers[0], p.permittedTerm}, 0
+		t = recoveryTransfer{peers[p.endAttempts%len(peers)], p.permittedTerm}
+		p.endTermAt, p.endAttempts = p.now().Add(newTermRetry), p.endAttempts+1
 	}
 	return t
 }

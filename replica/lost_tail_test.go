@@ -104,3 +104,33 @@ func TestSyncsAreDeferredOnlyWhileAllVotersAreHealthy(t *testing.T) {
 		t.Error("the follower defers without a leader")
 	}
 }
+
+func TestTermEndsWhenAVoterStaysMissing(t *testing.T) {
+	now := time.Now()
+	p := &deferredSyncPolicy{selfID: 1, silenceMax: time.Second, now: func() time.Time { return now }, voters: []uint64{1, 2, 3, 4},
+		lastResponseByVoter: map[uint64]time.Time{}}
+	p.active.Store(true)
+	for _, step := range []struct {
+		name      string
+		after     time.Duration
+		answering []uint64
+		want      recoveryTransfer
+	}{
+		{"syncs were never deferred", time.Hour, []uint64{2, 3}, recoveryTransfer{}},
+		{"all answer", time.Hour, []uint64{2, 3, 4}, recoveryTransfer{}},
+		{"one restarts", newTermAfter - 1, []uint64{2, 3}, recoveryTransfer{}},
+		{"it stays away", 1, []uint64{2, 3}, recoveryTransfer{2, 7}},
+		{"the transfer has failed", newTermRetry - 1, []uint64{2, 3}, recoveryTransfer{}},
+		{"it is repeated", 1, []uint64{2, 3}, recoveryTransfer{3, 7}},
+		{"nobody answers", time.Hour, nil, recoveryTransfer{}},
+	} {
+		now = now.Add(step.after)
+		for _, from := range step.answering {
+			p.onReceive(&raftpb.Message{Type: raftpb.HeartbeatResp, From: from})
+		}
+		p.beforeSend(&raftpb.Message{Type: raftpb.Heartbeat, Term: 7})
+		if got := p.termToEnd(); got != step.want {
+			t.Errorf("%s: %+v, want %+v", step.name, got, step.want)
+		}
+	}
+}
