@@ -23,13 +23,17 @@ type offloadCursor struct {
 // retains.
 const oldVersionsScanned = 8
 
+// offloadWrapsMax ends a call of Offload after two full laps: one clears the marks of accesses, and
+// the next finds all that can be freed.
+const offloadWrapsMax = 3
+
 // Offload drops values from memory until it has freed target bytes or examined steps keys, and
 // returns the bytes freed. It uses the CLOCK algorithm, and skips keys that were accessed since the
 // hand last passed them, and values that are not on disk yet. Collections are offloaded leaf by
 // leaf, and a leaf counts as at least one key. Offload needs Lock.
 func (s *Store) Offload(target int64, steps int) (freed int64) {
 	s.pinnedValues.sweep(s.valueArena) // without writes, no transaction does it
-	for steps > 0 && freed < target {
+	for wraps := 0; steps > 0 && freed < target && wraps < offloadWrapsMax; {
 		if len(s.offloadCursor.pendingCollections) > 0 {
 			var n int64
 			steps, n = s.offloadElements(steps)
@@ -39,9 +43,7 @@ func (s *Store) Offload(target int64, steps int) (freed int64) {
 		steps--
 		s.offloadCursor.clockHand = uint64(s.cellArena.Next(slab.SlotRef(s.offloadCursor.clockHand)))
 		if s.offloadCursor.clockHand == 0 {
-			if s.cellArena.Stats().UsedSlots == 0 {
-				return freed
-			}
+			wraps++
 			continue
 		}
 		freed += s.offloadCell(s.cell(uint32(s.offloadCursor.clockHand)))
