@@ -30,7 +30,7 @@ func (g groupStore) deleteExpired(ctx context.Context, expired []*backupObject) 
 	}
 	markers, err := g.markers(ctx)
 	for _, p := range markers {
-		if p != last && err == nil {
+		if p.compare(last) < 0 && err == nil {
 			err = g.store.Delete(ctx, g.path(markerFolder+p.name()))
 		}
 	}
