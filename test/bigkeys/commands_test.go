@@ -56,7 +56,7 @@ func TestCommands(t *testing.T) {
 		fails := true
 		for try := 0; fails && try < *tries; try++ {
 			o = ours.run(command)
-			missed, fails = o.check(theirs, worstOf(t, labels))
+			missed, fails = o.check(theirs)
 		}
 		fmt.Printf(row, command, o.waits[0], o.waits[1], ms(o.took), ms(theirs.took), ms(theirs.waits[0].worst),
 			fmt.Sprint(o.memory>>20), fmt.Sprint((o.reply+o.stored)>>20), strings.Join(missed, " "))
@@ -64,17 +64,6 @@ func TestCommands(t *testing.T) {
 			t.Fail()
 		}
 	}
-}
-
-// worstOf returns the longest wait that a line with these labels may cause.
-func worstOf(t *testing.T, labels string) time.Duration {
-	_, bound, ok := strings.Cut(labels, "worst=")
-	if !ok {
-		return *worstMax
-	}
-	own, err := time.ParseDuration(strings.Fields(bound)[0])
-	must(t, err)
-	return max(own, *worstMax)
 }
 
 // chosenLines returns the lines to run, with their labels. The first is PING, which shows the waits
@@ -156,7 +145,7 @@ type outcome struct {
 
 // check returns the targets that were missed, and whether that fails the test. redis is zero if
 // redis-server was not measured.
-func (o outcome) check(redis outcome, worst time.Duration) (missed []string, fails bool) {
+func (o outcome) check(redis outcome) (missed []string, fails bool) {
 	for line := range strings.Lines(o.begins) {
 		if line[0] == '$' { // any bytes may follow
 			break
@@ -178,7 +167,7 @@ func (o outcome) check(redis outcome, worst time.Duration) (missed []string, fai
 		}
 	}
 	bar("p99", max(o.waits[0].p99, o.waits[1].p99) > *limit)
-	bar("worst", max(o.waits[0].worst, o.waits[1].worst) > worst)
+	bar("worst", max(o.waits[0].worst, o.waits[1].worst) > *worstMax)
 	bar("time", redis.took > 0 && o.took > max(2*redis.took, timeNoise))
 	bar("memory", o.memory > max(2*(o.reply+o.stored), memoryNoise))
 	return missed, fails
