@@ -89,6 +89,9 @@ const (
 	// those that users notice.
 	SemanticsOfRelease4
 
+	// SemanticsOfRelease5 has all changes between the releases 0.4.0 and 0.5.0.
+	SemanticsOfRelease5
+
 	semanticsEnd
 )
 

@@ -23,7 +23,8 @@ const (
 
 // semanticsRules validates the checks for semantics versions. A check names a listed version, but
 // not the first, which is always in force. Each version documents what it changed, and is checked
-// somewhere. Only the state machine puts a version in force.
+// somewhere, except for the newest: it is added when work on a release begins. Only the state
+// machine puts a version in force.
 type semanticsRules struct {
 	listed []string
 	used   map[string]bool
@@ -98,8 +99,8 @@ func (r *semanticsRules) checkFile(s *source) (wrong []string) {
 }
 
 func (r *semanticsRules) unused() (wrong []string) {
-	for _, name := range r.listed {
-		if name != semanticsFirst && !r.used[name] {
+	for i, name := range r.listed {
+		if name != semanticsFirst && i < len(r.listed)-1 && !r.used[name] {
 			wrong = append(wrong, semanticsFile+": nobody asks for "+name)
 		}
 	}
@@ -136,8 +137,8 @@ func (r *semanticsRules) check(files []*source) (wrong []string) {
 
 // TestSemanticsRules tries the rules on code that they must reject.
 func TestSemanticsRules(t *testing.T) {
-	const list = "const (\n\tSemanticsFirst Semantics = iota + 1 // the first\n\tSemanticsOfTries // tries are counted\n\tend\n)\nconst " +
-		"SemanticsNewest = end - 1\n"
+	const list = "const (\n\tSemanticsFirst Semantics = iota + 1 // the first\n\tSemanticsOfTries // tries are counted\n" +
+		"\tSemanticsOfNext // the next release\n\tend\n)\nconst SemanticsNewest = end - 1\n"
 	const asked = "func f() { c.Tx.Since(keyspace.SemanticsOfTries) }\n"
 	for _, c := range []struct{ list, code, wrong string }{
 		{list, asked, ""},
