@@ -52,12 +52,13 @@ chaos:
 read-model:
 	go test ./replica/internal/readindex -run Model -count=1 -v -args -full-model
 
-# A rolling upgrade from a release, which is built from the history of the repository. PREVIOUS=0.2.0; CHANGED rounds of random arguments.
+# A rolling upgrade from a release: PREVIOUS=0.2.0. OLD is its program; by default it is built (see CONTRIBUTING.md).
+# CHANGED rounds of random arguments.
 .PHONY: upgrade golden golden-released
 PREVIOUS ?= last
 CHANGED ?= 20
 upgrade:
-	go test ./test/upgrade -count=1 -timeout 2h -v -args -previous $(PREVIOUS) -changed $(CHANGED) -seed $(SEED)
+	go test ./test/upgrade -count=1 -timeout 2h -v -args -previous $(PREVIOUS) -old "$(OLD)" -changed $(CHANGED) -seed $(SEED)
 
 # What the cases of test/release/cases.txt lead to: at the semantics version that is not released yet, and by the source of each release.
 golden:

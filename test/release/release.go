@@ -42,56 +42,75 @@ func Named(version string) (Release, error) {
 	return Release{}, fmt.Errorf("there is no release %q; the newest is %s", version, Last().Version)
 }
 
+// BuilderVariable names the environment variable with a command that builds a release. Releases up
+// to 0.4.0 need one, because they pin modules that can no longer be downloaded. The command runs in
+// the root of the repository, with three more arguments: the commit, the program to write, and an
+// empty folder in which it leaves source that compiles.
+const BuilderVariable = "REDOUBT_BUILD_RELEASE"
+
 // Source returns a folder with the source of the release, in the user's cache. It works from any
 // folder of the repository.
 func (r Release) Source() (string, error) {
-	return r.cached("source", func(dir string) error {
-		root, err := run("", nil, "git", "rev-parse", "--show-toplevel")
-		var archive []byte
-		if err == nil {
-			archive, err = run(strings.TrimSpace(string(root)), nil, "git", "archive", r.Commit)
-		}
-		if err != nil {
-			return fmt.Errorf("release %s is built from commit %.7s, which the history of this checkout lacks. "+
-				"Use a full clone, or run `git fetch --unshallow`.\n%w", r.Version, r.Commit, err)
-		}
-		_, err = run(dir, archive, "tar", "-x")
-		return err
-	})
+	dir, err := r.cached()
+	return filepath.Join(dir, "source"), err
 }
 
 // Program returns the path of the release's program, in the user's cache. It is built on first use.
 func (r Release) Program() (string, error) {
-	dir, err := r.cached("program", func(dir string) error {
-		source, err := r.Source()
-		if err == nil {
-			_, err = run(source, nil, "go", "build", "-buildvcs=false", "-o", filepath.Join(dir, "redoubt"), "./cmd/redoubt")
-		}
-		return err
-	})
+	dir, err := r.cached()
 	return filepath.Join(dir, "redoubt"), err
 }
 
-// cached returns a folder of the cache, and calls fill if it does not exist yet. The folder appears
-// only when it is complete.
-func (r Release) cached(name string, fill func(dir string) error) (string, error) {
+// build writes the source and the program of the release into dir.
+func (r Release) build(dir string) error {
+	source, program := filepath.Join(dir, "source"), filepath.Join(dir, "redoubt")
+	if err := os.Mkdir(source, 0o700); err != nil {
+		return err
+	}
+	out, err := run("", nil, "git", "rev-parse", "--show-toplevel")
+	root := strings.TrimSpace(string(out))
+	var archive []byte
+	if err == nil {
+		archive, err = run(root, nil, "git", "archive", r.Commit)
+	}
+	if err != nil {
+		return fmt.Errorf("release %s is built from commit %.7s, which the history of this checkout lacks. "+
+			"Use a full clone, or run `git fetch --unshallow`.\n%w", r.Version, r.Commit, err)
+	}
+	if builder := strings.Fields(os.Getenv(BuilderVariable)); len(builder) > 0 {
+		_, err := run(root, nil, builder[0], append(builder[1:], r.Commit, program, source)...)
+		return err
+	}
+	if _, err := run(source, archive, "tar", "-x"); err != nil {
+		return err
+	}
+	if _, err := run(source, nil, "go", "build", "-buildvcs=false", "-o", program, "./cmd/redoubt"); err != nil {
+		return fmt.Errorf("release %s does not build. Set %s to a command that builds it: see CONTRIBUTING.md.\n%w",
+			r.Version, BuilderVariable, err)
+	}
+	return nil
+}
+
+// cached returns the release's folder in the cache, and builds it if it does not exist yet. The
+// folder appears only when it is complete.
+func (r Release) cached() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(cache, "redoubt-tests", "releases", r.Commit, name)
+	dir := filepath.Join(cache, "redoubt-tests", "releases", r.Commit, "build")
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return "", err
 	}
-	partial, err := os.MkdirTemp(filepath.Dir(dir), name+"-")
+	partial, err := os.MkdirTemp(filepath.Dir(dir), "partial-")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(partial)
-	if err := fill(partial); err != nil {
+	if err := r.build(partial); err != nil {
 		return "", err
 	}
 	_ = os.Rename(partial, dir) // it fails if another process has been quicker

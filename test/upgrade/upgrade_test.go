@@ -16,6 +16,7 @@ import (
 
 var (
 	previous = flag.String("previous", "", `the release to upgrade from, such as 0.3.0, or "last"`)
+	oldPath  = flag.String("old", "", "the program of that release; by default it is built")
 	program  = flag.String("program", "", "the program to upgrade to; by default it is built")
 	changed  = flag.Int("changed", 0, "how often the cases are repeated with random changes of their arguments")
 	seed     = flag.Uint64("seed", 0, "seed of those changes; 0 takes one from the clock")
@@ -96,15 +97,17 @@ func TestUpgrade(t *testing.T) {
 }
 
 func newGroup(t *testing.T, args ...string) *group {
-	g := &group{t: t, new: *program}
+	g := &group{t: t, old: *oldPath, new: *program}
 	var err error
 	g.from, err = release.Named(*previous)
 	g.check(err)
 	if g.from == release.All()[0] {
 		t.Fatalf("release %s has neither scripts nor streams, which this test needs; sm's golden test covers its log", g.from.Version)
 	}
-	g.old, err = g.from.Program()
-	g.check(err)
+	if g.old == "" {
+		g.old, err = g.from.Program()
+		g.check(err)
+	}
 	dir, err := os.MkdirTemp("", "redoubt-upgrade-")
 	g.check(err)
 	t.Cleanup(func() {
