@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // longestAckAgeMax is how long the longest acknowledgement of a member is remembered.
@@ -32,8 +32,8 @@ type memberAcks struct {
 }
 
 // sent is called for each outgoing message.
-func (w *ackTimeTracker) sent(m *raftpb.Message, now func() time.Time) {
-	if m.Type != raftpb.Replicate || len(m.Entries) == 0 {
+func (w *ackTimeTracker) sent(m *raftmsg.Message, now func() time.Time) {
+	if m.Type != raftmsg.Append || len(m.Entries) == 0 {
 		return
 	}
 	w.mu.Lock()
@@ -91,10 +91,4 @@ func (r *Replica) AckTimes(node uint64) AckTimes {
 		return AckTimes{}
 	}
 	return r.ackTimes.times(node, leader.Term, time.Now())
-}
-
-// onProgress is called with the last log index that a member has.
-func (r *Replica) onProgress(node, index uint64) {
-	r.compactor.recordProgress(node, index)
-	r.ackTimes.acknowledged(node, index, time.Now)
 }

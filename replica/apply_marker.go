@@ -8,8 +8,9 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/lni/vfs"
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 // An entry may terminate the process without any message: the kernel kills it for its memory use,
@@ -49,7 +50,7 @@ type applyCrashMarker struct {
 // open maps the file. A node works without it, so an error is only logged.
 func (n *applyCrashMarker) open(o *Options) {
 	machine, ok := o.Machine.(EntryDescriber)
-	if !ok || o.FS != vfs.Default {
+	if !ok || o.FS != (disk.OS{}) {
 		return
 	}
 	mapped, err := mapFile(filepath.Join(o.RaftDir, applyingName), applyingBytes)

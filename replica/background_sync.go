@@ -3,12 +3,12 @@ package replica
 import "github.com/redoubt-db/redoubt/replica/internal/raftlog"
 
 // SetBackgroundSyncer makes s sync entries of at least requestsMin requests while the machine
-// applies them, as long as this node has never sent a message to another.
+// applies them, as long as this node IsSingleNode.
 // raftlog.Log.SetBackgroundSyncer says what the caller must ensure. A nil s turns background syncs
 // off.
 func (r *Replica) SetBackgroundSyncer(s raftlog.Syncer, requestsMin int) error {
 	allowed := func() bool { return r.lastProposalRequests.Load() >= int64(requestsMin) && r.IsSingleNode() }
-	return r.raftLog.SetBackgroundSyncer(s, allowed, fatalLogError)
+	return r.raftLog.SetBackgroundSyncer(s, allowed, r.fatalLogError)
 }
 
 // setProposalSize records how many requests are in the next proposal.
@@ -37,12 +37,10 @@ func (r *Replica) ReapSync() { r.raftLog.ReapSync() }
 func (r *Replica) AwaitSync() error {
 	err := r.raftLog.AwaitSync()
 	if err != nil && r.opts.DeferSyncs {
-		fatalLogError(err)
+		r.fatalLogError(err)
 	}
 	return err
 }
-
-func (r *Replica) awaitSync() { _ = r.AwaitSync() }
 
 // syncInProgress reports whether a background sync is running, so that nothing can be written.
 func (r *Replica) syncInProgress() bool {

@@ -1,14 +1,14 @@
 package replica
 
 import (
+	"context"
 	"errors"
-	"maps"
 	"math"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/lni/dragonboat/v4"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // When the log is compacted, and how much of it is kept.
@@ -17,23 +17,19 @@ const (
 	defaultCompactEvery = 5 * time.Minute
 	defaultKeepBytes    = 64 << 20
 
-	markEvery      = 1 << 20 // bytes of log between two marks
-	compactTimeout = 2 * time.Minute
+	markEvery       = 1 << 20 // bytes of log between two marks
+	unmarkedKeepMax = 10_000  // entries that stay while less than RetainedLogBytesMax was applied
 )
 
-// errSnapshotSkipped means that nothing was applied since the last snapshot, or that the last one
-// is still pending, for example while another is being sent to a member.
-var errSnapshotSkipped = errors.New("replica: dragonboat passed the snapshot over")
-
-// logCompactor bounds the log. dragonboat counts entries, but ours range from a hundred bytes to
-// half a gigabyte, so the compactor counts bytes. When enough were applied, it flushes the machine
-// and asks dragonboat for a snapshot. For an on-disk machine that only records the index, without
-// data. Then dragonboat truncates the log before it.
+// logCompactor bounds the log. Entries range from a hundred bytes to half a gigabyte, so it counts
+// bytes. When enough were applied, it syncs the machine and records a snapshot, which is only an
+// index and a membership. Then it trims the log.
 type logCompactor struct {
-	replica         *Replica
-	wake            chan struct{}
-	compactRequests chan chan error
-	freeDiskBytes   func() uint64 // free bytes on the disk
+	replica       *Replica
+	wake          chan struct{}
+	freeDiskBytes func() uint64 // free bytes on the disk
+
+	running sync.Mutex // held during a compaction
 
 	mu                    sync.Mutex
 	appliedBytes          uint64 // bytes applied since startup
@@ -48,16 +44,16 @@ type logCompactor struct {
 type logSizeMark struct{ logIndex, appliedBytes uint64 }
 
 func newCompactor(r *Replica) *logCompactor {
-	return &logCompactor{replica: r, wake: make(chan struct{}, 1), compactRequests: make(chan chan error), freeDiskBytes: r.freeDisk}
+	return &logCompactor{replica: r, wake: make(chan struct{}, 1), freeDiskBytes: r.freeDisk}
 }
 
 // freeDisk returns no limit if the file system does not report one.
 func (r *Replica) freeDisk() uint64 {
-	usage, err := r.opts.FS.GetDiskUsage(r.opts.RaftDir)
+	free, err := r.opts.FS.FreeBytes(r.opts.RaftDir)
 	if err != nil {
 		return math.MaxUint64
 	}
-	return usage.AvailBytes
+	return free
 }
 
 // appliedBatch is called after every batch by the goroutine that applies it.
@@ -78,54 +74,55 @@ func (c *logCompactor) wakeIfDue() {
 		return
 	}
 	c.wakeSent = true
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	signal(c.wake)
 }
 
 // Snapshot compacts the log now, as the compactor does by itself, and returns when the machine is
 // durable up to here. It also removes entries that members may need.
 func (r *Replica) Snapshot() error {
-	answer := make(chan error, 1)
-	select {
-	case r.compactor.compactRequests <- answer:
-	case <-r.stop:
-		return ErrClosed
-	}
-	select {
-	case err := <-answer:
+	return r.compactor.compactNow(func(index uint64) uint64 { return r.compactor.trimIndex(index, math.MaxUint64) })
+}
+
+// Base makes the machine's current state the base of the log, and returns when that state is
+// durable and the log before it is gone. It is for a machine that was opened with existing data
+// that no entry produced: a joining member then gets a snapshot instead of the log from its
+// beginning.
+func (r *Replica) Base() error {
+	if err := r.awaitApplied(context.Background(), 1); err != nil {
 		return err
-	case <-r.stop:
+	}
+	return r.compactor.compactNow(func(index uint64) uint64 { return index })
+}
+
+// compactNow is compact for another goroutine than run. Close waits for it.
+func (c *logCompactor) compactNow(trimIndex func(snapshotIndex uint64) uint64) error {
+	r := c.replica
+	r.mu.Lock()
+	if r.closed {
+		r.mu.Unlock()
 		return ErrClosed
 	}
+	r.workers.Add(1)
+	r.mu.Unlock()
+	defer r.workers.Done()
+	return c.compact(trimIndex)
 }
 
 func (c *logCompactor) run() {
 	every := time.NewTicker(c.replica.opts.CompactInterval)
 	defer every.Stop()
-	forcePending := false // a compaction that should have removed entries which members may need has failed
 	for {
-		var answer chan error
 		select {
 		case <-c.replica.stop:
 			return
-		case answer = <-c.compactRequests:
 		case <-c.wake:
 		case <-every.C:
 			if !c.grown() {
 				continue
 			}
 		}
-		all := answer != nil || forcePending
-		err := c.compact(all)
-		forcePending = all && err != nil && c.retention.active.Load()
-		if err == errSnapshotSkipped {
-			err = nil // the machine is durable nevertheless
-		}
-		if answer != nil {
-			answer <- err
-		} else if err != nil && !errors.Is(err, ErrClosed) {
+		err := c.compact(func(index uint64) uint64 { return c.trimIndex(index, c.firstNeededIndex()) })
+		if err != nil && !errors.Is(err, ErrClosed) {
 			c.replica.log.Warn("the Raft log was not compacted; it grows until the next attempt", "err", err)
 		}
 	}
@@ -137,23 +134,48 @@ func (c *logCompactor) grown() bool {
 	return c.appliedBytes > c.bytesAtLastCompaction
 }
 
-func (c *logCompactor) compact(all bool) error {
+// compact records a snapshot, and removes the entries up to the index that trimIndex chooses.
+func (c *logCompactor) compact(trimIndex func(snapshotIndex uint64) uint64) error {
+	c.running.Lock()
+	defer c.running.Unlock()
 	if err := c.flush(); err != nil {
 		return err
 	}
-	total, option := c.plan(all)
-	state, err := c.replica.nodeHost.RequestSnapshot(shardID, option, c.replica.raftTimeout(compactTimeout))
+	r := c.replica
+	var snapshot raftmsg.Snapshot
+	var appliedBytes uint64
+	err := r.betweenApplies(func(s raftmsg.Snapshot) error {
+		snapshot, appliedBytes = s, c.appliedBytes // only this goroutine changes them
+		return r.opts.Machine.Sync()
+	})
+	if err == errNoSnapshot { // there is nothing to remove
+		err = nil
+	} else if err == nil {
+		err = r.trimLog(snapshot, trimIndex(snapshot.Index))
+	}
 	if err != nil {
 		return err
 	}
-	if err = c.await(state); err != nil && err != errSnapshotSkipped {
-		return err
-	}
 	c.mu.Lock()
-	c.bytesAtLastCompaction, c.wakeSent = total, false
+	defer c.mu.Unlock()
+	c.bytesAtLastCompaction, c.wakeSent = max(appliedBytes, c.bytesAtLastCompaction), false
 	c.wakeIfDue()
-	c.mu.Unlock()
-	return err
+	return nil
+}
+
+// trimLog records a snapshot that the machine has synced, and removes the entries up to index.
+func (r *Replica) trimLog(s raftmsg.Snapshot, index uint64) error {
+	if err := r.raftLog.SaveSnapshot(s); err != nil {
+		r.fatalLogError(err)
+	}
+	r.mu.Lock()
+	r.core.Trim(index)
+	first := r.core.Status().FirstIndex // after a restart, Raft has fewer entries than the log
+	r.unlock()
+	if err := r.raftLog.Trim(first - 1); err != nil {
+		r.fatalLogError(err)
+	}
+	return r.snapshotFiles.removeBefore(s.Index)
 }
 
 // flush makes the machine write its memory to disk. The machine can apply entries meanwhile.
@@ -174,53 +196,22 @@ func (c *logCompactor) flush() error {
 	}
 }
 
-// plan returns the bytes applied so far, and how much of the log to remove. If all is true, that
-// includes entries that members need.
-func (c *logCompactor) plan(all bool) (total uint64, option dragonboat.SnapshotOption) {
-	needed := uint64(math.MaxUint64)
-	if !all {
-		needed = c.firstNeededIndex()
-	}
+// trimIndex returns the last entry to remove after a snapshot. Those from neededIndex on stay, and
+// so do the last RetainedLogBytesMax.
+func (c *logCompactor) trimIndex(snapshotIndex, neededIndex uint64) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	drop := 0
 	for drop < len(c.sizeMarks) && c.appliedBytes-c.sizeMarks[drop].appliedBytes >= c.replica.opts.RetainedLogBytesMax &&
-		c.sizeMarks[drop].logIndex < needed {
+		c.sizeMarks[drop].logIndex < neededIndex && c.sizeMarks[drop].logIndex <= snapshotIndex {
 		drop++
 	}
-	option.OverrideCompactionOverhead = true
 	switch {
 	case drop > 0:
-		option.CompactionIndex = c.sizeMarks[drop-1].logIndex
-		c.sizeMarks = append(c.sizeMarks[:0], c.sizeMarks[drop-1:]...)
-	case needed < math.MaxUint64:
-		option.CompactionOverhead = math.MaxUint64
-	default:
-		option.CompactionOverhead = restartKeepMax // less than RetainedLogBytesMax in all: nothing to drop
+		c.sizeMarks = slices.Delete(c.sizeMarks, 0, drop-1)
+		return c.sizeMarks[0].logIndex
+	case neededIndex < math.MaxUint64:
+		return 0
 	}
-	return c.appliedBytes, option
-}
-
-func (c *logCompactor) await(state *dragonboat.RequestState) error {
-	timeout := time.NewTimer(compactTimeout)
-	defer timeout.Stop()
-	select {
-	case result := <-state.AppliedC():
-		switch {
-		case result.Completed():
-			return nil
-		case result.Rejected():
-			return errSnapshotSkipped
-		default:
-			return errors.New("replica: dragonboat gave the snapshot up")
-		}
-	case <-timeout.C:
-		return errors.New("replica: the snapshot took too long")
-	case <-c.replica.stop:
-		return ErrClosed
-	}
-}
-
-func sortedKeys[V any](m map[uint64]V) []uint64 {
-	return slices.Sorted(maps.Keys(m))
+	return snapshotIndex - min(snapshotIndex, unmarkedKeepMax)
 }

@@ -2,8 +2,8 @@
 // batches to the log, passes committed entries to a state machine, and tells readers when they may
 // read. Only the machine knows what the bytes mean.
 //
-// It is built on dragonboat. Only this package, its log and its transport use that library, so that
-// it can be replaced.
+// The decisions are made in internal/core, around etcd's Raft library. This package gives the core
+// its clock, its log (internal/raftlog), its network (internal/raftwire) and its machine.
 //
 //	machine := ...                         // Machine: decodes entries, applies them
 //	rep, err := replica.Open(replica.Options{Machine: machine, ...})
@@ -26,26 +26,30 @@
 //
 // # Goroutines
 //
-//	runTicks          Raft's clock                Replica.Open to Close, which waits
-//	awaitProposals    outcomes of proposals       likewise
-//	awaitReads        answers to ReadIndex        likewise
-//	pollOnDemand      two, for read_lease.go      likewise
-//	compactor.run     compaction of the log       likewise
-//	retryTimeoutNow   leadership transfers        likewise
-//	electSoleVoter    a sole voter's election     exits once there is a leader
-//	Batcher.run       timeouts and retries        NewBatcher to Close, which waits
+//	runTimer          the core's timer                         Open to Close, which waits
+//	runSaves          writes the log                           likewise
+//	runApplies        calls Machine, and so Batcher.Applied    likewise
+//	runAnnouncements  reports changes of leader and members    likewise
+//	runPromiseFile    stores the length of read leases         likewise
+//	compactor.run     compaction of the log                    likewise
+//	syncPeriodically  deferred syncs                           StartDeferringSyncs to Close, which waits
+//	startSnapshot     one for each snapshot that is sent       until it is sent; Close waits
+//	Batcher.run       timeouts and retries                     NewBatcher to Close, which waits
 //
-// dragonboat has its own goroutines, from Open to Close. One steps Raft and waits for the disk. One
-// applies: it calls Machine and Batcher.Decided and, in a group of one, proposes the next batch.
-// One reports leader changes, through OnLeaderChange.
+// The transport has goroutines too. Whichever goroutine brings an event steps the core (driver.go).
 //
-// Locks, outermost first: nothing outside the batcher is called with Batcher.mu held, except as its
-// comment says. Replica.raftCallGate (shared) is held around single calls into dragonboat.
+// Locks, outermost first: logCompactor.running, snapshotFiles.mu, Replica.mu, and then those of the
+// tracker of reads, the log and the transport. No callback of Options or of a request runs under
+// Replica.mu, except ResumeAfterLoss, OnFatal and Footprinter. Nothing outside the batcher is
+// called with Batcher.mu held, except as its comment says.
 //
 // # On disk
 //
-// Options.Dir holds the file identity (see identity.go), our lock, and dragonboat's files. These
-// never change: the ids of the node and the group, the number of the log's shards as dragonboat
-// counts them, the kind of the log (replica/internal/raftlog), and the use of a node registry,
-// through which members are named by id and not by address (registry.go).
+//	identity, redoubt.lock          see identity.go
+//	promise, applying               see read_lease.go and apply_marker.go
+//	node/GROUP/log                  the Raft log
+//	node/GROUP/snapshot-part-1/...  a received snapshot; see snapshot_files.go
+//
+// Releases before 0.5.0 give node the name of the host, and keep further files in Options.RaftDir,
+// which are left alone.
 package replica

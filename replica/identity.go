@@ -3,29 +3,26 @@ package replica
 import (
 	"bufio"
 	"bytes"
-	"crypto/md5"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
-	"syscall"
 
-	"github.com/lni/dragonboat/v4/raftpb"
-	"github.com/lni/vfs"
-
-	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
-// Names in the raft directory. dragonboat chose those of its files.
+// Names in the raft directory.
 const (
 	identityName = "identity"
 	lockName     = "redoubt.lock"
-	hostIDName   = "NODEHOST.ID"   // dragonboat's copy of the node's id
-	flagName     = "dragonboat.ds" // dragonboat's own record of how the directory was created
-	flagHashLen  = 8
+	nodeDirName  = "node" // see groupDir
+	newSuffix    = ".new"
 
 	identityFormat = 1
 	nodeIDBits     = 53 // a float64 holds such an id exactly, so it survives JSON and Lua
@@ -42,10 +39,9 @@ type storedIdentity struct {
 	state           bootstrapState
 }
 
-// bootstrapState says whether the node formed or joined its group, which dragonboat needs at every
-// startup, and whether its first startup was completed. Nothing was acknowledged before that. So
-// the remains of a first startup that crashed are removed, since dragonboat rejects some of them,
-// such as half-written flag files.
+// bootstrapState says whether the node formed or joined its group, and whether its first startup
+// was completed. Nothing was acknowledged before that, so the remains of a first startup that
+// crashed are removed.
 type bootstrapState string
 
 const (
@@ -67,6 +63,8 @@ func (s bootstrapState) completed() bootstrapState {
 	return s
 }
 
+func (id storedIdentity) isFirstStartup() bool { return id.state != id.state.completed() }
+
 func (s bootstrapState) valid() bool {
 	return s == forming || s == formed || s == joining || s == joined || s == removed
 }
@@ -76,8 +74,6 @@ var (
 	ErrInUse   = errors.New("replica: the data directory is in use by another process")
 	ErrDamaged = errors.New("replica: the data directory is damaged")
 	ErrNewer   = errors.New("replica: the data directory was written by a newer version; start that version instead")
-	ErrOldLog  = errors.New("replica: the Raft log is of a kind that only development versions wrote; make a backup with the version " +
-		"that wrote it, and restore that")
 )
 
 // newIdentity returns an identity for a node that joins a cluster, or forms one if cluster is 0.
@@ -118,9 +114,9 @@ func parseIdentity(text []byte) (id storedIdentity, err error) {
 	return id, nil
 }
 
-// raftDir is the raft directory: dragonboat's NodeHostDir and our identity in it.
+// raftDir is the raft directory.
 type raftDir struct {
-	fs      vfs.FS
+	fs      disk.FS
 	dir     string
 	dirLock io.Closer
 }
@@ -134,7 +130,7 @@ type Identity struct {
 // ReadIdentity reads the identity in a raft directory that no replica has open. It returns false if
 // there is none.
 func ReadIdentity(dir string) (Identity, bool, error) {
-	h := &raftDir{fs: vfs.Default, dir: dir}
+	h := &raftDir{fs: disk.OS{}, dir: dir}
 	text, err := h.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
 		return Identity{IsFirstStartup: true}, false, nil
@@ -146,22 +142,25 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 	if err != nil {
 		return Identity{}, false, fmt.Errorf("%w: %s", err, h.path(identityName))
 	}
-	return Identity{NodeID: id.nodeID, GroupID: id.groupID, IsFirstStartup: id.state != id.state.completed()}, true, nil
+	return Identity{NodeID: id.nodeID, GroupID: id.groupID, IsFirstStartup: id.isFirstStartup()}, true, nil
 }
 
 // openRaftDir makes the directory if it is missing, and locks it. Nothing in it may be read or
 // moved while another process uses it.
-func openRaftDir(fs vfs.FS, dir string) (*raftDir, error) {
+func openRaftDir(fs disk.FS, dir string) (*raftDir, error) {
 	h := &raftDir{fs: fs, dir: dir}
-	if err := fs.MkdirAll(dir, 0o700); err != nil {
+	if err := fs.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("replica: create %s: %w", dir, err)
 	}
-	for _, d := range []string{dir, fs.PathDir(dir)} {
-		if err := h.syncDir(d); err != nil {
+	for _, d := range []string{dir, filepath.Dir(dir)} {
+		if err := disk.SyncDir(h.fs, d); err != nil {
 			return nil, err
 		}
 	}
-	lock, err := lockFile(fs, h.path(lockName))
+	lock, err := fs.Lock(h.path(lockName))
+	if errors.Is(err, disk.ErrLocked) {
+		err = ErrInUse
+	}
 	if err != nil {
 		return nil, fmt.Errorf("replica: lock %s: %w", dir, err)
 	}
@@ -171,7 +170,7 @@ func openRaftDir(fs vfs.FS, dir string) (*raftDir, error) {
 
 func (h *raftDir) close() error { return h.dirLock.Close() }
 
-func (h *raftDir) path(name string) string { return h.fs.PathJoin(h.dir, name) }
+func (h *raftDir) path(name string) string { return filepath.Join(h.dir, name) }
 
 // load returns the identity in the directory, or a new one if the directory is empty; see
 // newIdentity. It also returns a new one if a first start, for another cluster, was never
@@ -191,7 +190,7 @@ func (h *raftDir) load(cluster uint64) (storedIdentity, error) {
 	if id.state == removed {
 		return storedIdentity{}, ErrRemoved
 	}
-	if id.state == id.state.completed() {
+	if !id.isFirstStartup() {
 		return id, nil
 	}
 	if err := h.clear(); err != nil || cluster == 0 || cluster == id.groupID {
@@ -217,7 +216,7 @@ func (h *raftDir) create(cluster uint64) (storedIdentity, error) {
 
 func (h *raftDir) save(id storedIdentity) error { return h.write(identityName, id.text()) }
 
-// otherFiles lists the files in the directory that are not ours.
+// otherFiles lists the directory without the identity and the lock.
 func (h *raftDir) otherFiles() ([]string, error) {
 	all, err := h.fs.List(h.dir)
 	if err != nil {
@@ -225,7 +224,7 @@ func (h *raftDir) otherFiles() ([]string, error) {
 	}
 	var names []string
 	for _, name := range all {
-		if name != identityName && name != lockName && name != identityName+".new" {
+		if name != identityName && name != lockName && name != identityName+newSuffix {
 			names = append(names, name)
 		}
 	}
@@ -243,91 +242,42 @@ func (h *raftDir) clear() error {
 			return err
 		}
 	}
-	return h.syncDir(h.dir)
+	return disk.SyncDir(h.fs, h.dir)
 }
 
-// adopt prepares the directory for a process on the machine called host.
-//
-// dragonboat keeps its files below a directory named after the host. It refuses to start if the
-// host's name differs from the one in its flag file, and has no setting for either. A file system
-// that maps names would do, but dragonboat syncs less well on any but the default one (fsync where
-// fdatasync is enough). So this moves the directory (one atomic rename, under the lock) and then
-// replaces the flag file.
-func (h *raftDir) adopt(host string) error {
-	if host == "" || strings.ContainsAny(host, `/\`) {
-		return fmt.Errorf("replica: the host name %q cannot be used as a file name", host)
-	}
-	// This file repeats the identity. dragonboat makes a missing one again. If it is damaged,
-	// dragonboat neither starts nor returns an error.
-	if err := h.fs.RemoveAll(h.path(hostIDName)); err != nil {
-		return err
-	}
-	if err := h.adoptDir(host); err != nil {
-		return err
-	}
-	return h.adoptFlag(host)
-}
-
-func (h *raftDir) adoptDir(host string) error {
+// groupDir returns the directory of the log and the snapshots, and makes it if it is missing. It
+// lies in the only subdirectory, whatever that is called: releases before 0.5.0 name it after the
+// host.
+func (h *raftDir) groupDir(groupID uint64) (string, error) {
 	names, err := h.otherFiles()
 	if err != nil {
-		return err
+		return "", err
 	}
 	var dirs []string
 	for _, name := range names {
 		info, err := h.fs.Stat(h.path(name))
 		if err != nil {
-			return err
+			return "", err
 		}
 		if info.IsDir() {
 			dirs = append(dirs, name)
 		}
 	}
-	switch {
-	case len(dirs) == 0 || len(dirs) == 1 && dirs[0] == host:
-		return nil
-	case len(dirs) > 1:
-		return fmt.Errorf("%w: %s holds more than one log: %s", ErrDamaged, h.dir, strings.Join(dirs, ", "))
+	if slices.Sort(dirs); len(dirs) > 1 {
+		return "", fmt.Errorf("%w: %s holds more than one log: %s", ErrDamaged, h.dir, strings.Join(dirs, ", "))
 	}
-	if err := h.fs.Rename(h.path(dirs[0]), h.path(host)); err != nil {
-		return err
-	}
-	return h.syncDir(h.dir)
+	dir := filepath.Join(h.dir, append(dirs, nodeDirName)[0], fmt.Sprintf("%020d", groupID))
+	return dir, h.makeDir(dir)
 }
 
-func (h *raftDir) adoptFlag(host string) error {
-	raw, err := h.read(flagName)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
+// makeDir makes a directory below the raft directory, durably.
+func (h *raftDir) makeDir(dir string) error {
+	err := h.fs.MkdirAll(dir)
+	for top := filepath.Clean(h.dir); err == nil && dir != top; {
+		dir = filepath.Dir(dir)
+		err = disk.SyncDir(h.fs, dir)
 	}
-	if err != nil {
-		return err
-	}
-	if len(raw) < flagHashLen || !bytes.Equal(raw[:flagHashLen], flagHash(raw[flagHashLen:])) {
-		return fmt.Errorf("%w: %s", ErrDamaged, h.path(flagName))
-	}
-	var status raftpb.RaftDataStatus
-	if err := status.Unmarshal(raw[flagHashLen:]); err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrDamaged, h.path(flagName), err)
-	}
-	if status.LogdbType != raftlog.Name {
-		return fmt.Errorf("%w: %s", ErrOldLog, h.dir)
-	}
-	if status.Hostname == host {
-		return nil
-	}
-	status.Hostname = host
-	data, err := status.Marshal()
-	if err != nil {
-		return err
-	}
-	return h.write(flagName, append(flagHash(data), data...))
-}
-
-// flagHash returns the checksum dragonboat puts before the content of a flag file.
-func flagHash(data []byte) []byte {
-	sum := md5.Sum(data)
-	return bytes.Clone(sum[flagHashLen:])
+	return err
 }
 
 func (h *raftDir) read(name string) ([]byte, error) {
@@ -336,65 +286,13 @@ func (h *raftDir) read(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(f)
+	return io.ReadAll(io.NewSectionReader(f, 0, math.MaxInt64))
 }
 
-// write replaces a file atomically: after a power loss there is either the old file or the new one.
+// write replaces a file atomically.
 func (h *raftDir) write(name string, data []byte) error {
-	next := h.path(name + ".new")
-	f, err := h.fs.Create(next)
-	if err != nil {
+	return replaceFile(h.fs, h.path(name), func(out io.Writer) error {
+		_, err := out.Write(data)
 		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = h.fs.Rename(next, h.path(name))
-	}
-	if err == nil {
-		err = h.syncDir(h.dir)
-	}
-	if err != nil {
-		return fmt.Errorf("replica: write %s: %w", h.path(name), err)
-	}
-	return nil
-}
-
-func (h *raftDir) syncDir(dir string) error {
-	d, err := h.fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	if closeErr := d.Close(); err == nil {
-		err = closeErr
-	}
-	return err
-}
-
-// lockFile takes the lock that keeps other processes away. On a real disk it is flock(2). Unlike
-// the POSIX locks of vfs it also separates two replicas in one process, and is not lost when
-// another descriptor of the file is closed.
-func lockFile(fs vfs.FS, path string) (io.Closer, error) {
-	if fs != vfs.Default {
-		lock, err := fs.Lock(path)
-		if err != nil {
-			err = fmt.Errorf("%w: %w", ErrInUse, err)
-		}
-		return lock, err
-	}
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		_ = f.Close()
-		return nil, fmt.Errorf("%w: %w", ErrInUse, err)
-	}
-	return f, nil
+	})
 }

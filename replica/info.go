@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 )
 
 // Role is a member's role in the group.
@@ -27,7 +29,7 @@ type Info struct {
 	NodeID, GroupID uint64
 	Leader          Leader
 	Term            uint64
-	AppliedIndex    uint64 // dragonboat does not report the commit index; it is close to LastLogIndex
+	AppliedIndex    uint64 // see Replica.Applied
 	FirstLogIndex   uint64 // the first and last index the log still holds
 	LastLogIndex    uint64
 	Members         []Member // in order of their ids
@@ -50,43 +52,43 @@ func (r *Replica) LeaderChanges() uint64 { return r.leaderChanges.Load() }
 func (r *Replica) Info() Info {
 	info := Info{NodeID: r.identity.nodeID, GroupID: r.identity.groupID, Leader: r.Leader(), AppliedIndex: r.Applied()}
 	info.Term = info.Leader.Term
-	if log, err := r.nodeHost.GetLogReader(shardID); err == nil {
-		info.FirstLogIndex, info.LastLogIndex = log.GetRange()
-	}
-	roles := r.members()
-	for _, node := range sortedKeys(roles) {
-		address, _ := r.peerAddresses.address(node)
-		info.Members = append(info.Members, Member{ID: node, Role: roles[node], Address: address})
+	info.FirstLogIndex, info.LastLogIndex = r.firstIndex.Load(), r.lastIndex.Load()
+	m := r.Membership()
+	for _, node := range slices.Sorted(slices.Values(slices.Concat(m.Voters, m.Learners))) {
+		role, _ := m.Role(node)
+		info.Members = append(info.Members, Member{ID: node, Role: role, Address: r.Address(node)})
 	}
 	return info
 }
 
 // applyLag returns the number of entries in this node's log that it has not applied. It includes
-// those that are not committed, since dragonboat does not distinguish them. They are few, since no
-// node proposes more than its window.
+// those that are not committed. They are few, since no node proposes more than its window.
 func (r *Replica) applyLag() uint64 {
-	r.raftCallGate.RLock()
-	defer r.raftCallGate.RUnlock()
-	if r.raftCallGate.closed {
-		return 0
-	}
-	log, err := r.nodeHost.GetLogReader(shardID)
-	if err != nil {
-		return 0
-	}
-	_, last := log.GetRange()
-	return last - min(last, r.Applied())
+	last := r.lastIndex.Load()
+	return last - min(last, r.raftAppliedIndex.Load())
 }
 
-// members returns the members of the applied membership.
-func (r *Replica) members() map[uint64]Role {
-	roles := make(map[uint64]Role)
-	m := r.Membership()
-	for _, node := range m.Voters {
-		roles[node] = Voter
+// LastContact returns how long ago another member last sent this one a Raft message, or false if it
+// never did. The leader and each follower hear from each other with every heartbeat, but two
+// followers need not.
+func (r *Replica) LastContact(node uint64) (age time.Duration, ok bool) {
+	now := r.lock()
+	defer r.mu.Unlock()
+	at, ok := r.core.LastContact(node)
+	if !ok {
+		return 0, false
 	}
-	for _, node := range m.Learners {
-		roles[node] = Learner
-	}
-	return roles
+	return now - at, true
 }
+
+// Messages counts the messages from other members.
+func (r *Replica) Messages() int64 { return r.transport.Received() }
+
+// Bytes returns how many bytes this node has received from the other members, and sent to them.
+func (r *Replica) Bytes() (in, out int64) { return r.transport.Bytes() }
+
+// TLSRefusal is a host whose certificate Raft's port refused, or that refused this node's.
+type TLSRefusal = raftwire.TLSRefusal
+
+// Refusals lists those of the last minutes, by host.
+func (r *Replica) Refusals() []TLSRefusal { return r.transport.Refusals() }

@@ -62,9 +62,14 @@ var mayImport = map[string]string{
 	// Raft treats entries as opaque bytes.
 	"replica":                    "",
 	"replica/aio":                "",
-	"replica/internal/raftlog":   "replica/aio",
-	"replica/internal/raftwire":  "",
-	"replica/internal/readindex": "",
+	"replica/disk":               "",
+	"test/memdisk":               "replica/disk",
+	"replica/internal/raftmsg":   "",
+	"replica/internal/snapfile":  "",
+	"replica/internal/core":      "replica/internal/raftmsg replica/internal/raftlog replica/internal/readindex",
+	"replica/internal/raftlog":   "replica/aio replica/disk replica/internal/raftmsg",
+	"replica/internal/raftwire":  "replica/internal/raftmsg",
+	"replica/internal/readindex": "replica/internal/raftmsg",
 
 	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",

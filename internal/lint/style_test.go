@@ -15,11 +15,8 @@ const linesMax = 999 // of a file; a good file is much shorter, as it has one jo
 
 // stateful are the package-level variables that change, by folder and name, each with the reason.
 var stateful = map[string]string{
-	"internal/memory.heap":      "the limit of the collector is one for the process",
-	"mvcc.zeros":                "pages are compared with it, and nobody writes to it",
-	"replica.routing":           "dragonboat's loggers are global and can be installed once only",
-	"replica.entrySliceSize":    "linked by name to dragonboat's own tunable, which has no other handle",
-	"replica.minEntrySliceSize": "linked by name to dragonboat's own tunable, which has no other handle",
+	"internal/memory.heap": "the limit of the collector is one for the process",
+	"mvcc.zeros":           "pages are compared with it, and nobody writes to it",
 }
 
 func TestFilesAreShort(t *testing.T) {

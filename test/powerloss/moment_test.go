@@ -6,17 +6,18 @@ import (
 	"sync/atomic"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-	raftvfs "github.com/lni/vfs"
+
+	"github.com/redoubt-db/redoubt/replica/disk"
+	"github.com/redoubt-db/redoubt/test/memdisk"
 )
 
 // moment is when the power goes. It is the same moment for both file systems, at a chosen operation
 // on either of them.
 //
-// The strict file system of the log forgets at once what is synced after that moment. The store's
-// file system is copied instead, which takes a while. So operations that change the store have to
-// wait meanwhile, even those that have begun. Otherwise the copy might be older than a flush, and
-// the log newer. Then the log would have a snapshot with an index that the store does not reach.
-// dragonboat rightly refuses that, and no real disk causes it.
+// Both are copied, which takes a while. So operations that change the store have to wait meanwhile,
+// even those that have begun, and the log is copied first. Otherwise the store's copy might be
+// older than a flush, and the log's newer. Then the log would have a snapshot with an index that
+// the store does not reach. The replica rightly refuses that, and no real disk causes it.
 type moment struct {
 	sync.RWMutex // shared by operations that change the store
 
@@ -41,9 +42,9 @@ func (m *moment) cut() {
 		m.Lock()
 		defer m.Unlock()
 		m.before()
-		m.on.raft.SetIgnoreSyncs(true)
+		log := m.on.raft.AfterPowerLoss()
 		store := m.on.store.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: m.rng.IntN(101), RNG: m.rng})
-		m.after = &disks{raft: m.on.raft, store: store}
+		m.after = &disks{raft: log, store: store}
 		close(m.gone)
 	})
 }
@@ -62,15 +63,14 @@ func (m *moment) flush() {
 	}
 }
 
-// MaybeError is called for each operation of the log.
-func (m *moment) MaybeError(op raftvfs.Op) error {
-	if op != raftvfs.OpRead {
+func (m *moment) raft() disk.FS {
+	m.on.raft.Before = func(memdisk.Op) error {
 		m.operation()
+		return nil
 	}
-	return nil
+	return m.on.raft
 }
 
-func (m *moment) raft() raftvfs.FS    { return raftvfs.Wrap(m.on.raft, m) }
 func (m *moment) store() pebblevfs.FS { return storeFS{m.on.store, m} }
 
 // change runs an operation on the store.

@@ -11,25 +11,26 @@ import (
 	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-	raftvfs "github.com/lni/vfs"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/replica/disk"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/memdisk"
 )
 
 const testTimeout = 30 * time.Second
 
 // disks hold what survives a power loss.
 type disks struct {
-	raft  *raftvfs.MemFS
+	raft  *memdisk.Disk
 	store *pebblevfs.MemFS
 }
 
 func newDisks() *disks {
-	return &disks{raft: raftvfs.NewStrictMem(), store: pebblevfs.NewCrashableMem()}
+	return &disks{raft: memdisk.New(), store: pebblevfs.NewCrashableMem()}
 }
 
 // node is a server between two power losses: its write path without listeners.
@@ -48,13 +49,13 @@ type node struct {
 // deferredSyncer is a background syncer, as in a server, that syncs the log only when a caller
 // waits for it.
 type deferredSyncer struct {
-	file  raftvfs.File
+	file  disk.File
 	begun *atomic.Int64 // number of syncs
 }
 
 func (s *deferredSyncer) Begin(file any) error {
 	s.begun.Add(1)
-	s.file = file.(raftvfs.File)
+	s.file = file.(disk.File)
 	return nil
 }
 
@@ -207,7 +208,7 @@ func (n *node) Apply(entries iter.Seq2[uint64, []byte]) error {
 // Prepare adapts the machine's method to replica.Machine.
 func (n *node) Prepare() (replica.SnapshotSource, error) { return n.Machine.Prepare() }
 
-// Sync flushes. dragonboat calls it at the beginning of a snapshot, which it records in the log
+// Sync flushes. The replica calls it at the beginning of a snapshot, which it records in the log
 // afterwards.
 func (n *node) Sync() error {
 	n.moment.flush()
@@ -254,12 +255,10 @@ func (n *node) onDecided(b *replica.Batch[*sm.LocalBatch], err error) {
 	}
 }
 
-// end stops the dead node's goroutines, and makes its log's file system forget unsynced data.
+// end stops the dead node's goroutines.
 func (n *node) end() {
 	n.batcher.Close()
 	n.replica.Close()
 	close(n.unsent)
 	n.senders.Wait()
-	n.moment.on.raft.ResetToSyncedState()
-	n.moment.on.raft.SetIgnoreSyncs(false)
 }

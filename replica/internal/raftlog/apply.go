@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // apply updates memory with the items of a record at an offset of a segment. A start calls it for
@@ -16,25 +15,13 @@ func (l *Log) apply(s *segment, offset int64, body []byte) error {
 	defer l.mu.Unlock()
 	s.endOffset = offset + recordSize(int64(len(body)))
 	l.lastRecordSeq++
-	var g *replicaLog
 	at := offset + recordHeaderLen
 	for len(body) > 0 {
 		it, n, ok := nextItem(body)
 		if !ok {
 			return errItem
 		}
-		if it.kind == kindReplica {
-			var id raftio.NodeInfo
-			if !decodeWords(it.payload, &id.ShardID, &id.ReplicaID) {
-				return errItem
-			}
-			if g = l.logsByReplica[id]; g == nil {
-				g = &replicaLog{id: id, firstIndex: 1}
-				l.logsByReplica[id] = g
-			}
-		} else if g == nil {
-			return errItem
-		} else if err := l.applyItem(g, s, uint32(at), it); err != nil {
+		if err := l.applyItem(s, uint32(at), it); err != nil {
 			return err
 		}
 		body, at = body[n:], at+int64(n)
@@ -44,41 +31,44 @@ func (l *Log) apply(s *segment, offset int64, body []byte) error {
 
 var errItem = errors.New("raftlog: an item of a record has no meaning")
 
-func (l *Log) applyItem(g *replicaLog, s *segment, at uint32, it recordItem) error {
+func (l *Log) applyItem(s *segment, at uint32, it recordItem) error {
+	c := &l.contents
 	switch it.kind {
-	case kindState:
-		var st pb.State
-		if !decodeWords(it.payload, &st.Term, &st.Vote, &st.Commit) {
+	case kindNode:
+		var shard, node uint64
+		if !decodeWords(it.payload, &shard, &node) || shard != raftmsg.ShardID {
 			return errItem
 		}
-		g.setSaved(st)
+		if node != l.nodeID {
+			return fmt.Errorf("%w: %s belongs to node %016x, not to %016x; restore the data directory from a copy",
+				ErrDamaged, l.dir, node, l.nodeID)
+		}
+	case kindState:
+		if !decodeWords(it.payload, &c.savedState.Term, &c.savedState.Vote, &c.savedState.Commit) {
+			return errItem
+		}
+		c.state = c.savedState
 	case kindEntry:
-		typ, index, ok := peekEntry(it.payload)
+		h, _, ok := splitEntry(it.payload)
 		if !ok {
 			return errItem
 		}
-		return g.append(s, index, at, typ)
+		return c.append(s, at, h)
 	case kindBootstrap:
-		var b pb.Bootstrap
-		if err := b.Unmarshal(it.payload); err != nil {
-			return err
-		}
-		g.encodedBootstrap = slices.Clone(it.payload)
+		c.encodedBootstrap = slices.Clone(it.payload)
 	case kindSnapshot:
-		var ss pb.Snapshot
-		if err := ss.Unmarshal(it.payload); err != nil {
+		snapshot, err := raftmsg.DecodeSnapshot(it.payload)
+		if err != nil {
 			return err
 		}
-		g.encodedSnapshot, g.snapshotIndex = slices.Clone(it.payload), ss.Index
+		c.encodedSnapshot, c.snapshot = slices.Clone(it.payload), snapshot
 	case kindRange:
 		var first, last uint64
 		if !decodeWords(it.payload, &first, &last) || first == 0 || first > last+1 {
 			return errItem
 		}
-		g.setRange(first, last)
-		g.hasUnsavedTrim = false
-	case kindGone:
-		delete(l.logsByReplica, g.id)
+		c.setRange(first, last)
+		c.hasUnsavedTrim = false
 	default:
 		return fmt.Errorf("%w: an item of kind %d", ErrNewer, it.kind)
 	}

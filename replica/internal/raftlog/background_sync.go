@@ -8,7 +8,7 @@ import (
 )
 
 // Syncer syncs a file while its caller continues, one operation at a time; see aio.Syncer. Begin
-// gets a vfs.File, and after an error nothing has started. Ended reports whether the operation has
+// gets a disk.File, and after an error nothing has started. Ended reports whether the operation has
 // completed, and its error; if wait is set it waits for that.
 //
 // BeginWrite writes blocks before the sync. They must not change until it completes.
@@ -18,7 +18,7 @@ type Syncer interface {
 	Ended(wait bool) (bool, error)
 }
 
-// backgroundSync tracks a record of entries that is still being synced, although SaveRaftState has
+// backgroundSync tracks a record of entries that is still being synced, although Save has
 // reported it as saved.
 //
 // That is allowed only on a single node: a sole voter, whose own disk commits its entries. The
@@ -44,7 +44,7 @@ type backgroundSync struct {
 
 // SetBackgroundSyncer makes s sync entries while the machine applies them, as long as allowed
 // reports that no other node learns of them. If a sync fails, onError is called once, and nothing
-// can be saved any more. With a nil s, entries are synced before SaveRaftState returns. That is the
+// can be saved any more. With a nil s, entries are synced before Save returns. That is the
 // initial state, and the state once a call with nil has returned.
 func (l *Log) SetBackgroundSyncer(s Syncer, allowed func() bool, onError func(error)) error {
 	b := &l.backgroundSync

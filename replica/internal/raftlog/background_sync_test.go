@@ -90,7 +90,7 @@ func startBackgroundSync(t *testing.T, l *Log, s Syncer, alone *bool, lost *erro
 }
 
 // TestBackgroundSync checks which records are synced in the background, and which before
-// SaveRaftState returns.
+// Save returns.
 func TestBackgroundSync(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
@@ -214,7 +214,7 @@ func TestBackgroundSyncFails(t *testing.T) {
 		t.Error("what could not be synced is synced")
 	}
 	changes := d.changes
-	if err := l.SaveRaftState([]pb.Update{update(1, 1, 1, entries(3, 3, 1)...)}, 1); !errors.Is(err, errPower) {
+	if err := l.Save([]pb.Update{update(1, 1, 1, entries(3, 3, 1)...)}, 1); !errors.Is(err, errPower) {
 		t.Errorf("a save after it: %v", err)
 	}
 	if d.changes != changes {

@@ -1,9 +1,8 @@
 package raftlog
 
 import (
-	"github.com/lni/vfs"
-
 	"github.com/redoubt-db/redoubt/replica/aio"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 const (
@@ -49,7 +48,7 @@ func (w *directIOBuffer) fill(b []byte) int {
 func (w *directIOBuffer) aligned() []byte { return w.buf[:roundUpToBlock(int64(w.usedBytes))] }
 
 // write writes all of b.
-func (w *directIOBuffer) write(f vfs.File, b []byte) error {
+func (w *directIOBuffer) write(f disk.File, b []byte) error {
 	for len(b) > 0 {
 		b = b[w.fill(b):]
 		if _, err := f.WriteAt(w.aligned(), w.fileOffset); err != nil {

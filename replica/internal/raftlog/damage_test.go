@@ -300,7 +300,7 @@ func TestReadOfSpoiltEntry(t *testing.T) {
 	u := pb.Update{ShardID: 1, ReplicaID: 1, State: pb.State{Term: 1}, EntriesToSave: []pb.Entry{
 		{Index: 1, Term: 1, Cmd: make([]byte, 100)},
 	}}
-	if err := l.SaveRaftState([]pb.Update{u}, 1); err != nil {
+	if err := l.Save([]pb.Update{u}, 1); err != nil {
 		t.Fatal(err)
 	}
 	data := d.segments()[newest(d)].data

@@ -2,19 +2,16 @@ package raftlog
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // UnsyncedMax is the age of the oldest unsynced record from which saves wait for the disk again.
 const UnsyncedMax = 100 * time.Millisecond
-
-// DurableClient is the ClientID of entries that are always synced before SaveRaftState returns.
-// Other entries have random ids.
-const DurableClient = 0x64757261626c6521
 
 // deferredSync tracks records that were written to the kernel and reported as saved, but are not
 // synced yet. They survive the death of the process, but not a crash of the machine.
@@ -73,8 +70,8 @@ func (l *Log) DefersSyncs() bool { return l.deferredSync.entriesAtRisk.Load() }
 
 // stageEndOfDeferring makes sure that there is a record to write, although nothing has changed.
 func (l *Log) stageEndOfDeferring() {
-	if groups := l.sortedGroups(); l.deferredSync.deferring && len(groups) > 0 {
-		l.recordBuilder.replica(groups[0].id)
+	if l.deferredSync.deferring {
+		l.recordBuilder.node(l.nodeID)
 	}
 }
 
@@ -94,21 +91,16 @@ func (d *deferredSync) next(seq uint64) (state syncState, mayDefer bool) {
 }
 
 // mayDeferSync reports whether the content of a save permits to defer its sync.
-func (l *Log) mayDeferSync(updates []pb.Update) bool {
-	if !l.deferSyncs || len(updates) != 1 {
+//
+// The first entry of a term is always synced, since it commits the entries before it. If a quorum
+// lost it, a group that resumes could elect a member that lacks those, although they were synced.
+func (l *Log) mayDeferSync(u *Update) bool {
+	c := &l.contents
+	if _, changing := c.nextChange(); !l.deferSyncs || changing || !c.onlyEntries(u) {
 		return false
 	}
-	u := &updates[0]
-	g := l.group(u.ShardID, u.ReplicaID)
-	if !g.onlyEntries(u) || len(g.configChangeIndexes) > 0 {
-		return false
-	}
-	for i := range u.EntriesToSave {
-		if u.EntriesToSave[i].ClientID == DurableClient {
-			return false
-		}
-	}
-	return true
+	term := c.terms.At(u.Entries[0].Index - 1)
+	return !slices.ContainsFunc(u.Entries, func(e raftmsg.Entry) bool { return e.Term != term || e.Client() == raftmsg.DurableClient })
 }
 
 // putDeferring appends the staged record through the kernel's cache. No zeros are written ahead,

@@ -40,7 +40,7 @@ func (l *deferringLog) append(term uint64, size int, client uint64) error {
 	for i := range e.Cmd {
 		e.Cmd[i] = byte(l.last%255) + 1
 	}
-	err := l.SaveRaftState([]pb.Update{update(term, 0, 0, e)}, 0)
+	err := l.Save([]pb.Update{update(term, 0, 0, e)}, 0)
 	if err == nil {
 		l.last++
 	}
@@ -76,9 +76,9 @@ func TestWhichSavesAreDeferred(t *testing.T) {
 		{"entries while the periodic sync is overdue", func() error {
 			l.deferredSync.writtenRecordSeq, l.deferredSync.syncedRecordSeq, l.deferredSync.oldestUnsyncedAt = l.lastRecordSeq,
 				l.lastRecordSeq-1, time.Now().Add(-UnsyncedMax)
-			return l.SaveRaftState([]pb.Update{update(4, 0, 0, pb.Entry{Index: 7, Term: 4})}, 0)
+			return l.Save([]pb.Update{update(4, 0, 0, pb.Entry{Index: 7, Term: 4})}, 0)
 		}, 1},
-		{"a membership change", func() error { return l.SaveRaftState([]pb.Update{update(4, 0, 0, change)}, 0) }, 1},
+		{"a membership change", func() error { return l.Save([]pb.Update{update(4, 0, 0, change)}, 0) }, 1},
 		{"entries before it is committed", func() error { l.last = 8; return l.append(4, 10, 1) }, 1},
 		{"the end of deferring", func() error { l.allowed = false; return l.SyncDeferred() }, 1},
 	} {

@@ -1,6 +1,5 @@
 // Package raftlog stores the Raft log in append-only files. Whatever has to be on disk before
-// Raft's next message takes one write and one sync, on the goroutine that saves it. The package is
-// what dragonboat calls a LogDB.
+// Raft's next message takes one write and one sync, on the goroutine that saves it.
 //
 // # Files
 //
@@ -31,17 +30,17 @@
 //	00 00 00 00 00 00 00 00                          end of the records that it was created with, or 0
 //
 // A record is saved atomically. This one saves term, vote and commit index and one entry, for
-// replica 7 of shard 1:
+// node 7:
 //
 //	88 77 66 55 44 33 22 11  29 00 00 00 00 00 00 00 salt of the segment, number of the record: 41
 //	59 00 00 00  00 00 00 00  00 00 00 00            89 bytes of items, sectors that are meant to be zero, sync state
 //	ef e4 50 9c                                      checksum of these 28 bytes
 //	10 00 00 00  01 00 00 00  d2 17 46 3e            item: 16 bytes, kind 1, checksum of length, kind and payload
-//	  01 00 00 00 00 00 00 00  07 00 00 00 00 00 00 00  the next items are about shard 1, replica 7
+//	  01 00 00 00 00 00 00 00  07 00 00 00 00 00 00 00  shard 1, node 7
 //	18 00 00 00  02 00 00 00  26 d0 12 ef            item: 24 bytes, kind 2
 //	  03 00 ...  07 00 ...  29 00 ...                   term 3, vote 7, commit index 41
 //	0d 00 00 00  03 00 00 00  ca d3 9c 42            item: 13 bytes, kind 3
-//	  02 03 2a ac 02 00 00 00  68 65 6c 6c 6f           type, term 3, index 42, key 300, client, series, answered; "hello"
+//	  02 03 2a ac 02 00 00 00  68 65 6c 6c 6f           type, term 3, index 42, key 300, client, two unused; "hello"
 //	00 00 00                                         up to a multiple of 32, less 4
 //	5e 0b 80 c0                                      checksum of the checksums of header and items
 //
@@ -69,7 +68,8 @@
 // # What is not synced
 //
 // A change of only the commit index waits in memory for the next record, unless it passes a
-// membership change: see group.canDefer. So does the start of the log, unless segments are removed.
+// membership change: see contents.canWait. So does the start of the log, unless segments are
+// removed.
 //
 // With Options.DeferSyncs, records of entries may be synced a moment after they were saved. Each
 // record then says how many before it were not yet synced, so that a gap among those is not taken
@@ -77,10 +77,10 @@
 //
 // # Where to read on
 //
-//	save.go     assembles Raft's updates into a record
+//	save.go     assembles an update into a record
 //	commit.go   writes and syncs the record; background_sync.go does so while the machine applies it
 //	deferred_sync.go  syncs records later; lost_tail.go notices at startup that some may be lost
-//	apply.go    applies the record's items to the in-memory index; group.go has that for each replica
+//	apply.go    applies the record's items to the in-memory index, which is in contents.go
 //	rotate.go   creates and removes segments; spare.go prepares the next one's file
 //	recover.go  reads the segments at startup; scan.go distinguishes a torn record from a damaged one
 //	read.go     returns entries to Raft

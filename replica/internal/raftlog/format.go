@@ -20,8 +20,8 @@ const (
 	sector      = 512 // a disk writes it whole, or not at all
 )
 
-// bodyMax bounds a record, since offsets within a segment have 32 bits. dragonboat saves far less
-// at once, because the number of entries that are not applied is bounded.
+// bodyMax bounds a record, since offsets within a segment have 32 bits. Raft saves far less at
+// once, because the entries that are not applied are bounded.
 const bodyMax = 1 << 31
 
 // magic begins a segment.
@@ -31,13 +31,13 @@ const magic = "RDBTRAFT"
 type itemKind uint8
 
 const (
-	kindReplica   itemKind = 1 // the shard and replica of the following items
+	kindNode      itemKind = 1 // raftmsg.ShardID and the ID of the node; it begins each record
 	kindState     itemKind = 2 // term, vote and commit index
 	kindEntry     itemKind = 3
-	kindBootstrap itemKind = 4 // raftpb.Bootstrap
-	kindSnapshot  itemKind = 5 // raftpb.Snapshot, of metadata
+	kindBootstrap itemKind = 4 // see raftmsg.EncodeBootstrap
+	kindSnapshot  itemKind = 5 // raftmsg.Snapshot
 	kindRange     itemKind = 6 // first and last index of the log; entries outside are gone, and an empty range means that none is left
-	kindGone      itemKind = 7 // nothing of the replica is kept
+	// 7 is retired; no release wrote it.
 )
 
 // prevSegmentLink says how a segment continues the one before it.

@@ -29,14 +29,14 @@ func FuzzOpen(f *testing.F) {
 	half := empty
 	for _, step := range []func() error{
 		func() error { return l.SaveBootstrapInfo(1, 2, pb.Bootstrap{Type: pb.OnDiskStateMachine}) },
-		func() error { return l.SaveRaftState(update(pb.State{Term: 1, Vote: 2}, 1, 3), 1) },
-		func() error { return l.SaveRaftState(update(pb.State{Term: 1, Vote: 2, Commit: 2}, 4, 4), 1) },
+		func() error { return l.Save(update(pb.State{Term: 1, Vote: 2}, 1, 3), 1) },
+		func() error { return l.Save(update(pb.State{Term: 1, Vote: 2, Commit: 2}, 4, 4), 1) },
 		func() error { half = l.active().endOffset; return nil },
 		func() error {
 			return l.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshotOf(2, 1)}})
 		},
 		func() error { return l.RemoveEntriesTo(1, 2, 1) },
-		func() error { return l.SaveRaftState(update(pb.State{Term: 2, Vote: 1, Commit: 2}, 3, 5), 1) }, // in place of 3 and 4
+		func() error { return l.Save(update(pb.State{Term: 2, Vote: 1, Commit: 2}, 3, 5), 1) }, // in place of 3 and 4
 		func() error { return l.RemoveNodeData(1, 2) },
 	} {
 		if err := step(); err != nil {
@@ -57,7 +57,7 @@ func FuzzOpen(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := l.SaveRaftState([]pb.Update{{ShardID: 99, ReplicaID: 1, State: pb.State{Term: 1}}}, 1); err != nil {
+		if err := l.Save([]pb.Update{{ShardID: 99, ReplicaID: 1, State: pb.State{Term: 1}}}, 1); err != nil {
 			t.Errorf("what was opened cannot be written: %v", err)
 		}
 		_ = l.Close()

@@ -1,18 +1,12 @@
 package raftlog
 
 import (
-	"cmp"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	"github.com/lni/vfs"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
-
-// Name is what dragonboat writes into its flag file about this log.
-const Name = "redoubt-raftlog"
 
 // defaultSegmentBytes is small compared with the part of the log that is kept, since whole segments
 // are removed.
@@ -29,10 +23,11 @@ var (
 	errClosed = errors.New("raftlog: closed")
 )
 
-// Options of a log. Dir has no default.
+// Options of a log. Dir and NodeID have no defaults.
 type Options struct {
-	FS           vfs.FS // the operating system's by default
-	Dir          string // made if absent
+	FS           disk.FS // the operating system's by default
+	NodeID       uint64  // of the node that the log belongs to
+	Dir          string  // made if absent
 	SegmentBytes int64
 
 	// SetDirectIO makes writes to a file bypass the kernel's cache, or use it again. The default is
@@ -58,7 +53,7 @@ type Options struct {
 	SyncDelay time.Duration
 }
 
-// DirectWriter writes blocks to a vfs.File. It returns when they, and everything written before,
+// DirectWriter writes blocks to a disk.File. It returns when they, and everything written before,
 // are on the disk; see aio.Parked. There is one call at a time. If the error is aio.ErrUnsupported,
 // nothing was written.
 type DirectWriter interface {
@@ -74,8 +69,9 @@ const writerBytesMin = 1 << 10
 // one write has failed, all fail: the content of the disk is then unknown, and only a restart can
 // determine it.
 type Log struct {
-	fs                vfs.FS
+	fs                disk.FS
 	dir               string
+	nodeID            uint64
 	segmentBytes      int64
 	setDirectIO       func(file any, on bool) error
 	directWriter      DirectWriter // guarded by writeMu
@@ -89,7 +85,7 @@ type Log struct {
 	filesMu sync.RWMutex // shared by readers of files; held to remove some
 	mu      sync.RWMutex // guards the fields below when they change; a goroutine that holds writeMu may read them
 
-	logsByReplica   map[raftio.NodeInfo]*replicaLog
+	contents        contents
 	segments        []*segment    // ascending; the last one is written
 	lastRecordSeq   uint64        // of the last record
 	writeErr        error         // guarded by writeMu
@@ -104,44 +100,10 @@ type Log struct {
 	readPlanPool    sync.Pool // of *plan
 }
 
-var _ raftio.ILogDB = (*Log)(nil)
-
-// Name returns the type of the log.
-func (l *Log) Name() string { return Name }
-
-// BinaryFormat returns the version of the format, which dragonboat compares with the one that a
-// directory was made with.
-func (l *Log) BinaryFormat() uint32 { return format }
-
 // active returns the segment that is written.
 func (l *Log) active() *segment { return l.segments[len(l.segments)-1] }
 
-// group returns the part of the log that belongs to a replica. The caller holds writing.
-func (l *Log) group(shard, replica uint64) *replicaLog {
-	id := raftio.GetNodeInfo(shard, replica)
-	if g := l.logsByReplica[id]; g != nil {
-		return g
-	}
-	g := &replicaLog{id: id, firstIndex: 1}
-	l.mu.Lock()
-	l.logsByReplica[id] = g
-	l.mu.Unlock()
-	return g
-}
-
-// sortedGroups returns all groups in the order of their ids.
-func (l *Log) sortedGroups() []*replicaLog {
-	all := make([]*replicaLog, 0, len(l.logsByReplica))
-	for _, g := range l.logsByReplica {
-		all = append(all, g)
-	}
-	slices.SortFunc(all, func(a, b *replicaLog) int {
-		return cmp.Or(cmp.Compare(a.id.ShardID, b.id.ShardID), cmp.Compare(a.id.ReplicaID, b.id.ReplicaID))
-	})
-	return all
-}
-
-// Close writes the states that wait for a record, and closes the files.
+// Close writes the state that waits for a record, and closes the files.
 func (l *Log) Close() error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -153,9 +115,7 @@ func (l *Log) Close() error {
 		err = l.beginRecord()
 	}
 	if err == nil {
-		for _, g := range l.sortedGroups() {
-			l.stageDeferred(g)
-		}
+		l.stageUnsaved()
 		l.deferredSync.mayDefer = nil
 		l.stageEndOfDeferring()
 		err = l.commit()

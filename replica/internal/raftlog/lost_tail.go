@@ -6,9 +6,9 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // markerName is a file that exists only in logs that have deferred their syncs.
@@ -31,25 +31,6 @@ func (l *Log) LostTerm() uint64 { return l.lostEntriesTerm }
 
 // LostAtOpen reports whether it was this call of Open that found out.
 func (l *Log) LostAtOpen() bool { return l.lostEntriesAtOpen }
-
-// LastTerm returns the term of a replica's last entry, or of its snapshot if it has no entries.
-func (l *Log) LastTerm(shard, replica uint64) (uint64, error) {
-	l.mu.RLock()
-	last := uint64(0)
-	if g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]; g != nil {
-		last = g.lastIndex
-	}
-	l.mu.RUnlock()
-	entries, _, err := l.IterateEntries(nil, 0, shard, replica, last, last+1, math.MaxUint64)
-	if err != nil {
-		return 0, err
-	}
-	if len(entries) > 0 {
-		return entries[0].Term, nil
-	}
-	snapshot, err := l.GetSnapshot(shard, replica)
-	return snapshot.Term, err
-}
 
 // detectLostTail decides whether the log may have lost its end, and records that before the next
 // segment hides the evidence. term is the highest term in the log.
@@ -75,18 +56,15 @@ func (l *Log) detectLostTail(r *logRecovery, term uint64, cache string) error {
 // this log has the lost entries, and would never send them again.
 func (l *Log) leaveLostTerm() error {
 	l.recordBuilder.reset()
-	for _, g := range l.sortedGroups() {
-		if state := g.newest(); !pb.IsEmptyState(state) && l.lostEntriesTerm > 0 && state.Term <= l.lostEntriesTerm {
-			l.recordBuilder.replica(g.id)
-			l.recordBuilder.state(pb.State{Term: l.lostEntriesTerm + 1, Commit: state.Commit})
-		}
+	if state := l.contents.state; l.lostEntriesTerm > 0 && state.Term > 0 && state.Term <= l.lostEntriesTerm {
+		l.stageState(raftmsg.HardState{Term: l.lostEntriesTerm + 1, Commit: state.Commit})
 	}
 	return l.commit()
 }
 
 // readMarker returns the zero marker if there is none. valid is false if the file is damaged.
 func (l *Log) readMarker() (m deferredSyncMarker, valid bool, err error) {
-	f, err := l.fs.Open(l.fs.PathJoin(l.dir, markerName))
+	f, err := l.fs.Open(filepath.Join(l.dir, markerName))
 	if errors.Is(err, os.ErrNotExist) {
 		return m, true, nil
 	}
@@ -118,7 +96,7 @@ func parseMarker(text string) (m deferredSyncMarker, valid bool) {
 }
 
 func (l *Log) writeMarker(m deferredSyncMarker) error {
-	path := l.fs.PathJoin(l.dir, markerName)
+	path := filepath.Join(l.dir, markerName)
 	f, err := l.fs.Create(path + newSuffix)
 	if err != nil {
 		return err
@@ -132,14 +110,14 @@ func (l *Log) writeMarker(m deferredSyncMarker) error {
 	if err != nil {
 		return err
 	}
-	return l.syncDir(l.dir)
+	return l.syncDir()
 }
 
 // invalidateMarker makes the next startup distrust the kernel's cache. It leaves an empty file,
 // which counts as damaged. If even that fails, the file system has to be mounted again, which
 // changes the cache's id.
 func (l *Log) invalidateMarker() {
-	if f, err := l.fs.Create(l.fs.PathJoin(l.dir, markerName)); err == nil {
+	if f, err := l.fs.Create(filepath.Join(l.dir, markerName)); err == nil {
 		_ = f.Close()
 	}
 }

@@ -45,7 +45,7 @@ func (m model) at(id raftio.NodeInfo) *modelGroup {
 	return m[id]
 }
 
-// save is SaveRaftState.
+// save is Save.
 func (m model) save(u pb.Update) {
 	g := m.at(raftio.GetNodeInfo(u.ShardID, u.ReplicaID))
 	before := g.state
@@ -213,7 +213,7 @@ func (r *random) saving(u pb.Update, ids ...raftio.NodeInfo) act {
 	for _, id := range ids {
 		u.ShardID, u.ReplicaID = id.ShardID, id.ReplicaID
 	}
-	return act{"save", func(l *Log) error { return l.SaveRaftState([]pb.Update{u}, 1) }, func(m model) { m.save(u) }}
+	return act{"save", func(l *Log) error { return l.Save([]pb.Update{u}, 1) }, func(m model) { m.save(u) }}
 }
 
 // appending adds entries behind those of the log, or replaces some that are not committed.

@@ -3,12 +3,11 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	"github.com/lni/vfs"
-
 	"github.com/redoubt-db/redoubt/replica/aio"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 const zeroBuffer = 256 << 10 // nobody writes to it, so it takes no memory
@@ -17,7 +16,7 @@ const zeroBuffer = 256 << 10 // nobody writes to it, so it takes no memory
 // that it read is on the disk: see logRecovery.maybeUnsyncedRecords.
 func Open(o Options) (*Log, error) {
 	if o.FS == nil {
-		o.FS = vfs.Default
+		o.FS = disk.OS{}
 	}
 	if o.SetDirectIO == nil {
 		o.SetDirectIO = aio.Direct
@@ -36,7 +35,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, setDirectIO: o.SetDirectIO, directWriter: o.DirectWriter,
 		runInBackground: o.RunInBackground, sleep: o.Sleep,
-		logsByReplica: map[raftio.NodeInfo]*replicaLog{}, zeroBuf: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs,
+		nodeID: o.NodeID, contents: contents{firstIndex: 1}, zeroBuf: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs,
 		syncDelay: o.SyncDelay}
 	l.backgroundSync.syncTimes = &l.syncTimes
 	l.readPlanPool.New = func() any { return new(readPlan) }
@@ -95,21 +94,21 @@ func (l *Log) open(cacheID func(dir string) string) error {
 }
 
 func (l *Log) makeDir() error {
-	if err := l.fs.MkdirAll(l.dir, 0o700); err != nil {
+	if err := l.fs.MkdirAll(l.dir); err != nil {
 		return err
 	}
-	return l.syncDir(l.fs.PathDir(l.dir))
+	return disk.SyncDir(l.fs, filepath.Dir(l.dir))
 }
 
 // sweep removes files of an interrupted start or removal.
 func (l *Log) sweep(names []string) error {
 	for _, name := range names {
-		if err := l.fs.Remove(l.fs.PathJoin(l.dir, name)); err != nil {
+		if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
 			return err
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	return l.syncDir(l.dir)
+	return l.syncDir()
 }

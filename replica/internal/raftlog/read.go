@@ -4,73 +4,31 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"math"
 	"slices"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// ListNodeInfo lists the replicas that were bootstrapped here.
-func (l *Log) ListNodeInfo() ([]raftio.NodeInfo, error) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	var all []raftio.NodeInfo
-	for id, g := range l.logsByReplica {
-		if g.encodedBootstrap != nil {
-			all = append(all, id)
-		}
-	}
-	slices.SortFunc(all, func(a, b raftio.NodeInfo) int {
-		return cmp.Or(cmp.Compare(a.ShardID, b.ShardID), cmp.Compare(a.ReplicaID, b.ReplicaID))
-	})
-	return all, nil
+// Summary is what a log holds, without the data of its entries.
+type Summary struct {
+	IsBootstrapped bool
+	State          raftmsg.HardState
+	Snapshot       raftmsg.Snapshot // the newest
+	// The log has the entries from FirstIndex to LastIndex, and none if LastIndex is lower.
+	FirstIndex, LastIndex uint64
+	Terms                 raftmsg.Terms
+	ChangeIndexes         []uint64 // of the membership changes among the entries, ascending
 }
 
-// GetBootstrapInfo returns what was saved by SaveBootstrapInfo, or raftio.ErrNoBootstrapInfo.
-func (l *Log) GetBootstrapInfo(shard, replica uint64) (b pb.Bootstrap, err error) {
+// Summary returns what the log holds now.
+func (l *Log) Summary() Summary {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]
-	if g == nil || g.encodedBootstrap == nil {
-		return b, raftio.ErrNoBootstrapInfo
+	c := &l.contents
+	return Summary{
+		IsBootstrapped: c.encodedBootstrap != nil, State: c.state, Snapshot: c.snapshot, FirstIndex: c.firstIndex, LastIndex: c.lastIndex,
+		Terms: slices.Clone(c.terms), ChangeIndexes: slices.Clone(c.changeIndexes),
 	}
-	return b, b.Unmarshal(g.encodedBootstrap)
-}
-
-// GetSnapshot returns the newest snapshot, an empty one if there is none.
-func (l *Log) GetSnapshot(shard, replica uint64) (ss pb.Snapshot, err error) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]
-	if g == nil || g.encodedSnapshot == nil {
-		return ss, nil
-	}
-	return ss, ss.Unmarshal(g.encodedSnapshot)
-}
-
-// ReadRaftState returns the state, and the range of the entries from the newest snapshot's index
-// on.
-func (l *Log) ReadRaftState(shard, replica, snapshot uint64) (raftio.RaftState, error) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	g := l.logsByReplica[raftio.GetNodeInfo(shard, replica)]
-	if g == nil || pb.IsEmptyState(g.newest()) {
-		return raftio.RaftState{}, raftio.ErrNoSavedLog
-	}
-	rs := raftio.RaftState{State: g.newest(), FirstIndex: snapshot}
-	if g.lastIndex == 0 || g.lastIndex == snapshot {
-		return rs, nil
-	}
-	rs.FirstIndex = max(snapshot, g.firstIndex)
-	if g.lastIndex < snapshot || rs.FirstIndex > snapshot+1 {
-		return raftio.RaftState{}, fmt.Errorf("%w: there is a snapshot of index %d, and entries from %d to %d; "+
-			"restore the data directory from a copy", ErrDamaged, snapshot, g.firstIndex, g.lastIndex)
-	}
-	if g.firstIndex <= g.lastIndex {
-		rs.EntryCount = g.lastIndex - rs.FirstIndex + 1
-	}
-	return rs, nil
 }
 
 // Limits of reading.
@@ -78,12 +36,6 @@ const (
 	planMax = 256     // entries looked up at once
 	readMin = 4 << 10 // bytes read at least, if there are as many
 	readMax = 1 << 20 // and at most, unless an entry is longer
-
-	// entriesMax bounds the bytes of entries returned at once, although dragonboat asks for 64 MiB.
-	// A leader resends the missing entries for each heartbeat response, until the member has
-	// received some. A member that was paused answers hundreds of heartbeats at once. A leader that
-	// read 64 MiB for each of them would lose its leadership.
-	entriesMax = 1 << 20
 )
 
 // readPlan holds the offsets of some entries in one segment, and the bytes read.
@@ -95,60 +47,53 @@ type readPlan struct {
 	bufFileOffset    int64 // offset of buf
 }
 
-// IterateEntries appends the entries in [low, high) to ents, and adds their sizes to size. It stops
-// after the entry with which size exceeds maxSize or entriesMax. In the second case it reports a
-// size above maxSize, so that the caller knows that there are more. If maxSize is math.MaxUint64,
-// all entries are returned.
-func (l *Log) IterateEntries(
-	ents []pb.Entry, size, shard, replica, low, high, maxSize uint64,
-) ([]pb.Entry, uint64, error) {
-	limit := maxSize
-	if maxSize < math.MaxUint64 {
-		limit = min(maxSize, entriesMax)
-	}
+// Entries returns the entries in [low, high), as far as the log has them. It stops before the entry
+// with which their size on disk would exceed bytesMax, unless that is the first one.
+func (l *Log) Entries(low, high, bytesMax uint64) (entries []raftmsg.Entry, err error) {
 	if err := l.backgroundSync.awaitSync(); err != nil { // an entry that is being written may not be in the file yet
-		return nil, 0, err
+		return nil, err
 	}
 	l.filesMu.RLock()
 	defer l.filesMu.RUnlock()
 	p := l.readPlanPool.Get().(*readPlan)
 	defer l.putBack(p)
-	for id := raftio.GetNodeInfo(shard, replica); low < high && l.locate(p, id, low, high); {
+	for size := uint64(0); low < high && l.locate(p, low, high); {
 		for _, offset := range p.entryOffsets {
-			payload, err := l.item(p, int64(offset), int64(min(limit-min(size, limit), readMax)))
+			payload, err := l.item(p, int64(offset), int64(min(bytesMax-min(size, bytesMax), readMax)))
 			if err != nil {
-				return nil, 0, err
+				return nil, err
 			}
-			e, ok := decodeEntry(payload)
-			if !ok || e.Index != low {
-				return nil, 0, p.damagedAt(int64(offset))
+			h, body, ok := splitEntry(payload)
+			if !ok || h.index != low {
+				return nil, p.damagedAt(int64(offset))
 			}
-			ents, size, low = append(ents, e), size+uint64(e.SizeUpperLimit()), low+1
-			if size > limit {
-				return ents, max(size, maxSize+1), nil
+			if size += uint64(len(payload)); size > bytesMax && len(entries) > 0 {
+				return entries, nil
 			}
+			entries = append(entries, raftmsg.Entry{Term: h.term, Index: low, Data: raftmsg.EntryData(h.kind, h.key, h.client, body)})
+			low++
 		}
 	}
-	return ents, size, nil
+	return entries, nil
 }
 
 // locate plans the read of the entries from low on that lie in one segment. It is false if there is
 // none.
-func (l *Log) locate(p *readPlan, id raftio.NodeInfo, low, high uint64) bool {
+func (l *Log) locate(p *readPlan, low, high uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	g := l.logsByReplica[id]
-	if g == nil || low < g.firstIndex || low > g.lastIndex {
+	c := &l.contents
+	if low < c.firstIndex || low > c.lastIndex {
 		return false
 	}
-	i, found := slices.BinarySearchFunc(g.entrySpans, low, func(s entrySpan, low uint64) int { return cmp.Compare(s.firstIndex, low) })
+	i, found := slices.BinarySearchFunc(c.entrySpans, low, func(s entrySpan, low uint64) int { return cmp.Compare(s.firstIndex, low) })
 	if !found {
 		i--
 	}
 	if i < 0 {
 		return false
 	}
-	s := g.entrySpans[i]
+	s := c.entrySpans[i]
 	from := low - s.firstIndex
 	to := min(high-s.firstIndex, uint64(len(s.entryOffsets)), from+planMax)
 	p.segment, p.recordsEndOffset, p.entryOffsets = s.segment, s.segment.endOffset, append(p.entryOffsets[:0], s.entryOffsets[from:to]...)

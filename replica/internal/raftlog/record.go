@@ -4,8 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // keepBuffer is the largest buffer that is kept for the next record.
@@ -71,17 +70,20 @@ func (b *recordBuilder) bytes(k itemKind, payload []byte) {
 	b.end()
 }
 
-func (b *recordBuilder) replica(id raftio.NodeInfo) { b.words(kindReplica, id.ShardID, id.ReplicaID) }
-func (b *recordBuilder) state(s pb.State)           { b.words(kindState, s.Term, s.Vote, s.Commit) }
+func (b *recordBuilder) node(id uint64)            { b.words(kindNode, raftmsg.ShardID, id) }
+func (b *recordBuilder) state(s raftmsg.HardState) { b.words(kindState, s.Term, s.Vote, s.Commit) }
 
-// entry appends an entry: type, term, index, key, client, series and the answered one as varints,
-// then the command.
-func (b *recordBuilder) entry(e *pb.Entry) {
+// entryHeaderMax bounds the bytes of an entry before its body.
+const entryHeaderMax = 7 * binary.MaxVarintLen64
+
+// entry appends an entry: type, term, index, key, client and two unused numbers as varints, then
+// the body.
+func (b *recordBuilder) entry(e *raftmsg.Entry) {
 	b.begin(kindEntry)
-	for _, v := range [...]uint64{uint64(uint32(e.Type)), e.Term, e.Index, e.Key, e.ClientID, e.SeriesID, e.RespondedTo} {
+	for _, v := range [...]uint64{uint64(e.Type()), e.Term, e.Index, e.Key(), e.Client(), 0, 0} {
 		b.buf = binary.AppendUvarint(b.buf, v)
 	}
-	b.buf = append(b.buf, e.Cmd...)
+	b.buf = append(b.buf, e.Body()...)
 	b.end()
 }
 
@@ -137,30 +139,22 @@ func zero(b []byte) bool {
 	return true
 }
 
-// decodeEntry returns the entry of an item. Its command is a copy.
-func decodeEntry(payload []byte) (e pb.Entry, ok bool) {
-	var typ uint64
-	for _, to := range [...]*uint64{&typ, &e.Term, &e.Index, &e.Key, &e.ClientID, &e.SeriesID, &e.RespondedTo} {
-		if payload, ok = uvarint(payload, to); !ok {
-			return e, false
-		}
-	}
-	e.Type = pb.EntryType(int32(typ))
-	if len(payload) > 0 {
-		e.Cmd = append(make([]byte, 0, len(payload)), payload...)
-	}
-	return e, typ <= 1<<31-1
+// entryHeader holds the numbers of an entry.
+type entryHeader struct {
+	kind                     raftmsg.EntryType
+	term, index, key, client uint64
 }
 
-// peekEntry returns the parts of an entry that the index of the log needs.
-func peekEntry(payload []byte) (typ pb.EntryType, index uint64, ok bool) {
-	var t, term uint64
-	for _, to := range [...]*uint64{&t, &term, &index} {
+// splitEntry takes the item of an entry apart.
+func splitEntry(payload []byte) (h entryHeader, body []byte, ok bool) {
+	var kind, unused uint64
+	for _, to := range [...]*uint64{&kind, &h.term, &h.index, &h.key, &h.client, &unused, &unused} {
 		if payload, ok = uvarint(payload, to); !ok {
-			return 0, 0, false
+			return h, nil, false
 		}
 	}
-	return pb.EntryType(int32(t)), index, t <= 1<<31-1
+	h.kind = raftmsg.EntryType(kind)
+	return h, payload, kind <= uint64(raftmsg.EntryCommand)
 }
 
 func uvarint(b []byte, to *uint64) (rest []byte, ok bool) {

@@ -4,10 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/lni/dragonboat/v4/raftio"
 )
 
 // logRecovery reads a log.
@@ -78,7 +77,7 @@ func (r *logRecovery) replay() error {
 
 // open calls f with the file of a segment.
 func (r *logRecovery) open(i int, read func(i int, s *segment, in *segmentScanner) error) error {
-	s := &segment{number: r.segmentNumbers[i], path: r.log.fs.PathJoin(r.log.dir, segmentName(r.segmentNumbers[i]))}
+	s := &segment{number: r.segmentNumbers[i], path: filepath.Join(r.log.dir, segmentName(r.segmentNumbers[i]))}
 	f, err := r.log.fs.Open(s.path)
 	if err != nil {
 		return err
@@ -201,22 +200,19 @@ func (r *logRecovery) applyTail(seq uint64) error {
 
 func (r *logRecovery) apply(i int, s *segment, rec record) error {
 	err := r.log.apply(s, rec.offset, rec.body)
-	if err == nil || errors.Is(err, ErrNewer) {
+	if err == nil || errors.Is(err, ErrNewer) || errors.Is(err, ErrDamaged) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", r.damaged(i, rec.offset), err)
 }
 
-// checkComplete fails if live entries are in no segment. It applies the tail to a copy of all
-// groups, since the tail counts but must be written again before it is applied. It returns the
+// checkComplete fails if live entries are in no segment. It applies the tail to a copy of the
+// contents, since the tail counts but must be written again before it is applied. It returns the
 // highest term.
 func (r *logRecovery) checkComplete() (term uint64, err error) {
-	scratch := &logRecovery{log: &Log{fs: r.log.fs, dir: r.log.dir, logsByReplica: map[raftio.NodeInfo]*replicaLog{}},
+	scratch := &logRecovery{log: &Log{fs: r.log.fs, dir: r.log.dir, nodeID: r.log.nodeID, contents: r.log.contents.clone()},
 		segmentNumbers: r.segmentNumbers, newestSegment: r.newestSegment,
 		maybeUnsyncedRecords: r.maybeUnsyncedRecords}
-	for id, g := range r.log.logsByReplica {
-		scratch.log.logsByReplica[id] = g.clone()
-	}
 	if r.newestSegment != nil {
 		end := r.newestSegment.endOffset
 		defer func() { r.newestSegment.endOffset = end }()
@@ -224,14 +220,12 @@ func (r *logRecovery) checkComplete() (term uint64, err error) {
 	if err := scratch.applyTail(math.MaxUint64); err != nil {
 		return 0, err
 	}
-	for _, g := range scratch.log.sortedGroups() {
-		if g.hasMissing() {
-			return 0, fmt.Errorf("%w: %s does not hold the entries from %d to %d any more; restore the data directory from a copy",
-				ErrDamaged, r.log.dir, g.firstIndex, min(g.droppedUpToIndex, g.lastIndex))
-		}
-		term = max(term, g.newest().Term)
+	c := &scratch.log.contents
+	if c.hasMissing() {
+		return 0, fmt.Errorf("%w: %s does not hold the entries from %d to %d any more; restore the data directory from a copy",
+			ErrDamaged, r.log.dir, c.firstIndex, min(c.droppedUpToIndex, c.lastIndex))
 	}
-	return term, nil
+	return c.state.Term, nil
 }
 
 // damaged describes wrong bytes at an offset of a segment, where a record should begin, and says
@@ -239,7 +233,7 @@ func (r *logRecovery) checkComplete() (term uint64, err error) {
 func (r *logRecovery) damaged(i int, offset int64) error {
 	var paths []string
 	for _, number := range r.segmentNumbers[i:] {
-		paths = append(paths, r.log.fs.PathJoin(r.log.dir, segmentName(number)))
+		paths = append(paths, filepath.Join(r.log.dir, segmentName(number)))
 	}
 	broken := fmt.Errorf("%w: %s holds other bytes than were written at offset %d", ErrDamaged, paths[0], offset)
 	var remedy string

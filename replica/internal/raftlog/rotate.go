@@ -2,12 +2,13 @@ package raftlog
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
-	"github.com/lni/vfs"
+	"github.com/redoubt-db/redoubt/replica/disk"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // rotate closes the segment that is written and begins the next.
@@ -63,28 +64,26 @@ func (l *Log) begin(previous prevSegmentLink, records ...*recordBuilder) error {
 // head returns the first items of a segment: everything known except entries, so that earlier
 // segments can be removed.
 func (l *Log) head() *recordBuilder {
-	b := newBuilder()
-	for _, g := range l.sortedGroups() {
-		b.replica(g.id)
-		if g.encodedBootstrap != nil {
-			b.bytes(kindBootstrap, g.encodedBootstrap)
-		}
-		if s := g.newest(); !pb.IsEmptyState(s) {
-			b.state(s)
-		}
-		if g.encodedSnapshot != nil {
-			b.bytes(kindSnapshot, g.encodedSnapshot)
-		}
-		b.words(kindRange, g.firstIndex, g.lastIndex)
+	b, c := newBuilder(), &l.contents
+	b.node(l.nodeID)
+	if c.encodedBootstrap != nil {
+		b.bytes(kindBootstrap, c.encodedBootstrap)
 	}
+	if c.state != (raftmsg.HardState{}) {
+		b.state(c.state)
+	}
+	if c.encodedSnapshot != nil {
+		b.bytes(kindSnapshot, c.encodedSnapshot)
+	}
+	b.words(kindRange, c.firstIndex, c.lastIndex)
 	return b
 }
 
 // create makes a segment with its first records. It gets its name only when all of that is on disk,
 // so a segment without a whole header is damaged.
 func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
-	s := &segment{number: number, salt: salt, path: l.fs.PathJoin(l.dir, segmentName(number))}
-	from := l.fs.PathJoin(l.dir, spareName)
+	s := &segment{number: number, salt: salt, path: filepath.Join(l.dir, segmentName(number))}
+	from := filepath.Join(l.dir, spareName)
 	f, zeroed := l.spareSegment.take()
 	if f == nil {
 		var err error
@@ -93,7 +92,7 @@ func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 			return nil, err
 		}
 	}
-	s.writeFile, s.syncFile = f, vfs.NewSyncingFile(f, vfs.SyncingFileOptions{}).Sync // vfs' Close would sync once more
+	s.writeFile, s.syncFile = f, f.SyncData
 	if sync := s.syncFile; l.syncDelay > 0 {
 		s.syncFile = func() error {
 			time.Sleep(l.syncDelay)
@@ -108,7 +107,7 @@ func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 		err = l.fs.Rename(from, s.path)
 	}
 	if err == nil {
-		err = l.syncDir(l.dir)
+		err = l.syncDir()
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.writeFile.Close())
@@ -134,8 +133,7 @@ func (l *Log) writeFirst(s *segment, content [][]byte) error {
 	return err
 }
 
-// drop removes the leading segments that hold no live entry. The ranges of all groups must be on
-// disk.
+// drop removes the leading segments that hold no live entry. The range of the log must be on disk.
 func (l *Log) drop() error {
 	n := l.droppable()
 	if n == 0 {
@@ -152,24 +150,16 @@ func (l *Log) drop() error {
 			return err
 		}
 	}
-	return l.syncDir(l.dir)
+	return l.syncDir()
 }
 
 // droppable counts the leading segments that hold no live entry.
 func (l *Log) droppable() int {
 	needed := l.active().number
-	for _, g := range l.logsByReplica {
-		if s := g.oldest(); s != nil {
-			needed = min(needed, s.number)
-		}
+	if s := l.contents.oldest(); s != nil {
+		needed = s.number
 	}
 	return slices.IndexFunc(l.segments, func(s *segment) bool { return s.number >= needed })
 }
 
-func (l *Log) syncDir(dir string) error {
-	d, err := l.fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+func (l *Log) syncDir() error { return disk.SyncDir(l.fs, l.dir) }

@@ -25,7 +25,7 @@ func update(term, vote, commit uint64, all ...pb.Entry) pb.Update {
 
 func mustSave(t *testing.T, l *Log, u pb.Update) {
 	t.Helper()
-	if err := l.SaveRaftState([]pb.Update{u}, 1); err != nil {
+	if err := l.Save([]pb.Update{u}, 1); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -192,8 +192,8 @@ func TestRefusesGaps(t *testing.T) {
 		if err := l.RemoveEntriesTo(1, 2, 3); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.SaveRaftState([]pb.Update{c.u}, 1); err == nil || !strings.Contains(err.Error(), "entry") {
-			t.Errorf("%s: SaveRaftState = %v", c.name, err)
+		if err := l.Save([]pb.Update{c.u}, 1); err == nil || !strings.Contains(err.Error(), "entry") {
+			t.Errorf("%s: Save = %v", c.name, err)
 		}
 	}
 }
@@ -210,7 +210,7 @@ func TestNoGarbage(t *testing.T) {
 	save := func() {
 		index++
 		u[0].EntriesToSave[0].Index, u[0].State.Commit = index, index-1
-		if err := l.SaveRaftState(u, 1); err != nil {
+		if err := l.Save(u, 1); err != nil {
 			t.Fatal(err)
 		}
 		l.logsByReplica[raftio.GetNodeInfo(1, 2)].entrySpans[0].entryOffsets = slices.Grow(

@@ -34,7 +34,7 @@ func (s *segmentScanner) bytes(offset, n int64) ([]byte, error) {
 	return s.buf[offset-s.bufFileOffset : offset-s.bufFileOffset+n], nil
 }
 
-// readFull reads all of b, or fails. vfs' file in memory may read less without an error.
+// readFull reads all of b, or fails.
 func readFull(in io.ReaderAt, b []byte, offset int64) error {
 	for len(b) > 0 {
 		n, err := in.ReadAt(b, offset)

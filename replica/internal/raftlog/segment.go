@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/lni/vfs"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 // Zeros are written ahead of the records. A sync then finds the file's size and blocks unchanged,
@@ -34,13 +34,13 @@ type segment struct {
 	spareStarted     bool  // a spare for the next segment was made, or is being made
 	endOffset        int64 // of the last record; guarded by Log.mu once the log is open
 
-	writeFile        vfs.File        // of the newest segment, which is written
+	writeFile        disk.File       // of the newest segment, which is written
 	syncFile         func() error    // fdatasync, where the system has it
 	directIOBuf      *directIOBuffer // nil if it is written through the kernel's cache
 	zeroedUpToOffset int64           // the file has been filled with zeros up to here
 
 	readMu   sync.Mutex
-	readFile vfs.File // opened by the first read
+	readFile disk.File // opened by the first read
 }
 
 func segmentName(number uint64) string { return fmt.Sprintf("%010d%s", number, segmentSuffix) }
@@ -109,7 +109,7 @@ func (s *segment) preallocate(length, limit int64, zeros []byte) error {
 }
 
 // reader returns the file for reading.
-func (s *segment) reader(fs vfs.FS) (vfs.File, error) {
+func (s *segment) reader(fs disk.FS) (disk.File, error) {
 	s.readMu.Lock()
 	defer s.readMu.Unlock()
 	if s.readFile == nil {

@@ -2,11 +2,12 @@ package raftlog
 
 import (
 	"errors"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/lni/vfs"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 const (
@@ -30,7 +31,7 @@ type spareSegment struct {
 
 	mu           sync.Mutex
 	beingCreated bool
-	file         vfs.File // nil if there is none, or not yet
+	file         disk.File // nil if there is none, or not yet
 	fileSize     int64
 }
 
@@ -81,11 +82,11 @@ func (l *Log) makeSpare(direct bool) {
 }
 
 // newSpare returns nil if no spare can be made.
-func (l *Log) newSpare(size int64, direct bool) vfs.File {
-	if u, err := l.fs.GetDiskUsage(l.dir); err == nil && u.AvailBytes < spareFreeFactor*uint64(size) {
+func (l *Log) newSpare(size int64, direct bool) disk.File {
+	if free, err := l.fs.FreeBytes(l.dir); err == nil && free < spareFreeFactor*uint64(size) {
 		return nil
 	}
-	path := l.fs.PathJoin(l.dir, spareName)
+	path := filepath.Join(l.dir, spareName)
 	f, err := l.fs.Create(path)
 	if err != nil {
 		return nil
@@ -99,7 +100,7 @@ func (l *Log) newSpare(size int64, direct bool) vfs.File {
 
 var errClosing = errors.New("raftlog: the log is being closed")
 
-func (l *Log) fillSpare(f vfs.File, size int64, direct bool) error {
+func (l *Log) fillSpare(f disk.File, size int64, direct bool) error {
 	if direct {
 		if err := l.setDirectIO(f, true); err != nil {
 			return err
@@ -121,7 +122,7 @@ func (l *Log) fillSpare(f vfs.File, size int64, direct bool) error {
 }
 
 // take returns the spare and its size, or nil.
-func (s *spareSegment) take() (vfs.File, int64) {
+func (s *spareSegment) take() (disk.File, int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, size := s.file, s.fileSize
@@ -140,7 +141,7 @@ func (l *Log) closeSpare(remove bool) error {
 	}
 	err := f.Close()
 	if remove {
-		err = errors.Join(err, l.fs.Remove(l.fs.PathJoin(l.dir, spareName)))
+		err = errors.Join(err, l.fs.Remove(filepath.Join(l.dir, spareName)))
 	}
 	return err
 }

@@ -59,11 +59,11 @@ func TestWriter(t *testing.T) {
 		}
 	}
 	w.fails = fmt.Errorf("write and sync: %w", syscall.EIO)
-	if err := l.SaveRaftState([]pb.Update{update(1, 1, 0, entries(502, 601, 1)...)}, 1); !errors.Is(err, syscall.EIO) {
+	if err := l.Save([]pb.Update{update(1, 1, 0, entries(502, 601, 1)...)}, 1); !errors.Is(err, syscall.EIO) {
 		t.Errorf("a write that failed: %v", err)
 	}
 	w.fails = nil
-	if err := l.SaveRaftState([]pb.Update{update(1, 1, 0, entries(502, 502, 1)...)}, 1); !errors.Is(err, syscall.EIO) {
+	if err := l.Save([]pb.Update{update(1, 1, 0, entries(502, 502, 1)...)}, 1); !errors.Is(err, syscall.EIO) {
 		t.Errorf("behind a write that failed: %v", err)
 	}
 	_ = l.Close()

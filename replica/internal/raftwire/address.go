@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// ValidAddress reports whether an address is a host name or an IP address with a port. dragonboat's
-// own check knows only IPv4.
+// ValidAddress reports whether an address is a host name or an IP address with a port.
 func ValidAddress(address string) bool {
 	host, port, err := net.SplitHostPort(address)
 	if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n == 0 {

@@ -17,9 +17,8 @@ const (
 	methodChunk    = 200
 )
 
-// Limits of a payload, in bytes. dragonboat ends a batch of messages at 64 MiB, unless a single
-// message is larger. The largest message has one entry of a gigabyte (replica's unappliedMax).
-// Snapshots come in chunks of 2 MiB.
+// Limits of a payload, in bytes. The largest batch has one entry of a gigabyte, and releases before
+// 0.5.0 may add 64 MiB of other messages. Snapshots come in chunks of 2 MiB.
 const (
 	messagesMax = 1<<30 + 1<<26
 	chunkMax    = 4 << 20
@@ -33,7 +32,7 @@ var (
 	errSize        = errors.New("raftwire: a message has no plausible size")
 	errPayload     = errors.New("raftwire: the checksum of a message is wrong")
 	errEncoding    = errors.New("raftwire: a message cannot be decoded")
-	errNoReceiver  = errors.New("raftwire: a message is addressed to nobody")
+	errOtherNode   = errors.New("raftwire: a snapshot is addressed to another node")
 	errEndOfStream = errors.New("raftwire: the sender has sent all it had")
 )
 

@@ -9,7 +9,6 @@ import (
 
 // nonblockingWriter writes as much to a connection as fits in the kernel's buffer.
 type nonblockingWriter struct {
-	conn          net.Conn
 	rawConn       syscall.RawConn
 	toWrite       []byte
 	bytesWritten  int
@@ -17,17 +16,7 @@ type nonblockingWriter struct {
 	writeCallback func(fd uintptr) bool // allocated once
 }
 
-// init finds the TCP connection below an encrypted one.
-func (w *nonblockingWriter) init(conn net.Conn) {
-	if w.conn = conn; conn == nil {
-		return
-	}
-	if s, ok := conn.(*tlsConn); ok {
-		w.conn = s.underlying.Conn
-	}
-	if c, ok := w.conn.(syscall.Conn); ok {
-		w.rawConn, _ = c.SyscallConn()
-	}
+func (w *nonblockingWriter) init(conn *net.TCPConn) (err error) {
 	w.writeCallback = func(fd uintptr) bool {
 		for {
 			if w.bytesWritten, w.err = writeNow(fd, w.toWrite); w.err != syscall.EINTR {
@@ -35,10 +24,9 @@ func (w *nonblockingWriter) init(conn net.Conn) {
 			}
 		}
 	}
+	w.rawConn, err = conn.SyscallConn()
+	return err
 }
-
-// possible reports whether the connection can be written to in this way.
-func (w *nonblockingWriter) possible() bool { return w.rawConn != nil }
 
 // write returns the number of bytes written, which may be 0.
 func (w *nonblockingWriter) write(b []byte) (int, error) {

@@ -2,16 +2,12 @@ package raftwire
 
 import (
 	"bufio"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"net"
 	"os"
 	"time"
-
-	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
 const (
@@ -21,7 +17,7 @@ const (
 	largeKeep  = 3 << 20 // a larger buffer is not kept for the next one
 
 	// How long to wait for the next frame, and for the rest of one. The sender closes a connection
-	// after a minute without messages.
+	// after two minutes without messages.
 	idleMax    = 3 * time.Minute
 	frameMax   = 5 * time.Second
 	frameBytes = 1 << 20 // a second is added to frameMax for each of these
@@ -79,7 +75,6 @@ type frameReader struct {
 	conn           *deadlineReader
 	buf            *bufio.Reader
 	encrypted      bool
-	tlsRecords     *tlsRecordReader // under TLS
 	largeFrameBuf  []byte
 	lastFrameBytes int // bytes in buf of the last returned frame
 }
@@ -88,9 +83,6 @@ func newFrameReader(conn net.Conn, encrypted bool) (*frameReader, error) {
 	p := &deadlineReader{Conn: conn, checkInterval: deadlineCheckInterval}
 	p.expect(frameMax) // a client that connects is expected to send at once
 	f := &frameReader{conn: p, buf: bufio.NewReaderSize(p, readBuffer), encrypted: encrypted}
-	if s, ok := conn.(*tls.Conn); ok {
-		f.tlsRecords, _ = s.NetConn().(*tlsRecordReader)
-	}
 	return f, conn.SetReadDeadline(time.Now().Add(p.checkInterval))
 }
 
@@ -152,24 +144,6 @@ func (f *frameReader) payload(h frameHeader) ([]byte, error) {
 	return f.readLarge(int(h.payloadBytes))
 }
 
-// more reports whether the whole next frame has arrived, so that read would not wait. The last
-// payload stays good.
-func (f *frameReader) more() bool {
-	rest := f.buf.Buffered() - f.lastFrameBytes
-	if rest == 0 && f.tlsRecords != nil {
-		return f.tlsRecords.more()
-	}
-	if rest < headerSize {
-		return false
-	}
-	b, err := f.buf.Peek(f.lastFrameBytes + headerSize)
-	if err != nil || parseMagic(b[f.lastFrameBytes:]) != nil {
-		return false
-	}
-	h, err := parseHeader(b[f.lastFrameBytes:])
-	return err == nil && uint64(rest-headerSize) >= h.payloadBytes
-}
-
 // readLarge reads a payload that does not fit the buffer. It allocates at most twice the bytes that
 // have arrived.
 func (f *frameReader) readLarge(size int) ([]byte, error) {
@@ -197,32 +171,4 @@ func unexpectedEOF(err error) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
-}
-
-// decode decodes a payload. The result does not alias payload. dragonboat's generated decoders may
-// panic; here that is an error.
-func decode(into pb.Unmarshaler, payload []byte) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errEncoding, p)
-		}
-	}()
-	if err := into.Unmarshal(payload); err != nil {
-		return fmt.Errorf("%w: %v", errEncoding, err)
-	}
-	return nil
-}
-
-// decodeMessages decodes a batch. dragonboat panics at a message without a receiver.
-func decodeMessages(payload []byte) (pb.MessageBatch, error) {
-	var batch pb.MessageBatch
-	if err := decode(&batch, payload); err != nil {
-		return pb.MessageBatch{}, err
-	}
-	for i := range batch.Requests {
-		if batch.Requests[i].To == 0 {
-			return pb.MessageBatch{}, errNoReceiver
-		}
-	}
-	return batch, nil
 }

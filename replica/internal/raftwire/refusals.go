@@ -106,4 +106,4 @@ func hostOf(address string) string {
 
 // Refusals lists the hosts whose certificates were refused lately, in order. The owner of the
 // transport logs them.
-func (t *Transport) Refusals() []TLSRefusal { return t.tlsRefusals.list(t.clock()) }
+func (t *Transport) Refusals() []TLSRefusal { return t.tlsRefusals.list(time.Now()) }

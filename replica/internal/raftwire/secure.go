@@ -63,7 +63,7 @@ func clientHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (ne
 // serverHandshake is clientHandshake for the server's side. That side writes nothing but an end
 // marker.
 func serverHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
-	s := tls.Server(newTLSRecordReader(conn), config)
+	s := tls.Server(conn, config)
 	return s, handshake(ctx, s)
 }
 

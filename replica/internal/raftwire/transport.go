@@ -8,13 +8,12 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/lni/dragonboat/v4/config"
-	"github.com/lni/dragonboat/v4/raftio"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 const (
@@ -26,40 +25,26 @@ const (
 
 var errFull = errors.New("raftwire: there are too many connections")
 
-// New returns a node's transport. It is its own factory: dragonboat calls Create, then Start.
-func New(log *slog.Logger) *Transport {
-	t := &Transport{log: log, acceptedConnsMax: acceptMax, clock: time.Now, acceptedConns: map[net.Conn]struct{}{}}
-	t.ctx, t.cancel = context.WithCancel(context.Background())
-	return t
-}
+// Options of a transport.
+type Options struct {
+	NodeID, GroupID uint64
+	ListenAddress   string
+	TLS             *TLSFiles // nil: not encrypted
+	ConnectionsMax  int       // lowers the number of connections that are accepted at once, unless it is 0
+	Logger          *slog.Logger
 
-// Limit lowers the number of connections that are accepted at once. It must be called before Start;
-// 0 changes nothing.
-func (t *Transport) Limit(connections int) {
-	if connections > 0 {
-		t.acceptedConnsMax = min(t.acceptedConnsMax, connections)
-	}
+	// OnMessages gets the messages for this node, in order for each connection. It may change the
+	// slice, but not keep it.
+	OnMessages func([]raftmsg.Message)
+	// OnSnapshot gets a snapshot for this node. Unless it fails, it must read the file to its end.
+	OnSnapshot func(from uint64, s raftmsg.Snapshot, file io.Reader) error
 }
-
-// Create is called once.
-func (t *Transport) Create(c config.NodeHostConfig, deliver raftio.MessageHandler, take raftio.ChunkHandler) raftio.ITransport {
-	t.config, t.onMessages, t.onSnapshotChunk = c, deliver, take
-	return t
-}
-
-// Validate reports whether one can listen on an address, host:port, and connect to it.
-func (t *Transport) Validate(address string) bool { return ValidAddress(address) }
 
 // Transport is the transport of one node. Any goroutine may call its methods, except Start and
 // Close.
 type Transport struct {
-	log              *slog.Logger
-	config           config.NodeHostConfig
-	onMessages       raftio.MessageHandler
-	onSnapshotChunk  raftio.ChunkHandler
-	acceptedConnsMax int      // of accepted connections
-	allowedCertNames []string // see Allow
-	clock            func() time.Time
+	o   Options
+	log *slog.Logger
 
 	ctx       context.Context // ends with Close
 	cancel    context.CancelFunc
@@ -68,38 +53,48 @@ type Transport struct {
 	workers   sync.WaitGroup
 
 	mu            sync.Mutex
-	acceptedConns map[net.Conn]struct{} // accepted
+	acceptedConns map[net.Conn]struct{}
 	closed        bool
 
+	peersMu   sync.Mutex // is taken before peer.mu
+	addresses map[uint64]string
+	peers     map[uint64]*peer
+	batch     []raftmsg.Message // Send's buffer
+
 	tlsRefusals              tlsRefusalLog
-	directConns              directConns
 	receivedMessages         atomic.Int64
 	receivedBytes, sentBytes atomic.Int64 // bytes of frames
 }
 
-var (
-	_ raftio.ITransport       = (*Transport)(nil)
-	_ config.TransportFactory = (*Transport)(nil)
-)
-
-// Name appears in dragonboat's log.
-func (t *Transport) Name() string { return "redoubt" }
-
-// Start listens on all addresses of the configured host.
-func (t *Transport) Start() error {
-	secure, err := t.config.GetServerTLSConfig()
-	if err != nil {
-		return fmt.Errorf("raftwire: certificates: %w", err)
+// New returns a transport that can send. It receives from Start on.
+func New(o Options) *Transport {
+	if o.ConnectionsMax <= 0 || o.ConnectionsMax > acceptMax {
+		o.ConnectionsMax = acceptMax
 	}
-	t.tls.Store(t.accepting(secure))
-	addresses, err := listenOn(t.ctx, t.config.GetListenAddress())
+	t := &Transport{
+		o: o, log: o.Logger, acceptedConns: map[net.Conn]struct{}{}, addresses: map[uint64]string{}, peers: map[uint64]*peer{},
+	}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	return t
+}
+
+// Start listens on all addresses of the configured host. Call Close even if it fails.
+func (t *Transport) Start() error {
+	if t.o.TLS != nil {
+		secure, err := t.o.TLS.load()
+		if err != nil {
+			return fmt.Errorf("raftwire: certificates: %w", err)
+		}
+		t.tls.Store(secure)
+	}
+	addresses, err := listenOn(t.ctx, t.o.ListenAddress)
 	if err != nil {
 		return fmt.Errorf("raftwire: %w", err)
 	}
 	for _, address := range addresses {
 		l, err := net.Listen(family(address), address)
 		if err != nil {
-			return fmt.Errorf("raftwire: %w", err) // dragonboat calls Close
+			return fmt.Errorf("raftwire: %w", err)
 		}
 		t.listeners = append(t.listeners, l)
 	}
@@ -109,19 +104,13 @@ func (t *Transport) Start() error {
 	return nil
 }
 
-// fullRecords keeps TLS from beginning with small records.
-func fullRecords(c *tls.Config) *tls.Config {
-	if c != nil {
-		c.DynamicRecordSizingDisabled = true
-	}
-	return c
-}
-
 // Close returns when no more messages are delivered.
-func (t *Transport) Close() error {
+func (t *Transport) Close() {
+	t.peersMu.Lock()
+	t.cancel()
+	t.peersMu.Unlock()
 	t.mu.Lock()
 	t.closed = true
-	t.cancel()
 	for _, l := range t.listeners {
 		_ = l.Close()
 	}
@@ -130,7 +119,6 @@ func (t *Transport) Close() error {
 	}
 	t.mu.Unlock()
 	t.workers.Wait()
-	return nil
 }
 
 // accept serves each connection. If the process has too many open files, it waits and goes on.
@@ -164,7 +152,7 @@ func (t *Transport) add(conn net.Conn) error {
 	switch {
 	case t.closed:
 		return conn.Close()
-	case len(t.acceptedConns) >= t.acceptedConnsMax:
+	case len(t.acceptedConns) >= t.o.ConnectionsMax:
 		return errFull
 	}
 	t.acceptedConns[conn] = struct{}{}
@@ -176,8 +164,8 @@ func (t *Transport) add(conn net.Conn) error {
 		switch {
 		case err == nil || t.ctx.Err() != nil:
 		case errors.As(err, &refused):
-			t.tlsRefusals.refuse(from, err, t.clock())
-		case isNoteworthy(err) && t.tlsRefusals.isNew(from, err, t.clock()):
+			t.tlsRefusals.refuse(from, err, time.Now())
+		case isNoteworthy(err) && t.tlsRefusals.isNew(from, err, time.Now()):
 			t.log.Warn("A connection to Raft's port was closed", "from", from, "err", err)
 		default:
 			t.log.Debug("A connection to Raft's port ended", "from", from, "err", err)
@@ -221,7 +209,7 @@ func (t *Transport) serve(conn net.Conn) error {
 	if err != nil {
 		return err
 	}
-	filters := heartbeatBacklogFilter{hasNextFrame: in.more}
+	var messages []raftmsg.Message
 	for {
 		method, payload, err := in.read()
 		switch {
@@ -231,11 +219,30 @@ func (t *Transport) serve(conn net.Conn) error {
 			return writeEndMarker(conn)
 		case err != nil:
 			return err
+		case method == methodChunk:
+			return t.receiveSnapshot(conn, in, payload)
 		}
-		if more, err := t.receive(method, payload, &filters); err != nil || !more {
+		if messages, err = t.receiveMessages(messages[:0], payload); err != nil {
 			return err
 		}
 	}
+}
+
+// receiveMessages delivers a batch, and returns buf for the next one. It drops messages for other
+// nodes, such as one that had this address before.
+func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte) ([]raftmsg.Message, error) {
+	t.receivedBytes.Add(int64(headerSize + len(payload)))
+	messages, groupID, err := raftmsg.DecodeBatch(buf, payload)
+	if err != nil {
+		return nil, errEncoding
+	}
+	t.receivedMessages.Add(int64(len(messages)))
+	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return groupID != t.o.GroupID || m.To != t.o.NodeID })
+	if len(messages) > 0 {
+		t.o.OnMessages(messages)
+	}
+	clear(messages)
+	return messages, nil
 }
 
 // Bytes returns how many bytes of messages and snapshots were received and sent.
@@ -243,116 +250,6 @@ func (t *Transport) Bytes() (in, out int64) { return t.receivedBytes.Load(), t.s
 
 // Received returns the number of messages received.
 func (t *Transport) Received() int64 { return t.receivedMessages.Load() }
-
-// heartbeatBacklogFilter drops the redundant heartbeats that a paused member reads when it resumes,
-// and the redundant responses that it sends, on one connection.
-type heartbeatBacklogFilter struct {
-	responses    heartbeatResponseFilter
-	heartbeats   heartbeatFilter
-	hasNextFrame func() bool // reports whether the next frame has arrived
-}
-
-// receive delivers one payload, and reports whether to read the next.
-func (t *Transport) receive(method uint16, payload []byte, filters *heartbeatBacklogFilter) (more bool, err error) {
-	t.receivedBytes.Add(int64(headerSize + len(payload)))
-	if method == methodMessages {
-		batch, err := decodeMessages(payload)
-		if err != nil {
-			return false, err
-		}
-		t.receivedMessages.Add(int64(len(batch.Requests)))
-		now := t.clock()
-		filters.responses.filter(&batch, now)
-		if filters.heartbeats.filter(&batch, now, filters.hasNextFrame); len(batch.Requests) > 0 {
-			t.onMessages(batch)
-		}
-		return true, nil
-	}
-	var chunk pb.Chunk
-	if err := decode(&chunk, payload); err != nil {
-		return false, err
-	}
-	return t.onSnapshotChunk(chunk), nil // dragonboat logs the reason
-}
-
-// GetConnection connects to a node for messages. The connection ends with ctx, or when it is
-// closed.
-func (t *Transport) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
-	o, err := t.connect(ctx, target)
-	if err != nil {
-		return nil, err
-	}
-	m := &messageConn{frameWriter: o, directConns: &t.directConns}
-	m.nonblocking.init(o.conn)
-	return m, nil
-}
-
-// GetSnapshotConnection is GetConnection for one snapshot.
-func (t *Transport) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
-	o, err := t.connect(ctx, target)
-	if err != nil {
-		return nil, err
-	}
-	return &snapshotConn{frameWriter: o}, nil
-}
-
-func (t *Transport) connect(ctx context.Context, target string) (frameWriter, error) {
-	config, err := t.clientTLS(target)
-	if err != nil {
-		return frameWriter{}, err
-	}
-	dialer := net.Dialer{Timeout: dialMax, KeepAlive: keepAlive}
-	conn, err := dialer.DialContext(ctx, "tcp", target)
-	if err != nil {
-		return frameWriter{}, err
-	}
-	if err := tune(conn); err != nil {
-		return frameWriter{}, errors.Join(err, conn.Close())
-	}
-	o := frameWriter{conn: conn, sentBytes: &t.sentBytes, encrypted: config != nil, stopWatchingCtx: context.AfterFunc(ctx, func() {
-		_ = conn.Close()
-	})}
-	if config != nil {
-		if o.conn, err = clientHandshake(ctx, conn, config); err != nil {
-			o.close()
-			return frameWriter{}, fmt.Errorf("raftwire: handshake with %s: %w", target, err)
-		}
-	}
-	return o, nil
-}
-
-// serverTLS reads the files for each connection, as clientTLS does, so that certificates can be
-// replaced without a restart. If they cannot be read, the last good ones are used.
-func (t *Transport) serverTLS() *tls.Config {
-	last := t.tls.Load()
-	if last == nil {
-		return nil
-	}
-	secure, err := t.config.GetServerTLSConfig()
-	if err != nil {
-		t.log.Warn("the certificates for other members cannot be read; those read before stay in use", "err", err)
-		return last
-	}
-	t.tls.Store(t.accepting(secure))
-	return secure
-}
-
-// clientTLS returns nil if connections are not encrypted. dragonboat refuses IPv6 addresses, so it
-// does not get the address.
-func (t *Transport) clientTLS(target string) (*tls.Config, error) {
-	host, _, err := net.SplitHostPort(target)
-	if err != nil {
-		return nil, fmt.Errorf("raftwire: %w", err)
-	}
-	config, err := t.config.GetClientTLSConfig("host:1")
-	if err != nil {
-		return nil, fmt.Errorf("raftwire: certificates: %w", err)
-	}
-	if config != nil {
-		config.ServerName = host
-	}
-	return fullRecords(config), nil
-}
 
 // tune makes a connection notice a dead peer, send small messages at once, and drop unsent bytes
 // when it is closed.

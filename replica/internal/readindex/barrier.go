@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // limitResponses keeps the leader from committing an entry that some holder of a lease lacks.
@@ -15,19 +15,20 @@ import (
 //	a has 8, b holds a lease and has 7      Raft learns: a has 7
 //	b has 8, or its lease has expired       Raft learns: a has 8
 //
-// An expired lease needs no timer, since each heartbeat brings responses.
-func (t *Tracker) limitResponses(list []pb.Message) []pb.Message {
+// The leader's own acknowledgement needs no limit, since a leader that grants leases is no quorum
+// by itself. An expired lease needs no timer, since each heartbeat brings responses.
+func (t *Tracker) limitResponses(list []raftmsg.Message) []raftmsg.Message {
 	l := &t.lastLeadership
 	if l.term != t.term || l.term == 0 {
 		return list
 	}
-	isAck := func(m *pb.Message) bool {
-		return m.Type == pb.ReplicateResp && !m.Reject && m.Term == l.term && m.To == t.o.SelfID
+	isAck := func(m *raftmsg.Message) bool {
+		return m.Type == raftmsg.AppendResp && !m.Reject && m.Term == l.term
 	}
 	for i := range list {
 		if m := &list[i]; isAck(m) {
 			p := l.peer(m.From)
-			p.matchIndex = max(p.matchIndex, m.LogIndex)
+			p.matchIndex = max(p.matchIndex, m.Index)
 		}
 	}
 	limit := uint64(math.MaxUint64)
@@ -39,15 +40,15 @@ func (t *Tracker) limitResponses(list []pb.Message) []pb.Message {
 	for i := range list {
 		if m := &list[i]; isAck(m) {
 			p := l.peer(m.From)
-			m.LogIndex = min(m.LogIndex, max(limit, p.raftMatchIndex))
-			p.raftMatchIndex = max(p.raftMatchIndex, m.LogIndex)
+			m.Index = min(m.Index, max(limit, p.raftMatchIndex))
+			p.raftMatchIndex = max(p.raftMatchIndex, m.Index)
 		}
 	}
 	for _, p := range l.peers {
 		if index := min(p.matchIndex, limit); index > p.raftMatchIndex {
 			p.raftMatchIndex = index
-			list = append(list, pb.Message{
-				Type: pb.ReplicateResp, ShardID: t.o.RaftShardID, From: p.id, To: t.o.SelfID, Term: l.term, LogIndex: index,
+			list = append(list, raftmsg.Message{
+				Type: raftmsg.AppendResp, From: p.id, To: t.o.SelfID, Term: l.term, Index: index,
 			})
 		}
 	}

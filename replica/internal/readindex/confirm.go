@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// FallbackAfter is the time after which a read also tries dragonboat's ReadIndex.
+	// FallbackAfter is the time after which a read also tries Raft's ReadIndex.
 	FallbackAfter = 30 * time.Millisecond
 	// probeInterval is the time between two attempts while confirmation does not work, as under a
 	// leader of an older version.
@@ -38,19 +38,19 @@ type pendingRead struct {
 	usedRaftFallback bool
 }
 
-// Read calls done(nil) when this member has applied every write that any client saw before the
-// call. Errors come only from Options.FallbackReadIndex. done is called once, perhaps before Read
-// returns.
+// Read finishes when this member has applied every write that any client saw before the call. It
+// passes done to Options.Finish or Options.FallbackReadIndex, or a function that calls it once to
+// both.
 func (t *Tracker) Read(done func(error)) {
 	t.mu.Lock()
-	defer t.unlock()
+	defer t.mu.Unlock()
 	r, now := &t.ownReads, t.o.Now()
 	index, leased := t.leaseIndex(now)
 	switch {
 	case leased:
 		r.pendingReads = append(r.pendingReads, pendingRead{readIndex: index, startedAt: now, done: done})
-	case t.closed || t.leaderID == 0 || !r.lastAttemptConfirmed && now < r.nextProbeAt:
-		t.fallbackCallbacks = append(t.fallbackCallbacks, done)
+	case t.leaderID == 0 || !r.lastAttemptConfirmed && now < r.nextProbeAt:
+		t.o.FallbackReadIndex(done)
 		return
 	default:
 		r.lastReadSeq++
@@ -69,7 +69,7 @@ func (t *Tracker) Read(done func(error)) {
 // request asks for the confirmation of the newest read.
 func (t *Tracker) request() {
 	r := &t.ownReads
-	m := message{kind: kindRequest, processID: t.processID, readSeq: r.lastReadSeq}
+	m := message{kind: kindRequest, processID: t.o.ProcessID, readSeq: r.lastReadSeq}
 	toLeader := m
 	toLeader.flags = flagLeader
 	if t.leaderID == t.o.SelfID {
@@ -98,18 +98,18 @@ func (t *Tracker) request() {
 }
 
 // answerTo returns this member's answer to a request. The leader's index covers the writes that
-// followers may have shown, those that it has shown itself, and those of earlier terms.
+// it has committed, and those of earlier terms.
 func (t *Tracker) answerTo(request *message) message {
 	m := message{kind: kindAnswer, flags: request.flags, processID: request.processID, readSeq: request.readSeq, term: t.term}
 	if l := &t.lastLeadership; request.flags&flagLeader != 0 && t.isLeader() {
-		m.indexToApply, m.voters = max(l.announcedCommitIndex, t.o.ApplyingIndex(), l.membershipIndex), l.voters
+		m.indexToApply, m.voters = max(l.commitIndex, l.membershipIndex), l.voters
 	}
 	return m
 }
 
 func (t *Tracker) onAnswer(from uint64, m *message) {
 	r := &t.ownReads
-	if m.processID != t.processID || m.readSeq <= r.answersByMember[from].readSeq {
+	if m.processID != t.o.ProcessID || m.readSeq <= r.answersByMember[from].readSeq {
 		return
 	}
 	if len(r.answersByMember) > 2*votersMax { // former members
@@ -147,27 +147,16 @@ func (r *ownReads) isConfirmed(seq uint64) bool {
 	return count >= quorum(r.leaderAnswer.voters)
 }
 
-// Applied must be called when the state machine has applied entries.
-func (t *Tracker) Applied() {
-	if t.readsAwaitApply.Load() {
-		t.mu.Lock()
-		defer t.unlock()
-		t.finishReads()
-	}
-}
-
 // finishReads completes the reads whose index is applied.
 func (t *Tracker) finishReads() {
 	r := &t.ownReads
-	t.readsAwaitApply.Store(true) // before the check, so that a concurrent call of Applied is not missed
 	r.pendingReads = slices.DeleteFunc(r.pendingReads, func(p pendingRead) bool {
-		if p.seq != 0 || !t.o.HasApplied(p.readIndex) {
+		if p.seq != 0 || p.readIndex > t.appliedIndex {
 			return false
 		}
-		t.readyCallbacks = append(t.readyCallbacks, p.done)
+		t.o.Finish(p.done)
 		return true
 	})
-	t.readsAwaitApply.Store(len(r.pendingReads) > 0)
 }
 
 // retryOverdue starts the fallback for reads that have waited too long. They stay in the list,
@@ -183,7 +172,7 @@ func (t *Tracker) retryOverdue(now time.Duration) {
 	r.pendingReads = slices.DeleteFunc(r.pendingReads, func(p pendingRead) bool { return now-p.startedAt > attemptMax })
 }
 
-// fallBack starts dragonboat's ReadIndex for a read. The path that finishes first completes it.
+// fallBack starts Raft's ReadIndex for a read. The path that finishes first completes it.
 func (t *Tracker) fallBack(p *pendingRead) {
 	if p.usedRaftFallback {
 		return
@@ -195,5 +184,5 @@ func (t *Tracker) fallBack(p *pendingRead) {
 			done(err)
 		}
 	}
-	t.fallbackCallbacks = append(t.fallbackCallbacks, p.done)
+	t.o.FallbackReadIndex(p.done)
 }

@@ -1,9 +1,8 @@
-// Package readindex decides when a member may answer a linearizable read, without Raft's goroutine.
+// Package readindex decides when a member may answer a linearizable read.
 //
-// dragonboat's ReadIndex takes two round trips at a follower, and runs on the goroutine that waits
-// for the disk. This package watches Raft's messages and saves, and exchanges a few messages of its
-// own, which are answered on the goroutine that receives them. It only ever delays Raft's messages,
-// so it cannot make Raft unsafe. Whenever it cannot decide, the read falls back to dragonboat.
+// Raft's own ReadIndex takes two round trips at a follower. This package watches Raft's state and
+// messages, and exchanges a few messages of its own. It only ever delays Raft's messages, so it
+// cannot make Raft unsafe. Whenever it cannot decide, the read falls back to Raft's ReadIndex.
 //
 // Every path finds an index that is at least that of each write which any client saw before the
 // read began. The read runs when this member has applied that index.

@@ -1,9 +1,9 @@
 package readindex
 
 import (
-	"hash/maphash"
+	"github.com/zeebo/xxh3"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // filterBuckets is the size of a keyFilter. A read waits needlessly if a pending write has a key in
@@ -15,14 +15,14 @@ const filterBuckets = 4096
 //
 //	log      7 FLUSHDB   8 SET a   9 SET b      GET a needs 8, GET b 9, GET c 7
 type keyFilter struct {
-	seed          maphash.Seed
+	seed          uint64
 	anyKeyIndex   uint64 // the last entry that may change any key
 	indexByBucket [filterBuckets]uint64
 	logTimeMillis int64 // no unapplied entry above anyKeyIndex advances log time beyond this
 }
 
 func (f *keyFilter) bucket(key []byte) *uint64 {
-	return &f.indexByBucket[maphash.Bytes(f.seed, key)%filterBuckets]
+	return &f.indexByBucket[xxh3.HashSeed(key, f.seed)%filterBuckets]
 }
 
 // touchAll records that the entries up to index may change any key.
@@ -30,13 +30,13 @@ func (f *keyFilter) touchAll(index uint64) { f.anyKeyIndex = max(f.anyKeyIndex, 
 
 // addToFilter records saved entries, before lastLogIndex includes them. Only a holder examines
 // them.
-func (t *Tracker) addToFilter(entries []pb.Entry) {
+func (t *Tracker) addToFilter(entries []raftmsg.Entry) {
 	f := &t.filter
 	if t.followerLease.expiresAt == 0 {
 		f.touchAll(entries[len(entries)-1].Index)
 		return
 	}
-	if t.o.HasApplied(t.lastLogIndex) {
+	if t.appliedIndex >= t.lastLogIndex {
 		f.logTimeMillis = 0 // so that one proposer with a wrong clock has no lasting effect
 	}
 	var index uint64
@@ -67,5 +67,5 @@ func (t *Tracker) IsCurrentFor(keys [][]byte) (logTimeMillis int64, current bool
 	for _, key := range keys {
 		index = max(index, *t.filter.bucket(key))
 	}
-	return t.filter.logTimeMillis, t.o.HasApplied(max(t.followerLease.leaderLastIndex, min(index, t.lastLogIndex)))
+	return t.filter.logTimeMillis, t.appliedIndex >= max(t.followerLease.leaderLastIndex, min(index, t.lastLogIndex))
 }

@@ -70,16 +70,17 @@ func (g *leaseGrantor) hasHolders(now time.Duration) (found bool) {
 	return found
 }
 
-// renewIfDue starts a round, about once per heartbeat interval. Rounds are tied to Raft's
-// heartbeats: if those stop because the leader's disk hangs, the promises run out before the
-// election.
-func (t *Tracker) renewIfDue() {
+// Renew starts a round. The leader calls it with each heartbeat: if those stop because its disk
+// hangs, the promises run out before the election.
+func (t *Tracker) Renew() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	l := &t.lastLeadership
 	if !t.leasesOn.Load() && l.newestRoundAt == 0 {
 		return
 	}
 	now := t.o.Now()
-	if now-l.newestRoundAt < t.o.HeartbeatInterval/2 {
+	if now <= l.newestRoundAt {
 		return
 	}
 	if !t.leasesOn.Load() || !t.isLeader() || now < l.transferEndsAt {
@@ -120,7 +121,7 @@ func (t *Tracker) mayHold(p *peerLeaseState, now time.Duration) bool {
 func (t *Tracker) grant(p *peerLeaseState, m *message) {
 	now := m.roundSentAt
 	if p.mayHoldLeaseUntil <= now {
-		p.grantLogIndex = t.lastLogIndex // entries up to here may be committed without this member
+		p.grantLogIndex = t.lastLeadership.lastIndex // entries up to here may be committed without this member
 	}
 	m.processID, m.holderClockAtAck, m.leaseDuration, m.indexToApply = p.processID, p.peerClockAtAck, t.lastLeadership.ownLeaseUntil-now,
 		p.grantLogIndex

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // messageKind is the type of a message. The numbers are part of the protocol between members.
@@ -28,11 +28,11 @@ const (
 	flagLeader                        // in a kindRequest: the sender takes the receiver for the leader
 )
 
-// votersMax bounds the list in a message. A larger group uses dragonboat's ReadIndex.
+// votersMax bounds the list in a message. A larger group uses Raft's ReadIndex.
 const votersMax = 64
 
-// message is a message of this package. It travels as the only entry of a Ping without a term,
-// which dragonboat ignores. So a member of an older version simply does not answer.
+// message is a message of this package. It travels as the payload of a Ping, which members before
+// 0.4.0 ignore.
 type message struct {
 	kind             messageKind
 	flags            ackFlags
@@ -87,9 +87,6 @@ func decode(b []byte) (m message, ok bool) {
 	return m, ok
 }
 
-// post queues a message, which unlock sends.
 func (t *Tracker) post(to uint64, m message) {
-	t.outbox = append(t.outbox, pb.Message{
-		Type: pb.Ping, ShardID: t.o.RaftShardID, From: t.o.SelfID, To: to, Entries: []pb.Entry{{Cmd: m.encode()}},
-	})
+	t.o.Send(raftmsg.Message{Type: raftmsg.Ping, From: t.o.SelfID, To: to, Payload: m.encode()})
 }

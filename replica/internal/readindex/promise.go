@@ -3,7 +3,7 @@ package readindex
 import (
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // This file has a member's side of leases: the promise that it makes, and the lease that it holds.
@@ -16,7 +16,7 @@ type noVotePromise struct {
 	// inheritedUntil is the end of the promise that an earlier process may have made. Its round is
 	// not known, so it cannot be released.
 	inheritedUntil time.Duration
-	deferredVotes  []pb.Message // votes and requests for votes that wait for the end of the promise
+	deferredVotes  []raftmsg.Message // votes and requests for votes that wait for the end of the promise
 }
 
 // followerLease is this member's lease as a follower.
@@ -38,8 +38,8 @@ func PromiseFor(election time.Duration) time.Duration { return election * 4 / 5 
 // of PromiseFor durably, for the next process's Options.InheritedPromiseMax.
 func (t *Tracker) SetLeases(on bool) {
 	t.mu.Lock()
-	defer t.unlock()
-	if t.closed || t.leasesOn.Swap(on) == on || on {
+	defer t.mu.Unlock()
+	if t.leasesOn.Swap(on) == on || on {
 		return
 	}
 	t.suspendLeases()
@@ -69,7 +69,7 @@ func (t *Tracker) IsCurrent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	index, leased := t.leaseIndex(t.o.Now())
-	return leased && t.o.HasApplied(index)
+	return leased && index <= t.appliedIndex
 }
 
 // leaseIndex returns the index that a read has to wait for, if this member holds a lease.
@@ -78,7 +78,7 @@ func (t *Tracker) leaseIndex(now time.Duration) (index uint64, leased bool) {
 	case !t.leasesOn.Load():
 		return 0, false
 	case t.isLeader():
-		return t.lastLeadership.announcedCommitIndex, now < t.lastLeadership.ownLeaseUntil
+		return t.lastLeadership.commitIndex, now < t.lastLeadership.ownLeaseUntil
 	}
 	return max(t.followerLease.leaderLastIndex, t.lastLogIndex), now < t.followerLease.expiresAt
 }
@@ -92,14 +92,14 @@ func (t *Tracker) onRenew(from uint64, m *message) {
 	}
 	now := t.o.Now()
 	*h = followerLease{leaderID: from, term: m.term, renewalRound: m.roundSentAt}
-	ack := message{kind: kindAck, term: m.term, roundSentAt: m.roundSentAt, processID: t.processID, holderClockAtAck: now}
-	if t.leasesOn.Load() && m.term == t.term && t.knowsLastIndex {
+	ack := message{kind: kindAck, term: m.term, roundSentAt: m.roundSentAt, processID: t.o.ProcessID, holderClockAtAck: now}
+	if t.leasesOn.Load() && m.term == t.term {
 		ack.flags |= flagWants
 		if m.noVoteDuration > 0 && m.noVoteDuration <= PromiseFor(t.o.ElectionTimeout) {
 			t.promise(m.roundSentAt, now+m.noVoteDuration)
 			ack.flags |= flagPromised
 		}
-		if m.leaseDuration > 0 && m.processID == t.processID {
+		if m.leaseDuration > 0 && m.processID == t.o.ProcessID {
 			h.expiresAt, h.leaderLastIndex = m.holderClockAtAck+m.leaseDuration, m.indexToApply
 			ack.flags |= flagHolds
 		}
@@ -122,10 +122,10 @@ func (t *Tracker) onRelease(term uint64, round time.Duration) {
 	}
 }
 
-// deferVote keeps a vote, or a request for votes, while a promise lasts. The caller has recorded
-// the message's term, so the promise is not renewed. The message is not dropped, because during a
+// deferVote keeps a vote, or a request for votes, while a promise lasts. Stepped has recorded the
+// message's term, so the promise is not renewed. The message is not dropped, because during a
 // transfer of the leadership the release is about to arrive.
-func (t *Tracker) deferVote(m *pb.Message) bool {
+func (t *Tracker) deferVote(m *raftmsg.Message) bool {
 	if !t.noVotePromise.isBound(t.o.Now()) {
 		return false
 	}
@@ -140,7 +140,10 @@ func (t *Tracker) sendVotesIfFree(now time.Duration) {
 		return
 	}
 	if !v.isBound(now) {
-		t.outbox, v.deferredVotes = append(t.outbox, v.deferredVotes...), nil
+		for _, m := range v.deferredVotes {
+			t.o.Send(m)
+		}
+		v.deferredVotes = nil
 	} else if v.leaderTerm == t.term && now < v.expiresAt {
 		v.deferredVotes = nil // the election is over, since this term has a leader
 	}

@@ -1,1 +1,0 @@
-// Go wants an assembly file beside a function without a body: see logdb.go.

@@ -1,0 +1,279 @@
+package core
+
+import (
+	"log/slog"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+	"github.com/redoubt-db/redoubt/replica/internal/readindex"
+)
+
+// Never is the deadline of a timer that is not set.
+const Never = time.Duration(math.MaxInt64)
+
+// Config of a member. All fields are required.
+type Config struct {
+	NodeID uint64
+	Seed   uint64 // differs between processes
+
+	HeartbeatInterval, ElectionTimeout time.Duration
+	ReadTimeout                        time.Duration
+	// UnappliedBytesMax is how much of the log a busy follower accepts before it has applied it. A
+	// leader accepts twice as much.
+	UnappliedBytesMax uint64
+
+	Log          Log
+	MachineIndex uint64 // the last command that the machine has applied
+
+	LostTerm        uint64      // see lostEntriesGuard
+	ResumeAfterLoss func() bool // whether this member agrees to resume without lost entries
+
+	// See readindex.Options.
+	InheritedPromiseMax time.Duration
+	LeaseClock          func() time.Duration
+	Footprint           func(e *raftmsg.Entry, touch func(key []byte)) (logTimeMillis int64, known bool)
+
+	Logger *slog.Logger
+	Fatal  func(reason string) // is called if the member cannot continue, and must not return
+}
+
+// Output is what the caller has to do after an event. The caller empties it.
+type Output struct {
+	Messages       []raftmsg.Message
+	SnapshotsFor   []uint64 // members to send the applied state to; see SnapshotSent
+	Finished       []Finished
+	Leaders        []Leader // changes of the leader or the term, in order
+	MembersChanged bool
+}
+
+// Finished is a proposal or a read with its outcome. The caller calls Done(Err).
+type Finished struct {
+	Done func(error)
+	Err  error
+}
+
+// Leader is a member's knowledge of the leader.
+type Leader struct {
+	ID   uint64 // 0 if it is not known
+	Term uint64
+}
+
+// Core is one member.
+type Core struct {
+	Out Output
+
+	cfg     Config
+	node    *raft.RawNode
+	storage storage
+	rand    *rand.Rand
+	tracker *readindex.Tracker
+	now     time.Duration // of the current event
+	closed  bool
+
+	// Raft's state, which may not be saved yet.
+	state     raftmsg.HardState
+	role      raft.StateType
+	leader    Leader
+	lastIndex uint64
+	termStart uint64 // of a leader: the index of its term's first entry
+
+	// The state after the applied entries.
+	appliedIndex, appliedTerm uint64
+	machineIndex              uint64 // above appliedIndex only if the log has lost its end
+	members                   raftmsg.Membership
+
+	peers []*peer // the other members
+	// hadPeers says that another node may know entries of this process: a message was sent, or a
+	// membership change appended.
+	hadPeers bool
+	lastAck  acknowledgement
+
+	saves     saveQueue
+	applies   applyQueue
+	election  electionState
+	proposals []proposal
+	reads     raftReads
+	pollAt    time.Duration // for the tracker
+	restoring restoreState
+	deferring deferredSyncPolicy
+	guard     lostEntriesGuard
+}
+
+// peer is this member's knowledge of another one.
+type peer struct {
+	id        uint64
+	contactAt time.Duration // of its last message; 0 if there was none
+
+	// Of a leader.
+	matchIndex      uint64        // the last entry that it has acknowledged in this term
+	heartbeatRespAt time.Duration // when Raft last got one of its heartbeat responses
+	healthyAt       time.Duration // when it last answered a heartbeat while not recovering; 0 if it is recovering
+	notice          commitNotice
+	snapshot        snapshotTransfer
+}
+
+// peer returns nil for a node that is not a member.
+func (c *Core) peer(id uint64) *peer {
+	for _, p := range c.peers {
+		if p.id == id {
+			return p
+		}
+	}
+	return nil
+}
+
+func (c *Core) setMembers(m raftmsg.Membership) {
+	var peers []*peer
+	for _, id := range slices.Concat(m.Voters, m.Learners) {
+		if p := c.peer(id); p != nil {
+			peers = append(peers, p)
+		} else if id != c.cfg.NodeID {
+			peers = append(peers, &peer{id: id})
+		}
+	}
+	for _, p := range c.peers {
+		c.sendDelayedNotice(p) // so that a removed member learns of its removal
+	}
+	c.members, c.peers, c.Out.MembersChanged = m, peers, true
+}
+
+func (c *Core) isLeader() bool { return c.role == raft.StateLeader }
+
+// Status is the part of a member's state that its node reports.
+type Status struct {
+	FirstIndex, LastIndex uint64 // of the saved entries that Raft can use
+	CommitIndex           uint64
+	AppliedIndex          uint64 // including Raft's own entries
+	// IsSingleNode says that this member leads a group of one, has applied everything from earlier
+	// terms, and that no other node knows an entry of this process. Only this node acknowledges
+	// writes then, after applying them, so its machine is always current.
+	IsSingleNode  bool
+	MayDeferUntil time.Duration // until then, entries may be acknowledged before they are synced
+}
+
+// Status returns the member's state.
+func (c *Core) Status() Status {
+	s := Status{
+		FirstIndex: c.storage.baseIndex + 1, LastIndex: c.storage.lastIndex, CommitIndex: c.state.Commit, AppliedIndex: c.appliedIndex,
+		IsSingleNode: c.isLeader() && len(c.peers) == 0 && !c.hadPeers && c.appliedIndex >= c.termStart && !c.closed,
+	}
+	s.MayDeferUntil = c.mayDeferUntil(s.IsSingleNode)
+	return s
+}
+
+// Members returns the applied membership.
+func (c *Core) Members() raftmsg.Membership { return c.members }
+
+// Tracker returns the tracker of reads, for its methods that any goroutine may call.
+func (c *Core) Tracker() *readindex.Tracker { return c.tracker }
+
+// LastContact returns when a member last sent a message, or false if it never did.
+func (c *Core) LastContact(node uint64) (time.Duration, bool) {
+	if p := c.peer(node); p != nil && p.contactAt != 0 {
+		return p.contactAt, true
+	}
+	return 0, false
+}
+
+// Deadline returns when Timer has to be called, or Never.
+func (c *Core) Deadline() time.Duration {
+	at := min(c.electionDeadline(), c.pollAt, c.reads.deadline())
+	for i := range c.proposals {
+		at = min(at, c.proposals[i].deadline)
+	}
+	for _, p := range c.peers {
+		at = min(at, p.notice.deadline(), p.snapshot.deadline())
+	}
+	return at
+}
+
+// Timer handles everything that is due. The time of all events is positive, and never decreases.
+func (c *Core) Timer(now time.Duration) {
+	c.now = now
+	for _, p := range c.peers {
+		if now >= p.notice.deadline() {
+			c.sendDelayedNotice(p)
+		}
+		if now >= p.snapshot.deadline() {
+			c.reportSnapshot(p)
+		}
+	}
+	if now >= c.electionDeadline() {
+		c.onElectionTimer()
+	}
+	if now >= c.pollAt {
+		if c.pollAt = Never; c.tracker.Poll() {
+			c.pollAt = now + pollInterval
+		}
+	}
+	c.expireRequests()
+	c.process()
+}
+
+// process takes the library's output until there is none. Every event ends with it.
+func (c *Core) process() {
+	c.requestReadIndex()
+	for c.node.HasReady() {
+		c.handleReady(c.node.Ready())
+		c.requestReadIndex()
+	}
+}
+
+func (c *Core) handleReady(rd raft.Ready) {
+	before, wasLeader := c.state, c.isLeader()
+	if rd.HardState != nil {
+		c.state = raftmsg.HardState{Term: rd.GetTerm(), Vote: rd.GetVote(), Commit: rd.GetCommit()}
+	}
+	leader := Leader{ID: c.leader.ID, Term: c.state.Term}
+	if rd.SoftState != nil {
+		leader.ID, c.role = rd.Lead, rd.RaftState
+	}
+	entries := c.enqueueSave(&rd, before)
+	c.tracker.Stepped(c.state, leader.ID, entries)
+	if leader != c.leader {
+		c.onLeaderChange(leader, wasLeader, entries)
+	}
+	for _, r := range rd.ReadStates {
+		c.onReadIndex(r)
+	}
+	for _, m := range rd.Messages {
+		switch m.GetTo() {
+		case raft.LocalAppendThread:
+			c.afterSaves(m.Responses...)
+		case raft.LocalApplyThread:
+			c.applies.waiting = append(c.applies.waiting, applyItem{committed: m})
+		default:
+			c.sendFromRaft(m)
+		}
+	}
+	if len(entries) > 0 {
+		c.leaveIfRemoving()
+	}
+}
+
+// step passes a message to Raft, which may refuse it: a proposal without a leader, or a response
+// from a node that is not a member. Its sender retries.
+func (c *Core) step(m *pb.Message) { _ = c.node.Step(m) }
+
+// Close finishes all proposals and reads with an error, as it does with later ones.
+func (c *Core) Close() {
+	c.tracker.Close()
+	c.closed = true
+	for _, p := range c.proposals {
+		c.finish(p.done, ErrUnknown)
+	}
+	for _, r := range c.reads.pending {
+		c.finish(r.done, ErrClosed)
+	}
+	c.proposals, c.reads.pending = nil, nil
+}
+
+func (c *Core) finish(done func(error), err error) {
+	c.Out.Finished = append(c.Out.Finished, Finished{done, err})
+}

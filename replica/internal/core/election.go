@@ -1,0 +1,189 @@
+package core
+
+import (
+	"math"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+)
+
+// electionState holds the timers of Raft.
+//
+// Only a leader ticks, once per heartbeat, and only if it has peers. A follower sets a timer
+// instead: after one election timeout of silence it forgets its leader, so that it may vote, and up
+// to half a timeout later it campaigns. So an idle follower does not wake up, and the library's own
+// random timeout, which cannot be seeded, is never consulted.
+type electionState struct {
+	tickAt               time.Duration
+	forgetAt, campaignAt time.Duration
+	hadGrace             bool   // the current silence has been extended once
+	replayEnd            uint64 // the last entry at startup
+
+	takeOver      Leader // has asked this member to succeed it
+	takeOverUntil time.Duration
+
+	removalIndex uint64      // of the last entry in the log that removes this member; 0 if there is none
+	withheldAck  *pb.Message // see isRemovingItself
+}
+
+func (c *Core) restartElectionTimer() {
+	e, timeout := &c.election, c.cfg.ElectionTimeout
+	e.forgetAt, e.hadGrace = c.now+timeout, false
+	e.campaignAt = e.forgetAt + time.Duration(c.rand.Int64N(int64(timeout/2)))
+}
+
+func (c *Core) electionDeadline() time.Duration {
+	switch {
+	case c.closed, c.isLeader() && len(c.peers) == 0:
+		return Never
+	case c.isLeader():
+		return c.election.tickAt
+	case c.leader.ID != 0:
+		return c.election.forgetAt
+	case c.members.IsVoter(c.cfg.NodeID):
+		return c.election.campaignAt
+	}
+	return Never
+}
+
+func (c *Core) onElectionTimer() {
+	switch e := &c.election; {
+	case c.isLeader():
+		c.tick()
+	case c.leader.ID != 0 && !e.hadGrace && c.now-e.forgetAt > c.cfg.HeartbeatInterval:
+		// The timer is late, so this process was paused. The leader's messages may be waiting.
+		grace := c.now + c.cfg.HeartbeatInterval - e.forgetAt
+		e.forgetAt, e.campaignAt, e.hadGrace = e.forgetAt+grace, e.campaignAt+grace, true
+	case c.leader.ID != 0:
+		_ = c.node.ForgetLeader() // it has no error for a follower
+	default:
+		if c.restartElectionTimer(); c.mayCampaign() {
+			_ = c.node.Campaign() // likewise
+		}
+	}
+}
+
+func (c *Core) tick() {
+	c.election.tickAt = c.now + c.cfg.HeartbeatInterval
+	if c.isDiskStalled() {
+		return
+	}
+	c.decideDeferring()
+	c.node.Tick()
+	if c.process(); c.isLeader() {
+		c.tracker.Renew()
+		c.leaveIfRemoving()
+	}
+}
+
+// mayCampaign reports whether this member could serve as the leader soon. The library also refuses
+// while a committed membership change is not applied. To find one, it would read all that is left
+// to replay from the disk.
+func (c *Core) mayCampaign() bool {
+	return !c.isDiskStalled() && c.appliedIndex >= max(c.restoring.index, min(c.state.Commit, c.election.replayEnd))
+}
+
+// campaignIfAsked starts an election that need not wait for a timeout: that of a sole voter, or of
+// a successor. Applied calls it again, since unapplied entries may prevent the campaign. It reports
+// whether it has stepped Raft.
+func (c *Core) campaignIfAsked() bool {
+	self, e := c.cfg.NodeID, &c.election
+	switch {
+	case c.role != raft.StateFollower || c.closed || !c.mayCampaign():
+		return false
+	case c.members.IsSoleVoter(self):
+		_ = c.node.Campaign() // it has no error for a follower
+	case c.now < e.takeOverUntil && e.takeOver == c.leader:
+		c.step(toRaft(&raftmsg.Message{Type: raftmsg.TimeoutNow, From: c.leader.ID, To: self, Term: c.leader.Term}))
+	default:
+		return false
+	}
+	return true
+}
+
+// onLeaderChange is called when the term or the known leader has changed, with the entries that
+// were appended in the same step.
+func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.Entry) {
+	if leader.Term != c.leader.Term {
+		c.deferring.permittedUntil, c.reads.lastHeartbeatHint, c.election.withheldAck = 0, 0, nil
+	}
+	if c.isLeader() {
+		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
+		for _, p := range c.peers {
+			p.matchIndex, p.healthyAt = 0, 0
+		}
+	} else if wasLeader || c.role == raft.StateCandidate {
+		c.restartElectionTimer()
+	}
+	if leader.ID != 0 {
+		c.guard.onLeader()
+		c.reads.retryAt = 0
+	}
+	c.leader, c.Out.Leaders = leader, append(c.Out.Leaders, leader)
+}
+
+// Transfer asks the leader to make a voter its successor. The request may be lost.
+func (c *Core) Transfer(now time.Duration, successor uint64) {
+	c.now = now
+	if c.members.IsVoter(successor) {
+		c.node.TransferLeader(successor)
+	}
+	c.process()
+}
+
+// isRemovingItself reports whether this member is the leader, and its log has its own removal.
+//
+// If the leader of two voters committed that and left, the other one might miss the commit, and
+// wait for the leader's vote forever. So such a leader withholds its own acknowledgements, and
+// transfers the leadership. Its successor commits the removal. In a larger group the others may
+// commit it sooner, but then they are a quorum without the leader.
+func (c *Core) isRemovingItself() bool {
+	return c.election.removalIndex != 0 && c.isLeader() && len(c.members.Voters) > 1
+}
+
+// leaveIfRemoving transfers the leadership to the responsive voter with the longest log.
+func (c *Core) leaveIfRemoving() {
+	if !c.isRemovingItself() || c.node.BasicStatus().LeadTransferee != 0 {
+		return
+	}
+	var best *peer
+	for _, p := range c.healthyVoters() {
+		if best == nil || p.matchIndex > best.matchIndex {
+			best = p
+		}
+	}
+	if best != nil {
+		c.node.TransferLeader(best.id)
+	}
+}
+
+// rejectedChange is called when a committed change turns out to have no effect.
+func (c *Core) rejectedChange(index uint64) {
+	if e := &c.election; index == e.removalIndex {
+		if e.removalIndex = 0; e.withheldAck != nil {
+			c.step(e.withheldAck)
+		}
+	}
+}
+
+func (c *Core) isOwnRemoval(e *raftmsg.Entry) bool {
+	change := changeOf(e)
+	return change.Kind == raftmsg.Remove && change.Node == c.cfg.NodeID
+}
+
+// findOwnRemoval returns the last of the saved changes that removes this member, or 0.
+func (c *Core) findOwnRemoval(changeIndexes []uint64) (found uint64, err error) {
+	for _, index := range changeIndexes {
+		entries, err := c.cfg.Log.Entries(index, index+1, math.MaxUint64)
+		if err != nil {
+			return 0, err
+		}
+		if len(entries) == 1 && entries[0].Valid() && c.isOwnRemoval(&entries[0]) {
+			found = index
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,189 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+)
+
+const (
+	stoppedWarningInterval = 10 * time.Second // between two log lines about a group that cannot elect
+
+	// blockedTimeouts is how many election timeouts votes must have been withheld before that is
+	// reported. A voter whose vote counts may answer a moment later.
+	blockedTimeouts = 3
+)
+
+// lostEntriesGuard keeps Raft safe when members lose entries that they have acknowledged, which a
+// crash of the machine does to a member that defers its syncs. In plain Raft such a member could
+// elect a leader that lacks committed entries.
+//
+// Terms and votes are always synced, so the member knows the last term in which it may have
+// acknowledged something: its lost term. There are three rules:
+//
+//   - It restarts in the next term (raftlog does that), so that no leader relies on its old
+//     acknowledgements.
+//   - Its vote, also for itself, counts only for a log that ends after the lost term. Such a log
+//     comes from a later leader, which has everything that was committed up to then.
+//   - The first entry of a term is always synced (raftlog does that too).
+//
+// The member has recovered when its own log ends after the lost term. If a majority is recovering,
+// no election can succeed. The group may then resume, if the recovering members agree, with a
+// leader that has the votes of all voters: no log is more complete than that one.
+//
+// Candidates enforce the rules, by withholding from Raft the votes that do not count. So they also
+// learn who is recovering. lost_tail_model_test.go checks the rules.
+type lostEntriesGuard struct {
+	selfID             uint64
+	lostEntriesTerm    uint64 // 0: this member never lost entries
+	recovering         bool
+	mayResumeAfterLoss func() bool
+	members            *raftmsg.Membership
+	blockedWindow      time.Duration // see blockedTimeouts
+
+	campaign electionCampaign
+	// The first and the last time at which a quorum would have elected this member, had all votes
+	// counted. Both are 0 while there is a leader.
+	blockedSince, blockedAt time.Duration
+	warnAt                  time.Duration // the earliest time of the next warning
+}
+
+// electionCampaign is this member's latest attempt to be elected.
+type electionCampaign struct {
+	responseType      raftmsg.Type // the type that answers its requests
+	term, lastLogTerm uint64
+
+	willingVoters    []uint64          // other voters that have granted their vote
+	grantingVoters   []uint64          // those of them whose vote counts, or would if the group resumed
+	withheldVotes    []raftmsg.Message // votes that count only if all voters grant theirs
+	recoveringVoters []uint64          // other voters that have said so
+}
+
+func newLostEntriesGuard(cfg *Config, members *raftmsg.Membership, lastLogTerm uint64) lostEntriesGuard {
+	return lostEntriesGuard{
+		selfID: cfg.NodeID, lostEntriesTerm: cfg.LostTerm, recovering: !coversLostTail(lastLogTerm, cfg.LostTerm),
+		mayResumeAfterLoss: cfg.ResumeAfterLoss, members: members, blockedWindow: blockedTimeouts * cfg.ElectionTimeout,
+	}
+}
+
+// coversLostTail reports whether a log that ends in lastLogTerm has everything that a member may
+// have lost.
+func coversLostTail(logTerm, lostTerm uint64) bool { return lostTerm == 0 || logTerm > lostTerm }
+
+// onSaved gets the term of the last saved entry, and reports whether that has ended the recovery.
+func (t *lostEntriesGuard) onSaved(lastLogTerm uint64) (recovered bool) {
+	recovered = t.recovering && coversLostTail(lastLogTerm, t.lostEntriesTerm)
+	t.recovering = t.recovering && !recovered
+	return recovered
+}
+
+// onLeader is called when this member has learned of a leader.
+func (t *lostEntriesGuard) onLeader() {
+	t.campaign, t.blockedSince, t.blockedAt = electionCampaign{}, 0, 0
+}
+
+// beforeSend adds this member's state to an outgoing message.
+func (t *lostEntriesGuard) beforeSend(m *raftmsg.Message) {
+	switch m.Type {
+	case raftmsg.PreVote:
+		t.startCampaign(m, raftmsg.PreVoteResp)
+	case raftmsg.Vote:
+		t.startCampaign(m, raftmsg.VoteResp)
+	case raftmsg.PreVoteResp, raftmsg.VoteResp:
+		// The lost term is sent even after the recovery: Raft may have decided before it.
+		m.LostTerm, m.Recovering, m.Resumes = t.lostEntriesTerm, t.recovering, t.lostEntriesTerm > 0 && t.mayResumeAfterLoss()
+	case raftmsg.HeartbeatResp, raftmsg.StaleTerm:
+		m.Recovering = t.recovering
+	}
+}
+
+func (t *lostEntriesGuard) startCampaign(request *raftmsg.Message, response raftmsg.Type) {
+	request.ChecksLostTerm = true
+	if c := &t.campaign; c.responseType != response || c.term != request.Term || c.lastLogTerm != request.LogTerm {
+		*c = electionCampaign{responseType: response, term: request.Term, lastLogTerm: request.LogTerm}
+	}
+}
+
+// onVoteRequest reports whether Raft may see a request. A candidate of an older version would count
+// any vote.
+func (t *lostEntriesGuard) onVoteRequest(m *raftmsg.Message) bool {
+	return m.ChecksLostTerm || coversLostTail(m.LogTerm, t.lostEntriesTerm)
+}
+
+// onVoteResponse returns the messages that Raft gets in place of a response.
+func (t *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) []raftmsg.Message {
+	c := &t.campaign
+	c.recoveringVoters = slices.DeleteFunc(c.recoveringVoters, func(node uint64) bool { return node == m.From })
+	if m.Recovering && t.members.IsVoter(m.From) {
+		c.recoveringVoters = append(c.recoveringVoters, m.From)
+	}
+	lostTerm := max(m.LostTerm, t.lostEntriesTerm)
+	if m.Type != c.responseType || m.Term != c.term || m.Reject {
+		if m.Reject || lostTerm == 0 {
+			return []raftmsg.Message{m}
+		}
+		return nil // a vote in an earlier campaign, whose log is no longer known
+	}
+	if !slices.Contains(c.willingVoters, m.From) && t.members.IsVoter(m.From) {
+		c.willingVoters = append(c.willingVoters, m.From)
+	}
+	if !coversLostTail(c.lastLogTerm, lostTerm) && len(c.willingVoters)+1 > len(t.members.Voters)/2 {
+		t.blockedSince, t.blockedAt = cmp.Or(t.blockedSince, now), now
+	}
+	var counted []raftmsg.Message
+	switch {
+	case coversLostTail(c.lastLogTerm, lostTerm):
+		counted = append(counted, m)
+	case !coversLostTail(c.lastLogTerm, m.LostTerm) && !m.Resumes, !coversLostTail(c.lastLogTerm, t.lostEntriesTerm) &&
+		!t.mayResumeAfterLoss():
+		return nil
+	case !slices.Contains(c.grantingVoters, m.From):
+		c.withheldVotes = append(c.withheldVotes, m)
+	}
+	if !slices.Contains(c.grantingVoters, m.From) {
+		c.grantingVoters = append(c.grantingVoters, m.From)
+	}
+	if len(c.withheldVotes) > 0 && t.isUnanimous() {
+		counted, c.grantingVoters, c.withheldVotes = append(counted, c.withheldVotes...), nil, nil
+	}
+	return counted
+}
+
+// isUnanimous reports whether all members have voted for this one. A learner does not vote, and
+// might have applied entries that the voters lack.
+func (t *lostEntriesGuard) isUnanimous() bool {
+	return len(t.members.Learners) == 0 && !slices.ContainsFunc(t.members.Voters, func(node uint64) bool {
+		return node != t.selfID && !slices.Contains(t.campaign.grantingVoters, node)
+	})
+}
+
+// preventsElection reports whether this member's campaigns have found that the rules leave no
+// quorum: a majority is recovering, or the voters that answer are a quorum only with those that
+// are.
+func (t *lostEntriesGuard) preventsElection(now time.Duration) bool {
+	voters, recovering := len(t.members.Voters), len(t.campaign.recoveringVoters)
+	if t.recovering {
+		recovering++
+	}
+	return recovering > 0 && voters > 1 && voters-recovering <= voters/2 ||
+		t.blockedAt-t.blockedSince >= t.blockedWindow && now-t.blockedAt < t.blockedWindow
+}
+
+// Recovery reports whether this member may still lack entries that it has lost, and whether such
+// losses keep the group from electing a leader.
+func (c *Core) Recovery(now time.Duration) (recovering, groupCannotElect bool) {
+	return c.guard.recovering, c.leader.ID == 0 && c.guard.preventsElection(now)
+}
+
+func (c *Core) warnIfStopped() {
+	if _, stopped := c.Recovery(c.now); !stopped || c.now < c.guard.warnAt {
+		return
+	}
+	c.guard.warnAt = c.now + stoppedWarningInterval
+	c.cfg.Logger.Error("The group has stopped: voters crashed while syncs were deferred, too few others are running, and acknowledged "+
+		"writes may be lost. Start all voters. If that is not enough, continue with the most complete log by setting "+
+		"resume-after-power-loss yes on each; a group with learners or a lost voter needs redoubt recover",
+		"resume-after-power-loss", c.cfg.ResumeAfterLoss())
+}

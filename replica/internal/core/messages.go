@@ -1,0 +1,238 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+)
+
+// Receive handles messages from other nodes. It may change the slice.
+func (c *Core) Receive(now time.Duration, messages []raftmsg.Message) {
+	c.now = now
+	if c.closed {
+		return
+	}
+	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return !c.isWellFormed(&m) })
+	for i := range messages {
+		c.observe(&messages[i])
+	}
+	messages = c.tracker.Received(messages)
+	for i := range messages {
+		c.receive(&messages[i])
+		c.process() // the checks of the next message need Raft's state
+	}
+	c.process()
+}
+
+// isWellFormed refuses what no member sends, since the library would panic.
+func (c *Core) isWellFormed(m *raftmsg.Message) bool {
+	if !raftmsg.ValidNode(m.From) || m.From == c.cfg.NodeID || m.To != c.cfg.NodeID {
+		return false
+	}
+	switch m.Type {
+	case raftmsg.Ping, raftmsg.ReadIndex:
+		return true
+	case raftmsg.Transfer:
+		return raftmsg.ValidNode(m.Hint)
+	case raftmsg.Propose:
+		return len(m.Entries) > 0 && !slices.ContainsFunc(m.Entries, func(e raftmsg.Entry) bool { return !e.Valid() })
+	case raftmsg.Append:
+		term := m.LogTerm
+		for i := range m.Entries {
+			e := &m.Entries[i]
+			if e.Index != m.Index+1+uint64(i) || e.Term < max(term, 1) || e.Term > m.Term || !e.Valid() {
+				return false
+			}
+			term = e.Term
+		}
+		return m.Term != 0 && (m.Index == 0) == (m.LogTerm == 0)
+	case raftmsg.AppendResp:
+		if m.Term == c.state.Term && c.isLeader() && m.Index > c.lastIndex {
+			return false
+		}
+	case raftmsg.HeartbeatResp:
+		if m.Term == c.state.Term && m.Hint > c.reads.lastHeartbeatHint {
+			return false
+		}
+	}
+	return m.Term != 0
+}
+
+// observe records what a message shows about its sender, before the tracker lowers
+// acknowledgements.
+func (c *Core) observe(m *raftmsg.Message) {
+	p := c.peer(m.From)
+	if p == nil {
+		return
+	}
+	p.contactAt = c.now
+	switch {
+	case m.Type == raftmsg.Propose, m.Type == raftmsg.ReadIndex:
+		c.markActive(p.id)
+	case m.Term != c.state.Term:
+	case m.Type == raftmsg.AppendResp && !m.Reject:
+		p.matchIndex = max(p.matchIndex, m.Index)
+	case m.Type == raftmsg.HeartbeatResp && m.Recovering:
+		p.healthyAt = 0
+	case m.Type == raftmsg.HeartbeatResp:
+		p.healthyAt = c.now
+	}
+}
+
+func (c *Core) receive(m *raftmsg.Message) {
+	switch m.Type {
+	case raftmsg.Append, raftmsg.Heartbeat:
+		c.receiveFromLeader(m)
+	case raftmsg.HeartbeatResp:
+		if c.isHeartbeatRespNeeded(m) {
+			c.step(toRaft(m))
+		}
+	case raftmsg.StaleTerm:
+		if m.Term > c.state.Term && !c.transferForRecovery(m) {
+			c.step(toRaft(m))
+		}
+	case raftmsg.PreVote, raftmsg.Vote:
+		if c.guard.onVoteRequest(m) {
+			c.step(toRaft(m))
+		}
+	case raftmsg.PreVoteResp, raftmsg.VoteResp:
+		for _, vote := range c.guard.onVoteResponse(c.now, *m) {
+			c.step(toRaft(&vote))
+		}
+		c.warnIfStopped()
+	case raftmsg.TimeoutNow:
+		if m.Term == c.state.Term && m.From == c.leader.ID {
+			c.election.takeOver, c.election.takeOverUntil = c.leader, c.now+c.cfg.ElectionTimeout
+			c.campaignIfAsked()
+		}
+	case raftmsg.Transfer:
+		if c.members.IsVoter(m.Hint) {
+			c.step(toRaft(m))
+		}
+	default:
+		if converted := toRaft(m); converted != nil {
+			c.step(converted)
+		}
+	}
+}
+
+func (c *Core) receiveFromLeader(m *raftmsg.Message) {
+	if m.Term < c.state.Term {
+		c.step(toRaft(m)) // Raft answers with its term
+		return
+	}
+	c.restartElectionTimer()
+	if m.Type == raftmsg.Append {
+		if !c.isBacklogFull() {
+			c.step(toRaft(m))
+		}
+		return
+	}
+	if m.Commit > c.lastIndex {
+		c.cfg.Fatal(fmt.Sprintf("this member's Raft log ends at entry %d, but it has acknowledged entry %d to the leader: its data "+
+			"directory is an older copy, or its disk has lost synced writes. Start it with an empty data directory to join again",
+			c.lastIndex, m.Commit))
+	}
+	c.lastAck = acknowledgement{}
+	c.step(toRaft(m))
+	c.process() // a new term ends the previous permission
+	c.permitDeferring(m.MayDefer)
+}
+
+// isBacklogFull reports whether this follower has no memory for more entries, because its disk or
+// its machine is slower than the group. It then ignores them, and the leader sends them again
+// later. A member that has nothing to do accepts them, since its uncommitted entries may need the
+// next one in order to be committed or replaced.
+func (c *Core) isBacklogFull() bool {
+	return c.storage.cacheBytes+c.saves.bytes >= c.cfg.UnappliedBytesMax && (c.saves.bytes > 0 || c.appliedIndex < c.state.Commit)
+}
+
+// isHeartbeatRespNeeded drops responses that closely follow another one, unless they confirm a
+// read. A member that was paused answers hundreds of heartbeats at once, and Raft may send it the
+// same megabyte of entries for each.
+func (c *Core) isHeartbeatRespNeeded(m *raftmsg.Message) bool {
+	p := c.peer(m.From)
+	if p == nil {
+		return false
+	}
+	if m.Hint == 0 && m.Term == c.state.Term && c.now-p.heartbeatRespAt < c.cfg.HeartbeatInterval/4 {
+		return false
+	}
+	p.heartbeatRespAt = c.now
+	return true
+}
+
+// sendFromRaft sends a message of the library to another member, now or when that is safe.
+func (c *Core) sendFromRaft(m *pb.Message) {
+	switch m.GetType() {
+	case pb.MsgSnap:
+		c.requestSnapshot(m.GetTo())
+	case pb.MsgVote:
+		// The votes of others are enough to elect a candidate. If it had not saved its term by
+		// then, it could win that term again after a crash, with other entries.
+		c.afterSaves(m)
+	default:
+		c.send(fromRaft(m, c.cfg.NodeID))
+	}
+}
+
+// acknowledgement is the content of a successful AppendResp.
+type acknowledgement struct{ term, index uint64 }
+
+func (c *Core) send(m raftmsg.Message) {
+	switch m.Type {
+	case raftmsg.Append, raftmsg.Heartbeat:
+		if !c.prepareLeaderMessage(&m) {
+			return
+		}
+	case raftmsg.HeartbeatResp:
+		if c.isDiskStalled() {
+			return
+		}
+	case raftmsg.AppendResp:
+		// The answer to a commit notice repeats the last acknowledgement. The leader needs that
+		// only if the first one was lost, and then it asks again after a heartbeat.
+		ack := acknowledgement{m.Term, m.Index}
+		if m.Reject {
+			ack = acknowledgement{}
+		} else if ack == c.lastAck {
+			return
+		}
+		c.lastAck = ack
+	case raftmsg.VoteResp:
+		if !m.Reject {
+			c.restartElectionTimer()
+		}
+	case raftmsg.ReadIndexResp:
+		m.Index = c.raiseReadIndex(m.Index)
+	}
+	c.guard.beforeSend(&m)
+	if c.tracker.Sending(&m) && !c.delayNotice(&m) {
+		c.emit(m)
+	}
+}
+
+// prepareLeaderMessage reports whether an Append or a Heartbeat may leave now.
+func (c *Core) prepareLeaderMessage(m *raftmsg.Message) bool {
+	switch limit := c.saves.commitLimit(); {
+	case c.isDiskStalled():
+		return false
+	case m.Type == raftmsg.Heartbeat:
+		m.Commit, m.MayDefer = min(m.Commit, limit), c.now < c.deferring.permittedUntil
+		c.reads.lastHeartbeatHint = max(c.reads.lastHeartbeatHint, m.Hint)
+	case m.Commit > limit:
+		c.saves.waitingAppends = append(c.saves.waitingAppends, *m)
+		return false
+	}
+	return true
+}
+
+// emit is the only way out for messages.
+func (c *Core) emit(m raftmsg.Message) {
+	c.hadPeers = true
+	c.Out.Messages = append(c.Out.Messages, m)
+}

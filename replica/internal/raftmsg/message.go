@@ -1,0 +1,201 @@
+package raftmsg
+
+import (
+	"math"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// Type is the type of a message. The numbers are part of the protocol.
+type Type uint8
+
+// The types that members handle. They ignore all others.
+const (
+	StaleTerm     Type = 4  // answers a message of an earlier term, and only reports the sender's term
+	Ping          Type = 5  // carries a message of package readindex in Payload
+	Propose       Type = 7  // Entries for the leader
+	Append        Type = 12 // Entries that follow Index and LogTerm, and Commit
+	AppendResp    Type = 13 // the sender has the log up to Index; after a rejection, Hint is where to try next
+	Vote          Type = 14 // Index and LogTerm end the candidate's log; Hint is its ID if the leader asked it to take over
+	VoteResp      Type = 15
+	Heartbeat     Type = 17 // Commit; Hint and HintHigh identify the reads that it confirms
+	HeartbeatResp Type = 18 // repeats both hints
+	ReadIndex     Type = 19 // Hint and HintHigh identify the read
+	ReadIndexResp Type = 20 // repeats both hints, with the Index to apply
+	Transfer      Type = 23 // asks the leader to make Hint its successor
+	TimeoutNow    Type = 24 // asks the successor to start an election
+	PreVote       Type = 26
+	PreVoteResp   Type = 27
+)
+
+// Message is a message between two members.
+type Message struct {
+	Type           Type
+	Reject         bool
+	To, From       uint64
+	Term           uint64
+	LogTerm, Index uint64
+	Commit         uint64
+	Hint, HintHigh uint64
+	Entries        []Entry
+	Payload        []byte
+
+	// The rules of deferred syncs. These travel in the fields that Raft leaves unused in each type.
+	LostTerm       uint64 // in vote responses: the last term in which the voter may have lost entries
+	MayDefer       bool   // in Heartbeat: the receiver may acknowledge entries before it has synced them
+	ChecksLostTerm bool   // in vote requests: the candidate respects LostTerm
+	Recovering     bool   // in vote responses, HeartbeatResp and StaleTerm: the sender may still lack lost entries
+	Resumes        bool   // in vote responses: the voter agrees to resume without entries that no voter has
+}
+
+// Flags in the second hint of vote requests and responses.
+const (
+	flagChecksLostTerm = 1 << iota
+	flagRecovering
+	flagResumes
+)
+
+func flag(set bool, bit uint64) uint64 {
+	if set {
+		return bit
+	}
+	return 0
+}
+
+// pack moves the named fields into those that carry them.
+func (m *Message) pack() {
+	switch m.Type {
+	case Vote, PreVote:
+		m.HintHigh = flag(m.ChecksLostTerm, flagChecksLostTerm)
+	case VoteResp, PreVoteResp:
+		m.Hint, m.HintHigh = m.LostTerm, flag(m.Recovering, flagRecovering)|flag(m.Resumes, flagResumes)
+	case Heartbeat:
+		m.Reject = m.MayDefer
+	case HeartbeatResp, StaleTerm:
+		m.Reject = m.Recovering
+	case Ping:
+		m.Entries = []Entry{{Data: EntryData(EntryEmpty, 0, 0, m.Payload)}}
+	}
+}
+
+// unpack is the inverse of pack.
+func (m *Message) unpack() {
+	switch m.Type {
+	case Vote, PreVote:
+		m.ChecksLostTerm, m.HintHigh = m.HintHigh&flagChecksLostTerm != 0, 0
+	case VoteResp, PreVoteResp:
+		m.LostTerm, m.Recovering, m.Resumes = m.Hint, m.HintHigh&flagRecovering != 0, m.HintHigh&flagResumes != 0
+		m.Hint, m.HintHigh = 0, 0
+	case Heartbeat:
+		m.MayDefer, m.Reject = m.Reject, false
+	case HeartbeatResp, StaleTerm:
+		m.Recovering, m.Reject = m.Reject, false
+	case Ping:
+		if len(m.Entries) == 1 {
+			m.Payload = m.Entries[0].Body()
+		}
+		m.Entries = nil
+	}
+}
+
+// Bounds of the encoded size of a message without its entries, and of an entry without its data.
+const (
+	messageOverhead = 160
+	entryOverhead   = 32
+)
+
+// SizeMax returns an upper bound of the message's share of a batch, in bytes.
+func (m *Message) SizeMax() int {
+	size := messageOverhead + len(m.Payload)
+	for i := range m.Entries {
+		size += entryOverhead + len(m.Entries[i].Data)
+	}
+	return size
+}
+
+// AppendBatch appends a batch: 1 messages, 2 group, 4 version.
+func AppendBatch(dst []byte, groupID uint64, messages []Message) []byte {
+	for _, m := range messages {
+		m.pack()
+		dst = m.appendField(dst)
+	}
+	return appendNumber(appendNumber(dst, 2, groupID), 4, wireVersion)
+}
+
+// appendField appends a message: 1 type, 2 to, 3 from, 4 shard, 5 term, 6 log term, 7 index,
+// 8 commit, 9 reject, 10 hint, 11 entries, 13 second hint.
+func (m *Message) appendField(dst []byte) []byte {
+	numbers := make([]byte, 0, messageOverhead)
+	for i, v := range [...]uint64{uint64(m.Type), m.To, m.From, ShardID, m.Term, m.LogTerm, m.Index, m.Commit, flag(m.Reject, 1), m.Hint} {
+		numbers = appendNumber(numbers, protowire.Number(i+1), v)
+	}
+	size := len(numbers) + 1 + protowire.SizeVarint(m.HintHigh)
+	for i := range m.Entries {
+		size += 1 + protowire.SizeBytes(m.Entries[i].wireSize())
+	}
+	dst = append(slices.Grow(appendLength(dst, 1, size), size+entryOverhead), numbers...)
+	for i := range m.Entries {
+		dst = m.Entries[i].appendWire(appendLength(dst, 11, m.Entries[i].wireSize()))
+	}
+	return appendNumber(dst, 13, m.HintHigh)
+}
+
+// DecodeBatch appends the messages of a batch to dst, and returns the group that they are for. The
+// messages do not alias b.
+func DecodeBatch(dst []Message, b []byte) (messages []Message, groupID uint64, err error) {
+	var version uint64
+	r := fieldReader{rest: b}
+	for r.next() {
+		switch r.number {
+		case 1:
+			dst = append(dst, Message{})
+			r.check(dst[len(dst)-1].decode(r.bytes))
+		case 2:
+			groupID = r.value
+		case 4:
+			version = r.value
+		}
+	}
+	if r.malformed || version != wireVersion {
+		return nil, 0, ErrMalformed
+	}
+	return dst, groupID, nil
+}
+
+func (m *Message) decode(b []byte) error {
+	r := fieldReader{rest: b}
+	for r.next() {
+		switch r.number {
+		case 1:
+			m.Type = Type(min(r.value, math.MaxUint8))
+		case 2:
+			m.To = r.value
+		case 3:
+			m.From = r.value
+		case 5:
+			m.Term = r.value
+		case 6:
+			m.LogTerm = r.value
+		case 7:
+			m.Index = r.value
+		case 8:
+			m.Commit = r.value
+		case 9:
+			m.Reject = r.value != 0
+		case 10:
+			m.Hint = r.value
+		case 11:
+			e, err := decodeWireEntry(r.bytes)
+			r.check(err)
+			m.Entries = append(m.Entries, e)
+		case 13:
+			m.HintHigh = r.value
+		}
+	}
+	if m.To == 0 {
+		return ErrMalformed
+	}
+	m.unpack()
+	return r.err()
+}

@@ -1,0 +1,234 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"time"
+
+	"github.com/redoubt-db/redoubt/replica/internal/core"
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
+)
+
+// logName is the directory of the log, in that of the group.
+const logName = "log"
+
+// Open starts this node's replica. In an empty directory it forms a group of one; otherwise it
+// resumes from the last state. It returns when the machine is open and the log is being replayed.
+// AwaitLeader and ReadIndex wait for more.
+func Open(opts Options) (*Replica, error) {
+	opts.setDefaults()
+	for _, address := range []string{opts.AdvertisedAddress, opts.ListenAddress} {
+		if !raftwire.ValidAddress(address) {
+			return nil, fmt.Errorf("%w: %q", ErrAddress, address)
+		}
+	}
+	dir, err := openRaftDir(opts.FS, opts.RaftDir)
+	if err != nil {
+		return nil, err
+	}
+	r := &Replica{
+		opts: opts, log: opts.Logger, dir: dir, openedAt: time.Now(), clientID: newID(),
+		timer: time.NewTimer(core.Never), timerAt: core.Never,
+		saveWake: make(chan struct{}, 1), applyWake: make(chan struct{}, 1), applyCalls: make(chan func()),
+		announcements: announcements{wake: make(chan struct{}, 1), changed: make(chan struct{})},
+		stop:          make(chan struct{}), removedFromGroup: make(chan struct{}),
+	}
+	r.lastKey.Store(newID())
+	r.compactor = newCompactor(r)
+	if err := r.open(); err != nil {
+		return nil, errors.Join(err, dir.close())
+	}
+	return r, nil
+}
+
+func (r *Replica) open() (err error) {
+	if r.identity, err = r.dir.load(r.opts.JoinGroupID); err != nil {
+		return err
+	}
+	if err := r.loadPromise(); err != nil {
+		return err
+	}
+	groupDir, err := r.dir.groupDir(r.identity.groupID)
+	if err != nil {
+		return err
+	}
+	r.transport = raftwire.New(raftwire.Options{
+		NodeID: r.identity.nodeID, GroupID: r.identity.groupID, ListenAddress: r.opts.ListenAddress, TLS: r.opts.TLS,
+		ConnectionsMax: r.opts.ConnectionsMax, Logger: r.log, OnMessages: r.receive, OnSnapshot: r.receiveSnapshot,
+	})
+	for node, address := range r.opts.AddressesByNode {
+		r.transport.SetAddress(node, address)
+	}
+	r.transport.SetAddress(r.identity.nodeID, r.opts.AdvertisedAddress)
+	if r.machineIndex, err = r.opts.Machine.Open(r.opts.MachineDir); err != nil {
+		return fmt.Errorf("replica: open the machine: %w", err)
+	}
+	r.crashMarker.open(&r.opts)
+	if err = r.openLog(groupDir); err == nil {
+		if err = r.start(groupDir); err != nil {
+			r.transport.Close()
+			err = errors.Join(err, r.raftLog.Close())
+		}
+	}
+	if err != nil {
+		return errors.Join(logError(err), r.crashMarker.close(), r.opts.Machine.Close())
+	}
+	return nil
+}
+
+// logError adds this package's errors to those of the log.
+func logError(err error) error {
+	switch {
+	case errors.Is(err, raftlog.ErrDamaged):
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	case errors.Is(err, raftlog.ErrNewer):
+		return fmt.Errorf("%w: %w", ErrNewer, err)
+	}
+	return err
+}
+
+func (r *Replica) openLog(groupDir string) (err error) {
+	if r.machineIndex > 0 && r.identity.isFirstStartup() {
+		return fmt.Errorf("%w: %s holds state up to index %d, but the Raft log in %s is new; restore both from the same backup",
+			ErrDamaged, r.opts.MachineDir, r.machineIndex, r.opts.RaftDir)
+	}
+	r.raftLog, err = raftlog.Open(raftlog.Options{
+		FS: r.opts.FS, Dir: filepath.Join(groupDir, logName), NodeID: r.identity.nodeID,
+		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay,
+	})
+	if err == nil && r.raftLog.LostAtOpen() {
+		r.log.Warn("The machine or its disk went down while syncs were deferred, so the last acknowledged writes may be missing here. "+
+			"A member of a group gets them again from the others", "term", r.raftLog.LostTerm())
+	}
+	return err
+}
+
+// start starts Raft when the machine and the log are open.
+func (r *Replica) start(groupDir string) error {
+	if err := r.bootstrap(); err != nil {
+		return err
+	}
+	if err := r.resumeFromSnapshot(groupDir); err != nil {
+		return err
+	}
+	if err := r.extendLogToMachine(); err != nil {
+		return err
+	}
+	var err error
+	if r.core, err = core.New(r.now(), r.coreConfig()); err != nil {
+		return err
+	}
+	r.leader.Store(&Leader{Term: r.raftLog.Summary().State.Term})
+	r.mu.Lock()
+	r.unlock() // publishes the first state
+	if err := r.transport.Start(); err != nil {
+		return fmt.Errorf("replica: %w", err)
+	}
+	if r.identity.isFirstStartup() {
+		r.identity.state = r.identity.state.completed()
+		if err := r.dir.save(r.identity); err != nil {
+			return err
+		}
+	}
+	for _, run := range []func(){r.runTimer, r.runSaves, r.runApplies, r.runAnnouncements, r.runPromiseFile, r.compactor.run} {
+		r.workers.Go(run)
+	}
+	return nil
+}
+
+// bootstrap writes the first records of a new log, and refuses one that should not be new.
+func (r *Replica) bootstrap() error {
+	switch state := r.identity.state; {
+	case r.identity.isFirstStartup():
+		if err := r.raftLog.Bootstrap(state == joining); err != nil || state == joining {
+			return err
+		}
+		return r.raftLog.Save(core.FirstUpdate(r.identity.nodeID))
+	case !r.raftLog.Summary().IsBootstrapped:
+		return fmt.Errorf("%w: the Raft log in %s is gone; restore the data directory from a copy", ErrDamaged, r.opts.RaftDir)
+	case state == formed && r.raftLog.Summary().LastIndex == 0: // a release before 0.5.0 stopped before its first save
+		return r.raftLog.Save(core.FirstUpdate(r.identity.nodeID))
+	}
+	return nil
+}
+
+// resumeFromSnapshot finishes an installation that was interrupted, and removes other snapshots.
+func (r *Replica) resumeFromSnapshot(groupDir string) error {
+	s, files := r.raftLog.Summary().Snapshot, &r.snapshotFiles
+	files.fs, files.dir = r.opts.FS, filepath.Join(groupDir, "snapshot-part-1", fmt.Sprintf("snapshot-1-%d", r.identity.nodeID))
+	if err := errors.Join(r.dir.makeDir(files.dir), files.removeExcept(s.Index)); err != nil {
+		return fmt.Errorf("replica: %w", err)
+	}
+	r.appliedIndex.Store(max(s.Index, r.machineIndex))
+	switch {
+	case s.HasFile && files.hasStream(s.Index):
+		if err := r.installSnapshot(&s); err != nil {
+			return fmt.Errorf("replica: %w", err)
+		}
+	case s.MachineIndex > r.machineIndex:
+		return fmt.Errorf("%w: the state on disk is older than the Raft log that belongs to it; restore both from the same backup: "+
+			"%s ends at entry %d, and the log continues after entry %d", ErrDamaged, r.opts.MachineDir, r.machineIndex, s.MachineIndex)
+	}
+	return nil
+}
+
+// extendLogToMachine handles a log that ends before the machine's state, because an operator has
+// cut off a damaged part. A leader would send those entries again. A sole voter has none, and the
+// machine would skip its new entries as applied, so its log continues after the state instead.
+func (r *Replica) extendLogToMachine() error {
+	s := r.raftLog.Summary()
+	if r.machineIndex <= s.LastIndex {
+		return nil
+	}
+	members, err := core.MembershipAt(r.raftLog, s.LastIndex)
+	if err != nil || !members.IsSoleVoter(r.identity.nodeID) {
+		return err
+	}
+	r.log.Warn("The Raft log ends before the state does, and continues after the state", "log", s.LastIndex, "state", r.machineIndex)
+	s.State.Commit = r.machineIndex
+	snapshot := raftmsg.Snapshot{Index: r.machineIndex, Term: s.State.Term, MachineIndex: r.machineIndex, Members: members}
+	return r.raftLog.Save(raftlog.Update{State: s.State, Snapshot: &snapshot})
+}
+
+func (r *Replica) coreConfig() core.Config {
+	o := &r.opts
+	return core.Config{
+		NodeID: r.identity.nodeID, Seed: rand.Uint64(), Log: r.raftLog, MachineIndex: r.machineIndex,
+		HeartbeatInterval: o.TickInterval * time.Duration(o.HeartbeatTicks), ElectionTimeout: r.electionTimeout(),
+		ReadTimeout: o.ReadTimeout, UnappliedBytesMax: o.UnappliedBytesMax,
+		LostTerm: r.raftLog.LostTerm(), ResumeAfterLoss: o.ResumeAfterLoss,
+		InheritedPromiseMax: r.promise.stored, LeaseClock: leaseClock, Footprint: r.footprint,
+		Logger: r.log, Fatal: r.fatal,
+	}
+}
+
+func (r *Replica) electionTimeout() time.Duration {
+	return r.opts.TickInterval * time.Duration(r.opts.ElectionTicks)
+}
+
+// Close passes the leadership to another member if there is one, stops the replica, and closes the
+// machine, which flushes it. Pending calls are answered with ErrUnknown or ErrClosed before Close
+// returns.
+func (r *Replica) Close() error {
+	r.closeOnce.Do(func() {
+		r.SetLeases(false)
+		r.giveUpLeadership()
+		r.mu.Lock()
+		r.closed = true
+		r.core.Close()
+		r.unlock()
+		close(r.stop)
+		r.transport.Close()
+		r.workers.Wait()
+		r.mu.Lock()
+		state := r.core.FinalState()
+		r.mu.Unlock()
+		r.closeErr = errors.Join(r.raftLog.Save(raftlog.Update{State: state}), r.raftLog.Close(),
+			r.opts.Machine.Close(), r.crashMarker.close(), r.dir.close())
+	})
+	return r.closeErr
+}

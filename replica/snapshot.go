@@ -1,0 +1,102 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+	"github.com/redoubt-db/redoubt/replica/internal/snapfile"
+)
+
+// This file brings a member that lacks more than the log holds up to date. The leader streams its
+// pinned state. The member syncs that to a file, records it in its log and acknowledges it, and
+// only then installs it. So until the machine has synced, the file is the only copy of the state
+// that precedes the member's entries.
+
+var (
+	errNoSnapshot = errors.New("replica: no entry of the log corresponds to the state yet")
+	errNotLeader  = errors.New("replica: a snapshot came from a node that is not the leader")
+)
+
+// startSnapshot sends the applied state to a member. The caller holds mu.
+func (r *Replica) startSnapshot(node uint64) {
+	if r.closed {
+		return
+	}
+	r.workers.Go(func() {
+		r.compactor.retainFor(node)
+		err := r.sendSnapshot(node)
+		if err != nil && !stopped(r.stop) {
+			r.log.Warn("The snapshot could not be sent; it is tried again", "to", node, "err", err)
+		}
+		r.core.SnapshotSent(r.lock(), node, err == nil)
+		r.unlock()
+	})
+}
+
+func (r *Replica) sendSnapshot(node uint64) error {
+	var snapshot raftmsg.Snapshot
+	var source SnapshotSource
+	err := r.betweenApplies(func(s raftmsg.Snapshot) (err error) {
+		snapshot = s
+		source, err = r.opts.Machine.Prepare()
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	r.log.Info("Sending a snapshot to a member that lacks more than the log holds", "to", node, "index", snapshot.Index)
+	err = r.transport.SendSnapshot(node, snapshot, func(chunks io.Writer) error {
+		file := snapfile.NewWriter(chunks)
+		if err := source.WriteTo(file, r.stop); err != nil {
+			return err
+		}
+		return file.Close()
+	})
+	if err = errors.Join(err, source.Close()); err == nil {
+		r.log.Info("The snapshot was sent", "to", node, "index", snapshot.Index)
+	}
+	return err
+}
+
+// receiveSnapshot is called by the transport.
+func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reader) error {
+	r.mu.Lock()
+	accepts := r.core.AcceptsSnapshotFrom(from)
+	r.mu.Unlock()
+	if !accepts {
+		return errNotLeader
+	}
+	err := r.snapshotFiles.receive(s.Index, file, func() (needed bool) {
+		r.log.Info("Received a snapshot", "from", from, "index", s.Index)
+		defer r.unlock()
+		return r.core.ReceiveSnapshot(r.lock(), from, s)
+	})
+	if err != nil {
+		return fmt.Errorf("receive the snapshot of index %d: %w", s.Index, err)
+	}
+	return nil
+}
+
+// installSnapshot brings the machine up to the log's snapshot, and frees the space of its file.
+func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
+	if s.MachineIndex > r.machineIndex {
+		err := r.snapshotFiles.read(s.Index, func(stream io.Reader) error { return r.opts.Machine.Recover(stream, r.stop) })
+		if err != nil {
+			return fmt.Errorf("install the snapshot of index %d: %w", s.Index, err)
+		}
+		r.machineIndex = s.MachineIndex
+	}
+	r.appliedIndex.Store(max(s.Index, r.machineIndex))
+	if err := r.opts.Machine.Sync(); err != nil {
+		return fmt.Errorf("sync the snapshot of index %d: %w", s.Index, err)
+	}
+	if err := r.raftLog.Trim(s.Index); err != nil {
+		return err
+	}
+	if err := errors.Join(r.snapshotFiles.empty(s.Index), r.snapshotFiles.removeBefore(s.Index)); err != nil {
+		r.log.Warn("The file of an installed snapshot still takes space", "index", s.Index, "err", err)
+	}
+	return nil
+}
