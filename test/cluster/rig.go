@@ -4,6 +4,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -41,6 +42,7 @@ type Node struct {
 	Host   string // its address; 127.0.0.1 by default
 	Port   int
 	Dir    string
+	Binary string          // its program, if it is not the rig's
 	Prefix string          // words before the command line, such as those that enter a network namespace
 	Args   []string        // of this node
 	Log    io.Writer       // receives a copy of its output; may be nil
@@ -201,8 +203,8 @@ func (n *Node) Launch(more ...string) (err error) {
 	if log == nil {
 		log = io.Discard
 	}
-	n.Srv, err = process.LaunchLogged(log, n.Prefix+" "+n.rig.Binary+" --port {port} --dir {dir} --enable-debug-command yes", n.Port,
-		n.Dir, args...)
+	command := n.Prefix + " " + cmp.Or(n.Binary, n.rig.Binary) + " --port {port} --dir {dir} --enable-debug-command yes"
+	n.Srv, err = process.LaunchLogged(log, command, n.Port, n.Dir, args...)
 	return err
 }
 

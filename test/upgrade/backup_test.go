@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/process"
 )
@@ -14,11 +15,9 @@ import (
 // TestBackupsDuringUpgrade checks what docs/operations.md says about backups and about the way
 // back while an upgrade is not complete.
 func TestBackupsDuringUpgrade(t *testing.T) {
-	if *previous == "" {
-		t.Skip("it builds a release from the history of the repository: `make upgrade` runs it")
-	}
 	g := newGroup(t, "--election-timeout", "5000") // the test chooses the leaders
 	old, upgraded, folder := g.Nodes[0], g.Nodes[2], t.TempDir()
+	hasContinuousBackup := g.from.Semantics >= uint64(keyspace.SemanticsOfRelease4)
 	g.lead(old)
 	g.keepData(old)
 	upgraded.Kill()
@@ -33,14 +32,18 @@ func TestBackupsDuringUpgrade(t *testing.T) {
 		g.checkRestore(g.old, byOld)
 		g.checkRestore(g.new, byOld)
 		g.checkRestore(g.new, byNew)
+		if hasContinuousBackup {
+			g.checkRestore(g.old, byNew)
+			continue
+		}
 		out, err := exec.Command(g.old, "restore", "--from", byNew, "--dir", t.TempDir()).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "use a newer redoubt") {
 			t.Errorf("the release restores a compressed backup: %v, %s", err, out)
 		}
 	}
 
-	g.stage("an old leader uploads nothing, which raises the alarm")
-	g.awaitReply(old, "a version before 0.4.0", "RAFT", "ALARM", "LIST")
+	g.stage("a leader without backup-url uploads nothing, which raises the alarm")
+	g.awaitReply(old, "BACKUP", "RAFT", "ALARM", "LIST")
 
 	g.stage("a new leader uploads")
 	g.lead(upgraded)

@@ -35,9 +35,6 @@ type group struct {
 }
 
 func TestUpgrade(t *testing.T) {
-	if *previous == "" {
-		t.Skip("it builds a release from the history of the repository: `make upgrade` runs it")
-	}
 	g := newGroup(t)
 	a, b, c := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 
@@ -96,7 +93,17 @@ func TestUpgrade(t *testing.T) {
 	g.compareContent()
 }
 
+// newGroup forms a group of three members of the release.
 func newGroup(t *testing.T, args ...string) *group {
+	g := newEmptyGroup(t, args...)
+	g.check(g.Form(3))
+	return g
+}
+
+func newEmptyGroup(t *testing.T, args ...string) *group {
+	if *previous == "" {
+		t.Skip("it builds a release from the history of the repository: `make upgrade` runs it")
+	}
 	g := &group{t: t, old: *oldPath, new: *program}
 	var err error
 	g.from, err = release.Named(*previous)
@@ -131,7 +138,6 @@ func newGroup(t *testing.T, args ...string) *group {
 		}
 		g.Close()
 	})
-	g.check(g.Form(3))
 	return g
 }
 
@@ -149,7 +155,7 @@ func (g *group) check(err error) {
 
 func (g *group) start(n *cluster.Node, program string) {
 	g.t.Helper()
-	g.Binary = program
+	n.Binary = program
 	g.check(n.Start())
 }
 
@@ -246,8 +252,8 @@ func (g *group) restartAll() {
 	g.keepData(g.Nodes[0])
 	g.compare("before all were killed")
 	g.Close()
-	g.Binary = g.new
 	for _, n := range g.Nodes {
+		n.Binary = g.new
 		g.check(n.Launch())
 	}
 	for _, n := range g.Nodes {

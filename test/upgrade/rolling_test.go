@@ -1,0 +1,265 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
+)
+
+// electionTimeout is set explicitly, since the way back to a release without leases waits for it.
+const electionTimeout = time.Second
+
+// setup is a configuration of the members.
+type setup struct {
+	name                  string
+	tls, leases, deferred bool
+}
+
+// rolling is a group whose members are replaced under load.
+type rolling struct {
+	*group
+	setup
+	load       *load
+	memberArgs map[*cluster.Node][]string // what both programs get
+}
+
+// TestRolling follows docs/operations.md under load: two members are upgraded and go back, and then
+// all are upgraded. Read leases and deferred syncs are set on every member whose program has them.
+func TestRolling(t *testing.T) {
+	for _, s := range []setup{
+		{name: "all options", tls: true, leases: true, deferred: true},
+		{name: "defaults"}, {name: "TLS", tls: true}, {name: "leases", leases: true}, {name: "deferred syncs", deferred: true},
+	} {
+		t.Run(s.name, func(t *testing.T) {
+			r := newRolling(t, s)
+			a, b, c := r.Nodes[0], r.Nodes[1], r.Nodes[2]
+			r.keepData(a)
+			backup := filepath.Join(t.TempDir(), "backup")
+			r.run(r.old, "backup", "--from", a.Addr(), "--out", backup)
+			r.startLoad("counter:")
+
+			r.stage("two members are upgraded")
+			r.replace(c, r.new)
+			r.leadUnderLoad(c)
+			r.crash(c)
+			r.leadUnderLoad(b)
+			r.replace(b, r.new)
+			r.leadUnderLoad(a)
+			r.crash(a)
+
+			r.stage("they go back")
+			r.leadUnderLoad(c)
+			r.replace(c, r.old)
+			r.replace(b, r.old)
+			r.leadUnderLoad(c)
+			r.checkSemantics(r.from.Semantics)
+
+			r.stage("all are upgraded")
+			for _, n := range []*cluster.Node{c, a, b} {
+				r.replace(n, r.new)
+			}
+			r.checkSemantics(uint64(keyspace.SemanticsNewest))
+			r.checkLeases()
+			r.finish()
+
+			r.stage("the backup is the only way back now")
+			r.checkOldProgramRefused(b)
+			r.checkRestore(r.old, backup)
+		})
+		if testing.Short() {
+			break
+		}
+	}
+}
+
+// TestRollingShards upgrades two shards under load, and moves a slot between them at each stage.
+func TestRollingShards(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it needs six processes: `make upgrade` runs it")
+	}
+	s := setup{leases: true, deferred: true}
+	one := newRolling(t, s)
+	if one.from.Semantics < uint64(keyspace.SemanticsOfShards) {
+		t.Skipf("release %s has no shards", one.from.Version)
+	}
+	two := newRolling(t, s)
+	one.expect(one.Nodes[0], "RAFT|SHARD|ADD|"+two.Nodes[0].Addr(), "OK")
+	one.expect(one.Nodes[0], "RPUSH|{c}moving|a|b", "2")
+	two.fetchSlot("3300") // {b}
+	one.startLoad("{a}")
+	two.startLoad("{b}")
+	moveToAndFro := func() {
+		for _, to := range []*rolling{two, one} {
+			to.fetchSlot("7365") // {c}
+			for _, n := range slices.Concat(one.Nodes, two.Nodes) {
+				to.awaitReply(n, `["a" "b"]`, "LRANGE", "{c}moving", "0", "-1")
+			}
+		}
+	}
+
+	one.stage("one shard has a new leader, and the other a new follower")
+	one.replace(one.Nodes[2], one.new)
+	one.leadUnderLoad(one.Nodes[2])
+	two.replace(two.Nodes[2], two.new)
+	two.leadUnderLoad(two.Nodes[0])
+	moveToAndFro()
+
+	one.stage("a member goes back")
+	one.replace(one.Nodes[2], one.old)
+	moveToAndFro()
+
+	for _, r := range []*rolling{one, two} {
+		r.stage("a shard is upgraded")
+		for _, n := range r.Nodes {
+			r.replace(n, r.new)
+		}
+		r.checkSemantics(uint64(keyspace.SemanticsNewest))
+		r.check(errors.Join(one.load.awaitProgress(), two.load.awaitProgress()))
+	}
+	moveToAndFro()
+	one.finish()
+	two.finish()
+}
+
+// newRolling forms a group of the release.
+func newRolling(t *testing.T, s setup) *rolling {
+	timeout := strconv.FormatInt(electionTimeout.Milliseconds(), 10)
+	r := &rolling{group: newEmptyGroup(t, "--election-timeout", timeout), setup: s, memberArgs: map[*cluster.Node][]string{}}
+	authority := certs.NewAuthority(t)
+	var join []string
+	for range 3 {
+		n, err := r.Add()
+		r.check(err)
+		address := n.Addr()
+		if s.tls {
+			port, err := process.FreePort()
+			r.check(err)
+			id := authority.Issue(t, n.Host)
+			address = n.Host + ":" + strconv.Itoa(port)
+			r.memberArgs[n] = []string{"--tls-port", strconv.Itoa(port), "--tls-cluster", "yes", "--tls-ca-cert-file", authority.File,
+				"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile}
+		}
+		r.configure(n, r.old)
+		r.check(n.Start(join...))
+		join = []string{"--join", address}
+	}
+	r.check(r.AwaitVoters(3))
+	return r
+}
+
+// hasOptions reports whether a program has read leases and deferred syncs.
+func (r *rolling) hasOptions(program string) bool {
+	return program == r.new || r.from.Semantics >= uint64(keyspace.SemanticsOfRelease4)
+}
+
+// configure chooses the program and the arguments for the next start of a member.
+func (r *rolling) configure(n *cluster.Node, program string) {
+	n.Binary, n.Args = program, slices.Clone(r.memberArgs[n])
+	if r.leases && r.hasOptions(program) {
+		n.Args = append(n.Args, "--read-consistency", "lease")
+	}
+	if r.deferred && r.hasOptions(program) {
+		n.Args = append(n.Args, "--durability", "replicated")
+	}
+}
+
+func (r *rolling) startLoad(prefix string) {
+	r.t.Helper()
+	r.load = startLoad(r.Nodes, prefix)
+	r.t.Cleanup(r.load.close)
+	r.check(r.load.awaitProgress())
+}
+
+// replace stops a member and starts a program on its directory.
+func (r *rolling) replace(n *cluster.Node, program string) {
+	r.t.Helper()
+	r.check(n.Stop(waitMax))
+	if r.leases && !r.hasOptions(program) {
+		<-time.After(electionTimeout) // required by docs/guarantees.md: the old program would vote during a lease
+	}
+	r.configure(n, program)
+	r.check(n.Start())
+	r.check(r.load.awaitProgress())
+}
+
+// crash kills a member, and starts it again when the others have a leader.
+func (r *rolling) crash(n *cluster.Node) {
+	r.t.Helper()
+	n.Kill()
+	_, err := r.Leader()
+	r.check(err)
+	r.check(n.Start())
+	r.check(r.load.awaitProgress())
+}
+
+func (r *rolling) leadUnderLoad(n *cluster.Node) {
+	r.t.Helper()
+	r.lead(n)
+	r.check(r.load.awaitProgress())
+}
+
+// checkSemantics waits until a version is in force on all members.
+func (r *rolling) checkSemantics(want uint64) {
+	r.t.Helper()
+	r.check(process.Until(waitMax, func() error {
+		for _, n := range r.Nodes {
+			if used, _ := r.semantics(n); used != want {
+				return fmt.Errorf("%s is at semantics version %d, want %d", n.Name, used, want)
+			}
+		}
+		return nil
+	}))
+}
+
+// checkLeases checks that the members have not fallen back to a round trip for each read.
+func (r *rolling) checkLeases() {
+	r.t.Helper()
+	for _, n := range r.Nodes {
+		if r.leases {
+			r.awaitReply(n, "read_lease:1", "INFO", "raft")
+		}
+	}
+}
+
+// finish stops the load, and checks that all members have every acknowledged write.
+func (r *rolling) finish() {
+	r.t.Helper()
+	r.check(r.load.awaitProgress())
+	r.load.close()
+	r.compare("after the load")
+	r.compareContent()
+	for _, n := range r.Nodes {
+		r.check(r.load.checkStored(n))
+	}
+}
+
+// checkOldProgramRefused checks that the release neither opens nor damages an upgraded directory.
+func (r *rolling) checkOldProgramRefused(n *cluster.Node) {
+	r.t.Helper()
+	r.check(n.Stop(waitMax))
+	r.configure(n, r.old)
+	if err := n.Start(); !errors.Is(err, process.ErrNotReady) || !strings.Contains(err.Error(), "semantics") {
+		r.t.Fatalf("the release on an upgraded directory: %v, want an error about the semantics version", err)
+	}
+	r.configure(n, r.new)
+	r.check(n.Start())
+	r.check(r.load.checkStored(n))
+}
+
+// fetchSlot moves a slot to this shard.
+func (r *rolling) fetchSlot(slot string) {
+	r.t.Helper()
+	n := r.Nodes[0]
+	r.awaitReply(n, "OK", "RAFT", "SHARD", "MOVE", slot, n.Addr())
+	r.check(n.AwaitShards(2))
+}
