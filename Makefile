@@ -37,7 +37,7 @@ crash:
 
 # Three nodes under faults of processes, networks, disks, clocks and the membership, for DURATION; all is checked after each ROUND.
 # ONLY="kill,power" are faults and WORK="queues,leases" workloads by parts of their names; what went wrong is kept in FOLDER.
-# OPTIONS="--durability replicated" are more arguments for every node.
+# OPTIONS="--durability replicated" are more arguments for every node. With MIXED=0.4.0 some members run that release.
 DURATION ?= 10m
 ROUND ?= 4m
 INTERVAL ?= 2s
@@ -45,7 +45,7 @@ SEED ?= 0
 chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)" \
-		-backup=$(or $(BACKUP),true) -options "$(OPTIONS)"
+		-backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)"
 
 # The larger models of read leases, with the counterexample for each rule. It takes half a minute.
 .PHONY: read-model

@@ -43,6 +43,7 @@ type harness struct {
 	*testing.T
 	rig      *cluster.Rig
 	dir      string
+	old      string   // the program of an earlier release, with -mixed
 	net      *network // nil: there are no namespaces
 	disks    []*disk  // nil: there are no disks of their own
 	clocks   []clock
@@ -296,6 +297,7 @@ func (tr *harness) startGroup() {
 			tr.Fatal(err)
 		}
 	}
+	tr.mixPrograms()
 	tr.makeDisks()
 	tr.Cleanup(rig.Close)
 	for i, n := range tr.voters() {

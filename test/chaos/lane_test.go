@@ -47,7 +47,8 @@ type lane struct {
 
 func (tr *harness) newLanes(seed uint64) (list []*lane) {
 	for i, faults := range [][]fault{
-		slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults()), secondaryFaults(),
+		slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults(), mixedFaults()),
+		secondaryFaults(),
 	} {
 		l := &lane{harness: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		for _, f := range faults {

@@ -84,6 +84,9 @@ func (l *lane) remove(n *cluster.Node, others []*cluster.Node) error {
 func (l *lane) replace() error {
 	n := l.any()
 	by := l.other(n)
+	if err := l.keepOldVoter(n); err != nil {
+		return err
+	}
 	if err := l.rig.AwaitVoters(l.members()); err != nil { // the others must be enough for a quorum
 		return err
 	}
