@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 func TestAckTimes(t *testing.T) {
@@ -14,7 +14,7 @@ func TestAckTimes(t *testing.T) {
 	clock := func() time.Time { return now }
 	send := func(term uint64) {
 		index++
-		w.sent(&raftpb.Message{Type: raftpb.Replicate, To: node, Term: term, Entries: []raftpb.Entry{{Index: index}}}, clock)
+		w.sent(&raftmsg.Message{Type: raftmsg.Append, To: node, Term: term, Entries: []raftmsg.Entry{{Index: index}}}, clock)
 	}
 	want := func(term uint64, want AckTimes) {
 		t.Helper()

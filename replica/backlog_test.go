@@ -8,38 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
-
-type fixedSize uint64
-
-func (s fixedSize) Get() uint64 { return uint64(s) }
-
-// TestBacklogRefuses: while there is no room, messages with entries, and those that may lead to
-// entries, are dropped, and so are most heartbeats.
-func TestBacklogRefuses(t *testing.T) {
-	for _, c := range []struct {
-		size   uint64
-		atWork bool
-		left   int
-	}{{99, true, 4}, {100, true, 2}, {101, true, 2}, {101, false, 4}} {
-		b := applyBacklogLimiter{bytesMax: 100, heartbeatGapMin: time.Hour, isApplying: func() bool { return c.atWork }}
-		size := byteCounter(fixedSize(c.size))
-		b.inMemoryLogBytes.Store(&size)
-		got := b.filter([]raftpb.Message{
-			{Type: raftpb.Heartbeat}, {Type: raftpb.Replicate}, {Type: raftpb.Heartbeat}, {Type: raftpb.RequestVote},
-		})
-		if len(got) != c.left {
-			t.Errorf("with %d bytes, at work %t: %d messages are left, want %d", c.size, c.atWork, len(got), c.left)
-		}
-	}
-}
 
 // trio is three voters. The first one leads.
 type trio struct {
 	replicas []*Replica
 	options  []Options
-	sent     atomic.Int64 // bytes of entries sent by the leader
+	sent     atomic.Int64 // bytes sent by the leader
 }
 
 func newTrio(t *testing.T, machines ...Machine) *trio {
@@ -50,8 +26,8 @@ func newTrio(t *testing.T, machines ...Machine) *trio {
 		o.TickInterval, o.UnappliedBytesMax = 10*time.Millisecond, 2<<20
 		g.options = append(g.options, o)
 		if i == 0 {
+			o.filterMessages = g.count
 			g.replicas = append(g.replicas, mustOpen(t, o))
-			dropMessages(t, g.replicas[0], g.count)
 			continue
 		}
 		r := openJoiner(t, g.replicas[0], o)
@@ -62,11 +38,11 @@ func newTrio(t *testing.T, machines ...Machine) *trio {
 	return g
 }
 
-func (g *trio) count(m *raftpb.Message) (lost bool) {
-	for i := range m.Entries {
-		g.sent.Add(int64(len(m.Entries[i].Cmd)))
+func (g *trio) count(messages []raftmsg.Message) []raftmsg.Message {
+	for i := range messages {
+		g.sent.Add(int64(messages[i].SizeMax()))
 	}
-	return false
+	return messages
 }
 
 // readsCost fails if the leader sends the missing entries to the third member for each read.
@@ -107,6 +83,9 @@ func TestSlowMemberStopsNobody(t *testing.T) {
 		}
 	}
 	g.readsCost(t)
+	if info := g.replicas[2].Info(); info.LastLogIndex > writes/2 {
+		t.Errorf("the slow member has accepted entries up to %d", info.LastLogIndex)
+	}
 	goOn()
 	until(t, func() error {
 		if got := len(slow.log()); got != writes {
@@ -125,7 +104,9 @@ func TestSnapshotStopsNobody(t *testing.T) {
 	g := newTrio(t, newCounting(), newCounting(), m)
 	mustClose(t, g.replicas[2])
 	proposeAll(t, g.replicas[0], large(5))
-	compactAll(t, g.replicas[0])
+	if err := g.replicas[0].Base(); err != nil {
+		t.Fatal(err)
+	}
 	o := g.options[2]
 	o.JoinGroupID = 0
 	third, err := Open(o)

@@ -6,32 +6,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftpb"
-	"github.com/lni/vfs"
-
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
-func TestIsSoleMember(t *testing.T) {
-	const self = 7
-	for _, test := range []struct {
-		what          string
-		applied, last uint64
-		members       Membership
-		want          bool
-	}{
-		{"one voter, all applied", 9, 9, Membership{Voters: []uint64{self}}, true},
-		{"in the middle of a replay", 1, 9, Membership{Voters: []uint64{self}}, false},
-		{"others were removed", 9, 9, Membership{Voters: []uint64{self}, Removed: []uint64{1, 8}}, true},
-		{"another voter", 9, 9, Membership{Voters: []uint64{self, 8}}, false},
-		{"a learner, which may vote soon", 9, 9, Membership{Voters: []uint64{self}, Learners: []uint64{8}}, false},
-		{"a learner itself", 9, 9, Membership{Learners: []uint64{self}}, false},
-		{"not a member", 9, 9, Membership{Voters: []uint64{8}}, false},
-		{"nothing applied", 0, 0, Membership{}, false},
-	} {
-		if got := isSoleMember(self, test.applied, test.last, test.members); got != test.want {
-			t.Errorf("%s: alone = %v", test.what, got)
-		}
+// TestSoleVoterLeadsAtOnce: it does not wait for an election timeout, also after a restart.
+func TestSoleVoterLeadsAtOnce(t *testing.T) {
+	o := testOptions(t, newCounting())
+	o.TickInterval = time.Hour
+	for range 2 {
+		r := mustOpen(t, o)
+		proposeAll(t, r, []string{"a"})
+		mustClose(t, r)
 	}
 }
 
@@ -64,6 +49,7 @@ func TestOneOfThreeDoesNotLead(t *testing.T) {
 		if put.index != nil {
 			setCommit(t, o.RaftDir, g.replicas[0].ID(), put.index)
 		}
+		o.Machine = newCounting() // its index would raise the commit index
 		r, err := Open(o)
 		if err != nil {
 			t.Fatal(err)
@@ -80,30 +66,14 @@ func TestOneOfThreeDoesNotLead(t *testing.T) {
 // setCommit changes the commit index that is stored in a directory.
 func setCommit(t *testing.T, dir string, node uint64, index func(newest uint64) uint64) {
 	t.Helper()
-	log, err := openLog(raftlog.Options{FS: vfs.Default, Dir: logDir(t, dir)})
+	log, err := raftlog.Open(raftlog.Options{Dir: logDir(t, dir), NodeID: node})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	rs, err := log.ReadRaftState(shardID, node, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	entries, _, err := log.IterateEntries(nil, 0, shardID, node, rs.FirstIndex, rs.FirstIndex+rs.EntryCount, 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var newest uint64
-	for i := range entries {
-		if entries[i].IsConfigChange() {
-			newest = entries[i].Index
-		}
-	}
-	if newest == 0 {
-		t.Fatal("no change of the membership in the log")
-	}
-	rs.State.Commit = index(newest)
-	if err := log.SaveRaftState([]raftpb.Update{{ShardID: shardID, ReplicaID: node, State: rs.State}}, 1); err != nil {
+	s := log.Summary()
+	s.State.Commit = index(s.ChangeIndexes[len(s.ChangeIndexes)-1])
+	if err := log.Save(raftlog.Update{State: s.State}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -2,8 +2,9 @@ package replica
 
 import (
 	"errors"
-	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/memdisk"
 )
 
 func FuzzIdentity(f *testing.F) {
@@ -27,15 +28,18 @@ func FuzzIdentity(f *testing.F) {
 	})
 }
 
-func FuzzTarget(f *testing.F) {
-	f.Add(uint64(258), "00000000-0000-0000-0000-000000000102")
-	f.Add(uint64(1<<64-1), "00000000-0000-0000-ffff-ffffffffffff")
-	f.Fuzz(func(t *testing.T, node uint64, target string) {
-		if got, err := nodeOf(targetOf(node)); err != nil || got != node {
-			t.Errorf("nodeOf(%q) = %d, %v, want %d", targetOf(node), got, err, node)
-		}
-		if got, err := nodeOf(target); err == nil && !strings.EqualFold(targetOf(got), target) {
-			t.Errorf("nodeOf(%q) = %d, whose target is %q", target, got, targetOf(got))
-		}
-	})
+// TestIdentityIsSynced: a loss of power leaves the file as it was written.
+func TestIdentityIsSynced(t *testing.T) {
+	files := memdisk.New()
+	h, err := openRaftDir(files, "/raft")
+	if err == nil {
+		err = h.write(identityName, []byte("x"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.fs = files.AfterPowerLoss()
+	if text, err := h.read(identityName); err != nil || string(text) != "x" {
+		t.Errorf("the file holds %q, %v", text, err)
+	}
 }

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lni/dragonboat/v4/raftpb"
-
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
@@ -112,13 +110,17 @@ func startsWith(t *testing.T, o Options, acknowledged []string) {
 // TestTornTailStarts cuts the log at many places, and starts each time.
 func TestTornTailStarts(t *testing.T) {
 	o, acknowledged := writtenLog(t)
+	id, _, err := ReadIdentity(o.RaftDir)
+	if err != nil {
+		t.Fatal(err)
+	}
 	chance := rand.New(rand.NewPCG(11, 12))
 	for range 5 {
 		path, content := newestSegment(t, o.RaftDir)
 		if err := os.Truncate(path, int64(len(content)-chance.IntN(min(len(content)-2000, 40<<10)))); err != nil {
 			t.Fatal(err)
 		}
-		l, err := openLog(raftlog.Options{FS: o.FS, Dir: logDir(t, o.RaftDir)})
+		l, err := raftlog.Open(raftlog.Options{Dir: logDir(t, o.RaftDir), NodeID: id.NodeID})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,27 +134,34 @@ func TestTornTailStarts(t *testing.T) {
 	startsWith(t, o, acknowledged)
 }
 
-// TestOldLogIsRefused: the directory of a development version, which kept the log elsewhere, is
-// refused.
-func TestOldLogIsRefused(t *testing.T) {
+// TestLogThatEndsBeforeTheState cuts the log of a node whose machine has everything. The machine
+// must not skip new entries because it has applied others with their indexes.
+func TestLogThatEndsBeforeTheState(t *testing.T) {
+	o, acknowledged := writtenLog(t)
+	path, content := newestSegment(t, o.RaftDir)
+	if err := os.Truncate(path, int64(len(content)/2)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		r := mustOpen(t, o)
+		proposeAll(t, r, []string{"new"})
+		acknowledged = append(acknowledged, "new")
+		awaitLog(t, r, o.Machine.(*counting), acknowledged)
+		mustClose(t, r)
+	}
+}
+
+// TestStateOlderThanTheLog: the entries between the two are gone, so the node does not start.
+func TestStateOlderThanTheLog(t *testing.T) {
 	o := testOptions(t, newCounting())
-	mustClose(t, mustOpen(t, o))
-	raw, err := os.ReadFile(filepath.Join(o.RaftDir, flagName))
-	if err != nil {
+	r := mustOpen(t, o)
+	proposeAll(t, r, numbers(3))
+	if err := r.Snapshot(); err != nil {
 		t.Fatal(err)
 	}
-	var status raftpb.RaftDataStatus
-	if err := status.Unmarshal(raw[flagHashLen:]); err != nil {
-		t.Fatal(err)
-	}
-	status.LogdbType = "sharded-pebble"
-	data, err := status.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
-	write(t, o.RaftDir, flagName, string(append(flagHash(data), data...)))
+	mustClose(t, r)
 	o.Machine = newCounting()
-	if r, err := Open(o); !errors.Is(err, ErrOldLog) {
-		t.Errorf("Open = %v, %v, want %v", r, err, ErrOldLog)
+	if _, err := Open(o); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "older than the Raft log") {
+		t.Errorf("Open = %v", err)
 	}
 }

@@ -1,14 +1,11 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/lni/vfs"
 )
 
 // openVoters returns three voters, of which the first leads. A busy machine causes no elections.
@@ -38,7 +35,7 @@ func TestReadsDoNotWaitForTheDisk(t *testing.T) {
 	var gates []*gate
 	g := openVoters(t, func(o *Options) {
 		gates = append(gates, &gate{reached: make(chan struct{}), opens: make(chan struct{})})
-		o.FS, o.RaftDir = vfs.Wrap(vfs.NewStrictMem(), gates[len(gates)-1]), "/raft"
+		o.FS, o.RaftDir = gates[len(gates)-1].disk(), "/raft"
 	})
 	proposeAll(t, g.replicas[0], []string{"a"})
 	for i, r := range g.replicas {
@@ -53,21 +50,9 @@ func TestReadsDoNotWaitForTheDisk(t *testing.T) {
 		await(t, disk.reached)
 	}
 	for _, r := range g.replicas {
-		finished := make(chan error, 1)
-		until(t, func() error { // a member's first reads may use only dragonboat's ReadIndex
-			r.ReadIndex(func(err error) {
-				if err == nil {
-					select {
-					case finished <- nil:
-					default:
-					}
-				}
-			})
-			if len(finished) == 0 {
-				return errors.New("no read finishes while the disks are blocked")
-			}
-			return nil
-		})
+		if err := readNow(t, r); err != nil {
+			t.Errorf("a read while the disks are blocked: %v", err)
+		}
 	}
 }
 

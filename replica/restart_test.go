@@ -14,7 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lni/vfs"
+	"github.com/redoubt-db/redoubt/replica/disk"
+	"github.com/redoubt-db/redoubt/test/memdisk"
 )
 
 func numbers(n int) []string {
@@ -74,37 +75,11 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// renameHost makes a directory look as if it had been written on another host.
+// renameHost gives the log's directory a host's name, as releases before 0.5.0 do.
 func renameHost(t *testing.T, dir, host string) {
 	t.Helper()
-	h, err := openRaftDir(vfs.Default, dir)
-	if err != nil {
+	if err := os.Rename(filepath.Dir(filepath.Dir(logDir(t, dir))), filepath.Join(dir, host)); err != nil {
 		t.Fatal(err)
-	}
-	if err := h.adopt(host); err != nil {
-		t.Fatal(err)
-	}
-	if info, err := os.Stat(filepath.Join(dir, host)); err != nil || !info.IsDir() {
-		t.Fatalf("no directory for host %s: %v", host, err)
-	}
-	if err := h.close(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// TestHostNameMatters makes sure that renameHost has the effect of a new host name: dragonboat by
-// itself refuses such a directory.
-func TestHostNameMatters(t *testing.T) {
-	o := testOptions(t, newCounting())
-	r := mustOpen(t, o)
-	mustClose(t, r)
-	renameHost(t, o.RaftDir, "elsewhere")
-	o.HostName = func() (string, error) { return "elsewhere", nil }
-	if r, err := Open(o); err == nil {
-		_ = r.Close()
-		t.Error("dragonboat opened a directory of another host: adopt is not needed any more")
-	} else if !strings.Contains(err.Error(), "hostname changed") {
-		t.Errorf("Open = %v, want dragonboat's complaint about the host name", err)
 	}
 }
 
@@ -118,15 +93,19 @@ func TestOpenRefuses(t *testing.T) {
 		{"identity torn", func(t *testing.T, dir string) { write(t, dir, identityName, "redoubt-node 1\nnode 5") }, ErrDamaged},
 		{"identity empty", func(t *testing.T, dir string) { write(t, dir, identityName, "") }, ErrDamaged},
 		{"newer format", func(t *testing.T, dir string) { write(t, dir, identityName, "redoubt-node 2\nanything") }, ErrNewer},
-		{"flag file torn", func(t *testing.T, dir string) { write(t, dir, flagName, "x") }, ErrDamaged},
+		{"two logs", func(t *testing.T, dir string) {
+			if err := os.Mkdir(filepath.Join(dir, "other"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}, ErrDamaged},
 		{"log lost", func(t *testing.T, dir string) {
-			for _, name := range []string{hostName(t), flagName, "NODEHOST.ID", identityName} {
+			for _, name := range []string{nodeDirName, identityName} {
 				remove(t, dir, name)
 			}
 		}, ErrDamaged},
 		{"files of the log lost", func(t *testing.T, dir string) { remove(t, logDir(t, dir), "") }, ErrDamaged},
 		{"in use", func(t *testing.T, dir string) {
-			h, err := openRaftDir(vfs.Default, dir)
+			h, err := openRaftDir(disk.OS{}, dir)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -148,14 +127,6 @@ func TestOpenRefuses(t *testing.T) {
 			}
 		})
 	}
-}
-
-func hostName(t *testing.T) string {
-	host, err := os.Hostname()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return host
 }
 
 func remove(t *testing.T, dir, name string) {
@@ -188,13 +159,13 @@ func (*unopenable) Open(string) (uint64, error) { return 0, errors.New("no such 
 // and the order stays.
 func TestPowerLoss(t *testing.T) {
 	const rounds = 12
-	fs := vfs.NewStrictMem()
-	disk := &countingState{}
+	fs := memdisk.New()
+	stored := &countingState{}
 	chance := rand.New(rand.NewPCG(1, 2))
 	var acknowledged []string
 	next := 0
 	for round := range rounds {
-		m := &counting{disk: disk}
+		m := &counting{disk: stored}
 		o := testOptions(t, m)
 		o.RaftDir, o.FS = "/raft", fs
 		r := mustOpen(t, o)
@@ -215,13 +186,11 @@ func TestPowerLoss(t *testing.T) {
 				}
 			}
 		}
-		fs.SetIgnoreSyncs(true) // from here on nothing reaches the disk
+		fs = fs.AfterPowerLoss()
 		m.freeze()
 		if err := r.Close(); err != nil {
 			t.Fatalf("round %d: Close: %v", round, err)
 		}
-		fs.ResetToSyncedState()
-		fs.SetIgnoreSyncs(false)
 	}
 	if len(acknowledged) < 100 {
 		t.Errorf("only %d entries were acknowledged in all", len(acknowledged))
@@ -243,7 +212,7 @@ func checkSurvived(t *testing.T, round int, acknowledged, log []string) {
 // TestPowerLossInFirstStart cuts the power before the directory was ever used.
 func TestPowerLossInFirstStart(t *testing.T) {
 	for _, complete := range []bool{false, true} {
-		fs := vfs.NewStrictMem()
+		fs := memdisk.New()
 		m := newCounting()
 		o := testOptions(t, m)
 		o.RaftDir, o.FS = "/raft", fs
@@ -255,12 +224,11 @@ func TestPowerLossInFirstStart(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		fs.SetIgnoreSyncs(true)
+		fs = fs.AfterPowerLoss()
+		o.FS = fs
 		mustClose(t, r)
-		fs.ResetToSyncedState()
-		fs.SetIgnoreSyncs(false)
 		if !complete {
-			f, err := fs.Create("/raft/NODEHOST.ID") // torn
+			f, err := fs.Create("/raft/promise") // torn
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -336,7 +304,7 @@ func TestReadsWaitForALeader(t *testing.T) {
 
 func TestReadsGiveUp(t *testing.T) {
 	o := testOptions(t, newCounting())
-	o.TickInterval = 10 * time.Second // no election within the time of the read
+	o.JoinGroupID = 1 // which does not exist
 	o.ReadTimeout = 200 * time.Millisecond
 	r, err := Open(o)
 	if err != nil {

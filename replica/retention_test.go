@@ -110,38 +110,28 @@ func TestRetentionEnds(t *testing.T) {
 		if err := x.then(); err != nil {
 			t.Fatal(err)
 		}
-		if _, cut := c.plan(false); cut.CompactionIndex <= from != x.retained {
-			t.Errorf("%s: the log is cut up to %d, and the member has %d", x.what, cut.CompactionIndex, from)
+		if cut := c.trimIndex(r.Applied(), c.firstNeededIndex()); cut <= from != x.retained {
+			t.Errorf("%s: the log is cut up to %d, and the member has %d", x.what, cut, from)
 		}
 	}
 }
 
-// TestSkippedTruncationIsRetried forces a truncation of entries that members need, when nothing was
-// applied since the last snapshot. The log must then be truncated the next time.
-func TestSkippedTruncationIsRetried(t *testing.T) {
+// TestSnapshotEndsRetention: an operator's compaction also removes entries that a member needs,
+// even if nothing was applied since the last one.
+func TestSnapshotEndsRetention(t *testing.T) {
 	r, learner := openWithSilentLearner(t)
 	c := r.compactor
 	c.retainFor(learner)
 	proposeAll(t, r, []string{strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20)})
-	cut := func() {
-		c.wake <- struct{}{}
-		until(t, func() error {
-			if c.grown() {
-				return errors.New("the log was not cut")
-			}
-			return nil
-		})
-	}
-	cut()
-	if err := r.Snapshot(); err != nil {
-		t.Fatal(err)
-	}
-	until(t, func() error { // dragonboat may learn late that something was applied
-		proposeAll(t, r, []string{"y"})
-		cut()
-		if first := r.Info().FirstLogIndex; first < 3 {
-			return fmt.Errorf("the log begins at %d", first)
+	c.wake <- struct{}{}
+	until(t, func() error {
+		if c.grown() {
+			return errors.New("the log was not compacted")
 		}
 		return nil
 	})
+	retained := r.Info().FirstLogIndex
+	if err := r.Snapshot(); err != nil || retained != 1 || r.Info().FirstLogIndex < 3 {
+		t.Errorf("Snapshot = %v; the log began at %d, and now at %d", err, retained, r.Info().FirstLogIndex)
+	}
 }

@@ -41,14 +41,11 @@ func (g *group) introduce() {
 }
 
 // join adds a learner through the member called by.
-func (g *group) join(by int) *Replica { return g.joinWith(by, false) }
-
-// joinWith is join for a member that may use dragonboat's own transport.
-func (g *group) joinWith(by int, dragonboats bool) *Replica {
+func (g *group) join(by int) *Replica {
 	g.t.Helper()
 	m := newCounting()
 	o := testOptions(g.t, m)
-	o.JoinGroupID, o.useStockTransport = g.replicas[0].Cluster(), dragonboats
+	o.JoinGroupID = g.replicas[0].Cluster()
 	r, err := Open(o)
 	if err != nil {
 		g.t.Fatalf("Open: %v", err)
@@ -110,13 +107,6 @@ func until(t testing.TB, holds func() error) {
 	}
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestMembershipIsReadLocally(t *testing.T) {
-	r := mustOpen(t, testOptions(t, newCounting()))
-	if m, ok := membershipOf(r.nodeUser); !ok || len(m.Addresses) != 1 {
-		t.Errorf("dragonboat's node looks different: %v, %v", m, ok)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // TestSecondNode: a directory that was made by a group of one can become part of a larger group. A
-// second node joins by the registry's targets, catches up by a snapshot, votes, and takes over when
+// second node joins, catches up by a snapshot, votes, and takes over when
 // the first closes. Both find each other again at other addresses.
 func TestSecondNode(t *testing.T) {
 	m1, m2 := newCounting(), newCounting()
@@ -111,20 +111,12 @@ func addVoter(t *testing.T, r *Replica, node uint64) {
 	}
 }
 
-// lead waits until r leads, and asks the other node for it if necessary.
+// lead makes r the leader, by a request at the other node.
 func lead(t *testing.T, r, other *Replica) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(testTimeout); time.Now().Before(end); <-tick.C {
-		if r.Leader().IsSelf {
-			return
-		}
-		if other.Leader().IsSelf {
-			_ = other.nodeHost.RequestLeaderTransfer(shardID, r.ID())
-		}
+	if err := other.Transfer(soon(t), r.ID()); err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("it does not lead")
 }
 
 // TestLeaderChanges passes the leadership back and forth while clients use one node. Each request

@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"testing"
-
-	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
 // slowSyncer syncs files of a disk: the data that was there when the sync began. It ends at a
 // random moment, or when the test waits for it.
 type slowSyncer struct {
-	d      *disk
+	d      *testDisk
 	chance *rand.Rand // nil: it ends only when the test waits
 	file   *node
 	data   []byte
@@ -97,18 +94,17 @@ func TestBackgroundSync(t *testing.T) {
 	s := &slowSyncer{d: d}
 	alone, lost := true, error(nil)
 	startBackgroundSync(t, l, s, &alone, &lost)
-	change := entries(6, 6, 2)
-	change[0].Type = pb.ConfigChangeEntry
+	change := changeAt(6, 2)
 	for _, step := range []struct {
 		what       string
-		u          pb.Update
+		u          Update
 		alone      bool
 		background bool
 	}{
 		{"a new term", update(1, 1, 0, entries(1, 2, 1)...), true, false},
 		{"entries", update(1, 1, 2, entries(3, 3, 1)...), true, true},
 		{"a commit index", update(1, 1, 3), true, false},
-		{"entries, without a word of the state", update(0, 0, 0, entries(4, 4, 1)...), true, true},
+		{"entries with the same state", update(1, 1, 3, entries(4, 4, 1)...), true, true},
 		{"a vote", update(2, 1, 4), true, false},
 		{"entries of that term", update(2, 1, 4, entries(5, 5, 2)...), true, true},
 		{"a change of the membership", update(2, 1, 5, change...), true, false},
@@ -125,7 +121,7 @@ func TestBackgroundSync(t *testing.T) {
 		if under && l.Synced(ticket) {
 			t.Errorf("%s: synced before its time", step.what)
 		}
-		if len(step.u.EntriesToSave) > 0 && !step.background && under {
+		if len(step.u.Entries) > 0 && !step.background && under {
 			t.Errorf("%s: taken for saved, and a sync is under way", step.what)
 		}
 	}
@@ -140,7 +136,7 @@ func TestBackgroundSync(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got, _, err := openOn(t, d).IterateEntries(nil, 0, 1, 2, 1, 10, 1<<20); len(got) != 9 || err != nil {
+	if got, err := openOn(t, d).Entries(1, 10, 1<<20); len(got) != 9 || err != nil {
 		t.Errorf("%d entries after Close, %v", len(got), err)
 	}
 	if lost != nil {
@@ -160,7 +156,7 @@ func TestBackgroundSyncRead(t *testing.T) {
 	if _, _, under := l.Unsynced(); !under || s.writes != 1 {
 		t.Fatalf("%d writes beside, under way %v", s.writes, under)
 	}
-	if got, _, err := l.IterateEntries(nil, 0, 1, 2, 1, 10, 1<<20); len(got) != 9 || err != nil || lost != nil {
+	if got, err := l.Entries(1, 10, 1<<20); len(got) != 9 || err != nil || lost != nil {
 		t.Errorf("%d entries, %v, %v", len(got), err, lost)
 	}
 }
@@ -214,7 +210,7 @@ func TestBackgroundSyncFails(t *testing.T) {
 		t.Error("what could not be synced is synced")
 	}
 	changes := d.changes
-	if err := l.Save([]pb.Update{update(1, 1, 1, entries(3, 3, 1)...)}, 1); !errors.Is(err, errPower) {
+	if err := l.Save(update(1, 1, 1, entries(3, 3, 1)...)); !errors.Is(err, errPower) {
 		t.Errorf("a save after it: %v", err)
 	}
 	if d.changes != changes {
@@ -231,13 +227,11 @@ func TestBackgroundSyncPowerLoss(t *testing.T) {
 	}
 	for seed := range uint64(4) {
 		chance := rand.New(rand.NewPCG(seed, 3))
-		r, m, d := newRandom(seed), model{}, newDisk()
+		r, m, d := newRandom(seed), newModel(), newDisk()
 		d.cached = seed == 3
 		if seed == 1 {
 			d.writer = new(diskWriter)
 		}
-		r.ids = slices.Clone(r.ids)[:1]
-		r.ids = append(r.ids, r.ids[0])
 		background, writes := 0, 0
 		for run := range lives {
 			next, pending, s := liveWithBackgroundSync(t, r, m, d, 1+chance.IntN(60), chance)
@@ -270,8 +264,8 @@ func TestBackgroundSyncPowerLoss(t *testing.T) {
 // liveWithBackgroundSync is live; pending are the operations that may have reached the disk, in
 // order.
 func liveWithBackgroundSync(
-	t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand,
-) (left *disk, pending []act, s *slowSyncer) {
+	t *testing.T, r *random, m *model, d *testDisk, cut int, chance *rand.Rand,
+) (left *testDisk, pending []act, s *slowSyncer) {
 	t.Helper()
 	cut += d.changes
 	d.before = func(change int) error {
@@ -294,7 +288,7 @@ func liveWithBackgroundSync(
 		alone = chance.IntN(4) > 0
 		a := r.next(shown)
 		if chance.IntN(4) == 0 {
-			a = act{"awaitSync", (*Log).AwaitSync, func(model) {}}
+			a = act{"awaitSync", (*Log).AwaitSync, func(*model) {}}
 		}
 		pending = append(pending, a)
 		if err = a.run(l); err != nil {

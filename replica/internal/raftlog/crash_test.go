@@ -16,7 +16,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 	for seed := range uint64(4) {
 		chance := rand.New(rand.NewPCG(seed, 2))
-		r, m, d := newRandom(seed), model{}, newDisk()
+		r, m, d := newRandom(seed), newModel(), newDisk()
 		d.cached = seed == 3
 		if seed == 1 {
 			d.writer = new(diskWriter)
@@ -45,7 +45,7 @@ func TestPowerLoss(t *testing.T) {
 }
 
 // live runs a log until the power fails, and returns the disk and the operation under way.
-func live(t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand) (left *disk, doing *act) {
+func live(t *testing.T, r *random, m *model, d *testDisk, cut int, chance *rand.Rand) (left *testDisk, doing *act) {
 	t.Helper()
 	cut += d.changes
 	d.before = func(change int) error {
@@ -61,7 +61,7 @@ func live(t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand)
 	for err == nil {
 		a := r.next(m)
 		if chance.IntN(50) == 0 {
-			a = act{"close", (*Log).Close, func(model) {}}
+			a = act{"close", (*Log).Close, func(*model) {}}
 		}
 		if err = a.run(l); err != nil {
 			doing = &a
@@ -83,7 +83,7 @@ func live(t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand)
 // entries are there when it is opened again.
 func TestFailedDisk(t *testing.T) {
 	for fail := 1; fail < 250; fail++ {
-		r, m, d := newRandom(uint64(fail)), model{}, newDisk()
+		r, m, d := newRandom(uint64(fail)), newModel(), newDisk()
 		d.cached, d.failsAtFirstWrite = fail%4 == 1, fail%4 == 2
 		if fail%8 < 4 {
 			d.writer = new(diskWriter)
@@ -135,7 +135,7 @@ func TestFailedDisk(t *testing.T) {
 // then the power fails. The record must still be there.
 func TestUnsyncedTail(t *testing.T) {
 	for seed := range uint64(200) {
-		r, m, d := newRandom(seed), model{}, newDisk()
+		r, m, d := newRandom(seed), newModel(), newDisk()
 		l := openOn(t, d)
 		for range 10 {
 			a := r.next(m)
@@ -144,7 +144,7 @@ func TestUnsyncedTail(t *testing.T) {
 			}
 			a.note(m)
 		}
-		last := r.saving(r.appending(r.ids[0], m.at(r.ids[0])))
+		last := r.saving(r.appending(m))
 		writes := 0
 		d.before = func(int) error {
 			if writes++; writes > 1 { // the record is written, and nothing after it succeeds

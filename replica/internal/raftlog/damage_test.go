@@ -6,18 +6,17 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
-
-	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
 // written returns a disk with a log of several segments, and its content. It was not closed, so the
 // last record is one of entries.
-func written(t *testing.T, seed uint64, acts int) (*disk, model) {
+func written(t *testing.T, seed uint64, acts int) (*testDisk, *model) {
 	t.Helper()
-	r, m, d := newRandom(seed), model{}, newDisk()
+	r, m, d := newRandom(seed), newModel(), newDisk()
 	l := openOn(t, d)
 	for range acts {
 		a := r.next(m)
@@ -26,7 +25,7 @@ func written(t *testing.T, seed uint64, acts int) (*disk, model) {
 		}
 		a.note(m)
 	}
-	last := r.saving(r.appending(r.ids[0], m.at(r.ids[0])))
+	last := r.saving(r.appending(m))
 	if err := last.run(l); err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +34,7 @@ func written(t *testing.T, seed uint64, acts int) (*disk, model) {
 }
 
 // copied returns a disk with the same files, but one of them with other content.
-func (d *disk) copied(name string, content []byte) *disk {
+func (d *testDisk) copied(name string, content []byte) *testDisk {
 	c := newDisk()
 	maps.Copy(c.dirs, d.dirs)
 	for p, n := range d.names {
@@ -50,7 +49,7 @@ func (d *disk) copied(name string, content []byte) *disk {
 	return c
 }
 
-func newest(d *disk) string {
+func newest(d *testDisk) string {
 	name := ""
 	for n := range d.segments() {
 		name = max(name, n)
@@ -80,7 +79,7 @@ func recordsOf(t *testing.T, content []byte) []int64 {
 }
 
 // refusedOrWhole opens a damaged log. It must be refused with a sentence, or be complete.
-func refusedOrWhole(d *disk, m model) (refused bool, err error) {
+func refusedOrWhole(d *testDisk, m *model) (refused bool, err error) {
 	l, err := Open(d.options())
 	if err == nil {
 		return false, m.check(l, false)
@@ -180,12 +179,8 @@ func TestTornTail(t *testing.T) {
 			if err != nil {
 				t.Fatalf("seed %d: record from %d to %d, %s: %v", seed, from, to, what, err)
 			}
-			for id, g := range whole.logsByReplica {
-				h := l.logsByReplica[id]
-				if h == nil || g.firstIndex != h.firstIndex || g.lastIndex != h.lastIndex || g.savedHardState != h.savedHardState ||
-					g.snapshotIndex != h.snapshotIndex {
-					t.Fatalf("seed %d: record from %d to %d, %s: %+v, want %+v", seed, from, to, what, h, g)
-				}
+			if got, want := l.Summary(), whole.Summary(); !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d: record from %d to %d, %s: %+v, want %+v", seed, from, to, what, got, want)
 			}
 		}
 		for end := from; end < to; end++ {
@@ -297,15 +292,10 @@ func TestOtherFiles(t *testing.T) {
 func TestReadOfSpoiltEntry(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
-	u := pb.Update{ShardID: 1, ReplicaID: 1, State: pb.State{Term: 1}, EntriesToSave: []pb.Entry{
-		{Index: 1, Term: 1, Cmd: make([]byte, 100)},
-	}}
-	if err := l.Save([]pb.Update{u}, 1); err != nil {
-		t.Fatal(err)
-	}
+	mustSave(t, l, update(1, 0, 0, entryOf(1, 1, make([]byte, 100))))
 	data := d.segments()[newest(d)].data
 	data[l.active().endOffset-40] ^= 1
-	if _, _, err := l.IterateEntries(nil, 0, 1, 1, 1, 2, 0); !errors.Is(err, ErrDamaged) {
+	if _, err := l.Entries(1, 2, 0); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a spoilt entry was read: %v", err)
 	}
 }

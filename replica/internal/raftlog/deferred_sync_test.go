@@ -1,13 +1,14 @@
 package raftlog
 
 import (
+	"bytes"
 	"errors"
 	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // deferringLog is a log that defers its syncs while allowed is true.
@@ -17,7 +18,7 @@ type deferringLog struct {
 	last    uint64
 }
 
-func openDeferring(t *testing.T, d *disk, cache string) *deferringLog {
+func openDeferring(t *testing.T, d *testDisk, cache string) *deferringLog {
 	t.Helper()
 	o := d.options()
 	o.DeferSyncs, o.PageCacheID = true, func(string) string { return cache }
@@ -27,20 +28,15 @@ func openDeferring(t *testing.T, d *disk, cache string) *deferringLog {
 	}
 	l := &deferringLog{Log: log, allowed: true}
 	l.AllowDeferredSyncs(func() bool { return l.allowed })
-	if groups := l.sortedGroups(); len(groups) > 0 {
-		l.last = groups[0].lastIndex
-	}
+	l.last = l.Summary().LastIndex
 	return l
 }
 
 // append saves one entry of the given size.
 func (l *deferringLog) append(term uint64, size int, client uint64) error {
 	l.deferredSync.oldestUnsyncedAt = time.Now().Add(time.Hour) // a slow test must not make a sync overdue
-	e := pb.Entry{Index: l.last + 1, Term: term, ClientID: client, Cmd: make([]byte, size)}
-	for i := range e.Cmd {
-		e.Cmd[i] = byte(l.last%255) + 1
-	}
-	err := l.Save([]pb.Update{update(term, 0, 0, e)}, 0)
+	data := raftmsg.EntryData(raftmsg.EntryCommand, 1, client, bytes.Repeat([]byte{byte(l.last%255) + 1}, size))
+	err := l.Save(update(term, 0, 0, raftmsg.Entry{Index: l.last + 1, Term: term, Data: data}))
 	if err == nil {
 		l.last++
 	}
@@ -59,7 +55,6 @@ func (l *deferringLog) mustAppend(t *testing.T, n int) {
 func TestWhichSavesAreDeferred(t *testing.T) {
 	d := newDisk()
 	l := openDeferring(t, d, "a")
-	change := pb.Entry{Index: 8, Term: 4, Type: pb.ConfigChangeEntry}
 	for _, step := range []struct {
 		name  string
 		save  func() error
@@ -67,8 +62,9 @@ func TestWhichSavesAreDeferred(t *testing.T) {
 	}{
 		{"the first record announces it", func() error { return l.append(3, 10, 1) }, 1},
 		{"entries", func() error { return l.append(3, 10, 1) }, 0},
-		{"a durable entry", func() error { return l.append(3, 10, DurableClient) }, 1},
-		{"a new term", func() error { return l.append(4, 10, 1) }, 1},
+		{"a durable entry", func() error { return l.append(3, 10, raftmsg.DurableClient) }, 1},
+		{"a new term", func() error { return l.Save(update(4, 0, 0)) }, 1},
+		{"its first entry", func() error { return l.append(4, 10, 1) }, 1},
 		{"entries again", func() error { return l.append(4, 10, 1) }, 0},
 		{"the periodic sync", l.SyncDeferred, 1},
 		{"nothing to sync", l.SyncDeferred, 0},
@@ -76,9 +72,9 @@ func TestWhichSavesAreDeferred(t *testing.T) {
 		{"entries while the periodic sync is overdue", func() error {
 			l.deferredSync.writtenRecordSeq, l.deferredSync.syncedRecordSeq, l.deferredSync.oldestUnsyncedAt = l.lastRecordSeq,
 				l.lastRecordSeq-1, time.Now().Add(-UnsyncedMax)
-			return l.Save([]pb.Update{update(4, 0, 0, pb.Entry{Index: 7, Term: 4})}, 0)
+			return l.Save(update(4, 0, 0, entryOf(7, 4, nil)))
 		}, 1},
-		{"a membership change", func() error { return l.Save([]pb.Update{update(4, 0, 0, change)}, 0) }, 1},
+		{"a membership change", func() error { return l.Save(update(4, 0, 0, changeAt(8, 4)...)) }, 1},
 		{"entries before it is committed", func() error { l.last = 8; return l.append(4, 10, 1) }, 1},
 		{"the end of deferring", func() error { l.allowed = false; return l.SyncDeferred() }, 1},
 	} {
@@ -95,17 +91,17 @@ func TestWhichSavesAreDeferred(t *testing.T) {
 func TestLostTailIsDetected(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		end   func(*deferringLog, *disk) error
+		end   func(*deferringLog, *testDisk) error
 		cache string
 		lost  bool
 	}{
-		{"the process is killed", func(*deferringLog, *disk) error { return nil }, "a", false},
-		{"the machine restarts", func(*deferringLog, *disk) error { return nil }, "b", true},
-		{"the cache is unknown", func(*deferringLog, *disk) error { return nil }, "", true},
-		{"after a periodic sync", func(l *deferringLog, _ *disk) error { return l.SyncDeferred() }, "b", true},
-		{"after a shutdown", func(l *deferringLog, _ *disk) error { return l.Close() }, "b", false},
-		{"after the end of deferring", func(l *deferringLog, _ *disk) error { l.allowed = false; return l.SyncDeferred() }, "b", false},
-		{"after a failed sync", func(l *deferringLog, d *disk) error {
+		{"the process is killed", func(*deferringLog, *testDisk) error { return nil }, "a", false},
+		{"the machine restarts", func(*deferringLog, *testDisk) error { return nil }, "b", true},
+		{"the cache is unknown", func(*deferringLog, *testDisk) error { return nil }, "", true},
+		{"after a periodic sync", func(l *deferringLog, _ *testDisk) error { return l.SyncDeferred() }, "b", true},
+		{"after a shutdown", func(l *deferringLog, _ *testDisk) error { return l.Close() }, "b", false},
+		{"after the end of deferring", func(l *deferringLog, _ *testDisk) error { l.allowed = false; return l.SyncDeferred() }, "b", false},
+		{"after a failed sync", func(l *deferringLog, d *testDisk) error {
 			d.before = func(int) error { d.before = nil; return errPower }
 			if l.SyncDeferred() == nil || l.append(3, 10, 1) == nil {
 				return errors.New("the log continues")
@@ -125,7 +121,7 @@ func TestLostTailIsDetected(t *testing.T) {
 		}
 		for range 2 { // the second startup remembers
 			l = openDeferring(t, d, c.cache)
-			if got := stateOf(t, l.Log).Term; l.LostTerm() != lostTerm || got != term || l.last < 5 {
+			if got := l.Summary().State.Term; l.LostTerm() != lostTerm || got != term || l.last < 5 {
 				t.Errorf("%s: lost term %d, term %d, %d entries; want %d, %d, 5", c.name, l.LostTerm(), got, l.last, lostTerm, term)
 			}
 		}
@@ -159,8 +155,7 @@ func TestDeferredPowerLoss(t *testing.T) {
 			if l.last < saved {
 				losses++
 			}
-			id := update(0, 0, 0)
-			if all, _, err := l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, 1, l.last+1, math.MaxUint64); uint64(len(all)) != l.last {
+			if all, err := l.Entries(1, l.last+1, math.MaxUint64); uint64(len(all)) != l.last {
 				t.Fatalf("seed %d: %d of %d entries can be read: %v", seed, len(all), l.last, err)
 			}
 			saved, synced, savedTerm = l.last, l.last, max(savedTerm, l.LostTerm())+1
@@ -187,7 +182,7 @@ func TestDeferredPowerLoss(t *testing.T) {
 }
 
 // cutPower makes the nth operation from now on fail, and stores what remains of the disk.
-func cutPower(d *disk, n int, rng *rand.Rand, remains **disk) {
+func cutPower(d *testDisk, n int, rng *rand.Rand, remains **testDisk) {
 	cut := d.changes + n
 	d.before = func(change int) error {
 		if change == cut {

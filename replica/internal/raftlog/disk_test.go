@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path"
@@ -14,18 +15,17 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/lni/vfs"
-
 	"github.com/redoubt-db/redoubt/replica/aio"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 var errPower = errors.New("the power is gone")
 
-// disk is a file system in memory that models a loss of power. Of a file, any of the sectors
+// testDisk is a file system in memory that models a loss of power. Of a file, any of the sectors
 // written since its last sync may remain, and any size in between. Of a directory, any of the
 // changes may.
-type disk struct {
-	vfs.FS // paths only
+type testDisk struct {
+	disk.FS // nil: the log uses only the methods below
 
 	mu     sync.Mutex
 	names  map[string]*node
@@ -47,7 +47,7 @@ type node struct {
 }
 
 // options are those of a log on a disk. Its segments are small.
-func (d *disk) options() Options {
+func (d *testDisk) options() Options {
 	o := Options{FS: d, Dir: "/log", SegmentBytes: 40_000, SetDirectIO: d.setDirect, RunInBackground: func(work func()) {
 		work()
 	}, Sleep: func(time.Duration) {}}
@@ -57,7 +57,7 @@ func (d *disk) options() Options {
 	return o
 }
 
-func (d *disk) setDirect(f any, on bool) error {
+func (d *testDisk) setDirect(f any, on bool) error {
 	if d.cached {
 		return errors.New("not past the kernel's cache")
 	}
@@ -65,12 +65,12 @@ func (d *disk) setDirect(f any, on bool) error {
 	return nil
 }
 
-func newDisk() *disk {
-	return &disk{FS: vfs.NewMem(), names: map[string]*node{}, synced: map[string]*node{}, dirs: map[string]bool{"/": true}}
+func newDisk() *testDisk {
+	return &testDisk{names: map[string]*node{}, synced: map[string]*node{}, dirs: map[string]bool{"/": true}}
 }
 
 // after returns the disk as a loss of power may leave it now.
-func (d *disk) after(chance *rand.Rand) *disk {
+func (d *testDisk) after(chance *rand.Rand) *testDisk {
 	next := newDisk()
 	next.cached, next.writer = d.cached, d.writer
 	maps.Copy(next.dirs, d.dirs)
@@ -116,7 +116,7 @@ func (n *node) torn(chance *rand.Rand) []byte {
 	return data
 }
 
-func (d *disk) change() error {
+func (d *testDisk) change() error {
 	d.changes++
 	if d.before != nil {
 		return d.before(d.changes)
@@ -124,7 +124,7 @@ func (d *disk) change() error {
 	return nil
 }
 
-func (d *disk) Create(name string) (vfs.File, error) {
+func (d *testDisk) Create(name string) (disk.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.change(); err != nil {
@@ -135,19 +135,22 @@ func (d *disk) Create(name string) (vfs.File, error) {
 	return &file{d: d, n: n}, nil
 }
 
-func (d *disk) Open(name string, _ ...vfs.OpenOption) (vfs.File, error) {
+func (d *testDisk) Open(name string) (disk.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.names[name]
+	if d.dirs[name] {
+		return &file{d: d, dir: name}, nil
+	}
 	if n == nil {
 		return nil, &os.PathError{Op: "open", Path: name, Err: os.ErrNotExist}
 	}
 	return &file{d: d, n: n}, nil
 }
 
-func (d *disk) OpenDir(name string) (vfs.File, error) { return &file{d: d, dir: name}, nil }
+func (d *testDisk) FreeBytes(string) (uint64, error) { return math.MaxUint64, nil }
 
-func (d *disk) Rename(from, to string) error {
+func (d *testDisk) Rename(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.change(); err != nil {
@@ -161,7 +164,7 @@ func (d *disk) Rename(from, to string) error {
 	return nil
 }
 
-func (d *disk) Remove(name string) error {
+func (d *testDisk) Remove(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.change(); err != nil {
@@ -174,14 +177,14 @@ func (d *disk) Remove(name string) error {
 	return nil
 }
 
-func (d *disk) MkdirAll(dir string, _ os.FileMode) error {
+func (d *testDisk) MkdirAll(dir string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.dirs[dir] = true
 	return nil
 }
 
-func (d *disk) List(dir string) (names []string, err error) {
+func (d *testDisk) List(dir string) (names []string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name := range d.names {
@@ -193,7 +196,7 @@ func (d *disk) List(dir string) (names []string, err error) {
 }
 
 // segments returns the paths of the segments, by their base name.
-func (d *disk) segments() map[string]*node {
+func (d *testDisk) segments() map[string]*node {
 	found := map[string]*node{}
 	for name, n := range d.names {
 		if strings.HasSuffix(name, segmentSuffix) {
@@ -205,8 +208,7 @@ func (d *disk) segments() map[string]*node {
 
 // file is an open one of a disk.
 type file struct {
-	vfs.File
-	d   *disk
+	d   *testDisk
 	n   *node
 	dir string
 }
@@ -217,7 +219,7 @@ func (f *file) ReadAt(b []byte, at int64) (int, error) {
 	if at >= int64(len(f.n.data)) {
 		return 0, io.EOF
 	}
-	return copy(b, f.n.data[at:]), nil // like vfs' own file, it returns no error when it reads less
+	return copy(b, f.n.data[at:]), nil // without an error even if it reads less, as some files in memory do
 }
 
 func (f *file) WriteAt(b []byte, at int64) (int, error) {
@@ -275,6 +277,8 @@ func (f *file) Sync() error {
 	}
 	return nil
 }
+
+func (f *file) SyncData() error { return f.Sync() }
 
 func (f *file) Close() error { return nil }
 

@@ -5,8 +5,7 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // FuzzOpen opens a log whose only segment holds arbitrary bytes. The seeds are below 2 KiB, since
@@ -18,26 +17,16 @@ func FuzzOpen(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	update := func(state pb.State, from, to uint64) []pb.Update {
-		u := pb.Update{ShardID: 1, ReplicaID: 2, State: state}
-		for i := from; i <= to; i++ {
-			u.EntriesToSave = append(u.EntriesToSave, pb.Entry{Index: i, Term: state.Term, Cmd: []byte("set")})
-		}
-		return []pb.Update{u}
-	}
 	name, empty := newest(d), l.active().endOffset
 	half := empty
 	for _, step := range []func() error{
-		func() error { return l.SaveBootstrapInfo(1, 2, pb.Bootstrap{Type: pb.OnDiskStateMachine}) },
-		func() error { return l.Save(update(pb.State{Term: 1, Vote: 2}, 1, 3), 1) },
-		func() error { return l.Save(update(pb.State{Term: 1, Vote: 2, Commit: 2}, 4, 4), 1) },
+		func() error { return l.Bootstrap(false) },
+		func() error { return l.Save(update(1, 2, 0, entries(1, 3, 1)...)) },
+		func() error { return l.Save(update(1, 2, 2, entries(4, 4, 1)...)) },
 		func() error { half = l.active().endOffset; return nil },
-		func() error {
-			return l.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshotOf(2, 1)}})
-		},
-		func() error { return l.RemoveEntriesTo(1, 2, 1) },
-		func() error { return l.Save(update(pb.State{Term: 2, Vote: 1, Commit: 2}, 3, 5), 1) }, // in place of 3 and 4
-		func() error { return l.RemoveNodeData(1, 2) },
+		func() error { return l.SaveSnapshot(snapshotOf(2, 1)) },
+		func() error { return l.Trim(1) },
+		func() error { return l.Save(update(2, 1, 2, entries(3, 5, 2)...)) }, // in place of 3 and 4
 	} {
 		if err := step(); err != nil {
 			f.Fatal(err)
@@ -57,7 +46,7 @@ func FuzzOpen(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := l.Save([]pb.Update{{ShardID: 99, ReplicaID: 1, State: pb.State{Term: 1}}}, 1); err != nil {
+		if err := l.Save(update(l.Summary().State.Term+1, 0, 0)); err != nil {
 			t.Errorf("what was opened cannot be written: %v", err)
 		}
 		_ = l.Close()
@@ -108,12 +97,12 @@ func sealItems(b []byte) bool {
 // FuzzItems applies bytes as the body of a record, with correct checksums.
 func FuzzItems(f *testing.F) {
 	b := newBuilder()
-	b.replica(raftio.GetNodeInfo(1, 2))
-	b.state(pb.State{Term: 1, Vote: 2, Commit: 3})
-	b.entry(&pb.Entry{Index: 1, Term: 1, Cmd: []byte("x")})
+	b.node(0)
+	b.state(raftmsg.HardState{Term: 1, Vote: 2, Commit: 3})
+	b.entry(new(entryOf(1, 1, []byte("x"))))
 	b.words(kindRange, 1, 1)
-	b.bytes(kindSnapshot, pb.MustMarshal(&pb.Snapshot{Index: 1}))
-	b.bytes(kindBootstrap, pb.MustMarshal(&pb.Bootstrap{}))
+	b.bytes(kindSnapshot, new(snapshotOf(1, 1)).Encode())
+	b.bytes(kindBootstrap, raftmsg.EncodeBootstrap(1, false))
 	f.Add(b.body())
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if body = bytes.Clone(body); !sealItems(body) {
@@ -128,10 +117,7 @@ func FuzzItems(f *testing.F) {
 			&recordBuilder{buf: append(make([]byte, recordHeaderLen), body...)}); err != nil {
 			return
 		}
-		for id, g := range l.logsByReplica {
-			_, _, _ = l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, g.firstIndex, g.firstIndex+10, 1000)
-			_, _ = l.ReadRaftState(id.ShardID, id.ReplicaID, g.snapshotIndex)
-		}
+		_, _ = l.Entries(l.Summary().FirstIndex, l.Summary().FirstIndex+10, 1000)
 		if l, err = Open(Options{FS: d, Dir: "/log"}); err == nil {
 			_ = l.Close()
 		}

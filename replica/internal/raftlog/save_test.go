@@ -2,41 +2,40 @@ package raftlog
 
 import (
 	"encoding/hex"
+	"errors"
 	"math"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 
-	"github.com/lni/dragonboat/v4/raftio"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-func entries(from, to, term uint64) (all []pb.Entry) {
+func entryOf(index, term uint64, body []byte) raftmsg.Entry {
+	return raftmsg.Entry{Index: index, Term: term, Data: raftmsg.EntryData(raftmsg.EntryCommand, 1, 1, body)}
+}
+
+func entries(from, to, term uint64) (all []raftmsg.Entry) {
 	for i := from; i <= to; i++ {
-		all = append(all, pb.Entry{Index: i, Term: term, Cmd: []byte("cmd")})
+		all = append(all, entryOf(i, term, []byte("cmd")))
 	}
 	return all
 }
 
-func update(term, vote, commit uint64, all ...pb.Entry) pb.Update {
-	return pb.Update{ShardID: 1, ReplicaID: 2, State: pb.State{Term: term, Vote: vote, Commit: commit}, EntriesToSave: all}
+func changeAt(index, term uint64) []raftmsg.Entry {
+	return []raftmsg.Entry{{Index: index, Term: term, Data: raftmsg.EntryData(raftmsg.EntryChange, 1, 0, []byte("change"))}}
 }
 
-func mustSave(t *testing.T, l *Log, u pb.Update) {
-	t.Helper()
-	if err := l.Save([]pb.Update{u}, 1); err != nil {
-		t.Fatal(err)
-	}
+func update(term, vote, commit uint64, all ...raftmsg.Entry) Update {
+	return Update{State: raftmsg.HardState{Term: term, Vote: vote, Commit: commit}, Entries: all}
 }
 
-func stateOf(t *testing.T, l *Log) pb.State {
+func mustSave(t *testing.T, l *Log, u Update) {
 	t.Helper()
-	rs, err := l.ReadRaftState(1, 2, 0)
-	if err != nil {
+	if err := l.Save(u); err != nil {
 		t.Fatal(err)
 	}
-	return rs.State
 }
 
 // TestSyncs counts the syncs of each save: one if the next message relies on it, and none for a
@@ -44,19 +43,17 @@ func stateOf(t *testing.T, l *Log) pb.State {
 func TestSyncs(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
-	change := entries(6, 6, 2)
-	change[0].Type = pb.ConfigChangeEntry
+	change := changeAt(6, 2)
 	for _, step := range []struct {
 		what   string
-		u      pb.Update
+		u      Update
 		syncs  int
 		commit uint64 // the commit index that a killed node finds
 	}{
 		{"first entries", update(1, 1, 0, entries(1, 3, 1)...), 1, 0},
 		{"commit", update(1, 1, 2), 0, 0},
 		{"commit again", update(1, 1, 3), 0, 0},
-		{"entries take it with them, unsaid", update(0, 0, 0, entries(4, 4, 1)...), 1, 3},
-		{"nothing", update(0, 0, 0), 0, 3},
+		{"entries take it with them", update(1, 1, 3, entries(4, 4, 1)...), 1, 3},
 		{"the same", update(1, 1, 3), 0, 3},
 		{"vote", update(2, 1, 3), 1, 3},
 		{"another entry", update(2, 1, 3, entries(5, 5, 2)...), 1, 3},
@@ -72,14 +69,14 @@ func TestSyncs(t *testing.T) {
 			t.Errorf("%s: %d syncs, want %d", step.what, got, step.syncs)
 		}
 		killed := openOn(t, d.copied("", nil))
-		if got := stateOf(t, killed).Commit; got != step.commit {
+		if got := killed.Summary().State.Commit; got != step.commit {
 			t.Errorf("%s: a killed node finds commit %d, want %d", step.what, got, step.commit)
 		}
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got := stateOf(t, openOn(t, d)); got != (pb.State{Term: 2, Vote: 1, Commit: 8}) {
+	if got := openOn(t, d).Summary().State; got != (raftmsg.HardState{Term: 2, Vote: 1, Commit: 8}) {
 		t.Errorf("state after Close %+v, want commit 8", got)
 	}
 }
@@ -89,8 +86,7 @@ func TestSyncs(t *testing.T) {
 func TestReplacedChange(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
-	change := entries(2, 2, 1)
-	change[0].Type = pb.ConfigChangeEntry
+	change := changeAt(2, 1)
 	mustSave(t, l, update(1, 0, 1, append(entries(1, 1, 1), change...)...))
 	mustSave(t, l, update(2, 0, 1, entries(2, 2, 2)...))
 	syncs := d.syncs
@@ -113,30 +109,33 @@ func TestSnapshotTakesCommitWithIt(t *testing.T) {
 	l := openOn(t, d)
 	mustSave(t, l, update(1, 1, 0, entries(1, 10, 1)...))
 	mustSave(t, l, update(1, 1, 10))
-	if err := l.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshotOf(9, 1)}}); err != nil {
+	if err := l.SaveSnapshot(snapshotOf(9, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if got := stateOf(t, openOn(t, d.copied("", nil))).Commit; got != 10 {
+	if got := openOn(t, d.copied("", nil)).Summary().State.Commit; got != 10 {
 		t.Errorf("commit %d beside a snapshot of 9, want 10", got)
 	}
 }
 
-// TestSnapshotProvesCommit: dragonboat applies committed entries before it saves the commit index,
-// and may note a snapshot of them in between. Without a commit index in the same record a start
-// would refuse the note.
+// TestSnapshotProvesCommit: entries are applied before the commit index is saved, so a snapshot may
+// be ahead of it, and of a save that was queued earlier. Releases before 0.5.0 would refuse that
+// log.
 func TestSnapshotProvesCommit(t *testing.T) {
 	d := newDisk()
 	l := openOn(t, d)
 	mustSave(t, l, update(3, 1, 4, entries(1, 10, 3)...))
-	if err := l.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshotOf(9, 3)}}); err != nil {
+	if err := l.SaveSnapshot(snapshotOf(9, 3)); err != nil {
 		t.Fatal(err)
 	}
-	if got := stateOf(t, openOn(t, d.copied("", nil))); got != (pb.State{Term: 3, Vote: 1, Commit: 9}) {
+	if got := openOn(t, d.copied("", nil)).Summary().State; got != (raftmsg.HardState{Term: 3, Vote: 1, Commit: 9}) {
 		t.Errorf("state %+v beside a snapshot of 9, want commit 9", got)
 	}
-	mustSave(t, l, update(3, 1, 9))
+	mustSave(t, l, update(3, 1, 5, entries(11, 11, 3)...))
+	if got := l.Summary().State.Commit; got != 9 {
+		t.Errorf("commit %d after an earlier save, want 9", got)
+	}
 	mustSave(t, l, update(3, 1, 10))
-	if got := stateOf(t, l).Commit; got != 10 {
+	if got := l.Summary().State.Commit; got != 10 {
 		t.Errorf("commit %d after 10 was saved", got)
 	}
 }
@@ -148,29 +147,24 @@ func TestSpaceComesBack(t *testing.T) {
 	l := openOn(t, d)
 	mustSave(t, l, update(1, 1, 0, entries(1, 1, 1)...))
 	for i := uint64(2); i <= 2000; i++ {
-		mustSave(t, l, update(1, 1, i-1, pb.Entry{Index: i, Term: 1, Cmd: make([]byte, 200)}))
+		mustSave(t, l, update(1, 1, i-1, entryOf(i, 1, make([]byte, 200))))
 	}
 	before := len(d.segments())
-	if err := l.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshotOf(1990, 1)}}); err != nil {
+	if err := l.SaveSnapshot(snapshotOf(1990, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.RemoveEntriesTo(1, 2, 1900); err != nil {
+	if err := l.Trim(1900); err != nil {
 		t.Fatal(err)
 	}
-	done, err := l.CompactEntriesTo(1, 2, 1900)
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-done
 	if after := len(d.segments()); before < 10 || after > 3 {
 		t.Errorf("%d segments of %d are left", after, before)
 	}
 	l = openOn(t, d)
-	got, _, err := l.IterateEntries(nil, 0, 1, 2, 1901, 2001, math.MaxUint64)
+	got, err := l.Entries(1901, 2001, math.MaxUint64)
 	if err != nil || len(got) != 100 || got[0].Index != 1901 {
 		t.Errorf("%d entries are left, want 100: %v", len(got), err)
 	}
-	if got, _, err := l.IterateEntries(nil, 0, 1, 2, 5, 2001, math.MaxUint64); err != nil || len(got) > 0 {
+	if got, err := l.Entries(5, 2001, math.MaxUint64); err != nil || len(got) > 0 {
 		t.Errorf("%d entries from 5 on, which was removed: %v", len(got), err)
 	}
 }
@@ -180,7 +174,7 @@ func TestSpaceComesBack(t *testing.T) {
 func TestRefusesGaps(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		u    pb.Update
+		u    Update
 	}{
 		{"a gap", update(1, 1, 1, entries(7, 7, 1)...)},
 		{"a gap within", update(1, 1, 1, append(entries(6, 6, 1), entries(8, 8, 1)...)...)},
@@ -189,10 +183,10 @@ func TestRefusesGaps(t *testing.T) {
 		d := newDisk()
 		l := openOn(t, d)
 		mustSave(t, l, update(1, 1, 5, entries(1, 5, 1)...))
-		if err := l.RemoveEntriesTo(1, 2, 3); err != nil {
+		if err := l.Trim(3); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.Save([]pb.Update{c.u}, 1); err == nil || !strings.Contains(err.Error(), "entry") {
+		if err := l.Save(c.u); err == nil || !strings.Contains(err.Error(), "entry") {
 			t.Errorf("%s: Save = %v", c.name, err)
 		}
 	}
@@ -206,15 +200,14 @@ func TestNoGarbage(t *testing.T) {
 	}
 	defer l.Close()
 	index := uint64(0)
-	u := []pb.Update{update(1, 1, 0, pb.Entry{Term: 1, Cmd: make([]byte, 300)})}
+	u := update(1, 1, 0, entryOf(0, 1, make([]byte, 300)))
 	save := func() {
 		index++
-		u[0].EntriesToSave[0].Index, u[0].State.Commit = index, index-1
-		if err := l.Save(u, 1); err != nil {
+		u.Entries[0].Index, u.State.Commit = index, index-1
+		if err := l.Save(u); err != nil {
 			t.Fatal(err)
 		}
-		l.logsByReplica[raftio.GetNodeInfo(1, 2)].entrySpans[0].entryOffsets = slices.Grow(
-			l.logsByReplica[raftio.GetNodeInfo(1, 2)].entrySpans[0].entryOffsets, 1)
+		l.contents.entrySpans[0].entryOffsets = slices.Grow(l.contents.entrySpans[0].entryOffsets, 1)
 	}
 	for range 600 {
 		save()
@@ -238,11 +231,9 @@ func TestReadDuringWrites(t *testing.T) {
 					return
 				default:
 				}
-				l.mu.RLock()
-				g := l.logsByReplica[raftio.GetNodeInfo(1, 2)]
-				first, last := g.firstIndex, g.lastIndex
-				l.mu.RUnlock()
-				all, _, err := l.IterateEntries(nil, 0, 1, 2, first, last+1, math.MaxUint64)
+				s := l.Summary()
+				first, last := s.FirstIndex, s.LastIndex
+				all, err := l.Entries(first, last+1, math.MaxUint64)
 				if err != nil {
 					t.Error(err)
 					return
@@ -257,9 +248,9 @@ func TestReadDuringWrites(t *testing.T) {
 		})
 	}
 	for i := uint64(51); i < 700; i++ {
-		mustSave(t, l, update(1, 1, i-1, pb.Entry{Index: i, Term: 1, Cmd: make([]byte, i)}))
+		mustSave(t, l, update(1, 1, i-1, entryOf(i, 1, make([]byte, i))))
 		if i%40 == 0 {
-			if err := l.RemoveEntriesTo(1, 2, i-30); err != nil {
+			if err := l.Trim(i - 30); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -277,9 +268,9 @@ func TestFormat(t *testing.T) {
 		"9900000000000000" + "0010000000000000" + "2800000000000000" + "0000000000000000"
 	checkHex(t, "header of a segment", got, want)
 	b := newBuilder()
-	b.replica(raftio.GetNodeInfo(1, 7))
-	b.state(pb.State{Term: 3, Vote: 7, Commit: 41})
-	b.entry(&pb.Entry{Type: pb.EncodedEntry, Term: 3, Index: 42, Key: 300, Cmd: []byte("hello")})
+	b.node(7)
+	b.state(raftmsg.HardState{Term: 3, Vote: 7, Commit: 41})
+	b.entry(&raftmsg.Entry{Term: 3, Index: 42, Data: raftmsg.EntryData(raftmsg.EntryCommand, 300, 0, []byte("hello"))})
 	rec, err := b.seal(0x1122334455667788, 41, 64, syncState{})
 	if err != nil {
 		t.Fatal(err)
@@ -298,26 +289,14 @@ func checkHex(t *testing.T, what string, got []byte, want string) {
 	}
 }
 
-// Missing entries are read by the megabyte, however many are asked for, and the size says that
-// there are more.
-func TestReadsByTheMegabyte(t *testing.T) {
-	l := openOn(t, newDisk())
-	const n, each = 30, 300 << 10
-	all := entries(1, n, 1)
-	for i := range all {
-		all[i].Cmd = make([]byte, each)
-	}
-	mustSave(t, l, update(1, 1, 0, all...))
-	const asked = 64 << 20
-	next := uint64(1)
-	for next <= n {
-		got, size, err := l.IterateEntries(nil, 0, 1, 2, next, n+1, asked)
-		if err != nil || len(got) == 0 || len(got)*each > entriesMax+each {
-			t.Fatalf("from %d on %d entries, %v; want some, and little more than %d bytes", next, len(got), err, entriesMax)
-		}
-		if next += uint64(len(got)); next <= n && size <= asked {
-			t.Errorf("%d entries up to %d of %d, and a size of %d, which says that these were all", len(got), next-1, n, size)
-		}
+// TestLogOfAnotherNode: a log that was copied from another member's directory is refused.
+func TestLogOfAnotherNode(t *testing.T) {
+	d := newDisk()
+	mustSave(t, openOn(t, d), update(1, 1, 0, entries(1, 3, 1)...))
+	o := d.options()
+	o.NodeID++
+	if _, err := Open(o); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "belongs to node") {
+		t.Errorf("Open = %v", err)
 	}
 }
 
@@ -327,7 +306,7 @@ func TestReadsByTheMegabyte(t *testing.T) {
 func TestKilledAgainAndAgain(t *testing.T) {
 	const large, starts = 1 << 20, 20
 	d := newDisk()
-	mustSave(t, openOn(t, d), update(1, 1, 0, pb.Entry{Index: 1, Term: 1, Cmd: make([]byte, large)}))
+	mustSave(t, openOn(t, d), update(1, 1, 0, entryOf(1, 1, make([]byte, large))))
 	for range starts {
 		openOn(t, d)
 	}
@@ -338,7 +317,7 @@ func TestKilledAgainAndAgain(t *testing.T) {
 	if size > 3*large {
 		t.Errorf("the log takes %d bytes for an entry of %d after %d starts", size, large, starts)
 	}
-	if got, _, err := openOn(t, d).IterateEntries(nil, 0, 1, 2, 1, 2, 1<<20); len(got) != 1 || err != nil {
+	if got, err := openOn(t, d).Entries(1, 2, 1<<20); len(got) != 1 || err != nil {
 		t.Errorf("%d entries, %v", len(got), err)
 	}
 }

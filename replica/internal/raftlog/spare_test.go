@@ -4,8 +4,6 @@ import (
 	"path"
 	"syscall"
 	"testing"
-
-	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
 // TestSpare fills segments with small records. Saves in the first segment write zeros now and then.
@@ -16,7 +14,7 @@ func TestSpare(t *testing.T) {
 	rotations, costly := 0, 0
 	for i := uint64(1); rotations < 4; i++ {
 		before, number := d.changes, l.active().number
-		mustSave(t, l, update(1, 1, 0, pb.Entry{Index: i, Term: 1, Cmd: make([]byte, 200)}))
+		mustSave(t, l, update(1, 1, 0, entryOf(i, 1, make([]byte, 200))))
 		switch {
 		case l.active().number != number:
 			rotations++
@@ -38,7 +36,7 @@ func TestSpareLeavesNothing(t *testing.T) {
 		d := newDisk()
 		l := openOn(t, d)
 		for i := uint64(1); !l.spareSegment.exists(); i++ {
-			mustSave(t, l, update(1, 1, 0, pb.Entry{Index: i, Term: 1, Cmd: make([]byte, 200)}))
+			mustSave(t, l, update(1, 1, 0, entryOf(i, 1, make([]byte, 200))))
 		}
 		if crash {
 			openOn(t, d)
@@ -70,7 +68,7 @@ func TestSpareFails(t *testing.T) {
 		return nil
 	}
 	for i := uint64(1); i <= 1000; i++ {
-		mustSave(t, l, update(1, 1, 0, pb.Entry{Index: i, Term: 1, Cmd: make([]byte, 200)}))
+		mustSave(t, l, update(1, 1, 0, entryOf(i, 1, make([]byte, 200))))
 		if s := l.active(); s.zeroedUpToOffset > int64(len(d.names[s.path].data)) {
 			t.Fatalf("segment %d has %d bytes, and is taken for one of %d", s.number, len(d.names[s.path].data), s.zeroedUpToOffset)
 		}
@@ -78,7 +76,7 @@ func TestSpareFails(t *testing.T) {
 	if failed == 0 || l.spareSegment.exists() {
 		t.Errorf("%d operations failed, and there is a spare: %v", failed, l.spareSegment.exists())
 	}
-	if got, _, err := openOn(t, d).IterateEntries(nil, 0, 1, 2, 1, 1001, 1<<20); err != nil || len(got) != 1000 {
+	if got, err := openOn(t, d).Entries(1, 1001, 1<<20); err != nil || len(got) != 1000 {
 		t.Errorf("%d entries, %v", len(got), err)
 	}
 }
@@ -94,7 +92,7 @@ func TestSlowSpare(t *testing.T) {
 		t.Helper()
 		for until := l.active().number + segments; l.active().number < until; {
 			index++
-			mustSave(t, l, update(1, 1, 0, pb.Entry{Index: index, Term: 1, Cmd: make([]byte, 200)}))
+			mustSave(t, l, update(1, 1, 0, entryOf(index, 1, make([]byte, 200))))
 		}
 	}
 	fill(3)

@@ -15,7 +15,7 @@ func TestVoteWithinTerm(t *testing.T) {
 	if d.syncs == before {
 		t.Error("a vote is not synced")
 	}
-	if got := stateOf(t, openOn(t, d.copied("", nil))); got.Term != 3 || got.Vote != 2 {
+	if got := openOn(t, d.copied("", nil)).Summary().State; got.Term != 3 || got.Vote != 2 {
 		t.Errorf("a killed node finds term %d and vote %d, want 3 and 2", got.Term, got.Vote)
 	}
 	if err := l.Close(); err != nil {

@@ -6,8 +6,6 @@ import (
 	"syscall"
 	"testing"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
-
 	"github.com/redoubt-db/redoubt/replica/aio"
 )
 
@@ -59,18 +57,18 @@ func TestWriter(t *testing.T) {
 		}
 	}
 	w.fails = fmt.Errorf("write and sync: %w", syscall.EIO)
-	if err := l.Save([]pb.Update{update(1, 1, 0, entries(502, 601, 1)...)}, 1); !errors.Is(err, syscall.EIO) {
+	if err := l.Save(update(1, 1, 0, entries(502, 601, 1)...)); !errors.Is(err, syscall.EIO) {
 		t.Errorf("a write that failed: %v", err)
 	}
 	w.fails = nil
-	if err := l.Save([]pb.Update{update(1, 1, 0, entries(502, 502, 1)...)}, 1); !errors.Is(err, syscall.EIO) {
+	if err := l.Save(update(1, 1, 0, entries(502, 502, 1)...)); !errors.Is(err, syscall.EIO) {
 		t.Errorf("behind a write that failed: %v", err)
 	}
 	_ = l.Close()
 	if w.closed != 1 {
 		t.Errorf("closed %d times", w.closed)
 	}
-	if got, _, err := openOn(t, d).IterateEntries(nil, 0, 1, 2, 1, 502, 1<<20); len(got) != 501 || err != nil {
+	if got, err := openOn(t, d).Entries(1, 502, 1<<20); len(got) != 501 || err != nil {
 		t.Errorf("%d entries, %v", len(got), err)
 	}
 }

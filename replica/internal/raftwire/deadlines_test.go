@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,47 +84,15 @@ func TestSlowReceiver(t *testing.T) {
 						<-time.After(c.every)
 					}
 				}()
-				m := &messageConn{frameWriter: frameWriter{conn: here, sentBytes: new(atomic.Int64), stopWatchingCtx: func() bool {
-					return true
-				}}, directConns: &directConns{}}
 				start := time.Now()
-				err := m.SendMessageBatch(batchOf(5 * writePiece))
-				if took := time.Since(start); !errors.Is(err, c.want) || err != nil && (took < writeMax-writeRenew || took > writeMax) {
-					t.Errorf("SendMessageBatch = %v after %v, want %v", err, took, c.want)
+				err := writeTo(here, make([]byte, 5*writePiece))
+				if took := time.Since(start); !errors.Is(err, c.want) || err != nil && took != writeMax {
+					t.Errorf("writeTo = %v after %v, want %v", err, took, c.want)
 				}
-				m.Close()
+				_ = here.Close()
 				_ = there.Close()
 				<-time.After(2 * time.Hour)
 			})
 		})
 	}
-}
-
-// TestDeadlinesAreRenewed: a connection that was idle for longer than a deadline takes the next
-// message.
-func TestDeadlinesAreRenewed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		here, there := net.Pipe()
-		m := &messageConn{frameWriter: frameWriter{conn: here, sentBytes: new(atomic.Int64), stopWatchingCtx: func() bool {
-			return true
-		}}, directConns: &directConns{}}
-		go func() {
-			for range 3 {
-				_ = m.SendMessageBatch(batchOf(10))
-				<-time.After(time.Minute)
-			}
-			m.Close()
-		}()
-		f, err := newFrameReader(there, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		n := 0
-		for ; err == nil; n++ {
-			_, _, err = f.read()
-		}
-		if n-1 != 3 {
-			t.Errorf("%d messages arrived, then %v", n-1, err)
-		}
-	})
 }

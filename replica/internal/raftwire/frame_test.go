@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // stream is a connection that only carries bytes.
@@ -48,23 +48,21 @@ func sealed(frame []byte) []byte {
 	return frame
 }
 
-func batchOf(size int) pb.MessageBatch {
-	return pb.MessageBatch{DeploymentId: 7, SourceAddress: "node", BinVer: 210, Requests: []pb.Message{
-		{Type: pb.Replicate, To: 2, From: 1, ShardID: 1, Term: 3, Entries: []pb.Entry{
-			{Term: 3, Index: 9, Cmd: bytes.Repeat([]byte{'x'}, size)},
-		}},
-		{Type: pb.HeartbeatResp, To: 2, From: 1, ShardID: 1, Term: 3, Commit: 8, Hint: 5},
-	}}
+const testGroup, testNode = 7, 2
+
+func batchOf(size int) []raftmsg.Message {
+	data := raftmsg.CommandData(1, 1, bytes.Repeat([]byte{'x'}, size))
+	return []raftmsg.Message{{Type: raftmsg.Append, To: testNode, From: 1, Term: 3, Entries: []raftmsg.Entry{{Term: 3, Index: 9, Data: data}}}}
 }
 
-func payloadOf(m pb.Marshaler) []byte { return pb.MustMarshal(m) }
+func payloadOf(batch []raftmsg.Message) []byte { return raftmsg.AppendBatch(nil, testGroup, batch) }
 
 func TestFramesAreTakenApart(t *testing.T) {
 	sizes := []int{0, 1, readBuffer - 100, readBuffer - headerSize, readBuffer, largeFirst, 3*largeFirst + 1, largeKeep + 1, 5}
 	var wire []byte
 	for _, size := range sizes {
 		batch := batchOf(size)
-		wire = append(wire, frameOf(methodMessages, payloadOf(&batch))...)
+		wire = append(wire, frameOf(methodMessages, payloadOf(batch))...)
 	}
 	for name, r := range map[string]io.Reader{"whole": bytes.NewReader(wire), "in pieces": &pieces{wire, 1}} {
 		f := framesOf(t, r)
@@ -73,7 +71,7 @@ func TestFramesAreTakenApart(t *testing.T) {
 			if err != nil || method != methodMessages {
 				t.Fatalf("%s: read = %d, %v, want a message of %d", name, method, err, size)
 			}
-			if want := batchOf(size); !bytes.Equal(payload, payloadOf(&want)) {
+			if want := batchOf(size); !bytes.Equal(payload, payloadOf(want)) {
 				t.Errorf("%s: a message of %d came out different", name, size)
 			}
 		}
@@ -167,21 +165,13 @@ func TestHeaders(t *testing.T) {
 	}
 }
 
-func TestMessagesToNobody(t *testing.T) {
-	batch := batchOf(1)
-	batch.Requests[1].To = 0
-	if _, err := decodeMessages(payloadOf(&batch)); err != errNoReceiver {
-		t.Errorf("decodeMessages = %v, want %v", err, errNoReceiver)
-	}
-}
-
 // FuzzFrames reads arbitrary bytes. Whole frames must be returned unchanged, and nothing else may
 // do harm.
 func FuzzFrames(f *testing.F) {
-	batch, chunk := batchOf(10), pb.Chunk{ShardID: 1, ReplicaID: 2, From: 1, ChunkCount: 1, Data: []byte("data"), FileSize: 4}
-	f.Add(frameOf(methodMessages, payloadOf(&batch)))
-	f.Add(append(frameOf(methodChunk, payloadOf(&chunk)), 0, 0))
-	f.Add(append(frameOf(methodMessages, []byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f}), frameOf(methodMessages, payloadOf(&batch))...))
+	batch := batchOf(10)
+	f.Add(frameOf(methodMessages, payloadOf(batch)))
+	f.Add(append(frameOf(methodChunk, []byte("chunk")), 0, 0))
+	f.Add(append(frameOf(methodMessages, []byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f}), frameOf(methodMessages, payloadOf(batch))...))
 	f.Fuzz(func(t *testing.T, wire []byte) {
 		in, rest := framesOf(t, &pieces{wire, 1}), wire
 		for {
@@ -197,27 +187,6 @@ func FuzzFrames(f *testing.F) {
 				t.Fatalf("read % x, from % x", frame, rest)
 			}
 			rest = rest[len(frame):]
-			if method == methodMessages {
-				_, _ = decodeMessages(payload)
-			} else {
-				_ = decode(&pb.Chunk{}, payload)
-			}
 		}
-	})
-}
-
-// FuzzPayloads calls the decoders directly, without a checksum in front.
-func FuzzPayloads(f *testing.F) {
-	batch, chunk := batchOf(10), pb.Chunk{ShardID: 1, ReplicaID: 2, From: 1, ChunkCount: 1, Data: []byte("data"), FileSize: 4}
-	f.Add(payloadOf(&batch))
-	f.Add(payloadOf(&chunk))
-	f.Fuzz(func(t *testing.T, payload []byte) {
-		if batch, err := decodeMessages(payload); err == nil {
-			again, err := decodeMessages(payloadOf(&batch))
-			if err != nil || len(again.Requests) != len(batch.Requests) {
-				t.Fatalf("%d messages, encoded and decoded again: %d, %v", len(batch.Requests), len(again.Requests), err)
-			}
-		}
-		_ = decode(&pb.Chunk{}, payload)
 	})
 }

@@ -2,20 +2,19 @@ package raftwire
 
 import (
 	"bytes"
-	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/lni/dragonboat/v4/config"
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+	"github.com/redoubt-db/redoubt/test/certs"
 )
 
 const testTimeout = time.Minute
@@ -23,11 +22,9 @@ const testTimeout = time.Minute
 // node is a transport that records what it receives.
 type node struct {
 	*Transport
-	log      *syncBuffer
-	messages chan pb.MessageBatch
-	chunks   chan pb.Chunk
-	refuse   uint64       // this chunk
-	ahead    atomic.Int64 // of its clock
+	log       *syncBuffer
+	messages  chan raftmsg.Message
+	snapshots chan []byte
 }
 
 type syncBuffer struct {
@@ -48,81 +45,115 @@ func (s *syncBuffer) String() string {
 }
 
 // open starts a node at an address that ends with port 0, or at the address of an earlier one.
-func open(t *testing.T, c config.NodeHostConfig) *node {
+func open(t *testing.T, o Options) *node {
 	t.Helper()
-	n := &node{log: &syncBuffer{}, messages: make(chan pb.MessageBatch, 100), chunks: make(chan pb.Chunk, 100), refuse: 1 << 60}
-	take := func(c pb.Chunk) bool {
-		n.chunks <- c
-		return c.ChunkId != n.refuse
+	n := &node{log: &syncBuffer{}, messages: make(chan raftmsg.Message, 10_000), snapshots: make(chan []byte, 10)}
+	o.NodeID, o.GroupID, o.Logger = testNode, testGroup, slog.New(slog.NewTextHandler(n.log, nil))
+	o.OnMessages = func(batch []raftmsg.Message) {
+		for _, m := range batch {
+			n.messages <- m
+		}
 	}
-	n.Transport = New(slog.New(slog.NewTextHandler(n.log, nil)))
-	n.clock = func() time.Time { return time.Now().Add(time.Duration(n.ahead.Load())) }
-	n.Create(c, func(b pb.MessageBatch) { n.messages <- b }, take)
+	if o.OnSnapshot == nil {
+		o.OnSnapshot = func(_ uint64, _ raftmsg.Snapshot, file io.Reader) error {
+			content, err := io.ReadAll(file)
+			if err == nil {
+				n.snapshots <- content
+			}
+			return err
+		}
+	}
+	n.Transport = New(o)
+	t.Cleanup(n.Close)
 	if err := n.Start(); err != nil {
 		t.Fatalf("Start: %v", err)
 	}
-	t.Cleanup(func() { _ = n.Close() })
 	return n
 }
 
-func plain() config.NodeHostConfig { return config.NodeHostConfig{ListenAddress: "127.0.0.1:0"} }
+func plain() Options { return Options{ListenAddress: "127.0.0.1:0"} }
+
+// openPair returns a node that sends to another.
+func openPair(t *testing.T, from, to Options) (a, b *node) {
+	a, b = open(t, from), open(t, to)
+	a.SetAddress(testNode, b.address())
+	return a, b
+}
 
 func (n *node) address() string { return n.listeners[0].Addr().String() }
 
-func (n *node) next(t *testing.T) pb.MessageBatch {
+func (n *node) next(t *testing.T) []raftmsg.Message {
 	t.Helper()
 	select {
-	case b := <-n.messages:
-		return b
+	case m := <-n.messages:
+		return []raftmsg.Message{m}
 	case <-time.After(testTimeout):
 		t.Fatalf("no message arrived; its log:\n%s", n.log)
 		panic("unreachable")
 	}
 }
 
-// connect opens a connection for messages to n.
-func connect(t *testing.T, from, to *node) *messageConn {
+func (n *node) connections() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.acceptedConns)
+}
+
+// deliver sends messages of these sizes, one after the other has arrived.
+func deliver(t *testing.T, a, b *node, sizes ...int) {
 	t.Helper()
-	c, err := from.GetConnection(t.Context(), to.address())
-	if err != nil {
-		t.Fatalf("GetConnection: %v", err)
+	for _, size := range sizes {
+		a.Send(batchOf(size))
+		if !bytes.Equal(payloadOf(b.next(t)), payloadOf(batchOf(size))) {
+			t.Errorf("a message of %d bytes arrived as another", size)
+		}
 	}
-	t.Cleanup(c.Close)
-	return c.(*messageConn)
 }
 
 func TestMessagesArrive(t *testing.T) {
-	a, b := open(t, plain()), open(t, plain())
-	c := connect(t, a, b)
-	for _, size := range []int{0, 1, 1000, readBuffer, 1 << 20, bufferKeep + 1, 70 << 20, 5} {
-		sent := batchOf(size)
-		if err := c.SendMessageBatch(sent); err != nil {
-			t.Fatalf("SendMessageBatch of %d: %v", size, err)
+	a, b := openPair(t, plain(), plain())
+	deliver(t, a, b, 0, 1, 1000, readBuffer, 1<<20, bufferKeep+1, queueBytesMax+1, 5)
+}
+
+// TestOrderIsPreserved mixes messages that the sender writes with those that it leaves to the
+// peer's goroutine, and sends faster than the receiver reads. Delivered messages do not change when
+// more arrive.
+func TestOrderIsPreserved(t *testing.T) {
+	ca := certs.NewAuthority(t)
+	for _, o := range []Options{plain(), member(t, ca, "127.0.0.1", ca)} {
+		a, b := openPair(t, o, o)
+		rng := rand.New(rand.NewPCG(1, 2))
+		var sent []raftmsg.Message
+		for i := range uint64(600) {
+			batch := batchOf([]int{1, 100, 3000, directMax / 2, directMax / 2, directMax + 1}[rng.IntN(6)])
+			batch[0].Index = i
+			sent = append(sent, batch[0])
+			a.Send(batch)
 		}
-		if got := b.next(t); !bytes.Equal(payloadOf(&got), payloadOf(&sent)) {
-			t.Errorf("a message of %d arrived as another", size)
-		}
-		if cap(c.buf) > bufferKeep {
-			t.Errorf("after a message of %d a buffer of %d is kept", size, cap(c.buf))
+		await(func() bool { return len(b.messages) == len(sent) })
+		for i := range sent {
+			if got := b.next(t); !bytes.Equal(payloadOf(got), payloadOf(sent[i:i+1])) {
+				t.Fatalf("message %d arrived as %d, or changed", i, got[0].Index)
+			}
 		}
 	}
 }
 
-// TestDecodedMessagesAreTheirOwn: a delivered message does not change when more arrives.
-func TestDecodedMessagesAreTheirOwn(t *testing.T) {
-	a, b := open(t, plain()), open(t, plain())
-	c := connect(t, a, b)
-	first, second := batchOf(100), batchOf(100)
-	second.Requests[0].Entries[0].Cmd, second.SourceAddress = bytes.Repeat([]byte{'y'}, 100), "edon"
-	for _, sent := range []pb.MessageBatch{first, second} {
-		if err := c.SendMessageBatch(sent); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got := b.next(t)
-	b.next(t)
-	if !bytes.Equal(payloadOf(&got), payloadOf(&first)) {
-		t.Error("the first message changed when the second arrived")
+// TestMessagesForOthers: a node drops what is meant for another node or group.
+func TestMessagesForOthers(t *testing.T) {
+	a, b := openPair(t, plain(), plain())
+	a.SetAddress(testNode+1, b.address())
+	stray := batchOf(1)
+	stray[0].To++
+	a.Send(stray)
+	other := New(Options{GroupID: testGroup + 1, Logger: a.Transport.log})
+	defer other.Close()
+	other.SetAddress(testNode, b.address())
+	other.Send(batchOf(1))
+	await(func() bool { return b.Received() == 2 })
+	deliver(t, a, b, 2)
+	if b.Received() != 3 || len(b.messages) > 0 {
+		t.Errorf("%d messages were received, and %d more delivered", b.Received(), len(b.messages))
 	}
 }
 
@@ -131,11 +162,11 @@ func TestDecodedMessagesAreTheirOwn(t *testing.T) {
 func TestBadBytes(t *testing.T) {
 	b := open(t, plain())
 	batch := batchOf(10)
-	good := frameOf(methodMessages, payloadOf(&batch))
+	good := frameOf(methodMessages, payloadOf(batch))
 	crc := bytes.Clone(good)
 	crc[len(crc)-1] ^= 1
 	nobody := batchOf(1)
-	nobody.Requests[0].To = 0
+	nobody[0].To = 0
 	long := frameOf(methodMessages, []byte("x"))
 	long[4] = 0x7f
 	for _, c := range []struct {
@@ -147,7 +178,7 @@ func TestBadBytes(t *testing.T) {
 		{"checksum", crc, errPayload.Error()},
 		{"size", sealed(long), errSize.Error()},
 		{"encoding", frameOf(methodMessages, []byte("no protobuf")), errEncoding.Error()},
-		{"receiver", frameOf(methodMessages, payloadOf(&nobody)), errNoReceiver.Error()},
+		{"receiver", frameOf(methodMessages, payloadOf(nobody)), errEncoding.Error()},
 		{"chunk", frameOf(methodChunk, []byte("no protobuf")), errEncoding.Error()},
 	} {
 		conn, err := net.Dial("tcp", b.address())
@@ -166,17 +197,15 @@ func TestBadBytes(t *testing.T) {
 			t.Errorf("%s: the log says\n%s", c.name, b.log)
 		}
 	}
-	if len(b.messages)+len(b.chunks) > 0 {
+	if len(b.messages)+len(b.snapshots) > 0 {
 		t.Error("something was delivered")
 	}
-	conn := connect(t, open(t, plain()), b)
-	if err := conn.SendMessageBatch(batch); err != nil {
-		t.Fatal(err)
-	}
-	b.next(t)
+	a := open(t, plain())
+	a.SetAddress(testNode, b.address())
+	deliver(t, a, b, 1)
 }
 
-// await returns when cond is true, or fails the test after a long time.
+// await returns when cond is true, or after a long time.
 func await(cond func() bool) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -185,163 +214,114 @@ func await(cond func() bool) {
 	}
 }
 
-func TestSnapshots(t *testing.T) {
-	const count = 5
-	a, b := open(t, plain()), open(t, plain())
-	c, err := a.GetSnapshotConnection(t.Context(), b.address())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range count {
-		chunk := pb.Chunk{ShardID: 1, ReplicaID: 2, From: 1, ChunkId: uint64(i), ChunkCount: count,
-			Data: bytes.Repeat([]byte{byte(i)}, 2<<20)}
-		if err := c.SendChunk(chunk); err != nil {
-			t.Fatalf("SendChunk: %v", err)
+// sendFile sends a snapshot whose file has these pieces.
+func sendFile(from *node, pieces ...[]byte) error {
+	s := raftmsg.Snapshot{Index: 9, Term: 3, Members: raftmsg.Membership{Voters: []uint64{1}}}
+	return from.SendSnapshot(testNode, s, func(w io.Writer) error {
+		for _, piece := range pieces {
+			if piece == nil {
+				return io.ErrClosedPipe
+			}
+			if _, err := w.Write(piece); err != nil {
+				return err
+			}
 		}
-	}
-	if len(b.chunks) != count {
-		t.Fatalf("%d chunks have been taken when the last is sent, want %d", len(b.chunks), count)
-	}
-	c.Close()
-	for i := range count {
-		if got := <-b.chunks; got.ChunkId != uint64(i) || !bytes.Equal(got.Data, bytes.Repeat([]byte{byte(i)}, 2<<20)) {
-			t.Errorf("chunk %d arrived as %d, of %d bytes", i, got.ChunkId, len(got.Data))
-		}
-	}
-}
-
-// TestRefusedChunk: the sender learns that it need not go on.
-func TestRefusedChunk(t *testing.T) {
-	a, b := open(t, plain()), open(t, plain())
-	b.refuse = 1
-	c, err := a.GetSnapshotConnection(t.Context(), b.address())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for i := range 1000 {
-		if err = c.SendChunk(pb.Chunk{ShardID: 1, ReplicaID: 2, ChunkId: uint64(i), Data: []byte("data")}); err != nil {
-			break
-		}
-		<-tick.C
-	}
-	if err == nil || len(b.chunks) != 2 {
-		t.Errorf("SendChunk = %v, and %d arrived, want an error and 2", err, len(b.chunks))
-	}
-}
-
-// TestPeerStartsAgain: the connection to a node that went away breaks, and a new one to the same
-// address works.
-func TestPeerStartsAgain(t *testing.T) {
-	a, b := open(t, plain()), open(t, plain())
-	c := connect(t, a, b)
-	if err := c.SendMessageBatch(batchOf(1)); err != nil {
-		t.Fatal(err)
-	}
-	b.next(t)
-	at := b.address()
-	_ = b.Close()
-	var broken error
-	await(func() bool {
-		broken = c.SendMessageBatch(batchOf(1))
-		return broken != nil
+		return nil
 	})
-	if broken == nil {
-		t.Error("messages to nobody are sent without an error")
-	}
-	if _, err := a.GetConnection(t.Context(), at); err == nil {
-		t.Error("a connection to nobody")
-	}
-	again := open(t, config.NodeHostConfig{ListenAddress: at})
-	if err := connect(t, a, again).SendMessageBatch(batchOf(2)); err != nil {
-		t.Fatal(err)
-	}
-	again.next(t)
 }
 
-// TestConnectionsEndWithTheirContext: dragonboat cancels the context when it closes, even while a
-// send waits for a peer that does not read.
-func TestConnectionsEndWithTheirContext(t *testing.T) {
+func TestSnapshots(t *testing.T) {
+	a, b := openPair(t, plain(), plain())
+	pieces := [][]byte{bytes.Repeat([]byte{1}, 2<<20), bytes.Repeat([]byte{2}, 2<<20), {3}}
+	if err := sendFile(a, pieces[0], nil); err == nil {
+		t.Error("a snapshot whose source failed was sent")
+	}
+	if err := sendFile(a, pieces...); err != nil || len(b.snapshots) != 1 {
+		t.Fatalf("SendSnapshot = %v with %d complete files at the receiver, want one", err, len(b.snapshots))
+	}
+	if !bytes.Equal(<-b.snapshots, slices.Concat(pieces...)) {
+		t.Error("another file arrived")
+	}
+}
+
+// TestRefusedSnapshot: the sender learns of a refusal, even after the last chunk.
+func TestRefusedSnapshot(t *testing.T) {
+	o := plain()
+	o.OnSnapshot = func(_ uint64, _ raftmsg.Snapshot, file io.Reader) error {
+		_, _ = io.Copy(io.Discard, file)
+		return errors.New("the disk is full")
+	}
+	a, _ := openPair(t, plain(), o)
+	if err := sendFile(a, []byte("data")); err == nil {
+		t.Error("the sender takes a refused snapshot for delivered")
+	}
+}
+
+// TestPeerStartsAgain: the first message to a node that has restarted arrives.
+func TestPeerStartsAgain(t *testing.T) {
+	a, b := openPair(t, plain(), plain())
+	deliver(t, a, b, 1)
+	b.Close()
+	p := a.peers[testNode]
+	await(func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return !p.busy && p.conn.clearDeadline() != nil
+	})
+	deliver(t, a, open(t, Options{ListenAddress: b.address()}), 2)
+}
+
+// TestReconnect: a new connection replaces the old one, and no message is lost.
+func TestReconnect(t *testing.T) {
+	a, b := openPair(t, plain(), plain())
+	for range 20 {
+		a.Send(batchOf(directMax))
+		a.Reconnect(testNode)
+	}
+	for range 20 {
+		b.next(t)
+	}
+	if await(func() bool { return b.connections() == 0 }); b.connections() != 0 {
+		t.Errorf("%d old connections stay open", b.connections())
+	}
+	moved := open(t, plain())
+	a.SetAddress(testNode, moved.address())
+	deliver(t, a, moved, 1)
+}
+
+// TestPeerThatDoesNotRead: neither Send nor Close waits for it, and its queue is bounded.
+func TestPeerThatDoesNotRead(t *testing.T) {
 	deaf, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer deaf.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	c, err := open(t, plain()).GetConnection(ctx, deaf.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	peer, err := deaf.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer peer.Close()
-	if err := peer.(*net.TCPConn).SetReadBuffer(4 << 10); err != nil {
-		t.Fatal(err)
-	}
-	batch := batchOf(8 << 20) // more than the kernel buffers for a peer that does not read
+	a := open(t, plain())
+	a.SetAddress(testNode, deaf.Addr().String())
 	sent := make(chan error, 1)
-	go func() { sent <- c.SendMessageBatch(batch) }()
-	if _, err := peer.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
+	go func() { sent <- sendFile(a, []byte("data")) }()
+	batch := batchOf(directMax / 2)
+	for range 4 * queueBytesMax / (directMax / 2) {
+		a.Send(batch)
 	}
-	cancel()
-	if err := <-sent; !errors.Is(err, net.ErrClosed) { // not an error of the time limit
-		t.Errorf("after the end of its context SendMessageBatch returned %v", err)
+	p := a.peers[testNode]
+	p.mu.Lock()
+	if p.queuedBytes > queueBytesMax+directMax {
+		t.Errorf("%d bytes are queued", p.queuedBytes)
 	}
-	c.Close()
-}
-
-// TestLastChunkEndsWithItsContext: a node that closes does not wait until another one has written a
-// snapshot.
-func TestLastChunkEndsWithItsContext(t *testing.T) {
-	slow, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer slow.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	c, err := open(t, plain()).GetSnapshotConnection(ctx, slow.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	sent := make(chan error, 1)
-	go func() { sent <- c.SendChunk(pb.Chunk{ChunkCount: pb.LastChunkCount}) }()
-	peer, err := slow.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer peer.Close()
-	for got := []byte{0}; !bytes.HasSuffix(got, binary.BigEndian.AppendUint16(nil, endMarker)); {
-		next := make([]byte, 1)
-		if _, err := peer.Read(next); err != nil {
-			t.Fatal(err)
-		}
-		got = append(got, next...)
-	}
-	cancel()
-	select {
-	case <-sent:
-		c.Close()
-	case <-time.After(testTimeout):
-		t.Error("SendChunk still waits")
+	p.mu.Unlock()
+	a.Close()
+	if err := <-sent; err == nil {
+		t.Error("a snapshot that nobody confirmed was sent")
 	}
 }
 
 func TestTooManyConnections(t *testing.T) {
-	b := open(t, plain())
-	b.mu.Lock()
-	b.acceptedConnsMax = 2
-	b.mu.Unlock()
-	a := open(t, plain())
+	b := open(t, Options{ListenAddress: "127.0.0.1:0", ConnectionsMax: 2})
 	for range 2 {
-		if err := connect(t, a, b).SendMessageBatch(batchOf(1)); err != nil {
-			t.Fatal(err)
-		}
-		b.next(t)
+		a := open(t, plain())
+		a.SetAddress(testNode, b.address())
+		deliver(t, a, b, 1)
 	}
 	conn, err := net.Dial("tcp", b.address())
 	if err != nil {

@@ -4,20 +4,20 @@ import (
 	"bytes"
 	"testing"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // simFootprint takes the words of an entry for its keys, and its Key for its time. The keys of an
 // empty entry are unknown.
-func simFootprint(e *pb.Entry, touch func([]byte)) (logTimeMillis int64, known bool) {
-	for _, key := range bytes.Fields(e.Cmd) {
+func simFootprint(e *raftmsg.Entry, touch func([]byte)) (logTimeMillis int64, known bool) {
+	for _, key := range bytes.Fields(e.Body()) {
 		touch(key)
 	}
-	return int64(e.Key), len(e.Cmd) > 0
+	return int64(e.Key()), len(e.Body()) > 0
 }
 
 func (m *simMember) save(index uint64, keys string, logTimeMillis uint64) {
-	m.Saved(&pb.Update{EntriesToSave: []pb.Entry{{Term: 1, Index: index, Cmd: []byte(keys), Key: logTimeMillis}}})
+	m.Saved(0, []raftmsg.Entry{{Term: 1, Index: index, Data: raftmsg.EntryData(raftmsg.EntryCommand, logTimeMillis, 0, []byte(keys))}})
 }
 
 func TestHolderWaitsOnlyForEntriesOfItsKeys(t *testing.T) {
@@ -25,7 +25,7 @@ func TestHolderWaitsOnlyForEntriesOfItsKeys(t *testing.T) {
 	m := g.members[2]
 	for f := &m.filter; f.bucket([]byte("a")) == f.bucket([]byte("b")) || f.bucket([]byte("c")) == f.bucket([]byte("a")) ||
 		f.bucket([]byte("c")) == f.bucket([]byte("b")); {
-		f.seed = New(Options{}).filter.seed
+		f.seed++
 	}
 	want := func(when, keys string, wantCurrent bool) (logTimeMillis int64) {
 		t.Helper()
@@ -42,21 +42,21 @@ func TestHolderWaitsOnlyForEntriesOfItsKeys(t *testing.T) {
 	if got := want("a and b are pending", "c", true); got != 900 {
 		t.Errorf("the pending entries reach the time %d, want 900", got)
 	}
-	m.applied = 2
+	m.apply(2)
 	want("a is applied", "a c", true)
 	want("a is applied", "b", false)
 
 	m.save(4, "", 0)
 	want("unknown keys are pending", "c", false)
-	m.applied = 4
+	m.apply(4)
 	m.save(5, "a", 600)
 	if got := want("unknown keys are applied", "b c", true); got != 600 {
 		t.Errorf("the pending entry reaches the time %d, want 600", got)
 	}
 
-	m.Saved(&pb.Update{Snapshot: pb.Snapshot{Index: 6}})
+	m.Saved(6, nil)
 	want("a snapshot is pending", "c", false)
-	m.applied = 6
+	m.apply(6)
 	want("the snapshot is applied", "c", true)
 	g.now += election
 	want("the lease has expired", "c", false)
@@ -65,15 +65,14 @@ func TestHolderWaitsOnlyForEntriesOfItsKeys(t *testing.T) {
 // The leader goes on waiting for a holder that restarts, so the new grant does not name a new
 // index.
 func TestEntriesFromBeforeTheLeaseTouchAllKeys(t *testing.T) {
-	for name, start := range map[string]func(*simMember){
-		"in the old log":         func(m *simMember) { m.Started(2) },
-		"saved before the grant": func(m *simMember) { m.Started(1); m.save(2, "a", 0) },
-	} {
+	for name, lastIndex := range map[string]uint64{"in the old log": 2, "saved before the grant": 1} {
 		g := newSimGroup(t, true, []uint64{1, 2, 3})
-		m := g.start(2, 0)
+		m := g.startWithLog(2, 0, lastIndex)
 		m.SetLeases(true)
-		m.Saved(&pb.Update{LeaderUpdate: pb.LeaderUpdate{Term: 1, LeaderID: 1}})
-		start(m)
+		m.Stepped(raftmsg.HardState{Term: 1}, 1, nil)
+		if lastIndex < 2 {
+			m.save(2, "a", 0)
+		}
 		g.heartbeats(2)
 		if _, current := m.IsCurrentFor([][]byte{[]byte("a")}); current || !m.HasLease() {
 			t.Errorf("an entry %s: current %v, lease %v; want a lease, and a wait", name, current, m.HasLease())

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	pb "github.com/lni/dragonboat/v4/raftpb"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 const (
@@ -18,29 +18,31 @@ const (
 // members have applied entry 1.
 type simGroup struct {
 	*testing.T
-	now      time.Duration
-	members  map[uint64]*simMember
-	inFlight []pb.Message
-	cutOff   map[uint64]bool
+	now        time.Duration
+	members    map[uint64]*simMember
+	inFlight   []raftmsg.Message
+	cutOff     map[uint64]bool
+	membership raftmsg.Membership
 }
 
 type simMember struct {
 	*Tracker
-	applied, applying uint64
-	fallbacks         int
-	raftGot           []pb.Message
+	group     *simGroup
+	fallbacks int
+	raftGot   []raftmsg.Message
 }
 
 func newSimGroup(t *testing.T, leases bool, voters []uint64, learners ...uint64) *simGroup {
 	g := &simGroup{T: t, now: time.Hour, members: map[uint64]*simMember{}, cutOff: map[uint64]bool{}}
+	g.membership = raftmsg.Membership{Voters: voters, Learners: learners}
 	for _, id := range slices.Concat(voters, learners) {
 		g.start(id, 0).SetLeases(leases)
-		g.members[id].Saved(&pb.Update{LeaderUpdate: pb.LeaderUpdate{Term: 1, LeaderID: 1}, EntriesToSave: []pb.Entry{{Term: 1, Index: 1}}})
+		g.members[id].Stepped(raftmsg.HardState{Term: 1, Commit: 1}, 1, []raftmsg.Entry{{Term: 1, Index: 1}})
+		g.members[id].apply(1)
 		if id != 1 {
 			g.acknowledge(id, 1)
 		}
 	}
-	g.members[1].SetMembers(1, voters, learners)
 	if leases {
 		g.heartbeats(3)
 		return g
@@ -56,17 +58,23 @@ func newSimGroup(t *testing.T, leases bool, voters []uint64, learners ...uint64)
 	return g
 }
 
+func (m *simMember) apply(index uint64) { m.Applied(index, &m.group.membership) }
+
 func (g *simGroup) start(id uint64, earlierPromise time.Duration) *simMember {
-	m := &simMember{applied: 1}
+	return g.startWithLog(id, earlierPromise, 1)
+}
+
+func (g *simGroup) startWithLog(id uint64, earlierPromise time.Duration, lastIndex uint64) *simMember {
+	m := &simMember{group: g}
 	m.Tracker = New(Options{
 		SelfID: id, HeartbeatInterval: heartbeat, ElectionTimeout: election, InheritedPromiseMax: earlierPromise,
-		Now:               func() time.Duration { return g.now },
-		HasApplied:        func(index uint64) bool { return m.applied >= index },
-		ApplyingIndex:     func() uint64 { return m.applying },
-		Send:              func(msg pb.Message) { g.inFlight = append(g.inFlight, msg) },
+		Now:       func() time.Duration { return g.now },
+		ProcessID: uint64(g.now) + id, LastIndex: lastIndex, AppliedIndex: 1,
+		Finish:            func(done func(error)) { done(nil) },
+		Send:              func(msg raftmsg.Message) { g.inFlight = append(g.inFlight, msg) },
 		FallbackReadIndex: func(func(error)) { m.fallbacks++ },
 		Footprint:         simFootprint,
-		OnReader:          func(uint64) {}, RequestPoll: func() {}, RequestMembers: func() {},
+		OnReader:          func(uint64) {}, RequestPoll: func() {},
 	})
 	g.members[id] = m
 	return m
@@ -79,7 +87,7 @@ func (g *simGroup) deliver() (hops int) {
 		g.inFlight = nil
 		for _, msg := range list {
 			if to := g.members[msg.To]; !g.cutOff[msg.From] && !g.cutOff[msg.To] {
-				to.raftGot = append(to.raftGot, to.Received([]pb.Message{msg})...)
+				to.raftGot = append(to.raftGot, to.Received([]raftmsg.Message{msg})...)
 			}
 		}
 	}
@@ -87,7 +95,10 @@ func (g *simGroup) deliver() (hops int) {
 }
 
 // send is a message of a member's Raft.
-func (g *simGroup) send(msg pb.Message) {
+func (g *simGroup) send(msg raftmsg.Message) {
+	if msg.Type == raftmsg.VoteResp {
+		g.members[msg.From].Stepped(raftmsg.HardState{Term: msg.Term}, 0, nil)
+	}
 	if g.members[msg.From].Sending(&msg) {
 		g.inFlight = append(g.inFlight, msg)
 	}
@@ -97,13 +108,24 @@ func (g *simGroup) send(msg pb.Message) {
 func (g *simGroup) heartbeats(n int) {
 	for range n {
 		g.now += heartbeat
-		g.send(pb.Message{Type: pb.Heartbeat, From: 1, To: 2, Term: 1})
+		g.members[1].Renew()
+		g.send(raftmsg.Message{Type: raftmsg.Heartbeat, From: 1, To: 2, Term: 1})
 	}
 }
 
+// lead is a step of the leader's Raft.
+func (g *simGroup) lead(commit uint64, appended ...raftmsg.Entry) {
+	g.members[1].Stepped(raftmsg.HardState{Term: 1, Commit: commit}, 1, appended)
+	g.deliver()
+}
+
+func changeAt(index uint64) raftmsg.Entry {
+	return raftmsg.Entry{Term: 1, Index: index, Data: raftmsg.EntryData(raftmsg.EntryChange, 0, 0, nil)}
+}
+
 func (g *simGroup) acknowledge(id, index uint64) {
-	g.members[id].Saved(&pb.Update{EntriesToSave: []pb.Entry{{Term: 1, Index: index}}})
-	g.send(pb.Message{Type: pb.ReplicateResp, From: id, To: 1, Term: 1, LogIndex: index})
+	g.members[id].Saved(0, []raftmsg.Entry{{Term: 1, Index: index}})
+	g.send(raftmsg.Message{Type: raftmsg.AppendResp, From: id, To: 1, Term: 1, Index: index})
 }
 
 // read starts a read, and returns whether it has finished.
@@ -116,15 +138,15 @@ func (g *simGroup) read(id uint64) *bool {
 // acknowledged returns the highest index that the leader's Raft has heard of.
 func (g *simGroup) acknowledged() (index uint64) {
 	for _, m := range g.members[1].raftGot {
-		if m.Type == pb.ReplicateResp {
-			index = max(index, m.LogIndex)
+		if m.Type == raftmsg.AppendResp {
+			index = max(index, m.Index)
 		}
 	}
 	return index
 }
 
 func (g *simGroup) hasVote(id uint64) bool {
-	return slices.ContainsFunc(g.members[id].raftGot, func(m pb.Message) bool { return m.Type == pb.RequestVoteResp })
+	return slices.ContainsFunc(g.members[id].raftGot, func(m raftmsg.Message) bool { return m.Type == raftmsg.VoteResp })
 }
 
 func (g *simGroup) wantCurrent(when string, want ...uint64) {
@@ -154,20 +176,26 @@ func TestOneRoundTripAtEveryMember(t *testing.T) {
 }
 
 func TestReadWaitsForTheLeadersIndex(t *testing.T) {
-	for name, commit := range map[string]func(g *simGroup){
-		"announced": func(g *simGroup) { g.send(pb.Message{Type: pb.Replicate, From: 1, To: 3, Term: 1, Commit: 2}) },
-		"applying":  func(g *simGroup) { g.members[1].applying = 2 },
-	} {
-		g := newSimGroup(t, false, []uint64{1, 2, 3})
-		commit(g)
-		finished := g.read(2)
-		if g.deliver(); *finished {
-			t.Errorf("%s: the read did not wait for entry 2", name)
-		}
-		g.members[2].applied = 2
-		if g.members[2].Applied(); !*finished {
-			t.Errorf("%s: the read still waits after entry 2 was applied", name)
-		}
+	g := newSimGroup(t, false, []uint64{1, 2, 3})
+	g.lead(2)
+	finished := g.read(2)
+	if g.deliver(); *finished {
+		t.Error("the read did not wait for entry 2")
+	}
+	if g.members[2].apply(2); !*finished {
+		t.Error("the read still waits after entry 2 was applied")
+	}
+}
+
+// TestGrantCoversUnsavedEntries: the followers alone may commit an entry that the leader is still
+// saving, so a new holder has to wait for it.
+func TestGrantCoversUnsavedEntries(t *testing.T) {
+	g := newSimGroup(t, true, []uint64{1, 2, 3})
+	g.members[3].SetLeases(false)
+	g.lead(1, raftmsg.Entry{Term: 1, Index: 2})
+	g.members[3].SetLeases(true)
+	if g.heartbeats(3); !g.members[3].HasLease() || g.members[3].IsCurrent() {
+		t.Errorf("lease %v, current %v; want a lease, and a wait for entry 2", g.members[3].HasLease(), g.members[3].IsCurrent())
 	}
 }
 
@@ -175,13 +203,13 @@ func TestUnconfirmedReadFallsBack(t *testing.T) {
 	for name, event := range map[string]func(g *simGroup){
 		"a quorum is in a later term": func(g *simGroup) {
 			for id := uint64(3); id <= 5; id++ {
-				g.members[id].Saved(&pb.Update{State: pb.State{Term: 2}})
+				g.members[id].Stepped(raftmsg.HardState{Term: 2}, 0, nil)
 			}
 		},
 		"a quorum has just started":  func(g *simGroup) { g.start(3, 0); g.start(4, 0); g.start(5, 0) },
 		"the leader does not answer": func(g *simGroup) { g.cutOff[1] = true },
 		"the membership is changing": func(g *simGroup) {
-			g.members[1].Saved(&pb.Update{EntriesToSave: []pb.Entry{{Term: 1, Index: 2, Type: pb.ConfigChangeEntry}}})
+			g.lead(1, changeAt(2))
 		},
 	} {
 		g := newSimGroup(t, false, []uint64{1, 2, 3, 4, 5})
@@ -214,7 +242,7 @@ func TestLeasesEndBeforePromises(t *testing.T) {
 	g := newSimGroup(t, true, []uint64{1, 2, 3}, 4)
 	g.wantCurrent("at first", 1, 2, 3, 4)
 	start := g.now
-	g.send(pb.Message{Type: pb.RequestVoteResp, From: 2, To: 3, Term: 2})
+	g.send(raftmsg.Message{Type: raftmsg.VoteResp, From: 2, To: 3, Term: 2})
 	g.now = start + 300*time.Millisecond
 	g.wantCurrent("300 ms after the last renewal")
 	g.now = start + 400*time.Millisecond - 1
@@ -232,7 +260,7 @@ func TestLeasesEndBeforePromises(t *testing.T) {
 func TestRestartKeepsThePromise(t *testing.T) {
 	g := newSimGroup(t, true, []uint64{1, 2, 3})
 	g.start(2, PromiseFor(election))
-	if g.send(pb.Message{Type: pb.RequestVoteResp, From: 2, To: 3, Term: 2}); g.hasVote(3) {
+	if g.send(raftmsg.Message{Type: raftmsg.VoteResp, From: 2, To: 3, Term: 2}); g.hasVote(3) {
 		t.Error("a member voted right after its restart")
 	}
 }
@@ -246,7 +274,7 @@ func TestCommitWaitsForHolders(t *testing.T) {
 	if g.acknowledge(3, 2); g.acknowledged() != 2 {
 		t.Error("Raft cannot commit an entry that all have")
 	}
-	g.send(pb.Message{Type: pb.Replicate, From: 1, To: 2, Term: 1, Commit: 2})
+	g.lead(2)
 	g.wantCurrent("nobody has applied the commit")
 
 	g.cutOff[3] = true
@@ -282,7 +310,7 @@ func TestDistantMemberLosesItsLease(t *testing.T) {
 	g := newSimGroup(t, true, []uint64{1, 2, 3})
 	for range 20 {
 		g.now += heartbeat / 2
-		g.members[1].Sending(&pb.Message{Type: pb.Heartbeat, From: 1, To: 2, Term: 1})
+		g.members[1].Renew()
 		toDistant := g.inFlight[1]
 		g.inFlight = g.inFlight[:1]
 		g.deliver()
@@ -295,16 +323,16 @@ func TestDistantMemberLosesItsLease(t *testing.T) {
 
 func TestTransferReleasesPromises(t *testing.T) {
 	g := newSimGroup(t, true, []uint64{1, 2, 3}, 4)
-	g.send(pb.Message{Type: pb.TimeoutNow, From: 1, To: 3, Term: 1})
+	g.send(raftmsg.Message{Type: raftmsg.TimeoutNow, From: 1, To: 3, Term: 1})
 	g.wantCurrent("during a transfer")
-	if g.send(pb.Message{Type: pb.RequestVoteResp, From: 2, To: 3, Term: 2}); !g.hasVote(3) {
+	if g.send(raftmsg.Message{Type: raftmsg.VoteResp, From: 2, To: 3, Term: 2}); !g.hasVote(3) {
 		t.Error("a vote waits although all leases have ended")
 	}
 
 	g = newSimGroup(t, true, []uint64{1, 2, 3}, 4)
 	g.cutOff[4] = true
-	g.send(pb.Message{Type: pb.TimeoutNow, From: 1, To: 3, Term: 1})
-	if g.send(pb.Message{Type: pb.RequestVoteResp, From: 2, To: 3, Term: 2}); g.hasVote(3) {
+	g.send(raftmsg.Message{Type: raftmsg.TimeoutNow, From: 1, To: 3, Term: 1})
+	if g.send(raftmsg.Message{Type: raftmsg.VoteResp, From: 2, To: 3, Term: 2}); g.hasVote(3) {
 		t.Error("a vote left while a learner has a lease")
 	}
 }
@@ -312,7 +340,7 @@ func TestTransferReleasesPromises(t *testing.T) {
 func TestMembershipChangeEndsLeases(t *testing.T) {
 	g := newSimGroup(t, true, []uint64{1, 2, 3})
 	g.cutOff[3] = true
-	g.send(pb.Message{Type: pb.Replicate, From: 1, To: 2, Term: 1, Entries: []pb.Entry{{Term: 1, Index: 2, Type: pb.ConfigChangeEntry}}})
+	g.lead(1, changeAt(2))
 	g.cutOff[3] = false
 	g.wantCurrent("member 3 missed the revocation", 3)
 	g.acknowledge(2, 2)
@@ -331,7 +359,7 @@ func TestMembersWithoutTheOption(t *testing.T) {
 	if g.acknowledge(2, 2); g.acknowledged() != 2 {
 		t.Error("a write waits for a member that gave up its lease")
 	}
-	g.members[2].applied = 2
+	g.members[2].apply(2)
 	g.heartbeats(10)
 	g.wantCurrent("a quorum has the option", 1, 2)
 	g.members[2].SetLeases(false)
@@ -352,7 +380,7 @@ func FuzzMessage(f *testing.F) {
 		}
 		g := newSimGroup(t, true, []uint64{1, 2, 3})
 		for to := range g.members {
-			g.send(pb.Message{Type: pb.Ping, From: to%3 + 1, To: to, Entries: []pb.Entry{{Cmd: b}}})
+			g.send(raftmsg.Message{Type: raftmsg.Ping, From: to%3 + 1, To: to, Payload: b})
 		}
 	})
 }

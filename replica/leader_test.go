@@ -1,0 +1,40 @@
+package replica
+
+import (
+	"testing"
+	"time"
+)
+
+// TestHandOverToOneThatApplies passes the leadership to a member that has not applied all entries
+// that it knows to be committed. Elections by themselves take longer than the test.
+func TestHandOverToOneThatApplies(t *testing.T) {
+	slow := func(m *counting) Options {
+		o := testOptions(t, m)
+		o.TickInterval, o.HeartbeatTicks, o.ElectionTicks = 10*time.Millisecond, 5, 10_000
+		return o
+	}
+	first := mustOpen(t, slow(newCounting()))
+	m := newCounting()
+	reached, proceed := make(chan struct{}), make(chan struct{})
+	m.onApply = func(e Entry) {
+		if string(e.Data) == "x" {
+			close(reached)
+			<-proceed
+		}
+	}
+	o := slow(m)
+	o.JoinGroupID = first.Cluster()
+	second, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = second.Close() })
+	introduce(first, second)
+	addVoter(t, first, second.ID())
+	proposeAll(t, first, []string{"x"})
+	await(t, reached)
+	defer close(proceed)
+	if err := first.Transfer(soon(t), second.ID()); err != nil {
+		t.Fatal(err)
+	}
+}
