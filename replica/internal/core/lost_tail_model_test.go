@@ -24,6 +24,7 @@ type lossRules struct {
 	checkVoter     bool // a vote counts only for a log that ends after the voter's lost term
 	checkCandidate bool // likewise for the candidate's own lost term
 	raiseTerm      bool // a member that may have lost entries restarts in the next term
+	syncFirst      bool // the first entry of a term is synced before it is acknowledged
 
 	resumeVotes int // with this many votes a candidate wins in spite of the checks; 0: never
 }
@@ -159,6 +160,7 @@ func (m *lossModel) lead(s lossState, leader int) {
 		next := s
 		next.members[leader].log[n] = l.term
 		next.members[leader].match[leader] = n + 1
+		m.syncFirstEntry(&next.members[leader], l.log)
 		m.step(next, "", "append", leader)
 	}
 	for i, f := range s.members {
@@ -180,6 +182,7 @@ func (m *lossModel) lead(s lossState, leader int) {
 				}
 			}
 			next.members[leader].match[i] = upTo
+			m.syncFirstEntry(to, f.log)
 			m.step(next, "", "replicate to", i)
 		}
 	}
@@ -191,6 +194,26 @@ func (m *lossModel) lead(s lossState, leader int) {
 		}
 		s.committed = quorum
 		m.step(s, violation, "commit", leader)
+	}
+}
+
+// syncFirstEntry syncs a member's log if it has gained the first entry of a term.
+func (m *lossModel) syncFirstEntry(member *lossMember, before lossLog) {
+	for i, term := range member.log[:member.log.length()] {
+		if m.syncFirst && term != before[i] && (i == 0 || term != member.log[i-1]) {
+			member.synced = member.log.length()
+		}
+	}
+}
+
+// noteDurable extends durable to the committed entries that some member has synced.
+func (s *lossState) noteDurable() {
+	for _, member := range s.members {
+		for n := s.durable.length() + 1; n <= member.synced; n++ {
+			if s.committed.contains(member.log.prefix(n)) {
+				s.durable = member.log.prefix(n)
+			}
+		}
 	}
 }
 
@@ -213,12 +236,8 @@ func exploreLossModel(rules lossRules, termMax int) (counterexample string, stat
 			slices.Reverse(trace)
 			counterexample = strings.Join(trace, "; ")
 		}
-		for _, member := range next.members {
-			for n := next.durable.length() + 1; n <= member.synced && rules.resumeVotes > 0; n++ {
-				if next.committed.contains(member.log.prefix(n)) {
-					next.durable = member.log.prefix(n)
-				}
-			}
+		if rules.resumeVotes > 0 {
+			next.noteDurable()
 		}
 		if !seen[next] {
 			seen[next] = true
@@ -232,7 +251,7 @@ func exploreLossModel(rules lossRules, termMax int) (counterexample string, stat
 }
 
 func TestLossModel(t *testing.T) {
-	all := lossRules{checkVoter: true, checkCandidate: true, raiseTerm: true}
+	all := lossRules{checkVoter: true, checkCandidate: true, raiseTerm: true, syncFirst: true}
 	for _, c := range []struct {
 		name   string
 		change func(*lossRules)
@@ -255,6 +274,34 @@ func TestLossModel(t *testing.T) {
 		t.Logf("%s: %d states. %s", c.name, states, counterexample)
 		if safe := counterexample == ""; safe != c.safe {
 			t.Errorf("%s: safe = %v, want %v", c.name, safe, c.safe)
+		}
+	}
+}
+
+// TestFirstEntryOfATermIsSynced follows one order of actions, since the counterexample needs more
+// terms than a full search can visit. An entry of term 1 is committed by the first entry of term 3.
+// Its two holders lose power, and the third member wins with a stray entry of term 2.
+func TestFirstEntryOfATermIsSynced(t *testing.T) {
+	actions := strings.Split("campaign 0, append 0, sync 0, campaign 1, append 1, sync 1, campaign 0, replicate to 2, sync 2, "+
+		"append 0, replicate to 2, commit 0, power loss 0, power loss 2, campaign 1", ", ")
+	for _, syncFirst := range []bool{false, true} {
+		rules := lossRules{checkVoter: true, checkCandidate: true, raiseTerm: true, syncFirst: syncFirst, resumeVotes: lossVoters}
+		m, states, safe := lossModel{lossRules: rules, termMax: 5}, map[lossState]bool{{}: true}, true
+		for _, wanted := range actions {
+			following := map[lossState]bool{}
+			m.step = func(next lossState, violation, action string, member int) {
+				if fmt.Sprint(action, " ", member) == wanted {
+					next.noteDurable()
+					following[next], safe = true, safe && violation == ""
+				}
+			}
+			for s := range states {
+				m.steps(s)
+			}
+			states = following
+		}
+		if safe != syncFirst || len(states) == 0 {
+			t.Errorf("with the rule: %v, safe: %v, in %d states", syncFirst, safe, len(states))
 		}
 	}
 }

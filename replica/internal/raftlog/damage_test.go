@@ -213,7 +213,10 @@ func TestTornTail(t *testing.T) {
 
 // TestAdvice follows the advice that the refusal of a damaged log gives.
 func TestAdvice(t *testing.T) {
-	d, _ := written(t, 9, 60)
+	var d *testDisk
+	for seed := uint64(0); d == nil || d.segments()[segmentName(1)] == nil; seed++ { // a cut cannot undo the removal of a segment
+		d, _ = written(t, seed, 60)
+	}
 	for name, n := range d.segments() {
 		starts := recordsOf(t, n.data)
 		for _, at := range []int64{3, starts[0] + 5, starts[len(starts)/2] + 40} {
