@@ -18,7 +18,7 @@ import (
 //	r.unlock()
 
 // now returns the core's time.
-func (r *Replica) now() time.Duration { return time.Since(r.openedAt) + 1 }
+func (r *Replica) now() time.Duration { return time.Since(r.epoch) + 1 }
 
 func (r *Replica) lock() (now time.Duration) {
 	r.mu.Lock()

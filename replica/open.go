@@ -30,8 +30,9 @@ func Open(opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
+	now := time.Now()
 	r := &Replica{
-		opts: opts, log: opts.Logger, dir: dir, openedAt: time.Now(), clientID: newID(),
+		opts: opts, log: opts.Logger, dir: dir, epoch: now.Add(-time.Duration(now.Nanosecond())), clientID: newID(),
 		timer: time.NewTimer(core.Never), timerAt: core.Never,
 		saveWake: make(chan struct{}, 1), applyWake: make(chan struct{}, 1), applyCalls: make(chan func()),
 		announcements: announcements{wake: make(chan struct{}, 1), changed: make(chan struct{})},

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/redoubt-db/redoubt/replica/internal/readindex"
 )
 
@@ -33,8 +31,8 @@ type promiseFile struct {
 // leaseClock returns the time since the machine started. Go's own monotonic clock stops while the
 // machine is suspended, so a lease would outlast the promises behind it.
 func leaseClock() time.Duration {
-	var now unix.Timespec
-	if err := unix.ClockGettime(leaseClockID, &now); err != nil {
+	now, err := readLeaseClock()
+	if err != nil {
 		panic(fmt.Sprintf("replica: read the monotonic clock: %v", err))
 	}
 	return time.Duration(now.Nano())

@@ -145,7 +145,7 @@ type Replica struct {
 	snapshotFiles snapshotFiles
 	transport     *raftwire.Transport
 	compactor     *logCompactor
-	openedAt      time.Time
+	epoch         time.Time // of the core's clock: a whole second, so that heartbeats coincide with the node's other timers
 
 	// mu guards the core and the fields in this block; see lock and unlock.
 	mu            sync.Mutex

@@ -67,7 +67,8 @@ func (c *Core) onElectionTimer() {
 }
 
 func (c *Core) tick() {
-	c.election.tickAt = c.now + c.cfg.HeartbeatInterval
+	// At a multiple of the interval, so that an idle process wakes once for all its timers.
+	c.election.tickAt = c.now.Round(c.cfg.HeartbeatInterval) + c.cfg.HeartbeatInterval
 	if c.isDiskStalled() {
 		return
 	}
