@@ -15,7 +15,7 @@
 //  2. Propose. When no batch of this node is in flight, the open batch gets its timestamp and seed
 //     (replica/batcher.go) and is passed to Raft (replica/propose.go). A follower forwards its
 //     entry to the leader.
-//  3. Sync, on each member's Raft goroutine. The entry is written to the log and synced
+//  3. Sync, on one goroutine of each member. The entry is written to the log and synced
 //     (replica/internal/raftlog/save.go). It is committed when a quorum has done so.
 //  4. Apply, on one goroutine of each member. The commands run in order (sm/execute.go), and change
 //     the store in one batch that also holds the applied index (mvcc/batch.go). Only the node that

@@ -71,9 +71,9 @@ func (g *Group) HandOver() {
 	}
 }
 
-// A leader with a slow disk keeps the leadership, and the whole group waits for that disk: writes
-// do, and reads wait for the leader's own saves. So it transfers the leadership to a voter with a
-// faster disk. A disk that hangs needs none of this: the leader cannot send heartbeats then, and
+// A leader with a slow disk keeps the leadership, and its own clients wait for that disk, since it
+// applies only what it has saved. So it transfers the leadership to a voter with a
+// faster disk. A disk that hangs needs none of this: the leader stops its heartbeats then, and
 // the others elect a new one.
 const (
 	slowDisk                = 100 * time.Millisecond // per batch; less is not worth an interruption

@@ -52,7 +52,8 @@ const testGroup, testNode = 7, 2
 
 func batchOf(size int) []raftmsg.Message {
 	data := raftmsg.CommandData(1, 1, bytes.Repeat([]byte{'x'}, size))
-	return []raftmsg.Message{{Type: raftmsg.Append, To: testNode, From: 1, Term: 3, Entries: []raftmsg.Entry{{Term: 3, Index: 9, Data: data}}}}
+	entries := []raftmsg.Entry{{Term: 3, Index: 9, Data: data}}
+	return []raftmsg.Message{{Type: raftmsg.Append, To: testNode, From: 1, Term: 3, Entries: entries}}
 }
 
 func payloadOf(batch []raftmsg.Message) []byte { return raftmsg.AppendBatch(nil, testGroup, batch) }

@@ -1,0 +1,128 @@
+package replica
+
+import (
+	"errors"
+	"io"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+	"github.com/redoubt-db/redoubt/test/memdisk"
+)
+
+// TestPowerLossWhileReceivingASnapshot cuts a learner's power before each of its disk operations,
+// from the first chunk until it has caught up. It must start, and get everything.
+func TestPowerLossWhileReceivingASnapshot(t *testing.T) {
+	leader := mustOpen(t, testOptions(t, newCounting()))
+	want := numbers(3)
+	proposeAll(t, leader, want)
+	if err := leader.Base(); err != nil {
+		t.Fatal(err)
+	}
+	for operation := int64(1); ; operation++ {
+		m, files := newCounting(), memdisk.New()
+		var left atomic.Int64
+		var isDead atomic.Bool
+		var after *memdisk.Disk
+		var cutting sync.Mutex // no operation begins while the power goes
+		files.Before = func(memdisk.Op) error {
+			cutting.Lock()
+			defer cutting.Unlock()
+			if left.Add(-1) == 0 {
+				isDead.Store(true)
+				m.freeze()
+				after = files.AfterPowerLoss()
+			}
+			return nil
+		}
+		o := testOptions(t, m)
+		o.RaftDir, o.FS = "/raft", files
+		o.filterMessages = dropWhen(isDead.Load)
+		learner := openJoiner(t, leader, o)
+		left.Store(operation)
+		if err := leader.AddLearner(soon(t), learner.ID()); err != nil {
+			t.Fatal(err)
+		}
+		until(t, func() error {
+			if !isDead.Load() && learner.raftAppliedIndex.Load() < leader.raftAppliedIndex.Load() {
+				return errors.New("the learner has not caught up")
+			}
+			return nil
+		})
+		left.Store(-1)
+		if mustClose(t, learner); after == nil {
+			if operation < 10 {
+				t.Errorf("a snapshot takes only %d operations", operation)
+			}
+			return
+		}
+		o.FS, o.Machine, o.filterMessages = after, &counting{disk: m.disk}, nil
+		learner = openJoiner(t, leader, o)
+		awaitLog(t, learner, o.Machine.(*counting), want)
+		mustClose(t, learner)
+		if err := leader.Remove(soon(t), learner.ID()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// dropWhen drops the messages of a node that is dead.
+func dropWhen(isDead func() bool) func([]raftmsg.Message) []raftmsg.Message {
+	return func(messages []raftmsg.Message) []raftmsg.Message {
+		if isDead() {
+			return nil
+		}
+		return messages
+	}
+}
+
+// endlessRecovery installs a snapshot until the replica closes.
+type endlessRecovery struct {
+	*counting
+	begun chan struct{}
+}
+
+func (m endlessRecovery) Recover(_ io.Reader, stop <-chan struct{}) error {
+	close(m.begun)
+	<-stop
+	return errors.New("stopped")
+}
+
+// TestInterruptedInstallation: the next startup installs the file without any other member, and
+// refuses to start if the file is gone.
+func TestInterruptedInstallation(t *testing.T) {
+	leader := mustOpen(t, testOptions(t, newCounting()))
+	proposeAll(t, leader, numbers(3))
+	if err := leader.Base(); err != nil {
+		t.Fatal(err)
+	}
+	interrupted := endlessRecovery{newCounting(), make(chan struct{})}
+	o := testOptions(t, interrupted)
+	learner := openJoiner(t, leader, o)
+	if err := leader.AddLearner(soon(t), learner.ID()); err != nil {
+		t.Fatal(err)
+	}
+	await(t, interrupted.begun)
+	mustClose(t, learner)
+	mustClose(t, leader)
+
+	m := newCounting()
+	o.Machine = m
+	learner, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if mustClose(t, learner); len(m.log()) != 3 || len(learner.Membership().Learners) != 1 {
+		t.Errorf("the machine has %q, and the members are %+v", m.log(), learner.Membership())
+	}
+	files, err := filepath.Glob(filepath.Join(learner.snapshotFiles.dir, "*", "*"))
+	if err != nil || len(files) != 1 {
+		t.Errorf("the files are %q, %v; want the emptied one, which older releases need", files, err)
+	}
+	o.Machine = newCounting()
+	if _, err := Open(o); !errors.Is(err, ErrDamaged) {
+		t.Errorf("with an emptied file and an empty machine: %v", err)
+	}
+}
