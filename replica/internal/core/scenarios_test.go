@@ -49,6 +49,24 @@ func TestSoleVoterReadsAfterRestart(t *testing.T) {
 	}
 }
 
+// TestRestartedVoterKeepsItsPromise: after a restart Raft would vote at once, for a candidate that
+// has been waiting, while the leader still has a lease.
+func TestRestartedVoterKeepsItsPromise(t *testing.T) {
+	for phase := time.Duration(0); phase < election; phase += heartbeat {
+		g := newGroup(t, 1, 3, groupOptions{leases: true})
+		g.cut[[2]uint64{1, 3}] = true
+		g.run(3*election + phase)
+		g.isolate(1)
+		g.member(2).kill()
+		g.member(2).start()
+		for end := g.now + election; g.now < end; g.run(5 * ms) {
+			g.member(3).write('a', func(error) {})
+			g.member(1).read(func(error) {})
+		}
+		g.mustWrite(g.member(3))
+	}
+}
+
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 	for _, leases := range []bool{false, true} {
 		g := newGroup(t, 1, 3, groupOptions{leases: leases})
