@@ -209,15 +209,41 @@ func valueOf(fields []string) string {
 // compare lets the copies read to the end of the feed, and compares them with the data. Keys may
 // expire in the meantime, so it retries if there are differences.
 func (f *copies) compare(tr *harness, h *history, c *client) {
-	f.list = slices.DeleteFunc(f.list, func(o *copied) bool { return o.lost })
-	tr.Logf("%d followers have a copy", len(f.list))
 	_ = tr.until(comparedMax, func() error {
+		f.wrong = nil
+		for _, o := range f.list {
+			if err := o.catchUp(tr, c); err != nil {
+				f.wrong = []string{err.Error()}
+				return err
+			}
+		}
+		f.list = slices.DeleteFunc(f.list, func(o *copied) bool { return o.lost })
 		f.wrong = f.differences(tr, func(args ...string) wire.Reply { return tr.retryUntilAnswered(h, c, args[0], args).reply })
 		if len(f.wrong) > 0 {
 			return errors.New(f.wrong[0])
 		}
 		return nil
 	})
+	tr.Logf("%d followers have a copy", len(f.list))
+}
+
+// catchUp reads the rest of the feed. The changes that a slow consumer lacks may be compacted even
+// after the last fault, since the continuous backup delays compaction.
+func (o *copied) catchUp(tr *harness, c *client) error {
+	for !o.lost {
+		r, result := c.do([]string{"XREAD", "STREAMS", tr.changes(), o.position})
+		switch {
+		case strings.HasPrefix(r.Text, "COMPACTED"):
+			o.lost = true
+		case result != done:
+			return fmt.Errorf("XREAD from %s: %s", o.position, r)
+		case len(r.Elems) == 0:
+			return nil
+		default:
+			o.take(r)
+		}
+	}
+	return nil
 }
 
 func (f *copies) differences(tr *harness, ask func(args ...string) wire.Reply) (wrong []string) {
@@ -226,10 +252,6 @@ func (f *copies) differences(tr *harness, ask func(args ...string) wire.Reply) (
 		there[key] = read(ask, key)
 	}
 	for i, o := range f.list {
-		for r := ask("XREAD", "STREAMS", tr.changes(), o.position); len(r.Elems) > 0; r = ask("XREAD", "STREAMS", tr.changes(),
-			o.position) {
-			o.take(r)
-		}
 		all := maps.Clone(there)
 		for key := range o.keys {
 			all[key] = there[key]
