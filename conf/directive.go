@@ -74,6 +74,10 @@ type Directive struct {
 	clampMin, clampMax int64
 	allowsZero         bool // 0 is allowed too, though it is below Min
 
+	// isRetention marks a Duration after which data are deleted; 0 deletes none. A small number
+	// needs a unit, and shortening it is protected.
+	isRetention bool
+
 	Scope     Scope
 	Mutable   bool // CONFIG SET may change it
 	Protected bool // CONFIG SET may change it only as enable-protected-configs allows

@@ -189,6 +189,10 @@ func (d *Directive) lines(v directiveValue) []fileLine {
 			return nil
 		}
 		text = quoteWords(v.canonicalText)
+	case Duration:
+		if text = v.canonicalText; d.isRetention && needsUnit(v.number) {
+			text += "ms"
+		}
 	case String, Path, KeyEvents:
 		if v.canonicalText == "" && d.Unset {
 			return nil

@@ -91,6 +91,16 @@ func parseBool(s string) (directiveValue, error) {
 	return directiveValue{}, errNotBool
 }
 
+// needsUnit reports whether a retention in milliseconds is more likely a number of days, hours or
+// seconds. Whole minutes are not: that is how CONFIG GET and CONFIG REWRITE show a value like 30m.
+func needsUnit(millis int64) bool {
+	const minute = 60 * 1000
+	return millis < 60*minute && millis%minute != 0
+}
+
+// shortens reports whether a new retention deletes data that the old one keeps.
+func shortens(old, next int64) bool { return next != 0 && (old == 0 || next < old) }
+
 func (d *Directive) parseNumber(s string) (directiveValue, error) {
 	n, err := d.readNumber(s)
 	if err != nil {
@@ -98,6 +108,10 @@ func (d *Directive) parseNumber(s string) (directiveValue, error) {
 	}
 	if err := d.inBounds(n); err != nil {
 		return directiveValue{}, err
+	}
+	if d.isRetention && needsUnit(n) && strings.Trim(s, "0123456789") == "" {
+		return directiveValue{}, fmt.Errorf("a number without a unit means milliseconds; write %[1]dd for days, %[1]dh for hours, "+
+			"%[1]ds for seconds or %[1]dms", n)
 	}
 	if d.clampMax != 0 {
 		n = min(max(n, d.clampMin), d.clampMax)
