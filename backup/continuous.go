@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup/archive"
-	"github.com/redoubt-db/redoubt/internal/objectstore"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -23,11 +22,11 @@ type Continuous struct {
 // RestoreContinuous is Restore for a continuous backup. Of the result, it sets Cluster, Revision
 // and LogTime.
 func (t Tool) RestoreContinuous(from Continuous, dir string, bump uint64) (Header, error) {
-	store, err := objectstore.Open(from.URL, from.CredentialsFile)
+	reader, err := archive.NewReader(from.URL, from.CredentialsFile, t.reportProgress)
 	if err != nil {
-		return Header{}, fmt.Errorf("the address of the backup: %w", err)
+		return Header{}, err
 	}
-	ctx, reader := context.Background(), archive.Reader{Store: store, OnProgress: t.reportProgress}
+	ctx := context.Background()
 	t.reportProgress("listing the backup", 0, 0)
 	if from.Group == 0 {
 		if from.Group, err = onlyGroup(ctx, reader); err != nil {

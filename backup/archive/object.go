@@ -231,7 +231,7 @@ func (g groupStore) catalog(ctx context.Context) (*restoreCatalog, error) {
 
 // header downloads only the beginning of an object.
 func (g groupStore) header(ctx context.Context, o *backupObject) (objectHeader, error) {
-	r, err := g.store.Get(ctx, g.path(o.name()))
+	r, err := g.store.Get(ctx, g.path(o.name()), 0)
 	if err != nil {
 		return objectHeader{}, err
 	}

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"iter"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/redoubt-db/redoubt/backup/internal/compress"
 	"github.com/redoubt-db/redoubt/internal/objectstore"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
@@ -36,6 +37,16 @@ type Summary struct {
 	Slots   string // that the shard owns at the end
 	Ranges  []RestorableRange
 	Gaps    []Gap
+}
+
+// NewReader returns a Reader for the store at an address, as in objectstore.Open. It outlasts short
+// outages of the store.
+func NewReader(url, credentialsFile string, onProgress func(step string, done, total int64)) (Reader, error) {
+	store, err := objectstore.Open(url, credentialsFile)
+	if err != nil {
+		return Reader{}, fmt.Errorf("the address of the backup: %w", err)
+	}
+	return Reader{Store: objectstore.WithRetries(store), OnProgress: onProgress}, nil
 }
 
 // Groups returns the ids of the groups that have a folder.
@@ -73,8 +84,8 @@ func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
 	return s
 }
 
-// Verify reads every object of a group. It returns an error for each one that is damaged or cannot
-// be read, and what the others can restore.
+// Verify reads every object of a group. It returns an error for each one that is damaged or gone,
+// and what the others can restore. If an object cannot be read for another reason, Verify fails.
 func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []error, err error) {
 	g := groupStore{r.Store, group}
 	objects, err := g.retained(ctx)
@@ -87,10 +98,14 @@ func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []
 	}
 	var results []error // of each object
 	for d := range r.download(ctx, g, all, "verifying") {
-		results = append(results, d.read(func(_ *objectHeader, body io.Reader) error {
+		err := d.read(func(_ *objectHeader, body io.Reader) error {
 			_, err := io.Copy(io.Discard, body)
 			return err
-		}))
+		})
+		if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, compress.ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
+			return s, nil, fmt.Errorf("an object cannot be read, so it is not known whether it is intact: %w", err)
+		}
+		results = append(results, err)
 	}
 	marker, err := g.expiredUpTo(ctx) // retention may have deleted objects meanwhile
 	if err != nil {
@@ -219,7 +234,7 @@ func (r Reader) download(ctx context.Context, g groupStore, objects []*backupObj
 
 // opener returns a function that opens an object. It starts to download a small one at once.
 func (g groupStore) opener(ctx context.Context, o *backupObject) func() (io.ReadCloser, error) {
-	open := func() (io.ReadCloser, error) { return g.get(ctx, o) }
+	open := func() (io.ReadCloser, error) { return g.store.Get(ctx, g.path(o.name()), 0) }
 	if o.sizeBytes > prefetchBytesMax {
 		return open
 	}
@@ -234,36 +249,6 @@ func (g groupStore) opener(ctx context.Context, o *backupObject) func() (io.Read
 		result <- err
 	}()
 	return func() (io.ReadCloser, error) { return io.NopCloser(&content), <-result }
-}
-
-// get opens an object. A read fails if the store sends nothing for stallTimeout.
-func (g groupStore) get(ctx context.Context, o *backupObject) (io.ReadCloser, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
-	defer timer.Stop()
-	r, err := g.store.Get(ctx, g.path(o.name()))
-	if err != nil {
-		cancel(nil)
-		return nil, err
-	}
-	return &stallTimeoutReader{r, timer, cancel}, nil
-}
-
-type stallTimeoutReader struct {
-	r          io.ReadCloser
-	stallTimer *time.Timer
-	cancel     context.CancelCauseFunc
-}
-
-func (s *stallTimeoutReader) Read(p []byte) (int, error) {
-	s.stallTimer.Reset(stallTimeout)
-	defer s.stallTimer.Stop()
-	return s.r.Read(p)
-}
-
-func (s *stallTimeoutReader) Close() error {
-	defer s.cancel(nil)
-	return s.r.Close()
 }
 
 type countingReader struct {

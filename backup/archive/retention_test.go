@@ -3,6 +3,7 @@ package archive
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -86,5 +87,20 @@ func TestRetentionIsNoGap(t *testing.T) {
 	}
 	if s, err := (Reader{Store: g.store}).Summarize(t.Context(), g.groupID); err != nil || len(s.Gaps) != 1 {
 		t.Errorf("without the oldest base Summarize = %+v, %v", s, err)
+	}
+}
+
+// unreachableStore fails every download.
+type unreachableStore struct{ objectstore.Store }
+
+func (unreachableStore) Get(context.Context, string, int64) (io.ReadCloser, error) {
+	return nil, objectstore.ErrUnavailable
+}
+
+func TestUnreachableIsNotDamaged(t *testing.T) {
+	g := storeWith(t, "10 10-11")
+	r := Reader{Store: unreachableStore{g.store}, OnProgress: func(string, int64, int64) {}}
+	if s, damaged, err := r.Verify(t.Context(), g.groupID); !errors.Is(err, objectstore.ErrUnavailable) || len(damaged)+len(s.Gaps) > 0 {
+		t.Errorf("Verify = %+v, %v, %v", s, damaged, err)
 	}
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/backup/archive"
-	"github.com/redoubt-db/redoubt/internal/objectstore"
 	"github.com/redoubt-db/redoubt/internal/objectstore/location"
 )
 
@@ -99,11 +98,11 @@ func restoreContinuous(from backup.Continuous, dir string, bump uint64) error {
 
 // forEachGroup calls fn for the chosen group, or for all that have a backup.
 func forEachGroup(from backup.Continuous, fn func(ctx context.Context, r archive.Reader, group uint64) error) error {
-	store, err := objectstore.Open(from.URL, from.CredentialsFile)
+	reader, err := archive.NewReader(from.URL, from.CredentialsFile, newBackupTool().Progress)
 	if err != nil {
-		return fmt.Errorf("the address of the backup: %w", err)
+		return err
 	}
-	ctx, reader, groups := context.Background(), archive.Reader{Store: store, OnProgress: newBackupTool().Progress}, []uint64{from.Group}
+	ctx, groups := context.Background(), []uint64{from.Group}
 	if from.Group == 0 {
 		groups, err = reader.Groups(ctx)
 	}

@@ -75,7 +75,7 @@ var mayImport = map[string]string{
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace keyspace/search mvcc conf resp resp/words internal/client",
-	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory internal/objectstore",
+	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
 
 	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot",
@@ -119,7 +119,7 @@ var mayImport = map[string]string{
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
 		internal/client internal/datadir internal/health internal/malloc internal/memory
-		backup/archive internal/objectstore internal/objectstore/location`,
+		backup/archive internal/objectstore/location`,
 
 	"cmd/redoubt/internal/descriptors": "",
 	"cmd/redoubt/internal/logfile":     "",

@@ -7,8 +7,12 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +40,8 @@ const (
 type s3Store struct {
 	location.Location
 	credentialsFile string
+	requestAttempts int
+	limits          retryLimits
 
 	mu          sync.Mutex
 	credentials staticCredentials
@@ -43,7 +49,7 @@ type s3Store struct {
 }
 
 func newBucket(l location.Location, credentialsFile string) *s3Store {
-	return &s3Store{Location: l, credentialsFile: credentialsFile}
+	return &s3Store{Location: l, credentialsFile: credentialsFile, requestAttempts: requestAttemptsMax, limits: defaultRetryLimits()}
 }
 
 // do runs an operation, and removes the credentials from its error.
@@ -57,7 +63,34 @@ func (b *s3Store) do(operation func(*minio.Core) error) error {
 		err = operation(client)
 	}
 	if err != nil {
-		return fmt.Errorf("bucket %s: %w", b.Bucket, c.redact(err))
+		return bucketError{fmt.Sprintf("bucket %s: %s", b.Bucket, c.redact(err.Error())), kindOf(err)}
+	}
+	return nil
+}
+
+// bucketError does not wrap the original error, which may contain credentials.
+type bucketError struct {
+	text string
+	kind error // ErrUnavailable, fs.ErrNotExist or nil
+}
+
+func (e bucketError) Error() string { return e.text }
+func (e bucketError) Unwrap() error { return e.kind }
+
+func kindOf(err error) error {
+	var response minio.ErrorResponse
+	var network *net.OpError
+	var other net.Error
+	switch {
+	case errors.Is(err, ErrUnavailable), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &network),
+		errors.As(err, &other) && other.Timeout():
+		return ErrUnavailable
+	case !errors.As(err, &response):
+		return nil
+	case response.Code == minio.NoSuchKey:
+		return fs.ErrNotExist
+	case response.StatusCode >= 500, response.StatusCode == http.StatusTooManyRequests, response.Code == "RequestTimeout":
+		return ErrUnavailable
 	}
 	return nil
 }
@@ -70,7 +103,7 @@ func (b *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
 	}
 	client, err := minio.NewCore(b.Host, &minio.Options{
 		Creds: credentials.NewStaticV4(c.accessKey, c.secretKey, c.sessionToken), Secure: b.TLS, Region: b.Region,
-		MaxRetries: requestAttemptsMax,
+		MaxRetries: b.requestAttempts,
 	})
 	if err == nil {
 		b.client, b.credentials = client, c
@@ -79,49 +112,71 @@ func (b *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
 }
 
 func (b *s3Store) Put(ctx context.Context, name string, r io.Reader) error {
+	var part bytes.Buffer
+	if _, err := io.CopyN(&part, r, b.partBytes(0)); err == nil {
+		return b.putInParts(ctx, b.Prefix+name, &part, r)
+	} else if err != io.EOF {
+		return err
+	}
+	md5Sum, shaSum := checksums(part.Bytes())
 	return b.do(func(client *minio.Core) error {
-		var part bytes.Buffer
-		if _, err := io.CopyN(&part, r, partBytesMin); err == nil {
-			return b.putInParts(ctx, client, b.Prefix+name, &part, r)
-		} else if err != io.EOF {
-			return err
-		}
-		md5Sum, shaSum := checksums(part.Bytes())
 		_, err := client.PutObject(ctx, b.Bucket, b.Prefix+name, bytes.NewReader(part.Bytes()), int64(part.Len()), md5Sum, shaSum,
 			minio.PutObjectOptions{DisableContentSha256: true})
 		return err
 	})
 }
 
-// putInParts uploads an object that consists of part and the rest of r.
-func (b *s3Store) putInParts(ctx context.Context, client *minio.Core, key string, part *bytes.Buffer, r io.Reader) (err error) {
-	id, err := client.NewMultipartUpload(ctx, b.Bucket, key, minio.PutObjectOptions{})
+// partBytes returns the size of the part that follows count others.
+func (b *s3Store) partBytes(count int) int64 { return partBytesMin << (count / partsPerDoubling) }
+
+// putInParts uploads an object that consists of part and the rest of r. Once it has begun, it
+// outlasts a short outage: otherwise a base that takes hours might never be complete.
+func (b *s3Store) putInParts(ctx context.Context, key string, part *bytes.Buffer, r io.Reader) (err error) {
+	var id string
+	err = b.do(func(client *minio.Core) (err error) {
+		id, err = client.NewMultipartUpload(ctx, b.Bucket, key, minio.PutObjectOptions{})
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
-			defer cancel()
-			_ = client.AbortMultipartUpload(ctx, b.Bucket, key, id) // otherwise DeleteUnfinished removes the parts
+			b.abortUpload(ctx, key, id)
 		}
 	}()
+	retry := func(operation func(*minio.Core) error) error {
+		return b.limits.retry(ctx, b.limits.outage, func() error { return b.do(operation) })
+	}
 	var parts []minio.CompletePart
 	for part.Len() > 0 {
 		md5Sum, shaSum := checksums(part.Bytes())
-		stored, err := client.PutObjectPart(ctx, b.Bucket, key, id, len(parts)+1, bytes.NewReader(part.Bytes()), int64(part.Len()),
-			minio.PutObjectPartOptions{Md5Base64: md5Sum, Sha256Hex: shaSum, DisableContentSha256: true})
+		var stored minio.ObjectPart
+		err := retry(func(client *minio.Core) (err error) {
+			stored, err = client.PutObjectPart(ctx, b.Bucket, key, id, len(parts)+1, bytes.NewReader(part.Bytes()), int64(part.Len()),
+				minio.PutObjectPartOptions{Md5Base64: md5Sum, Sha256Hex: shaSum, DisableContentSha256: true})
+			return err
+		})
 		if err != nil {
 			return err
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: stored.ETag})
 		part.Reset()
-		if _, err := io.CopyN(part, r, partBytesMin<<(len(parts)/partsPerDoubling)); err != nil && err != io.EOF {
+		if _, err := io.CopyN(part, r, b.partBytes(len(parts))); err != nil && err != io.EOF {
 			return err
 		}
 	}
-	_, err = client.CompleteMultipartUpload(ctx, b.Bucket, key, id, parts, minio.PutObjectOptions{})
-	return err
+	return retry(func(client *minio.Core) error {
+		_, err := client.CompleteMultipartUpload(ctx, b.Bucket, key, id, parts, minio.PutObjectOptions{})
+		return err
+	})
+}
+
+// abortUpload removes the parts of an upload. If that fails, DeleteUnfinished removes them later.
+func (b *s3Store) abortUpload(ctx context.Context, key, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	_ = b.do(func(client *minio.Core) error { return client.AbortMultipartUpload(ctx, b.Bucket, key, id) })
 }
 
 // checksums returns the values of Content-MD5, which buckets with Object Lock require, and of the
@@ -131,12 +186,37 @@ func checksums(data []byte) (md5Base64, sha256Hex string) {
 	return base64.StdEncoding.EncodeToString(md5Sum[:]), hex.EncodeToString(shaSum[:])
 }
 
-func (b *s3Store) Get(ctx context.Context, name string) (body io.ReadCloser, err error) {
-	err = b.do(func(client *minio.Core) (err error) {
-		body, _, _, err = client.GetObject(ctx, b.Bucket, b.Prefix+name, minio.GetObjectOptions{})
+func (b *s3Store) Get(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
+	var o minio.GetObjectOptions
+	if offset > 0 {
+		o.Set("Range", fmt.Sprintf("bytes=%d-", offset))
+	}
+	var body io.ReadCloser
+	var header http.Header
+	err := b.do(func(client *minio.Core) (err error) {
+		body, _, header, err = client.GetObject(ctx, b.Bucket, b.Prefix+name, o)
 		return err
 	})
-	return body, err
+	if err != nil {
+		return nil, err
+	}
+	if offset > 0 && header.Get("Content-Range") == "" { // the server sends the whole object
+		if _, err := io.CopyN(io.Discard, responseBody{body}, offset); err != nil {
+			return nil, errors.Join(err, body.Close())
+		}
+	}
+	return responseBody{body}, nil
+}
+
+// responseBody reports a broken connection as ErrUnavailable.
+type responseBody struct{ io.ReadCloser }
+
+func (r responseBody) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
+	}
+	return n, err
 }
 
 func (b *s3Store) List(ctx context.Context, folder, after string) (list []Entry, err error) {

@@ -58,12 +58,12 @@ func (s cancelableStore) Put(ctx context.Context, name string, r io.Reader) erro
 }
 
 // Get returns a reader that also fails when ctx ends.
-func (s cancelableStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+func (s cancelableStore) Get(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
 	r, w := io.Pipe()
 	opened := make(chan error, 1)
 	err := s.start(ctx, func() {
 		defer context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })()
-		object, err := s.store.Get(ctx, name)
+		object, err := s.store.Get(ctx, name, offset)
 		if opened <- err; err != nil {
 			return
 		}

@@ -68,16 +68,12 @@ func parseCredentials(text string) (c staticCredentials, err error) {
 	return c, nil
 }
 
-// redact removes the credentials from an error. Some servers repeat them in their messages.
-func (c staticCredentials) redact(err error) error {
-	if err == nil {
-		return nil
-	}
-	text := err.Error()
+// redact removes the credentials from the text of an error. Some servers repeat them.
+func (c staticCredentials) redact(text string) string {
 	for _, secret := range []string{c.sessionToken, c.secretKey, c.accessKey} {
 		if secret != "" {
 			text = strings.ReplaceAll(text, secret, "(redacted)")
 		}
 	}
-	return errors.New(text)
+	return text
 }

@@ -62,8 +62,17 @@ func (f folderStore) makeFolder(name string) error {
 	return datadir.Sync(f.path(path.Dir(name)))
 }
 
-func (f folderStore) Get(_ context.Context, name string) (io.ReadCloser, error) {
-	return os.Open(f.path(name))
+func (f folderStore) Get(_ context.Context, name string, offset int64) (io.ReadCloser, error) {
+	file, err := os.Open(f.path(name))
+	if err != nil {
+		return nil, err
+	}
+	if offset > 0 {
+		if _, err := file.Seek(offset, io.SeekStart); err != nil {
+			return nil, errors.Join(err, file.Close())
+		}
+	}
+	return file, nil
 }
 
 func (f folderStore) List(_ context.Context, dir, after string) (list []Entry, err error) {

@@ -15,8 +15,8 @@ type Store interface {
 	// Put stores all of r. The object appears only when it is complete and durable. It may appear
 	// even though Put returns an error.
 	Put(ctx context.Context, name string, r io.Reader) error
-	// Get opens an object.
-	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// Get opens an object at an offset. The error for a missing object is fs.ErrNotExist.
+	Get(ctx context.Context, name string, offset int64) (io.ReadCloser, error)
 	// List returns the objects and folders in a folder whose names are greater than after, in
 	// ascending order. folder is empty or ends with a slash. A missing folder is empty, but it is
 	// an error if the store itself is missing.

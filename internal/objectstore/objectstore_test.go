@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -57,15 +58,15 @@ func checkObjects(t *testing.T, s Store) {
 			t.Errorf("after a failed Put there are %v, %v", list, err)
 		}
 		must(t, s.Put(ctx, name, bytes.NewReader(data[:size])))
-		r, err := s.Get(ctx, name)
+		r, err := s.Get(ctx, name, int64(size/2))
 		must(t, err)
 		got, err := io.ReadAll(r)
-		if must(t, errors.Join(err, r.Close())); !bytes.Equal(got, data[:size]) {
-			t.Errorf("%d bytes came back as %d other bytes", size, len(got))
+		if must(t, errors.Join(err, r.Close())); !bytes.Equal(got, data[size/2:size]) {
+			t.Errorf("the second half of %d bytes came back as %d other bytes", size, len(got))
 		}
 		must(t, errors.Join(s.DeleteUnfinished(ctx, "objects/a/", time.Now()), s.Delete(ctx, name), s.Delete(ctx, name)))
-		if _, err := s.Get(ctx, name); err == nil {
-			t.Error("a deleted object can be read")
+		if _, err := s.Get(ctx, name, 0); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("Get of a deleted object: %v", err)
 		}
 	}
 }
@@ -112,7 +113,7 @@ func TestFolderThatHangs(t *testing.T) {
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if _, err := s.Get(ctx, "object"); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := s.Get(ctx, "object", 0); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("an open that hangs: %v", err)
 	}
 
@@ -121,7 +122,7 @@ func TestFolderThatHangs(t *testing.T) {
 	defer writer.Close()
 	ctx, cancel = context.WithCancel(t.Context())
 	defer cancel()
-	r, err := s.Get(ctx, "object")
+	r, err := s.Get(ctx, "object", 0)
 	must(t, err)
 	defer r.Close()
 	cancel()
