@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/redoubt-db/redoubt/internal/objectstore/location"
 )
@@ -39,7 +41,8 @@ const (
 // rotated without a restart.
 type s3Store struct {
 	location.Location
-	credentialsFile string
+	loadCredentials func() (staticCredentials, error)
+	putOptions      minio.PutObjectOptions
 	requestAttempts int
 	limits          retryLimits
 
@@ -48,13 +51,29 @@ type s3Store struct {
 	client      *minio.Core // for these credentials
 }
 
-func newBucket(l location.Location, credentialsFile string) *s3Store {
-	return &s3Store{Location: l, credentialsFile: credentialsFile, requestAttempts: requestAttemptsMax, limits: defaultRetryLimits()}
+func newBucket(l location.Location, credentialsFile string) (_ Store, err error) {
+	b := &s3Store{Location: l, requestAttempts: requestAttemptsMax, limits: defaultRetryLimits()}
+	b.loadCredentials = func() (staticCredentials, error) { return loadCredentials(credentialsFile) }
+	if l.Role != "" {
+		if credentialsFile != "" {
+			return nil, errors.New("give either the parameter credentials or a credentials file")
+		}
+		role, err := newRoleCredentials(l.Role)
+		if err != nil {
+			return nil, err
+		}
+		b.loadCredentials = role.load
+	}
+	b.putOptions.DisableContentSha256 = true
+	if l.KMSKey != "" {
+		b.putOptions.ServerSideEncryption, err = encrypt.NewSSEKMS(l.KMSKey, nil)
+	}
+	return b, err
 }
 
 // do runs an operation, and removes the credentials from its error.
 func (b *s3Store) do(operation func(*minio.Core) error) error {
-	c, err := loadCredentials(b.credentialsFile)
+	c, err := b.loadCredentials()
 	if err != nil {
 		return err
 	}
@@ -101,11 +120,13 @@ func (b *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
 	if b.client != nil && b.credentials == c {
 		return b.client, nil
 	}
+	lookup := map[location.Addressing]minio.BucketLookupType{location.Path: minio.BucketLookupPath, location.Virtual: minio.BucketLookupDNS}
 	client, err := minio.NewCore(b.Host, &minio.Options{
 		Creds: credentials.NewStaticV4(c.accessKey, c.secretKey, c.sessionToken), Secure: b.TLS, Region: b.Region,
-		MaxRetries: b.requestAttempts,
+		MaxRetries: b.requestAttempts, BucketLookup: lookup[b.Addressing],
 	})
 	if err == nil {
+		client.SetS3EnableDualstack(b.DualStack)
 		b.client, b.credentials = client, c
 	}
 	return client, err
@@ -121,20 +142,22 @@ func (b *s3Store) Put(ctx context.Context, name string, r io.Reader) error {
 	md5Sum, shaSum := checksums(part.Bytes())
 	return b.do(func(client *minio.Core) error {
 		_, err := client.PutObject(ctx, b.Bucket, b.Prefix+name, bytes.NewReader(part.Bytes()), int64(part.Len()), md5Sum, shaSum,
-			minio.PutObjectOptions{DisableContentSha256: true})
+			b.putOptions)
 		return err
 	})
 }
 
 // partBytes returns the size of the part that follows count others.
-func (b *s3Store) partBytes(count int) int64 { return partBytesMin << (count / partsPerDoubling) }
+func (b *s3Store) partBytes(count int) int64 {
+	return cmp.Or(b.PartBytes, partBytesMin<<(count/partsPerDoubling))
+}
 
 // putInParts uploads an object that consists of part and the rest of r. Once it has begun, it
 // outlasts a short outage: otherwise a base that takes hours might never be complete.
 func (b *s3Store) putInParts(ctx context.Context, key string, part *bytes.Buffer, r io.Reader) (err error) {
 	var id string
 	err = b.do(func(client *minio.Core) (err error) {
-		id, err = client.NewMultipartUpload(ctx, b.Bucket, key, minio.PutObjectOptions{})
+		id, err = client.NewMultipartUpload(ctx, b.Bucket, key, b.putOptions)
 		return err
 	})
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Credentials come only from a file or the environment. A chain of providers, as SDKs have, would
-// send requests to the metadata address of a cloud, which the operator has not asked for.
+// Credentials come from a file or the environment, unless the address names a role. A chain of
+// providers, as SDKs have, would query the metadata service of a cloud without being asked to.
 const (
 	accessKeyName    = "AWS_ACCESS_KEY_ID"
 	secretKeyName    = "AWS_SECRET_ACCESS_KEY"

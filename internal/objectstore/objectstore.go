@@ -34,7 +34,8 @@ type Entry struct {
 }
 
 // Open returns the store at an address: see package location. It does no I/O. A bucket uses the
-// credentials in credentialsFile, or those in the environment if that is empty.
+// role that its address names, or else the credentials in credentialsFile, or else those in the
+// environment.
 func Open(address, credentialsFile string) (Store, error) {
 	l, err := location.Parse(address)
 	if err != nil {
@@ -43,5 +44,5 @@ func Open(address, credentialsFile string) (Store, error) {
 	if l.Folder != "" {
 		return newCancelableStore(folderStore{l.Folder}), nil
 	}
-	return newBucket(l, credentialsFile), nil
+	return newBucket(l, credentialsFile)
 }

@@ -4,14 +4,19 @@
 //	file:///mnt/backups
 //	s3://bucket/prefix?region=eu-west-1
 //	s3://bucket/prefix?endpoint=http://10.0.0.9:8333
+//	s3://bucket/prefix?credentials=web-identity&kms-key=alias/backups
 //
 // Errors never quote the address, since a user may have put credentials into it.
 package location
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 	"net/url"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -24,14 +29,47 @@ type Location struct {
 	Host   string // of the server, perhaps with a port
 	TLS    bool
 	Region string // empty: the server is asked
+
+	Role       RoleSource // empty: the credentials are in a file or in the environment
+	Addressing Addressing // empty: chosen by the host
+	DualStack  bool       // use Amazon's hosts for both IPv4 and IPv6
+	PartBytes  int64      // of all parts of an upload; 0 lets them grow
+	KMSKey     string     // with which the server encrypts objects; empty: the bucket's default
 }
 
-const amazonHost = "s3.amazonaws.com"
+// RoleSource says where temporary credentials come from.
+type RoleSource string
+
+// The values of the parameter credentials.
+const (
+	WebIdentity RoleSource = "web-identity" // STS, in exchange for a token in a file
+	Container   RoleSource = "container"    // the agent of ECS or of EKS Pod Identity
+	Instance    RoleSource = "instance"     // the metadata service of EC2
+)
+
+// Addressing says where a request names the bucket.
+type Addressing string
+
+// The values of the parameter addressing.
+const (
+	Path    Addressing = "path"    // host/bucket/object
+	Virtual Addressing = "virtual" // bucket.host/object
+)
+
+const (
+	amazonHost = "s3.amazonaws.com"
+
+	partMegabytesMin = 5    // S3's minimum
+	partMegabytesMax = 1024 // a part is held in memory
+)
 
 var (
 	errForm        = errors.New("it must be an absolute path, or s3://BUCKET/PREFIX")
 	errCredentials = errors.New("it must not contain credentials; put them in a credentials file or in the environment")
-	errParameter   = errors.New("its only parameters are endpoint and region, once each")
+	errParameter   = errors.New("its only parameters are endpoint, region, credentials, addressing, part-size-mb and kms-key, once each")
+	errRole        = errors.New("its parameter credentials must be web-identity, container or instance")
+	errAddressing  = errors.New("its parameter addressing must be path or virtual")
+	errPartSize    = fmt.Errorf("its parameter part-size-mb must be between %d and %d", partMegabytesMin, partMegabytesMax)
 	errEndpoint    = errors.New("its endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
 )
 
@@ -65,7 +103,7 @@ func parseBucket(u *url.URL) (Location, error) {
 	if u.Host == "" || strings.Contains(u.Host, ":") {
 		return Location{}, errForm
 	}
-	l := Location{Bucket: u.Host, Host: amazonHost, TLS: true}
+	l := Location{Bucket: u.Host, Host: amazonHost, TLS: true, DualStack: true}
 	if prefix := strings.Trim(u.Path, "/"); prefix != "" {
 		l.Prefix = prefix + "/"
 	}
@@ -73,19 +111,50 @@ func parseBucket(u *url.URL) (Location, error) {
 	if err != nil {
 		return Location{}, errParameter
 	}
-	for name, values := range query {
-		if name != "endpoint" && name != "region" || len(values) != 1 {
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if len(query[name]) != 1 {
 			return Location{}, errParameter
 		}
+		if err := l.setParameter(name, query.Get(name)); err != nil {
+			return Location{}, err
+		}
 	}
-	if l.Region = query.Get("region"); !query.Has("endpoint") {
-		return l, nil
+	return l, nil
+}
+
+func (l *Location) setParameter(name, value string) error {
+	switch name {
+	case "endpoint":
+		return l.setEndpoint(strings.TrimSuffix(value, "/"))
+	case "region":
+		l.Region = value
+	case "kms-key":
+		l.KMSKey = value
+	case "credentials":
+		if l.Role = RoleSource(value); l.Role != WebIdentity && l.Role != Container && l.Role != Instance {
+			return errRole
+		}
+	case "addressing":
+		if l.Addressing = Addressing(value); l.Addressing != Path && l.Addressing != Virtual {
+			return errAddressing
+		}
+	case "part-size-mb":
+		n, err := strconv.ParseInt(value, 10, 64)
+		if err != nil || n < partMegabytesMin || n > partMegabytesMax {
+			return errPartSize
+		}
+		l.PartBytes = n << 20
+	default:
+		return errParameter
 	}
-	endpoint := strings.TrimSuffix(query.Get("endpoint"), "/")
+	return nil
+}
+
+func (l *Location) setEndpoint(endpoint string) error {
 	e, err := url.Parse(endpoint)
 	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Host == "" || endpoint != e.Scheme+"://"+e.Host {
-		return Location{}, errEndpoint
+		return errEndpoint
 	}
-	l.Host, l.TLS = e.Host, e.Scheme == "https"
-	return l, nil
+	l.Host, l.TLS, l.DualStack = e.Host, e.Scheme == "https", strings.Contains(e.Host, ".dualstack.")
+	return nil
 }
