@@ -17,6 +17,7 @@ type Continuous struct {
 	Group           uint64 // may be 0 if only one group has a backup there
 	Revision        uint64
 	Time            time.Time // the state at the end of this second
+	History         string    // needed only if copies of the group have uploaded too; restore --list shows the IDs
 }
 
 // RestoreContinuous is Restore for a continuous backup. Of the result, it sets Cluster, Revision
@@ -33,7 +34,7 @@ func (t Tool) RestoreContinuous(from Continuous, dir string, bump uint64) (Heade
 			return Header{}, err
 		}
 	}
-	plan, err := reader.Plan(ctx, from.Group, archive.RestoreTarget{Revision: from.Revision, Time: from.Time})
+	plan, err := reader.Plan(ctx, from.Group, archive.RestoreTarget{Revision: from.Revision, Time: from.Time, History: from.History})
 	if err != nil {
 		return Header{}, err
 	}

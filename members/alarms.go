@@ -61,6 +61,9 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 			reason = "this member's data differs from that of the others: replace it"
 		case Foreign:
 			reason = ClaimedReason
+		case health.Diverged:
+			reason = "the continuous backup has changes that this group never had, so it was started from a copy or an earlier state " +
+				"of its disks, and uploads nothing: give it a new backup-url, or remove that and disarm this alarm"
 		}
 		list = append(list, alarm.Alarm{Name: a.Name, NodeID: a.NodeID, Reason: reason})
 	}

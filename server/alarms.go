@@ -134,7 +134,7 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 	name, node := "", uint64(0)
 	if len(which) > 0 {
 		name = strings.ToUpper(string(which[0]))
-		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign {
+		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign && name != health.Diverged {
 			return resp.Error("ERR the alarms are " + members.NoSpace + ", " + members.Corrupt + " and " + members.Foreign +
 				"; others end with their reason")
 		}

@@ -1,22 +1,28 @@
 package server
 
 import (
+	"os"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/redoubt-db/redoubt/backup/archive"
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/objectstore"
 	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
 // finalUploadTimeout is how long a shutdown waits for the upload of the last changes.
 const finalUploadTimeout = 400 * time.Millisecond
 
 func (srv *Server) startContinuousBackup() {
+	host, _ := os.Hostname() // it is only shown to the operator
 	u := archive.NewUploader(archive.Options{
 		Machine: srv.machine, GroupID: srv.replica.Cluster(), Log: srv.log, Settings: srv.backupSettings,
 		ReadIndex: srv.replica.ReadIndex, AwaitSync: srv.writer.AwaitSync, OpenStore: objectstore.Open,
+		HostName: host, HasDiverged: func() bool { return len(srv.divergedAlarms()) > 0 }, SetDiverged: srv.setDiverged,
 		IsLeader: func() bool {
 			l := srv.replica.Leader()
 			return l.Known && l.IsSelf
@@ -24,6 +30,20 @@ func (srv *Server) startContinuousBackup() {
 	})
 	u.Start()
 	srv.backupUploader.Store(u)
+}
+
+func (srv *Server) divergedAlarms() []sm.Alarm {
+	return slices.DeleteFunc(slices.Clone(srv.machine.Alarms()), func(a sm.Alarm) bool { return a.Name != health.Diverged })
+}
+
+func (srv *Server) setDiverged(raised bool) {
+	if raised {
+		srv.group.SetAlarmAsync(health.Diverged, srv.replica.ID(), true)
+		return
+	}
+	for _, a := range srv.divergedAlarms() {
+		srv.group.SetAlarmAsync(a.Name, a.NodeID, false)
+	}
 }
 
 func (srv *Server) backupSettings() archive.Settings {
@@ -63,13 +83,20 @@ func (srv *Server) backupReason() string { return words.OneLine(srv.backupStatus
 // baseSecond returns the time of the newest base backup in Unix seconds, or 0.
 func baseSecond(s *archive.Status) int64 { return max(0, s.NewestBaseTime.Unix()) }
 
+func backupStatusWord(s *archive.Status) string {
+	if s.Problem == "" && !s.IsVerified {
+		return "pending"
+	}
+	return okOrErr(s.Problem == "")
+}
+
 // infoBackup adds the continuous backup to INFO persistence.
 func infoBackup(srv *Server, w *infoWriter) {
 	s := srv.backupStatus()
 	if w.field("backup_enabled", boolNumber(s.Enabled)); !s.Enabled {
 		return
 	}
-	w.field("backup_status", okOrErr(s.Problem == ""))
+	w.field("backup_status", backupStatusWord(&s))
 	w.field("backup_uploading", boolNumber(s.Uploading))
 	w.field("backup_revision", s.UploadedRevision)
 	w.field("backup_lag_ms", s.Lag.Milliseconds())

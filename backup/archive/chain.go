@@ -21,10 +21,13 @@ const (
 	unfinishedTTL = 7 * 24 * time.Hour
 )
 
-// unknownBase is the time of a base until an audit has found it.
+// unknownBase is the time of a base until a verification has found it.
 const unknownBase = -1
 
-var errStalled = errors.New("the store has made no progress for " + stallTimeout.String())
+var (
+	errStalled  = errors.New("the store has made no progress for " + stallTimeout.String())
+	errDiverged = errors.New("it is not from this group's history, so nothing is uploaded")
+)
 
 // uploadChain is the state of one leadership with one store. Only the Uploader's goroutine uses it.
 type uploadChain struct {
@@ -33,20 +36,24 @@ type uploadChain struct {
 
 	tipHeader    *objectHeader   // of the point at which the next increment begins; nil if there is none
 	tipDigests   mvcc.RowDigests // at the tip; nil if they are not known
-	restartCount int             // increases when the chain starts over
+	restartCount int             // increases when the chain starts over, or gets a new base
+	isStopping   bool            // nothing starts in the background any more
 
-	baseTimeMillis   int64 // log time of the base that the tip is restored from; 0 if it has none
-	nextAuditAt      time.Time
-	nextJobAt        time.Time // no job starts before
-	jobPause         time.Duration
-	runningJobResult chan jobResult // nil unless a base or an audit is running
-	cancelJob        context.CancelFunc
+	baseTimeMillis     int64 // log time of the base that the tip is restored from; 0 if it has none
+	isVerified         bool  // the last verification has found nothing wrong
+	nextVerificationAt time.Time
+	verifier           task[verification]
+
+	nextAuditAt time.Time
+	nextBaseAt  time.Time // no base starts before
+	jobPause    time.Duration
+	job         task[jobResult] // a base or an audit
 }
 
 type jobResult struct {
 	chainRestartCount int
 	isAudit           bool
-	baseTimeMillis    int64 // as in chain
+	baseTimeMillis    int64 // of a base
 	err               error
 }
 
@@ -60,31 +67,43 @@ func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*uploadChain, 
 		newest, err = g.newest(ctx, 0)
 	}
 	if newest == nil || err != nil {
-		c.nextAuditAt = time.Now().Add(auditInterval) // there is nothing to audit before the first base
 		return c, err
-	}
-	tip, err := g.header(ctx, newest)
-	if errors.Is(err, errDamaged) || errors.Is(err, compress.ErrDamaged) || errors.Is(err, sm.ErrNewer) {
-		c.startOver(fmt.Sprintf("%s cannot be continued: %v", g.path(newest.name()), err))
-		return c, nil
-	} else if err != nil {
-		return nil, err
 	}
 	if err := u.awaitReadIndex(ctx); err != nil { // so that this node has all that an earlier leader had
 		return nil, err
 	}
-	now, err := u.o.Machine.Checkpoint()
-	if err != nil {
+	tip, err := g.header(ctx, newest)
+	isUnreadable := errors.Is(err, errDamaged) || errors.Is(err, compress.ErrDamaged) || errors.Is(err, sm.ErrNewer)
+	if err != nil && !isUnreadable {
 		return nil, err
 	}
-	defer now.Close()
-	if tip.To.Index > now.AppliedIndex || tip.To.Revision > now.Revision || tip.To.Time > now.LogTimeMillis ||
-		tip.To.Revision >= now.CompactedRev && now.SecondOf(tip.To.Revision) != tip.RevisionSecond {
-		c.startOver(fmt.Sprintf("the backup ends at %s, which is not in this group's history", tip.To))
+	if err := u.checkHistory(newest.to, tip.RevisionSecond, !isUnreadable); err != nil {
+		return nil, err
+	}
+	if isUnreadable {
+		c.startOver(fmt.Sprintf("%s cannot be continued: %v", g.path(newest.name()), err))
 		return c, nil
 	}
 	c.tipHeader, c.baseTimeMillis = &tip, unknownBase
 	return c, nil
+}
+
+// checkHistory returns errDiverged unless this group may have been at the point where the backup
+// ends. second is objectHeader.RevisionSecond, if hasSecond is set.
+//
+// A copy of the group soon passes that point and compacts it, and could then no longer tell. So a
+// group that has diverged once continues no backup, and needs an empty location.
+func (u *Uploader) checkHistory(end Point, second int64, hasSecond bool) error {
+	now, err := u.o.Machine.Checkpoint()
+	if err != nil {
+		return err
+	}
+	defer now.Close()
+	isPassed := end == pointOf(now) || end.precedes(pointOf(now))
+	if !isPassed || u.o.HasDiverged() || hasSecond && end.Revision >= now.CompactedRev && now.SecondOf(end.Revision) != second {
+		return fmt.Errorf("the backup ends at %s: %w", end, errDiverged)
+	}
+	return nil
 }
 
 func (u *Uploader) awaitReadIndex(ctx context.Context) error {
@@ -114,9 +133,8 @@ func (g groupStore) newest(ctx context.Context, since int64) (newest *backupObje
 
 // startOver reports a gap, and makes the next checkpoint the beginning of a new range.
 func (c *uploadChain) startOver(reason string) {
-	c.tipHeader, c.tipDigests, c.baseTimeMillis = nil, nil, 0
+	c.tipHeader, c.tipDigests, c.baseTimeMillis, c.isVerified = nil, nil, 0, false
 	c.restartCount++
-	c.nextAuditAt = time.Now().Add(auditInterval)
 	c.uploader.reportGap(reason)
 }
 
@@ -124,7 +142,7 @@ func (c *uploadChain) startOver(reason string) {
 func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) error {
 	c.uploader.o.AwaitSync() // a single node applies before it syncs, and the backup must have nothing that the node can lose
 	h := cp.header
-	h.Group = c.group.groupID
+	h.Group, h.Writer = c.group.groupID, c.uploader.o.HostName
 	if c.tipHeader != nil && cp.CompactedRev > c.tipHeader.To.Revision {
 		c.startOver(fmt.Sprintf("the changes after %s were compacted before they could be uploaded", c.tipHeader.To))
 	}
@@ -137,7 +155,7 @@ func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) er
 		})
 		if err != nil {
 			cp.release()
-			c.nextAuditAt = time.Time{} // the store may come back empty
+			c.nextVerificationAt = time.Time{} // the store may come back empty
 			return err
 		}
 		c.tipDigests = digests
@@ -150,28 +168,25 @@ func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) er
 	return nil
 }
 
-// startJob starts an audit or a base, if one is due. It reports whether the job has taken cp, which
+// startJob starts a base or an audit, if one is due. It reports whether the job has taken cp, which
 // is the checkpoint of the tip.
 func (c *uploadChain) startJob(ctx context.Context, cp *checkpoint, s Settings) (taken bool) {
 	now, tip := time.Now(), *c.tipHeader
-	auditDue := !now.Before(c.nextAuditAt)
-	baseDue := c.baseTimeMillis == 0 || tip.To.Time-c.baseTimeMillis >= s.BaseInterval.Milliseconds()
-	if c.runningJobResult != nil || now.Before(c.nextJobAt) || !auditDue && !baseDue {
+	auditDue := c.isVerified && !now.Before(c.nextAuditAt)
+	isOld := c.baseTimeMillis > 0 && tip.To.Time-c.baseTimeMillis >= s.BaseInterval.Milliseconds()
+	baseDue := (c.baseTimeMillis == 0 || isOld) && !now.Before(c.nextBaseAt)
+	if c.isStopping || c.job.isRunning() || !auditDue && !baseDue {
 		return false
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	result, results := jobResult{chainRestartCount: c.restartCount, isAudit: auditDue, baseTimeMillis: unknownBase}, make(chan jobResult, 1)
-	c.runningJobResult, c.cancelJob = results, cancel
-	go func() {
-		defer cancel()
+	result := jobResult{chainRestartCount: c.restartCount, isAudit: auditDue}
+	c.job.start(ctx, c.uploader.wake, func(ctx context.Context) jobResult {
 		if auditDue {
-			result.baseTimeMillis, result.err = c.group.audit(ctx, tip.To, s.Retention)
-		} else if result.err = c.putBase(ctx, cp, tip); result.err == nil {
-			result.baseTimeMillis = tip.To.Time
+			result.err = c.group.audit(ctx, tip.To, s)
+		} else {
+			result.baseTimeMillis, result.err = tip.To.Time, c.putBase(ctx, cp, tip)
 		}
-		results <- result
-		c.uploader.wake()
-	}()
+		return result
+	})
 	return !auditDue
 }
 
@@ -190,62 +205,57 @@ func (c *uploadChain) putBase(ctx context.Context, cp *checkpoint, h objectHeade
 
 // collectJob handles the result of the job, if that has finished.
 func (c *uploadChain) collectJob(s Settings) {
-	if len(c.runningJobResult) == 0 {
+	r, finished := c.job.collect()
+	if !finished {
 		return
 	}
-	r, now := <-c.runningJobResult, time.Now()
-	c.runningJobResult = nil
-	if r.chainRestartCount == c.restartCount && r.baseTimeMillis != unknownBase {
-		if r.baseTimeMillis == 0 && c.baseTimeMillis != 0 {
-			c.uploader.reportGap("the store lacks a base or an increment that the newest changes depend on")
-		}
-		c.baseTimeMillis, c.nextAuditAt = r.baseTimeMillis, now // retention follows each base
-		if r.isAudit {
-			c.nextAuditAt = now.Add(auditInterval)
-		}
-		c.uploader.reportBase(r.baseTimeMillis)
-	}
+	now := time.Now()
 	if c.uploader.reportJob(r.err); r.err == nil {
 		c.jobPause = 0
-		return
+	} else {
+		c.jobPause = min(max(2*c.jobPause, s.UploadInterval), retryPauseMax)
 	}
-	c.jobPause = min(max(2*c.jobPause, s.UploadInterval), retryPauseMax)
-	if r.isAudit && r.baseTimeMillis != unknownBase {
-		c.nextAuditAt = now.Add(c.jobPause) // only deleting has failed, which must not delay a base
-		return
+	switch {
+	case r.isAudit && r.err != nil:
+		c.nextAuditAt = now.Add(c.jobPause)
+	case r.isAudit:
+		c.nextAuditAt = now.Add(auditInterval)
+	case r.err != nil:
+		c.nextBaseAt = now.Add(c.jobPause)
+	case r.chainRestartCount == c.restartCount:
+		c.restartCount++ // a verification that is running does not know this base
+		c.baseTimeMillis, c.nextVerificationAt, c.nextAuditAt = r.baseTimeMillis, now, now
 	}
-	c.nextJobAt = now.Add(c.jobPause)
 }
 
-// close cancels the job, and waits for it.
+// close cancels the work in the background, and waits for it.
 func (c *uploadChain) close() {
-	if c.runningJobResult != nil {
-		c.cancelJob()
-		<-c.runningJobResult
-	}
+	c.job.stop()
+	c.verifier.stop()
 }
 
-// audit finds the base from which the tip is restored, and deletes expired objects. baseTime is
-// like jobResult.baseTimeMillis.
-func (g groupStore) audit(ctx context.Context, tip Point, retention time.Duration) (baseTime int64, err error) {
+// audit deletes expired objects.
+func (g groupStore) audit(ctx context.Context, tip Point, s Settings) error {
+	if s.Retention == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	c, err := g.catalog(ctx)
 	if err != nil {
-		return unknownBase, fmt.Errorf("cannot list the backup: %w", err)
+		return fmt.Errorf("cannot list the backup: %w", err)
 	}
-	baseTime = c.routesByPoint[tip].basePoint.Time
-	if retention == 0 {
-		return baseTime, nil
+	if c.hasRivalHistories() {
+		return errRivalHistories
 	}
-	if err := g.deleteExpired(ctx, c.expired(tip.Time-retention.Milliseconds())); err != nil {
-		return baseTime, err
+	if err := g.deleteExpired(ctx, c.expired(tip.Time-s.Retention.Milliseconds())); err != nil {
+		return err
 	}
 	for _, folder := range []string{baseFolder, changesFolder, markerFolder} {
 		// This only saves space, and a bucket's policy may forbid it.
 		_ = g.store.DeleteUnfinished(ctx, g.path(folder), time.Now().Add(-unfinishedTTL))
 	}
-	return baseTime, nil
+	return nil
 }
 
 // put uploads an object while body writes it. It returns when body has, even if the store hangs.

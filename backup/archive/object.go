@@ -4,15 +4,16 @@
 //
 //	object.go             names and format of the objects
 //	catalog.go, plan.go   what can be restored from a list of objects, and what may be deleted
+//	histories.go          the objects of a copy of the group
 //	reader.go             listing, verifying and restoring
-//	uploader.go           the node's part, with checkpoints.go, chain.go and status.go
+//	uploader.go           the node's part, with checkpoints.go, chain.go, verify.go and status.go
 //
 // # Goroutines
 //
-// Uploader.Start starts one, which uploads increments. That starts at most one more at a time, for
-// a base or an audit. Uploader.Stop waits for both. Each upload has a goroutine for the store's
-// I/O, which nothing waits for once the upload is cancelled, since a file system may hang. A
-// restore has some that download ahead.
+// Uploader.Start starts one, which uploads increments. That starts one more for a base or an
+// audit, and one for a verification. Uploader.Wait waits for all three. Each upload has a goroutine
+// for the store's I/O, which nothing waits for once the upload is cancelled, since a file system
+// may hang. A restore has some that download ahead.
 package archive
 
 import (
@@ -122,6 +123,8 @@ type objectHeader struct {
 	From  Point  `json:"from,omitzero"`
 	To    Point  `json:"to"`
 
+	Writer string `json:"writer,omitzero"` // the host that has uploaded it
+
 	CompactedRev uint64 `json:"compacted"` // at To
 
 	Seconds []sm.LastRevisionOfSecond `json:"seconds,omitzero"` // of an increment's revisions
@@ -218,11 +221,16 @@ func (g groupStore) list(ctx context.Context, folder string, since int64) (list 
 // catalog lists all objects. Bases come first: the increment that ends at a base is stored before
 // the base, so a base that is added meanwhile does not look like the end of a gap.
 func (g groupStore) catalog(ctx context.Context) (*restoreCatalog, error) {
-	bases, err := g.list(ctx, baseFolder, 0)
+	return g.catalogSince(ctx, 0)
+}
+
+// catalogSince is catalog for the objects that end at a time or later.
+func (g groupStore) catalogSince(ctx context.Context, since int64) (*restoreCatalog, error) {
+	bases, err := g.list(ctx, baseFolder, since)
 	if err != nil {
 		return nil, err
 	}
-	changes, err := g.list(ctx, changesFolder, 0)
+	changes, err := g.list(ctx, changesFolder, since)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 type RestoreTarget struct {
 	Revision uint64    // if it is not 0
 	Time     time.Time // if it is not zero: the end of this second
+	History  string    // its ID; needed only if copies of the group have uploaded too
 }
 
 // plan returns the objects that a restore reads, in order. The target may lie within the last one.

@@ -32,11 +32,12 @@ type Reader struct {
 
 // Summary describes the backup of one group.
 type Summary struct {
-	GroupID uint64
-	ShardID uint64 // 0 for a standalone group, or if the newest object is damaged
-	Slots   string // that the shard owns at the end
-	Ranges  []RestorableRange
-	Gaps    []Gap
+	GroupID   uint64
+	ShardID   uint64 // 0 for a standalone group, or if the newest object is damaged
+	Slots     string // that the shard owns at the end
+	Ranges    []RestorableRange
+	Gaps      []Gap
+	Histories []History // empty unless copies of the group have uploaded too
 }
 
 // NewReader returns a Reader for the store at an address, as in objectstore.Open. It outlasts short
@@ -80,6 +81,14 @@ func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
 		s.Gaps = []Gap{{}}
 	} else if h, err := g.header(ctx, &c.objects[n-1]); err == nil { // Verify reports errors
 		s.ShardID, s.Slots = h.Shard, h.Slots
+	}
+	if c.hasRivalHistories() {
+		s.Histories = c.histories()
+	}
+	for i := range s.Histories {
+		if h, err := g.header(ctx, &s.Histories[i].objects[0]); err == nil {
+			s.Histories[i].Writer = h.Writer
+		}
 	}
 	return s
 }
@@ -136,6 +145,9 @@ type RestorePlan struct {
 func (r Reader) Plan(ctx context.Context, group uint64, t RestoreTarget) (*RestorePlan, error) {
 	g := groupStore{r.Store, group}
 	c, err := g.catalog(ctx)
+	if err == nil {
+		c, err = c.chooseHistory(t.History)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -58,7 +58,7 @@ func TestRetentionIsNoGap(t *testing.T) {
 		}
 	}
 	expire := func(g groupStore, retention time.Duration) {
-		if _, err := g.audit(t.Context(), at(17), retention); err != nil {
+		if err := g.audit(t.Context(), at(17), Settings{Retention: retention}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -7,14 +7,19 @@ import (
 	"time"
 )
 
-// overdueAfter is by how much the backup may fall behind its interval before that is a problem.
-const overdueAfter = 20 * time.Second
+const (
+	overdueAfter = 20 * time.Second // by how much an upload or a verification may be late before that is a problem
+	pendingMax   = time.Minute      // how long a new leader may take for its first verification, with the base that it needs
+)
 
 // Status is the state of continuous backup on one node.
 type Status struct {
 	Enabled   bool
 	Uploading bool   // this node is the leader
 	Problem   string // why the backup is failing, slow or incomplete; empty if it is not
+	// IsVerified means that the leader has found all objects that the newest state needs, or that a
+	// follower has found recent ones and can write.
+	IsVerified bool
 
 	// These are set only while the node uploads.
 	UploadedRevision uint64        // the newest one that was uploaded
@@ -27,13 +32,16 @@ type Status struct {
 
 // uploadProgress is guarded by Uploader.mu.
 type uploadProgress struct {
-	isLeader         bool
-	uploadedRevision uint64
-	upToDateAt       time.Time // when the last upload was the current state
-	baseTimeMillis   int64
+	isLeader          bool
+	uploadedRevision  uint64
+	upToDateAt        time.Time // when the last upload was the current state
+	baseTimeMillis    int64
+	isVerified        bool
+	verificationDueAt time.Time // when the next one should be complete
+	verifyErr         error
 
 	attemptErr, jobErr     error  // of the last upload or observation, and of the last base or audit
-	lastGapReason          string // reason for the last gap, until a base ends it
+	lastGapReason          string // reason for the last gap, until a verified base ends it
 	gapCount, failureCount int64
 }
 
@@ -47,7 +55,7 @@ func (u *Uploader) Status() Status {
 	if !s.Enabled {
 		return s
 	}
-	if s.Uploading = p.isLeader; p.isLeader {
+	if s.Uploading, s.IsVerified = p.isLeader, p.isVerified; p.isLeader {
 		s.UploadedRevision, s.Lag = p.uploadedRevision, time.Since(p.upToDateAt)
 	}
 	if p.baseTimeMillis != 0 {
@@ -56,6 +64,8 @@ func (u *Uploader) Status() Status {
 	switch {
 	case p.attemptErr != nil:
 		s.Problem = p.attemptErr.Error()
+	case p.verifyErr != nil:
+		s.Problem = p.verifyErr.Error()
 	case p.jobErr != nil:
 		s.Problem = p.jobErr.Error()
 	case p.lastGapReason != "":
@@ -63,6 +73,11 @@ func (u *Uploader) Status() Status {
 	case s.Lag > settings.UploadInterval+overdueAfter:
 		s.Problem = fmt.Sprintf("the store is slow: changes have waited for their upload for more than %s",
 			settings.UploadInterval+overdueAfter)
+	case !p.isLeader || time.Since(p.verificationDueAt) < overdueAfter:
+	case p.isVerified:
+		s.Problem = "the store is slow: the listing that verifies the backup is overdue"
+	default:
+		s.Problem = "no base backup is complete and verified yet, so the newest state may not be restorable"
 	}
 	return s
 }
@@ -70,7 +85,7 @@ func (u *Uploader) Status() Status {
 // CompactionLimit returns the revision after which the backup needs the history. ok is false if it
 // needs none. Any goroutine may call it.
 func (u *Uploader) CompactionLimit(compacted uint64) (revision uint64, ok bool) {
-	if u.o.Settings().URL == "" || !u.o.IsLeader() {
+	if u.o.Settings().URL == "" || !u.o.IsLeader() || u.o.HasDiverged() {
 		return 0, false
 	}
 	u.mu.Lock()
@@ -89,7 +104,8 @@ func (u *Uploader) update(change func(*uploadProgress)) {
 
 func (u *Uploader) reportRole(leading bool) {
 	u.update(func(p *uploadProgress) {
-		*p = uploadProgress{isLeader: leading, upToDateAt: time.Now(), gapCount: p.gapCount, failureCount: p.failureCount}
+		*p = uploadProgress{isLeader: leading, upToDateAt: time.Now(), gapCount: p.gapCount, failureCount: p.failureCount,
+			verificationDueAt: time.Now().Add(pendingMax - overdueAfter)}
 	})
 }
 
@@ -97,17 +113,25 @@ func (u *Uploader) reportUpload(c *checkpoint) {
 	u.update(func(p *uploadProgress) { p.uploadedRevision, p.upToDateAt = c.Revision, c.takenAt })
 }
 
-func (u *Uploader) reportBase(baseTime int64) {
+func (u *Uploader) reportVerification(v *verification, nextDueAt time.Time) {
+	u.reportOutcome(&u.progress.verifyErr, v.err)
 	u.update(func(p *uploadProgress) {
-		if p.baseTimeMillis = baseTime; baseTime != 0 {
-			p.lastGapReason = ""
+		if v.baseTimeMillis > 0 {
+			p.baseTimeMillis, p.lastGapReason, p.isVerified, p.verificationDueAt = v.baseTimeMillis, "", true, nextDueAt
 		}
 	})
 }
 
+func (u *Uploader) reportObservation(isCurrent bool, err error) {
+	u.reportAttempt(err)
+	u.update(func(p *uploadProgress) { p.isVerified = isCurrent })
+}
+
 func (u *Uploader) reportGap(reason string) {
 	u.o.Log.Error("The continuous backup has a gap. A new base backup follows", "reason", reason)
-	u.update(func(p *uploadProgress) { p.lastGapReason, p.baseTimeMillis, p.gapCount = reason, 0, p.gapCount+1 })
+	u.update(func(p *uploadProgress) {
+		p.lastGapReason, p.baseTimeMillis, p.isVerified, p.gapCount = reason, 0, false, p.gapCount+1
+	})
 }
 
 func (u *Uploader) reportAttempt(err error) { u.reportOutcome(&u.progress.attemptErr, err) }

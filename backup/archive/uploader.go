@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,9 @@ import (
 const (
 	pollInterval    = time.Second      // between two looks at the settings and the leadership
 	observeInterval = 30 * time.Second // between two looks of a follower at the store
+	probeInterval   = time.Hour        // between two tests whether a follower may write to the store
+
+	probeName = "probe" // an empty object, which followers overwrite
 )
 
 // Settings are the directives of continuous backup.
@@ -32,12 +36,17 @@ type Settings struct {
 type Options struct {
 	Machine   *sm.Machine
 	GroupID   uint64
+	HostName  string
 	Log       *slog.Logger
 	Settings  func() Settings
 	IsLeader  func() bool
 	ReadIndex func(done func(error))
 	AwaitSync func() // returns when the log entries of everything applied are on disk
 	OpenStore func(url, credentialsFile string) (objectstore.Store, error)
+
+	// The group remembers in its log whether it has found another history in its backup.
+	HasDiverged func() bool
+	SetDiverged func(bool)
 }
 
 // Uploader runs continuous backup while its node is the leader. On other nodes it checks that the
@@ -53,12 +62,13 @@ type Uploader struct {
 	uploadedBytes atomic.Int64
 
 	// Only the Uploader's goroutine uses these fields.
-	settings          Settings   // for which store was opened
-	store             groupStore // its store is nil until it is opened
-	isLeader          bool
-	chain             *uploadChain // nil until the leader has found the newest object
-	nextAttemptAt     time.Time
-	staleBackupChecks int // consecutive times that a follower found no recent object
+	settings      Settings   // for which store was opened
+	store         groupStore // its store is nil until it is opened
+	isLeader      bool
+	chain         *uploadChain // nil until the leader has found the newest object
+	nextAttemptAt time.Time
+	staleSince    time.Time // since when a follower has found no recent object; zero if it has
+	nextProbeAt   time.Time
 
 	mu       sync.Mutex
 	progress uploadProgress
@@ -119,7 +129,7 @@ func (u *Uploader) run(ctx context.Context) {
 		case <-u.wakeup:
 		case <-u.stopRequested:
 			if u.chain != nil && ctx.Err() == nil {
-				u.chain.nextJobAt = time.Now().Add(retryPauseMax)
+				u.chain.isStopping = true
 				u.reportAttempt(u.upload(ctx, true))
 			}
 			return
@@ -132,7 +142,7 @@ func (u *Uploader) step(ctx context.Context) {
 	leads := s.URL != "" && u.o.IsLeader()
 	if s.URL != u.settings.URL || s.CredentialsFile != u.settings.CredentialsFile || leads != u.isLeader {
 		u.resign()
-		u.store, u.isLeader, u.nextAttemptAt, u.staleBackupChecks = groupStore{}, leads, now, 0
+		u.store, u.isLeader, u.nextAttemptAt, u.nextProbeAt, u.staleSince = groupStore{}, leads, now, now, time.Time{}
 		u.reportRole(leads)
 	}
 	if s.UploadInterval < u.settings.UploadInterval {
@@ -149,8 +159,12 @@ func (u *Uploader) step(ctx context.Context) {
 	case leads && u.queue.protectedAfterRev.Load() != math.MaxUint64: // apply may have added checkpoints
 		u.reportAttempt(u.upload(ctx, false))
 	case !leads && due:
-		u.nextAttemptAt = now.Add(observeInterval)
-		u.reportAttempt(u.observe(ctx))
+		isCurrent, err := u.observe(ctx)
+		if u.reportObservation(isCurrent, err); isCurrent {
+			u.nextAttemptAt = now.Add(observeInterval)
+		} else {
+			u.nextAttemptAt = now.Add(min(max(s.UploadInterval, pollInterval), observeInterval))
+		}
 	}
 }
 
@@ -182,16 +196,13 @@ func (u *Uploader) upload(ctx context.Context, current bool) (err error) {
 		}
 	}()
 	if u.chain == nil {
-		if err := u.openStore(); err != nil {
+		if err := u.resume(ctx); err != nil {
 			return err
 		}
-		c, err := resumeChain(ctx, u, u.store)
-		if err != nil {
-			return fmt.Errorf("cannot read the backup: %w", err)
-		}
-		u.chain = c
 	}
-	if u.chain.collectJob(u.settings); current {
+	u.chain.collectJob(u.settings)
+	u.chain.collectVerification(u.settings)
+	if u.chain.startVerification(ctx); current {
 		uploaded := uint64(math.MaxUint64)
 		if u.chain.tipHeader != nil {
 			uploaded = u.chain.tipHeader.To.Revision
@@ -213,24 +224,49 @@ func (u *Uploader) upload(ctx context.Context, current bool) (err error) {
 	return nil
 }
 
-// observe checks that this follower could take over, and that some member uploads. Log time
-// advances every few seconds even without writes, and each advance is uploaded.
-func (u *Uploader) observe(ctx context.Context) error {
+func (u *Uploader) resume(ctx context.Context) error {
 	if err := u.openStore(); err != nil {
 		return err
+	}
+	c, err := resumeChain(ctx, u, u.store)
+	hasDiverged := errors.Is(err, errDiverged)
+	if err != nil && !hasDiverged {
+		return fmt.Errorf("cannot read the backup: %w", err)
+	}
+	if hasDiverged != u.o.HasDiverged() {
+		u.o.SetDiverged(hasDiverged)
+	}
+	u.chain = c
+	return err
+}
+
+// observe checks that some member uploads, and that this follower could take over. Log time
+// advances every few seconds even without writes, and each advance is uploaded.
+func (u *Uploader) observe(ctx context.Context) (isCurrent bool, err error) {
+	if err := u.openStore(); err != nil {
+		return false, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, stallTimeout, errStalled)
 	defer cancel()
 	newest, err := u.store.newest(ctx, u.o.Machine.LogTime()-(u.settings.UploadInterval+observeInterval).Milliseconds())
 	if err != nil {
-		return fmt.Errorf("cannot read the backup: %w", err)
+		return false, fmt.Errorf("cannot read the backup: %w", err)
 	}
-	if u.staleBackupChecks++; newest != nil {
-		u.staleBackupChecks = 0
+	if newest == nil {
+		if u.staleSince.IsZero() {
+			u.staleSince = time.Now()
+		}
+		if time.Since(u.staleSince) < observeInterval { // the leader may have started just now
+			return false, nil
+		}
+		return false, errors.New("no recent changes are in the backup: the leader cannot upload, has another backup-url or a version " +
+			"before 0.4.0, or the folder is not shared")
 	}
-	if u.staleBackupChecks < 2 { // the leader may have started just now
-		return nil
+	if u.staleSince = (time.Time{}); time.Now().After(u.nextProbeAt) {
+		if err := u.store.store.Put(ctx, u.store.path(probeName), strings.NewReader("")); err != nil {
+			return false, fmt.Errorf("this member could not upload after a failover: %w", err)
+		}
+		u.nextProbeAt = time.Now().Add(probeInterval)
 	}
-	return errors.New("no recent changes are in the backup: the leader cannot upload, has another backup-url or a version " +
-		"before 0.4.0, or the folder is not shared")
+	return true, nil
 }

@@ -45,6 +45,7 @@ func storeFlags(flags *flag.FlagSet, c *backup.Continuous) {
 
 // targetFlags adds the flags that choose a state of a continuous backup.
 func targetFlags(flags *flag.FlagSet, c *backup.Continuous) {
+	flags.StringVar(&c.History, "history", "", "`id` of the history to restore, if copies of the group have uploaded too")
 	flags.Func("to-revision", "restore a continuous backup as of this `revision`", func(text string) (err error) {
 		if c.Revision, err = strconv.ParseUint(text, 10, 63); err != nil || c.Revision == 0 {
 			return errors.New("it must be a number above 0")
@@ -123,7 +124,7 @@ func listContinuous(from backup.Continuous) error {
 }
 
 func checkContinuous(from backup.Continuous) error {
-	damagedCount, gapCount := 0, 0
+	damagedCount, gapCount, hasRivals := 0, 0, false
 	err := forEachGroup(from, func(ctx context.Context, r archive.Reader, group uint64) error {
 		s, damaged, err := r.Verify(ctx, group)
 		if err != nil {
@@ -133,7 +134,7 @@ func checkContinuous(from backup.Continuous) error {
 		for _, err := range damaged {
 			fmt.Printf("  DAMAGED: %v\n", err)
 		}
-		damagedCount, gapCount = damagedCount+len(damaged), gapCount+len(s.Gaps)
+		damagedCount, gapCount, hasRivals = damagedCount+len(damaged), gapCount+len(s.Gaps), hasRivals || len(s.Histories) > 0
 		return nil
 	})
 	if err != nil {
@@ -141,6 +142,9 @@ func checkContinuous(from backup.Continuous) error {
 	}
 	if damagedCount+gapCount > 0 {
 		return fmt.Errorf("check: the backup is incomplete (damaged objects: %d, gaps: %d)", damagedCount, gapCount)
+	}
+	if hasRivals {
+		return errors.New("check: all objects are intact, but several copies of a group have uploaded them")
 	}
 	fmt.Println("All objects are intact, and there is no gap")
 	return nil
@@ -157,5 +161,8 @@ func printSummary(s *archive.Summary) {
 	}
 	for _, g := range s.Gaps {
 		fmt.Printf("  GAP: %s\n", g)
+	}
+	for _, h := range s.Histories {
+		fmt.Printf("  CONFLICT: %s\n", h)
 	}
 }

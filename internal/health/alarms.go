@@ -30,6 +30,7 @@ const (
 	Lost        = "LOST"
 	Certificate = "CERTIFICATE"
 	ReplicaLag  = "REPLICALAG"
+	Diverged    = "DIVERGED"
 	Backup      = "BACKUP"
 	StuckMove   = "STUCKMOVE"
 	TLSExpiry   = "TLSEXPIRY"
@@ -76,6 +77,7 @@ func Kinds() []AlarmKind {
 		{Recovering, Warning, "{member} is recovering from a power loss"},
 		{Certificate, Warning, "TLS connections with {member} are rejected"},
 		{ReplicaLag, Warning, "{member} lags behind its replication source"},
+		{Diverged, Warning, "the continuous backup belongs to another copy of this group"},
 		{Backup, Warning, "the continuous backup is failing"},
 		{StuckMove, Warning, "a slot move is stuck"},
 		{TLSExpiry, Warning, "a TLS certificate of {member} needs renewal"},

@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/process"
+)
+
+// awaitAlarm writes until the alarms contain a text.
+func (n *node) awaitAlarm(text string) {
+	n.t.Helper()
+	must(n.t, process.Until(startMax, func() error {
+		if alarms := n.ask("INCR writes", "RAFT ALARM LIST"); !strings.Contains(alarms, text) {
+			return fmt.Errorf("the alarms are %s, want %q", alarms, text)
+		}
+		return nil
+	}))
+}
+
+func copyOf(t *testing.T, dir string) string {
+	to := filepath.Join(t.TempDir(), "copy")
+	must(t, os.CopyFS(to, os.DirFS(dir)))
+	return to
+}
+
+func TestLocationIsEmptied(t *testing.T) {
+	t.Parallel()
+	n, folder := startWithBackup(t)
+	n.ask("SET a 1")
+	n.awaitBackup()
+	must(t, os.Rename(filepath.Join(folder, names(t, folder)), filepath.Join(t.TempDir(), "away")))
+	n.awaitBackupInfo("gaps", func(v string) bool { return v != "0" })
+	n.awaitBackup()
+	n.Kill()
+	restoreFrom(t, folder).want("GET a", `"1"`)
+}
+
+func TestCopyUploadsNothing(t *testing.T) {
+	t.Parallel()
+	n, folder := startWithBackup(t, "--ballast-size", "0")
+	args := []string{"--backup-url", folder, "--backup-interval", "50ms", "--enable-protected-configs", "yes"}
+	n.awaitBackup()
+	n.stop()
+	dir := copyOf(t, n.dir)
+	n = start(t, n.dir, args...)
+	n.ask("SET who production", "INCR orders")
+	n.awaitBackup()
+	n.stop()
+
+	staging := start(t, dir, args...)
+	staging.awaitBackupInfo("status", func(v string) bool { return v == "err" })
+	staging.awaitAlarm("DIVERGED")
+	for range 50 { // it passes the original, and compacts the revision at which that ends
+		staging.ask("SET who staging")
+	}
+	staging.ask("COMPACT " + staging.field("REVISION INFO", "current"))
+	staging.stop()
+	staging = start(t, dir, args...)
+	staging.awaitAlarm("not from this group's history")
+	restoreFrom(t, folder).want("GET who", `"production"`)
+
+	staging.ask("CONFIG SET backup-url " + t.TempDir())
+	staging.awaitBackup()
+	staging.eventually("RAFT ALARM LIST", "[]")
+}
+
+// The two copies start with copies of the backup too, which are merged later.
+func TestCopiesUploadAtTheSameTime(t *testing.T) {
+	t.Parallel()
+	n, folder := startWithBackup(t, "--ballast-size", "0")
+	n.awaitBackup()
+	n.stop()
+	other := copyOf(t, folder)
+	staging := start(t, copyOf(t, n.dir), "--backup-url", other, "--backup-interval", "50ms")
+	n = start(t, n.dir, "--backup-url", folder, "--backup-interval", "50ms")
+	n.ask("SET who production", "INCR orders", "INCR orders")
+	n.awaitBackup()
+	staging.ask("SET who staging")
+	staging.awaitBackup()
+	staging.Kill()
+	increments, _ := filepath.Glob(other + "/*/changes/2*")
+	for _, name := range increments {
+		must(t, os.Rename(name, folder+strings.TrimPrefix(name, other)))
+	}
+	n.awaitAlarm("a copy of this group has uploaded")
+	n.Kill()
+
+	refused(t, "CONFLICT: history", "check", folder)
+	refused(t, "choose one with --history", "restore", "--from", folder, "--dir", t.TempDir())
+	var restored string
+	for _, m := range regexp.MustCompile(`history (\w+) ends`).FindAllStringSubmatch(run(t, "restore", "--from", folder, "--list"), -1) {
+		restored += restoreFrom(t, folder, "--history", m[1]).ask("GET who")
+	}
+	if restored != `"staging""production"` && restored != `"production""staging"` {
+		t.Errorf("the histories have %s", restored)
+	}
+}
