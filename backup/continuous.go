@@ -14,6 +14,7 @@ import (
 type Continuous struct {
 	URL             string // as in the directive backup-url
 	CredentialsFile string // if it is empty, a bucket's credentials come from the environment
+	IdentityFile    string // has the private keys of an encrypted backup
 	Group           uint64 // may be 0 if only one group has a backup there
 	Revision        uint64
 	Time            time.Time // the state at the end of this second
@@ -23,7 +24,7 @@ type Continuous struct {
 // RestoreContinuous is Restore for a continuous backup. Of the result, it sets Cluster, Revision
 // and LogTime.
 func (t Tool) RestoreContinuous(from Continuous, dir string, bump uint64) (Header, error) {
-	reader, err := archive.NewReader(from.URL, from.CredentialsFile, t.reportProgress)
+	reader, err := archive.NewReader(from.URL, from.CredentialsFile, from.IdentityFile, t.reportProgress)
 	if err != nil {
 		return Header{}, err
 	}

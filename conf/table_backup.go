@@ -1,7 +1,12 @@
 package conf
 
 import (
+	"errors"
+	"io"
 	"regexp"
+	"strings"
+
+	"filippo.io/age"
 
 	"github.com/redoubt-db/redoubt/internal/objectstore/location"
 )
@@ -17,6 +22,9 @@ func backupDirectives() []Directive {
 				"same one.", validate: validBackupURL},
 		{Name: "backup-credentials-file", Kind: String, Unset: true, Scope: Node, Mutable: true, Protected: true, Meaning: Active,
 			Summary: "File with the credentials of that bucket. If it is not set, they come from the environment."},
+		{Name: "backup-recipients", Kind: String, Unset: true, Scope: Node, Mutable: true, Protected: true, Sensitive: true,
+			Summary: "Public keys of age, separated by spaces, for which the continuous backup is [encrypted](backups.md#encryption).",
+			Meaning: Active, validate: validRecipients},
 		{Name: "backup-interval", Kind: Duration, Min: 10, Max: 3600 * 1000, Default: "5s", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Time between two uploads of changes."},
 		{Name: "backup-base-interval", Kind: Duration, Min: 100, Max: backupPeriodMax, Default: "24h", Scope: Node, Mutable: true,
@@ -36,8 +44,23 @@ func validBackupURL(value string) error {
 	return err
 }
 
-// hideBackupURL removes the value from a line that sets backup-url. A line may be invalid because
-// it has credentials.
+// validRecipients does not quote the value, which may be a private key by mistake.
+func validRecipients(value string) error {
+	if value == "" {
+		return nil
+	}
+	keys, err := age.ParseRecipients(strings.NewReader(strings.Join(strings.Fields(value), "\n")))
+	if err == nil {
+		_, err = age.Encrypt(io.Discard, keys...) // it refuses to mix post-quantum keys with others
+	}
+	if err != nil || len(keys) != len(strings.Fields(value)) {
+		return errors.New("it must be public keys of one kind, as age-keygen -y prints them")
+	}
+	return nil
+}
+
+// hideBackupURL removes the value from a line that sets backup-url or backup-recipients. A line may
+// be invalid because it has a secret.
 func hideBackupURL(line string) string {
-	return regexp.MustCompile(`(?is)^(\s*"?backup-url"?)[\s=].*`).ReplaceAllString(line, "$1 (redacted)")
+	return regexp.MustCompile(`(?is)^(\s*"?backup-(?:url|recipients)"?)[\s=].*`).ReplaceAllString(line, "$1 (redacted)")
 }

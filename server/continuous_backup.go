@@ -52,7 +52,7 @@ func (srv *Server) backupSettings() archive.Settings {
 	return archive.Settings{
 		URL: view.String("backup-url"), CredentialsFile: view.String("backup-credentials-file"),
 		UploadInterval: duration("backup-interval"), BaseInterval: duration("backup-base-interval"),
-		Retention: duration("backup-retention"),
+		Retention: duration("backup-retention"), Recipients: view.String("backup-recipients"),
 	}
 }
 

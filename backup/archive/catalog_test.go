@@ -153,7 +153,7 @@ func TestRetentionPreservesThePeriod(t *testing.T) {
 func sampleObject(t testing.TB) (backupObject, []byte) {
 	o := backupObject{from: at(10), to: at(15)}
 	var out bytes.Buffer
-	err := writeObject(&out, &objectHeader{Group: 7, From: o.from, To: o.to}, compress.Fast, func(w io.Writer) error {
+	err := writeObject(&out, &objectHeader{Group: 7, From: o.from, To: o.to}, "", compress.Fast, func(w io.Writer) error {
 		_, err := io.WriteString(w, "the rows")
 		return err
 	})

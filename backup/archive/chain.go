@@ -36,7 +36,7 @@ type uploadChain struct {
 
 	tipHeader    *objectHeader   // of the point at which the next increment begins; nil if there is none
 	tipDigests   mvcc.RowDigests // at the tip; nil if they are not known
-	restartCount int             // increases when the chain starts over, or gets a new base
+	restartCount int             // increases when the chain needs or gets a new base
 	isStopping   bool            // nothing starts in the background any more
 
 	baseTimeMillis     int64 // log time of the base that the tip is restored from; 0 if it has none
@@ -73,7 +73,7 @@ func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*uploadChain, 
 		return nil, err
 	}
 	tip, err := g.header(ctx, newest)
-	isUnreadable := errors.Is(err, errDamaged) || errors.Is(err, compress.ErrDamaged) || errors.Is(err, sm.ErrNewer)
+	isUnreadable := isDamage(err) || errors.Is(err, sm.ErrNewer)
 	if err != nil && !isUnreadable {
 		return nil, err
 	}
@@ -133,9 +133,16 @@ func (g groupStore) newest(ctx context.Context, since int64) (newest *backupObje
 
 // startOver reports a gap, and makes the next checkpoint the beginning of a new range.
 func (c *uploadChain) startOver(reason string) {
-	c.tipHeader, c.tipDigests, c.baseTimeMillis, c.isVerified = nil, nil, 0, false
-	c.restartCount++
+	c.tipHeader, c.tipDigests = nil, nil
+	c.requireBase()
 	c.uploader.reportGap(reason)
+}
+
+// requireBase disregards all bases so far, and one that is being uploaded.
+func (c *uploadChain) requireBase() {
+	c.baseTimeMillis, c.isVerified = 0, false
+	c.restartCount++
+	c.uploader.update(func(p *uploadProgress) { p.isVerified, p.verificationDueAt = false, firstVerificationDueAt() })
 }
 
 // upload stores the changes up to a checkpoint, and releases it.
@@ -146,10 +153,13 @@ func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) er
 	if c.tipHeader != nil && cp.CompactedRev > c.tipHeader.To.Revision {
 		c.startOver(fmt.Sprintf("the changes after %s were compacted before they could be uploaded", c.tipHeader.To))
 	}
+	if h.Recipients = recipientsDigest(s.Recipients); c.tipHeader != nil && c.tipHeader.Recipients != h.Recipients {
+		c.requireBase() // so that the newest state needs only the new keys
+	}
 	if c.tipHeader != nil && c.tipHeader.To != h.To {
 		h.From, h.SlotsChanged = c.tipHeader.To, h.SlotsHash != c.tipHeader.SlotsHash
 		var digests mvcc.RowDigests
-		err := c.put(ctx, &backupObject{from: h.From, to: h.To}, &h, compress.Fast, func(w io.Writer) (err error) {
+		err := c.put(ctx, &backupObject{from: h.From, to: h.To}, &h, s.Recipients, func(w io.Writer) (err error) {
 			digests, err = cp.WriteIncrement(w, h.From.Revision, c.tipDigests)
 			return err
 		})
@@ -183,7 +193,7 @@ func (c *uploadChain) startJob(ctx context.Context, cp *checkpoint, s Settings) 
 		if auditDue {
 			result.err = c.group.audit(ctx, tip.To, s)
 		} else {
-			result.baseTimeMillis, result.err = tip.To.Time, c.putBase(ctx, cp, tip)
+			result.baseTimeMillis, result.err = tip.To.Time, c.putBase(ctx, cp, tip, s.Recipients)
 		}
 		return result
 	})
@@ -191,11 +201,11 @@ func (c *uploadChain) startJob(ctx context.Context, cp *checkpoint, s Settings) 
 }
 
 // putBase runs on the goroutine of a job.
-func (c *uploadChain) putBase(ctx context.Context, cp *checkpoint, h objectHeader) error {
+func (c *uploadChain) putBase(ctx context.Context, cp *checkpoint, h objectHeader, recipients string) error {
 	defer cp.release()
 	h.From, h.Seconds, h.SlotsChanged = Point{}, nil, false
 	base := backupObject{isBase: true, to: h.To}
-	if err := c.put(ctx, &base, &h, compress.Small, cp.WriteBase); err != nil {
+	if err := c.put(ctx, &base, &h, recipients, cp.WriteBase); err != nil {
 		return fmt.Errorf("cannot upload a base backup: %w", err)
 	}
 	c.uploader.o.Log.Info("Uploaded a base backup",
@@ -260,7 +270,11 @@ func (g groupStore) audit(ctx context.Context, tip Point, s Settings) error {
 
 // put uploads an object while body writes it. It returns when body has, even if the store hangs.
 // Any goroutine may call it.
-func (c *uploadChain) put(ctx context.Context, o *backupObject, h *objectHeader, level compress.Level, body func(io.Writer) error) error {
+func (c *uploadChain) put(ctx context.Context, o *backupObject, h *objectHeader, recipients string, body func(io.Writer) error) error {
+	level := compress.Fast
+	if o.isBase {
+		level = compress.Small
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
@@ -276,7 +290,7 @@ func (c *uploadChain) put(ctx context.Context, o *backupObject, h *objectHeader,
 		r.CloseWithError(err)
 		stored <- err
 	}()
-	writeErr := writeObject(w, h, level, body)
+	writeErr := writeObject(w, h, recipients, level, body)
 	w.CloseWithError(writeErr) // after an error the store discards the object
 	select {
 	case err := <-stored:

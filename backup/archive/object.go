@@ -2,7 +2,7 @@
 // on a schedule, and an increment with the changes every few seconds. A restore applies a base and
 // the increments after it. docs/design/backup.md explains the design.
 //
-//	object.go             names and format of the objects
+//	object.go             names and format of the objects, with encryption.go
 //	catalog.go, plan.go   what can be restored from a list of objects, and what may be deleted
 //	histories.go          the objects of a copy of the group
 //	reader.go             listing, verifying and restoring
@@ -49,7 +49,8 @@ const (
 	timeLayout    = "20060102T150405.000Z"
 
 	objectMagic    = "redoubt-archive 1\n"
-	headerBytesMax = 64 << 20 // an increment after a long outage has an entry for each second
+	encryptedMagic = "redoubt-archive 2\n" // see encryption.go
+	headerBytesMax = 64 << 20              // an increment after a long outage has an entry for each second
 )
 
 // Point is a state of a group. All members agree on it.
@@ -123,7 +124,8 @@ type objectHeader struct {
 	From  Point  `json:"from,omitzero"`
 	To    Point  `json:"to"`
 
-	Writer string `json:"writer,omitzero"` // the host that has uploaded it
+	Writer     string `json:"writer,omitzero"`     // the host that has uploaded it
+	Recipients string `json:"recipients,omitzero"` // see recipientsDigest; empty if the body is not encrypted
 
 	CompactedRev uint64 `json:"compacted"` // at To
 
@@ -138,15 +140,29 @@ type objectHeader struct {
 	SlotsChanged bool   `json:"slots-changed,omitzero"` // the hash differs from that at From
 }
 
-func writeObject(w io.Writer, h *objectHeader, level compress.Level, body func(io.Writer) error) error {
-	if _, err := io.WriteString(w, objectMagic); err != nil {
+// writeObject encrypts the body if there are recipients, and sets h.Recipients.
+func writeObject(w io.Writer, h *objectHeader, recipients string, level compress.Level, body func(io.Writer) error) error {
+	magic, outerLevel := objectMagic, level
+	if h.Recipients = recipientsDigest(recipients); h.Recipients != "" {
+		magic, outerLevel = encryptedMagic, compress.Fast
+	}
+	if _, err := io.WriteString(w, magic); err != nil {
 		return err
 	}
+	return writeCompressed(w, outerLevel, func(out io.Writer) error {
+		if err := json.NewEncoder(out).Encode(h); err != nil {
+			return err
+		}
+		if h.Recipients != "" {
+			return writeEncrypted(out, recipients, level, body)
+		}
+		return body(out)
+	})
+}
+
+func writeCompressed(w io.Writer, level compress.Level, body func(io.Writer) error) error {
 	out, err := compress.NewWriter(w, level)
 	if err != nil {
-		return err
-	}
-	if err := json.NewEncoder(out).Encode(h); err != nil {
 		return err
 	}
 	if err := body(out); err != nil {
@@ -158,6 +174,10 @@ func writeObject(w io.Writer, h *objectHeader, level compress.Level, body func(i
 // errDamaged means that an object is not what was uploaded under its name.
 var errDamaged = errors.New("the object is damaged")
 
+func isDamage(err error) bool {
+	return errors.Is(err, errDamaged) || errors.Is(err, compress.ErrDamaged)
+}
+
 // readObject reads the header of an object, and returns the rest. Both are verified only when body
 // has returned io.EOF.
 func readObject(r io.Reader, group uint64, o *backupObject) (h objectHeader, body io.Reader, err error) {
@@ -166,10 +186,10 @@ func readObject(r io.Reader, group uint64, o *backupObject) (h objectHeader, bod
 	if err != nil {
 		return h, nil, err
 	}
-	if v := len(objectMagic) - 2; len(magic) > v && string(magic[:v]) == objectMagic[:v] && magic[v] > objectMagic[v] {
+	if v := len(objectMagic) - 2; len(magic) > v && string(magic[:v]) == objectMagic[:v] && magic[v] > encryptedMagic[v] {
 		return h, nil, sm.ErrNewer
 	}
-	if string(magic) != objectMagic {
+	if string(magic) != objectMagic && string(magic) != encryptedMagic {
 		return h, nil, fmt.Errorf("%w: it does not begin with %q", errDamaged, objectMagic)
 	}
 	decompressed, err := compress.NewReader(r)
@@ -188,6 +208,8 @@ func readObject(r io.Reader, group uint64, o *backupObject) (h objectHeader, bod
 		return h, nil, err
 	case err != nil || json.Unmarshal(line, &h) != nil:
 		return h, nil, fmt.Errorf("%w: it has no header", errDamaged)
+	case (h.Recipients != "") != (string(magic) == encryptedMagic):
+		return h, nil, fmt.Errorf("%w: its header does not match its format", errDamaged)
 	case h.Group != group || h.From != o.from || h.To != o.to:
 		return h, nil, fmt.Errorf("%w: its content belongs to another name", errDamaged)
 	}

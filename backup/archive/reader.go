@@ -11,7 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/backup/internal/compress"
+	"filippo.io/age"
+
 	"github.com/redoubt-db/redoubt/internal/objectstore"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
@@ -28,26 +29,33 @@ const (
 type Reader struct {
 	Store      objectstore.Store
 	OnProgress func(step string, done, total int64) // done and total are bytes
+
+	identities []age.Identity // private keys
 }
 
 // Summary describes the backup of one group.
 type Summary struct {
-	GroupID   uint64
-	ShardID   uint64 // 0 for a standalone group, or if the newest object is damaged
-	Slots     string // that the shard owns at the end
-	Ranges    []RestorableRange
-	Gaps      []Gap
-	Histories []History // empty unless copies of the group have uploaded too
+	GroupID     uint64
+	ShardID     uint64 // 0 for a standalone group, or if the newest object is damaged
+	IsEncrypted bool   // the newest object is
+	Slots       string // that the shard owns at the end
+	Ranges      []RestorableRange
+	Gaps        []Gap
+	Histories   []History // empty unless copies of the group have uploaded too
 }
 
 // NewReader returns a Reader for the store at an address, as in objectstore.Open. It outlasts short
-// outages of the store.
-func NewReader(url, credentialsFile string, onProgress func(step string, done, total int64)) (Reader, error) {
+// outages of the store. identityFile has the private keys of an encrypted backup, and may be empty.
+func NewReader(url, credentialsFile, identityFile string, onProgress func(step string, done, total int64)) (Reader, error) {
 	store, err := objectstore.Open(url, credentialsFile)
 	if err != nil {
 		return Reader{}, fmt.Errorf("the address of the backup: %w", err)
 	}
-	return Reader{Store: objectstore.WithRetries(store), OnProgress: onProgress}, nil
+	r := Reader{Store: objectstore.WithRetries(store), OnProgress: onProgress}
+	if identityFile != "" {
+		r.identities, err = loadIdentities(identityFile)
+	}
+	return r, err
 }
 
 // Groups returns the ids of the groups that have a folder.
@@ -80,7 +88,7 @@ func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
 	if n := len(c.objects); n == 0 {
 		s.Gaps = []Gap{{}}
 	} else if h, err := g.header(ctx, &c.objects[n-1]); err == nil { // Verify reports errors
-		s.ShardID, s.Slots = h.Shard, h.Slots
+		s.ShardID, s.Slots, s.IsEncrypted = h.Shard, h.Slots, h.Recipients != ""
 	}
 	if c.hasRivalHistories() {
 		s.Histories = c.histories()
@@ -95,6 +103,7 @@ func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
 
 // Verify reads every object of a group. It returns an error for each one that is damaged or gone,
 // and what the others can restore. If an object cannot be read for another reason, Verify fails.
+// Without private keys it verifies only the checksums of encrypted objects.
 func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []error, err error) {
 	g := groupStore{r.Store, group}
 	objects, err := g.retained(ctx)
@@ -107,11 +116,12 @@ func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []
 	}
 	var results []error // of each object
 	for d := range r.download(ctx, g, all, "verifying") {
+		d.skipsDecryption = len(r.identities) == 0
 		err := d.read(func(_ *objectHeader, body io.Reader) error {
 			_, err := io.Copy(io.Discard, body)
 			return err
 		})
-		if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, compress.ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
+		if err != nil && !isDamage(err) && !errors.Is(err, fs.ErrNotExist) {
 			return s, nil, fmt.Errorf("an object cannot be read, so it is not known whether it is intact: %w", err)
 		}
 		results = append(results, err)
@@ -165,6 +175,9 @@ func (p *RestorePlan) Run(ctx context.Context, dir string, o mvcc.Options, bump 
 	if err != nil {
 		return reached, fmt.Errorf("%s: %w", p.group.path(last.name()), err)
 	}
+	if final.Recipients != "" && len(p.reader.identities) == 0 {
+		return reached, errNoKey
+	}
 	next, stop := iter.Pull(p.reader.download(ctx, p.group, p.objects, "restoring"))
 	defer stop()
 	base, _ := next()
@@ -195,10 +208,12 @@ func (p *RestorePlan) Run(ctx context.Context, dir string, o mvcc.Options, bump 
 
 // download is an object that is about to be read.
 type download struct {
-	group       groupStore
-	object      *backupObject
-	open        func() (io.ReadCloser, error)
-	onBytesRead func(bytes int)
+	group           groupStore
+	object          *backupObject
+	open            func() (io.ReadCloser, error)
+	onBytesRead     func(bytes int)
+	identities      []age.Identity
+	skipsDecryption bool
 }
 
 // read calls fn with the object's content. An error names the object.
@@ -208,7 +223,11 @@ func (d *download) read(fn func(h *objectHeader, body io.Reader) error) error {
 		defer r.Close()
 		var h objectHeader
 		var body io.Reader
-		if h, body, err = readObject(countingReader{r, d.onBytesRead}, d.group.groupID, d.object); err == nil {
+		h, body, err = readObject(countingReader{r, d.onBytesRead}, d.group.groupID, d.object)
+		if err == nil && h.Recipients != "" && !d.skipsDecryption {
+			body, err = decrypt(body, d.identities)
+		}
+		if err == nil {
 			err = fn(&h, body)
 		}
 	}
@@ -234,7 +253,9 @@ func (r Reader) download(ctx context.Context, g groupStore, objects []*backupObj
 		var queue []*download
 		for len(objects)+len(queue) > 0 {
 			for ; len(objects) > 0 && len(queue) < prefetchObjects; objects = objects[1:] {
-				queue = append(queue, &download{g, objects[0], g.opener(ctx, objects[0]), onBytesRead})
+				queue = append(queue, &download{
+					group: g, object: objects[0], open: g.opener(ctx, objects[0]), onBytesRead: onBytesRead, identities: r.identities,
+				})
 			}
 			if !yield(queue[0]) {
 				return

@@ -22,7 +22,8 @@ func storeWith(t *testing.T, objects string) groupStore {
 	g := groupStore{store, 7}
 	for _, o := range objectsOf(objects) {
 		var content bytes.Buffer
-		err := writeObject(&content, &objectHeader{Group: 7, From: o.from, To: o.to}, compress.Fast, func(io.Writer) error { return nil })
+		err := writeObject(&content, &objectHeader{Group: 7, From: o.from, To: o.to}, "", compress.Fast,
+			func(io.Writer) error { return nil })
 		if err == nil {
 			err = store.Put(t.Context(), g.path(o.name()), &content)
 		}
@@ -48,7 +49,7 @@ func TestRetentionIsNoGap(t *testing.T) {
 	const objects = "10 10-11 11-12 12-13 13 13-14 14-15 15 15-16 16-17"
 	verify := func(g groupStore, onProgress func()) {
 		t.Helper()
-		r := Reader{g.store, func(string, int64, int64) { onProgress() }}
+		r := Reader{Store: g.store, OnProgress: func(string, int64, int64) { onProgress() }}
 		s, damaged, err := r.Verify(t.Context(), g.groupID)
 		if err != nil || len(damaged)+len(s.Gaps) > 0 || len(s.Ranges) != 1 || s.Ranges[0].Last != at(17) {
 			t.Fatalf("Verify = %+v, %v, %v", s, damaged, err)

@@ -105,9 +105,11 @@ func (u *Uploader) update(change func(*uploadProgress)) {
 func (u *Uploader) reportRole(leading bool) {
 	u.update(func(p *uploadProgress) {
 		*p = uploadProgress{isLeader: leading, upToDateAt: time.Now(), gapCount: p.gapCount, failureCount: p.failureCount,
-			verificationDueAt: time.Now().Add(pendingMax - overdueAfter)}
+			verificationDueAt: firstVerificationDueAt()}
 	})
 }
+
+func firstVerificationDueAt() time.Time { return time.Now().Add(pendingMax - overdueAfter) }
 
 func (u *Uploader) reportUpload(c *checkpoint) {
 	u.update(func(p *uploadProgress) { p.uploadedRevision, p.upToDateAt = c.Revision, c.takenAt })

@@ -27,6 +27,7 @@ const (
 type Settings struct {
 	URL             string // empty if there is no continuous backup
 	CredentialsFile string
+	Recipients      string // public keys of age, separated by spaces; empty if nothing is encrypted
 	UploadInterval  time.Duration
 	BaseInterval    time.Duration
 	Retention       time.Duration // 0 deletes nothing
@@ -202,7 +203,7 @@ func (u *Uploader) upload(ctx context.Context, current bool) (err error) {
 	}
 	u.chain.collectJob(u.settings)
 	u.chain.collectVerification(u.settings)
-	if u.chain.startVerification(ctx); current {
+	if u.chain.startVerification(ctx, u.settings); current {
 		uploaded := uint64(math.MaxUint64)
 		if u.chain.tipHeader != nil {
 			uploaded = u.chain.tipHeader.To.Revision

@@ -23,12 +23,13 @@ var errNewerObjects = errors.New("the backup has objects that are newer than thi
 type verification struct {
 	chainRestartCount int
 	baseTimeMillis    int64 // as in uploadChain
+	hasOtherKeys      bool  // that base is not encrypted for the current recipients
 	took              time.Duration
 	err               error
 }
 
 // startVerification starts one if it is due.
-func (c *uploadChain) startVerification(ctx context.Context) {
+func (c *uploadChain) startVerification(ctx context.Context, s Settings) {
 	mayHaveBase := c.tipHeader != nil && c.baseTimeMillis != 0
 	if c.isStopping || c.verifier.isRunning() || !mayHaveBase || time.Now().Before(c.nextVerificationAt) {
 		return
@@ -39,7 +40,14 @@ func (c *uploadChain) startVerification(ctx context.Context) {
 	}
 	c.verifier.start(ctx, c.uploader.wake, func(ctx context.Context) verification {
 		began := time.Now()
-		v.baseTimeMillis, v.err = c.group.verify(ctx, tip, since, c.uploader.o.Machine.LogTime)
+		ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+		defer cancel()
+		var base Point
+		base, v.err = c.group.verify(ctx, tip, since, c.uploader.o.Machine.LogTime)
+		if v.baseTimeMillis = base.Time; base.Time > 0 && since == 0 {
+			h, err := c.group.header(ctx, &backupObject{isBase: true, to: base})
+			v.hasOtherKeys = err == nil && h.Recipients != recipientsDigest(s.Recipients)
+		}
 		v.took = time.Since(began)
 		return v
 	})
@@ -49,6 +57,10 @@ func (c *uploadChain) startVerification(ctx context.Context) {
 func (c *uploadChain) collectVerification(s Settings) {
 	v, finished := c.verifier.collect()
 	if !finished || v.chainRestartCount != c.restartCount {
+		return
+	}
+	if v.hasOtherKeys {
+		c.requireBase()
 		return
 	}
 	pause := max(min(uploadsPerVerification*s.UploadInterval, verifyPauseMax), verifyPauseMin, verifyPauseFactor*v.took)
@@ -64,14 +76,12 @@ func (c *uploadChain) collectVerification(s Settings) {
 	c.uploader.reportVerification(&v, c.nextVerificationAt.Add(v.took))
 }
 
-// verify returns the time of the base from which the tip is restored. It first lists only the
-// objects from since on. logTime returns the group's current time.
-func (g groupStore) verify(ctx context.Context, tip Point, since int64, logTime func() int64) (baseTime int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
-	defer cancel()
+// verify returns the base from which the tip is restored; its Time is like baseTimeMillis. It first
+// lists only the objects from since on. logTime returns the group's current time.
+func (g groupStore) verify(ctx context.Context, tip Point, since int64, logTime func() int64) (base Point, err error) {
 	c, err := g.catalogSince(ctx, since)
 	if err != nil {
-		return unknownBase, fmt.Errorf("cannot list the backup: %w", err)
+		return Point{Time: unknownBase}, fmt.Errorf("cannot list the backup: %w", err)
 	}
 	route, ok := c.routesByPoint[tip]
 	switch {
@@ -82,7 +92,7 @@ func (g groupStore) verify(ctx context.Context, tip Point, since int64, logTime 
 	case ok && c.objects[len(c.objects)-1].to.Time > logTime():
 		err = errNewerObjects
 	}
-	return route.basePoint.Time, err
+	return route.basePoint, err
 }
 
 // task runs one function at a time in the background. The zero value is idle.

@@ -35,6 +35,7 @@ func continuousURL(arg string) (string, bool) {
 func storeFlags(flags *flag.FlagSet, c *backup.Continuous) {
 	flags.StringVar(&c.CredentialsFile, "credentials-file", "",
 		"`file` with the credentials of a bucket; by default they are in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	flags.StringVar(&c.IdentityFile, "identity-file", "", "`file` with the private key of an encrypted backup, from age-keygen")
 	flags.Func("group", "`id` of the group, if several have a continuous backup at the same location", func(text string) (err error) {
 		if c.Group, err = strconv.ParseUint(text, 16, 64); err != nil || c.Group == 0 {
 			return errors.New("it must be an id as restore --list shows it")
@@ -99,7 +100,7 @@ func restoreContinuous(from backup.Continuous, dir string, bump uint64) error {
 
 // forEachGroup calls fn for the chosen group, or for all that have a backup.
 func forEachGroup(from backup.Continuous, fn func(ctx context.Context, r archive.Reader, group uint64) error) error {
-	reader, err := archive.NewReader(from.URL, from.CredentialsFile, newBackupTool().Progress)
+	reader, err := archive.NewReader(from.URL, from.CredentialsFile, from.IdentityFile, newBackupTool().Progress)
 	if err != nil {
 		return err
 	}
@@ -154,6 +155,9 @@ func printSummary(s *archive.Summary) {
 	fmt.Printf("group %016x", s.GroupID)
 	if s.ShardID != 0 {
 		fmt.Printf(", shard %016x with slots %q", s.ShardID, s.Slots)
+	}
+	if s.IsEncrypted {
+		fmt.Print(", encrypted")
 	}
 	fmt.Println()
 	for _, r := range s.Ranges {

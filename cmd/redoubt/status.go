@@ -70,7 +70,7 @@ func runStatus(args []string) error {
 }
 
 func runCheck(args []string) error {
-	flags := toolFlags("check", "check FILE\n       redoubt check [--group ID] [--credentials-file FILE] URL")
+	flags := toolFlags("check", "check FILE\n       redoubt check [--group ID] [--credentials-file FILE] [--identity-file FILE] URL")
 	var continuous backup.Continuous
 	storeFlags(flags, &continuous)
 	if err := parseLeadingFlags(flags, args); err != nil {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"filippo.io/age"
+
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -99,4 +101,38 @@ func TestCopiesUploadAtTheSameTime(t *testing.T) {
 	if restored != `"staging""production"` && restored != `"production""staging"` {
 		t.Errorf("the histories have %s", restored)
 	}
+}
+
+// newKey returns a public key, and a file with its private key.
+func newKey(t *testing.T) (recipient, file string) {
+	identity, err := age.GenerateX25519Identity()
+	must(t, err)
+	file = filepath.Join(t.TempDir(), "key")
+	must(t, os.WriteFile(file, []byte(identity.String()+"\n"), 0o600))
+	return identity.Recipient().String(), file
+}
+
+func TestEncryptionIsTurnedOn(t *testing.T) {
+	t.Parallel()
+	recipient, key := newKey(t)
+	n, folder := startWithBackup(t)
+	n.ask("SET a 1")
+	n.awaitBackup()
+	n.ask("SET a 2")
+	plain := n.awaitBackup()
+	n.ask("SET b 1")                           // the encrypted base gets a later revision
+	for _, value := range []string{"3", "4"} { // the second start continues after an encrypted object
+		n.stop()
+		n = start(t, n.dir, "--backup-url", folder, "--backup-interval", "50ms", "--backup-recipients", recipient)
+		n.ask("SET a " + value)
+		n.awaitBackup()
+	}
+	n.Kill()
+	if out := run(t, "check", folder); !strings.Contains(out, ", encrypted") || !strings.Contains(out, "bases 2,") {
+		t.Errorf("check shows %s", out)
+	}
+	run(t, "check", "--identity-file", key, folder)
+	refused(t, "the backup is encrypted", "restore", "--from", folder, "--dir", t.TempDir())
+	restoreFrom(t, folder, "--identity-file", key).want("GET a", `"4"`)
+	restoreFrom(t, folder, "--to-revision", plain).want("GET a", `"2"`)
 }

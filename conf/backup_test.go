@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"filippo.io/age"
 )
 
 func TestRetentionNeedsUnit(t *testing.T) {
@@ -49,6 +51,22 @@ func TestRewriteKeepsUnitOfRetention(t *testing.T) {
 		}
 		if err := set.Rewrite(); err != nil || set.Int("backup-retention") != 90_000 {
 			t.Fatalf("Rewrite: %v, with a retention of %d ms", err, set.Int("backup-retention"))
+		}
+	}
+}
+
+func TestRecipientsAreValidated(t *testing.T) {
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	public, private := identity.Recipient().String(), identity.String()
+	for value, accepted := range map[string]bool{
+		public: true, public + " " + public: true, public[:len(public)-1]: false, public + " #" + public: false, private: false, " ": false,
+	} {
+		_, _, err := Load([]string{"--backup-recipients", value}, nil)
+		if (err == nil) != accepted || err != nil && strings.Contains(err.Error(), private) {
+			t.Errorf("backup-recipients %q: %v", value, err)
 		}
 	}
 }
