@@ -107,6 +107,8 @@ type Options struct {
 	// FeedCompactionLimit returns one more than the highest revision that may be compacted without
 	// affecting this node's change feed consumers; 0 means no limit.
 	FeedCompactionLimit func() uint64
+	// BackupPolicy returns what the other members must know about this node's continuous backup.
+	BackupPolicy func() string
 	// OnHelloRound is called after each round of RAFT HELLO.
 	OnHelloRound func()
 }

@@ -66,6 +66,7 @@ type HelloReply struct {
 	// a sample of the keys that the node's clients have read since its last answer to the
 	// requesting member: see reads.go
 	SampledReadKeys string
+	BackupPolicy    string // see Options.BackupPolicy; "" before release 0.5.0
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
@@ -176,6 +177,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("hostname"), text(h.Hostname),
 		text("followed"), number(h.FeedCompactionLimit),
 		text("reads"), text(h.SampledReadKeys),
+		text("backup"), text(h.BackupPolicy),
 	)
 }
 
@@ -230,7 +232,7 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 	}
 	h.PlainPort, _ = strconv.Atoi(fields["plain"].Text)
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
-	h.SampledReadKeys = fields["reads"].Text
+	h.SampledReadKeys, h.BackupPolicy = fields["reads"].Text, fields["backup"].Text
 	return h, bad
 }
 
@@ -272,7 +274,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		WallClockMillis: g.Clock.WallClock().UnixMilli(),
 		DiskSaveMicros:  g.replica.DiskTime().Microseconds(), NewestSemantics: g.NewestSemantics, GroupSemantics: g.machine.Semantics(),
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
-		Hostname: g.Conf.String("cluster-announce-hostname"),
+		Hostname: g.Conf.String("cluster-announce-hostname"), BackupPolicy: g.BackupPolicy(),
 	}
 	if l := g.replica.Leader(); l.Known {
 		h.LeaderID = l.ID

@@ -72,6 +72,7 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 		MemberPassword:      func() string { return "" },
 		Authenticate:        func([][]byte) bool { return true },
 		LocalAlarms:         func() []alarm.Alarm { return nil },
+		BackupPolicy:        func() string { return "" },
 		FeedCompactionLimit: func() uint64 { return 0 },
 		OnHelloRound:        func() {},
 		ListenForBootstrap: func() ([]net.Listener, error) {

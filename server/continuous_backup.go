@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"iter"
 	"os"
 	"slices"
 	"time"
@@ -10,6 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/backup/archive"
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/objectstore"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/members/alarm"
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -46,10 +51,34 @@ func (srv *Server) setDiverged(raised bool) {
 	}
 }
 
+// backupSettings returns this node's settings, with the longest retention of all voters.
 func (srv *Server) backupSettings() archive.Settings {
+	s := srv.ownBackupSettings()
+	if s.URL != "" {
+		for _, peer := range srv.otherVoters() {
+			s.Respect(archive.ParsePolicy(peer.BackupPolicy))
+		}
+	}
+	return *s
+}
+
+// otherVoters yields the client address and the last status of each other voter that has answered.
+func (srv *Server) otherVoters() iter.Seq2[string, members.PeerStatus] {
+	return func(yield func(string, members.PeerStatus) bool) {
+		for _, m := range srv.group.Members() {
+			if peer, ok := srv.group.LastStatus(m.NodeID); ok && m.Role == replica.Voter && m.NodeID != srv.replica.ID() {
+				if !yield(m.ClientAddress, peer) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (srv *Server) ownBackupSettings() *archive.Settings {
 	view := srv.conf.View()
 	duration := func(name string) time.Duration { return time.Duration(view.Int(name)) * time.Millisecond }
-	return archive.Settings{
+	return &archive.Settings{
 		URL: view.String("backup-url"), CredentialsFile: view.String("backup-credentials-file"),
 		UploadInterval: duration("backup-interval"), BaseInterval: duration("backup-base-interval"),
 		Retention: duration("backup-retention"), Recipients: view.String("backup-recipients"),
@@ -71,11 +100,20 @@ func (srv *Server) backupCompactionLimit(compacted uint64) (rev uint64, ok bool)
 	return compacted, srv.conf.String("backup-url") != "" // this node may be about to continue the backup
 }
 
+// backupStatus returns the uploader's status. The leader also checks the settings of the others.
 func (srv *Server) backupStatus() archive.Status {
-	if u := srv.backupUploader.Load(); u != nil {
-		return u.Status()
+	u := srv.backupUploader.Load()
+	if u == nil {
+		return archive.Status{}
 	}
-	return archive.Status{}
+	s := u.Status()
+	if s.Uploading {
+		own := srv.ownBackupSettings()
+		for address, peer := range srv.otherVoters() {
+			s.Problem = cmp.Or(s.Problem, own.FailoverProblem(address, archive.ParsePolicy(peer.BackupPolicy)))
+		}
+	}
+	return s
 }
 
 func (srv *Server) backupReason() string { return words.OneLine(srv.backupStatus().Problem) }
@@ -83,11 +121,17 @@ func (srv *Server) backupReason() string { return words.OneLine(srv.backupStatus
 // baseSecond returns the time of the newest base backup in Unix seconds, or 0.
 func baseSecond(s *archive.Status) int64 { return max(0, s.NewestBaseTime.Unix()) }
 
-func backupStatusWord(s *archive.Status) string {
-	if s.Problem == "" && !s.IsVerified {
+// backupStatusWord returns the state of the whole group's backup: a problem of any voter counts.
+func (srv *Server) backupStatusWord(s *archive.Status) string {
+	works := s.Problem == ""
+	for _, peer := range srv.otherVoters() {
+		hasAlarm := slices.ContainsFunc(peer.Alarms, func(a alarm.Alarm) bool { return a.Name == health.Backup })
+		works = works && !(hasAlarm && peer.Age < members.StatusAgeMax)
+	}
+	if works && !s.IsVerified {
 		return "pending"
 	}
-	return okOrErr(s.Problem == "")
+	return okOrErr(works)
 }
 
 // infoBackup adds the continuous backup to INFO persistence.
@@ -96,7 +140,7 @@ func infoBackup(srv *Server, w *infoWriter) {
 	if w.field("backup_enabled", boolNumber(s.Enabled)); !s.Enabled {
 		return
 	}
-	w.field("backup_status", backupStatusWord(&s))
+	w.field("backup_status", srv.backupStatusWord(&s))
 	w.field("backup_uploading", boolNumber(s.Uploading))
 	w.field("backup_revision", s.UploadedRevision)
 	w.field("backup_lag_ms", s.Lag.Milliseconds())

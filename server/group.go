@@ -33,6 +33,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		Authenticate:        srv.users.Admits,
 		LocalAlarms:         srv.localAlarms,
 		FeedCompactionLimit: srv.advertisedCompactionLimit,
+		BackupPolicy:        func() string { return srv.ownBackupSettings().Policy() },
 		OnHelloRound: func() {
 			srv.writer.GrowthGuard.QuorumDiskFull.Store(!srv.group.QuorumHasDiskSpace())
 			srv.notifySentinels()

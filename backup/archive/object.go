@@ -5,6 +5,7 @@
 //	object.go             names and format of the objects, with encryption.go
 //	catalog.go, plan.go   what can be restored from a list of objects, and what may be deleted
 //	histories.go          the objects of a copy of the group
+//	policy.go             what members must agree on
 //	reader.go             listing, verifying and restoring
 //	uploader.go           the node's part, with checkpoints.go, chain.go, verify.go and status.go
 //

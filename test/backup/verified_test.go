@@ -136,3 +136,21 @@ func TestEncryptionIsTurnedOn(t *testing.T) {
 	restoreFrom(t, folder, "--identity-file", key).want("GET a", `"4"`)
 	restoreFrom(t, folder, "--to-revision", plain).want("GET a", `"2"`)
 }
+
+func TestVoterWithoutBackup(t *testing.T) {
+	t.Parallel()
+	n, folder := startWithBackup(t)
+	n.awaitBackup()
+	other := start(t, "", "--join", n.Addr, "--enable-protected-configs", "yes", "--backup-interval", "50ms")
+	n.awaitAlarm(other.Addr + " has no backup-url")
+	n.awaitBackupInfo("status", func(v string) bool { return v == "err" })
+
+	other.ask("CONFIG SET backup-url " + filepath.Join(folder, "missing"))
+	n.awaitAlarm("cannot read the backup")
+	n.awaitBackupInfo("status", func(v string) bool { return v == "err" })
+
+	other.ask("CONFIG SET backup-url " + folder)
+	for _, member := range []*node{n, other} {
+		member.awaitBackupInfo("status", func(v string) bool { return v == "ok" })
+	}
+}
