@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -138,8 +139,10 @@ func (t Tool) startNewLog(dir string, bump uint64, r *Recovered) error {
 	if err == nil {
 		err = datadir.Sync(dir)
 	}
-	if err == nil {
-		err = sm.Rebase(path(datadir.Data), mvcc.Options{OnError: t.failOnWriteErrors(dir, nil)}, bump)
+	if o := (mvcc.Options{OnError: t.failOnWriteErrors(dir, nil)}); err == nil && t.ResetClock {
+		err = sm.RewindClock(path(datadir.Data), o, bump, time.Now().UnixMilli())
+	} else if err == nil {
+		err = sm.Rebase(path(datadir.Data), o, bump)
 	}
 	if err == nil {
 		err = os.RemoveAll(path(datadir.Members))

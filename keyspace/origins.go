@@ -1,6 +1,8 @@
 package keyspace
 
 import (
+	"strings"
+
 	"github.com/redoubt-db/redoubt/keyspace/internal/origins"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -11,6 +13,11 @@ type Origin = origins.Origin
 // OriginsRowPrefix begins the names of the meta rows that hold origins. The rows may extend beyond
 // the store's revision.
 const OriginsRowPrefix = origins.Prefix
+
+// RowNeedsLogTime reports whether a meta row is invalid once log time has been set back.
+func RowNeedsLogTime(name string) bool {
+	return name == locksRow || strings.HasPrefix(name, OriginsRowPrefix)
+}
 
 // ClientName shortens a client's name to the length that is stored.
 func ClientName(name string) string { return origins.Truncate(name) }

@@ -42,6 +42,8 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
 			srv.raftTransfer),
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
+		declare.Added(keyspace.SemanticsOfRelease5, one("SYNC-CLOCK", "", "Advances the group's clock to the voters' wall clocks.",
+			command.Exactly(2), command.NoMulti, srv.raftSyncClock)),
 		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2),
 			declare.Anytime|command.Fast, srv.raftHello),
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.",
@@ -74,6 +76,7 @@ func (srv *Server) raftCommands() []sessionCommand {
 			"SHARD REMOVE <shard> [FORCE]", "    Move its slots to the others, and take it out; FORCE gives up the keys of a lost shard.",
 			"SHARD FOLLOW (<address> | NO ONE)", "    Follow a Redis Cluster, or take over from it.",
 			"SHARD REJOIN [<address> ...] | ALONE", "    Let a restored shard serve in its cluster, or as a group of its own.",
+			"SYNC-CLOCK", "    Advance the group's clock to that of the voters' machines. Keys whose deadline it passes expire.",
 			"SNAPSHOT", "    Make the state durable and shorten the log."),
 	))}
 }
@@ -135,6 +138,17 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 // the caller.
 func (srv *Server) raftHello(_ *clients.Session, args [][]byte) resp.Value {
 	return srv.group.AnswerHello(args[2:])
+}
+
+func (srv *Server) raftSyncClock(s *clients.Session, _ [][]byte) resp.Value {
+	if !srv.isLeader() {
+		return resp.Error("ERR only the leader can set the clock: see RAFT MEMBERS")
+	}
+	return s.RunOnPool(func() resp.Value {
+		srv.maintenance.pendingProposals.Add(1) // suspends expiry
+		defer srv.maintenance.pendingProposals.Add(-1)
+		return membershipReply(srv.group.SyncClock())
+	})
 }
 
 var errNoMember = resp.Error("ERR no member has that id, client address or name")

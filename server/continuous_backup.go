@@ -51,10 +51,14 @@ func (srv *Server) setDiverged(raised bool) {
 	}
 }
 
-// backupSettings returns this node's settings, with the longest retention of all voters.
+// backupSettings returns this node's settings, with the longest retention of all voters. Nothing
+// expires while the clock is in doubt.
 func (srv *Server) backupSettings() archive.Settings {
 	s := srv.ownBackupSettings()
 	if s.URL != "" {
+		if srv.clock.Problem() != "" {
+			s.Retention = 0
+		}
 		for _, peer := range srv.otherVoters() {
 			s.Respect(archive.ParsePolicy(peer.BackupPolicy))
 		}

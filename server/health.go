@@ -34,6 +34,7 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.ReplicaLink, describeProblem: (*Server).replicaLinkReason},
 		{alarmName: health.ReplicaLag, describeProblem: (*Server).replicaLagReason},
 		{alarmName: health.Backup, describeProblem: (*Server).backupReason},
+		{alarmName: health.Clock, describeProblem: func(srv *Server) string { return srv.clock.Problem() }},
 		{alarmName: health.TLSExpiry, describeProblem: (*Server).tlsExpiryReason, runsDuringStartup: true},
 		{alarmName: health.TLSReload, describeProblem: (*Server).tlsReloadReason, runsDuringStartup: true},
 	}

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -67,6 +69,26 @@ func restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan s
 // Rebase makes the state in dir the base of a new log. No Machine may have it open. Of o, Rebase
 // uses only the file system and mvcc.Options.OnError. For bump see mvcc.ResetForNewLog.
 func Rebase(dir string, o mvcc.Options, bump uint64) error {
+	return rebase(dir, o, bump, clearGroupState)
+}
+
+// RewindClock is Rebase that also sets log time back to now, in milliseconds, if it is later.
+// Deadlines stay as they are. The origins of revisions are dropped, since their times must ascend.
+func RewindClock(dir string, o mvcc.Options, bump uint64, now int64) error {
+	return rebase(dir, o, bump, func(meta map[string][]byte) error {
+		s, err := decodeState(meta[stateName])
+		if err != nil {
+			return err
+		}
+		if s.logTimeMillis > now {
+			meta[stateName] = (&machineState{logTimeMillis: now}).append(nil)
+			maps.DeleteFunc(meta, func(name string, _ []byte) bool { return keyspace.RowNeedsLogTime(name) })
+		}
+		return clearGroupState(meta)
+	})
+}
+
+func rebase(dir string, o mvcc.Options, bump uint64, change func(meta map[string][]byte) error) error {
 	m := New(Options{StoreOptions: o})
 	m.dir = dir
 	number, err := m.readCurrent()
@@ -76,7 +98,7 @@ func Rebase(dir string, o mvcc.Options, bump uint64) error {
 	if number == 0 {
 		return fmt.Errorf("%w: there is no %s in %s", ErrDamaged, currentName, dir)
 	}
-	return mvcc.ResetForNewLog(m.storeOptions(m.path(number)), bump, clearGroupState)
+	return mvcc.ResetForNewLog(m.storeOptions(m.path(number)), bump, change)
 }
 
 // storeOptions returns the options of a store that is built at a path.

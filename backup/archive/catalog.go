@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // restoreCatalog says what can be restored from the objects of one group.
@@ -126,6 +127,24 @@ func (c *restoreCatalog) path(to Point) (list []*backupObject) {
 			return list
 		}
 	}
+}
+
+// cutoff returns the time at which the retention begins. The time between two objects counts for at
+// most stepMax. So a downtime deletes nothing, and neither does a boot with the clock days ahead,
+// which looks the same.
+func (c *restoreCatalog) cutoff(tip Point, retention, stepMax time.Duration) int64 {
+	at, left := tip.Time, retention.Milliseconds()
+	for _, o := range slices.Backward(c.objects) {
+		if o.to.Time >= at {
+			continue
+		}
+		step := min(at-o.to.Time, stepMax.Milliseconds())
+		if step >= left {
+			break
+		}
+		at, left = o.to.Time, left-step
+	}
+	return at - left
 }
 
 // expired returns the objects that no restore to a time from cutoff on needs, oldest first. The

@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	stallTimeout  = 2 * time.Minute  // for a request without progress; enough for a part of 8 MB at 70 KB/s
-	auditTimeout  = 30 * time.Minute // an audit that runs out of time continues in the next one
-	auditInterval = time.Hour
-	retryPauseMax = 10 * time.Minute // after a base or an audit has failed
-	recentPeriod  = 2 * time.Minute  // a new leader looks for the newest increment in this period first
-	unfinishedTTL = 7 * 24 * time.Hour
+	stallTimeout   = 2 * time.Minute  // for a request without progress; enough for a part of 8 MB at 70 KB/s
+	auditTimeout   = 30 * time.Minute // an audit that runs out of time continues in the next one
+	auditInterval  = time.Hour
+	retryPauseMax  = 10 * time.Minute // after a base or an audit has failed
+	recentPeriod   = 2 * time.Minute  // a new leader looks for the newest increment in this period first
+	runningStepMax = time.Minute      // an increment that covers more than this and its interval has a downtime
+	unfinishedTTL  = 7 * 24 * time.Hour
 )
 
 // unknownBase is the time of a base until a verification has found it.
@@ -258,7 +259,7 @@ func (g groupStore) audit(ctx context.Context, tip Point, s Settings) error {
 	if c.hasRivalHistories() {
 		return errRivalHistories
 	}
-	if err := g.deleteExpired(ctx, c.expired(tip.Time-s.Retention.Milliseconds())); err != nil {
+	if err := g.deleteExpired(ctx, c.expired(c.cutoff(tip, s.Retention, s.UploadInterval+runningStepMax))); err != nil {
 		return err
 	}
 	for _, folder := range []string{baseFolder, changesFolder, markerFolder} {

@@ -105,3 +105,12 @@ func TestUnreachableIsNotDamaged(t *testing.T) {
 		t.Errorf("Verify = %+v, %v, %v", s, damaged, err)
 	}
 }
+
+func TestDowntimeDoesNotCount(t *testing.T) {
+	c := newCatalog(objectsOf("10 10-15 15-20 20-900 900 900-905"))
+	for retention, want := range map[time.Duration]int{3: 902, 5: 900, 14: 891, 16: 19, 25: 10, 30: 5} {
+		if got := c.cutoff(at(905), retention*time.Second, 10*time.Second); got != at(want).Time {
+			t.Errorf("a retention of %d s begins at %d, want %d", retention, got, at(want).Time)
+		}
+	}
+}

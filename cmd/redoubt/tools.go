@@ -187,9 +187,10 @@ func printBump(revision, bump uint64) {
 }
 
 func runRecover(args []string) error {
-	flags := toolFlags("recover", "recover --dir DIR [--bump-revision N] [--skip-entry N]")
+	flags := toolFlags("recover", "recover --dir DIR [--bump-revision N] [--skip-entry N] [--reset-clock]")
 	dir := flags.String("dir", "", "data `directory` of a node that is not running")
 	skip := flags.Uint64("skip-entry", 0, "leave out the entry of this `index`: the last resort when a node stops at it")
+	resetClock := flags.Bool("reset-clock", false, "set the group's clock back to this machine's, if it is ahead")
 	bump := bumpFlag(flags)
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -197,7 +198,9 @@ func runRecover(args []string) error {
 	if *dir == "" {
 		return errors.New("give --dir; see redoubt recover --help")
 	}
-	r, err := newBackupTool().Recover(*dir, *skip, *bump)
+	tool := newBackupTool()
+	tool.ResetClock = *resetClock
+	r, err := tool.Recover(*dir, *skip, *bump)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}

@@ -32,6 +32,7 @@ const (
 	ReplicaLag  = "REPLICALAG"
 	Diverged    = "DIVERGED"
 	Backup      = "BACKUP"
+	Clock       = "CLOCK"
 	StuckMove   = "STUCKMOVE"
 	TLSExpiry   = "TLSEXPIRY"
 	TLSReload   = "TLSRELOAD"
@@ -79,6 +80,7 @@ func Kinds() []AlarmKind {
 		{ReplicaLag, Warning, "{member} lags behind its replication source"},
 		{Diverged, Warning, "the continuous backup belongs to another copy of this group"},
 		{Backup, Warning, "the continuous backup is failing"},
+		{Clock, Warning, "the group's clock differs from that of {member}"},
 		{StuckMove, Warning, "a slot move is stuck"},
 		{TLSExpiry, Warning, "a TLS certificate of {member} needs renewal"},
 		{TLSReload, Warning, "{member} cannot load its changed TLS files"},
