@@ -138,7 +138,8 @@ type Group struct {
 
 	mu                  sync.Mutex
 	peerStatus          map[uint64]PeerStatus
-	helloErrsByAddress  map[string]error // why there was no answer from a client address in the last round
+	helloErrsByAddress  map[string]error         // why there was no answer from a client address in the last round
+	progressByNode      map[uint64]applyProgress // of this node and the members that answer
 	lastHello           map[uint64]receivedHello
 	claimedByOtherGroup bool  // see foreign.go
 	caughtUpAtNanos     int64 // monotonic nanoseconds: when this node had last applied all that the leader had
@@ -216,6 +217,7 @@ func (g *Group) run() {
 		g.SetAddresses(g.machine.Members())
 		g.compare()
 		g.Staleness()
+		g.trackProgress()
 		g.alarmBoard.Update(g.Alarms())
 		g.OnHelloRound()
 		if g.register() {

@@ -28,6 +28,7 @@ const (
 	FullDisk    = "FULLDISK"
 	NoMemory    = "NOMEMORY"
 	Lost        = "LOST"
+	Stalled     = "STALLED"
 	Certificate = "CERTIFICATE"
 	ReplicaLag  = "REPLICALAG"
 	Diverged    = "DIVERGED"
@@ -75,6 +76,7 @@ func Kinds() []AlarmKind {
 		{FullDisk, Critical, "{member} refuses writes that need more space, because its disk is full"},
 		{NoMemory, Critical, "{member} refuses writes that need more space, because it has reached maxmemory"},
 		{Lost, Warning, "{member} is unreachable"},
+		{Stalled, Warning, "{member} does not replicate"},
 		{Recovering, Warning, "{member} is recovering from a power loss"},
 		{Certificate, Warning, "TLS connections with {member} are rejected"},
 		{ReplicaLag, Warning, "{member} lags behind its replication source"},
@@ -164,6 +166,11 @@ func Merge(own []Alarm, shards []Shard, names map[string]string) (merged []Alarm
 	}
 	slices.SortStableFunc(merged, func(a, b Alarm) int { return rank(a.Name) - rank(b.Name) })
 	return merged
+}
+
+// IsRaised reports whether a node has an alarm.
+func IsRaised(alarms []Alarm, name, node string) bool {
+	return slices.ContainsFunc(alarms, func(a Alarm) bool { return a.Name == name && a.Node == node })
 }
 
 func (a *Alarm) problem() string {

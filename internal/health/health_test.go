@@ -16,20 +16,20 @@ func TestSummarize(t *testing.T) {
 		severity Severity
 		title    string
 	}{
-		{Group{3, 3, true, false, nil}, "", "ok", OK, "Reads and writes work"},
-		{Group{3, 3, true, true, nil}, "", "", OK, "This replica group serves reads only"},
-		{Group{3, 1, true, false, nil}, "LOST", "", Outage, "The group has lost its quorum, so only READONLY reads work"},
-		{Group{3, 3, false, false, nil}, "", "", Outage, "The group has no leader now, so reads and writes wait"},
-		{Group{3, 2, false, false, nil}, "LOST POWERLOSS", "", Outage,
+		{Group{3, 3, true, false, nil, 0}, "", "ok", OK, "Reads and writes work"},
+		{Group{3, 3, true, true, nil, 0}, "", "", OK, "This replica group serves reads only"},
+		{Group{3, 1, true, false, nil, 0}, "LOST", "", Outage, "The group has lost its quorum, so only READONLY reads work"},
+		{Group{3, 3, false, false, nil, 0}, "", "", Outage, "The group has no leader now, so reads and writes wait"},
+		{Group{3, 2, false, false, nil, 0}, "LOST POWERLOSS", "", Outage,
 			"The group has stopped, because a majority of its voters may have lost writes in a crash"},
-		{Group{3, 2, true, false, nil}, "LOWDISK LOST", "", Warning, "Reads and writes work, but ams-1 is unreachable"},
-		{Group{3, 3, true, false, nil}, "LOST FULLDISK", "", Critical,
+		{Group{3, 2, true, false, nil, 0}, "LOWDISK LOST", "", Warning, "Reads and writes work, but ams-1 is unreachable"},
+		{Group{3, 3, true, false, nil, 0}, "LOST FULLDISK", "", Critical,
 			"ams-1 refuses writes that need more space, because its disk is full"},
-		{Group{3, 3, true, true, nil}, "REPLICALAG", "", Warning,
+		{Group{3, 3, true, true, nil, 0}, "REPLICALAG", "", Warning,
 			"This replica group serves reads only, but ams-1 lags behind its replication source"},
-		{Group{3, 3, true, false, nil}, "FUTURE", "", Warning, "Reads and writes work, but ams-1 has raised the alarm FUTURE"},
-		{Group{3, 3, true, false, nil}, "LOWDISK", "silent", Outage, "Some slots of the cluster are not served"},
-		{Group{3, 3, true, false, nil}, "", "restored", Outage, "Some slots of the cluster are not served"},
+		{Group{3, 3, true, false, nil, 0}, "FUTURE", "", Warning, "Reads and writes work, but ams-1 has raised the alarm FUTURE"},
+		{Group{3, 3, true, false, nil, 0}, "LOWDISK", "silent", Outage, "Some slots of the cluster are not served"},
+		{Group{3, 3, true, false, nil, 0}, "", "restored", Outage, "Some slots of the cluster are not served"},
 	} {
 		var own []Alarm
 		for name := range strings.FieldsSeq(test.alarms) {
@@ -39,6 +39,14 @@ func TestSummarize(t *testing.T) {
 		if s := Summarize(test.group); s.Severity != test.severity || s.Title != test.title {
 			t.Errorf("%+v: %d, %q; want %d, %q", test.group, s.Severity, s.Title, test.severity, test.title)
 		}
+	}
+}
+
+func TestStalledVoterDoesNotCount(t *testing.T) {
+	s := Summarize(Group{Voters: 3, ReachableVoters: 3, StalledVoters: 1, HasLeader: true, Alarms: []Alarm{{Name: Stalled, Member: "n3"}}})
+	if s.Title != "Reads and writes work, but n3 does not replicate" ||
+		s.QuorumText != "2 of 3 voters replicate, 2 are needed, so losing one more would stop the group" {
+		t.Errorf("Summarize = %+v", s)
 	}
 }
 

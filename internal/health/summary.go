@@ -11,6 +11,7 @@ type Group struct {
 	HasLeader               bool
 	IsReplica               bool    // the group replicates from a source, and refuses writes
 	Alarms                  []Alarm // from Merge
+	StalledVoters           int     // reachable voters that have the alarm Stalled
 }
 
 // Summary describes the health of a group.
@@ -26,9 +27,12 @@ func Summarize(g Group) Summary {
 	needed := g.Voters/2 + 1
 	s := Summary{Severity: OK, Title: "Reads and writes work"}
 	s.QuorumText = fmt.Sprintf("%d of %d voters answer, %d are needed", g.ReachableVoters, g.Voters, needed)
+	if g.StalledVoters > 0 {
+		s.QuorumText = fmt.Sprintf("%d of %d voters replicate, %d are needed", g.ReachableVoters-g.StalledVoters, g.Voters, needed)
+	}
 	if g.Voters == 1 && g.ReachableVoters == 1 {
 		s.QuorumText = "the only voter answers, and the group stops without it"
-	} else if g.ReachableVoters == needed {
+	} else if g.ReachableVoters-g.StalledVoters == needed {
 		s.QuorumText += ", so losing one more would stop the group"
 	}
 	if g.IsReplica {

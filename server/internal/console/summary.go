@@ -63,6 +63,9 @@ func summarize(g *GroupPage) HealthSummary {
 		}
 		if h.Voters++; m.reachable {
 			h.ReachableVoters++
+			if g.hasAlarm(&m, health.Stalled) {
+				h.StalledVoters++
+			}
 		} else {
 			unreachableVoters = append(unreachableVoters, m)
 		}
@@ -117,7 +120,7 @@ func (m *MemberRow) setSeverity(g *GroupPage) {
 }
 
 func (g *GroupPage) hasAlarm(m *MemberRow, name string) bool {
-	return slices.ContainsFunc(g.Alarms, func(a health.Alarm) bool { return a.Name == name && a.Node == m.nodeID })
+	return health.IsRaised(g.Alarms, name, m.nodeID)
 }
 
 // quorumLacksSpace reports whether the voters with free disk space are too few for a quorum. All

@@ -23,6 +23,9 @@ func (g *Group) Summary() health.Summary {
 		h.Voters++
 		if m.Reachable || m.Err == nil {
 			h.ReachableVoters++
+			if health.IsRaised(g.Alarms, health.Stalled, m.ID) {
+				h.StalledVoters++
+			}
 		}
 	}
 	return health.Summarize(h)
@@ -72,9 +75,13 @@ func (g *Group) Write(w io.Writer) error {
 			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.AppliedIndex), m.failure())
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\tanswers\n",
+		state := "answers"
+		if health.IsRaised(g.Alarms, health.Stalled, m.ID) {
+			state = "STALLED"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
 			printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.AppliedIndex), formatSyncTime(m.LogSyncTime),
-			m.ClientCount, formatSize(m.MemoryBytes), formatSize(m.DiskBytes))
+			m.ClientCount, formatSize(m.MemoryBytes), formatSize(m.DiskBytes), state)
 	}
 	if err := table.Flush(); err != nil || len(g.Shards) == 0 {
 		return err

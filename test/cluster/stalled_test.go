@@ -1,0 +1,37 @@
+package cluster
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/process"
+)
+
+// The third node announces a Raft port on which nothing listens.
+func TestMemberThatGetsNoEntries(t *testing.T) {
+	if !*slowAlarms {
+		t.Skip("it takes a quarter of a minute: `make alarms` runs it")
+	}
+	r := form(t, 3)
+	cutOff := r.Nodes[2]
+	closed, err := process.FreePort()
+	r.must(err)
+	cutOff.Kill()
+	r.must(cutOff.Launch("--cluster-announce-bus-port", strconv.Itoa(closed)))
+	awaitAlarms := func(stalled bool) {
+		r.must(until(r.Timeout, func() error {
+			_, _ = r.Nodes[0].Do("INCR", "writes") // it fails during an election
+			alarms, err := r.Nodes[0].Do("RAFT", "ALARM", "LIST")
+			if err != nil || strings.Contains(alarms.String(), "STALLED") != stalled {
+				return fmt.Errorf("the alarms are %s, %v", alarms, err)
+			}
+			return nil
+		}))
+	}
+	awaitAlarms(true)
+	cutOff.Kill()
+	r.must(cutOff.Start())
+	awaitAlarms(false)
+}
