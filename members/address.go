@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"strconv"
@@ -31,7 +32,11 @@ func ownAddresses(view *conf.View) (a Addresses, err error) {
 	if bind == "" {
 		bind = "127.0.0.1"
 	}
-	host, announced := advertisedHost(bind), view.String("cluster-announce-ip")
+	announced := view.String("cluster-announce-ip")
+	if bind == "*" && needsIPv6(announced, advertisedHost("::*")) {
+		bind = "::*" // the transport takes that for both families
+	}
+	host := advertisedHost(bind)
 	if announced != "" {
 		host = announced
 	}
@@ -53,6 +58,14 @@ func ownAddresses(view *conf.View) (a Addresses, err error) {
 		a.ClientAddress = net.JoinHostPort(clientHost(view, host), strconv.FormatInt(client, 10))
 	}
 	return a, nil
+}
+
+// needsIPv6 reports whether members may reach a node over IPv6: at the host that it announces, or
+// else at its first address. Raft's port asks for no password, so it does not listen there
+// otherwise.
+func needsIPv6(announced, first string) bool {
+	ip := net.ParseIP(cmp.Or(announced, first))
+	return ip == nil || ip.To4() == nil
 }
 
 // freePort returns a port that nobody listens on now.
