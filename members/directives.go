@@ -59,7 +59,7 @@ func (g *Group) LoadDirectives() error {
 		return errNoState
 	}
 	var propose, adopt [][2]string
-	view, defaults := g.Conf.View(), conf.Default().View()
+	view, defaults, last := g.Conf.View(), conf.Default().View(), g.readGiven()
 	for _, d := range conf.Directives() {
 		if !IsShared(&d) {
 			continue
@@ -69,6 +69,8 @@ func (g *Group) LoadDirectives() error {
 		switch {
 		case given != defaults.Canonical(d.Name) && given != value:
 			propose = append(propose, [2]string{d.Name, given})
+		case known && g.givenDirectives.resets(last, d.Name, defaults.Canonical(d.Name), value, view.Bool("reset-removed-directives")):
+			propose = append(propose, [2]string{d.Name, defaults.Canonical(d.Name)})
 		case known && value != given:
 			adopt = append(adopt, [2]string{d.Name, value})
 			if g.Conf.Given(d.Name) {
@@ -87,13 +89,13 @@ func (g *Group) LoadDirectives() error {
 	if updates := g.memoryUpdates(logged); len(updates) > 0 {
 		g.Submit(ConfigRequest(updates), nil) // startup does not wait for it
 	}
-	if len(propose) == 0 {
-		return nil
-	}
-	if err := g.SubmitAndWait(ConfigRequest(propose)...); err != nil {
-		return err
+	if len(propose) > 0 {
+		if err := g.SubmitAndWait(ConfigRequest(propose)...); err != nil {
+			return err
+		}
 	}
 	g.logChanged(propose, logged)
+	g.writeGiven(last)
 	return nil
 }
 

@@ -119,6 +119,8 @@ type Group struct {
 	OwnAddresses Addresses // of this node; set by Find
 	JoinPlan     JoinPlan  // how this node finds its group; set by Find
 
+	givenDirectives givenDirectives // set by Find
+
 	// These are set by Start.
 	replica        *replica.Replica
 	machine        *sm.Machine

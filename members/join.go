@@ -36,6 +36,7 @@ type JoinPlan struct {
 // Find decides how this node finds its group. It inspects the data directory, and queries the
 // members that --join or --initial-cluster name until it knows.
 func (g *Group) Find() (err error) {
+	g.givenDirectives = givenIn(g.Conf)
 	if g.OwnAddresses, err = ownAddresses(g.Conf.View()); err != nil {
 		return err
 	}

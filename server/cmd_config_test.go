@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -114,12 +115,17 @@ func TestIgnoredConfigurationIsLogged(t *testing.T) {
 		{"--requirepass first --history-max-changes 5", ""},
 		{"--requirepass second", ""},
 		{"--requirepass first", superseded},
-		{"--requirepass second --history-max-changes 1000000", overridden}, // the default
+		{"--requirepass second --history-max-changes 1000000", ""},         // the default, which is new
+		{"--requirepass second --history-max-changes 1000000", overridden}, // the same line, after CONFIG SET
 		{"--requirepass third --user default on nopass +@read", ignored},
 		{"--user default on nopass +@read", ""},
 	} {
 		var log talk.Log
-		startNodeLogging(t, &log, append(strings.Fields(start.options), "--dir", dir)...).Close()
+		n := startNodeLogging(t, &log, append(strings.Fields(start.options), "--dir", dir)...)
+		if err := n.writer.Await(0, members.ConfigRequest([][2]string{{"history-max-changes", "5"}})...); err != nil {
+			t.Fatal(err)
+		}
+		n.Close()
 		for _, warning := range []string{superseded, overridden, ignored} {
 			if strings.Contains(log.String(), warning) != (warning == start.warning) {
 				t.Errorf("%s: the log is wrong about %q:\n%s", start.options, warning, log.String())

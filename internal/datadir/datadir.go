@@ -20,6 +20,9 @@ const (
 	Members = "MEMBERS"
 	Ballast = "ballast"
 
+	// Directives has the group-wide directives that the last startup was given.
+	Directives = "DIRECTIVES"
+
 	// Unfinished exists while redoubt restore or recover works, and after one that was interrupted.
 	// Only these tools read it.
 	Unfinished = "UNFINISHED"
