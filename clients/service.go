@@ -39,6 +39,7 @@ type Options struct {
 	Stats  *diagnostics.Stats // the service adds to these counters
 	TLS    *tlsconf.ActiveConfig
 	Node   Node
+	RunID  string // of this process
 
 	KeyCommands  [][]command.Spec
 	NodeCommands []declare.Command[*Session]
@@ -77,6 +78,7 @@ type Service struct {
 	replica          *replica.Replica // decides when a read may run, and when a reply may be sent
 	node             Node
 	memoryLimitBytes int64
+	runID            string
 	socketPerm       os.FileMode
 	forwardsToShards bool // in a shard, clients are not redirected: see forward.go
 
@@ -123,7 +125,8 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	svc := &Service{
 		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, tls: o.TLS,
-		node: o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
+		runID: o.RunID,
+		node:  o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
 	svc.searchCursors.Now, svc.searchCursors.Random = func() time.Duration { return time.Duration(svc.mono()) }, rand.Uint64
 	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})

@@ -118,6 +118,16 @@ func (s *Space) AnyLocked(now int64) bool {
 	return slices.ContainsFunc(s.databaseLocks, func(l databaseLock) bool { return now < l.deadlineMillis })
 }
 
+// LockingJobs returns the jobs that have a lock at that time. It needs the store's read lock.
+func (s *Space) LockingJobs(now int64) (jobs []uint64) {
+	for _, l := range s.databaseLocks {
+		if now < l.deadlineMillis {
+			jobs = append(jobs, l.jobID)
+		}
+	}
+	return jobs
+}
+
 // leaseIsLocked reports whether a lease has keys in a locked database.
 func (s *Space) leaseIsLocked(id uint64, now int64) bool {
 	if !s.AnyLocked(now) {

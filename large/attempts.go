@@ -246,14 +246,17 @@ type submitResult struct {
 func (j *job) submit(request []byte) <-chan submitResult {
 	done := make(chan submitResult, 1)
 	if j.o.Context.Err() == nil {
-		batch := j.o.Writer.Open(len(request), commit.EvictionRequests{})
-		batch.EncodedRequests = append(batch.EncodedRequests, request...)
-		batch.RequestCount++
-		decided := func(reply []byte, failed bool) { done <- submitResult{string(reply), failed} }
-		batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2, ReplyReceiver: decided})
-		j.o.Writer.Done(batch, nil)
+		submit(j.o.Writer, request, func(reply []byte, failed bool) { done <- submitResult{string(reply), failed} })
 	}
 	return done
+}
+
+func submit(w *commit.Writer, request []byte, decided func(reply []byte, failed bool)) {
+	batch := w.Open(len(request), commit.EvictionRequests{})
+	batch.EncodedRequests = append(batch.EncodedRequests, request...)
+	batch.RequestCount++
+	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2, ReplyReceiver: decided})
+	w.Done(batch, nil)
 }
 
 // await returns the reply to a request. It returns at once if done is nil.

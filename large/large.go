@@ -45,7 +45,8 @@ const (
 type Options struct {
 	Context          context.Context
 	Conf             *conf.Set
-	MemoryLimitBytes int64 // bytes that the node may use; 0 if that is not known
+	RunID            string // of this process
+	MemoryLimitBytes int64  // bytes that the node may use; 0 if that is not known
 	Machine          *sm.Machine
 	Writer           *commit.Writer
 	KeyLocks         *KeyLocks
@@ -162,7 +163,7 @@ func (j *job) runInSlot() error {
 
 // runWithLocks runs the job's attempts, and keeps its locks alive on all nodes.
 func (j *job) runWithLocks() (err error) {
-	j.ID = rand.Uint64()
+	j.ID = runTag(j.o.RunID)<<32 | uint64(rand.Uint32())
 	ctx, cancel := context.WithCancel(j.o.Context)
 	defer cancel()
 	j.o.KeyLocks.acquire(ctx, j.ID, j.keysToLock)

@@ -1,13 +1,17 @@
 package members
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // PeerStatus is the last answer of a member.
 type PeerStatus struct {
 	HelloReply
 	Age time.Duration // since it arrived
 	roundTripStats
-	receivedAtNanos int64 // monotonic nanoseconds
+	previousRunID   string // of the member's last process before this one; "" if that is not known
+	receivedAtNanos int64  // monotonic nanoseconds
 }
 
 // LastStatus returns the last answer of a member, however old. It returns false if there was none.
@@ -31,6 +35,22 @@ func (g *Group) RecentStatus(node uint64) (PeerStatus, bool) {
 func (g *Group) Silence(node uint64) time.Duration {
 	h, _ := g.LastStatus(node)
 	return time.Duration(g.Clock.Mono() - max(h.receivedAtNanos, g.startedAtNanos))
+}
+
+// ExitedRunIDs returns the run IDs of other members' processes that have exited: another process
+// has taken their place, or nothing listens at their address.
+func (g *Group) ExitedRunIDs() (list []string) {
+	closed := g.closedAddresses()
+	for _, m := range g.Members() {
+		h, ok := g.LastStatus(m.NodeID)
+		if h.previousRunID != "" {
+			list = append(list, h.previousRunID)
+		}
+		if ok && slices.Contains(closed, m.ClientAddress) {
+			list = append(list, h.RunID)
+		}
+	}
+	return list
 }
 
 // HighestKnownIndex returns the index of the last log entry that this node knows any member to

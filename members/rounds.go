@@ -94,8 +94,12 @@ func (g *Group) recordResult(address string, err error) {
 // and took its round trip.
 func (g *Group) recordStatus(h *HelloReply, sentAt int64, took time.Duration) {
 	g.mu.Lock()
+	last := g.peerStatus[h.NodeID]
+	if last.RunID != h.RunID {
+		last.previousRunID = last.RunID
+	}
 	g.peerStatus[h.NodeID] = PeerStatus{
-		HelloReply: *h, roundTripStats: g.peerStatus[h.NodeID].withSample(took), receivedAtNanos: g.Clock.Mono(),
+		HelloReply: *h, roundTripStats: last.withSample(took), receivedAtNanos: g.Clock.Mono(), previousRunID: last.previousRunID,
 	}
 	if leader := g.replica.Leader(); leader.Known && leader.ID == h.NodeID && g.catchUpTarget.at == 0 {
 		g.catchUpTarget.applied, g.catchUpTarget.at = h.AppliedIndex, sentAt

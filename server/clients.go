@@ -7,6 +7,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 	return clients.New(clients.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.workerPool, Stats: &srv.stats, TLS: &srv.clientTLS,
 		KeyCommands: o.Commands, NodeCommands: srv.commands(), MemoryLimitBytes: srv.memoryLimitBytes, SocketPerm: o.SocketPerm,
+		RunID: srv.runID,
 		Node: clients.Node{
 			Shards:         srv.shards,
 			Loading:        &srv.startingUp,

@@ -115,7 +115,7 @@ func (c *maintenance) step() {
 		c.srv.writer.CountGarbage() // the writer needs the result, on every node that takes writes
 		return
 	}
-	if c.pendingProposals.Load() > 0 {
+	if c.pendingProposals.Load() > 0 || c.abortOrphans() {
 		return
 	}
 	// no key may change during CLIENT PAUSE; in a replica group, the source expires and evicts keys

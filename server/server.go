@@ -249,6 +249,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.group.StartClock(); err != nil {
 		return err
 	}
+	srv.abortOrphanedJobs()
 	srv.writer.AccessTracking.Begin(srv.clock.Estimate())
 	srv.maintenance = startMaintenance(srv)
 	srv.group.CompareContent()

@@ -12,7 +12,7 @@ import (
 
 // BackgroundJob is a command or a MULTI block that runs in the background.
 type BackgroundJob struct {
-	ID              uint64 // random
+	ID              uint64 // unique among the running jobs of the group
 	EncodedRequest  []byte
 	DB              uint32   // DB and Args may be given instead of EncodedRequest, which Plan then builds
 	Args            [][]byte // Plan and RunOnScratch overwrite the list

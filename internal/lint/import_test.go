@@ -111,7 +111,7 @@ var mayImport = map[string]string{
 
 	// The node and the program.
 	"server": `shards internal/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
-		backup/archive internal/objectstore replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+		backup/archive internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
 
 	"server/internal/console":   "internal/client internal/health",
