@@ -109,7 +109,7 @@ s3:
 # The alarms that take half a minute.
 .PHONY: alarms
 alarms:
-	go test ./test/cluster -count=1 -v -run 'TestFrozenSource|TestMemberThatGetsNoEntries' -args -slow-alarms
+	go test ./test/cluster -count=1 -v -run 'TestFrozenSource|TestMemberThatGetsNoEntries|TestStatusNames' -args -slow-alarms
 
 goredis:
 	cd test/goredis && go test -count=1 ./...

@@ -54,7 +54,7 @@ func (svc *Service) Attach(m *sm.Machine) {
 	svc.machine = m
 	svc.largeWriteRunner = large.New(large.Options{
 		Context: svc.ctx, Conf: svc.conf, MemoryLimitBytes: svc.memoryLimitBytes, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks,
-		EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run, RunID: svc.runID,
+		EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run, RunID: svc.runID, OnRun: svc.stats.LongRequests.Begin,
 	})
 	m.ObserveScripts(scriptObserver{svc})
 }

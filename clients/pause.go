@@ -22,12 +22,12 @@ type clientPauseState struct {
 func (p *clientPauseState) active() bool { return p.isActive.Load() }
 
 // stops reports whether a command must wait for the end of the pause, and parks its session if so.
-// In mode ALL every command must wait, and otherwise each command that may write.
+// In mode ALL almost every command must wait, and otherwise each one that may write.
 func (p *clientPauseState) stops(s *Session, e *commandEntry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case s.svc.mono() >= p.untilNanos:
+	case s.svc.mono() >= p.untilNanos, reportsHealth(e):
 		return false
 	case p.pausesAllCommands, mayWrite(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.commands, func(
 		q queuedCommand,
@@ -41,6 +41,11 @@ func (p *clientPauseState) stops(s *Session, e *commandEntry) bool {
 		return true
 	}
 	return false
+}
+
+// reportsHealth reports whether members or redoubt status need a command to learn of a pause.
+func reportsHealth(e *commandEntry) bool {
+	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm"}, e.name)
 }
 
 // mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and

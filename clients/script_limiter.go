@@ -35,9 +35,11 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 	}
 	defer svc.scriptLimiter.release()
 	var began time.Time // at the first call of Overdue, which most scripts never make
+	end := func() {}
+	defer func() { end() }()
 	timed := command.ScriptTimeLimit{CheckTime: func() error {
 		if began.IsZero() {
-			began = time.Now()
+			began, end = time.Now(), svc.stats.LongRequests.Begin("a read-only script")
 		}
 		if limit := large.TimeLimit(svc.conf.View()); time.Since(began) > limit || svc.ctx.Err() != nil {
 			return command.TimeLimitError(limit.Milliseconds())

@@ -28,6 +28,8 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.FullDisk, describeProblem: (*Server).fullDiskReason, runsDuringStartup: true},
 		{alarmName: health.LowDisk, describeProblem: (*Server).lowDiskReason, runsDuringStartup: true},
 		{alarmName: health.NoMemory, describeProblem: (*Server).noMemoryReason, runsDuringStartup: true},
+		{alarmName: health.Paused, describeProblem: (*Server).pausedReason},
+		{alarmName: health.SlowRequest, describeProblem: (*Server).slowRequestReason},
 		{alarmName: health.Slots, describeProblem: func(srv *Server) string { return srv.shards.DownReason() }},
 		{alarmName: health.Removed, describeProblem: func(srv *Server) string { return srv.shards.RemovedReason() }},
 		{alarmName: health.StuckMove, describeProblem: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
@@ -100,6 +102,37 @@ func (srv *Server) noMemoryReason() string {
 		limit = "maxmemory or max-data-size"
 	}
 	return "the data needs more memory than " + limit + ": this member refuses writes that need more space; delete, or raise " + limit
+}
+
+// clientDelayMax is how long a pause or one request may delay clients without an alarm. After the
+// same time Redis answers BUSY during a script.
+const clientDelayMax = 5 * time.Second
+
+// trackPause is called once a second.
+func (srv *Server) trackPause() {
+	if srv.clients.Paused() {
+		srv.pausedSeconds.Add(1)
+	} else {
+		srv.pausedSeconds.Store(0)
+	}
+}
+
+func (srv *Server) pausedReason() string {
+	paused := time.Duration(srv.pausedSeconds.Load()) * time.Second
+	if paused <= clientDelayMax || !srv.clients.Paused() {
+		return ""
+	}
+	return fmt.Sprintf("CLIENT PAUSE has been in force for %s: CLIENT UNPAUSE on this member ends a pause of writes, and a restart "+
+		"ends a pause of all commands", paused)
+}
+
+func (srv *Server) slowRequestReason() string {
+	r, ok := srv.stats.LongRequests.Oldest()
+	if !ok || time.Since(r.Began) < clientDelayMax {
+		return ""
+	}
+	return fmt.Sprintf("%s has been running for %s, and other clients may be waiting for it; it is aborted after request-time-max",
+		r.Command, time.Since(r.Began).Round(time.Second))
 }
 
 // Thresholds of the alarms about a replica group's link.

@@ -250,6 +250,7 @@ func (c *maintenance) compactStep() bool {
 func (c *maintenance) housekeeping() {
 	srv := c.srv
 	srv.clients.Maintain()
+	srv.trackPause()
 	srv.group.RaiseSemantics()
 	srv.group.SlewClock(housekeepingInterval)
 	srv.sampleLoad()

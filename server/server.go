@@ -121,6 +121,8 @@ type Server struct {
 	// does not
 	quorumWaitStartNanos atomic.Int64
 
+	pausedSeconds atomic.Int64 // for how many rounds of housekeeping CLIENT PAUSE has been in force
+
 	diskSpace     diskspace.Disk
 	compactingLog atomic.Bool // the Raft log is being compacted because the disk is full
 	writeErrors   writeErrorThrottle

@@ -11,7 +11,8 @@ import (
 
 // Stats are the counters that INFO shows. CONFIG RESETSTAT resets them.
 type Stats struct {
-	Slots atomic.Pointer[SlotStats] // nil unless they are counted
+	Slots        atomic.Pointer[SlotStats] // nil unless they are counted
+	LongRequests LongRequests
 
 	TotalConnections    atomic.Int64
 	RejectedConnections atomic.Int64

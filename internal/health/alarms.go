@@ -27,6 +27,8 @@ const (
 	Foreign     = "FOREIGN"
 	FullDisk    = "FULLDISK"
 	NoMemory    = "NOMEMORY"
+	Paused      = "PAUSED"
+	SlowRequest = "SLOWREQUEST"
 	Lost        = "LOST"
 	Stalled     = "STALLED"
 	Certificate = "CERTIFICATE"
@@ -75,6 +77,7 @@ func Kinds() []AlarmKind {
 		{Foreign, Critical, "the node at the address of {member} belongs to another group"},
 		{FullDisk, Critical, "{member} refuses writes that need more space, because its disk is full"},
 		{NoMemory, Critical, "{member} refuses writes that need more space, because it has reached maxmemory"},
+		{Paused, Critical, "{member} makes its clients wait, because of CLIENT PAUSE"},
 		{Lost, Warning, "{member} is unreachable"},
 		{Stalled, Warning, "{member} does not replicate"},
 		{Recovering, Warning, "{member} is recovering from a power loss"},
@@ -83,6 +86,7 @@ func Kinds() []AlarmKind {
 		{Diverged, Warning, "the continuous backup belongs to another copy of this group"},
 		{Backup, Warning, "the continuous backup is failing"},
 		{Clock, Warning, "the group's clock differs from that of {member}"},
+		{SlowRequest, Warning, "a request on {member} is slow"},
 		{StuckMove, Warning, "a slot move is stuck"},
 		{TLSExpiry, Warning, "a TLS certificate of {member} needs renewal"},
 		{TLSReload, Warning, "{member} cannot load its changed TLS files"},

@@ -26,7 +26,7 @@ type Group struct {
 	Alarms         []health.Alarm // of the group and of all shards
 	Shards         []health.Shard // none if the group is not a shard
 	Term           string
-	Revision       string
+	Revision       string // empty if the node pauses all commands
 }
 
 // Member is one node of a group. The fields up to AppliedIndex come from the node that was queried
@@ -92,11 +92,6 @@ func (g *Group) query(c *client.Conn) error {
 		return err
 	}
 	g.Term = info.Pairs()["term"]
-	revisions, err := c.Do(replyTimeout, "INFO", "revisions")
-	if err != nil {
-		return err
-	}
-	g.Revision = client.InfoFields(revisions.Text)["revision_current"]
 	members, err := c.Do(replyTimeout, "RAFT", "MEMBERS")
 	if err != nil {
 		return err
@@ -112,16 +107,24 @@ func (g *Group) query(c *client.Conn) error {
 		return ErrJoining
 	}
 	slices.SortFunc(g.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	return g.queryAlarms(c)
+	return g.queryAlarms(c, info.Pairs()["node"])
 }
 
-func (g *Group) queryAlarms(c *client.Conn) error {
-	alarms, err := c.Do(replyTimeout, "RAFT", "ALARM", "LIST")
+func (g *Group) queryAlarms(c *client.Conn, node string) error {
+	reply, err := c.Do(replyTimeout, "RAFT", "ALARM", "LIST")
 	if err != nil {
 		return err
 	}
-	shards, err := c.Do(shardListTimeout, "RAFT", "SHARD", "LIST")
-	if err != nil && !client.Refused(err) { // the user may lack the permission, or the version the command
+	alarms := health.ParseAlarms(reply)
+	var shards client.Reply
+	switch revisions, err := c.Do(replyTimeout, "INFO", "revisions"); {
+	case err == nil:
+		g.Revision = client.InfoFields(revisions.Text)["revision_current"]
+		shards, err = c.Do(shardListTimeout, "RAFT", "SHARD", "LIST")
+		if err != nil && !client.Refused(err) { // the user may lack the permission, or the version the command
+			return err
+		}
+	case !health.IsRaised(alarms, health.Paused, node):
 		return err
 	}
 	names := map[string]string{}
@@ -131,7 +134,7 @@ func (g *Group) queryAlarms(c *client.Conn) error {
 		}
 	}
 	g.Shards = health.ParseShards(shards)
-	g.Alarms = health.Merge(health.ParseAlarms(alarms), g.Shards, names)
+	g.Alarms = health.Merge(alarms, g.Shards, names)
 	return nil
 }
 

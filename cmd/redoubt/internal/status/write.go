@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -58,7 +59,8 @@ func (g *Group) Write(w io.Writer) error {
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")
 	}
-	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n", printable(g.Revision), printable(g.Term), printable(g.QueriedAddress))
+	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n",
+		printable(cmp.Or(g.Revision, "unknown")), printable(g.Term), printable(g.QueriedAddress))
 	var newest int64
 	for _, m := range g.Members {
 		newest = max(newest, m.AppliedIndex)

@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
+)
+
+// TestStatusNamesWhatClientsWaitFor asks a node that pauses all commands, and that needs a
+// password.
+func TestStatusNamesWhatClientsWaitFor(t *testing.T) {
+	if !*slowAlarms {
+		t.Skip("it takes a quarter of a minute: `make alarms` runs it")
+	}
+	r := newRig(t, "--requirepass", "secret")
+	n := r.add()
+	r.must(n.Start())
+	script, operator := talk.DialWire(t, n.Addr()), talk.DialWire(t, n.Addr())
+	for _, c := range []*talk.Wire{script, operator} {
+		c.Send("AUTH", "secret")
+		c.Want("+ OK")
+	}
+	awaitStatus := func(want ...string) {
+		r.must(until(r.Timeout, func() error {
+			out, _ := exec.Command(r.Binary, "status", "--from", n.Addr(), "--pass", "secret").CombinedOutput()
+			for _, text := range want {
+				if !strings.Contains(string(out), text) {
+					return fmt.Errorf("the status lacks %q:\n%s", text, out)
+				}
+			}
+			return nil
+		}))
+	}
+	script.Send("EVAL", "while true do end", "0")
+	awaitStatus("ALARM SLOWREQUEST", "EVAL has been running")
+	operator.Send("CLIENT", "PAUSE", "600000", "ALL")
+	operator.Want("+ OK")
+	awaitStatus("ALARM PAUSED", "CLIENT UNPAUSE")
+}
