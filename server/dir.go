@@ -3,7 +3,9 @@ package server
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -128,5 +130,16 @@ func withOpenAdvice(dir string, err error) error {
 	case errors.As(err, &network), strings.Contains(text, "restore"):
 		return errors.New(text)
 	}
+	if !reportsDamage(err) {
+		return fmt.Errorf("%s; %s could not be opened, but this error does not show that its data are damaged: keep the directory, "+
+			"and remove the cause", text, dir)
+	}
 	return fmt.Errorf("%s; the data directory %s is damaged: check the disk, and restore the directory from a backup", text, dir)
+}
+
+// reportsDamage reports whether an error says that a file is missing or wrong. It goes by the text
+// too, because Pebble has no sentinels for all such errors.
+func reportsDamage(err error) bool {
+	return errors.Is(err, replica.ErrDamaged) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EIO) ||
+		regexp.MustCompile(`(?i)damaged|corrupt|checksum|malformed|size mismatch|does not exist`).MatchString(err.Error())
 }

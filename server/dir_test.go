@@ -1,11 +1,17 @@
 package server
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -33,4 +39,15 @@ func TestNewerDataAreNotCalledDamaged(t *testing.T) {
 		t.Fatalf("the format is not raised: %q", markers)
 	}
 	refused(sm.NewestSemantics)
+}
+
+func TestOnlyDamageIsCalledDamage(t *testing.T) {
+	for err, isDamage := range map[error]bool{
+		unix.ENOMEM: false, unix.EINVAL: false, context.DeadlineExceeded: false, errors.New("something new"): false,
+		replica.ErrDamaged: true, unix.EIO: true, unix.ENOENT: true, errors.New("pebble: corrupt manifest"): true,
+	} {
+		if got := withOpenAdvice("/d", fmt.Errorf("open: %w", err)).Error(); strings.Contains(got, "from a backup") != isDamage {
+			t.Errorf("the advice for %v is: %s", err, got)
+		}
+	}
 }
