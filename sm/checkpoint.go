@@ -92,6 +92,37 @@ func (c *Checkpoint) SecondOf(revision uint64) int64 {
 	return c.pinnedStore.space.Origin(revision).UnixSecond
 }
 
+// FirstFlush returns the first revision after from in which a database was flushed or swapped, or
+// 0.
+func (c *Checkpoint) FirstFlush(from uint64) (first uint64) {
+	c.pinnedStore.store.RLock()
+	defer c.pinnedStore.store.RUnlock()
+	view := c.pinnedStore.store.View()
+	for _, db := range view.Databases() {
+		for _, b := range view.Bindings(db.Database, from) {
+			if rev := b.SinceRev.Main; rev > from && rev <= c.Revision && (first == 0 || rev < first) {
+				first = rev
+			}
+		}
+	}
+	return first
+}
+
+// KeyCount returns about how many keys the checkpoint has. It counts the current ones, so it
+// returns false if a database has been flushed since.
+func (c *Checkpoint) KeyCount() (count int64, ok bool) {
+	c.pinnedStore.store.RLock()
+	defer c.pinnedStore.store.RUnlock()
+	view := c.pinnedStore.store.View()
+	for _, db := range view.Databases() {
+		if view.Rebound(db.Database, c.Revision) > 0 {
+			return 0, false
+		}
+		count += int64(view.Len(db.Keyspace))
+	}
+	return count, true
+}
+
 // announceCompaction calls Options.BeforeCompaction if the open batch has compacted.
 func (m *Machine) announceCompaction() {
 	if compacted := m.currentStore.Load().store.Compacted(); compacted != m.committedCompactedRev {

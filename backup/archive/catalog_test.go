@@ -61,7 +61,8 @@ func TestPlan(t *testing.T) {
 		{"10 10-15 15-20", second(9), "", 0},
 		{"10 10-15 15-20", second(10), "10 10-15", 0},
 		{"10 10-15 15-20", second(15), "10 10-15 15-20", 0},
-		{"10 10-15 15-20", second(20), "", 0},      // the second is not over
+		{"10 10-15 15-20", second(20), "10 10-15 15-20", 0}, // as --list shows it
+		{"10 10-15 15-20", second(21), "", 0},
 		{"10 10-15 20-25", RestoreTarget{}, "", 1}, // not silently an older state
 		{"10 10-15 20-25", RestoreTarget{Revision: 15}, "10 10-15", 1},
 		{"10 10-15 20-25 25 25-30", second(22), "", 1},

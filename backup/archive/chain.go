@@ -164,12 +164,17 @@ func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) er
 			digests, err = cp.WriteIncrement(w, h.From.Revision, c.tipDigests)
 			return err
 		})
+		if d, ok := cp.deletionSince(c.tipHeader); ok && err == nil {
+			err = c.group.putDeletion(ctx, d)
+		}
 		if err != nil {
 			cp.release()
 			c.nextVerificationAt = time.Time{} // the store may come back empty
 			return err
 		}
 		c.tipDigests = digests
+	} else if c.tipHeader != nil {
+		h.KeyCount = c.tipHeader.KeyCount // a newer count may include a deletion that the next increment has
 	}
 	c.tipHeader = &h
 	c.uploader.reportUpload(cp)

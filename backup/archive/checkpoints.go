@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -22,6 +23,9 @@ type checkpoint struct {
 	*sm.Checkpoint
 	header  objectHeader // without the fields that depend on the previous object
 	takenAt time.Time
+
+	firstFlushRev    uint64 // since the previous checkpoint; 0 if there is none
+	firstFlushSecond int64
 }
 
 func (c *checkpoint) release() {
@@ -80,7 +84,11 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 	if t := c.SlotTable; t != nil {
 		h.Shard, h.Slots, h.SlotsHash = t.Self, t.Owned().String(), slotsHash(t)
 	}
-	q.checkpoints = append(q.checkpoints, &checkpoint{c, h, takenAt})
+	if count, ok := c.KeyCount(); ok {
+		h.KeyCount = &count
+	}
+	flush := c.FirstFlush(previous)
+	q.checkpoints = append(q.checkpoints, &checkpoint{c, h, takenAt, flush, cmp.Or(c.SecondOf(flush), h.To.second())})
 	q.protectedAfterRev.Store(c.Revision)
 	return nil
 }

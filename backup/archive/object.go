@@ -4,6 +4,7 @@
 //
 //	object.go             names and format of the objects, with encryption.go
 //	catalog.go, plan.go   what can be restored from a list of objects, and what may be deleted
+//	deletions.go          records of mass deletions
 //	histories.go          the objects of a copy of the group
 //	policy.go             what members must agree on
 //	reader.go             listing, verifying and restoring
@@ -128,7 +129,8 @@ type objectHeader struct {
 	Writer     string `json:"writer,omitzero"`     // the host that has uploaded it
 	Recipients string `json:"recipients,omitzero"` // see recipientsDigest; empty if the body is not encrypted
 
-	CompactedRev uint64 `json:"compacted"` // at To
+	CompactedRev uint64 `json:"compacted"`     // at To
+	KeyCount     *int64 `json:"keys,omitzero"` // at about To; nil if it is not known
 
 	Seconds []sm.LastRevisionOfSecond `json:"seconds,omitzero"` // of an increment's revisions
 	// RevisionSecond is when To.Revision was made. If a group has another time for it, the group

@@ -40,6 +40,11 @@ func (c *restoreCatalog) plan(t RestoreTarget) ([]*backupObject, error) {
 	if t.Revision != 0 {
 		return nil, fmt.Errorf("revision %d cannot be restored%s", t.Revision, c.describe())
 	}
+	for _, r := range slices.Backward(c.restorableRanges) { // the backup has only the beginning of this second
+		if r.Last.second() == t.Time.Unix() {
+			return c.path(r.Last), nil
+		}
+	}
 	return nil, fmt.Errorf("the end of the second %s cannot be restored%s", formatSecond(t.Time.Unix()), c.describe())
 }
 
@@ -55,7 +60,7 @@ func (t RestoreTarget) liesIn(o *backupObject) bool {
 // cut returns up to which revision the last increment of a plan is applied, and the resulting
 // state.
 func (t RestoreTarget) cut(h *objectHeader) (upTo uint64, reached Point, err error) {
-	if t.Time.IsZero() && (t.Revision == 0 || t.Revision == h.To.Revision) {
+	if t.Time.IsZero() && (t.Revision == 0 || t.Revision == h.To.Revision) || t.Time.Unix() == h.To.second() {
 		return mvcc.WholeIncrement, h.To, nil
 	}
 	// The slot table has no revisions, and keys without their table would be lost or served twice.

@@ -41,7 +41,8 @@ type Summary struct {
 	Slots       string // that the shard owns at the end
 	Ranges      []RestorableRange
 	Gaps        []Gap
-	Histories   []History // empty unless copies of the group have uploaded too
+	Deletions   []Deletion // oldest first; only Summarize sets them
+	Histories   []History  // empty unless copies of the group have uploaded too
 }
 
 // NewReader returns a Reader for the store at an address, as in objectstore.Open. It outlasts short
@@ -80,7 +81,9 @@ func (r Reader) Summarize(ctx context.Context, group uint64) (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	return summarize(ctx, g, newCatalog(objects)), nil
+	s := summarize(ctx, g, newCatalog(objects))
+	s.Deletions, err = g.deletions(ctx)
+	return s, err
 }
 
 func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ func (g groupStore) deleteExpired(ctx context.Context, expired []*backupObject) 
 			err = g.store.Delete(ctx, g.path(markerFolder+p.name()))
 		}
 	}
-	return err
+	return errors.Join(err, g.forgetDeletions(ctx, last))
 }
 
 func (g groupStore) markers(ctx context.Context) (list []Point, err error) {

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime/debug"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup"
@@ -60,14 +63,22 @@ func targetFlags(flags *flag.FlagSet, c *backup.Continuous) {
 		})
 }
 
+// secondPattern captures a date, a time, and the hours and minutes of an offset. A name like CST is
+// ambiguous, so it may only follow an offset. --list prints the revision at the end.
+const secondPattern = `^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d(?:[.,]\d+)?) ?` +
+	`(?:Z|UTC|GMT|(?:UTC|GMT)?([+-]\d\d)(?::?(\d\d))?(?: [A-Z]+)?)(?: \(REVISION \d+\))?$`
+
 // parseSecond requires a time zone: a guess could restore a state that is hours off.
 func parseSecond(text string) (time.Time, error) {
 	if n, err := strconv.ParseUint(text, 10, 34); err == nil && n >= 1e9 {
 		return time.Unix(int64(n), 0), nil
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00", "2006-01-02 15:04:05 -0700"} {
-		t, err := time.Parse(layout, text)
-		switch {
+	if m := regexp.MustCompile(secondPattern).FindStringSubmatch(strings.ToUpper(strings.TrimSpace(text))); m != nil {
+		zone := "Z"
+		if m[3] != "" {
+			zone = m[3] + ":" + cmp.Or(m[4], "00")
+		}
+		switch t, err := time.Parse(time.RFC3339, m[1]+"T"+m[2]+zone); {
 		case err != nil || t.Unix() <= 0:
 		case t.Nanosecond() != 0: // the end of that second would include later changes
 			return time.Time{}, fmt.Errorf("it must be a whole second; the last one that ends before this time is %s",
@@ -151,6 +162,9 @@ func checkContinuous(from backup.Continuous) error {
 	return nil
 }
 
+// deletionsShownMax keeps the list short for an application that flushes a database regularly.
+const deletionsShownMax = 100
+
 func printSummary(s *archive.Summary) {
 	fmt.Printf("group %016x", s.GroupID)
 	if s.ShardID != 0 {
@@ -168,5 +182,12 @@ func printSummary(s *archive.Summary) {
 	}
 	for _, h := range s.Histories {
 		fmt.Printf("  CONFLICT: %s\n", h)
+	}
+	omitted := max(0, len(s.Deletions)-deletionsShownMax)
+	if omitted > 0 {
+		fmt.Printf("  %d earlier mass deletions are not shown\n", omitted)
+	}
+	for _, d := range s.Deletions[omitted:] {
+		fmt.Printf("  %s\n", d)
 	}
 }

@@ -154,3 +154,25 @@ func TestVoterWithoutBackup(t *testing.T) {
 		member.awaitBackupInfo("status", func(v string) bool { return v == "ok" })
 	}
 }
+
+func TestListShowsMassDeletions(t *testing.T) {
+	t.Parallel()
+	n, folder := startWithBackup(t)
+	n.do("EVAL", "for i = 1, 1500 do redis.call('SET', i, i) end redis.call('SET', 'kept', 1)", "0")
+	n.awaitBackup()
+	n.nextSecond()
+	n.do("EVAL", "for i = 1, 1500 do redis.call('DEL', i) end", "0")
+	n.awaitBackup()
+	n.nextSecond()
+	n.ask("FLUSHALL", "SET after 1")
+	n.awaitBackup()
+	n.Kill()
+	list := run(t, "restore", "--from", folder, "--list")
+	flush := regexp.MustCompile(`FLUSHALL.*the second before is (\S+)`).FindStringSubmatch(list)
+	end := regexp.MustCompile(` to (.*): bases`).FindStringSubmatch(list)
+	if flush == nil || end == nil || !strings.Contains(list, "1500 keys were deleted") {
+		t.Fatalf("the list is:\n%s", list)
+	}
+	restoreFrom(t, folder, "--to-time", flush[1]).want("KEYS *", `["kept"]`)
+	restoreFrom(t, folder, "--to-time", end[1]).want("KEYS *", `["after"]`)
+}
