@@ -7,7 +7,7 @@
 //	deletions.go          records of mass deletions
 //	histories.go          the objects of a copy of the group
 //	policy.go             what members must agree on
-//	reader.go             listing, verifying and restoring
+//	reader.go             listing, verifying and restoring, with shards.go
 //	uploader.go           the node's part, with checkpoints.go, chain.go, verify.go and status.go
 //
 // # Goroutines

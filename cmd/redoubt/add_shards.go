@@ -17,8 +17,9 @@ const addShardTimeout = 2 * time.Minute
 // runAddShards does RAFT SHARD ADD and BALANCE where there is no redis-cli, as in the container
 // image. It can be repeated until it succeeds.
 func runAddShards(args []string) error {
-	flags := toolFlags("add-shards", "add-shards [--from HOST:PORT] HOST:PORT...")
+	flags := toolFlags("add-shards", "add-shards [--from HOST:PORT] [--rejoin] HOST:PORT...")
 	from := remoteFlags(flags, "127.0.0.1:6379", "client `address` of a member of the first shard")
+	rejoins := flags.Bool("rejoin", false, "first connect those of the groups that were restored from backups of one cluster")
 	if err := parseLeadingFlags(flags, args); err != nil {
 		return err
 	}
@@ -29,8 +30,32 @@ func runAddShards(args []string) error {
 	if flags.NArg() == 0 || slices.ContainsFunc(flags.Args(), func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		return errors.New("after the options, give the client address of one member of each group; see redoubt add-shards --help")
 	}
-	if err := addShards(remote, flags.Args()); err != nil {
+	if *rejoins {
+		err = rejoinShards(remote, flags.Args())
+	}
+	if err == nil {
+		err = addShards(remote, flags.Args())
+	}
+	if err != nil {
 		return fmt.Errorf("add-shards: %w", err)
+	}
+	return nil
+}
+
+// rejoinShards sends RAFT SHARD REJOIN to each group, with the addresses of the others.
+func rejoinShards(first backup.Remote, addresses []string) error {
+	all := append([]string{first.Address}, addresses...)
+	for i, address := range all {
+		to := first
+		to.Address = address
+		c, err := client.Dial(to, dialTimeout)
+		if err != nil {
+			return err
+		}
+		_, err = c.Do(addShardTimeout, slices.Concat([]string{"RAFT", "SHARD", "REJOIN"}, all[:i], all[i+1:])...)
+		if c.Close(); err != nil && !strings.Contains(err.Error(), "not a shard that was restored") {
+			return fmt.Errorf("%s: %w", address, err)
+		}
 	}
 	return nil
 }

@@ -31,3 +31,14 @@ func FuzzParseSecond(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseShard(f *testing.F) {
+	for _, text := range []string{"0/1", "2/3", "3/3", "-1/3", "1/3x", "1"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if number, count, err := parseShard(text); err == nil && (number < 0 || number >= count) || err != nil && text == "2/3" {
+			t.Errorf("parseShard(%q) = %d, %d, %v", text, number, count, err)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/redoubt-db/redoubt/backup"
 )
@@ -140,27 +141,51 @@ func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 func runRestore(args []string) error {
 	flags := toolFlags("restore", "restore --from FILE --dir NEW [--bump-revision N]\n"+
 		"       redoubt restore --from URL --dir NEW [--to-time T | --to-revision N] [--group ID] [--bump-revision N]\n"+
+		"       redoubt restore --from URL --dir FOLDER --to-time T --all\n"+
 		"       redoubt restore --from URL --list")
 	file := flags.String("from", "", "`file` that redoubt backup wrote, or the folder or s3:// URL of a continuous backup")
 	list := flags.Bool("list", false, "show what can be restored from a continuous backup")
 	var continuous backup.Continuous
 	storeFlags(flags, &continuous)
 	targetFlags(flags, &continuous)
+	all := flags.Bool("all", false, "restore all shards, into the subfolders shard-0, shard-1 ... of --dir")
+	var shard, shardCount int
+	flags.Func("shard", "restore only one of those shards, into --dir itself; `N/COUNT` is as in 0/3", func(text string) (err error) {
+		shard, shardCount, err = parseShard(text)
+		return err
+	})
+	founders := flags.String("initial-cluster", "", "do nothing unless --self is the first of these `addresses`, has no data, and the "+
+		"others wait to form a group")
+	self := remoteFlagsAs(flags, "self", "", "this member's `address` in --initial-cluster")
 	dir := flags.String("dir", "", "data `directory` to be made; it must be empty or not there")
 	bump := bumpFlag(flags)
 	if err := parseFlags(flags, args); err != nil {
+		return err
+	}
+	remote, err := self()
+	if err != nil {
 		return err
 	}
 	url, isContinuous := continuousURL(*file)
 	switch {
 	case *file == "" || *dir == "" && !*list:
 		return errors.New("give --from and --dir; see redoubt restore --help")
-	case !isContinuous && (*list || continuous != backup.Continuous{}):
+	case *founders != "" && remote.Address == "" || *all && shardCount > 0:
+		return errors.New("--initial-cluster needs --self, and --all excludes --shard")
+	case *founders != "" && !foundsGroup(remote, strings.Split(*founders, ","), *dir):
+		fmt.Println("Nothing is restored: this member has data, or gets them from the others")
+		return nil
+	case !isContinuous && (*list || *all || shardCount > 0 || continuous != backup.Continuous{}):
 		return errors.New("these options need a continuous backup, and --from names neither a folder nor an s3:// URL")
+	}
+	switch continuous.URL = url; {
+	case *list:
+		return listContinuous(continuous)
+	case *all:
+		return restoreAll(continuous, *dir, *bump)
+	case shardCount > 0:
+		return restoreShard(continuous, shard, shardCount, *dir, *bump)
 	case isContinuous:
-		if continuous.URL = url; *list {
-			return listContinuous(continuous)
-		}
 		return restoreContinuous(continuous, *dir, *bump)
 	}
 	h, err := newBackupTool().Restore(*file, *dir, *bump)

@@ -15,41 +15,57 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// TestShardsToTheSameSecond restores a cluster whose slots have moved since its base backups.
+// TestShardsToTheSameSecond restores an encrypted cluster whose slots have moved since its base
+// backups, with one command.
 func TestShardsToTheSameSecond(t *testing.T) {
-	if !*shards {
-		t.Skip("it takes long; `make s3` runs it")
+	t.Parallel()
+	url := t.TempDir()
+	if *plainAddress != "" {
+		url = "s3://backups/shards?endpoint=http://" + *plainAddress
 	}
-	folder := t.TempDir()
-	args := []string{"--backup-url", folder, "--backup-interval", "50ms"}
-	one, two := start(t, "", args...), start(t, "", args...)
-	one.ask("SET a 1", "SET b 2", "RPUSH {b}list x y") // a has the slot 15495, and b has 3300
-	one.awaitBackup()
-	two.awaitBackup()
-	one.ask("RAFT SHARD ADD "+two.Addr, "RAFT SHARD MOVE 0-8191 "+two.Addr)
-	must(t, process.Until(startMax, one.checkShardsRest))
+	recipient, key := newKey(t)
+	args := []string{"--backup-url", url, "--backup-interval", "50ms", "--backup-recipients", recipient}
+	nodes := []*node{start(t, "", args...), start(t, "", args...), start(t, "", args...)}
+	one := nodes[0]
+	one.ask("SET a 1", "SET b 2", "RPUSH {c}list x y") // the slots are 15495, 3300 and 7365
+	for _, n := range nodes {
+		n.awaitBackup()
+	}
+	for i, slots := range []string{"3000-3999", "7000-7999"} {
+		one.ask("RAFT SHARD ADD "+nodes[i+1].Addr, "RAFT SHARD MOVE "+slots+" "+nodes[i+1].Addr)
+		must(t, process.Until(startMax, func() error { return one.checkShardsRest(i + 2) }))
+	}
 	one.ask("INCR a", "INCR b")
 	one.nextSecond()
 	second := one.nextSecond()
+	one.nextSecond() // the clocks of the shards may differ a little
 	one.ask("FLUSHALL")
-	for _, n := range []*node{one, two} {
+	for _, n := range nodes {
 		n.awaitBackup()
+	}
+	for _, n := range nodes {
 		n.Kill()
 	}
-	if out := run(t, "check", folder); !strings.Contains(out, `with slots "0-8191"`) || !strings.Contains(out, `with slots "8192-16383"`) {
+	if out := run(t, "check", url); !strings.Contains(out, `with slots "3000-3999", encrypted`) {
 		t.Errorf("check shows %s", out)
 	}
-	var restored []*node
-	for group := range strings.FieldsSeq(names(t, folder)) {
-		restored = append(restored, restoreFrom(t, folder, "--group", group, "--to-time", second))
+	folder := t.TempDir()
+	restore := []string{"restore", "--from", url, "--dir", folder, "--to-time", second}
+	refused(t, "the backup is encrypted", append(restore, "--all")...)
+	refused(t, "has 3 shards", append(restore, "--shard", "0/2")...)
+	refused(t, "each slot exactly once", append(restore, "--all", "--to-time", "1000000000")...)
+	run(t, append(restore, "--all", "--identity-file", key)...)
+	for i := range nodes {
+		nodes[i] = start(t, filepath.Join(folder, fmt.Sprint("shard-", i)))
 	}
-	for i, n := range restored {
-		n.eventually("RAFT SHARD REJOIN "+restored[1-i].Addr, "OK")
-	}
-	for _, n := range restored {
+	must(t, process.Until(startMax, func() error {
+		_, err := tool("add-shards", "--rejoin", "--from", nodes[0].Addr, nodes[1].Addr, nodes[2].Addr)
+		return err
+	}))
+	for _, n := range nodes {
 		n.eventually("GET a", `"2"`)
 		n.eventually("GET b", `"3"`)
-		n.want("LLEN {b}list", "(integer) 2")
+		n.eventually("LLEN {c}list", "(integer) 2")
 		n.want("DBSIZE", "(integer) 3")
 	}
 }
@@ -60,7 +76,7 @@ func TestShardToARevisionNextToNewUsers(t *testing.T) {
 	folder := t.TempDir()
 	one, two := start(t, ""), start(t, "", "--backup-url", folder, "--backup-interval", "50ms")
 	one.ask("RAFT SHARD ADD "+two.Addr, "RAFT SHARD MOVE 3300 "+two.Addr) // the slot of b
-	must(t, process.Until(startMax, one.checkShardsRest))
+	must(t, process.Until(startMax, func() error { return one.checkShardsRest(2) }))
 	two.ask("SET b 1")
 	two.awaitBackup()
 	two.ask("CONFIG SET backup-interval 1h", "INCR b", "INCR b")
@@ -75,9 +91,9 @@ func TestShardToARevisionNextToNewUsers(t *testing.T) {
 	}
 }
 
-// checkShardsRest returns an error unless there are two shards, and no slots move.
-func (n *node) checkShardsRest() error {
-	if list := n.ask("RAFT SHARD LIST"); strings.Count(list, `"ok"`) != 2 {
+// checkShardsRest returns an error unless there are that many shards, and no slots move.
+func (n *node) checkShardsRest(count int) error {
+	if list := n.ask("RAFT SHARD LIST"); strings.Count(list, `"ok"`) != count {
 		return errors.New(list)
 	}
 	return nil
@@ -107,7 +123,7 @@ func TestShardsWhileSlotsMove(t *testing.T) {
 		if _, seen := rounds[time.Now().Unix()]; !seen {
 			rounds[time.Now().Unix()] = round
 		}
-		if one.checkShardsRest() == nil {
+		if one.checkShardsRest(2) == nil {
 			moves++
 			one.ask("RAFT SHARD MOVE 0-8191 " + nodes[moves%2].Addr)
 		}
