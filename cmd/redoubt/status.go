@@ -44,7 +44,8 @@ func remoteFlagsAs(flags *flag.FlagSet, name, address, what string) (from func()
 var errNotServing = errors.New("the group does not serve all reads and writes now")
 
 func runStatus(args []string) error {
-	flags := toolFlags("status", "status [--from HOST:PORT]")
+	flags := toolFlags("status", "status [--from HOST:PORT] [--json]")
+	asJSON := flags.Bool("json", false, "print JSON, whose fields are stable")
 	from := remoteFlags(flags, "127.0.0.1:6379", "client `address` of any member of the group")
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -60,7 +61,11 @@ func runStatus(args []string) error {
 	if err != nil {
 		return fmt.Errorf("status: %w; --from names a node that runs, REDISCLI_AUTH its password", err)
 	}
-	if err := group.Write(os.Stdout); err != nil {
+	write := group.Write
+	if *asJSON {
+		write = group.WriteJSON
+	}
+	if err := write(os.Stdout); err != nil {
 		return err
 	}
 	if group.Summary().Severity == health.Outage {

@@ -58,6 +58,11 @@ const (
 	Outage            // some keys are not served, or a replica group gets no updates
 )
 
+// String returns the name that docs/alarms.md and redoubt status --json use.
+func (s Severity) String() string {
+	return [...]string{OK: "ok", Warning: "warning", Critical: "critical", Outage: "outage"}[s]
+}
+
 // AlarmKind describes the alarms of one name.
 type AlarmKind struct {
 	Name        string

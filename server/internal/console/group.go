@@ -68,6 +68,7 @@ type MemberRow struct {
 	unreachableFor  time.Duration
 	revision        uint64
 	replicationLink health.ReplicationLink
+	backup          health.BackupState
 }
 
 // LoadHistory has the samples that a node recorded at equal intervals, oldest first. A negative
@@ -210,7 +211,7 @@ func (c *Console) queryMember(ctx context.Context, own *commandSender, m *Member
 		a = other
 	}
 	// all sections would take several times as long, on the loop of that member's clients
-	info, err := a.do("INFO", "server", "clients", "memory", "replication", "revisions")
+	info, err := a.do("INFO", "server", "clients", "memory", "persistence", "replication", "revisions")
 	if err != nil {
 		return err
 	}
@@ -221,6 +222,7 @@ func (c *Console) queryMember(ctx context.Context, own *commandSender, m *Member
 	if free, ok := f["disk_free_bytes"]; ok {
 		m.Free = formatSize(client.Number(free))
 	}
+	m.backup = health.ParseBackup(f)
 	m.revision, _ = strconv.ParseUint(f["revision_current"], 10, 64)
 	if m.replicationLink = health.ParseLink(f); m.isSelf {
 		g.Revision, g.MaxMemory = f["revision_current"], client.Number(f["maxmemory"])

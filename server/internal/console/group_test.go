@@ -73,7 +73,7 @@ func TestSeverities(t *testing.T) {
 func TestReplicaGroupIsNotGreen(t *testing.T) {
 	g, err := newConsole(t, &fakeNode{replies: map[string]string{
 		"RAFT INFO": wire([]any{"node", "1"}), "RAFT MEMBERS": wire([]any{[]any{"node", "1", "role", "voter"}}),
-		"INFO server clients memory replication revisions": wire("slave_read_only:1\r\n"),
+		"INFO server clients memory persistence replication revisions": wire("slave_read_only:1\r\n"),
 	}}).readGroup(t.Context(), spanShort)
 	if err != nil || g.Summary.State != "note" || g.Members[0].State != "read-only" {
 		t.Errorf("%+v, %v", g, err)
@@ -155,5 +155,12 @@ func TestStoppedGroup(t *testing.T) {
 	if err != nil || !strings.HasPrefix(g.Summary.Title, "The group has stopped") ||
 		!strings.Contains(g.Summary.Text, "resume-after-power-loss") {
 		t.Errorf("%+v, %v", g, err)
+	}
+}
+
+func TestSummaryHasAgeOfBackup(t *testing.T) {
+	leader := MemberRow{Role: "leader", reachable: true, backup: health.BackupState{Status: "err", Age: time.Hour}}
+	if s := summarize(&GroupPage{Members: []MemberRow{leader}, hasQuorum: true}); !strings.HasSuffix(s.Text, "failing, and 1h0m0s old.") {
+		t.Errorf("the summary is %q", s.Text)
 	}
 }

@@ -92,6 +92,11 @@ func summarize(g *GroupPage) HealthSummary {
 	if h.IsReplica {
 		s.Text += " Replica of " + sentence(g.replicationLink.String())
 	}
+	for _, m := range g.Members {
+		if m.backup.Status != "" && m.Role == "leader" {
+			s.Text += " " + sentence(m.backup.String())
+		}
+	}
 	return s
 }
 

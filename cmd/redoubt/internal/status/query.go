@@ -48,6 +48,7 @@ type Member struct {
 	MemoryBytes     int64 // bytes
 	DiskBytes       int64 // bytes
 	ReplicationLink health.ReplicationLink
+	Backup          health.BackupState
 }
 
 // ErrJoining is returned if the node that was asked belongs to no group yet.
@@ -157,7 +158,7 @@ func (m *Member) query(to client.Remote) error {
 		return err
 	}
 	f := client.InfoFields(r.Text)
-	m.ReplicationLink = health.ParseLink(f)
+	m.ReplicationLink, m.Backup = health.ParseLink(f), health.ParseBackup(f)
 	m.Version = f["redoubt_version"]
 	m.Uptime = time.Duration(client.Number(f["uptime_in_seconds"])) * time.Second
 	m.ClientCount, m.MemoryBytes, m.DiskBytes = client.Number(f["connected_clients"]), client.Number(f["used_memory"]),

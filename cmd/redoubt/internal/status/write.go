@@ -42,6 +42,16 @@ func (g *Group) link() (link health.ReplicationLink) {
 	return link
 }
 
+// backup returns the state of the continuous backup, as the leader sees it.
+func (g *Group) backup() health.BackupState {
+	for _, m := range g.Members {
+		if m.IsLeader {
+			return m.Backup
+		}
+	}
+	return health.BackupState{}
+}
+
 // Write writes the summary, the alarms, and tables of the members and the shards.
 func (g *Group) Write(w io.Writer) error {
 	summary := g.Summary()
@@ -58,6 +68,9 @@ func (g *Group) Write(w io.Writer) error {
 	}
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")
+	}
+	if b := g.backup(); b.Status != "" {
+		fmt.Fprintf(w, "%s.\n", b)
 	}
 	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n",
 		printable(cmp.Or(g.Revision, "unknown")), printable(g.Term), printable(g.QueriedAddress))

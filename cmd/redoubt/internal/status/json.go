@@ -1,0 +1,112 @@
+package status
+
+import (
+	"encoding/json"
+	"io"
+	"strconv"
+
+	"github.com/redoubt-db/redoubt/internal/health"
+)
+
+// These types are a stable interface, which docs/monitoring.md describes. Add fields, but never
+// remove or rename one. A value that is not known is null, and a list is never null.
+
+type groupJSON struct {
+	Health      string           `json:"health"`
+	Summary     string           `json:"summary"`
+	Revision    *int64           `json:"revision"`
+	Term        *int64           `json:"term"`
+	Alarms      []alarmJSON      `json:"alarms"`
+	Members     []memberJSON     `json:"members"`
+	Shards      []shardJSON      `json:"shards"`
+	Backup      *backupJSON      `json:"backup"`
+	Replication *replicationJSON `json:"replication"`
+}
+
+type alarmJSON struct {
+	Name     string `json:"name"`
+	Severity string `json:"severity"`
+	Member   string `json:"member"`
+	Reason   string `json:"reason"`
+}
+
+type memberJSON struct {
+	ID           string  `json:"id"`
+	Name         string  `json:"name"`
+	Address      string  `json:"address"`
+	Role         string  `json:"role"`
+	IsLeader     bool    `json:"leader"`
+	State        string  `json:"state"`
+	AppliedIndex *int64  `json:"applied_index"`
+	Version      *string `json:"version"`
+	MemoryBytes  *int64  `json:"memory_bytes"`
+	DiskBytes    *int64  `json:"disk_bytes"`
+}
+
+type shardJSON struct {
+	ID     string `json:"id"`
+	State  string `json:"state"`
+	Leader string `json:"leader"`
+	Slots  string `json:"slots"`
+	Keys   *int64 `json:"keys"`
+}
+
+type backupJSON struct {
+	Status    string `json:"status"`
+	AgeMillis *int64 `json:"age_ms"`
+	BaseTime  *int64 `json:"base_time"`
+}
+
+type replicationJSON struct {
+	Source    string `json:"source"`
+	State     string `json:"state"`
+	LagMillis *int64 `json:"lag_ms"`
+}
+
+// WriteJSON writes what Write does, for programs.
+func (g *Group) WriteJSON(w io.Writer) error {
+	summary := g.Summary()
+	out := groupJSON{Health: summary.Severity.String(), Summary: summary.Title, Revision: number(g.Revision), Term: number(g.Term),
+		Alarms: []alarmJSON{}, Members: []memberJSON{}, Shards: []shardJSON{}}
+	for _, a := range g.Alarms {
+		out.Alarms = append(out.Alarms, alarmJSON{a.Name, health.KindOf(a.Name).Severity.String(), a.Member, a.Reason})
+	}
+	for _, m := range g.Members {
+		out.Members = append(out.Members, g.memberJSON(&m))
+	}
+	for _, s := range g.Shards {
+		out.Shards = append(out.Shards, shardJSON{s.ID, s.State, s.Leader, s.Slots, known(s.Keys, s.Keys >= 0)})
+	}
+	if b := g.backup(); b.Status != "" {
+		out.Backup = &backupJSON{b.Status, known(b.Age.Milliseconds(), b.Age >= 0), known(b.BaseTime.Unix(), !b.BaseTime.IsZero())}
+	}
+	if l := g.link(); l.Source != "" {
+		out.Replication = &replicationJSON{l.Source, l.State, known(l.Lag.Milliseconds(), l.Lag >= 0)}
+	}
+	encoder := json.NewEncoder(w)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(out)
+}
+
+func (g *Group) memberJSON(m *Member) memberJSON {
+	state, answers := "ok", m.Err == nil
+	if !answers && !m.Reachable {
+		state = "lost"
+	} else if health.IsRaised(g.Alarms, health.Stalled, m.ID) {
+		state = "stalled"
+	}
+	return memberJSON{m.ID, m.Name, m.Address, m.Role, m.IsLeader, state, known(m.AppliedIndex, m.AppliedIndex >= 0),
+		known(m.Version, answers), known(m.MemoryBytes, answers), known(m.DiskBytes, answers)}
+}
+
+func number(text string) *int64 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	return known(n, err == nil)
+}
+
+func known[T any](value T, isKnown bool) *T {
+	if !isKnown {
+		return nil
+	}
+	return &value
+}
