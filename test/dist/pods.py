@@ -3,7 +3,7 @@
 
 A pod is a process with the rendered command, environment and user. It has a network namespace with a new address for each start, and a
 root directory that holds only what the image and its volumes hold. A shared /etc/hosts stands in for DNS. The script enters private
-namespaces first, so nothing stays behind. It needs root, redis-cli, openssl and python3-yaml, and a program built without cgo.
+namespaces first, so nothing stays behind. It needs root, redis-cli, openssl, age and python3-yaml, and a program built without cgo.
 """
 import http.server
 import itertools
@@ -11,6 +11,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -87,27 +88,36 @@ class Pod:
         os.link(PROGRAM, self.root / "redoubt")
         os.link(HOSTS, self.root / "etc/hosts")
         run("mount", "-t", "proc", "proc", self.root / "proc")
-        for mount in self.container.get("volumeMounts", []):
+        containers = [*self.spec.get("initContainers", []), self.container]
+        for mount in {m["name"]: m for c in containers for m in c.get("volumeMounts", [])}.values():
             path = self.root / mount["mountPath"][1:]
             volume = next((v for v in self.spec.get("volumes", []) if v["name"] == mount["name"]), None)
             run("install", "-d", "-g", group, "-m", "755" if volume else "2775", path)
-            if volume:
-                run("install", "-g", group, "-m", f"{volume['secret']['defaultMode']:o}", *TLS.iterdir(), path)
+            if volume and "secret" in volume:
+                files = (WORK / volume["secret"]["secretName"]).iterdir()
+                run("install", "-g", group, "-m", f"{volume['secret']['defaultMode']:o}", *files, path)
+            elif volume:
+                run("mount", "--bind", volume["hostPath"]["path"], path)
             else:
                 (path / "lost+found").mkdir()
 
     def start(self):
+        """Runs the containers in order. A shell waits for an init container, and is then replaced by the last one."""
         env = {}
         for source in self.container.get("envFrom", []):
             env |= secrets[source["secretRef"]["name"]]
         for variable in self.container["env"]:
             ref = variable["valueFrom"].get("secretKeyRef")
             env[variable["name"]] = secrets[ref["name"]][ref["key"]] if ref else self.name
-        args = [re.sub(r"\$\$|\$\((\w+)\)", lambda m: env[m[1]] if m[1] else "$", a) for a in self.container["args"]]
         user = "{runAsUser}:{runAsGroup}".format(**self.spec["securityContext"])
+
+        def command(container):
+            args = [re.sub(r"\$\$|\$\((\w+)\)", lambda m: env[m[1]] if m[1] else "$", a) for a in container["args"]]
+            return shlex.join([shutil.which("nsenter"), f"--net=/run/netns/{self.namespace}", shutil.which("chroot"),
+                               f"--userspec={user}", str(self.root), *ENTRYPOINT, *args])
+        script = " && ".join([*map(command, self.spec.get("initContainers", [])), "exec " + command(self.container)])
         with open(WORK / f"{self.name}.log", "a") as log:
-            self.process = subprocess.Popen([shutil.which("nsenter"), f"--net=/run/netns/{self.namespace}", shutil.which("chroot"),
-                                             f"--userspec={user}", self.root, *ENTRYPOINT, *args], env=env, stdout=log, stderr=log)
+            self.process = subprocess.Popen(["/bin/sh", "-c", script], env=env, stdout=log, stderr=log)
 
     def delete(self, crash=False, volume=False):
         self.process.kill() if crash else self.process.terminate()
@@ -187,7 +197,7 @@ def uninstall():
     for pod in list(running.values()):
         pod.delete(crash=True)
     for root in WORK.glob("db-*/"):
-        run("umount", root / "proc")
+        run("umount", *(m for m in root.iterdir() if m.is_mount() or m.name == "backups"))
         shutil.rmtree(root)
     keys = 0
 
@@ -229,6 +239,10 @@ def test_group():
         assert running["db-redoubt-s0-0"].cli("RAFT", "REMOVE", running[name].host + ":6379") == "OK\n"
     apply(three)
     check("scaled back to three", 3)
+    for config, want in ({"maxmemory-policy": "allkeys-lru"}, "allkeys-lru"), ({}, "noeviction"):
+        apply(render(config={"ballast-size": 1000000} | config))
+        assert want in running["db-redoubt-s0-0"].cli("CONFIG", "GET", "maxmemory-policy"), want
+    check("a directive was added and removed", 3)
     secrets["password"]["password"] = "rotated"
     bucket = http.server.ThreadingHTTPServer(("10.0.0.1", 9000), Bucket)
     threading.Thread(target=bucket.serve_forever, daemon=True).start()
@@ -268,6 +282,35 @@ def test_shards():
     check("back to two shards", 3, 2)
 
 
+def test_restore():
+    global keys
+    run("install", "-d", "-m", "777", WORK / "backups", WORK / "key")
+    run("age-keygen", "-o", WORK / "key/identity")
+    recipient = run("age-keygen", "-y", WORK / "key/identity").strip()
+    values = {"shards": 2, "tls": {"secretName": "tls"}, "config": {"ballast-size": 0, "backup-interval": "200ms"},
+              "extraVolumes": [{"name": "backups", "hostPath": {"path": str(WORK / "backups")}}],
+              "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
+              "backup": {"url": "/backups", "recipients": [recipient]}}
+    apply(render(**values))
+    check("two shards with an encrypted backup", 3, 2)
+    saved, second = keys, int(time.time()) + 1
+    until("that second is over", lambda: time.time() > second + 2)
+    check("later writes", 3, 2)
+    for pod in running.values():
+        until(f"{pod.name} has a verified backup", lambda: "backup_status:ok" in pod.cli("INFO", "persistence"))
+    until("both shards have uploaded after that second", lambda: len(re.findall(
+        "bases", run(PROGRAM, "restore", "--from", WORK / "backups", "--list"))) == 2 and time.time() > second + 4)
+    uninstall()
+    keys = saved
+    restored = render(restore={"url": "/backups", "toTime": second, "identitySecretName": "key"}, **values)
+    apply(restored)
+    until("the later writes are gone", lambda: running["db-redoubt-s0-0"].cli("DBSIZE") == f"{saved}\n")
+    check("both shards started from the backup", 3, 2)
+    running["db-redoubt-s1-0"].delete(crash=True, volume=True)
+    apply(restored)
+    check("a pod that had restored lost its volume", 3, 2)
+
+
 began = time.monotonic()
 os.umask(0o022)
 shutil.copy(sys.argv[1], PROGRAM)
@@ -283,3 +326,5 @@ run("sh", "-ec", f"""mount -t tmpfs none /run; mount --bind {HOSTS} /etc/hosts; 
 test_group()
 uninstall()
 test_shards()
+uninstall()
+test_restore()

@@ -44,10 +44,22 @@ func TestHelmChart(t *testing.T) {
 	install("one", `{etcd: {enabled: true}}`, "StatefulSet"+twoServices+budget+" NetworkPolicy")
 	install("one", `{replicas: 5, podDisruptionBudget: {enabled: false}, networkPolicy: {enabled: false}}`, "StatefulSet"+twoServices)
 	install("one", `{replicas: 5, shards: 2}`, "StatefulSet StatefulSet"+twoServices+" Job"+budget+budget+" NetworkPolicy")
+	for _, lower := range []string{"replicas=3,shards=2", "replicas=5,shards=1"} {
+		out, err := a.attempt("", "helm", "upgrade", "one", chart, "--set", "auth.secretName=password,"+lower)
+		if err == nil || !strings.Contains(out, "allowScaleDown") {
+			t.Errorf("the upgrade to %s printed %q, want a refusal", lower, out)
+		}
+	}
+	install("one", `{allowScaleDown: true}`, "StatefulSet"+twoServices+budget+" NetworkPolicy")
 	everything := `shards: 2, clusterEnabled: true, tls: {secretName: tls}, config: {maxmemory: 1000000000, notify-keyspace-events: K$},
 		backup: {url: "s3://bucket/prefix?region=a", credentialsSecretName: s3}, persistence: {storageClass: fast},
 		nodeSelector: {disk: ssd}, tolerations: [{key: db, operator: Exists}], priorityClassName: high, podAnnotations: {a: b},
 		networkPolicy: {clientsFrom: [{podSelector: {}}], metricsFrom: [{namespaceSelector: {}}]},
+		restore: {url: /backups, toTime: "2027-01-08T17:03:11Z", identitySecretName: key}, spread: {zones: DoNotSchedule},
+		serviceAccountName: backups, labels: {team: a}, podLabels: {team: b}, extraEnv: [{name: A, value: b}],
+		extraVolumes: [{name: backups, persistentVolumeClaim: {claimName: b}}], extraVolumeMounts: [{name: backups, mountPath: /backups}],
+		affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {
+			nodeSelectorTerms: [{matchExpressions: [{key: db, operator: Exists}]}]}}},
 		serviceMonitor: {enabled: true, labels: {release: prometheus}}`
 	everything = strings.ReplaceAll(everything, "\t", " ")
 	for _, tag := range []string{"first", "second"} { // a Job cannot be changed, so the upgrade must replace it
@@ -60,6 +72,8 @@ func TestHelmChart(t *testing.T) {
 		"db --set auth.secretName=a,replica=5":                  "replica",
 		"db --set auth.secretName=a,config.appendonly=true":     "appendonly",
 		"db --set auth.secretName=a,etcd.enabled=true,shards=2": "needs shards: 1",
+		"db --set auth.secretName=a,restore.url=/b,shards=2":    "needs toTime",
+		"db --set auth.secretName=a,podLabels.shard=a":          "shard",
 		strings.Repeat("x", 39) + " --set auth.secretName=a":    "longer than 46",
 	} {
 		out, err := a.attempt("", "helm", append(append([]string{"install"}, strings.Fields(args)...), chart)...)

@@ -8,6 +8,7 @@ image:
 
 shards: 1             # each is a Raft group, and a StatefulSet
 replicas: 3           # members of each shard; three survive the loss of one, five the loss of two
+allowScaleDown: false # an upgrade may lower these two only with this; remove the members or shards first
 clusterEnabled: false # true requires clients for Redis Cluster; otherwise the nodes forward commands to their shard
 clusterDomain: cluster.local
 
@@ -23,9 +24,17 @@ etcd:
   enabled: false # serve etcd's API on port 2379; it needs a single shard
 
 backup:
-  url: ""                   # s3://bucket/prefix for the continuous backup
-  credentialsSecretName: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  url: ""                   # s3://bucket/prefix for the continuous backup, or a folder on one of extraVolumes
+  credentialsSecretName: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; or put credentials=... in the URL
+  recipients: []            # public keys of age, for which the backup is encrypted
   retention: 7d
+
+# A new installation starts from this continuous backup. It uses the credentials above.
+restore:
+  url: ""
+  toTime: ""             # such as 2027-01-08T17:03:11Z; the default is the newest state, but shards need it
+  group: ""              # the ID from restore --list, if several groups have a backup there; not for shards
+  identitySecretName: "" # a Secret whose key "identity" has the private key of an encrypted backup
 
 # Further directives, such as maxmemory: 2gb. Put yes and no in quotes.
 config: {}
@@ -43,11 +52,23 @@ resources:
 spread:
   zones: ScheduleAnyway
   nodes: DoNotSchedule
+  # With DoNotSchedule: while there are fewer zones or nodes than this, each gets only one member of a shard.
+  minZones: 1
+  minNodes: 3
 
 nodeSelector: {}
+affinity: {}
 tolerations: []
 priorityClassName: ""
+serviceAccountName: "" # an existing ServiceAccount, for example one with a role for the bucket
 podAnnotations: {}
+podLabels: {}
+labels: {} # of all objects other than pods
+
+# For the members' containers.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 podDisruptionBudget:
   enabled: true

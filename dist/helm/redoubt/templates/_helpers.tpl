@@ -29,6 +29,9 @@ shard: {{ index . 1 | quote }}
 {{ include "redoubt.instance" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- with .Values.labels }}
+{{ toYaml . }}
+{{- end }}
 {{- end -}}
 
 {{/* A pod has the DNS name POD.DOMAIN. */}}
@@ -66,17 +69,24 @@ imagePullSecrets:
 {{- with .Values.nodeSelector }}
 nodeSelector: {{ toJson . }}
 {{- end }}
+{{- with .Values.affinity }}
+affinity: {{ toJson . }}
+{{- end }}
 {{- with .Values.tolerations }}
 tolerations: {{ toJson . }}
 {{- end }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ quote . }}
 {{- end }}
-{{- with .Values.tls.secretName }}
-volumes:
-  - name: tls
-    secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
 {{- end }}
+{{- end -}}
+
+{{/* The volume with the certificates, as an element of a list. */}}
+{{- define "redoubt.tlsVolume" -}}
+- name: tls
+  secret: {secretName: {{ quote .Values.tls.secretName }}, defaultMode: 288} # 0440
 {{- end -}}
 
 {{/* The fields that their containers share. */}}
@@ -97,4 +107,37 @@ env:
       secretKeyRef:
         name: {{ required "auth.secretName must name a Secret with the password" .Values.auth.secretName | quote }}
         key: {{ quote .Values.auth.key }}
+{{- end -}}
+
+{{/* The fields that the containers of a member share: the one that restores, and the server. */}}
+{{- define "redoubt.memberContainer" -}}
+{{ include "redoubt.container" . }}
+  {{- range .Values.extraEnv }}
+  - {{ toJson . }}
+  {{- end }}
+{{- with .Values.backup.credentialsSecretName }}
+envFrom:
+  - secretRef: {name: {{ quote . }}}
+{{- end }}
+resources: {{ toJson .Values.resources }}
+volumeMounts:
+  - {name: data, mountPath: /data}
+  {{- if .Values.tls.secretName }}
+  - {name: tls, mountPath: /tls, readOnly: true}
+  {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end -}}
+
+{{/* Fails if an upgrade would stop pods that may still be members. Without a cluster, lookup finds nothing. */}}
+{{- define "redoubt.checkScaleDown" -}}
+{{- $name := include "redoubt.name" . -}}
+{{- $first := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-s0" $name) -}}
+{{- if and $first (lt (int .Values.replicas) (int $first.spec.replicas)) -}}
+{{- fail "lowering replicas can lose the quorum: run RAFT REMOVE for the last pods first, and then set allowScaleDown" -}}
+{{- end -}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-s%d" $name (int .Values.shards)) -}}
+{{- fail "lowering shards can lose keys: run RAFT SHARD REMOVE for the last shards first, and then set allowScaleDown" -}}
+{{- end -}}
 {{- end -}}

@@ -3,11 +3,17 @@ metadata:
   labels:
     {{- include "redoubt.instance" . | nindent 4 }}
     app.kubernetes.io/component: add-shards
+    {{- with .Values.podLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
   {{- with .Values.podAnnotations }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:
   {{- include "redoubt.pod" . | nindent 2 }}
+  {{- if .Values.tls.secretName }}
+  volumes: {{- include "redoubt.tlsVolume" . | nindent 4 }}
+  {{- end }}
   restartPolicy: OnFailure
   containers:
     - name: add-shards
@@ -17,6 +23,9 @@ spec:
         --from, {{ include "redoubt.address" (list . 0 0) | quote }},
         {{- if .Values.tls.secretName }}
         --tls, --cacert, /tls/ca.crt, --cert, /tls/tls.crt, --key, /tls/tls.key,
+        {{- end }}
+        {{- if (default dict .Values.restore).url }}
+        --rejoin,
         {{- end }}
         {{- range untilStep 1 (int .Values.shards) 1 }}
         {{ include "redoubt.address" (list $ . 0) | quote }},

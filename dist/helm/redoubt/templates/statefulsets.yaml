@@ -1,6 +1,15 @@
 {{- if and .Values.etcd.enabled (gt (int .Values.shards) 1) }}
 {{- fail "etcd.enabled needs shards: 1, because etcd's clients need all keys in one group" }}
 {{- end }}
+{{- if not .Values.allowScaleDown }}
+{{- include "redoubt.checkScaleDown" . }}
+{{- end }}
+{{- /* With --reuse-values, the values that a later chart has added are missing. */}}
+{{- $restore := default dict .Values.restore }}
+{{- if and $restore.url (gt (int .Values.shards) 1) (or (not $restore.toTime) $restore.group) }}
+{{- fail "with several shards, restore needs toTime, and takes no group" }}
+{{- end }}
+{{- $hasIdentity := and $restore.url $restore.identitySecretName }}
 {{- range $shard := until (int .Values.shards) }}
 {{- $selector := include "redoubt.shard" (list $ $shard) }}
 {{- /* The list ends at three, so that further replicas join without a restart of the others. */}}
@@ -26,6 +35,9 @@ spec:
   template:
     metadata:
       labels: {{- $selector | nindent 8 }}
+        {{- with $.Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with $.Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
@@ -37,21 +49,67 @@ spec:
           maxSkew: 1
           nodeTaintsPolicy: Honor
           whenUnsatisfiable: {{ $.Values.spread.zones }}
+          {{- if eq $.Values.spread.zones "DoNotSchedule" }}
+          minDomains: {{ default 1 $.Values.spread.minZones }}
+          {{- end }}
           labelSelector:
             matchLabels: {{- $selector | nindent 14 }}
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           nodeTaintsPolicy: Honor
           whenUnsatisfiable: {{ $.Values.spread.nodes }}
+          {{- if eq $.Values.spread.nodes "DoNotSchedule" }}
+          minDomains: {{ default 3 $.Values.spread.minNodes }}
+          {{- end }}
           labelSelector:
             matchLabels: {{- $selector | nindent 14 }}
+      {{- if or $.Values.tls.secretName $.Values.extraVolumes $hasIdentity }}
+      volumes:
+        {{- if $.Values.tls.secretName }}
+        {{- include "redoubt.tlsVolume" $ | nindent 8 }}
+        {{- end }}
+        {{- if $hasIdentity }}
+        - name: identity
+          secret: {secretName: {{ quote $restore.identitySecretName }}, defaultMode: 288, optional: true} # delete it afterwards
+        {{- end }}
+        {{- range $.Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+      {{- end }}
+      {{- if $restore.url }}
+      # It restores only on the first pod, and only while the group does not exist.
+      initContainers:
+        - name: restore
+          {{- include "redoubt.memberContainer" $ | nindent 10 }}
+            {{- if $hasIdentity }}
+            - {name: identity, mountPath: /identity, readOnly: true}
+            {{- end }}
+          args: [
+            restore,
+            --from, {{ include "redoubt.argument" $restore.url }},
+            --dir, /data,
+            --initial-cluster, {{ join "," $founders | quote }},
+            --self, "$(POD).{{ include "redoubt.domain" $ }}:6379",
+            {{- if $.Values.tls.secretName }}
+            --tls, --cacert, /tls/ca.crt, --cert, /tls/tls.crt, --key, /tls/tls.key,
+            {{- end }}
+            {{- with $restore.toTime }}
+            --to-time, {{ include "redoubt.argument" . }},
+            {{- end }}
+            {{- with $restore.group }}
+            --group, {{ include "redoubt.argument" . }},
+            {{- end }}
+            {{- if gt (int $.Values.shards) 1 }}
+            --shard, "{{ $shard }}/{{ $.Values.shards }}",
+            {{- end }}
+            {{- if $hasIdentity }}
+            --identity-file, /identity/identity,
+            {{- end }}
+          ]
+      {{- end }}
       containers:
         - name: redoubt
-          {{- include "redoubt.container" $ | nindent 10 }}
-          {{- with $.Values.backup.credentialsSecretName }}
-          envFrom:
-            - secretRef: {name: {{ quote . }}}
-          {{- end }}
+          {{- include "redoubt.memberContainer" $ | nindent 10 }}
           args: [
             --raft-bind, "*",
             --metrics-port, "9121",
@@ -59,6 +117,9 @@ spec:
             --initial-cluster, {{ join "," $founders | quote }},
             --requirepass, "$(REDISCLI_AUTH)",
             --masterauth, "$(REDISCLI_AUTH)",
+            {{- if not (regexMatch `^v?0\.[1-4]\.` $.Values.image.tag) }}
+            --reset-removed-directives, "yes",
+            {{- end }}
             {{- if $.Values.clusterEnabled }}
             --cluster-enabled, "yes",
             {{- end }}
@@ -79,6 +140,9 @@ spec:
             {{- with $.Values.backup.url }}
             --backup-url, {{ include "redoubt.argument" . }},
             --backup-retention, {{ include "redoubt.argument" $.Values.backup.retention }},
+            {{- with $.Values.backup.recipients }}
+            --backup-recipients, {{ join " " . | quote }},
+            {{- end }}
             {{- end }}
             {{- range $name, $value := $.Values.config }}
             {{ printf "--%s" $name | quote }}, {{ include "redoubt.argument" $value }},
@@ -100,12 +164,6 @@ spec:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 5
-          resources: {{ toJson $.Values.resources }}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            {{- if $.Values.tls.secretName }}
-            - {name: tls, mountPath: /tls, readOnly: true}
-            {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
