@@ -106,6 +106,11 @@ failover:
 s3:
 	bash test/backup/s3.sh
 
+# Failovers, differing settings, wrong clocks, copies of a disk and lost objects, for DURATION: an ok status must mean a right restore.
+.PHONY: backup-faults
+backup-faults:
+	go test ./test/backup -count=1 -timeout 24h -v -run TestOkMeansRestorable -args -duration $(DURATION) -seed $(SEED) $(ARGS)
+
 # The alarms that take half a minute.
 .PHONY: alarms
 alarms:
