@@ -30,6 +30,9 @@ func jsonGet(c *ReadCall) (resp.Value, error) {
 		case c.Is(i, "SPACE"):
 			option = &format.Space
 		default:
+			if len(paths) > 0 && !w.AsRelease4 { // the size of one path is limited, but not their number
+				w.Allocate(jsondoc.ParsedBytes(c.At(i)))
+			}
 			path, err := c.jsonPath(w, i)
 			if err != nil {
 				return resp.None, err

@@ -66,6 +66,9 @@ func (t *jsonTarget) edit() (*jsondoc.Editor, []jsondoc.Match, error) {
 	}
 	e := t.Edit(t.w)
 	matches, err := t.path.Select(t.w, nil, e.Doc)
+	if err == nil {
+		e.Grow(len(matches))
+	}
 	return &e, matches, err
 }
 
@@ -110,16 +113,22 @@ func jsonSetOne(c *WriteCall, m jsonSetMode) (resp.Value, error) {
 	return resp.OK(), nil
 }
 
+// jsonMSet replies with null, as JSON.SET does, if one of the paths has no parent.
 func jsonMSet(c *WriteCall) (resp.Value, error) {
 	if c.Len()%3 != 1 {
 		return WrongArity("JSON.MSET"), nil
 	}
+	reply := resp.OK()
 	for i := 1; i < c.Len(); i += 3 {
-		if _, err := c.setJSON(i, jsonSetMode{event: "json.mset"}); err != nil {
+		done, err := c.setJSON(i, jsonSetMode{event: "json.mset"})
+		if err != nil {
 			return resp.None, err
 		}
+		if !done && c.Tx.Since(keyspace.SemanticsOfRelease5) {
+			reply = resp.Null()
+		}
 	}
-	return resp.OK(), nil
+	return reply, nil
 }
 
 // setJSON handles a key, a path and a value that start at argument i. It reports whether it has

@@ -22,7 +22,7 @@ var errDeferred = errors.New("keyspace: read is deferred")
 // reads, the Work stops early and sets NeedLong.
 func (v *View) JSONWork() *jsondoc.Work {
 	total := 0
-	return &jsondoc.Work{Check: func(steps, bytes int) error {
+	return v.space.jsonWork(func(steps, bytes int) error {
 		if total += steps; total > jsonQuickSteps && v.DefersLongReads() {
 			v.DeferRead()
 			return errDeferred
@@ -30,16 +30,24 @@ func (v *View) JSONWork() *jsondoc.Work {
 		v.stepMeter.charge(steps)
 		v.replyAllowance.Charge(bytes)
 		return nil
-	}}
+	})
 }
 
 // JSONWork returns a Work that charges the request's budget and allowance.
 func (tx *Tx) JSONWork() *jsondoc.Work {
-	return &jsondoc.Work{Check: func(steps, bytes int) error {
+	return tx.space.jsonWork(func(steps, bytes int) error {
 		tx.stepMeter.charge(steps)
 		tx.storeTx.Allowance().Charge(bytes)
 		return nil
-	}}
+	})
+}
+
+func (s *Space) jsonWork(check func(steps, bytes int) error) *jsondoc.Work {
+	w := &jsondoc.Work{Check: check, AsRelease4: s.semantics < SemanticsOfRelease5}
+	if f := s.scratch; f != nil { // it has no allowance
+		w.Announce = func(bytes int) { f.check(ResourceUsage{UpcomingBytes: int64(bytes)}) }
+	}
+	return w
 }
 
 // JSON returns the document at key; false if there is none, or if the view has set Need. It is

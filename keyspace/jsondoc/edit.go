@@ -33,6 +33,9 @@ type edit struct {
 // Changed reports whether any change was collected.
 func (e *Editor) Changed() bool { return len(e.edits) > 0 }
 
+// Grow makes space for one change of each of n matches.
+func (e *Editor) Grow(n int) { e.edits = slices.Grow(e.edits, n) }
+
 // checkDepth stops the work unless a value of that depth fits into that many containers.
 func (e *Editor) checkDepth(around, depth int) {
 	if around+depth > DepthMax {

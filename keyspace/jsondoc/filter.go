@@ -3,9 +3,6 @@ package jsondoc
 import (
 	"bytes"
 	"cmp"
-	"errors"
-	"regexp"
-	"regexp/syntax"
 	"strings"
 )
 
@@ -79,7 +76,8 @@ func (p *pathParser) operand() operand {
 	return operand{constant: constant}
 }
 
-// holds reports whether a condition is true for a value.
+// holds reports whether a condition is true for a value. If its operands have several values, one
+// pair has to satisfy it.
 func (s *selector) holds(c *condition, current child) bool {
 	if !s.w.charge(stepsPerMatch, 0) {
 		return false
@@ -92,42 +90,60 @@ func (s *selector) holds(c *condition, current child) bool {
 		}
 		return c.operator == "&&"
 	}
-	a := s.evaluate(&c.left, current)
-	if c.operator == "" {
-		return a != nil
+	if s.w.AsRelease4 {
+		a := s.onlyValue(&c.left, current)
+		if c.operator == "" {
+			return a != nil
+		}
+		return s.satisfies(c.operator, a, s.onlyValue(&c.right, current))
 	}
-	b := s.evaluate(&c.right, current)
+	holds, hasPair := false, false
+	s.eachValue(&c.left, current, func(a []byte) {
+		if holds = holds || c.operator == ""; !holds {
+			s.eachValue(&c.right, current, func(b []byte) { holds, hasPair = holds || s.satisfies(c.operator, a, b), true })
+		}
+	})
+	return holds || !hasPair && c.operator == "!="
+}
+
+// satisfies applies a comparison to two values. nil stands for a missing one.
+func (s *selector) satisfies(operator string, a, b []byte) bool {
 	switch {
 	case a == nil || b == nil:
-		return c.operator == "!="
-	case c.operator == "=~":
+		return operator == "!="
+	case operator == "=~":
 		return a[0] == '"' && b[0] == '"' && s.matches(b, a)
 	case isContainer(a[0]) || isContainer(b[0]):
-		return (c.operator == "==" || c.operator == "!=") && Equal(s.w, a, b) == (c.operator == "==")
+		return (operator == "==" || operator == "!=") && Equal(s.w, a, b) == (operator == "==")
 	}
 	order, ok := s.compare(a, b)
 	switch {
 	case !ok:
-		return c.operator == "!="
+		return operator == "!="
 	case order < 0:
-		return c.operator[0] == '<' || c.operator == "!="
+		return operator[0] == '<' || operator == "!="
 	case order > 0:
-		return c.operator[0] == '>' || c.operator == "!="
+		return operator[0] == '>' || operator == "!="
 	}
-	return c.operator == "==" || c.operator == "<=" || c.operator == ">="
+	return operator == "==" || operator == "<=" || operator == ">="
 }
 
-// evaluate returns the value of an operand, or nil unless it has exactly one.
-func (s *selector) evaluate(o *operand, current child) (value []byte) {
+// eachValue calls fn with the values of an operand.
+func (s *selector) eachValue(o *operand, current child, fn func(value []byte)) {
 	if o.constant != nil {
-		return o.constant
+		fn(o.constant)
+		return
 	}
 	if o.fromRoot {
 		current = child{to: len(s.doc)}
 	}
+	s.walk(o.steps, current, 0, func(c child, _ int) { fn(s.doc[c.from:c.to]) })
+}
+
+// onlyValue returns the value of an operand, or nil unless it has exactly one.
+func (s *selector) onlyValue(o *operand, current child) (value []byte) {
 	n := 0
-	s.walk(o.steps, current, 0, func(c child, _ int) { value, n = s.doc[c.from:c.to], n+1 })
-	if n != 1 {
+	if s.eachValue(o, current, func(v []byte) { value, n = v, n+1 }); n != 1 {
 		return nil
 	}
 	return value
@@ -150,73 +166,4 @@ func (s *selector) compare(a, b []byte) (order int, ok bool) {
 		return bytes.Compare(Unquote(a), Unquote(b)), true
 	}
 	return bytes.Compare(a, b), true // false is before true
-}
-
-// Limits and costs of regular expressions.
-const (
-	patternBytesMax     = 4096
-	patternSizeMax      = 10_000 // instructions, with repetitions written out
-	stepsPerPatternByte = 2000   // a class such as (?i)\pL is slow to parse
-	stepsPerInstruction = 100
-)
-
-// ErrPattern means that a regular expression exceeds a limit.
-var ErrPattern = errors.New("jsondoc: regular expression is too large")
-
-type pattern struct {
-	quoted []byte
-	re     *regexp.Regexp // nil if the expression is invalid
-	size   int
-}
-
-// patternsCachedMax is how many compiled expressions one selection keeps.
-const patternsCachedMax = 8
-
-// matches reports whether a String contains a match of a regular expression. As in Redis, an
-// invalid expression matches nothing.
-func (s *selector) matches(quoted, text []byte) bool {
-	p := s.compile(quoted)
-	return p.re != nil && s.w.charge((len(text)+stepsPerValue)*(1+p.size/4), 0) && p.re.Match(Unquote(text))
-}
-
-func (s *selector) compile(quoted []byte) pattern {
-	s.w.Scan(len(quoted))
-	for _, p := range s.patterns {
-		if bytes.Equal(p.quoted, quoted) {
-			return p
-		}
-	}
-	p := pattern{quoted: quoted}
-	if len(quoted) > patternBytesMax {
-		s.w.fail(ErrPattern)
-	}
-	if !s.w.charge(len(quoted)*stepsPerPatternByte, 0) {
-		return p
-	}
-	text := string(Unquote(quoted))
-	if tree, err := syntax.Parse(text, syntax.Perl); err == nil {
-		if p.size = patternSize(tree); p.size > patternSizeMax {
-			s.w.fail(ErrPattern)
-		}
-		if s.w.charge(p.size*stepsPerInstruction, 0) {
-			p.re, _ = regexp.Compile(text) // nil if it is invalid after all
-		}
-	}
-	s.patterns = append(s.patterns[:min(len(s.patterns), patternsCachedMax-1)], p)
-	return p
-}
-
-// patternSize estimates the instructions of an expression, up to just above patternSizeMax.
-func patternSize(re *syntax.Regexp) int {
-	size := 1
-	if re.Op == syntax.OpLiteral {
-		size = len(re.Rune)
-	}
-	for _, sub := range re.Sub {
-		size += patternSize(sub)
-	}
-	if re.Op == syntax.OpRepeat {
-		size *= max(re.Min, re.Max, 1)
-	}
-	return min(size, patternSizeMax+1)
 }

@@ -7,6 +7,8 @@ import (
 	"math"
 	"math/big"
 	"reflect"
+	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -120,6 +122,12 @@ var pathCases = [][2]string{
 	{`$.items[?(@.tags[?(@>'w')])].id`, `1`},
 	{`$.items[?(@.tags == $.items[1].tags)].id`, `2`},
 	{`$[?(@ == null)]`, `null`},
+	{`$[?(@[*].id > 2)][0].id`, `1`},
+	{`$[?(@[*].id > 3)]`, ``},
+	{`$[?(@[*].price)][0].id`, `1`},
+	{`$.items[?(@.* == $.items[1:].price)].id`, `2 3`},
+	{`$.items[?(@.tags[*] != "x")].id`, `2 3`},
+	{`$.items[?(@.* =~ "^Z")].id`, `3`},
 	{`$.items[?(@.title =~ "(a{1000}b{1000}c{1000}d{1000}e{1000}f{1000}g{1000}h{1000}i{1000}j{1000}k{1000})")]`, ErrPattern.Error()},
 	{`$.a b`, `Error occurred on position 4, "$.a  ---->>>> b", expected . or [.`},
 	{`$.a[`, `Error occurred on position 4, "$.a[ <<<<----", expected an index, a slice, a quoted name, * or a filter.`},
@@ -164,6 +172,83 @@ func TestPathLimits(t *testing.T) {
 				t.Errorf("%s at the limit %+d: %.100v", name, n, err)
 			}
 		}
+	}
+}
+
+func TestFiltersOfRelease4NeedOneValue(t *testing.T) {
+	for path, want := range map[string]string{`$[?(@[*].id > 2)]`: ``, `$[?(@[*].price)]`: ``, `$.items[?(@.* != 1)].id`: `1 2 3`} {
+		if got, err := selected(&Work{AsRelease4: true}, path, shop); got != want || err != nil {
+			t.Errorf("%s selects %s, %v; want %s", path, got, err, want)
+		}
+	}
+}
+
+func TestParsedBytesIsUpperBound(t *testing.T) {
+	heap := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	for _, piece := range []string{
+		"||@", "||1==1", "&&@.a.b", "||@..*", "||@[0]", "||@[:]", "||@[?@]", "||@['','']", "||(@&&@)", "||@.\x01\x01",
+	} {
+		text := []byte("$[?@" + strings.Repeat(piece, (PathBytesMax-5)/len(piece)) + "]")
+		before := heap()
+		path, err := ParsePath(text)
+		if used := heap() - before; err != nil || used > ParsedBytes(text) {
+			t.Errorf("a path of %q takes %d bytes, and not at most %d: %v", piece, used, ParsedBytes(text), err)
+		}
+		runtime.KeepAlive(path)
+	}
+}
+
+// FuzzPattern compares with package regexp.
+func FuzzPattern(f *testing.F) {
+	for _, expression := range []string{
+		``, `^$`, `(?i)^É+k`, `\bb\B`, `(?m)^b.*$`, `a.b`, `(?s)a.b`, `(a*)*c|[^a]{2,3}$`, `[^\x00-\x{10ffff}]`, `(|a)+?\z`, `^b|c`,
+	} {
+		for _, text := range []string{"", "ééK", "a\nbb", "aaac"} {
+			f.Add(expression, text)
+		}
+	}
+	f.Fuzz(func(t *testing.T, expression, text string) {
+		re, err := regexp.Compile(expression)
+		if err != nil || !utf8.ValidString(text) {
+			return
+		}
+		s := selector{w: limited()}
+		for _, text := range []string{text, text + "a", text} {
+			got := s.matches(AppendQuoted(nil, []byte(expression)), AppendQuoted(nil, []byte(text)))
+			if s.w.Err() == nil && got != re.MatchString(text) {
+				t.Fatalf("%q on %q gives %v", expression, text, got)
+			}
+		}
+	})
+}
+
+// TestLongMatchIsStopped would take minutes if a regular expression ran to its end.
+func TestLongMatchIsStopped(t *testing.T) {
+	const path = `$[?(@ =~ "(x*){999}y")]`
+	doc := `"` + strings.Repeat("x", 10<<20) + `"`
+	if _, err := selected(limited(), path, doc); err != errLimited {
+		t.Errorf("got %v", err)
+	}
+	defer func() {
+		if reason := recover(); reason != errLimited {
+			t.Errorf("as in release 0.4.0, got %v", reason)
+		}
+	}()
+	selected(&Work{AsRelease4: true, Announce: func(int) { panic(errLimited) }}, path, doc)
+}
+
+// TestManyMatchesAreAnnounced: their edits are allocated at once, after Select has counted them.
+func TestManyMatchesAreAnnounced(t *testing.T) {
+	const count = 4 * matchesPerAnnouncement
+	announced := 0
+	_, err := selected(&Work{Announce: func(bytes int) { announced = bytes }}, "$[*]", "["+strings.Repeat("1,", count)+"1]")
+	if want := count * int(reflect.TypeFor[edit]().Size()); err != nil || announced < want {
+		t.Errorf("%d bytes were announced, want at least %d: %v", announced, want, err)
 	}
 }
 

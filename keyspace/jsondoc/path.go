@@ -92,6 +92,23 @@ func ParsePath(text []byte) (*Path, error) {
 	return path, nil
 }
 
+// ParsedBytes returns an upper bound for the memory of the Path that a text gives, without parsing
+// it. That may be a hundred times the length of the text.
+func ParsedBytes(text []byte) int {
+	const (
+		bytesPerNode = 160 // a step, a name or a condition
+		bytesPerByte = 12  // a control character in a name is stored as an escape
+	)
+	nodes := 2
+	text = text[:min(len(text), PathBytesMax)]
+	for _, c := range text {
+		if c == '.' || c == '[' || c == ',' || c == '|' || c == '&' || c == '?' {
+			nodes++
+		}
+	}
+	return nodes*bytesPerNode + len(text)*bytesPerByte
+}
+
 // IsRoot reports whether the path is $.
 func (p *Path) IsRoot() bool { return len(p.steps) == 0 }
 

@@ -1,6 +1,13 @@
 package jsondoc
 
-import "bytes"
+import (
+	"bytes"
+	"unsafe"
+)
+
+// matchesPerAnnouncement is how often Select announces the memory that its caller is going to need
+// for the edits and replies of all matches.
+const matchesPerAnnouncement = 1 << 14
 
 // Match is the position of a value in a document.
 type Match struct {
@@ -19,8 +26,11 @@ func (m Match) In(doc []byte) []byte { return doc[m.From:m.To:m.To] }
 func (p *Path) Select(w *Work, dst []Match, doc []byte) ([]Match, error) {
 	s := selector{w: w, doc: doc}
 	s.walk(p.steps, child{to: len(doc)}, 0, func(c child, depth int) {
-		if w.charge(stepsPerMatch, matchBytes) {
-			dst = append(dst, Match{From: c.from, To: c.to, Depth: depth, start: c.start})
+		if !w.charge(stepsPerMatch, matchBytes) {
+			return
+		}
+		if dst = append(dst, Match{From: c.from, To: c.to, Depth: depth, start: c.start}); len(dst)%matchesPerAnnouncement == 0 {
+			w.announce(len(dst) * (matchBytes - int(unsafe.Sizeof(Match{}))))
 		}
 	})
 	return dst, w.Err()
@@ -30,7 +40,7 @@ func (p *Path) Select(w *Work, dst []Match, doc []byte) ([]Match, error) {
 type selector struct {
 	w        *Work
 	doc      []byte
-	patterns []pattern
+	patterns []*pattern
 }
 
 // walk calls found with the values that steps select from one value.

@@ -1,0 +1,24 @@
+package sm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// TestDocumentsOfRelease5 runs the same commands before and after SemanticsOfRelease5.
+func TestDocumentsOfRelease5(t *testing.T) {
+	before, after := newTypedRig(t, uint64(keyspace.SemanticsOfRelease4)), newTypedRig(t, uint64(keyspace.SemanticsOfRelease5))
+	for _, c := range [][3]string{
+		{`JSON.SET j $ {"a":[[1,9],[2]]}`, "+OK", "+OK"},
+		{"JSON.DEL j $.a[?(@[*]>5)]", ":0", ":1"},
+		{"JSON.MSET j $.no.parent 1", "+OK", "$-1"},
+	} {
+		for i, r := range []*rig{before, after} {
+			if got := r.do(c[0]); !strings.HasPrefix(got, c[1+i]) {
+				t.Errorf("%.60s = %.100s, want %s", c[0], got, c[1+i])
+			}
+		}
+	}
+}
