@@ -22,6 +22,7 @@ const (
 	errAlterAction      Error = "ERR ALTER must be followed by SCHEMA ADD"
 	errIndexName        Error = "ERR the name of an index or alias has at most 1024 bytes"
 	errIndexesFull      Error = "ERR there are 10000 indexes and aliases, or their definitions take 16 MB together"
+	errIndexTooComplex  Error = "ERR the parsed definition of an index may take at most 32 MB; use fewer or shorter paths"
 	errIndexPermissions Error = "NOPERM this user has no permissions to access all keys with the prefixes of the index"
 )
 
@@ -196,6 +197,28 @@ func (c *WriteCall) index(name string, unknown Error, need acl.Access) (*search.
 // parseCostFactor is how many times as long it takes to parse a definition as to copy it.
 const parseCostFactor = 10
 
+// chargeDefinition counts the cost of parsing arguments that extend a definition of some size, or
+// refuses them.
+func (c *WriteCall) chargeDefinition(size int, args [][]byte) error {
+	if !c.Tx.Since(keyspace.SemanticsOfRelease5) {
+		return nil
+	}
+	more := search.DefinitionBytes(args)
+	if size+more > search.DefinitionBytesMax {
+		return errIndexTooComplex
+	}
+	c.Tx.ChargeCopy(more / 2)
+	return nil
+}
+
+// parseIndex parses the arguments of FT.CREATE.
+func (c *WriteCall) parseIndex() (*search.Index, error) {
+	if err := c.chargeDefinition(0, c.From(2)); err != nil {
+		return nil, err
+	}
+	return search.ParseIndex(string(c.At(1)), c.From(2))
+}
+
 func ftCreate(c *WriteCall) (resp.Value, error) {
 	name := string(c.At(1))
 	_, exists := c.Tx.Indexes().Definition(name)
@@ -204,7 +227,7 @@ func ftCreate(c *WriteCall) (resp.Value, error) {
 	} else if exists || isAlias {
 		return resp.None, errIndexExists
 	}
-	x, err := search.ParseIndex(name, c.From(2))
+	x, err := c.parseIndex()
 	if err == nil {
 		err = c.checkIndex(c.Scripting, c.At(0), x, acl.ReadKey)
 	}
@@ -223,6 +246,9 @@ func ftAlter(c *WriteCall) (resp.Value, error) {
 		return resp.None, Error("ERR SKIPINITIALSCAN is not supported")
 	case !c.Is(2, "SCHEMA") || !c.Is(3, "ADD"):
 		return resp.None, errAlterAction
+	}
+	if err = c.chargeDefinition(x.ParsedBytes(), c.From(4)); err != nil {
+		return resp.None, err
 	}
 	if err = x.Alter(c.From(4)); err == nil {
 		err = c.Tx.PutIndex(x.Name, x.Encode())

@@ -19,7 +19,7 @@ const errCursorInMulti Error = "ERR FT.CURSOR is not allowed in a transaction"
 func ftAggregate(c *ReadCall) (resp.Value, error) {
 	var paged func() resp.Value
 	v, err := c.readIndex(c.noSuchIndex(), func(x *search.Index, source search.Source) (resp.Value, error) {
-		g, err := search.ParseAggregation(x, c.From(2))
+		g, err := search.ParseAggregation(x, c.From(2), source)
 		if err != nil {
 			return resp.None, err
 		}
@@ -104,7 +104,7 @@ func ftCursor(c *ReadCall) (v resp.Value, err error) {
 // checkCursor returns an error unless a cursor belongs to the index in argument 2, and the user may
 // read the keys from which its rows come.
 func (c *ReadCall) checkCursor(id int64, notFound Error) error {
-	named, err := findIndex(c.View.Indexes(), string(c.At(2)), errIndexUnknown)
+	named, err := c.index(string(c.At(2)), errIndexUnknown)
 	if err != nil {
 		return err
 	}

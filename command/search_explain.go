@@ -12,35 +12,37 @@ import (
 
 // definition returns the index in argument 1, if the user may read its keys.
 func (c *ReadCall) definition(unknown Error) (*search.Index, error) {
-	x, err := findIndex(c.View.Indexes(), string(c.At(1)), unknown)
+	x, err := c.index(string(c.At(1)), unknown)
 	if err != nil {
 		return nil, err
 	}
 	return x, c.checkIndex(c.Scripting, c.At(0), x, acl.ReadKey)
 }
 
-func (c *ReadCall) explain() (text string, err error) {
-	x, err := c.definition(c.noSuchIndex())
-	if err != nil {
-		return "", err
+// index is findIndex, and counts its cost.
+func (c *ReadCall) index(name string, unknown Error) (*search.Index, error) {
+	x, err := findIndex(c.View.Indexes(), name, unknown)
+	if err == nil {
+		c.View.ChargeRead(x.ParsedBytes())
 	}
-	c.View.Unlocked(func() {
-		var r *search.Request
-		if r, err = search.ParseRequest(x, c.From(2)); err == nil {
-			text, err = r.Explain()
-		}
-	})
-	return text, searchError(err)
+	return x, err
 }
 
-func ftExplain(c *ReadCall) (resp.Value, error) {
-	text, err := c.explain()
-	return resp.BulkString(text), err
+func (c *ReadCall) explain(reply func(text string) resp.Value) (resp.Value, error) {
+	return c.readIndex(c.noSuchIndex(), func(x *search.Index, source search.Source) (resp.Value, error) {
+		r, err := search.ParseRequest(x, c.From(2), source)
+		if err != nil {
+			return resp.None, err
+		}
+		text, err := r.Explain()
+		return reply(text), err
+	})
 }
+
+func ftExplain(c *ReadCall) (resp.Value, error) { return c.explain(resp.BulkString) }
 
 func ftExplainCLI(c *ReadCall) (resp.Value, error) {
-	text, err := c.explain()
-	return resp.Array(bulkStrings(strings.Split(text, "\n"))...), err
+	return c.explain(func(text string) resp.Value { return resp.Array(bulkStrings(strings.Split(text, "\n"))...) })
 }
 
 func ftAliasList(c *ReadCall) (resp.Value, error) {

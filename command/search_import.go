@@ -35,7 +35,7 @@ func importIndexChange(c *WriteCall) (resp.Value, error) {
 	case !c.Tx.OwnsIndexes():
 	case c.Is(0, "FT.CREATE"):
 		c.Tx.DropAlias(name)
-		if x, err := search.ParseIndex(name, c.From(2)); err != nil || c.Tx.PutIndex(name, x.Encode()) != nil {
+		if x, err := c.parseIndex(); err != nil || c.Tx.PutIndex(name, x.Encode()) != nil {
 			c.Tx.DropIndex(name)
 		}
 	case c.Is(0, "FT.ALTER"):
@@ -68,6 +68,9 @@ func CheckDefinition(argv [][]byte) error {
 	definition := argv[2:]
 	if args(argv).Is(0, "FT.ALTER") && len(definition) > 2 {
 		definition = slices.Concat(definition[:1], definition[2:]) // without ADD
+	}
+	if search.DefinitionBytes(definition) > search.DefinitionBytesMax {
+		return errIndexTooComplex
 	}
 	_, err := search.ParseIndex("", definition)
 	return err

@@ -30,7 +30,7 @@ func (a args) noSuchIndex() Error {
 
 func ftSearch(c *ReadCall) (resp.Value, error) {
 	return c.readIndex(c.noSuchIndex(), func(x *search.Index, source search.Source) (resp.Value, error) {
-		r, err := search.ParseRequest(x, c.From(2))
+		r, err := search.ParseRequest(x, c.From(2), source)
 		if err != nil {
 			return resp.None, err
 		}

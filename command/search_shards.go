@@ -104,7 +104,7 @@ func (s *Spec) withRead(read func(*ReadCall) (resp.Value, error)) *Spec {
 }
 
 func searchPart(c *ReadCall, x *search.Index, source search.Source, all *search.Statistics) (search.Part, error) {
-	r, err := search.ParseRequest(x, c.From(2))
+	r, err := search.ParseRequest(x, c.From(2), source)
 	if err != nil {
 		return search.Part{}, err
 	}
@@ -112,7 +112,7 @@ func searchPart(c *ReadCall, x *search.Index, source search.Source, all *search.
 }
 
 func mergeSearch(c *ReadCall, x *search.Index, source search.Source, parts []search.Part) (resp.Value, error) {
-	r, err := search.ParseRequest(x, c.From(2))
+	r, err := search.ParseRequest(x, c.From(2), source)
 	if err != nil {
 		return resp.None, err
 	}
@@ -121,7 +121,7 @@ func mergeSearch(c *ReadCall, x *search.Index, source search.Source, parts []sea
 }
 
 func aggregatePart(c *ReadCall, x *search.Index, source search.Source, all *search.Statistics) (search.Part, error) {
-	g, err := search.ParseAggregation(x, c.From(2))
+	g, err := search.ParseAggregation(x, c.From(2), source)
 	if err != nil {
 		return search.Part{}, err
 	}
@@ -129,7 +129,7 @@ func aggregatePart(c *ReadCall, x *search.Index, source search.Source, all *sear
 }
 
 func mergeAggregate(c *ReadCall, x *search.Index, source search.Source, parts []search.Part) (resp.Value, error) {
-	g, err := search.ParseAggregation(x, c.From(2))
+	g, err := search.ParseAggregation(x, c.From(2), source)
 	if err != nil {
 		return resp.None, err
 	}

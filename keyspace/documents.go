@@ -17,6 +17,11 @@ const (
 	batchBytesMax     = 512 << 10
 	coldValueBytes    = 32 << 10 // a read from disk counts like this many bytes of a batch
 
+	// If a search needs more than unsharedNamesMax fields of a hash, it copies a value of more than
+	// sharedValueMin bytes only once.
+	unsharedNamesMax = 2
+	sharedValueMin   = 8 << 10
+
 	// documentAttempts is how often a search starts, if compaction keeps passing its revision. The
 	// last attempt holds the lock.
 	documentAttempts = 4
@@ -294,11 +299,19 @@ func (d *Documents) addFields(h *HashReader, names []string) {
 		return
 	}
 	d.v.stepMeter.chargeBudgeted(len(names) * stepsPerVisit)
+	var long map[string][]byte // any number of names may be equal
 	for _, name := range names {
-		if e, ok := h.Lookup([]byte(name)); ok {
-			d.values = append(d.values, value(&e))
-		} else {
-			d.values = append(d.values, nil)
+		v := long[name]
+		if v == nil {
+			if e, ok := h.Lookup([]byte(name)); ok {
+				v = value(&e)
+			}
+		}
+		if d.values = append(d.values, v); len(v) > sharedValueMin && len(names) > unsharedNamesMax {
+			if long == nil {
+				long = map[string][]byte{}
+			}
+			long[name] = v
 		}
 	}
 }
@@ -308,8 +321,9 @@ func (d *Documents) copy(b []byte) []byte {
 	const overhead = 64 // a value counts for at least this much, because it had to be found
 	d.weight += overhead + len(b)
 	if d.buf == nil || cap(d.buf)-len(d.buf) < len(b) { // earlier copies keep the old buffer
-		d.buf = make([]byte, 0, max(arenaFirst, 2*cap(d.buf), len(b)))
-		d.Reserve(cap(d.buf))
+		size := max(arenaFirst, 2*cap(d.buf), len(b))
+		d.Reserve(size)
+		d.buf = make([]byte, 0, size)
 	}
 	start := len(d.buf)
 	d.buf = append(d.buf, b...)

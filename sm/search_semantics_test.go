@@ -10,7 +10,12 @@ import (
 // TestDocumentsOfRelease5 runs the same commands before and after SemanticsOfRelease5.
 func TestDocumentsOfRelease5(t *testing.T) {
 	before, after := newTypedRig(t, uint64(keyspace.SemanticsOfRelease4)), newTypedRig(t, uint64(keyspace.SemanticsOfRelease5))
+	longPaths := "FT.CREATE long ON JSON SCHEMA"
+	for _, name := range "abcde" {
+		longPaths += " $[?(" + strings.Repeat("@||", 20_000) + "@)] AS " + string(name) + " TAG"
+	}
 	for _, c := range [][3]string{
+		{longPaths, "+OK", "-ERR the parsed definition"},
 		{`JSON.SET j $ {"a":[[1,9],[2]]}`, "+OK", "+OK"},
 		{"JSON.DEL j $.a[?(@[*]>5)]", ":0", ":1"},
 		{"JSON.MSET j $.no.parent 1", "+OK", "$-1"},

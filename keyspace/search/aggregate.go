@@ -55,11 +55,11 @@ const (
 )
 
 // ParseAggregation parses the arguments of FT.AGGREGATE that follow the index.
-func ParseAggregation(x *Index, args [][]byte) (g *Aggregation, err error) {
+func ParseAggregation(x *Index, args [][]byte, account Account) (g *Aggregation, err error) {
 	defer recoverError(&err)
-	g = &Aggregation{queryOptions: defaultQueryOptions(), index: x, available: map[string]bool{}}
+	g = &Aggregation{queryOptions: defaultQueryOptions(account), index: x, available: map[string]bool{}}
 	g.loader = loader{index: x, aggregates: true}
-	a := &arguments{rest: args}
+	a := requestArgumentsOf(args, account)
 	text := a.text("FT.AGGREGATE")
 	var resolve []func() // steps name the query's distances, and the query needs PARAMS, which may come last
 	for a.more() {
@@ -167,7 +167,7 @@ func (g *Aggregation) require(name string) {
 }
 
 func (g *Aggregation) addApply(text, name string) {
-	evaluate := parseExpression(text, g.params, g.require)
+	evaluate := parseExpression(text, &g.queryOptions, g.require)
 	g.available[name] = true
 	g.steps = append(g.steps, func(rows []row, source Source) []row {
 		for i, r := range rows {
@@ -181,7 +181,7 @@ func (g *Aggregation) addApply(text, name string) {
 }
 
 func (g *Aggregation) addFilter(text string) {
-	evaluate := parseExpression(text, g.params, g.require)
+	evaluate := parseExpression(text, &g.queryOptions, g.require)
 	g.steps = append(g.steps, func(rows []row, source Source) []row {
 		return slices.DeleteFunc(rows, func(r row) bool {
 			source.Charge(len(text) * (1 + len(r)/bytesPerStep))

@@ -11,6 +11,21 @@ import (
 type arguments struct {
 	rest [][]byte
 	err  error
+
+	isStored bool // they are a definition that was accepted before, so its paths need no check
+}
+
+// requestArgumentsOf counts the memory that the arguments of a request take when they are parsed.
+// That does not include the conditions of queries and expressions.
+func requestArgumentsOf(args [][]byte, account Account) *arguments {
+	const bytesPerArgument, stepsPerArgument = 64, 20
+	bytes := 0
+	for _, arg := range args {
+		bytes += bytesPerArgument + len(arg)
+	}
+	account.Reserve(bytes)
+	account.Charge(len(args)*stepsPerArgument + bytes/bytesPerStep)
+	return &arguments{rest: args}
 }
 
 func (a *arguments) more() bool { return len(a.rest) > 0 }

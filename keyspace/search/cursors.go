@@ -3,6 +3,7 @@ package search
 import (
 	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 )
@@ -61,17 +62,35 @@ func (c *Cursors) Open(x *Index, p Paging, rows [][]Property) (page [][]Property
 	if len(rows) <= p.rows {
 		return rows, 0
 	}
-	bytes := hitBytes + 2*len(x.definition) + hitBytes*len(x.Fields)
-	for _, r := range rows {
-		bytes += 24
+	page, rest := rows[:p.rows], slices.Clone(rows[p.rows:])
+	bytes := hitBytes + len(x.Name)
+	for _, prefix := range x.Prefixes {
+		bytes += sliceBytes + len(prefix)
+	}
+	for _, r := range rest {
+		bytes += sliceBytes
 		for _, property := range r {
 			bytes += 16 + len(property.Name) + property.size()
 		}
 	}
+	if id = c.add(&cursor{Paging: p, index: &Index{Name: x.Name, Prefixes: x.Prefixes}, rest: rest, bytes: bytes}); id == 0 {
+		return rows, 0
+	}
+	for i := range rest { // only what was counted may stay in memory; no client knows the id yet
+		rest[i] = slices.Clone(rest[i])
+		for j := range rest[i] {
+			rest[i][j].detach()
+		}
+	}
+	return page, id
+}
+
+// add returns the id of a new cursor, or 0 if there is no space for it.
+func (c *Cursors) add(cur *cursor) (id int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.open) == cursorsMax || c.bytes+bytes > cursorBytesMax {
-		return rows, 0
+	if len(c.open) == cursorsMax || c.bytes+cur.bytes > cursorBytesMax {
+		return 0
 	}
 	for id == 0 || c.open[id] != nil {
 		id = int64(c.Random() >> 11) // JavaScript's numbers have 53 bits
@@ -79,11 +98,13 @@ func (c *Cursors) Open(x *Index, p Paging, rows [][]Property) (page [][]Property
 	if c.open == nil {
 		c.open = map[int64]*cursor{}
 	}
-	c.open[id], c.bytes = &cursor{p, x, rows[p.rows:], bytes, c.Now() + p.idle}, c.bytes+bytes
-	return rows[:p.rows], id
+	cur.deadline = c.Now() + cur.idle
+	c.open[id], c.bytes = cur, c.bytes+cur.bytes
+	return id
 }
 
-// Index returns the definition with which a cursor was opened, or nil if there is no such cursor.
+// Index returns the name and the prefixes of the index with which a cursor was opened, or nil if
+// there is no such cursor.
 func (c *Cursors) Index(id int64) *Index {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -35,6 +35,9 @@ const (
 	stopwordsMax  = 1024    // of an index, as in Redis
 	dimensionsMax = 1 << 15 // of a vector
 
+	// DefinitionBytesMax limits the memory of one parsed definition: see DefinitionBytes.
+	DefinitionBytesMax = 32 << 20
+
 	queryBytesMax = 4 << 20 // of a query or an expression
 	conditionsMax = 1 << 16 // words, tags and other conditions of a query
 	depthMax      = 128     // nested brackets and operators of a query or an expression
@@ -54,16 +57,21 @@ func errorf(format string, a ...any) error { return Error(fmt.Sprintf(format, a.
 // unsupported refuses a feature of Redis that would change the results.
 func unsupported(name string) error { return errorf("%.100s is not supported", name) }
 
+// Account counts the costs of one request: parsing it, matching documents and building its results.
+// Memory is reserved before it is allocated. Both methods panic at the request's limit.
+type Account interface {
+	Charge(steps int)
+	Reserve(bytes int)
+}
+
 // Source reads the documents of one index at one revision. For a hash, values has the values of the
 // fields in names, with nil for a missing field; if names is nil, it has all fields and values in
 // alternation. For a JSON document, values has only its text. The arguments of visit are valid
 // until it returns.
 type Source interface {
+	Account
 	// Walk visits the documents whose keys start with a prefix, in the order of their keys.
 	Walk(prefix string, names []string, visit func(key []byte, values [][]byte))
 	// Load visits the documents at keys that Walk has visited, in the given order.
 	Load(keys [][]byte, names []string, visit func(key []byte, values [][]byte))
-	// Charge counts steps of work, and Reserve bytes of memory. Both panic at the request's limit.
-	Charge(steps int)
-	Reserve(bytes int)
 }

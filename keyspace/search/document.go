@@ -30,7 +30,7 @@ type document struct {
 	key    []byte
 	stored [][]byte // see Source; for a hash, the values of index.StoredNames
 	fields []fieldValue
-	buf    []byte // words and tags in lower case
+	buf    []byte // words and tags in lower case, and strings without their escapes
 
 	freeSets  []docSet   // see segmentMatcher.emptySet
 	positions [][]uint32 // see segmentMatcher.removeClose: for each word, sorted document<<16 | position
@@ -117,28 +117,28 @@ func (d *document) field(i int) *fieldValue {
 	if d.index.OnJSON {
 		d.decodeJSON(f, v)
 	} else if d.stored[i] != nil {
-		v.addText(f, d.stored[i])
+		d.addText(v, f, d.stored[i])
 	}
 	return v
 }
 
 // addText adds the value of a hash's field, or a string of a JSON document.
-func (v *fieldValue) addText(f *Field, text []byte) {
+func (d *document) addText(v *fieldValue, f *Field, text []byte) {
 	ok := true
 	switch f.Type {
 	case Text, Tag:
-		v.texts = append(v.texts, text)
+		v.texts = append(reserve(d.source, v.texts, 1), text)
 	case Numeric:
 		var n float64
 		n, ok = parseNumber(string(text))
-		v.numbers = append(v.numbers, n)
+		v.numbers = append(reserve(d.source, v.numbers, 1), n)
 	case Geo:
 		var p geo.Point
 		p, ok = parsePoint(string(text))
-		v.points = append(v.points, p)
+		v.points = append(reserve(d.source, v.points, 1), p)
 	case Vector:
 		if ok = len(text) == f.Vector.blobBytes(); ok {
-			v.vectors = append(v.vectors, text)
+			v.vectors = append(reserve(d.source, v.vectors, 1), text)
 		}
 	}
 	v.present, v.invalid = true, v.invalid || !ok
@@ -192,13 +192,14 @@ func (d *document) addTerm(v *fieldValue, term []byte) {
 }
 
 // reserve is slices.Grow for the buffers of a search, whose growth counts as its memory.
-func reserve[T any](source Source, s []T, n int) []T {
+func reserve[T any](account Account, s []T, n int) []T {
 	if n <= cap(s)-len(s) {
 		return s
 	}
-	const capacityMin = 32
-	capacity := max(len(s)+n, cap(s)+cap(s)/2, capacityMin)
-	source.Reserve((capacity - cap(s)) * int(unsafe.Sizeof(*new(T))))
+	const bytesMin = 192
+	size := int(unsafe.Sizeof(*new(T)))
+	capacity := max(len(s)+n, cap(s)+cap(s)/2, bytesMin/size)
+	account.Reserve((capacity - cap(s)) * size)
 	return append(make([]T, 0, capacity), s...)
 }
 
@@ -207,9 +208,18 @@ func (v *fieldValue) wordCount() int { return len(v.terms) - max(len(v.texts)-1,
 
 // lower returns a copy of a text in lower case, which is valid until the next document.
 func (d *document) lower(text []byte) []byte {
-	start := len(d.buf)
-	d.buf = appendLower(reserve(d.source, d.buf, len(text)), text)
+	start := d.makeSpace(len(text))
+	d.buf = appendLower(d.buf, text)
 	return d.buf[start:]
+}
+
+// makeSpace makes space for n more bytes in buf, and returns where they begin. Earlier texts keep
+// the old buffer.
+func (d *document) makeSpace(n int) (start int) {
+	if d.buf == nil || n > cap(d.buf)-len(d.buf) {
+		d.buf = reserve(d.source, []byte{}, max(n, cap(d.buf)+cap(d.buf)/2))
+	}
+	return len(d.buf)
 }
 
 func (d *document) addTags(v *fieldValue, f *Field, text []byte) {

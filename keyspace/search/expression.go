@@ -22,11 +22,11 @@ type expressionParser struct {
 }
 
 // parseExpression calls require with each property that the text names. It panics with an Error.
-func parseExpression(text string, params map[string]string, require func(string)) expression {
+func parseExpression(text string, o *queryOptions, require func(string)) expression {
 	if len(text) > queryBytesMax {
 		panic(errorf("The expression is longer than %d bytes", queryBytesMax))
 	}
-	p := &expressionParser{queryParser{queryOptions: &queryOptions{params: params}, text: text}, require}
+	p := &expressionParser{queryParser{queryOptions: o, text: text}, require}
 	e := p.binary(0)
 	if p.peek() != 0 {
 		panic(p.syntaxError())
@@ -206,21 +206,24 @@ func (p *expressionParser) call(name string) expression {
 		panic(unsupported("The function " + name + " with these arguments"))
 	}
 	return func(r row, source Source) Value {
-		values := make([]Value, len(args))
+		values, bytes := make([]Value, len(args)), 0
 		for i, arg := range args {
 			if values[i] = arg(r, source); values[i].Kind == NullValue {
 				return Value{}
 			}
 			source.Charge(stepsPerDistance + len(values[i].Text))
-			source.Reserve(len(values[i].Text) / textPartsFree * textPartsFree)
+			if bytes += values[i].size(); bytes > argumentBytesFree {
+				source.Reserve(bytes / argumentBytesFree * argumentBytesFree)
+				bytes %= argumentBytesFree
+			}
 		}
 		return f(values)
 	}
 }
 
-// textPartsFree is the length up to which the argument of a function does not count as memory. A
-// longer one does, because format can join any number of them.
-const textPartsFree = 4 << 10
+// argumentBytesFree is the size up to which the arguments of a function do not count as memory.
+// Larger ones do, because format can join any number of them.
+const argumentBytesFree = 4 << 10
 
 // function returns the function with that name and number of arguments, or nil.
 func function(name string, arity int) func(args []Value) Value {

@@ -9,7 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 )
 
-// Index is the definition of an index: which keys are its documents, and which fields they have.
+// Index is the definition of an index: which keys are its documents, and which fields they have. It
+// parses its paths when they are first used, so goroutines cannot share it.
 type Index struct {
 	Name       string
 	OnJSON     bool     // its documents are JSON values, and not hashes
@@ -19,8 +20,9 @@ type Index struct {
 	ScoreField string
 	Fields     []Field
 
-	scorePath  *jsondoc.Path
-	definition []byte // see Encode
+	scorePath   *lazyPath
+	definition  []byte // see Encode
+	parsedBytes int    // see DefinitionBytes
 }
 
 // FieldType is the type of a field, as FT.CREATE names it.
@@ -47,7 +49,7 @@ type Field struct {
 
 	CaseSensitive, NoStem, Sortable, Unnormalized, NoIndex, SuffixTrie, IndexEmpty, IndexMissing bool
 
-	path *jsondoc.Path
+	path *lazyPath
 }
 
 // VectorOptions describe the values of a Vector field.
@@ -59,7 +61,23 @@ type VectorOptions struct {
 
 // ParseIndex parses the arguments of FT.CREATE that follow the name.
 func ParseIndex(name string, args [][]byte) (*Index, error) {
-	x, a := &Index{Name: name, Score: 1}, &arguments{rest: args}
+	return parseIndex(name, &arguments{rest: args})
+}
+
+// DefinitionBytes returns an upper bound for the memory that arguments of FT.CREATE or FT.ALTER
+// take when they are parsed. Any of them may be a path.
+func DefinitionBytes(args [][]byte) (bytes int) {
+	for _, arg := range args {
+		bytes += jsondoc.ParsedBytes(arg) + 2*len(arg)
+	}
+	return bytes
+}
+
+// ParsedBytes is DefinitionBytes for the whole definition.
+func (x *Index) ParsedBytes() int { return x.parsedBytes }
+
+func parseIndex(name string, a *arguments) (*Index, error) {
+	x, args := &Index{Name: name, Score: 1}, a.rest
 	for a.more() && a.peek() != "SCHEMA" {
 		x.parseOption(a)
 	}
@@ -127,11 +145,15 @@ func (x *Index) parseFields(a *arguments, args [][]byte) error {
 			a.fail(errorf("Schema is limited to %d fields", fieldsMax))
 		}
 	}
+	if a.err != nil {
+		return a.err
+	}
+	x.parsedBytes += DefinitionBytes(args)
 	x.definition = binary.AppendUvarint(x.definition, uint64(len(args)))
 	for _, arg := range args {
 		x.definition = append(binary.AppendUvarint(x.definition, uint64(len(arg))), arg...)
 	}
-	return a.err
+	return nil
 }
 
 func (x *Index) parseField(a *arguments) (f Field) {
@@ -230,7 +252,12 @@ func parseVectorOptions(a *arguments) (v VectorOptions) {
 
 // field returns the position of the field that queries call name, or -1.
 func (x *Index) field(name string) int {
-	return slices.IndexFunc(x.Fields, func(f Field) bool { return f.Name == name })
+	for i := range x.Fields {
+		if x.Fields[i].Name == name {
+			return i
+		}
+	}
+	return -1
 }
 
 // DisjointPrefixes returns the prefixes in order, without those that another one covers.
@@ -267,12 +294,12 @@ func Decode(name, definition string) (x *Index, err error) {
 			n := length()
 			args[i], b = b[:n], b[n:]
 		}
-		switch {
+		switch a := (&arguments{rest: args, isStored: true}); {
 		case err != nil:
 		case x == nil:
-			x, err = ParseIndex(name, args)
+			x, err = parseIndex(name, a)
 		default:
-			err = x.Alter(args)
+			err = x.parseFields(a, args)
 		}
 	}
 	return x, err

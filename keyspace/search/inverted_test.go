@@ -64,7 +64,7 @@ func (m *indexedMemory) Probe(keys [][]byte, names []string, visit func([]byte, 
 
 // answer returns all that a request gives as a search and as an aggregation, with exact numbers.
 func answer(x *Index, source Source, args [][]byte) (text string) {
-	if r, err := ParseRequest(x, args); err == nil {
+	if r, err := ParseRequest(x, args, &memory{}); err == nil {
 		total, results := r.Run(source)
 		text = fmt.Sprint(total)
 		for _, result := range results {
@@ -74,7 +74,7 @@ func answer(x *Index, source Source, args [][]byte) (text string) {
 			}
 		}
 	}
-	if g, err := ParseAggregation(x, args); err == nil {
+	if g, err := ParseAggregation(x, args, &memory{}); err == nil {
 		rows, err := g.Run(source)
 		text += fmt.Sprint("\n", rows, err)
 	}
@@ -289,7 +289,7 @@ func TestInvertedSparesReads(t *testing.T) {
 		if at := slices.IndexFunc(args, func(arg []byte) bool { return string(arg) == "VECTOR" }); at >= 0 {
 			args[at] = []byte(m.documents["k500"][7])
 		}
-		search, err := ParseRequest(x, args)
+		search, err := ParseRequest(x, args, &memory{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,29 +15,54 @@ import (
 // stepsPerFloat is the cost of parsing a number.
 const stepsPerFloat = 20
 
-func parseFieldPath(a *arguments, text string) *jsondoc.Path {
-	path, err := jsondoc.ParsePath([]byte(text))
-	if err != nil {
-		a.fail(errorf("Invalid JSONPath '%.100s'", text))
-		return nil
-	}
-	return path
+// lazyPath is a path that is parsed when a request first needs it, at the expense of that request.
+// The parsed form may be a hundred times as large as the text.
+type lazyPath struct {
+	text     string
+	isParsed bool
+	parsed   *jsondoc.Path // nil if the text is invalid
 }
 
-// jsonSelector evaluates paths, and charges that to a Source.
+// parsedBytesPerStep converts the memory of a parsed path to the steps that parsing takes.
+const parsedBytesPerStep = 4
+
+func (p *lazyPath) parse(account Account) *jsondoc.Path {
+	if !p.isParsed {
+		text := []byte(p.text)
+		bytes := jsondoc.ParsedBytes(text)
+		account.Reserve(bytes)
+		account.Charge(bytes / parsedBytesPerStep)
+		p.parsed, _ = jsondoc.ParsePath(text)
+		p.isParsed = true
+	}
+	return p.parsed
+}
+
+// parseFieldPath checks a path of a definition, but does not keep its parsed form.
+func parseFieldPath(a *arguments, text string) *lazyPath {
+	if !a.isStored {
+		if _, err := jsondoc.ParsePath([]byte(text)); err != nil {
+			a.fail(errorf("Invalid JSONPath '%.100s'", text))
+		}
+	}
+	return &lazyPath{text: text}
+}
+
+// jsonSelector evaluates paths, and charges that to an Account.
 type jsonSelector struct {
+	account  Account
 	work     jsondoc.Work
 	matches  []jsondoc.Match
 	reserved int // the most memory that one evaluation has needed
 	used     int // by the current one
 }
 
-func newJSONSelector(source Source) *jsonSelector {
-	s := &jsonSelector{}
+func newJSONSelector(account Account) *jsonSelector {
+	s := &jsonSelector{account: account}
 	s.work.Check = func(steps, bytes int) error {
-		source.Charge(steps)
+		account.Charge(steps)
 		if s.used += bytes; s.used > s.reserved {
-			source.Reserve(s.used - s.reserved)
+			account.Reserve(s.used - s.reserved)
 			s.reserved = s.used
 		}
 		return nil
@@ -45,15 +70,15 @@ func newJSONSelector(source Source) *jsonSelector {
 	return s
 }
 
-// find returns the matches of a path, which are valid until the next call. A nil path has none, and
-// neither has a filter whose pattern is invalid.
-func (s *jsonSelector) find(path *jsondoc.Path, doc []byte) []jsondoc.Match {
-	if path == nil {
+// find returns the matches of a path, which are valid until the next call. A nil or invalid path
+// has none, and neither has a filter whose pattern is invalid.
+func (s *jsonSelector) find(path *lazyPath, doc []byte) []jsondoc.Match {
+	if path == nil || path.parse(s.account) == nil {
 		return nil
 	}
 	var err error
 	s.used = 0
-	if s.matches, err = path.Select(&s.work, s.matches[:0], doc); err != nil {
+	if s.matches, err = path.parsed.Select(&s.work, s.matches[:0], doc); err != nil {
 		s.work = jsondoc.Work{Check: s.work.Check}
 		return nil
 	}
@@ -62,7 +87,7 @@ func (s *jsonSelector) find(path *jsondoc.Path, doc []byte) []jsondoc.Match {
 
 // property returns the first value of a path: a string without its quotes, a boolean as 1 or 0, and
 // other values as JSON. With asArray it returns a JSON array of all values.
-func (s *jsonSelector) property(path *jsondoc.Path, doc []byte, asArray bool) Value {
+func (s *jsonSelector) property(path *lazyPath, doc []byte, asArray bool) Value {
 	matches := s.find(path, doc)
 	if len(matches) == 0 {
 		return Value{}
@@ -102,44 +127,54 @@ func (d *document) decodeJSON(f *Field, v *fieldValue) {
 		d.json.work.Allocate(len(value))
 		switch {
 		case jsondoc.KindOf(value) != jsondoc.Array:
-			v.addJSON(f, value)
+			d.addJSON(v, f, value)
 		case f.Type == Vector && value[1] != '[':
-			v.addVector(f, value)
+			d.addVector(v, f, value)
 		default:
 			v.present = true
 			for item := range jsondoc.Items(value) {
 				if d.spend(stepsPerFloat); f.Type == Vector && jsondoc.KindOf(item) == jsondoc.Array {
-					v.addVector(f, item)
+					d.addVector(v, f, item)
 				} else {
-					v.addJSON(f, item)
+					d.addJSON(v, f, item)
 				}
 			}
 		}
 	}
 }
 
-func (v *fieldValue) addJSON(f *Field, value []byte) {
+func (d *document) addJSON(v *fieldValue, f *Field, value []byte) {
 	switch kind := jsondoc.KindOf(value); {
 	case kind == jsondoc.Null:
 	case kind == jsondoc.String && f.Type != Numeric && f.Type != Vector:
-		v.addText(f, jsondoc.Unquote(value))
+		d.addText(v, f, d.unquote(value))
 	case kind == jsondoc.Bool && f.Type == Tag:
-		v.addText(f, value)
+		d.addText(v, f, value)
 	case kind.IsNumber() && f.Type == Numeric:
-		v.present, v.numbers = true, append(v.numbers, jsondoc.Float(value))
+		v.present, v.numbers = true, append(reserve(d.source, v.numbers, 1), jsondoc.Float(value))
 	default:
 		v.present, v.invalid = true, true
 	}
 }
 
+// unquote returns the text of a string, which is valid until the next document.
+func (d *document) unquote(value []byte) []byte {
+	if bytes.IndexByte(value, '\\') < 0 {
+		return value[1 : len(value)-1]
+	}
+	start := d.makeSpace(len(value))
+	d.buf = append(d.buf, jsondoc.Unquote(value)...)
+	return d.buf[start:len(d.buf):len(d.buf)]
+}
+
 // addVector adds one vector if it is valid. Its numbers are parsed only if a distance is needed.
-func (v *fieldValue) addVector(f *Field, array []byte) {
+func (d *document) addVector(v *fieldValue, f *Field, array []byte) {
 	items := array[1 : len(array)-1]
 	v.present = true
 	if len(items) == 0 || bytes.Count(items, []byte(","))+1 != f.Vector.Dimensions || !hasOnlyNumbers(items) {
 		v.invalid = true
 	} else {
-		v.vectors = append(v.vectors, array)
+		v.vectors = append(reserve(d.source, v.vectors, 1), array)
 	}
 }
 

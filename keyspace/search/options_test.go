@@ -58,7 +58,7 @@ red fox ; SLOP 2 INORDER VERBATIM              → NEAR SLOP 2 INORDER { red fox
 @at:[1 2 3 km]=>[KNN 2 @v $v AS d]             → VECTOR KNN 2 @v AS d { GEO @at:{1,2 --> 3000 m} }
 @v:[VECTOR_RANGE 0.1 $v] ; INKEYS 2 b a        → INTERSECT { VECTOR_RANGE {@v <= 0.1} IDS {a,b} }
 `, func(request string) string {
-		r, err := ParseRequest(x, requestArguments(request))
+		r, err := ParseRequest(x, requestArguments(request), &memory{})
 		if err != nil {
 			return err.Error()
 		}
@@ -119,7 +119,7 @@ func TestCursors(t *testing.T) {
 	if c.Expire(); len(c.open) != 0 || c.bytes != 0 {
 		t.Errorf("%d cursors with %d bytes remain", len(c.open), c.bytes)
 	}
-	large := []Property{{"p", textValue(strings.Repeat("x", cursorBytesMax/len(rows)))}}
+	large := []Property{{"p", textValue(strings.Repeat("x", cursorBytesMax/(len(rows)-paging.rows)))}}
 	for i := range rows {
 		rows[i] = large
 	}

@@ -51,9 +51,9 @@ func gather(t *testing.T, shards []Source, part func(Source, *Statistics) Part) 
 }
 
 // parser returns a function that parses a request again, because a parsed one may run only once.
-func parser[R any](t testing.TB, parse func(*Index, [][]byte) (R, error), x *Index, text string) func() R {
+func parser[R any](t testing.TB, parse func(*Index, [][]byte, Account) (R, error), x *Index, text string) func() R {
 	return func() R {
-		request, err := parse(x, requestArguments(text))
+		request, err := parse(x, requestArguments(text), &memory{})
 		if err != nil {
 			t.Fatal(text, err)
 		}

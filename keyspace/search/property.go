@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 )
 
 // This file loads the properties of results: what RETURN and LOAD name.
@@ -63,6 +61,15 @@ func (v Value) size() int {
 	return n
 }
 
+// detach replaces the texts of a value by copies. A text may be a small part of a long one, all of
+// which it would keep in memory.
+func (v *Value) detach() {
+	v.Text, v.Array, v.List = strings.Clone(v.Text), strings.Clone(v.Array), slices.Clone(v.List)
+	for i := range v.List {
+		v.List[i].detach()
+	}
+}
+
 // compareValues orders values by kind, and then by content.
 func compareValues(a, b Value) int {
 	switch {
@@ -95,7 +102,7 @@ type projection struct {
 	name       string
 	source     string // as the request names it
 	identifier string // the field of a hash
-	path       *jsondoc.Path
+	path       *lazyPath
 	isNumber   bool // the schema declares it Numeric
 }
 
@@ -128,7 +135,7 @@ func (x *Index) project(source string) projection {
 		f := &x.Fields[i]
 		p.identifier, p.path, p.isNumber = f.Identifier, f.path, f.Type == Numeric
 	} else if x.OnJSON && strings.HasPrefix(source, "$") {
-		p.path = parseFieldPath(&arguments{}, source) // an invalid path has no value
+		p.path = &lazyPath{text: source}
 	}
 	return p
 }

@@ -188,6 +188,8 @@ func (p *queryParser) wordOrParameter() string {
 	if p.paramBytes += len(value); p.paramBytes > paramBytesMax {
 		panic(errorf("The parameters of the query expand to more than %d bytes", paramBytesMax))
 	}
+	p.account.Reserve(len(value))
+	p.account.Charge(len(value) / bytesPerStep)
 	return value
 }
 
@@ -205,7 +207,15 @@ func (p *queryParser) quoted(quote byte) []byte {
 	panic(p.syntaxError())
 }
 
+// The costs of parsing a condition, or an operand of an expression.
+const (
+	conditionBytes    = 256
+	stepsPerCondition = 100
+)
+
 func (p *queryParser) countCondition() {
+	p.account.Reserve(conditionBytes)
+	p.account.Charge(stepsPerCondition)
 	if p.conditions++; p.conditions > conditionsMax {
 		panic(errorf("The query has more than %d conditions", conditionsMax))
 	}
@@ -408,6 +418,7 @@ func (p *queryParser) phrase(fields []int, text []byte) condition {
 	phrase := &proximity{inOrder: true}
 	for w, rest := nextWord(appendLower(nil, text)); len(w) > 0; w, rest = nextWord(rest) {
 		if w = unescape(w); !p.stopwords[string(w)] {
+			p.account.Reserve(conditionBytes)
 			phrase.add(p.newWord(fields, pattern{kind: whole, text: w}))
 		}
 	}

@@ -332,6 +332,8 @@ func (p *queryParser) vector(field int, blob string) *queryVector {
 	if p.vectors++; p.vectors > vectorsMax {
 		panic(errorf("The query has more than %d vectors", vectorsMax))
 	}
+	const bytesPerComponent = 8 + 8 + 2 // see queryVector
+	p.account.Reserve(p.index.Fields[field].Vector.Dimensions * bytesPerComponent)
 	v, err := newQueryVector(p.index, field, []byte(blob))
 	if err != nil {
 		panic(err)

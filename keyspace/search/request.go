@@ -7,6 +7,8 @@ import (
 
 // queryOptions are the options that FT.SEARCH and FT.AGGREGATE share.
 type queryOptions struct {
+	account Account // pays for parsing
+
 	dialect     int
 	params      map[string]string
 	verbatim    bool // words are not stemmed
@@ -20,8 +22,8 @@ type queryOptions struct {
 	tanhFactor  int
 }
 
-func defaultQueryOptions() queryOptions {
-	return queryOptions{dialect: 1, slop: anySlop, scorer: "BM25STD", tanhFactor: tanhFactorDefault}
+func defaultQueryOptions(account Account) queryOptions {
+	return queryOptions{account: account, dialect: 1, slop: anySlop, scorer: "BM25STD", tanhFactor: tanhFactorDefault}
 }
 
 // parse parses the arguments of an option. It returns false if the option is not a shared one.
@@ -110,10 +112,10 @@ type Request struct {
 }
 
 // ParseRequest parses the arguments of FT.SEARCH that follow the index: the query and its options.
-func ParseRequest(x *Index, args [][]byte) (r *Request, err error) {
+func ParseRequest(x *Index, args [][]byte, account Account) (r *Request, err error) {
 	defer recoverError(&err)
-	r = &Request{queryOptions: defaultQueryOptions(), index: x, count: 10}
-	a := &arguments{rest: args}
+	r = &Request{queryOptions: defaultQueryOptions(account), index: x, count: 10}
+	a := requestArgumentsOf(args, account)
 	text := a.text("FT.SEARCH")
 	for a.more() {
 		r.parseOption(a)

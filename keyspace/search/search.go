@@ -31,6 +31,10 @@ type occurrence struct {
 // hitBytes is about the memory of a hit, without its texts and lists.
 const hitBytes = 200
 
+func (h *hit) size() int {
+	return hitBytes + len(h.key) + len(h.sortKey.Text) + 72*len(h.distances) + 24*cap(h.occurrences)
+}
+
 // collector finds the hits of a query.
 type collector struct {
 	*document
@@ -47,6 +51,8 @@ type collector struct {
 	candidate       hit  // reused for each document
 	worst           *hit // if not nil, limit hits are known that come no later than this one
 	total           int
+
+	heldBytes, reservedBytes int // the memory of hits, and its highest value so far
 
 	// Statistics for BM25.
 	documents, lengths float64
@@ -134,8 +140,9 @@ func (c *collector) add(h hit) {
 		})
 		c.query.scorer.weigh(&h, c.query, c.document)
 	}
-	if c.worst == nil { // afterwards the memory no longer grows
-		c.source.Reserve(hitBytes + len(h.key) + len(h.sortKey.Text) + 64*len(h.distances) + 24*len(h.occurrences))
+	if c.heldBytes += h.size(); c.heldBytes > c.reservedBytes {
+		c.source.Reserve(c.heldBytes - c.reservedBytes)
+		c.reservedBytes = c.heldBytes
 	}
 	if c.hits = append(c.hits, &h); len(c.hits)/2 >= c.limit {
 		c.truncate()
@@ -146,7 +153,11 @@ func (c *collector) add(h hit) {
 func (c *collector) truncate() {
 	c.spend(len(c.hits) * stepsPerSortedRow)
 	slices.SortFunc(c.hits, c.order)
-	c.hits = c.hits[:min(len(c.hits), c.limit)]
+	n := min(len(c.hits), c.limit)
+	for _, h := range c.hits[n:] {
+		c.heldBytes -= h.size()
+	}
+	c.hits = slices.Delete(c.hits, n, len(c.hits))
 }
 
 // stepsPerSortedRow is the cost of sorting, for each hit or row.

@@ -102,7 +102,7 @@ func requestArguments(request string) [][]byte {
 
 // searchText returns "total: key(properties) ...", or the error.
 func searchText(x *Index, documents map[string][]string, request string) string {
-	r, err := ParseRequest(x, requestArguments(request))
+	r, err := ParseRequest(x, requestArguments(request), &memory{})
 	if err != nil {
 		return err.Error()
 	}
@@ -120,7 +120,7 @@ func searchText(x *Index, documents map[string][]string, request string) string 
 }
 
 func aggregateText(x *Index, documents map[string][]string, request string) (text string) {
-	g, err := ParseAggregation(x, requestArguments(request))
+	g, err := ParseAggregation(x, requestArguments(request), &memory{})
 	if err != nil {
 		return err.Error()
 	}
